@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-// sendEmpty sends a bodiless request as client.
+// sendEmpty sends a request without a body, authenticated as the given client.
 func (s *testServer) sendEmpty(client, method, target string) *httptest.ResponseRecorder {
 	s.t.Helper()
 	return s.send(s.as(client, request(method, target, "")))
 }
 
-// TestSessions starts three sessions, lists them in two pages, revokes one as the login client
-// and revokes the rest as the admin client.
+// TestSessions starts three sessions and lists them in two pages. It then revokes one
+// session as the login client and the other two as the admin client.
 func TestSessions(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -34,7 +34,8 @@ func TestSessions(t *testing.T) {
 	newest, _ := sessions[0].(map[string]any)
 	for _, name := range []string{"created_at", "last_used_at", "idle_expires_at", "expires_at"} {
 		text, _ := newest[name].(string)
-		// time.Parse accepts fractional seconds, so check the length too.
+		// time.Parse accepts fractional seconds even if the layout omits them, so also
+		// check the length.
 		if _, err := time.Parse("2006-01-02T15:04:05Z", text); err != nil || len(text) != len("2006-01-02T15:04:05Z") {
 			t.Errorf("%s is %q, want whole seconds in UTC", name, text)
 		}
@@ -72,7 +73,8 @@ func TestSessions(t *testing.T) {
 	}
 }
 
-// The admin client may manage all sessions, login only its own, and orders none.
+// In these cases, the "admin" client may manage all sessions, the "login" client may manage
+// only its own, and the "orders" client has no session permissions.
 func TestSessionsRejections(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -81,26 +83,26 @@ func TestSessionsRejections(t *testing.T) {
 		status                 int
 		code                   string
 	}{
-		"list without an owner":    {"admin", "GET", "/v1/sessions", 400, "invalid_request"},
-		"revoke without an owner":  {"admin", "DELETE", "/v1/sessions", 400, "invalid_request"},
-		"empty subject":            {"admin", "DELETE", "/v1/sessions?subject=", 400, "invalid_request"},
-		"empty client":             {"admin", "DELETE", "/v1/sessions?subject=x&client=", 400, "invalid_request"},
-		"duplicate subject":        {"admin", "DELETE", "/v1/sessions?subject=x&subject=y", 400, "invalid_request"},
-		"misspelled parameter":     {"admin", "DELETE", "/v1/sessions?subject=x&clinet=y", 400, "invalid_request"},
-		"revoke with a limit":      {"admin", "DELETE", "/v1/sessions?subject=x&limit=1", 400, "invalid_request"},
-		"revoke one with a client": {"admin", "DELETE", "/v1/sessions/abc?client=x", 400, "invalid_request"},
-		"not UTF-8":                {"admin", "GET", "/v1/sessions?subject=%ff", 400, "invalid_request"},
-		"bad escape":               {"admin", "GET", "/v1/sessions?subject=%zz", 400, "invalid_request"},
-		"unescaped plus":           {"admin", "DELETE", "/v1/sessions?subject=user:a+b@example.com", 400, "invalid_request"},
-		"unescaped plus in client": {"admin", "GET", "/v1/sessions?subject=user%3Aalice&client=a+b/c", 400, "invalid_request"},
-		"limit 0":                  {"admin", "GET", "/v1/sessions?subject=x&limit=0", 400, "invalid_request"},
-		"limit 1001":               {"admin", "GET", "/v1/sessions?subject=x&limit=1001", 400, "invalid_request"},
-		"non-numeric limit":        {"admin", "GET", "/v1/sessions?subject=x&limit=ten", 400, "invalid_request"},
-		"invalid cursor":           {"admin", "GET", "/v1/sessions?subject=x&cursor=abc", 400, "invalid_request"},
-		"no permission":            {"orders", "GET", "/v1/sessions?client=orders", 403, "access_denied"},
-		"other client's sessions":  {"login", "DELETE", "/v1/sessions?client=orders", 403, "access_denied"},
-		"wrong method":             {"admin", "PUT", "/v1/sessions/abc", 405, "invalid_request"},
-		"slash in the sid":         {"admin", "DELETE", "/v1/sessions/abc/def", 404, "not_found"},
+		"list without a filter":       {"admin", "GET", "/v1/sessions", 400, "invalid_request"},
+		"revoke without a filter":     {"admin", "DELETE", "/v1/sessions", 400, "invalid_request"},
+		"empty subject":               {"admin", "DELETE", "/v1/sessions?subject=", 400, "invalid_request"},
+		"empty client":                {"admin", "DELETE", "/v1/sessions?subject=x&client=", 400, "invalid_request"},
+		"duplicate subject":           {"admin", "DELETE", "/v1/sessions?subject=x&subject=y", 400, "invalid_request"},
+		"misspelled parameter":        {"admin", "DELETE", "/v1/sessions?subject=x&clinet=y", 400, "invalid_request"},
+		"revoke with a limit":         {"admin", "DELETE", "/v1/sessions?subject=x&limit=1", 400, "invalid_request"},
+		"revoke by sid with a client": {"admin", "DELETE", "/v1/sessions/abc?client=x", 400, "invalid_request"},
+		"not UTF-8":                   {"admin", "GET", "/v1/sessions?subject=%ff", 400, "invalid_request"},
+		"bad escape":                  {"admin", "GET", "/v1/sessions?subject=%zz", 400, "invalid_request"},
+		"unescaped plus":              {"admin", "DELETE", "/v1/sessions?subject=user:a+b@example.com", 400, "invalid_request"},
+		"unescaped plus in client":    {"admin", "GET", "/v1/sessions?subject=user%3Aalice&client=a+b/c", 400, "invalid_request"},
+		"limit 0":                     {"admin", "GET", "/v1/sessions?subject=x&limit=0", 400, "invalid_request"},
+		"limit 1001":                  {"admin", "GET", "/v1/sessions?subject=x&limit=1001", 400, "invalid_request"},
+		"non-numeric limit":           {"admin", "GET", "/v1/sessions?subject=x&limit=ten", 400, "invalid_request"},
+		"invalid cursor":              {"admin", "GET", "/v1/sessions?subject=x&cursor=abc", 400, "invalid_request"},
+		"no permission":               {"orders", "GET", "/v1/sessions?client=orders", 403, "access_denied"},
+		"other client's sessions":     {"login", "DELETE", "/v1/sessions?client=orders", 403, "access_denied"},
+		"wrong method":                {"admin", "PUT", "/v1/sessions/abc", 405, "invalid_request"},
+		"slash in the sid":            {"admin", "DELETE", "/v1/sessions/abc/def", 404, "not_found"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := s.withT(t)

@@ -18,17 +18,19 @@ import (
 	"signet/testutil/filetest"
 )
 
-// dontWaitForBodies makes s time out on any part of a body that did not arrive with the headers.
+// dontWaitForBodies configures s to time out immediately if any part of a request body does
+// not arrive together with the headers.
 func dontWaitForBodies(s *http.Server) {
 	s.ReadTimeout = time.Nanosecond
 	s.ReadHeaderTimeout = time.Minute // otherwise ReadTimeout limits the headers too
 	s.IdleTimeout = time.Minute       // otherwise ReadTimeout limits idle connections too
 }
 
-// An incomplete request gets a 408 rather than a 503 once ReadTimeout expires, since the caller
-// is at fault.
+// When ReadTimeout expires, an incomplete request receives a 408 rather than a 503, because
+// the caller is at fault.
 //
-// The full form, grant_type=client_credentials, is 29 (0x1d) bytes. For <wait>, see sendRaw.
+// The complete form body would be grant_type=client_credentials, which is 29 (0x1d) bytes
+// long. The <wait> marker makes sendRaw pause until it receives a 100 Continue.
 func TestSlowBody(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -38,14 +40,14 @@ func TestSlowBody(t *testing.T) {
 	form := head("/oauth2/token", formType, "orders")
 	batch := head("/v1/tokens", "application/json", "login")
 	for name, text := range map[string]string{
-		"length, half":          form + "Content-Length: 29\r\n\r\ngrant_type=",
-		"length, nothing":       form + "Content-Length: 29\r\n\r\n",
-		"chunked, half":         form + "Transfer-Encoding: chunked\r\n\r\n1d\r\ngrant_type=",
-		"chunked, unterminated": form + "Transfer-Encoding: chunked\r\n\r\n1d\r\ngrant_type=client_credentials\r\n",
-		"chunked, nothing":      form + "Transfer-Encoding: chunked\r\n\r\n",
-		"after 100 Continue":    form + "Expect: 100-continue\r\nContent-Length: 29\r\n\r\n<wait>grant_type=",
-		"batch, with length":    batch + "Content-Length: 100000\r\n\r\n{",
-		"batch, chunked":        batch + "Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n",
+		"Content-Length, partial body": form + "Content-Length: 29\r\n\r\ngrant_type=",
+		"Content-Length, no body":      form + "Content-Length: 29\r\n\r\n",
+		"chunked, partial body":        form + "Transfer-Encoding: chunked\r\n\r\n1d\r\ngrant_type=",
+		"chunked, unterminated":        form + "Transfer-Encoding: chunked\r\n\r\n1d\r\ngrant_type=client_credentials\r\n",
+		"chunked, no body":             form + "Transfer-Encoding: chunked\r\n\r\n",
+		"after 100 Continue":           form + "Expect: 100-continue\r\nContent-Length: 29\r\n\r\n<wait>grant_type=",
+		"batch, Content-Length":        batch + "Content-Length: 100000\r\n\r\n{",
+		"batch, chunked":               batch + "Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n",
 	} {
 		t.Run(name, func(t *testing.T) {
 			want := rawResponse{status: http.StatusRequestTimeout, continued: strings.Contains(text, "<wait>"), closes: true}
@@ -66,7 +68,7 @@ func TestSlowBodyHTTP2(t *testing.T) {
 	server.Config.Protocols = protocols
 	server.Start()
 	defer server.Close()
-	body, pw := io.Pipe() // never written
+	body, pw := io.Pipe() // nothing is ever written to the pipe
 	defer pw.Close()      //nolint:errcheck // always nil
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL+"/oauth2/token", body)
 	if err != nil {
@@ -95,6 +97,7 @@ func (b timedBody) Read(p []byte) (int, error) {
 	return b.Reader.Read(p)
 }
 
+// A deadlineRecorder is a log handler that saves the deadline of the request's context.
 type deadlineLog struct {
 	slog.Handler
 	deadline *time.Time
@@ -133,9 +136,10 @@ func TestDeadlineStartsAfterBody(t *testing.T) {
 			if w.Code != http.StatusOK {
 				t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 			}
-			// The deadline starts between lastRead and finished.
+			// The timeout must have started between the last read of the body and the
+			// response.
 			if deadline.Before(lastRead.Add(limit)) || deadline.After(finished.Add(limit)) {
-				t.Errorf("got a deadline %v after the read and %v after the response, want %v after some point in between",
+				t.Errorf("deadline is %v after the last read and %v after the response, want a timeout of %v that starts between the two",
 					deadline.Sub(lastRead), deadline.Sub(finished), limit)
 			}
 		})
@@ -179,15 +183,15 @@ type slowBody struct{ io.Reader }
 
 func (b slowBody) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p[:1])
-	time.Sleep(time.Duration(n) * time.Second) // synctest's fake clock
+	time.Sleep(time.Duration(n) * time.Second) // uses synctest's fake clock
 	return n, err
 }
 
-// The logged duration includes the upload time. The latency metric, which measures Signet's own
-// performance, does not.
+// The duration in the access log includes the upload time. The latency metric excludes it,
+// because the metric measures Signet's own performance.
 func TestSlowRequestDuration(t *testing.T) {
 	t.Parallel()
-	// Issue instantly, so that the upload accounts for all elapsed time.
+	// Issue tokens instantly, so that the upload accounts for all of the elapsed time.
 	s := newTestServer(t, func(c *httpapi.Config) { c.Service = instantTokens{c.Service} })
 	synctest.Test(t, func(t *testing.T) {
 		const body = "grant_type=client_credentials"
@@ -224,7 +228,7 @@ func TestClientChangedDuringUpload(t *testing.T) {
 	t.Parallel()
 	long := batchOf(`{"subject":"user:alice"}`, strings.Repeat(" ", 64<<10)+`{"subject":"user:bob"}`)
 	for name, c := range map[string]struct {
-		edited string // the client whose secret is removed
+		edited string // the client whose secret changes during the upload
 		body   string
 		status int
 	}{

@@ -12,7 +12,8 @@ import (
 	"signet/httpapi"
 )
 
-// verifyRequest returns a gateway's authorization request. An empty token omits the header.
+// verifyRequest returns the request that a gateway would send to /v1/verify. If token is
+// empty, the Authorization header is omitted.
 func verifyRequest(method, query, token string) *http.Request {
 	r := request(method, "/v1/verify"+query, "")
 	if token != "" {
@@ -21,23 +22,23 @@ func verifyRequest(method, query, token string) *http.Request {
 	return r
 }
 
-// The token has the audience api and the scope "profile mail". The identity headers must be set
-// only if the request is allowed.
+// The token under test is issued for the test API with the scope "profile mail". The
+// Signet-* identity headers must be set only if the request is allowed.
 func TestVerify(t *testing.T) {
 	t.Parallel()
 	recorder := &schematest.Recorder{}
 	s := newTestServer(t, func(c *httpapi.Config) { c.Emit = recorder.Emit })
 	token, refreshToken := s.login()
-	recorder.Take(t) // discard the login's records
+	recorder.Take(t) // discard the records written during login
 	const audienceQuery = "?audience=https%3A%2F%2Fapi.example.com"
 	const bearer = `Bearer realm="signet"`
 	const invalid = bearer + `, error="invalid_token", error_description="`
 	for name, c := range map[string]struct {
 		request   *http.Request
 		status    int
-		challenge string // prefix of WWW-Authenticate; empty if absent
+		challenge string // prefix of WWW-Authenticate; empty if the header must be absent
 	}{
-		// Gateways reuse the original method.
+		// Gateways use the HTTP method of the request that they are authorizing.
 		"GET":     {request: verifyRequest("GET", audienceQuery, token), status: 204},
 		"HEAD":    {request: verifyRequest("HEAD", audienceQuery, token), status: 204},
 		"POST":    {request: verifyRequest("POST", audienceQuery, token), status: 204},
@@ -62,8 +63,9 @@ func TestVerify(t *testing.T) {
 		"invalid scope":            {request: verifyRequest("GET", audienceQuery+"&scope=%22", token), status: 400},
 		"token in the URL":         {request: verifyRequest("GET", audienceQuery+"&access_token="+token, ""), status: 400},
 
-		// Envoy appends the original path and query. Without &path=, they become part of the
-		// audience, which then does not match.
+		// Envoy appends the original request's path and query to the URL. Unless the URL
+		// ends in &path=, they become part of the audience parameter, which then no longer
+		// matches the token.
 		"Envoy":                      {request: verifyRequest("DELETE", audienceQuery+"&path=/orders/7", token), status: 200},
 		"Envoy, caller adds a scope": {request: verifyRequest("GET", audienceQuery+"&scope=admin&path=/?x&audience=billing&scope=mail", token), status: 403, challenge: bearer},
 		"Envoy without &path=":       {request: verifyRequest("GET", audienceQuery+"/orders/7", token), status: 401, challenge: bearer},
@@ -97,20 +99,20 @@ func TestVerify(t *testing.T) {
 		})
 	}
 	if got := recorder.Take(t); len(got) != 0 {
-		t.Errorf("got records %+v, want none: anyone behind a gateway could flood the records", got)
+		t.Errorf("got records %+v, want none, because any caller of the gateway could otherwise flood the record log", got)
 	}
 	const want204 = 7 // the first seven cases
 	if n := s.metric("signet_http_requests_total", "/v1/verify", "204"); n != want204 {
 		t.Errorf("counted %v responses with status 204, want %d", n, want204)
 	}
 
-	// Without Redis, revocation cannot be checked.
+	// While Redis is unavailable, Signet cannot check whether the token was revoked.
 	s.redis.SetError("LOADING")
 	s.wantError(s.send(verifyRequest("GET", audienceQuery, token)), 503, "temporarily_unavailable")
 }
 
-// Whatever characters the subject has, its header must be a single value that path and form
-// decoders both decode correctly.
+// The Signet-Subject header must be a single value, regardless of the characters in the
+// subject. Both URL path decoding and form decoding must recover the original subject.
 func TestVerifyEscapesHeaders(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -121,7 +123,7 @@ func TestVerifyEscapesHeaders(t *testing.T) {
 		}
 		issued := s.send(s.tokensRequest("login", string(body)))
 		if issued.Code != http.StatusOK && strings.ContainsAny(subject, "\r\n") {
-			continue // such subjects cannot be issued
+			continue // Signet does not issue tokens for such subjects
 		}
 		token, _ := jsonBody(t, issued)["access_token"].(string)
 		header := s.send(verifyRequest("GET", "?audience="+api, token)).Header()
@@ -141,8 +143,8 @@ func TestVerifyEscapesHeaders(t *testing.T) {
 	}
 }
 
-// By default, nginx forwards the original Content-Length without the body. The server must not
-// wait for it.
+// By default, nginx forwards the original Content-Length header but not the body. The
+// server must not wait for a body that will never arrive.
 func TestVerifyDoesNotWaitForBody(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)

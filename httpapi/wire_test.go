@@ -11,15 +11,16 @@ import (
 	"time"
 )
 
-// A rawResponse summarizes the response to sendRaw.
+// A rawResponse summarizes the response to a request sent with sendRaw.
 type rawResponse struct {
 	status    int
 	continued bool // preceded by 100 Continue
 	closes    bool // the server closes the connection
 }
 
-// sendRaw sends text to the public handler over a new TCP connection. Anything after <wait> is
-// sent only after a 100 Continue. changes configure the server before it starts.
+// sendRaw sends text to the public handler over a new TCP connection. If text contains the
+// marker <wait>, the part after it is sent only once the server responds with 100 Continue.
+// The optional functions configure the server before it starts.
 func (s *testServer) sendRaw(text string, changes ...func(*http.Server)) rawResponse {
 	s.t.Helper()
 	server := httptest.NewUnstartedServer(s.public)
@@ -88,7 +89,8 @@ func TestRawRequests(t *testing.T) {
 		"two lengths":              {text: head + length + "Content-Length: 3\r\n\r\n" + form, status: 400, closes: true},
 		"length and empty chunked": {text: head + length + chunked + "\r\n0\r\n\r\n", status: 400}, // the length is ignored
 
-		// The limit is 64 KiB. The oversized bodies are 70,000 (0x11170) bytes.
+		// The body size limit is 64 KiB. The oversized bodies are 70,000 (0x11170) bytes
+		// long.
 		"expect":             {text: head + length + expect + "\r\n<wait>" + form, status: 200, continued: true},
 		"expect, too large":  {text: head + "Content-Length: 70000\r\n" + expect + "\r\n<wait>", status: 413, closes: true},
 		"expect, wrong type": {text: "POST /oauth2/token HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\n" + length + expect + "\r\n<wait>", status: 415, closes: true},
@@ -118,8 +120,8 @@ func TestRawRequests(t *testing.T) {
 	}
 }
 
-// OPTIONS lists a path's methods. CORS is allowed for the public documents only, never for
-// endpoints that take a secret.
+// The response to OPTIONS lists the methods that a path supports. Cross-origin requests are
+// allowed only for the public documents, never for endpoints that accept a secret.
 func TestOptions(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)

@@ -23,8 +23,9 @@ const (
 	ordersSPIFFEID      = "spiffe://example.org/shop/orders"
 )
 
-// setClients replaces the clients with entries, given as flow mappings without their braces
-// and keyed by ID. Each client gets a secret and the audience api.
+// setClients replaces the configured clients. The entries map holds each client's settings,
+// keyed by client ID and written as a YAML flow mapping without the braces. Every client is
+// also given a secret and the test API as its audience.
 func (s *userServer) setClients(entries map[string]string) {
 	s.t.Helper()
 	text := fmt.Sprintf("issuers: [{name: okta, issuer: %q, jwks: {url: %q}}]\nclients:\n", s.okta.url, s.okta.keys.URL)
@@ -106,7 +107,7 @@ func TestRejectedWorkloadIsExplainedOnlyInTheLog(t *testing.T) {
 			before := len(s.log.String())
 			w := s.send(request(http.MethodPost, "/oauth2/token", form))
 			s.wantError(w, http.StatusUnauthorized, "invalid_client")
-			want := fmt.Sprintf("%q", test.want)[1:] // the closing quote ends the error
+			want := fmt.Sprintf("%q", test.want)[1:] // keep the closing quote to match the end of the error
 			if logged := s.log.String()[before:]; !strings.Contains(logged, want) {
 				t.Errorf("%s: got log %s, want an error ending in %s", name, logged, test.want)
 			}
@@ -127,7 +128,7 @@ func TestBasicWithoutPadding(t *testing.T) {
 	t.Parallel()
 	s := newUserServer(t)
 	const grants = "grants: [client_credentials]"
-	s.setClients(map[string]string{"a": grants, "ab": grants, "abc": grants}) // one for each amount of padding
+	s.setClients(map[string]string{"a": grants, "ab": grants, "abc": grants}) // one ID for each base64 padding length
 	for _, id := range []string{"a", "ab", "abc"} {
 		unpadded := base64.RawStdEncoding.EncodeToString([]byte(id + ":" + s.secrets[id]))
 		for encoded, want := range map[string]int{unpadded: 200, unpadded + "===": 401, unpadded[:len(unpadded)-1]: 401} {

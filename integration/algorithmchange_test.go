@@ -20,9 +20,10 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestLongAlgorithmMigration follows the migration in docs/key-rotation.md on two replicas
-// under traffic. Every request must succeed, verifiers that cache the JWKS for as long as
-// allowed must accept every token, and a session must survive.
+// TestLongAlgorithmMigration follows the steps in docs/key-rotation.md for changing the
+// signing algorithm, on two replicas that are serving traffic. Every request must succeed,
+// and an existing session must survive. Verifiers must accept every token, even if they
+// cache the JWKS for the maximum time allowed.
 func TestLongAlgorithmMigration(t *testing.T) {
 	t.Parallel()
 	for _, target := range []struct {
@@ -36,7 +37,7 @@ func TestLongAlgorithmMigration(t *testing.T) {
 			oldRing, newRing := m.ringLines(t, ring)
 			oldKID := m.balanced.KIDs(t)[0]
 
-			// Step 1: verifiers accept both algorithms.
+			// Step 1: configure verifiers to accept both algorithms.
 			var oldTokens, newTokens atomic.Int64
 			tr := &traffic{
 				stack: m.stack, replicas: []*integration.Signet{m.balanced}, otherAlgorithms: []string{string(target.algorithm)},
@@ -50,9 +51,9 @@ func TestLongAlgorithmMigration(t *testing.T) {
 				},
 			}
 			tr.start(t, 2)
-			defer tr.stop() // before the cleanup of restarted replicas
+			defer tr.stop() // must run before the restarted replicas are cleaned up
 
-			// Step 2: add the ring.
+			// Step 2: add the new ring.
 			m.setRings(t, oldRing+newRing)
 			m.vaultInit(t)
 			m.rollingRestart(t)
@@ -63,7 +64,7 @@ func TestLongAlgorithmMigration(t *testing.T) {
 				t.Errorf("the new ring signed %d tokens before any client was moved", n)
 			}
 
-			// Step 4: move one client, and then the default.
+			// Step 4: move one client to the new ring, then make that ring the default.
 			m.moveOtherClient(t, ring, oldKID)
 			m.setRings(t, newRing+oldRing)
 			m.rollingRestart(t)
@@ -79,7 +80,7 @@ func TestLongAlgorithmMigration(t *testing.T) {
 			tr.stop()
 
 			if n, first := tr.failures.report(); n > 0 {
-				t.Errorf("%d failures, starting with:\n%s", n, first)
+				t.Errorf("got %d failures, starting with:\n%s", n, first)
 			}
 			t.Logf("%d ES256 and %d %s tokens: %d verified, %d expired before verification, %d introspected",
 				oldTokens.Load(), newTokens.Load(), target.algorithm, tr.verified.Load(), tr.late.Load(), tr.introspected.Load())
@@ -100,7 +101,7 @@ func TestLongAlgorithmMigration(t *testing.T) {
 	}
 }
 
-// migrationTimes shortens the manual's waits to seconds.
+// migrationTimes shortens the waiting periods in the documented procedure to a few seconds.
 var migrationTimes = integration.KeyTimes{
 	PublishDelay: 5200 * time.Millisecond, MaxTTL: 3 * time.Second, RotationPeriod: 24 * time.Hour, RetireMargin: 6 * time.Second,
 	RefreshInterval: 200 * time.Millisecond, JWKSMaxAge: 2 * time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
@@ -110,10 +111,12 @@ var migrationTimes = integration.KeyTimes{
 // An algorithmMigration is a deployment of two replicas behind a round-robin load balancer.
 type algorithmMigration struct {
 	stack        *integration.Stack
-	balanced     *integration.Signet // the load balancer
+	balanced     *integration.Signet // sends requests through the load balancer
 	refreshToken string              // from a session created before the migration
 
-	inService [2]sync.RWMutex // read-locked by each request to a replica, locked during its restart
+	// inService has one lock per replica. Each request to a replica holds the read lock,
+	// and a restart holds the write lock.
+	inService [2]sync.RWMutex
 	next      atomic.Int64
 }
 
@@ -145,8 +148,9 @@ func newAlgorithmMigration(t *testing.T) *algorithmMigration {
 
 var ringsSection = regexp.MustCompile(`(?m)^rings:\n((?:  - .*\n)+)`)
 
-// ringLines returns the configured ES256 ring, and the manual's entry for ring with the same
-// timing.
+// ringLines returns two lines for the rings section of the configuration. The first is the
+// existing ES256 ring. The second is the named ring as it appears in docs/key-rotation.md,
+// with the timing settings of the existing ring.
 func (m *algorithmMigration) ringLines(t *testing.T, ring string) (oldRing, newRing string) {
 	t.Helper()
 	manual := filetest.Read(t, filepath.Join(integration.Root(), "docs", "key-rotation.md"))
@@ -166,8 +170,9 @@ func (m *algorithmMigration) setRings(t *testing.T, lines string) {
 	}
 }
 
-// moveOtherClient switches the session's client to ring and waits until both replicas use it.
-// Meanwhile that client's requests may get a 503, as after any change to its entry.
+// moveOtherClient switches the stack's Other client, which owns the session, to the given
+// ring and waits until both replicas have applied the change. In the meantime, the client's
+// requests may receive a 503, as they may after any change to its entry in clients.yaml.
 func (m *algorithmMigration) moveOtherClient(t *testing.T, ring, oldKID string) {
 	t.Helper()
 	file := filepath.Join(filepath.Dir(m.stack.Config(0)), "clients.yaml")
@@ -205,7 +210,7 @@ func (m *algorithmMigration) rollingRestart(t *testing.T) {
 	}
 }
 
-// refresh continues the session and returns its new access token.
+// refresh refreshes the session and returns the new access token.
 func (m *algorithmMigration) refresh(t *testing.T) string {
 	t.Helper()
 	resp := m.balanced.Refresh(t, m.stack.Other, m.refreshToken).Want(t, http.StatusOK)

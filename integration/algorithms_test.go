@@ -26,12 +26,12 @@ import (
 
 var asymmetricAlgorithms = []string{"ES256", "ES384", "ES512", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "EdDSA"}
 
-// ringOf returns the name of the ring that uses algorithm.
+// ringOf returns the name of the ring that uses the given algorithm.
 func ringOf(algorithm string) string { return "ring-" + strings.ToLower(algorithm) }
 
 // TestAlgorithms checks that four independent verifiers accept a token signed with each
-// algorithm, using only the JWKS key that matches its kid. An HS256 key is secret, so it
-// must stay out of the JWKS and its tokens are checked by introspection.
+// algorithm, using only the JWKS key that matches the token's kid. An HS256 key is secret,
+// so it must not appear in the JWKS, and HS256 tokens are checked by introspection instead.
 func TestAlgorithms(t *testing.T) {
 	t.Parallel()
 	var rings []integration.Ring
@@ -54,7 +54,7 @@ func TestAlgorithms(t *testing.T) {
 			token := s.IssueWithRing(t, stack.Demo, "user:alice", ringOf(algorithm))
 			key := keyOf(t, set, token)
 			if key.Algorithm != algorithm || key.Use != "sig" {
-				t.Errorf("JWK alg %q use %q, want %q sig", key.Algorithm, key.Use, algorithm)
+				t.Errorf("JWK has alg %q and use %q, want %q and \"sig\"", key.Algorithm, key.Use, algorithm)
 			}
 			t.Run("go-oidc", func(t *testing.T) { verifyGoOIDC(t, s, token, algorithm) })
 			t.Run("golang-jwt", func(t *testing.T) { verifyGolangJWT(t, token, algorithm, key) })
@@ -79,8 +79,9 @@ func TestAlgorithms(t *testing.T) {
 			t.Error("introspection accepted an HS256 token with a tampered MAC")
 		}
 
-		// Export the key to check the MAC with another library. Skip an external Vault,
-		// which is shared, because making a key exportable is irreversible.
+		// Export the key to check the MAC with another library. Skip this step on an
+		// external Vault, because that server is shared and making a key exportable is
+		// irreversible.
 		if integration.CurrentBackend(t) == integration.External {
 			return
 		}
@@ -94,8 +95,8 @@ func TestAlgorithms(t *testing.T) {
 	})
 }
 
-// flip changes every character of a base64url string. The result still decodes, because
-// both A and E are valid final characters of a MAC.
+// flip changes every character of a base64url string to A or E. The result can still be
+// decoded, because both are valid as the final character of an encoded MAC.
 func flip(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r == 'A' {
@@ -146,7 +147,8 @@ func kidOf(t *testing.T, token string) string {
 	return kid
 }
 
-// keyOf returns the JWKS key with the token's kid. Trying other keys would mask a wrong kid.
+// keyOf returns the JWKS key that has the token's kid. Trying the other keys as well would
+// hide an incorrect kid.
 func keyOf(t *testing.T, set jose.JSONWebKeySet, token string) jose.JSONWebKey {
 	t.Helper()
 	keys := set.Key(kidOf(t, token))
@@ -170,9 +172,9 @@ func verifyGoOIDC(t *testing.T, s *integration.Signet, token, algorithm string) 
 	}
 }
 
-// verifyGolangJWT verifies a token with golang-jwt on a clock that is one second slow. The
-// library allows no leeway, so this passes only if Signet backdates nbf by clock_skew,
-// which is one second in a Stack.
+// verifyGolangJWT verifies a token with golang-jwt, using a clock that is one second
+// behind. The library allows no leeway, so verification succeeds only if Signet backdates
+// nbf by clock_skew, which the test harness sets to one second.
 func verifyGolangJWT(t *testing.T, token, algorithm string, key jose.JSONWebKey) {
 	t.Helper()
 	clock := jwt.WithTimeFunc(func() time.Time { return time.Now().Add(-time.Second) })
@@ -182,19 +184,20 @@ func verifyGolangJWT(t *testing.T, token, algorithm string, key jose.JSONWebKey)
 	}
 }
 
-// pythonVerifier verifies a token with PyJWT on a slow clock, like verifyGolangJWT. It
-// disables the iat check because PyJWT rejects a future iat and Signet does not backdate
-// iat. The leeway that docs/verifying.md recommends would mask an nbf that is not backdated.
+// pythonVerifier is a script that verifies a token with PyJWT. Like verifyGolangJWT, it
+// uses a clock that is one second behind. It disables the iat check, because PyJWT rejects
+// an iat in the future and Signet does not backdate iat. It cannot use the leeway that
+// docs/verifying.md recommends instead, because that would hide a failure to backdate nbf.
 const pythonVerifier = `
 import datetime, json, sys, jwt
-class Behind(datetime.datetime):
+class SkewedDatetime(datetime.datetime):
     @classmethod
     def now(cls, tz=None): return super().now(tz) - datetime.timedelta(seconds=1)
-jwt.api_jwt.datetime = Behind
-given = json.load(sys.stdin)
-kid = jwt.get_unverified_header(given["token"])["kid"]
-key = [k for k in given["jwks"]["keys"] if k["kid"] == kid][0]
-claims = jwt.decode(given["token"], jwt.PyJWK.from_dict(key).key, algorithms=[given["alg"]], audience="https://api.example.com", options={"verify_iat": False})
+jwt.api_jwt.datetime = SkewedDatetime
+params = json.load(sys.stdin)
+kid = jwt.get_unverified_header(params["token"])["kid"]
+key = [k for k in params["jwks"]["keys"] if k["kid"] == kid][0]
+claims = jwt.decode(params["token"], jwt.PyJWK.from_dict(key).key, algorithms=[params["alg"]], audience="https://api.example.com", options={"verify_iat": False})
 assert claims["sub"] == "user:alice", claims
 `
 

@@ -19,7 +19,7 @@ type Backend string
 const (
 	External Backend = "external" // addresses from the environment
 	Docker   Backend = "docker"   // containers started by testcontainers-go
-	Process  Backend = "process"  // the devstack's Vault, redis-server or miniredis
+	Process  Backend = "process"  // bin/devstack for Vault; redis-server or miniredis for Redis
 )
 
 // Need and NeedProgram skip the test if a prerequisite, such as openssl, is missing.
@@ -42,7 +42,7 @@ func CurrentBackend(t testing.TB) Backend {
 	case string(Docker), string(Process):
 		return Backend(forced)
 	default:
-		t.Fatalf("SIGNET_TEST_BACKEND=%q: use docker or process", forced)
+		t.Fatalf("invalid SIGNET_TEST_BACKEND %q: must be docker or process", forced)
 	}
 	if os.Getenv("SIGNET_TEST_VAULT_ADDR") != "" {
 		return External
@@ -53,12 +53,13 @@ func CurrentBackend(t testing.TB) Backend {
 	return Process
 }
 
-// OnlyOn skips the test unless one of the wanted backends is in use. It skips in strict
-// mode too, because .ci/run makes one strict run with containers and one with processes.
+// OnlyOn skips the test unless one of the given backends is in use. It skips the test even
+// in strict mode, because .ci/run runs the tests in strict mode twice: once with containers
+// and once with processes.
 func OnlyOn(t testing.TB, wanted ...Backend) {
 	t.Helper()
 	if current := CurrentBackend(t); !slices.Contains(wanted, current) {
-		t.Skipf("requires one of the backends %v, running on %s", wanted, current)
+		t.Skipf("test requires one of the backends %v, but the current backend is %s", wanted, current)
 	}
 }
 

@@ -11,14 +11,15 @@ import (
 	"signet/testutil/filetest"
 )
 
-// A Balancer is a running HAProxy configured from deploy/haproxy.
+// A Balancer is a running HAProxy that uses the configuration in deploy/haproxy.
 type Balancer struct {
 	*Child
 
 	URL string
 }
 
-// exampleServer matches server lines that still have their example address.
+// exampleServer matches the server lines in haproxy.cfg that still contain an example.com
+// address.
 var exampleServer = regexp.MustCompile(`(?m)^ *server .*example\.com.*\n`)
 
 // StartBalancer starts HAProxy in front of the replicas. All requests go to the first
@@ -35,15 +36,16 @@ func StartBalancer(t testing.TB, replicas ...*Signet) *Balancer {
 		server := strings.TrimPrefix(s.URL, "http://") + " check port " + opsPort
 		config = strings.ReplaceAll(config, example, server)
 	}
-	// HAProxy does not start if a server name fails to resolve.
+	// Remove the unused example servers, because HAProxy does not start if a server name
+	// fails to resolve.
 	config = exampleServer.ReplaceAllString(config, "")
 	child := StartChild(t, "haproxy", haproxy, "-f", filetest.New(t, "haproxy.cfg", config))
 	return &Balancer{Child: child, URL: "http://" + address}
 }
 
-// Pause suspends the replica with SIGSTOP, like a paused container. Its connections stay
-// open but unresponsive until resume is called or the test ends. It requires the Process
-// backend.
+// Pause suspends the replica with SIGSTOP to simulate a paused container. The replica's
+// connections stay open but unresponsive until resume is called or the test ends. Pause
+// requires the Process backend.
 func (s *Signet) Pause(t testing.TB) (resume func()) {
 	t.Helper()
 	process := s.process.cmd.Process

@@ -14,7 +14,7 @@ func TestRunGitWithoutHistory(t *testing.T) {
 	if out, err := exec.CommandContext(t.Context(), "git", "init", "-q", clone).CombinedOutput(); err != nil {
 		t.Fatalf("git init: %v\n%s", err, out)
 	}
-	for name, dir := range map[string]string{"a clone without the commit": clone, "an unpacked archive": t.TempDir()} {
+	for name, dir := range map[string]string{"clone without the commit": clone, "source archive": t.TempDir()} {
 		t.Run(name, func(t *testing.T) {
 			_, err := runGit(dir, "show", commit)
 			if err == nil {

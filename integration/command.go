@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// A Command runs one-shot signet commands. The zero value runs the binary built from
-// this tree without a Vault token.
+// A Command runs one-shot signet commands. The zero value runs the binary built from this
+// source tree and does not pass it a Vault token.
 type Command struct {
 	VaultToken string
 	Env        []string // additional environment variables
@@ -18,9 +18,10 @@ type Command struct {
 	Program    string // path of an alternative signet binary
 }
 
-// Run runs a command to completion. The command uses the Vault address in its
-// configuration unless Env sets VAULT_ADDR, and never sees the developer's Vault token.
-// Run fails the test if the command prints its token or reports a data race.
+// Run runs a command to completion. The command uses the Vault address from its
+// configuration file unless c.Env sets VAULT_ADDR. It never inherits the developer's own
+// Vault token. Run fails the test if the command prints c.VaultToken or reports a data
+// race.
 func (c Command) Run(t testing.TB, args ...string) Result {
 	t.Helper()
 	program := c.Program
@@ -43,7 +44,9 @@ func (c Command) Run(t testing.TB, args ...string) Result {
 		Stdout: stdout.String(), Stderr: stderr.String(), Code: cmd.ProcessState.ExitCode(),
 		command: "signet " + strings.Join(args, " "),
 	}
-	secret := len(c.VaultToken) > len(rootToken) // the test root token is an ordinary word
+	// Do not look for the test root token, which is an ordinary word that may appear in any
+	// output.
+	secret := len(c.VaultToken) > len(rootToken)
 	if secret && strings.Contains(r.Output(), c.VaultToken) {
 		t.Errorf("%s printed the Vault token", r.command)
 	}
@@ -64,8 +67,8 @@ type Result struct {
 // Output returns stdout followed by stderr.
 func (r Result) Output() string { return r.Stdout + r.Stderr }
 
-// Want fails the test unless the command exited with code and printed every one of
-// texts. It returns r.
+// Want fails the test unless the command exited with the given code and its output contains
+// each of the given strings. It returns r.
 func (r Result) Want(t testing.TB, code int, texts ...string) Result {
 	t.Helper()
 	if r.Code != code {

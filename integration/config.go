@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// KeyTimes holds a Stack's key timing settings. Fields are named after their keys in
-// signet.yaml. See docs/configuration.md#guards for the minimums.
+// KeyTimes holds the timing settings for a Stack's signing keys. The fields are named after
+// the corresponding settings in signet.yaml. See docs/configuration.md#guards for the
+// minimum values.
 type KeyTimes struct {
 	// Per-ring settings.
 	PublishDelay, MaxTTL, RotationPeriod, RetireMargin time.Duration
@@ -22,8 +23,8 @@ type KeyTimes struct {
 	TTL time.Duration
 }
 
-// Defaults for Options.Times. They are as short as the guards allow, so that a test can
-// wait for a rotated key to start signing.
+// These are defaults for Options.Times. They are as short as Signet's configuration checks
+// allow, so that a test can afford to wait until a newly rotated key starts signing.
 const (
 	RefreshInterval = 200 * time.Millisecond
 	PublishDelay    = 5 * time.Second
@@ -50,8 +51,8 @@ func (k *KeyTimes) sections(revokedKIDs []string) string {
 	return keys
 }
 
-// writeConfig writes a replica's configuration to the file name, such as signet-0.yaml,
-// and returns its path.
+// writeConfig writes a replica's configuration to a file with the given name, such as
+// signet-0.yaml, and returns the file's path.
 func (s *Stack) writeConfig(t testing.TB, name, publicAddr, opsAddr string) string {
 	t.Helper()
 	var b strings.Builder
@@ -59,7 +60,7 @@ func (s *Stack) writeConfig(t testing.TB, name, publicAddr, opsAddr string) stri
 		b.WriteString("name: " + s.options.Name + "\n")
 	}
 	b.WriteString("issuer: " + s.issuer + "\n")
-	// drain: 0s makes the replica exit on SIGTERM without waiting for a load balancer.
+	// With "drain: 0s", the replica exits on SIGTERM without waiting for a load balancer.
 	b.WriteString("listen: {address: \"" + publicAddr + "\", drain: 0s}\nops: {address: \"" + opsAddr + "\"}\n")
 	b.WriteString("vault:\n  address: http://" + s.VaultLink.Addr + "\n  insecure: true\n")
 	b.WriteString("  auth: {method: approle, role_id: {file: credentials/role_id}, secret_id: {file: credentials/secret_id}}\n")
@@ -98,9 +99,10 @@ func (s *Stack) redisSection() string {
 	if servers == nil {
 		servers = &RedisServers{Addresses: []string{s.RedisLink.Addr}}
 	}
-	// On a busy machine Redis can exceed the default timeout, which replicas would treat
-	// as an outage, so raise it. Failover tests (RedisServers) measure the default, and
-	// older releases (Options.Binary, SIGNET_BIN) reject the timeout key.
+	// Raise the timeout, because on a busy machine Redis can take longer than the default
+	// and replicas would treat that as an outage. There are two exceptions: failover tests
+	// (Options.RedisServers) measure behavior under the default timeout, and older releases
+	// (Options.Binary or SIGNET_BIN) reject the timeout setting.
 	timeout := ""
 	if s.options.RedisServers == nil && s.options.Binary == "" && os.Getenv("SIGNET_BIN") == "" {
 		timeout = ", timeout: 1s"
@@ -109,7 +111,8 @@ func (s *Stack) redisSection() string {
 		strings.Join(servers.Addresses, `", "`), servers.MasterName, servers.Cluster, timeout)
 }
 
-// writeClients writes clients.yaml with Demo, Other and Options.Clients.
+// writeClients writes a clients.yaml that defines the Demo and Other clients, followed by
+// those in Options.Clients.
 func (s *Stack) writeClients(t testing.TB) {
 	t.Helper()
 	const policy = `

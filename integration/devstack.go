@@ -10,17 +10,19 @@ import (
 	"signet/testutil/redistest"
 )
 
-// A Devstack is a running development stack (Signet, Vault and Redis), as started by
-// make run.
+// A Devstack is a running development stack (Signet, Vault and Redis), as started by `make
+// run`.
 type Devstack struct {
-	Dir     string // contains the env file, which sets addresses and credentials as shell variables
+	Dir     string // directory of the env file, a shell script that sets addresses and credentials
 	process *Child
 }
 
-// StartDevstack starts the devstack on free ports and waits for its usage banner.
+// StartDevstack starts the devstack on free ports and waits for it to print its usage
+// banner.
 //
-// With arguments, such as --data DIR, it runs bin/devstack, which embeds Vault. Otherwise
-// it runs bin/run, which needs vault in PATH or a Vault image in Docker.
+// If any arguments are given, such as --data DIR, it runs bin/devstack, which embeds Vault.
+// Otherwise it runs bin/run, which requires either a vault binary in PATH or a Vault image
+// in Docker.
 func StartDevstack(t testing.TB, args ...string) *Devstack {
 	t.Helper()
 	var program string
@@ -30,8 +32,8 @@ func StartDevstack(t testing.TB, args ...string) *Devstack {
 		args = append([]string{"run"}, args...)
 	} else {
 		if CurrentBackend(t) == Process {
-			// The machine may have neither Docker nor Vault. bin/devstack accepts "server -dev"
-			// as Vault does, so put it in PATH under the name vault.
+			// The machine may have neither Docker nor Vault. Since bin/devstack accepts
+			// "server -dev" just as Vault does, add it to PATH under the name "vault".
 			dir := t.TempDir()
 			if err := os.Symlink(devstackBinary(t), filepath.Join(dir, "vault")); err != nil {
 				t.Fatal(err)
@@ -58,5 +60,5 @@ func StartDevstack(t testing.TB, args ...string) *Devstack {
 // Output returns what the devstack has printed so far.
 func (d *Devstack) Output() string { return d.process.Log() }
 
-// Stop sends the devstack SIGTERM, which it handles like Ctrl-C.
+// Stop sends SIGTERM to the devstack, which handles it like Ctrl-C.
 func (d *Devstack) Stop(t testing.TB) { t.Helper(); d.process.Stop(t) }

@@ -1,6 +1,6 @@
-// Package integration is a harness for tests against real Vault and Redis servers and the
-// signet binary, which runs with only the Vault permissions that signet vault init
-// grants. Other packages use it like this:
+// Package integration is a harness for testing the signet binary against real Vault and
+// Redis servers. The binary runs with only the Vault permissions that `signet vault init`
+// grants. Other packages use the harness like this:
 //
 //	func TestToken(t *testing.T) {
 //		stack := integration.New(t, nil)
@@ -16,13 +16,14 @@
 //
 // # Tests
 //
-// A test belongs here only if it needs real servers; everything else is tested faster
+// A test belongs here only if it needs real servers. Everything else is faster to test
 // with fakes. This directory covers:
 //
 //   - the manual's examples for obtaining and verifying tokens: getting_test.go,
 //     verifying_test.go, gateway_test.go, workloads_test.go, openapi_test.go,
 //     readme_test.go, algorithms_test.go
-//   - migration from another issuer and back with no rejected token: migration_test.go
+//   - migration from another issuer and back without any token being rejected:
+//     migration_test.go
 //   - replica consistency and behavior during failures: replicas_test.go, outage_test.go,
 //     incidents_test.go, clock_test.go, list_test.go
 //   - client usage reporting and broken client files: clients_test.go
@@ -41,10 +42,11 @@
 //
 // The harness uses SIGNET_TEST_VAULT_ADDR (with SIGNET_TEST_VAULT_TOKEN) and
 // SIGNET_TEST_REDIS_ADDR if they are set. Otherwise it starts containers if Docker has the
-// images, and falls back to local processes: bin/devstack for Vault, and redis-server or
-// miniredis. Set SIGNET_TEST_BACKEND to docker or process to force a backend.
+// images. As a last resort it runs the servers locally, using bin/devstack for Vault and
+// redis-server or miniredis for Redis. Set SIGNET_TEST_BACKEND to "docker" or "process"
+// to force a backend.
 //
-// SIGNET_TEST_STRICT=1 fails tests that would otherwise be skipped or run without real
-// servers. go test -short skips every test that needs a server. SIGNET_BIN and
-// SIGNET_DEVSTACK_BIN select prebuilt binaries.
+// With SIGNET_TEST_STRICT=1, a test fails if it would otherwise be skipped or run without
+// real servers. Running `go test -short` skips every test that needs a server. Set
+// SIGNET_BIN and SIGNET_DEVSTACK_BIN to use prebuilt binaries.
 package integration

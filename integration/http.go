@@ -14,9 +14,9 @@ import (
 	"signet/httpapi/openapitest"
 )
 
-// httpClient does not follow redirects and pools enough connections for highly concurrent
-// tests. Signet closes a connection that sends no request within five seconds, and a POST
-// that races with the close fails, so this client drops idle connections sooner.
+// httpClient does not follow redirects, and it pools enough connections for highly
+// concurrent tests. It drops idle connections quickly because Signet closes a connection if
+// no request arrives within five seconds, and a POST that races with that close would fail.
 var httpClient = &http.Client{
 	Timeout:       15 * time.Second,
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -41,7 +41,8 @@ func (s *Signet) Post(t testing.TB, path string, client Client, form url.Values)
 	return resp
 }
 
-// TryPost is like Post but returns the error, for goroutines that must not call t.Fatal.
+// TryPost is like Post but returns any error instead of failing the test. It is for
+// goroutines that must not call t.Fatal.
 func (s *Signet) TryPost(path string, client Client, form url.Values) (Response, error) {
 	req, err := http.NewRequest(http.MethodPost, s.URL+path, strings.NewReader(form.Encode())) //nolint:noctx // the client has a timeout
 	if err != nil {
@@ -63,11 +64,11 @@ func (s *Signet) PostJSON(t testing.TB, path string, client Client, body any) Re
 	return resp
 }
 
-// TryPostJSON is like PostJSON but returns the error.
+// TryPostJSON is like PostJSON but returns any error instead of failing the test.
 func (s *Signet) TryPostJSON(path string, client Client, body any) (Response, error) {
 	raw, err := json.Marshal(body)
 	if err != nil {
-		return Response{}, fmt.Errorf("encoding: %w", err)
+		return Response{}, fmt.Errorf("encoding request body: %w", err)
 	}
 	req, err := http.NewRequest(http.MethodPost, s.URL+path, bytes.NewReader(raw)) //nolint:noctx // the client has a timeout
 	if err != nil {
@@ -112,8 +113,8 @@ func (s *Signet) tryGet(fullURL string) (Response, error) {
 	return s.Send(req)
 }
 
-// Send sends a request and validates the exchange against docs/openapi.yaml. With
-// Options.RetryOn503 it retries up to nine times.
+// Send sends a request and validates the request and response against docs/openapi.yaml. If
+// Options.RetryOn503 is set, it retries up to nine times after a 503.
 func (s *Signet) Send(req *http.Request) (Response, error) {
 	resp, err := s.sendOnce(req)
 	if !s.retryOn503 {
@@ -148,8 +149,8 @@ func rewindBody(req *http.Request) error {
 	return nil
 }
 
-// sendOnce sends a request, validates the exchange, and records any tokens in the
-// response for Stack.checkLogs.
+// sendOnce sends a request and validates the request and response. It also records any
+// tokens in the response, so that [Stack.checkLogs] can verify that they were not logged.
 func (s *Signet) sendOnce(req *http.Request) (Response, error) {
 	httpResp, err := httpClient.Do(req)
 	if err != nil {
@@ -158,7 +159,7 @@ func (s *Signet) sendOnce(req *http.Request) (Response, error) {
 	defer func() { _ = httpResp.Body.Close() }()
 	body, err := io.ReadAll(httpResp.Body)
 	if err != nil {
-		return Response{}, fmt.Errorf("%s %s: reading: %w", req.Method, req.URL.Path, err)
+		return Response{}, fmt.Errorf("%s %s: reading the response: %w", req.Method, req.URL.Path, err)
 	}
 	s.watcher.Check(openapitest.Exchange{
 		Request: req, Ops: "http://"+req.URL.Host == s.OpsURL, Status: httpResp.StatusCode, Header: httpResp.Header, Body: body,
@@ -211,7 +212,7 @@ func (r Response) String(t testing.TB, name string) string {
 	t.Helper()
 	value, ok := r.JSON[name].(string)
 	if !ok {
-		t.Fatalf("no string %q in %s", name, r.Body)
+		t.Fatalf("response has no string member %q: %s", name, r.Body)
 	}
 	return value
 }
@@ -263,7 +264,7 @@ func (s *Signet) KIDs(t testing.TB) []string {
 	return kids
 }
 
-// TryKIDs is like KIDs but returns the error.
+// TryKIDs is like KIDs but returns any error instead of failing the test.
 func (s *Signet) TryKIDs() ([]string, error) {
 	r, err := s.tryGet(s.URL + "/.well-known/jwks.json")
 	if err != nil {

@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// checkFieldTypes fails the test if a log field appears with more than one JSON type.
-// Elasticsearch fixes a field's type on first use and rejects lines that disagree.
+// checkFieldTypes fails the test if a log field appears with more than one JSON type. This
+// matters because Elasticsearch sets a field's type when it first sees the field, and
+// rejects later lines that use a different type.
 func checkFieldTypes(t testing.TB, log string) {
 	t.Helper()
 	types := map[string]string{} // by field name

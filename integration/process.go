@@ -27,11 +27,11 @@ func StartChild(t testing.TB, name, path string, args ...string) *Child {
 	t.Helper()
 	realtest.Use(t, name)
 	c := start(t, name, os.Environ(), path, args...)
-	t.Cleanup(c.Kill) // runs before start's cleanup
+	t.Cleanup(c.Kill) // runs before the cleanup that startProcess registered
 	return c
 }
 
-// start is like StartChild but stops the program with SIGTERM.
+// startProcess is like StartChild but stops the program with SIGTERM instead of killing it.
 func start(t testing.TB, name string, env []string, path string, args ...string) *Child {
 	t.Helper()
 	c := &Child{log: &logtest.Buffer{}, done: make(chan struct{})}
@@ -92,8 +92,9 @@ func (c *Child) Exited() bool {
 	}
 }
 
-// writeLogFile saves a program's output under bin/logs, where it cannot bury the test's
-// own messages. It returns the path, or the error text on failure.
+// writeLogFile saves a program's output under bin/logs, so that it does not drown out the
+// test's own messages. It returns the path of the file or, on failure, the text of the
+// error.
 func writeLogFile(t testing.TB, name, log string) string {
 	t.Helper()
 	dir := filepath.Join(Root(), "bin", "logs", strings.ReplaceAll(t.Name(), "/", "_"))
@@ -119,8 +120,8 @@ func tail(text string, n int) string {
 	return "... " + strings.TrimSpace(text[len(text)-n:])
 }
 
-// Eventually polls condition and fails the test if it does not hold in time. what
-// describes the condition in the failure message.
+// Eventually polls condition and fails the test if it does not become true within timeout.
+// The description identifies the condition in the failure message.
 func Eventually(t testing.TB, timeout time.Duration, what string, condition func() bool) {
 	t.Helper()
 	polltest.Until(t, timeout, what, condition)

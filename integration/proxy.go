@@ -10,8 +10,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// A Proxy forwards TCP connections until it is cut. It simulates a Vault or Redis outage
-// on any backend without touching the server.
+// A Proxy forwards TCP connections to a server. Calling [Proxy.Cut] simulates an outage of
+// Vault or Redis without touching the server itself, so it works with any [Backend].
 type Proxy struct {
 	Addr string // 127.0.0.1:PORT
 
@@ -19,7 +19,7 @@ type Proxy struct {
 	listener net.Listener
 
 	mu    sync.Mutex
-	down  bool                  // between Cut and Restore
+	down  bool                  // true between Cut and Restore
 	conns map[net.Conn]struct{} // open connections on both sides
 }
 
@@ -72,7 +72,7 @@ func (p *Proxy) accept(wg *sync.WaitGroup) {
 	}
 }
 
-// forward relays between client and the server until both connections are closed.
+// forward relays data between client and the server until both connections are closed.
 func (p *Proxy) forward(client net.Conn) {
 	defer p.remove(client)
 	if !p.add(client) {
@@ -99,7 +99,8 @@ func pipe(dst, src net.Conn) {
 	_ = src.Close()
 }
 
-// add tracks conn for Cut. It returns false if the proxy is already cut.
+// add tracks conn so that Cut can close it. It returns false if the proxy is currently
+// down.
 func (p *Proxy) add(conn net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -4,8 +4,9 @@ package integration
 
 import "os"
 
-// raceEnabled reports whether this test binary was built with the race detector. Strict and
-// soak runs then build Signet with it too, because that is where the tested code runs.
+// raceEnabled reports whether this test binary was built with the race detector. If so,
+// strict and soak runs also build the signet binary with the race detector, because the
+// code under test runs in that binary.
 const raceEnabled = true
 
 // init disables the race detector's one-second sleep at exit, because some tests start a

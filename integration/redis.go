@@ -21,7 +21,8 @@ type Redis struct {
 	Client *redis.Client
 }
 
-// State returns the replicas' shared state other than sessions, such as revoked keys.
+// State provides access to the state that replicas share through Redis, such as revoked
+// keys. It does not cover sessions.
 func (r *Redis) State() *redisstate.State {
 	return redisstate.New(redisstate.StateConfig{Redis: r.Client})
 }
@@ -35,7 +36,7 @@ func NewRedis(t testing.TB) *Redis {
 	case External:
 		r.Addr = os.Getenv("SIGNET_TEST_REDIS_ADDR")
 		if r.Addr == "" {
-			t.Fatal("SIGNET_TEST_VAULT_ADDR is set: set SIGNET_TEST_REDIS_ADDR too")
+			t.Fatal("SIGNET_TEST_REDIS_ADDR must be set when SIGNET_TEST_VAULT_ADDR is set")
 		}
 	case Docker:
 		r.Addr = redisContainer(t)
@@ -48,7 +49,8 @@ func NewRedis(t testing.TB) *Redis {
 	return r
 }
 
-// redisProcess starts redis-server if installed, or else the miniredis in bin/devstack.
+// startRedisProcess starts redis-server if it is installed. Otherwise it starts the
+// miniredis server that is built into bin/devstack.
 func redisProcess(t testing.TB) (addr string) {
 	t.Helper()
 	port := redistest.FreePort(t)

@@ -16,12 +16,12 @@ import (
 
 // Signet is a running replica and a client for its HTTP API.
 type Signet struct {
-	URL, OpsURL string // public listener; health and metrics listener
+	URL, OpsURL string // base URLs of the public listener and the ops (health and metrics) listener
 
 	process    *Child
 	earlierLog string // output before the last Restart
-	config     string // configuration file path
-	records    string // issuance records path
+	config     string // path of the configuration file
+	records    string // path of the issuance records file
 
 	issued     tokenList
 	watcher    *openapitest.Watcher // validates exchanges against docs/openapi.yaml
@@ -33,8 +33,8 @@ func (s *Stack) StartSignet(t testing.TB) *Signet {
 	t.Helper()
 	publicAddr, opsAddr := FreeAddr(t), FreeAddr(t)
 	if len(s.signets) == 0 {
-		// Discovery clients require the issuer to match the metadata URL (RFC 8414
-		// section 3.3).
+		// Clients that use discovery require the issuer to match the URL from which they
+		// fetched the metadata (RFC 8414 section 3.3).
 		s.issuer = "http://" + publicAddr
 	}
 	config := s.writeConfig(t, "signet-"+strconv.Itoa(len(s.signets))+".yaml", publicAddr, opsAddr)
@@ -54,8 +54,9 @@ func (s *Stack) startServe(t testing.TB, config string) *Child {
 	return start(t, "signet", os.Environ(), s.Binary, "serve", "--config", config, "--log-level", logLevel)
 }
 
-// Restart stops a replica, starts it again with s.Binary, which may be another version, and
-// waits until it can sign. The replica keeps its addresses, configuration and records.
+// Restart stops a replica, starts it again and waits until it can sign. The new process
+// runs s.Binary, which may be a different version. The replica keeps its addresses,
+// configuration and issuance records.
 func (s *Stack) Restart(t testing.TB, signet *Signet) {
 	t.Helper()
 	signet.Stop(t)
@@ -74,7 +75,7 @@ func (s *Signet) WaitReady(t testing.TB) {
 // WaitServing waits until the replica is serving, even if it cannot sign yet.
 func (s *Signet) WaitServing(t testing.TB) { t.Helper(); s.waitProbe(t, "/readyz") }
 
-// waitProbe waits until a health check returns 200.
+// waitForProbe waits until the health check at path returns 200.
 func (s *Signet) waitProbe(t testing.TB, path string) {
 	t.Helper()
 	Eventually(t, 30*time.Second, path+" returns 200", func() bool {
@@ -85,7 +86,8 @@ func (s *Signet) waitProbe(t testing.TB, path string) {
 	})
 }
 
-// Probe returns the status of a GET on the ops listener, or 0 if the request fails.
+// Probe sends a GET request to the ops listener and returns the status code, or 0 if the
+// request fails.
 func (s *Signet) Probe(path string) int {
 	resp, err := s.tryGet(s.OpsURL + path)
 	if err != nil {
@@ -94,7 +96,7 @@ func (s *Signet) Probe(path string) int {
 	return resp.Status
 }
 
-// Ops returns the body of a GET on the ops listener.
+// Ops sends a GET request to the ops listener and returns the response body.
 func (s *Signet) Ops(t testing.TB, path string) string {
 	t.Helper()
 	resp, err := s.tryGet(s.OpsURL + path)
@@ -104,8 +106,8 @@ func (s *Signet) Ops(t testing.TB, path string) string {
 	return string(resp.Body)
 }
 
-// Metric returns the sum of a metric's series that match label, such as kind="stale", or
-// 0 if there are none.
+// Metric returns the sum of all series of the named metric that have the given label, such
+// as kind="stale". It returns 0 if no series matches.
 func (s *Signet) Metric(t testing.TB, name, label string) float64 {
 	t.Helper()
 	sum := 0.0
@@ -116,7 +118,7 @@ func (s *Signet) Metric(t testing.TB, name, label string) float64 {
 		}
 		v, err := strconv.ParseFloat(value, 64)
 		if err != nil {
-			t.Fatalf("metrics: %q: %v", line, err)
+			t.Fatalf("parsing metrics line %q: %v", line, err)
 		}
 		sum += v
 	}
@@ -132,14 +134,16 @@ func (s *Signet) Kill() { s.process.Kill() }
 // Stop shuts the replica down with SIGTERM.
 func (s *Signet) Stop(t testing.TB) { t.Helper(); s.process.Stop(t) }
 
-// A tokenList collects the tokens a replica has issued, for Stack.checkLogs.
+// A tokenList collects the tokens that a replica has issued, so that [Stack.checkLogs] can
+// verify that they were not logged.
 type tokenList struct {
 	mu   sync.Mutex
 	list []string
 }
 
-// maxTokens caps a tokenList, because long tests issue a great many tokens. A log that
-// leaks tokens will leak the first ones too.
+// maxTokens limits the size of a tokenList, because long tests issue a very large number of
+// tokens. Checking the first tokens is enough: a replica that logs tokens will have logged
+// those too.
 const maxTokens = 2000
 
 func (l *tokenList) add(token string) {

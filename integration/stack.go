@@ -14,27 +14,31 @@ import (
 	"signet/testutil/redistest"
 )
 
-// Options configures New. The zero value and nil are both valid.
+// Options configures [New]. Both the zero value and a nil pointer are valid.
 type Options struct {
 	// Processes.
 
 	// Replicas is the number of replicas. The default is 1.
 	Replicas int
-	// Keeper runs a keeper inside each replica.
+	// Keeper enables a keeper in each replica.
 	Keeper bool
-	// Binary is the signet binary for signet vault init and the initial replicas. The
-	// default is built from this tree. Later replicas run Stack.Binary.
+	// Binary is the signet binary used for `signet vault init` and the initial replicas. By
+	// default, it is built from this source tree. Replicas that are started later use
+	// Stack.Binary.
 	Binary string
-	// ServersOf, if set, is a stack whose Vault and Redis are shared. It requires Name,
-	// because stacks on the same servers need distinct names.
+	// ShareServersWith, if set, is an existing stack whose Vault and Redis the new stack
+	// uses. Name must then be set too, because deployments on the same servers need
+	// distinct names.
 	ServersOf *Stack
-	// Raft gives Vault integrated storage, which supports snapshots. See NewRaftVault.
+	// Raft makes Vault use integrated storage, which supports snapshots. See
+	// [NewRaftVault].
 	Raft bool
 	// TLS makes Vault also serve HTTPS with this certificate. See Vault.TLSAddr.
 	TLS *redistest.PEMFiles
 	// Audit enables Vault's audit log. See Vault.AuditLog.
 	Audit bool
-	// RedisServers are servers started by the test. If nil, New starts a single server.
+	// RedisServers describes Redis servers that the test has started itself. If it is nil,
+	// New starts a single server.
 	RedisServers *RedisServers
 
 	// Replica configuration.
@@ -43,37 +47,39 @@ type Options struct {
 	Name string
 	// Rings defaults to a single ES256 ring, signet-es256.
 	Rings []Ring
-	// Times defaults to the shortest the guards allow, with a one-day rotation period.
+	// Times defaults to the shortest durations that Signet's configuration checks allow,
+	// except that the rotation period is one day.
 	Times *KeyTimes
 	// Refresh holds settings for the refresh section, such as "grace": "0s".
 	Refresh map[string]string
-	// Records is the directory for issuance records. It defaults to the stack's.
+	// Records is the directory for issuance records. It defaults to the stack's temporary
+	// directory.
 	Records string
-	// Fsync, if set, is audit.fsync.
+	// Fsync, if set, is the value of the audit.fsync setting.
 	Fsync string
 	// Clients holds additional clients.yaml entries, indented by two spaces.
 	Clients string
-	// EditConfig, if set, rewrites each configuration before it is written.
+	// EditConfig, if set, is called to modify each configuration file before it is written.
 	EditConfig func(config string) string
-	// InitFlags are additional flags for signet vault init.
+	// InitFlags are additional flags for `signet vault init`.
 	InitFlags []string
-	// LogLevel is the replicas' --log-level, info by default. Long tests use "warn",
-	// because logs are held in memory and would reach hundreds of megabytes.
+	// LogLevel is the replicas' --log-level. The default is "info". Long tests use "warn",
+	// because logs are held in memory and would otherwise grow to hundreds of megabytes.
 	LogLevel string
 
 	// Test behavior.
 
-	// BeforeServe runs between signet vault init and the start of the first replica.
+	// BeforeServe is called after `signet vault init` and before the first replica starts.
 	BeforeServe func(*Stack)
-	// RetryOn503 makes Signet's methods retry on 503, as real clients do. Replicas
-	// return 503 when Redis is slow, which happens on a busy machine.
+	// RetryOn503 makes the HTTP methods of [Signet] retry after a 503, as real clients do.
+	// Replicas return 503 when Redis is slow, which can happen on a busy machine.
 	RetryOn503 bool
 }
 
 // RedisServers describes the redis section of the replicas' configuration.
 type RedisServers struct {
-	// Addresses lists the Sentinels if MasterName is set, seed nodes if Cluster is set,
-	// and otherwise a single server, each as host:port.
+	// Addresses holds host:port addresses. They identify the Sentinels if MasterName is
+	// set, the seed nodes if Cluster is set, and a single server otherwise.
 	Addresses  []string
 	MasterName string // the master that the Sentinels monitor
 	Cluster    bool
@@ -89,27 +95,31 @@ type Ring struct {
 // A Stack is a running deployment: one or more replicas with their Vault and Redis.
 type Stack struct {
 	Vault *Vault
-	Redis *Redis // nil with Options.RedisServers
-	// VaultLink and RedisLink are the proxies through which the replicas reach Vault and Redis.
-	// A test cuts one to simulate an outage. RedisLink is nil with Options.RedisServers.
+	Redis *Redis // nil if Options.RedisServers is set
+	// VaultLink and RedisLink are the proxies through which the replicas reach Vault and
+	// Redis. A test can call [Proxy.Cut] to simulate an outage. RedisLink is nil if
+	// Options.RedisServers is set.
 	VaultLink, RedisLink *Proxy
-	// Demo may use every grant, introspect any token, and list and revoke any session.
+	// Demo is a client that may use every grant, introspect any token, and list and revoke
+	// any session.
 	Demo Client
-	// Other is a second login service. It may list and revoke only its own sessions.
+	// Other is a second client that acts as a login service. It may list and revoke only
+	// its own sessions.
 	Other Client
 	// CredentialsDir and KeeperCredentialsDir hold the role_id and secret_id files that
-	// signet vault init wrote for the replicas and the keeper.
+	// `signet vault init` wrote for the replicas and the keeper, respectively.
 	CredentialsDir, KeeperCredentialsDir string
 
-	// RevokedKIDs is keys.revoked_kids for replicas started later. Tests may change it.
+	// RevokedKIDs is the keys.revoked_kids setting. Tests may change it, which affects only
+	// replicas that are started afterward.
 	RevokedKIDs []string
-	// Binary is the signet binary for replicas started later. Tests may change it, for
-	// example to the result of SignetAt.
+	// Binary is the signet binary that replicas run. Tests may change it, for example to
+	// the result of [SignetAt], which affects only replicas that are started afterward.
 	Binary string
 
 	signets []*Signet
 	dir     string // holds configurations, clients.yaml and credentials
-	issuer  string // the first replica's URL, shared by all replicas
+	issuer  string // the first replica's URL, which all replicas use as their issuer
 	options Options
 }
 
@@ -117,8 +127,8 @@ type Stack struct {
 // Everything is stopped when the test ends.
 func New(t testing.TB, options *Options) *Stack {
 	t.Helper()
-	// Skip here under -short. startServers calls NewRedis in another goroutine, where
-	// t.Skip would not end the test.
+	// Under -short, the test must be skipped here, because startServers calls NewRedis in
+	// another goroutine, where t.Skip would not end the test.
 	realtest.Use(t, "real servers")
 	s := &Stack{dir: t.TempDir()}
 	if options != nil {
@@ -155,8 +165,8 @@ func New(t testing.TB, options *Options) *Stack {
 	return s
 }
 
-// startServers starts Vault and Redis concurrently, each behind a proxy. With
-// Options.ServersOf it starts only the proxies.
+// startServers starts Vault and Redis concurrently, each behind a proxy. If
+// Options.ShareServersWith is set, it starts only the proxies.
 func (s *Stack) startServers(t testing.TB) {
 	t.Helper()
 	var wg sync.WaitGroup
@@ -187,7 +197,7 @@ func (s *Stack) startServers(t testing.TB) {
 	}
 }
 
-// Signet returns the i-th replica, counted from 0.
+// Signet returns the replica with index i, starting at 0.
 func (s *Stack) Signet(i int) *Signet { return s.signets[i] }
 
 // Config returns the path of the i-th replica's configuration.
@@ -210,11 +220,11 @@ func (s *Stack) AllRecords() []string {
 	return all
 }
 
-// vaultInit runs signet vault init, the only command that is given the root token.
+// vaultInit runs `signet vault init`, the only command that is given the root token.
 func (s *Stack) vaultInit(t testing.TB) {
 	t.Helper()
-	// The command needs a complete configuration but ignores the issuer and addresses.
-	// StartSignet sets the real ones.
+	// The command requires a complete configuration but ignores the issuer and the listen
+	// addresses, so these are placeholders. StartSignet sets the real values.
 	s.issuer = "http://" + FreeAddr(t)
 	config := s.writeConfig(t, "init.yaml", FreeAddr(t), FreeAddr(t))
 	args := append([]string{
@@ -248,8 +258,8 @@ func (s *Stack) checkLogs(t testing.TB) {
 // checkSecrets fails the test if a log contains one of the secrets.
 func checkSecrets(t testing.TB, log string, secrets []string) {
 	t.Helper()
-	// Searching a long log for thousands of tokens is slow. Tokens share a few prefixes,
-	// so search for a whole token only if its prefix occurs.
+	// Searching a long log for thousands of tokens is slow. Since the tokens share a few
+	// common prefixes, search for a whole token only if its prefix occurs in the log.
 	prefixes := map[string]bool{} // whether the log contains each prefix
 	for _, secret := range secrets {
 		prefix := secret[:min(8, len(secret))]

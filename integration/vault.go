@@ -22,13 +22,13 @@ import (
 
 const rootToken = "root"
 
-// Vault is a running Vault server. Its root token is for tests and signet vault init, and
-// is never given to a replica.
+// Vault is a running Vault server. Its root token is used only by tests and by `signet
+// vault init`, and is never given to a replica.
 type Vault struct {
 	Addr      string // http://127.0.0.1:PORT
 	RootToken string
-	// TLSAddr is https://127.0.0.1:PORT, which accepts client certificates. It is empty
-	// without Options.TLS.
+	// TLSAddr is the HTTPS address, https://127.0.0.1:PORT, on which Vault accepts client
+	// certificates. It is empty unless Options.TLS is set.
 	TLSAddr string
 
 	output   func(t testing.TB) string // server output; nil with the External backend
@@ -37,12 +37,12 @@ type Vault struct {
 	readContainerFile func(t testing.TB, path string) []byte
 }
 
-// externalInUse serializes tests on the Vault at SIGNET_TEST_VAULT_ADDR, because they all
-// use the same key and policy names.
+// externalVaultMu serializes the tests that use the Vault at SIGNET_TEST_VAULT_ADDR,
+// because they all use the same key and policy names.
 var externalInUse sync.Mutex
 
-// NewVault starts an in-memory Vault for the test. With the External backend it waits for
-// exclusive use of SIGNET_TEST_VAULT_ADDR instead.
+// NewVault starts an in-memory Vault for the test. With the External backend, it instead
+// waits for exclusive use of the server at SIGNET_TEST_VAULT_ADDR.
 func NewVault(t testing.TB) *Vault {
 	t.Helper()
 	switch CurrentBackend(t) {
@@ -61,7 +61,8 @@ func NewVault(t testing.TB) *Vault {
 	panic("unreachable: CurrentBackend returns one of the three backends")
 }
 
-// vaultProcess starts the Vault embedded in bin/devstack as a dev server with extra args.
+// startVaultProcess starts the Vault that is embedded in bin/devstack as a dev server,
+// adding args to its command line.
 func vaultProcess(t testing.TB, args ...string) *Vault {
 	t.Helper()
 	addr := FreeAddr(t)
@@ -78,7 +79,8 @@ func vaultProcess(t testing.TB, args ...string) *Vault {
 	return v
 }
 
-// newTLSVault starts a Vault that also serves HTTPS. It requires OnlyOn(t, Process).
+// newTLSVault starts a Vault that also serves HTTPS. The test must first call OnlyOn(t,
+// Process).
 func newTLSVault(t testing.TB, files *redistest.PEMFiles) *Vault {
 	t.Helper()
 	addr := FreeAddr(t)
@@ -161,7 +163,7 @@ func (v *Vault) Do(t testing.TB, token, method, path string, body any) (int, map
 	if body != nil {
 		b, err := json.Marshal(body)
 		if err != nil {
-			t.Fatalf("vault %s %s: encoding: %v", method, path, err)
+			t.Fatalf("vault %s %s: encoding the request: %v", method, path, err)
 		}
 		in = bytes.NewReader(b)
 	}
@@ -191,13 +193,13 @@ func (v *Vault) send(t testing.TB, token, method, path string, body io.Reader) (
 	defer func() { _ = resp.Body.Close() }()
 	raw, err := io.ReadAll(resp.Body)
 	if err != nil {
-		t.Fatalf("vault %s %s: reading: %v", method, path, err)
+		t.Fatalf("vault %s %s: reading the response: %v", method, path, err)
 	}
 	return resp.StatusCode, raw
 }
 
-// Must calls Vault's API with the root token and returns the response's data object, or
-// an empty map. It fails the test unless the status is 2xx.
+// Must calls Vault's API with the root token and returns the response's "data" object, or
+// an empty map if there is none. It fails the test unless the status is 2xx.
 func (v *Vault) Must(t testing.TB, method, path string, body any) map[string]any {
 	t.Helper()
 	status, out := v.Do(t, v.RootToken, method, path, body)
@@ -272,22 +274,22 @@ var unsealKey = regexp.MustCompile(`Unseal Key: (\S+)`)
 func (v *Vault) Unseal(t testing.TB) {
 	t.Helper()
 	if v.output == nil {
-		t.Fatal("the unseal key of an external Vault is not known: use OnlyOn(t, Docker, Process)")
+		t.Fatal("cannot unseal an external Vault because its unseal key is unknown; call OnlyOn(t, Docker, Process) first")
 	}
 	match := unsealKey.FindStringSubmatch(v.output(t))
 	if match == nil {
-		t.Fatalf("the server printed no unseal key:\n%s", v.output(t))
+		t.Fatalf("no unseal key found in the server's output:\n%s", v.output(t))
 	}
 	v.Must(t, http.MethodPut, "sys/unseal", map[string]string{"key": match[1]})
 	Eventually(t, 10*time.Second, "vault is unsealed", v.unsealed)
 }
 
-// containerAuditLog is the audit log's path in a container. Standard output is unsuitable
-// because Docker keeps only the last few megabytes.
+// containerAuditLog is the path of the audit log inside a container. The log cannot go to
+// standard output, because Docker keeps only the last few megabytes of it.
 const containerAuditLog = "/vault/logs/audit.log"
 
-// EnableAudit enables the file audit device. It requires OnlyOn(t, Process, Docker),
-// because an external Vault's log is not readable.
+// EnableAudit enables the file audit device. The test must first call OnlyOn(t, Process,
+// Docker), because it cannot read an external Vault's log.
 func (v *Vault) EnableAudit(t testing.TB) {
 	t.Helper()
 	v.auditLog = filepath.Join(t.TempDir(), "vault-audit.log")
@@ -298,8 +300,8 @@ func (v *Vault) EnableAudit(t testing.TB) {
 	v.Must(t, http.MethodPut, "sys/audit/file", map[string]any{"type": "file", "options": map[string]string{"file_path": path}})
 }
 
-// AuditLog returns the path of the audit log. For a container the file is a copy, so call
-// AuditLog again to see later entries.
+// AuditLog returns the path of the audit log. If Vault runs in a container, the file is a
+// copy, so call AuditLog again to see later entries.
 func (v *Vault) AuditLog(t testing.TB) string {
 	t.Helper()
 	if v.auditLog == "" {
@@ -313,8 +315,8 @@ func (v *Vault) AuditLog(t testing.TB) string {
 	return v.auditLog
 }
 
-// NewRaftVault starts a Vault with integrated storage, as needed by Snapshot and Restore.
-// It requires OnlyOn(t, Process).
+// NewRaftVault starts a Vault with integrated storage, which Snapshot and Restore require.
+// The test must first call OnlyOn(t, Process).
 func NewRaftVault(t testing.TB) *Vault {
 	t.Helper()
 	return vaultProcess(t, "-storage="+t.TempDir(), "-raft")
@@ -326,8 +328,9 @@ func (v *Vault) Snapshot(t testing.TB) []byte {
 	return v.mustSend(t, http.MethodGet, "sys/storage/raft/snapshot", http.NoBody)
 }
 
-// Restore restores a snapshot. Vault does so asynchronously, so Restore polls restored,
-// which should check for state unique to the snapshot, such as an older key version.
+// Restore restores a snapshot. Vault does this asynchronously, so Restore polls until
+// isRestored returns true. That function should check for state that is unique to the
+// snapshot, such as an older key version.
 func (v *Vault) Restore(t testing.TB, snapshot []byte, restored func() bool) {
 	t.Helper()
 	v.mustSend(t, http.MethodPost, "sys/storage/raft/snapshot-force", bytes.NewReader(snapshot))

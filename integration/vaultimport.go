@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// Import imports a private key into transit, like vault transit import. If the transit key
-// already exists, the private key becomes its next version.
+// Import imports a private key into the transit engine, like `vault transit import`. If the
+// transit key already exists, the private key becomes its next version. See
 // https://developer.hashicorp.com/vault/docs/secrets/transit/key-wrapping-guide
 func (v *Vault) Import(t testing.TB, key, keyType string, private any) {
 	t.Helper()
@@ -37,8 +37,8 @@ func (v *Vault) Import(t testing.TB, key, keyType string, private any) {
 	})
 }
 
-// WrapKey wraps a PKCS #8 DER private key with transit's PEM wrapping key and returns the
-// base64 ciphertext.
+// WrapKey wraps a private key, given as PKCS #8 DER, with the transit engine's PEM-encoded
+// wrapping key. It returns the ciphertext in base64.
 func WrapKey(wrappingKey string, private []byte) (ciphertext string, err error) {
 	block, _ := pem.Decode([]byte(wrappingKey))
 	if block == nil {
@@ -61,16 +61,17 @@ func WrapKey(wrappingKey string, private []byte) (ciphertext string, err error) 
 	return base64.StdEncoding.EncodeToString(append(wrappedEphemeral, wrappedPrivate...)), nil
 }
 
-// keyWrap implements AES key wrap with padding (RFC 5649 section 4.1). The loop follows
-// the index-based algorithm and variable names of RFC 3394 section 2.2.1. out holds A
-// followed by R[1] to R[n], 8 bytes each.
+// keyWrap implements AES key wrap with padding (RFC 5649 section 4.1). The loop follows the
+// index-based algorithm in RFC 3394 section 2.2.1 and uses its variable names. The output
+// buffer holds the register A followed by the blocks R[1] to R[n], which are 8 bytes each.
 func keyWrap(key, plaintext []byte) []byte {
 	block, err := aes.NewCipher(key)
 	if err != nil {
 		panic(err) // the key is always 32 bytes
 	}
-	// A starts as the alternative initial value: a constant and the plaintext length.
-	// The plaintext is zero-padded to a multiple of 8 bytes.
+	// Register A starts as the RFC's "alternative initial value", which is a constant
+	// followed by the plaintext length. The plaintext is zero-padded to a multiple of 8
+	// bytes.
 	out := binary.BigEndian.AppendUint32([]byte{0xa6, 0x59, 0x59, 0xa6}, uint32(len(plaintext)))
 	out = append(out, plaintext...)
 	out = append(out, make([]byte, (8-len(plaintext)%8)%8)...)

@@ -19,16 +19,17 @@ import (
 
 // An Exchange is a request and its response.
 type Exchange struct {
-	Request *http.Request // its body is read from GetBody
-	Ops     bool          // sent to the ops listener
+	Request *http.Request // the body is read through GetBody
+	Ops     bool          // whether the request went to the ops listener
 	Status  int
 	Header  http.Header
 	Body    []byte
 }
 
-// Check returns an error if e violates the spec. Every response must conform. A request must
-// conform only if it got a 2xx, since the server has to reject invalid ones. Under load,
-// Check samples exchanges; see isSampled.
+// Check returns an error if e violates the OpenAPI spec. Every response must conform to the
+// spec. A request must conform only if it received a 2xx response, because the server is
+// expected to reject invalid requests. Under load, only a sample of the exchanges is
+// checked; see [isSampled].
 func Check(e Exchange) error {
 	doc, err := Spec()
 	if err != nil {
@@ -56,10 +57,11 @@ func checkExchange(doc *openapi3.T, ep endpoint, e Exchange) error {
 	return checkRequest(doc, ep, e.Request)
 }
 
-// compiled caches the schemas that kin-openapi compiles as JSON Schema 2020-12.
+// schemaCache holds the schemas that kin-openapi has compiled as JSON Schema 2020-12.
 //
-// A schema with references but no 2020-12 keyword is validated under OpenAPI 3.0 rules
-// instead, which reject null; see compileJSONSchema2020 in the library.
+// If a schema contains references but no keyword specific to 2020-12, kin-openapi validates
+// it under the OpenAPI 3.0 rules instead, and those rules reject null. See
+// compileJSONSchema2020 in that library.
 var compiled openapi3.JSONSchema2020Cache
 
 func options() *openapi3filter.Options {
@@ -70,8 +72,9 @@ func options() *openapi3filter.Options {
 	}
 }
 
-// checkResponse validates a response against spec. It presents every response as a 200 to a
-// GET, because the library skips some methods and statuses.
+// checkResponse validates a response against spec. Because kin-openapi skips validation for
+// some methods and statuses, every response is passed to it as a 200 response to a GET
+// request.
 func checkResponse(doc *openapi3.T, spec *openapi3.Response, e Exchange) error {
 	if spec == nil {
 		return errors.New("undocumented status")
@@ -117,8 +120,9 @@ func checkRequest(doc *openapi3.T, ep endpoint, r *http.Request) error {
 	})
 }
 
-// checkAuthScheme verifies that the request uses the given Authorization scheme or has a
-// client certificate. The library calls it for each scheme that the endpoint accepts.
+// checkAuthScheme verifies that the request uses the given security scheme, which is either
+// an Authorization scheme or a client certificate. kin-openapi calls this function for each
+// scheme that the endpoint accepts.
 func checkAuthScheme(_ context.Context, input *openapi3filter.AuthenticationInput) error {
 	r := input.RequestValidationInput.Request
 	if input.SecurityScheme.Type == "mutualTLS" {

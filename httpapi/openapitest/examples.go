@@ -18,8 +18,9 @@ import (
 type Example struct {
 	Name   string // such as "POST /oauth2/token invalid_grant"
 	Client string // a client ID from x-clients, or "nobody"
-	Ops    bool   // sent to the ops listener
-	// Fault marks a 5xx example. It depends on the server's state, so it has no request.
+	Ops    bool   // whether the request goes to the ops listener
+	// Fault is true for an example of a 5xx response. Such a response depends on the
+	// server's state, so the example has no request.
 	Fault bool
 
 	// The request.
@@ -32,7 +33,7 @@ type Example struct {
 	// The expected response.
 	status int
 	schema *openapi3.Schema // nil if there is no body
-	want   any              // the body
+	want   any              // the expected body
 }
 
 // Examples returns all examples in doc.
@@ -57,7 +58,8 @@ func Examples(doc *openapi3.T) (all []Example, err error) {
 	return all, nil
 }
 
-// exampleNames returns the example names in an operation's parameters, body and responses.
+// exampleNames returns the names of all examples in an operation's parameters, request body
+// and responses.
 func exampleNames(operation *openapi3.Operation) map[string]bool {
 	names := map[string]bool{}
 	add := func(content openapi3.Content) {
@@ -79,8 +81,9 @@ func exampleNames(operation *openapi3.Operation) map[string]bool {
 	return names
 }
 
-// value returns the value of the named example, or nil. It also applies the example's x-client,
-// x-bearer and x-status extensions to ex. x-status chooses among responses that have no body.
+// value returns the value of the named example, or nil if it does not exist. It also
+// applies the example's x-client, x-bearer and x-status extensions to ex. The x-status
+// extension selects the expected response when the operation has several without a body.
 func (ex *Example) value(examples openapi3.Examples, name string) any {
 	example := examples[name]
 	if example == nil {
@@ -98,7 +101,8 @@ func (ex *Example) value(examples openapi3.Examples, name string) any {
 	return example.Value.Value
 }
 
-// buildRequest assembles the request from the named examples of its parts.
+// buildRequest assembles the request from the parameter and body examples that have the
+// given name.
 func (ex *Example) buildRequest(operation *openapi3.Operation, name string) error {
 	query := url.Values{}
 	for _, p := range operation.Parameters {
@@ -152,8 +156,9 @@ func encodeForm(form map[string]any) string {
 	return values.Encode()
 }
 
-// findResponse sets the expected response to the one with an example of the given name. If
-// there is none, it picks the bodiless response, which cannot have examples.
+// findResponse sets the expected response to the one that has an example with the given
+// name. If no response has such an example, it falls back to the response without a body,
+// since that response cannot have examples.
 func (ex *Example) findResponse(operation *openapi3.Operation, name string) {
 	for status, response := range operation.Responses.Map() {
 		if len(response.Value.Content) == 0 && ex.schema == nil && ex.status == 0 {
@@ -171,7 +176,8 @@ func (ex *Example) findResponse(operation *openapi3.Operation, name string) {
 }
 
 // Compare returns an error if a response differs from the example. It skips values whose
-// schema has a format, such as dates, because they vary between runs. Check validates those.
+// schema specifies a format, such as dates, because they vary between runs. [Check]
+// validates those values.
 func (ex *Example) Compare(status int, body []byte) error {
 	if status != ex.status {
 		return fmt.Errorf("status %d, want %d: %s", status, ex.status, body)
@@ -195,7 +201,8 @@ func decode(body []byte) (value any) {
 	return value
 }
 
-// normalize replaces each value whose schema has a format with the format's name.
+// normalize replaces every value whose schema specifies a format with the name of that
+// format.
 func normalize(schema *openapi3.Schema, value any) any {
 	if schema.Format != "" {
 		return "<" + schema.Format + ">"

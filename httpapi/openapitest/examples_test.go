@@ -9,7 +9,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// Every error code in the table in docs/api.md must have an example in docs/openapi.yaml.
+// Every error code listed in docs/api.md must have an example in docs/openapi.yaml.
 func TestEveryCodeHasAnExample(t *testing.T) {
 	t.Parallel()
 	page := filetest.Read(t, "../../docs/api.md")
@@ -23,7 +23,7 @@ func TestEveryCodeHasAnExample(t *testing.T) {
 	}
 	shown := map[string]bool{}
 	for _, ex := range examples {
-		// The name of an error example ends in its code.
+		// The name of an error example ends with the error code.
 		shown[ex.Name[strings.LastIndex(ex.Name, " ")+1:]] = true
 	}
 	_, table, _ := strings.Cut(string(page), "\n## Errors\n")
@@ -38,6 +38,6 @@ func TestEveryCodeHasAnExample(t *testing.T) {
 		}
 	}
 	if codes == 0 {
-		t.Error("found no codes in docs/api.md")
+		t.Error("found no error codes in docs/api.md")
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-// summarize reduces a kin-openapi error to the offending location and the reason. The full
-// message also includes the entire schema and value.
+// summarize reduces a kin-openapi error to the location of the problem and the reason. The
+// original message is much longer, because it includes the entire schema and value.
 func summarize(err error) string {
 	e := deepest(err)
 	if e == nil {
@@ -26,8 +26,9 @@ func summarize(err error) string {
 	return part + ": " + reason
 }
 
-// deepest returns the error for the most deeply nested value. When no oneOf alternative
-// matches, that error belongs to the closest one.
+// deepestError returns the schema error in err that refers to the most deeply nested value.
+// When a value matches none of the alternatives of a oneOf, this error comes from the
+// alternative that is the closest match.
 func deepest(err error) (found *openapi3.SchemaError) {
 	switch e := err.(type) { //nolint:errorlint // errors.As would stop at the first alternative
 	case openapi3.MultiError:

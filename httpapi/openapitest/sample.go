@@ -7,8 +7,9 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-// Load tests send hundreds of thousands of requests, and a check costs 0.3 ms of CPU under
-// the race detector. After the first exchanges of each kind, only a sample is checked.
+// Load tests send hundreds of thousands of requests, and each check costs 0.3 ms of CPU
+// time under the race detector. Therefore the first alwaysCheckFirst exchanges of each kind
+// are all checked, and later ones are only sampled.
 const (
 	alwaysCheckFirst = 1000
 	sampleInterval   = 100
@@ -20,9 +21,9 @@ type exchangeKind struct {
 	status    int
 }
 
-var counters sync.Map // exchangeKind to *atomic.Int64
+var counters sync.Map // maps exchangeKind to *atomic.Int64
 
-// isSampled counts an exchange and reports whether to check it.
+// isSampled counts an exchange of the given kind and reports whether it should be checked.
 func isSampled(kind exchangeKind) bool {
 	counter, _ := counters.LoadOrStore(kind, new(atomic.Int64))
 	n := counter.(*atomic.Int64).Add(1) //nolint:forcetypeassert // nothing else is stored

@@ -24,8 +24,9 @@ var Spec = sync.OnceValues(func() (*openapi3.T, error) {
 	if err := doc.Validate(context.Background()); err != nil {
 		return nil, fmt.Errorf("docs/openapi.yaml: %w", err)
 	}
-	// Check requires a request that got a 2xx to conform, but a batch gets a 200 even if
-	// some items are malformed. Leave the items unconstrained.
+	// Check requires every request that received a 2xx response to conform to the spec. A
+	// batch request receives a 200 even if some of its items are malformed, so the items
+	// must be left unconstrained.
 	doc.Components.Schemas["TokenRequests"].Value.Properties["tokens"].Value.Items = nil
 	return doc, nil
 })
@@ -37,10 +38,11 @@ type endpoint struct {
 	parameters map[string]string   // path parameters by name
 }
 
-// find returns the endpoint for r on the ops or public listener. It ignores the host, because
-// the spec's servers are only examples.
+// findEndpoint returns the endpoint that matches r on the ops listener or, if ops is false,
+// on the public listener. It ignores the host, because the servers listed in the spec are
+// only examples.
 func find(doc *openapi3.T, r *http.Request, ops bool) endpoint {
-	requested := cmp.Or(r.URL.RawPath, r.URL.Path) // what the server's router matches
+	requested := cmp.Or(r.URL.RawPath, r.URL.Path) // the path that the server's router matches on
 	dir, last := path.Split(requested)
 	item := doc.Paths.Value(requested)
 	if item == nil { // only the last segment can be a parameter
@@ -49,7 +51,7 @@ func find(doc *openapi3.T, r *http.Request, ops bool) endpoint {
 	if item == nil {
 		return endpoint{}
 	}
-	isOpsPath := len(item.Servers) > 0 // only ops paths override servers
+	isOpsPath := len(item.Servers) > 0 // only ops paths have their own servers list
 	if isOpsPath != ops {
 		return endpoint{}
 	}
@@ -75,8 +77,9 @@ func find(doc *openapi3.T, r *http.Request, ops bool) endpoint {
 	return found
 }
 
-// responseSpec returns the documented response for status, or nil. Requests that match no
-// operation use the responses shared by all paths.
+// responseSpec returns the documented response for status, or nil if there is none. If the
+// request does not match an operation, the response is looked up among those that all paths
+// share.
 func (e endpoint) responseSpec(doc *openapi3.T, method string, status int) *openapi3.Response {
 	var ref *openapi3.ResponseRef
 	switch {

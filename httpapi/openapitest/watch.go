@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// A Watcher collects spec violations and reports them as failures when its test ends. It is
-// safe for concurrent use.
+// A Watcher collects violations of the OpenAPI spec and reports them as failures when the
+// test ends. It is safe for concurrent use.
 type Watcher struct {
 	mu         sync.Mutex
 	violations map[string]bool // error messages from Check
@@ -27,7 +27,8 @@ func Watch(t testing.TB) *Watcher {
 	return w
 }
 
-// Check records any violation in e. It does nothing if w is nil.
+// Check validates e against the spec and records any violation. It does nothing if w is
+// nil.
 func (w *Watcher) Check(e Exchange) {
 	if w == nil {
 		return
