@@ -28,15 +28,17 @@ type fault struct {
 	inject func(t *testing.T, c *checkFixture)
 	// finding is a prefix of the line that the check must print.
 	finding string
-	// repair follows the finding's advice. If nil, the commands in the finding are run.
+	// repair follows the finding's advice. If repair is nil, the test runs the commands
+	// quoted in the finding.
 	repair func(t *testing.T, c *checkFixture, finding string)
 }
 
-// TestVaultCheck injects one fault at a time. signet vault check must report each, and
-// pass once its advice has been followed.
+// TestVaultCheck injects one fault at a time. signet vault check must report each fault,
+// and must pass again once its advice has been followed.
 //
-// These faults need a real Vault, to show that it interprets policies, roles and settings
-// as the check expects. Package vaultcheck tests the rest against a fake.
+// These faults need a real Vault, to show that Vault interprets policies, roles and
+// settings as the check expects. Package vaultcheck tests the remaining faults against a
+// fake.
 func TestVaultCheck(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // the faults would affect other users of a shared Vault
@@ -65,17 +67,17 @@ func TestVaultCheck(t *testing.T) {
 	}
 }
 
-// enableDiscardedAudit enables an audit device that discards its log, because the check
-// warns if there is none.
+// enableDiscardedAudit enables an audit device that discards its output. The check prints a
+// warning if Vault has no audit device.
 func enableDiscardedAudit(t *testing.T, vault *integration.Vault) {
 	t.Helper()
 	vault.Must(t, http.MethodPut, "sys/audit/file", map[string]any{"type": "file", "options": map[string]string{"file_path": "discard"}})
 }
 
 // TestVaultCheckIsReadOnly compares all keys before and after a check. The check probes
-// whether the keeper may raise a key's minimum versions, and whether the issuer may use the
-// derivation labels, by sending requests for the nonexistent version 999999999. Vault must
-// reject them with 400 and change nothing.
+// whether the keeper may raise a key's minimum versions, and whether the issuer may compute
+// HMACs of the key derivation labels. Each probe is a request for the nonexistent version
+// 999999999, which Vault must reject with status 400 without changing anything.
 func TestVaultCheckIsReadOnly(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // enables an audit device
@@ -97,7 +99,8 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 	}
 	before := readKeys()
 	c.wantNoFindings(t) // runs the check
-	// The check does not print Vault's responses, so repeat its probes to see the status.
+	// The check does not print Vault's responses, so repeat its probes to see the status
+	// codes.
 	for _, path := range []string{"M/keys/R", hs256Key} {
 		for field, endpoint := range map[string]string{
 			"min_encryption_version": "/config", "min_decryption_version": "/config", "min_available_version": "/trim",
@@ -119,8 +122,8 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 	}
 }
 
-// useAnotherKey repairs an irreversible fault, such as an exportable key, as the check
-// advises: it configures a new key name and runs the command that creates the key.
+// useAnotherKey repairs an irreversible fault, such as an exportable key, by following the
+// check's advice. It configures a new key name and runs the command that creates the key.
 func useAnotherKey(t *testing.T, c *checkFixture, finding string) {
 	t.Helper()
 	if !strings.Contains(finding, "set a different key name under rings") {
@@ -147,9 +150,10 @@ func keyFaults() []fault {
 	}
 }
 
-// policyFaults returns excess and missing permissions in the issuer and keeper policies.
-// The patterns match deploy/vault/issuer.hcl and deploy/vault/keeper.hcl, rendered for the
-// setup's mount and keys.
+// policyFaults returns faults that add permissions to the issuer and keeper policies or
+// remove permissions from them. The regular expressions match the text of
+// deploy/vault/issuer.hcl and deploy/vault/keeper.hcl, as rendered for the fixture's mount
+// and keys.
 func policyFaults() []fault {
 	const issuer, keeper = "signet-issuer", "signet-keeper"
 	// allow adds a rule to a policy.
@@ -174,11 +178,12 @@ func policyFaults() []fault {
 		c.write(t, "auth/approle/role/signet-issuer", map[string]any{"token_policies": []string{issuer, "another"}})
 	}
 	return []fault{
-		// The issuer must pin key_version, because the token header already has that
-		// version's kid. If it is omitted or empty, Vault signs with the latest version.
+		// The issuer must pin key_version, because the token header already contains that
+		// version's kid. If key_version is omitted or empty, Vault signs with the latest
+		// version.
 		{name: "UnpinnedByOmission", inject: edit(issuer, `required_parameters = \["key_version", `, `required_parameters = [`), finding: "fail M/sign/R: the issuer can sign without pinning a key version"},
-		{name: "UnpinnedByAnEmptyString", inject: edit(issuer, `(?s)denied_parameters = \{.*?\}`, ""), finding: `fail M/sign/R: the issuer can sign without pinning a key version, so the kid could be wrong: its policy allows requests with key_version ""`},
-		// The only HMAC the issuer may compute with K is that of "signet refresh v1",
+		{name: "UnpinnedByEmptyString", inject: edit(issuer, `(?s)denied_parameters = \{.*?\}`, ""), finding: `fail M/sign/R: the issuer can sign without pinning a key version, so the kid could be wrong: its policy allows requests with key_version ""`},
+		// The issuer may use K only to compute the HMAC of the label "signet refresh v1",
 		// which appears in the policy as base64.
 		{name: "AnyLabel", inject: edit(issuer, `"input"       = \["c2lnbmV0IHJlZnJlc2ggdjE="\]`, `"input" = []`), finding: "fail M/hmac/K: the issuer can derive values other than the refresh token secret"},
 		// Vault also signs at sign/R/HASH, where the parameter constraints on sign/R do
@@ -199,15 +204,16 @@ func policyFaults() []fault {
 		// Add exportable to the keeper's allowed_parameters.
 		{name: "KeeperExports", inject: edit(keeper, `"min_decryption_version" = \["1\*"`, `"exportable" = []`+"\n    $0"), finding: "fail M/keys/R/config: the keeper can make the key exportable or deletable: its policy allows requests with exportable"},
 		{name: "KeeperCannotDeactivate", inject: edit(keeper, `"min_encryption_version" = \[.*\]\n`, ""), finding: "fail M/keys/R/config: the keeper cannot raise min_encryption_version"},
-		// The keeper may write to trim, but only with a parameter unknown to Vault.
-		{name: "KeeperTrimsNoVersion", inject: edit(keeper, `(?s)path ("[^"]*/trim") .*?\n\}`, `path $1 { capabilities = ["update"] allowed_parameters = { "other" = [] } }`), finding: "fail M/keys/R/trim: the keeper cannot raise min_available_version"},
+		// The keeper may write to the trim endpoint, but only with a parameter that Vault
+		// does not recognize.
+		{name: "KeeperCannotTrim", inject: edit(keeper, `(?s)path ("[^"]*/trim") .*?\n\}`, `path $1 { capabilities = ["update"] allowed_parameters = { "other" = [] } }`), finding: "fail M/keys/R/trim: the keeper cannot raise min_available_version"},
 	}
 }
 
 // credentialFaults returns faults in the issuer's, keeper's and operator's credentials.
 func credentialFaults() []fault {
 	// useNewCredentials runs the finding's commands, which write credentials to the
-	// directory "new", and points the configuration at it.
+	// directory "new", and points the configuration at that directory.
 	useNewCredentials := func(t *testing.T, c *checkFixture, finding string) {
 		c.runSuggestedCommands(t, finding)
 		c.issuerDir = "new"
@@ -243,8 +249,8 @@ func credentialFaults() []fault {
 	}
 }
 
-// useAuditorToken runs the check with a token that has the signet-auditor policy, which is all
-// that the check needs.
+// useAuditorToken makes later checks use a token with the signet-auditor policy, which
+// grants every permission that the check needs.
 func useAuditorToken(t *testing.T, c *checkFixture, finding string) {
 	t.Helper()
 	if !strings.Contains(finding, "VAULT_TOKEN") && !strings.Contains(finding, "signet-auditor") {
@@ -263,21 +269,22 @@ func auditFaults() []fault {
 	}
 	return []fault{
 		{name: "NoAuditDevice", inject: func(t *testing.T, c *checkFixture) { c.vault.Must(t, http.MethodDelete, "sys/audit/file", nil) }, finding: "warn sys/audit: no audit device is enabled"},
-		// The hmac in a response is the refresh token MAC secret. The advised command
-		// removes hmac from the list and must keep key_version.
-		{name: "SecretsInTheLog", inject: tune("audit_non_hmac_response_keys", "hmac,key_version"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret"},
-		// With no other entry, the command must empty the list.
-		{name: "OnlySecretsInTheLog", inject: tune("audit_non_hmac_response_keys", "hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret"},
-		// Vault verifies HS256 tokens, so the hmac in a request is a token's signature.
-		{name: "VerifiedMACsInTheLog", inject: tune("audit_non_hmac_request_keys", "input,hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_request_keys includes hmac, so Vault's audit log contains signatures"},
+		// The hmac field of a response is the refresh token MAC secret. The suggested
+		// command must remove hmac from the list and keep key_version.
+		{name: "UnhashedSecret", inject: tune("audit_non_hmac_response_keys", "hmac,key_version"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret"},
+		// If hmac is the only entry, the suggested command must empty the list.
+		{name: "UnhashedSecretOnly", inject: tune("audit_non_hmac_response_keys", "hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret"},
+		// Signet sends HS256 tokens to Vault for verification, so the hmac field of a
+		// request is a token's signature.
+		{name: "UnhashedSignatures", inject: tune("audit_non_hmac_request_keys", "input,hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_request_keys includes hmac, so Vault's audit log contains signatures"},
 		{name: "RawLog", inject: func(t *testing.T, c *checkFixture) {
 			c.vault.Must(t, http.MethodPut, "sys/audit/raw", map[string]any{"type": "file", "options": map[string]string{"file_path": "/dev/null", "log_raw": "true"}})
 		}, finding: "fail sys/audit/raw/: log_raw is set"},
 	}
 }
 
-// A checkFixture is a configuration and the transit mount that signet vault init prepared
-// for it.
+// A checkFixture holds a Signet configuration and the transit mount that signet vault init
+// prepared for it.
 type checkFixture struct {
 	vault *integration.Vault
 	dir   string // holds the configuration and credentials
@@ -344,7 +351,8 @@ func (c *checkFixture) runSignet(t *testing.T, args ...string) {
 	integration.Command{Program: integration.SignetForCommands(t), VaultToken: c.vault.RootToken}.Run(t, args...).Want(t, 0)
 }
 
-// check runs signet vault check, which exits 3 if it has findings and 0 otherwise.
+// check runs signet vault check, which exits with status 3 if it has findings and with
+// status 0 otherwise.
 func (c *checkFixture) check(t *testing.T) integration.Result {
 	t.Helper()
 	command := integration.Command{Program: integration.SignetForCommands(t), VaultToken: c.operatorToken}
@@ -359,8 +367,8 @@ func (c *checkFixture) wantNoFindings(t *testing.T) {
 	}
 }
 
-// wantFinding runs the check and returns the first finding with the given prefix. It
-// fails the test if there is none.
+// wantFinding runs the check and returns the first finding with the given prefix. It fails
+// the test if no finding matches.
 func (c *checkFixture) wantFinding(t *testing.T, prefix string) string {
 	t.Helper()
 	result := c.check(t).Want(t, 3)
@@ -426,7 +434,7 @@ func (c *checkFixture) runCommand(t *testing.T, words []string) {
 	case words[0] == "signet":
 		c.runSignet(t, words[1:]...)
 	case strings.HasPrefix(strings.Join(words, " "), "vault audit enable "):
-		// The advised path is under /var/log, which a test must not write to.
+		// The suggested path is under /var/log, which a test must not write to.
 		c.vault.Must(t, http.MethodPut, "sys/audit/"+words[3], map[string]any{"type": words[3], "options": map[string]string{"file_path": "discard"}})
 	case strings.HasPrefix(strings.Join(words, " "), "vault audit disable "):
 		c.vault.Must(t, http.MethodDelete, "sys/audit/"+words[3], nil)

@@ -46,7 +46,8 @@ func TestGitLabCI(t *testing.T) {
 	}))
 }
 
-// A ciJob is a CI job from docs/getting-tokens.md, with a Signet that trusts its platform.
+// A ciJob is a CI job from docs/getting-tokens.md, together with a Signet replica that
+// trusts the job's CI platform.
 type ciJob struct {
 	signet     *integration.Signet
 	definition string // the job's YAML
@@ -54,7 +55,9 @@ type ciJob struct {
 	key        *ecdsa.PrivateKey
 }
 
-// newCIJob starts a stack with the clients.yaml under heading, adding a test key for platform.
+// newCIJob starts a stack with the clients.yaml example that appears under the given
+// heading in docs/getting-tokens.md. It adds a test key to the entry for the CI platform's
+// issuer.
 func newCIJob(t *testing.T, heading, platform string) ciJob {
 	t.Helper()
 	integration.NeedProgram(t, "curl", "curl")
@@ -89,7 +92,8 @@ func (j ciJob) idToken(t *testing.T, claims map[string]any) string {
 	return signJWT(t, j.key, all)
 }
 
-// run runs the script at a YAML path and checks that it calls the API with the client's token.
+// run runs the script at a YAML path in the job's definition, and checks that the script
+// calls the API with a token issued to the deploy client.
 func (j ciJob) run(t *testing.T, path string, env ...string) {
 	t.Helper()
 	const audience = "https://deploy.example.com"

@@ -23,8 +23,9 @@ import (
 // composeTimeout bounds the test, excluding cleanup.
 const composeTimeout = 5 * time.Minute
 
-// TestCompose starts docker-compose.yml as make up does. A token from one replica must be
-// active on the other, and inactive on both once revoked.
+// TestCompose starts the services in docker-compose.yml, as "make up" does. A token issued
+// by one replica must be active on the other replica, and must be inactive on both after it
+// is revoked.
 func TestCompose(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Docker)
@@ -69,7 +70,7 @@ func TestCompose(t *testing.T) {
 	}
 }
 
-// compose is a Docker Compose project.
+// A compose is a Docker Compose project.
 type compose struct {
 	command []string // see composeCommand
 	env     []string
@@ -80,8 +81,8 @@ type compose struct {
 // signetImage returns the image that docker-compose.yml runs.
 func signetImage() string { return cmp.Or(os.Getenv("SIGNET_IMAGE"), "signet:dev") }
 
-// newCompose returns a project with free ports and a random name, so that projects can run
-// concurrently.
+// newCompose returns a project that uses free ports and a random name, so that several
+// projects can run concurrently.
 func newCompose(ctx context.Context, t *testing.T) *compose {
 	t.Helper()
 	image := signetImage()
@@ -120,8 +121,8 @@ func composeCommand(ctx context.Context, t *testing.T, file string) []string {
 	return append(command, "--file", file, "--project-name", "signet-test-"+strings.ToLower(rand.Text()[:10]))
 }
 
-// up starts the given services, or all of them. Cleanup removes the project along with its
-// volumes and locally built images.
+// up starts the given services, or all services if none are given. When the test ends, the
+// project is removed along with its volumes and locally built images.
 func (c *compose) up(ctx context.Context, t *testing.T, services ...string) {
 	t.Helper()
 	t.Cleanup(func() {
@@ -150,8 +151,8 @@ func (c *compose) run(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// readDemoClient returns the demo client, whose secret is in a comment in clients.yaml for
-// users to copy.
+// readDemoClient returns the demo client. It reads the secret from a comment in
+// clients.yaml, where the secret is provided for users to copy.
 func readDemoClient(t *testing.T) integration.Client {
 	t.Helper()
 	raw := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "compose", "clients.yaml"))

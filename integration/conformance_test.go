@@ -18,7 +18,7 @@ func TestVaultConnectionConforms(t *testing.T) {
 }
 
 // TestTransitConforms runs the fake Vault's conformance suite against a real Vault, to show
-// that the two behave alike. Package refresh does the same for Redis.
+// that the two behave alike. Package refresh has a similar test for Redis.
 func TestTransitConforms(t *testing.T) {
 	t.Parallel()
 	vault := integration.NewVault(t)
@@ -26,7 +26,8 @@ func TestTransitConforms(t *testing.T) {
 	transittest.Run(t, rootConn(t, vault))
 }
 
-// mountTransit mounts transit at path, unless an external Vault already has it.
+// mountTransit mounts the transit engine at path. It does nothing if the mount already
+// exists, as it may in an external Vault.
 func mountTransit(t *testing.T, vault *integration.Vault, path string) {
 	t.Helper()
 	if _, mounted := vault.Must(t, http.MethodGet, "sys/mounts", nil)[path+"/"]; !mounted {

@@ -53,7 +53,7 @@ func readEnvFile(t *testing.T, d *integration.Devstack) (*integration.Signet, in
 		"SIGNET_RING", "REDIS_URL", "SIGNET_CONFIG", "SIGNET_VAULT_LOG", "SIGNET_RECORDS",
 	} {
 		if env[name] == "" {
-			t.Errorf("the env file has no %s", name)
+			t.Errorf("the env file does not set %s", name)
 		}
 	}
 	s := &integration.Signet{URL: env["SIGNET_URL"], OpsURL: env["SIGNET_OPS_URL"]}

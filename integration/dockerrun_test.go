@@ -17,8 +17,9 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestDockerRun follows "Run with Docker" in docs/kubernetes.md. The Vault and Redis of
-// docker-compose.yml stand in for real servers, so the test disables TLS.
+// TestDockerRun follows "Run with Docker" in docs/kubernetes.md. It uses the Vault and
+// Redis services from docker-compose.yml in place of production servers, so it disables
+// TLS.
 func TestDockerRun(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Docker)
@@ -79,7 +80,8 @@ func TestDockerRun(t *testing.T) {
 	}
 }
 
-// dockerBlocks returns the code blocks of "Run with Docker", unindented and adapted.
+// dockerBlocks returns the code blocks in the section "Run with Docker", after removing
+// their indentation and applying the given replacements.
 func dockerBlocks(t *testing.T, adapt *strings.Replacer) (blocks []string) {
 	t.Helper()
 	page := string(filetest.Read(t, filepath.Join(integration.Root(), "docs", "kubernetes.md")))

@@ -25,13 +25,13 @@ const browserScript = `(async () => {
   const token = await response.json();
   steps.push("type: " + token.token_type);
   await record("API", await fetchWithProof("/orders/7?x=1", {}, token));
-  await record("API, the token alone", await fetch("/orders/7", { headers: { authorization: "Bearer " + token.access_token } }));
-  for (const refreshed of await Promise.all([post("refresh"), post("refresh")])) await record("one of two tabs", refreshed);
-  await record("the cookie alone", await fetch("/refresh", { method: "POST" }));
+  await record("API without a proof", await fetch("/orders/7", { headers: { authorization: "Bearer " + token.access_token } }));
+  for (const refreshed of await Promise.all([post("refresh"), post("refresh")])) await record("concurrent refresh", refreshed);
+  await record("refresh without a proof", await fetch("/refresh", { method: "POST" }));
 
   const now = Date.now;
   Date.now = () => now() - 600000;
-  await record("clock ten minutes slow", await post("refresh"));
+  await record("refresh with a slow clock", await post("refresh"));
   await record("API with a slow clock", await fetchWithProof("/orders/7", {}, token));
   Date.now = now;
 
@@ -39,15 +39,16 @@ const browserScript = `(async () => {
   await new Promise((done) => { open.onsuccess = done; });
   const keys = open.result.transaction("keys", "readwrite").objectStore("keys");
   const pair = await new Promise((done) => { const found = keys.get("pair"); found.onsuccess = () => done(found.result); });
-  steps.push("the key can be exported: " + pair.privateKey.extractable);
+  steps.push("key is extractable: " + pair.privateKey.extractable);
   await new Promise((done) => { keys.delete("pair").onsuccess = done; });
-  await record("this page keeps its key", await post("refresh"));
+  await record("refresh with the in-memory key", await post("refresh"));
   const reloaded = await import("/dpop.js?reloaded");
-  await record("another key", await reloaded.fetchWithProof("/refresh", { method: "POST" }));
+  await record("refresh with a new key", await reloaded.fetchWithProof("/refresh", { method: "POST" }));
   return steps;
 })()`
 
-// TestLongBrowserDPoP logs in from the docs/examples/login page and calls an API behind nginx.
+// TestLongBrowserDPoP uses a browser to log in on the page in docs/examples/login and then
+// call an API behind nginx.
 func TestLongBrowserDPoP(t *testing.T) {
 	t.Parallel()
 	program := filepath.Join(t.TempDir(), "login")
@@ -57,7 +58,8 @@ func TestLongBrowserDPoP(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 
-	// The login service and the API share an origin, which routes /orders to the gateway.
+	// The login service and the API share an origin. This proxy routes /orders to the API's
+	// gateway and everything else to the login service.
 	var service, gateway url.URL
 	origin := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		target := &service
@@ -65,7 +67,7 @@ func TestLongBrowserDPoP(t *testing.T) {
 			target = &gateway
 		}
 		r.SetURL(target)
-		r.Out.Host = r.In.Host // the login service compares it with the page's origin
+		r.Out.Host = r.In.Host // the login service compares Host with the page's origin
 	}})
 	t.Cleanup(origin.Close)
 
@@ -88,9 +90,9 @@ func TestLongBrowserDPoP(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{
-		"login: 200", "type: DPoP", "API: 202", "API, the token alone: 401", "one of two tabs: 200", "one of two tabs: 200",
-		"the cookie alone: 401", "clock ten minutes slow: 200", "API with a slow clock: 202",
-		"the key can be exported: false", "this page keeps its key: 200", "another key: 401",
+		"login: 200", "type: DPoP", "API: 202", "API without a proof: 401", "concurrent refresh: 200", "concurrent refresh: 200",
+		"refresh without a proof: 401", "refresh with a slow clock: 200", "API with a slow clock: 202",
+		"key is extractable: false", "refresh with the in-memory key: 200", "refresh with a new key: 401",
 	}
 	if !slices.Equal(steps, want) {
 		t.Errorf("got  %q\nwant %q\n%s", steps, want, nginx.Log())

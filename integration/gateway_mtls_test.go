@@ -17,7 +17,8 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// bindingSection is the section of docs/recipes/gateways.md with each gateway's TLS settings.
+// bindingSection is the heading of the section in docs/recipes/gateways.md that gives each
+// gateway's TLS settings.
 const bindingSection = "Certificate-bound tokens"
 
 // Positions of the code blocks in bindingSection.
@@ -35,12 +36,14 @@ type tlsGateway struct {
 	dir  string // holds the PEM files that bindingSection names
 }
 
-// bindingQuery is an old, new pair that replaces the scope check in the examples with a
-// certificate check. The clients of an mtlsStack do not have that scope.
+// bindingQueryEdit is a pair of old and new text that replaces the scope check in the
+// examples with a certificate check. The clients of an mtlsStack do not have the scope that
+// the examples require.
 var bindingQuery = []string{"&scope=orders%3Aread", "&certificate=header"}
 
-// TestGatewaysCheckCertificateBinding follows bindingSection for each gateway. A bound token
-// must reach the API only over a connection with its certificate.
+// TestGatewaysCheckCertificateBinding configures each gateway as described in
+// bindingSection. A certificate-bound token must reach the API only over a connection that
+// presents the matching certificate.
 func TestGatewaysCheckCertificateBinding(t *testing.T) {
 	t.Parallel()
 	s := newMTLSStack(t)
@@ -51,7 +54,8 @@ func TestGatewaysCheckCertificateBinding(t *testing.T) {
 	rfc9440 := ":" + base64.StdEncoding.EncodeToString(owner.Chain[0].Raw) + ":"
 	escaped := url.PathEscape(leaf.PEM())
 
-	// The first request warms any cache, so that a wrong cache hit would fail the later ones.
+	// The first request warms the gateway's cache, if it has one, so that an incorrect
+	// cache hit would make a later case fail.
 	requests := []struct {
 		name, token string
 		certificate *pemtest.Certificate
@@ -117,7 +121,8 @@ func newTLSGateway(t *testing.T, s *mtlsStack, api *recordingAPI) (*tlsGateway, 
 	return g, roots
 }
 
-// clientTLS returns a configuration that resumes sessions. certificate may be nil.
+// clientTLS returns a client configuration with session resumption enabled. The certificate
+// may be nil.
 func clientTLS(roots *x509.CertPool, certificate *pemtest.Certificate) *tls.Config {
 	config := &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
 	if certificate != nil {
@@ -126,7 +131,8 @@ func clientTLS(roots *x509.CertPool, certificate *pemtest.Certificate) *tls.Conf
 	return config
 }
 
-// send presents token on a new connection and returns the status.
+// send presents token on a new connection and returns the status code. If forged is not
+// empty, it is sent in the client certificate headers.
 func (g *tlsGateway) send(t *testing.T, config *tls.Config, token, forged string) (int, error) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+g.readers+"/orders/7", http.NoBody)

@@ -27,9 +27,10 @@ func signal(t *testing.T, s *integration.Signet, sig syscall.Signal) {
 	}
 }
 
-// TestPausedReplicaDoesNotRevokeSession pauses a replica with a refresh request pending
-// while the user keeps refreshing at another. The stale request must not revoke the
-// session. A few seconds after the replica resumes, the same token counts as a replay again.
+// TestPausedReplicaDoesNotRevokeSession pauses a replica that has a pending refresh
+// request, while the user keeps refreshing at another replica. When the paused replica
+// resumes, the stale request must not revoke the session. A few seconds later, the replica
+// must once again treat the old refresh token as a replay.
 func TestPausedReplicaDoesNotRevokeSession(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, &integration.Options{Replicas: 2})
@@ -84,8 +85,9 @@ func TestFirstRequestSucceeds(t *testing.T) {
 	}
 }
 
-// TestRedisOutOfMemory checks that a replica reports a full Redis before any request
-// arrives, and that the API and CLI can still revoke tokens, sessions and keys.
+// TestRedisOutOfMemory checks that a replica reports that Redis is out of memory even
+// before any request arrives, and that the API and CLI can still revoke tokens, sessions
+// and keys.
 func TestRedisOutOfMemory(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Docker, integration.Process)
@@ -122,7 +124,7 @@ func TestRedisOutOfMemory(t *testing.T) {
 
 	command("keys", "revoke", "--all")
 	for _, token := range ringTokens {
-		integration.Eventually(t, time.Minute, "the revoked key's token is inactive", func() bool { return !s.Active(t, stack.Demo, token) })
+		integration.Eventually(t, time.Minute, "a token signed by a revoked key is inactive", func() bool { return !s.Active(t, stack.Demo, token) })
 	}
 	for _, ring := range []string{esRing, hsRing} {
 		integration.Eventually(t, time.Minute, ring+" signs again", func() bool {

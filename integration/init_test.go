@@ -27,7 +27,7 @@ var changeLine = regexp.MustCompile(`(?m)^(created|changed|written) `)
 // change nothing unless Vault has lost its data.
 func TestInit(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
+	integration.OnlyOn(t, integration.Process, integration.Docker) // the default names would clash with other tests in a shared Vault
 	integration.NeedProgram(t, "curl", "curl")
 	vault := integration.NewVault(t)
 	redis := integration.NewRedis(t)
@@ -46,7 +46,7 @@ func TestInit(t *testing.T) {
 		return operator.Run(t, append([]string{"init", "--dir", dir}, args...)...)
 	}
 
-	// Neither a dry run nor an invalid issuer writes a file.
+	// No files may be written in a dry run or when the issuer is invalid.
 	servers := []string{"--vault", vault.Addr, "--redis", redis.Addr}
 	flags := append(servers, "--issuer", issuer)
 	signetInit(append(flags, "--dry-run")...).Want(t, 0, "would create key", "issuer: ")
@@ -63,7 +63,7 @@ func TestInit(t *testing.T) {
 	out := signetInit(flags...).Want(t, 0).Output()
 	written := filetest.Read(t, configFile)
 
-	// The printed command gets a token signed by a published key.
+	// The printed command must return a token that is signed by a published key.
 	integration.StartChild(t, "signet", integration.SignetBinary(t), "serve", "--config", configFile)
 	command := regexp.MustCompile(`(?m)^  (curl .*)$`).FindStringSubmatch(out)
 	if command == nil {
@@ -87,8 +87,9 @@ func TestInit(t *testing.T) {
 		t.Errorf("the second run changed something:\n%s", out)
 	}
 
-	// Running init in a new directory with a different issuer must not join the deployment or
-	// leave a configuration behind. With the same issuer, it may join.
+	// When run in a new directory with a different issuer, init must not join the existing
+	// deployment or leave a configuration behind. With the same issuer, it is allowed to
+	// join.
 	second := append([]string{"init", "--dir", t.TempDir()}, servers...)
 	operator.Run(t, append(second, "--issuer", "https://other.example.com")...).Want(t, 1, issuer, "--name NAME", "--for replica")
 	operator.Run(t, append(second, "--issuer", issuer)...).Want(t, 0, "It has the same issuer")

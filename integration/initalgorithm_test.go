@@ -7,7 +7,8 @@ import (
 	"signet/integration"
 )
 
-// TestInitAlgorithm checks the keys that signet init creates. Its final check signs with them.
+// TestInitAlgorithm checks the type of key that signet init creates for each --algorithm
+// value. The check that init runs at the end also signs with the new key.
 func TestInitAlgorithm(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)

@@ -13,9 +13,10 @@ import (
 	"signet/testutil/filetest"
 )
 
-// ticketConfig uses everything that signet vault init provisions: rings for three algorithms,
-// a keeper, and two jwts profiles, one with an imported key and one with a generated key.
-// The verbs are the addresses of Redis and Vault.
+// ticketConfig is a configuration that uses everything signet vault init provisions: rings
+// for three algorithms, a keeper, and two jwts profiles, one with an imported key and one
+// with a generated key. It is a format string whose arguments are the addresses of Redis
+// and Vault.
 const ticketConfig = `issuer: https://tokens.example.com
 rings: [{name: es}, {name: hs, algorithm: HS256}, {name: ps, algorithm: PS256}]
 redis: {addresses: [%q], insecure: true}
@@ -32,10 +33,11 @@ keeper:
     auth: {method: approle, role_id: {file: keeper/role_id}, secret_id: {file: keeper/secret_id}}
 `
 
-// TestInitWithTicket sets up Signet where another team operates Vault. Without a Vault token,
-// signet vault init --dry-run prints a script for that team. The test runs it with the root
-// token and installs the resulting credentials, after which signet vault check must pass. A
-// second host gets its credentials the same way.
+// TestInitWithTicket sets up Signet in an organization where another team operates Vault.
+// When it has no Vault token, signet vault init --dry-run prints a script (the "ticket")
+// for that team to run. The test runs the script with the root token and installs the
+// resulting credentials, after which signet vault check must pass. A second host then
+// obtains its credentials in the same way.
 func TestInitWithTicket(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
@@ -46,8 +48,8 @@ func TestInitWithTicket(t *testing.T) {
 	vault.EnableAudit(t)
 	filetest.Write(t, filepath.Join(dir, "signet.yaml"), fmt.Sprintf(ticketConfig, redis.Addr, vault.Addr))
 	installVaultCommand(t, dir)
-	// run runs a program in dir with the extra env and returns its output. It fails the test
-	// on error.
+	// run runs a program in dir with the additional environment variables in env, and
+	// returns its output. It fails the test on error.
 	run := func(env []string, stdin, name string, args ...string) string {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), name, args...)
@@ -62,7 +64,8 @@ func TestInitWithTicket(t *testing.T) {
 	}
 	signet := integration.SignetBinary(t)
 	vaultTeam := []string{"VAULT_ADDR=" + vault.Addr, "VAULT_TOKEN=" + vault.RootToken}
-	// wantCheckPassed uses the root token, because listing audit devices is privileged.
+	// wantCheckPassed runs signet vault check and requires it to pass. It uses the root
+	// token, because listing audit devices is a privileged operation.
 	wantCheckPassed := func(args ...string) {
 		t.Helper()
 		if out := run(vaultTeam, "", signet, append([]string{"vault", "check"}, args...)...); !strings.Contains(out, " checks passed\n") {
@@ -78,9 +81,11 @@ func TestInitWithTicket(t *testing.T) {
 		t.Errorf("signet init --ticket:\n%s\nand signet vault init:\n%s", initTicket, dryRun)
 	}
 
-	// The script imports this key for release-bot. It is PKCS #1, like GitHub's keys.
+	// The script imports this key for release-bot. The key is in PKCS #1 format, like the
+	// keys that GitHub generates.
 	run(nil, "", openssl, "genrsa", "-traditional", "-out", "PRIVATE-KEY.pem", "2048")
-	// The operator may have no access to Vault, so this VAULT_ADDR drops every connection.
+	// The operator might not have access to Vault, so point VAULT_ADDR at a proxy that
+	// drops every connection.
 	unreachable := integration.NewProxy(t, strings.TrimPrefix(vault.Addr, "http://"))
 	unreachable.Cut()
 	ticket := run([]string{"VAULT_ADDR=http://" + unreachable.Addr}, "", signet, "vault", "init", "--dry-run")
@@ -89,7 +94,8 @@ func TestInitWithTicket(t *testing.T) {
 	if len(credentials) != 2 {
 		t.Fatalf("got %d credentials, want the issuer's and the keeper's:\n%s\nscript:\n%s", len(credentials), printed, ticket)
 	}
-	// unwrap redeems each wrapping token and writes the SecretID to the configured file.
+	// The unwrap command redeems each wrapping token and writes the SecretID to the
+	// configured file.
 	for i, role := range []string{"issuer", "keeper"} {
 		roleID, wrappingToken := credentials[i][1], credentials[i][2]
 		if err := os.Mkdir(filepath.Join(dir, role), 0o700); err != nil {
@@ -107,8 +113,9 @@ func TestInitWithTicket(t *testing.T) {
 		t.Errorf("got %d public keys, want 2:\n%s", n, out)
 	}
 
-	// For the second host, signet init writes an archive of the configuration and
-	// clients.yaml, and prints the Vault team's SecretID command on stderr.
+	// For the second host, signet init writes an archive that contains the configuration
+	// and clients.yaml. On stderr, it prints the command that the Vault team must run to
+	// create a SecretID.
 	filetest.Write(t, filepath.Join(dir, "clients.yaml"), "clients: [{id: a}]\n")
 	run(nil, "", "sh", "-ec", "mkdir app2; "+signet+" init --for replica --host app2 --ticket 2>request | tar -xmf - -C app2")
 	request := string(filetest.Read(t, filepath.Join(dir, "request")))

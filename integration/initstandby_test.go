@@ -18,8 +18,9 @@ import (
 	"signet/integration"
 )
 
-// TestInitThroughLaggingStandby runs signet init through a standby that sees each write late.
-// The first run must complete and disable the AppRole lockout.
+// TestInitThroughLaggingStandby runs signet init through a Vault standby node that sees
+// each write only after a delay. The command must complete on its first run, and must
+// disable the AppRole lockout.
 func TestInitThroughLaggingStandby(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
@@ -28,7 +29,8 @@ func TestInitThroughLaggingStandby(t *testing.T) {
 		wantRejected []string
 	}{
 		"one standby": {lookupLags: true, wantRejected: []string{"no handler for route", "no mount entry found", "permission denied"}},
-		// Behind a load balancer, one node may find a SecretID that the next node lacks.
+		// Behind a load balancer, a SecretID lookup can succeed on one node and the login
+		// can then reach a node that has not seen the SecretID yet.
 		"several standbys": {wantRejected: []string{"invalid role or secret ID"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,8 +61,8 @@ func TestInitThroughLaggingStandby(t *testing.T) {
 // standbyLag is how long a laggingStandby takes to see a write.
 const standbyLag = time.Second
 
-// A laggingStandby forwards requests to Vault, except those that depend on a recent write. It
-// rejects these as an OpenBao standby does.
+// A laggingStandby is a proxy that forwards requests to Vault. If a request depends on a
+// recent write, the proxy rejects it instead, as an OpenBao standby does.
 type laggingStandby struct {
 	*httptest.Server
 
@@ -68,8 +70,8 @@ type laggingStandby struct {
 	lookupLags bool // whether SecretID lookups lag too
 
 	mu       sync.Mutex
-	written  map[string]time.Time // by path, SecretID or token
-	rejected map[string]int       // by message
+	written  map[string]time.Time // time of the last write, by path, SecretID or token
+	rejected map[string]int       // number of rejections, by error message
 }
 
 func newLaggingStandby(t *testing.T, vault *integration.Vault, lookupLags bool) *laggingStandby {
@@ -86,7 +88,8 @@ func newLaggingStandby(t *testing.T, vault *integration.Vault, lookupLags bool) 
 	return s
 }
 
-// peekJSON decodes a body, if it is JSON, and leaves it readable.
+// peekJSON decodes body into out if it is JSON, and replaces body so that it can be read
+// again.
 func peekJSON(body *io.ReadCloser, out any) {
 	text, _ := io.ReadAll(*body) // a truncated body fails the request later
 	_ = (*body).Close()
@@ -121,8 +124,8 @@ func (s *laggingStandby) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = fmt.Fprintf(w, `{"errors": [%q]}`, message)
 }
 
-// staleResponse returns the error that a lagging standby would give for r. The status is zero
-// if the standby has seen every write that r depends on.
+// staleResponse returns the error that a lagging standby would return for r. The status is
+// zero if the standby has seen every write that r depends on.
 func (s *laggingStandby) staleResponse(r *http.Request) (status int, message string) {
 	var body struct {
 		SecretID string `json:"secret_id"`

@@ -8,8 +8,9 @@ import (
 	"signet/integration"
 )
 
-// TestLargeTokenBatch requests a thousand tokens in one call. Vault must sign at least ten
-// per request on average, because one request per token would exceed the call's deadline.
+// TestLargeTokenBatch requests a thousand tokens in one call. On average, each request to
+// Vault must sign at least ten tokens, because making one request per token would exceed
+// the call's deadline.
 func TestLargeTokenBatch(t *testing.T) {
 	// Not parallel, because signing must finish within one call's deadline.
 	stack := integration.New(t, nil)
@@ -32,7 +33,8 @@ func TestLargeTokenBatch(t *testing.T) {
 		}
 	}
 	t.Logf("%d tokens, with %v requests to Vault", signed, batches)
-	// On a busy machine the deadline may pass first, and the remaining items get 503.
+	// On a busy machine, the deadline may pass before all tokens are signed, in which case
+	// the remaining items fail with a 503.
 	if signed < len(requests)/2 {
 		t.Errorf("only %d of %d tokens were signed before the deadline", signed, len(requests))
 	}

@@ -17,17 +17,18 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// The issuers in the manual's examples.
+// The issuer URLs that the manual's examples use.
 const (
 	exampleIssuer = "https://tokens.example.com"
 	exampleOkta   = "https://acme.okta.com"
 )
 
-// A requestStack is a replica with the clients that the manual's example requests use.
+// A requestStack is a stack configured with the clients that the manual's example requests
+// use.
 type requestStack struct {
 	*integration.Stack
 
-	term    terminal          // in the directory of clients.yaml
+	term    terminal          // runs commands in the directory that holds clients.yaml
 	secrets map[string]string // by client ID
 	mtlsURL string
 	oktaKey *ecdsa.PrivateKey
@@ -72,7 +73,8 @@ func newRequestStack(t *testing.T) *requestStack {
 	return s
 }
 
-// clientEntries returns the clients and issuers that the manual configures in YAML or prose.
+// clientEntries returns clients.yaml entries for the clients and issuers that the manual
+// shows as YAML or describes in prose.
 func (s *requestStack) clientEntries(t *testing.T) string {
 	t.Helper()
 	hash := func(id string) string {
@@ -82,7 +84,8 @@ func (s *requestStack) clientEntries(t *testing.T) string {
 	}
 	var oktaJWKS string
 	s.oktaKey, oktaJWKS = newClusterKey(t)
-	// Sending claims with a refresh requires the issue grant and the claims' names.
+	// To send claims with a refresh request, the client needs the issue grant and must list
+	// those claims by name.
 	users := blockWith(t, "docs/users.md", "- id: portal", exampleOkta+`"`, exampleOkta+`", jwks: `+oktaJWKS,
 		"grants: [", "grants: [issue, ", "claims: [", "claims: [amr, ")
 	issuers, portal, _ := strings.Cut(regexp.MustCompile(`sha256:[\w-]+`).ReplaceAllString(users, hash("portal")), "clients:\n")
@@ -103,7 +106,7 @@ func (s *requestStack) createClients(t *testing.T) {
 	write(t, s.term.dir, "orders-key.pem", certificate.KeyPEM(t))
 	s.term.run(t, blockWith(t, "docs/recipes/mtls.md", "signet client new"))
 	s.secrets["login"] = printedSecret(t, s.term.run(t, blockWith(t, "docs/login.md", "signet client new")))
-	// The mutual TLS recipe has taken the ID "orders".
+	// The mutual TLS recipe has already used the ID "orders".
 	command := blockWith(t, "docs/getting-tokens.md", "signet client new", "--id orders", "--id invoices")
 	s.secrets["invoices"] = printedSecret(t, s.term.run(t, command))
 }
@@ -184,7 +187,8 @@ func (s *requestStack) testTokenExchange(t *testing.T) {
 	s.wantToken(t, resp.String(t, "access_token"), `{"sub": "user:bob", "aud": "https://billing.example.com", "act": {"sub": "shop"}}`)
 }
 
-// testAgent issues a token for the agent, which exchanges it as docs/api.md describes.
+// testAgent issues a token for the agent client, which then exchanges the token as
+// described in docs/api.md.
 func (s *requestStack) testAgent(t *testing.T) {
 	const (
 		page    = "docs/recipes/agents.md"
@@ -198,6 +202,6 @@ func (s *requestStack) testAgent(t *testing.T) {
 	resp := s.curl(t, strings.TrimSpace(exchange)+" "+blockWith(t, "docs/api.md", "'authorization_details="))
 	s.wantToken(t, resp.String(t, "access_token"), blockWith(t, page, `"act"`, "[...]", details))
 	if resp.JSON["authorization_details"] == nil {
-		t.Error("the response does not repeat the requested authorization_details")
+		t.Error("the response does not include the requested authorization_details")
 	}
 }

@@ -13,17 +13,18 @@ import (
 
 const vaultPage = "docs/vault.md"
 
-// A freshInstall is an empty directory, Vault and Redis, in which a test runs signet init.
+// A freshInstall holds an empty directory and new Vault and Redis servers, ready for a test
+// to run signet init.
 type freshInstall struct {
 	vault       *integration.Vault
 	signet      *integration.Signet
-	user, admin terminal // without a Vault token, and with the root token
-	servers     []string // old, new pairs that point a command at the test's servers
+	user, admin terminal // user has no Vault token; admin has the root token
+	servers     []string // old and new text that points a command at the test's servers
 }
 
 func newFreshInstall(t *testing.T) *freshInstall {
 	t.Helper()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
+	integration.OnlyOn(t, integration.Process, integration.Docker) // the default names would clash with other tests in a shared Vault
 	f := &freshInstall{vault: integration.NewVault(t), signet: &integration.Signet{URL: "http://" + integration.FreeAddr(t)}}
 	f.vault.EnableAudit(t)
 	f.user = newTerminal(t, t.TempDir())
@@ -47,7 +48,8 @@ func (f *freshInstall) wantCheckPassed(t *testing.T, dir string) {
 	}
 }
 
-// wantNewSecretID checks that commands replace the SecretID in dir with one that works.
+// wantNewSecretID runs the given commands and checks that they replace the SecretID in dir
+// with a new, working SecretID.
 func (f *freshInstall) wantNewSecretID(t *testing.T, term terminal, dir, commands string) {
 	t.Helper()
 	file := filepath.Join(dir, "credentials", "secret_id")
@@ -70,7 +72,8 @@ func TestDocumentedSetup(t *testing.T) {
 
 	initialize, serve, _ := strings.Cut(blockWith(t, "README.md", "signet init", append(f.servers, "bin/signet", "signet")...), "\n")
 	app := integration.Client{ID: "app", Secret: printedSecret(t, operator.run(t, initialize))}
-	// A parallel test could take the ops port that signet init chose.
+	// Switch to a different ops port, because a parallel test could take the port that
+	// signet init chose.
 	config := regexp.MustCompile(`(?m)^ops: .*\n`).ReplaceAllString(f.read(t, "signet.yaml"), "") +
 		`ops: {address: "` + integration.FreeAddr(t) + "\"}\n"
 	write(t, f.user.dir, "signet.yaml", config)

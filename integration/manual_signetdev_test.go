@@ -12,7 +12,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// The manual's docker run commands start a signet-dev that serves the requests after them.
+// TestSignetDevWithDockerRun starts signet-dev with each docker run command in the manual,
+// and checks that the example requests that follow the command succeed.
 func TestSignetDevWithDockerRun(t *testing.T) {
 	t.Parallel()
 	needSignetDev(t)
@@ -34,13 +35,14 @@ func TestSignetDevWithDockerRun(t *testing.T) {
 			})
 
 			run := blockWith(t, c.page, "docker run", "docker run", "docker run -d --name "+name, "127.0.0.1:8080:", "127.0.0.1:"+port+":")
-			// needSignetDev has found the image that `make images` builds.
+			// Skip `make images`, because needSignetDev has already checked that the image
+			// exists.
 			term.run(t, strings.NewReplacer("make images\n", "", documentedSignetDev, signetDev).Replace(run))
 			integration.Eventually(t, time.Minute, "signet-dev is ready", func() bool {
 				return strings.Contains(term.run(t, "docker logs "+name), "signet-dev is ready")
 			})
 			if out := term.run(t, blockWith(t, c.page, c.requests, "http://localhost:8080", url)); !strings.Contains(out, c.want) {
-				t.Errorf("got %s, want a response with %s", out, c.want)
+				t.Errorf("got %s, want a response containing %s", out, c.want)
 			}
 		})
 	}

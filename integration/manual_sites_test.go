@@ -16,8 +16,8 @@ import (
 
 const availabilityPage = "docs/high-availability.md"
 
-// TestDocumentedTwoSiteRevocation runs the revocations in docs/high-availability.md against
-// two sites that share a Vault and have independent Redis servers.
+// TestDocumentedTwoSiteRevocation runs the revocation commands in docs/high-availability.md
+// against two sites that share a Vault and have independent Redis servers.
 func TestDocumentedTwoSiteRevocation(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // the External backend has only one Redis
@@ -39,7 +39,7 @@ func TestDocumentedTwoSiteRevocation(t *testing.T) {
 		_, s.aliceRefresh = s.signet.StartSession(t, stack.Demo, "user:alice")
 		s.bobAccess, _ = s.signet.StartSession(t, stack.Demo, "user:bob")
 	}
-	// Without a terminal, the commands cannot ask for confirmation.
+	// Add --yes, because the commands cannot prompt for confirmation without a terminal.
 	revokeSessions, revokeKeys, _ := strings.Cut(blockWith(t, availabilityPage, "berlin.yaml", "\n", " --yes\n"), "\n")
 
 	term.run(t, revokeSessions)

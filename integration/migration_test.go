@@ -23,16 +23,16 @@ import (
 	"signet/integration"
 )
 
-// TestMigration migrates from a former issuer to Signet, back, and to Signet again,
-// following docs/recipes/moving.md. At each step, every verifier must accept every token
-// issued so far, and every session must survive.
+// TestMigration follows docs/recipes/moving.md to migrate from a former issuer to Signet,
+// roll back, and migrate to Signet again. At each step, every verifier must accept every
+// token issued so far, and every session must survive.
 func TestMigration(t *testing.T) {
 	t.Parallel()
 	m := newMigration(t)
 	slow := &slowVerifier{address: m.issuer + "/keys.json"}
 	slow.readKeys(t)
-	// go-oidc learns the supported algorithms at startup, so, as the page says, an API that
-	// is never restarted must not be sent ES256 tokens.
+	// go-oidc reads the list of supported algorithms only at startup. As moving.md
+	// explains, an API that is never restarted must therefore not be sent ES256 tokens.
 	old, restarted := newGoOIDC(t, m.issuer), newGoOIDC(t, m.issuer)
 	m.verifiers = []example{
 		{name: "long JWKS cache", try: slow.verify},
@@ -50,15 +50,16 @@ func TestMigration(t *testing.T) {
 	})
 }
 
-// TestLongMigration is TestMigration with six verifiers from docs/verifying.md, configured
-// with the former issuer's JWKS URL and token type.
+// TestLongMigration is like TestMigration, but uses six verifiers from docs/verifying.md,
+// configured with the former issuer's JWKS URL and token type.
 func TestLongMigration(t *testing.T) {
 	t.Parallel()
 	m := newMigration(t)
 	p := readPage(t, "verifying.md", m.issuer)
 	forFormerIssuer := strings.NewReplacer(
 		"/.well-known/jwks.json", "/keys.json", "at+jwt", "JWT", `"ES256"`, `"RS256", "ES256"`,
-		// Shorten jwx's refresh interval, including after a fetch that hits an HAProxy restart.
+		// Shorten jwx's refresh interval. Also lower its minimum interval, in case a fetch
+		// fails while HAProxy is restarting.
 		"15*time.Minute)", "5*time.Second), jwk.WithMinInterval(5*time.Second)",
 	)
 	for _, blocks := range p.blocks {
@@ -79,10 +80,11 @@ func TestLongMigration(t *testing.T) {
 	})
 }
 
-// A migration is a deployment moving from a former issuer to Signet, both behind HAProxy.
+// A migration is a deployment that is moving from a former issuer to Signet. Both issuers
+// run behind HAProxy.
 type migration struct {
 	page    page
-	issuer  string // HAProxy's URL, the iss of all tokens
+	issuer  string // HAProxy's URL, which is the iss claim of every token
 	former  *formerIssuer
 	stack   *integration.Stack
 	haproxy *integration.Child
@@ -92,9 +94,9 @@ type migration struct {
 	sessions  map[string]string    // each user's latest refresh token
 	verifiers []example
 
-	issued  []string // all access tokens so far; none expires during the test
+	issued  []string // all access tokens issued so far; none expires during the test
 	results table
-	steps   []string // columns of results
+	steps   []string // column names of the results table
 }
 
 func newMigration(t *testing.T) *migration {
@@ -105,7 +107,7 @@ func newMigration(t *testing.T) *migration {
 	}
 	m := &migration{
 		issuer:  "http://" + integration.FreeAddr(t),
-		clients: []integration.Client{{ID: "orders", Secret: "tiger"}, {ID: "shipping", Secret: "of 1999: ü"}},
+		clients: []integration.Client{{ID: "orders", Secret: "tiger"}, {ID: "shipping", Secret: "my secret: ü"}},
 		login:   integration.Client{ID: "login", Secret: "a+b=c"},
 	}
 	m.page = readPage(t, "recipes/moving.md", m.issuer)
@@ -143,8 +145,8 @@ const (
 	migrateAwaySection = "Migrate away from Signet"
 )
 
-// run performs the migration. waitForKeys must block until all verifiers have both issuers'
-// keys, as the page requires after step 1.
+// run performs the migration. The waitForKeys function must block until all verifiers have
+// the keys of both issuers, as moving.md requires after step 1.
 func (m *migration) run(t *testing.T, waitForKeys func()) {
 	t.Helper()
 	m.checkMirroredTraffic(t)
@@ -158,7 +160,7 @@ func (m *migration) run(t *testing.T, waitForKeys func()) {
 	m.sessions["bob"] = session.String(t, "refresh_token")
 	m.check(t, "step 2", false)
 	m.startProxy(t, step1)
-	m.check(t, "back", true)
+	m.check(t, "rollback", true)
 	m.startProxy(t, step2)
 	m.check(t, "step 2 again", false)
 	m.issued = append(m.issued, m.signWithoutSignet(t))
@@ -172,8 +174,9 @@ func (m *migration) run(t *testing.T, waitForKeys func()) {
 	t.Log(m.results.markdown(rows, m.steps))
 }
 
-// check exercises every client and session. wantFormer says whether client tokens must come
-// from the former issuer.
+// check requests a token for every client, refreshes every session, and then verifies all
+// tokens issued so far. If wantFormer is set, the clients' tokens must come from the former
+// issuer; otherwise they must come from Signet.
 func (m *migration) check(t *testing.T, step string, wantFormer bool) {
 	t.Helper()
 	for _, c := range m.clients {
@@ -245,7 +248,8 @@ func postTo(t *testing.T, address string, client integration.Client, contentType
 	return resp
 }
 
-// These functions derive each step's HAProxy configuration from the one on the page.
+// These functions derive each step's HAProxy configuration from the configuration in
+// docs/recipes/moving.md.
 
 func beforeSwitch(config string) string {
 	return regexp.MustCompile(`(?m)^ +use_backend .*\n`).ReplaceAllString(config, "")
@@ -259,7 +263,7 @@ func step2(config string) string { return config }
 
 func (m *migration) startProxy(t *testing.T, forStep func(config string) string) {
 	t.Helper()
-	signet := strings.TrimPrefix(m.issuer, "http://") // nothing is routed here yet
+	signet := strings.TrimPrefix(m.issuer, "http://") // placeholder until Signet starts; nothing is routed to it
 	if m.stack != nil {
 		signet = strings.TrimPrefix(m.stack.Signet(0).URL, "http://")
 	}
@@ -304,13 +308,13 @@ func (m *migration) captureSecretHashes(t *testing.T) (hashes map[string]string)
 	}
 	printed := runShell(t, t.TempDir(), m.page.code(t, prepareSection, 2), "SECRET="+m.clients[0].Secret)
 	if got := strings.TrimSpace(printed); got != hashes[m.clients[0].ID] {
-		t.Errorf("the page's command printed %s, but HAProxy logged %v", got, hashes)
+		t.Errorf("the documented command printed %s, but HAProxy logged %v", got, hashes)
 	}
 	return hashes
 }
 
-// checkMirroredTraffic has nginx mirror a token request to Signet, which does not know the
-// client and must record its ID.
+// checkMirroredTraffic has nginx mirror a token request to Signet. The client is not
+// registered with Signet, which must record the client's ID.
 func (m *migration) checkMirroredTraffic(t *testing.T) {
 	t.Helper()
 	address, dir := integration.FreeAddr(t), t.TempDir()
@@ -334,13 +338,14 @@ func (m *migration) checkMirroredTraffic(t *testing.T) {
 		t.Errorf("got kid %s, want the former issuer's", kid)
 	}
 	command := m.page.code(t, prepareSection, 4, "issuance.jsonl", m.stack.Records(0)+" || true")
-	integration.Eventually(t, 10*time.Second, "the records name the client", func() bool {
+	integration.Eventually(t, 10*time.Second, "the issuance records contain the client ID", func() bool {
 		return strings.Contains(runShell(t, dir, command), `"client_id":"forgotten"`)
 	})
 	nginx.Stop(t)
 }
 
-// signWithoutSignet uses the page's commands to sign a token directly with the key in Vault.
+// signWithoutSignet uses the commands in docs/recipes/moving.md to sign a token directly
+// with the key in Vault.
 func (m *migration) signWithoutSignet(t *testing.T) string {
 	t.Helper()
 	programs := t.TempDir()
@@ -350,8 +355,8 @@ func (m *migration) signWithoutSignet(t *testing.T) string {
 		"KID="+kid, "VERSION=1", "PATH="+programs+":"+os.Getenv("PATH"), "VAULT_ADDR="+m.stack.Vault.Addr, "VAULT_TOKEN="+m.stack.Vault.RootToken))
 }
 
-// stopSignet stops Signet after giving HAProxy a copy of the JWKS, and adds a verifier that
-// can fetch only that copy.
+// stopSignet gives HAProxy a copy of the JWKS and then stops Signet. It also adds a new
+// verifier, which has only that copy to fetch its keys from.
 func (m *migration) stopSignet(t *testing.T) {
 	t.Helper()
 	signet := m.stack.Signet(0)
@@ -363,7 +368,7 @@ func (m *migration) stopSignet(t *testing.T) {
 	signet.Stop(t)
 	started := &slowVerifier{address: m.issuer + "/keys.json"}
 	started.readKeys(t)
-	m.verifiers = append(m.verifiers, example{name: "started without Signet", try: started.verify})
+	m.verifiers = append(m.verifiers, example{name: "started after Signet stopped", try: started.verify})
 }
 
 func runShell(t *testing.T, dir, commands string, env ...string) string {
@@ -379,7 +384,8 @@ func runShell(t *testing.T, dir, commands string, env ...string) string {
 	return string(out)
 }
 
-// A slowVerifier is an API that refreshes its JWKS only when told to.
+// A cachingVerifier simulates an API with a long-lived JWKS cache. It refreshes the JWKS
+// only when readKeys is called.
 type slowVerifier struct {
 	address string
 	keys    jose.JSONWebKeySet
@@ -424,11 +430,12 @@ func newGoOIDC(t *testing.T, issuer string) (verify func(token string) error) {
 
 const (
 	formerKID         = "2021-key"             // as in docs/recipes/moving.md
-	formerSession     = "session-of-"          // refresh token prefix, followed by the user name
+	formerSession     = "session-of-"          // followed by the user name
 	es256HeaderPrefix = "eyJhbGciOiJFUzI1NiIs" // {"alg":"ES256", in base64url
 )
 
-// formerIssuer fakes the issuer being replaced, with the paths and kid of the recipe.
+// A formerIssuer is a fake of the issuer that Signet replaces. It uses the same paths and
+// kid as docs/recipes/moving.md.
 type formerIssuer struct {
 	*httptest.Server
 	issuer  string

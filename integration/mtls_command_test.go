@@ -10,8 +10,9 @@ import (
 	"signet/testutil/polltest"
 )
 
-// `signet token` finds the mutual TLS listener in the metadata, and `signet client list` then
-// shows the certificate's use.
+// TestMutualTLSCommands checks that signet token discovers the mutual TLS listener from the
+// server metadata, and that signet client list then shows when the certificate was last
+// used.
 func TestMutualTLSCommands(t *testing.T) {
 	t.Parallel()
 	s := newMTLSStack(t)
@@ -28,7 +29,7 @@ func TestMutualTLSCommands(t *testing.T) {
 	if _, stderr := request("orders", 1); !strings.Contains(stderr, "invalid_client") {
 		t.Errorf("with another client's certificate: got %q, want invalid_client", stderr)
 	}
-	polltest.Until(t, time.Minute, "the certificate's use is listed", func() bool {
+	polltest.Until(t, time.Minute, "client list shows the certificate's last use", func() bool {
 		listed := integration.Command{}.Run(t, "client", "list", "--config", s.Config(0)).Want(t, 0).Stdout
 		return strings.Contains(listed, "certificate "+spiffeID("billing")+"  20")
 	})
