@@ -29,15 +29,15 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// An mtlsStack is a replica with a mutual TLS listener. It has three clients: "orders",
-// "billing", whose tokens are certificate-bound, and "retired". Each authenticates with a
-// certificate from ca for its SPIFFE ID.
+// An mtlsStack is a test stack whose replica has a mutual TLS listener. It has three
+// clients: "orders", "billing" and "retired". Only "billing" receives certificate-bound
+// tokens. Each client authenticates with a certificate that ca issued for its SPIFFE ID.
 type mtlsStack struct {
 	*integration.Stack
 
 	ca         *pemtest.Certificate
-	address    string // of the mutual TLS listener
-	serverCert string // path
+	address    string // address of the mutual TLS listener
+	serverCert string // path to the server certificate
 }
 
 func spiffeID(client string) string { return "spiffe://example.com/shop/" + client }
@@ -73,7 +73,7 @@ func (s *mtlsStack) newClient(t *testing.T, id string, certificate *pemtest.Cert
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(filetest.Read(t, s.serverCert))
 	c := &mtlsClient{config: clientcredentials.Config{
-		ClientID: id, TokenURL: "https://" + s.address + "/oauth2/token", AuthStyle: oauth2.AuthStyleInParams, // never retries
+		ClientID: id, TokenURL: "https://" + s.address + "/oauth2/token", AuthStyle: oauth2.AuthStyleInParams, // a fixed style disables retries
 	}}
 	c.certificate.Store(certificate.TLS())
 	c.transport = &http.Transport{ForceAttemptHTTP2: http2, TLSClientConfig: &tls.Config{
@@ -114,7 +114,7 @@ func TestMutualTLS(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"curl":                          s.testCurl,
 		"x/oauth2":                      s.testOAuth2,
-		"another CA":                    s.testAnotherCA,
+		"untrusted CA":                  s.testAnotherCA,
 		"expired on an open connection": s.testExpiredOnOpenConnection,
 		"removed rule":                  s.testRemovedRule,
 		"renewal with HTTP 1.1":         func(t *testing.T) { s.testRenewal(t, false) },
@@ -127,7 +127,8 @@ func TestMutualTLS(t *testing.T) {
 	}
 }
 
-// testCurl follows a bound token from discovery to /v1/verify and the issuance records.
+// testCurl uses curl to obtain a certificate-bound token from the endpoint in the discovery
+// document. It then checks the token against /v1/verify and the issuance records.
 func (s *mtlsStack) testCurl(t *testing.T) {
 	integration.NeedProgram(t, "curl", "curl")
 	signet := s.Signet(0)
@@ -182,8 +183,8 @@ func (s *mtlsStack) testOAuth2(t *testing.T) {
 	}
 }
 
-// testAnotherCA presents a certificate from an untrusted CA. After the rejection, the client's
-// next request must present its new certificate.
+// testUntrustedCA presents a certificate from an untrusted CA. After the rejection, the
+// client switches to a trusted certificate, and its next request must succeed.
 func (s *mtlsStack) testAnotherCA(t *testing.T) {
 	c := s.newClient(t, "orders", pemtest.NewCA(t).Issue(t, spiffeID("orders")), false)
 	_, err := c.token(t.Context())
@@ -192,8 +193,9 @@ func (s *mtlsStack) testAnotherCA(t *testing.T) {
 	c.mustToken(t)
 }
 
-// testExpiredOnOpenConnection sends its first request only after the certificate has expired,
-// because Signet closes the connection after a response if the certificate is about to expire.
+// testExpiredOnOpenConnection lets the certificate expire on an open connection. It sends
+// no request until then, because Signet closes the connection after responding if the
+// certificate is about to expire.
 func (s *mtlsStack) testExpiredOnOpenConnection(t *testing.T) {
 	certificate := s.ca.Issue(t, spiffeID("orders"), pemtest.ExpiresIn(2*time.Second))
 	c := s.newClient(t, "orders", certificate, false)
@@ -215,7 +217,8 @@ func (s *mtlsStack) testRemovedRule(t *testing.T) {
 	var err error
 	integration.Eventually(t, 20*time.Second, "the certificate is rejected", func() bool {
 		_, err = c.token(t.Context())
-		return err != nil && !strings.Contains(err.Error(), "temporarily_unavailable") // in flight during the reload
+		// A request that is in flight during the reload may fail with a temporary error.
+		return err != nil && !strings.Contains(err.Error(), "temporarily_unavailable")
 	})
 	wantInvalidClient(t, err, "matches none of the client's rules")
 	if n := c.handshakes.Load(); n != 1 {
@@ -223,8 +226,9 @@ func (s *mtlsStack) testRemovedRule(t *testing.T) {
 	}
 }
 
-// testRenewal renews the certificate of a busy and an idle client, which both keep their
-// connections open. No request may fail, before or after the old certificate expires.
+// testRenewal renews the certificates of a busy client and an idle client, both of which
+// keep their connections open. No request should fail, either before or after the old
+// certificate expires.
 func (s *mtlsStack) testRenewal(t *testing.T, http2 bool) {
 	old := s.ca.Issue(t, spiffeID("billing"), pemtest.ExpiresIn(httpapi.ReconnectMargin+3*time.Second))
 	busy, idle := s.newClient(t, "billing", old, http2), s.newClient(t, "billing", old, http2)
@@ -237,7 +241,7 @@ func (s *mtlsStack) testRenewal(t *testing.T, http2 bool) {
 		wg.Go(func() {
 			for now := range time.Tick(100 * time.Millisecond) {
 				if _, err := busy.token(t.Context()); err != nil {
-					t.Errorf("%s before the old certificate expires: %v", old.Chain[0].NotAfter.Sub(now), err)
+					t.Errorf("request failed %s before the old certificate's expiry: %v", old.Chain[0].NotAfter.Sub(now), err)
 					return
 				}
 				if now.Sub(old.Chain[0].NotAfter) > time.Second {

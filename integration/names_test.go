@@ -17,8 +17,9 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestLongDeploymentIsolation runs two differently named deployments on one Vault and Redis.
-// No endpoint or command of one may expose, use or revoke anything of the other's.
+// TestLongDeploymentIsolation runs two differently named deployments that share Vault and
+// Redis. A deployment's endpoints and commands must not expose, use or revoke anything that
+// belongs to the other deployment.
 func TestLongDeploymentIsolation(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default name too
@@ -45,17 +46,19 @@ func TestLongDeploymentIsolation(t *testing.T) {
 		d.run(t, "audit", "reconcile", "--vault-log", log, "--records", d.Records(0)).Want(t, 0)
 	}
 
-	// signet vault init must reject a configuration that names the other deployment's ring.
+	// "signet vault init" must reject a configuration that names the other deployment's key
+	// ring.
 	config := strings.Replace(string(filetest.Read(t, second.Config(0))), "name: shop-es256", "name: signet-es256", 1)
 	second.run(t, "vault", "init", "--config", filetest.New(t, "signet.yaml", config)).
 		Want(t, 1, "belongs to the deployment signet, whose policy signet-issuer covers it")
 	checkAllCommandsRan(t, first, second)
 }
 
-// checkAllCommandsRan fails if a signet command is missing from isolationTest.
+// checkAllCommandsRan fails the test if isolationTest does not cover every signet command.
 func checkAllCommandsRan(t *testing.T, deployments ...*deployment) {
 	t.Helper()
-	// The replicas already run serve and the keeper. The rest use neither Vault nor Redis.
+	// The replicas already run serve and the keeper. The other exempt commands use neither
+	// Vault nor Redis.
 	exempt := []string{"serve", "keeper", "health", "keys publish", "client new", "client secret", "token", "version"}
 	for _, command := range subcommands(t) {
 		if slices.Contains(exempt, command) {
@@ -79,8 +82,8 @@ type deployment struct {
 
 func (d *deployment) ring() string { return d.name + "-es256" }
 
-// An isolationTest presents the owner's tokens, sessions, keys and SecretIDs to the
-// neighbor's endpoints and commands.
+// An isolationTest passes the tokens, sessions, keys and SecretIDs of one deployment (the
+// owner) to the endpoints and commands of another (the neighbor).
 type isolationTest struct {
 	owner, neighbor             *deployment
 	ownerSignet, neighborSignet *integration.Signet
@@ -98,8 +101,9 @@ func newIsolationTest(t *testing.T, owner, neighbor *deployment) *isolationTest 
 		owner: owner, ownerSignet: owner.Signet(0), neighbor: neighbor, neighborSignet: neighbor.Signet(0),
 		subject: "user:of-" + owner.name,
 	}
-	// In the second run, the owner has just revoked all of the demo client's sessions. New
-	// tokens stay inactive for a second or two after that (see docs/api.md).
+	// In the second subtest, the owner has just revoked all of the demo client's sessions.
+	// New tokens are inactive for a second or two after such a revocation (see
+	// docs/api.md).
 	integration.Eventually(t, 20*time.Second, "tokens are active", func() bool {
 		i.access, i.refresh = i.ownerSignet.StartSession(t, owner.Demo, i.subject)
 		i.accessWithoutSession = i.ownerSignet.ClientCredentials(t, owner.Demo)
@@ -148,7 +152,7 @@ func (i *isolationTest) useTokens(t *testing.T) {
 	}
 	i.neighborSignet.Refresh(t, client, i.refresh).WantError(t, http.StatusBadRequest, "invalid_grant")
 	for _, token := range []string{i.access, i.accessWithoutSession, i.refresh} {
-		// Unknown tokens also get 200 (RFC 7009 section 2.2).
+		// The endpoint returns 200 even for unknown tokens (RFC 7009 section 2.2).
 		i.neighborSignet.Post(t, "/oauth2/revoke", client, url.Values{"token": {token}}).Want(t, http.StatusOK)
 	}
 	request := map[string]any{"subject": i.subject, "ring": i.owner.ring()}
@@ -208,8 +212,9 @@ func (i *isolationTest) revokeAllKeys(t *testing.T) {
 	})
 }
 
-// initAgain runs signet init with the neighbor's name. It must reject another issuer, and
-// otherwise warn that the new configuration shares the deployment's keys and sessions.
+// rerunInit runs "signet init" with the neighbor's name. The command must reject a
+// different issuer. With the same issuer, it must warn that the new configuration shares
+// the deployment's keys and sessions.
 func (i *isolationTest) initAgain(t *testing.T) {
 	t.Helper()
 	i.neighbor.run(t, "vault", "init").Want(t, 0)
@@ -225,7 +230,7 @@ func (i *isolationTest) initAgain(t *testing.T) {
 	initWith(recorded[1]).Want(t, 0, "shares its keys, refresh tokens and sessions")
 }
 
-// accessor matches a SecretID accessor.
+// accessorPattern matches a SecretID accessor in JSON output.
 var accessor = regexp.MustCompile(`"accessor": *"([^"]+)"`)
 
 func (i *isolationTest) replaceSecretIDs(t *testing.T) {
@@ -282,7 +287,7 @@ func subcommands(t *testing.T, parent ...string) (all []string) {
 	}
 	for line := range strings.Lines(string(out)) {
 		name := strings.TrimSpace(line)
-		directive := strings.HasPrefix(name, ":") // completion directive
+		directive := strings.HasPrefix(name, ":")
 		if directive || strings.HasPrefix(name, "-") || name == "help" || name == "completion" {
 			continue
 		}

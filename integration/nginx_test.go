@@ -14,8 +14,9 @@ import (
 	"signet/internal/jws"
 )
 
-// An nginxGateway runs deploy/nginx/gateway.conf in front of a recording API. Both of its
-// upstream servers point to the same replica.
+// An nginxGateway runs nginx with deploy/nginx/gateway.conf in front of a fake API that
+// records its requests. Both Signet servers in the upstream block point to the same
+// replica.
 type nginxGateway struct {
 	*integration.Child
 
@@ -37,8 +38,8 @@ func newNginxGateway(t *testing.T, signet *integration.Signet) *nginxGateway {
 	return g
 }
 
-// statusWithToken returns the status of a request with a bearer token, or 0 if there was no
-// response.
+// statusWithToken sends a request with a bearer token and returns the response status, or 0
+// if there was no response.
 func statusWithToken(t *testing.T, address, token string) int {
 	t.Helper()
 	status, _ := sendRaw(t, address, call{headers: headers{bearer(token)}}, strings.NewReplacer())
@@ -52,8 +53,9 @@ func (g *nginxGateway) wantStatus(t *testing.T, token string, want int) {
 	}
 }
 
-// TestNginxKeepsReplicasAfter503 checks that a 503 from Signet affects only its own request.
-// Without max_fails=0, nginx would reject every caller for the next 10 seconds.
+// TestNginxKeepsReplicasAfter503 checks that a 503 from Signet fails only the request that
+// caused it. Without max_fails=0, nginx would mark the replicas as down and reject every
+// caller for the next 10 seconds.
 func TestNginxKeepsReplicasAfter503(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, &integration.Options{RetryOn503: true})
@@ -61,7 +63,8 @@ func TestNginxKeepsReplicasAfter503(t *testing.T) {
 	request := map[string]any{"subject": "user:alice", "scope": "orders:read"}
 	token := signet.PostJSON(t, "/v1/tokens", stack.Demo, request).Want(t, http.StatusOK).String(t, "access_token")
 
-	// failRepeatedly sends enough requests for each upstream server to return a 503.
+	// failRepeatedly sends enough requests that every upstream server returns a 503. nginx
+	// reports each 503 to the caller as a 500.
 	failRepeatedly := func(t *testing.T, g *nginxGateway, token string) {
 		t.Helper()
 		for range 3 {
@@ -75,7 +78,7 @@ func TestNginxKeepsReplicasAfter503(t *testing.T) {
 	g := newNginxGateway(t, signet)
 	g.wantStatus(t, token, http.StatusAccepted)
 
-	// A Redis outage must end for callers as soon as it ends for Signet.
+	// After a Redis outage, requests must succeed as soon as Signet has reconnected.
 	stack.RedisLink.Cut()
 	failRepeatedly(t, g, token)
 	stack.RedisLink.Restore()
@@ -97,8 +100,9 @@ func TestNginxKeepsReplicasAfter503(t *testing.T) {
 	g.wantStatus(t, token, http.StatusAccepted)
 }
 
-// TestNginxAcceptsLargestToken sends the largest token that Signet issues. It exceeds nginx's
-// default buffers for both the Authorization header and Signet's Signet-Scope header.
+// TestNginxAcceptsLargestToken sends the largest token that Signet can issue. With such a
+// token, both the Authorization request header and the Signet-Scope response header exceed
+// nginx's default buffer sizes.
 func TestNginxAcceptsLargestToken(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, &integration.Options{RetryOn503: true})
@@ -122,9 +126,9 @@ func TestNginxAcceptsLargestToken(t *testing.T) {
 	g.wantStatus(t, token, http.StatusAccepted)
 	reached := g.api.takeRequests()
 	if len(reached) != 1 || reached[0].Get("Authorization") != "Bearer "+token {
-		t.Fatalf("got %d requests at the API, want one with the complete token", len(reached))
+		t.Fatalf("the API received %d requests, want one with the complete token", len(reached))
 	}
 	if scope := reached[0].Get("Signet-Scope"); !strings.Contains(scope, "region-399") {
-		t.Errorf("got a Signet-Scope of %d bytes without the last scope", len(scope))
+		t.Errorf("the Signet-Scope header (%d bytes) is missing the last scope", len(scope))
 	}
 }

@@ -20,8 +20,8 @@ import (
 )
 
 // TestExamples sends each example request in docs/openapi.yaml to a replica and checks that
-// the response has the same members as the example response of the same name. Package
-// httpapi covers the examples that need an injected fault.
+// the response has the same JSON members as the corresponding example response. The
+// examples that require fault injection are tested in package httpapi.
 func TestExamples(t *testing.T) {
 	doc, err := openapitest.Spec()
 	if err != nil {
@@ -60,7 +60,7 @@ func TestExamples(t *testing.T) {
 			request.Header = example.Header.Clone()
 			if example.Bearer != "" {
 				request.Header.Set("Authorization", "Bearer "+live.Replace(example.Bearer))
-			} else { // public documents ignore the credentials
+			} else { // public endpoints ignore the credentials
 				request.SetBasicAuth(example.Client, credentials[example.Client].Secret)
 			}
 			resp, err := s.Send(request)
@@ -75,9 +75,9 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// TestGeneratedClient runs testdata/openapi with a client that oapi-codegen generates from
-// docs/openapi.yaml. The client must preserve audience lists in requests and custom claims
-// in introspection responses.
+// TestGeneratedClient runs the program in testdata/openapi with a client that oapi-codegen
+// generates from docs/openapi.yaml. The client must preserve both the audience lists in
+// requests and the custom claims in introspection responses.
 func TestGeneratedClient(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, nil)
@@ -105,7 +105,8 @@ func TestGeneratedClient(t *testing.T) {
 		Want(t, http.StatusOK).String(t, "access_token")
 	audiences := []string{"https://api.example.com", "https://billing.example.com"}
 	args := []string{"run", ".", s.URL, stack.Demo.ID, stack.Demo.Secret, tokenWithTenant}
-	// The program prints a new token for the audiences, and then the tenant of tokenWithTenant.
+	// The program prints two lines: a new token for the given audiences, and the tenant
+	// claim of tokenWithTenant.
 	output := runGo(append(args, audiences...)...)
 	newToken, tenant, _ := strings.Cut(output, "\n")
 	if tenant != "acme\n" {
@@ -139,8 +140,9 @@ func exampleClients(t *testing.T, doc *openapi3.T) (entries string, credentials 
 	return entries, credentials
 }
 
-// liveSession replaces user:alice's sessions with a new one. The returned replacer
-// substitutes its tokens and sid for the example values in docs/openapi.yaml.
+// startLiveSession revokes user:alice's sessions and starts a new one. The returned
+// replacer maps the example values in docs/openapi.yaml to the new session's tokens and
+// sid.
 func liveSession(t *testing.T, doc *openapi3.T, s *integration.Signet, login integration.Client, request string) *strings.Replacer {
 	t.Helper()
 	s.Request(t, http.MethodDelete, "/v1/sessions?subject=user:alice", login).Want(t, http.StatusOK)

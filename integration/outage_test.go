@@ -12,24 +12,27 @@ import (
 	"signet/integration"
 )
 
-// The requests that succeed during each outage. All others in servedBy get 503.
+// These constants list the requests that succeed in each state. Every other request that
+// servedRequests sends receives a 503.
 const (
-	withoutVault = "JWKS, metadata, introspection, revocation, list of sessions, /livez, /readyz"
-	withoutRedis = "JWKS, metadata, client_credentials, token for a user, /livez, /readyz"
-	// The replica has not loaded any keys yet.
+	withoutVault = "JWKS, metadata, introspection, revocation, session listing, /livez, /readyz"
+	withoutRedis = "JWKS, metadata, client_credentials, user token, /livez, /readyz"
+	// withoutKeys applies to a replica that has not loaded any keys yet.
 	withoutKeys = "metadata, /livez"
-	allRequests = "JWKS, metadata, client_credentials, token for a user, login, refresh, introspection, revocation, list of sessions, /livez, /readyz"
+	allRequests = "JWKS, metadata, client_credentials, user token, login, refresh, introspection, revocation, session listing, /livez, /readyz"
 )
 
-// TestOutages checks the behavior in docs/operations.md#failure-modes, for a running replica
-// and one that starts during the outage. Both must recover fully without a restart, so that
-// a client can retry a refresh that got 503 with the same refresh token.
+// TestOutages checks the behavior described in docs/operations.md#failure-modes, both for a
+// replica that is already running and for one that starts during the outage. Both replicas
+// must recover fully without a restart, so that a client whose refresh request failed with
+// a 503 can retry with the same refresh token.
 func TestOutages(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Docker, integration.Process) // seals Vault
+	integration.OnlyOn(t, integration.Docker, integration.Process) // the test seals Vault
 	cacheFile := filepath.Join(t.TempDir(), "jwks.json")
 	withCache := "cache_file: " + cacheFile + ", "
-	// keysSettings is prepended to the keys section of each replica as it starts.
+	// keysSettings is inserted into the "keys" section of each replica's configuration when
+	// the replica starts.
 	keysSettings := withCache
 	stack := integration.New(t, &integration.Options{EditConfig: func(config string) string {
 		return strings.Replace(config, "keys: {", "keys: {"+keysSettings, 1)
@@ -79,8 +82,9 @@ func TestOutages(t *testing.T) {
 	}
 }
 
-// userTokens are the tokens that servedBy presents repeatedly. That works because a refresh
-// token can be reused for 30 seconds (refresh.grace) and revocation is idempotent.
+// userTokens holds the tokens that servedRequests presents on every call. Reusing them
+// works because a used refresh token remains valid for 30 seconds (refresh.grace), and
+// because revocation is idempotent.
 type userTokens struct{ access, refresh, toRevoke string }
 
 // wantServed waits until a replica serves exactly the requests in want.
@@ -98,8 +102,9 @@ func wantServed(t *testing.T, stack *integration.Stack, s *integration.Signet, t
 	})
 }
 
-// servedBy sends one request of each kind and lists those that get 200. The rest must get
-// 503. It returns "" if the replica is not listening yet.
+// servedRequests sends one request of each kind and returns the names of those that receive
+// a 200. Any status other than 200 or 503 fails the test. The result is "" if the replica
+// is not listening yet.
 func servedBy(t *testing.T, stack *integration.Stack, s *integration.Signet, tokens userTokens) string {
 	t.Helper()
 	if s.Probe("/livez") == 0 {
@@ -115,12 +120,12 @@ func servedBy(t *testing.T, stack *integration.Stack, s *integration.Signet, tok
 		{"JWKS", s.Get(t, "/.well-known/jwks.json").Status},
 		{"metadata", s.Get(t, "/.well-known/openid-configuration").Status},
 		{"client_credentials", post("/oauth2/token", url.Values{"grant_type": {"client_credentials"}})},
-		{"token for a user", issue(map[string]any{"subject": "user:alice"})},
+		{"user token", issue(map[string]any{"subject": "user:alice"})},
 		{"login", issue(map[string]any{"subject": "user:alice", "refresh": true})},
 		{"refresh", s.Refresh(t, stack.Demo, tokens.refresh).Status},
 		{"introspection", post("/oauth2/introspect", url.Values{"token": {tokens.access}})},
 		{"revocation", post("/oauth2/revoke", url.Values{"token": {tokens.toRevoke}})},
-		{"list of sessions", s.Request(t, http.MethodGet, "/v1/sessions?subject=user:alice", stack.Demo).Status},
+		{"session listing", s.Request(t, http.MethodGet, "/v1/sessions?subject=user:alice", stack.Demo).Status},
 		{"/livez", s.Probe("/livez")},
 		{"/readyz", s.Probe("/readyz")},
 	} {

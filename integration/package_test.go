@@ -25,8 +25,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// A host is a directory that simulates a machine's root filesystem. Packages are installed
-// into it and programs run in it with chroot.
+// A host is a directory that simulates a machine's root filesystem. Tests install packages
+// into it and run programs in it with chroot.
 type host struct {
 	t    *testing.T
 	root string
@@ -46,7 +46,7 @@ func newHost(t *testing.T) *host {
 	return h
 }
 
-// builtPackage returns the path of the .deb built by make package.
+// packagePath returns the path of the .deb that "make package" built.
 func builtPackage(t *testing.T) string {
 	t.Helper()
 	version := filetest.Read(t, filepath.Join(integration.Root(), "VERSION"))
@@ -76,11 +76,13 @@ func emptyHost(t *testing.T) *host {
 	return h
 }
 
-// dpkg runs dpkg on the host and returns its output. As in an unattended upgrade, a conffile
-// prompt is fatal. The --refuse options override any local settings that would answer it.
+// dpkg runs dpkg on the host and returns its output. A conffile prompt is fatal, as it
+// would be in an unattended upgrade. The --refuse options override any local dpkg settings
+// that would answer the prompt automatically.
 //
-// The host has no shell, so maintainer scripts run outside it (--force-script-chrootless).
-// It also lacks the package's dependencies (--force-depends).
+// The host has no shell, so maintainer scripts run outside the chroot
+// (--force-script-chrootless). The package's dependencies are not installed on the host
+// either (--force-depends).
 func (h *host) dpkg(args ...string) (output string) {
 	h.t.Helper()
 	options := []string{"--root=" + h.root, "--force-script-chrootless", "--force-depends", "--refuse-confold", "--refuse-confnew", "--refuse-confdef"}
@@ -117,13 +119,14 @@ func (h *host) asRoot(env []string, command ...string) string {
 }
 
 // serve runs the systemd unit's command as the service user with an empty environment, and
-// waits until client, given as ID:SECRET, can get a token.
+// waits until the service issues a token. The client argument holds the credentials for the
+// token request, in the form ID:SECRET.
 func (h *host) serve(client string) {
 	h.t.Helper()
 	unit := h.read("usr/lib/systemd/system/signet.service")
 	execStart := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(unit)
 	if execStart == nil {
-		h.t.Fatalf("no command in the unit:\n%s", unit)
+		h.t.Fatalf("the systemd unit has no ExecStart line:\n%s", unit)
 	}
 	chroot, err := exec.LookPath("chroot")
 	if err != nil {
@@ -141,7 +144,7 @@ func (h *host) serve(client string) {
 		return err == nil && strings.Contains(string(body), `"access_token"`)
 	})
 	if records := h.read("var/log/signet/issuance.jsonl"); !strings.Contains(records, `"client_id":"app"`) {
-		h.t.Errorf("the token is not in the file that logrotate rotates:\n%s", records)
+		h.t.Errorf("the token's issuance record is missing from the file that logrotate manages:\n%s", records)
 	}
 }
 
@@ -206,7 +209,8 @@ func TestPackage(t *testing.T) {
 	client := regexp.MustCompile(`app:sgc_[\w-]+`).FindString(out)
 	first.serve(client)
 
-	// The first host creates an archive with separate credentials for the second.
+	// The first host creates an archive that contains separate credentials for the second
+	// host.
 	archive := first.asRoot([]string{vaultToken}, "/usr/bin/signet", "init", "--dir", "/etc/signet", "--for", "replica")
 	unpack := exec.CommandContext(t.Context(), "tar", "-x", "-C", second.path("etc/signet"))
 	unpack.Stdin = strings.NewReader(archive)
@@ -221,7 +225,7 @@ func TestPackage(t *testing.T) {
 		t.Error("both hosts have the same SecretID")
 	}
 
-	// A second run on the first host must change nothing.
+	// Running init again on the first host must not change anything.
 	out = first.asRoot([]string{vaultToken}, "/usr/bin/signet", "init", "--dir", "/etc/signet")
 	if regexp.MustCompile(`(?m)^(would|created|changed|written) `).MatchString(out) {
 		t.Errorf("the second run changed something:\n%s", out)
@@ -229,7 +233,8 @@ func TestPackage(t *testing.T) {
 }
 
 // startRedisWithUsers starts Redis with TLS and the users in deploy/redis/users.acl, all
-// with the same password. StartConfigured fills in PORT and DIR.
+// with the same password. [redistest.StartConfigured] replaces the PORT and DIR
+// placeholders in the configuration.
 func startRedisWithUsers(t *testing.T, files redistest.PEMFiles, password string) *redistest.Process {
 	t.Helper()
 	users := string(filetest.Read(t, filepath.Join(integration.Root(), "deploy/redis/users.acl")))
@@ -275,9 +280,9 @@ func TestPackagedManual(t *testing.T) {
 	}
 }
 
-// firstLogrotate is /etc/logrotate.d/signet as first released, and must never change.
-// Operators edit it to retain records longer, so a new version would make dpkg prompt and
-// stall unattended upgrades.
+// originalLogrotate is the content of /etc/logrotate.d/signet as first released. The
+// packaged file must never change. Operators edit it to retain records longer, so a new
+// version would make dpkg prompt, which would stall unattended upgrades.
 const firstLogrotate = `/var/log/signet/issuance.jsonl {
     weekly
     rotate 104
@@ -322,7 +327,7 @@ func TestUnattendedUpgrade(t *testing.T) {
 	const example, logrotate = "etc/signet/signet.yaml.example", "etc/logrotate.d/signet"
 	for name, c := range map[string]struct {
 		change func(*host) error // what the operator did to the example
-		kept   string            // the operator's copy after the upgrade, if any
+		kept   string            // path of the operator's copy after the upgrade, if any
 	}{
 		"untouched": {change: func(*host) error { return nil }, kept: ""},
 		"moved": {change: func(h *host) error {
@@ -355,8 +360,9 @@ func TestUnattendedUpgrade(t *testing.T) {
 	}
 }
 
-// TestPurge checks that purging an unused package leaves nothing behind, and that otherwise
-// the configuration and records are kept and named in dpkg's output.
+// TestPurge checks that purging a package that was never used leaves nothing behind. If the
+// package was used, purging must keep the configuration and the records, and dpkg's output
+// must mention their directories.
 func TestPurge(t *testing.T) {
 	t.Parallel()
 	h := newHost(t)
@@ -374,9 +380,10 @@ func TestPurge(t *testing.T) {
 	for _, path := range kept {
 		filetest.Write(t, h.path(path), "mine")
 	}
-	// A removed package may be reinstalled, so the advice is printed only on purge.
+	// A removed package may be reinstalled, so the warning about Vault credentials is
+	// printed only on purge.
 	if out := h.dpkg("--remove", "signet"); strings.Contains(out, "Vault") {
-		t.Errorf("remove printed the advice meant for purge:\n%s", out)
+		t.Errorf("dpkg --remove printed the warning that is meant for --purge:\n%s", out)
 	}
 	out := h.dpkg("--purge", "signet")
 	for _, path := range kept {

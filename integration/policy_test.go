@@ -62,8 +62,9 @@ vault:
 	}
 }
 
-// TestRolesForWorkloads checks that signet vault init fails, and suggests the vault command
-// to run, until the auth method is enabled and configured.
+// TestWorkloadIdentityRoles checks that "signet vault init" creates roles for the
+// kubernetes and jwt auth methods. Until the method is enabled and configured, init must
+// fail and suggest the vault command to run.
 func TestRolesForWorkloads(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)

@@ -14,7 +14,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// shells start interactive shells that ignore the user's startup files.
+// shells lists the commands that start each interactive shell without the user's startup
+// files.
 var shells = [][]string{{"sh", "-i"}, {"bash", "--norc", "--noediting", "-i"}, {"zsh", "-f", "-i"}}
 
 // eachShell runs test sequentially with each shell, skipping those that are not installed.
@@ -38,19 +39,20 @@ func paste(t *testing.T, shell []string, text string) string {
 	cmd := exec.CommandContext(ctx, shell[0], shell[1:]...)
 	cmd.Dir = integration.Root()
 	cmd.Env = append(os.Environ(), "ENV=", "HISTFILE=", "PS1=", "PS2=")
-	cmd.Stdin = strings.NewReader("set -eu\n" + text + "\necho typed to the end\n")
+	cmd.Stdin = strings.NewReader("set -eu\n" + text + "\necho end of commands\n")
 	raw, err := cmd.CombinedOutput()
 	out := string(raw)
-	// set -e does not always stop the shell on a parse error, so check for those too.
+	// A shell does not always exit on a parse error, even with "set -e", so also search the
+	// output for parse errors.
 	unparsed := regexp.MustCompile(`(?m)^.*(event not found|syntax error|parse error).*$`).FindString(out)
-	reachedEnd := regexp.MustCompile(`(?m)^.*typed to the end\r?$`).MatchString(out)
+	reachedEnd := regexp.MustCompile(`(?m)^.*end of commands\r?$`).MatchString(out)
 	if err != nil || unparsed != "" || !reachedEnd {
 		t.Fatalf("%s: command failed: %v %s\n%s", shell[0], err, unparsed, out)
 	}
 	return out
 }
 
-// commandsOf returns the concatenated sh code blocks of a page.
+// pageCommands returns the concatenated sh code blocks of a Markdown page.
 func commandsOf(t *testing.T, page string) string {
 	t.Helper()
 	raw := filetest.Read(t, filepath.Join(integration.Root(), page))
@@ -64,8 +66,8 @@ func commandsOf(t *testing.T, page string) string {
 	return all.String()
 }
 
-// TestREADME pastes the commands from the README, the tour, the audit page and the output
-// of make run into each shell, against a running devstack.
+// TestREADME pastes commands into each shell and runs them against a devstack. The commands
+// come from README.md, docs/tour.md, docs/audit.md and the output of "make run".
 func TestREADME(t *testing.T) {
 	t.Parallel()
 	integration.NeedProgram(t, "curl", "curl")
@@ -75,7 +77,8 @@ func TestREADME(t *testing.T) {
 	signet := integration.SignetBinary(t)
 	forDevstack := strings.NewReplacer(
 		". .devstack/env", ". "+devstack.Dir+"/env", "bin/signet ", signet+" ", "python3 ", python+" ",
-		// The previous shell has just rotated the key, so rotating again needs --force.
+		// The previous shell's commands have just rotated the key, so rotating it again
+		// requires --force.
 		" --yes", " --yes --force",
 	)
 	forAudit := strings.NewReplacer(
@@ -89,14 +92,14 @@ func TestREADME(t *testing.T) {
 	eachShell(t, func(t *testing.T, shell []string) {
 		out := paste(t, shell, commands)
 		for what, pattern := range map[string]string{
-			"a verified token":                `\{'iss': 'http://.*'sub': 'demo'`,
-			"active before the replay":        `"active":true`,
-			"inactive after it":               `(?s)invalid_grant.*invalid_grant.*\{"active":false\}.*\{"active":false\}`,
-			"the revoked sessions":            `"label":"Firefox on Linux"`,
-			"that both logs agree":            `(?s)no findings.*no findings`,
-			"the trace of a token":            `SIGNED: Vault signed the token`,
-			"the audit report":                `report\.html: \d+ tokens`,
-			"the list of the ring's versions": `signet-es256 +\d +\S{43} +published`,
+			"a verified token":                  `\{'iss': 'http://.*'sub': 'demo'`,
+			"an active token before the replay": `"active":true`,
+			"inactive tokens after the replay":  `(?s)invalid_grant.*invalid_grant.*\{"active":false\}.*\{"active":false\}`,
+			"the revoked sessions":              `"label":"Firefox on Linux"`,
+			"that both logs agree":              `(?s)no findings.*no findings`,
+			"the trace of a token":              `SIGNED: Vault signed the token`,
+			"the audit report":                  `report\.html: \d+ tokens`,
+			"the ring's key versions":           `signet-es256 +\d +\S{43} +published`,
 		} {
 			if !regexp.MustCompile(pattern).MatchString(out) {
 				t.Errorf("the README's commands do not show %s (%s):\n%s", what, pattern, out)
@@ -109,8 +112,8 @@ func TestREADME(t *testing.T) {
 	})
 }
 
-// TestDocs pastes the commands from the API and Vault pages into each shell,
-// against a running devstack. They must tolerate a trailing slash in VAULT_ADDR.
+// TestDocs pastes the commands from docs/api.md and docs/vault.md into each shell and runs
+// them against a devstack. The commands must tolerate a trailing slash in VAULT_ADDR.
 func TestDocs(t *testing.T) {
 	t.Parallel()
 	integration.NeedProgram(t, "curl", "curl")
@@ -122,7 +125,7 @@ func TestDocs(t *testing.T) {
 	eachShell(t, func(t *testing.T, shell []string) {
 		forDevstack := strings.NewReplacer(
 			"@keeper/", "@"+devstack.Dir+"/keeper/", "https://tokens.example.com", "$SIGNET_URL",
-			// Audit device paths must be unique, so each shell uses its own.
+			// Audit device paths must be unique, so each shell uses a different path.
 			"audit enable file", "audit enable -path="+shell[0]+" file", "/var/log/vault/audit.log", devstack.Dir+"/logs/"+shell[0],
 		)
 		out := paste(t, shell, environment+forDevstack.Replace(commands))

@@ -8,9 +8,9 @@ import (
 	"signet/integration"
 )
 
-// TestTwoReplicas checks that a login or revocation on one replica takes effect immediately
-// on another that shares only Vault and Redis. Packages issuer and refresh cover
-// authorization and concurrent requests.
+// TestTwoReplicas runs two replicas that share only Vault and Redis. It checks that a login
+// or revocation on one replica takes effect immediately on the other. Authorization and
+// concurrent requests are tested in packages issuer and refresh.
 func TestTwoReplicas(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, &integration.Options{Replicas: 2})
@@ -23,7 +23,7 @@ func TestTwoReplicas(t *testing.T) {
 	withoutSession := two.IssueWithRing(t, stack.Demo, "user:alice", "signet-es256")
 	for _, token := range []string{sessionToken, withoutSession} {
 		if !one.Active(t, stack.Demo, token) {
-			t.Error("a token is not active at the other replica")
+			t.Error("a token is not active on the other replica")
 		}
 	}
 
@@ -32,17 +32,17 @@ func TestTwoReplicas(t *testing.T) {
 	two.Refresh(t, stack.Demo, refreshed.String(t, "refresh_token")).WantError(t, http.StatusBadRequest, "invalid_grant")
 	for _, token := range []string{sessionToken, withoutSession} {
 		if two.Active(t, stack.Demo, token) {
-			t.Error("a token is still active at the other replica after logout")
+			t.Error("a token is still active on the other replica after logout")
 		}
 	}
 	newLogin, _ := one.StartSession(t, stack.Demo, "user:alice")
 	if !two.Active(t, stack.Demo, newLogin) {
-		t.Error("a new login after the logout is not active at the other replica")
+		t.Error("the token of a new session started after the logout is not active on the other replica")
 	}
 
 	// Revoke a single token.
 	one.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {newLogin}}).Want(t, http.StatusOK)
 	if two.Active(t, stack.Demo, newLogin) {
-		t.Error("a revoked token is active at the other replica")
+		t.Error("a revoked token is active on the other replica")
 	}
 }

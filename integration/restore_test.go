@@ -16,10 +16,10 @@ import (
 )
 
 // TestLongRevocationSurvivesRestore revokes a key and then restores an earlier Vault
-// snapshot, which brings the key back. No replica may use or publish it, and each must raise
-// an alarm. The test covers replicas that start:
+// snapshot, which brings the key back. The replicas must not use or publish the key, and
+// each must raise an alarm. The test covers replicas that start:
 //   - before the snapshot;
-//   - after the snapshot, so that the restored Vault does not know their token;
+//   - after the snapshot, so that the restored Vault does not recognize their Vault token;
 //   - after the restore;
 //   - after Redis has lost the revocation list, leaving only keys.revoked_kids.
 func TestLongRevocationSurvivesRestore(t *testing.T) {
@@ -31,7 +31,8 @@ func TestLongRevocationSurvivesRestore(t *testing.T) {
 	token := replicas[0].ClientCredentials(t, stack.Demo)
 	revokedKID := kidOf(t, token)
 	snapshot := stack.Vault.Snapshot(t)
-	// A replica that starts after the restore cannot sign, so wait only until it is serving.
+	// A replica that starts after the restore cannot sign, so wait only for it to serve
+	// requests.
 	startReplica := func() *integration.Signet {
 		s := stack.StartSignet(t)
 		s.WaitServing(t)
@@ -47,20 +48,20 @@ func TestLongRevocationSurvivesRestore(t *testing.T) {
 	}
 	nextKeyToken := replicas[0].ClientCredentials(t, stack.Demo)
 
-	// The snapshot has only version 1, the revoked one.
+	// The snapshot contains only version 1, which is the revoked key.
 	stack.Vault.Restore(t, snapshot, func() bool { return readKey(t, stack.Vault, ring).Latest == 1 })
 	if kid := readKey(t, stack.Vault, ring).Keys["1"].kid(t); kid != revokedKID {
-		t.Fatalf("the restored Vault lists %s, not the revoked key", kid)
+		t.Fatalf("the restored Vault has key %s, want the revoked key", kid)
 	}
 	replicas = append(replicas, startReplica())
 	checkRevokedKeyIsUnused(t, stack, replicas, token)
-	// The restored Vault lacks this token's key, but a replica that has seen the key must
-	// keep publishing it until its tokens expire.
+	// The key that signed nextKeyToken is missing from the restored Vault, but a replica
+	// that has already seen that key must keep publishing it until its tokens expire.
 	if !replicas[0].Active(t, stack.Demo, nextKeyToken) {
 		t.Error("a token that was signed between the revocation and the restore is inactive")
 	}
 
-	// Rotating the restored key creates a new version 2, which may sign.
+	// Rotating the restored key creates a new version 2, which the replicas can sign with.
 	stack.Vault.Rotate(t, ring)
 	for _, s := range replicas {
 		integration.Eventually(t, 20*time.Second, "the replica signs with a new key", func() bool {
@@ -72,7 +73,7 @@ func TestLongRevocationSurvivesRestore(t *testing.T) {
 	// If Redis loses the revocation list, the replicas must repopulate it.
 	revoked := stack.Redis.State().Revoked
 	stack.Redis.Client.FlushDB(t.Context())
-	integration.Eventually(t, 20*time.Second, "the revoked key is on the list again", func() bool {
+	integration.Eventually(t, 20*time.Second, "the key is back on the revocation list", func() bool {
 		listed, err := revoked.List(t.Context())
 		_, ok := listed[revokedKID]
 		return err == nil && ok
@@ -89,15 +90,16 @@ func TestLongRevocationSurvivesRestore(t *testing.T) {
 }
 
 // checkRevokedKeyIsUnused checks that the replicas neither use nor publish the revoked key
-// that signed token, although Vault lists it. Each read of the key raises an alarm, so the
-// check continues until every replica has raised five.
+// that signed token, even though Vault still lists it. A replica raises an alarm each time
+// it reads the key from Vault, so the check continues until every replica has raised five
+// alarms.
 func checkRevokedKeyIsUnused(t *testing.T, stack *integration.Stack, replicas []*integration.Signet, token string) {
 	t.Helper()
 	revokedKID := kidOf(t, token)
 	for i, s := range replicas {
 		countAlarms := func() float64 { return s.Metric(t, "signet_ring_alarms_total", `kind="revoked_listed"`) }
 		before := countAlarms()
-		integration.Eventually(t, 20*time.Second, "alarms about the revoked key", func() bool {
+		integration.Eventually(t, 20*time.Second, "the replica raises alarms about the revoked key", func() bool {
 			if slices.Contains(s.KIDs(t), revokedKID) {
 				t.Fatalf("replica %d publishes the revoked key", i)
 			}
@@ -121,26 +123,29 @@ func tryToken(t *testing.T, stack *integration.Stack, s *integration.Signet) int
 	return s.Post(t, "/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 }
 
-// emergencyTimes are the key times for TestLongRevokeUnderLoad. RefreshInterval bounds the
-// measured reaction time, so it must exceed scheduling delays on a busy machine.
-// PublishDelay is long enough that a new version does not sign before the revocation.
+// emergencyTimes holds the key lifecycle timing for TestLongRevokeUnderLoad. The test
+// expects replicas to react to a revocation within RefreshInterval, so that value must
+// exceed the scheduling delays on a busy machine. PublishDelay is long enough that a new
+// version does not start signing before the revocation.
 var emergencyTimes = integration.KeyTimes{
 	PublishDelay: 30 * time.Second, MaxTTL: 10 * time.Minute, RotationPeriod: 24 * time.Hour, RetireMargin: 6 * time.Second,
 	RefreshInterval: time.Second, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
 }
 
-// TestLongRevokeUnderLoad repeatedly revokes the signing key while three replicas serve
-// token requests. In alternate rounds the next version is already published and must take
-// over; in the others the command must create one.
+// TestLongRevokeUnderLoad repeatedly runs "signet keys revoke" on the signing key while
+// three replicas serve token requests. In every other round, the next key version is
+// already published and must take over. In the remaining rounds, the command must create a
+// new version.
 //
-// Once the command returns, no token may be signed with the revoked key. Each replica must
-// drop it from the JWKS within one refresh interval and reject at most one request.
+// Once the command returns, the revoked key must not sign any more tokens. Each replica
+// must drop the key from its JWKS within one refresh interval, and may reject at most one
+// request.
 func TestLongRevokeUnderLoad(t *testing.T) {
 	t.Parallel()
 	const ring = "signet-es256"
 	stack := integration.New(t, &integration.Options{Replicas: 3, Times: &emergencyTimes})
 	replicas := []*integration.Signet{stack.Signet(0), stack.Signet(1), stack.Signet(2)}
-	var current atomic.Pointer[revocation] // the current round
+	var current atomic.Pointer[revocation] // the current round's revocation
 	current.Store(&revocation{})
 	tr := &traffic{
 		stack: stack, replicas: replicas, unverified: true,
@@ -149,7 +154,7 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 			return current.Load().checkRejection(replica, r)
 		},
 	}
-	const connections = 4 // to each replica
+	const connections = 4 // per replica
 	tr.start(t, connections)
 	rounds := 4
 	if realtest.Soak() {
@@ -167,7 +172,7 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 		current.Store(r)
 		waitDropped := r.watchJWKS(t, replicas)
 
-		// Revoke the key, and measure how long each replica still publishes it.
+		// Revoke the key, and measure how long each replica continues to publish it.
 		issuedBefore := tr.issued.Load()
 		start := time.Now()
 		runKeysRevoke(t, stack, r.kid)
@@ -184,7 +189,7 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 			}
 		}
 
-		// Another key takes over with almost no rejected requests.
+		// Another key must take over with almost no rejected requests.
 		integration.Eventually(t, 20*time.Second, "another key signs tokens", func() bool { return r.othersSigned.Load() > 100 })
 		rejections := r.rejectionsByReplica()
 		t.Logf("round %d: the command took %v; %d tokens issued since it started; 503s by replica: %v",
@@ -201,11 +206,11 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 	}
 }
 
-// A revocation tracks what clients observe while one key is revoked.
+// A revocation tracks what clients observe while "signet keys revoke" revokes a key.
 type revocation struct {
 	kid          string
 	returned     atomic.Pointer[time.Time] // when the command returned; nil while it is running
-	othersSigned atomic.Int64              // tokens signed by other keys for later requests
+	othersSigned atomic.Int64              // tokens requested after returnedAt and signed by other keys
 
 	mu         sync.Mutex
 	rejections [3][]string // error response bodies, by replica
@@ -242,9 +247,9 @@ func (r *revocation) rejectionsByReplica() [][]string {
 	return slices.Clone(r.rejections[:])
 }
 
-// watchJWKS polls each replica's JWKS every 10 ms until the revoked key disappears.
-// waitDropped waits for that and returns, for each replica, the send time of the first
-// request that no longer saw the key.
+// watchJWKS polls each replica's JWKS every 10 ms until the revoked key disappears. The
+// returned function waits for the polling to finish. Its result holds, for each replica,
+// the send time of the first request whose response did not contain the key.
 func (r *revocation) watchJWKS(t *testing.T, replicas []*integration.Signet) (waitDropped func() []time.Time) {
 	t.Helper()
 	dropped := make([]time.Time, len(replicas))

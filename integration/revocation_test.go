@@ -16,9 +16,10 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestRevokeWithEachPolicy checks that keys revoke changes nothing under the installer's
-// policy, which cannot rotate, and switches to a new version under the others. Each switch
-// may reject at most one request.
+// TestRevokeWithEachPolicy runs "signet keys revoke" under several Vault policies. The
+// signet-operator policy, which is used for installation, does not allow rotation, so the
+// command must leave the key unchanged. Under the other policies, it must switch signing to
+// a new version. The replica may reject at most one request per switch.
 func TestRevokeWithEachPolicy(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
@@ -68,16 +69,17 @@ func TestRevokeWithEachPolicy(t *testing.T) {
 	}
 }
 
-// TestRevokeWhileVaultIsSealed seals Vault during keys revoke. If Vault is sealed before the
-// rotation, the command must leave the key alone. If it is sealed afterward, the command must
-// wait for Vault and finish.
+// TestRevokeWhileVaultIsSealed seals Vault while "signet keys revoke" is running. If Vault
+// is sealed before the command rotates the key, the command must leave the key unchanged.
+// If Vault is sealed after the rotation, the command must wait for it to be unsealed and
+// then finish.
 func TestRevokeWhileVaultIsSealed(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // seals Vault
+	integration.OnlyOn(t, integration.Process, integration.Docker) // the test seals Vault
 	stack := integration.New(t, nil)
 	replica := stack.Signet(0)
 	for _, c := range []struct {
-		sealedAt      string // path suffix of the first request that finds Vault sealed
+		sealedAt      string // path suffix of the request that triggers the seal
 		wantCode      int
 		want          string
 		wantOldTokens bool
@@ -112,8 +114,9 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 	}
 }
 
-// newSealingProxy returns the URL of a proxy to Vault. On the first request whose path ends
-// in suffix, the proxy seals Vault and closes sealed.
+// newSealingProxy starts a proxy to Vault and returns its URL. On the first request whose
+// path ends in suffix, the proxy seals Vault and closes the sealed channel before
+// forwarding the request.
 func newSealingProxy(t *testing.T, vault *integration.Vault, suffix string, sealed chan struct{}) string {
 	t.Helper()
 	target, err := url.Parse(vault.Addr)

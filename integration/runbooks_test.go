@@ -11,8 +11,8 @@ import (
 )
 
 // TestRunbooks pastes the commands from the key rotation, incident response and recovery
-// pages into a shell, against a running devstack. It uses only one shell, because the
-// commands destroy what they act on.
+// pages into a shell and runs them against a devstack. It uses only one shell, because the
+// commands are destructive and cannot be repeated.
 func TestRunbooks(t *testing.T) {
 	t.Parallel()
 	integration.NeedProgram(t, "curl", "curl")
@@ -33,7 +33,7 @@ curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -
 	commands = strings.NewReplacer(
 		"--for HOST", "--for app2", "https://tokens.example.com", "$SIGNET_URL", "https://restored.example.com:8200", "$VAULT_ADDR",
 	).Replace(commands)
-	// Without a terminal, these commands cannot ask for confirmation.
+	// These commands cannot prompt for confirmation without a terminal, so add --yes.
 	commands = regexp.MustCompile(`(?m)^.*signet .* (rotate|revoke) .*$`).ReplaceAllStringFunc(commands, func(line string) string {
 		if strings.Contains(line, "--dry-run") {
 			return line
@@ -45,7 +45,7 @@ curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -
 		"the new version":     `signet-es256 +2 +\S{43} +published`,
 		"the kids to revoke":  `revoked_kids`,
 		"the user's session":  `stolen laptop`,
-		"its revocation":      `Sessions revoked: 1\.`,
+		"the revoked session": `Sessions revoked: 1\.`,
 		"the published kid":   `"kid":"\S{43}"`,
 		"the replacement key": `signet-es256 +3 +\S{43} +active`,
 	} {

@@ -16,21 +16,22 @@ import (
 	"signet/testutil/filetest"
 )
 
-// customMounts is a Vault with transit and AppRole at non-default paths, and a signet.yaml
-// for it. The Vault address has a trailing slash, which Signet must accept as Vault's CLI does.
+// customMounts is a test fixture that consists of a Vault server, with transit and AppRole
+// mounted at non-default paths, and a matching signet.yaml. The configured Vault address
+// has a trailing slash, which Signet must accept just as the Vault CLI does.
 type customMounts struct {
 	vault *integration.Vault
 	dir   string // holds signet.yaml and this host's credentials/
 	token string // Vault token with the policy in deploy/vault/operator.hcl
 }
 
-// newCustomMounts runs signet vault init. The configured Redis address is a dummy, because
-// the commands under test do not use Redis.
+// newCustomMounts starts Vault and sets it up with "signet vault init". The configured
+// Redis address is a dummy, because the commands under test do not use Redis.
 func newCustomMounts(t *testing.T) *customMounts {
 	t.Helper()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
 	m := &customMounts{vault: integration.NewVault(t), dir: t.TempDir()}
-	m.vault.EnableAudit(t) // otherwise signet vault check reports a finding
+	m.vault.EnableAudit(t) // otherwise "signet vault check" reports a finding
 	// Adapt operator.hcl to the custom paths.
 	policy := string(filetest.Read(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl")))
 	policy = strings.NewReplacer("auth/approle", "auth/logins/signet", "sys/mounts/transit", "sys/mounts/signing", `"transit/`, `"signing/`).Replace(policy)
@@ -66,8 +67,8 @@ func (m *customMounts) secretID(t *testing.T, args ...string) integration.Result
 	return m.run(t, "", append([]string{"vault", "secret-id"}, args...)...)
 }
 
-// unwrap runs signet vault secret-id unwrap, which redeems a wrapping token from
-// secret-id new --for HOST and writes the SecretID to the configured file.
+// unwrap runs `signet vault secret-id unwrap`, which redeems a wrapping token created by
+// `secret-id new --for HOST` and writes the SecretID to the configured file.
 func (m *customMounts) unwrap(t *testing.T, wrappingToken string) integration.Result {
 	t.Helper()
 	return m.run(t, wrappingToken, "vault", "secret-id", "unwrap")
@@ -91,8 +92,9 @@ func (m *customMounts) tokenWorks(t *testing.T, token string) bool {
 	return status == http.StatusOK
 }
 
-// TestSecretIDs exercises signet vault secret-id under operator.hcl. It rotates this host's
-// SecretID, creates and revokes one for another host, and revokes all Vault tokens.
+// TestSecretIDs exercises `signet vault secret-id` with the policy in operator.hcl. It
+// rotates this host's SecretID, creates and revokes a SecretID for another host, and
+// finally revokes all of the role's Vault tokens.
 func TestSecretIDs(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
@@ -143,14 +145,15 @@ func TestSecretIDs(t *testing.T) {
 		t.Fatalf("want the SecretIDs of this host and app2, got %s", listed)
 	}
 	m.secretID(t, "revoke", "--accessor", ids[0].Accessor, "--yes").Want(t, 1, "this host uses SecretID")
-	m.unwrap(t, wrappingToken).Want(t, 0) // this host stands in for app2
+	m.unwrap(t, wrappingToken).Want(t, 0) // this host plays the role of app2
 	app2Login := m.login(t, readSecretID())
 	if app2Login == "" {
 		t.Error("app2's SecretID does not work")
 	}
 	m.unwrap(t, wrappingToken).Want(t, 1, "was already used")
 
-	// `revoke --for` revokes a lost host's access.
+	// `revoke --for` revokes another host's access, as an operator would after losing that
+	// host.
 	m.secretID(t, "new").Want(t, 0) // replace app2's SecretID with one for this host
 	m.secretID(t, "revoke", "--for", "app2", "--yes").Want(t, 0, "No SecretID is left for app2: replicas there cannot log in")
 	if m.tokenWorks(t, app2Login) {
@@ -169,16 +172,17 @@ func TestSecretIDs(t *testing.T) {
 }
 
 // TestTransitMountChange changes transit_mount while the keys are still at the old path.
-// signet vault init must refuse to create new keys and suggest the vault command that moves
-// the mount, after which the ring must have its original keys.
+// `signet vault init` must refuse to create new keys, and must suggest the vault command
+// that moves the mount. After the move, the ring must still have its original keys.
 func TestTransitMountChange(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
 	before := m.vault.Must(t, http.MethodGet, "signing/keys/signet-es256", nil)
 	config := filepath.Join(m.dir, "signet.yaml")
 	filetest.Write(t, config, strings.Replace(string(filetest.Read(t, config)), "transit_mount: signing", "transit_mount: tokens", 1))
-	m.token = m.vault.RootToken // operator.hcl cannot move mounts
-	// --narrow-policies permits dropping the old paths, but not creating new keys.
+	m.token = m.vault.RootToken // operator.hcl does not allow moving mounts
+	// --narrow-policies allows init to drop the old paths from the policies, but not to
+	// create new keys.
 	const move = "vault secrets move signing/ tokens/"
 	m.run(t, "", "vault", "init", "--narrow-policies").Want(t, 1, "`"+move+"`")
 	programs := t.TempDir()
@@ -195,7 +199,7 @@ func TestTransitMountChange(t *testing.T) {
 	}
 }
 
-// countSecretIDs returns the number of SecretIDs of the issuer role.
+// countSecretIDs returns the number of SecretIDs that the issuer role has.
 func (m *customMounts) countSecretIDs(t *testing.T) int {
 	t.Helper()
 	listed := m.secretID(t, "list", "-o", "json").Want(t, 0).Stdout
@@ -206,8 +210,8 @@ func (m *customMounts) countSecretIDs(t *testing.T) int {
 	return len(ids)
 }
 
-// TestUnwrapWithMissingDirectory checks that unwrap fails before spending the single-use
-// wrapping token if it cannot write the SecretID, so that a retry succeeds.
+// TestUnwrapWithMissingDirectory checks that if unwrap cannot write the SecretID, it fails
+// before consuming the single-use wrapping token, so that a retry can succeed.
 func TestUnwrapWithMissingDirectory(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
@@ -220,11 +224,12 @@ func TestUnwrapWithMissingDirectory(t *testing.T) {
 	if err := os.Mkdir(credentials, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	m.unwrap(t, wrappingToken).Want(t, 0) // does not need a role_id file
+	m.unwrap(t, wrappingToken).Want(t, 0) // unwrap does not need a role_id file
 }
 
-// TestSecretIDWithWrongRoleID gives this host another role's RoleID. Both new and unwrap must
-// fail and keep the old SecretID, and new must revoke the SecretID it created.
+// TestSecretIDWithWrongRoleID configures this host with the RoleID of a different role. The
+// `new` and `unwrap` subcommands must both fail and keep the old SecretID, and `new` must
+// also revoke the SecretID that it created.
 func TestSecretIDWithWrongRoleID(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
@@ -249,8 +254,8 @@ func TestSecretIDWithWrongRoleID(t *testing.T) {
 	}
 }
 
-// TestSecretIDWithClosedStdout checks that new --for fails and revokes the SecretID if it
-// cannot deliver the wrapping token.
+// TestSecretIDWithClosedStdout checks that `secret-id new --for` fails and revokes the new
+// SecretID if it cannot print the wrapping token.
 func TestSecretIDWithClosedStdout(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
@@ -270,7 +275,7 @@ func TestSecretIDWithClosedStdout(t *testing.T) {
 		t.Fatal(err)
 	}
 	if commandErr == nil {
-		t.Error("got no error although the wrapping token was not delivered")
+		t.Error("the command succeeded even though it could not print the wrapping token")
 	}
 	if got := m.countSecretIDs(t); got != countBefore {
 		t.Errorf("got %d SecretIDs, want %d", got, countBefore)

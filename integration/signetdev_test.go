@@ -27,14 +27,15 @@ const (
 	documentedSignetDev = "registry.example.com/signet-dev"
 )
 
-// needSignetDev requires the Docker backend and the signet-dev image.
+// needSignetDev skips the test unless it uses the Docker backend and the signet-dev image
+// is available.
 func needSignetDev(t *testing.T) {
 	t.Helper()
 	integration.OnlyOn(t, integration.Docker)
 	integration.Need(t, exec.CommandContext(t.Context(), "docker", "image", "inspect", signetDev).Run() == nil, "the image "+signetDev+" (make images)")
 }
 
-// startSignet is the function from docs/testing.md, except for the image name.
+// startSignet is a copy of the function in docs/testing.md. Only the image name differs.
 func startSignet(t *testing.T) (issuer string) {
 	t.Helper()
 	free, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -58,8 +59,8 @@ func startSignet(t *testing.T) (issuer string) {
 	return issuer
 }
 
-// TestSignetDevInTestcontainers starts signet-dev as shown in docs/testing.md and checks that
-// each of the page's commands gets a token in each shell.
+// TestSignetDevInTestcontainers starts signet-dev as shown in docs/testing.md and checks
+// that every command on that page returns a token in every shell.
 func TestSignetDevInTestcontainers(t *testing.T) {
 	t.Parallel()
 	needSignetDev(t)
@@ -80,8 +81,8 @@ func TestSignetDevInTestcontainers(t *testing.T) {
 	}
 }
 
-// goVerifier is a driver for the code in docs/verifying.md. It reads one token per line and
-// prints "yes" or the error.
+// goVerifier is a main program for the verification code in docs/verifying.md. It reads one
+// token per line and prints "yes" if the token is valid, or the error otherwise.
 const goVerifier = `package main
 
 import (
@@ -106,9 +107,10 @@ func main() {
 }
 `
 
-// TestSignetDevInCompose starts the docker-compose.yml from docs/testing.md with a production
-// clients file. An API built from docs/verifying.md must find the JWKS at signet.localhost
-// and verify a token requested from outside the containers.
+// TestSignetDevInCompose starts the docker-compose.yml from docs/testing.md with a clients
+// file in the production format. An API built from the code in docs/verifying.md must find
+// the JWKS at signet.localhost and verify a token that was requested from outside the
+// containers.
 func TestSignetDevInCompose(t *testing.T) {
 	t.Parallel()
 	needSignetDev(t)
@@ -137,6 +139,6 @@ func TestSignetDevInCompose(t *testing.T) {
 	output, err := cmd.Output()
 	lines := strings.Split(string(output), "\n")
 	if err != nil || len(lines) < 2 || lines[0] != "yes" || !strings.Contains(lines[1], "failed to verify signature") {
-		t.Errorf("API output for a valid and a wrongly signed token: %q (%v)", output, err)
+		t.Errorf("API output = %q (error %v), want the valid token accepted and the token signed with the wrong key rejected", output, err)
 	}
 }

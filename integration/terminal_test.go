@@ -18,9 +18,10 @@ import (
 // fencedBlock matches a code block, including one that is indented in a list.
 var fencedBlock = regexp.MustCompile("(?ms)^( *)```\\w*(\n.*?)^ *```$")
 
-// blockWith returns the only code block of a page that contains text, after applying the
-// old, new pairs in replace. The page's path is relative to the repository root, and a
-// leading newline in text matches the start of any line.
+// blockWith returns the code block on a page that contains text, and fails the test unless
+// there is exactly one such block. A leading newline in text matches the start of any line.
+// The page argument is a path relative to the repository root. The replace argument lists
+// pairs of old and new strings to substitute in the result.
 func blockWith(t *testing.T, page, text string, replace ...string) string {
 	t.Helper()
 	var found []string
@@ -35,8 +36,9 @@ func blockWith(t *testing.T, page, text string, replace ...string) string {
 	return edit(t, page, found[0], replace)
 }
 
-// A terminal runs commands from the manual in a directory, with signet and vault in PATH.
-// It inherits no other variables, so commands never see the developer's Vault or proxy.
+// A terminal runs commands from the manual in a given directory, with signet and vault in
+// PATH. It inherits no other environment variables, so the commands never use the
+// developer's Vault or proxy settings.
 type terminal struct {
 	dir string
 	env []string
@@ -50,12 +52,13 @@ func newTerminal(t *testing.T, dir string) terminal {
 	if err := os.Symlink(integration.SignetForCommands(t), filepath.Join(home, "signet")); err != nil {
 		t.Fatal(err)
 	}
-	// Replicas return 503 when Redis is slow, which happens on a busy machine.
+	// Make curl retry, because replicas return 503 when Redis is slow, which happens on a
+	// busy machine.
 	write(t, home, ".curlrc", "silent\nshow-error\nfail\nretry = 5\n")
 	return terminal{dir: dir, env: []string{"HOME=" + home, "PATH=" + home + ":" + os.Getenv("PATH")}}
 }
 
-// withVault returns a terminal that is logged in to vault with token.
+// withVault returns a copy of term that uses the given Vault server and token.
 func (term terminal) withVault(vault *integration.Vault, token string) terminal {
 	term.env = slices.Concat(term.env, []string{"VAULT_ADDR=" + vault.Addr, "VAULT_TOKEN=" + token})
 	return term
@@ -67,7 +70,8 @@ const fakeSSH = `ssh() (cd "$1" && shift && unset VAULT_ADDR VAULT_TOKEN && "$@"
 sudo() { "$@"; }
 `
 
-// run runs commands and returns their stdout. It fails the test if a command fails.
+// run executes commands in a shell and returns their stdout. It fails the test if a command
+// fails.
 func (term terminal) run(t *testing.T, commands string) string {
 	t.Helper()
 	requireLocal(t, commands)
@@ -83,7 +87,7 @@ func (term terminal) run(t *testing.T, commands string) string {
 	return string(out)
 }
 
-// start runs a long-running command until the test ends.
+// start starts a long-running command, which runs until the test ends.
 func (term terminal) start(t *testing.T, command string) *integration.Child {
 	t.Helper()
 	requireLocal(t, command)

@@ -21,20 +21,20 @@ import (
 	"signet/integration"
 )
 
-// traffic is a closed-loop load generator for token requests. It verifies each token at some
-// point before it expires.
+// traffic is a closed-loop load generator for token requests. It verifies each token at a
+// random time before the token expires.
 type traffic struct {
 	stack    *integration.Stack
 	replicas []*integration.Signet
-	// checkKID returns an error if kid is wrong for a token requested at sent and delivered
-	// at received.
+	// checkKID returns an error if kid is not the expected signing key for a token, given
+	// the times at which the request was sent and the response was received.
 	checkKID func(kid string, sent, received time.Time) error
-	// checkRejection returns an error if a response without a token is unacceptable. If nil,
-	// every request must succeed.
+	// checkRejection is called for each response without a token, and returns an error if
+	// the response is unacceptable. If checkRejection is nil, every request must succeed.
 	checkRejection func(replica int, r integration.Response) error
-	// unverified disables token verification.
+	// skipVerification disables token verification.
 	unverified bool
-	// otherAlgorithms lists the algorithms that verifiers accept besides ES256.
+	// otherAlgorithms lists the algorithms that the verifiers accept in addition to ES256.
 	otherAlgorithms []string
 
 	verifiers []*verifier
@@ -74,11 +74,11 @@ func (f *failures) report() (count int, first string) {
 	return f.count, strings.Join(f.first, "\n")
 }
 
-// start opens the given number of connections to each replica. They run until stop is called
-// or the test ends.
+// start begins sending requests to each replica over the given number of connections. The
+// traffic continues until stop is called or the test ends.
 func (tr *traffic) start(t *testing.T, connections int) {
 	t.Helper()
-	const verifiers = 8 // several, so that their JWKS caches differ in age
+	const verifiers = 8 // use several, so that their JWKS caches differ in age
 	for i := range verifiers {
 		tr.verifiers = append(tr.verifiers, &verifier{replicas: tr.replicas, useStale: i%2 == 1, otherAlgorithms: tr.otherAlgorithms})
 	}
@@ -101,7 +101,7 @@ func (tr *traffic) stop() {
 	tr.pending.Wait()
 }
 
-// request requests a token from a replica and checks the response.
+// requestToken sends a token request to a replica and checks the response.
 func (tr *traffic) request(replica int) {
 	sent := time.Now()
 	r, err := tr.replicas[replica].TryPost("/oauth2/token", tr.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
@@ -140,15 +140,15 @@ func (tr *traffic) checkToken(replica int, token string, sent, received time.Tim
 	}
 	exp, err := parsed.Claims.GetExpirationTime()
 	if err != nil || exp == nil {
-		tr.failures.add(fmt.Errorf("a token without exp: %v", parsed.Claims))
+		tr.failures.add(fmt.Errorf("token has no exp claim: %v", parsed.Claims))
 		return
 	}
 	tr.verifyLater(token, exp.Time)
 }
 
-// verifyLater verifies a token at a random time before exp. One token in four is verified
-// 10 ms before exp, when a prematurely retired key is most likely to be missing. One in
-// twenty is also introspected.
+// verifyLater verifies a token at a random time before exp. One token in four is instead
+// verified 10 ms before exp, when a prematurely retired key is most likely to be missing.
+// One token in twenty is also introspected.
 func (tr *traffic) verifyLater(token string, exp time.Time) {
 	wait := rand.N(max(time.Until(exp), 1))
 	if rand.N(4) == 0 {
@@ -172,12 +172,12 @@ func (tr *traffic) verifyLater(token string, exp time.Time) {
 	})
 }
 
-// introspect checks that a random replica reports the token as active. It tolerates any
-// response after exp, and a 503 caused by a slow Redis.
+// introspect checks that a random replica reports the token as active. It tolerates a 503,
+// which a slow Redis can cause, and it ignores any response that arrives after exp.
 func (tr *traffic) introspect(token string, exp time.Time) {
 	r, err := tr.replicas[rand.N(len(tr.replicas))].TryPost("/oauth2/introspect", tr.stack.Demo, url.Values{"token": {token}})
 	switch {
-	case time.Now().After(exp): // either result is correct
+	case time.Now().After(exp): // the token has expired, so any result is acceptable
 	case err != nil:
 		tr.failures.add(fmt.Errorf("introspecting: %w", err))
 	case r.Status == http.StatusServiceUnavailable:
@@ -193,14 +193,14 @@ func (tr *traffic) introspect(token string, exp time.Time) {
 // refetches early, even for an unknown kid. It therefore rejects a valid token if a replica
 // signs with a new key too soon.
 type verifier struct {
-	replicas []*integration.Signet // the JWKS is fetched from one at random
+	replicas []*integration.Signet // each JWKS fetch uses a random replica
 	// useStale extends the cache lifetime by stale-if-error, as if every refresh failed.
 	useStale        bool
-	otherAlgorithms []string // accepted besides ES256
+	otherAlgorithms []string // accepted in addition to ES256
 
 	mu    sync.Mutex
 	set   jose.JSONWebKeySet
-	until time.Time // when set expires
+	until time.Time // when the cached JWKS expires
 }
 
 func (v *verifier) verify(token string) error {
@@ -265,8 +265,8 @@ func (v *verifier) fetch() error {
 	return nil
 }
 
-// cacheDirective returns a Cache-Control directive given in seconds, such as max-age
-// (RFC 9111 section 5.2).
+// cacheDirective returns the value of a Cache-Control directive that is expressed in
+// seconds, such as max-age (RFC 9111 section 5.2).
 func cacheDirective(header http.Header, name string) (time.Duration, error) {
 	cacheControl := header.Get("Cache-Control")
 	for directive := range strings.SplitSeq(cacheControl, ",") {

@@ -10,8 +10,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestTutorialOutput checks that the commands in docs/tour.md print the sample output, in order.
-// In a sample, "..." matches any text within a line.
+// TestTutorialOutput checks that the commands in docs/tour.md print the sample output shown
+// on that page, in order. In a sample, "..." matches any text within a line.
 func TestTutorialOutput(t *testing.T) {
 	t.Parallel()
 	integration.NeedProgram(t, "curl", "curl")

@@ -132,7 +132,8 @@ func enableAuthMethods(t *testing.T, vault *integration.Vault, c *cluster, apiSe
 var vaultSection = regexp.MustCompile(`(?m)^vault:\n(  .*\n)+`)
 
 // TestVaultAuthMethods starts replicas that authenticate to Vault with the kubernetes, jwt
-// and cert methods. All must sign, and a replica must pick up a rotated JWT file.
+// and cert methods. Every replica must be able to sign, and the replica that uses
+// kubernetes auth must pick up a rotated JWT file.
 func TestVaultAuthMethods(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
@@ -145,8 +146,9 @@ func TestVaultAuthMethods(t *testing.T) {
 	firstJWT := kubernetes.issueToken(t, "first")
 	filetest.Write(t, jwtFile, firstJWT)
 
-	// section is the vault section for the next replica. While it is empty, the harness's
-	// default is used, as signet vault init requires.
+	// section is the "vault" section of the next replica's configuration. It starts out
+	// empty, which selects the harness's default section, because "signet vault init" needs
+	// that default.
 	var section string
 	stack := integration.New(t, &integration.Options{
 		TLS: &files,
@@ -174,8 +176,8 @@ func TestVaultAuthMethods(t *testing.T) {
 		}
 	}
 
-	// Rotate the JWT and revoke the first replica's Vault token. The replica can
-	// reauthenticate only once the new JWT is in the file.
+	// Rotate the JWT and revoke the first replica's Vault token. The replica cannot
+	// reauthenticate until the new JWT has been written to the file.
 	secondJWT := kubernetes.issueToken(t, "second")
 	stack.Vault.Must(t, http.MethodPut, "sys/leases/revoke-prefix/auth/kubernetes/login", nil)
 	integration.Eventually(t, 20*time.Second, "the old JWT is rejected", func() bool {
@@ -199,9 +201,9 @@ func TestVaultAuthMethods(t *testing.T) {
 	checkCertAuthRole(t, stack.Vault, stack.Config(2))
 }
 
-// checkCertAuthRole creates a cert auth role by giving signet vault init a leaf
-// certificate and its CA. Vault must then accept certificates from that CA only if they
-// have the same name.
+// checkCertAuthRole creates a cert auth role by passing a leaf certificate and its CA to
+// "signet vault init". Vault must then accept a certificate from that CA only if it has the
+// same common name as the leaf.
 func checkCertAuthRole(t *testing.T, vault *integration.Vault, config string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // shared by the CA and all leaves

@@ -27,8 +27,8 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// installVaultCommand links dir/vault to this test binary, for use in PATH, because the Vault
-// CLI may not be installed.
+// installVaultCommand creates a symlink from dir/vault to this test binary, which then
+// emulates the Vault CLI. Tests add dir to PATH because the real CLI may not be installed.
 func installVaultCommand(t *testing.T, dir string) {
 	t.Helper()
 	program, err := os.Executable()
@@ -42,8 +42,8 @@ func installVaultCommand(t *testing.T, dir string) {
 
 var errUsage = errors.New("no such command")
 
-// runVaultCommand emulates the Vault CLI commands that Signet prints or documents.
-// https://developer.hashicorp.com/vault/docs/commands
+// runVaultCommand emulates the Vault CLI commands that appear in Signet's output and
+// documentation. See https://developer.hashicorp.com/vault/docs/commands.
 func runVaultCommand(args []string) error {
 	client, err := hashicorp.NewClient(hashicorp.DefaultConfig()) // reads VAULT_ADDR, VAULT_CACERT and VAULT_TOKEN
 	if err != nil {
@@ -77,7 +77,8 @@ func runVaultCommand(args []string) error {
 	return fmt.Errorf("%w: %q", errUsage, words)
 }
 
-// vaultCommands implements each supported command, given its flags and remaining arguments.
+// vaultCommands maps each supported command to a function that runs it with the given flags
+// and remaining arguments.
 var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]string, words []string) (*hashicorp.Secret, error){
 	"policy write": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		text, err := os.ReadFile(words[1])
@@ -117,7 +118,8 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 	},
 }
 
-// printSecret prints a Vault response as a table, or just the given field.
+// printSecret prints a Vault response as a table. If field is not empty, it prints only
+// that field's value.
 func printSecret(secret *hashicorp.Secret, field string) {
 	if secret == nil {
 		return
@@ -138,8 +140,8 @@ func printSecret(secret *hashicorp.Secret, field string) {
 	}
 }
 
-// transitImport imports a base64 PKCS #8 private key from file, like Vault's
-// command/transit_import_key.go.
+// transitImport imports a base64-encoded PKCS #8 private key from file, as Vault's
+// command/transit_import_key.go does.
 func transitImport(client *hashicorp.Client, path, file string, args []string) error {
 	text, err := os.ReadFile(strings.TrimPrefix(file, "@"))
 	if err != nil {
@@ -165,7 +167,8 @@ func transitImport(client *hashicorp.Client, path, file string, args []string) e
 	return err
 }
 
-// parseData parses the arguments of vault write: NAME=VALUE, NAME=@FILE, or - for JSON on stdin.
+// parseData parses the arguments of "vault write". Each argument is NAME=VALUE, NAME=@FILE,
+// or "-" to read JSON from stdin.
 func parseData(args []string) (map[string]any, error) {
 	data := map[string]any{}
 	for _, arg := range args {
