@@ -11,7 +11,7 @@ const (
 	jwtGrant      = "urn:ietf:params:oauth:grant-type:jwt-bearer"
 	typePrefix    = "urn:ietf:params:oauth:token-type:"
 
-	// foreignToken is invalid except for its iss, https://acme.okta.com.
+	// foreignToken is an invalid JWT whose iss is https://acme.okta.com.
 	foreignToken = "eyJhbGciOiJFUzI1NiJ9.eyJpc3MiOiJodHRwczovL2FjbWUub2t0YS5jb20ifQ.c2ln"
 )
 
@@ -56,7 +56,7 @@ func TestFederatedUserRejected(t *testing.T) {
 		form   []string
 		status int
 		code   string
-		text   string // substring of the description
+		text   string // substring of the error description
 	}{
 		"invalid token":                 {"portal", exchange("x", "id_token"), 400, "invalid_request", "the user's token was rejected: it has expired"},
 		"invalid token with jwt-bearer": {"portal", []string{"grant_type", jwtGrant, "assertion", "x"}, 400, "invalid_grant", "it has expired"},
@@ -67,11 +67,11 @@ func TestFederatedUserRejected(t *testing.T) {
 		"actor token without a type":    {"portal", append(exchange("user alice", "id_token"), "actor_token", "x"), 400, "invalid_request", "the actor must be the client itself"},
 		"Signet's own token":            {"portal", exchange(own, "access_token"), 400, "invalid_request", "not active"},
 
-		// These clients have no users rules.
+		// These clients have no "users" rules, so they do not trust any identity provider.
 		"untrusted ID token":       {"login", exchange(foreignToken, "id_token"), 400, "invalid_request", addIssuer},
 		"untrusted access token":   {"gateway", exchange(foreignToken, "access_token"), 400, "invalid_request", addIssuer},
-		"without the grant":        {"orders", exchange(foreignToken, "access_token"), 400, "unauthorized_client", "may not use the token_exchange grant"},
-		"jwt-bearer without users": {"login", []string{"grant_type", jwtGrant, "assertion", "user alice"}, 400, "unsupported_grant_type", "send the assertion without other credentials"},
+		"grant not allowed":        {"orders", exchange(foreignToken, "access_token"), 400, "unauthorized_client", "may not use the token_exchange grant"},
+		"jwt-bearer without rules": {"login", []string{"grant_type", jwtGrant, "assertion", "user alice"}, 400, "unsupported_grant_type", "send the assertion without other credentials"},
 		"malformed token":          {"gateway", exchange("x", "access_token"), 400, "invalid_request", "not active"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -86,7 +86,7 @@ func TestFederatedUserRejected(t *testing.T) {
 	}
 }
 
-// A back-channel logout revokes the session and needs no client credentials.
+// A back-channel logout revokes the session and does not require client credentials.
 func TestBackChannelLogout(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)

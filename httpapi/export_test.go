@@ -9,23 +9,18 @@ var (
 	ParseBatch = parseBatch
 )
 
-// ParseForm wraps parseForm.
 func ParseForm(body string) (map[string][]string, error) {
 	form, err := parseForm(body)
 	return form, err
 }
 
-// ParseBasic wraps parseBasic.
 func ParseBasic(header string) (id, secret string, ok bool) {
 	c, ok := parseBasic(header)
 	return c.id, c.secret, ok
 }
 
-// SanitizeDescription wraps sanitizeDescription.
 func SanitizeDescription(text string) string { return sanitizeDescription(text) }
 
-// BatchLimiter exports batchLimiter.
 type BatchLimiter = batchLimiter
 
-// Acquire wraps acquire.
 func (l *batchLimiter) Acquire(client string) (release func(), err error) { return l.acquire(client) }

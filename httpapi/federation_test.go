@@ -30,7 +30,7 @@ import (
 )
 
 // These tests use real tokens from two identity providers, okta and partner. They exercise
-// everything from the HTTP request to Redis, and fake only Vault.
+// everything from the HTTP request to Redis. Only Vault is faked.
 
 type identityProvider struct {
 	t      *testing.T
@@ -56,7 +56,7 @@ func newIdentityProvider(t *testing.T, iss string) *identityProvider {
 	return p
 }
 
-// rotateKey publishes a new key and signs with it from then on.
+// rotateKey publishes a new key and signs subsequent tokens with it.
 func (p *identityProvider) rotateKey() {
 	key, set := newSigningKey(p.t)
 	p.signer = key
@@ -100,7 +100,7 @@ func (p *identityProvider) idToken(user string, ago time.Duration, changes map[s
 	return p.sign(claims)
 }
 
-// logoutToken returns a logout token for all of alice's logins, with its iat backdated by ago.
+// logoutToken returns a logout token of the given age that covers all of alice's logins.
 func (p *identityProvider) logoutToken(ago time.Duration) string {
 	p.t.Helper()
 	at := time.Now().Add(-ago)
@@ -270,7 +270,7 @@ func TestFederationScenarios(t *testing.T) {
 		"token for another application": func(s *userServer) {
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("alice", 0, map[string]any{"aud": "wiki"}), false), 400, "invalid_request", "aud must be portal, got")
 		},
-		"service token presented as a user's": func(s *userServer) {
+		"service token presented as a user token": func(s *userServer) {
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("id-of-orders", 0, nil), false), 400, "invalid_request", "a service's token")
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("0oa9", 0, map[string]any{"cid": "0oa9"}), false), 400, "invalid_request", "a service's token")
 		},
@@ -284,7 +284,9 @@ func TestFederationScenarios(t *testing.T) {
 		"logout forged by another issuer": func(s *userServer) {
 			session, _ := s.logIn("both", s.okta.idToken("alice", time.Minute, nil))
 			s.partner.url = s.okta.url
-			s.wantError(s.logout(s.partner.logoutToken(0)), 503, "temporarily_unavailable") // the key could be a new okta key
+			// The response is a 503 because the unknown signing key could be a new okta key
+			// that Signet has not fetched yet.
+			s.wantError(s.logout(s.partner.logoutToken(0)), 503, "temporarily_unavailable")
 			s.tokens(s.refresh("both", session))
 		},
 		"logout with a sid after a login without one": func(s *userServer) {
@@ -299,7 +301,7 @@ func TestFederationScenarios(t *testing.T) {
 			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
 			onLaptop := s.okta.idToken("alice", 2*time.Minute, map[string]any{"sid": nil})
 			if w := s.exchange("portal", onLaptop, false); w.Code != http.StatusOK {
-				s.t.Errorf("logging out on the phone also revoked the laptop's session: %s", w.Body)
+				s.t.Errorf("the logout also revoked an ID token from the user's other device: %s", w.Body)
 			}
 			s.logIn("portal", onLaptop)
 		},
@@ -332,7 +334,7 @@ func TestFederationScenarios(t *testing.T) {
 			stop := s.startRetries()
 			stop()
 			if n := strings.Count(s.log.String(), `"issuer":"okta","sub":"alice"`); n != 1 {
-				s.t.Errorf("the log names the user %d times, want once: %s", n, s.log)
+				s.t.Errorf("user appears in the log %d times, want 1: %s", n, s.log)
 			}
 		},
 		"step-up authentication": func(s *userServer) {
@@ -352,7 +354,7 @@ func TestFederationScenarios(t *testing.T) {
 			s.wantError(s.logout(s.okta.logoutToken(0)), 503, "temporarily_unavailable")
 			s.startRetries()
 			s.redis.SetError("")
-			s.logIn("portal", token) // the failed attempts did not consume it
+			s.logIn("portal", token) // the failed attempts did not consume the token
 			polltest.Until(s.t, 20*time.Second, "the queued logout is applied", func() bool {
 				return jsonBody(s.t, s.post("portal", "/oauth2/introspect", "token", session))["active"] == false
 			})

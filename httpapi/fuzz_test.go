@@ -57,7 +57,8 @@ func FuzzParseBasic(f *testing.F) {
 	f.Fuzz(func(t *testing.T, header string) {
 		id, secret, ok := httpapi.ParseBasic(header)
 		if !ok {
-			if secret != "" { // an ID without a secret may still name a client with a certificate
+			// The ID may be set, because a client with a certificate sends no secret.
+			if secret != "" {
 				t.Fatalf("got secret %q from a rejected header", secret)
 			}
 			return
@@ -72,7 +73,8 @@ func FuzzParseBasic(f *testing.F) {
 	})
 }
 
-// ParseItem must agree with encoding/json, or a proxy could interpret a request differently.
+// ParseItem must agree with encoding/json. Otherwise, a proxy could interpret a request
+// differently.
 func FuzzParseItem(f *testing.F) {
 	for _, seed := range []string{
 		goodJSON, `{"subject":"a","audience":["b"],"scope":"c","claims":{"d":{}},"ttl":"5m","ring":"e","refresh":true,"label":"f"}`,
@@ -106,7 +108,7 @@ func FuzzParseItem(f *testing.F) {
 			Refresh bool   `json:"refresh"`
 			Scope   string `json:"scope"`
 			Ring    string `json:"ring"`
-			Claims  any    `json:"claims"` // may be [], PHP's empty object
+			Claims  any    `json:"claims"` // may be [], which is how PHP encodes an empty object
 		}
 		if err := json.Unmarshal([]byte(text), &lenient); err != nil {
 			t.Fatalf("%q: %v", text, err)
@@ -115,7 +117,7 @@ func FuzzParseItem(f *testing.F) {
 		claims, _ := lenient.Claims.(map[string]any)
 		want := compared{Subject: lenient.Subject, Refresh: lenient.Refresh, Scope: lenient.Scope, Ring: lenient.Ring, Claims: len(claims)}
 		if got != want {
-			t.Errorf("%q: got %+v, want %+v as in encoding/json", text, got, want)
+			t.Errorf("%q: got %+v, want %+v (from encoding/json)", text, got, want)
 		}
 	})
 }
@@ -143,10 +145,10 @@ func FuzzParseBatch(f *testing.F) {
 		if err := json.Unmarshal([]byte(text), &lenient); err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
-		maps.DeleteFunc(lenient, func(_ string, value []json.RawMessage) bool { return value == nil }) // null counts as absent
+		maps.DeleteFunc(lenient, func(_ string, value []json.RawMessage) bool { return value == nil }) // null is treated as absent
 		isSame := func(a, b json.RawMessage) bool { return bytes.Equal(a, b) }
 		if len(lenient) != 1 || !slices.EqualFunc(items, lenient["tokens"], isSame) {
-			t.Fatalf("%q: got items %q, want %q as in encoding/json", text, items, lenient)
+			t.Fatalf("%q: got items %q, want %q (from encoding/json)", text, items, lenient)
 		}
 		if r, err := httpapi.ParseItem([]byte(text)); err == nil {
 			t.Fatalf("%q also parses as a single request: %+v", text, r)
@@ -159,7 +161,7 @@ func FuzzSanitizeDescription(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, r := range httpapi.SanitizeDescription(text) {
 			if r < 0x20 || r > 0x7e || r == '"' || r == '\\' {
-				t.Fatalf("sanitizing %q gave %q, which has forbidden characters", text, httpapi.SanitizeDescription(text))
+				t.Fatalf("SanitizeDescription(%q) = %q, which contains forbidden characters", text, httpapi.SanitizeDescription(text))
 			}
 		}
 	})

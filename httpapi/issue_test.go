@@ -18,15 +18,15 @@ func TestParseItemValidatesNestedJSON(t *testing.T) {
 	accepted := map[string]string{
 		"same name in different objects": `{"claims":{"a":{"x":1,"y":{"x":1}}}}`,
 		"valid surrogate pairs":          `{"claims":{"a":"\ud83d\ude00"},"label":"\ud83d\ude00"}`,
-		"15 levels in a claim":           nested(15),
+		"claim nested 15 levels deep":    nested(15),
 	}
 	for name, body := range accepted {
 		if _, err := httpapi.ParseItem([]byte(body)); err != nil {
-			t.Errorf("%s: %s: %v", name, body, err)
+			t.Errorf("%s: ParseItem(%s) failed: %v", name, body, err)
 		}
 	}
 	rejected := map[string]string{
-		"16 levels in a claim":              nested(16),
+		"claim nested 16 levels deep":       nested(16),
 		"duplicate name in a claim":         `{"claims":{"a":{"x":1,"x":2}}}`,
 		"escaped duplicate inside an array": `{"claims":{"a":[{"x":1,"\u0078":2}]}}`,
 		"lone surrogate in a claim":         `{"claims":{"a":"\ud800"}}`,
@@ -36,12 +36,13 @@ func TestParseItemValidatesNestedJSON(t *testing.T) {
 	}
 	for name, body := range rejected {
 		if _, err := httpapi.ParseItem([]byte(body)); err == nil {
-			t.Errorf("%s: accepted %s", name, body)
+			t.Errorf("%s: ParseItem(%s) succeeded, want an error", name, body)
 		}
 	}
 }
 
-// TestSerializerQuirks sends requests that deviate from docs/openapi.yaml as real libraries do.
+// TestSerializerQuirks sends requests that deviate from docs/openapi.yaml the way real
+// libraries do.
 func TestSerializerQuirks(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -71,7 +72,8 @@ func TestSerializerQuirks(t *testing.T) {
 	}
 }
 
-// A refresh's claims and scope are not stored, so they do not carry over to the next refresh.
+// The claims and scope in a refresh request do not carry over to the next refresh, because
+// they are not stored.
 func TestRefreshWithClaims(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -132,7 +134,7 @@ func TestRefreshWithClaims(t *testing.T) {
 		t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 	}
 	if claims := tokenClaims(t, jsonBody(t, w)["access_token"]); claims["tenant"] != nil {
-		t.Errorf("the token has claims from the form: %v", claims)
+		t.Errorf("token includes claims from the form's claims parameter: %v", claims)
 	}
 }
 
@@ -140,7 +142,7 @@ func TestJWT(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	w := s.sendEmpty("release", http.MethodPost, "/v1/jwts/release-bot")
-	if w.Code != http.StatusOK || jsonBody(t, w)["expires_in"] != 540.0 { // the profile's TTL in newIssuer
+	if w.Code != http.StatusOK || jsonBody(t, w)["expires_in"] != 540.0 { // the profile TTL set in newIssuer
 		t.Errorf("unexpected status %d: %s", w.Code, w.Body)
 	}
 	s.wantError(s.sendEmpty("login", http.MethodPost, "/v1/jwts/release-bot"), http.StatusForbidden, "access_denied")

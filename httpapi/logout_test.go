@@ -22,8 +22,8 @@ import (
 )
 
 // A logoutBackend fakes token verification and Redis for the logout queues. A logout token
-// is the user's name. Names starting with "new-" verify from keyKnownAt on, and names
-// starting with "forged-" never do.
+// is simply the user's name. Names starting with "new-" cannot be verified until
+// keyKnownAt. Names starting with "forged-" can never be verified.
 type logoutBackend struct {
 	httpapi.TokenService
 
@@ -82,7 +82,8 @@ func (b *logoutBackend) setRedis(readOnly, noReplica bool) {
 	b.readOnly, b.noReplica = readOnly, noReplica
 }
 
-// A logoutFixture runs the logout queues. It must be used inside a synctest bubble.
+// A logoutFixture runs a server that retries queued logouts. It must be used inside a
+// synctest bubble.
 type logoutFixture struct {
 	*logoutBackend
 
@@ -113,7 +114,7 @@ func newLogoutFixture(t *testing.T) *logoutFixture {
 	return f
 }
 
-// queue sends n logouts, which must all get a 503.
+// queue sends n logout requests and checks that each one receives a 503.
 func (f *logoutFixture) queue(prefix string, n int) {
 	f.t.Helper()
 	for i := range n {
@@ -178,7 +179,7 @@ func TestForgedLogoutsDoNotDisplaceVerifiedOnes(t *testing.T) {
 		f := newLogoutFixture(t)
 		f.setRedis(true, false)
 		f.queue("forged-first-", 1)
-		synctest.Wait() // the retry loop holds this one outside the queue
+		synctest.Wait() // the retry loop dequeues this logout and holds it
 		f.queue("forged-", httpapi.MaxUnverifiedLogouts+7)
 		f.wantLogged("will not be retried", 7)
 		f.queue("user-", 3)

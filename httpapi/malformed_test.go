@@ -24,13 +24,14 @@ type badRequest struct {
 
 var oauthEndpoints = []string{"/oauth2/token", "/oauth2/revoke", "/oauth2/introspect"}
 
-// Valid request bodies, which the helpers below corrupt in one way at a time.
+// Each test case corrupts one aspect of these well-formed request bodies.
 const (
 	goodForm = "grant_type=refresh_token&refresh_token=sgr_none&token=none"
 	goodJSON = `{"subject":"user:alice"}`
 )
 
-// Some of the requests include a valid refresh token, whose session must survive.
+// Some of the malformed requests include a valid refresh token. Rejecting them must not
+// revoke its session.
 func TestMalformed(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -44,14 +45,14 @@ func TestMalformed(t *testing.T) {
 	all = append(all, s.badIssues()...)
 	all = append(all, s.badPaths()...)
 	t.Logf("%d requests", len(all))
-	if len(all) < 700 { // guard against a helper losing cases
+	if len(all) < 700 { // catches a helper that accidentally drops cases
 		t.Errorf("got %d requests, want at least 700", len(all))
 	}
 
 	for _, bad := range all {
 		t.Run(bad.name, func(t *testing.T) {
 			s := s.withT(t)
-			isHead := bad.request.Method == http.MethodHead // no body to check
+			isHead := bad.request.Method == http.MethodHead // HEAD responses have no body to check
 			w := s.send(bad.request)
 			if !isHead {
 				s.wantError(w, bad.status, bad.code)
@@ -61,8 +62,8 @@ func TestMalformed(t *testing.T) {
 		})
 	}
 
-	// refreshToken[4:40] catches a partial token without its prefix. The markers appear in parts
-	// of the requests that must not be logged.
+	// Searching for refreshToken[4:40] detects a partially logged token. The IN-THE-URL and
+	// IN-THE-BODY markers appear in parts of the requests that must not be logged.
 	log := s.log.String()
 	secrets := slices.Collect(maps.Values(s.secrets))
 	secrets = append(secrets, access, refreshToken, refreshToken[4:40], "IN-THE-URL", "IN-THE-BODY")
@@ -72,16 +73,17 @@ func TestMalformed(t *testing.T) {
 		}
 	}
 
-	sent := len(all) + 1 // plus the login
+	sent := len(all) + 1 // plus the initial login request
 	if got := s.metric("signet_http_requests_total"); int(got) != sent {
 		t.Errorf("counted %v requests, want %d", got, sent)
 	}
 	if w := s.post("login", "/oauth2/token", "grant_type", "refresh_token", "refresh_token", refreshToken); w.Code != http.StatusOK {
-		t.Errorf("the session did not survive: %s", w.Body)
+		t.Errorf("refresh failed after the malformed requests: %s", w.Body)
 	}
 }
 
-// badForms returns invalid form requests, sent as the login client unless they test credentials.
+// badForms returns invalid form requests. They authenticate as the "login" client unless
+// they test credentials.
 func (s *testServer) badForms(endpoint string) []badRequest {
 	all := s.badTransport(endpoint, goodForm)
 	all = append(all, s.badAuthorization(endpoint, goodForm)...)
@@ -99,9 +101,9 @@ func (s *testServer) badForms(endpoint string) []badRequest {
 		"application/json", "text/plain", "multipart/form-data; boundary=x", "application/xml",
 		formType + ", application/json", formType + "; ;=", "application/*",
 	} {
-		add("type "+contentType, 415, func(r *http.Request) { r.Header.Set("Content-Type", contentType) })
+		add("Content-Type "+contentType, 415, func(r *http.Request) { r.Header.Set("Content-Type", contentType) })
 	}
-	add("two types", 415, func(r *http.Request) { r.Header.Add("Content-Type", formType) })
+	add("two Content-Type headers", 415, func(r *http.Request) { r.Header.Add("Content-Type", formType) })
 
 	for _, name := range []string{
 		"grant_type", "client_id", "client_secret", "scope", "audience", "resource", "refresh_token", "token", "token_type_hint",
@@ -111,7 +113,7 @@ func (s *testServer) badForms(endpoint string) []badRequest {
 		add("in the URL, empty: "+name, 400, func(r *http.Request) { r.URL.RawQuery = name })
 		addBody("not UTF-8: "+name, goodForm+"&"+name+"=IN-THE-BODY%ff")
 		if name == "audience" || name == "resource" {
-			continue // repeatable
+			continue // these parameters may be repeated
 		}
 		escapedName := fmt.Sprintf("%%%02x", name[0]) + name[1:]
 		addBody("repeated: "+name, name+"=a&"+name+"=a")
@@ -131,13 +133,13 @@ func (s *testServer) badForms(endpoint string) []badRequest {
 	addBody("wrong-case names", "Token=a&GRANT_TYPE=client_credentials")
 	addBody("empty values", "token=&grant_type=&refresh_token=")
 
-	// Valid credentials in the header, plus credentials in the form.
+	// These requests send form credentials in addition to valid Basic credentials.
 	secret := s.secrets["login"]
 	addBody("secret in both places", goodForm+"&client_id=login&client_secret="+secret)
 	addBody("different secret in the form", goodForm+"&client_secret=wrong")
 	addBody("different ID in the form", goodForm+"&client_id=orders")
 
-	// Invalid credentials in the form only.
+	// These requests have invalid form credentials and no Authorization header.
 	for name, credentials := range map[string]string{
 		"no secret":             "&client_id=login",
 		"empty secret":          "&client_id=login&client_secret=",
@@ -173,7 +175,7 @@ func (s *testServer) badTransport(endpoint, good string) (all []badRequest) {
 	for _, method := range []string{"GET", "HEAD", "PUT", "PATCH", "DELETE", "TRACE", "CONNECT", "PROPFIND", "post", "IN-THE-URL"} {
 		add("method "+method, 405, func(r *http.Request) { r.Method = method })
 	}
-	add("no type", 415, func(r *http.Request) { r.Header.Del("Content-Type") })
+	add("no Content-Type", 415, func(r *http.Request) { r.Header.Del("Content-Type") })
 	for _, encoding := range []string{"gzip", "deflate", "br", "GZIP", "identity, gzip", "x"} {
 		add("encoding "+encoding, 415, func(r *http.Request) { r.Header.Set("Content-Encoding", encoding) })
 	}
@@ -226,7 +228,7 @@ func (s *testServer) badAuthorization(endpoint, good string) (all []badRequest) 
 		"spaces":                "Basic " + encode(" login : "+secret),
 		"very long":             "Basic " + encode("login:"+strings.Repeat("x", 1<<20)),
 		"hash of a secret":      "Basic " + encode("login:sha256:abc"),
-		"two in one header":     "Basic " + valid + ", Basic " + valid,
+		"repeated credentials":  "Basic " + valid + ", Basic " + valid,
 		"trailing text":         "Basic " + valid + " x",
 		"tab":                   "Basic\t" + valid,
 		"no scheme":             valid,
@@ -254,7 +256,7 @@ func (s *testServer) badTokenRequests(refreshToken string) (all []badRequest) {
 		all = append(all, badRequest{name: "token/" + name, request: r, status: http.StatusBadRequest, code: code})
 	}
 
-	add("login", "no grant", "invalid_request")
+	add("login", "no grant_type", "invalid_request")
 	for _, grant := range []string{
 		"password", "authorization_code", "implicit", "client_credentials ", " client_credentials", "CLIENT_CREDENTIALS", "client-credentials",
 		"refresh_token\x00", "issue", "urn:ietf:params:oauth:grant-type:jwt-bearer", "token_exchange", "\x00", "é", "*",
@@ -265,8 +267,8 @@ func (s *testServer) badTokenRequests(refreshToken string) (all []badRequest) {
 	add("orders", "refresh_token not allowed", "unauthorized_client", "grant_type", "refresh_token", "refresh_token", refreshToken)
 	add("login", "no refresh token", "invalid_request", "grant_type", "refresh_token")
 
-	// These token exchanges (RFC 8693) are rejected before the subject token is parsed, so any
-	// value will do.
+	// These token exchanges (RFC 8693) are rejected before the subject token is parsed, so
+	// any value will do.
 	const tokenType = "urn:ietf:params:oauth:token-type:"
 	for name, parameters := range map[string][]string{
 		"without parameters":        nil,
@@ -291,11 +293,11 @@ func (s *testServer) badTokenRequests(refreshToken string) (all []badRequest) {
 	} {
 		add("orders", fmt.Sprintf("audience %q", audience), "invalid_target", "grant_type", "client_credentials", "audience", audience)
 		add("orders", fmt.Sprintf("resource %q", audience), "invalid_target", "grant_type", "client_credentials", "resource", audience)
-		add("orders", fmt.Sprintf("audience and %q", audience), "invalid_target", "grant_type", "client_credentials", "audience", api, "audience", audience)
+		add("orders", fmt.Sprintf("second audience %q", audience), "invalid_target", "grant_type", "client_credentials", "audience", api, "audience", audience)
 	}
 	for name, resource := range map[string]string{
-		"not a URI":       "billing", // allowed as an audience
-		"with a fragment": "urn:x#y", // allowed as an audience
+		"not a URI":       "billing", // valid only as an audience
+		"with a fragment": "urn:x#y", // valid only as an audience
 		"empty fragment":  api + "#",
 		"no scheme":       "//api.example.com",
 		"malformed":       "https://[::1",
@@ -315,14 +317,14 @@ func (s *testServer) badRefreshTokens(good string) (all []badRequest) {
 			if good[i] == c { // make sure the token changes
 				c = 'B'
 			}
-			add(fmt.Sprintf("with %q at %d", c, i), good[:i]+string(c)+good[i+1:])
+			add(fmt.Sprintf("with %q at index %d", c, i), good[:i]+string(c)+good[i+1:])
 		}
 		if i > 0 {
-			add(fmt.Sprintf("truncated to %d", i), good[:i])
+			add(fmt.Sprintf("truncated to %d bytes", i), good[:i])
 		}
 	}
 	for name, token := range map[string]string{
-		"extended":            good + "A",
+		"with an extra byte":  good + "A",
 		"padded":              good + "=",
 		"doubled":             good + good,
 		"with a newline":      good[:40] + "\n" + good[40:],
@@ -330,7 +332,7 @@ func (s *testServer) badRefreshTokens(good string) (all []badRequest) {
 		"in uppercase":        strings.ToUpper(good),
 		"in lowercase":        strings.ToLower(good),
 		"that is a JWT":       "eyJhbGciOiJub25lIn0.e30.",
-		"very long":           strings.Repeat("sgr_", 10_000),
+		"that is very long":   strings.Repeat("sgr_", 10_000),
 		"of zeros":            "sgr_" + strings.Repeat("A", refresh.TokenLength-len("sgr_")),
 		"of underscores":      "sgr_" + strings.Repeat("_", refresh.TokenLength-len("sgr_")),
 	} {
@@ -345,7 +347,7 @@ func (s *testServer) badIssues() []badRequest {
 	for _, contentType := range []string{formType, "text/json", "application/jwt", "application/json; charset=latin1"} {
 		r := s.goodRequest("/v1/tokens", goodJSON)
 		r.Header.Set("Content-Type", contentType)
-		all = append(all, badRequest{name: "/v1/tokens/type " + contentType, request: r, status: 415, code: "invalid_request"})
+		all = append(all, badRequest{name: "/v1/tokens/Content-Type " + contentType, request: r, status: 415, code: "invalid_request"})
 	}
 	for _, name := range []string{"client_secret", "access_token", "token"} {
 		r := s.goodRequest("/v1/tokens?"+name+"=IN-THE-URL", goodJSON)
@@ -418,7 +420,7 @@ func (s *testServer) badPaths() (all []badRequest) {
 		}
 		for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodHead} {
 			r := s.as("login", request(method, "/", goodForm))
-			r.URL = u // bypass the URL parsing in request
+			r.URL = u // bypass the request helper's URL parsing
 			all = append(all, badRequest{name: fmt.Sprintf("%s %.40s", method, path), request: r, status: http.StatusNotFound, code: "not_found"})
 		}
 	}

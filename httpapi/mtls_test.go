@@ -25,8 +25,8 @@ import (
 
 const mtlsURL = "https://mtls.example.com"
 
-// An mtlsServer is a testServer with additional clients, each of which accepts its ID as a
-// DNS name under ca.
+// An mtlsServer is a testServer with additional mutual TLS clients. Each authenticates with
+// a certificate from ca whose DNS name is the client's ID.
 type mtlsServer struct {
 	*testServer
 
@@ -53,7 +53,8 @@ func newMTLSServer(t *testing.T, changes ...func(*httpapi.Config)) *mtlsServer {
 	return s
 }
 
-// overMTLS makes r arrive on the mutual TLS listener with c, which may be nil.
+// overMTLS returns a copy of r that appears to have arrived on the mutual TLS listener with
+// the client certificate c. If c is nil, the request has no certificate.
 func overMTLS(c *pemtest.Certificate, r *http.Request) *http.Request {
 	r = r.WithContext(httpapi.MutualTLSContext(r.Context(), nil))
 	r.TLS = &tls.ConnectionState{}
@@ -115,28 +116,28 @@ func TestCertificateAuthentication(t *testing.T) {
 		status  int
 		closes  bool
 	}{
-		"client_id":                {overMTLS(plain, tokenForm(asPlain)), 200, false},
-		"Basic without a secret":   {overMTLS(plain, setHeader(tokenForm(grant), "Authorization", basic("plain", ""))), 200, false},
-		"v1":                       {overMTLS(plain, sessions()), 200, false},
-		"secret takes precedence":  {overMTLS(plain, s.as("orders", tokenForm(grant))), 200, false},
-		"about to expire":          {overMTLS(s.ca.Issue(t, "plain", pemtest.ExpiresIn(httpapi.ReconnectMargin)), tokenForm(asPlain)), 200, true},
-		"rejected scope":           {overMTLS(plain, tokenForm(asPlain+"&scope=root")), 400, false},
-		"two IDs":                  {overMTLS(plain, setHeader(tokenForm(grant+"&client_id=bound"), "Authorization", basic("plain", ""))), 400, false},
-		"no client_id":             {overMTLS(plain, tokenForm(grant)), 401, true},
-		"another client's ID":      {overMTLS(plain, tokenForm(grant+"&client_id=orders")), 401, true},
-		"wrong secret":             {overMTLS(plain, tokenForm(asPlain+"&client_secret=x")), 401, true},
-		"unusable header":          {overMTLS(plain, setHeader(tokenForm(asPlain), "Authorization", "Negotiate x")), 401, true},
-		"expired":                  {overMTLS(expired, tokenForm(asPlain)), 401, true},
-		"another CA":               {overMTLS(pemtest.NewCA(t).Issue(t, "plain"), tokenForm(asPlain)), 401, true},
-		"v1 with two clients":      {overMTLS(s.ca.Issue(t, "shared"), sessions()), 401, true},
-		"header on mutual TLS":     {overMTLS(nil, setHeader(tokenForm(asPlain), "Client-Cert", rfc9440(plain))), 401, false},
-		"header on public":         {setHeader(tokenForm(asPlain), "Client-Cert", rfc9440(plain)), 401, false},
-		"certificate on public":    {onPublicListener, 401, false},
-		"bound without mutual TLS": {tokenForm(exchangeFormFor("bound", "proof of bound")), 400, false},
+		"client_id":                            {overMTLS(plain, tokenForm(asPlain)), 200, false},
+		"Basic without a secret":               {overMTLS(plain, setHeader(tokenForm(grant), "Authorization", basic("plain", ""))), 200, false},
+		"/v1 endpoint":                         {overMTLS(plain, sessions()), 200, false},
+		"secret takes precedence":              {overMTLS(plain, s.as("orders", tokenForm(grant))), 200, false},
+		"certificate about to expire":          {overMTLS(s.ca.Issue(t, "plain", pemtest.ExpiresIn(httpapi.ReconnectMargin)), tokenForm(asPlain)), 200, true},
+		"rejected scope":                       {overMTLS(plain, tokenForm(asPlain+"&scope=root")), 400, false},
+		"conflicting client IDs":               {overMTLS(plain, setHeader(tokenForm(grant+"&client_id=bound"), "Authorization", basic("plain", ""))), 400, false},
+		"no client_id":                         {overMTLS(plain, tokenForm(grant)), 401, true},
+		"another client's ID":                  {overMTLS(plain, tokenForm(grant+"&client_id=orders")), 401, true},
+		"wrong secret":                         {overMTLS(plain, tokenForm(asPlain+"&client_secret=x")), 401, true},
+		"unsupported Authorization scheme":     {overMTLS(plain, setHeader(tokenForm(asPlain), "Authorization", "Negotiate x")), 401, true},
+		"expired certificate":                  {overMTLS(expired, tokenForm(asPlain)), 401, true},
+		"another CA":                           {overMTLS(pemtest.NewCA(t).Issue(t, "plain"), tokenForm(asPlain)), 401, true},
+		"/v1, certificate matches two clients": {overMTLS(s.ca.Issue(t, "shared"), sessions()), 401, true},
+		"Client-Cert on the mTLS listener":     {overMTLS(nil, setHeader(tokenForm(asPlain), "Client-Cert", rfc9440(plain))), 401, false},
+		"Client-Cert on the public listener":   {setHeader(tokenForm(asPlain), "Client-Cert", rfc9440(plain)), 401, false},
+		"certificate on the public listener":   {onPublicListener, 401, false},
+		"bound client without mTLS":            {tokenForm(exchangeFormFor("bound", "proof of bound")), 400, false},
 	} {
 		w := s.send(c.request)
 		if closes := w.Header().Get("Connection") == "close"; w.Code != c.status || closes != c.closes {
-			t.Errorf("%s: got status %d and close %t, want %d and %t: %s", name, w.Code, closes, c.status, c.closes, w.Body)
+			t.Errorf("%s: got status %d (connection closed: %t), want %d (%t): %s", name, w.Code, closes, c.status, c.closes, w.Body)
 		}
 	}
 }
@@ -168,15 +169,15 @@ func TestCertificateWithClockSkew(t *testing.T) {
 	s.wantError(s.send(overMTLS(s.ca.Issue(t, "plain"), tokenForm("grant_type=client_credentials&client_id=plain"))), 503, "temporarily_unavailable")
 }
 
-// With a matching certificate, a JWT in the grant is the user's. It is a workload's only if
-// the certificate is unrelated to the client.
+// If the certificate matches the client, a JWT in the grant is a user's token. It is a
+// workload token only if the certificate is unrelated to the client.
 func TestCertificatePrecedesWorkloadGrant(t *testing.T) {
 	t.Parallel()
 	s := newMTLSServer(t)
 	plain := s.ca.Issue(t, "plain")
 	token := s.accessToken(overMTLS(plain, tokenForm(exchangeFormFor("plain", "user alice"))))
 	if got := s.introspectAs("plain", token)["sub"]; got != "okta:alice" {
-		t.Errorf("got sub %v, want the user", got)
+		t.Errorf("got sub %v, want okta:alice", got)
 	}
 	workload := exchangeFormFor("plain", "proof of plain")
 	s.wantError(s.send(overMTLS(plain, tokenForm(workload))), 400, "invalid_request")
@@ -191,17 +192,17 @@ func TestCertificateInRecords(t *testing.T) {
 	s := newMTLSServer(t, func(c *httpapi.Config) {
 		c.Emit = recorder.Emit
 		c.OnAuthenticated = func(_, name, _ string) { credential = name }
-		c.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")} // httptest's peer
+		c.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")} // covers httptest's default remote address
 	})
 	plain := s.ca.Issue(t, "plain")
 	s.accessToken(overMTLS(plain, setHeader(tokenForm("grant_type=client_credentials&client_id=plain"), "X-Forwarded-For", "203.0.113.9")))
 	requests := s.vault.Requests()
 	r := requests[len(requests)-1].Record
 	if r.Auth != "tls_client_auth" || r.AuthSubject != "plain" || r.Digest != certificateThumbprint(plain) || r.Remote != "192.0.2.1" {
-		t.Errorf("got record %+v, want the SAN, the thumbprint and the TCP peer", r)
+		t.Errorf("got record %+v, want the certificate's SAN and thumbprint and the TCP peer's address", r)
 	}
 	if credential != "certificate plain" {
-		t.Errorf("got credential %q, want the rule's name", credential)
+		t.Errorf("got credential %q, want the name of the certificate rule", credential)
 	}
 	s.send(overMTLS(plain, tokenForm("grant_type=client_credentials&client_id=bound")))
 	if got := recorder.Take(t); len(got) != 1 || got[0].Event != audit.EventAuthenticationFailed || got[0].ClientID != "bound" {
@@ -231,11 +232,11 @@ func TestCertificateBoundTokens(t *testing.T) {
 	plain := s.ca.Issue(t, "plain")
 	w := s.send(overMTLS(plain, tokenForm(exchangeFormFor("plain", user))))
 	if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "the subject token is bound") {
-		t.Errorf("exchange for a bearer token: got status %d: %s", w.Code, w.Body)
+		t.Errorf("exchanging a bound token for a bearer token: got status %d, want 400: %s", w.Code, w.Body)
 	}
 	withDPoP := jsonBody(t, s.send(s.as("bank", request(http.MethodPost, "/oauth2/introspect", "token="+user))))
 	if s.introspectAs("plain", user)["active"] != false || withDPoP["active"] != false {
-		t.Error("the token is active for a client without certificate_bound")
+		t.Error("introspection reported a bound token as active to a client without certificate_bound")
 	}
 	if got := s.introspectAs("plain", s.accessToken(overMTLS(plain, tokenForm("grant_type=client_credentials&client_id=plain")))); got["active"] != true || got["cnf"] != nil {
 		t.Errorf("without certificate_bound: got %v, want an active unbound token", got)
@@ -255,29 +256,29 @@ func TestVerifyCertificateBoundToken(t *testing.T) {
 		headers      []string
 		status       int
 	}{
-		"RFC 9440":            {bound, optIn, []string{rfc9440(own)}, 204},
-		"no padding":          {bound, optIn, []string{strings.ReplaceAll(rfc9440(own), "=", "")}, 204},
-		"nginx":               {bound, optIn, []string{strings.ReplaceAll(escaped, "+", "%2B")}, 204},
-		"unescaped plus":      {bound, optIn, []string{escaped}, 204},
-		"bound required":      {bound, optIn + "&bound=true", []string{rfc9440(own)}, 204},
-		"missing scope":       {bound, optIn + "&scope=admin", []string{rfc9440(own)}, 403},
-		"no opt-in":           {bound, "", []string{rfc9440(own)}, 401},
-		"opt-in by caller":    {bound, "&path=/?x" + optIn, []string{rfc9440(own)}, 401},
-		"another certificate": {bound, optIn, []string{rfc9440(other)}, 401},
-		"no header":           {bound, optIn, nil, 401},
-		"empty":               {bound, optIn, []string{"::"}, 401},
-		"unterminated":        {bound, optIn, []string{strings.TrimSuffix(rfc9440(own), ":")}, 401},
-		"two headers":         {bound, optIn, []string{rfc9440(own), rfc9440(other)}, 401},
-		"joined headers":      {bound, optIn, []string{rfc9440(own) + ", " + rfc9440(other)}, 401},
-		"joined PEM":          {bound, optIn, []string{escaped + ", " + rfc9440(other)}, 401},
-		"PEM chain":           {bound, optIn, []string{url.PathEscape(own.PEM() + other.PEM())}, 401},
+		"RFC 9440":                  {bound, optIn, []string{rfc9440(own)}, 204},
+		"no padding":                {bound, optIn, []string{strings.ReplaceAll(rfc9440(own), "=", "")}, 204},
+		"nginx":                     {bound, optIn, []string{strings.ReplaceAll(escaped, "+", "%2B")}, 204},
+		"unescaped plus":            {bound, optIn, []string{escaped}, 204},
+		"binding required":          {bound, optIn + "&bound=true", []string{rfc9440(own)}, 204},
+		"missing scope":             {bound, optIn + "&scope=admin", []string{rfc9440(own)}, 403},
+		"no opt-in":                 {bound, "", []string{rfc9440(own)}, 401},
+		"opt-in injected by caller": {bound, "&path=/?x" + optIn, []string{rfc9440(own)}, 401},
+		"another certificate":       {bound, optIn, []string{rfc9440(other)}, 401},
+		"no header":                 {bound, optIn, nil, 401},
+		"empty certificate":         {bound, optIn, []string{"::"}, 401},
+		"no closing colon":          {bound, optIn, []string{strings.TrimSuffix(rfc9440(own), ":")}, 401},
+		"two headers":               {bound, optIn, []string{rfc9440(own), rfc9440(other)}, 401},
+		"joined headers":            {bound, optIn, []string{rfc9440(own) + ", " + rfc9440(other)}, 401},
+		"joined PEM":                {bound, optIn, []string{escaped + ", " + rfc9440(other)}, 401},
+		"PEM chain":                 {bound, optIn, []string{url.PathEscape(own.PEM() + other.PEM())}, 401},
 
-		"bearer":                 {bearer, optIn, []string{"garbage"}, 204},
-		"bearer, bound required": {bearer, optIn + "&bound=true", []string{rfc9440(own)}, 401},
-		"invalid certificate":    {bearer, "&certificate=true", nil, 400},
-		"bound after path":       {bearer, "&path=&bound=true/orders", nil, 400},
-		"bound from the caller":  {bearer, "&path=/orders?x&bound=true", nil, 200},
-		"invalid bound":          {bearer, "&bound=1", nil, 400},
+		"bearer token":                    {bearer, optIn, []string{"garbage"}, 204},
+		"bearer token, binding required":  {bearer, optIn + "&bound=true", []string{rfc9440(own)}, 401},
+		"invalid certificate parameter":   {bearer, "&certificate=true", nil, 400},
+		"bound parameter after path":      {bearer, "&path=&bound=true/orders", nil, 400},
+		"bound parameter from the caller": {bearer, "&path=/orders?x&bound=true", nil, 200},
+		"invalid bound parameter":         {bearer, "&bound=1", nil, 400},
 	} {
 		w := httptest.NewRecorder()
 		s.public.ServeHTTP(w, setHeader(verifyRequest(http.MethodGet, "?audience="+api+c.query, c.token), "Client-Cert", c.headers...))
@@ -305,6 +306,6 @@ func TestMutualTLSMetadata(t *testing.T) {
 		t.Errorf("got metadata %v, want mutual TLS to be advertised", got)
 	}
 	if body := newTestServer(t).send(request(http.MethodGet, path, "")).Body.String(); strings.Contains(body, "tls") {
-		t.Errorf("mutual TLS is advertised without a listener: %s", body)
+		t.Errorf("metadata advertises mutual TLS even though no listener is configured: %s", body)
 	}
 }

@@ -23,10 +23,10 @@ func TestRequestID(t *testing.T) {
 	s := newTestServer(t)
 	for name, c := range map[string]struct {
 		given string
-		kept  bool // in the response and the log
+		kept  bool // whether the ID is used in the response and the log
 	}{
 		"valid":          {"aZ09_-", true},
-		"longest":        {strings.Repeat("a", 64), true},
+		"maximum length": {strings.Repeat("a", 64), true},
 		"too long":       {strings.Repeat("a", 65), false},
 		"none":           {"", false},
 		"space":          {"a b", false},
@@ -42,13 +42,14 @@ func TestRequestID(t *testing.T) {
 			r.Header.Set("X-Request-Id", c.given)
 			got := s.withT(t).send(r).Header().Get("X-Request-Id")
 			if kept := got == c.given; kept != c.kept {
-				t.Errorf("sent %q, got %q", c.given, got)
+				t.Errorf("sent request ID %q, got %q in the response", c.given, got)
 			}
-			if len(got) < 6 { // the shortest valid ID above; generated IDs are longer
-				t.Errorf("%q is too short to tell requests apart", got)
+			// The shortest valid ID above has 6 characters. Generated IDs are longer.
+			if len(got) < 6 {
+				t.Errorf("request ID %q is too short to be unique", got)
 			}
 			if !strings.Contains(s.log.String(), `"request_id":"`+got+`"`) {
-				t.Errorf("the log does not contain %s", got)
+				t.Errorf("the log does not contain request ID %s", got)
 			}
 		})
 	}
@@ -80,8 +81,8 @@ func TestCanceledRequestLogsAtInfo(t *testing.T) {
 	}
 }
 
-// The access log must not include the URL, the body or addresses from untrusted headers such as
-// X-Forwarded-For.
+// The access log must not include the request's URL or body, or addresses taken from
+// untrusted headers such as X-Forwarded-For.
 func TestAccessLog(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -160,7 +161,7 @@ func TestPanic(t *testing.T) {
 	}
 }
 
-// The error has no RetryAfter, so Retry-After falls back to its minimum of one second.
+// The error does not set RetryAfter, so Retry-After falls back to its one-second minimum.
 func TestDeadline(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t, func(c *httpapi.Config) {
@@ -206,23 +207,23 @@ func TestRemoteAddr(t *testing.T) {
 	for name, c := range map[string]struct {
 		from, header, value, want string
 	}{
-		"no header":                  {proxy, "X", "y", "10.0.0.1"},
-		"one proxy":                  {proxy, "X-Forwarded-For", client, client},
-		"with a port":                {proxy, "X-Forwarded-For", client + ":5000", client},
-		"sender is not trusted":      {"203.0.113.9:1", "X-Forwarded-For", client, "203.0.113.9"},
-		"spoofed by the client":      {proxy, "X-Forwarded-For", spoofed + ", " + client, client},
-		"two proxies":                {proxy, "X-Forwarded-For", spoofed + ", " + client + ", 10.0.0.2", client},
-		"client's address unknown":   {proxy, "X-Forwarded-For", "unknown, 10.0.0.2", "10.0.0.2"},
-		"empty":                      {proxy, "X-Forwarded-For", "", "10.0.0.1"},
-		"IPv6":                       {"[fd00::1]:1", "X-Forwarded-For", "2001:db8::1", "2001:db8::1"},
-		"IPv6 with a port":           {proxy, "X-Forwarded-For", "[2001:db8::1]:5000", "2001:db8::1"},
-		"peer with a zone":           {"[fe80::1%eth0]:1", "X-Forwarded-For", client, "fe80::1"},
-		"arbitrary text as zone":     {proxy, "X-Forwarded-For", "fe80::1%\"\x1b[31m<script>", "fe80::1"},
-		"IPv4-mapped proxy":          {"[::ffff:10.0.0.1]:1", "X-Forwarded-For", client, client},
-		"Forwarded":                  {proxy, "Forwarded", "for=" + spoofed + ", For=" + client + ";proto=https", client},
-		"Forwarded, IPv6 and port":   {proxy, "Forwarded", `by=10.0.0.1;for="[2001:db8::1]:5000"`, "2001:db8::1"},
-		"Forwarded, hidden client":   {proxy, "Forwarded", "for=_hidden", "10.0.0.1"},
-		"Forwarded, proxy omits for": {proxy, "Forwarded", "for=" + spoofed + ", proto=https", "10.0.0.1"},
+		"no header":                     {proxy, "X", "y", "10.0.0.1"},
+		"one proxy":                     {proxy, "X-Forwarded-For", client, client},
+		"with a port":                   {proxy, "X-Forwarded-For", client + ":5000", client},
+		"untrusted peer":                {"203.0.113.9:1", "X-Forwarded-For", client, "203.0.113.9"},
+		"spoofed by the client":         {proxy, "X-Forwarded-For", spoofed + ", " + client, client},
+		"two proxies":                   {proxy, "X-Forwarded-For", spoofed + ", " + client + ", 10.0.0.2", client},
+		"client's address unknown":      {proxy, "X-Forwarded-For", "unknown, 10.0.0.2", "10.0.0.2"},
+		"empty":                         {proxy, "X-Forwarded-For", "", "10.0.0.1"},
+		"IPv6":                          {"[fd00::1]:1", "X-Forwarded-For", "2001:db8::1", "2001:db8::1"},
+		"IPv6 with a port":              {proxy, "X-Forwarded-For", "[2001:db8::1]:5000", "2001:db8::1"},
+		"peer with a zone":              {"[fe80::1%eth0]:1", "X-Forwarded-For", client, "fe80::1"},
+		"arbitrary text as zone":        {proxy, "X-Forwarded-For", "fe80::1%\"\x1b[31m<script>", "fe80::1"},
+		"IPv4-mapped proxy":             {"[::ffff:10.0.0.1]:1", "X-Forwarded-For", client, client},
+		"Forwarded":                     {proxy, "Forwarded", "for=" + spoofed + ", For=" + client + ";proto=https", client},
+		"Forwarded, IPv6 and port":      {proxy, "Forwarded", `by=10.0.0.1;for="[2001:db8::1]:5000"`, "2001:db8::1"},
+		"Forwarded, hidden client":      {proxy, "Forwarded", "for=_hidden", "10.0.0.1"},
+		"Forwarded, no for= from proxy": {proxy, "Forwarded", "for=" + spoofed + ", proto=https", "10.0.0.1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -240,25 +241,26 @@ func TestRemoteAddr(t *testing.T) {
 	}
 }
 
-// Malformed unauthenticated requests are not recorded, since anyone could flood the records.
+// Malformed unauthenticated requests are not recorded, because anyone could use them to
+// flood the audit log.
 func TestRejectionsAreRecorded(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("x", 300)
 	for name, c := range map[string]struct {
-		client     string // if set, authenticates with valid Basic credentials
-		basic      string // if set, the literal "id:secret" for Basic
+		client     string // if set, send this client's valid Basic credentials
+		basic      string // if set, send this literal "id:secret" as Basic credentials
 		path, body string
 		want       audit.Record // zero if nothing is recorded
 	}{
-		"scope": {
+		"invalid scope": {
 			client: "orders", path: "/oauth2/token", body: "grant_type=client_credentials&scope=nope",
 			want: audit.Record{Event: audit.EventRejected, ClientID: "orders", Code: "invalid_scope"},
 		},
-		"grant": {
+		"grant not allowed": {
 			client: "login", path: "/oauth2/token", body: "grant_type=client_credentials",
 			want: audit.Record{Event: audit.EventRejected, ClientID: "login", Code: "unauthorized_client"},
 		},
-		"refresh token": {
+		"invalid refresh token": {
 			client: "login", path: "/oauth2/token", body: "grant_type=refresh_token&refresh_token=sgr_x",
 			want: audit.Record{Event: audit.EventRejected, ClientID: "login", Code: "invalid_grant"},
 		},
@@ -296,9 +298,9 @@ func TestRejectionsAreRecorded(t *testing.T) {
 			path: "/oauth2/revoke", body: "token=x&client_secret=y&client_id=a%00%1bb%c3%a9",
 			want: audit.Record{Event: audit.EventAuthenticationFailed, ClientID: "a??b?", Code: "invalid_client"},
 		},
-		"malformed, no client": {path: "/oauth2/token", body: "grant_type=a&grant_type=b"},
-		"success":              {client: "orders", path: "/oauth2/token", body: "grant_type=client_credentials"},
-		"inactive token":       {client: "login", path: "/oauth2/introspect", body: "token=x"},
+		"malformed and unauthenticated": {path: "/oauth2/token", body: "grant_type=a&grant_type=b"},
+		"success":                       {client: "orders", path: "/oauth2/token", body: "grant_type=client_credentials"},
+		"inactive token":                {client: "login", path: "/oauth2/introspect", body: "token=x"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -316,7 +318,7 @@ func TestRejectionsAreRecorded(t *testing.T) {
 			records := recorder.Take(t)
 			if c.want.Event == "" {
 				if len(records) != 0 {
-					t.Errorf("got %+v, want nothing", records)
+					t.Errorf("got %+v, want no records", records)
 				}
 				return
 			}

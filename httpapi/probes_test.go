@@ -14,7 +14,8 @@ import (
 	"signet/vaultkeys"
 )
 
-// wantProbe checks a probe's status, and that its body contains each of texts.
+// wantProbe checks that a probe returns the given status and that its body contains each of
+// the given strings.
 func (s *testServer) wantProbe(path string, status int, texts ...string) {
 	s.t.Helper()
 	w := s.sendTo(s.ops, request(http.MethodGet, path, ""))
@@ -26,7 +27,7 @@ func (s *testServer) wantProbe(path string, status int, texts ...string) {
 	}
 	for _, text := range texts {
 		if !strings.Contains(w.Body.String(), text) {
-			s.t.Errorf("%s: want %q in %s", path, text, w.Body)
+			s.t.Errorf("%s: missing %q in body %s", path, text, w.Body)
 		}
 	}
 	if head := s.sendTo(s.ops, request(http.MethodHead, path, "")); head.Code != status {
@@ -34,7 +35,7 @@ func (s *testServer) wantProbe(path string, status int, texts ...string) {
 	}
 }
 
-// /readyz/sign returns 503 if any key ring's canary has failed or not yet run.
+// /readyz/sign returns 503 if the canary for any key ring has failed or has not run yet.
 func TestReadyzSign(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -58,7 +59,8 @@ func TestProbes(t *testing.T) {
 	s.wantProbe("/readyz", 200)
 
 	s.vault.FailBackend(signer.ErrUnavailable)
-	s.wantProbe("/readyz", 200) // otherwise no replica would serve the JWKS
+	// Replicas stay ready during a Vault outage so that they keep serving the JWKS.
+	s.wantProbe("/readyz", 200)
 	s.wantProbe("/livez", 200)
 
 	s.update(func() { s.pendingServer = "Vault" })
@@ -79,8 +81,9 @@ func TestProbes(t *testing.T) {
 	}
 }
 
-// On the public listener, / mirrors the status of /readyz for cloud load balancers (GET) and
-// HAProxy (OPTIONS). It is counted as /readyz, whose 503s trigger no alert.
+// On the public listener, / mirrors the status of /readyz for cloud load balancers (GET)
+// and HAProxy (OPTIONS). The metrics count these requests under /readyz, whose 503s do not
+// trigger an alert.
 func TestBalancerProbe(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -104,7 +107,6 @@ func TestBalancerProbe(t *testing.T) {
 	}
 }
 
-// The ops listener serves only its own paths.
 func TestOpsPaths(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -114,7 +116,7 @@ func TestOpsPaths(t *testing.T) {
 	s.wantError(s.sendTo(s.ops, request(http.MethodPost, "/livez", "")), 405, "invalid_request")
 }
 
-// /readyz lists active alarms, which do not affect its status.
+// /readyz lists the active alarms, but alarms do not affect its status.
 func TestReadyzListsAlarms(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -148,7 +150,7 @@ func TestReadyzListsAlarms(t *testing.T) {
 	}
 }
 
-// Unknown methods and paths must not become metric labels.
+// Unknown methods and paths must not be used as metric label values.
 func TestMetricsPage(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -166,14 +168,14 @@ func TestMetricsPage(t *testing.T) {
 		`signet_http_panics_total 0`,
 	} {
 		if !strings.Contains(text, want) {
-			t.Errorf("%s is missing", want)
+			t.Errorf("metric %s is missing", want)
 		}
 	}
 	if strings.Contains(text, "IN-THE-URL") {
-		t.Errorf("the metrics contain caller-chosen text:\n%s", text)
+		t.Errorf("the metrics contain text supplied by the caller:\n%s", text)
 	}
 	if w.Code != http.StatusOK || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/plain") {
-		t.Errorf("unexpected status %d, %q", w.Code, w.Header().Get("Content-Type"))
+		t.Errorf("unexpected status %d, Content-Type %q", w.Code, w.Header().Get("Content-Type"))
 	}
 	withoutMetrics := newTestServer(t, func(c *httpapi.Config) {
 		c.Registerer = nil
@@ -184,8 +186,9 @@ func TestMetricsPage(t *testing.T) {
 	}
 }
 
-// The request bypasses sendTo, because OpenAPI allows one operation per method and path, and
-// GET / documents the public listener.
+// This test bypasses sendTo, which would check the response against the OpenAPI spec.
+// OpenAPI allows only one operation per method and path, and the spec's GET / operation
+// describes the public listener.
 func TestOpsRootRedirectsToStatus(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t, func(c *httpapi.Config) { c.Status = func(io.Writer) error { return nil } })
@@ -207,7 +210,7 @@ func TestStatusPage(t *testing.T) {
 	})
 	w := s.sendTo(s.ops, request(http.MethodGet, "/status", ""))
 	if w.Code != http.StatusOK || w.Body.String() != "<!DOCTYPE html>" || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/html") {
-		t.Errorf("unexpected status %d, %v: %s", w.Code, w.Header(), w.Body)
+		t.Errorf("unexpected status %d, headers %v: %s", w.Code, w.Header(), w.Body)
 	}
 	s.wantError(s.send(request(http.MethodGet, "/status", "")), 404, "not_found")
 }
