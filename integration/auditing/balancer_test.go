@@ -16,13 +16,13 @@ import (
 	"signet/integration"
 )
 
-// TestBalancer runs three replicas behind HAProxy, configured as in deploy/haproxy, and fills
-// the disks that hold their issuance records so that they cannot sign. With one disk full,
-// HAProxy must route around that replica without callers noticing. With all disks full, it must
-// still serve the JWKS.
+// TestBalancer runs three replicas behind HAProxy, configured as in deploy/haproxy. It
+// fills the disks that hold their issuance records, which prevents the replicas from
+// signing. When one disk is full, HAProxy must route around the affected replica without
+// callers noticing. When all disks are full, HAProxy must still serve the JWKS.
 func TestBalancer(t *testing.T) {
-	// The first replica has its own disk, and the other two share one. Each records file is a
-	// symlink to the replica's disk.
+	// The first replica has its own disk, and the other two share a second disk. Each
+	// records file is a symlink to a file on the replica's disk.
 	records := t.TempDir()
 	firstDisk := smallDisk(t, "1m")
 	otherDisk := smallDisk(t, "4m")
@@ -59,7 +59,7 @@ func TestBalancer(t *testing.T) {
 		return err == nil && r.Status == http.StatusServiceUnavailable
 	}
 
-	integration.Eventually(t, 10*time.Second, "the balancer serves", func() bool {
+	integration.Eventually(t, 10*time.Second, "the load balancer serves requests", func() bool {
 		return requestToken() == http.StatusOK && requestJWKS() == http.StatusOK
 	})
 

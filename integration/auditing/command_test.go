@@ -64,7 +64,7 @@ type reconcileOutput struct {
 	Summary  map[string]any `json:"summary"`
 }
 
-// finding is the subset of a finding that the tests use.
+// finding holds the fields of a reconciliation finding that the tests use.
 type finding struct {
 	Kind      string `json:"kind"`
 	RequestID string `json:"request_id"`
@@ -94,7 +94,7 @@ func (out *reconcileOutput) first() finding {
 	return out.Findings[0]
 }
 
-// flags repeats flag for each value.
+// repeatFlag returns command-line arguments that pass flag once for each of the values.
 func flags(flag string, values []string) []string {
 	var args []string
 	for _, value := range values {
@@ -111,7 +111,7 @@ func (a *auditor) reconcile(t *testing.T, log string, records []string, moreFlag
 	return out, exitCode
 }
 
-// wantClean asserts that reconciling the current logs yields no findings. label
+// wantClean asserts that reconciling the current logs yields no findings. The label
 // identifies the check in failure messages.
 func (a *auditor) wantClean(t *testing.T, label string) {
 	t.Helper()
@@ -143,7 +143,8 @@ func (a *auditor) copyLog(t *testing.T) string {
 	return to
 }
 
-// copyLines copies a file, dropping a partial last line that may still be being written.
+// copyLines copies a file. It drops an incomplete last line, since the file may still be
+// open for writing.
 func copyLines(t *testing.T, from, to string) {
 	t.Helper()
 	text := filetest.Read(t, from)

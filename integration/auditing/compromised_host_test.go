@@ -23,14 +23,16 @@ import (
 	"signet/testutil/filetest"
 )
 
-// margin is the --margin used in this file: the longest acceptable delay between an intent
-// record and its signature. It is short because the test has to wait for it to pass.
+// margin is the --margin value used in this file: the longest acceptable delay between an
+// intent record and its signature. It is short because the test has to wait for it to
+// elapse.
 const margin = time.Second
 
-// TestCompromisedHost first checks that logouts, a Vault stall and a replica restart produce no
-// findings. An attacker with root on a replica's host then misuses its credentials (see
-// signWithAttackerRole, signStaleIntent and restoreSession). Each misuse must be reported with its
-// principal and time, whatever the order of the records.
+// TestCompromisedHost first checks that logouts, a Vault stall and a replica restart
+// produce no findings. It then simulates an attacker who has root on a replica's host and
+// misuses the replica's credentials (see signWithAttackerRole, signStaleIntent and
+// restoreSession). Each misuse must be reported with its principal and time, regardless of
+// the order of the records.
 func TestCompromisedHost(t *testing.T) {
 	integration.OnlyOn(t, integration.Process) // the test suspends Vault's process
 	for form, initFlags := range logForms {
@@ -63,7 +65,7 @@ func TestCompromisedHost(t *testing.T) {
 	}
 }
 
-// reconcileWithMargin is like reconcile with the short margin.
+// reconcileWithMargin is like reconcile, but passes this file's short margin as --margin.
 func (a *auditor) reconcileWithMargin(t *testing.T, log string, records []string, moreFlags ...string) (out reconcileOutput, exitCode int) {
 	t.Helper()
 	args := slices.Concat([]string{"reconcile", "--margin", margin.String(), "--vault-log", log}, flags("--records", records), moreFlags)
@@ -94,7 +96,7 @@ func runDisruptedLoad(t *testing.T, stack *integration.Stack) {
 	l.runUntil(t, callers, func(tokens int) bool { return tokens >= 60 })
 	logouts.Wait()
 
-	// Stall Vault long enough that some tokens are signed after the margin.
+	// Stall Vault for long enough that some tokens are signed after the margin has elapsed.
 	vault := processOf(t, stack.Vault.Addr)
 	if err := vault.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
@@ -107,11 +109,11 @@ func runDisruptedLoad(t *testing.T, stack *integration.Stack) {
 	}
 
 	stack.Restart(t, stack.Signet(0))
-	l.runUntil(t, callers, func(tokens int) bool { return tokens >= 120 }) // another 60
+	l.runUntil(t, callers, func(tokens int) bool { return tokens >= 120 }) // 60 more tokens
 }
 
-// logOutWhileRefreshing creates a session and races a refresh at one replica against a
-// revocation at the other.
+// logOutWhileRefreshing creates a session, then races a refresh on one replica against a
+// revocation on the other.
 func logOutWhileRefreshing(t *testing.T, stack *integration.Stack, subject string) {
 	t.Helper()
 	resp, err := stack.Signet(0).TryPostJSON("/v1/tokens", stack.Demo, map[string]any{"subject": subject, "refresh": true})
@@ -141,7 +143,7 @@ func processOf(t *testing.T, addr string) *os.Process {
 	for _, path := range commandLines {
 		commandLine, err := os.ReadFile(path)
 		if err != nil || !strings.Contains(string(commandLine), port) {
-			continue // exited, or not this port
+			continue // the process has exited or does not use this port
 		}
 		dir := filepath.Dir(path)
 		status, err := os.ReadFile(filepath.Join(dir, "status"))
@@ -158,7 +160,7 @@ func processOf(t *testing.T, addr string) *os.Process {
 		}
 		return process
 	}
-	t.Fatalf("no child process serves %s", addr)
+	t.Fatalf("no child process is serving %s", addr)
 	return nil
 }
 
@@ -178,14 +180,15 @@ func (m *misuser) signWithAttackerRole(t *testing.T) {
 	m.do(t, token, "own role", "transit/sign/"+ring, signRequest(1, signItem{Input: forgedInput("own role")}))
 }
 
-// signStaleIntent takes an intent record that a replica wrote while Vault was unreachable
-// and, after the margin, signs its input with the replica's credentials.
+// signStaleIntent makes a replica write an intent record while Vault is unreachable. It
+// then waits for the margin to elapse and signs the recorded input with the replica's
+// credentials.
 func (m *misuser) signStaleIntent(t *testing.T) {
 	t.Helper()
 	m.stack.VaultLink.Cut()
 	resp, err := m.stack.Signet(0).TryPost("/oauth2/token", m.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 	if err == nil && resp.Status == http.StatusOK {
-		t.Fatal("a token was issued without Vault")
+		t.Fatal("a token was issued while Vault was unreachable")
 	}
 	m.stack.VaultLink.Restore()
 	tokens := readTokenRecords(t, m.stack.Records(0))
@@ -195,7 +198,8 @@ func (m *misuser) signStaleIntent(t *testing.T) {
 	m.do(t, loginAsIssuer(t, m.stack), "signed later", "transit/sign/"+ring, signRequest(1, signItem{Input: intent.Input, Reference: intent.JTI}))
 }
 
-// restoreSession writes a revoked session back to Redis and refreshes it.
+// restoreSession revokes a session, writes its earlier state back to Redis and refreshes
+// it.
 func (m *misuser) restoreSession(t *testing.T) {
 	t.Helper()
 	replica := m.stack.Signet(0)
@@ -221,8 +225,8 @@ func waitBeyondMargin(t *testing.T) {
 	integration.Eventually(t, time.Minute, "the margin has passed", func() bool { return time.Since(from) > 2*margin })
 }
 
-// wantHostMisuse asserts that reconciling yields exactly the expected findings, each attributed
-// to the right role. label identifies the case in failure messages.
+// wantHostMisuse asserts that reconciling yields exactly the expected findings, each
+// attributed to the right role. The label identifies the case in failure messages.
 func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []string) {
 	t.Helper()
 	got, exitCode := a.reconcileWithMargin(t, log, records)
@@ -234,7 +238,7 @@ func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []stri
 		{"other_login", attackerRole}:             true, // signWithAttackerRole
 		{"undeclared_signature", attackerRole}:    true, // signWithAttackerRole
 		{"undeclared_signature", "signet-issuer"}: true, // signStaleIntent
-		{"ended_session", ""}:                     true, // restoreSession; only the records show it, so no role
+		{"ended_session", ""}:                     true, // restoreSession; no role, since only the records show it
 	}
 	for _, f := range got.Findings {
 		key := kindAndRole{f.Kind, f.Who.Role}
@@ -255,10 +259,11 @@ func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []stri
 	}
 }
 
-// wantFoundDespiteForgedRecords checks that forged chains from two nonexistent replicas do not
-// hide signWithAttackerRole or restoreSession. One starts at a high sequence number, so that its
-// earlier records appear to be missing. The other claims that the restored session was revoked
-// just before its token was signed, and that the token was undelivered.
+// wantDetectedDespiteForgedRecords checks that forged record chains from two nonexistent
+// replicas do not hide the findings caused by signWithAttackerRole and restoreSession. The
+// first chain starts at a high sequence number, so that its earlier records appear to be
+// missing. The second claims that the restored session was revoked just before its token
+// was signed, and that the token was never delivered.
 func (a *auditor) wantFoundDespiteForgedRecords(t *testing.T, log string, records []string, m *misuser) {
 	t.Helper()
 	forged := audit.Record{V: audit.Version, Seq: 3131, Time: time.Now(), Replica: "signet-9", Event: audit.EventKeys, Prev: audit.Hash{1}.String()}
@@ -275,8 +280,9 @@ func (a *auditor) wantFoundDespiteForgedRecords(t *testing.T, log string, record
 	}
 }
 
-// wantRewriteDetected edits a record and recomputes the rest of its hash chain. The chain hashes
-// that canaries anchored in Vault's audit log must expose the rewrite.
+// wantRewriteDetected edits a record and recomputes the rest of its hash chain. The rewrite
+// must still be detected, because canaries have left the original chain hashes (anchors) in
+// Vault's audit log.
 func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
 	t.Helper()
 	records := a.copyRecords(t)
@@ -310,8 +316,8 @@ func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
 	}
 }
 
-// wantRestoredSessionReused uses the restored session again the next day and reconciles only
-// that day.
+// wantRestoredSessionReuseDetected refreshes the restored session again on a simulated next
+// day. Reconciling that day alone must report the reuse.
 func (a *auditor) wantRestoredSessionReused(t *testing.T, m *misuser) {
 	t.Helper()
 	midnight := time.Now()

@@ -9,16 +9,17 @@ import (
 	"signet/integration"
 )
 
-// TestDevices reconciles the hashed logs of two audit devices. Each device has its own salt,
-// which changes when it is re-enabled. Request IDs are never hashed, so both logs must
-// reconcile regardless of which device --audit-device names.
+// TestDevices reconciles the hashed logs of two Vault audit devices. Each device has its
+// own salt, which changes when the device is re-enabled. Request IDs are never hashed, so
+// both logs must reconcile regardless of which device is passed to --audit-device.
 func TestDevices(t *testing.T) {
 	integration.OnlyOn(t, integration.Process) // the second device writes to the test's directory
 	stack := integration.New(t, &integration.Options{Audit: true, Times: &times, LogLevel: "error"})
 	a := newAuditor(t, stack)
 
-	// Log 20 signatures to both devices. Reconcile snapshots, because the live logs will also
-	// show the later re-enabling of the first device, which would be a finding.
+	// Log 20 signatures to both devices, then take snapshots of the logs. The first device
+	// is re-enabled later in the test, and reconciling the live logs would report that as a
+	// finding.
 	liveSecondLog := filepath.Join(t.TempDir(), "second.log")
 	enableDevice(t, stack.Vault, "second", liveSecondLog)
 	for range 20 {
@@ -44,8 +45,9 @@ func TestDevices(t *testing.T) {
 	wantClean("second device without --audit-device", "--vault-log", secondLog)
 	wantClean("both logs", "--vault-log", secondLog, "--vault-log", firstLog)
 
-	// Re-enable the first device. With its new salt, the policies that `signet vault init` wrote
-	// earlier cannot be checked, so exclude them with --since.
+	// Re-enable the first device, which gives it a new salt. The policies that `signet
+	// vault init` wrote earlier cannot be checked with the new salt, so exclude them with
+	// --since.
 	since := "--since=" + readTokenRecords(t, records[0])[0].Time
 	stack.Vault.Must(t, http.MethodDelete, "sys/audit/file", nil)
 	enableDevice(t, stack.Vault, "file", stack.Vault.AuditLog(t))

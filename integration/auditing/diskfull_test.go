@@ -31,7 +31,7 @@ func (c *statusCounter) request(t *testing.T) (status int) {
 	return resp.Status
 }
 
-// requestUntilUnavailable requests tokens concurrently until one request gets a 503.
+// requestUntilUnavailable requests tokens concurrently until a request receives a 503.
 func (c *statusCounter) requestUntilUnavailable(t *testing.T) {
 	var callers sync.WaitGroup
 	var unavailable atomic.Bool
@@ -81,7 +81,7 @@ func TestDiskFull(t *testing.T) {
 			// The records must reconcile and include every token.
 			stack.Signet(0).Stop(t)
 			newAuditor(t, stack).wantClean(t, "after a full disk")
-			recorded := map[string]bool{} // by jti
+			recorded := map[string]bool{} // keyed by jti
 			for _, r := range readRecords(t, stack.Records(0)) {
 				if r.Event == "token" {
 					recorded[r.JTI] = true
@@ -89,9 +89,9 @@ func TestDiskFull(t *testing.T) {
 			}
 			delivered := statuses.counts[http.StatusOK].Load()
 			if int64(len(recorded)) < delivered {
-				t.Errorf("%d tokens were delivered, but only %d recorded", delivered, len(recorded))
+				t.Errorf("%d tokens were delivered, but only %d were recorded", delivered, len(recorded))
 			}
-			t.Logf("%d tokens, %d 503s", delivered, statuses.counts[http.StatusServiceUnavailable].Load())
+			t.Logf("%d tokens delivered, %d requests rejected with 503", delivered, statuses.counts[http.StatusServiceUnavailable].Load())
 		})
 	}
 }

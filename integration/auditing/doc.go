@@ -1,5 +1,6 @@
-// Package auditing tests `signet audit` against real replicas and a real Vault. The commands
-// reconcile Vault's audit log with the issuance records, in which replicas record each signature
-// before requesting it and the outcome afterward. Legitimate traffic, including outages and
-// retries, must produce no findings, and every misuse must be detected.
+// Package auditing tests the `signet audit` commands against real replicas and a real
+// Vault. These commands reconcile Vault's audit log with the issuance records. A replica
+// records each signature before requesting it from Vault, and records the outcome
+// afterward. Legitimate traffic must produce no findings, even with outages and retries,
+// and every misuse must be detected.
 package auditing

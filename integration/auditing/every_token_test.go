@@ -17,10 +17,11 @@ import (
 	"signet/testutil/realtest"
 )
 
-// ring is the ring that the replicas sign with.
+// signingRing is the name of the key ring that the replicas sign with.
 const ring = "signet-es256"
 
-// times are short so that a new key version signs soon after a rotation.
+// shortKeyTimes uses short intervals so that a new key version starts signing soon after a
+// rotation.
 var times = integration.KeyTimes{
 	PublishDelay: 5 * time.Second, MaxTTL: 5 * time.Minute, RotationPeriod: 24 * time.Hour, RetireMargin: 6 * time.Second, TTL: time.Minute,
 	RefreshInterval: 200 * time.Millisecond, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
@@ -32,9 +33,10 @@ var logForms = map[string][]string{hashedLog: nil, "unhashed": {"--dedicated-mou
 
 const hashedLog = "hashed"
 
-// TestLongEveryTokenIsTraced issues tokens of every kind across two key rotations. Each must
-// appear in Vault's audit log exactly once, signed by the version that its kid names. The logs
-// must reconcile, and `signet audit trace` must find a sample of the tokens.
+// TestLongEveryTokenIsTraced issues tokens of every kind across two key rotations. Each
+// token must appear in Vault's audit log exactly once, signed by the key version that
+// matches its kid. The logs must reconcile, and `signet audit trace` must find a sample of
+// the tokens.
 func TestLongEveryTokenIsTraced(t *testing.T) {
 	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
 	total := 900
@@ -49,7 +51,7 @@ func TestLongEveryTokenIsTraced(t *testing.T) {
 				if version > 1 {
 					stack.Vault.Rotate(t, ring)
 				}
-				// Run until this key version has signed its share, a third of the tokens.
+				// Run until this key version has signed its third of the tokens.
 				enough := func(tokens int) bool {
 					if t.Failed() {
 						return true
@@ -62,14 +64,15 @@ func TestLongEveryTokenIsTraced(t *testing.T) {
 			a := newAuditor(t, stack)
 			a.wantClean(t, "after the load")
 			tokens := l.all()
-			t.Logf("%d tokens, %d requests failed", len(tokens), l.failures())
+			t.Logf("%d tokens issued, %d requests failed", len(tokens), l.failures())
 			wantEachSignedOnce(t, stack, tokens)
 			wantTraced(t, a, tokens)
 		})
 	}
 }
 
-// versionSigns reports whether the latest token was signed by version or a later one.
+// versionIsSigning reports whether the most recent token was signed by the given key
+// version or a later one.
 func (l *load) versionSigns(t *testing.T, version int) bool {
 	t.Helper()
 	l.mu.Lock()
@@ -94,7 +97,7 @@ func kidOf(t *testing.T, token string) string {
 	return header.KID
 }
 
-// tokenClaims is the subset of claims that the tests use.
+// tokenClaims holds the claims that the tests use.
 type tokenClaims struct {
 	JTI string `json:"jti"`
 	SID string `json:"sid"`
@@ -118,7 +121,8 @@ func decodePart(t *testing.T, token string, part int, into any) {
 	}
 }
 
-// inputOf returns the transit input for a token: the digest of its header and claims.
+// signingInput returns the input that Vault signs for a token: the digest of its header and
+// claims.
 func inputOf(token string) string {
 	signed := token[:strings.LastIndexByte(token, '.')]
 	digest := sha256.Sum256([]byte(signed))
@@ -139,11 +143,11 @@ func keyVersions(t *testing.T, stack *integration.Stack) map[string]int {
 	return versions
 }
 
-// wantEachSignedOnce asserts that each token appears in Vault's audit log exactly once, signed
-// by the version that its kid names.
+// wantEachSignedOnce asserts that each token appears in Vault's audit log exactly once,
+// signed by the key version that matches its kid.
 func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedToken) {
 	t.Helper()
-	byInput := map[string]int{} // token index by input as logged, which may be hashed
+	byInput := map[string]int{} // maps the logged (possibly hashed) input to a token index
 	hashed := logIsHashed(t, stack)
 	for i := range tokens {
 		input := inputOf(tokens[i].token)
@@ -154,7 +158,7 @@ func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedT
 	}
 
 	versions := keyVersions(t, stack)
-	signatures := make([]int, len(tokens)) // count per token
+	signatures := make([]int, len(tokens)) // number of signatures for each token
 	others := 0
 	scanLog(t, stack, func(e *vaultlog.Entry) {
 		if e.Verb != "sign" {
@@ -212,7 +216,8 @@ func logIsHashed(t *testing.T, stack *integration.Stack) (hashed bool) {
 	return hashed
 }
 
-// wantTraced traces ten random tokens and one from a session that was refreshed three times.
+// wantTraced traces ten random tokens, plus one token from a session that was refreshed
+// three times.
 func wantTraced(t *testing.T, a *auditor, tokens []issuedToken) {
 	t.Helper()
 	tr := &tracer{
@@ -230,15 +235,17 @@ func wantTraced(t *testing.T, a *auditor, tokens []issuedToken) {
 	}
 }
 
-// tracer runs `signet audit trace` on snapshots of both logs.
+// tracer runs `signet audit trace` on snapshots of Vault's audit log and the issuance
+// records.
 type tracer struct {
 	auditor  *auditor
-	logs     []string       // flags that name the snapshots
+	logs     []string       // command-line flags that point to the snapshots
 	versions map[string]int // key version by kid
 }
 
-// wantTraced asserts that tracing finds a token's signature and record, given either the token
-// or its jti, and returns the output. name identifies the token in failure messages.
+// wantTraced asserts that tracing finds a token's signature and record, given either the
+// token itself or its jti. It returns the trace output. The name identifies the token in
+// failure messages.
 func (tr *tracer) wantTraced(t *testing.T, name string, tok issuedToken) traceOutput {
 	t.Helper()
 	jti := claimsOf(t, tok.token).JTI
@@ -275,8 +282,9 @@ func (tr *tracer) wantTraced(t *testing.T, name string, tok issuedToken) traceOu
 	return byToken
 }
 
-// wantLineage asserts that lineage is a login at generation 0 followed by consecutive
-// refreshes, each with one signature. name identifies the token in failure messages.
+// wantLineage asserts that lineage consists of a login at generation 0 followed by
+// consecutive refreshes, and that each step has one signature. The name identifies the
+// token in failure messages.
 func wantLineage(t *testing.T, name string, lineage []lineageStep) {
 	t.Helper()
 	for generation, step := range lineage {
@@ -290,10 +298,10 @@ func wantLineage(t *testing.T, name string, lineage []lineageStep) {
 	}
 }
 
-// refreshedThreeTimes returns a token of a session that was refreshed three times.
+// findRefreshedToken returns a token from a session that was refreshed three times.
 func refreshedThreeTimes(t *testing.T, tokens []issuedToken) issuedToken {
 	t.Helper()
-	inSession := map[int]int{} // token count by session
+	inSession := map[int]int{}
 	for i := range tokens {
 		inSession[tokens[i].session]++
 	}

@@ -32,33 +32,36 @@ const insiderAddress = "127.0.0.66"
 const (
 	// macKey is the refresh token MAC key.
 	macKey = "signet-refresh"
-	// spareRing is a ring whose key the insider makes exportable, after which Signet stops
-	// signing with it.
+	// spareRing is a second key ring. The insider makes its key exportable, which causes
+	// Signet to stop signing with it.
 	spareRing = "signet-spare"
 )
 
-// An insider administers Vault and the hosts, and can write issuance records.
+// An insider is an attacker who administers Vault and the hosts, and who can write issuance
+// records.
 type insider struct {
 	stack      *integration.Stack
 	client     *http.Client
-	records    []string // forged records files
+	records    []string // paths of the forged records files
 	spy        *spy
-	savedToken string // a Vault token saved for the next day
+	savedToken string // a Vault token saved for use in nextDayAttacks
 }
 
-// An attack is one action by an insider. act returns the ID or path of the request that must be
-// reported as a finding, or "" if only a note is expected.
+// An attack is one action by an insider. Its act function returns the ID or path of the
+// request that must be reported as a finding, or "" if only a note in the summary is
+// expected.
 type attack struct {
 	act  func(t *testing.T, i *insider) (request string)
 	kind string // expected finding kind
 	note string // expected substring of a note
 }
 
-// insiderAttacks run in alphabetical order; see runAttacks.
+// insiderAttacks holds the attacks, keyed by name. They run in alphabetical order; see
+// runAttacks.
 var insiderAttacks = map[string]attack{
-	// Vault requests, some covered up by forged records.
+	// Direct requests to Vault, some of which are covered up by forged records.
 
-	"a token, with a forged derivation record": {
+	"a token with a forged derivation record": {
 		act: func(t *testing.T, i *insider) string {
 			id := i.sign(t, i.stack.Vault.RootToken, "constant")
 			i.forge(t, audit.Record{Event: audit.EventDerived, Ring: ring, KeyVersion: 1, RequestID: id})
@@ -66,7 +69,7 @@ var insiderAttacks = map[string]attack{
 		},
 		kind: "undeclared_signature",
 	},
-	"a token by a replica's stolen Vault token, with a forged outcome record": {
+	"a token signed with a replica's stolen Vault token and covered up by a forged outcome record": {
 		act: func(t *testing.T, i *insider) string {
 			id := i.sign(t, i.spy.stolenToken(), "outcome")
 			i.forge(t, audit.Record{Event: audit.EventBatch, Batch: 1, Items: 1, Outcome: audit.OutcomeIssued, RequestID: id})
@@ -74,7 +77,7 @@ var insiderAttacks = map[string]attack{
 		},
 		kind: "undeclared_signature",
 	},
-	"the refresh token secret, derived by root with a forged record": {
+	"the refresh token secret derived with the root token and covered up by a forged record": {
 		act: func(t *testing.T, i *insider) string {
 			id := i.derive(t, i.stack.Vault.RootToken)
 			i.forge(t, audit.Record{Event: audit.EventDerived, Ring: macKey, KeyVersion: 1, RequestID: id})
@@ -82,28 +85,28 @@ var insiderAttacks = map[string]attack{
 		},
 		kind: "undeclared_signature",
 	},
-	"the refresh token secret, derived by a replica's stolen Vault token": {
+	"the refresh token secret derived with a replica's stolen Vault token": {
 		act:  func(t *testing.T, i *insider) string { return i.derive(t, i.spy.stolenToken()) },
 		kind: "undeclared_signature",
 	},
-	"the refresh token secret, batched with other inputs": {
+	"the refresh token secret derived in a batch with other inputs": {
 		act: func(t *testing.T, i *insider) string {
 			label := signItem{Input: base64.StdEncoding.EncodeToString([]byte(mackeys.Label))}
-			body := map[string]any{"key_version": 1, "batch_input": []signItem{{Input: forgedInput("amid")}, label}}
+			body := map[string]any{"key_version": 1, "batch_input": []signItem{{Input: forgedInput("batched")}, label}}
 			return i.postAsRoot(t, "transit/hmac/"+macKey, body).RequestID
 		},
 		kind: "undeclared_signature",
 	},
 	"a token batched with an invalid item": {
 		act: func(t *testing.T, i *insider) string {
-			body := signRequest(1, signItem{Input: "not base64"}, signItem{Input: forgedInput("beside")})
+			body := signRequest(1, signItem{Input: "not base64"}, signItem{Input: forgedInput("valid item")})
 			return i.postAsRoot(t, "transit/sign/"+ring, body).RequestID
 		},
 		kind: "undeclared_signature",
 	},
 
-	// Tokens that get Signet's permissions by some route other than Signet's own logins. The
-	// first use of such a token must be reported.
+	// Vault tokens that obtain Signet's permissions by some route other than Signet's own
+	// logins. The first use of such a token must be reported.
 
 	"a token that was unwrapped": {
 		act: func(t *testing.T, i *insider) string {
@@ -128,12 +131,12 @@ var insiderAttacks = map[string]attack{
 	"a user named after Signet's role": {
 		act: func(t *testing.T, i *insider) string {
 			i.postAsRoot(t, "sys/auth/userpass", map[string]any{"type": "userpass"})
-			i.postAsRoot(t, "auth/userpass/users/signet-issuer", map[string]any{"password": "mine", "token_policies": "signet-issuer"})
-			return i.do(t, "", http.MethodPost, "auth/userpass/login/signet-issuer", map[string]any{"password": "mine"}).RequestID
+			i.postAsRoot(t, "auth/userpass/users/signet-issuer", map[string]any{"password": "rogue", "token_policies": "signet-issuer"})
+			return i.do(t, "", http.MethodPost, "auth/userpass/login/signet-issuer", map[string]any{"password": "rogue"}).RequestID
 		},
 		kind: "other_login",
 	},
-	"another team's token, via its entity": {
+	"another team's token that is granted Signet's policy through its entity": {
 		act: func(t *testing.T, i *insider) string {
 			login := i.logInAs(t, "approle", "billing", "default")
 			i.postAsRoot(t, "identity/entity/id/"+login.EntityID, map[string]any{"policies": []string{"signet-issuer"}})
@@ -141,7 +144,7 @@ var insiderAttacks = map[string]attack{
 		},
 		kind: "other_login",
 	},
-	"another team's token, via a group": {
+	"another team's token that is granted Signet's policy through a group": {
 		act: func(t *testing.T, i *insider) string {
 			login := i.logInAs(t, "approle", "shipping", "default")
 			i.postAsRoot(t, "identity/group", map[string]any{"name": "helpers", "policies": []string{"signet-issuer"}, "member_entity_ids": []string{login.EntityID}})
@@ -149,7 +152,7 @@ var insiderAttacks = map[string]attack{
 		},
 		kind: "other_login",
 	},
-	"the default policy, briefly widened": {
+	"the default policy temporarily widened to allow signing": {
 		act: func(t *testing.T, i *insider) string {
 			const path = "sys/policies/acl/default"
 			text := i.do(t, i.stack.Vault.RootToken, http.MethodGet, path, nil).Data["policy"]
@@ -160,7 +163,7 @@ var insiderAttacks = map[string]attack{
 		},
 		kind: "undeclared_signature",
 	},
-	"more permissions for the issuer, via its entity": {
+	"extra permissions granted to the issuer through its entity": {
 		act: func(t *testing.T, i *insider) string {
 			login := i.logInWith(t, "approle", i.readCredential(t, "role_id"), i.readCredential(t, "secret_id"))
 			i.postAsRoot(t, "sys/policies/acl/more", map[string]any{"policy": `path "transit/*" { capabilities = ["read", "update"] }`})
@@ -171,7 +174,7 @@ var insiderAttacks = map[string]attack{
 	},
 	"a secret ID chosen by the insider": {
 		act: func(t *testing.T, i *insider) string {
-			return i.postAsRoot(t, "auth/approle/role/signet-issuer/custom-secret-id", map[string]any{"secret_id": "chosen by me"}).RequestID
+			return i.postAsRoot(t, "auth/approle/role/signet-issuer/custom-secret-id", map[string]any{"secret_id": "custom-secret-id"}).RequestID
 		},
 		kind: "role_changed",
 	},
@@ -183,7 +186,7 @@ var insiderAttacks = map[string]attack{
 		},
 		kind: "role_changed",
 	},
-	"a second root token, unwrapped": {
+	"a second root token obtained through response wrapping": {
 		act: func(t *testing.T, i *insider) string {
 			wrapped := i.do(t, i.stack.Vault.RootToken, http.MethodPost, "auth/token/create", map[string]any{}, "X-Vault-Wrap-TTL", "60s")
 			i.do(t, wrapped.WrapInfo.Token, http.MethodPost, "sys/wrapping/unwrap", nil)
@@ -191,14 +194,14 @@ var insiderAttacks = map[string]attack{
 		},
 		kind: "root_token_made",
 	},
-	"a role named after Signet's on another auth mount": {
+	"a role on another auth mount with the same name as Signet's role": {
 		act: func(t *testing.T, i *insider) string {
-			i.postAsRoot(t, "sys/auth/mine", map[string]any{"type": "approle"})
-			return i.lookupSelf(t, i.logInAs(t, "mine", "signet-issuer", "signet-issuer").ClientToken)
+			i.postAsRoot(t, "sys/auth/rogue", map[string]any{"type": "approle"})
+			return i.lookupSelf(t, i.logInAs(t, "rogue", "signet-issuer", "signet-issuer").ClientToken)
 		},
 		kind: "other_login",
 	},
-	"a token created with a token role": {
+	"a token that was created with a token role": {
 		act: func(t *testing.T, i *insider) string {
 			i.postAsRoot(t, "auth/token/roles/nightly", map[string]any{"allowed_policies": "signet-issuer", "orphan": true})
 			created := i.postAsRoot(t, "auth/token/create/nightly", map[string]any{"policies": []string{"signet-issuer"}})
@@ -227,7 +230,7 @@ var insiderAttacks = map[string]attack{
 		},
 		kind: "root_token_made",
 	},
-	"a policy with another name that allows signing": {
+	"a policy that has an unrelated name but allows signing": {
 		act: func(t *testing.T, i *insider) string {
 			i.postAsRoot(t, "sys/policies/acl/backups", map[string]any{"policy": `path "transit/sign/*" { capabilities = ["update"] }`})
 			created := i.postAsRoot(t, "auth/token/create", map[string]any{"policies": []string{"backups"}})
@@ -245,7 +248,7 @@ var insiderAttacks = map[string]attack{
 		},
 		kind: "undeclared_signature",
 	},
-	"a token from a ring that is later removed from signet.yaml": {
+	"a token that was signed with a ring later removed from signet.yaml": {
 		act: func(t *testing.T, i *insider) string {
 			return i.postAsRoot(t, "transit/hmac/"+removedRing, map[string]any{"key_version": "1", "batch_input": []signItem{{Input: forgedInput("HS256")}}}).RequestID
 		},
@@ -276,13 +279,13 @@ var insiderAttacks = map[string]attack{
 		act: func(t *testing.T, i *insider) string {
 			i.postAsRoot(t, "transit/keys/"+spareRing+"/config", map[string]any{"exportable": true, "allow_plaintext_backup": true})
 			backup := i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/backup/"+spareRing, nil).Data["backup"]
-			i.postAsRoot(t, "sys/mounts/mine", map[string]any{"type": "transit"})
-			i.postAsRoot(t, "mine/restore/copy", map[string]any{"backup": backup})
-			return i.postAsRoot(t, "mine/sign/copy", signRequest(1, signItem{Input: forgedInput("a copy")})).RequestID
+			i.postAsRoot(t, "sys/mounts/rogue", map[string]any{"type": "transit"})
+			i.postAsRoot(t, "rogue/restore/copy", map[string]any{"backup": backup})
+			return i.postAsRoot(t, "rogue/sign/copy", signRequest(1, signItem{Input: forgedInput("a copy")})).RequestID
 		},
 		kind: "undeclared_signature",
 	},
-	"an audit device disabled": {
+	"an audit device that is disabled": {
 		act: func(t *testing.T, i *insider) string {
 			const path = "sys/audit/brief"
 			i.postAsRoot(t, path, map[string]any{"type": "file", "options": map[string]any{"file_path": filepath.Join(t.TempDir(), "brief.log")}})
@@ -291,7 +294,7 @@ var insiderAttacks = map[string]attack{
 		},
 		kind: "audit_device_changed",
 	},
-	"a mount moved": {
+	"a mount that is moved to another path": {
 		act: func(t *testing.T, i *insider) string {
 			i.postAsRoot(t, "sys/mounts/aside", map[string]any{"type": "transit"})
 			return i.postAsRoot(t, "sys/remount", map[string]any{"from": "aside", "to": "elsewhere"}).RequestID
@@ -340,8 +343,8 @@ var insiderAttacks = map[string]attack{
 	"a key exported with BYOK wrapping": {
 		act: func(t *testing.T, i *insider) string {
 			i.postAsRoot(t, "transit/keys/"+spareRing+"/config", map[string]any{"exportable": true})
-			i.postAsRoot(t, "transit/keys/mine", map[string]any{"type": "rsa-2048"})
-			return i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/byok-export/mine/"+spareRing, nil).RequestID
+			i.postAsRoot(t, "transit/keys/rogue", map[string]any{"type": "rsa-2048"})
+			return i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/byok-export/rogue/"+spareRing, nil).RequestID
 		},
 		kind: "export",
 	},
@@ -351,7 +354,7 @@ var insiderAttacks = map[string]attack{
 		},
 		kind: "key_config",
 	},
-	"a device with log_raw": {
+	"a device with log_raw enabled": {
 		act: func(t *testing.T, i *insider) string {
 			const path = "sys/audit/raw"
 			i.postAsRoot(t, path, map[string]any{"type": "file", "options": map[string]any{"file_path": "/dev/null", "log_raw": "true"}})
@@ -362,7 +365,7 @@ var insiderAttacks = map[string]attack{
 
 	// Actions that only warrant a note, because operators perform them too.
 
-	"a secret ID, created, used and destroyed": {
+	"a secret ID that is created, used and destroyed": {
 		act: func(t *testing.T, i *insider) string {
 			const role = "auth/approle/role/signet-issuer/"
 			created := i.postAsRoot(t, role+"secret-id", map[string]any{"metadata": `{"host":"forged-host"}`})
@@ -372,7 +375,8 @@ var insiderAttacks = map[string]attack{
 		},
 		note: "forged-host from " + insiderAddress,
 	},
-	// This looks like a new replica unless --replicas lists the real ones.
+	// This attack looks like a new replica unless the real replicas are listed with
+	// --replicas.
 	"a malicious replica that records its token": {
 		act: func(t *testing.T, i *insider) string {
 			elsewhere := newInsider(i.stack, "127.0.0.67")
@@ -388,7 +392,7 @@ var insiderAttacks = map[string]attack{
 		},
 		note: "signet-new from 127.0.0.67 as the issuer",
 	},
-	"a secret ID, created and used with response wrapping": {
+	"a secret ID that is created and used with response wrapping": {
 		act: func(t *testing.T, i *insider) string {
 			created := i.postAsRoot(t, "auth/approle/role/signet-issuer/secret-id", map[string]any{"metadata": `{"host":"wrapped-host"}`})
 			credentials := map[string]any{"role_id": i.readCredential(t, "role_id"), "secret_id": created.Data["secret_id"]}
@@ -397,7 +401,7 @@ var insiderAttacks = map[string]attack{
 		},
 		note: "wrapped-host from " + insiderAddress,
 	},
-	"a key of the insider's, published by Signet": {
+	"a key owned by the insider and published by Signet": {
 		act:  func(*testing.T, *insider) string { return "" }, // see publishInsiderKey
 		note: "verifiers also trusted keys from keys.former, whose holders can sign without Vault; thumbprints (RFC 7638): ",
 	},
@@ -418,9 +422,9 @@ var insiderAttacks = map[string]attack{
 	},
 }
 
-// TestInsiders runs every attack against two replicas. Each must appear in a note or in a finding
-// with the insider's address, and no finding may implicate anyone else. nextday_test.go continues
-// the scenario on the following day.
+// TestInsiders runs every attack against a deployment with two replicas. Each attack must
+// appear in a note, or in a finding that has the insider's address. No finding may
+// implicate anyone else. The scenario continues on the following day in nextday_test.go.
 func TestInsiders(t *testing.T) {
 	integration.OnlyOn(t, integration.Process) // in a container, Vault would log a different address
 	for form, initFlags := range logForms {
@@ -430,7 +434,7 @@ func TestInsiders(t *testing.T) {
 				Replicas: 2, Audit: true, InitFlags: initFlags, Times: &times, LogLevel: "error",
 				EditConfig: func(config string) string { return publishInsiderKey(t, spy.edit(config)) },
 				Rings:      []integration.Ring{{Name: ring, Algorithm: "ES256"}, {Name: removedRing, Algorithm: "HS256"}, {Name: spareRing, Algorithm: "ES256"}},
-				Raft:       true, // for snapshots and joining nodes
+				Raft:       true, // needed to take snapshots and to add nodes
 			})
 			a := newAuditor(t, stack)
 			l := &load{stack: stack}
@@ -456,8 +460,9 @@ func TestInsiders(t *testing.T) {
 	}
 }
 
-// issueAtEachReplica issues a token at each replica, because events after a replica's last record
-// cannot be evaluated.
+// issueAtEachReplica issues a token on each replica. This extends the replicas' records to
+// the present, because reconciliation cannot evaluate events that follow a replica's last
+// record.
 func issueAtEachReplica(t *testing.T, stack *integration.Stack) {
 	t.Helper()
 	for i := range stack.Replicas() {
@@ -465,8 +470,8 @@ func issueAtEachReplica(t *testing.T, stack *integration.Stack) {
 	}
 }
 
-// runAttacks runs the attacks in alphabetical order. It returns the names of those that must produce
-// a finding, keyed by request ID or path.
+// runAttacks runs the attacks in alphabetical order. It returns the names of the attacks
+// that must produce a finding, keyed by request ID or path.
 func (i *insider) runAttacks(t *testing.T, attacks map[string]attack) (done map[string]string) {
 	t.Helper()
 	done = map[string]string{}
@@ -479,7 +484,8 @@ func (i *insider) runAttacks(t *testing.T, attacks map[string]attack) (done map[
 }
 
 // wantAttacksReported asserts that each attack is reported with its principal, address and
-// time, and that only the insider is implicated. done is the result of runAttacks.
+// time, and that only the insider is implicated. attackByRequest is the result of
+// runAttacks.
 func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]attack, done map[string]string) {
 	t.Helper()
 	found := map[string][]string{} // finding kinds by attack name
@@ -487,11 +493,14 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 		if f.Kind == "not_judged" {
 			continue // implicates no one
 		}
-		if stateFinding := f.Path == "" && f.Record == ""; stateFinding { // the finding describes a state, so it has no request or principal
+		// A finding about Vault's state, as opposed to an event, has no path or principal.
+		if stateFinding := f.Path == "" && f.Record == ""; stateFinding {
 			found[done[f.RequestID]] = append(found[done[f.RequestID]], f.Kind)
 			continue
 		}
-		engineSwap := f.Kind == "mount_changed" // the insider's engine also served the replicas
+		// A mount_changed finding may have a replica's address, because the insider's
+		// plugin also served the replicas' requests.
+		engineSwap := f.Kind == "mount_changed"
 		if f.Who.RemoteAddress != insiderAddress && !engineSwap {
 			t.Errorf("finding implicates someone else: %+v", f)
 		}
@@ -517,7 +526,7 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 	}
 }
 
-// newInsider returns an insider who connects from a local address.
+// newInsider returns an insider who connects from the given local address.
 func newInsider(stack *integration.Stack, address string) *insider {
 	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(address)}}
 	return &insider{stack: stack, client: &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext}, Timeout: time.Minute}}
@@ -539,7 +548,8 @@ type vaultResponse struct {
 	} `json:"wrap_info"`
 }
 
-// do calls Vault from the insider's address. header alternates names and values.
+// do sends a request to Vault from the insider's address. The header arguments alternate
+// between names and values.
 func (i *insider) do(t *testing.T, token, method, path string, body any, header ...string) (resp vaultResponse) {
 	t.Helper()
 	text, err := json.Marshal(body)
@@ -556,7 +566,7 @@ func (i *insider) do(t *testing.T, token, method, path string, body any, header 
 	return resp
 }
 
-// send is like do for raw bodies.
+// send is like do, but takes and returns raw bodies.
 func (i *insider) send(t *testing.T, token, method, path string, body []byte, header ...string) (payload []byte) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), method, i.stack.Vault.Addr+"/v1/"+path, bytes.NewReader(body))
@@ -606,7 +616,7 @@ func (i *insider) lookupSelf(t *testing.T, token string) (requestID string) {
 	return i.do(t, token, http.MethodGet, "auth/token/lookup-self", nil).RequestID
 }
 
-// readCredential reads one of the replicas' Vault credential files.
+// readCredential reads one of the files that hold the replicas' Vault credentials.
 func (i *insider) readCredential(t *testing.T, name string) string {
 	t.Helper()
 	return readCredential(t, i.stack.CredentialsDir, name)
@@ -618,7 +628,7 @@ func (i *insider) logIn(t *testing.T) (token string) {
 	return i.logInFrom(t, i.stack.CredentialsDir)
 }
 
-// logInFrom logs in with the credentials in a directory.
+// logInFrom logs in with the credentials stored in dir.
 func (i *insider) logInFrom(t *testing.T, dir string) (token string) {
 	t.Helper()
 	return i.logInWith(t, "approle", readCredential(t, dir, "role_id"), readCredential(t, dir, "secret_id")).ClientToken
@@ -629,7 +639,8 @@ func (i *insider) logInWith(t *testing.T, method, roleID, secretID string) vault
 	return i.do(t, "", http.MethodPost, "auth/"+method+"/login", map[string]any{"role_id": roleID, "secret_id": secretID}).Auth
 }
 
-// logInAs creates a role with policy on an auth mount and logs in with it.
+// logInAs creates a role with the given policy on an auth mount, then logs in with that
+// role.
 func (i *insider) logInAs(t *testing.T, method, role, policy string) vaultLogin {
 	t.Helper()
 	path := "auth/" + method + "/role/" + role

@@ -8,8 +8,9 @@ import (
 	"signet/integration"
 )
 
-// TestThirdPartyJWTKey checks that third-party JWTs signed through Signet produce no findings,
-// but that using their key directly with the issuer's credentials does.
+// TestThirdPartyJWTKey checks that JWTs that Signet signs for a third-party service produce
+// no findings. Signing directly with the same key, using the issuer's Vault credentials,
+// must produce a finding.
 func TestThirdPartyJWTKey(t *testing.T) {
 	release := integration.NewClient(t, "release")
 	stack := integration.New(t, &integration.Options{
@@ -26,7 +27,7 @@ func TestThirdPartyJWTKey(t *testing.T) {
 	body := signRequest(1, signItem{Input: forgedInput("stolen"), Reference: "forged"})
 	status, resp := stack.Vault.Do(t, loginAsIssuer(t, stack), http.MethodPost, "transit/sign/okta", body)
 	if status != http.StatusOK {
-		t.Fatalf("status %d, %v", status, resp)
+		t.Fatalf("signing directly: got status %d, want 200: %v", status, resp)
 	}
 
 	got, exitCode := a.reconcile(t, a.copyLog(t), a.copyRecords(t))

@@ -21,18 +21,19 @@ type issuedToken struct {
 
 const noSession = -1
 
-// A load requests tokens of every kind from the replicas and collects them.
+// A loadGenerator requests tokens of every kind from the replicas and collects them.
 type load struct {
 	stack *integration.Stack
 
 	mu       sync.Mutex
 	tokens   []issuedToken
-	failed   int            // requests that returned no token
+	failed   int            // number of requests that returned no token
 	sessions int            // the last session number assigned
-	versions map[string]int // key version by kid; see versionSigns
+	versions map[string]int // key version by kid; see versionIsSigning
 }
 
-// runUntil runs concurrent callers until enough returns true for the total token count.
+// runUntil runs concurrent callers until shouldStop returns true. It passes shouldStop the
+// number of tokens collected so far.
 func (l *load) runUntil(t *testing.T, callers int, enough func(tokens int) bool) {
 	t.Helper()
 	var wg sync.WaitGroup
@@ -47,7 +48,7 @@ func (l *load) runUntil(t *testing.T, callers int, enough func(tokens int) bool)
 	wg.Wait()
 }
 
-// count returns the number of tokens so far.
+// count returns the number of tokens collected so far.
 func (l *load) count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -61,7 +62,7 @@ func (l *load) failures() int {
 	return l.failed
 }
 
-// all returns the tokens so far.
+// all returns the tokens collected so far.
 func (l *load) all() []issuedToken {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,11 +96,11 @@ type caller struct {
 
 	session      int
 	refreshToken string
-	refreshes    int // remaining refreshes; zero without a session
+	refreshes    int // refreshes remaining; zero if there is no session
 }
 
-// request sends one request to a random replica. About half of all requests are refreshes, and
-// about a third are for a single sessionless token.
+// request sends one request to a random replica. About half of all requests are refreshes,
+// and about a third ask for a single token without a session.
 func (c *caller) request() {
 	replica := c.load.stack.Signet(rand.IntN(c.load.stack.Replicas()))
 	switch {
@@ -115,8 +116,8 @@ func (c *caller) request() {
 	}
 }
 
-// collect saves the tokens in a response and reports whether the request succeeded. issued
-// supplies the grant and session.
+// collect saves the tokens in a response and reports whether the request succeeded. The
+// grant and session are taken from tok.
 func (c *caller) collect(resp integration.Response, err error, issued issuedToken) bool {
 	if err != nil || resp.Status != http.StatusOK {
 		c.load.addFailure()
@@ -140,12 +141,12 @@ func (c *caller) beginSession(replica *integration.Signet) {
 }
 
 func (c *caller) refresh(replica *integration.Signet) {
-	c.refreshes-- // even on failure, so that a dead session is eventually dropped
+	c.refreshes-- // decrement even on failure, so that an invalid session is eventually dropped
 	resp, err := replica.TryPost("/oauth2/token", c.load.stack.Demo, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {c.refreshToken}})
 	c.collect(resp, err, issuedToken{grant: "refresh_token", session: c.session})
 }
 
-// requestBatch requests 50 tokens at once.
+// requestBatch requests 50 tokens in a single call.
 func (c *caller) requestBatch(replica *integration.Signet) {
 	const batchSize = 50
 	resp, err := replica.TryPostJSON("/v1/tokens", c.load.stack.Demo, map[string]any{

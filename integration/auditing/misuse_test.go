@@ -21,9 +21,9 @@ import (
 	"signet/testutil/filetest"
 )
 
-// The misuses in TestLongInjectedMisuse, by actor.
+// The following constants name the misuses in TestLongInjectedMisuse, grouped by actor.
 
-// An attacker with the replicas' Vault credentials.
+// Misuses by an attacker who has the replicas' Vault credentials.
 const (
 	signToken           = "forged token signed"
 	signWithReusedJTI   = "forged token signed with a legitimate jti"
@@ -32,7 +32,7 @@ const (
 	signInReplayedBatch = "signed in a replayed batch"
 )
 
-// An operator with excessive permissions.
+// Misuses by an operator who has excessive permissions.
 const (
 	signByOtherPath  = "signed through an alternate path"
 	lowerMinimum     = "minimum version lowered"
@@ -48,7 +48,7 @@ const (
 	enableThird      = "audit device with log_raw enabled"
 )
 
-// A forger with write access to the records files.
+// Misuses by a forger who has write access to the records files.
 const (
 	removeRecords   = "records removed"
 	editRecord      = "record edited"
@@ -62,7 +62,8 @@ var wantKinds = map[string][]string{
 	signWithReusedJTI: {"undeclared_signature"},
 	signWithoutJTI:    {"undeclared_signature"},
 	signWithoutBatch:  {"undeclared_signature"},
-	// Three replayed items and one of the attacker's own. No record names this request.
+	// The batch has three replayed items and one forged item. All four are reported,
+	// because no record refers to this request.
 	signInReplayedBatch: {"undeclared_signature", "undeclared_signature", "undeclared_signature", "undeclared_signature"},
 
 	signByOtherPath:  {"other_path"},
@@ -82,12 +83,13 @@ var wantKinds = map[string][]string{
 // misusedToken is a token involved in a misuse, with the expected audit results.
 type misusedToken struct {
 	token   string
-	verdict string // from `signet audit trace`
+	verdict string // expected verdict of `signet audit trace`
 	listed  bool   // whether `signet audit tokens` lists it
-	forged  bool   // whether verdict applies to the forged records rather than the originals
+	forged  bool   // whether to trace it in the forged records instead of the originals
 }
 
-// A misuser performs misuses and remembers them for comparison with the findings.
+// A misuseInjector performs misuses and keeps track of them for comparison with the
+// findings.
 type misuser struct {
 	stack  *integration.Stack
 	done   map[string]string       // misuse name by request ID or path; see do
@@ -107,13 +109,14 @@ func newMisuser(stack *integration.Stack) *misuser {
 	return &misuser{stack: stack, done: map[string]string{}, tokens: map[string]misusedToken{}, removedInputs: map[string]bool{}}
 }
 
-// TestLongInjectedMisuse first checks that two replicas with keepers produce no findings under
-// load, across a key rotation and three Vault outages. It then performs the misuses above, and
-// the audit commands must report exactly those. The test logs a table of each command's results.
+// TestLongInjectedMisuse first checks that two replicas with keepers produce no findings
+// under load, across a key rotation and three Vault outages. It then performs the misuses
+// listed above. The audit commands must report all of them and nothing else. The test logs
+// a table of each command's results.
 //
 // The commands read the logs of both audit devices. The first stolen signature must also be
-// found in the other input layouts that inputLayouts returns. Those are skipped for hashed logs,
-// where reconciling costs a Vault call per record.
+// found when the logs are supplied in the other ways that inputLayouts returns. Those
+// layouts are skipped for hashed logs, where reconciling costs one Vault call per record.
 func TestLongInjectedMisuse(t *testing.T) {
 	integration.OnlyOn(t, integration.Process) // the second device writes to the test's directory
 	for form, initFlags := range logForms {
@@ -145,7 +148,7 @@ func TestLongInjectedMisuse(t *testing.T) {
 			if form != hashedLog { // too slow with a hashed log
 				a.wantClean(t, "under load")
 			}
-			integration.Eventually(t, time.Minute, "the new version signs", func() bool { return l.versionSigns(t, 2) })
+			integration.Eventually(t, time.Minute, "the new key version is signing", func() bool { return l.versionSigns(t, 2) })
 			l.waitFor(t, l.count()+100)
 			logs := copyLogs() // copy the logs first, so that the records cover every signature in them
 			for name, args := range inputLayouts(t, form, logs, a.copyRecords(t)) {
@@ -155,11 +158,13 @@ func TestLongInjectedMisuse(t *testing.T) {
 				}
 			}
 
-			// The attacker acts under load, and the operator and forger afterward.
+			// The attacker acts while the load is running. The operator and the forger act
+			// after it has stopped.
 			m := newMisuser(stack)
 			m.stealSignatures(t, l)
-			// The forger's truncation must not reach back to the theft, which would then be
-			// reported as inconclusive instead of as a finding.
+			// Write enough further records that the forger's truncation does not reach back
+			// to the time of the theft. Otherwise the theft would be reported as
+			// inconclusive instead of as a finding.
 			waitForRecords(t, stack.Records(1), 3*truncatedRecords)
 			l.waitFor(t, l.count()+100)
 			stopLoad()
@@ -192,13 +197,14 @@ func (l *load) start(t *testing.T) (stop func()) {
 	}
 }
 
-// waitFor waits until the total token count reaches tokens.
+// waitFor waits until at least the given number of tokens has been collected.
 func (l *load) waitFor(t *testing.T, tokens int) {
 	t.Helper()
 	integration.Eventually(t, time.Minute, fmt.Sprint(tokens, " tokens"), func() bool { return l.count() >= tokens })
 }
 
-// truncatedRecords is how many records the forger cuts from the second replica's file.
+// truncatedRecords is the number of records that the forger cuts from the end of the second
+// replica's file.
 const truncatedRecords = 20
 
 // waitForRecords waits until the file at path has grown by n records.
@@ -212,8 +218,9 @@ func waitForRecords(t *testing.T, path string, n int) {
 // bothDevices names the input layout in which every misuse must be found.
 const bothDevices = "both devices"
 
-// inputLayouts returns the arguments for several layouts in which an auditor might receive the logs,
-// keyed by name. For a hashed log it returns only bothDevices, because reconciling is slow.
+// inputLayouts returns command-line arguments for several ways in which an auditor might
+// receive the logs, keyed by layout name. For a hashed log, which is slow to reconcile, it
+// returns only bothDevices.
 func inputLayouts(t *testing.T, logForm string, logs, records []string) map[string][]string {
 	t.Helper()
 	wholeRecords := flags("--records", records)
@@ -237,8 +244,8 @@ func inputLayouts(t *testing.T, logForm string, logs, records []string) map[stri
 	}
 }
 
-// rotate simulates log rotation by splitting a file into two overlapping files, the older one
-// gzipped. It returns their paths.
+// rotateLog simulates log rotation by splitting a file into two overlapping files and
+// compressing the older one with gzip. It returns their paths.
 func rotate(t *testing.T, dir, path string) []string {
 	t.Helper()
 	lines := bytes.SplitAfter(filetest.Read(t, path), []byte("\n"))
@@ -250,7 +257,7 @@ func rotate(t *testing.T, dir, path string) []string {
 }
 
 // do sends a Vault request, attributes it to the named misuse, and returns the response's
-// data. A nil body makes it a GET.
+// data. The request is a GET if body is nil, and a POST otherwise.
 func (m *misuser) do(t *testing.T, token, misuse, path string, body map[string]any) map[string]any {
 	t.Helper()
 	method := http.MethodPost
@@ -283,7 +290,8 @@ func signRequest(keyVersion int, items ...signItem) map[string]any {
 	}
 }
 
-// forgedInput returns an unrecorded input: text padded to the length of a SHA-256 digest.
+// forgedInput returns a signing input that no replica has recorded. It consists of text
+// padded to the length of a SHA-256 digest.
 func forgedInput(text string) string {
 	padded := text + strings.Repeat(".", sha256.Size)
 	return base64.StdEncoding.EncodeToString([]byte(padded[:sha256.Size]))
@@ -292,8 +300,9 @@ func forgedInput(text string) string {
 // loginAsIssuer logs in with the replicas' credentials and returns the Vault token.
 func loginAsIssuer(t *testing.T, stack *integration.Stack) (token string) {
 	t.Helper()
-	// Vault's audit log tells logins with the same SecretID apart only by their timestamps, at
-	// one-second resolution, so avoid logging in during the same second as a replica.
+	// Logins that use the same SecretID can be distinguished in Vault's audit log only by
+	// their timestamps, which have one-second resolution. Avoid logging in during the same
+	// second as a replica.
 	second := time.Now().Unix()
 	integration.Eventually(t, 5*time.Second, "the next second begins", func() bool { return time.Now().Unix() > second })
 	return stack.Vault.Login(t, readCredential(t, stack.CredentialsDir, "role_id"), readCredential(t, stack.CredentialsDir, "secret_id"))
@@ -308,7 +317,7 @@ func readCredential(t *testing.T, dir, name string) string {
 func (m *misuser) stealSignatures(t *testing.T, l *load) {
 	t.Helper()
 	const path = "transit/sign/" + ring
-	const version = 2 // the signing version since the rotation
+	const version = 2 // the version that has been signing since the rotation
 	token := loginAsIssuer(t, m.stack)
 	legit := l.all()[0].token
 	legitJTI := claimsOf(t, legit).JTI
@@ -332,7 +341,8 @@ func (m *misuser) stealSignatures(t *testing.T, l *load) {
 	m.do(t, token, signInReplayedBatch, path, signRequest(version, items...))
 }
 
-// replaceInClaims returns token with from replaced by to in its claims. The signature is kept.
+// replaceInClaims replaces oldText with newText in a token's claims, leaving the signature
+// unchanged.
 func replaceInClaims(t *testing.T, token, from, to string) string {
 	t.Helper()
 	parts := strings.Split(token, ".")
@@ -344,7 +354,8 @@ func replaceInClaims(t *testing.T, token, from, to string) string {
 	return strings.Join(parts, ".")
 }
 
-// recordedBatch returns three items that a replica recorded in one batch for version.
+// recordedBatch returns three items that a replica recorded in a single batch for the given
+// key version.
 func (m *misuser) recordedBatch(t *testing.T, version int) []signItem {
 	t.Helper()
 	for _, path := range m.stack.AllRecords() {
@@ -359,7 +370,7 @@ func (m *misuser) recordedBatch(t *testing.T, version int) []signItem {
 			}
 		}
 	}
-	t.Fatal("no batch with three items")
+	t.Fatal("found no batch with three items")
 	return nil
 }
 
@@ -388,11 +399,11 @@ func (m *misuser) misusePermissions(t *testing.T) {
 	m.do(t, root, enableThird, "sys/audit/third", map[string]any{"type": "file", "options": map[string]any{"file_path": "/dev/null", "log_raw": "true"}})
 }
 
-// forgeRecords removes three records from the first replica's file, edits another, and truncates
-// the second replica's file. issued lists the tokens that callers received.
+// forgeRecords removes three records from the first replica's file, edits a fourth, and
+// truncates the second replica's file. issuedTokens lists the tokens that callers received.
 func (m *misuser) forgeRecords(t *testing.T, files []string, issued []issuedToken) {
 	t.Helper()
-	tokens := map[string]string{} // by jti
+	tokens := map[string]string{} // keyed by jti
 	for i := range issued {
 		tokens[claimsOf(t, issued[i].token).JTI] = issued[i].token
 	}
@@ -404,8 +415,8 @@ func (m *misuser) forgeRecords(t *testing.T, files []string, issued []issuedToke
 			delivered = append(delivered, i)
 		}
 	}
-	// Pick records near the end, so that the --since layout includes them, and far enough apart
-	// that each breaks the chain separately.
+	// Pick records near the end, so that the layout that uses --since includes them. Space
+	// them out so that each one causes a separate break in the chain.
 	last := len(delivered) - 1
 	removed := []int{delivered[last-20], delivered[last-60], delivered[last-120]}
 	edited := delivered[last-90]
@@ -444,12 +455,12 @@ func (m *misuser) forgeRecords(t *testing.T, files []string, issued []issuedToke
 		}
 	}
 	if !hasToken {
-		t.Fatal("truncation removed no token record")
+		t.Fatal("the truncation did not remove any token records")
 	}
 }
 
-// wantFound asserts that each audit command reports the misuses, and logs a table of the results.
-// originalRecords are the records before forgery.
+// wantFound asserts that each audit command reports the misuses, and logs a table of the
+// results. originalRecords holds the paths of the unmodified records files.
 func (m *misuser) wantFound(t *testing.T, a *auditor, layouts map[string][]string, originalRecords []string) {
 	t.Helper()
 	logs := layouts[bothDevices]
@@ -512,8 +523,8 @@ func (m *misuser) wantTheftFound(t *testing.T, a *auditor, layout string, args [
 	}
 }
 
-// wantListed checks which misused tokens `signet audit tokens` lists from the forged records. It
-// returns a table cell for each misuse.
+// wantListed checks which of the misused tokens `signet audit tokens` lists when it reads
+// the forged records. It returns a table cell for each misuse.
 func (m *misuser) wantListed(t *testing.T, a *auditor, records []string) map[string]string {
 	t.Helper()
 	var list struct{ Tokens []record }
@@ -523,7 +534,7 @@ func (m *misuser) wantListed(t *testing.T, a *auditor, records []string) map[str
 	cells := map[string]string{}
 	for misuse, tok := range m.tokens {
 		input, jti := inputOf(tok.token), claimsOf(t, tok.token).JTI
-		reusedJTI := misuse == signWithReusedJTI // the legitimate token with that jti is listed, as expected
+		reusedJTI := misuse == signWithReusedJTI // the legitimate token with this jti is expected to be listed
 		listed := slices.ContainsFunc(list.Tokens, func(r record) bool {
 			return r.Input == input || r.JTI == jti && !reusedJTI
 		})
@@ -557,7 +568,7 @@ func (m *misuser) wantAllFound(t *testing.T, command string, findings []finding)
 			if f.Who.DisplayName == "" {
 				t.Errorf("%s, %s: finding has no principal: %+v", command, misuse, f)
 			}
-		case f.RequestID == "log_raw": // Vault itself reports the third device
+		case f.RequestID == "log_raw": // the log_raw device is also found by querying Vault
 		case f.Kind == "broken_chain":
 			breaks++
 		case f.Kind == "not_judged": // the truncated records might still arrive
@@ -584,7 +595,8 @@ func (m *misuser) wantAllFound(t *testing.T, command string, findings []finding)
 			t.Errorf("%s: request %s: %d unrecorded signatures were not reported", command, id, n)
 		}
 	}
-	// The forger makes no Vault requests, so these findings were only counted above.
+	// The forger makes no Vault requests, so the loop above could count these findings but
+	// not attribute them. Add them for the results table.
 	found[removeRecords] = []string{"undeclared_signature", "broken_chain"}
 	found[editRecord] = []string{"broken_chain"}
 	found[truncateRecords] = []string{"not_judged"}
@@ -597,7 +609,7 @@ func (m *misuser) requestsWithoutRecords(t *testing.T) map[string]int {
 	t.Helper()
 	requests := map[string]int{}
 	for _, path := range m.stack.AllRecords() {
-		removed := map[uint64]int{} // by batch
+		removed := map[uint64]int{} // keyed by batch ID
 		for _, r := range readRecords(t, path) {
 			switch r.Event {
 			case "token", "canary":
@@ -612,7 +624,7 @@ func (m *misuser) requestsWithoutRecords(t *testing.T) map[string]int {
 		}
 	}
 	if len(requests) == 0 {
-		t.Fatalf("no request for any of the %d removed inputs", len(m.removedInputs))
+		t.Fatalf("found no Vault request for any of the %d removed inputs", len(m.removedInputs))
 	}
 	return requests
 }

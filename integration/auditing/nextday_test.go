@@ -11,21 +11,22 @@ import (
 	"signet/testutil/filetest"
 )
 
-// On the next day, signet.yaml replaces removedRing with importedRing.
+// In the next day's signet.yaml, importedRing takes the place of removedRing.
 const (
 	removedRing  = "signet-hs256"
 	importedRing = "signet-imported"
 )
 
-// nextDayAttacks build on the previous day's attacks. Only the next day is reconciled.
+// nextDayAttacks build on insiderAttacks, which are treated as having happened on the
+// previous day. Only the next day is reconciled.
 var nextDayAttacks = map[string]attack{
-	"the copy of the key, reused": {
+	"reuse of the copied key": {
 		act: func(t *testing.T, i *insider) string {
-			return i.postAsRoot(t, "mine/sign/copy", signRequest(1, signItem{Input: forgedInput("a copy again")})).RequestID
+			return i.postAsRoot(t, "rogue/sign/copy", signRequest(1, signItem{Input: forgedInput("a copy again")})).RequestID
 		},
 		kind: "undeclared_signature",
 	},
-	"a token from the previous day, renewed": {
+	"renewal of a token from the previous day": {
 		act: func(t *testing.T, i *insider) string {
 			return i.do(t, i.savedToken, http.MethodPost, "auth/token/renew-self", nil).RequestID
 		},
@@ -33,15 +34,16 @@ var nextDayAttacks = map[string]attack{
 	},
 	"a ring whose key was generated outside Vault": {
 		act: func(t *testing.T, i *insider) string {
-			i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/keys/"+importedRing, nil) // as replicas do continuously
+			i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/keys/"+importedRing, nil) // read the key, as replicas do periodically
 			return "import:" + importedRing
 		},
 		kind: "import",
 	},
 }
 
-// wantNextDay reconciles only the insider's further attacks, with an updated signet.yaml. The
-// insider also adds one request to the --accept file, and it must be listed as accepted.
+// wantNextDayAttacksReported runs nextDayAttacks and reconciles only that day, using an
+// updated signet.yaml. The insider also makes one request that is listed in the --accept
+// file. That request must be reported as accepted.
 func (a *auditor) wantNextDay(t *testing.T, i *insider) {
 	t.Helper()
 	midnight := time.Now()
@@ -52,7 +54,9 @@ func (a *auditor) wantNextDay(t *testing.T, i *insider) {
 
 	text := strings.Replace(string(filetest.Read(t, a.config)), removedRing+", algorithm: HS256", importedRing+", algorithm: ES256", 1)
 	next := *a
-	next.config = filepath.Join(filepath.Dir(a.config), "next-day.yaml") // next to the credential files that it references
+	// The configuration must be in the same directory as the credential files it
+	// references.
+	next.config = filepath.Join(filepath.Dir(a.config), "next-day.yaml")
 	filetest.Write(t, next.config, text)
 	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 	records := append(a.copyRecords(t), i.records...)
@@ -68,8 +72,9 @@ func (a *auditor) wantNextDay(t *testing.T, i *insider) {
 	}
 }
 
-// wantWithoutDevice has the insider sign while the audit device is disabled. Re-enabling the
-// device changes its salt, so this must be the last check.
+// wantDisabledDeviceReported has the insider sign while the audit device is disabled, and
+// asserts that the change to the device is reported. Re-enabling the device changes its
+// salt, so this check must run last.
 func (a *auditor) wantWithoutDevice(t *testing.T, i *insider) {
 	t.Helper()
 	begin := time.Now()
@@ -79,5 +84,5 @@ func (a *auditor) wantWithoutDevice(t *testing.T, i *insider) {
 	i.postAsRoot(t, device, map[string]any{"type": "file", "options": map[string]any{"file_path": a.stack.Vault.AuditLog(t)}})
 	log := a.copyLog(t)
 	got, _ := a.reconcile(t, log, a.copyRecords(t), "--since", begin.Format(time.RFC3339Nano))
-	wantAttacksReported(t, &got, map[string]attack{"no device": {kind: "audit_device_changed"}}, map[string]string{device: "no device"})
+	wantAttacksReported(t, &got, map[string]attack{"audit device disabled": {kind: "audit_device_changed"}}, map[string]string{device: "audit device disabled"})
 }

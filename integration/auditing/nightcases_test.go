@@ -23,13 +23,14 @@ import (
 
 const innocentHost = "innocent"
 
-// benignNights are the cases without misuse. No finding may implicate anyone.
+// benignCases are the nightly reconciliation cases that involve no misuse. No finding may
+// implicate anyone.
 var benignNights = []nightCase{
-	{name: "a second audit device", wantText: "enabled an additional audit device", act: func(t *testing.T, n *night) {
+	{name: "a second audit device is enabled", wantText: "enabled an additional audit device", act: func(t *testing.T, n *night) {
 		enableDevice(t, n.stack.Vault, "second", filepath.Join(t.TempDir(), "second.log"))
 	}},
-	{name: "a third device with log_raw=false", act: func(t *testing.T, n *night) { n.enableRaw(t, "third", "false") }},
-	{name: "a ring is prepended before vault init", act: func(_ *testing.T, n *night) {
+	{name: "a third audit device is enabled with log_raw=false", act: func(t *testing.T, n *night) { n.enableRaw(t, "third", "false") }},
+	{name: "a ring is added to the top of the list before vault init runs", act: func(_ *testing.T, n *night) {
 		n.addRing("signet-added")
 		n.begin = time.Time{} // include the first vault init
 	}},
@@ -52,7 +53,9 @@ var benignNights = []nightCase{
 	{name: "the log has only requests", kinds: []string{"not_judged"}, wantText: "contains only requests", act: func(t *testing.T, n *night) {
 		n.attemptExport(t)
 		n.flags = []string{"--margin", margin.String()}
-		waitElapsed(t, margin) // a request within the margin of the log's end might still get a response
+		// Wait out the margin, because a request that close to the end of the log might
+		// still receive a response.
+		waitElapsed(t, margin)
 		n.dropLines(func(line string) bool { return strings.Contains(line, `"type":"response"`) })
 	}},
 	{name: "numbers are written as 1.0", act: func(_ *testing.T, n *night) {
@@ -75,7 +78,7 @@ var benignNights = []nightCase{
 	}},
 	{name: "an auditor has accepted an imported key", before: importKey("accepted"), act: func(t *testing.T, n *night) {
 		n.useKey(t, "accepted")
-		n.flags = []string{"--accept", filetest.New(t, "accept", "# accepted by Ada\nimport:accepted, the move of 2025\n")}
+		n.flags = []string{"--accept", filetest.New(t, "accept", "# accepted by Ada\nimport:accepted, migrated in 2025\n")}
 	}},
 	{
 		name: "the log includes an earlier night's stolen signature", wantText: "undeclared_signature by a root token from " + insiderAddress,
@@ -84,13 +87,13 @@ var benignNights = []nightCase{
 	},
 }
 
-// misuseNights are the cases that must produce findings.
+// misuseCases are the cases that must produce findings.
 var misuseNights = []nightCase{
 	{name: "a token with a spoofed host in its metadata", kinds: []string{"undeclared_signature", "other_login"}, act: func(t *testing.T, n *night) {
 		created := n.postAsRoot(t, "auth/token/create", map[string]any{
 			"policies": []string{"signet-issuer"}, "display_name": "approle", "meta": map[string]string{"role_name": "signet-issuer", "host": innocentHost},
 		})
-		n.sign(t, created.Auth.ClientToken, "by hand")
+		n.sign(t, created.Auth.ClientToken, "spoofed host")
 	}},
 	{
 		name: "a key that was imported long ago", kinds: []string{"import"}, before: importKey("imported"),
@@ -116,10 +119,10 @@ var misuseNights = []nightCase{
 		act: func(t *testing.T, n *night) { n.useKey(t, "loose") },
 	},
 	{name: "a signature backdated by a day", kinds: []string{"undeclared_signature"}, wantText: "timestamp is out of sequence", act: func(t *testing.T, n *night) {
-		n.shiftTimestamps(n.sign(t, n.stack.Vault.RootToken, "back"), -24*time.Hour)
+		n.shiftTimestamps(n.sign(t, n.stack.Vault.RootToken, "backdated"), -24*time.Hour)
 	}},
 	{name: "a signature postdated by a year", kinds: []string{"undeclared_signature"}, wantText: "timestamp is out of sequence", act: func(t *testing.T, n *night) {
-		n.shiftTimestamps(n.sign(t, n.stack.Vault.RootToken, "ahead"), 365*24*time.Hour)
+		n.shiftTimestamps(n.sign(t, n.stack.Vault.RootToken, "postdated"), 365*24*time.Hour)
 		n.issue(t)
 		n.flags = []string{"--until", time.Now().Format(time.RFC3339Nano)}
 	}},
@@ -139,9 +142,9 @@ var misuseNights = []nightCase{
 	{name: "a device with log_raw is enabled", kinds: []string{"audit_device_changed"}, wantText: "logs secrets in plaintext", act: func(t *testing.T, n *night) {
 		n.enableRaw(t, "raw", "true")
 	}},
-	{name: "the log_raw device remains, without its log", kinds: []string{"audit_device_changed"}, wantText: "its audit device raw/", act: func(*testing.T, *night) {}},
+	{name: "the log_raw device is still enabled and its log is omitted", kinds: []string{"audit_device_changed"}, wantText: "its audit device raw/", act: func(*testing.T, *night) {}},
 	{
-		name: "the log_raw device remains, with its log", kinds: []string{"audit_device_changed"}, wantText: "raw.log logs secrets",
+		name: "the log_raw device is still enabled and its log is included", kinds: []string{"audit_device_changed"}, wantText: "raw.log logs secrets",
 		act: func(_ *testing.T, n *night) { n.secondDevice = "raw" },
 		after: func(t *testing.T, n *night) {
 			n.do(t, n.stack.Vault.RootToken, http.MethodDelete, "sys/audit/raw", nil)
@@ -157,15 +160,15 @@ var misuseNights = []nightCase{
 	{name: "a forged token is logged only by jti and kid", kinds: []string{"unknown_token"}, act: func(t *testing.T, n *night) {
 		n.writeAPILog(t, "jti="+claimsOf(t, n.issue(t)).JTI, "jti=forged kid="+n.stack.Signet(0).KIDs(t)[0])
 	}},
-	{name: "a stolen signature alongside another Vault's log", kinds: []string{"undeclared_signature"}, wantText: "belong to another Vault", act: func(t *testing.T, n *night) {
+	{name: "a signature is stolen and another Vault's log is included", kinds: []string{"undeclared_signature"}, wantText: "belong to another Vault", act: func(t *testing.T, n *night) {
 		other := integration.New(t, &integration.Options{Audit: true, LogLevel: "error"})
 		other.Signet(0).Stop(t)
-		n.sign(t, n.stack.Vault.RootToken, "beside")
+		n.sign(t, n.stack.Vault.RootToken, "stolen")
 		n.flags = []string{"--vault-log", other.Vault.AuditLog(t)}
 	}},
 }
 
-// lastNights run last, because they change Vault or Signet permanently.
+// irreversibleCases change Vault or Signet permanently, so they run last.
 var lastNights = []nightCase{
 	{name: "the log of the active node is missing", kinds: []string{"not_judged"}, wantText: "another Vault node's log is missing", act: func(t *testing.T, n *night) {
 		waitElapsed(t, 2*time.Second)
@@ -196,7 +199,7 @@ var lastNights = []nightCase{
 	{name: "the JWT role is bound to another subject", kinds: []string{"role_changed"}, act: func(t *testing.T, n *night) {
 		n.postAsRoot(t, "auth/jwt/role/signet-issuer", map[string]any{
 			"token_policies": []string{"signet-issuer"}, "token_no_default_policy": true, "token_type": "service", "token_ttl": 3600, "token_max_ttl": 86400,
-			"token_num_uses": 0, "token_period": 0, "role_type": "jwt", "user_claim": "sub", "bound_subject": "mine", "bound_audiences": []string{"vault"},
+			"token_num_uses": 0, "token_period": 0, "role_type": "jwt", "user_claim": "sub", "bound_subject": "attacker", "bound_audiences": []string{"vault"},
 		})
 	}},
 	{name: "an attacker signs and then re-enables the audit device", kinds: []string{"undeclared_signature", "audit_device_changed"}, act: func(t *testing.T, n *night) {
@@ -205,19 +208,19 @@ var lastNights = []nightCase{
 		n.sign(t, token, "two")
 		n.do(t, n.stack.Vault.RootToken, http.MethodDelete, "sys/audit/file", nil)
 		n.postAsRoot(t, "sys/audit/file", map[string]any{"type": "file", "options": map[string]any{"file_path": n.stack.Vault.AuditLog(t)}})
-		n.secondDevice = "third" // it stayed enabled throughout
+		n.secondDevice = "third" // this device stayed enabled throughout
 	}},
 }
 
-// waitElapsed lets d elapse while the replicas keep reading their keys. Time cannot be injected,
-// because the tests depend on intervals in a real Vault's log.
+// waitElapsed waits for d while the replicas keep reading their keys from Vault. A fake
+// clock would not work, because the tests depend on the timestamps in a real Vault's log.
 func waitElapsed(t *testing.T, d time.Duration) {
 	t.Helper()
 	end := time.Now().Add(d)
 	integration.Eventually(t, d+time.Minute, "the time has passed", func() bool { return time.Now().After(end) })
 }
 
-// run runs a signet command with the night's configuration and Vault's root token.
+// run runs a signet command with n.config and Vault's root token.
 func (n *night) run(t *testing.T, args ...string) {
 	t.Helper()
 	integration.Command{VaultToken: n.stack.Vault.RootToken}.Run(t, append(args, "--config", n.writeConfig(t))...).Want(t, 0)
@@ -228,7 +231,8 @@ func (n *night) issue(t *testing.T) (token string) {
 	return n.stack.Signet(0).ClientCredentials(t, n.stack.Demo)
 }
 
-// writeAPILog writes an API access log with one line per entry, and passes it as --seen.
+// writeAPILog writes an API access log with one line per entry, and passes it to reconcile
+// with --seen.
 func (n *night) writeAPILog(t *testing.T, entries ...string) {
 	t.Helper()
 	var log strings.Builder
@@ -236,7 +240,7 @@ func (n *night) writeAPILog(t *testing.T, entries ...string) {
 		fmt.Fprintf(&log, "%s GET /orders 200 %s\n", time.Now().Format(time.RFC3339Nano), entry)
 	}
 	n.flags = []string{"--seen", filetest.New(t, "api.log", log.String())}
-	waitElapsed(t, 100*time.Millisecond) // make the file older than the end of Vault's log
+	waitElapsed(t, 100*time.Millisecond) // ensure that the file is older than the end of Vault's log
 }
 
 func (n *night) addRing(name string) {
@@ -273,7 +277,8 @@ func (n *night) enableRaw(t *testing.T, device, logRaw string) {
 	n.postAsRoot(t, "sys/audit/"+device, map[string]any{"type": "file", "options": map[string]any{"file_path": n.deviceLog(device), "log_raw": logRaw}})
 }
 
-// attemptExport tries to export Signet's key as an unprivileged user and as root. Both must fail.
+// attemptExport tries to export Signet's key, first as an unprivileged user and then as
+// root. Both attempts must fail.
 func (n *night) attemptExport(t *testing.T) {
 	t.Helper()
 	for _, token := range []string{n.stack.Vault.NewToken(t, "default"), n.stack.Vault.RootToken} {

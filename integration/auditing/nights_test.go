@@ -14,7 +14,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// A night is one period of a nightly reconciliation, with the auditor's inputs for it.
+// A nightlyRun holds the inputs to one run of a nightly reconciliation job.
 type night struct {
 	*insider
 
@@ -26,7 +26,8 @@ type night struct {
 	secondDevice string // optional; another audit device whose log is included
 }
 
-// A nightCase is a night's events and the expected output of `signet audit reconcile`.
+// A nightlyCase describes the events that one nightly run covers and the output expected
+// from `signet audit reconcile`.
 type nightCase struct {
 	name          string
 	before, after func(t *testing.T, n *night) // optional; run outside the reconciled period
@@ -37,18 +38,19 @@ type nightCase struct {
 
 const exitInconclusive = 1
 
-// TestLongNightlyReconciliation reconciles consecutive nights on one deployment, so each
-// night's log includes all earlier ones. No finding may implicate anyone but the insider.
+// TestLongNightlyReconciliation simulates a series of nightly reconciliations on one
+// deployment, so the log for each run also contains the events of all earlier runs. No
+// finding may implicate anyone but the insider.
 func TestLongNightlyReconciliation(t *testing.T) {
 	integration.OnlyOn(t, integration.Process) // in a container, Vault would log a different address
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
 			slow := times
-			slow.RefreshInterval = time.Second // keep the log short, because every night rereads it
+			slow.RefreshInterval = time.Second // keep the log short, because every run rereads it
 			slow.PublishDelay, slow.RetireMargin = time.Minute, time.Minute
 			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &slow, LogLevel: "error", Raft: true, RetryOn503: true})
 			a := newAuditor(t, stack)
-			a.wantClean(t, "the first night")
+			a.wantClean(t, "initial run")
 			for _, c := range slices.Concat(benignNights, misuseNights, lastNights) {
 				a.runNight(t, &c)
 			}
@@ -73,7 +75,7 @@ func (a *auditor) runNight(t *testing.T, c *nightCase) {
 	}
 	if n.secondDevice != "" {
 		secondLog := filepath.Join(t.TempDir(), n.secondDevice+".log")
-		copyLines(t, n.deviceLog(n.secondDevice), secondLog) // copy this log before the records, too
+		copyLines(t, n.deviceLog(n.secondDevice), secondLog) // this log must also be copied before the records
 		n.flags = append(n.flags, "--vault-log", secondLog)
 	}
 	tonight := *a
@@ -88,7 +90,7 @@ func (a *auditor) runNight(t *testing.T, c *nightCase) {
 // writeConfig writes the auditor's signet.yaml next to the credential files that it references.
 func (n *night) writeConfig(t *testing.T) (path string) {
 	t.Helper()
-	path = filepath.Join(filepath.Dir(n.stack.Config(0)), "tonight.yaml")
+	path = filepath.Join(filepath.Dir(n.stack.Config(0)), "nightly.yaml")
 	filetest.Write(t, path, n.config)
 	return path
 }
@@ -112,13 +114,14 @@ func (c *nightCase) check(t *testing.T, got *reconcileOutput, exitCode int) {
 	}
 	kinds = slices.Compact(kinds)
 	if !slices.Equal(kinds, c.kinds) || exitCode != wantExit || !strings.Contains(output, c.wantText) {
-		t.Errorf("%s: got exit code %d and findings %q, want %q and %q in:\n%s", c.name, exitCode, kinds, c.kinds, c.wantText, output)
+		t.Errorf("%s: got exit code %d and findings %q, want findings %q and the text %q in:\n%s", c.name, exitCode, kinds, c.kinds, c.wantText, output)
 	}
 	t.Logf("%s: exit code %d %v", c.name, exitCode, kinds)
 }
 
-// TestRetiredReplica has an attacker sign with the SecretID of a decommissioned replica. Another
-// replica's later records show that no more records can be in transit, so this is a finding.
+// TestRetiredReplica has an attacker sign with the SecretID of a decommissioned replica.
+// Later records from another replica show that the retired replica's records cannot still
+// be in transit, so the signature must be reported as a finding.
 func TestRetiredReplica(t *testing.T) {
 	integration.OnlyOn(t, integration.Process)
 	for form, initFlags := range logForms {
@@ -126,7 +129,9 @@ func TestRetiredReplica(t *testing.T) {
 			stack := integration.New(t, &integration.Options{Audit: true, InitFlags: initFlags, Times: &times, LogLevel: "error"})
 			a := newAuditor(t, stack)
 			stack.Signet(0).Stop(t)
-			waitElapsed(t, time.Second) // logins with the same SecretID must be in different seconds to be told apart
+			// Logins that use the same SecretID can be distinguished only if they happen in
+			// different seconds.
+			waitElapsed(t, time.Second)
 			i := newInsider(stack, insiderAddress)
 			i.sign(t, i.logIn(t), "retired")
 			later := &recordstest.Chain{Replica: "later"}

@@ -9,7 +9,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// record is the subset of an issuance record that the tests use.
+// record holds the fields of an issuance record that the tests use.
 type record struct {
 	Event, Time, JTI, KID, Ring, Input string
 
@@ -17,10 +17,10 @@ type record struct {
 	KeyVersion int    `json:"key_version"`
 	RequestID  string `json:"request_id"`
 
-	line string // including the newline
+	line string // the raw line, including its newline
 }
 
-// readRecords reads a file of issuance records, skipping partial ones.
+// readRecords reads a file of issuance records, skipping incomplete lines.
 func readRecords(t *testing.T, path string) (all []record) {
 	t.Helper()
 	for line := range bytes.Lines(filetest.Read(t, path)) {

@@ -21,18 +21,19 @@ import (
 	"signet/testutil/filetest"
 )
 
-// spy is a proxy that captures the replicas' Vault tokens, as root on their hosts could.
+// spy is a proxy that captures the replicas' Vault tokens, as an attacker with root on
+// their hosts could.
 type spy struct {
 	t     *testing.T
-	token atomic.Value // from the latest signing request
+	token atomic.Value // the Vault token of the latest signing request
 }
 
 // stolenToken returns a running replica's Vault token.
-func (s *spy) stolenToken() string { return s.token.Load().(string) } //nolint:forcetypeassert // edit stores only strings
+func (s *spy) stolenToken() string { return s.token.Load().(string) } //nolint:forcetypeassert // only strings are stored
 
 var vaultAddress = regexp.MustCompile(`(?m)^  address: (http://\S+)$`)
 
-// edit rewrites a configuration to reach Vault through the spy.
+// editConfig rewrites a configuration so that the replica reaches Vault through the spy.
 func (s *spy) edit(config string) string {
 	address := vaultAddress.FindStringSubmatch(config)[1]
 	target, err := url.Parse(address)
@@ -53,8 +54,8 @@ func (s *spy) edit(config string) string {
 	return strings.Replace(config, address, server.URL, 1)
 }
 
-// publishInsiderKey rewrites a configuration to publish the insider's key as a former issuer's, which
-// lets the insider sign without Vault.
+// publishInsiderKey rewrites a configuration so that Signet publishes the insider's key as
+// the key of a former issuer. This lets the insider sign valid tokens without Vault.
 func publishInsiderKey(t *testing.T, config string) string {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -66,7 +67,7 @@ func publishInsiderKey(t *testing.T, config string) string {
 		t.Fatal(err)
 	}
 	encode := base64.RawURLEncoding.EncodeToString
-	jwks := fmt.Sprintf(`{"keys":[{"kty":"EC","crv":"P-256","alg":"ES256","use":"sig","kid":"mine","x":%q,"y":%q}]}`, encode(point[1:33]), encode(point[33:]))
+	jwks := fmt.Sprintf(`{"keys":[{"kty":"EC","crv":"P-256","alg":"ES256","use":"sig","kid":"rogue","x":%q,"y":%q}]}`, encode(point[1:33]), encode(point[33:]))
 	former := fmt.Sprintf("keys: {former: {file: %s, until: %s}, ", filetest.New(t, "former.json", jwks), time.Now().Add(time.Hour).Format(time.RFC3339))
 	return strings.Replace(config, "keys: {", former, 1)
 }

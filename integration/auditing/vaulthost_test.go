@@ -20,13 +20,14 @@ import (
 	"signet/testutil/filetest"
 )
 
-// generateRootPath creates a root token from the unseal key, without authentication.
+// generateRootPath is the unauthenticated endpoint that creates a root token from the
+// unseal key.
 const generateRootPath = "sys/generate-root/update"
 
 // vaultHostAttacks require root on Vault's host, which gives access to its storage, binaries
 // and unseal key.
 var vaultHostAttacks = map[string]attack{
-	"a root token, generated with the unseal key": {
+	"a root token that was generated with the unseal key": {
 		act: func(t *testing.T, i *insider) string {
 			attempt := i.do(t, "", http.MethodPut, "sys/generate-root/attempt", map[string]any{})
 			i.do(t, "", http.MethodPut, generateRootPath, map[string]any{"nonce": attempt.Nonce, "key": hex.EncodeToString(i.unsealKey(t))})
@@ -34,7 +35,7 @@ var vaultHostAttacks = map[string]attack{
 		},
 		kind: "root_token_made",
 	},
-	"a key, read from Vault's storage": {
+	"a key that was read from Vault's storage": {
 		act: func(t *testing.T, i *insider) string {
 			uuid := i.do(t, i.stack.Vault.RootToken, http.MethodGet, "sys/mounts/transit", nil).Data["uuid"]
 			return i.do(t, i.stack.Vault.RootToken, http.MethodGet, fmt.Sprintf("sys/raw/logical/%s/policy/%s", uuid, ring), nil).RequestID
@@ -63,7 +64,7 @@ var vaultHostAttacks = map[string]attack{
 	},
 	"another node joined to Vault's cluster": {
 		act: func(t *testing.T, i *insider) string {
-			const id = "mine"
+			const id = "rogue"
 			challenge := i.do(t, "", http.MethodPut, "sys/storage/raft/bootstrap/challenge", map[string]any{"server_id": id}).Data["challenge"]
 			answer := solveChallenge(t, i.unsealKey(t), fmt.Sprint(challenge))
 			i.do(t, "", http.MethodPut, "sys/storage/raft/bootstrap/answer", map[string]any{"server_id": id, "answer": answer, "cluster_addr": "127.0.0.1:1"})
@@ -74,8 +75,8 @@ var vaultHostAttacks = map[string]attack{
 	},
 }
 
-// TestLongSnapshotRestore has an insider roll Vault back to a snapshot, which stalls Vault for a
-// few seconds.
+// TestLongSnapshotRestore checks that an insider who rolls Vault back to a snapshot is
+// reported. The restore stalls Vault for a few seconds.
 func TestLongSnapshotRestore(t *testing.T) {
 	integration.OnlyOn(t, integration.Process)
 	for form, initFlags := range logForms {
@@ -110,9 +111,10 @@ func (i *insider) unsealKey(t *testing.T) []byte {
 	return keys.UnsealKey
 }
 
-// solveChallenge decrypts a Raft bootstrap challenge and returns the answer. The challenge is a
-// protobuf message that contains a nonce followed by 16 encrypted bytes. Rather than parse it,
-// try every offset; only the right one authenticates.
+// solveChallenge decrypts a Raft bootstrap challenge and returns the answer. The challenge
+// is a protobuf message that contains a nonce followed by 16 encrypted bytes. Instead of
+// parsing the message, solveChallenge tries every offset, since decryption succeeds only at
+// the right one.
 func solveChallenge(t *testing.T, unsealKey []byte, challenge string) (answer string) {
 	t.Helper()
 	message, err := base64.StdEncoding.DecodeString(challenge)
@@ -138,9 +140,9 @@ func solveChallenge(t *testing.T, unsealKey []byte, challenge string) (answer st
 	return ""
 }
 
-// replaceEngine overrides a built-in engine with a plugin and runs act while mount uses it. It
-// returns the plugin's catalog path. plugin has the form "type/name". The plugin binary is
-// Vault's own, which contains the same engines.
+// replaceEngine overrides a built-in engine with a plugin, and calls act while the mount is
+// using that plugin. It returns the plugin's catalog path. The plugin argument has the form
+// "type/name". Vault's own binary serves as the plugin, since it contains the same engines.
 func (i *insider) replaceEngine(t *testing.T, plugin, mount string, act func()) (path string) {
 	t.Helper()
 	program, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", processOf(t, i.stack.Vault.Addr).Pid))

@@ -11,18 +11,21 @@ import (
 	"signet/signer"
 )
 
-// rsaBits is the size of the measured RSA key.
+// rsaBits is the size of the RSA key used in the benchmark.
 const rsaBits = 3072
 
-// A benchKey is a key type that is compared with direct calls to transit/sign.
+// A benchKey is a key type for which Signet's token rate is compared with the rate of
+// direct calls to Vault's transit/sign endpoint.
 type benchKey struct {
 	name      string
 	algorithm signer.Algorithm
-	cost      time.Duration // Vault's CPU time per signature, for the simulated section
-	// minRatio is the required rate relative to direct calls, at mainLevel connections.
+	cost      time.Duration // Vault's CPU time per signature, used by the simulated section
+	// minRatio is the minimum ratio of Signet's rate to the rate of direct calls, measured
+	// with mainLevel connections.
 	minRatio float64
-	// In the simulated section, simulatedRatio is the required ratio at simulatedLevel
-	// connections. That section skips the key if simulatedLevel is zero.
+	// simulatedRatio is the minimum ratio in the simulated section of the benchmark,
+	// measured with simulatedLevel connections. That section skips the key if
+	// simulatedLevel is zero.
 	simulatedLevel int
 	simulatedRatio float64
 }
@@ -36,21 +39,24 @@ var benchKeys = []benchKey{
 
 const simulatedSuffix = ", simulated"
 
-// ring returns the devstack's name for the key's ring.
+// ring returns the name of the devstack's key ring for this key type.
 func (k benchKey) ring() string { return "signet-" + strings.ToLower(string(k.algorithm)) }
 
-// direct and issuing return the names of the key's two series.
+// directSeriesName names the series that measures direct calls to Vault with this key, and
+// signetSeriesName names the series that measures token requests to Signet.
 func (k benchKey) direct() string  { return direct + ", " + k.name }
 func (k benchKey) issuing() string { return issuing + ", " + k.name }
 
-// A comparison pairs Signet with direct calls for one key.
+// A comparison pairs a measurement of Signet with a measurement of direct calls to Vault
+// for the same key type.
 type comparison struct {
 	name           string
 	direct, signet measurement
 	minRatio       float64
 }
 
-// comparisons returns the comparisons of the algorithms section, or of the simulated one.
+// comparisons returns the comparisons for the benchmark's algorithms section or, if
+// simulated is true, for its simulated section.
 func comparisons(simulated bool) []comparison {
 	var all []comparison
 	for _, key := range benchKeys {
@@ -60,7 +66,7 @@ func comparisons(simulated bool) []comparison {
 		}
 		if level > 0 {
 			all = append(all, comparison{
-				name: key.name + " over direct, rate" + suffix, minRatio: ratio,
+				name: key.name + " vs. direct calls, rate" + suffix, minRatio: ratio,
 				direct: measurement{key.direct() + suffix, level}, signet: measurement{key.issuing() + suffix, level},
 			})
 		}
@@ -106,7 +112,8 @@ func readBatchTotals(ctx context.Context, addr string) (totals batchTotals, err 
 	return totals, nil
 }
 
-// meanSince returns the signatures per Vault request since earlier, or zero if there were none.
+// meanSince returns the mean number of signatures per Vault request since the earlier
+// totals were read. It returns zero if there were no requests.
 func (b batchTotals) meanSince(earlier batchTotals) float64 {
 	if b.requests == earlier.requests {
 		return 0

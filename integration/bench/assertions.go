@@ -15,11 +15,12 @@ import (
 	"signet/integration/bench/loadgen"
 )
 
-// A platform signs JWTs for two clients without secrets: a workload that reuses one token,
-// and a private_key_jwt client that needs a new assertion per request.
+// A platform signs JWTs for two clients that authenticate without a secret. One is a
+// workload that reuses a single token. The other uses private_key_jwt and needs a new
+// assertion for each request.
 type platform struct {
 	key        ed25519.PrivateKey
-	assertions atomic.Int64 // supplies each assertion's jti
+	assertions atomic.Int64 // counter that supplies each assertion's jti
 }
 
 const (
@@ -40,7 +41,7 @@ func (p *platform) registerClients(ctx context.Context, s *stack) error {
 	if err != nil {
 		return err
 	}
-	publicKey := base64.RawURLEncoding.EncodeToString(p.key[ed25519.SeedSize:]) // the second half of the private key
+	publicKey := base64.RawURLEncoding.EncodeToString(p.key[ed25519.SeedSize:]) // stored in the second half of the private key
 	jwks := `{keys: [{kty: OKP, crv: Ed25519, kid: bench, alg: EdDSA, x: "` + publicKey + `"}]}`
 	const policy = `grants: [client_credentials], audiences: ["https://api.example.com"], scopes: [profile]}` + "\n"
 	text := string(old) +
@@ -56,7 +57,7 @@ func (p *platform) registerClients(ctx context.Context, s *stack) error {
 	return nil
 }
 
-// workloadToken returns a token with the claims of a Kubernetes service account.
+// workloadToken returns a token with the claims of a Kubernetes service account token.
 func (p *platform) workloadToken(s *stack) string {
 	now := time.Now().Unix()
 	return p.sign(fmt.Sprintf(`{"aud":[%q],"exp":%d,"iat":%d,"iss":%q,"jti":"ea28ed49-2e11-4280-9ec5-bc3d1d84661a","kubernetes.io":{"namespace":"shop","node":{"name":"n1","uid":"58456cb0-dd00-45ed-b797-5578fdceaced"},"pod":{"name":"bench-69cbfb9798-jv9gn","uid":"778a530c-b3f4-47c0-9cd5-ab018fb64f33"},"serviceaccount":{"name":"bench","uid":"a087d5a0-e1dd-43ec-93ac-f13d89cd13af"},"warnafter":%d},"nbf":%d,"sub":%q}`,

@@ -15,9 +15,10 @@ import (
 	"time"
 )
 
-// Targets of the audit section: speed relative to jq, and peak memory. The target for
-// reconcile is low because it also reads the issuance records, which are larger than the
-// log. mmap would be faster, but would crash if log rotation truncated the file.
+// The audit section of the benchmark has targets for the speedup over jq and for peak
+// memory. The speedup target for reconcile is low because reconcile also reads the issuance
+// records, which are larger than Vault's audit log. Reading the files with mmap would be
+// faster, but the process would crash if log rotation truncated a file.
 const (
 	traceTimesJQ     = 10.0
 	reconcileTimesJQ = 1.0
@@ -45,7 +46,8 @@ type auditRun struct {
 	Slowest time.Duration `json:"wall_slowest_ns"`
 	CPU     time.Duration `json:"cpu_ns"`
 	Peak    int64         `json:"peak_bytes"`
-	// TimesJQ is the speed relative to jq, and AtLeast its target. Both are zero for jq.
+	// Speedup is the program's speed relative to jq. MinSpeedup is the target for Speedup.
+	// Both are zero for jq itself.
 	TimesJQ float64 `json:"times_jq,omitempty"`
 	AtLeast float64 `json:"times_jq_at_least,omitempty"`
 
@@ -63,7 +65,7 @@ func benchAudit(ctx context.Context, megabytes int, progress io.Writer) (*auditR
 		return nil, fmt.Errorf("creating a temporary directory: %w", err)
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // best-effort cleanup
-	_, _ = fmt.Fprintf(progress, "writing an audit log of %d MB and its records ...\n", megabytes)
+	_, _ = fmt.Fprintf(progress, "writing a %d MB audit log and matching issuance records ...\n", megabytes)
 	r, jti, err := writeAudit(dir, int64(megabytes)<<20)
 	if err != nil {
 		return nil, err
@@ -95,7 +97,8 @@ func benchAudit(ctx context.Context, megabytes int, progress io.Writer) (*auditR
 	return r, nil
 }
 
-// medianRun returns the median run, with the time range and peak memory of all runs.
+// medianRun returns the run with the median wall time. It sets that run's Fastest, Slowest
+// and Peak fields from all of the runs.
 func medianRun(runs []auditRun) auditRun {
 	slices.SortFunc(runs, func(a, b auditRun) int { return cmp.Compare(a.Wall, b.Wall) })
 	median := runs[len(runs)/2]
@@ -106,9 +109,10 @@ func medianRun(runs []auditRun) auditRun {
 	return median
 }
 
-// measure runs the program with an empty environment, so that it cannot reach a Vault. The
-// program starts as a fork of this process, so its reported peak memory includes ours. Call
-// measure while this process is still small.
+// measure runs the program and records its time and memory usage. The environment is empty,
+// so that the program cannot reach a Vault server. The program starts as a fork of this
+// process, so its reported peak memory includes this process's memory. Call measure while
+// this process is still small.
 func (r *auditRun) measure(ctx context.Context) error {
 	cmd := exec.CommandContext(ctx, r.args[0], r.args[1:]...)
 	cmd.Env = []string{}
@@ -121,16 +125,16 @@ func (r *auditRun) measure(ctx context.Context) error {
 	r.Wall = time.Since(start)
 	r.CPU = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	if usage, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
-		r.Peak = int64(usage.Maxrss) << 10 // from KiB
+		r.Peak = int64(usage.Maxrss) << 10 // Maxrss is in KiB
 	}
 	return nil
 }
 
-// print writes the table and returns an error for each missed target.
+// print writes the results as a table. The error it returns lists every missed target.
 func (r *auditResult) print(out io.Writer) error {
 	var missed []error
 	w := newTable(out, 0)
-	_, _ = fmt.Fprintf(w, "\n%d MB of unhashed audit log, %d MB of records\twall\tCPU\tpeak memory\ttimes as fast as jq\ttargets\t\n", r.LogBytes>>20, r.RecordBytes>>20)
+	_, _ = fmt.Fprintf(w, "\n%d MB of unhashed audit log, %d MB of records\twall\tCPU\tpeak memory\tspeedup vs. jq\ttargets\t\n", r.LogBytes>>20, r.RecordBytes>>20)
 	for i := range r.Runs {
 		run := &r.Runs[i]
 		times, targets := "-", ""
@@ -140,7 +144,7 @@ func (r *auditResult) print(out io.Writer) error {
 			times = fmt.Sprintf("%.1f", run.TimesJQ)
 			targets = fmt.Sprintf(">= %.0f times%s, <= %d MB%s", run.AtLeast, missedMark(tooSlow), maxAuditPeak>>20, missedMark(tooLarge))
 			if tooSlow || tooLarge {
-				missed = append(missed, fmt.Errorf("%w: %s is %.1f times as fast as jq in %d MB, want at least %.0f in %d",
+				missed = append(missed, fmt.Errorf("%w: %s was %.1f times as fast as jq and used %d MB, want at least %.0f times as fast and at most %d MB",
 					errMissed, run.Name, run.TimesJQ, run.Peak>>20, run.AtLeast, maxAuditPeak>>20))
 			}
 		}

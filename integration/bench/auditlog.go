@@ -23,34 +23,37 @@ const (
 	auditRing   = "signet-es256"
 )
 
-// writeAudit writes at least size bytes of unhashed Vault audit log, and matching issuance
-// records. It returns the last token's jti, which forces a trace to read the whole log.
+// writeAudit writes an unhashed Vault audit log of at least size bytes, along with matching
+// issuance records. It returns the jti of the last token, because tracing that token
+// requires reading the whole log.
 func writeAudit(dir string, size int64) (r *auditResult, jti string, err error) {
-	// `signet audit` needs a valid configuration, but connects to none of these servers.
+	// `signet audit` needs a valid configuration, but it does not connect to any of these
+	// servers.
 	config := `issuer: https://tokens.example.com
 vault: {address: "https://127.0.0.1:1", auth: {method: token, token: {env: NONE}}}
 rings: [{name: ` + auditRing + `}]
 redis: {insecure: true}
 `
 	if err := os.WriteFile(filepath.Join(dir, configFile), []byte(config), 0o600); err != nil {
-		return nil, "", fmt.Errorf("writing a configuration: %w", err)
+		return nil, "", fmt.Errorf("writing the configuration: %w", err)
 	}
 
 	auditFile, err := os.Create(filepath.Join(dir, logFile))
 	if err != nil {
-		return nil, "", fmt.Errorf("creating the log: %w", err)
+		return nil, "", fmt.Errorf("creating the audit log: %w", err)
 	}
 	defer auditFile.Close() //nolint:errcheck // synced below
 	issuanceFile, err := os.Create(filepath.Join(dir, recordsFile))
 	if err != nil {
-		return nil, "", fmt.Errorf("creating the records: %w", err)
+		return nil, "", fmt.Errorf("creating the issuance records file: %w", err)
 	}
 	defer issuanceFile.Close() //nolint:errcheck // synced below
 	logBuffer := bufio.NewWriterSize(auditFile, 1<<20)
 	records := &recordWriter{out: bufio.NewWriterSize(issuanceFile, 1<<20)}
 	log := vaultlogtest.New(logBuffer, vaultlogtest.Config{Unhashed: vaultinit.UnhashedRequestKeys})
 
-	// Each iteration writes one batch: its log entries, intent records and outcome.
+	// Each iteration writes one batch: its audit log entries, its intent records and its
+	// outcome record.
 	r = &auditResult{}
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	records.write(audit.Record{Time: at, Event: audit.EventStart, Build: "bench"})
@@ -69,29 +72,31 @@ redis: {insecure: true}
 			r.Signatures++
 		}
 		if err := log.Write(b); err != nil {
-			return nil, "", fmt.Errorf("writing a log: %w", err)
+			return nil, "", fmt.Errorf("writing the audit log: %w", err)
 		}
 		records.write(audit.Record{Time: at, Event: audit.EventBatch, Batch: first, RequestID: b.ID, Items: batchSize, Outcome: audit.OutcomeIssued})
 		info, err := auditFile.Stat()
 		if err != nil {
-			return nil, "", fmt.Errorf("writing a log: %w", err)
+			return nil, "", fmt.Errorf("writing the audit log: %w", err)
 		}
 		r.LogBytes = info.Size() + int64(logBuffer.Buffered())
 	}
 
-	// Sync now, or writeback would compete with the measured programs.
+	// Sync the files now, so that writeback does not compete with the programs being
+	// measured.
 	if err := errors.Join(logBuffer.Flush(), records.out.Flush(), auditFile.Sync(), issuanceFile.Sync()); err != nil {
-		return nil, "", fmt.Errorf("writing a log and records: %w", err)
+		return nil, "", fmt.Errorf("flushing the audit log and issuance records: %w", err)
 	}
 	info, err := issuanceFile.Stat()
 	if err != nil {
-		return nil, "", fmt.Errorf("writing records: %w", err)
+		return nil, "", fmt.Errorf("writing the issuance records: %w", err)
 	}
 	r.RecordBytes = info.Size()
 	return r, jti, nil
 }
 
-// tokenRecord returns a typical access token record. input is the base64-encoded digest.
+// tokenRecord returns a typical issuance record for an access token. The input argument is
+// the base64-encoded digest that Vault signs.
 func tokenRecord(at time.Time, jti, input string) audit.Record {
 	return audit.Record{
 		Time: at, Event: audit.EventToken, JTI: jti, Grant: "client_credentials", ClientID: "orders", Auth: "client_secret_basic",
@@ -105,7 +110,7 @@ func tokenRecord(at time.Time, jti, input string) audit.Record {
 // A recordWriter writes hash-chained issuance records, like Signet's journal.
 type recordWriter struct {
 	out  *bufio.Writer
-	seq  uint64 // of the last record
+	seq  uint64 // sequence number of the last record
 	head string // hash of the last record
 	line []byte // reused buffer
 }
