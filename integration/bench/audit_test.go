@@ -18,16 +18,16 @@ func TestAuditTargets(t *testing.T) {
 		missed     int
 		wantOutput string // substring of the table
 	}{
-		"at the targets": {run: auditRun{TimesJQ: 10, Peak: 200 << 20}, missed: 0, wantOutput: "10.0"},
-		"too slow":       {run: auditRun{TimesJQ: 9.94, Peak: 1}, missed: 1, wantOutput: ">= 10 times MISSED, <= 200 MB"},
-		"too large":      {run: auditRun{TimesJQ: 11, Peak: 200<<20 + 1}, missed: 1, wantOutput: ">= 10 times, <= 200 MB MISSED"},
-		"both":           {run: auditRun{TimesJQ: 1, Peak: 300 << 20}, missed: 2, wantOutput: "300 MB"},
+		"exactly on target":   {run: auditRun{TimesJQ: 10, Peak: 200 << 20}, missed: 0, wantOutput: "10.0"},
+		"too slow":            {run: auditRun{TimesJQ: 9.94, Peak: 1}, missed: 1, wantOutput: ">= 10 times MISSED, <= 200 MB"},
+		"too much memory":     {run: auditRun{TimesJQ: 11, Peak: 200<<20 + 1}, missed: 1, wantOutput: ">= 10 times, <= 200 MB MISSED"},
+		"both targets missed": {run: auditRun{TimesJQ: 1, Peak: 300 << 20}, missed: 2, wantOutput: "300 MB"},
 	} {
 		c.run.AtLeast = traceTimesJQ
 		var out bytes.Buffer
 		err := (&auditResult{Runs: []auditRun{{Name: "jq"}, c.run}}).print(&out)
 		if n := strings.Count(out.String(), "MISSED"); n != c.missed || !strings.Contains(out.String(), c.wantOutput) {
-			t.Errorf("%s: got %d missed targets, want %d, and %q in\n%s", name, n, c.missed, c.wantOutput, out.String())
+			t.Errorf("%s: got %d missed targets, want %d and output containing %q:\n%s", name, n, c.missed, c.wantOutput, out.String())
 		}
 		if errors.Is(err, errMissed) != (c.missed > 0) {
 			t.Errorf("%s: got error %v, want errMissed only for a missed target", name, err)
@@ -35,7 +35,8 @@ func TestAuditTargets(t *testing.T) {
 	}
 }
 
-// The error for a failed program includes its output.
+// TestMeasure checks that measure reports time and memory for a program that succeeds, and
+// that its error for a failing program includes the program's output.
 func TestMeasure(t *testing.T) {
 	t.Parallel()
 	run := auditRun{args: []string{"true"}}
@@ -48,7 +49,8 @@ func TestMeasure(t *testing.T) {
 	}
 }
 
-// The generated log and records reconcile without findings.
+// Reconciling the generated audit log with the generated issuance records must not produce
+// any findings.
 func TestGeneratedLogsReconcile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -15,7 +15,7 @@ import (
 // Invalid arguments are rejected before anything is started.
 func TestArguments(t *testing.T) {
 	t.Parallel()
-	for args, want := range map[string]string{ // substring of the error
+	for args, want := range map[string]string{ // want is a substring of the error
 		"rounds 5":       `unexpected argument "rounds"`,
 		"-rounds 0":      "-rounds must be at least 1",
 		"-duration 9ms":  "-duration at least 100ms",
@@ -23,7 +23,7 @@ func TestArguments(t *testing.T) {
 		"-only keys":     "-only must be tokens, algorithms",
 		"-audit-mb 0":    "-audit-mb must be at least 1",
 		"-sessions 999":  "-sessions at least 1000",
-		"-what":          "not defined: -what",
+		"-bogus":         "not defined: -bogus",
 		"-json /none/x":  "open /none/x",
 	} {
 		var out bytes.Buffer
@@ -32,28 +32,29 @@ func TestArguments(t *testing.T) {
 			t.Errorf("%s: got error %v, want %q", args, err, want)
 		}
 		if out.Len() > 0 {
-			t.Errorf("%s: printed %q", args, out.String())
+			t.Errorf("%s: got output %q, want none", args, out.String())
 		}
 	}
 }
 
 func TestHelp(t *testing.T) {
 	t.Parallel()
-	for _, flag := range []string{"-h", "-what"} {
+	for _, flag := range []string{"-h", "-bogus"} {
 		var out, progress bytes.Buffer
 		err := run(t.Context(), []string{flag}, &out, &progress)
 		if (err == nil) != (flag == "-h") || out.Len() > 0 {
-			t.Errorf("%s: error %v, printed %q", flag, err, out.String())
+			t.Errorf("%s: got error %v and output %q; want no output, and an error only for an unknown flag", flag, err, out.String())
 		}
 		for _, want := range []string{"Usage", "make bench", "-connections"} {
 			if !strings.Contains(progress.String(), want) {
-				t.Errorf("%s: help lacks %q:\n%s", flag, want, progress.String())
+				t.Errorf("%s: help does not contain %q:\n%s", flag, want, progress.String())
 			}
 		}
 	}
 }
 
-// -quick changes the defaults of other flags, but not flags that were set explicitly.
+// The -quick flag changes the defaults of other flags, but does not override flags that
+// were set explicitly.
 func TestQuick(t *testing.T) {
 	t.Parallel()
 	want := options{
@@ -71,16 +72,16 @@ func TestQuick(t *testing.T) {
 	}
 }
 
-// A failed run leaves the results of an earlier run in the -json file.
+// A failed run must not overwrite the results that an earlier run wrote to the -json file.
 func TestFailedRunKeepsResults(t *testing.T) {
 	t.Parallel()
-	path := filetest.New(t, "bench.json", "earlier figures")
+	path := filetest.New(t, "bench.json", "previous results")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := run(ctx, []string{"-only", "audit", "-audit-mb", "1", "-json", path}, io.Discard, io.Discard); err == nil {
-		t.Error("the run did not fail")
+		t.Error("run succeeded with a canceled context, want an error")
 	}
-	if got := filetest.Read(t, path); string(got) != "earlier figures" {
+	if got := filetest.Read(t, path); string(got) != "previous results" {
 		t.Errorf("got %q, want the file unchanged", got)
 	}
 }

@@ -19,8 +19,9 @@ import (
 	"signet/clients"
 )
 
-// The mtls section compares two clients that differ only in their credential. They share a
-// replica that terminates TLS on both listeners.
+// The mtls section of the benchmark compares two clients that differ only in how they
+// authenticate. Both use the same replica, which terminates TLS on its public and mutual
+// TLS listeners.
 const (
 	certificateSAN = "bench.example.com"
 	tlsClients     = `clients:
@@ -30,7 +31,8 @@ const (
 	tlsClientPolicy = `grants: [client_credentials], audiences: ["https://api.example.com"], scopes: [profile]`
 )
 
-// startTLSReplica starts the replica and adds its series to all. The caller must call stop.
+// startTLSReplica starts the replica for the mtls section and adds a series for each of the
+// two clients to seriesByName. The caller must stop the replica.
 func startTLSReplica(ctx context.Context, s *stack, all map[string]series) (*replica, error) {
 	ca, leaf, err := newCertificates()
 	if err != nil {
@@ -84,7 +86,8 @@ func writeTLSFiles(dir string, ca, leaf *tls.Certificate, secret string) error {
 	return nil
 }
 
-// newCertificates returns a CA and a leaf, which both the replica and its client present.
+// newCertificates returns a CA certificate and a leaf certificate. The leaf serves as both
+// the replica's server certificate and the client certificate.
 func newCertificates() (ca, leaf *tls.Certificate, err error) {
 	ca, err = newCertificate(&x509.Certificate{
 		Subject: pkix.Name{CommonName: "bench CA"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,

@@ -13,12 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The processes that share the machine, in the order of the table.
+// Names of the measured processes, in the order in which the results table lists them.
 const (
 	vaultProcess  = "vault"
 	redisProcess  = "redis"
 	signetProcess = "signet"
-	floorProcess  = "floor" // the baseline server of package floor
+	floorProcess  = "floor" // the baseline server (package floor)
 	loadProcess   = "load"
 )
 
@@ -35,8 +35,9 @@ type usage struct {
 	peak int64 // bytes, since the last resetPeaks
 }
 
-// findProcesses locates the processes to measure, given two PIDs. Vault runs inside the
-// devstack, and Redis and Signet are its children.
+// findProcesses locates the processes to measure, given the PIDs of the devstack and the
+// baseline server. Vault runs inside the devstack's process, and Redis and Signet are
+// children of that process.
 func findProcesses(devstack, floor int) *processes {
 	if _, err := readUsage(os.Getpid()); err != nil {
 		return &processes{note: "CPU time and memory are not available on this machine: " + err.Error()}
@@ -45,7 +46,7 @@ func findProcesses(devstack, floor int) *processes {
 	if redis := child(devstack, "redis-server"); redis > 0 {
 		p.pids[redisProcess] = redis
 	} else {
-		p.note = "Redis is embedded in the devstack's process: its CPU time is counted as Vault's."
+		p.note = "Redis is embedded in the devstack's process, so its CPU time is attributed to Vault."
 	}
 	if signet := child(devstack, "signet"); signet > 0 {
 		p.pids[signetProcess] = signet
@@ -55,7 +56,8 @@ func findProcesses(devstack, floor int) *processes {
 	return p
 }
 
-// child returns the PID of parent's child with the given name, or 0 if there is none.
+// findChild returns the PID of the process that has the given parent and name, or 0 if
+// there is no such process.
 func child(parent int, name string) int {
 	paths, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is valid
 	for _, path := range paths {
@@ -72,8 +74,9 @@ func child(parent int, name string) int {
 	return 0
 }
 
-// readUsage reads the CPU time of a process from its clock, which is more precise than /proc, and
-// its peak memory from /proc (proc_pid_status(5)).
+// readUsage returns a process's CPU time and peak memory. The CPU time comes from the
+// process's CPU clock, which is more precise than /proc. The peak memory comes from /proc
+// (see proc_pid_status(5)).
 func readUsage(pid int) (u usage, err error) {
 	// Compute the clock ID as clock_getcpuclockid(3) does (CPUCLOCK_SCHED).
 	const scheduled = 2
@@ -90,11 +93,11 @@ func readUsage(pid int) (u usage, err error) {
 	if _, err := fmt.Sscan(peak, &u.peak); err != nil {
 		return u, fmt.Errorf("reading a process's memory: %w", err)
 	}
-	return usage{cpu: time.Duration(t.Nano()), peak: u.peak << 10}, nil // from KiB
+	return usage{cpu: time.Duration(t.Nano()), peak: u.peak << 10}, nil // KiB to bytes
 }
 
-// read returns each process's usage by name. It omits processes that have exited, because
-// the resulting request failures give a more useful error.
+// read returns each process's usage, keyed by name. It silently omits processes that have
+// exited, because an exit also makes requests fail, and those errors are more useful.
 func (p *processes) read() map[string]usage {
 	usages := map[string]usage{}
 	for name, pid := range p.pids {
@@ -108,19 +111,20 @@ func (p *processes) read() map[string]usage {
 // resetPeaks resets each process's peak memory, where Linux allows it.
 func (p *processes) resetPeaks() {
 	for _, pid := range p.pids {
-		// 5 resets the peak (proc_pid_clear_refs(5)).
+		// Writing 5 resets the peak resident set size (see proc_pid_clear_refs(5)).
 		_ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0)
 	}
 }
 
-// emptyLogs keeps Vault's audit log and the issuance records from growing to gigabytes.
-// Vault keeps its file open, so it is truncated; Signet recreates a removed file.
+// clearLogs keeps Vault's audit log and the issuance records from growing to gigabytes. It
+// truncates the audit log, because Vault keeps that file open. It removes the records file,
+// which Signet then recreates.
 func (s *stack) emptyLogs() error {
 	if err := os.Remove(s.env["SIGNET_RECORDS"]); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("emptying the logs: %w", err)
+		return fmt.Errorf("clearing the logs: %w", err)
 	}
 	if err := os.Truncate(s.env["SIGNET_VAULT_LOG"], 0); err != nil {
-		return fmt.Errorf("emptying the logs: %w", err)
+		return fmt.Errorf("clearing the logs: %w", err)
 	}
 	return nil
 }

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// The test process stands in for the devstack, with a child named signet.
+// In this test, the test process acts as the devstack and starts a child process named
+// signet.
 func TestProcesses(t *testing.T) {
 	t.Parallel()
 	sleep, err := exec.LookPath("sleep")
@@ -19,7 +20,7 @@ func TestProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p := findProcesses(os.Getpid(), os.Getpid()); p.pids[signetProcess] != 0 || p.note == "" {
-		t.Errorf("found a signet before it was started: %+v", p)
+		t.Errorf("found a signet process before one was started: %+v", p)
 	}
 	cmd := exec.CommandContext(t.Context(), signet, "60")
 	if err := cmd.Start(); err != nil {

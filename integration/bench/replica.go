@@ -18,12 +18,13 @@ type replica struct {
 	public, ops string // host:port
 }
 
-// replacedSettings matches the lines of the devstack's signet.yaml that another replica
-// must not share.
+// replacedSettings matches the lines of the devstack's signet.yaml that must not be copied
+// into an additional replica's configuration.
 var replacedSettings = regexp.MustCompile(`(?m)^(listen|ops|keeper|audit): .*\n`)
 
-// startReplica starts a replica and waits until it can sign. edits are old, new pairs to
-// replace in its configuration. The caller must call stop.
+// startReplica starts a replica and waits until it can sign. The edits are pairs of old and
+// new strings, as for [strings.NewReplacer], and are applied to the replica's
+// configuration. The caller must stop the replica.
 func (s *stack) startReplica(ctx context.Context, name string, edits ...string) (*replica, error) {
 	publicPort, opsPort, err := twoFreePorts()
 	if err != nil {
@@ -39,7 +40,7 @@ func (s *stack) startReplica(ctx context.Context, name string, edits ...string) 
 		fmt.Sprintf("audit: {stdout: false, file: %[1]s.jsonl, replica: %[1]s}\n", name)
 	path := filepath.Join(s.dir, name+".yaml")
 	if err := os.WriteFile(path, []byte(strings.NewReplacer(edits...).Replace(config)), 0o600); err != nil {
-		return nil, fmt.Errorf("writing a configuration: %w", err)
+		return nil, fmt.Errorf("writing the replica's configuration: %w", err)
 	}
 	r.cmd = exec.Command("bin/signet", "serve", "--config", path) //nolint:noctx // terminated by stop
 	r.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
@@ -58,7 +59,8 @@ func (r *replica) stop() {
 	_ = r.cmd.Wait() // the results do not depend on its exit status
 }
 
-// withReplica returns p with pid as Signet's process. Zero keeps the devstack's replica.
+// withReplica returns a copy of p that measures pid as the Signet process. If pid is zero,
+// it returns p, which measures the devstack's replica.
 func (p *processes) withReplica(pid int) *processes {
 	if pid == 0 || p.pids == nil {
 		return p

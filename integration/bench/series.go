@@ -14,11 +14,12 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// Series names. They are stable so that results from different runs can be compared.
+// Series names. A series is one kind of request sent to one server. The names are kept
+// stable so that results from different runs can be compared.
 const (
 	direct           = "direct transit/sign" // to Vault, without Signet
 	credentials      = "client_credentials"
-	floorCredentials = "floor: signs in process" // the baseline server of package floor
+	floorCredentials = "floor: signs in process" // the baseline server (package floor)
 	refreshing       = "refresh"
 	issuing          = "POST /v1/tokens"
 	introspect       = "introspection"
@@ -28,21 +29,23 @@ const (
 	batches          = "direct, batches of 128"
 	lists            = "list of 1,000"
 
-	// Clients without a secret.
+	// These clients authenticate without a secret.
 	workload   = "client_credentials, workload token"
 	privateKey = "client_credentials, private_key_jwt"
 
-	// On a second replica, which terminates TLS.
+	// These series use a second replica, which terminates TLS.
 	secretOverTLS = "client_credentials, TLS"
 	mutualTLS     = "client_credentials, mutual TLS"
 
-	// With the unhashed audit log that `signet vault init --dedicated-mount` configures.
+	// These series use the unhashed audit log that `signet vault init --dedicated-mount`
+	// configures.
 	directUnhashed      = "direct transit/sign, clear log"
 	credentialsUnhashed = "client_credentials, clear log"
 )
 
 const (
-	// Connection counts that have targets, in addition to 1.
+	// Performance targets are defined for these connection counts and for a single
+	// connection.
 	lowLevel  = 32
 	mainLevel = 128
 	highLevel = 512
@@ -64,7 +67,7 @@ type group struct {
 	unhashed bool // use an unhashed audit log
 }
 
-// plan returns the groups of the sections that o selects.
+// plan returns the groups to measure for the benchmark sections that o selects.
 func plan(o options) []group {
 	var groups []group
 	if o.has("tokens") {
@@ -113,8 +116,8 @@ type series struct {
 	// time are reported per signature or document.
 	perResponse int
 	newCaller   func() loadgen.Caller
-	// slow doubles the length of a round, for series with so few responses that a single
-	// one would skew the rate.
+	// slow doubles the duration of each round. It is set for series that produce so few
+	// responses that one more or one fewer would skew the rate.
 	slow      bool
 	simulated bool // uses the delaying proxy, so CPU time and memory are not reported
 }
@@ -125,7 +128,8 @@ const (
 	accessToken    = `"access_token":"eyJ`
 )
 
-// allSeries returns every series except introspect and verifying; see tokenSeries.
+// allSeries returns the series by name. It omits seriesIntrospect and seriesVerify, which
+// [stack.tokenSeries] creates for each round.
 func (s *stack) allSeries(floor string, p *platform) map[string]series {
 	vault, signet := s.host("VAULT_ADDR"), s.host("SIGNET_URL")
 	all := map[string]series{}
@@ -149,13 +153,13 @@ func (s *stack) allSeries(floor string, p *platform) map[string]series {
 	list.slow = true
 	all[lists] = list
 
-	// Signet and the baseline server get identical requests.
+	// Signet and the baseline server receive identical requests.
 	all[credentials] = repeat(signet, s.tokenRequest(), accessToken, 1)
 	all[floorCredentials] = repeat(floor, s.tokenRequest(), accessToken, 1)
 	all[jwkSet] = repeat(signet, s.jwkSetRequest(), `{"keys":`, 1)
 	all[static] = repeat(floor, s.jwkSetRequest(), `{"keys":`, 1)
 
-	// Only Vault's settings differ for these.
+	// The unhashed series send the same requests. Only Vault's audit settings differ.
 	all[directUnhashed] = all[direct]
 	all[credentialsUnhashed] = all[credentials]
 
@@ -181,7 +185,8 @@ func (s *stack) jwkSetRequest() []byte {
 	return rawRequest("GET /.well-known/jwks.json", s.host("SIGNET_URL"), "Accept: */*", "")
 }
 
-// tokenSeries returns a series that presents a fresh token, since tokens expire during a run.
+// tokenSeries returns the named series, which must be seriesIntrospect or seriesVerify. It
+// obtains a fresh token for the series to send, because tokens expire during a run.
 func (s *stack) tokenSeries(ctx context.Context, name string) (series, error) {
 	signet := s.host("SIGNET_URL")
 	resp, err := loadgen.Once(ctx, signet, s.tokenRequest())
@@ -193,11 +198,11 @@ func (s *stack) tokenSeries(ctx context.Context, name string) (series, error) {
 		return series{}, err
 	}
 	if name == verifying {
-		// The path parameter makes Signet respond with 200 instead of 204, which loadgen
-		// does not accept.
+		// Without the path parameter, Signet would respond with a 204, and loadgen accepts
+		// only a 200.
 		const target = "GET /v1/verify?audience=https%3A%2F%2Fapi.example.com&path=/"
 		request := rawRequest(target, signet, "Authorization: Bearer "+string(token), "")
-		const emptyBody = "" // bytes.Count returns 1 only for an empty body
+		const emptyBody = "" // as a marker, "" occurs exactly once only in an empty body
 		return repeat(signet, request, emptyBody, 1), nil
 	}
 	return repeat(signet, s.signetRequest("/oauth2/introspect", url.Values{"token": {string(token)}}), `"active":true`, 1), nil
@@ -226,20 +231,20 @@ func signBody(algorithm signer.Algorithm, n int) map[string]any {
 	var items []map[string]string
 	for i := range n {
 		input[0] = byte(i) // the inputs must differ
-		// The reference has the length of a jti.
+		// The reference is as long as a jti.
 		items = append(items, map[string]string{"input": base64.StdEncoding.EncodeToString(input), "reference": fmt.Sprintf("0123456789012345678%03d", i)})
 	}
 	body["batch_input"] = items
 	return body
 }
 
-// repeat returns a series that always sends the same request. Each response must contain
-// marker exactly perResponse times.
+// newFixedSeries returns a series that always sends the same request. Each response must
+// contain marker exactly perResponse times.
 func repeat(addr string, request []byte, marker string, perResponse int) series {
 	newCaller := func() loadgen.Caller {
 		return func(resp []byte) ([]byte, error) {
 			if resp != nil && bytes.Count(resp, []byte(marker)) != perResponse {
-				return nil, fmt.Errorf("%w: want %s %d times in %.300s", errBadResponse, marker, perResponse, resp)
+				return nil, fmt.Errorf("%w: want %s to occur %d times in %.300s", errBadResponse, marker, perResponse, resp)
 			}
 			return request, nil
 		}

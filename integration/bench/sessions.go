@@ -18,34 +18,35 @@ import (
 	"signet/refresh"
 )
 
-// Targets of the sessions section, in bytes of Redis memory.
+// Targets for the sessions section of the benchmark, in bytes of Redis memory.
 const (
 	maxSessionBytes = 600
-	// maxSessionGrowth is small because a refresh replaces the record with one of equal size.
+	// maxSessionGrowth is small because a refresh replaces the session record with a record
+	// of the same size.
 	maxSessionGrowth = 16
 )
 
 const (
-	manyRefreshes    = 1_000 // of one session, to measure its growth
+	manyRefreshes    = 1_000 // refreshes of one session, to measure its growth
 	sampledSessions  = 500   // sessions that are listed, refreshed and logged out
 	concurrentLogins = 16
-	clientID         = "webshop1" // the client of all sessions
+	clientID         = "webshop1" // the client that owns every session
 )
 
-// A figure is a row of the sessions table.
+// A sessionStat is a row of the sessions section's results table.
 type figure struct {
 	Name string `json:"name"`
-	// Unit is bytes or ns.
+	// Unit is "bytes" or "ns".
 	Unit   string  `json:"unit"`
 	Median float64 `json:"median"`
 	Worst  float64 `json:"worst"`
 	Tries  int     `json:"tries"`
-	// AtMost is the target, or zero if there is none.
+	// Limit is the largest acceptable value, or zero if the row has no target.
 	AtMost float64 `json:"at_most,omitempty"`
 }
 
-// A sessionBench measures a session's memory in Redis and the latency of session
-// operations when there are many sessions.
+// A sessionBench measures how much Redis memory a session uses and how long session
+// operations take when Redis holds many sessions.
 type sessionBench struct {
 	redis   *redis.Client
 	store   *refresh.Store
@@ -55,9 +56,9 @@ type sessionBench struct {
 	figures []figure
 }
 
-// benchSessions runs the sessions section with n sessions in the Redis at addr.
+// benchSessions runs the sessions section, storing n sessions in the Redis server at addr.
 func benchSessions(ctx context.Context, addr string, n int, progress io.Writer) ([]figure, error) {
-	const timeout = 30 * time.Second // measure slow operations instead of failing
+	const timeout = 30 * time.Second // long, so that slow operations are measured, not aborted
 	client := redis.NewClient(&redis.Options{Addr: addr, MaxRetries: -1, DialTimeout: timeout, ReadTimeout: timeout, WriteTimeout: timeout})
 	defer client.Close() //nolint:errcheck // nothing is left to be sent
 	store := refresh.New(refresh.Config{
@@ -90,7 +91,8 @@ func benchSessions(ctx context.Context, addr string, n int, progress io.Writer) 
 	return b.figures, nil
 }
 
-// fixedKey replaces the refresh token MAC key in Vault, which does not affect the results.
+// fixedKey is a constant refresh token MAC key, used instead of the key in Vault. The
+// source of the key does not affect the results.
 type fixedKey struct{}
 
 func (fixedKey) Current() (int, []byte, error) { return 1, make([]byte, 32), nil }
@@ -99,14 +101,14 @@ func (fixedKey) Secret(_ context.Context, version int) ([]byte, bool, error) {
 	return make([]byte, 32), version == 1, nil
 }
 
-// usedMemory returns Redis's total memory use.
+// usedMemory returns Redis's total memory usage.
 func (b *sessionBench) usedMemory(ctx context.Context) (bytes float64, err error) {
 	info, err := b.redis.InfoMap(ctx, "memory").Result()
 	if err == nil {
 		_, err = fmt.Sscan(info["Memory"]["used_memory"], &bytes)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("reading Redis memory use (the embedded Redis does not report it; install redis-server): %w", err)
+		return 0, fmt.Errorf("reading Redis memory usage (the embedded Redis does not report it; install redis-server): %w", err)
 	}
 	return bytes, nil
 }
@@ -114,7 +116,8 @@ func (b *sessionBench) usedMemory(ctx context.Context) (bytes float64, err error
 // subject returns the subject of the ith session. Each subject has one session.
 func subject(i int) string { return fmt.Sprintf("user:%016d", i) }
 
-// createSessions creates n sessions through Signet's store, so that the data matches production.
+// createSessions creates b.n sessions. It uses Signet's own session store, so that the data
+// in Redis is the same as in production.
 func (b *sessionBench) createSessions(ctx context.Context) error {
 	var created atomic.Int64
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -155,7 +158,8 @@ func (b *sessionBench) createSession(ctx context.Context, i int) error {
 	return nil
 }
 
-// measureMemory records the first session's size after one refresh and after many.
+// measureMemory records the size of the first session after one refresh, and again after
+// manyRefreshes refreshes.
 func (b *sessionBench) measureMemory(ctx context.Context) error {
 	if err := b.refresh(ctx, 0); err != nil {
 		return err
@@ -173,8 +177,8 @@ func (b *sessionBench) measureMemory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.addBytes("a session after refreshes: 1", first, maxSessionBytes)
-	b.addBytes(fmt.Sprintf("a session after refreshes: %d", manyRefreshes), last, maxSessionBytes)
+	b.addBytes("session size after 1 refresh", first, maxSessionBytes)
+	b.addBytes(fmt.Sprintf("session size after %d refreshes", manyRefreshes), last, maxSessionBytes)
 	b.addBytes("growth since the first refresh", last-first, maxSessionGrowth)
 	return nil
 }
@@ -191,7 +195,7 @@ func (b *sessionBench) sessionMemory(ctx context.Context) (bytes float64, err er
 		const allElements = 0
 		n, err := b.redis.MemoryUsage(ctx, key, allElements).Result()
 		if err != nil {
-			return 0, fmt.Errorf("reading the memory use of %s: %w", key, err)
+			return 0, fmt.Errorf("reading the memory usage of %s: %w", key, err)
 		}
 		bytes += float64(n) / float64(sessions)
 	}
@@ -236,7 +240,7 @@ func (b *sessionBench) logOut(ctx context.Context, i int) error {
 		return err
 	}
 	if revoked != 1 {
-		return fmt.Errorf("%s had %d sessions", subject(i), revoked)
+		return fmt.Errorf("subject %s had %d sessions, want 1", subject(i), revoked)
 	}
 	return nil
 }
@@ -249,15 +253,16 @@ func (b *sessionBench) measureTimes(ctx context.Context) error {
 		run  func(i int) error
 	}{
 		{
-			name: "list a subject with 1 session",
+			name: "list a subject's only session",
 			run:  func(i int) error { return b.list(ctx, refresh.Owner{Subject: subject(i)}) },
 		},
 		{
-			name: fmt.Sprintf("list the client with %d: first page", b.n),
+			name: fmt.Sprintf("list the first page of a client's %d sessions", b.n),
 			run:  func(int) error { return b.list(ctx, refresh.Owner{ClientID: clientID}) },
 		},
 		{name: "refresh (Check and Commit)", run: func(i int) error { return b.refresh(ctx, i) }},
-		// This comes last, because the other operations need the sessions.
+		// Logging out must come last, because it revokes the sessions that the other
+		// operations use.
 		{name: "log out a subject with 1 session", run: func(i int) error { return b.logOut(ctx, i) }},
 	} {
 		var times []time.Duration
@@ -277,16 +282,16 @@ func (b *sessionBench) measureTimes(ctx context.Context) error {
 	return nil
 }
 
-// addBytes records a size. atMost is its target, or zero if there is none.
+// addBytes records a size and its limit. A limit of zero means that there is no target.
 func (b *sessionBench) addBytes(name string, bytes, atMost float64) {
 	b.figures = append(b.figures, figure{Name: name, Unit: "bytes", Median: bytes, Worst: bytes, Tries: 1, AtMost: atMost})
 }
 
-// printFigures writes the table and returns an error for each missed target.
+// printSessionStats writes the results table and returns an error for each missed target.
 func printFigures(out io.Writer, figures []figure) error {
 	var missed []error
 	w := newTable(out, 0)
-	_, _ = fmt.Fprintln(w, "\nsessions in Redis\tmedian\tworst\ttries\ttarget\t")
+	_, _ = fmt.Fprintln(w, "\nsessions in Redis\tmedian\tworst\tsamples\ttarget\t")
 	for i := range figures {
 		f := &figures[i]
 		format := formatNanos

@@ -10,7 +10,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// A session's size does not depend on the machine, so its targets must hold here too.
+// A session's size does not depend on the machine, so this test can enforce the size
+// targets wherever it runs.
 func TestLongSessions(t *testing.T) {
 	t.Parallel()
 	// Use the smallest number of sessions that -sessions accepts.
@@ -18,18 +19,18 @@ func TestLongSessions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// One figure for total memory, three for a session's size and four for latencies.
+	// Expect one row for total memory, three for the session size and four for latencies.
 	const wantFigures = 1 + 3 + 4
 	if len(figures) != wantFigures {
-		t.Errorf("got %d figures, want %d", len(figures), wantFigures)
+		t.Errorf("got %d rows, want %d", len(figures), wantFigures)
 	}
 	var out bytes.Buffer
 	if err := printFigures(&out, figures); err != nil {
 		t.Errorf("%v\n%s", err, out.String())
 	}
-	// Nothing listens on a free port.
+	// The benchmark must fail if Redis is unreachable.
 	if _, err := benchSessions(t.Context(), "127.0.0.1:"+redistest.FreePort(t), 2*sampledSessions, io.Discard); err == nil {
-		t.Error("got no error without Redis")
+		t.Error("benchSessions succeeded without Redis, want an error")
 	}
 }
 

@@ -16,22 +16,24 @@ import (
 	"signet/integration/bench/loadgen"
 )
 
-// Two cores cannot show how well Signet uses a large Vault. The simulated section therefore
-// sends direct calls and a second replica through a proxy that delays each signing request
-// as a 16-core Vault would. All delays are stretched by slowdown, so that the real Vault
-// behind the proxy is never the bottleneck. Only the ratios are meaningful.
+// A two-core machine cannot show how well Signet uses a Vault server with many cores. The
+// benchmark's simulated section therefore puts a proxy in front of Vault that delays each
+// signing request as a 16-core Vault would. Both the direct calls and a second Signet
+// replica go through this proxy. All delays are multiplied by slowdown, so that the real
+// Vault is never the bottleneck. As a result, only the ratios are meaningful.
 const (
 	simulatedCores     = 16
 	simulatedRoundTrip = 2 * time.Millisecond
 	slowdown           = 25
-	// requestCost is Vault's CPU time per request, excluding its signatures.
+	// requestCost is Vault's CPU time per request, excluding the time spent signing.
 	requestCost = 640 * time.Microsecond
-	// adaptTime lets the replica's in-flight limit settle before the first round.
+	// adaptTime is the warm-up before the first round, during which the replica's adaptive
+	// in-flight limit settles.
 	adaptTime = 12 * time.Second
 )
 
-// A delayingProxy forwards requests to Vault, and holds each signing request on one of its
-// simulated cores for the time that the batch would take there.
+// A delayingProxy forwards requests to Vault. Each signing request occupies one of the
+// proxy's simulated cores for as long as Vault would take to process it.
 type delayingProxy struct {
 	vault http.Handler
 	cores chan struct{} // a semaphore
@@ -54,7 +56,8 @@ func (p *delayingProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		time.Sleep(slowdown * simulatedRoundTrip)
 		p.cores <- struct{}{}
 		busy := time.After(slowdown * (requestCost + time.Duration(items)*key.cost))
-		// The real signing overlaps with the delay instead of adding to it.
+		// Forward the request while the timer runs, so that the real signing time overlaps
+		// with the delay instead of adding to it.
 		resp := httptest.NewRecorder()
 		p.vault.ServeHTTP(resp, r)
 		<-busy
@@ -83,7 +86,7 @@ func countInputs(r *http.Request) (int, error) {
 	return max(1, len(req.BatchInput)), nil
 }
 
-// A simulation is a delayingProxy and a replica that uses it as its Vault.
+// A simulation consists of a delayingProxy and a replica that reaches Vault through it.
 type simulation struct {
 	proxy   *httptest.Server
 	replica *replica
@@ -107,7 +110,8 @@ func (sim *simulation) stop() {
 	sim.proxy.Close()
 }
 
-// addSeries adds a direct and a Signet series for each key.
+// addSeries adds two simulated series for each key: one that calls Vault directly and one
+// that goes through Signet.
 func (sim *simulation) addSeries(all map[string]series) {
 	for _, key := range benchKeys {
 		direct, issue := all[key.direct()], all[key.issuing()]
@@ -117,7 +121,7 @@ func (sim *simulation) addSeries(all map[string]series) {
 	}
 }
 
-// awaitOK repeats request until it gets a 200 response, for up to 20 seconds.
+// awaitOK retries request for up to 20 seconds, until it receives a 200 response.
 func awaitOK(ctx context.Context, addr string, request []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()

@@ -20,13 +20,13 @@ func TestDelayingProxy(t *testing.T) {
 	for name, c := range map[string]struct {
 		path, body string
 		requests   int
-		want       time.Duration // before the slowdown
+		want       time.Duration // before multiplying by slowdown
 	}{
-		"other endpoint":       {path: "/v1/transit/keys/signet-rs256", requests: 1},
-		"one signature":        {path: rsaPath, body: single, requests: 1, want: simulatedRoundTrip + requestCost + rsaCost},
-		"batch uses one core":  {path: rsaPath, body: `{"batch_input":[{},{},{}]}`, requests: 1, want: simulatedRoundTrip + requestCost + 3*rsaCost},
-		"one request per core": {path: rsaPath, body: single, requests: simulatedCores, want: simulatedRoundTrip + requestCost + rsaCost},
-		"one request too many": {path: rsaPath, body: single, requests: simulatedCores + 1, want: simulatedRoundTrip + 2*(requestCost+rsaCost)},
+		"other endpoint":           {path: "/v1/transit/keys/signet-rs256", requests: 1},
+		"one signature":            {path: rsaPath, body: single, requests: 1, want: simulatedRoundTrip + requestCost + rsaCost},
+		"batch uses one core":      {path: rsaPath, body: `{"batch_input":[{},{},{}]}`, requests: 1, want: simulatedRoundTrip + requestCost + 3*rsaCost},
+		"one request per core":     {path: rsaPath, body: single, requests: simulatedCores, want: simulatedRoundTrip + requestCost + rsaCost},
+		"more requests than cores": {path: rsaPath, body: single, requests: simulatedCores + 1, want: simulatedRoundTrip + 2*(requestCost+rsaCost)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

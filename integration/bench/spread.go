@@ -27,9 +27,9 @@ func spreadBy(rounds []round, figure func(round) float64) spread {
 	return spreadOf(values)
 }
 
-// ratios returns the spread of per-round ratios between two measurements. Pairing rounds
-// cancels out changes in the machine's speed. Rounds with a missing value are skipped; if
-// none remain, the spread is zero.
+// ratios divides one measurement by another, round by round, and returns the spread of the
+// results. Pairing the rounds cancels out changes in the machine's speed. Rounds with a
+// missing value are skipped, and if no rounds remain, ratios returns the zero spread.
 func ratios(numerators, denominators []round, figure func(round) float64) spread {
 	var values []float64
 	for i := range min(len(numerators), len(denominators)) {

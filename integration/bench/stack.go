@@ -20,14 +20,14 @@ import (
 	"time"
 )
 
-// stack is a running devstack: Vault, Redis and Signet.
+// A stack is a running instance of bin/devstack, which provides Vault, Redis and Signet.
 type stack struct {
 	cmd  *exec.Cmd
 	dir  string
 	done chan struct{}     // closed when the devstack exits
 	env  map[string]string // from the devstack's env file
 
-	vaultToken string // from Signet's AppRole, so it has Signet's permissions
+	vaultToken string // obtained with Signet's AppRole, so it has Signet's permissions
 }
 
 // startStack starts bin/devstack on free ports and waits until it is ready. The caller must
@@ -46,8 +46,9 @@ func startStack(ctx context.Context, progress io.Writer) (*stack, error) {
 	s.cmd.Env = append(os.Environ(), "SIGNET_DEVSTACK_DIR="+dir, "SIGNET_PORT="+publicPort, "SIGNET_OPS_PORT="+opsPort)
 	var output bytes.Buffer
 	s.cmd.Stdout, s.cmd.Stderr = &output, &output
-	// Terminate the devstack if this program is killed. Pdeathsig is tied to the starting
-	// thread (prctl(2)), which is safe because Go terminates only threads locked to a goroutine.
+	// Terminate the devstack if this program is killed. Pdeathsig fires when the thread
+	// that started the child exits (see prctl(2)). That is safe here, because Go terminates
+	// a thread only if it is locked to a goroutine.
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	_, _ = fmt.Fprintln(progress, "starting Vault, Redis and Signet ...")
 	if err := s.cmd.Start(); err != nil {
@@ -55,7 +56,7 @@ func startStack(ctx context.Context, progress io.Writer) (*stack, error) {
 		return nil, fmt.Errorf("starting bin/devstack (run `make bench`, which builds it): %w", err)
 	}
 	go func() {
-		_ = s.cmd.Wait() // the devstack's output is more useful
+		_ = s.cmd.Wait() // the devstack's output is more useful than this error
 		close(s.done)
 	}()
 	if err := s.connect(ctx); err != nil {
@@ -73,8 +74,8 @@ func (s *stack) connect(ctx context.Context) error {
 	return s.login(ctx)
 }
 
-// awaitEnv waits for the env file that the devstack writes when it is ready, and parses
-// its lines of the form export NAME='VALUE'.
+// awaitEnv waits for the env file, which the devstack writes once it is ready, and parses
+// it into s.env. Each line has the form export NAME='VALUE'.
 func (s *stack) awaitEnv(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, 2*time.Minute, errors.New("the devstack was not ready within two minutes"))
 	defer cancel()
@@ -125,7 +126,7 @@ func twoFreePorts() (first, second string, err error) {
 	return ports[0], ports[1], nil
 }
 
-// host returns the host:port of the URL in an env file variable.
+// host returns the host:port of the URL that the env file assigns to variable.
 func (s *stack) host(variable string) string {
 	_, host, _ := strings.Cut(s.env[variable], "://")
 	return host
@@ -153,8 +154,8 @@ func (s *stack) login(ctx context.Context) error {
 	return nil
 }
 
-// postAsRoot sends a setup request to Vault with the root token. Measured requests come
-// from vaultRequest instead.
+// postAsRoot sends a setup request to Vault with the root token. Requests that are part of
+// a measurement are built with vaultRequest instead.
 func (s *stack) postAsRoot(ctx context.Context, path string, body any) ([]byte, error) {
 	endpoint := s.env["VAULT_ADDR"] + "/v1/" + path
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(encode(body)))
@@ -177,8 +178,8 @@ func (s *stack) postAsRoot(ctx context.Context, path string, body any) ([]byte, 
 	return respBody, nil
 }
 
-// signetRequest encodes a POST from the demo client. It sends url.Values as a form and any
-// other body as JSON.
+// signetRequest encodes a POST request to Signet, authenticated as the demo client. A body
+// of type url.Values is encoded as a form, and any other body is encoded as JSON.
 func (s *stack) signetRequest(path string, body any) []byte {
 	var contentType, content string
 	if form, ok := body.(url.Values); ok {
@@ -198,8 +199,8 @@ func (s *stack) vaultRequest(path string, body any) []byte {
 	return rawRequest("POST /v1/"+path, s.host("VAULT_ADDR"), "X-Vault-Token: "+s.vaultToken, encode(body))
 }
 
-// rawRequest encodes an HTTP/1.1 request. Header lines are separated, but not terminated,
-// by CRLF.
+// rawRequest encodes an HTTP/1.1 request. The lines in headers must be separated by CRLF,
+// with no trailing CRLF.
 func rawRequest(methodAndPath, host, headers, body string) []byte {
 	return fmt.Appendf(nil, "%s HTTP/1.1\r\nHost: %s\r\nUser-Agent: bench\r\nContent-Length: %d\r\n%s\r\n\r\n%s", methodAndPath, host, len(body), headers, body)
 }
@@ -215,13 +216,14 @@ func encode(body any) string {
 // errBadResponse indicates a 200 response with unexpected content.
 var errBadResponse = errors.New("unexpected response")
 
-// findString returns the named JSON string member, which must not contain escapes. It
-// avoids decoding because it runs for every measured response.
+// findString returns the value of the named JSON member, which must be a string without
+// escapes. It searches the bytes instead of decoding them, because it runs for every
+// measured response.
 func findString(resp []byte, name string) ([]byte, error) {
 	_, rest, found := bytes.Cut(resp, []byte(`"`+name+`":"`))
 	value, _, closed := bytes.Cut(rest, []byte(`"`))
 	if !found || !closed {
-		return nil, fmt.Errorf("%w: no %s: %.300s", errBadResponse, name, resp)
+		return nil, fmt.Errorf("%w: missing JSON member %s in %.300s", errBadResponse, name, resp)
 	}
 	return value, nil
 }

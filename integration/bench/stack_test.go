@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// Without bin/devstack, the error says how to build it, and no files are left behind.
+// If bin/devstack is missing, startStack must return an error that explains how to build
+// it, and must not leave any files behind.
 func TestStartWithoutDevstack(t *testing.T) {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)

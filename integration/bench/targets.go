@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// Accessors for the values that have targets.
+// The following functions extract from a round the metrics that targets can refer to.
 
 func rateOf(r round) float64 { return r.rate }
 func p50Of(r round) float64  { return r.p50 }
@@ -15,26 +15,30 @@ func p99Of(r round) float64  { return r.p99 }
 
 func peakOf(r round) float64 { return float64(r.peak) / (1 << 20) }
 
-// serviceCPU returns the CPU milliseconds per signature or document. A round loads either
-// Signet or the baseline server, so the larger of the two is the one under test.
+// serviceCPU returns the CPU time of the service under test, in milliseconds per signature
+// or document. Each round puts load on either Signet (with Vault and Redis) or the baseline
+// server, so the service under test is whichever used more CPU.
 func serviceCPU(r round) float64 {
 	signet := r.cpu[vaultProcess] + r.cpu[redisProcess] + r.cpu[signetProcess]
 	return max(signet, r.cpu[floorProcess]) / 1000 // from µs to ms
 }
 
-// signetCPU returns the CPU microseconds per token of Signet's process alone.
+// signetCPU returns the CPU time of the Signet process alone, in microseconds per token.
 func signetCPU(r round) float64 { return r.cpu[signetProcess] }
 
-// A target bounds a measured value, or its ratio to the same value of another measurement.
+// A target sets a bound on a metric. The bound applies either to the metric itself or to
+// its ratio between two measurements.
 type target struct {
-	name        string // "A over B" means the ratio of A to B
+	name        string // "A vs. B" denotes the ratio of A to B
 	measurement measurement
-	dividedBy   measurement // zero for an absolute bound
+	dividedBy   measurement // the ratio's denominator, or zero for an absolute bound
 	figure      func(round) float64
 	atLeast     bool // the bounds are minimums, not maximums
-	// required is enforced, and the stricter goal is only reported. Zero means no bound.
+	// The benchmark fails if it misses the required bound. The goal is a stricter bound
+	// that is reported but not enforced. Zero means no bound.
 	required, goal float64
-	// enforcedWhenQuick is set if the short rounds of -quick suffice for this target.
+	// enforcedWhenQuick is set if the target can be enforced even with the short rounds of
+	// -quick.
 	enforcedWhenQuick bool
 }
 
@@ -42,73 +46,75 @@ var targets = slices.Concat(tokenTargets, comparisonTargets(false), comparisonTa
 
 var tokenTargets = []target{
 	{
-		name: "client_credentials over direct, rate", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{direct, mainLevel},
+		name: "client_credentials vs. direct calls, rate", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{direct, mainLevel},
 		figure: rateOf, atLeast: true, required: 2.0, goal: 2.5,
 	},
 	{
-		name: "client_credentials over direct, rate", measurement: measurement{credentials, highLevel}, dividedBy: measurement{direct, highLevel},
+		name: "client_credentials vs. direct calls, rate", measurement: measurement{credentials, highLevel}, dividedBy: measurement{direct, highLevel},
 		figure: rateOf, atLeast: true, required: 2.5, goal: 3.0,
 	},
 	{
-		name: "client_credentials over the floor, rate", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{floorCredentials, mainLevel},
+		name: "client_credentials vs. baseline server, rate", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{floorCredentials, mainLevel},
 		figure: rateOf, atLeast: true, required: 0.5, goal: 0.65,
 	},
 	{
-		name: "client_credentials over the floor, rate", measurement: measurement{credentials, highLevel}, dividedBy: measurement{floorCredentials, highLevel},
+		name: "client_credentials vs. baseline server, rate", measurement: measurement{credentials, highLevel}, dividedBy: measurement{floorCredentials, highLevel},
 		figure: rateOf, atLeast: true, goal: 0.75,
 	},
 	{
-		name: "client_credentials over raw batches, rate", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{batches, batchConnections},
+		name: "client_credentials vs. direct batches, rate", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{batches, batchConnections},
 		figure: rateOf, atLeast: true, goal: 0.5,
 	},
 	{
-		name: "refresh over direct, rate", measurement: measurement{refreshing, mainLevel}, dividedBy: measurement{direct, mainLevel},
+		name: "refresh vs. direct calls, rate", measurement: measurement{refreshing, mainLevel}, dividedBy: measurement{direct, mainLevel},
 		figure: rateOf, atLeast: true, required: 1.5,
 	},
 	{
-		name: "workload token over a secret, rate", measurement: measurement{workload, mainLevel}, dividedBy: measurement{credentials, mainLevel},
+		name: "workload token vs. client secret, rate", measurement: measurement{workload, mainLevel}, dividedBy: measurement{credentials, mainLevel},
 		figure: rateOf, atLeast: true, required: 0.8,
 	},
 	{
-		name: "private_key_jwt over a secret, rate", measurement: measurement{privateKey, mainLevel}, dividedBy: measurement{credentials, mainLevel},
+		name: "private_key_jwt vs. client secret, rate", measurement: measurement{privateKey, mainLevel}, dividedBy: measurement{credentials, mainLevel},
 		figure: rateOf, atLeast: true, required: 0.6,
 	},
 	{
-		name: "mutual TLS over a secret, Signet's CPU", measurement: measurement{mutualTLS, mainLevel}, dividedBy: measurement{secretOverTLS, mainLevel},
+		name: "mutual TLS vs. client secret, Signet's CPU", measurement: measurement{mutualTLS, mainLevel}, dividedBy: measurement{secretOverTLS, mainLevel},
 		figure: signetCPU, required: 1.1,
 	},
 	{
-		name: "client_credentials over direct, p99", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{direct, mainLevel},
+		name: "client_credentials vs. direct calls, p99", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{direct, mainLevel},
 		figure: p99Of, required: 0.5,
 	},
-	// A single caller waits for two sequential requests, its own and Signet's to Vault.
-	// The time to wake the idle processes in between varies by 20% from run to run.
+	// A single caller waits for two sequential requests: its own request to Signet, and
+	// Signet's request to Vault. The time needed to wake the idle processes along the way
+	// varies by 20% from run to run.
 	{
-		name: "client_credentials over direct, p50", measurement: measurement{credentials, 1}, dividedBy: measurement{direct, 1},
+		name: "client_credentials vs. direct calls, p50", measurement: measurement{credentials, 1}, dividedBy: measurement{direct, 1},
 		figure: p50Of, required: 2.5, goal: 1.8,
 	},
-	// The baseline is direct batches, not Signet's single-token requests. Signet batches those
-	// too, so using them as the baseline would lower the ratio whenever they got faster.
+	// The baseline is batches sent directly to Vault, not single-token requests to Signet.
+	// Signet batches single-token requests too, so if they were the baseline, making them
+	// faster would lower this ratio.
 	{
-		name: "list of 1,000 over raw batches, rate", measurement: measurement{lists, 1}, dividedBy: measurement{batches, batchConnections},
+		name: "list of 1,000 vs. direct batches, rate", measurement: measurement{lists, 1}, dividedBy: measurement{batches, batchConnections},
 		figure: rateOf, atLeast: true, required: 0.5, goal: 0.7,
 	},
-	// Signet sends eight more headers and counts each request, which together account for a
-	// quarter of the CPU time of such a small request.
+	// Unlike the static handler, Signet sends eight extra headers and counts each request.
+	// For such a small request, that work accounts for a quarter of the CPU time.
 	{
-		name: "JWK set over a static handler, rate", measurement: measurement{jwkSet, mainLevel}, dividedBy: measurement{static, mainLevel},
+		name: "JWK set vs. static handler, rate", measurement: measurement{jwkSet, mainLevel}, dividedBy: measurement{static, mainLevel},
 		figure: rateOf, atLeast: true, required: 0.75,
 	},
-	// 3.1 is the goal of 0.25 ms divided by the baseline's 0.08 ms. Unlike an absolute time,
-	// the ratio also holds on slower machines.
+	// The bound of 3.1 is the goal of 0.25 ms per token divided by the baseline server's
+	// 0.08 ms. Unlike an absolute time, the ratio also holds on slower machines.
 	{
-		name: "client_credentials over the floor, CPU", measurement: measurement{credentials, lowLevel}, dividedBy: measurement{floorCredentials, lowLevel},
+		name: "client_credentials vs. baseline server, CPU", measurement: measurement{credentials, lowLevel}, dividedBy: measurement{floorCredentials, lowLevel},
 		figure: serviceCPU, required: 3.1,
 	},
 	{name: "client_credentials, CPU in ms", measurement: measurement{credentials, lowLevel}, figure: serviceCPU, goal: 0.25},
 	{name: "GET /v1/verify, CPU in ms", measurement: measurement{verifying, mainLevel}, figure: serviceCPU, goal: 0.17},
-	{name: "memory of Signet, client_credentials, MB", measurement: measurement{credentials, highLevel}, figure: peakOf, required: 100, enforcedWhenQuick: true},
-	{name: "memory of Signet, refresh, MB", measurement: measurement{refreshing, highLevel}, figure: peakOf, required: 100, enforcedWhenQuick: true},
+	{name: "client_credentials, Signet's peak memory in MB", measurement: measurement{credentials, highLevel}, figure: peakOf, required: 100, enforcedWhenQuick: true},
+	{name: "refresh, Signet's peak memory in MB", measurement: measurement{refreshing, highLevel}, figure: peakOf, required: 100, enforcedWhenQuick: true},
 }
 
 type verdict struct {
@@ -119,7 +125,8 @@ type verdict struct {
 	// The JSON names are stable so that results from different runs can be compared.
 	Required float64 `json:"must,omitempty"`
 	Goal     float64 `json:"beyond,omitempty"`
-	// Enforced is false if the target has only a goal, or the rounds were too short.
+	// Enforced is false if the target has no required bound, or if the rounds were too
+	// short to enforce it.
 	Enforced bool `json:"judged"`
 	Missed   bool `json:"missed"`
 }
@@ -157,7 +164,7 @@ func (t *target) value(rounds map[measurement][]round) (value spread, ok bool) {
 		}
 		value = ratios(measured, other, t.figure)
 	}
-	measurable := value.Median > 0 // zero if this machine cannot measure it
+	measurable := value.Median > 0 // the median is zero if this machine cannot measure the metric
 	return value, measurable
 }
 
@@ -173,7 +180,7 @@ func (v *verdict) results() (required, goal string) {
 		required = v.boundText(v.Required) + " " + v.requiredResult()
 	}
 	if v.Goal > 0 {
-		result := "not yet"
+		result := "not reached"
 		if v.meets(v.Goal) {
 			result = "reached"
 		}
@@ -182,7 +189,9 @@ func (v *verdict) results() (required, goal string) {
 	return required, goal
 }
 
-// requiredResult never reports an unenforced target as missed, because short rounds are noisy.
+// requiredResult describes the outcome for the required bound. If a target falls short but
+// is not enforced, the outcome is inconclusive rather than missed, because short rounds are
+// noisy.
 func (v *verdict) requiredResult() string {
 	switch {
 	case v.Missed:
@@ -203,7 +212,7 @@ func (v *verdict) boundText(bound float64) string {
 func printVerdicts(out io.Writer, verdicts []verdict) error {
 	var missed []error
 	w := newTable(out, 0)
-	_, _ = fmt.Fprintln(w, "\nfigure\tconnections\tmedian (range)\ttarget\tgoal\t")
+	_, _ = fmt.Fprintln(w, "\nmetric\tconnections\tmedian (range)\ttarget\tgoal\t")
 	for i := range verdicts {
 		v := &verdicts[i]
 		required, goal := v.results()

@@ -18,11 +18,12 @@ import (
 type tokenConfig struct {
 	levels []int         // connection counts
 	rounds int           // per measurement
-	length time.Duration // duration of a round
+	length time.Duration // of each round
 	quick  bool          // the rounds are too short to enforce most targets
 }
 
-// A round holds one round's results. Values that this machine cannot measure are zero.
+// A round holds the results of one timed run of a measurement. Values that this machine
+// cannot measure are zero.
 type round struct {
 	rate           float64            // signatures or documents per second
 	p50, p99, p999 float64            // latency in ns
@@ -32,8 +33,8 @@ type round struct {
 	rejected       float64            // fraction of responses with status 503
 }
 
-// maxRejected is the largest fraction of 503 responses in a valid round. A busy machine
-// causes a few, but more make the results meaningless.
+// maxRejected is the largest fraction of 503 responses that a valid round may have. A few
+// are normal on a busy machine, but a larger share makes the results meaningless.
 const maxRejected = 0.05
 
 type tokenResult struct {
@@ -50,12 +51,12 @@ type tokenResult struct {
 type row struct {
 	Series      string `json:"series"`
 	Connections int    `json:"connections"`
-	group       int    // index of its group
+	group       int    // index of the measurement's group
 	Rate        spread `json:"per_second"`
 	P50         spread `json:"p50_ns"`
 	P99         spread `json:"p99_ns"`
 	P999        spread `json:"p999_ns"`
-	// CPU is each process's time per signature or document, in µs.
+	// CPU is each process's CPU time per signature or document, in µs.
 	CPU map[string]spread `json:"cpu_us_each"`
 	// Batch is the mean number of signatures per request from Signet to Vault.
 	Batch float64 `json:"signatures_per_request,omitempty"`
@@ -74,7 +75,8 @@ type tokenBench struct {
 	progress  io.Writer
 }
 
-// benchTokens starts the baseline server, registers the assertion clients and measures.
+// benchTokens starts the baseline server, registers the clients that authenticate with JWT
+// assertions, and runs the measurements that o selects.
 func benchTokens(ctx context.Context, s *stack, o options, progress io.Writer) (*tokenResult, error) {
 	document, err := loadgen.Once(ctx, s.host("SIGNET_URL"), s.jwkSetRequest())
 	if err != nil {
@@ -128,7 +130,7 @@ func (b *tokenBench) run(ctx context.Context, groups []group) (*tokenResult, err
 	return r, nil
 }
 
-// measureGroup interleaves the rounds of a group's members.
+// measureGroup runs the measurements in g, interleaving their rounds.
 func (b *tokenBench) measureGroup(ctx context.Context, g group) (err error) {
 	if g.unhashed {
 		if err := b.setUnhashedKeys(ctx, vaultinit.UnhashedRequestKeys); err != nil {
@@ -137,7 +139,7 @@ func (b *tokenBench) measureGroup(ctx context.Context, g group) (err error) {
 		defer func() { err = errors.Join(err, b.setUnhashedKeys(ctx, []string{})) }()
 	}
 	for i := range b.rounds {
-		_, _ = fmt.Fprintf(b.progress, "%s and %d more at %d connections, round %d of %d\n",
+		_, _ = fmt.Fprintf(b.progress, "%s and %d other series at %d connections, round %d of %d\n",
 			g.members[0].series, len(g.members)-1, g.members[0].connections, i+1, b.rounds)
 		for _, m := range g.members {
 			r, err := b.measure(ctx, m)
@@ -207,8 +209,8 @@ func (b *tokenBench) measure(ctx context.Context, m measurement) (round, error) 
 	return r, nil
 }
 
-// newRound combines the load generator's result with each process's usage before and after
-// the round.
+// newRound builds a round from the load generator's result and from each process's usage at
+// the start and end of the measured period.
 func newRound(result loadgen.Result, perResponse int, before, after map[string]usage) round {
 	r := round{
 		rate: result.Rate * float64(perResponse), p50: float64(result.P50), p99: float64(result.P99), p999: float64(result.P999),
@@ -242,10 +244,10 @@ func newRow(m measurement, rounds []round) row {
 // print writes the results and the targets, and returns an error for each missed target.
 func (r *tokenResult) print(out io.Writer) error {
 	w := newTable(out, tabwriter.AlignRight)
-	_, _ = fmt.Fprintf(w, "%d CPUs\tconnections\tper second\tp50\tp99\tp99.9\t503\tbatch\tCPU µs each: %s\tSignet's peak\t\n", r.CPUs, strings.Join(processNames, "\t"))
+	_, _ = fmt.Fprintf(w, "%d CPUs\tconnections\tper second\tp50\tp99\tp99.9\t503\tbatch\tCPU µs/op: %s\tSignet's peak\t\n", r.CPUs, strings.Join(processNames, "\t"))
 	for i := range r.Rows {
 		row := &r.Rows[i]
-		if i > 0 && row.group != r.Rows[i-1].group { // an empty line between the groups
+		if i > 0 && row.group != r.Rows[i-1].group { // separate the groups with a blank line
 			_, _ = fmt.Fprintln(w, strings.Repeat("\t", 9+len(processNames)))
 		}
 		rejected, batch, peak := "-", "-", "-"
@@ -278,7 +280,7 @@ func (r *tokenResult) print(out io.Writer) error {
 // formatNanos formats a duration in nanoseconds to three significant digits, such as 1.23ms.
 func formatNanos(ns float64) string {
 	d := time.Duration(ns)
-	unit := time.Nanosecond // the unit of the third digit
+	unit := time.Nanosecond // place value of the third significant digit
 	for d >= 1000*unit {
 		unit *= 10
 	}

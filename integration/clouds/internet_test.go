@@ -10,16 +10,17 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 )
 
-// issuer is every token's iss claim. It resolves to Signet on the private network and to the
-// JWKS mirror on the internet.
+// issuer is the iss claim of Signet's tokens. Its host name resolves to Signet on the
+// private network and to the JWKS mirror on the internet.
 const issuer = "https://tokens.example.com"
 
-// fakeInternet serves every request in process, routed by host and path. The SDKs and fake
-// clouds use it as their http.RoundTripper, so no request leaves the machine whatever an SDK's
-// default endpoints are.
+// fakeInternet serves every request in process, routing by host and path. The SDKs and the
+// fake clouds use it as their http.RoundTripper, so no request leaves the machine,
+// regardless of an SDK's default endpoints.
 type fakeInternet struct{ *http.ServeMux }
 
-// newFakeInternet returns a fakeInternet whose only host is the issuer, served from publicDir.
+// newFakeInternet returns a fakeInternet with a single host, the issuer's, which serves the
+// files in publicDir.
 func newFakeInternet(publicDir string) fakeInternet {
 	net := fakeInternet{http.NewServeMux()}
 	net.Handle("tokens.example.com/", http.FileServerFS(os.DirFS(publicDir)))

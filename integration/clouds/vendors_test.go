@@ -16,7 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 )
 
-// A cloud describes a provider whose SDK exchanges a Signet token for its own credentials.
+// A cloud describes a provider whose SDK can exchange a Signet token for cloud credentials.
 type cloud struct {
 	// login exchanges the token in tokenFile using the SDK.
 	login func(t *testing.T, net fakeInternet, tokenFile string) (credentials string, err error)
@@ -49,7 +49,7 @@ const (
 )
 
 // cloudCredentials is what every fake cloud returns on success.
-const cloudCredentials = "opened"
+const cloudCredentials = "cloud-credentials"
 
 // serveClouds registers the endpoints of all fake clouds.
 func (net fakeInternet) serveClouds(t *testing.T) {
@@ -59,19 +59,19 @@ func (net fakeInternet) serveClouds(t *testing.T) {
 	net.serveAzure(t)
 }
 
-// check rejects invalid tokens and those of the untrusted client "stranger".
+// authorize returns an error if token is invalid or was issued to the "untrusted" client.
 func (net fakeInternet) check(ctx context.Context, token, audience string, algorithms ...string) error {
 	subject, err := net.verify(ctx, token, audience, algorithms...)
 	if err != nil {
 		return err
 	}
-	if subject == "stranger" {
+	if subject == "untrusted" {
 		return fmt.Errorf("the subject %q is not trusted", subject)
 	}
 	return nil
 }
 
-// requireForm checks that a form field has the value want.
+// checkFormValue returns an error unless the named form field has the expected value.
 func requireForm(r *http.Request, name, want string) error {
 	if got := r.PostFormValue(name); got != want {
 		return fmt.Errorf("%s is %q, want %q", name, got, want)
@@ -85,7 +85,7 @@ func loginAWS(t *testing.T, net fakeInternet, tokenFile string) (string, error) 
 	t.Helper()
 	for name, value := range map[string]string{
 		"AWS_WEB_IDENTITY_TOKEN_FILE": tokenFile, "AWS_ROLE_ARN": awsRole, "AWS_REGION": "eu-central-1",
-		// Keep the SDK away from the developer's own AWS account.
+		// Prevent the SDK from using the developer's own AWS account.
 		"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull, "AWS_EC2_METADATA_DISABLED": "true",
 		"AWS_CA_BUNDLE": "", "AWS_PROFILE": "", "AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "",
 	} {
@@ -100,7 +100,7 @@ func loginAWS(t *testing.T, net fakeInternet, tokenFile string) (string, error) 
 	return found.SessionToken, err
 }
 
-// serveAWS registers a fake of
+// serveAWS registers a fake of the AWS STS endpoint described in
 // https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRoleWithWebIdentity.html.
 func (net fakeInternet) serveAWS(t *testing.T) {
 	t.Helper()
@@ -158,7 +158,7 @@ func loginGoogle(t *testing.T, net fakeInternet, tokenFile string) (string, erro
 	return token.Value, nil
 }
 
-// serveGoogle registers a fake of
+// serveGoogle registers a fake of the Google STS endpoint described in
 // https://docs.cloud.google.com/iam/docs/reference/sts/rest/v1/TopLevel/token.
 func (net fakeInternet) serveGoogle(t *testing.T) {
 	t.Helper()
@@ -195,8 +195,8 @@ func loginAzure(t *testing.T, net fakeInternet, tokenFile string) (string, error
 	return token.Token, err
 }
 
-// serveAzure registers a fake Entra ID: two discovery endpoints and the token endpoint. It
-// accepts only RS256, the only algorithm that Microsoft documents:
+// serveAzure registers a fake Entra ID with two discovery endpoints and a token endpoint.
+// It accepts only RS256, because Microsoft documents no other algorithm:
 // https://learn.microsoft.com/entra/workload-id/workload-identity-federation-considerations.
 func (net fakeInternet) serveAzure(t *testing.T) {
 	t.Helper()

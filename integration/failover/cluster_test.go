@@ -32,10 +32,11 @@ func newCluster(t *testing.T) *cluster {
 	c := &cluster{ids: map[*node]string{}}
 	for i := range 6 {
 		n := newNode(t, "redis-"+strconv.Itoa(i), "--cluster-enabled", "yes", "--cluster-port", redistest.FreePort(t),
-			// Long enough that a node slowed by a busy machine is not marked as failed.
+			// The timeout is long enough that a node is not marked as failed just because
+			// the machine is busy.
 			"--cluster-node-timeout", "1500",
-			// Promote replicas however stale they are, keep serving when some slots have no
-			// primary, and never move a replica to another shard.
+			// Promote replicas no matter how stale they are, keep serving when some slots
+			// have no primary, and never move a replica to another shard.
 			"--cluster-replica-validity-factor", "0", "--cluster-require-full-coverage", "no", "--cluster-allow-replica-migration", "no")
 		c.nodes = append(c.nodes, n)
 		id, ok := must(t, n.client.Do(t.Context(), "CLUSTER", "MYID")).(string)
@@ -60,14 +61,15 @@ func newCluster(t *testing.T) *cluster {
 	return c
 }
 
-// meet joins the nodes into one cluster and waits until they all know each other.
+// meet joins the nodes into one cluster and waits until they have all discovered each
+// other.
 func (c *cluster) meet(t *testing.T) {
 	t.Helper()
 	for _, n := range c.nodes[1:] {
 		clusterPort := n.args[slices.Index(n.args, "--cluster-port")+1]
 		must(t, c.nodes[0].client.Do(t.Context(), "CLUSTER", "MEET", "127.0.0.1", n.port, clusterPort))
 	}
-	integration.Eventually(t, 60*time.Second, "every node knows every node", func() bool {
+	integration.Eventually(t, 60*time.Second, "all nodes have discovered each other", func() bool {
 		return !slices.ContainsFunc(c.nodes, func(n *node) bool {
 			known, err := n.client.ClusterNodes(t.Context()).Result()
 			return err != nil || strings.Count(known, " connected") != len(c.nodes) || strings.Contains(known, "handshake")
@@ -78,7 +80,7 @@ func (c *cluster) meet(t *testing.T) {
 // waitReady waits until the replicas are in sync and every node sees the expected topology.
 func (c *cluster) waitReady(t *testing.T) {
 	t.Helper()
-	integration.Eventually(t, 60*time.Second, "the replicas are in sync and the nodes agree", func() bool {
+	integration.Eventually(t, 60*time.Second, "the replicas are in sync and the nodes agree on the topology", func() bool {
 		c.failOnUnplannedFailover(t)
 		for _, s := range c.shards {
 			if !s.replica.replicates(t, s.primary) {
@@ -89,7 +91,8 @@ func (c *cluster) waitReady(t *testing.T) {
 	})
 }
 
-// seenHealthyBy reports whether n sees all nodes connected and the expected slot layout.
+// looksHealthyTo reports whether, from n's point of view, all nodes are connected and the
+// slots are assigned as expected.
 func (c *cluster) seenHealthyBy(t *testing.T, n *node) bool {
 	t.Helper()
 	state, err := n.client.ClusterInfo(t.Context()).Result()
@@ -104,7 +107,8 @@ func (c *cluster) seenHealthyBy(t *testing.T, n *node) bool {
 	return err == nil && !slices.ContainsFunc(shards, func(s redis.ClusterShard) bool { return !c.matchesLayout(s) })
 }
 
-// matchesLayout reports whether reported has the expected primary and replica for its slots.
+// matchesLayout reports whether a shard in a CLUSTER SHARDS reply has the primary and
+// replica that the test expects for its slots.
 func (c *cluster) matchesLayout(reported redis.ClusterShard) bool {
 	roles := map[string]string{}
 	for _, n := range reported.Nodes {
@@ -121,8 +125,9 @@ func (c *cluster) matchesLayout(reported redis.ClusterShard) bool {
 	return true
 }
 
-// failOnUnplannedFailover stops the test if a replica was promoted without its primary being
-// killed. That may lose acknowledged writes, which would be blamed on Signet.
+// failOnUnplannedFailover stops the test if a replica was promoted even though the test did
+// not kill its primary. Such a failover can lose acknowledged writes, and the test would
+// wrongly attribute the loss to Signet.
 func (c *cluster) failOnUnplannedFailover(t *testing.T) {
 	t.Helper()
 	for _, s := range c.shards {
@@ -144,13 +149,13 @@ func (c *cluster) killPrimary(t *testing.T, l *load, s *shard, lagging bool) *ou
 	s.primary, s.replica = s.replica, s.primary
 	integration.Eventually(t, 90*time.Second, "the replica becomes the primary", func() bool { return s.primary.acceptsWrites(t, o.marker) })
 	o.writable = time.Now()
-	o.restart = func() { s.replica.start(t) } // rejoins using the cluster config in its directory
+	o.restart = func() { s.replica.start(t) } // rejoins using the cluster config file in its directory
 	return o
 }
 
-// moveSlot migrates a slot to another shard under load. It completes the migration only after
-// the old owner has sent an ASK redirect, so that Signet has had to follow one.
-// https://redis.io/docs/latest/commands/cluster-setslot/
+// moveSlot migrates a slot to another shard under load. To ensure that Signet has to follow
+// an ASK redirect, it does not complete the migration until the old owner has sent one. See
+// https://redis.io/docs/latest/commands/cluster-setslot/.
 func (c *cluster) moveSlot(t *testing.T, slot int, to *shard) {
 	t.Helper()
 	from := c.owner[slot]
@@ -173,7 +178,7 @@ func (c *cluster) moveSlot(t *testing.T, slot int, to *shard) {
 		}
 		must(t, from.primary.client.Do(t.Context(), migrate...))
 	}
-	integration.Eventually(t, 20*time.Second, "a refresh is redirected by ASK", func() bool { return from.primary.errorCount(t, "ASK") > asksBefore })
+	integration.Eventually(t, 20*time.Second, "a refresh receives an ASK redirect", func() bool { return from.primary.errorCount(t, "ASK") > asksBefore })
 	setSlot(to.primary, "NODE", c.ids[to.primary])
 	setSlot(from.primary, "NODE", c.ids[to.primary])
 	c.owner[slot] = to
@@ -187,8 +192,9 @@ func (c *cluster) addresses() []string {
 	return all
 }
 
-// TestLongCluster kills Redis Cluster primaries in turn under load, first migrating a slot with
-// a live session away from each. The package documentation lists the invariants.
+// TestLongCluster kills one Redis Cluster primary after another under load. Before each
+// kill, it migrates a slot that holds a live session from that primary to another shard.
+// The package documentation lists the invariants that the test checks.
 func TestLongCluster(t *testing.T) {
 	parallelUnlessSoak(t)
 	redisCluster := newCluster(t)
@@ -196,7 +202,7 @@ func TestLongCluster(t *testing.T) {
 		Replicas: replicaCount(), LogLevel: "warn", Refresh: map[string]string{"grace": grace},
 		RedisServers: &integration.RedisServers{Addresses: redisCluster.addresses(), Cluster: true},
 	})
-	var primaries []func(slot int) bool // the slots of each shard
+	var primaries []func(slot int) bool // each reports whether one shard owns a slot
 	for _, s := range redisCluster.shards {
 		primaries = append(primaries, func(slot int) bool { return redisCluster.owner[slot] == s })
 	}

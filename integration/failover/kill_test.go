@@ -10,8 +10,8 @@ import (
 	"signet/testutil/realtest"
 )
 
-// outageCount returns the number of primaries to kill: ten in a soak test, and otherwise
-// normal.
+// outageCount returns the number of primaries to kill, which is 10 in a soak test and
+// defaultCount otherwise.
 func outageCount(normal int) int {
 	if realtest.Soak() {
 		return 10
@@ -36,11 +36,11 @@ func replicaCount() int {
 	return 2
 }
 
-// everySlot is the outage.affects function for a single primary.
+// everySlot is the value of outage.affects when a single primary owns all keys.
 func everySlot(int) bool { return true }
 
-// parallelUnlessSoak marks t as parallel, because these tests mostly wait. Soak tests measure
-// timing and so run alone.
+// parallelUnlessSoak marks t as parallel, because these tests spend most of their time
+// waiting. Soak tests are the exception: they measure timing, so they must run alone.
 func parallelUnlessSoak(t *testing.T) {
 	t.Helper()
 	if !realtest.Soak() {
@@ -48,35 +48,40 @@ func parallelUnlessSoak(t *testing.T) {
 	}
 }
 
-// An outage lasts from the kill of a Redis primary until another server accepts writes.
+// An outage starts when a Redis primary is killed and ends when another server accepts
+// writes in its place.
 type outage struct {
 	affects func(slot int) bool // reports whether the killed primary owned slot
 	marker  string              // a key in an affected slot
 
-	// The loss window; see the package documentation.
+	// These times delimit the loss window, during which acknowledged writes may be lost.
+	// See the package documentation.
 	windowOpened, windowClosed time.Time
 	writable                   time.Time // when the new primary first accepted a write
 
 	restart func() // restarts the killed node as a replica
 
 	mu sync.Mutex
-	// successes holds the times of each Signet replica's current run of 200 responses.
+	// successes holds, for each Signet replica, the times of its latest consecutive 200
+	// responses.
 	successes map[int][]time.Time
 }
 
-// closeWindow records that the killed process has exited.
+// closeWindow closes the loss window. Call it once the killed process has exited.
 func (o *outage) closeWindow() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.windowClosed = time.Now()
 }
 
-// recoverySuccesses is the number of consecutive 200s after which a Signet replica counts as
-// recovered. It is enough to exercise more than one of its Redis connections.
+// recoverySuccesses is the number of consecutive 200 responses after which a Signet replica
+// is considered recovered. The number is high enough to exercise more than one of the
+// replica's Redis connections.
 const recoverySuccesses = 10
 
-// record records a Signet replica's response for a session in slot. It ignores requests sent
-// before the killed primary exited, which that primary may have served.
+// record notes whether a Signet replica successfully served a request for a session in
+// slot. It ignores requests that were sent before the killed primary exited, because the
+// old primary may have served them.
 func (o *outage) record(replica, slot int, sent time.Time, ok bool) {
 	if !o.affects(slot) {
 		return
@@ -99,7 +104,8 @@ func (o *outage) record(replica, slot int, sent time.Time, ok bool) {
 	o.successes[replica] = append(o.successes[replica], time.Now())
 }
 
-// recoveredAt returns when the last Signet replica recovered. ok is false if one has not yet.
+// recoveredAt returns the time at which the last Signet replica recovered. It returns false
+// if any replica has yet to recover.
 func (o *outage) recoveredAt(replicas int) (last time.Time, ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -115,23 +121,25 @@ func (o *outage) recoveredAt(replicas int) (last time.Time, ok bool) {
 	return last, true
 }
 
-// mayHaveLost reports whether the outage could have lost s.
+// mayHaveLost reports whether the outage could have caused the loss of session s.
 func (o *outage) mayHaveLost(s *session) bool {
 	return o.affects(s.slot) && s.requested.Before(o.windowClosed) && s.created.After(o.windowOpened)
 }
 
 // killNode kills a Redis primary under load.
 //
-// If lagging is set, it first disconnects the replicas and sends writes that are lost with the
-// primary. Local replication is otherwise too fast for writes to be lost.
+// If lagging is set, it simulates replication lag: it first disconnects the Redis replicas
+// and then sends writes, which are lost when the primary is killed. Without this step,
+// replication on one machine is too fast for any writes to be lost.
 func (l *load) killNode(t *testing.T, o *outage, primary *node, replicas []*node, lagging bool) {
 	t.Helper()
 	if lagging {
 		// Pause the callers so that only writeUnreplicated's writes are lost.
 		l.turns.Lock()
 		defer l.turns.Unlock()
-		// Signet tolerates a session record that is at most two refreshes behind. An earlier
-		// outage may have used up that margin, so refresh once to bring each record up to date.
+		// Signet tolerates a session record that is at most two refreshes behind the
+		// caller's token. An earlier outage may have used up that margin, so refresh once
+		// to bring each record up to date.
 		for _, c := range l.callers {
 			c.refreshOwn(t, 1)
 		}
@@ -166,17 +174,20 @@ func cutReplication(t *testing.T, primary *node, replicas []*node) {
 	})
 }
 
-// writeUnreplicated sends the writes that will be lost with the isolated primary. It refreshes
-// each caller's own session up to twice, the most that Signet tolerates losing, and creates
-// one session for each login service.
+// writeUnreplicated sends the writes that will be lost when the isolated primary is killed.
+// It refreshes each caller's own session up to twice, because two is the most lost
+// refreshes that Signet tolerates. Each caller that acts as a login service also creates
+// one session on the isolated primary.
 func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 	t.Helper()
 	for i, c := range l.callers {
-		// Consecutive callers are spread over up to three primaries, so changing the count every
-		// third caller gives each primary sessions that lose 0, 1 and 2 refreshes.
+		// Callers are assigned round robin to as many as three primaries. Changing the
+		// count after every third caller therefore gives each primary sessions that lose 0,
+		// 1 and 2 refreshes.
 		lost := i / 3 % 3
 		c.refreshOwn(t, lost)
-		// Count sessions rather than refreshes, because one roll-forward covers both losses.
+		// Count sessions rather than refreshes, because Signet rolls a session forward only
+		// once, even if it lost two refreshes.
 		if lost > 0 && o.affects(c.own.slot) {
 			l.lostRefreshes++
 		}
@@ -201,8 +212,9 @@ func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 	}
 }
 
-// refreshOwn successfully refreshes the caller's own session the given number of times. That
-// session predates every outage, so the test times out if it has been lost.
+// refreshOwn refreshes the caller's own session until it has succeeded the given number of
+// times. That session predates every outage and must not be lost. If it is, the test times
+// out.
 func (c *caller) refreshOwn(t *testing.T, times int) {
 	t.Helper()
 	want := len(c.own.tokens) + times
@@ -214,7 +226,8 @@ func (c *caller) refreshOwn(t *testing.T, times int) {
 	})
 }
 
-// rolledForward returns how often Signet accepted a refresh token newer than its session record.
+// rollForwardCount returns how many times Signet rolled a session forward, which it does
+// when it accepts a refresh token that is newer than the session record.
 func (l *load) rolledForward(t *testing.T) int {
 	t.Helper()
 	sum := 0.0

@@ -18,7 +18,7 @@ import (
 // redisMigration migrates data between Redis servers with the commands in docs/redis.md.
 type redisMigration struct {
 	from, to *node
-	commands []string // the section's code blocks, rewritten for these nodes
+	commands []string // the documented code blocks, with these nodes' addresses
 }
 
 func newRedisMigration(t *testing.T, from, to *node) *redisMigration {
@@ -52,7 +52,8 @@ func (m *redisMigration) run(t *testing.T, n int) string {
 	return string(out)
 }
 
-// runAll runs the procedure, polling where the page says to wait.
+// runAll runs the whole migration procedure, polling wherever docs/redis.md tells the
+// operator to wait.
 func (m *redisMigration) runAll(t *testing.T) {
 	t.Helper()
 	integration.Eventually(t, 30*time.Second, "the new server is a replica", func() bool {
@@ -68,12 +69,12 @@ func (m *redisMigration) runAll(t *testing.T) {
 // revokedSession holds the tokens of a user who has logged out.
 type revokedSession struct{ access, refresh string }
 
-// logOut creates a session and revokes it, retrying on errors. It returns nil if the session
-// could not be created or the load stopped first.
+// logOut creates a session and revokes it, retrying on errors. It returns nil if the
+// session could not be created, or if the load was stopped before the revocation succeeded.
 func (l *sessionLoad) logOut() *revokedSession {
 	var revoked revokedSession
 	for _, replica := range l.balancer.replicas {
-		r, err := replica.TryPostJSON("/v1/tokens", l.balancer.client, map[string]any{"subject": "user:leaving", "refresh": true})
+		r, err := replica.TryPostJSON("/v1/tokens", l.balancer.client, map[string]any{"subject": "user:bob", "refresh": true})
 		if err == nil && r.Status == http.StatusOK {
 			revoked.access, _ = r.JSON["access_token"].(string)
 			revoked.refresh, _ = r.JSON["refresh_token"].(string)
@@ -91,9 +92,10 @@ func (l *sessionLoad) logOut() *revokedSession {
 	return nil
 }
 
-// TestLongRedisMigration follows docs/redis.md to migrate to another Redis while callers refresh,
-// log in and log out. No session may be lost, and a logout must apply at every Signet replica,
-// including one that still uses the old Redis.
+// TestLongRedisMigration follows docs/redis.md to migrate to another Redis server while
+// callers log in, refresh and log out. The migration must not lose any sessions. A logout
+// must take effect on every Signet replica, including a replica that still uses the old
+// Redis server.
 func TestLongRedisMigration(t *testing.T) {
 	parallelUnlessSoak(t)
 	from, to := newNode(t, "redis-old"), newNode(t, "redis-new")
@@ -128,7 +130,7 @@ func TestLongRedisMigration(t *testing.T) {
 	}
 	useNewRedis(0)
 	first.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
-	integration.Eventually(t, 10*time.Second, "the logout applies at the replica on the old server", func() bool { return !second.Active(t, stack.Demo, access) })
+	integration.Eventually(t, 10*time.Second, "the logout takes effect on the Signet replica that uses the old Redis", func() bool { return !second.Active(t, stack.Demo, access) })
 	useNewRedis(1)
 	from.child.Kill()
 	l.waitRefreshes(t)

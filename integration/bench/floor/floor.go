@@ -1,6 +1,6 @@
-// Package floor implements the benchmark's baseline, a minimal token service in Go: a
-// net/http server that signs with an in-memory key and has no authentication or storage.
-// Like Signet, it runs in its own process.
+// Package floor implements the benchmark's baseline: a minimal token service built on
+// net/http. It signs with an in-memory key and has no authentication or storage. Like
+// Signet, it runs in its own process.
 package floor
 
 import (
@@ -30,14 +30,14 @@ import (
 // tokenTTL matches Signet's default.
 const tokenTTL = 5 * time.Minute
 
-// Run serves until stdin is closed. It reads the JWKS to publish from the first line of
-// stdin, and writes its address to stdout.
+// Run runs the baseline server until stdin is closed. It reads the JWKS to publish from the
+// first line of stdin, and writes the server's address to stdout.
 func Run(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	debug.SetGCPercent(200) // as Signet does
 	input := bufio.NewReader(stdin)
 	line, err := input.ReadBytes('\n')
 	if err != nil {
-		return fmt.Errorf("reading the document to serve: %w", err)
+		return fmt.Errorf("reading the JWKS from stdin: %w", err)
 	}
 	document := bytes.TrimSuffix(line, []byte("\n"))
 	issuer, err := newTokenIssuer()
@@ -69,7 +69,7 @@ func Run(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	return nil
 }
 
-// A tokenIssuer reuses one signer, as go-jose recommends.
+// A tokenIssuer issues access tokens. It reuses a single signer, as go-jose recommends.
 type tokenIssuer struct{ signer jose.Signer }
 
 func newTokenIssuer() (*tokenIssuer, error) {
@@ -79,7 +79,7 @@ func newTokenIssuer() (*tokenIssuer, error) {
 	}
 	signingKey := jose.SigningKey{
 		Algorithm: jose.ES256,
-		// Match the length of Signet's kid, and thus of its tokens.
+		// The kid is as long as Signet's, so that the tokens have the same length too.
 		Key: jose.JSONWebKey{Key: key, KeyID: "NzbLsXh8uDCcd-6MNwXF4W_7noWXFZAfHkxZsRGC9Xs"},
 	}
 	signer, err := jose.NewSigner(signingKey, (&jose.SignerOptions{}).WithType("at+jwt"))
@@ -129,28 +129,28 @@ func (t *tokenIssuer) serveToken(w http.ResponseWriter, _ *http.Request) {
 	}{AccessToken: token, TokenType: "Bearer", ExpiresIn: int(tokenTTL.Seconds()), Scope: "profile"})
 }
 
-// Argument is the command-line argument with which Start re-executes the program. A program
-// that calls Start must call Run when given Argument.
+// Subcommand is the command-line argument that Start passes when it re-executes the program.
+// A program that uses Start must call Run when it is invoked with this argument.
 const Argument = "floor"
 
 // A Process is a server started by Start.
 type Process struct {
-	// Addr is the server's address, host:port.
+	// Addr is the server's host:port.
 	Addr string
 
 	cmd   *exec.Cmd
 	stdin io.Closer // closing it stops the server
 }
 
-// Start re-executes the running program as the server. document is the JWKS to publish, on
-// one line. The caller must call Stop.
+// Start re-executes the current program to run the baseline server. The server publishes
+// document as its JWKS, and document must not contain a newline. The caller must call Stop.
 func Start(document []byte) (*Process, error) {
 	if bytes.ContainsRune(document, '\n') {
-		return nil, errors.New("the JWK set is more than one line")
+		return nil, errors.New("the JWKS must not contain a newline")
 	}
 	self, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("finding this program: %w", err)
+		return nil, fmt.Errorf("locating the current executable: %w", err)
 	}
 	cmd := exec.Command(self, Argument) //nolint:noctx // terminated by Stop, or when this process exits
 	cmd.Stderr = os.Stderr
@@ -163,13 +163,13 @@ func Start(document []byte) (*Process, error) {
 		return nil, fmt.Errorf("creating a pipe: %w", err)
 	}
 	if err := cmd.Start(); err != nil {
-		return nil, fmt.Errorf("starting the floor: %w", err)
+		return nil, fmt.Errorf("starting the baseline server: %w", err)
 	}
 	p := &Process{cmd: cmd, stdin: stdin}
 	p.Addr, err = handshake(stdin, stdout, document)
 	if err != nil {
 		p.Stop()
-		return nil, fmt.Errorf("starting the floor: %w", err)
+		return nil, fmt.Errorf("starting the baseline server: %w", err)
 	}
 	return p, nil
 }

@@ -25,7 +25,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// fetch returns the body of a 200 response to a request without a body.
+// fetch sends a request with no body and returns the response body. It fails the test
+// unless the status is 200.
 func fetch(t *testing.T, method, addr, path string) string {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+addr+path, http.NoBody)
@@ -72,7 +73,8 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// checkToken checks that body holds an ES256 token about as long as Signet's.
+// checkToken checks that body contains an ES256 token that is about as long as one of
+// Signet's tokens.
 func checkToken(t *testing.T, body string) {
 	t.Helper()
 	var got struct {
@@ -94,7 +96,7 @@ func checkToken(t *testing.T, body string) {
 		t.Fatal(err)
 	}
 	if claims.ID == "" || claims.Expiry == nil {
-		t.Errorf("the token lacks its jti or exp claim: %+v", claims)
+		t.Errorf("the token is missing the jti or exp claim: %+v", claims)
 	}
 	if token.Headers[0].KeyID == "" {
 		t.Error("the token's header has no kid")
@@ -109,7 +111,7 @@ func TestStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p.PID() == os.Getpid() {
-		t.Error("the server runs in the test's process")
+		t.Error("the server is running in the test's process, want a separate process")
 	}
 	if got := fetch(t, http.MethodGet, p.Addr, "/.well-known/jwks.json"); got != document {
 		t.Errorf("got JWKS %s, want %s", got, document)
@@ -120,7 +122,7 @@ func TestStart(t *testing.T) {
 	}
 }
 
-// The server would publish only the first line.
+// Start must reject a multiline JWKS, because the server would publish only its first line.
 func TestStartRejectsMultilineJWKS(t *testing.T) {
 	t.Parallel()
 	p, err := Start([]byte("{\n}"))

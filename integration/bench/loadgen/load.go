@@ -1,8 +1,10 @@
-// Package loadgen measures the throughput and latency of an HTTP/1.1 server with a closed
-// loop: each persistent connection sends its next request once it has a response.
+// Package loadgen measures the throughput and latency of an HTTP/1.1 server under
+// closed-loop load: each persistent connection sends its next request as soon as it
+// receives a response.
 //
-// The generator shares a machine with the server, so its CPU cost must be low and independent
-// of the server under test. It writes pre-encoded requests and parses only the status and body.
+// The generator shares a machine with the server, so its CPU cost must be low and
+// independent of the server under test. It therefore writes pre-encoded requests and parses
+// only the status and body of each response.
 package loadgen
 
 import (
@@ -27,32 +29,34 @@ type Config struct {
 	Connections int
 	// NewCaller is called once per connection.
 	NewCaller func() Caller
-	// A run warms up for Warm, then counts responses for Length.
+	// A run first warms up for Warmup, and then counts responses for Duration.
 	Warm, Length time.Duration
-	// Edge is called at the start and at the end of the measured period.
+	// OnBoundary is called twice: when the measured period starts and when it ends.
 	Edge func()
 }
 
-// A Caller returns its connection's next encoded request. resp is the previous response
-// body, or nil at first, and is valid only during the call.
+// A Caller returns the next encoded request to send on its connection. The resp argument is
+// the body of the previous response, or nil on the first call. It is valid only during the
+// call.
 type Caller func(resp []byte) (request []byte, err error)
 
-// A Result describes the responses that arrived within Config.Length.
+// A Result describes the responses that arrived during the measured period.
 type Result struct {
-	// Responses counts 200 responses, and Rate is their number per second.
+	// Responses is the number of successful (200) responses, and Rate is that number per
+	// second.
 	Responses int
 	Rate      float64
-	// Rejected counts 503 responses, including those during the warm-up.
+	// Rejected is the number of 503 responses, including those received during the warm-up.
 	Rejected int
 	// P50, P99 and P999 are latency percentiles.
 	P50, P99, P999 time.Duration
 }
 
-// drainTimeout bounds the wait for the last responses after Length.
+// drainTimeout bounds the wait for outstanding responses after the measured period ends.
 const drainTimeout = 30 * time.Second
 
-// Run loads a server. A response counts if it arrives within Length, even if its request
-// was sent earlier.
+// Run puts a server under load and returns the measurements. A response is counted if it
+// arrives during the measured period, even if its request was sent during the warm-up.
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	conns := make([]*conn, cfg.Connections)
 	for i := range conns {
@@ -110,7 +114,8 @@ func newResult(conns []*conn, length time.Duration) (Result, error) {
 	}, nil
 }
 
-// percentile returns a quantile of sorted, in thousandths: 990 is the 99th percentile.
+// percentile returns a quantile of the sorted latencies. The quantile is given in
+// thousandths, so 990 selects the 99th percentile.
 func percentile(sorted []time.Duration, permille int) time.Duration {
 	count := (len(sorted)*permille + 999) / 1000 // rounded up
 	return sorted[count-1]
@@ -120,8 +125,8 @@ func percentile(sorted []time.Duration, permille int) time.Duration {
 type conn struct {
 	net.Conn
 	responses reader
-	latencies []time.Duration // of counted responses
-	rejected  int             // 503 responses
+	latencies []time.Duration // one per counted response
+	rejected  int             // number of 503 responses
 	close     func()
 }
 
@@ -152,8 +157,8 @@ func dial(ctx context.Context, addr string, tlsConfig *tls.Config, timeout time.
 	}, nil
 }
 
-// measure records the latency of each response between from and to, and returns at the
-// first response after to.
+// measure sends requests in a loop and records the latency of each response that arrives
+// between start and end. It returns once a response arrives after end.
 func (c *conn) measure(nextRequest Caller, from, to time.Time) error {
 	var resp []byte
 	for {
@@ -176,9 +181,10 @@ func (c *conn) measure(nextRequest Caller, from, to time.Time) error {
 	}
 }
 
-// exchange sends request and returns the response body. It retries a 503 immediately, so
-// latency includes rejected attempts. Any other non-200 status is an error, because the
-// rate of errors says nothing about the server's speed.
+// roundTrip sends request and returns the response body. It retries immediately after a
+// 503, so the measured latency includes rejected attempts. Any other non-200 status is an
+// error, because the rate of error responses is not a meaningful measure of the server's
+// speed.
 func (c *conn) exchange(request []byte) ([]byte, error) {
 	for {
 		if _, err := c.Write(request); err != nil {

@@ -33,14 +33,14 @@ func configFor(t *testing.T, handle http.HandlerFunc) Config {
 	}
 }
 
-// The server rejects every third request with a 503.
+// TestRun checks the results for a server that rejects every third request with a 503.
 func TestRun(t *testing.T) {
 	t.Parallel()
 	var requests, rejected, firstRequests atomic.Int64
 	cfg := configFor(t, func(w http.ResponseWriter, r *http.Request) {
 		if requests.Add(1)%3 == 0 {
 			rejected.Add(1)
-			http.Error(w, "not now", http.StatusServiceUnavailable)
+			http.Error(w, "unavailable", http.StatusServiceUnavailable)
 			return
 		}
 		switch last := r.URL.Query().Get("last"); last {
@@ -62,7 +62,7 @@ func TestRun(t *testing.T) {
 	if r.Responses == 0 || int64(r.Responses) > responded {
 		t.Errorf("counted %d responses, but the server sent %d, including the warm-up", r.Responses, responded)
 	}
-	if r.Rate != float64(r.Responses) { // Length is a second
+	if r.Rate != float64(r.Responses) { // Duration is one second
 		t.Errorf("got rate %g for %d responses in a second", r.Rate, r.Responses)
 	}
 	if int64(r.Rejected) != rejected.Load() {
@@ -72,7 +72,7 @@ func TestRun(t *testing.T) {
 		t.Errorf("got percentiles %s, %s, %s; want them positive and increasing", r.P50, r.P99, r.P999)
 	}
 	if edges != 2 {
-		t.Errorf("Edge was called %d times, want 2", edges)
+		t.Errorf("OnBoundary was called %d times, want 2", edges)
 	}
 	if firstRequests.Load() != int64(cfg.Connections) {
 		t.Errorf("got %d first requests, want %d", firstRequests.Load(), cfg.Connections)
@@ -81,7 +81,7 @@ func TestRun(t *testing.T) {
 
 func TestRunFails(t *testing.T) {
 	t.Parallel()
-	errCaller := errors.New("wrong response")
+	errCaller := errors.New("unexpected response")
 	failingCaller := func() Caller {
 		return func([]byte) ([]byte, error) { return nil, errCaller }
 	}
@@ -154,15 +154,15 @@ func TestReader(t *testing.T) {
 func TestReaderRejectsMalformedResponses(t *testing.T) {
 	t.Parallel()
 	for name, stream := range map[string]string{
-		"HTTP/1.0":                       "HTTP/1.0 200 OK\r\nContent-Length: 1\r\n\r\na",
-		"neither a length nor chunks":    "HTTP/1.1 200 OK\r\n\r\na",
-		"a negative length":              "HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\na",
-		"a length over the limit":        "HTTP/1.1 200 OK\r\nContent-Length: 99999999\r\n\r\na",
-		"a body shorter than its length": "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\na",
-		"gzip":                           "HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip\r\n\r\na",
-		"a chunk longer than its length": "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nab\r\n0\r\n\r\n",
-		"a status that allows no body":   "HTTP/1.1 204 No Content\r\nContent-Length: 0\r\n\r\n",
-		"another protocol":               "+PONG\r\n",
+		"HTTP/1.0":                   "HTTP/1.0 200 OK\r\nContent-Length: 1\r\n\r\na",
+		"undelimited body":           "HTTP/1.1 200 OK\r\n\r\na",
+		"negative length":            "HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\na",
+		"length over the limit":      "HTTP/1.1 200 OK\r\nContent-Length: 99999999\r\n\r\na",
+		"truncated body":             "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\na",
+		"gzip":                       "HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip\r\n\r\na",
+		"chunk longer than declared": "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nab\r\n0\r\n\r\n",
+		"status without a body":      "HTTP/1.1 204 No Content\r\nContent-Length: 0\r\n\r\n",
+		"not HTTP":                   "+PONG\r\n",
 	} {
 		if status, body, err := readLast(stream); err == nil {
 			t.Errorf("%s: read %d %q, want an error", name, status, body)

@@ -14,8 +14,9 @@ import (
 
 var errMalformed = errors.New("malformed or unsupported HTTP/1.1 response")
 
-// A reader parses the status and body of HTTP responses (RFC 9112) at a fraction of the CPU
-// time of net/http. It supports only what Go's servers send: Content-Length or chunked bodies.
+// A reader parses the status and body of HTTP responses (RFC 9112), using a fraction of the
+// CPU time that net/http would. It supports only what Go servers send: bodies that have a
+// Content-Length or are chunked.
 type reader struct {
 	in   *bufio.Reader
 	body []byte // reused for each response
@@ -27,7 +28,8 @@ type framing struct {
 	length  int // Content-Length, or -1 if there is none
 }
 
-// maxLength exceeds the size of any expected response body.
+// maxLength is the largest Content-Length accepted. It exceeds the size of any expected
+// body.
 const maxLength = 16 << 20
 
 // next reads one response. The body is valid until the next call.
@@ -41,12 +43,12 @@ func (r *reader) next() (status int, body []byte, err error) {
 		return 0, nil, err
 	}
 	if err := r.readBody(f); err != nil {
-		return 0, nil, fmt.Errorf("reading a body: %w", err)
+		return 0, nil, fmt.Errorf("reading the response body: %w", err)
 	}
 	return status, r.body, nil
 }
 
-// readStatus reads the status line. It rejects statuses that have no body.
+// readStatus reads the status line. It rejects status codes that do not allow a body.
 func (r *reader) readStatus() (int, error) {
 	line, err := r.readLine()
 	if err != nil {
@@ -57,12 +59,12 @@ func (r *reader) readStatus() (int, error) {
 		status, _ = strconv.Atoi(string(rest[:3])) // 0 if invalid
 	}
 	if status < 200 || status == http.StatusNoContent || status == http.StatusNotModified {
-		return 0, fmt.Errorf("%w: it begins with %q", errMalformed, line)
+		return 0, fmt.Errorf("%w: status line %q", errMalformed, line)
 	}
 	return status, nil
 }
 
-// readHeader reads the header fields, and the empty line after them.
+// readHeader reads the header fields and the empty line that follows them.
 func (r *reader) readHeader() (framing, error) {
 	f := framing{length: -1}
 	for {
@@ -79,7 +81,7 @@ func (r *reader) readHeader() (framing, error) {
 		case bytes.EqualFold(name, []byte("Content-Length")):
 			f.length, err = strconv.Atoi(string(value))
 			if err != nil || f.length < 0 || f.length > maxLength {
-				return framing{}, fmt.Errorf("%w: a body of %q bytes", errMalformed, value)
+				return framing{}, fmt.Errorf("%w: invalid Content-Length %q", errMalformed, value)
 			}
 		case bytes.EqualFold(name, []byte("Transfer-Encoding")):
 			f.chunked = string(value) == "chunked"
@@ -93,14 +95,15 @@ func (r *reader) readBody(f framing) error {
 		return r.readChunks()
 	}
 	if f.length < 0 {
-		return fmt.Errorf("%w: the body is not delimited", errMalformed)
+		return fmt.Errorf("%w: the body has no Content-Length and is not chunked", errMalformed)
 	}
 	r.body = slices.Grow(r.body[:0], f.length)[:f.length]
 	_, err := io.ReadFull(r.in, r.body)
 	return err
 }
 
-// readChunks reads a chunked body into r.body. Trailer fields after it are an error.
+// readChunks reads a chunked body into r.body. It returns an error if the body is followed
+// by trailer fields.
 func (r *reader) readChunks() error {
 	body := bytes.NewBuffer(r.body[:0])
 	if _, err := body.ReadFrom(httputil.NewChunkedReader(r.in)); err != nil {
@@ -112,7 +115,7 @@ func (r *reader) readChunks() error {
 		return err
 	}
 	if len(line) > 0 {
-		return fmt.Errorf("%w: %q after the last chunk", errMalformed, line)
+		return fmt.Errorf("%w: unexpected %q after the last chunk", errMalformed, line)
 	}
 	return nil
 }

@@ -1,5 +1,6 @@
-// Package spiffe_test obtains tokens with go-spiffe. It lives in the same module as the cloud
-// SDK tests so that Signet does not depend on go-spiffe.
+// Package spiffe_test checks that a go-spiffe client can obtain tokens from Signet. It
+// lives in the same module as the cloud SDK tests so that Signet does not depend on
+// go-spiffe.
 package spiffe_test
 
 import (
@@ -38,8 +39,9 @@ func issueSVID(t *testing.T, ca *pemtest.Certificate, id string) *pemtest.Certif
 	})
 }
 
-// TestX509SVID gives both Signet and the workload an SVID from an intermediate CA, as SPIRE
-// does with an upstream authority.
+// TestX509SVID checks that a workload can authenticate with an X.509-SVID. An intermediate
+// CA issues the SVIDs for both Signet and the workload, as it does when SPIRE has an
+// upstream authority.
 func TestX509SVID(t *testing.T) {
 	t.Parallel()
 	root := pemtest.NewCA(t)
