@@ -22,7 +22,8 @@ type node struct {
 	args       []string
 }
 
-// commonArgs disable persistence and the delay before a new replica's initial sync.
+// commonArgs are passed to every node. They disable persistence and remove the delay before
+// a new replica's initial sync.
 var commonArgs = []string{
 	"--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--maxmemory-policy", "noeviction",
 	"--repl-diskless-sync-delay", "0", "--shutdown-timeout", "0",
@@ -51,7 +52,7 @@ func testClientOptions(addr string) *redis.Options {
 
 func (n *node) addr() string { return "127.0.0.1:" + n.port }
 
-// start starts or restarts the node. extra applies to this start only.
+// start starts or restarts the node. Any extra arguments apply only to this invocation.
 func (n *node) start(t *testing.T, extra ...string) {
 	t.Helper()
 	n.child = integration.StartChild(t, n.name, redisServer(t), slices.Concat(n.args, extra)...)
@@ -63,14 +64,15 @@ func (n *node) start(t *testing.T, extra ...string) {
 	})
 }
 
-// acceptsWrites writes to key and reports whether that succeeded, which it does only on a primary.
+// acceptsWrites reports whether a write to key succeeds. Only a primary accepts writes.
 func (n *node) acceptsWrites(t *testing.T, key string) bool {
 	t.Helper()
 	return n.client.Set(t.Context(), key, "written", 0).Err() == nil
 }
 
-// confirmWrite writes to key and waits for the given number of replicas to confirm it.
-// Replication is ordered, so they also have every write acknowledged before the returned time.
+// confirmWrite writes to key, waits for the given number of replicas to confirm the write,
+// and returns the time just before it was sent. Because replication is ordered, those
+// replicas also have every write that was acknowledged before that time.
 func (n *node) confirmWrite(t *testing.T, key string, replicas int) (before time.Time) {
 	t.Helper()
 	integration.Eventually(t, 30*time.Second, n.name+"'s replicas confirm a write", func() bool {
@@ -86,7 +88,7 @@ func (n *node) confirmWrite(t *testing.T, key string, replicas int) (before time
 	return before
 }
 
-// info returns the fields of an INFO section, or none if the node is unreachable.
+// info returns the fields of an INFO section. The map is empty if the node is unreachable.
 func (n *node) info(t *testing.T, section string) map[string]string {
 	t.Helper()
 	fields := map[string]string{}
@@ -110,7 +112,7 @@ func (n *node) replicates(t *testing.T, primary *node) bool {
 	return following && replication["master_link_status"] == "up" && replication["master_sync_in_progress"] == "0"
 }
 
-// errorCount returns how many errors of a kind, such as ASK, the node has returned.
+// errorCount returns how many errors of the given kind, such as ASK, the node has returned.
 func (n *node) errorCount(t *testing.T, kind string) int {
 	t.Helper()
 	// The value looks like "count=3" and is absent until the first error.

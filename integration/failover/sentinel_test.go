@@ -16,7 +16,7 @@ import (
 
 const masterName = "sessions" // the Sentinels' name for the primary
 
-// A replicationGroup is a Redis primary, two replicas and three Sentinels.
+// A replicationGroup consists of a Redis primary, two replicas and three Sentinels.
 type replicationGroup struct {
 	nodes     []*node
 	primary   *node // one of nodes
@@ -40,8 +40,8 @@ func newReplicationGroup(t *testing.T) *replicationGroup {
 	return g
 }
 
-// startSentinel starts the ith Sentinel. Its 1.5-second timeout is long enough that a primary
-// slowed by a busy machine is not marked as down.
+// startSentinel starts Sentinel number i. The 1.5-second timeout is long enough that the
+// Sentinel does not mark the primary as down just because the machine is busy.
 func (g *replicationGroup) startSentinel(t *testing.T, i int) {
 	t.Helper()
 	dir, port := t.TempDir(), redistest.FreePort(t)
@@ -102,16 +102,18 @@ func (g *replicationGroup) seenHealthyBy(t *testing.T, s *redis.SentinelClient) 
 	return s.CkQuorum(t.Context(), masterName).Err() == nil
 }
 
-// failOnUnplannedFailover stops the test if a replica was promoted without the primary being
-// killed. That may lose acknowledged writes, which would be blamed on Signet.
+// failOnUnplannedFailover stops the test if a replica was promoted even though the test did
+// not kill the primary. Such a failover can lose acknowledged writes, and the test would
+// blame Signet for the loss.
 func (g *replicationGroup) failOnUnplannedFailover(t *testing.T) {
 	t.Helper()
 	addr, err := g.sentinels[0].GetMasterAddrByName(t.Context(), masterName).Result()
 	if err != nil || len(addr) != 2 {
 		return
 	}
-	// After a planned kill, a Sentinel may still report the old primary for a while, so also
-	// require that g.primary was demoted.
+	// After a planned kill, a Sentinel may keep reporting the old primary for a while. A
+	// different port therefore indicates a failover only if g.primary has also been
+	// demoted.
 	port := addr[1]
 	demoted := g.primary.info(t, "replication")["role"] == "slave"
 	if port != g.primary.port && demoted {
@@ -119,8 +121,9 @@ func (g *replicationGroup) failOnUnplannedFailover(t *testing.T) {
 	}
 }
 
-// killPrimary kills the primary and waits until a replica accepts writes. See load.killNode for
-// the meaning of lagging.
+// killPrimary kills the primary and waits until a replica accepts writes. If lagging is
+// set, the replicas are disconnected first, so that the last writes are lost (see
+// load.killNode).
 func (g *replicationGroup) killPrimary(t *testing.T, l *load, lagging bool) *outage {
 	t.Helper()
 	g.waitReady(t)

@@ -16,12 +16,12 @@ func (l *load) finish(t *testing.T) {
 	l.current.Store(nil) // the checks below are not part of an outage
 	sessions, lost := l.checkSessions()
 	rolledForward := l.rolledForward(t)
-	t.Logf("%d refreshes, %d concurrent pairs; %d sessions, %d created under load; %d failovers; %d sessions lost within a window, "+
+	t.Logf("%d refreshes, %d concurrent pairs; %d sessions, %d created under load; %d failovers; %d sessions lost within a loss window, "+
 		"%d rolled forward; %d 503s, %d transport errors; slowest recovery %v after Redis",
 		l.refreshes.Load(), l.concurrentPairs.Load(), sessions, l.created.Load(), len(l.outages), lost,
 		rolledForward, l.unavailable.Load(), l.transportErrors.Load(), l.slowestRecovery.Round(time.Millisecond))
-	// Lagging outages lose writes on purpose (see writeUnreplicated). If fewer losses were
-	// observed than staged, Signet's handling of them was not exercised.
+	// Some outages lose writes on purpose (see writeUnreplicated). If the test observed
+	// fewer losses than it caused, it did not exercise the way Signet handles them.
 	if rolledForward < l.lostRefreshes || lost < l.lostSessions {
 		t.Errorf("too few losses observed: want at least %d sessions rolled forward and %d lost", l.lostRefreshes, l.lostSessions)
 	}
@@ -38,8 +38,9 @@ func (l *load) finish(t *testing.T) {
 	}
 }
 
-// checkSessions checks every session and returns the total and the number lost within a loss
-// window.
+// checkSessions checks every session. It returns the total number of sessions and the
+// number that were lost within a loss window, the period in which an outage can lose
+// writes.
 func (l *load) checkSessions() (total, lost int) {
 	var lostInWindow atomic.Int64
 	var wg sync.WaitGroup
@@ -47,7 +48,7 @@ func (l *load) checkSessions() (total, lost int) {
 		total += len(c.sessions)
 		wg.Go(func() {
 			for _, s := range c.sessions {
-				sessionLost := s.lost // the load may have noticed the loss already
+				sessionLost := s.lost // a caller may already have noticed the loss
 				if !sessionLost {
 					sessionLost = l.checkTokens(s)
 				}
@@ -61,8 +62,9 @@ func (l *load) checkSessions() (total, lost int) {
 	return total, int(lostInWindow.Load())
 }
 
-// checkTokens reports whether s is lost, meaning that its newest token is rejected. Otherwise it
-// checks that the successor works and that all earlier tokens are then rejected.
+// checkTokens reports whether s is lost, meaning that its newest refresh token is rejected.
+// If the token is accepted, checkTokens also checks that its successor works and that all
+// earlier tokens are then rejected.
 func (l *load) checkTokens(s *session) (sessionLost bool) {
 	next := l.presentWithRetry(s, s.newest())
 	if next.invalid {
@@ -75,8 +77,9 @@ func (l *load) checkTokens(s *session) (sessionLost bool) {
 	if afterNext := l.presentWithRetry(s, next.successor); afterNext.invalid {
 		l.fail("successor of the newest token was rejected (generation %d)", len(s.tokens)+1)
 	}
-	// After two more refreshes, all of s.tokens are stale, and the first one presented revokes the
-	// session. Shuffle so that, across sessions, tokens of every age come first.
+	// The session has now been refreshed twice more, so every token in s.tokens is stale,
+	// and the first one presented revokes the session. Shuffle the tokens so that, over
+	// many sessions, tokens of every age are presented first.
 	old := slices.Clone(s.tokens)
 	rand.Shuffle(len(old), func(i, j int) { old[i], old[j] = old[j], old[i] })
 	for _, token := range old {
@@ -87,13 +90,13 @@ func (l *load) checkTokens(s *session) (sessionLost bool) {
 	return false
 }
 
-// checkLoss reports whether a lost session was created within a loss window, and records a
-// failure if not.
+// checkLoss reports whether the lost session s was created within a loss window. If it was
+// not, checkLoss records a failure.
 func (l *load) checkLoss(s *session) bool {
 	if slices.ContainsFunc(l.outages, func(o *outage) bool { return o.mayHaveLost(s) }) {
 		return true
 	}
-	l.fail("lost a session created between %v and %v, after %d refreshes", s.requested.Format(time.StampMicro), s.created.Format(time.StampMicro), len(s.tokens)-1)
+	l.fail("session created between %v and %v, outside any loss window, was lost after %d refreshes", s.requested.Format(time.StampMicro), s.created.Format(time.StampMicro), len(s.tokens)-1)
 	return false
 }
 

@@ -23,19 +23,20 @@ var (
 	//
 	//	  -o, --output string   table, json or csv (default "table")
 	//
-	// It captures the shorthand, name, value type and default. Only the name is required.
+	// It captures the shorthand, name, value type and default. All but the name are optional.
 	flagLine = regexp.MustCompile(`(?m)^ +(?:(-\w), )?--([\w-]+)( \w+)?  .*?(?:\(default (".*"|\d\S*)\))?$`)
 	// commandLine matches a subcommand and captures its name.
 	commandLine = regexp.MustCompile(`(?m)^  ([a-z]+)  `)
 )
 
-// compareFlags compares the name, shorthand and default of every flag, as shown by --help.
-// Help omits deprecated flags, which scripts may still use, so any golden flag that is
-// missing from it is tried directly.
+// compareFlags compares the name, shorthand and default of every flag shown by --help with
+// the golden file. Deprecated flags are hidden from the help, but scripts may still use
+// them. If the help omits a flag in the golden file, the test therefore passes that flag to
+// the command to see whether it is still accepted.
 func (s *shell) compareFlags(t *testing.T) {
 	f := facts{}
 	s.addFlags(t, f, "")
-	if !*update { // -update regenerates the file from the help alone
+	if !*update { // with -update, only the help output is used
 		for flag, values := range readGolden(t, "flags.txt") {
 			if len(f[flag]) == 0 && s.acceptsFlag(t, flag, values) {
 				f.add(flag, values...)
@@ -45,8 +46,8 @@ func (s *shell) compareFlags(t *testing.T) {
 	f.compare(t, "flags.txt")
 }
 
-// addFlags adds the flags of command and its subcommands to f. command is empty for the root
-// and otherwise ends in a space.
+// addFlags adds the flags of a command and its subcommands to f. The command argument is
+// empty for the root command and otherwise ends in a space.
 func (s *shell) addFlags(t *testing.T, f facts, command string) {
 	t.Helper()
 	_, help := s.run(t, command+"--help")
@@ -68,7 +69,7 @@ func (s *shell) addFlags(t *testing.T, f facts, command string) {
 			f.add(flag, "default "+defaultValue)
 		}
 	}
-	// The commands are in one or more sections between the examples and the flags.
+	// Subcommands are listed in one or more sections between the examples and the flags.
 	_, subcommands, _ := strings.Cut(help, "\nExamples:\n")
 	subcommands, _, _ = strings.Cut(subcommands, "\nFlags:\n")
 	for _, match := range commandLine.FindAllStringSubmatch(subcommands, -1) {
@@ -78,8 +79,8 @@ func (s *shell) addFlags(t *testing.T, f facts, command string) {
 	}
 }
 
-// acceptsFlag reports whether flag, in the form "COMMAND --NAME", is accepted. values are
-// its facts in the golden file.
+// acceptsFlag reports whether the binary accepts flag, which has the form "COMMAND --NAME".
+// The values argument holds the flag's entry in the golden file.
 func (s *shell) acceptsFlag(t *testing.T, flag string, values []string) bool {
 	t.Helper()
 	lines := []string{flag + "=x", flag + "=1", flag + "=1s"} // string, number, duration
@@ -92,7 +93,7 @@ func (s *shell) acceptsFlag(t *testing.T, flag string, values []string) bool {
 	})
 }
 
-// compareExitCodes runs the golden file's command lines and compares their exit codes.
+// compareExitCodes runs each command line in the golden file and checks its exit code.
 // Usage errors are tested in cmd/signet.
 func (s *shell) compareExitCodes(t *testing.T) {
 	f := facts{}
@@ -111,9 +112,9 @@ func (s *shell) compareExitCodes(t *testing.T) {
 	f.compare(t, "exit_codes.txt")
 }
 
-// compareOutput compares the JSON and CSV output of commands. Those that read misuse.log or
-// unfit.yaml report findings and exit with code 3. refreshedToken is an access token issued
-// by a refresh.
+// compareOutput compares the JSON and CSV output of commands with the golden files. The
+// commands that read misuse.log or unfit.yaml report findings and exit with code 3.
+// refreshedToken is an access token that was issued by refreshing a session.
 func (s *shell) compareOutput(t *testing.T, refreshedToken string) {
 	for name, line := range map[string]string{
 		"audit_reconcile":  "audit reconcile --vault-log misuse.log --records records.jsonl -o json",
@@ -139,8 +140,9 @@ func (s *shell) compareOutput(t *testing.T, refreshedToken string) {
 	}
 }
 
-// compareServices compares the exit codes of `signet serve` and `signet keeper` after
-// SIGTERM, and the defaults that are only observable on a running replica.
+// compareServices checks the exit codes of `signet serve` and `signet keeper` after SIGTERM
+// against the golden file. It also checks the defaults that can only be observed on a
+// running replica.
 func (s *shell) compareServices(t *testing.T) {
 	waitReady := func() {
 		integration.Eventually(t, 30*time.Second, "the service is ready", func() bool { return s.service.Probe("/readyz") == http.StatusOK })
@@ -154,8 +156,8 @@ func (s *shell) compareServices(t *testing.T) {
 			t.Errorf("Cache-Control: %s: %v", cacheControl, err)
 		}
 	})
-	// max-age is jittered down by up to 10% so that verifiers do not refresh the JWKS in
-	// lockstep. Rounding to minutes recovers the default.
+	// Jitter reduces max-age by up to 10% so that verifiers do not refresh the JWKS in
+	// lockstep. Rounding to the nearest minute recovers the default.
 	defaultMaxAge := (time.Duration(maxAge) * time.Second).Round(time.Minute)
 	facts{
 		"keeper ends after SIGTERM":   {strconv.Itoa(keeperCode)},

@@ -13,8 +13,9 @@ import (
 	"signet/testutil/filetest"
 )
 
-// triggerEvents exercises everything that shows up in issuance records, Redis or metrics,
-// except slow events. It returns an access token issued by refreshing a still active session.
+// triggerEvents triggers every event that shows up in issuance records, Redis or metrics,
+// except for those that take a long time to occur. It returns an access token that was
+// issued by refreshing a session. That session is still active.
 func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken string) {
 	t.Helper()
 	s, demo := stack.Signet(0), stack.Demo
@@ -22,8 +23,9 @@ func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 		t.Helper()
 		integration.Eventually(t, 30*time.Second, name+" with "+label, func() bool { return s.Metric(t, name, label) >= atLeast })
 	}
-	// TestGolden revoked version 1, so version 2 signs. The Vault check always has one "unknown"
-	// finding, because replicas are not allowed to list Vault's audit devices.
+	// TestGolden has revoked key version 1, so version 2 is the signing version. The Vault
+	// check always has one "unknown" finding, because replicas are not allowed to list
+	// Vault's audit devices.
 	waitMetric("signet_ring_signing_version", "signet-es256", 2)
 	waitMetric("signet_vault_check_findings", "unknown", 1)
 
@@ -44,12 +46,14 @@ func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 		s.Request(t, http.MethodDelete, "/v1/sessions?"+query, demo).Want(t, http.StatusOK)
 	}
 
-	// The access token is signed but undelivered because the session cannot be stored.
+	// With Redis down, the session cannot be stored, so the access token is signed but
+	// never delivered.
 	stack.RedisLink.Cut()
 	s.PostJSON(t, "/v1/tokens", demo, map[string]any{"subject": "user:bob", "refresh": true}).Want(t, http.StatusServiceUnavailable)
 	stack.RedisLink.Restore()
 
-	// With Vault down, signing fails, as does reading the ring and the refresh token MAC key.
+	// With Vault down, the replica cannot sign, read the key ring or read the refresh token
+	// MAC key.
 	stack.VaultLink.Cut()
 	s.Post(t, "/oauth2/token", demo, clientCredentials).Want(t, http.StatusServiceUnavailable)
 	waitMetric("signet_ring_read_failures_total", "", 1)
@@ -87,8 +91,9 @@ func triggerRefreshEvents(t *testing.T, stack *integration.Stack) (access string
 	_, demoToken := s.StartSession(t, demo, "user:bob")
 	s.Refresh(t, stack.Other, demoToken).Want(t, http.StatusBadRequest)
 
-	// Each case overwrites a session record. Two restore an earlier record, as a failover
-	// might; replicas tolerate up to two lost refreshes. The third corrupts the record's MAC.
+	// Each case overwrites a session record. Two of them restore an earlier version of the
+	// record, as a failover might. Replicas tolerate up to two lost refreshes. The third
+	// case corrupts the record's MAC.
 	for event, c := range map[string]struct {
 		lostRefreshes int
 		macXOR        byte // XORed into one byte of the MAC

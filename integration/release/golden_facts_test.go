@@ -15,13 +15,14 @@ import (
 
 var update = flag.Bool("update", false, "regenerate the golden files from the binary under test")
 
-// facts holds a golden file's contents, or the observations to compare with it. A name may
-// have several values, such as those of one JSON member across all lines of a log.
+// facts maps names to values. It holds either the contents of a golden file or the observed
+// behavior to compare with that file. A name can have several values. For example, a JSON
+// member can have a different value on each line of a log.
 type facts map[string][]string
 
 func (f facts) add(name string, values ...string) { f[name] = append(f[name], values...) }
 
-// addJSON adds every member of a JSON document, prefixed with name.
+// addJSON adds every member of the JSON document in text, using name as a prefix.
 func (f facts) addJSON(t *testing.T, name, text string) {
 	t.Helper()
 	var document any
@@ -31,9 +32,9 @@ func (f facts) addJSON(t *testing.T, name, text string) {
 	f.addValue(name, document)
 }
 
-// addValue recursively adds a decoded JSON value. Array elements take the array's name, and
-// strings that contain a JSON object are decoded. Nulls and prose inside arrays are skipped
-// because they do not appear in every run.
+// addValue recursively adds a decoded JSON value. Array elements are added under the name
+// of the array, and strings that contain a JSON object are decoded. It skips nulls, as well
+// as array elements that are human-readable text, because they do not appear in every run.
 func (f facts) addValue(name string, v any) {
 	switch v := v.(type) {
 	case map[string]any:
@@ -110,8 +111,8 @@ func (f facts) writeGolden(t *testing.T, file string) {
 	}
 }
 
-// compare asserts that f is a superset of the golden file. With -update, it first
-// regenerates the file.
+// compare asserts that f is a superset of the facts in the golden file. With -update, it
+// first regenerates the file.
 func (f facts) compare(t *testing.T, file string) {
 	t.Helper()
 	if *update {

@@ -16,7 +16,7 @@ const prose = "<text>"
 
 var onlyDigits = regexp.MustCompile(`^\d+$`)
 
-// textPlaceholder returns the golden form of a string.
+// textPlaceholder returns s as it is written in a golden file.
 func textPlaceholder(s string) string {
 	normalized := insertPlaceholders(s)
 	switch {
@@ -30,15 +30,15 @@ func textPlaceholder(s string) string {
 
 var leadingDigits = regexp.MustCompile(`^\d+`)
 
-// memberPlaceholder returns the golden form of a JSON member name, which may be a kid or a
-// key version.
+// memberPlaceholder returns a JSON member name as it is written in a golden file. Member
+// names need placeholders because some of them are kids or key versions.
 func memberPlaceholder(name string) string {
 	return leadingDigits.ReplaceAllString(insertPlaceholders(name), "<number>")
 }
 
-// numberPlaceholder returns the golden form of the JSON number at path, such as
-// keys.versions.age_seconds. Versions are kept, times and durations get their own
-// placeholders, and other numbers become <number>.
+// numberPlaceholder returns the JSON number n as it is written in a golden file. The path
+// argument locates the number, as in keys.versions.age_seconds. Version numbers are kept,
+// times and durations have dedicated placeholders, and other numbers become <number>.
 func numberPlaceholder(path string, n float64) string {
 	text := strconv.FormatFloat(n, 'f', -1, 64)
 	normalized := insertPlaceholders(text)
@@ -65,8 +65,8 @@ func insertPlaceholders(text string) string {
 	return text
 }
 
-// replacements apply in order. UUIDs and secrets come first because the base64 pattern
-// also matches them.
+// replacements are applied in order. UUIDs and secrets come first because the base64
+// pattern also matches them.
 var replacements = []struct {
 	pattern     *regexp.Regexp
 	placeholder func(found string) string
@@ -84,7 +84,8 @@ var replacements = []struct {
 }
 
 // randomPlaceholder returns the placeholder for a random value, hash or encoded data. A
-// string without capitals or digits is taken to be a long word and is kept.
+// string without uppercase letters or digits is assumed to be a long word and is returned
+// unchanged.
 func randomPlaceholder(s string) string {
 	switch {
 	case !strings.ContainsAny(s, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"):
@@ -95,12 +96,12 @@ func randomPlaceholder(s string) string {
 	return "<characters>"
 }
 
-// goldenStart precedes every time written during TestGolden.
+// goldenStart is earlier than every timestamp written during TestGolden.
 var goldenStart time.Time
 
-// timePlaceholder returns <time>, <s> or <ms>, depending on the format of s. A future time
-// is an expiry, and lifetimes must not change between releases, so its placeholder includes
-// the lifetime: <time+24h>.
+// timePlaceholder returns <time>, <s> or <ms>, depending on the format of s. A time in the
+// future is an expiration time. Because lifetimes must not change between releases, the
+// placeholder for such a time includes the lifetime, as in <time+24h>.
 func timePlaceholder(s string) string {
 	var format string
 	var at time.Time
@@ -115,15 +116,16 @@ func timePlaceholder(s string) string {
 		format = "s"
 		at = time.Unix(n, 0)
 	}
-	// Truncating discards the time that the test had been running when s was written.
+	// Truncation removes the time that elapsed between goldenStart and the moment s was
+	// written.
 	if lifetime := at.Sub(goldenStart).Truncate(precision); lifetime > 0 {
 		format += "+" + formatDuration(lifetime)
 	}
 	return "<" + format + ">"
 }
 
-// precision is the granularity of lifetimes and ages in golden files. It exceeds the run
-// time of TestGolden so that they do not depend on the machine's speed.
+// precision is the granularity of lifetimes and ages in golden files. It is longer than
+// TestGolden takes to run, so that those values do not depend on the machine's speed.
 const precision = 5 * time.Minute
 
 // formatDuration formats d without trailing zero units: 24h, 1h5m, 30s.

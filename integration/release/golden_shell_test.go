@@ -20,18 +20,18 @@ import (
 	"signet/testutil/filetest"
 )
 
-// A shell runs signet commands in a directory with several configuration files.
+// A shell runs signet commands in a directory that contains several configuration files.
 type shell struct {
 	stack *integration.Stack
 	dir   string
-	// service addresses the replica or keeper started with services.yaml.
+	// service holds the URLs of the replica or keeper that is started with services.yaml.
 	service *integration.Signet
 }
 
-// algorithms lists one algorithm per family, for the rings in many.yaml.
+// algorithms lists one signing algorithm from each family. many.yaml has a ring for each.
 var algorithms = []string{"ES256", "RS256", "PS256", "EdDSA", "HS256"}
 
-// newShell writes these configuration files:
+// newShell returns a shell whose directory contains these configuration files:
 //   - signet.yaml uses the stack's servers and rings.
 //   - away.yaml points to an unreachable Vault and Redis.
 //   - unfit.yaml has an algorithm that does not match the ring's key type.
@@ -62,13 +62,13 @@ rings: [%s]
 	s.write(t, "unfit.yaml", config(vault, redis, "{name: signet-es256, algorithm: EdDSA}"), anyPorts)
 	s.write(t, "bad.yaml", "isuer: https://tokens.example.com\n")
 
-	var many []string // rings
+	var many []string
 	for _, algorithm := range algorithms {
 		many = append(many, fmt.Sprintf("{name: signet-%s, algorithm: %s}", strings.ToLower(algorithm), algorithm))
 	}
 	s.write(t, "many.yaml", config(vault, redis, many...), anyPorts)
 
-	// drain: 0s makes the service exit immediately on SIGTERM.
+	// Setting drain to 0s makes the service exit immediately on SIGTERM.
 	public, ops := integration.FreeAddr(t), integration.FreeAddr(t)
 	s.service = &integration.Signet{URL: "http://" + public, OpsURL: "http://" + ops}
 	s.write(t, "services.yaml", config(vault, redis, es, hs),
@@ -77,7 +77,8 @@ rings: [%s]
 	return s
 }
 
-// read reads a file. Relative paths are resolved against the shell's directory.
+// read returns the contents of a file. Relative paths are resolved against the shell's
+// directory.
 func (s *shell) read(t *testing.T, path string) string {
 	t.Helper()
 	if !filepath.IsAbs(path) {
@@ -94,17 +95,18 @@ func (s *shell) write(t *testing.T, name string, text ...string) {
 }
 
 // copyLogs writes the inputs for the audit commands:
-//   - audit.log is Vault's audit log, and records.jsonl the replica's issuance records.
-//   - misuse.log adds a signature with no issuance record.
-//   - gap.jsonl is missing one record.
+//   - audit.log is a copy of Vault's audit log.
+//   - records.jsonl is a copy of the replica's issuance records.
+//   - misuse.log is audit.log plus a signature that has no issuance record.
+//   - gap.jsonl is records.jsonl with one record removed.
 func (s *shell) copyLogs(t *testing.T) {
 	t.Helper()
 	readLines := func(path string) []string {
 		all := strings.SplitAfter(s.read(t, path), "\n")
 		return all[:len(all)-1] // the last line may be incomplete
 	}
-	// Copy Vault's log first so that every signature in it has a record, even if the
-	// replica signs in between.
+	// Copy Vault's log before the records so that every signature in the log has a record,
+	// even if the replica signs something between the two copies.
 	s.write(t, "audit.log", readLines(s.stack.Vault.AuditLog(t))...)
 	records := readLines(s.stack.Records(0))
 	s.write(t, "records.jsonl", records...)
@@ -114,8 +116,8 @@ func (s *shell) copyLogs(t *testing.T) {
 	s.write(t, "misuse.log", readLines(s.stack.Vault.AuditLog(t))...)
 }
 
-// run runs a signet command with Vault's root token. For long-running commands, it calls
-// whileRunning and then sends SIGTERM.
+// run runs a signet command with Vault's root token. To run a long-running command, pass a
+// whileRunning function. The command receives SIGTERM when that function returns.
 func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int, stdout string) {
 	t.Helper()
 	binary := integration.SignetForCommands(t) // the first call builds the binary, which can take minutes
@@ -132,7 +134,9 @@ func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int
 	}
 	for _, useService := range whileRunning {
 		useService()
-		_ = cmd.Process.Signal(syscall.SIGTERM) // fails only if the process has exited; the exit code shows that
+		// Signal fails only if the process has already exited, which the exit code will
+		// reveal.
+		_ = cmd.Process.Signal(syscall.SIGTERM)
 	}
 	if err := cmd.Wait(); err != nil && !errors.As(err, new(*exec.ExitError)) {
 		t.Fatal(err)
@@ -141,8 +145,9 @@ func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int
 	return cmd.ProcessState.ExitCode(), out.String()
 }
 
-// runWithRetry runs a command up to five times while it unexpectedly exits with code 1,
-// which on a busy machine may just be a Vault or Redis timeout.
+// runWithRetry runs a command and retries it if it unexpectedly exits with code 1, up to
+// five attempts in total. On a busy machine, that code might just mean that Vault or Redis
+// timed out.
 func (s *shell) runWithRetry(t *testing.T, line string, expected ...string) (code, stdout string) {
 	t.Helper()
 	for range 5 {
@@ -155,7 +160,7 @@ func (s *shell) runWithRetry(t *testing.T, line string, expected ...string) (cod
 	return code, stdout
 }
 
-// must runs a command that must succeed.
+// mustRun runs a command and fails the test unless it succeeds.
 func (s *shell) must(t *testing.T, line string) {
 	t.Helper()
 	if code, _ := s.runWithRetry(t, line, "0"); code != "0" {

@@ -20,8 +20,8 @@ import (
 
 var labelName = regexp.MustCompile(`[{,](\w+)="`)
 
-// compareMetrics compares metric names, types and labels. It skips Go runtime metrics, which
-// depend on the Go version.
+// compareMetrics compares metric names, types and labels with the golden file. It skips Go
+// runtime metrics, which depend on the Go version.
 func compareMetrics(t *testing.T, text string) {
 	f := facts{}
 	metric := "" // from the most recent "# TYPE" line
@@ -43,8 +43,9 @@ func compareMetrics(t *testing.T, text string) {
 	f.compare(t, "metrics.txt")
 }
 
-// compareRecords compares the members of each issuance record event. Member order may change
-// between releases, because the hash chain covers each line as it was written.
+// compareRecords compares the JSON members of each type of issuance record with the golden
+// file. It ignores their order, which is free to change between releases because the hash
+// chain covers each line as it was written.
 func compareRecords(t *testing.T, path string) {
 	text := filetest.Read(t, path)
 	f := facts{}
@@ -61,10 +62,11 @@ func compareRecords(t *testing.T, path string) {
 	f.compare(t, "records.txt")
 }
 
-// compareRedis compares the type, expiry and value of every Redis key.
+// compareRedis compares the type, expiry and value of every Redis key with the golden file.
 func compareRedis(t *testing.T, client *redis.Client) {
 	f := facts{}
-	// The keeper's lease key is briefly absent after it expires, so retry until it is seen.
+	// The keeper's lease key is briefly absent after it expires, so retry until the key
+	// exists.
 	integration.Eventually(t, 20*time.Second, "a keeper holds the lease", func() bool {
 		for _, key := range client.Keys(t.Context(), "*").Val() {
 			f.addKey(t, client, key)
@@ -115,10 +117,11 @@ func summarizeSession(value string) string {
 	return fmt.Sprintf("%s<%d-bytes>%s", value[:2], stringsAt-2, value[stringsAt:])
 }
 
-// compareVault compares the policies, AppRoles and keys that `signet vault init` creates.
-// Each path's rule must match the release's exactly, because even an addition such as a
-// required parameter can deny requests that were allowed. The policies in deploy/vault
-// cannot serve as golden files because they change with the code.
+// compareVault compares the policies, AppRoles and keys that `signet vault init` creates
+// with the golden file. The rule for each path must be exactly the same as in the release,
+// because even an addition, such as a required parameter, can deny requests that used to be
+// allowed. The policies in deploy/vault cannot serve as golden files because they change
+// with the code.
 func (s *shell) compareVault(t *testing.T) {
 	s.must(t, "vault init --config many.yaml")
 	read := func(path string) map[string]any { return s.stack.Vault.Must(t, http.MethodGet, path, nil) }

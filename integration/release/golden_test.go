@@ -7,9 +7,9 @@ import (
 	"signet/integration"
 )
 
-// TestGolden checks that everything in the first release's output and stored data, as
-// recorded in testdata, is still present. Additions are allowed. See the package
-// documentation for how to regenerate the files or test another binary.
+// TestGolden checks that the output and stored data of the current binary include
+// everything that testdata records for the first release. Additions are allowed. See the
+// package documentation for how to regenerate the files or test another binary.
 func TestGolden(t *testing.T) {
 	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log and every Redis key
 	// Signet rounds some times down to the minute, so backdate goldenStart by a minute.
@@ -25,16 +25,17 @@ func TestGolden(t *testing.T) {
 		Rings:   []integration.Ring{{Name: "signet-es256", Algorithm: "ES256"}, {Name: "signet-hs256", Algorithm: "HS256"}},
 	})
 
-	// Produce an example of everything in the golden files. Revoking version 1 creates version
-	// 2, which signs immediately, and rotating creates version 3. The ring then has a deleted,
-	// a signing and a published version.
+	// Produce an example of everything in the golden files. Revoking version 1 creates
+	// version 2, which starts signing immediately, and rotating creates version 3. The ring
+	// then has one version in each of three states: deleted, signing and published.
 	shell := newShell(t, stack)
 	shell.must(t, "keys revoke --ring signet-es256 --version 1 --yes")
 	shell.must(t, "keys rotate --ring signet-es256 --yes")
 	refreshedToken := triggerEvents(t, stack)
 	shell.copyLogs(t)
 
-	// Grouping the parallel commands ensures that they finish before metrics and keys are read.
+	// The parallel subtests are grouped so that they finish before the metrics and keys are
+	// read.
 	t.Run("Commands", func(t *testing.T) {
 		for name, compare := range map[string]func(*testing.T){
 			"Flags":         shell.compareFlags,

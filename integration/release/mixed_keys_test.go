@@ -52,7 +52,7 @@ func (i *installation) wantSameKeys(t *testing.T) {
 			t.Logf("release lists %+v\nhead lists %+v", release, head)
 		}
 	}()
-	integration.Eventually(t, maxWait, "both list the same keys", func() bool {
+	integration.Eventually(t, maxWait, "both binaries list the same keys", func() bool {
 		release, head = i.listKeys(t, i.release.binary), i.listKeys(t, i.head.binary)
 		return reflect.DeepEqual(release, head)
 	})
@@ -65,12 +65,12 @@ func (i *installation) sameJWKS(t *testing.T) bool {
 	return string(i.release.Get(t, path).Body) == string(i.head.Get(t, path).Body)
 }
 
-// checkRotation rotates a key with first's binary and waits for both replicas to publish
-// the new version.
+// checkRotation rotates a key with the first replica's binary and waits for both replicas
+// to publish the new version.
 func (i *installation) checkRotation(t *testing.T, first, second replica) {
 	before := len(second.KIDs(t))
 	i.run(t, first.binary, "keys", "rotate", "--ring", first.ring, "--yes")
-	integration.Eventually(t, maxWait, "both publish the new version", func() bool {
+	integration.Eventually(t, maxWait, "both replicas publish the new version", func() bool {
 		return len(second.KIDs(t)) == before+1 && i.sameJWKS(t)
 	})
 	i.wantSameKeys(t)
@@ -90,8 +90,9 @@ func (i *installation) checkRotatedKeysSign(t *testing.T) {
 	i.wantSameKeys(t)
 }
 
-// checkRevokedKey revokes a token's signing key with first's binary. The second replica
-// must drop the key, reject the token and accept tokens signed by the next key.
+// checkRevokedKey uses the first replica's binary to revoke the key that signed a token.
+// The second replica must remove that key from its JWKS, reject the token, and accept
+// tokens signed by the next key.
 func (i *installation) checkRevokedKey(t *testing.T, first, second replica) {
 	token := i.issue(t, first, first.ring)
 	i.run(t, first.binary, "keys", "revoke", "--kid", kidOf(t, token), "--yes")
@@ -104,12 +105,12 @@ func (i *installation) checkRevokedKey(t *testing.T, first, second replica) {
 	i.wantSameKeys(t)
 }
 
-// deactivateHS256Version rotates the HS256 ring, raises min_encryption_version past the
-// previous version, and returns a token signed by that version.
+// deactivateHS256Version rotates the HS256 ring and deactivates the previous version by
+// raising min_encryption_version. It returns a token signed by the deactivated version.
 //
-// An HS256 kid is the hash of an HMAC, which Vault does not compute with a deactivated
-// version. A process that starts later can therefore only get the kid from the HMAC (the
-// "proof") that another process recorded in Redis.
+// An HS256 kid is the hash of an HMAC, and Vault refuses to compute an HMAC with a
+// deactivated version. A process that starts after the deactivation must therefore derive
+// the kid from the HMAC that another process stored in Redis, in the "proof" field.
 func (i *installation) deactivateHS256Version(t *testing.T) (token string) {
 	t.Helper()
 	token = i.issue(t, i.release, hs256Ring)

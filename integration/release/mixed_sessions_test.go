@@ -22,12 +22,14 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestMixedVersionSessions checks that a rolling upgrade does not affect sessions. One
-// session is refreshed only at an old replica, and another at a randomly chosen old or new
-// replica. Both sessions must get the same responses for as long as the first is active.
+// TestMixedVersionSessions checks that a rolling upgrade does not affect sessions. A
+// reference session is always refreshed at an old replica, while a second session switches
+// at random between an old and a new replica. Both sessions must get the same responses for
+// as long as the reference session is active.
 //
-// Releases before 0.4.0 do not support late retries, so in the "late retry" case their
-// replicas use the short grace period instead.
+// Releases before 0.4.0 do not support late retries, which are retries that arrive long
+// after a response was lost. In the "late retry" case, replicas of those releases use the
+// 30-second grace period instead.
 func TestMixedVersionSessions(t *testing.T) {
 	t.Parallel()
 	const idle = 24 * time.Hour
@@ -48,7 +50,7 @@ func TestMixedVersionSessions(t *testing.T) {
 			t.Run(commit+", "+name, func(t *testing.T) {
 				t.Parallel()
 				r := newMixedReplicas(t, oldScript, policy.old, policy.head)
-				const seeds = 50 // random sequences of refreshes
+				const seeds = 50 // each seed yields a random sequence of refreshes
 				for seed := range uint64(seeds) {
 					if steps, err := r.compareSessions(t.Context(), seed); err != nil {
 						t.Fatalf("seed %d: %v\n%s", seed, err, strings.Join(steps, "\n"))
@@ -62,16 +64,16 @@ func TestMixedVersionSessions(t *testing.T) {
 	}
 }
 
-// supportsLateRetry reports whether a protocol.lua is from 0.4.0 or later.
+// supportsLateRetry reports whether script is the protocol.lua of release 0.4.0 or later.
 func supportsLateRetry(script string) bool { return strings.Contains(script, "lostafter") }
 
-// mixedReplicas holds the session stores of an old and a new replica. They share a Redis
-// with a fake clock.
+// mixedReplicas holds the session stores of an old and a new replica. The stores share a
+// Redis server with a fake clock.
 type mixedReplicas struct {
 	redis     *miniredis.Miniredis
 	now       time.Time
 	old, head *refresh.Store
-	hook      *oldScriptHook // installed in old
+	hook      *oldScriptHook // installed in the old store's Redis client
 }
 
 // newMixedReplicas opens both stores. oldScript is the old release's protocol.lua.
@@ -105,9 +107,10 @@ type session struct {
 	newest uint32            // highest generation so far
 }
 
-// compareSessions refreshes two sessions 30 times with the same pauses and token
-// generations, the first always at the old replica and the second at either. It fails if
-// their responses differ. steps describes the refreshes performed.
+// compareSessions refreshes two sessions 30 times each, with the same pauses and token
+// generations. The reference session always uses the old replica, and the mixed session
+// uses a random one. It returns a description of each refresh, and an error if the sessions
+// get different responses.
 func (r *mixedReplicas) compareSessions(ctx context.Context, seed uint64) (steps []string, err error) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	var reference, mixed session
@@ -164,8 +167,9 @@ func chooseGeneration(rng *rand.Rand, newest uint32) uint32 {
 	return newest - min(back, newest-1) // the first generation is 1
 }
 
-// refresh presents the token of a generation and returns its successor's generation. The
-// client sends a DPoP proof, but the session is unbound because an old release created it.
+// refresh presents the token of the given generation and returns the generation of its
+// successor. The client sends a DPoP proof, but the session is not bound to the proof's
+// key, because an old release created the session.
 func (s *session) refresh(ctx context.Context, store *refresh.Store, presented uint32) (successor uint32, err error) {
 	attempt, err := store.Check(ctx, s.tokens[presented], "login", "a key")
 	if err != nil {
@@ -180,24 +184,25 @@ func (s *session) refresh(ctx context.Context, store *refresh.Store, presented u
 	return refreshed.Generation, nil
 }
 
-// oldScriptHook makes a store behave like an old release's by substituting that release's
-// protocol.lua in calls to Redis. A call carries either the script's source or its hash, so
-// scripts maps both.
+// oldScriptHook makes a store behave as it did in an old release, by substituting that
+// release's protocol.lua in calls to Redis. A call carries either the source or the hash of
+// the script, so the scripts map has an entry for each.
 type oldScriptHook struct {
 	scripts   map[string]string
 	lateRetry bool         // whether the old script supports late retries
-	swaps     atomic.Int64 // calls rewritten
+	swaps     atomic.Int64 // number of calls rewritten
 }
 
 func newOldScriptHook(t *testing.T, old string) *oldScriptHook {
 	t.Helper()
 	h := &oldScriptHook{lateRetry: supportsLateRetry(old)}
 	if !h.lateRetry {
-		// Strip the fourth argument, lostafter, which scripts before 0.4.0 do not take.
+		// Strip the fourth argument, lostafter, which scripts older than 0.4.0 do not
+		// accept.
 		withoutFourth := "local sent = ARGV\nlocal ARGV = {}\nfor i, value in ipairs(sent) do if i ~= 4 then ARGV[#ARGV + 1] = value end end\n"
 		old = withoutFourth + old
 	}
-	old = redisstate.SetEvenIfFull + old // called by the scripts of 0.7.0 and later
+	old = redisstate.SetEvenIfFull + old // defines a function that scripts call as of 0.7.0
 	// This must match the script that the store sends, including its prefix.
 	head := redisstate.SetEvenIfFull + string(filetest.Read(t, "../../refresh/protocol.lua"))
 	h.scripts = map[string]string{head: old, redis.NewScript(head).Hash(): redis.NewScript(old).Hash()}
@@ -226,8 +231,8 @@ func (h *oldScriptHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redi
 //
 //	EVALSHA hash 1 key mode generation grace lostafter rollback end body attempt ...
 //
-// For releases before 0.4.0 it also randomizes the attempt ID, as those releases did. The
-// current ID contains a generation.
+// For releases before 0.4.0, it also replaces the attempt ID with a random one. Those
+// releases used random IDs, whereas the current code includes a generation in the ID.
 func (h *oldScriptHook) replaceScript(cmd redis.Cmder) {
 	const script, mode, attempt = 1, 4, 11 // argument indexes
 	args := cmd.Args()

@@ -19,28 +19,28 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestLongMixedVersions runs a released replica and a current one against the same Vault,
-// Redis and files, as during a rolling upgrade or rollback. Each must be able to continue
-// what the other started.
+// TestLongMixedVersions runs one replica of the first release and one of the current code
+// against the same Vault, Redis and files, as happens during a rolling upgrade or rollback.
+// Each replica must be able to use the keys, tokens and sessions that the other created.
 func TestLongMixedVersions(t *testing.T) {
 	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
 	i := install(t)
 	t.Run("vault init and vault check accept the release's setup", i.checkVault)
-	i.bothWays(t, "rotation is published by both", i.checkRotation)
+	i.bothWays(t, "both replicas publish a rotated key", i.checkRotation)
 	i.bothWays(t, "tokens are active at the other replica", i.checkTokens)
-	i.bothWays(t, "sessions refresh at either replica", i.checkSession)
+	i.bothWays(t, "sessions can be refreshed at either replica", i.checkSession)
 	t.Run("concurrent refreshes from four tabs", i.checkTabs)
-	i.bothWays(t, "replay revokes the session at both", i.checkReplay)
+	i.bothWays(t, "replay revokes the session at both replicas", i.checkReplay)
 	i.bothWays(t, "revocations apply at the other replica", i.checkRevocations)
-	t.Run("both list the same sessions", i.checkSessionList)
-	t.Run("both sign with the rotated keys", i.checkRotatedKeysSign)
+	t.Run("both replicas list the same sessions", i.checkSessionList)
+	t.Run("both replicas sign with the rotated keys", i.checkRotatedKeysSign)
 	i.bothWays(t, "revoked key is dropped by the other replica", i.checkRevokedKey)
 	t.Run("tokens and sessions survive upgrade and rollback", i.checkUpgradeAndRollback)
-	t.Run("both reconcile the mixed records", i.checkRecords)
+	t.Run("both binaries reconcile the mixed records", i.checkRecords)
 	t.Run("the release's users.acl allows every command used", i.checkRedisACL)
 }
 
-// bothWays runs check twice, with the replicas' roles swapped.
+// runBothWays runs check twice, swapping the roles of the replicas the second time.
 func (i *installation) bothWays(t *testing.T, name string, check func(t *testing.T, first, second replica)) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
@@ -54,8 +54,9 @@ func (i *installation) bothWays(t *testing.T, name string, check func(t *testing
 func (i *installation) checkVault(t *testing.T) {
 	plan := i.run(t, i.head.binary, "vault", "init", "--dry-run")
 	for _, change := range regexp.MustCompile("(?m)^would .*").FindAllString(plan, -1) {
-		// Two changes are expected: the auditor may hash with non-default audit devices, and
-		// there is a new policy for operators who revoke keys.
+		// Two changes are expected. The auditor policy now allows hashing with audit
+		// devices other than the default one, and there is a new policy for operators who
+		// revoke keys.
 		if !strings.Contains(change, " signet-auditor ") && !strings.HasSuffix(change, " signet-key-operator") {
 			t.Errorf("unexpected change: vault init %s", change)
 		}
@@ -105,8 +106,9 @@ func verify(t *testing.T, r replica, token string) (c claims) {
 	return c
 }
 
-// checkTokens has the first replica issue a token from each ring. The second must report it
-// active and, except for the symmetric hs256Ring, publish its key.
+// checkTokens has the first replica issue a token from each ring. The second replica must
+// report each token as active. It must also publish the signing key, except for hs256Ring,
+// which is symmetric.
 func (i *installation) checkTokens(t *testing.T, first, second replica) {
 	for _, ring := range []string{i.release.ring, i.head.ring, hs256Ring} {
 		token := i.issue(t, first, ring)
@@ -126,8 +128,8 @@ func (i *installation) refresh(t *testing.T, r replica, token string) (access, s
 	return resp.String(t, "access_token"), resp.String(t, "refresh_token")
 }
 
-// checkSession refreshes a session at alternating replicas. A retry after a lost response
-// must get the same refresh token from either.
+// checkSession refreshes a session, alternating between the replicas. A retry after a lost
+// response must get the same refresh token from both replicas.
 func (i *installation) checkSession(t *testing.T, first, second replica) {
 	_, token := first.StartSession(t, i.Demo, "user:alice")
 	for range 3 {
@@ -144,10 +146,11 @@ func (i *installation) checkSession(t *testing.T, first, second replica) {
 }
 
 // checkTabs simulates four browser tabs, two per replica, that present the same refresh
-// token concurrently. All must get the same successor.
+// token concurrently. All tabs must get the same successor.
 //
-// The release counts consecutive tokens that were presented more than once and revokes the
-// session at the third. The current code resets the count, so the session must survive.
+// The first release counts consecutive tokens that were presented more than once, and
+// revokes the session when the count reaches three. The current code resets the count, so
+// the session must survive.
 func (i *installation) checkTabs(t *testing.T) {
 	const tabs = 4
 	_, token := i.head.StartSession(t, i.Demo, "user:tabs")
@@ -178,7 +181,8 @@ func (i *installation) checkTabs(t *testing.T) {
 }
 
 // checkReplay replays a token from two refreshes ago, which must revoke the session at both
-// replicas. Replaying the most recently used token would count as a retry.
+// replicas. It does not replay the most recently used token, because that would be treated
+// as a retry.
 func (i *installation) checkReplay(t *testing.T, first, second replica) {
 	_, oldToken := first.StartSession(t, i.Demo, "user:alice")
 	_, usedToken := i.refresh(t, second, oldToken)
@@ -209,9 +213,10 @@ func (i *installation) checkRevocations(t *testing.T, first, second replica) {
 	first.Post(t, "/oauth2/revoke", client, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
 	i.wantRevoked(t, second, client, access, refresh)
 
-	// Logout by subject or client also revokes sessionless tokens, including those issued in
-	// the next second or two (docs/api.md). Each logout therefore uses its own subject, and
-	// the client-wide logout comes last. Uppercase words are placeholders.
+	// Logging out a subject or a client also revokes its sessionless tokens, including any
+	// that are issued in the following second or two (see docs/api.md). Each logout
+	// therefore uses a different subject, and the client-wide logout comes last. The
+	// uppercase words are placeholders.
 	for n, suffix := range []string{"/SID", "?subject=SUBJECT&client=CLIENT", "?subject=SUBJECT", "?client=CLIENT"} {
 		subject := fmt.Sprintf("user:%s-%d", client.ID, n)
 		access, refresh := first.StartSession(t, client, subject)
@@ -228,8 +233,8 @@ func (i *installation) checkRevocations(t *testing.T, first, second replica) {
 	}
 }
 
-// checkSessionList creates a session at each replica and checks that both list the two
-// identically.
+// checkSessionList creates a session at each replica and checks that both replicas return
+// the same list of sessions.
 func (i *installation) checkSessionList(t *testing.T) {
 	i.release.StartSession(t, i.Demo, "user:carol")
 	i.head.StartSession(t, i.Demo, "user:carol")
@@ -296,8 +301,8 @@ func (i *installation) checkUpgradeAndRollback(t *testing.T) {
 	}
 }
 
-// checkRecords runs `signet audit reconcile` with each binary. Both binaries have written
-// to the first records file.
+// checkRecords runs `signet audit reconcile` with each binary. By this point, both binaries
+// have written to the first replica's records file.
 func (i *installation) checkRecords(t *testing.T) {
 	i.release.Stop(t)
 	text := filetest.Read(t, i.Records(0))
@@ -310,15 +315,16 @@ func (i *installation) checkRecords(t *testing.T) {
 	}
 }
 
-// checkRedisACL checks that the release's users.acl denied no command of either binary.
+// checkRedisACL checks that the release's users.acl did not deny any command that either
+// binary sent.
 func (i *installation) checkRedisACL(t *testing.T) {
 	denied, err := i.redis.ACLLog(t.Context(), 100).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, entry := range denied {
-		// Replicas try CONFIG GET at startup. It is denied on purpose because it would reveal
-		// masterauth.
+		// Replicas try to run CONFIG GET at startup. The ACL denies it on purpose because
+		// it would reveal the masterauth password.
 		if entry.Object != "config|get" {
 			t.Errorf("the release's users.acl denies %s %s to %s", entry.Reason, entry.Object, entry.Username)
 		}

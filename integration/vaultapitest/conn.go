@@ -12,7 +12,7 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// conn is a Conn under test.
+// conn wraps the [vaultapi.Conn] under test.
 type conn struct {
 	*vaultapi.Conn
 	suite *suite
@@ -33,14 +33,15 @@ func (s *suite) connect(t *testing.T, creds vaultapi.Credentials) *conn {
 	return &conn{Conn: c, suite: s}
 }
 
-// run starts Run in the background. stop, which also runs on cleanup, cancels it and waits.
+// run calls Conn.Run in the background. The returned function cancels Run and waits for it
+// to return. It is also called automatically when the test ends.
 func (c *conn) run(t *testing.T) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = c.Run(ctx) // always ctx.Err()
+		_ = c.Run(ctx) // always returns ctx.Err()
 	}()
 	stop = func() {
 		cancel()
@@ -50,7 +51,7 @@ func (c *conn) run(t *testing.T) (stop func()) {
 	return stop
 }
 
-// read sends a request that the policy allows.
+// read sends a read request that the suite's policy allows.
 func (c *conn) read(ctx context.Context) error {
 	var out struct {
 		Value string `json:"value"`
@@ -88,7 +89,7 @@ func (c *conn) accessor(t *testing.T) string {
 	return self.Accessor
 }
 
-// fixed returns a credential source that always yields s.
+// staticSource returns a credential source that always returns s.
 func fixed(s string) func() (string, error) { return func() (string, error) { return s, nil } }
 
 // mustReadFor sends requests for the duration d and fails on the first error.

@@ -1,9 +1,12 @@
-// Package vaultapitest tests vaultapi.Conn's logins, leases and errors against a real Vault.
+// Package vaultapitest tests how vaultapi.Conn handles logins, leases and errors, using a
+// real Vault. Call it from a test:
 //
 //	vaultapitest.Run(t, integration.NewVault(t))
 //
-// To run one check: go test -run TestVaultConnectionConforms/Open/RevokeOnExit ./integration
+// To run a single check:
 //
-// The unit tests in vaultapi use a fake Vault, for hour-long leases and for responses that a
-// real Vault does not produce on demand. Package transittest covers the transit engine.
+//	go test -run TestVaultConnectionConforms/Open/RevokeOnExit ./integration
+//
+// The unit tests in vaultapi use a fake Vault to cover hour-long leases and responses that
+// a real Vault does not produce on demand. Package transittest covers the transit engine.
 package vaultapitest

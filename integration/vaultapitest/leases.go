@@ -32,8 +32,9 @@ func renewal(t *testing.T, s *suite) {
 	c.wantLogins(t, 1)
 }
 
-// suppliedTokenRenewal is like renewal for a supplied token. The lease is longer because it
-// starts before the Conn is created, which can be slow on a busy machine.
+// testSuppliedTokenRenewal is like testRenewal, but supplies a token instead of AppRole
+// credentials. The lease is longer because it starts before the Conn is created, which can
+// take a while on a busy machine.
 func suppliedTokenRenewal(t *testing.T, s *suite) {
 	token, _ := s.token(t, map[string]any{"ttl": "5s"})
 	c := s.connect(t, vaultapi.Token(fixed(token)))
@@ -49,14 +50,15 @@ func loginBeforeMaxTTL(t *testing.T, s *suite) {
 	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
 	c.run(t)
 	c.mustReadFor(t, 8*time.Second)
-	// Covering 8s with 3s tokens takes at least 3 logins. Many more would mean that tokens
-	// are replaced far too early.
+	// It takes at least 3 logins to cover 8s with 3s tokens. A much higher count would mean
+	// that tokens are being replaced far too early.
 	if n := c.Logins(); n < 3 || n > 12 {
 		t.Fatalf("got %d logins in 8s with a max TTL of 3s, want 3 to 12", n)
 	}
 }
 
-// explicitMaxTTL is like loginBeforeMaxTTL for token_explicit_max_ttl.
+// testExplicitMaxTTL is like testLoginBeforeMaxTTL, but sets the limit with
+// token_explicit_max_ttl.
 func explicitMaxTTL(t *testing.T, s *suite) {
 	roleID, secretID := s.role(t, map[string]any{"token_ttl": "2s", "token_explicit_max_ttl": "3s"})
 	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
@@ -67,14 +69,15 @@ func explicitMaxTTL(t *testing.T, s *suite) {
 	}
 }
 
-// batchTokens checks that batch tokens, which cannot be renewed, are replaced in time. They
-// may expire a second early, so a two-second lease would be too short on a busy machine.
+// testBatchTokens checks that batch tokens, which cannot be renewed, are replaced before
+// they expire. They can expire up to a second early, so a two-second lease would be too
+// short on a busy machine.
 func batchTokens(t *testing.T, s *suite) {
 	roleID, secretID := s.role(t, map[string]any{"token_type": "batch", "token_ttl": "4s"})
 	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
 	c.run(t)
 	c.mustReadFor(t, 9*time.Second)
-	// Covering 9s with 4s tokens takes at least 3 logins.
+	// It takes at least 3 logins to cover 9s with 4s tokens.
 	if n := c.Logins(); n < 3 || n > 12 {
 		t.Fatalf("got %d logins in 9s with a TTL of 4s, want 3 to 12", n)
 	}
@@ -92,7 +95,8 @@ func limitedUseTokens(t *testing.T, s *suite) {
 	}
 }
 
-// loginAfterRevocation checks that a request with a revoked token logs in again and succeeds.
+// testLoginAfterRevocation checks that, after its token is revoked, the Conn logs in again
+// and the request succeeds.
 func loginAfterRevocation(t *testing.T, s *suite) {
 	roleID, secretID := s.role(t, nil)
 	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
@@ -118,8 +122,9 @@ func tokenExists(t *testing.T, s *suite, accessor string) bool {
 	return s.call(t, s.vault.RootToken, http.MethodPost, "auth/token/lookup-accessor", map[string]any{"accessor": accessor}).status == http.StatusOK
 }
 
-// revokeOnExit checks that Run revokes its own token when it returns. Later requests, such as
-// those of a draining queue, must log in again and succeed.
+// testRevokeOnExit checks that Run revokes the token that it obtained by logging in before
+// it returns. Later requests, such as those from a queue that is still draining, must
+// trigger a new login and succeed.
 func revokeOnExit(t *testing.T, s *suite) {
 	roleID, secretID := s.role(t, nil)
 	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
@@ -138,7 +143,8 @@ func revokeOnExit(t *testing.T, s *suite) {
 	}
 }
 
-// suppliedTokenNotRevoked checks that Run leaves a supplied token valid when it returns.
+// testSuppliedTokenNotRevoked checks that Run does not revoke a token that the caller
+// supplied.
 func suppliedTokenNotRevoked(t *testing.T, s *suite) {
 	token, accessor := s.token(t, nil)
 	c := s.connect(t, vaultapi.Token(fixed(token)))

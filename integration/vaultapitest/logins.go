@@ -90,8 +90,9 @@ func sharedLogin(t *testing.T, s *suite) {
 	}
 }
 
-// correctedSecretID starts with a wrong SecretID, which callers must see as an outage, and
-// checks that the Conn recovers once it is corrected.
+// testCorrectedSecretID starts with an incorrect SecretID, which the Conn must report to
+// callers as a Vault outage. It then checks that the Conn recovers once the SecretID is
+// corrected.
 func correctedSecretID(t *testing.T, s *suite) {
 	roleID, good := s.role(t, nil)
 	var secret atomic.Value
@@ -104,7 +105,7 @@ func correctedSecretID(t *testing.T, s *suite) {
 	for range 20 {
 		err := c.read(t.Context())
 		if !errors.Is(err, vaultapi.ErrLogin) || !errors.Is(err, vaultapi.ErrUnavailable) || errors.Is(err, vaultapi.ErrBadRequest) {
-			t.Fatalf("with a wrong SecretID: got %v, want only ErrLogin and ErrUnavailable", err)
+			t.Fatalf("with an incorrect SecretID: got %v, want only ErrLogin and ErrUnavailable", err)
 		}
 		s.wantNoSecret(t, "an error", err.Error())
 	}

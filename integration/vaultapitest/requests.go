@@ -30,7 +30,8 @@ func (s *suite) loggedIn(t *testing.T) *conn {
 	return c
 }
 
-// wantIs asserts that err matches want, carries the HTTP status, and matches none of others.
+// wantError asserts that err matches want and carries the given HTTP status. It must not
+// match any of the errors in others.
 func wantIs(t *testing.T, err, want error, status int, others ...error) {
 	t.Helper()
 	var detail *vaultapi.Error
@@ -57,7 +58,8 @@ func permissionDenied(t *testing.T, s *suite) {
 	c.wantLogins(t, 1)
 }
 
-// notFound checks that Vault's 404s for a missing entry and a missing mount are told apart.
+// testNotFound checks that the Conn distinguishes Vault's 404 for a missing entry from its
+// 404 for a missing mount.
 func notFound(t *testing.T, s *suite) {
 	c := s.loggedIn(t)
 	_, err := c.Read(t.Context(), s.name+"/absent", nil)
@@ -140,8 +142,9 @@ func canceledContext(t *testing.T, s *suite) {
 	c.wantLogins(t, 1)
 }
 
-// sealed checks that requests to a sealed Vault fail with ErrSealed, and also with ErrLogin
-// if the Conn has yet to log in. After unsealing, the existing token must work again.
+// testSealed checks that requests to a sealed Vault fail with ErrSealed. If the Conn has
+// not logged in yet, the error must also match ErrLogin. Once Vault is unsealed, the
+// existing token must work again.
 func sealed(t *testing.T, s *suite) {
 	c := s.loggedIn(t)
 	c.run(t)

@@ -23,7 +23,7 @@ import (
 // other tests may share the server.
 func Run(t *testing.T, vault *integration.Vault) {
 	t.Helper()
-	// Grouping the parallel checks ensures that they finish before Vault is sealed.
+	// The parallel checks are grouped so that they finish before Vault is sealed.
 	t.Run("Open", func(t *testing.T) {
 		for _, group := range []map[string]func(*testing.T, *suite){loginChecks, leaseChecks, requestChecks} {
 			for name, check := range group {
@@ -40,8 +40,8 @@ func Run(t *testing.T, vault *integration.Vault) {
 	}
 }
 
-// A suite holds one check's KV engine, AppRole auth method and policy, which share a random
-// name.
+// A suite holds the Vault resources for one check: a KV engine, an AppRole auth method and
+// a policy. All three have the same random name.
 type suite struct {
 	vault *integration.Vault
 	name  string
@@ -69,8 +69,9 @@ func newSuite(t *testing.T, vault *integration.Vault) *suite {
 	return s
 }
 
-// policy applies to the tokens under test. NAME stands for the suite's name. Without the
-// rule for NAME-is-not-mounted, Vault would return 403 there instead of 404.
+// policy is attached to the tokens under test. NAME is replaced with the suite's name.
+// Without the rule for NAME-is-not-mounted, Vault would return 403 for that path instead of
+// 404.
 const policy = `
 path "NAME/*" { capabilities = ["create", "read", "update", "delete"] }
 path "NAME-transit/*" { capabilities = ["update", "delete"] }
@@ -96,8 +97,8 @@ type response struct {
 	} `json:"wrap_info"`
 }
 
-// call sends a request with net/http so that setup does not depend on the package under
-// test. header alternates names and values.
+// call sends a request directly with net/http, so that test setup does not depend on the
+// package under test. The header arguments are name-value pairs.
 func (s *suite) call(t *testing.T, token, method, path string, body any, header ...string) response {
 	t.Helper()
 	var in io.Reader = http.NoBody
@@ -108,7 +109,7 @@ func (s *suite) call(t *testing.T, token, method, path string, body any, header 
 		}
 		in = bytes.NewReader(text)
 	}
-	// t.Context() is already canceled when cleanup functions call this.
+	// Cleanup functions call this method after t.Context() has been canceled.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 30*time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, s.vault.Addr+"/v1/"+path, in)
@@ -132,7 +133,7 @@ func (s *suite) call(t *testing.T, token, method, path string, body any, header 
 	return out
 }
 
-// admin sends a request with the root token. The request must succeed.
+// callAsRoot sends a request with the root token and fails the test unless it succeeds.
 func (s *suite) admin(t *testing.T, method, path string, body any) response {
 	t.Helper()
 	out := s.call(t, s.vault.RootToken, method, path, body)
@@ -142,7 +143,8 @@ func (s *suite) admin(t *testing.T, method, path string, body any) response {
 	return out
 }
 
-// token creates a token with the suite's policy. fields are added to the request.
+// newToken creates a token with the suite's policy. Any entries in fields are added to the
+// request.
 func (s *suite) token(t *testing.T, fields map[string]any) (token, accessor string) {
 	t.Helper()
 	in := map[string]any{"policies": []string{s.name}, "no_default_policy": true, "ttl": "1h"}
@@ -163,8 +165,8 @@ func (s *suite) revoke(t *testing.T, c *conn) {
 	s.admin(t, http.MethodPost, "auth/token/revoke-accessor", map[string]any{"accessor": c.accessor(t)})
 }
 
-// role creates an AppRole with the suite's policy and returns its credentials. fields are
-// added to the request.
+// newRole creates an AppRole with the suite's policy and returns its credentials. Any
+// entries in fields are added to the request.
 func (s *suite) role(t *testing.T, fields map[string]any) (roleID, secretID string) {
 	t.Helper()
 	in := map[string]any{"token_policies": []string{s.name}, "token_no_default_policy": true, "token_ttl": "1h"}
@@ -188,7 +190,8 @@ func (s *suite) markSecret(secret string) string {
 	return secret
 }
 
-// wantNoSecret asserts that text, described by where, contains no registered secret.
+// wantNoSecret asserts that text does not contain any secret registered with markSecret.
+// The source argument describes the text in the failure message.
 func (s *suite) wantNoSecret(t *testing.T, where, text string) {
 	t.Helper()
 	s.mu.Lock()
@@ -198,7 +201,7 @@ func (s *suite) wantNoSecret(t *testing.T, where, text string) {
 			t.Fatal("Vault returned an empty secret")
 		}
 		if strings.Contains(text, secret) {
-			t.Errorf("%s contains a secret", where) // do not leak it into the test log
+			t.Errorf("%s contains a secret", where) // omit the secret to keep it out of the test log
 		}
 	}
 }

@@ -12,7 +12,8 @@ import (
 // body is a JSON request body.
 type body map[string]any
 
-// with returns a copy with some parameters changed. A nil value removes the parameter.
+// with returns a copy of b with the given parameters changed. A nil value removes the
+// parameter.
 func (b body) with(changes body) body {
 	out := maps.Clone(b)
 	for name, v := range changes {
@@ -25,9 +26,9 @@ func (b body) with(changes body) body {
 	return out
 }
 
-// signBody returns a version 1 signing request that the issuer policy must allow. It is
-// deliberately independent of the signing packages, so that the tests fail if those start
-// sending something that the policy denies.
+// signBody returns a request to sign with key version 1, which the issuer policy must
+// allow. It deliberately does not use the signing packages, so that the tests fail if those
+// packages start sending something that the policy denies.
 func signBody(alg signer.Algorithm) body {
 	digestBytes := map[signer.Algorithm]int{
 		signer.ES256: 32, signer.ES384: 48, signer.ES512: 64, signer.RS256: 32, signer.RS384: 48, signer.RS512: 64,
@@ -55,16 +56,16 @@ func hmacBody() body {
 	return body{"key_version": "1", "algorithm": "sha2-256", "batch_input": []any{item(0)}}
 }
 
-// item returns a batch item whose input is digestBytes long. Zero selects an arbitrary
-// length, for input that is not prehashed.
+// batchItem returns a batch item whose input is digestBytes bytes long. If digestBytes is
+// zero, the input is not prehashed and has an arbitrary length.
 func item(digestBytes int) map[string]string {
 	const anyLength = 16
 	input := make([]byte, cmp.Or(digestBytes, anyLength))
 	return map[string]string{"input": base64.StdEncoding.EncodeToString(input), "reference": "jti"}
 }
 
-// labelBody returns the request that derives the refresh token secret, which the issuer
-// policy must allow.
+// labelBody returns the HMAC request that derives the refresh token secret from the MAC key
+// and a fixed label. The issuer policy must allow it.
 func labelBody() body {
 	return body{"key_version": "1", "input": b64("signet refresh v1")}
 }

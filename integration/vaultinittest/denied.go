@@ -11,8 +11,9 @@ import (
 
 const post, get, del, list = http.MethodPost, http.MethodGet, http.MethodDelete, "LIST"
 
-// An attempt pairs a request that the issuer policy must deny with a similar control request
-// that it must allow, which shows that the difference caused the denial.
+// A denialCase pairs a request that the issuer policy must deny with a similar control
+// request that it must allow. The control shows that the denial was caused by the
+// difference between the two requests.
 type attempt struct {
 	name string
 
@@ -38,7 +39,8 @@ func (s *suite) testIssuerDenied(t *testing.T) {
 	t.Run("UnexpectedTypes", s.testUnexpectedTypes)
 }
 
-// signAttempts returns signing requests that each differ from an allowed one in one respect.
+// signDenialCases returns signing requests that each differ from an allowed request in a
+// single way.
 func signAttempts() []attempt {
 	es := signBody(signer.ES256)
 	es384 := signBody(signer.ES384)
@@ -68,7 +70,7 @@ func signAttempts() []attempt {
 		changed("DefaultHash", signer.ES384, es384, body{"hash_algorithm": nil}),
 		changed("EmptyHash", signer.ES384, es384, body{"hash_algorithm": ""}),
 		changed("LegacyHashParameter", signer.ES256, es, body{"algorithm": "sha2-512"}),
-		// urlalgorithm is Vault's name for HASH in sign/KEY/HASH.
+		// Vault calls the HASH segment of sign/KEY/HASH "urlalgorithm".
 		changed("URLAlgorithmParameter", signer.ES256, es, body{"urlalgorithm": "sha2-512"}),
 		changed("NotPrehashed", signer.ES256, es, body{"prehashed": "false"}),
 		changed("PrehashedMissing", signer.ES256, es, body{"prehashed": nil}),
@@ -85,13 +87,13 @@ func signAttempts() []attempt {
 		onOtherPath("WrongHashInPath", sign(signer.ES256)+"/sha2-512", es.with(body{"hash_algorithm": nil})),
 		onOtherPath("CorrectHashInPath", sign(signer.ES256)+"/sha2-256", es),
 		onOtherPath("HMACWithSigningKey", "transit/hmac/"+ringOf(signer.ES256), hmacBody()),
-		onOtherPath("OtherKey", "transit/sign/policy-nobodys", es),
+		onOtherPath("OtherKey", "transit/sign/policy-unrelated", es),
 		onOtherPath("OtherMount", "transit2/sign/"+ringOf(signer.ES256), es),
 	}
 }
 
-// macAttempts returns requests that use the refresh token MAC key for anything other than
-// deriving Signet's secret.
+// macDenialCases returns requests that try to use the refresh token MAC key for something
+// other than deriving Signet's secret.
 func macAttempts() []attempt {
 	control := labelBody()
 	controlPath := "transit/hmac/" + macKey
@@ -119,12 +121,12 @@ func macAttempts() []attempt {
 	}
 }
 
-// symmetricAttempts is like signAttempts for an HS256 ring.
+// symmetricDenialCases is like signDenialCases, but for an HS256 ring.
 func symmetricAttempts() []attempt {
 	ring := ringOf(signer.HS256)
 	sign := hmacBody()
 	kid := body{"key_version": "1", "input": b64("signet-kid")} // the HMAC from which a kid is derived
-	verify := body{"input": b64("x"), "hmac": "vault:v1:" + b64("an hmac of 32 bytes, or almost..."), "hash_algorithm": "sha2-256"}
+	verify := body{"input": b64("x"), "hmac": "vault:v1:" + b64("placeholder for an HMAC signature"), "hash_algorithm": "sha2-256"}
 	changed := func(name, verb string, control, changes body) attempt {
 		return attempt{name: name, path: "transit/" + verb + "/" + ring, body: control.with(changes), control: control}
 	}
@@ -196,7 +198,8 @@ func (s *suite) wantRootAllowed(t *testing.T, method, path string, body any) {
 	}
 }
 
-// orNil converts a nil map to a nil interface so that it is not sent as "null".
+// orNil converts a nil map to a nil interface value, so that the request has no body
+// instead of the JSON body "null".
 func orNil(b body) any {
 	if b == nil {
 		return nil
@@ -204,13 +207,14 @@ func orNil(b body) any {
 	return b
 }
 
-// testUnexpectedTypes sends lists, and strings with commas or spaces, for restricted
-// parameters. Some get past the policy (an empty list contains no value to deny), so the
-// transit engine must reject them.
+// testUnexpectedTypes sets restricted parameters to lists and to strings that contain
+// commas or spaces. Some of these values get past the policy. An empty list, for example,
+// contains no value for the policy to deny. In those cases, the transit engine must reject
+// the request.
 func (s *suite) testUnexpectedTypes(t *testing.T) {
 	control := signBody(signer.ES256)
 	path := "transit/sign/" + ringOf(signer.ES256)
-	for name, value := range map[string]any{"Empty": []any{}, "OfOne": []any{"1"}, "Commas": "1,1", "Blank": " 1"} {
+	for name, value := range map[string]any{"EmptyList": []any{}, "SingleElementList": []any{"1"}, "Commas": "1,1", "LeadingSpace": " 1"} {
 		t.Run(name, func(t *testing.T) {
 			if status, out := s.vault.Do(t, s.issuer, post, path, control.with(body{"key_version": value})); status/100 == 2 {
 				t.Errorf("Vault signed with key_version %v: %v", value, out["data"])
@@ -221,7 +225,7 @@ func (s *suite) testUnexpectedTypes(t *testing.T) {
 	label := labelBody()
 	labelPath := "transit/hmac/" + macKey
 	for name, value := range map[string]any{
-		"EmptyLabel": []any{}, "TwoLabels": b64("signet refresh v1") + "," + b64("signet refresh v1"), "BlankLabel": " " + b64("signet refresh v1"),
+		"EmptyLabel": []any{}, "TwoLabels": b64("signet refresh v1") + "," + b64("signet refresh v1"), "LabelWithLeadingSpace": " " + b64("signet refresh v1"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			if status, out := s.vault.Do(t, s.issuer, post, labelPath, label.with(body{"input": value})); status/100 == 2 {

@@ -15,8 +15,8 @@ import (
 	"signet/vaultkeys/signqueue"
 )
 
-// testTokens checks that each role's token has only that role's policy. It can look up,
-// renew and revoke itself, but cannot create or look up other tokens.
+// testTokens checks that each role's token has only that role's policy. A token must be
+// able to look up, renew and revoke itself, but not to create or look up other tokens.
 func (s *suite) testTokens(t *testing.T) {
 	for role, token := range map[string]string{"signet-issuer": s.issuer, "signet-keeper": s.keeper, "signet-auditor": s.auditor} {
 		t.Run(role, func(t *testing.T) {
@@ -55,7 +55,8 @@ func stringList(v any) []string {
 }
 
 // testIssuerSigns runs Signet's signing code with every algorithm under the issuer policy
-// and verifies the signatures. HS256 is verified by Vault, which alone has the key.
+// and verifies the signatures. HS256 signatures are verified by Vault, because only Vault
+// has the key.
 func (s *suite) testIssuerSigns(t *testing.T) {
 	conn := s.conn(t, s.issuer)
 	loaded := vaultkeys.NewRings(vaultkeys.RingsConfig{Vault: conn, Rings: rings(), ClockSkew: 5 * time.Second})
@@ -89,14 +90,15 @@ func (s *suite) testIssuerSigns(t *testing.T) {
 			for text, want := range map[string]bool{string(input): true, "header.other": false} {
 				valid, err := queue.VerifyMAC(t.Context(), &signer.Request{Key: key, Input: []byte(text)}, sig)
 				if err != nil || valid != want {
-					t.Errorf("verifying %q: valid %v, error %v, want valid %v", text, valid, err, want)
+					t.Errorf("VerifyMAC(%q) = %v, %v, want %v", text, valid, err, want)
 				}
 			}
 		})
 	}
 }
 
-// testIssuerDerives runs Signet's refresh token secret derivation under the issuer policy.
+// testIssuerDerivesSecret checks that Signet can derive the refresh token secret under the
+// issuer policy.
 func (s *suite) testIssuerDerives(t *testing.T) {
 	keys := mackeys.New(mackeys.Config{Vault: s.conn(t, s.issuer), Key: macKey})
 	if err := keys.Load(t.Context()); err != nil {

@@ -9,10 +9,10 @@ import (
 	"signet/signer"
 )
 
-// testKeeper checks that the keeper can add and retire key versions, but cannot sign, delete
-// or export keys, or enable deletion or export.
+// testKeeper checks that the keeper can add and retire key versions. It must not be able to
+// sign, to delete or export keys, or to enable deletion or export.
 func (s *suite) testKeeper(t *testing.T) {
-	ring := ringOf(signer.ES512) // RotatesAndRetires leaves only version 2 of this ring
+	ring := ringOf(signer.ES512) // the RotatesAndRetires subtest leaves this ring with only version 2
 	key := "transit/keys/" + ring
 	config := key + "/config"
 	t.Run("RotatesAndRetires", func(t *testing.T) {
@@ -35,7 +35,7 @@ func (s *suite) testKeeper(t *testing.T) {
 				path = "transit/hmac/" + ringOf(alg)
 				control = hmacBody()
 			}
-			if ringOf(alg) == ring { // its version 1 is retired
+			if ringOf(alg) == ring { // version 1 of this ring was retired above
 				control = control.with(body{"key_version": "2"})
 			}
 			s.wantDenied(t, s.keeper, post, path, control)
@@ -65,7 +65,7 @@ func (s *suite) testKeeper(t *testing.T) {
 	}
 	for name, request := range map[string]struct{ method, path string }{
 		"DeleteKey":    {del, key},
-		"CreateKey":    {post, "transit/keys/policy-keepers"},
+		"CreateKey":    {post, "transit/keys/policy-new-key"},
 		"ExportKey":    {get, "transit/export/signing-key/" + ring},
 		"BackUpKey":    {get, "transit/backup/" + ring},
 		"RotateMACKey": {post, "transit/keys/" + macKey + "/rotate"},
@@ -77,8 +77,8 @@ func (s *suite) testKeeper(t *testing.T) {
 	}
 }
 
-// testAuditor checks that the auditor can read keys and hash values to search the audit log,
-// but cannot sign or change anything.
+// testAuditor checks that the auditor can read keys and can hash values in order to search
+// the audit log. It must not be able to sign or to change anything.
 func (s *suite) testAuditor(t *testing.T) {
 	ring := ringOf(signer.ES256)
 	t.Run("Reads", func(t *testing.T) {

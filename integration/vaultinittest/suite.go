@@ -22,22 +22,22 @@ import (
 // A suite holds a Vault initialized by vaultinit and a token for each role.
 type suite struct {
 	vault *integration.Vault
-	dir   string // holds the issuer and keeper credentials
+	dir   string // directory for the issuer and keeper credentials
 
 	root, issuer, keeper, auditor string // tokens
 }
 
-// scratchRing is the target of administrative requests. Repeating them as root may leave it
-// unusable, so no other test signs with it.
-const scratchRing = "policy-victim"
+// scratchRing is the key ring that administrative requests operate on. The tests repeat
+// those requests as root, which can leave the ring unusable, so no test signs with it.
+const scratchRing = "policy-scratch"
 
-// macKey is the refresh token MAC key.
+// macKey is the name of the refresh token MAC key.
 const macKey = "policy-refresh"
 
 // ringOf returns the name of the ring for alg.
 func ringOf(alg signer.Algorithm) string { return "policy-" + strings.ToLower(string(alg)) }
 
-// rings returns scratchRing and one ring per algorithm.
+// ringConfigs returns the configurations of scratchRing and of one ring per algorithm.
 func rings() []vaultkeys.RingConfig {
 	// The lifecycle times are arbitrary, because a ring's first version signs immediately.
 	policy := lifecycle.Policy{
@@ -51,8 +51,8 @@ func rings() []vaultkeys.RingConfig {
 	return out
 }
 
-// Run initializes vault with vaultinit, which creates keys in it, and then tests each role's
-// policy.
+// Run initializes vault with vaultinit and then tests each role's policy. Initialization
+// creates keys in that Vault.
 func Run(t *testing.T, vault *integration.Vault) {
 	s := &suite{vault: vault, root: vault.RootToken, dir: t.TempDir()}
 	s.init(t)
@@ -64,7 +64,7 @@ func Run(t *testing.T, vault *integration.Vault) {
 	t.Run("Tokens", s.testTokens)
 	t.Run("Issuer", func(t *testing.T) {
 		t.Run("Signs", s.testIssuerSigns)
-		t.Run("Derives", s.testIssuerDerives)
+		t.Run("DerivesSecret", s.testIssuerDerives)
 		t.Run("Denied", s.testIssuerDenied)
 	})
 	t.Run("Keeper", s.testKeeper)
@@ -121,7 +121,8 @@ func (s *suite) login(t *testing.T, dir string) string {
 	return s.vault.Login(t, read("role_id"), read("secret_id"))
 }
 
-// createToken returns a token with only this policy, as an operator's login would.
+// createToken returns a token that has only the given policy, like the one an operator
+// would get by logging in.
 func (s *suite) createToken(t *testing.T, policy string) string {
 	t.Helper()
 	_, body := s.vault.Do(t, s.root, http.MethodPost, "auth/token/create", map[string]any{"policies": []string{policy}, "no_default_policy": true})
@@ -133,8 +134,8 @@ func (s *suite) createToken(t *testing.T, policy string) string {
 	return token
 }
 
-// testSecondRun checks that a second run reports everything as present and adds no key
-// version.
+// testSecondRun checks that a second run of vaultinit reports every resource as present and
+// does not add any key versions.
 func (s *suite) testSecondRun(t *testing.T) {
 	before := s.versions(t)
 	var out strings.Builder
@@ -151,7 +152,8 @@ func (s *suite) testSecondRun(t *testing.T) {
 			}
 		}
 	}
-	// The rings, plus the engine, the MAC key, four policies, AppRole and two roles.
+	// The nine resources besides the rings are the transit engine, the MAC key, four
+	// policies, the AppRole auth method and two roles.
 	want := len(rings()) + 9
 	if n := strings.Count(out.String(), "present "); n != want {
 		t.Errorf("got %d resources present, want %d:\n%s", n, want, out.String())
@@ -183,11 +185,12 @@ func (s *suite) mustDo(t *testing.T, token, method, path string, body any) map[s
 	if status/100 != 2 {
 		t.Fatalf("%s %s: %d %v", method, path, status, messages(out))
 	}
-	data, _ := out["data"].(map[string]any) // a 204 has none
+	data, _ := out["data"].(map[string]any) // nil for a 204 response
 	return data
 }
 
-// wantDenied asserts that policy denies a request. A 403 for an invalid token does not count.
+// wantDenied asserts that a request is denied by the token's policy. A 403 caused by an
+// invalid token fails the assertion.
 func (s *suite) wantDenied(t *testing.T, token, method, path string, body any) {
 	t.Helper()
 	status, out := s.vault.Do(t, token, method, path, body)

@@ -12,7 +12,7 @@ import (
 // shutdownTimeout bounds how long Wait blocks.
 const shutdownTimeout = 5 * time.Second
 
-// A Group runs named tasks and tracks which are still running.
+// A Group runs named tasks and tracks which of them are still running.
 type Group struct {
 	failed chan error
 	wg     sync.WaitGroup
@@ -24,8 +24,8 @@ type Group struct {
 // New returns an empty Group.
 func New() *Group { return &Group{failed: make(chan error, 1)} }
 
-// Spawn runs task in a goroutine. An error returned before ctx is done is fatal to the
-// process and is delivered on Failed.
+// Spawn runs task in a goroutine. If the task returns an error before ctx is done, the
+// error is considered fatal to the process and is sent on the [Group.Failed] channel.
 func (g *Group) Spawn(ctx context.Context, name string, task func(context.Context) error) {
 	g.mu.Lock()
 	g.running = append(g.running, name)
@@ -47,8 +47,9 @@ func (g *Group) Spawn(ctx context.Context, name string, task func(context.Contex
 // Failed returns a channel that receives the first fatal task error.
 func (g *Group) Failed() <-chan error { return g.failed }
 
-// Wait waits for all tasks to return. A task may hang, for example on a network file
-// system, so after shutdownTimeout Wait logs the remaining tasks and gives up.
+// Wait waits for all tasks to return. Because a task can hang, for example on a network
+// file system, Wait gives up after shutdownTimeout and logs the tasks that are still
+// running.
 func (g *Group) Wait(ctx context.Context, logger *slog.Logger) {
 	done := make(chan struct{})
 	go func() {

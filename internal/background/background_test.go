@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 )
 
-// A failing task's error is reported. Wait gives up on hung tasks, including nested ones,
-// and logs their names.
+// TestGroup checks that a failing task's error is reported, and that Wait gives up on hung
+// tasks and logs their names. This includes tasks that were spawned by another task.
 func TestGroup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -21,11 +21,11 @@ func TestGroup(t *testing.T) {
 			<-release
 			return ctx.Err()
 		}
-		g.Spawn(t.Context(), "ends", func(context.Context) error { return nil })
+		g.Spawn(t.Context(), "succeeds", func(context.Context) error { return nil })
 		g.Spawn(t.Context(), "fails", func(context.Context) error { return errFailed })
 		g.Spawn(t.Context(), "hangs", hang)
 		g.Spawn(t.Context(), "spawns", func(ctx context.Context) error {
-			g.Spawn(ctx, "hangs too", hang)
+			g.Spawn(ctx, "nested", hang)
 			return nil
 		})
 		if err := <-g.Failed(); !errors.Is(err, errFailed) {
@@ -34,7 +34,7 @@ func TestGroup(t *testing.T) {
 		var log strings.Builder
 		logger := slog.New(slog.NewTextHandler(&log, nil))
 		g.Wait(t.Context(), logger)
-		if want := `parts="[hangs hangs too]"`; !strings.Contains(log.String(), want) {
+		if want := `parts="[hangs nested]"`; !strings.Contains(log.String(), want) {
 			t.Errorf("got log %s, want %s", &log, want)
 		}
 

@@ -8,10 +8,10 @@ import (
 	"signet/internal/wait"
 )
 
-// A PauseDetector detects that the process has just resumed from a pause, such as a frozen
-// container or a VM migration. Requests that queued up in its sockets are then stale: most
-// callers have given up and retried at another replica. Such requests must not trigger
-// destructive actions.
+// A PauseDetector detects that the process has just resumed from a pause, such as a
+// container freeze or a VM migration. Requests that queued up in the process's sockets
+// during the pause are stale, because most callers have since given up and retried at
+// another replica. Such requests must not trigger destructive actions.
 type PauseDetector struct {
 	// OnResume, if set, is called after each pause. It must not call RecentlyResumed.
 	OnResume func()
@@ -19,18 +19,19 @@ type PauseDetector struct {
 	now func() time.Time
 
 	mu       sync.Mutex
-	lastSeen time.Time // when the process last ran
+	lastSeen time.Time // when the process was last known to be running
 	end      time.Time // end of the last pause, or zero
 }
 
 const (
 	minPause = 2 * time.Second
-	// resumeWindow exceeds the time needed to drain the stale requests.
+	// resumeWindow is how long after a pause RecentlyResumed reports true. It is longer
+	// than it takes to drain the stale requests.
 	resumeWindow = 5 * time.Second
 )
 
-// NewPauseDetector returns a PauseDetector, which the caller must Run. The now function must
-// be monotonic, as time.Now is.
+// NewPauseDetector returns a PauseDetector. The caller must call its Run method. The now
+// function must be monotonic, like time.Now.
 func NewPauseDetector(now func() time.Time) *PauseDetector { return &PauseDetector{now: now} }
 
 // Run watches for pauses until ctx is done. It always returns nil.
@@ -44,12 +45,13 @@ func (d *PauseDetector) Run(ctx context.Context) error {
 }
 
 // RecentlyResumed reports whether a pause of at least two seconds ended within the last
-// five seconds. A forward step of the wall clock also counts as a pause.
+// five seconds. A forward jump of the wall clock is also treated as a pause.
 func (d *PauseDetector) RecentlyResumed() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.now()
-	// A request may arrive before Run detects the pause.
+	// Check for a pause on every call, because a request can arrive before Run has noticed
+	// it.
 	if !d.lastSeen.IsZero() && wait.Elapsed(d.lastSeen, now) >= minPause {
 		d.end = now
 		if d.OnResume != nil {

@@ -12,7 +12,7 @@ import (
 func TestPauseDetector(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var paused atomic.Int64 // a Duration that Run's timers do not see
+		var paused atomic.Int64 // total pause time, which advances the detector's clock but not Run's timers
 		d := clocks.NewPauseDetector(func() time.Time { return time.Now().Add(time.Duration(paused.Load())) })
 		resumes := 0
 		d.OnResume = func() { resumes++ }
@@ -32,9 +32,9 @@ func TestPauseDetector(t *testing.T) {
 		paused.Add(int64(2 * time.Second))
 		check("after a 2s pause", true)
 		time.Sleep(4 * time.Second)
-		check("4 s later", true)
+		check("4s later", true)
 		time.Sleep(2 * time.Second)
-		check("6 s later", false)
+		check("6s later", false)
 		paused.Add(int64(time.Minute))
 		time.Sleep(time.Second) // let Run detect this pause
 		check("after a 1m pause", true)

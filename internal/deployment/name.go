@@ -7,18 +7,19 @@ import (
 	"strings"
 )
 
-// Name is the value of the name setting.
+// A Name identifies a deployment. It is the value of the "name" configuration setting.
 type Name string
 
-// Default is used if no name is configured, and by every release before 0.2.0.
+// Default is the name used when none is configured. Releases before 0.2.0 always use it.
 const Default Name = "signet"
 
-// valid excludes uppercase, because Vault policy and role names are case-insensitive
+// namePattern matches valid names. It excludes uppercase letters, because Vault policy and
+// role names are case-insensitive
 // (https://developer.hashicorp.com/vault/api-docs/system/policies). It also excludes ':',
 // which terminates the Redis prefix, and braces, which select a Redis Cluster slot.
 var valid = regexp.MustCompile(`^[a-z0-9]([a-z0-9_-]{0,62}[a-z0-9])?$`)
 
-// Valid reports whether n can prefix key, policy and role names.
+// Valid reports whether n can be used as a prefix for key, policy and role names.
 func (n Name) Valid() bool { return valid.MatchString(string(n)) }
 
 // Issuer returns the name of the replicas' policy and role.

@@ -8,7 +8,8 @@ import (
 	"signet/internal/transitname"
 )
 
-// The transit key names derived from a valid name must also be valid.
+// TestValid checks which names are accepted, and that the transit key names derived from a
+// valid name are also valid.
 func TestValid(t *testing.T) {
 	t.Parallel()
 	const maxLen = 64

@@ -1,4 +1,4 @@
 package dpop
 
-// SameURL lets the tests compare URLs without signing a proof for each.
+// SameURL is exported so that tests can compare URLs without signing a proof for each one.
 var SameURL = sameURL

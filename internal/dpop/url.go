@@ -10,12 +10,12 @@ import (
 // TargetURL appends an HTTP request target, without its query, to a base URL. The base URL
 // must not end in a slash.
 //
-// It escapes #, which servers treat as part of the path but which starts a fragment in a
-// URL. Otherwise /files/a#/../b would match /files/a, and a captured proof for that file
-// could be replayed to read another.
+// TargetURL escapes "#", because servers treat that character as part of the path, whereas
+// in a URL it starts the fragment. Without escaping, /files/a#/../b would match /files/a,
+// and a captured proof for that file could be replayed to read a different file.
 func TargetURL(base, target string) string {
 	path, _, _ := strings.Cut(target, "?")
-	if !strings.HasPrefix(path, "/") { // otherwise it would extend the host name
+	if !strings.HasPrefix(path, "/") { // without a slash, the path would become part of the host name
 		path = "/" + path
 	}
 	return base + strings.ReplaceAll(path, "#", "%23")
@@ -44,8 +44,8 @@ func normalize(text string) (string, bool) {
 }
 
 // normalizePath decodes unreserved characters and uppercases the remaining
-// percent-encodings. It also encodes characters that are not allowed in a path, as some
-// proxies do.
+// percent-encodings. Like some proxies, it also encodes characters that are not allowed in
+// a path.
 func normalizePath(path string) string {
 	var b strings.Builder
 	for i := 0; i < len(path); i++ {
@@ -68,9 +68,9 @@ func normalizePath(path string) string {
 	return b.String()
 }
 
-// isUnreserved reports whether c means the same with or without percent-encoding (RFC 3986
-// section 2.3). It also accepts three extra characters, which some client libraries decode in
-// the htu claim but leave encoded in the request.
+// isUnreserved reports whether c has the same meaning with or without percent-encoding (RFC
+// 3986 section 2.3). It also accepts ':', '@' and ',', which some client libraries decode
+// in the htu claim but leave encoded in the request.
 func isUnreserved(c byte) bool {
 	const unreserved, decodedByClients = "-._~", ":@,"
 	isLetter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'

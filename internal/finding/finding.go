@@ -1,5 +1,5 @@
-// Package finding defines how Signet reports key alarms and problems with its
-// configuration, Vault and Redis.
+// Package finding defines the format in which Signet reports alarms about keys, as well as
+// problems with its configuration, Vault or Redis.
 package finding
 
 import (
@@ -17,20 +17,23 @@ const (
 	Unknown Severity = "unknown" // the check could not run
 )
 
-// A Finding is a problem, or a check that could not run.
+// A Finding describes a problem or a check that could not run.
 type Finding struct {
 	Severity Severity `json:"severity"`
-	// Where locates the problem: a setting such as rings[0].publish_delay, a Vault path or
-	// identity, a ring, or a server. It is empty for a whole file.
+	// Where is the location of the problem. It can be a setting such as
+	// rings[0].publish_delay, a Vault path or identity, a key ring, or a server. It is
+	// empty if the problem applies to a whole file.
 	Where string `json:"where"`
-	// Line is the setting's 1-based line number, or zero. [Finding.In] folds it into Where.
+	// Line is the 1-based line number of the setting, or zero if there is none.
+	// [Finding.In] moves it into the Where field.
 	Line    int    `json:"-"`
 	Problem string `json:"problem"`
-	// Remedy says what to do, with commands in backticks.
+	// Remedy describes how to fix the problem. Commands are enclosed in backticks.
 	Remedy string `json:"remedy"`
 }
 
-// In returns f with the file and line prepended to Where, as in "signet.yaml:12: issuer".
+// In returns a copy of f with the file name and line number prepended to the Where field,
+// as in "signet.yaml:12: issuer".
 func (f Finding) In(file string) Finding {
 	where := file
 	if f.Line > 0 {

@@ -3,7 +3,8 @@ package grouped
 
 import "strconv"
 
-// Thousands formats n, which must not be negative, with commas, as in 12,000.
+// Thousands formats n with commas as thousands separators, as in 12,000. n must not be
+// negative.
 func Thousands[N int | uint64](n N) string {
 	text := strconv.FormatUint(uint64(n), 10)
 	for i := len(text) - 3; i > 0; i -= 3 {
@@ -12,7 +13,8 @@ func Thousands[N int | uint64](n N) string {
 	return text
 }
 
-// Plural formats n with the matching phrase, as in "1 record is" or "1,200 records are".
+// Plural formats n followed by the singular or plural phrase, as in "1 record is" or "1,200
+// records are".
 func Plural[N int | uint64](n N, one, many string) string {
 	if n == 1 {
 		return "1 " + one

@@ -32,7 +32,7 @@ func NewKey(t testing.TB) *Key {
 	return &Key{Algorithm: jose.ES256, Private: private}
 }
 
-// Thumbprint returns the jkt of tokens bound to k.
+// Thumbprint returns the thumbprint of k, which is the jkt value in tokens bound to k.
 func (k *Key) Thumbprint(t testing.TB) string {
 	t.Helper()
 	public := jose.JSONWebKey{Key: k.Private.Public()}
@@ -46,7 +46,8 @@ func (k *Key) Thumbprint(t testing.TB) string {
 // Claims overrides a proof's claims. A nil value removes the claim.
 type Claims map[string]any
 
-// Proof returns a proof for a request. token is the request's access token, if any.
+// Proof returns a proof for a request. The token argument is the request's access token, if
+// any.
 func (k *Key) Proof(t testing.TB, method, url, token string, changes Claims) string {
 	t.Helper()
 	claims := map[string]any{"jti": rand.Text(), "iat": time.Now().Unix(), "htm": method, "htu": url}
