@@ -18,10 +18,11 @@ import (
 	"signet/testutil/redistest"
 )
 
-// defaultCheck tolerates enough clock skew for a busy machine.
+// defaultCheck allows enough clock skew for the tests to pass on a busy machine.
 var defaultCheck = redisstate.CheckConfig{ClockSkew: 5 * time.Second}
 
-// requireWarnings requires exactly one finding for each substring in problems.
+// requireWarnings fails the test unless got has exactly one finding for each substring in
+// problems.
 func requireWarnings(t *testing.T, got []finding.Finding, problems ...string) {
 	t.Helper()
 	left := slices.Clone(got)
@@ -42,21 +43,22 @@ func requireWarnings(t *testing.T, got []finding.Finding, problems ...string) {
 	}
 }
 
-// A server with INFO disabled still reports maxmemory-policy through CONFIG.
+// The "INFO disabled" case expects no warning about maxmemory-policy, because the server
+// still reports that setting through CONFIG.
 func TestCheckServer(t *testing.T) {
 	t.Parallel()
-	noMaster := "127.0.0.1 " + redistest.FreePort(t) // a nonexistent master
+	noMaster := "127.0.0.1 " + redistest.FreePort(t) // nothing listens on this port
 	for name, c := range map[string]struct {
 		args []string
-		want []string // substrings of the problems
+		want []string // substrings of the expected problems
 	}{
-		"good":            {[]string{"--appendonly", "yes", "--maxmemory-policy", "noeviction"}, nil},
-		"Redis defaults":  {nil, []string{"appendonly is no"}},
-		"evicts keys":     {[]string{"--appendonly", "yes", "--maxmemory-policy", "allkeys-lru"}, []string{"maxmemory-policy is allkeys-lru"}},
-		"never syncs":     {[]string{"--appendonly", "yes", "--appendfsync", "no"}, []string{"appendfsync is no"}},
-		"is a replica":    {[]string{"--appendonly", "yes", "--replicaof", noMaster}, []string{"is a slave"}},
-		"CONFIG disabled": {[]string{"--appendonly", "yes", "--rename-command", "CONFIG", ""}, nil},
-		"INFO disabled":   {[]string{"--appendonly", "yes", "--rename-command", "INFO", ""}, []string{"append-only file", "role", "version"}},
+		"recommended settings": {[]string{"--appendonly", "yes", "--maxmemory-policy", "noeviction"}, nil},
+		"Redis defaults":       {nil, []string{"appendonly is no"}},
+		"evicts keys":          {[]string{"--appendonly", "yes", "--maxmemory-policy", "allkeys-lru"}, []string{"maxmemory-policy is allkeys-lru"}},
+		"never syncs":          {[]string{"--appendonly", "yes", "--appendfsync", "no"}, []string{"appendfsync is no"}},
+		"is a replica":         {[]string{"--appendonly", "yes", "--replicaof", noMaster}, []string{"is a slave"}},
+		"CONFIG disabled":      {[]string{"--appendonly", "yes", "--rename-command", "CONFIG", ""}, nil},
+		"INFO disabled":        {[]string{"--appendonly", "yes", "--rename-command", "INFO", ""}, []string{"append-only file", "role", "version"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -67,7 +69,8 @@ func TestCheckServer(t *testing.T) {
 	}
 }
 
-// Only skew beyond the 5 s tolerance, in either direction, produces a warning.
+// CheckServer must warn only if the clocks differ by more than the 5s tolerance, in either
+// direction.
 func TestCheckServerClock(t *testing.T) {
 	t.Parallel()
 	serverTime := time.UnixMilli(1_800_000_000_000)
@@ -103,8 +106,9 @@ func TestCheckServerUnreachable(t *testing.T) {
 	requireWarnings(t, redisstate.CheckServer(t.Context(), client, defaultCheck), "is unreachable")
 }
 
-// When the server's certificate fails verification, the remedy must name the setting to
-// change, which depends on whether the address was configured or came from a Sentinel.
+// When the server's certificate fails verification, the suggested remedy must name the
+// setting to change. That setting depends on whether the server's address was configured or
+// came from a Sentinel.
 func TestCertificateRemedy(t *testing.T) {
 	t.Parallel()
 	files := redistest.Certificates(t)
@@ -148,8 +152,8 @@ func TestCertificateRemedy(t *testing.T) {
 	}
 }
 
-// Connecting to a cluster node as a standalone server produces a warning. In cluster mode,
-// findings must name the node.
+// CheckServer must warn if a cluster node is configured as a standalone server. In cluster
+// mode, each finding must name the node that it applies to.
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	addr := redistest.Start(t, "--port", "PORT", "--cluster-enabled", "yes", "--cluster-announce-ip", "127.0.0.1",
@@ -174,7 +178,8 @@ func TestCluster(t *testing.T) {
 	}
 }
 
-// A master with one replica produces a warning only if revocations need two.
+// For a master with one replica, CheckServer must warn only if revocations require
+// acknowledgments from two replicas.
 func TestCheckReplicas(t *testing.T) {
 	t.Parallel()
 	primary := redistest.Start(t, "--appendonly", "yes", "--repl-diskless-sync-delay", "0")
@@ -197,8 +202,8 @@ func TestCheckReplicas(t *testing.T) {
 	requireWarnings(t, found, "append-only file", "role", "version", "how many replicas")
 }
 
-// startSentinel starts a Sentinel that monitors a master named main. configuration is
-// appended to its configuration file.
+// startSentinel starts a Sentinel that monitors a master named "main". The text in
+// extraConfig is appended to the Sentinel's configuration file.
 func startSentinel(t *testing.T, masterPort string, quorum int, configuration string) redisstate.Config {
 	t.Helper()
 	text := fmt.Sprintf("bind 127.0.0.1\nport PORT\ndir DIR\nsentinel monitor main 127.0.0.1 %s %d\n%s", masterPort, quorum, configuration)
@@ -206,7 +211,8 @@ func startSentinel(t *testing.T, masterPort string, quorum int, configuration st
 	return redisstate.Config{Addresses: []string{sentinel.Addr}, MasterName: "main"}
 }
 
-// Each Sentinel here runs alone, so any that responds is also reported as too few.
+// Each Sentinel in this test runs without peers, so every successful check also warns that
+// there are too few Sentinels.
 func TestCheckSentinels(t *testing.T) {
 	t.Parallel()
 	_, masterPort, _ := strings.Cut(redistest.Start(t), ":")
@@ -241,8 +247,9 @@ func TestCheckSentinels(t *testing.T) {
 	requireWarnings(t, redisstate.CheckSentinels(t.Context(), missingCA), "nowhere")
 }
 
-// A one-node cluster loses 101 slots. Depending on cluster-require-full-coverage, it then
-// serves either nothing or only the remaining slots.
+// The test removes 101 slots from a one-node cluster. Depending on
+// cluster-require-full-coverage, the cluster then either stops serving altogether or serves
+// only the remaining slots.
 func TestCheckClusterState(t *testing.T) {
 	t.Parallel()
 	for coverage, c := range map[string]struct{ complete, incomplete []string }{
@@ -282,7 +289,8 @@ func TestCheckClusterState(t *testing.T) {
 		waitForInfo("cluster_slots_ok:16283")
 		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), c.incomplete...)
 
-		// With CLUSTER INFO denied, only the setting can be read, through CONFIG.
+		// When CLUSTER INFO is denied, the cluster's state is unknown, but the coverage
+		// setting can still be read through CONFIG.
 		do("ACL", "SETUSER", "default", "-cluster|info")
 		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), append(c.complete, "state of the cluster")...)
 	}

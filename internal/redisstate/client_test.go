@@ -35,9 +35,9 @@ func TestOpenRejectsBadTLSFiles(t *testing.T) {
 		config redisstate.Config
 		want   string
 	}{
-		"no CA file":        {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{CACert: filepath.Join(dir, "none")}}, "CA certificates"},
-		"no CA in the file": {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{CACert: garbage}}, "no certificate"},
-		"cert is not PEM":   {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{Cert: garbage, Key: garbage}}, "client certificate"},
+		"missing CA file":    {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{CACert: filepath.Join(dir, "none")}}, "CA certificates"},
+		"CA file is not PEM": {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{CACert: garbage}}, "no certificate"},
+		"cert is not PEM":    {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{Cert: garbage, Key: garbage}}, "client certificate"},
 	}
 	for name, c := range cases {
 		if _, err := redisstate.Open(c.config); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -79,8 +79,8 @@ func TestUnresponsiveServer(t *testing.T) {
 	}
 }
 
-// The server requires a client certificate and ACL credentials. A client that lacks
-// either, or does not trust the server, must fail.
+// The server requires a client certificate and ACL credentials. A client must fail to
+// connect if it lacks one of them or does not trust the server's certificate.
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	files := redistest.Certificates(t)
@@ -92,7 +92,7 @@ func TestTLS(t *testing.T) {
 		TLS: &redisstate.TLS{CACert: files.CA, Cert: files.Cert, Key: files.Key, ServerName: "redis.test"},
 	}
 	if err := open(t, good).Ping(t.Context()).Err(); err != nil {
-		t.Fatalf("over TLS: %v", err)
+		t.Fatalf("Ping over TLS failed: %v", err)
 	}
 	bad := map[string]func(c *redisstate.Config){
 		"plain TCP":             func(c *redisstate.Config) { c.TLS = nil },
@@ -134,13 +134,15 @@ func TestCARotation(t *testing.T) {
 	polltest.Until(t, time.Minute, "the new certificate is trusted", func() bool { return client.Ping(t.Context()).Err() == nil })
 }
 
-// closeConnections has the server close every connection, forcing the client to redial.
+// closeConnections makes the server close every connection, which forces the client to
+// redial.
 func closeConnections(t *testing.T, client redisstate.Client) {
 	t.Helper()
 	_ = client.Do(t.Context(), "CLIENT", "KILL", "SKIPME", "no").Err() // fails because it kills its own connection
 }
 
-// Each new connection must use the result of ReadPassword, falling back to Password.
+// Each new connection must authenticate with the password that ReadPassword returns, or
+// with Config.Password if ReadPassword fails.
 func TestPasswordRotation(t *testing.T) {
 	t.Parallel()
 	const configured = "one"
@@ -166,25 +168,26 @@ func TestPasswordRotation(t *testing.T) {
 		}
 		password.Store(step.file)
 		closeConnections(t, client)
-		polltest.Until(t, time.Minute, "a new connection with the password "+step.server, func() bool {
+		polltest.Until(t, time.Minute, "a new connection succeeds with the password "+step.server, func() bool {
 			return client.Ping(t.Context()).Err() == nil
 		})
 	}
 }
 
-// After many refused connections, the first command once the server is up must succeed.
+// Even after many refused connections, the first command must succeed as soon as the server
+// is up.
 func TestReconnectsImmediately(t *testing.T) {
 	t.Parallel()
 	port := redistest.FreePort(t)
 	client := open(t, redisstate.Config{Addresses: []string{"127.0.0.1:" + port}})
 	var callers sync.WaitGroup
-	// Fail 200 commands. After 64 failed dials (the pool size), go-redis would normally redial
-	// only once a second.
+	// Run 200 commands that fail. After 64 failed dials (the pool size), go-redis would
+	// normally redial only once per second.
 	for range 8 {
 		callers.Go(func() {
 			for range 25 {
 				if err := client.Ping(t.Context()).Err(); !errors.Is(err, syscall.ECONNREFUSED) {
-					t.Errorf("without a server: got %v, want ECONNREFUSED", err)
+					t.Errorf("before the server started: got %v, want ECONNREFUSED", err)
 				}
 			}
 		})
@@ -193,7 +196,7 @@ func TestReconnectsImmediately(t *testing.T) {
 	redistest.Start(t, "--port", port)
 	for range 8 {
 		if err := client.Ping(t.Context()).Err(); err != nil {
-			t.Errorf("with a server: %v", err)
+			t.Errorf("after the server started: %v", err)
 		}
 	}
 }

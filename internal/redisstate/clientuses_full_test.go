@@ -10,7 +10,9 @@ import (
 	"signet/testutil/redistest"
 )
 
-// The second round overwrites an existing use, but must not change when tracking began.
+// Client uses must be stored even when Redis is out of memory. The second iteration
+// overwrites the use stored by the first, but must not change the time at which tracking
+// began.
 func TestClientUsesInFullRedis(t *testing.T) {
 	t.Parallel()
 	address := redistest.Start(t, "--maxmemory", "1", "--maxmemory-policy", "noeviction")
@@ -32,7 +34,7 @@ func TestClientUsesInFullRedis(t *testing.T) {
 			first = since
 		}
 		if err != nil || since.IsZero() || !since.Equal(first) {
-			t.Errorf("got tracking since %v, %v, want %v and not zero", since, err, first)
+			t.Errorf("tracking start = %v, %v; want the nonzero time %v", since, err, first)
 		}
 	}
 }
@@ -43,6 +45,6 @@ func TestClientUsesSinceIsCappedByTTL(t *testing.T) {
 	client.Set(t.Context(), "signet:seen:clients-since", time.Now().AddDate(-5, 0, 0).UnixMilli(), 0)
 	_, since, err := stateOf(client).ClientUses.Read(t.Context(), nil)
 	if err != nil || since.Before(time.Now().AddDate(-3, 0, 0)) || since.After(time.Now().AddDate(-2, 0, 0)) {
-		t.Errorf("got tracking since %v, %v, want about two years ago", since, err)
+		t.Errorf("tracking start = %v, %v; want about two years ago", since, err)
 	}
 }

@@ -34,7 +34,8 @@ func lastUse(t *testing.T, uses *redisstate.ClientUses, client string) redisstat
 	return all[wanted]
 }
 
-// The later use wins regardless of flush order, and overwrites any invalid value.
+// The most recent use must be kept regardless of the order in which replicas flush. It must
+// also overwrite an invalid stored value.
 func TestClientUsesKeepLatest(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {
@@ -53,17 +54,18 @@ func TestClientUsesKeepLatest(t *testing.T) {
 			storeUses(t, b)
 			storeUses(t, a)
 			if use := lastUse(t, a, id); use.From != "10.0.0.2" || use.At.Before(recorded) {
-				t.Errorf("after %q: got %v, want the use from 10.0.0.2", before, use)
+				t.Errorf("initial value %q: got %v, want the use from 10.0.0.2", before, use)
 			}
 			if ttl := client.PTTL(t.Context(), key).Val(); ttl <= 0 {
-				t.Errorf("got TTL %v, want a positive one", ttl)
+				t.Errorf("got TTL %v, want a positive TTL", ttl)
 			}
 		}
 	})
 }
 
-// Uses recorded during an outage, more than fit in one batch, are flushed afterwards. A
-// repeated use is not flushed again within the minute.
+// Uses that are recorded during an outage must be flushed afterward, even if they do not
+// fit in one batch. A second use of the same credential must not be flushed within the same
+// minute.
 func TestClientUsesThrottleWrites(t *testing.T) {
 	t.Parallel()
 	server := miniredis.RunT(t)
@@ -95,6 +97,6 @@ func TestClientUsesThrottleWrites(t *testing.T) {
 	}
 	stop()
 	if err := <-stopped; err != nil || lastUse(t, uses, "c0").From != "again" {
-		t.Errorf("after shutdown: %v, %v", lastUse(t, uses, "c0"), err)
+		t.Errorf("after shutdown: last use = %v, Run error = %v; want the repeated use and no error", lastUse(t, uses, "c0"), err)
 	}
 }

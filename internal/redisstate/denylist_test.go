@@ -54,7 +54,7 @@ func TestDenylist(t *testing.T) {
 		deny(id, time.Minute)
 		requireDenied(id, true)
 		requireTimeLeft(id, time.Minute)
-		deny(id, time.Second) // must not shorten the entry
+		deny(id, time.Second) // must not shorten the TTL
 		requireTimeLeft(id, time.Minute)
 		deny(id, time.Hour)
 		requireTimeLeft(id, time.Hour)
@@ -65,7 +65,7 @@ func TestDenylist(t *testing.T) {
 		}
 		deny(id, time.Minute)
 		if left := timeLeft(id); left != noExpiry {
-			t.Fatalf("permanent entry got TTL %v", left)
+			t.Fatalf("permanent entry has TTL %v, want none", left)
 		}
 
 		short := id + "-short"
@@ -74,8 +74,8 @@ func TestDenylist(t *testing.T) {
 		wait(2*time.Second + 50*time.Millisecond)
 		requireDenied(short, false)
 
-		// Redis rejects a TTL of 0, so sub-millisecond TTLs are rounded up. PTTL is negative
-		// if the entry has already expired.
+		// Redis rejects a TTL of 0, so sub-millisecond TTLs are rounded up. The entry may
+		// have expired already, in which case PTTL is negative and the check still passes.
 		shortest := id + "-shortest"
 		deny(shortest, time.Nanosecond)
 		if left := timeLeft(shortest); left > time.Millisecond {
@@ -106,8 +106,8 @@ func TestDenylistClockSkew(t *testing.T) {
 	}
 }
 
-// A canceled context or an unresponsive server must produce an error, because returning
-// false would let revoked tokens through.
+// Denied must return an error if the context is canceled or the server is unresponsive,
+// because returning false would let revoked tokens through.
 func TestDenylistFailsClosed(t *testing.T) {
 	t.Parallel()
 	server := redistest.StartProcess(t)
@@ -122,7 +122,7 @@ func TestDenylistFailsClosed(t *testing.T) {
 	}
 	server.Suspend(t)
 	var callers sync.WaitGroup
-	for range 20 { // enough for some to share a round trip
+	for range 20 { // enough callers that some share a round trip
 		callers.Go(func() {
 			if denied, err := list.Denied(t.Context(), "jti"); !errors.Is(err, redisstate.ErrUnavailable) {
 				t.Errorf("unresponsive server: Denied = %t, %v, want ErrUnavailable", denied, err)
@@ -132,7 +132,8 @@ func TestDenylistFailsClosed(t *testing.T) {
 	callers.Wait()
 }
 
-// An ID can be used only once until its marker expires or is released.
+// UseOnce stores a marker on an ID's first use. The ID cannot be used again until that
+// marker expires or is released.
 func TestUseOnce(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, client redis.UniversalClient, wait func(time.Duration)) {

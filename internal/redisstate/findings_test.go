@@ -15,7 +15,7 @@ import (
 	"signet/internal/redisstate"
 )
 
-// deadClient simulates an unreachable Redis.
+// unreachableClient simulates an unreachable Redis server.
 type deadClient struct{ redisstate.Client }
 
 var errDown = errors.New("unavailable")
@@ -71,7 +71,7 @@ func TestLogFindingsSentinelError(t *testing.T) {
 	}
 }
 
-// A check interrupted by shutdown must not be logged as a server problem.
+// If shutdown interrupts a check, the interruption must not be logged as a server problem.
 func TestLogFindingsInterrupted(t *testing.T) {
 	t.Parallel()
 	servers := redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second}
@@ -80,13 +80,13 @@ func TestLogFindingsInterrupted(t *testing.T) {
 		newConfig   func(stop func()) redisstate.CheckConfig
 		unwantedLog string
 	}{
-		"Redis": {func(stop func()) redisstate.CheckConfig {
+		"during the Redis check": {func(stop func()) redisstate.CheckConfig {
 			return redisstate.CheckConfig{Now: func() time.Time {
 				stop()
 				return time.Now()
 			}}
 		}, "Redis does not report its time"},
-		"a Sentinel": {func(stop func()) redisstate.CheckConfig {
+		"during the Sentinel check": {func(stop func()) redisstate.CheckConfig {
 			return redisstate.CheckConfig{ClockSkew: time.Hour, Sentinels: func() (redisstate.Config, error) {
 				stop()
 				return servers, nil

@@ -21,7 +21,7 @@ var replaceScript = redis.NewScript(`local before = redis.call('GET', KEYS[1]) o
 redis.call('SET', KEYS[1], ARGV[1])
 return before`)
 
-// servers is a primary-replica pair, or a cluster of such pairs.
+// A topology is a primary-replica pair or a cluster of such pairs.
 type servers struct {
 	newClient func() redis.UniversalClient // returns a client with no connections or cached topology
 	// primary and replica return clients for the servers that hold key.
@@ -30,11 +30,12 @@ type servers struct {
 	suspend, resume func()
 }
 
-// The tests in deploy/redis cover the same cases with Sentinel.
+// This test covers a standalone primary and a cluster. The tests in deploy/redis run the
+// same cases with Sentinel.
 func TestReplicatedWriter(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(t *testing.T) servers{
-		"primary and replica": startPair, "Cluster": startCluster,
+		"primary and replica": startPair, "cluster": startCluster,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -69,8 +70,9 @@ func testConfirmed(t *testing.T, s servers) {
 }
 
 // testUnconfirmed checks that writes fail with ErrNotReplicated while the replicas are
-// suspended. This shows that WAIT uses the write's connection, since it would succeed on any
-// other connection. The writes alternate between a shared client and a fresh one.
+// suspended. This proves that WAIT is sent on the same connection as the write, since WAIT
+// would succeed on any other connection. The writes alternate between a shared client and a
+// fresh one.
 func testUnconfirmed(t *testing.T, s servers) {
 	const key = "unconfirmed"
 	replace(t, &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}, key, "before")
@@ -83,7 +85,7 @@ func testUnconfirmed(t *testing.T, s servers) {
 		requireNotReplicated(t, &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}, key)
 	}
 	if got := s.primary(key).Get(t.Context(), key).Val(); got != "after" {
-		t.Errorf("primary has %q, want after", got)
+		t.Errorf("primary has %q, want \"after\"", got)
 	}
 	s.resume()
 	replace(t, shared, key, "after")
@@ -92,7 +94,7 @@ func testUnconfirmed(t *testing.T, s servers) {
 	}
 }
 
-// requireNotReplicated writes "after" to key until it gets ErrNotReplicated. It retries
+// requireNotReplicated writes "after" to key and expects ErrNotReplicated. It retries on
 // other errors, since the client may time out on a busy machine.
 func requireNotReplicated(t *testing.T, w *redisstate.ReplicatedWriter, key string) {
 	t.Helper()
@@ -152,8 +154,9 @@ func testCanceled(t *testing.T, s servers) {
 	}
 }
 
-// replace writes value and returns the old one, retrying timeouts on a busy machine. A
-// redirect is fatal, because the writer must follow redirects itself.
+// replace sets key to value and returns the previous value. It retries on errors, since the
+// client may time out on a busy machine. A cluster redirect fails the test, because the
+// writer must follow redirects itself.
 func replace(t *testing.T, w *redisstate.ReplicatedWriter, key, value string) (before string) {
 	t.Helper()
 	deadline := time.Now().Add(30 * time.Second)
@@ -227,8 +230,8 @@ func serversOf(t *testing.T, c *redistest.Cluster) servers {
 	}
 }
 
-// With a stale slot map, the writer must still reach the new primary on its first call,
-// both during and after a migration, and must wait for that primary's replicas.
+// A writer with a stale slot map must still reach the new primary on its first call, both
+// during and after a slot migration. It must also wait for the new primary's replicas.
 func TestReplicatedWriterFindsMovedSlot(t *testing.T) {
 	t.Parallel()
 	c := redistest.StartCluster(t, redistest.ClusterConfig{Masters: 2, Replicas: 1})
@@ -242,7 +245,7 @@ func TestReplicatedWriterFindsMovedSlot(t *testing.T) {
 	requireWritten := func(value string) {
 		t.Helper()
 		replace(t, w, key, value)
-		// KEYS works on a replica that does not own the slot yet, whereas GET is redirected.
+		// Use KEYS, because a replica that does not own the slot yet would redirect a GET.
 		if got := newReplica.Admin.Keys(t.Context(), "*").Val(); !slices.Equal(got, []string{key}) {
 			t.Errorf("%s: the new primary's replica has keys %q", value, got)
 		}

@@ -22,14 +22,15 @@ type KIDUse struct {
 	Issued       int64
 	Introspected int64
 	Fetched      int64 // JWKS responses that included the kid
-	// LastIssued and LastIntrospected have millisecond precision. Zero means never.
+	// LastIssued and LastIntrospected have millisecond precision. Each is the zero time if
+	// there has been no such use.
 	LastIssued, LastIntrospected time.Time
 }
 
 // KIDUses aggregates kid usage across all replicas.
 type KIDUses struct{ namespace }
 
-// key names a hash of counts and times.
+// key returns the name of the Redis hash that holds kid's counts and last-use times.
 func (u *KIDUses) key(kid string) string { return u.prefix + "kid:" + kid }
 
 // usageTTL is how long an unused kid's counts are kept: the maximum key lifetime of two
@@ -48,11 +49,13 @@ end
 redis.call('PEXPIRE', KEYS[1], ARGV[1])
 return 1`)
 
-// Add adds delta to the stored counts. The stored times only move forward.
+// Add adds the counts in delta to the stored counts for kid. The stored last-use times
+// never move backward.
 func (u *KIDUses) Add(ctx context.Context, kid string, delta KIDUse) error {
 	args := []any{
 		usageTTL.Milliseconds(), delta.Issued, delta.Introspected, delta.Fetched,
-		max(0, delta.LastIssued.UnixMilli()), max(0, delta.LastIntrospected.UnixMilli()), // the zero time is before 1970
+		// The zero time is before 1970, so its Unix time is negative. Clamp it to 0.
+		max(0, delta.LastIssued.UnixMilli()), max(0, delta.LastIntrospected.UnixMilli()),
 	}
 	return unavailable("storing kid usage", addUseScript.Run(ctx, u.client, []string{u.key(kid)}, args...).Err())
 }
@@ -60,7 +63,8 @@ func (u *KIDUses) Add(ctx context.Context, kid string, delta KIDUse) error {
 // Read returns the usage of the given kids, omitting any that were never used.
 func (u *KIDUses) Read(ctx context.Context, kids ...string) (map[string]KIDUse, error) {
 	uses := make(map[string]KIDUse, len(kids))
-	for _, kid := range kids { // sequentially, since each may be on a different cluster node
+	// Read the kids one at a time, since each may be on a different cluster node.
+	for _, kid := range kids {
 		fields := u.client.HGetAll(ctx, u.key(kid))
 		if err := fields.Err(); err != nil {
 			return nil, unavailable("reading kid usage", err)
@@ -73,7 +77,8 @@ func (u *KIDUses) Read(ctx context.Context, kids ...string) (map[string]KIDUse, 
 			LastIntrospected int64 `redis:"last_introspected"`
 		}
 		if err := fields.Scan(&stored); err != nil {
-			// Scan's error quotes the raw value, which could contain terminal escape sequences.
+			// Do not wrap Scan's error. It quotes the raw value, which could contain
+			// terminal escape sequences.
 			return nil, fmt.Errorf("the Redis hash %s contains a non-numeric count; delete it with DEL to reset the counts", u.key(kid))
 		}
 		if len(fields.Val()) > 0 {
@@ -94,7 +99,7 @@ func timeOf(ms int64) time.Time {
 }
 
 const (
-	// forgetAfter is how long a removed key's counts and metrics are kept, so that
+	// removedKeyRetention is how long a removed key's counts and metrics are kept, so that
 	// Prometheus can scrape the final values.
 	forgetAfter = time.Hour
 	// finalFlushTimeout bounds the flush at shutdown.
@@ -106,19 +111,19 @@ type UseCounterConfig struct {
 	// VerificationKey looks up a key by kid. It returns false for a retired or revoked key,
 	// whose counts can then be dropped. It is required.
 	VerificationKey func(kid string) (signer.Key, bool)
-	// Add is normally [KIDUses.Add]. It is required.
+	// Add stores a batch of counts, and is normally [KIDUses.Add]. It is required.
 	Add        func(ctx context.Context, kid string, delta KIDUse) error
-	Interval   time.Duration         // between flushes; required
+	Interval   time.Duration         // time between flushes; required
 	Logger     *slog.Logger          // defaults to slog.Default()
 	Registerer prometheus.Registerer // optional
 }
 
 // A UseCounter counts this replica's uses of each kid (tokens issued, tokens introspected
-// and JWKS responses) and periodically adds them to the totals in Redis, which show
-// operators when a new key has taken over.
+// and JWKS responses) and periodically adds them to the totals in Redis. The totals show
+// operators when a new key has taken over from the old one.
 //
-// The totals are approximate: a lost Redis response can inflate them, and a killed process
-// loses its unflushed counts.
+// The totals are approximate. A lost Redis response can cause the same uses to be added
+// twice, and a killed process loses its unflushed counts.
 //
 // All methods except Run are safe for concurrent use.
 type UseCounter struct {
@@ -132,7 +137,7 @@ type UseCounter struct {
 // keyCount holds this replica's counts for one kid.
 type keyCount struct {
 	labels    []string  // metric labels: ring, version and kid
-	pending   KIDUse    // unflushed counts and the latest times
+	pending   KIDUse    // unflushed counts and last-use times
 	removedAt time.Time // zero while the key exists
 }
 
@@ -144,7 +149,8 @@ func (k *keyCount) flushed() bool {
 func NewUseCounter(cfg UseCounterConfig) *UseCounter {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	factory := promauto.With(cfg.Registerer)
-	// The kid label has low cardinality: it covers only keys present within the last hour.
+	// The kid label has low cardinality, because a key's series are dropped an hour after
+	// the key is removed.
 	counter := func(name, help string) *prometheus.CounterVec {
 		return factory.NewCounterVec(prometheus.CounterOpts{Name: "signet_kid_" + name, Help: help}, []string{"ring", "version", "kid"})
 	}
@@ -177,7 +183,8 @@ func (c *UseCounter) Introspected(key signer.Key) {
 	count.pending.LastIntrospected = time.Now()
 }
 
-// Fetched counts one JWKS response for each of the given keys that belongs to a ring.
+// Fetched records that a JWKS response included the given keys. Keys that do not belong to
+// a ring are not counted.
 func (c *UseCounter) Fetched(keys []signer.Key) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -207,8 +214,8 @@ func (c *UseCounter) countOf(key *signer.Key) *keyCount {
 	return count
 }
 
-// Run flushes the counts every interval until ctx is done, and once more on exit. Counting
-// continues while Redis is unavailable. Run always returns nil.
+// Run flushes the counts at the configured interval until ctx is done, and once more on
+// exit. Counting continues while Redis is unavailable. Run always returns nil.
 func (c *UseCounter) Run(ctx context.Context) error {
 	outage := wait.Outage{
 		FailureMessage:  "cannot store kid usage counts; will retry",
@@ -226,8 +233,8 @@ func (c *UseCounter) Run(ctx context.Context) error {
 	return nil
 }
 
-// flush stops at the first error, since the remaining kids would fail too. Their counts
-// are kept for the next flush.
+// flush stores the pending counts. It stops at the first error, since the remaining kids
+// would fail too, and keeps the unstored counts for the next flush.
 func (c *UseCounter) flush(ctx context.Context) error {
 	c.mu.Lock()
 	deltas := map[string]KIDUse{}
@@ -251,8 +258,8 @@ func (c *UseCounter) flush(ctx context.Context) error {
 	return nil
 }
 
-// forget drops the counts and metrics of keys removed at least forgetAfter ago, once their
-// counts have been flushed.
+// dropRemovedKeys drops a key's counts and metrics once the key has been gone for
+// removedKeyRetention and its counts have been flushed.
 func (c *UseCounter) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -51,7 +51,7 @@ func (k *keys) setRemoved(key signer.Key, removed bool) {
 
 var errOutage = errors.New("connection refused")
 
-// store is an in-memory fake for KIDUses.
+// fakeStore is an in-memory fake for KIDUses.
 type store struct {
 	mu   sync.Mutex
 	sums map[string]redisstate.KIDUse
@@ -102,7 +102,8 @@ type fixture struct {
 	stop  func()
 }
 
-// newFixture starts a counter. The caller must call stop.
+// newFixture creates and starts a UseCounter. The caller must call the fixture's stop
+// function.
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	f := &fixture{
@@ -156,7 +157,7 @@ func TestCountsAreStored(t *testing.T) {
 		adds := f.store.adds
 		advance(10 * interval)
 		if f.store.adds != adds {
-			t.Error("the store was called without new counts")
+			t.Error("the store was called although there were no new counts")
 		}
 		want := `
 # HELP signet_kid_introspections_total Introspections of tokens with a valid signature, by signing key version.
@@ -177,7 +178,8 @@ signet_kid_tokens_issued_total{kid="hs-one",ring="hs",version="1"} 0
 	})
 }
 
-// An outage must lose no counts, and must be logged only when it starts and ends.
+// No counts may be lost during an outage, and the outage must be logged only when it starts
+// and when it ends.
 func TestCountsSurviveOutage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -205,7 +207,7 @@ func TestCountsSurviveOutage(t *testing.T) {
 	})
 }
 
-// At shutdown, the counter must flush or log that it could not.
+// At shutdown, the counter must either flush its counts or log that the flush failed.
 func TestFinalFlush(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -273,7 +275,7 @@ func TestRemovedKeyMetricsAreDropped(t *testing.T) {
 			t.Fatalf("got %d series, want %d", series(), esSeries+hsSeries)
 		}
 
-		// A key that reappears within the hour restarts the timer.
+		// If a key reappears within the hour, the timer restarts.
 		f.keys.remove(hsKey)
 		advance(50 * time.Minute)
 		if series() != esSeries+hsSeries {
@@ -287,7 +289,7 @@ func TestRemovedKeyMetricsAreDropped(t *testing.T) {
 			t.Fatal("the timer did not restart when the key reappeared")
 		}
 
-		// The hour elapses during an outage, with one count unflushed.
+		// The hour elapses during an outage, while one count is still unflushed.
 		f.store.beginOutage()
 		f.Introspected(hsKey)
 		advance(2 * time.Hour)
@@ -364,7 +366,7 @@ func TestConcurrentFirstCounts(t *testing.T) {
 	}
 }
 
-// Counting happens on every request.
+// Uses are counted on every request, so counting must not allocate.
 func TestCountingDoesNotAllocate(t *testing.T) {
 	c := redisstate.NewUseCounter(redisstate.UseCounterConfig{})
 	set := []signer.Key{esKey, hsKey}

@@ -8,9 +8,10 @@ import (
 	"syscall"
 )
 
-// CreateReadable is like [Replace], but makes the file readable by everyone who can list the
-// directory, regardless of the umask. If the caller has permission, the file also gets the
-// directory's owner and group, so that a service can read what an operator creates with sudo.
+// CreateReadable is like [Replace], but makes the file readable by everyone who can list
+// the directory, regardless of the umask. If the caller has permission, it also gives the
+// file the directory's owner and group, so that a service can read a file that an operator
+// creates with sudo.
 func CreateReadable(path string, write func(io.Writer) error) error {
 	dir, err := os.Stat(filepath.Dir(path))
 	if err != nil {
@@ -19,7 +20,9 @@ func CreateReadable(path string, write func(io.Writer) error) error {
 	return Replace(path, func(f *os.File) error {
 		mode := 0o600 | dir.Mode()&0o044
 		if !inheritOwner(f, dir) && mode&0o004 == 0 {
-			mode = 0o600 // the group bit would apply to another group
+			// The file's group differs from the directory's, so do not let it read the
+			// file.
+			mode = 0o600
 		}
 		if err := f.Chmod(mode); err != nil {
 			return err

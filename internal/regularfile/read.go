@@ -16,7 +16,7 @@ import (
 // Read returns up to limit+1 bytes of the file at path, following symlinks. The extra byte
 // lets the caller detect and report an oversized file.
 func Read(path string, limit int64) ([]byte, error) {
-	// O_NONBLOCK keeps the open of a named pipe from waiting for a writer.
+	// With O_NONBLOCK, opening a named pipe does not wait for a writer.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) //nolint:gosec // G304: the operator names the file
 	if err != nil {
 		return nil, err
@@ -36,7 +36,7 @@ func read(f *os.File, limit int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, limit+1))
 }
 
-// kind describes a non-regular file for an error message.
+// describeFileType describes a non-regular file for an error message.
 func kind(mode fs.FileMode) string {
 	switch {
 	case mode.IsDir():
@@ -71,7 +71,8 @@ func createTemp(path string) (*os.File, error) {
 	dir := filepath.Dir(path)
 	f, err := os.CreateTemp(dir, "."+filepath.Base(path)+".*")
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
-		// The temporary file's name would mean nothing to the operator.
+		// Report the directory, because the temporary file's name would mean nothing to the
+		// operator.
 		return nil, &fs.PathError{Op: "creating a file in", Path: dir, Err: pathErr.Err}
 	}
 	return f, err
@@ -91,7 +92,8 @@ func writeAndClose(f *os.File, write func(*os.File) error) error {
 func rename(from, to string) error {
 	err := os.Rename(from, to)
 	if errors.Is(err, syscall.EBUSY) {
-		// The target is a mount point (rename(2)), such as a file bind-mounted into a container.
+		// rename(2) returns EBUSY if the target is a mount point, such as a file that is
+		// bind-mounted into a container.
 		return fmt.Errorf("%s is a mount point and cannot be replaced: mount its directory instead", to)
 	}
 	return err

@@ -34,7 +34,8 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// Read must fail without blocking on a directory, a pipe with no writer and an endless device.
+// Read must return an error, rather than block, when given a directory, a pipe with no
+// writer, or an endless device.
 func TestReadRejectsSpecialFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -54,8 +55,9 @@ func TestReadRejectsSpecialFiles(t *testing.T) {
 	}
 }
 
-// Replacing a mount point must fail with advice and leave no temporary file. The test reruns
-// itself in a mount namespace, passing the mounted file's path in the environment.
+// Replacing a mount point must fail with an error that suggests a fix, and must not leave a
+// temporary file behind. The test re-executes itself in a mount namespace, passing the
+// mounted file's path in the environment.
 func TestReplaceMounted(t *testing.T) {
 	t.Parallel()
 	const mountedFile = "SIGNET_TEST_MOUNTED"

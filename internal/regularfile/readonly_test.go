@@ -20,7 +20,7 @@ func TestReadOnlyHintMentionsSystemdOnlyUnderSystemd(t *testing.T) {
 			t.Errorf("INVOCATION_ID=%q: got %v, want EROFS and %q", invocationID, err, want)
 		}
 		if got, want := strings.Contains(err.Error(), "systemd"), invocationID != ""; got != want {
-			t.Errorf("INVOCATION_ID=%q: mentions systemd: got %t, want %t", invocationID, got, want)
+			t.Errorf("INVOCATION_ID=%q: error mentions systemd = %t, want %t", invocationID, got, want)
 		}
 	}
 }

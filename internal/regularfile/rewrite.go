@@ -41,7 +41,7 @@ func CopyOwnerAndMode(f *os.File, existing fs.FileInfo) error {
 	owner, ok := existing.Sys().(*syscall.Stat_t)
 	if ok && (int(owner.Uid) != os.Getuid() || int(owner.Gid) != os.Getgid()) {
 		if err := f.Chown(int(owner.Uid), int(owner.Gid)); err != nil {
-			return fmt.Errorf("%w: run this as the file's owner, in its group, or as root", err)
+			return fmt.Errorf("%w: run this command as root, or as the file's owner with membership in the file's group", err)
 		}
 	}
 	return f.Chmod(existing.Mode().Perm())
@@ -55,13 +55,15 @@ func writeBuffered(f io.Writer, write func(io.Writer) error) error {
 	return out.Flush()
 }
 
-// WithReadOnlyHint adds advice to err if writing path failed on a read-only file system. The
-// packaged systemd units can write only under /var/lib/signet and /var/log/signet.
+// WithReadOnlyHint adds advice to err if it shows that path is on a read-only file system.
+// Operators can run into this because the packaged systemd units can write only under
+// /var/lib/signet and /var/log/signet.
 func WithReadOnlyHint(path string, err error) error {
 	if !errors.Is(err, syscall.EROFS) {
 		return err
 	}
-	if os.Getenv("INVOCATION_ID") == "" { // systemd sets it for every service; containers do not inherit it
+	// systemd sets INVOCATION_ID for every service, and containers do not inherit it.
+	if os.Getenv("INVOCATION_ID") == "" {
 		return fmt.Errorf("%w; choose a writable path, or mount a writable volume at %s", err, filepath.Dir(path))
 	}
 	return fmt.Errorf("%w; under systemd, create %[2]s for the service's user, then run `systemctl edit signet` and add ReadWritePaths=%[2]s under [Service]",
@@ -82,8 +84,8 @@ func FollowLinks(path string) string {
 	return path
 }
 
-// Resolve interprets path relative to the directory that contains the given file. An empty
-// path stays empty.
+// Resolve interprets path relative to the directory that contains the given file. It
+// returns an empty or absolute path unchanged.
 func Resolve(file, path string) string {
 	if path == "" || filepath.IsAbs(path) {
 		return path
@@ -91,8 +93,8 @@ func Resolve(file, path string) string {
 	return filepath.Join(filepath.Dir(file), path)
 }
 
-// CopyOwner copies the owner and group of the file named by from to the file named by path. It
-// does nothing unless run as root.
+// CopyOwner gives the file at path the same owner and group as the file at src. It does
+// nothing unless the process is running as root.
 func CopyOwner(path, from string) {
 	if os.Geteuid() != 0 {
 		return

@@ -28,13 +28,13 @@ func TestRewrite(t *testing.T) {
 		t.Errorf("got error %v, want %v", err, errInterrupted)
 	}
 	if got := string(filetest.Read(t, path)); got != "old" {
-		t.Errorf("after a failure, got contents %q, want old", got)
+		t.Errorf("after a failed write: got contents %q, want \"old\"", got)
 	}
 	if err := regularfile.Rewrite(path, writeNew); err != nil {
 		t.Error(err)
 	}
 	if got := string(filetest.Read(t, path)); got != "new" {
-		t.Errorf("got contents %q, want new", got)
+		t.Errorf("got contents %q, want \"new\"", got)
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) != 1 {

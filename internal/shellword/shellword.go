@@ -6,10 +6,11 @@ import (
 	"strings"
 )
 
-// plain matches strings without shell metacharacters.
+// safeWord matches strings that contain no shell metacharacters.
 var plain = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 
-// Quote returns text as a single shell word. For readability, it quotes only when needed.
+// Quote returns text as a single shell word. To keep commands readable, it adds quotes only
+// when they are needed.
 func Quote(text string) string {
 	if plain.MatchString(text) {
 		return text

@@ -33,8 +33,9 @@ func TestParseObject(t *testing.T) {
 }
 
 func TestParseObjectRejectsAmbiguousInput(t *testing.T) {
-	// manyNames returns an object with the names n0 to n99, then n<last>. jsontext detects
-	// duplicates differently beyond 64 names.
+	// manyNames returns an object whose member names are n0 through n99, followed by
+	// n<last>. The size matters because jsontext uses a different method to detect
+	// duplicates in objects with more than 64 names.
 	manyNames := func(last int) string {
 		var members strings.Builder
 		for i := range 100 {
@@ -43,33 +44,33 @@ func TestParseObjectRejectsAmbiguousInput(t *testing.T) {
 		return fmt.Sprintf(`{%s"n%d":0}`, members.String(), last)
 	}
 	if _, err := strictjson.ParseObject([]byte(manyNames(100)), maxDepth); err != nil {
-		t.Errorf("101 different names: %v", err)
+		t.Errorf("object with 101 distinct names was rejected: %v", err)
 	}
 	for name, text := range map[string]string{
-		"nothing":                   "",
-		"a list":                    `[{"a":1}]`,
-		"null":                      "null",
-		"truncated":                 `{"a":1`,
-		"no value":                  `{"a"}`,
-		"no colon":                  `{"a" 1}`,
-		"non-string name":           `{1:2}`,
-		"trailing comma":            `{"a":1,}`,
-		"no comma":                  `{"a":1 "b":2}`,
-		"trailing data":             `{} {}`,
-		"byte order mark":           "\ufeff{}",
-		"trailing NUL":              "{}\x00",
-		"invalid UTF-8":             "{\"a\":\"\xff\"}",
-		"duplicate name":            `{"a":1,"a":1}`,
-		"duplicate name, escaped":   `{"a":1,"\u0061":1}`,
-		"duplicate name, inside":    `{"a":{"b":1,"b":2}}`,
-		"duplicate name, in a list": `{"a":[{"b":1,"b":2}]}`,
-		"n0 again after n99":        manyNames(0),
-		"n99 twice":                 manyNames(99),
-		"lone high surrogate":       `{"a":"\ud800"}`,
-		"lone low surrogate":        `{"a":"\udc00"}`,
-		"two high surrogates":       `{"a":"\ud800\ud800"}`,
-		"surrogate in a name":       `{"\ud800":1}`,
-		"too deep":                  `{"a":[[[[]]]]}`,
+		"empty input":                       "",
+		"array":                             `[{"a":1}]`,
+		"null":                              "null",
+		"truncated":                         `{"a":1`,
+		"no value":                          `{"a"}`,
+		"no colon":                          `{"a" 1}`,
+		"non-string name":                   `{1:2}`,
+		"trailing comma":                    `{"a":1,}`,
+		"no comma":                          `{"a":1 "b":2}`,
+		"trailing data":                     `{} {}`,
+		"byte order mark":                   "\ufeff{}",
+		"trailing NUL":                      "{}\x00",
+		"invalid UTF-8":                     "{\"a\":\"\xff\"}",
+		"duplicate name":                    `{"a":1,"a":1}`,
+		"duplicate name, escaped":           `{"a":1,"\u0061":1}`,
+		"duplicate name, nested":            `{"a":{"b":1,"b":2}}`,
+		"duplicate name, in an array":       `{"a":[{"b":1,"b":2}]}`,
+		"large object, first name repeated": manyNames(0),
+		"large object, last name repeated":  manyNames(99),
+		"lone high surrogate":               `{"a":"\ud800"}`,
+		"lone low surrogate":                `{"a":"\udc00"}`,
+		"two high surrogates":               `{"a":"\ud800\ud800"}`,
+		"surrogate in a name":               `{"\ud800":1}`,
+		"too deep":                          `{"a":[[[[]]]]}`,
 	} {
 		if members, err := strictjson.ParseObject([]byte(text), maxDepth); !errors.Is(err, strictjson.ErrInvalid) || members != nil {
 			t.Errorf("%s: %q: got %v, %v; want ErrInvalid", name, text, members, err)
@@ -177,7 +178,8 @@ func TestWithoutNulls(t *testing.T) {
 	}
 }
 
-// ParseObject must accept exactly the objects that Check accepts, and agree with encoding/json.
+// ParseObject must accept exactly the objects that Check accepts, and must return the same
+// members as encoding/json.
 func FuzzParseObject(f *testing.F) {
 	for _, seed := range []string{
 		`{}`, `{"a":1,"a":2}`, `{"a":"\ud83d\ude00","b":["x",1e9,null,{"c":[]}]}`, `{"a":"\ud800"}`, "{\"a\":\"\xff\"}", ` { "\u0061" : -0.0 } `,
@@ -203,13 +205,14 @@ func FuzzParseObject(f *testing.F) {
 		}
 		for _, m := range members {
 			if !bytes.Equal(m.Value, want[m.Name]) {
-				t.Fatalf("%q is %s, encoding/json reads %s", m.Name, m.Value, want[m.Name])
+				t.Fatalf("member %q is %s, but encoding/json reads %s", m.Name, m.Value, want[m.Name])
 			}
 		}
 	})
 }
 
-// Strings must round-trip through encoding/json and stay on one line, as audit records require.
+// Encoded strings must round-trip through encoding/json. They must also stay on one line,
+// because each audit record is a single line.
 func FuzzAppendStrings(f *testing.F) {
 	for _, s := range []string{"", "plain", `a"b\c`, "\x00\x1f\x7f\r\n", "é𝄞", "\xff\xfebad", "<&>\u2028"} {
 		f.Add(s)
@@ -225,7 +228,7 @@ func FuzzAppendStrings(f *testing.F) {
 			t.Errorf("%q round-tripped as %q", want, got)
 		}
 		if bytes.ContainsAny(array, "\r\n\x00") {
-			t.Errorf("%q is not one line", array)
+			t.Errorf("%q contains a line break or NUL", array)
 		}
 	})
 }

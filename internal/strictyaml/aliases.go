@@ -2,15 +2,17 @@ package strictyaml
 
 import "github.com/goccy/go-yaml/ast"
 
-// valueOverhead is the size of the "  - " and newline around a list item.
+// valueOverhead is the number of bytes added to each value's size. It accounts for the "  -
+// " prefix and the newline of a list item.
 const valueOverhead = 5
 
 // followAliases strips anchors and replaces each alias with the list or string it refers to
-// (YAML 1.2.2 section 3.2.2.2). Tools such as PyYAML emit aliases for repeated lists. An alias
-// to anything else is left in place, and is reported as a violation when its field is read.
+// (YAML 1.2.2 section 3.2.2.2). Aliases are supported because tools such as PyYAML emit
+// them for repeated lists. An alias to any other kind of value is left in place, and is
+// reported as a violation when its field is read.
 //
-// ok is false if the aliases expand to more than [MaxSize] bytes, which happens quickly when
-// they are nested.
+// followAliases returns false if the aliases expand to more than [MaxSize] bytes, which
+// happens quickly when they are nested.
 func followAliases(root ast.Node) (resolved ast.Node, ok bool) {
 	r := aliasResolver{anchors: map[string]anchored{}}
 	resolved, _ = r.follow(root)
@@ -22,7 +24,7 @@ type aliasResolver struct {
 	copied  int                 // total size of all expansions
 }
 
-// anchored is an anchored list or string.
+// An anchorTarget is a list or string that has an anchor.
 type anchored struct {
 	node ast.Node
 	size int // expanded size in bytes

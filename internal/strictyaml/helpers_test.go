@@ -55,7 +55,8 @@ func violations(t testing.TB, err error) []finding.Finding {
 	return verr.Violations
 }
 
-// A want is an expected violation. Tables rely on the field order.
+// A wantViolation is an expected violation. Test tables use unkeyed literals, so the field
+// order matters.
 type want struct {
 	line    int
 	field   string
@@ -68,7 +69,7 @@ func checkViolations(t *testing.T, err error, wants ...want) {
 	got := violations(t, err)
 	for i, w := range wants {
 		if i >= len(got) {
-			t.Errorf("missing: %+v", w)
+			t.Errorf("missing violation: %+v", w)
 			continue
 		}
 		g := got[i]
@@ -77,6 +78,6 @@ func checkViolations(t *testing.T, err error, wants ...want) {
 		}
 	}
 	for _, g := range got[min(len(wants), len(got)):] {
-		t.Errorf("unexpected: %+v", g)
+		t.Errorf("unexpected violation: %+v", g)
 	}
 }

@@ -8,24 +8,26 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// Some files within [MaxSize] would cost the parser gigabytes or hours. These limits reject
-// them before parsing. Realistic files stay below all of them.
+// Even a file smaller than [MaxSize] can take gigabytes of memory or hours to parse. These
+// limits reject such files before they are parsed. Realistic files stay below all of the
+// limits.
 const (
-	// maxValues bounds memory, at up to 512 bytes per value. A MaxSize file of typical
-	// clients has at most 500,000 values.
+	// maxValues limits memory use, since each value takes up to 512 bytes. A typical client
+	// configuration file of MaxSize bytes has at most 500,000 values.
 	maxValues = 650_000
-	// maxRepeated bounds the bytes that the lexer rescans or copies.
+	// maxRescannedBytes limits the number of bytes that the lexer rescans or copies.
 	maxRepeated = 2_000_000_000
-	// maxNesting bounds the parser's recursion.
+	// maxNesting limits the parser's recursion depth.
 	maxNesting = 64
-	// maxKeys bounds the keys per mapping and the documents per file. Parsing time is quadratic
-	// in both.
+	// maxKeys limits both the number of keys in a mapping and the number of documents in a
+	// file, because parsing time is quadratic in each.
 	maxKeys = 1000
-	// maxMissing bounds the keys and list items that have no value. For each one, the parser
-	// shifts all later tokens.
+	// maxMissingValues limits the number of keys and list items that have no value. For
+	// each missing value, the parser has to shift all later tokens.
 	maxMissing = 10_000
-	// maxPaths bounds the total length of the paths, such as $.clients[7].id, that the
-	// parser stores for every value. One long key above many values would exhaust memory.
+	// maxPathBytes limits the total length of the paths, such as $.clients[7].id, that the
+	// parser stores for every value. Without it, one long key with many values under it
+	// would exhaust memory.
 	maxPaths = 100_000_000
 )
 
@@ -33,20 +35,21 @@ const (
 type textLimits struct {
 	values     int
 	repeated   int
-	emptyLines int // consecutive
+	emptyLines int // consecutive empty lines
 	blockBytes int // bytes since the first | or >, which may start a block scalar
 }
 
-// add accounts for line and returns a problem if a limit is exceeded.
+// add adds line to the estimate. If that exceeds a limit, it returns a description of the
+// problem and a remedy.
 func (l *textLimits) add(line []byte) (problem, remedy string) {
 	l.values += valuesIn(line)
 	if l.values > maxValues {
-		return "too many values for a configuration file", "check the file path"
+		return "the file contains too many values to be a configuration file", "check the file path"
 	}
 	// The lexer may rescan the rest of the line for each tab or <.
 	l.repeated += (bytes.Count(line, []byte("\t")) + bytes.Count(line, []byte("<"))) * len(line)
 	if l.repeated > maxRepeated {
-		return "too many tabs or < in long lines", "check the file path"
+		return "the file contains long lines with too many tabs or < characters", "check the file path"
 	}
 	// The lexer copies a block scalar once for each trailing empty line.
 	if l.blockBytes > 0 || bytes.ContainsAny(line, "|>") {
@@ -62,9 +65,9 @@ func (l *textLimits) add(line []byte) (problem, remedy string) {
 	return "", ""
 }
 
-// valuesIn counts the bytes in a line that may start a value. These are the first non-space
-// byte and each one that follows a YAML indicator (YAML 1.2.2 section 5.3), even if that byte
-// is itself an indicator.
+// countValues counts the positions in line at which a value may start. A value may start at
+// the first non-space byte, and at the first non-space byte after a YAML indicator (YAML
+// 1.2.2 section 5.3), even if that byte is itself an indicator.
 func valuesIn(line []byte) (n int) {
 	startsValue := true
 	for i, b := range line {
@@ -82,7 +85,7 @@ func valuesIn(line []byte) (n int) {
 
 func isSpace(b byte) bool { return b == ' ' || b == '\t' || b == '\r' || b == '\n' }
 
-// checkShape returns an error if the file's structure exceeds a limit.
+// checkStructure returns an error if the file's structure exceeds a limit.
 func checkShape(tokens token.Tokens) error {
 	s := shape{levels: []level{{}}}
 	for _, t := range tokens {
@@ -96,27 +99,30 @@ func checkShape(tokens token.Tokens) error {
 	return nil
 }
 
-// A shape tracks the structure of a token stream.
+// structureLimits tracks the structure of a token stream and checks it against the limits.
 type shape struct {
-	levels  []level // the file, then each open mapping or list
+	levels  []level // the file itself, followed by each open mapping or list
 	prev    *token.Token
 	missing int
 	paths   int
 }
 
-// A level is an open mapping or list. A list in the same column as its key shares the level
-// of that key's mapping.
+// A level is an open mapping or list. If a list's dashes are in the same column as its key,
+// the list shares a level with the mapping that contains the key.
 type level struct {
-	column  int        // of its keys or dashes; zero in flow style and for the file
+	// column is the column of the keys or dashes. It is zero in flow style and for the
+	// level that represents the file.
+	column  int
 	bracket token.Type // the opening bracket; zero in block style
 	keys    int
-	path    int // path length
-	key     int // length of the current key; zero until its colon
+	path    int // length of the path to this level
+	key     int // length of the current key; zero before its colon
 }
 
 func (s *shape) top() *level { return &s.levels[len(s.levels)-1] }
 
-// add accounts for t and returns a problem if a limit is exceeded.
+// add processes the next token. If that exceeds a limit, it returns a description of the
+// problem.
 func (s *shape) add(t *token.Token) (problem string) {
 	if s.prev != nil && s.lacksValue(t) {
 		s.missing++
@@ -152,13 +158,13 @@ func (s *shape) add(t *token.Token) (problem string) {
 	s.prev = t
 	switch {
 	case len(s.levels) > 1+maxNesting:
-		return "nested too deeply"
+		return "lists or mappings are nested too deeply (the limit is 64 levels)"
 	case s.top().keys > maxKeys, s.levels[0].keys > maxKeys:
-		return "too many keys in one mapping"
+		return "too many keys in one mapping or too many documents in one file (the limit is 1000)"
 	case s.missing > maxMissing:
-		return "too many keys or items without a value"
+		return "too many keys or list items without a value (the limit is 10000)"
 	case s.paths > maxPaths:
-		return "keys are too long for the number of values under them"
+		return "the file would take too much memory to parse because its keys are too long and have too many values nested under them"
 	}
 	return ""
 }

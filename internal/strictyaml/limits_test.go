@@ -10,7 +10,8 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// many exceeds the limit on keys per mapping, and 6*many the limit on missing values.
+// repeatCount exceeds the limit on keys per mapping. Six times repeatCount exceeds the
+// limit on missing values.
 const many = 2000
 
 func fill(prefix, s, suffix string) string {
@@ -23,7 +24,8 @@ const (
 	jsonClient = `{"id": "orders", "secrets": ["` + hash + `"], "grants": ["client_credentials"], "audiences": ["api"], "scopes": ["read", "write"]}, `
 )
 
-// nestedAliases returns n lists, each eight times as large as the previous one.
+// nestedAliases returns n lists, each of which expands to eight times the size of the
+// previous list.
 func nestedAliases(n int) string {
 	var text strings.Builder
 	for i := range n {
@@ -34,9 +36,10 @@ func nestedAliases(n int) string {
 	return text.String()
 }
 
-// All but the two ordinary files would cost the parser gigabytes or hours. The ordinary files
-// end in a control character: rejection for that reason shows that they passed the limits,
-// without the cost of parsing them.
+// Except for the two ordinary files, every input would take gigabytes of memory or hours to
+// parse. The ordinary files end in a control character so that the test need not parse
+// them. If they are rejected for that character, they must have passed the earlier limit
+// checks.
 func TestLimits(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("k", strictyaml.MaxSize/2)
@@ -50,14 +53,14 @@ func TestLimits(t *testing.T) {
 		"empty lists":                      {fill("clients: [", "[],", "a]"), "too many values"},
 		"keys without values":              {strings.Repeat("a:\n", many), "too many keys in one mapping"},
 		"keys after question marks":        {strings.Repeat("? a\n: 1\n", many), "too many keys in one mapping"},
-		"keys of an item":                  {"list:\n- a: 1\n" + strings.Repeat("  b: 2\n", many), "too many keys in one mapping"},
+		"keys in a list item":              {"list:\n- a: 1\n" + strings.Repeat("  b: 2\n", many), "too many keys in one mapping"},
 		"keys in braces":                   {"{" + strings.Repeat("a, ", many), "too many keys in one mapping"},
-		"documents":                        {strings.Repeat("--- a\n", many), "too many keys in one mapping"},
+		"too many documents":               {strings.Repeat("--- a\n", many), "too many keys in one mapping"},
 		"items without values":             {"list:\n" + strings.Repeat("-\n", 6*many), "without a value"},
 		"braces without values":            {"list: [" + strings.Repeat("{a},", 6*many) + "]", "without a value"},
-		"a long key above a list":          {long + ": [" + strings.Repeat("a,", 1000) + "]", "keys are too long"},
+		"long key with a long list":        {long + ": [" + strings.Repeat("a,", 1000) + "]", "keys are too long"},
 		"tabs in a string":                 {fill(`name: "`, "\ta", `"`), "too many tabs"},
-		"a line of <":                      {fill("name: ", "<", ""), "too many tabs or <"},
+		"long line of < characters":        {fill("name: ", "<", ""), "too many tabs or <"},
 		"nested aliases":                   {"a: &a [x, x, x, x]\n" + nestedAliases(12), "aliases expand to more than 4 MiB"},
 		"aliases of a long string":         {"a: &a " + long[:1<<20] + "\nb: [*a, *a, *a, *a, *a]\n", "aliases expand to more than 4 MiB"},
 		"empty lines after a block scalar": {fill("name: |\n  "+long+"\n", "\n", "mode: fast\n"), "too many consecutive empty lines"},
@@ -73,8 +76,8 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// Files just under the limits may use at most twice the memory of an ordinary file. This test
-// is not parallel, because it measures the whole heap.
+// A file that is just under the limits must use no more than twice the memory of an
+// ordinary file. This test does not run in parallel, because it measures the whole heap.
 func TestLongMemoryUseNearLimits(t *testing.T) {
 	memoryOf := func(text string) uint64 {
 		var before, after runtime.MemStats

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// NestedStrings yields the strings in a tree of mappings with arbitrary keys, each with its
-// key path. Empty nested mappings and non-string values, including null, are violations and
-// are yielded as "".
+// NestedStrings walks a tree of mappings with arbitrary keys, and yields the key path and
+// value of each string. An empty nested mapping or a non-string value, including null, is
+// recorded as a violation and yielded as "".
 func (m *Map) NestedStrings() iter.Seq2[[]string, string] {
 	return func(yield func([]string, string) bool) { m.walkStrings(nil, yield) }
 }

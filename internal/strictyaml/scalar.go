@@ -32,7 +32,7 @@ func (m *Map) String(key, def string) string {
 	return s
 }
 
-// Required returns the string under key. If it is unset or empty, Required records a
+// Required returns the string under key. If the key is unset or empty, Required records a
 // violation that suggests the given example value.
 func (m *Map) Required(key, example string) string {
 	valid := m.doc.Checkpoint()
@@ -65,8 +65,9 @@ func (m *Map) Strings(key string) []StringItem {
 	return values
 }
 
-// stringValue rejects numbers and booleans instead of converting them, because `id: 010`
-// could become "8". Its messages never quote the value, which may be a misplaced secret.
+// stringValue returns the string in n. It rejects numbers and booleans instead of
+// converting them, because `id: 010` could become "8". Its messages never quote the value,
+// which may be a misplaced secret.
 func (d *Document) stringValue(at Position, n ast.Node) (string, bool) {
 	switch node := n.(type) {
 	case *ast.StringNode:
@@ -168,7 +169,8 @@ func (m *Map) Duration(key string, r DurationRange) time.Duration {
 	return d
 }
 
-// dayHint returns a hint such as " (90d is 2160h)" if s is in days, a unit that Go lacks.
+// dayHint returns a hint such as " (90d is 2160h)" if s is a number of days, a unit that Go
+// durations do not support.
 func dayHint(s string) string {
 	days, err := strconv.Atoi(strings.TrimSuffix(s, "d"))
 	if err != nil || !strings.HasSuffix(s, "d") || days < 0 || days > 100000 {
@@ -192,9 +194,10 @@ func (m *Map) Time(key string) time.Time {
 	return t
 }
 
-// timestamp matches a YAML timestamp (https://yaml.org/type/timestamp.html) with a zone,
-// which includes RFC 3339. It captures the date, the time, and the zone's sign, hours and
-// minutes. Ruby and others omit the zone's colon.
+// timestampPattern matches a YAML timestamp (https://yaml.org/type/timestamp.html) that has
+// a time zone. RFC 3339 timestamps are a subset of this format. The pattern captures the
+// date, the time, and the zone's sign, hours and minutes. The colon in the zone is optional
+// because Ruby and some other tools omit it.
 var timestamp = regexp.MustCompile(`^(\d{4}-\d\d?-\d\d?)(?:[Tt]|[ \t]+)(\d\d?:\d\d:\d\d(?:\.\d+)?)[ \t]*(?:[Zz]|([-+])(\d\d?):?(\d\d)?)$`)
 
 func parseTime(text string) (time.Time, error) {
@@ -209,7 +212,7 @@ func parseTime(text string) (time.Time, error) {
 	return t.UTC(), err
 }
 
-// FormatDuration formats d without trailing zero units: 24h, not 24h0m0s.
+// FormatDuration formats d without trailing zero units, such as 24h instead of 24h0m0s.
 func FormatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {

@@ -7,12 +7,14 @@ import (
 	"github.com/goccy/go-yaml/ast"
 )
 
-// A Resolver returns the value to substitute for {env: name} at a position.
+// A Resolver returns the value to substitute for the {env: name} reference at the given
+// position.
 type Resolver func(at Position, name string) string
 
-// ResolveEnv replaces each {env: NAME} under key, whether it is the value itself or a list
-// item, with the string that the resolver returns. It returns the strings that were written
-// literally under key. It leaves any other value unchanged, to be rejected when the key is read.
+// ResolveEnv replaces each {env: NAME} reference under key with the string that the
+// resolver returns. A reference can be the key's value or an item in its list. Any other
+// value is left unchanged, so an invalid value is still rejected when the key is read.
+// ResolveEnv returns the strings that were written literally under key.
 func (m *Map) ResolveEnv(key string, resolve Resolver) (literals []StringItem) {
 	value, ok := m.value(key)
 	if !ok {
@@ -34,7 +36,9 @@ func (m *Map) ResolveEnv(key string, resolve Resolver) (literals []StringItem) {
 		m.entries[key].Value = replace(m.At(key), value)
 		return literals
 	}
-	clone := *list // an alias may share the list with a key that does not allow variables
+	// Copy the list, because an alias may share it with a key that does not allow
+	// variables.
+	clone := *list
 	clone.Values = nil
 	for _, e := range m.list(key) {
 		clone.Values = append(clone.Values, replace(e.at, e.node))
@@ -54,8 +58,9 @@ func isEnvReference(n ast.Node) bool {
 // shellVariable matches ${NAME}, and forms with a modifier such as ${NAME:-default}.
 var shellVariable = regexp.MustCompile(`\$\{([A-Za-z_]\w*)[^}]*\}`)
 
-// CheckUnexpanded returns the name of the first ${NAME} in text and a problem that describes
-// it. Both are empty if there is none.
+// CheckUnexpanded looks for a ${NAME} reference in text. It returns the first such
+// variable's name and a description of the problem, or two empty strings if there is no
+// reference.
 func CheckUnexpanded(text string) (name, problem string) {
 	match := shellVariable.FindStringSubmatch(text)
 	if match == nil {
