@@ -20,8 +20,7 @@ func CreateReadable(path string, write func(io.Writer) error) error {
 	return Replace(path, func(f *os.File) error {
 		mode := 0o600 | dir.Mode()&0o044
 		if !inheritOwner(f, dir) && mode&0o004 == 0 {
-			// The file's group differs from the directory's, so do not let it read the
-			// file.
+			// The file's group is not the directory's, so deny group read access.
 			mode = 0o600
 		}
 		if err := f.Chmod(mode); err != nil {
