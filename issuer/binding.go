@@ -28,8 +28,8 @@ func (d *draft) bind() error {
 
 func isBound(c *signer.Claims) bool { return c.BoundKey != "" || c.BoundCertificate != "" }
 
-// checkExchangeBinding rejects exchanging a bound token for a bearer token, which would
-// make a stolen token usable without its key.
+// checkExchangeBinding rejects an attempt to exchange a bound token for a bearer token,
+// because such an exchange would let an attacker use a stolen token without its key.
 func checkExchangeBinding(client *clients.Client, subjectBound bool) error {
 	if subjectBound && !client.DPoP && !client.CertificateBound {
 		return Reject(InvalidRequest, "the subject token is bound to a key, so only a client with dpop: true or certificate_bound: true may exchange it")
@@ -37,13 +37,15 @@ func checkExchangeBinding(client *clients.Client, subjectBound bool) error {
 	return nil
 }
 
-// understandsBinding reports whether client is known to check the token's binding, if any.
+// understandsBinding reports whether the client is known to enforce the kind of binding
+// that the token has. It always returns true for an unbound token.
 func understandsBinding(client *clients.Client, c *signer.Claims) bool {
 	return (c.BoundKey == "" || client.DPoP) && (c.BoundCertificate == "" || client.CertificateBound)
 }
 
-// checkSender verifies that the sender holds the key or certificate, if any, that the token
-// is bound to.
+// checkSender verifies that the sender of a bound token holds the DPoP key or certificate
+// that the token is bound to. It rejects an unbound token only if the request has a DPoP
+// proof or requires a bound token.
 func checkSender(claims *signer.Claims, r VerifyRequest) error {
 	switch {
 	case claims.BoundKey == "" && r.VerifyProof != nil:
@@ -53,7 +55,7 @@ func checkSender(claims *signer.Claims, r VerifyRequest) error {
 	case claims.BoundKey != "":
 		return checkThumbprint(claims.BoundKey, r.VerifyProof, "the DPoP proof's key does not match the key that the token is bound to")
 	case claims.BoundCertificate != "" && r.ClientCertificate == nil:
-		return Reject(InvalidToken, "the token is bound to a certificate, which this request does not have")
+		return Reject(InvalidToken, "the token is bound to a certificate, but the request has no client certificate")
 	case claims.BoundCertificate != "":
 		return checkThumbprint(claims.BoundCertificate, r.ClientCertificate, "the token is bound to another certificate; after renewing a certificate, request a new token")
 	case r.RequireBound:

@@ -7,8 +7,8 @@ import (
 	"signet/issuer"
 )
 
-// Only clients that use DPoP may introspect or exchange a key-bound token, so that a
-// stolen token is useless elsewhere.
+// Only clients that use DPoP may introspect or exchange a key-bound token, so a stolen
+// token cannot be used through a client that ignores the binding.
 func TestBoundTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -17,7 +17,7 @@ func TestBoundTokens(t *testing.T) {
 	h.changePolicy("shop", func(e *clients.Entry) { e.Introspect = true })
 
 	caller := h.caller("login")
-	caller.BoundKey = "key of login"
+	caller.BoundKey = "login-key-thumbprint"
 	bound, err := h.Issue(t.Context(), caller, issuer.IssueRequest{Subject: "user:alice", Scope: "profile"})
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +39,7 @@ func TestBoundTokens(t *testing.T) {
 		t.Errorf("introspection with DPoP = %+v, want an active bound token", found)
 	}
 	shop := h.caller("shop")
-	shop.BoundKey = "key of shop"
+	shop.BoundKey = "shop-key-thumbprint"
 	exchanged, err := h.Token(t.Context(), shop, clients.GrantTokenExchange, exchange)
 	if err != nil {
 		t.Fatal(err)

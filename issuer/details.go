@@ -12,11 +12,11 @@ import (
 const detailsClaim = "authorization_details"
 
 // narrowDetails reduces the token's authorization_details claim to the requested elements
-// (RFC 9396 section 6). requested holds the parameter's values, and is ignored if the token
-// has no such claim.
+// (RFC 9396 section 6). The requested argument holds the values of the
+// authorization_details request parameter. It is ignored if the token has no such claim.
 //
-// Elements are compared as whole JSON values, because only the API knows whether one element
-// of its type implies another (section 6.1).
+// Elements are compared as whole JSON values, because only the API that defines an element
+// type can determine whether one element implies another (section 6.1).
 func (d *draft) narrowDetails(requested []string) error {
 	claim, ok := d.claims.Custom[detailsClaim]
 	if !ok || len(requested) == 0 {
@@ -43,12 +43,15 @@ func (d *draft) narrowDetails(requested []string) error {
 		}
 	}
 	d.details = append(append([]byte{'['}, bytes.Join(kept, []byte{','})...), ']')
-	d.claims.Custom = maps.Clone(d.claims.Custom) // may be the client's own_claims, which are shared
+	// Copy the map before modifying it, because it may be the client's own_claims, which
+	// all requests share.
+	d.claims.Custom = maps.Clone(d.claims.Custom)
 	d.claims.Custom[detailsClaim] = d.details
 	return nil
 }
 
-// parseDetails returns the elements of a strict JSON array, or nil for anything else.
+// parseDetails returns the elements of the JSON array in text. It returns nil if text is
+// not an array or fails [strictjson.Check].
 func parseDetails(text []byte) (elements []json.RawMessage) {
 	if strictjson.Check(text, jws.MaxDepth) != nil || json.Unmarshal(text, &elements) != nil {
 		return nil

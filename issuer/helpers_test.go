@@ -48,16 +48,16 @@ type harness struct {
 
 	t        *testing.T
 	signer   *signer.Signer
-	backend  *signertest.Fake // replaces Vault
+	backend  *signertest.Fake // fake Vault
 	redis    *miniredis.Miniredis
-	address  string // saved because redis.Addr is empty once the server stops
+	address  string // the Redis address, saved because redis.Addr is empty once the server stops
 	macKeys  *refreshtest.Keys
 	store    *refresh.Store
 	registry *clients.Registry
 	metrics  *prometheus.Registry
 	ready    bool // returned by Config.Ready
 
-	entries     map[string]clients.Entry // the clients file, by client ID
+	entries     map[string]clients.Entry // contents of the clients file, keyed by client ID
 	clientsPath string
 
 	mu  sync.Mutex // guards now
@@ -125,15 +125,18 @@ func policies() map[string]clients.Entry {
 			Scopes: []string{"profile", "mail", "orders:*"}, Claims: []string{"tenant", "roles"},
 			TTL: loginTTL, Ring: "main", Introspect: true, Sessions: "own",
 		},
-		// wide may use any ring and any subject. The issuer must still reject client IDs.
+		// The "wide" client may use any key ring and any subject. The issuer must still
+		// reject a client ID as the subject.
 		"wide": {
 			Grants: []string{"issue", "client_credentials"}, Subjects: []string{"*"}, Audiences: []string{api},
 		},
-		// phone has a grace period of hours; see PolicyFor in newHarness.
+		// The "phone" client has a grace period of several hours; see PolicyFor in
+		// newHarness.
 		"phone": {Grants: []string{"issue", "refresh_token"}, Subjects: []string{"user:*"}, Audiences: []string{api}},
 		"admin": {Sessions: "all"},
 		"mac":   {Grants: []string{"client_credentials"}, Audiences: []string{api}, Ring: "mac"},
-		// Only gateway spells its audience with a trailing slash.
+		// The "gateway" client is the only one that spells its audience with a trailing
+		// slash.
 		"gateway": {Grants: []string{"client_credentials"}, Audiences: []string{billing + "/"}, Introspect: true},
 		"rival": {
 			Grants: []string{"issue", "refresh_token"}, Subjects: []string{"user:*"}, Audiences: []string{"https://rival.example.com"},
@@ -275,8 +278,9 @@ func (h *harness) wantCode(t *testing.T, err error, want issuer.Code) {
 	_ = h.wantError(t, err, want)
 }
 
-// wantError checks err's code and the invariants of every Error: it has a description free
-// of secrets, and RetryAfter is set only for Unavailable.
+// wantError checks the code of err and returns err as an *issuer.Error. It also checks two
+// invariants of every Error: the description is present and free of secrets, and RetryAfter
+// is set only for Unavailable.
 func (h *harness) wantError(t *testing.T, err error, want issuer.Code) *issuer.Error {
 	t.Helper()
 	e, ok := errors.AsType[*issuer.Error](err)
@@ -309,7 +313,7 @@ func (h *harness) rejected(operation string, code issuer.Code) float64 {
 
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 
-// Details in errBroken that must not reach clients.
+// These are the sensitive parts of errBroken's message, which must not reach clients.
 const (
 	vaultHost  = "10.0.0.7"
 	vaultToken = "hvs.SECRET"

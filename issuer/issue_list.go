@@ -11,22 +11,24 @@ import (
 	"signet/clients"
 )
 
-// ErrPanic is wrapped by the error for a request that panicked. That error includes the
+// ErrPanic indicates that a request panicked. An error that wraps ErrPanic includes the
 // stack trace, so it may be logged but must not be sent to the client.
 var ErrPanic = errors.New("panic")
 
-// An IssueResult is the outcome of one request in a list. Exactly one field is set.
+// An IssueResult is the outcome of one of the requests passed to [Issuer.IssueList].
+// Exactly one field is set.
 type IssueResult struct {
 	Response *Response
 	Err      error // an *Error
 }
 
-// IssueList is like Issue for several requests, processing up to Config.ListConcurrency
-// at a time. Results are in request order, and each request succeeds or fails
-// independently. Requests that are unfinished at ctx's deadline fail with Unavailable.
+// IssueList is like Issue, but it handles a list of requests and processes up to
+// Config.ListConcurrency of them at a time. The results are in the same order as the
+// requests, and each request succeeds or fails independently. Requests that are unfinished
+// at ctx's deadline fail with Unavailable.
 //
 // IssueList itself fails if the client lacks the issue grant or ctx is canceled. On
-// cancellation, it records the tokens already signed as undelivered.
+// cancellation, any tokens that were already signed are recorded as undelivered.
 func (i *Issuer) IssueList(ctx context.Context, caller *Caller, requests []IssueRequest) ([]IssueResult, error) {
 	if err := checkGrant(caller.Client, clients.GrantIssue); err != nil {
 		return nil, i.metrics.reject(string(clients.GrantIssue), err)
@@ -75,8 +77,8 @@ func (i *Issuer) issueOne(ctx context.Context, caller *Caller, r IssueRequest) (
 	return IssueResult{Response: response, Err: err}
 }
 
-// discardAll records a canceled list's tokens as undelivered and counts all of its
-// requests as rejected.
+// discardAll handles the results of a canceled IssueList call. It records each signed token
+// as undelivered and counts every request as rejected.
 func (i *Issuer) discardAll(caller *Caller, results []IssueResult, cause error) {
 	for _, r := range results {
 		err := r.Err

@@ -19,7 +19,7 @@ import (
 	"signet/signer"
 )
 
-// requestsForUsers returns n requests, for user:0, user:1 and so on.
+// requestsForUsers returns n requests whose subjects are user:0, user:1 and so on.
 func requestsForUsers(n int) []issuer.IssueRequest {
 	requests := make([]issuer.IssueRequest, n)
 	for i := range requests {
@@ -28,7 +28,8 @@ func requestsForUsers(n int) []issuer.IssueRequest {
 	return requests
 }
 
-// Each request in a list is handled and counted as if it were sent alone.
+// Each request in a list is handled, and counted in the metrics, as if it had been sent on
+// its own.
 func TestIssueList(t *testing.T) {
 	t.Parallel()
 	usage := &keyUsage{}
@@ -73,7 +74,7 @@ func TestIssueList(t *testing.T) {
 			}
 			_, singleErr := h.Issue(t.Context(), h.caller("login"), request)
 			if got := h.wantError(t, r.Err, want); got.Error() != singleErr.Error() {
-				t.Errorf("request %d: got error %v, want %v as from Issue", i, got, singleErr)
+				t.Errorf("request %d: got error %v, want %v (the error that Issue returns)", i, got, singleErr)
 			}
 			continue
 		}
@@ -109,7 +110,8 @@ func TestIssueListEmpty(t *testing.T) {
 	}
 }
 
-// A missing grant fails the whole list and is counted once.
+// If the client lacks the issue grant, the whole list fails, and the metrics count a single
+// rejection.
 func TestIssueListWithoutGrant(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -128,7 +130,7 @@ func TestIssueListConcurrencyLimit(t *testing.T) {
 	const limit = 4
 	h := newHarness(t, func(c *issuer.Config) { c.ListConcurrency = limit })
 	var started, inFlight, maxInFlight atomic.Int64
-	var firstRequests sync.WaitGroup // the first limit requests
+	var firstRequests sync.WaitGroup // tracks the first wave of concurrent requests
 	firstRequests.Add(limit)
 	h.backend.OnSign(func(context.Context, *signer.Request) error {
 		raiseTo(&maxInFlight, inFlight.Add(1))
@@ -167,7 +169,8 @@ func raiseTo(maximum *atomic.Int64, n int64) {
 	}
 }
 
-// If Vault hangs until the deadline, the client still gets the tokens already signed.
+// If Vault hangs until the deadline, the client still receives the tokens that were already
+// signed.
 func TestIssueListDeadline(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, func(c *issuer.Config) { c.ListConcurrency = 1 })
@@ -191,8 +194,8 @@ func TestIssueListDeadline(t *testing.T) {
 	}
 }
 
-// If the client disconnects, signing stops, and tokens already signed are recorded as
-// undelivered and not counted.
+// Signing stops if the client disconnects. Tokens that were already signed are recorded as
+// undelivered and are not counted as issued.
 func TestIssueListCanceled(t *testing.T) {
 	t.Parallel()
 	recorder := &schematest.Recorder{}
@@ -238,7 +241,7 @@ func TestIssueListCanceled(t *testing.T) {
 	usage.want(t, nil, nil)
 }
 
-// A failure to store a session affects only that request.
+// If one request's session cannot be stored, the other requests in the list still succeed.
 func TestIssueListSessionStoreFailure(t *testing.T) {
 	t.Parallel()
 	recorder := &schematest.Recorder{}
@@ -258,7 +261,8 @@ func TestIssueListSessionStoreFailure(t *testing.T) {
 	wantUndelivered(t, recorder, audit.Record{Subject: "user:1", Reason: "temporarily_unavailable"})
 }
 
-// panickingSessions panics in Create and Commit while panics is set.
+// panickingSessions is a session store whose Create and Commit methods panic while the
+// panics field is true.
 type panickingSessions struct {
 	issuer.Sessions
 
@@ -267,19 +271,20 @@ type panickingSessions struct {
 
 func (p *panickingSessions) Create(ctx context.Context, f refresh.Family, s refresh.Session) (string, refresh.Session, error) {
 	if p.panics {
-		panic("a bug")
+		panic("simulated bug")
 	}
 	return p.Sessions.Create(ctx, f, s)
 }
 
 func (p *panickingSessions) Commit(ctx context.Context, a *refresh.Attempt) (string, refresh.Session, error) {
 	if p.panics {
-		panic("a bug")
+		panic("simulated bug")
 	}
 	return p.Sessions.Commit(ctx, a)
 }
 
-// A panic after signing fails only that request and records its token as undelivered.
+// If a request panics after its token is signed, only that request fails, and the token is
+// recorded as undelivered.
 func TestIssueListRecoversFromPanic(t *testing.T) {
 	t.Parallel()
 	recorder := &schematest.Recorder{}
@@ -294,7 +299,7 @@ func TestIssueListRecoversFromPanic(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.wantCode(t, results[1].Err, issuer.ServerError)
-	if !errors.Is(results[1].Err, issuer.ErrPanic) || !strings.Contains(results[1].Err.Error(), "a bug") {
+	if !errors.Is(results[1].Err, issuer.ErrPanic) || !strings.Contains(results[1].Err.Error(), "simulated bug") {
 		t.Errorf("got %v, want ErrPanic with the panic value", results[1].Err)
 	}
 	h.claims(results[0].Response.AccessToken)
@@ -302,8 +307,8 @@ func TestIssueListRecoversFromPanic(t *testing.T) {
 	wantUndelivered(t, recorder, audit.Record{Subject: "user:1", Reason: "server_error"})
 }
 
-// Outside a list, a panic propagates to the HTTP server, but the signed token is still
-// recorded as undelivered.
+// In operations other than IssueList, a panic propagates to the HTTP server, but the signed
+// token is still recorded as undelivered.
 func TestPanicAfterSigning(t *testing.T) {
 	t.Parallel()
 	recorder := &schematest.Recorder{}
@@ -323,7 +328,7 @@ func TestPanicAfterSigning(t *testing.T) {
 	} {
 		func() {
 			defer func() {
-				if p := recover(); p != "a bug" {
+				if p := recover(); p != "simulated bug" {
 					t.Errorf("%s: recovered %v, want the store's panic", name, p)
 				}
 			}()
@@ -334,7 +339,8 @@ func TestPanicAfterSigning(t *testing.T) {
 	}
 }
 
-// If the client's policy changes mid-list, only tokens signed earlier are delivered.
+// If the client's policy changes while a list is being processed, only the tokens signed
+// before the change are delivered.
 func TestIssueListClientChanged(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, func(c *issuer.Config) { c.ListConcurrency = 1 })

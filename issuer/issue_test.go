@@ -23,7 +23,8 @@ import (
 func TestClientCredentials(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	// The default scope excludes the pattern orders:*, whose matches must be requested.
+	// The default scope excludes the pattern orders:*. Scopes that match a pattern must be
+	// requested explicitly.
 	const ordersScope = "billing:read billing:write"
 	for name, test := range map[string]struct {
 		client       string
@@ -84,7 +85,7 @@ func TestClientCredentials(t *testing.T) {
 
 			request := h.lastSignature()
 			if request.Key.Ring != ring || request.Record.ClientID != test.client || request.Record.JTI != claims.ID {
-				t.Errorf("signed with ring %s, record %+v; want ring %s, and the client and jti in the record", request.Key.Ring, request.Record, ring)
+				t.Errorf("signed with ring %s, record %+v; want ring %s and a record with the client ID and jti", request.Key.Ring, request.Record, ring)
 			}
 			if issued := h.issued("client_credentials", ring) - issuedBefore; issued != 1 {
 				t.Errorf("counted %v tokens, want 1", issued)
@@ -133,8 +134,8 @@ func TestClientCredentialsRejectsInvalidRequests(t *testing.T) {
 	}
 }
 
-// longestTenant is the longest tenant claim that fits in MaxClaimsSize, which counts the
-// name and the quoted JSON value.
+// longestTenant is the longest value of the tenant claim that fits in MaxClaimsSize. The
+// limit covers both the claim's name and its quoted JSON value.
 var longestTenant = strings.Repeat("x", clients.MaxClaimsSize-len("tenant")-len(`""`))
 
 func TestIssue(t *testing.T) {
@@ -143,7 +144,8 @@ func TestIssue(t *testing.T) {
 	custom := map[string]json.RawMessage{"tenant": json.RawMessage(`"acme"`), "roles": json.RawMessage(`["a",{"b":1}]`)}
 	largest := map[string]json.RawMessage{"tenant": json.RawMessage(`"` + longestTenant + `"`)}
 
-	// login's policy sets a TTL and a ring, so it may only request a shorter TTL.
+	// The "login" client's policy sets both a TTL and a key ring, so the client can shorten
+	// the TTL but cannot choose another ring.
 	const loginScope = "profile mail"
 	for name, test := range map[string]struct {
 		request   issuer.IssueRequest
@@ -157,7 +159,8 @@ func TestIssue(t *testing.T) {
 		"minimum ttl":           {request: issuer.IssueRequest{TTL: time.Second}, wantTTL: time.Second},
 		"maximum ttl":           {request: issuer.IssueRequest{TTL: loginTTL}, wantTTL: loginTTL},
 		"explicit ring":         {request: issuer.IssueRequest{Ring: "main"}},
-		// The clock is at 5.6s and the token expires at 7.1s, which truncate to 5 and 7.
+		// The token is issued at 5.6s and expires at 7.1s. These times are truncated to 5s
+		// and 7s.
 		"fractional ttl": {request: issuer.IssueRequest{TTL: 1500 * time.Millisecond}, wantTTL: 2 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -168,7 +171,8 @@ func TestIssue(t *testing.T) {
 		})
 	}
 
-	// wide's policy sets neither, so it may request any ring and any TTL up to that ring's limit.
+	// The "wide" client's policy does not set a TTL or a key ring, so the client may
+	// request any ring and any TTL up to that ring's limit.
 	for name, test := range map[string]struct {
 		request  issuer.IssueRequest
 		wantTTL  time.Duration // defaults to defaultTTL
@@ -178,7 +182,8 @@ func TestIssue(t *testing.T) {
 		"default ring's maximum ttl": {request: issuer.IssueRequest{TTL: time.Hour}, wantTTL: time.Hour},
 		"another ring":               {request: issuer.IssueRequest{Ring: "fast"}, wantRing: "fast"},
 		"another ring's maximum ttl": {request: issuer.IssueRequest{Ring: "fast", TTL: 10 * time.Minute}, wantTTL: 10 * time.Minute, wantRing: "fast"},
-		// Client IDs are case-sensitive, so Orders is a valid subject.
+		// Client IDs are case-sensitive, so "Orders" is a valid subject even though
+		// "orders" is a client.
 		"client ID in different case": {request: issuer.IssueRequest{Subject: "Orders"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -206,7 +211,7 @@ func (h *harness) checkIssue(t *testing.T, clientID string, request issuer.Issue
 		t.Fatal(err)
 	}
 	if response.Scope != want.scope || response.ExpiresIn != seconds(want.ttl) {
-		t.Errorf("got %+v, want scope %q and %v", response, want.scope, want.ttl)
+		t.Errorf("got %+v, want scope %q and lifetime %v", response, want.scope, want.ttl)
 	}
 	if response.RefreshToken != "" || response.RefreshExpiresIn != 0 {
 		t.Errorf("got %+v, want no refresh token", response)
@@ -240,45 +245,45 @@ func TestIssueRejectsInvalidRequests(t *testing.T) {
 	}
 	const noSubject = "none" // sentinel for an empty Subject
 	table := map[string]testCase{
-		"without issue grant":          {"orders", issuer.IssueRequest{}, issuer.UnauthorizedClient},
-		"without refresh_token grant":  {"wide", issuer.IssueRequest{Subject: "alice", Refresh: true}, issuer.UnauthorizedClient},
-		"no subject":                   {"wide", issuer.IssueRequest{Subject: noSubject}, issuer.InvalidRequest},
-		"subject not allowed":          {"login", issuer.IssueRequest{Subject: "admin:alice"}, issuer.AccessDenied},
-		"* does not match a colon":     {"login", issuer.IssueRequest{Subject: "user:a:b"}, issuer.AccessDenied},
-		"subject is a pattern":         {"login", issuer.IssueRequest{Subject: "user:*"}, issuer.AccessDenied},
-		"subject is a client":          {"wide", issuer.IssueRequest{Subject: "orders"}, issuer.AccessDenied},
-		"subject is the client itself": {"wide", issuer.IssueRequest{Subject: "wide"}, issuer.AccessDenied},
-		"subject with NUL":             {"login", issuer.IssueRequest{Subject: "user:a\x00"}, issuer.AccessDenied},
-		"subject not UTF-8":            {"login", issuer.IssueRequest{Subject: "user:\xff"}, issuer.AccessDenied},
-		"subject too long":             {"login", issuer.IssueRequest{Subject: "user:" + strings.Repeat("a", 251)}, issuer.AccessDenied},
-		"scope not allowed":            {"login", issuer.IssueRequest{Scope: "admin"}, issuer.InvalidScope},
-		"audience not allowed":         {"login", issuer.IssueRequest{Audience: []string{"https://evil.example.com"}}, issuer.InvalidTarget},
-		"empty audience":               {"login", issuer.IssueRequest{Audience: []string{""}}, issuer.InvalidTarget},
-		"claim not allowed":            {"login", claim("department", `"x"`), issuer.AccessDenied},
-		"policy without claims":        {"wide", issuer.IssueRequest{Subject: "alice", Claims: claim("tenant", `1`).Claims}, issuer.AccessDenied},
-		"claim without name":           {"login", claim("", `1`), issuer.InvalidRequest},
-		"capitalized claim":            {"login", claim("Tenant", `1`), issuer.AccessDenied},
-		"duplicate member in claim":    {"login", claim("tenant", `{"a":1,"a":2}`), issuer.InvalidRequest},
-		"claim is not JSON":            {"login", claim("tenant", `{`), issuer.InvalidRequest},
-		"claim too deep":               {"login", claim("tenant", strings.Repeat("[", 20)+strings.Repeat("]", 20)), issuer.InvalidRequest},
-		"lone surrogate in claim":      {"login", claim("tenant", `"\ud800"`), issuer.InvalidRequest},
-		"number in a claim too large":  {"login", claim("tenant", `[-1e999999]`), issuer.InvalidRequest},
-		"claims too large":             {"login", claim("tenant", `"`+longestTenant+`x"`), issuer.InvalidRequest},
-		"claim name too large":         {"login", claim(strings.Repeat("x", clients.MaxClaimsSize), `1`), issuer.InvalidRequest},
-		"ttl exceeds policy":           {"login", issuer.IssueRequest{TTL: loginTTL + 1}, issuer.InvalidRequest},
-		"ttl exceeds default ring":     {"wide", issuer.IssueRequest{Subject: "alice", TTL: time.Hour + 1}, issuer.InvalidRequest},
-		"ttl exceeds requested ring":   {"wide", issuer.IssueRequest{Subject: "alice", Ring: "fast", TTL: 11 * time.Minute}, issuer.InvalidRequest},
-		"ttl under a second":           {"login", issuer.IssueRequest{TTL: time.Second - 1}, issuer.InvalidRequest},
-		"ttl negative":                 {"login", issuer.IssueRequest{TTL: -time.Minute}, issuer.InvalidRequest},
-		"another ring":                 {"login", issuer.IssueRequest{Ring: "fast"}, issuer.AccessDenied},
-		"unknown ring":                 {"wide", issuer.IssueRequest{Subject: "alice", Ring: "other"}, issuer.AccessDenied},
+		"without issue grant":                {"orders", issuer.IssueRequest{}, issuer.UnauthorizedClient},
+		"without refresh_token grant":        {"wide", issuer.IssueRequest{Subject: "alice", Refresh: true}, issuer.UnauthorizedClient},
+		"no subject":                         {"wide", issuer.IssueRequest{Subject: noSubject}, issuer.InvalidRequest},
+		"subject not allowed":                {"login", issuer.IssueRequest{Subject: "admin:alice"}, issuer.AccessDenied},
+		"* does not match a colon":           {"login", issuer.IssueRequest{Subject: "user:a:b"}, issuer.AccessDenied},
+		"subject is a pattern":               {"login", issuer.IssueRequest{Subject: "user:*"}, issuer.AccessDenied},
+		"subject is a client":                {"wide", issuer.IssueRequest{Subject: "orders"}, issuer.AccessDenied},
+		"subject is the client itself":       {"wide", issuer.IssueRequest{Subject: "wide"}, issuer.AccessDenied},
+		"subject with NUL":                   {"login", issuer.IssueRequest{Subject: "user:a\x00"}, issuer.AccessDenied},
+		"subject not UTF-8":                  {"login", issuer.IssueRequest{Subject: "user:\xff"}, issuer.AccessDenied},
+		"subject too long":                   {"login", issuer.IssueRequest{Subject: "user:" + strings.Repeat("a", 251)}, issuer.AccessDenied},
+		"scope not allowed":                  {"login", issuer.IssueRequest{Scope: "admin"}, issuer.InvalidScope},
+		"audience not allowed":               {"login", issuer.IssueRequest{Audience: []string{"https://evil.example.com"}}, issuer.InvalidTarget},
+		"empty audience":                     {"login", issuer.IssueRequest{Audience: []string{""}}, issuer.InvalidTarget},
+		"claim not allowed":                  {"login", claim("department", `"x"`), issuer.AccessDenied},
+		"policy without claims":              {"wide", issuer.IssueRequest{Subject: "alice", Claims: claim("tenant", `1`).Claims}, issuer.AccessDenied},
+		"claim without name":                 {"login", claim("", `1`), issuer.InvalidRequest},
+		"capitalized claim":                  {"login", claim("Tenant", `1`), issuer.AccessDenied},
+		"duplicate member in claim":          {"login", claim("tenant", `{"a":1,"a":2}`), issuer.InvalidRequest},
+		"claim is not JSON":                  {"login", claim("tenant", `{`), issuer.InvalidRequest},
+		"claim too deep":                     {"login", claim("tenant", strings.Repeat("[", 20)+strings.Repeat("]", 20)), issuer.InvalidRequest},
+		"lone surrogate in claim":            {"login", claim("tenant", `"\ud800"`), issuer.InvalidRequest},
+		"number in a claim too large":        {"login", claim("tenant", `[-1e999999]`), issuer.InvalidRequest},
+		"claims too large":                   {"login", claim("tenant", `"`+longestTenant+`x"`), issuer.InvalidRequest},
+		"claim name too long":                {"login", claim(strings.Repeat("x", clients.MaxClaimsSize), `1`), issuer.InvalidRequest},
+		"ttl exceeds policy":                 {"login", issuer.IssueRequest{TTL: loginTTL + 1}, issuer.InvalidRequest},
+		"ttl exceeds default ring's limit":   {"wide", issuer.IssueRequest{Subject: "alice", TTL: time.Hour + 1}, issuer.InvalidRequest},
+		"ttl exceeds requested ring's limit": {"wide", issuer.IssueRequest{Subject: "alice", Ring: "fast", TTL: 11 * time.Minute}, issuer.InvalidRequest},
+		"ttl under a second":                 {"login", issuer.IssueRequest{TTL: time.Second - 1}, issuer.InvalidRequest},
+		"negative ttl":                       {"login", issuer.IssueRequest{TTL: -time.Minute}, issuer.InvalidRequest},
+		"ring not allowed":                   {"login", issuer.IssueRequest{Ring: "fast"}, issuer.AccessDenied},
+		"unknown ring":                       {"wide", issuer.IssueRequest{Subject: "alice", Ring: "other"}, issuer.AccessDenied},
 	}
 	// Registered claims are rejected as malformed before the policy is consulted.
 	for _, name := range []string{
 		"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "client_id", "scope", "sid", "auth_time",
 		"act", "may_act", "cnf", "azp", "status", "Exp", "SUB", "AUTH_TIME",
 	} {
-		table["registered "+name] = testCase{"login", claim(name, `1`), issuer.InvalidRequest}
+		table["registered claim "+name] = testCase{"login", claim(name, `1`), issuer.InvalidRequest}
 	}
 	// No policy can allow these names (see TestRegisteredClaims in package clients), so they
 	// are denied like any other unlisted claim.
@@ -323,7 +328,7 @@ func TestSanitizeLabel(t *testing.T) {
 		strings.Repeat("é", issuer.MaxLabelLength+1): strings.Repeat("é", issuer.MaxLabelLength),
 		" two\r\n\tlines\n":                          "two lines",
 		"\x1b[31mred\u009b0m":                        "[31mred0m",
-		"turned \u202earound":                        "turned around",
+		"bidi \u202eoverride":                        "bidi override",
 		"not UTF-8: \xff":                            "not UTF-8: \ufffd",
 		"\x00":                                       "",
 	} {
@@ -348,10 +353,10 @@ func TestIssueWithSession(t *testing.T) {
 		t.Error("OnSign hook was not called")
 	}
 	if storedAtSigning != "" {
-		t.Errorf("data stored before signing:\n%s", storedAtSigning)
+		t.Errorf("data was stored in Redis before signing:\n%s", storedAtSigning)
 	}
 	if response.ExpiresIn != seconds(loginTTL) || response.RefreshExpiresIn != seconds(idle) {
-		t.Errorf("got %+v, want an access token for %v and a refresh token for %v", response, loginTTL, idle)
+		t.Errorf("got %+v, want an access token valid for %v and a refresh token valid for %v", response, loginTTL, idle)
 	}
 	claims := h.claims(response.AccessToken)
 	if want := h.clock().Truncate(time.Second); !claims.AuthTime.Equal(want) {
@@ -431,7 +436,7 @@ func TestIssueWithoutRedis(t *testing.T) {
 		t.Errorf("counted %v undelivered tokens, want none", n)
 	}
 	if _, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:alice"}); err != nil {
-		t.Errorf("without a session: %v", err)
+		t.Errorf("Issue without a session failed: %v", err)
 	}
 	h.clientToken("orders", issuer.TokenRequest{})
 }
@@ -444,7 +449,8 @@ func TestIssueWithoutMACKeys(t *testing.T) {
 	h.wantCode(t, err, issuer.Unavailable)
 }
 
-// Cancellation is Unavailable rather than ServerError because it needs no investigation.
+// A canceled request fails with Unavailable rather than ServerError, because operators do
+// not need to investigate it.
 func TestIssueCanceled(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -467,7 +473,8 @@ func TestSubjectBecomesAClient(t *testing.T) {
 	h.wantCode(t, err, issuer.AccessDenied)
 }
 
-// hookedSigner calls after, if set, when Sign returns.
+// hookedSigner wraps a Signer and calls the afterSign hook, if set, just before Sign
+// returns.
 type hookedSigner struct {
 	issuer.Signer
 
@@ -491,7 +498,7 @@ func TestClientChangedInFlight(t *testing.T) {
 		vault.Signer, redis.Sessions = c.Signer, c.Sessions
 		c.Signer, c.Sessions = vault, redis
 	})
-	replaceSecret := func() { h.changePolicy("login", func(*clients.Entry) {}) } // every write generates new secrets
+	replaceSecret := func() { h.changePolicy("login", func(*clients.Entry) {}) } // rewriting the clients file generates new secrets
 	issue := func(withSession bool) error {
 		_, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:bob", Refresh: withSession})
 		return err

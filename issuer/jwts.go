@@ -28,7 +28,7 @@ func (i *Issuer) JWT(ctx context.Context, caller *Caller, profile string) (*JWTR
 func (i *Issuer) jwt(ctx context.Context, caller *Caller, name string) (*JWTResponse, error) {
 	index := slices.IndexFunc(i.cfg.Profiles, func(p signer.Profile) bool { return p.Name == name })
 	if index < 0 || !slices.Contains(caller.JWTs, name) {
-		return nil, Reject(AccessDenied, "this client may not request this JWT; a Signet operator can add its name to the client's jwts")
+		return nil, Reject(AccessDenied, "this client may not request this JWT; a Signet operator can add the JWT's name to the client's jwts setting")
 	}
 	profile := i.cfg.Profiles[index]
 	id := newTokenID()
@@ -39,7 +39,8 @@ func (i *Issuer) jwt(ctx context.Context, caller *Caller, name string) (*JWTResp
 	if err != nil {
 		return nil, err
 	}
-	if !i.cfg.Clients.IsUnchanged(caller.Client) { // as in sign
+	// The client's credentials may have been removed during signing; see [Issuer.sign].
+	if !i.cfg.Clients.IsUnchanged(caller.Client) {
 		i.recordUndelivered(caller, signer.Token{Claims: signer.Claims{ID: id, Subject: caller.ID}}, ErrClientChanged)
 		return nil, ErrClientChanged
 	}

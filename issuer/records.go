@@ -5,8 +5,9 @@ import (
 	"signet/signer"
 )
 
-// recordUndelivered records that err kept a signed token from reaching the client.
-// Otherwise an auditor would see the signature in Vault's audit log and assume delivery.
+// recordUndelivered records that a signed token never reached the client because of err.
+// Without this record, an auditor would see the signature in Vault's audit log and assume
+// that the token was delivered.
 func (i *Issuer) recordUndelivered(caller *Caller, token signer.Token, err error) {
 	r := caller.Record
 	r.Event = audit.EventUndelivered

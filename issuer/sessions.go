@@ -7,9 +7,10 @@ import (
 	"signet/refresh"
 )
 
-// ListSessions returns a page of r.Owner's sessions, newest first, and a cursor that is
-// empty on the last page. A client limited to its own sessions does not see the subject's
-// sessions with other clients.
+// ListSessions returns a page of r.Owner's sessions, newest first. It also returns the
+// cursor for the next page, which is empty if this page is the last. A client that may
+// manage only its own sessions does not see the sessions that the subject has with other
+// clients.
 func (i *Issuer) ListSessions(ctx context.Context, caller *Caller, r refresh.ListRequest) (sessions []refresh.Session, next string, err error) {
 	r.Owner, err = requireOwner(caller.Client, r.Owner)
 	if err != nil {
@@ -19,9 +20,10 @@ func (i *Issuer) ListSessions(ctx context.Context, caller *Caller, r refresh.Lis
 	return sessions, next, i.metrics.reject("list_sessions", err)
 }
 
-// RevokeSession revokes a session and its access tokens, returning the number of sessions
-// revoked (0 or 1). It does nothing if the session has already expired or been revoked, if the
-// client may not manage it, or if subject is set and does not match.
+// RevokeSession revokes a session and its access tokens, and returns the number of sessions
+// revoked (0 or 1). It does nothing if the session has already expired or been revoked, if
+// the client may not manage the session, or if subject is set and differs from the
+// session's subject.
 func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject string) (n int, err error) {
 	owner, err := permittedOwner(caller.Client, refresh.Owner{Subject: subject})
 	if err != nil {
@@ -40,10 +42,12 @@ func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject
 	return n, i.metrics.reject("end_sessions", err)
 }
 
-// RevokeSessions revokes all sessions of a subject, a client, or a subject at one client,
-// along with every access token issued to that owner so far, even those without a session.
-// It returns the number of sessions revoked. If counting them ran out of time, the more
-// result is true and n is a lower bound.
+// RevokeSessions revokes all sessions of the given owner, which is a subject, a client, or
+// the combination of a subject and a client. It also revokes every access token issued to
+// that owner so far, including tokens that do not belong to a session.
+//
+// It returns the number of sessions revoked. If it runs out of time while counting them,
+// the more result is true and n is a lower bound.
 func (i *Issuer) RevokeSessions(ctx context.Context, caller *Caller, owner refresh.Owner) (n int, more bool, err error) {
 	owner, err = requireOwner(caller.Client, owner)
 	if err != nil {
@@ -59,8 +63,8 @@ func (i *Issuer) RevokeSessions(ctx context.Context, caller *Caller, owner refre
 	return n, more, i.metrics.reject("end_sessions", err)
 }
 
-// permittedOwner restricts o to the client's own sessions, unless the client may manage
-// those of all clients.
+// permittedOwner restricts o to the client's own sessions, unless the client is allowed to
+// manage the sessions of all clients.
 func permittedOwner(client *clients.Client, o refresh.Owner) (refresh.Owner, error) {
 	switch {
 	case client.Sessions == clients.SessionsAll:
@@ -74,8 +78,8 @@ func permittedOwner(client *clients.Client, o refresh.Owner) (refresh.Owner, err
 	return o, nil
 }
 
-// requireOwner is like permittedOwner but rejects an empty result, which would match
-// every session.
+// requireOwner is like permittedOwner, but it fails if the resulting owner is empty,
+// because an empty owner would match every session.
 func requireOwner(client *clients.Client, o refresh.Owner) (refresh.Owner, error) {
 	o, err := permittedOwner(client, o)
 	if err != nil {

@@ -53,9 +53,9 @@ func LoadCAs(path string) (*x509.CertPool, error) {
 }
 
 // Dialer returns a TLS dial function for http.Transport and go-redis. The function rereads
-// caFile for each connection, so the file can be replaced without a restart. If the file is
-// unreadable or invalid, it uses the last valid contents. If caFile is empty, it uses the
-// system roots.
+// caFile for each connection, so the file can be replaced without a restart. If the file
+// becomes unreadable or invalid, the function uses its last valid contents. If caFile is
+// the empty string, the function uses the system roots.
 func Dialer(dialer *net.Dialer, config *tls.Config, caFile string) (func(ctx context.Context, network, address string) (net.Conn, error), error) {
 	if caFile == "" {
 		return (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext, nil
@@ -94,9 +94,10 @@ func NewClient(caFile string) (*http.Client, error) {
 	}, nil
 }
 
-// Remedy suggests a fix for a certificate verification error. For an unknown CA, it returns
-// the advice that the caller passes in the trust argument. It matches crypto/x509's error
-// text, because intermediate packages lose the error type.
+// Remedy suggests a fix for a certificate verification error. For an unknown CA or any
+// unrecognized error, it returns trustAdvice, which should explain how to trust a CA.
+// Remedy matches on crypto/x509's error text, because intermediate packages discard the
+// error type.
 func Remedy(err error, trust string) string {
 	contains := func(texts ...string) bool {
 		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(err.Error(), text) })
@@ -112,18 +113,21 @@ func Remedy(err error, trust string) string {
 
 const maxDocumentSize = 1 << 20
 
-// A ResponseError reports a response that is not the requested document. Its text is safe
-// to show to clients, unlike other errors, which may reveal how the server is reached.
+// A ResponseError indicates that a server responded with something other than the requested
+// document. Its text is safe to show to clients. Other errors are not, because they may
+// reveal how the server is reached.
 type ResponseError struct {
 	// Reason is a verb phrase such as "returned 502 Bad Gateway".
 	Reason string
 }
 
-// Error refers to the document as "it", so callers must name the document.
-func (e *ResponseError) Error() string { return "it " + e.Reason }
+// Error implements the error interface. The message does not include the document's name or
+// URL, so callers should add that context.
+func (e *ResponseError) Error() string { return "the source " + e.Reason }
 
-// Get fetches a small document such as a JWKS. caFile is as for [NewClient]. If bearer is
-// not empty, it is sent as a bearer token.
+// Get fetches a small document such as a JWKS. It trusts the CAs in caFile, or the system
+// roots if caFile is empty. If bearerToken is not empty, it is sent in the Authorization
+// header.
 func Get(ctx context.Context, url, caFile, bearer string) ([]byte, error) {
 	client, err := NewClient(caFile)
 	if err != nil {

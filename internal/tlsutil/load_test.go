@@ -40,8 +40,8 @@ func TestLoadCAs(t *testing.T) {
 	}
 }
 
-// Each connection trusts the CA file's current contents, or the last valid ones if the file
-// holds no certificate.
+// Each new connection trusts the CAs that are currently in the CA file. If the file holds
+// no certificate, the dialer falls back to the file's last valid contents.
 func TestDialer(t *testing.T) {
 	t.Parallel()
 	wrong, right := redistest.Certificates(t), redistest.Certificates(t)
@@ -65,7 +65,7 @@ func TestDialer(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name     string
-		content  string // file to copy to caFile
+		content  string // path of the file to copy to caFile
 		succeeds bool
 	}{
 		{name: "wrong CA", content: wrong.CA, succeeds: false},
@@ -89,7 +89,7 @@ func TestRemedy(t *testing.T) {
 	t.Parallel()
 	certificate := &x509.Certificate{DNSNames: []string{"a.example.com"}}
 	for want, errs := range map[string][]error{
-		"name it": {x509.UnknownAuthorityError{}},
+		"trust the CA": {x509.UnknownAuthorityError{}},
 		"renew the server's certificate, or correct the local clock": {x509.CertificateInvalidError{Reason: x509.Expired}},
 		"use a hostname that the server's certificate covers": {
 			x509.HostnameError{Certificate: certificate, Host: "b.example.com"},
@@ -98,7 +98,7 @@ func TestRemedy(t *testing.T) {
 		},
 	} {
 		for _, err := range errs {
-			if got := tlsutil.Remedy(&tls.CertificateVerificationError{Err: err}, "name it"); got != want {
+			if got := tlsutil.Remedy(&tls.CertificateVerificationError{Err: err}, "trust the CA"); got != want {
 				t.Errorf("%v: got %q, want %q", err, got, want)
 			}
 		}

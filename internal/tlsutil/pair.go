@@ -23,12 +23,13 @@ func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
 		return tls.Certificate{}, err
 	}
 	if hasPassphrase(keyPEM) {
-		return tls.Certificate{}, fmt.Errorf("the private key in %s has a passphrase; remove it with `openssl pkey -in OLD -out NEW`", keyFile)
+		return tls.Certificate{}, fmt.Errorf("the private key in %s has a passphrase; remove the passphrase with `openssl pkey -in OLD -out NEW`", keyFile)
 	}
 	return sortedPair(certPEM, keyPEM)
 }
 
-// hasPassphrase reports whether the first private key, which crypto/tls uses, is encrypted.
+// hasPassphrase reports whether the first private key in keyPEM is encrypted. Later keys do
+// not matter, because crypto/tls uses only the first.
 func hasPassphrase(keyPEM []byte) bool {
 	for block, rest := pem.Decode(keyPEM); block != nil; block, rest = pem.Decode(rest) {
 		if strings.HasSuffix(block.Type, "PRIVATE KEY") {
@@ -40,8 +41,9 @@ func hasPassphrase(keyPEM []byte) bool {
 	return false
 }
 
-// sortedPair returns the certificate matching the private key, with its chain in signing
-// order, which some clients require (RFC 5246 section 7.4.2).
+// sortedPair returns the certificate that matches the private key, together with its chain.
+// The chain is sorted so that each certificate is followed by its issuer, as some clients
+// require (RFC 5246 section 7.4.2).
 func sortedPair(certPEM, keyPEM []byte) (tls.Certificate, error) {
 	var all [][]byte
 	var best tls.Certificate
@@ -52,14 +54,14 @@ func sortedPair(certPEM, keyPEM []byte) (tls.Certificate, error) {
 		all = append(all, block.Bytes)
 		pair, err := tls.X509KeyPair(pem.EncodeToMemory(block), keyPEM)
 		if err != nil {
-			continue // belongs to another key
+			continue // the certificate is for a different key
 		}
 		if best.Leaf == nil || preferLeaf(pair.Leaf, best.Leaf) {
 			best = pair
 		}
 	}
 	if best.Leaf == nil {
-		return tls.X509KeyPair(certPEM, keyPEM) // for its descriptive error
+		return tls.X509KeyPair(certPEM, keyPEM) // let crypto/tls describe the problem
 	}
 	best.Certificate = sortedChain(best.Leaf, all)
 	return best, nil
@@ -81,8 +83,9 @@ func preferLeaf(a, b *x509.Certificate) bool {
 	return a.NotAfter.After(b.NotAfter)
 }
 
-// sortedChain returns leaf followed by its issuers, breadth first. Remaining certificates
-// are appended rather than dropped, because Go cannot verify every signature (SHA-1, say).
+// sortedChain returns leaf followed by its issuers in breadth-first order. Any remaining
+// certificates are appended rather than dropped. They may still belong to the chain,
+// because Go cannot verify every kind of signature (SHA-1, for example).
 func sortedChain(leaf *x509.Certificate, certificates [][]byte) [][]byte {
 	chain := [][]byte{leaf.Raw}
 	others := slices.DeleteFunc(slices.Clone(certificates), func(der []byte) bool { return bytes.Equal(der, leaf.Raw) })

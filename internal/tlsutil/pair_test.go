@@ -20,11 +20,11 @@ import (
 func TestLoadPairSorts(t *testing.T) {
 	t.Parallel()
 	root := issue(t, template{name: "root", isCA: true}, nil)
-	intermediate := issue(t, template{name: "middle", isCA: true}, root)
+	intermediate := issue(t, template{name: "intermediate", isCA: true}, root)
 	leaf := issue(t, template{name: "leaf"}, intermediate)
-	longer := issue(t, template{name: "longer", key: leaf.key, notAfter: 2 * time.Hour}, intermediate)
-	early := issue(t, template{name: "early", key: leaf.key, notBefore: time.Hour, notAfter: 3 * time.Hour}, intermediate)
-	rootOfSameKey := issue(t, template{name: "root of the same key", key: leaf.key, isCA: true, notAfter: 5 * time.Hour}, nil)
+	longer := issue(t, template{name: "renewed leaf", key: leaf.key, notAfter: 2 * time.Hour}, intermediate)
+	early := issue(t, template{name: "future leaf", key: leaf.key, notBefore: time.Hour, notAfter: 3 * time.Hour}, intermediate)
+	rootOfSameKey := issue(t, template{name: "root with the leaf's key", key: leaf.key, isCA: true, notAfter: 5 * time.Hour}, nil)
 	other := issue(t, template{name: "other", isCA: true}, nil)
 	unreadable := &issued{certificate: &x509.Certificate{Raw: []byte("x")}}
 	for _, c := range []struct {
@@ -33,7 +33,7 @@ func TestLoadPairSorts(t *testing.T) {
 	}{
 		{"in order", []*issued{leaf, intermediate, root}, []*issued{leaf, intermediate, root}},
 		{"reversed", []*issued{root, intermediate, leaf}, []*issued{leaf, intermediate, root}},
-		{"the leaf in the middle", []*issued{intermediate, leaf, root}, []*issued{leaf, intermediate, root}},
+		{"leaf in the middle", []*issued{intermediate, leaf, root}, []*issued{leaf, intermediate, root}},
 		{"leaf only", []*issued{leaf}, []*issued{leaf}},
 		{"unrelated CA", []*issued{other, leaf, intermediate}, []*issued{leaf, intermediate, other}},
 		{"unparsable certificate", []*issued{leaf, unreadable, intermediate}, []*issued{leaf, intermediate, unreadable}},
@@ -109,7 +109,7 @@ type issued struct {
 	key         *ecdsa.PrivateKey
 }
 
-// issue creates a certificate signed by authority, or self-signed if authority is nil.
+// issue creates a certificate that is signed by parent, or self-signed if parent is nil.
 func issue(t *testing.T, c template, parent *issued) *issued {
 	t.Helper()
 	if c.key == nil {

@@ -11,7 +11,7 @@ import (
 
 func TestLoadCAsRejectsOversizedFile(t *testing.T) {
 	path := filetest.New(t, "ca.pem", "")
-	if err := os.Truncate(path, 8<<30); err != nil { // sparse
+	if err := os.Truncate(path, 8<<30); err != nil { // creates a sparse file
 		t.Fatal(err)
 	}
 	if _, err := tlsutil.LoadCAs(path); err == nil || !strings.Contains(err.Error(), "larger than 16 MiB") {

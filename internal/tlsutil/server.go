@@ -15,8 +15,8 @@ import (
 const reloadInterval = 10 * time.Second
 
 // ServerConfig returns a TLS configuration that serves the certificate in the given PEM
-// files and reloads it when they change. If the new files do not match, as happens
-// mid-renewal, the previous pair stays in use.
+// files and reloads it when the files change. If the new certificate and key do not match,
+// as can happen partway through a renewal, the previous pair stays in use.
 func ServerConfig(certFile, keyFile string, logger *slog.Logger) (*tls.Config, error) {
 	c, err := newCertificate(certFile, keyFile, logger)
 	if err != nil {
@@ -30,7 +30,7 @@ type certificate struct {
 	certFile, keyFile string
 	logger            *slog.Logger
 	current           atomic.Pointer[tls.Certificate]
-	due               atomic.Int64 // next reload, in Unix nanoseconds
+	due               atomic.Int64 // Unix time in nanoseconds
 	outage            wait.Outage
 }
 
@@ -44,7 +44,8 @@ func newCertificate(certFile, keyFile string, logger *slog.Logger) (*certificate
 	return c, c.load()
 }
 
-// load reads the files and, if they form a valid pair, makes it current.
+// load reads the certificate and key files. If they form a valid pair, that pair replaces
+// the current one.
 func (c *certificate) load() error {
 	pair, err := LoadPair(c.certFile, c.keyFile)
 	if err != nil {

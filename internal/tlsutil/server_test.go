@@ -43,7 +43,7 @@ func TestCertificateReload(t *testing.T) {
 			t.Errorf("got certificate for %s, want %s", got.Leaf.Subject.CommonName, name)
 		}
 	}
-	// wantNameWhenDue is wantName with a reload due.
+	// wantNameWhenDue is like wantName, but first forces a reload to be due.
 	wantNameWhenDue := func(name string) {
 		t.Helper()
 		c.due.Store(0)
@@ -52,7 +52,7 @@ func TestCertificateReload(t *testing.T) {
 	wantName("one.example.com")
 	wantNameWhenDue("one.example.com")
 
-	// Mid-renewal, the new certificate does not match the old key.
+	// Partway through a renewal, the new certificate does not match the old key.
 	filetest.Write(t, certFile, cert2)
 	wantName("one.example.com") // the files are not read at every handshake
 	wantNameWhenDue("one.example.com")
@@ -75,7 +75,7 @@ func TestCertificateReload(t *testing.T) {
 		t.Errorf("got %d log lines about the missing file, want 1: %s", n, &log)
 	}
 
-	// A valid pair ends the outage.
+	// Reloading recovers once the files hold a valid pair again.
 	filetest.Write(t, certFile, cert1)
 	filetest.Write(t, keyFile, key1)
 	wantNameWhenDue("one.example.com")

@@ -12,8 +12,9 @@ var (
 	mountPattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*(/[A-Za-z0-9_][A-Za-z0-9_.-]*)*$`)
 )
 
-// Key reports whether name is a valid transit key name. The rule is Vault's
-// framework.GenericNameRegex without dots and limited to 128 characters.
+// ValidKey reports whether name is a valid transit key name. The rule is the same as
+// Vault's framework.GenericNameRegex, except that it forbids dots and limits names to 128
+// characters.
 func Key(name string) bool { return keyPattern.MatchString(name) }
 
 // Mount reports whether path is a valid mount path for a secrets engine or auth method.

@@ -13,7 +13,7 @@ import (
 // Sleep waits for d and returns true, or returns false as soon as ctx is done.
 //
 // Timers stop while the machine is suspended, so Sleep checks the clock every second. If d
-// elapses during a suspend, Sleep returns within a second of resuming.
+// elapses during a suspend, Sleep returns within a second after the machine resumes.
 func Sleep(ctx context.Context, d time.Duration) bool { return sleep(ctx, d, time.Now) }
 
 func sleep(ctx context.Context, d time.Duration, now func() time.Time) bool {
@@ -40,18 +40,18 @@ func Elapsed(earlier, later time.Time) time.Duration {
 	return max(monotonic, wall)
 }
 
-// Jitter shortens an interval by a random amount of up to a fifth, to desynchronize replicas
-// and keepers. It never lengthens the interval, because key retirement times assume that these
-// intervals are not exceeded.
+// Jitter shortens an interval by a random amount of up to 20%, so that replicas and keepers
+// do not act in lockstep. It never lengthens the interval, because the key retirement
+// schedule assumes that these intervals are never exceeded.
 func Jitter(interval time.Duration) time.Duration {
 	return interval - rand.N(max(1, interval/5)) //nolint:gosec // G404: not security-sensitive
 }
 
-// An Outage logs when an operation starts failing and when it recovers, rather than every
-// failed attempt. It is safe for concurrent use.
+// An Outage logs when an operation starts failing and when it recovers, instead of logging
+// every failed attempt. It is safe for concurrent use.
 type Outage struct {
 	FailureMessage, RecoveryMessage string
-	// Severe logs failures as errors instead of warnings.
+	// Severe causes failures to be logged as errors instead of warnings.
 	Severe bool
 
 	mu      sync.Mutex
@@ -59,15 +59,17 @@ type Outage struct {
 	cause   string
 }
 
-// LogChange records the result of an attempt and logs it if it starts or ends an outage. It
-// does nothing once ctx is done, because shutdown may have caused the failure.
+// LogChange records the result of an attempt, and logs the result if it starts or ends an
+// outage. LogChange does nothing once ctx is done, because the failure may then be caused
+// by shutdown.
 func (o *Outage) LogChange(ctx context.Context, log *slog.Logger, err error) {
 	if ctx.Err() == nil {
 		o.LogCause(log, err, "")
 	}
 }
 
-// LogCause is like LogChange but also logs a failure whose cause differs from the last one.
+// LogCause is like LogChange, but it also logs a failure if its cause differs from that of
+// the previous failure.
 func (o *Outage) LogCause(log *slog.Logger, err error, cause string) {
 	failing := err != nil
 	o.mu.Lock()
@@ -94,8 +96,9 @@ type Future[T any] struct {
 	err    error
 }
 
-// Start runs the given function in a goroutine. The function keeps running if a caller of Wait
-// gives up, because other callers may share the result.
+// Start runs fn in a new goroutine and returns a Future for its result. The function keeps
+// running even if a caller of Wait gives up, because other callers may be waiting for the
+// same result.
 func Start[T any](do func() (T, error)) *Future[T] {
 	f := &Future[T]{done: make(chan struct{})}
 	go func() {

@@ -17,7 +17,7 @@ import (
 
 func TestSleep(t *testing.T) {
 	for name, c := range map[string]struct {
-		timeout       time.Duration // of the context
+		timeout       time.Duration // context timeout
 		wantTook      time.Duration
 		wantCompleted bool // Sleep's result
 	}{
@@ -78,7 +78,8 @@ func TestJitter(t *testing.T) {
 	}
 }
 
-// An outage logs its start, its end and each change of cause, but no failures at shutdown.
+// An Outage logs the first failure, each change of cause and the recovery. It does not log
+// failures that occur during shutdown.
 func TestOutage(t *testing.T) {
 	t.Parallel()
 	canceled, cancel := context.WithCancel(t.Context())
