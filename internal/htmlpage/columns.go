@@ -8,39 +8,42 @@ import (
 	"signet/internal/grouped"
 )
 
-// Columns is a sequence of equal time periods, drawn side by side.
+// Columns is the time axis of a bar chart. It divides time into periods of equal length and
+// draws each period as one column.
 type Columns struct {
-	Starts []time.Time // when each period begins, ascending
+	Starts []time.Time // start of each period, in ascending order
 	Length time.Duration
-	// ShortLayout and LongLayout format start times for axis labels and tables,
-	// respectively. See [time.Layout].
+	// ShortLayout formats start times for axis labels, and LongLayout formats them for
+	// tables and tooltips. See [time.Layout].
 	ShortLayout, LongLayout string
 }
 
-// MaxColumns is how many columns fit on a narrow screen.
+// MaxColumns is the number of columns that fit on a narrow screen.
 const MaxColumns = 96
 
 // Name formats the start of column i with LongLayout.
 func (c *Columns) Name(i int) string { return c.Starts[i].Format(c.LongLayout) }
 
-// Index returns the column containing t, or the nearest one.
+// Index returns the index of the column that contains t, or of the nearest column if t is
+// out of range.
 func (c *Columns) Index(t time.Time) int {
 	return min(max(int(t.Sub(c.Starts[0])/c.Length), 0), len(c.Starts)-1)
 }
 
-// width returns the width of a column, in percent of the plot.
+// width returns the width of a column as a percentage of the plot's width.
 func (c *Columns) width() float64 { return (100 - gutter) / float64(len(c.Starts)) }
 
-// center returns the x position of column i's center, in percent of the plot.
+// center returns the x position of column i's center as a percentage of the plot's width.
 func (c *Columns) center(i int) float64 { return gutter + (float64(i)+0.5)*c.width() }
 
-// Limits for the bars, in percent of the plot's width.
+// Size limits for the bars, as percentages of the plot's width.
 const (
 	maxBarWidth = 5.0
-	maxGap      = 0.4 // between the bars of two columns
+	maxGap      = 0.4 // between adjacent bars
 )
 
-// gapShare is the fraction of a column used as the gap, up to maxGap.
+// gapShare is the fraction of a column's width that is left empty between bars. The gap is
+// capped at maxGap.
 const gapShare = 0.15
 
 // bar returns the position and width of column i's bar. The width is capped so that a plot
@@ -51,7 +54,7 @@ func (c *Columns) bar(i int) (x, width string) {
 	return percent(c.center(i) - barWidth/2), percent(barWidth)
 }
 
-// datesHeight is the space for the date labels below a plot.
+// datesHeight is the height reserved for the date labels below a plot, in pixels.
 const datesHeight = 24
 
 // addDates labels the time axis at height y. If there are at most three columns, it labels
@@ -109,7 +112,7 @@ func (s *Series) activeRange(c *Columns) string {
 	return ", from " + c.Name(first) + " to " + c.Name(last)
 }
 
-// sum adds the series column by column.
+// sum returns a new series with the given name that holds the total for each column.
 func (c *Columns) sum(name string, series []Series) Series {
 	sum := Series{Name: name, Sums: make([]uint64, len(c.Starts))}
 	for _, s := range series {
@@ -120,8 +123,8 @@ func (c *Columns) sum(name string, series []Series) Series {
 	return sum
 }
 
-// Stack draws a stacked bar chart with the first series at the bottom. unit and units are
-// the singular and plural of what is counted.
+// Stack draws a stacked bar chart with the first series at the bottom. The unit and units
+// arguments name the thing being counted, in singular and plural form.
 func (c *Columns) Stack(id, title string, series []Series, unit, units string) *Plot {
 	const top, bottom = 14, 214 // vertical extent of the bars
 	p := &Plot{ID: id, Title: title, Height: bottom + datesHeight}
@@ -190,8 +193,9 @@ func (c *Columns) Strips(id, title string, series []Series) *Plot {
 	return p
 }
 
-// Table tabulates a plot, with a row per period and a column for each of the last five
-// series. Earlier series are combined as "older". If sum is set, a total column is added.
+// Table returns a plot's data as a table, with one row per period and one column for each
+// of the last five series. Any earlier series are combined into a column named "older". If
+// withTotal is true, the table also has a total column.
 func (c *Columns) Table(caption string, series []Series, sum bool) Table {
 	const ownColumns = 5
 	older := max(0, len(series)-ownColumns)
@@ -217,7 +221,8 @@ func (c *Columns) Table(caption string, series []Series, sum bool) Table {
 	return t
 }
 
-// Color returns the CSS class for a key version. Consecutive versions differ in color.
+// Color returns the CSS class for a key version. Consecutive versions have different
+// colors.
 func Color(version int) string {
 	const colors = 5 // c0 to c4 in plot.css
 	return "c" + strconv.Itoa(version%colors)

@@ -1,4 +1,4 @@
-// Package htmlpage renders self-contained HTML pages with SVG plots and no scripts,
+// Package htmlpage renders self-contained HTML pages with SVG plots. They use no scripts,
 // external fonts or images. Pages are responsive and support dark mode, printing and
 // screen readers.
 //
@@ -18,7 +18,7 @@ import (
 //go:embed page.gohtml
 var source string
 
-// plot.css styles the colors and plots, and page.css everything else.
+// plot.css defines the colors and styles the plots. page.css styles everything else.
 var (
 	//go:embed page.css
 	pageStyle string
@@ -42,7 +42,7 @@ type Page struct {
 	RefreshSeconds int      // how often the browser reloads the page; zero disables reloading
 	Verdict        *Verdict // optional
 	Lead           string   // a sentence below the heading
-	Alarms         []Alarm  // before all sections
+	Alarms         []Alarm  // shown before the sections
 	Sections       []Section
 }
 

@@ -20,8 +20,8 @@ type Plot struct {
 	Texts     []Text
 }
 
-// A Rect is a bar. Unlike other vertical positions, Y and H are strings, because they are
-// scaled from data and may be fractional.
+// A Rect is a bar in a plot. Unlike other vertical measurements, Y and H are strings,
+// because they are computed from the data and may be fractional.
 type Rect struct {
 	X, W  string // position and width
 	Y, H  string // position and height
@@ -29,7 +29,7 @@ type Rect struct {
 	Tip   string // tooltip
 }
 
-// Line is a limit or an axis.
+// A Line is a straight line, such as an axis or the marker for a limit.
 type Line struct {
 	X1, X2 string
 	Y1, Y2 int
@@ -53,14 +53,15 @@ type Text struct {
 	Text   string
 }
 
-// gutter is the left margin for the y-axis labels, in percent.
+// gutter is the left margin reserved for the y-axis labels, as a percentage of the plot's
+// width.
 const gutter = 12.0
 
 func percent(x float64) string { return strconv.FormatFloat(x, 'f', 3, 64) + "%" }
 
 func pixels(y float64) string { return strconv.FormatFloat(y, 'f', 2, 64) }
 
-// sentence joins the parts of a plot's description.
+// joinDesc joins the parts of a plot's description into one sentence.
 func sentence(parts []string) string { return strings.Join(parts, "; ") + "." }
 
 // roundUpAxis rounds n up to a convenient axis maximum: 21 becomes 25, and 2100 becomes 2500.
@@ -77,7 +78,7 @@ func roundUpAxis(n uint64) uint64 {
 	return n // above 15e18, rounding up would overflow
 }
 
-// addAxis draws and labels the lines at zero and at the y-axis maximum.
+// addAxis draws and labels two horizontal lines, one at zero and one at the y-axis maximum.
 func (p *Plot) addAxis(top, bottom int, highest uint64) {
 	p.Lines = append(p.Lines,
 		Line{X1: percent(gutter), X2: "100%", Y1: top, Y2: top, Class: "grid"},
@@ -117,7 +118,7 @@ type Value struct {
 	N    uint64
 }
 
-// Bars draws a horizontal bar for each value, with its name above it.
+// Bars draws a horizontal bar for each value and puts the value's name above the bar.
 func Bars(id, title string, values []Value) *Plot {
 	const (
 		rowHeight  = 34
@@ -154,9 +155,9 @@ type AgeItem struct {
 	Verdict    string // how the age compares with the limit, for the description
 }
 
-// Ages draws a horizontal bar for each of the first twelve items, with a tick at the item's
-// own limit. It marks the common limit with a vertical line, labeled limitName. Ages returns
-// nil if there are no items.
+// Ages draws a horizontal bar for each of the first twelve items, with a tick mark at that
+// item's Limit. A vertical line labeled limitName marks commonLimit, which applies to all
+// items. Ages returns nil if there are no items.
 func Ages(id, title string, items []AgeItem, commonLimit time.Duration, limitName string) *Plot {
 	const (
 		maxRows   = 12
@@ -197,7 +198,7 @@ func Ages(id, title string, items []AgeItem, commonLimit time.Duration, limitNam
 	return p
 }
 
-// AgeLegend explains the colors of [Ages].
+// AgeLegend explains the colors used by [Ages].
 var AgeLegend = []LegendEntry{
 	{Class: "good", Text: "within limits"},
 	{Class: "warn", Text: "over the rotation period"},

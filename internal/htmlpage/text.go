@@ -11,9 +11,10 @@ import (
 	"signet/internal/grouped"
 )
 
-// Display makes untrusted text safe to show. It writes invisible and bidirectional control
-// characters as \u escapes, keeps at most two combining marks per letter so that they
-// cannot cover other lines, and truncates after about limit characters.
+// Display makes untrusted text safe to show. It writes invisible characters and
+// bidirectional control characters as \u escapes. It keeps at most two combining marks per
+// letter, so that stacked marks cannot cover other lines. The result is truncated after
+// about limit characters.
 func Display(text string, limit int) string {
 	var b strings.Builder
 	written, accents := 0, 0
@@ -33,7 +34,7 @@ func Display(text string, limit int) string {
 		}
 		if r != ' ' && !unicode.IsPrint(r) {
 			fmt.Fprintf(&b, "\\u%04x", r)
-			written += len(`\u0000`) - 1 // one was counted above
+			written += len(`\u0000`) - 1 // written was already incremented once
 			continue
 		}
 		b.WriteRune(r)
@@ -108,8 +109,9 @@ type Table struct {
 // Scrolls reports whether t has so many rows that it is shown in a scrolling box.
 func (t Table) Scrolls() bool { return len(t.Rows) > 20 }
 
-// Stacks reports whether a narrow screen shows each row as a list of labeled values. Tables
-// with few or mostly numeric columns stay tabular.
+// Stacks reports whether each row of t is shown as a list of labeled values on narrow
+// screens. A table keeps its normal layout if it has few columns or if most of them are
+// numeric.
 func (t Table) Stacks() bool {
 	text := 0
 	for _, c := range t.Head {
@@ -126,8 +128,8 @@ type Column struct {
 	Number bool // numeric column
 }
 
-// A Field is a table cell. Class is a color (good, warn or bad), "whole" to prevent
-// wrapping, "code" or "".
+// A Field is a table cell. Class may be a color ("good", "warn" or "bad"), "whole" to
+// prevent line wrapping, "code" for a monospaced font, or empty.
 type Field struct {
 	Text   string
 	Number bool
@@ -175,9 +177,9 @@ func (f Field) Classes() string {
 	return f.Class
 }
 
-// hasLongWord reports whether text has a word, such as a hash or a path, that may have to be
-// broken across lines for its table to fit. Allowing such breaks in every cell would split
-// ordinary words too.
+// hasLongWord reports whether text contains a long word, such as a hash or a path, that may
+// have to be broken across lines to make the table fit. Such breaks are not allowed in
+// every cell, because they would also split ordinary words.
 func hasLongWord(text string) bool {
 	const maxWord = 16
 	return slices.ContainsFunc(strings.Fields(text), func(word string) bool { return len(word) > maxWord })

@@ -9,15 +9,16 @@ import (
 )
 
 // A Timeline shows rows of bars over time, with numbered events above them. The distance
-// between events is logarithmic, so that an hour stays visible next to three months.
+// between events grows logarithmically with the time between them, so that a period of an
+// hour stays visible next to one of three months.
 type Timeline struct {
 	ID, Title, Desc string
-	// Width is the minimum rendered width in pixels. Labels that would not fit their bars
-	// at this width are omitted.
+	// Width is the minimum rendered width in pixels. A label is omitted if it would not fit
+	// inside its bar at this width.
 	Width    int
 	From, To time.Time
 	Now      time.Time
-	Events   []Event // ascending
+	Events   []Event // in chronological order
 	Rows     []Row
 }
 
@@ -45,12 +46,12 @@ type Bar struct {
 func (t *Timeline) Plot() *Plot {
 	const (
 		dotRadius  = 9
-		top        = 2*dotRadius + 4 // of the first row
+		top        = 2*dotRadius + 4 // y position of the first row
 		nameHeight = 18
 		barHeight  = 24
 		rowHeight  = nameHeight + barHeight + 4
 		linesTop   = top - 4
-		charWidth  = 8 // character width
+		charWidth  = 8 // estimated, in pixels
 	)
 	p := &Plot{ID: t.ID, Title: t.Title, Desc: t.Desc}
 	scale := t.scale()
@@ -87,7 +88,8 @@ func (t *Timeline) Plot() *Plot {
 	return p
 }
 
-// A scale maps times to x positions by linear interpolation between ascending points.
+// A scale maps times to x positions by interpolating linearly between its points, which are
+// sorted by time.
 type scale []scalePoint
 
 type scalePoint struct {
@@ -95,10 +97,12 @@ type scalePoint struct {
 	x  float64 // in percent
 }
 
-// margin leaves space for half an event dot at each end, in percent.
+// margin leaves room for half an event dot at each end of the timeline. It is a percentage
+// of the plot's width.
 const margin = 3.5
 
-// scale returns positions for the events, for Now, and for the ends of the timeline.
+// scale returns a scale with a point for each event, for t.Now and for both ends of the
+// timeline.
 func (t *Timeline) scale() scale {
 	s := scale{{at: t.From}, {at: t.To}, {at: t.Now}}
 	for _, e := range t.Events {
@@ -108,7 +112,8 @@ func (t *Timeline) scale() scale {
 	slices.SortFunc(s, func(a, b scalePoint) int { return a.at.Compare(b.at) })
 	s = slices.CompactFunc(s, func(a, b scalePoint) bool { return a.at.Equal(b.at) })
 
-	// Lay out in arbitrary units. Adding 1 separates points that are close in time.
+	// Lay out the points in arbitrary units. Adding 1 keeps points apart even if they are
+	// close in time.
 	for i := 1; i < len(s); i++ {
 		hours := s[i].at.Sub(s[i-1].at).Hours()
 		s[i].x = s[i-1].x + 1 + math.Log10(1+hours)
@@ -121,7 +126,8 @@ func (t *Timeline) scale() scale {
 	return s
 }
 
-// position returns the x position of the given time in percent, clamped to the scale.
+// position returns the x position of the given time as a percentage. Times outside the
+// scale are clamped to its ends.
 func (s scale) position(at time.Time) float64 {
 	i, found := slices.BinarySearchFunc(s, at, func(p scalePoint, at time.Time) int { return p.at.Compare(at) })
 	switch {

@@ -8,23 +8,25 @@ import (
 	"strings"
 )
 
-// whitespace matches a whitespace character, including escaped, non-breaking and
-// zero-width ones.
+// whitespace matches one whitespace character, including non-breaking and zero-width spaces
+// and escape sequences such as \n.
 const whitespace = `(?:[\s\x{a0}\x{ad}\x{200b}\x{feff}]|\\[nrt])`
 
 var (
-	// lineBreak matches a line wrap inside a token: whitespace and the punctuation around
-	// it, such as > in quoted email, = in quoted-printable, and quotes, + or a backslash in
-	// source code.
+	// lineBreak matches a line wrap inside a token, which consists of whitespace and any
+	// punctuation around it. Examples of such punctuation are ">" in quoted email, "=" in
+	// quoted-printable text, and quotation marks, "+" or a backslash in source code.
 	lineBreak = regexp.MustCompile(`[^\w.-]*` + whitespace + `(?:` + whitespace + `|[^\w.-])*`)
 	tokenLine = regexp.MustCompile(`^([\w-]*)(` + lineBreak.String() + `)?`)
 )
 
-// maxHeader bounds the time spent on input with many token prefixes and no complete token.
+// maxHeader is the maximum length of an encoded header. It limits the time spent on input
+// in which many strings start like a token but never complete one.
 const maxHeader = 2 << 10
 
 // Find extracts the JWTs from pasted text, such as an email, HTTP header or response body.
-// It removes line breaks and duplicates, but does not verify the tokens.
+// It rejoins tokens that were wrapped across lines and drops duplicates. It does not verify
+// the tokens.
 func Find(text string) (tokens []string) {
 	const jsonPrefix = "eyJ" // {" in base64
 	for {
@@ -67,9 +69,10 @@ func scanToken(text string) (token string, length int) {
 	return header + "." + payload + "." + signature, length + signatureLen
 }
 
-// scanSignature returns the signature at the start of text, which may be wrapped over several
-// lines. A later line continues the signature only if the preceding lines are of full length
-// and the joined signature has a valid length for the given algorithm.
+// scanSignature returns the signature at the start of text, which may be wrapped across
+// several lines. A later line is treated as part of the signature only if none of the
+// preceding lines ends early and the joined signature has a valid length for the given
+// algorithm.
 func scanSignature(text, algorithm string) (signature string, length int) {
 	match := tokenLine.FindStringSubmatch(text)
 	signature, length = match[1], len(match[1])

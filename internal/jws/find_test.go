@@ -37,7 +37,8 @@ func TestFind(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Text after a token may have no period to end it.
+		// The text that follows a token does not always contain a period that ends the
+		// scan.
 		const signOff = "Thanks\r\nAlice\r\n\r\nAlice Smith\r\nPlatform engineering at Example\r\nBuilding 7 room 12\r\n" +
 			"Some Street 1\r\n12345 Some Town\r\nPlease consider the environment before printing this email or any of its attachments\r\n"
 		cases := map[string]struct {
@@ -61,14 +62,14 @@ func TestFind(t *testing.T) {
 			"zero-width spaces":              {wrapped(one, 50, "\u200b") + " \u00a0Thanks", []string{one}},
 			"soft hyphens":                   {wrapped(one, 66, "\u00ad\n"), []string{one}},
 			"line breaks turned into spaces": {wrapped(one, 64, " "), []string{one}},
-			"two, one repeated":              {one + "\n" + two + "\n" + one, []string{one, two}},
-			"two, wrapped":                   {wrapped(one, 80, "\n") + "\n" + wrapped(two, 80, "\n") + "\n", []string{one, two}},
+			"two tokens, one repeated":       {one + "\n" + two + "\n" + one, []string{one, two}},
+			"two wrapped tokens":             {wrapped(one, 80, "\n") + "\n" + wrapped(two, 80, "\n") + "\n", []string{one, two}},
 			"list of responses":              {"[" + string(response) + "," + strings.Replace(string(response), one, two, 1) + "]", []string{one, two}},
-			"truncated, then valid":          {one[:40] + " ... is cut. " + two, []string{two}},
-			"none":                           {"eyJ.a.b and " + one[:strings.LastIndex(one, ".")], nil},
+			"truncated, then valid":          {one[:40] + " ... is truncated. " + two, []string{two}},
+			"no token":                       {"eyJ.a.b and " + one[:strings.LastIndex(one, ".")], nil},
 		}
-		for width := 60; width <= 140; width++ { // includes widths that fill the last line
-			cases[fmt.Sprintf("wrapped after %d", width)] = struct {
+		for width := 60; width <= 140; width++ { // at some widths, the token exactly fills its last line
+			cases[fmt.Sprintf("wrapped at column %d", width)] = struct {
 				text string
 				want []string
 			}{wrapped(one, width, "\r\n") + "\r\n" + signOff, []string{one}}
@@ -81,7 +82,7 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// FuzzFind checks that every result is a token that Find returns unchanged.
+// FuzzFind checks that Find returns each token unchanged when it is given its own output.
 func FuzzFind(f *testing.F) {
 	f.Add("Bearer " + sampleToken("ES256", "jti", 64) + "\nThanks")
 	f.Add(wrapped(sampleToken("RS256", "jti", 256), 76, "=\r\n"))

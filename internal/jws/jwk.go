@@ -13,8 +13,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// jwk holds the public JWK members that Signet reads (RFC 7517 section 4, RFC 7518
-// section 6). The rest are dropped, so that a defect in x5c, for example, does not
+// jwk holds the public JWK members that Signet reads (RFC 7517 section 4, RFC 7518 section
+// 6). All other members are dropped, so that a malformed x5c, for example, does not
 // invalidate the key.
 type jwk struct {
 	Type       string     `json:"kty"`
@@ -43,11 +43,12 @@ func (l *stringList) UnmarshalJSON(value []byte) error {
 	return json.Unmarshal(value, (*[]string)(l))
 }
 
-// ParseJWK parses a JWK, rejecting private keys and keys that cannot verify signatures. As
-// with [ParseKeys], callers should prefix errors with the name of the key's source.
+// ParseJWK parses a JWK. It rejects private keys and keys that cannot verify signatures. As
+// with [ParseKeys], callers should prefix errors with the name of the file or setting that
+// holds the key.
 //
 // Many issuers and libraries deviate from RFC 7518 when encoding key parameters, so
-// ParseJWK normalizes them before validating the key.
+// ParseJWK normalizes the parameters before validating the key.
 func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 	if HasPrivateKey(text) {
 		return jose.JSONWebKey{}, errPrivate
@@ -62,7 +63,7 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 	if members.Use == "jwt-svid" { // SPIFFE's name for "sig"
 		members.Use = "sig"
 	}
-	if members.Algorithm == members.Type { // Gluu's way to allow any algorithm for the key type
+	if members.Algorithm == members.Type { // Gluu uses this to allow any algorithm for the key type
 		members.Algorithm = ""
 	}
 	certificateSHA1 := certificateHash(members.CertificateSHA1, 20)
@@ -102,8 +103,9 @@ func toBase64URL(text string) string {
 	return strings.NewReplacer("+", "-", "/", "_").Replace(withoutPadding)
 }
 
-// toCoordinate re-encodes a coordinate as exactly size bytes. Many libraries strip leading
-// zeros, or add one as Java's sign byte.
+// toCoordinate re-encodes an elliptic curve coordinate as exactly size bytes. This is
+// needed because many libraries strip leading zeros or, as in Java, prepend a zero sign
+// byte.
 func toCoordinate(text string, size int) string {
 	decoded, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(decoded) == 0 {
@@ -124,8 +126,8 @@ func certificateHash(text string, size int) []byte {
 	return hash
 }
 
-// HasPrivateKey reports whether a JSON document contains a JWK or PEM private key at any
-// depth.
+// HasPrivateKey reports whether a JSON document contains a private key, in JWK or PEM
+// format, at any depth.
 func HasPrivateKey(text []byte) bool {
 	var value any
 	decoder := json.NewDecoder(bytes.NewReader(text))

@@ -69,8 +69,8 @@ func decodeNumber(t testing.TB, text string) []byte {
 	return number
 }
 
-// newECKey returns a public key whose x coordinate has a leading zero byte, as one in 256
-// P-256 keys does.
+// newECKey returns a public key whose x coordinate has a leading zero byte. For P-256, that
+// is true of one key in 256.
 func newECKey(t testing.TB, curve elliptic.Curve) *ecdsa.PublicKey {
 	t.Helper()
 	for {
@@ -125,7 +125,7 @@ func TestNonstandardEncodings(t *testing.T) {
 		for name, encodeFn := range numbers {
 			variants[name] = m.reencoded(t, encodeFn)
 		}
-		if _, isEd25519 := public.(ed25519.PublicKey); !isEd25519 { // x is not an integer
+		if _, isEd25519 := public.(ed25519.PublicKey); !isEd25519 { // an Ed25519 x is not an integer
 			for name, encodeFn := range zeros {
 				variants[name] = m.reencoded(t, encodeFn)
 			}
@@ -138,7 +138,7 @@ func TestNonstandardEncodings(t *testing.T) {
 			}
 			set, err := jws.ParseKeys([]byte(`{"keys":[` + text + `]}`))
 			if err != nil || len(set) != 1 || !public.Equal(set[0].Key) {
-				t.Errorf("%s, in a set: %v: %s", name, err, text)
+				t.Errorf("%s, in a JWKS: %v: %s", name, err, text)
 			}
 		}
 	}
@@ -169,7 +169,7 @@ func TestPrivateKeyInAnyMember(t *testing.T) {
 		}
 		for _, set := range []string{`{"keys":[` + good + `,` + jwk + `]}`, `{"keys":[` + good + `],"other":` + jwk + `}`} {
 			if _, err := jws.ParseKeys([]byte(set)); err == nil || !strings.Contains(err.Error(), "contains a private key") {
-				t.Errorf("%s, in a set: got %v, want a private key error", name, err)
+				t.Errorf("%s, in a JWKS: got %v, want a private key error", name, err)
 			}
 		}
 	}

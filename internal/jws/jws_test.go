@@ -28,7 +28,7 @@ const (
 
 func encode(text string) string { return base64.RawURLEncoding.EncodeToString([]byte(text)) }
 
-// signWithGoJose signs claims with a private key or secret, using the kid k1.
+// signWithGoJose signs claims with a private key or secret and sets the kid to "k1".
 func signWithGoJose(t *testing.T, algorithm jose.SignatureAlgorithm, private any) string {
 	t.Helper()
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: algorithm, Key: jose.JSONWebKey{Key: private, KeyID: "k1"}}, nil)
@@ -46,7 +46,7 @@ func signWithGoJose(t *testing.T, algorithm jose.SignatureAlgorithm, private any
 	return compact
 }
 
-// throughJWKS round-trips a public key through a JWKS, using the kid k1.
+// roundTripJWKS marshals a public key into a JWKS under the kid "k1" and parses it back.
 func throughJWKS(t *testing.T, algorithm jose.SignatureAlgorithm, public any) jose.JSONWebKey {
 	t.Helper()
 	text, err := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: public, KeyID: "k1", Algorithm: string(algorithm), Use: "sig"}}})
@@ -60,8 +60,8 @@ func throughJWKS(t *testing.T, algorithm jose.SignatureAlgorithm, public any) jo
 	return set.Key("k1")[0]
 }
 
-// A token signed by go-jose verifies with its JWK, but not if any property of the JWK
-// changes.
+// A token signed by go-jose verifies with the matching JWK, and fails to verify if the
+// JWK's use, algorithm or key is changed.
 func TestVerifyForeignToken(t *testing.T) {
 	t.Parallel()
 	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
@@ -94,9 +94,9 @@ func TestVerifyForeignToken(t *testing.T) {
 			"no alg":              func(k *jose.JSONWebKey) { k.Algorithm = "" },
 			"alg is RS512":        func(k *jose.JSONWebKey) { k.Algorithm = string(jose.RS512) },
 			"alg is HS256":        func(k *jose.JSONWebKey) { k.Algorithm = string(jose.HS256) },
-			"the private key":     func(k *jose.JSONWebKey) { k.Key = private },
-			"a secret":            func(k *jose.JSONWebKey) { k.Key = make([]byte, 32) },
-			"nil":                 func(k *jose.JSONWebKey) { k.Key = nil },
+			"private key":         func(k *jose.JSONWebKey) { k.Key = private },
+			"symmetric key":       func(k *jose.JSONWebKey) { k.Key = make([]byte, 32) },
+			"nil key":             func(k *jose.JSONWebKey) { k.Key = nil },
 			"another Ed25519 key": func(k *jose.JSONWebKey) { k.Key = ed25519.PublicKey(make([]byte, ed25519.PublicKeySize)) },
 		} {
 			wrong := key
@@ -108,7 +108,7 @@ func TestVerifyForeignToken(t *testing.T) {
 	}
 }
 
-// Unlike go-jose, Verify must not verify a MAC with a secret from a JWKS.
+// Unlike go-jose, Verify must not accept an HMAC token, even if a JWKS contains the secret.
 func TestVerifyRejectsSecrets(t *testing.T) {
 	t.Parallel()
 	secret := make([]byte, 32)
@@ -117,11 +117,12 @@ func TestVerifyRejectsSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	if token.Verify(jose.JSONWebKey{Key: secret, KeyID: "k1", Algorithm: string(jose.HS256)}) == nil {
-		t.Error("a MAC was verified")
+		t.Error("Verify accepted an HS256 token")
 	}
 }
 
-// sig is "sig" in base64url, for tokens whose signature is not verified.
+// sig is "sig" in base64url. It is a placeholder signature for tokens that are never
+// verified.
 const sig = "c2ln"
 
 // Parse returns the claims in order, along with the signing input and signature.
@@ -146,12 +147,12 @@ func TestParse(t *testing.T) {
 		t.Errorf("got dates %q, want %q", dates, want)
 	}
 	if string(token.Signature) != "sig" || string(token.SigningInput) != input {
-		t.Errorf("got signature %q of %q, want sig of %q", token.Signature, token.SigningInput, input)
+		t.Errorf("got signature %q and signing input %q, want sig and %q", token.Signature, token.SigningInput, input)
 	}
 }
 
-// Parse rejects anything but canonical compact serialization, as well as headers that change
-// the token's meaning.
+// Parse rejects any token that is not in canonical compact serialization. It also rejects
+// headers that change the token's meaning.
 func TestParseRejects(t *testing.T) {
 	t.Parallel()
 	withHeader := func(text string) string { return encode(text) + "." + encode(claims) + "." + sig }

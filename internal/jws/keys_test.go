@@ -46,7 +46,7 @@ func TestParsePEM(t *testing.T) {
 		"on one line":          {text: strings.ReplaceAll(good, "\n", " "), wantError: "malformed PEM"},
 		"first key truncated":  {text: truncated + "\n" + good, wantError: "malformed PEM"},
 		"second key truncated": {text: good + truncated, wantError: "malformed PEM"},
-		"with a weak key":      {text: good + weak, wantError: "cannot verify signatures: use RSA of at least 2048 bits"},
+		"with a weak key":      {text: good + weak, wantError: "cannot verify signatures: use RSA (at least 2048 bits)"},
 		"X25519 key":           {text: pemtest.Public(t, x25519.PublicKey()), wantError: "cannot verify signatures"},
 	} {
 		keys, err := jws.ParseKeys([]byte(test.text))
@@ -62,8 +62,8 @@ func TestParsePEM(t *testing.T) {
 	}
 }
 
-// An Ed25519 key verifies tokens with alg EdDSA or Ed25519 (RFC 9864), whichever of the two
-// its JWK specifies, if any.
+// An Ed25519 key verifies tokens whose alg is either EdDSA or Ed25519 (RFC 9864),
+// regardless of which name the JWK specifies.
 func TestEd25519(t *testing.T) {
 	t.Parallel()
 	public, private, err := ed25519.GenerateKey(rand.Reader)

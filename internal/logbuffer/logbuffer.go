@@ -1,5 +1,6 @@
-// Package logbuffer batches log writes. Unbuffered logging makes one system call per request
-// while holding a lock. Under load, that accounts for a tenth of the cost of issuing a token.
+// Package logbuffer batches log writes. Unbuffered logging makes one system call per
+// request while holding a lock. Under load, those calls account for a tenth of the cost of
+// issuing a token.
 package logbuffer
 
 import (
@@ -12,21 +13,22 @@ import (
 	"signet/internal/logsafe"
 )
 
-// A Writer buffers lines for another writer. It is safe for concurrent use.
+// A Writer buffers lines and writes them to an underlying writer. It is safe for concurrent
+// use.
 type Writer struct {
 	out     io.Writer
 	maxWait time.Duration
 
 	mu    sync.Mutex
 	lines []byte
-	timer *time.Timer // flushes maxWait after the first buffered line
+	timer *time.Timer // triggers a flush maxWait after the first line is buffered
 }
 
 // flushThreshold is the buffer size, in bytes, that triggers an immediate flush.
 const flushThreshold = 32 << 10
 
-// New returns a Writer that buffers each line for at most maxWait. The data of one Write
-// call is never split.
+// New returns a Writer that buffers each line for at most maxWait. The data from a single
+// Write call is never split across writes to out.
 func New(out io.Writer, maxWait time.Duration) *Writer {
 	const longLine = 4 << 10 // headroom for the line that crosses flushThreshold
 	w := &Writer{out: out, maxWait: maxWait, lines: make([]byte, 0, flushThreshold+longLine)}
@@ -35,8 +37,8 @@ func New(out io.Writer, maxWait time.Duration) *Writer {
 	return w
 }
 
-// Write buffers line. It never fails: the real write happens later, and a logger could not
-// act on the error anyway.
+// Write adds line to the buffer. It never returns an error, because the underlying write
+// happens later and a logger could not act on the error anyway.
 func (w *Writer) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -66,7 +68,8 @@ func (w *Writer) flush() {
 	w.lines = w.lines[:0]
 }
 
-// handler is a slog.Handler that writes to a Writer, and flushes it after important records.
+// handler is a slog.Handler that writes to a Writer and flushes the Writer after important
+// records.
 type handler struct {
 	slog.Handler
 

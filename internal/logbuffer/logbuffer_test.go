@@ -13,7 +13,7 @@ import (
 	"signet/internal/logbuffer"
 )
 
-// A recorder records each write separately.
+// A recorder is an io.Writer that saves the data from each Write call separately.
 type recorder struct {
 	mu    sync.Mutex
 	texts []string
@@ -41,8 +41,8 @@ func wantWrites(t *testing.T, r *recorder, want ...string) {
 
 const maxWait = 10 * time.Millisecond
 
-// Lines are buffered for exactly maxWait and written together. The next line restarts the
-// timer.
+// Lines are buffered for exactly maxWait and then written together. The first line after a
+// flush restarts the timer.
 func TestLinesAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r recorder
@@ -66,7 +66,7 @@ func TestLinesAreBatched(t *testing.T) {
 	})
 }
 
-// A full buffer is flushed without waiting for the timer, at a line boundary.
+// A full buffer is flushed without waiting for the timer, and no line is split.
 func TestFullBufferFlushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r recorder
@@ -75,7 +75,7 @@ func TestFullBufferFlushes(t *testing.T) {
 		for range 100 {
 			_, _ = w.Write([]byte(line))
 		}
-		full := strings.Repeat(line, 33) // fewest lines that reach 32 KiB
+		full := strings.Repeat(line, 33) // the fewest lines that add up to 32 KiB
 		wantWrites(t, &r, full, full, full)
 		w.Flush()
 		wantWrites(t, &r, full, full, full, line)
@@ -83,7 +83,8 @@ func TestFullBufferFlushes(t *testing.T) {
 	})
 }
 
-// An important record also flushes the records before it, even through derived handlers.
+// Logging an important record flushes it along with the records already in the buffer. This
+// also holds for handlers derived with With and WithGroup.
 func TestImportantRecordFlushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r recorder
@@ -96,7 +97,7 @@ func TestImportantRecordFlushes(t *testing.T) {
 		log.Info("important")
 		got := r.writes()
 		if len(got) != 1 || strings.Count(got[0], "\n") != 2 {
-			t.Fatalf("got writes %q, want one with two lines", got)
+			t.Fatalf("got writes %q, want a single write with two lines", got)
 		}
 		for _, want := range []string{`"msg":"can wait","a":1,"g":{"n":1}`, `"msg":"important"`} {
 			if !strings.Contains(got[0], want) {
@@ -129,7 +130,7 @@ func TestConcurrentWrites(t *testing.T) {
 			t.Fatalf("line %q: %v", line, err)
 		}
 		if n != next[writer] {
-			t.Fatalf("got line %q, want number %d", line, next[writer])
+			t.Fatalf("got line %q, want sequence number %d", line, next[writer])
 		}
 		next[writer]++
 	}

@@ -22,11 +22,11 @@ const (
 
 var (
 	completeSecret = regexp.MustCompile(prefixPattern + bodyPattern)
-	partialSecret  = regexp.MustCompile(`(sgc_|\bsgr_)[\w-]+`) // \b spares names such as msgr_bot
+	partialSecret  = regexp.MustCompile(`(sgc_|\bsgr_)[\w-]+`) // \b avoids matching names such as msgr_bot
 )
 
-// MaskSecrets masks client secrets and refresh tokens in untrusted text, even truncated
-// ones.
+// MaskSecrets masks client secrets and refresh tokens in untrusted text, even if they are
+// truncated.
 func MaskSecrets(text string) string {
 	if !strings.Contains(text, "sgc_") && !strings.Contains(text, "sgr_") {
 		return text
@@ -34,17 +34,18 @@ func MaskSecrets(text string) string {
 	return partialSecret.ReplaceAllString(completeSecret.ReplaceAllString(text, masked), masked)
 }
 
-// JSON sanitizes a line of encoded JSON. It masks complete secrets, and it escapes the DEL, C1
-// and bidirectional control characters, which JSON encoders leave as they are. It never
+// JSON sanitizes a line of encoded JSON. It masks complete secrets, and it escapes the DEL,
+// C1 and bidirectional control characters, which JSON encoders leave as they are. It never
 // modifies its argument, and returns the same slice if nothing needs to change.
 //
-// The escaping applies to the decoded value, not just its encoding: U+202E becomes a string
-// that decodes to the six characters \u202e. The result therefore survives a log shipper that
-// re-encodes it, and auditors of any release can still recompute a shipped record's hash.
+// The escaping changes the decoded value, not just its encoding. For example, U+202E
+// becomes a string that decodes to the six characters \u202e. The result therefore stays
+// the same if a log shipper re-encodes it, so any release of Signet's auditor can still
+// recompute the hash of a shipped issuance record.
 func JSON(line []byte) []byte { return sanitize(line, `\\u%04x`) }
 
-// Text sanitizes a plain string. The result is the same as that of encoding s as JSON, passing
-// it to the [JSON] function and decoding it again.
+// Text sanitizes a plain string. It is equivalent to encoding s as JSON, passing it to the
+// [JSON] function and decoding the result.
 func Text(s string) string { return string(sanitize([]byte(s), `\u%04x`)) }
 
 func sanitize(text []byte, escapeFormat string) []byte {
@@ -58,7 +59,7 @@ func sanitize(text []byte, escapeFormat string) []byte {
 func escapeControls(text []byte, format string) []byte {
 	const del = 0x7f
 	var escaped []byte
-	copied := 0 // text[:copied] is already in escaped
+	copied := 0 // text[:copied] has been appended to escaped
 	for i := 0; i < len(text); {
 		if text[i] < del {
 			i++

@@ -18,12 +18,14 @@ import (
 	"signet/internal/redispipe"
 )
 
-// These tests use a fake network that holds each round trip until the test completes it,
-// so they can observe which calls are queued and how commands are batched. Commands are
-// ECHOs, except in TestCanceledScript. Most tests start with two calls, "a" and "b", that
-// occupy both senders so that later calls are queued.
+// These tests use a fake network that holds each round trip until the test completes it, so
+// they can observe which calls are queued and how commands are batched. All tests except
+// TestCanceledScript send ECHO commands. The Client normally allows two round trips in
+// flight, so most tests start with two calls, "a" and "b", which forces later calls to
+// queue.
 
-// fakeNetwork is a Redis client hook that holds each round trip.
+// fakeNetwork is a Redis client hook that blocks each round trip until the test completes
+// it.
 type fakeNetwork struct {
 	trips chan trip // in the order sent
 }
@@ -32,7 +34,7 @@ type fakeNetwork struct {
 type trip struct {
 	ctx   context.Context //nolint:containedctx // inspected by tests
 	texts []string        // each command's argument
-	end   chan responder  // completes the round trip
+	end   chan responder  // send a responder to complete the round trip
 }
 
 // A responder sets each command's result and returns the round trip's error.
@@ -53,9 +55,10 @@ func echoAll(cmds []redis.Cmder) error {
 
 var errReset = errors.New("connection reset by peer")
 
-// resetConnection simulates a broken connection. In a batch, it breaks after the first
-// command has received redis.Nil. Like go-redis, it leaves the other commands' errors unset,
-// for the Client to fill in.
+// resetConnection simulates a broken connection. If there are several commands, the
+// connection breaks after the first one has received redis.Nil. Like go-redis,
+// resetConnection leaves the other commands' errors unset, so the Client has to fill them
+// in.
 func resetConnection(cmds []redis.Cmder) error {
 	if len(cmds) > 1 {
 		cmds[0].SetErr(redis.Nil)
@@ -65,8 +68,8 @@ func resetConnection(cmds []redis.Cmder) error {
 	return errReset
 }
 
-// panicInClient simulates a panic in go-redis. In a batch, it panics after the first command
-// has received redis.Nil.
+// panicInClient simulates a panic in go-redis. If there are several commands, it panics
+// after the first one has received redis.Nil.
 func panicInClient(cmds []redis.Cmder) error {
 	if len(cmds) > 1 {
 		cmds[0].SetErr(redis.Nil)
@@ -94,7 +97,8 @@ func (n *fakeNetwork) roundTrip(ctx context.Context, cmds []redis.Cmder) error {
 	return end(cmds)
 }
 
-// newClient returns a client and its fake network. log defaults to slog.Default().
+// newClient returns a client and its fake network. If log is nil, the client uses
+// slog.Default().
 func newClient(t *testing.T, log *slog.Logger) (*redispipe.Client, *fakeNetwork) {
 	t.Helper()
 	server := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", MaxRetries: -1}) // never dialed, because the hook intercepts everything
@@ -107,11 +111,11 @@ func newClient(t *testing.T, log *slog.Logger) (*redispipe.Client, *fakeNetwork)
 // A result is the outcome of a call to Process.
 type result struct {
 	texts []string // the responses
-	err   error    // from Process, or else from the commands
+	err   error    // the error from Process if any, otherwise the commands' errors
 }
 
-// echo calls Process in a new goroutine with one ECHO per text. It returns once the call
-// has blocked or finished.
+// echo calls Process in a new goroutine with one ECHO command for each string in texts. It
+// returns once the call has blocked or finished.
 func echo(ctx context.Context, c *redispipe.Client, texts ...string) <-chan result {
 	results := make(chan result, 1)
 	go func() { results <- process(ctx, c, texts) }()
@@ -144,7 +148,8 @@ func process(ctx context.Context, c *redispipe.Client, texts []string) result {
 	return r
 }
 
-// received waits until all goroutines are blocked, then does a non-blocking receive.
+// tryReceive waits until all other goroutines are blocked, then does a non-blocking
+// receive.
 func received[T any](from <-chan T) (value T, ok bool) {
 	synctest.Wait()
 	select {
@@ -241,8 +246,8 @@ func TestQueuedCallsShareRoundTrip(t *testing.T) {
 	})
 }
 
-// A batch holds at most 128 commands, but a call is never split. Of calls with 100, 28, 1
-// and 1000 commands, only the first two share a round trip.
+// A batch holds at most 128 commands, but a call is never split. Given four calls with 100,
+// 28, 1 and 1000 commands, only the first two share a round trip.
 func TestLargeCalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -261,7 +266,7 @@ func TestLargeCalls(t *testing.T) {
 			results = append(results, echo(t.Context(), c, texts...))
 		}
 
-		// Each completed round trip releases the next.
+		// Completing a round trip allows the next batch to be sent.
 		first.end <- echoAll
 		third := network.wantSent(t, slices.Concat(calls[0], calls[1])...)
 		second.end <- echoAll
@@ -278,13 +283,13 @@ func TestLargeCalls(t *testing.T) {
 	})
 }
 
-// A canceled call that is still queued returns immediately and is never sent. One that is
-// already in flight keeps waiting for its responses until its deadline.
+// If a call is canceled while it is queued, it returns immediately and is never sent. If it
+// is already in flight, it keeps waiting for its responses until its deadline.
 func TestCanceledCalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		// Stay under 50 ms, after which the Client would send the queued calls in a third
-		// round trip.
+		// Keep the timeout under 50 ms. After that long, the Client would send the queued
+		// calls in a third round trip.
 		const timeout = 40 * time.Millisecond
 		c, network := newClient(t, nil)
 		canceled, cancel := context.WithCancel(t.Context())
@@ -306,8 +311,8 @@ func TestCanceledCalls(t *testing.T) {
 		wantBlocked(t, sentWithDeadline)
 		wantBlocked(t, sent)
 
-		// Both calls with a deadline time out. The first reports context.Canceled because it
-		// was canceled before its deadline.
+		// The two calls that have a deadline both time out. The first reports
+		// context.Canceled because it was canceled before its deadline.
 		time.Sleep(timeout)
 		wantError(t, sentWithDeadline, context.Canceled)
 		wantError(t, queuedWithDeadline, context.DeadlineExceeded)
@@ -386,8 +391,8 @@ func TestCanceledScript(t *testing.T) {
 	})
 }
 
-// When connections hang and calls are queued, the Client adds a round trip every 50 ms,
-// up to a total of eight.
+// When connections hang and calls are queued, the Client starts an additional round trip
+// every 50 ms, until eight are in flight.
 func TestStalledConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -475,7 +480,7 @@ func TestRoundTripsUnderLoad(t *testing.T) {
 	})
 }
 
-// takeSent appends the round trips sent since the last call to trips.
+// takeSent collects all newly sent round trips and appends them to trips.
 func (n *fakeNetwork) takeSent(trips []trip) []trip {
 	for {
 		next, ok := received(n.trips)
@@ -501,11 +506,11 @@ func TestRoundTripDeadline(t *testing.T) {
 		wantDeadline := func(sent trip, d time.Duration) {
 			t.Helper()
 			if deadline, ok := sent.ctx.Deadline(); !ok || deadline.Sub(start) != d {
-				t.Errorf("got deadline in %v (%v), want %v", deadline.Sub(start), ok, d)
+				t.Errorf("got deadline in %v (ok = %v), want %v", deadline.Sub(start), ok, d)
 			}
 		}
 
-		// One call per round trip.
+		// Each of the first two calls has its own round trip.
 		echo(withTimeout(time.Second), c, "a")
 		echo(withTimeout(2*time.Second), c, "b")
 		first, second := network.wantSent(t, "a"), network.wantSent(t, "b")
@@ -520,7 +525,7 @@ func TestRoundTripDeadline(t *testing.T) {
 		third := network.wantSent(t, "d", "e", "f")
 		wantDeadline(third, 5*time.Second)
 
-		// One of two calls has no deadline.
+		// Two calls share a round trip, and one of them has no deadline.
 		echo(withTimeout(3*time.Second), c, "g")
 		withoutDeadline, cancel := context.WithCancel(t.Context())
 		echo(withoutDeadline, c, "h")
@@ -539,18 +544,18 @@ func TestRoundTripDeadline(t *testing.T) {
 		fourth.end <- echoAll
 		synctest.Wait()
 		if third.ctx.Err() == nil || fourth.ctx.Err() == nil {
-			t.Error("context is still live after its round trip completed")
+			t.Error("context was not canceled after its round trip completed")
 		}
 	})
 }
 
-// When a round trip fails, every command gets the error, except one that had already
+// When a round trip fails, its error is set on every command except those that have already
 // received redis.Nil. Other round trips are unaffected.
 func TestFailedRoundTrips(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		end    responder
-		panics int // expected in the log
+		panics int // number of panics expected in the log
 	}{
 		"connection reset": {end: resetConnection, panics: 0},
 		"go-redis panics":  {end: panicInClient, panics: 2},
@@ -570,10 +575,10 @@ func testFailedRoundTrips(t *testing.T, end responder, panics int) {
 	first, second := network.wantSent(t, "a"), network.wantSent(t, "b")
 	callD, callE := echo(t.Context(), c, "d"), echo(t.Context(), c, "e1", "e2")
 
-	first.end <- end // one command
+	first.end <- end // a round trip with one command
 	third := network.wantSent(t, "d", "e1", "e2")
 	callF := echo(t.Context(), c, "f")
-	third.end <- end // three commands
+	third.end <- end // a round trip with three commands
 	network.wantSent(t, "f").end <- echoAll
 	second.end <- echoAll
 

@@ -1,12 +1,13 @@
 // Package redispipe batches the Redis commands of concurrent callers into shared round
-// trips (https://redis.io/docs/latest/develop/using-commands/pipelining/). Socket reads
-// and writes dominate the cost of small commands, both here and in Redis, so batching
-// raises throughput. A lone caller pays an extra 20 µs per command.
+// trips (https://redis.io/docs/latest/develop/using-commands/pipelining/). Socket reads and
+// writes dominate the cost of small commands, both in this process and in Redis, so
+// batching raises throughput. When there is only one caller, it adds 20 µs per command.
 //
-// A command is sent immediately if few round trips are in flight. Otherwise it is queued,
-// and sent with the rest of the queue when a round trip completes.
+// A command is sent immediately if only a few round trips are in flight. Otherwise it is
+// queued, and the queued commands are sent together when a round trip completes.
 //
-// go-redis's own AutoPipeline is experimental and ignores the deadlines of queued callers.
+// The package does not use go-redis's AutoPipeline, which is experimental and ignores the
+// deadlines of queued callers.
 package redispipe
 
 import (
@@ -24,10 +25,10 @@ import (
 )
 
 // A Client batches commands sent through EvalSha and Process. The other redis.Scripter
-// methods are not batched. It is safe for concurrent use.
+// methods are not batched. A Client is safe for concurrent use.
 //
-// Batching is disabled on a cluster, where go-redis splits a pipeline by node and waits
-// for every part, so a dead node would delay callers whose keys are elsewhere.
+// Batching is disabled for Redis Cluster. There, go-redis splits a pipeline by node and
+// waits for every part, so a dead node would delay callers whose keys are on other nodes.
 type Client struct {
 	redis.Scripter
 
@@ -37,12 +38,13 @@ type Client struct {
 
 	mu       sync.Mutex // guards the fields below
 	queue    []*call    // oldest first
-	senders  int        // goroutines running sendAll
+	senders  int        // number of goroutines running sendAll
 	lastSent time.Time  // start of the latest round trip
 }
 
-// New wraps client. Batching requires retries to be disabled (MaxRetries -1), because
-// go-redis would otherwise resend every caller's commands after one lost response.
+// New returns a Client that wraps client. Commands are batched only if client has retries
+// disabled (MaxRetries is -1), because go-redis would otherwise resend every caller's
+// commands when a single response is lost.
 func New(client redis.UniversalClient, log *slog.Logger) *Client {
 	single, standalone := client.(*redis.Client)
 	return &Client{
@@ -54,16 +56,16 @@ func New(client redis.UniversalClient, log *slog.Logger) *Client {
 }
 
 // Process sends cmds in order and waits for their results. The caller must check each
-// command's error. If the connection breaks, every command that has no error yet gets the
-// connection error, even if Redis executed it.
+// command's error. If the connection breaks, the connection error is set on every command
+// that does not already have an error, even if Redis executed the command.
 //
-// The only error that Process itself returns is ctx's, when the commands were not sent or the
-// responses did not arrive in time. The commands may then still be in use, so the caller must
-// not read them.
+// Process itself returns an error only if ctx is done and either the commands were not sent
+// or the responses did not arrive in time. In that case it returns ctx.Err(). The commands
+// may still be in use, so the caller must not read them.
 //
 // As in go-redis, once the commands are sent, Process ignores the cancellation of ctx and
-// honors only its deadline. A caller therefore gets the responses even if its own client has
-// disconnected.
+// honors only its deadline. A caller therefore receives the responses even if the client
+// that it is serving has disconnected.
 func (c *Client) Process(ctx context.Context, cmds ...redis.Cmder) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -88,7 +90,7 @@ func (c *Client) waitAfterCancel(cl *call) error {
 	c.mu.Lock()
 	sent := cl.sent
 	c.mu.Unlock()
-	if !sent { // and never will be, because dequeue drops canceled calls
+	if !sent { // it will never be sent, because dequeue drops canceled calls
 		return cl.ctx.Err()
 	}
 	var deadline <-chan time.Time
@@ -108,8 +110,8 @@ func (c *Client) waitAfterCancel(cl *call) error {
 	}
 }
 
-// EvalSha runs a script (https://redis.io/docs/latest/commands/evalsha/) in a shared
-// round trip, which lets a redis.Script use the Client.
+// EvalSha runs a script (https://redis.io/docs/latest/commands/evalsha/) in a shared round
+// trip. It allows a redis.Script to be run through the Client.
 func (c *Client) EvalSha(ctx context.Context, sha1 string, keys []string, args ...any) *redis.Cmd {
 	cmd := c.redis.Pipeline().EvalSha(ctx, sha1, keys, args...) // builds the command without sending it
 	if err := c.Process(ctx, cmd); err != nil {
@@ -121,11 +123,12 @@ func (c *Client) EvalSha(ctx context.Context, sha1 string, keys []string, args .
 }
 
 const (
-	// maxCommands caps the commands in a shared round trip. Larger batches would save little
-	// and delay the server's other connections.
+	// maxCommands caps the number of commands in a shared round trip. Larger batches would
+	// gain little and would delay the server's other connections.
 	maxCommands = 128
 	// minSenders is the normal number of concurrent round trips. With two, Redis executes
-	// one while the other's responses are being read. More would only shrink the batches.
+	// one batch while the responses to the other are being read. More senders would only
+	// make the batches smaller.
 	minSenders = 2
 	// A dead connection blocks its sender until the deadline. If calls are queued and no
 	// round trip has started for stallTime, another sender is added, up to maxSenders.
@@ -148,8 +151,8 @@ func (c *Client) enqueue(cl *call) {
 	c.startSenderIfNeeded()
 }
 
-// checkStall runs when a round trip has lasted for stallTime. Without it, queued calls
-// would only get another sender when a new call arrives.
+// checkStall runs when a round trip has been in flight for stallTime. Without it, an extra
+// sender would not be started for the queued calls until a new call arrived.
 func (c *Client) checkStall() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -174,8 +177,8 @@ func (c *Client) startSenderIfNeeded() {
 // sendAll sends batches until the queue is empty.
 func (c *Client) sendAll() {
 	for {
-		// Under load, yielding lets goroutines that are about to call Process join this batch.
-		// When idle, it costs nothing.
+		// Under load, yielding lets goroutines that are about to call Process join this
+		// batch. Yielding costs nothing when the process is idle.
 		runtime.Gosched()
 		calls := c.dequeue()
 		if len(calls) == 0 {
@@ -185,8 +188,9 @@ func (c *Client) sendAll() {
 	}
 }
 
-// dequeue removes and returns the next batch, oldest call first, dropping canceled calls.
-// If it returns no calls, it has decremented c.senders and the sender must exit.
+// dequeue removes the next batch from the queue and returns it, oldest call first. Canceled
+// calls are dropped. If there is nothing to send, dequeue decrements c.senders and returns
+// no calls, and the sender must exit.
 func (c *Client) dequeue() (calls []*call) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -215,8 +219,8 @@ func (c *Client) dequeue() (calls []*call) {
 	return calls
 }
 
-// send performs one round trip, using the latest of the calls' deadlines. Process enforces
-// the earlier deadlines.
+// send performs one round trip, using the latest of the calls' deadlines. Calls with
+// earlier deadlines time out in Process.
 func (c *Client) send(calls []*call) {
 	cmds := calls[0].cmds
 	if len(calls) > 1 { // copy, since appending could write into a caller's slice
@@ -252,9 +256,9 @@ func roundTrip(ctx context.Context, client redis.UniversalClient, cmds []redis.C
 	if err == nil {
 		return
 	}
-	// Exec returns the first error. If Redis rejected a command, every command already has
-	// its result. If the connection broke or failed to authenticate, the error applies to
-	// all commands, and go-redis may not have set it on them.
+	// Exec returns only the first error. If Redis rejected a command, each command already has
+	// its own result. If the connection broke or failed to authenticate, the error applies to
+	// all commands, but go-redis may not have set it on them.
 	_, fromServer := errors.AsType[redis.Error](err)
 	perCommand := fromServer && slices.ContainsFunc(cmds, hasError)
 	if !perCommand {

@@ -20,13 +20,14 @@ import (
 	"signet/testutil/redistest"
 )
 
-// configFor returns a configuration whose timeout tolerates a busy machine.
+// configFor returns a configuration for addr with a timeout that is long enough for a busy
+// machine.
 func configFor(addr string) redisstate.Config {
 	return redisstate.Config{Addresses: []string{addr}, Timeout: 10 * time.Second}
 }
 
-// Concurrent callers must each receive their own responses. Except on a cluster, they
-// must also share round trips.
+// Concurrent callers must each receive their own responses. They must also share round
+// trips, except on a cluster, where batching is disabled.
 func TestCallersGetOwnResponses(t *testing.T) {
 	t.Parallel()
 	servers := map[string]func(*testing.T) redis.UniversalClient{
@@ -77,7 +78,7 @@ func TestAlreadyCanceledCallIsNotSent(t *testing.T) {
 		t.Errorf("got error %v, want %v", err, context.Canceled)
 	}
 	if server.Exists(t.Context(), "key").Val() != 0 {
-		t.Error("the command was sent")
+		t.Error("the command was sent even though its context was canceled")
 	}
 }
 
@@ -102,8 +103,9 @@ func (c *tripCounter) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.
 	}
 }
 
-// sendCommands repeatedly runs a script and reads three keys: one present, one missing and
-// one of the wrong type. It occasionally flushes the script cache to force a resend.
+// sendCommands repeatedly runs a script and reads three keys: one that exists, one that is
+// missing and one of the wrong type. It occasionally flushes the script cache, so that the
+// script has to be sent again.
 func sendCommands(t *testing.T, server redis.UniversalClient, c *redispipe.Client, name string) {
 	t.Helper()
 	ctx := t.Context()
@@ -113,7 +115,7 @@ func sendCommands(t *testing.T, server redis.UniversalClient, c *redispipe.Clien
 		t.Error(err)
 	}
 	for i := range 100 {
-		if i%40 == 20 { // twice
+		if i%40 == 20 { // true twice in 100 iterations
 			server.ScriptFlush(ctx)
 		}
 		want := fmt.Sprint([]any{key, "arg" + key, int64(i + 1)})
@@ -195,7 +197,7 @@ func TestUnresponsiveNode(t *testing.T) {
 				if err := c.Process(ctx, cmd); err != nil {
 					return // timed out, as expected
 				}
-				if err := cmd.Err(); err == nil || errors.Is(err, redis.Nil) { // the key does not exist
+				if err := cmd.Err(); err == nil || errors.Is(err, redis.Nil) { // redis.Nil is also a response
 					t.Errorf("the suspended node responded: %v", err)
 				}
 			})
@@ -218,10 +220,10 @@ func TestUnresponsiveNode(t *testing.T) {
 	toSuspended.Wait()
 }
 
-// In a DNS-based failover, the hostname moves to a new primary and the old one becomes a
-// replica that rejects writes with READONLY. All callers must switch within 30 seconds,
-// even though the pool still holds connections to the old primary and go-redis only closes
-// one if READONLY is the first response in a round trip.
+// In a DNS-based failover, the hostname moves to a new primary, and the old primary becomes
+// a replica that rejects writes with READONLY. The pool still holds connections to the old
+// primary, and go-redis closes such a connection only if READONLY is the first response in
+// a round trip. Even so, all callers must switch to the new primary within 30 seconds.
 func TestDNSFailover(t *testing.T) {
 	t.Parallel()
 	oldPrimary, newPrimary := redistest.StartProcess(t), redistest.StartProcess(t)
@@ -246,8 +248,8 @@ func TestDNSFailover(t *testing.T) {
 			// Stop once the new primary has accepted 10 consecutive writes.
 			const enough = 10
 			for written := 0; written < enough && ctx.Err() == nil; {
-				// Read before each write, as Signet does when it checks and then commits a
-				// refresh.
+				// Read before each write, as Signet does when it checks a refresh token and
+				// then commits the refresh.
 				_ = c.Process(ctx, redis.NewStringCmd(ctx, "get", "key"))
 				write := redis.NewStatusCmd(ctx, "set", fmt.Sprint(i), "x")
 				if err := c.Process(ctx, write); err != nil {
@@ -281,6 +283,6 @@ func TestDNSFailover(t *testing.T) {
 		t.Error("some callers are still writing to the old primary after 30 seconds")
 	}
 	if !rejected.Load() {
-		t.Error("the old primary never rejected a write, so the test proved nothing")
+		t.Error("the old primary never rejected a write, so the failover was not exercised")
 	}
 }

@@ -15,9 +15,9 @@ import (
 	"signet/internal/wait"
 )
 
-// A Canary writes to Redis periodically so that operators detect an outage before users
-// do. Reads would not suffice: a Redis that is out of memory or has been demoted to a
-// replica still serves them, yet logins fail.
+// A Canary writes to Redis periodically so that operators detect an outage before users do.
+// Reads would not be enough, because a Redis server that is out of memory or has been
+// demoted to a replica still serves reads while logins fail.
 type Canary struct {
 	writer ReplicatedWriter
 	key    string
@@ -28,7 +28,8 @@ var canaryScript = redis.NewScript(`return redis.call('SET', KEYS[1], '1', 'PX',
 
 // Canary returns a canary and registers its gauge. Call Run to start it.
 func (s *State) Canary(metrics prometheus.Registerer) *Canary {
-	// Use a key that existing ACLs allow. Token IDs never contain a colon.
+	// Use the denylist's key prefix, which existing ACLs already allow. The key cannot
+	// collide with a denylist entry, because token IDs never contain a colon.
 	c := &Canary{writer: s.Denied.durable, key: s.Denied.key("canary:" + rand.Text())}
 	promauto.With(metrics).NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "signet_redis_up",
@@ -42,8 +43,8 @@ func (s *State) Canary(metrics prometheus.Registerer) *Canary {
 	return c
 }
 
-// Run writes once per interval until ctx is done, logging whenever the fault changes. It
-// always returns nil.
+// Run writes to Redis once per interval until ctx is done. It logs a message whenever the
+// result of [Canary.Fault] changes. It always returns nil.
 func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.Logger) error {
 	outage := wait.Outage{FailureMessage: "Redis test write failed", RecoveryMessage: "Redis is accepting writes again"}
 	for {
@@ -60,8 +61,9 @@ func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.L
 	}
 }
 
-// Fault describes why the last write failed, as a phrase to follow "Redis", such as "is
-// out of memory". It is empty after a successful write and never contains an address.
+// Fault describes why the last write failed. The result completes a sentence that starts
+// with "Redis", as in "is out of memory". It is empty after a successful write and never
+// contains a network address.
 func (c *Canary) Fault() string {
 	fault, _ := c.fault.Load().(string)
 	return fault
@@ -74,7 +76,7 @@ func faultOf(err error) string {
 	case isFull(err):
 		return "is out of memory"
 	case IsAccessDenied(err):
-		return "denies access to Signet's user"
+		return "is denying access to Signet's ACL user"
 	case errors.Is(err, ErrNotReplicated), hasPrefix(err, "NOREPLICAS"):
 		return "has too few replicas"
 	case hasPrefix(err, "READONLY", "MISCONF"):

@@ -27,10 +27,12 @@ func (f *findings) warn(problem, remedy string) {
 	*f = append(*f, finding.Finding{Severity: finding.Warn, Where: "redis", Problem: problem, Remedy: remedy})
 }
 
-// warnUnknown warns that the server hides a setting, as managed Redis services often do.
+// warnUnknown warns that the server does not report a setting, which is common with managed
+// Redis services.
 func (f *findings) warnUnknown(what, remedy string) { f.warn("Redis does not report "+what, remedy) }
 
-// at attributes the findings to the cluster node or Sentinel with the given address.
+// withAddress attributes the findings to the cluster node or Sentinel with the given
+// address.
 func (f findings) at(address string) []finding.Finding {
 	for i := range f {
 		f[i].Where = "redis " + address
@@ -41,17 +43,17 @@ func (f findings) at(address string) []finding.Finding {
 // CheckConfig configures [CheckServer] and [LogFindings].
 type CheckConfig struct {
 	ClockSkew   time.Duration    // tolerated offset between the server's clock and ours
-	ReplicasAck int              // Redis replicas that must acknowledge each revocation
+	ReplicasAck int              // number of Redis replicas that must acknowledge each revocation
 	Now         func() time.Time // defaults to time.Now
 	Addresses   []string         // as in [Config]
-	// Sentinels, if set, returns the configuration for connecting to the Sentinels, which
-	// [LogFindings] checks after the server.
+	// Sentinels, if set, returns the configuration for connecting to the Sentinels.
+	// [LogFindings] checks the Sentinels after it has checked the server.
 	Sentinels func() (Config, error)
 }
 
-// CheckServer warns about server settings that put sessions at risk or cannot be read.
-// None of them stops Signet from running. An unreachable server yields a finding of
-// severity Unknown, and the caller should retry later.
+// CheckServer warns about server settings that put sessions at risk or cannot be read. None
+// of these warnings stops Signet from running. If the server is unreachable, CheckServer
+// returns a finding of severity Unknown, and the caller should retry later.
 func CheckServer(ctx context.Context, client redis.UniversalClient, c CheckConfig) []finding.Finding {
 	if c.Now == nil {
 		c.Now = time.Now
@@ -87,30 +89,30 @@ func checkCluster(ctx context.Context, cluster *redis.ClusterClient, c CheckConf
 	case masters == 0:
 		all = append(all, finding.Finding{
 			Severity: finding.Unknown, Where: "redis",
-			Problem: "no cluster node serves any slots",
+			Problem: "no hash slots are assigned to any cluster node",
 			Remedy:  "create the cluster with redis-cli --cluster create",
 		})
 	}
 	return all
 }
 
-// Remedies for a certificate that does not cover the dialed host, depending on whether the
-// host came from the configuration, a Sentinel or a cluster node.
+// Remedies for a certificate that is not valid for the dialed host. Which one applies
+// depends on whether the host came from the configuration, a Sentinel or a cluster node.
 const (
 	remedyForConfigured = "set redis.addresses or redis.tls.server_name to a name in the server's certificate"
-	remedyForSentinel   = "the Sentinels announce the master at an address its certificate does not cover: configure each Sentinel with `sentinel resolve-hostnames yes`, " +
+	remedyForSentinel   = "the Sentinels announce the master at an address that is not in its certificate: configure each Sentinel with `sentinel resolve-hostnames yes`, " +
 		"`sentinel announce-hostnames yes` and the master's hostname, or add the address to the certificate"
-	remedyForCluster = "the cluster announces its nodes at addresses their certificates do not cover: configure each node with `cluster-announce-hostname NAME` " +
+	remedyForCluster = "the cluster announces its nodes at addresses that are not in their certificates: configure each node with `cluster-announce-hostname NAME` " +
 		"and `cluster-preferred-endpoint-type hostname` (Redis 7), or add the addresses to the certificates"
 )
 
-// unreachable returns the finding for an unreachable server. An empty remedy selects a
-// generic one.
+// unreachableFinding returns the finding for an unreachable server. If remedy is empty, a
+// generic remedy is used.
 func unreachable(err error, remedy string) finding.Finding {
 	return finding.Finding{
 		Severity: finding.Unknown, Where: "redis",
 		Problem: fmt.Sprintf("Redis is unreachable: %v", err),
-		Remedy:  cmp.Or(remedy, "check redis.addresses, redis.tls, redis.cluster, the network, the ACL user and its password"),
+		Remedy:  cmp.Or(remedy, "check redis.addresses, redis.tls and redis.cluster, network connectivity, and the ACL username and password"),
 	}
 }
 
@@ -155,7 +157,7 @@ func (f *findings) checkPersistence(info map[string]string) {
 	switch policy := info["maxmemory_policy"]; policy {
 	case "noeviction":
 	case "":
-		f.warnUnknown("its maxmemory-policy", "make sure it is noeviction")
+		f.warnUnknown("its maxmemory-policy", "make sure maxmemory-policy is noeviction")
 	default:
 		f.warn(fmt.Sprintf("maxmemory-policy is %s, so Redis could evict revocations under memory pressure", policy), "set maxmemory-policy noeviction")
 	}
@@ -176,14 +178,14 @@ func (f *findings) checkServer(info map[string]string) {
 	switch role := info["role"]; role {
 	case "master":
 	case "":
-		f.warnUnknown("its role", "make sure it is the master")
+		f.warnUnknown("its role", "make sure the server is the master")
 	default:
-		f.warn(fmt.Sprintf("this Redis server is a %s and does not accept writes", role), "connect to the master, or use Sentinel (redis.master_name)")
+		f.warn(fmt.Sprintf("this Redis server is not the master (INFO reports role:%s) and does not accept writes", role), "connect to the master, or use Sentinel (redis.master_name)")
 	}
 
 	version := info["redis_version"]
 	if version == "" {
-		f.warnUnknown("its version", "make sure it is 6.2 or later")
+		f.warnUnknown("its version", "make sure the server runs Redis 6.2 or later")
 		return
 	}
 	var major, minor int
@@ -196,17 +198,17 @@ func (f *findings) checkServer(info map[string]string) {
 
 // checkReplicas warns if a master has too few replicas to acknowledge a revocation.
 func (f *findings) checkReplicas(info map[string]string, needed int) {
-	if needed == 0 || info["role"] == "slave" { // checkServer already warns about replicas
+	if needed == 0 || info["role"] == "slave" { // checkServer already warns if this is a replica
 		return
 	}
 	connected, err := strconv.Atoi(info["connected_slaves"])
 	if err != nil {
-		f.warnUnknown("how many replicas it has", fmt.Sprintf("make sure there are at least %d (refresh.replicas_ack)", needed))
+		f.warnUnknown("how many replicas it has", fmt.Sprintf("make sure the number of replicas is at least %d (refresh.replicas_ack)", needed))
 		return
 	}
 	if connected < needed {
 		f.warn(fmt.Sprintf("Redis has %s but refresh.replicas_ack is %d, so every revocation fails with 503", grouped.Plural(connected, "connected replica", "connected replicas"), needed),
-			"run one more replica than refresh.replicas_ack to tolerate a failure, or lower the setting")
+			"run one more replica than refresh.replicas_ack requires, so that one can fail, or lower the setting")
 	}
 }
 
@@ -217,7 +219,7 @@ func (f *findings) checkClock(ctx context.Context, client redis.Cmdable, c Check
 	serverNow, err := client.Time(ctx).Result()
 	after := c.Now()
 	if err != nil {
-		f.warnUnknown("its time", "allow TIME for the ACL user; Signet's scripts need it too")
+		f.warnUnknown("its time", "allow the ACL user to run TIME, which Signet's scripts also need")
 		return
 	}
 	// The server read its clock during the round trip, so the skew is at least the distance
@@ -234,9 +236,9 @@ func (f *findings) checkClock(ctx context.Context, client redis.Cmdable, c Check
 	}
 }
 
-// readInfo returns the server's settings and state, keyed by INFO field name. CONFIG, which
-// managed services often disable, supplies appendfsync and is a fallback for
-// maxmemory-policy.
+// readInfo returns the server's settings and state, keyed by INFO field name. It also runs
+// CONFIG GET to read appendfsync and as a second source for maxmemory-policy, but managed
+// services often disable that command.
 func readInfo(ctx context.Context, client redis.Cmdable) map[string]string {
 	info := map[string]string{}
 	for _, section := range []string{"server", "memory", "persistence", "replication"} {
@@ -255,7 +257,8 @@ func readInfo(ctx context.Context, client redis.Cmdable) map[string]string {
 	return info
 }
 
-// parseInfo parses INFO or CLUSTER INFO output, with lines such as "role:master".
+// parseInfo parses the output of INFO or CLUSTER INFO, which consists of lines such as
+// "role:master".
 func parseInfo(text string) map[string]string {
 	info := map[string]string{}
 	for line := range strings.Lines(text) {
@@ -266,7 +269,7 @@ func parseInfo(text string) map[string]string {
 	return info
 }
 
-const allSlots = "16384" // in a Redis Cluster
+const allSlots = "16384" // number of hash slots in a Redis Cluster
 
 // checkClusterNode checks the cluster's state as seen by node.
 func checkClusterNode(ctx context.Context, node *redis.Client) (found findings) {
@@ -274,22 +277,23 @@ func checkClusterNode(ctx context.Context, node *redis.Client) (found findings) 
 	info := parseInfo(text)
 	switch state := info["cluster_state"]; {
 	case err != nil || state == "":
-		found.warnUnknown("the state of the cluster", "allow CLUSTER INFO for the ACL user, or make sure cluster_state is ok")
+		found.warnUnknown("the state of the cluster", "allow the ACL user to run CLUSTER INFO, or make sure cluster_state is ok")
 	case state != "ok":
-		found.warn(fmt.Sprintf("cluster_state is %s: some slots are not served, or too few masters can reach each other", state), "check CLUSTER NODES, and give every master a replica")
+		found.warn(fmt.Sprintf("cluster_state is %s: some slots are not served, or too few masters can reach each other", state), "check the output of CLUSTER NODES, and make sure every master has a replica")
 	case info["cluster_slots_ok"] != allSlots:
-		found.warn(fmt.Sprintf("only %s of %s slots are served, so sessions in the remaining slots are unavailable", info["cluster_slots_ok"], allSlots), "check CLUSTER NODES, and give every master a replica")
+		found.warn(fmt.Sprintf("only %s of %s slots are served, so sessions in the remaining slots are unavailable", info["cluster_slots_ok"], allSlots), "check the output of CLUSTER NODES, and make sure every master has a replica")
 	}
 	// There is no warning if CONFIG is disabled.
 	const fullCoverage = "cluster-require-full-coverage"
 	settings, err := node.ConfigGet(ctx, fullCoverage).Result()
 	if err == nil && settings[fullCoverage] == "yes" {
-		found.warn("cluster-require-full-coverage is yes, so losing one slot makes every session unavailable", "set cluster-require-full-coverage no; none of Signet's scripts spans slots")
+		found.warn("cluster-require-full-coverage is yes, so losing one slot makes every session unavailable", "set cluster-require-full-coverage no, which is safe because each of Signet's scripts uses only one slot")
 	}
 	return found
 }
 
-// minSentinels is the fewest Sentinels that keep a majority when one fails.
+// minSentinels is the smallest number of Sentinels that still leaves a majority when one
+// fails.
 const minSentinels = 3
 
 // CheckSentinels warns if the configured Sentinels might be unable to fail over.
@@ -317,7 +321,7 @@ func checkSentinel(ctx context.Context, address, master string, o *redis.Univers
 	defer func() { _ = sentinel.Close() }()
 	if err := sentinel.GetMasterAddrByName(ctx, master).Err(); err != nil {
 		// Sentinel addresses are always configured, never discovered.
-		remedy := cmp.Or(certificateRemedy(err, nil, remedyForConfigured), "check redis.addresses, redis.master_name, redis.sentinel_username and its password")
+		remedy := cmp.Or(certificateRemedy(err, nil, remedyForConfigured), "check redis.addresses, redis.master_name, redis.sentinel_username and redis.sentinel_password")
 		found.warn(fmt.Sprintf("cannot get the address of %s from the Sentinel: %v", master, err), remedy)
 		return found
 	}
@@ -325,17 +329,17 @@ func checkSentinel(ctx context.Context, address, master string, o *redis.Univers
 	sentinels := len(others) + 1 // a Sentinel does not list itself
 	switch {
 	case err != nil:
-		found.warn("the Sentinel does not report its peers", fmt.Sprintf("allow SENTINEL SENTINELS, or make sure there are %d", minSentinels))
+		found.warn("the Sentinel does not report its peers", fmt.Sprintf("allow the SENTINEL SENTINELS command, or make sure there are at least %d Sentinels", minSentinels))
 	case sentinels < minSentinels:
 		found.warn(fmt.Sprintf("found only %s; losing one would leave no majority and prevent failover", grouped.Plural(sentinels, "Sentinel", "Sentinels")),
-			fmt.Sprintf("run at least %d, on separate hosts", minSentinels))
+			fmt.Sprintf("run at least %d Sentinels, on separate hosts", minSentinels))
 	}
 	switch err := sentinel.CkQuorum(ctx, master).Err(); {
 	case err == nil:
 	case redis.HasErrorPrefix(err, "NOQUORUM"):
 		found.warn("the Sentinel has no quorum: "+strings.TrimPrefix(err.Error(), "NOQUORUM ")+"; failover is not possible", "use SENTINEL SENTINELS to find out why its peers are unreachable")
 	default:
-		found.warn("the Sentinel does not report whether there is a quorum", "allow SENTINEL CKQUORUM, or run it manually")
+		found.warn("the Sentinel does not report whether there is a quorum", "allow the SENTINEL CKQUORUM command, or run it manually")
 	}
 	return found
 }

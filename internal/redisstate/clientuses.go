@@ -28,9 +28,9 @@ type ClientUse struct {
 
 // ClientUses tracks the last use of each client credential across all replicas.
 //
-// Uses are buffered in memory so that requests never wait for Redis. They are flushed every
-// second, but at most once a minute per credential, because thousands of busy clients on
-// many replicas would otherwise put real load on Redis.
+// Uses are buffered in memory so that requests never wait for Redis. The buffer is flushed
+// every second, but each credential is written at most once a minute. Otherwise, thousands
+// of busy clients on many replicas would put significant load on Redis.
 type ClientUses struct {
 	namespace
 
@@ -40,27 +40,31 @@ type ClientUses struct {
 	pending map[ClientCredential]ClientUse
 }
 
-// key uses the seen: prefix, which deploy/redis/users.acl allows in every release. The
-// value is "MILLISECONDS ADDRESS".
+// key returns the Redis key that holds the last use of c, in the form "MILLISECONDS
+// ADDRESS". It uses the "seen:" prefix, which deploy/redis/users.acl allows in every
+// release.
 func (u *ClientUses) key(c ClientCredential) string {
 	return u.prefix + "seen:client:" + c.Client + " " + c.Credential
 }
 
-// sinceKey holds the time, in Unix milliseconds, at which tracking began.
+// sinceKey returns the Redis key that holds the time at which tracking began, in Unix
+// milliseconds.
 func (u *ClientUses) sinceKey() string { return u.prefix + "seen:clients-since" }
 
-// UseDelay is how long a credential's first use takes to reach Redis, unless the replica
-// is overloaded.
+// UseDelay is the time it takes for a credential's first use to be stored in Redis, unless
+// the replica is overloaded.
 const UseDelay = 1200 * time.Millisecond
 
-// useBatchSize caps the commands in one pipeline.
+// useBatchSize caps the number of commands in one pipeline.
 const useBatchSize = 500
 
-// maxUseAhead is the tolerated clock skew. Uses dated further in the future are ignored.
+// maxUseSkew is the tolerated clock skew. A use whose timestamp is further in the future
+// than this is ignored.
 const maxUseAhead = time.Hour
 
-// The scripts write even if Redis is full, because a credential in use would otherwise look
-// safe to remove. They add at most one small key per configured credential.
+// The two scripts below write even if Redis is out of memory, because a credential that is
+// in use would otherwise appear safe to remove. They add at most one small key per
+// configured credential.
 const storeSinceScript = SetEvenIfFull + `
 if redis.call('EXISTS', KEYS[1]) == 0 then setevenfull(ARGV[1]) end
 return 1`
@@ -73,7 +77,8 @@ if before <= tonumber(ARGV[1]) or before > tonumber(ARGV[3]) then
 end
 return 1`
 
-// Record records that client has just authenticated with credential.
+// Record records that the given client has just authenticated with the given credential
+// from the given address.
 func (u *ClientUses) Record(client, credential, from string) {
 	use := ClientUse{At: time.Now(), From: from}
 	u.mu.Lock()
@@ -81,11 +86,12 @@ func (u *ClientUses) Record(client, credential, from string) {
 	u.pending[ClientCredential{client, credential}] = use
 }
 
-// Run flushes uses until ctx is done, and once more on exit. It always returns nil.
+// Run periodically flushes the buffered uses to Redis until ctx is done, and then flushes
+// one last time. It always returns nil.
 func (u *ClientUses) Run(ctx context.Context) error {
 	outage := wait.Outage{
 		FailureMessage:  "cannot store client last-use times; will retry",
-		RecoveryMessage: "storing client last-use times again",
+		RecoveryMessage: "resumed storing client last-use times",
 	}
 	const secondsPerMinute = 60
 	var stored map[ClientCredential]bool // flushed during the current minute
@@ -112,11 +118,11 @@ func (u *ClientUses) Run(ctx context.Context) error {
 
 func (u *ClientUses) storeSince(ctx context.Context) error {
 	err := u.client.Eval(ctx, storeSinceScript, []string{u.sinceKey()}, time.Now().UnixMilli()).Err()
-	return unavailable("storing the start of client usage tracking", err)
+	return unavailable("storing the time at which client usage tracking began", err)
 }
 
-// store flushes the uses of the credentials that are not yet in the stored set, and adds those
-// credentials to the set.
+// store flushes the pending uses of all credentials that are not in the stored set, and
+// then adds those credentials to the set.
 func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool) error {
 	u.mu.Lock()
 	due := maps.Clone(u.pending)
@@ -143,9 +149,10 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 	return nil
 }
 
-// Read returns the last use of each given credential that has been used. It also returns the
-// start of the period that the data covers, or the zero time if tracking has not begun. The
-// addresses are untrusted, since anyone with write access to Redis can change them.
+// Read returns the last use of each of the given credentials, omitting any that have not
+// been used. It also returns the start of the period that the data covers, or the zero time
+// if tracking has not begun. The returned addresses are untrusted, because anyone with
+// write access to Redis can change them.
 func (u *ClientUses) Read(ctx context.Context, credentials []ClientCredential) (uses map[ClientCredential]ClientUse, since time.Time, err error) {
 	const op = "reading client last-use times"
 	first, err := u.client.Get(ctx, u.sinceKey()).Result()
@@ -176,7 +183,8 @@ func (u *ClientUses) Read(ctx context.Context, credentials []ClientCredential) (
 	return uses, since, nil
 }
 
-// parseUse returns the zero ClientUse if value is missing or invalid.
+// parseUse parses a value read from Redis. It returns the zero ClientUse if the value is
+// empty or invalid.
 func parseUse(value string) ClientUse {
 	number, from, _ := strings.Cut(value, " ")
 	ms, err := strconv.ParseInt(number, 10, 64)

@@ -9,8 +9,8 @@ import (
 	"signet/internal/redispipe"
 )
 
-// A Denylist holds the IDs of individually revoked access tokens until they would have
-// expired. It also tracks single-use IDs, such as those of client assertions.
+// A Denylist holds the IDs of individually revoked access tokens until the tokens would
+// have expired. It also tracks single-use IDs, such as those of client assertions.
 type Denylist struct {
 	namespace
 
@@ -22,7 +22,8 @@ type Denylist struct {
 func (d *Denylist) key(jti string) string { return d.prefix + "jti:" + jti }
 
 // denyScript uses a relative TTL so that only the Redis clock determines when the entry
-// expires. It writes even if nothing changes, because replicas only acknowledge writes.
+// expires. It writes even if the entry is unchanged, because Redis replicas would otherwise
+// have nothing to acknowledge.
 var denyScript = redis.NewScript(SetEvenIfFull + `
 -- KEYS[1]: the token ID's key. ARGV[1]: TTL in ms, greater than 0.
 local left = redis.call('PTTL', KEYS[1]) -- -2 if missing, -1 if it never expires
@@ -45,8 +46,8 @@ func (d *Denylist) Deny(ctx context.Context, jti string, ttl time.Duration) erro
 	return unavailable("adding a token to the denylist", d.durable.Run(ctx, denyScript, []string{d.key(jti)}, ms).Err())
 }
 
-// Denied reports whether a token ID is listed. On error, the caller must not accept the
-// token.
+// Denied reports whether a token ID is on the denylist. If it returns an error, the caller
+// must not accept the token.
 func (d *Denylist) Denied(ctx context.Context, jti string) (bool, error) {
 	exists := redis.NewIntCmd(ctx, "exists", d.key(jti))
 	if err := d.send(ctx, exists); err != nil { // on error, the pipeline may still be using the command
@@ -55,7 +56,8 @@ func (d *Denylist) Denied(ctx context.Context, jti string) (bool, error) {
 	return exists.Val() > 0, nil
 }
 
-// send sends cmd in a shared round trip.
+// send sends cmd through the pipelining client, which batches it with other callers'
+// commands.
 func (d *Denylist) send(ctx context.Context, cmd redis.Cmder) error {
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
@@ -65,29 +67,31 @@ func (d *Denylist) send(ctx context.Context, cmd redis.Cmder) error {
 	return cmd.Err()
 }
 
-// markScript is SET NX PX for short-lived markers that revocation depends on. It works
-// even when Redis is out of memory.
+// markScript is the equivalent of SET NX PX, except that it works even when Redis is out of
+// memory. It is used for short-lived markers that revocation depends on.
 var markScript = redis.NewScript(SetEvenIfFull + `
 -- KEYS[1]: the marker. ARGV[1]: TTL in ms.
 if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end
 setevenfull('1', 'PX', ARGV[1])
 return 1`)
 
-// UseOnce marks a single-use ID, such as a client assertion's jti, as used for the given TTL,
-// and reports whether this is its first use. If so, the caller may call release to make the ID
-// usable again. If Redis is unavailable when release is called, the ID stays marked as used.
+// UseOnce marks a single-use ID, such as a client assertion's jti, as used for the given
+// TTL, and reports whether this is its first use. If so, the caller may call release to
+// make the ID usable again. If Redis is unavailable when release is called, the ID stays
+// marked as used.
 //
-// Markers share the denylist's key prefix because existing ACLs allow only certain keys.
-// Single-use IDs are longer than token IDs, so the two cannot collide.
+// These markers share the denylist's key prefix because existing ACLs allow only certain
+// keys. Single-use IDs are longer than token IDs, so the keys cannot collide.
 func (d *Denylist) UseOnce(ctx context.Context, id string, ttl time.Duration) (first bool, release func(), err error) {
 	first, err = d.mark(ctx, d.key(id), max(1, ttl.Milliseconds()))
 	if err != nil {
 		return false, nil, unavailable("marking an ID as used", err)
 	}
 	release = func() {
-		// Release even if the caller has disconnected, since it may retry the request.
+		// Release the ID even if the client has disconnected, since the client may retry
+		// the request.
 		ctx := context.WithoutCancel(ctx)
-		// Expire the marker, because the ACL does not allow DEL.
+		// Expire the marker instead of deleting it, because the ACL does not allow DEL.
 		_ = d.send(ctx, redis.NewBoolCmd(ctx, "pexpire", d.key(id), 0))
 	}
 	return first, release, nil
@@ -97,8 +101,9 @@ func (d *Denylist) mark(ctx context.Context, key string, ms int64) (first bool, 
 	set := redis.NewBoolCmd(ctx, "set", key, "1", "px", ms, "nx")
 	err = d.send(ctx, set)
 	if isFull(err) {
-		// Clients that authenticate with an assertion must still be able to revoke tokens.
-		// Markers expire as fast as they are added, so memory use does not grow.
+		// Redis is out of memory, but clients that authenticate with an assertion must
+		// still be able to revoke tokens, so write the marker anyway. Markers expire as
+		// fast as they are added, so memory use does not grow.
 		return markScript.Run(ctx, d.client, []string{key}, ms).Bool()
 	}
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// dialsOnly is embedded in hooks that only affect dialing. It passes commands through unchanged.
+// passthroughHook passes commands through unchanged. It is embedded in hooks that only
+// affect dialing.
 type dialsOnly struct{}
 
 func (dialsOnly) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
@@ -20,13 +21,13 @@ func (dialsOnly) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proce
 	return next
 }
 
-// finishDials is a hook that lets a dial complete after its caller has given up, so that
-// the next caller gets the connection.
+// detachedDialHook lets a dial complete after its caller has given up, so that the next
+// caller can use the connection.
 //
-// By default go-redis dials with the command's deadline, which can be too short when a
-// Sentinel must be queried first over a separate connection. On timeout both connections
-// are discarded and the next caller starts over, so with many callers dialing over TLS,
-// none might ever connect.
+// By default, go-redis dials with the command's deadline, which can be too short when a
+// Sentinel must be queried first over a separate connection. On a timeout, both connections
+// are discarded and the next caller starts over. If many callers are dialing over TLS, it
+// is possible that none of them ever connects.
 type finishDials struct {
 	dialsOnly
 
@@ -47,14 +48,14 @@ func (d finishDials) DialHook(next redis.DialHook) redis.DialHook {
 
 // tlsConn lets the pool detect that the server has closed a TLS connection. go-redis checks
 // the socket of each pooled connection before use, but tls.Conn does not expose its socket.
-// Without this wrapper, each pooled connection would fail one call after a server restart or
-// ACL LOAD.
+// Without this wrapper, one command would fail on each pooled connection after a server
+// restart or an ACL LOAD.
 type tlsConn struct{ *tls.Conn }
 
 // SyscallConn returns the underlying socket. go-redis discards the connection if the socket
-// is closed or has data to read. With no command outstanding, such data can only be the TLS
-// closing alert. The check works only with RESP2: with RESP3, go-redis would try to read a
-// push message and might block forever.
+// is closed or has data to read. When no command is outstanding, such data can only be the
+// TLS close_notify alert. The check works only with RESP2. With RESP3, go-redis would try
+// to read the data as a push message and might block forever.
 func (c tlsConn) SyscallConn() (syscall.RawConn, error) {
 	socket, ok := c.NetConn().(syscall.Conn)
 	if !ok {
@@ -63,12 +64,12 @@ func (c tlsConn) SyscallConn() (syscall.RawConn, error) {
 	return socket.SyscallConn()
 }
 
-// redialRefused is a hook that keeps go-redis dialing a server that refuses connections,
-// which is cheap because such dials fail immediately.
+// redialHook makes go-redis keep dialing a server that refuses connections. This is cheap,
+// because such dials fail immediately.
 //
 // After PoolSize failed dials, go-redis normally returns the last error to every caller and
 // retries only once a second, so sessions would stay unavailable for up to a second after
-// Redis recovers. That backoff still applies to an unresponsive server.
+// Redis recovers. That backoff still applies when the server does not respond at all.
 type redialRefused struct{ dialsOnly }
 
 func (redialRefused) DialHook(next redis.DialHook) redis.DialHook {
@@ -81,8 +82,9 @@ func (redialRefused) DialHook(next redis.DialHook) redis.DialHook {
 	}
 }
 
-// refusedConn is a placeholder for a refused connection and fails every use with err. The
-// pool discards it when it checks the socket or, at the latest, on first use.
+// refusedConn is a placeholder for a connection that was refused. Reading from it or
+// writing to it fails with err. The pool discards it when it checks the socket or, at the
+// latest, on first use.
 type refusedConn struct{ err error }
 
 func (r refusedConn) Read([]byte) (int, error)              { return 0, r.err }

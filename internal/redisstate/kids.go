@@ -9,21 +9,23 @@ import (
 	"signet/signer"
 )
 
-// KIDs records the kid of each key version, because Vault cannot provide the kids of
-// deactivated HS256 versions or of the versions of a key that has been replaced.
+// KIDs records the kid of each key version. This is necessary because Vault cannot provide
+// the kid of a deactivated HS256 version, or of any version of a key that has been
+// replaced.
 //
-// An HS256 version also has a proof, which is an HMAC that Vault computed with that version.
-// The kid is the hash of the proof. Vault can verify the proof even after the version is
-// deactivated.
+// For an HS256 version, KIDs also stores a proof, which is an HMAC that Vault computed with
+// that version. The kid is the hash of the proof. Vault can verify the proof even after the
+// version is deactivated.
 type KIDs struct{ namespace }
 
 const proofSuffix = ".proof"
 
-// key names a hash that maps "VERSION" to the kid and "VERSION.proof" to the proof.
+// key returns the Redis key of a hash that maps "VERSION" to the kid and "VERSION.proof" to
+// the proof.
 func (k *KIDs) key(ring string) string { return k.prefix + "kids:" + ring }
 
-// Save stores a version's kid, overwriting any previous one because Vault reuses
-// version numbers after a key is deleted or restored. An empty kid clears the entry.
+// Save stores a version's kid. It overwrites any previous kid, because Vault reuses version
+// numbers after a key is deleted or restored. An empty kid clears the entry.
 func (k *KIDs) Save(ctx context.Context, ring string, version int, kid string) error {
 	return k.save(ctx, ring, strconv.Itoa(version), kid)
 }
@@ -37,16 +39,16 @@ func (k *KIDs) save(ctx context.Context, ring, field, text string) error {
 	return unavailable("storing a kid", k.client.HSet(ctx, k.key(ring), field, text).Err())
 }
 
-// Load returns ring's kids by version. It skips malformed kids, which anyone with write
-// access to Redis could have added.
+// Load returns the kids of the given ring, keyed by version. It skips malformed kids, which
+// anyone with write access to Redis could have added.
 func (k *KIDs) Load(ctx context.Context, ring string) (map[int]string, error) {
 	kids, err := k.load(ctx, ring, "")
 	maps.DeleteFunc(kids, func(_ int, text string) bool { return !signer.IsKID(text) })
 	return kids, err
 }
 
-// LoadProofs returns ring's proofs by version. They are untrusted, so the caller must
-// verify them.
+// LoadProofs returns the proofs of the given ring, keyed by version. They are untrusted, so
+// the caller must verify them.
 func (k *KIDs) LoadProofs(ctx context.Context, ring string) (map[int]string, error) {
 	return k.load(ctx, ring, proofSuffix)
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // ErrNotReplicated indicates that a write reached the primary, but too few replicas
-// acknowledged it. The caller may rerun the script, provided that the script writes even when
-// the value is unchanged. That is necessary because WAIT covers only the writes made on its own
+// acknowledged it. The caller may rerun the script, but only if the script writes even when
+// the value is unchanged. This is because WAIT covers only the writes made on its own
 // connection, and succeeds immediately if there are none.
 var ErrNotReplicated = errors.New("too few replicas acknowledged the write")
 
@@ -24,11 +24,11 @@ var ErrNotReplicated = errors.New("too few replicas acknowledged the write")
 // never acknowledged the write.
 type ReplicatedWriter struct {
 	Redis    redis.UniversalClient // required
-	Replicas int                   // acknowledgments to wait for; zero disables waiting
+	Replicas int                   // number of acknowledgments to wait for; zero disables waiting
 }
 
-// Run runs script and waits for the replicas, failing with ErrNotReplicated if too few
-// acknowledge. All keys must be in one slot.
+// Run runs script and waits for the replicas. It fails with ErrNotReplicated if too few of
+// them acknowledge the write. All keys must be in the same cluster slot.
 //
 // WAIT (https://redis.io/docs/latest/commands/wait/) must use the same connection as the
 // script, so the two are pipelined. The script is sent with EVAL because a pipeline cannot
@@ -43,10 +43,12 @@ func (w *ReplicatedWriter) Run(ctx context.Context, script *redis.Script, keys [
 	return w.runInPipeline(ctx, w.Redis.Pipeline(), script, keys, args)
 }
 
-// runInPipeline appends the script and WAIT to pipe, which may already hold ASKING, and
-// executes it. The script's error takes precedence over WAIT's.
+// runInPipeline appends the script and a WAIT command to pipe and executes the pipeline.
+// The pipeline may already contain an ASKING command. If both the script and WAIT fail, the
+// script's error is returned.
 func (w *ReplicatedWriter) runInPipeline(ctx context.Context, pipe redis.Pipeliner, script *redis.Script, keys []string, args []any) *redis.Cmd {
-	// Stay under the read timeout so that a slow replica is not taken for a broken connection.
+	// Keep WAIT's timeout below the read timeout, so that a slow replica is not mistaken
+	// for a broken connection.
 	const timeout = 200 * time.Millisecond
 	cmd := script.Eval(ctx, pipe, keys, args...)
 	wait := pipe.Do(ctx, "WAIT", w.Replicas, timeout.Milliseconds())
@@ -63,11 +65,11 @@ func (w *ReplicatedWriter) runInPipeline(ctx context.Context, pipe redis.Pipelin
 	return cmd
 }
 
-// runInCluster sends the pipeline directly to the slot's primary, because a cluster
-// pipeline would route the keyless WAIT to an arbitrary node. It follows MOVED and ASK
-// redirects, which is safe because a redirecting node has written nothing.
+// runInCluster sends the pipeline directly to the slot's primary, because WAIT has no key
+// and a cluster pipeline would route it to an arbitrary node. It follows MOVED and ASK
+// redirects, which is safe because a node that redirects a command has not executed it.
 func (w *ReplicatedWriter) runInCluster(ctx context.Context, cluster *redis.ClusterClient, script *redis.Script, keys []string, args []any) *redis.Cmd {
-	const tries = 4 // matches the cluster client
+	const tries = 4 // same limit as go-redis's cluster client
 	node, err := cluster.MasterForKey(ctx, keys[0])
 	if err != nil {
 		return failed(ctx, err)
@@ -92,16 +94,16 @@ func (w *ReplicatedWriter) runInCluster(ctx context.Context, cluster *redis.Clus
 	}
 }
 
-// failed returns an unsent command that carries err.
+// newFailedCmd returns an unsent command whose error is set to err.
 func failed(ctx context.Context, err error) *redis.Cmd {
 	cmd := redis.NewCmd(ctx)
 	cmd.SetErr(err)
 	return cmd
 }
 
-// primaryAt returns the primary with the given address or, if there is none, the primary for
-// the key's slot. It uses ForEachMaster, which reloads the topology synchronously, unlike
-// ReloadState.
+// primaryAt returns the primary with the given address or, if there is none, the primary
+// for the key's slot. It uses ForEachMaster because that method, unlike ReloadState,
+// reloads the topology synchronously.
 func primaryAt(ctx context.Context, cluster *redis.ClusterClient, address, key string) (*redis.Client, error) {
 	var found atomic.Pointer[redis.Client] // ForEachMaster runs the callback concurrently
 	err := cluster.ForEachMaster(ctx, func(_ context.Context, node *redis.Client) error {

@@ -31,10 +31,10 @@ type Revocations struct {
 	namespace
 
 	logger  *slog.Logger
-	ignored atomic.Int64 // malformed entries in the last read
+	ignored atomic.Int64 // number of malformed entries in the last read
 }
 
-// key names a hash that maps each kid to a Revocation.
+// key returns the Redis key of a hash that maps each kid to a Revocation.
 func (r *Revocations) key() string { return r.prefix + "revoked" }
 
 var revokeScript = redis.NewScript(`
@@ -42,7 +42,7 @@ var revokeScript = redis.NewScript(`
 redis.call('HDEL', KEYS[1], '') -- no-op write to get past the memory limit; see setevenfull
 return redis.call('HSETNX', KEYS[1], ARGV[1], ARGV[2])`)
 
-// Revoke adds kid to the list. It keeps any existing record.
+// Revoke adds kid to the list. If the kid is already listed, its existing record is kept.
 func (r *Revocations) Revoke(ctx context.Context, kid string, record Revocation) error {
 	text, err := json.Marshal(record)
 	if err != nil {
@@ -51,7 +51,8 @@ func (r *Revocations) Revoke(ctx context.Context, kid string, record Revocation)
 	return unavailable("revoking a kid", revokeScript.Run(ctx, r.client, []string{r.key()}, kid, text).Err())
 }
 
-// List returns the revocations by kid. An unparsable record is returned as the zero value.
+// List returns the revocations, keyed by kid. A record that cannot be parsed is returned as
+// the zero Revocation.
 func (r *Revocations) List(ctx context.Context) (map[string]Revocation, error) {
 	records, err := r.client.HGetAll(ctx, r.key()).Result()
 	if err != nil {
@@ -78,7 +79,8 @@ func (r *Revocations) RevokedKIDs(ctx context.Context) ([]string, error) {
 	return r.onlyKIDs(ctx, entries), nil
 }
 
-// onlyKIDs filters out malformed kids, and logs a warning whenever their number changes.
+// filterKIDs returns the entries that are well-formed kids. It logs a warning about
+// malformed entries whenever their number changes.
 func (r *Revocations) onlyKIDs(ctx context.Context, entries []string) []string {
 	kids := slices.DeleteFunc(entries, func(text string) bool { return !signer.IsKID(text) })
 	ignored := int64(len(entries) - len(kids))
@@ -95,22 +97,26 @@ func (r *Revocations) RestoreRevoked(ctx context.Context, kid string) error {
 	return r.Revoke(ctx, kid, Revocation{})
 }
 
-// successorTTL can be short because a concurrent revocation checks the marker within seconds.
+// successorTTL is the lifetime of the marker that [Revocations.MarkSuccessor] writes. It
+// can be short because a concurrent revocation checks the marker within seconds.
 const successorTTL = time.Minute
 
-// successorKey uses the seen: prefix, which deploy/redis/users.acl allows.
+// successorKey returns the Redis key of a successor marker. It uses the "seen:" prefix,
+// which deploy/redis/users.acl allows.
 func (r *Revocations) successorKey(ring string, version int) string {
 	return fmt.Sprintf("%sseen:%s:successor:%d", r.prefix, ring, version)
 }
 
-// MarkSuccessor records that a revocation added the given version to the ring. The marker
-// expires after one minute.
+// MarkSuccessor records that the given version was added to the ring to replace a revoked
+// version, so that a concurrent revocation does not replace it in turn. The marker expires
+// after one minute.
 func (r *Revocations) MarkSuccessor(ctx context.Context, ring string, version int) error {
 	err := markScript.Run(ctx, r.client, []string{r.successorKey(ring, version)}, successorTTL.Milliseconds()).Err()
 	return unavailable("marking a successor version", err)
 }
 
-// IsSuccessor reports whether a revocation added the given version within the last minute.
+// IsSuccessor reports whether the given version was marked as a successor within the last
+// minute.
 func (r *Revocations) IsSuccessor(ctx context.Context, ring string, version int) (bool, error) {
 	n, err := r.client.Exists(ctx, r.successorKey(ring, version)).Result()
 	return n == 1, unavailable("checking for a successor version", err)

@@ -9,11 +9,11 @@ import (
 
 var errShardsSkipped = errors.New("CLUSTER SHARDS is not used")
 
-// skipClusterShards is a hook that makes go-redis discover the cluster with CLUSTER SLOTS.
+// clusterSlotsHook makes go-redis discover the cluster's topology with CLUSTER SLOTS.
 //
-// go-redis tries CLUSTER SHARDS first and falls back if the command fails. The ACL in
-// deploy/redis/users.acl does not allow it, so every topology reload would otherwise add a
-// denial to ACL LOG.
+// go-redis tries CLUSTER SHARDS first and falls back to CLUSTER SLOTS if that fails. The
+// ACL in deploy/redis/users.acl does not allow CLUSTER SHARDS, so without this hook every
+// topology reload would add a denial to the ACL log.
 type skipClusterShards struct{}
 
 func (skipClusterShards) DialHook(next redis.DialHook) redis.DialHook { return next }
