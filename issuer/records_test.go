@@ -13,8 +13,9 @@ import (
 	"signet/refresh"
 )
 
-// Each signature's record includes the grant, authentication method and origin. A refresh
-// also records the generation of the presented token, counting from 1.
+// The record of each signature includes the grant, the authentication method and the origin
+// of the request. For a refresh, it also includes the generation of the presented token,
+// counting from 1.
 func TestSignatureRecords(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -61,8 +62,8 @@ func TestSignatureRecords(t *testing.T) {
 	}
 }
 
-// failingSessions fails Create and Commit while down is set, with different errors so that
-// the records show different reasons.
+// failingSessions makes Create and Commit fail while the down field is set. The two methods
+// return different errors, so that the resulting records show different reasons.
 type failingSessions struct {
 	issuer.Sessions
 
@@ -106,8 +107,9 @@ func TestUndeliveredTokenRecords(t *testing.T) {
 	wantUndelivered(t, recorder, audit.Record{Subject: "user:alice", Reason: "invalid_grant"})
 }
 
-// wantUndelivered checks for exactly one new record: an undelivered session token for the
-// login client, with want's Subject and Reason.
+// wantUndelivered checks that there is exactly one new record and that it reports an
+// undelivered session token for the "login" client. The record must match want.Subject and
+// want.Reason.
 func wantUndelivered(t *testing.T, recorder *schematest.Recorder, want audit.Record) {
 	t.Helper()
 	got := recorder.Take(t)
@@ -122,8 +124,8 @@ func wantUndelivered(t *testing.T, recorder *schematest.Recorder, want audit.Rec
 	wantRecord(t, got[0], want)
 }
 
-// wantRecord compares got with want, filling in the fields that the harness sets for every
-// caller. An empty JTI or SID in want matches any value.
+// wantRecord checks that got equals want, after filling in the fields that the harness sets
+// for every caller. If want.JTI or want.SID is empty, it matches any value.
 func wantRecord(t *testing.T, got, want audit.Record) {
 	t.Helper()
 	want.Auth = "client_secret_post"
@@ -140,7 +142,8 @@ func wantRecord(t *testing.T, got, want audit.Record) {
 	}
 }
 
-// Revocations record what was revoked and by whom. Rejected requests and no-ops do not.
+// Each revocation emits a record of what was revoked and by whom. Rejected requests and
+// no-ops do not emit a record.
 func TestRevocationRecords(t *testing.T) {
 	t.Parallel()
 	recorder := &schematest.Recorder{}
@@ -187,17 +190,18 @@ func TestRevocationRecords(t *testing.T) {
 	_, err = h.RevokeSession(ctx, h.caller("admin"), sid, "")
 	wantNone(err)
 
-	// Revoke all of a subject's sessions at one client.
+	// Revoke all of a subject's sessions with one client.
 	h.login()
 	_, _, err = h.RevokeSessions(ctx, h.caller("admin"), refresh.Owner{Subject: "user:alice", ClientID: "login"})
 	wantRevoked(err, audit.Record{ClientID: "admin", Kind: "sessions", Subject: "user:alice", Owner: "login", Count: 1})
 
-	// gateway lacks the sessions permission.
+	// The "gateway" client does not have the sessions permission.
 	_, _, err = h.RevokeSessions(ctx, h.caller("gateway"), refresh.Owner{Subject: "user:alice"})
 	h.wantCode(t, err, issuer.AccessDenied)
 	wantNone(nil)
 
-	// A Redis error leaves the outcome unknown.
+	// After a Redis error the outcome is unknown, so the revocation is recorded as not
+	// confirmed.
 	h.redis.SetError("LOADING")
 	_, _, err = h.RevokeSessions(ctx, h.caller("admin"), refresh.Owner{Subject: "user:alice"})
 	h.wantCode(t, err, issuer.Unavailable)

@@ -14,28 +14,28 @@ func (h *harness) wantRevokedCount(n int, err error, want int) {
 	}
 }
 
-// user:alice has sessions with login and rival. Each case name starts with the caller's
-// sessions permission: all, own or none.
+// The subject user:alice has one session with the "login" client and one with the "rival"
+// client. Each case name starts with the caller's sessions permission: all, own or none.
 func TestListAndRevokeSessions(t *testing.T) {
 	t.Parallel()
 	alice := refresh.Owner{Subject: "user:alice"}
 	for name, test := range map[string]struct {
 		client   string
 		owner    refresh.Owner
-		want     int         // sessions
+		want     int         // number of matching sessions
 		wantCode issuer.Code // empty for success
 	}{
-		"all: a subject":                   {client: "admin", owner: alice, want: 2},
-		"all: a client":                    {client: "admin", owner: refresh.Owner{ClientID: "rival"}, want: 1},
-		"all: a subject at a client":       {client: "admin", owner: refresh.Owner{Subject: "user:alice", ClientID: "login"}, want: 1},
-		"all: a subject without sessions":  {client: "admin", owner: refresh.Owner{Subject: "user:bob"}, want: 0},
-		"all: neither subject nor client":  {client: "admin", wantCode: issuer.InvalidRequest},
-		"own: a subject":                   {client: "login", owner: alice, want: 1},
-		"own: itself":                      {client: "login", owner: refresh.Owner{ClientID: "login"}, want: 1},
-		"own: another client":              {client: "login", owner: refresh.Owner{ClientID: "rival"}, wantCode: issuer.AccessDenied},
-		"own: a subject at another client": {client: "login", owner: refresh.Owner{Subject: "user:alice", ClientID: "rival"}, wantCode: issuer.AccessDenied},
-		"none: itself":                     {client: "rival", owner: refresh.Owner{ClientID: "rival"}, wantCode: issuer.AccessDenied},
-		"none: a subject":                  {client: "gateway", owner: alice, wantCode: issuer.AccessDenied},
+		"all: by subject":                      {client: "admin", owner: alice, want: 2},
+		"all: by client":                       {client: "admin", owner: refresh.Owner{ClientID: "rival"}, want: 1},
+		"all: by subject and client":           {client: "admin", owner: refresh.Owner{Subject: "user:alice", ClientID: "login"}, want: 1},
+		"all: subject without sessions":        {client: "admin", owner: refresh.Owner{Subject: "user:bob"}, want: 0},
+		"all: neither subject nor client":      {client: "admin", wantCode: issuer.InvalidRequest},
+		"own: by subject":                      {client: "login", owner: alice, want: 1},
+		"own: caller's client ID":              {client: "login", owner: refresh.Owner{ClientID: "login"}, want: 1},
+		"own: another client's ID":             {client: "login", owner: refresh.Owner{ClientID: "rival"}, wantCode: issuer.AccessDenied},
+		"own: subject and another client's ID": {client: "login", owner: refresh.Owner{Subject: "user:alice", ClientID: "rival"}, wantCode: issuer.AccessDenied},
+		"none: caller's client ID":             {client: "rival", owner: refresh.Owner{ClientID: "rival"}, wantCode: issuer.AccessDenied},
+		"none: by subject":                     {client: "gateway", owner: alice, wantCode: issuer.AccessDenied},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -69,7 +69,8 @@ func TestListAndRevokeSessions(t *testing.T) {
 	}
 }
 
-// Revoking a client's sessions also revokes its tokens that have no session.
+// Revoking a client's sessions also revokes those of its tokens that do not belong to a
+// session.
 func TestRevokeSessionsIncludesClientTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -84,8 +85,9 @@ func TestRevokeSessionsIncludesClientTokens(t *testing.T) {
 	}
 }
 
-// RevokeSession is a no-op for another client's session, a mismatched subject or a session
-// already revoked. Only a client with no sessions permission gets an error.
+// RevokeSession is a no-op if the session belongs to another client, the subject does not
+// match, or the session is already revoked. It returns an error only if the caller has no
+// sessions permission.
 func TestRevokeSession(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -98,7 +100,7 @@ func TestRevokeSession(t *testing.T) {
 	h.wantCode(t, err, issuer.AccessDenied)
 	for _, request := range []struct {
 		by, sid, subject string
-		want             int // sessions revoked
+		want             int // number of sessions revoked
 	}{
 		{by: "login", sid: rivalSID, want: 0},
 		{by: "login", sid: "nonsense", want: 0},

@@ -17,11 +17,13 @@ import (
 	"signet/signer"
 )
 
-// An access token is active only for the client it was issued to and for its audiences.
+// Introspection reports an access token as active only to the client that it was issued to
+// and to clients that share one of its audiences.
 func TestIntrospectAccessTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	// login has the audiences api and billing, gateway has billing, and rival has neither.
+	// The "login" client has the audiences api and billing. The "gateway" client has only
+	// billing, and the "rival" client has neither.
 	loginToken := h.openSession("login", issuer.IssueRequest{
 		Subject: "user:alice", Scope: "profile", Audience: []string{api, billing},
 		Claims: map[string]json.RawMessage{"tenant": json.RawMessage(`"acme"`)},
@@ -64,10 +66,11 @@ func TestIntrospectAccessTokens(t *testing.T) {
 		})
 	}
 	_, err := h.Introspect(t.Context(), h.caller("orders"), ordersForBilling)
-	h.wantCode(t, err, issuer.AccessDenied) // its policy does not allow introspection
+	h.wantCode(t, err, issuer.AccessDenied) // this client's policy does not allow introspection
 }
 
-// A token becomes inactive on expiry, key retirement or session revocation.
+// A token becomes inactive when it expires, when its key is retired, or when its session is
+// revoked.
 func TestIntrospectInactiveAccessTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -79,14 +82,14 @@ func TestIntrospectInactiveAccessTokens(t *testing.T) {
 		}
 	}
 	h.advance(defaultTTL - time.Second)
-	wantActive("a second before its exp", true)
+	wantActive("one second before exp", true)
 	h.advance(skew + 2*time.Second)
-	wantActive("after its exp and the clock skew", false)
+	wantActive("after exp plus the clock skew", false)
 
 	token = h.clientToken("orders", issuer.TokenRequest{})
 	wantActive("a new token", true)
 	h.backend.Rotate("main")
-	wantActive("after a rotation", true)
+	wantActive("after a key rotation", true)
 	h.backend.Retire("main", 1) // the version that signed the token
 	wantActive("after its key was retired", false)
 
@@ -120,13 +123,13 @@ func TestIntrospectRefreshTokens(t *testing.T) {
 		client, token string
 		wantActive    bool
 	}{
-		"current token":                  {"login", second.RefreshToken, true},
-		"used token within grace period": {"login", first.RefreshToken, true},
-		"another client":                 {"rival", second.RefreshToken, false},
-		"audience of the session":        {"gateway", second.RefreshToken, false},
-		"client without introspect":      {"orders", second.RefreshToken, false},
-		"last character changed":         {"login", second.RefreshToken[:refresh.TokenLength-1] + "!", false},
-		"prefix only":                    {"login", "sgr_", false},
+		"current token":                           {"login", second.RefreshToken, true},
+		"used token within grace period":          {"login", first.RefreshToken, true},
+		"another client":                          {"rival", second.RefreshToken, false},
+		"audience of the session":                 {"gateway", second.RefreshToken, false},
+		"client without introspection permission": {"orders", second.RefreshToken, false},
+		"last character changed":                  {"login", second.RefreshToken[:refresh.TokenLength-1] + "!", false},
+		"prefix only":                             {"login", "sgr_", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			before := h.redisDump()
@@ -157,7 +160,8 @@ func TestIntrospectRefreshTokens(t *testing.T) {
 	}
 }
 
-// Without Redis, the MAC keys or the public keys, a token's status is unknown.
+// A token's status cannot be determined while Redis, the MAC keys or the public keys are
+// unavailable.
 func TestIntrospectDuringOutage(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -176,7 +180,7 @@ func TestIntrospectDuringOutage(t *testing.T) {
 
 	h.redis.SetError("LOADING Redis is loading the dataset in memory")
 	wantUnavailable(login.AccessToken, login.RefreshToken, withoutSession)
-	if h.isActive("login", "a.b.c") { // needs no Redis lookup
+	if h.isActive("login", "a.b.c") { // does not require a Redis lookup
 		t.Error("malformed token is active")
 	}
 	h.redis.SetError("")
@@ -193,7 +197,8 @@ func TestIntrospectDuringOutage(t *testing.T) {
 	wantUnavailable(login.AccessToken, login.RefreshToken, withoutSession)
 }
 
-// Only HS256 tokens need Vault for verification, so only they are affected by an outage.
+// Only HS256 tokens need Vault for verification, so a Vault outage does not affect other
+// tokens.
 func TestIntrospectHS256(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -211,8 +216,8 @@ func TestIntrospectHS256(t *testing.T) {
 	}
 }
 
-// A revoked access token stays denied until it has expired on every replica. Other tokens
-// of the same client or session are unaffected.
+// A revoked access token stays on the denylist until every replica considers it expired.
+// Other tokens of the same client or session are unaffected.
 func TestRevokeAccessTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -230,8 +235,8 @@ func TestRevokeAccessTokens(t *testing.T) {
 		t.Error("the client's other token is inactive")
 	}
 
-	// Every replica rejects the token by exp plus three times the clock skew; see
-	// jws.RetentionAfterExpiry.
+	// By exp plus three times the clock skew, every replica rejects the token as expired.
+	// See jws.RetentionAfterExpiry.
 	claims := h.claims(token)
 	want := claims.Expiry.Add(3 * skew).Sub(claims.IssuedAt)
 	if got := h.redis.TTL("signet:jti:" + claims.ID); got < want || got > want+time.Millisecond {
@@ -248,7 +253,7 @@ func TestRevokeAccessTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	if h.isActive("login", login.AccessToken) {
-		t.Error("revoked session access token is active")
+		t.Error("the session's access token is still active after it was revoked")
 	}
 	if !h.isActive("login", login.RefreshToken) {
 		t.Error("revoking an access token revoked its session")
@@ -363,13 +368,14 @@ func TestVerify(t *testing.T) {
 	wantVerified(t, h, "no token", issuer.VerifyRequest{Audience: api}, issuer.InvalidToken)
 	wantVerified(t, h, "no audience", issuer.VerifyRequest{Token: login.AccessToken}, issuer.InvalidToken)
 
-	if n := h.rejected("verify", issuer.InsufficientScope); n != 3 { // one for each such case in the table
+	if n := h.rejected("verify", issuer.InsufficientScope); n != 3 { // the table has three such cases
 		t.Errorf("counted %v %s rejections, want 3", n, issuer.InsufficientScope)
 	}
 	if !slices.Contains(usage.introspected, "mac") || !slices.Contains(usage.introspected, "main") {
-		t.Errorf("introspections counted for rings %v, want mac and main included", usage.introspected)
+		t.Errorf("introspections were counted for rings %v, want at least mac and main", usage.introspected)
 	}
-	// Vault's capacity is divided by client ID, so gateways share an ID that no client has.
+	// Vault's capacity is divided among client IDs. Verify requests come from gateways,
+	// which all share one ID that does not belong to any client.
 	for _, request := range h.backend.MACRequests() {
 		id := request.Record.ClientID
 		if _, isClient := h.registry.Lookup(id); id == "" || isClient {
@@ -378,7 +384,8 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// wantVerified checks that Verify returns either claims or the error code want.
+// wantVerified runs a subtest that checks the result of Verify. It expects the given error
+// code, or claims and no error if the code is empty.
 func wantVerified(t *testing.T, h *harness, name string, request issuer.VerifyRequest, want issuer.Code) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
@@ -396,12 +403,12 @@ func wantVerified(t *testing.T, h *harness, name string, request issuer.VerifyRe
 	})
 }
 
-// An HS256 token reaches Vault only if the calling client may introspect or revoke it, and
-// the Vault request is attributed to that client.
+// An HS256 token is sent to Vault for verification only if the calling client is allowed to
+// introspect or revoke it. The Vault request is attributed to that client.
 func TestUnrelatedTokensDoNotReachVault(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	token := h.clientToken("mac", issuer.TokenRequest{}) // for api, one of login's audiences
+	token := h.clientToken("mac", issuer.TokenRequest{}) // its audience is api, which the "login" client shares
 	if h.isActive("gateway", token) {
 		t.Error("token is active for an unrelated client")
 	}
@@ -477,7 +484,8 @@ func TestUsage(t *testing.T) {
 	introspected := []string{"mac", "fast", "main"}
 	usage.want(t, issued, introspected)
 
-	// Not counted: invalid tokens, refresh tokens, and tokens unrelated to the client.
+	// Invalid tokens, refresh tokens and tokens unrelated to the calling client are not
+	// counted.
 	forged := fast.AccessToken[:len(fast.AccessToken)-8] + "AAAAAAAA"
 	for _, token := range []string{"", "a.b.c", forged, refreshed.RefreshToken} {
 		h.introspect("login", token)

@@ -14,7 +14,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// When a cluster node hangs, sessions with no keys on it can still be used, listed and revoked.
+// When a cluster node hangs, sessions that have no keys on that node can still be used,
+// listed and revoked.
 func TestUnresponsiveNode(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, redistest.ClusterConfig{Masters: 3})
@@ -28,8 +29,8 @@ func TestUnresponsiveNode(t *testing.T) {
 	session := createOffNode(t, cluster, store, suspended)
 	cluster.Masters[suspended].Suspend(t)
 
-	// The store must avoid keyless commands, which go-redis sends to a random node. Repeat so
-	// that any such command is likely to hit the suspended one.
+	// The store must avoid keyless commands, which go-redis sends to a random node. Repeat
+	// the calls so that any such command is likely to reach the suspended node.
 	for range 2 * len(cluster.Masters) {
 		denied, err := store.Denied(t.Context(), refresh.AccessToken{SID: session.SID, Subject: session.Subject, ClientID: session.ClientID})
 		if err != nil || denied {
@@ -60,8 +61,9 @@ func dialCluster(t *testing.T, cluster *redistest.Cluster) *redis.ClusterClient 
 	return client
 }
 
-// createOffNode tries random subjects until it creates a session with no keys on node. The keys
-// of client "login" must be elsewhere already.
+// createSessionAvoidingNode creates sessions for random subjects until it has one with no
+// keys on the given node. The caller must ensure that the keys of the "login" client are on
+// another node.
 func createOffNode(t *testing.T, cluster *redistest.Cluster, store *refresh.Store, node int) refresh.Session {
 	t.Helper()
 	offNode := func(key string) bool {

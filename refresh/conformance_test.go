@@ -12,13 +12,15 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestMiniredis runs the conformance suite without needing a Redis server.
+// TestMiniredis runs the conformance suite against miniredis, so it does not need a Redis
+// server.
 func TestMiniredis(t *testing.T) {
 	t.Parallel()
 	refreshtest.Run(t, startMiniredis)
 }
 
-// startMiniredis starts a miniredis server whose clock moves only on Advance.
+// startMiniredis starts a miniredis server whose clock moves only when the harness's
+// Advance function is called.
 func startMiniredis(t *testing.T) refreshtest.Harness {
 	t.Helper()
 	server := miniredis.RunT(t)
@@ -37,14 +39,14 @@ func startMiniredis(t *testing.T) refreshtest.Harness {
 			mu.Lock()
 			defer mu.Unlock()
 			now = now.Add(d)
-			server.SetTime(now)   // for TIME
+			server.SetTime(now)   // sets the result of the TIME command
 			server.FastForward(d) // deletes expired keys
 		},
 	}
 }
 
-// dial returns a client configured as refresh.Config.Redis requires, with timeouts that
-// tolerate a busy machine.
+// dial returns a client that meets the requirements of refresh.Config.Redis. Its timeouts
+// are long enough for a busy machine.
 func dial(t *testing.T, addr string) *redis.Client {
 	t.Helper()
 	const timeout = 10 * time.Second
@@ -60,15 +62,16 @@ func dial(t *testing.T, addr string) *redis.Client {
 	return client
 }
 
-// TestRedis runs the conformance suite against a real Redis. Without redis-server it is
-// skipped, or fails if SIGNET_TEST_STRICT is set.
+// TestRedis runs the conformance suite against a real Redis server. If redis-server is not
+// installed, the test is skipped, or fails if SIGNET_TEST_STRICT is set.
 func TestRedis(t *testing.T) {
 	t.Parallel()
 	addr := redistest.Server(t)
 	refreshtest.Run(t, func(t *testing.T) refreshtest.Harness { return openReal(t, addr) })
 }
 
-// openReal connects to a real server. Advance has to wait in real time, so Grace is short.
+// newRedisHarness returns a harness for a real Redis server. Its Advance function has to
+// wait in real time, so the grace period is short.
 func openReal(t *testing.T, addr string) refreshtest.Harness {
 	t.Helper()
 	client := dial(t, addr)

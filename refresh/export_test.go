@@ -5,9 +5,9 @@ import "slices"
 // Pipelined is the interface through which a store batches commands.
 type Pipelined = pipelined
 
-// WrapPipelined wraps the store's Pipelined, and must be called before the store is used.
-// Unlike a Redis client hook, which runs after batching, the wrapper sees each caller's
-// context.
+// WrapPipelined replaces the store's Pipelined with a wrapper. It must be called before the
+// store is used. Unlike a Redis client hook, which runs after batching, the wrapper has
+// access to each caller's context.
 func (s *Store) WrapPipelined(wrap func(Pipelined) Pipelined) { s.pipelined = wrap(s.pipelined) }
 
 // Reparse parses and re-encodes a token.
@@ -19,7 +19,8 @@ func Reparse(token string) (encoded string, ok bool) {
 	return encode(slices.Concat(p.signed, p.mac)), true
 }
 
-// ReparseRecord parses and re-encodes a record. For a tombstone it only reports revoked.
+// ReparseRecord parses and re-encodes a session record. For a tombstone, it reports that
+// the session is revoked and returns an empty string.
 func ReparseRecord(text string) (encoded string, revoked, ok bool) {
 	r, ok := parseRecord(text)
 	if !ok || r.revoked {

@@ -12,28 +12,32 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// An index is a Redis sorted set of a subject's or client's session IDs, scored by creation
-// time. Entries are written before the record, so an index contains every session. It may
-// also contain ended sessions, failed logins and whatever other programs have written.
+// An index is a Redis sorted set that holds the session IDs (sids) of one subject or
+// client, scored by creation time. A session's entries are written before its record, so an
+// index contains all of its owner's sessions. It may also contain entries for sessions that
+// have ended, for logins that failed, and anything that other programs have written to it.
 
-// An entry is a member of an index. Indexes are read in descending order of score, then sid.
+// An entry is a member of an index. Indexes are read in descending order by score, and then
+// by sid.
 type entry struct {
-	start int64 // the score, in ms
+	start int64 // session creation time in ms, which is the score
 	sid   string
 }
 
-// entryOf clamps score to the valid time range. Only other programs write scores outside it.
+// newEntry returns the entry for a sorted set member, clamping its score to the valid time
+// range. Scores outside that range can only have been written by other programs.
 func entryOf(sid string, score float64) entry {
 	return entry{start: int64(min(max(0, score), maxTime)), sid: sid}
 }
 
-// maxCreateDelay is the longest a login takes between writing its index entry and its record.
-// An entry that is older than this and has no record is an orphan.
+// maxCreateDelay is the longest time that can pass between writing a new session's index
+// entry and writing its record. An entry that is older than this and has no record is an
+// orphan.
 const maxCreateDelay = time.Minute
 
-// errEmptyLifetime indicates that the requested expiry has already passed on the Redis clock,
-// or precedes a revoked-before time. Signet only requests expiries far in the future, so this
-// implies clock skew and is treated as an outage.
+// errEmptyLifetime indicates that the requested expiry has already passed on the Redis
+// clock, or precedes a revoked-before time. Signet only requests expiries far in the
+// future, so this error implies clock skew and is treated as an outage.
 var errEmptyLifetime = errors.New("the session would expire before it starts")
 
 // addToIndexes adds a session to its client's and subject's indexes, and returns its creation
@@ -62,7 +66,7 @@ func (s *Store) addToIndexes(ctx context.Context, sid string, session *Session) 
 		return 0, 0, err
 	}
 	if subjectResult.start > clientResult.start {
-		// The subject's revoked-before time delayed the start.
+		// The subject's revoked-before time delayed the start, so update the client's index too.
 		_, err := s.addToIndex(ctx, client, clientRevokedBefores, sid, subjectResult.start, maxExpiry)
 		if err != nil {
 			return 0, 0, err
@@ -75,16 +79,16 @@ func (s *Store) addToIndexes(ctx context.Context, sid string, session *Session) 
 
 type indexResult struct {
 	start, expiry int64   // of the new session, in ms
-	sample        []entry // random other entries, for prune
+	sample        []entry // random sample of the other entries, used by prune
 }
 
-// addToIndex adds a session to o's index. The session starts at the time given by begin, or at
-// the current Redis time if that is 0. It expires after Config.Absolute or at maxExpiry,
-// whichever is sooner. Times are in ms.
+// addToIndex adds a session to o's index. The session starts at earliestStart, or at the
+// current Redis time if earliestStart is 0. It expires after Config.Absolute or at
+// maxExpiry, whichever is sooner. Times are in ms.
 //
-// If the Redis clock was set back, a revoked-before time can be in the future. A login that
-// happens after the revocation must not be affected, so the session's start is moved past
-// that time.
+// If the Redis clock was set back, a time stored at one of revokedBeforeKeys can be in the
+// future. A revocation must not affect a login that happens after it, so in that case the
+// session's start is moved past the revoked-before time.
 func (s *Store) addToIndex(ctx context.Context, o Owner, revokedBefores []string, sid string, begin, maxExpiry int64) (indexResult, error) {
 	keys := append([]string{s.keyspace.index(o)}, revokedBefores...)
 	reply := s.run(ctx, indexScript, keys, sid, s.cfg.Absolute.Milliseconds(), maxExpiry, begin)
@@ -92,7 +96,8 @@ func (s *Store) addToIndex(ctx context.Context, o Owner, revokedBefores []string
 	return added, unavailable("indexing a session", err)
 }
 
-// parseIndexResult parses index.lua's result: start, expiry, then (sid, score) pairs.
+// parseIndexResult parses the result of index.lua, which consists of the start time, the
+// expiry, and then a list of (sid, score) pairs.
 func parseIndexResult(cmd *redis.Cmd) (parsed indexResult, err error) {
 	reply, err := cmd.StringSlice()
 	if err != nil {
@@ -126,9 +131,9 @@ func parseIndexResult(cmd *redis.Cmd) (parsed indexResult, err error) {
 // this at each login keeps the index's size proportional to the number of active sessions.
 // Errors are ignored, since later logins prune again.
 func (s *Store) prune(ctx context.Context, o Owner, added indexResult) {
-	// Skip sessions created within the idle timeout, which are probably still active. The new
-	// session's start stands in for the current time. If a future revoked-before time has
-	// delayed that start, the only cost is a few extra lookups.
+	// Skip sessions created within the idle timeout, which are probably still active. The
+	// new session's start time approximates the current time. If a revoked-before time in
+	// the future has delayed that start, the only cost is a few extra lookups.
 	idle := s.cfg.Idle.Milliseconds()
 	recent := func(e entry) bool { return e.start >= added.start-idle }
 	old := slices.DeleteFunc(added.sample, recent)
@@ -153,8 +158,8 @@ func orphansOf(entries []entry, records []string, now int64) (sids []string) {
 	return sids
 }
 
-// isOrphan reports whether e has no record and is too old to be a login in progress. now is
-// the Redis time in ms.
+// isOrphan reports whether e has no record and is too old to belong to a login in progress.
+// The now argument is the Redis time in ms.
 func isOrphan(e entry, record string, now int64) bool {
 	return record == "" && e.start < now-maxCreateDelay.Milliseconds()
 }
@@ -167,7 +172,8 @@ func sidsOf(entries []entry) []string {
 	return sids
 }
 
-// removeFromIndex is best effort. Leftover entries are pruned later.
+// removeFromIndex removes sids from o's index on a best-effort basis. Any entries left
+// behind are pruned later.
 func (s *Store) removeFromIndex(ctx context.Context, o Owner, sids []string) {
 	if len(sids) == 0 {
 		return
@@ -183,16 +189,16 @@ func (s *Store) removeFromIndex(ctx context.Context, o Owner, sids []string) {
 // matches anything.
 type Owner struct{ Subject, ClientID string }
 
-// A keyspace is a deployment's Redis key prefix. Subjects and client IDs appear in keys only
-// as hashes.
+// A keyspace builds Redis keys. Its value is the deployment's key prefix. Subjects and
+// client IDs appear in keys only as hashes.
 //
-// In a cluster, a script's keys must all be in one slot, so an owner's index and
+// In a cluster, all of a script's keys must be in the same slot, so an owner's index and
 // revoked-before keys share a hash tag (the part in braces).
 type keyspace string
 
 func (k keyspace) session(sid string) string { return string(k) + "s:" + sid }
 
-// hashed returns a 132-bit hash of name, as 22 base64url characters.
+// hashName returns a 132-bit hash of name, as 22 base64url characters.
 func hashed(name string) string {
 	sum := sha256.Sum256([]byte(name))
 	return base64.RawURLEncoding.EncodeToString(sum[:])[:22]
@@ -200,8 +206,9 @@ func hashed(name string) string {
 
 func hashTag(name string) string { return "{" + hashed(name) + "}" }
 
-// index returns the key of o's index. A subject and client pair has no index of its own, so if
-// o has both, the result is the subject's index, which spans all clients.
+// index returns the key of o's index. There is no index for a combination of subject and
+// client, so if both fields of o are set, it returns the subject's index, which spans all
+// clients.
 func (k keyspace) index(o Owner) string {
 	if o.Subject == "" {
 		return string(k) + "c:" + hashTag(o.ClientID)
@@ -220,8 +227,9 @@ func (k keyspace) revokedBefore(o Owner) string {
 	}
 }
 
-// revokedBefores returns the three revoked-before keys that apply to a session: one for its
-// subject, one for its client and one for the two combined. Both fields of o must be set.
+// revokedBeforeKeys returns the three revoked-before keys that apply to a session: one for
+// its subject, one for its client and one for the two combined. Both fields of o must be
+// set.
 func (k keyspace) revokedBefores(o Owner) []string {
 	return append(k.clientRevokedBefores(o), k.revokedBefore(Owner{Subject: o.Subject}))
 }

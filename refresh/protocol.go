@@ -14,23 +14,23 @@ type outcome string
 
 // Outcomes that leave the session active. For the first five, a commit returns a new token.
 const (
-	outcomeCurrent    outcome = "current"   // the newest token
+	outcomeCurrent    outcome = "current"   // the token is the newest one
 	outcomeDuplicate  outcome = "again"     // the same commit was delivered twice
-	outcomeGrace      outcome = "grace"     // a retry within the grace period; gets the same new token
+	outcomeGrace      outcome = "grace"     // a retry within the grace period, which receives the same new token
 	outcomeReplaced   outcome = "replaced"  // a late retry; its new token replaces the lost one
-	outcomeForward    outcome = "forward"   // newer than the record, because Redis lost a write
-	outcomeSuperseded outcome = "overtaken" // more recent refreshes just consumed the token
+	outcomeForward    outcome = "forward"   // the token is newer than the session record because Redis lost a write
+	outcomeSuperseded outcome = "overtaken" // the token was just superseded by more recent refreshes
 	outcomeLate       outcome = "late"      // the commit arrived after its caller gave up
 )
 
 // Outcomes that revoke the session or find no active one.
 const (
-	outcomeReuse      outcome = "reuse"       // already used
-	outcomeRolledBack outcome = "rolled_back" // far newer than the record
+	outcomeReuse      outcome = "reuse"       // the token was already used
+	outcomeRolledBack outcome = "rolled_back" // the token is far newer than the record
 	outcomeRevoked    outcome = "revoked"
-	outcomeUnreported outcome = "unreported" // revoked, but no reuse has been reported
+	outcomeUnreported outcome = "unreported" // the session is revoked, but no reuse has been reported
 	outcomeExpired    outcome = "expired"
-	outcomeAbsent     outcome = "absent" // no record
+	outcomeAbsent     outcome = "absent" // there is no record
 	outcomeBad        outcome = "bad"    // the record is not what Signet wrote
 )
 
@@ -43,9 +43,9 @@ type verdict struct {
 
 var errMalformedResult = errors.New("unexpected script result from Redis")
 
-// evaluate runs protocol.lua on the attempt's token. Mode "check" is read-only, "commit" rotates
-// the token, and "end" revokes the session for reuse or rollback. The script documents each
-// mode's extra arguments.
+// evaluate runs protocol.lua on the attempt's token. The "check" mode is read-only,
+// "commit" rotates the token, and "end" revokes the session after a reuse or rollback. The
+// script documents the extra arguments for each mode.
 func (s *Store) evaluate(ctx context.Context, a *Attempt, mode string, extra ...any) (verdict, error) {
 	rollbackUntil := max(0, s.cfg.AcceptRollbackUntil.UnixMilli()) // the zero Time is negative
 	args := append([]any{
@@ -68,7 +68,8 @@ func (s *Store) evaluate(ctx context.Context, a *Attempt, mode string, extra ...
 	}
 	r, ok := parseRecord(reply[2])
 	if !ok || r.revoked {
-		// The script only returns active records, so distrust the record if parseRecord disagrees.
+		// The script only returns active records. If parseRecord finds the record invalid
+		// or revoked, it cannot be trusted.
 		v.outcome = outcomeBad
 		return v, nil
 	}
@@ -76,9 +77,10 @@ func (s *Store) evaluate(ctx context.Context, a *Attempt, mode string, extra ...
 	return v, nil
 }
 
-// retryOnLostResponse calls the given function, which must be idempotent. It retries once if
-// Redis does not respond, because a client that misses its new token loses its session. It does
-// not retry after Redis errors such as OOM, READONLY or NOREPLICAS, which would only recur.
+// retryOnLostResponse calls the given function, which must be idempotent. It retries once
+// if Redis does not respond, because a client that never receives its new token loses its
+// session. It does not retry after Redis errors such as OOM, READONLY or NOREPLICAS, which
+// would only recur.
 func retryOnLostResponse(call func() (verdict, error)) (v verdict, retried bool, err error) {
 	v, err = call()
 	_, fromServer := errors.AsType[redis.Error](err)

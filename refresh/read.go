@@ -23,7 +23,7 @@ func (s *Store) Inspect(ctx context.Context, token, clientID string) (session Se
 		return Session{}, err
 	}
 	switch a.checked.outcome { //nolint:exhaustive // the rest allow a refresh
-	case outcomeReuse, outcomeSuperseded: // either way, already used
+	case outcomeReuse, outcomeSuperseded: // in both cases the token was already used
 		return Session{}, invalid(CauseReuse)
 	case outcomeRolledBack:
 		return Session{}, invalid(CauseRolledBack)
@@ -38,7 +38,7 @@ func (s *Store) Inspect(ctx context.Context, token, clientID string) (session Se
 	return session, nil
 }
 
-// causeWithoutSession maps each outcome that has no usable session to its rejection cause.
+// causeByOutcome maps each outcome that leaves no usable session to its rejection cause.
 var causeWithoutSession = map[outcome]Cause{
 	outcomeAbsent: CauseAbsent, outcomeRevoked: CauseRevoked, outcomeExpired: CauseExpired, outcomeBad: CauseTampered,
 }
@@ -55,7 +55,7 @@ func (s *Store) sessionFrom(ctx context.Context, sid string, v verdict) (Session
 }
 
 // verifiedSession verifies r's MAC and returns its session, or ErrInvalid if the record has
-// been tampered with. A store without keys trusts every record.
+// been tampered with. If Config.Keys is nil, every record is trusted.
 func (s *Store) verifiedSession(ctx context.Context, sid string, r *record) (Session, error) {
 	session, err := r.session(sid)
 	if err != nil {
@@ -66,8 +66,8 @@ func (s *Store) verifiedSession(ctx context.Context, sid string, r *record) (Ses
 	}
 	keys, err := s.keysOf(ctx, r.recordKeyVersion)
 	if errors.Is(err, ErrInvalid) && s.isFutureVersion(r.recordKeyVersion) {
-		// keysOf reports every unknown version as retired, but this one does not exist yet, so
-		// Signet cannot have written it.
+		// keysForVersion reports every unknown version as retired. This version does not
+		// exist yet, however, so Signet cannot have written the record.
 		return Session{}, invalid(CauseTampered)
 	}
 	if err != nil {
@@ -85,9 +85,9 @@ func (s *Store) isFutureVersion(version int) bool {
 	return err == nil && version > newest.version
 }
 
-// activeSessions returns the sessions whose records are intact and neither revoked nor expired.
-// records[i] is the record for sids[i], or "" if there is none. now is the Redis time in ms.
-// The caller must still check revoked-before times.
+// activeSessions returns the sessions whose records are intact and neither revoked nor
+// expired. records[i] is the record for sids[i], or "" if there is none. The now argument
+// is the Redis time in ms. The caller must still check revoked-before times.
 func (s *Store) activeSessions(ctx context.Context, now int64, sids, records []string) ([]Session, error) {
 	sessions := make([]Session, 0, len(sids))
 	for i, sid := range sids {
@@ -114,18 +114,20 @@ func (s *Store) fetch(ctx context.Context, sids []string) (now int64, records []
 	defer cancel()
 	pipe := s.cfg.Redis.Pipeline()
 	read := s.queueRecords(ctx, pipe, sids)
-	// Exec also fails on a missing key, so the read function checks each command instead.
+	// Exec also fails when a key is missing, so ignore its error. The read function checks
+	// the result of each command instead.
 	_, _ = pipe.Exec(ctx)
 	return read()
 }
 
-// timeScript returns the time in ms on the node that holds its key. A cluster client would send
-// a bare TIME to a random node, making the read depend on an unrelated node being up.
+// timeScript returns the time in ms on the node that holds the script's key. A cluster
+// client would send a plain TIME command to a random node, so a read would fail whenever
+// that unrelated node was down.
 const timeScript = `local clock = redis.call('TIME')
 return tonumber(clock[1]) * 1000 + math.floor(tonumber(clock[2]) / 1000)`
 
-// queueRecords adds fetch's commands to pipe. sids must not be empty. Call the returned
-// function after executing pipe.
+// queueRecords adds commands to pipe that read the Redis time and the records for sids,
+// which must not be empty. Call the returned function after executing pipe.
 func (s *Store) queueRecords(ctx context.Context, pipe redis.Pipeliner, sids []string) func() (now int64, records []string, err error) {
 	timeCmd := pipe.Eval(ctx, timeScript, []string{s.keyspace.session(sids[0])})
 	gets := make([]*redis.StringCmd, len(sids))

@@ -11,21 +11,23 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A revoked-before time, stored in Redis in ms, revokes every session created up to that time
-// for a subject, a client, or a subject at one client. It is checked on every use of a session,
-// so it works even if the index entry is missing or a failover restores the old record.
+// A revoked-before time revokes every session that was created up to that time for a
+// subject, a client, or a combination of the two. It is stored in Redis, in ms. It is
+// checked every time a session is used, so it works even if the session's index entry is
+// missing or a failover restores an old session record.
 
 // A revokedBeforeChange describes an update to a revoked-before time. The zero value means
 // no change.
 type revokedBeforeChange struct {
 	key string
-	at  int64 // new value, in ms
-	old int64 // previous value in ms, or 0
+	at  int64 // in ms
+	old int64 // in ms, or 0 if there was none
 }
 
 func (s *Store) setRevokedBefore(ctx context.Context, o Owner) (revokedBeforeChange, error) {
-	// The key must outlive every earlier session, access token and IdP token (see [Login]).
-	// TombstoneTTL already exceeds the validity of any access token.
+	// The key must outlive every session, access token and identity provider token (see
+	// [Login]) that was issued before the revocation. TombstoneTTL already exceeds the
+	// lifetime of any access token.
 	ttl := max(s.cfg.Absolute, s.cfg.TombstoneTTL, MaxLoginAge+s.cfg.ClockSkew) + s.cfg.ClockSkew
 	key := s.keyspace.revokedBefore(o)
 	reply, err := s.runDurably(ctx, revokedBeforeScript, []string{key, s.keyspace.index(o)}, ttl.Milliseconds()).Int64Slice()
@@ -38,14 +40,16 @@ func (s *Store) setRevokedBefore(ctx context.Context, o Owner) (revokedBeforeCha
 	return revokedBeforeChange{key: key, at: reply[0], old: reply[1]}, nil
 }
 
-// latestRevokedBefore returns the latest revoked-before time for o in ms, or 0 if none.
+// latestRevokedBefore returns the latest revoked-before time that applies to o, in ms, or 0
+// if there is none.
 func (s *Store) latestRevokedBefore(ctx context.Context, o Owner) (int64, error) {
 	keys := s.keyspace.revokedBefores(o)
 	revokedBefores, err := s.readRevokedBefores(ctx, keys)
 	return latestOf(revokedBefores, keys), err
 }
 
-// readRevokedBefores returns the time in ms stored at each key, or 0 if it is unset.
+// readRevokedBeforeTimes returns the time in ms that is stored at each key. Missing keys
+// map to 0.
 func (s *Store) readRevokedBefores(ctx context.Context, keys []string) (map[string]int64, error) {
 	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
@@ -57,8 +61,8 @@ func (s *Store) readRevokedBefores(ctx context.Context, keys []string) (map[stri
 	return read()
 }
 
-// queueRevokedBefores adds reads of keys to pipe. Call the returned function after executing
-// pipe.
+// queueRevokedBeforeReads adds a GET command to pipe for each key. Call the returned
+// function after executing pipe.
 func queueRevokedBefores(ctx context.Context, pipe redis.Pipeliner, keys []string) func() (map[string]int64, error) {
 	gets := map[string]*redis.StringCmd{}
 	for _, key := range keys {
@@ -87,8 +91,9 @@ func latestOf(revokedBefores map[string]int64, keys []string) int64 {
 	return latest
 }
 
-// parseRevokedBefore fails on a malformed value, because treating it as 0 would reactivate
-// revoked sessions.
+// parseRevokedBefore returns the time in ms that a GET command read, or 0 if the key is
+// missing. A malformed value is an error, because treating it as 0 would reactivate revoked
+// sessions.
 func parseRevokedBefore(get *redis.StringCmd) (int64, error) {
 	at, err := get.Int64()
 	if errors.Is(err, redis.Nil) {
@@ -96,7 +101,7 @@ func parseRevokedBefore(get *redis.StringCmd) (int64, error) {
 	}
 	if errors.Is(err, strconv.ErrSyntax) || errors.Is(err, strconv.ErrRange) || at < 0 {
 		key := get.Args()[1]
-		return 0, fmt.Errorf("%v does not hold a valid time; delete the key or revoke again", key)
+		return 0, fmt.Errorf("the Redis key %v does not hold a valid time; delete the key or repeat the revocation", key)
 	}
 	return at, err
 }
@@ -116,7 +121,7 @@ func (s *Store) filterRevoked(ctx context.Context, sessions []Session, change re
 	if err != nil {
 		return nil, err
 	}
-	revokedBefores[change.key] = change.old // harmless for the zero value, since no key is empty
+	revokedBefores[change.key] = change.old // harmless for a zero-valued change, since no real key is empty
 	return slices.DeleteFunc(sessions, func(session Session) bool {
 		return session.revokedBy(latestOf(revokedBefores, s.keyspace.revokedBefores(session.owner())))
 	}), nil
@@ -138,13 +143,14 @@ type AccessToken struct {
 // accept the token.
 //
 // A token with a session is denied if the session's record is missing, corrupt, revoked or
-// expired, or if a revoked-before time covers the session. A token without a session is denied
-// if it was issued no later than its subject's or client's revoked-before time, allowing for
-// clock skew.
+// expired, or if a revoked-before time covers the session. A token without a session is
+// denied if it was issued no later than its subject's or client's revoked-before time,
+// allowing for clock skew.
 //
-// A client can obtain a token for another client's session by token exchange (RFC 8693). Such a
-// token is also subject to the exchanging client's revoked-before time. Revoking that client
-// thus invalidates the tokens it holds without preventing new exchanges for the same session.
+// A client can obtain a token for another client's session through token exchange (RFC
+// 8693). Such a token is also subject to the exchanging client's revoked-before time.
+// Revoking that client therefore invalidates the tokens it holds, but does not prevent it
+// from making new exchanges for the same session.
 func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err error) {
 	defer s.measure("denied", s.cfg.Now(), &err)
 	owner := Owner{Subject: t.Subject, ClientID: t.ClientID}
@@ -196,8 +202,8 @@ func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err err
 	return session.revokedBy(revokedBefore), nil
 }
 
-// coversIssuedAt reports whether revokedBefore covers a token whose issue time comes from a
-// clock other than Redis's.
+// coversIssuedAt reports whether revokedBefore covers a token issued at the given time. It
+// allows for clock skew, because the issue time does not come from the Redis clock.
 func (s *Store) coversIssuedAt(revokedBefore int64, issuedAt time.Time) bool {
 	return revokedBefore != 0 && issuedAt.UnixMilli() <= revokedBefore+s.cfg.ClockSkew.Milliseconds()
 }

@@ -34,8 +34,8 @@ func IsToken(text string) bool { return strings.HasPrefix(text, tokenPrefix) }
 // tokens. The family alone is not enough to forge a token.
 type Family [16]byte
 
-// NewFamily returns a random family. It is separate from Create because the first access token
-// needs the SID and is signed before the session is stored.
+// NewFamily returns a random family. It is separate from [Store.Create] because the first
+// access token needs the SID and is signed before the session is stored.
 func NewFamily() (f Family) {
 	_, _ = rand.Read(f[:]) // never fails
 	return f
@@ -48,13 +48,14 @@ func (f Family) SID() string {
 	return base64.RawURLEncoding.EncodeToString(sum[:16])
 }
 
-// IsSID reports whether text is a well-formed sid. Malformed sids are never looked up in Redis.
+// IsSID reports whether text is a well-formed session ID. Malformed IDs are never looked up
+// in Redis.
 func IsSID(text string) bool {
 	sum, err := base64.RawURLEncoding.DecodeString(text)
-	return err == nil && len(sum) == 16 && len(text) == 22 // check both, since the decoder ignores newlines
+	return err == nil && len(sum) == 16 && len(text) == 22 // check both lengths, since the decoder ignores newlines
 }
 
-// String prints the sid, which keeps the family out of logs.
+// String formats the family as its session ID, so that the secret value stays out of logs.
 func (f Family) String() string { return "session " + f.SID() }
 
 // A parsedToken is a decoded token. It is untrusted until its MAC is verified.
@@ -66,8 +67,9 @@ type parsedToken struct {
 	mac        []byte
 }
 
-// parse decodes a token without verifying its MAC. It re-encodes the bytes to accept only the
-// canonical form, because base64 decoders ignore newlines and trailing bits.
+// parse decodes a token without verifying its MAC. Base64 decoders ignore newlines and
+// trailing bits, so parse re-encodes the bytes and accepts the token only if it is in
+// canonical form.
 func parse(token string) (parsedToken, bool) {
 	var p parsedToken
 	if len(token) != TokenLength || token[:len(tokenPrefix)] != tokenPrefix {
@@ -108,13 +110,15 @@ func mac(key, message []byte) []byte {
 type MACKeys interface {
 	// Current returns the version to use for new tokens, and its secret.
 	Current() (version int, secret []byte, err error)
-	// Secret returns a version's secret. ok is false if the version never existed or has been
-	// retired in Vault. An error means that its status is unknown.
+	// Secret returns the secret for a version. The ok result is false if the version never
+	// existed or has been retired in Vault. An error means that the version's status is
+	// unknown.
 	Secret(ctx context.Context, version int) (secret []byte, ok bool, err error)
 }
 
-// A keyPair holds the two MAC keys derived from one version's secret. Deriving them on every
-// request is cheap, whereas cached keys would outlive the version's retirement.
+// A keyPair holds the two MAC keys derived from one version's secret. They are derived
+// again for every request, because doing so is cheap and cached keys would remain usable
+// after the version was retired.
 type keyPair struct {
 	version int
 	token   []byte // for token MACs
@@ -152,8 +156,8 @@ func (s *Store) currentKeys() (keyPair, error) {
 	return derive(version, secret)
 }
 
-// keysOf returns the keys for a version named in a token or record, or ErrInvalid if the
-// version is retired or never existed.
+// keysForVersion returns the keys for a version named in a token or record, or ErrInvalid
+// if the version is retired or never existed.
 func (s *Store) keysOf(ctx context.Context, version int) (keyPair, error) {
 	if version < 1 || version > maxMACVersion {
 		return keyPair{}, invalid(CauseRetiredKey)
