@@ -26,8 +26,8 @@ func hmacOf(key []byte, message string) []byte {
 	return h.Sum(nil)
 }
 
-// TestFormats checks the token, sid and record against the formats documented in store.go and
-// session.go.
+// TestFormats checks the token, session ID (sid) and record against the formats documented
+// in store.go and session.go.
 func TestFormats(t *testing.T) {
 	t.Parallel()
 	h := startMiniredis(t)
@@ -53,7 +53,7 @@ func TestFormats(t *testing.T) {
 		t.Errorf("got token %s (length %d), want %s (length 78)", token, len(token), wantToken)
 	}
 
-	// The sid: the first half of the family's SHA-256.
+	// The sid: the first half of the family's SHA-256 hash.
 	sum := sha256.Sum256(family[:])
 	sid := base64.RawURLEncoding.EncodeToString(sum[:16])
 	if session.SID != sid || family.SID() != sid {
@@ -74,13 +74,13 @@ func TestFormats(t *testing.T) {
 	if record != wantRecord {
 		t.Errorf("got record\n%q, want\n%q", record, wantRecord)
 	}
-	// Skip this check if the server lacks PEXPIRETIME.
+	// Skip this check if the server does not support PEXPIRETIME.
 	if at, err := h.Redis.PExpireTime(t.Context(), "signet:s:"+sid).Result(); err == nil && at.Milliseconds() != idleExpiry {
 		t.Errorf("key expires at %d, want %d", at.Milliseconds(), idleExpiry)
 	}
 }
 
-// Times of the session in TestFormats, in ms.
+// Timestamps of the session in TestFormats, in milliseconds.
 const (
 	hour           = 3_600_000
 	createdAt      = 1_800_000_000_123 // startMiniredis's initial time
@@ -106,7 +106,7 @@ func TestNewFamily(t *testing.T) {
 	first, second := refresh.NewFamily(), refresh.NewFamily()
 	const half = len(first) / 2
 	if bytes.Equal(first[:half], second[:half]) || bytes.Equal(first[half:], second[half:]) {
-		t.Errorf("families %x and %x share a half", first, second)
+		t.Errorf("families %x and %x have the same first or second half", first, second)
 	}
 }
 
@@ -116,15 +116,15 @@ func TestTokenEncodingIsCanonical(t *testing.T) {
 	t.Parallel()
 	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 	rapid.Check(t, func(t *rapid.T) {
-		const version, restLen = 1, 54 // the first byte, and the length of the rest
+		const version, restLen = 1, 54 // the version byte, and the number of bytes that follow it
 		raw := append([]byte{version}, rapid.SliceOfN(rapid.Byte(), restLen, restLen).Draw(t, "raw")...)
 		token := "sgr_" + base64.RawURLEncoding.EncodeToString(raw)
 		if encoded, ok := refresh.Reparse(token); !ok || encoded != token {
 			t.Fatalf("%q was not accepted", token)
 		}
 
-		// A token's 440 bits fill 73 characters and 2 bits of the last, so only 4 of the 64
-		// possible last characters are canonical.
+		// A token's 440 bits fill 73 characters plus 2 bits of the last character, so only
+		// 4 of the 64 possible last characters are canonical.
 		accepted := 0
 		for _, c := range alphabet {
 			if _, ok := refresh.Reparse(token[:refresh.TokenLength-1] + string(c)); ok {
@@ -132,14 +132,14 @@ func TestTokenEncodingIsCanonical(t *testing.T) {
 			}
 		}
 		if accepted != 4 {
-			t.Fatalf("accepted %d last characters, want 4", accepted)
+			t.Fatalf("accepted %d values for the last character, want 4", accepted)
 		}
 	})
 }
 
 // Any accepted token must round-trip exactly.
 func FuzzParseToken(f *testing.F) {
-	// "AQ" encodes version 1, and "AA" the nonexistent version 0.
+	// "AQ" encodes version 1. "AA" encodes version 0, which does not exist.
 	f.Add("sgr_" + strings.Repeat("A", 74))
 	f.Add("sgr_AQ" + strings.Repeat("A", 72))
 	f.Add("sgr_AQ" + strings.Repeat("A", 71) + "B")
@@ -152,10 +152,10 @@ func FuzzParseToken(f *testing.F) {
 	})
 }
 
-// Any accepted active record must round-trip, except for the repeats byte, which parseRecord
-// ignores.
+// Any active record that parses must round-trip, except for the byte in its "repeats"
+// field, which parseRecord ignores.
 func FuzzParseRecord(f *testing.F) {
-	const repeats = 42 // offset of that byte
+	const repeats = 42 // offset of the "repeats" field
 	// The header is followed by a 32-byte MAC and a non-empty body.
 	f.Add(header('a', 1))
 	f.Add(header('a', 1) + strings.Repeat("s", 32) + "{}")

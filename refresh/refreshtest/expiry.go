@@ -14,12 +14,12 @@ var expiryTests = map[string]func(*fixture){
 	"ExpiresWithoutRedisTTL":       expiresWithoutTTL,
 	"CallerCanOnlyShortenLifetime": callerShortensLifetime,
 	"TombstoneExpires":             tombstoneExpires,
-	"GraceEndsWithSession":         graceEndsWithSession,
+	"GraceDoesNotOutlastSession":   graceEndsWithSession,
 	"ExpiresBetweenCheckAndCommit": expiresBeforeCommit,
 }
 
-// useShortLifetimes sets the idle timeout to twice Harness.Grace and the absolute lifetime to
-// three times Harness.Grace.
+// useShortLifetimes sets the idle timeout to two time units ([Harness.TimeUnit]) and the
+// absolute lifetime to three. The grace period and tombstone TTL are one unit each.
 func (f *fixture) useShortLifetimes() {
 	f.configure(func(c *refresh.Config) {
 		c.Grace = f.harness.Grace
@@ -37,7 +37,8 @@ func (f *fixture) wantExpired(token string) {
 	f.wantNoEvents()
 }
 
-// wantExpiredError also accepts CauseAbsent, since Redis may already have deleted the record.
+// wantExpiredError checks that err reports an expired session. It also accepts CauseAbsent,
+// because Redis may already have deleted the record.
 func (f *fixture) wantExpiredError(err error) {
 	f.t.Helper()
 	if cause := causeOf(err); cause != refresh.CauseExpired && cause != refresh.CauseAbsent {
@@ -66,7 +67,7 @@ func refreshExtendsIdleExpiry(f *fixture) {
 	deletedAt := f.serverNow().Add(ttl)
 	tolerance := f.harness.Grace / 2 // a real clock advances between the two commands
 	if early := refreshed.IdleExpiresAt.Sub(deletedAt); early > tolerance {
-		f.t.Errorf("the record's TTL ends %v before the session expires", early)
+		f.t.Errorf("the record expires %v before the session does", early)
 	}
 }
 
@@ -98,7 +99,8 @@ func expiresWithoutTTL(f *fixture) {
 	f.wantCause(err, refresh.CauseExpired)
 }
 
-// Passing ExpiresAt to Create can shorten a session but not extend it. A past time is an error.
+// Passing ExpiresAt to Create can shorten a session but not extend it. A time in the past
+// is an error.
 func callerShortensLifetime(f *fixture) {
 	const defaultLifetime = 72 * time.Hour // the suite's Config.Absolute
 	now := f.serverNow()
@@ -130,7 +132,8 @@ func tombstoneExpires(f *fixture) {
 		f.t.Fatalf("revoking: %v", err)
 	}
 	f.wantRejected(token, refresh.CauseRevoked)
-	f.harness.Advance(f.harness.Grace + time.Millisecond) // Redis keeps a key through the millisecond in which it expires
+	// Wait an extra millisecond, because Redis keeps a key until just after it expires.
+	f.harness.Advance(f.harness.Grace + time.Millisecond)
 	f.wantRejected(token, refresh.CauseAbsent)
 }
 

@@ -24,13 +24,14 @@ var indexTests = map[string]func(*fixture){
 	"IndexIsWrittenBeforeRecord":    indexIsWrittenFirst,
 	"IndexIsPrunedAndExpires":       indexIsPruned,
 	"IndexDropsOrphans":             indexDropsOrphans,
-	"IndexForgedEntriesAreHarmless": forgedEntries,
+	"ForgedIndexEntriesAreHarmless": forgedEntries,
 }
 
 // uniqueName returns a subject or client name that no other test on the server uses.
 func (f *fixture) uniqueName(name string) string { return "user:" + name + ":" + rand.Text() }
 
-// hashTag computes a subject's or client's hash tag independently of the store.
+// hashTag computes the Redis Cluster hash tag for a subject or client, independently of the
+// store.
 func hashTag(name string) string {
 	sum := sha256.Sum256([]byte(name))
 	return "{" + base64.RawURLEncoding.EncodeToString(sum[:])[:22] + "}"
@@ -53,7 +54,8 @@ func (f *fixture) login(subject string, n int) (tokens, sids []string) {
 	return tokens, sids
 }
 
-// wantListed checks that List returns exactly these sessions, in any order.
+// wantListed checks that List returns exactly the given session IDs for subject, in any
+// order.
 func (f *fixture) wantListed(subject string, want []string) {
 	f.t.Helper()
 	owner := refresh.Owner{Subject: subject}
@@ -74,7 +76,8 @@ func (f *fixture) wantListed(subject string, want []string) {
 	}
 }
 
-// List returns one subject's sessions, refreshed or not, and omits revoked ones.
+// List returns one subject's sessions, whether or not they have been refreshed, and omits
+// revoked sessions.
 func listsBySubject(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
 	tokens, sids := f.login(alice, 3)
@@ -124,8 +127,8 @@ func revokesWithoutKeys(f *fixture) {
 	f.wantRejected(tokens[1], refresh.CauseRevoked)
 }
 
-// beforeStoring calls the given function during the next login, after the index entries are
-// written but before the record is.
+// beforeRecordWrite arranges for fn to be called when the next session is created, after its
+// index entries are written but before its record is written.
 func (f *fixture) beforeStoring(do func()) {
 	const keyArg = 3 // in "EVALSHA digest numkeys key ..."
 	f.hooks.intercept("", func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
@@ -138,8 +141,8 @@ func (f *fixture) beforeStoring(do func()) {
 	})
 }
 
-// If RevokeAll runs after a login has written its index entries but before it writes its record,
-// the login succeeds but the session is revoked from the start.
+// If RevokeAll runs after a login has written its index entries but before it writes its
+// record, the login succeeds, but the new session is already revoked.
 func revokesSessionBeingCreated(f *fixture) {
 	for i := range ownerKinds { // by subject, by client, and by both
 		session := newSession()
@@ -156,7 +159,7 @@ func revokesSessionBeingCreated(f *fixture) {
 	}
 }
 
-// Both indexes list a session before its record is stored.
+// A session is added to both indexes before its record is stored.
 func indexIsWrittenFirst(f *fixture) {
 	session := newSession()
 	session.Subject, session.ClientID = f.uniqueName("alice"), f.uniqueName("client")
@@ -197,8 +200,9 @@ func indexIsPruned(f *fixture) {
 	}
 }
 
-// List removes old entries that have no record. It keeps recent ones, whose logins may
-// still be in progress, and a later login removes those once they have aged.
+// List removes old index entries that have no record. It keeps recent entries, because
+// their logins may still be in progress. Once those entries are old enough, a later login
+// removes them.
 func indexDropsOrphans(f *fixture) {
 	const idle = 5 * time.Minute
 	f.configure(func(c *refresh.Config) { c.Idle = idle })
@@ -215,7 +219,7 @@ func indexDropsOrphans(f *fixture) {
 
 	_, recent := f.login(alice, 2)
 	_, old := f.login(alice, 3)
-	backdate(old, 2*time.Minute) // beyond the minute allowed for storing a record
+	backdate(old, 2*time.Minute) // more than the one minute that a login has to store its record
 	for _, sid := range slices.Concat(recent, old) {
 		f.harness.Redis.Del(f.ctx(), recordKey(sid))
 	}
@@ -232,8 +236,9 @@ func indexDropsOrphans(f *fixture) {
 	f.wantListed(alice, kept)
 }
 
-// An attacker with write access to Redis adds entries with impossible scores to Bob's index:
-// Alice's sid, malformed sids and a sid with no record. Neither Bob nor Alice may be affected.
+// An attacker with write access to Redis adds entries with impossible scores to Bob's
+// index. The entries are Alice's session ID, malformed IDs and an ID that has no record.
+// They must not affect either Bob or Alice.
 func forgedEntries(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
 	aliceTokens, aliceSIDs := f.login(alice, 1)

@@ -9,9 +9,9 @@ import (
 var keyTests = map[string]func(*fixture){
 	"KeyRotationKeepsSessions":             keyRotation,
 	"KeyRetirementInvalidatesIdleSessions": keyRetirement,
-	"KeyRetiredVersionNeverReachesRedis":   keyRetired,
-	"KeysDownIsUnavailable":                keysDown,
-	"KeyLaggingReplicaKeepsRecordMAC":      replicaWithOlderKey,
+	"RetiredKeyIsRejectedWithoutRedis":     keyRetired,
+	"KeyOutageReturnsErrUnavailable":       keysDown,
+	"LaggingReplicaKeepsRecordMAC":         replicaWithOlderKey,
 }
 
 // A session survives repeated key rotations.
@@ -24,8 +24,9 @@ func keyRotation(f *fixture) {
 	f.wantNoEvents()
 }
 
-// Retiring version 1 invalidates its tokens and any session not refreshed since the rotation. A
-// refreshed session survives because its record MAC was upgraded to version 2.
+// Retiring key version 1 invalidates its tokens, along with any session that has not been
+// refreshed since the key was rotated. A refreshed session survives because its record MAC
+// was upgraded to version 2.
 func keyRetirement(f *fixture) {
 	usedToken, refreshed := f.create()
 	idleToken, idle := f.create()
@@ -53,8 +54,8 @@ func keyRetired(f *fixture) {
 	}
 }
 
-// While the MAC keys are unavailable, operations that need them return ErrUnavailable, and the
-// token works again afterwards.
+// While the MAC keys are unavailable, operations that need them return ErrUnavailable. The
+// token works again once the keys are available.
 func keysDown(f *fixture) {
 	token, session := f.create()
 	a := f.mustCheck(token)
@@ -74,22 +75,22 @@ func keysDown(f *fixture) {
 	f.wantNoEvents()
 }
 
-// A replica that has not seen a rotation must not downgrade a record's MAC from version 2. When
-// version 1 is retired, the token that this replica minted is rejected, but the session stays
-// active.
+// A replica that has not yet seen a key rotation must not downgrade a record's MAC from
+// version 2 to version 1. When version 1 is retired, the token that this replica issued is
+// rejected, but the session stays active.
 func replicaWithOlderKey(f *fixture) {
 	version1 := NewKeys()
 	f.keys.Rotate()
 	token, session := f.create() // with version 2
 	f.configure(func(c *refresh.Config) { c.Keys = laggingKeys{Keys: f.keys, current: version1} })
-	token, _ = f.mustRefresh(token) // minted with version 1
+	token, _ = f.mustRefresh(token) // issued with version 1
 	f.keys.Retire(2)
 	f.wantActive(session.SID)
 	f.wantRejected(token, refresh.CauseRetiredKey)
 }
 
-// laggingKeys simulates a replica that has not seen a rotation. It can verify every
-// version, but mints with an older one.
+// laggingKeys simulates a replica that has not yet seen a key rotation. It can verify
+// tokens of every version, but it issues new tokens with an older version.
 type laggingKeys struct {
 	*Keys
 	current *Keys

@@ -11,14 +11,14 @@ import (
 // ErrKeysDown is returned by Keys during a simulated outage.
 var ErrKeysDown = errors.New("MAC keys are unavailable")
 
-// Keys is an in-memory refresh.MACKeys. Create one with NewKeys.
+// Keys is an in-memory implementation of refresh.MACKeys. Create one with NewKeys.
 type Keys struct {
 	mu          sync.Mutex
 	min, newest int
 	down        bool
 }
 
-// NewKeys returns keys with only version 1.
+// NewKeys returns a Keys that contains only version 1.
 func NewKeys() *Keys { return &Keys{min: 1, newest: 1} }
 
 // Rotate adds a version and makes it current.
@@ -35,7 +35,8 @@ func (k *Keys) Retire(minimum int) {
 	k.min = minimum
 }
 
-// Down starts or ends an outage, during which Current and Secret return ErrKeysDown.
+// SetDown starts or ends a simulated outage, during which Current and Secret return
+// ErrKeysDown.
 func (k *Keys) Down(down bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

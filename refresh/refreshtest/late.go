@@ -8,22 +8,24 @@ import (
 	"signet/refresh"
 )
 
-// lateTests cover clients that may retry hours later. Until SessionPolicy.LostAfter has passed,
-// a retry gets the same token. A later retry gets a replacement for the token presumed lost.
+// lateTests cover clients that may retry a refresh hours later. A retry within
+// SessionPolicy.LostAfter gets the same token as the original refresh. After that, the
+// original response is presumed lost, and a retry gets a replacement token.
 var lateTests = map[string]func(*fixture){
 	"LateRetryReplacesToken":        lateRetryReplacesToken,
 	"LateRetriesShareOneSuccessor":  lateRetriesShareOneSuccessor,
-	"LateTwoHoldersRevokeSession":   lateTwoHolders,
+	"LateReplayLeadsToRevocation":   lateTwoHolders,
 	"LateSlowRequestIsSuperseded":   lateSlowRequest,
 	"LateGraceExpires":              lateGraceExpires,
-	"LateGraceIsRemoved":            lateGraceIsRemoved,
+	"LateRetriesDisabledMidSession": lateGraceIsRemoved,
 	"LateRetriesAreLimited":         lateRetriesAreLimited,
-	"LateAfterOldReplica":           lateAfterOldReplica,
+	"LateRetryAfterOldReplica":      lateAfterOldReplica,
 	"LatePolicyIsPerClient":         latePolicyIsPerClient,
 	"LateCommitAfterNewerRefreshes": lateCommitAfterNewerRefreshes,
 }
 
-// useLatePolicy gives every client a 12-hour grace period, with LostAfter set to Harness.Grace.
+// useLatePolicy gives every client a 12-hour grace period, with LostAfter set to
+// [Harness.TimeUnit].
 func (f *fixture) useLatePolicy() {
 	f.usePolicy(refresh.SessionPolicy{Idle: 24 * time.Hour, Grace: 12 * time.Hour, LostAfter: f.harness.Grace})
 }
@@ -35,8 +37,8 @@ func (f *fixture) usePolicy(policy refresh.SessionPolicy) {
 	})
 }
 
-// waitUntilLost advances the clock until LostAfter has passed. It advances a fake clock by
-// hours, but waits no longer than necessary on a real one.
+// waitPastLostAfter advances the clock until LostAfter has passed. It advances a fake clock
+// by several hours, but with a real clock it waits only as long as necessary.
 func (f *fixture) waitUntilLost() {
 	if f.harness.HasFakeClock {
 		f.harness.Advance(3 * time.Hour)
@@ -75,13 +77,14 @@ func lateRetryReplacesToken(f *fixture) {
 	f.wantActive(session.SID)
 }
 
-// Browser tabs that refresh together get the same token. This holds even after a lost response,
-// when one tab presents the old token and another presents the token that was presumed lost.
+// Browser tabs that refresh at the same time get the same token. This holds even after a
+// response is presumed lost, when one tab presents the old token and another presents the
+// token from that response.
 func lateRetriesShareOneSuccessor(f *fixture) {
 	f.useLatePolicy()
 	token, _ := f.create()
 
-	// Two tabs refresh together.
+	// Two tabs refresh at the same time.
 	lost, _ := f.mustRefresh(token)
 	if again, _ := f.mustRefresh(token); again != lost {
 		f.t.Fatalf("retry got a different token")
@@ -101,9 +104,9 @@ func lateRetriesShareOneSuccessor(f *fixture) {
 	f.mustRefresh(next)
 }
 
-// An attacker's replay of a used token looks like a late retry and succeeds. But it replaces
-// the owner's token, so the owner's next refresh counts as reuse and revokes the session for
-// both of them.
+// When an attacker replays a used token, the replay looks like a late retry and succeeds.
+// However, it also replaces the owner's token, so the owner's next refresh is treated as
+// reuse and revokes the session for both parties.
 func lateTwoHolders(f *fixture) {
 	f.useLatePolicy()
 	stolen, session := f.create()
@@ -119,8 +122,8 @@ func lateTwoHolders(f *fixture) {
 }
 
 // Shortly after a refresh, the five tokens that precede the last used token fail with
-// ErrSuperseded, because they may come from delayed requests. Presenting an older token counts
-// as reuse, as does presenting one of those five once LostAfter has passed.
+// ErrSuperseded, because they may come from delayed requests. Any older token is treated as
+// reuse. Once LostAfter has passed, those five tokens are also treated as reuse.
 func lateSlowRequest(f *fixture) {
 	f.useLatePolicy()
 	const (
@@ -138,13 +141,14 @@ func lateSlowRequest(f *fixture) {
 		f.wantCause(err, refresh.CauseReuse)
 	}
 
-	// Presenting an older token counts as reuse. After this refresh, generation 1 is seven
+	// An older token is treated as reuse. After this refresh, generation 1 is seven
 	// generations behind the last used token.
 	f.mustRefresh(tokenOf(newest))
 	f.wantRejected(tokenOf(1), refresh.CauseReuse)
 	f.wantEnded(session.SID)
 
-	// Once LostAfter has passed, even the token just before the last used one counts as reuse.
+	// Once LostAfter has passed, even the token just before the last used one is treated as
+	// reuse.
 	tokens, session = f.generations(3)
 	f.harness.Advance(f.harness.Grace)
 	f.wantRejected(tokenOf(1), refresh.CauseReuse)
@@ -152,7 +156,7 @@ func lateSlowRequest(f *fixture) {
 	f.wantEvents(refresh.EventReuse, refresh.EventReuse)
 }
 
-// A retry after the long grace period is reuse.
+// A retry after the long grace period has expired is treated as reuse.
 func lateGraceExpires(f *fixture) {
 	f.usePolicy(refresh.SessionPolicy{Idle: 24 * time.Hour, Grace: 2 * f.harness.Grace, LostAfter: f.harness.Grace})
 	token, session := f.create()
@@ -162,9 +166,9 @@ func lateGraceExpires(f *fixture) {
 	f.wantEnded(session.SID)
 }
 
-// The response to a late retry is lost too, and then the operator removes the long grace
-// period, as the manual requires before a rollback. A retry within the normal grace period
-// gets the same token.
+// In this scenario, the response to a late retry is also lost. The operator then removes
+// the client's long grace period, as the manual requires before downgrading Signet. A retry
+// within the normal grace period must still get the same token.
 func lateGraceIsRemoved(f *fixture) {
 	f.useLatePolicy()
 	token, session := f.create()
@@ -180,12 +184,13 @@ func lateGraceIsRemoved(f *fixture) {
 	f.wantEnded(session.SID)
 }
 
-// A client that never stores its new tokens can refresh with the same one 255 times. The next
-// attempt counts as reuse.
+// A client that never stores its new tokens can refresh with the same token 255 times. The
+// next attempt is treated as reuse.
 //
-// The limit exists because replicas before 0.4.0 write random bytes in place of the record's
-// parent generation. The script treats the field as random if it is more than 255 generations
-// away from the newest.
+// The limit exists because replicas before 0.4.0 write random bytes in place of the
+// record's parent generation (the generation that was exchanged for the newest token).
+// protocol.lua assumes that the field is random if it is more than 255 generations behind
+// the newest.
 func lateRetriesAreLimited(f *fixture) {
 	const maxRetries = 255
 	f.usePolicy(refresh.SessionPolicy{Idle: time.Hour, Grace: time.Hour, LostAfter: -time.Second})
@@ -197,8 +202,9 @@ func lateRetriesAreLimited(f *fixture) {
 	f.wantEnded(session.SID)
 }
 
-// Replicas before 0.4.0 write random bytes in place of the parent generation. Early and
-// late retries must still work after such a replica has refreshed the session.
+// Replicas before 0.4.0 write random bytes in place of the record's parent generation.
+// Retries, both before and after LostAfter, must still work once such a replica has
+// refreshed the session.
 func lateAfterOldReplica(f *fixture) {
 	f.useLatePolicy()
 	// Offset and length of the attempt ID, which ends with the parent generation.

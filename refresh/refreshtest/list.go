@@ -19,11 +19,11 @@ var listTests = map[string]func(*fixture){
 	"ListWithoutKeys":               listWithoutKeys,
 	"ListRejectsInvalidCursors":     listRejectsCursors,
 	"ListReturnsAllFields":          listReturnsAllFields,
-	"ListSkipsEndedSessions":        listSkipsEnded,
+	"ListSkipsRevokedSessions":      listSkipsEnded,
 	"ListSkipsForgedScores":         listSkipsForgedScores,
 }
 
-// pages returns every page of o's sessions.
+// listAllPages returns every page of the given owner's sessions.
 func (f *fixture) pages(o refresh.Owner, limit int) [][]refresh.Session {
 	f.t.Helper()
 	const maxPages = 1000
@@ -44,7 +44,7 @@ func (f *fixture) pages(o refresh.Owner, limit int) [][]refresh.Session {
 	return nil
 }
 
-// sidsOf returns the sids from all pages, in order.
+// sidsOf returns the session IDs from all pages, in order.
 func sidsOf(pages [][]refresh.Session) []string {
 	var sids []string
 	for _, page := range pages {
@@ -63,7 +63,7 @@ func listIsPaged(f *fixture) {
 	for range sessions {
 		_, sid := f.login(alice, 1)
 		want = append(want, sid...)
-		f.harness.Advance(2 * time.Millisecond) // distinct creation times
+		f.harness.Advance(2 * time.Millisecond) // give each session a distinct creation time
 	}
 	slices.Reverse(want)
 	for limit := 1; limit <= sessions+1; limit++ {
@@ -77,7 +77,8 @@ func listIsPaged(f *fixture) {
 	}
 }
 
-// Sessions created in the same millisecond are ordered by descending sid, so each appears once.
+// Sessions created in the same millisecond are ordered by descending session ID, so that
+// paging lists each of them exactly once.
 func listWithinOneMillisecond(f *fixture) {
 	const sameTime = 1_700_000_000_000
 	alice := f.uniqueName("alice")
@@ -94,7 +95,8 @@ func listWithinOneMillisecond(f *fixture) {
 	}
 }
 
-// setScore sets a session's creation time, in ms, in its subject's index.
+// setScore sets a session's score in its subject's index. The score is the session's
+// creation time in milliseconds.
 func (f *fixture) setScore(subject, sid string, score float64) {
 	f.t.Helper()
 	if err := f.harness.Redis.ZAdd(f.ctx(), subjectIndex(subject), redis.Z{Score: score, Member: sid}).Err(); err != nil {
@@ -145,7 +147,7 @@ func listWithoutKeys(f *fixture) {
 	f.wantRejected(tokens[0], refresh.CauseRevoked)
 }
 
-// Any cursor that did not come from List is an error.
+// List rejects any cursor that it did not produce.
 func listRejectsCursors(f *fixture) {
 	alice := f.uniqueName("alice")
 	f.login(alice, 3)
@@ -189,8 +191,9 @@ func listReturnsAllFields(f *fixture) {
 	}
 }
 
-// With a limit of 2, one call examines only 20 entries, so 30 revoked sessions leave the
-// first page empty. The older, active session must appear on a later page.
+// With a limit of 2, each call to List examines only 20 index entries, so the first page is
+// empty if the 30 newest sessions are revoked. The older session, which is still active,
+// must appear on a later page.
 func listSkipsEnded(f *fixture) {
 	alice := f.uniqueName("alice")
 	_, first := f.login(alice, 1)
@@ -206,8 +209,8 @@ func listSkipsEnded(f *fixture) {
 	}
 }
 
-// An entry with an impossible score must not keep List from terminating or from listing the
-// other sessions exactly once.
+// Even if an index entry has an impossible score, paging must terminate and must list each
+// of the other sessions exactly once.
 func listSkipsForgedScores(f *fixture) {
 	for _, score := range []float64{math.Inf(-1), -1e300, -1.5, 1.5, 1e300, math.Inf(1)} {
 		alice := f.uniqueName("alice")

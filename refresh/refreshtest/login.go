@@ -7,11 +7,12 @@ import (
 	"signet/refresh"
 )
 
+// loginTests cover sessions that start from a login at an external identity provider (IdP).
 var loginTests = map[string]func(*fixture){
-	"LogoutRevokesSessions": logoutRevokesSessions,
-	"LogoutPrecedesSession": logoutPrecedesSession,
-	"RevokeAllEndsLogin":    revokeAllEndsLogin,
-	"LoginWithManySessions": loginWithManySessions,
+	"LogoutRevokesSessions":     logoutRevokesSessions,
+	"LogoutPrecedesSession":     logoutPrecedesSession,
+	"RevokeAllInvalidatesLogin": revokeAllEndsLogin,
+	"LoginWithManySessions":     loginWithManySessions,
 }
 
 func (f *fixture) createFromLogin(signedAt time.Time, names ...string) (token string, loggedOut bool) {
@@ -38,8 +39,8 @@ func (f *fixture) isActive(token string) bool {
 	return err == nil
 }
 
-// Ending one login leaves others alone. Ending all of a user's logins, even repeatedly,
-// does not affect a later one.
+// Revoking one login does not affect the user's other logins. Revoking all of a user's
+// logins, even repeatedly, does not affect a later login.
 func logoutRevokesSessions(f *fixture) {
 	first, second, user := f.uniqueName("first"), f.uniqueName("second"), f.uniqueName("user")
 	signedAt := f.serverNow().Truncate(time.Second)
@@ -51,20 +52,20 @@ func logoutRevokesSessions(f *fixture) {
 	}
 	f.revokeLogin(user, signedAt, 1)
 	if f.isActive(phone) {
-		f.t.Error("a session survived the end of all logins")
+		f.t.Error("session is still active after all of the user's logins were revoked")
 	}
 	later, loggedOut := f.createFromLogin(signedAt.Add(time.Second), second, user)
 	f.revokeLogin(user, signedAt, 0)
-	f.revokeLogin(second, signedAt.Add(-time.Minute), 0) // must not move the logout time back
+	f.revokeLogin(second, signedAt.Add(-time.Minute), 0) // must not move the logout time backward
 	if loggedOut || !f.isActive(later) {
-		f.t.Error("a later login was ended")
+		f.t.Error("a login that came after the logout was revoked")
 	}
 	if _, loggedOut := f.createFromLogin(signedAt, second, user); !loggedOut {
-		f.t.Error("an ended login created a session")
+		f.t.Error("AddLogin did not report that the login had been revoked")
 	}
 }
 
-// The logout arrives while the session is still being stored.
+// If a logout arrives while the session is still being stored, AddLogin reports it.
 func logoutPrecedesSession(f *fixture) {
 	name := f.uniqueName("login")
 	signedAt := f.serverNow()
@@ -74,8 +75,8 @@ func logoutPrecedesSession(f *fixture) {
 	}
 }
 
-// RevokeAll invalidates the subject's earlier IdP tokens for as long as they could be
-// presented.
+// RevokeAll invalidates the IdP tokens previously issued to the subject, and they stay
+// invalid for as long as they could otherwise be accepted (refresh.MaxLoginAge).
 func revokeAllEndsLogin(f *fixture) {
 	if !f.harness.HasFakeClock {
 		return

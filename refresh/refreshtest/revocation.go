@@ -5,18 +5,18 @@ import (
 )
 
 var revokeTests = map[string]func(*fixture){
-	"RevokeByAnyGeneration": revokeByAnyGeneration,
-	"RevokeByForeignClient": revokeByForeignClient,
-	"RevokeIsIdempotent":    revokeIsIdempotent,
-	"RevokeInvalidSIDs":     revokeInvalidSIDs,
+	"RevokeWithAnyGeneration": revokeByAnyGeneration,
+	"RevokeByOtherClient":     revokeByForeignClient,
+	"RevokeIsIdempotent":      revokeIsIdempotent,
+	"RevokeInvalidSIDs":       revokeInvalidSIDs,
 }
 
-// Any of a session's tokens can revoke it, even a used one.
+// A session can be revoked with any of its tokens, even a used one.
 func revokeByAnyGeneration(f *fixture) {
 	for g := range 5 {
 		tokens, session := f.generations(5)
 		if _, err := f.store.RevokeToken(f.ctx(), tokens[g], client); err != nil {
-			f.t.Fatalf("revoking by generation %d: %v", g+1, err)
+			f.t.Fatalf("revoking with the token of generation %d: %v", g+1, err)
 		}
 		f.wantEnded(session.SID)
 		f.wantRejected(tokens[4], refresh.CauseRevoked)
@@ -34,8 +34,8 @@ func revokeByForeignClient(f *fixture) {
 	f.mustRefresh(token)
 }
 
-// Revocation is idempotent. The tombstone is smaller than the record, and a refresh leaves
-// it alone.
+// Revocation is idempotent. The tombstone that replaces the record is smaller than the
+// record, and a refresh does not modify it.
 func revokeIsIdempotent(f *fixture) {
 	token, session := f.create()
 	record := f.readRecord(f.t, session.SID)
@@ -57,8 +57,8 @@ func revokeIsIdempotent(f *fixture) {
 	}
 }
 
-// Revoking a malformed sid succeeds without contacting Redis. Revoking an unknown one
-// succeeds too.
+// Revoking a malformed session ID succeeds without contacting Redis. Revoking an unknown
+// session also succeeds.
 func revokeInvalidSIDs(f *fixture) {
 	before := f.hooks.count()
 	for _, sid := range []string{"", "x", "../../../../../../..", "0123456789012345678901234567890", "012345678901234567890*", "0123456789\r\n9012345678"} {

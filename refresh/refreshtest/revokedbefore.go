@@ -10,14 +10,16 @@ import (
 	"signet/refresh"
 )
 
-// revokedBeforeTests cover RevokeAll and the revoked-before times it sets.
+// revokedBeforeTests cover RevokeAll and the revoked-before times that it sets. A
+// revoked-before time revokes all earlier sessions of a subject, a client, or a subject at
+// one client.
 var revokedBeforeTests = map[string]func(*fixture){
 	"RevokedBeforeCoversUnindexedSessions": coversUnindexedSessions,
 	"RevokedBeforeSurvivesRollback":        survivesRollback,
 	"RevokedBeforeDeniesAccessTokens":      deniesAccessTokens,
-	"RevokedBeforeOfExchangingClient":      revokesExchangingClient,
-	"RevokedBeforeOfExchangedSubject":      revokesExchangedSubject,
-	"RevokedBeforeSparesOtherOwners":       sparesOtherOwners,
+	"RevokeClientDeniesExchangedTokens":    revokesExchangingClient,
+	"RevokeSubjectDeniesExchangedTokens":   revokesExchangedSubject,
+	"RevokedBeforeIsScopedToOwner":         sparesOtherOwners,
 	"RevokedBeforeOutlivesItsSessions":     outlivesSessions,
 	"RevokedBeforeForged":                  revokedBeforeForged,
 	"RevokedBeforeUnreadable":              revokedBeforeUnreadable,
@@ -55,7 +57,7 @@ func revokedBeforeKey(o refresh.Owner) string {
 
 const ownerKinds = 3
 
-// ownersOf returns one owner of each kind that matches s.
+// ownersOf returns the owners that match s: its subject, its client, and the two combined.
 func ownersOf(s refresh.Session) [ownerKinds]refresh.Owner {
 	return [ownerKinds]refresh.Owner{
 		{Subject: s.Subject},
@@ -71,9 +73,9 @@ func (f *fixture) revokeAll(o refresh.Owner, want int) {
 	}
 }
 
-// In a cluster, a failover can lose a session's index entries but not its record. The
-// revoked-before time must still apply. RevokeAll cannot find the record, so the next
-// refresh writes the tombstone.
+// In a cluster, a failover can lose a session's index entries but keep its record. The
+// revoked-before time must still apply to that session. RevokeAll cannot find the record,
+// so the tombstone is written by the next refresh instead.
 func coversUnindexedSessions(f *fixture) {
 	for i := range ownerKinds {
 		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
@@ -106,7 +108,7 @@ func survivesRollback(f *fixture) {
 		_, _, err := f.refreshAs(f.ctx(), token, session.ClientID)
 		f.wantCause(err, refresh.CauseRevoked)
 
-		f.writeRecord(f.t, session.SID, before) // again, since the refresh wrote a tombstone
+		f.writeRecord(f.t, session.SID, before) // restore it again, because the refresh wrote a tombstone
 		f.wantDenied(accessToken(session))
 		if listed := sidsOf(f.pages(refresh.Owner{Subject: session.Subject}, 0)); len(listed) != 0 {
 			f.t.Fatalf("listed %v, want no session", listed)
@@ -144,9 +146,9 @@ func exchangedAt(iat time.Time, session refresh.Session, clientID string) refres
 	return refresh.AccessToken{SID: session.SID, Subject: session.Subject, ClientID: clientID, IssuedAt: iat.Truncate(time.Second)}
 }
 
-// Revoking client "shop", for one user or all, denies the tokens it obtained by exchange.
-// The users stay logged in at "web", and shop's later tokens for the same sessions are
-// accepted.
+// Revoking the "shop" client, whether for one user or for all users, denies the access
+// tokens that it obtained through token exchange. Users stay logged in to the "web" client,
+// and tokens that "shop" later obtains for the same sessions are accepted.
 func revokesExchangingClient(f *fixture) {
 	const skew = 5 * time.Second
 	f.configure(func(c *refresh.Config) { c.ClockSkew = skew })
@@ -159,15 +161,15 @@ func revokesExchangingClient(f *fixture) {
 		}
 		now := f.serverNow()
 		f.wantAccepted(exchangedAt(now, session, shop))
-		f.revokeAll(owner, 0) // shop has no sessions of its own
+		f.revokeAll(owner, 0) // the shop client has no sessions
 		f.wantDenied(exchangedAt(now, session, shop))
 		f.wantAccepted(accessToken(session))
 		f.wantAccepted(exchangedAt(f.serverNow().Add(2*skew), session, shop))
 	}
 }
 
-// After a user logs out everywhere and back in, exchanged tokens are accepted immediately
-// for the new session and never for the old one.
+// After a user logs out everywhere and logs in again, exchanged tokens for the new session
+// are accepted immediately, while those for the old session are always denied.
 func revokesExchangedSubject(f *fixture) {
 	f.configure(func(c *refresh.Config) { c.ClockSkew = 5 * time.Second })
 	alice, web, shop := f.uniqueName("alice"), f.uniqueName("web"), f.uniqueName("shop")
@@ -218,8 +220,9 @@ func outlivesSessions(f *fixture) {
 	}
 }
 
-// With a corrupt revoked-before value, it is unknown which sessions are revoked, so all of the
-// owner's tokens and logins fail. Calling RevokeAll again repairs it.
+// If a revoked-before value is corrupt, the store cannot determine which sessions are
+// revoked, so all of the owner's tokens and logins fail. Calling RevokeAll repairs the
+// value.
 func revokedBeforeForged(f *fixture) {
 	set := func(value string) func(key string) error {
 		return func(key string) error { return f.harness.Redis.Set(f.ctx(), key, value, 0).Err() }
@@ -263,7 +266,7 @@ func revokeAllNearDeadline(f *fixture) {
 	alice := f.uniqueName("alice")
 	owner := refresh.Owner{Subject: alice}
 	tokens, _ := f.login(alice, 3)
-	// RevokeAll stops counting within two timeouts of the deadline.
+	// RevokeAll stops counting once the deadline is less than twice Config.Timeout away.
 	f.configure(func(c *refresh.Config) { c.Timeout = time.Minute })
 	ctx, cancel := context.WithTimeout(f.ctx(), time.Minute)
 	defer cancel()
@@ -281,8 +284,8 @@ func revokeAllNearDeadline(f *fixture) {
 	f.wantRejected(tokens[1], refresh.CauseRevoked)
 }
 
-// Failing to read the records is not an error, since the sessions are already revoked, but
-// the count is incomplete.
+// If RevokeAll cannot read the records, it reports an incomplete count rather than an
+// error, because the revoked-before time has already revoked the sessions.
 func revokeAllWithoutRecords(f *fixture) {
 	alice := f.uniqueName("alice")
 	owner := refresh.Owner{Subject: alice}
@@ -302,7 +305,8 @@ func revokeAllWithoutRecords(f *fixture) {
 	f.revokeAll(owner, 0)
 }
 
-// isEval matches every pipeline that reads or replaces records, since each contains an EVAL.
+// isEval reports whether cmd is an EVAL. Every pipeline that reads or replaces records
+// contains one, so passing isEval to failPipelines makes all such pipelines fail.
 func isEval(cmd redis.Cmder) bool { return cmd.Name() == "eval" }
 
 // Two refreshes write tombstones after RevokeAll has set the revoked-before time but before it
@@ -317,8 +321,8 @@ func revokeAllDuringRefreshes(f *fixture) {
 		}
 		// RevokeAll's first script has just set the revoked-before time.
 		f.hooks.stopIntercepting()
-		f.wantRejected(tokens[0], refresh.CauseRevoked) //nolint:contextcheck // other callers' requests
-		f.wantRejected(tokens[3], refresh.CauseRevoked) //nolint:contextcheck // likewise
+		f.wantRejected(tokens[0], refresh.CauseRevoked) //nolint:contextcheck // simulates another caller's request
+		f.wantRejected(tokens[3], refresh.CauseRevoked) //nolint:contextcheck // as above
 		return nil
 	})
 	f.revokeAll(refresh.Owner{Subject: alice}, 5)
@@ -338,7 +342,7 @@ func revokedBeforeUnreadable(f *fixture) {
 	f.wantEvents()
 }
 
-// RevokeAll retries a failed read, and does not count an old index entry with no record.
+// RevokeAll retries a failed read. It does not count an old index entry that has no record.
 func revokeAllAfterFailedRead(f *fixture) {
 	alice := f.uniqueName("alice")
 	f.login(alice, 3)
@@ -353,22 +357,24 @@ func revokeAllAfterFailedRead(f *fixture) {
 	f.revokeAll(refresh.Owner{Subject: alice}, 3)
 }
 
-// RevokeAll must find every session at "web" even if other entries are pruned while it
-// pages through an index dominated by sessions at "app".
+// RevokeAll must find every session for the "web" client, even if other entries are pruned
+// while it pages through an index that consists mostly of sessions for the "app" client.
 func revokeAllWhileEntriesAreRemoved(f *fixture) {
 	const batchSize, atWeb = 500, 3
 	alice, web, app := f.uniqueName("alice"), f.uniqueName("web"), f.uniqueName("app")
-	var others []any // sids
+	var others []any // IDs of the app sessions
 	for range batchSize {
 		_, session := f.loginAt(alice, app)
 		others = append(others, session.SID)
 	}
-	f.harness.Advance(2 * time.Millisecond) // makes the sessions at web the newest
+	f.harness.Advance(2 * time.Millisecond) // make the web sessions the newest
 	for range atWeb {
 		f.loginAt(alice, web)
 	}
 	removed := false
-	f.hooks.failPipelines(func(redis.Cmder) bool { // fails nothing; removes the entries before the first pipeline
+	// Use the hook to remove entries just before the first pipeline. It never injects a
+	// failure.
+	f.hooks.failPipelines(func(redis.Cmder) bool {
 		if !removed {
 			removed = true
 			f.harness.Redis.ZRem(f.ctx(), subjectIndex(alice), others[:atWeb]...)
@@ -393,12 +399,12 @@ func revokeChecksOwner(f *fixture) {
 	f.wantCause(err, refresh.CauseRevoked)
 }
 
-// Clock skew between cluster nodes, or a clock set back, can put a session's start in the
-// future. RevokeAll must cover that session too.
+// Clock skew between cluster nodes, or a clock that is set back, can put a session's start
+// time in the future. RevokeAll must also revoke such a session.
 //
-// The test creates such a session by setting a future revoked-before time, because new
-// sessions start after that time. It blocks tombstone writes so that only the new
-// revoked-before time can take effect.
+// New sessions always start after the revoked-before time, so the test creates such a
+// session by temporarily setting that time in the future. It then blocks tombstone writes,
+// so that only the revoked-before time set by RevokeAll can revoke the session.
 func coversFutureSessions(f *fixture) {
 	for i := range ownerKinds {
 		for _, bySubject := range []bool{true, false} {
@@ -426,8 +432,8 @@ func coversFutureSessions(f *fixture) {
 	}
 }
 
-// Each revocation must cover the session just created, even when several logins and
-// revocations fall in the same millisecond.
+// Each RevokeAll call must revoke the session that was just created, even when several
+// logins and revocations occur in the same millisecond.
 func revokeAllRepeatedly(f *fixture) {
 	owner := refresh.Owner{Subject: f.uniqueName("alice")}
 	for range 20 {

@@ -6,8 +6,8 @@ import (
 	"signet/refresh"
 )
 
-// rollbackTests cover records that have reverted to an older generation than the client's
-// token.
+// rollbackTests cover records that have reverted to a generation older than that of the
+// client's token.
 var rollbackTests = map[string]func(*fixture){
 	"RollsForwardAfterFailover": rollsForward,
 	"RejectsAfterRestore":       rejectsAfterRestore,
@@ -15,8 +15,8 @@ var rollbackTests = map[string]func(*fixture){
 	"RetriesLostRefresh":        retriesLostRefresh,
 }
 
-// rollBack creates a session, refreshes it n times and restores its first record. It
-// returns the newest token and the sid.
+// rollBack creates a session, refreshes it n times and then restores its original record.
+// It returns the newest token and the session ID.
 func (f *fixture) rollBack(n int) (newest, sid string) {
 	f.t.Helper()
 	token, session := f.create()
@@ -37,7 +37,7 @@ func rollsForward(f *fixture) {
 		next, session := f.mustRefresh(token)
 		want := uint32(1 + lost + 1) // the initial token, the lost ones, and this refresh
 		if session.Generation != want {
-			f.t.Fatalf("got generation %d after losing %d, want %d", session.Generation, lost, want)
+			f.t.Fatalf("got generation %d after losing %d refreshes, want %d", session.Generation, lost, want)
 		}
 		if lost == 0 {
 			f.wantNoEvents()
@@ -54,7 +54,7 @@ func rollsForward(f *fixture) {
 }
 
 // A gap of more than two generations suggests a restore from backup rather than a failover,
-// so the session is revoked and the event reported.
+// so the session is revoked and an event is reported.
 func rejectsAfterRestore(f *fixture) {
 	for _, lost := range []int{3, 7} {
 		token, sid := f.rollBack(lost)
@@ -65,7 +65,8 @@ func rejectsAfterRestore(f *fixture) {
 	}
 }
 
-// Any gap is accepted until Config.AcceptRollbackUntil.
+// Until Config.AcceptRollbackUntil, a record may lag the token by any number of
+// generations.
 func acceptRollbackUntil(f *fixture) {
 	now := f.serverNow()
 	f.configure(func(c *refresh.Config) { c.AcceptRollbackUntil = now.Add(time.Hour) })
@@ -78,8 +79,8 @@ func acceptRollbackUntil(f *fixture) {
 	f.wantRejected(token, refresh.CauseRolledBack)
 }
 
-// If the client loses a response and Redis loses the same refresh, the retry looks like an
-// ordinary refresh and yields the same token.
+// If the client misses the response to a refresh and Redis also loses that refresh, the
+// retry looks like an ordinary refresh and yields the same token.
 func retriesLostRefresh(f *fixture) {
 	token, session := f.create()
 	before := f.readRecord(f.t, session.SID)

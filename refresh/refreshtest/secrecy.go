@@ -15,7 +15,7 @@ var secrecyTests = map[string]func(*fixture){
 	"MemoryDoesNotGrow":             memoryDoesNotGrow,
 }
 
-// wantInvalid checks that err rejects a token as not genuine.
+// wantInvalid checks that err rejects a token as malformed, forged or using a retired key.
 func (f *fixture) wantInvalid(err error) {
 	f.t.Helper()
 	switch cause := causeOf(err); cause { //nolint:exhaustive // the other causes are for genuine tokens
@@ -25,8 +25,8 @@ func (f *fixture) wantInvalid(err error) {
 	}
 }
 
-// Replacing, inserting or removing a character anywhere in a token gets it rejected without
-// contacting Redis.
+// If a character is replaced, inserted or removed anywhere in a token, the store rejects
+// the token without contacting Redis.
 func modifiedTokens(f *fixture) {
 	token, session := f.create()
 	before := f.hooks.count()
@@ -62,7 +62,8 @@ func modifiedTokens(f *fixture) {
 	f.mustRefresh(token)
 }
 
-// storedStrings returns a session's record, its subject's index entries, and the keys of both.
+// storedStrings returns a session's record, the entries in its subject's index, and the
+// Redis keys of the record and the index.
 func (f *fixture) storedStrings(session refresh.Session) []string {
 	f.t.Helper()
 	index := subjectIndex(session.Subject)
@@ -73,9 +74,9 @@ func (f *fixture) storedStrings(session refresh.Session) []string {
 	return append(members, index, recordKey(session.SID), f.readRecord(f.t, session.SID))
 }
 
-// Read access to Redis must not yield a token. The stored data contains no secret part of a
-// token, and none of its substrings works as a token, whether used as is, prefixed or
-// base64-encoded.
+// An attacker with read access to Redis must not be able to recover a token. The stored
+// data must not contain any secret part of a token. In addition, no substring of the data
+// may work as a token, whether it is used as is, prefixed with "sgr_" or base64-encoded.
 func redisContainsNoToken(f *fixture) {
 	session := newSession()
 	session.Subject = f.uniqueName("alice")
@@ -102,7 +103,7 @@ func redisContainsNoToken(f *fixture) {
 	const (
 		prefix     = "sgr_"
 		encodedLen = refresh.TokenLength - len(prefix)
-		rawLen     = 55 // bytes before base64
+		rawLen     = 55 // length in bytes before base64 encoding
 	)
 	for _, text := range f.storedStrings(stored) {
 		for _, secret := range secrets {
@@ -133,7 +134,8 @@ func (f *fixture) typicalSession() refresh.Session {
 	}
 }
 
-// A session's memory use does not grow with refreshes, and stays within the documented figure.
+// A session's memory usage does not grow as it is refreshed, and stays within the
+// documented limit.
 func memoryDoesNotGrow(f *fixture) {
 	// Make the client's index large, since Redis encodes small sorted sets differently.
 	for range 300 {
@@ -153,7 +155,7 @@ func memoryDoesNotGrow(f *fixture) {
 		token = next
 	}
 	after := f.bytesOf(stored)
-	f.t.Logf("bytes per session, including its share of both indexes: %d, and after %d refreshes: %d", before, refreshes, after)
+	f.t.Logf("a session uses %d bytes, including its share of both indexes; after %d refreshes it uses %d", before, refreshes, after)
 	const (
 		tolerance = 16  // bytes
 		limit     = 600 // bytes, from docs/performance.md
@@ -166,8 +168,9 @@ func memoryDoesNotGrow(f *fixture) {
 	}
 }
 
-// bytesOf returns the memory used by a session's record and its share of both indexes.
-// Without MEMORY USAGE, it falls back to the length of the keys and values.
+// sessionMemory returns the memory used by a session's record plus its share of both
+// indexes. If the server does not support MEMORY USAGE, it returns the total length of the
+// keys and values instead.
 func (f *fixture) bytesOf(session refresh.Session) int64 {
 	f.t.Helper()
 	if !f.harness.Memory {
