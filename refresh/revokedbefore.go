@@ -27,7 +27,7 @@ type revokedBeforeChange struct {
 func (s *Store) setRevokedBefore(ctx context.Context, o Owner) (revokedBeforeChange, error) {
 	// The key must outlive every session, access token and identity provider token (see
 	// [Login]) that was issued before the revocation. TombstoneTTL already exceeds the
-	// lifetime of any access token.
+	// validity period of any access token.
 	ttl := max(s.cfg.Absolute, s.cfg.TombstoneTTL, MaxLoginAge+s.cfg.ClockSkew) + s.cfg.ClockSkew
 	key := s.keyspace.revokedBefore(o)
 	reply, err := s.runDurably(ctx, revokedBeforeScript, []string{key, s.keyspace.index(o)}, ttl.Milliseconds()).Int64Slice()
