@@ -12,15 +12,17 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// clientConfigErrors exposes the errors from [clients.Registry.Errors] to /status and
-// Prometheus. It includes each error's location, so that alerts can be routed to the team that
-// owns the file.
+// clientConfigErrors exposes the errors from [clients.Registry.Errors] on the /status page
+// and as a Prometheus metric. It includes each error's location, so that alerts can be
+// routed to the team that owns the file.
 type clientConfigErrors func() []error
 
-// maxClientErrors limits the rows on /status and the metric's cardinality.
+// maxClientErrors limits the number of errors shown on /status and the cardinality of the
+// metric.
 const maxClientErrors = 10
 
-// first returns up to maxClientErrors errors, with file, line and client in Where.
+// findings returns the first maxClientErrors errors as findings. The Where field of each
+// finding identifies the file, line and client.
 func (errs clientConfigErrors) first() (found []finding.Finding) {
 	for _, err := range errs() {
 		verr, hasViolations := errors.AsType[*strictyaml.Error](err)
@@ -44,7 +46,7 @@ func unreadable(err error) finding.Finding {
 }
 
 var clientErrorDesc = prometheus.NewDesc("signet_clients_mistake_info",
-	"1 for each of the first errors in the client files. The place label gives the file, line and client.", []string{"place"}, nil)
+	"Always 1, with one series per location of an error in the client files (first 10 errors only). The place label gives the file, line and client.", []string{"place"}, nil)
 
 func (clientConfigErrors) Describe(ch chan<- *prometheus.Desc) { ch <- clientErrorDesc }
 

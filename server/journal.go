@@ -36,7 +36,8 @@ func (s *service) openJournal(stdout io.Writer) error {
 		Registerer: s.metrics,
 	}
 	if a.Stdout {
-		// A closed pipe must fail the write, which stops signing, rather than kill the process.
+		// Ignore SIGPIPE so that writing to a closed pipe returns an error, which stops
+		// signing, instead of killing the process.
 		signal.Ignore(syscall.SIGPIPE)
 		c.Stdout = stdout
 	}
@@ -51,19 +52,21 @@ func (s *service) openJournal(stdout io.Writer) error {
 	}
 	s.journal = opened
 	if a.File != "" {
-		// Keep the file writable for the service after a manual `signet serve` as root.
+		// If an operator runs `signet serve` manually as root, the file must remain
+		// writable by the service account afterward.
 		regularfile.CopyOwner(a.File, filepath.Dir(a.File))
 	}
 	return nil
 }
 
-// AuditFileError annotates an error about audit.file with the setting and any known remedy.
+// AuditFileError wraps an error about the audit.file setting, adding the name of the
+// setting and a remedy if one is known.
 func AuditFileError(path string, err error) error {
 	switch {
 	case errors.Is(err, journal.ErrNotRegular):
-		return fmt.Errorf("audit.file: %w; use a regular file, or set `audit.stdout: true` for standard output", err)
+		return fmt.Errorf("audit.file: %w; use a regular file, or set `audit.stdout: true` to write to standard output", err)
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("audit.file: %w; this user needs write access to that path", err)
+		return fmt.Errorf("audit.file: %w; the user that runs Signet needs write access to the file and its directory", err)
 	}
 	return fmt.Errorf("audit.file: %w", regularfile.WithReadOnlyHint(path, err))
 }
@@ -93,7 +96,7 @@ func (s *service) closeJournal(ctx context.Context) {
 		log.ErrorContext(ctx, "failed to close the issuance record log", "error", err)
 		return
 	}
-	log.InfoContext(ctx, "issuance records closed")
+	log.InfoContext(ctx, "issuance record log closed")
 }
 
 func (s *service) recordRefreshEvent(e refresh.Event) {
@@ -111,8 +114,9 @@ func (s *service) recordRingEvent(e vaultkeys.RingEvent) {
 	s.journal.Emit(audit.Record{Event: audit.EventKeys, Kind: e.Kind, Ring: e.Ring, KeyVersion: e.Version, KID: e.KID})
 }
 
-// recordJWKS records the published keys when they first load, whenever they change, and
-// daily, so that any day's records show which keys verifiers trusted.
+// recordJWKS writes the published keys to the journal when they are first loaded, whenever
+// they change, and once a day. As a result, the records of any single day show which keys
+// verifiers trusted.
 func (s *service) recordJWKS(ctx context.Context) error {
 	var recorded jwksStamp
 	for {
@@ -127,14 +131,16 @@ func (s *service) recordJWKS(ctx context.Context) error {
 	}
 }
 
-// A jwksStamp identifies a JWKS and a UTC day. Each new stamp gets a record.
+// A jwksStamp identifies a JWKS and a UTC day. recordJWKS writes a record whenever the
+// stamp changes.
 type jwksStamp struct{ etag, day string }
 
 func newJWKSStamp(etag string, at time.Time) jwksStamp {
 	return jwksStamp{etag: etag, day: at.UTC().Format(time.DateOnly)}
 }
 
-// jwksRecord returns the record for the published keys, which may include a former issuer's.
+// jwksRecord returns a journal record that lists the published keys. Keys that belong to a
+// former issuer are listed separately, by thumbprint.
 func jwksRecord(keys, former []signer.Key) audit.Record {
 	r := audit.Record{Event: audit.EventJWKS}
 	for _, k := range keys {

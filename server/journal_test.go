@@ -15,8 +15,9 @@ import (
 	"signet/config"
 )
 
-// A journal file created by root belongs to the directory's owner, who runs the service
-// later. Without root, this only checks that the file belongs to the current user.
+// When root creates the journal file, the file is handed over to the directory's owner, who
+// will run the service later. If the test is not run as root, it only checks that the file
+// belongs to the current user.
 func TestJournalOwnership(t *testing.T) {
 	t.Parallel()
 	const nobody = 65534
@@ -57,7 +58,8 @@ func TestAuditFileError(t *testing.T) {
 	}
 }
 
-// The stamp changes with the keys and at midnight UTC, regardless of the local time zone.
+// The stamp changes when the keys change and at midnight UTC, regardless of the local time
+// zone.
 func TestJWKSStamp(t *testing.T) {
 	t.Parallel()
 	evening := time.Date(2026, 3, 1, 23, 59, 0, 0, time.UTC)

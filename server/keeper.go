@@ -17,7 +17,7 @@ import (
 
 // RunKeeper runs a standalone keeper until ctx is done. cfg.Keeper must be set.
 func RunKeeper(ctx context.Context, cfg *config.Config, version string, logger *slog.Logger) error {
-	logger.InfoContext(ctx, "starting a keeper", "build", version, "rings", cfg.RingNames(), "pid", os.Getpid())
+	logger.InfoContext(ctx, "starting keeper", "build", version, "rings", cfg.RingNames(), "pid", os.Getpid())
 	p := newProcess(cfg, version, logger)
 	if err := p.connectRedis(); err != nil {
 		return err
@@ -55,17 +55,20 @@ func RunKeeper(ctx context.Context, cfg *config.Config, version string, logger *
 	return err
 }
 
-// A ringKeeper is a keeper with its own Vault connection, standalone or inside a replica.
+// A ringKeeper is a keeper with its own Vault connection. It runs either standalone or
+// inside a replica.
 type ringKeeper struct {
 	vault  *vaultapi.Conn
 	keeper *keeper.Keeper
 }
 
-// leaseIntervals is the keeper lease duration in refresh intervals. Only the lease holder
-// changes keys; another keeper takes over after this many missed rounds.
+// leaseIntervals is the duration of the keeper lease, measured in refresh intervals. Only
+// the lease holder changes keys. If the holder misses this many intervals, another keeper
+// takes over.
 const leaseIntervals = 3
 
-// newRingKeeper creates the keeper. Call connectRedis first. alarm may be nil.
+// newRingKeeper creates the keeper. It must be called after connectRedis. The alarm
+// callback may be nil.
 func (p *process) newRingKeeper(alarm func(vaultkeys.RingEvent)) (*ringKeeper, error) {
 	cfg := p.cfg
 	interval := cfg.Keys.RefreshInterval
@@ -93,7 +96,8 @@ func (p *process) newRingKeeper(alarm func(vaultkeys.RingEvent)) (*ringKeeper, e
 	return &ringKeeper{vault: vault, keeper: k}, nil
 }
 
-// pendingDependency returns "Vault" until the keeper has loaded the rings, and then "".
+// pendingDependency returns "Vault" until the keeper has loaded the key rings. After that,
+// it returns the empty string.
 func (k *ringKeeper) pendingDependency() string {
 	if k.keeper.Ready() {
 		return ""

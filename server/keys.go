@@ -14,12 +14,14 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// runRings loads the rings, which enables signing, and refreshes them until ctx is done.
+// runRings loads the key rings, which enables signing, and then keeps them refreshed until
+// ctx is done.
 func (s *service) runRings(ctx context.Context) error {
 	s.reportMaxTTLs(ctx)
 	readRings := func(ctx context.Context) error {
 		err := s.rings.Load(ctx)
-		// The revoked kids are in Redis, so a failure to read them must not be blamed on Vault.
+		// The list of revoked key IDs is stored in Redis, so a failure to read it must not
+		// be blamed on Vault.
 		s.waitingForRedis.Store(errors.Is(err, vaultkeys.ErrRevokedUnavailable))
 		return err
 	}
@@ -31,15 +33,16 @@ func (s *service) runRings(ctx context.Context) error {
 	return s.rings.Run(ctx)
 }
 
-// reportMaxTTLs publishes this replica's max_ttl values to Redis, once synchronously and
-// then every refresh interval, so that keepers do not retire a version too early.
+// reportMaxTTLs publishes this replica's max_ttl values to Redis so that keepers do not
+// retire a key version too early. It makes the first attempt synchronously and then repeats
+// the report in the background at every refresh interval.
 //
-// It returns even if the first attempt fails: signing waits for that attempt and must not
-// depend on Redis being available.
+// reportMaxTTLs returns even if the first attempt fails, because signing cannot start until
+// it returns and must not depend on Redis being available.
 func (s *service) reportMaxTTLs(ctx context.Context) {
 	outage := wait.Outage{
 		FailureMessage:  "failed to report max_ttl to keepers; the previous report stays valid for 12h",
-		RecoveryMessage: "max_ttl reporting recovered",
+		RecoveryMessage: "max_ttl reporting has recovered",
 	}
 	report := func(ctx context.Context) {
 		outage.LogChange(ctx, s.logger, s.shared.MaxTTLs.ReportAll(ctx, s.cfg.MaxTTLs()))
@@ -61,9 +64,10 @@ func (s *service) runMACKeys(ctx context.Context) error {
 	return s.macKeys.Run(ctx)
 }
 
-// load calls read, retrying with exponential backoff until it succeeds. The what argument names
-// the resource in the log. load fails only if ctx is done or if a Vault key does not match the
-// configuration, in which case an operator must fix the mismatch and restart Signet.
+// load calls read, retrying with exponential backoff until it succeeds. The resource
+// argument names what is being loaded, for use in log messages. load fails only if ctx is
+// done or if a Vault key does not match the configuration. An operator must fix such a
+// mismatch and restart Signet.
 func (s *service) load(ctx context.Context, what string, read func(context.Context) error) error {
 	const maxBackoff = 2 * time.Second
 	backoff := 100 * time.Millisecond
@@ -86,16 +90,16 @@ func (s *service) load(ctx context.Context, what string, read func(context.Conte
 // loadRemedy suggests a fix for an error from load.
 func (s *service) loadRemedy(err error) string {
 	switch {
-	case strings.Contains(err.Error(), "failed to verify certificate"): // crypto/tls's text; the error type is lost
+	case strings.Contains(err.Error(), "failed to verify certificate"): // match crypto/tls's message, because the error type is lost
 		return tlsutil.Remedy(err, "add the server's CA to vault.ca_cert or redis.tls.ca_cert; both are reread for each connection")
 	case redisstate.IsAccessDenied(err):
 		return redisstate.AccessDeniedRemedy
 	case errors.Is(err, vaultapi.ErrPermissionDenied):
-		return "run signet vault init: the Vault policy does not cover a configured key"
+		return "the Vault policy does not cover one of the configured keys; run `signet vault init` to update it"
 	case errors.Is(err, vaultapi.ErrSealed):
-		return "unseal Vault; startup then continues"
+		return "unseal Vault; startup will then continue automatically"
 	case errors.Is(err, vaultapi.ErrLoginRejected):
-		return "run signet vault check to diagnose the credentials"
+		return "run `signet vault check` to find out why Vault rejects the credentials"
 	case errors.Is(err, vaultkeys.ErrRevokedUnavailable):
 		return "startup continues once Redis responds; if Redis is running, check redis.addresses"
 	}
@@ -103,8 +107,8 @@ func (s *service) loadRemedy(err error) string {
 }
 
 // pendingDependency returns the service that the initial key load is waiting for, either
-// "Vault" or "Redis". It returns "" once the keys are loaded. Until then, requests that need
-// keys are rejected.
+// "Vault" or "Redis". It returns the empty string once the keys are loaded. Until then,
+// requests that need keys are rejected.
 func (s *service) pendingDependency() string {
 	if s.rings.Ready() && s.macKeys.Ready() {
 		return ""
@@ -123,9 +127,9 @@ func (s *service) lastLoadError() error {
 	return nil
 }
 
-// awaitKeys waits for the initial key load, so that early callers queue in the listen
-// backlog instead of receiving a 503. It gives up after a second, because a replica serves
-// what it can without Vault.
+// awaitKeys waits for the initial key load, so that clients that connect early wait in the
+// listen backlog instead of receiving a 503. It gives up after one second, because a
+// replica should still serve the requests that do not need Vault.
 func (s *service) awaitKeys(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -136,7 +140,8 @@ func (s *service) awaitKeys(ctx context.Context) {
 	}
 }
 
-// keySet returns the JWKS to publish, using the cache file until the rings are loaded.
+// keySet returns the JWKS to publish. It falls back to the cache file until the key rings
+// are loaded.
 func (s *service) keySet() vaultkeys.KeySet {
 	if set := s.rings.JWKS(); set.Loaded {
 		return set

@@ -11,18 +11,19 @@ import (
 	"signet/internal/wait"
 )
 
-// listenMTLS returns the server for mutual TLS. Its connections are tracked by the public
-// server and count against the same limit.
+// listenMTLS opens the mutual TLS listener and returns its server. The public server tracks
+// the mutual TLS connections as well, and both listeners share one connection limit.
 func (s *service) listenMTLS(ctx context.Context, public *server, slots connectionSlots) (*server, error) {
 	settings := s.cfg.Listen.MTLS
 	tlsConfig, err := tlsutil.ServerConfig(settings.TLS.Cert, settings.TLS.Key, s.logger)
 	if err != nil {
 		return nil, fmt.Errorf("listen.mtls: %w", err)
 	}
-	// The handshake only proves possession of the key. Each client has its own CAs, so the
-	// chain is verified per request, where a rejection can also be explained.
+	// The handshake only proves that the client holds the private key. Each client has its
+	// own trusted CAs, so the certificate chain is verified on each request instead. That
+	// also lets the response explain a rejection.
 	tlsConfig.ClientAuth = tls.RequestClientCert
-	// A resumed TLS session would keep the client's old certificate after a renewal.
+	// A resumed TLS session would keep using the client's old certificate after a renewal.
 	tlsConfig.SessionTicketsDisabled = true
 
 	mtls := newServer(public.Handler, s.logger)
@@ -37,13 +38,13 @@ func (s *service) listenMTLS(ctx context.Context, public *server, slots connecti
 	return mtls, nil
 }
 
-// closeExpiring closes idle connections whose client certificate is about to expire, until
-// ctx is done. Otherwise the next request on them would be rejected even though the client
-// has a renewed certificate.
+// closeExpiring runs until ctx is done, closing idle connections whose client certificate
+// is about to expire. Otherwise the next request on such a connection would be rejected
+// even if the client has renewed its certificate.
 //
-// A request that races with the close fails, so closeExpiring waits until only half of
-// [httpapi.ReconnectMargin] remains. By then every busy connection has been closed gracefully
-// after a response.
+// A request that arrives just as its connection is closed will fail, so closeExpiring waits
+// until the certificate expires in less than half of [httpapi.ReconnectMargin]. By then,
+// every busy connection has already been closed gracefully after a response.
 func (s *server) closeExpiring(ctx context.Context) error {
 	for wait.Sleep(ctx, time.Second) {
 		for conn, since := range s.idle() {

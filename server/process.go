@@ -18,7 +18,7 @@ import (
 	"signet/server/connect"
 )
 
-// process holds what a replica and a standalone keeper have in common.
+// process holds the state that a replica and a standalone keeper have in common.
 type process struct {
 	cfg     *config.Config
 	version string
@@ -48,8 +48,8 @@ func newMetrics(version string) *prometheus.Registry {
 	return metrics
 }
 
-// loginMetrics returns a Registerer that labels a Vault connection's metrics, to tell the
-// issuer's connection from the keeper's.
+// loginMetrics returns a Registerer that adds a "login" label to the metrics of a Vault
+// connection. The label distinguishes the issuer's connection from the keeper's.
 func (p *process) loginMetrics(login string) prometheus.Registerer {
 	return prometheus.WrapRegistererWith(prometheus.Labels{"login": login}, p.metrics)
 }

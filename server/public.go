@@ -18,8 +18,9 @@ import (
 	"signet/internal/wait"
 )
 
-// maxConnections limits the public listener. Further connections wait in the listen
-// backlog, where they use none of this process's memory.
+// maxConnections is the maximum number of open connections on the public listener. Further
+// connections wait in the listen backlog, where they do not use any of this process's
+// memory.
 const maxConnections = 8192
 
 // connectionLimit returns how many connections the public listener may have, given the
@@ -28,7 +29,7 @@ const maxConnections = 8192
 func connectionLimit(fileLimit uint64) int {
 	const (
 		reserve        = 256
-		minConnections = 64 // even at the expense of the reserve
+		minConnections = 64 // applies even if it eats into the reserve
 	)
 	if fileLimit >= maxConnections+reserve {
 		return maxConnections
@@ -45,7 +46,8 @@ func openFileLimit() uint64 {
 	return limit.Cur
 }
 
-// listenPublic opens the public listener. Each of its connections holds a slot.
+// listenPublic opens the public listener. Each connection occupies one of the given slots
+// while it is open.
 func (s *service) listenPublic(ctx context.Context, slots connectionSlots) (*server, error) {
 	settings := s.cfg.Listen
 	public := newServer(s.api.Public(), s.logger)
@@ -68,8 +70,8 @@ func (s *service) listenPublic(ctx context.Context, slots connectionSlots) (*ser
 	return public, nil
 }
 
-// An evictor closes idle connections when the public server is at its limit. Otherwise new
-// connections could wait in the backlog for up to listen.idle_timeout.
+// An evictor closes idle connections when the public server reaches its connection limit.
+// Otherwise new connections could wait in the backlog for up to listen.idle_timeout.
 type evictor struct {
 	server *server
 	limit  int
@@ -109,15 +111,16 @@ func (e *evictor) Run(ctx context.Context) error {
 		case !lastFull.IsZero() && time.Since(lastFull) > time.Minute:
 			lastFull = time.Time{}
 			e.full.Set(0)
-			e.logger.InfoContext(ctx, "connections have been below the limit for a minute")
+			e.logger.InfoContext(ctx, "connection count has been below the limit for one minute")
 		}
 	}
 	return nil
 }
 
-// closeLongestIdle closes up to an eighth of the connections. It skips new ones and those
-// used in the last second: a request that races with the close fails, and few clients
-// retry a POST.
+// closeLongestIdle closes the connections that have been idle the longest, up to an eighth
+// of the connection limit. It skips connections that are new or were used in the last
+// second, because a request that arrives just as its connection is closed will fail, and
+// few clients retry a POST.
 func (e *evictor) closeLongestIdle() {
 	idle := e.server.idle()
 	maps.DeleteFunc(idle, func(_ net.Conn, since time.Time) bool { return since.IsZero() || time.Since(since) < time.Second })

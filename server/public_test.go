@@ -14,8 +14,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 )
 
-// With one request in flight and all other connections idle, a new caller is served and
-// the in-flight request still completes.
+// When the connection limit is reached with one request in flight and all other connections
+// idle, a new client is served and the in-flight request still completes.
 func TestEvictionAtConnectionLimit(t *testing.T) {
 	t.Parallel()
 	for protocol, http2 := range map[string]bool{"HTTP/1.1": false, "HTTP/2.0": true} {
@@ -45,7 +45,7 @@ func TestEvictionAtConnectionLimit(t *testing.T) {
 				postOnNewConnection(t, server, "/slow", protocol)
 			}()
 			<-started
-			for range limit { // the last one exceeds the limit
+			for range limit { // the last connection exceeds the limit
 				postOnNewConnection(t, server, "/", protocol)
 			}
 			close(release)
@@ -84,7 +84,7 @@ func TestEvictorClosesOnlyLongIdle(t *testing.T) {
 		synctest.Wait()
 		for kind, conn := range conns {
 			if closed := conn.SetDeadline(time.Time{}) != nil; closed != (kind == "long idle") {
-				t.Errorf("%s: unexpected closed = %v", kind, closed)
+				t.Errorf("%s connection: closed = %v, want the opposite", kind, closed)
 			}
 		}
 	})

@@ -19,9 +19,10 @@ import (
 	"signet/vaultkeys/keeper"
 )
 
-// gcPercent is the default GOGC. At Go's default of 100, garbage collection takes a tenth of
-// the CPU time per token. At 200, it takes less, and a replica with 512 connections stays below
-// 100 MB. Values of 400 and 800 use far more memory for little further gain.
+// gcPercent is Signet's default for GOGC. At Go's default of 100, garbage collection
+// accounts for a tenth of the CPU time spent per token. A value of 200 reduces that cost
+// while keeping a replica with 512 connections below 100 MB. Values of 400 and 800 use far
+// more memory for little further gain.
 const gcPercent = 200
 
 // Serve runs a replica until ctx is done. If audit.stdout is set, issuance records are
@@ -48,10 +49,13 @@ func Serve(ctx context.Context, cfg *config.Config, version string, stdout io.Wr
 		logger.WarnContext(ctx, w.Where+": "+w.Problem, "remedy", w.Remedy)
 	}
 	s := &service{process: newProcess(cfg, version, logger)}
-	if err := s.openJournal(stdout); err != nil { // first, because every other component writes records
+	// Open the journal first, because every other component writes records to it.
+	if err := s.openJournal(stdout); err != nil {
 		return err
 	}
-	defer s.closeJournal(ctx) // even if startup fails: a missing stop record looks like a crash
+	// Close the journal even if startup fails, because a journal without a stop record
+	// looks like the result of a crash.
+	defer s.closeJournal(ctx)
 	if err := s.assemble(); err != nil {
 		return err
 	}
@@ -64,7 +68,7 @@ func (s *service) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	api := map[string]*server{"public": public} // by name in the log
+	api := map[string]*server{"public": public} // keyed by the listener's name in the log
 	if s.cfg.Listen.MTLS.Address != "" {
 		if api["mtls"], err = s.listenMTLS(ctx, public, slots); err != nil {
 			return errors.Join(err, public.listener.Close())
@@ -77,8 +81,8 @@ func (s *service) run(ctx context.Context) error {
 		}
 		return err
 	}
-	// Background tasks must outlive ctx, because draining requests still need Vault and the
-	// keys.
+	// Background tasks must outlive ctx, because requests that are served while draining
+	// still need Vault and the keys.
 	taskCtx, stopTasks := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopTasks()
 	s.spawnBackground(taskCtx)
@@ -100,7 +104,7 @@ func (s *service) run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		s.drain(taskCtx, api, ops)
-	case err = <-s.tasks.Failed(): // takes precedence over errors from Close
+	case err = <-s.tasks.Failed(): // this error takes precedence over any from Close
 		for _, server := range api {
 			_ = server.Close()
 		}
@@ -139,10 +143,11 @@ func (s *service) spawnBackground(ctx context.Context) {
 	})
 }
 
-// drain keeps serving for listen.drain while /readyz fails, so that load balancers move
-// traffic elsewhere. It then stops accepting requests and waits for those in flight.
+// drain keeps serving requests for the duration of listen.drain while /readyz reports
+// failure, so that load balancers move traffic elsewhere. It then stops accepting requests
+// and waits for those in flight.
 //
-// The sleep is not interruptible, but a second signal terminates the process.
+// The drain period cannot be cut short, but a second signal terminates the process.
 func (s *service) drain(ctx context.Context, api map[string]*server, ops *server) {
 	s.logger.InfoContext(ctx, "draining", "for", s.cfg.Listen.Drain.String())
 	s.api.Drain()
@@ -156,7 +161,9 @@ func (s *service) drain(ctx context.Context, api map[string]*server, ops *server
 		}
 	}
 	var stopping sync.WaitGroup
-	for _, server := range api { // stop them concurrently, so that none keeps accepting requests that it cannot finish
+	// Stop the servers concurrently, so that none of them keeps accepting requests that it
+	// will not have time to finish.
+	for _, server := range api {
 		stopping.Go(func() { shutDown(server) })
 	}
 	stopping.Wait()
@@ -166,8 +173,8 @@ func (s *service) drain(ctx context.Context, api map[string]*server, ops *server
 // queueCloseTimeout bounds the wait for the signing queue at shutdown.
 const queueCloseTimeout = 5 * time.Second
 
-// shutdown stops the signing queue, background tasks and Redis client after the last
-// request.
+// shutdown stops the signing queue, the background tasks and the Redis client. It is called
+// after the last request has finished.
 func (s *service) shutdown(ctx context.Context, stopTasks context.CancelFunc) {
 	closeCtx, cancel := context.WithTimeout(ctx, queueCloseTimeout)
 	defer cancel()

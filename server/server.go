@@ -26,8 +26,8 @@ type server struct {
 	idleSince sync.Map
 }
 
-// newServer returns a server with the limits that net/http leaves unset, so that a slow or
-// idle client cannot hold a connection forever.
+// newServer returns a server that sets the timeouts and size limits that net/http leaves
+// unset by default, so that a slow or idle client cannot hold a connection forever.
 func newServer(handler http.Handler, logger *slog.Logger) *server {
 	const (
 		sendTimeout    = 10 * time.Second // for the client to send a request
@@ -44,7 +44,7 @@ func newServer(handler http.Handler, logger *slog.Logger) *server {
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams:          250,
 			MaxReadFrameSize:              16 << 10,  // net/http allocates a whole frame up front
-			MaxReceiveBufferPerConnection: 128 << 10, // for unread bodies
+			MaxReceiveBufferPerConnection: 128 << 10, // buffers request bodies that have not been read yet
 		},
 	}}
 	s.ConnState = s.trackState
@@ -52,11 +52,12 @@ func newServer(handler http.Handler, logger *slog.Logger) *server {
 	return s
 }
 
-// listen opens the listener. field is the name of the address setting, for error messages.
+// listen opens the listener. The setting argument is the name of the configuration setting
+// that holds the address, for use in error messages.
 func (s *server) listen(ctx context.Context, address, field string) error {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		err = fmt.Errorf("%w: stop the other program or use a different address", err)
+		err = fmt.Errorf("%w; stop the program that is using the address, or configure a different one", err)
 	}
 	if err != nil {
 		return fmt.Errorf("listening (%s): %w", field, err)
@@ -65,12 +66,12 @@ func (s *server) listen(ctx context.Context, address, field string) error {
 	return nil
 }
 
-// serve handles connections, with TLS if TLSConfig is set, and returns nil once the server is
-// closed or shut down. It ignores the context.
+// serve accepts and handles connections, using TLS if TLSConfig is set. It returns nil once
+// the server is closed or shut down. It ignores the context.
 func (s *server) serve(context.Context) error {
 	var err error
 	if s.TLSConfig != nil {
-		err = s.ServeTLS(s.listener, "", "") // TLSConfig has the certificate
+		err = s.ServeTLS(s.listener, "", "") // the certificate comes from TLSConfig
 	} else {
 		err = s.Serve(s.listener)
 	}
@@ -105,9 +106,10 @@ func (s *server) idle() map[net.Conn]time.Time {
 	return idle
 }
 
-// closeUnused closes connections that never carried a request, which clients and load
-// balancers open in advance. http.Server.Shutdown would otherwise wait five seconds for
-// them, longer than the request deadline. Shutdown runs closeUnused in its own goroutine.
+// closeUnused closes connections that have never carried a request. Clients and load
+// balancers open such connections in advance, and http.Server.Shutdown would otherwise wait
+// five seconds for them, which is longer than the request deadline. Shutdown calls
+// closeUnused in a separate goroutine.
 func (s *server) closeUnused() {
 	time.Sleep(250 * time.Millisecond) // allow for a request sent just before the listener closed
 	for conn, since := range s.idle() {

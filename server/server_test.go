@@ -13,7 +13,8 @@ import (
 	"signet/config"
 )
 
-// The limit reserves 256 descriptors and stays between 64 and 8192.
+// The connection limit leaves 256 file descriptors in reserve and is always between 64 and
+// 8192.
 func TestConnectionLimit(t *testing.T) {
 	t.Parallel()
 	for fileLimit, want := range map[uint64]int{
@@ -42,8 +43,8 @@ func TestBodyMemoryLimit(t *testing.T) {
 	}
 }
 
-// A client that announces a 1 MiB HTTP/2 frame is disconnected instead of being given a
-// buffer of that size.
+// When a client announces a 1 MiB HTTP/2 frame, the server disconnects it instead of
+// allocating a buffer of that size.
 func TestLargeFrame(t *testing.T) {
 	t.Parallel()
 	server := newServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler))
@@ -75,8 +76,8 @@ func TestLargeFrame(t *testing.T) {
 	}
 }
 
-// Load balancers open connections without sending requests. These must not delay shutdown
-// by net/http's five seconds.
+// Load balancers open connections without sending requests. By default, net/http waits five
+// seconds for such connections, but they must not delay this server's shutdown.
 func TestShutdownDoesNotWaitForUnusedConnections(t *testing.T) {
 	t.Parallel()
 	server := newServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler))
@@ -101,7 +102,7 @@ func TestShutdownDoesNotWaitForUnusedConnections(t *testing.T) {
 	defer func() { _ = conn.Close() }()
 	<-accepted
 
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // less than net/http's five seconds
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // shorter than net/http's five-second wait
 	defer cancel()
 	if err := server.Shutdown(ctx); err != nil {
 		t.Errorf("shutting down with one unused connection: %v", err)
@@ -111,11 +112,11 @@ func TestShutdownDoesNotWaitForUnusedConnections(t *testing.T) {
 	}
 }
 
-// Every limit must be set, yet generous enough for legitimate clients:
+// Every limit must be set, and must be generous enough for legitimate clients:
 //   - WriteTimeout starts before the body is read, so it must cover the body, the handler
 //     and the response.
-//   - IdleTimeout must exceed that of proxies, often 60s, or closing a connection could race
-//     with the proxy's next request.
+//   - IdleTimeout must exceed the idle timeout of proxies, which is often 60s. Otherwise the
+//     server could close a connection just as a proxy sends its next request.
 func TestServerLimits(t *testing.T) {
 	t.Parallel()
 	s := newServer(nil, slog.New(slog.DiscardHandler))

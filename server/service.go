@@ -29,8 +29,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// service holds a replica's components. assemble creates them, and run starts and stops
-// them.
+// service holds a replica's components. The assemble method creates them, and the run
+// method starts and stops them.
 type service struct {
 	*process
 
@@ -50,15 +50,15 @@ type service struct {
 	registry *clients.Registry
 
 	// Set by assemble.
-	usage       *redisstate.UseCounter // counts uses of each kid
+	usage       *redisstate.UseCounter // counts the uses of each key ID
 	canary      *signer.Canary         // checks that each ring can sign
-	redisCanary *redisstate.Canary     // checks that Redis accepts the writes a login needs
+	redisCanary *redisstate.Canary     // checks that Redis accepts the writes needed for a login
 	pauses      *clocks.PauseDetector
 	status      *status.Page
 	api         *httpapi.Server
 
-	// waitingForRedis reports whether the latest attempt at the initial load of the rings failed
-	// to read the revoked kids from Redis.
+	// waitingForRedis is true if the most recent attempt to load the key rings at startup
+	// failed because the revoked key IDs could not be read from Redis.
 	waitingForRedis atomic.Bool
 	// loadErr is the most recent error from the initial key load, if any.
 	loadErr atomic.Pointer[error]
@@ -84,9 +84,11 @@ func (s *service) assemble() error {
 		Registerer:      s.metrics,
 	})
 	s.canary = signer.NewCanary(signer.CanaryConfig{
-		Keys:        s.rings,
-		Backend:     s.queue,
-		RecordCount: s.countRecords, // while the count grows, canaries anchor the hash chain in Vault's audit log
+		Keys:    s.rings,
+		Backend: s.queue,
+		// When this count grows, the next canary puts the hash of the new records into
+		// Vault's audit log.
+		RecordCount: s.countRecords,
 		Rings:       cfg.RingNames(),
 		Logger:      s.logger,
 		Registerer:  s.metrics,
@@ -164,10 +166,10 @@ func (s *service) newAPI() *httpapi.Server {
 	})
 }
 
-// bodyMemoryLimit returns the total memory allowed for partially received request bodies, or 0
-// (unlimited) if the heap is unlimited. The limit is a quarter of the heap, because a body
-// occupies about twice its size until it is garbage collected, and its connection needs memory
-// too.
+// bodyMemoryLimit returns the total memory allowed for partially received request bodies.
+// It returns 0, meaning no limit, if the heap is unlimited. The result is only a quarter of
+// the heap limit, because a body occupies about twice its size until it is garbage
+// collected, and its connection needs memory too.
 func bodyMemoryLimit(memoryLimit int64) int64 {
 	if memoryLimit == math.MaxInt64 {
 		return 0
@@ -288,8 +290,9 @@ func (s *service) connectVault() error {
 	return err
 }
 
-// suspectRing triggers an immediate canary after a failed read of ring, since signing may
-// be failing too. No ring is read before assemble has created the canary.
+// suspectRing triggers an immediate canary for a key ring that could not be read, because
+// signing with that ring may be failing too. s.canary is always set by then, because no
+// ring is read until assemble has created it.
 func (s *service) suspectRing(ring string) { s.canary.Suspect(ring) }
 
 // reloadRing reloads a ring after the signing queue has discarded signatures. It ignores

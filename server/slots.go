@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// connectionSlots is a semaphore that limits the open connections of several listeners
-// together. Its capacity is the limit.
+// connectionSlots is a semaphore that limits the total number of open connections across
+// several listeners. Its capacity is the limit.
 type connectionSlots chan struct{}
 
 // limit returns a listener whose connections each hold a slot until they are closed.
@@ -23,8 +23,8 @@ type limitedListener struct {
 	markClosed func()
 }
 
-// Accept waits for a slot only once it has a connection. Otherwise a listener without
-// traffic would hold the slot that another one needs.
+// Accept acquires a slot only after it has accepted a connection. Otherwise an idle
+// listener would hold a slot that another listener needs.
 func (l *limitedListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil {

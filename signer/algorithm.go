@@ -13,8 +13,8 @@ import (
 	"signet/internal/jws"
 )
 
-// Algorithm is a JWS "alg" value (RFC 7518 section 3.1, RFC 8037). [ParseAlgorithm]
-// accepts only the constants below, and therefore never "none".
+// Algorithm is a JWS "alg" value (RFC 7518 section 3.1, RFC 8037). [ParseAlgorithm] accepts
+// only the constants below, so it never accepts "none".
 type Algorithm string
 
 // The algorithms for which Vault's transit engine produces valid JWS signatures.
@@ -32,7 +32,7 @@ const (
 	HS256 Algorithm = "HS256"
 )
 
-// Algorithms lists every supported algorithm, the default first.
+// Algorithms returns all supported algorithms, starting with the default.
 func Algorithms() []Algorithm {
 	return []Algorithm{ES256, ES384, ES512, RS256, RS384, RS512, PS256, PS384, PS512, EdDSA, HS256}
 }
@@ -64,11 +64,12 @@ func (a Algorithm) Hash() crypto.Hash { return jws.Hash(string(a)) }
 // Digest hashes input with [Algorithm.Hash]. It panics for EdDSA.
 func (a Algorithm) Digest(input []byte) []byte { return jws.Digest(string(a), input) }
 
-// Symmetric reports whether a is a MAC algorithm (RFC 7518 section 3.2). It has no public
-// key, so third parties can verify its tokens only by introspection.
+// Symmetric reports whether the algorithm is a MAC (RFC 7518 section 3.2). Such an
+// algorithm has no public key, so third parties can verify its tokens only through
+// introspection.
 func (a Algorithm) Symmetric() bool { return a == HS256 }
 
-// RSA reports whether a signs with an RSA key (RFC 7518 sections 3.3 and 3.5).
+// RSA reports whether the algorithm uses an RSA key (RFC 7518 sections 3.3 and 3.5).
 func (a Algorithm) RSA() bool {
 	return strings.HasPrefix(string(a), "RS") || strings.HasPrefix(string(a), "PS")
 }
@@ -76,8 +77,9 @@ func (a Algorithm) RSA() bool {
 // kidLength is the length of a SHA-256 hash in unpadded base64url.
 const kidLength = 43
 
-// IsKID reports whether s is a well-formed kid. The encoded length is checked as well,
-// because the decoder ignores line breaks.
+// IsKID reports whether s is a well-formed key ID, that is, a SHA-256 hash in unpadded
+// base64url. It checks the length of s as well as the decoded length, because the decoder
+// ignores line breaks.
 func IsKID(s string) bool {
 	sum, err := base64.RawURLEncoding.Strict().DecodeString(s)
 	return err == nil && len(sum) == sha256.Size && len(s) == kidLength
@@ -93,9 +95,9 @@ func CheckSignature(key Key, input, sig []byte) error {
 	return jws.CheckSignature(string(key.Algorithm), key.Public, input, sig)
 }
 
-// SignatureSize returns the length in bytes of key's signatures (RFC 7518 sections 3.2 to
-// 3.5, RFC 8032 section 5.1.6). It fails for an unknown algorithm or an RSA algorithm
-// without an RSA key.
+// SignatureSize returns the length in bytes of the signatures that key produces (RFC 7518
+// sections 3.2 to 3.5, RFC 8032 section 5.1.6). It returns an error if the algorithm is
+// unknown, or if it is an RSA algorithm and key is not an RSA key.
 func SignatureSize(key Key) (int, error) {
 	switch key.Algorithm {
 	case ES256:

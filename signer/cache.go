@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// maxRecent limits the total length in bytes of the tokens in a cache generation. Their
-// parsed claims use about as much memory.
+// maxGenerationBytes limits the total length of the tokens in one generation of a
+// verifiedCache. The parsed claims use about as much memory as the tokens themselves.
 const maxRecent = 8 << 20
 
 // verifiedCache caches successful signature verifications. Callers must still check the
@@ -16,15 +16,17 @@ const maxRecent = 8 << 20
 // should not linger in memory. A token with an altered signature therefore misses the
 // cache and is verified again. It may still be valid, since ECDSA signatures are malleable.
 //
-// The cache has two generations. When recent fills up, it replaces older.
+// The cache has two generations. When the recent generation fills up, it becomes the older
+// generation, and the previous older generation is discarded.
 type verifiedCache struct {
 	mu     sync.Mutex
-	recent map[[sha256.Size]byte]Token // with Compact cleared
+	recent map[[sha256.Size]byte]Token // stored with the Compact field cleared
 	older  map[[sha256.Size]byte]Token
-	size   int // total token length in recent; at most maxRecent
+	size   int // total length of the recent tokens; at most maxGenerationBytes
 }
 
-// get looks up a token, promoting it if it is in the older generation.
+// get looks up a token. If the token is in the older generation, get promotes it to the
+// recent generation.
 func (c *verifiedCache) get(compact string) (Token, bool) {
 	sum := sha256.Sum256([]byte(compact))
 	c.mu.Lock()

@@ -13,8 +13,8 @@ import (
 	"signet/signer/signertest"
 )
 
-// A cache hit skips signature verification, but must recheck everything that can change:
-// the time, the options and the key's status.
+// On a cache hit, Verify skips signature verification but must recheck everything that can
+// change: the time, the options and the key's status.
 func TestVerifyCachedToken(t *testing.T) {
 	fake := signertest.New(allRings()...)
 	now := testTime
@@ -58,8 +58,9 @@ func TestVerifyCachedToken(t *testing.T) {
 	wantInvalid("retired key", noOpts)
 }
 
-// A cached token with a different signature must be verified again. It may still be valid:
-// anyone can turn the ECDSA signature (r, s) into (r, n-s).
+// A cached token that is presented with a different signature must be verified again. It
+// may still be valid, because anyone can turn the ECDSA signature (r, s) into the equally
+// valid (r, n-s).
 func TestCachedTokenWithDifferentSignature(t *testing.T) {
 	fake := signertest.New(allRings()...)
 	s := newSigner(fake)
@@ -68,7 +69,7 @@ func TestCachedTokenWithDifferentSignature(t *testing.T) {
 	r := signature[:32]
 	otherS := negatedS(t, fake.Key("ES256", 1), signature[32:])
 	withSignature := func(text string) string { return withoutSignature(token) + encode(text) }
-	for range 2 { // valid tokens are cached in the second round
+	for range 2 { // in the second round, the valid tokens are already cached
 		for _, test := range []struct {
 			name, token string
 			valid       bool
@@ -81,7 +82,7 @@ func TestCachedTokenWithDifferentSignature(t *testing.T) {
 			{"trailing newline", token + "\n", false},
 		} {
 			if _, err := s.Verify(t.Context(), test.token, signer.VerifyOptions{}); (err == nil) != test.valid {
-				t.Errorf("%s: error %v, want valid = %t", test.name, err, test.valid)
+				t.Errorf("%s: got error %v, want valid = %t", test.name, err, test.valid)
 			}
 		}
 	}
@@ -98,8 +99,8 @@ func negatedS(t *testing.T, key signer.Key, s string) string {
 	return string(negated.FillBytes(make([]byte, len(s))))
 }
 
-// After three generations' worth of tokens, the cache holds at most two. It keeps a
-// frequently used token and evicts an unused one.
+// After enough tokens are added to fill three generations, the cache holds at most two
+// generations' worth. It keeps a frequently used token and evicts an unused one.
 func TestVerifiedCacheIsBounded(t *testing.T) {
 	t.Parallel()
 	const (

@@ -27,9 +27,9 @@ type CanaryConfig struct {
 	RecordCount func() int64
 	// Rings names the key rings to probe.
 	Rings []string
-	// Interval is the maximum delay between an issuance record and the next canary. It
-	// defaults to 10s. Each canary anchors the hash of all earlier records in Vault's audit
-	// log, which makes them tamper-evident.
+	// Interval is the maximum delay between writing an issuance record and sending the next
+	// canary. It defaults to 10s. Each canary anchors all earlier records by putting their
+	// hash into Vault's audit log, which makes the records tamper-evident.
 	//
 	// Without new records, a healthy ring is probed every 45s. A failing ring is probed
 	// about once per second.
@@ -57,21 +57,21 @@ const (
 )
 
 // A Canary probes each ring by having Vault sign a message that is not a token. Vault's
-// health endpoint is no substitute: it reports success even while an audit device is
-// blocking every request.
+// health endpoint cannot serve this purpose, because it reports success even while an audit
+// device is blocking every request.
 //
-// Canary implements [Breaker], rejecting requests for a ring whose last probe failed. Its
-// results also drive the readiness probe and an alarm.
+// Canary implements [Breaker] by rejecting requests for any ring whose last probe failed.
+// Its results also drive the readiness probe and an alarm.
 type Canary struct {
 	cfg   CanaryConfig
 	rings map[string]*ringHealth // read-only after NewCanary
 
 	running chan struct{} // semaphore with one element per probe in flight
 
-	// sent counts the canaries sent, excluding failures.
+	// sent counts the canaries that have been sent, excluding those that failed.
 	sent atomic.Int64
-	// anchored is what otherRecords returned when the last canary started. That canary
-	// put the hash of those records into Vault's audit log.
+	// anchored is the value of otherRecords at the time the last canary started. That
+	// canary put the hash of those records into Vault's audit log.
 	anchored atomic.Int64
 
 	up, lastSuccess *prometheus.GaugeVec
@@ -84,7 +84,8 @@ type ringHealth struct {
 	outage wait.Outage             // logs state changes
 }
 
-// outcome is the result of a probe. err is nil if the canary was signed and verified.
+// A probeResult is the outcome of a probe. err is nil if the canary was signed and
+// verified.
 type outcome struct{ err error }
 
 var _ Breaker = (*Canary)(nil)
@@ -99,15 +100,15 @@ func NewCanary(cfg CanaryConfig) *Canary {
 			Name: "signet_canary_up", Help: "Whether the ring's last canary (test signature) was signed and verified (1) or not (0).",
 		}, []string{"ring"}),
 		lastSuccess: factory.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "signet_canary_last_success_timestamp_seconds", Help: "Unix time of the ring's last successful canary. It keeps advancing between canaries unless one fails.",
+			Name: "signet_canary_last_success_timestamp_seconds", Help: "Unix time of the ring's last successful canary. While the ring is healthy, the value also advances between canaries.",
 		}, []string{"ring"}),
 		results: factory.NewCounterVec(prometheus.CounterOpts{
-			Name: "signet_canaries_total", Help: "Canaries by result: ok, failed, overloaded.",
+			Name: "signet_canaries_total", Help: "Canaries (test signatures) by result: ok, failed or overloaded.",
 		}, []string{"ring", "result"}),
 	}
 	for _, ring := range cfg.Rings {
 		c.rings[ring] = &ringHealth{wake: make(chan struct{}, 1), outage: wait.Outage{
-			FailureMessage:  "canary failed; rejecting signing requests until one succeeds",
+			FailureMessage:  "canary failed; rejecting signing requests until a canary succeeds",
 			RecoveryMessage: "canary succeeded; signing resumed",
 			Severe:          true,
 		}}
@@ -115,8 +116,8 @@ func NewCanary(cfg CanaryConfig) *Canary {
 	return c
 }
 
-// Run probes the rings until ctx is done. Each ring has its own goroutine, so one that
-// hangs does not delay the others.
+// Run probes the rings until ctx is done. Each ring has its own goroutine, so a probe that
+// hangs does not delay the other rings.
 func (c *Canary) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for _, ring := range c.cfg.Rings {
@@ -126,8 +127,8 @@ func (c *Canary) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Err implements [Breaker]. It returns the result of ring's last probe, or nil before the
-// first.
+// Err implements [Breaker]. It returns the error from the ring's last probe. It returns nil
+// if that probe succeeded or if the ring has not been probed yet.
 func (c *Canary) Err(ring string) error {
 	health := c.rings[ring]
 	if health == nil {
@@ -140,7 +141,8 @@ func (c *Canary) Err(ring string) error {
 	return last.err
 }
 
-// Status returns each ring's last probe result, omitting rings not yet probed.
+// Status returns the result of each ring's last probe. It omits rings that have not been
+// probed yet.
 func (c *Canary) Status() map[string]error {
 	results := make(map[string]error, len(c.rings))
 	for ring, health := range c.rings {
@@ -167,7 +169,7 @@ func (c *Canary) Suspect(ring string) {
 
 // watch probes ring until ctx is done.
 func (c *Canary) watch(ctx context.Context, ring string) {
-	var lastProbe time.Time // start time
+	var lastProbe time.Time // when the last probe started
 	suspect := true
 	for {
 		now := c.cfg.Now()
@@ -206,19 +208,22 @@ func (c *Canary) due(now, lastProbe time.Time) bool {
 	if now.Sub(lastProbe) > maxIdle-c.cfg.Interval {
 		return true
 	}
-	// New records must be anchored in Vault's audit log. A canary for any ring does that.
-	// The count from otherRecords is unreliable while probes are in flight.
+	// Otherwise, probe only if there are new records to anchor in Vault's audit log. A
+	// canary for any ring anchors them. Wait until no probes are in flight, because
+	// otherRecords is unreliable until then.
 	return len(c.running) == 0 && c.otherRecords() > c.anchored.Load()
 }
 
-// recordsPerCanary counts a canary's issuance records: the intent and the outcome.
+// recordsPerCanary is the number of issuance records that each canary writes: one for the
+// intent and one for the outcome.
 const recordsPerCanary = 2
 
-// otherRecords returns the number of non-canary issuance records. It undercounts while a
-// canary is in flight, because that canary's records are not all written yet.
+// otherRecords returns the number of issuance records that do not belong to canaries. It
+// undercounts while a canary is in flight, because not all of that canary's records have
+// been written yet.
 func (c *Canary) otherRecords() int64 { return c.cfg.RecordCount() - recordsPerCanary*c.sent.Load() }
 
-// probe waits for one of maxParallel slots and then probes ring.
+// probe waits until fewer than maxParallel probes are in flight and then probes the ring.
 func (c *Canary) probe(ctx context.Context, ring string) error {
 	c.running <- struct{}{}
 	defer func() { <-c.running }()
@@ -227,8 +232,8 @@ func (c *Canary) probe(ctx context.Context, ring string) error {
 	}
 	err := c.try(ctx, ring)
 	if errors.Is(err, context.DeadlineExceeded) && c.Err(ring) == nil {
-		// Retry once, in case Vault was briefly busy, for example with a bulk request. A
-		// real outage fails the retry too.
+		// Retry once, in case Vault was briefly busy, for example with a bulk request. In a
+		// real outage, the retry fails too.
 		err = c.try(ctx, ring)
 	}
 	return err
@@ -247,7 +252,7 @@ func (c *Canary) try(ctx context.Context, ring string) error {
 }
 
 func (c *Canary) signWith(ctx context.Context, key Key) error {
-	// A JWS signing input contains a dot and no spaces. This message has spaces and no
+	// A JWS signing input contains a dot and no spaces. This message contains spaces and no
 	// dot, so its signature cannot be reused in a JWS.
 	req := &Request{Key: key, Input: []byte("signet canary " + rand.Text()), Record: audit.Record{
 		Event: audit.EventCanary, Ring: key.Ring, KID: key.KID, KeyVersion: key.Version,
@@ -264,7 +269,7 @@ func (c *Canary) signWith(ctx context.Context, key Key) error {
 	return nil
 }
 
-// check verifies a canary's signature, using the backend for HS256.
+// check verifies a canary's signature. For HS256, it uses the backend to do so.
 func (c *Canary) check(ctx context.Context, req *Request, sig []byte) error {
 	if !req.Key.Algorithm.Symmetric() {
 		return CheckSignature(req.Key, req.Input, sig)
@@ -283,8 +288,9 @@ func (c *Canary) check(ctx context.Context, req *Request, sig []byte) error {
 // wraps ErrUnavailable.
 func (c *Canary) record(ctx context.Context, ring string, err error) {
 	if errors.Is(err, ErrOverloaded) {
-		// The queue was full or busy with other requests, so signing works. Keep the
-		// previous result; the queue sheds excess load itself.
+		// The queue was full or busy with other requests, which does not mean that signing
+		// is broken. Keep the previous result, because the queue sheds excess load by
+		// itself.
 		c.results.WithLabelValues(ring, "overloaded").Inc()
 		return
 	}

@@ -23,8 +23,8 @@ import (
 
 // These tests run in synctest bubbles, so sleeps take no real time.
 
-// canaryRecords returns a RecordCount function for tests that sign only canaries, each of
-// which has an intent record and an outcome record.
+// canaryRecords returns a RecordCount function for tests that sign only canaries. It counts
+// two records per canary: the intent record and the outcome record.
 func canaryRecords(fake *signertest.Fake) func() int64 {
 	return func() int64 { return 2 * int64(fake.SignCalls()) }
 }
@@ -37,11 +37,11 @@ func startCanary(t *testing.T, fake *signertest.Fake, log *bytes.Buffer, registr
 		Logger: slog.New(slog.NewTextHandler(log, nil)), Registerer: registry,
 	})
 	if status := c.Status(); len(status) != 0 {
-		t.Errorf("status %v before the first canary, want none", status)
+		t.Errorf("Status() = %v before the first canary, want an empty map", status)
 	}
 	for _, ring := range rings {
 		if err := c.Err(ring); err != nil {
-			t.Errorf("%s is rejected before its first canary: %v", ring, err)
+			t.Errorf("ring %s is rejected before its first canary: %v", ring, err)
 		}
 	}
 	runCanary(t, c)
@@ -64,8 +64,8 @@ func runCanary(t *testing.T, c *signer.Canary) {
 	})
 }
 
-// Canaries succeed with every algorithm, never look like a JWS signing input, and are
-// recorded without a client.
+// Canaries succeed with every algorithm. Their input never looks like a JWS signing input,
+// and their records have no client ID.
 func TestCanaryForEveryAlgorithm(t *testing.T) {
 	fake := signertest.New(allRings()...)
 	synctest.Test(t, func(t *testing.T) {
@@ -93,8 +93,8 @@ func TestCanaryForEveryAlgorithm(t *testing.T) {
 	})
 }
 
-// While ring a fails, it is rejected and probed every second, and ring b is unaffected. The
-// failure and the recovery are each logged once.
+// While ring "a" is failing, its requests are rejected and it is probed every second. Ring
+// "b" is unaffected. The failure and the recovery are each logged once.
 func TestCanaryRejectsOnlyFailingRing(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "a"}, signertest.Ring{Name: "b"})
 	synctest.Test(t, func(t *testing.T) {
@@ -118,8 +118,8 @@ func TestCanaryRejectsOnlyFailingRing(t *testing.T) {
 			t.Fatalf("Err(b) = %v, want nil", err)
 		}
 
-		// Ring a is probed every 0.8-1s, or 10 to 13 times in 10s. Ring b is probed at
-		// most every 8-10s, which adds no more than two probes.
+		// Ring "a" is probed every 0.8-1s, which is 10 to 13 times in 10s. Ring "b" is
+		// probed at most once every 8-10s, which adds no more than two probes.
 		before := fake.SignCalls()
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
@@ -132,10 +132,10 @@ func TestCanaryRejectsOnlyFailingRing(t *testing.T) {
 		time.Sleep(1300 * time.Millisecond)
 		synctest.Wait()
 		if err := c.Err("a"); err != nil {
-			t.Errorf("a is still rejected 1.3s after Vault recovered: %v", err)
+			t.Errorf("Err(a) = %v 1.3s after Vault recovered, want nil", err)
 		}
 		if err := c.Status()["a"]; err != nil {
-			t.Errorf("status of a after recovery = %v, want nil", err)
+			t.Errorf("Status()[a] = %v after recovery, want nil", err)
 		}
 
 		if n := strings.Count(log.String(), "canary failed"); n != 1 {
@@ -152,8 +152,9 @@ func TestCanaryRejectsOnlyFailingRing(t *testing.T) {
 	})
 }
 
-// An idle replica probes each ring about every 45s, and any other record triggers a canary
-// within 10s. The last-success metric goes stale only when canaries stop succeeding.
+// An idle replica probes each ring about every 45s. Any issuance record other than a
+// canary's own triggers a canary within 10s. The last-success metric goes stale only when
+// canaries stop succeeding.
 func TestCanarySchedule(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "a"}, signertest.Ring{Name: "b"})
 	synctest.Test(t, func(t *testing.T) {
@@ -170,7 +171,7 @@ func TestCanarySchedule(t *testing.T) {
 			defer mu.Unlock()
 			ring := request.Key.Ring
 			if last, ok := lastCanary[ring]; ok && time.Since(last) > 45*time.Second {
-				t.Errorf("%v between two canaries of %s, want at most 45s", time.Since(last), ring)
+				t.Errorf("got %v between two canaries for ring %s, want at most 45s", time.Since(last), ring)
 			}
 			lastCanary[ring] = time.Now()
 			return nil
@@ -178,7 +179,7 @@ func TestCanarySchedule(t *testing.T) {
 		runCanary(t, c)
 		synctest.Wait()
 
-		// Idle for an hour.
+		// Stay idle for an hour.
 		before := fake.SignCalls()
 		for range 3600 {
 			time.Sleep(time.Second)
@@ -198,7 +199,7 @@ func TestCanarySchedule(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			synctest.Wait()
 			if fake.SignCalls() == before {
-				t.Fatal("no canary within 10s of a record")
+				t.Fatal("no canary was sent within 10s of a new record")
 			}
 		}
 
@@ -211,7 +212,7 @@ func TestCanarySchedule(t *testing.T) {
 	})
 }
 
-// oldestSuccess returns the age of the oldest last-success metric across rings.
+// oldestSuccessAge returns the age of the oldest last-success timestamp among all rings.
 func oldestSuccess(t *testing.T, registry *prometheus.Registry) time.Duration {
 	t.Helper()
 	families, err := registry.Gather()
@@ -233,7 +234,7 @@ func oldestSuccess(t *testing.T, registry *prometheus.Registry) time.Duration {
 	return time.Since(oldest)
 }
 
-// inFlight counts concurrent calls.
+// A concurrencyCounter tracks the number of calls in flight.
 type inFlight struct {
 	mu      sync.Mutex
 	current int
@@ -253,8 +254,9 @@ func (f *inFlight) end() {
 	f.current--
 }
 
-// With 200 rings, at most 16 canaries are in flight. A new record needs only one canary, so
-// it must not trigger a probe of every ring.
+// Even with 200 rings, at most 16 canaries are in flight at a time. A single canary is
+// enough to put a new record's hash into Vault's audit log, so a new record must not
+// trigger a probe of every ring.
 func TestCanaryWithManyRings(t *testing.T) {
 	var rings []signertest.Ring
 	var names []string
@@ -268,7 +270,7 @@ func TestCanaryWithManyRings(t *testing.T) {
 		var records atomic.Int64
 		var canaries inFlight
 		fake.OnSign(func(context.Context, *signer.Request) error {
-			records.Add(1) // intent
+			records.Add(1) // the intent record
 			canaries.begin()
 			time.Sleep(10 * time.Millisecond)
 			canaries.end()
@@ -290,8 +292,9 @@ func TestCanaryWithManyRings(t *testing.T) {
 			t.Errorf("got %d concurrent canaries, want at most 16", canaries.max)
 		}
 
-		// In 20s, every ring checks twice for new records, and none reaches the 45s idle
-		// limit. A few rings may notice the record simultaneously, but far fewer than 200.
+		// Within 20s, each ring's goroutine checks twice for new records, and no ring
+		// reaches the 45s idle limit. A few goroutines may notice the record
+		// simultaneously, but far fewer than 200.
 		records.Add(1)
 		time.Sleep(20 * time.Second)
 		if n := fake.SignCalls() - before; n < 1 || n > 20 {
@@ -300,8 +303,8 @@ func TestCanaryWithManyRings(t *testing.T) {
 	})
 }
 
-// The breaker opens when Vault cannot sign, but not after a brief delay, a full queue or a
-// rotation.
+// The circuit breaker opens when Vault cannot sign. It stays closed after a brief delay, a
+// full queue or a key rotation.
 func TestCanaryResults(t *testing.T) {
 	for name, test := range map[string]struct {
 		prepare      func(*signertest.Fake)
@@ -376,7 +379,8 @@ func (b corruptingBackend) Sign(ctx context.Context, req *signer.Request) ([]byt
 	return b.Fake.Sign(ctx, &other)
 }
 
-// Invalid signatures open the breaker, whether verified locally (ec) or by Vault (mac).
+// An invalid signature opens the circuit breaker, whether it is verified locally (ring
+// "ec") or by Vault (ring "mac").
 func TestCanaryVerifiesSignature(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "ec"}, signertest.Ring{Name: "mac", Algorithm: signer.HS256})
 	synctest.Test(t, func(t *testing.T) {

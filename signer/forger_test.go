@@ -15,8 +15,8 @@ import (
 	"signet/signer/signertest"
 )
 
-// A forger builds otherwise valid tokens with exactly one defect. Each ring is named after
-// its algorithm, and all tokens use the kid of the ring's first version.
+// A forger builds tokens that have exactly one defect and are otherwise valid. Each ring is
+// named after its algorithm, and all tokens use the kid of the ring's first version.
 type forger struct {
 	t       *testing.T
 	backend *signertest.Fake
@@ -33,7 +33,8 @@ func (f *forger) valid(ring string) string {
 	return f.backend.Compact(ring, 1, f.header(ring), f.payload())
 }
 
-// header returns a valid header after applying replacements, given as old, new pairs.
+// header builds a valid header and applies the replacements, which are given as pairs of
+// old and new strings.
 func (f *forger) header(ring string, replacements ...string) string {
 	f.t.Helper()
 	key := f.backend.Key(ring, 1)
@@ -45,7 +46,7 @@ func (f *forger) headerWithAlg(ring, alg string) string {
 	return f.header(ring, `"alg":"`+ring+`"`, `"alg":"`+alg+`"`)
 }
 
-// payload is like header, for the claims.
+// payload builds a valid set of claims and applies the replacements, as header does.
 func (f *forger) payload(replacements ...string) string {
 	f.t.Helper()
 	now := testTime.Unix()
@@ -54,7 +55,8 @@ func (f *forger) payload(replacements ...string) string {
 	return f.replace(text, replacements)
 }
 
-// replace fails the test if a replacement does not match, since the token would stay valid.
+// replace applies the replacements to text. It fails the test if a replacement does not
+// match, because the token would then remain valid.
 func (f *forger) replace(text string, replacements []string) string {
 	f.t.Helper()
 	for i := 0; i < len(replacements); i += 2 {
@@ -79,7 +81,7 @@ func (f *forger) withPayload(replacements ...string) string {
 	return f.backend.Compact("ES256", 1, f.header("ES256"), f.payload(replacements...))
 }
 
-// withSignature returns a token whose signature has been passed through change.
+// withSignature returns a token whose signature has been modified by the change function.
 func (f *forger) withSignature(ring string, change func([]byte) []byte) string {
 	f.t.Helper()
 	valid := f.valid(ring)
@@ -87,7 +89,8 @@ func (f *forger) withSignature(ring string, change func([]byte) []byte) string {
 	return withoutSignature(valid) + base64.RawURLEncoding.EncodeToString(changed)
 }
 
-// withMAC returns an HS256 token with ring's kid and a MAC keyed by secret.
+// withMAC returns an HS256 token that has the given ring's kid but uses secret as the MAC
+// key.
 func (f *forger) withMAC(ring string, secret []byte) string {
 	f.t.Helper()
 	input := encode(f.headerWithAlg(ring, "HS256")) + "." + encode(f.payload())
@@ -96,7 +99,7 @@ func (f *forger) withMAC(ring string, secret []byte) string {
 	return input + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// signedAs returns a token signed with ring's key, but using algorithm a.
+// signedAs returns a token that is signed with the ring's key but with the given algorithm.
 func (f *forger) signedAs(a signer.Algorithm, ring, header string) string {
 	f.t.Helper()
 	input := encode(header) + "." + encode(f.payload())
@@ -119,9 +122,9 @@ func (f *forger) withSalt(a signer.Algorithm, length int) string {
 	return input + "." + base64.RawURLEncoding.EncodeToString(signature)
 }
 
-// withPadding returns a token with modified RSA padding. It recovers the padded block
-// (RFC 8017 sections 8.1.1 and 8.2.1) from a valid signature, passes it through change and
-// signs the result with raw RSA.
+// withPadding returns a token with modified RSA padding. It recovers the padded block (RFC
+// 8017 sections 8.1.1 and 8.2.1) from a valid signature, applies the change function to it,
+// and signs the result with raw RSA.
 func (f *forger) withPadding(ring string, change func(block []byte) []byte) string {
 	f.t.Helper()
 	private, ok := f.backend.Private(ring, 1).(*rsa.PrivateKey)
@@ -140,12 +143,13 @@ func rawRSA(base []byte, exponent, modulus *big.Int) []byte {
 	return result.FillBytes(make([]byte, (modulus.BitLen()+7)/8))
 }
 
-// withEncoding returns a token with one part's base64url passed through reencode. The token
-// is signed after the change, so the encoding is its only defect.
+// withEncoding returns a token in which the base64url encoding of one part has been
+// modified by reencode. The token is signed after the change, so the encoding is its only
+// defect.
 func (f *forger) withEncoding(ring string, part int, reencode func(string) string) string {
 	f.t.Helper()
 	// Give reencode something to change:
-	//   - "???" encodes with an underscore, which is a slash in standard base64.
+	//   - The encoding of "???" contains an underscore, which is a slash in standard base64.
 	//   - A length that is not a multiple of three leaves unused bits in the last character.
 	encodeWithUnusedBits := func(text string) string {
 		if len(text)%3 == 0 {

@@ -17,42 +17,44 @@ import (
 type Profile struct {
 	// Name identifies the profile in client requests.
 	Name string
-	// Key names a dedicated transit key, and Version is its signing version.
+	// Key is the name of the profile's dedicated transit key. Version is the key version to
+	// sign with.
 	Key     string
 	Version int
-	// Imported means an operator imports the key, so `signet vault init` must not create it.
+	// Imported is true if an operator imports the key, in which case `signet vault init`
+	// must not create it.
 	Imported bool
 	// Algorithm must not be HS256. RSABits applies only to RSA keys.
 	Algorithm Algorithm
 	RSABits   int
-	// TTL is the time from signing to exp.
+	// TTL is the lifetime of the JWT, measured from the time of signing.
 	TTL time.Duration
-	// KID is the kid in Header, if any.
+	// KID is the kid parameter in Header, if there is one.
 	KID string
-	// Header and Claims are non-empty JSON objects. SignProfile adds alg to Header, and
-	// iat, exp and jti to Claims.
+	// Header and Claims are non-empty JSON objects. SignProfile adds alg to the header. It
+	// also adds iat, exp and jti to the claims.
 	Header, Claims string
 }
 
-// iatBackdate is subtracted from iat. GitHub recommends a minute to allow for clock skew
+// iatBackdate is how far iat is backdated. GitHub recommends one minute to allow for clock skew
 // (https://docs.github.com/en/apps/creating-github-apps/authenticating-with-a-github-app/generating-a-json-web-token-jwt-for-a-github-app).
 const iatBackdate = time.Minute
 
-// SignProfile returns a JWT for the profile p, issued at the given time and with
-// record.JTI as its jti. It returns the same errors as [Signer.Sign].
+// SignProfile returns a JWT for the profile p, issued at the given time. It uses record.JTI
+// as the jti claim. It returns the same errors as [Signer.Sign].
 func (s *Signer) SignProfile(ctx context.Context, p Profile, now time.Time, record audit.Record) (string, error) {
 	fillProfileRecord(&record, p, now)
-	// Splice three claims in before the closing brace of p.Claims.
+	// Insert iat, exp and jti before the closing brace of p.Claims.
 	payload := fmt.Appendf(nil, `%s,"iat":%d,"exp":%d,"jti":%q}`, p.Claims[:len(p.Claims)-1], record.IssuedAt, record.Expiry, record.JTI)
-	// Splice alg in after the opening brace of p.Header.
+	// Insert alg after the opening brace of p.Header.
 	input := func(key Key) []byte {
 		return signingInput(key, fmt.Appendf(nil, `{"alg":"%s",%s`, key.Algorithm, p.Header[1:]), payload)
 	}
 
 	_, keyErr := s.cfg.ProfileKeys.SigningKey(p.Name)
 	if keyErr != nil {
-		// The key may have been created since it was last read. If it is still missing,
-		// sign reports the error.
+		// The key may have been created since the last attempt to read it. If it is still
+		// missing, s.sign reports the error.
 		_ = s.cfg.ProfileKeys.Refresh(ctx, p.Name)
 	}
 	compact, _, err := s.sign(ctx, s.cfg.ProfileKeys, p.Name, &record, input)

@@ -17,16 +17,16 @@ var tamperTests = map[string]func(*fixture){
 	"TamperedRecordValue":       tamperedRecordValue,
 	"TamperedIndexValue":        tamperedIndexValue,
 	"TamperedRecordIsRevocable": tamperedIsRevocable,
-	"MovedRecordIsTampered":     movedRecord,
-	"ChangedBeforeEachStep":     changedBeforeEachStep,
+	"RejectsCopiedRecord":       movedRecord,
+	"TamperingBeforeEachStep":   changedBeforeEachStep,
 }
 
-// Flipping any byte covered by the record MAC must get the token rejected. After flipping
-// any other byte the refresh may go either way, but if it succeeds it must return the same
-// session.
+// Flipping a bit in any byte that the record MAC covers must cause the token to be
+// rejected. If any other byte is changed, the refresh may succeed or fail, but a successful
+// refresh must return the same session.
 func tamperedBytes(f *fixture) {
-	// Field offsets. The MAC protects the absolute expiry, and all bytes from the record's MAC
-	// key version to the end.
+	// Offsets of fields in the record. The MAC protects the absolute expiry and everything
+	// from the MAC key version to the end of the record.
 	const (
 		absoluteExpiry      = 36
 		afterAbsoluteExpiry = 42
@@ -51,8 +51,8 @@ func tamperedBytes(f *fixture) {
 			case !errors.Is(err, refresh.ErrInvalid):
 				f.t.Fatalf("byte %d changed: got %v, want ErrInvalid", i, err)
 			case i >= mac:
-				// The cause is only predictable for the MAC and body. A changed key
-				// version, for example, may look retired.
+				// The cause is predictable only for changes to the MAC and the body. A
+				// changed key version, for example, may be mistaken for a retired version.
 				f.wantCause(err, refresh.CauseTampered)
 				f.wantEvents(refresh.EventTampered)
 				f.wantEnded(session.SID)
@@ -64,8 +64,8 @@ func tamperedBytes(f *fixture) {
 }
 
 // Each step of a refresh must reject a record that was modified or deleted just before that
-// step, and all steps must give the same cause. The event must not include data from the
-// untrusted record.
+// step, and all steps must report the same cause. The resulting event must not include data
+// from the untrusted record.
 func changedBeforeEachStep(f *fixture) {
 	f.configure(func(c *refresh.Config) { c.Grace = 0 })
 	for mode, presented := range map[string]uint32{"check": 2, "commit": 2, "end": 1} {
@@ -95,13 +95,13 @@ func changedBeforeEachStep(f *fixture) {
 	}
 }
 
-// recordHeader returns a record header whose absolute expiry is far in the future (its first
-// byte is 2). The arguments are the two leading bytes, which hold the format and status, and
-// the first byte of the idle expiry.
+// recordHeader returns a record header whose absolute expiry is far in the future (its
+// first byte is 2). firstBytes is the header's two leading bytes, which hold the format and
+// status. idleExpiry is the first byte of the idle expiry.
 func recordHeader(firstBytes, idleExpiry string) string {
 	const (
-		generation, version = "\x00\x00\x00\x01", "\x00\x01" // version is the MAC key's
-		rest                = "\x00\x00\x00\x00\x00"         // the remaining five bytes of a time
+		generation, version = "\x00\x00\x00\x01", "\x00\x01" // version is the MAC key version
+		rest                = "\x00\x00\x00\x00\x00"         // the last five bytes of a timestamp
 		rotatedAt           = "\x01" + rest
 		absoluteExpiry      = "\x02" + rest
 		repeats             = "\x00"
@@ -110,8 +110,8 @@ func recordHeader(firstBytes, idleExpiry string) string {
 	return firstBytes + generation + version + attempt + rotatedAt + idleExpiry + rest + absoluteExpiry + repeats + version
 }
 
-// invalidValues returns named functions that each store, under a given key, something that
-// is neither a valid record nor a valid index.
+// invalidValueWriters returns a map from test case names to write functions. Each function sets
+// the given Redis key to a value that is neither a valid record nor a valid index.
 func (f *fixture) invalidValues() map[string]func(key string) error {
 	ctx := f.ctx()
 	r := f.harness.Redis
@@ -160,9 +160,9 @@ func tamperedRecordValue(f *fixture) {
 	}
 }
 
-// If an index is replaced by garbage, its owner's logins and listings fail with
-// ErrUnavailable until the key is deleted. Existing sessions stay active, and RevokeAll can
-// still revoke them.
+// If a subject's or client's index is replaced by garbage, creating and listing sessions
+// for that owner fails with ErrUnavailable until the key is deleted. Existing sessions stay
+// active, and RevokeAll can still revoke them.
 func tamperedIndexValue(f *fixture) {
 	for name, write := range f.invalidValues() {
 		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
@@ -184,12 +184,12 @@ func tamperedIndexValue(f *fixture) {
 				f.t.Fatalf("%s: refreshing: %v", name, err)
 			}
 			f.harness.Redis.Del(f.ctx(), key)
-			f.loginAt(session.Subject, session.ClientID) // works again
+			f.loginAt(session.Subject, session.ClientID) // logins work again
 		}
 
-		// Corrupt the subject's index again. Write to another key and rename it, because some of
-		// the write functions fail on an existing key. RevokeAll revokes the session but counts
-		// 0, since it cannot read the index.
+		// Corrupt the subject's index again. Write to another key and rename it, because
+		// some of the write functions fail on an existing key. RevokeAll still revokes the
+		// session, but it returns a count of 0 because it cannot read the index.
 		index := subjectIndex(session.Subject)
 		if err := write(index + "x"); err != nil {
 			f.t.Fatalf("writing %s: %v", name, err)
@@ -200,8 +200,8 @@ func tamperedIndexValue(f *fixture) {
 	}
 }
 
-// A session with a truncated record, whose client is therefore unknown, can still be
-// revoked by token.
+// If a session's record is truncated, the store cannot tell which client owns the session.
+// RevokeToken must still be able to revoke it.
 func tamperedIsRevocable(f *fixture) {
 	token, session := f.create()
 	record := f.readRecord(f.t, session.SID)

@@ -28,7 +28,7 @@ func ClientsConfig(cfg *config.Config) clients.Config {
 	return c
 }
 
-// MissingClientsFile wraps err with the command that creates the clients file.
+// MissingClientsFile wraps err, adding a hint that shows how to create the clients file.
 func MissingClientsFile(err error, cfg *config.Config) error {
 	return fmt.Errorf("clients.file: %w; create it with `signet client new --file %s --id ID`", err, shellword.Quote(cfg.Clients.File))
 }

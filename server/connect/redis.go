@@ -1,5 +1,5 @@
-// Package connect builds connections and component configurations from signet.yaml, so
-// that commands see Vault, Redis and the clients exactly as a replica does.
+// Package connect builds connections and component configurations from signet.yaml, so that
+// CLI commands use exactly the same Vault, Redis and client settings as a replica does.
 package connect
 
 import (
@@ -13,7 +13,7 @@ import (
 	"signet/vaultkeys"
 )
 
-// Redis returns a Redis client without connecting yet. It also redirects the client
+// Redis returns a Redis client that has not connected yet. It also redirects the client
 // library's process-wide log to logger.
 func Redis(r config.Redis, logger *slog.Logger) (redisstate.Client, error) {
 	redisstate.LogTo(logger)
@@ -28,8 +28,8 @@ func Redis(r config.Redis, logger *slog.Logger) (redisstate.Client, error) {
 	return client, nil
 }
 
-// SharedState returns the deployment's shared state in Redis, other than sessions: revoked
-// kids, counters and reports.
+// SharedState returns the state that the deployment shares through Redis, such as revoked
+// key IDs, counters and reports. It does not include sessions.
 func SharedState(cfg *config.Config, client redisstate.Client, logger *slog.Logger) *redisstate.State {
 	return redisstate.New(redisstate.StateConfig{
 		Redis: client, Prefix: cfg.Name.RedisPrefix(), ReplicasAck: cfg.Refresh.ReplicasAck, Logger: logger,
@@ -40,15 +40,16 @@ func SharedState(cfg *config.Config, client redisstate.Client, logger *slog.Logg
 // retire key versions.
 func KeyRingState(s *redisstate.State) vaultkeys.Shared {
 	return vaultkeys.Shared{
-		KIDs:          s.KIDs,          // recorded kid of each version
+		KIDs:          s.KIDs,          // recorded key ID of each version
 		Deactivations: s.Deactivations, // when min_encryption_version was raised
-		FirstSeen:     s.FirstSeen,     // creation times that Vault omits, as for HS256
+		FirstSeen:     s.FirstSeen,     // substitutes for creation times that Vault omits (e.g., for HS256)
 		MaxTTLs:       s.MaxTTLs,       // maximum token lifetime of each replica
 		Retirements:   s.Retirements,   // highest min_decryption_version of each ring
 	}
 }
 
-// redisConfig converts r to a connection configuration, reading the passwords.
+// redisConfig converts r to a connection configuration and reads the passwords that r
+// refers to.
 func redisConfig(r config.Redis) (c redisstate.Config, err error) {
 	if r.Unresolved != nil {
 		return c, r.Unresolved
@@ -67,7 +68,7 @@ func redisConfig(r config.Redis) (c redisstate.Config, err error) {
 		if err != nil {
 			return c, fmt.Errorf("reading redis.password: %w", err)
 		}
-		c.ReadPassword = r.Password.Read // new connections pick up a rotated password
+		c.ReadPassword = r.Password.Read // lets new connections pick up a rotated password
 	}
 	if !r.SentinelPassword.IsZero() {
 		c.SentinelPassword, err = r.SentinelPassword.Read()
@@ -78,7 +79,8 @@ func redisConfig(r config.Redis) (c redisstate.Config, err error) {
 	return c, nil
 }
 
-// RedisCheck returns the deployment's requirements for Redis.
+// RedisCheck returns the configuration for checking that Redis meets the deployment's
+// requirements.
 func RedisCheck(cfg *config.Config) redisstate.CheckConfig {
 	c := redisstate.CheckConfig{ClockSkew: cfg.Keys.ClockSkew, ReplicasAck: cfg.Refresh.ReplicasAck, Addresses: cfg.Redis.Addresses}
 	if cfg.Redis.MasterName != "" {
@@ -87,11 +89,11 @@ func RedisCheck(cfg *config.Config) redisstate.CheckConfig {
 	return c
 }
 
-// SessionsConfig configures a session store for listing and revoking sessions. To issue
-// refresh tokens, the caller must also set Keys.
+// SessionsConfig returns a session store configuration that is sufficient for listing and
+// revoking sessions. To issue refresh tokens, the caller must also set Keys.
 //
-// A revoked session's tombstone must last as long as any replica may accept its access
-// tokens.
+// TombstoneTTL is chosen so that a revoked session's tombstone lasts for as long as any
+// replica might accept the session's access tokens.
 func SessionsConfig(cfg *config.Config, client redisstate.Client, logger *slog.Logger) refresh.Config {
 	return refresh.Config{
 		Redis:               client,

@@ -10,8 +10,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Vault returns a connection to v. Its User-Agent identifies Signet and its version in
-// Vault's audit log.
+// Vault returns a connection to the Vault server described by v. The connection's
+// User-Agent header identifies Signet and its version in Vault's audit log.
 func Vault(v config.Vault, version string, c vaultapi.Config) (*vaultapi.Conn, error) {
 	if v.Unresolved != nil {
 		return nil, v.Unresolved
@@ -48,9 +48,9 @@ func Credentials(a config.Auth) vaultapi.Credentials {
 	}
 }
 
-// SetAuth copies the auth settings into l, from which `signet vault init` creates a role. With
-// token auth, another program authenticates by an unknown method, so l is left unchanged and
-// defaults to an AppRole.
+// SetAuth copies the auth settings into l, which `signet vault init` uses to create a role.
+// With token auth, another program logs in to Vault on Signet's behalf and its auth method
+// is unknown. In that case l is left unchanged, so it defaults to AppRole.
 func SetAuth(l *vaultinit.Login, a config.Auth) {
 	if a.Method == config.AuthToken || a.Method == config.AuthTokenFile {
 		return
@@ -62,8 +62,9 @@ func SetAuth(l *vaultinit.Login, a config.Auth) {
 	l.SecretIDFile = absolute(a.SecretID.File)
 }
 
-// absolute makes a nonempty path absolute. `signet vault init` prints these paths for use
-// in signet.yaml, where a relative path would resolve against a different directory.
+// absPath converts path to an absolute path, unless it is empty. This is necessary because
+// `signet vault init` prints these paths for use in signet.yaml, where a relative path
+// would resolve against a different directory.
 func absolute(path string) string {
 	if path == "" {
 		return ""
@@ -75,7 +76,8 @@ func absolute(path string) string {
 	return abs
 }
 
-// VaultInitConfig returns c with the key, policy and role names and auth methods from cfg.
+// VaultInitConfig returns a copy of c with the auth methods and the names of the keys,
+// policies and roles filled in from cfg.
 func VaultInitConfig(cfg *config.Config, c vaultinit.Config) vaultinit.Config {
 	c.ConfigPath = cfg.Path()
 	c.Address = cfg.Vault.Address
@@ -92,8 +94,9 @@ func VaultInitConfig(cfg *config.Config, c vaultinit.Config) vaultinit.Config {
 	return c
 }
 
-// VaultCheck returns the expected Vault setup. The caller supplies the connections, which
-// differ between `signet vault check` and `signet serve`.
+// VaultCheck returns the configuration for checking that Vault is set up as expected. The
+// caller supplies the connections, which differ between `signet vault check` and `signet
+// serve`.
 func VaultCheck(cfg *config.Config) vaultcheck.Config {
 	return vaultcheck.Config{Setup: VaultInitConfig(cfg, vaultinit.Config{}), ClockSkew: cfg.Keys.ClockSkew}
 }

@@ -15,10 +15,11 @@ import (
 type banner struct {
 	title, text string
 	runbook     string            // link to the runbook
-	findings    []finding.Finding // locations in the configuration files
+	findings    []finding.Finding // problems in the configuration files, with their locations
 }
 
-// banners lists the replica's own failures first, then ring alarms, newest first.
+// banners returns the banners to display. The replica's own failures come first, followed
+// by the key ring alarms from newest to oldest.
 func (c *content) banners() (out []htmlpage.Alarm) {
 	for i, b := range slices.Concat(c.signingBanners(), c.replicaBanners(), c.alarmBanners()) {
 		out = append(out, htmlpage.Alarm{
@@ -64,7 +65,7 @@ func (c *content) signingBanners() (out []banner) {
 		if _, overdueSince := r.NextRotation(); !overdueSince.IsZero() {
 			out = append(out, banner{
 				title: "Rotation overdue for " + displayName(r),
-				text: fmt.Sprintf("A new version was due %s ago. Signing is unaffected. Check that a keeper is running, and check its log.",
+				text: fmt.Sprintf("A new key version was due %s ago. Signing is unaffected. Make sure that a keeper is running, and check its log.",
 					htmlpage.Age(c.now.Sub(overdueSince))),
 				runbook: "docs/operations.md#signetkeyold-signetkeeperstopped",
 			})
@@ -75,7 +76,8 @@ func (c *content) signingBanners() (out []banner) {
 
 var runbooks = map[string]string{"Vault": "docs/operations.md#signetcannotsign", "Redis": "docs/operations.md#signetredisaway"}
 
-// causeSuffix summarizes err without its text, which may contain addresses.
+// causeSuffix returns text to append to a sentence about a failure. It summarizes the cause
+// of err but omits the error message, which may contain addresses.
 func causeSuffix(err error) string {
 	if cause := vaultapi.Cause(err); cause != "" {
 		return ": " + cause + ". See the log for details"
@@ -87,28 +89,28 @@ func (c *content) replicaBanners() (out []banner) {
 	if fault := c.RedisFault(); fault != "" {
 		out = append(out, banner{
 			title:   "Redis " + fault,
-			text:    "Logins, refreshes or logouts fail with 503 until Redis recovers.",
+			text:    "Logins, token refreshes and logouts may fail with status 503 until Redis recovers.",
 			runbook: runbooks["Redis"],
 		})
 	}
 	if writable, known := c.sample.gauges["signet_audit_writable"]; known && writable == 0 {
 		out = append(out, banner{
 			title:   "Issuance records cannot be written",
-			text:    "Signing is suspended. Check the disk, or the program that reads standard output.",
+			text:    "Signing is suspended. Check the disk that holds the records, or the program that reads them from Signet's standard output.",
 			runbook: "docs/operations.md#signetrecordsunwritable",
 		})
 	}
 	if c.sample.gauges["signet_connections_full"] == 1 {
 		out = append(out, banner{
 			title:   "Connection limit reached",
-			text:    "Idle connections are being closed to make room. New connections wait until one is idle.",
+			text:    "Idle connections are being closed to make room. New connections must wait until an existing connection can be closed.",
 			runbook: "docs/operations.md#signetconnectionsfull",
 		})
 	}
 	if c.sample.gauges["signet_clients_stale"] == 1 {
 		out = append(out, banner{
 			title:    "Some client configuration was rejected",
-			text:     "The rest is in effect. A client with an invalid entry keeps its previous entry, or receives a 503 if it has none.",
+			text:     "The valid entries are in effect. A client with an invalid entry keeps its last valid configuration, or receives a 503 if it never had one.",
 			runbook:  "docs/operations.md#signetclientsstale",
 			findings: c.ClientErrors(),
 		})
@@ -136,7 +138,7 @@ func (c *content) alarmBanners() (out []banner) {
 		problem := strings.ToUpper(f.Problem[:1]) + f.Problem[1:]
 		out = append(out, banner{
 			title:   subject + ": " + a.Kind,
-			text:    fmt.Sprintf("%s. Since %s. %s", problem, htmlpage.Timestamp(a.Since), f.Remedy),
+			text:    fmt.Sprintf("%s. The alarm was raised at %s. %s", problem, htmlpage.Timestamp(a.Since), f.Remedy),
 			runbook: "docs/operations.md#alarms",
 		})
 	}

@@ -25,11 +25,11 @@ type sample struct {
 	unauthenticated uint64               // client authentication failures
 }
 
-// A rejection groups rejected requests by request type and OAuth error code.
+// A rejection is a key for grouping rejected requests by request type and OAuth error code.
 type rejection struct{ operation, code string }
 
-// readMetrics samples the metrics. It treats unreadable ones as zero, because the page is
-// needed most when something is broken.
+// readMetrics samples the metrics. It treats metrics that cannot be read as zero instead of
+// failing, because the page is needed most when something is broken.
 func (p *Page) readMetrics(now time.Time) sample {
 	s := sample{at: now, rejected: map[rejection]uint64{}, gauges: map[string]float64{}}
 	families, _ := p.cfg.Gatherer.Gather()
@@ -55,7 +55,8 @@ func (p *Page) readMetrics(now time.Time) sample {
 	return s
 }
 
-// label returns the value of m's label, or "" if it has none by that name.
+// label returns the value of m's label with the given name, or "" if there is no such
+// label.
 func label(m *dto.Metric, name string) string {
 	for _, l := range m.GetLabel() {
 		if l.GetName() == name {
@@ -65,13 +66,13 @@ func label(m *dto.Metric, name string) string {
 	return ""
 }
 
-// minutes is the length of the history.
+// historyMinutes is the length of the history in minutes.
 const minutes = 60
 
 // history holds one sample per minute for the last hour.
 type history struct {
 	mu      sync.Mutex
-	samples []sample // ascending
+	samples []sample // oldest first
 }
 
 // Run takes a sample every minute until ctx is done.
@@ -88,8 +89,8 @@ func (p *Page) Run(ctx context.Context) error {
 	}
 }
 
-// add appends s and drops samples older than an hour. It ignores s if the token counter
-// decreased, which means that the metrics were unreadable.
+// add appends s and drops samples that are more than an hour old. It ignores s if the token
+// counter has decreased, which means that the metrics could not be read.
 func (h *history) add(s sample) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -99,7 +100,7 @@ func (h *history) add(s sample) {
 	h.samples = append(h.samples[max(0, len(h.samples)-minutes+1):], s)
 }
 
-// hour summarizes the last hour, with one count per minute in each series.
+// An hourSummary describes the last hour of traffic. Each series has one count per minute.
 type hour struct {
 	columns         htmlpage.Columns
 	rate            float64 // tokens per second over the last one to two minutes
@@ -109,7 +110,7 @@ type hour struct {
 	reasons         map[rejection]uint64 // totals for the hour
 }
 
-// hour summarizes the stored samples and the current one.
+// lastHour summarizes the stored samples together with the current sample.
 func (h *history) hour(now *sample) hour {
 	h.mu.Lock()
 	samples := append(slices.Clone(h.samples), *now)
@@ -129,8 +130,8 @@ func (h *history) hour(now *sample) hour {
 		out.add(&samples[i], &samples[i+1])
 	}
 
-	// Measure the rate since the second most recent stored sample, which is one to two minutes
-	// old. The most recent one may be too new.
+	// Measure the rate from the second most recent stored sample, which is one to two
+	// minutes old. The most recent sample may be too new to give a meaningful rate.
 	earlier := samples[max(0, len(samples)-3)]
 	seconds := now.at.Sub(earlier.at).Seconds()
 	valid := now.tokens >= earlier.tokens
@@ -140,10 +141,11 @@ func (h *history) hour(now *sample) hour {
 	return out
 }
 
-// add attributes the increase between two samples to the minute of the earlier one.
+// add adds the increase between two samples to the minute in which the earlier sample was
+// taken.
 func (h *hour) add(before, after *sample) {
 	valid := after.tokens >= before.tokens && after.unauthenticated >= before.unauthenticated
-	if !valid { // counters never decrease
+	if !valid { // counters never decrease, so a sample must be invalid
 		return
 	}
 	minute := h.columns.Index(before.at)
@@ -157,13 +159,13 @@ func (h *hour) add(before, after *sample) {
 	}
 }
 
-// allRejected counts rejected requests, including authentication failures.
+// allRejected returns the number of rejected requests, including authentication failures.
 func (h *hour) allRejected() uint64 { return h.rejected.Total() + h.unauthenticated.Total() }
 
 func (h *hour) section() htmlpage.Section {
-	s := htmlpage.Section{ID: "hour", Title: "Last hour", Lead: "No requests."}
+	s := htmlpage.Section{ID: "hour", Title: "Last hour", Lead: "No requests in the last hour."}
 	if h.tokens.Total()+h.allRejected() > 0 {
-		s.Lead = "One column per minute. Each row has its own scale."
+		s.Lead = "Each column represents one minute. Each row has its own scale."
 		s.Plot = h.columns.Strips("hour-plot", "Tokens and rejections in the last hour", []htmlpage.Series{h.tokens, h.rejected, h.unauthenticated})
 		s.Tables = []htmlpage.Table{h.reasonTable()}
 	}
