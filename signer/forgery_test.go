@@ -23,7 +23,8 @@ import (
 	"signet/signer/signertest"
 )
 
-// siblings returns the other algorithms that use the same key type as a.
+// relatedAlgorithms returns the other algorithms that use the same type of key as the given
+// algorithm.
 func siblings(a signer.Algorithm) []signer.Algorithm {
 	for _, family := range [][]signer.Algorithm{
 		{signer.ES256, signer.ES384, signer.ES512},
@@ -36,8 +37,8 @@ func siblings(a signer.Algorithm) []signer.Algorithm {
 	return nil
 }
 
-// algMismatches returns tokens whose alg header differs from the key's algorithm, signed
-// with either of the two.
+// algMismatches returns tokens whose alg header differs from the key's algorithm. Some are
+// signed with the key's algorithm, and others with the algorithm in the header.
 func algMismatches(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for _, a := range signer.Algorithms() {
@@ -56,13 +57,13 @@ func algMismatches(f *forger) map[string]string {
 	return tokens
 }
 
-// otherPrimitives returns tokens with a valid header, signed using the wrong hash, padding
-// or encoding.
+// wrongPrimitives returns tokens that have a valid header but were signed with the wrong
+// hash, padding scheme or signature encoding.
 func otherPrimitives(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for _, a := range signer.Algorithms() {
 		for _, other := range siblings(a) {
-			tokens[fmt.Sprintf("%s key signs as %s", a, other)] = f.signedAs(other, string(a), f.header(string(a)))
+			tokens[fmt.Sprintf("%s key, %s signature", a, other)] = f.signedAs(other, string(a), f.header(string(a)))
 		}
 	}
 	for _, ring := range []string{"ES256", "ES384", "ES512"} {
@@ -104,15 +105,15 @@ func derSignature(t *testing.T, signature []byte) []byte {
 	return der
 }
 
-// saltLengths returns PSS tokens whose salt length differs from the hash size, violating
-// RFC 7518 section 3.5.
+// wrongSaltLengths returns PSS tokens whose salt length differs from the hash size, which
+// violates RFC 7518 section 3.5.
 func saltLengths(f *forger) map[string]string {
 	const keySize = 256 // RSA-2048, in bytes
 	tokens := make(map[string]string)
 	for _, a := range []signer.Algorithm{signer.PS256, signer.PS384, signer.PS512} {
 		hashSize := a.Hash().Size()
 		longest := keySize - hashSize - 2 // RFC 8017 section 9.1.1
-		// 20 is the PSS default (RFC 8017 appendix A.2.3).
+		// The default salt length for PSS is 20 (RFC 8017 appendix A.2.3).
 		for _, length := range []int{0, 20, hashSize - 1, hashSize + 1, longest} {
 			tokens[fmt.Sprintf("%s %d", a, length)] = f.withSalt(a, length)
 		}
@@ -135,7 +136,7 @@ func wrongPaddings(f *forger) map[string]string {
 	return tokens
 }
 
-// wrongPKCS1 returns functions that corrupt a PKCS #1 v1.5 block:
+// pkcs1Corruptions returns functions that corrupt a PKCS #1 v1.5 block:
 //
 //	00 01 FF ... FF 00 DigestInfo
 //
@@ -154,7 +155,7 @@ func wrongPKCS1(t *testing.T, a signer.Algorithm) map[string]func(block []byte) 
 		}
 	}
 	return map[string]func([]byte) []byte{
-		"first byte":           setByte(0, 1),
+		"nonzero first byte":   setByte(0, 1),
 		"block type 0":         setByte(1, 0),
 		"block type 2":         setByte(1, 2),
 		"wrong padding byte":   setByte(100, 0xfe),
@@ -211,19 +212,19 @@ func nonCanonicalEncodings(f *forger) map[string]string {
 	}
 	tokens := make(map[string]string)
 	for name, reencode := range map[string]func(string) string{
-		"space before":      func(part string) string { return " " + part },
-		"space inside":      insert(" "),
-		"space after":       add(" "),
-		"LF inside":         insert("\n"),
-		"CR inside":         insert("\r"),
-		"CRLF after":        add("\r\n"),
-		"NUL inside":        insert("\x00"),
-		"padding":           func(part string) string { return part + strings.Repeat("=", -len(part)&3) },
-		"too much padding":  add("===="),
-		"an unused bit set": withUnusedBit,
-		"standard alphabet": strings.NewReplacer("-", "+", "_", "/").Replace,
-		"percent-encoded":   func(part string) string { return fmt.Sprintf("%s%%%02X%s", part[:8], part[8], part[9:]) },
-		"full width":        func(part string) string { return part[:8] + string(rune(part[8])+0xfee0) + part[9:] },
+		"leading space":        func(part string) string { return " " + part },
+		"space inside":         insert(" "),
+		"trailing space":       add(" "),
+		"LF inside":            insert("\n"),
+		"CR inside":            insert("\r"),
+		"trailing CRLF":        add("\r\n"),
+		"NUL inside":           insert("\x00"),
+		"padding":              func(part string) string { return part + strings.Repeat("=", -len(part)&3) },
+		"too much padding":     add("===="),
+		"unused bit set":       withUnusedBit,
+		"standard alphabet":    strings.NewReplacer("-", "+", "_", "/").Replace,
+		"percent-encoded":      func(part string) string { return fmt.Sprintf("%s%%%02X%s", part[:8], part[8], part[9:]) },
+		"full-width character": func(part string) string { return part[:8] + string(rune(part[8])+0xfee0) + part[9:] },
 	} {
 		for _, a := range signer.Algorithms() {
 			for part, partName := range []string{"header", "payload", "signature"} {
@@ -235,8 +236,8 @@ func nonCanonicalEncodings(f *forger) map[string]string {
 				})
 				if changed {
 					tokens[fmt.Sprintf("%s %s: %s", a, partName, name)] = token
-				} else if part != signaturePart { // some signatures have no underscore and no unused bits
-					f.t.Errorf("%s changes nothing in the %s", name, partName)
+				} else if part != signaturePart { // a signature may have no underscore or unused bits
+					f.t.Errorf("case %s left the %s unchanged", name, partName)
 				}
 			}
 		}
@@ -254,7 +255,7 @@ func withUnusedBit(text string) string {
 	return text[:last] + string(alphabet[strings.IndexByte(alphabet, text[last])|1])
 }
 
-// oneKey is a signer.Keys that returns the same key for every kid.
+// singleKeyStore implements signer.Keys. It returns the same key for every kid.
 type oneKey struct {
 	*signertest.Fake
 
@@ -265,7 +266,8 @@ func (k oneKey) VerificationKey(string) (signer.Key, bool) { return k.key, true 
 
 type signFunc func(input []byte) ([]byte, error)
 
-// verifyWithKey signs a token with sign and returns the result of verifying it with key.
+// verifyWithKey signs a token using the sign function, verifies it against key, and returns
+// the error from Verify.
 func (f *forger) verifyWithKey(key signer.Key, sign signFunc) error {
 	f.t.Helper()
 	input := encode(fmt.Sprintf(`{"alg":%q,"kid":"k","typ":"at+jwt"}`, key.Algorithm)) + "." + encode(f.payload())
@@ -307,7 +309,7 @@ func TestVerifyRejectsInvalidKeys(t *testing.T) {
 		for _, badName := range []signer.Algorithm{"RSA-OAEP-256", "ECDH-ES", "A256KW", "dir", "none", ""} {
 			key := valid
 			key.Algorithm = badName
-			wantRejected("a key that signs as "+string(a), key, sign)
+			wantRejected("key intended for "+string(a), key, sign)
 		}
 		switch public := valid.Public.(type) {
 		case *rsa.PublicKey:
@@ -330,10 +332,10 @@ func TestVerifyRejectsInvalidKeys(t *testing.T) {
 				signOnOtherCurve := func(input []byte) ([]byte, error) {
 					return signertest.SignAs(a, f.backend.Private(string(other), 1), input)
 				}
-				wantRejected("the curve of "+string(other), key, signOnOtherCurve)
+				wantRejected("key on the curve of "+string(other), key, signOnOtherCurve)
 				if other < a { // smaller curve, so r and s can be zero-padded
 					length := (public.Params().BitSize + 7) / 8 // required length of r and s
-					wantRejected("the curve of "+string(other)+", r and s with leading zeros", key, func(input []byte) ([]byte, error) {
+					wantRejected("key on the curve of "+string(other)+", r and s with leading zeros", key, func(input []byte) ([]byte, error) {
 						signature, err := signOnOtherCurve(input)
 						half := len(signature) / 2
 						zeros := make([]byte, length-half)

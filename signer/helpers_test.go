@@ -14,15 +14,15 @@ import (
 const (
 	testIssuer = "https://tokens.example.com"
 	testSkew   = 5 * time.Second
-	testTTL    = 5 * time.Minute // lifetime in testClaims
-	maxTTL     = 12 * time.Hour  // MaxTTL in newSigner
+	testTTL    = 5 * time.Minute // token lifetime used by testClaims
+	maxTTL     = 12 * time.Hour  // MaxTTL used by newSigner
 )
 
 var testTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 func testNow() time.Time { return testTime }
 
-// allRings returns one ring per algorithm, named after it.
+// allRings returns one key ring per algorithm. Each ring is named after its algorithm.
 func allRings() []signertest.Ring {
 	var rings []signertest.Ring
 	for _, a := range signer.Algorithms() {

@@ -13,8 +13,8 @@ import (
 	"signet/signer/signertest"
 )
 
-// SignProfile adds alg, iat, exp and jti to the profile's header and claims, and records
-// the same values.
+// SignProfile adds alg to the profile's header, and adds iat, exp and jti to its claims.
+// The issuance record must match the resulting JWT.
 func TestSignProfile(t *testing.T) {
 	t.Parallel()
 	vault := signertest.New(signertest.Ring{Name: "bot", Algorithm: signer.RS256})
@@ -75,8 +75,8 @@ func TestSignProfileReloadsKey(t *testing.T) {
 	}
 }
 
-// A profile has its own key, so an open breaker for a ring of the same name does not affect
-// it.
+// A profile has its own key, so it is not affected when the circuit breaker is open for a
+// key ring with the same name.
 func TestSignProfileIgnoresRingBreaker(t *testing.T) {
 	t.Parallel()
 	vault := signertest.New(signertest.Ring{Name: "bot", Algorithm: signer.RS256})

@@ -15,14 +15,15 @@ import (
 	"signet/signer/signertest"
 )
 
-// A rejection is a class of invalid tokens. tokens returns them, keyed by their defect.
+// A rejection is a class of invalid tokens. Its tokens function builds them and returns
+// them keyed by a description of their defect.
 type rejection struct {
 	class  string
 	tokens func(*forger) map[string]string
 }
 
-// rejections returns tokens that are invalid under RFC 8725, RFC 7515 or RFC 9068. Some
-// point to a key at keysURL, which Verify must never fetch.
+// rejections returns the classes of tokens that are invalid under RFC 8725, RFC 7515 or RFC
+// 9068. Some of the tokens refer to a key at keysURL, which Verify must never fetch.
 func rejections(keysURL string) []rejection {
 	return []rejection{
 		{"None", algNone},
@@ -118,19 +119,20 @@ func rejections(keysURL string) []rejection {
 		)},
 		{"MissingClaims", missingClaims},
 		{"BadJSON", badJSON},
-		{"Shape", wrongShapes},
+		{"Structure", wrongShapes},
 		{"NonCanonicalEncoding", nonCanonicalEncodings},
 		{"ZeroSignature", trivialSignatures},
 		{"SignatureLength", signatureLengths},
-		{"ChangedBits", changedBits},
+		{"Tampered", changedBits},
 		{"PSSSaltLength", saltLengths},
-		{"OtherPrimitive", otherPrimitives},
+		{"WrongPrimitive", otherPrimitives},
 		{"RSAPadding", wrongPaddings},
 		{"ForeignKey", func(f *forger) map[string]string { return foreignKeys(f, keysURL) }},
 	}
 }
 
-// headersWith generates one token for each replacement of old in the header.
+// headersWith returns a function that builds one token for each replacement, by
+// substituting that text for old in a valid header.
 func headersWith(old string, newTexts ...string) func(*forger) map[string]string {
 	return func(f *forger) map[string]string {
 		tokens := make(map[string]string)
@@ -141,7 +143,8 @@ func headersWith(old string, newTexts ...string) func(*forger) map[string]string
 	}
 }
 
-// payloadsWith is like headersWith, for the claims. Replacing a claim with "x":1 removes it.
+// payloadsWith is like headersWith, but modifies the claims. To remove a claim, callers
+// replace it with the placeholder "x":1.
 func payloadsWith(old string, newTexts ...string) func(*forger) map[string]string {
 	return func(f *forger) map[string]string {
 		tokens := make(map[string]string)
@@ -168,26 +171,27 @@ func algNone(f *forger) map[string]string {
 func unknownAlgs(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for name, alg := range map[string]string{
-		"no alg":      ``,
-		"ALG only":    `"ALG":"ES256",`,
-		"alg and ALG": `"alg":"ES256","ALG":"none",`,
-		"number":      `"alg":256,`,
-		"array":       `"alg":["ES256"],`,
-		"object":      `"alg":{"ES256":1},`,
-		"null":        `"alg":null,`,
-		"lower case":  `"alg":"es256",`,
-		"HS384":       `"alg":"HS384",`,
-		"ES256K":      `"alg":"ES256K",`,
-		"space after": `"alg":"ES256 ",`,
-		"Ed25519":     `"alg":"Ed25519",`,
+		"no alg":         ``,
+		"ALG only":       `"ALG":"ES256",`,
+		"alg and ALG":    `"alg":"ES256","ALG":"none",`,
+		"number":         `"alg":256,`,
+		"array":          `"alg":["ES256"],`,
+		"object":         `"alg":{"ES256":1},`,
+		"null":           `"alg":null,`,
+		"lowercase":      `"alg":"es256",`,
+		"HS384":          `"alg":"HS384",`,
+		"ES256K":         `"alg":"ES256K",`,
+		"trailing space": `"alg":"ES256 ",`,
+		"Ed25519":        `"alg":"Ed25519",`,
 	} {
 		tokens[name] = f.withHeader(`"alg":"ES256",`, alg)
 	}
 	return tokens
 }
 
-// macsWithPublicSecrets returns algorithm confusion attacks: HS256 tokens with a public
-// key's kid, whose MAC is keyed by an encoding of that key or another public value.
+// macsWithPublicSecrets returns tokens that attempt an algorithm confusion attack. Each is
+// an HS256 token that carries the kid of a public key. The MAC secret is an encoding of
+// that public key, or some other public value.
 func macsWithPublicSecrets(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for _, a := range signer.Algorithms() {
@@ -202,7 +206,7 @@ func macsWithPublicSecrets(f *forger) map[string]string {
 		}
 		block := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})
 		tokens[ring+" PEM"] = f.withMAC(ring, block)
-		tokens[ring+" PEM without line break"] = f.withMAC(ring, []byte(strings.TrimSpace(string(block))))
+		tokens[ring+" PEM without trailing newline"] = f.withMAC(ring, []byte(strings.TrimSpace(string(block))))
 		tokens[ring+" DER"] = f.withMAC(ring, der)
 		tokens[ring+" JWK"] = f.withMAC(ring, publicJWK(f, f.backend, ring))
 		tokens[ring+" kid"] = f.withMAC(ring, []byte(key.KID))
@@ -229,22 +233,22 @@ func unknownKIDs(f *forger, keysURL string) map[string]string {
 		"KID only": f.withHeader(`"kid"`, `"KID"`),
 	}
 	for name, value := range map[string]string{
-		"another ring's": `"` + f.backend.Key("RS256", 1).KID + `"`,
-		"1 MB":           `"` + strings.Repeat("k", 1<<20) + `"`,
-		"8 KB":           `"` + strings.Repeat("k", 8<<10) + `"`,
-		"empty":          `""`,
-		"a path":         `"../../etc/passwd"`,
-		"a URL":          `"` + keysURL + `/k"`,
-		"SQL":            `"' OR 1=1 --"`,
-		"NUL":            `"a\u0000b"`,
-		"a number":       `1`,
-		"null":           `null`,
-		"true":           `true`,
-		"an object":      `{"a":1}`,
-		"a list":         `["` + kid + `"]`,
-		"truncated":      `"` + kid[:len(kid)-1] + `"`,
-		"padding":        `"` + kid + `="`,
-		"leading space":  `" ` + kid + `"`,
+		"kid of another ring": `"` + f.backend.Key("RS256", 1).KID + `"`,
+		"1 MB":                `"` + strings.Repeat("k", 1<<20) + `"`,
+		"8 KB":                `"` + strings.Repeat("k", 8<<10) + `"`,
+		"empty":               `""`,
+		"path":                `"../../etc/passwd"`,
+		"URL":                 `"` + keysURL + `/k"`,
+		"SQL":                 `"' OR 1=1 --"`,
+		"NUL":                 `"a\u0000b"`,
+		"number":              `1`,
+		"null":                `null`,
+		"true":                `true`,
+		"object":              `{"a":1}`,
+		"array":               `["` + kid + `"]`,
+		"truncated":           `"` + kid[:len(kid)-1] + `"`,
+		"padding":             `"` + kid + `="`,
+		"leading space":       `" ` + kid + `"`,
 	} {
 		tokens[name] = f.withHeader(member, `"kid":`+value)
 	}
@@ -256,7 +260,7 @@ func retiredVersion(f *forger) map[string]string {
 	header := fmt.Sprintf(`{"alg":"ES256","kid":%q,"typ":"at+jwt"}`, key.KID)
 	token := f.backend.Compact("ES256", key.Version, header, f.payload())
 	if _, err := f.signer.Verify(f.t.Context(), token, signer.VerifyOptions{}); err != nil {
-		f.t.Fatalf("before its key is retired: %v", err)
+		f.t.Fatalf("Verify failed before the key was retired: %v", err)
 	}
 	f.backend.Retire("ES256", key.Version)
 	return map[string]string{"retired": token}
@@ -284,10 +288,10 @@ func wrongDates(f *forger) map[string]string {
 	// Signer.checkValidity.
 	skew := seconds(testSkew)
 	tokens["expired"] = f.withPayload(exp, date("exp", now-skew))
-	tokens["expired by a fraction"] = f.withPayload(exp, date("exp", now-skew-1)+".5")
+	tokens["expired, fractional exp"] = f.withPayload(exp, date("exp", now-skew-1)+".5")
 	tokens["expired long ago"] = f.withPayload(exp, date("exp", 0))
-	tokens["not valid yet"] = f.withPayload(nbf, date("nbf", now+2*skew+1))
-	tokens["not valid yet by a fraction"] = f.withPayload(nbf, date("nbf", now+2*skew)+".25")
+	tokens["not yet valid"] = f.withPayload(nbf, date("nbf", now+2*skew+1))
+	tokens["not yet valid, fractional nbf"] = f.withPayload(nbf, date("nbf", now+2*skew)+".25")
 	tokens["issued in the future"] = f.withPayload(iat, date("iat", now+2*skew+1))
 	tokens["lifetime too long"] = f.withPayload(exp, date("exp", now+seconds(maxTTL)+1))
 	tokens["exp before iat"] = f.withPayload(exp, date("exp", now-1))
@@ -303,7 +307,7 @@ func missingClaims(f *forger) map[string]string {
 		}
 		tokens["no "+claim] = f.withPayload(valid, `"x":1`)
 	}
-	tokens["scope is a list"] = f.withPayload(`"jti"`, `"scope":["a"],"jti"`)
+	tokens["scope is an array"] = f.withPayload(`"jti"`, `"scope":["a"],"jti"`)
 	tokens["sid is a number"] = f.withPayload(`"jti"`, `"sid":1,"jti"`)
 	return tokens
 }
@@ -315,7 +319,7 @@ func badJSON(f *forger) map[string]string {
 	arrays := func(depth int) string { return strings.Repeat(`[`, depth) + strings.Repeat(`]`, depth) }
 	objects := func(depth int) string { return strings.Repeat(`{"a":`, depth) + "1" + strings.Repeat(`}`, depth) }
 
-	// Even 4000 arrays or 900 objects fit within Verify's 16 KiB limit.
+	// Even 4000 nested arrays or 900 nested objects fit within Verify's 16 KiB size limit.
 	tokens := make(map[string]string)
 	for name, payload := range map[string]string{
 		"empty":               "",
@@ -323,7 +327,7 @@ func badJSON(f *forger) map[string]string {
 		"array":               "[" + f.payload() + "]",
 		"string":              `"x"`,
 		"number":              "1",
-		"a token":             f.valid("ES256"),
+		"nested token":        f.valid("ES256"),
 		"byte order mark":     "\ufeff" + f.payload(),
 		"UTF-16":              "\xff\xfe{\x00}\x00",
 		"vertical tab":        "\v" + f.payload(),
@@ -333,7 +337,7 @@ func badJSON(f *forger) map[string]string {
 		"trailing comma":      f.payload(`"login"}`, `"login",}`),
 		"no closing brace":    strings.TrimSuffix(f.payload(), "}"),
 		"no colon":            f.payload(`"sub":`, `"sub" `),
-		"name without quotes": f.payload(`"sub":`, `sub:`),
+		"unquoted name":       f.payload(`"sub":`, `sub:`),
 		"single quotes":       strings.ReplaceAll(f.payload(), `"`, `'`),
 		"invalid UTF-8":       withSubject("user:\xff"),
 		"overlong UTF-8":      withSubject("\xc0\xaf"),
@@ -344,7 +348,7 @@ func badJSON(f *forger) map[string]string {
 		"unknown escape":      withSubject(`\x41`),
 		"truncated escape":    withSubject(`\u00`),
 		"raw line break":      withSubject("a\nb"),
-		"True":                withMember(`True`),
+		"capitalized True":    withMember(`True`),
 		"17 levels":           withMember(arrays(16)), // the claims object uses one level
 		"4000 arrays":         withMember(arrays(4000)),
 		"900 objects":         withMember(objects(900)),
@@ -385,18 +389,18 @@ func wrongShapes(f *forger) map[string]string {
 		"no payload":                 header + ".." + signature,
 		"no signature":               header + "." + payload + ".",
 		"leading dot":                "." + valid,
-		"full width dots":            strings.ReplaceAll(valid, ".", "．"),
+		"full-width dots":            strings.ReplaceAll(valid, ".", "．"),
 		"leading space":              " " + valid,
 		"trailing space":             valid + " ",
 		"trailing LF":                valid + "\n",
 		"trailing CRLF":              valid + "\r\n",
 		"trailing NUL":               valid + "\x00",
-		"Bearer":                     "Bearer " + valid,
+		"Bearer prefix":              "Bearer " + valid,
 		"quotes":                     `"` + valid + `"`,
 		"17 KB":                      header + "." + payload + strings.Repeat("A", 17<<10) + "." + signature,
 		"1 MB":                       strings.Repeat("A", 1<<20) + "." + payload + "." + signature,
 		"two tokens":                 valid + valid,
-		"two tokens and comma":       valid + "," + valid,
+		"comma-separated tokens":     valid + "," + valid,
 		"header and payload swapped": payload + "." + header + "." + signature,
 		"refresh token":              "sgr_" + strings.Repeat("A", 74),
 		// JWS JSON serializations (RFC 7515 section 7.2).
@@ -407,8 +411,9 @@ func wrongShapes(f *forger) map[string]string {
 	}
 }
 
-// trivialSignatures returns tokens with constant signatures that need no key. Some ECDSA
-// verifiers accepted r = s = 0 for any message (CVE-2022-21449).
+// trivialSignatures returns tokens with constant signatures, which anyone can produce
+// without a key. Some ECDSA verifiers used to accept r = s = 0 for any message
+// (CVE-2022-21449).
 func trivialSignatures(f *forger) map[string]string {
 	order := elliptic.P256().Params().N
 	zero, one := new(big.Int), big.NewInt(1)
@@ -477,8 +482,9 @@ func changedBits(f *forger) map[string]string {
 	return tokens
 }
 
-// foreignKeys returns tokens with one of our kids, signed by an attacker's key. Some supply
-// that key in the header, inline or by URL, where a verifier must ignore it.
+// foreignKeys returns tokens that carry a valid kid but are signed with an attacker's key.
+// Some of them supply that key in the header, either inline or by URL. A verifier must
+// ignore such keys.
 func foreignKeys(f *forger, keysURL string) map[string]string {
 	foreign := signertest.New(allRings()...)
 	tokens := make(map[string]string)

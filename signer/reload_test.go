@@ -12,7 +12,8 @@ import (
 	"signet/signer/signertest"
 )
 
-// After the only version is revoked, Sign reloads the ring until its replacement appears.
+// After a ring's only version is revoked, Sign reloads the ring until a replacement version
+// appears.
 func TestSignWaitsForReplacementVersion(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(fake)
@@ -60,7 +61,7 @@ func TestSignDoesNotRetryFailedReload(t *testing.T) {
 	}
 }
 
-// unreadableKeys fails and counts calls to Refresh.
+// unreadableKeys wraps the fake so that every call to Refresh is counted and fails.
 type unreadableKeys struct {
 	*signertest.Fake
 
@@ -74,8 +75,8 @@ func (u *unreadableKeys) Refresh(context.Context, string) error {
 	return errSealed
 }
 
-// Like Sign, a canary waits for a revoked version's replacement. Failing immediately would
-// block all token requests until the next probe.
+// Like Sign, the canary waits for a revoked version to be replaced. If it failed
+// immediately, all token requests would be blocked until the next probe.
 func TestCanaryWaitsForReplacementVersion(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "a"})
 	synctest.Test(t, func(t *testing.T) {

@@ -20,8 +20,8 @@ import (
 	"signet/signer/signertest"
 )
 
-// For each algorithm, Verify and two independent libraries accept a token signed by the
-// ring's second version, looking up the key by kid.
+// For each algorithm, this test signs a token with the ring's second version. Verify and
+// two independent libraries must look up the key by its kid and accept the token.
 func TestSignedTokensVerifyIndependently(t *testing.T) {
 	fake := signertest.New(allRings()...)
 	s := newSigner(fake)
@@ -40,7 +40,7 @@ func TestSignedTokensVerifyIndependently(t *testing.T) {
 				t.Errorf("claims\n got %+v\nwant %+v", verified.Claims, want)
 			}
 			if a.Symmetric() {
-				return // no public key for the other libraries
+				return // the other libraries need a public key
 			}
 			verifyWithGoJose(t, fake, token.Compact, a)
 			verifyWithGolangJWT(t, fake, token.Compact, a)
@@ -86,7 +86,8 @@ func verifyWithGolangJWT(t *testing.T, fake *signertest.Fake, compact string, a 
 	}
 }
 
-// Times are truncated to seconds, and custom claims come last, sorted and compacted.
+// Sign truncates times to whole seconds. It writes custom claims last, sorted by name and
+// as compact JSON.
 func TestSignExactEncoding(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(fake)
@@ -115,22 +116,22 @@ func TestSignExactEncoding(t *testing.T) {
 	}
 	request := fake.Requests()[0]
 	if string(request.Input) != signingInputOf(token.Compact) {
-		t.Errorf("the backend got %s, want the token without its signature", request.Input)
+		t.Errorf("signing input = %s, want the token without its signature", request.Input)
 	}
 	if request.Record.JTI != "jti-1" || request.Record.ClientID != "login" {
-		t.Errorf("the record does not describe the token: %+v", request.Record)
+		t.Errorf("the issuance record does not match the token: %+v", request.Record)
 	}
 }
 
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 
-// Multiple audiences are encoded as an array that round-trips through encoding/json and
-// Verify, including characters that need escaping.
+// Multiple audiences are encoded as an array. Both encoding/json and Verify must decode the
+// original values, even if they contain characters that need escaping.
 func TestSignWritesAudience(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(fake)
 	c := testClaims()
-	const escaped, plain = "\"\\\n", "\x7f<é" // only the first must be escaped in JSON
+	const escaped, plain = "\"\\\n", "\x7f<é" // JSON requires escaping only in the first string
 	c.Audience = []string{"a", escaped + plain}
 	token := mustSign(t, s, "r", c)
 	var payload struct{ Aud []string }
@@ -138,18 +139,18 @@ func TestSignWritesAudience(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !slices.Equal(payload.Aud, c.Audience) {
-		t.Errorf("encoding/json reads aud as %q, want %q", payload.Aud, c.Audience)
+		t.Errorf("encoding/json decoded aud as %q, want %q", payload.Aud, c.Audience)
 	}
 	verified, err := s.Verify(t.Context(), token.Compact, signer.VerifyOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !slices.Equal(verified.Claims.Audience, c.Audience) {
-		t.Errorf("Verify reads aud as %q, want %q", verified.Claims.Audience, c.Audience)
+		t.Errorf("Verify decoded aud as %q, want %q", verified.Claims.Audience, c.Audience)
 	}
 }
 
-// typ defaults to at+jwt and can be set to JWT. Verify accepts both.
+// The typ header defaults to "at+jwt" and can be set to "JWT". Verify accepts both values.
 func TestSignWritesType(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(fake)
@@ -169,7 +170,8 @@ func TestSignWritesType(t *testing.T) {
 	}
 }
 
-// Sign rejects invalid claims and registered custom claims without calling the backend.
+// Sign rejects invalid claims without calling the backend. This includes custom claims that
+// use the name of a registered claim.
 func TestSignRejectsInvalidClaims(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(fake)
@@ -193,12 +195,12 @@ func TestSignRejectsInvalidClaims(t *testing.T) {
 		"claim name not UTF-8":           custom("\xff", `1`),
 		"claim without a value":          custom("x", ``),
 		"claim with two values":          custom("x", `1 2`),
-		"value has a duplicate name":     custom("x", `{"a":1,"a":2}`),
-		"value adds another claim":       custom("x", `1,"sub":"root"`),
-		"value has a lone surrogate":     custom("x", `"\ud800"`),
-		"value nested too deep":          custom("x", strings.Repeat("[", 40)+strings.Repeat("]", 40)),
+		"value with a duplicate member":  custom("x", `{"a":1,"a":2}`),
+		"value that injects a claim":     custom("x", `1,"sub":"root"`),
+		"value with a lone surrogate":    custom("x", `"\ud800"`),
+		"value nested too deeply":        custom("x", strings.Repeat("[", 40)+strings.Repeat("]", 40)),
 	}
-	for _, name := range []string{ // in any case; ſ case-folds to s
+	for _, name := range []string{ // matching is case-insensitive, and ſ folds to s
 		"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "client_id", "scope", "sid", "auth_time",
 		"act", "may_act", "cnf", "azp", "oiat", "status", "ISS", "Exp", "ſub", "Client_ID",
 	} {
@@ -218,8 +220,8 @@ func TestSignRejectsInvalidClaims(t *testing.T) {
 	}
 }
 
-// When Vault rejects the cached version, Sign reloads the ring and signs a new header with
-// the new version's kid.
+// When Vault rejects the cached key version, Sign reloads the ring, rebuilds the header
+// with the new version's kid, and signs again.
 func TestSignRebuildsHeaderAfterVersionRejected(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(fake)
@@ -327,8 +329,8 @@ type manualBreaker struct {
 func (b *manualBreaker) Err(string) error    { return b.err }
 func (b *manualBreaker) Suspect(ring string) { b.suspected = append(b.suspected, ring) }
 
-// While the breaker is open, Sign returns ErrUnavailable without calling Vault. It calls
-// Suspect only after a failure.
+// While the circuit breaker is open, Sign returns ErrUnavailable without calling Vault.
+// Sign calls the breaker's Suspect method only after a signing failure.
 func TestSignWithBreaker(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	b := &manualBreaker{}
@@ -387,7 +389,8 @@ func BenchmarkVerify(b *testing.B) {
 	}
 }
 
-// The limit of eight allocations includes one in instantBackend, for the signature.
+// Sign may allocate at most eight times per token. That count includes the signature that
+// instantBackend allocates.
 func TestSignAllocations(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	s := signer.New(signer.Config{Keys: fake, Backend: instantBackend{}, Issuer: testIssuer, Now: testNow})

@@ -8,9 +8,9 @@ import (
 	"signet/signer"
 )
 
-// A FormerIssuer is the issuer that Signet replaced under the same name (see
+// A FormerIssuer is the token service that Signet replaced at the same issuer URL (see
 // docs/recipes/moving.md). Its public keys are included in the JWKS so that verifiers
-// accept its remaining tokens. Signet itself does not accept them.
+// continue to accept its unexpired tokens. Signet itself does not accept those tokens.
 type FormerIssuer struct {
 	Keys  []signer.Key
 	Until time.Time // when the keys are removed from the JWKS
@@ -24,11 +24,12 @@ func (r *Rings) FormerKeys() []signer.Key {
 	return slices.Clone(r.cfg.Former.Keys)
 }
 
-// WithFormer merges the former issuer's keys into the given keys, which are Signet's own.
-// It omits former keys that are revoked or already present.
+// WithFormer merges the former issuer's keys into the given list of Signet's own keys. It
+// omits any of the former issuer's keys that are revoked or already in the list.
 //
-// Some verifiers try only the first key of an algorithm, or only the first and the last.
-// The former keys are therefore inserted directly after the first key of their algorithm.
+// Some verifiers try only the first key for an algorithm, or only the first and the last.
+// To keep Signet's keys in those positions, the former issuer's keys are inserted directly
+// after the first key with the same algorithm.
 func (r *Rings) WithFormer(own []signer.Key) []signer.Key {
 	remaining := slices.DeleteFunc(r.FormerKeys(), func(k signer.Key) bool {
 		duplicate := slices.ContainsFunc(own, func(o signer.Key) bool { return o.KID == k.KID })
@@ -48,8 +49,9 @@ func (r *Rings) WithFormer(own []signer.Key) []signer.Key {
 	return append(keys, remaining...)
 }
 
-// warnAboutFormerKeys logs any former key that is one of Signet's own. This happens if
-// the file was saved after the former issuer's JWKS URL already pointed to Signet.
+// warnAboutFormerKeys logs a warning for each key in keys.former.file that is actually one
+// of Signet's own keys. This happens if the file was downloaded from the former issuer's
+// JWKS URL after that URL had been switched to Signet.
 func (r *Rings) warnAboutFormerKeys(ctx context.Context) {
 	for _, k := range r.FormerKeys() {
 		if _, duplicate := r.VerificationKey(k.KID); duplicate {

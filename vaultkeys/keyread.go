@@ -12,36 +12,38 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A KeyRead is the result of reading a ring's transit key. Replicas build the JWKS from
-// it, and keepers and operator commands plan from it.
+// A KeyRead is the result of reading a ring's transit key. Replicas use it to build the
+// JWKS. Keepers and operator commands use it to plan changes to the ring.
 type KeyRead struct {
 	Config *RingConfig
 	Key    transit.KeyData
-	// SentAt and ReceivedAt bracket the request, on the caller's clock.
+	// SentAt and ReceivedAt are the times, according to the caller's clock, at which the
+	// request was sent and the response arrived.
 	SentAt, ReceivedAt time.Time
 	// Date is Vault's Date header, in whole seconds, or zero if a proxy removed it.
 	Date time.Time
-	// ListedVersions holds the unretired versions in ascending order. For HS256, Vault
-	// reports only their numbers, and [KeyRead.SyncShared] adds the kids and times.
+	// ListedVersions holds the unretired versions that Vault lists, in ascending order. For
+	// HS256, Vault reports only the version numbers, and [KeyRead.SyncShared] adds the kids
+	// and creation times.
 	ListedVersions []KeyVersion
-	// Unusable holds the versions that are incompatible with the ring's algorithm, each
-	// with the reason. They are omitted from ListedVersions. Such versions can exist
-	// because Vault 2.2 Enterprise can rotate a key to another type.
+	// Unusable maps each version that is incompatible with the ring's algorithm to the
+	// reason. These versions are omitted from ListedVersions. They can exist because Vault
+	// 2.2 Enterprise can rotate a key to another type.
 	Unusable map[int]error
 	// RingState is set by [KeyRead.Evaluate]. Its Versions field holds only the listed
 	// versions that are eligible to sign.
 	lifecycle.RingState
 
 	path        string
-	unknownKIDs []int // HS256 versions omitted from ListedVersions for lack of a kid
+	unknownKIDs []int // HS256 versions omitted from ListedVersions because their kids are unknown
 }
 
-// ReadRing reads a ring from Vault. It returns [transit.ErrMisconfigured] if the key is
-// missing or has the wrong type. If Vault returned a key, the KeyRead is non-nil even on
-// error.
+// ReadRing reads a ring's transit key from Vault. It returns [transit.ErrMisconfigured] if
+// the key is missing or has the wrong type. If Vault returned a key, the KeyRead is non-nil
+// even on error.
 //
-// ReadRing accepts keys that must not sign, such as exportable ones, because they can
-// still be rotated and retired. Use [KeyRead.Validate] to reject them.
+// ReadRing accepts keys that must not be used for signing, such as exportable keys, because
+// they can still be rotated and retired. Use [KeyRead.Validate] to reject them.
 func ReadRing(ctx context.Context, vault transit.ReadWriter, paths transit.Paths, ring *RingConfig, now func() time.Time) (*KeyRead, error) {
 	r := &KeyRead{Config: ring, SentAt: now(), path: paths.Key(ring.Name)}
 	key, meta, err := transit.ReadKey(ctx, vault, ring.Name, r.path)
@@ -91,7 +93,7 @@ func (r *KeyRead) typeMatches() bool {
 	return len(r.ListedVersions) > 0 || r.Key.Type == keyType(r.Config)
 }
 
-// Validate returns [transit.ErrMisconfigured] if the key must not sign.
+// Validate returns [transit.ErrMisconfigured] if the key must not be used for signing.
 func (r *KeyRead) Validate() error {
 	wantType := keyType(r.Config)
 	if r.typeMatches() {
@@ -103,16 +105,18 @@ func (r *KeyRead) Validate() error {
 // ClockOffset returns how far the caller's clock is ahead of Vault's; see [ClockOffset].
 func (r *KeyRead) ClockOffset() time.Duration { return ClockOffset(r.SentAt, r.ReceivedAt, r.Date) }
 
-// ClockOffset returns a lower bound on how far the local clock is ahead of Vault's. It
-// is negative if the local clock is behind, and zero if the clocks may agree.
+// ClockOffset returns a conservative estimate of how far the local clock is ahead of
+// Vault's clock. The result is negative if the local clock is behind, and zero if the
+// timestamps are consistent with the two clocks agreeing.
 //
-// Vault generated the Date header at some point between the times sent and received. At
-// that point its clock was in the interval [date, date+1s) (RFC 9110 section 5.6.7).
-// ClockOffset returns the smallest offset consistent with these facts, so that a slow
-// response is not mistaken for clock skew.
+// Vault generated the Date header at some point after the request was sent and before the
+// response was received. At that point, its clock was in the interval [date, date+1s) (RFC
+// 9110 section 5.6.7). ClockOffset returns the smallest offset consistent with these facts,
+// so that a slow response is not mistaken for clock skew.
 //
-// Skew is thus detected only once it exceeds clock_skew by a second plus the latency. To
-// compensate, package config requires publish_delay to allow for 2*clock_skew.
+// As a result, skew may go undetected until it exceeds clock_skew by one second plus the
+// request latency. To compensate, package config requires publish_delay to allow for
+// 2*clock_skew.
 func ClockOffset(sent, received, date time.Time) time.Duration {
 	if date.IsZero() {
 		return 0
@@ -133,9 +137,9 @@ func (r *KeyRead) VaultTime() time.Time {
 }
 
 // Evaluate sets r.RingState for the given time. A listed version is eligible to sign unless
-// the excluded function returns true for its kid, as it does for a revoked kid. A version
-// whose kid was recovered from a proof ([FromProof]) is also ineligible, because only
-// deactivated versions need a proof.
+// the excluded function returns true for its kid, for example because the kid is revoked. A
+// version whose kid was recovered from a proof in Redis ([FromProof]) is also ineligible,
+// because kids are recovered that way only for deactivated versions.
 func (r *KeyRead) Evaluate(now time.Time, excluded func(kid string) bool) {
 	r.RingState = lifecycle.RingState{Ring: r.Key.Ring, Policy: r.Config.EffectivePolicy(), Now: now}
 	for _, v := range r.ListedVersions {

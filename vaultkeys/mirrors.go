@@ -17,8 +17,8 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// A mirrorMonitor detects outdated JWKS mirrors. Mirrors serve verifiers that cannot
-// reach a replica.
+// A mirrorMonitor detects outdated JWKS mirrors. A mirror is an externally hosted copy of
+// the JWKS, for verifiers that cannot reach a replica.
 type mirrorMonitor struct {
 	rings   *Rings
 	mirrors []*jwksMirror
@@ -27,7 +27,7 @@ type mirrorMonitor struct {
 type jwksMirror struct {
 	url     string
 	keys    map[string]signer.Algorithm // by kid; nil until the first successful read
-	readAt  time.Time                   // last successful read; initially when monitoring began
+	readAt  time.Time                   // time of the last successful read, or when monitoring began
 	readErr error
 	outage  wait.Outage
 }
@@ -43,7 +43,8 @@ func newMirrorMonitor(r *Rings) *mirrorMonitor {
 	return mon
 }
 
-// run polls the mirrors every ten minutes, and at least four times per publish_delay.
+// run polls the mirrors every ten minutes, or four times per publish_delay if that is more
+// often.
 func (mon *mirrorMonitor) run(ctx context.Context) {
 	if len(mon.mirrors) == 0 {
 		return
@@ -60,9 +61,9 @@ func (mon *mirrorMonitor) run(ctx context.Context) {
 	}
 }
 
-// poll reads each mirror and then evaluates it. Mirrors are evaluated only right after a
-// read. Otherwise, revoking a key would raise a false alarm even though the mirror had been
-// republished since the last read.
+// poll reads each mirror and then checks it for problems. A mirror is checked only right
+// after it is read. Otherwise, revoking a key would raise a false alarm if the mirror had
+// already been updated since the last read.
 func (mon *mirrorMonitor) poll(ctx context.Context) {
 	for _, m := range mon.mirrors {
 		m.readErr = m.read(ctx, mon.rings.cfg.Now)
@@ -103,9 +104,9 @@ func (m *jwksMirror) read(ctx context.Context, now func() time.Time) error {
 	return nil
 }
 
-// covers reports whether the mirror should contain the ring's keys. If a mirror has keys,
-// but none of the ring's algorithm, the ring is assumed to have been left out on purpose
-// (`signet keys publish --ring`).
+// covers reports whether the mirror should contain the ring's keys. If the mirror has keys
+// but none of them uses the ring's algorithm, the ring is assumed to have been left out on
+// purpose with `signet keys publish --ring`.
 func (m *jwksMirror) covers(ring *RingConfig) bool {
 	algorithms := slices.Collect(maps.Values(m.keys))
 	return len(algorithms) == 0 || slices.Contains(algorithms, ring.Algorithm)
@@ -117,7 +118,8 @@ func (mon *mirrorMonitor) evaluate(m *jwksMirror, reader *ringReader) (alarms []
 		return nil
 	}
 	now := mon.rings.cfg.Now()
-	// Beyond this limit, verifiers such as cloud providers soon reject all tokens.
+	// If the mirror stays unreadable for longer than this, verifiers such as cloud
+	// providers will soon reject all tokens.
 	maxUnreadable := min(time.Hour, s.Policy.PublishDelay/2)
 	if now.Sub(m.readAt) >= maxUnreadable {
 		alarms = append(alarms, RingEvent{Ring: ring.Name, Kind: alarmMirrorUnreadable})
@@ -136,7 +138,7 @@ func (m *jwksMirror) missingKeys(s *snapshot, now time.Time) (alarms []RingEvent
 	}
 	ring := s.at(now)
 	for _, v := range s.ListedVersions {
-		state := ring.State(v.Version) // empty if ineligible to sign, e.g. revoked
+		state := ring.State(v.Version) // empty if the version is ineligible to sign, e.g. revoked
 		signs := state == lifecycle.Active
 		willSign := state == lifecycle.Published
 		if !signs && !willSign {

@@ -14,12 +14,13 @@ import (
 
 const alarmProfileKey = "jwt_key_unusable"
 
-// ProfileKeys holds the signing keys for JWT profiles. A profile describes a JWT with
-// which a client authenticates to a third-party service, and names the transit key and
-// version that sign it.
+// ProfileKeys holds the signing keys for JWT profiles. A profile describes a JWT that a
+// client uses to authenticate to a third-party service, and specifies the transit key and
+// version used to sign it.
 //
-// These keys are not part of a ring and are never published or rotated. A missing or
-// invalid key disables only its own profile, until a later read succeeds.
+// These keys are not part of a key ring and are never published or rotated. If a key is
+// missing or invalid, only the profile that uses it is disabled, and only until a later
+// read succeeds.
 //
 // ProfileKeys implements signer.SigningKeys, with profile names in place of ring names.
 type ProfileKeys struct {
@@ -38,16 +39,16 @@ type profileReader struct {
 type profileState struct {
 	key signer.Key
 	err error
-	// failingSince is when the current run of failed reads began, or zero if there is none.
+	// failingSince is when reads started failing. It is zero if they are not failing.
 	failingSince time.Time
 }
 
-// NewProfileKeys returns a ProfileKeys for profiles. Call Run to read the keys.
+// NewProfileKeys returns a ProfileKeys for the given profiles. Call Run to read the keys.
 func NewProfileKeys(rings *Rings, profiles []signer.Profile) *ProfileKeys {
 	p := &ProfileKeys{rings: rings, readers: map[string]*profileReader{}}
 	for _, profile := range profiles {
 		r := &profileReader{Profile: profile, outage: wait.Outage{
-			FailureMessage: profileKeyFinding.Problem, RecoveryMessage: "JWT profile can sign again", Severe: true,
+			FailureMessage: profileKeyFinding.Problem, RecoveryMessage: "signing key for the JWT profile is usable again", Severe: true,
 		}}
 		r.last.Store(&profileState{err: fmt.Errorf("%w: key %q has not been read yet", signer.ErrUnavailable, profile.Key)})
 		r.reads = transit.NewSharedReader(time.Now, func(ctx context.Context) error { return p.read(ctx, r) })
@@ -58,12 +59,13 @@ func NewProfileKeys(rings *Rings, profiles []signer.Profile) *ProfileKeys {
 	return p
 }
 
-// Run reads every key, then retries the unusable ones each interval until ctx is done.
+// Run reads every key, and then retries any unusable keys at the given interval until ctx
+// is done.
 func (p *ProfileKeys) Run(ctx context.Context, interval time.Duration) error {
 	for {
 		for _, r := range p.readers {
 			if r.last.Load().err != nil {
-				_ = r.reads.Join(ctx) // errors are logged by read
+				_ = r.reads.Join(ctx) // ProfileKeys.read logs any error
 			}
 		}
 		if !wait.Sleep(ctx, wait.Jitter(interval)) {
@@ -72,8 +74,8 @@ func (p *ProfileKeys) Run(ctx context.Context, interval time.Duration) error {
 	}
 }
 
-// SigningKey returns the profile's key version. It fails during clock skew, because the
-// third-party service might reject a JWT with wrong timestamps.
+// SigningKey returns the profile's key version. It fails while the local clock is skewed,
+// because the third-party service might reject a JWT with incorrect timestamps.
 func (p *ProfileKeys) SigningKey(profile string) (signer.Key, error) {
 	if err := p.rings.checkClock(); err != nil {
 		return signer.Key{}, err
@@ -83,7 +85,7 @@ func (p *ProfileKeys) SigningKey(profile string) (signer.Key, error) {
 }
 
 // Refresh reloads the profile's key; see [Rings.Refresh]. If the clock appears skewed, it
-// also reloads the rings, since ring reads are what measure the skew.
+// also reloads the rings, because skew is measured only when a ring is read.
 func (p *ProfileKeys) Refresh(ctx context.Context, profile string) error {
 	if p.rings.ClockSkewed() {
 		if err := p.rings.Load(ctx); err != nil {
@@ -123,7 +125,7 @@ func (p *ProfileKeys) find(ctx context.Context, profile *signer.Profile) (signer
 	if reason := kr.Unusable[profile.Version]; reason != nil {
 		return signer.Key{}, reason
 	}
-	return signer.Key{}, fmt.Errorf("key %q has no version %d; create or import it, or set a different version in jwts", profile.Key, profile.Version)
+	return signer.Key{}, fmt.Errorf("key %q has no version %d; create or import it, or set a different version under jwts in signet.yaml", profile.Key, profile.Version)
 }
 
 // Alarms returns an alarm for each profile whose last key read failed.

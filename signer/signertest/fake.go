@@ -1,6 +1,6 @@
 // Package signertest provides an in-memory replacement for Vault, for tests that need
-// tokens. A [Fake] implements signer.Backend and signer.Keys with real keys and signatures,
-// and supports rotation, retirement and fault injection.
+// tokens. A [Fake] implements signer.Backend and signer.Keys with real keys and signatures.
+// It supports key rotation, key retirement and fault injection.
 package signertest
 
 import (
@@ -32,7 +32,7 @@ type Ring struct {
 }
 
 // A Fake is an in-memory signing backend. It is safe for concurrent use. Methods that
-// modify a ring panic if it does not exist.
+// modify a key ring panic if the ring does not exist.
 type Fake struct {
 	mu    sync.Mutex
 	rings map[string]*ring
@@ -53,11 +53,11 @@ type Fake struct {
 type ring struct {
 	algorithm signer.Algorithm
 	versions  []version // versions[i] is version i+1
-	minimum   int       // lowest signing version, like min_encryption_version
+	minimum   int       // lowest version allowed to sign, like Vault's min_encryption_version
 
 	current      int // the version that SigningKey returns
 	afterRefresh int // the version that SigningKey returns after the next Refresh
-	emptyFor     int // number of Refresh calls left until SigningKey stops returning ErrNoVersion
+	emptyFor     int // number of Refresh calls before SigningKey stops returning ErrNoVersion
 }
 
 type version struct {
@@ -68,7 +68,8 @@ type version struct {
 	hidden  bool // hidden from VerificationKey until the next RefreshOlderThan
 }
 
-// New returns a Fake whose rings have one version each. It panics on an unknown algorithm.
+// New returns a Fake with the given rings, each of which starts with one version. It panics
+// on an unknown algorithm.
 func New(rings ...Ring) *Fake {
 	f := &Fake{rings: make(map[string]*ring)}
 	for _, r := range rings {
@@ -82,7 +83,7 @@ func New(rings ...Ring) *Fake {
 	return f
 }
 
-// Publish adds a version that verifies but does not sign yet.
+// Publish adds a version that can be used for verification but is not yet used for signing.
 func (f *Fake) Publish(name string) signer.Key {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -103,9 +104,9 @@ func (f *Fake) Rotate(name string) signer.Key {
 	return key
 }
 
-// RotateAndRejectOlder adds a version and stops older ones from signing, like raising
-// min_encryption_version. SigningKey returns the old version until the next Refresh, like
-// a replica with stale state.
+// RotateAndRejectOlder adds a version and makes Sign reject all older versions, as Vault
+// does when min_encryption_version is raised. To simulate a replica with stale state,
+// SigningKey keeps returning the old version until the next call to Refresh.
 func (f *Fake) RotateAndRejectOlder(name string) signer.Key {
 	key := f.Publish(name)
 	f.mu.Lock()
@@ -116,8 +117,9 @@ func (f *Fake) RotateAndRejectOlder(name string) signer.Key {
 	return key
 }
 
-// Revoke leaves the ring with no signing version for the given number of Refresh calls. It
-// returns the new version that signs afterward.
+// Revoke simulates the revocation of the signing version. The ring has no signing version
+// until Refresh has been called the given number of times. Revoke returns the new version
+// that will be used for signing after that.
 func (f *Fake) Revoke(name string, refreshes int) signer.Key {
 	key := f.RotateAndRejectOlder(name)
 	f.mu.Lock()
@@ -134,15 +136,15 @@ func (f *Fake) RejectBelow(name string, minimum int) {
 	f.ring(name).minimum = minimum
 }
 
-// Retire permanently removes a version from VerificationKey.
+// Retire retires a version, so that VerificationKey never returns it again.
 func (f *Fake) Retire(name string, number int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.ring(name).versions[number-1].retired = true
 }
 
-// Hide removes a version from VerificationKey until the next RefreshOlderThan, like a
-// replica that has not seen it yet.
+// Hide hides a version from VerificationKey until the next call to RefreshOlderThan. This
+// simulates a replica that has not seen the version yet.
 func (f *Fake) Hide(name string, number int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -164,8 +166,8 @@ func (f *Fake) FailKeys(err error) {
 	f.failKeys = err
 }
 
-// OnSign sets a hook that Sign calls first, with no lock held. If hook fails, Sign
-// returns its error. Pass nil to remove the hook.
+// OnSign sets a hook that Sign calls, with no lock held, before it signs. If the hook
+// returns an error, Sign returns that error. Pass nil to remove the hook.
 func (f *Fake) OnSign(hook func(context.Context, *signer.Request) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -199,7 +201,7 @@ func (f *Fake) Refreshes() int {
 	return f.refreshes
 }
 
-// Key returns a version of a ring, even a retired one.
+// Key returns the given version of a ring, even if that version is retired.
 func (f *Fake) Key(name string, number int) signer.Key {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -214,8 +216,8 @@ func (f *Fake) Private(name string, number int) crypto.Signer {
 	return f.ring(name).versions[number-1].private
 }
 
-// JWKS returns the public keys of all unretired versions, ordered by ring as passed to
-// New and then newest first.
+// JWKS returns the public keys of all versions that are not retired. Rings appear in the
+// order in which they were passed to New, and each ring's versions are listed newest first.
 func (f *Fake) JWKS() []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -409,14 +411,15 @@ func (v version) sign(input []byte) ([]byte, error) {
 	return SignAs(v.key.Algorithm, v.private, input)
 }
 
-// SignAs signs input using algorithm a, which must suit the key's type but need not be the
-// key's configured algorithm. Tests use it to craft signatures that must be rejected.
+// SignAs signs input with the given algorithm, which must be compatible with the key's type
+// but need not be the key's configured algorithm. Tests use it to craft signatures that
+// must be rejected.
 func SignAs(a signer.Algorithm, private crypto.Signer, input []byte) ([]byte, error) {
 	switch a {
 	case signer.ES256, signer.ES384, signer.ES512:
 		private, ok := private.(*ecdsa.PrivateKey)
 		if !ok {
-			return nil, fmt.Errorf("%s needs an EC key", a)
+			return nil, fmt.Errorf("%s requires an EC key", a)
 		}
 		r, s, err := ecdsa.Sign(rand.Reader, private, a.Digest(input))
 		if err != nil {

@@ -1,6 +1,6 @@
-// Package browsertest renders pages in headless Chromium and checks that nothing overlaps
-// or is clipped on narrow and wide screens, in light and dark mode, and in print. Pages
-// must not run scripts or load resources.
+// Package browsertest renders pages in headless Chromium and checks that no content
+// overlaps or is clipped. It checks each page on narrow and wide screens, in light and dark
+// mode, and in print. Pages must not run scripts or load resources.
 //
 // Set SIGNET_SCREENSHOTS to a directory to keep the screenshots.
 package browsertest
@@ -36,11 +36,11 @@ type Page struct {
 	Plots int // expected number of plots
 }
 
-// Viewport widths in CSS pixels. paper is A4 without margins.
+// Viewport widths in CSS pixels.
 const (
 	phone   = 390
 	desktop = 1280
-	paper   = 718
+	paper   = 718 // A4, excluding margins
 )
 
 type view struct {
@@ -50,7 +50,8 @@ type view struct {
 
 var views = []view{{phone, "light"}, {phone, "dark"}, {desktop, "light"}, {desktop, "dark"}, {paper, "print"}}
 
-// Check renders pages in every view and reports each defect as a test error.
+// Check renders each page at phone, desktop and paper widths, and reports each defect as a
+// test error.
 func Check(t *testing.T, pages ...Page) {
 	t.Helper()
 	b := start(t, pages)
@@ -67,18 +68,18 @@ func Check(t *testing.T, pages ...Page) {
 	}
 	for _, url := range b.requests {
 		if !strings.HasPrefix(url, b.url+"/") && url != "data:," { // data:, is an empty favicon
-			t.Errorf("a page loaded %s", url)
+			t.Errorf("a page loaded the external resource %s", url)
 		}
 	}
-	if len(b.requests) < len(views)*len(pages) { // each view loads the page
+	if len(b.requests) < len(views)*len(pages) { // each page is loaded once per view
 		t.Errorf("browser reported only %d requests for %d pages", len(b.requests), len(pages))
 	}
 }
 
-// A browser is a Chromium instance and the server hosting the pages.
+// A browser holds a Chromium instance and the server that hosts the pages.
 type browser struct {
 	*testing.T
-	ctx context.Context //nolint:containedctx // chromedp keeps the browser in it
+	ctx context.Context //nolint:containedctx // chromedp stores the browser in the context
 	url string          // server URL
 
 	mu       sync.Mutex // guards the fields below
@@ -111,7 +112,8 @@ func Start(t *testing.T) context.Context {
 	return ctx
 }
 
-// start serves pages and starts a browser for the duration of the test.
+// startWithPages starts a server for the given pages, and a browser. Both run until the
+// test ends.
 func start(t *testing.T, pages []Page) *browser {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -160,7 +162,8 @@ func (b *box) overlaps(o *box) bool {
 	return b.Left < o.Right-tolerance && o.Left < b.Right-tolerance && b.Top < o.Bottom-tolerance && o.Top < b.Bottom-tolerance
 }
 
-// overflows reports whether b extends beyond o, allowing one pixel for glyph overhang.
+// overflows reports whether b extends beyond o by more than one pixel. The tolerance allows
+// for glyph overhang.
 func (b *box) overflows(o *box) bool {
 	const tolerance = 1
 	return b.Left < o.Left-tolerance || b.Right > o.Right+tolerance || b.Top < o.Top-tolerance || b.Bottom > o.Bottom+tolerance
@@ -178,7 +181,7 @@ type labelBox struct {
 	Box  box
 }
 
-// measure is a script that returns a plotBox for each plot of the page.
+// plotBoxesScript returns a plotBox for each plot on the page.
 const measure = `(() => {
   const box = e => { const b = e.getBoundingClientRect(); return {Left: b.left + scrollX, Top: b.top + scrollY, Right: b.right + scrollX, Bottom: b.bottom + scrollY}; };
   return [...document.querySelectorAll("svg")].map(s => ({
@@ -187,11 +190,12 @@ const measure = `(() => {
   }));
 })()`
 
-// clippedTables is a script that returns the captions of tables wider than their container.
+// clippedTablesScript returns the captions of tables that are wider than their container.
 const clippedTables = `[...document.querySelectorAll("table")].filter(t => t.offsetWidth > t.parentElement.clientWidth + 1).map(t => t.caption.textContent)`
 
-// checkLayout checks that p fits v's width and has one h1 and the expected plots. On a
-// desktop, no table may need horizontal scrolling.
+// checkLayout checks that the page fits the width of the view, has exactly one h1 element,
+// and contains the expected number of plots. At desktop width, it also checks that no table
+// needs horizontal scrolling.
 func (b *browser) checkLayout(p *Page, v view) {
 	b.Helper()
 	name := fmt.Sprintf("%s-%d-%s", p.Name, v.width, v.scheme)
@@ -210,7 +214,7 @@ func (b *browser) checkLayout(p *Page, v view) {
 	headings := run(b, chromedp.Evaluate[int64](`document.querySelectorAll("h1").length`))
 	b.save(name+".png", run(b, chromedp.FullScreenshot(100))) // quality 100 selects PNG
 	if width > v.width {
-		b.Errorf("%s: the page is %d pixels wide", name, width)
+		b.Errorf("%s: the page is %d pixels wide, which exceeds the viewport", name, width)
 	}
 	if clipped := run(b, chromedp.Evaluate[[]string](clippedTables)); v.width == desktop && len(clipped) > 0 {
 		b.Errorf("%s: these tables are cut off: %q", name, clipped)
@@ -226,7 +230,7 @@ func (b *browser) checkLayout(p *Page, v view) {
 	}
 }
 
-// run returns the result of an action in the browser.
+// run runs an action in the browser and returns its result.
 func run[T any](b *browser, a chromedp.Action[T]) T {
 	b.Helper()
 	result, err := chromedp.Run(b.ctx, a)
@@ -246,7 +250,7 @@ func (b *browser) checkPlot(name string, p *plotBox, pageWidth float64) {
 		b.Errorf("%s: plot %s is empty or off the page: %+v", name, p.ID, p.Box)
 	}
 	if p.Marks == 0 || len(p.Labels) == 0 {
-		b.Errorf("%s: plot %s has %d marks and %d labels", name, p.ID, p.Marks, len(p.Labels))
+		b.Errorf("%s: plot %s has %d bars and %d labels, want at least one of each", name, p.ID, p.Marks, len(p.Labels))
 	}
 	for i := range p.Labels {
 		label := &p.Labels[i]
@@ -261,7 +265,8 @@ func (b *browser) checkPlot(name string, p *plotBox, pageWidth float64) {
 	}
 }
 
-// headings is a script that returns the lines that must not end a printed page.
+// headingsScript returns the text of all headings, table captions and table header rows.
+// None of these may be the last line of a printed page.
 const headings = `[...document.querySelectorAll("h1, h2, caption, thead tr")].map(e => [...e.childNodes].map(n => n.textContent).join(" "))`
 
 // checkPrint checks that no printed page ends with a heading. It requires pdftotext.
@@ -287,12 +292,13 @@ func (b *browser) checkPrint(p *Page) {
 	for i, sheet := range sheets {
 		lines := strings.Split(strings.TrimSpace(sheet), "\n")
 		if last := words(lines[len(lines)-1]); isHeading[last] {
-			b.Errorf("%s: sheet %d of %d ends with the heading %q", p.Name, i+1, len(sheets), last)
+			b.Errorf("%s: printed page %d of %d ends with the heading %q", p.Name, i+1, len(sheets), last)
 		}
 	}
 }
 
-// save writes a file to SIGNET_SCREENSHOTS or a temporary directory and returns its path.
+// save writes a file and returns its path. It uses the directory in SIGNET_SCREENSHOTS if
+// that variable is set, and a temporary directory otherwise.
 func (b *browser) save(name string, content []byte) string {
 	b.Helper()
 	dir := os.Getenv("SIGNET_SCREENSHOTS")

@@ -8,13 +8,14 @@ import (
 	"unsafe"
 )
 
-// A Clock moves only when told to. It is safe for concurrent use.
+// A Clock is a fake clock that only moves when the test advances it. It is safe for
+// concurrent use.
 type Clock struct {
 	mu sync.Mutex
 	at time.Time
 }
 
-// New returns a clock set to at.
+// New returns a clock set to the given time.
 func New(at time.Time) *Clock { return &Clock{at: at} }
 
 // Now returns the clock's current time.
@@ -32,8 +33,8 @@ func (c *Clock) Advance(d time.Duration) {
 }
 
 // StepWall moves the wall clock by d without moving the monotonic clock, as happens after
-// an NTP step or a suspend. The clock's initial time must have a monotonic reading, such
-// as from time.Now outside a synctest bubble.
+// an NTP step or a system suspend. The clock's initial time must have a monotonic reading.
+// A time returned by time.Now has one, except inside a synctest bubble.
 func (c *Clock) StepWall(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -41,7 +42,8 @@ func (c *Clock) StepWall(d time.Duration) {
 	if !hasMonotonic {
 		panic("the clock has no monotonic reading")
 	}
-	// Add moves both readings, and package time has no way to move just one.
+	// The time package cannot change only one of the two readings, so move both with Add
+	// and then undo the change to the monotonic reading.
 	c.at = c.at.Add(d)
 	(*timeFields)(unsafe.Pointer(&c.at)).monotonic -= int64(d)
 }

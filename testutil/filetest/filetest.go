@@ -23,7 +23,7 @@ func Write[T ~string | ~[]byte](tb testing.TB, path string, content T) {
 	}
 }
 
-// Read returns the content of a file.
+// Read returns the contents of a file.
 func Read(tb testing.TB, path string) []byte {
 	tb.Helper()
 	content, err := os.ReadFile(path)

@@ -1,2 +1,3 @@
-// Package logtest captures logs so that tests can read them while they are being written.
+// Package logtest captures log output so that a test can read it while other goroutines are
+// still logging.
 package logtest

@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Sum returns the total of the counter or gauge series that have all of the given label
-// values, regardless of label name. It returns 0 if none match.
+// Sum adds up the series of the named counter or gauge that have all of the given label
+// values. Label names are ignored. Sum returns 0 if no series matches.
 func Sum(tb testing.TB, g prometheus.Gatherer, name string, values ...string) (sum float64) {
 	tb.Helper()
 	families, err := g.Gather()
@@ -21,13 +21,13 @@ func Sum(tb testing.TB, g prometheus.Gatherer, name string, values ...string) (s
 			continue
 		}
 		for _, m := range family.GetMetric() {
-			has := map[string]bool{} // label values of the series
+			has := map[string]bool{}
 			for _, label := range m.GetLabel() {
 				has[label.GetValue()] = true
 			}
 			isMissing := func(value string) bool { return !has[value] }
 			if !slices.ContainsFunc(values, isMissing) {
-				sum += m.GetCounter().GetValue() + m.GetGauge().GetValue() // at least one is zero
+				sum += m.GetCounter().GetValue() + m.GetGauge().GetValue() // the getter for the other type returns 0
 			}
 		}
 	}

@@ -22,13 +22,15 @@ type Certificate struct {
 	root bool
 }
 
-// NewCA returns a root CA. All roots have the same name, so only their keys differ.
+// NewCA returns a root CA. All root CAs have the same subject name, so they differ only in
+// their keys.
 func NewCA(tb testing.TB) *Certificate {
 	tb.Helper()
 	return create(tb, nil, caTemplate("root"))
 }
 
-// Intermediate returns a CA signed by c, after applying changes to its template.
+// Intermediate returns an intermediate CA signed by c. The optional changes are applied to
+// the certificate template before it is signed.
 func (c *Certificate) Intermediate(tb testing.TB, changes ...func(*x509.Certificate)) *Certificate {
 	tb.Helper()
 	return create(tb, c, caTemplate("intermediate"), changes...)
@@ -41,8 +43,9 @@ func caTemplate(name string) *x509.Certificate {
 	}
 }
 
-// Issue returns a client certificate for san, a URI or DNS name, that is signed by c and
-// expires in an hour. It first applies changes to the template.
+// Issue returns a client certificate that is signed by c and expires in an hour. Its
+// subject alternative name is san, which may be a URI or a DNS name. The optional changes
+// are applied to the certificate template before it is signed.
 func (c *Certificate) Issue(tb testing.TB, san string, changes ...func(*x509.Certificate)) *Certificate {
 	tb.Helper()
 	template := &x509.Certificate{
@@ -50,14 +53,15 @@ func (c *Certificate) Issue(tb testing.TB, san string, changes ...func(*x509.Cer
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	if scheme, rest, ok := strings.Cut(san, ":"); ok {
-		template.URIs = []*url.URL{{Scheme: scheme, Opaque: rest}} // keeps the exact spelling
+		template.URIs = []*url.URL{{Scheme: scheme, Opaque: rest}} // preserves the URI verbatim
 	} else {
 		template.DNSNames = []string{san}
 	}
 	return create(tb, c, template, changes...)
 }
 
-// ExpiresIn is a change that makes a certificate expire after d, which may be negative.
+// ExpiresIn returns an option for Issue or Intermediate that makes the certificate expire
+// after d. A negative d produces an expired certificate.
 func ExpiresIn(d time.Duration) func(*x509.Certificate) {
 	return func(c *x509.Certificate) { c.NotAfter = time.Now().Add(d) }
 }
@@ -91,7 +95,7 @@ func create(tb testing.TB, issuer *Certificate, template *x509.Certificate, chan
 	return c
 }
 
-// PEM returns the chain in PEM.
+// PEM returns the PEM-encoded certificate chain.
 func (c *Certificate) PEM() string {
 	var text strings.Builder
 	for _, certificate := range c.Chain {
@@ -100,7 +104,7 @@ func (c *Certificate) PEM() string {
 	return text.String()
 }
 
-// KeyPEM returns the private key in PEM.
+// KeyPEM returns the PEM-encoded private key.
 func (c *Certificate) KeyPEM(tb testing.TB) string {
 	tb.Helper()
 	der, err := x509.MarshalPKCS8PrivateKey(c.key)

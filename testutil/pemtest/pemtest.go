@@ -14,9 +14,9 @@ import (
 	"time"
 )
 
-// Pair returns a self-signed client and server certificate and its private key. The
-// certificate covers 127.0.0.1 and names, which must list at least one host name or IP
-// address.
+// Pair returns a self-signed certificate and its private key. The certificate can be used
+// by both clients and servers, and is valid for 127.0.0.1 and the given host names or IP
+// addresses. At least one name is required.
 func Pair(tb testing.TB, names ...string) (cert, key string) {
 	tb.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// Until polls until done returns true. On timeout, it prints logs and fails the test with
-// a message that includes condition.
+// Until calls the done function repeatedly until it returns true. If the timeout expires
+// first, Until prints the given logs and fails the test. The condition argument describes
+// what the test was waiting for, and appears in the failure message.
 func Until(tb testing.TB, timeout time.Duration, condition string, done func() bool, logs ...fmt.Stringer) {
 	tb.Helper()
 	deadline := time.Now().Add(timeout)

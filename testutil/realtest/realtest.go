@@ -1,6 +1,6 @@
-// Package realtest gates tests that need a real server, browser or other program. They are
-// skipped under -short or if the program is missing, unless SIGNET_TEST_STRICT is set, in
-// which case they fail.
+// Package realtest gates tests that need a real server, browser or other program. Such
+// tests are skipped under -short or if the program is missing. If SIGNET_TEST_STRICT is
+// set, they fail instead of being skipped.
 package realtest
 
 import (
@@ -16,20 +16,21 @@ func Strict() bool { return os.Getenv("SIGNET_TEST_STRICT") != "" }
 // Soak reports whether long tests should run at full length, as in `make soak`.
 func Soak() bool { return os.Getenv("SIGNET_SOAK") != "" }
 
-// Use skips the test under -short, or fails it if the run is also strict. Call it before
-// starting or connecting to a real server or program. what names that dependency in messages.
+// Use skips the test under -short, or fails it if SIGNET_TEST_STRICT is also set. Call it
+// before starting or connecting to a real server or program. The dependency argument names
+// that server or program in messages.
 func Use(t testing.TB, what string) {
 	t.Helper()
 	switch {
 	case !testing.Short():
 	case Strict():
-		t.Fatalf("SIGNET_TEST_STRICT=1 forbids skipping, but -short skips tests that need %s; use only one of them", what)
+		t.Fatalf("SIGNET_TEST_STRICT=1 forbids skipping, but -short skips tests that need %s; unset the variable or run without -short", what)
 	default:
 		t.Skipf("needs %s; run without -short", what)
 	}
 }
 
-// Need is like Use but also skips or fails the test unless the program was found.
+// Need is like Use, but also skips or fails the test if the dependency was not found.
 func Need(t testing.TB, found bool, what string) {
 	t.Helper()
 	Use(t, what)
@@ -42,15 +43,16 @@ func Need(t testing.TB, found bool, what string) {
 	}
 }
 
-// NeedProgram is like Need but looks up the program and returns its path. packages names
-// the Debian packages that provide it.
+// NeedProgram is like Need, but looks up the named program and returns its path. The
+// packages argument lists the Debian packages that provide the program.
 //
-// With args, the program must also run successfully, which can test for a library:
+// If args are given, the program must also run successfully with those arguments. This can
+// be used to check that a library is installed:
 //
 //	python := realtest.NeedProgram(t, "python3-jwt", "/usr/bin/python3", "-c", "import jwt")
 func NeedProgram(t testing.TB, packages, name string, args ...string) (path string) {
 	t.Helper()
-	Use(t, name) // before running the program
+	Use(t, name) // under -short, stop before running the program
 	path, err := exec.LookPath(name)
 	if err == nil && len(args) > 0 {
 		err = exec.CommandContext(t.Context(), path, args...).Run()

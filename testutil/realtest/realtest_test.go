@@ -11,8 +11,8 @@ import (
 	"signet/testutil/realtest"
 )
 
-// fakeTest records whether it was skipped or failed. As with testing.T, Skipf and Fatalf
-// exit the calling goroutine.
+// fakeTest is a testing.TB that records whether the test was skipped or failed. As with
+// testing.T, its Skipf and Fatalf methods exit the calling goroutine.
 type fakeTest struct {
 	testing.TB
 
@@ -40,8 +40,8 @@ func TestNeed(t *testing.T) {
 		found         bool
 		want          string // prefix of the outcome
 	}{
-		{short: "false", strict: "", found: true, want: "runs"},
-		{short: "false", strict: "1", found: true, want: "runs"},
+		{short: "false", strict: "", found: true, want: "passed"},
+		{short: "false", strict: "1", found: true, want: "passed"},
 		{short: "false", strict: "", found: false, want: "skipped: needs openssl"},
 		{short: "false", strict: "1", found: false, want: "failed: SIGNET_TEST_STRICT=1 requires openssl"},
 		{short: "true", strict: "", found: true, want: "skipped: needs openssl; run without -short"},
@@ -60,8 +60,8 @@ func TestNeed(t *testing.T) {
 	}
 }
 
-// outcome reports how test ended. It runs test in a new goroutine because Skipf and Fatalf
-// call Goexit.
+// runTest runs the given test function and returns its outcome. It uses a new goroutine
+// because Skipf and Fatalf call Goexit.
 func outcome(t *testing.T, test func(fake testing.TB)) string {
 	t.Helper()
 	fake := &fakeTest{TB: t}
@@ -69,13 +69,14 @@ func outcome(t *testing.T, test func(fake testing.TB)) string {
 	go func() {
 		defer close(done)
 		test(fake)
-		fake.outcome = "runs"
+		fake.outcome = "passed"
 	}()
 	<-done
 	return fake.outcome
 }
 
-// A missing program or library skips the test with a message naming the package.
+// If a program or library is missing, the test is skipped with a message that names the
+// package to install.
 func TestNeedProgram(t *testing.T) {
 	t.Setenv("SIGNET_TEST_STRICT", "")
 	realtest.Use(t, "sh")
@@ -83,10 +84,10 @@ func TestNeedProgram(t *testing.T) {
 		program []string
 		want    string
 	}{
-		"a program":         {[]string{"sh"}, "runs"},
-		"a library":         {[]string{"sh", "-c", "exit 0"}, "runs"},
-		"a missing program": {[]string{"no-such-program"}, "skipped: needs no-such-program (apt-get install PACKAGE)"},
-		"a missing library": {[]string{"sh", "-c", "exit 1"}, "skipped: needs sh (apt-get install PACKAGE)"},
+		"installed program": {[]string{"sh"}, "passed"},
+		"installed library": {[]string{"sh", "-c", "exit 0"}, "passed"},
+		"missing program":   {[]string{"no-such-program"}, "skipped: needs no-such-program (apt-get install PACKAGE)"},
+		"missing library":   {[]string{"sh", "-c", "exit 1"}, "skipped: needs sh (apt-get install PACKAGE)"},
 	} {
 		var path string
 		got := outcome(t, func(fake testing.TB) {
@@ -95,7 +96,7 @@ func TestNeedProgram(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
-		if got == "runs" && filepath.Base(path) != "sh" {
+		if got == "passed" && filepath.Base(path) != "sh" {
 			t.Errorf("%s: path = %q, want sh", name, path)
 		}
 	}

@@ -10,7 +10,8 @@ import (
 // PEMFiles holds the paths of a CA certificate, a certificate and its key.
 type PEMFiles struct{ CA, Cert, Key string }
 
-// Certificates writes a client and server certificate for redis.test and 127.0.0.1. It is
+// Certificates writes a certificate and its key to temporary files. The certificate can be
+// used by both clients and servers, and is valid for redis.test and 127.0.0.1. It is
 // self-signed, so CA and Cert are the same file.
 func Certificates(t testing.TB) PEMFiles {
 	t.Helper()

@@ -18,9 +18,11 @@ const slots = 16384 // hash slots in a Redis Cluster
 type ClusterConfig struct {
 	Masters  int
 	Replicas int // per master
-	// Config is each node's configuration, as for StartConfigured. It defaults to plain TCP.
+	// Config is the configuration file for each node, in the form that [StartConfigured]
+	// accepts. By default, nodes listen on plain TCP.
 	Config string
-	// Admin returns a fully privileged client for addr. It defaults to unauthenticated TCP.
+	// Admin returns a fully privileged client for addr. By default, the client connects
+	// over plain TCP without authenticating.
 	Admin func(addr string) *redis.Client
 }
 
@@ -85,7 +87,8 @@ func startNode(t testing.TB, c ClusterConfig) *Node {
 	p := StartConfigured(t, c.Config,
 		"--cluster-enabled", "yes", "--cluster-port", FreePort(t), "--cluster-announce-ip", "127.0.0.1",
 		"--repl-diskless-sync-delay", "0", "--cluster-allow-replica-migration", "no",
-		// Long enough (in ms) that neither a busy machine nor a suspended master causes a failover.
+		// The timeout, in milliseconds, is long enough that neither a busy machine nor a
+		// suspended master causes a failover.
 		"--cluster-node-timeout", "60000")
 	admin := c.Admin(p.Addr)
 	t.Cleanup(func() { _ = admin.Close() })
@@ -114,8 +117,8 @@ func join(t testing.TB, all []*Node) {
 	})
 }
 
-// isReady reports whether n sees all slots served by the given number of masters and, if n
-// is a replica, is connected to its master.
+// isReady reports whether n sees a healthy cluster in which the given number of masters
+// serve all slots. If n is a replica, it must also be connected to its master.
 func (n *Node) isReady(t testing.TB, masters int) bool {
 	t.Helper()
 	state := n.Admin.ClusterInfo(t.Context()).Val()
@@ -126,8 +129,8 @@ func (n *Node) isReady(t testing.TB, masters int) bool {
 	return strings.Contains(replication, "role:master") || strings.Contains(replication, "master_link_status:up")
 }
 
-// Isolate lets a test suspend one node without affecting the rest: the other masters keep
-// serving their slots and no failover occurs.
+// Isolate configures the cluster so that a test can suspend one node without affecting the
+// others. The remaining masters keep serving their slots, and no failover occurs.
 func (c *Cluster) Isolate(t testing.TB) {
 	t.Helper()
 	for _, n := range c.Nodes() {
@@ -137,7 +140,8 @@ func (c *Cluster) Isolate(t testing.TB) {
 	}
 }
 
-// Owner returns key's slot and the index of the master that StartCluster assigned it to.
+// Owner returns the index of the master that owns key, and the key's hash slot. It assumes
+// that slots are still assigned as StartCluster assigned them.
 func (c *Cluster) Owner(t testing.TB, key string) (master int, slot int64) {
 	t.Helper()
 	slot, err := c.Masters[0].Admin.ClusterKeySlot(t.Context(), key).Result()
@@ -149,14 +153,15 @@ func (c *Cluster) Owner(t testing.TB, key string) (master int, slot int64) {
 	return master, slot
 }
 
-// BeginMigration starts migrating a slot and moves its keys. Until FinishMigration, clients
-// still contact the old node, which returns an ASK redirection for keys it lacks.
+// BeginMigration starts migrating a slot and moves its keys to the new node. Until
+// FinishMigration is called, clients still contact the old node, which returns an ASK
+// redirection for any key that it does not have.
 func (c *Cluster) BeginMigration(t testing.TB, slot int64, from, to *Node) {
 	t.Helper()
 	to.setSlot(t, slot, "IMPORTING", from.ID)
 	from.setSlot(t, slot, "MIGRATING", to.ID)
 	for _, key := range from.Admin.ClusterGetKeysInSlot(t.Context(), int(slot), 1000).Val() {
-		const database, timeout = 0, 5000 // ms
+		const database, timeout = 0, 5000 // timeout in milliseconds
 		migrate := []any{"MIGRATE", "127.0.0.1", to.Port, key, database, timeout}
 		if o := to.Admin.Options(); o.Username != "" {
 			migrate = append(migrate, "AUTH2", o.Username, o.Password)

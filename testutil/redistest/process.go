@@ -40,9 +40,9 @@ func StartProcess(t testing.TB, args ...string) *Process {
 	return launch(t, port, path, allArgs...)
 }
 
-// StartConfigured starts a server, or a Sentinel if args has --sentinel, with config as its
-// configuration file. PORT and DIR in config are replaced with the server's port and a
-// temporary directory.
+// StartConfigured starts a server with config as the contents of its configuration file. If
+// args includes --sentinel, the server runs as a Sentinel. The placeholders PORT and DIR in
+// config are replaced with the server's port and a temporary directory.
 func StartConfigured(t testing.TB, config string, args ...string) *Process {
 	t.Helper()
 	path := redisServer(t)
@@ -58,7 +58,8 @@ func StartConfigured(t testing.TB, config string, args ...string) *Process {
 	return p
 }
 
-// Stop sends SIGTERM, so that the server saves its data, and waits for it to exit.
+// Stop sends SIGTERM, which lets the server save its data, and waits for the process to
+// exit.
 func (p *Process) Stop(t testing.TB) {
 	t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
@@ -67,8 +68,9 @@ func (p *Process) Stop(t testing.TB) {
 	_ = p.cmd.Wait() // a Sentinel exits with an error after SIGTERM
 }
 
-// Restart restarts a stopped server created by StartConfigured. It reuses the configuration
-// file, including any changes that the server wrote to it, as Sentinels do.
+// Restart restarts a stopped server that was created by StartConfigured. It reuses the
+// configuration file, including any changes that the server made to it. Sentinels, for
+// example, rewrite their configuration.
 func (p *Process) Restart(t testing.TB, args ...string) {
 	t.Helper()
 	file := filepath.Join(p.Dir, configFile)
@@ -133,7 +135,7 @@ func (p *Process) Suspend(t testing.TB) {
 		if err != nil { // without /proc, assume that the signal worked
 			return
 		}
-		stopped := strings.Contains(string(text), ") T ") // the state follows the name; see proc(5)
+		stopped := strings.Contains(string(text), ") T ") // in proc(5), the state follows the command name
 		if stopped {
 			return
 		}
@@ -141,7 +143,7 @@ func (p *Process) Suspend(t testing.TB) {
 	}
 }
 
-// Resume continues a suspended server.
+// Resume resumes a suspended server by sending SIGCONT.
 func (p *Process) Resume(t testing.TB) {
 	t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {

@@ -1,8 +1,9 @@
-// Package redistest starts real Redis servers for tests. Tests are skipped under -short or
-// if redis-server is not installed, unless SIGNET_TEST_STRICT is set.
+// Package redistest starts real Redis servers for tests. Tests that use it are skipped
+// under -short or if redis-server is not installed. If SIGNET_TEST_STRICT is set, they fail
+// instead.
 //
-// Package integration provides shared servers, containers, and a fallback for machines
-// without redis-server.
+// For shared servers, containers, and a fallback for machines without redis-server, see
+// package integration.
 package redistest
 
 import (
@@ -20,8 +21,9 @@ import (
 	"signet/testutil/realtest"
 )
 
-// Server returns SIGNET_TEST_REDIS_ADDR, a server that other tests may share, or calls
-// Start if it is unset. Tests that need a dedicated server must call Start.
+// Server returns the address of a Redis server that may be shared with other tests. It uses
+// SIGNET_TEST_REDIS_ADDR if that variable is set, and calls Start otherwise. Tests that
+// need a dedicated server must call Start directly.
 func Server(t testing.TB) string {
 	t.Helper()
 	if addr := os.Getenv("SIGNET_TEST_REDIS_ADDR"); addr != "" {
@@ -31,11 +33,12 @@ func Server(t testing.TB) string {
 	return Start(t)
 }
 
-// Start starts a dedicated server without persistence for the duration of the test and
-// returns its address.
+// Start starts a dedicated server with persistence disabled and returns its address. The
+// server runs until the test ends.
 //
-// args are passed to redis-server with PORT replaced by the server's port, as in
-// "--tls-port", "PORT". If no argument is PORT, the port serves plain TCP.
+// Any args are passed to redis-server, with the placeholder PORT replaced by the server's
+// port, as in "--tls-port", "PORT". If none of the arguments is PORT, the server accepts
+// plain TCP connections on that port.
 func Start(t testing.TB, args ...string) string {
 	t.Helper()
 	return StartProcess(t, args...).Addr
@@ -44,9 +47,9 @@ func Start(t testing.TB, args ...string) string {
 // usedPorts keeps FreePort from returning a port twice.
 var usedPorts sync.Map
 
-// FreePort returns an unused local TCP port. It stays below Linux's ephemeral range (32768
-// and up), where one of the tests' thousands of outgoing connections could take the port
-// before the server binds it.
+// FreePort returns an unused local TCP port. It avoids Linux's ephemeral range (32768 and
+// up), because the tests open thousands of outgoing connections and one of them could take
+// the port before the server binds to it.
 func FreePort(t testing.TB) string {
 	t.Helper()
 	const (
@@ -71,7 +74,8 @@ func FreePort(t testing.TB) string {
 	return ""
 }
 
-// Open returns a client configured like Signet's and closes it when the test ends.
+// Open returns a client that is configured the same way as in production. The client is
+// closed when the test ends.
 func Open(t testing.TB, c redisstate.Config) redis.UniversalClient {
 	t.Helper()
 	client, err := redisstate.Open(c)

@@ -18,6 +18,6 @@ func TestServer(t *testing.T) {
 	before := redistest.Now(t, client)
 	redistest.Wait(t, client, d)
 	if waited := redistest.Now(t, client).Sub(before); waited < d {
-		t.Errorf("waited %v, want %v or more", waited, d)
+		t.Errorf("waited %v, want at least %v", waited, d)
 	}
 }
