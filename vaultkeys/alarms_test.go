@@ -31,7 +31,7 @@ func TestConditionAlarms(t *testing.T) {
 		f.load(t)
 		f.Advance(time.Hour)
 		f.load(t)
-		f.wantAlarms(t, "clock_skew deletion_allowed clock_skew") // the last belongs to ring "other"
+		f.wantAlarms(t, "clock_skew deletion_allowed clock_skew") // the second clock_skew is for ring "other"
 		for _, a := range f.rings.Alarms() {
 			if want := (vaultkeys.Alarm{Ring: a.Ring, Kind: a.Kind, Since: since}); a != want {
 				t.Errorf("alarm = %+v, want %+v", a, want)
@@ -43,13 +43,14 @@ func TestConditionAlarms(t *testing.T) {
 		f.wantAlarms(t, "")
 	}
 	if n := strings.Count(f.log.String(), "alarm=deletion_allowed"); n != 2 {
-		t.Errorf("logged %d times, want once per occurrence\n%s", n, f.log)
+		t.Errorf("alarm was logged %d times, want once per occurrence\n%s", n, f.log)
 	}
 }
 
-// After a ring's shared key is replaced with a key of its own, the ring still publishes the
-// shared key until its last token expires, and the alarm stays active until then. Each key
-// replacement also raises key_changed.
+// Ring "other" starts to use the same key as ring "es" and is then given a new key. It
+// keeps publishing the duplicate key until the last token signed with that key expires, so
+// the duplicate_key alarm stays active until then. Each key replacement also raises
+// key_changed.
 func TestDuplicateKeyAlarm(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil, ring("es", signer.ES256), ring("other", signer.ES256))
@@ -112,7 +113,7 @@ func TestEventAlarms(t *testing.T) {
 		t.Fatalf("second occurrence: alarms = %+v, want %+v", got, missing)
 	}
 	if n := strings.Count(f.log.String(), "alarm=version_vanished"); n != 2 {
-		t.Fatalf("logged %d times, want twice\n%s", n, f.log)
+		t.Fatalf("alarm was logged %d times, want twice\n%s", n, f.log)
 	}
 }
 
@@ -127,7 +128,7 @@ func TestKeeperAlarmSurvivesReads(t *testing.T) {
 	f.Advance(maxTTL + time.Hour)
 	f.wantAlarms(t, "")
 	if n := f.alarmCount(t, "es", "minimums_lowered"); n != 1 {
-		t.Errorf("counted %v times, want once", n)
+		t.Errorf("alarm count = %v, want 1", n)
 	}
 }
 

@@ -11,11 +11,13 @@ import (
 	"signet/vaultkeys"
 )
 
-// For each algorithm, Signet's own keys must stay in first place and, if there are two, in
-// last place, because gateways that accept only two keys are given the first and the last.
+// Some gateways accept only two keys and are given the first and the last key of each
+// algorithm. The former issuer's keys must therefore come after Signet's first key and, if
+// Signet has two keys, before its second.
 //
-// One former key is Signet's own, as if the file had been saved from Signet. It must be
-// logged and published only once. Former keys must expire without a ring reload.
+// The list of former keys also includes one of Signet's own keys, as if the JWKS file had
+// been saved from Signet. That key must be published only once, and a warning about it must
+// be logged once. Former keys must expire even if the rings are not reloaded.
 func TestFormerIssuer(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil, ring("es", signer.ES256), ring("rs", signer.RS256))
@@ -54,12 +56,12 @@ func TestFormerIssuer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if log := f.log.String(); strings.Count(log, "keys.former.file contains one of Signet's own keys") != 1 || !strings.Contains(log, "kid="+own[0]) {
-		t.Errorf("the log does not name Signet's own key: %s", log)
+		t.Errorf("want exactly one warning about Signet's own key, got log: %s", log)
 	}
 
 	f.Advance(time.Minute)
 	if got := f.kids(t); len(got) != 3 || slices.Contains(got, "former-es") {
-		t.Errorf("after expiry: kids = %q, want only Signet's own", got)
+		t.Errorf("after expiry: kids = %q, want only Signet's own keys", got)
 	}
 	if got := f.rings.Algorithms(); len(got) != 2 {
 		t.Errorf("after expiry: Algorithms() = %q, want 2 algorithms", got)

@@ -29,7 +29,7 @@ type fakeKIDStore struct {
 	proofs map[string]map[int]string // by ring and version
 	err    error                     // returned by every call
 	broken string                    // if set, Load fails for this ring
-	writes int                       // successful Save calls
+	writes int                       // number of successful Save calls
 }
 
 func newFakeKIDStore() *fakeKIDStore {
@@ -81,9 +81,9 @@ func (s *fakeKIDStore) LoadProofs(_ context.Context, ring string) (map[int]strin
 
 var errRedisDown = errors.New("connection refused")
 
-// newDeactivatedFixture returns a replica whose HS256 ring "hs" has two versions, with
-// version 1 deactivated so that later replicas cannot get its kid from Vault. It also
-// returns that kid and the store in which the replica recorded it.
+// newDeactivatedFixture returns a replica whose HS256 ring "hs" has two versions. Version 1
+// is deactivated, so replicas that start later cannot get its kid from Vault. The function
+// also returns that kid and the store in which the replica recorded it.
 func newDeactivatedFixture(t *testing.T) (f *fixture, store *fakeKIDStore, deactivatedKID string) {
 	t.Helper()
 	store = newFakeKIDStore()
@@ -140,7 +140,7 @@ func TestDeactivatedKIDIsRecovered(t *testing.T) {
 		t.Fatalf("signing key = %+v, want version 2", key)
 	}
 	if late.alarmKinds() != "" || late.alarmCount(t, "hs", "kid_unknown") != 0 {
-		t.Fatalf("unexpected alarm: %s", late.log)
+		t.Fatalf("unexpected alarm; log:\n%s", late.log)
 	}
 	want := `
 # HELP signet_ring_versions Number of key versions in the ring, by state.
@@ -162,15 +162,15 @@ signet_ring_versions{ring="hs",state="vanished"} 0
 		t.Error(err)
 	}
 
-	// Only version 2 of "hs" needs recording: version 1 came from the store, and "es" is
-	// already there.
+	// Only version 2 of "hs" needs to be recorded. The kid of version 1 was recovered from
+	// the store, and the kid of "es" is already there.
 	writesBefore := store.writes
 	late.recordKIDs(t)
 	if n := store.writes - writesBefore; n != 1 {
 		t.Errorf("got %d writes, want 1", n)
 	}
 
-	// Once min_encryption_version is lowered, Vault derives the kid again and an invalid
+	// Once min_encryption_version is lowered, Vault can derive the kid again, so an invalid
 	// proof is harmless.
 	setEntry(store.proofs, "hs", 1, "false")
 	f.vault.Deactivate("hs", 1)
@@ -182,8 +182,8 @@ signet_ring_versions{ring="hs",state="vanished"} 0
 	late.wantUnknown(t, deactivatedKID)
 }
 
-// While Redis is unavailable, the deactivated version's kid is unknown and raises an
-// alarm. Every ring read retries the recovery.
+// While Redis is unavailable, the replica cannot recover the deactivated version's kid, so
+// it raises an alarm. It retries the recovery each time it reads the ring.
 func TestKIDRecoveryIsRetried(t *testing.T) {
 	t.Parallel()
 	f, store, deactivatedKID := newDeactivatedFixture(t)
@@ -198,7 +198,7 @@ func TestKIDRecoveryIsRetried(t *testing.T) {
 	}
 	log := late.log.String()
 	if strings.Count(log, "failed to load kids") != 1 || strings.Count(log, "alarm=kid_unknown") != 1 {
-		t.Fatalf("want one line about Redis and one about the kid:\n%s", log)
+		t.Fatalf("want one log line about Redis and one about the kid:\n%s", log)
 	}
 	if n := f.vault.Calls("write", "transit/hmac/hs"); n != 4 { // two replicas, two versions each
 		t.Errorf("got %d Vault requests, want 4", n)
@@ -216,15 +216,16 @@ func TestKIDRecoveryIsRetried(t *testing.T) {
 	late.load(t)
 	late.wantVersion1(t, deactivatedKID)
 
-	// A new login invalidates the cache, because it may be to a different Vault.
+	// A new Vault login invalidates the cache, because the replica may now be connected to
+	// a different Vault.
 	store.err = nil
 	f.vault.Login()
 	late.load(t)
 	late.wantVersion1(t, deactivatedKID)
 }
 
-// newRevokingReplica returns a replica that revokes revokedKID in its configuration and
-// knows version 1 of "hs" only from the store.
+// newRevokingReplica returns a replica whose configuration lists revokedKID as revoked. The
+// replica can learn the kid of version 1 of "hs" only from the store.
 func newRevokingReplica(f *fixture, store *fakeKIDStore, revokedKID string) *fixture {
 	return newReplica(f.Clock, f.vault, func(c *vaultkeys.RingsConfig) {
 		c.KIDs = store
@@ -232,19 +233,20 @@ func newRevokingReplica(f *fixture, store *fakeKIDStore, revokedKID string) *fix
 	}, bothRings())
 }
 
-// An attacker with the revoked version 1 key records a new kid for it in Redis and signs
-// tokens under that kid. Replicas must ignore any kid whose proof Vault does not verify.
+// An attacker who holds the revoked key (version 1) records a new kid for it in Redis and
+// signs tokens with that kid. Replicas must ignore a recorded kid unless Vault verifies its
+// proof.
 func TestRevokedVersionCannotBeAliased(t *testing.T) {
 	t.Parallel()
 	f, store, revokedKID := newDeactivatedFixture(t)
 	validProof := store.proofs["hs"][1]
-	f.vault.Deactivate("hs", 1) // temporarily, since a deactivated version cannot compute HMACs
+	f.vault.Deactivate("hs", 1) // reactivate version 1 briefly so that it can compute an HMAC
 	otherLabel := proofOf(t, f, 1, "alias")
 	f.vault.Deactivate("hs", 2)
 
 	for name, c := range map[string]struct {
 		proof    string // the recorded proof, if any
-		warnings int    // expected "invalid kid proof" log lines
+		warnings int    // expected number of "invalid kid proof" log lines
 		alarm    string
 	}{
 		"no proof": {proof: "", warnings: 0, alarm: "kid_unknown"},
@@ -287,8 +289,8 @@ func TestRevokedVersionCannotBeAliased(t *testing.T) {
 	}
 }
 
-// A replica that has the proof from Vault repairs a missing or invalid entry, so that a
-// later replica can recover the kid and see that it is revoked.
+// A replica that obtained the proof from Vault repairs a missing or invalid entry in the
+// store. A replica that started later can then recover the kid and see that it is revoked.
 func TestInvalidProofIsRepaired(t *testing.T) {
 	t.Parallel()
 	for name, proof := range map[string]string{
@@ -320,19 +322,21 @@ func TestInvalidProofIsRepaired(t *testing.T) {
 	}
 }
 
-// forgedProof returns a base64 proof with a bogus MAC of size bytes.
+// forgedProof returns a base64-encoded proof whose MAC is bogus and has the given size in
+// bytes.
 func forgedProof(size int) string {
 	return base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("x"), size))
 }
 
-// kidOfProof returns the kid that proof implies, whether or not it is valid.
+// kidOfProof returns the kid derived from proof, whether or not the proof is valid.
 func kidOfProof(proof string) string {
 	mac, _ := base64.StdEncoding.DecodeString(proof) // any kid will do if decoding fails
 	sum := sha256.Sum256(mac)
 	return base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// proofOf returns the base64 HMAC of label under a version of ring "hs".
+// proofOf returns the base64-encoded HMAC of label, computed with the given version of ring
+// "hs".
 func proofOf(t *testing.T, f *fixture, version int, label string) string {
 	t.Helper()
 	deriver := transit.Deriver{Vault: f.vault}
@@ -343,7 +347,8 @@ func proofOf(t *testing.T, f *fixture, version int, label string) string {
 	return base64.StdEncoding.EncodeToString(mac)
 }
 
-// A failure to load one ring's kids must not stop the others from being recorded.
+// A failure to load one ring's kids must not prevent the other rings' kids from being
+// recorded.
 func TestKIDStoreFailureIsPerRing(t *testing.T) {
 	t.Parallel()
 	store := newFakeKIDStore()
@@ -362,7 +367,8 @@ func TestKIDStoreFailureIsPerRing(t *testing.T) {
 	}
 }
 
-// Each kid is recorded once, and again if the write fails or the entry is lost.
+// Each kid is normally recorded only once. It is recorded again if the write fails or the
+// entry is lost.
 func TestKIDsAreRecorded(t *testing.T) {
 	t.Parallel()
 	store := newFakeKIDStore()
@@ -406,8 +412,8 @@ func TestKIDsAreRecorded(t *testing.T) {
 		t.Fatalf("got %d writes, want 6: %v", store.writes, store.kids)
 	}
 
-	// Another replica saw a newer key and overwrote an entry. This replica must neither
-	// revert it nor raise an alarm.
+	// Another replica saw a newer key and overwrote an entry. This replica must not revert
+	// the entry or raise an alarm.
 	newerKID := kidOfProof("") // any valid kid
 	setEntry(store.kids, "es", 2, newerKID)
 	recordKIDs(t.Context())
@@ -416,9 +422,9 @@ func TestKIDsAreRecorded(t *testing.T) {
 	}
 }
 
-// Replacing a three-version key while no replica is running raises one alarm at the next
-// startup. A later rotation must not be mistaken for another replacement because of the
-// old version 2's entry.
+// If a key with three versions is replaced while no replica is running, the next replica to
+// start raises one alarm. When the new key is later rotated, the store's leftover entry for
+// the old version 2 must not make the rotation look like another replacement.
 func TestKeyReplacedBeforeStartup(t *testing.T) {
 	t.Parallel()
 	for _, alg := range []signer.Algorithm{signer.ES256, signer.HS256} {
@@ -433,7 +439,7 @@ func TestKeyReplacedBeforeStartup(t *testing.T) {
 			f.recordKIDs(t)
 			oldKID := store.kids["k"][1]
 
-			// The first replica has stopped. Replace the key and start a second.
+			// The first replica has stopped. Replace the key and start a second replica.
 			f.vault.CreateKey("k", transit.ParamsOf(alg, 0).KeyType)
 			second := newReplica(f.Clock, f.vault, withKIDStore(store), rings)
 			recordKIDs := vaultkeys.KIDRecorder(second.rings)
@@ -456,7 +462,8 @@ func TestKeyReplacedBeforeStartup(t *testing.T) {
 				t.Fatalf("rotation was mistaken for a replacement: %s", second.log)
 			}
 
-			// The store describes the new key, so a third replica raises no alarm.
+			// The store now holds the new key's kids, so a third replica does not raise an
+			// alarm.
 			third := newReplica(f.Clock, f.vault, withKIDStore(store), rings)
 			third.load(t)
 			third.recordKIDs(t)
@@ -467,7 +474,8 @@ func TestKeyReplacedBeforeStartup(t *testing.T) {
 	}
 }
 
-// Reading a replaced key raises the alarm. Recording its kid must not raise it again.
+// A running replica raises the key_changed alarm when it reads a replaced key. Recording
+// the new kid must not raise the alarm a second time.
 func TestKeyReplacedAtRuntime(t *testing.T) {
 	t.Parallel()
 	store := newFakeKIDStore()

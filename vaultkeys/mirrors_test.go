@@ -33,10 +33,11 @@ func (m *fakeMirror) publish(f *fixture) { m.set(string(f.rings.JWKS().Body)) }
 
 // newMirrorFixture returns an empty mirror and a replica that monitors it. The replica has
 // three rings with the given publish_delay, and its configuration revokes the given kid.
-// Ring hs is symmetric and never raises mirror alarms.
+// Ring "hs" is symmetric, so it never raises mirror alarms.
 //
-// check polls the mirror, reloads the rings and returns the active alarms as "ring kind
-// version", such as "es copy_lags 2". Version 0 stands for the whole ring.
+// The returned check function polls the mirror, reloads the rings and returns the active
+// alarms in the form "ring kind version", such as "es copy_lags 2". Version 0 means that
+// the alarm applies to the whole ring.
 func newMirrorFixture(t *testing.T, delay time.Duration, revoked string) (f *fixture, m *fakeMirror, check func() string) {
 	t.Helper()
 	m = &fakeMirror{}
@@ -62,19 +63,19 @@ func newMirrorFixture(t *testing.T, delay time.Duration, revoked string) (f *fix
 	}
 }
 
-// A mirror that lacks a new version halfway through its publish_delay raises an alarm.
-// The steps are cumulative.
+// An alarm is raised if a mirror still lacks a new version when half of publish_delay has
+// passed. Each step builds on the previous one.
 func TestMirrorLagging(t *testing.T) {
 	t.Parallel()
 	f, m, check := newMirrorFixture(t, publishDelay, "")
 
-	// The mirror has version 1 of es and ed, but not the new version 2 of es.
+	// The mirror has version 1 of rings "es" and "ed", but not the new version 2 of "es".
 	m.publish(f)
 	f.Advance(publishDelay)
 	f.vault.Rotate("es")
 	f.load(t)
 
-	bothES := f.rings.JWKS().Keys[:2] // es comes first and has two versions
+	bothES := f.rings.JWKS().Keys[:2] // ring "es" comes first and has two versions
 	onlyES, _, err := vaultkeys.MarshalJWKS(bothES)
 	if err != nil {
 		t.Fatal(err)
@@ -86,14 +87,15 @@ func TestMirrorLagging(t *testing.T) {
 	}{
 		{name: "before half of publish_delay", do: func() { f.Advance(publishDelay/2 - time.Second) }},
 		{name: "after half of publish_delay", do: func() { f.Advance(time.Second) }, alarms: "es copy_lags 2"},
-		// After a failed read, the previous keys still apply.
+		// If a poll fails, the mirror is assumed to hold the same keys as before.
 		{name: "mirror unreadable", do: func() { m.set("") }, alarms: "es copy_lags 2"},
 		{name: "mirror serves an invalid JWKS", do: func() { m.set("<html>") }, alarms: "es copy_lags 2"},
 		{name: "mirror republished", do: func() { m.publish(f) }},
-		// Operators may publish a subset of the rings, so omitting ed is not a fault.
+		// Operators may publish a subset of the rings, so omitting "ed" does not raise an
+		// alarm.
 		{name: "mirror republished without ring ed", do: func() { m.set(string(onlyES)) }},
 		{name: "a day later", do: func() { f.Advance(publishDelay) }},
-		// Version 1 of es has stopped signing, so it raises no alarm.
+		// Version 1 of "es" no longer signs, so its absence does not raise an alarm.
 		{name: "mirror has no keys", do: func() { m.set(`{"keys":[]}`) }, alarms: "es copy_lags 2, ed copy_lags 1"},
 	} {
 		step.do()
@@ -101,18 +103,19 @@ func TestMirrorLagging(t *testing.T) {
 			t.Errorf("%s: alarms = %q, want %q", step.name, got, step.alarms)
 		}
 	}
-	// The alarm for es is counted in each of four steps. Alarms are logged only when new:
-	// twice for es and once for ed.
+	// The alarm for "es" is active in four steps and is counted in each of them. Alarms are
+	// logged only when they are new, which happens twice for "es" and once for "ed".
 	if n := f.alarmCount(t, "es", "copy_lags"); n != 4 {
-		t.Errorf("counted %v times, want 4", n)
+		t.Errorf("alarm count = %v, want 4", n)
 	}
 	if n := strings.Count(f.log.String(), "alarm=copy_lags"); n != 3 {
-		t.Errorf("logged %d times, want 3:\n%s", n, f.log)
+		t.Errorf("alarm was logged %d times, want 3:\n%s", n, f.log)
 	}
 }
 
-// A mirror that is unreadable for an hour, or half of publish_delay if shorter, raises an
-// alarm. A mirror that was never read counts as unreadable since startup.
+// An alarm is raised once a mirror has been unreadable for an hour or for half of
+// publish_delay, whichever is shorter. A mirror that has never been read is treated as
+// unreadable since startup.
 func TestMirrorUnreadable(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -169,7 +172,8 @@ func TestMirrorHasRevokedKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.set(string(withRevoked))
-	// A JWKS does not name rings, so the alarm is attributed by algorithm.
+	// A JWKS does not include ring names, so the alarm is raised for the ring whose
+	// algorithm matches the revoked key.
 	if got := check(); got != "ed copy_revoked 0" {
 		t.Errorf("alarms = %q, want copy_revoked for ring ed", got)
 	}

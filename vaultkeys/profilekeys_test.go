@@ -43,7 +43,7 @@ func TestProfileKeys(t *testing.T) {
 	}
 	vault.CreateKey("app", "ecdsa-p256")
 	wantUnusable("has no version 2")
-	// Each failed read counts once.
+	// Each failed read increments the counter once.
 	if err := testutil.GatherAndCompare(metrics, strings.NewReader(`
 		# HELP signet_ring_alarms_total Alarm conditions detected while reading a key ring, counted once per read while they persist.
 		# TYPE signet_ring_alarms_total counter
@@ -59,7 +59,7 @@ func TestProfileKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	if key, err := keys.SigningKey("bot"); err != nil || key.Version != 2 || key.Ring != "app" {
-		t.Errorf("SigningKey: version %d of %q, %v; want version 2 of app", key.Version, key.Ring, err)
+		t.Errorf("SigningKey: got version %d of key %q, error %v; want version 2 of key app", key.Version, key.Ring, err)
 	}
 	if alarms := keys.Alarms(); len(alarms) != 0 {
 		t.Errorf("alarms = %v, want none for a valid key", alarms)

@@ -45,8 +45,9 @@ func ring(name string, alg signer.Algorithm) vaultkeys.RingConfig {
 	return vaultkeys.RingConfig{Name: name, Algorithm: alg, Policy: policy}
 }
 
-// newFixture returns an unloaded replica and a fake Vault with a key for each ring. The
-// default is a single ES256 ring named "es". edit, if non-nil, adjusts the configuration.
+// newFixture returns a replica that has not loaded its rings yet, and a fake Vault with a
+// key for each ring. If no rings are given, it uses a single ES256 ring named "es". The
+// edit function, if non-nil, adjusts the configuration.
 func newFixture(t *testing.T, edit func(*vaultkeys.RingsConfig), rings ...vaultkeys.RingConfig) *fixture {
 	t.Helper()
 	clock := newClock()
@@ -61,7 +62,8 @@ func newFixture(t *testing.T, edit func(*vaultkeys.RingsConfig), rings ...vaultk
 	return newReplica(clock, vault, edit, rings)
 }
 
-// newReplica is like newFixture but uses an existing Vault, which must have the keys.
+// newReplica is like newFixture but uses an existing Vault, which must already contain the
+// keys.
 func newReplica(clock *clocktest.Clock, vault *vaulttest.Fake, edit func(*vaultkeys.RingsConfig), rings []vaultkeys.RingConfig) *fixture {
 	f := &fixture{Clock: clock, vault: vault, log: &bytes.Buffer{}, reg: prometheus.NewRegistry()}
 	cfg := vaultkeys.RingsConfig{
@@ -155,7 +157,7 @@ func (f *fixture) alarmKinds() string {
 	return strings.Join(kinds, " ")
 }
 
-// esKID returns the thumbprint of a version of ring "es".
+// esKID returns the kid (the JWK thumbprint) of the given version of ring "es".
 func esKID(t *testing.T, f *fixture, version int) string {
 	t.Helper()
 	kid, err := vaultkeys.Thumbprint(f.vault.Public("es", version))

@@ -13,12 +13,13 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// A simulation applies random actions to two rings in a fake Vault, read by two replicas.
+// A simulation applies random actions to two rings in a fake Vault while two replicas read
+// them.
 type simulation struct {
 	*clocktest.Clock
 	vault    *vaulttest.Fake
 	replicas [2]*vaultkeys.Rings
-	revoked  string // a kid of ring "es" revoked in the configuration
+	revoked  string // a kid of ring "es" that is revoked in the configuration
 
 	sealed bool
 	// mustAgree is true until a version is hidden or a key is replaced. After that, the
@@ -68,14 +69,15 @@ func (s *simulation) createKey(ring string) {
 	s.rings[ring] = &ringNumbers{latest: 1, minDec: 1}
 }
 
-// actions returns the actions for rapid, which runs the unnamed one after each of the others.
+// actions returns the actions for [rapid.T.Repeat]. The action with the empty name checks
+// the invariants, and rapid runs it after each of the other actions.
 func (s *simulation) actions() map[string]func(*rapid.T) {
 	anyRing := rapid.SampledFrom(ringNames)
 	return map[string]func(*rapid.T){
 		"rotate": func(t *rapid.T) {
 			name := anyRing.Draw(t, "ring")
 			s.rings[name].latest++
-			lag := time.Duration(rapid.IntRange(0, 3).Draw(t, "lag")) * time.Hour // Vault node clock lag
+			lag := time.Duration(rapid.IntRange(0, 3).Draw(t, "lag")) * time.Hour // how far the Vault node's clock is behind
 			s.vault.RotateAt(name, s.Now().Add(-lag))
 		},
 		"minimums": func(t *rapid.T) {
@@ -120,8 +122,8 @@ func (s *simulation) read(t *rapid.T) {
 	}
 }
 
-// check verifies that each replica publishes its signing keys, and that replicas given the
-// same Vault responses agree.
+// check verifies that each replica publishes its signing keys, and that the replicas agree
+// with each other if they received the same Vault responses.
 func (s *simulation) check(t *rapid.T) {
 	for _, name := range ringNames {
 		var keys [2]signer.Key
@@ -143,11 +145,12 @@ func (s *simulation) check(t *rapid.T) {
 		t.Fatal("JWKS is not loaded")
 	}
 	if s.mustAgree && first.ETag != second.ETag {
-		t.Fatalf("replicas with the same Vault responses publish different sets:\n%s\n%s", first.Body, second.Body)
+		t.Fatalf("replicas with the same Vault responses publish different key sets:\n%s\n%s", first.Body, second.Body)
 	}
 }
 
-// checkSigningKey checks that k is published exactly once, verifies and is not revoked.
+// checkSigningKey checks that k is published exactly once, is available for verification
+// and is not revoked.
 func (s *simulation) checkSigningKey(t *rapid.T, r *vaultkeys.Rings, k signer.Key) {
 	kids := kidsOf(t, r.JWKS().Body)
 	published := map[string]int{}
@@ -158,18 +161,18 @@ func (s *simulation) checkSigningKey(t *rapid.T, r *vaultkeys.Rings, k signer.Ke
 		t.Fatalf("the signing kid %s is in the JWKS %d times: %v", k.KID, published[k.KID], kids)
 	}
 	if k.KID == s.revoked || published[s.revoked] > 0 {
-		t.Fatal("a revoked kid signs or is published")
+		t.Fatal("a revoked key is used for signing or is published")
 	}
 	if v, ok := r.VerificationKey(k.KID); !ok || v.Ring != k.Ring || v.Version != k.Version || v.KID != k.KID {
-		t.Fatalf("VerificationKey(signing kid) = %+v, %v", v, ok)
+		t.Fatalf("VerificationKey(signing kid) = %+v, %v; want the signing key", v, ok)
 	}
 	if kid, err := vaultkeys.Thumbprint(k.Public); err != nil || kid != k.KID {
 		t.Fatalf("kid %s is not its key's thumbprint: %v", k.KID, err)
 	}
 }
 
-// Under any sequence of rotations, replacements, raised minimums and seals, replicas sign
-// only with published, unrevoked keys.
+// Replicas sign only with published, unrevoked keys, no matter how an operator rotates or
+// replaces keys, raises their minimum versions, or seals Vault.
 func TestRandomOperatorActions(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) { t.Repeat(newSimulation(t).actions()) })

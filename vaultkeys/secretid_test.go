@@ -8,8 +8,8 @@ import (
 	"signet/vaultkeys"
 )
 
-// The alarm is raised when the SecretID has less than a week left, and clears after a
-// login with a new one. The steps are cumulative.
+// The alarm is raised when the SecretID expires in less than a week. It clears after the
+// replica logs in with a new SecretID. Each step builds on the previous one.
 func TestSecretIDExpiryAlarm(t *testing.T) {
 	t.Parallel()
 	const week = 7 * 24 * time.Hour

@@ -14,12 +14,13 @@ type RingStatus struct {
 	Name      string
 	Algorithm signer.Algorithm
 
-	// ReadAt is when the ring was last read from Vault. If it is zero, only Policy is set
-	// among the fields below.
+	// ReadAt is when the ring was last read from Vault. If it is zero, the ring has not
+	// been read, and all of the fields below except Policy are unset.
 	ReadAt time.Time
 	lifecycle.RingState
-	// Versions holds the listed versions in ascending order, followed by the missing ones.
-	// Ring.Versions holds only those eligible to sign.
+	// Versions holds the versions that Vault lists, in ascending order, followed by any
+	// that have gone missing from Vault. It shadows the Versions field of the embedded
+	// RingState, which holds only the versions that are eligible to sign.
 	Versions []VersionState
 }
 
@@ -47,11 +48,12 @@ func (r *Rings) Status() []RingStatus {
 	return out
 }
 
-// RevokedKIDs returns the kids revoked in the configuration or on the shared list, sorted.
+// RevokedKIDs returns, in sorted order, the kids that are revoked in the configuration or
+// on the shared revocation list.
 func (r *Rings) RevokedKIDs() []string { return slices.Sorted(maps.Keys(*r.revoked.set.Load())) }
 
-// versions returns the state of each known version. Numbers may repeat, with different
-// kids, because Vault reuses them after a restore.
+// versions returns the state of each known version. A version number can appear more than
+// once with different kids, because Vault reuses numbers after a restore.
 func (r *Rings) versions(s *snapshot, ring *lifecycle.RingState) []VersionState {
 	var out []VersionState
 	add := func(v *KeyVersion, state lifecycle.State) {
@@ -65,7 +67,7 @@ func (r *Rings) versions(s *snapshot, ring *lifecycle.RingState) []VersionState 
 		case v.KIDFrom == FromProof: // a deactivated HS256 version
 			state = lifecycle.Retiring
 		case state == "":
-			state = lifecycle.Quarantined // the only remaining reason to be ineligible
+			state = lifecycle.Quarantined // the only other reason that a version cannot sign
 		}
 		add(&v, state)
 	}

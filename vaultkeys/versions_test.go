@@ -60,8 +60,9 @@ func TestThumbprintRejectsNonPublicKeys(t *testing.T) {
 	}
 }
 
-// createPaddedKey recreates the key of ring "es" until a size-byte coordinate has a
-// leading zero, which the JWK must preserve (RFC 7518 section 6.2.1.2).
+// createPaddedKey recreates the key of ring "es" until one of its coordinates has a leading
+// zero byte, which the JWK must preserve (RFC 7518 section 6.2.1.2). The size argument is
+// the length of a coordinate in bytes.
 func createPaddedKey(t *testing.T, f *fixture, alg signer.Algorithm, size int) {
 	t.Helper()
 	for range 400 { // at least one key in 128 has such a coordinate
@@ -70,7 +71,7 @@ func createPaddedKey(t *testing.T, f *fixture, alg signer.Algorithm, size int) {
 		if !ok {
 			t.Fatal("not an EC key")
 		}
-		point, err := pub.Bytes() // 4 || X || Y
+		point, err := pub.Bytes() // 0x04 || X || Y
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,7 +83,8 @@ func createPaddedKey(t *testing.T, f *fixture, alg signer.Algorithm, size int) {
 	t.Logf("%s: found no coordinate with a leading zero", alg)
 }
 
-// An EC JWK has exactly the required members and full-length coordinates.
+// The JWK of an EC key has exactly the required members, and its coordinates are padded to
+// their full length.
 func TestJWKSMembers(t *testing.T) {
 	t.Parallel()
 	sizes := map[signer.Algorithm]int{signer.ES256: 32, signer.ES384: 48, signer.ES512: 66} // coordinate size in bytes
@@ -138,7 +140,7 @@ func TestParsePublicRejectsMismatchedKeys(t *testing.T) {
 		for typ, text := range encoded {
 			matches := transit.ParamsOf(alg, 0).KeyType == typ // 0 selects the default RSA size
 			if _, err := vaultkeys.ParsePublic(alg, 0, text); (err == nil) != matches {
-				t.Errorf("%s with a %s key: %v", alg, typ, err)
+				t.Errorf("ParsePublic(%s) with a %s key: unexpected result, err = %v", alg, typ, err)
 			}
 		}
 	}
@@ -157,8 +159,9 @@ func TestParsePublicRejectsMismatchedKeys(t *testing.T) {
 	}
 }
 
-// Vault sorts versions as strings, with "10" before "9". The JWKS lists the signing
-// version 1, then the rest newest first.
+// Vault sorts versions as strings, with "10" before "9". The JWKS must sort them
+// numerically: the signing version (1) comes first, followed by the others from newest to
+// oldest.
 func TestVersionsSortAsNumbers(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil)
@@ -175,22 +178,22 @@ func TestVersionsSortAsNumbers(t *testing.T) {
 	}
 }
 
-// ClockOffset returns the smallest offset consistent with the request's duration and
-// Date's one-second resolution.
+// ClockOffset returns the smallest offset that is consistent with the request's duration
+// and the one-second resolution of Vault's Date header.
 func TestClockOffset(t *testing.T) {
 	t.Parallel()
 	date := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	for name, tc := range map[string]struct {
-		sent, received time.Duration // local times, relative to Date
+		sent, received time.Duration // local times, relative to the Date header
 		want           time.Duration
 	}{
-		"equal":                     {sent: 0, received: 0, want: 0},
-		"within the second":         {sent: time.Second, received: time.Second, want: 0},
-		"ahead":                     {sent: 7 * time.Second, received: 7 * time.Second, want: 6 * time.Second},
-		"behind":                    {sent: -6 * time.Second, received: -6 * time.Second, want: -6 * time.Second},
-		"slow response":             {sent: -9 * time.Second, received: 9 * time.Second, want: 0},
-		"slow and certainly ahead":  {sent: 3 * time.Second, received: 9 * time.Second, want: 2 * time.Second},
-		"slow and certainly behind": {sent: -9 * time.Second, received: -2 * time.Second, want: -2 * time.Second},
+		"clocks agree":                   {sent: 0, received: 0, want: 0},
+		"within the header's resolution": {sent: time.Second, received: time.Second, want: 0},
+		"ahead":                          {sent: 7 * time.Second, received: 7 * time.Second, want: 6 * time.Second},
+		"behind":                         {sent: -6 * time.Second, received: -6 * time.Second, want: -6 * time.Second},
+		"slow response":                  {sent: -9 * time.Second, received: 9 * time.Second, want: 0},
+		"slow response, clock ahead":     {sent: 3 * time.Second, received: 9 * time.Second, want: 2 * time.Second},
+		"slow response, clock behind":    {sent: -9 * time.Second, received: -2 * time.Second, want: -2 * time.Second},
 	} {
 		if got := vaultkeys.ClockOffset(date.Add(tc.sent), date.Add(tc.received), date); got != tc.want {
 			t.Errorf("%s: got %v, want %v", name, got, tc.want)
@@ -209,7 +212,7 @@ func FuzzParsePublic(f *testing.F) {
 	}
 	ed25519Key := base64.StdEncoding.EncodeToString(make([]byte, ed25519.PublicKeySize))
 	f.Add(slices.Index(signer.Algorithms(), signer.EdDSA), ed25519Key)
-	// index selects from signer.Algorithms.
+	// The index argument selects an algorithm from signer.Algorithms.
 	f.Fuzz(func(t *testing.T, index int, text string) {
 		algs := signer.Algorithms()
 		if index < 0 || index >= len(algs) {
@@ -226,7 +229,8 @@ func FuzzParsePublic(f *testing.F) {
 	})
 }
 
-// Only canonical version numbers parse: no sign, leading zeros or spaces.
+// ParseVersion accepts only canonical version numbers, which have no sign, leading zeros or
+// spaces.
 func FuzzParseVersion(f *testing.F) {
 	for _, seed := range []string{"1", "10", "0", "-1", "+1", "01", "1 ", "", "99999999999999999999"} {
 		f.Add(seed)

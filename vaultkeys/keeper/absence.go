@@ -8,11 +8,13 @@ import (
 	"signet/internal/wait"
 )
 
-// WarnIfAbsent logs a warning if no keeper is running. It is for replicas without an
-// in-process keeper. leaseHeld reports whether any keeper holds the lease.
+// WarnIfAbsent logs a warning if no keeper is running. It is meant for replicas that do not
+// run an in-process keeper. The leaseHeld function reports whether any keeper holds the
+// lease.
 //
-// A keeper may start after the replica, so WarnIfAbsent polls for a minute. If Redis
-// fails, it returns without a warning, since a keeper may be running.
+// A keeper may start after the replica does, so WarnIfAbsent polls for a minute before it
+// warns. If a Redis request fails, WarnIfAbsent returns without a warning, since it cannot
+// tell whether a keeper is running.
 func WarnIfAbsent(ctx context.Context, leaseHeld func(context.Context) (bool, error), logger *slog.Logger) error {
 	const attempts = 12
 	for range attempts {

@@ -12,8 +12,8 @@ import (
 	"signet/vaultkeys/keeper"
 )
 
-// Only a keeper that is absent for a full minute causes a warning. One that starts after
-// 50 seconds does not, and neither does a Redis failure.
+// WarnIfAbsent warns only if no keeper has been running for a full minute. It does not warn
+// if a keeper starts after 50 seconds or if Redis requests fail.
 func TestWarnIfAbsent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -22,9 +22,9 @@ func TestWarnIfAbsent(t *testing.T) {
 			leaseHeld func(ctx context.Context) (bool, error)
 			warns     bool
 		}{
-			"no keeper":        {leaseHeld: func(context.Context) (bool, error) { return false, nil }, warns: true},
-			"late keeper":      {leaseHeld: func(context.Context) (bool, error) { return time.Since(start) >= 50*time.Second, nil }},
-			"Redis is failing": {leaseHeld: func(context.Context) (bool, error) { return false, errors.New("unavailable") }},
+			"no keeper":          {leaseHeld: func(context.Context) (bool, error) { return false, nil }, warns: true},
+			"keeper starts late": {leaseHeld: func(context.Context) (bool, error) { return time.Since(start) >= 50*time.Second, nil }},
+			"Redis is failing":   {leaseHeld: func(context.Context) (bool, error) { return false, errors.New("unavailable") }},
 		} {
 			start = time.Now()
 			var log strings.Builder
