@@ -13,8 +13,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A Conn learns its SecretID's expiry from the login response and retains it after logins start
-// failing. A login within a week of the expiry logs an alarm.
+// A Conn reads its SecretID's expiry from the login response and retains it after logins
+// start failing. Logging in within a week of the expiry causes an alarm to be logged.
 func TestSecretIDExpiry(t *testing.T) {
 	const day = 24 * time.Hour
 	for name, c := range map[string]struct {
@@ -85,7 +85,7 @@ func TestList(t *testing.T) {
 	}
 }
 
-// Wrap and Unwrap work, and errors never contain the secret.
+// Wrap and Unwrap succeed on valid responses, and Wrap's errors never contain the secret.
 func TestWrap(t *testing.T) {
 	t.Parallel()
 	vault := newFakeVault()
@@ -99,7 +99,7 @@ func TestWrap(t *testing.T) {
 	}
 	for status, body := range map[int]string{
 		http.StatusBadRequest: `{"errors":["bad ` + secretID + `"]}`,
-		http.StatusOK:         `{"data":{}}`, // without a token
+		http.StatusOK:         `{"data":{}}`, // response has no wrapping token
 	} {
 		vault.intercept("sys/wrapping/wrap", func(*http.Request) *http.Response { return newResponse(status, body) })
 		token, err := conn.Wrap(t.Context(), secrets, time.Hour)

@@ -16,13 +16,13 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// newProxy starts an HTTP proxy that counts CONNECT requests and tunnels them all to one
-// address, regardless of the requested host.
+// newProxy starts an HTTP proxy that counts CONNECT requests and tunnels all of them to
+// upstream, regardless of the requested host.
 func newProxy(t *testing.T, to string, connects *atomic.Int32) *httptest.Server {
 	t.Helper()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodConnect || r.Header.Get("Proxy-Authorization") == "" {
-			http.Error(w, "only for CONNECT, with a password", http.StatusProxyAuthRequired)
+			http.Error(w, "only authenticated CONNECT requests are supported", http.StatusProxyAuthRequired)
 			return
 		}
 		connects.Add(1)
@@ -48,11 +48,12 @@ func newProxy(t *testing.T, to string, connects *atomic.Int32) *httptest.Server 
 	return srv
 }
 
-// proxiedLocalHost is a local address for which Go uses a proxy, unlike localhost and 127.0.0.1.
+// proxiedLocalHost is a local address that Go will reach through a proxy. Go always
+// connects directly to localhost and 127.0.0.1.
 const proxiedLocalHost = "0.0.0.0"
 
-// HTTPS_PROXY is used only if it is allowed and the direct connection fails. Errors never
-// contain the proxy's password.
+// HTTPS_PROXY is used only if Config.UseProxy is set and the direct connection fails.
+// Errors never contain the proxy's password.
 func TestProxy(t *testing.T) {
 	cert, key := pemtest.Pair(t, proxiedLocalHost)
 	caCert := filetest.New(t, "ca.pem", cert)
@@ -68,12 +69,12 @@ func TestProxy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	closed := redistest.FreePort(t) // nothing listens, so a direct dial fails
+	closed := redistest.FreePort(t) // nothing listens on this port, so a direct dial fails
 	const proxyName = "HTTPS_PROXY, http://user:xxxxx@127.0.0.1:"
 	for name, c := range map[string]struct {
 		port         string
 		useProxy     bool
-		noProxy      string // NO_PROXY
+		noProxy      string // value of NO_PROXY
 		proxyDown    bool
 		wantConnects int32    // requests to the proxy
 		wantError    []string // substrings of the error; nil for success

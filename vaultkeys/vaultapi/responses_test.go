@@ -46,18 +46,19 @@ func wantKinds(t testing.TB, err error, want ...string) {
 
 func errorBody(message string) string { return fmt.Sprintf(`{"errors":[%q]}`, message) }
 
-// multiError formats message as go-multierror does. Vault uses this even for a single error.
+// multiError formats message as go-multierror does. Vault uses this format even for a
+// single error.
 func multiError(message string) string { return "1 error occurred:\n\t* " + message + "\n\n" }
 
-// Each known error response from Vault 1.21 or a proxy maps to the right error kind, and none
-// is retried.
+// Each known error response from Vault 1.21 or a proxy maps to the right error kind, and
+// the request is not retried.
 func TestErrorResponses(t *testing.T) {
 	for name, c := range map[string]struct {
 		path       string // defaults to engine/thing
 		status     int
 		body       string
-		want       []string // kinds
-		wantResult string   // metric label value
+		want       []string // expected error kinds, as named in kindNames
+		wantResult string   // expected value of the metric's result label
 	}{
 		// Outages.
 		"sealed":                    {status: 503, body: errorBody("Vault is sealed"), want: []string{"sealed", "unavailable"}, wantResult: "sealed"},
@@ -67,26 +68,28 @@ func TestErrorResponses(t *testing.T) {
 		"unhealthy cluster":         {status: 474, want: []string{"unavailable"}, wantResult: "unavailable"},
 		"not initialized":           {status: 501, body: errorBody("Vault is not initialized"), want: []string{"unavailable"}, wantResult: "unavailable"},
 		"removed from the cluster":  {status: 530, want: []string{"unavailable"}, wantResult: "unavailable"},
-		"standby is read only":      {status: 400, body: errorBody("cannot write to readonly storage"), want: []string{"unavailable"}, wantResult: "unavailable"},
-		"audit device blocks":       {status: 500, body: errorBody("internal error"), want: []string{"unavailable"}, wantResult: "unavailable"},
+		"read-only standby":         {status: 400, body: errorBody("cannot write to readonly storage"), want: []string{"unavailable"}, wantResult: "unavailable"},
+		"audit device blocked":      {status: 500, body: errorBody("internal error"), want: []string{"unavailable"}, wantResult: "unavailable"},
 		"audit device full":         {status: 500, body: errorBody(multiError("failed to audit request, cannot continue")), want: []string{"unavailable"}, wantResult: "unavailable"},
 		"proxy without an upstream": {status: 502, body: `<html>Bad Gateway</html>`, want: []string{"unavailable"}, wantResult: "unavailable"},
-		"a second redirect":         {status: 308, want: []string{"unavailable"}, wantResult: "unavailable"},
+		"second redirect":           {status: 308, want: []string{"unavailable"}, wantResult: "unavailable"},
 		"rate limit": {
 			status: 429, body: errorBody(`request path "x": rate limit quota exceeded`),
 			want: []string{"rate limited", "unavailable"}, wantResult: "rate_limited",
 		},
 
-		// These come from an intermediary, so the status does not have its usual meaning.
-		"proxy's 404":           {status: 404, body: `<html>Not Found</html>`, want: []string{"malformed", "unavailable"}, wantResult: "malformed"},
-		"proxy's 403":           {status: 403, body: `Forbidden`, want: []string{"malformed", "unavailable"}, wantResult: "malformed"},
-		"another service's 404": {status: 404, body: `{"message":"no such page"}`, want: []string{"malformed", "unavailable"}, wantResult: "malformed"},
+		// These responses come from an intermediary, so the status does not have its usual
+		// meaning.
+		"404 from a proxy":         {status: 404, body: `<html>Not Found</html>`, want: []string{"malformed", "unavailable"}, wantResult: "malformed"},
+		"403 from a proxy":         {status: 403, body: `Forbidden`, want: []string{"malformed", "unavailable"}, wantResult: "malformed"},
+		"404 from another service": {status: 404, body: `{"message":"no such page"}`, want: []string{"malformed", "unavailable"}, wantResult: "malformed"},
 
-		// Rejections. Vault responds identically to a disallowed path or parameter.
-		"policy":                   {status: 403, body: errorBody(multiError("permission denied")), want: []string{"denied"}, wantResult: "permission_denied"},
+		// Rejections. Vault's response is the same whether a policy denies the path or a
+		// parameter.
+		"denied by policy":         {status: 403, body: errorBody(multiError("permission denied")), want: []string{"denied"}, wantResult: "permission_denied"},
 		"not found":                {status: 404, body: `{"errors":[]}`, want: []string{"not found"}, wantResult: "not_found"},
 		"not found, with warnings": {status: 404, body: `{"request_id":"r","data":{}}`, want: []string{"not found"}, wantResult: "not_found"},
-		"no key to sign with":      {status: 400, body: errorBody("signing key not found"), want: []string{"not found"}, wantResult: "not_found"},
+		"signing key not found":    {status: 400, body: errorBody("signing key not found"), want: []string{"not found"}, wantResult: "not_found"},
 		"not mounted": {
 			status: 404, body: errorBody(`no handler for route "x". route entry not found.`),
 			want: []string{"not mounted", "not found"}, wantResult: "not_found",
@@ -97,19 +100,19 @@ func TestErrorResponses(t *testing.T) {
 		"invalid JSON":          {status: 500, body: errorBody("error parsing JSON"), want: []string{"bad request"}, wantResult: "bad_request"},
 
 		// Rejected key versions.
-		"sign below the minimum": {
+		"sign below the minimum version": {
 			status: 500, body: errorBody(multiError("requested version for signing is less than the minimum encryption key version")),
 			want: []string{"version"}, wantResult: "version_refused",
 		},
-		"sign above the latest": {
+		"sign above the latest version": {
 			status: 500, body: errorBody(multiError("requested version for signing is higher than the latest key version")),
 			want: []string{"version"}, wantResult: "version_refused",
 		},
-		"verify below the minimum": {
+		"verify below the minimum version": {
 			status: 400, body: errorBody("ciphertext or signature version is disallowed by policy (too old)"),
 			want: []string{"version"}, wantResult: "version_refused",
 		},
-		"hmac above the latest": {status: 400, body: errorBody("no such key version"), want: []string{"version"}, wantResult: "version_refused"},
+		"HMAC above the latest version": {status: 400, body: errorBody("no such key version"), want: []string{"version"}, wantResult: "version_refused"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := cmp.Or(c.path, "engine/thing")
@@ -140,8 +143,8 @@ func TestErrorResponses(t *testing.T) {
 	}
 }
 
-// Standbys return 429 or 473 from sys/health. That is not an error, since they forward
-// requests.
+// Standby nodes return 429 or 473 from sys/health. These statuses are not errors, since a
+// standby forwards requests to the active node.
 func TestStandbyIsHealthy(t *testing.T) {
 	for _, status := range []int{200, 429, 473} {
 		vault := newFakeVault()
@@ -155,8 +158,8 @@ func TestStandbyIsHealthy(t *testing.T) {
 	}
 }
 
-// Rate-limited requests and logins are retried until they succeed or the context is done,
-// except for writes with WithoutQuotaRetry.
+// Rate-limited requests and logins are retried until they succeed or the context is done.
+// Writes that use WithoutQuotaRetry are not retried.
 func TestQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		vault := newFakeVault()
@@ -167,14 +170,15 @@ func TestQuota(t *testing.T) {
 			}
 			return nil
 		}
-		// The login and the request wait for the quota.
+		// Both the login and the request wait until the rate limit is lifted.
 		c := connect(t, vault, appRole(), nil)
 		c.mustRead(t)
 		if late := time.Since(limitedUntil); late > time.Second/2 {
 			t.Errorf("response arrived %v after the rate limit was lifted", late)
 		}
 
-		// WithoutQuotaRetry fails immediately, and a read waits only until its deadline.
+		// A write that uses WithoutQuotaRetry fails immediately, and a read is retried only
+		// until its deadline.
 		limitedUntil = time.Now().Add(time.Second)
 		_, err := c.Write(vaultapi.WithoutQuotaRetry(t.Context()), "transit/sign/es", nil, nil)
 		wantKinds(t, err, "rate limited", "unavailable")
@@ -218,15 +222,15 @@ func TestMalformedResponses(t *testing.T) {
 	}
 }
 
-// No request is sent after a login that returns 200 without a usable token.
+// If a login returns 200 without a usable token, no further request is sent.
 func TestLoginResponseWithoutToken(t *testing.T) {
 	for name, body := range map[string]string{
-		"empty":          ``,
-		"no auth":        `{"request_id":"r","data":{}}`,
-		"null auth":      `{"auth":null}`,
-		"no token":       `{"auth":{"lease_duration":60}}`,
-		"two lines":      `{"auth":{"client_token":"hvs.a\nX-Injected: 1","lease_duration":60}}`,
-		"auth is a list": `{"auth":[]}`,
+		"empty":            ``,
+		"no auth":          `{"request_id":"r","data":{}}`,
+		"null auth":        `{"auth":null}`,
+		"no token":         `{"auth":{"lease_duration":60}}`,
+		"newline in token": `{"auth":{"client_token":"hvs.a\nX-Injected: 1","lease_duration":60}}`,
+		"auth is a list":   `{"auth":[]}`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			vault := newFakeVault()
@@ -240,7 +244,7 @@ func TestLoginResponseWithoutToken(t *testing.T) {
 	}
 }
 
-// An empty response is malformed only if the caller wants data.
+// An empty response is malformed only if the caller expects data.
 func TestEmptyResponses(t *testing.T) {
 	for name, resp := range map[string]func() *http.Response{
 		"204":       func() *http.Response { return newResponse(http.StatusNoContent, "") },
@@ -258,7 +262,7 @@ func TestEmptyResponses(t *testing.T) {
 	}
 }
 
-// Callers get the request ID and date, and unknown fields are ignored.
+// Read returns the response's request ID and date, and ignores unknown fields.
 func TestMeta(t *testing.T) {
 	vault := newFakeVault()
 	date := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -266,7 +270,7 @@ func TestMeta(t *testing.T) {
 		if !strings.HasSuffix(r.URL.Path, goodPath) {
 			return nil
 		}
-		resp := okResponse(`{"request_id":"the-id","data":{"value":"x"},"unknown":{"to":["us"]},"warnings":["mind"]}`)
+		resp := okResponse(`{"request_id":"the-id","data":{"value":"x"},"unknown":{"key":["value"]},"warnings":["some warning"]}`)
 		resp.Header.Set("Date", date.Format(http.TimeFormat))
 		return resp
 	}
@@ -274,7 +278,7 @@ func TestMeta(t *testing.T) {
 	var out struct{ Value string }
 	meta, err := c.Read(t.Context(), goodPath, &out)
 	if err != nil || meta.RequestID != "the-id" || !meta.Date.Equal(date) || out.Value != "x" {
-		t.Errorf("got %+v, %v and the data %+v, want the-id, %s and x", meta, err, out, date)
+		t.Errorf("Read() = %+v, %v with data %+v; want request ID the-id, date %s and value x", meta, err, out, date)
 	}
 }
 
@@ -315,11 +319,11 @@ func TestRequests(t *testing.T) {
 		}
 	}
 	if login := vault.requests(loginPath)[0]; login.header.Get("X-Vault-Token") != "" {
-		t.Error("the login carries a token")
+		t.Error("the login request included a token")
 	}
 }
 
-// A path that Vault would redirect elsewhere is rejected without being sent.
+// If Vault would redirect a path elsewhere, the request is rejected without being sent.
 func TestBadPaths(t *testing.T) {
 	for _, path := range []string{"", "/a", "a/", "a//b", "a/../b", "./a", "a/..", "a\nb", "a/\x00"} {
 		vault := newFakeVault()
@@ -327,13 +331,13 @@ func TestBadPaths(t *testing.T) {
 		_, err := c.Read(t.Context(), path, nil)
 		wantKinds(t, err, "bad request")
 		if n := len(vault.requests("")) - vault.count(loginPath); n != 0 { // all requests but the login
-			t.Errorf("%q was sent", path)
+			t.Errorf("a request for the invalid path %q was sent", path)
 		}
 	}
 }
 
-// Tokens and credentials echoed in a response must not reach errors or logs. conn.read checks
-// the errors, and connect checks the log.
+// Tokens and credentials that are echoed in a response must not appear in errors or logs.
+// The conn.read helper checks the errors, and the connect helper checks the log.
 func TestSecretsAreRedacted(t *testing.T) {
 	t.Run("login", func(t *testing.T) {
 		vault := newFakeVault()
@@ -366,7 +370,7 @@ func TestSecretsAreRedacted(t *testing.T) {
 			t.Error("the warning was not logged")
 		}
 	})
-	t.Run("long, with control characters", func(t *testing.T) {
+	t.Run("long message with control characters", func(t *testing.T) {
 		vault := newFakeVault()
 		vault.intercept(goodPath, func(*http.Request) *http.Response {
 			return errorResponse(http.StatusBadRequest, strings.Repeat("ä\r\n\x1b[31m", 1<<12))
@@ -389,10 +393,10 @@ func FuzzResponse(f *testing.F) {
 	general := []string{"unavailable", "denied", "token", "not found", "version", "bad request"}
 	f.Fuzz(func(t *testing.T, status int, body string) {
 		if status < 200 || status > 599 {
-			return // net/http does not deliver these
+			return // net/http does not deliver these status codes
 		}
 		if strings.Contains(body, "hvs.") {
-			return // wantNoSecret would flag this as the token
+			return // wantNoSecret would mistake this for the token
 		}
 		vault := newFakeVault()
 		vault.grant("hvs.fuzz", 0, 0)
@@ -422,7 +426,7 @@ func FuzzResponse(f *testing.F) {
 	})
 }
 
-// Cause omits the text that wraps an error, which may contain an address.
+// Cause omits the text of any wrapping errors, because that text may contain an address.
 func TestCause(t *testing.T) {
 	for want, err := range map[string]error{
 		"vault is sealed":                     errors.Join(vaultapi.ErrLogin, vaultapi.ErrSealed), // login while sealed

@@ -11,20 +11,20 @@ import (
 
 // TLSConfig holds the optional TLS settings of a [Conn].
 type TLSConfig struct {
-	// Cert and Key are the PEM files of a client certificate. A login with [Cert] credentials
-	// and its renewals present their own certificate instead.
+	// Cert and Key are the PEM files of a client certificate. With [Cert] credentials,
+	// logins and token renewals present the certificate from those credentials instead.
 	Cert, Key string
-	// ServerName is the name to verify, also after a standby's redirect. It defaults to the
-	// host being dialed.
+	// ServerName is the name to verify in the server's certificate, even after a redirect
+	// from a standby node. It defaults to the host being dialed.
 	ServerName string
 }
 
-// newTLSConfig returns the configuration for handshakes with Vault, except for the trusted
-// CAs. It rereads the client certificate for each handshake and falls back to the last valid
-// pair, because the two files cannot be replaced atomically.
+// newTLSConfig returns the TLS configuration for connections to Vault, without the trusted
+// CAs. The client certificate and key are reread for each handshake. If they fail to load,
+// the last valid pair is used, because the two files cannot be replaced atomically.
 func newTLSConfig(c TLSConfig) (*tls.Config, error) {
 	var current atomic.Pointer[tls.Certificate]
-	current.Store(&tls.Certificate{}) // an empty certificate sends none
+	current.Store(&tls.Certificate{}) // an empty value means that no certificate is sent
 	reload := func() error {
 		if c.Cert == "" && c.Key == "" {
 			return nil
@@ -41,8 +41,8 @@ func newTLSConfig(c TLSConfig) (*tls.Config, error) {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		ServerName: c.ServerName,
-		// With Config.Certificates, crypto/tls would send the certificate only if the server
-		// lists its issuer as an acceptable CA.
+		// Config.Certificates is not used because crypto/tls would then send the
+		// certificate only if the server listed its issuer as an acceptable CA.
 		GetClientCertificate: func(r *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			if loginCert, ok := r.Context().Value(clientCertificate{}).(*tls.Certificate); ok {
 				return loginCert, nil
@@ -53,9 +53,9 @@ func newTLSConfig(c TLSConfig) (*tls.Config, error) {
 	}, nil
 }
 
-// CertificateRequired reports whether err comes from a server that requires a client
-// certificate and received none. It matches the text of the TLS alert (RFC 8446 section 6.2),
-// because crypto/tls does not export the type of a received alert.
+// CertificateRequired reports whether err means that the server requires a client
+// certificate and did not receive one. It matches the text of the TLS alert (RFC 8446
+// section 6.2), because crypto/tls does not export the type of a received alert.
 func CertificateRequired(err error) bool {
 	return strings.Contains(err.Error(), "tls: certificate required")
 }

@@ -22,7 +22,7 @@ import (
 type mutualTLSVault struct {
 	*httptest.Server
 	caCert    string
-	presented sync.Map // the last client's DNS name by request path
+	presented sync.Map // maps a request path to the DNS name in the last client certificate
 }
 
 func newMutualTLSVault(t *testing.T) *mutualTLSVault {
@@ -60,7 +60,8 @@ func (v *mutualTLSVault) wantPresented(t *testing.T, path, want string) {
 	}
 }
 
-// writePair writes a certificate for name and its key to dir, replacing any earlier pair.
+// writePair generates a certificate and key for the given DNS name and writes them to dir,
+// replacing any earlier pair.
 func writePair(t *testing.T, dir, name string) vaultapi.TLSConfig {
 	t.Helper()
 	files := vaultapi.TLSConfig{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}

@@ -20,8 +20,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// signParams holds the batch-wide parameters of transit/sign and transit/verify. Vault
-// ignores them on individual items.
+// signParams holds the parameters of transit/sign and transit/verify that apply to a whole
+// batch. Vault ignores them if they are set on individual items.
 type signParams struct {
 	version   int // zero means the latest
 	hash      crypto.Hash
@@ -31,7 +31,7 @@ type signParams struct {
 	salt      int    // as in rsa.PSSOptions.SaltLength
 }
 
-// parseSign parses a request's parameters, applying Vault's defaults.
+// parseSignParams parses a request's parameters, applying Vault's defaults.
 func parseSign(params map[string]any) (signParams, *rejection) {
 	p := signParams{
 		version:   intParam(params, "key_version", 0),
@@ -151,7 +151,7 @@ func (v *version) sign(p signParams, input []byte) ([]byte, error) {
 		}
 		return rsa.SignPSS(rand.Reader, private, p.hash, digest, &rsa.PSSOptions{SaltLength: p.salt})
 	default:
-		return nil, fmt.Errorf("a %T cannot sign", v.private)
+		return nil, fmt.Errorf("key type %T does not support signing", v.private)
 	}
 }
 
@@ -164,8 +164,8 @@ func (p signParams) digest(input []byte) []byte {
 	return h.Sum(nil)
 }
 
-// hmac handles transit/hmac. The version appears only in the HMAC's prefix, not in
-// key_version.
+// hmac handles transit/hmac. The response reports the key version only in the HMAC's prefix
+// and has no key_version field.
 func (f *Fake) hmac(name string, params map[string]any) (any, *rejection) {
 	k := f.keys[name]
 	if k == nil {
@@ -175,7 +175,7 @@ func (f *Fake) hmac(name string, params map[string]any) (any, *rejection) {
 	switch {
 	case number == 0:
 		number = k.latest
-	case number == k.latest: // allowed
+	case number == k.latest: // the latest version is always allowed
 	case k.minEnc > 0 && number < k.minEnc:
 		return nil, &rejection{vaultapi.ErrVersionRejected, 400, "cannot generate HMAC: version is too old (disallowed by policy)"}
 	case number > k.latest:
@@ -314,8 +314,9 @@ func (v *version) verify(p signParams, input, raw []byte) bool {
 }
 
 // handleItems calls handle for each item of a sign, hmac or verify request and builds the
-// response. In a batch, an item's error goes into its result and the status is still 200;
-// otherwise it fails the request. names lists the per-item parameters.
+// response. In a batch request, an item's error is reported in that item's result, and the
+// status is still 200. In a non-batch request, an error fails the whole request. The names
+// argument lists the per-item parameters.
 func handleItems(params map[string]any, names []string, handle func(item, result map[string]any) *rejection) (any, *rejection) {
 	items, isBatch, rej := batchItems(params, names)
 	if rej != nil {
@@ -369,7 +370,8 @@ func batchItems(params map[string]any, names []string) (items []map[string]any, 
 	return items, true, nil
 }
 
-// decodeInput returns an item's input. errPrefix starts Vault's message for invalid base64.
+// decodeInput decodes an item's base64 input. If the input is invalid, the error message
+// starts with errPrefix, so that it can match Vault's message.
 func decodeInput(item map[string]any, errPrefix string) ([]byte, *rejection) {
 	text, ok := item["input"].(string)
 	if !ok {
@@ -389,7 +391,8 @@ func stringParam(params map[string]any, name, fallback string) string {
 	return fallback
 }
 
-// intParam returns a parameter that may be a number or a string, as in Vault.
+// intParam returns the named parameter as an int. Like Vault, it accepts a number or a
+// string.
 func intParam(params map[string]any, name string, fallback int) int {
 	switch v := params[name].(type) {
 	case float64:

@@ -7,14 +7,14 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A FailingConn forwards requests to Conn, but fails the Nth. Tests use it to interrupt an
-// operation at each request in turn and check that a rerun completes it. It is not safe for
-// concurrent use.
+// A FailingConn forwards requests to Conn, but fails the Nth request. Tests use it to
+// interrupt an operation at each of its requests in turn, and then check that running the
+// operation again completes it. A FailingConn is not safe for concurrent use.
 type FailingConn struct {
 	Conn transit.ReadWriter
 	// N is the 1-based index of the request to fail.
 	N int
-	// DropResponse lets Vault process the Nth request and loses only the response. By
+	// DropResponse lets Vault process the Nth request and then discards the response. By
 	// default, the request never reaches Vault.
 	DropResponse bool
 	// Fail returns the error for the Nth request. It is called once.

@@ -14,8 +14,9 @@ import (
 
 // A Fake is an in-memory transit engine mounted at "transit". It is safe for concurrent use.
 type Fake struct {
-	// Strict enforces issuer.hcl: non-string parameters and signing requests without a
-	// pinned key_version fail with vaultapi.ErrPermissionDenied. Set it before use.
+	// Strict enforces the issuer's Vault policy (issuer.hcl). A request fails with
+	// vaultapi.ErrPermissionDenied if it has a non-string parameter, or if it is a signing
+	// request that does not pin key_version. Set Strict before using the fake.
 	Strict bool
 
 	now func() time.Time
@@ -35,7 +36,8 @@ type Fake struct {
 	requests int // total count, used for request IDs
 }
 
-// New returns an empty fake. now is Vault's clock and defaults to time.Now.
+// New returns an empty fake. The now function is Vault's clock. If it is nil, time.Now is
+// used.
 func New(now func() time.Time) *Fake {
 	if now == nil {
 		now = time.Now
@@ -56,17 +58,19 @@ func (f *Fake) Skew(d time.Duration) { f.locked(func() { f.skew = d }) }
 // OmitDate sets whether responses omit the Date header.
 func (f *Fake) OmitDate(on bool) { f.locked(func() { f.noDate = on }) }
 
-// Fail injects errors. fail is called for each request, with op set to "read", "write" or
-// "delete". Pass nil to remove it.
+// Fail sets a function that injects errors. The function is called for each request, with
+// op set to "read", "write" or "delete", and a non-nil result fails the request. Pass nil
+// to remove the function.
 func (f *Fake) Fail(fail func(op, path string) error) { f.locked(func() { f.fail = fail }) }
 
-// Hook sets a function to run before each request. No lock is held, so it may block the
-// request or modify the fake.
+// Hook sets a function to run before each request. The function is called with no lock
+// held, so it may block the request or modify the fake.
 func (f *Fake) Hook(hook func(ctx context.Context, op, path string)) {
 	f.locked(func() { f.hook = hook })
 }
 
-// Calls returns the number of requests to path. op is "read", "write" or "delete".
+// Calls returns the number of requests for op on path, where op is "read", "write" or
+// "delete".
 func (f *Fake) Calls(op, path string) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -86,18 +90,18 @@ func (f *Fake) locked(do func()) {
 	do()
 }
 
-// Read implements transit.Vault, for transit/keys/:name.
+// Read implements transit.Vault. It supports transit/keys/:name.
 func (f *Fake) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
 	return f.serve(ctx, "read", path, nil, out)
 }
 
-// Write implements transit.Vault, for transit/{sign,hmac,verify}/:name and
-// transit/keys/:name{,/config,/rotate,/trim}, and for sys/capabilities-self.
+// Write implements transit.Vault. It supports transit/{sign,hmac,verify}/:name,
+// transit/keys/:name{,/config,/rotate,/trim} and sys/capabilities-self.
 func (f *Fake) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
 	return f.serve(ctx, "write", path, in, out)
 }
 
-// Delete deletes a key, if its deletion is allowed.
+// Delete deletes a key if deletion_allowed is set on it.
 func (f *Fake) Delete(ctx context.Context, path string) (vaultapi.Meta, error) {
 	return f.serve(ctx, "delete", path, nil, nil)
 }
@@ -141,7 +145,8 @@ func (f *Fake) serve(ctx context.Context, op, path string, in, out any) (vaultap
 	return meta, respond(data, out)
 }
 
-// capabilities grants update on every path except those for which fail returns an error.
+// capabilities returns the response to sys/capabilities-self. It grants the update
+// capability on every path except those for which the fail function returns an error.
 func capabilities(params map[string]any, fail func(op, path string) error) map[string][]string {
 	byPath := map[string][]string{}
 	paths, _ := params["paths"].([]any)
@@ -181,8 +186,8 @@ func badRequest(format string, args ...any) *rejection {
 	return &rejection{vaultapi.ErrBadRequest, 400, fmt.Sprintf(format, args...)}
 }
 
-// notFound is the error for using a nonexistent key. Transit returns 400 for that, and 404
-// only for reading the key.
+// notFound returns the error for an operation on a nonexistent key. Transit responds to
+// such operations with 400. It uses 404 only for a read of the key itself.
 func notFound(what string) *rejection {
 	return &rejection{vaultapi.ErrNotFound, 400, what + " not found"}
 }
@@ -250,7 +255,8 @@ func (f *Fake) handle(op, path string, params map[string]any) (any, *rejection) 
 	}
 }
 
-// applyIssuerPolicy rejects the requests that issuer.hcl denies.
+// applyIssuerPolicy rejects the requests that the issuer's Vault policy (issuer.hcl)
+// denies.
 func applyIssuerPolicy(verb string, params map[string]any) *rejection {
 	denied := &rejection{vaultapi.ErrPermissionDenied, 403, "1 error occurred:\n\t* permission denied\n\n"}
 	for name, v := range params {

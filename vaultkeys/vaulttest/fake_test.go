@@ -15,8 +15,8 @@ func TestFakeConforms(t *testing.T) {
 	transittest.Run(t, vaulttest.New(nil))
 }
 
-// A Strict fake allows Signet's signing request but denies variations of it. Its errors
-// include a vaultapi.Error.
+// A Strict fake allows the signing request that Signet sends but denies variations of that
+// request. The fake's errors wrap a vaultapi.Error.
 func TestStrictFakeEnforcesIssuerPolicy(t *testing.T) {
 	t.Parallel()
 	f := vaulttest.New(nil)
@@ -27,13 +27,13 @@ func TestStrictFakeEnforcesIssuerPolicy(t *testing.T) {
 		t.Fatalf("valid request: %v", err)
 	}
 	for name, bad := range map[string]map[string]any{
-		"numeric version":  {"input": "eA==", "key_version": 1, "marshaling_algorithm": "jws"},
-		"latest version":   {"input": "eA==", "key_version": "0", "marshaling_algorithm": "jws"},
-		"no version":       {"input": "eA==", "marshaling_algorithm": "jws"},
-		"asn1":             {"input": "eA==", "key_version": "1", "marshaling_algorithm": "asn1"},
-		"boolean":          {"input": "eA==", "key_version": "1", "marshaling_algorithm": "jws", "prehashed": true},
-		"no marshaling":    {"input": "eA==", "key_version": "1"},
-		"negative version": {"input": "eA==", "key_version": "-1", "marshaling_algorithm": "jws"},
+		"numeric version":   {"input": "eA==", "key_version": 1, "marshaling_algorithm": "jws"},
+		"latest version":    {"input": "eA==", "key_version": "0", "marshaling_algorithm": "jws"},
+		"no version":        {"input": "eA==", "marshaling_algorithm": "jws"},
+		"asn1":              {"input": "eA==", "key_version": "1", "marshaling_algorithm": "asn1"},
+		"boolean parameter": {"input": "eA==", "key_version": "1", "marshaling_algorithm": "jws", "prehashed": true},
+		"no marshaling":     {"input": "eA==", "key_version": "1"},
+		"negative version":  {"input": "eA==", "key_version": "-1", "marshaling_algorithm": "jws"},
 	} {
 		if _, err := f.Write(t.Context(), "transit/sign/k", bad, nil); !errors.Is(err, vaultapi.ErrPermissionDenied) {
 			t.Errorf("%s: got %v, want %v", name, err, vaultapi.ErrPermissionDenied)
@@ -41,7 +41,7 @@ func TestStrictFakeEnforcesIssuerPolicy(t *testing.T) {
 	}
 
 	var detail *vaultapi.Error
-	if _, err := f.Write(t.Context(), "transit/sign/nope", good, nil); !errors.As(err, &detail) || detail.Status != 400 {
+	if _, err := f.Write(t.Context(), "transit/sign/missing", good, nil); !errors.As(err, &detail) || detail.Status != 400 {
 		t.Errorf("got %v, want a vaultapi.Error with status 400", err)
 	}
 }

@@ -30,7 +30,8 @@ func (f *Fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (f *Fake) dispatch(r *http.Request) (data map[string]any, err error) {
 	path := strings.TrimPrefix(r.URL.Path, "/v1/")
 	if path == "auth/token/lookup-self" || path == "sys/health" {
-		// These are not transit paths. Read an arbitrary key to find out if the fake is sealed.
+		// These are not transit paths. Read an arbitrary key to check whether the fake is
+		// sealed.
 		_, err := f.Read(r.Context(), "transit/keys/any", nil)
 		if errors.Is(err, vaultapi.ErrSealed) {
 			return nil, err
@@ -42,7 +43,7 @@ func (f *Fake) dispatch(r *http.Request) (data map[string]any, err error) {
 		return data, err
 	}
 	var in any
-	_ = json.NewDecoder(r.Body).Decode(&in) // without a body, in stays nil
+	_ = json.NewDecoder(r.Body).Decode(&in) // the value stays nil if there is no body
 	_, err = f.Write(r.Context(), path, in, &data)
 	return data, err
 }

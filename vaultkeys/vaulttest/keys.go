@@ -42,7 +42,7 @@ type version struct {
 }
 
 // KeyFlags holds the settings that allow a key to be exported or deleted. Signet rejects
-// keys that can leave Vault.
+// keys that can be exported from Vault.
 type KeyFlags struct {
 	Exportable      bool // exportable; irreversible in a real Vault
 	PlaintextBackup bool // allow_plaintext_backup; irreversible in a real Vault
@@ -72,7 +72,7 @@ func (f *Fake) DeleteKey(name string) { f.locked(func() { delete(f.keys, name) }
 // Rotate adds a version to a key.
 func (f *Fake) Rotate(name string) { f.RotateAt(name, time.Time{}) }
 
-// RotateAt adds a version with the given creation time. Zero means the current time.
+// RotateAt adds a version with the given creation time. A zero time means the current time.
 func (f *Fake) RotateAt(name string, created time.Time) {
 	f.withKey(name, func(k *key) {
 		v := f.generate(k.typ)
@@ -99,20 +99,22 @@ func (f *Fake) SetCreationTime(name string, number int, created time.Time) {
 // Minimums holds a key's minimum versions.
 type Minimums struct {
 	MinDec int // min_decryption_version: older versions cannot verify
-	MinEnc int // min_encryption_version: older versions cannot sign; zero defers to MinDec
+	MinEnc int // min_encryption_version: older versions cannot sign; if zero, MinDec applies
 }
 
-// SetMinimums sets both minimums of a key. It panics if Vault would reject them.
+// SetMinimums sets both minimum versions of a key. It panics if Vault would reject them.
 func (f *Fake) SetMinimums(name string, m Minimums) {
 	f.withKey(name, func(k *key) { k.mustConfigure(m.MinDec, m.MinEnc) })
 }
 
-// Deactivate sets only min_encryption_version, so older versions verify but cannot sign.
+// Deactivate sets only min_encryption_version, so older versions can still verify but can
+// no longer sign.
 func (f *Fake) Deactivate(name string, minEnc int) {
 	f.withKey(name, func(k *key) { k.mustConfigure(k.minDec, minEnc) })
 }
 
-// Retire sets both minimums to the same version, so older versions can neither sign nor verify.
+// Retire sets min_decryption_version and min_encryption_version to minimum, so older
+// versions can neither sign nor verify.
 func (f *Fake) Retire(name string, minimum int) {
 	f.SetMinimums(name, Minimums{MinDec: minimum, MinEnc: minimum})
 }
@@ -122,17 +124,19 @@ func (f *Fake) SetFlags(name string, flags KeyFlags) {
 	f.withKey(name, func(k *key) { k.flags = flags })
 }
 
-// SetPublicKey overrides the public key that reads return for a version.
+// SetPublicKey overrides the public key that is returned for a version when the key is
+// read.
 func (f *Fake) SetPublicKey(name string, number int, publicKey string) {
 	f.withKey(name, func(k *key) { k.malformed[number] = publicKey })
 }
 
-// Hide sets whether reads omit a version, without changing the minimums.
+// Hide sets whether a version is omitted when the key is read. It does not change the key's
+// minimum versions.
 func (f *Fake) Hide(name string, number int, hide bool) {
 	f.withKey(name, func(k *key) { k.hidden[number] = hide })
 }
 
-// Backup returns a copy of a key, for [Fake.Restore].
+// Backup returns a copy of a key that can be passed to [Fake.Restore].
 func (f *Fake) Backup(name string) any {
 	var saved key
 	f.withKey(name, func(k *key) { saved = k.clone() })
@@ -144,7 +148,7 @@ func (f *Fake) Backup(name string) any {
 func (f *Fake) Restore(name string, backup any) {
 	saved, ok := backup.(key)
 	if !ok {
-		panic("not a backup")
+		panic("value was not returned by Backup")
 	}
 	k := saved.clone()
 	f.locked(func() { f.keys[name] = &k })
@@ -192,8 +196,8 @@ func (f *Fake) withKey(name string, do func(*key)) {
 	})
 }
 
-// rsaPool shares RSA keys between fakes, because generating a key can take seconds. Each fake
-// uses a pooled key only once, so its versions have distinct public keys.
+// rsaPool shares RSA keys between fakes, because generating a key can take seconds. A fake
+// uses each pooled key at most once, so all of its key versions have distinct public keys.
 var rsaPool = struct {
 	sync.Mutex
 	keys map[int][]*rsa.PrivateKey
@@ -261,8 +265,8 @@ func isKeyType(typ string) bool {
 	}, typ)
 }
 
-// describe returns the response to a key read. Like Vault, it lists versions from
-// min_decryption_version up, and none for an hmac key.
+// describe returns the response to a key read. Like Vault, it lists only the versions at or
+// above min_decryption_version, and it does not list versions for an hmac key.
 func (k *key) describe() map[string]any {
 	data := map[string]any{
 		"name": k.name, "type": k.typ, "derived": false, "deletion_allowed": k.flags.DeletionAllowed,
@@ -346,8 +350,8 @@ func (k *key) trim(minAvailable int) *rejection {
 	return nil
 }
 
-// admin handles writes under keys/. action is the path suffix, such as "rotate", or empty
-// to create the key.
+// handleAdmin handles writes to paths under keys/. The action argument is the path suffix,
+// such as "rotate". An empty action creates the key.
 func (f *Fake) admin(name, action string, params map[string]any) *rejection {
 	k := f.keys[name]
 	switch {

@@ -2,8 +2,9 @@ package vaulttest
 
 import "context"
 
-// Retirements is an in-memory vaultkeys.Retirements. It stores each ring's highest
-// min_decryption_version and that version's kid. It is not safe for concurrent use.
+// Retirements is an in-memory implementation of vaultkeys.Retirements. It stores each
+// ring's highest min_decryption_version and that version's kid. It is not safe for
+// concurrent use.
 type Retirements struct {
 	Err error // if non-nil, returned by every call
 
