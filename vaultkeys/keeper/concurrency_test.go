@@ -40,7 +40,7 @@ func TestRereadsBeforeWrite(t *testing.T) {
 			change: func(f *fixture) { f.setMinimums("r", minimums{MinDec: 1, MinEnc: 3}) },
 			want:   state{Latest: 3, MinDec: 1, MinEnc: 3},
 		},
-		"min_encryption_version lowered concurrently: restored, nothing retired": {
+		"concurrently lowered min_encryption_version is restored without a retirement": {
 			ring: nonRotatingRing("r", signer.ES256),
 			prepare: func(f *fixture) {
 				f.vault.Rotate("r")
@@ -56,8 +56,8 @@ func TestRereadsBeforeWrite(t *testing.T) {
 			f := newFixture(t, tc.ring)
 			tc.prepare(f)
 			k := f.keeper(f.vault)
-			f.round(k)        // observe only
-			f.Advance(period) // an action is due
+			f.round(k)        // nothing is due yet
+			f.Advance(period) // an action is now due
 			reads := 0
 			f.vault.Hook(func(_ context.Context, op, _ string) {
 				if op != "read" {
@@ -79,8 +79,9 @@ func TestRereadsBeforeWrite(t *testing.T) {
 	}
 }
 
-// If reads never show its rotation, the keeper must assume a lagging standby for a minute
-// (six rounds). After that it assumes a restore from backup and rotates again.
+// If reads never reflect the keeper's rotation, the keeper must assume for one minute (six
+// rounds) that it is reading from a lagging standby. After that, it assumes that Vault was
+// restored from a backup and rotates again.
 func TestLaggingStandby(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -114,8 +115,8 @@ func (v *laggingVault) Read(ctx context.Context, path string, out any) (vaultapi
 	return v.ReadWriter.Read(ctx, path, nil) // for the Date header
 }
 
-// However the keepers' requests interleave, no minimum is lowered, no version is retired
-// early, and old versions are eventually retired.
+// In any interleaving of the keepers' requests, no minimum is lowered, no version is
+// retired early, and old versions are eventually retired.
 func TestLongConcurrentKeepers(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
@@ -124,8 +125,8 @@ func TestLongConcurrentKeepers(t *testing.T) {
 		for i := range keepers {
 			keepers[i] = f.keeper(f.vault)
 		}
-		// Keeper n+1 may run a whole round before any request of keeper n. nested is the
-		// index of the keeper making the current request.
+		// Keeper n+1 may run a whole round before any request made by keeper n. The depth
+		// variable holds the index of the keeper that is making the current request.
 		nested := 0
 		f.vault.Hook(func(ctx context.Context, _, _ string) {
 			last := nested == len(keepers)-1
@@ -143,18 +144,19 @@ func TestLongConcurrentKeepers(t *testing.T) {
 		for range rapid.IntRange(20, 60).Draw(rt, "rounds") {
 			f.Advance(time.Duration(rapid.IntRange(1, 300).Draw(rt, "seconds")) * time.Second)
 			if rapid.IntRange(0, 9).Draw(rt, "event") == 0 {
-				keepers[0] = f.keeper(f.vault) // a restart
+				keepers[0] = f.keeper(f.vault) // simulate a restart
 			}
 			_ = keepers[0].Round(t.Context()) // only the ring's state matters
 			after := f.state("r")
-			for version := before.MinEnc + 1; version <= after.MinEnc; version++ { // two keepers may both raise it in one round
+			// Two keepers may both raise min_encryption_version in one round.
+			for version := before.MinEnc + 1; version <= after.MinEnc; version++ {
 				deactivatedAt[version] = f.Now()
 			}
 			if after.MinDec < before.MinDec || after.MinEnc < before.MinEnc {
 				rt.Fatalf("a minimum was lowered: %+v became %+v\n%s", before, after, f.log)
 			}
 			if after.MinDec > max(1, after.MinEnc) {
-				rt.Fatalf("a version that may sign was retired: %+v became %+v\n%s", before, after, f.log)
+				rt.Fatalf("a version that can still sign was retired: %+v became %+v\n%s", before, after, f.log)
 			}
 			if after.MinDec > before.MinDec {
 				at, deactivated := deactivatedAt[after.MinDec]

@@ -12,8 +12,8 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// A pauseFixture runs a keeper in a synctest bubble and simulates process pauses. Its ring es
-// has two versions and a min_encryption_version of 2.
+// A pauseFixture runs a keeper in a synctest bubble and simulates process pauses. Its ring,
+// "es", has two versions and a min_encryption_version of 2.
 type pauseFixture struct {
 	*fixture
 	pausedFor atomic.Int64 // total time spent paused
@@ -40,7 +40,8 @@ func (p *pauseFixture) run(l keeper.Lease) {
 	go func() { _ = k.Run(p.t.Context()) }()
 }
 
-// A minimum may have been lowered and raised again during the pause.
+// A long pause restarts the waiting periods, because one of the key's minimum versions may
+// have been lowered and raised again in the meantime.
 func TestLongPauseResetsWait(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ before, after state }{
@@ -85,8 +86,9 @@ func (l pausingLease) Hold(context.Context) (bool, error) {
 	return true, nil
 }
 
-// The keeper is paused between its last read and the retirement, while an operator lets
-// version 1 sign again.
+// The keeper is paused between its last read and the write that would retire version 1.
+// During the pause, an operator lets version 1 sign again, so the keeper must not go ahead
+// with the write.
 func TestNoWriteFromReadBeforePause(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -56,7 +56,7 @@ func TestMalformedResponses(t *testing.T) {
 		return func(data map[string]any) { versionsIn(data)[number] = versionsIn(data)["1"] }
 	}
 	for name, edit := range map[string]func(map[string]any){
-		"neither latest_version nor versions": func(data map[string]any) {
+		"no latest_version and no versions": func(data map[string]any) {
 			delete(data, "latest_version")
 			data["keys"] = map[string]any{}
 		},
@@ -89,8 +89,9 @@ func TestHMACWithoutVersions(t *testing.T) {
 	f.wantRoundError(k, vaultapi.ErrMalformed)
 }
 
-// Older Vault versions return imported RSA keys as PKCS #1. The test revokes the expected
-// kid, so the keeper finds no usable version only if it computes the same kid.
+// Older versions of Vault return imported RSA keys in PKCS #1 format, and the keeper must
+// still compute the correct kid. To check this, the test revokes that kid and expects the
+// keeper to report that all versions are revoked.
 func TestPKCS1PublicKey(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("rs", signer.RS256))
@@ -106,17 +107,17 @@ func TestPKCS1PublicKey(t *testing.T) {
 	}
 }
 
-// The keeper may count only the time for which a deactivation has certainly been in effect.
-// That time starts when the first response that shows it arrives, because the minimum may
-// only just have been raised. It ends when the latest request is sent, because the minimum
-// may have been lowered right afterward.
+// The keeper may count only the time during which a deactivation was definitely in effect.
+// That period starts when the keeper first receives a response showing the deactivation,
+// because the minimum may have been raised just before. It ends when the keeper sends its
+// latest request, because the minimum may have been lowered right afterward.
 func TestSlowResponses(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nonRotatingRing("es", signer.ES256))
 	f.vault.Rotate("es")
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2}) // deactivate version 1
 	k := f.keeper(f.vault)
-	// slowRound runs a round whose first request takes latency.
+	// slowRound runs a round whose first request has the given latency.
 	slowRound := func(latency time.Duration) {
 		t.Helper()
 		requests := 0
@@ -135,11 +136,12 @@ func TestSlowResponses(t *testing.T) {
 
 	// The first response takes 50s, and the wait must start when it arrives.
 	slowRound(50 * time.Second)
-	f.Advance(retireDue - 20*time.Second) // retireDue + 30s after the request
+	f.Advance(retireDue - 20*time.Second) // retirementDelay + 30s after the request was sent
 	slowRound(0)
 	f.wantState("es", state{Latest: 2, MinDec: 1, MinEnc: 2})
 
-	// The request is sent 10s before the wait ends, and the response arrives 20s after.
+	// The request is sent 10s before the wait ends, and the response arrives 20s after it
+	// ends.
 	f.Advance(10 * time.Second)
 	slowRound(30 * time.Second)
 	f.wantState("es", state{Latest: 2, MinDec: 1, MinEnc: 2})
@@ -149,8 +151,8 @@ func TestSlowResponses(t *testing.T) {
 	f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2})
 }
 
-// The ring's policy must determine both the delay before deactivation, so that all replicas
-// have switched versions, and the keeper's own clock skew limit.
+// The keeper must take two values from the ring's policy: the delay that lets all replicas
+// switch versions before a deactivation, and the clock skew limit.
 func TestUsesRingPolicy(t *testing.T) {
 	t.Parallel()
 	r := nonRotatingRing("es", signer.ES256)
@@ -158,8 +160,9 @@ func TestUsesRingPolicy(t *testing.T) {
 	r.Policy.ClockSkew = 4 * skew
 	f := newFixture(t, r)
 
-	// The Vault node that creates version 2 runs ahead, which postpones the deactivation.
-	const ahead = 3 * skew // within the ring's clock skew
+	// The Vault node that creates version 2 has a fast clock, which postpones the
+	// deactivation.
+	const ahead = 3 * skew // within the ring's clock skew limit
 	f.vault.Skew(ahead)
 	f.vault.Rotate("es")
 	f.vault.Skew(0)
@@ -172,7 +175,9 @@ func TestUsesRingPolicy(t *testing.T) {
 	f.round(f.keeper(f.vault)) // a new keeper reads the ring in its first round
 }
 
-// The limit is 5s, but a 6s offset may go undetected because Date has whole seconds.
+// The keeper must leave the ring unchanged if the clock skew exceeds the 5s limit. The
+// smallest offset tested is 7s, because the Date header has one-second resolution and a 6s
+// offset could go undetected.
 func TestClockSkew(t *testing.T) {
 	t.Parallel()
 	for _, offset := range []time.Duration{7 * time.Second, -7 * time.Second, 10000 * time.Hour, -10000 * time.Hour} {
@@ -187,8 +192,8 @@ func TestClockSkew(t *testing.T) {
 	}
 }
 
-// A rotation must be due by both Vault's clock and the keeper's. Without a Date header, the
-// keeper assumes that Vault's clock lags by the maximum skew.
+// A rotation must be due according to both Vault's clock and the keeper's clock. Without a
+// Date header, the keeper assumes that Vault's clock lags by the maximum skew.
 func TestStepMustBeDueOnBothClocks(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -196,12 +201,12 @@ func TestStepMustBeDueOnBothClocks(t *testing.T) {
 		noDate bool
 		late   time.Duration // delay beyond the due time on the keeper's clock
 	}{
-		// Truncating Date makes Vault appear up to a second further behind, which the
-		// keeper must tolerate.
+		// The Date header is truncated to whole seconds, so Vault appears to be up to a
+		// second further behind. The keeper must tolerate this.
 		"Vault is behind by the limit": {skew: -skew, late: skew},
 		"Vault is behind":              {skew: -4 * time.Second, late: 4 * time.Second},
 		"the keeper is behind":         {skew: 4 * time.Second},
-		"no Date":                      {noDate: true, late: skew},
+		"no Date header":               {noDate: true, late: skew},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -10,8 +10,9 @@ import (
 	"signet/vaultkeys/keeper"
 )
 
-// An attacker with write access to Redis revokes every new version. Two keepers must replace
-// them promptly, but together add at most one every 15 minutes and four per day.
+// An attacker with write access to Redis revokes every new version. Two keepers must
+// replace the revoked versions promptly, but between them they must add at most one version
+// every 15 minutes and four versions per day.
 func TestReplacesRevokedVersions(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -37,7 +38,7 @@ func TestReplacesRevokedVersions(t *testing.T) {
 		}
 	}
 	wantAges := []time.Duration{ // age of each version when its successor is created
-		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute, // four per day, including the first
+		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute, // four per day, including version 1
 		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute,
 	}
 	if len(created) <= len(wantAges) {
@@ -53,8 +54,8 @@ func TestReplacesRevokedVersions(t *testing.T) {
 	}
 }
 
-// The signing version is revoked and its predecessor is deactivated. The keeper must add a
-// version even though no rotation is scheduled.
+// The signing version is revoked, and its predecessor is already deactivated. The keeper
+// must add a version even though no rotation is due.
 func TestReplacesRevokedSigningVersion(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nonRotatingRing("es", signer.ES256))
@@ -66,7 +67,8 @@ func TestReplacesRevokedSigningVersion(t *testing.T) {
 	f.wantState("es", state{Latest: 3, MinDec: 1, MinEnc: 2})
 }
 
-// A replacement would have the wrong key type too, so the keeper must not add one.
+// If the newest version has the wrong key type, a new version would have the same type. The
+// keeper therefore must not add a version to replace a revoked one.
 func TestNoReplacementAfterWrongKeyType(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

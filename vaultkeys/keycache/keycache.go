@@ -1,5 +1,6 @@
 // Package keycache persists the JWKS to a file (keys.cache_file). A replica that starts
-// while Vault is unavailable serves the cached keys until it has read its rings.
+// while Vault is unavailable serves the cached keys until it can read its key rings from
+// Vault.
 package keycache
 
 import (
@@ -43,7 +44,7 @@ type cachedKeys struct {
 	readAt time.Time // zero for files written before 0.4.0
 }
 
-// rewriteAfter is how often the file's timestamp is updated while the keys are unchanged.
+// rewriteAfter is how often the timestamp in the file is updated if the keys do not change.
 const rewriteAfter = time.Minute
 
 // Open reads the cache file. A missing or corrupt file does not prevent startup, but
@@ -58,21 +59,21 @@ func Open(cfg Config) *Cache {
 	c.initial = cached
 	switch {
 	case errors.Is(err, errNotACache):
-		logger.Error("keys.cache_file points to an unrelated file, which is left untouched; the JWKS will not be cached until you set a dedicated path", "file", path)
-		c.cfg.Path = "" // keep Run from overwriting it
+		logger.Error("keys.cache_file points to an unrelated file, which will not be overwritten; the JWKS will not be cached until you set a dedicated path", "file", path)
+		c.cfg.Path = "" // prevent Run from overwriting the file
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		logger.Warn("keys.cache_file is unusable; the JWKS is unavailable until Vault responds", "file", path, "error", err)
 	case len(cached.keys) == 0: // nothing to publish
 	case c.outdated(): // the HTTP API does not serve an outdated set
-		logger.Warn("keys.cache_file is too old and may lack a signing key; the JWKS is unavailable until Vault responds", "file", path, "read", cached.readAt)
+		logger.Warn("keys.cache_file is too old and may be missing a signing key; the JWKS is unavailable until Vault responds", "file", path, "read", cached.readAt)
 	default:
 		logger.Info("serving the JWKS from keys.cache_file until Vault responds", "file", path, "read", cached.readAt)
 	}
 	return c
 }
 
-// errNotACache indicates that a file lacks the cache's prefix. It presumably belongs to
-// another program and must not be overwritten.
+// errNotACache indicates that a file does not start with the expected prefix. Such a file
+// presumably belongs to another program and must not be overwritten.
 var errNotACache = errors.New("not a key cache")
 
 // read parses the cache file, which holds a JWKS (RFC 7517 section 5).
@@ -117,10 +118,12 @@ func readKey(data []byte) (signer.Key, error) {
 	return signer.Key{KID: jwk.KeyID, Algorithm: signer.Algorithm(jwk.Algorithm), Public: jwk.Key}, nil
 }
 
-// write saves the rings' keys and the time at which they were read. In the file, the time
-// comes after the keys, because releases before 0.4.0 recognize the file by its prefix.
+// write saves the rings' keys and the time at which they were read. The timestamp must
+// follow the keys, because releases before 0.4.0 recognize a cache file by its leading
+// "keys" member.
 func write(path string, set vaultkeys.KeySet) error {
-	former := func(k signer.Key) bool { return k.Ring == "" } // a former issuer's keys have their own file
+	// The keys of a former issuer are stored in a separate file, so they are not cached.
+	former := func(k signer.Key) bool { return k.Ring == "" }
 	body, _, err := vaultkeys.MarshalJWKS(slices.DeleteFunc(slices.Clone(set.Keys), former))
 	if err != nil {
 		return err
@@ -130,20 +133,21 @@ func write(path string, set vaultkeys.KeySet) error {
 		return err
 	}
 	return regularfile.Rewrite(path, func(out io.Writer) error {
-		unclosed := bytes.TrimSuffix(body, []byte("}")) // another member follows
+		unclosed := bytes.TrimSuffix(body, []byte("}")) // reopen the object to append read_at
 		_, err := fmt.Fprintf(out, `%s,"read_at":%s}`, unclosed, readAt)
 		return err
 	})
 }
 
-// outdated reports whether the cached keys are too old to serve. Files written before
-// 0.4.0 have no timestamp and, as in those releases, never expire.
+// outdated reports whether the cached keys are too old to serve. Files written by releases
+// before 0.4.0 have no timestamp and never expire, which matches the behavior of those
+// releases.
 func (c *Cache) outdated() bool {
 	return !c.initial.readAt.IsZero() && c.cfg.Rings.Outdated(c.initial.readAt)
 }
 
-// KeySet returns the keys that were in the cache at startup, except for revoked keys,
-// together with the former issuer's keys.
+// KeySet returns the keys that were in the cache at startup, excluding any that are
+// revoked. It also includes the former issuer's keys, if any.
 func (c *Cache) KeySet() vaultkeys.KeySet {
 	revoked := func(k signer.Key) bool { return c.cfg.Rings.Revoked(k.KID) }
 	keys := slices.DeleteFunc(slices.Clone(c.initial.keys), revoked)
@@ -166,15 +170,15 @@ func (c *Cache) KeySet() vaultkeys.KeySet {
 	}
 }
 
-// Run rewrites the file whenever the keys change or its timestamp is older than
-// rewriteAfter, until ctx is done.
+// Run keeps the file up to date until ctx is done. It rewrites the file whenever the keys
+// change or the timestamp in the file is older than rewriteAfter.
 func (c *Cache) Run(ctx context.Context) error {
 	if c.cfg.Path == "" {
 		return nil
 	}
 	var written vaultkeys.KeySet
 	outage := wait.Outage{
-		FailureMessage:  "failed to write keys.cache_file; a replica that starts while Vault is unavailable will publish outdated keys or none",
+		FailureMessage:  "failed to write keys.cache_file; a replica that starts while Vault is unavailable will publish outdated keys or no keys at all",
 		RecoveryMessage: "keys.cache_file is writable again",
 	}
 	for {

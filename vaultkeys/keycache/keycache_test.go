@@ -29,8 +29,9 @@ func newPublicKey(t *testing.T) signer.Key {
 	return signer.Key{KID: kid, Algorithm: signer.ES256, Public: private.Public()}
 }
 
-// The file truncates the time to seconds and omits the former issuer's keys. It must start
-// with the keys, because releases before 0.4.0 recognize it by that prefix.
+// Writing the cache truncates the timestamp to seconds and omits the former issuer's keys.
+// The file must start with the "keys" member, because releases before 0.4.0 recognize it by
+// that prefix.
 func TestRoundTrip(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "jwks.json")
 	readAt := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -57,7 +58,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// unreadList is a revocation list that TestCache never reads.
+// stubRevocationList is a placeholder revocation list. TestCache never calls its methods.
 type unreadList struct{ vaultkeys.RevokedList }
 
 func TestCache(t *testing.T) {
@@ -85,16 +86,16 @@ func TestCache(t *testing.T) {
 		wantOutdated   bool
 		wantCorrupt    bool // the file is logged as unusable
 	}{
-		"read an hour ago":             {file: bothWithAge(time.Hour), want: both},
-		"read two days ago":            {file: bothWithAge(48 * time.Hour), want: both, wantOutdated: true},
-		"no timestamp, before 0.4.0":   {file: both, want: both},
-		"one of two keys is revoked":   {file: both, revoked: kids[:1], want: setOf(jwks[1])},
-		"all keys are revoked":         {file: setOf(jwks[0]), revoked: kids[:]},
-		"revocation list not yet read": {file: setOf(jwks[0]), requireRevoked: true},
-		"truncated":                    {file: setOf(jwks[0])[:40], wantCorrupt: true},
-		"empty":                        {file: "", wantCorrupt: true},
-		"JWK without key material":     {file: setOf(`{"kty":"EC","kid":"x"}`), wantCorrupt: true},
-		"mismatched kid":               {file: setOf(strings.Replace(jwks[0], kids[0], kids[1], 1)), wantCorrupt: true},
+		"read an hour ago":                   {file: bothWithAge(time.Hour), want: both},
+		"read two days ago":                  {file: bothWithAge(48 * time.Hour), want: both, wantOutdated: true},
+		"pre-0.4.0 file without a timestamp": {file: both, want: both},
+		"one of two keys is revoked":         {file: both, revoked: kids[:1], want: setOf(jwks[1])},
+		"all keys are revoked":               {file: setOf(jwks[0]), revoked: kids[:]},
+		"revocation list not yet read":       {file: setOf(jwks[0]), requireRevoked: true},
+		"truncated":                          {file: setOf(jwks[0])[:40], wantCorrupt: true},
+		"empty":                              {file: "", wantCorrupt: true},
+		"JWK without key material":           {file: setOf(`{"kty":"EC","kid":"x"}`), wantCorrupt: true},
+		"mismatched kid":                     {file: setOf(strings.Replace(jwks[0], kids[0], kids[1], 1)), wantCorrupt: true},
 	} {
 		filetest.Write(t, path, c.file)
 		rings := vaultkeys.NewRings(vaultkeys.RingsConfig{

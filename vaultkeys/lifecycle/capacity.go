@@ -6,11 +6,12 @@ import (
 	"signet/signer"
 )
 
-// maxVersions and maxVersionsRSA give how many versions fit in a key, by algorithm and by
-// RSA key size. They were measured on Vault 1.21 and rounded down.
+// maxVersions and maxVersionsRSA hold the number of versions that fit in a transit key,
+// indexed by algorithm and by RSA key size respectively. The numbers were measured on Vault
+// 1.21 and rounded down.
 //
-// Vault stores all of a key's untrimmed versions in one storage entry, limited to 1 MiB
-// with Raft. Once it is full, rotation fails with a 500
+// Vault stores all of a key's untrimmed versions in one storage entry, which is limited to
+// 1 MiB with Raft storage. Once the entry is full, rotation fails with HTTP 500
 // (https://github.com/hashicorp/vault/issues/26309).
 var (
 	maxVersions = map[signer.Algorithm]int{

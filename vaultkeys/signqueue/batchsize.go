@@ -9,12 +9,12 @@ import (
 
 // A batchSizer adapts the batch size to Vault's latency. Signing speed varies widely: 128
 // signatures take milliseconds with ECDSA P-256 but can exceed the timeout with RSA-4096.
-// Because new callers wait for the in-flight request, batches shrink if they take over a
-// quarter of the timeout and grow otherwise.
+// New callers have to wait for the in-flight request, so the batch size shrinks when a
+// batch takes more than a quarter of the timeout, and grows otherwise.
 //
-// If batches of another size are nearly as slow, size is not the cause; Vault's audit
-// disk may be slow, for example. Batches then grow, since splitting them would take even
-// longer.
+// If batches of different sizes are almost equally slow, the batch size is not the cause.
+// Vault's audit log may be on a slow disk, for example. In that case the batch size grows,
+// because splitting the work into more batches would take even longer.
 type batchSizer struct {
 	max int
 
@@ -28,8 +28,8 @@ type sample struct {
 	elapsed time.Duration
 }
 
-// scalesWithSize reports whether latency appears to depend on batch size. It assumes so
-// if prev is zero.
+// scalesWithSize compares s with the previous sample and reports whether latency appears to
+// depend on batch size. It returns true if prev is the zero sample.
 func (s sample) scalesWithSize(prev sample) bool {
 	smaller, larger := s, prev
 	if prev.items < s.items {
@@ -38,7 +38,7 @@ func (s sample) scalesWithSize(prev sample) bool {
 	return prev == sample{} || larger.elapsed > smaller.elapsed*4/3
 }
 
-// initialRSABatchSize is small because 4096-bit keys are slow.
+// initialRSABatchSize is small because signing with 4096-bit RSA keys is slow.
 const initialRSABatchSize = 8
 
 func newBatchSizer(alg signer.Algorithm, batchMax int) *batchSizer {
@@ -70,11 +70,11 @@ func (s *batchSizer) observe(items int, d, timeout time.Duration) {
 			s.limit = min(s.max, s.limit+max(1, s.limit/4))
 		}
 	case underfilled, items > s.limit:
-		// This sample says nothing about batches at the current limit.
+		// This sample does not indicate how batches at the current limit would perform.
 	case latest.scalesWithSize(s.lastSlow):
 		s.lastSlow = latest
 		s.limit = max(1, items/2)
-	case d > timeout/2: // doubling could cause a timeout
+	case d > timeout/2: // doubling the size could cause a timeout
 		s.limit = max(items, s.lastSlow.items)
 		s.lastSlow = latest
 	default:
@@ -83,9 +83,9 @@ func (s *batchSizer) observe(items int, d, timeout time.Duration) {
 	}
 }
 
-// observeTimeout cuts the batch size sharply, because timed-out items get only one retry
-// and most must succeed even if Vault is now much slower. After a brief outage, the size
-// recovers in about ten responses.
+// observeTimeout reduces the batch size sharply. Items that time out are retried only once,
+// so most retries must succeed even if Vault is now much slower. After a brief outage, the
+// batch size recovers within about ten responses.
 func (s *batchSizer) observeTimeout(items int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
