@@ -14,7 +14,7 @@ import (
 const (
 	ms      = time.Millisecond
 	second  = time.Second
-	timeout = 2 * second // of a request, as in newQueue
+	timeout = 2 * second // the request timeout that newQueue configures
 )
 
 // With a slow key, batches shrink until each takes about a quarter of the timeout.
@@ -27,7 +27,7 @@ func TestBatchSizeAdaptsToKey(t *testing.T) {
 		key := keyOf(s.Fake, batchRing, 1, signer.RS256)
 		q := newQueue(s, nil)
 		var outs []<-chan outcome
-		for i := range 200 { // 128 in one request would take 2.56 s
+		for i := range 200 { // a single request with 128 of these would take 2.56 s
 			outs = append(outs, signAsync(t.Context(), q, request(key, fmt.Sprint(i))))
 		}
 		for _, o := range outs {
@@ -35,7 +35,7 @@ func TestBatchSizeAdaptsToKey(t *testing.T) {
 				t.Fatal(got.err)
 			}
 		}
-		const longest = timeout/4*5/4 + perItem // a fast batch grows by a quarter, rounded up
+		const longest = timeout/4*5/4 + perItem // after a fast response, the size grows by a quarter, rounded up
 		for i, batch := range s.batches() {
 			if took := time.Duration(len(batch)) * perItem; took > longest {
 				t.Errorf("request %d: %d signatures take %v, want at most %v", i, len(batch), took, longest)
@@ -51,7 +51,8 @@ type vaultSpeed struct {
 	pause   time.Duration // added to one request in twenty
 }
 
-// A slow key adds latency per signature, and a slow audit log disk adds it per request.
+// A slow key adds latency to every signature, whereas a slow audit log disk adds latency to
+// every request.
 var (
 	fast        = vaultSpeed{fixed: ms, perItem: ms / 20}
 	fastRSA     = vaultSpeed{fixed: ms, perItem: ms}
@@ -62,13 +63,14 @@ var (
 	hung        = vaultSpeed{fixed: time.Hour}
 )
 
-// If latency is independent of size, as with a slow disk, batches stay large. Otherwise they
-// shrink to a quarter of the timeout: 25 signatures with slowKey, and one with verySlowKey.
+// If latency does not depend on batch size, as with a slow disk, batches stay large.
+// Otherwise they shrink until they take a quarter of the timeout, which allows 25
+// signatures with slowKey and one with verySlowKey.
 func TestBatchSizeTracksLatency(t *testing.T) {
 	for name, c := range map[string]struct {
 		alg              signer.Algorithm
-		first, then      vaultSpeed    // for 30 seconds each
-		minMean, maxMean float64       // batch size in the last 20 seconds
+		first, then      vaultSpeed    // each applies for 30 seconds
+		minMean, maxMean float64       // bounds on the mean batch size in the last 20 seconds
 		longest          time.Duration // maximum latency in the last 20 seconds
 	}{
 		"fast":               {alg: signer.ES256, first: fast, then: fast, minMean: 127, maxMean: 128, longest: 10 * ms},
@@ -111,17 +113,17 @@ func TestBatchSizeTracksLatency(t *testing.T) {
 			then:    vaultSpeed{fixed: 600 * ms, perItem: 20 * ms},
 			minMean: 8, maxMean: 40, longest: 1700 * ms,
 		},
-		"the disk becomes slow": {
+		"disk slows down": {
 			alg: signer.ES256, first: fast, then: vaultSpeed{fixed: 400 * ms, perItem: ms / 20},
 			minMean: 110, maxMean: 128, longest: 500 * ms,
 		},
-		"the disk was very slow": {
+		"very slow disk recovers": {
 			alg: signer.ES256, first: vaultSpeed{fixed: 1500 * ms, perItem: ms / 20}, then: fast,
 			minMean: 127, maxMean: 128, longest: 10 * ms,
 		},
-		"after a hang":         {alg: signer.ES256, first: hung, then: fast, minMean: 127, maxMean: 128, longest: 10 * ms},
-		"the key was slow":     {alg: signer.RS256, first: slowKey, then: fasterRSA, minMean: 127, maxMean: 128, longest: 100 * ms},
-		"the key becomes slow": {alg: signer.RS256, first: fasterRSA, then: slowKey, minMean: 10, maxMean: 22, longest: 750 * ms},
+		"after a hang":       {alg: signer.ES256, first: hung, then: fast, minMean: 127, maxMean: 128, longest: 10 * ms},
+		"slow key speeds up": {alg: signer.RS256, first: slowKey, then: fasterRSA, minMean: 127, maxMean: 128, longest: 100 * ms},
+		"key slows down":     {alg: signer.RS256, first: fasterRSA, then: slowKey, minMean: 10, maxMean: 22, longest: 750 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(50) {
@@ -137,8 +139,8 @@ func TestBatchSizeTracksLatency(t *testing.T) {
 	}
 }
 
-// simulateSizer simulates a minute with a permanent backlog. It returns the mean batch size
-// and the maximum latency in the last 20 seconds.
+// simulateSizer simulates one minute of requests with a permanent backlog. It returns the
+// mean batch size and the maximum latency in the last 20 seconds.
 func simulateSizer(alg signer.Algorithm, first, then vaultSpeed, rng *rand.Rand) (mean float64, longest time.Duration) {
 	sizer := signqueue.NewBatchSizer(alg, 128)
 	var items, requests int
@@ -165,7 +167,8 @@ func simulateSizer(alg signer.Algorithm, first, then vaultSpeed, rng *rand.Rand)
 	return float64(items) / float64(requests), longest
 }
 
-// The learned batch size survives the deletion of an idle lane and a key rotation.
+// The learned batch size survives both a key rotation and the deletion of an idle lane (the
+// queue for one key version).
 func TestBatchSizerOutlivesLane(t *testing.T) {
 	const perItem = 20 * ms
 	synctest.Test(t, func(t *testing.T) {
@@ -176,7 +179,7 @@ func TestBatchSizerOutlivesLane(t *testing.T) {
 		q := newQueue(s, oneAtATime)
 		signMany := func(version int) {
 			key := keyOf(s.Fake, batchRing, version, signer.ES256)
-			outs := []<-chan outcome{signAndSettle(t.Context(), q, request(key, "first"))} // the rest queue behind it
+			outs := []<-chan outcome{signAndSettle(t.Context(), q, request(key, "first"))} // the other requests queue behind this one
 			for i := range 150 {
 				outs = append(outs, signAsync(t.Context(), q, request(key, fmt.Sprint(i))))
 			}
@@ -193,16 +196,16 @@ func TestBatchSizerOutlivesLane(t *testing.T) {
 		signMany(1)
 		signMany(2)
 		for _, r := range s.requests()[before:] {
-			if n := len(r.references()); n > 32 { // 25 take a quarter of the timeout; allow for growth
-				t.Errorf("version %s: %d signatures in one request", r.KeyVersion, n)
+			if n := len(r.references()); n > 32 { // 25 signatures take a quarter of the timeout; allow for growth
+				t.Errorf("version %s: got %d signatures in one request, want at most 32", r.KeyVersion, n)
 			}
 		}
 		closeQueue(t, q)
 	})
 }
 
-// Full batches time out when Vault suddenly slows down. Items get only one retry, so the
-// next batches must be small enough for nearly all of them to succeed.
+// Full batches time out when Vault suddenly slows down. Items are retried only once, so the
+// next batches must be small enough for nearly all of the retries to succeed.
 func TestVaultBecomesSlow(t *testing.T) {
 	for _, perItem := range []time.Duration{60 * ms, 100 * ms, 150 * ms} {
 		synctest.Test(t, func(t *testing.T) {

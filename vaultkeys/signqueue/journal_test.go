@@ -26,7 +26,7 @@ import (
 // The journal writes one intent record (EventToken or EventCanary) per signature before
 // each Vault request, and one EventBatch record with the outcomes after the request.
 
-// A disk collects a journal's output. Writes fail while it is full.
+// A fakeDisk collects a journal's output. Writes fail while it is marked as full.
 type disk struct {
 	mu   sync.Mutex
 	buf  bytes.Buffer
@@ -50,7 +50,8 @@ func (d *disk) setFull(full bool) {
 	d.full = full
 }
 
-// records returns the records of one event type, after checking all against the schema.
+// records returns the records of one event type. It first validates every record against
+// the schema.
 func (d *disk) records(t *testing.T, event audit.Event) []audit.Record {
 	t.Helper()
 	d.mu.Lock()
@@ -77,7 +78,7 @@ func newQueueWithJournal(t *testing.T, s *spy, configure func(*signqueue.Config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = j.Close() }) // synctest waits for the journal's goroutine
+	t.Cleanup(func() { _ = j.Close() }) // required because synctest waits for the journal's goroutine
 	return newQueue(s, func(c *signqueue.Config) {
 		c.Journal = j
 		if configure != nil {
@@ -86,7 +87,8 @@ func newQueueWithJournal(t *testing.T, s *spy, configure func(*signqueue.Config)
 	}), d
 }
 
-// thumbprint replaces the kids from keyOf, which the record schema rejects.
+// thumbprint is a well-formed kid. It replaces the kids that keyOf generates, which the
+// record schema rejects.
 const thumbprint = "ncHHZb4u-dU2fm0oi4ITH2oU5057bLqP4yvIsOiXdag"
 
 // tokenRequest returns a signing request with a complete intent record.
@@ -121,8 +123,8 @@ func TestJournalFailurePreventsSigning(t *testing.T) {
 	}
 }
 
-// Vault rate-limits every request for a second. The items are retried together with newer
-// ones, and each attempt has its own intent records.
+// In this test, Vault rate-limits every request for one second. The rejected items are
+// retried together with newer ones, and each attempt gets separate intent records.
 func TestRateLimitedItemsAreRequeued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, key := newKeyedSpy()
@@ -135,7 +137,7 @@ func TestRateLimitedItemsAreRequeued(t *testing.T) {
 		})
 		q, d := newQueueWithJournal(t, s, nil)
 		var outs []<-chan outcome
-		for i := range 90 { // all arrive during the rate limit
+		for i := range 90 { // all of these arrive while Vault is rate-limiting
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 			defer cancel()
 			outs = append(outs, signAsync(ctx, q, tokenRequest(key, fmt.Sprint(i))))
@@ -144,8 +146,8 @@ func TestRateLimitedItemsAreRequeued(t *testing.T) {
 		for i, o := range outs {
 			mustVerify(t, tokenRequest(key, fmt.Sprint(i)), <-o)
 		}
-		// Each of the two workers backs off for 100 ms, so it sends 10 requests during the
-		// rate limit and one or two after it.
+		// Each of the two workers backs off for 100 ms after every request, so it sends 10
+		// requests before the quota resets and one or two afterward.
 		if n := len(s.requests()); n > 24 {
 			t.Errorf("got %d requests, want at most 24", n)
 		}
@@ -160,7 +162,7 @@ func TestRateLimitedItemsAreRequeued(t *testing.T) {
 			t.Errorf("got %d intent records for %d requested signatures", n, requested)
 		}
 
-		// If the quota never resets, the caller's deadline ends the wait.
+		// If the quota never resets, the call fails at the caller's deadline.
 		quotaReset = time.Now().Add(time.Hour)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
@@ -192,7 +194,7 @@ func TestIntentMatchesVaultRequest(t *testing.T) {
 			t.Fatalf("%s: got %d outcomes, want 1", alg, len(outcomes))
 		}
 		if o := outcomes[0]; o.Batch != intent.Batch || o.Outcome != audit.OutcomeIssued || o.RequestID == "" {
-			t.Errorf("%s: got outcome %+v, want batch %d issued, with Vault's request ID", alg, o, intent.Batch)
+			t.Errorf("%s: got outcome %+v, want batch %d recorded as issued with Vault's request ID", alg, o, intent.Batch)
 		}
 	}
 }
@@ -203,7 +205,7 @@ type racingContext struct {
 
 	cancel       context.CancelFunc
 	signReturned chan struct{} // closed when Sign has returned
-	cancelOnErr  atomic.Bool   // cancel during the next call to Err
+	cancelOnErr  atomic.Bool   // if set, the next call to Err cancels the context
 }
 
 func newRacingContext(t *testing.T) *racingContext {
@@ -223,7 +225,8 @@ func (c *racingContext) cancelAndWait() {
 	}
 }
 
-// Err returns a stale nil if cancelOnErr is set: c is canceled before Err returns.
+// Err simulates the race. If cancelOnErr is set, it cancels c after reading the error, so
+// the caller receives a nil error that is already out of date.
 func (c *racingContext) Err() error {
 	err := c.Context.Err()
 	if c.cancelOnErr.CompareAndSwap(true, false) {
@@ -259,7 +262,7 @@ func TestIssuedOutcomesMatchDeliveries(t *testing.T) {
 			issued := outcomes[0].Outcome == audit.OutcomeIssued
 			gotSignature := err == nil
 			if gotSignature != issued {
-				t.Errorf("recorded as issued: %v, but Sign returned %v", issued, err)
+				t.Errorf("recorded as issued = %v, but Sign returned error %v", issued, err)
 			}
 		})
 	}
@@ -268,7 +271,7 @@ func TestIssuedOutcomesMatchDeliveries(t *testing.T) {
 // Each attempt has its own intent record and outcome, and only the delivered signature is
 // recorded as issued.
 func TestEveryAttemptIsJournaled(t *testing.T) {
-	lost := &vaultapi.Error{Op: "write", Path: "transit/sign/" + batchRing} // no status means no response
+	lost := &vaultapi.Error{Op: "write", Path: "transit/sign/" + batchRing} // an error without a status means no response
 	firstFails := func(err error) func(int, map[string]any) error {
 		return func(n int, _ map[string]any) error {
 			if n == 1 {
@@ -278,7 +281,7 @@ func TestEveryAttemptIsJournaled(t *testing.T) {
 		}
 	}
 	for name, test := range map[string]struct {
-		onResponse func(n int, resp map[string]any) error // as in spy
+		onResponse func(n int, resp map[string]any) error // see spy.onResponse
 		want       []audit.Outcome                        // one per request
 	}{
 		"lost response": {
@@ -304,7 +307,7 @@ func TestEveryAttemptIsJournaled(t *testing.T) {
 		},
 		"rejected item": {
 			onResponse: func(_ int, resp map[string]any) error {
-				resultOf(resp, 0)["error"] = "no"
+				resultOf(resp, 0)["error"] = "invalid input"
 				return nil
 			},
 			want: []audit.Outcome{audit.OutcomeDiscarded},
@@ -339,15 +342,16 @@ func TestEveryAttemptIsJournaled(t *testing.T) {
 					t.Errorf("request %d: got an outcome for batch %d, want %d", i+1, outcomes[i].Batch, intents[i].Batch)
 				}
 				if intents[i].Input != intents[0].Input {
-					t.Errorf("request %d: recorded %+v, want the input of %+v", i+1, intents[i], intents[0])
+					t.Errorf("request %d: recorded %+v, want the same input as in %+v", i+1, intents[i], intents[0])
 				}
 			}
 		})
 	}
 }
 
-// A canary's reference is the hash of the previous record. Vault logs it, which proves
-// later that the hash chain up to the canary is unmodified.
+// The reference that is sent with a canary is the hash of the previous journal record.
+// Vault writes it to its audit log, which can later prove that the journal's hash chain up
+// to the canary has not been modified.
 func TestCanaryAnchorsTheChain(t *testing.T) {
 	s, key := newKeyedSpy()
 	key.KID = thumbprint
@@ -364,7 +368,8 @@ func TestCanaryAnchorsTheChain(t *testing.T) {
 	s.wantBatches(t, []string{intents[0].Prev})
 }
 
-// Canceling one caller of an in-flight batch discards only that caller's signature.
+// If one of the callers in an in-flight batch cancels, only that caller's signature is
+// discarded.
 func TestCanceledSignatureIsDiscarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, key := newGatedSpy()
@@ -387,7 +392,8 @@ func TestCanceledSignatureIsDiscarded(t *testing.T) {
 
 		intents := d.records(t, audit.EventToken)[1:] // skip the first batch
 		outcomes := d.records(t, audit.EventBatch)[1:]
-		// Mixed outcomes are listed in Outcomes, in the order of the intent records.
+		// When the outcomes in a batch differ, the Outcomes field lists them in the order
+		// of the intent records.
 		if len(outcomes) != 1 || len(outcomes[0].Outcomes) != len(intents) {
 			t.Fatalf("got intent records %+v and outcomes %+v, want one batch with mixed outcomes", intents, outcomes)
 		}

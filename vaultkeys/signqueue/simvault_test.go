@@ -19,8 +19,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// This file simulates a multi-core Vault on synctest's fake clock. Signet's own work takes
-// no time.
+// This file simulates a multi-core Vault on synctest's fake clock. In the simulation,
+// Signet's own work takes no time.
 
 // requestCost is the CPU time of a request, excluding its signatures. Like the signature
 // costs below, it was measured on an AMD EPYC with Vault 1.21 and its file audit device.
@@ -42,7 +42,8 @@ var (
 	rsa4096 = simulatedKey{"RSA-4096", signer.RS256, 5600 * time.Microsecond}
 )
 
-// A scenario describes a Vault and callers that each request one signature at a time.
+// A scenario describes a simulated Vault and its load. Each caller requests one signature
+// at a time.
 type scenario struct {
 	key       simulatedKey
 	cores     int
@@ -56,7 +57,8 @@ func (s scenario) String() string {
 	return fmt.Sprintf("%s, %d cores, %v, %d callers", s.key.name, s.cores, s.roundTrip, s.callers)
 }
 
-// withTwoInFlight returns s with a fixed limit of two, the baseline for CPU time and quotas.
+// withTwoInFlight returns a copy of s with a fixed limit of two requests in flight. This is
+// the baseline for comparing CPU time and behavior under a quota.
 func (s scenario) withTwoInFlight() scenario {
 	s.inFlight = 2
 	return s
@@ -73,8 +75,8 @@ type simulatedVault struct {
 	rng      *rand.Rand
 	cpu      time.Duration
 	signed   int
-	second   int64 // the quota's current interval
-	admitted int   // requests in that interval
+	second   int64 // Unix time of the current one-second quota interval
+	admitted int   // requests admitted in that interval
 	inUse    int   // requests being served
 	maxInUse int
 }
@@ -83,8 +85,8 @@ func (s scenario) newVault() *simulatedVault {
 	return &simulatedVault{scenario: s, busyCores: make(chan struct{}, s.cores), rng: rand.New(rand.NewPCG(1, 2))}
 }
 
-// signedMarker is an item error that the simulated Vault returns in place of a signature,
-// because the queue would verify a signature.
+// signedMarker is a per-item error that the simulated Vault returns in place of a
+// signature. It cannot return a fake signature, because the queue would try to verify it.
 const signedMarker = "signed in a simulation"
 
 func (v *simulatedVault) Write(ctx context.Context, _ string, in, out any) (vaultapi.Meta, error) {
@@ -108,7 +110,7 @@ func (v *simulatedVault) sign(ctx context.Context, items int) error {
 		return vaultapi.ErrRateLimited
 	}
 	defer v.release()
-	const timeSlice = 10 * time.Millisecond // of Go's scheduler
+	const timeSlice = 10 * time.Millisecond // the time slice of Go's scheduler
 	for ; work > 0; work -= timeSlice {
 		v.busyCores <- struct{}{}
 		time.Sleep(min(work, timeSlice))
@@ -117,7 +119,7 @@ func (v *simulatedVault) sign(ctx context.Context, items int) error {
 	return ctx.Err() // Vault finishes a batch even after the request has timed out
 }
 
-// jitter returns a seeded random duration below limit.
+// jitter returns a random duration below limit, drawn from a generator with a fixed seed.
 func (v *simulatedVault) jitter(limit time.Duration) time.Duration {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -171,8 +173,8 @@ func (v *simulatedVault) newQueue(t *testing.T) signFunc {
 
 type measurement struct {
 	rate        float64       // signatures per second
-	cpu         time.Duration // Vault's, per signature
-	failed      int           // includes the warm-up
+	cpu         time.Duration // Vault CPU time per signature
+	failed      int           // includes failures during the warm-up
 	maxInFlight int
 }
 
@@ -180,7 +182,8 @@ func (m measurement) String() string {
 	return fmt.Sprintf("%.0f/s, %d µs, %d failed", m.rate, m.cpu.Microseconds(), m.failed)
 }
 
-// direct measures callers that each send their own requests to Vault.
+// measureDirect measures performance without a queue, with every caller sending its
+// requests directly to Vault.
 func (s scenario) direct(t *testing.T) (m measurement) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -190,7 +193,8 @@ func (s scenario) direct(t *testing.T) (m measurement) {
 	return m
 }
 
-// queued measures callers that share a queue, once it has adapted.
+// measureQueued measures performance when the callers share a queue. Timing starts after
+// the queue has adapted to the load.
 func (s scenario) queued(t *testing.T) (m measurement) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -200,17 +204,18 @@ func (s scenario) queued(t *testing.T) (m measurement) {
 	return m
 }
 
-// maxThinkTime bounds a random delay before each call, so that callers do not run in lockstep.
+// maxThinkTime bounds the random delay before each call, which keeps the callers from
+// running in lockstep.
 const maxThinkTime = 100 * time.Microsecond
 
-// measure times a fixed number of calls after warmUp calls. The load continues until the
-// last timed call has returned.
+// measure makes warmUp untimed calls and then times a fixed number of calls. The load
+// continues until the last timed call has returned.
 func (v *simulatedVault) measure(ctx context.Context, warmUp int, sign signFunc) (m measurement) {
 	timed := 10*v.callers + 400
 	var (
 		mu                sync.Mutex
 		started, finished int
-		total             time.Duration // of the timed calls, including think times
+		total             time.Duration // total duration of the timed calls, including think times
 		callers           sync.WaitGroup
 	)
 	next := func() (n int, more bool) {
@@ -246,11 +251,12 @@ func (v *simulatedVault) measure(ctx context.Context, warmUp int, sign signFunc)
 	return m
 }
 
-// requestDeadline is the time that Signet allows an HTTP request.
+// requestDeadline is how long Signet allows for handling an HTTP request.
 const requestDeadline = 3 * time.Second
 
-// queuedBetween runs callers against a new queue and measures the rate in the interval
-// [from, to]. Unlike queued, it spans whole quota intervals, and its calls have a deadline.
+// measureQueuedBetween runs the callers against a new queue and measures the rate in the
+// interval [from, to]. Unlike measureQueued, it measures over whole quota intervals and
+// gives each call a deadline.
 func (s scenario) queuedBetween(t *testing.T, from, to time.Duration) measurement {
 	t.Helper()
 	var signed, failed atomic.Int64

@@ -12,7 +12,8 @@ import (
 )
 
 // A batchRequest is the body of a batched transit/sign or transit/hmac request. All
-// parameters are strings because Vault policies constrain only strings, not numbers.
+// parameters are sent as strings because Vault policies can constrain string values but not
+// numbers.
 type batchRequest struct {
 	KeyVersion          string       `json:"key_version"`
 	HashAlgorithm       string       `json:"hash_algorithm,omitempty"` // transit/sign only
@@ -129,9 +130,10 @@ func (r *batchResult) signature(key signer.Key) ([]byte, error) {
 	return sig, nil
 }
 
-// verify checks one randomly chosen signature, or every signature if all is set. Cycling
-// through positions instead could leave some permanently unchecked under regular traffic.
-// HMACs are skipped because only Vault has the key.
+// verify checks one randomly chosen signature, or every signature if the all argument is
+// true. The choice is random because cycling through the positions in a batch could leave
+// some positions permanently unchecked when traffic follows a regular pattern. HMACs are
+// skipped because only Vault has the key.
 func verify(items []*item, results []result, all bool) error {
 	var signed []int // indexes of verifiable signatures
 	for i := range results {
@@ -154,8 +156,8 @@ func verify(items []*item, results []result, all bool) error {
 	return nil
 }
 
-// itemError converts Vault's message for a rejected item to an error. Package vaultapi
-// does not report these, because the response status is 200.
+// itemError converts Vault's message for a rejected item to an error. Package vaultapi does
+// not report per-item errors, because the response status is 200.
 func itemError(msg string) error {
 	if vaultapi.IsVersionRejected(msg) {
 		return fmt.Errorf("%w: Vault: %s", signer.ErrVersionRejected, msg)

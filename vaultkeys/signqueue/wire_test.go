@@ -19,12 +19,12 @@ func resultsOf(resp map[string]any) []any {
 	return list
 }
 
-// faults lists ways to invalidate a 200 response that holds two signatures.
+// faults lists ways to corrupt a 200 response that contains two signatures.
 var faults = map[string]func(resp map[string]any){
-	"one result missing": func(resp map[string]any) {
+	"missing result": func(resp map[string]any) {
 		resp["batch_results"] = resultsOf(resp)[:1]
 	},
-	"one result too many": func(resp map[string]any) {
+	"extra result": func(resp map[string]any) {
 		results := resultsOf(resp)
 		resp["batch_results"] = append(results, results[0])
 	},
@@ -37,14 +37,14 @@ var faults = map[string]func(resp map[string]any){
 	"no prefix":          func(resp map[string]any) { replacePrefix(resp, "") },
 	"prefix v01":         func(resp map[string]any) { replacePrefix(resp, "vault:v01:") },
 	"line break":         func(resp map[string]any) { replacePrefix(resp, "vault:v1:\n") },
-	"padded": func(resp map[string]any) { // the base64url of a JWS has no padding (RFC 7515 section 2)
+	"padded": func(resp map[string]any) { // a JWS uses base64url without padding (RFC 7515 section 2)
 		r := resultOf(resp, 1)
 		r["signature"] = fmt.Sprint(r["signature"], "==")
 	},
 	"too short":          func(resp map[string]any) { resultOf(resp, 1)["signature"] = "vault:v1:AAAA" },
 	"empty":              func(resp map[string]any) { resultOf(resp, 1)["signature"] = "" },
 	"swapped signatures": func(resp map[string]any) { swap(resp, "signature") },
-	"zeros": func(resp map[string]any) { // some libraries accept such an ECDSA signature: CVE-2022-21449
+	"all zeros": func(resp map[string]any) { // some libraries accept an all-zero ECDSA signature (CVE-2022-21449)
 		for i := range 2 {
 			resultOf(resp, i)["signature"] = "vault:v1:" + strings.Repeat("A", 86)
 		}
@@ -84,7 +84,8 @@ type faultyVault struct {
 	reloads atomic.Int32 // calls to Config.Reload
 }
 
-// newFaultyVault returns a faultyVault that passes the nth response, starting at 1, to edit.
+// newFaultyVault returns a faultyVault that passes each response to the edit function,
+// along with the request number, which starts at 1.
 func newFaultyVault(t *testing.T, edit func(n int, resp map[string]any)) *faultyVault {
 	t.Helper()
 	v := &faultyVault{}
@@ -106,8 +107,8 @@ func newFaultyVault(t *testing.T, edit func(n int, resp map[string]any)) *faulty
 	return v
 }
 
-// signBatch requests the signature "first" and queues size more behind it, so that they
-// form one batch with the references "0", "1" and so on.
+// signBatch requests one signature with the reference "first" and then queues a batch of
+// the given size behind it. The items in that batch have the references "0", "1" and so on.
 func (v *faultyVault) signBatch(t *testing.T, size int) (first outcome, batch []outcome) {
 	t.Helper()
 	v.gate = make(chan struct{})
@@ -133,13 +134,15 @@ func (v *faultyVault) mustVerifyBatch(t *testing.T, first outcome, batch []outco
 	}
 }
 
-// Vault request numbers during the first call to signBatch. Request 1 is for "first".
+// These constants number the Vault requests made during the first call to signBatch.
+// Request 1 carries the item with the reference "first".
 const (
 	batchRequest = 2
 	retryRequest = 3 // sent if the batch's response was invalid
 )
 
-// An invalid response delivers nothing. The ring is reloaded and the batch is retried.
+// No signatures from an invalid response are delivered. The ring is reloaded and the batch
+// is retried.
 func TestInvalidResponseIsDiscarded(t *testing.T) {
 	for name, fault := range faults {
 		t.Run(name, func(t *testing.T) {
@@ -158,8 +161,9 @@ func TestInvalidResponseIsDiscarded(t *testing.T) {
 	}
 }
 
-// A paused VM resumes with stale clocks, which only Vault's timestamp reveals. The tokens
-// would be misdated, so the queue discards them and reloads the ring without retrying.
+// A paused VM resumes with stale clocks, which can be detected only from the timestamp in
+// Vault's response. The tokens would have incorrect timestamps, so the queue discards them
+// and reloads the ring without retrying.
 func TestClockSkew(t *testing.T) {
 	for name, c := range map[string]struct {
 		vaultAhead time.Duration
@@ -203,7 +207,7 @@ func TestSecondInvalidResponse(t *testing.T) {
 				for i, o := range batch {
 					wantErr(t, o.err, signer.ErrVersionRejected)
 					if o.sig != nil {
-						t.Errorf("caller %d got a signature", i)
+						t.Errorf("caller %d got a signature, want none", i)
 					}
 				}
 				v.wantOneRetry(t)
@@ -224,8 +228,8 @@ func (v *faultyVault) wantOneRetry(t *testing.T) {
 	}
 }
 
-// By default, one random signature per response is verified. After an invalid response,
-// all are verified until a valid one arrives.
+// By default, one random signature per response is verified. After an invalid response, all
+// signatures are verified until a valid response arrives.
 func TestVerifiesAllAfterInvalidResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const (
@@ -273,7 +277,8 @@ func TestVerifiesAllAfterInvalidResponse(t *testing.T) {
 	})
 }
 
-// A signature that is always bad at the same position is eventually caught.
+// If the signature at one position in a batch is always bad, sampling eventually detects
+// it.
 func TestSamplingCoversEveryPosition(t *testing.T) {
 	for position := range 2 {
 		synctest.Test(t, func(t *testing.T) {
@@ -282,11 +287,11 @@ func TestSamplingCoversEveryPosition(t *testing.T) {
 					corrupt(resp, position)
 				}
 			})
-			for range 64 { // misses with probability 2^-64
+			for range 64 { // the probability of missing it every time is 2^-64
 				v.signBatch(t, 2)
 			}
 			if v.reloads.Load() == 0 {
-				t.Errorf("position %d was bad in 64 batches without being detected", position)
+				t.Errorf("a bad signature at position %d went undetected in 64 batches", position)
 			}
 			closeQueue(t, v.queue)
 		})
@@ -296,15 +301,15 @@ func TestSamplingCoversEveryPosition(t *testing.T) {
 // If Vault rejects one item of a batch, only that item's caller gets an error.
 func TestItemsFailIndependently(t *testing.T) {
 	for name, c := range map[string]struct {
-		text string // Vault's error
+		text string // Vault's error message
 		want error
 	}{
-		"below the minimum": {text: "requested version for signing is less than the minimum encryption key version", want: signer.ErrVersionRejected},
-		"above the latest":  {text: "requested version for signing is higher than the latest key version", want: signer.ErrVersionRejected},
-		"archived":          {text: "no such key version", want: signer.ErrVersionRejected},
-		"HMAC too old":      {text: "cannot generate HMAC: version is too old (disallowed by policy)", want: signer.ErrVersionRejected},
-		"HMAC too new":      {text: "cannot generate HMAC: key version does not exist; latest key version is 1", want: signer.ErrVersionRejected},
-		"bad input":         {text: "unable to decode input: illegal base64 data", want: signer.ErrUnavailable},
+		"version below the minimum": {text: "requested version for signing is less than the minimum encryption key version", want: signer.ErrVersionRejected},
+		"version above the latest":  {text: "requested version for signing is higher than the latest key version", want: signer.ErrVersionRejected},
+		"archived version":          {text: "no such key version", want: signer.ErrVersionRejected},
+		"HMAC version too old":      {text: "cannot generate HMAC: version is too old (disallowed by policy)", want: signer.ErrVersionRejected},
+		"HMAC version too new":      {text: "cannot generate HMAC: key version does not exist; latest key version is 1", want: signer.ErrVersionRejected},
+		"bad input":                 {text: "unable to decode input: illegal base64 data", want: signer.ErrUnavailable},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -10,15 +10,15 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-// Who created a version.
+// These constants describe who created a key version.
 const (
 	bySchedule = "the schedule"
 	byOperator = "an operator"
 )
 
-// checkChange runs just before Vault's state changes. It counts the change and checks that no
-// key is retired with unexpired tokens. Minimums raised by a restore count as neither a
-// deactivation nor a retirement.
+// checkChange runs just before Vault's state changes. It counts the change and checks that
+// no key is retired while it has unexpired tokens. If restoring a backup raises the minimum
+// versions, that is not treated as a deactivation or a retirement.
 func (w *world) checkChange(c change) {
 	if c.kind == "rotate" {
 		w.checkRotation(c)
@@ -40,10 +40,10 @@ func (w *world) checkChange(c change) {
 			continue
 		}
 		switch {
-		case w.writer == writerRevocation: // revocation deletes keys regardless of their tokens
+		case w.writer == writerRevocation: // a revocation deletes keys even if they have unexpired tokens
 			k.deleted = true
 		case !k.deleted && k.lastExpiry > w.now:
-			w.report.violation(w.now, keysOutliveTokens, "%s is retired %v before its last token expires", k.kid, k.lastExpiry-w.now)
+			w.report.violation(w.now, keysOutliveTokens, "%s was retired %v before its last token expires", k.kid, k.lastExpiry-w.now)
 		}
 	}
 }
@@ -75,8 +75,9 @@ func (w *world) checkRotation(c change) {
 	w.report.recordMax("live versions", live)
 }
 
-// canSign reports whether s lists an unrevoked version at or above min_encryption_version.
-// After a restore there may be none, in which case the next version signs immediately.
+// canSign reports whether Vault, in state s, lists an unrevoked version at or above
+// min_encryption_version. After a restore there may be no such version, in which case the
+// next version starts signing immediately.
 func (w *world) canSign(s state) bool {
 	for k, n := range w.listedKeys(s) {
 		if n >= s.minEnc && k.revokedAt == 0 {
@@ -86,8 +87,9 @@ func (w *world) canSign(s state) bool {
 	return false
 }
 
-// updateListedKeys runs after Vault's state changes. It tracks which keys are listed and
-// since when, and whether the ring has more live versions than the schedule allows.
+// updateListedKeys runs after Vault's state changes. It records which keys Vault lists and
+// when it started listing them. It also tracks whether the ring has more live versions than
+// the schedule allows.
 func (w *world) updateListedKeys(c change) {
 	before, after := w.listedKeys(c.from), w.listedKeys(c.to)
 	for k := range after {
@@ -101,7 +103,7 @@ func (w *world) updateListedKeys(c change) {
 	for k := range before {
 		if _, listed := after[k]; !listed {
 			k.listed = false
-			// The backup lacks this key, so its unexpired tokens may be rejected.
+			// If a restore removed this key, its unexpired tokens may be rejected.
 			k.deleted = k.deleted || c.kind == "restore"
 		}
 	}
@@ -109,7 +111,8 @@ func (w *world) updateListedKeys(c change) {
 		w.lowered = c.to.minDec < c.from.minDec
 	}
 	w.unscheduled = slices.DeleteFunc(w.unscheduled, func(n int) bool { return n < c.to.minDec || n > c.to.latest })
-	// Only a restore sets overfull, which lasts until enough versions are retired.
+	// Only a restore sets w.overfull. The flag stays set until enough versions have been
+	// retired.
 	overfull := c.to.latest-c.to.minDec+1 > 3
 	if c.kind == "restore" || !overfull {
 		w.overfull = overfull
@@ -144,32 +147,36 @@ func (w *world) compareReplicas() {
 		set, firstSet := r.serve(w.now), first.serve(w.now)
 		same := set.ok && set.keySet == firstSet.keySet
 		if !same && w.settled(r) && w.settled(first) {
-			w.report.violation(w.now, replicasAgree, "replicas %d and %d serve different sets, %v after the last change: %x %x",
+			w.report.violation(w.now, replicasAgree, "replicas %d and %d serve different key sets %v after the last change: %x and %x",
 				r.id, first.id, w.now-w.lastChange, set.keySet, firstSet.keySet)
 		}
 		choices = w.compareChoice(choices, r)
 	}
 }
 
-// settled reports whether r publishes exactly the versions Vault lists. Versions removed by
-// a restore stay published for max_ttl after r notices the restore.
+// hasSettled reports whether r should by now publish exactly the versions that Vault lists.
+// Versions removed by a restore stay published for max_ttl after r notices the restore.
 func (w *world) settled(r *replica) bool {
-	// A disconnected replica notices the restore when it reconnects. Reconnections after
-	// missingUntil are unrelated.
+	// A disconnected replica notices the restore when it reconnects. A reconnection after
+	// w.missingUntil is unrelated to the restore.
 	noticed := max(w.lastRestore, min(r.reconnectedAt, w.missingUntil))
 	return w.now > noticed+r.policy.MaxTTL+2*refreshInterval
 }
 
-// A choice is a replica's signing key. Replicas with equal delay and sawRestore must agree.
+// A keyChoice records which key a replica signs with. Replicas form groups with the same
+// values of delay and sawRestore, and all replicas in a group must choose the same key.
 type choice struct {
-	delay      time.Duration
-	sawRestore bool // was running at the last restore, so it quarantines the versions that went missing
+	delay time.Duration
+	// sawRestore is true if the replica was running at the time of the last restore, in
+	// which case it quarantines the versions that went missing.
+	sawRestore bool
 	replica    int
 	kid        string
 }
 
-// compareChoice checks that r signs with the same key as its group. choices holds each group's
-// first choice, and r's is appended if it starts a new group.
+// compareChoice checks that r signs with the same key as the other replicas in its group.
+// The choices slice holds the first choice seen in each group. If r starts a new group, its
+// choice is appended to the returned slice.
 func (w *world) compareChoice(choices []choice, r *replica) []choice {
 	if w.activatesNow(r.policy) {
 		return choices // clock skew lets replicas disagree briefly
@@ -184,13 +191,14 @@ func (w *world) compareChoice(choices []choice, r *replica) []choice {
 		return append(choices, own)
 	}
 	if other := choices[i]; other.kid != own.kid {
-		w.report.violation(w.now, replicasAgree, "replicas %d and %d sign with %s and %s, %v after the last change",
+		w.report.violation(w.now, replicasAgree, "replicas %d and %d sign with different keys (%s and %s) %v after the last change",
 			own.replica, other.replica, own.kid, other.kid, w.now-w.lastChange)
 	}
 	return choices
 }
 
-// activatesNow reports whether a version activates under policy p at about the current time.
+// activatesNow reports whether any version becomes active under policy p at about the
+// current time.
 func (w *world) activatesNow(p lifecycle.Policy) bool {
 	// Make creation times non-decreasing, as lifecycle.Monotonic does.
 	created := instant(-day)
@@ -208,8 +216,9 @@ func (w *world) activatesNow(p lifecycle.Policy) bool {
 	return false
 }
 
-// verify presents t to v and checks any rejection of a valid token. Tokens of deleted keys
-// are skipped, since either outcome is allowed.
+// verify presents token t to verifier v and calls checkRejection if v rejects it even
+// though it is valid. Tokens signed with deleted keys are skipped, since either outcome is
+// allowed for them.
 func (w *world) verify(t token, v *verifier) {
 	if t.key.deleted || !t.valid(epoch.Add(w.now+v.clock)) {
 		return
@@ -225,20 +234,21 @@ func (w *world) verify(t token, v *verifier) {
 	}
 }
 
-// checkRejection classifies v's rejection of a valid token. It is a violation unless it
-// closely follows an emergency or a restore, or v caches for longer than the guarantee covers.
+// checkRejection classifies v's rejection of a valid token. The rejection is a violation
+// unless it happens shortly after an emergency revocation or a restore, or v caches the
+// JWKS for longer than the guarantee covers.
 func (w *world) checkRejection(t token, v *verifier) {
 	k := t.key
-	// The longest time v may use a JWKS.
+	// ttl is the longest time for which v may use a cached JWKS.
 	ttl := w.cfg.jwksMaxAge + w.cfg.staleIfError
 	if !v.caching.covered() {
 		ttl += 2 * time.Hour
 	}
 	switch {
 	case k.skippedDelay && w.now <= k.listedSince+refreshInterval+ttl:
-		w.report.count("rejected after an emergency or restore, within the bound")
+		w.report.count("rejected within the allowed time after a revocation or restore")
 	case k.skippedDelay && v.set.disconnected:
-		w.report.count("rejected after an emergency or restore, using a disconnected replica's JWKS")
+		w.report.count("rejected after a revocation or restore, using a disconnected replica's JWKS")
 	case v.caching.covered():
 		w.reportRejection(tokensAccepted, t, v)
 	case w.cfg.covers2hCaches && k.createdBy == bySchedule:
@@ -249,11 +259,12 @@ func (w *world) checkRejection(t token, v *verifier) {
 }
 
 func (w *world) reportRejection(g guarantee, t token, v *verifier) {
-	w.report.violation(w.now, g, "verifier %d (%s, clock offset %v) has a JWKS fetched %v ago without %s, listed for %v; token signed by replica %d %v ago with TTL %v",
+	w.report.violation(w.now, g, "verifier %d (%s, clock offset %v) has a JWKS from %v ago that lacks key %s, which Vault has listed for %v; the token was signed by replica %d %v ago with TTL %v",
 		v.id, v.caching, v.clock, w.now-v.set.at, t.key.kid, w.now-t.key.listedSince, t.replica, w.now-t.signed, t.exp.Sub(t.iat))
 }
 
-// introspect has r introspect t. Like signer.Verify, it reloads the ring for an unknown kid.
+// introspect asks replica r to introspect token t. Like signer.Verify, it reloads the ring
+// if the kid is unknown.
 func (w *world) introspect(t token, r *replica) {
 	r.catchUp()
 	if !r.up || !r.rings.Ready() || !t.valid(r.now()) {
@@ -262,8 +273,9 @@ func (w *world) introspect(t token, r *replica) {
 	k := t.key
 	_, ok := r.rings.VerificationKey(k.kid)
 	if !ok {
-		// age is a lower bound on the token's age, so any newer read must include its key. It
-		// allows for skew between two replicas, signing latency and the truncation of iat.
+		// age is a lower bound on the token's age, so any more recent read of the ring must
+		// include the token's key. The bound allows for clock skew between two replicas,
+		// signing latency and the truncation of iat.
 		age := max(0, r.now().Sub(t.iat)-2*clockSkew-requestDeadline-time.Second)
 		if err := r.rings.RefreshOlderThan(w.ctx, age); err != nil {
 			w.report.count("failed introspections")
@@ -277,16 +289,17 @@ func (w *world) introspect(t token, r *replica) {
 	case ok && w.revocationPropagated(k, 0):
 		w.reportRevokedInUse(k, r)
 	case !ok && !k.deleted && k.skippedDelay && !r.canRead():
-		w.report.count("inactive at a disconnected replica after an emergency or restore")
+		w.report.count("reported inactive by a disconnected replica after a revocation or restore")
 	case !ok && !k.deleted:
-		w.report.violation(w.now, tokensActive, "replica %d does not know %s, listed for %v; token signed by replica %d %v ago with TTL %v",
+		w.report.violation(w.now, tokensActive, "replica %d lacks key %s, which Vault has listed for %v; the token was signed by replica %d %v ago with TTL %v",
 			r.id, k.kid, w.now-k.listedSince, t.replica, w.now-t.signed, t.exp.Sub(t.iat))
 	}
 }
 
-// revocationPropagated reports whether k was revoked long enough ago that its tokens must be
-// rejected. After Redis loses data, replicas need two refresh intervals: one to restore the
-// list and one to read it. cached is a verifier's longest use of a JWKS, or 0 for a replica.
+// revocationPropagated reports whether k was revoked long enough ago that its tokens must
+// be rejected. After Redis loses data, replicas need two refresh intervals: one to restore
+// the revocation list and one to read it. cacheTTL is the longest time for which a verifier
+// may use a cached JWKS, or 0 for a replica.
 func (w *world) revocationPropagated(k *key, cached time.Duration) bool {
 	if k.revokedAt == 0 {
 		return false
@@ -296,11 +309,11 @@ func (w *world) revocationPropagated(k *key, cached time.Duration) bool {
 }
 
 func (w *world) reportRevokedInUse(k *key, r *replica) {
-	w.report.violation(w.now, revokedStaysRevoked, "replica %d verifies with %s, revoked %v ago", r.id, k.kid, w.now-k.revokedAt)
+	w.report.violation(w.now, revokedStaysRevoked, "replica %d still verifies with key %s, which was revoked %v ago", r.id, k.kid, w.now-k.revokedAt)
 }
 
-// presentForged presents verifiers and replicas with a token that an attacker signed using
-// the revoked key k.
+// presentForged simulates an attacker who signs a token with the revoked key k and presents
+// it to verifiers and replicas.
 func (w *world) presentForged(k *key) {
 	for range w.cfg.verifiersPerToken {
 		v := w.verifiers[w.rng.IntN(len(w.verifiers))]
@@ -309,9 +322,9 @@ func (w *world) presentForged(k *key) {
 		mustReject := v.caching.covered() && w.revocationPropagated(k, w.cfg.jwksMaxAge+w.cfg.staleIfError)
 		switch {
 		case accepted && mustReject:
-			w.report.violation(w.now, revokedStaysRevoked, "verifier %d (%s) accepts %s, revoked %v ago", v.id, v.caching, k.kid, w.now-k.revokedAt)
+			w.report.violation(w.now, revokedStaysRevoked, "verifier %d (%s) still accepts key %s, which was revoked %v ago", v.id, v.caching, k.kid, w.now-k.revokedAt)
 		case accepted:
-			w.report.count("forged tokens accepted, within the bound")
+			w.report.count("forged tokens accepted within the allowed time")
 		}
 	}
 	for _, r := range w.replicas {
@@ -322,7 +335,7 @@ func (w *world) presentForged(k *key) {
 	}
 }
 
-// A guarantee must hold throughout a run.
+// A guarantee is a property that must hold throughout a simulation run.
 type guarantee string
 
 const (
@@ -332,8 +345,8 @@ const (
 	fewLiveVersions     guarantee = "a ring has at most three live versions, excluding manual rotations"
 	replicasAgree       guarantee = "replicas agree within one refresh interval"
 	revokedStaysRevoked guarantee = "a revoked key is never used again"
-	retiredStaysRetired guarantee = "a retired version never returns for more than three minutes"
-	oneKeyPerKID        guarantee = "verifiers are never shown two keys for one kid"
+	retiredStaysRetired guarantee = "a retired version is never usable again for more than three minutes"
+	oneKeyPerKID        guarantee = "verifiers never receive two different keys with the same kid"
 	acceptedBy2hCaches  guarantee = "with a long publish_delay, even 2h caches accept valid tokens after a scheduled rotation"
 )
 
@@ -341,7 +354,7 @@ const (
 type report struct {
 	seed       uint64
 	violated   map[guarantee]int // violation counts
-	violations []string          // the first five per guarantee
+	violations []string          // messages for the first five violations of each guarantee
 	counts     map[string]int    // event counts
 }
 
@@ -360,7 +373,7 @@ func (r *report) violation(at instant, g guarantee, format string, args ...any) 
 	}
 }
 
-// full reports whether there are enough violations to end the run.
+// tooManyViolations reports whether there are enough violations to end the run.
 func (r *report) full() bool {
 	total := 0
 	for _, n := range r.violated {
@@ -377,7 +390,7 @@ func (r *report) String() string {
 	return b.String()
 }
 
-// recordMax tracks the maximum of n.
+// recordMax records the largest n seen for the given name.
 func (r *report) recordMax(name string, n int) {
 	r.counts["max "+name] = max(r.counts["max "+name], n)
 }
