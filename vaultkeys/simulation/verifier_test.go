@@ -28,15 +28,17 @@ func (c cacheStrategy) String() string {
 	return [...]string{"honors max-age", "caches 5m", "caches 15m", "honors max-age, refetches unknown kids", "caches 2h, refetches unknown kids", "caches 2h"}[c]
 }
 
-// covered reports whether Signet guarantees that such a verifier accepts all valid tokens,
-// which requires caching no longer than the shortest publish_delay allows for.
+// covered reports whether Signet guarantees that a verifier with this strategy accepts all
+// valid tokens. The guarantee requires a cache lifetime that fits within the shortest
+// allowed publish_delay.
 func (c cacheStrategy) covered() bool { return c <= honorsMaxAgeRefetches }
 
 // refetches reports whether the verifier refetches the JWKS on an unknown kid.
 func (c cacheStrategy) refetches() bool { return c == honorsMaxAgeRefetches || c == twoHoursRefetches }
 
-// A verifier is a busy resource server that refetches the JWKS as soon as it goes stale. On
-// failure, it retries every 30s and keeps using the old set for a limited time.
+// A verifier is a busy resource server that refetches the JWKS as soon as its cached copy
+// goes stale. If the fetch fails, the verifier retries every 30s and keeps using the cached
+// copy for a limited time.
 type verifier struct {
 	w       *world
 	id      int
@@ -47,13 +49,13 @@ type verifier struct {
 	refetchInterval time.Duration // minimum time between refetches for unknown kids
 	lastRefetch     instant
 
-	hasSet      bool         // set is usable
-	set         jwksResponse // set.at is the fetch time
-	nextFetch   instant      // when set goes stale, or the next retry
-	usableUntil instant      // set must not be used after this, even if fetches fail
+	hasSet      bool         // whether the cached JWKS is usable
+	set         jwksResponse // the cached JWKS, stamped with the time of the fetch
+	nextFetch   instant      // when the JWKS goes stale or the next retry is due
+	usableUntil instant      // the JWKS must not be used after this time, even if fetches fail
 }
 
-// strategyMix is the mix of strategies, assigned to verifiers round robin.
+// strategyMix holds the strategies that are assigned to verifiers in round-robin order.
 var strategyMix = slices.Concat(
 	slices.Repeat([]cacheStrategy{honorsMaxAge}, 8),
 	slices.Repeat([]cacheStrategy{fixed5m}, 2),
@@ -71,8 +73,8 @@ func newVerifier(w *world, id int) *verifier {
 	}
 }
 
-// accepts reports whether the verifier's JWKS contains k. ok is false if it has no usable JWKS
-// because its fetches have failed for too long.
+// accepts reports whether the verifier's JWKS contains k. The ok result is false if the
+// verifier has no usable JWKS because its fetches have been failing for too long.
 func (v *verifier) accepts(k *key) (accepted, ok bool) {
 	v.advance()
 	if !v.hasSet {
@@ -86,10 +88,10 @@ func (v *verifier) accepts(k *key) (accepted, ok bool) {
 	return v.set.keySet.has(k.index), true
 }
 
-// advance replays the fetches due up to now.
+// advance replays the fetches that have come due since the verifier was last used.
 func (v *verifier) advance() {
 	now := v.w.now
-	// After hours of idleness, skip ahead rather than replay every fetch.
+	// If the verifier has been idle for hours, skip ahead rather than replay every fetch.
 	if !v.hasSet || now-v.nextFetch > 3*time.Hour {
 		v.reset()
 	}
@@ -114,11 +116,11 @@ func (v *verifier) refetch() {
 	v.nextFetch = at
 }
 
-// refetchTime returns when the fetch due at nextFetch happens. One time in 12, a network failure
-// at the verifier delays it, either within the old set's usable period or up to two minutes
-// beyond.
+// refetchTime returns the time at which the fetch due at nextFetch actually happens. One
+// time in 12, a network failure at the verifier delays the fetch. The delay ends either
+// while the cached JWKS is still usable or up to two minutes after it expires.
 func (v *verifier) refetchTime() instant {
-	if v.nextFetch >= v.usableUntil { // the old set has already expired
+	if v.nextFetch >= v.usableUntil { // the cached JWKS has already expired
 		return v.nextFetch
 	}
 	switch v.rng.IntN(24) {
@@ -130,8 +132,8 @@ func (v *verifier) refetchTime() instant {
 	return v.nextFetch
 }
 
-// reset restarts the verifier with a first fetch two to four hours ago. Earlier fetches do not
-// matter, because each one replaces the whole set.
+// reset restarts the verifier as if it had first fetched the JWKS two to four hours ago.
+// Earlier fetches do not matter, because each fetch replaces the whole JWKS.
 func (v *verifier) reset() {
 	v.hasSet = false
 	v.lastRefetch = -day
@@ -155,8 +157,8 @@ func (v *verifier) fetch(at instant) bool {
 		ttl := v.ttl(resp.maxAge)
 		v.nextFetch = at + ttl
 		v.usableUntil = at + ttl + resp.staleIfError
-		// These verifiers ignore max-age, but the guarantee covers them, so they must not use a
-		// set for longer than those that honor it.
+		// These verifiers ignore max-age, but Signet's guarantee still covers them, so they
+		// must not use a JWKS for longer than verifiers that honor max-age do.
 		if v.caching == fixed5m || v.caching == fixed15m {
 			v.usableUntil = at + v.w.cfg.jwksMaxAge + resp.staleIfError
 		}
@@ -165,7 +167,7 @@ func (v *verifier) fetch(at instant) bool {
 	return false
 }
 
-// ttl returns how long a fetched set stays fresh.
+// ttl returns how long a fetched JWKS stays fresh.
 func (v *verifier) ttl(maxAge time.Duration) time.Duration {
 	switch v.caching {
 	case fixed5m:
@@ -176,7 +178,7 @@ func (v *verifier) ttl(maxAge time.Duration) time.Duration {
 		return 2 * time.Hour
 	case honorsMaxAge, honorsMaxAgeRefetches:
 	}
-	// Replicas jitter max-age down by up to 10%.
+	// Replicas add jitter by reducing max-age by up to 10%.
 	return maxAge - between(v.rng, 0, maxAge/10)
 }
 
@@ -206,7 +208,7 @@ func (w *world) parseSet(set vaultkeys.KeySet) keySet {
 		}
 		mismatch := k.x != "" && k.x != jwk.X
 		if out.has(k.index) || mismatch {
-			w.report.violation(w.now, oneKeyPerKID, "kid %s is shown with two keys", jwk.Kid)
+			w.report.violation(w.now, oneKeyPerKID, "kid %s was published with two different keys", jwk.Kid)
 		}
 		k.x = jwk.X
 		out.add(k.index)
@@ -224,12 +226,12 @@ type key struct {
 	createdBy string // bySchedule or byOperator
 
 	listed       bool
-	listedSince  instant // when Vault most recently started listing it
-	skippedDelay bool    // may sign before publish_delay, after an emergency or restore
-	deleted      bool    // removed by an emergency or restore, so its tokens may be rejected
+	listedSince  instant // when Vault last started listing the key
+	skippedDelay bool    // may sign before publish_delay has passed, following a revocation or restore
+	deleted      bool    // removed by a revocation or restore, so its tokens may be rejected
 	revokedAt    instant // zero if not revoked
 
-	tokens     int     // tokens signed
+	tokens     int     // number of tokens signed
 	lastExpiry instant // when the last token expires on the slowest clock
 }
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// pathsPerRequest limits the paths in a capabilities request. Vault recomputes the token's
-// permissions for each path, which gets slower with more rings. A single request for the
-// 2,000 paths of 50 rings timed out.
+// pathsPerRequest limits the number of paths in one capabilities request. Vault recomputes
+// the token's permissions for each path, and that computation gets slower as rings are
+// added. With 50 rings, a single request for all 2,000 paths times out.
 const pathsPerRequest = 32
 
 // Capabilities returns the capabilities of conn's token on each path

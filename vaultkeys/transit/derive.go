@@ -8,8 +8,8 @@ import (
 	"signet/audit"
 )
 
-// A Deriver derives HS256 kids and refresh token MAC secrets in Vault. Each value is the
-// HMAC-SHA256 of a fixed label under one key version.
+// A Deriver uses Vault to derive the kids of HS256 keys and the secrets for refresh token
+// MACs. Each value is the HMAC-SHA256 of a fixed label under one key version.
 type Deriver struct {
 	Vault ReadWriter
 	Paths Paths
@@ -20,7 +20,8 @@ type Deriver struct {
 }
 
 // Derive returns the HMAC of label under the given key version. It sends only the two
-// string parameters that issuer.hcl allows, and relies on transit's default of SHA-256.
+// string parameters that the issuer.hcl policy allows, and relies on transit to default to
+// SHA-256.
 func (d *Deriver) Derive(ctx context.Context, key string, version int, label string) ([]byte, error) {
 	in := map[string]string{
 		"input":       base64.StdEncoding.EncodeToString([]byte(label)),

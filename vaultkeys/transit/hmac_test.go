@@ -21,7 +21,7 @@ func FuzzParseHMAC(f *testing.F) {
 			return
 		}
 		if len(got) != sha256.Size {
-			t.Fatalf("accepted %d bytes", len(got))
+			t.Fatalf("ParseHMAC returned %d bytes, want 32", len(got))
 		}
 		canonical := "vault:v" + strconv.Itoa(version) + ":" + base64.StdEncoding.EncodeToString(got)
 		if text != canonical {

@@ -8,8 +8,9 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// A key created without a type defaults to aes256-gcm96, whose versions Vault lists as
-// numbers. The response must still parse, so that the error can name the type mismatch.
+// A key that is created without a type defaults to aes256-gcm96, and Vault lists the
+// versions of such a key as bare timestamps. The response must still parse, so that the
+// error can report the type mismatch.
 func TestKeyWithoutType(t *testing.T) {
 	t.Parallel()
 	const resp = `{"type": "aes256-gcm96", "latest_version": 1, "keys": {"1": 1797920252}}`

@@ -7,25 +7,25 @@ import (
 	"signet/signer"
 )
 
-// HMACKeyBytes is the size of the hmac keys that Signet creates: the SHA-256 block size.
-// RFC 7518 section 3.2 requires at least 32.
+// HMACKeyBytes is the size of the hmac keys that Signet creates. It equals the SHA-256
+// block size. RFC 7518 section 3.2 requires at least 32 bytes.
 const HMACKeyBytes = 64
 
 // Params holds the transit parameters for a JWS algorithm. Transit's defaults are
-// unsuitable: PSS with the maximum salt length for RSA, and ASN.1 with SHA-256 on every
-// curve for ECDSA
+// unsuitable for JWS. RSA defaults to PSS with the maximum salt length, and ECDSA defaults
+// to ASN.1 encoding and to SHA-256 regardless of the curve
 // (https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data).
 type Params struct {
 	KeyType            string // the "type" of the transit key
 	HashAlgorithm      string // "hash_algorithm"; empty for Ed25519, which has a built-in hash
 	SignatureAlgorithm string // "signature_algorithm", RSA only: pkcs1v15 or pss
 	SaltLength         string // "salt_length", PSS only: "hash" (RFC 7518 section 3.5)
-	// MarshalingAlgorithm is "marshaling_algorithm". "jws" selects base64url and, for
-	// ECDSA, raw R||S (RFC 7518 section 3.4). It is empty for HMAC, because transit/hmac
-	// has no such parameter.
+	// MarshalingAlgorithm is the "marshaling_algorithm" parameter. The value "jws" selects
+	// base64url and, for ECDSA, the raw R||S format (RFC 7518 section 3.4). The field is
+	// empty for HMAC, because transit/hmac has no such parameter.
 	MarshalingAlgorithm string
-	// Prehashed means that "input" is the digest rather than the message. This is cheaper
-	// for Vault and makes its audit log searchable by digest.
+	// Prehashed means that the "input" parameter holds the digest rather than the message.
+	// This is cheaper for Vault and makes its audit log searchable by digest.
 	Prehashed bool
 	KeySize   int // "key_size" in bytes, only for creating hmac keys
 }
@@ -44,15 +44,16 @@ var params = map[signer.Algorithm]Params{
 	signer.HS256: {KeyType: "hmac", HashAlgorithm: "sha2-256", KeySize: HMACKeyBytes},
 }
 
-// rsa returns the parameters of an RSA algorithm. ParamsOf appends the size to KeyType.
+// rsa returns the parameters of an RSA algorithm. KeyType is only a prefix, to which
+// ParamsOf appends the key size.
 func rsa(hash, padding, salt string) Params {
 	return Params{
 		KeyType: "rsa-", HashAlgorithm: hash, SignatureAlgorithm: padding, SaltLength: salt, MarshalingAlgorithm: "jws", Prehashed: true,
 	}
 }
 
-// ParamsOf returns the transit parameters for a. KeyType is empty if a is unknown. rsaBits
-// applies only to RSA and defaults to 2048.
+// ParamsOf returns the transit parameters for the given algorithm. KeyType is empty if the
+// algorithm is unknown. The rsaBits argument applies only to RSA and defaults to 2048.
 func ParamsOf(a signer.Algorithm, rsaBits int) Params {
 	p := params[a]
 	if p.KeyType == "rsa-" {

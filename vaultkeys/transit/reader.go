@@ -11,31 +11,34 @@ import (
 )
 
 const (
-	// readInterval is the minimum time between the starts of two reads of a key.
+	// readInterval is the minimum time from the start of one read of a key to the start of
+	// the next.
 	readInterval = 200 * time.Millisecond
 	// ReadTimeout bounds one read, including all of its requests.
 	ReadTimeout = 10 * time.Second
 )
 
-// In Vault Enterprise and OpenBao, standbys serve reads and may lag. A response that lacks
-// a previously seen version may therefore be stale, or the key may have been deleted or
-// restored from a backup. These constants determine when to trust such a response.
+// In Vault Enterprise and OpenBao, standby nodes serve reads and may lag behind the active
+// node. If a response lacks a previously seen version, either the response is stale or the
+// key has been deleted or restored from a backup. These constants determine when to trust
+// such a response.
 const (
-	// Confirmations is how many times in a row a version must be absent from the response
-	// before a replica treats it as missing. A wrong conclusion is recoverable, since a
-	// version that reappears signs again. A replica cannot wait longer, because all replicas
-	// must publish the same keys within a refresh interval.
+	// Confirmations is the number of consecutive responses that must lack a version before
+	// a replica treats the version as missing. A wrong conclusion is recoverable, since a
+	// version that reappears can sign again. A replica cannot wait any longer, because all
+	// replicas must publish the same keys within one refresh interval.
 	Confirmations = 3
-	// MaxLag is how long a version must be absent before keepers, commands and package
-	// mackeys accept that it is gone. For them, a wrong conclusion is irreversible: it would
-	// add a superfluous version or log users out. See [LagDetector].
+	// MaxLag is how long a version must be absent before keepers, CLI commands and package
+	// mackeys treat it as missing. They wait longer than replicas because acting on a wrong
+	// conclusion would add an unnecessary version or log users out, which cannot be undone.
+	// See [LagDetector].
 	MaxLag = time.Minute
 )
 
 // A SharedReader coalesces concurrent reads of one key. Reads run one at a time, at least
-// readInterval apart, so Vault sees at most five per second regardless of the number of
-// callers. This matters when many callers need a read at the same time, such as after Vault
-// rejects a version or during a flood of tokens with unknown versions.
+// readInterval apart, so Vault sees at most five reads per second regardless of the number
+// of callers. This matters when many callers need to read the key at the same time, such as
+// after Vault rejects a version or during a flood of tokens with unknown versions.
 type SharedReader struct {
 	now  func() time.Time
 	read func(ctx context.Context) error
@@ -52,8 +55,8 @@ func NewSharedReader(now func() time.Time, read func(ctx context.Context) error)
 	return &SharedReader{now: now, read: read}
 }
 
-// Poll reads the key every interval until ctx is done. The interval is capped at one second
-// until the first success.
+// Poll reads the key at the given interval until ctx is done. The interval is capped at one
+// second until a read has succeeded.
 func (s *SharedReader) Poll(ctx context.Context, interval time.Duration) {
 	for {
 		s.mu.Lock()
@@ -65,18 +68,19 @@ func (s *SharedReader) Poll(ctx context.Context, interval time.Duration) {
 		if !wait.Sleep(ctx, wait.Jitter(next)) {
 			return
 		}
-		_ = s.Join(ctx) // errors are logged by read
+		_ = s.Join(ctx) // s.read logs its own errors
 	}
 }
 
-// Join waits for the read in flight, starting one if necessary, and returns its error.
+// Join waits for the read in flight, or starts a read if there is none, and returns that
+// read's error.
 func (s *SharedReader) Join(ctx context.Context) error {
 	_, err := s.join(ctx)
 	return err
 }
 
-// Fresh is like Join, but waits for a read that starts after the call and so reflects all
-// earlier changes.
+// Fresh is like Join, but it waits for a read that starts after the call, so the result
+// reflects all changes made before the call.
 func (s *SharedReader) Fresh(ctx context.Context) error {
 	s.mu.Lock()
 	before := s.started
@@ -123,7 +127,7 @@ func (s *SharedReader) readNext(ctx context.Context) (seq int, err error) {
 	return seq, err
 }
 
-// ErrStaleRead means that the response came from a lagging node. See [LagDetector].
+// ErrStaleRead means that the response came from a lagging Vault node. See [LagDetector].
 var ErrStaleRead = fmt.Errorf("%w: stale response from a lagging node", vaultapi.ErrUnavailable)
 
 // A LagDetector tracks a key's newest version to detect stale responses. See [MaxLag].
@@ -132,10 +136,12 @@ type LagDetector struct {
 	missingSince time.Time // zero if the last response included the tracked version
 }
 
-// Expect records a version created by this process, so that responses without it are stale.
+// Expect records a version that this process created, so that responses without that
+// version are treated as stale.
 func (d *LagDetector) Expect(version int) { d.version = max(d.version, version) }
 
-// Stale reports whether a response with the given latest version and arrival time is stale.
+// Stale reports whether a response is stale, given the latest version that it lists and the
+// time at which it arrived.
 func (d *LagDetector) Stale(latest int, at time.Time) bool {
 	if latest < d.version {
 		if d.missingSince.IsZero() {

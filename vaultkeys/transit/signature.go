@@ -14,7 +14,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// errFormat omits the malformed input, which may contain most of a secret HMAC.
+// errFormat deliberately does not quote the malformed input, which may contain most of a
+// secret HMAC.
 var errFormat = errors.New(`not of the form "vault:vN:BASE64"`)
 
 // ParseSignature parses the "vault:vN:BASE64" output of transit/sign or transit/hmac, using
@@ -55,7 +56,8 @@ func ParseVersion(digits string) (version int, ok bool) {
 	return version, canonical
 }
 
-// SignatureEncoding returns how Vault encodes the signatures of an algorithm.
+// SignatureEncoding returns the encoding that Vault uses for the given algorithm's
+// signatures.
 func SignatureEncoding(a signer.Algorithm) *base64.Encoding {
 	if a.Symmetric() {
 		return base64.StdEncoding // transit/hmac
@@ -63,8 +65,9 @@ func SignatureEncoding(a signer.Algorithm) *base64.Encoding {
 	return base64.RawURLEncoding // transit/sign with marshaling_algorithm=jws; see Params
 }
 
-// parseHMAC parses the output of transit/hmac and checks that it comes from the given key
-// version. Errors omit the text, because it may be a refresh token secret.
+// parseHMAC parses the output of transit/hmac and checks that it was computed with the
+// given key version. Errors do not quote the output, because it may be a refresh token
+// secret.
 func parseHMAC(text string, version int) ([]byte, error) {
 	usedVersion, mac, err := ParseSignature(text, base64.StdEncoding)
 	switch {
@@ -84,11 +87,12 @@ type verifyRequest struct {
 	HashAlgorithm string `json:"hash_algorithm"`
 }
 
-// VerifyHMAC reports whether mac is the HMAC of input under a version of the HS256 key at
-// path (see [Paths.Verify]). Vault verifies with any version from min_decryption_version
-// up, including those that can no longer sign
-// (https://developer.hashicorp.com/vault/api-docs/secret/transit#verify-signed-data).
-// Other versions yield false. An error means that validity could not be determined.
+// VerifyHMAC reports whether mac is the HMAC of input under the given version of the HS256
+// key at path (see [Paths.Verify]). Vault can verify with any version at or above
+// min_decryption_version, including versions that can no longer sign
+// (https://developer.hashicorp.com/vault/api-docs/secret/transit#verify-signed-data). For
+// any other version, VerifyHMAC returns false. An error means that validity could not be
+// determined.
 func VerifyHMAC(ctx context.Context, v ReadWriter, path string, version int, input, mac []byte) (bool, error) {
 	in := verifyRequest{
 		Input:         input,
@@ -105,7 +109,7 @@ func VerifyHMAC(ctx context.Context, v ReadWriter, path string, version int, inp
 	case err != nil:
 		return false, err
 	case out.Valid == nil:
-		return false, fmt.Errorf("%w: no verification result", vaultapi.ErrMalformed)
+		return false, fmt.Errorf("%w: the verification result is missing", vaultapi.ErrMalformed)
 	default:
 		return *out.Valid, nil
 	}

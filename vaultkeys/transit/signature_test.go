@@ -37,7 +37,7 @@ func FuzzParseSignature(f *testing.F) {
 			return
 		}
 		if version < 1 || len(sig) == 0 {
-			t.Errorf("accepted version %d, %d bytes", version, len(sig))
+			t.Errorf("got version %d and %d bytes, want a positive version and a non-empty signature", version, len(sig))
 		}
 		canonical := "vault:v" + strconv.Itoa(version) + ":" + encoding.EncodeToString(sig)
 		if text != canonical {

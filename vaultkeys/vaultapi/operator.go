@@ -19,8 +19,8 @@ func (c *Conn) List(ctx context.Context, path string) ([]string, error) {
 	return names.Keys, err
 }
 
-// Wrap stores secrets in Vault for ttl and returns a single-use wrapping token for
-// [Conn.Unwrap]
+// Wrap stores secrets in Vault for the given TTL and returns a single-use wrapping token to
+// pass to [Conn.Unwrap]
 // (https://developer.hashicorp.com/vault/docs/concepts/response-wrapping).
 func (c *Conn) Wrap(ctx context.Context, secrets map[string]string, ttl time.Duration) (token string, err error) {
 	const path = "sys/wrapping/wrap"

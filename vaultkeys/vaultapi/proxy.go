@@ -19,22 +19,23 @@ import (
 // proxy is the HTTP proxy that HTTPS_PROXY and NO_PROXY select for Vault. It is used only
 // if Vault cannot be reached directly.
 type proxy struct {
-	name      string          // variable name and redacted URL, for errors
-	transport *http.Transport // nil if the proxy is disallowed and only mentioned in errors
+	name      string          // the environment variable and its redacted URL, for error messages
+	transport *http.Transport // nil if Config.UseProxy is false; the proxy is then only named in errors
 	inUse     atomic.Bool     // set after a successful fallback; all later requests use the proxy
 }
 
-// directTimeout bounds a direct dial when there is a proxy to fall back to, because a
-// firewall may drop packets silently.
+// directTimeout limits how long a direct dial may take when there is a proxy to fall back
+// to. Without it, a firewall that silently drops packets would delay the fallback.
 const directTimeout = 3 * time.Second
 
-// newProxy returns nil if the environment configures no proxy for Vault.
+// newProxy returns the proxy to use for Vault, or nil if the environment does not configure
+// one.
 func newProxy(address *url.URL, c Config, vaultTLS *tls.Config) (*proxy, error) {
 	proxyURL, _ := httpproxy.FromEnvironment().ProxyFunc()(address) // fails only under CGI, where the client may control HTTP_PROXY
 	if proxyURL == nil {
 		return nil, nil //nolint:nilnil // no proxy
 	}
-	p := &proxy{name: strings.ToUpper(address.Scheme) + "_PROXY, " + proxyURL.Redacted()}
+	p := &proxy{name: strings.ToUpper(address.Scheme) + "_PROXY=" + proxyURL.Redacted()}
 	if !c.UseProxy {
 		return p, nil
 	}
@@ -69,7 +70,7 @@ func (t transport) send(req *http.Request) (*http.Response, error) {
 		return resp, directErr
 	}
 	if t.proxy.transport == nil {
-		return nil, fmt.Errorf("%w (Signet's service identities connect directly and ignore %s)", directErr, t.proxy.name)
+		return nil, fmt.Errorf("%w (except for operator commands, Signet's Vault clients connect directly and ignore %s)", directErr, t.proxy.name)
 	}
 	clone, err := copyRequest(req)
 	if err != nil {
@@ -77,13 +78,13 @@ func (t transport) send(req *http.Request) (*http.Response, error) {
 	}
 	resp, err = t.proxy.transport.RoundTrip(clone)
 	if err != nil {
-		return nil, fmt.Errorf("directly: %w; via %s: %w", directErr, t.proxy.name, err)
+		return nil, fmt.Errorf("connecting directly: %w; connecting via %s: %w", directErr, t.proxy.name, err)
 	}
 	t.proxy.inUse.Store(true)
 	return resp, nil
 }
 
-// copyRequest clones a sent request with a fresh body.
+// copyRequest clones a request that has already been sent and gives the clone a fresh body.
 func copyRequest(req *http.Request) (*http.Request, error) {
 	clone := req.Clone(req.Context())
 	if req.GetBody == nil {

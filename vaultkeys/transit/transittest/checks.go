@@ -27,7 +27,7 @@ func readListsVersions(t *testing.T, s *suite) {
 	s.wantVersions(t, name, 3, 4)
 	k := s.read(t, name)
 	if k.Type != "ecdsa-p256" || k.Latest != 4 || k.MinDec != 3 || k.MinEnc != 0 {
-		t.Fatalf("unexpected key read: %+v", k)
+		t.Fatalf("unexpected key data: %+v", k)
 	}
 	for n, v := range k.Keys {
 		if age := time.Since(v.CreationTime); age < -time.Hour || age > time.Hour {
@@ -36,7 +36,8 @@ func readListsVersions(t *testing.T, s *suite) {
 	}
 }
 
-// minimumsAndTrim checks that raising a minimum is reversible but trimming is not.
+// testMinimumsAndTrim checks that raising min_decryption_version is reversible but trimming
+// is not.
 func minimumsAndTrim(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 4)
 	first := s.read(t, name).Keys["1"].PublicKey
@@ -49,7 +50,8 @@ func minimumsAndTrim(t *testing.T, s *suite) {
 		t.Fatal("version 1 was restored with a different key")
 	}
 
-	// Only versions below both minimums can be trimmed, after which they cannot be restored.
+	// Only versions below both minimums can be trimmed, and trimmed versions cannot be
+	// restored.
 	s.configure(t, name, minimums{MinDec: 3, MinEnc: 3})
 	s.wantRejected(t, "keys/"+name+"/trim", params{"min_available_version": "4"}, vaultapi.ErrBadRequest)
 	s.write(t, "keys/"+name+"/trim", params{"min_available_version": "3"}, nil)
@@ -57,7 +59,8 @@ func minimumsAndTrim(t *testing.T, s *suite) {
 	s.wantVersions(t, name, 3, 4)
 }
 
-// minimumsOrder checks that inconsistent minimums are rejected.
+// testInconsistentMinimums checks that inconsistent values of min_decryption_version and
+// min_encryption_version (the "minimums") are rejected.
 func minimumsOrder(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 3)
 	config := "keys/" + name + "/config"
@@ -114,8 +117,8 @@ func signsWithRequestedVersion(t *testing.T, s *suite) {
 	}
 }
 
-// signRejects checks that signing fails for a nonexistent version, a version below the
-// minimum and invalid input.
+// testSignErrors checks that signing fails if the version does not exist, if it is below
+// min_encryption_version, or if the input is invalid.
 func signRejects(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 3)
 	s.wantRejected(t, "sign/"+name, signRequest(4, "input"), vaultapi.ErrVersionRejected)
@@ -130,7 +133,7 @@ func signRejects(t *testing.T, s *suite) {
 	bad["input"] = "not base64!"
 	s.wantRejected(t, "sign/"+name, bad, vaultapi.ErrBadRequest)
 	s.wantRejected(t, "sign/"+name, batchRequest(1), vaultapi.ErrBadRequest)           // an empty batch
-	s.call(t, "sign/"+name, params{"key_version": "1", "marshaling_algorithm": "jws"}) // a missing input counts as empty
+	s.call(t, "sign/"+name, params{"key_version": "1", "marshaling_algorithm": "jws"}) // a missing input is treated as empty
 }
 
 // batchResultsPerItem checks that a batch returns one result per item, in order, and that a
@@ -159,7 +162,7 @@ func batchResultsPerItem(t *testing.T, s *suite) {
 		}
 	}
 
-	// A rejected version fails every item.
+	// If the version is rejected, every item fails.
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
 	r = s.call(t, "sign/"+name, batchRequest(1, map[string]string{"input": b64("a")}, map[string]string{"input": b64("b")}))
 	for i, got := range r.Batch {
@@ -173,7 +176,8 @@ func batchResultsPerItem(t *testing.T, s *suite) {
 	}
 }
 
-// batchIgnoresItemVersions checks that the batch's key version overrides an item's.
+// testBatchIgnoresItemVersions checks that the key version of a batch overrides the key
+// version of an individual item.
 func batchIgnoresItemVersions(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	r := s.call(t, "sign/"+name, batchRequest(2, map[string]string{"input": b64("a"), "key_version": "77"}))
@@ -182,8 +186,8 @@ func batchIgnoresItemVersions(t *testing.T, s *suite) {
 	}
 }
 
-// signaturesVerifyLocally checks, for each key type, that a signature with the JWS
-// parameters verifies with the published public key.
+// testSignaturesVerifyLocally checks, for each key type, that a signature requested with
+// the JWS parameters can be verified with the published public key.
 func signaturesVerifyLocally(t *testing.T, s *suite) {
 	digest := func(h crypto.Hash, input string) []byte {
 		w := h.New()
@@ -230,8 +234,9 @@ func signaturesVerifyLocally(t *testing.T, s *suite) {
 	}
 }
 
-// signatureVerify checks that verification follows min_decryption_version as it is raised
-// and lowered.
+// testVerifySignature checks that Vault stops verifying a signature when
+// min_decryption_version is raised above its version, and verifies it again when the
+// minimum is lowered.
 func signatureVerify(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	sig := s.call(t, "sign/"+name, signRequest(1, "input")).Signature
@@ -253,8 +258,9 @@ func signatureVerify(t *testing.T, s *suite) {
 	}
 }
 
-// hmacPrefix checks that HMACs are deterministic, differ between versions and carry the
-// version in their prefix rather than in key_version. Signing keys support HMAC too.
+// testHMACPrefix checks that HMACs are deterministic, that they differ between versions,
+// and that the version appears in their prefix rather than in key_version. It also checks a
+// signing key, since those keys support HMAC too.
 func hmacPrefix(t *testing.T, s *suite) {
 	for _, typ := range []string{"hmac", "ecdsa-p256"} {
 		name := s.create(t, typ, 3)
@@ -267,10 +273,10 @@ func hmacPrefix(t *testing.T, s *suite) {
 			encoded, ok := strings.CutPrefix(r.HMAC, prefix(version))
 			mac, err := base64.StdEncoding.DecodeString(encoded)
 			if !ok || err != nil || len(mac) != 32 || r.KeyVersion != 0 {
-				t.Fatalf("version %d: %q with key_version %d, want %s, 32 bytes in base64 and no key_version", version, r.HMAC, r.KeyVersion, prefix(version))
+				t.Fatalf("version %d: got %q with key_version %d, want %s followed by 32 bytes in base64, and no key_version", version, r.HMAC, r.KeyVersion, prefix(version))
 			}
 			if seen[encoded] {
-				t.Fatalf("version %d has the HMAC of an earlier version", version)
+				t.Fatalf("version %d produced the same HMAC as an earlier version", version)
 			}
 			seen[encoded] = true
 			if again := s.call(t, "hmac/"+name, request(version)); again.HMAC != r.HMAC {
@@ -284,7 +290,8 @@ func hmacPrefix(t *testing.T, s *suite) {
 	}
 }
 
-// hmacVerify checks that a deactivated version verifies HMACs and a retired one does not.
+// testVerifyHMAC checks that a deactivated version can still verify HMACs but a retired
+// version cannot.
 func hmacVerify(t *testing.T, s *suite) {
 	name := s.create(t, "hmac", 2)
 	mac := s.call(t, "hmac/"+name, params{"input": b64("input"), "key_version": "1"}).HMAC
@@ -305,8 +312,8 @@ func hmacVerify(t *testing.T, s *suite) {
 	s.wantRejected(t, "verify/"+name, params{"input": b64("input"), "hmac": mac}, vaultapi.ErrVersionRejected)
 }
 
-// hmacListsNoVersions checks that an hmac key requires key_size, lists no versions and cannot
-// sign.
+// testHMACKeyListsNoVersions checks that an hmac key requires key_size, does not list its
+// versions and cannot sign.
 func hmacListsNoVersions(t *testing.T, s *suite) {
 	if _, err := s.backend.Write(t.Context(), "transit/keys/conformance-no-size", params{"type": "hmac"}, nil); err == nil {
 		t.Fatal("created an hmac key without key_size")
@@ -314,7 +321,7 @@ func hmacListsNoVersions(t *testing.T, s *suite) {
 	name := s.create(t, "hmac", 3)
 	s.configure(t, name, minimums{MinDec: 2, MinEnc: 2})
 	if k := s.read(t, name); len(k.Keys) != 0 || k.Latest != 3 || k.MinDec != 2 || k.MinEnc != 2 || k.Type != "hmac" {
-		t.Fatalf("unexpected key read: %+v", k)
+		t.Fatalf("unexpected key data: %+v", k)
 	}
 	s.wantRejected(t, "sign/"+name, signRequest(3, "input"), vaultapi.ErrBadRequest)
 }
@@ -380,8 +387,8 @@ func checkES(t *testing.T, s *suite, name string, version int, digest []byte, si
 	return err == nil && checkRaw(t, s, name, version, crypto.SHA256, "", digest, raw)
 }
 
-// checkRaw reports whether raw is a valid signature of message, which is a digest except
-// for Ed25519.
+// verifyRaw reports whether raw is a valid signature of message. For every key type except
+// Ed25519, message must be a digest.
 func checkRaw(t *testing.T, s *suite, name string, version int, h crypto.Hash, padding string, message, raw []byte) bool {
 	t.Helper()
 	switch pub := publicKey(t, s, name, version).(type) {

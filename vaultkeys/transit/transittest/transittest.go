@@ -16,8 +16,9 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// Backend is a transit engine under test: a *vaulttest.Fake, or a *vaultapi.Conn to a
-// real Vault with a token that may administer keys, mounted at "transit".
+// Backend is a transit engine under test. It is either a *vaulttest.Fake or a
+// *vaultapi.Conn to a real Vault. The engine must be mounted at "transit", and the
+// connection's token must have permission to administer keys.
 type Backend interface {
 	transit.ReadWriter
 	Delete(ctx context.Context, path string) (vaultapi.Meta, error)
@@ -28,21 +29,21 @@ type Backend interface {
 func Run(t *testing.T, backend Backend) {
 	t.Helper()
 	for name, check := range map[string]func(*testing.T, *suite){
-		"ReadListsVersionsFromTheMinimum":  readListsVersions,
+		"ReadOmitsRetiredVersions":         readListsVersions,
 		"MinimumsAreReversibleUntilTrim":   minimumsAndTrim,
 		"InconsistentMinimumsAreRejected":  minimumsOrder,
 		"MissingKeys":                      missingKeys,
-		"SignPinsTheVersion":               signsWithRequestedVersion,
-		"SignRejectsVersions":              signRejects,
+		"SignUsesRequestedVersion":         signsWithRequestedVersion,
+		"SignRejectsInvalidRequests":       signRejects,
 		"BatchReturnsResultsPerItem":       batchResultsPerItem,
 		"BatchIgnoresVersionsInItems":      batchIgnoresItemVersions,
 		"SignaturesMatchJWSAlgorithms":     signaturesVerifyLocally,
 		"HMACPrefixHasVersion":             hmacPrefix,
-		"HMACVerifiesDownToTheMinimum":     hmacVerify,
+		"HMACsVerifyUntilRetirement":       hmacVerify,
 		"RecreatedKeyRestartsAtVersion1":   newKeyRestartsAtVersion1,
 		"ResponsesIncludeDateAndRequestID": responsesIncludeDate,
 		"HMACKeysListNoVersions":           hmacListsNoVersions,
-		"SignaturesVerifyDownToTheMinimum": signatureVerify,
+		"SignaturesVerifyUntilRetirement":  signatureVerify,
 	} {
 		t.Run(name, func(t *testing.T) { check(t, &suite{backend: backend}) })
 	}
@@ -50,7 +51,8 @@ func Run(t *testing.T, backend Backend) {
 
 type suite struct{ backend Backend }
 
-// params holds request parameters. Values are strings, as issuer.hcl requires.
+// params holds request parameters. The values are strings, as the issuer.hcl policy
+// requires.
 type params map[string]any
 
 // keyRead is the response to a key read.
@@ -66,7 +68,8 @@ type keyRead struct {
 	MinAvailable int `json:"min_available_version"`
 }
 
-// result is a sign, hmac or verify response, or one batch item.
+// result is the response to a sign, hmac or verify request, or one item of a batch
+// response.
 type result struct {
 	Signature  string   `json:"signature"`
 	HMAC       string   `json:"hmac"`
