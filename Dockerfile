@@ -1,8 +1,8 @@
-# The signet image: one static binary and the CA certificates, nothing else.
+# Builds the signet image, which contains only a static binary and the CA certificates.
 #
 #   docker build -t signet --build-arg COMMIT=$(git rev-parse --short=12 HEAD) .
 #
-# This file needs no BuildKit. On a machine that cannot pull the golang image, use
+# This file does not require BuildKit. On a machine that cannot pull the golang image, use
 # `make images` instead.
 ARG GO_VERSION=1.26.11
 FROM golang:${GO_VERSION} AS build
@@ -23,7 +23,7 @@ LABEL org.opencontainers.image.title=signet \
       org.opencontainers.image.version=0.8.0 \
       org.opencontainers.image.revision=$COMMIT
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
-# Copy whole trees, because COPY preserves the modes of a directory's contents but not its own.
+# Copy the parent directory, because COPY preserves modes only for the contents of its source.
 COPY --from=build /out/root /
 # A new named volume inherits the owner and mode of its mount point, so `signet vault init`
 # can write to /credentials and `signet serve` can read it.

@@ -5,8 +5,8 @@
 #   make up    # or: docker-compose up
 #
 # The first run builds the signet:dev image from this checkout; `docker-compose build`
-# rebuilds it. To work offline, run `make images` first. `make up` then uses its
-# substitute images for Vault and Redis. To get a token:
+# rebuilds it. To work offline, first run `make images` to build substitute images for
+# Vault and Redis, which `make up` then uses. To get a token:
 #
 #   curl -u demo:sgc_DEMO-ONLY-public-secret-change-before-using \
 #     http://127.0.0.1:8080/oauth2/token -d grant_type=client_credentials
@@ -44,12 +44,12 @@ services:
 
   redis:
     image: ${REDIS_IMAGE:-redis:7}
-    # Evicting a session would log its user out.
+    # Disable eviction, because evicting a session would log its user out.
     command: redis-server --appendonly yes --maxmemory-policy noeviction
     # The data lives in an anonymous volume, which `docker-compose down -v` removes.
-    # Sessions are useless once Vault has lost its in-memory keys.
+    # It is not worth keeping, because sessions are useless once Vault loses its in-memory keys.
 
-  # The only service whose Vault token can create keys and policies.
+  # This is the only service whose Vault token can create keys and policies.
   init:
     image: ${SIGNET_IMAGE:-signet:dev}
     build: .

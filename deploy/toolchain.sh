@@ -1,10 +1,10 @@
 #!/bin/sh
-# Prints the GOTOOLCHAIN value for release builds: the toolchain named in go.mod. If that cannot be
-# downloaded, it warns and prints "local", which selects the installed Go.
+# Prints the GOTOOLCHAIN value for release builds, which is the toolchain named in go.mod. If that
+# toolchain cannot be downloaded, the script warns and prints "local", which selects the installed Go.
 set -u
 GO=${GO:-go}
 wanted=$(sed -n 's/^toolchain //p' "$(dirname "$0")/../go.mod")
-cd / # inside a module, Go would also honor its toolchain line
+cd / # inside a module, Go would also honor the toolchain line in go.mod
 
 # limit SECONDS COMMAND...: runs a command with a timeout. Not every system has timeout(1).
 limit() {

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Starts docker-compose.yml in the background, waits until both replicas can sign, and prints
-# a command that gets a token. Run it through `make up`, which sets COMPOSE.
+# Starts the services in docker-compose.yml in the background, waits until both replicas can sign,
+# and prints a command that requests a token. Run it through `make up`, which sets COMPOSE.
 set -eu
 cd "$(dirname "$0")/.."
 

@@ -1,7 +1,9 @@
--- Adds a session to an index and determines its start and expiry.
--- KEYS[1]: the index. KEYS[2..]: revoked-before times that the start must follow.
--- ARGV: sid, absolute lifetime, latest expiry, earliest start (0 for now). Times are in ms.
--- Returns the start, the expiry, and a sample of other entries with scores, for pruning.
+-- Adds a session to an index and determines the session's start and expiry times, in ms.
+-- KEYS[1]: the index.
+-- KEYS[2..]: keys that hold revoked-before times. The session starts after all of these times.
+-- ARGV: sid, absolute lifetime, latest expiry, and earliest start (0 means the current time).
+-- Returns the start, the expiry, and a random sample of the other entries with their scores.
+-- The caller uses the sample to prune the index.
 local clock = redis.call('TIME')
 local now = tonumber(clock[1]) * 1000 + math.floor(tonumber(clock[2]) / 1000)
 local function ms(n) return string.format('%.0f', n) end
@@ -11,14 +13,15 @@ for i = 2, #KEYS do
   local stored = redis.call('GET', KEYS[i])
   if stored then
     local at = string.find(stored, '^%d+$') and tonumber(stored)
-    -- A clock that was set back can trail a revoked-before time, but not by an hour.
+    -- A revoked-before time can be in the future if the clock was set back, but a time more
+    -- than an hour ahead is considered invalid.
     if not at or at > now + 3600000 then return redis.error_reply('ERR invalid revoked-before time: ' .. KEYS[i]) end
     start = math.max(start, at + 1)
   end
 end
 local expiry = math.min(start + tonumber(ARGV[2]), tonumber(ARGV[3]))
 if expiry <= start then return {ms(start), ms(expiry)} end
-local sample = redis.call('ZRANDMEMBER', KEYS[1], 4, 'WITHSCORES') -- fails on the wrong type, before any write
+local sample = redis.call('ZRANDMEMBER', KEYS[1], 4, 'WITHSCORES') -- fails before any write if the key has the wrong type
 local left = redis.call('PTTL', KEYS[1])
 redis.call('ZADD', KEYS[1], ms(start), ARGV[1])
 if left < 0 or now + left < expiry then redis.call('PEXPIREAT', KEYS[1], ms(expiry)) end

@@ -17,13 +17,13 @@ config:
   #  vault: {auth: {method: kubernetes, role: signet-keeper}}        # the default
   rings: []
   #  - {name: signet-es256}                                          # the default
-  # These must match the pod spec.
+  # The next two settings must match the pod spec.
   ops: {address: ":9090"}
   clients: {file: /etc/signet/clients}
 
-# The signing algorithm of a new release, as for `signet init --algorithm`. The key ring is named
-# after it. For several rings, or to change the algorithm later, use config.rings instead; see
-# docs/key-rotation.md.
+# The signing algorithm for a new release, equivalent to `signet init --algorithm`. The key ring is
+# named after the algorithm. To configure several rings, or to change the algorithm later, use
+# config.rings instead; see docs/key-rotation.md.
 algorithm: "" # defaults to ES256
 rsaBits: # 2048, 3072 or 4096 for an RS or PS algorithm; defaults to 3072
 
@@ -37,7 +37,7 @@ image:
   repository: signet
   tag: "" # defaults to the chart's appVersion
   digest: "" # sha256:...; overrides the tag
-  pullPolicy: "" # empty uses the Kubernetes default
+  pullPolicy: "" # if empty, the Kubernetes default applies
 
 # A few large replicas put less load on Vault than many small ones. See docs/kubernetes.md.
 # Set to null when using an autoscaler, so that upgrades keep the current count.
@@ -46,7 +46,7 @@ resources:
   requests: {cpu: "1", memory: 256Mi}
   limits: {memory: 256Mi}
 
-# Pod metadata and spec fields, merged into both Deployments as by `kubectl patch`. For example:
+# Pod metadata and spec fields, merged into both Deployments as `kubectl patch` would. For example:
 # {containers: [{name: signet, env: [{name: HTTPS_PROXY, value: "http://proxy:3128"}]}]}
 pod: {}
 
@@ -57,7 +57,7 @@ networkPolicy:
   # Peers allowed to scrape metrics, in addition to each pod's own node.
   metricsFrom:
     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
-  # Peers allowed to reach the mutual TLS port, which config.listen.mtls opens. Empty allows all.
+  # Peers allowed to reach the mutual TLS port (config.listen.mtls). An empty list allows all peers.
   mtlsFrom: []
   # Egress rules. If set, all other egress is denied, so include Vault, Redis and DNS.
   egress: []
@@ -80,7 +80,7 @@ dashboard:
 # A nightly job that reconciles the previous day's audit logs. See docs/audit.md.
 reconcile:
   flags: [] # set the log paths to enable the job: ["--vault-log=/logs/vault/*", "--records=/logs/signet/*"]
-  schedule: "0 3 * * *" # UTC; late enough for yesterday's last lines to have been shipped
+  schedule: "0 3 * * *" # UTC; leaves time for the previous day's last log lines to be shipped
   pod: {} # like pod above, but for this job only; use it to mount the logs
 
 # An Ingress for the issuer's host name.
@@ -89,7 +89,7 @@ ingress:
   className: ""
   tlsSecret: ""
   # Retry on another replica after a 503 or a 5-second timeout. deploy/haproxy/haproxy.cfg explains
-  # when that is safe. Each controller ignores the other's annotations.
+  # when that is safe. The HAProxy and nginx controllers ignore each other's annotations.
   annotations:
     haproxy.org/load-balance: first
     haproxy.org/pod-maxconn: "512"

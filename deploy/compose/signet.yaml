@@ -16,7 +16,7 @@ rings:
 keys: {refresh_interval: 1s, jwks_max_age: 3s, stale_if_error: 3s, clock_skew: 1s}
 # Both replicas also run a keeper. In production, `signet keeper` can run without permission to sign.
 keeper:
-  trim_after: 24h # rotating every 4 hours would otherwise hit the key's version limit
+  trim_after: 24h # without trimming, rotating every 4 hours would hit the key's version limit
   vault:
     auth:
       method: approle

@@ -1,7 +1,8 @@
 #!/bin/sh
-# Mimics the entrypoint of the official redis image. Bare options or a config file imply
-# redis-server, and protected mode is off because the container network is the boundary.
-# The caller's options come last, so they take precedence.
+# Mimics the entrypoint of the official redis image. If the first argument is an option or a
+# config file, the command is assumed to be redis-server. Protected mode is disabled, because
+# the container network provides the isolation. The caller's options come last, so they take
+# precedence.
 set -eu
 case "${1:-}" in
 -* | *.conf) set -- redis-server "$@" ;;

@@ -1,5 +1,5 @@
-# An offline substitute for redis:7, made of the host's redis-server and its libraries.
-# build.sh prepares the context.
+# An offline substitute for redis:7, built from the host's redis-server and its libraries.
+# build.sh prepares the build context.
 FROM scratch
 COPY root /
 # Use the same user and data directory as the official image.

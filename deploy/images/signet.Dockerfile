@@ -1,4 +1,4 @@
-# The same image as /Dockerfile, from a prebuilt binary. build.sh prepares the context.
+# Builds the same image as /Dockerfile, but from a prebuilt binary. build.sh prepares the build context.
 FROM scratch
 COPY root /
 COPY --chown=65532:65532 user /

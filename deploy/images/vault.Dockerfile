@@ -1,5 +1,5 @@
 # An offline substitute for hashicorp/vault. It supports only `server -dev` and the
-# VAULT_DEV_* variables. build.sh prepares the context.
+# VAULT_DEV_* variables. build.sh prepares the build context.
 FROM scratch
 COPY root /
 # Use the same user and audit log directory as the official image.

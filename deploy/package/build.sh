@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Packages dist/root, which `make package` populates, for VERSION and ARCH. Given the same commit
-# and Go version, the output is reproducible: all timestamps are SOURCE_DATE_EPOCH, except in
-# signatures. To sign, set SIGNING_KEY to an OpenPGP secret key file, and SIGNING_PASSPHRASE.
+# Builds the packages for VERSION and ARCH from dist/root, which `make package` populates. Given the
+# same commit and Go version, the output is reproducible, because all timestamps except those in
+# signatures are set to SOURCE_DATE_EPOCH. To sign the packages, set SIGNING_KEY to the path of an
+# OpenPGP secret key file and SIGNING_PASSPHRASE to its passphrase.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 : "${SOURCE_DATE_EPOCH:?is not set and there is no Git commit to derive it from: set it to a Unix timestamp}"
@@ -19,7 +20,8 @@ sbom=dist/$name.cdx.json
 # Hide the warnings about Signet and the standard library, which are not in the module cache.
 $GO run -trimpath github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 \
 	bin -json -std -licenses -noserial -notimestamp -version "$VERSION" -output "$sbom" dist/root/usr/bin/signet 2> >(grep -v WRN >&2)
-# Add those two licenses, and correct the misdetected license of Go and golang.org/x.
+# Add the licenses of Signet and the standard library. Also correct the license of Go and
+# golang.org/x, which the tool misidentifies.
 sed -i -E -e 's|("purl": "pkg:golang/signet@.*")$|\1, "licenses": [{"license": {"id": "Apache-2.0"}}]|' \
 	-e 's|("purl": "pkg:golang/std@.*")$|\1, "evidence": {"licenses": [{"license": {"id": "BSD-3-Clause"}}]}|' \
 	-e 's/"BSD-Source-Code"/"BSD-3-Clause"/' "$sbom"

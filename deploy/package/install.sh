@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs the units, man pages, documentation and licenses. `make install` sets the variables.
+# Installs the systemd units, man pages, documentation and licenses. `make install` sets the variables.
 set -eu
 umask 022
 export CGO_ENABLED=0
@@ -30,7 +30,7 @@ gzip -9nf "$share"/man/man1/signet*.1
 
 mkdir -p "$doc/docs" "$doc/deploy"
 cp README.md CONTRIBUTING.md SECURITY.md LICENSE "$doc"
-# Everything the manual links to. -L is needed because the chart contains symlinks.
+# Copy every file that the manual links to. -L is needed because the chart contains symlinks.
 find -L docs deploy/chart deploy/grafana deploy/haproxy deploy/kubernetes/manifests.yaml deploy/kubernetes/values deploy/nginx \
 	deploy/package/logrotate.conf deploy/prometheus deploy/redis deploy/vault -type f \( ! -name '*.go' -o -path 'docs/examples/*' \) |
 	while read -r page; do
@@ -39,7 +39,7 @@ find -L docs deploy/chart deploy/grafana deploy/haproxy deploy/kubernetes/manife
 	done
 put $files/signet.yaml.example "$doc/$files/signet.yaml.example"
 
-# The licenses of Go and every linked module, including those in subdirectories.
+# Copy the licenses of Go and of every linked module, including license files in subdirectories.
 mkdir -p "$doc/licenses/go"
 cp "$($GO env GOROOT)/LICENSE" "$doc/licenses/go"
 $GO list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/signet | sort -u |

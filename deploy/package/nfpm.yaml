@@ -12,10 +12,11 @@ license: Apache-2.0
 contents:
   - {src: dist/root/usr, dst: /usr, type: tree}
   - {src: dist/root/etc, dst: /etc, type: config|noreplace|tree}
-  # Stops dpkg from removing the directory that an older package owned. tmpfiles.conf sets its owner.
+  # Older packages own this directory, so dpkg would remove it on upgrade if it were not listed here.
+  # tmpfiles.conf sets the directory's user and group.
   - {dst: /etc/signet, type: dir, packager: deb}
   - {src: LICENSE, dst: /usr/share/doc/signet/copyright, packager: deb}
-  # Debian's zsh looks only here.
+  # Debian's zsh looks for packaged completions only in vendor-completions.
   - {src: ../site-functions/_signet, dst: /usr/share/zsh/vendor-completions/_signet, type: symlink, packager: deb}
 scripts:
   postinstall: deploy/package/postinstall.sh
@@ -24,7 +25,7 @@ scripts:
 deb:
   signature: {key_file: "${SIGNING_KEY}"} # unsigned if empty
 rpm:
-  buildhost: localhost # defaults to the build machine's name
+  buildhost: localhost # the default would be the build machine's name
   signature: {key_file: "${SIGNING_KEY}"}
 overrides:
   deb:

@@ -1,5 +1,5 @@
 #!/bin/sh
-# paths.sh PREFIX SYSCONFDIR rejects paths that cannot be used in systemd units.
+# Rejects paths that cannot be used in systemd units. Usage: paths.sh PREFIX SYSCONFDIR
 for path in "$@"; do
 	case $path in
 	*[!A-Za-z0-9/._+-]*) problem='contains characters other than letters, digits and / . _ + -' ;;

@@ -19,9 +19,9 @@ for dir in /etc/signet /var/lib/signet /var/log/signet; do
 done
 if [ -n "$left" ]; then
 	cat <<END
-signet: not deleted:$left, and the signet:* keys in Redis.
+signet: the following were not deleted:$left, and the signet:* keys in Redis.
 The Vault credentials are still valid. Anyone with this host's SecretID can sign tokens
-until you destroy it. For an AppRole with the default names:
+until you destroy it. If you use AppRole with the default role names, run:
   tr -d '\\n' < /etc/signet/credentials/secret_id |
     vault write auth/approle/role/signet-issuer/secret-id/destroy secret_id=-
 Do the same for /etc/signet/keeper/secret_id and the signet-keeper role.

@@ -1,6 +1,6 @@
 #!/bin/sh
 set -e
-# When this is not an upgrade, dpkg passes "remove" and rpm passes 0.
+# If the package is being removed rather than upgraded, dpkg passes "remove" and rpm passes 0.
 case $1 in
 remove | 0)
 	if [ -z "${DPKG_ROOT:-}" ] && [ -d /run/systemd/system ]; then

@@ -14,8 +14,9 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | toString | splitList "@" | first | trunc 63 | trimAll "-_." | quote }}
 {{- end }}
 
-{{- /* The complete signet.yaml. These defaults are not in values.yaml because Helm would merge them
-     with another auth method or with `insecure: true`, and Signet rejects both combinations. */}}
+{{- /* Renders the complete signet.yaml. The defaults are applied here rather than in values.yaml,
+     because Helm would merge them even into values that set a different auth method or
+     `insecure: true`. In either case, Signet would reject the result. */}}
 {{- define "signet.config" -}}
 {{- $config := deepCopy .Values.config }}
 {{- $name := $config.name | default "signet" }}
@@ -40,7 +41,7 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- define "signet.clientFiles" -}}
 {{- $files := deepCopy (.Values.clientFiles | default dict) }}
 {{- if and .Values.clients (hasKey $files "clients") }}
-{{- fail "clients and clientFiles.clients would both be clients.yaml: rename clientFiles.clients" }}
+{{- fail "clients and clientFiles.clients would both be written to clients.yaml: rename clientFiles.clients" }}
 {{- end }}
 {{- if or .Values.clients (not $files) }}
 {{- $_ := set $files "clients" .Values.clients }}
@@ -59,13 +60,14 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- $size = add $size (len $file) }}
 {{- end }}
 {{- if gt $size 1048576 }}
-{{- fail (printf "the client files total %d bytes, but a ConfigMap holds 1 MiB: use the pod value to replace the clients volume with your own" $size) }}
+{{- fail (printf "the client files total %d bytes, but a ConfigMap holds 1 MiB at most: replace the clients volume with your own by setting pod.volumes" $size) }}
 {{- end }}
 {{- toYaml $texts }}
 {{- end }}
 
-{{- /* Merges .from into .to like a strategic merge patch: maps by key, lists by merge key, and null
-     deletes a field. Only lists that the chart itself renders need a merge key here. */}}
+{{- /* Merges .from into .to like a strategic merge patch. Maps are merged by key, list items are
+     matched by their merge key, and null deletes a field. $names holds the merge keys, which are
+     needed only for lists that the chart itself renders. */}}
 {{- define "signet.merge" -}}
 {{- $names := dict "containers" "name" "volumes" "name" "ports" "containerPort" "volumeMounts" "mountPath" "topologySpreadConstraints" "topologyKey" }}
 {{- range $key, $new := .from }}
@@ -100,8 +102,9 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- $pod }}
 {{- end }}
 
-{{- /* A pod template that runs .command (serve or keeper) with .config. .name names its service account
-     and ConfigMap. .files holds the values to search for paths that must be mounted. */}}
+{{- /* Renders a pod template that runs .command (serve, keeper or audit) with the configuration in
+     .config. The pod's service account and ConfigMap are both called .name. The values in .files
+     are searched for file paths to determine which volumes to mount. */}}
 {{- define "signet.template" -}}
 {{- $serves := eq .command "serve" }}
 {{- $secrets := regexFindAll "/etc/signet/secrets/[^/\\s]+" (toYaml .files) -1 | uniq }}
@@ -118,7 +121,7 @@ spec:
   serviceAccountName: {{ .name }}
   automountServiceAccountToken: false # a token with Vault's audience is projected below instead
   enableServiceLinks: false
-  terminationGracePeriodSeconds: {{ add $drain 25 }} # listen.drain, then up to 15 seconds for in-flight requests
+  terminationGracePeriodSeconds: {{ add $drain 25 }} # covers listen.drain plus up to 15 seconds for in-flight requests
   securityContext:
     runAsNonRoot: true
     runAsUser: 65532

@@ -1,4 +1,4 @@
-{{- /* The key ring for the algorithm and rsaBits values, as `signet init` would write it. */}}
+{{- /* Renders the key ring that `signet init` would write for .Values.algorithm and .Values.rsaBits. */}}
 {{- define "signet.ring" -}}
 {{- $algorithm := .Values.algorithm | default "ES256" }}
 {{- $ring := dict "name" (printf "%s-%s" (.Values.config.name | default "signet") (lower $algorithm)) }}
@@ -10,12 +10,12 @@
 {{- else if .Values.rsaBits }}
 {{- fail (printf "rsaBits does not apply to %s: remove it, or choose an RS or PS algorithm" $algorithm) }}
 {{- end }}
-{{- /* Replacing the ring of a running release would invalidate its tokens. */}}
+{{- /* Refuse to replace the ring of a running release, because that would invalidate its tokens. */}}
 {{- if .Values.algorithm }}
 {{- $running := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name | dig "data" "signet.yaml" "" | fromYaml }}
 {{- range $running.rings }}
 {{- if or (ne .name $ring.name) (ne (.rsa_bits | default 2048 | int) ($ring.rsa_bits | default 2048)) }}
-{{- fail (printf "algorithm and rsaBits would replace the key ring %s and invalidate its tokens: migrate with config.rings, as in docs/key-rotation.md" .name) }}
+{{- fail (printf "algorithm and rsaBits would replace the key ring %s and invalidate its tokens: use config.rings to migrate, as described in docs/key-rotation.md" .name) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -6,7 +6,7 @@ metadata:
   labels:
     {{- include "signet.objectLabels" . | nindent 4 }}
 data:
-  # Omits the keeper section: replicas can sign, so they must not be able to rotate keys.
+  # The keeper section is omitted, because replicas can sign and must not also be able to rotate keys.
   signet.yaml: |
     {{- omit $config "keeper" | toYaml | nindent 4 }}
 ---

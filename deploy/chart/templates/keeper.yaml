@@ -1,5 +1,5 @@
 {{- $config := include "signet.config" . | fromYaml }}
-{{- /* Excludes the replicas' Vault credentials and server certificate. */}}
+{{- /* Mount only the files that the keeper needs, not the replicas' Vault credentials or server certificate. */}}
 {{- $files := list $config.keeper $config.redis $config.vault.ca_cert $config.vault.tls }}
 apiVersion: v1
 kind: ServiceAccount
@@ -8,7 +8,7 @@ metadata:
   labels:
     {{- include "signet.objectLabels" . | nindent 4 }}
 ---
-# Rotates and retires keys. Its work is not urgent, so hours of downtime are harmless.
+# The keeper rotates and retires keys. This is not urgent work, so hours of downtime are harmless.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -2,7 +2,7 @@
 {{- $config := include "signet.config" . | fromYaml }}
 {{- $resources := dict "requests" (dict "cpu" "100m" "memory" "256Mi") "limits" (dict "memory" "256Mi") }}
 {{- $pod := include "signet.pod" (dict "root" . "name" (printf "%s-keeper" .Release.Name) "command" "audit" "config" $config "files" (list $config.vault.ca_cert $config.vault.tls) "resources" $resources) | fromYaml }}
-{{- /* The job serves no traffic and gets none of Signet's credentials, other than the TLS client certificate for Vault. */}}
+{{- /* The job does not serve traffic. Of Signet's credentials, it receives only the TLS client certificate for Vault. */}}
 {{- $args := concat (list "audit" "reconcile" "--config" "/etc/signet/config/signet.yaml" "--since" "yesterday" "--until" "today") .Values.reconcile.flags }}
 {{- $container := dict "name" "signet" "args" $args "ports" nil "livenessProbe" nil "readinessProbe" nil }}
 {{- $job := dict "restartPolicy" "Never" "serviceAccountName" nil "containers" (list $container) }}
@@ -10,7 +10,7 @@
 {{- range list (dict "spec" $job) (dict "metadata" ($patch.metadata | default dict) "spec" (omit $patch "metadata")) }}
 {{- include "signet.merge" (dict "to" $pod "from" .) }}
 {{- end }}
-{{- /* CronJob names are limited to 52 characters, and the alerts match on the suffix. */}}
+{{- /* CronJob names are limited to 52 characters. Shorten the release name, because the alerts match on the suffix. */}}
 {{- $release := .Release.Name }}
 {{- if gt (len $release) 36 }}
 {{- $release = printf "%s-%s" (trunc 27 $release | trimSuffix "-") (sha256sum $release | trunc 8) }}

@@ -1,5 +1,5 @@
 {{- $config := omit (include "signet.config" . | fromYaml) "keeper" }}
-{{- /* Strip comments, so that a path in a comment does not require a Secret. */}}
+{{- /* Strip comments, so that a path mentioned in a comment does not cause a Secret to be mounted. */}}
 {{- $clientFiles := list }}
 {{- range include "signet.clientFiles" . | fromYaml }}
 {{- $clientFiles = append $clientFiles (regexReplaceAll "(?m)(^|\\s)#.*$" . "") }}
@@ -19,7 +19,7 @@ metadata:
     {{- include "signet.objectLabels" . | nindent 4 }}
 spec:
   {{- $replicas := .Values.replicas }}
-  {{- /* Keep the count that the autoscaler chose. Otherwise an upgrade would reset it to 1. */}}
+  {{- /* If replicas is null, keep the count that the autoscaler chose. Otherwise an upgrade would reset it to 1. */}}
   {{- if kindIs "invalid" $replicas }}
   {{- $replicas = dig "spec" "replicas" nil (lookup "apps/v1" "Deployment" .Release.Namespace .Release.Name) }}
   {{- end }}

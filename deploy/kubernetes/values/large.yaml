@@ -1,4 +1,4 @@
-# A production setup: three replicas (one is spare) behind an Ingress, and Redis with Sentinel.
+# A production setup: three replicas (one is a spare) behind an Ingress, and Redis with Sentinel.
 config:
   issuer: https://tokens.example.com
   listen:

@@ -1,5 +1,6 @@
--- Used by apache-introspection.conf and apache-keys.conf. Strips identity headers in every spelling, so that callers
--- cannot impersonate a user. Many frameworks treat OIDC-CLAIM-sub as OIDC_CLAIM_sub, as PHP does OIDC.CLAIM.sub.
+-- Used by apache-introspection.conf and apache-keys.conf. Strips identity headers from incoming requests, so that
+-- callers cannot impersonate a user. The patterns also match variant spellings, because many frameworks treat
+-- OIDC-CLAIM-sub as OIDC_CLAIM_sub, and PHP does the same for OIDC.CLAIM.sub.
 local IDENTITY = { "^signet", "^oidc%Wclaim", "^oauth2%Wclaim" }
 
 function drop_identity(r)

@@ -21,7 +21,7 @@ core.register_action("ask-signet", { "http-req" }, function(txn, uri)
         ["x-forwarded-method"] = { txn.sf:method() },
         ["x-forwarded-uri"] = { txn.sf:pathq() },
     }
-    -- For certificate-bound tokens (RFC 9440). The certificate comes from the TLS handshake, never from a header.
+    -- Send the certificate for certificate-bound tokens (RFC 9440). Take it from the TLS handshake, never a header.
     local certificate = txn.sf:ssl_c_der()
     if certificate ~= "" then
         headers["client-cert"] = { ":" .. txn.sc:base64(certificate) .. ":" }

@@ -2,11 +2,11 @@
 // for each request, so a stolen token or cookie is useless elsewhere. If the key cannot be stored, for
 // example on a full disk, it lasts only as long as the page, and the user must log in again after a reload.
 
-// fetchWithProof is fetch with a DPoP header. To call your APIs, pass token, a response with access_token
-// and token_type. APIs ignore the proof while the type is Bearer.
+// fetchWithProof is like fetch but adds a DPoP header. To call your APIs, also pass the token response, which
+// contains access_token and token_type. APIs ignore the proof if the token type is Bearer.
 export async function fetchWithProof(address, options = {}, token = undefined) {
   const url = new URL(address, location.href);
-  const { method } = new Request(url, { method: options.method }); // normalized: post becomes POST
+  const { method } = new Request(url, { method: options.method }); // normalizes "post" to "POST"
   const send = async (nonce) => {
     const headers = new Headers(options.headers);
     headers.set("DPoP", await createProof(method, url.origin + url.pathname, token?.access_token, nonce));
@@ -17,7 +17,8 @@ export async function fetchWithProof(address, options = {}, token = undefined) {
   const nonce = response.headers.get("DPoP-Nonce");
   if (!nonce) return response;
   nonces.set(url.origin, nonce);
-  const rejected = response.status === 400 || response.status === 401; // other requests may have taken effect
+  // Retry with the new nonce only if the request was rejected. Otherwise it may already have taken effect.
+  const rejected = response.status === 400 || response.status === 401;
   return rejected ? send(nonce) : response;
 }
 
@@ -36,7 +37,7 @@ async function createProof(method, url, accessToken, nonce) {
   return input + "." + base64url(signature);
 }
 
-let pageKeys; // promise of the key pair, shared by all requests from this page
+let pageKeys; // a promise for the key pair, shared by all requests from this page
 
 const getKeys = () => pageKeys ??= loadKeys();
 
