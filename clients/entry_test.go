@@ -207,7 +207,7 @@ func TestEntryErrors(t *testing.T) {
 		"second client in id": {clients.Entry{ID: "a\n  - id: b"}, "is not a valid client ID"},
 		"registered claim":    {clients.Entry{ID: "a", Claims: []string{"exp"}}, "registered claim"},
 		"unknown grant":       {clients.Entry{ID: "a", Grants: []string{"password"}}, "is not a supported grant"},
-		"plaintext secret":    {clients.Entry{ID: "a", Secrets: []string{"hunter2"}}, "is not sha256:"},
+		"plaintext secret":    {clients.Entry{ID: "a", Secrets: []string{"hunter2"}}, "is not a valid secret hash"},
 		"short ttl":           {clients.Entry{ID: "a", TTL: time.Millisecond}, "1ms is out of range"},
 		"no audience":         {clients.Entry{ID: "a", Grants: []string{"issue"}}, "audiences: is missing"},
 	}

@@ -23,7 +23,7 @@ clients:
 		"nested claim":                  {`{"k8s.io": {"ns": "bat"}}`, "", closest + `jobs: claim "k8s.io > ns" is "bat", want "batch"`},
 		"not a string":                  {`{"repo": "7", "env": [1]}`, "", closest + `deploy: claim "env" is "[1]", want "production"`},
 		"client_id limits the search":   {`{"sub": "shop:orders"}`, "jobs", closest + `jobs: claim "k8s.io > ns" is missing, want "batch"`},
-		"client without a rule":         {`{"sub": "shop:orders"}`, "plain", "client_id names no client with an assertion rule for this issuer"},
+		"client without a rule":         {`{"sub": "shop:orders"}`, "plain", "client_id does not identify a client that has an assertion rule for this issuer"},
 		"secret and control characters": {`{"sub": "\nsgr_abc\u202e\u009b"}`, "orders", closest + `orders: claim "sub" is "\nsgr_...\u202e\u009b", want "shop:orders"`},
 		"long value":                    {`{"sub": "` + strings.Repeat("x", 999) + `"}`, "orders", closest + `orders: claim "sub" is "` + strings.Repeat("x", 255) + `", want "shop:orders"`},
 	} {

@@ -271,8 +271,8 @@ func TestFederationScenarios(t *testing.T) {
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("alice", 0, map[string]any{"aud": "wiki"}), false), 400, "invalid_request", "aud must be portal, got")
 		},
 		"service token presented as a user token": func(s *userServer) {
-			s.wantErrorText(s.exchange("portal", s.okta.idToken("id-of-orders", 0, nil), false), 400, "invalid_request", "a service's token")
-			s.wantErrorText(s.exchange("portal", s.okta.idToken("0oa9", 0, map[string]any{"cid": "0oa9"}), false), 400, "invalid_request", "a service's token")
+			s.wantErrorText(s.exchange("portal", s.okta.idToken("id-of-orders", 0, nil), false), 400, "invalid_request", "a service token")
+			s.wantErrorText(s.exchange("portal", s.okta.idToken("0oa9", 0, map[string]any{"cid": "0oa9"}), false), 400, "invalid_request", "a service token")
 		},
 		"subject equals a client ID": func(s *userServer) {
 			s.wantErrorText(s.exchange("mail", s.partner.idToken("1", 0, map[string]any{"email": "orders"}), false), 400, "invalid_request", "must not be a client ID")

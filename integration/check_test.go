@@ -245,7 +245,7 @@ func credentialFaults() []fault {
 			c.runSuggestedCommands(t, strings.ReplaceAll(finding, "DIR", filepath.Join(c.dir, "keepers")))
 			c.keeperAuth = c.appRoleAuth("keepers")
 		}},
-		{name: "UnprivilegedOperator", inject: func(t *testing.T, c *checkFixture) { c.operatorToken = c.vault.NewToken(t, "default") }, finding: "unknown sys/audit: the operator's token cannot read it", repair: useAuditorToken},
+		{name: "UnprivilegedOperator", inject: func(t *testing.T, c *checkFixture) { c.operatorToken = c.vault.NewToken(t, "default") }, finding: "unknown sys/audit: the operator's token cannot read this path", repair: useAuditorToken},
 	}
 }
 

@@ -42,9 +42,9 @@ func TestRevokeWithEachPolicy(t *testing.T) {
 		want     string
 	}{
 		{policy: "signet-operator", wantCode: 1, want: "was left unchanged, and its key still signs"},
-		{policy: "signet-keeper", want: "signs now"},
-		{policy: "signet-key-operator", want: "signs now"},
-		{policy: "root", want: "signs now"},
+		{policy: "signet-keeper", want: "is now the signing version"},
+		{policy: "signet-key-operator", want: "is now the signing version"},
+		{policy: "root", want: "is now the signing version"},
 	} {
 		token := replica.ClientCredentials(t, stack.Demo)
 		integration.Command{VaultToken: stack.Vault.NewToken(t, c.policy)}.
@@ -85,7 +85,7 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 		wantOldTokens bool
 	}{
 		{sealedAt: "/rotate", wantCode: 1, want: "was left unchanged, and its key still signs", wantOldTokens: true},
-		{sealedAt: "/config", wantCode: 0, want: "signs now"},
+		{sealedAt: "/config", wantCode: 0, want: "is now the signing version"},
 	} {
 		token := replica.ClientCredentials(t, stack.Demo)
 		sealed := make(chan struct{})
@@ -171,10 +171,10 @@ func TestRevokeAtTwoSites(t *testing.T) {
 		changes int // maximum number of signing key changes
 		revoke  func(kid string)
 	}{
-		{"one command", 1, func(kid string) { revoke(kid, berlin, paris).Want(t, 0, "signs now") }},
+		{"one command", 1, func(kid string) { revoke(kid, berlin, paris).Want(t, 0, "is now the signing version") }},
 		{"without Redis", 2, func(kid string) {
 			stack.RedisLink.Cut()
-			revoke(kid, berlin, paris).Want(t, 1, "signs now", "NOT ON THE REVOCATION LIST", kid)
+			revoke(kid, berlin, paris).Want(t, 1, "is now the signing version", "NOT ON THE REVOCATION LIST", kid)
 			stack.RedisLink.Restore()
 			revoke(kid, berlin, paris).Want(t, 0)
 		}},

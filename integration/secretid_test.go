@@ -144,7 +144,7 @@ func TestSecretIDs(t *testing.T) {
 	if len(ids) != 2 || !ids[0].ThisHost || ids[1].ThisHost || ids[1].Host != "app2" {
 		t.Fatalf("want the SecretIDs of this host and app2, got %s", listed)
 	}
-	m.secretID(t, "revoke", "--accessor", ids[0].Accessor, "--yes").Want(t, 1, "this host uses SecretID")
+	m.secretID(t, "revoke", "--accessor", ids[0].Accessor, "--yes").Want(t, 1, "because this host uses it")
 	m.unwrap(t, wrappingToken).Want(t, 0) // this host plays the role of app2
 	app2Login := m.login(t, readSecretID())
 	if app2Login == "" {
@@ -155,7 +155,7 @@ func TestSecretIDs(t *testing.T) {
 	// `revoke --for` revokes another host's access, as an operator would after losing that
 	// host.
 	m.secretID(t, "new").Want(t, 0) // replace app2's SecretID with one for this host
-	m.secretID(t, "revoke", "--for", "app2", "--yes").Want(t, 0, "No SecretID is left for app2: replicas there cannot log in")
+	m.secretID(t, "revoke", "--for", "app2", "--yes").Want(t, 0, "No SecretID will be left for app2, so the replicas running there cannot log in")
 	if m.tokenWorks(t, app2Login) {
 		t.Error("app2's token still works")
 	}
@@ -243,7 +243,7 @@ func TestSecretIDWithWrongRoleID(t *testing.T) {
 	m.vault.Must(t, http.MethodPost, "auth/logins/signet/role/own", map[string]string{"role_id": "own-role"})
 	filetest.Write(t, roleIDFile, "own-role")
 	for command, stdin := range map[string]string{"new": "", "unwrap": wrappingToken} {
-		m.run(t, stdin, "vault", "secret-id", command).Want(t, 1, "rejected the new SecretID with the RoleID")
+		m.run(t, stdin, "vault", "secret-id", command).Want(t, 1, "rejected a login with the new SecretID and the RoleID")
 		if !bytes.Equal(filetest.Read(t, secretIDFile), secretID) {
 			t.Errorf("%s replaced the SecretID", command)
 		}

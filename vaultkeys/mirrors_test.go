@@ -151,7 +151,7 @@ func TestMirrorUnreadable(t *testing.T) {
 			m.publish(f)
 			wantAlarms("published again", "")
 
-			if n := strings.Count(f.log.String(), `error="it returned 502 Bad Gateway" alarm=copy_unread`); n != 4 {
+			if n := strings.Count(f.log.String(), `error="the source returned 502 Bad Gateway" alarm=copy_unread`); n != 4 {
 				t.Errorf("got %d log lines, want 4 (two outages for each of two rings)\n%s", n, f.log)
 			}
 		})

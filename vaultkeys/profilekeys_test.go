@@ -45,7 +45,7 @@ func TestProfileKeys(t *testing.T) {
 	wantUnusable("has no version 2")
 	// Each failed read increments the counter once.
 	if err := testutil.GatherAndCompare(metrics, strings.NewReader(`
-		# HELP signet_ring_alarms_total Alarm conditions detected while reading a key ring, counted once per read while they persist.
+		# HELP signet_ring_alarms_total Alarm conditions detected while reading a key ring. An ongoing condition is counted on every read.
 		# TYPE signet_ring_alarms_total counter
 		signet_ring_alarms_total{kind="jwt_key_unusable",ring="app"} 2
 	`), "signet_ring_alarms_total"); err != nil {

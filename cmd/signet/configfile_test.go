@@ -39,7 +39,7 @@ func TestFindsInstalledConfig(t *testing.T) {
 		"mutating multi-site command": {
 			dir: empty, args: "sessions revoke --yes --sid x",
 			want: "note: no signet.yaml in the current directory; using /etc/signet/signet.yaml\n" +
-				"signet: usage error: --sid \"x\" is not a valid session ID: want 22 letters, digits, - or _, as in `signet sessions list` and the sid claim\n",
+				"signet: usage error: --sid \"x\" is not a valid session ID: want 22 characters (letters, digits, - or _), as shown by `signet sessions list` and in the sid claim\n",
 		},
 		"local signet.yaml": {
 			dir: withLocal, args: "serve --check --without-secrets", want: "signet.yaml is valid\n",

@@ -49,7 +49,7 @@ func TestReplacesRevokedVersions(t *testing.T) {
 			t.Errorf("version %d was created %v after its predecessor, want %v", i+2, age, want)
 		}
 	}
-	if text := f.log.String(); !strings.Contains(text, "the keeper will add one at 2026-03-02T12:00:00Z") {
+	if text := f.log.String(); !strings.Contains(text, "the keeper will add a new version at 2026-03-02T12:00:00Z") {
 		t.Errorf("the log does not say when a version will be added:\n%s", text)
 	}
 }

@@ -62,7 +62,7 @@ func TestIntactRecords(t *testing.T) {
 		},
 		"older files not provided": {
 			files:   func() []string { return []string{text(fiveTokens().Lines[4:]...)} },
-			records: fiveTokenRecords - 4, note: "replica r1: records before number 5 were not provided",
+			records: fiveTokenRecords - 4, note: "replica r1's records before number 5 were not provided",
 		},
 		"two replicas in one stream": {
 			files: func() []string {

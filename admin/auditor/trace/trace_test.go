@@ -695,7 +695,7 @@ func TestComparisonWithRecords(t *testing.T) {
 		"different subject":                 {record: &bobRecord, verdict: trace.ClaimsMismatch, differs: "subject"},
 		"different token with the same jti": {record: &otherToken, verdict: trace.Unrecorded, caveat: onlyFirstReplica},
 		"no record":                         {verdict: trace.Unrecorded, caveat: onlyFirstReplica},
-		"no record, older records missing":  {hasOtherReplica: true, verdict: trace.Unrecorded, caveat: "replica signet-9: records before number 3131 were not provided"},
+		"no record, older records missing":  {hasOtherReplica: true, verdict: trace.Unrecorded, caveat: "replica signet-9's records before number 3131 were not provided"},
 		"no record, records start later":    {startLater: true, verdict: trace.Signed},
 	} {
 		for _, devices := range []int{1, 2} { // entries logged by both audit devices must be counted once

@@ -158,7 +158,7 @@ func TestAuditReconcile(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	stdout, stderr := f.reconcile(clitest.ExitOK)
 	clitest.WantContains(t, stdout,
-		"Vault's audit log: from 2026-03-01 12:00:10 to 2026-03-01 12:00:50; issuance records: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, chains: 1\n",
+		"Vault's audit log: from 2026-03-01 12:00:10 to 2026-03-01 12:00:50; issuance records: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, hash chains: 1\n",
 		"signet-1: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, 11 records, chain intact", // the start record, plus two per token
 		"signatures: 5; intent records: 5 (legitimate retries: 0,",
 	)
@@ -196,7 +196,7 @@ func TestAuditReconcile(t *testing.T) {
 		stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted")
 		clitest.WantContains(t, stdout,
 			"REASON  FINDING\n2026-03-01 12:00:50  2026-03-01 12:00:50  1      the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  ours    signed by Vault without an issuance record\n",
-			"accepted findings: 1\nevaluated with signet dev, signet.yaml with the SHA-256 "+f.hashOf("signet.yaml")+", accepted with the SHA-256 "+f.hashOf("accepted")+"\n",
+			"accepted findings: 1\nevaluated with signet dev, signet.yaml sha256:"+f.hashOf("signet.yaml")+", accepted sha256:"+f.hashOf("accepted")+"\n",
 			"no findings from ",
 		)
 	}

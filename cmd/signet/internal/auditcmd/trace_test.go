@@ -181,7 +181,7 @@ func TestTraceMissingReplicaRecords(t *testing.T) {
 	if want := "SIGNED, POSSIBLY OUTSIDE SIGNET: the provided records do not include the token"; verdict != want {
 		t.Errorf("got %s, want %s", verdict, want)
 	}
-	clitest.WantContains(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "records for that time were provided from signet-2; provide those of all other replicas")
+	clitest.WantContains(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "records for that time were provided from signet-2; provide the records of all other replicas")
 
 	// The records that CLI commands write contain no issued tokens to compare against, but
 	// they can show a revocation.

@@ -237,7 +237,7 @@ func TestKeysDryRun(t *testing.T) {
 	f.Vault.SetCreationTime("es", 2, time.Now().Add(-50*time.Hour))
 	f.keys(t, clitest.ExitOK, []string{"rotate", "--dry-run"}, "transit/keys/es/rotate", "version 3")
 	f.keys(t, clitest.ExitOK, []string{"retire", "--dry-run"}, "min_encryption_version=2")
-	f.keys(t, clitest.ExitOK, []string{"retire", "--dry-run", "--force"}, "min_decryption_version=2", "live tokens of version 1 would be invalidated")
+	f.keys(t, clitest.ExitOK, []string{"retire", "--dry-run", "--force"}, "min_decryption_version=2", "live tokens signed by version 1 would be invalidated")
 	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--all"}, "transit/keys/es/rotate", "min_available_version=3", "before its publish_delay has passed")
 
 	f.Vault.Retire("es", 2) // so that version 1 can be trimmed

@@ -179,7 +179,7 @@ func TestKeysPublishErrors(t *testing.T) {
 		"replica not ready": {
 			change:    func(p *publisher) { p.status = http.StatusServiceUnavailable },
 			code:      clitest.ExitFailed,
-			wantError: "jwks.json: it returned 503",
+			wantError: "jwks.json: the source returned 503",
 		},
 		"private key": {
 			change:    func(p *publisher) { p.set.Keys[0].Key = private },

@@ -66,7 +66,7 @@ code 3 if there are any. In a CI pipeline that has no secrets, add --without-sec
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&path, "config", cli.LocalConfig, "configuration file; if the default is missing, --check uses "+cli.InstalledConfig)
+	flags.StringVar(&path, "config", cli.LocalConfig, "configuration file; if the default file is missing, --check falls back to "+cli.InstalledConfig)
 	flags.BoolVar(&check, "check", false, "validate the configuration and exit")
 	flags.BoolVar(&withoutSecrets, "without-secrets", false, "with --check, skip the secrets, certificates, CAs and environment variables that exist only on the service's host")
 	flags.StringVar(&level, "log-level", "info", "log level: debug, info, warn or error")

@@ -38,7 +38,7 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 			wantFindings: []string{
 				// 1h5m20s = jwks_max_age (5m) + stale_if_error (1h) + refresh_interval (10s)
 				// + twice clock_skew (5s).
-				"signet.yaml:4: rings[0].publish_delay: 10m is shorter than a verifier may cache the JWKS", "set publish_delay to 1h5m20s or more",
+				"signet.yaml:4: rings[0].publish_delay: 10m is shorter than the time for which a verifier may cache the JWKS", "set publish_delay to 1h5m20s or more",
 				"unknown  vault: not checked, because the configuration is invalid", "0 checks passed, ",
 			},
 		},
