@@ -19,14 +19,14 @@ func TestAuthenticate(t *testing.T) {
 	first, firstHash := clients.NewSecret()
 	second, secondHash := clients.NewSecret()
 	otherSecret, otherHash := clients.NewSecret()
-	r := mustOpen(t, fileOf(t,
+	r := mustOpen(t, renderFile(t,
 		clients.Entry{ID: "two", Secrets: []string{firstHash, secondHash}},
 		clients.Entry{ID: "other", Secrets: []string{otherHash}},
 		clients.Entry{ID: "none"},
 		clients.Entry{ID: "Two"},
 	))
-	type login struct{ id, secret string }
-	for name, accepted := range map[string]login{
+	type credentials struct{ id, secret string }
+	for name, accepted := range map[string]credentials{
 		"first secret":   {"two", first},
 		"second secret":  {"two", second},
 		"another client": {"other", otherSecret},
@@ -39,7 +39,7 @@ func TestAuthenticate(t *testing.T) {
 			}
 		})
 	}
-	for name, rejected := range map[string]login{
+	for name, rejected := range map[string]credentials{
 		"another client's secret":              {"two", otherSecret},
 		"wrong secret":                         {"other", first},
 		"truncated secret":                     {"two", first[:len(first)-1]},
@@ -81,7 +81,7 @@ func TestEverySecretAuthenticates(t *testing.T) {
 		secrets = append(secrets, secret)
 		e.Secrets = append(e.Secrets, hash)
 	}
-	r := mustOpen(t, fileOf(t, e))
+	r := mustOpen(t, renderFile(t, e))
 	for i, secret := range secrets {
 		if _, err := r.Authenticate("x", secret); err != nil {
 			t.Errorf("secret %d: %v", i, err)
@@ -94,7 +94,7 @@ func TestEverySecretAuthenticates(t *testing.T) {
 // uses an 8 MiB wrong secret, so that hashing it dominates the measured time.
 func TestAuthenticateTimingIsUniform(t *testing.T) {
 	secret, hash := clients.NewSecret()
-	r := mustOpen(t, fileOf(t, clients.Entry{ID: "x", Secrets: []string{hash}}, clients.Entry{ID: "none"}))
+	r := mustOpen(t, renderFile(t, clients.Entry{ID: "x", Secrets: []string{hash}}, clients.Entry{ID: "none"}))
 	secret += strings.Repeat("A", 8<<20)
 	cost := func(id string) time.Duration {
 		start := time.Now()
@@ -106,17 +106,17 @@ func TestAuthenticateTimingIsUniform(t *testing.T) {
 	for _, id := range []string{"unknown", "none"} {
 		// The machine may be busy, so interleave the two cases and take the fastest of 15
 		// runs of each. Retry if the timings still differ significantly.
-		known, other := time.Hour, time.Hour
+		knownCost, otherCost := time.Hour, time.Hour
 		muchFaster := true
 		for attempt := 0; muchFaster && attempt < 10; attempt++ {
 			for range 15 {
-				known = min(known, cost("x"))
-				other = min(other, cost(id))
+				knownCost = min(knownCost, cost("x"))
+				otherCost = min(otherCost, cost(id))
 			}
-			muchFaster = other < known/4
+			muchFaster = otherCost < knownCost/4
 		}
 		if muchFaster {
-			t.Errorf("rejecting %s took %s, want about %s (the time to reject a client that has a secret)", id, other, known)
+			t.Errorf("rejecting %s took %s, want about %s (the time to reject a client that has a secret)", id, otherCost, knownCost)
 		}
 	}
 }

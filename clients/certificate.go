@@ -84,7 +84,7 @@ func (c *Certificate) CheckDates(now time.Time) error {
 
 // verify checks that c chains to one of the roots and is valid for client authentication.
 // It returns the earliest expiration time of any certificate in the verified chain.
-func (c *Certificate) verify(roots *x509.CertPool, now time.Time) (until time.Time, err error) {
+func (c *Certificate) verify(roots *x509.CertPool, now time.Time) (expiry time.Time, err error) {
 	leaf := c.chain[0]
 	if leaf.KeyUsage != 0 && leaf.KeyUsage&x509.KeyUsageDigitalSignature == 0 { // crypto/x509 does not check this
 		return time.Time{}, errors.New("the key usage does not include digitalSignature")
@@ -159,7 +159,7 @@ func (x *certificateIndex) match(c *Certificate, now time.Time) *verification {
 // wraps ErrAuthentication reveals details of the rules, so it may be logged but must not be
 // sent to the caller.
 func (r *Registry) AuthenticateCertificate(id string, c *Certificate, now time.Time) (CertificateMatch, error) {
-	current := r.fresh()
+	current := r.freshSnapshot()
 	v := current.certificates.match(c, now)
 	var found CertificateMatch
 	for _, m := range v.matches {

@@ -38,9 +38,9 @@ func certificateResult(r *clients.Registry, id string, c *clients.Certificate, n
 
 func TestAuthenticateCertificate(t *testing.T) {
 	t.Parallel()
-	ca, other := pemtest.NewCA(t), pemtest.NewCA(t)
-	selfSigned := pemtest.NewCA(t).Issue(t, ordersURI) // the leaf itself is listed in ca.pem below
-	r := prepare(t, newDir(t, files{"ca.pem": "\ufeff" + ca.PEM() + selfSigned.PEM(), "other.pem": other.PEM(), "a.yaml": `clients:
+	ca, otherCA := pemtest.NewCA(t), pemtest.NewCA(t)
+	listedLeaf := pemtest.NewCA(t).Issue(t, ordersURI) // the leaf itself is listed in ca.pem below
+	r := newFixture(t, newDir(t, files{"ca.pem": "\ufeff" + ca.PEM() + listedLeaf.PEM(), "other.pem": otherCA.PEM(), "a.yaml": `clients:
   - {id: orders, certificates: [` + ordersRule + `, {ca_cert: ca.pem, dns: orders.example.com}]}
   - {id: partner, certificates: [{ca_cert: other.pem, uri: "spiffe://partner.example/x"}]}
   - {id: twin1, certificates: [{ca_cert: ca.pem, dns: twin}]}
@@ -51,8 +51,8 @@ func TestAuthenticateCertificate(t *testing.T) {
 	}
 	withoutIntermediate := ca.Intermediate(t).Issue(t, ordersURI)
 	withoutIntermediate.Chain = withoutIntermediate.Chain[:1]
-	withOwnRoot := other.Issue(t, ordersURI)
-	withOwnRoot.Chain = append(withOwnRoot.Chain, other.Chain...)
+	withUntrustedRoot := otherCA.Issue(t, ordersURI)
+	withUntrustedRoot.Chain = append(withUntrustedRoot.Chain, otherCA.Chain...)
 
 	for name, c := range map[string]struct {
 		id          string
@@ -69,9 +69,9 @@ func TestAuthenticateCertificate(t *testing.T) {
 		"ID selects between clients": {"twin2", ca.Issue(t, "twin"), "twin2"},
 		"another client's ID":        {"partner", ca.Issue(t, ordersURI), "401"},
 		"unknown ID":                 {"unknown", ca.Issue(t, ordersURI), "401"},
-		"another client's CA":        {"orders", other.Issue(t, ordersURI), "401"},
-		"root sent in the chain":     {"orders", withOwnRoot, "401"},
-		"leaf in the CA file":        {"orders", selfSigned, "401"},
+		"another client's CA":        {"orders", otherCA.Issue(t, ordersURI), "401"},
+		"root sent in the chain":     {"orders", withUntrustedRoot, "401"},
+		"leaf in the CA file":        {"orders", listedLeaf, "401"},
 		"signed by a leaf":           {"orders", ca.Issue(t, "twin").Issue(t, ordersURI), "401"},
 		"missing intermediate":       {"orders", withoutIntermediate, "401"},
 		"expired":                    {"orders", ca.Issue(t, ordersURI, pemtest.ExpiresIn(-time.Minute)), "401"},
@@ -93,7 +93,7 @@ func TestAuthenticateCertificate(t *testing.T) {
 func TestCachedVerificationExpiresWithTheChain(t *testing.T) {
 	t.Parallel()
 	ca := pemtest.NewCA(t)
-	r := prepare(t, newDir(t, files{"ca.pem": ca.PEM(), "a.yaml": "clients: [{id: a, certificates: [" + ordersRule + "]}]"})).Registry
+	r := newFixture(t, newDir(t, files{"ca.pem": ca.PEM(), "a.yaml": "clients: [{id: a, certificates: [" + ordersRule + "]}]"})).Registry
 	for name, issued := range map[string]*pemtest.Certificate{
 		"leaf":         ca.Issue(t, ordersURI, pemtest.ExpiresIn(10*time.Minute)),
 		"intermediate": ca.Intermediate(t, pemtest.ExpiresIn(10*time.Minute)).Issue(t, ordersURI),
@@ -110,7 +110,7 @@ func TestCachedVerificationExpiresWithTheChain(t *testing.T) {
 // one with the new certificate.
 func TestCertificatesAfterEdit(t *testing.T) {
 	t.Parallel()
-	ca, next := pemtest.NewCA(t), pemtest.NewCA(t)
+	ca, nextCA := pemtest.NewCA(t), pemtest.NewCA(t)
 	const (
 		newRule = `{ca_cert: ca.pem, dns: new.example.com}`
 		head    = "clients:\n  - id: a\n"
@@ -118,9 +118,9 @@ func TestCertificatesAfterEdit(t *testing.T) {
 		typo    = "    scope: [x]\n"
 	)
 	for name, c := range map[string]struct {
-		file, text       string // empty text means that the file is removed
-		wantOld, wantNew string
-		inFlightFails    bool
+		file, text          string // empty text means that the file is removed
+		wantOld, wantNew    string
+		wantInFlightFailure bool
 	}{
 		"rule added":                  {"a.yaml", valid + "      - " + newRule + "\n", "a", "a", true},
 		"rule removed":                {"a.yaml", head, "401", "401", true},
@@ -133,15 +133,15 @@ func TestCertificatesAfterEdit(t *testing.T) {
 		"rule commented out, typo":    {"a.yaml", head + "    # certificates: [" + ordersRule + "]\n" + typo, "401", "401", true},
 		"rule moved, error elsewhere": {"a.yaml", strings.Replace(valid, "id: a", "id: b", 1) + "  - {id: c, ttl: 1}\n", "401", "401", true},
 		"CA path changed, typo":       {"a.yaml", strings.Replace(valid, "ca.pem", "next.pem", 1) + typo, "503", "401", true},
-		"CA added":                    {"ca.pem", next.PEM() + ca.PEM(), "a", "401", false},
-		"CA replaced":                 {"ca.pem", "# renewed\n" + next.PEM() + next.PEM(), "401", "401", true},
+		"CA added":                    {"ca.pem", nextCA.PEM() + ca.PEM(), "a", "401", false},
+		"CA replaced":                 {"ca.pem", "# renewed\n" + nextCA.PEM() + nextCA.PEM(), "401", "401", true},
 		"CA file invalid":             {"ca.pem", "garbage", "503", "401", true},
 		"CA file removed":             {"ca.pem", "", "503", "401", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir := newDir(t, files{"a.yaml": valid, "ca.pem": ca.PEM(), "next.pem": next.PEM()})
-			r := prepare(t, dir).Registry
+			dir := newDir(t, files{"a.yaml": valid, "ca.pem": ca.PEM(), "next.pem": nextCA.PEM()})
+			r := newFixture(t, dir).Registry
 			oldConn, newConn := clients.NewCertificate(ca.Issue(t, ordersURI).Chain), clients.NewCertificate(ca.Issue(t, "new.example.com").Chain)
 			check := func(wantOld, wantNew string) {
 				t.Helper()
@@ -158,8 +158,8 @@ func TestCertificatesAfterEdit(t *testing.T) {
 			}
 			_ = r.Reload() // many of the edits are deliberately invalid
 			check(c.wantOld, c.wantNew)
-			if fails := !r.IsUnchanged(inFlight); fails != c.inFlightFails {
-				t.Errorf("in-flight request failed = %t, want %t", fails, c.inFlightFails)
+			if fails := !r.IsUnchanged(inFlight); fails != c.wantInFlightFailure {
+				t.Errorf("in-flight request failed = %t, want %t", fails, c.wantInFlightFailure)
 			}
 		})
 	}
@@ -196,7 +196,7 @@ func TestCertificateSettings(t *testing.T) {
 		"certificates: [{ca_cert: ca.pem, uri: orders}]":         "not an absolute URI",
 		"certificates: [{ca_cert: ca.pem, dns: a, subject: b}]":  "unknown key",
 	} {
-		r := prepare(t, newDir(t, files{"ca.pem": ca.PEM(), "a.yaml": "clients: [{id: a, " + settings + "}]"}))
+		r := newFixture(t, newDir(t, files{"ca.pem": ca.PEM(), "a.yaml": "clients: [{id: a, " + settings + "}]"}))
 		if err := errors.Join(r.Errors()...); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got error %v, want %q", settings, err, want)
 		}
@@ -213,7 +213,7 @@ func TestMalformedCABundle(t *testing.T) {
 		"truncated":       {a + b[:len(b)/2], "cannot decode 1 of 2 certificates"},
 		"indented":        {a + " " + strings.ReplaceAll(b, "\n", "\n "), "cannot decode 1 of 2 certificates"},
 	} {
-		r := prepare(t, newDir(t, files{"ca.pem": c.bundle, "a.yaml": "clients: [{id: a, certificates: [" + ordersRule + "]}]"}))
+		r := newFixture(t, newDir(t, files{"ca.pem": c.bundle, "a.yaml": "clients: [{id: a, certificates: [" + ordersRule + "]}]"}))
 		if err := errors.Join(r.Errors()...); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got error %v, want %q", name, err, c.want)
 		}
@@ -222,10 +222,10 @@ func TestMalformedCABundle(t *testing.T) {
 
 func TestCertificatesWithoutListener(t *testing.T) {
 	t.Parallel()
-	cfg := config(t, "clients: [{id: a, certificates: ["+ordersRule+"]}]")
+	cfg := newConfig(t, "clients: [{id: a, certificates: ["+ordersRule+"]}]")
 	filetest.Write(t, filepath.Join(filepath.Dir(cfg.Path), "ca.pem"), pemtest.NewCA(t).PEM())
 	for _, cfg.MutualTLS = range []bool{false, true} {
-		r, err := openWith(cfg)
+		r, err := openStrict(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -111,14 +111,14 @@ func TestClaimsAfterRejectedEdit(t *testing.T) {
 	t.Parallel()
 	const token = `{"k8s.io": {"ns": "batch", "sa": {"name": "run #1"}}}`
 	const (
-		flow      = "{k8s.io: {ns: batch}}"
-		block     = "\n          k8s.io:\n            ns: batch"
-		hash      = `{k8s.io: {sa: {name: "run #1"}, ns: batch}}`
-		blockHash = "\n          k8s.io:\n            sa:\n              name: 'run #1'\n            ns: batch"
+		flow          = "{k8s.io: {ns: batch}}"
+		block         = "\n          k8s.io:\n            ns: batch"
+		flowWithHash  = `{k8s.io: {sa: {name: "run #1"}, ns: batch}}`
+		blockWithHash = "\n          k8s.io:\n            sa:\n              name: 'run #1'\n            ns: batch"
 	)
 	for name, c := range map[string]struct {
 		claims, from, to string
-		kept             bool
+		wantKept         bool
 	}{
 		"flow, unchanged":            {flow, "", "", true},
 		"flow, new value":            {flow, "batch", "shop", false},
@@ -129,19 +129,19 @@ func TestClaimsAfterRejectedEdit(t *testing.T) {
 		"block, new comment":         {block, "io:", "io: # pods", true},
 		"block, longer value":        {block, "batch", "batch-v2", false},
 		"block, emptied":             {block, "ns: batch", "", false},
-		"#, unchanged":               {hash, "", "", true},
-		"#, comment after the rule":  {hash, "}}", "}} # jobs", true},
-		"#, edited within the value": {hash, "#1", "#2", false},
-		"#, edited after the value":  {hash, "batch", "shop", false},
-		"#, commented out":           {hash, "claims:", "# claims:", false},
-		"# in a block, unchanged":    {blockHash, "", "", true},
-		"# in a block, edited":       {blockHash, "#1", "#12", false},
+		"#, unchanged":               {flowWithHash, "", "", true},
+		"#, comment after the rule":  {flowWithHash, "}}", "}} # jobs", true},
+		"#, edited within the value": {flowWithHash, "#1", "#2", false},
+		"#, edited after the value":  {flowWithHash, "batch", "shop", false},
+		"#, commented out":           {flowWithHash, "claims:", "# claims:", false},
+		"# in a block, unchanged":    {blockWithHash, "", "", true},
+		"# in a block, edited":       {blockWithHash, "#1", "#12", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			valid := ciIssuer + "\nclients:\n  - id: a\n    assertions:\n      - issuer: ci\n        claims: " + c.claims + "\n"
 			for _, invalid := range []string{"    ttl: 1\n", "\tx\n"} { // an invalid entry, then invalid YAML
-				f := prepare(t, filetest.New(t, "clients.yaml", valid))
+				f := newFixture(t, filetest.New(t, "clients.yaml", valid))
 				if !authenticates(t, f.Registry, token) {
 					t.Fatal("the valid rule does not match")
 				}
@@ -149,8 +149,8 @@ func TestClaimsAfterRejectedEdit(t *testing.T) {
 				if err := f.Reload(); err == nil {
 					t.Fatal("file was accepted")
 				}
-				if got := authenticates(t, f.Registry, token); got != c.kept {
-					t.Errorf("with %q: old rule kept = %t, want %t", invalid, got, c.kept)
+				if got := authenticates(t, f.Registry, token); got != c.wantKept {
+					t.Errorf("with %q: old rule kept = %t, want %t", invalid, got, c.wantKept)
 				}
 			}
 		})
@@ -165,7 +165,7 @@ func TestKeyEditedAfterHashSign(t *testing.T) {
 			return "clients:\n  - id: a\n    keys: " + strings.Replace(keys, "X", jwkX(seed), 1) + "\n"
 		}
 		for seed, want := range map[byte]string{1: "oldkey", 2: ""} {
-			f := prepare(t, filetest.New(t, "clients.yaml", file(1)))
+			f := newFixture(t, filetest.New(t, "clients.yaml", file(1)))
 			filetest.Write(t, f.path, file(seed)+"\tx\n")
 			if err := f.Reload(); err == nil {
 				t.Fatal("file was accepted")
@@ -179,7 +179,7 @@ func TestKeyEditedAfterHashSign(t *testing.T) {
 
 func TestOverlapWarningWithNestedClaims(t *testing.T) {
 	t.Parallel()
-	f := prepare(t, filetest.New(t, "clients.yaml", ciIssuer+`
+	f := newFixture(t, filetest.New(t, "clients.yaml", ciIssuer+`
 clients:
   - {id: portal, grants: [token_exchange], audiences: [api], users: [{issuer: ci, claims: {realm_access: {roles: clerk}}}]}
   - {id: job, assertions: [{issuer: ci, claims: {realm_access: {roles: robot}}}]}`))

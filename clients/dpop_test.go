@@ -55,11 +55,11 @@ func TestDPoPURLsWithoutDPoP(t *testing.T) {
 
 func fingerprint(t *testing.T, text string) uint32 {
 	t.Helper()
-	cfg := config(t, text)
-	var loaded clients.LoadResult
-	cfg.OnLoad = func(l clients.LoadResult) { loaded = l }
-	if _, err := openWith(cfg); err != nil {
+	cfg := newConfig(t, text)
+	var result clients.LoadResult
+	cfg.OnLoad = func(l clients.LoadResult) { result = l }
+	if _, err := openStrict(cfg); err != nil {
 		t.Fatal(err)
 	}
-	return loaded.Fingerprint
+	return result.Fingerprint
 }

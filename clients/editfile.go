@@ -28,18 +28,18 @@ func EditFile(path string, edit func(path, text string) (string, error)) error {
 	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
 		return fmt.Errorf("writing the clients file: %w", err)
 	}
-	before, err := regularfile.Read(path, strictyaml.MaxSize) // empty if the file does not exist
+	original, err := regularfile.Read(path, strictyaml.MaxSize) // empty if the file does not exist
 	save := regularfile.Rewrite
 	if errors.Is(err, fs.ErrNotExist) {
 		save = regularfile.CreateReadable
 	} else if err != nil {
 		return fmt.Errorf("reading the clients file: %w", err)
 	}
-	text, err := edit(path, string(before))
+	text, err := edit(path, string(original))
 	if err != nil {
 		return fmt.Errorf("%s was not changed: %w", path, err)
 	}
-	if text == string(before) {
+	if text == string(original) {
 		return nil
 	}
 	err = save(path, func(out io.Writer) error {

@@ -30,8 +30,8 @@ func TestEntryRoundTrips(t *testing.T) {
 	secret := rapid.Map(rapid.SliceOfNDistinct(rapid.Byte(), 32, 32, rapid.ID), func(random []byte) string {
 		return "sgc_" + base64.RawURLEncoding.EncodeToString(random)
 	})
-	drawn := 0
-	accepted := 0
+	numDrawn := 0
+	numAccepted := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		e := clients.Entry{ID: "x"}
 		var secrets []string
@@ -59,7 +59,7 @@ func TestEntryRoundTrips(t *testing.T) {
 				e.Secrets = append(e.Secrets, "sha256:"+base64.RawURLEncoding.EncodeToString(sum[:]))
 			}
 		}
-		drawn++
+		numDrawn++
 		item, err := e.YAML()
 		if err != nil {
 			if _, ok := errors.AsType[*clients.Error](err); !ok || item != "" {
@@ -67,10 +67,10 @@ func TestEntryRoundTrips(t *testing.T) {
 			}
 			return
 		}
-		accepted++
-		cfg := config(t, "# before\nclients:\n"+item+"  - id: other-client\n")
+		numAccepted++
+		cfg := newConfig(t, "# before\nclients:\n"+item+"  - id: other-client\n")
 		cfg.MaxTTLs = nil // allow any ring and ttl
-		r, err := openWith(cfg)
+		r, err := openStrict(cfg)
 		if err != nil {
 			rt.Fatalf("%+v: %v\n%s", e, err, item)
 		}
@@ -85,8 +85,8 @@ func TestEntryRoundTrips(t *testing.T) {
 			}
 		}
 	})
-	if accepted < drawn/5 { // guard against generating mostly invalid entries
-		t.Errorf("only %d of %d entries were accepted", accepted, drawn)
+	if numAccepted < numDrawn/5 { // guard against generating mostly invalid entries
+		t.Errorf("only %d of %d entries were accepted", numAccepted, numDrawn)
 	}
 }
 
@@ -115,13 +115,13 @@ func requireEqual(t *rapid.T, c *clients.Client, e clients.Entry) {
 		}
 	}
 	// A request without scopes is granted every listed scope that is not a pattern.
-	var plain []string
+	var exactScopes []string
 	for _, s := range e.Scopes {
 		if !strings.Contains(s, "*") {
-			plain = append(plain, s)
+			exactScopes = append(exactScopes, s)
 		}
 	}
-	if got, err := c.Scope(""); err != nil || got != strings.Join(plain, " ") {
+	if got, err := c.Scope(""); err != nil || got != strings.Join(exactScopes, " ") {
 		t.Fatalf("scopes %q became %q, %v", e.Scopes, got, err)
 	}
 	for _, s := range e.Claims {
@@ -139,7 +139,7 @@ func TestEntryYAML(t *testing.T) {
 		Subjects: []string{"user:*"}, Audiences: []string{"https://api.example.com"}, Scopes: []string{"read", "orders:*"},
 		Claims: []string{"tenant"}, TTL: 90 * time.Minute, Introspect: true,
 	}
-	got := fileOf(t, e)
+	got := renderFile(t, e)
 	want := `clients:
   - id: "backend/login@example.com"
     secrets: ["` + hash + `"]
@@ -176,7 +176,7 @@ func TestEntryWithMappings(t *testing.T) {
 		Users:     []string{"{issuer: okta, audience: 0oa1}", `{"issuer": "okta", subject: "okta:{uid}", claims: {hd: acme.com}}`},
 		OwnClaims: `{tenant: "007", level: 12345678901234567890, roles: [a, true]}`,
 	}
-	got := fileOf(t, e)
+	got := renderFile(t, e)
 	want := `clients:
   - id: portal
     grants: [token_exchange, client_credentials]
@@ -225,9 +225,9 @@ func TestEntryErrors(t *testing.T) {
 func TestEntryCannotInjectSettings(t *testing.T) {
 	t.Parallel()
 	e := clients.Entry{ID: "a", Ring: "r\n    introspect: true"}
-	cfg := config(t, fileOf(t, e))
+	cfg := newConfig(t, renderFile(t, e))
 	cfg.MaxTTLs = nil // allow any ring
-	r, err := openWith(cfg)
+	r, err := openStrict(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -238,11 +238,11 @@ func TestEntryCannotInjectSettings(t *testing.T) {
 
 // `signet client new` does not read signet.yaml, so it has no MaxTTLs and must accept any
 // ring and TTL.
-func TestUncheckedRings(t *testing.T) {
+func TestRingIsNotValidatedWithoutMaxTTLs(t *testing.T) {
 	t.Parallel()
-	c := config(t, "clients:\n  - id: a\n    ring: unknown\n    ttl: 9000h\n")
+	c := newConfig(t, "clients:\n  - id: a\n    ring: unknown\n    ttl: 9000h\n")
 	c.MaxTTLs = nil
-	if _, err := openWith(c); err != nil {
+	if _, err := openStrict(c); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -286,7 +286,7 @@ func TestAddTo(t *testing.T) {
 			t.Errorf("%s: got %v\n%s\nwant\n%s", name, err, got, c.want)
 			continue
 		}
-		registry, err := openWith(config(t, got))
+		registry, err := openStrict(newConfig(t, got))
 		if err != nil {
 			t.Errorf("%s: %v\n%s", name, err, got)
 			continue
@@ -317,7 +317,7 @@ func TestAddToErrors(t *testing.T) {
 
 // An operator might append the entire output of `signet client new`, including the
 // plaintext secret, to the file. The error must give the line without revealing the secret.
-func TestPrintedSecret(t *testing.T) {
+func TestPlaintextSecretInFile(t *testing.T) {
 	t.Parallel()
 	secret, _ := clients.NewSecret()
 	for name, c := range map[string]struct {
@@ -331,7 +331,7 @@ func TestPrintedSecret(t *testing.T) {
 		"after several empty lines":  {before: "clients:\n  - id: a\n\n\n\n", after: "\n  - id: b\n", line: 6},
 		"at the end of the file":     {before: "clients: []\n", after: "", line: 2},
 	} {
-		_, err := openWith(config(t, c.before+secret+c.after))
+		_, err := openStrict(newConfig(t, c.before+secret+c.after))
 		want := fmt.Sprintf(":%d: found a plaintext client secret", c.line)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error containing %q", name, err, want)

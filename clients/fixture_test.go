@@ -23,9 +23,9 @@ import (
 // Clients files used by many tests. invalidFile is rejected as a whole because of its
 // unknown top-level key. It also contains an invalid client ID.
 const (
-	goodA = "clients:\n  - id: a\n"
-	goodB = "clients:\n  - id: b\n"
-	bad   = "clients:\n  - id: \"c:d\"\nversion: 2\n"
+	validFileA  = "clients:\n  - id: a\n"
+	validFileB  = "clients:\n  - id: b\n"
+	invalidFile = "clients:\n  - id: \"c:d\"\nversion: 2\n"
 )
 
 // A fixture is a registry with its metrics and log.
@@ -39,13 +39,13 @@ type fixture struct {
 
 // newFixture opens a registry at path after applying opts to its Config. It does not call
 // Run.
-func prepare(t *testing.T, path string, edits ...func(*clients.Config)) *fixture {
+func newFixture(t *testing.T, path string, opts ...func(*clients.Config)) *fixture {
 	t.Helper()
 	f := &fixture{t: t, path: path, metrics: prometheus.NewRegistry(), log: &logtest.Buffer{}}
 	c := clients.Config{
 		Path: path, Logger: slog.New(slog.NewTextHandler(f.log, nil)), Registerer: f.metrics,
 	}
-	for _, apply := range edits {
+	for _, apply := range opts {
 		apply(&c)
 	}
 	var err error
@@ -78,27 +78,27 @@ func (f *fixture) run() (stop func()) {
 
 // newRunningFixture is like newFixture but also calls Run in the background until the test
 // ends.
-func watch(t *testing.T, path string) *fixture {
+func newRunningFixture(t *testing.T, path string) *fixture {
 	t.Helper()
-	f := prepare(t, path)
+	f := newFixture(t, path)
 	f.run()
 	return f
 }
 
 // waitFor waits until condition is true. It fails the test after 20 seconds.
-func (f *fixture) until(what string, condition func() bool) {
+func (f *fixture) waitFor(what string, condition func() bool) {
 	f.t.Helper()
 	polltest.Until(f.t, 20*time.Second, what, condition, f.log)
 }
 
 // hasClient returns a function that reports whether the given client is active.
-func (f *fixture) has(id string) func() bool {
+func (f *fixture) hasClient(id string) func() bool {
 	return func() bool { return slices.Contains(f.IDs(), id) }
 }
 
 // hasReloadCount returns a function that reports whether exactly n reloads had the given
 // result.
-func (f *fixture) counts(result string, n float64) func() bool {
+func (f *fixture) hasReloadCount(result string, n float64) func() bool {
 	return func() bool { return metrictest.Sum(f.t, f.metrics, "signet_clients_reloads_total", result) == n }
 }
 
@@ -109,27 +109,27 @@ func (f *fixture) isStale() bool {
 
 // waitForRejection waits until n reloads have failed and an error containing text has been
 // logged. It then checks that client "a" from the last valid file is still active.
-func (f *fixture) untilRejected(n float64, text string) {
+func (f *fixture) waitForRejection(n float64, text string) {
 	f.t.Helper()
-	f.until("the failed reload is counted", f.counts("error", n))
-	f.until("the error is logged", func() bool {
+	f.waitFor("the failed reload is counted", f.hasReloadCount("error", n))
+	f.waitFor("the error is logged", func() bool {
 		log := f.log.String()
 		return strings.Contains(log, "level=ERROR") && strings.Contains(log, text)
 	})
 	if !f.isStale() {
 		f.t.Error("signet_clients_stale is not 1")
 	}
-	if !f.has("a")() {
+	if !f.hasClient("a")() {
 		f.t.Error(`client "a" from the last valid file is not active`)
 	}
-	if f.has("c:d")() {
+	if f.hasClient("c:d")() {
 		f.t.Error("the client from the invalid file is active")
 	}
 }
 
 // replaceFile replaces a file by renaming a new file over it, as editors and Vault Agent
 // do.
-func replace(t testing.TB, path, text string) {
+func replaceFile(t testing.TB, path, text string) {
 	t.Helper()
 	filetest.Write(t, path+".new", text)
 	if err := os.Rename(path+".new", path); err != nil {
@@ -138,9 +138,9 @@ func replace(t testing.TB, path, text string) {
 }
 
 // newClientsFile writes validFileA to a temporary file and returns its path.
-func startFile(t *testing.T) string {
+func newClientsFile(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "clients.yaml")
-	filetest.Write(t, path, goodA)
+	filetest.Write(t, path, validFileA)
 	return path
 }

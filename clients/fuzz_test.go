@@ -16,7 +16,7 @@ func FuzzOpen(f *testing.F) {
 		ID: "x", Secrets: []string{hash}, Grants: []string{"issue"}, Subjects: []string{"user:*"}, Audiences: []string{"api"},
 		Scopes: []string{"read"}, Claims: []string{"tenant"}, Ring: "long", TTL: time.Hour, Introspect: true,
 	}
-	f.Add(fileOf(f, entry))
+	f.Add(renderFile(f, entry))
 	for _, text := range []string{
 		"", "clients: []", "clients:\n  - id: x\n  - id: x\n", "clients: [{id: a, ttl: 25h}]", "clients:\n  - *a\n", "a: &a [*a]",
 		"clients:\n  - id: x\n    secrets: [" + secret + "]\n", "clients:\n  - id: \"" + secret, "%YAML " + secret + "\n---\n",
@@ -72,24 +72,24 @@ func FuzzAddSecret(f *testing.F) {
 		if err != nil {
 			return
 		}
-		rest := text
+		unmatched := text
 		for _, b := range []byte(changed) {
-			if rest != "" && rest[0] == b {
-				rest = rest[1:]
+			if unmatched != "" && unmatched[0] == b {
+				unmatched = unmatched[1:]
 			}
 		}
-		if rest != "" {
-			t.Errorf("AddSecret lost %q; input:\n%s\noutput:\n%s", rest, text, changed)
+		if unmatched != "" {
+			t.Errorf("AddSecret lost %q; input:\n%s\noutput:\n%s", unmatched, text, changed)
 		}
-		cfg := config(t, changed)
+		cfg := newConfig(t, changed)
 		cfg.MaxTTLs = nil // allow any ring and ttl
-		if _, err := openWith(cfg); err != nil {
+		if _, err := openStrict(cfg); err != nil {
 			t.Errorf("%v\n%s", err, changed)
 		}
 	})
 }
 
-var anySecret = regexp.MustCompile(`sgc_[A-Za-z0-9_-]+`)
+var secretPattern = regexp.MustCompile(`sgc_[A-Za-z0-9_-]+`)
 
 func checkRejection(t *testing.T, text string, err error) {
 	t.Helper()
@@ -98,16 +98,16 @@ func checkRejection(t *testing.T, text string, err error) {
 		t.Fatal("the file was rejected, but no violation was reported")
 	}
 	lines := strings.Count(text, "\n") + 1
-	lastLine := lines + 1 // a violation at EOF may be reported one line past the end
+	maxLine := lines + 1 // a violation at EOF may be reported one line past the end
 	for _, v := range list {
 		if v.Problem == "" || v.Remedy == "" {
 			t.Errorf("violation is missing its problem or remedy: %+v", v)
 		}
-		if v.Line < 0 || v.Line > lastLine {
+		if v.Line < 0 || v.Line > maxLine {
 			t.Errorf("line out of range: %+v", v)
 		}
 	}
-	if anySecret.MatchString(err.Error()) {
+	if secretPattern.MatchString(err.Error()) {
 		t.Errorf("the error contains a secret: %q", err)
 	}
 }

@@ -31,11 +31,11 @@ func matches(pattern, s string) bool {
 
 // matchesAny reports whether a policy with the given patterns should allow s. A string that
 // contains a star is never allowed.
-func matchesAny(patterns []string, value string) bool {
-	if strings.Contains(value, "*") {
+func matchesAny(patterns []string, s string) bool {
+	if strings.Contains(s, "*") {
 		return false
 	}
-	return slices.ContainsFunc(patterns, func(p string) bool { return matches(p, value) })
+	return slices.ContainsFunc(patterns, func(p string) bool { return matches(p, s) })
 }
 
 // patterns generates short patterns from a small alphabet. The alphabet is weighted toward
@@ -48,7 +48,7 @@ func patterns() *rapid.Generator[[]string] {
 }
 
 // drawValue draws either a random string or one of the patterns with its stars filled in.
-func value(t *rapid.T, patterns []string) string {
+func drawValue(t *rapid.T, patterns []string) string {
 	if rapid.Bool().Draw(t, "random") {
 		return rapid.StringOfN(rapid.SampledFrom([]rune("aab:/*")), 0, 12, -1).Draw(t, "value")
 	}
@@ -70,7 +70,7 @@ func TestGlobsMatchTheReference(t *testing.T) {
 		list := patterns().Draw(rt, "patterns")
 		c := newClient(t, clients.Entry{Subjects: list, Scopes: list})
 		for range 20 {
-			s := value(rt, list)
+			s := drawValue(rt, list)
 			want := matchesAny(list, s)
 			results[want]++
 			if got := c.AllowsSubject(s); got != want {
@@ -84,8 +84,8 @@ func TestGlobsMatchTheReference(t *testing.T) {
 			}
 		}
 	})
-	const enough = 20 // out of thousands of values
-	if results[true] < enough || results[false] < enough {
+	const minCount = 20 // out of thousands of values
+	if results[true] < minCount || results[false] < minCount {
 		t.Errorf("too few matching or non-matching values: %v", results)
 	}
 }
@@ -108,8 +108,8 @@ func FuzzSubject(f *testing.F) {
 		if got && !want.MatchString(s) {
 			t.Errorf("%q was allowed", s)
 		}
-		canBeSubject := len(s) <= clients.MaxSubjectLength && utf8.ValidString(s) && !control.MatchString(s)
-		if !got && canBeSubject && want.MatchString(s) {
+		validSubject := len(s) <= clients.MaxSubjectLength && utf8.ValidString(s) && !control.MatchString(s)
+		if !got && validSubject && want.MatchString(s) {
 			t.Errorf("%q was rejected", s)
 		}
 	})
@@ -124,7 +124,7 @@ func TestGlobsTakeBoundedTime(t *testing.T) {
 	if c.AllowsSubject(strings.Repeat("a", 255)) {
 		t.Error("got a match, want none")
 	}
-	if took := time.Since(start); took > time.Second {
-		t.Errorf("took %s, want under 1s", took)
+	if elapsed := time.Since(start); elapsed > time.Second {
+		t.Errorf("took %s, want under 1s", elapsed)
 	}
 }

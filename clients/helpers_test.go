@@ -15,11 +15,11 @@ import (
 
 func open(t testing.TB, text string) (*clients.Registry, error) {
 	t.Helper()
-	return openWith(config(t, text))
+	return openStrict(newConfig(t, text))
 }
 
 // openStrict is like clients.Open but also returns an error if any entry is rejected.
-func openWith(c clients.Config) (*clients.Registry, error) {
+func openStrict(c clients.Config) (*clients.Registry, error) {
 	r, err := clients.Open(c)
 	if err == nil {
 		err = errors.Join(r.Errors()...)
@@ -27,7 +27,7 @@ func openWith(c clients.Config) (*clients.Registry, error) {
 	return r, err
 }
 
-func config(t testing.TB, text string) clients.Config {
+func newConfig(t testing.TB, text string) clients.Config {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "clients.yaml")
 	filetest.Write(t, path, text)
@@ -49,7 +49,7 @@ func mustOpen(t testing.TB, text string) *clients.Registry {
 	return r
 }
 
-func fileOf(t testing.TB, entries ...clients.Entry) string {
+func renderFile(t testing.TB, entries ...clients.Entry) string {
 	t.Helper()
 	var b strings.Builder
 	b.WriteString("clients:\n")
@@ -66,7 +66,7 @@ func fileOf(t testing.TB, entries ...clients.Entry) string {
 func newClient(t testing.TB, e clients.Entry) *clients.Client {
 	t.Helper()
 	e.ID = "x"
-	c, ok := mustOpen(t, fileOf(t, e)).Lookup("x")
+	c, ok := mustOpen(t, renderFile(t, e)).Lookup("x")
 	if !ok {
 		t.Fatal("client x not found")
 	}
@@ -75,9 +75,9 @@ func newClient(t testing.TB, e clients.Entry) *clients.Client {
 
 func violations(t testing.TB, err error) []finding.Finding {
 	t.Helper()
-	invalid, ok := errors.AsType[*clients.Error](err)
+	clientsErr, ok := errors.AsType[*clients.Error](err)
 	if !ok {
 		t.Fatalf("%v is not a *clients.Error", err)
 	}
-	return invalid.Violations
+	return clientsErr.Violations
 }

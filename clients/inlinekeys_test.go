@@ -63,7 +63,7 @@ func seedsOf(t *testing.T, source clients.KeySource) (seeds []byte) {
 	return seeds
 }
 
-func TestEachKeyIsItsOwnCredential(t *testing.T) {
+func TestRejectedEditKeepsKeysIndividually(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ before, after, want []byte }{
 		"second key added": {[]byte{1}, []byte{1, 2}, []byte{1}},
@@ -81,7 +81,7 @@ func TestEachKeyIsItsOwnCredential(t *testing.T) {
 						return "issuers:\n  - name: ci\n    issuer: https://ci\n    jwks: " + render(seeds) + "\n" + typo +
 							"clients:\n  - id: a\n    keys: " + render(seeds) + "\n" + typo
 					}
-					f := prepare(t, filetest.New(t, "clients.yaml", text(c.before, "")))
+					f := newFixture(t, filetest.New(t, "clients.yaml", text(c.before, "")))
 					filetest.Write(t, f.path, text(c.after, typo))
 					if f.Reload() == nil {
 						t.Fatalf("%s, typo %q: file was accepted", layout, typo)

@@ -51,7 +51,7 @@ type tokenRule struct {
 }
 
 // Issuers returns the issuers that match iss according to [IsSameIssuer].
-func (r *Registry) Issuers(iss string) []Issuer { return r.fresh().issuers[issuerKey(iss)] }
+func (r *Registry) Issuers(iss string) []Issuer { return r.freshSnapshot().issuers[issuerKey(iss)] }
 
 // IsSameIssuer reports whether a and b identify the same issuer. It ignores a trailing
 // slash and the OpenID Connect discovery path, both of which operators often add. It also
@@ -108,7 +108,7 @@ func indexRules(clients map[string]*Client) map[Issuer]ruleIndex {
 func (r *Registry) MatchAssertions(issuer Issuer, token []strictjson.Member) (found []*Client) {
 	tokenClaims := claimsOf(token)
 	missing := func(required claim) bool { return !tokenClaims[required] }
-	rules := r.fresh().rules[issuer]
+	rules := r.freshSnapshot().rules[issuer]
 	for c := range tokenClaims {
 		for _, rule := range rules[c] {
 			if !slices.ContainsFunc(rule.claims, missing) {

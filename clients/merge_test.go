@@ -21,10 +21,10 @@ import (
 type files map[string]string
 
 // newDir writes the given files to a temporary directory and returns its path.
-func newDir(t *testing.T, all files) string {
+func newDir(t *testing.T, contents files) string {
 	t.Helper()
 	dir := t.TempDir()
-	for name, text := range all {
+	for name, text := range contents {
 		filetest.Write(t, filepath.Join(dir, name), text)
 	}
 	return dir
@@ -36,27 +36,27 @@ func newDir(t *testing.T, all files) string {
 func TestDirectoryMerge(t *testing.T) {
 	t.Parallel()
 	_, hash := clients.NewSecret()
-	withSecret := func(id string) string { return fileOf(t, clients.Entry{ID: id, Secrets: []string{hash}}) }
+	withSecret := func(id string) string { return renderFile(t, clients.Entry{ID: id, Secrets: []string{hash}}) }
 	const removed = "" // file contents that mean "delete the file"
 	type step struct {
-		name     string
-		write    files
-		clients  string // the active client IDs afterward
-		rejected string // the wholly or partly rejected files
+		name         string
+		write        files
+		wantClients  string // the active client IDs afterward
+		wantRejected string // the wholly or partly rejected files
 	}
 	for name, steps := range map[string][]step{
 		"valid changes": {
-			{name: "a file is added", write: files{"c.yml": "clients: [{id: c}]"}, clients: "a b c"},
-			{name: "a file loses its clients", write: files{"c.yml": "clients: []"}, clients: "a b"},
-			{name: "a file is removed", write: files{"b.YAML": removed}, clients: "a"},
-			{name: "unrelated files are ignored", write: files{".d.yaml": bad, "d.yaml~": bad, "README.md": "x"}, clients: "a"},
+			{name: "a file is added", write: files{"c.yml": "clients: [{id: c}]"}, wantClients: "a b c"},
+			{name: "a file loses its clients", write: files{"c.yml": "clients: []"}, wantClients: "a b"},
+			{name: "a file is removed", write: files{"b.YAML": removed}, wantClients: "a"},
+			{name: "unrelated files are ignored", write: files{".d.yaml": invalidFile, "d.yaml~": invalidFile, "README.md": "x"}, wantClients: "a"},
 		},
 		"invalid file keeps its clients": {
-			{name: "one file is invalid", write: files{"a.yaml": bad}, clients: "a b", rejected: "a.yaml"},
-			{name: "another file changes", write: files{"b.YAML": "clients: [{id: e}]"}, clients: "a e", rejected: "a.yaml"},
-			{name: "both files are invalid", write: files{"b.YAML": "clients"}, clients: "a e", rejected: "a.yaml b.YAML"},
-			{name: "the first file is fixed", write: files{"a.yaml": "clients: [{id: f}]"}, clients: "e f", rejected: "b.YAML"},
-			{name: "the second file is removed", write: files{"b.YAML": removed}, clients: "f"},
+			{name: "one file is invalid", write: files{"a.yaml": invalidFile}, wantClients: "a b", wantRejected: "a.yaml"},
+			{name: "another file changes", write: files{"b.YAML": "clients: [{id: e}]"}, wantClients: "a e", wantRejected: "a.yaml"},
+			{name: "both files are invalid", write: files{"b.YAML": "clients"}, wantClients: "a e", wantRejected: "a.yaml b.YAML"},
+			{name: "the first file is fixed", write: files{"a.yaml": "clients: [{id: f}]"}, wantClients: "e f", wantRejected: "b.YAML"},
+			{name: "the second file is removed", write: files{"b.YAML": removed}, wantClients: "f"},
 		},
 		"issuer in another file": {
 			{
@@ -65,87 +65,87 @@ func TestDirectoryMerge(t *testing.T) {
 					"a.yaml": `issuers: [{name: ci, issuer: "https://ci"}]`,
 					"b.YAML": "clients: [{id: b, assertions: [{issuer: ci, subject: s}]}]",
 				},
-				clients: "b",
+				wantClients: "b",
 			},
 			{
-				name:    "client b references an unknown issuer and keeps its last valid entry",
-				write:   files{"b.YAML": "clients: [{id: b, assertions: [{issuer: cd, subject: s}]}, {id: c}]"},
-				clients: "b c", rejected: "b.YAML",
+				name:        "client b references an unknown issuer and keeps its last valid entry",
+				write:       files{"b.YAML": "clients: [{id: b, assertions: [{issuer: cd, subject: s}]}, {id: c}]"},
+				wantClients: "b c", wantRejected: "b.YAML",
 			},
 			{
-				name:    "new client d references an unknown issuer and is rejected",
-				write:   files{"b.YAML": "clients: [{id: d, assertions: [{issuer: cd, subject: s}]}, {id: c}]"},
-				clients: "c", rejected: "b.YAML",
+				name:        "new client d references an unknown issuer and is rejected",
+				write:       files{"b.YAML": "clients: [{id: d, assertions: [{issuer: cd, subject: s}]}, {id: c}]"},
+				wantClients: "c", wantRejected: "b.YAML",
 			},
 			{
-				name:    "issuer cd is added",
-				write:   files{"a.yaml": `issuers: [{name: ci, issuer: "https://ci"}, {name: cd, issuer: "https://cd"}]`},
-				clients: "c d",
+				name:        "issuer cd is added",
+				write:       files{"a.yaml": `issuers: [{name: ci, issuer: "https://ci"}, {name: cd, issuer: "https://cd"}]`},
+				wantClients: "c d",
 			},
 			{
-				name:    "a conflicting definition of issuer cd in a new file is ignored",
-				write:   files{"e.yaml": `issuers: [{name: cd, issuer: "https://other"}]`},
-				clients: "c d",
+				name:        "a conflicting definition of issuer cd in a new file is ignored",
+				write:       files{"e.yaml": `issuers: [{name: cd, issuer: "https://other"}]`},
+				wantClients: "c d",
 			},
 			{
-				name:    "both definitions of issuer cd are removed, and client d stays active",
-				write:   files{"a.yaml": "clients: []", "e.yaml": removed},
-				clients: "c d", rejected: "b.YAML",
+				name:        "both definitions of issuer cd are removed, and client d stays active",
+				write:       files{"a.yaml": "clients: []", "e.yaml": removed},
+				wantClients: "c d", wantRejected: "b.YAML",
 			},
 		},
 		"a client moves to another file": {
-			{name: "moved to the first file", write: files{"a.yaml": "clients: [{id: a}, {id: b}]", "b.YAML": "clients: []"}, clients: "a b"},
-			{name: "moved to the last file", write: files{"a.yaml": "clients: [{id: a}]", "b.YAML": "clients: [{id: b}]"}, clients: "a b"},
-			{name: "the files swap clients", write: files{"a.yaml": "clients: [{id: b}]", "b.YAML": "clients: [{id: a}]"}, clients: "a b"},
+			{name: "moved to the first file", write: files{"a.yaml": "clients: [{id: a}, {id: b}]", "b.YAML": "clients: []"}, wantClients: "a b"},
+			{name: "moved to the last file", write: files{"a.yaml": "clients: [{id: a}]", "b.YAML": "clients: [{id: b}]"}, wantClients: "a b"},
+			{name: "the files swap clients", write: files{"a.yaml": "clients: [{id: b}]", "b.YAML": "clients: [{id: a}]"}, wantClients: "a b"},
 		},
 		"two files have the same client": {
-			{name: "identical entries", write: files{"c.yaml": "clients: [{id: b}, {id: x}]"}, clients: "a b x"},
-			{name: "the new entry for b is edited and wins the conflict", write: files{"c.yaml": "clients: [{id: b, introspect: true}, {id: x}]"}, clients: "a b x", rejected: "b.YAML"},
-			{name: "the old entry for b is removed", write: files{"b.YAML": "clients: []"}, clients: "a b x"},
+			{name: "identical entries", write: files{"c.yaml": "clients: [{id: b}, {id: x}]"}, wantClients: "a b x"},
+			{name: "the new entry for b is edited and wins the conflict", write: files{"c.yaml": "clients: [{id: b, introspect: true}, {id: x}]"}, wantClients: "a b x", wantRejected: "b.YAML"},
+			{name: "the old entry for b is removed", write: files{"b.YAML": "clients: []"}, wantClients: "a b x"},
 			{
-				name:    "two new entries for y conflict, and both are rejected",
-				write:   files{"b.YAML": "clients: [{id: y}]", "a.yaml": "clients: [{id: y, introspect: true}]"},
-				clients: "b x", rejected: "a.yaml b.YAML",
+				name:        "two new entries for y conflict, and both are rejected",
+				write:       files{"b.YAML": "clients: [{id: y}]", "a.yaml": "clients: [{id: y, introspect: true}]"},
+				wantClients: "b x", wantRejected: "a.yaml b.YAML",
 			},
 		},
 		"invalid entry": {
-			{name: "a new entry is invalid", write: files{"a.yaml": "clients: [{id: a}, {id: c, grant: x}]"}, clients: "a b", rejected: "a.yaml"},
-			{name: "an active entry becomes invalid", write: files{"a.yaml": "clients: [{id: a, grant: x}, {id: c}]"}, clients: "a b c", rejected: "a.yaml"},
-			{name: "the other entry is removed", write: files{"a.yaml": "clients: [{id: a, grant: x}]"}, clients: "a b", rejected: "a.yaml"},
-			{name: "the entry is fixed", write: files{"a.yaml": "clients: [{id: a}]"}, clients: "a b"},
+			{name: "a new entry is invalid", write: files{"a.yaml": "clients: [{id: a}, {id: c, grant: x}]"}, wantClients: "a b", wantRejected: "a.yaml"},
+			{name: "an active entry becomes invalid", write: files{"a.yaml": "clients: [{id: a, grant: x}, {id: c}]"}, wantClients: "a b c", wantRejected: "a.yaml"},
+			{name: "the other entry is removed", write: files{"a.yaml": "clients: [{id: a, grant: x}]"}, wantClients: "a b", wantRejected: "a.yaml"},
+			{name: "the entry is fixed", write: files{"a.yaml": "clients: [{id: a}]"}, wantClients: "a b"},
 		},
 		"two clients have the same secret": {
-			{name: "only client a has the secret", write: files{"a.yaml": withSecret("a")}, clients: "a b"},
-			{name: "the new client z reuses the secret and is rejected", write: files{"b.YAML": withSecret("z")}, clients: "a", rejected: "b.YAML"},
+			{name: "only client a has the secret", write: files{"a.yaml": withSecret("a")}, wantClients: "a b"},
+			{name: "the new client z reuses the secret and is rejected", write: files{"b.YAML": withSecret("z")}, wantClients: "a", wantRejected: "b.YAML"},
 		},
 		"an invalid entry moves to another file": {
-			{name: "the entry becomes invalid", write: files{"b.YAML": "clients: [{id: b, grant: x}]"}, clients: "a b", rejected: "b.YAML"},
-			{name: "the entry moves to a file where it was never valid", write: files{"b.YAML": removed, "c.yaml": "clients: [{id: b, grant: x}]"}, clients: "a", rejected: "c.yaml"},
-			{name: "the entry is removed", write: files{"c.yaml": "clients: []"}, clients: "a"},
-			{name: "the entry is restored and treated as a new client", write: files{"c.yaml": "clients: [{id: b, grant: x}]"}, clients: "a", rejected: "c.yaml"},
+			{name: "the entry becomes invalid", write: files{"b.YAML": "clients: [{id: b, grant: x}]"}, wantClients: "a b", wantRejected: "b.YAML"},
+			{name: "the entry moves to a file where it was never valid", write: files{"b.YAML": removed, "c.yaml": "clients: [{id: b, grant: x}]"}, wantClients: "a", wantRejected: "c.yaml"},
+			{name: "the entry is removed", write: files{"c.yaml": "clients: []"}, wantClients: "a"},
+			{name: "the entry is restored and treated as a new client", write: files{"c.yaml": "clients: [{id: b, grant: x}]"}, wantClients: "a", wantRejected: "c.yaml"},
 		},
 		"all files disappear, as with an unmounted volume": {
-			{name: "the clients stay active", write: files{"a.yaml": removed, "b.YAML": removed}, clients: "a b", rejected: "a.yaml b.YAML"},
-			{name: "only one file reappears", write: files{"a.yaml": goodA}, clients: "a"},
+			{name: "the clients stay active", write: files{"a.yaml": removed, "b.YAML": removed}, wantClients: "a b", wantRejected: "a.yaml b.YAML"},
+			{name: "only one file reappears", write: files{"a.yaml": validFileA}, wantClients: "a"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir := newDir(t, files{"a.yaml": goodA, "b.YAML": goodB})
-			f := prepare(t, dir)
+			dir := newDir(t, files{"a.yaml": validFileA, "b.YAML": validFileB})
+			f := newFixture(t, dir)
 			for _, s := range steps {
 				for file, text := range s.write {
 					if text == removed {
-						remove(t, filepath.Join(dir, file))
+						removeFile(t, filepath.Join(dir, file))
 					} else {
 						filetest.Write(t, filepath.Join(dir, file), text)
 					}
 				}
 				_ = f.Reload() // checkRejected checks the errors
-				if got := strings.Join(f.IDs(), " "); got != s.clients {
-					t.Errorf("%s: got clients %q, want %q", s.name, got, s.clients)
+				if got := strings.Join(f.IDs(), " "); got != s.wantClients {
+					t.Errorf("%s: got clients %q, want %q", s.name, got, s.wantClients)
 				}
-				f.checkRejected(s.name, s.rejected)
+				f.checkRejected(s.name, s.wantRejected)
 			}
 		})
 	}
@@ -172,7 +172,7 @@ func (f *fixture) checkRejected(step, want string) {
 	}
 }
 
-func remove(t *testing.T, path string) {
+func removeFile(t *testing.T, path string) {
 	t.Helper()
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
@@ -183,10 +183,10 @@ func remove(t *testing.T, path string) {
 // clients are "d", which has conflicting entries, and the client in the invalid file.
 func TestOpenDirectory(t *testing.T) {
 	t.Parallel()
-	f := prepare(t, newDir(t, files{
-		"a.yaml": goodA,
-		"b.yaml": bad,
-		"c.yaml": goodA, // an identical entry is not a conflict
+	f := newFixture(t, newDir(t, files{
+		"a.yaml": validFileA,
+		"b.yaml": invalidFile,
+		"c.yaml": validFileA, // an identical entry is not a conflict
 		"d.yaml": "clients: [{id: d}]",
 		"e.yaml": "clients: [{id: d, introspect: true}, {id: e}]",
 	}))
@@ -212,12 +212,12 @@ func TestOpenDirectory(t *testing.T) {
 // Open fails if the directory has no usable clients file.
 func TestOpenDirectoryErrors(t *testing.T) {
 	t.Parallel()
-	for _, all := range []files{{}, {"notes.txt": goodA}} {
-		if _, err := clients.Open(clients.Config{Path: newDir(t, all)}); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("%v: got %v, want fs.ErrNotExist", slices.Collect(maps.Keys(all)), err)
+	for _, contents := range []files{{}, {"notes.txt": validFileA}} {
+		if _, err := clients.Open(clients.Config{Path: newDir(t, contents)}); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("%v: got %v, want fs.ErrNotExist", slices.Collect(maps.Keys(contents)), err)
 		}
 	}
-	_, err := clients.Open(clients.Config{Path: newDir(t, files{"a.yaml": bad})})
+	_, err := clients.Open(clients.Config{Path: newDir(t, files{"a.yaml": invalidFile})})
 	if err == nil || !strings.Contains(err.Error(), "a.yaml:2: ") {
 		t.Errorf("got %v, want an error about line 2 of a.yaml", err)
 	}
@@ -230,26 +230,26 @@ func TestOpenDirectoryErrors(t *testing.T) {
 func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 	t.Parallel()
 	const original = "orders.yaml"
-	const copied = "orders - Kopie.yaml" // the name that German Windows gives a copy
+	const duplicate = "orders - Kopie.yaml" // the name that German Windows gives a copy
 	for name, c := range map[string]struct {
 		copyAtStart        bool
 		changed, unchanged string
 	}{
-		"copy exists at startup":     {copyAtStart: true, changed: original, unchanged: copied},
-		"copy created after startup": {changed: original, unchanged: copied},
-		"copy created, then edited":  {changed: copied, unchanged: original},
+		"copy exists at startup":     {copyAtStart: true, changed: original, unchanged: duplicate},
+		"copy created after startup": {changed: original, unchanged: duplicate},
+		"copy created, then edited":  {changed: duplicate, unchanged: original},
 	} {
-		leaked, leakedHash := clients.NewSecret()
-		fresh, freshHash := clients.NewSecret()
+		leakedSecret, leakedHash := clients.NewSecret()
+		newSecret, newHash := clients.NewSecret()
 		withSecret := func(hash string) string {
-			return fileOf(t, clients.Entry{ID: "orders", Secrets: []string{hash}}, clients.Entry{ID: "others"})
+			return renderFile(t, clients.Entry{ID: "orders", Secrets: []string{hash}}, clients.Entry{ID: "others"})
 		}
 		dir := newDir(t, files{original: withSecret(leakedHash)})
-		makeCopy := func() { filetest.Write(t, filepath.Join(dir, copied), withSecret(leakedHash)) }
+		makeCopy := func() { filetest.Write(t, filepath.Join(dir, duplicate), withSecret(leakedHash)) }
 		if c.copyAtStart {
 			makeCopy()
 		}
-		f := prepare(t, dir)
+		f := newFixture(t, dir)
 		if !c.copyAtStart {
 			makeCopy()
 		}
@@ -258,7 +258,7 @@ func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 		}
 
 		// The edited file wins, and the other is rejected.
-		filetest.Write(t, filepath.Join(dir, c.changed), withSecret(freshHash))
+		filetest.Write(t, filepath.Join(dir, c.changed), withSecret(newHash))
 		message := fmt.Sprint(f.Reload())
 		if !strings.HasPrefix(message, c.unchanged+":2: ") || !strings.Contains(message, "in "+c.changed) {
 			t.Errorf("%s: got %s, want an error that line 2 of %q conflicts with %q", name, message, c.unchanged, c.changed)
@@ -267,16 +267,16 @@ func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 			client, err := f.Authenticate("orders", secret)
 			return err == nil && !client.Rejected
 		}
-		if accepts(f, leaked) || !accepts(f, fresh) {
+		if accepts(f, leakedSecret) || !accepts(f, newSecret) {
 			t.Errorf("%s: leaked secret was accepted, or new secret was rejected", name)
 		}
 
 		// After a restart, both files are rejected.
-		restarted := prepare(t, dir)
-		if accepts(restarted, leaked) || accepts(restarted, fresh) {
+		restarted := newFixture(t, dir)
+		if accepts(restarted, leakedSecret) || accepts(restarted, newSecret) {
 			t.Errorf("%s: a secret was accepted after a restart", name)
 		}
-		if !restarted.has("others")() {
+		if !restarted.hasClient("others")() {
 			t.Errorf("%s: after a restart, got clients %q, want the unedited client to be active", name, restarted.IDs())
 		}
 		if errs := restarted.Errors(); len(errs) != 2 {
@@ -289,19 +289,19 @@ func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 // stop working immediately, and the new secret must not work until the entry is fixed.
 func TestSecretReplacedInRejectedEntry(t *testing.T) {
 	t.Parallel()
-	leaked, leakedHash := clients.NewSecret()
-	fresh, freshHash := clients.NewSecret()
+	leakedSecret, leakedHash := clients.NewSecret()
+	newSecret, newHash := clients.NewSecret()
 	entry := func(hash, moreSettings string) string {
 		return "clients: [{id: a, secrets: [\"" + hash + "\"]" + moreSettings + "}]"
 	}
 	for name, text := range map[string]string{
-		"an unknown key":                 entry(freshHash, ", grant: x"),
-		"a missing key file":             entry(freshHash, ", keys: {file: gone}"),
-		"an unknown issuer":              entry(freshHash, ", assertions: [{issuer: x, subject: y}]"),
+		"an unknown key":                 entry(newHash, ", grant: x"),
+		"a missing key file":             entry(newHash, ", keys: {file: gone}"),
+		"an unknown issuer":              entry(newHash, ", assertions: [{issuer: x, subject: y}]"),
 		"no valid secret":                entry("sha256:x", ""),
-		"one valid and one invalid hash": entry(freshHash+`", "sha256:x`, ""),
+		"one valid and one invalid hash": entry(newHash+`", "sha256:x`, ""),
 	} {
-		f := prepare(t, startFile(t))
+		f := newFixture(t, newClientsFile(t))
 		filetest.Write(t, f.path, entry(leakedHash, ""))
 		if err := f.Reload(); err != nil {
 			t.Fatal(err)
@@ -310,24 +310,24 @@ func TestSecretReplacedInRejectedEntry(t *testing.T) {
 		if err := f.Reload(); err == nil {
 			t.Errorf("%s: entry was accepted", name)
 		}
-		if status := authStatus(f.Registry, "a", leaked); status != 401 {
+		if status := authStatus(f.Registry, "a", leakedSecret); status != 401 {
 			t.Errorf("%s: leaked secret: got %d, want 401", name, status)
 		}
-		if status := authStatus(f.Registry, "a", fresh); status != 503 && strings.Contains(text, freshHash) {
+		if status := authStatus(f.Registry, "a", newSecret); status != 503 && strings.Contains(text, newHash) {
 			t.Errorf("%s: new secret: got %d, want 503", name, status)
 		}
 	}
 }
 
-func TestRunWatchesDirectory(t *testing.T) {
+func TestRunDetectsAddedAndRemovedFiles(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		dir := newDir(t, files{"a.yaml": goodA})
-		f := watch(t, dir)
-		replace(t, filepath.Join(dir, "b.yaml"), goodB)
-		f.until("b is active", f.has("b"))
-		remove(t, filepath.Join(dir, "a.yaml"))
-		f.until("a is removed", func() bool { return !f.has("a")() })
+		dir := newDir(t, files{"a.yaml": validFileA})
+		f := newRunningFixture(t, dir)
+		replaceFile(t, filepath.Join(dir, "b.yaml"), validFileB)
+		f.waitFor("b is active", f.hasClient("b"))
+		removeFile(t, filepath.Join(dir, "a.yaml"))
+		f.waitFor("a is removed", func() bool { return !f.hasClient("a")() })
 	})
 }
 
@@ -338,15 +338,15 @@ func TestFindDuplicate(t *testing.T) {
 		files files
 		want  string
 	}{
-		"ID in another file":          {files{"a.yaml": goodA, "b.yml": goodB, "bad.yaml": "{"}, "a.yaml"},
-		"ID not in any file":          {files{"b.yaml": goodB}, ""},
-		"ID only in new.yaml":         {files{"new.yaml": goodA}, ""},
-		"ID only in ignored files":    {files{"a.yaml.old": goodA, ".a.yaml": goodA}, ""},
-		"one file lists only issuers": {files{"a.yaml": goodA, "ci.yaml": "issuers: [{name: ci, issuer: \"https://ci\"}]"}, "a.yaml"},
+		"ID in another file":          {files{"a.yaml": validFileA, "b.yml": validFileB, "bad.yaml": "{"}, "a.yaml"},
+		"ID not in any file":          {files{"b.yaml": validFileB}, ""},
+		"ID only in new.yaml":         {files{"new.yaml": validFileA}, ""},
+		"ID only in ignored files":    {files{"a.yaml.old": validFileA, ".a.yaml": validFileA}, ""},
+		"one file lists only issuers": {files{"a.yaml": validFileA, "ci.yaml": "issuers: [{name: ci, issuer: \"https://ci\"}]"}, "a.yaml"},
 		// A directory that contains signet.yaml is never loaded as a whole, so it is not
 		// searched.
-		"next to signet.yaml":              {files{"a.yaml": goodA, "signet.yaml": "issuer: https://t"}, ""},
-		"next to signet.yaml with clients": {files{"a.yaml": goodA, "signet.yaml": "clients: {file: new.yaml}"}, ""},
+		"next to signet.yaml":              {files{"a.yaml": validFileA, "signet.yaml": "issuer: https://t"}, ""},
+		"next to signet.yaml with clients": {files{"a.yaml": validFileA, "signet.yaml": "clients: {file: new.yaml}"}, ""},
 	} {
 		dir := newDir(t, c.files)
 		got, err := clients.FindDuplicate(filepath.Join(dir, "new.yaml"), "a")

@@ -37,7 +37,7 @@ func (r *Registry) ExplainMismatch(issuers []Issuer, token []strictjson.Member, 
 	tokenClaims, values := claimsOf(token), valuesOf(token)
 	var closest nearMiss
 	for _, issuer := range issuers {
-		for _, rules := range r.fresh().rules[issuer] {
+		for _, rules := range r.freshSnapshot().rules[issuer] {
 			for _, rule := range rules {
 				if clientID != "" && rule.client.ID != clientID {
 					continue

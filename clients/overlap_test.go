@@ -16,7 +16,7 @@ func TestOverlapWarning(t *testing.T) {
   - {name: ci, issuer: "https://ci"}`
 	for name, c := range map[string]struct {
 		users, assertions string
-		want              bool
+		wantWarning       bool
 	}{
 		"default audiences":        {"{issuer: idp}", "{issuer: idp, claims: {groups: ops}}", true},
 		"audience is Signet's URL": {`{issuer: idp, audience: "https://signet/"}`, "{issuer: idp, subject: job}", true},
@@ -29,7 +29,7 @@ func TestOverlapWarning(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := prepare(t, newDir(t, files{
+			f := newFixture(t, newDir(t, files{
 				"issuers.yaml": issuers,
 				"portal.yaml":  "clients: [{id: portal, grants: [token_exchange], audiences: [api], users: [" + c.users + "]}]",
 				"deploy.yaml":  "clients: [{id: deploy, assertions: [" + c.assertions + "]}]",
@@ -40,11 +40,11 @@ func TestOverlapWarning(t *testing.T) {
 			got := f.Warnings()
 			const problem = "users rule of client portal, so a user's token could authenticate as deploy"
 			warned := len(got) == 1 && strings.HasPrefix(got[0], "deploy.yaml:1: clients[deploy].assertions: ") && strings.Contains(got[0], problem)
-			if warned != c.want || !c.want && len(got) > 0 {
-				t.Errorf("got warnings %q, want overlap warning = %t", got, c.want)
+			if warned != c.wantWarning || !c.wantWarning && len(got) > 0 {
+				t.Errorf("got warnings %q, want overlap warning = %t", got, c.wantWarning)
 			}
-			if logged := strings.Contains(f.log.String(), problem); logged != c.want {
-				t.Errorf("logged = %t, want %t:\n%s", logged, c.want, f.log)
+			if logged := strings.Contains(f.log.String(), problem); logged != c.wantWarning {
+				t.Errorf("logged = %t, want %t:\n%s", logged, c.wantWarning, f.log)
 			}
 		})
 	}

@@ -7,16 +7,16 @@ import (
 
 func TestOwnClaims(t *testing.T) {
 	t.Parallel()
-	const services = "grants: [client_credentials], "
+	const grants = "grants: [client_credentials], "
 	for name, test := range map[string]struct{ settings, wantErr string }{
-		"strings, numbers and lists": {settings: services + "own_claims: {tenant: acme, roles: [reader], level: 3, nested: {a: true}}"},
+		"strings, numbers and lists": {settings: grants + "own_claims: {tenant: acme, roles: [reader], level: 3, nested: {a: true}}"},
 		"without client_credentials": {settings: "grants: [issue], own_claims: {tenant: acme}", wantErr: "own_claims: applies only to the client's own tokens"},
-		"registered claim":           {settings: services + "own_claims: {sub: admin}", wantErr: "own_claims.sub: is a registered claim"},
-		"null value":                 {settings: services + "own_claims: {tenant: null}", wantErr: "own_claims.tenant: has no value"},
-		"octal number":               {settings: services + "own_claims: {branch: 0123}", wantErr: "own_claims: 0123 would become 83 in the token"},
-		"too large":                  {settings: services + "own_claims: {a: " + strings.Repeat("x", 5000) + "}", wantErr: "own_claims: is larger than 4096 bytes"},
-		"nested too deeply":          {settings: services + "own_claims: " + strings.Repeat("{a: ", 17) + "1" + strings.Repeat("}", 17), wantErr: "own_claims: is nested too deeply"},
-		"not a mapping":              {settings: services + "own_claims: acme", wantErr: "own_claims: expected a mapping, got a string"},
+		"registered claim":           {settings: grants + "own_claims: {sub: admin}", wantErr: "own_claims.sub: is a registered claim"},
+		"null value":                 {settings: grants + "own_claims: {tenant: null}", wantErr: "own_claims.tenant: has no value"},
+		"octal number":               {settings: grants + "own_claims: {branch: 0123}", wantErr: "own_claims: 0123 would become 83 in the token"},
+		"too large":                  {settings: grants + "own_claims: {a: " + strings.Repeat("x", 5000) + "}", wantErr: "own_claims: is larger than 4096 bytes"},
+		"nested too deeply":          {settings: grants + "own_claims: " + strings.Repeat("{a: ", 17) + "1" + strings.Repeat("}", 17), wantErr: "own_claims: is nested too deeply"},
+		"not a mapping":              {settings: grants + "own_claims: acme", wantErr: "own_claims: expected a mapping, got a string"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

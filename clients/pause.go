@@ -21,7 +21,7 @@ type pauseGuard struct {
 }
 
 // runPauseGuard keeps the pause guard active until ctx is done.
-func (r *Registry) guardPauses(ctx context.Context) {
+func (r *Registry) runPauseGuard(ctx context.Context) {
 	g := &pauseGuard{detector: clocks.NewPauseDetector(r.cfg.Now)}
 	g.detector.OnResume = func() { g.reload.Store(new(sync.OnceFunc(r.reloadSettled))) }
 	r.pauses.Store(g)
@@ -39,7 +39,7 @@ func (r *Registry) reloadSettled() {
 
 // freshSnapshot returns the current snapshot. If the process has just resumed from a pause,
 // it reloads the files first. r.mu must not be held.
-func (r *Registry) fresh() *snapshot {
+func (r *Registry) freshSnapshot() *snapshot {
 	if g := r.pauses.Load(); g != nil {
 		// Check for a pause here, because this request may be scheduled before the
 		// detector's goroutine has noticed it.

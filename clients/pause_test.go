@@ -15,16 +15,16 @@ import (
 // newPausableFixture opens a registry whose client has a secret and an assertion rule. The
 // returned function simulates a process pause by advancing the registry's clock. It also
 // removes both credentials from the file.
-func newPausable(t *testing.T) (f *fixture, pause func()) {
+func newPausableFixture(t *testing.T) (f *fixture, pause func()) {
 	t.Helper()
-	var paused atomic.Int64
+	var clockOffset atomic.Int64
 	path := filetest.New(t, "clients.yaml", expand(ciIssuer+"\nclients: [{id: a, secrets: [OLD], assertions: [OLDJOB]}]"))
-	f = prepare(t, path, func(c *clients.Config) {
-		c.Now = func() time.Time { return time.Now().Add(time.Duration(paused.Load())) }
+	f = newFixture(t, path, func(c *clients.Config) {
+		c.Now = func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }
 	})
 	return f, func() {
 		filetest.Write(t, path, expand(ciIssuer+"\nclients: [{id: a, secrets: [NEW]}]"))
-		paused.Add(int64(time.Minute))
+		clockOffset.Add(int64(time.Minute))
 	}
 }
 
@@ -38,7 +38,7 @@ func TestReloadAfterPause(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				f, pause := newPausable(t)
+				f, pause := newPausableFixture(t)
 				f.run()
 				synctest.Wait()
 				client, _ := f.Lookup("a")
@@ -58,11 +58,11 @@ func TestReloadAfterPause(t *testing.T) {
 // wait on a sync.Once.
 func TestConcurrentLookupsWaitForReloadAfterPause(t *testing.T) {
 	t.Parallel()
-	f, pause := newPausable(t)
+	f, pause := newPausableFixture(t)
 	f.run()
 	text := string(filetest.Read(t, f.path))
 	filetest.Write(t, f.path, text+"\n# This comment triggers a reload, which shows that Run has started.")
-	polltest.Until(t, 20*time.Second, "the first reload", f.counts("ok", 1), f.log)
+	polltest.Until(t, 20*time.Second, "the first reload", f.hasReloadCount("ok", 1), f.log)
 	pause()
 	var callers sync.WaitGroup
 	for range 8 {

@@ -17,17 +17,17 @@ import (
 func (f *fixture) checkReloads(write func(text string)) {
 	f.t.Helper()
 	for range 3 {
-		write(goodB)
-		f.until("client b has replaced client a", func() bool { return f.has("b")() && !f.has("a")() })
-		write(goodA)
-		f.until("client a has replaced client b", func() bool { return f.has("a")() && !f.has("b")() })
+		write(validFileB)
+		f.waitFor("client b has replaced client a", func() bool { return f.hasClient("b")() && !f.hasClient("a")() })
+		write(validFileA)
+		f.waitFor("client a has replaced client b", func() bool { return f.hasClient("a")() && !f.hasClient("b")() })
 	}
 }
 
 func TestReloadWriteMethods(t *testing.T) {
 	t.Parallel()
 	for name, write := range map[string]func(t testing.TB, path, text string){
-		"rename":             replace,
+		"rename":             replaceFile,
 		"overwrite in place": filetest.Write[string],
 		"remove and recreate": func(t testing.TB, path, text string) {
 			if err := os.Remove(path); err != nil {
@@ -39,7 +39,7 @@ func TestReloadWriteMethods(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				f := watch(t, startFile(t))
+				f := newRunningFixture(t, newClientsFile(t))
 				f.checkReloads(func(text string) { write(t, f.path, text) })
 			})
 		})
@@ -82,53 +82,53 @@ func TestReloadConfigMap(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := configMap{t: t, dir: t.TempDir()}
-		m.write(goodA)
+		m.write(validFileA)
 		path := filepath.Join(m.dir, "clients.yaml")
 		if err := os.Symlink(filepath.Join("..data", "clients.yaml"), path); err != nil {
 			t.Fatal(err)
 		}
-		f := watch(t, path)
+		f := newRunningFixture(t, path)
 		f.checkReloads(m.write)
-		m.write(bad)
-		f.untilRejected(1, "is not a valid client ID")
-		m.write(goodB)
-		f.until("b is active", f.has("b"))
+		m.write(invalidFile)
+		f.waitForRejection(1, "is not a valid client ID")
+		m.write(validFileB)
+		f.waitFor("b is active", f.hasClient("b"))
 	})
 }
 
 func TestInvalidFileKeepsLastValidClients(t *testing.T) {
 	t.Parallel()
-	const withNewClient = goodA + "  - id: new\n"
+	const withNewClient = validFileA + "  - id: new\n"
 	replaceWith := func(text string) func(*testing.T, string) {
-		return func(t *testing.T, path string) { replace(t, path, text) }
+		return func(t *testing.T, path string) { replaceFile(t, path, text) }
 	}
 	for name, c := range map[string]struct {
 		corrupt func(t *testing.T, path string)
-		want    string // a substring of the error
+		wantErr string // a substring of the error
 	}{
-		"violation":    {replaceWith(bad), "is not a valid client ID"},
+		"violation":    {replaceWith(invalidFile), "is not a valid client ID"},
 		"invalid YAML": {replaceWith("clients: ["), "invalid YAML"},
 		"empty":        {replaceWith(""), "the file is empty"},
 		"truncated":    {replaceWith("clients:"), "expected a list, got no value"},
-		"removed":      {remove, "no such file"},
+		"removed":      {removeFile, "no such file"},
 	} {
-		for next, good := range map[string]string{"the original file": goodA, "a new valid file": withNewClient} {
-			t.Run(name+", then "+next, func(t *testing.T) {
+		for recovery, validText := range map[string]string{"the original file": validFileA, "a new valid file": withNewClient} {
+			t.Run(name+", then "+recovery, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
-					f := watch(t, startFile(t))
-					if f.isStale() || !f.counts("error", 0)() || !f.counts("ok", 0)() {
+					f := newRunningFixture(t, newClientsFile(t))
+					if f.isStale() || !f.hasReloadCount("error", 0)() || !f.hasReloadCount("ok", 0)() {
 						t.Error("initial metrics are not zero")
 					}
 
 					c.corrupt(t, f.path)
-					f.untilRejected(1, c.want)
+					f.waitForRejection(1, c.wantErr)
 
-					replace(t, f.path, good)
-					f.until("the successful reload is counted", f.counts("ok", 1))
-					f.until("the registry is no longer stale", func() bool { return !f.isStale() })
-					wantNew := good == withNewClient
-					if !f.has("a")() || f.has("new")() != wantNew {
+					replaceFile(t, f.path, validText)
+					f.waitFor("the successful reload is counted", f.hasReloadCount("ok", 1))
+					f.waitFor("the registry is no longer stale", func() bool { return !f.isStale() })
+					wantNew := validText == withNewClient
+					if !f.hasClient("a")() || f.hasClient("new")() != wantNew {
 						t.Errorf("got clients %q, want client a to be active and new client active = %t", f.IDs(), wantNew)
 					}
 				})
@@ -140,25 +140,25 @@ func TestInvalidFileKeepsLastValidClients(t *testing.T) {
 func TestReloadWithKeys(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := watch(t, startFile(t))
+		f := newRunningFixture(t, newClientsFile(t))
 		keys := filepath.Join(filepath.Dir(f.path), "keys.json")
 
-		replace(t, f.path, "clients: [{id: a}, {id: k, keys: {file: keys.json}}]")
-		f.untilRejected(1, "no such file")
-		replace(t, keys, `{"kty": "OKP", `)
-		f.untilRejected(2, "neither a JWKS")
-		replace(t, keys, `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`)
-		f.until("k is active", f.has("k"))
+		replaceFile(t, f.path, "clients: [{id: a}, {id: k, keys: {file: keys.json}}]")
+		f.waitForRejection(1, "no such file")
+		replaceFile(t, keys, `{"kty": "OKP", `)
+		f.waitForRejection(2, "neither a JWKS")
+		replaceFile(t, keys, `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`)
+		f.waitFor("k is active", f.hasClient("k"))
 
-		remove(t, keys)
-		f.untilRejected(3, "no such file")
-		if !f.has("k")() {
+		removeFile(t, keys)
+		f.waitForRejection(3, "no such file")
+		if !f.hasClient("k")() {
 			t.Error("client k was dropped when its key file was removed")
 		}
 
 		// The last valid entries do not survive a restart.
-		restarted := prepare(t, f.path)
-		if restarted.has("k")() || !restarted.has("a")() || !restarted.isStale() {
+		restarted := newFixture(t, f.path)
+		if restarted.hasClient("k")() || !restarted.hasClient("a")() || !restarted.isStale() {
 			t.Errorf("after a restart: got clients %q and stale = %t, want only client a and stale = true", restarted.IDs(), restarted.isStale())
 		}
 	})
@@ -169,12 +169,12 @@ func TestIsUnchanged(t *testing.T) {
 	_, hash := clients.NewSecret()
 	const key = `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`
 	keyFile := filetest.New(t, "key.json", key)
-	same := `issuers: [{name: ci, issuer: "https://ci.example.com"}]` + "\n" + fileOf(t, clients.Entry{ID: "same", Secrets: []string{hash}}) +
+	commonEntries := `issuers: [{name: ci, issuer: "https://ci.example.com"}]` + "\n" + renderFile(t, clients.Entry{ID: "same", Secrets: []string{hash}}) +
 		"  - {id: job, assertions: [{issuer: ci, subject: job}]}\n" +
 		"  - {id: key, keys: " + key + "}\n" +
 		"  - {id: file, keys: {file: " + keyFile + "}}\n"
-	c := config(t, same+"  - {id: edited, sessions: own}\n  - {id: removed}\n")
-	r, err := openWith(c)
+	c := newConfig(t, commonEntries+"  - {id: edited, sessions: own}\n  - {id: removed}\n")
+	r, err := openStrict(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +185,7 @@ func TestIsUnchanged(t *testing.T) {
 			t.Errorf("IsUnchanged(%s) = false before the edit", id)
 		}
 	}
-	wantAfterReload := func(wantUnchanged map[string]bool) {
+	reloadAndCheck := func(wantUnchanged map[string]bool) {
 		t.Helper()
 		if err := r.Reload(); err != nil {
 			t.Fatal(err)
@@ -196,8 +196,8 @@ func TestIsUnchanged(t *testing.T) {
 			}
 		}
 	}
-	filetest.Write(t, c.Path, same+"  - {id: edited, sessions: all}\n")
-	wantAfterReload(map[string]bool{"same": true, "job": true, "key": true, "file": true, "edited": false, "removed": false})
+	filetest.Write(t, c.Path, commonEntries+"  - {id: edited, sessions: all}\n")
+	reloadAndCheck(map[string]bool{"same": true, "job": true, "key": true, "file": true, "edited": false, "removed": false})
 	filetest.Write(t, keyFile, key+"\n")
-	wantAfterReload(map[string]bool{"same": true, "job": true, "key": true, "file": false})
+	reloadAndCheck(map[string]bool{"same": true, "job": true, "key": true, "file": false})
 }

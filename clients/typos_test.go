@@ -19,7 +19,7 @@ import (
 
 // baseFile is a valid clients file. Its clients have distinct permissions, so that the
 // tests can detect any mix-up.
-var baseFile = withCredentials(`issuers:
+var baseFile = expandCredentials(`issuers:
   - name: ci
     issuer: https://ci
     jwks: KEY0
@@ -55,7 +55,7 @@ clients:
     secrets: [SECRET3]
 `)
 
-var newEntry = withCredentials(`  - id: newbie
+var newEntry = expandCredentials(`  - id: newbie
     secrets: [SECRET4]
     keys: KEY3
     assertions: [{issuer: ci, subject: intern}]
@@ -66,7 +66,7 @@ var newEntry = withCredentials(`  - id: newbie
 
 const secretCount, keyCount = 6, 6
 
-func withCredentials(text string) string {
+func expandCredentials(text string) string {
 	for n := range secretCount {
 		text = strings.ReplaceAll(text, fmt.Sprint("SECRET", n), `"`+clients.Hash(fmt.Sprint("secret", n))+`"`)
 	}
@@ -77,9 +77,9 @@ func withCredentials(text string) string {
 }
 
 // randomEdit applies a random intentional change to text.
-func edit(random *rand.Rand, text string) string {
+func randomEdit(random *rand.Rand, text string) string {
 	replace := func(from, to string) string {
-		return strings.Replace(text, withCredentials(from), withCredentials(to), 1)
+		return strings.Replace(text, expandCredentials(from), expandCredentials(to), 1)
 	}
 	return []string{
 		text + newEntry,
@@ -96,7 +96,7 @@ func edit(random *rand.Rand, text string) string {
 }
 
 // randomTypo applies a random accidental change to text.
-func typo(random *rand.Rand, text string) string {
+func randomTypo(random *rand.Rand, text string) string {
 	if len(text) < 2 {
 		return text
 	}
@@ -105,12 +105,12 @@ func typo(random *rand.Rand, text string) string {
 	line := lines[n]
 	switch random.IntN(9) {
 	case 0: // drop a character
-		at := random.IntN(len(text))
-		return text[:at] + text[at+1:]
+		pos := random.IntN(len(text))
+		return text[:pos] + text[pos+1:]
 	case 1, 2: // drop punctuation
-		marks := [][2]string{{"- ", "-"}, {"- ", "  "}, {": ", ":"}, {": ", " "}, {"]", ""}, {"}", ""}, {`"`, ""}, {"s:", ":"}}
-		mark := marks[random.IntN(len(marks))]
-		lines[n] = strings.Replace(line, mark[0], mark[1], 1)
+		replacements := [][2]string{{"- ", "-"}, {"- ", "  "}, {": ", ":"}, {": ", " "}, {"]", ""}, {"}", ""}, {`"`, ""}, {"s:", ":"}}
+		pair := replacements[random.IntN(len(replacements))]
+		lines[n] = strings.Replace(line, pair[0], pair[1], 1)
 	case 3:
 		lines[n] = strings.Repeat(" ", random.IntN(10)) + strings.TrimLeft(line, " ")
 	case 4:
@@ -134,7 +134,7 @@ type access struct{ credential, id, permission string }
 
 // collectAccess tries every credential with every client and returns the permissions
 // granted.
-func accessOf(r *clients.Registry) map[access]bool {
+func collectAccess(r *clients.Registry) map[access]bool {
 	all := map[access]bool{}
 	add := func(credential string, c *clients.Client) {
 		permissions := map[string]bool{"authenticate": true, "no DPoP": !c.DPoP, "subject user:1": c.AllowsSubject("user:1")}
@@ -204,7 +204,7 @@ func startReplica(t *testing.T, dir, text string) replica {
 	return replica{Registry: r, t: t, dir: dir}
 }
 
-func (r replica) rejects(text string) bool {
+func (r replica) saveAndCheckRejected(text string) bool {
 	filetest.Write(r.t, filepath.Join(r.dir, "a.yaml"), text)
 	return r.Reload() != nil
 }
@@ -212,31 +212,31 @@ func (r replica) rejects(text string) bool {
 // After a rejected edit, a running replica must allow only what it allowed before, plus
 // what the file's valid entries allow on a newly started replica. For each seed, the test
 // saves two successive versions of the file.
-func TestTyposGrantNothing(t *testing.T) {
+func TestTyposDoNotGrantAccess(t *testing.T) {
 	t.Parallel()
 	dir := newDir(t, files{"z.yaml": otherFile})
 	rejected, failed := 0, 0
-	for seed := range uint64(typoSeeds) {
+	for seed := range uint64(numSeeds) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		running := startReplica(t, dir, baseFile)
-		text := edit(random, baseFile)
+		runningReplica := startReplica(t, dir, baseFile)
+		text := randomEdit(random, baseFile)
 		for range 2 {
-			before := accessOf(running.Registry)
-			text = typo(random, text)
-			if !running.rejects(text) {
+			before := collectAccess(runningReplica.Registry)
+			text = randomTypo(random, text)
+			if !runningReplica.saveAndCheckRejected(text) {
 				continue
 			}
 			rejected++
-			started := startReplica(t, dir, text)
-			valid := accessOf(started.Registry)
+			newReplica := startReplica(t, dir, text)
+			valid := collectAccess(newReplica.Registry)
 			if !isYAML(text) && len(valid) > 0 {
 				t.Fatalf("seed %d: invalid YAML granted access at startup:\n%s", seed, text)
 			}
-			gained := accessOf(running.Registry)
+			gained := collectAccess(runningReplica.Registry)
 			maps.DeleteFunc(gained, func(a access, _ bool) bool {
 				// A valid entry may use an issuer that only the running replica still has.
-				usesOldIssuer := strings.HasPrefix(a.credential, "job") && len(started.Issuers("https://ci")) == 0
-				return before[a] || valid[a] || usesOldIssuer && slices.Contains(started.IDs(), a.id)
+				usesOldIssuer := strings.HasPrefix(a.credential, "job") && len(newReplica.Issuers("https://ci")) == 0
+				return before[a] || valid[a] || usesOldIssuer && slices.Contains(newReplica.IDs(), a.id)
 			})
 			if len(gained) > 0 {
 				if failed++; failed <= 3 {
@@ -245,12 +245,12 @@ func TestTyposGrantNothing(t *testing.T) {
 			}
 		}
 	}
-	if failed > 0 || rejected < typoSeeds {
+	if failed > 0 || rejected < numSeeds {
 		t.Errorf("%d of %d rejected versions granted access", failed, rejected)
 	}
 }
 
-const typoSeeds = 400
+const numSeeds = 400
 
 func isYAML(text string) bool {
 	_, err := parser.ParseBytes([]byte(text), 0, parser.AllowDuplicateMapKey())
@@ -271,17 +271,17 @@ func TestRemovedCredentialStopsWorking(t *testing.T) {
 		{"key2", "        - KEY2\n", ""},
 		{"job [pipeline production]", "subject: pipeline", "subject: pipeline-v2"},
 	}
-	for seed := range uint64(typoSeeds) {
+	for seed := range uint64(numSeeds) {
 		random := rand.New(rand.NewPCG(seed, 2))
 		removal := removals[random.IntN(len(removals))]
-		text := typo(random, strings.Replace(baseFile, withCredentials(removal.from), withCredentials(removal.to), 1))
+		text := randomTypo(random, strings.Replace(baseFile, expandCredentials(removal.from), expandCredentials(removal.to), 1))
 		if strings.TrimSpace(text) == "" || isIntact(removal.credential, text) { // the typo undid the removal
 			continue
 		}
-		running := startReplica(t, dir, baseFile)
-		running.rejects(text)
-		gained := accessOf(running.Registry)
-		valid := accessOf(startReplica(t, dir, text).Registry)
+		runningReplica := startReplica(t, dir, baseFile)
+		runningReplica.saveAndCheckRejected(text)
+		gained := collectAccess(runningReplica.Registry)
+		valid := collectAccess(startReplica(t, dir, text).Registry)
 		for a := range gained {
 			if a.credential == removal.credential && !valid[a] {
 				t.Fatalf("seed %d: %v still works after the credential was removed from\n%s", seed, a, text)
@@ -294,7 +294,7 @@ func TestRemovedCredentialStopsWorking(t *testing.T) {
 // baseFile.
 var credentialTexts = map[string]string{
 	"secret0": clients.Hash("secret0"), "secret1": clients.Hash("secret1"), "secret2": clients.Hash("secret2"), "secret3": clients.Hash("secret3"),
-	"key0": withCredentials("KEY0"), "key1": withCredentials("KEY1"), "key2": withCredentials("KEY2"), "key5": withCredentials("KEY5"),
+	"key0": expandCredentials("KEY0"), "key1": expandCredentials("KEY1"), "key2": expandCredentials("KEY2"), "key5": expandCredentials("KEY5"),
 	"job [pipeline production]": "issuer: ci subject: pipeline claims: {environment: production}",
 }
 
@@ -310,23 +310,23 @@ func isIntact(credential, text string) bool {
 
 // After a typo causes a rejection, a running replica must keep every permission, unless a
 // valid entry changed that permission or the typo damaged the credential itself.
-func TestTyposCauseNoLockout(t *testing.T) {
+func TestTyposDoNotLockOutClients(t *testing.T) {
 	t.Parallel()
 	dir := newDir(t, files{"z.yaml": otherFile})
 	rejected, failed := 0, 0
-	for seed := range uint64(typoSeeds) {
-		running := startReplica(t, dir, baseFile)
-		lost := accessOf(running.Registry)
-		text := typo(rand.New(rand.NewPCG(seed, 1)), baseFile)
-		if !running.rejects(text) || strings.TrimSpace(text) == "" {
+	for seed := range uint64(numSeeds) {
+		runningReplica := startReplica(t, dir, baseFile)
+		lost := collectAccess(runningReplica.Registry)
+		text := randomTypo(rand.New(rand.NewPCG(seed, 1)), baseFile)
+		if !runningReplica.saveAndCheckRejected(text) || strings.TrimSpace(text) == "" {
 			continue
 		}
 		rejected++
-		after, started := accessOf(running.Registry), startReplica(t, dir, text)
+		after, newReplica := collectAccess(runningReplica.Registry), startReplica(t, dir, text)
 		maps.DeleteFunc(lost, func(a access, _ bool) bool {
-			validIssuer := a.id == "" && len(started.Issuers("https://ci")) > 0
+			validIssuer := a.id == "" && len(newReplica.Issuers("https://ci")) > 0
 			damaged := !isIntact(a.credential, text)
-			return after[a] || damaged || validIssuer || slices.Contains(started.IDs(), a.id)
+			return after[a] || damaged || validIssuer || slices.Contains(newReplica.IDs(), a.id)
 		})
 		if len(lost) > 0 {
 			if failed++; failed <= 3 {
@@ -334,7 +334,7 @@ func TestTyposCauseNoLockout(t *testing.T) {
 			}
 		}
 	}
-	if failed > 0 || rejected < typoSeeds/2 {
+	if failed > 0 || rejected < numSeeds/2 {
 		t.Errorf("%d of %d rejected versions locked a client out", failed, rejected)
 	}
 }

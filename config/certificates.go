@@ -19,24 +19,24 @@ import (
 // certificateFiles holds the file paths of a certificate that Signet presents to its peers,
 // along with the position of that setting in the configuration.
 type certificateFiles struct {
-	at        strictyaml.Position
+	pos       strictyaml.Position
 	cert, key string
 }
 
 // CertificatesToRenew returns a warning for each of Signet's certificates that is invalid
 // or about to expire at the given time. It skips unreadable files, because
 // [Config.CheckFiles] reports those.
-func (c *Config) CertificatesToRenew(now time.Time) (found []finding.Finding) {
+func (c *Config) CertificatesToRenew(now time.Time) (findings []finding.Finding) {
 	for _, files := range c.certificates {
 		pair, err := tlsutil.LoadPair(files.cert, files.key)
 		if err != nil {
 			continue
 		}
 		if problem := validityProblem(pair.Leaf, now); problem != "" {
-			found = append(found, files.at.Finding(finding.Warn, files.cert+" "+problem, "renew the certificate; no restart is needed"))
+			findings = append(findings, files.pos.Finding(finding.Warn, files.cert+" "+problem, "renew the certificate; no restart is needed"))
 		}
 	}
-	return found
+	return findings
 }
 
 // validityProblem describes why c needs renewal, or returns "" if it does not. Renewal is

@@ -99,17 +99,17 @@ redis: {tls: {}}
 			}
 		}()
 		for _, step := range []struct {
-			what  string
+			name  string
 			after time.Duration // since the previous step
 			renew bool
 			due   float64
 			lines int // cumulative log lines
 		}{
-			{what: "new", due: 0, lines: 0},
-			{what: "expires soon", after: 55 * time.Minute, due: 1, lines: 1},
-			{what: "closer to expiry", after: 2 * time.Minute, due: 1, lines: 1},
-			{what: "expired", after: time.Hour, due: 1, lines: 2},
-			{what: "renewed", after: 2 * time.Minute, renew: true, due: 0, lines: 3},
+			{name: "new", due: 0, lines: 0},
+			{name: "expires soon", after: 55 * time.Minute, due: 1, lines: 1},
+			{name: "closer to expiry", after: 2 * time.Minute, due: 1, lines: 1},
+			{name: "expired", after: time.Hour, due: 1, lines: 2},
+			{name: "renewed", after: 2 * time.Minute, renew: true, due: 0, lines: 3},
 		} {
 			if step.renew {
 				renew()
@@ -117,10 +117,10 @@ redis: {tls: {}}
 			time.Sleep(step.after)
 			synctest.Wait()
 			if got := metrictest.Sum(t, metrics, "signet_certificate_renewal_due"); got != step.due {
-				t.Errorf("%s: gauge = %v, want %v", step.what, got, step.due)
+				t.Errorf("%s: gauge = %v, want %v", step.name, got, step.due)
 			}
 			if got := strings.Count(log.String(), "\n"); got != step.lines {
-				t.Errorf("%s: got %d log lines, want %d:\n%s", step.what, got, step.lines, &log)
+				t.Errorf("%s: got %d log lines, want %d:\n%s", step.name, got, step.lines, &log)
 			}
 		}
 	})

@@ -107,7 +107,7 @@ func (l *loader) certificate(m *strictyaml.Map) (cert, key string) {
 			return nil
 		}
 		l.cfg.fileChecks = append(l.cfg.fileChecks, fileCheck{at: m.At("cert"), remedy: pemRemedy, check: check})
-		l.cfg.certificates = append(l.cfg.certificates, certificateFiles{at: m.At("cert"), cert: cert, key: key})
+		l.cfg.certificates = append(l.cfg.certificates, certificateFiles{pos: m.At("cert"), cert: cert, key: key})
 	}
 	return cert, key
 }

@@ -29,7 +29,7 @@ const (
 )
 
 // encodeUTF16 encodes text as UTF-16, the way PowerShell's > operator does.
-func utf16File(text string) string {
+func encodeUTF16(text string) string {
 	file := []byte{0xff, 0xfe}
 	for _, unit := range utf16.Encode([]rune(text)) {
 		file = binary.LittleEndian.AppendUint16(file, unit)
@@ -40,45 +40,45 @@ func utf16File(text string) string {
 func TestFormerKeys(t *testing.T) {
 	t.Parallel()
 	set := func(keys ...string) string { return `{"keys":[{` + strings.Join(keys, "},{") + `}]}` }
-	good := set(`"kid":"2021 key","alg":"ES256",` + ecKey)
-	quoted := func(text string) string { return `"` + strings.ReplaceAll(text, "\n", `\n`) + `"` }
+	validSet := set(`"kid":"2021 key","alg":"ES256",` + ecKey)
+	quote := func(text string) string { return `"` + strings.ReplaceAll(text, "\n", `\n`) + `"` }
 	const pem = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEA11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=\n-----END PUBLIC KEY-----\n"
 	for name, test := range map[string]struct {
-		text      string
-		want      []string // kid and algorithm of each key
-		wantError string
+		text    string
+		want    []string // kid and algorithm of each key
+		wantErr string
 	}{
-		"single key":             {text: good, want: []string{"2021 key ES256"}},
-		"byte order mark":        {text: "\ufeff" + good + "\r\n", want: []string{"2021 key ES256"}},
+		"single key":             {text: validSet, want: []string{"2021 key ES256"}},
+		"byte order mark":        {text: "\ufeff" + validSet + "\r\n", want: []string{"2021 key ES256"}},
 		"Keycloak JWKS":          {text: keycloakSet, want: []string{"V3rRzf_j RS256"}},
 		"EdDSA and Ed25519":      {text: set(`"kid":"a","alg":"EdDSA",`+edKey, `"kid":"b","alg":"Ed25519",`+edKey), want: []string{"a EdDSA", "b Ed25519"}},
-		"UAA JWKS":               {text: set(`"kid":"a","alg":"EdDSA","value":` + quoted(pem) + `,` + edKey), want: []string{"a EdDSA"}},
+		"UAA JWKS":               {text: set(`"kid":"a","alg":"EdDSA","value":` + quote(pem) + `,` + edKey), want: []string{"a EdDSA"}},
 		"null members":           {text: set(`"kid":"a","alg":"ES256","use":null,"d":null,"k":null,"x5t":null,` + ecKey), want: []string{"a ES256"}},
-		"truncated coordinate":   {text: set(`"kid":"a","alg":"ES256",`+ecKey, `"kid":"b","alg":"ES256",`+ecKey[:len(ecKey)-8]+`"`), wantError: `contains the key "b", which cannot verify "ES256" signatures`},
-		"private key in value":   {text: set(`"kid":"a","alg":"EdDSA","value":` + quoted(strings.ReplaceAll(pem, "PUBLIC", "PRIVATE")) + `,` + edKey), wantError: "contains a private key"},
+		"truncated coordinate":   {text: set(`"kid":"a","alg":"ES256",`+ecKey, `"kid":"b","alg":"ES256",`+ecKey[:len(ecKey)-8]+`"`), wantErr: `contains the key "b", which cannot verify "ES256" signatures`},
+		"private key in value":   {text: set(`"kid":"a","alg":"EdDSA","value":` + quote(strings.ReplaceAll(pem, "PUBLIC", "PRIVATE")) + `,` + edKey), wantErr: "contains a private key"},
 		"no kid":                 {text: set(`"alg":"ES256",` + ecKey), want: []string{" ES256"}},
-		"UTF-16":                 {text: utf16File(good), wantError: "is encoded as UTF-16"},
-		"PEM":                    {text: pem, wantError: "contains PEM or a single key instead of a JWKS"},
-		"bare JWK":               {text: "{" + ecKey + "}", wantError: "contains PEM or a single key instead of a JWKS"},
-		"private key in PEM":     {text: strings.ReplaceAll(pem, "PUBLIC", "PRIVATE"), wantError: "contains a private key"},
-		"private key":            {text: set(`"kid":"a","alg":"ES256","d":"jpsQnnGQmL-YBIffH1136cspYG6-0iY7X1fCE9-E9LI",` + ecKey), wantError: "contains a private key"},
-		"symmetric key":          {text: set(`"kid":"a","alg":"HS256","kty":"oct","k":"c2VjcmV0"`), wantError: `contains the symmetric key "a"`},
-		"private encryption key": {text: set(`"kid":"a","use":"enc","d":"AA",` + rsaKey), wantError: "contains a private key"},
-		"no alg":                 {text: set(`"kid":"a",` + ecKey), wantError: `contains the key "a" without an algorithm`},
-		"kty as alg":             {text: set(`"kid":"a","alg":"EC",` + ecKey), wantError: `contains the key "a" without an algorithm`},
-		"alg does not match key": {text: set(`"kid":"a","alg":"RS256",` + ecKey), wantError: `contains the key "a", which cannot verify "RS256" signatures`},
-		"short RSA key":          {text: set(`"kid":"a","alg":"RS256","kty":"RSA","e":"AQAB","n":"0vx7agoebGcQ"`), wantError: "keys must be RSA (at least 2048 bits)"},
-		"only encryption keys":   {text: set(`"use":"enc",` + rsaKey), wantError: "contains no signing keys"},
-		"empty JWKS":             {text: `{"keys":[]}`, wantError: "contains no signing keys"},
-		"discovery document":     {text: `{"issuer":"https://tokens.example.com"}`, wantError: "is neither a JWKS nor"},
-		"HTML page":              {text: "<html>", wantError: "is neither a JWKS nor"},
-		"empty file":             {text: "", wantError: "is neither a JWKS nor"},
+		"UTF-16":                 {text: encodeUTF16(validSet), wantErr: "is encoded as UTF-16"},
+		"PEM":                    {text: pem, wantErr: "contains PEM or a single key instead of a JWKS"},
+		"bare JWK":               {text: "{" + ecKey + "}", wantErr: "contains PEM or a single key instead of a JWKS"},
+		"private key in PEM":     {text: strings.ReplaceAll(pem, "PUBLIC", "PRIVATE"), wantErr: "contains a private key"},
+		"private key":            {text: set(`"kid":"a","alg":"ES256","d":"jpsQnnGQmL-YBIffH1136cspYG6-0iY7X1fCE9-E9LI",` + ecKey), wantErr: "contains a private key"},
+		"symmetric key":          {text: set(`"kid":"a","alg":"HS256","kty":"oct","k":"c2VjcmV0"`), wantErr: `contains the symmetric key "a"`},
+		"private encryption key": {text: set(`"kid":"a","use":"enc","d":"AA",` + rsaKey), wantErr: "contains a private key"},
+		"no alg":                 {text: set(`"kid":"a",` + ecKey), wantErr: `contains the key "a" without an algorithm`},
+		"kty as alg":             {text: set(`"kid":"a","alg":"EC",` + ecKey), wantErr: `contains the key "a" without an algorithm`},
+		"alg does not match key": {text: set(`"kid":"a","alg":"RS256",` + ecKey), wantErr: `contains the key "a", which cannot verify "RS256" signatures`},
+		"short RSA key":          {text: set(`"kid":"a","alg":"RS256","kty":"RSA","e":"AQAB","n":"0vx7agoebGcQ"`), wantErr: "keys must be RSA (at least 2048 bits)"},
+		"only encryption keys":   {text: set(`"use":"enc",` + rsaKey), wantErr: "contains no signing keys"},
+		"empty JWKS":             {text: `{"keys":[]}`, wantErr: "contains no signing keys"},
+		"discovery document":     {text: `{"issuer":"https://tokens.example.com"}`, wantErr: "is neither a JWKS nor"},
+		"HTML page":              {text: "<html>", wantErr: "is neither a JWKS nor"},
+		"empty file":             {text: "", wantErr: "is neither a JWKS nor"},
 	} {
 		former := config.Former{File: filetest.New(t, "former.json", test.text), Until: time.Now().Add(time.Hour)}
 		keys, err := former.Keys(time.Now())
-		if test.wantError != "" {
-			if err == nil || !strings.Contains(err.Error(), test.wantError) {
-				t.Errorf("%s: got error %v, want %q", name, err, test.wantError)
+		if test.wantErr != "" {
+			if err == nil || !strings.Contains(err.Error(), test.wantErr) {
+				t.Errorf("%s: got error %v, want %q", name, err, test.wantErr)
 			}
 			continue
 		}
@@ -97,17 +97,17 @@ func TestFormerWarnings(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
 	for name, test := range map[string]struct {
-		left       time.Duration // time until keys.former.until
+		remaining  time.Duration // time until keys.former.until
 		file       string        // contents; if empty, the file is not created
 		warning    string
 		violations []string
 	}{
-		"valid":          {left: day, file: keycloakSet},
-		"expired":        {left: -day, warning: "has passed, so the former issuer's keys are not published"},
-		"distant expiry": {left: 120*day + time.Hour, file: keycloakSet, warning: "is 120 days away"},
-		"missing kid":    {left: day, file: `{"keys":[{"alg":"ES256",` + ecKey + `}]}`, warning: "contains a key without a kid"},
-		"duplicate kid":  {left: day, file: `{"keys":[{"kid":"a","alg":"ES256",` + ecKey + `},{"kid":"a","alg":"ES256",` + ecKey + `}]}`, warning: `contains two keys with kid "a"`},
-		"missing file":   {left: day, violations: []string{"keys.former.file:5"}},
+		"valid":          {remaining: day, file: keycloakSet},
+		"expired":        {remaining: -day, warning: "has passed, so the former issuer's keys are not published"},
+		"distant expiry": {remaining: 120*day + time.Hour, file: keycloakSet, warning: "is 120 days away"},
+		"missing kid":    {remaining: day, file: `{"keys":[{"alg":"ES256",` + ecKey + `}]}`, warning: "contains a key without a kid"},
+		"duplicate kid":  {remaining: day, file: `{"keys":[{"kid":"a","alg":"ES256",` + ecKey + `},{"kid":"a","alg":"ES256",` + ecKey + `}]}`, warning: `contains two keys with kid "a"`},
+		"missing file":   {remaining: day, violations: []string{"keys.former.file:5"}},
 	} {
 		dir := t.TempDir()
 		filetest.Write(t, filepath.Join(dir, "token"), "hvs.x")
@@ -118,7 +118,7 @@ func TestFormerWarnings(t *testing.T) {
 vault: {address: "https://vault.example.com", auth: {method: token_file, token_file: token}}
 redis: {tls: {}}
 rings: [{name: a}]
-keys: {former: {file: former.json, until: `+time.Now().Add(test.left).Format(time.RFC3339)+`}}
+keys: {former: {file: former.json, until: `+time.Now().Add(test.remaining).Format(time.RFC3339)+`}}
 `))
 		if err != nil {
 			t.Fatal(err)

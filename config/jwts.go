@@ -40,7 +40,7 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 	if p.Algorithm.Symmetric() {
 		m.Reject("algorithm", "HS256 would require sharing a secret with the third party", "use ES256 or RS256, and give the third party the public key")
 	}
-	if p.Name != "" && !transitname.Key(p.Name) {
+	if p.Name != "" && !transitname.ValidKey(p.Name) {
 		// The name is the last segment of the profile's URL.
 		m.Reject("name", strictyaml.Quote(p.Name)+" is not a valid URL path segment", "use up to 128 letters, digits, _ and -, with no leading or trailing -")
 	}
@@ -85,7 +85,7 @@ func jwtHeader(m *strictyaml.Map) (kid, header string) {
 	if members["typ"] == nil {
 		members["typ"] = json.RawMessage(`"JWT"`)
 	}
-	return kid, object(members)
+	return kid, marshalObject(members)
 }
 
 // stringMember returns the value of a header member, or "" if the member is absent. It
@@ -115,7 +115,7 @@ func jwtClaims(m *strictyaml.Map, issuer string) string {
 	if iss != "" && ownIssuer {
 		m.Map("claims").Reject("iss", "is Signet's own issuer, which is reserved for tokens signed by the key rings", "use the identifier that the third party assigned to the client")
 	}
-	return object(members)
+	return marshalObject(members)
 }
 
 // fixedMembers returns the entries of m as JSON members. It rejects reserved names
@@ -131,7 +131,7 @@ func fixedMembers(m *strictyaml.Map, reserved ...string) map[string]json.RawMess
 	return members
 }
 
-func object(members map[string]json.RawMessage) string {
+func marshalObject(members map[string]json.RawMessage) string {
 	text, _ := json.Marshal(members) // cannot fail: the values are JSON
 	return string(text)
 }

@@ -47,7 +47,7 @@ func isHTTPSOrigin(text string) bool {
 }
 
 // checkMTLSAddress rejects a mutual TLS address that is also used by another listener.
-func (l *loader) mtlsGuards() {
+func (l *loader) checkMTLSAddress() {
 	c := l.cfg
 	address := c.Listen.MTLS.Address
 	ephemeral := strings.HasSuffix(address, ":0")

@@ -44,7 +44,7 @@ func TestSecretRead(t *testing.T) {
 		"byte order mark, too long": {file("\ufeff" + strings.Repeat("s3cret", 20000)), "longer than"},
 		"missing file":              {config.Secret{File: filepath.Join(dir, "none")}, "no such file"},
 		"directory":                 {config.Secret{File: dir}, "reading the secret"},
-		"named pipe":                {pipe(t), "is a named pipe"},
+		"named pipe":                {newPipeSecret(t), "is a named pipe"},
 		"empty variable":            {config.Secret{Env: "SIGNET_TEST_EMPTY"}, "is empty"},
 		"unset variable":            {config.Secret{Env: "SIGNET_TEST_NOT_SET"}, "is not set"},
 		"no secret":                 {config.Secret{}, "no secret is configured"},
@@ -63,7 +63,7 @@ func TestSecretRead(t *testing.T) {
 
 // newPipeSecret returns a Secret backed by a named pipe. The pipe has no writer, so any
 // attempt to read it would block.
-func pipe(t *testing.T) config.Secret {
+func newPipeSecret(t *testing.T) config.Secret {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
@@ -73,7 +73,7 @@ func pipe(t *testing.T) config.Secret {
 }
 
 func TestLoadRejectsNamedPipe(t *testing.T) {
-	if _, err := config.Load(pipe(t).File); err == nil || !strings.Contains(err.Error(), "is a named pipe") {
+	if _, err := config.Load(newPipeSecret(t).File); err == nil || !strings.Contains(err.Error(), "is a named pipe") {
 		t.Errorf("got %v, want a named pipe error", err)
 	}
 }

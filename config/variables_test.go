@@ -10,7 +10,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-const fromEnvironment = `issuer: {env: T_ISSUER}
+const envConfig = `issuer: {env: T_ISSUER}
 listen:
   address: {env: T_LISTEN}
   mtls: {address: {env: T_MTLS}, url: {env: T_MTLS_URL}, cert: c.pem, key: k.pem}
@@ -26,7 +26,7 @@ redis: {addresses: ["a.example.com:6379", {env: T_REDIS}], cluster: true, tls: {
 audit: {replica: {env: T_REPLICA}}
 `
 
-var environment = map[string]struct{ field, value string }{
+var testVariables = map[string]struct{ field, value string }{
 	"T_ISSUER":    {"issuer", "https://tokens.example.com"},
 	"T_LISTEN":    {"listen.address", ":1"},
 	"T_MTLS":      {"listen.mtls.address", ":2"},
@@ -40,14 +40,14 @@ var environment = map[string]struct{ field, value string }{
 
 func setEnvironment(t *testing.T) {
 	t.Helper()
-	for name, setting := range environment {
+	for name, setting := range testVariables {
 		t.Setenv(name, setting.value+"\n") // a Kubernetes Secret created from a file ends in a newline
 	}
 }
 
 func TestSettingsFromEnvironment(t *testing.T) {
 	setEnvironment(t)
-	path := filetest.New(t, "signet.yaml", fromEnvironment)
+	path := filetest.New(t, "signet.yaml", envConfig)
 	c, err := config.Load(path)
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func TestSettingsFromEnvironment(t *testing.T) {
 		"T_OPS": c.Ops.Address, "T_VAULT": c.Vault.Address, "T_NAMESPACE": c.Vault.Namespace,
 		"T_REDIS": c.Redis.Addresses[1], "T_REPLICA": c.Audit.Replica,
 	} {
-		if want := environment[name]; got != want.value {
+		if want := testVariables[name]; got != want.value {
 			t.Errorf("%s: got %q, want %q", want.field, got, want.value)
 		}
 	}
@@ -70,8 +70,8 @@ func TestSettingsFromEnvironment(t *testing.T) {
 }
 
 func TestEmptyVariableFailsOnlyWhereUsed(t *testing.T) {
-	path := filetest.New(t, "signet.yaml", fromEnvironment)
-	for name, setting := range environment {
+	path := filetest.New(t, "signet.yaml", envConfig)
+	for name, setting := range testVariables {
 		t.Run(name, func(t *testing.T) {
 			setEnvironment(t)
 			t.Setenv(name, " ")
@@ -82,9 +82,9 @@ func TestEmptyVariableFailsOnlyWhereUsed(t *testing.T) {
 			_, loadErr := config.Load(path)
 			_, opsErr := config.LoadOpsAddress(path)
 			want := setting.field + ": environment variable " + name + " is empty"
-			for use, tt := range map[string]struct {
-				err  error
-				used bool
+			for caller, tt := range map[string]struct {
+				err     error
+				wantErr bool
 			}{
 				"serve":  {c.RequireVariables(), true},
 				"Load":   {loadErr, name == "T_ISSUER" || name == "T_NAMESPACE"},
@@ -92,11 +92,11 @@ func TestEmptyVariableFailsOnlyWhereUsed(t *testing.T) {
 				"Vault":  {c.Vault.Unresolved, name == "T_VAULT" || name == "T_NAMESPACE"},
 				"Redis":  {c.Redis.Unresolved, name == "T_REDIS"},
 			} {
-				if tt.used && (tt.err == nil || !strings.Contains(tt.err.Error(), want)) {
-					t.Errorf("%s: got %v, want %q", use, tt.err, want)
+				if tt.wantErr && (tt.err == nil || !strings.Contains(tt.err.Error(), want)) {
+					t.Errorf("%s: got %v, want %q", caller, tt.err, want)
 				}
-				if !tt.used && tt.err != nil {
-					t.Errorf("%s: got %v, want no error", use, tt.err)
+				if !tt.wantErr && tt.err != nil {
+					t.Errorf("%s: got %v, want no error", caller, tt.err)
 				}
 			}
 		})
@@ -105,12 +105,12 @@ func TestEmptyVariableFailsOnlyWhereUsed(t *testing.T) {
 
 func TestLoadForCheckNeedsNoVariables(t *testing.T) {
 	for _, vault := range []string{"vault:\n", "vault:\n  insecure: true\n"} {
-		c, err := config.LoadForCheck(filetest.New(t, "signet.yaml", strings.Replace(fromEnvironment, "vault:\n", vault, 1)))
+		c, err := config.LoadForCheck(filetest.New(t, "signet.yaml", strings.Replace(envConfig, "vault:\n", vault, 1)))
 		if err != nil {
 			t.Fatal(err)
 		}
 		err = c.RequireVariables()
-		for name := range environment {
+		for name := range testVariables {
 			if err == nil || !strings.Contains(err.Error(), name+" is not set") {
 				t.Errorf("got %v, want %s to be reported", err, name)
 			}
@@ -134,7 +134,7 @@ func TestInvalidUseOfVariables(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			setEnvironment(t)
 			t.Setenv("T_HTTP", "http://vault.example.com")
-			_, err := config.Parse("signet.yaml", []byte(strings.Replace(fromEnvironment, tt.old, tt.replacement, 1)))
+			_, err := config.Parse("signet.yaml", []byte(strings.Replace(envConfig, tt.old, tt.replacement, 1)))
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got %v, want %q", err, tt.want)
 			}
@@ -144,7 +144,7 @@ func TestInvalidUseOfVariables(t *testing.T) {
 
 func TestUnexpandedVariableIsKeptWithWarning(t *testing.T) {
 	setEnvironment(t)
-	c, err := config.Parse("signet.yaml", []byte(strings.Replace(fromEnvironment, "{env: T_REPLICA}", `"pod-${T_REPLICA}"`, 1)))
+	c, err := config.Parse("signet.yaml", []byte(strings.Replace(envConfig, "{env: T_REPLICA}", `"pod-${T_REPLICA}"`, 1)))
 	if err != nil {
 		t.Fatal(err)
 	}

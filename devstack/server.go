@@ -105,9 +105,9 @@ func watchVault(ctx context.Context, server *vaultserver.Server, stderr io.Write
 		case err := <-server.Failed():
 			return fmt.Errorf("serving Vault's API: %w", err)
 		case <-ctx.Done():
-			closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+			closeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 			defer cancel()
-			return server.Close(closing)
+			return server.Close(closeCtx)
 		}
 	}
 }

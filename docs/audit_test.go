@@ -33,10 +33,10 @@ func TestTraceVerdictsReference(t *testing.T) {
 	for _, constant := range regexp.MustCompile(`(\w+) +Verdict = "(\w+)"`).FindAllStringSubmatch(declarations, -1) {
 		name, verdict := constant[1], constant[2]
 		want = append(want, verdict)
-		printed := regexp.MustCompile(`(?s)case trace\.` + name + `:.*?return "([A-Z, ]+):`).FindStringSubmatch(printer)
-		if printed == nil {
+		headline := regexp.MustCompile(`(?s)case trace\.` + name + `:.*?return "([A-Z, ]+):`).FindStringSubmatch(printer)
+		if headline == nil {
 			t.Errorf("trace_print.go does not print a headline for verdict %s", name)
-		} else if cell := "`" + printed[1] + "` |"; !strings.HasPrefix(rows[verdict], cell) {
+		} else if cell := "`" + headline[1] + "` |"; !strings.HasPrefix(rows[verdict], cell) {
 			t.Errorf("verdict %s: got row %q, want prefix %q", verdict, rows[verdict], cell)
 		}
 	}

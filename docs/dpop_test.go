@@ -79,7 +79,7 @@ func readProof(r *http.Request) (request proofRequest, method string, err error)
 }
 
 // takeRequests returns the requests that were received since the last call.
-func (s *proofServer) take() []proofRequest {
+func (s *proofServer) takeRequests() []proofRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	requests := s.requests
@@ -100,15 +100,15 @@ func TestBrowserReusesKey(t *testing.T) {
   return true;
 })()`
 	for _, c := range []struct {
-		name    string
-		before  string // script to run first
-		quota   float64
-		keyKept bool // whether the key should survive a reload
+		name        string
+		setup       string // script to run first
+		quota       float64
+		wantKeyKept bool // whether the key should survive a reload
 	}{
-		{name: "ordinary browser", before: `true`, keyKept: true},
-		{name: "storage quota exceeded", before: `true`, quota: 1000},
-		{name: "keys cannot be stored", before: `IDBObjectStore.prototype.add = () => { throw new DOMException("not cloned", "DataCloneError"); }; true`},
-		{name: "no IndexedDB", before: `Object.defineProperty(window, "indexedDB", { value: undefined }); true`},
+		{name: "ordinary browser", setup: `true`, wantKeyKept: true},
+		{name: "storage quota exceeded", setup: `true`, quota: 1000},
+		{name: "keys cannot be stored", setup: `IDBObjectStore.prototype.add = () => { throw new DOMException("not cloned", "DataCloneError"); }; true`},
+		{name: "no IndexedDB", setup: `Object.defineProperty(window, "indexedDB", { value: undefined }); true`},
 	} {
 		server := newProofServer(t) // a new origin with no stored key
 		if c.quota > 0 {
@@ -122,12 +122,12 @@ func TestBrowserReusesKey(t *testing.T) {
 			if err := chromedp.Do(browser, chromedp.Navigate(server.URL+"/")); err != nil {
 				t.Fatal(err)
 			}
-			for _, script := range []string{c.before, send} {
+			for _, script := range []string{c.setup, send} {
 				if _, err := chromedp.Run(browser, chromedp.Evaluate[bool](script, chromedp.EvalAwaitPromise)); err != nil {
 					t.Fatalf("%s: %v", c.name, err)
 				}
 			}
-			requests := server.take()
+			requests := server.takeRequests()
 			for _, r := range requests {
 				if len(requests) != 3 || r.key != requests[0].key {
 					t.Fatalf("%s: got requests %+v, want 3 with the same key", c.name, requests)
@@ -135,8 +135,8 @@ func TestBrowserReusesKey(t *testing.T) {
 			}
 			keys = append(keys, requests[0].key)
 		}
-		if kept := keys[0] == keys[1]; kept != c.keyKept {
-			t.Errorf("%s: key survived the reload = %v, want %v", c.name, kept, c.keyKept)
+		if kept := keys[0] == keys[1]; kept != c.wantKeyKept {
+			t.Errorf("%s: key survived the reload = %v, want %v", c.name, kept, c.wantKeyKept)
 		}
 	}
 }
@@ -162,7 +162,7 @@ func TestBrowserRetriesOnlyRejectedRequests(t *testing.T) {
 		t.Errorf("got statuses %v, %v, want [200 503 400 401]", statuses, err)
 	}
 	var got []string
-	for _, r := range server.take() {
+	for _, r := range server.takeRequests() {
 		got = append(got, r.path+" "+r.nonce)
 	}
 	want := []string{"/200 ", "/503 n/200", "/400 n/503", "/400 n/400", "/401 n/400", "/401 n/401"}

@@ -13,9 +13,9 @@ import (
 var (
 	// envReadPattern matches Go code that reads an environment variable, or that declares
 	// one in signet-dev.
-	variableRead = regexp.MustCompile(`(?:os\.Getenv\(|os\.LookupEnv\(|= variable\{)"(\w+)"`)
-	variableRow  = regexp.MustCompile("(?m)^\\| `[A-Z][^|]*")
-	variableName = regexp.MustCompile(`\w+`)
+	envReadPattern = regexp.MustCompile(`(?:os\.Getenv\(|os\.LookupEnv\(|= variable\{)"(\w+)"`)
+	envRowPattern  = regexp.MustCompile("(?m)^\\| `[A-Z][^|]*")
+	envNamePattern = regexp.MustCompile(`\w+`)
 )
 
 // libraryVariables lists the environment variables that are read by the Go runtime and
@@ -31,15 +31,15 @@ func TestEnvironmentVariables(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, section, _ := strings.Cut(string(page), "\n## Environment variables\n")
-	documented := variableName.FindAllString(strings.Join(variableRow.FindAllString(section, -1), ""), -1)
-	read := slices.Concat(variablesInCode(t), libraryVariables)
-	for _, name := range read {
+	documented := envNamePattern.FindAllString(strings.Join(envRowPattern.FindAllString(section, -1), ""), -1)
+	used := slices.Concat(variablesInCode(t), libraryVariables)
+	for _, name := range used {
 		if !slices.Contains(documented, name) {
 			t.Errorf("%s is read but not documented", name)
 		}
 	}
 	for _, name := range documented {
-		if !slices.Contains(read, name) {
+		if !slices.Contains(used, name) {
 			t.Errorf("%s is documented but never read", name)
 		}
 	}
@@ -61,7 +61,7 @@ func variablesInCode(t *testing.T) []string {
 			return nil
 		}
 		text, err := fs.ReadFile(tree, name)
-		for _, match := range variableRead.FindAllSubmatch(text, -1) {
+		for _, match := range envReadPattern.FindAllSubmatch(text, -1) {
 			names[string(match[1])] = true
 		}
 		return err

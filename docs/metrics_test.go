@@ -23,7 +23,7 @@ func TestMetricsReference(t *testing.T) {
 	declared := declaredMetrics(t)
 	row := regexp.MustCompile("(?m)^\\| `(signet_\\w+)` \\| (\\w+) \\|([^|]*)\\| \\S")
 	for _, m := range row.FindAllStringSubmatch(string(filetest.Read(t, "metrics.md")), -1) {
-		name, got := m[1], shape(m[2], regexp.MustCompile(`\w+`).FindAllString(m[3], -1))
+		name, got := m[1], formatMetric(m[2], regexp.MustCompile(`\w+`).FindAllString(m[3], -1))
 		if want, ok := declared[name]; !ok {
 			t.Errorf("metrics.md lists %s twice, or the code does not declare it", name)
 		} else if got != want {
@@ -61,7 +61,7 @@ func TestRunbooks(t *testing.T) {
 }
 
 // formatMetric formats a metric's type and labels for comparison.
-func shape(kind string, labels []string) string {
+func formatMetric(kind string, labels []string) string {
 	return kind + " {" + strings.Join(slices.Sorted(slices.Values(labels)), ", ") + "}"
 }
 
@@ -92,7 +92,7 @@ func declaredMetrics(t *testing.T) map[string]string {
 				// Package server passes vaultapi a registerer that adds this label.
 				m.labels = append(m.labels, "login")
 			}
-			metrics[m.name] = shape(m.kind, m.labels)
+			metrics[m.name] = formatMetric(m.kind, m.labels)
 		}
 		return nil
 	})
@@ -124,7 +124,7 @@ func metricsIn(file *ast.File) (metrics []metric) {
 		}
 	}
 	for _, call := range calls {
-		if m, ok := declaration(call, variables); ok && !strings.HasSuffix(m.name, "_") {
+		if m, ok := parseMetric(call, variables); ok && !strings.HasSuffix(m.name, "_") {
 			metrics = append(metrics, m)
 		}
 		id, ok := call.Fun.(*ast.Ident)
@@ -136,7 +136,7 @@ func metricsIn(file *ast.File) (metrics []metric) {
 			continue
 		}
 		for node := range ast.Preorder(helper) {
-			if m, ok := declaration(node, variables); ok {
+			if m, ok := parseMetric(node, variables); ok {
 				m.name += stringsIn(call.Args[0])[0]
 				m.labels = append(m.labels, stringsIn(call.Args[2:]...)...)
 				metrics = append(metrics, m)
@@ -149,23 +149,23 @@ func metricsIn(file *ast.File) (metrics []metric) {
 // parseMetric returns the metric that node declares, if any. It recognizes calls to
 // prometheus.NewDesc, and calls to constructors whose first argument is an options struct
 // such as prometheus.CounterOpts.
-func declaration(node ast.Node, variables map[string]ast.Expr) (m metric, ok bool) {
+func parseMetric(node ast.Node, variables map[string]ast.Expr) (m metric, ok bool) {
 	call, ok := node.(*ast.CallExpr)
 	if !ok || len(call.Args) == 0 {
 		return m, false
 	}
-	if selected(call.Fun) == "NewDesc" { // Signet's collectors export only gauges
+	if selectorName(call.Fun) == "NewDesc" { // Signet's collectors export only gauges
 		return metric{name: stringsIn(call.Args[0])[0], kind: "gauge", labels: stringsIn(call.Args[2])}, true
 	}
-	first := call.Args[0]
-	if id, ok := first.(*ast.Ident); ok {
-		first = variables[id.Name]
+	firstArg := call.Args[0]
+	if id, ok := firstArg.(*ast.Ident); ok {
+		firstArg = variables[id.Name]
 	}
-	options, ok := first.(*ast.CompositeLit)
+	options, ok := firstArg.(*ast.CompositeLit)
 	if !ok {
 		return m, false
 	}
-	kind, isOptions := strings.CutSuffix(selected(options.Type), "Opts")
+	kind, isOptions := strings.CutSuffix(selectorName(options.Type), "Opts")
 	if !isOptions {
 		return m, false
 	}
@@ -182,7 +182,7 @@ func declaration(node ast.Node, variables map[string]ast.Expr) (m metric, ok boo
 }
 
 // selectorName returns "Name" if expr has the form x.Name, and "" otherwise.
-func selected(expr ast.Expr) string {
+func selectorName(expr ast.Expr) string {
 	if s, ok := expr.(*ast.SelectorExpr); ok {
 		return s.Sel.Name
 	}

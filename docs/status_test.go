@@ -11,7 +11,7 @@ import (
 
 // TestStatusScreenshot checks that status.png was captured from the release named in the
 // VERSION file.
-func TestStatusPicture(t *testing.T) {
+func TestStatusScreenshot(t *testing.T) {
 	t.Parallel()
 	want := strings.TrimSpace(string(filetest.Read(t, "../VERSION")))
 	if got := pngText(filetest.Read(t, "status.png"), "Version"); got != want {

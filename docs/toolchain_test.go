@@ -17,11 +17,11 @@ func TestToolchain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	named := regexp.MustCompile(`fetches Go (\S+) itself`).FindSubmatch(readme)
-	if named == nil {
+	match := regexp.MustCompile(`fetches Go (\S+) itself`).FindSubmatch(readme)
+	if match == nil {
 		t.Fatal("README.md does not mention a Go version")
 	}
-	want := string(named[1])
+	want := string(match[1])
 	dockerfile, err := fs.ReadFile(tree, "Dockerfile")
 	if err != nil {
 		t.Fatal(err)

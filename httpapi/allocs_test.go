@@ -18,17 +18,17 @@ import (
 )
 
 // stubTokenService returns a canned token, so that only HTTP overhead is measured.
-type instantTokens struct{ httpapi.TokenService }
+type stubTokenService struct{ httpapi.TokenService }
 
-func (instantTokens) Token(context.Context, *issuer.Caller, clients.Grant, issuer.TokenRequest) (*issuer.Response, error) {
+func (stubTokenService) Token(context.Context, *issuer.Caller, clients.Grant, issuer.TokenRequest) (*issuer.Response, error) {
 	return &issuer.Response{AccessToken: "h.p." + strings.Repeat("s", 700), TokenType: "Bearer", ExpiresIn: 300}, nil
 }
 
 // newRequestSenders returns, for each endpoint, a function that sends one request.
-func measuredRequests(t testing.TB) map[string]func() {
+func newRequestSenders(t testing.TB) map[string]func() {
 	t.Helper()
 	s := newTestServer(t, func(c *httpapi.Config) {
-		c.Service = instantTokens{c.Service}
+		c.Service = stubTokenService{c.Service}
 		// Exclude the cost of the test server's callbacks.
 		set := c.Keys()
 		c.Keys = func() vaultkeys.KeySet { return set }
@@ -73,7 +73,7 @@ func (w *statusWriter) WriteHeader(status int)      { w.status = status }
 // added allocation matters. The limits are based on measurements and exclude net/http and
 // signing.
 func TestRequestAllocations(t *testing.T) {
-	requests := measuredRequests(t)
+	requests := newRequestSenders(t)
 	for endpoint, limit := range map[string]float64{"token": 48, "jwks": 30} {
 		n := testing.AllocsPerRun(200, requests[endpoint])
 		t.Logf("%s: %.0f allocations", endpoint, n)
@@ -84,7 +84,7 @@ func TestRequestAllocations(t *testing.T) {
 }
 
 func BenchmarkRequest(b *testing.B) {
-	for endpoint, send := range measuredRequests(b) {
+	for endpoint, send := range newRequestSenders(b) {
 		b.Run(endpoint, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {

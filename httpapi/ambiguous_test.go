@@ -93,13 +93,13 @@ func TestMisplacedSecretsAreNotLogged(t *testing.T) {
 	s := newTestServer(t, func(c *httpapi.Config) { c.Emit = func(r audit.Record) { records = append(records, r) } })
 	_, refreshToken := s.login()
 	for _, secret := range []string{refreshToken, s.secrets["orders"]} {
-		asID := request(http.MethodPost, "/oauth2/token", "")
-		asID.Header.Set("Authorization", basic(secret, ""))
-		asID.Header.Set("X-Request-Id", secret)
-		s.wantError(s.send(asID), http.StatusUnauthorized, "invalid_client")
+		req := request(http.MethodPost, "/oauth2/token", "")
+		req.Header.Set("Authorization", basicAuth(secret, ""))
+		req.Header.Set("X-Request-Id", secret)
+		s.wantError(s.send(req), http.StatusUnauthorized, "invalid_client")
 		s.wantError(s.send(s.tokensRequest("login", `{"subject":"user:a","claims":{"`+secret+`":1}}`)), http.StatusForbidden, "access_denied")
-		if written := s.log.String() + fmt.Sprint(records); strings.Contains(written, secret[:20]) {
-			t.Errorf("the log or records contain %s: %s", secret, written)
+		if output := s.log.String() + fmt.Sprint(records); strings.Contains(output, secret[:20]) {
+			t.Errorf("the log or records contain %s: %s", secret, output)
 		}
 	}
 }

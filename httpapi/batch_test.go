@@ -188,17 +188,17 @@ func TestBatchEnvelope(t *testing.T) {
 func TestMaxSizeBatch(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
-	const longClaim = 18 // index of the item with an oversized claim
+	const oversizedItem = 18 // index of the item with an oversized claim
 	items := userRequests(1000)
 	// Item 17 is large but valid. Item 18 is invalid and pushes the body over 64 KiB.
 	items[17] = `{"claims":{"tenant":"` + strings.Repeat("x", 4000) + `"},"subject":"user:17"}`
-	items[longClaim] = `{"subject":"user:18","claims":{"tenant":"` + strings.Repeat("x", 60_000) + `"}}`
+	items[oversizedItem] = `{"subject":"user:18","claims":{"tenant":"` + strings.Repeat("x", 60_000) + `"}}`
 	results := s.batchResults(s.send(s.tokensRequest("login", batchOf(items...))))
 	if len(results) != len(items) {
 		t.Fatalf("got %d results, want one per item", len(results))
 	}
 	for i, got := range results {
-		if i == longClaim {
+		if i == oversizedItem {
 			if got["error"] == nil {
 				t.Errorf("oversized claim: got %v, want an error", got)
 			}
@@ -211,18 +211,18 @@ func TestMaxSizeBatch(t *testing.T) {
 
 	// Without a Content-Length header, this batch is rejected with a hint, but a 22 KiB
 	// batch is accepted.
-	withoutLength := func(items []string) *httptest.ResponseRecorder {
+	sendWithoutLength := func(items []string) *httptest.ResponseRecorder {
 		r := s.tokensRequest("login", batchOf(items...))
 		r.ContentLength = -1
 		return s.send(r)
 	}
-	rejected := withoutLength(items)
+	rejected := sendWithoutLength(items)
 	s.wantError(rejected, http.StatusRequestEntityTooLarge, "invalid_request")
 	if !strings.Contains(rejected.Body.String(), "if the request sets Content-Length") {
 		t.Errorf("got %s, want a hint about Content-Length", rejected.Body)
 	}
-	short := userRequests(1000)
-	if n := len(s.batchResults(withoutLength(short))); n != len(short) {
+	smallItems := userRequests(1000)
+	if n := len(s.batchResults(sendWithoutLength(smallItems))); n != len(smallItems) {
 		t.Errorf("got %d results, want one per item", n)
 	}
 }
@@ -231,18 +231,18 @@ func TestBatchAuthenticatesBeforeReading(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	r := s.tokensRequest("login", batchOf(userRequests(1000)...))
-	r.Header.Set("Authorization", basic("login", "wrong"))
-	r.Body = unreadBody{t}
+	r.Header.Set("Authorization", basicAuth("login", "wrong"))
+	r.Body = unreadableBody{t}
 	s.wantError(s.send(r), http.StatusUnauthorized, "invalid_client")
 }
 
-type unreadBody struct{ t *testing.T }
+type unreadableBody struct{ t *testing.T }
 
-func (u unreadBody) Read([]byte) (int, error) {
+func (u unreadableBody) Read([]byte) (int, error) {
 	u.t.Error("the body was read before authentication")
 	return 0, context.Canceled
 }
-func (unreadBody) Close() error { return nil }
+func (unreadableBody) Close() error { return nil }
 
 func TestBatchDuringOutage(t *testing.T) {
 	t.Parallel()
@@ -357,14 +357,14 @@ func TestPerClientBatchLimit(t *testing.T) {
 
 	// Block three batches, including a large one that takes its slot before its body is read.
 	var inFlight sync.WaitGroup
-	long := batchOf(append(userRequests(3), strings.Repeat(" ", 70_000)+goodJSON)...)
-	for _, body := range []string{batchOf(userRequests(3)...), long, batchOf(userRequests(1)...)} {
+	largeBatch := batchOf(append(userRequests(3), strings.Repeat(" ", 70_000)+goodJSON)...)
+	for _, body := range []string{batchOf(userRequests(3)...), largeBatch, batchOf(userRequests(1)...)} {
 		inFlight.Go(func() { s.batchResults(s.send(s.tokensRequest("login", body))) })
 		<-signing
 	}
 
 	// A fourth batch is rejected regardless of size.
-	for _, body := range []string{batchOf(goodJSON), long} {
+	for _, body := range []string{batchOf(goodJSON), largeBatch} {
 		s.wantError(s.send(s.tokensRequest("login", body)), http.StatusServiceUnavailable, "temporarily_unavailable")
 	}
 	if w := s.send(s.tokensRequest("login", goodJSON)); w.Code != http.StatusOK {

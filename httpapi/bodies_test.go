@@ -23,13 +23,13 @@ type slowRequest struct {
 // interruptibleWriter is a ResponseWriter that supports SetReadDeadline like a real
 // connection. It assumes that the deadline is in the past, because the server never sets
 // any other deadline.
-type interruptible struct {
+type interruptibleWriter struct {
 	*httptest.ResponseRecorder
 
 	body *io.PipeWriter
 }
 
-func (i interruptible) SetReadDeadline(time.Time) error {
+func (i interruptibleWriter) SetReadDeadline(time.Time) error {
 	return i.body.CloseWithError(os.ErrDeadlineExceeded)
 }
 
@@ -43,7 +43,7 @@ func (s *testServer) startSlowRequest(t *testing.T, client, path, contentType, p
 	slow := &slowRequest{t: t, body: writer, finished: make(chan *httptest.ResponseRecorder, 1)}
 	go func() {
 		w := httptest.NewRecorder()
-		s.public.ServeHTTP(interruptible{ResponseRecorder: w, body: writer}, r)
+		s.public.ServeHTTP(interruptibleWriter{ResponseRecorder: w, body: writer}, r)
 		slow.finished <- w
 	}()
 	// Send the last byte separately. Once the server has read it, all earlier bytes have
@@ -88,11 +88,11 @@ func TestOldestBodyIsEvicted(t *testing.T) {
 	}
 
 	// Finishing the bodies frees their memory.
-	var again []*slowRequest
+	var secondRound []*slowRequest
 	for range 2 {
-		again = append(again, s.startSlowRequest(t, "orders", "/oauth2/token", formType, large))
+		secondRound = append(secondRound, s.startSlowRequest(t, "orders", "/oauth2/token", formType, large))
 	}
-	for _, r := range again {
+	for _, r := range secondRound {
 		r.finish("second round")
 	}
 }

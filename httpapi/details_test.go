@@ -23,9 +23,9 @@ const (
 // newDetailsServer returns a test server and a form for each grant. With any of these
 // forms, the client "agent" obtains a token that carries allDetails. The client "plain" may
 // use the same grants, but is not allowed the authorization_details claim.
-func newDetailsServer(t *testing.T) (*userServer, map[string][]string) {
+func newDetailsServer(t *testing.T) (*federationServer, map[string][]string) {
 	t.Helper()
-	s := newUserServer(t)
+	s := newFederationServer(t)
 	const common = `grants: [client_credentials, token_exchange], exchanges: ["` + api + `"], users: [{issuer: okta, audience: portal}]`
 	s.setClients(map[string]string{
 		"agent": common + ", claims: [authorization_details], own_claims: {authorization_details: " + allDetails + "}",
@@ -33,13 +33,13 @@ func newDetailsServer(t *testing.T) (*userServer, map[string][]string) {
 		"login": `grants: [issue], subjects: ["user:*"], claims: [authorization_details]`,
 	})
 	issued := s.send(s.tokensRequest("login", `{"subject": "user:a", "claims": {"authorization_details": `+allDetails+"}}"))
-	own, _ := jsonBody(t, issued)["access_token"].(string)
-	external := s.okta.idToken("alice", 0, map[string]any{detailsParam: json.RawMessage(allDetails)})
+	signetToken, _ := jsonBody(t, issued)["access_token"].(string)
+	externalToken := s.okta.idToken("alice", 0, map[string]any{detailsParam: json.RawMessage(allDetails)})
 	return s, map[string][]string{
 		"client credentials": {"grant_type", "client_credentials"},
-		"exchange":           {"grant_type", exchangeGrant, "subject_token", own, "subject_token_type", typePrefix + "access_token"},
-		"federated exchange": {"grant_type", exchangeGrant, "subject_token", external, "subject_token_type", typePrefix + "id_token"},
-		"jwt-bearer":         {"grant_type", jwtGrant, "assertion", external},
+		"exchange":           {"grant_type", exchangeGrant, "subject_token", signetToken, "subject_token_type", typePrefix + "access_token"},
+		"federated exchange": {"grant_type", exchangeGrant, "subject_token", externalToken, "subject_token_type", typePrefix + "id_token"},
+		"jwt-bearer":         {"grant_type", jwtGrant, "assertion", externalToken},
 	}
 }
 
@@ -90,14 +90,14 @@ func TestAuthorizationDetails(t *testing.T) {
 			t.Run(name+"/"+grant, func(t *testing.T) {
 				t.Parallel()
 				s := s.withT(t)
-				narrowing := slices.Concat(form, []string{detailsParam, test.requested})
-				if w := s.post("agent", "/oauth2/token", narrowing...); test.want == rejected {
+				narrowingForm := slices.Concat(form, []string{detailsParam, test.requested})
+				if w := s.post("agent", "/oauth2/token", narrowingForm...); test.want == rejected {
 					s.wantError(w, http.StatusBadRequest, "invalid_authorization_details")
 				} else {
 					wantDetails(t, w, test.want, test.want)
 				}
 				wantDetails(t, s.post("agent", "/oauth2/token", form...), allDetails, "")
-				wantDetails(t, s.post("plain", "/oauth2/token", narrowing...), "", "")
+				wantDetails(t, s.post("plain", "/oauth2/token", narrowingForm...), "", "")
 			})
 		}
 	}
@@ -106,12 +106,12 @@ func TestAuthorizationDetails(t *testing.T) {
 func TestMisplacedAuthorizationDetails(t *testing.T) {
 	t.Parallel()
 	s, _ := newDetailsServer(t)
-	const one = "[" + readFoo + "]"
-	twice := []string{"grant_type", "client_credentials", detailsParam, one, detailsParam, allDetails}
-	s.wantError(s.post("agent", "/oauth2/token", twice...), http.StatusBadRequest, "invalid_authorization_details")
-	wantDetails(t, s.post("plain", "/oauth2/token", twice...), "", "")
+	const oneElement = "[" + readFoo + "]"
+	duplicateForm := []string{"grant_type", "client_credentials", detailsParam, oneElement, detailsParam, allDetails}
+	s.wantError(s.post("agent", "/oauth2/token", duplicateForm...), http.StatusBadRequest, "invalid_authorization_details")
+	wantDetails(t, s.post("plain", "/oauth2/token", duplicateForm...), "", "")
 
-	inURL := "/oauth2/token?" + detailsParam + "=" + url.QueryEscape(one)
-	wantDetails(t, s.post("agent", inURL, "grant_type", "client_credentials"), one, one)
-	wantDetails(t, s.post("plain", inURL, "grant_type", "client_credentials"), "", "")
+	urlWithDetails := "/oauth2/token?" + detailsParam + "=" + url.QueryEscape(oneElement)
+	wantDetails(t, s.post("agent", urlWithDetails, "grant_type", "client_credentials"), oneElement, oneElement)
+	wantDetails(t, s.post("plain", urlWithDetails, "grant_type", "client_credentials"), "", "")
 }

@@ -46,11 +46,11 @@ func TestFederatedUserExchange(t *testing.T) {
 func TestFederatedUserRejected(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
-	own, _ := s.login()
+	signetToken, _ := s.login()
 	exchange := func(token, tokenType string) []string {
 		return []string{"grant_type", exchangeGrant, "subject_token", token, "subject_token_type", typePrefix + tokenType}
 	}
-	const addIssuer = "this client may not exchange tokens from issuer https://acme.okta.com: ask the Signet operator to add"
+	const untrustedIssuerMsg = "this client may not exchange tokens from issuer https://acme.okta.com: ask the Signet operator to add"
 	for name, test := range map[string]struct {
 		client string
 		form   []string
@@ -65,11 +65,11 @@ func TestFederatedUserRejected(t *testing.T) {
 		"issuer down with jwt-bearer":   {"portal", []string{"grant_type", jwtGrant, "assertion", "unreadable keys"}, 503, "temporarily_unavailable", "retry the request"},
 		"unknown token type":            {"portal", exchange("user alice", "saml2"), 400, "invalid_request", "subject_token_type must be"},
 		"actor token without a type":    {"portal", append(exchange("user alice", "id_token"), "actor_token", "x"), 400, "invalid_request", "the actor must be the client itself"},
-		"Signet's own token":            {"portal", exchange(own, "access_token"), 400, "invalid_request", "not active"},
+		"Signet's own token":            {"portal", exchange(signetToken, "access_token"), 400, "invalid_request", "not active"},
 
 		// These clients have no "users" rules, so they do not trust any identity provider.
-		"untrusted ID token":       {"login", exchange(foreignToken, "id_token"), 400, "invalid_request", addIssuer},
-		"untrusted access token":   {"gateway", exchange(foreignToken, "access_token"), 400, "invalid_request", addIssuer},
+		"untrusted ID token":       {"login", exchange(foreignToken, "id_token"), 400, "invalid_request", untrustedIssuerMsg},
+		"untrusted access token":   {"gateway", exchange(foreignToken, "access_token"), 400, "invalid_request", untrustedIssuerMsg},
 		"grant not allowed":        {"orders", exchange(foreignToken, "access_token"), 400, "unauthorized_client", "may not use the token_exchange grant"},
 		"jwt-bearer without rules": {"login", []string{"grant_type", jwtGrant, "assertion", "user alice"}, 400, "unsupported_grant_type", "send the assertion without other credentials"},
 		"malformed token":          {"gateway", exchange("x", "access_token"), 400, "invalid_request", "not active"},

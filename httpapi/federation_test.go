@@ -33,26 +33,26 @@ import (
 // everything from the HTTP request to Redis. Only Vault is faked.
 
 type identityProvider struct {
-	t      *testing.T
-	url    string // the iss claim
-	signer jose.Signer
-	keys   *httptest.Server
-	jwks   atomic.Pointer[string]
-	down   atomic.Bool
+	t          *testing.T
+	url        string // the iss claim
+	signer     jose.Signer
+	jwksServer *httptest.Server
+	jwks       atomic.Pointer[string]
+	down       atomic.Bool
 }
 
 func newIdentityProvider(t *testing.T, iss string) *identityProvider {
 	t.Helper()
 	p := &identityProvider{t: t, url: iss}
 	p.rotateKey()
-	p.keys = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	p.jwksServer = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if p.down.Load() {
 			w.WriteHeader(http.StatusBadGateway)
 			return
 		}
 		_, _ = io.WriteString(w, *p.jwks.Load())
 	}))
-	t.Cleanup(p.keys.Close)
+	t.Cleanup(p.jwksServer.Close)
 	return p
 }
 
@@ -90,27 +90,27 @@ func (p *identityProvider) sign(claims map[string]any) string {
 	return token
 }
 
-func (p *identityProvider) idToken(user string, ago time.Duration, changes map[string]any) string {
+func (p *identityProvider) idToken(user string, age time.Duration, overrides map[string]any) string {
 	p.t.Helper()
-	at := time.Now().Add(-ago)
+	issuedAt := time.Now().Add(-age)
 	claims := map[string]any{
-		"iss": p.url, "sub": user, "aud": "portal", "iat": at.Unix(), "exp": at.Add(8 * time.Hour).Unix(), "sid": rand.Text(), "groups": []string{"admin"},
+		"iss": p.url, "sub": user, "aud": "portal", "iat": issuedAt.Unix(), "exp": issuedAt.Add(8 * time.Hour).Unix(), "sid": rand.Text(), "groups": []string{"admin"},
 	}
-	maps.Copy(claims, changes)
+	maps.Copy(claims, overrides)
 	return p.sign(claims)
 }
 
 // logoutToken returns a logout token of the given age that covers all of alice's logins.
-func (p *identityProvider) logoutToken(ago time.Duration) string {
+func (p *identityProvider) logoutToken(age time.Duration) string {
 	p.t.Helper()
-	at := time.Now().Add(-ago)
+	issuedAt := time.Now().Add(-age)
 	return p.sign(map[string]any{
-		"iss": p.url, "sub": "alice", "aud": "portal", "iat": at.Unix(), "exp": at.Add(time.Hour).Unix(), "jti": rand.Text(),
+		"iss": p.url, "sub": "alice", "aud": "portal", "iat": issuedAt.Unix(), "exp": issuedAt.Add(time.Hour).Unix(), "jti": rand.Text(),
 		"events": map[string]any{"http://schemas.openid.net/event/backchannel-logout": struct{}{}},
 	})
 }
 
-type userServer struct {
+type federationServer struct {
 	*testServer
 
 	okta, partner *identityProvider
@@ -118,14 +118,14 @@ type userServer struct {
 	clients       *clients.Registry
 }
 
-func newUserServer(t *testing.T) *userServer {
+func newFederationServer(t *testing.T) *federationServer {
 	t.Helper()
-	s := &userServer{
+	s := &federationServer{
 		testServer: newTestServer(t), okta: newIdentityProvider(t, "https://acme.okta.com"), partner: newIdentityProvider(t, "https://login.partner.com"),
 	}
 	text := `issuers:
-  - {name: okta, issuer: "` + s.okta.url + `", jwks: {url: "` + s.okta.keys.URL + `"}}
-  - {name: partner, issuer: "` + s.partner.url + `", jwks: {url: "` + s.partner.keys.URL + `"}}
+  - {name: okta, issuer: "` + s.okta.url + `", jwks: {url: "` + s.okta.jwksServer.URL + `"}}
+  - {name: partner, issuer: "` + s.partner.url + `", jwks: {url: "` + s.partner.jwksServer.URL + `"}}
 clients:
 `
 	for id, settings := range map[string]string{
@@ -160,7 +160,7 @@ clients:
 	return s
 }
 
-func (s *userServer) exchange(client, token string, startSession bool) *httptest.ResponseRecorder {
+func (s *federationServer) exchange(client, token string, startSession bool) *httptest.ResponseRecorder {
 	s.t.Helper()
 	form := []string{"grant_type", exchangeGrant, "subject_token", token, "subject_token_type", typePrefix + "id_token"}
 	if startSession {
@@ -169,17 +169,17 @@ func (s *userServer) exchange(client, token string, startSession bool) *httptest
 	return s.post(client, "/oauth2/token", form...)
 }
 
-func (s *userServer) logIn(client, token string) (refreshToken string, claims map[string]any) {
+func (s *federationServer) logIn(client, token string) (refreshToken string, claims map[string]any) {
 	s.t.Helper()
-	return s.tokens(s.exchange(client, token, true))
+	return s.parseTokens(s.exchange(client, token, true))
 }
 
-func (s *userServer) refresh(client, refreshToken string) *httptest.ResponseRecorder {
+func (s *federationServer) refresh(client, refreshToken string) *httptest.ResponseRecorder {
 	s.t.Helper()
 	return s.post(client, "/oauth2/token", "grant_type", "refresh_token", "refresh_token", refreshToken)
 }
 
-func (s *userServer) tokens(w *httptest.ResponseRecorder) (refreshToken string, claims map[string]any) {
+func (s *federationServer) parseTokens(w *httptest.ResponseRecorder) (refreshToken string, claims map[string]any) {
 	s.t.Helper()
 	resp := jsonBody(s.t, w)
 	access, _ := resp["access_token"].(string)
@@ -197,13 +197,13 @@ func (s *userServer) tokens(w *httptest.ResponseRecorder) (refreshToken string, 
 	return refreshToken, claims
 }
 
-func (s *userServer) logout(token string) *httptest.ResponseRecorder {
+func (s *federationServer) logout(token string) *httptest.ResponseRecorder {
 	s.t.Helper()
 	return s.send(request(http.MethodPost, "/oauth2/logout", encodeForm("logout_token", token)))
 }
 
 // startRetries runs RetryLogouts until the test ends or stop is called.
-func (s *userServer) startRetries() (stop func()) {
+func (s *federationServer) startRetries() (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = s.RetryLogouts(ctx) })
@@ -214,7 +214,7 @@ func (s *userServer) startRetries() (stop func()) {
 	}
 }
 
-func (s *userServer) wantErrorText(w *httptest.ResponseRecorder, status int, code, text string) {
+func (s *federationServer) wantErrorText(w *httptest.ResponseRecorder, status int, code, text string) {
 	s.t.Helper()
 	s.wantError(w, status, code)
 	if !strings.Contains(w.Body.String(), text) {
@@ -224,27 +224,27 @@ func (s *userServer) wantErrorText(w *httptest.ResponseRecorder, status int, cod
 
 func TestFederationScenarios(t *testing.T) {
 	t.Parallel()
-	for name, run := range map[string]func(*userServer){
-		"replayed ID token": func(s *userServer) {
+	for name, run := range map[string]func(*federationServer){
+		"replayed ID token": func(s *federationServer) {
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("alice", 20*time.Minute, nil), true), 400, "invalid_request", "the user must log in again")
 			fresh := s.okta.idToken("alice", time.Minute, nil)
 			s.logIn("portal", fresh)
 			s.wantErrorText(s.exchange("portal", fresh, true), 400, "invalid_request", "has already been used")
 			s.wantErrorText(s.exchange("both", fresh, true), 400, "invalid_request", "has already been used")
 		},
-		"same sub at two issuers": func(s *userServer) {
-			atOkta, first := s.logIn("both", s.okta.idToken("alice", time.Minute, nil))
-			atPartner, second := s.logIn("both", s.partner.idToken("alice", time.Minute, nil))
+		"same sub at two issuers": func(s *federationServer) {
+			oktaSession, first := s.logIn("both", s.okta.idToken("alice", time.Minute, nil))
+			partnerSession, second := s.logIn("both", s.partner.idToken("alice", time.Minute, nil))
 			if first["sub"] != "okta:alice" || second["sub"] != "partner:alice" {
 				s.t.Errorf("got subjects %v and %v, want okta:alice and partner:alice", first["sub"], second["sub"])
 			}
 			if w := s.logout(s.partner.logoutToken(0)); w.Code != http.StatusOK {
 				s.t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 			}
-			s.wantError(s.refresh("both", atPartner), 400, "invalid_grant")
-			s.tokens(s.refresh("both", atOkta))
+			s.wantError(s.refresh("both", partnerSession), 400, "invalid_grant")
+			s.parseTokens(s.refresh("both", oktaSession))
 		},
-		"compromised issuer is removed": func(s *userServer) {
+		"compromised issuer is removed": func(s *federationServer) {
 			session, _ := s.logIn("portal", s.okta.idToken("alice", 0, nil))
 			text := string(filetest.Read(s.t, s.clientsPath))
 			filetest.Write(s.t, s.clientsPath, strings.Replace(text, "  - {name: okta,", "  - {name: former,", 1))
@@ -254,11 +254,11 @@ func TestFederationScenarios(t *testing.T) {
 			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("mallory", 0, nil), false), 400, "invalid_request", "may not exchange tokens from issuer")
 		},
-		"revoked administrator": func(s *userServer) {
-			session, atLogin := s.logIn("portal", s.okta.idToken("carol", time.Minute, nil))
-			session, later := s.tokens(s.refresh("portal", session))
-			if atLogin["groups"] != nil || later["groups"] != nil {
-				s.t.Errorf("session tokens have groups %v and %v, want none", atLogin["groups"], later["groups"])
+		"revoked administrator": func(s *federationServer) {
+			session, loginClaims := s.logIn("portal", s.okta.idToken("carol", time.Minute, nil))
+			session, refreshClaims := s.parseTokens(s.refresh("portal", session))
+			if loginClaims["groups"] != nil || refreshClaims["groups"] != nil {
+				s.t.Errorf("session tokens have groups %v and %v, want none", loginClaims["groups"], refreshClaims["groups"])
 			}
 			old := s.okta.idToken("carol", time.Hour, nil)
 			if w := s.send(s.as("admin", request(http.MethodDelete, "/v1/sessions?subject="+url.QueryEscape("okta:carol"), ""))); w.Code != http.StatusOK {
@@ -267,29 +267,29 @@ func TestFederationScenarios(t *testing.T) {
 			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
 			s.wantErrorText(s.exchange("portal", old, false), 400, "invalid_request", "was revoked in Signet")
 		},
-		"token for another application": func(s *userServer) {
+		"token for another application": func(s *federationServer) {
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("alice", 0, map[string]any{"aud": "wiki"}), false), 400, "invalid_request", "aud must be portal, got")
 		},
-		"service token presented as a user token": func(s *userServer) {
+		"service token presented as a user token": func(s *federationServer) {
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("id-of-orders", 0, nil), false), 400, "invalid_request", "a service token")
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("0oa9", 0, map[string]any{"cid": "0oa9"}), false), 400, "invalid_request", "a service token")
 		},
-		"subject equals a client ID": func(s *userServer) {
+		"subject equals a client ID": func(s *federationServer) {
 			s.wantErrorText(s.exchange("mail", s.partner.idToken("1", 0, map[string]any{"email": "orders"}), false), 400, "invalid_request", "must not be a client ID")
 		},
-		"unverified email": func(s *userServer) {
+		"unverified email": func(s *federationServer) {
 			claims := map[string]any{"email": "ceo@example.com", "email_verified": false}
 			s.wantErrorText(s.exchange("mail", s.partner.idToken("1", 0, claims), false), 400, "invalid_request", "email_verified: true")
 		},
-		"logout forged by another issuer": func(s *userServer) {
+		"logout forged by another issuer": func(s *federationServer) {
 			session, _ := s.logIn("both", s.okta.idToken("alice", time.Minute, nil))
 			s.partner.url = s.okta.url
 			// The response is a 503 because the unknown signing key could be a new okta key
 			// that Signet has not fetched yet.
 			s.wantError(s.logout(s.partner.logoutToken(0)), 503, "temporarily_unavailable")
-			s.tokens(s.refresh("both", session))
+			s.parseTokens(s.refresh("both", session))
 		},
-		"logout with a sid after a login without one": func(s *userServer) {
+		"logout with a sid after a login without one": func(s *federationServer) {
 			session, _ := s.logIn("portal", s.okta.idToken("alice", time.Minute, map[string]any{"aud": []string{"portal", "account"}, "sid": nil}))
 			w := s.logout(s.okta.sign(map[string]any{
 				"iss": s.okta.url, "sub": "alice", "sid": "5e1", "aud": "wiki", "iat": time.Now().Unix(), "exp": time.Now().Add(time.Minute).Unix(),
@@ -299,31 +299,31 @@ func TestFederationScenarios(t *testing.T) {
 				s.t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 			}
 			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
-			onLaptop := s.okta.idToken("alice", 2*time.Minute, map[string]any{"sid": nil})
-			if w := s.exchange("portal", onLaptop, false); w.Code != http.StatusOK {
+			laptopToken := s.okta.idToken("alice", 2*time.Minute, map[string]any{"sid": nil})
+			if w := s.exchange("portal", laptopToken, false); w.Code != http.StatusOK {
 				s.t.Errorf("the logout also revoked an ID token from the user's other device: %s", w.Body)
 			}
-			s.logIn("portal", onLaptop)
+			s.logIn("portal", laptopToken)
 		},
-		"replayed logout": func(s *userServer) {
+		"replayed logout": func(s *federationServer) {
 			first, _ := s.logIn("portal", s.okta.idToken("alice", 2*time.Minute, nil))
 			logoutToken := s.okta.logoutToken(time.Minute)
 			s.logout(logoutToken)
 			s.wantError(s.refresh("portal", first), 400, "invalid_grant")
 			second, _ := s.logIn("portal", s.okta.idToken("alice", 0, nil))
 			s.logout(logoutToken)
-			s.tokens(s.refresh("portal", second))
+			s.parseTokens(s.refresh("portal", second))
 		},
-		"issuer down": func(s *userServer) {
+		"issuer down": func(s *federationServer) {
 			session, _ := s.logIn("portal", s.okta.idToken("alice", 0, nil))
 			s.okta.down.Store(true)
-			session, _ = s.tokens(s.refresh("portal", session))
+			session, _ = s.parseTokens(s.refresh("portal", session))
 			s.logIn("portal", s.okta.idToken("bob", 0, nil)) // signed with a cached key
 			s.okta.signer, _ = newSigningKey(s.t)
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("carol", 0, nil), true), 503, "temporarily_unavailable", "retry the request")
-			s.tokens(s.refresh("portal", session))
+			s.parseTokens(s.refresh("portal", session))
 		},
-		"shutdown while Redis is down": func(s *userServer) {
+		"shutdown while Redis is down": func(s *federationServer) {
 			s.redis.SetError("LOADING")
 			logoutToken := s.okta.logoutToken(0)
 			for range 3 {
@@ -337,15 +337,15 @@ func TestFederationScenarios(t *testing.T) {
 				s.t.Errorf("user appears in the log %d times, want 1: %s", n, s.log)
 			}
 		},
-		"step-up authentication": func(s *userServer) {
+		"step-up authentication": func(s *federationServer) {
 			session, _ := s.logIn("bank", s.okta.idToken("alice", 0, nil))
-			_, claims := s.tokens(s.send(s.tokensRequest("bank", `{"refresh_token": "`+session+`", "claims": {"acr": "phr", "amr": ["hwk"]}}`)))
+			_, claims := s.parseTokens(s.send(s.tokensRequest("bank", `{"refresh_token": "`+session+`", "claims": {"acr": "phr", "amr": ["hwk"]}}`)))
 			if claims["sub"] != "okta:alice" || claims["acr"] != "phr" || claims["amr"] == nil {
 				s.t.Errorf("unexpected claims %v", claims)
 			}
 			s.wantError(s.send(s.tokensRequest("bank", `{"subject": "okta:bob"}`)), 403, "access_denied")
 		},
-		"Redis down": func(s *userServer) {
+		"Redis down": func(s *federationServer) {
 			session, _ := s.logIn("portal", s.okta.idToken("alice", time.Minute, nil))
 			token := s.okta.idToken("bob", 0, nil)
 			s.redis.SetError("LOADING")
@@ -362,7 +362,7 @@ func TestFederationScenarios(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			run(newUserServer(t))
+			run(newFederationServer(t))
 		})
 	}
 }

@@ -35,13 +35,13 @@ func FuzzParseForm(f *testing.F) {
 				t.Fatalf("%s occurs %d times", name, len(list))
 			}
 		}
-		again, err := httpapi.ParseForm(url.Values(values).Encode())
-		if err != nil || len(again) != len(values) {
-			t.Fatalf("round trip of %q gave %q, %v", values, again, err)
+		reparsed, err := httpapi.ParseForm(url.Values(values).Encode())
+		if err != nil || len(reparsed) != len(values) {
+			t.Fatalf("round trip of %q gave %q, %v", values, reparsed, err)
 		}
 		for name, list := range values {
-			if !slices.Equal(again[name], list) {
-				t.Fatalf("round trip of %q gave %q", list, again[name])
+			if !slices.Equal(reparsed[name], list) {
+				t.Fatalf("round trip of %q gave %q", list, reparsed[name])
 			}
 		}
 	})
@@ -66,7 +66,7 @@ func FuzzParseBasic(f *testing.F) {
 		if id == "" || secret == "" {
 			t.Fatalf("%q: got ID %q and secret %q, want both non-empty", header, id, secret)
 		}
-		gotID, gotSecret, ok := httpapi.ParseBasic(basic(id, secret))
+		gotID, gotSecret, ok := httpapi.ParseBasic(basicAuth(id, secret))
 		if !ok || gotID != id || gotSecret != secret {
 			t.Fatalf("round trip of %q, %q gave %q, %q", id, secret, gotID, gotSecret)
 		}
@@ -83,7 +83,7 @@ func FuzzParseItem(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
-	type compared struct {
+	type comparedFields struct {
 		Subject string
 		Refresh bool
 		Scope   string
@@ -113,9 +113,9 @@ func FuzzParseItem(f *testing.F) {
 		if err := json.Unmarshal([]byte(text), &lenient); err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
-		got := compared{Subject: r.Subject, Refresh: r.Refresh, Scope: r.Scope, Ring: r.Ring, Claims: len(r.Claims)}
+		got := comparedFields{Subject: r.Subject, Refresh: r.Refresh, Scope: r.Scope, Ring: r.Ring, Claims: len(r.Claims)}
 		claims, _ := lenient.Claims.(map[string]any)
-		want := compared{Subject: lenient.Subject, Refresh: lenient.Refresh, Scope: lenient.Scope, Ring: lenient.Ring, Claims: len(claims)}
+		want := comparedFields{Subject: lenient.Subject, Refresh: lenient.Refresh, Scope: lenient.Scope, Ring: lenient.Ring, Claims: len(claims)}
 		if got != want {
 			t.Errorf("%q: got %+v, want %+v (from encoding/json)", text, got, want)
 		}

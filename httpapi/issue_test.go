@@ -122,10 +122,10 @@ func TestRefreshWithClaims(t *testing.T) {
 	s.wantError(s.send(s.tokensRequest("login", `{"refresh_token":"sgr_x","claims":{"admin":true}}`)), http.StatusForbidden, "access_denied")
 	s.wantError(s.send(s.tokensRequest("login", `{"refresh_token":"sgr_x","claims":{"tenant":"acme"}}`)), http.StatusBadRequest, "invalid_grant")
 
-	inBatch := s.batchResults(s.send(s.tokensRequest("login", batchOf(`{"refresh_token":"`+token+`"}`))))[0]
-	problem, _ := inBatch["error"].(map[string]any)
+	batchResult := s.batchResults(s.send(s.tokensRequest("login", batchOf(`{"refresh_token":"`+token+`"}`))))[0]
+	problem, _ := batchResult["error"].(map[string]any)
 	if problem["error"] != "invalid_request" || !strings.Contains(fmt.Sprint(problem["detail"]), "refresh_token is not allowed in a batch") {
-		t.Errorf("refresh in a batch: got %v, want invalid_request", inBatch)
+		t.Errorf("refresh in a batch: got %v, want invalid_request", batchResult)
 	}
 
 	// /oauth2/token ignores the claims parameter; see Server.refresh.
@@ -138,7 +138,7 @@ func TestRefreshWithClaims(t *testing.T) {
 	}
 }
 
-func TestJWT(t *testing.T) {
+func TestJWTEndpoint(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	w := s.sendEmpty("release", http.MethodPost, "/v1/jwts/release-bot")

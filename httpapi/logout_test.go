@@ -95,7 +95,7 @@ type logoutFixture struct {
 
 func newLogoutFixture(t *testing.T) *logoutFixture {
 	f := &logoutFixture{t: t, log: &logtest.Buffer{}, logoutBackend: &logoutBackend{
-		keyKnownAt:    time.Now().Add(assertion.RefetchPause),
+		keyKnownAt:    time.Now().Add(assertion.MinRefetchInterval),
 		verifications: map[string]int{}, applied: map[string]bool{}, confirmed: map[string]bool{},
 	}}
 	server := httpapi.New(httpapi.Config{
@@ -144,7 +144,7 @@ func (f *logoutFixture) wantLogged(text string, want int) {
 	}
 }
 
-func TestQueuedLogoutsApplyWithoutReplica(t *testing.T) {
+func TestQueuedLogoutsAreAppliedWithoutRedisReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newLogoutFixture(t)
 		f.setRedis(true, true)
@@ -164,7 +164,7 @@ func TestUnverifiedLogoutIsRetriedOnce(t *testing.T) {
 		f := newLogoutFixture(t)
 		f.queue("forged-", 1)
 		f.queue("new-", 1)
-		f.wantAfter(assertion.RefetchPause+time.Second, 1, 1)
+		f.wantAfter(assertion.MinRefetchInterval+time.Second, 1, 1)
 		f.wantAfter(time.Hour, 1, 1)
 		f.stop()
 		if want := map[string]int{"forged-0": 2, "new-0": 2}; !maps.Equal(f.verifications, want) {
@@ -192,7 +192,7 @@ func TestForgedLogoutsDoNotDisplaceVerifiedOnes(t *testing.T) {
 
 func TestLogoutSignedWithNewKey(t *testing.T) {
 	t.Parallel()
-	s := newUserServer(t)
+	s := newFederationServer(t)
 	session, _ := s.logIn("portal", s.okta.idToken("alice", time.Minute, nil)) // fetches the JWKS
 	s.okta.rotateKey()
 	s.logout(s.okta.logoutToken(0))

@@ -32,7 +32,7 @@ const (
 
 // Some of the malformed requests include a valid refresh token. Rejecting them must not
 // revoke its session.
-func TestMalformed(t *testing.T) {
+func TestMalformedRequests(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	access, refreshToken := s.login()
@@ -42,7 +42,7 @@ func TestMalformed(t *testing.T) {
 	}
 	all = append(all, s.badTokenRequests(refreshToken)...)
 	all = append(all, s.badRefreshTokens(refreshToken)...)
-	all = append(all, s.badIssues()...)
+	all = append(all, s.badIssueRequests()...)
 	all = append(all, s.badPaths()...)
 	t.Logf("%d requests", len(all))
 	if len(all) < 700 { // catches a helper that accidentally drops cases
@@ -166,9 +166,9 @@ func (s *testServer) goodRequest(endpoint, body string) *http.Request {
 	return r
 }
 
-func (s *testServer) badTransport(endpoint, good string) (all []badRequest) {
+func (s *testServer) badTransport(endpoint, validBody string) (all []badRequest) {
 	add := func(name string, status int, change func(*http.Request)) {
-		r := s.goodRequest(endpoint, good)
+		r := s.goodRequest(endpoint, validBody)
 		change(r)
 		all = append(all, badRequest{name: endpoint + "/" + name, request: r, status: status, code: "invalid_request"})
 	}
@@ -181,7 +181,7 @@ func (s *testServer) badTransport(endpoint, good string) (all []badRequest) {
 	}
 	add("two encodings", 415, func(r *http.Request) { r.Header["Content-Encoding"] = []string{"identity", "gzip"} })
 
-	large := good + strings.Repeat(" ", 64<<10)
+	large := validBody + strings.Repeat(" ", 64<<10)
 	add("too large", 413, func(r *http.Request) {
 		r.Body = io.NopCloser(strings.NewReader(large))
 		r.ContentLength = int64(len(large))
@@ -200,7 +200,7 @@ type truncatedBody struct{}
 func (truncatedBody) Read([]byte) (int, error) { return 0, errors.New("unexpected EOF") }
 func (truncatedBody) Close() error             { return nil }
 
-func (s *testServer) badAuthorization(endpoint, good string) (all []badRequest) {
+func (s *testServer) badAuthorization(endpoint, validBody string) (all []badRequest) {
 	add := func(name string, r *http.Request, status int, code string) {
 		all = append(all, badRequest{name: endpoint + "/" + name, request: r, status: status, code: code})
 	}
@@ -235,16 +235,16 @@ func (s *testServer) badAuthorization(endpoint, good string) (all []badRequest) 
 		"Bearer":                "Bearer " + secret,
 		"Digest":                "Digest username=login",
 	} {
-		r := s.goodRequest(endpoint, good)
+		r := s.goodRequest(endpoint, validBody)
 		r.Header.Set("Authorization", authorization)
 		add("Authorization: "+name, r, http.StatusUnauthorized, "invalid_client")
 	}
 
-	withoutCredentials := s.goodRequest(endpoint, good)
+	withoutCredentials := s.goodRequest(endpoint, validBody)
 	withoutCredentials.Header.Del("Authorization")
 	add("no credentials", withoutCredentials, http.StatusUnauthorized, "invalid_client")
 
-	twoHeaders := s.goodRequest(endpoint, good)
+	twoHeaders := s.goodRequest(endpoint, validBody)
 	twoHeaders.Header.Add("Authorization", twoHeaders.Header.Get("Authorization"))
 	add("two Authorization headers", twoHeaders, http.StatusBadRequest, "invalid_request")
 	return all
@@ -307,30 +307,30 @@ func (s *testServer) badTokenRequests(refreshToken string) (all []badRequest) {
 	return all
 }
 
-func (s *testServer) badRefreshTokens(good string) (all []badRequest) {
+func (s *testServer) badRefreshTokens(validToken string) (all []badRequest) {
 	add := func(name, token string) {
 		r := s.as("login", request(http.MethodPost, "/oauth2/token", encodeForm("grant_type", "refresh_token", "refresh_token", token)))
 		all = append(all, badRequest{name: "refresh token " + name, request: r, status: http.StatusBadRequest, code: "invalid_grant"})
 	}
 	for i := range refresh.TokenLength {
 		for _, c := range []byte{'A', '!', 0} {
-			if good[i] == c { // make sure the token changes
+			if validToken[i] == c { // make sure the token changes
 				c = 'B'
 			}
-			add(fmt.Sprintf("with %q at index %d", c, i), good[:i]+string(c)+good[i+1:])
+			add(fmt.Sprintf("with %q at index %d", c, i), validToken[:i]+string(c)+validToken[i+1:])
 		}
 		if i > 0 {
-			add(fmt.Sprintf("truncated to %d bytes", i), good[:i])
+			add(fmt.Sprintf("truncated to %d bytes", i), validToken[:i])
 		}
 	}
 	for name, token := range map[string]string{
-		"with an extra byte":  good + "A",
-		"padded":              good + "=",
-		"doubled":             good + good,
-		"with a newline":      good[:40] + "\n" + good[40:],
-		"with a trailing NUL": good + "\x00",
-		"in uppercase":        strings.ToUpper(good),
-		"in lowercase":        strings.ToLower(good),
+		"with an extra byte":  validToken + "A",
+		"padded":              validToken + "=",
+		"doubled":             validToken + validToken,
+		"with a newline":      validToken[:40] + "\n" + validToken[40:],
+		"with a trailing NUL": validToken + "\x00",
+		"in uppercase":        strings.ToUpper(validToken),
+		"in lowercase":        strings.ToLower(validToken),
 		"that is a JWT":       "eyJhbGciOiJub25lIn0.e30.",
 		"that is very long":   strings.Repeat("sgr_", 10_000),
 		"of zeros":            "sgr_" + strings.Repeat("A", refresh.TokenLength-len("sgr_")),
@@ -341,7 +341,7 @@ func (s *testServer) badRefreshTokens(good string) (all []badRequest) {
 	return all
 }
 
-func (s *testServer) badIssues() []badRequest {
+func (s *testServer) badIssueRequests() []badRequest {
 	all := s.badTransport("/v1/tokens", goodJSON)
 	all = append(all, s.badAuthorization("/v1/tokens", goodJSON)...)
 	for _, contentType := range []string{formType, "text/json", "application/jwt", "application/json; charset=latin1"} {
@@ -357,7 +357,7 @@ func (s *testServer) badIssues() []badRequest {
 	add := func(client, body string, status int, code string) {
 		all = append(all, badRequest{name: fmt.Sprintf("/v1/tokens/%.60q", body), request: s.tokensRequest(client, body), status: status, code: code})
 	}
-	for _, body := range malformedIssues {
+	for _, body := range malformedIssueBodies {
 		add("login", body, 400, "invalid_request")
 	}
 	for _, body := range []string{
@@ -373,7 +373,7 @@ func (s *testServer) badIssues() []badRequest {
 	return all
 }
 
-var malformedIssues = []string{
+var malformedIssueBodies = []string{
 	// Not a single JSON object.
 	"", " ", "null", "1", `"x"`, "[]", "{", "}", `{"subject"}`, `{"subject":}`, `{"subject":"user:alice",}`,
 	`{"subject":"user:alice"}x`, `{"subject":"user:alice"}{}`, `{"subject":"user:alice"} []`, `{subject:"user:alice"}`, `{'subject':'user:alice'}`,
@@ -424,7 +424,7 @@ func (s *testServer) badPaths() (all []badRequest) {
 			all = append(all, badRequest{name: fmt.Sprintf("%s %.40s", method, path), request: r, status: http.StatusNotFound, code: "not_found"})
 		}
 	}
-	for _, path := range []string{jwksPath, oauthMetadata, oidcMetadata} {
+	for _, path := range []string{jwksPath, oauthMetadataPath, oidcMetadataPath} {
 		for _, method := range []string{"POST", "PUT", "DELETE"} {
 			all = append(all, badRequest{name: method + " " + path, request: request(method, path, ""), status: http.StatusMethodNotAllowed, code: "invalid_request"})
 		}

@@ -112,7 +112,7 @@ func (s *Server) verifyCertificate(c *call, id string) (assertion.AuthResult, er
 // authentication. If so, a JWT in the form is a user's token rather than a workload's
 // credential (see workloadGrant). A certificate is ignored only if it is within its
 // validity period and does not match any of the client's rules.
-func (s *Server) certificateDecides(c *call, form url.Values) bool {
+func (s *Server) usesCertificateAuth(c *call, form url.Values) bool {
 	id := form.Get("client_id")
 	if c.certificate == nil || id == "" {
 		return false

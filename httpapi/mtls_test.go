@@ -33,20 +33,20 @@ type mtlsServer struct {
 	ca *pemtest.Certificate
 }
 
-func newMTLSServer(t *testing.T, changes ...func(*httpapi.Config)) *mtlsServer {
+func newMTLSServer(t *testing.T, options ...func(*httpapi.Config)) *mtlsServer {
 	t.Helper()
-	changes = append(changes, func(c *httpapi.Config) { c.MutualTLSURL = mtlsURL })
-	s := &mtlsServer{testServer: newTestServer(t, changes...), ca: pemtest.NewCA(t)}
+	options = append(options, func(c *httpapi.Config) { c.MutualTLSURL = mtlsURL })
+	s := &mtlsServer{testServer: newTestServer(t, options...), ca: pemtest.NewCA(t)}
 	caFile := filetest.New(t, "ca.pem", s.ca.PEM())
-	const exchanges = "grants: [client_credentials, token_exchange], users: [{issuer: okta}], exchanges: [" + api + "]"
+	const exchangePolicy = "grants: [client_credentials, token_exchange], users: [{issuer: okta}], exchanges: [" + api + "]"
 	text := "clients:\n"
 	for id, policy := range map[string]string{
-		"plain": exchanges + ", introspect: true, sessions: own",
-		"bound": exchanges + ", introspect: true, certificate_bound: true",
+		"plain": exchangePolicy + ", introspect: true, sessions: own",
+		"bound": exchangePolicy + ", introspect: true, certificate_bound: true",
 	} {
 		text += fmt.Sprintf("  - {id: %s, certificates: [{ca_cert: %q, dns: %s}, {ca_cert: %q, dns: shared}], audiences: [%s], %s}\n", id, caFile, id, caFile, api, policy)
 	}
-	filetest.Write(t, s.clients, strings.Replace(string(filetest.Read(t, s.clients)), "clients:\n", text, 1))
+	filetest.Write(t, s.clientsFile, strings.Replace(string(filetest.Read(t, s.clientsFile)), "clients:\n", text, 1))
 	if err := s.config.Clients.Reload(); err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,9 @@ func setHeader(r *http.Request, name string, values ...string) *http.Request {
 	return r
 }
 
-func tokenForm(form string) *http.Request { return request(http.MethodPost, "/oauth2/token", form) }
+func tokenFormRequest(form string) *http.Request {
+	return request(http.MethodPost, "/oauth2/token", form)
+}
 
 func exchangeFormFor(id, token string) string {
 	return url.Values{
@@ -98,7 +100,7 @@ func certificateThumbprint(c *pemtest.Certificate) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-func rfc9440(c *pemtest.Certificate) string {
+func clientCertHeader(c *pemtest.Certificate) string {
 	return ":" + base64.StdEncoding.EncodeToString(c.Chain[0].Raw) + ":"
 }
 
@@ -106,50 +108,50 @@ func TestCertificateAuthentication(t *testing.T) {
 	t.Parallel()
 	s := newMTLSServer(t)
 	plain, expired := s.ca.Issue(t, "plain"), s.ca.Issue(t, "plain", pemtest.ExpiresIn(-time.Minute))
-	const grant, asPlain = "grant_type=client_credentials", "grant_type=client_credentials&client_id=plain"
+	const grant, plainForm = "grant_type=client_credentials", "grant_type=client_credentials&client_id=plain"
 	sessions := func() *http.Request { return request(http.MethodGet, "/v1/sessions?subject=x", "") }
-	onPublicListener := tokenForm(asPlain)
-	onPublicListener.TLS = &tls.ConnectionState{PeerCertificates: plain.Chain}
+	publicRequest := tokenFormRequest(plainForm)
+	publicRequest.TLS = &tls.ConnectionState{PeerCertificates: plain.Chain}
 
 	for name, c := range map[string]struct {
-		request *http.Request
-		status  int
-		closes  bool
+		request   *http.Request
+		status    int
+		wantClose bool
 	}{
-		"client_id":                            {overMTLS(plain, tokenForm(asPlain)), 200, false},
-		"Basic without a secret":               {overMTLS(plain, setHeader(tokenForm(grant), "Authorization", basic("plain", ""))), 200, false},
+		"client_id":                            {overMTLS(plain, tokenFormRequest(plainForm)), 200, false},
+		"Basic without a secret":               {overMTLS(plain, setHeader(tokenFormRequest(grant), "Authorization", basicAuth("plain", ""))), 200, false},
 		"/v1 endpoint":                         {overMTLS(plain, sessions()), 200, false},
-		"secret takes precedence":              {overMTLS(plain, s.as("orders", tokenForm(grant))), 200, false},
-		"certificate about to expire":          {overMTLS(s.ca.Issue(t, "plain", pemtest.ExpiresIn(httpapi.ReconnectMargin)), tokenForm(asPlain)), 200, true},
-		"rejected scope":                       {overMTLS(plain, tokenForm(asPlain+"&scope=root")), 400, false},
-		"conflicting client IDs":               {overMTLS(plain, setHeader(tokenForm(grant+"&client_id=bound"), "Authorization", basic("plain", ""))), 400, false},
-		"no client_id":                         {overMTLS(plain, tokenForm(grant)), 401, true},
-		"another client's ID":                  {overMTLS(plain, tokenForm(grant+"&client_id=orders")), 401, true},
-		"wrong secret":                         {overMTLS(plain, tokenForm(asPlain+"&client_secret=x")), 401, true},
-		"unsupported Authorization scheme":     {overMTLS(plain, setHeader(tokenForm(asPlain), "Authorization", "Negotiate x")), 401, true},
-		"expired certificate":                  {overMTLS(expired, tokenForm(asPlain)), 401, true},
-		"another CA":                           {overMTLS(pemtest.NewCA(t).Issue(t, "plain"), tokenForm(asPlain)), 401, true},
+		"secret takes precedence":              {overMTLS(plain, s.as("orders", tokenFormRequest(grant))), 200, false},
+		"certificate about to expire":          {overMTLS(s.ca.Issue(t, "plain", pemtest.ExpiresIn(httpapi.ReconnectMargin)), tokenFormRequest(plainForm)), 200, true},
+		"rejected scope":                       {overMTLS(plain, tokenFormRequest(plainForm+"&scope=root")), 400, false},
+		"conflicting client IDs":               {overMTLS(plain, setHeader(tokenFormRequest(grant+"&client_id=bound"), "Authorization", basicAuth("plain", ""))), 400, false},
+		"no client_id":                         {overMTLS(plain, tokenFormRequest(grant)), 401, true},
+		"another client's ID":                  {overMTLS(plain, tokenFormRequest(grant+"&client_id=orders")), 401, true},
+		"wrong secret":                         {overMTLS(plain, tokenFormRequest(plainForm+"&client_secret=x")), 401, true},
+		"unsupported Authorization scheme":     {overMTLS(plain, setHeader(tokenFormRequest(plainForm), "Authorization", "Negotiate x")), 401, true},
+		"expired certificate":                  {overMTLS(expired, tokenFormRequest(plainForm)), 401, true},
+		"another CA":                           {overMTLS(pemtest.NewCA(t).Issue(t, "plain"), tokenFormRequest(plainForm)), 401, true},
 		"/v1, certificate matches two clients": {overMTLS(s.ca.Issue(t, "shared"), sessions()), 401, true},
-		"Client-Cert on the mTLS listener":     {overMTLS(nil, setHeader(tokenForm(asPlain), "Client-Cert", rfc9440(plain))), 401, false},
-		"Client-Cert on the public listener":   {setHeader(tokenForm(asPlain), "Client-Cert", rfc9440(plain)), 401, false},
-		"certificate on the public listener":   {onPublicListener, 401, false},
-		"bound client without mTLS":            {tokenForm(exchangeFormFor("bound", "proof of bound")), 400, false},
+		"Client-Cert on the mTLS listener":     {overMTLS(nil, setHeader(tokenFormRequest(plainForm), "Client-Cert", clientCertHeader(plain))), 401, false},
+		"Client-Cert on the public listener":   {setHeader(tokenFormRequest(plainForm), "Client-Cert", clientCertHeader(plain)), 401, false},
+		"certificate on the public listener":   {publicRequest, 401, false},
+		"bound client without mTLS":            {tokenFormRequest(exchangeFormFor("bound", "proof of bound")), 400, false},
 	} {
 		w := s.send(c.request)
-		if closes := w.Header().Get("Connection") == "close"; w.Code != c.status || closes != c.closes {
-			t.Errorf("%s: got status %d (connection closed: %t), want %d (%t): %s", name, w.Code, closes, c.status, c.closes, w.Body)
+		if wantClose := w.Header().Get("Connection") == "close"; w.Code != c.status || wantClose != c.wantClose {
+			t.Errorf("%s: got status %d (connection closed: %t), want %d (%t): %s", name, w.Code, wantClose, c.status, c.wantClose, w.Body)
 		}
 	}
 }
 
-func TestCertificateRejectionHidesRules(t *testing.T) {
+func TestCertificateRejectionDoesNotRevealClientConfig(t *testing.T) {
 	t.Parallel()
 	s := newMTLSServer(t)
-	foreign := pemtest.NewCA(t).Issue(t, "plain")
-	known := s.send(overMTLS(foreign, tokenForm("grant_type=client_credentials&client_id=plain")))
-	unknown := s.send(overMTLS(s.ca.Issue(t, "stranger"), tokenForm("grant_type=client_credentials&client_id=nobody")))
-	if known.Body.String() != unknown.Body.String() {
-		t.Errorf("responses differ:\n%s%s", known.Body, unknown.Body)
+	untrustedCert := pemtest.NewCA(t).Issue(t, "plain")
+	knownClientResp := s.send(overMTLS(untrustedCert, tokenFormRequest("grant_type=client_credentials&client_id=plain")))
+	unknownClientResp := s.send(overMTLS(s.ca.Issue(t, "stranger"), tokenFormRequest("grant_type=client_credentials&client_id=nobody")))
+	if knownClientResp.Body.String() != unknownClientResp.Body.String() {
+		t.Errorf("responses differ:\n%s%s", knownClientResp.Body, unknownClientResp.Body)
 	}
 	for _, want := range []string{"unknown authority", "stranger"} {
 		if !strings.Contains(s.log.String(), want) {
@@ -166,23 +168,23 @@ func TestCertificateWithClockSkew(t *testing.T) {
 			RedisTime:        func(context.Context) (time.Time, error) { return time.Now().Add(2 * time.Hour), nil },
 		}
 	})
-	s.wantError(s.send(overMTLS(s.ca.Issue(t, "plain"), tokenForm("grant_type=client_credentials&client_id=plain"))), 503, "temporarily_unavailable")
+	s.wantError(s.send(overMTLS(s.ca.Issue(t, "plain"), tokenFormRequest("grant_type=client_credentials&client_id=plain"))), 503, "temporarily_unavailable")
 }
 
 // If the certificate matches the client, a JWT in the grant is a user's token. It is a
 // workload token only if the certificate is unrelated to the client.
-func TestCertificatePrecedesWorkloadGrant(t *testing.T) {
+func TestCertificateTakesPrecedenceOverWorkloadGrant(t *testing.T) {
 	t.Parallel()
 	s := newMTLSServer(t)
 	plain := s.ca.Issue(t, "plain")
-	token := s.accessToken(overMTLS(plain, tokenForm(exchangeFormFor("plain", "user alice"))))
+	token := s.accessToken(overMTLS(plain, tokenFormRequest(exchangeFormFor("plain", "user alice"))))
 	if got := s.introspectAs("plain", token)["sub"]; got != "okta:alice" {
 		t.Errorf("got sub %v, want okta:alice", got)
 	}
 	workload := exchangeFormFor("plain", "proof of plain")
-	s.wantError(s.send(overMTLS(plain, tokenForm(workload))), 400, "invalid_request")
-	s.wantError(s.send(overMTLS(s.ca.Issue(t, "plain", pemtest.ExpiresIn(-time.Minute)), tokenForm(workload))), 401, "invalid_client")
-	s.accessToken(overMTLS(s.ca.Issue(t, "mesh"), tokenForm(workload)))
+	s.wantError(s.send(overMTLS(plain, tokenFormRequest(workload))), 400, "invalid_request")
+	s.wantError(s.send(overMTLS(s.ca.Issue(t, "plain", pemtest.ExpiresIn(-time.Minute)), tokenFormRequest(workload))), 401, "invalid_client")
+	s.accessToken(overMTLS(s.ca.Issue(t, "mesh"), tokenFormRequest(workload)))
 }
 
 func TestCertificateInRecords(t *testing.T) {
@@ -195,7 +197,7 @@ func TestCertificateInRecords(t *testing.T) {
 		c.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")} // covers httptest's default remote address
 	})
 	plain := s.ca.Issue(t, "plain")
-	s.accessToken(overMTLS(plain, setHeader(tokenForm("grant_type=client_credentials&client_id=plain"), "X-Forwarded-For", "203.0.113.9")))
+	s.accessToken(overMTLS(plain, setHeader(tokenFormRequest("grant_type=client_credentials&client_id=plain"), "X-Forwarded-For", "203.0.113.9")))
 	requests := s.vault.Requests()
 	r := requests[len(requests)-1].Record
 	if r.Auth != "tls_client_auth" || r.AuthSubject != "plain" || r.Digest != certificateThumbprint(plain) || r.Remote != "192.0.2.1" {
@@ -204,7 +206,7 @@ func TestCertificateInRecords(t *testing.T) {
 	if credential != "certificate plain" {
 		t.Errorf("got credential %q, want the name of the certificate rule", credential)
 	}
-	s.send(overMTLS(plain, tokenForm("grant_type=client_credentials&client_id=bound")))
+	s.send(overMTLS(plain, tokenFormRequest("grant_type=client_credentials&client_id=bound")))
 	if got := recorder.Take(t); len(got) != 1 || got[0].Event != audit.EventAuthenticationFailed || got[0].ClientID != "bound" {
 		t.Errorf("got records %+v, want one failed authentication", got)
 	}
@@ -224,21 +226,21 @@ func TestCertificateBoundTokens(t *testing.T) {
 			t.Errorf("got exp %v, want the first certificate's expiry, %v", got["exp"], want)
 		}
 	}
-	wantBound(s.accessToken(overMTLS(first, tokenForm("grant_type=client_credentials&client_id=bound"))), first)
-	user := s.accessToken(overMTLS(first, tokenForm(exchangeFormFor("bound", "user alice"))))
-	wantBound(user, first)
-	wantBound(s.accessToken(overMTLS(second, tokenForm(exchangeFormFor("bound", user)))), second)
+	wantBound(s.accessToken(overMTLS(first, tokenFormRequest("grant_type=client_credentials&client_id=bound"))), first)
+	userToken := s.accessToken(overMTLS(first, tokenFormRequest(exchangeFormFor("bound", "user alice"))))
+	wantBound(userToken, first)
+	wantBound(s.accessToken(overMTLS(second, tokenFormRequest(exchangeFormFor("bound", userToken)))), second)
 
 	plain := s.ca.Issue(t, "plain")
-	w := s.send(overMTLS(plain, tokenForm(exchangeFormFor("plain", user))))
+	w := s.send(overMTLS(plain, tokenFormRequest(exchangeFormFor("plain", userToken))))
 	if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "the subject token is bound") {
 		t.Errorf("exchanging a bound token for a bearer token: got status %d, want 400: %s", w.Code, w.Body)
 	}
-	withDPoP := jsonBody(t, s.send(s.as("bank", request(http.MethodPost, "/oauth2/introspect", "token="+user))))
-	if s.introspectAs("plain", user)["active"] != false || withDPoP["active"] != false {
+	dpopIntrospection := jsonBody(t, s.send(s.as("bank", request(http.MethodPost, "/oauth2/introspect", "token="+userToken))))
+	if s.introspectAs("plain", userToken)["active"] != false || dpopIntrospection["active"] != false {
 		t.Error("introspection reported a bound token as active to a client without certificate_bound")
 	}
-	if got := s.introspectAs("plain", s.accessToken(overMTLS(plain, tokenForm("grant_type=client_credentials&client_id=plain")))); got["active"] != true || got["cnf"] != nil {
+	if got := s.introspectAs("plain", s.accessToken(overMTLS(plain, tokenFormRequest("grant_type=client_credentials&client_id=plain")))); got["active"] != true || got["cnf"] != nil {
 		t.Errorf("without certificate_bound: got %v, want an active unbound token", got)
 	}
 }
@@ -246,35 +248,35 @@ func TestCertificateBoundTokens(t *testing.T) {
 func TestVerifyCertificateBoundToken(t *testing.T) {
 	t.Parallel()
 	s := newMTLSServer(t)
-	own, other := s.ca.Issue(t, "bound"), s.ca.Issue(t, "bound")
-	bound := s.accessToken(overMTLS(own, tokenForm("grant_type=client_credentials&client_id=bound")))
+	cert, otherCert := s.ca.Issue(t, "bound"), s.ca.Issue(t, "bound")
+	bound := s.accessToken(overMTLS(cert, tokenFormRequest("grant_type=client_credentials&client_id=bound")))
 	bearer, _ := s.login()
 	const optIn = "&certificate=header"
-	escaped := url.PathEscape(own.PEM())
+	escaped := url.PathEscape(cert.PEM())
 	for name, c := range map[string]struct {
 		token, query string
 		headers      []string
 		status       int
 	}{
-		"RFC 9440":                  {bound, optIn, []string{rfc9440(own)}, 204},
-		"no padding":                {bound, optIn, []string{strings.ReplaceAll(rfc9440(own), "=", "")}, 204},
+		"RFC 9440":                  {bound, optIn, []string{clientCertHeader(cert)}, 204},
+		"no padding":                {bound, optIn, []string{strings.ReplaceAll(clientCertHeader(cert), "=", "")}, 204},
 		"nginx":                     {bound, optIn, []string{strings.ReplaceAll(escaped, "+", "%2B")}, 204},
 		"unescaped plus":            {bound, optIn, []string{escaped}, 204},
-		"binding required":          {bound, optIn + "&bound=true", []string{rfc9440(own)}, 204},
-		"missing scope":             {bound, optIn + "&scope=admin", []string{rfc9440(own)}, 403},
-		"no opt-in":                 {bound, "", []string{rfc9440(own)}, 401},
-		"opt-in injected by caller": {bound, "&path=/?x" + optIn, []string{rfc9440(own)}, 401},
-		"another certificate":       {bound, optIn, []string{rfc9440(other)}, 401},
+		"binding required":          {bound, optIn + "&bound=true", []string{clientCertHeader(cert)}, 204},
+		"missing scope":             {bound, optIn + "&scope=admin", []string{clientCertHeader(cert)}, 403},
+		"no opt-in":                 {bound, "", []string{clientCertHeader(cert)}, 401},
+		"opt-in injected by caller": {bound, "&path=/?x" + optIn, []string{clientCertHeader(cert)}, 401},
+		"another certificate":       {bound, optIn, []string{clientCertHeader(otherCert)}, 401},
 		"no header":                 {bound, optIn, nil, 401},
 		"empty certificate":         {bound, optIn, []string{"::"}, 401},
-		"no closing colon":          {bound, optIn, []string{strings.TrimSuffix(rfc9440(own), ":")}, 401},
-		"two headers":               {bound, optIn, []string{rfc9440(own), rfc9440(other)}, 401},
-		"joined headers":            {bound, optIn, []string{rfc9440(own) + ", " + rfc9440(other)}, 401},
-		"joined PEM":                {bound, optIn, []string{escaped + ", " + rfc9440(other)}, 401},
-		"PEM chain":                 {bound, optIn, []string{url.PathEscape(own.PEM() + other.PEM())}, 401},
+		"no closing colon":          {bound, optIn, []string{strings.TrimSuffix(clientCertHeader(cert), ":")}, 401},
+		"two headers":               {bound, optIn, []string{clientCertHeader(cert), clientCertHeader(otherCert)}, 401},
+		"joined headers":            {bound, optIn, []string{clientCertHeader(cert) + ", " + clientCertHeader(otherCert)}, 401},
+		"joined PEM":                {bound, optIn, []string{escaped + ", " + clientCertHeader(otherCert)}, 401},
+		"PEM chain":                 {bound, optIn, []string{url.PathEscape(cert.PEM() + otherCert.PEM())}, 401},
 
 		"bearer token":                    {bearer, optIn, []string{"garbage"}, 204},
-		"bearer token, binding required":  {bearer, optIn + "&bound=true", []string{rfc9440(own)}, 401},
+		"bearer token, binding required":  {bearer, optIn + "&bound=true", []string{clientCertHeader(cert)}, 401},
 		"invalid certificate parameter":   {bearer, "&certificate=true", nil, 400},
 		"bound parameter after path":      {bearer, "&path=&bound=true/orders", nil, 400},
 		"bound parameter from the caller": {bearer, "&path=/orders?x&bound=true", nil, 200},

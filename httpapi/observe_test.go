@@ -22,8 +22,8 @@ func TestRequestID(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	for name, c := range map[string]struct {
-		given string
-		kept  bool // whether the ID is used in the response and the log
+		in   string
+		kept bool // whether the ID is used in the response and the log
 	}{
 		"valid":          {"aZ09_-", true},
 		"maximum length": {strings.Repeat("a", 64), true},
@@ -39,10 +39,10 @@ func TestRequestID(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := request(http.MethodGet, jwksPath, "")
-			r.Header.Set("X-Request-Id", c.given)
+			r.Header.Set("X-Request-Id", c.in)
 			got := s.withT(t).send(r).Header().Get("X-Request-Id")
-			if kept := got == c.given; kept != c.kept {
-				t.Errorf("sent request ID %q, got %q in the response", c.given, got)
+			if kept := got == c.in; kept != c.kept {
+				t.Errorf("sent request ID %q, got %q in the response", c.in, got)
 			}
 			// The shortest valid ID above has 6 characters. Generated IDs are longer.
 			if len(got) < 6 {
@@ -55,7 +55,7 @@ func TestRequestID(t *testing.T) {
 	}
 }
 
-func (s *testServer) accessLog() (all []map[string]any) {
+func (s *testServer) accessLog() (records []map[string]any) {
 	s.t.Helper()
 	for line := range strings.Lines(s.log.String()) {
 		var record map[string]any
@@ -63,10 +63,10 @@ func (s *testServer) accessLog() (all []map[string]any) {
 			s.t.Fatalf("%v: %s", err, line)
 		}
 		if record["msg"] == "request" {
-			all = append(all, record)
+			records = append(records, record)
 		}
 	}
-	return all
+	return records
 }
 
 func TestCanceledRequestLogsAtInfo(t *testing.T) {
@@ -205,7 +205,7 @@ func TestRemoteAddr(t *testing.T) {
 		spoofed = "198.51.100.1" // supplied by the client
 	)
 	for name, c := range map[string]struct {
-		from, header, value, want string
+		peer, header, value, want string
 	}{
 		"no header":                     {proxy, "X", "y", "10.0.0.1"},
 		"one proxy":                     {proxy, "X-Forwarded-For", client, client},
@@ -231,7 +231,7 @@ func TestRemoteAddr(t *testing.T) {
 				c.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("fd00::1/128")}
 			})
 			r := request(http.MethodGet, "/nowhere", "")
-			r.RemoteAddr = c.from
+			r.RemoteAddr = c.peer
 			r.Header.Set(c.header, c.value)
 			s.send(r)
 			if got := s.accessLog()[0]["remote"]; got != c.want {

@@ -84,7 +84,7 @@ func TestProbes(t *testing.T) {
 // On the public listener, / mirrors the status of /readyz for cloud load balancers (GET)
 // and HAProxy (OPTIONS). The metrics count these requests under /readyz, whose 503s do not
 // trigger an alert.
-func TestBalancerProbe(t *testing.T) {
+func TestLoadBalancerProbe(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	methods := []string{http.MethodGet, http.MethodHead, http.MethodOptions}

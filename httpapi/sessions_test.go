@@ -47,9 +47,9 @@ func TestSessions(t *testing.T) {
 		t.Errorf("got session %v, want %v", newest, want)
 	}
 
-	rest := jsonBody(t, s.sendEmpty("admin", http.MethodGet, "/v1/sessions?subject=user:alice&client=login&cursor="+url.QueryEscape(next)))
-	if more, _ := rest["sessions"].([]any); len(more) != 1 || rest["next"] != nil {
-		t.Errorf("got second page %v, want one session and no cursor", rest)
+	secondPage := jsonBody(t, s.sendEmpty("admin", http.MethodGet, "/v1/sessions?subject=user:alice&client=login&cursor="+url.QueryEscape(next)))
+	if more, _ := secondPage["sessions"].([]any); len(more) != 1 || secondPage["next"] != nil {
+		t.Errorf("got second page %v, want one session and no cursor", secondPage)
 	}
 
 	wantRevoked := func(client, target string, want float64) {

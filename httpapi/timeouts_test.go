@@ -35,7 +35,7 @@ func TestSlowBody(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	head := func(path, contentType, client string) string {
-		return "POST " + path + " HTTP/1.1\r\nHost: x\r\nContent-Type: " + contentType + "\r\nAuthorization: " + basic(client, s.secrets[client]) + "\r\n"
+		return "POST " + path + " HTTP/1.1\r\nHost: x\r\nContent-Type: " + contentType + "\r\nAuthorization: " + basicAuth(client, s.secrets[client]) + "\r\n"
 	}
 	form := head("/oauth2/token", formType, "orders")
 	batch := head("/v1/tokens", "application/json", "login")
@@ -98,12 +98,12 @@ func (b timedBody) Read(p []byte) (int, error) {
 }
 
 // A deadlineRecorder is a log handler that saves the deadline of the request's context.
-type deadlineLog struct {
+type deadlineRecorder struct {
 	slog.Handler
 	deadline *time.Time
 }
 
-func (d deadlineLog) Handle(ctx context.Context, _ slog.Record) error {
+func (d deadlineRecorder) Handle(ctx context.Context, _ slog.Record) error {
 	*d.deadline, _ = ctx.Deadline()
 	return nil
 }
@@ -114,7 +114,7 @@ func TestDeadlineStartsAfterBody(t *testing.T) {
 	var deadline time.Time
 	s := newTestServer(t, func(c *httpapi.Config) {
 		c.Deadline = limit
-		c.Logger = slog.New(deadlineLog{Handler: c.Logger.Handler(), deadline: &deadline})
+		c.Logger = slog.New(deadlineRecorder{Handler: c.Logger.Handler(), deadline: &deadline})
 	})
 	for _, c := range []struct{ client, method, target, contentType, body string }{
 		{"orders", http.MethodPost, "/oauth2/token", formType, "grant_type=client_credentials"},
@@ -192,7 +192,7 @@ func (b slowBody) Read(p []byte) (int, error) {
 func TestSlowRequestDuration(t *testing.T) {
 	t.Parallel()
 	// Issue tokens instantly, so that the upload accounts for all of the elapsed time.
-	s := newTestServer(t, func(c *httpapi.Config) { c.Service = instantTokens{c.Service} })
+	s := newTestServer(t, func(c *httpapi.Config) { c.Service = stubTokenService{c.Service} })
 	synctest.Test(t, func(t *testing.T) {
 		const body = "grant_type=client_credentials"
 		r := s.as("orders", request(http.MethodPost, "/oauth2/token", body))
@@ -210,40 +210,40 @@ func TestSlowRequestDuration(t *testing.T) {
 	}
 }
 
-type bodyWithEdit struct {
+type hookedBody struct {
 	io.Reader
-	edit func()
+	onEOF func()
 }
 
-func (b *bodyWithEdit) Read(p []byte) (int, error) {
+func (b *hookedBody) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
-	if err != nil && b.edit != nil {
-		b.edit()
-		b.edit = nil
+	if err != nil && b.onEOF != nil {
+		b.onEOF()
+		b.onEOF = nil
 	}
 	return n, err
 }
 
 func TestClientChangedDuringUpload(t *testing.T) {
 	t.Parallel()
-	long := batchOf(`{"subject":"user:alice"}`, strings.Repeat(" ", 64<<10)+`{"subject":"user:bob"}`)
+	largeBatch := batchOf(`{"subject":"user:alice"}`, strings.Repeat(" ", 64<<10)+`{"subject":"user:bob"}`)
 	for name, c := range map[string]struct {
-		edited string // the client whose secret changes during the upload
-		body   string
-		status int
+		clientID string // the client whose secret changes during the upload
+		body     string
+		status   int
 	}{
-		"one token":               {edited: "login", body: goodJSON, status: http.StatusServiceUnavailable},
-		"batch":                   {edited: "login", body: batchOf(goodJSON), status: http.StatusServiceUnavailable},
-		"large batch":             {edited: "login", body: long, status: http.StatusServiceUnavailable},
-		"another client's secret": {edited: "orders", body: goodJSON, status: http.StatusOK},
+		"one token":               {clientID: "login", body: goodJSON, status: http.StatusServiceUnavailable},
+		"batch":                   {clientID: "login", body: batchOf(goodJSON), status: http.StatusServiceUnavailable},
+		"large batch":             {clientID: "login", body: largeBatch, status: http.StatusServiceUnavailable},
+		"another client's secret": {clientID: "orders", body: goodJSON, status: http.StatusOK},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newTestServer(t)
 			r := s.tokensRequest("login", c.body)
-			r.Body = io.NopCloser(&bodyWithEdit{Reader: r.Body, edit: func() {
-				text := string(filetest.Read(t, s.clients))
-				filetest.Write(t, s.clients, strings.Replace(text, clients.Hash(s.secrets[c.edited]), clients.Hash("another secret"), 1))
+			r.Body = io.NopCloser(&hookedBody{Reader: r.Body, onEOF: func() {
+				text := string(filetest.Read(t, s.clientsFile))
+				filetest.Write(t, s.clientsFile, strings.Replace(text, clients.Hash(s.secrets[c.clientID]), clients.Hash("another secret"), 1))
 				if err := s.config.Clients.Reload(); err != nil {
 					t.Error(err)
 				}

@@ -21,12 +21,12 @@ type rawResponse struct {
 // sendRaw sends text to the public handler over a new TCP connection. If text contains the
 // marker <wait>, the part after it is sent only once the server responds with 100 Continue.
 // The optional functions configure the server before it starts.
-func (s *testServer) sendRaw(text string, changes ...func(*http.Server)) rawResponse {
+func (s *testServer) sendRaw(text string, opts ...func(*http.Server)) rawResponse {
 	s.t.Helper()
 	server := httptest.NewUnstartedServer(s.public)
 	server.Config.MaxHeaderBytes = 16 << 10 // as in `signet serve`
-	for _, change := range changes {
-		change(server.Config)
+	for _, opt := range opts {
+		opt(server.Config)
 	}
 	server.Start()
 	s.t.Cleanup(server.Close)
@@ -38,14 +38,14 @@ func (s *testServer) sendRaw(text string, changes ...func(*http.Server)) rawResp
 	if err := conn.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
 		s.t.Fatal(err)
 	}
-	head, body, waits := strings.Cut(text, "<wait>")
+	head, body, hasWait := strings.Cut(text, "<wait>")
 	if _, err := conn.Write([]byte(head)); err != nil {
 		s.t.Fatal(err)
 	}
 	reader := bufio.NewReader(conn)
 	continued := false
 	response, err := http.ReadResponse(reader, nil)
-	if err == nil && response.StatusCode == http.StatusContinue && waits {
+	if err == nil && response.StatusCode == http.StatusContinue && hasWait {
 		continued = true
 		if _, err := conn.Write([]byte(body)); err != nil {
 			s.t.Fatal(err)
@@ -64,7 +64,7 @@ func TestRawRequests(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	const form = "grant_type=client_credentials"
-	head := "POST /oauth2/token HTTP/1.1\r\nHost: x\r\nContent-Type: " + formType + "\r\nAuthorization: " + basic("orders", s.secrets["orders"]) + "\r\n"
+	head := "POST /oauth2/token HTTP/1.1\r\nHost: x\r\nContent-Type: " + formType + "\r\nAuthorization: " + basicAuth("orders", s.secrets["orders"]) + "\r\n"
 	length := fmt.Sprintf("Content-Length: %d\r\n", len(form))
 	chunk := fmt.Sprintf("%x\r\n%s\r\n", len(form), form)
 	const (

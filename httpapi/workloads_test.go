@@ -26,9 +26,9 @@ const (
 // setClients replaces the configured clients. The entries map holds each client's settings,
 // keyed by client ID and written as a YAML flow mapping without the braces. Every client is
 // also given a secret and the test API as its audience.
-func (s *userServer) setClients(entries map[string]string) {
+func (s *federationServer) setClients(entries map[string]string) {
 	s.t.Helper()
-	text := fmt.Sprintf("issuers: [{name: okta, issuer: %q, jwks: {url: %q}}]\nclients:\n", s.okta.url, s.okta.keys.URL)
+	text := fmt.Sprintf("issuers: [{name: okta, issuer: %q, jwks: {url: %q}}]\nclients:\n", s.okta.url, s.okta.jwksServer.URL)
 	for id, settings := range entries {
 		secret, hash := clients.NewSecret()
 		s.secrets[id] = secret
@@ -47,7 +47,7 @@ func (p *identityProvider) workloadToken(changes map[string]any) string {
 	return p.sign(claims)
 }
 
-func (s *userServer) postAssertion(assertionType, token, clientID string) *httptest.ResponseRecorder {
+func (s *federationServer) postAssertion(assertionType, token, clientID string) *httptest.ResponseRecorder {
 	s.t.Helper()
 	return s.send(request(http.MethodPost, "/oauth2/token", encodeForm("grant_type", "client_credentials",
 		"client_assertion_type", assertionTypePrefix+assertionType, "client_assertion", token, "client_id", clientID)))
@@ -55,7 +55,7 @@ func (s *userServer) postAssertion(assertionType, token, clientID string) *httpt
 
 func TestSPIFFERequest(t *testing.T) {
 	t.Parallel()
-	s := newUserServer(t)
+	s := newFederationServer(t)
 	s.setClients(map[string]string{
 		"orders": `grants: [client_credentials], assertions: [{issuer: okta, subject: "` + ordersSPIFFEID + `"}, {issuer: okta, subject: pod}]`,
 		"keyed":  "grants: [client_credentials], keys: " + *s.partner.jwks.Load(),
@@ -83,19 +83,19 @@ func TestSPIFFERequest(t *testing.T) {
 	}
 }
 
-func TestRejectedWorkloadIsExplainedOnlyInTheLog(t *testing.T) {
+func TestWorkloadRejectionReasonIsOnlyLogged(t *testing.T) {
 	t.Parallel()
-	s := newUserServer(t)
+	s := newFederationServer(t)
 	s.setClients(map[string]string{"nightly": "grants: [client_credentials], assertions: [{issuer: okta, claims: {kubernetes.io: {namespace: batch}}}]"})
 	var records []audit.Record
 	s.config.Emit = func(r audit.Record) { records = append(records, r) }
 	s.config.Registerer = prometheus.NewRegistry()
 	s.public = httpapi.New(s.config).Public()
 
-	inShop := map[string]any{"kubernetes.io": map[string]string{"namespace": "shop"}}
+	shopClaims := map[string]any{"kubernetes.io": map[string]string{"namespace": "shop"}}
 	const iss = `iss is "https://acme.okta.com"`
 	for name, test := range map[string]struct{ token, want string }{
-		"claim differs":  {s.okta.workloadToken(inShop), iss + `; closest rule belongs to client nightly: claim "kubernetes.io > namespace" is "shop", want "batch"`},
+		"claim differs":  {s.okta.workloadToken(shopClaims), iss + `; closest rule belongs to client nightly: claim "kubernetes.io > namespace" is "shop", want "batch"`},
 		"trailing slash": {s.okta.workloadToken(map[string]any{"iss": s.okta.url + "/"}), `iss is "https://acme.okta.com/"; issuer okta is configured as "https://acme.okta.com", but must match exactly`},
 		"expired":        {s.okta.workloadToken(map[string]any{"exp": 1}), iss},
 		"unknown key":    {s.partner.workloadToken(map[string]any{"iss": s.okta.url}), iss},
@@ -112,9 +112,9 @@ func TestRejectedWorkloadIsExplainedOnlyInTheLog(t *testing.T) {
 				t.Errorf("%s: got log %s, want an error ending in %s", name, logged, test.want)
 			}
 			disclosed := w.Body.String() + fmt.Sprint(records)
-			for _, private := range []string{"nightly", "namespace", "batch", "acme.okta.com"} {
-				if strings.Contains(disclosed, private) {
-					t.Errorf("%s: the response or a record reveals %q: %s", name, private, disclosed)
+			for _, sensitive := range []string{"nightly", "namespace", "batch", "acme.okta.com"} {
+				if strings.Contains(disclosed, sensitive) {
+					t.Errorf("%s: the response or a record reveals %q: %s", name, sensitive, disclosed)
 				}
 			}
 		}
@@ -126,7 +126,7 @@ func TestRejectedWorkloadIsExplainedOnlyInTheLog(t *testing.T) {
 
 func TestBasicWithoutPadding(t *testing.T) {
 	t.Parallel()
-	s := newUserServer(t)
+	s := newFederationServer(t)
 	const grants = "grants: [client_credentials]"
 	s.setClients(map[string]string{"a": grants, "ab": grants, "abc": grants}) // one ID for each base64 padding length
 	for _, id := range []string{"a", "ab", "abc"} {

@@ -35,12 +35,12 @@ func TestLongAlgorithmMigration(t *testing.T) {
 			m := newAlgorithmMigration(t)
 			ring := "signet-" + strings.ToLower(string(target.algorithm))
 			oldRing, newRing := m.ringLines(t, ring)
-			oldKID := m.balanced.KIDs(t)[0]
+			oldKID := m.balancer.KIDs(t)[0]
 
 			// Step 1: configure verifiers to accept both algorithms.
 			var oldTokens, newTokens atomic.Int64
 			tr := &traffic{
-				stack: m.stack, replicas: []*integration.Signet{m.balanced}, otherAlgorithms: []string{string(target.algorithm)},
+				stack: m.stack, replicas: []*integration.Signet{m.balancer}, otherAlgorithms: []string{string(target.algorithm)},
 				checkKID: func(kid string, _, _ time.Time) error {
 					if kid == oldKID {
 						oldTokens.Add(1)
@@ -87,7 +87,7 @@ func TestLongAlgorithmMigration(t *testing.T) {
 			if min(oldTokens.Load(), newTokens.Load()) < 50 || tr.verified.Load() < tr.issued.Load()*9/10 {
 				t.Error("too few tokens were issued or verified")
 			}
-			if kids := m.balanced.KIDs(t); len(kids) != 1 || kids[0] == oldKID {
+			if kids := m.balancer.KIDs(t); len(kids) != 1 || kids[0] == oldKID {
 				t.Errorf("got JWKS keys %q, want only the new key", kids)
 			}
 			token, err := jose.ParseSignedCompact(m.refresh(t), []jose.SignatureAlgorithm{target.algorithm})
@@ -111,7 +111,7 @@ var migrationTimes = integration.KeyTimes{
 // An algorithmMigration is a deployment of two replicas behind a round-robin load balancer.
 type algorithmMigration struct {
 	stack        *integration.Stack
-	balanced     *integration.Signet // sends requests through the load balancer
+	balancer     *integration.Signet // sends requests through the load balancer
 	refreshToken string              // from a session created before the migration
 
 	// inService has one lock per replica. Each request to a replica holds the read lock,
@@ -141,8 +141,8 @@ func newAlgorithmMigration(t *testing.T) *algorithmMigration {
 		proxies[i].ServeHTTP(w, r)
 	}))
 	t.Cleanup(balancer.Close)
-	m.balanced = &integration.Signet{URL: balancer.URL}
-	_, m.refreshToken = m.balanced.StartSession(t, m.stack.Other, "user:alice")
+	m.balancer = &integration.Signet{URL: balancer.URL}
+	_, m.refreshToken = m.balancer.StartSession(t, m.stack.Other, "user:alice")
 	return m
 }
 
@@ -159,7 +159,7 @@ func (m *algorithmMigration) ringLines(t *testing.T, ring string) (oldRing, newR
 		t.Fatalf("docs/key-rotation.md has no entry for %s", ring)
 	}
 	oldRing = string(ringsSection.FindSubmatch(filetest.Read(t, m.stack.Config(0)))[1])
-	return oldRing, edit(t, "rings", oldRing, []string{"{name: signet-es256, algorithm: ES256", string(entry)})
+	return oldRing, applyReplacements(t, "rings", oldRing, []string{"{name: signet-es256, algorithm: ES256", string(entry)})
 }
 
 func (m *algorithmMigration) setRings(t *testing.T, lines string) {
@@ -176,7 +176,7 @@ func (m *algorithmMigration) setRings(t *testing.T, lines string) {
 func (m *algorithmMigration) moveOtherClient(t *testing.T, ring, oldKID string) {
 	t.Helper()
 	file := filepath.Join(filepath.Dir(m.stack.Config(0)), "clients.yaml")
-	filetest.Write(t, file+".new", edit(t, file, string(filetest.Read(t, file)), []string{"id: other\n", "id: other\n    ring: " + ring + "\n"}))
+	filetest.Write(t, file+".new", applyReplacements(t, file, string(filetest.Read(t, file)), []string{"id: other\n", "id: other\n    ring: " + ring + "\n"}))
 	if err := os.Rename(file+".new", file); err != nil {
 		t.Fatal(err)
 	}
@@ -213,7 +213,7 @@ func (m *algorithmMigration) rollingRestart(t *testing.T) {
 // refresh refreshes the session and returns the new access token.
 func (m *algorithmMigration) refresh(t *testing.T) string {
 	t.Helper()
-	resp := m.balanced.Refresh(t, m.stack.Other, m.refreshToken).Want(t, http.StatusOK)
+	resp := m.balancer.Refresh(t, m.stack.Other, m.refreshToken).Want(t, http.StatusOK)
 	m.refreshToken = resp.String(t, "refresh_token")
 	return resp.String(t, "access_token")
 }

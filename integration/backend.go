@@ -56,10 +56,10 @@ func CurrentBackend(t testing.TB) Backend {
 // OnlyOn skips the test unless one of the given backends is in use. It skips the test even
 // in strict mode, because .ci/run runs the tests in strict mode twice: once with containers
 // and once with processes.
-func OnlyOn(t testing.TB, wanted ...Backend) {
+func OnlyOn(t testing.TB, backends ...Backend) {
 	t.Helper()
-	if current := CurrentBackend(t); !slices.Contains(wanted, current) {
-		t.Skipf("test requires one of the backends %v, but the current backend is %s", wanted, current)
+	if current := CurrentBackend(t); !slices.Contains(backends, current) {
+		t.Skipf("test requires one of the backends %v, but the current backend is %s", backends, current)
 	}
 }
 

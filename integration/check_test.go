@@ -43,7 +43,7 @@ func TestVaultCheck(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // the faults would affect other users of a shared Vault
 	vault := integration.NewVault(t)
-	enableDiscardedAudit(t, vault)
+	enableDiscardAuditDevice(t, vault)
 	// Each case repairs its fault, so the setup is recreated only after a failure.
 	var c *checkFixture
 	for i, f := range slices.Concat(keyFaults(), policyFaults(), credentialFaults(), auditFaults()) {
@@ -67,9 +67,9 @@ func TestVaultCheck(t *testing.T) {
 	}
 }
 
-// enableDiscardedAudit enables an audit device that discards its output. The check prints a
+// enableDiscardAuditDevice enables an audit device that discards its output. The check prints a
 // warning if Vault has no audit device.
-func enableDiscardedAudit(t *testing.T, vault *integration.Vault) {
+func enableDiscardAuditDevice(t *testing.T, vault *integration.Vault) {
 	t.Helper()
 	vault.Must(t, http.MethodPut, "sys/audit/file", map[string]any{"type": "file", "options": map[string]string{"file_path": "discard"}})
 }
@@ -82,7 +82,7 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // enables an audit device
 	vault := integration.NewVault(t)
-	enableDiscardedAudit(t, vault)
+	enableDiscardAuditDevice(t, vault)
 	c := newCheckFixture(t, vault, "unchanged")
 	for range 2 {
 		c.write(t, "M/keys/R/rotate", nil)

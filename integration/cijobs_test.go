@@ -102,7 +102,7 @@ func (j ciJob) run(t *testing.T, path string, env ...string) {
 		tokens <- strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
 	}))
 	defer api.Close()
-	runShell(t, t.TempDir(), edit(t, path, j.value(t, path), []string{audience, api.URL}), env...)
+	runShell(t, t.TempDir(), applyReplacements(t, path, j.value(t, path), []string{audience, api.URL}), env...)
 	select {
 	case token := <-tokens:
 		if claims := tokenClaims(t, token); claims["iss"] != j.signet.URL || claims["sub"] != "deploy" || claims["aud"] != audience {

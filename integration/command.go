@@ -46,8 +46,8 @@ func (c Command) Run(t testing.TB, args ...string) Result {
 	}
 	// Do not look for the test root token, which is an ordinary word that may appear in any
 	// output.
-	secret := len(c.VaultToken) > len(rootToken)
-	if secret && strings.Contains(r.Output(), c.VaultToken) {
+	checkForLeak := len(c.VaultToken) > len(rootToken)
+	if checkForLeak && strings.Contains(r.Output(), c.VaultToken) {
 		t.Errorf("%s printed the Vault token", r.command)
 	}
 	if strings.Contains(r.Stderr, "DATA RACE") {

@@ -42,7 +42,7 @@ func TestCompose(t *testing.T) {
 	tokens := make([]string, len(replicas)) // tokens[i] is from replicas[i]
 	// Introspection works only once a replica can read the denylist in Redis.
 	for i, replica := range replicas {
-		integration.Eventually(t, remaining(ctx, t), replica.URL+" serves a token and reads the denylist", func() bool {
+		integration.Eventually(t, timeUntilDeadline(ctx, t), replica.URL+" serves a token and reads the denylist", func() bool {
 			resp, err := replica.TryPost("/oauth2/token", client, url.Values{"grant_type": {"client_credentials"}})
 			if err != nil || resp.Status != http.StatusOK {
 				return false
@@ -163,8 +163,8 @@ func readDemoClient(t *testing.T) integration.Client {
 	return integration.Client{ID: "demo", Secret: string(match[1])}
 }
 
-// remaining returns the time until ctx's deadline.
-func remaining(ctx context.Context, t *testing.T) time.Duration {
+// timeUntilDeadline returns the time until ctx's deadline.
+func timeUntilDeadline(ctx context.Context, t *testing.T) time.Duration {
 	t.Helper()
 	deadline, ok := ctx.Deadline()
 	if !ok {

@@ -47,7 +47,7 @@ func StartDevstack(t testing.TB, args ...string) *Devstack {
 	for _, name := range []string{"SIGNET_PORT", "SIGNET_OPS_PORT", "SIGNET_VAULT_PORT", "SIGNET_REDIS_PORT"} {
 		env = append(env, name+"="+redistest.FreePort(t))
 	}
-	d.process = start(t, "devstack", env, program, append(args, "--signet", SignetBinary(t))...)
+	d.process = startProcess(t, "devstack", env, program, append(args, "--signet", SignetBinary(t))...)
 	Eventually(t, 2*time.Minute, "the devstack is ready", func() bool {
 		if d.process.Exited() {
 			t.Fatalf("devstack exited during startup:\n%s", tail(d.process.Log(), 1000))

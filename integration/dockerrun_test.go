@@ -82,13 +82,13 @@ func TestDockerRun(t *testing.T) {
 
 // dockerBlocks returns the code blocks in the section "Run with Docker", after removing
 // their indentation and applying the given replacements.
-func dockerBlocks(t *testing.T, adapt *strings.Replacer) (blocks []string) {
+func dockerBlocks(t *testing.T, replacer *strings.Replacer) (blocks []string) {
 	t.Helper()
 	page := string(filetest.Read(t, filepath.Join(integration.Root(), "docs", "kubernetes.md")))
 	_, section, _ := strings.Cut(page, "\n## Run with Docker\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, m := range regexp.MustCompile("(?ms)^( *)```\\w+(\n.*?)^ *```$").FindAllStringSubmatch(section, -1) {
-		blocks = append(blocks, adapt.Replace(strings.ReplaceAll(m[2], "\n"+m[1], "\n")))
+		blocks = append(blocks, replacer.Replace(strings.ReplaceAll(m[2], "\n"+m[1], "\n")))
 	}
 	if len(blocks) != 7 {
 		t.Fatalf("got %d code blocks, want 7: two files, four commands and the health check", len(blocks))

@@ -39,7 +39,7 @@ type tlsGateway struct {
 // bindingQueryEdit is a pair of old and new text that replaces the scope check in the
 // examples with a certificate check. The clients of an mtlsStack do not have the scope that
 // the examples require.
-var bindingQuery = []string{"&scope=orders%3Aread", "&certificate=header"}
+var bindingQueryEdit = []string{"&scope=orders%3Aread", "&certificate=header"}
 
 // TestGatewaysCheckCertificateBinding configures each gateway as described in
 // bindingSection. A certificate-bound token must reach the API only over a connection that
@@ -169,7 +169,7 @@ func (g *tlsGateway) runNginx(t *testing.T, cachePath, cacheSettings string) *in
 	addresses.readers += " ssl"
 	settings := g.page.code(t, bindingSection, nginxTLSBlock, "listen 443 ssl;", "", "/etc/nginx", g.dir)
 	const location = "    location / {\n"
-	return runNginx(t, addresses, cachePath, cacheSettings, append([]string{location, settings + location}, bindingQuery...)...)
+	return runNginx(t, addresses, cachePath, cacheSettings, append([]string{location, settings + location}, bindingQueryEdit...)...)
 }
 
 func (g *tlsGateway) haproxyBind(t *testing.T) string {
@@ -179,7 +179,7 @@ func (g *tlsGateway) haproxyBind(t *testing.T) string {
 
 func (g *tlsGateway) startHAProxy(t *testing.T) *integration.Child {
 	t.Helper()
-	return runHAProxy(t, g.gatewayAddresses, append([]string{"bind " + g.readers, g.haproxyBind(t)}, bindingQuery...)...)
+	return runHAProxy(t, g.gatewayAddresses, append([]string{"bind " + g.readers, g.haproxyBind(t)}, bindingQueryEdit...)...)
 }
 
 func (g *tlsGateway) startLocalHAProxy(t *testing.T) *integration.Child {
@@ -190,7 +190,7 @@ func (g *tlsGateway) startLocalHAProxy(t *testing.T) *integration.Child {
 		t.Fatalf("writing the public keys: %v\n%s", err, out)
 	}
 	config := "defaults\n    mode http\n    timeout connect 5s\n    timeout client 50s\n    timeout server 50s\n" +
-		g.page.gatewayFile(t, "haproxy-keys.cfg", "/etc/haproxy/signet", g.dir, "bind :8080", g.haproxyBind(t), billing, "https://api.example.com") +
+		g.page.gatewayFile(t, "haproxy-keys.cfg", "/etc/haproxy/signet", g.dir, "bind :8080", g.haproxyBind(t), billingAudience, "https://api.example.com") +
 		"backend billing\n    server api " + g.api + "\n"
 	return integration.StartChild(t, "haproxy", haproxy, "-f", write(t, g.dir, "haproxy.cfg", config))
 }
@@ -209,6 +209,6 @@ func (g *tlsGateway) startApache(t *testing.T) *integration.Child {
 	write(t, g.dir, "apache.lua", g.page.gatewayFile(t, "apache.lua"))
 	fmt.Fprintf(&config, "Listen %[1]s\n<VirtualHost %[1]s>\nProxyPass / http://%[2]s/\n%[3]s%[4]s</VirtualHost>\n", g.readers, g.api,
 		g.page.code(t, bindingSection, apacheTLSBlock, "/etc/apache2", g.dir),
-		g.page.gatewayFile(t, "apache-keys.conf", "/etc/apache2", g.dir, billing, "https://api.example.com"))
+		g.page.gatewayFile(t, "apache-keys.conf", "/etc/apache2", g.dir, billingAudience, "https://api.example.com"))
 	return integration.StartChild(t, "apache2", "/usr/sbin/apache2", "-X", "-f", write(t, g.dir, "apache2.conf", config.String()))
 }

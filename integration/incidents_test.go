@@ -34,35 +34,35 @@ func signal(t *testing.T, s *integration.Signet, sig syscall.Signal) {
 func TestPausedReplicaDoesNotRevokeSession(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, &integration.Options{Replicas: 2})
-	stopped, other := stack.Signet(0), stack.Signet(1)
-	_, first := other.StartSession(t, stack.Demo, "user:alice")
+	paused, other := stack.Signet(0), stack.Signet(1)
+	_, firstToken := other.StartSession(t, stack.Demo, "user:alice")
 
-	signal(t, stopped, syscall.SIGSTOP)
-	defer signal(t, stopped, syscall.SIGCONT)
+	signal(t, paused, syscall.SIGSTOP)
+	defer signal(t, paused, syscall.SIGCONT)
 	start := time.Now()
 	lateStatus := make(chan int, 1)
 	go func() {
-		resp, _ := stopped.TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {first}})
+		resp, _ := paused.TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {firstToken}})
 		lateStatus <- resp.Status
 	}()
-	newest := first
+	latestToken := firstToken
 	refresh := func() {
-		newest = other.Refresh(t, stack.Demo, newest).Want(t, http.StatusOK).String(t, "refresh_token")
+		latestToken = other.Refresh(t, stack.Demo, latestToken).Want(t, http.StatusOK).String(t, "refresh_token")
 	}
 	refresh()
 	refresh()
 	integration.Eventually(t, time.Minute, "the pause is long enough to detect", func() bool { return time.Since(start) > 2500*time.Millisecond })
-	signal(t, stopped, syscall.SIGCONT)
+	signal(t, paused, syscall.SIGCONT)
 
 	if status := <-lateStatus; status != http.StatusServiceUnavailable {
 		t.Errorf("stale request: got status %d, want 503", status)
 	}
 	refresh()
 	integration.Eventually(t, time.Minute, "the first token is rejected", func() bool {
-		return stopped.Refresh(t, stack.Demo, first).Status == http.StatusBadRequest
+		return paused.Refresh(t, stack.Demo, firstToken).Status == http.StatusBadRequest
 	})
-	other.Refresh(t, stack.Demo, newest).WantError(t, http.StatusBadRequest, "invalid_grant")
-	if !strings.Contains(stopped.Log(), "process pause detected") {
+	other.Refresh(t, stack.Demo, latestToken).WantError(t, http.StatusBadRequest, "invalid_grant")
+	if !strings.Contains(paused.Log(), "process pause detected") {
 		t.Error("the log does not mention the pause")
 	}
 }
@@ -73,10 +73,10 @@ func TestFirstRequestSucceeds(t *testing.T) {
 	stack := integration.New(t, nil)
 	var resp integration.Response
 	var waited time.Duration
-	starting := stack.StartSignet(t)
+	replica := stack.StartSignet(t)
 	for deadline := time.Now().Add(time.Minute); resp.Status == 0 && time.Now().Before(deadline); {
 		start := time.Now()
-		resp, _ = starting.TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}}) // fails until the replica listens
+		resp, _ = replica.TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}}) // fails until the replica listens
 		waited = time.Since(start)
 	}
 	// On a busy machine the replica may time out waiting for Vault.

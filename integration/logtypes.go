@@ -25,8 +25,8 @@ func checkFieldTypes(t testing.TB, log string) {
 		}
 		for name, value := range fields {
 			valueType := fmt.Sprintf("%T", value)
-			if earlier, known := types[name]; known && earlier != valueType {
-				t.Errorf("log field %s is a %s here but was a %s earlier: %s", name, valueType, earlier, line)
+			if prevType, ok := types[name]; ok && prevType != valueType {
+				t.Errorf("log field %s is a %s here but was a %s earlier: %s", name, valueType, prevType, line)
 			}
 			types[name] = valueType
 		}

@@ -93,7 +93,7 @@ func (s *requestStack) clientEntries(t *testing.T) string {
   - {id: shop, secrets: [%q], grants: [token_exchange], exchanges: [https://api.example.com], scopes: [profile], audiences: [https://shop.example.com, %q]}
   - {id: agent-login, secrets: [%q], grants: [issue], subjects: ["user:*"], audiences: [https://agent.example.com], claims: [authorization_details]}
   - {id: gateway, secrets: [%[4]q], introspect: true, audiences: [%[2]q, https://api.example.com, https://agent.example.com, https://vault.example.com]}
-`, hash("shop"), billing, hash("agent-login"), hash("gateway")) + issuers
+`, hash("shop"), billingAudience, hash("agent-login"), hash("gateway")) + issuers
 }
 
 // createClients runs the manual's signet client new commands.
@@ -198,7 +198,7 @@ func (s *requestStack) testAgent(t *testing.T) {
 	s.wantToken(t, token, `{"sub": "user:danielle", "aud": "https://agent.example.com", "authorization_details": `+details+"}")
 
 	exchange := blockWith(t, "docs/api.md", "subject_token@user.jwt",
-		"shop:SECRET", "agent:"+s.secrets["agent"], "user.jwt", filetest.New(t, "user.jwt", token), billing, "https://vault.example.com")
+		"shop:SECRET", "agent:"+s.secrets["agent"], "user.jwt", filetest.New(t, "user.jwt", token), billingAudience, "https://vault.example.com")
 	resp := s.curl(t, strings.TrimSpace(exchange)+" "+blockWith(t, "docs/api.md", "'authorization_details="))
 	s.wantToken(t, resp.String(t, "access_token"), blockWith(t, page, `"act"`, "[...]", details))
 	if resp.JSON["authorization_details"] == nil {

@@ -82,7 +82,7 @@ func TestDocumentedSetup(t *testing.T) {
 
 	f.wantNewSecretID(t, operator, ".", blockWith(t, vaultPage, "secret-id new\n"))
 
-	write(t, f.user.dir, "signet.yaml", edit(t, "signet.yaml", config, []string{"\nvault:\n", "\nvault:\n  transit_mount: signing\n"}))
+	write(t, f.user.dir, "signet.yaml", applyReplacements(t, "signet.yaml", config, []string{"\nvault:\n", "\nvault:\n  transit_mount: signing\n"}))
 	f.admin.run(t, blockWith(t, vaultPage, "vault secrets move"))
 	replica.Kill() // Stop would wait for listen.drain
 	f.user.start(t, serve)

@@ -21,9 +21,9 @@ const availabilityPage = "docs/high-availability.md"
 func TestDocumentedTwoSiteRevocation(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // the External backend has only one Redis
-	toParis := strings.NewReplacer()
-	stack := integration.New(t, &integration.Options{RetryOn503: true, EditConfig: func(config string) string { return toParis.Replace(config) }})
-	toParis = strings.NewReplacer(`"`+stack.RedisLink.Addr+`"`, `"`+integration.NewRedis(t).Addr+`"`)
+	redisReplacer := strings.NewReplacer()
+	stack := integration.New(t, &integration.Options{RetryOn503: true, EditConfig: func(config string) string { return redisReplacer.Replace(config) }})
+	redisReplacer = strings.NewReplacer(`"`+stack.RedisLink.Addr+`"`, `"`+integration.NewRedis(t).Addr+`"`)
 	stack.StartSignet(t).WaitReady(t)
 	term := newTerminal(t, filepath.Dir(stack.Config(0))).withVault(stack.Vault, stack.Vault.NewToken(t, "signet-key-operator"))
 
@@ -52,15 +52,15 @@ func TestDocumentedTwoSiteRevocation(t *testing.T) {
 
 	term.run(t, revokeKeys)
 	for _, s := range sites {
-		revoked := kidOf(t, s.bobAccess)
+		revokedKID := kidOf(t, s.bobAccess)
 		integration.Eventually(t, time.Minute, s.name+" replaces the revoked key", func() bool {
 			kids, err := s.signet.TryKIDs()
-			return err == nil && len(kids) > 0 && !slices.Contains(kids, revoked)
+			return err == nil && len(kids) > 0 && !slices.Contains(kids, revokedKID)
 		})
 		if s.signet.Active(t, stack.Demo, s.bobAccess) {
 			t.Errorf("%s: a token signed by the revoked key is active", s.name)
 		}
-		if kidOf(t, awaitToken(t, s.signet, stack.Demo)) == revoked {
+		if kidOf(t, awaitToken(t, s.signet, stack.Demo)) == revokedKID {
 			t.Errorf("%s signs with the revoked key", s.name)
 		}
 	}

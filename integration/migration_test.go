@@ -29,23 +29,23 @@ import (
 func TestMigration(t *testing.T) {
 	t.Parallel()
 	m := newMigration(t)
-	slow := &slowVerifier{address: m.issuer + "/keys.json"}
-	slow.readKeys(t)
+	caching := &cachingVerifier{address: m.issuer + "/keys.json"}
+	caching.readKeys(t)
 	// go-oidc reads the list of supported algorithms only at startup. As moving.md
 	// explains, an API that is never restarted must therefore not be sent ES256 tokens.
-	old, restarted := newGoOIDC(t, m.issuer), newGoOIDC(t, m.issuer)
+	neverRestarted, restarted := newGoOIDC(t, m.issuer), newGoOIDC(t, m.issuer)
 	m.verifiers = []example{
-		{name: "long JWKS cache", try: slow.verify},
+		{name: "long JWKS cache", try: caching.verify},
 		{name: "go-oidc", try: func(token string) error { return restarted(token) }},
 		{name: "go-oidc, never restarted, without ES256", try: func(token string) error {
 			if strings.HasPrefix(token, es256HeaderPrefix) {
 				return nil
 			}
-			return old(token)
+			return neverRestarted(token)
 		}},
 	}
 	m.run(t, func() {
-		slow.readKeys(t)
+		caching.readKeys(t)
 		restarted = newGoOIDC(t, m.issuer)
 	})
 }
@@ -56,7 +56,7 @@ func TestLongMigration(t *testing.T) {
 	t.Parallel()
 	m := newMigration(t)
 	p := readPage(t, "verifying.md", m.issuer)
-	forFormerIssuer := strings.NewReplacer(
+	replacer := strings.NewReplacer(
 		"/.well-known/jwks.json", "/keys.json", "at+jwt", "JWT", `"ES256"`, `"RS256", "ES256"`,
 		// Shorten jwx's refresh interval. Also lower its minimum interval, in case a fetch
 		// fails while HAProxy is restarting.
@@ -64,11 +64,11 @@ func TestLongMigration(t *testing.T) {
 	)
 	for _, blocks := range p.blocks {
 		for i := range blocks {
-			blocks[i] = forFormerIssuer.Replace(blocks[i])
+			blocks[i] = replacer.Replace(blocks[i])
 		}
 	}
 	m.verifiers = []example{
-		p.golang(t, "golang-jwt and keyfunc", "Go", 0), p.golang(t, "go-oidc", otherGoSection, 0), p.golang(t, "jwx", otherGoSection, 1), p.node(t), p.python(t), p.ruby(t),
+		p.startGo(t, "golang-jwt and keyfunc", "Go", 0), p.startGo(t, "go-oidc", otherGoSection, 0), p.startGo(t, "jwx", otherGoSection, 1), p.startNode(t), p.startPython(t), p.startRuby(t),
 	}
 	m.run(t, func() {
 		for _, c := range m.clients {
@@ -112,9 +112,9 @@ func newMigration(t *testing.T) *migration {
 	}
 	m.page = readPage(t, "recipes/moving.md", m.issuer)
 	m.former = newFormerIssuer(t, m.issuer, append(m.clients, m.login)...)
-	m.sessions = map[string]string{"alice": formerSession + "alice"}
+	m.sessions = map[string]string{"alice": formerRefreshPrefix + "alice"}
 	hashes := m.captureSecretHashes(t)
-	m.startProxy(t, beforeSwitch)
+	m.startProxy(t, initialConfig)
 	dir := t.TempDir()
 	runShell(t, dir, m.page.code(t, prepareSection, 0))
 
@@ -124,7 +124,7 @@ func newMigration(t *testing.T) *migration {
 		"shipping": "grants: [client_credentials], ring: signet-es256",
 		"login":    `grants: [issue, refresh_token], subjects: ["*"], introspect: true`,
 	} {
-		clients += fmt.Sprintf("  - {id: %s, secrets: [%q], audiences: [%q], typ: JWT, %s}\n", id, hashes[id], billing, settings)
+		clients += fmt.Sprintf("  - {id: %s, secrets: [%q], audiences: [%q], typ: JWT, %s}\n", id, hashes[id], billingAudience, settings)
 	}
 	m.stack = integration.New(t, &integration.Options{
 		Rings:   []integration.Ring{{Name: "signet-rs256", Algorithm: "RS256"}, {Name: "signet-es256", Algorithm: "ES256"}},
@@ -151,17 +151,17 @@ func (m *migration) run(t *testing.T, waitForKeys func()) {
 	t.Helper()
 	m.checkMirroredTraffic(t)
 	m.check(t, "before", true)
-	m.startProxy(t, step1)
+	m.startProxy(t, step1Config)
 	m.check(t, "step 1", true)
 	waitForKeys()
 
-	m.startProxy(t, step2)
+	m.startProxy(t, step2Config)
 	session := m.post(t, "/v1/tokens", m.login, "application/json", `{"subject": "bob", "refresh": true}`)
 	m.sessions["bob"] = session.String(t, "refresh_token")
 	m.check(t, "step 2", false)
-	m.startProxy(t, step1)
+	m.startProxy(t, step1Config)
 	m.check(t, "rollback", true)
-	m.startProxy(t, step2)
+	m.startProxy(t, step2Config)
 	m.check(t, "step 2 again", false)
 	m.issued = append(m.issued, m.signWithoutSignet(t))
 	m.stopSignet(t)
@@ -202,7 +202,7 @@ func (m *migration) check(t *testing.T, step string, wantFormer bool) {
 func (m *migration) verify(t *testing.T, step string) {
 	t.Helper()
 	m.steps = append(m.steps, step)
-	inParallel(m.verifiers, func(e example) {
+	runInParallel(m.verifiers, func(e example) {
 		accepted := 0
 		for _, token := range m.issued {
 			if err := e.try(token); err != nil {
@@ -251,17 +251,17 @@ func postTo(t *testing.T, address string, client integration.Client, contentType
 // These functions derive each step's HAProxy configuration from the configuration in
 // docs/recipes/moving.md.
 
-func beforeSwitch(config string) string {
+func initialConfig(config string) string {
 	return regexp.MustCompile(`(?m)^ +use_backend .*\n`).ReplaceAllString(config, "")
 }
 
-func step1(config string) string {
+func step1Config(config string) string {
 	return regexp.MustCompile(`(?m)^ +use_backend .*client_credentials.*\n`).ReplaceAllString(config, "")
 }
 
-func step2(config string) string { return config }
+func step2Config(config string) string { return config }
 
-func (m *migration) startProxy(t *testing.T, forStep func(config string) string) {
+func (m *migration) startProxy(t *testing.T, editConfig func(config string) string) {
 	t.Helper()
 	signet := strings.TrimPrefix(m.issuer, "http://") // placeholder until Signet starts; nothing is routed to it
 	if m.stack != nil {
@@ -270,7 +270,7 @@ func (m *migration) startProxy(t *testing.T, forStep func(config string) string)
 	config := m.page.code(t, switchSection, 0,
 		":443 ssl crt /etc/haproxy/tokens.pem", strings.TrimPrefix(m.issuer, "http://"),
 		"former.example.com:8080", m.former.Listener.Addr().String(), "signet.example.com:8080", signet)
-	m.startHAProxy(t, forStep(config))
+	m.startHAProxy(t, editConfig(config))
 }
 
 func (m *migration) startHAProxy(t *testing.T, config string) {
@@ -299,8 +299,8 @@ func (m *migration) captureSecretHashes(t *testing.T) (hashes map[string]string)
 	for _, c := range m.clients {
 		m.post(t, "/token", c, formType, "grant_type=client_credentials")
 	}
-	inForm := url.Values{"grant_type": {"client_credentials"}, "client_id": {m.login.ID}, "client_secret": {m.login.Secret}}
-	m.post(t, "/token", integration.Client{}, formType, inForm.Encode())
+	form := url.Values{"grant_type": {"client_credentials"}, "client_id": {m.login.ID}, "client_secret": {m.login.Secret}}
+	m.post(t, "/token", integration.Client{}, formType, form.Encode())
 	m.haproxy.Stop(t)
 	hashes = map[string]string{}
 	for _, line := range regexp.MustCompile(`(?m)^200 (\w+) (sha256:\S+)$`).FindAllStringSubmatch(m.haproxy.Log(), -1) {
@@ -360,15 +360,15 @@ func (m *migration) signWithoutSignet(t *testing.T) string {
 func (m *migration) stopSignet(t *testing.T) {
 	t.Helper()
 	signet := m.stack.Signet(0)
-	copied := write(t, t.TempDir(), "both.json", string(signet.Get(t, "/.well-known/jwks.json").Want(t, http.StatusOK).Body))
+	jwksFile := write(t, t.TempDir(), "both.json", string(signet.Get(t, "/.well-known/jwks.json").Want(t, http.StatusOK).Body))
 	m.startProxy(t, func(config string) string {
 		const last = "    default_backend former\n"
-		return strings.Replace(beforeSwitch(config), last, m.page.code(t, rollbackSection, 0, "/etc/haproxy/both.json", copied)+last, 1)
+		return strings.Replace(initialConfig(config), last, m.page.code(t, rollbackSection, 0, "/etc/haproxy/both.json", jwksFile)+last, 1)
 	})
 	signet.Stop(t)
-	started := &slowVerifier{address: m.issuer + "/keys.json"}
-	started.readKeys(t)
-	m.verifiers = append(m.verifiers, example{name: "started after Signet stopped", try: started.verify})
+	verifier := &cachingVerifier{address: m.issuer + "/keys.json"}
+	verifier.readKeys(t)
+	m.verifiers = append(m.verifiers, example{name: "started after Signet stopped", try: verifier.verify})
 }
 
 func runShell(t *testing.T, dir, commands string, env ...string) string {
@@ -386,12 +386,12 @@ func runShell(t *testing.T, dir, commands string, env ...string) string {
 
 // A cachingVerifier simulates an API with a long-lived JWKS cache. It refreshes the JWKS
 // only when readKeys is called.
-type slowVerifier struct {
+type cachingVerifier struct {
 	address string
 	keys    jose.JSONWebKeySet
 }
 
-func (v *slowVerifier) readKeys(t *testing.T) {
+func (v *cachingVerifier) readKeys(t *testing.T) {
 	t.Helper()
 	resp, err := http.Get(v.address) //nolint:noctx // a local address
 	if err != nil {
@@ -404,14 +404,14 @@ func (v *slowVerifier) readKeys(t *testing.T) {
 	}
 }
 
-func (v *slowVerifier) verify(token string) error {
+func (v *cachingVerifier) verify(token string) error {
 	_, err := jwt.Parse(token, func(t *jwt.Token) (any, error) {
 		kid, _ := t.Header["kid"].(string)
 		if found := v.keys.Key(kid); len(found) == 1 && found[0].Algorithm == t.Method.Alg() {
 			return found[0].Key, nil
 		}
 		return nil, fmt.Errorf("no unique key with kid %q", kid)
-	}, jwt.WithValidMethods([]string{"RS256", "ES256"}), jwt.WithAudience(billing), jwt.WithLeeway(5*time.Second))
+	}, jwt.WithValidMethods([]string{"RS256", "ES256"}), jwt.WithAudience(billingAudience), jwt.WithLeeway(5*time.Second))
 	return err
 }
 
@@ -421,7 +421,7 @@ func newGoOIDC(t *testing.T, issuer string) (verify func(token string) error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	verifier := provider.Verifier(&oidc.Config{ClientID: billing})
+	verifier := provider.Verifier(&oidc.Config{ClientID: billingAudience})
 	return func(token string) error {
 		_, err := verifier.Verify(t.Context(), token)
 		return err
@@ -429,9 +429,9 @@ func newGoOIDC(t *testing.T, issuer string) (verify func(token string) error) {
 }
 
 const (
-	formerKID         = "2021-key"             // as in docs/recipes/moving.md
-	formerSession     = "session-of-"          // followed by the user name
-	es256HeaderPrefix = "eyJhbGciOiJFUzI1NiIs" // {"alg":"ES256", in base64url
+	formerKID           = "2021-key"             // as in docs/recipes/moving.md
+	formerRefreshPrefix = "session-of-"          // followed by the user name
+	es256HeaderPrefix   = "eyJhbGciOiJFUzI1NiIs" // {"alg":"ES256", in base64url
 )
 
 // A formerIssuer is a fake of the issuer that Signet replaces. It uses the same paths and
@@ -491,13 +491,13 @@ func (f *formerIssuer) token(r *http.Request) any {
 	}
 	subject, refreshToken := id, r.PostFormValue("refresh_token")
 	if r.PostFormValue("grant_type") == "refresh_token" {
-		user, ok := strings.CutPrefix(refreshToken, formerSession)
+		user, ok := strings.CutPrefix(refreshToken, formerRefreshPrefix)
 		if !ok {
 			return nil
 		}
 		subject = user
 	}
-	token := jwt.NewWithClaims(jwt.SigningMethodRS256, jwt.MapClaims{"iss": f.issuer, "sub": subject, "aud": billing, "exp": time.Now().Add(time.Hour).Unix()})
+	token := jwt.NewWithClaims(jwt.SigningMethodRS256, jwt.MapClaims{"iss": f.issuer, "sub": subject, "aud": billingAudience, "exp": time.Now().Add(time.Hour).Unix()})
 	token.Header["kid"] = formerKID
 	signed, err := token.SignedString(f.key)
 	if err != nil {

@@ -30,7 +30,7 @@ func TestMutualTLSCommands(t *testing.T) {
 		t.Errorf("with another client's certificate: got %q, want invalid_client", stderr)
 	}
 	polltest.Until(t, time.Minute, "client list shows the certificate's last use", func() bool {
-		listed := integration.Command{}.Run(t, "client", "list", "--config", s.Config(0)).Want(t, 0).Stdout
-		return strings.Contains(listed, "certificate "+spiffeID("billing")+"  20")
+		out := integration.Command{}.Run(t, "client", "list", "--config", s.Config(0)).Want(t, 0).Stdout
+		return strings.Contains(out, "certificate "+spiffeID("billing")+"  20")
 	})
 }

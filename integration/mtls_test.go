@@ -102,8 +102,8 @@ func (c *mtlsClient) mustToken(t *testing.T) string {
 
 func wantInvalidClient(t *testing.T, err error, description string) {
 	t.Helper()
-	rejected, ok := errors.AsType[*oauth2.RetrieveError](err)
-	if !ok || rejected.ErrorCode != "invalid_client" || !strings.Contains(rejected.ErrorDescription, description) {
+	retrieveErr, ok := errors.AsType[*oauth2.RetrieveError](err)
+	if !ok || retrieveErr.ErrorCode != "invalid_client" || !strings.Contains(retrieveErr.ErrorDescription, description) {
 		t.Fatalf("got %v, want invalid_client with %q", err, description)
 	}
 }
@@ -114,7 +114,7 @@ func TestMutualTLS(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"curl":                          s.testCurl,
 		"x/oauth2":                      s.testOAuth2,
-		"untrusted CA":                  s.testAnotherCA,
+		"untrusted CA":                  s.testUntrustedCA,
 		"expired on an open connection": s.testExpiredOnOpenConnection,
 		"removed rule":                  s.testRemovedRule,
 		"renewal with HTTP 1.1":         func(t *testing.T) { s.testRenewal(t, false) },
@@ -185,7 +185,7 @@ func (s *mtlsStack) testOAuth2(t *testing.T) {
 
 // testUntrustedCA presents a certificate from an untrusted CA. After the rejection, the
 // client switches to a trusted certificate, and its next request must succeed.
-func (s *mtlsStack) testAnotherCA(t *testing.T) {
+func (s *mtlsStack) testUntrustedCA(t *testing.T) {
 	c := s.newClient(t, "orders", pemtest.NewCA(t).Issue(t, spiffeID("orders")), false)
 	_, err := c.token(t.Context())
 	wantInvalidClient(t, err, "matches none of the client's rules")

@@ -28,7 +28,7 @@ func TestLongDeploymentIsolation(t *testing.T) {
 		name:  "signet",
 	}
 	second := &deployment{
-		Stack: integration.New(t, &integration.Options{Keeper: true, RetryOn503: true, ServersOf: first.Stack, Name: "shop"}),
+		Stack: integration.New(t, &integration.Options{Keeper: true, RetryOn503: true, ShareServersWith: first.Stack, Name: "shop"}),
 		name:  "shop",
 	}
 	t.Run("ShopDoesNotAffectSignet", func(t *testing.T) { newIsolationTest(t, first, second).run(t) })
@@ -124,7 +124,7 @@ func (i *isolationTest) run(t *testing.T) {
 	i.checkOwner(t, "keys rotate, retire and trim")
 	i.revokeAllKeys(t)
 	i.checkOwner(t, "keys revoke")
-	i.initAgain(t)
+	i.rerunInit(t)
 	i.checkOwner(t, "vault init and init")
 	i.replaceSecretIDs(t)
 	i.checkOwner(t, "vault secret-id")
@@ -170,9 +170,9 @@ func (i *isolationTest) listClients(t *testing.T) {
 func (i *isolationTest) revokeSessions(t *testing.T) {
 	t.Helper()
 	client := i.neighbor.Demo
-	listed := i.neighborSignet.Request(t, http.MethodGet, "/v1/sessions?subject="+i.subject, client).Want(t, http.StatusOK).Body
-	if strings.Contains(string(listed), i.subject) {
-		t.Errorf("the other deployment's sessions are listed: %s", listed)
+	body := i.neighborSignet.Request(t, http.MethodGet, "/v1/sessions?subject="+i.subject, client).Want(t, http.StatusOK).Body
+	if strings.Contains(string(body), i.subject) {
+		t.Errorf("the other deployment's sessions are listed: %s", body)
 	}
 	for _, query := range []string{"subject=" + i.subject, "client=" + i.owner.Demo.ID} {
 		i.neighborSignet.Request(t, http.MethodDelete, "/v1/sessions?"+query, client).Want(t, http.StatusOK)
@@ -197,8 +197,8 @@ func (i *isolationTest) changeKeys(t *testing.T) {
 	i.neighbor.run(t, "keys", "rotate", "--yes").Want(t, 0)
 	integration.Eventually(t, time.Minute, "the new version signs and older versions are retired", func() bool {
 		// The command fails if it races with the neighbor's keeper.
-		retired := i.neighbor.run(t, "keys", "retire", "--force", "--yes")
-		return retired.Code == 0 && strings.Contains(retired.Output(), "min_decryption_version=")
+		result := i.neighbor.run(t, "keys", "retire", "--force", "--yes")
+		return result.Code == 0 && strings.Contains(result.Output(), "min_decryption_version=")
 	})
 	i.neighbor.run(t, "keys", "trim", "--force", "--yes").Want(t, 0, "min_available_version=")
 }
@@ -215,32 +215,32 @@ func (i *isolationTest) revokeAllKeys(t *testing.T) {
 // rerunInit runs "signet init" with the neighbor's name. The command must reject a
 // different issuer. With the same issuer, it must warn that the new configuration shares
 // the deployment's keys and sessions.
-func (i *isolationTest) initAgain(t *testing.T) {
+func (i *isolationTest) rerunInit(t *testing.T) {
 	t.Helper()
 	i.neighbor.run(t, "vault", "init").Want(t, 0)
 	initWith := func(issuer string) integration.Result {
 		return i.neighbor.run(t, "init", "--name", i.neighbor.name, "--dir", t.TempDir(), "--issuer", issuer,
 			"--vault", "http://"+i.neighbor.VaultLink.Addr, "--redis", i.neighbor.Redis.Addr)
 	}
-	rejected := initWith("http://"+integration.FreeAddr(t)).Want(t, 1, "--name", "--for replica")
-	recorded := regexp.MustCompile(`already exists in Vault with the issuer "([^"]+)"`).FindStringSubmatch(rejected.Stderr)
-	if recorded == nil {
-		t.Fatalf("the error does not name the recorded issuer: %s", rejected.Stderr)
+	result := initWith("http://"+integration.FreeAddr(t)).Want(t, 1, "--name", "--for replica")
+	match := regexp.MustCompile(`already exists in Vault with the issuer "([^"]+)"`).FindStringSubmatch(result.Stderr)
+	if match == nil {
+		t.Fatalf("the error does not name the recorded issuer: %s", result.Stderr)
 	}
-	initWith(recorded[1]).Want(t, 0, "shares its keys, refresh tokens and sessions")
+	initWith(match[1]).Want(t, 0, "shares its keys, refresh tokens and sessions")
 }
 
 // accessorPattern matches a SecretID accessor in JSON output.
-var accessor = regexp.MustCompile(`"accessor": *"([^"]+)"`)
+var accessorPattern = regexp.MustCompile(`"accessor": *"([^"]+)"`)
 
 func (i *isolationTest) replaceSecretIDs(t *testing.T) {
 	t.Helper()
-	ownerAccessor := accessor.FindStringSubmatch(i.owner.run(t, "vault", "secret-id", "list", "-o", "json").Want(t, 0).Stdout)
+	ownerAccessor := accessorPattern.FindStringSubmatch(i.owner.run(t, "vault", "secret-id", "list", "-o", "json").Want(t, 0).Stdout)
 	if ownerAccessor == nil {
 		t.Fatal("the owner has no SecretID")
 	}
 	out := i.neighbor.run(t, "vault", "secret-id", "list", "-o", "json").Want(t, 0).Stdout
-	if !accessor.MatchString(out) || strings.Contains(out, ownerAccessor[1]) {
+	if !accessorPattern.MatchString(out) || strings.Contains(out, ownerAccessor[1]) {
 		t.Errorf("secret-id list must show only this deployment's SecretIDs: %s", out)
 	}
 	i.neighbor.run(t, "vault", "secret-id", "revoke", "--accessor", ownerAccessor[1], "--yes").Want(t, 1, "or belongs to another role")
@@ -257,22 +257,22 @@ func (i *isolationTest) readLogs(t *testing.T) {
 	// Exit code 3 reports a finding: Vault signed the token, but the neighbor's records
 	// for that period do not contain it.
 	out := i.neighbor.run(t, "audit", "trace", i.accessWithoutSession, "--vault-log", log, "--records", records, "-o", "json").Want(t, 3).Stdout
-	var traced trace.Report
-	if err := json.Unmarshal([]byte(out), &traced); err != nil {
+	var report trace.Report
+	if err := json.Unmarshal([]byte(out), &report); err != nil {
 		t.Fatalf("audit trace: %v\n%s", err, out)
 	}
-	if len(traced.Signatures) != 1 || traced.Signatures[0].Key != i.owner.ring() {
+	if len(report.Signatures) != 1 || report.Signatures[0].Key != i.owner.ring() {
 		t.Errorf("audit trace does not show the signature of the other deployment's key: %s", out)
 	}
-	if len(traced.Records)+len(traced.Lineage)+len(traced.Events) > 0 {
+	if len(report.Records)+len(report.Lineage)+len(report.Events) > 0 {
 		t.Errorf("audit trace exposes the other deployment's records: %s", out)
 	}
-	for _, shown := range []integration.Result{
+	for _, result := range []integration.Result{
 		i.neighbor.run(t, "audit", "report", "--vault-log", log, "--records", records, "--reconcile", "--format", "json"),
 		i.neighbor.run(t, "audit", "tokens", "--records", records),
 	} {
-		if strings.Contains(shown.Want(t, 0, i.neighbor.ring()).Output(), i.owner.ring()) {
-			t.Errorf("an audit command shows the other deployment: %s", shown.Output())
+		if strings.Contains(result.Want(t, 0, i.neighbor.ring()).Output(), i.owner.ring()) {
+			t.Errorf("an audit command shows the other deployment: %s", result.Output())
 		}
 	}
 }

@@ -124,11 +124,11 @@ func TestNginxAcceptsLargestToken(t *testing.T) {
 
 	g := newNginxGateway(t, signet)
 	g.wantStatus(t, token, http.StatusAccepted)
-	reached := g.api.takeRequests()
-	if len(reached) != 1 || reached[0].Get("Authorization") != "Bearer "+token {
-		t.Fatalf("the API received %d requests, want one with the complete token", len(reached))
+	requests := g.api.takeRequests()
+	if len(requests) != 1 || requests[0].Get("Authorization") != "Bearer "+token {
+		t.Fatalf("the API received %d requests, want one with the complete token", len(requests))
 	}
-	if scope := reached[0].Get("Signet-Scope"); !strings.Contains(scope, "region-399") {
+	if scope := requests[0].Get("Signet-Scope"); !strings.Contains(scope, "region-399") {
 		t.Errorf("the Signet-Scope header (%d bytes) is missing the last scope", len(scope))
 	}
 }

@@ -47,19 +47,19 @@ func TestExamples(t *testing.T) {
 		}
 		t.Run(example.Name, func(t *testing.T) {
 			// Replace the examples' placeholder tokens and sid with those of a real session.
-			live := liveSession(t, doc, s, credentials["login"], examples[loginIndex].Body)
+			replacer := startLiveSession(t, doc, s, credentials["login"], examples[loginIndex].Body)
 			base := s.URL
 			if example.Ops {
 				base = s.OpsURL
 			}
-			body := strings.NewReader(live.Replace(example.Body))
-			request, err := http.NewRequestWithContext(t.Context(), example.Method, base+live.Replace(example.Target), body)
+			body := strings.NewReader(replacer.Replace(example.Body))
+			request, err := http.NewRequestWithContext(t.Context(), example.Method, base+replacer.Replace(example.Target), body)
 			if err != nil {
 				t.Fatal(err)
 			}
 			request.Header = example.Header.Clone()
 			if example.Bearer != "" {
-				request.Header.Set("Authorization", "Bearer "+live.Replace(example.Bearer))
+				request.Header.Set("Authorization", "Bearer "+replacer.Replace(example.Bearer))
 			} else { // public endpoints ignore the credentials
 				request.SetBasicAuth(example.Client, credentials[example.Client].Secret)
 			}
@@ -143,7 +143,7 @@ func exampleClients(t *testing.T, doc *openapi3.T) (entries string, credentials 
 // startLiveSession revokes user:alice's sessions and starts a new one. The returned
 // replacer maps the example values in docs/openapi.yaml to the new session's tokens and
 // sid.
-func liveSession(t *testing.T, doc *openapi3.T, s *integration.Signet, login integration.Client, request string) *strings.Replacer {
+func startLiveSession(t *testing.T, doc *openapi3.T, s *integration.Signet, login integration.Client, request string) *strings.Replacer {
 	t.Helper()
 	s.Request(t, http.MethodDelete, "/v1/sessions?subject=user:alice", login).Want(t, http.StatusOK)
 	tokens := s.PostJSON(t, "/v1/tokens", login, json.RawMessage(request)).Want(t, http.StatusOK)

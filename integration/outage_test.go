@@ -97,7 +97,7 @@ func wantServed(t *testing.T, stack *integration.Stack, s *integration.Signet, t
 		}
 	}()
 	integration.Eventually(t, 30*time.Second, "the replica serves the expected requests", func() bool {
-		got = servedBy(t, stack, s, tokens)
+		got = servedRequests(t, stack, s, tokens)
 		return got == want
 	})
 }
@@ -105,7 +105,7 @@ func wantServed(t *testing.T, stack *integration.Stack, s *integration.Signet, t
 // servedRequests sends one request of each kind and returns the names of those that receive
 // a 200. Any status other than 200 or 503 fails the test. The result is "" if the replica
 // is not listening yet.
-func servedBy(t *testing.T, stack *integration.Stack, s *integration.Signet, tokens userTokens) string {
+func servedRequests(t *testing.T, stack *integration.Stack, s *integration.Signet, tokens userTokens) string {
 	t.Helper()
 	if s.Probe("/livez") == 0 {
 		return ""

@@ -36,8 +36,8 @@ type host struct {
 // newHost returns a host with Signet's .deb installed.
 func newHost(t *testing.T) *host {
 	t.Helper()
-	h := emptyHost(t)
-	h.dpkg("--install", builtPackage(t))
+	h := newEmptyHost(t)
+	h.dpkg("--install", packagePath(t))
 	user := regexp.MustCompile(`(?m)^signet:x:(\d+:\d+):`).FindStringSubmatch(h.read("etc/passwd"))
 	if user == nil {
 		t.Fatal("the package did not create the signet user")
@@ -47,7 +47,7 @@ func newHost(t *testing.T) *host {
 }
 
 // packagePath returns the path of the .deb that "make package" built.
-func builtPackage(t *testing.T) string {
+func packagePath(t *testing.T) string {
 	t.Helper()
 	version := filetest.Read(t, filepath.Join(integration.Root(), "VERSION"))
 	deb := filepath.Join(integration.Root(), "dist", fmt.Sprintf("signet_%s_%s.deb", strings.TrimSpace(string(version)), runtime.GOARCH))
@@ -56,8 +56,8 @@ func builtPackage(t *testing.T) string {
 	return deb
 }
 
-// emptyHost returns a host with no packages installed.
-func emptyHost(t *testing.T) *host {
+// newEmptyHost returns a host with no packages installed.
+func newEmptyHost(t *testing.T) *host {
 	t.Helper()
 	for program, debianPackage := range map[string]string{"dpkg": "dpkg", "systemd-sysusers": "systemd", "systemd-tmpfiles": "systemd", "curl": "curl"} {
 		realtest.NeedProgram(t, debianPackage, program)
@@ -106,8 +106,8 @@ func (h *host) read(path string) string {
 	return string(filetest.Read(h.t, h.path(path)))
 }
 
-// asRoot runs a program on the host with exactly the given environment and returns its stdout.
-func (h *host) asRoot(env []string, command ...string) string {
+// runAsRoot runs a program on the host with exactly the given environment and returns its stdout.
+func (h *host) runAsRoot(env []string, command ...string) string {
 	h.t.Helper()
 	cmd := exec.CommandContext(h.t.Context(), "chroot", append([]string{h.root}, command...)...)
 	var out, stderr bytes.Buffer
@@ -201,7 +201,7 @@ func TestPackage(t *testing.T) {
 
 	vaultToken := "VAULT_TOKEN=" + vault.RootToken
 	env := []string{vaultToken, "VAULT_NAMESPACE=team/tokens", "VAULT_CACERT=/root/ca.pem", "REDIS_PASSWORD=redis-password"}
-	out := first.asRoot(env, "/usr/bin/signet", "init", "--dir", "/etc/signet", "--issuer", "https://tokens.example.com",
+	out := first.runAsRoot(env, "/usr/bin/signet", "init", "--dir", "/etc/signet", "--issuer", "https://tokens.example.com",
 		"--vault", vaultURL, "--redis", "rediss://signet@"+redis.Addr, "--redis-ca", "/root/ca.pem")
 	if strings.Contains(out, "redis:") { // prefix of a Redis finding
 		t.Errorf("signet init reported a problem with Redis:\n%s", out)
@@ -211,7 +211,7 @@ func TestPackage(t *testing.T) {
 
 	// The first host creates an archive that contains separate credentials for the second
 	// host.
-	archive := first.asRoot([]string{vaultToken}, "/usr/bin/signet", "init", "--dir", "/etc/signet", "--for", "replica")
+	archive := first.runAsRoot([]string{vaultToken}, "/usr/bin/signet", "init", "--dir", "/etc/signet", "--for", "replica")
 	unpack := exec.CommandContext(t.Context(), "tar", "-x", "-C", second.path("etc/signet"))
 	unpack.Stdin = strings.NewReader(archive)
 	if out, err := unpack.CombinedOutput(); err != nil {
@@ -226,7 +226,7 @@ func TestPackage(t *testing.T) {
 	}
 
 	// Running init again on the first host must not change anything.
-	out = first.asRoot([]string{vaultToken}, "/usr/bin/signet", "init", "--dir", "/etc/signet")
+	out = first.runAsRoot([]string{vaultToken}, "/usr/bin/signet", "init", "--dir", "/etc/signet")
 	if regexp.MustCompile(`(?m)^(would|created|changed|written) `).MatchString(out) {
 		t.Errorf("the second run changed something:\n%s", out)
 	}
@@ -283,7 +283,7 @@ func TestPackagedManual(t *testing.T) {
 // originalLogrotate is the content of /etc/logrotate.d/signet as first released. The
 // packaged file must never change. Operators edit it to retain records longer, so a new
 // version would make dpkg prompt, which would stall unattended upgrades.
-const firstLogrotate = `/var/log/signet/issuance.jsonl {
+const originalLogrotate = `/var/log/signet/issuance.jsonl {
     weekly
     rotate 104
     compress
@@ -296,15 +296,15 @@ const firstLogrotate = `/var/log/signet/issuance.jsonl {
 }
 `
 
-// olderPackage builds a package with the conffiles of Signet 0.3.0 and returns its path.
-func olderPackage(t *testing.T) (deb string) {
+// buildOlderPackage builds a package with the conffiles of Signet 0.3.0 and returns its path.
+func buildOlderPackage(t *testing.T) (deb string) {
 	t.Helper()
 	tree := t.TempDir()
 	for path, text := range map[string]string{
 		"DEBIAN/control":                 "Package: signet\nVersion: 0.3.0\nArchitecture: " + runtime.GOARCH + "\nMaintainer: a test <test@example.com>\nDescription: the conffiles of Signet 0.3.0\n",
 		"DEBIAN/conffiles":               "/etc/signet/signet.yaml.example\n/etc/logrotate.d/signet\n",
 		"etc/signet/signet.yaml.example": "issuer: https://tokens.example.com\n",
-		"etc/logrotate.d/signet":         firstLogrotate,
+		"etc/logrotate.d/signet":         originalLogrotate,
 	} {
 		path = filepath.Join(tree, path)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -326,32 +326,32 @@ func TestUnattendedUpgrade(t *testing.T) {
 	t.Parallel()
 	const example, logrotate = "etc/signet/signet.yaml.example", "etc/logrotate.d/signet"
 	for name, c := range map[string]struct {
-		change func(*host) error // what the operator did to the example
-		kept   string            // path of the operator's copy after the upgrade, if any
+		change   func(*host) error // what the operator did to the example
+		wantKept string            // path of the operator's copy after the upgrade, if any
 	}{
-		"untouched": {change: func(*host) error { return nil }, kept: ""},
+		"untouched": {change: func(*host) error { return nil }, wantKept: ""},
 		"moved": {change: func(h *host) error {
 			return os.Rename(h.path(example), h.path("etc/signet/mine"))
-		}, kept: "etc/signet/mine"},
+		}, wantKept: "etc/signet/mine"},
 		"edited": {change: func(h *host) error {
 			return os.WriteFile(h.path(example), []byte("issuer: https://mine.example.com\n"), 0o600)
-		}, kept: example + ".dpkg-bak"},
+		}, wantKept: example + ".dpkg-bak"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := emptyHost(t)
-			h.dpkg("--install", olderPackage(t))
+			h := newEmptyHost(t)
+			h.dpkg("--install", buildOlderPackage(t))
 			if err := c.change(h); err != nil {
 				t.Fatal(err)
 			}
-			editedLogrotate := strings.Replace(firstLogrotate, "104", "520", 1)
+			editedLogrotate := strings.Replace(originalLogrotate, "104", "520", 1)
 			filetest.Write(t, h.path(logrotate), editedLogrotate)
-			h.dpkg("--install", builtPackage(t))
+			h.dpkg("--install", packagePath(t))
 			if h.has(example) {
 				t.Errorf("%s still exists", example)
 			}
-			if c.kept != "" && !h.has(c.kept) {
-				t.Errorf("the operator's copy %s was removed", c.kept)
+			if c.wantKept != "" && !h.has(c.wantKept) {
+				t.Errorf("the operator's copy %s was removed", c.wantKept)
 			}
 			if h.read(logrotate) != editedLogrotate {
 				t.Errorf("the operator's %s was replaced:\n%s", logrotate, h.read(logrotate))
@@ -375,7 +375,7 @@ func TestPurge(t *testing.T) {
 		}
 	}
 
-	h.dpkg("--install", builtPackage(t))
+	h.dpkg("--install", packagePath(t))
 	kept := []string{"etc/signet/signet.yaml", "var/log/signet/issuance.jsonl"}
 	for _, path := range kept {
 		filetest.Write(t, h.path(path), "mine")

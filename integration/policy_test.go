@@ -65,7 +65,7 @@ vault:
 // TestWorkloadIdentityRoles checks that "signet vault init" creates roles for the
 // kubernetes and jwt auth methods. Until the method is enabled and configured, init must
 // fail and suggest the vault command to run.
-func TestRolesForWorkloads(t *testing.T) {
+func TestWorkloadIdentityRoles(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
 	vault := integration.NewVault(t)

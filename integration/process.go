@@ -26,13 +26,13 @@ type Child struct {
 func StartChild(t testing.TB, name, path string, args ...string) *Child {
 	t.Helper()
 	realtest.Use(t, name)
-	c := start(t, name, os.Environ(), path, args...)
+	c := startProcess(t, name, os.Environ(), path, args...)
 	t.Cleanup(c.Kill) // runs before the cleanup that startProcess registered
 	return c
 }
 
 // startProcess is like StartChild but stops the program with SIGTERM instead of killing it.
-func start(t testing.TB, name string, env []string, path string, args ...string) *Child {
+func startProcess(t testing.TB, name string, env []string, path string, args ...string) *Child {
 	t.Helper()
 	c := &Child{log: &logtest.Buffer{}, done: make(chan struct{})}
 	c.cmd = exec.Command(path, args...) //nolint:noctx // terminated by Stop
@@ -122,7 +122,7 @@ func tail(text string, n int) string {
 
 // Eventually polls condition and fails the test if it does not become true within timeout.
 // The description identifies the condition in the failure message.
-func Eventually(t testing.TB, timeout time.Duration, what string, condition func() bool) {
+func Eventually(t testing.TB, timeout time.Duration, description string, condition func() bool) {
 	t.Helper()
-	polltest.Until(t, timeout, what, condition)
+	polltest.Until(t, timeout, description, condition)
 }

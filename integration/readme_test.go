@@ -18,8 +18,8 @@ import (
 // files.
 var shells = [][]string{{"sh", "-i"}, {"bash", "--norc", "--noediting", "-i"}, {"zsh", "-f", "-i"}}
 
-// eachShell runs test sequentially with each shell, skipping those that are not installed.
-func eachShell(t *testing.T, test func(t *testing.T, shell []string)) {
+// forEachShell runs test sequentially with each shell, skipping those that are not installed.
+func forEachShell(t *testing.T, test func(t *testing.T, shell []string)) {
 	t.Helper()
 	for _, shell := range shells {
 		t.Run(shell[0], func(t *testing.T) {
@@ -44,16 +44,16 @@ func paste(t *testing.T, shell []string, text string) string {
 	out := string(raw)
 	// A shell does not always exit on a parse error, even with "set -e", so also search the
 	// output for parse errors.
-	unparsed := regexp.MustCompile(`(?m)^.*(event not found|syntax error|parse error).*$`).FindString(out)
+	parseError := regexp.MustCompile(`(?m)^.*(event not found|syntax error|parse error).*$`).FindString(out)
 	reachedEnd := regexp.MustCompile(`(?m)^.*end of commands\r?$`).MatchString(out)
-	if err != nil || unparsed != "" || !reachedEnd {
-		t.Fatalf("%s: command failed: %v %s\n%s", shell[0], err, unparsed, out)
+	if err != nil || parseError != "" || !reachedEnd {
+		t.Fatalf("%s: command failed: %v %s\n%s", shell[0], err, parseError, out)
 	}
 	return out
 }
 
 // pageCommands returns the concatenated sh code blocks of a Markdown page.
-func commandsOf(t *testing.T, page string) string {
+func pageCommands(t *testing.T, page string) string {
 	t.Helper()
 	raw := filetest.Read(t, filepath.Join(integration.Root(), page))
 	var all strings.Builder
@@ -85,11 +85,11 @@ func TestREADME(t *testing.T) {
 		"signet audit", signet+" audit", " signet.yaml", " $SIGNET_CONFIG", " audit.log", " $SIGNET_VAULT_LOG",
 		" report.html", " "+devstack.Dir+"/report.html",
 	)
-	commands := forDevstack.Replace(commandsOf(t, "README.md")+commandsOf(t, "docs/tour.md")) + forAudit.Replace(commandsOf(t, "docs/audit.md"))
+	commands := forDevstack.Replace(pageCommands(t, "README.md")+pageCommands(t, "docs/tour.md")) + forAudit.Replace(pageCommands(t, "docs/audit.md"))
 	// The commands that `make run` prints are indented.
 	instructions := regexp.MustCompile(`(?s)In another terminal:\n(.*)`).FindString(devstack.Output())
 	printedCommands := strings.Join(regexp.MustCompile(`(?m)^  .*$`).FindAllString(instructions, -1), "\n")
-	eachShell(t, func(t *testing.T, shell []string) {
+	forEachShell(t, func(t *testing.T, shell []string) {
 		out := paste(t, shell, commands)
 		for what, pattern := range map[string]string{
 			"a verified token":                  `\{'iss': 'http://.*'sub': 'demo'`,
@@ -120,9 +120,9 @@ func TestDocs(t *testing.T) {
 	devstack := integration.StartDevstack(t)
 	programs := t.TempDir()
 	installVaultCommand(t, programs)
-	commands := commandsOf(t, "docs/api.md") + commandsOf(t, "docs/vault.md")
+	commands := pageCommands(t, "docs/api.md") + pageCommands(t, "docs/vault.md")
 	environment := ". " + devstack.Dir + "/env\nVAULT_ADDR=$VAULT_ADDR/\nPATH=" + programs + ":$PATH\n"
-	eachShell(t, func(t *testing.T, shell []string) {
+	forEachShell(t, func(t *testing.T, shell []string) {
 		forDevstack := strings.NewReplacer(
 			"@keeper/", "@"+devstack.Dir+"/keeper/", "https://tokens.example.com", "$SIGNET_URL",
 			// Audit device paths must be unique, so each shell uses a different path.

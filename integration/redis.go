@@ -39,9 +39,9 @@ func NewRedis(t testing.TB) *Redis {
 			t.Fatal("SIGNET_TEST_REDIS_ADDR must be set when SIGNET_TEST_VAULT_ADDR is set")
 		}
 	case Docker:
-		r.Addr = redisContainer(t)
+		r.Addr = startRedisContainer(t)
 	case Process:
-		r.Addr = redisProcess(t)
+		r.Addr = startRedisProcess(t)
 	}
 	r.Client = redis.NewClient(&redis.Options{Addr: r.Addr, ContextTimeoutEnabled: true})
 	t.Cleanup(func() { _ = r.Client.Close() })
@@ -51,7 +51,7 @@ func NewRedis(t testing.TB) *Redis {
 
 // startRedisProcess starts redis-server if it is installed. Otherwise it starts the
 // miniredis server that is built into bin/devstack.
-func redisProcess(t testing.TB) (addr string) {
+func startRedisProcess(t testing.TB) (addr string) {
 	t.Helper()
 	port := redistest.FreePort(t)
 	addr = "127.0.0.1:" + port
@@ -60,15 +60,15 @@ func redisProcess(t testing.TB) (addr string) {
 		if realtest.Strict() {
 			t.Fatal("SIGNET_TEST_STRICT=1 requires a real Redis: install redis-server")
 		}
-		start(t, "miniredis", os.Environ(), devstackBinary(t), "redis", "-addr", addr)
+		startProcess(t, "miniredis", os.Environ(), devstackBinary(t), "redis", "-addr", addr)
 		return addr
 	}
-	start(t, "redis-server", os.Environ(), path, "--port", port, "--bind", "127.0.0.1", "--save", "", "--dir", t.TempDir(),
+	startProcess(t, "redis-server", os.Environ(), path, "--port", port, "--bind", "127.0.0.1", "--save", "", "--dir", t.TempDir(),
 		"--maxmemory-policy", "noeviction", "--appendonly", "no")
 	return addr
 }
 
-func redisContainer(t testing.TB) string {
+func startRedisContainer(t testing.TB) string {
 	t.Helper()
 	c, err := testcontainers.Run(t.Context(), redisImage(),
 		testcontainers.WithExposedPorts("6379/tcp"),

@@ -20,8 +20,8 @@ func TestTwoReplicas(t *testing.T) {
 	_, refreshToken := one.StartSession(t, stack.Demo, "user:alice")
 	refreshed := two.Refresh(t, stack.Demo, refreshToken).Want(t, http.StatusOK)
 	sessionToken := refreshed.String(t, "access_token")
-	withoutSession := two.IssueWithRing(t, stack.Demo, "user:alice", "signet-es256")
-	for _, token := range []string{sessionToken, withoutSession} {
+	sessionlessToken := two.IssueWithRing(t, stack.Demo, "user:alice", "signet-es256")
+	for _, token := range []string{sessionToken, sessionlessToken} {
 		if !one.Active(t, stack.Demo, token) {
 			t.Error("a token is not active on the other replica")
 		}
@@ -30,19 +30,19 @@ func TestTwoReplicas(t *testing.T) {
 	// A logout revokes all of alice's tokens, and she can log in again immediately.
 	one.Request(t, http.MethodDelete, "/v1/sessions?subject=user:alice", stack.Demo).Want(t, http.StatusOK)
 	two.Refresh(t, stack.Demo, refreshed.String(t, "refresh_token")).WantError(t, http.StatusBadRequest, "invalid_grant")
-	for _, token := range []string{sessionToken, withoutSession} {
+	for _, token := range []string{sessionToken, sessionlessToken} {
 		if two.Active(t, stack.Demo, token) {
 			t.Error("a token is still active on the other replica after logout")
 		}
 	}
-	newLogin, _ := one.StartSession(t, stack.Demo, "user:alice")
-	if !two.Active(t, stack.Demo, newLogin) {
+	newToken, _ := one.StartSession(t, stack.Demo, "user:alice")
+	if !two.Active(t, stack.Demo, newToken) {
 		t.Error("the token of a new session started after the logout is not active on the other replica")
 	}
 
 	// Revoke a single token.
-	one.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {newLogin}}).Want(t, http.StatusOK)
-	if two.Active(t, stack.Demo, newLogin) {
+	one.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {newToken}}).Want(t, http.StatusOK)
+	if two.Active(t, stack.Demo, newToken) {
 		t.Error("a revoked token is active on the other replica")
 	}
 }

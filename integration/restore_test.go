@@ -148,7 +148,7 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 	var current atomic.Pointer[revocation] // the current round's revocation
 	current.Store(&revocation{})
 	tr := &traffic{
-		stack: stack, replicas: replicas, unverified: true,
+		stack: stack, replicas: replicas, skipVerification: true,
 		checkKID: func(kid string, start, _ time.Time) error { return current.Load().checkKID(kid, start) },
 		checkRejection: func(replica int, r integration.Response) error {
 			return current.Load().checkRejection(replica, r)
@@ -176,13 +176,13 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 		issuedBefore := tr.issued.Load()
 		start := time.Now()
 		runKeysRevoke(t, stack, r.kid)
-		returned := time.Now()
-		r.returned.Store(&returned)
-		for i, dropped := range waitDropped() {
-			late := dropped.Sub(returned)
-			t.Logf("round %d, replica %d: kid dropped %v after the command returned", round, i, late)
-			if late > emergencyTimes.RefreshInterval+500*time.Millisecond { // slack for a busy machine
-				t.Errorf("round %d, replica %d: the revoked kid was published for %v after the command returned", round, i, late)
+		returnedAt := time.Now()
+		r.returnedAt.Store(&returnedAt)
+		for i, droppedAt := range waitDropped() {
+			delay := droppedAt.Sub(returnedAt)
+			t.Logf("round %d, replica %d: kid dropped %v after the command returned", round, i, delay)
+			if delay > emergencyTimes.RefreshInterval+500*time.Millisecond { // slack for a busy machine
+				t.Errorf("round %d, replica %d: the revoked kid was published for %v after the command returned", round, i, delay)
 			}
 			if replicas[i].Active(t, stack.Demo, token) {
 				t.Errorf("round %d, replica %d: the revoked key's token is still active", round, i)
@@ -190,10 +190,10 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 		}
 
 		// Another key must take over with almost no rejected requests.
-		integration.Eventually(t, 20*time.Second, "another key signs tokens", func() bool { return r.othersSigned.Load() > 100 })
+		integration.Eventually(t, 20*time.Second, "another key signs tokens", func() bool { return r.otherKeyTokens.Load() > 100 })
 		rejections := r.rejectionsByReplica()
 		t.Logf("round %d: the command took %v; %d tokens issued since it started; 503s by replica: %v",
-			round, returned.Sub(start), tr.issued.Load()-issuedBefore, rejections)
+			round, returnedAt.Sub(start), tr.issued.Load()-issuedBefore, rejections)
 		for i, bodies := range rejections {
 			if len(bodies) > 1 {
 				t.Errorf("round %d, replica %d: %d requests were rejected, want at most one: %s", round, i, len(bodies), bodies)
@@ -208,9 +208,9 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 
 // A revocation tracks what clients observe while "signet keys revoke" revokes a key.
 type revocation struct {
-	kid          string
-	returned     atomic.Pointer[time.Time] // when the command returned; nil while it is running
-	othersSigned atomic.Int64              // tokens requested after returnedAt and signed by other keys
+	kid            string
+	returnedAt     atomic.Pointer[time.Time] // when the command returned; nil while it is running
+	otherKeyTokens atomic.Int64              // tokens requested after returnedAt and signed by other keys
 
 	mu         sync.Mutex
 	rejections [3][]string // error response bodies, by replica
@@ -219,14 +219,14 @@ type revocation struct {
 // checkKID returns an error if the revoked key signed a token that was requested after the
 // command returned.
 func (r *revocation) checkKID(kid string, sent time.Time) error {
-	returned := r.returned.Load()
-	if returned == nil || sent.Before(*returned) {
+	returnedAt := r.returnedAt.Load()
+	if returnedAt == nil || sent.Before(*returnedAt) {
 		return nil
 	}
 	if kid == r.kid {
-		return fmt.Errorf("the revoked key signed a token requested %v after the command returned", sent.Sub(*returned))
+		return fmt.Errorf("the revoked key signed a token requested %v after the command returned", sent.Sub(*returnedAt))
 	}
-	r.othersSigned.Add(1)
+	r.otherKeyTokens.Add(1)
 	return nil
 }
 

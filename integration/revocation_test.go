@@ -24,14 +24,14 @@ func TestRevokeWithEachPolicy(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
 	stack := integration.New(t, nil)
-	installer := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
-	stack.Vault.Must(t, http.MethodPut, "sys/policies/acl/signet-operator", map[string]any{"policy": string(installer)})
+	installerPolicy := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
+	stack.Vault.Must(t, http.MethodPut, "sys/policies/acl/signet-operator", map[string]any{"policy": string(installerPolicy)})
 	replica := stack.Signet(0)
-	observed := &revocation{}
+	rev := &revocation{}
 	tr := &traffic{
-		stack: stack, replicas: []*integration.Signet{replica}, unverified: true,
+		stack: stack, replicas: []*integration.Signet{replica}, skipVerification: true,
 		checkKID:       func(string, time.Time, time.Time) error { return nil },
-		checkRejection: observed.checkRejection,
+		checkRejection: rev.checkRejection,
 	}
 	tr.start(t, 2)
 
@@ -61,7 +61,7 @@ func TestRevokeWithEachPolicy(t *testing.T) {
 		})
 	}
 	tr.stop()
-	if bodies := observed.rejectionsByReplica()[0]; len(bodies) > changes {
+	if bodies := rev.rejectionsByReplica()[0]; len(bodies) > changes {
 		t.Errorf("%d requests were rejected during %d key changes: %s", len(bodies), changes, bodies)
 	}
 	if n, first := tr.failures.report(); n > 0 {
@@ -79,12 +79,12 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 	stack := integration.New(t, nil)
 	replica := stack.Signet(0)
 	for _, c := range []struct {
-		sealedAt      string // path suffix of the request that triggers the seal
-		wantCode      int
-		want          string
-		wantOldTokens bool
+		sealedAt           string // path suffix of the request that triggers the seal
+		wantCode           int
+		want               string
+		wantOldTokenActive bool
 	}{
-		{sealedAt: "/rotate", wantCode: 1, want: "was left unchanged, and its key still signs", wantOldTokens: true},
+		{sealedAt: "/rotate", wantCode: 1, want: "was left unchanged, and its key still signs", wantOldTokenActive: true},
 		{sealedAt: "/config", wantCode: 0, want: "is now the signing version"},
 	} {
 		token := replica.ClientCredentials(t, stack.Demo)
@@ -109,7 +109,7 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 			return tryToken(t, stack, replica).Status == http.StatusOK
 		})
 		integration.Eventually(t, 20*time.Second, "the old token is active only if its key was not revoked", func() bool {
-			return replica.Active(t, stack.Demo, token) == c.wantOldTokens
+			return replica.Active(t, stack.Demo, token) == c.wantOldTokenActive
 		})
 	}
 }
@@ -152,7 +152,7 @@ func TestRevokeAtTwoSites(t *testing.T) {
 	var current atomic.Pointer[revocation]
 	current.Store(&revocation{})
 	tr := &traffic{
-		stack: stack, replicas: sites, unverified: true,
+		stack: stack, replicas: sites, skipVerification: true,
 		checkKID:       func(kid string, sent, _ time.Time) error { return current.Load().checkKID(kid, sent) },
 		checkRejection: func(site int, r integration.Response) error { return current.Load().checkRejection(site, r) },
 	}
@@ -196,9 +196,9 @@ func TestRevokeAtTwoSites(t *testing.T) {
 				t.Errorf("%s, site %d: %d requests were rejected during %d key changes: %s", c.name, i, len(bodies), c.changes, bodies)
 			}
 		}
-		returned := time.Now()
-		r.returned.Store(&returned)
-		integration.Eventually(t, 20*time.Second, "another key signs tokens", func() bool { return r.othersSigned.Load() > 100 })
+		returnedAt := time.Now()
+		r.returnedAt.Store(&returnedAt)
+		integration.Eventually(t, 20*time.Second, "another key signs tokens", func() bool { return r.otherKeyTokens.Load() > 100 })
 	}
 	tr.stop()
 	if n, first := tr.failures.report(); n > 0 {

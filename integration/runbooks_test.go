@@ -29,7 +29,7 @@ signet vault secret-id new --for app2 --keeper
 curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -H 'Content-Type: application/json' \
   -d '{"subject": "user:alice", "refresh": true, "label": "stolen laptop"}'
 `
-	commands := commandsOf(t, "docs/key-rotation.md") + commandsOf(t, "docs/incidents.md") + commandsOf(t, "docs/recovery.md")
+	commands := pageCommands(t, "docs/key-rotation.md") + pageCommands(t, "docs/incidents.md") + pageCommands(t, "docs/recovery.md")
 	commands = strings.NewReplacer(
 		"--for HOST", "--for app2", "https://tokens.example.com", "$SIGNET_URL", "https://restored.example.com:8200", "$VAULT_ADDR",
 	).Replace(commands)

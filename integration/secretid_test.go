@@ -106,26 +106,26 @@ func TestSecretIDs(t *testing.T) {
 		t.Fatal(err)
 	}
 	oldSecretID := readSecretID()
-	oldLogin := m.login(t, oldSecretID)
-	created := m.secretID(t, "new").Want(t, 0)
+	oldToken := m.login(t, oldSecretID)
+	result := m.secretID(t, "new").Want(t, 0)
 	if info, err := os.Stat(file); err != nil || info.Mode() != 0o640 {
 		t.Errorf("after `new`: Stat = %v, %v; want mode 0640", info, err)
 	}
-	newLogin := m.login(t, readSecretID())
-	if readSecretID() == oldSecretID || newLogin == "" {
+	newToken := m.login(t, readSecretID())
+	if readSecretID() == oldSecretID || newToken == "" {
 		t.Error("the file does not contain a new, valid SecretID")
 	}
 
 	// The command that `new` prints revokes the old SecretID and its tokens.
-	oldAccessor := regexp.MustCompile(`--accessor (\S+)`).FindStringSubmatch(created.Output())
+	oldAccessor := regexp.MustCompile(`--accessor (\S+)`).FindStringSubmatch(result.Output())
 	if oldAccessor == nil {
-		t.Fatalf("output has no command to revoke the old SecretID:\n%s", created.Output())
+		t.Fatalf("output has no command to revoke the old SecretID:\n%s", result.Output())
 	}
 	m.secretID(t, "revoke", "--accessor", oldAccessor[1], "--yes").Want(t, 0)
-	if m.login(t, oldSecretID) != "" || m.tokenWorks(t, oldLogin) {
+	if m.login(t, oldSecretID) != "" || m.tokenWorks(t, oldToken) {
 		t.Error("the revoked SecretID or its token still works")
 	}
-	if !m.tokenWorks(t, newLogin) {
+	if !m.tokenWorks(t, newToken) {
 		t.Error("the new SecretID's token was also revoked")
 	}
 
@@ -137,17 +137,17 @@ func TestSecretIDs(t *testing.T) {
 		ThisHost bool   `json:"this_host"`
 	}
 	var ids []listedID
-	listed := m.secretID(t, "list", "-o", "json").Want(t, 0).Stdout
-	if err := json.Unmarshal([]byte(listed), &ids); err != nil {
-		t.Fatalf("%v: %s", err, listed)
+	out := m.secretID(t, "list", "-o", "json").Want(t, 0).Stdout
+	if err := json.Unmarshal([]byte(out), &ids); err != nil {
+		t.Fatalf("%v: %s", err, out)
 	}
 	if len(ids) != 2 || !ids[0].ThisHost || ids[1].ThisHost || ids[1].Host != "app2" {
-		t.Fatalf("want the SecretIDs of this host and app2, got %s", listed)
+		t.Fatalf("want the SecretIDs of this host and app2, got %s", out)
 	}
 	m.secretID(t, "revoke", "--accessor", ids[0].Accessor, "--yes").Want(t, 1, "because this host uses it")
 	m.unwrap(t, wrappingToken).Want(t, 0) // this host plays the role of app2
-	app2Login := m.login(t, readSecretID())
-	if app2Login == "" {
+	app2Token := m.login(t, readSecretID())
+	if app2Token == "" {
 		t.Error("app2's SecretID does not work")
 	}
 	m.unwrap(t, wrappingToken).Want(t, 1, "was already used")
@@ -156,14 +156,14 @@ func TestSecretIDs(t *testing.T) {
 	// host.
 	m.secretID(t, "new").Want(t, 0) // replace app2's SecretID with one for this host
 	m.secretID(t, "revoke", "--for", "app2", "--yes").Want(t, 0, "No SecretID will be left for app2, so the replicas running there cannot log in")
-	if m.tokenWorks(t, app2Login) {
+	if m.tokenWorks(t, app2Token) {
 		t.Error("app2's token still works")
 	}
 
 	// `revoke --logins` revokes tokens but not SecretIDs.
-	login := m.login(t, readSecretID())
+	token := m.login(t, readSecretID())
 	m.secretID(t, "revoke", "--logins", "--yes").Want(t, 0)
-	if m.tokenWorks(t, login) {
+	if m.tokenWorks(t, token) {
 		t.Error("a token still works after --logins")
 	}
 	if m.login(t, readSecretID()) == "" {
@@ -202,10 +202,10 @@ func TestTransitMountChange(t *testing.T) {
 // countSecretIDs returns the number of SecretIDs that the issuer role has.
 func (m *customMounts) countSecretIDs(t *testing.T) int {
 	t.Helper()
-	listed := m.secretID(t, "list", "-o", "json").Want(t, 0).Stdout
+	out := m.secretID(t, "list", "-o", "json").Want(t, 0).Stdout
 	var ids []struct{}
-	if err := json.Unmarshal([]byte(listed), &ids); err != nil {
-		t.Fatalf("%v: %s", err, listed)
+	if err := json.Unmarshal([]byte(out), &ids); err != nil {
+		t.Fatalf("%v: %s", err, out)
 	}
 	return len(ids)
 }

@@ -51,7 +51,7 @@ func (s *Stack) StartSignet(t testing.TB) *Signet {
 func (s *Stack) startServe(t testing.TB, config string) *Child {
 	t.Helper()
 	logLevel := cmp.Or(s.options.LogLevel, "info")
-	return start(t, "signet", os.Environ(), s.Binary, "serve", "--config", config, "--log-level", logLevel)
+	return startProcess(t, "signet", os.Environ(), s.Binary, "serve", "--config", config, "--log-level", logLevel)
 }
 
 // Restart stops a replica, starts it again and waits until it can sign. The new process
@@ -69,14 +69,14 @@ func (s *Stack) Restart(t testing.TB, signet *Signet) {
 func (s *Signet) WaitReady(t testing.TB) {
 	t.Helper()
 	s.WaitServing(t)
-	s.waitProbe(t, "/readyz/sign")
+	s.waitForProbe(t, "/readyz/sign")
 }
 
 // WaitServing waits until the replica is serving, even if it cannot sign yet.
-func (s *Signet) WaitServing(t testing.TB) { t.Helper(); s.waitProbe(t, "/readyz") }
+func (s *Signet) WaitServing(t testing.TB) { t.Helper(); s.waitForProbe(t, "/readyz") }
 
 // waitForProbe waits until the health check at path returns 200.
-func (s *Signet) waitProbe(t testing.TB, path string) {
+func (s *Signet) waitForProbe(t testing.TB, path string) {
 	t.Helper()
 	Eventually(t, 30*time.Second, path+" returns 200", func() bool {
 		if s.process.Exited() {

@@ -65,13 +65,13 @@ func TestSignetDevInTestcontainers(t *testing.T) {
 	t.Parallel()
 	needSignetDev(t)
 	source := string(filetest.Read(t, "signetdev_test.go"))
-	onPage := readPage(t, "testing.md", "").code(t, "Testcontainers", 0, `"`+documentedSignetDev+`"`, "signetDev")
-	if _, function, _ := strings.Cut(onPage, "\n)\n\n"); function == "" || !strings.Contains(source, function) {
+	snippet := readPage(t, "testing.md", "").code(t, "Testcontainers", 0, `"`+documentedSignetDev+`"`, "signetDev")
+	if _, function, _ := strings.Cut(snippet, "\n)\n\n"); function == "" || !strings.Contains(source, function) {
 		t.Errorf("the function in docs/testing.md differs from startSignet:\n%s", function)
 	}
 
 	issuer := startSignet(t)
-	commands := commandsOf(t, "docs/testing.md")
+	commands := pageCommands(t, "docs/testing.md")
 	for _, shell := range shells {
 		out := paste(t, shell, strings.ReplaceAll(commands, "http://localhost:8080", issuer))
 		tokens := strings.Count(out, `{"access_token":"ey`) + strings.Count(out, `{"jwt":"ey`)
@@ -121,7 +121,7 @@ func TestSignetDevInCompose(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, dir, "Dockerfile", "FROM scratch\nCOPY api /api\nENTRYPOINT [\"/api\"]\n")
-	clients := write(t, dir, "clients.yaml", fmt.Sprintf("clients: [{id: orders, grants: [client_credentials], audiences: [%q]}]\n", billing))
+	clients := write(t, dir, "clients.yaml", fmt.Sprintf("clients: [{id: orders, grants: [client_credentials], audiences: [%q]}]\n", billingAudience))
 	if err := os.Chmod(clients, 0o644); err != nil { // readable by the container's user
 		t.Fatal(err)
 	}
@@ -132,10 +132,10 @@ func TestSignetDevInCompose(t *testing.T) {
 	c := &compose{command: composeCommand(ctx, t, file), env: os.Environ()}
 	c.up(ctx, t)
 	signet := &integration.Signet{URL: "http://127.0.0.1:" + port}
-	good := signet.ClientCredentials(t, integration.Client{ID: "orders", Secret: "orders"})
-	bad := signet.PostJSON(t, "/dev/jwt", integration.Client{}, map[string]any{"wrong_key": true}).Want(t, http.StatusOK).String(t, "jwt")
+	validToken := signet.ClientCredentials(t, integration.Client{ID: "orders", Secret: "orders"})
+	wrongKeyToken := signet.PostJSON(t, "/dev/jwt", integration.Client{}, map[string]any{"wrong_key": true}).Want(t, http.StatusOK).String(t, "jwt")
 	cmd := exec.CommandContext(ctx, c.command[0], slices.Concat(c.command[1:], []string{"run", "--rm", "-T", "api"})...)
-	cmd.Stdin = strings.NewReader(good + "\n" + bad + "\n")
+	cmd.Stdin = strings.NewReader(validToken + "\n" + wrongKeyToken + "\n")
 	output, err := cmd.Output()
 	lines := strings.Split(string(output), "\n")
 	if err != nil || len(lines) < 2 || lines[0] != "yes" || !strings.Contains(lines[1], "failed to verify signature") {

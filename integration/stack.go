@@ -29,7 +29,7 @@ type Options struct {
 	// ShareServersWith, if set, is an existing stack whose Vault and Redis the new stack
 	// uses. Name must then be set too, because deployments on the same servers need
 	// distinct names.
-	ServersOf *Stack
+	ShareServersWith *Stack
 	// Raft makes Vault use integrated storage, which supports snapshots. See
 	// [NewRaftVault].
 	Raft bool
@@ -170,7 +170,7 @@ func New(t testing.TB, options *Options) *Stack {
 func (s *Stack) startServers(t testing.TB) {
 	t.Helper()
 	var wg sync.WaitGroup
-	shared := s.options.ServersOf
+	shared := s.options.ShareServersWith
 	switch {
 	case shared != nil:
 		s.Redis = shared.Redis
@@ -263,7 +263,7 @@ func checkSecrets(t testing.TB, log string, secrets []string) {
 	prefixes := map[string]bool{} // whether the log contains each prefix
 	for _, secret := range secrets {
 		prefix := secret[:min(8, len(secret))]
-		if _, known := prefixes[prefix]; !known {
+		if _, ok := prefixes[prefix]; !ok {
 			prefixes[prefix] = strings.Contains(log, prefix)
 		}
 		if prefixes[prefix] && strings.Contains(log, secret) {

@@ -33,7 +33,7 @@ func blockWith(t *testing.T, page, text string, replace ...string) string {
 	if len(found) != 1 {
 		t.Fatalf("%s: got %d code blocks with %q, want 1", page, len(found), text)
 	}
-	return edit(t, page, found[0], replace)
+	return applyReplacements(t, page, found[0], replace)
 }
 
 // A terminal runs commands from the manual in a given directory, with signet and vault in

@@ -33,7 +33,7 @@ type traffic struct {
 	// the response is unacceptable. If checkRejection is nil, every request must succeed.
 	checkRejection func(replica int, r integration.Response) error
 	// skipVerification disables token verification.
-	unverified bool
+	skipVerification bool
 	// otherAlgorithms lists the algorithms that the verifiers accept in addition to ES256.
 	otherAlgorithms []string
 
@@ -86,7 +86,7 @@ func (tr *traffic) start(t *testing.T, connections int) {
 		for range connections {
 			tr.callers.Go(func() {
 				for !tr.stopped.Load() {
-					tr.request(replica)
+					tr.requestToken(replica)
 				}
 			})
 		}
@@ -102,7 +102,7 @@ func (tr *traffic) stop() {
 }
 
 // requestToken sends a token request to a replica and checks the response.
-func (tr *traffic) request(replica int) {
+func (tr *traffic) requestToken(replica int) {
 	sent := time.Now()
 	r, err := tr.replicas[replica].TryPost("/oauth2/token", tr.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 	received := time.Now()
@@ -135,7 +135,7 @@ func (tr *traffic) checkToken(replica int, token string, sent, received time.Tim
 	if err := tr.checkKID(kid, sent, received); err != nil {
 		tr.failures.add(fmt.Errorf("replica %d: %w", replica, err))
 	}
-	if tr.unverified {
+	if tr.skipVerification {
 		return
 	}
 	exp, err := parsed.Claims.GetExpirationTime()
@@ -198,9 +198,9 @@ type verifier struct {
 	useStale        bool
 	otherAlgorithms []string // accepted in addition to ES256
 
-	mu    sync.Mutex
-	set   jose.JSONWebKeySet
-	until time.Time // when the cached JWKS expires
+	mu        sync.Mutex
+	jwks      jose.JSONWebKeySet
+	expiresAt time.Time // when the cached JWKS expires
 }
 
 func (v *verifier) verify(token string) error {
@@ -218,14 +218,14 @@ func (v *verifier) verify(token string) error {
 func (v *verifier) key(kid string) (any, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if !time.Now().Before(v.until) {
+	if !time.Now().Before(v.expiresAt) {
 		if err := v.fetch(); err != nil {
 			return nil, err
 		}
 	}
-	keys := v.set.Key(kid)
+	keys := v.jwks.Key(kid)
 	if len(keys) != 1 {
-		return nil, fmt.Errorf("got %d keys for kid %s in a JWKS of %d keys, cached for another %v", len(keys), kid, len(v.set.Keys), time.Until(v.until))
+		return nil, fmt.Errorf("got %d keys for kid %s in a JWKS of %d keys, cached for another %v", len(keys), kid, len(v.jwks.Keys), time.Until(v.expiresAt))
 	}
 	return keys[0].Key, nil
 }
@@ -260,8 +260,8 @@ func (v *verifier) fetch() error {
 		}
 		lifetime += staleIfError
 	}
-	v.set = set
-	v.until = received.Add(lifetime)
+	v.jwks = set
+	v.expiresAt = received.Add(lifetime)
 	return nil
 }
 

@@ -19,8 +19,8 @@ func TestTutorialOutput(t *testing.T) {
 	devstack := integration.StartDevstack(t)
 	commands := strings.NewReplacer(
 		". .devstack/env", ". "+devstack.Dir+"/env", "bin/signet ", integration.SignetBinary(t)+" ", "python3 ", python+" ",
-	).Replace(commandsOf(t, "docs/tour.md"))
-	rest := runShell(t, t.TempDir(), commands)
+	).Replace(pageCommands(t, "docs/tour.md"))
+	remaining := runShell(t, t.TempDir(), commands)
 
 	tutorial := string(filetest.Read(t, filepath.Join(integration.Root(), "docs", "tour.md")))
 	samples := regexp.MustCompile("(?ms)^```text\n(.*?)^```$").FindAllStringSubmatch(tutorial, -1)
@@ -30,11 +30,11 @@ func TestTutorialOutput(t *testing.T) {
 	for _, sample := range samples {
 		for line := range strings.Lines(sample[1]) {
 			pattern := strings.Join(strings.Fields(regexp.QuoteMeta(line)), " +")
-			match := regexp.MustCompile("(?m)^" + strings.ReplaceAll(pattern, `\.\.\.`, ".*") + " *$").FindStringIndex(rest)
+			match := regexp.MustCompile("(?m)^" + strings.ReplaceAll(pattern, `\.\.\.`, ".*") + " *$").FindStringIndex(remaining)
 			if match == nil {
-				t.Fatalf("no line matches %q in the remaining output:\n%s", line, rest)
+				t.Fatalf("no line matches %q in the remaining output:\n%s", line, remaining)
 			}
-			rest = rest[match[1]:]
+			remaining = remaining[match[1]:]
 		}
 	}
 }

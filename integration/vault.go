@@ -39,7 +39,7 @@ type Vault struct {
 
 // externalVaultMu serializes the tests that use the Vault at SIGNET_TEST_VAULT_ADDR,
 // because they all use the same key and policy names.
-var externalInUse sync.Mutex
+var externalVaultMu sync.Mutex
 
 // NewVault starts an in-memory Vault for the test. With the External backend, it instead
 // waits for exclusive use of the server at SIGNET_TEST_VAULT_ADDR.
@@ -47,27 +47,27 @@ func NewVault(t testing.TB) *Vault {
 	t.Helper()
 	switch CurrentBackend(t) {
 	case External:
-		externalInUse.Lock()
-		t.Cleanup(externalInUse.Unlock)
+		externalVaultMu.Lock()
+		t.Cleanup(externalVaultMu.Unlock)
 		return &Vault{
 			Addr:      strings.TrimSuffix(os.Getenv("SIGNET_TEST_VAULT_ADDR"), "/"),
 			RootToken: envOr("SIGNET_TEST_VAULT_TOKEN", rootToken),
 		}
 	case Docker:
-		return vaultContainer(t)
+		return startVaultContainer(t)
 	case Process:
-		return vaultProcess(t)
+		return startVaultProcess(t)
 	}
 	panic("unreachable: CurrentBackend returns one of the three backends")
 }
 
 // startVaultProcess starts the Vault that is embedded in bin/devstack as a dev server,
 // adding args to its command line.
-func vaultProcess(t testing.TB, args ...string) *Vault {
+func startVaultProcess(t testing.TB, args ...string) *Vault {
 	t.Helper()
 	addr := FreeAddr(t)
 	args = append([]string{"server", "-dev", "-dev-root-token-id=" + rootToken, "-dev-listen-address=" + addr}, args...)
-	p := start(t, "vault", os.Environ(), devstackBinary(t), args...)
+	p := startProcess(t, "vault", os.Environ(), devstackBinary(t), args...)
 	v := &Vault{Addr: "http://" + addr, RootToken: rootToken}
 	v.output = func(testing.TB) string { return p.Log() }
 	Eventually(t, time.Minute, "vault is unsealed", func() bool {
@@ -84,12 +84,12 @@ func vaultProcess(t testing.TB, args ...string) *Vault {
 func newTLSVault(t testing.TB, files *redistest.PEMFiles) *Vault {
 	t.Helper()
 	addr := FreeAddr(t)
-	v := vaultProcess(t, "-tls-address="+addr, "-tls-cert="+files.Cert, "-tls-key="+files.Key)
+	v := startVaultProcess(t, "-tls-address="+addr, "-tls-cert="+files.Cert, "-tls-key="+files.Key)
 	v.TLSAddr = "https://" + addr
 	return v
 }
 
-func vaultContainer(t testing.TB) *Vault {
+func startVaultContainer(t testing.TB) *Vault {
 	t.Helper()
 	ctx := t.Context()
 	c, err := testcontainers.Run(ctx, vaultImage(),
@@ -319,7 +319,7 @@ func (v *Vault) AuditLog(t testing.TB) string {
 // The test must first call OnlyOn(t, Process).
 func NewRaftVault(t testing.TB) *Vault {
 	t.Helper()
-	return vaultProcess(t, "-storage="+t.TempDir(), "-raft")
+	return startVaultProcess(t, "-storage="+t.TempDir(), "-raft")
 }
 
 // Snapshot returns a Raft snapshot.
@@ -331,10 +331,10 @@ func (v *Vault) Snapshot(t testing.TB) []byte {
 // Restore restores a snapshot. Vault does this asynchronously, so Restore polls until
 // isRestored returns true. That function should check for state that is unique to the
 // snapshot, such as an older key version.
-func (v *Vault) Restore(t testing.TB, snapshot []byte, restored func() bool) {
+func (v *Vault) Restore(t testing.TB, snapshot []byte, isRestored func() bool) {
 	t.Helper()
 	v.mustSend(t, http.MethodPost, "sys/storage/raft/snapshot-force", bytes.NewReader(snapshot))
-	Eventually(t, 30*time.Second, "the snapshot is restored", func() bool { return v.unsealed() && restored() })
+	Eventually(t, 30*time.Second, "the snapshot is restored", func() bool { return v.unsealed() && isRestored() })
 }
 
 // mustSend is like Must but sends and returns raw bodies.

@@ -169,8 +169,8 @@ func TestVaultAuthMethods(t *testing.T) {
 	stack.StartSignet(t).WaitReady(t)
 
 	// Every replica can sign.
-	byKubernetes, byJWT, byCertificate := stack.Signet(0), stack.Signet(1), stack.Signet(2)
-	for method, s := range map[string]*integration.Signet{"kubernetes": byKubernetes, "jwt": byJWT, "cert": byCertificate} {
+	kubernetesReplica, jwtReplica, certReplica := stack.Signet(0), stack.Signet(1), stack.Signet(2)
+	for method, s := range map[string]*integration.Signet{"kubernetes": kubernetesReplica, "jwt": jwtReplica, "cert": certReplica} {
 		if status := tryToken(t, stack, s).Status; status != http.StatusOK {
 			t.Errorf("replica with auth method %s: got status %d, want 200", method, status)
 		}
@@ -181,13 +181,13 @@ func TestVaultAuthMethods(t *testing.T) {
 	secondJWT := kubernetes.issueToken(t, "second")
 	stack.Vault.Must(t, http.MethodPut, "sys/leases/revoke-prefix/auth/kubernetes/login", nil)
 	integration.Eventually(t, 20*time.Second, "the old JWT is rejected", func() bool {
-		return tryToken(t, stack, byKubernetes).Status == http.StatusServiceUnavailable
+		return tryToken(t, stack, kubernetesReplica).Status == http.StatusServiceUnavailable
 	})
 	filetest.Write(t, jwtFile, secondJWT)
 	integration.Eventually(t, 20*time.Second, "the replica uses the new JWT", func() bool {
-		return tryToken(t, stack, byKubernetes).Status == http.StatusOK
+		return tryToken(t, stack, kubernetesReplica).Status == http.StatusOK
 	})
-	log := byKubernetes.Log()
+	log := kubernetesReplica.Log()
 	if !strings.Contains(log, jwtFile) || !strings.Contains(log, "the role binds its service account") {
 		t.Errorf("the log does not identify the rejected JWT:\n%s", log)
 	}
@@ -196,7 +196,7 @@ func TestVaultAuthMethods(t *testing.T) {
 	}
 
 	integration.Eventually(t, 20*time.Second, "the token from cert auth is renewed", func() bool {
-		return byCertificate.Metric(t, "signet_vault_requests_total", `operation="renew",result="ok"`) > 0
+		return certReplica.Metric(t, "signet_vault_requests_total", `operation="renew",result="ok"`) > 0
 	})
 	checkCertAuthRole(t, stack.Vault, stack.Config(2))
 }

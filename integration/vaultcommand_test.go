@@ -147,12 +147,12 @@ func transitImport(client *hashicorp.Client, path, file string, args []string) e
 	if err != nil {
 		return err
 	}
-	private, err := base64.StdEncoding.DecodeString(string(text))
+	privateKey, err := base64.StdEncoding.DecodeString(string(text))
 	if err != nil {
 		return err
 	}
 	mount, _, _ := strings.Cut(path, "/keys/")
-	wrapping, err := client.Logical().Read(mount + "/wrapping_key")
+	wrappingKey, err := client.Logical().Read(mount + "/wrapping_key")
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func transitImport(client *hashicorp.Client, path, file string, args []string) e
 	if err != nil {
 		return err
 	}
-	if data["ciphertext"], err = integration.WrapKey(fmt.Sprint(wrapping.Data["public_key"]), private); err != nil {
+	if data["ciphertext"], err = integration.WrapKey(fmt.Sprint(wrappingKey.Data["public_key"]), privateKey); err != nil {
 		return err
 	}
 	_, err = client.Logical().Write(path+"/import", data)

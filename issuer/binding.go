@@ -64,13 +64,13 @@ func checkSender(claims *signer.Claims, r VerifyRequest) error {
 	return nil
 }
 
-func checkThumbprint(want string, presented func() (string, error), mismatch string) error {
-	got, err := presented()
+func checkThumbprint(want string, getThumbprint func() (string, error), mismatchMessage string) error {
+	got, err := getThumbprint()
 	if err != nil {
 		return err
 	}
 	if got != want {
-		return Reject(InvalidToken, "%s", mismatch)
+		return Reject(InvalidToken, "%s", mismatchMessage)
 	}
 	return nil
 }

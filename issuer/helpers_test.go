@@ -73,7 +73,7 @@ func newHarness(t *testing.T, changes ...func(*issuer.Config)) *harness {
 			signertest.Ring{Name: "fast", Algorithm: signer.EdDSA},
 			signertest.Ring{Name: "mac", Algorithm: signer.HS256},
 		),
-		entries: policies(), clientsPath: filepath.Join(t.TempDir(), "clients.yaml"),
+		entries: defaultClients(), clientsPath: filepath.Join(t.TempDir(), "clients.yaml"),
 		// Start mid-second to exercise the truncation of token timestamps.
 		now: time.Date(2030, 1, 2, 3, 4, 5, 600e6, time.UTC),
 	}
@@ -115,7 +115,7 @@ func newHarness(t *testing.T, changes ...func(*issuer.Config)) *harness {
 	return h
 }
 
-func policies() map[string]clients.Entry {
+func defaultClients() map[string]clients.Entry {
 	return map[string]clients.Entry{
 		"orders": {
 			Grants: []string{"client_credentials"}, Audiences: []string{billing, api}, Scopes: []string{"billing:read", "billing:write", "orders:*"},
@@ -301,12 +301,12 @@ func (h *harness) wantError(t *testing.T, err error, want issuer.Code) *issuer.E
 	return e
 }
 
-func (h *harness) issued(grant, ring string) float64 {
+func (h *harness) issuedCount(grant, ring string) float64 {
 	h.t.Helper()
 	return metrictest.Sum(h.t, h.metrics, "signet_tokens_issued_total", grant, ring)
 }
 
-func (h *harness) rejected(operation string, code issuer.Code) float64 {
+func (h *harness) rejectedCount(operation string, code issuer.Code) float64 {
 	h.t.Helper()
 	return metrictest.Sum(h.t, h.metrics, "signet_requests_refused_total", operation, string(code))
 }

@@ -57,13 +57,13 @@ func TestIssueList(t *testing.T) {
 		t.Fatalf("got %d results, %v; want %d", len(results), err, len(requests))
 	}
 
-	if n := h.issued("issue", "main"); n != 4 {
+	if n := h.issuedCount("issue", "main"); n != 4 {
 		t.Errorf("counted %v tokens, want 4", n)
 	}
-	if n := h.rejected("issue", issuer.InvalidRequest); n != 2 {
+	if n := h.rejectedCount("issue", issuer.InvalidRequest); n != 2 {
 		t.Errorf("counted %v %s rejections, want 2", n, issuer.InvalidRequest)
 	}
-	usage.want(t, []string{"main", "main", "main", "main"}, nil) // the ring of each issued token
+	usage.check(t, []string{"main", "main", "main", "main"}, nil) // the ring of each issued token
 
 	jtis := map[string]bool{}
 	for i, r := range results {
@@ -117,7 +117,7 @@ func TestIssueListWithoutGrant(t *testing.T) {
 	h := newHarness(t)
 	_, err := h.IssueList(t.Context(), h.caller("orders"), requestsForUsers(3))
 	h.wantCode(t, err, issuer.UnauthorizedClient)
-	if n := h.rejected("issue", issuer.UnauthorizedClient); n != 1 {
+	if n := h.rejectedCount("issue", issuer.UnauthorizedClient); n != 1 {
 		t.Errorf("counted %v rejections, want 1", n)
 	}
 	if n := h.backend.SignCalls(); n != 0 {
@@ -133,7 +133,7 @@ func TestIssueListConcurrencyLimit(t *testing.T) {
 	var firstRequests sync.WaitGroup // tracks the first wave of concurrent requests
 	firstRequests.Add(limit)
 	h.backend.OnSign(func(context.Context, *signer.Request) error {
-		raiseTo(&maxInFlight, inFlight.Add(1))
+		updateMax(&maxInFlight, inFlight.Add(1))
 		defer inFlight.Add(-1)
 		if started.Add(1) <= limit {
 			// Block until the concurrency limit is reached.
@@ -159,8 +159,8 @@ func TestIssueListConcurrencyLimit(t *testing.T) {
 	}
 }
 
-// raiseTo atomically sets maximum to n if n is larger.
-func raiseTo(maximum *atomic.Int64, n int64) {
+// updateMax atomically sets maximum to n if n is larger.
+func updateMax(maximum *atomic.Int64, n int64) {
 	for {
 		old := maximum.Load()
 		if n <= old || maximum.CompareAndSwap(old, n) {
@@ -235,10 +235,10 @@ func TestIssueListCanceled(t *testing.T) {
 		}
 	}
 
-	if n := h.issued("issue", "main"); n != 0 {
+	if n := h.issuedCount("issue", "main"); n != 0 {
 		t.Errorf("counted %v tokens, want none", n)
 	}
-	usage.want(t, nil, nil)
+	usage.check(t, nil, nil)
 }
 
 // If one request's session cannot be stored, the other requests in the list still succeed.

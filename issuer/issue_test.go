@@ -54,7 +54,7 @@ func TestClientCredentials(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			ring := cmp.Or(test.wantRing, "main")
-			issuedBefore := h.issued("client_credentials", ring)
+			issuedBefore := h.issuedCount("client_credentials", ring)
 			response, err := h.Token(t.Context(), h.caller(test.client), clients.GrantClientCredentials, test.request)
 			if err != nil {
 				t.Fatal(err)
@@ -87,7 +87,7 @@ func TestClientCredentials(t *testing.T) {
 			if request.Key.Ring != ring || request.Record.ClientID != test.client || request.Record.JTI != claims.ID {
 				t.Errorf("signed with ring %s, record %+v; want ring %s and a record with the client ID and jti", request.Key.Ring, request.Record, ring)
 			}
-			if issued := h.issued("client_credentials", ring) - issuedBefore; issued != 1 {
+			if issued := h.issuedCount("client_credentials", ring) - issuedBefore; issued != 1 {
 				t.Errorf("counted %v tokens, want 1", issued)
 			}
 		})
@@ -118,7 +118,7 @@ func TestClientCredentialsRejectsInvalidRequests(t *testing.T) {
 		"empty audience":              {"orders", issuer.TokenRequest{Audience: []string{""}}, issuer.InvalidTarget},
 	} {
 		t.Run(name, func(t *testing.T) {
-			rejectedBefore := h.rejected("client_credentials", test.want)
+			rejectedBefore := h.rejectedCount("client_credentials", test.want)
 			response, err := h.Token(t.Context(), h.caller(test.client), clients.GrantClientCredentials, test.request)
 			h.wantCode(t, err, test.want)
 			if response != nil {
@@ -127,7 +127,7 @@ func TestClientCredentialsRejectsInvalidRequests(t *testing.T) {
 			if n := h.backend.SignCalls(); n != 0 {
 				t.Errorf("got %d signatures, want none", n)
 			}
-			if rejected := h.rejected("client_credentials", test.want) - rejectedBefore; rejected != 1 {
+			if rejected := h.rejectedCount("client_credentials", test.want) - rejectedBefore; rejected != 1 {
 				t.Errorf("counted %v rejections, want 1", rejected)
 			}
 		})
@@ -432,7 +432,7 @@ func TestIssueWithoutRedis(t *testing.T) {
 	h.redis.Close()
 	_, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:alice", Refresh: true})
 	h.wantCode(t, err, issuer.Unavailable)
-	if n := h.issued("issue", "main"); n != 0 {
+	if n := h.issuedCount("issue", "main"); n != 0 {
 		t.Errorf("counted %v undelivered tokens, want none", n)
 	}
 	if _, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:alice"}); err != nil {
@@ -444,7 +444,7 @@ func TestIssueWithoutRedis(t *testing.T) {
 func TestIssueWithoutMACKeys(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	h.macKeys.Down(true)
+	h.macKeys.SetDown(true)
 	_, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:alice", Refresh: true})
 	h.wantCode(t, err, issuer.Unavailable)
 }
@@ -459,7 +459,7 @@ func TestIssueCanceled(t *testing.T) {
 	h.wantCode(t, err, issuer.Unavailable)
 }
 
-func TestSubjectBecomesAClient(t *testing.T) {
+func TestSubjectRejectedOnceRegisteredAsClient(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	wide := h.caller("wide") // looked up before the change
@@ -478,13 +478,13 @@ func TestSubjectBecomesAClient(t *testing.T) {
 type hookedSigner struct {
 	issuer.Signer
 
-	after func()
+	afterSign func()
 }
 
 func (s *hookedSigner) Sign(ctx context.Context, ring string, c signer.Claims, r audit.Record) (signer.Token, error) {
 	token, err := s.Signer.Sign(ctx, ring, c, r)
-	if s.after != nil {
-		s.after()
+	if s.afterSign != nil {
+		s.afterSign()
 	}
 	return token, err
 }
@@ -505,20 +505,20 @@ func TestClientChangedInFlight(t *testing.T) {
 	}
 	refreshToken := h.login().RefreshToken
 
-	vault.after = replaceSecret
+	vault.afterSign = replaceSecret
 	h.wantCode(t, issue(false), issuer.Unavailable)
 	h.wantCode(t, issue(true), issuer.Unavailable)
 	_, err := h.refresh("login", refreshToken)
 	h.wantCode(t, err, issuer.Unavailable)
 
-	vault.after, redis.before = nil, replaceSecret
+	vault.afterSign, redis.beforeCreate = nil, replaceSecret
 	h.wantCode(t, issue(true), issuer.Unavailable)
 	listed, _, err := h.store.List(t.Context(), refresh.ListRequest{Owner: refresh.Owner{Subject: "user:bob"}})
 	if err != nil || len(listed) != 0 {
 		t.Errorf("got sessions %+v, %v; want none", listed, err)
 	}
 
-	vault.after = func() {
+	vault.afterSign = func() {
 		filetest.Write(t, h.clientsPath, string(filetest.Read(t, h.clientsPath))+"  - {id: another}\n")
 		if err := h.registry.Reload(); err != nil {
 			t.Fatal(err)

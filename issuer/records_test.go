@@ -33,7 +33,7 @@ func TestSignatureRecords(t *testing.T) {
 	if _, err := h.Refresh(t.Context(), h.caller("login"), issuer.TokenRequest{Token: third.RefreshToken}, claims); err != nil {
 		t.Fatal(err)
 	}
-	if n := h.issued("refresh_token", "main"); n != 3 {
+	if n := h.issuedCount("refresh_token", "main"); n != 3 {
 		t.Errorf("counted %v refreshes, want 3", n)
 	}
 
@@ -42,7 +42,7 @@ func TestSignatureRecords(t *testing.T) {
 		generation            uint32
 		auth, remote, traceID string
 	}
-	want := func(grant string, generation uint32) origin {
+	newOrigin := func(grant string, generation uint32) origin {
 		return origin{grant: grant, generation: generation, auth: "client_secret_post", remote: "10.0.0.1", traceID: "trace"}
 	}
 	var got []origin
@@ -50,15 +50,15 @@ func TestSignatureRecords(t *testing.T) {
 		r := request.Record
 		got = append(got, origin{grant: r.Grant, generation: r.Generation, auth: r.Auth, remote: r.Remote, traceID: r.TraceID})
 	}
-	wantAll := []origin{
-		want("client_credentials", 0),
-		want("issue", 0),
-		want("refresh_token", 1),
-		want("refresh_token", 2),
-		want("refresh_token", 3),
+	want := []origin{
+		newOrigin("client_credentials", 0),
+		newOrigin("issue", 0),
+		newOrigin("refresh_token", 1),
+		newOrigin("refresh_token", 2),
+		newOrigin("refresh_token", 3),
 	}
-	if !reflect.DeepEqual(got, wantAll) {
-		t.Errorf("records\n got %+v\nwant %+v", got, wantAll)
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("records\n got %+v\nwant %+v", got, want)
 	}
 }
 

@@ -99,19 +99,19 @@ func TestRevokeSession(t *testing.T) {
 	_, err := h.RevokeSession(t.Context(), h.caller("rival"), rivalSID, "")
 	h.wantCode(t, err, issuer.AccessDenied)
 	for _, request := range []struct {
-		by, sid, subject string
-		want             int // number of sessions revoked
+		client, sid, subject string
+		want                 int // number of sessions revoked
 	}{
-		{by: "login", sid: rivalSID, want: 0},
-		{by: "login", sid: "nonsense", want: 0},
-		{by: "login", sid: loginSID, subject: "user:bob", want: 0},
-		{by: "login", sid: loginSID, subject: "user:alice", want: 1},
-		{by: "login", sid: loginSID, want: 0}, // already revoked
-		{by: "admin", sid: rivalSID, subject: "user:bob", want: 0},
-		{by: "admin", sid: rivalSID, want: 1},
-		{by: "admin", sid: rivalSID, want: 0}, // already revoked
+		{client: "login", sid: rivalSID, want: 0},
+		{client: "login", sid: "nonsense", want: 0},
+		{client: "login", sid: loginSID, subject: "user:bob", want: 0},
+		{client: "login", sid: loginSID, subject: "user:alice", want: 1},
+		{client: "login", sid: loginSID, want: 0}, // already revoked
+		{client: "admin", sid: rivalSID, subject: "user:bob", want: 0},
+		{client: "admin", sid: rivalSID, want: 1},
+		{client: "admin", sid: rivalSID, want: 0}, // already revoked
 	} {
-		n, err := h.RevokeSession(t.Context(), h.caller(request.by), request.sid, request.subject)
+		n, err := h.RevokeSession(t.Context(), h.caller(request.client), request.sid, request.subject)
 		h.wantRevokedCount(n, err, request.want)
 	}
 	if h.isActive("login", loginTokens.AccessToken) {

@@ -31,12 +31,12 @@ func TestIntrospectAccessTokens(t *testing.T) {
 	ordersForBilling := h.clientToken("orders", issuer.TokenRequest{})
 	ordersForAPI := h.clientToken("orders", issuer.TokenRequest{Audience: []string{api}})
 
-	found := h.introspect("login", loginToken)
-	if found == nil || found.TokenType != "Bearer" {
-		t.Fatalf("got %+v, want an active Bearer token", found)
+	result := h.introspect("login", loginToken)
+	if result == nil || result.TokenType != "Bearer" {
+		t.Fatalf("got %+v, want an active Bearer token", result)
 	}
-	if want := h.claims(loginToken); !reflect.DeepEqual(found.Claims, want) {
-		t.Errorf("claims\n got %+v\nwant %+v", found.Claims, want)
+	if want := h.claims(loginToken); !reflect.DeepEqual(result.Claims, want) {
+		t.Errorf("claims\n got %+v\nwant %+v", result.Claims, want)
 	}
 
 	withSignatureOf := func(token, other string) string {
@@ -133,18 +133,18 @@ func TestIntrospectRefreshTokens(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			before := h.redisDump()
-			found := h.introspect(test.client, test.token)
+			result := h.introspect(test.client, test.token)
 			if after := h.redisDump(); after != before {
 				t.Errorf("introspection modified Redis:\n%s", after)
 			}
-			if isActive := found != nil; isActive != test.wantActive {
-				t.Fatalf("got %+v, want active = %t", found, test.wantActive)
+			if isActive := result != nil; isActive != test.wantActive {
+				t.Fatalf("got %+v, want active = %t", result, test.wantActive)
 			}
 			if !test.wantActive {
 				return
 			}
-			if found.TokenType != "" || !reflect.DeepEqual(found.Claims, want) {
-				t.Errorf("type %q, claims\n got %+v\nwant %+v", found.TokenType, found.Claims, want)
+			if result.TokenType != "" || !reflect.DeepEqual(result.Claims, want) {
+				t.Errorf("type %q, claims\n got %+v\nwant %+v", result.TokenType, result.Claims, want)
 			}
 		})
 	}
@@ -166,35 +166,35 @@ func TestIntrospectDuringOutage(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	login := h.login()
-	withoutSession := h.clientToken("orders", issuer.TokenRequest{Audience: []string{api}})
+	sessionlessToken := h.clientToken("orders", issuer.TokenRequest{Audience: []string{api}})
 	wantUnavailable := func(tokens ...string) {
 		t.Helper()
 		for _, token := range tokens {
-			found, err := h.Introspect(t.Context(), h.caller("login"), token)
+			result, err := h.Introspect(t.Context(), h.caller("login"), token)
 			h.wantCode(t, err, issuer.Unavailable)
-			if found != nil {
-				t.Errorf("got %+v along with an error", found)
+			if result != nil {
+				t.Errorf("got %+v along with an error", result)
 			}
 		}
 	}
 
 	h.redis.SetError("LOADING Redis is loading the dataset in memory")
-	wantUnavailable(login.AccessToken, login.RefreshToken, withoutSession)
+	wantUnavailable(login.AccessToken, login.RefreshToken, sessionlessToken)
 	if h.isActive("login", "a.b.c") { // does not require a Redis lookup
 		t.Error("malformed token is active")
 	}
 	h.redis.SetError("")
 
-	h.macKeys.Down(true)
+	h.macKeys.SetDown(true)
 	wantUnavailable(login.AccessToken, login.RefreshToken) // session records have a MAC too
-	h.macKeys.Down(false)
+	h.macKeys.SetDown(false)
 
 	h.ready = false // public keys not loaded
-	wantUnavailable(withoutSession)
+	wantUnavailable(sessionlessToken)
 	h.ready = true
 
 	h.redis.Close()
-	wantUnavailable(login.AccessToken, login.RefreshToken, withoutSession)
+	wantUnavailable(login.AccessToken, login.RefreshToken, sessionlessToken)
 }
 
 // Only HS256 tokens need Vault for verification, so a Vault outage does not affect other
@@ -313,16 +313,16 @@ func TestRevokeDuringOutage(t *testing.T) {
 	wantUnavailable(login.AccessToken, login.RefreshToken)
 	h.redis.SetError("")
 
-	h.macKeys.Down(true)
+	h.macKeys.SetDown(true)
 	wantUnavailable(login.RefreshToken)
-	h.macKeys.Down(false)
+	h.macKeys.SetDown(false)
 
 	if !h.isActive("login", login.AccessToken) || !h.isActive("login", login.RefreshToken) {
 		t.Error("token was revoked despite an Unavailable error")
 	}
 	h.redis.Close()
 	wantUnavailable(login.AccessToken, login.RefreshToken)
-	if n := h.rejected("revoke", issuer.Unavailable); n != float64(requests) {
+	if n := h.rejectedCount("revoke", issuer.Unavailable); n != float64(requests) {
 		t.Errorf("counted %v rejections, want %d", n, requests)
 	}
 }
@@ -332,7 +332,7 @@ func TestVerify(t *testing.T) {
 	usage := &keyUsage{}
 	h := newHarness(t, func(c *issuer.Config) { c.Usage = usage })
 	login := h.login() // for api and billing, with the scope "profile mail orders:read"
-	withoutScope := h.clientToken("mac", issuer.TokenRequest{})
+	unscopedToken := h.clientToken("mac", issuer.TokenRequest{})
 	revoked := h.login().AccessToken
 	if err := h.Revoke(t.Context(), h.caller("login"), revoked); err != nil {
 		t.Fatal(err)
@@ -353,8 +353,8 @@ func TestVerify(t *testing.T) {
 		"full scope":              {scope: []string{"orders:read", "profile", "mail"}},
 		"missing scope":           {scope: []string{"profile", "orders:write"}, want: issuer.InsufficientScope},
 		"scope prefix":            {scope: []string{"orders"}, want: issuer.InsufficientScope},
-		"no scope, none required": {token: withoutScope},
-		"no scope, one required":  {token: withoutScope, scope: []string{"profile"}, want: issuer.InsufficientScope},
+		"no scope, none required": {token: unscopedToken},
+		"no scope, one required":  {token: unscopedToken, scope: []string{"profile"}, want: issuer.InsufficientScope},
 
 		"refresh token": {token: login.RefreshToken, want: issuer.InvalidToken},
 		"revoked token": {token: revoked, want: issuer.InvalidToken},
@@ -368,7 +368,7 @@ func TestVerify(t *testing.T) {
 	wantVerified(t, h, "no token", issuer.VerifyRequest{Audience: api}, issuer.InvalidToken)
 	wantVerified(t, h, "no audience", issuer.VerifyRequest{Token: login.AccessToken}, issuer.InvalidToken)
 
-	if n := h.rejected("verify", issuer.InsufficientScope); n != 3 { // the table has three such cases
+	if n := h.rejectedCount("verify", issuer.InsufficientScope); n != 3 { // the table has three such cases
 		t.Errorf("counted %v %s rejections, want 3", n, issuer.InsufficientScope)
 	}
 	if !slices.Contains(usage.introspected, "mac") || !slices.Contains(usage.introspected, "main") {
@@ -455,7 +455,7 @@ func (u *keyUsage) Introspected(key signer.Key) {
 	u.introspected = append(u.introspected, key.Ring)
 }
 
-func (u *keyUsage) want(t *testing.T, issued, introspected []string) {
+func (u *keyUsage) check(t *testing.T, issued, introspected []string) {
 	t.Helper()
 	if !slices.Equal(u.issued, issued) || !slices.Equal(u.introspected, introspected) {
 		t.Fatalf("issued %v, introspected %v; want %v and %v", u.issued, u.introspected, issued, introspected)
@@ -474,7 +474,7 @@ func TestUsage(t *testing.T) {
 		t.Fatal(err)
 	}
 	issued := []string{"mac", "main", "main", "fast"}
-	usage.want(t, issued, nil)
+	usage.check(t, issued, nil)
 
 	for _, token := range []string{macToken, fast.AccessToken, refreshed.AccessToken} {
 		if !h.isActive("login", token) {
@@ -482,7 +482,7 @@ func TestUsage(t *testing.T) {
 		}
 	}
 	introspected := []string{"mac", "fast", "main"}
-	usage.want(t, issued, introspected)
+	usage.check(t, issued, introspected)
 
 	// Invalid tokens, refresh tokens and tokens unrelated to the calling client are not
 	// counted.
@@ -493,7 +493,7 @@ func TestUsage(t *testing.T) {
 	if h.isActive("gateway", fast.AccessToken) {
 		t.Fatal("token is active for an unrelated client")
 	}
-	usage.want(t, issued, introspected)
+	usage.check(t, issued, introspected)
 
 	// A revoked token is counted because it is still in use.
 	if err := h.Revoke(t.Context(), h.caller("mac"), macToken); err != nil {
@@ -503,7 +503,7 @@ func TestUsage(t *testing.T) {
 		t.Fatal("the token is active after its revocation")
 	}
 	introspected = append(introspected, "mac")
-	usage.want(t, issued, introspected)
+	usage.check(t, issued, introspected)
 
 	// Failed requests are not counted.
 	h.advance(idle)
@@ -514,5 +514,5 @@ func TestUsage(t *testing.T) {
 	if _, err := h.Token(t.Context(), h.caller("mac"), clients.GrantClientCredentials, issuer.TokenRequest{}); err == nil {
 		t.Fatal("token was signed while Vault was down")
 	}
-	usage.want(t, issued, introspected)
+	usage.check(t, issued, introspected)
 }

@@ -26,7 +26,7 @@ func TestUnresponsiveNode(t *testing.T) {
 	// Suspend a node that does not hold the keys of client "login".
 	clientNode, _ := cluster.Owner(t, "signet:nc:"+hashTag("login"))
 	suspended := (clientNode + 1) % len(cluster.Masters)
-	session := createOffNode(t, cluster, store, suspended)
+	session := createSessionAvoidingNode(t, cluster, store, suspended)
 	cluster.Masters[suspended].Suspend(t)
 
 	// The store must avoid keyless commands, which go-redis sends to a random node. Repeat
@@ -64,9 +64,9 @@ func dialCluster(t *testing.T, cluster *redistest.Cluster) *redis.ClusterClient 
 // createSessionAvoidingNode creates sessions for random subjects until it has one with no
 // keys on the given node. The caller must ensure that the keys of the "login" client are on
 // another node.
-func createOffNode(t *testing.T, cluster *redistest.Cluster, store *refresh.Store, node int) refresh.Session {
+func createSessionAvoidingNode(t *testing.T, cluster *redistest.Cluster, store *refresh.Store, node int) refresh.Session {
 	t.Helper()
-	offNode := func(key string) bool {
+	onOtherNode := func(key string) bool {
 		owner, _ := cluster.Owner(t, key)
 		return owner != node
 	}
@@ -75,7 +75,7 @@ func createOffNode(t *testing.T, cluster *redistest.Cluster, store *refresh.Stor
 		if err != nil {
 			t.Fatal(err)
 		}
-		if offNode("signet:s:"+session.SID) && offNode("signet:u:"+hashTag(session.Subject)) {
+		if onOtherNode("signet:s:"+session.SID) && onOtherNode("signet:u:"+hashTag(session.Subject)) {
 			return session
 		}
 	}

@@ -29,7 +29,7 @@ func startMiniredis(t *testing.T) refreshtest.Harness {
 	server.SetTime(now)
 	client := dial(t, server.Addr())
 	return refreshtest.Harness{
-		Redis: client, Grace: 30 * time.Second, HasFakeClock: true,
+		Redis: client, TimeUnit: 30 * time.Second, HasFakeClock: true,
 		Now: func() time.Time {
 			mu.Lock()
 			defer mu.Unlock()
@@ -67,16 +67,16 @@ func dial(t *testing.T, addr string) *redis.Client {
 func TestRedis(t *testing.T) {
 	t.Parallel()
 	addr := redistest.Server(t)
-	refreshtest.Run(t, func(t *testing.T) refreshtest.Harness { return openReal(t, addr) })
+	refreshtest.Run(t, func(t *testing.T) refreshtest.Harness { return newRedisHarness(t, addr) })
 }
 
 // newRedisHarness returns a harness for a real Redis server. Its Advance function has to
 // wait in real time, so the grace period is short.
-func openReal(t *testing.T, addr string) refreshtest.Harness {
+func newRedisHarness(t *testing.T, addr string) refreshtest.Harness {
 	t.Helper()
 	client := dial(t, addr)
 	return refreshtest.Harness{
-		Redis: client, Grace: 2 * time.Second, Memory: true,
+		Redis: client, TimeUnit: 2 * time.Second, HasMemoryUsage: true,
 		Advance: func(d time.Duration) {
 			t.Helper()
 			redistest.Wait(t, client, d)

@@ -3,7 +3,7 @@ package refresh
 import "slices"
 
 // Pipelined is the interface through which a store batches commands.
-type Pipelined = pipelined
+type Pipelined = pipelinedClient
 
 // WrapPipelined replaces the store's Pipelined with a wrapper. It must be called before the
 // store is used. Unlike a Redis client hook, which runs after batching, the wrapper has

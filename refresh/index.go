@@ -26,7 +26,7 @@ type entry struct {
 
 // newEntry returns the entry for a sorted set member, clamping its score to the valid time
 // range. Scores outside that range can only have been written by other programs.
-func entryOf(sid string, score float64) entry {
+func newEntry(sid string, score float64) entry {
 	return entry{start: int64(min(max(0, score), maxTime)), sid: sid}
 }
 
@@ -54,20 +54,20 @@ func (s *Store) addToIndexes(ctx context.Context, sid string, session *Session) 
 	}
 	client := Owner{ClientID: session.ClientID}
 	subject := Owner{Subject: session.Subject}
-	clientRevokedBefores := []string{s.keyspace.revokedBefore(client)}
-	subjectRevokedBefores := []string{s.keyspace.revokedBefore(subject), s.keyspace.revokedBefore(session.owner())}
+	clientKeys := []string{s.keyspace.revokedBefore(client)}
+	subjectKeys := []string{s.keyspace.revokedBefore(subject), s.keyspace.revokedBefore(session.owner())}
 	const now = 0 // addToIndex substitutes the current time
-	clientResult, err := s.addToIndex(ctx, client, clientRevokedBefores, sid, now, maxExpiry)
+	clientResult, err := s.addToIndex(ctx, client, clientKeys, sid, now, maxExpiry)
 	if err != nil {
 		return 0, 0, err
 	}
-	subjectResult, err := s.addToIndex(ctx, subject, subjectRevokedBefores, sid, clientResult.start, maxExpiry)
+	subjectResult, err := s.addToIndex(ctx, subject, subjectKeys, sid, clientResult.start, maxExpiry)
 	if err != nil {
 		return 0, 0, err
 	}
 	if subjectResult.start > clientResult.start {
 		// The subject's revoked-before time delayed the start, so update the client's index too.
-		_, err := s.addToIndex(ctx, client, clientRevokedBefores, sid, subjectResult.start, maxExpiry)
+		_, err := s.addToIndex(ctx, client, clientKeys, sid, subjectResult.start, maxExpiry)
 		if err != nil {
 			return 0, 0, err
 		}
@@ -89,16 +89,16 @@ type indexResult struct {
 // If the Redis clock was set back, a time stored at one of revokedBeforeKeys can be in the
 // future. A revocation must not affect a login that happens after it, so in that case the
 // session's start is moved past the revoked-before time.
-func (s *Store) addToIndex(ctx context.Context, o Owner, revokedBefores []string, sid string, begin, maxExpiry int64) (indexResult, error) {
-	keys := append([]string{s.keyspace.index(o)}, revokedBefores...)
-	reply := s.run(ctx, indexScript, keys, sid, s.cfg.Absolute.Milliseconds(), maxExpiry, begin)
-	added, err := parseIndexResult(reply)
-	return added, unavailable("indexing a session", err)
+func (s *Store) addToIndex(ctx context.Context, o Owner, revokedBeforeKeys []string, sid string, earliestStart, maxExpiry int64) (indexResult, error) {
+	keys := append([]string{s.keyspace.index(o)}, revokedBeforeKeys...)
+	reply := s.run(ctx, indexScript, keys, sid, s.cfg.Absolute.Milliseconds(), maxExpiry, earliestStart)
+	result, err := parseIndexResult(reply)
+	return result, unavailable("indexing a session", err)
 }
 
 // parseIndexResult parses the result of index.lua, which consists of the start time, the
 // expiry, and then a list of (sid, score) pairs.
-func parseIndexResult(cmd *redis.Cmd) (parsed indexResult, err error) {
+func parseIndexResult(cmd *redis.Cmd) (result indexResult, err error) {
 	reply, err := cmd.StringSlice()
 	if err != nil {
 		return indexResult{}, err
@@ -106,15 +106,15 @@ func parseIndexResult(cmd *redis.Cmd) (parsed indexResult, err error) {
 	if len(reply) < 2 || len(reply)%2 != 0 {
 		return indexResult{}, errMalformedResult
 	}
-	parsed.start, err = strconv.ParseInt(reply[0], 10, 64)
+	result.start, err = strconv.ParseInt(reply[0], 10, 64)
 	if err != nil {
 		return indexResult{}, err
 	}
-	parsed.expiry, err = strconv.ParseInt(reply[1], 10, 64)
+	result.expiry, err = strconv.ParseInt(reply[1], 10, 64)
 	if err != nil {
 		return indexResult{}, err
 	}
-	if parsed.expiry <= parsed.start {
+	if result.expiry <= result.start {
 		return indexResult{}, errEmptyLifetime
 	}
 	for pair := range slices.Chunk(reply[2:], 2) {
@@ -122,29 +122,29 @@ func parseIndexResult(cmd *redis.Cmd) (parsed indexResult, err error) {
 		if err != nil {
 			return indexResult{}, err
 		}
-		parsed.sample = append(parsed.sample, entryOf(pair[0], score))
+		result.sample = append(result.sample, newEntry(pair[0], score))
 	}
-	return parsed, nil
+	return result, nil
 }
 
 // prune removes the orphans among the few index entries that were sampled during a login. Doing
 // this at each login keeps the index's size proportional to the number of active sessions.
 // Errors are ignored, since later logins prune again.
-func (s *Store) prune(ctx context.Context, o Owner, added indexResult) {
+func (s *Store) prune(ctx context.Context, o Owner, result indexResult) {
 	// Skip sessions created within the idle timeout, which are probably still active. The
 	// new session's start time approximates the current time. If a revoked-before time in
 	// the future has delayed that start, the only cost is a few extra lookups.
 	idle := s.cfg.Idle.Milliseconds()
-	recent := func(e entry) bool { return e.start >= added.start-idle }
-	old := slices.DeleteFunc(added.sample, recent)
-	if len(old) == 0 {
+	recent := func(e entry) bool { return e.start >= result.start-idle }
+	candidates := slices.DeleteFunc(result.sample, recent)
+	if len(candidates) == 0 {
 		return
 	}
-	now, records, err := s.fetch(ctx, sidsOf(old))
+	now, records, err := s.fetch(ctx, sidsOf(candidates))
 	if err != nil {
 		return
 	}
-	s.removeFromIndex(ctx, o, orphansOf(old, records, now))
+	s.removeFromIndex(ctx, o, orphansOf(candidates, records, now))
 }
 
 // orphansOf returns the sids of orphaned entries. records[i] is the record for entries[i], or
@@ -199,12 +199,12 @@ type keyspace string
 func (k keyspace) session(sid string) string { return string(k) + "s:" + sid }
 
 // hashName returns a 132-bit hash of name, as 22 base64url characters.
-func hashed(name string) string {
+func hashName(name string) string {
 	sum := sha256.Sum256([]byte(name))
 	return base64.RawURLEncoding.EncodeToString(sum[:])[:22]
 }
 
-func hashTag(name string) string { return "{" + hashed(name) + "}" }
+func hashTag(name string) string { return "{" + hashName(name) + "}" }
 
 // index returns the key of o's index. There is no index for a combination of subject and
 // client, so if both fields of o are set, it returns the subject's index, which spans all
@@ -223,18 +223,18 @@ func (k keyspace) revokedBefore(o Owner) string {
 	case o.ClientID == "":
 		return string(k) + "nu:" + hashTag(o.Subject)
 	default:
-		return string(k) + "np:" + hashTag(o.Subject) + hashed(o.ClientID)
+		return string(k) + "np:" + hashTag(o.Subject) + hashName(o.ClientID)
 	}
 }
 
 // revokedBeforeKeys returns the three revoked-before keys that apply to a session: one for
 // its subject, one for its client and one for the two combined. Both fields of o must be
 // set.
-func (k keyspace) revokedBefores(o Owner) []string {
-	return append(k.clientRevokedBefores(o), k.revokedBefore(Owner{Subject: o.Subject}))
+func (k keyspace) revokedBeforeKeys(o Owner) []string {
+	return append(k.clientRevokedBeforeKeys(o), k.revokedBefore(Owner{Subject: o.Subject}))
 }
 
-func (k keyspace) clientRevokedBefores(o Owner) []string {
+func (k keyspace) clientRevokedBeforeKeys(o Owner) []string {
 	return []string{k.revokedBefore(o), k.revokedBefore(Owner{ClientID: o.ClientID})}
 }
 

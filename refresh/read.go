@@ -39,13 +39,13 @@ func (s *Store) Inspect(ctx context.Context, token, clientID string) (session Se
 }
 
 // causeByOutcome maps each outcome that leaves no usable session to its rejection cause.
-var causeWithoutSession = map[outcome]Cause{
+var causeByOutcome = map[outcome]Cause{
 	outcomeAbsent: CauseAbsent, outcomeRevoked: CauseRevoked, outcomeExpired: CauseExpired, outcomeBad: CauseTampered,
 }
 
 // sessionFrom returns the verdict's session, or an error explaining why there is none.
 func (s *Store) sessionFrom(ctx context.Context, sid string, v verdict) (Session, error) {
-	if cause, ok := causeWithoutSession[v.outcome]; ok {
+	if cause, ok := causeByOutcome[v.outcome]; ok {
 		return Session{}, invalid(cause)
 	}
 	if v.record == nil {
@@ -64,7 +64,7 @@ func (s *Store) verifiedSession(ctx context.Context, sid string, r *record) (Ses
 	if s.cfg.Keys == nil {
 		return session, nil
 	}
-	keys, err := s.keysOf(ctx, r.recordKeyVersion)
+	keys, err := s.keysForVersion(ctx, r.recordKeyVersion)
 	if errors.Is(err, ErrInvalid) && s.isFutureVersion(r.recordKeyVersion) {
 		// keysForVersion reports every unknown version as retired. This version does not
 		// exist yet, however, so Signet cannot have written the record.

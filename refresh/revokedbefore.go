@@ -19,9 +19,9 @@ import (
 // A revokedBeforeChange describes an update to a revoked-before time. The zero value means
 // no change.
 type revokedBeforeChange struct {
-	key string
-	at  int64 // in ms
-	old int64 // in ms, or 0 if there was none
+	key     string
+	newTime int64 // in ms
+	oldTime int64 // in ms, or 0 if there was none
 }
 
 func (s *Store) setRevokedBefore(ctx context.Context, o Owner) (revokedBeforeChange, error) {
@@ -37,24 +37,24 @@ func (s *Store) setRevokedBefore(ctx context.Context, o Owner) (revokedBeforeCha
 	if len(reply) != 2 {
 		return revokedBeforeChange{}, unavailable("setting a revoked-before time", errMalformedResult)
 	}
-	return revokedBeforeChange{key: key, at: reply[0], old: reply[1]}, nil
+	return revokedBeforeChange{key: key, newTime: reply[0], oldTime: reply[1]}, nil
 }
 
 // latestRevokedBefore returns the latest revoked-before time that applies to o, in ms, or 0
 // if there is none.
 func (s *Store) latestRevokedBefore(ctx context.Context, o Owner) (int64, error) {
-	keys := s.keyspace.revokedBefores(o)
-	revokedBefores, err := s.readRevokedBefores(ctx, keys)
-	return latestOf(revokedBefores, keys), err
+	keys := s.keyspace.revokedBeforeKeys(o)
+	times, err := s.readRevokedBeforeTimes(ctx, keys)
+	return latestOf(times, keys), err
 }
 
 // readRevokedBeforeTimes returns the time in ms that is stored at each key. Missing keys
 // map to 0.
-func (s *Store) readRevokedBefores(ctx context.Context, keys []string) (map[string]int64, error) {
+func (s *Store) readRevokedBeforeTimes(ctx context.Context, keys []string) (map[string]int64, error) {
 	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
 	pipe := s.cfg.Redis.Pipeline()
-	read := queueRevokedBefores(ctx, pipe, keys)
+	read := queueRevokedBeforeReads(ctx, pipe, keys)
 	if err := s.pipelined.Process(ctx, pipe.Cmds()...); err != nil {
 		return nil, unavailable("reading a revoked-before time", err)
 	}
@@ -63,7 +63,7 @@ func (s *Store) readRevokedBefores(ctx context.Context, keys []string) (map[stri
 
 // queueRevokedBeforeReads adds a GET command to pipe for each key. Call the returned
 // function after executing pipe.
-func queueRevokedBefores(ctx context.Context, pipe redis.Pipeliner, keys []string) func() (map[string]int64, error) {
+func queueRevokedBeforeReads(ctx context.Context, pipe redis.Pipeliner, keys []string) func() (map[string]int64, error) {
 	gets := map[string]*redis.StringCmd{}
 	for _, key := range keys {
 		if gets[key] == nil { // keys may repeat
@@ -71,22 +71,22 @@ func queueRevokedBefores(ctx context.Context, pipe redis.Pipeliner, keys []strin
 		}
 	}
 	return func() (map[string]int64, error) {
-		revokedBefores := make(map[string]int64, len(gets))
+		times := make(map[string]int64, len(gets))
 		for key, get := range gets {
-			at, err := parseRevokedBefore(get)
+			ms, err := parseRevokedBefore(get)
 			if err != nil {
 				return nil, unavailable("reading a revoked-before time", err)
 			}
-			revokedBefores[key] = at
+			times[key] = ms
 		}
-		return revokedBefores, nil
+		return times, nil
 	}
 }
 
-func latestOf(revokedBefores map[string]int64, keys []string) int64 {
+func latestOf(times map[string]int64, keys []string) int64 {
 	latest := int64(0)
 	for _, key := range keys {
-		latest = max(latest, revokedBefores[key])
+		latest = max(latest, times[key])
 	}
 	return latest
 }
@@ -95,15 +95,15 @@ func latestOf(revokedBefores map[string]int64, keys []string) int64 {
 // missing. A malformed value is an error, because treating it as 0 would reactivate revoked
 // sessions.
 func parseRevokedBefore(get *redis.StringCmd) (int64, error) {
-	at, err := get.Int64()
+	ms, err := get.Int64()
 	if errors.Is(err, redis.Nil) {
 		return 0, nil
 	}
-	if errors.Is(err, strconv.ErrSyntax) || errors.Is(err, strconv.ErrRange) || at < 0 {
+	if errors.Is(err, strconv.ErrSyntax) || errors.Is(err, strconv.ErrRange) || ms < 0 {
 		key := get.Args()[1]
 		return 0, fmt.Errorf("the Redis key %v does not hold a valid time; delete the key or repeat the revocation", key)
 	}
-	return at, err
+	return ms, err
 }
 
 // filterRevoked drops the sessions covered by a revoked-before time. It acts as if the given
@@ -115,15 +115,15 @@ func (s *Store) filterRevoked(ctx context.Context, sessions []Session, change re
 	}
 	var keys []string
 	for i := range sessions {
-		keys = append(keys, s.keyspace.revokedBefores(sessions[i].owner())...)
+		keys = append(keys, s.keyspace.revokedBeforeKeys(sessions[i].owner())...)
 	}
-	revokedBefores, err := s.readRevokedBefores(ctx, keys)
+	times, err := s.readRevokedBeforeTimes(ctx, keys)
 	if err != nil {
 		return nil, err
 	}
-	revokedBefores[change.key] = change.old // harmless for a zero-valued change, since no real key is empty
+	times[change.key] = change.oldTime // harmless for a zero-valued change, since no real key is empty
 	return slices.DeleteFunc(sessions, func(session Session) bool {
-		return session.revokedBy(latestOf(revokedBefores, s.keyspace.revokedBefores(session.owner())))
+		return session.revokedBy(latestOf(times, s.keyspace.revokedBeforeKeys(session.owner())))
 	}), nil
 }
 
@@ -166,14 +166,14 @@ func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err err
 	}
 	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
-	keys := s.keyspace.revokedBefores(owner)
+	keys := s.keyspace.revokedBeforeKeys(owner)
 	pipe := s.cfg.Redis.Pipeline()
-	readRevokedBefores := queueRevokedBefores(ctx, pipe, keys)
+	readTimes := queueRevokedBeforeReads(ctx, pipe, keys)
 	readRecords := s.queueRecords(ctx, pipe, []string{t.SID})
 	if err := s.pipelined.Process(ctx, pipe.Cmds()...); err != nil {
 		return false, unavailable("reading a session", err)
 	}
-	revokedBefores, err := readRevokedBefores()
+	times, err := readTimes()
 	if err != nil {
 		return false, err
 	}
@@ -181,18 +181,18 @@ func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err err
 	if err != nil {
 		return false, unavailable("reading a session", err)
 	}
-	found, err := s.activeSessions(ctx, now, []string{t.SID}, records)
+	active, err := s.activeSessions(ctx, now, []string{t.SID}, records)
 	if err != nil {
 		return false, err
 	}
-	if len(found) == 0 {
+	if len(active) == 0 {
 		return true, nil
 	}
-	session := found[0]
+	session := active[0]
 	if session.ClientID == t.ClientID {
-		return session.revokedBy(latestOf(revokedBefores, keys)), nil
+		return session.revokedBy(latestOf(times, keys)), nil
 	}
-	if s.coversIssuedAt(latestOf(revokedBefores, s.keyspace.clientRevokedBefores(owner)), t.IssuedAt) {
+	if s.coversIssuedAt(latestOf(times, s.keyspace.clientRevokedBeforeKeys(owner)), t.IssuedAt) {
 		return true, nil
 	}
 	revokedBefore, err := s.latestRevokedBefore(ctx, session.owner())

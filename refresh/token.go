@@ -158,7 +158,7 @@ func (s *Store) currentKeys() (keyPair, error) {
 
 // keysForVersion returns the keys for a version named in a token or record, or ErrInvalid
 // if the version is retired or never existed.
-func (s *Store) keysOf(ctx context.Context, version int) (keyPair, error) {
+func (s *Store) keysForVersion(ctx context.Context, version int) (keyPair, error) {
 	if version < 1 || version > maxMACVersion {
 		return keyPair{}, invalid(CauseRetiredKey)
 	}
@@ -182,7 +182,7 @@ func (s *Store) authenticate(ctx context.Context, token string) (parsedToken, er
 	if !ok {
 		return p, invalid(CauseMalformed)
 	}
-	pair, err := s.keysOf(ctx, p.macVersion)
+	pair, err := s.keysForVersion(ctx, p.macVersion)
 	if err != nil {
 		return p, err
 	}

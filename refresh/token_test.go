@@ -155,20 +155,20 @@ func FuzzParseToken(f *testing.F) {
 // Any active record that parses must round-trip, except for the byte in its "repeats"
 // field, which parseRecord ignores.
 func FuzzParseRecord(f *testing.F) {
-	const repeats = 42 // offset of the "repeats" field
+	const repeatsOffset = 42 // offset of the "repeats" field
 	// The header is followed by a 32-byte MAC and a non-empty body.
 	f.Add(header('a', 1))
 	f.Add(header('a', 1) + strings.Repeat("s", 32) + "{}")
 	f.Add(header('r', 0))
 	f.Add(header('a', math.MaxUint32) + strings.Repeat("s", 33))
 	f.Add("1a" + strings.Repeat("\xff", 80))
-	f.Add(header('a', 1)[:repeats] + "\x01" + header('a', 1)[repeats+1:] + strings.Repeat("s", 33))
+	f.Add(header('a', 1)[:repeatsOffset] + "\x01" + header('a', 1)[repeatsOffset+1:] + strings.Repeat("s", 33))
 	f.Fuzz(func(t *testing.T, text string) {
 		encoded, revoked, ok := refresh.ReparseRecord(text)
 		if !ok || revoked {
 			return
 		}
-		want := text[:repeats] + "\x00" + text[repeats+1:]
+		want := text[:repeatsOffset] + "\x00" + text[repeatsOffset+1:]
 		if encoded != want {
 			t.Errorf("%q was re-encoded as %q, want %q", text, encoded, want)
 		}

@@ -23,11 +23,11 @@ const maxClientErrors = 10
 
 // findings returns the first maxClientErrors errors as findings. The Where field of each
 // finding identifies the file, line and client.
-func (errs clientConfigErrors) first() (found []finding.Finding) {
+func (errs clientConfigErrors) findings() (found []finding.Finding) {
 	for _, err := range errs() {
 		verr, hasViolations := errors.AsType[*strictyaml.Error](err)
 		if !hasViolations {
-			found = append(found, unreadable(err))
+			found = append(found, readErrorFinding(err))
 			continue
 		}
 		for _, violation := range verr.Violations {
@@ -37,7 +37,7 @@ func (errs clientConfigErrors) first() (found []finding.Finding) {
 	return found[:min(len(found), maxClientErrors)]
 }
 
-func unreadable(err error) finding.Finding {
+func readErrorFinding(err error) finding.Finding {
 	where := "clients.file"
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 		where = filepath.Base(pathErr.Path)
@@ -52,7 +52,7 @@ func (clientConfigErrors) Describe(ch chan<- *prometheus.Desc) { ch <- clientErr
 
 func (errs clientConfigErrors) Collect(ch chan<- prometheus.Metric) {
 	locations := map[string]bool{} // one location may have several errors, but series must be unique
-	for _, f := range errs.first() {
+	for _, f := range errs.findings() {
 		locations[strings.ToValidUTF8(f.Where, "?")] = true
 	}
 	for location := range locations {

@@ -30,7 +30,7 @@ signet_clients_mistake_info{place="shop.yaml:7: clients[shop].ttl"} 1
 	for range maxClientErrors {
 		errs = append(errs, fs.ErrInvalid)
 	}
-	if got := len(clientErrors.first()); got != maxClientErrors {
+	if got := len(clientErrors.findings()); got != maxClientErrors {
 		t.Errorf("got %d errors, want %d", got, maxClientErrors)
 	}
 }

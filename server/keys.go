@@ -22,7 +22,7 @@ func (s *service) runRings(ctx context.Context) error {
 		err := s.rings.Load(ctx)
 		// The list of revoked key IDs is stored in Redis, so a failure to read it must not
 		// be blamed on Vault.
-		s.waitingForRedis.Store(errors.Is(err, vaultkeys.ErrRevokedUnavailable))
+		s.waitingForRedis.Store(errors.Is(err, vaultkeys.ErrRevocationListUnavailable))
 		return err
 	}
 	if err := s.load(ctx, "key rings", readRings); err != nil {
@@ -68,7 +68,7 @@ func (s *service) runMACKeys(ctx context.Context) error {
 // argument names what is being loaded, for use in log messages. load fails only if ctx is
 // done or if a Vault key does not match the configuration. An operator must fix such a
 // mismatch and restart Signet.
-func (s *service) load(ctx context.Context, what string, read func(context.Context) error) error {
+func (s *service) load(ctx context.Context, resource string, read func(context.Context) error) error {
 	const maxBackoff = 2 * time.Second
 	backoff := 100 * time.Millisecond
 	outage := wait.Outage{FailureMessage: "initial load failed; retrying"} // the caller reports success
@@ -79,7 +79,7 @@ func (s *service) load(ctx context.Context, what string, read func(context.Conte
 		}
 		s.loadErr.Store(&err)
 		remedy := s.loadRemedy(err)
-		outage.LogCause(s.logger.With("what", what, "remedy", remedy), err, remedy)
+		outage.LogCause(s.logger.With("what", resource, "remedy", remedy), err, remedy)
 		if !wait.Sleep(ctx, backoff) {
 			return ctx.Err()
 		}
@@ -100,7 +100,7 @@ func (s *service) loadRemedy(err error) string {
 		return "unseal Vault; startup will then continue automatically"
 	case errors.Is(err, vaultapi.ErrLoginRejected):
 		return "run `signet vault check` to find out why Vault rejects the credentials"
-	case errors.Is(err, vaultkeys.ErrRevokedUnavailable):
+	case errors.Is(err, vaultkeys.ErrRevocationListUnavailable):
 		return "startup continues once Redis responds; if Redis is running, check redis.addresses"
 	}
 	return "startup continues once Vault responds; if Vault is running, check vault.address: " + s.cfg.Vault.Address

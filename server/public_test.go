@@ -61,7 +61,7 @@ func TestEvictionAtConnectionLimit(t *testing.T) {
 	}
 }
 
-func TestEvictorClosesOnlyLongIdle(t *testing.T) {
+func TestEvictorClosesOnlyLongIdleConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		public := &server{}

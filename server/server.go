@@ -54,13 +54,13 @@ func newServer(handler http.Handler, logger *slog.Logger) *server {
 
 // listen opens the listener. The setting argument is the name of the configuration setting
 // that holds the address, for use in error messages.
-func (s *server) listen(ctx context.Context, address, field string) error {
+func (s *server) listen(ctx context.Context, address, setting string) error {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		err = fmt.Errorf("%w; stop the program that is using the address, or configure a different one", err)
 	}
 	if err != nil {
-		return fmt.Errorf("listening (%s): %w", field, err)
+		return fmt.Errorf("listening (%s): %w", setting, err)
 	}
 	s.listener = listener
 	return nil

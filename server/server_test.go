@@ -45,7 +45,7 @@ func TestBodyMemoryLimit(t *testing.T) {
 
 // When a client announces a 1 MiB HTTP/2 frame, the server disconnects it instead of
 // allocating a buffer of that size.
-func TestLargeFrame(t *testing.T) {
+func TestRejectsLargeHTTP2Frame(t *testing.T) {
 	t.Parallel()
 	server := newServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler))
 	server.Protocols = new(http.Protocols)
@@ -93,8 +93,8 @@ func TestShutdownDoesNotWaitForUnusedConnections(t *testing.T) {
 			close(accepted)
 		}
 	}
-	served := make(chan error, 1)
-	go func() { served <- server.serve(t.Context()) }()
+	serveErr := make(chan error, 1)
+	go func() { serveErr <- server.serve(t.Context()) }()
 	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", server.listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -107,7 +107,7 @@ func TestShutdownDoesNotWaitForUnusedConnections(t *testing.T) {
 	if err := server.Shutdown(ctx); err != nil {
 		t.Errorf("shutting down with one unused connection: %v", err)
 	}
-	if err := <-served; err != nil {
+	if err := <-serveErr; err != nil {
 		t.Error(err)
 	}
 }

@@ -112,7 +112,7 @@ func (s *service) assemble() error {
 		Alarms:              s.alarms,
 		CanaryResults:       s.canary.Status,
 		RedisFault:          s.redisCanary.Fault,
-		ClientErrors:        clientErrors.first,
+		ClientErrors:        clientErrors.findings,
 		CertificatesToRenew: cfg.CertificatesToRenew,
 		FormerUntil:         cfg.Keys.Former.Until,
 		Gatherer:            s.metrics,

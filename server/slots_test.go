@@ -44,7 +44,7 @@ func TestListenersShareSlots(t *testing.T) {
 				incoming <- conn
 			}
 		}
-		want := func(n int, when string) {
+		wantAccepted := func(n int, when string) {
 			t.Helper()
 			synctest.Wait()
 			if len(accepted) != n {
@@ -53,12 +53,12 @@ func TestListenersShareSlots(t *testing.T) {
 		}
 		dialFirst, dialSecond := listen(), listen()
 		dialSecond()
-		want(1, "with the first listener idle")
+		wantAccepted(1, "with the first listener idle")
 		dialFirst()
 		dialSecond()
-		want(1, "at the limit")
+		wantAccepted(1, "at the limit")
 		conn := <-accepted
 		_, _ = conn.Close(), conn.Close()
-		want(1, "after closing one connection twice")
+		wantAccepted(1, "after closing one connection twice")
 	})
 }

@@ -7,7 +7,7 @@ import (
 
 // maxGenerationBytes limits the total length of the tokens in one generation of a
 // verifiedCache. The parsed claims use about as much memory as the tokens themselves.
-const maxRecent = 8 << 20
+const maxGenerationBytes = 8 << 20
 
 // verifiedCache caches successful signature verifications. Callers must still check the
 // key, validity period and audience on every hit. The zero value is an empty cache.
@@ -53,7 +53,7 @@ func (c *verifiedCache) put(token Token) {
 
 // add inserts a token, starting a new generation if necessary. mu must be held.
 func (c *verifiedCache) add(sum [sha256.Size]byte, token Token, size int) {
-	if c.recent == nil || c.size+size > maxRecent {
+	if c.recent == nil || c.size+size > maxGenerationBytes {
 		c.older = c.recent
 		c.recent = map[[sha256.Size]byte]Token{}
 		c.size = 0

@@ -105,17 +105,17 @@ func TestVerifiedCacheIsBounded(t *testing.T) {
 	t.Parallel()
 	const (
 		size          = 16 << 10 // bytes per token
-		perGeneration = signer.MaxRecent / size
+		perGeneration = signer.MaxGenerationBytes / size
 		total         = 3 * perGeneration
 	)
 	filler := strings.Repeat("x", size)
-	numbered := func(i int) string { return fmt.Sprint(i, filler) }
+	nthToken := func(i int) string { return fmt.Sprint(i, filler) }
 
 	var cache signer.VerifiedCache
 	cache.Put(signer.Token{Compact: "used"})
 	cache.Put(signer.Token{Compact: "unused"})
 	for i := range total {
-		cache.Put(signer.Token{Compact: numbered(i)})
+		cache.Put(signer.Token{Compact: nthToken(i)})
 		if _, ok := cache.Get("used"); !ok {
 			t.Fatalf("token in use was evicted after %d insertions", i)
 		}
@@ -125,7 +125,7 @@ func TestVerifiedCacheIsBounded(t *testing.T) {
 	}
 	cached := 0
 	for i := range total {
-		if _, ok := cache.Get(numbered(i)); ok {
+		if _, ok := cache.Get(nthToken(i)); ok {
 			cached++
 		}
 	}

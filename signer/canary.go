@@ -79,14 +79,14 @@ type Canary struct {
 }
 
 type ringHealth struct {
-	wake   chan struct{}           // requests an immediate probe
-	last   atomic.Pointer[outcome] // nil before the first probe
-	outage wait.Outage             // logs state changes
+	wake   chan struct{}               // requests an immediate probe
+	last   atomic.Pointer[probeResult] // nil before the first probe
+	outage wait.Outage                 // logs state changes
 }
 
 // A probeResult is the outcome of a probe. err is nil if the canary was signed and
 // verified.
-type outcome struct{ err error }
+type probeResult struct{ err error }
 
 var _ Breaker = (*Canary)(nil)
 
@@ -297,7 +297,7 @@ func (c *Canary) record(ctx context.Context, ring string, err error) {
 	if err != nil && !errors.Is(err, ErrUnavailable) {
 		err = fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
-	c.rings[ring].last.Store(&outcome{err: err})
+	c.rings[ring].last.Store(&probeResult{err: err})
 	c.rings[ring].outage.LogChange(ctx, c.cfg.Logger.With("ring", ring), err)
 	if err != nil {
 		c.up.WithLabelValues(ring).Set(0)

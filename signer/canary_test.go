@@ -184,7 +184,7 @@ func TestCanarySchedule(t *testing.T) {
 		for range 3600 {
 			time.Sleep(time.Second)
 			synctest.Wait()
-			if age := oldestSuccess(t, registry); age > 11*time.Second { // 10s, plus truncation to whole seconds
+			if age := oldestSuccessAge(t, registry); age > 11*time.Second { // 10s, plus truncation to whole seconds
 				t.Fatalf("last-success metric is %v old, want at most 11s", age)
 			}
 		}
@@ -206,14 +206,14 @@ func TestCanarySchedule(t *testing.T) {
 		// The queue is full, so no canary is signed.
 		fake.OnSign(func(context.Context, *signer.Request) error { return signer.ErrOverloaded })
 		time.Sleep(2 * time.Minute)
-		if age := oldestSuccess(t, registry); age < time.Minute {
+		if age := oldestSuccessAge(t, registry); age < time.Minute {
 			t.Errorf("last-success metric is %v old after 2m without a signature, want at least 1m", age)
 		}
 	})
 }
 
 // oldestSuccessAge returns the age of the oldest last-success timestamp among all rings.
-func oldestSuccess(t *testing.T, registry *prometheus.Registry) time.Duration {
+func oldestSuccessAge(t *testing.T, registry *prometheus.Registry) time.Duration {
 	t.Helper()
 	families, err := registry.Gather()
 	if err != nil {
@@ -235,20 +235,20 @@ func oldestSuccess(t *testing.T, registry *prometheus.Registry) time.Duration {
 }
 
 // A concurrencyCounter tracks the number of calls in flight.
-type inFlight struct {
+type concurrencyCounter struct {
 	mu      sync.Mutex
 	current int
 	max     int // high-water mark
 }
 
-func (f *inFlight) begin() {
+func (f *concurrencyCounter) begin() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.current++
 	f.max = max(f.max, f.current)
 }
 
-func (f *inFlight) end() {
+func (f *concurrencyCounter) end() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.current--
@@ -268,7 +268,7 @@ func TestCanaryWithManyRings(t *testing.T) {
 	fake := signertest.New(rings...)
 	synctest.Test(t, func(t *testing.T) {
 		var records atomic.Int64
-		var canaries inFlight
+		var canaries concurrencyCounter
 		fake.OnSign(func(context.Context, *signer.Request) error {
 			records.Add(1) // the intent record
 			canaries.begin()

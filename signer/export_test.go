@@ -2,7 +2,7 @@ package signer
 
 type VerifiedCache = verifiedCache
 
-const MaxRecent = maxRecent
+const MaxGenerationBytes = maxGenerationBytes
 
 func (c *verifiedCache) Get(compact string) (Token, bool) { return c.get(compact) }
 

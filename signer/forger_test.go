@@ -29,7 +29,7 @@ func newForger(t *testing.T) *forger {
 	return &forger{t: t, backend: fake, signer: newSigner(fake)}
 }
 
-func (f *forger) valid(ring string) string {
+func (f *forger) validToken(ring string) string {
 	return f.backend.Compact(ring, 1, f.header(ring), f.payload())
 }
 
@@ -84,7 +84,7 @@ func (f *forger) withPayload(replacements ...string) string {
 // withSignature returns a token whose signature has been modified by the change function.
 func (f *forger) withSignature(ring string, change func([]byte) []byte) string {
 	f.t.Helper()
-	valid := f.valid(ring)
+	valid := f.validToken(ring)
 	changed := change(decodePart(f.t, valid, signaturePart))
 	return withoutSignature(valid) + base64.RawURLEncoding.EncodeToString(changed)
 }

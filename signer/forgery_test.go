@@ -25,7 +25,7 @@ import (
 
 // relatedAlgorithms returns the other algorithms that use the same type of key as the given
 // algorithm.
-func siblings(a signer.Algorithm) []signer.Algorithm {
+func relatedAlgorithms(a signer.Algorithm) []signer.Algorithm {
 	for _, family := range [][]signer.Algorithm{
 		{signer.ES256, signer.ES384, signer.ES512},
 		{signer.RS256, signer.RS384, signer.RS512, signer.PS256, signer.PS384, signer.PS512},
@@ -49,7 +49,7 @@ func algMismatches(f *forger) map[string]string {
 				tokens[fmt.Sprintf("%s key and signature, %s header", a, other)] = f.backend.Compact(ring, 1, header, f.payload())
 			}
 		}
-		for _, other := range siblings(a) {
+		for _, other := range relatedAlgorithms(a) {
 			header := f.headerWithAlg(ring, string(other))
 			tokens[fmt.Sprintf("%s key, %s header and signature", a, other)] = f.signedAs(other, ring, header)
 		}
@@ -59,10 +59,10 @@ func algMismatches(f *forger) map[string]string {
 
 // wrongPrimitives returns tokens that have a valid header but were signed with the wrong
 // hash, padding scheme or signature encoding.
-func otherPrimitives(f *forger) map[string]string {
+func wrongPrimitives(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for _, a := range signer.Algorithms() {
-		for _, other := range siblings(a) {
+		for _, other := range relatedAlgorithms(a) {
 			tokens[fmt.Sprintf("%s key, %s signature", a, other)] = f.signedAs(other, string(a), f.header(string(a)))
 		}
 	}
@@ -87,7 +87,7 @@ func otherPrimitives(f *forger) map[string]string {
 			return signature
 		})
 	}
-	hash := sha256.Sum256([]byte(signingInputOf(f.valid("HS256"))))
+	hash := sha256.Sum256([]byte(signingInputOf(f.validToken("HS256"))))
 	tokens["HS256 hash without a secret"] = f.withSignature("HS256", func([]byte) []byte { return hash[:] })
 	return tokens
 }
@@ -107,7 +107,7 @@ func derSignature(t *testing.T, signature []byte) []byte {
 
 // wrongSaltLengths returns PSS tokens whose salt length differs from the hash size, which
 // violates RFC 7518 section 3.5.
-func saltLengths(f *forger) map[string]string {
+func wrongSaltLengths(f *forger) map[string]string {
 	const keySize = 256 // RSA-2048, in bytes
 	tokens := make(map[string]string)
 	for _, a := range []signer.Algorithm{signer.PS256, signer.PS384, signer.PS512} {
@@ -125,7 +125,7 @@ func saltLengths(f *forger) map[string]string {
 func wrongPaddings(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for _, a := range []signer.Algorithm{signer.RS256, signer.RS384, signer.RS512} {
-		for name, change := range wrongPKCS1(f.t, a) {
+		for name, change := range pkcs1Corruptions(f.t, a) {
 			tokens[string(a)+" "+name] = f.withPadding(string(a), change)
 		}
 	}
@@ -142,7 +142,7 @@ func wrongPaddings(f *forger) map[string]string {
 //
 // DigestInfo is the ASN.1 encoding of the hash algorithm and digest. With a 2048-bit key,
 // byte 100 is always padding.
-func wrongPKCS1(t *testing.T, a signer.Algorithm) map[string]func(block []byte) []byte {
+func pkcs1Corruptions(t *testing.T, a signer.Algorithm) map[string]func(block []byte) []byte {
 	t.Helper()
 	endOfPadding := func(block []byte) int { return 1 + bytes.IndexByte(block[1:], 0) }
 	digestInfo := func(block []byte) []byte { return bytes.Clone(block[endOfPadding(block)+1:]) }
@@ -256,13 +256,13 @@ func withUnusedBit(text string) string {
 }
 
 // singleKeyStore implements signer.Keys. It returns the same key for every kid.
-type oneKey struct {
+type singleKeyStore struct {
 	*signertest.Fake
 
 	key signer.Key
 }
 
-func (k oneKey) VerificationKey(string) (signer.Key, bool) { return k.key, true }
+func (k singleKeyStore) VerificationKey(string) (signer.Key, bool) { return k.key, true }
 
 type signFunc func(input []byte) ([]byte, error)
 
@@ -275,7 +275,7 @@ func (f *forger) verifyWithKey(key signer.Key, sign signFunc) error {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	s := signer.New(signer.Config{Keys: oneKey{f.backend, key}, Backend: f.backend, Issuer: testIssuer, Now: testNow})
+	s := signer.New(signer.Config{Keys: singleKeyStore{f.backend, key}, Backend: f.backend, Issuer: testIssuer, Now: testNow})
 	_, err = s.Verify(f.t.Context(), input+"."+base64.RawURLEncoding.EncodeToString(signature), signer.VerifyOptions{})
 	return err
 }
@@ -327,7 +327,7 @@ func TestVerifyRejectsInvalidKeys(t *testing.T) {
 				return rawRSA(signature, big.NewInt(int64(public.E)), public.N), err
 			})
 		case *ecdsa.PublicKey:
-			for _, other := range siblings(a) {
+			for _, other := range relatedAlgorithms(a) {
 				key := signer.Key{Algorithm: a, Public: f.backend.Key(string(other), 1).Public}
 				signOnOtherCurve := func(input []byte) ([]byte, error) {
 					return signertest.SignAs(a, f.backend.Private(string(other), 1), input)

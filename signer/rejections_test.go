@@ -31,7 +31,7 @@ func rejections(keysURL string) []rejection {
 		{"UnknownAlg", unknownAlgs},
 		{"HS256KeyedByPublicKey", macsWithPublicSecrets},
 		{"UnknownKid", func(f *forger) map[string]string { return unknownKIDs(f, keysURL) }},
-		{"RetiredVersion", retiredVersion},
+		{"RetiredVersion", retiredVersionTokens},
 		{"Crit", headersWith(`"typ"`,
 			`"crit":["exp"],"typ"`,
 			`"crit":[],"typ"`,
@@ -119,13 +119,13 @@ func rejections(keysURL string) []rejection {
 		)},
 		{"MissingClaims", missingClaims},
 		{"BadJSON", badJSON},
-		{"Structure", wrongShapes},
+		{"Structure", wrongStructures},
 		{"NonCanonicalEncoding", nonCanonicalEncodings},
 		{"ZeroSignature", trivialSignatures},
-		{"SignatureLength", signatureLengths},
-		{"Tampered", changedBits},
-		{"PSSSaltLength", saltLengths},
-		{"WrongPrimitive", otherPrimitives},
+		{"SignatureLength", wrongSignatureLengths},
+		{"Tampered", tamperedTokens},
+		{"PSSSaltLength", wrongSaltLengths},
+		{"WrongPrimitive", wrongPrimitives},
 		{"RSAPadding", wrongPaddings},
 		{"ForeignKey", func(f *forger) map[string]string { return foreignKeys(f, keysURL) }},
 	}
@@ -133,10 +133,10 @@ func rejections(keysURL string) []rejection {
 
 // headersWith returns a function that builds one token for each replacement, by
 // substituting that text for old in a valid header.
-func headersWith(old string, newTexts ...string) func(*forger) map[string]string {
+func headersWith(old string, replacements ...string) func(*forger) map[string]string {
 	return func(f *forger) map[string]string {
 		tokens := make(map[string]string)
-		for _, text := range newTexts {
+		for _, text := range replacements {
 			tokens[text] = f.withHeader(old, text)
 		}
 		return tokens
@@ -145,10 +145,10 @@ func headersWith(old string, newTexts ...string) func(*forger) map[string]string
 
 // payloadsWith is like headersWith, but modifies the claims. To remove a claim, callers
 // replace it with the placeholder "x":1.
-func payloadsWith(old string, newTexts ...string) func(*forger) map[string]string {
+func payloadsWith(old string, replacements ...string) func(*forger) map[string]string {
 	return func(f *forger) map[string]string {
 		tokens := make(map[string]string)
-		for _, text := range newTexts {
+		for _, text := range replacements {
 			tokens[text] = f.withPayload(old, text)
 		}
 		return tokens
@@ -255,7 +255,7 @@ func unknownKIDs(f *forger, keysURL string) map[string]string {
 	return tokens
 }
 
-func retiredVersion(f *forger) map[string]string {
+func retiredVersionTokens(f *forger) map[string]string {
 	key := f.backend.Publish("ES256")
 	header := fmt.Sprintf(`{"alg":"ES256","kid":%q,"typ":"at+jwt"}`, key.KID)
 	token := f.backend.Compact("ES256", key.Version, header, f.payload())
@@ -327,7 +327,7 @@ func badJSON(f *forger) map[string]string {
 		"array":               "[" + f.payload() + "]",
 		"string":              `"x"`,
 		"number":              "1",
-		"nested token":        f.valid("ES256"),
+		"nested token":        f.validToken("ES256"),
 		"byte order mark":     "\ufeff" + f.payload(),
 		"UTF-16":              "\xff\xfe{\x00}\x00",
 		"vertical tab":        "\v" + f.payload(),
@@ -372,8 +372,8 @@ func badJSON(f *forger) map[string]string {
 	return tokens
 }
 
-func wrongShapes(f *forger) map[string]string {
-	valid := f.valid("ES256")
+func wrongStructures(f *forger) map[string]string {
+	valid := f.validToken("ES256")
 	parts := strings.Split(valid, ".")
 	header, payload, signature := parts[headerPart], parts[payloadPart], parts[signaturePart]
 	return map[string]string{
@@ -450,7 +450,7 @@ func trivialSignatures(f *forger) map[string]string {
 	return tokens
 }
 
-func signatureLengths(f *forger) map[string]string {
+func wrongSignatureLengths(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for _, a := range signer.Algorithms() {
 		for name, change := range map[string]func(signature []byte) []byte{
@@ -466,7 +466,7 @@ func signatureLengths(f *forger) map[string]string {
 	return tokens
 }
 
-func changedBits(f *forger) map[string]string {
+func tamperedTokens(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for _, a := range signer.Algorithms() {
 		ring := string(a)
@@ -474,7 +474,7 @@ func changedBits(f *forger) map[string]string {
 			signature[len(signature)/2] ^= 1
 			return signature
 		})
-		parts := strings.Split(f.valid(ring), ".")
+		parts := strings.Split(f.validToken(ring), ".")
 		header, payload, signature := parts[headerPart], parts[payloadPart], parts[signaturePart]
 		tokens[ring+" payload"] = header + "." + encode(f.payload("user:alice", "user:mallory")) + "." + signature
 		tokens[ring+" header"] = encode(f.header(ring, `"typ"`, `"x":1,"typ"`)) + "." + payload + "." + signature

@@ -33,8 +33,8 @@ func TestSignLimitsReloads(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	b := &manualBreaker{}
 	s := signer.New(signer.Config{Keys: fake, Backend: fake, Issuer: testIssuer, Breaker: b, Now: testNow})
-	const never = 1000 // far more reloads than Sign attempts
-	fake.Revoke("r", never)
+	const reloadsNeeded = 1000 // far more reloads than Sign attempts
+	fake.Revoke("r", reloadsNeeded)
 	_, err := s.Sign(t.Context(), "r", testClaims(), audit.Record{})
 	if !errors.Is(err, signer.ErrUnavailable) || !errors.Is(err, signer.ErrNoVersion) {
 		t.Errorf("got %v, want ErrUnavailable and ErrNoVersion", err)

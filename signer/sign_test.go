@@ -242,7 +242,7 @@ func TestSignRebuildsHeaderAfterVersionRejected(t *testing.T) {
 }
 
 // Concurrent revocations can replace the signing version twice during one call.
-func TestSignFollowsSeveralVersions(t *testing.T) {
+func TestSignRetriesAfterRepeatedVersionChanges(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(fake)
 	fake.RotateAndRejectOlder("r")

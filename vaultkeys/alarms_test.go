@@ -19,7 +19,7 @@ func (f *fixture) wantAlarms(t *testing.T, kinds string) {
 	}
 }
 
-func TestConditionAlarms(t *testing.T) {
+func TestAlarmsForOngoingConditions(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil, ring("es", signer.ES256), ring("other", signer.ES256))
 	f.load(t)
@@ -87,7 +87,7 @@ func TestAlarmsAfterFailedReads(t *testing.T) {
 	f.wantAlarms(t, "key_changed")
 }
 
-func TestEventAlarms(t *testing.T) {
+func TestOneTimeAlarms(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil)
 	f.vault.Rotate("es")
@@ -134,15 +134,15 @@ func TestKeeperAlarmSurvivesReads(t *testing.T) {
 
 func TestEveryAlarmHasFinding(t *testing.T) {
 	t.Parallel()
-	kindOf := map[string]string{}
+	kindByProblem := map[string]string{}
 	for _, kind := range vaultkeys.AlarmKinds() {
 		f := vaultkeys.Alarm{Kind: kind}.Finding()
 		if f.Problem == "" || f.Remedy == "" {
 			t.Errorf("%s: problem = %q, remedy = %q; want both set", kind, f.Problem, f.Remedy)
 		}
-		if other, taken := kindOf[f.Problem]; taken {
+		if other, taken := kindByProblem[f.Problem]; taken {
 			t.Errorf("%s and %s have the same problem text", kind, other)
 		}
-		kindOf[f.Problem] = kind
+		kindByProblem[f.Problem] = kind
 	}
 }

@@ -30,13 +30,13 @@ func (r *Rings) FormerKeys() []signer.Key {
 // Some verifiers try only the first key for an algorithm, or only the first and the last.
 // To keep Signet's keys in those positions, the former issuer's keys are inserted directly
 // after the first key with the same algorithm.
-func (r *Rings) WithFormer(own []signer.Key) []signer.Key {
+func (r *Rings) WithFormer(ownKeys []signer.Key) []signer.Key {
 	remaining := slices.DeleteFunc(r.FormerKeys(), func(k signer.Key) bool {
-		duplicate := slices.ContainsFunc(own, func(o signer.Key) bool { return o.KID == k.KID })
+		duplicate := slices.ContainsFunc(ownKeys, func(o signer.Key) bool { return o.KID == k.KID })
 		return duplicate || r.Revoked(k.KID)
 	})
 	var keys []signer.Key
-	for _, o := range own {
+	for _, o := range ownKeys {
 		keys = append(keys, o)
 		sameAlgorithm := func(k signer.Key) bool { return k.Algorithm == o.Algorithm }
 		for _, k := range remaining {

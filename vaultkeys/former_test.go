@@ -22,7 +22,7 @@ func TestFormerIssuer(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil, ring("es", signer.ES256), ring("rs", signer.RS256))
 	f.load(t)
-	own := f.kids(t)
+	ownKIDs := f.kids(t)
 	key := func(kid string, alg signer.Algorithm, keyName string) signer.Key {
 		return signer.Key{KID: kid, Algorithm: alg, Public: f.vault.Public(keyName, 1)}
 	}
@@ -30,14 +30,14 @@ func TestFormerIssuer(t *testing.T) {
 		key("former-rs", signer.RS256, "rs"), key("former-es", signer.ES256, "es"),
 		key("former-ps", signer.PS256, "rs"), key("", signer.RS256, "rs"),
 		key("revoked", signer.RS256, "rs"),
-		key(own[0], signer.ES256, "es"),
+		key(ownKIDs[0], signer.ES256, "es"),
 	}}
 	f = newReplica(f.Clock, f.vault, func(c *vaultkeys.RingsConfig) {
 		c.Former = former
 		c.RevokedKIDs = []string{"revoked"}
 	}, []vaultkeys.RingConfig{ring("es", signer.ES256), ring("rs", signer.RS256)})
 	f.load(t)
-	if got, want := f.kids(t), []string{own[0], "former-es", own[1], "former-rs", "", "former-ps"}; !slices.Equal(got, want) {
+	if got, want := f.kids(t), []string{ownKIDs[0], "former-es", ownKIDs[1], "former-rs", "", "former-ps"}; !slices.Equal(got, want) {
 		t.Errorf("one key per ring: kids = %q, want %q", got, want)
 	}
 	if got, want := f.rings.Algorithms(), []signer.Algorithm{signer.ES256, signer.RS256, signer.PS256}; !slices.Equal(got, want) {
@@ -46,7 +46,7 @@ func TestFormerIssuer(t *testing.T) {
 
 	f.vault.Rotate("es")
 	f.load(t)
-	if got := f.kids(t); len(got) != 7 || got[0] != own[0] || got[1] != "former-es" || !signer.IsKID(got[2]) {
+	if got := f.kids(t); len(got) != 7 || got[0] != ownKIDs[0] || got[1] != "former-es" || !signer.IsKID(got[2]) {
 		t.Errorf("two keys in ring es: kids = %q, want former-es between them", got)
 	}
 
@@ -55,7 +55,7 @@ func TestFormerIssuer(t *testing.T) {
 	if err := f.rings.Run(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if log := f.log.String(); strings.Count(log, "keys.former.file contains one of Signet's own keys") != 1 || !strings.Contains(log, "kid="+own[0]) {
+	if log := f.log.String(); strings.Count(log, "keys.former.file contains one of Signet's own keys") != 1 || !strings.Contains(log, "kid="+ownKIDs[0]) {
 		t.Errorf("want exactly one warning about Signet's own key, got log: %s", log)
 	}
 

@@ -24,12 +24,12 @@ import (
 // vaultkeys.KIDLabel, and the kid is that HMAC's SHA-256 hash. Vault can verify a proof
 // for a deactivated version but cannot compute one.
 type fakeKIDStore struct {
-	mu     sync.Mutex
-	kids   map[string]map[int]string // by ring and version
-	proofs map[string]map[int]string // by ring and version
-	err    error                     // returned by every call
-	broken string                    // if set, Load fails for this ring
-	writes int                       // number of successful Save calls
+	mu          sync.Mutex
+	kids        map[string]map[int]string // by ring and version
+	proofs      map[string]map[int]string // by ring and version
+	err         error                     // returned by every call
+	failingRing string                    // if set, Load fails for this ring
+	writes      int                       // number of successful Save calls
 }
 
 func newFakeKIDStore() *fakeKIDStore {
@@ -67,7 +67,7 @@ func setEntry(entries map[string]map[int]string, ring string, version int, value
 func (s *fakeKIDStore) Load(_ context.Context, ring string) (map[int]string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if ring == s.broken {
+	if ring == s.failingRing {
 		return nil, errRedisDown
 	}
 	return maps.Clone(s.kids[ring]), s.err
@@ -90,7 +90,7 @@ func newDeactivatedFixture(t *testing.T) (f *fixture, store *fakeKIDStore, deact
 	f = newFixture(t, withKIDStore(store), ring("es", signer.ES256), ring("hs", signer.HS256))
 	f.load(t)
 	f.recordKIDs(t)
-	deactivatedKID = f.signing(t, "hs").KID
+	deactivatedKID = f.signingKey(t, "hs").KID
 
 	f.vault.Rotate("hs")
 	f.vault.Deactivate("hs", 2)
@@ -133,14 +133,14 @@ func (f *fixture) wantUnknown(t *testing.T, kid string) {
 func TestDeactivatedKIDIsRecovered(t *testing.T) {
 	t.Parallel()
 	f, store, deactivatedKID := newDeactivatedFixture(t)
-	late := newReplica(f.Clock, f.vault, withKIDStore(store), bothRings())
-	late.load(t)
-	late.wantVersion1(t, deactivatedKID)
-	if key := late.signing(t, "hs"); key.Version != 2 {
+	lateReplica := newReplica(f.Clock, f.vault, withKIDStore(store), bothRings())
+	lateReplica.load(t)
+	lateReplica.wantVersion1(t, deactivatedKID)
+	if key := lateReplica.signingKey(t, "hs"); key.Version != 2 {
 		t.Fatalf("signing key = %+v, want version 2", key)
 	}
-	if late.alarmKinds() != "" || late.alarmCount(t, "hs", "kid_unknown") != 0 {
-		t.Fatalf("unexpected alarm; log:\n%s", late.log)
+	if lateReplica.alarmKinds() != "" || lateReplica.alarmCount(t, "hs", "kid_unknown") != 0 {
+		t.Fatalf("unexpected alarm; log:\n%s", lateReplica.log)
 	}
 	want := `
 # HELP signet_ring_versions Number of key versions in the ring, by state.
@@ -158,14 +158,14 @@ signet_ring_versions{ring="hs",state="retiring"} 1
 signet_ring_versions{ring="hs",state="revoked"} 0
 signet_ring_versions{ring="hs",state="vanished"} 0
 `
-	if err := testutil.GatherAndCompare(late.reg, strings.NewReader(want), "signet_ring_versions"); err != nil {
+	if err := testutil.GatherAndCompare(lateReplica.reg, strings.NewReader(want), "signet_ring_versions"); err != nil {
 		t.Error(err)
 	}
 
 	// Only version 2 of "hs" needs to be recorded. The kid of version 1 was recovered from
 	// the store, and the kid of "es" is already there.
 	writesBefore := store.writes
-	late.recordKIDs(t)
+	lateReplica.recordKIDs(t)
 	if n := store.writes - writesBefore; n != 1 {
 		t.Errorf("got %d writes, want 1", n)
 	}
@@ -174,12 +174,12 @@ signet_ring_versions{ring="hs",state="vanished"} 0
 	// proof is harmless.
 	setEntry(store.proofs, "hs", 1, "false")
 	f.vault.Deactivate("hs", 1)
-	late.load(t)
-	late.wantVersion1(t, deactivatedKID)
+	lateReplica.load(t)
+	lateReplica.wantVersion1(t, deactivatedKID)
 
 	f.vault.Retire("hs", 2)
-	late.load(t)
-	late.wantUnknown(t, deactivatedKID)
+	lateReplica.load(t)
+	lateReplica.wantUnknown(t, deactivatedKID)
 }
 
 // While Redis is unavailable, the replica cannot recover the deactivated version's kid, so
@@ -188,15 +188,15 @@ func TestKIDRecoveryIsRetried(t *testing.T) {
 	t.Parallel()
 	f, store, deactivatedKID := newDeactivatedFixture(t)
 	store.err = errRedisDown
-	late := newReplica(f.Clock, f.vault, withKIDStore(store), bothRings())
+	lateReplica := newReplica(f.Clock, f.vault, withKIDStore(store), bothRings())
 	for range 3 {
-		late.load(t)
+		lateReplica.load(t)
 	}
-	late.wantUnknown(t, deactivatedKID)
-	if late.alarmKinds() != "kid_unknown" || late.alarmCount(t, "hs", "kid_unknown") != 3 {
-		t.Fatalf("got alarms %q with count %v, want kid_unknown with count 3", late.alarmKinds(), late.alarmCount(t, "hs", "kid_unknown"))
+	lateReplica.wantUnknown(t, deactivatedKID)
+	if lateReplica.alarmKinds() != "kid_unknown" || lateReplica.alarmCount(t, "hs", "kid_unknown") != 3 {
+		t.Fatalf("got alarms %q with count %v, want kid_unknown with count 3", lateReplica.alarmKinds(), lateReplica.alarmCount(t, "hs", "kid_unknown"))
 	}
-	log := late.log.String()
+	log := lateReplica.log.String()
 	if strings.Count(log, "failed to load kids") != 1 || strings.Count(log, "alarm=kid_unknown") != 1 {
 		t.Fatalf("want one log line about Redis and one about the kid:\n%s", log)
 	}
@@ -205,23 +205,23 @@ func TestKIDRecoveryIsRetried(t *testing.T) {
 	}
 
 	store.err = nil
-	late.load(t)
-	late.wantVersion1(t, deactivatedKID)
-	if late.alarmKinds() != "" {
-		t.Fatalf("alarms = %q, want none", late.alarmKinds())
+	lateReplica.load(t)
+	lateReplica.wantVersion1(t, deactivatedKID)
+	if lateReplica.alarmKinds() != "" {
+		t.Fatalf("alarms = %q, want none", lateReplica.alarmKinds())
 	}
 
 	// A recovered kid survives a Redis outage.
 	store.err = errRedisDown
-	late.load(t)
-	late.wantVersion1(t, deactivatedKID)
+	lateReplica.load(t)
+	lateReplica.wantVersion1(t, deactivatedKID)
 
 	// A new Vault login invalidates the cache, because the replica may now be connected to
 	// a different Vault.
 	store.err = nil
 	f.vault.Login()
-	late.load(t)
-	late.wantVersion1(t, deactivatedKID)
+	lateReplica.load(t)
+	lateReplica.wantVersion1(t, deactivatedKID)
 }
 
 // newRevokingReplica returns a replica whose configuration lists revokedKID as revoked. The
@@ -241,7 +241,7 @@ func TestRevokedVersionCannotBeAliased(t *testing.T) {
 	f, store, revokedKID := newDeactivatedFixture(t)
 	validProof := store.proofs["hs"][1]
 	f.vault.Deactivate("hs", 1) // reactivate version 1 briefly so that it can compute an HMAC
-	otherLabel := proofOf(t, f, 1, "alias")
+	otherLabelHMAC := proofOf(t, f, 1, "alias")
 	f.vault.Deactivate("hs", 2)
 
 	for name, c := range map[string]struct {
@@ -255,7 +255,7 @@ func TestRevokedVersionCannotBeAliased(t *testing.T) {
 
 		"forged proof":             {proof: forgedProof(sha256.Size), warnings: 1, alarm: "kid_unknown"},
 		"proof of a newer version": {proof: proofOf(t, f, 2, vaultkeys.KIDLabel), warnings: 1, alarm: "kid_unknown"},
-		"HMAC of another label":    {proof: otherLabel, warnings: 1, alarm: "kid_unknown"},
+		"HMAC of another label":    {proof: otherLabelHMAC, warnings: 1, alarm: "kid_unknown"},
 		"proof too long":           {proof: forgedProof(sha256.Size + 3), warnings: 1, alarm: "kid_unknown"},
 		"proof not base64":         {proof: "?", warnings: 1, alarm: "kid_unknown"},
 	} {
@@ -264,21 +264,21 @@ func TestRevokedVersionCannotBeAliased(t *testing.T) {
 			setEntry(store.kids, "hs", 1, recordedKID)
 			setEntry(store.proofs, "hs", 1, c.proof)
 			requestsBefore := f.vault.Calls("write", "transit/verify/hs")
-			late := newRevokingReplica(f, store, revokedKID)
+			lateReplica := newRevokingReplica(f, store, revokedKID)
 			for range 3 {
-				late.load(t)
+				lateReplica.load(t)
 			}
 
 			for _, kid := range []string{revokedKID, recordedKID} {
 				// Version 2's kid may resolve, but not to version 1.
-				if k, ok := late.rings.VerificationKey(kid); ok && k.Version == 1 {
+				if k, ok := lateReplica.rings.VerificationKey(kid); ok && k.Version == 1 {
 					t.Errorf("kid %q resolves to %+v", kid, k)
 				}
 			}
-			if n := strings.Count(late.log.String(), "ignoring invalid kid proof"); n != c.warnings {
-				t.Errorf("got %d warnings, want %d:\n%s", n, c.warnings, late.log)
+			if n := strings.Count(lateReplica.log.String(), "ignoring invalid kid proof"); n != c.warnings {
+				t.Errorf("got %d warnings, want %d:\n%s", n, c.warnings, lateReplica.log)
 			}
-			if got := late.alarmKinds(); got != c.alarm {
+			if got := lateReplica.alarmKinds(); got != c.alarm {
 				t.Errorf("alarms = %q, want %q", got, c.alarm)
 			}
 			// Each proof is verified at most once, however often the ring is read.
@@ -303,9 +303,9 @@ func TestInvalidProofIsRepaired(t *testing.T) {
 			validProof := store.proofs["hs"][1]
 			setEntry(store.kids, "hs", 1, kidOfProof(proof))
 			setEntry(store.proofs, "hs", 1, proof)
-			late := newRevokingReplica(f, store, revokedKID)
-			late.load(t)
-			if got := late.alarmKinds(); got != "kid_unknown" {
+			lateReplica := newRevokingReplica(f, store, revokedKID)
+			lateReplica.load(t)
+			if got := lateReplica.alarmKinds(); got != "kid_unknown" {
 				t.Errorf("before the repair: alarms = %q, want %q", got, "kid_unknown")
 			}
 
@@ -313,11 +313,11 @@ func TestInvalidProofIsRepaired(t *testing.T) {
 			if got := store.proofs["hs"][1]; got != validProof {
 				t.Errorf("recorded proof = %q, want %q", got, validProof)
 			}
-			late.load(t)
-			if got := late.alarmKinds(); got != "revoked_listed" {
+			lateReplica.load(t)
+			if got := lateReplica.alarmKinds(); got != "revoked_listed" {
 				t.Errorf("after the repair: alarms = %q, want %q", got, "revoked_listed")
 			}
-			late.wantUnknown(t, revokedKID)
+			lateReplica.wantUnknown(t, revokedKID)
 		})
 	}
 }
@@ -352,7 +352,7 @@ func proofOf(t *testing.T, f *fixture, version int, label string) string {
 func TestKIDStoreFailureIsPerRing(t *testing.T) {
 	t.Parallel()
 	store := newFakeKIDStore()
-	store.broken = "hs"
+	store.failingRing = "hs"
 	f := newFixture(t, withKIDStore(store), bothRings()...)
 	f.load(t)
 	f.recordKIDs(t)
@@ -397,7 +397,7 @@ func TestKIDsAreRecorded(t *testing.T) {
 	if store.writes != 3 { // two versions of "es", one of "hs"
 		t.Fatalf("got %d writes, want 3: %v", store.writes, store.kids)
 	}
-	if store.kids["es"][2] != esKID(t, f, 2) || store.kids["hs"][1] != f.signing(t, "hs").KID {
+	if store.kids["es"][2] != esKID(t, f, 2) || store.kids["hs"][1] != f.signingKey(t, "hs").KID {
 		t.Fatalf("unexpected recorded kids: %v", store.kids)
 	}
 	if !strings.Contains(f.log.String(), "recording kids for other replicas again") || f.alarmKinds() != "" {

@@ -136,12 +136,12 @@ func (m *jwksMirror) missingKeys(s *snapshot, now time.Time) (alarms []RingEvent
 	if m.keys == nil {
 		return nil
 	}
-	ring := s.at(now)
+	ring := s.stateAt(now)
 	for _, v := range s.ListedVersions {
 		state := ring.State(v.Version) // empty if the version is ineligible to sign, e.g. revoked
-		signs := state == lifecycle.Active
-		willSign := state == lifecycle.Published
-		if !signs && !willSign {
+		active := state == lifecycle.Active
+		upcoming := state == lifecycle.Published
+		if !active && !upcoming {
 			continue
 		}
 		_, mirrored := m.keys[v.KID]

@@ -75,8 +75,8 @@ func TestMirrorLagging(t *testing.T) {
 	f.vault.Rotate("es")
 	f.load(t)
 
-	bothES := f.rings.JWKS().Keys[:2] // ring "es" comes first and has two versions
-	onlyES, _, err := vaultkeys.MarshalJWKS(bothES)
+	esKeys := f.rings.JWKS().Keys[:2] // ring "es" comes first and has two versions
+	esOnlyJWKS, _, err := vaultkeys.MarshalJWKS(esKeys)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +93,7 @@ func TestMirrorLagging(t *testing.T) {
 		{name: "mirror republished", do: func() { m.publish(f) }},
 		// Operators may publish a subset of the rings, so omitting "ed" does not raise an
 		// alarm.
-		{name: "mirror republished without ring ed", do: func() { m.set(string(onlyES)) }},
+		{name: "mirror republished without ring ed", do: func() { m.set(string(esOnlyJWKS)) }},
 		{name: "a day later", do: func() { f.Advance(publishDelay) }},
 		// Version 1 of "es" no longer signs, so its absence does not raise an alarm.
 		{name: "mirror has no keys", do: func() { m.set(`{"keys":[]}`) }, alarms: "es copy_lags 2, ed copy_lags 1"},
@@ -127,7 +127,7 @@ func TestMirrorUnreadable(t *testing.T) {
 	} {
 		t.Run("publish_delay "+tc.delay.String(), func(t *testing.T) {
 			t.Parallel()
-			const unreadable = "es copy_unread 0, ed copy_unread 0"
+			const unreadableAlarms = "es copy_unread 0, ed copy_unread 0"
 			f, m, check := newMirrorFixture(t, tc.delay, "")
 			wantAlarms := func(when, want string) {
 				t.Helper()
@@ -138,7 +138,7 @@ func TestMirrorUnreadable(t *testing.T) {
 			f.Advance(tc.limit - time.Second)
 			wantAlarms("never read, before the limit", "")
 			f.Advance(time.Second)
-			wantAlarms("never read", unreadable)
+			wantAlarms("never read", unreadableAlarms)
 			m.publish(f)
 			wantAlarms("published", "")
 
@@ -146,8 +146,8 @@ func TestMirrorUnreadable(t *testing.T) {
 			f.Advance(tc.limit - time.Second)
 			wantAlarms("unreadable, before the limit", "")
 			f.Advance(time.Second)
-			wantAlarms("unreadable", unreadable)
-			wantAlarms("still unreadable", unreadable)
+			wantAlarms("unreadable", unreadableAlarms)
+			wantAlarms("still unreadable", unreadableAlarms)
 			m.publish(f)
 			wantAlarms("published again", "")
 
@@ -167,11 +167,11 @@ func TestMirrorHasRevokedKey(t *testing.T) {
 	// Kids are 43 characters long.
 	revoked := signer.Key{Algorithm: signer.EdDSA, KID: strings.Repeat("r", 43), Public: public}
 	f, m, check := newMirrorFixture(t, publishDelay, revoked.KID)
-	withRevoked, _, err := vaultkeys.MarshalJWKS(append(f.rings.JWKS().Keys, revoked))
+	jwksWithRevokedKey, _, err := vaultkeys.MarshalJWKS(append(f.rings.JWKS().Keys, revoked))
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.set(string(withRevoked))
+	m.set(string(jwksWithRevokedKey))
 	// A JWKS does not include ring names, so the alarm is raised for the ring whose
 	// algorithm matches the revoked key.
 	if got := check(); got != "ed copy_revoked 0" {

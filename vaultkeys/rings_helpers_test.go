@@ -102,8 +102,8 @@ func (f *fixture) failReadsOf(ring string) {
 	})
 }
 
-// signing returns the ring's signing key, failing the test if there is none.
-func (f *fixture) signing(t *testing.T, ring string) signer.Key {
+// signingKey returns the ring's signing key, failing the test if there is none.
+func (f *fixture) signingKey(t *testing.T, ring string) signer.Key {
 	t.Helper()
 	k, err := f.rings.SigningKey(ring)
 	if err != nil {

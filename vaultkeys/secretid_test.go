@@ -19,19 +19,19 @@ func TestSecretIDExpiryAlarm(t *testing.T) {
 	start := f.Now()
 	firstExpiry := start.Add(week + time.Second)
 	for _, step := range []struct {
-		name   string
-		after  time.Duration // since the start
-		expiry time.Time
-		alarm  string
+		name    string
+		elapsed time.Duration // since the start
+		expiry  time.Time
+		alarm   string
 	}{
 		{name: "no expiry", expiry: time.Time{}},
-		{name: "a week before expiry", after: time.Second, expiry: firstExpiry},
-		{name: "less than a week before expiry", after: time.Second + time.Nanosecond, expiry: firstExpiry, alarm: "secret_id_ends"},
-		{name: "an hour later", after: time.Hour, expiry: firstExpiry, alarm: "secret_id_ends"},
-		{name: "after login with a new SecretID", after: time.Hour, expiry: start.Add(10 * week)},
+		{name: "a week before expiry", elapsed: time.Second, expiry: firstExpiry},
+		{name: "less than a week before expiry", elapsed: time.Second + time.Nanosecond, expiry: firstExpiry, alarm: "secret_id_ends"},
+		{name: "an hour later", elapsed: time.Hour, expiry: firstExpiry, alarm: "secret_id_ends"},
+		{name: "after login with a new SecretID", elapsed: time.Hour, expiry: start.Add(10 * week)},
 	} {
 		expiry = step.expiry
-		f.Advance(start.Add(step.after).Sub(f.Now()))
+		f.Advance(start.Add(step.elapsed).Sub(f.Now()))
 		f.load(t)
 		if got := f.alarmKinds(); got != step.alarm {
 			t.Errorf("%s: alarms = %q, want %q", step.name, got, step.alarm)

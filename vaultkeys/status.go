@@ -42,7 +42,7 @@ func (r *Rings) Status() []RingStatus {
 			continue
 		}
 		out[i].ReadAt = s.SentAt
-		out[i].RingState = *s.at(r.cfg.Now())
+		out[i].RingState = *s.stateAt(r.cfg.Now())
 		out[i].Versions = r.versions(s, &out[i].RingState)
 	}
 	return out

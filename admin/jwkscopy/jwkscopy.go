@@ -25,10 +25,10 @@ import (
 // Read loads a mirror's two files by calling the given function. It returns the issuer from
 // the discovery document and the keys from the JWKS. If only one of the files is readable,
 // Read returns that file's contents along with the error.
-func Read(read func(name string) ([]byte, error)) (issuer string, set jose.JSONWebKeySet, err error) {
+func Read(readFile func(name string) ([]byte, error)) (issuer string, set jose.JSONWebKeySet, err error) {
 	var discovery struct{ Issuer string }
-	readInto := func(name string, document any) error {
-		text, err := read(name)
+	decodeFile := func(name string, document any) error {
+		text, err := readFile(name)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
@@ -37,8 +37,8 @@ func Read(read func(name string) ([]byte, error)) (issuer string, set jose.JSONW
 		}
 		return nil
 	}
-	discoveryErr := readInto("openid-configuration", &discovery)
-	setErr := readInto("jwks.json", &set)
+	discoveryErr := decodeFile("openid-configuration", &discovery)
+	setErr := decodeFile("jwks.json", &set)
 	return discovery.Issuer, set, errors.Join(discoveryErr, setErr)
 }
 
@@ -48,10 +48,10 @@ func Read(read func(name string) ([]byte, error)) (issuer string, set jose.JSONW
 // The keys are sorted by algorithm, so that the output does not depend on the order of the
 // key rings. The sort is stable, because the first key for each algorithm is the signing
 // key and must stay first.
-func Keys(set jose.JSONWebKeySet, only signer.Algorithm) (keys []signer.Key) {
+func Keys(set jose.JSONWebKeySet, alg signer.Algorithm) (keys []signer.Key) {
 	for _, k := range set.Keys {
 		algorithm := signer.Algorithm(k.Algorithm)
-		if only == "" || algorithm == only {
+		if alg == "" || algorithm == alg {
 			keys = append(keys, signer.Key{
 				KID: k.KeyID, Algorithm: algorithm, Public: k.Key,
 				CertificateSHA1: k.CertificateThumbprintSHA1, CertificateSHA256: k.CertificateThumbprintSHA256,
@@ -64,12 +64,12 @@ func Keys(set jose.JSONWebKeySet, only signer.Algorithm) (keys []signer.Key) {
 
 // Directory returns the .well-known directory for the given issuer. Its location under
 // outDir mirrors the path of the issuer's URL.
-func Directory(out, issuer string) (string, error) {
+func Directory(outDir, issuer string) (string, error) {
 	u, err := url.Parse(issuer)
 	if err != nil {
 		return "", err
 	}
-	return filepath.Join(out, filepath.FromSlash(path.Clean("/"+u.Path)), ".well-known"), nil
+	return filepath.Join(outDir, filepath.FromSlash(path.Clean("/"+u.Path)), ".well-known"), nil
 }
 
 // ErrOtherIssuer indicates that a directory holds another issuer's documents.

@@ -18,20 +18,20 @@ import (
 // The first key for each algorithm is the signing key, so sorting must keep it first.
 func TestKeysOrder(t *testing.T) {
 	t.Parallel()
-	served := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{
+	jwks := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{
 		{KeyID: "rs", Algorithm: "RS256"}, {KeyID: "z", Algorithm: "ES256"}, {KeyID: "a", Algorithm: "ES256"},
 	}}
-	for only, want := range map[signer.Algorithm][]string{
+	for alg, want := range map[signer.Algorithm][]string{
 		"":           {"z", "a", "rs"},
 		signer.ES256: {"z", "a"},
 		signer.EdDSA: nil,
 	} {
 		var kids []string
-		for _, k := range jwkscopy.Keys(served, only) {
+		for _, k := range jwkscopy.Keys(jwks, alg) {
 			kids = append(kids, k.KID)
 		}
 		if !slices.Equal(kids, want) {
-			t.Errorf("algorithm %q: got %v, want %v", only, kids, want)
+			t.Errorf("algorithm %q: got %v, want %v", alg, kids, want)
 		}
 	}
 }

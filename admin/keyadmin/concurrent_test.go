@@ -42,7 +42,7 @@ func (v *interruptedVault) Write(ctx context.Context, path string, in, out any) 
 // the leaked version, must survive all three runs.
 func TestConcurrentRevokeAll(t *testing.T) {
 	t.Parallel()
-	for name, all := range map[string]keyadmin.RevokeOptions{"--all": {All: true}, "--all --rotate": {All: true, Rotate: true}} {
+	for name, opts := range map[string]keyadmin.RevokeOptions{"--all": {All: true}, "--all --rotate": {All: true, Rotate: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for n := 1; ; n++ {
@@ -51,13 +51,13 @@ func TestConcurrentRevokeAll(t *testing.T) {
 				vault := &interruptedVault{ReadWriter: f.vault, n: n, interrupt: func() {
 					f.cfg.Vault = f.vault
 					for range 2 {
-						if _, _, err := f.revoke(all); err != nil {
+						if _, _, err := f.revoke(opts); err != nil {
 							t.Error(err)
 						}
 					}
 				}}
 				f.cfg.Vault = vault
-				_, out, err := f.revoke(all)
+				_, out, err := f.revoke(opts)
 				if err != nil {
 					t.Fatalf("interrupted before request %d: %v", n, err)
 				}
@@ -77,7 +77,7 @@ func TestConcurrentRevokeAll(t *testing.T) {
 // planning. Each of them then adds a version, and both new versions must survive.
 func TestConcurrentRevokeAllHS256(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("hs", signer.HS256))
+	f := newFixture(t, ringConfig("hs", signer.HS256))
 	all := keyadmin.RevokeOptions{All: true}
 	leaked := f.firstHMACKID()
 	second := f.operator()
@@ -104,10 +104,10 @@ func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 	t.Parallel()
 	all := keyadmin.RevokeOptions{All: true}
 	for name, c := range map[string]struct {
-		algorithm signer.Algorithm
-		between   func(f *fixture) // runs after the first revocation has added version 2
-		second    keyadmin.RevokeOptions
-		oldest    int
+		algorithm   signer.Algorithm
+		betweenRuns func(f *fixture) // runs after the first revocation has added version 2
+		secondOpts  keyadmin.RevokeOptions
+		wantOldest  int
 	}{
 		"just added":                     {signer.ES256, func(f *fixture) { f.advance(9 * time.Second) }, all, 2},
 		"past the grace period":          {signer.ES256, func(f *fixture) { f.advance(10 * time.Second) }, all, 3},
@@ -119,18 +119,18 @@ func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := newFixture(t, ringOf("hs", c.algorithm))
+			f := newFixture(t, ringConfig("hs", c.algorithm))
 			if _, _, err := f.revoke(all); err != nil {
 				t.Fatal(err)
 			}
-			c.between(f)
-			plan, _, err := f.revoke(c.second)
+			c.betweenRuns(f)
+			plan, _, err := f.revoke(c.secondOpts)
 			if err != nil {
 				t.Fatal(err)
 			}
-			f.wantState("hs", state{Latest: c.oldest, MinDec: c.oldest, MinEnc: c.oldest, Avail: c.oldest})
+			f.wantState("hs", state{Latest: c.wantOldest, MinDec: c.wantOldest, MinEnc: c.wantOldest, Avail: c.wantOldest})
 			reported := slices.ContainsFunc(plan.Notes, func(note string) bool { return strings.Contains(note, "version 2 is kept") })
-			if kept := c.oldest == 2; reported != kept {
+			if kept := c.wantOldest == 2; reported != kept {
 				t.Errorf("want a note that version 2 is kept: %t; got notes %q", kept, plan.Notes)
 			}
 		})

@@ -51,7 +51,7 @@ type redis struct {
 	revoked       map[string]redisstate.Revocation
 	kids          map[string]map[int]string
 	deactivations map[string]lifecycle.Watermark
-	largest       time.Duration
+	largestTTL    time.Duration
 	uses          map[string]redisstate.KIDUse
 	successors    []string // e.g. "es 2"
 
@@ -121,7 +121,7 @@ func (r *redis) FirstSeen(_ context.Context, name string, version int, now time.
 	return r.firstSeen[id], nil
 }
 
-func (r *redis) Largest(context.Context, string) (time.Duration, error) { return r.largest, r.err }
+func (r *redis) Largest(context.Context, string) (time.Duration, error) { return r.largestTTL, r.err }
 
 func (r *redis) Read(_ context.Context, kids ...string) (map[string]redisstate.KIDUse, error) {
 	out := map[string]redisstate.KIDUse{}
@@ -147,7 +147,7 @@ type fixture struct {
 	steps   []keyadmin.Step // writes performed by the most recent plan
 }
 
-func ringOf(name string, alg signer.Algorithm) vaultkeys.RingConfig {
+func ringConfig(name string, alg signer.Algorithm) vaultkeys.RingConfig {
 	return vaultkeys.RingConfig{Name: name, Algorithm: alg, Policy: policy}
 }
 
@@ -157,13 +157,13 @@ var errDown = errors.New("redis is down")
 func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 	t.Helper()
 	if len(rings) == 0 {
-		rings = []vaultkeys.RingConfig{ringOf("es", signer.ES256)}
+		rings = []vaultkeys.RingConfig{ringConfig("es", signer.ES256)}
 	}
 	f := &fixture{
 		t: t, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), log: &logtest.Buffer{},
 		redis: &redis{
 			revoked: map[string]redisstate.Revocation{}, kids: map[string]map[int]string{"es": {}, "hs": {}, "hs2": {}}, deactivations: map[string]lifecycle.Watermark{},
-			firstSeen: map[string]time.Time{}, largest: maxTTL, uses: map[string]redisstate.KIDUse{},
+			firstSeen: map[string]time.Time{}, largestTTL: maxTTL, uses: map[string]redisstate.KIDUse{},
 		},
 	}
 	f.vault = vaulttest.New(func() time.Time {

@@ -17,7 +17,7 @@ func TestListAgreesWithStatus(t *testing.T) {
 	var keeper lifecycle.Observations
 	var deactivatedAt time.Time // as seen by the status page
 	for end := f.now.Add(6 * period); f.now.Before(end); f.advance(time.Minute) {
-		ring := ringOfListing(f.list())
+		ring := ringFromListing(f.list())
 		keeper.Observe(ring, f.now, f.now)
 		steps := (&lifecycle.RingState{Ring: ring, Policy: policy, Now: f.now, Observations: &keeper}).Plan(0)
 		if step := firstDue(steps, f.now); step != nil {
@@ -28,7 +28,7 @@ func TestListAgreesWithStatus(t *testing.T) {
 		}
 
 		listing := f.list()
-		ring = ringOfListing(listing)
+		ring = ringFromListing(listing)
 		forecast := map[int]lifecycle.Timeline{}
 		page := lifecycle.RingState{Ring: ring, Policy: policy, Now: f.now}
 		if !deactivatedAt.IsZero() {
@@ -64,7 +64,7 @@ func TestListAgreesWithStatus(t *testing.T) {
 	}
 }
 
-func ringOfListing(listing *keyadmin.Listing) lifecycle.Ring {
+func ringFromListing(listing *keyadmin.Listing) lifecycle.Ring {
 	ring := listing.Rings[0].Ring
 	ring.Versions = nil
 	for _, v := range slices.Backward(listing.Rings[0].Versions) { // listed newest first

@@ -18,10 +18,10 @@ import (
 func TestRevokeWithForgedKID(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		ring     string
-		prepare  func(f *fixture)
-		suspects func(f *fixture) keyadmin.RevokeOptions // defaults to version 1 of the case's ring
-		revoked  func(f *fixture) []string               // the expected revocation list; defaults to empty
+		ring        string
+		prepare     func(f *fixture)
+		suspects    func(f *fixture) keyadmin.RevokeOptions // defaults to version 1 of the case's ring
+		wantRevoked func(f *fixture) []string               // the expected revocation list; defaults to empty
 	}{
 		"live version of the same ring": {
 			ring: "es",
@@ -63,25 +63,25 @@ func TestRevokeWithForgedKID(t *testing.T) {
 			suspects: func(f *fixture) keyadmin.RevokeOptions {
 				return keyadmin.RevokeOptions{KIDs: []string{f.kid("other", 1)}}
 			},
-			revoked: func(f *fixture) []string { return []string{f.kid("other", 1)} },
+			wantRevoked: func(f *fixture) []string { return []string{f.kid("other", 1)} },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := newFixture(t, ringOf("es", signer.ES256), ringOf("hs", signer.HS256), ringOf("other", signer.EdDSA))
+			f := newFixture(t, ringConfig("es", signer.ES256), ringConfig("hs", signer.HS256), ringConfig("other", signer.EdDSA))
 			f.vault.Rotate("es")
 			f.vault.Rotate("hs")
 			f.advance(delay)
 			c.prepare(f)
-			s := keyadmin.RevokeOptions{Ring: c.ring, Version: 1}
+			opts := keyadmin.RevokeOptions{Ring: c.ring, Version: 1}
 			if c.suspects != nil {
-				s = c.suspects(f)
+				opts = c.suspects(f)
 			}
 			var want []string
-			if c.revoked != nil {
-				want = c.revoked(f)
+			if c.wantRevoked != nil {
+				want = c.wantRevoked(f)
 			}
-			p, out, err := f.revoke(s)
+			p, out, err := f.revoke(opts)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -103,16 +103,16 @@ func TestRevokeWithForgedKID(t *testing.T) {
 // revocation, so its kid must not be revoked.
 func TestRevokeAllIgnoresOtherRings(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("hs", signer.HS256), ringOf("hs2", signer.HS256))
+	f := newFixture(t, ringConfig("hs", signer.HS256), ringConfig("hs2", signer.HS256))
 	for _, ring := range []string{"hs", "hs2"} {
 		f.vault.Rotate(ring)
 		f.setMinimums(ring, minimums{MinDec: 1, MinEnc: 2})
 	}
-	good := f.redis.kids["hs2"][1]
-	if good == "" {
+	uncompromisedKID := f.redis.kids["hs2"][1]
+	if uncompromisedKID == "" {
 		t.Fatal("no kid is recorded for ring hs2")
 	}
-	f.redis.kids["hs"][1] = good
+	f.redis.kids["hs"][1] = uncompromisedKID
 	if _, _, err := f.revoke(keyadmin.RevokeOptions{Ring: "hs", All: true, Version: 1}); err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func TestRevokeAllIgnoresOtherRings(t *testing.T) {
 // immediately.
 func TestRevokeRecordedKIDWithUnreadableRing(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("es", signer.ES256), ringOf("other", signer.EdDSA))
+	f := newFixture(t, ringConfig("es", signer.ES256), ringConfig("other", signer.EdDSA))
 	f.vault.Rotate("es")
 	f.advance(delay)
 	kid := f.kid("es", 1)
@@ -146,9 +146,9 @@ func TestRevokeRecordedKIDWithUnreadableRing(t *testing.T) {
 
 // Vault has reused version number 1, so Redis holds both a revocation of the earlier key
 // and the recorded kid of the current key. Both kids must be revoked.
-func TestRevokeReusedNumber(t *testing.T) {
+func TestRevokeReusedVersionNumber(t *testing.T) {
 	t.Parallel()
-	f := threeVersions(t)
+	f := newThreeVersionFixture(t)
 	kid := f.kid("es", 1)
 	f.redis.kids["es"][1] = kid
 	f.redis.revoked[unknownKID] = redisstate.Revocation{Ring: "es", Version: 1, At: f.now}

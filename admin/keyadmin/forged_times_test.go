@@ -59,7 +59,7 @@ func TestTrimWithForgedRetirement(t *testing.T) {
 // add version 4.
 func TestRotateWithForgedRevocation(t *testing.T) {
 	t.Parallel()
-	f := threeVersions(t)
+	f := newThreeVersionFixture(t)
 	f.redis.revoked[f.kid("es", 2)] = redisstate.Revocation{Ring: "es", Version: 2, At: f.now.Add(-24 * time.Hour)}
 	_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 2, Rotate: true})
 	if err != nil {
@@ -72,7 +72,7 @@ func TestRotateWithForgedRevocation(t *testing.T) {
 // must be listed as unknown.
 func TestTimesOutOfRange(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("es", signer.ES256), ringOf("hs", signer.HS256))
+	f := newFixture(t, ringConfig("es", signer.ES256), ringConfig("hs", signer.HS256))
 	for _, at := range []time.Time{time.UnixMilli(0), time.UnixMilli(1 << 60), f.now.AddDate(2, 0, 0)} {
 		f.redis.revoked[unknownKID] = redisstate.Revocation{At: at}
 		f.forgeCreation("hs", 1, at)

@@ -40,8 +40,8 @@ type Config struct {
 	// unavailable, steps that depend on it run only if they are forced. Revocations are the
 	// exception: they proceed without Redis.
 	Shared  vaultkeys.Shared
-	Revoked RevokedList
-	Uses    KIDUses
+	Revoked RevocationList
+	Uses    KIDUsageReader
 	// OtherVault indicates that the Vault field may refer to a different Vault from the one
 	// that the replicas use. The Operator then neither reads nor writes the timestamps in
 	// Shared, because they describe the replicas' keys. A revocation still updates the
@@ -152,7 +152,7 @@ func (otherVault) FirstSeen(context.Context, string, int, time.Time) (time.Time,
 
 // RevocationList is the list of revoked kids in Redis. Replicas reject any token whose kid
 // is on the list, regardless of Vault's state.
-type RevokedList interface {
+type RevocationList interface {
 	List(ctx context.Context) (map[string]redisstate.Revocation, error)
 	// Revoke adds kid to the list. An existing entry is left unchanged.
 	Revoke(ctx context.Context, kid string, entry redisstate.Revocation) error
@@ -163,7 +163,7 @@ type RevokedList interface {
 }
 
 // KIDUsageReader reads per-kid usage counters from Redis.
-type KIDUses interface {
+type KIDUsageReader interface {
 	// Read returns the counters, keyed by kid. It omits kids that have no recorded usage.
 	Read(ctx context.Context, kids ...string) (map[string]redisstate.KIDUse, error)
 }

@@ -39,7 +39,7 @@ func (o *Operator) List(ctx context.Context, ring string) (*Listing, error) {
 		out.Notes.addAll(state.notes) // must follow ringListing, which adds notes
 	}
 	revoked := o.readRevoked(ctx, &out.Notes)
-	for _, kid := range revoked.with(nil) {
+	for _, kid := range revoked.union(nil) {
 		out.Revoked = append(out.Revoked, revoked.entry(kid, states))
 	}
 	slices.SortFunc(out.Revoked, func(a, b RevokedKID) int { return cmp.Or(a.At.Compare(b.At.Time), cmp.Compare(a.KID, b.KID)) })
@@ -56,7 +56,7 @@ func (o *Operator) ringListing(ctx context.Context, state *ringState) RingListin
 		Ring:           state.Key.Ring,
 		RotationPeriod: Seconds(config.Policy.RotationPeriod),
 	}
-	uses := o.uses(ctx, state)
+	uses := o.readUsage(ctx, state)
 	for _, v := range slices.Backward(state.ListedVersions) {
 		out.Versions = append(out.Versions, versionListing(state, &v, uses))
 	}
@@ -107,7 +107,7 @@ func (state *ringState) versionState(v *vaultkeys.KeyVersion) lifecycle.State {
 	return cmp.Or(state.State(v.Version), lifecycle.Revoked)
 }
 
-func (o *Operator) uses(ctx context.Context, state *ringState) map[string]redisstate.KIDUse {
+func (o *Operator) readUsage(ctx context.Context, state *ringState) map[string]redisstate.KIDUse {
 	var kids []string
 	for _, v := range state.ListedVersions {
 		if v.KID != "" {
@@ -127,7 +127,7 @@ func (o *Operator) uses(ctx context.Context, state *ringState) map[string]rediss
 
 // entry describes a revoked kid: which revocation lists contain it, and whether any of the
 // given rings still holds its key.
-func (r *revokedList) entry(kid string, states []*ringState) RevokedKID {
+func (r *revokedSet) entry(kid string, states []*ringState) RevokedKID {
 	revocation, inRedis := r.redis[kid]
 	entry := RevokedKID{KID: kid, Ring: revocation.Ring, Version: revocation.Version, At: Timestamp{revocation.At}}
 	if slices.Contains(r.config, kid) {

@@ -153,18 +153,18 @@ func TestListPromotedVersion(t *testing.T) {
 
 // The listing flags a signing version that exceeds an age limit. The lower of the two
 // limits is the rotation period plus one keeper interval and 10 minutes of slack.
-func TestListAges(t *testing.T) {
+func TestListAgeLimits(t *testing.T) {
 	t.Parallel()
 	const rotationLimit = period + interval + 10*time.Minute
 	const twoYears = 17520 * time.Hour
 	for _, c := range []struct {
-		age   time.Duration
-		limit lifecycle.AgeLimit
+		age       time.Duration
+		wantLimit lifecycle.AgeLimit
 	}{
-		{age: rotationLimit, limit: lifecycle.NoLimit},
-		{age: rotationLimit + time.Second, limit: lifecycle.RotationPeriodLimit},
-		{age: twoYears, limit: lifecycle.RotationPeriodLimit},
-		{age: twoYears + time.Second, limit: lifecycle.CryptoperiodLimit},
+		{age: rotationLimit, wantLimit: lifecycle.NoLimit},
+		{age: rotationLimit + time.Second, wantLimit: lifecycle.RotationPeriodLimit},
+		{age: twoYears, wantLimit: lifecycle.RotationPeriodLimit},
+		{age: twoYears + time.Second, wantLimit: lifecycle.CryptoperiodLimit},
 	} {
 		f := newFixture(t)
 		f.vault.SetCreationTime("es", 1, f.now.Add(-c.age))
@@ -172,8 +172,8 @@ func TestListAges(t *testing.T) {
 		if *v.Age != keyadmin.Seconds(c.age) {
 			t.Errorf("got age %v, want %v", time.Duration(*v.Age), c.age)
 		}
-		if v.ExceededLimit != c.limit {
-			t.Errorf("at age %v: got limit %q, want %q", c.age, v.ExceededLimit, c.limit)
+		if v.ExceededLimit != c.wantLimit {
+			t.Errorf("at age %v: got limit %q, want %q", c.age, v.ExceededLimit, c.wantLimit)
 		}
 		f.vault.Rotate("es")
 		f.advance(delay)
@@ -204,10 +204,10 @@ func TestListHealthyRotation(t *testing.T) {
 // even though its publish_delay has not elapsed.
 func TestListRevoked(t *testing.T) {
 	t.Parallel()
-	f := threeVersions(t)
-	two, one := f.kid("es", 2), f.kid("es", 1)
-	f.cfg.RevokedKIDs = []string{one, unknownKID}
-	f.redis.revoked[two] = redisstate.Revocation{Ring: "es", Version: 2, At: f.now}
+	f := newThreeVersionFixture(t)
+	kid2, kid1 := f.kid("es", 2), f.kid("es", 1)
+	f.cfg.RevokedKIDs = []string{kid1, unknownKID}
+	f.redis.revoked[kid2] = redisstate.Revocation{Ring: "es", Version: 2, At: f.now}
 	f.redis.revoked[unknownKID] = redisstate.Revocation{Ring: "\x1b[31mfrom another program"} // not a configured ring
 	listing := f.list()
 	for number, want := range map[int]lifecycle.State{1: lifecycle.Revoked, 2: lifecycle.Revoked, 3: lifecycle.Active} {
@@ -216,8 +216,8 @@ func TestListRevoked(t *testing.T) {
 		}
 	}
 	want := map[string]keyadmin.RevokedKID{
-		one:        {KID: one, Lists: []string{"config"}, ListedBy: "es"},
-		two:        {KID: two, Ring: "es", Version: 2, At: keyadmin.Timestamp{Time: f.now}, Lists: []string{"redis"}, ListedBy: "es"},
+		kid1:       {KID: kid1, Lists: []string{"config"}, ListedBy: "es"},
+		kid2:       {KID: kid2, Ring: "es", Version: 2, At: keyadmin.Timestamp{Time: f.now}, Lists: []string{"redis"}, ListedBy: "es"},
 		unknownKID: {KID: unknownKID, Lists: []string{"config", "redis"}},
 	}
 	for _, r := range listing.Revoked {
@@ -229,7 +229,7 @@ func TestListRevoked(t *testing.T) {
 	if len(want) > 0 || len(listing.Revoked) != 3 {
 		t.Errorf("the revocation list is missing %v: %+v", want, listing.Revoked)
 	}
-	if newest := listing.Revoked[len(listing.Revoked)-1]; newest.KID != two { // only this entry has a timestamp
+	if newest := listing.Revoked[len(listing.Revoked)-1]; newest.KID != kid2 { // only this entry has a timestamp
 		t.Errorf("got last entry %+v, want the entry for version 2", newest)
 	}
 }
@@ -238,16 +238,16 @@ func TestListRevoked(t *testing.T) {
 // which each version was first seen instead.
 func TestListSymmetric(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("hs", signer.HS256))
-	first := f.now.Add(-time.Hour) // when newFixture first saw version 1
+	f := newFixture(t, ringConfig("hs", signer.HS256))
+	firstSeen := f.now.Add(-time.Hour) // when newFixture first saw version 1
 	f.vault.Rotate("hs")
 	listing := f.list()
 	v := findVersion(t, listing, "hs", 1)
 	if v.State != lifecycle.Retiring || v.KID != f.firstHMACKID() || v.PublicKey != nil {
 		t.Errorf("got %+v, want a retiring version with its kid and no public key", v)
 	}
-	if !v.CreatedAt.Equal(first) || !v.SignsUntil.At.Equal(f.now) {
-		t.Errorf("want a version that was created at %v and signs until %v, got %+v", first, f.now, v)
+	if !v.CreatedAt.Equal(firstSeen) || !v.SignsUntil.At.Equal(f.now) {
+		t.Errorf("want a version that was created at %v and signs until %v, got %+v", firstSeen, f.now, v)
 	}
 	if v := findVersion(t, listing, "hs", 2); v.State != lifecycle.Active || !v.SignsFrom.At.Equal(f.now) {
 		t.Errorf("got %+v, want version 2 active since creation", v)
@@ -263,7 +263,7 @@ func TestListSymmetric(t *testing.T) {
 // give the reason.
 func TestListWithoutRedis(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("es", signer.ES256), ringOf("hs", signer.HS256))
+	f := newFixture(t, ringConfig("es", signer.ES256), ringConfig("hs", signer.HS256))
 	f.vault.Rotate("es")
 	f.vault.Rotate("hs")
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
@@ -292,7 +292,7 @@ func TestListWithoutRedis(t *testing.T) {
 
 func TestListOneRing(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("a", signer.ES256), ringOf("b", signer.EdDSA))
+	f := newFixture(t, ringConfig("a", signer.ES256), ringConfig("b", signer.EdDSA))
 	if !f.list().Complete {
 		t.Error("both rings are listed, but the listing is not complete")
 	}
@@ -317,7 +317,7 @@ func TestListOneRing(t *testing.T) {
 // must not write to Redis.
 func TestListOtherVault(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("es", signer.ES256), ringOf("hs", signer.HS256))
+	f := newFixture(t, ringConfig("es", signer.ES256), ringConfig("hs", signer.HS256))
 	f.cfg.OtherVault = true
 
 	// Clear what newFixture recorded, so that any new writes can be detected.
@@ -331,7 +331,7 @@ func TestListOtherVault(t *testing.T) {
 	}
 }
 
-func TestListCounts(t *testing.T) {
+func TestListUsageCounters(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	use := redisstate.KIDUse{Issued: 1, Introspected: 2, Fetched: 3, LastIssued: f.now}

@@ -68,14 +68,14 @@ func (o *Operator) Apply(ctx context.Context, p *Plan, force bool) error {
 	if len(p.Blockers) > 0 && !force {
 		return fmt.Errorf("%w: %s", ErrRejected, strings.Join(p.Blockers, "; "))
 	}
-	same := func(a, b Step) bool { return a.action == b.action }
+	sameAction := func(a, b Step) bool { return a.action == b.action }
 	for i, step := range p.Steps {
 		current, err := p.replan(ctx)
 		if err != nil {
 			return err
 		}
 		blocked := len(current.Blockers) > 0 && !force
-		if blocked || !slices.EqualFunc(current.Steps, p.Steps[i:], same) {
+		if blocked || !slices.EqualFunc(current.Steps, p.Steps[i:], sameAction) {
 			return fmt.Errorf("ring %q: %w", p.Ring, ErrChanged)
 		}
 		if step.action.Kind == lifecycle.Retire {
@@ -98,7 +98,7 @@ func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, st
 		return writeErr
 	}
 	// Keep polling if a read fails or a Vault node is lagging.
-	for written := o.cfg.Now(); ; {
+	for writtenAt := o.cfg.Now(); ; {
 		// readRing also records in Redis when min_encryption_version reached its current value.
 		state, err := o.readRing(ctx, ring)
 		switch {
@@ -107,7 +107,7 @@ func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, st
 				o.recordRetirement(ctx, state)
 			}
 			return nil
-		case err == nil && writeErr != nil && state.ReceivedAt.Sub(written) >= transit.MaxLag:
+		case err == nil && writeErr != nil && state.ReceivedAt.Sub(writtenAt) >= transit.MaxLag:
 			return writeErr // the write did not take effect
 		case err != nil && !isRetryable(err):
 			return err
@@ -207,7 +207,7 @@ func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, e
 			opts.To = signing
 		}
 		if opts.To > state.Key.MinLive() {
-			o.retire(state, p, &opts)
+			o.addRetireSteps(state, p, &opts)
 			return nil
 		}
 		state.notes.add("ring %s: all versions below %d are already retired", p.Ring, opts.To)
@@ -220,7 +220,7 @@ func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, e
 	})
 }
 
-func (o *Operator) retire(state *ringState, p *Plan, opts *RetireOptions) {
+func (o *Operator) addRetireSteps(state *ringState, p *Plan, opts *RetireOptions) {
 	wait := state.ExpiryWait()
 	older := versionRange(state.Key.MinLive(), opts.To-1)
 	if state.Key.MinEncryption < opts.To { // Vault may still sign with the older versions
@@ -243,7 +243,7 @@ func (o *Operator) retire(state *ringState, p *Plan, opts *RetireOptions) {
 			p.RetryAt = due.At
 		}
 	}
-	p.Removed = state.below(opts.To)
+	p.Removed = state.versionsBelow(opts.To)
 	effect := fmt.Sprintf("removes %s from the JWKS, and introspection then reports the affected tokens as inactive; lowering min_decryption_version reverses this", older)
 	p.addAction(o, lifecycle.Action{Kind: lifecycle.Retire, Version: opts.To}, effect)
 }

@@ -117,8 +117,8 @@ func TestRotate(t *testing.T) {
 
 	// A rotation is allowed while version 1 is the only version.
 	p := f.planRotate()
-	if signs := f.now.Add(delay).Format("2006-01-02 15:04:05"); !strings.Contains(p.Steps[0].Effect, signs) {
-		t.Fatalf("the step does not mention the activation time %s: %+v", signs, p)
+	if activation := f.now.Add(delay).Format("2006-01-02 15:04:05"); !strings.Contains(p.Steps[0].Effect, activation) {
+		t.Fatalf("the step does not mention the activation time %s: %+v", activation, p)
 	}
 	f.apply(p)
 	f.wantState("es", state{Latest: 2, MinDec: 1})
@@ -141,7 +141,7 @@ func TestRotate(t *testing.T) {
 // New HS256 versions sign immediately, so back-to-back rotations are allowed.
 func TestRotateSymmetric(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("hs", signer.HS256))
+	f := newFixture(t, ringConfig("hs", signer.HS256))
 	f.apply(f.planRotate())
 	f.apply(f.planRotate())
 	f.wantState("hs", state{Latest: 3, MinDec: 1})
@@ -151,7 +151,7 @@ func TestRotateSymmetric(t *testing.T) {
 // the second is blocked until max_ttl plus the margin has passed.
 func TestRetire(t *testing.T) {
 	t.Parallel()
-	f := twoVersions(t)
+	f := newTwoVersionFixture(t)
 
 	// Retiring the version in a single run would invalidate live tokens.
 	f.wantBlockers(f.planRetire(keyadmin.RetireOptions{Force: true}), "live tokens signed by version 1 would be invalidated")
@@ -215,37 +215,37 @@ func (f *fixture) forceRetire() error {
 func TestRetirementIsRecorded(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		prepare     func(f *fixture)
-		recordedMin int    // the min_decryption_version expected in Redis, if any
-		log         string // text that the log must contain
+		prepare      func(f *fixture)
+		wantRecorded int    // the min_decryption_version expected in Redis, if any
+		wantLog      string // text that the log must contain
 	}{
 		"same Vault as the replicas": {
-			prepare: func(*fixture) {}, recordedMin: 2, log: "public_key",
+			prepare: func(*fixture) {}, wantRecorded: 2, wantLog: "public_key",
 		},
 		"different Vault": {
-			prepare: func(f *fixture) { f.cfg.OtherVault = true }, log: "public_key",
+			prepare: func(f *fixture) { f.cfg.OtherVault = true }, wantLog: "public_key",
 		},
 		"Redis unavailable": {
-			prepare: func(f *fixture) { f.retired.Err = errDown }, log: "cannot record the retirement in Redis",
+			prepare: func(f *fixture) { f.retired.Err = errDown }, wantLog: "cannot record the retirement in Redis",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := twoVersions(t)
+			f := newTwoVersionFixture(t)
 			c.prepare(f)
 			if err := f.forceRetire(); err != nil {
 				t.Fatal(err)
 			}
 			f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2})
 			version, kid, _ := f.retired.Load(t.Context(), "es")
-			if version != c.recordedMin {
-				t.Errorf("got recorded version %d, want %d\n%s", version, c.recordedMin, f.log)
+			if version != c.wantRecorded {
+				t.Errorf("got recorded version %d, want %d\n%s", version, c.wantRecorded, f.log)
 			}
 			if version > 0 && kid != f.kid("es", version) {
 				t.Errorf("got recorded kid %q, want %q", kid, f.kid("es", version))
 			}
-			if !strings.Contains(f.log.String(), c.log) {
-				t.Errorf("the log does not contain %q:\n%s", c.log, f.log)
+			if !strings.Contains(f.log.String(), c.wantLog) {
+				t.Errorf("the log does not contain %q:\n%s", c.wantLog, f.log)
 			}
 		})
 	}
@@ -253,7 +253,7 @@ func TestRetirementIsRecorded(t *testing.T) {
 
 // newTwoVersionFixture returns a fixture in which version 1 is retiring and version 2 is
 // active.
-func twoVersions(t *testing.T) *fixture {
+func newTwoVersionFixture(t *testing.T) *fixture {
 	t.Helper()
 	f := newFixture(t)
 	f.vault.Rotate("es")
@@ -272,8 +272,8 @@ func TestRetireWaitsForReportedTTL(t *testing.T) {
 		time.Minute: maxTTL,
 		time.Hour:   time.Hour,
 	} {
-		f := twoVersions(t)
-		f.redis.largest = reported
+		f := newTwoVersionFixture(t)
+		f.redis.largestTTL = reported
 		f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
 		f.syncRedis()
 		f.advance(wait + margin)
@@ -312,7 +312,7 @@ func TestRetireRejectsInvalidTargets(t *testing.T) {
 // forced.
 func TestRetireWithoutRedis(t *testing.T) {
 	t.Parallel()
-	f := twoVersions(t)
+	f := newTwoVersionFixture(t)
 	f.redis.err = errDown
 	f.wantBlockers(f.planRetire(keyadmin.RetireOptions{}), "cannot be recorded without Redis")
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
@@ -324,7 +324,7 @@ func TestRetireWithoutRedis(t *testing.T) {
 
 func TestTrim(t *testing.T) {
 	t.Parallel()
-	f := twoVersions(t)
+	f := newTwoVersionFixture(t)
 	p := f.planTrim()
 	f.apply(p)
 	if len(p.Steps) > 0 {
@@ -348,7 +348,7 @@ func TestTrim(t *testing.T) {
 // Without Redis, the retirement time is unknown, so the trim must be forced.
 func TestTrimWithoutRedis(t *testing.T) {
 	t.Parallel()
-	f := twoVersions(t)
+	f := newTwoVersionFixture(t)
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 	f.redis.err = errDown
 	p := f.planTrim()
@@ -361,7 +361,7 @@ func TestTrimWithoutRedis(t *testing.T) {
 // recorded in Redis.
 func TestTrimSymmetric(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("hs", signer.HS256))
+	f := newFixture(t, ringConfig("hs", signer.HS256))
 	kid := f.firstHMACKID()
 	f.redis.kids["hs"][1] = kid
 	f.vault.Rotate("hs")
@@ -403,7 +403,7 @@ func TestApplyAfterConcurrentChange(t *testing.T) {
 		for event, change := range changes {
 			t.Run(command+" after "+event, func(t *testing.T) {
 				t.Parallel()
-				f := readyForAnyPlan(t)
+				f := newPlannableFixture(t)
 				p, err := plan(f)
 				if err != nil {
 					t.Fatal(err)
@@ -413,7 +413,7 @@ func TestApplyAfterConcurrentChange(t *testing.T) {
 				change(f)
 				changed := f.state("es")
 				newPlan, err := plan(f)
-				unchanged := err == nil && stepsOf(newPlan) == stepsOf(p) && len(newPlan.Blockers) == 0
+				unchanged := err == nil && formatSteps(newPlan) == formatSteps(p) && len(newPlan.Blockers) == 0
 
 				f.steps = nil
 				err = f.operator().Apply(t.Context(), p, withoutForce)
@@ -421,7 +421,7 @@ func TestApplyAfterConcurrentChange(t *testing.T) {
 					t.Errorf("the plan is unchanged, but Apply failed: %v", err)
 				}
 				if !unchanged && (err == nil || len(f.steps) > 0) {
-					t.Errorf("the plan changed from %s to %s: got writes %v and error %v, want only an error", stepsOf(p), stepsOf(newPlan), f.steps, err)
+					t.Errorf("the plan changed from %s to %s: got writes %v and error %v, want only an error", formatSteps(p), formatSteps(newPlan), f.steps, err)
 				}
 				after := f.state("es")
 				if after.MinDec < changed.MinDec || after.MinEnc < changed.MinEnc {
@@ -437,9 +437,9 @@ func TestApplyAfterConcurrentChange(t *testing.T) {
 
 // newPlannableFixture returns a fixture whose ring is ready to be rotated, retired and
 // trimmed. Version 1 is retired, version 2 is retiring and version 3 is active.
-func readyForAnyPlan(t *testing.T) *fixture {
+func newPlannableFixture(t *testing.T) *fixture {
 	t.Helper()
-	f := threeVersions(t)
+	f := newThreeVersionFixture(t)
 
 	// Retire version 1.
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
@@ -456,7 +456,7 @@ func readyForAnyPlan(t *testing.T) *fixture {
 }
 
 // formatSteps returns the steps of p as a string. p may be nil.
-func stepsOf(p *keyadmin.Plan) string {
+func formatSteps(p *keyadmin.Plan) string {
 	if p == nil {
 		return ""
 	}
@@ -494,7 +494,7 @@ func TestRetireResumesAfterAnyFailure(t *testing.T) {
 // reruns the retirement. It returns false if the first run made fewer than n requests.
 func retireWithFailure(t *testing.T, n int, responseLost bool, failure error) bool {
 	t.Helper()
-	f := twoVersions(t)
+	f := newTwoVersionFixture(t)
 	conn := f.failRequest(n, responseLost, failure)
 	f.cfg.Vault = conn
 	if err := f.forceRetire(); err != nil && !errors.Is(err, failure) {

@@ -56,10 +56,10 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 	var rings []*ringRevoker // the rings that are not skipped
 	for i, r := range revokers {
 		rejection := rejections[i]
-		if rejection != nil && !p.requested.Force && p.listsKIDOf(&r.plan) {
+		if rejection != nil && !p.requested.Force && p.addsKIDFrom(&r.plan) {
 			errs = append(errs, fmt.Errorf("ring %q was left unchanged, and its key still signs: %w", r.plan.Ring, rejection))
 			skippedKIDs = append(skippedKIDs, r.plan.kids()...)
-			retry := r.plan.suspects(r.plan.UpTo, p.requested.All)
+			retry := r.plan.retryOptions(r.plan.UpTo, p.requested.All)
 			retry.Force = true
 			out.Skipped = append(out.Skipped, retry)
 			continue
@@ -69,19 +69,19 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 		}
 		rings = append(rings, r)
 	}
-	skipped := func(kid string) bool { return slices.Contains(skippedKIDs, kid) }
+	isSkipped := func(kid string) bool { return slices.Contains(skippedKIDs, kid) }
 
 	if o.cfg.RevokeAtOtherSites != nil { // revocation is urgent, so continue even if this fails
-		errs = append(errs, o.cfg.RevokeAtOtherSites(ctx, slices.DeleteFunc(slices.Clone(p.AllKIDs), skipped)))
+		errs = append(errs, o.cfg.RevokeAtOtherSites(ctx, slices.DeleteFunc(slices.Clone(p.AllKIDs), isSkipped)))
 	}
-	kids := slices.DeleteFunc(slices.Clone(p.KIDs), func(k RevokedKID) bool { return skipped(k.KID) })
-	missing, _ := o.addToRevokedList(ctx, kids) // the retry below reports the error
+	kids := slices.DeleteFunc(slices.Clone(p.KIDs), func(k RevokedKID) bool { return isSkipped(k.KID) })
+	missing, _ := o.addToRevocationList(ctx, kids) // the retry below reports the error
 	for _, r := range rings {
 		if err := r.revoke(ctx, out); err != nil {
 			errs = append(errs, fmt.Errorf("ring %q: %w", r.plan.Ring, err))
 		}
 	}
-	missing, err := o.addToRevokedList(ctx, missing) // Redis may have recovered
+	missing, err := o.addToRevocationList(ctx, missing) // Redis may have recovered
 	for _, k := range missing {
 		out.Missing = append(out.Missing, k.KID)
 	}
@@ -90,14 +90,14 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 	}
 	err = errors.Join(append(errs, p.Incomplete)...)
 	if err != nil {
-		out.Remaining = o.remaining(p, out)
+		out.Remaining = o.remainingRuns(p, out)
 	}
 	return out, err
 }
 
 // addsKIDFrom reports whether p adds any of the ring's suspect kids to the revocation list.
 // A false result means that an earlier run has already added them.
-func (p *RevocationPlan) listsKIDOf(ring *RingRevocation) bool {
+func (p *RevocationPlan) addsKIDFrom(ring *RingRevocation) bool {
 	kids := ring.kids()
 	return slices.ContainsFunc(p.KIDs, func(k RevokedKID) bool { return slices.Contains(kids, k.KID) })
 }
@@ -113,19 +113,19 @@ func (r *RingRevocation) kids() (kids []string) {
 
 // remainingRuns returns the options for the runs that would finish a failed revocation; see
 // [Outcome.Remaining].
-func (o *Operator) remaining(p *RevocationPlan, out *Outcome) (runs []RevokeOptions) {
+func (o *Operator) remainingRuns(p *RevocationPlan, out *Outcome) (runs []RevokeOptions) {
 	missing := slices.Clone(out.Missing) // kids not yet assigned to a run
 	planned := map[string]bool{}
 	for i := range p.Rings {
 		ring := &p.Rings[i]
 		planned[ring.Ring] = true
 		if _, done := out.SigningVersions[ring.Ring]; !done {
-			runs = append(runs, ring.suspects(ring.UpTo, p.requested.All))
+			runs = append(runs, ring.retryOptions(ring.UpTo, p.requested.All))
 		}
 		var kids []string
 		for _, v := range ring.SuspectVersions {
 			if !signer.IsKID(v.KID) { // the next run may find the kid in Redis
-				runs = append(runs, ring.suspects(v.Version, false))
+				runs = append(runs, ring.retryOptions(v.Version, false))
 				continue
 			}
 			if idx := slices.Index(missing, v.KID); idx >= 0 {
@@ -158,17 +158,17 @@ func (o *Operator) remaining(p *RevocationPlan, out *Outcome) (runs []RevokeOpti
 	if len(p.requested.KIDs) > 0 {
 		return []RevokeOptions{p.requested}
 	}
-	return []RevokeOptions{p.Rings[0].suspects(p.Rings[0].UpTo, p.requested.All)}
+	return []RevokeOptions{p.Rings[0].retryOptions(p.Rings[0].UpTo, p.requested.All)}
 }
 
 // retryOptions returns RevokeOptions that select the given version and, if the all argument
 // is true, every earlier version. If this run requires a new signing version, the options
 // let the next run reuse the version that this run added.
-func (r *RingRevocation) suspects(version int, all bool) RevokeOptions {
+func (r *RingRevocation) retryOptions(version int, all bool) RevokeOptions {
 	return RevokeOptions{Ring: r.Ring, Version: version, All: all, Rotate: r.Above > 0, Above: r.Above}
 }
 
-func (o *Operator) addToRevokedList(ctx context.Context, kids []RevokedKID) (missing []RevokedKID, err error) {
+func (o *Operator) addToRevocationList(ctx context.Context, kids []RevokedKID) (missing []RevokedKID, err error) {
 	for _, k := range kids {
 		record := redisstate.Revocation{Ring: k.Ring, Version: k.Version, At: k.At.Time}
 		if revokeErr := o.cfg.Revoked.Revoke(ctx, k.KID, record); revokeErr != nil {

@@ -20,10 +20,10 @@ import (
 // unknownKID is a well-formed kid that does not belong to any ring.
 const unknownKID = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
 
-func (f *fixture) revoke(s keyadmin.RevokeOptions) (*keyadmin.RevocationPlan, *keyadmin.Outcome, error) {
+func (f *fixture) revoke(opts keyadmin.RevokeOptions) (*keyadmin.RevocationPlan, *keyadmin.Outcome, error) {
 	f.t.Helper()
 	o := f.operator()
-	p, err := o.PlanRevoke(f.t.Context(), s)
+	p, err := o.PlanRevoke(f.t.Context(), opts)
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -35,49 +35,49 @@ func (f *fixture) revoke(s keyadmin.RevokeOptions) (*keyadmin.RevocationPlan, *k
 func TestRevoke(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		suspects func(f *fixture) keyadmin.RevokeOptions
-		want     state
-		signs    int   // the signing version after the revocation; zero if no ring changes
-		revoked  []int // versions whose kids are revoked; if empty, the requested kids are expected instead
-		affected []int
-		writes   int
+		suspects    func(f *fixture) keyadmin.RevokeOptions
+		want        state
+		wantSigning int   // the signing version after the revocation; zero if no ring changes
+		revoked     []int // versions whose kids are revoked; if empty, the requested kids are expected instead
+		affected    []int
+		writes      int
 	}{
 		"retiring version": {
 			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 1} },
-			want:     state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, signs: 2, revoked: []int{1}, affected: []int{1}, writes: 2,
+			want:     state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, wantSigning: 2, revoked: []int{1}, affected: []int{1}, writes: 2,
 		},
 		"retiring version with a higher min_encryption_version": {
 			suspects: func(f *fixture) keyadmin.RevokeOptions {
 				f.setMinimums("es", minimums{MinDec: 1, MinEnc: 3})
 				return keyadmin.RevokeOptions{Version: 1}
 			},
-			want: state{Latest: 3, MinDec: 2, MinEnc: 3, Avail: 2}, signs: 3, revoked: []int{1}, affected: []int{1}, writes: 2,
+			want: state{Latest: 3, MinDec: 2, MinEnc: 3, Avail: 2}, wantSigning: 3, revoked: []int{1}, affected: []int{1}, writes: 2,
 		},
 		"active version": {
 			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Ring: "es", Version: 2} },
-			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
+			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
 		},
 		"active version by kid": {
 			suspects: func(f *fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{f.kid("es", 2)}} },
-			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
+			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
 		},
 		"active version with Rotate": {
 			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 2, Rotate: true} },
-			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, signs: 4, revoked: []int{2}, affected: []int{1, 2, 3}, writes: 3,
+			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, revoked: []int{2}, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"published version": {
 			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 3} },
-			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, signs: 4, revoked: []int{3}, affected: []int{1, 2, 3}, writes: 3,
+			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, revoked: []int{3}, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"all versions": {
 			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{All: true} },
-			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, signs: 4, revoked: []int{1, 2, 3}, affected: []int{1, 2, 3}, writes: 3,
+			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, revoked: []int{1, 2, 3}, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"all versions up to the active one": {
 			suspects: func(*fixture) keyadmin.RevokeOptions {
 				return keyadmin.RevokeOptions{All: true, Ring: "es", Version: 2}
 			},
-			want: state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3, revoked: []int{1, 2}, affected: []int{1, 2}, writes: 2,
+			want: state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, revoked: []int{1, 2}, affected: []int{1, 2}, writes: 2,
 		},
 		"unknown kid": {
 			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{unknownKID}} },
@@ -86,7 +86,7 @@ func TestRevoke(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := threeVersions(t)
+			f := newThreeVersionFixture(t)
 			s := c.suspects(f)
 			var kids []string
 			for _, v := range c.revoked {
@@ -103,7 +103,7 @@ func TestRevoke(t *testing.T) {
 			}
 			f.wantState("es", c.want)
 			f.wantRevokedKIDs(kids...)
-			wantSigningVersion(t, out, "es", c.signs)
+			wantSigningVersion(t, out, "es", c.wantSigning)
 			wantAffected(t, p, c.affected)
 			if !slices.Equal(p.AllKIDs, kids) {
 				t.Errorf("got AllKIDs %q, want %q", p.AllKIDs, kids)
@@ -112,12 +112,12 @@ func TestRevoke(t *testing.T) {
 			var planned []keyadmin.Step
 			for _, r := range p.Rings {
 				planned = append(planned, r.Steps...)
-				if r.Next != c.signs {
-					t.Errorf("got Next %d, want %d", r.Next, c.signs)
+				if r.Next != c.wantSigning {
+					t.Errorf("got Next %d, want %d", r.Next, c.wantSigning)
 				}
 			}
-			isOnList := func(s keyadmin.Step) bool { return s.Path == "revocation list" }
-			written := slices.DeleteFunc(slices.Clone(f.steps), isOnList)
+			isListWrite := func(s keyadmin.Step) bool { return s.Path == "revocation list" }
+			written := slices.DeleteFunc(slices.Clone(f.steps), isListWrite)
 			if len(written) != c.writes {
 				t.Errorf("wrote %v to Vault, want %d writes", written, c.writes)
 			}
@@ -170,7 +170,7 @@ func wantAffected(t *testing.T, p *keyadmin.RevocationPlan, want []int) {
 
 // newThreeVersionFixture returns a fixture in which version 1 is retiring, version 2 is
 // active and version 3 is published.
-func threeVersions(t *testing.T) *fixture {
+func newThreeVersionFixture(t *testing.T) *fixture {
 	t.Helper()
 	f := newFixture(t)
 	f.vault.Rotate("es")
@@ -188,7 +188,7 @@ func TestRevokeNeverPromotesRevokedVersion(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := threeVersions(t)
+			f := newThreeVersionFixture(t)
 			revokeKID(f, f.kid("es", 3))
 			_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 1})
 			if err != nil {
@@ -206,12 +206,12 @@ func TestRevokeInterrupted(t *testing.T) {
 		for _, responseLost := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%+v responseLost=%v", s, responseLost), func(t *testing.T) {
 				t.Parallel()
-				uninterrupted := threeVersions(t)
+				uninterrupted := newThreeVersionFixture(t)
 				if _, _, err := uninterrupted.revoke(s); err != nil {
 					t.Fatal(err)
 				}
 				n := 1
-				for revokeInterrupted(t, s, n, responseLost, uninterrupted.state("es")) {
+				for interruptAndRerun(t, s, n, responseLost, uninterrupted.state("es")) {
 					n++
 				}
 				// A revocation makes at least two writes, with a read before each write and
@@ -224,8 +224,8 @@ func TestRevokeInterrupted(t *testing.T) {
 	}
 }
 
-func (f *fixture) tryRevoke(s keyadmin.RevokeOptions) error {
-	p, err := f.operator().PlanRevoke(f.t.Context(), s)
+func (f *fixture) tryRevoke(opts keyadmin.RevokeOptions) error {
+	p, err := f.operator().PlanRevoke(f.t.Context(), opts)
 	if err != nil {
 		return err
 	}
@@ -235,25 +235,25 @@ func (f *fixture) tryRevoke(s keyadmin.RevokeOptions) error {
 
 // interruptAndRerun fails the nth request of a revocation, and then reruns the revocation.
 // It returns false if the first run made fewer than n requests.
-func revokeInterrupted(t *testing.T, s keyadmin.RevokeOptions, n int, responseLost bool, want state) bool {
+func interruptAndRerun(t *testing.T, opts keyadmin.RevokeOptions, n int, responseLost bool, want state) bool {
 	t.Helper()
-	f := threeVersions(t)
-	kid := f.kid("es", s.Version)
+	f := newThreeVersionFixture(t)
+	kid := f.kid("es", opts.Version)
 	conn := f.failRequest(n, responseLost, vaultapi.ErrPermissionDenied)
 	f.cfg.Vault = conn
-	_ = f.tryRevoke(s) // the error is ignored because some failures are harmless
+	_ = f.tryRevoke(opts) // the error is ignored because some failures are harmless
 	if conn.Count < n {
 		return false
 	}
 
 	f.cfg.Vault = f.vault
-	rerun := s
-	if s.Rotate {
+	rerun := opts
+	if opts.Rotate {
 		rerun.Above = 3 // keeps the rerun from adding another version
 	}
-	if n%2 == 0 && !s.All {
+	if n%2 == 0 && !opts.All {
 		// In every other iteration, rerun by kid. Vault may no longer list that kid by now.
-		rerun = keyadmin.RevokeOptions{KIDs: []string{kid}, Rotate: s.Rotate, Above: rerun.Above}
+		rerun = keyadmin.RevokeOptions{KIDs: []string{kid}, Rotate: opts.Rotate, Above: rerun.Above}
 	}
 	if _, _, err := f.revoke(rerun); err != nil {
 		t.Fatal(err)
@@ -272,7 +272,7 @@ func TestRevokeRetries(t *testing.T) {
 	for _, failure := range []error{vaultapi.ErrUnavailable, vaultapi.ErrSealed, vaultapi.ErrBadRequest} {
 		for _, responseLost := range []bool{false, true} {
 			for n := 1; ; n++ {
-				f := threeVersions(t)
+				f := newThreeVersionFixture(t)
 				p, err := f.operator().PlanRevoke(t.Context(), keyadmin.RevokeOptions{Version: 3})
 				if err != nil {
 					t.Fatal(err)
@@ -334,7 +334,7 @@ func TestRevokeWithConcurrentChanges(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for n := 1; n <= 8; n++ {
-				f := threeVersions(t)
+				f := newThreeVersionFixture(t)
 				kid := f.kid("es", 2)
 				requests := 0
 				f.vault.Hook(func(context.Context, string, string) {
@@ -351,8 +351,8 @@ func TestRevokeWithConcurrentChanges(t *testing.T) {
 				if s := f.state("es"); s.Avail < 3 {
 					t.Errorf("change before request %d: got %+v, want version 2 deleted", n, s)
 				}
-				if signs := out.SigningVersions["es"]; signs < 3 {
-					t.Errorf("change before request %d: got signing version %d, want at least 3", n, signs)
+				if signing := out.SigningVersions["es"]; signing < 3 {
+					t.Errorf("change before request %d: got signing version %d, want at least 3", n, signing)
 				}
 				f.wantRevokedKIDs(kid)
 			}
@@ -364,7 +364,7 @@ func TestRevokeWithConcurrentChanges(t *testing.T) {
 // revocation must time out and report the ring's last known state.
 func TestRevokeTimesOut(t *testing.T) {
 	t.Parallel()
-	f := threeVersions(t)
+	f := newThreeVersionFixture(t)
 	f.cfg.Timeout = 50 * time.Millisecond // measured on the real clock
 	f.cfg.Vault = &failingVault{ReadWriter: f.vault, suffix: "transit/keys/es/trim", err: vaultapi.ErrBadRequest}
 	_, _, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
@@ -416,7 +416,7 @@ func wantNoneMissing(t *testing.T, out *keyadmin.Outcome) {
 // revocation must therefore create a new signing version.
 func TestRevokeWithoutRedis(t *testing.T) {
 	t.Parallel()
-	f := threeVersions(t)
+	f := newThreeVersionFixture(t)
 	kid := f.kid("es", 2)
 	f.redis.err = errDown
 	_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
@@ -442,7 +442,7 @@ func TestRevokeWithoutRedis(t *testing.T) {
 // signing version even though the list can no longer be read.
 func TestRevokeWhenRedisFailsAfterPlanning(t *testing.T) {
 	t.Parallel()
-	f := threeVersions(t)
+	f := newThreeVersionFixture(t)
 	f.redis.revoked[f.kid("es", 3)] = redisstate.Revocation{}
 	p, err := f.operator().PlanRevoke(t.Context(), keyadmin.RevokeOptions{Version: 2})
 	if err != nil {
@@ -462,23 +462,23 @@ func TestRevokeWhenRedisFailsAfterPlanning(t *testing.T) {
 func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		retired  bool
-		suspects keyadmin.RevokeOptions
-		want     state
-		signs    int
+		retired     bool
+		suspects    keyadmin.RevokeOptions
+		want        state
+		wantSigning int
 	}{
 		"retired version": {
 			retired: true, suspects: keyadmin.RevokeOptions{Version: 1},
-			want: state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, signs: 2,
+			want: state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, wantSigning: 2,
 		},
 		"with Above": {
 			suspects: keyadmin.RevokeOptions{Version: 2, Rotate: true, Above: 2},
-			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3,
+			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := threeVersions(t)
+			f := newThreeVersionFixture(t)
 			if c.retired {
 				f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 			}
@@ -487,7 +487,7 @@ func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 			if !errors.Is(err, keyadmin.ErrNotListed) {
 				t.Errorf("got %v, want %v", err, keyadmin.ErrNotListed)
 			}
-			wantSigningVersion(t, out, "es", c.signs)
+			wantSigningVersion(t, out, "es", c.wantSigning)
 			f.wantState("es", c.want)
 			if notes := strings.Join(p.Notes, "\n"); strings.Contains(notes, "a new signing version will be created") {
 				t.Errorf("got a note about a new version: %s", notes)
@@ -498,9 +498,9 @@ func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 
 // If Redis recovers during the revocation, the kid must still be added to the revocation
 // list.
-func TestRevokeRetriesRevokedList(t *testing.T) {
+func TestRevokeRetriesRevocationList(t *testing.T) {
 	t.Parallel()
-	f := threeVersions(t)
+	f := newThreeVersionFixture(t)
 	f.redis.err = errDown
 	f.cfg.OnWrite = func(keyadmin.Step) { f.redis.err = nil }
 	kid := f.kid("es", 2)
@@ -514,7 +514,7 @@ func TestRevokeRetriesRevokedList(t *testing.T) {
 
 func TestRevokeRestoredBackup(t *testing.T) {
 	t.Parallel()
-	f := threeVersions(t)
+	f := newThreeVersionFixture(t)
 	backup := f.vault.Backup("es")
 	kid := f.kid("es", 2)
 	if _, _, err := f.revoke(keyadmin.RevokeOptions{Version: 2}); err != nil {
@@ -533,28 +533,28 @@ func TestRevokeRestoredBackup(t *testing.T) {
 
 func TestRevokeSymmetric(t *testing.T) {
 	t.Parallel()
-	hs := ringOf("hs", signer.HS256)
+	hs := ringConfig("hs", signer.HS256)
 	for name, c := range map[string]struct {
-		prepare func(f *fixture, kid string)
-		known   bool
+		prepare  func(f *fixture, kid string)
+		kidKnown bool
 	}{
 		"derived by Vault": {
-			prepare: func(*fixture, string) {},
-			known:   true,
+			prepare:  func(*fixture, string) {},
+			kidKnown: true,
 		},
 		"deactivated, recorded in Redis": {
 			prepare: func(f *fixture, kid string) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
 				f.redis.kids["hs"][1] = kid
 			},
-			known: true,
+			kidKnown: true,
 		},
 		"derivation denied, recorded in Redis": {
 			prepare: func(f *fixture, kid string) {
 				f.deny("transit/hmac/hs")
 				f.redis.kids["hs"][1] = kid
 			},
-			known: true,
+			kidKnown: true,
 		},
 		"derivation denied, not recorded": {
 			prepare: func(f *fixture, _ string) {
@@ -575,13 +575,13 @@ func TestRevokeSymmetric(t *testing.T) {
 			}
 			wantSigningVersion(t, out, "hs", 2)
 			f.wantState("hs", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
-			if c.known {
+			if c.kidKnown {
 				f.wantRevokedKIDs(kid)
 				return
 			}
-			const unknown = "the kid of version 1 is unknown, so it cannot be added to the revocation list"
-			if notes := strings.Join(p.Notes, "\n"); !strings.Contains(notes, unknown) {
-				t.Errorf("the notes do not contain %q: %s", unknown, notes)
+			const wantNote = "the kid of version 1 is unknown, so it cannot be added to the revocation list"
+			if notes := strings.Join(p.Notes, "\n"); !strings.Contains(notes, wantNote) {
+				t.Errorf("the notes do not contain %q: %s", wantNote, notes)
 			}
 		})
 	}
@@ -593,13 +593,13 @@ func (f *fixture) deny(path string) {
 
 func TestRevokeSeveralRings(t *testing.T) {
 	t.Parallel()
-	twoRings := func(t *testing.T) *fixture {
+	newTwoRingFixture := func(t *testing.T) *fixture {
 		t.Helper()
-		return newFixture(t, ringOf("a", signer.ES256), ringOf("b", signer.EdDSA))
+		return newFixture(t, ringConfig("a", signer.ES256), ringConfig("b", signer.EdDSA))
 	}
 
 	// The kid belongs to ring "b", so ring "a" is left unchanged.
-	f := twoRings(t)
+	f := newTwoRingFixture(t)
 	if _, _, err := f.revoke(keyadmin.RevokeOptions{KIDs: []string{f.kid("b", 1)}}); err != nil {
 		t.Fatal(err)
 	}
@@ -607,7 +607,7 @@ func TestRevokeSeveralRings(t *testing.T) {
 	f.wantState("b", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 
 	// Revoke all versions of both rings.
-	f = twoRings(t)
+	f = newTwoRingFixture(t)
 	if _, _, err := f.revoke(keyadmin.RevokeOptions{All: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -620,7 +620,7 @@ func TestRevokeSeveralRings(t *testing.T) {
 		func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{All: true} },
 		func(f *fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{f.kid("b", 1)}} },
 	} {
-		f = twoRings(t)
+		f = newTwoRingFixture(t)
 		f.vault.DeleteKey("a")
 		kid := f.kid("b", 1)
 		if _, _, err := f.revoke(suspects(f)); err == nil || !strings.Contains(err.Error(), `ring "a"`) {
@@ -635,7 +635,7 @@ func TestRevokeSeveralRings(t *testing.T) {
 // version number fails, because the version's kid has to be read from Vault.
 func TestRevokeWithVaultSealed(t *testing.T) {
 	t.Parallel()
-	f := threeVersions(t)
+	f := newThreeVersionFixture(t)
 	f.vault.Seal(true)
 	if _, _, err := f.revoke(keyadmin.RevokeOptions{KIDs: []string{unknownKID}}); !errors.Is(err, vaultapi.ErrSealed) {
 		t.Fatal(err)
@@ -646,9 +646,9 @@ func TestRevokeWithVaultSealed(t *testing.T) {
 	}
 }
 
-func TestRevokeRejectsInvalidSuspects(t *testing.T) {
+func TestRevokeRejectsInvalidOptions(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("a", signer.ES256), ringOf("b", signer.EdDSA))
+	f := newFixture(t, ringConfig("a", signer.ES256), ringConfig("b", signer.EdDSA))
 	for _, s := range []keyadmin.RevokeOptions{
 		{},
 		{Ring: "a"},
@@ -670,9 +670,9 @@ func TestRevokeRejectsInvalidSuspects(t *testing.T) {
 	}
 }
 
-func TestInvalidAbove(t *testing.T) {
+func TestRevokeRejectsInvalidAbove(t *testing.T) {
 	t.Parallel()
-	f := threeVersions(t)
+	f := newThreeVersionFixture(t)
 	for name, s := range map[string]keyadmin.RevokeOptions{
 		"without Rotate":                  {Version: 2, Above: 3},
 		"greater than the latest version": {Version: 2, Rotate: true, Above: 4},
@@ -687,7 +687,7 @@ func TestInvalidAbove(t *testing.T) {
 // Cancellation must not be reported as a timeout.
 func TestRevokeCanceled(t *testing.T) {
 	t.Parallel()
-	f := threeVersions(t)
+	f := newThreeVersionFixture(t)
 	p, err := f.operator().PlanRevoke(t.Context(), keyadmin.RevokeOptions{Version: 2})
 	if err != nil {
 		t.Fatal(err)
@@ -719,7 +719,7 @@ func TestRevokeRetired(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := threeVersions(t)
+			f := newThreeVersionFixture(t)
 			kid := ""
 			var revoked []string
 			if c.recorded {
@@ -750,7 +750,7 @@ func TestRevokeRetired(t *testing.T) {
 // overwritten, so that replicas can also detect the change.
 func TestReplacedKeyKeepsRecord(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("hs", signer.HS256))
+	f := newFixture(t, ringConfig("hs", signer.HS256))
 	f.redis.kids["hs"][1] = unknownKID
 	listing := f.list()
 	if v := findVersion(t, listing, "hs", 1); v.KID != f.firstHMACKID() {
@@ -769,7 +769,7 @@ func TestReplacedKeyKeepsRecord(t *testing.T) {
 // to Vault again.
 func TestRevokeSeveralKIDs(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("a", signer.ES256), ringOf("b", signer.ES256))
+	f := newFixture(t, ringConfig("a", signer.ES256), ringConfig("b", signer.ES256))
 	kids := []string{f.kid("a", 1), f.kid("b", 1), unknownKID}
 	f.redis.err = errors.New("LOADING")
 	_, out, err := f.revoke(keyadmin.RevokeOptions{KIDs: kids})

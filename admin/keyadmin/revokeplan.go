@@ -104,7 +104,7 @@ func (o *Operator) PlanRevoke(ctx context.Context, opts RevokeOptions) (*Revocat
 		p.Notes.add("kid %s was not found in any configured ring; if that is unexpected, check it against `signet keys list`. The kid stays revoked even if its key is restored from a backup. "+
 			"If it belongs to a retired version that is not yet trimmed, specify the ring and version to delete that version", kid)
 	}
-	p.AllKIDs = r.with(p.suspectKIDs)
+	p.AllKIDs = r.union(p.suspectKIDs)
 	return p, nil
 }
 
@@ -136,7 +136,7 @@ func (o *Operator) MissingPermissions(ctx context.Context, p *RevocationPlan) (p
 
 // planRing fills in the rest of a ring's plan once its suspect versions have been
 // determined.
-func (o *Operator) planRing(p *RevocationPlan, ring *RingRevocation, r *revokedList) {
+func (o *Operator) planRing(p *RevocationPlan, ring *RingRevocation, r *revokedSet) {
 	p.Notes.addAll(ring.state.notes)
 	for _, v := range ring.SuspectVersions {
 		if v.KID != "" {
@@ -150,8 +150,8 @@ func (o *Operator) planRing(p *RevocationPlan, ring *RingRevocation, r *revokedL
 				ring.Ring, ErrNotListed, v.Version))
 		}
 	}
-	ring.Above = p.above(ring, r)
-	o.addSteps(ring, r.with(p.suspectKIDs))
+	ring.Above = p.lowerBound(ring, r)
+	o.addSteps(ring, r.union(p.suspectKIDs))
 	if ring.NeedsVersion && p.requested.Force {
 		p.Notes.add("ring %s: with --force, its key is revoked even if Vault does not create version %d, which would leave the ring unable to issue tokens until it has a new version", ring.Ring, ring.Next)
 	}
@@ -159,7 +159,7 @@ func (o *Operator) planRing(p *RevocationPlan, ring *RingRevocation, r *revokedL
 
 // lowerBound returns the version that the ring's next signing version must exceed, or 0 if
 // there is no such requirement. The result is stored in [RingRevocation.Above].
-func (p *RevocationPlan) above(ring *RingRevocation, r *revokedList) int {
+func (p *RevocationPlan) lowerBound(ring *RingRevocation, r *revokedSet) int {
 	state := ring.state
 	latest := state.Key.Latest
 	if p.requested.Above > 0 {
@@ -174,7 +174,7 @@ func (p *RevocationPlan) above(ring *RingRevocation, r *revokedList) int {
 	if !r.isKnown() {
 		// The revocation may delete the signing version. Without Redis, any existing version that
 		// could replace it might be on the revocation list, so require a new version.
-		minimum, _ := ring.newMinimum(state, r.with(p.suspectKIDs)) // ring.Above is still 0
+		minimum, _ := ring.newMinimum(state, r.union(p.suspectKIDs)) // ring.Above is still 0
 		if minimum > state.Key.MinLive() {
 			p.Notes.add("ring %s: a new signing version will be created, because the revocation list is unavailable and any published version could be on it", ring.Ring)
 			return latest
@@ -189,7 +189,7 @@ func (p *RevocationPlan) above(ring *RingRevocation, r *revokedList) int {
 	return 0
 }
 
-func (p *RevocationPlan) addKID(k RevokedKID, r *revokedList) {
+func (p *RevocationPlan) addKID(k RevokedKID, r *revokedSet) {
 	if slices.Contains(p.suspectKIDs, k.KID) {
 		return
 	}
@@ -206,11 +206,11 @@ func (o *Operator) addSteps(r *RingRevocation, revokedKIDs []string) {
 		return
 	}
 	r.Steps = o.revocationSteps(state, minimum)
-	r.Next = state.signingFrom(minimum)
+	r.Next = state.signingVersionAfterRaise(minimum)
 	r.NeedsVersion = r.needsVersion(state, revokedKIDs)
 	activation, listed := state.Activation(r.Next)
 	r.Early = !state.Config.Algorithm.Symmetric() && (!listed || activation.After(state.Now))
-	for _, v := range state.below(minimum) {
+	for _, v := range state.versionsBelow(minimum) {
 		isSuspect := slices.ContainsFunc(r.SuspectVersions, func(suspect vaultkeys.KeyVersion) bool { return suspect.Version == v.Version })
 		r.Affected = append(r.Affected, AffectedVersion{KeyVersion: v, State: state.versionState(&v), Suspect: isSuspect})
 	}
@@ -259,7 +259,7 @@ func (r *RingRevocation) needsVersion(state *ringState, revokedKIDs []string) bo
 
 // signingVersionAfterRaise returns the version that would sign once min_encryption_version
 // is raised to v. It returns v if that version does not exist yet.
-func (state *ringState) signingFrom(v int) int {
+func (state *ringState) signingVersionAfterRaise(v int) int {
 	raised := state.RingState
 	raised.MinEncryption = max(raised.MinEncryption, v)
 	return cmp.Or(raised.SigningVersion(), v)
@@ -270,7 +270,7 @@ func (o *Operator) revocationSteps(state *ringState, minimum int) (steps []Step)
 	if minimum > state.Key.Latest {
 		steps = append(steps, vaultStep(o.paths.Rotate(ring), map[string]string{}, fmt.Sprintf("creates version %d", minimum)))
 	}
-	if raise := minimums(state, minimum); len(raise) > 0 {
+	if raise := raiseParameters(state, minimum); len(raise) > 0 {
 		effect := fmt.Sprintf("versions below %d stop signing and verifying, which invalidates their tokens", minimum)
 		steps = append(steps, vaultStep(o.paths.KeyConfig(ring), raise, effect))
 	}
@@ -280,13 +280,13 @@ func (o *Operator) revocationSteps(state *ringState, minimum int) (steps []Step)
 
 // raiseParameters returns the parameters for a request that atomically raises
 // min_encryption_version and min_decryption_version to v.
-func minimums(state *ringState, v int) map[string]string {
-	to := map[string]string{}
+func raiseParameters(state *ringState, v int) map[string]string {
+	parameters := map[string]string{}
 	if state.Key.MinEncryption < v {
-		to["min_encryption_version"] = strconv.Itoa(v)
+		parameters["min_encryption_version"] = strconv.Itoa(v)
 	}
 	if state.Key.MinDecryption < v {
-		to["min_decryption_version"] = strconv.Itoa(v)
+		parameters["min_decryption_version"] = strconv.Itoa(v)
 	}
-	return to
+	return parameters
 }

@@ -153,7 +153,7 @@ func (r *ringRevoker) round(ctx context.Context) (done bool, err error) {
 	if minimum > state.Key.Latest {
 		return false, r.addVersion(ctx, state)
 	}
-	r.addRemoved(state.below(minimum))
+	r.addRemoved(state.versionsBelow(minimum))
 	if err := r.o.write(ctx, r.o.revocationSteps(state, minimum)[0]); err != nil {
 		return false, err
 	}
@@ -177,10 +177,10 @@ func (r *ringRevoker) read(ctx context.Context) (*ringState, error) {
 // already contains. Vault stops listing a version as soon as min_decryption_version is
 // raised above it, which happens before the version is deleted.
 func (r *ringRevoker) addRemoved(versions []vaultkeys.KeyVersion) {
-	seen := func(v vaultkeys.KeyVersion) bool {
+	isRecorded := func(v vaultkeys.KeyVersion) bool {
 		return slices.ContainsFunc(r.removed, func(other vaultkeys.KeyVersion) bool { return other.Version == v.Version && other.KID == v.KID })
 	}
-	added := slices.DeleteFunc(slices.Clone(versions), seen)
+	added := slices.DeleteFunc(slices.Clone(versions), isRecorded)
 	r.o.logPublicKeys(r.plan.Ring, added)
 	r.removed = append(r.removed, added...)
 }

@@ -21,7 +21,7 @@ type ringState struct {
 
 	notes Notes
 
-	revoked              revokedList
+	revoked              revokedSet
 	deactivationRecorded bool // whether Redis records when min_encryption_version was last raised
 	// recordedKIDs returns the kids that replicas recorded, keyed by version. It queries
 	// Redis at most once.
@@ -42,40 +42,40 @@ func (n *Notes) addAll(others Notes) {
 	}
 }
 
-func (n *Notes) addUnknown(unknown string, err error) {
+func (n *Notes) addIfError(message string, err error) {
 	if err != nil {
-		n.add("%s (%v)", unknown, err)
+		n.add("%s (%v)", message, err)
 	}
 }
 
 const (
-	kidsUnknown  = "the recorded kids are unavailable"
-	timesUnknown = "the first-seen times of versions are unavailable"
+	kidsUnavailableNote  = "the recorded kids are unavailable"
+	timesUnavailableNote = "the first-seen times of versions are unavailable"
 )
 
 // A revokedSet holds the kids that are revoked in the configuration or in Redis.
-type revokedList struct {
+type revokedSet struct {
 	config []string
 	redis  map[string]redisstate.Revocation // nil if Redis was unavailable
 }
 
-func (r *revokedList) isKnown() bool { return r.redis != nil }
+func (r *revokedSet) isKnown() bool { return r.redis != nil }
 
-func (r *revokedList) has(kid string) bool {
+func (r *revokedSet) has(kid string) bool {
 	_, listed := r.redis[kid]
 	return kid != "" && (listed || slices.Contains(r.config, kid))
 }
 
 // union returns the revoked kids together with the given kids, sorted and without
 // duplicates.
-func (r *revokedList) with(kids []string) []string {
+func (r *revokedSet) union(kids []string) []string {
 	all := slices.AppendSeq(slices.Concat(kids, r.config), maps.Keys(r.redis))
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedList {
-	r := revokedList{config: o.cfg.RevokedKIDs}
+func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedSet {
+	r := revokedSet{config: o.cfg.RevokedKIDs}
 	listed, err := o.cfg.Revoked.List(ctx)
 	if err != nil {
 		n.add("the revocation list is unavailable (%v); using only the configuration's revoked_kids", err)
@@ -109,20 +109,20 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 	state.revoked = o.readRevoked(ctx, &state.notes)
 	errs := state.SyncShared(ctx, &o.cfg.Shared, now)
 	state.deactivationRecorded = errs.Deactivation == nil
-	state.notes.addUnknown("the time when min_encryption_version was raised cannot be recorded", errs.Deactivation)
-	state.notes.addUnknown(timesUnknown, errs.FirstSeen)
-	state.notes.addUnknown(kidsUnknown, errs.KIDs)
+	state.notes.addIfError("the time when min_encryption_version was raised cannot be recorded", errs.Deactivation)
+	state.notes.addIfError(timesUnavailableNote, errs.FirstSeen)
+	state.notes.addIfError(kidsUnavailableNote, errs.KIDs)
 	if ring.Algorithm.Symmetric() {
 		if err := o.computeKIDs(ctx, state, now); err != nil {
 			return nil, fmt.Errorf("reading ring %q: %w", ring.Name, err)
 		}
 	}
 	retired, err := state.RetiredAt(ctx, &o.cfg.Shared, now)
-	state.notes.addUnknown(timesUnknown, err)
+	state.notes.addIfError(timesUnavailableNote, err)
 	state.Evaluate(now, state.revoked.has)
 	retired = zeroIfImplausible(retired, now)
 	if !retired.IsZero() {
-		state.RetiredSince = state.notBefore(state.Key.MinLive(), retired, lifecycle.MinDecryptionVersion)
+		state.RetiredSince = state.clampToCreation(state.Key.MinLive(), retired, lifecycle.MinDecryptionVersion)
 	}
 	state.DeactivatedAt = func(version int) lifecycle.Estimate { return o.recordedDeactivation(ctx, state, version) }
 	state.ReportedTTL = sync.OnceValue(func() time.Duration { return o.reportedTTL(ctx, state) })
@@ -139,7 +139,7 @@ func zeroIfImplausible(t, now time.Time) time.Time {
 	return t
 }
 
-func (state *ringState) below(n int) []vaultkeys.KeyVersion {
+func (state *ringState) versionsBelow(n int) []vaultkeys.KeyVersion {
 	var out []vaultkeys.KeyVersion
 	for _, v := range state.ListedVersions {
 		if v.Version < n {
@@ -157,7 +157,7 @@ func (o *Operator) recordedDeactivation(ctx context.Context, state *ringState, v
 	} else if !ok || since.IsZero() {
 		return lifecycle.Estimate{Reason: "the deactivation time is unknown: Redis has no record of it"}
 	}
-	return lifecycle.Estimate{At: state.notBefore(v, since, lifecycle.MinEncryptionVersion)}
+	return lifecycle.Estimate{At: state.clampToCreation(v, since, lifecycle.MinEncryptionVersion)}
 }
 
 // clampToCreation returns the recorded time at which a minimum version was raised to v, or
@@ -170,7 +170,7 @@ func (o *Operator) recordedDeactivation(ctx context.Context, state *ringState, v
 // raised. An attacker who also forges the max_ttl values that replicas report can shorten
 // the wait further, by the amount by which a replica's max_ttl exceeds the configured
 // value. For HS256, creation times also come from Redis, so there is no limit.
-func (state *ringState) notBefore(v int, recorded time.Time, minimum lifecycle.Minimum) time.Time {
+func (state *ringState) clampToCreation(v int, recorded time.Time, minimum lifecycle.Minimum) time.Time {
 	listed := state.Listed(v)
 	if listed == nil || !recorded.Before(listed.CreatedAt.Truncate(time.Second)) { // Redis stores whole seconds
 		return recorded
@@ -212,7 +212,7 @@ func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.T
 		v.KID = computed
 		if recorded == "" && !o.cfg.OtherVault {
 			err := o.cfg.Shared.KIDs.Save(ctx, state.Config.Name, v.Version, computed)
-			state.notes.addUnknown("the kids of HS256 versions cannot be recorded", err)
+			state.notes.addIfError("the kids of HS256 versions cannot be recorded", err)
 		}
 		if recorded != "" && recorded != computed {
 			// Do not overwrite the recorded kid, so that a replica that starts later also
@@ -238,6 +238,6 @@ func (o *Operator) computeKID(ctx context.Context, state *ringState, version int
 
 func (o *Operator) loadKIDs(ctx context.Context, state *ringState) map[int]string {
 	recorded, err := o.cfg.Shared.KIDs.Load(ctx, state.Config.Name)
-	state.notes.addUnknown(kidsUnknown, err)
+	state.notes.addIfError(kidsUnavailableNote, err)
 	return recorded
 }

@@ -40,7 +40,7 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := newFixture(t, ringOf("a", signer.ES256), ringOf("b", signer.ES256))
+			f := newFixture(t, ringConfig("a", signer.ES256), ringConfig("b", signer.ES256))
 			kidA, kidB := f.kid("a", 1), f.kid("b", 1)
 			f.failWrites("transit/keys/a/rotate", rejection)
 			var otherSites []string
@@ -69,9 +69,9 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 				t.Error("Revoke with Force succeeded even though Vault rejected the rotation")
 			}
 			f.wantRevokedKIDs(kidA, kidB)
-			_, again, err := f.revoke(keyadmin.RevokeOptions{Ring: "a", Version: 1})
-			if err == nil || strings.Contains(err.Error(), "its key still signs") || len(again.Skipped) > 0 {
-				t.Errorf("got skipped %+v and error %v; an already revoked key must not be skipped", again.Skipped, err)
+			_, secondResult, err := f.revoke(keyadmin.RevokeOptions{Ring: "a", Version: 1})
+			if err == nil || strings.Contains(err.Error(), "its key still signs") || len(secondResult.Skipped) > 0 {
+				t.Errorf("got skipped %+v and error %v; an already revoked key must not be skipped", secondResult.Skipped, err)
 			}
 			f.vault.Fail(nil)
 			f.cfg.Timeout = timeout
@@ -91,7 +91,7 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 
 // If Vault does not respond to the rotation request, the kid must still be revoked, because
 // the key may have leaked and the rotation may have succeeded.
-func TestRevokeWithoutResponse(t *testing.T) {
+func TestRevokeWhenVaultDoesNotRespond(t *testing.T) {
 	t.Parallel()
 	for name, failure := range map[string]error{
 		"no connection":      vaultapi.ErrUnavailable,
@@ -115,7 +115,7 @@ func TestRevokeWithoutResponse(t *testing.T) {
 // retired versions before it can rotate the key.
 func TestRevokeWithFullStorage(t *testing.T) {
 	t.Parallel()
-	f := threeVersions(t)
+	f := newThreeVersionFixture(t)
 	f.setMinimums("es", minimums{MinDec: 3, MinEnc: 0})
 	f.vault.Fail(func(_, path string) error {
 		if path == "transit/keys/es/rotate" && f.vault.Calls("write", "transit/keys/es/trim") == 0 {
@@ -131,7 +131,7 @@ func TestRevokeWithFullStorage(t *testing.T) {
 
 // At every point during a revocation, the ring must have a version that can sign, even if a
 // dependency fails or another revocation runs concurrently.
-func TestRevokeAlwaysLeavesAKey(t *testing.T) {
+func TestRevokeAlwaysLeavesSigningVersion(t *testing.T) {
 	t.Parallel()
 	denied := vaultError(vaultapi.ErrPermissionDenied, http.StatusForbidden, "permission denied")
 	for name, disrupt := range map[string]func(f *fixture){
@@ -152,7 +152,7 @@ func TestRevokeAlwaysLeavesAKey(t *testing.T) {
 				// Inject the disruption at the nth request to Vault. No revocation makes as
 				// many as 12 requests.
 				for n := 1; n <= 12; n++ {
-					f := threeVersions(t)
+					f := newThreeVersionFixture(t)
 					f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2}) // deactivate version 1
 					if name == "Vault is sealed" {
 						f.cfg.Timeout = 500 * time.Millisecond // real time; longer than a scheduling stall

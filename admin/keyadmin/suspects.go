@@ -96,7 +96,7 @@ func (o *Operator) findSuspects(ctx context.Context, opts RevokeOptions) ([]Ring
 	for i := range found {
 		readErr = errors.Join(readErr, o.dropUnverifiedKIDs(ctx, &found[i], states, opts))
 		if len(opts.KIDs) > 0 {
-			found[i].UpTo = highest(found[i].SuspectVersions)
+			found[i].UpTo = highestVersion(found[i].SuspectVersions)
 		}
 	}
 	hasNoSuspect := func(ring RingRevocation) bool { return ring.UpTo == 0 }
@@ -120,7 +120,7 @@ func (o *Operator) findInRing(ctx context.Context, state *ringState, opts Revoke
 		if opts.allVersions() {
 			ring.UpTo = o.newestSuspect(ctx, state)
 		}
-		ring.SuspectVersions = state.below(ring.UpTo + 1)
+		ring.SuspectVersions = state.versionsBelow(ring.UpTo + 1)
 	default:
 		ring.SuspectVersions = state.byNumber(opts.Version)
 	}
@@ -208,7 +208,7 @@ func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation,
 	return errors.Join(errs...)
 }
 
-func highest(versions []vaultkeys.KeyVersion) (n int) {
+func highestVersion(versions []vaultkeys.KeyVersion) (n int) {
 	for _, v := range versions {
 		n = max(n, v.Version)
 	}

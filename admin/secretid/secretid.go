@@ -204,7 +204,7 @@ func (l *Login) Used(secretID *Info) bool { return maps.Equal(l.metadata, secret
 // Logins returns the tokens that were obtained through role and are still valid. Vault does
 // not index tokens by role, so Logins has to look up every token in Vault. It calls
 // progress before each lookup.
-func Logins(ctx context.Context, vault Vault, role string, progress func(done, all int)) ([]Login, error) {
+func Logins(ctx context.Context, vault Vault, role string, progress func(done, total int)) ([]Login, error) {
 	method, roleName, _ := strings.Cut(role, "/role/") // e.g. auth/approle and signet-issuer
 	accessors, err := vault.List(ctx, "auth/token/accessors")
 	if err != nil {

@@ -112,7 +112,7 @@ func TestLogins(t *testing.T) {
 }
 
 // Vault rejects empty metadata values, so Create must omit the host if it is unknown.
-func TestUnknownHost(t *testing.T) {
+func TestCreateWithoutHost(t *testing.T) {
 	t.Parallel()
 	f := newFake()
 	mustCreate(t, f, "")
@@ -155,7 +155,7 @@ func TestAccessorOf(t *testing.T) {
 }
 
 // A denied request must yield an error, not an empty list.
-func TestDenied(t *testing.T) {
+func TestPermissionDenied(t *testing.T) {
 	t.Parallel()
 	for _, path := range []string{role + "/secret-id", role + "/secret-id-accessor/lookup", "auth/token/accessors", "auth/token/lookup-accessor"} {
 		f := newFake()

@@ -64,18 +64,18 @@ func TestConfiguration(t *testing.T) {
 
 func TestFreeAddress(t *testing.T) {
 	t.Parallel()
-	other, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = other.Close() })
-	taken := other.Addr().String()
+	t.Cleanup(func() { _ = listener.Close() })
+	taken := listener.Addr().String()
 	free := setup.FreeAddress(t.Context(), taken, "")
 	if free == taken || !strings.HasPrefix(free, "127.0.0.1:") || !setup.IsFree(t.Context(), free) {
 		t.Errorf("%s is in use: got %s, want a free address on the same host", taken, free)
 	}
-	if again := setup.FreeAddress(t.Context(), free, ""); again != free {
-		t.Errorf("%s is free: got %s, want the same address", free, again)
+	if got := setup.FreeAddress(t.Context(), free, ""); got != free {
+		t.Errorf("%s is free: got %s, want the same address", free, got)
 	}
 }
 

@@ -15,12 +15,12 @@ import (
 func TestWriteArchive(t *testing.T) {
 	t.Parallel()
 	files := map[string]string{"signet.yaml": "name: shop\n", "credentials/secret_id": "s\n"}
-	written := setup.Files{}
+	input := setup.Files{}
 	for name, content := range files {
-		written[name] = []byte(content)
+		input[name] = []byte(content)
 	}
 	var out bytes.Buffer
-	if err := written.WriteArchive(&out); err != nil {
+	if err := input.WriteArchive(&out); err != nil {
 		t.Fatal(err)
 	}
 	unpacked := map[string]string{}

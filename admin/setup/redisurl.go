@@ -19,7 +19,7 @@ type redisServer struct {
 
 // parseRedisURL parses o.Redis. Its errors never quote the URL, which may contain a
 // password.
-func (o *Options) redisServer() (redisServer, error) {
+func (o *Options) parseRedisURL() (redisServer, error) {
 	malformed := optionErrorf("--redis: want [USER@]HOST[:PORT], optionally prefixed with rediss:// or redis://; pass the password in REDIS_PASSWORD")
 	text := o.Redis
 	if !strings.Contains(text, "://") {

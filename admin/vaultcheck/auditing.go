@@ -52,10 +52,10 @@ func (c *checker) checkMount(ctx context.Context) error {
 			fields: []string{"hmac"}, description: "the refresh token secret",
 			cleanup: "log out all users, because the log has exposed that secret (docs/vault.md)",
 		},
-		leak{fields: []string{"batch_results", "signature"}, description: signatures, cleanup: expire})
+		leak{fields: []string{"batch_results", "signature"}, description: signatureLeakDescription, cleanup: signatureLeakCleanup})
 	// In a request, "hmac" is the signature of an HS256 token being verified.
 	c.checkUnhashedFields(where, "audit_non_hmac_request_keys", m.Config.RequestKeys,
-		leak{fields: []string{"hmac"}, description: signatures, cleanup: expire})
+		leak{fields: []string{"hmac"}, description: signatureLeakDescription, cleanup: signatureLeakCleanup})
 	return nil
 }
 
@@ -71,8 +71,8 @@ type leak struct {
 // signing input is not secret, and for Ed25519 and HMAC it may be logged as "input". Anyone
 // who finds a signature in the log can therefore reassemble the token.
 const (
-	signatures = "signatures, from which tokens can be reassembled"
-	expire     = "treat the log as a secret until those tokens expire, or revoke the key versions that signed them (docs/vault.md)"
+	signatureLeakDescription = "signatures, from which tokens can be reassembled"
+	signatureLeakCleanup     = "treat the log as a secret until those tokens expire, or revoke the key versions that signed them (docs/vault.md)"
 )
 
 // checkUnhashedFields adds a finding for each leak that an audit setting causes by leaving

@@ -75,7 +75,7 @@ func (c *Config) setDefaults() {
 
 // initCommand returns a `signet vault init` command line with the given flags, enclosed in
 // backticks for use in a remedy.
-func (c *Config) vaultInit(flags string) string {
+func (c *Config) initCommand(flags string) string {
 	return strings.TrimRight("`signet vault init --config "+shellword.Quote(c.Setup.ConfigPath)+" "+flags, " ") + "`"
 }
 
@@ -84,8 +84,8 @@ func (c *Config) vaultInit(flags string) string {
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	cfg.setDefaults()
 	c := &checker{cfg: &cfg, paths: transit.Paths{Mount: cfg.Setup.Mount}, keys: map[string]*transit.KeyData{}, typeOK: map[string]bool{}}
-	for _, part := range []func(context.Context) error{c.checkIssuer, c.checkKeeper, c.checkMount, c.checkAuditDevices} {
-		if err := part(ctx); err != nil {
+	for _, check := range []func(context.Context) error{c.checkIssuer, c.checkKeeper, c.checkMount, c.checkAuditDevices} {
+		if err := check(ctx); err != nil {
 			return c.report, err
 		}
 	}
@@ -127,12 +127,12 @@ func isFatal(err error) bool {
 // LoginRejected reports whether err indicates that Vault rejected a login.
 func LoginRejected(err error) bool { return errors.Is(err, vaultapi.ErrLoginRejected) }
 
-func (c *checker) loginRemedy(who vaultinit.Identity) string {
-	if who.Login.Workload() != "" { // the role is bound to a workload, so there are no credentials to replace
+func (c *checker) loginRemedy(id vaultinit.Identity) string {
+	if id.Login.Workload() != "" { // the role is bound to a workload, so there are no credentials to replace
 		return fmt.Sprintf("run %s to bind the workload to %s (add --bound-audience AUDIENCE if the workload's token has an audience), then configure that role under %s",
-			c.cfg.vaultInit(who.Flag()), who.Login.Role(who.Policy), who.Setting)
+			c.cfg.initCommand(id.Flag()), id.Login.Role(id.Policy), id.Setting)
 	}
-	return fmt.Sprintf("run %s to write new credentials, then configure them under %s", c.cfg.vaultInit(who.Flag()), who.Setting)
+	return fmt.Sprintf("run %s to write new credentials, then configure them under %s", c.cfg.initCommand(id.Flag()), id.Setting)
 }
 
 type identity struct {
@@ -161,18 +161,18 @@ func (id *identity) isRoot() bool { return slices.Contains(id.self.Policies, "ro
 // login checks an identity's token. If connect is not nil, it also checks that the
 // identity's credentials can be used for a second login. It returns a nil identity if Vault
 // rejects the first login.
-func (c *checker) login(ctx context.Context, who vaultinit.Identity, conn transit.ReadWriter, connect func() (transit.ReadWriter, error)) (*identity, error) {
-	id := &identity{Identity: who, conn: conn}
+func (c *checker) login(ctx context.Context, account vaultinit.Identity, conn transit.ReadWriter, connect func() (transit.ReadWriter, error)) (*identity, error) {
+	id := &identity{Identity: account, conn: conn}
 	_, err := conn.Read(ctx, "auth/token/lookup-self", &id.self)
 	switch {
 	case LoginRejected(err):
-		c.addFinding(finding.Fail, who.Name,
-			fmt.Sprintf("Vault rejected the credentials under %s (%v), so this identity was not checked", who.Setting, err), c.loginRemedy(who))
+		c.addFinding(finding.Fail, account.Name,
+			fmt.Sprintf("Vault rejected the credentials under %s (%v), so this identity was not checked", account.Setting, err), c.loginRemedy(account))
 		return nil, nil //nolint:nilnil // the rejection is reported as a finding
 	case isFatal(err):
 		return nil, err
 	case err != nil:
-		c.addFinding(finding.Unknown, who.Name,
+		c.addFinding(finding.Unknown, account.Name,
 			fmt.Sprintf("its token cannot look itself up (%v), so its policies and expiry were not checked", err), c.missingPermissionRemedy(id))
 		return id, nil
 	}
@@ -188,11 +188,11 @@ func (c *checker) login(ctx context.Context, who vaultinit.Identity, conn transi
 	// Only a rejected login matters here. If Vault is unavailable, the next request will
 	// detect that.
 	if _, err := second.Read(ctx, "auth/token/lookup-self", nil); LoginRejected(err) {
-		remedy := c.loginRemedy(who)
-		if who.Login.Workload() == "" {
-			remedy = fmt.Sprintf("run `vault write %s secret_id_num_uses=0`, then %s", who.Login.Role(who.Policy), remedy)
+		remedy := c.loginRemedy(account)
+		if account.Login.Workload() == "" {
+			remedy = fmt.Sprintf("run `vault write %s secret_id_num_uses=0`, then %s", account.Login.Role(account.Policy), remedy)
 		}
-		c.addFinding(finding.Fail, who.Name,
+		c.addFinding(finding.Fail, account.Name,
 			fmt.Sprintf("its credentials are single-use, and this check has consumed them (Vault rejected a second login: %v); Signet needs reusable credentials, because it logs in again whenever its token expires",
 				err),
 			remedy)
@@ -202,17 +202,17 @@ func (c *checker) login(ctx context.Context, who vaultinit.Identity, conn transi
 
 func (c *checker) checkToken(id *identity) {
 	c.expect(!id.isRoot(), finding.Fail, id.Name, "uses a root token, which has every permission, so the individual permission checks were skipped",
-		fmt.Sprintf("run %s to create an AppRole with only the policy %s, then configure its credentials under %s", c.cfg.vaultInit(id.Flag()), id.Policy, id.Setting))
+		fmt.Sprintf("run %s to create an AppRole with only the policy %s, then configure its credentials under %s", c.cfg.initCommand(id.Flag()), id.Policy, id.Setting))
 	if id.isRoot() {
 		return // any further findings would have the same cause
 	}
 	expires := id.self.TTL > 0 || id.self.ExpireTime != nil
 	c.expect(expires, finding.Fail, id.Name, "its token never expires, so a stolen token stays valid indefinitely",
-		fmt.Sprintf("run %s to create an AppRole whose tokens last at most a day, then configure its credentials under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
+		fmt.Sprintf("run %s to create an AppRole whose tokens last at most a day, then configure its credentials under %s", c.cfg.initCommand(id.Flag()), id.Setting))
 	if id.Name == "issuer" {
 		c.expect(!slices.Contains(id.self.policies(), "default"), finding.Warn, id.Name,
 			"its token has the default policy, which halves signing throughput because Vault renders that policy's template on every request",
-			c.cfg.vaultInit("")+" removes that policy from the "+id.Login.Kind()+"; if you create the token another way, set no_default_policy=true")
+			c.cfg.initCommand("")+" removes that policy from the "+id.Login.Kind()+"; if you create the token another way, set no_default_policy=true")
 	}
 }
 

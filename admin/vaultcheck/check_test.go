@@ -31,10 +31,10 @@ func TestCorrectSetup(t *testing.T) {
 		t.Errorf("got %d passed checks, want at least %d", passed, minChecks)
 	}
 	for _, conn := range []*fakeConn{f.issuer, f.keeper, f.operator} {
-		if len(conn.derived) > 0 {
-			t.Errorf("the check made Vault derive the refresh token secret or a kid at %q", conn.derived)
+		if len(conn.derivedPaths) > 0 {
+			t.Errorf("the check made Vault derive the refresh token secret or a kid at %q", conn.derivedPaths)
 		}
-		for _, path := range conn.wrote {
+		for _, path := range conn.writePaths {
 			for _, dangerous := range []string{"rotate", "export", "backup", "restore", "import", "policies"} {
 				if strings.Contains(path, dangerous) {
 					t.Errorf("the check sent a write request to the dangerous path %s", path)
@@ -49,14 +49,14 @@ func TestCorrectSetup(t *testing.T) {
 func TestWithoutSignatures(t *testing.T) {
 	f := newFixture(t)
 	f.wantFindings(t)
-	if len(f.issuer.signed) != 3 {
-		t.Errorf("got signatures at %q, want one per ring", f.issuer.signed)
+	if len(f.issuer.signedPaths) != 3 {
+		t.Errorf("got signatures at %q, want one per ring", f.issuer.signedPaths)
 	}
 	f.cfg.WithoutSignatures = true
-	f.issuer.signed = nil
+	f.issuer.signedPaths = nil
 	f.wantFindings(t)
-	if len(f.issuer.signed) > 0 {
-		t.Errorf("got signatures at %q, want none", f.issuer.signed)
+	if len(f.issuer.signedPaths) > 0 {
+		t.Errorf("got signatures at %q, want none", f.issuer.signedPaths)
 	}
 	f.issuer.fail["transit/sign/es"] = vaultapi.ErrPermissionDenied
 	f.wantFindings(t, "fail transit/sign/es: Vault rejected a request that the issuer needs")
@@ -191,7 +191,7 @@ func TestFindings(t *testing.T) {
 			want:   []string{"fail transit/keys/es: the issuer cannot read it"},
 		},
 		"issuer cannot look up its token": {
-			mutate: func(f *fixture) { delete(f.issuer.stored, "auth/token/lookup-self") },
+			mutate: func(f *fixture) { delete(f.issuer.responses, "auth/token/lookup-self") },
 			want:   []string{"unknown issuer: its token cannot look itself up"},
 		},
 		"issuer cannot query its capabilities": {
@@ -199,19 +199,21 @@ func TestFindings(t *testing.T) {
 			want:   []string{"unknown issuer: its token cannot query sys/capabilities-self"},
 		},
 		"issuer has the default policy": {
-			mutate: func(f *fixture) { f.issuer.stored["auth/token/lookup-self"]["identity_policies"] = []string{"default"} },
-			want:   []string{"warn issuer: its token has the default policy"},
+			mutate: func(f *fixture) {
+				f.issuer.responses["auth/token/lookup-self"]["identity_policies"] = []string{"default"}
+			},
+			want: []string{"warn issuer: its token has the default policy"},
 		},
 		"issuer has a root token": {
 			mutate: func(f *fixture) {
-				f.issuer.stored["auth/token/lookup-self"] = tokenWith("root")
+				f.issuer.responses["auth/token/lookup-self"] = tokenWith("root")
 				f.vault.Strict = false
 			},
 			want: []string{"fail issuer: uses a root token"},
 		},
 		"issuer's token never expires": {
 			mutate: func(f *fixture) {
-				f.issuer.stored["auth/token/lookup-self"] = map[string]any{"policies": []string{"signet-issuer"}}
+				f.issuer.responses["auth/token/lookup-self"] = map[string]any{"policies": []string{"signet-issuer"}}
 			},
 			want: []string{"fail issuer: its token never expires"},
 		},
@@ -301,17 +303,24 @@ func TestFindings(t *testing.T) {
 			want:   []string{"fail transit/keys/es: the keeper cannot read it"},
 		},
 		"issuer and keeper have the same token": {
-			mutate: func(f *fixture) { f.keeper.stored["auth/token/lookup-self"]["accessor"] = "accessor-of-signet-issuer" },
-			want:   []string{"fail keeper: is the same identity"},
+			mutate: func(f *fixture) {
+				f.keeper.responses["auth/token/lookup-self"]["accessor"] = "accessor-of-signet-issuer"
+			},
+			want: []string{"fail keeper: is the same identity"},
 		},
 		// All tokens from the same role share one entity.
 		"issuer and keeper have the same role": {
-			mutate: func(f *fixture) { f.keeper.stored["auth/token/lookup-self"]["entity_id"] = "entity-of-signet-issuer" },
-			want:   []string{"fail keeper: is the same identity"},
+			mutate: func(f *fixture) {
+				f.keeper.responses["auth/token/lookup-self"]["entity_id"] = "entity-of-signet-issuer"
+			},
+			want: []string{"fail keeper: is the same identity"},
 		},
 		"keeper has a root token": {
-			mutate: func(f *fixture) { f.keeper.stored["auth/token/lookup-self"] = tokenWith("root"); f.keeper.deny = nil },
-			want:   []string{"fail keeper: uses a root token"},
+			mutate: func(f *fixture) {
+				f.keeper.responses["auth/token/lookup-self"] = tokenWith("root")
+				f.keeper.deny = nil
+			},
+			want: []string{"fail keeper: uses a root token"},
 		},
 
 		"no operator token": {
@@ -319,13 +328,13 @@ func TestFindings(t *testing.T) {
 			want:   []string{"unknown sys/audit: no operator token is available"},
 		},
 		"no audit device": {
-			mutate: func(f *fixture) { f.operator.stored["sys/audit"] = map[string]any{} },
+			mutate: func(f *fixture) { f.operator.responses["sys/audit"] = map[string]any{} },
 			want:   []string{"warn sys/audit: no audit device is enabled"},
 		},
 		"two audit devices log secrets": {
 			mutate: func(f *fixture) {
-				f.operator.stored["sys/audit"]["b/"] = map[string]any{"options": map[string]any{"log_raw": "TRUE"}}
-				f.operator.stored["sys/audit"]["a/"] = map[string]any{"options": map[string]any{"log_raw": "1"}}
+				f.operator.responses["sys/audit"]["b/"] = map[string]any{"options": map[string]any{"log_raw": "TRUE"}}
+				f.operator.responses["sys/audit"]["a/"] = map[string]any{"options": map[string]any{"log_raw": "1"}}
 			},
 			want: []string{"fail sys/audit/a/: log_raw is set", "fail sys/audit/b/: log_raw is set"},
 		},
@@ -361,14 +370,14 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		"issuer cannot read the mount settings": {
-			mutate: func(f *fixture) { delete(f.issuer.stored, "sys/internal/ui/mounts/transit") },
+			mutate: func(f *fixture) { delete(f.issuer.responses, "sys/internal/ui/mounts/transit") },
 			want:   []string{"unknown sys/mounts/transit/tune: cannot be read"},
 		},
 		"only the operator can read the mount settings": {
 			mutate: func(f *fixture) {
 				const path = "sys/internal/ui/mounts/transit"
-				f.operator.stored[path] = f.issuer.stored[path]
-				delete(f.issuer.stored, path)
+				f.operator.responses[path] = f.issuer.responses[path]
+				delete(f.issuer.responses, path)
 			},
 		},
 	} {
@@ -435,7 +444,7 @@ func TestLoginsRejected(t *testing.T) {
 	rejected := fmt.Errorf("%w: %w", vaultapi.ErrLoginRejected, &vaultapi.Error{
 		Op: "login", Path: "auth/approle/login", Status: 400, Messages: []string{"invalid role or secret ID"},
 	})
-	for path := range f.issuer.stored {
+	for path := range f.issuer.responses {
 		f.issuer.fail[path] = rejected
 	}
 	f.wantFindings(t, "fail issuer: Vault rejected the credentials under vault.auth", "unknown sys/mounts/transit/tune: cannot be read")

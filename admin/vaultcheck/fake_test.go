@@ -23,21 +23,21 @@ import (
 // simulate the identity's policy. The integration tests cover the real policies.
 type fakeConn struct {
 	vault        *vaulttest.Fake
-	stored       map[string]map[string]any                 // responses for non-transit paths, by path
+	responses    map[string]map[string]any                 // responses for non-transit paths, by path
 	extra        map[string]map[string]any                 // fields added to a key's response, by path
 	capabilities map[string][]string                       // the identity's capabilities, by path
 	deny         func(path string, in map[string]any) bool // reports whether the policy denies a write; nil allows all
 	fail         map[string]error                          // errors to return, by path
-	wrote        []string                                  // paths of all writes
-	signed       []string                                  // paths at which Vault signed
-	derived      []string                                  // paths at which Vault derived a value
+	writePaths   []string                                  // paths of all writes
+	signedPaths  []string                                  // paths at which Vault signed
+	derivedPaths []string                                  // paths at which Vault derived a value
 }
 
 func (c *fakeConn) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
 	if err := c.fail[path]; err != nil {
 		return vaultapi.Meta{}, err
 	}
-	if data, ok := c.stored[path]; ok {
+	if data, ok := c.responses[path]; ok {
 		return vaultapi.Meta{}, recode(data, out)
 	}
 	if !strings.HasPrefix(path, "transit/") {
@@ -53,7 +53,7 @@ func (c *fakeConn) Read(ctx context.Context, path string, out any) (vaultapi.Met
 }
 
 func (c *fakeConn) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
-	c.wrote = append(c.wrote, path)
+	c.writePaths = append(c.writePaths, path)
 	if err := c.fail[path]; err != nil {
 		return vaultapi.Meta{}, err
 	}
@@ -82,14 +82,14 @@ func (c *fakeConn) Write(ctx context.Context, path string, in, out any) (vaultap
 // so a request without batch_input is a derivation.
 func (c *fakeConn) recordUse(path string, params map[string]any, resp any) {
 	if params["batch_input"] == nil {
-		c.derived = append(c.derived, path)
+		c.derivedPaths = append(c.derivedPaths, path)
 		return
 	}
 	var items struct {
 		Results []struct{ Error string } `json:"batch_results"`
 	}
 	if recode(resp, &items) == nil && items.Results[0].Error == "" {
-		c.signed = append(c.signed, path)
+		c.signedPaths = append(c.signedPaths, path)
 	}
 }
 
@@ -143,14 +143,14 @@ func newFixture(t *testing.T) *fixture {
 	f.vault.CreateKey("ed", "ed25519")
 	f.vault.CreateKey("hs", "hmac")
 	f.vault.CreateKey(macKey, "hmac")
-	f.issuer = &fakeConn{vault: f.vault, deny: issuerDenies, stored: map[string]map[string]any{
+	f.issuer = &fakeConn{vault: f.vault, deny: issuerDenies, responses: map[string]map[string]any{
 		"auth/token/lookup-self":         tokenWith("signet-issuer"),
 		"sys/internal/ui/mounts/transit": {"type": "transit", "config": map[string]any{}},
 	}}
-	f.keeper = &fakeConn{vault: f.vault, deny: keeperDenies, stored: map[string]map[string]any{
+	f.keeper = &fakeConn{vault: f.vault, deny: keeperDenies, responses: map[string]map[string]any{
 		"auth/token/lookup-self": tokenWith("signet-keeper"),
 	}}
-	f.operator = &fakeConn{vault: f.vault, stored: map[string]map[string]any{
+	f.operator = &fakeConn{vault: f.vault, responses: map[string]map[string]any{
 		"sys/audit": {"file/": map[string]any{"type": "file", "options": map[string]any{}}},
 	}}
 	for _, c := range []*fakeConn{f.issuer, f.keeper, f.operator} {
@@ -176,7 +176,7 @@ func newFixture(t *testing.T) *fixture {
 // logUnhashed configures the mount so that Vault logs the given request and response fields
 // unhashed.
 func (f *fixture) logUnhashed(request, response []string) {
-	f.issuer.stored["sys/internal/ui/mounts/transit"]["config"] = map[string]any{
+	f.issuer.responses["sys/internal/ui/mounts/transit"]["config"] = map[string]any{
 		"audit_non_hmac_request_keys": request, "audit_non_hmac_response_keys": response,
 	}
 }

@@ -27,8 +27,8 @@ func (c *checker) checkIssuer(ctx context.Context) error {
 		return err
 	}
 	c.issuer = id
-	for _, part := range []func(context.Context, *identity) error{c.readKeys, c.checkSigning, c.checkDerivation, c.checkIssuerPermissions} {
-		if err := part(ctx, id); err != nil {
+	for _, check := range []func(context.Context, *identity) error{c.readKeys, c.checkSigning, c.checkDerivation, c.checkIssuerPermissions} {
+		if err := check(ctx, id); err != nil {
 			return err
 		}
 	}
@@ -48,7 +48,7 @@ func (c *checker) readKeys(ctx context.Context, id *identity) error {
 			return err
 		case errors.Is(err, vaultapi.ErrNotFound):
 			c.addFinding(finding.Fail, path, "the key does not exist, or the transit engine is not mounted at this path",
-				c.cfg.vaultInit("")+" creates the key or explains how to import it")
+				c.cfg.initCommand("")+" creates the key or explains how to import it")
 			continue
 		case err != nil:
 			c.addFinding(finding.Fail, path, fmt.Sprintf("the %s cannot read it (%v)", id.Name, err), c.missingPermissionRemedy(id))
@@ -80,21 +80,21 @@ func (c *checker) checkVersions(path string, k *vaultinit.JWTKey, d *transit.Key
 }
 
 func (c *checker) checkFlags(path string, k vaultinit.Key, d *transit.KeyData) {
-	useAnotherKey := fmt.Sprintf("this cannot be undone: set a different key name under %s in %s, then run %s",
-		k.Setting, c.cfg.Setup.ConfigPath, c.cfg.vaultInit("--narrow-policies"))
+	remedy := fmt.Sprintf("this cannot be undone: set a different key name under %s in %s, then run %s",
+		k.Setting, c.cfg.Setup.ConfigPath, c.cfg.initCommand("--narrow-policies"))
 	problems := k.Problems(d)
 	for _, problem := range problems {
-		c.addFinding(finding.Fail, path, problem, useAnotherKey)
+		c.addFinding(finding.Fail, path, problem, remedy)
 	}
 	if len(problems) == 0 {
 		c.report.Passed++
 	}
 	c.expect(!d.DeletionAllowed, finding.Warn, path, "can be deleted, because deletion_allowed is true",
-		c.cfg.vaultInit("")+" resets deletion_allowed to false")
+		c.cfg.initCommand("")+" resets deletion_allowed to false")
 	unexpectedImport := d.Imported && !k.Imported()
-	c.expect(!unexpectedImport, finding.Warn, path, "was imported, so its private key has been outside Vault", useAnotherKey)
+	c.expect(!unexpectedImport, finding.Warn, path, "was imported, so its private key has been outside Vault", remedy)
 	if unexpectedImport && d.AllowRotation != nil {
-		c.expect(*d.AllowRotation, finding.Fail, path, "was imported without allow_rotation, so Vault cannot rotate it", useAnotherKey)
+		c.expect(*d.AllowRotation, finding.Fail, path, "was imported without allow_rotation, so Vault cannot rotate it", remedy)
 	}
 }
 
@@ -165,23 +165,23 @@ func (c *checker) checkSigning(ctx context.Context, id *identity) error {
 			continue // already reported; signing would fail regardless of the policy
 		}
 		latest := c.keys[r.Name].Latest
-		request := probe(&r, latest)
+		request := probeRequest(&r, latest)
 		if c.cfg.WithoutSignatures {
-			request = probe(&r, impossibleVersion)
+			request = probeRequest(&r, impossibleVersion)
 		}
 		if err := c.expectAllowed(ctx, id, c.signPath(&r), request); err != nil {
 			return err
 		}
 		if r.Algorithm.Symmetric() {
-			if err := c.expectAllowed(ctx, id, c.paths.Verify(r.Name), verification(&r, latest)); err != nil {
+			if err := c.expectAllowed(ctx, id, c.paths.Verify(r.Name), verifyRequest(&r, latest)); err != nil {
 				return err
 			}
-			if err := c.expectAllowed(ctx, id, c.paths.HMAC(r.Name), derivation(vaultkeys.KIDLabel)); err != nil {
+			if err := c.expectAllowed(ctx, id, c.paths.HMAC(r.Name), deriveRequest(vaultkeys.KIDLabel)); err != nil {
 				return err
 			}
 		}
 		const misuse = "sign without pinning a key version, so the kid could be wrong"
-		if err := c.expectDenied(ctx, id, c.signPath(&r), misuse, unpinned(request)); err != nil {
+		if err := c.expectDenied(ctx, id, c.signPath(&r), misuse, unpinnedAttempts(request)); err != nil {
 			return err
 		}
 	}
@@ -197,7 +197,7 @@ func (c *checker) signPath(r *vaultkeys.RingConfig) string {
 
 // verifyRequest returns a request to verify an invalid, all-zero HMAC. Vault responds that
 // the HMAC is not valid, which is enough to prove that the caller has permission to verify.
-func verification(r *vaultkeys.RingConfig, version int) body {
+func verifyRequest(r *vaultkeys.RingConfig, version int) body {
 	return body{
 		"input":          ProbeInput(r.Algorithm),
 		"hmac":           "vault:v" + versionText(version) + ":" + base64.StdEncoding.EncodeToString(make([]byte, 32)),
@@ -218,11 +218,11 @@ func (c *checker) checkDerivation(ctx context.Context, id *identity) error {
 		return nil
 	}
 	path := c.paths.HMAC(c.cfg.Setup.MACKey)
-	request := derivation(mackeys.Label)
+	request := deriveRequest(mackeys.Label)
 	if err := c.expectAllowed(ctx, id, path, request); err != nil {
 		return err
 	}
-	attempts := append(unpinned(request), attempt{description: "a different label", body: derivation(ProbeText)})
+	attempts := append(unpinnedAttempts(request), attempt{description: "a different label", body: deriveRequest(ProbeText)})
 	return c.expectDenied(ctx, id, path, "derive values other than the refresh token secret", attempts)
 }
 
@@ -230,7 +230,7 @@ func (c *checker) checkDerivation(ctx context.Context, id *identity) error {
 // [impossibleVersion] so that Vault does not return the HMAC, which could be the refresh
 // token secret. In Vault's audit log, a check that obtained that secret would be
 // indistinguishable from an attack.
-func derivation(label string) body {
+func deriveRequest(label string) body {
 	return body{
 		"input":       base64.StdEncoding.EncodeToString([]byte(label)),
 		"key_version": versionText(impossibleVersion),
@@ -280,12 +280,12 @@ func (c *checker) expectDenied(ctx context.Context, id *identity, path, misuse s
 }
 
 func (c *checker) missingPermissionRemedy(id *identity) string {
-	return c.cfg.vaultInit("") + " writes the policy " + id.Policy + ", which grants the missing permission"
+	return c.cfg.initCommand("") + " writes the policy " + id.Policy + ", which grants the missing permission"
 }
 
 func (c *checker) excessPermissionRemedy(id *identity) string {
 	return fmt.Sprintf("%s rewrites the policy %s and its %s; remove all other policies from this identity",
-		c.cfg.vaultInit("--narrow-policies"), id.Policy, id.Login.Kind())
+		c.cfg.initCommand("--narrow-policies"), id.Policy, id.Login.Kind())
 }
 
 // try sends a write request. An item in a batch can fail even if the response has status
@@ -351,7 +351,7 @@ func (b body) without(name string) body {
 
 // probeRequest returns the request that `signet serve` would send to sign [ProbeText] with
 // the given key version.
-func probe(r *vaultkeys.RingConfig, version int) body {
+func probeRequest(r *vaultkeys.RingConfig, version int) body {
 	p := transit.ParamsOf(r.Algorithm, r.RSABits)
 	b := body{
 		"key_version": versionText(version),
@@ -377,7 +377,7 @@ func probe(r *vaultkeys.RingConfig, version int) body {
 
 // unpinnedAttempts returns variants of the request that do not pin a key version, and would
 // therefore make Vault use the latest version.
-func unpinned(request body) []attempt {
+func unpinnedAttempts(request body) []attempt {
 	return []attempt{
 		{description: "no key_version", body: request.without("key_version")},
 		{description: `key_version "0"`, body: request.with("key_version", "0")},

@@ -31,14 +31,14 @@ func (c *checker) checkKeeper(ctx context.Context) error {
 		sameToken := keeper.Accessor != "" && keeper.Accessor == issuer.Accessor
 		sameEntity := keeper.EntityID != "" && keeper.EntityID == issuer.EntityID // all tokens from an AppRole share one entity
 		c.expect(!sameToken && !sameEntity, finding.Fail, id.Name, "is the same identity as the issuer, so anyone who can sign can also rotate and retire keys",
-			fmt.Sprintf("run %s to create a separate identity, then configure it under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
+			fmt.Sprintf("run %s to create a separate identity, then configure it under %s", c.cfg.initCommand(id.Flag()), id.Setting))
 	}
-	parts := []func(context.Context, *identity) error{c.checkKeeperReads}
+	checks := []func(context.Context, *identity) error{c.checkKeeperReads}
 	if !id.isRoot() { // a root token has already been reported
-		parts = append(parts, c.checkKeeperRotates, c.checkKeeperRaisesMinimums, c.checkKeeperCannotSign, c.checkKeeperCannotWeakenKeys, c.checkKeeperPermissions)
+		checks = append(checks, c.checkKeeperRotates, c.checkKeeperRaisesMinimums, c.checkKeeperCannotSign, c.checkKeeperCannotWeakenKeys, c.checkKeeperPermissions)
 	}
-	for _, part := range parts {
-		if err := part(ctx, id); err != nil {
+	for _, check := range checks {
+		if err := check(ctx, id); err != nil {
 			return err
 		}
 	}
@@ -82,20 +82,20 @@ func (c *checker) checkKeeperRotates(ctx context.Context, id *identity) error {
 // parameters the policy allows.
 func (c *checker) checkKeeperRaisesMinimums(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
-		for _, raise := range []struct {
-			kind lifecycle.Kind
-			what string
+		for _, minimum := range []struct {
+			kind        lifecycle.Kind
+			description string
 		}{
 			{lifecycle.Deactivate, "min_encryption_version, so it cannot deactivate a version"},
 			{lifecycle.Retire, "min_decryption_version, so it cannot retire a version"},
 			{lifecycle.Trim, "min_available_version, so it cannot trim retired versions"},
 		} {
-			path, in := c.paths.Action(r.Name, lifecycle.Action{Kind: raise.kind, Version: impossibleVersion})
+			path, in := c.paths.Action(r.Name, lifecycle.Action{Kind: minimum.kind, Version: impossibleVersion})
 			err := id.try(ctx, path, in)
 			if isFatal(err) {
 				return err
 			}
-			c.expect(!isDenied(err), finding.Fail, path, fmt.Sprintf("the keeper cannot raise %s (%s)", raise.what, id.policyNote()), c.missingPermissionRemedy(id))
+			c.expect(!isDenied(err), finding.Fail, path, fmt.Sprintf("the keeper cannot raise %s (%s)", minimum.description, id.policyNote()), c.missingPermissionRemedy(id))
 		}
 	}
 	return nil
@@ -108,7 +108,7 @@ func (c *checker) checkKeeperCannotSign(ctx context.Context, id *identity) error
 		if !c.typeOK[r.Name] {
 			continue
 		}
-		if err := c.expectDenied(ctx, id, c.signPath(&r), "sign", []attempt{{description: "a pinned key_version", body: probe(&r, c.keys[r.Name].Latest)}}); err != nil {
+		if err := c.expectDenied(ctx, id, c.signPath(&r), "sign", []attempt{{description: "a pinned key_version", body: probeRequest(&r, c.keys[r.Name].Latest)}}); err != nil {
 			return err
 		}
 	}

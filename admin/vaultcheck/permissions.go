@@ -88,9 +88,9 @@ func (c *checker) unpinnedPaths() []string {
 
 func (c *checker) forbiddenPermissions(id *identity) []permission {
 	logins := []string{"auth/token/create", "auth/token/create-orphan"}
-	for _, who := range c.cfg.Setup.Identities() {
-		role := who.Login.Role(who.Policy)
-		logins = append(logins, role, role+"/secret-id", "sys/"+who.Login.Path())
+	for _, account := range c.cfg.Setup.Identities() {
+		role := account.Login.Role(account.Policy)
+		logins = append(logins, role, role+"/secret-id", "sys/"+account.Login.Path())
 	}
 	names := append(id.self.policies(), c.cfg.Setup.Name.Issuer(), c.cfg.Setup.Name.Keeper())
 	slices.Sort(names)

@@ -19,17 +19,17 @@ import (
 )
 
 // deniedConn simulates a Vault that is initially sealed. After the number of requests given
-// by sealedFor, it denies every request instead. Its Logins method returns zero on the
+// by sealedRequests, it denies every request instead. Its Logins method returns zero on the
 // first call, to simulate a replica that has not logged in yet, and a positive count
 // afterward.
 type deniedConn struct {
-	sealedFor, requests int
-	loginsCalls         uint64 // number of calls to Logins
+	sealedRequests, requests int
+	loginsCalls              uint64 // number of calls to Logins
 }
 
 func (d *deniedConn) respond() (vaultapi.Meta, error) {
 	d.requests++
-	if d.requests <= d.sealedFor {
+	if d.requests <= d.sealedRequests {
 		return vaultapi.Meta{}, vaultapi.ErrSealed
 	}
 	return vaultapi.Meta{}, vaultapi.ErrPermissionDenied
@@ -55,7 +55,7 @@ func TestPreflight(t *testing.T) {
 		logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelInfo}))
 		metrics := prometheus.NewRegistry()
 		check := vaultcheck.Config{Setup: vaultinit.Config{Name: "signet", Mount: "transit", MACKey: macKey, ConfigPath: "signet.yaml"}}
-		if err := vaultcheck.NewPreflight(check, &deniedConn{sealedFor: 2}, logger, metrics).Run(t.Context()); err != nil {
+		if err := vaultcheck.NewPreflight(check, &deniedConn{sealedRequests: 2}, logger, metrics).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		for severity, want := range map[string]float64{
@@ -88,7 +88,7 @@ func TestPreflightCanceled(t *testing.T) {
 		ctx, stopService := context.WithTimeout(t.Context(), time.Hour)
 		defer stopService()
 		check := vaultcheck.Config{Setup: vaultinit.Config{Name: "signet", Mount: "transit", MACKey: macKey, ConfigPath: "signet.yaml"}}
-		preflight := vaultcheck.NewPreflight(check, &deniedConn{sealedFor: math.MaxInt}, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
+		preflight := vaultcheck.NewPreflight(check, &deniedConn{sealedRequests: math.MaxInt}, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
 		if err := preflight.Run(ctx); err == nil {
 			t.Error("Run returned nil even though the check never completed")
 		}

@@ -72,14 +72,14 @@ func belongsToOtherDeployment(policies []string, policy string) bool {
 // writeAllCredentials writes the credential files of each identity for which a directory
 // was requested. Existing SecretIDs are left valid, because other replicas may be using
 // them.
-func (c *Config) credentials(ctx context.Context, r *report) error {
+func (c *Config) writeAllCredentials(ctx context.Context, r *report) error {
 	for _, id := range c.Identities() {
 		if id.dir == "" {
 			continue
 		}
 		if r.dryRun {
-			r.item("would write", "credential", filepath.Join(id.dir, "role_id"))
-			r.item("would write", "credential", filepath.Join(id.dir, "secret_id"))
+			r.printItem("would write", "credential", filepath.Join(id.dir, "role_id"))
+			r.printItem("would write", "credential", filepath.Join(id.dir, "secret_id"))
 			continue
 		}
 		if err := c.writeCredentials(ctx, r, id); err != nil {
@@ -119,7 +119,7 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) e
 			_ = secretid.Destroy(ctx, c.vault, role, secret.Accessor)
 			return fmt.Errorf("writing %s: %w", path, err)
 		}
-		r.item("written", "credential", path)
+		r.printItem("written", "credential", path)
 	}
 	awaitSecretID(ctx, c.Conn, role, secret.ID)
 	r.line("         (SecretID accessor %s; other SecretIDs remain valid)", secret.Accessor)
@@ -128,7 +128,7 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) e
 
 func (c *Config) owner() secretid.Owner { return secretid.Owner{Host: c.Host, Issuer: c.IssuerURL} }
 
-func (id *Identity) files() (role, secret string) {
+func (id *Identity) credentialPaths() (role, secret string) {
 	dir := id.defaultDir
 	absolute, err := filepath.Abs(id.dir)
 	if id.dir != "" && err == nil {

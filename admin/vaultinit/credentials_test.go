@@ -13,28 +13,28 @@ import (
 
 func TestNeedsCredentials(t *testing.T) {
 	t.Parallel()
-	policies := func(names ...string) func(*fake) {
-		return func(f *fake) { f.stored["auth/token/lookup-self"] = map[string]any{"policies": names} }
+	withPolicies := func(names ...string) func(*fakeVault) {
+		return func(f *fakeVault) { f.stored["auth/token/lookup-self"] = map[string]any{"policies": names} }
 	}
-	fails := func(err error) func(*fake) {
-		return func(f *fake) { f.fail["read auth/token/lookup-self"] = err }
+	failWith := func(err error) func(*fakeVault) {
+		return func(f *fakeVault) { f.fail["read auth/token/lookup-self"] = err }
 	}
 	for name, c := range map[string]struct {
 		roleID, secretID string // file contents, or "-" for a missing file
-		vault            func(*fake)
+		vault            func(*fakeVault)
 		connectErr       error
 		want             bool
 	}{
-		"valid credentials":          {roleID: "r", secretID: "s", vault: policies("signet-issuer")},
+		"valid credentials":          {roleID: "r", secretID: "s", vault: withPolicies("signet-issuer")},
 		"no SecretID":                {roleID: "r", secretID: "-", want: true},
 		"no RoleID":                  {roleID: "-", secretID: "s", want: true},
 		"empty RoleID":               {roleID: "\n", secretID: "s", want: true},
-		"login rejected":             {roleID: "r", secretID: "s", vault: fails(vaultapi.ErrLoginRejected), want: true},
-		"Vault unavailable":          {roleID: "r", secretID: "s", vault: fails(vaultapi.ErrUnavailable)},
+		"login rejected":             {roleID: "r", secretID: "s", vault: failWith(vaultapi.ErrLoginRejected), want: true},
+		"Vault unavailable":          {roleID: "r", secretID: "s", vault: failWith(vaultapi.ErrUnavailable)},
 		"connection fails":           {roleID: "r", secretID: "s", connectErr: errors.New("no CA")},
-		"other deployment's policy":  {roleID: "r", secretID: "s", vault: policies("default", "shop-issuer"), want: true},
-		"both deployments' policies": {roleID: "r", secretID: "s", vault: policies("shop-issuer", "signet-issuer")},
-		"custom policy":              {roleID: "r", secretID: "s", vault: policies("signing")},
+		"other deployment's policy":  {roleID: "r", secretID: "s", vault: withPolicies("default", "shop-issuer"), want: true},
+		"both deployments' policies": {roleID: "r", secretID: "s", vault: withPolicies("shop-issuer", "signet-issuer")},
+		"custom policy":              {roleID: "r", secretID: "s", vault: withPolicies("signing")},
 	} {
 		dir := t.TempDir()
 		login := vaultinit.Login{RoleIDFile: filepath.Join(dir, "role_id"), SecretIDFile: filepath.Join(dir, "secret_id")}
@@ -43,7 +43,7 @@ func TestNeedsCredentials(t *testing.T) {
 				filetest.Write(t, file, content)
 			}
 		}
-		vault := newFake()
+		vault := newFakeVault()
 		if c.vault != nil {
 			c.vault(vault)
 		}

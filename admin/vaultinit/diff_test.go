@@ -13,7 +13,7 @@ import (
 // A dry run prints a diff, under a heading, for each policy that would change.
 func TestDryRunShowsChanges(t *testing.T) {
 	t.Parallel()
-	f := newFake()
+	f := newFakeVault()
 	dryRun := func(change func(*vaultinit.Config)) (string, error) {
 		t.Helper()
 		return run(t, f, func(c *vaultinit.Config) {

@@ -13,7 +13,7 @@ import (
 
 // fakeVault is an in-memory Vault. A read returns the body that was last written to the
 // path.
-type fake struct {
+type fakeVault struct {
 	stored      map[string]map[string]any // keyed by path
 	writes      []string                  // paths written by the last run, in order
 	fail        map[string]error          // errors to return, keyed by request, e.g. "read sys/mounts"
@@ -34,8 +34,8 @@ type fakeSecretID struct {
 }
 
 // newFakeVault returns an empty Vault.
-func newFake() *fake {
-	return &fake{
+func newFakeVault() *fakeVault {
+	return &fakeVault{
 		stored: map[string]map[string]any{
 			"sys/mounts": {"sys/": map[string]any{"type": "system"}},
 			"sys/auth":   {"token/": map[string]any{"type": "token"}},
@@ -44,7 +44,7 @@ func newFake() *fake {
 	}
 }
 
-func (f *fake) Read(_ context.Context, path string, out any) (vaultapi.Meta, error) {
+func (f *fakeVault) Read(_ context.Context, path string, out any) (vaultapi.Meta, error) {
 	if err := f.fail["read "+path]; err != nil {
 		return vaultapi.Meta{}, err
 	}
@@ -68,7 +68,7 @@ func (f *fake) Read(_ context.Context, path string, out any) (vaultapi.Meta, err
 	return vaultapi.Meta{}, dec.Decode(out)
 }
 
-func (f *fake) policies() []string {
+func (f *fakeVault) policies() []string {
 	all := []string{"default", "root"}
 	for path := range f.stored {
 		if name, ok := strings.CutPrefix(path, "sys/policies/acl/"); ok {
@@ -78,7 +78,7 @@ func (f *fake) policies() []string {
 	return all
 }
 
-func (f *fake) Write(_ context.Context, path string, in, out any) (vaultapi.Meta, error) {
+func (f *fakeVault) Write(_ context.Context, path string, in, out any) (vaultapi.Meta, error) {
 	if err := f.fail["write "+path]; err != nil {
 		return vaultapi.Meta{}, err
 	}
@@ -107,7 +107,7 @@ func (f *fake) Write(_ context.Context, path string, in, out any) (vaultapi.Meta
 	return vaultapi.Meta{}, nil
 }
 
-func (f *fake) List(_ context.Context, path string) (accessors []string, _ error) {
+func (f *fakeVault) List(_ context.Context, path string) (accessors []string, _ error) {
 	if err := f.fail["list "+path]; err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (f *fake) List(_ context.Context, path string) (accessors []string, _ error
 	return accessors, nil
 }
 
-func (f *fake) createSecretID(role string, body map[string]any, out any) error {
+func (f *fakeVault) createSecretID(role string, body map[string]any, out any) error {
 	n := len(f.secretIDs) + 1
 	id := &fakeSecretID{Accessor: fmt.Sprintf("accessor-%d", n), role: role, secret: fmt.Sprintf("SECRET-%d-%s", n, role)}
 	metadata, _ := body["metadata"].(string)
@@ -135,7 +135,7 @@ func (f *fake) createSecretID(role string, body map[string]any, out any) error {
 
 // findSecretID returns the SecretID that body identifies by value or by accessor, or nil if
 // there is no match.
-func (f *fake) findSecretID(body map[string]any) *fakeSecretID {
+func (f *fakeVault) findSecretID(body map[string]any) *fakeSecretID {
 	for _, id := range f.secretIDs {
 		if !id.destroyed && (id.secret == body["secret_id"] || id.Accessor == body["secret_id_accessor"]) {
 			return id
@@ -150,7 +150,7 @@ func (f *fake) findSecretID(body map[string]any) *fakeSecretID {
 //   - A key's config is merged into the key.
 //   - An existing key is left unchanged.
 //   - A new role gets a RoleID.
-func (f *fake) store(path string, body map[string]any) {
+func (f *fakeVault) store(path string, body map[string]any) {
 	for _, table := range []string{"sys/mounts", "sys/auth"} {
 		if name, ok := strings.CutPrefix(path, table+"/"); ok {
 			f.storeMount(table, name, body)
@@ -174,7 +174,7 @@ func (f *fake) store(path string, body map[string]any) {
 
 // storeMount stores an entry in sys/mounts or sys/auth. If name ends in "/tune", it stores
 // the settings of the existing entry instead.
-func (f *fake) storeMount(table, name string, body map[string]any) {
+func (f *fakeVault) storeMount(table, name string, body map[string]any) {
 	name, isTune := strings.CutSuffix(name, "/tune")
 	if !isTune {
 		f.stored[table][name+"/"] = body

@@ -125,7 +125,7 @@ func (c *Config) validate() error {
 	}
 	var problems []error
 	addProblem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
-	if !transitname.Mount(c.Mount) {
+	if !transitname.ValidMount(c.Mount) {
 		addProblem("transit mount %q must be a path that consists of letters, digits, '_', '.' and '-'", c.Mount)
 	}
 	if !c.Name.Valid() {
@@ -151,7 +151,7 @@ func (c *Config) validate() error {
 	seen := map[string]bool{}
 	for _, k := range c.Keys() {
 		switch {
-		case !transitname.Key(k.Name):
+		case !transitname.ValidKey(k.Name):
 			addProblem("key name %q may contain only letters, digits, '_' and '-'", k.Name)
 		case k.Params.KeyType == "":
 			addProblem("ring %s: unsupported signing algorithm %q", k.Name, k.Algorithm)
@@ -194,7 +194,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err := r.apply(ctx, steps); err != nil {
 		return err
 	}
-	if err := cfg.credentials(ctx, r); err != nil {
+	if err := cfg.writeAllCredentials(ctx, r); err != nil {
 		return err
 	}
 	if err := cfg.printPublicKeys(ctx, r); err != nil {
@@ -208,7 +208,7 @@ func Run(ctx context.Context, cfg Config) error {
 		r.line("\n%s", p.sharingWarning)
 	}
 	if !cfg.Brief && !cfg.Issuer.hasCredentials() {
-		r.advice(&cfg)
+		r.printAdvice(&cfg)
 	}
 	if r.err != nil {
 		return r.err
@@ -227,10 +227,10 @@ func (c *Config) confirm(ctx context.Context, p *planner, steps []step) error {
 	r := &report{out: c.Out, dryRun: true}
 	for _, step := range steps {
 		if step.apply != nil {
-			r.step(step)
+			r.printStep(step)
 		}
 	}
-	if err := c.credentials(ctx, r); err != nil {
+	if err := c.writeAllCredentials(ctx, r); err != nil {
 		return err
 	}
 	if p.sharingWarning != "" {
@@ -255,7 +255,7 @@ func (r *report) apply(ctx context.Context, steps []step) error {
 				return fmt.Errorf("%s %s: %w", step.kind, step.name, err)
 			}
 		}
-		r.step(step)
+		r.printStep(step)
 	}
 	if r.dryRun {
 		r.printPolicies(steps)
@@ -271,7 +271,7 @@ func (r *report) line(format string, args ...any) {
 	}
 }
 
-func (r *report) step(s step) {
+func (r *report) printStep(s step) {
 	result := s.result(r.dryRun)
 	if result != "present" && !s.optional {
 		r.incomplete = true
@@ -284,10 +284,10 @@ func (r *report) step(s step) {
 	if note != "" {
 		name += " (" + note + ")"
 	}
-	r.item(result, s.kind, name)
+	r.printItem(result, s.kind, name)
 }
 
-func (s *step) result(dry bool) string {
+func (s *step) result(dryRun bool) string {
 	switch {
 	case s.denied:
 		return "not allowed"
@@ -295,11 +295,11 @@ func (s *step) result(dry bool) string {
 		return "missing"
 	case s.apply == nil:
 		return "present"
-	case s.differs && dry:
+	case s.differs && dryRun:
 		return "would change"
 	case s.differs:
 		return "changed"
-	case dry:
+	case dryRun:
 		return "would create"
 	}
 	return "created"
@@ -313,14 +313,14 @@ func (r *report) printPolicies(steps []step) {
 	}
 }
 
-func (r *report) item(result, kind, name string) { r.line("%-12s %-14s %s", result, kind, name) }
+func (r *report) printItem(result, kind, name string) { r.line("%-12s %-14s %s", result, kind, name) }
 
-func (r *report) advice(c *Config) {
+func (r *report) printAdvice(c *Config) {
 	identities := c.Identities()
 	issuer := identities[0]
 	keeper := identities[1]
 	if issuer.Login.Method == AppRole {
-		role, secret := issuer.files()
+		role, secret := issuer.credentialPaths()
 		if issuer.dir == "" {
 			path := issuer.Login.Role(issuer.Policy)
 			r.line("\nOn each Signet host that has no credentials yet, run this as the service user, with a token that can create credentials for the role:\n")
@@ -328,13 +328,13 @@ func (r *report) advice(c *Config) {
 			r.line("  vault read  -field=role_id %s/role-id > %s", path, shellword.Quote(role))
 			r.line("  vault write -f -field=secret_id %s/secret-id > %s", path, shellword.Quote(secret))
 		}
-		r.configuration(c, role, secret)
+		r.printConfiguration(c, role, secret)
 	}
 	if keeper.Login.Method == AppRole {
-		role, secret := keeper.files()
+		role, secret := keeper.credentialPaths()
 		r.line("\nOn hosts that rotate and retire keys automatically (`signet keeper` or `signet serve`), add:\n")
 		r.line("keeper:\n  vault:")
-		r.auth("    ", keeper.Login.Mount, role, secret)
+		r.printAuth("    ", keeper.Login.Mount, role, secret)
 	}
 	r.line("")
 	if keeper.Login.Method != "" {
@@ -345,7 +345,7 @@ func (r *report) advice(c *Config) {
 	r.line("To revoke a leaked key, `signet keys revoke` needs a token with the policy %s.", c.Name.KeyOperator())
 }
 
-func (r *report) auth(indent, mount, role, secret string) {
+func (r *report) printAuth(indent, mount, role, secret string) {
 	r.line("%sauth:\n%s  method: approle", indent, indent)
 	if mount != AppRole {
 		r.line("%s  mount: %s", indent, mount)
@@ -353,7 +353,7 @@ func (r *report) auth(indent, mount, role, secret string) {
 	r.line("%s  role_id: {file: %s}\n%s  secret_id: {file: %s}", indent, role, indent, secret)
 }
 
-func (r *report) configuration(c *Config, role, secret string) {
+func (r *report) printConfiguration(c *Config, role, secret string) {
 	address := cmp.Or(c.Address, "https://vault.example.com:8200")
 	r.line("\nIn %s:\n", cmp.Or(c.ConfigPath, "signet.yaml"))
 	if c.Name != deployment.Default {
@@ -364,7 +364,7 @@ func (r *report) configuration(c *Config, role, secret string) {
 		r.line("  insecure: true")
 	}
 	r.line("  transit_mount: %s", c.Mount)
-	r.auth("  ", c.Issuer.Mount, role, secret)
+	r.printAuth("  ", c.Issuer.Mount, role, secret)
 	if c.MACKey != c.Name.MACKey() {
 		r.line("refresh:\n  mac_key: %s", c.MACKey)
 	}

@@ -24,7 +24,7 @@ import (
 var twoRings = []vaultkeys.RingConfig{{Name: "web", Algorithm: signer.ES256}, {Name: "legacy", Algorithm: signer.HS256}}
 
 // run resets f.writes, calls Run and returns its report.
-func run(t *testing.T, f *fake, change func(*vaultinit.Config)) (string, error) {
+func run(t *testing.T, f *fakeVault, change func(*vaultinit.Config)) (string, error) {
 	t.Helper()
 	var out strings.Builder
 	cfg := vaultinit.Config{Conn: f, Rings: twoRings, Out: &out}
@@ -36,7 +36,7 @@ func run(t *testing.T, f *fake, change func(*vaultinit.Config)) (string, error) 
 	return out.String(), err
 }
 
-func mustRun(t *testing.T, f *fake, change func(*vaultinit.Config)) string {
+func mustRun(t *testing.T, f *fakeVault, change func(*vaultinit.Config)) string {
 	t.Helper()
 	out, err := run(t, f, change)
 	if err != nil {
@@ -45,7 +45,7 @@ func mustRun(t *testing.T, f *fake, change func(*vaultinit.Config)) string {
 	return out
 }
 
-func wantWrites(t *testing.T, f *fake, want ...string) {
+func wantWrites(t *testing.T, f *fakeVault, want ...string) {
 	t.Helper()
 	if !slices.Equal(f.writes, want) {
 		t.Errorf("got writes:\n %s\nwant:\n %s", strings.Join(f.writes, "\n "), strings.Join(want, "\n "))
@@ -65,7 +65,7 @@ var allResources = []string{
 const lockoutPath = "sys/auth/approle/tune"
 
 func TestFirstRunCreatesEverything(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	out := mustRun(t, f, nil)
 	afterAppRole := slices.Index(allResources, "sys/auth/approle") + 1
 	wantWrites(t, f, slices.Insert(slices.Clone(allResources), afterAppRole, lockoutPath)...)
@@ -103,7 +103,7 @@ func TestFirstRunCreatesEverything(t *testing.T) {
 }
 
 func TestSharingWarningPrecedesPrompt(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	mustRun(t, f, nil)
 	errDeclined := errors.New("declined")
 	out, err := run(t, f, func(c *vaultinit.Config) {
@@ -124,11 +124,11 @@ func TestSharingWarningPrecedesPrompt(t *testing.T) {
 func TestAdviceOnlyWithoutCredentials(t *testing.T) {
 	const advice = "In signet.yaml:"
 	dir := t.TempDir()
-	named := func(c *vaultinit.Config) {
+	withCredentialFiles := func(c *vaultinit.Config) {
 		c.Issuer.RoleIDFile, c.Issuer.SecretIDFile = filepath.Join(dir, "role_id"), filepath.Join(dir, "secret_id")
 	}
-	f := newFake()
-	if out := mustRun(t, f, named); !strings.Contains(out, advice) {
+	f := newFakeVault()
+	if out := mustRun(t, f, withCredentialFiles); !strings.Contains(out, advice) {
 		t.Errorf("the report lacks the advice, although the host has no credentials:\n%s", out)
 	}
 	for _, name := range []string{"role_id", "secret_id"} {
@@ -136,7 +136,7 @@ func TestAdviceOnlyWithoutCredentials(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out := mustRun(t, f, named); strings.Contains(out, advice) {
+	if out := mustRun(t, f, withCredentialFiles); strings.Contains(out, advice) {
 		t.Errorf("got advice despite existing credentials:\n%s", out)
 	}
 }
@@ -145,7 +145,7 @@ func TestAdviceOnlyWithoutCredentials(t *testing.T) {
 // failed logins from one host lock out all hosts.
 func TestLockout(t *testing.T) {
 	const command = "`vault auth tune -user-lockout-disable=true approle/`"
-	f := newFake()
+	f := newFakeVault()
 	out := mustRun(t, f, nil)
 	method, _ := f.stored["sys/auth"]["approle/"].(map[string]any)
 	if got := fmt.Sprint(method["config"]); got != "map[user_lockout_config:map[user_lockout_disable:true]]" {
@@ -160,7 +160,7 @@ func TestLockout(t *testing.T) {
 		t.Errorf("no lockout advice for an existing auth method:\n%s", out)
 	}
 
-	f = newFake()
+	f = newFakeVault()
 	f.fail["write "+lockoutPath] = vaultapi.ErrPermissionDenied // as with the operator.hcl of earlier releases
 	if out := mustRun(t, f, nil); !strings.Contains(out, command) {
 		t.Errorf("no lockout advice when tuning is denied:\n%s", out)
@@ -168,7 +168,7 @@ func TestLockout(t *testing.T) {
 }
 
 func TestSecondRunWritesNothing(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	mustRun(t, f, nil)
 	out := mustRun(t, f, nil)
 	wantWrites(t, f)
@@ -178,7 +178,7 @@ func TestSecondRunWritesNothing(t *testing.T) {
 }
 
 func TestDryRunWritesNothing(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	dir := filepath.Join(t.TempDir(), "credentials")
 	out := mustRun(t, f, func(c *vaultinit.Config) {
 		c.DryRun = true
@@ -212,7 +212,7 @@ func TestUnfixableProblems(t *testing.T) {
 		maps.Copy(key, changes)
 		return key
 	}
-	const rename = "set a different key name under rings"
+	const renameAdvice = "set a different key name under rings"
 	for name, c := range map[string]struct {
 		path   string
 		stored map[string]any
@@ -220,19 +220,19 @@ func TestUnfixableProblems(t *testing.T) {
 	}{
 		"wrong key type": {
 			path: "transit/keys/web", stored: keyWith(map[string]any{"type": "rsa-2048"}),
-			want: []string{`has type "rsa-2048", but the configuration requires "ecdsa-p256"`, rename},
+			want: []string{`has type "rsa-2048", but the configuration requires "ecdsa-p256"`, renameAdvice},
 		},
 		"exportable key": {
 			path: "transit/keys/web", stored: keyWith(map[string]any{"exportable": true}),
-			want: []string{"is exportable", "this cannot be undone", rename},
+			want: []string{"is exportable", "this cannot be undone", renameAdvice},
 		},
 		"plaintext backups": {
 			path: "transit/keys/web", stored: keyWith(map[string]any{"allow_plaintext_backup": true}),
-			want: []string{"allows plaintext backups", "this cannot be undone", rename},
+			want: []string{"allows plaintext backups", "this cannot be undone", renameAdvice},
 		},
 		"derived key": {
 			path: "transit/keys/web", stored: keyWith(map[string]any{"derived": true}),
-			want: []string{"uses key derivation", rename},
+			want: []string{"uses key derivation", renameAdvice},
 		},
 		"two problems with one key": {
 			path: "transit/keys/web", stored: keyWith(map[string]any{"exportable": true, "allow_plaintext_backup": true}),
@@ -256,7 +256,7 @@ func TestUnfixableProblems(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFake()
+			f := newFakeVault()
 			f.stored[c.path] = c.stored
 			// An unrelated problem must be reported in the same error.
 			f.stored["transit/keys/legacy"] = map[string]any{"type": "hmac", "exportable": true}
@@ -284,7 +284,7 @@ func TestRepairsDrift(t *testing.T) {
 		path, field string
 		before      any
 		after       any // the value expected after the repair; nil skips the check
-		others      map[string]any
+		otherFields map[string]any
 		write       string // the path that Run should write; defaults to the path field
 		report      string // text expected in the report
 	}{
@@ -307,11 +307,11 @@ func TestRepairsDrift(t *testing.T) {
 		// Run keeps a shorter token_max_ttl that an operator chose, and lowers token_ttl to
 		// match.
 		"token_max_ttl is below token_ttl": {
-			path: issuerRole, field: "token_max_ttl", before: 600.0, after: 600.0, others: map[string]any{"token_ttl": 600.0},
+			path: issuerRole, field: "token_max_ttl", before: 600.0, after: 600.0, otherFields: map[string]any{"token_ttl": 600.0},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFake()
+			f := newFakeVault()
 			mustRun(t, f, nil)
 			f.stored[c.path][c.field] = c.before
 
@@ -326,7 +326,7 @@ func TestRepairsDrift(t *testing.T) {
 			if got := f.stored[c.path][c.field]; c.after != nil && got != c.after {
 				t.Errorf("got %s = %v, want %v", c.field, got, c.after)
 			}
-			for field, want := range c.others {
+			for field, want := range c.otherFields {
 				if got := f.stored[c.path][field]; got != want {
 					t.Errorf("got %s = %v, want %v", field, got, want)
 				}
@@ -343,7 +343,7 @@ func TestRepairsDrift(t *testing.T) {
 
 // Dropping a ring would remove paths that a running replica may still need.
 func TestNarrowingPoliciesNeedsFlag(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	mustRun(t, f, nil)
 	for _, dryRun := range []bool{true, false} {
 		_, err := run(t, f, func(c *vaultinit.Config) {
@@ -366,7 +366,7 @@ func TestNarrowingPoliciesNeedsFlag(t *testing.T) {
 
 func TestMountChange(t *testing.T) {
 	const move = "`vault secrets move transit/ signing/`"
-	moveEngine := func(f *fake) {
+	moveEngine := func(f *fakeVault) {
 		f.stored["sys/mounts"]["signing/"] = f.stored["sys/mounts"]["transit/"]
 		delete(f.stored["sys/mounts"], "transit/")
 		for path, key := range f.stored {
@@ -379,7 +379,7 @@ func TestMountChange(t *testing.T) {
 	twoRingWrites := slices.Concat([]string{"sys/mounts/signing", "signing/keys/web", "signing/keys/legacy", "signing/keys/signet-refresh"}, policies)
 	oneRingWrites := slices.Concat([]string{"sys/mounts/signing", "signing/keys/web", "signing/keys/signet-refresh"}, policies)
 	for name, c := range map[string]struct {
-		before  func(*fake)
+		setup   func(*fakeVault)
 		change  func(*vaultinit.Config)
 		wantErr []string
 		writes  []string
@@ -387,7 +387,7 @@ func TestMountChange(t *testing.T) {
 		"without a flag":         {wantErr: []string{move, "other teams", "signing is unavailable until then", "--new-keys"}},
 		"with --narrow-policies": {change: func(c *vaultinit.Config) { c.NarrowPolicies = true }, wantErr: []string{move}},
 		"new path in use": {
-			before:  func(f *fake) { f.stored["sys/mounts"]["signing/"] = map[string]any{"type": "transit"} },
+			setup:   func(f *fakeVault) { f.stored["sys/mounts"]["signing/"] = map[string]any{"type": "transit"} },
 			wantErr: []string{move + " (first move or disable the existing mount at signing/)"},
 		},
 		"with --new-keys": {change: func(c *vaultinit.Config) { c.NewKeys = true }, writes: twoRingWrites},
@@ -398,18 +398,18 @@ func TestMountChange(t *testing.T) {
 			},
 			writes: oneRingWrites,
 		},
-		"after the engine was moved": {before: moveEngine, wantErr: []string{"--narrow-policies"}},
+		"after the engine was moved": {setup: moveEngine, wantErr: []string{"--narrow-policies"}},
 		"after the engine was moved, with --narrow-policies": {
-			before: moveEngine,
+			setup:  moveEngine,
 			change: func(c *vaultinit.Config) { c.NarrowPolicies = true },
 			writes: policies,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFake()
+			f := newFakeVault()
 			mustRun(t, f, nil)
-			if c.before != nil {
-				c.before(f)
+			if c.setup != nil {
+				c.setup(f)
 			}
 			out, err := run(t, f, func(cfg *vaultinit.Config) {
 				cfg.Mount = "signing"
@@ -440,13 +440,13 @@ func TestMountChange(t *testing.T) {
 }
 
 func TestFreshConfiguration(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	fresh := func(c *vaultinit.Config) { c.Fresh = true }
-	const shares = "This configuration shares its keys, refresh tokens and sessions"
-	if out := mustRun(t, f, fresh); strings.Contains(out, shares) {
+	const sharingWarning = "This configuration shares its keys, refresh tokens and sessions"
+	if out := mustRun(t, f, fresh); strings.Contains(out, sharingWarning) {
 		t.Errorf("got a sharing warning for the first deployment:\n%s", out)
 	}
-	if out := mustRun(t, f, fresh); !strings.Contains(out, shares) {
+	if out := mustRun(t, f, fresh); !strings.Contains(out, sharingWarning) {
 		t.Errorf("no sharing warning for the second configuration:\n%s", out)
 	}
 	_, err := run(t, f, func(c *vaultinit.Config) {
@@ -460,7 +460,7 @@ func TestFreshConfiguration(t *testing.T) {
 
 // Settings that an operator chose must be preserved, even when Run updates the same role.
 func TestPreservesOperatorSettings(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	mustRun(t, f, nil)
 	f.stored["auth/approle/role/signet-issuer"]["token_ttl"] = 600.0
 	f.stored["auth/approle/role/signet-issuer"]["token_max_ttl"] = 1200.0
@@ -482,7 +482,7 @@ func TestPreservesOperatorSettings(t *testing.T) {
 // If another program creates the key first, Vault keeps that key and reports success, so
 // Run must validate the key after creating it.
 func TestKeyCreationRace(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	f.beforeWrite = func(path string) {
 		if path == "transit/keys/web" {
 			f.stored[path] = map[string]any{"type": "ecdsa-p256", "exportable": true}
@@ -499,7 +499,7 @@ func TestKeyCreationRace(t *testing.T) {
 func TestLaggingStandby(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeVault()
 		f.lag = 2
 		dir := t.TempDir()
 		start := time.Now()
@@ -521,7 +521,7 @@ func TestLaggingStandby(t *testing.T) {
 }
 
 func TestResumesAfterFailure(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	f.fail["write sys/auth/approle"] = vaultapi.ErrPermissionDenied
 	_, err := run(t, f, nil)
 	if !errors.Is(err, vaultapi.ErrPermissionDenied) || !strings.Contains(err.Error(), "auth method approle/") {
@@ -532,7 +532,7 @@ func TestResumesAfterFailure(t *testing.T) {
 	wantWrites(t, f, "sys/auth/approle", lockoutPath, "auth/approle/role/signet-issuer", "auth/approle/role/signet-keeper")
 
 	for _, path := range []string{"sys/mounts", "transit/keys/web", "sys/policies/acl/signet-issuer", "auth/approle/role/signet-issuer"} {
-		f := newFake()
+		f := newFakeVault()
 		f.fail["read "+path] = vaultapi.ErrSealed
 		if _, err := run(t, f, nil); !errors.Is(err, vaultapi.ErrSealed) || !strings.Contains(err.Error(), path) {
 			t.Errorf("reading %s: got %v, want ErrSealed naming the path", path, err)
@@ -544,7 +544,7 @@ func TestResumesAfterFailure(t *testing.T) {
 // In a nonexistent namespace, even reads of the sys/ paths return "not found".
 func TestNoSuchNamespace(t *testing.T) {
 	for _, table := range []string{"sys/mounts", "sys/auth", "sys/policy"} {
-		f := newFake()
+		f := newFakeVault()
 		// Run reads sys/policy only if a key exists and the deployment's own policy does
 		// not cover it, so create the keys under another deployment name first.
 		mustRun(t, f, func(c *vaultinit.Config) { c.Name = "shop" })
@@ -557,7 +557,7 @@ func TestNoSuchNamespace(t *testing.T) {
 }
 
 func TestCredentials(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	dir := filepath.Join(t.TempDir(), "new", "credentials")
 	withCredentials := func(c *vaultinit.Config) {
 		c.CredentialsDir = dir
@@ -626,20 +626,20 @@ func credentialFiles(t *testing.T, dir string) map[string]string {
 }
 
 func TestCredentialsFailures(t *testing.T) {
-	for name, inject := range map[string]func(f *fake, dir string) error{
-		"SecretID request fails": func(f *fake, _ string) error {
+	for name, inject := range map[string]func(f *fakeVault, dir string) error{
+		"SecretID request fails": func(f *fakeVault, _ string) error {
 			f.fail["write auth/approle/role/signet-issuer/secret-id"] = errFake
 			return nil
 		},
-		"RoleID request fails": func(f *fake, _ string) error {
+		"RoleID request fails": func(f *fakeVault, _ string) error {
 			f.fail["read auth/approle/role/signet-keeper/role-id"] = errFake
 			return nil
 		},
-		"role_id is a directory": func(_ *fake, dir string) error { return os.MkdirAll(filepath.Join(dir, "role_id", "x"), 0o700) },
-		"directory is a file":    func(_ *fake, dir string) error { return os.WriteFile(dir, nil, 0o600) },
+		"role_id is a directory": func(_ *fakeVault, dir string) error { return os.MkdirAll(filepath.Join(dir, "role_id", "x"), 0o700) },
+		"directory is a file":    func(_ *fakeVault, dir string) error { return os.WriteFile(dir, nil, 0o600) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFake()
+			f := newFakeVault()
 			dir := filepath.Join(t.TempDir(), "credentials")
 			if err := inject(f, dir); err != nil {
 				t.Fatal(err)
@@ -651,16 +651,16 @@ func TestCredentialsFailures(t *testing.T) {
 			if err == nil {
 				t.Errorf("got no error:\n%s", out)
 			}
-			left, err := filepath.Glob(filepath.Join(dir, ".*"))
-			if err != nil || len(left) > 0 {
-				t.Errorf("got temporary files %v, %v; want none", left, err)
+			leftovers, err := filepath.Glob(filepath.Join(dir, ".*"))
+			if err != nil || len(leftovers) > 0 {
+				t.Errorf("got temporary files %v, %v; want none", leftovers, err)
 			}
 		})
 	}
 }
 
 func TestCredentialDirectoriesMustDiffer(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	dir := t.TempDir()
 	_, err := run(t, f, func(c *vaultinit.Config) {
 		c.CredentialsDir = dir
@@ -675,7 +675,7 @@ func TestCredentialDirectoriesMustDiffer(t *testing.T) {
 var errFake = errors.New("fake")
 
 func TestCustomNames(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	out := mustRun(t, f, func(c *vaultinit.Config) {
 		c.Mount = "/team/transit/"
 		c.Issuer.Mount = "approle-signet/"
@@ -700,7 +700,7 @@ func TestCustomNames(t *testing.T) {
 }
 
 func TestAdviceFollowsConfiguration(t *testing.T) {
-	out := mustRun(t, newFake(), func(c *vaultinit.Config) {
+	out := mustRun(t, newFakeVault(), func(c *vaultinit.Config) {
 		c.Address = "http://127.0.0.1:8200"
 		c.Issuer.RoleIDFile, c.Issuer.SecretIDFile = "run/role", "run/secret"
 		c.Keeper.RoleIDFile, c.Keeper.SecretIDFile = "run/keeper-role", "run/keeper-secret"
@@ -738,7 +738,7 @@ func TestRejectsPolicyInjection(t *testing.T) {
 		"quote in MAC key name":  func(c *vaultinit.Config) { c.MACKey = `a"` },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFake()
+			f := newFakeVault()
 			if out, err := run(t, f, change); err == nil {
 				t.Errorf("got no error:\n%s", out)
 			}
@@ -753,7 +753,7 @@ func TestRejectsPolicyInjection(t *testing.T) {
 }
 
 func TestReportWriteError(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	if _, err := run(t, f, func(c *vaultinit.Config) { c.Out = failingWriter{} }); !errors.Is(err, errFake) {
 		t.Errorf("got %v, want %v", err, errFake)
 	}

@@ -24,7 +24,7 @@ func TestJWTProfileKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	public := pemtest.Public(t, key.Public())
-	f := newFake()
+	f := newFakeVault()
 	// The fake Vault cannot generate keys, so supply a key with three versions.
 	f.beforeWrite = func(path string) {
 		if path == "transit/keys/okta" {

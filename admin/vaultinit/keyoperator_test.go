@@ -33,7 +33,7 @@ path "transit/keys/web/*" {}
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := newFake()
+			f := newFakeVault()
 			f.stored[keyOperatorPath] = map[string]any{"policy": c.policy}
 			out := mustRun(t, f, nil)
 			if got := f.stored[keyOperatorPath]["policy"]; got != c.policy {
@@ -53,7 +53,7 @@ path "transit/keys/web/*" {}
 func TestKeyOperatorPolicyDenied(t *testing.T) {
 	t.Parallel()
 	for _, denied := range []string{"write ", "read "} {
-		f := newFake()
+		f := newFakeVault()
 		f.fail[denied+keyOperatorPath] = vaultapi.ErrPermissionDenied
 		out := mustRun(t, f, nil)
 		if want := "not allowed  policy         signet-key-operator (permission denied"; !strings.Contains(out, want) {

@@ -80,7 +80,7 @@ func (l Login) Path() string {
 }
 
 func (l *Login) validate() error {
-	if !transitname.Mount(l.Mount) {
+	if !transitname.ValidMount(l.Mount) {
 		return fmt.Errorf("auth method mount %q must be a path that consists of letters, digits, '_', '.' and '-'", l.Mount)
 	}
 	if l.Bound == "" {
@@ -222,14 +222,14 @@ func (id *Identity) role() map[string]any {
 	switch id.Login.Method {
 	case Kubernetes: // https://developer.hashicorp.com/vault/api-docs/auth/kubernetes#create-update-role
 		namespace, account, _ := strings.Cut(bound, "/")
-		body["bound_service_account_namespaces"] = list(namespace)
-		body["bound_service_account_names"] = list(account)
+		body["bound_service_account_namespaces"] = optionalList(namespace)
+		body["bound_service_account_names"] = optionalList(account)
 		body["audience"] = audience
 	case JWT: // https://developer.hashicorp.com/vault/api-docs/auth/jwt#create-update-role
 		body["role_type"] = "jwt"
 		body["user_claim"] = "sub"
 		body["bound_subject"] = bound
-		body["bound_audiences"] = list(audience)
+		body["bound_audiences"] = optionalList(audience)
 	case Cert: // https://developer.hashicorp.com/vault/api-docs/auth/cert#create-ca-certificate-role
 		maps.Copy(body, certificateFields(bound))
 	default:
@@ -238,7 +238,7 @@ func (id *Identity) role() map[string]any {
 	return body
 }
 
-func list(value string) []string {
+func optionalList(value string) []string {
 	if value == "" {
 		return []string{}
 	}
@@ -247,7 +247,7 @@ func list(value string) []string {
 
 // isUnset reports whether a role field is empty. An existing role keeps its current value
 // for such a field.
-func unset(field any) bool {
+func isUnset(field any) bool {
 	names, isList := field.([]string)
 	return field == "" || isList && len(names) == 0
 }
@@ -273,7 +273,7 @@ func Roles(cfg Config) []Role {
 			role.Body = id.role()
 		}
 		for field, value := range role.Body {
-			if unset(value) {
+			if isUnset(value) {
 				role.Body[field] = nil
 			}
 		}

@@ -20,7 +20,7 @@ import (
 
 // Two deployments share only the transit engine and the auth method.
 func TestTwoDeployments(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	mustRun(t, f, nil)
 	deploy := func(name deployment.Name, rings ...string) func(*vaultinit.Config) {
 		return func(c *vaultinit.Config) {
@@ -79,7 +79,7 @@ func TestTwoDeployments(t *testing.T) {
 // succeed for the default deployment name, which is the only name that those releases
 // supported.
 func TestPolicyListingDenied(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	f.fail["read sys/policy"] = vaultapi.ErrPermissionDenied
 	f.stored["transit/keys/web"] = map[string]any{"type": "ecdsa-p256"} // as after an interrupted run
 	mustRun(t, f, nil)
@@ -91,7 +91,7 @@ func TestPolicyListingDenied(t *testing.T) {
 }
 
 func TestWorkloads(t *testing.T) {
-	client := certificate(t, &x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, nil).text
+	client := newCertificate(t, &x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, nil).text
 	for method, c := range map[string]struct {
 		rolePrefix string
 		config     map[string]any // the auth method's settings, if it needs any
@@ -129,7 +129,7 @@ func TestWorkloads(t *testing.T) {
 		},
 	} {
 		t.Run(method, func(t *testing.T) {
-			f := newFake()
+			f := newFakeVault()
 			login := func(workload string) vaultinit.Login {
 				return vaultinit.Login{Method: method, Bound: workload, Audience: "vault"}
 			}
@@ -252,12 +252,12 @@ func TestRenewedCertificates(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFake()
+			f := newFakeVault()
 			f.stored["sys/auth"]["cert/"] = map[string]any{"type": "cert"}
 			if c.inferred {
 				f.stored["auth/cert/certs/signet-issuer"] = map[string]any{"certificate": "old"}
 			}
-			client := certificate(t, &c.client, &ca)
+			client := newCertificate(t, &c.client, &ca)
 			if c.want == nil {
 				c.want = map[string]string{"certificate": client.text, "allowed_common_names": "[]"}
 			}
@@ -286,11 +286,11 @@ type testCert struct {
 
 func newCA(t *testing.T) testCert {
 	t.Helper()
-	return certificate(t, &x509.Certificate{Subject: pkix.Name{CommonName: "CA"}, IsCA: true, BasicConstraintsValid: true}, nil)
+	return newCertificate(t, &x509.Certificate{Subject: pkix.Name{CommonName: "CA"}, IsCA: true, BasicConstraintsValid: true}, nil)
 }
 
 // newCertificate issues a certificate, which is self-signed if parent is nil.
-func certificate(t *testing.T, template *x509.Certificate, parent *testCert) testCert {
+func newCertificate(t *testing.T, template *x509.Certificate, parent *testCert) testCert {
 	t.Helper()
 	public, key, err := ed25519.GenerateKey(nil)
 	if err != nil {

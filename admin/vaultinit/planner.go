@@ -124,21 +124,21 @@ func (p *planner) isMounted(ctx context.Context, table, path, vaultType, setting
 }
 
 func (p *planner) engineSteps(ctx context.Context) ([]step, error) {
-	engine, err := p.transitEngine(ctx)
+	engine, err := p.transitEngineStep(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if !p.cfg.DedicatedMount {
 		return []step{engine}, nil
 	}
-	tuning, err := p.auditTuning(ctx)
+	tuning, err := p.auditTuningStep(ctx)
 	return []step{engine, tuning}, err
 }
 
 // transitEngineStep returns the step that mounts the transit engine. A new engine at a
 // non-default path is dedicated to Signet, so it is created with [UnhashedRequestKeys]
 // already exempt from hashing in Vault's audit log.
-func (p *planner) transitEngine(ctx context.Context) (step, error) {
+func (p *planner) transitEngineStep(ctx context.Context) (step, error) {
 	out := step{kind: "transit engine", name: p.cfg.Mount + "/"}
 	exists, err := p.isMounted(ctx, "sys/mounts", p.cfg.Mount, "transit", "vault.transit_mount")
 	if err != nil || exists {
@@ -164,7 +164,7 @@ var UnhashedRequestKeys = []string{"input", "reference", "key_version"}
 // auditTuningStep returns the step that configures Vault to log [UnhashedRequestKeys]
 // unhashed. The setting affects every key in the engine, including other teams' keys, so
 // the step requires [Config.DedicatedMount].
-func (p *planner) auditTuning(ctx context.Context) (step, error) {
+func (p *planner) auditTuningStep(ctx context.Context) (step, error) {
 	path := "sys/mounts/" + p.cfg.Mount + "/tune"
 	out := step{kind: "audit log", name: path, note: "unhashed: " + strings.Join(UnhashedRequestKeys, ", ")}
 	var mounts map[string]mount

@@ -21,13 +21,13 @@ func (p *planner) authSteps(ctx context.Context) ([]step, error) {
 		}
 		if !planned[id.Login.Mount] {
 			planned[id.Login.Mount] = true
-			method, err := p.authMethod(ctx, id.Login)
+			method, err := p.authMethodStep(ctx, id.Login)
 			if err != nil {
 				return nil, err
 			}
 			methods = append(methods, method)
 		}
-		role, err := p.role(ctx, id)
+		role, err := p.roleStep(ctx, id)
 		if err != nil {
 			return nil, err
 		}
@@ -46,7 +46,7 @@ var exampleSettings = map[string]string{
 // authMethodStep returns the step that enables an auth method. Run enables only AppRole,
 // which needs no settings. For the other methods, an operator must decide which identities
 // Vault trusts, so a method that is missing or unconfigured is reported as a problem.
-func (p *planner) authMethod(ctx context.Context, l Login) (step, error) {
+func (p *planner) authMethodStep(ctx context.Context, l Login) (step, error) {
 	out := step{kind: "auth method", name: l.Mount + "/"}
 	enabled, err := p.isMounted(ctx, "sys/auth", l.Mount, l.Method, "vault.auth.mount")
 	switch {
@@ -123,7 +123,7 @@ func (l Login) LockoutAdvice(ctx context.Context, conn transit.ReadWriter) strin
 
 // roleStep returns the step that creates the role for id. If the role exists but is more
 // permissive than docs/vault.md specifies, the step tightens it.
-func (p *planner) role(ctx context.Context, id Identity) (step, error) {
+func (p *planner) roleStep(ctx context.Context, id Identity) (step, error) {
 	out := step{kind: id.Login.Kind(), name: id.Login.Role(id.Policy)}
 	if configured := id.Login.RoleName; configured != "" && configured != id.Policy {
 		p.addProblem("the configuration uses the role %s, but Signet attaches its policy to the role %s: set `role: %s`",
@@ -157,16 +157,16 @@ func (p *planner) role(ctx context.Context, id Identity) (step, error) {
 // role. These are shorter token lifetimes and any field that the desired role leaves unset,
 // such as the workload binding. It reports whether the two roles still differ.
 func mergeRole(role, stored map[string]any) (differs bool) {
-	maxTTL := seconds(role["token_max_ttl"])
-	if storedMaxTTL := seconds(stored["token_max_ttl"]); storedMaxTTL != 0 {
+	maxTTL := toSeconds(role["token_max_ttl"])
+	if storedMaxTTL := toSeconds(stored["token_max_ttl"]); storedMaxTTL != 0 {
 		maxTTL = min(maxTTL, storedMaxTTL)
 	}
-	ttl := cmp.Or(seconds(stored["token_ttl"]), seconds(role["token_ttl"]))
+	ttl := cmp.Or(toSeconds(stored["token_ttl"]), toSeconds(role["token_ttl"]))
 	role["token_max_ttl"] = maxTTL
 	role["token_ttl"] = min(ttl, maxTTL) // Vault rejects token_ttl > token_max_ttl
 
 	for field, value := range role {
-		if unset(value) {
+		if isUnset(value) {
 			if stored[field] != nil {
 				role[field] = stored[field]
 			}
@@ -182,7 +182,7 @@ func mergeRole(role, stored map[string]any) (differs bool) {
 
 // toSeconds converts a lifetime field of any numeric type to an int64 number of seconds. As
 // in Vault, zero means unset.
-func seconds(field any) int64 {
+func toSeconds(field any) int64 {
 	n, _ := strconv.ParseInt(fmt.Sprint(field), 10, 64)
 	return n
 }

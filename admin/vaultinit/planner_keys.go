@@ -77,7 +77,7 @@ func (k Key) validate(path string, d *transit.KeyData) error {
 func (p *planner) keySteps(ctx context.Context) ([]step, error) {
 	var steps []step
 	for _, k := range p.cfg.Keys() {
-		next, err := p.key(ctx, k)
+		next, err := p.keyStep(ctx, k)
 		if err != nil {
 			return nil, err
 		}
@@ -89,7 +89,7 @@ func (p *planner) keySteps(ctx context.Context) ([]step, error) {
 // keyStep returns the step that creates k. If k already exists and allows deletion, the
 // step disables deletion instead. keyStep adds a problem if the existing key is unusable or
 // belongs to another deployment.
-func (p *planner) key(ctx context.Context, k Key) (step, error) {
+func (p *planner) keyStep(ctx context.Context, k Key) (step, error) {
 	path := p.paths.Key(k.Name)
 	out := step{kind: "key", name: path, note: fmt.Sprintf("%s, %s", k.Params.KeyType, k.Use)}
 	var d transit.KeyData

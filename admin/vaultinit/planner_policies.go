@@ -31,7 +31,7 @@ func (p *planner) policySteps(ctx context.Context) ([]step, error) {
 		if slices.ContainsFunc(equivalent, func(e Policy) bool { return e.Name == policy.Name && e.matches(stored) }) {
 			policy.Text = stored
 		}
-		steps = append(steps, p.policy(policy, stored))
+		steps = append(steps, p.policyStep(policy, stored))
 		lost := p.lostPaths(stored, policy.Text)
 		if len(lost) == 0 || p.cfg.NarrowPolicies {
 			continue
@@ -87,7 +87,7 @@ func (p *planner) checkMountChange(ctx context.Context) (mountChanged bool, err 
 
 // policyStep returns the step that creates or updates a policy. The stored argument is the
 // policy's current text in Vault, or "" if the policy does not exist.
-func (p *planner) policy(policy Policy, stored string) step {
+func (p *planner) policyStep(policy Policy, stored string) step {
 	out := step{kind: "policy", name: policy.Name}
 	if policy.matches(stored) {
 		return out
@@ -108,7 +108,7 @@ func (p *planner) policy(policy Policy, stored string) step {
 // exists, operators maintain it themselves, so the step never overwrites it and only notes
 // which rings it does not cover.
 func (p *planner) keyOperatorStep(ctx context.Context) ([]step, error) {
-	policy, err := KeyOperator(*p.cfg)
+	policy, err := KeyOperatorPolicy(*p.cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (p *planner) keyOperatorStep(ctx context.Context) ([]step, error) {
 	case err != nil:
 		return nil, err
 	case stored == "":
-		out = p.policy(policy, stored)
+		out = p.policyStep(policy, stored)
 	default:
 		if uncovered := p.uncoveredRings(stored); len(uncovered) > 0 {
 			out.note = "not overwritten, but lacks rules for " + strings.Join(uncovered, ", ") + ": add them as in deploy/vault/key-operator.hcl"
@@ -173,9 +173,9 @@ func pathRegexp(pattern string) *regexp.Regexp {
 //
 //   - wildcard paths, which Signet never writes
 //   - paths in the previous transit engine, if [Config.NewKeys] is set
-func (p *planner) lostPaths(before, after string) []string {
-	kept := pathsOf(after)
-	return slices.DeleteFunc(pathsOf(before), func(path string) bool {
+func (p *planner) lostPaths(oldText, newText string) []string {
+	kept := pathsOf(newText)
+	return slices.DeleteFunc(pathsOf(oldText), func(path string) bool {
 		wildcard := strings.ContainsAny(path, "*+")
 		previousEngine := p.cfg.NewKeys && !strings.HasPrefix(path, p.cfg.Mount+"/")
 		return slices.Contains(kept, path) || wildcard || previousEngine

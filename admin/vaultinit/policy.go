@@ -45,7 +45,7 @@ func Policies(cfg Config) ([]Policy, error) {
 }
 
 // KeyOperatorPolicy returns the policy for operators who run `signet keys`.
-func KeyOperator(cfg Config) (Policy, error) {
+func KeyOperatorPolicy(cfg Config) (Policy, error) {
 	policies, err := render(cfg, "key-operator.hcl.tmpl")
 	if err != nil {
 		return Policy{}, err
@@ -138,11 +138,11 @@ type param struct {
 // versionPatterns matches any version number that is sent as a string without leading
 // zeros. The patterns must not match "0", which selects the latest version. They do not
 // match JSON numbers either, because Vault compares numbers only with other numbers.
-var versions = []string{"1*", "2*", "3*", "4*", "5*", "6*", "7*", "8*", "9*"}
+var versionPatterns = []string{"1*", "2*", "3*", "4*", "5*", "6*", "7*", "8*", "9*"}
 
-func pinned() param { return param{name: "key_version", values: versions} }
+func versionParam() param { return param{name: "key_version", values: versionPatterns} }
 
-func label(text string) []string {
+func labelValues(text string) []string {
 	return []string{base64.StdEncoding.EncodeToString([]byte(text))}
 }
 
@@ -159,10 +159,10 @@ func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
 	if r.Algorithm.Symmetric() {
 		return []rule{
 			{Path: d.HMAC(r.Name), Params: []param{
-				pinned(),
+				versionParam(),
 				{name: "algorithm", values: []string{p.HashAlgorithm}, optional: true},
 				batch,
-				{name: "input", values: label(vaultkeys.KIDLabel), optional: true},
+				{name: "input", values: labelValues(vaultkeys.KIDLabel), optional: true},
 			}},
 			{Path: d.Verify(r.Name), Params: []param{
 				{name: "hash_algorithm", values: []string{p.HashAlgorithm}},
@@ -171,7 +171,7 @@ func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
 			}},
 		}
 	}
-	params := []param{pinned()}
+	params := []param{versionParam()}
 	add := func(name, value string) {
 		if value != "" {
 			params = append(params, param{name: name, values: []string{value}})
@@ -190,17 +190,17 @@ func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
 // MACRule returns the rule for the refresh token MAC key. It allows only Signet's key
 // derivation label as input, because nothing else should be derived from that key.
 func (d policyData) MACRule() rule {
-	return rule{Path: d.HMAC(d.Config.MACKey), Params: []param{pinned(), {name: "input", values: label(mackeys.Label)}}}
+	return rule{Path: d.HMAC(d.Config.MACKey), Params: []param{versionParam(), {name: "input", values: labelValues(mackeys.Label)}}}
 }
 
 // KeeperRules returns the keeper's rules for a ring, excluding the rule for rotation.
 func (d policyData) KeeperRules(ring string) []rule {
 	return []rule{
 		{Path: d.KeyConfig(ring), Params: []param{
-			{name: "min_decryption_version", values: versions, optional: true},
-			{name: "min_encryption_version", values: versions, optional: true},
+			{name: "min_decryption_version", values: versionPatterns, optional: true},
+			{name: "min_encryption_version", values: versionPatterns, optional: true},
 		}},
-		{Path: d.Trim(ring), Params: []param{{name: "min_available_version", values: versions}}},
+		{Path: d.Trim(ring), Params: []param{{name: "min_available_version", values: versionPatterns}}},
 	}
 }
 
@@ -210,8 +210,8 @@ func (d policyData) KeeperRules(ring string) []rule {
 func (d policyData) KeyOperatorRules(r vaultkeys.RingConfig) []rule {
 	rules := d.KeeperRules(r.Name)
 	if r.Algorithm.Symmetric() {
-		kids := rule{Path: d.HMAC(r.Name), Params: []param{pinned(), {name: "input", values: label(vaultkeys.KIDLabel)}}}
-		rules = append(rules, kids)
+		kidRule := rule{Path: d.HMAC(r.Name), Params: []param{versionParam(), {name: "input", values: labelValues(vaultkeys.KIDLabel)}}}
+		rules = append(rules, kidRule)
 	}
 	return rules
 }
@@ -223,10 +223,12 @@ func (r rule) Required() string {
 			names = append(names, p.name)
 		}
 	}
-	return quoted(names)
+	return quoteList(names)
 }
 
-func (r rule) Allowed() string { return table(r.Params, func(p param) []string { return p.values }) }
+func (r rule) Allowed() string {
+	return formatParams(r.Params, func(p param) []string { return p.values })
+}
 
 // Denied returns the entries of the rule's denied_parameters block, which deny the empty
 // string for every parameter that has fixed values. Listing the allowed values is not
@@ -235,22 +237,22 @@ func (r rule) Allowed() string { return table(r.Params, func(p param) []string {
 // latest version, SHA-256, PSS or unhashed input.
 func (r rule) Denied() string {
 	fixed := slices.DeleteFunc(slices.Clone(r.Params), func(p param) bool { return len(p.values) == 0 })
-	return table(fixed, func(param) []string { return []string{""} })
+	return formatParams(fixed, func(param) []string { return []string{""} })
 }
 
-func table(params []param, values func(param) []string) string {
+func formatParams(params []param, values func(param) []string) string {
 	width := 0
 	for _, p := range params {
 		width = max(width, len(p.name))
 	}
 	var b strings.Builder
 	for _, p := range params {
-		fmt.Fprintf(&b, "    %-*s = %s\n", width+2, strconv.Quote(p.name), quoted(values(p)))
+		fmt.Fprintf(&b, "    %-*s = %s\n", width+2, strconv.Quote(p.name), quoteList(values(p)))
 	}
 	return b.String()
 }
 
-func quoted(list []string) string {
+func quoteList(list []string) string {
 	out := make([]string, 0, len(list))
 	for _, s := range list {
 		out = append(out, strconv.Quote(s))

@@ -27,7 +27,7 @@ func TestDeployedPolicies(t *testing.T) {
 	}
 	// The example key operator policy also includes an HS256 ring, to show the rules for
 	// one.
-	keyOperator, err := vaultinit.KeyOperator(vaultinit.Config{Rings: []vaultkeys.RingConfig{
+	keyOperator, err := vaultinit.KeyOperatorPolicy(vaultinit.Config{Rings: []vaultkeys.RingConfig{
 		{Name: "signet-es256", Algorithm: signer.ES256}, {Name: "signet-hs256", Algorithm: signer.HS256},
 	}})
 	if err != nil {
@@ -123,24 +123,24 @@ func pathBlocks(t *testing.T, text string) map[string]string {
 	return out
 }
 
-func dedicated(c *vaultinit.Config) { c.DedicatedMount = true }
+func withDedicatedMount(c *vaultinit.Config) { c.DedicatedMount = true }
 
 func TestDedicatedMount(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	mustRun(t, f, nil)
-	if out := mustRun(t, f, dedicated); !strings.Contains(out, "changed      audit log      sys/mounts/transit/tune (unhashed: input, reference, key_version)") {
+	if out := mustRun(t, f, withDedicatedMount); !strings.Contains(out, "changed      audit log      sys/mounts/transit/tune (unhashed: input, reference, key_version)") {
 		t.Errorf("the report lacks the audit log change:\n%s", out)
 	}
 	wantWrites(t, f, "sys/mounts/transit/tune")
-	mustRun(t, f, dedicated)
+	mustRun(t, f, withDedicatedMount)
 	wantWrites(t, f)
 	mustRun(t, f, nil)
 	wantWrites(t, f)
 }
 
 func TestDedicatedMountOnFirstRun(t *testing.T) {
-	f := newFake()
-	mustRun(t, f, dedicated)
+	f := newFakeVault()
+	mustRun(t, f, withDedicatedMount)
 	if f.writes[0] != "sys/mounts/transit" || f.writes[1] != "sys/mounts/transit/tune" {
 		t.Errorf("got writes %v, want the mount and then its tuning", f.writes)
 	}
@@ -149,34 +149,34 @@ func TestDedicatedMountOnFirstRun(t *testing.T) {
 // Run configures a new engine at a custom path to log request fields unhashed, but leaves
 // an existing engine unchanged.
 func TestCustomMount(t *testing.T) {
-	ownMount := func(c *vaultinit.Config) { c.Mount = "signet" }
-	countUnhashed := func(f *fake) int {
+	withCustomMount := func(c *vaultinit.Config) { c.Mount = "signet" }
+	countUnhashed := func(f *fakeVault) int {
 		mount, _ := f.stored["sys/mounts"]["signet/"].(map[string]any)
 		config, _ := mount["config"].(map[string]any)
 		keys, _ := config["audit_non_hmac_request_keys"].([]any)
 		return len(keys)
 	}
-	f := newFake()
-	out := mustRun(t, f, ownMount)
+	f := newFakeVault()
+	out := mustRun(t, f, withCustomMount)
 	if n := countUnhashed(f); n != len(vaultinit.UnhashedRequestKeys) {
 		t.Errorf("got %d unhashed fields, want %d: %v", n, len(vaultinit.UnhashedRequestKeys), f.stored["sys/mounts"])
 	}
 	if !strings.Contains(out, "unhashed in Vault's audit log: input, reference, key_version") {
 		t.Errorf("the report does not list the unhashed fields:\n%s", out)
 	}
-	f = newFake()
+	f = newFakeVault()
 	f.store("sys/mounts/signet", map[string]any{"type": "transit"})
-	mustRun(t, f, ownMount)
+	mustRun(t, f, withCustomMount)
 	if countUnhashed(f) != 0 {
 		t.Error("the existing engine was changed")
 	}
 }
 
 func TestDedicatedMountKeepsExistingFields(t *testing.T) {
-	f := newFake()
+	f := newFakeVault()
 	mustRun(t, f, nil)
 	f.store("sys/mounts/transit/tune", map[string]any{"audit_non_hmac_request_keys": []any{"context", "input"}})
-	mustRun(t, f, dedicated)
+	mustRun(t, f, withDedicatedMount)
 	mount, _ := f.stored["sys/mounts"]["transit/"].(map[string]any)
 	config, _ := mount["config"].(map[string]any)
 	keys, _ := config["audit_non_hmac_request_keys"].([]any)
@@ -194,13 +194,13 @@ func TestReleasedPolicies(t *testing.T) {
 	// The policies must be included even if a ring has since been added at either end of
 	// the list.
 	added := []vaultkeys.RingConfig{{Name: "added", Algorithm: signer.EdDSA}}
-	wantReleased(t, vaultinit.Config{Rings: slices.Concat(cfg.Rings, added)})
-	wantReleased(t, vaultinit.Config{Rings: slices.Concat(added, cfg.Rings)})
+	checkReleasedPolicies(t, vaultinit.Config{Rings: slices.Concat(cfg.Rings, added)})
+	checkReleasedPolicies(t, vaultinit.Config{Rings: slices.Concat(added, cfg.Rings)})
 }
 
-func wantReleased(t *testing.T, cfg vaultinit.Config) {
+func checkReleasedPolicies(t *testing.T, cfg vaultinit.Config) {
 	t.Helper()
-	written, err := vaultinit.KnownPolicies(cfg)
+	knownPolicies, err := vaultinit.KnownPolicies(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,7 +208,7 @@ func wantReleased(t *testing.T, cfg vaultinit.Config) {
 		"issuer": "signet-issuer", "keeper": "signet-keeper", "auditor": "signet-auditor", "auditor.2": "signet-auditor",
 	} {
 		text := filetest.Read(t, "testdata/released/"+file+".hcl")
-		if !slices.Contains(written, vaultinit.Policy{Name: name, Text: string(text)}) {
+		if !slices.Contains(knownPolicies, vaultinit.Policy{Name: name, Text: string(text)}) {
 			t.Errorf("KnownPolicies lacks a version of %s from an earlier release", name)
 		}
 	}

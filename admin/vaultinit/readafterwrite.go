@@ -57,7 +57,7 @@ func (c *ReadAfterWriteClient) Write(ctx context.Context, path string, in, out a
 func (c *ReadAfterWriteClient) retry(ctx context.Context, path string, send func() (vaultapi.Meta, error)) (vaultapi.Meta, error) {
 	for {
 		meta, err := send()
-		if !c.mayLag(path, err) || !wait.Sleep(ctx, retryInterval) {
+		if !c.mayBeLag(path, err) || !wait.Sleep(ctx, retryInterval) {
 			return meta, err
 		}
 	}
@@ -65,7 +65,7 @@ func (c *ReadAfterWriteClient) retry(ctx context.Context, path string, send func
 
 // mayBeLag reports whether err may have come from a standby that has not yet received a
 // recent write.
-func (c *ReadAfterWriteClient) mayLag(path string, err error) bool {
+func (c *ReadAfterWriteClient) mayBeLag(path string, err error) bool {
 	switch {
 	case errors.Is(err, vaultapi.ErrNotMounted), hasMessage(err, "no mount entry found"):
 		// A mount is created by writing to a different path from the one requested, so any

@@ -14,28 +14,28 @@ import (
 // time.
 func TestReadAfterWriteRetries(t *testing.T) {
 	t.Parallel()
-	message := func(text string) error { return &vaultapi.Error{Status: 400, Messages: []string{text}} }
+	apiError := func(text string) error { return &vaultapi.Error{Status: 400, Messages: []string{text}} }
 	for name, c := range map[string]struct {
-		path    string
-		err     error
-		retried bool
+		path      string
+		err       error
+		wantRetry bool
 	}{
 		"missing mount":       {"transit/keys/a", vaultapi.ErrNotMounted, true},
-		"missing auth method": {"sys/auth/approle/tune", message(`tune of path "auth/approle/" failed: no mount entry found`), true},
-		"missing role":        {"auth/approle/role/a/secret-id", message(`role "a" does not exist`), true},
+		"missing auth method": {"sys/auth/approle/tune", apiError(`tune of path "auth/approle/" failed: no mount entry found`), true},
+		"missing role":        {"auth/approle/role/a/secret-id", apiError(`role "a" does not exist`), true},
 		"unreplicated token":  {"auth/token/lookup-self", vaultapi.ErrPermissionDenied, true},
 		"rejected login":      {"auth/token/lookup-self", vaultapi.ErrLoginRejected, true},
 		"policy denial":       {"transit/sign/a", vaultapi.ErrPermissionDenied, false},
-		"missing key version": {"transit/hmac/a", message("key version does not exist"), false},
+		"missing key version": {"transit/hmac/a", apiError("key version does not exist"), false},
 		"Vault unavailable":   {"transit/keys/a", vaultapi.ErrUnavailable, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			f := newFake()
+			f := newFakeVault()
 			f.fail["write "+c.path] = c.err
 			start := time.Now()
 			_, err := vaultinit.NewReadAfterWriteClient(f).Write(t.Context(), c.path, nil, nil)
-			if took := time.Since(start); !errors.Is(err, c.err) || (took > 0) != c.retried || took > 16*time.Second {
-				t.Errorf("%s: got %v after %s, want the original error (retries expected: %t)", name, err, took, c.retried)
+			if took := time.Since(start); !errors.Is(err, c.err) || (took > 0) != c.wantRetry || took > 16*time.Second {
+				t.Errorf("%s: got %v after %s, want the original error (retries expected: %t)", name, err, took, c.wantRetry)
 			}
 		})
 	}

@@ -25,7 +25,7 @@ func TestReleasedPoliciesAreUpdatedOnlyIfRulesDiffer(t *testing.T) {
 	} {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
-			f := newFake()
+			f := newFakeVault()
 			mustRun(t, f, defaultRing)
 			path := "sys/policies/acl/" + name
 			current, _ := f.stored[path]["policy"].(string)

@@ -41,7 +41,7 @@ func runScript(t *testing.T, script string) (dir, out string, code int) {
 func TestScriptSurvivesEmail(t *testing.T) {
 	t.Parallel()
 	const subject = "spiffe://example.com/signet \\ $(touch touched) `touch touched` \"$HOME\" followed by enough padding text to force a line break here"
-	script := mustRun(t, newFake(), func(c *vaultinit.Config) {
+	script := mustRun(t, newFakeVault(), func(c *vaultinit.Config) {
 		c.Conn = nil // print a script
 		c.DryRun = true
 		c.Host = "app1"
@@ -68,7 +68,7 @@ func TestScriptSurvivesEmail(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keyOperator, err := vaultinit.KeyOperator(vaultinit.Config{Rings: twoRings})
+	keyOperator, err := vaultinit.KeyOperatorPolicy(vaultinit.Config{Rings: twoRings})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,12 +77,12 @@ func TestScriptSurvivesEmail(t *testing.T) {
 			t.Errorf("policy %s: got\n%s\nwant\n%s", p.Name, got, p.Text)
 		}
 	}
-	const writesKeyOperator = "<policy><write><signet-key-operator>"
-	if !strings.Contains(out, writesKeyOperator) {
+	const keyOperatorWrite = "<policy><write><signet-key-operator>"
+	if !strings.Contains(out, keyOperatorWrite) {
 		t.Errorf("the key operator policy was not written:\n%s", out)
 	}
 	_, outWithPolicies, _ := runScript(t, "export POLICIES=1\n"+script)
-	if strings.Contains(outWithPolicies, writesKeyOperator) || !strings.Contains(outWithPolicies, "<policy><write><signet-keeper>") {
+	if strings.Contains(outWithPolicies, keyOperatorWrite) || !strings.Contains(outWithPolicies, "<policy><write><signet-keeper>") {
 		t.Errorf("with existing policies: want every policy except the key operator policy to be rewritten, got\n%s", outWithPolicies)
 	}
 
@@ -90,8 +90,8 @@ func TestScriptSurvivesEmail(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, again, code := runScript(t, string(wrapped)); again != out || code != 0 {
-		t.Errorf("after line wrapping: got exit code %d and\n%s\nwant\n%s", code, again, out)
+	if _, wrappedOut, code := runScript(t, string(wrapped)); wrappedOut != out || code != 0 {
+		t.Errorf("after line wrapping: got exit code %d and\n%s\nwant\n%s", code, wrappedOut, out)
 	}
 	if _, out, code := runScript(t, strings.ReplaceAll(script, "\n", "\r\n")); code != 1 || out != "Save with Unix line endings.\n" {
 		t.Errorf("with CRLF: got exit code %d and %q, want 1 and the line ending error", code, out)

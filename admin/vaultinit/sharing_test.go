@@ -47,7 +47,7 @@ func TestJoiningExistingDeployment(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := newFake()
+			f := newFakeVault()
 			mustRun(t, f, nil)
 			for _, issuer := range c.recorded {
 				if _, err := secretid.Create(t.Context(), f, c.role, secretid.Owner{Issuer: issuer}); err != nil {
@@ -76,7 +76,7 @@ func TestRetryWithCorrectedIssuer(t *testing.T) {
 	t.Parallel()
 	t.Run("after the SecretID was saved", func(t *testing.T) {
 		t.Parallel()
-		f, dir := newFake(), t.TempDir()
+		f, dir := newFakeVault(), t.TempDir()
 		f.fail["write auth/approle/role/signet-keeper/secret-id"] = vaultapi.ErrUnavailable
 		_, err := run(t, f, func(c *vaultinit.Config) {
 			freshInit(dir, firstIssuer)(c)
@@ -92,7 +92,7 @@ func TestRetryWithCorrectedIssuer(t *testing.T) {
 	})
 	t.Run("after the SecretID could not be saved", func(t *testing.T) {
 		t.Parallel()
-		f, dir := newFake(), t.TempDir()
+		f, dir := newFakeVault(), t.TempDir()
 		if err := os.Mkdir(filepath.Join(dir, "secret_id"), 0o700); err != nil {
 			t.Fatal(err)
 		}

@@ -91,7 +91,7 @@ func (r *report) credentialCommands(id *Identity, owner secretid.Owner) {
 	if id.Name == "keeper" {
 		unwrap += " --keeper"
 	}
-	roleIDFile, secretIDFile := id.files()
+	roleIDFile, secretIDFile := id.credentialPaths()
 	role := id.Login.Role(id.Policy)
 	r.script(fmt.Sprintf("\n# Send these credentials for the %s to the team that runs Signet. The role_id belongs in %q. "+
 		"The wrapping_token is valid for three days and can be used only once. To unwrap it and write the SecretID to %q, run `%s`.\n"+
@@ -101,7 +101,7 @@ func (r *report) credentialCommands(id *Identity, owner secretid.Owner) {
 func (r *report) script(text string) { r.line("%s", wrapScript(text)) }
 
 // HostNamePattern matches host names that need no shell quoting.
-var HostName = regexp.MustCompile(`^[\w.-]+$`)
+var HostNamePattern = regexp.MustCompile(`^[\w.-]+$`)
 
 // plainIssuer matches issuer URLs that need no shell quoting and are not altered by Vault's
 // key=value metadata syntax, which lowercases its input.
@@ -116,7 +116,7 @@ var plainIssuer = regexp.MustCompile(`^[a-z0-9_.:/-]+$`)
 func SecretIDRequest(role string, owner secretid.Owner) string {
 	command := "vault write -f -wrap-ttl=72h " + role + "/secret-id"
 	var pairs []string
-	if HostName.MatchString(owner.Host) {
+	if HostNamePattern.MatchString(owner.Host) {
 		pairs = append(pairs, "host="+owner.Host)
 	}
 	withIssuer := append(slices.Clip(pairs), "issuer="+owner.Issuer)

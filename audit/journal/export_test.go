@@ -4,7 +4,7 @@ import "io"
 
 // OpenFile exposes the file writer so that tests can simulate partial writes.
 func OpenFile(cfg Config) (io.Writer, error) {
-	cfg.defaults()
+	cfg.setDefaults()
 	f, _, err := openFile(cfg)
 	return f, err
 }

@@ -39,21 +39,21 @@ type file struct {
 	now  func() time.Time
 	log  func(msg string, args ...any)
 
-	inRecord bool        // the last write stopped partway through a record
-	checked  time.Time   // when Write last checked for a rename
-	checkNow atomic.Bool // forces that check on the next Write
+	inRecord  bool        // the last write stopped partway through a record
+	lastCheck time.Time   // when Write last checked for a rename
+	checkNow  atomic.Bool // forces that check on the next Write
 
 	f       *os.File     // replaced after a rename, while syncMu is held
 	written atomic.Int64 // total bytes written, across all files
 
 	// syncMu is held during an fsync and guards the fields below.
-	syncing sync.Mutex
+	syncMu sync.Mutex
 	// synced is the value of the written counter at the last successful fsync. The bytes
 	// after failedUpTo and up to this offset are known to be on disk.
 	synced int64
 	// failedUpTo is the value of the written counter at the last failed fsync. The bytes up
 	// to this offset may not be on disk, even if a later fsync succeeds.
-	suspect int64
+	failedUpTo int64
 }
 
 var errLocked = errors.New("locked by another process; give each replica its own file")
@@ -75,7 +75,7 @@ func openFile(cfg Config) (*file, tail, error) {
 	if err != nil {
 		return nil, tail{}, errors.Join(fmt.Errorf("%s: %w", cfg.File, err), f.Close())
 	}
-	return &file{path: cfg.File, now: cfg.Now, log: cfg.Logger.Warn, checked: cfg.Now(), f: f}, last, nil
+	return &file{path: cfg.File, now: cfg.Now, log: cfg.Logger.Warn, lastCheck: cfg.Now(), f: f}, last, nil
 }
 
 // ErrNotRegular indicates that the path refers to a device, pipe, socket or directory. The
@@ -125,10 +125,10 @@ func (f *file) Write(b []byte) (int, error) {
 // checkPath calls followPath at most once a second, unless checkNow is set.
 func (f *file) checkPath() error {
 	now := f.now()
-	clockSetBack := now.Before(f.checked)
-	due := now.Sub(f.checked) >= time.Second || clockSetBack
+	clockSetBack := now.Before(f.lastCheck)
+	due := now.Sub(f.lastCheck) >= time.Second || clockSetBack
 	if f.checkNow.Swap(false) || due {
-		f.checked = now
+		f.lastCheck = now
 		return f.followPath()
 	}
 	return nil
@@ -142,8 +142,8 @@ func (f *file) followPath() error {
 	if err != nil {
 		return err
 	}
-	named, err := os.Stat(f.path)
-	if err == nil && os.SameFile(current, named) {
+	atPath, err := os.Stat(f.path)
+	if err == nil && os.SameFile(current, atPath) {
 		return nil
 	}
 	err = f.reopen()
@@ -165,11 +165,11 @@ func (f *file) reopen() error {
 	if err != nil {
 		return err
 	}
-	f.syncing.Lock()
-	defer f.syncing.Unlock()
+	f.syncMu.Lock()
+	defer f.syncMu.Unlock()
 	written := f.written.Load()
 	if err := errors.Join(f.f.Sync(), f.f.Close()); err != nil {
-		f.suspect = written
+		f.failedUpTo = written
 		f.log("the last records in the renamed file may not be on disk", "error", err)
 	}
 	f.f = next
@@ -182,10 +182,10 @@ func (f *file) reopen() error {
 // safe, because the kernel reports an error only once. The next fsync would succeed even
 // though the data was lost.
 func (f *file) sync(upTo int64) error {
-	f.syncing.Lock()
-	defer f.syncing.Unlock()
-	if upTo <= f.suspect {
-		return notOnDisk(errors.New("an earlier fsync that covered this record failed"))
+	f.syncMu.Lock()
+	defer f.syncMu.Unlock()
+	if upTo <= f.failedUpTo {
+		return syncError(errors.New("an earlier fsync that covered this record failed"))
 	}
 	// Load the count before the fsync, which may not cover concurrent writes.
 	written := f.written.Load()
@@ -193,8 +193,8 @@ func (f *file) sync(upTo int64) error {
 		return nil
 	}
 	if err := f.f.Sync(); err != nil {
-		f.suspect = written
-		return notOnDisk(err)
+		f.failedUpTo = written
+		return syncError(err)
 	}
 	f.synced = written
 	return nil
@@ -205,12 +205,12 @@ func (f *file) sync(upTo int64) error {
 // only that the writes made since the failure are on disk.
 const syncAll = math.MaxInt64
 
-func notOnDisk(err error) error { return fmt.Errorf("%w: syncing to disk: %w", ErrNotWritten, err) }
+func syncError(err error) error { return fmt.Errorf("%w: syncing to disk: %w", ErrNotWritten, err) }
 
 func (f *file) close() error {
 	err := f.sync(syncAll)
-	f.syncing.Lock()
-	defer f.syncing.Unlock()
+	f.syncMu.Lock()
+	defer f.syncMu.Unlock()
 	return errors.Join(err, f.f.Close())
 }
 
@@ -252,19 +252,19 @@ func readTail(f *os.File) (tail, error) {
 	if err != nil || info.Size() == 0 {
 		return tail{}, err
 	}
-	from := max(0, info.Size()-2*maxLine) // enough for a complete record and a partial one
-	b := make([]byte, info.Size()-from)
-	if _, err := f.ReadAt(b, from); err != nil && !errors.Is(err, io.EOF) {
+	offset := max(0, info.Size()-2*maxLine) // enough for a complete record and a partial one
+	b := make([]byte, info.Size()-offset)
+	if _, err := f.ReadAt(b, offset); err != nil && !errors.Is(err, io.EOF) {
 		return tail{}, fmt.Errorf("reading the end of the file: %w", err)
 	}
 	lastLineStart := bytes.LastIndexByte(b, '\n') + 1
 	lines, rest := b[:lastLineStart], b[lastLineStart:]
-	if t, err := tailOf(rest); err == nil { // the last record is complete except for its newline
+	if t, err := parseTail(rest); err == nil { // the last record is complete except for its newline
 		t.unterminated = true
 		return t, nil
 	}
 	if len(lines) == 0 { // the file has only one line, or its last line is longer than any record
-		tooLong := from > 0
+		tooLong := offset > 0
 		if tooLong || !isPartial(rest) {
 			return tail{}, ErrNotJournal
 		}
@@ -283,7 +283,7 @@ func lastRecord(b []byte) (tail, error) {
 		if len(line) == 0 {
 			continue
 		}
-		t, err := tailOf(line)
+		t, err := parseTail(line)
 		if err != nil && isPartial(line) {
 			continue
 		}
@@ -301,7 +301,7 @@ func isPartial(line []byte) bool {
 
 // parseTail returns the tail of a file that ends with the given line. It returns
 // ErrNotJournal if the line is not a record.
-func tailOf(line []byte) (tail, error) {
+func parseTail(line []byte) (tail, error) {
 	var r audit.Record
 	if err := json.Unmarshal(line, &r); err != nil || r.V != audit.Version || r.Seq == 0 {
 		return tail{}, ErrNotJournal

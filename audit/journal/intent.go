@@ -26,7 +26,7 @@ func (j *Journal) RecordIntent(batch []*signer.Request) (id uint64, references [
 	if err := j.file.sync(upTo); err != nil {
 		// The intent records are already in the chain, so they need an outcome even though
 		// the batch will not be signed.
-		j.RecordOutcome(id, "", discarded(len(batch)))
+		j.RecordOutcome(id, "", discardedOutcomes(len(batch)))
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		// Report the error last, because the write in RecordOutcome may have reported
@@ -58,7 +58,7 @@ func (j *Journal) writeIntents(batch []*signer.Request) (id uint64, references [
 		// After a partial write, the whole batch stays in the chain and needs an outcome.
 		inChain := j.seq >= first
 		if inChain {
-			j.queue = append(j.queue, outcomeRecord(first, "", discarded(len(batch)), now))
+			j.queue = append(j.queue, outcomeRecord(first, "", discardedOutcomes(len(batch)), now))
 		}
 		return 0, nil, 0, err
 	}
@@ -99,6 +99,6 @@ func outcomeRecord(batch uint64, requestID string, outcomes []audit.Outcome, now
 
 // discardedOutcomes returns the outcomes for a batch of n signatures that was never sent to
 // Vault.
-func discarded(n int) []audit.Outcome {
+func discardedOutcomes(n int) []audit.Outcome {
 	return slices.Repeat([]audit.Outcome{audit.OutcomeDiscarded}, n)
 }

@@ -7,7 +7,7 @@ import (
 
 func TestRecordsAreSanitized(t *testing.T) {
 	j := newTestJournal(t, nil)
-	batch := requests("a", "b")
+	batch := newRequests("a", "b")
 	batch[0].Record.Subject = "user:\u202eecila\u009b"
 	batch[0].Record.Scope = "read sgr_" + strings.Repeat("A", 74)
 	if _, _, err := j.RecordIntent(batch); err != nil {

@@ -8,7 +8,7 @@ import (
 
 // maxCachedTokens limits the size of the cache of accepted workload tokens. The cache
 // avoids repeated signature verification.
-const maxCached = 10_000
+const maxCachedTokens = 10_000
 
 // A tokenHash identifies a token without keeping the credential itself in memory.
 type tokenHash [sha256.Size]byte
@@ -22,12 +22,12 @@ func hashOf(text, clientID string) tokenHash { return sha256.Sum256([]byte(clien
 type cachedToken struct {
 	result AuthResult
 	set    *keySet
-	keys   *keys // the keys that verified the token
+	keys   *keySnapshot // the keys that verified the token
 	expiry time.Time
 }
 
 // lookupCache returns the result for a previously accepted token. It evicts stale entries.
-func (v *Verifier) cached(ctx context.Context, hash tokenHash) (AuthResult, bool) {
+func (v *Verifier) lookupCache(ctx context.Context, hash tokenHash) (AuthResult, bool) {
 	v.mu.Lock()
 	token, ok := v.cache[hash]
 	v.mu.Unlock()
@@ -68,7 +68,7 @@ func (v *Verifier) addToCache(hash tokenHash, token cachedToken) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for other := range v.cache {
-		if len(v.cache) < maxCached {
+		if len(v.cache) < maxCachedTokens {
 			break
 		}
 		delete(v.cache, other)

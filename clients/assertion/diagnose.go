@@ -22,7 +22,7 @@ func withDetail(err error, detail string) error {
 // unknownIssuerError returns the error for an iss claim that matches no configured issuer.
 // If an issuer's URL differs from iss only in spelling, the error's Detail names that
 // issuer.
-func (v *Verifier) unknownIssuer(iss string) error {
+func (v *Verifier) unknownIssuerError(iss string) error {
 	err := reject("iss is neither a configured issuer nor a client with keys")
 	if similar := v.cfg.Clients.Issuers(iss); len(similar) > 0 {
 		return withDetail(err, "issuer "+similar[0].Name+" is configured as "+logsafe.Quote(similar[0].URL)+", but must match exactly")

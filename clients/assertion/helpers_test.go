@@ -119,7 +119,7 @@ func (c claims) with(changes claims) claims {
 }
 
 // serviceAccountClaims returns the claims of a Kubernetes service account token.
-func serviceAccount(now time.Time) claims {
+func serviceAccountClaims(now time.Time) claims {
 	return claims{
 		"iss": clusterURL, "sub": ordersAccount, "aud": []string{signetURL}, "jti": "3a1b8a5e",
 		"exp": now.Add(time.Hour).Unix(), "iat": now.Unix(), "nbf": now.Unix(),
@@ -128,7 +128,7 @@ func serviceAccount(now time.Time) claims {
 }
 
 // privateKeyJWTClaims returns the claims of a private_key_jwt from the client "billing".
-func ownClaims(now time.Time, jti string) claims {
+func privateKeyJWTClaims(now time.Time, jti string) claims {
 	return claims{"iss": "billing", "sub": "billing", "aud": signetURL, "exp": now.Add(time.Minute).Unix(), "iat": now.Unix(), "jti": jti}
 }
 

@@ -15,7 +15,7 @@ import (
 	"signet/internal/strictyaml"
 )
 
-func testClient(audience string) string {
+func defaultClientsYAML(audience string) string {
 	return fmt.Sprintf(`clients:
   - id: test
     grants: [client_credentials, refresh_token, token_exchange, issue]
@@ -33,7 +33,7 @@ func testClient(audience string) string {
 // URL of signet's own JWKS.
 func (s settings) clientsFile(jwksURL string) (string, error) {
 	if s.clients == "" {
-		return s.withIDsAsSecrets("clients.yaml", []byte(testClient(s.audience)), jwksURL)
+		return s.withIDsAsSecrets("clients.yaml", []byte(defaultClientsYAML(s.audience)), jwksURL)
 	}
 	text, err := regularfile.Read(s.clients, strictyaml.MaxSize)
 	if err != nil {
@@ -112,12 +112,12 @@ func (s settings) checkRing(client *strictyaml.Map) {
 	if slices.ContainsFunc(s.rings, func(r ring) bool { return r.name == name }) {
 		return
 	}
-	var all []string
+	var ringSpecs []string
 	for _, r := range s.rings {
-		all = append(all, fmt.Sprintf("%s=%s", r.name, r.algorithm))
+		ringSpecs = append(ringSpecs, fmt.Sprintf("%s=%s", r.name, r.algorithm))
 	}
 	client.Reject("ring", "unknown ring "+strictyaml.Quote(name),
-		fmt.Sprintf("add it with the algorithm from your signet.yaml: %s=%s,%s=ALGORITHM", ringsVariable.name, strings.Join(all, ","), name))
+		fmt.Sprintf("add it with the algorithm from your signet.yaml: %s=%s,%s=ALGORITHM", ringsVariable.name, strings.Join(ringSpecs, ","), name))
 }
 
 // openClients loads the clients file. It fails if any client is invalid, whereas signet

@@ -137,12 +137,12 @@ func (h *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, cl
 		"iss": h.issuer, "sub": "test", "aud": h.audience, "client_id": "test", "jti": rand.Text(),
 		"iat": now.Unix(), "nbf": now.Unix() - 5, "exp": now.Add(config.DefaultTTL).Unix(),
 	}
-	requested := ""
-	_ = json.Unmarshal(iss, &requested) // stays empty if iss is absent or not a string
+	issuerURL := ""
+	_ = json.Unmarshal(iss, &issuerURL) // stays empty if iss is absent or not a string
 	var rules []clients.UserRule
 	for _, id := range h.registry.IDs() {
 		if c, ok := h.registry.Lookup(id); ok {
-			rules = append(rules, c.UserRules(requested)...)
+			rules = append(rules, c.UserRules(issuerURL)...)
 		}
 	}
 	if len(rules) == 0 {

@@ -60,7 +60,7 @@ func parseRings(text string) (rings []ring, err error) {
 	for item := range strings.SplitSeq(text, ",") {
 		name, algorithm, _ := strings.Cut(strings.TrimSpace(item), "=")
 		r := ring{name: name, algorithm: signer.Algorithm(algorithm)}
-		if !transitname.Key(name) || r.keyType() == "" {
+		if !transitname.ValidKey(name) || r.keyType() == "" {
 			return nil, fmt.Errorf("%s=%s: %q is not NAME=ALGORITHM: for example, %[1]s=signet-es256=ES256,signet-rs256=RS256",
 				ringsVariable.name, text, item)
 		}

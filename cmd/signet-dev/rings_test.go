@@ -43,7 +43,7 @@ func TestSignsWithChosenAlgorithm(t *testing.T) {
 	t.Parallel()
 	i := start(t, map[string]string{"SIGNET_DEV_ALGORITHM": "RS256"})
 	status, members := i.postForm("test", "/oauth2/token", url.Values{"grant_type": {"client_credentials"}})
-	token, err := jose.ParseSignedCompact(i.text(status, members, "access_token"), []jose.SignatureAlgorithm{jose.RS256})
+	token, err := jose.ParseSignedCompact(i.requireString(status, members, "access_token"), []jose.SignatureAlgorithm{jose.RS256})
 	if err != nil {
 		t.Fatal(err)
 	}

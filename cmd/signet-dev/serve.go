@@ -24,7 +24,7 @@ import (
 // starts listening immediately, and any early requests wait until signet is ready to sign.
 func (p program) serve(ctx context.Context, s settings) error {
 	_, _ = fmt.Fprintln(p.stdout, "signet-dev is for tests only: never trust its keys; each client's secret is its ID")
-	public, err := listenPublic(ctx, s.addresses)
+	publicListeners, err := listenPublic(ctx, s.addresses)
 	if err != nil {
 		return fmt.Errorf("%w: change the port in %s, or the address in %s", err, issuerVariable.name, hostVariable.name)
 	}
@@ -61,7 +61,7 @@ func (p program) serve(ctx context.Context, s settings) error {
 			cancel(err)
 			return
 		}
-		for _, l := range public {
+		for _, l := range publicListeners {
 			wg.Go(func() { cancel(serveHTTP(ctx, l, handler)) })
 		}
 	})
@@ -79,7 +79,7 @@ func (p program) publicHandler(ctx context.Context, cfg *config.Config, vault *v
 	if err != nil {
 		return nil, err
 	}
-	jwts, err := newJWTHandler(ctx, cfg, vault, s.audience, registry)
+	devJWTHandler, err := newJWTHandler(ctx, cfg, vault, s.audience, registry)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (p program) publicHandler(ctx context.Context, cfg *config.Config, vault *v
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/dev/jwt" {
-			jwts.ServeHTTP(w, r)
+			devJWTHandler.ServeHTTP(w, r)
 		} else {
 			signet.ServeHTTP(w, r)
 		}

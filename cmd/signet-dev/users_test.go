@@ -66,21 +66,21 @@ func startPortal(t *testing.T) *instance {
 func (i *instance) idToken(issuer string) string {
 	i.t.Helper()
 	status, members := i.post("", "/dev/jwt", "", `{"claims": {"iss": "`+issuer+`", "sub": "00u1"}}`)
-	return i.text(status, members, "jwt")
+	return i.requireString(status, members, "jwt")
 }
 
 // hostRewriter is a RoundTripper that sends requests to test servers. It maps each hostname
 // to a test server's URL.
-type redirect map[string]string
+type hostRewriter map[string]string
 
-func (r redirect) RoundTrip(req *http.Request) (*http.Response, error) {
-	to, err := url.Parse(r[req.URL.Host])
+func (r hostRewriter) RoundTrip(req *http.Request) (*http.Response, error) {
+	target, err := url.Parse(r[req.URL.Host])
 	if err != nil {
 		return nil, err
 	}
-	changed := req.Clone(req.Context())
-	changed.URL.Scheme, changed.URL.Host = to.Scheme, to.Host
-	return http.DefaultTransport.RoundTrip(changed)
+	clone := req.Clone(req.Context())
+	clone.URL.Scheme, clone.URL.Host = target.Scheme, target.Host
+	return http.DefaultTransport.RoundTrip(clone)
 }
 
 func TestPortal(t *testing.T) {
@@ -97,7 +97,7 @@ func TestPortal(t *testing.T) {
 	}))
 	defer api.Close()
 	t.Setenv("SIGNET_CLIENT_SECRET", "portal")
-	ctx := context.WithValue(t.Context(), oauth2.HTTPClient, &http.Client{Transport: redirect{"tokens.example.com": i.issuer, "api.example.com": api.URL}})
+	ctx := context.WithValue(t.Context(), oauth2.HTTPClient, &http.Client{Transport: hostRewriter{"tokens.example.com": i.issuer, "api.example.com": api.URL}})
 	if _, err := logIn(ctx, i.idToken("https://kubernetes.example.com")); err == nil {
 		t.Error("login succeeded with an issuer that has no user rule")
 	}

@@ -17,11 +17,11 @@ import (
 func TestFindsInstalledConfig(t *testing.T) {
 	t.Parallel()
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
-	installed := clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": "clients: [{id: a}]\n"})
-	empty := t.TempDir()
-	withLocal := clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": "clients: [{id: a}]\n"})
-	withLink := t.TempDir()
-	if err := os.Symlink("nowhere.yaml", filepath.Join(withLink, "signet.yaml")); err != nil {
+	installedDir := clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": "clients: [{id: a}]\n"})
+	emptyDir := t.TempDir()
+	localConfigDir := clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": "clients: [{id: a}]\n"})
+	symlinkDir := t.TempDir()
+	if err := os.Symlink("nowhere.yaml", filepath.Join(symlinkDir, "signet.yaml")); err != nil {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
@@ -29,42 +29,42 @@ func TestFindsInstalledConfig(t *testing.T) {
 		want      string // complete output
 	}{
 		"check": {
-			dir: empty, args: "serve --check --without-secrets", want: "/etc/signet/signet.yaml is valid\n",
+			dir: emptyDir, args: "serve --check --without-secrets", want: "/etc/signet/signet.yaml is valid\n",
 		},
 		"mutating command": {
-			dir: empty, args: "vault secret-id unwrap",
+			dir: emptyDir, args: "vault secret-id unwrap",
 			want: "note: no signet.yaml in the current directory; using /etc/signet/signet.yaml\n" +
 				"signet: usage error: vault.auth in /etc/signet/signet.yaml uses the token auth method, which has no SecretIDs; to revoke its Vault tokens, see docs/incidents.md\n",
 		},
 		"mutating multi-site command": {
-			dir: empty, args: "sessions revoke --yes --sid x",
+			dir: emptyDir, args: "sessions revoke --yes --sid x",
 			want: "note: no signet.yaml in the current directory; using /etc/signet/signet.yaml\n" +
 				"signet: usage error: --sid \"x\" is not a valid session ID: want 22 characters (letters, digits, - or _), as shown by `signet sessions list` and in the sid claim\n",
 		},
 		"local signet.yaml": {
-			dir: withLocal, args: "serve --check --without-secrets", want: "signet.yaml is valid\n",
+			dir: localConfigDir, args: "serve --check --without-secrets", want: "signet.yaml is valid\n",
 		},
 		"dangling symlink": {
-			dir: withLink, args: "serve --check",
+			dir: symlinkDir, args: "serve --check",
 			want: "signet: reading the configuration: open signet.yaml: no such file or directory; pass its path with --config, or create one with `signet init`\n",
 		},
 		"--config": {
-			dir: empty, args: "serve --check --config other.yaml",
+			dir: emptyDir, args: "serve --check --config other.yaml",
 			want: "signet: reading the configuration: open other.yaml: no such file or directory; pass its path with --config, or create one with `signet init`\n",
 		},
 		"replica": {
-			dir: empty, args: "serve",
+			dir: emptyDir, args: "serve",
 			want: "signet: reading the configuration: open signet.yaml: no such file or directory; pass its path with --config, or create one with `signet init`\n",
 		},
 		"keeper": {
-			dir: empty, args: "keeper",
+			dir: emptyDir, args: "keeper",
 			want: "signet: reading the configuration: open signet.yaml: no such file or directory; pass its path with --config, or create one with `signet init`\n",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const script = `mount -t tmpfs tmpfs /etc && cp -r "$1" /etc/signet && cd "$2" && shift 2 && exec "$@"`
-			args := append([]string{"--mount", "sh", "-ec", script, "sh", installed, c.dir, os.Args[0]}, strings.Fields(c.args)...)
+			args := append([]string{"--mount", "sh", "-ec", script, "sh", installedDir, c.dir, os.Args[0]}, strings.Fields(c.args)...)
 			cmd := exec.CommandContext(t.Context(), "unshare", args...)
 			cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
 			out, err := cmd.CombinedOutput()

@@ -71,12 +71,12 @@ func TestClientsPage(t *testing.T) {
 		"clients.yaml": "clients: []\n",
 		"token":        "any",
 	}))
-	var hashes []string // number of hashes in clients.yaml after each command
+	var hashCounts []string // number of hashes in clients.yaml after each command
 	for _, match := range regexp.MustCompile(`(?m)^[ $]*signet (.*)$`).FindAllStringSubmatch(page, -1) {
 		signet.Run(t, clitest.ExitOK, strings.Fields(match[1])...)
-		hashes = append(hashes, fmt.Sprint(strings.Count(string(filetest.Read(t, "clients.yaml")), "sha256:")))
+		hashCounts = append(hashCounts, fmt.Sprint(strings.Count(string(filetest.Read(t, "clients.yaml")), "sha256:")))
 	}
-	if got, want := strings.Join(hashes, " "), "1 1 2 2 1 1"; got != want {
+	if got, want := strings.Join(hashCounts, " "), "1 1 2 2 1 1"; got != want {
 		t.Errorf("secret counts after each command: got %s, want %s", got, want)
 	}
 }
@@ -84,8 +84,8 @@ func TestClientsPage(t *testing.T) {
 // TestClientsPageViolation checks that the validation error quoted in the pull request
 // example of docs/clients.md matches the real output.
 func TestClientsPageViolation(t *testing.T) {
-	quoted := regexp.MustCompile(`(?m)^shop\.yaml:\d+(: .*)$`).FindSubmatch(filetest.Read(t, "../../docs/clients.md"))
-	if quoted == nil {
+	match := regexp.MustCompile(`(?m)^shop\.yaml:\d+(: .*)$`).FindSubmatch(filetest.Read(t, "../../docs/clients.md"))
+	if match == nil {
 		t.Fatal("docs/clients.md does not quote a validation error")
 	}
 	dir := clitest.NewDir(t, map[string]string{
@@ -93,5 +93,5 @@ func TestClientsPageViolation(t *testing.T) {
 		"shop.yaml":   "clients: [{id: orders, ttl: 2h}]\n",
 	})
 	stdout, stderr := signet.Run(t, clitest.ExitFound, "serve", "--check", "--without-secrets", "--config", filepath.Join(dir, "signet.yaml"))
-	clitest.WantContains(t, stdout+stderr, string(quoted[1]))
+	clitest.WantContains(t, stdout+stderr, string(match[1]))
 }

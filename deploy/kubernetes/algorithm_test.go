@@ -45,7 +45,7 @@ func TestBadAlgorithm(t *testing.T) {
 		"rsaBits: 3072":                     "does not apply to ES256",
 		"{algorithm: ES384, config: {issuer: https://t, vault: {address: https://v}, redis: {addresses: ['r:1']}, rings: [{name: a}]}}": "cannot be combined",
 	} {
-		if _, err := render(valuesOf(t, "least", values)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := render(loadValues(t, "least", values)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", values, err, want)
 		}
 	}
@@ -54,7 +54,7 @@ func TestBadAlgorithm(t *testing.T) {
 // TestUpgradeCannotReplaceRing renders upgrades of a release that signs with a 2048-bit
 // RS256 key. The chart must reject any algorithm or key size that would replace the
 // existing key ring.
-func TestAlgorithmKeepsRunningRing(t *testing.T) {
+func TestUpgradeCannotReplaceRing(t *testing.T) {
 	mux := http.NewServeMux()
 	for pattern, body := range map[string]string{
 		"GET /api/v1": `{"kind": "APIResourceList", "groupVersion": "v1", "resources": [{"name": "configmaps", "kind": "ConfigMap", "namespaced": true}]}`,
@@ -71,14 +71,14 @@ func TestAlgorithmKeepsRunningRing(t *testing.T) {
 	renderWithCluster := func(signet chart.Charter, values common.Values) (map[string]string, error) {
 		return engine.RenderWithClient(signet, values, &rest.Config{Host: cluster.URL})
 	}
-	const replaced = "would replace the key ring signet-rs256"
+	const replaceErr = "would replace the key ring signet-rs256"
 	for _, c := range []struct{ release, values, wantErr string }{
 		{release: "signet", values: "{algorithm: RS256, rsaBits: 2048}"},
-		{release: "signet", values: "algorithm: RS256", wantErr: replaced},
-		{release: "signet", values: "algorithm: ES384", wantErr: replaced},
+		{release: "signet", values: "algorithm: RS256", wantErr: replaceErr},
+		{release: "signet", values: "algorithm: ES384", wantErr: replaceErr},
 		{release: "another", values: "algorithm: ES384"},
 	} {
-		_, err := renderRelease(c.release, valuesOf(t, "least", c.values), renderWithCluster)
+		_, err := renderRelease(c.release, loadValues(t, "least", c.values), renderWithCluster)
 		if (err == nil) != (c.wantErr == "") || !strings.Contains(fmt.Sprint(err), c.wantErr) {
 			t.Errorf("%s with %s: got %v, want %q", c.release, c.values, err, c.wantErr)
 		}

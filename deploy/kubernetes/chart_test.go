@@ -42,7 +42,7 @@ func TestChart(t *testing.T) {
 		},
 	} {
 		t.Run(valuesName, func(t *testing.T) {
-			values := valuesOf(t, valuesName, "")
+			values := loadValues(t, valuesName, "")
 			for _, message := range lint.RunAll(chartDir, values, "signet").Messages {
 				if message.Severity > support.InfoSev {
 					t.Errorf("helm lint: %v", message)
@@ -218,7 +218,7 @@ func checkSelectors(t *testing.T, all objects, replicas, keeper *apps.Deployment
 func checkIngress(t *testing.T, all objects) {
 	t.Helper()
 	service := find[*core.Service](t, all, "signet")
-	for _, ingress := range allOf[*networking.Ingress](all) {
+	for _, ingress := range findAll[*networking.Ingress](all) {
 		rule := ingress.Spec.Rules[0]
 		if rule.Host != "tokens.example.com" {
 			t.Errorf("got Ingress host %s, want the issuer's host", rule.Host)
@@ -236,7 +236,7 @@ func checkServiceMonitor(t *testing.T, all objects) {
 	t.Helper()
 	service := find[*core.Service](t, all, "signet")
 	metrics := find[*core.Service](t, all, "signet-metrics")
-	for _, monitor := range allOf[*monitoring.ServiceMonitor](all) {
+	for _, monitor := range findAll[*monitoring.ServiceMonitor](all) {
 		selector := labels.SelectorFromSet(monitor.Spec.Selector.MatchLabels)
 		if !selector.Matches(labels.Set(metrics.Labels)) || selector.Matches(labels.Set(service.Labels)) {
 			t.Errorf("the ServiceMonitor selects %v, want only the Service %s", selector, metrics.Name)

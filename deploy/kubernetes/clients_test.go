@@ -16,7 +16,7 @@ const shopFile = "\ufeff# Passwords are in /etc/signet/secrets/NAME/KEY.\r\n\r\n
 	"clients:\r\n" +
 	"  - {id: shop, secrets: ['sha256:47DEQpj8HBSa-_TImW-5JCeuQeRkm5NMpJWZG3hSuFA'], grants: [client_credentials], audiences: [api]}  \r\n"
 
-func entryOf(id string) map[string]any {
+func newClientEntry(id string) map[string]any {
 	return map[string]any{
 		"id": id, "secrets": []any{"sha256:" + strings.Repeat(id[:1], 42) + "A"}, "grants": []any{"client_credentials"}, "audiences": []any{"api"},
 	}
@@ -24,7 +24,7 @@ func entryOf(id string) map[string]any {
 
 func renderClients(t *testing.T, clients any, clientFiles map[string]any) (map[string]string, error) {
 	t.Helper()
-	values := valuesOf(t, "least", "")
+	values := loadValues(t, "least", "")
 	values["clients"] = clients
 	values["clientFiles"] = clientFiles
 	return render(values)
@@ -40,11 +40,11 @@ func TestClientFiles(t *testing.T) {
 		wantFiles   []string
 	}{
 		"strings and structured values": {
-			clientFiles: map[string]any{"shop": shopFile, "bank": []any{entryOf("bank")}, "on": map[string]any{"clients": []any{entryOf("on")}}},
+			clientFiles: map[string]any{"shop": shopFile, "bank": []any{newClientEntry("bank")}, "on": map[string]any{"clients": []any{newClientEntry("on")}}},
 			wantFiles:   []string{"bank.yaml", "on.yaml", "shop.yaml"},
 		},
 		"combined with clients": {
-			clients: []any{entryOf("old")}, clientFiles: map[string]any{"shop": shopFile}, wantFiles: []string{"clients.yaml", "shop.yaml"},
+			clients: []any{newClientEntry("old")}, clientFiles: map[string]any{"shop": shopFile}, wantFiles: []string{"clients.yaml", "shop.yaml"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestBadClientFiles(t *testing.T) {
 		"rename clientFiles.clients": {"clients": shopFile},
 		"a ConfigMap holds 1 MiB":    {"shop": strings.Repeat("# a comment\n", 100_000)},
 	} {
-		if _, err := renderClients(t, []any{entryOf("old")}, clientFiles); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := renderClients(t, []any{newClientEntry("old")}, clientFiles); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got error %v, want %q", err, want)
 		}
 	}

@@ -59,7 +59,7 @@ func TestMutualTLSAllowsAllPeersByDefault(t *testing.T) {
 	}
 }
 
-func TestMutualTLSIsClosedByDefault(t *testing.T) {
+func TestMutualTLSPortIsClosedByDefault(t *testing.T) {
 	all := renderObjects(t, "least", "")
 	if hasPort(find[*apps.Deployment](t, all, "signet"), "mtls") || len(find[*core.Service](t, all, "signet").Spec.Ports) != 1 || mtlsRule(t, all) != nil {
 		t.Error("the mutual TLS port is exposed without config.listen.mtls")
@@ -72,7 +72,7 @@ func TestMutualTLSSchema(t *testing.T) {
 		"{url: 'http://m'}":                    "'/config/listen/mtls/url'",
 		"{url: 'https://m', address: ':9443'}": "'/config/listen/mtls/address'",
 	} {
-		_, err := render(valuesOf(t, "least", requiredConfig+"  listen: {mtls: "+mtls+"}"))
+		_, err := render(loadValues(t, "least", requiredConfig+"  listen: {mtls: "+mtls+"}"))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", mtls, err, want)
 		}

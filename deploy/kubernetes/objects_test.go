@@ -30,7 +30,7 @@ func find[T meta.Object](t *testing.T, all objects, name string) T {
 }
 
 // findAll returns all objects of type T.
-func allOf[T meta.Object](all objects) (found []T) {
+func findAll[T meta.Object](all objects) (found []T) {
 	for _, o := range all {
 		if o, ok := o.(T); ok {
 			found = append(found, o)
@@ -83,7 +83,7 @@ func decode(t *testing.T, files map[string]string) objects {
 }
 
 // loadValues reads values/NAME.yaml and applies the given YAML overrides.
-func valuesOf(t *testing.T, name, overrides string) map[string]any {
+func loadValues(t *testing.T, name, overrides string) map[string]any {
 	t.Helper()
 	values, err := readValues("values/" + name + ".yaml")
 	if err != nil {
@@ -99,7 +99,7 @@ func valuesOf(t *testing.T, name, overrides string) map[string]any {
 // decodes the result.
 func renderObjects(t *testing.T, valuesName, overrides string) objects {
 	t.Helper()
-	files, err := render(valuesOf(t, valuesName, overrides))
+	files, err := render(loadValues(t, valuesName, overrides))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -51,7 +51,7 @@ func TestReconcile(t *testing.T) {
 	if logs.PersistentVolumeClaim == nil || signet.VolumeMounts[len(signet.VolumeMounts)-1].Name != logs.Name {
 		t.Errorf("the job does not mount the logs: %v", pod.Volumes)
 	}
-	for _, d := range allOf[*apps.Deployment](all) {
+	for _, d := range findAll[*apps.Deployment](all) {
 		selector, err := meta.LabelSelectorAsSelector(d.Spec.Selector)
 		if err != nil {
 			t.Fatal(err)
@@ -67,7 +67,7 @@ func TestReconcile(t *testing.T) {
 }
 
 func TestReconcileDisabledWithoutFlags(t *testing.T) {
-	if jobs := allOf[*batch.CronJob](renderObjects(t, "least", "reconcile: {schedule: 0 4 * * *}")); len(jobs) > 0 {
+	if jobs := findAll[*batch.CronJob](renderObjects(t, "least", "reconcile: {schedule: 0 4 * * *}")); len(jobs) > 0 {
 		t.Errorf("CronJob %s was rendered without reconcile.flags", jobs[0].Name)
 	}
 }
@@ -82,11 +82,11 @@ func TestReconcileName(t *testing.T) {
 		"signet-production-eu-central-1-payments":   "signet-production-eu-centra-a17735d3-audit-reconcile",
 		"signet-production-eu-central-1-payments-2": "signet-production-eu-centra-06c86d48-audit-reconcile",
 	} {
-		files, err := renderRelease(release, valuesOf(t, "all", ""), engine.Render)
+		files, err := renderRelease(release, loadValues(t, "all", ""), engine.Render)
 		if err != nil {
 			t.Fatal(err)
 		}
-		job := allOf[*batch.CronJob](decode(t, files))[0]
+		job := findAll[*batch.CronJob](decode(t, files))[0]
 		if job.Name != want || len(job.Name) > maxLen {
 			t.Errorf("release %s: got job name %s, want %s", release, job.Name, want)
 		}

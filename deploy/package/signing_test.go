@@ -15,7 +15,7 @@ import (
 // buildScript generates an OpenPGP key and runs build.sh to package and sign a minimal
 // directory tree, using gofmt as a placeholder for the signet binary. The gpgconf command
 // stops the agent that gpg starts.
-const buildSigned = `mkdir -m 700 user releases
+const buildScript = `mkdir -m 700 user releases
 mkdir -p deploy dist/root/usr/bin dist/root/etc/logrotate.d
 cp -r "$ROOT/deploy/package" deploy/
 cp "$ROOT/LICENSE" .
@@ -59,19 +59,19 @@ func TestSigning(t *testing.T) {
 		t.Logf("%s\n%s", script, out)
 		return err
 	}
-	if err := run(buildSigned); err != nil {
+	if err := run(buildScript); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = run("gpgconf --kill all") })
 
-	checkDocumented := "cd dist\n" + string(manualCommands[1])
+	checkFromDocs := "cd dist\n" + string(manualCommands[1])
 	const (
 		checkRPM = `rpmkeys --dbpath "$PWD/rpm" --import dist/public.asc
 rpmkeys --dbpath "$PWD/rpm" --checksig --verbose dist/*.rpm | grep 'Signature.*: OK'`
 		unpackDeb = `cd dist && ar x *.deb`
 		checkDeb  = `cd dist && cat debian-binary control.tar.* data.tar.* | gpg --verify _gpgorigin -`
 	)
-	for _, script := range []string{checkDocumented, checkRPM, unpackDeb, checkDeb} {
+	for _, script := range []string{checkFromDocs, checkRPM, unpackDeb, checkDeb} {
 		if err := run(script); err != nil {
 			t.Errorf("%s: %v", script, err)
 		}
@@ -81,7 +81,7 @@ rpmkeys --dbpath "$PWD/rpm" --checksig --verbose dist/*.rpm | grep 'Signature.*:
 	if err := run("for file in dist/*.rpm dist/data.tar.* dist/*.tar.gz; do echo x >>$file; done"); err != nil {
 		t.Fatal(err)
 	}
-	for _, script := range []string{checkDocumented, checkRPM, checkDeb} {
+	for _, script := range []string{checkFromDocs, checkRPM, checkDeb} {
 		if run(script) == nil {
 			t.Errorf("verification passed after tampering: %s", script)
 		}

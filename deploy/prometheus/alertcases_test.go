@@ -3,11 +3,11 @@ package prometheus_test
 // An alertCase is a test case for one alert: a set of input series, and whether they should
 // make the alert fire.
 type alertCase struct {
-	when   string // describes the scenario
+	name   string // describes the scenario
 	minute int    // evaluation time; the series start at minute 0
 	// wantLabels holds the labels that the alert should fire with, other than severity. If
 	// it is empty, the alert must not fire.
-	fires string
+	wantLabels string
 	// Each series has one sample per minute, written in promtool's notation. For example, "7x3"
 	// is the value 7 at minutes 0 to 3, "0+60x5" starts at 0 and grows by 60 five times, and
 	// "_x4" is four missing samples.
@@ -19,171 +19,171 @@ type alertCase struct {
 // clause are evaluated several minutes after their series change.
 var alertCases = map[string][]alertCase{
 	"SignetGone": {
-		{when: "all replicas in a namespace disappear", minute: 20, fires: `{namespace="prod",job="signet"}`, series: []string{
+		{name: "all replicas in a namespace disappear", minute: 20, wantLabels: `{namespace="prod",job="signet"}`, series: []string{
 			`signet_canary_up{namespace="prod",job="signet"} 1x5`,
 			`signet_canary_up{namespace="test",job="signet"} 1x30`,
 		}},
-		{when: "Prometheus has no Signet series", minute: 6, fires: `{}`},
-		{when: "one of two replicas disappears", minute: 20, series: []string{
+		{name: "Prometheus has no Signet series", minute: 6, wantLabels: `{}`},
+		{name: "one of two replicas disappears", minute: 20, series: []string{
 			`signet_canary_up{job="signet",instance="a"} 1x5`,
 			`signet_canary_up{job="signet",instance="b"} 1x30`,
 		}},
 	},
 	"SignetReplicaDown": {
-		{when: "a replica cannot be scraped", minute: 12, fires: `{job="signet",instance="b"}`, series: []string{
+		{name: "a replica cannot be scraped", minute: 12, wantLabels: `{job="signet",instance="b"}`, series: []string{
 			`up{job="signet",instance="a"} 1x30`,
 			`up{job="signet",instance="b"} 1x5 0x30`,
 			`signet_canary_up{job="signet",instance="a"} 1x30`,
 		}},
-		{when: "a replica was down for three minutes, and another job is down", minute: 12, series: []string{
+		{name: "a replica was down for three minutes, and another job is down", minute: 12, series: []string{
 			`up{job="node",instance="b"} 0x30`,
 			`up{job="signet",instance="a"} 1x5 0x2 1x30`,
 			`signet_canary_up{job="signet",instance="a"} 1x30`,
 		}},
 	},
 	"SignetCannotSign": {
-		{when: "the canary of one replica fails", minute: 12, fires: `{instance="a",ring="es"}`, series: []string{
+		{name: "the canary of one replica fails", minute: 12, wantLabels: `{instance="a",ring="es"}`, series: []string{
 			`signet_canary_up{instance="a",ring="es"} 1x9 0x20`,
 			`signet_canary_up{instance="b",ring="es"} 1x30`,
 		}},
-		{when: "the canary last succeeded seven minutes ago", minute: 12, fires: `{instance="a",ring="es"}`, series: []string{
+		{name: "the canary last succeeded seven minutes ago", minute: 12, wantLabels: `{instance="a",ring="es"}`, series: []string{
 			`signet_canary_up{instance="a",ring="es"} 1x30`,
 			`signet_canary_last_success_timestamp_seconds{instance="a",ring="es"} 0+60x5 300x30`,
 		}},
-		{when: "the canary last succeeded 50 seconds ago", minute: 12, series: []string{
+		{name: "the canary last succeeded 50 seconds ago", minute: 12, series: []string{
 			`signet_canary_up{ring="es"} 1x30`,
 			`signet_canary_last_success_timestamp_seconds{ring="es"} -50+60x30`,
 		}},
 	},
 	"SignetNoVersionSigns": {
-		{when: "no version is active", minute: 3, fires: `{ring="es",state="active"}`, series: []string{
+		{name: "no version is active", minute: 3, wantLabels: `{ring="es",state="active"}`, series: []string{
 			`signet_ring_versions{ring="es",state="active"} 0x5`,
 		}},
-		{when: "a version is active, and there is no next version", minute: 3, series: []string{
+		{name: "a version is active, and there is no next version", minute: 3, series: []string{
 			`signet_ring_versions{ring="es",state="active"} 1x5`,
 			`signet_ring_versions{ring="es",state="next"} 0x5`,
 		}},
 	},
 	"SignetRecordsUnwritable": {
-		{when: "records cannot be written", minute: 3, fires: `{instance="a"}`, series: []string{
+		{name: "records cannot be written", minute: 3, wantLabels: `{instance="a"}`, series: []string{
 			`signet_audit_writable{instance="a"} 0x5`,
 		}},
-		{when: "records can be written", minute: 3, series: []string{
+		{name: "records can be written", minute: 3, series: []string{
 			`signet_audit_writable{instance="a"} 1x5`,
 		}},
 	},
 	"SignetRecordsLost": {
-		{when: "three records have been lost", minute: 8, fires: `{instance="a"}`, series: []string{
+		{name: "three records have been lost", minute: 8, wantLabels: `{instance="a"}`, series: []string{
 			`signet_audit_records_lost_total{instance="a"} 0x5 3x5`,
 		}},
-		{when: "records were lost long ago", minute: 8, series: []string{
+		{name: "records were lost long ago", minute: 8, series: []string{
 			`signet_audit_records_lost_total{instance="a"} 3x10`,
 		}},
 	},
 	"SignetFaultySignature": {
-		{when: "the first invalid signature appears", minute: 16, fires: `{instance="a",ring="es",reason="faulty"}`, series: []string{
+		{name: "the first invalid signature appears", minute: 16, wantLabels: `{instance="a",ring="es",reason="faulty"}`, series: []string{
 			`signet_sign_batch_failures_total{instance="a",ring="es",reason="faulty"} _x14 1x20`,
 		}},
-		{when: "the only invalid signature was more than ten minutes ago", minute: 30, series: []string{
+		{name: "the only invalid signature was more than ten minutes ago", minute: 30, series: []string{
 			`signet_sign_batch_failures_total{instance="a",ring="es",reason="faulty"} _x14 1x20`,
 		}},
 	},
 	"SignetOverloaded": { // the threshold is 1,024 queued signatures
-		{when: "2,000 signatures are queued", minute: 7, fires: `{instance="a"}`, series: []string{
+		{name: "2,000 signatures are queued", minute: 7, wantLabels: `{instance="a"}`, series: []string{
 			`signet_sign_queue_depth{instance="a"} 2000x10`,
 		}},
-		{when: "1,000 signatures are queued, and seven were rejected long ago", minute: 7, series: []string{
+		{name: "1,000 signatures are queued, and seven were rejected long ago", minute: 7, series: []string{
 			`signet_sign_queue_depth{instance="a"} 1000x10`,
 			`signet_signs_total{result="overloaded"} 7x10`,
 		}},
 	},
 	"SignetSlow": {
-		{when: "half of the signatures take longer than half a second", minute: 15, fires: `{ring="es"}`, series: []string{
+		{name: "half of the signatures take longer than half a second", minute: 15, wantLabels: `{ring="es"}`, series: []string{
 			`signet_sign_duration_seconds_bucket{ring="es",le="0.5"} 0+50x20`,
 			`signet_sign_duration_seconds_bucket{ring="es",le="+Inf"} 0+100x20`,
 			`signet_sign_duration_seconds_bucket{ring="es",le="1"} 0+100x20`,
 		}},
-		{when: "no signature takes longer than half a second", minute: 15, series: []string{
+		{name: "no signature takes longer than half a second", minute: 15, series: []string{
 			`signet_sign_duration_seconds_bucket{ring="es",le="0.5"} 0+100x20`,
 			`signet_sign_duration_seconds_bucket{ring="es",le="+Inf"} 0+100x20`,
 		}},
 	},
 	"SignetUnavailable": {
-		{when: "one request is rejected per minute", minute: 10, fires: `{use_case="token"}`, series: []string{
+		{name: "one request is rejected per minute", minute: 10, wantLabels: `{use_case="token"}`, series: []string{
 			`signet_requests_refused_total{code="temporarily_unavailable",use_case="token"} 0+1x20`,
 		}},
-		{when: "requests were rejected long ago", minute: 10, series: []string{
+		{name: "requests were rejected long ago", minute: 10, series: []string{
 			`signet_requests_refused_total{code="temporarily_unavailable",use_case="token"} 5x20`,
 		}},
 	},
 	"SignetFault": {
-		{when: "the first internal error occurs", minute: 6, fires: `{instance="a",code="server_error"}`, series: []string{
+		{name: "the first internal error occurs", minute: 6, wantLabels: `{instance="a",code="server_error"}`, series: []string{
 			`signet_requests_refused_total{instance="a",code="server_error"} _x4 1x10`,
 		}},
-		{when: "the only internal error was more than ten minutes ago", minute: 16, series: []string{
+		{name: "the only internal error was more than ten minutes ago", minute: 16, series: []string{
 			`signet_requests_refused_total{instance="a",code="server_error"} _x4 1x20`,
 		}},
 	},
 	"SignetHTTPErrors": {
-		{when: "2% of requests receive a 503", minute: 12, fires: `{}`, series: []string{
+		{name: "2% of requests receive a 503", minute: 12, wantLabels: `{}`, series: []string{
 			`signet_http_requests_total{status="503",endpoint="/oauth2/token"} 0+2x20`,
 			`signet_http_requests_total{status="200"} 0+100x20`,
 		}},
-		{when: "only readiness probes receive a 503", minute: 12, series: []string{
+		{name: "only readiness probes receive a 503", minute: 12, series: []string{
 			`signet_http_requests_total{status="503",endpoint="/readyz/sign"} 0+50x20`,
 			`signet_http_requests_total{status="200"} 0+100x20`,
 		}},
 	},
 	"SignetConnectionsFull": {
-		{when: "the connection limit was reached for a minute", minute: 8, fires: `{instance="a"}`, series: []string{
+		{name: "the connection limit was reached for a minute", minute: 8, wantLabels: `{instance="a"}`, series: []string{
 			`signet_connections_full{instance="a"} 0 0 1 0x20`,
 		}},
-		{when: "the connection limit was reached long ago", minute: 15, series: []string{
+		{name: "the connection limit was reached long ago", minute: 15, series: []string{
 			`signet_connections_full{instance="a"} 0 0 1 0x20`,
 		}},
 	},
 	"SignetCertificateDue": {
-		{when: "a certificate expires soon", minute: 7, fires: `{instance="a"}`, series: []string{
+		{name: "a certificate expires soon", minute: 7, wantLabels: `{instance="a"}`, series: []string{
 			`signet_certificate_renewal_due{instance="a"} 1x10`,
 		}},
-		{when: "no certificate is due for renewal", minute: 7, series: []string{
+		{name: "no certificate is due for renewal", minute: 7, series: []string{
 			`signet_certificate_renewal_due{instance="a"} 0x10`,
 		}},
 	},
 	"SignetClientsStale": {
-		{when: "the clients file is rejected", minute: 7, fires: `{instance="a",place="shop.yaml:7"}`, series: []string{
+		{name: "the clients file is rejected", minute: 7, wantLabels: `{instance="a",place="shop.yaml:7"}`, series: []string{
 			`signet_clients_stale{instance="a"} 1x10`,
 			`signet_clients_mistake_info{instance="a",place="shop.yaml:7"} 1x10`,
 		}},
-		{when: "a replica running an earlier release does not report the error's location", minute: 7, fires: `{instance="a",place=""}`, series: []string{
+		{name: "a replica running an earlier release does not report the error's location", minute: 7, wantLabels: `{instance="a",place=""}`, series: []string{
 			`signet_clients_stale{instance="a"} 1x10`,
 		}},
-		{when: "the clients file is loaded", minute: 7, series: []string{
+		{name: "the clients file is loaded", minute: 7, series: []string{
 			`signet_clients_stale{instance="a"} 0x10`,
 		}},
 	},
 	"SignetClientsDiffer": {
-		{when: "two replicas have had different clients for 6 minutes", minute: 12, fires: `{job="signet"}`, series: []string{
+		{name: "two replicas have had different clients for 6 minutes", minute: 12, wantLabels: `{job="signet"}`, series: []string{
 			`signet_clients_fingerprint{job="signet",instance="a"} 7x5 8x20`,
 			`signet_clients_fingerprint{job="signet",instance="b"} 7x30`,
 		}},
-		{when: "two replicas have had different clients for only 2 minutes, and another job also differs", minute: 8, series: []string{
+		{name: "two replicas have had different clients for only 2 minutes, and another job also differs", minute: 8, series: []string{
 			`signet_clients_fingerprint{job="signet",instance="a"} 7x5 8x20`,
 			`signet_clients_fingerprint{job="signet",instance="b"} 7x30`,
 			`signet_clients_fingerprint{job="test"} 9x30`,
 		}},
 	},
 	"SignetRingAlarm": {
-		{when: "a key has changed", minute: 7, fires: `{ring="es",kind="key_changed"}`, series: []string{
+		{name: "a key has changed", minute: 7, wantLabels: `{ring="es",kind="key_changed"}`, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="key_changed"} 0x5 1x10`,
 		}},
-		{when: "a key changed more than ten minutes ago", minute: 17, series: []string{
+		{name: "a key changed more than ten minutes ago", minute: 17, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="key_changed"} 0x5 1x20`,
 		}},
-		{when: "a later release adds an alarm kind", minute: 7, fires: `{ring="es",kind="new"}`, series: []string{
+		{name: "a later release adds an alarm kind", minute: 7, wantLabels: `{ring="es",kind="new"}`, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="new"} 0x5 1x10`,
 		}},
-		{when: "all raised alarms are covered by other alerts", minute: 7, series: []string{
+		{name: "all raised alarms are covered by other alerts", minute: 7, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="minimums_lowered"} 0x5 1x10`,
 			`signet_ring_alarms_total{ring="es",kind="secret_id_ends"} 0x5 1x10`,
 			`signet_ring_alarms_total{ring="es",kind="deletion_allowed"} 0x5 1x10`,
@@ -191,213 +191,213 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetRingNotice": {
-		{when: "a SecretID expires within a week", minute: 7, fires: `{ring="es",kind="secret_id_ends"}`, series: []string{
+		{name: "a SecretID expires within a week", minute: 7, wantLabels: `{ring="es",kind="secret_id_ends"}`, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="secret_id_ends"} 0x5 1x10`,
 		}},
-		{when: "a transit key allows deletion", minute: 7, fires: `{ring="es",kind="deletion_allowed"}`, series: []string{
+		{name: "a transit key allows deletion", minute: 7, wantLabels: `{ring="es",kind="deletion_allowed"}`, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="deletion_allowed"} 0x5 1x10`,
 		}},
-		{when: "a version has the wrong key type", minute: 7, fires: `{ring="es",kind="version_unusable"}`, series: []string{
+		{name: "a version has the wrong key type", minute: 7, wantLabels: `{ring="es",kind="version_unusable"}`, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="version_unusable"} 0x5 1x10`,
 		}},
-		{when: "a key has changed", minute: 7, series: []string{
+		{name: "a key has changed", minute: 7, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="key_changed"} 0x5 1x10`,
 		}},
 	},
 	"SignetKeyOutOfOrder": {
-		{when: "a version is revoked", minute: 1, fires: `{ring="es",version="2",state="revoked"}`, series: []string{
+		{name: "a version is revoked", minute: 1, wantLabels: `{ring="es",version="2",state="revoked"}`, series: []string{
 			`signet_ring_version_state{ring="es",version="2",state="revoked"} 1x3`,
 		}},
-		{when: "a version is active", minute: 1, series: []string{
+		{name: "a version is active", minute: 1, series: []string{
 			`signet_ring_version_state{ring="es",version="2",state="active"} 1x3`,
 		}},
 	},
 	"SignetReplicasDisagree": {
-		{when: "a replica reverts to the old version", minute: 15, fires: `{job="signet",ring="es"}`, series: []string{
+		{name: "a replica reverts to the old version", minute: 15, wantLabels: `{job="signet",ring="es"}`, series: []string{
 			`signet_ring_signing_version{job="signet",instance="a",ring="es"} 1x5 2x20`,
 			`signet_ring_signing_version{job="signet",instance="b",ring="es"} 1x6 2x4 1x14`,
 		}},
-		{when: "one of two replicas has just switched versions, and another job has different keys", minute: 6, series: []string{
+		{name: "one of two replicas has just switched versions, and another job has different keys", minute: 6, series: []string{
 			`signet_ring_signing_version{job="signet",instance="a",ring="es"} 1x5 2x20`,
 			`signet_ring_signing_version{job="signet",instance="b",ring="es"} 1x20`,
 			`signet_ring_signing_version{job="test",ring="es"} 9x20`,
 		}},
 	},
 	"SignetRingUnread": {
-		{when: "keys were read 100 seconds ago", minute: 3, fires: `{instance="a",ring="es"}`, series: []string{
+		{name: "keys were read 100 seconds ago", minute: 3, wantLabels: `{instance="a",ring="es"}`, series: []string{
 			`signet_ring_snapshot_age_seconds{instance="a",ring="es"} 100x5`,
 		}},
-		{when: "keys were read 20 seconds ago", minute: 3, series: []string{
+		{name: "keys were read 20 seconds ago", minute: 3, series: []string{
 			`signet_ring_snapshot_age_seconds{instance="a",ring="es"} 20x5`,
 		}},
 	},
 	"SignetRefreshKeyMissing": {
-		{when: "the key is missing", minute: 3, fires: `{instance="a"}`, series: []string{
+		{name: "the key is missing", minute: 3, wantLabels: `{instance="a"}`, series: []string{
 			`signet_mackey_version{instance="a"} 0x5`,
 		}},
-		{when: "the key exists", minute: 3, series: []string{
+		{name: "the key exists", minute: 3, series: []string{
 			`signet_mackey_version{instance="a"} 1x5`,
 		}},
 	},
 	"SignetRefreshKeyAlarm": {
-		{when: "the key has changed", minute: 7, fires: `{kind="changed"}`, series: []string{
+		{name: "the key has changed", minute: 7, wantLabels: `{kind="changed"}`, series: []string{
 			`signet_mackey_alarms_total{kind="changed"} 0x5 1x10`,
 		}},
-		{when: "there was no alarm", minute: 7, series: []string{
+		{name: "there was no alarm", minute: 7, series: []string{
 			`signet_mackey_alarms_total{kind="changed"} 0x10`,
 		}},
 	},
 	"SignetRevocationsUnread": {
-		{when: "one read fails per minute", minute: 12, fires: `{instance="a"}`, series: []string{
+		{name: "one read fails per minute", minute: 12, wantLabels: `{instance="a"}`, series: []string{
 			`signet_revoked_list_read_failures_total{instance="a"} 0+1x20`,
 		}},
-		{when: "reads recovered after failing for five minutes", minute: 12, series: []string{
+		{name: "reads recovered after failing for five minutes", minute: 12, series: []string{
 			`signet_revoked_list_read_failures_total{instance="a"} 0+1x5 5x20`,
 		}},
 	},
 	"SignetRevocationsLost": {
-		{when: "a revoked kid was restored", minute: 7, fires: `{instance="a"}`, series: []string{
+		{name: "a revoked kid was restored", minute: 7, wantLabels: `{instance="a"}`, series: []string{
 			`signet_revoked_list_restored_total{instance="a"} 0x5 1x10`,
 		}},
-		{when: "no revoked kid was restored", minute: 7, series: []string{
+		{name: "no revoked kid was restored", minute: 7, series: []string{
 			`signet_revoked_list_restored_total{instance="a"} 0x10`,
 		}},
 	},
 	// The threshold is the sum of 90 days until rotation, one day until the new version is
 	// activated, and one extra hour.
 	"SignetKeyOld": {
-		{when: "the key is 92 days old", minute: 1, fires: `{ring="es"}`, series: []string{
+		{name: "the key is 92 days old", minute: 1, wantLabels: `{ring="es"}`, series: []string{
 			`signet_ring_key_age_seconds{ring="es"} 8000000x5`,
 		}},
-		{when: "the key is 90 days old", minute: 1, series: []string{
+		{name: "the key is 90 days old", minute: 1, series: []string{
 			`signet_ring_key_age_seconds{ring="es"} 7800000x5`,
 		}},
 	},
 	"SignetRetirementMissing": {
-		{when: "the ring has four versions", minute: 65, fires: `{instance="a",ring="es"}`, series: []string{
+		{name: "the ring has four versions", minute: 65, wantLabels: `{instance="a",ring="es"}`, series: []string{
 			`signet_ring_versions{instance="a",ring="es",state="active"} 1x70`,
 			`signet_ring_versions{instance="a",ring="es",state="old"} 3x70`,
 		}},
-		{when: "the ring has three versions", minute: 65, series: []string{
+		{name: "the ring has three versions", minute: 65, series: []string{
 			`signet_ring_versions{instance="a",ring="es",state="active"} 1x70`,
 			`signet_ring_versions{instance="a",ring="es",state="old"} 2x70`,
 		}},
 	},
 	"SignetKeeperLate": {
-		{when: "a rotation is eleven minutes overdue", minute: 11, fires: `{ring="es",kind="rotate"}`, series: []string{
+		{name: "a rotation is eleven minutes overdue", minute: 11, wantLabels: `{ring="es",kind="rotate"}`, series: []string{
 			`signet_keeper_next_due_timestamp_seconds{ring="es",kind="rotate"} 0x20`,
 		}},
-		{when: "a rotation is six minutes overdue", minute: 11, series: []string{
+		{name: "a rotation is six minutes overdue", minute: 11, series: []string{
 			`signet_keeper_next_due_timestamp_seconds{ring="es",kind="rotate"} 300x20`,
 		}},
 	},
 	"SignetMinimumsLowered": {
-		{when: "a keeper had to retire a version again", minute: 7, fires: `{ring="es",kind="retire_again"}`, series: []string{
+		{name: "a keeper had to retire a version again", minute: 7, wantLabels: `{ring="es",kind="retire_again"}`, series: []string{
 			`signet_keeper_actions_total{ring="es",kind="retire_again"} 0x5 1x10`,
 		}},
-		{when: "a keeper retired a version", minute: 7, series: []string{
+		{name: "a keeper retired a version", minute: 7, series: []string{
 			`signet_keeper_actions_total{ring="es",kind="retire"} 0x5 1x10`,
 		}},
 	},
 	// This alert also fires if no keeper has read its keys recently. These cases keep the
 	// last read timestamp current, so that the outcome depends only on the lease.
 	"SignetKeeperStopped": {
-		{when: "the lease is held only in another job", minute: 7, fires: `{job="signet"}`, series: []string{
+		{name: "the lease is held only in another job", minute: 7, wantLabels: `{job="signet"}`, series: []string{
 			`signet_keeper_lease_held{job="signet"} 0x20`,
 			`signet_keeper_lease_held{job="test"} 1x20`,
 			`signet_keeper_last_read_timestamp_seconds{job="signet",ring="es"} 0+60x20`,
 		}},
-		{when: "one of two keepers holds the lease", minute: 7, series: []string{
+		{name: "one of two keepers holds the lease", minute: 7, series: []string{
 			`signet_keeper_lease_held{job="signet",instance="a"} 0x20`,
 			`signet_keeper_lease_held{job="signet",instance="b"} 1x20`,
 			`signet_keeper_last_read_timestamp_seconds{job="signet",ring="es"} 0+60x20`,
 		}},
 	},
 	"SignetKeeperRefused": {
-		{when: "Vault denies a request", minute: 7, fires: `{ring="es",reason="denied"}`, series: []string{
+		{name: "Vault denies a request", minute: 7, wantLabels: `{ring="es",reason="denied"}`, series: []string{
 			`signet_keeper_errors_total{ring="es",reason="denied"} 0x5 1x10`,
 		}},
-		{when: "Vault is sealed, which another alert covers", minute: 7, series: []string{
+		{name: "Vault is sealed, which another alert covers", minute: 7, series: []string{
 			`signet_keeper_errors_total{ring="es",reason="sealed"} 0x5 1x10`,
 		}},
 	},
 	"SignetKeeperFails": {
-		{when: "Vault has been sealed for an hour", minute: 65, fires: `{ring="es",reason="sealed"}`, series: []string{
+		{name: "Vault has been sealed for an hour", minute: 65, wantLabels: `{ring="es",reason="sealed"}`, series: []string{
 			`signet_keeper_errors_total{ring="es",reason="sealed"} 0+1x70`,
 		}},
-		{when: "Vault was sealed for half an hour", minute: 65, series: []string{
+		{name: "Vault was sealed for half an hour", minute: 65, series: []string{
 			`signet_keeper_errors_total{ring="es",reason="sealed"} 0+1x30 30x40`,
 		}},
 	},
 	"SignetVaultRefuses": {
-		{when: "Vault denies signing requests", minute: 6, fires: `{instance="a",reason="denied"}`, series: []string{
+		{name: "Vault denies signing requests", minute: 6, wantLabels: `{instance="a",reason="denied"}`, series: []string{
 			`signet_sign_batch_failures_total{instance="a",reason="denied"} _x4 1x10`,
 		}},
-		{when: "Vault is unavailable, which other alerts cover", minute: 6, series: []string{
+		{name: "Vault is unavailable, which other alerts cover", minute: 6, series: []string{
 			`signet_sign_batch_failures_total{instance="a",reason="unavailable"} _x4 1x10`,
 		}},
 	},
 	"SignetVaultLimits": {
-		{when: "Vault denies requests for 20 minutes", minute: 22, fires: `{login="issuer",result="permission_denied"}`, series: []string{
+		{name: "Vault denies requests for 20 minutes", minute: 22, wantLabels: `{login="issuer",result="permission_denied"}`, series: []string{
 			`signet_vault_requests_total{login="issuer",result="permission_denied"} 0+1x30`,
 		}},
-		{when: "Vault denied requests only at startup", minute: 22, series: []string{
+		{name: "Vault denied requests only at startup", minute: 22, series: []string{
 			`signet_vault_requests_total{login="issuer",result="permission_denied"} 0+3x5 15x30`,
 		}},
 	},
 	"SignetVaultCheck": {
-		{when: "the check reports two warnings", minute: 1, fires: `{instance="a",severity="warn"}`, series: []string{
+		{name: "the check reports two warnings", minute: 1, wantLabels: `{instance="a",severity="warn"}`, series: []string{
 			`signet_vault_check_findings{instance="a",severity="warn"} 2x3`,
 		}},
-		{when: "the check reports no warnings", minute: 1, series: []string{
+		{name: "the check reports no warnings", minute: 1, series: []string{
 			`signet_vault_check_findings{instance="a",severity="warn"} 0x3`,
 			`signet_vault_check_findings{instance="a",severity="ok"} 9x3`,
 		}},
 	},
 	"SignetVaultLogin": {
-		{when: "a login is rejected", minute: 8, fires: `{instance="a",login="issuer",result="refused"}`, series: []string{
+		{name: "a login is rejected", minute: 8, wantLabels: `{instance="a",login="issuer",result="refused"}`, series: []string{
 			`signet_vault_logins_total{instance="a",login="issuer",result="refused"} 0x5 1x10`,
 		}},
-		{when: "a login succeeds with a 15-minute TTL", minute: 8, series: []string{
+		{name: "a login succeeds with a 15-minute TTL", minute: 8, series: []string{
 			`signet_vault_logins_total{instance="a",login="issuer",result="ok"} 1x5 2x10`,
 			`signet_vault_token_ttl_seconds{instance="a",login="issuer"} 900x10`,
 		}},
 	},
 	"SignetRedisAway": {
-		{when: "Redis has been down for a minute, with no traffic", minute: 3, fires: `{job="signet"}`, series: []string{
+		{name: "Redis has been down for a minute, with no traffic", minute: 3, wantLabels: `{job="signet"}`, series: []string{
 			`signet_redis_up{job="signet",instance="a"} 1 1 0x5`,
 			`signet_redis_up{job="signet",instance="b"} 1 1 0x5`,
 		}},
-		{when: "a cluster node is down", minute: 5, fires: `{job="signet"}`, series: []string{
+		{name: "a cluster node is down", minute: 5, wantLabels: `{job="signet"}`, series: []string{
 			`signet_redis_up{job="signet"} 1x10`,
 			`signet_refresh_duration_seconds_count{job="signet",operation="check",result="unavailable"} 0+1x10`,
 		}},
-		{when: "requests failed briefly, as in a failover", minute: 6, series: []string{
+		{name: "requests failed briefly, as in a failover", minute: 6, series: []string{
 			`signet_redis_up{job="signet"} 1 1 1 0 1x10`,
 			`signet_refresh_duration_seconds_count{job="signet",operation="check",result="unavailable"} 0 0 0 9x10`,
 		}},
-		{when: "Redis is healthy", minute: 5, series: []string{
+		{name: "Redis is healthy", minute: 5, series: []string{
 			`signet_refresh_duration_seconds_count{operation="refresh",result="ok"} 0+1x10`,
 		}},
 	},
 	"SignetSessionsChanged": {
-		{when: "sessions were tampered with", minute: 7, fires: `{kind="tampered"}`, series: []string{
+		{name: "sessions were tampered with", minute: 7, wantLabels: `{kind="tampered"}`, series: []string{
 			`signet_refresh_events_total{kind="tampered"} 0x5 1x10`,
 		}},
-		{when: "a refresh token was retried within its grace period", minute: 7, series: []string{
+		{name: "a refresh token was retried within its grace period", minute: 7, series: []string{
 			`signet_refresh_events_total{kind="grace"} 0x5 1x10`,
 		}},
 	},
 	// The alert compares the last hour with the same hour a day earlier. At minute 1500 (25
 	// hours), both windows have data.
 	"SignetTokensMisused": {
-		{when: "one reused token per minute on the first day", minute: 60, fires: `{kind="reuse"}`, series: []string{
+		{name: "one reused token per minute on the first day", minute: 60, wantLabels: `{kind="reuse"}`, series: []string{
 			`signet_refresh_events_total{kind="reuse"} 0+1x70`,
 		}},
-		{when: "one reused token per minute, after a day without reuse", minute: 1500, fires: `{kind="reuse"}`, series: []string{
+		{name: "one reused token per minute, after a day without reuse", minute: 1500, wantLabels: `{kind="reuse"}`, series: []string{
 			`signet_refresh_events_total{kind="reuse"} 0x1450 0+1x70`,
 		}},
-		{when: "one reused token per minute, as on the previous day", minute: 1500, series: []string{
+		{name: "one reused token per minute, as on the previous day", minute: 1500, series: []string{
 			`signet_refresh_events_total{kind="reuse"} 0+1x1510`,
 		}},
 	},
@@ -405,28 +405,28 @@ var alertCases = map[string][]alertCase{
 	// hour a day earlier. It must ignore successful authentications. The threshold for
 	// forged refresh tokens is fixed at ten per hour.
 	"SignetGuessing": {
-		{when: "200 wrong secrets, with no earlier data", minute: 20, fires: `{}`, series: []string{
+		{name: "200 wrong secrets, with no earlier data", minute: 20, wantLabels: `{}`, series: []string{
 			`signet_client_authentications_total{result="refused"} _x10 200x20`,
 		}},
-		{when: "nine wrong secrets per minute, after a day without failures", minute: 1500, fires: `{}`, series: []string{
+		{name: "nine wrong secrets per minute, after a day without failures", minute: 1500, wantLabels: `{}`, series: []string{
 			`signet_client_authentications_total{result="refused"} 1x1450 1+9x70`,
 		}},
-		{when: "five wrong secrets per minute, as on the previous day", minute: 1500, series: []string{
+		{name: "five wrong secrets per minute, as on the previous day", minute: 1500, series: []string{
 			`signet_client_authentications_total{result="refused"} 0+5x1510`,
 			`signet_client_authentications_total{result="accepted"} _x1490 900x70`,
 		}},
-		{when: "eleven forged tokens, with no earlier data", minute: 20, fires: `{}`, series: []string{
+		{name: "eleven forged tokens, with no earlier data", minute: 20, wantLabels: `{}`, series: []string{
 			`signet_refresh_refused_total{cause="forged"} _x10 11x20`,
 		}},
 	},
 	"SignetReconcileFailed": {
-		{when: "the systemd service failed", minute: 1, fires: `{name="signet-audit-reconcile.service",state="failed"}`, series: []string{
+		{name: "the systemd service failed", minute: 1, wantLabels: `{name="signet-audit-reconcile.service",state="failed"}`, series: []string{
 			`node_systemd_unit_state{name="signet-audit-reconcile.service",state="failed"} 1x3`,
 		}},
-		{when: "the Kubernetes job failed", minute: 1, fires: `{job_name="signet-audit-reconcile-29721780",condition="true"}`, series: []string{
+		{name: "the Kubernetes job failed", minute: 1, wantLabels: `{job_name="signet-audit-reconcile-29721780",condition="true"}`, series: []string{
 			`kube_job_failed{job_name="signet-audit-reconcile-29721780",condition="true"} 1x3`,
 		}},
-		{when: "the systemd service and the Kubernetes job both succeeded", minute: 1, series: []string{
+		{name: "the systemd service and the Kubernetes job both succeeded", minute: 1, series: []string{
 			`node_systemd_unit_state{name="signet-audit-reconcile.service",state="failed"} 0x3`,
 			`node_systemd_unit_state{name="signet-audit-reconcile.service",state="inactive"} 1x3`,
 			`kube_job_failed{job_name="signet-audit-reconcile-29721780",condition="false"} 1x3`,
@@ -434,16 +434,16 @@ var alertCases = map[string][]alertCase{
 	},
 	// The alert is evaluated at hour 30, and the last run was at hour 3 (10,800 seconds).
 	"SignetReconcileMissing": {
-		{when: "the timer last ran 27 hours ago", minute: 1800, fires: `{name="signet-audit-reconcile.timer"}`, series: []string{
+		{name: "the timer last ran 27 hours ago", minute: 1800, wantLabels: `{name="signet-audit-reconcile.timer"}`, series: []string{
 			`node_systemd_timer_last_trigger_seconds{name="signet-audit-reconcile.timer"} 10800x1900`,
 		}},
-		{when: "the timer last ran 27 hours ago, and its host disappeared 20 hours ago", minute: 1800, fires: `{name="signet-audit-reconcile.timer"}`, series: []string{
+		{name: "the timer last ran 27 hours ago, and its host disappeared 20 hours ago", minute: 1800, wantLabels: `{name="signet-audit-reconcile.timer"}`, series: []string{
 			`node_systemd_timer_last_trigger_seconds{name="signet-audit-reconcile.timer"} 10800x600`,
 		}},
-		{when: "the CronJob was last scheduled 27 hours ago", minute: 1800, fires: `{cronjob="signet-audit-reconcile"}`, series: []string{
+		{name: "the CronJob was last scheduled 27 hours ago", minute: 1800, wantLabels: `{cronjob="signet-audit-reconcile"}`, series: []string{
 			`kube_cronjob_status_last_schedule_time{cronjob="signet-audit-reconcile"} 10800x1900`,
 		}},
-		{when: "the timer has never fired, and the CronJob ran last night", minute: 1800, series: []string{
+		{name: "the timer has never fired, and the CronJob ran last night", minute: 1800, series: []string{
 			`node_systemd_timer_last_trigger_seconds{name="signet-audit-reconcile.timer"} 0x1900`,
 			`kube_cronjob_status_last_schedule_time{cronjob="signet-audit-reconcile"} 10800x1620 97200x300`,
 		}},

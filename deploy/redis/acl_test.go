@@ -41,16 +41,16 @@ func TestACLIsSufficientAndMinimal(t *testing.T) {
 		client := open("signet")
 		resetDenials(t, admin)
 		err := runAllOperations(t.Context(), client, replicas)
-		return denials(t, admin, "signet"), err
+		return readDenials(t, admin, "signet"), err
 	}
-	wantAllAllowed(t, try)
-	if denied := denials(t, admin, "replica"); len(denied) > 0 {
+	requireNoDenials(t, try)
+	if denied := readDenials(t, admin, "replica"); len(denied) > 0 {
 		t.Errorf("replica user was denied %v", denied)
 	}
-	rules := rulesOf(t, readFilledIn(t, "users.acl"), "signet")
-	for _, rule := range grantsIn(rules) {
+	rules := userRules(t, readWithPasswords(t, "users.acl"), "signet")
+	for _, rule := range filterGrants(rules) {
 		needed := !slices.Contains(oldReleaseGrants, rule) && !slices.Contains(clusterGrants, rule)
-		setRules(t, admin, "signet", without(rules, rule))
+		setRules(t, admin, "signet", withoutRule(rules, rule))
 		denied, _ := try() // errors are expected when a required rule is missing
 		if needed && len(denied) == 0 {
 			t.Errorf("nothing was denied without %s", rule)
@@ -64,9 +64,9 @@ func TestACLIsSufficientAndMinimal(t *testing.T) {
 // TestSecondDeploymentACL checks that the signet and shop users differ only in their key prefix.
 func TestSecondDeploymentACL(t *testing.T) {
 	t.Parallel()
-	users := readFilledIn(t, "users.acl")
-	want := strings.ReplaceAll(strings.Join(rulesOf(t, users, "signet"), " "), "~signet:", "~shop:")
-	if got := strings.Join(rulesOf(t, users, "shop"), " "); got != want {
+	users := readWithPasswords(t, "users.acl")
+	want := strings.ReplaceAll(strings.Join(userRules(t, users, "signet"), " "), "~signet:", "~shop:")
+	if got := strings.Join(userRules(t, users, "shop"), " "); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }

@@ -33,19 +33,19 @@ func TestCluster(t *testing.T) {
 		}
 		err = runAllOperations(t.Context(), client, replicas)
 		for _, n := range c.Nodes() {
-			denied = append(denied, denials(t, n.Admin, "signet")...)
+			denied = append(denied, readDenials(t, n.Admin, "signet")...)
 		}
 		return denied, err
 	}
-	wantAllAllowed(t, try)
+	requireNoDenials(t, try)
 
 	// Remove each cluster rule in turn.
-	rules := rulesOf(t, readFilledIn(t, "users.acl"), "signet")
+	rules := userRules(t, readWithPasswords(t, "users.acl"), "signet")
 	for _, rule := range clusterGrants {
 		if rule == "+asking" { // needed only during slot migration; see testSlotMigration
 			continue
 		}
-		setRulesInCluster(t, c, without(rules, rule))
+		setRulesInCluster(t, c, withoutRule(rules, rule))
 		if denied, _ := try(); len(denied) == 0 {
 			t.Errorf("nothing was denied without %s", rule)
 		}
@@ -82,7 +82,7 @@ func testSlotMigration(t *testing.T, c *redistest.Cluster, client redis.Universa
 		_, err := store.Inspect(t.Context(), token, clientID)
 		return err == nil
 	})
-	setRulesInCluster(t, c, without(rules, "+asking"))
+	setRulesInCluster(t, c, withoutRule(rules, "+asking"))
 	if _, err := store.Inspect(t.Context(), token, clientID); err == nil {
 		t.Error("session was found without +asking")
 	}

@@ -17,7 +17,7 @@ import (
 
 // startWithACL starts a Redis server that uses users.acl. It returns a client for the
 // signet user and a function that runs CONFIG SET.
-func startWithUsers(t *testing.T) (signet redis.UniversalClient, set func(name, value string)) {
+func startWithACL(t *testing.T) (signet redis.UniversalClient, setConfig func(name, value string)) {
 	t.Helper()
 	address := redistest.Start(t, "--aclfile", writeACL(t))
 	open := func(user string) redis.UniversalClient {
@@ -35,7 +35,7 @@ func startWithUsers(t *testing.T) (signet redis.UniversalClient, set func(name, 
 func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	client, set := startWithUsers(t)
+	client, setConfig := startWithACL(t)
 	store := newStore(client, 0)
 	revokeAll := func(o refresh.Owner) func(*refresh.Session, string) error {
 		return func(*refresh.Session, string) error {
@@ -69,22 +69,22 @@ func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 		"by client":             revokeAll(refresh.Owner{ClientID: clientID}),
 		"by subject and client": revokeAll(refresh.Owner{Subject: subject, ClientID: clientID}),
 	} {
-		first, session := mustLogin(t, store)
+		firstToken, session := mustLogin(t, store)
 		if _, err := store.AddLogin(ctx, &session, refresh.Login{Names: []string{"login " + session.SID}, SignedAt: time.Now()}); err != nil {
 			t.Fatal(err)
 		}
-		if err := refreshTwice(ctx, store, first); err != nil {
+		if err := refreshTwice(ctx, store, firstToken); err != nil {
 			t.Fatal(err)
 		}
-		set("maxmemory", "1")
-		if err := revoke(&session, first); err != nil {
+		setConfig("maxmemory", "1")
+		if err := revoke(&session, firstToken); err != nil {
 			t.Errorf("revoking a session %s: %v", method, err)
 		}
 		denied, err := store.Denied(ctx, refresh.AccessToken{SID: session.SID, Subject: subject, ClientID: clientID})
 		if err != nil || !denied {
 			t.Errorf("after revoking a session %s: Denied = %v, %v, want true", method, denied, err)
 		}
-		set("maxmemory", "0")
+		setConfig("maxmemory", "0")
 	}
 }
 
@@ -94,9 +94,9 @@ func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	client, set := startWithUsers(t)
+	client, setConfig := startWithACL(t)
 	state := redisstate.New(redisstate.StateConfig{Redis: client})
-	set("maxmemory", "1")
+	setConfig("maxmemory", "1")
 
 	for _, wantFirst := range []bool{true, false} {
 		if first, _, err := state.Denied.UseOnce(ctx, "assertion", time.Minute); err != nil || first != wantFirst {
@@ -125,7 +125,7 @@ func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 // stops reporting it once it is fixed.
 func TestCanary(t *testing.T) {
 	t.Parallel()
-	client, set := startWithUsers(t)
+	client, setConfig := startWithACL(t)
 	canary := redisstate.New(redisstate.StateConfig{Redis: client}).Canary(nil)
 	go func() { _ = canary.Run(t.Context(), 10*time.Millisecond, slog.New(slog.DiscardHandler)) }()
 	awaitFault := func(want string) {
@@ -133,9 +133,9 @@ func TestCanary(t *testing.T) {
 		polltest.Until(t, time.Minute, fmt.Sprintf("the fault is %q", want), func() bool { return canary.Fault() == want })
 	}
 	for setting, fault := range map[string]string{"maxmemory": "is out of memory", "min-replicas-to-write": "has too few replicas"} {
-		set(setting, "1")
+		setConfig(setting, "1")
 		awaitFault(fault)
-		set(setting, "0")
+		setConfig(setting, "0")
 		awaitFault("")
 	}
 	if err := client.Close(); err != nil {

@@ -39,7 +39,7 @@ var (
 
 // readWithPasswords returns the contents of the named file with its password placeholders
 // filled in.
-func readFilledIn(t *testing.T, name string) string {
+func readWithPasswords(t *testing.T, name string) string {
 	t.Helper()
 	sum := sha256.Sum256([]byte(password))
 	text := string(filetest.Read(t, name))
@@ -50,11 +50,11 @@ func readFilledIn(t *testing.T, name string) string {
 // writeACL writes a copy of users.acl with the passwords filled in and returns its path.
 func writeACL(t *testing.T) string {
 	t.Helper()
-	return filetest.New(t, "users.acl", readFilledIn(t, "users.acl"))
+	return filetest.New(t, "users.acl", readWithPasswords(t, "users.acl"))
 }
 
-// rulesOf returns a user's ACL rules from the contents of users.acl or sentinel.conf.
-func rulesOf(t *testing.T, text, user string) []string {
+// userRules returns a user's ACL rules from the contents of users.acl or sentinel.conf.
+func userRules(t *testing.T, text, user string) []string {
 	t.Helper()
 	for line := range strings.Lines(text) {
 		words := strings.Fields(line)
@@ -66,12 +66,12 @@ func rulesOf(t *testing.T, text, user string) []string {
 	return nil
 }
 
-func without(rules []string, rule string) []string {
+func withoutRule(rules []string, rule string) []string {
 	return slices.DeleteFunc(slices.Clone(rules), func(r string) bool { return r == rule })
 }
 
-// grantsIn returns the rules that grant commands (+), keys (~) or channels (&).
-func grantsIn(rules []string) []string {
+// filterGrants returns the rules that grant commands (+), keys (~) or channels (&).
+func filterGrants(rules []string) []string {
 	return slices.DeleteFunc(slices.Clone(rules), func(r string) bool { return !strings.ContainsAny(r[:1], "+~&") })
 }
 
@@ -89,7 +89,7 @@ func setRules(t *testing.T, admin redis.UniversalClient, user string, rules []st
 
 // readDenials returns the denials that ACL LOG has recorded for user since the log was last
 // reset.
-func denials(t *testing.T, admin redis.UniversalClient, user string) []string {
+func readDenials(t *testing.T, admin redis.UniversalClient, user string) []string {
 	t.Helper()
 	entries, err := admin.Do(t.Context(), "ACL", "LOG").Slice()
 	if err != nil {
@@ -97,7 +97,7 @@ func denials(t *testing.T, admin redis.UniversalClient, user string) []string {
 	}
 	var denied []string
 	for _, entry := range entries {
-		fields := logFields(t, entry)
+		fields := parseLogEntry(t, entry)
 		// Ignore CONFIG GET, which Signet tries at startup. It is deliberately denied in
 		// users.acl, because it would reveal masterauth.
 		if fields["username"] == user && fields["object"] != "config|get" {
@@ -107,8 +107,8 @@ func denials(t *testing.T, admin redis.UniversalClient, user string) []string {
 	return denied
 }
 
-// logFields parses an ACL LOG entry, which is a map in RESP3 and a flat list of pairs in RESP2.
-func logFields(t *testing.T, entry any) map[any]any {
+// parseLogEntry parses an ACL LOG entry, which is a map in RESP3 and a flat list of pairs in RESP2.
+func parseLogEntry(t *testing.T, entry any) map[any]any {
 	t.Helper()
 	if fields, ok := entry.(map[any]any); ok {
 		return fields
@@ -147,7 +147,7 @@ type attempt func() (denied []string, err error)
 
 // requireNoDenials calls try and fails the test if it causes an ACL denial. After any other
 // error, it retries for up to a minute, because a busy machine can cause timeouts.
-func wantAllAllowed(t *testing.T, try attempt) {
+func requireNoDenials(t *testing.T, try attempt) {
 	t.Helper()
 	var lastErr error
 	deadline := time.Now().Add(time.Minute)

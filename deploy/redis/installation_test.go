@@ -39,7 +39,7 @@ func (i *installation) config(t *testing.T, name string) string {
 		"bind *", "bind 127.0.0.1",
 		"tls-port 26379", "tls-port PORT",
 		"tls-port 6379", "tls-port PORT",
-	).Replace(readFilledIn(t, name))
+	).Replace(readWithPasswords(t, name))
 }
 
 // signetConfig returns the configuration that Signet uses to connect to the given

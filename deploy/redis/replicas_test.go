@@ -47,16 +47,16 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 	for _, r := range replicas {
 		r.Suspend(t)
 	}
-	for what, revoke := range revocations {
+	for target, revoke := range revocations {
 		for range 2 { // the retry finds the first attempt's write on the primary
-			wantNotReplicated(t, what, revoke)
+			requireNotReplicated(t, target, revoke)
 		}
 	}
 	for _, r := range replicas {
 		r.Resume(t)
 	}
-	for what, revoke := range revocations {
-		polltest.Until(t, time.Minute, "revoking "+what+" succeeds", func() bool { return revoke(t.Context()) == nil })
+	for target, revoke := range revocations {
+		polltest.Until(t, time.Minute, "revoking "+target+" succeeds", func() bool { return revoke(t.Context()) == nil })
 	}
 	if _, err := store.Check(t.Context(), firstToken, clientID, ""); !errors.Is(err, refresh.ErrInvalid) {
 		t.Errorf("checking a revoked session's token: got %v, want %v", err, refresh.ErrInvalid)
@@ -66,12 +66,12 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 // requireNotReplicated fails the test unless revoke returns ErrNotReplicated. If revoke
 // returns a different kind of ErrUnavailable, the call is retried, because the client may
 // time out on a busy machine.
-func wantNotReplicated(t *testing.T, what string, revoke func(context.Context) error) {
+func requireNotReplicated(t *testing.T, target string, revoke func(context.Context) error) {
 	t.Helper()
-	polltest.Until(t, 30*time.Second, "revoking "+what+" fails with ErrNotReplicated", func() bool {
+	polltest.Until(t, 30*time.Second, "revoking "+target+" fails with ErrNotReplicated", func() bool {
 		err := revoke(t.Context())
 		if !errors.Is(err, refresh.ErrUnavailable) && !errors.Is(err, redisstate.ErrUnavailable) {
-			t.Fatalf("revoking %s without a replica: got %v, want ErrUnavailable", what, err)
+			t.Fatalf("revoking %s without a replica: got %v, want ErrUnavailable", target, err)
 		}
 		return errors.Is(err, redisstate.ErrNotReplicated)
 	})

@@ -27,7 +27,7 @@ func startRestartable(t *testing.T, users string) (server *redistest.Process, op
 // that a logout can find it.
 func TestRestartKeepsIndexes(t *testing.T) {
 	t.Parallel()
-	server, open := startRestartable(t, readFilledIn(t, "users.acl"))
+	server, open := startRestartable(t, readWithPasswords(t, "users.acl"))
 	mustLogin(t, open("signet"))
 	server.Stop(t)
 	server.Restart(t)
@@ -45,7 +45,7 @@ func TestRestartKeepsIndexes(t *testing.T) {
 // installations still use them.
 func TestRestartKeepsRevocations(t *testing.T) {
 	t.Parallel()
-	server, open := startRestartable(t, strings.Replace(readFilledIn(t, "users.acl"), "default reset ~* +@all", "default reset", 1))
+	server, open := startRestartable(t, strings.Replace(readWithPasswords(t, "users.acl"), "default reset ~* +@all", "default reset", 1))
 	store := open("signet")
 	_, session := mustLogin(t, store)
 	if _, err := store.Revoke(t.Context(), session.SID, refresh.Owner{}); err != nil {

@@ -25,13 +25,13 @@ func TestRestoreUnderSentinel(t *testing.T) {
 
 	// Create one session before the backup and one after.
 	store := newStore(redistest.Open(t, s.config), 1)
-	_, older := mustLogin(t, store)
+	_, oldSession := mustLogin(t, store)
 	if err := primary.admin.Save(t.Context()).Err(); err != nil {
 		t.Fatal(err)
 	}
 	dumpFile := filepath.Join(primary.Dir, "dump.rdb")
 	backup := filetest.Read(t, dumpFile)
-	_, newer := mustLogin(t, store)
+	_, newSession := mustLogin(t, store)
 
 	// Start the primary without its append-only file, so that it loads the backup.
 	for _, server := range slices.Concat(s.sentinels, s.servers) {
@@ -60,8 +60,8 @@ func TestRestoreUnderSentinel(t *testing.T) {
 		if err != nil {
 			return false
 		}
-		if len(sessions) != 1 || sessions[0].SID != older.SID {
-			t.Fatalf("got sessions %+v, want only session %s from the backup, not the later session %s", sessions, older.SID, newer.SID)
+		if len(sessions) != 1 || sessions[0].SID != oldSession.SID {
+			t.Fatalf("got sessions %+v, want only session %s from the backup, not the later session %s", sessions, oldSession.SID, newSession.SID)
 		}
 		return true
 	})

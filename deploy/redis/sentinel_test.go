@@ -65,13 +65,13 @@ func startSentinels(t *testing.T) *sentinelSetup {
 func (s *sentinelSetup) waitUntilReady(t *testing.T) {
 	t.Helper()
 	polltest.Until(t, time.Minute, "the Sentinels discover each other and the replica", func() bool {
-		return len(redisstate.CheckSentinels(t.Context(), s.config)) == 0 && s.allReport(t, "num-slaves", "1")
+		return len(redisstate.CheckSentinels(t.Context(), s.config)) == 0 && s.allSentinelsReport(t, "num-slaves", "1")
 	})
 }
 
-// allReport reports whether field has the given value in every Sentinel's reply to SENTINEL
+// allSentinelsReport reports whether field has the given value in every Sentinel's reply to SENTINEL
 // MASTER.
-func (s *sentinelSetup) allReport(t *testing.T, field, value string) bool {
+func (s *sentinelSetup) allSentinelsReport(t *testing.T, field, value string) bool {
 	t.Helper()
 	for _, sentinel := range s.sentinels {
 		reply, err := sentinel.admin.Do(t.Context(), "SENTINEL", "MASTER", masterName).Result()
@@ -93,7 +93,7 @@ func promote(t *testing.T, s *sentinelSetup, replica *redisServer) {
 		return s.sentinels[0].admin.Do(t.Context(), "SENTINEL", "FAILOVER", masterName).Err() == nil
 	})
 	polltest.Until(t, time.Minute, "every Sentinel reports the new primary", func() bool {
-		return s.allReport(t, "port", replica.Port)
+		return s.allSentinelsReport(t, "port", replica.Port)
 	})
 	for _, other := range s.servers {
 		if other == replica {
@@ -113,10 +113,10 @@ func TestSentinel(t *testing.T) {
 	s := startSentinels(t)
 	primary, replica := s.servers[0], s.servers[1]
 	client := redistest.Open(t, s.config)
-	wantAllAllowed(t, func() ([]string, error) {
+	requireNoDenials(t, func() ([]string, error) {
 		resetDenials(t, primary.admin)
 		err := runAllOperations(t.Context(), client, 1)
-		return denials(t, primary.admin, "signet"), err
+		return readDenials(t, primary.admin, "signet"), err
 	})
 	testConcurrentCallers(t, s.config)
 	testClosedConnections(t, redistest.Open(t, s.config), primary.admin)
@@ -198,10 +198,10 @@ func openConnections(t *testing.T, client *redis.Client, n int) {
 func testSentinelACL(t *testing.T, s *sentinelSetup) {
 	t.Helper()
 	user := s.config.SentinelUsername
-	rules := rulesOf(t, readFilledIn(t, "sentinel.conf"), user)
-	for _, rule := range grantsIn(rules) {
+	rules := userRules(t, readWithPasswords(t, "sentinel.conf"), user)
+	for _, rule := range filterGrants(rules) {
 		for _, sentinel := range s.sentinels {
-			setRules(t, sentinel.admin, user, without(rules, rule))
+			setRules(t, sentinel.admin, user, withoutRule(rules, rule))
 		}
 		client := redistest.Open(t, s.config)
 		// Ping and CheckSentinels both authenticate to the Sentinels. Their results are
@@ -209,7 +209,7 @@ func testSentinelACL(t *testing.T, s *sentinelSetup) {
 		polltest.Until(t, time.Minute, "removing "+rule+" causes a denial", func() bool {
 			_ = client.Ping(t.Context())
 			redisstate.CheckSentinels(t.Context(), s.config)
-			return slices.ContainsFunc(s.sentinels, func(sentinel *redisServer) bool { return len(denials(t, sentinel.admin, user)) > 0 })
+			return slices.ContainsFunc(s.sentinels, func(sentinel *redisServer) bool { return len(readDenials(t, sentinel.admin, user)) > 0 })
 		})
 		for _, sentinel := range s.sentinels {
 			setRules(t, sentinel.admin, user, rules)
@@ -230,7 +230,7 @@ func testFailover(t *testing.T, s *sentinelSetup, client redis.UniversalClient, 
 	polltest.Until(t, time.Minute, "sessions can be used", func() bool { return runSessionOperations(t.Context(), client, 1) == nil })
 	for _, server := range all {
 		for _, user := range []string{"signet", "signet-sentinel", "sentinel", "peer", "replica", "default"} {
-			if denied := denials(t, server.admin, user); len(denied) > 0 {
+			if denied := readDenials(t, server.admin, user); len(denied) > 0 {
 				t.Errorf("server %s logged ACL denials for user %s: %v", server.Addr, user, denied)
 			}
 		}

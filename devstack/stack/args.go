@@ -11,7 +11,7 @@ import (
 )
 
 // defaultRSABits is the RSA key size that `signet init` chooses by default.
-const newKeyRSABits = 3072
+const defaultRSABits = 3072
 
 func usesRSA(algorithm string) bool {
 	return strings.HasPrefix(algorithm, "RS") || strings.HasPrefix(algorithm, "PS")
@@ -41,19 +41,19 @@ func FromArgs(args []string, stdout, stderr io.Writer) (Config, error) {
 	if flags.NArg() > 0 { // possibly a flag that was typed without a dash
 		return Config{}, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
-	given := map[string]bool{}
-	flags.Visit(func(f *flag.Flag) { given[f.Name] = true })
+	isSet := map[string]bool{}
+	flags.Visit(func(f *flag.Flag) { isSet[f.Name] = true })
 	switch {
-	case given["algorithm"] && given["algorithms"], strings.Contains(*algorithm, ","):
+	case isSet["algorithm"] && isSet["algorithms"], strings.Contains(*algorithm, ","):
 		return Config{}, errors.New("use either -algorithm for one key ring or -algorithms for several")
-	case given["algorithms"]:
+	case isSet["algorithms"]:
 		// Do not apply defaultRSABits here, because a data directory may already hold keys
 		// of the size that Signet uses when rsa_bits is not set.
 		cfg.Algorithms = strings.Split(*algorithms, ",")
 	case usesRSA(*algorithm):
 		cfg.Algorithms = []string{*algorithm}
-		cfg.RSABits = cmp.Or(cfg.RSABits, newKeyRSABits)
-	case given["algorithm"] && given["rsa-bits"]:
+		cfg.RSABits = cmp.Or(cfg.RSABits, defaultRSABits)
+	case isSet["algorithm"] && isSet["rsa-bits"]:
 		return Config{}, fmt.Errorf("-rsa-bits does not apply to %s", *algorithm)
 	default:
 		cfg.Algorithms = []string{*algorithm}

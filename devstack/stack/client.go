@@ -50,17 +50,17 @@ func loadOrCreateSecret(path string) (string, error) {
 
 // replaceFile atomically writes a file that only its owner can read.
 func replaceFile(path, content string) error {
-	temporary, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // mode 0600
+	tmp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // mode 0600
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", path, err)
 	}
-	_, err = temporary.WriteString(content)
-	err = errors.Join(err, temporary.Close())
+	_, err = tmp.WriteString(content)
+	err = errors.Join(err, tmp.Close())
 	if err == nil {
-		err = os.Rename(temporary.Name(), path)
+		err = os.Rename(tmp.Name(), path)
 	}
 	if err != nil {
-		return fmt.Errorf("writing %s: %w", path, errors.Join(err, os.Remove(temporary.Name())))
+		return fmt.Errorf("writing %s: %w", path, errors.Join(err, os.Remove(tmp.Name())))
 	}
 	return nil
 }

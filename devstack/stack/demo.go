@@ -4,7 +4,7 @@ import "strings"
 
 // banner returns the message that is printed once the stack is ready. It lists the stack's
 // addresses and some commands to try.
-func demo(s *stack) string {
+func banner(s *stack) string {
 	return strings.NewReplacer(
 		"{env}", quote(s.envPath()),
 		"{public}", s.addr.public,
@@ -15,10 +15,10 @@ func demo(s *stack) string {
 		"{vault-description}", s.vault.Description,
 		"{dir}", s.Dir,
 		"{audit}", s.vaultLog,
-	).Replace(demoText)
+	).Replace(bannerText)
 }
 
-const demoText = `
+const bannerText = `
 Signet is ready.
   API     http://{public}
   status  http://{ops}/status

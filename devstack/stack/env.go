@@ -4,10 +4,10 @@ import "strings"
 
 // An envVar is an entry in the env file, which scripts source to find out how to reach the
 // stack.
-type variable struct{ name, value string }
+type envVar struct{ name, value string }
 
 // envFile returns a shell script that exports the given variables.
-func envFile(variables []variable) string {
+func envFile(variables []envVar) string {
 	var b strings.Builder
 	for _, v := range variables {
 		b.WriteString("export " + v.name + "=" + quote(v.value) + "\n")

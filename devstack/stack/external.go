@@ -85,7 +85,7 @@ func containerName(auditLog string) string {
 
 // rootTokenPattern matches the root token in the output of `vault server -dev`, even if the
 // output contains color codes.
-var rootToken = regexp.MustCompile(`Root Token: ([\w.-]+)`)
+var rootTokenPattern = regexp.MustCompile(`Root Token: ([\w.-]+)`)
 
 // startExternal runs a program that starts `vault server -dev`, and waits until Vault is
 // ready. The description argument is shown to the user.
@@ -105,7 +105,7 @@ func startExternal(ctx context.Context, cfg VaultConfig, description, path strin
 		if err != nil {
 			return fmt.Errorf("reading Vault's log: %w", err)
 		}
-		match := rootToken.FindSubmatch(output)
+		match := rootTokenPattern.FindSubmatch(output)
 		if match == nil {
 			return errors.New("no root token found in Vault's output")
 		}

@@ -23,12 +23,12 @@ func TestFindVault(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "vault"), []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	r := newTestStack(t)
-	r.StartVault = stack.FindVault(t.Context())
-	if r.StartVault == nil {
+	ts := newTestStack(t)
+	ts.StartVault = stack.FindVault(t.Context())
+	if ts.StartVault == nil {
 		t.Fatal("FindVault returned nil although vault is on the PATH")
 	}
-	err := r.start(t).awaitExit(t)
+	err := ts.start(t).awaitExit(t)
 	if err == nil {
 		t.Fatal("Run returned nil although Vault failed")
 	}

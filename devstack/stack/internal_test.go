@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-func TestEnvFileQuotes(t *testing.T) {
-	got := envFile([]variable{
+func TestEnvFileQuotesValues(t *testing.T) {
+	got := envFile([]envVar{
 		{name: "A", value: "plain"},
 		{name: "B", value: `it's $HOME "x" \`},
 	})

@@ -16,9 +16,9 @@ func StartMiniredis(addr string) (*miniredis.Miniredis, error) {
 	if err := m.StartAddr(addr); err != nil {
 		return nil, err
 	}
-	c := clock{redis: m, forwarded: time.Now()}
+	c := clock{redis: m, lastAdvance: time.Now()}
 	m.Server().SetPreHook(func(*server.Peer, string, ...string) bool {
-		c.forward()
+		c.advance()
 		return false // run the command as usual
 	})
 	return m, nil
@@ -28,15 +28,15 @@ func StartMiniredis(addr string) (*miniredis.Miniredis, error) {
 type clock struct {
 	redis *miniredis.Miniredis
 
-	mu        sync.Mutex
-	forwarded time.Time     // time of the last FastForward
-	pause     time.Duration // minimum delay before the next FastForward
+	mu          sync.Mutex
+	lastAdvance time.Time     // time of the last FastForward
+	minInterval time.Duration // minimum delay before the next FastForward
 }
 
 // advance moves the miniredis clock to the current time. FastForward is slow because it
 // scans every key. To limit that cost, advance does nothing until 20 times the duration of
 // the previous FastForward has passed.
-func (c *clock) forward() {
+func (c *clock) advance() {
 	// FastForward needs the miniredis lock. A Lua script holds that lock while it runs, and
 	// the script's commands also call advance. To avoid a deadlock, leave the update to a
 	// later command if the lock is held.
@@ -51,11 +51,11 @@ func (c *clock) forward() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	elapsed := now.Sub(c.forwarded)
-	if elapsed <= c.pause {
+	elapsed := now.Sub(c.lastAdvance)
+	if elapsed <= c.minInterval {
 		return
 	}
 	c.redis.FastForward(elapsed)
-	c.forwarded = now
-	c.pause = 20 * time.Since(now)
+	c.lastAdvance = now
+	c.minInterval = 20 * time.Since(now)
 }

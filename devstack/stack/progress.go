@@ -16,11 +16,11 @@ func (p *progress) println(text string) { _, _ = fmt.Fprintln(p.out, text) }
 // finished.
 func (p *progress) step(ctx context.Context, name string, run func(context.Context) error) error {
 	_, _ = fmt.Fprintf(p.out, "%s ... ", name)
-	began := time.Now()
+	start := time.Now()
 	if err := run(ctx); err != nil {
 		p.println("failed")
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	_, _ = fmt.Fprintf(p.out, "%.1f s\n", time.Since(began).Seconds())
+	_, _ = fmt.Fprintf(p.out, "%.1f s\n", time.Since(start).Seconds())
 	return nil
 }

@@ -17,8 +17,8 @@ import (
 // Once the stack is ready, it must have written the env file, be serving the API and have
 // printed the commands to try.
 func TestReady(t *testing.T) {
-	r := newTestStack(t).start(t)
-	env := r.awaitReady(t)
+	ts := newTestStack(t).start(t)
+	env := ts.awaitReady(t)
 
 	names := slices.Sorted(maps.Keys(env))
 	wantNames := []string{
@@ -31,17 +31,17 @@ func TestReady(t *testing.T) {
 	for name, want := range map[string]string{
 		"SIGNET_RING":      "signet-es256",
 		"VAULT_TOKEN":      "root",
-		"SIGNET_VAULT_LOG": filepath.Join(r.Dir, "logs", "vault-audit.log"),
+		"SIGNET_VAULT_LOG": filepath.Join(ts.Dir, "logs", "vault-audit.log"),
 	} {
 		if env[name] != want {
 			t.Errorf("%s is %q, want %q", name, env[name], want)
 		}
 	}
-	if r.vault.auditLog != env["SIGNET_VAULT_LOG"] {
-		t.Errorf("audit log path = %s, want SIGNET_VAULT_LOG (%s)", r.vault.auditLog, env["SIGNET_VAULT_LOG"])
+	if ts.vault.auditLog != env["SIGNET_VAULT_LOG"] {
+		t.Errorf("audit log path = %s, want SIGNET_VAULT_LOG (%s)", ts.vault.auditLog, env["SIGNET_VAULT_LOG"])
 	}
 	for _, name := range []string{"env", "signet.yaml", "clients.yaml"} {
-		info, err := os.Stat(filepath.Join(r.Dir, name))
+		info, err := os.Stat(filepath.Join(ts.Dir, name))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -52,35 +52,35 @@ func TestReady(t *testing.T) {
 	if err := get(t, env["SIGNET_URL"]+"/"); err != nil {
 		t.Error(err)
 	}
-	for what, text := range map[string]string{
+	for desc, text := range map[string]string{
 		"the status page URL":            env["SIGNET_OPS_URL"] + "/status",
 		"the command to request a token": "grant_type=client_credentials",
 		// The stack uses a short publish_delay so that users can watch a rotation.
 		"a warning that JWT libraries need a longer publish_delay": "10-second delay is for demos only",
 	} {
-		if !strings.Contains(r.out.String(), text) {
-			t.Errorf("the output does not show %s:\n%s", what, r.out.String())
+		if !strings.Contains(ts.out.String(), text) {
+			t.Errorf("the output does not show %s:\n%s", desc, ts.out.String())
 		}
 	}
-	if strings.Contains(r.out.String(), env["SIGNET_CLIENT_SECRET"]) {
+	if strings.Contains(ts.out.String(), env["SIGNET_CLIENT_SECRET"]) {
 		t.Error("output contains the client secret")
 	}
 }
 
 func TestStop(t *testing.T) {
-	r := newTestStack(t).start(t)
-	env := r.awaitReady(t)
-	r.stop()
-	if err := r.awaitExit(t); err != nil {
+	ts := newTestStack(t).start(t)
+	env := ts.awaitReady(t)
+	ts.stop()
+	if err := ts.awaitExit(t); err != nil {
 		t.Errorf("Run returned %v after cancellation, want nil", err)
 	}
-	if r.hasEnvFile(t) {
+	if ts.hasEnvFile(t) {
 		t.Error("the env file still exists")
 	}
 	if err := get(t, env["SIGNET_URL"]+"/"); err == nil {
 		t.Error("signet is still responding after the stack stopped")
 	}
-	if !r.vault.closed {
+	if !ts.vault.closed {
 		t.Error("Vault was not closed")
 	}
 }
@@ -88,9 +88,9 @@ func TestStop(t *testing.T) {
 // The user's VAULT_NAMESPACE must not be passed on to `signet vault init`.
 func TestIgnoresUserVaultEnv(t *testing.T) {
 	t.Setenv("VAULT_NAMESPACE", "other-namespace")
-	r := newTestStack(t).start(t)
-	env := r.awaitReady(t)
-	log, err := os.ReadFile(filepath.Join(r.Dir, "vault-init.log"))
+	ts := newTestStack(t).start(t)
+	env := ts.awaitReady(t)
+	log, err := os.ReadFile(filepath.Join(ts.Dir, "vault-init.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,23 +103,23 @@ func TestIgnoresUserVaultEnv(t *testing.T) {
 
 func TestStopsWhenComponentExits(t *testing.T) {
 	t.Run("signet", func(t *testing.T) {
-		r := newTestStack(t).start(t)
-		env := r.awaitReady(t)
+		ts := newTestStack(t).start(t)
+		env := ts.awaitReady(t)
 		_ = get(t, env["SIGNET_URL"]+"/die") // the fake exits without responding
-		if err := r.awaitExit(t); err == nil || !strings.Contains(err.Error(), "signet serve exited (exit status 7)") {
+		if err := ts.awaitExit(t); err == nil || !strings.Contains(err.Error(), "signet serve exited (exit status 7)") {
 			t.Errorf("got %v, want the exit status of signet serve", err)
 		}
-		if r.hasEnvFile(t) {
+		if ts.hasEnvFile(t) {
 			t.Error("the env file still exists")
 		}
 	})
 	t.Run("vault", func(t *testing.T) {
-		r := newTestStack(t).start(t)
-		r.awaitReady(t)
-		errBroken := errors.New("listener failed")
-		r.vault.failed <- errBroken
-		if err := r.awaitExit(t); !errors.Is(err, errBroken) {
-			t.Errorf("got %v, want %v", err, errBroken)
+		ts := newTestStack(t).start(t)
+		ts.awaitReady(t)
+		errListener := errors.New("listener failed")
+		ts.vault.failed <- errListener
+		if err := ts.awaitExit(t); !errors.Is(err, errListener) {
+			t.Errorf("got %v, want %v", err, errListener)
 		}
 	})
 }
@@ -131,7 +131,7 @@ func TestStartupErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = listener.Close() })
-	_, takenPort, err := net.SplitHostPort(listener.Addr().String())
+	_, usedPort, err := net.SplitHostPort(listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,25 +142,25 @@ func TestStartupErrors(t *testing.T) {
 		change func(*testStack)
 		want   []string // substrings of the error
 	}{
-		"public port in use":                   {change: func(r *testStack) { r.PublicPort = takenPort }, want: []string{takenPort, "SIGNET_PORT"}},
-		"ops port in use":                      {change: func(r *testStack) { r.OpsPort = takenPort }, want: []string{takenPort, "SIGNET_OPS_PORT"}},
-		"vault port in use":                    {change: func(r *testStack) { r.VaultPort = takenPort }, want: []string{takenPort, "SIGNET_VAULT_PORT"}},
-		"redis port in use":                    {change: func(r *testStack) { r.RedisPort = takenPort }, want: []string{takenPort, "SIGNET_REDIS_PORT"}},
-		"port not numeric":                     {change: func(r *testStack) { r.PublicPort = "http" }, want: []string{`SIGNET_PORT="http"`}},
-		"port too high":                        {change: func(r *testStack) { r.PublicPort = "65536" }, want: []string{`SIGNET_PORT="65536"`}},
-		"signet binary missing":                {change: func(r *testStack) { r.Signet += "-missing" }, want: []string{"make build"}},
-		"vault fails":                          {change: func(r *testStack) { r.StartVault = failingVault }, want: []string{"starting Vault: simulated failure"}},
-		"vault init fails":                     {change: func(r *testStack) { r.Signet = linkFakeSignet(t, initFails) }, want: []string{"signet vault init", "fake: permission denied"}},
-		"serve fails":                          {change: func(r *testStack) { r.Signet = linkFakeSignet(t, serveFails) }, want: []string{"signet serve exited", "fake: bad configuration"}},
-		"token request rejected":               {change: func(r *testStack) { r.Signet = linkFakeSignet(t, rejectsTokens) }, want: []string{"first token", "401"}},
-		"persistent data without redis-server": {change: func(r *testStack) { r.Data = r.Dir + "-data" }, want: []string{"install redis-server"}}, // the embedded Redis cannot persist data
+		"public port in use":                   {change: func(ts *testStack) { ts.PublicPort = usedPort }, want: []string{usedPort, "SIGNET_PORT"}},
+		"ops port in use":                      {change: func(ts *testStack) { ts.OpsPort = usedPort }, want: []string{usedPort, "SIGNET_OPS_PORT"}},
+		"vault port in use":                    {change: func(ts *testStack) { ts.VaultPort = usedPort }, want: []string{usedPort, "SIGNET_VAULT_PORT"}},
+		"redis port in use":                    {change: func(ts *testStack) { ts.RedisPort = usedPort }, want: []string{usedPort, "SIGNET_REDIS_PORT"}},
+		"port not numeric":                     {change: func(ts *testStack) { ts.PublicPort = "http" }, want: []string{`SIGNET_PORT="http"`}},
+		"port too high":                        {change: func(ts *testStack) { ts.PublicPort = "65536" }, want: []string{`SIGNET_PORT="65536"`}},
+		"signet binary missing":                {change: func(ts *testStack) { ts.Signet += "-missing" }, want: []string{"make build"}},
+		"vault fails":                          {change: func(ts *testStack) { ts.StartVault = failingVault }, want: []string{"starting Vault: simulated failure"}},
+		"vault init fails":                     {change: func(ts *testStack) { ts.Signet = linkFakeSignet(t, initFails) }, want: []string{"signet vault init", "fake: permission denied"}},
+		"serve fails":                          {change: func(ts *testStack) { ts.Signet = linkFakeSignet(t, serveFails) }, want: []string{"signet serve exited", "fake: bad configuration"}},
+		"token request rejected":               {change: func(ts *testStack) { ts.Signet = linkFakeSignet(t, rejectsTokens) }, want: []string{"first token", "401"}},
+		"persistent data without redis-server": {change: func(ts *testStack) { ts.Data = ts.Dir + "-data" }, want: []string{"install redis-server"}}, // the embedded Redis cannot persist data
 		// Each run overwrites the stack's directory, so it cannot hold persistent data.
-		"data directory same as stack directory": {change: func(r *testStack) { r.Data = r.Dir }, want: []string{"SIGNET_DEVSTACK_DIR"}},
+		"data directory same as stack directory": {change: func(ts *testStack) { ts.Data = ts.Dir }, want: []string{"SIGNET_DEVSTACK_DIR"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newTestStack(t)
-			test.change(r)
-			err := r.start(t).awaitExit(t)
+			ts := newTestStack(t)
+			test.change(ts)
+			err := ts.start(t).awaitExit(t)
 			if err == nil {
 				t.Fatal("Run returned nil, want an error")
 			}
@@ -169,7 +169,7 @@ func TestStartupErrors(t *testing.T) {
 					t.Errorf("error %q does not contain %q", err, want)
 				}
 			}
-			if r.hasEnvFile(t) {
+			if ts.hasEnvFile(t) {
 				t.Error("env file exists although the stack is not running")
 			}
 		})
@@ -200,18 +200,18 @@ func TestDirectoryInUse(t *testing.T) {
 // A stale env file must be removed even if startup fails, because scripts treat it as a sign
 // that the stack is running.
 func TestRemovesStaleEnvFile(t *testing.T) {
-	r := newTestStack(t)
-	r.Signet = linkFakeSignet(t, serveFails)
-	if err := os.MkdirAll(r.Dir, 0o700); err != nil {
+	ts := newTestStack(t)
+	ts.Signet = linkFakeSignet(t, serveFails)
+	if err := os.MkdirAll(ts.Dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(r.Dir, "env"), []byte("old"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(ts.Dir, "env"), []byte("old"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.start(t).awaitExit(t); err == nil {
+	if err := ts.start(t).awaitExit(t); err == nil {
 		t.Error("Run returned nil although signet serve failed")
 	}
-	if r.hasEnvFile(t) {
+	if ts.hasEnvFile(t) {
 		t.Error("the old env file still exists")
 	}
 }

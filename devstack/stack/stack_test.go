@@ -25,7 +25,7 @@ import (
 
 // These constants select the behavior of the fake signet binary. See linkFakeSignet.
 const (
-	works         = "works"
+	succeeds      = "works"
 	initFails     = "init-fails"
 	serveFails    = "serve-fails"
 	rejectsTokens = "rejects-tokens"
@@ -115,21 +115,21 @@ func fakeServe(configPath string, rejectsTokens bool) error {
 }
 
 // A syncBuffer is a buffer that is safe for concurrent use.
-type output struct {
+type syncBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.Write(p)
+func (b *syncBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.Write(p)
 }
 
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.String()
+func (b *syncBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.String()
 }
 
 // fakeVault implements the audit device endpoints, which are the only part of Vault's API
@@ -182,60 +182,60 @@ func (v *fakeVault) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 type testStack struct {
 	stack.Config
 	vault *fakeVault
-	out   *output
+	out   *syncBuffer
 	stop  context.CancelFunc
 	done  chan error // receives Run's result
 }
 
 func newTestStack(t *testing.T) *testStack {
 	t.Helper()
-	r := &testStack{vault: &fakeVault{}, out: &output{}, done: make(chan error, 1)}
-	r.Config = stack.Config{
+	ts := &testStack{vault: &fakeVault{}, out: &syncBuffer{}, done: make(chan error, 1)}
+	ts.Config = stack.Config{
 		Dir:         filepath.Join(t.TempDir(), "devstack"),
-		Signet:      linkFakeSignet(t, works),
+		Signet:      linkFakeSignet(t, succeeds),
 		Algorithms:  []string{"ES256"},
 		RedisServer: "no-such-redis-server", // forces the embedded Redis
 		PublicPort:  "0",
 		OpsPort:     "0",
-		StartVault:  r.vault.start,
-		Out:         r.out,
+		StartVault:  ts.vault.start,
+		Out:         ts.out,
 	}
-	return r
+	return ts
 }
 
 // start runs the stack until stop is called or the test ends.
-func (r *testStack) start(t *testing.T) *testStack {
+func (ts *testStack) start(t *testing.T) *testStack {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
-	r.stop = stop
+	ts.stop = stop
 	t.Cleanup(stop)
-	go func() { r.done <- stack.Run(ctx, r.Config) }()
-	return r
+	go func() { ts.done <- stack.Run(ctx, ts.Config) }()
+	return ts
 }
 
 // awaitReady waits until the stack is ready and returns the variables in its env file.
-func (r *testStack) awaitReady(t *testing.T) map[string]string {
+func (ts *testStack) awaitReady(t *testing.T) map[string]string {
 	t.Helper()
 	const lastLine = "Ctrl-C stops everything."
 	deadline := time.Now().Add(30 * time.Second)
-	for !strings.Contains(r.out.String(), lastLine) {
+	for !strings.Contains(ts.out.String(), lastLine) {
 		select {
-		case err := <-r.done:
-			t.Fatalf("stack exited during startup: %v\n%s", err, r.out)
+		case err := <-ts.done:
+			t.Fatalf("stack exited during startup: %v\n%s", err, ts.out)
 		case <-time.After(10 * time.Millisecond):
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("stack is not ready after 30s:\n%s", r.out)
+			t.Fatalf("stack is not ready after 30s:\n%s", ts.out)
 		}
 	}
-	return readEnvFile(t, r.envPath())
+	return readEnvFile(t, ts.envPath())
 }
 
-func (r *testStack) envPath() string { return filepath.Join(r.Dir, "env") }
+func (ts *testStack) envPath() string { return filepath.Join(ts.Dir, "env") }
 
-func (r *testStack) hasEnvFile(t *testing.T) bool {
+func (ts *testStack) hasEnvFile(t *testing.T) bool {
 	t.Helper()
-	_, err := os.Stat(r.envPath())
+	_, err := os.Stat(ts.envPath())
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		t.Fatal(err)
 	}
@@ -260,13 +260,13 @@ func readEnvFile(t *testing.T, path string) map[string]string {
 }
 
 // awaitExit waits for Run to return and returns its error.
-func (r *testStack) awaitExit(t *testing.T) error {
+func (ts *testStack) awaitExit(t *testing.T) error {
 	t.Helper()
 	select {
-	case err := <-r.done:
+	case err := <-ts.done:
 		return err
 	case <-time.After(30 * time.Second):
-		t.Fatalf("stack is still running after 30s:\n%s", r.out)
+		t.Fatalf("stack is still running after 30s:\n%s", ts.out)
 		return nil
 	}
 }

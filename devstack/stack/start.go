@@ -92,9 +92,9 @@ func (s *stack) startVault(ctx context.Context) error {
 		return err
 	}
 	s.onClose(func() {
-		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		closeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
-		if err := s.vault.Close(closing); err != nil {
+		if err := s.vault.Close(closeCtx); err != nil {
 			s.progress.println("stopping Vault: " + err.Error())
 		}
 	})
@@ -179,13 +179,13 @@ func (s *stack) announce() error {
 		return err
 	}
 	s.onClose(func() { _ = os.Remove(s.envPath()) })
-	s.progress.println(demo(s))
+	s.progress.println(banner(s))
 	return nil
 }
 
 // variables returns the entries of the env file. Scripts and tests depend on their names.
-func (s *stack) variables() []variable {
-	return []variable{
+func (s *stack) variables() []envVar {
+	return []envVar{
 		{name: "SIGNET_URL", value: "http://" + s.addr.public},
 		{name: "SIGNET_OPS_URL", value: "http://" + s.addr.ops},
 		{name: "SIGNET_CLIENT_ID", value: demoClient},

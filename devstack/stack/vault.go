@@ -47,8 +47,8 @@ func (v vaultClient) enableAudit(ctx context.Context, path string) error {
 
 // do sends a request to Vault, with payload encoded as JSON. If result is non-nil, do
 // decodes the response's "data" member into it.
-func (v vaultClient) do(ctx context.Context, method, path string, content, data any) error {
-	body, err := json.Marshal(content)
+func (v vaultClient) do(ctx context.Context, method, path string, payload, result any) error {
+	body, err := json.Marshal(payload)
 	if err != nil {
 		return fmt.Errorf("encoding the Vault request for %s: %w", path, err)
 	}
@@ -69,12 +69,12 @@ func (v vaultClient) do(ctx context.Context, method, path string, content, data 
 	if resp.StatusCode/100 != 2 {
 		return fmt.Errorf("vault returned %s for %s %s: %s", resp.Status, method, path, bytes.TrimSpace(raw))
 	}
-	if data == nil {
+	if result == nil {
 		return nil
 	}
 	envelope := struct {
 		Data any `json:"data"`
-	}{Data: data}
+	}{Data: result}
 	if err := json.Unmarshal(raw, &envelope); err != nil {
 		return fmt.Errorf("decoding Vault's response for %s: %w", path, err)
 	}

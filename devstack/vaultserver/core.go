@@ -33,7 +33,7 @@ func newCore(cfg Config, logger hclog.Logger) (*vault.Core, *vault.CoreConfig, e
 	if err != nil {
 		return nil, nil, err
 	}
-	program, err := os.Executable()
+	executable, err := os.Executable()
 	if err != nil {
 		return nil, nil, fmt.Errorf("locating this executable for Vault's plugin directory: %w", err)
 	}
@@ -43,7 +43,7 @@ func newCore(cfg Config, logger hclog.Logger) (*vault.Core, *vault.CoreConfig, e
 		StorageType:        storageType,
 		Logger:             logger,
 		BuiltinRegistry:    registry,
-		PluginDirectory:    filepath.Dir(program), // see ServePlugin
+		PluginDirectory:    filepath.Dir(executable), // see ServePlugin
 		CredentialBackends: registry.credentials,
 		AuditBackends:      map[string]audit.Factory{"file": audit.NewFileBackend},
 		RedirectAddr:       "http://" + cfg.Listener.Addr().String(),
@@ -72,7 +72,7 @@ func newStorage(cfg Config, logger hclog.Logger) (physical.Backend, string, erro
 		}
 		return memory, "inmem", nil
 	}
-	dir, err := dataDir(cfg.Storage)
+	dir, err := createDataDir(cfg.Storage)
 	if err != nil {
 		return nil, "", err
 	}

@@ -19,7 +19,7 @@ type keys struct {
 const keysFile = "keys.json"
 
 // createDataDir creates Vault's data directory inside the storage directory and returns its path.
-func dataDir(storage string) (string, error) {
+func createDataDir(storage string) (string, error) {
 	dir := filepath.Join(storage, "data")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", fmt.Errorf("creating Vault's data directory: %w", err)

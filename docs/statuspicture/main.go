@@ -43,12 +43,12 @@ func takePicture(ctx context.Context) error {
 	if err := run(ctx, "bin/signet", "keys", "rotate", "--config", os.Getenv("SIGNET_CONFIG"), "--ring", os.Getenv("SIGNET_RING"), "--yes"); err != nil {
 		return err
 	}
-	status := os.Getenv("SIGNET_OPS_URL") + "/status"
-	version, err := awaitNewKey(ctx, status)
+	statusURL := os.Getenv("SIGNET_OPS_URL") + "/status"
+	version, err := awaitNewKey(ctx, statusURL)
 	if err != nil {
 		return err
 	}
-	picture, err := screenshot(ctx, status)
+	picture, err := screenshot(ctx, statusURL)
 	if err != nil {
 		return err
 	}
@@ -69,22 +69,22 @@ func requestTokens(ctx context.Context) error {
 
 // statusPagePattern matches the status page once it shows a published key version. It captures
 // Signet's version number.
-var statusPage = regexp.MustCompile(`(?s), version ([0-9.]+).*Version \d+ is published`)
+var statusPagePattern = regexp.MustCompile(`(?s), version ([0-9.]+).*Version \d+ is published`)
 
 // awaitNewKey waits until the status page shows the new key, then returns Signet's version.
-func awaitNewKey(ctx context.Context, status string) (version string, err error) {
+func awaitNewKey(ctx context.Context, statusURL string) (version string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for wait.Sleep(ctx, 100*time.Millisecond) {
-		page, err := fetch(ctx, http.MethodGet, status, nil)
+		page, err := fetch(ctx, http.MethodGet, statusURL, nil)
 		if err != nil {
 			return "", err
 		}
-		if match := statusPage.FindSubmatch(page); match != nil {
+		if match := statusPagePattern.FindSubmatch(page); match != nil {
 			return string(match[1]), nil
 		}
 	}
-	return "", fmt.Errorf("%s does not show the new key", status)
+	return "", fmt.Errorf("%s does not show the new key", statusURL)
 }
 
 func fetch(ctx context.Context, method, address string, form url.Values) ([]byte, error) {

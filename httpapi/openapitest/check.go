@@ -35,7 +35,7 @@ func Check(e Exchange) error {
 	if err != nil {
 		return err
 	}
-	ep := find(doc, e.Request, e.Ops)
+	ep := findEndpoint(doc, e.Request, e.Ops)
 	if !isSampled(exchangeKind{operation: ep.operation, status: e.Status}) {
 		return nil
 	}
@@ -62,13 +62,13 @@ func checkExchange(doc *openapi3.T, ep endpoint, e Exchange) error {
 // If a schema contains references but no keyword specific to 2020-12, kin-openapi validates
 // it under the OpenAPI 3.0 rules instead, and those rules reject null. See
 // compileJSONSchema2020 in that library.
-var compiled openapi3.JSONSchema2020Cache
+var schemaCache openapi3.JSONSchema2020Cache
 
 func options() *openapi3filter.Options {
 	return &openapi3filter.Options{
 		SkipSettingDefaults:     true,
 		AuthenticationFunc:      checkAuthScheme,
-		SchemaValidationOptions: []openapi3.SchemaValidationOption{openapi3.WithJSONSchema2020Cache(&compiled)},
+		SchemaValidationOptions: []openapi3.SchemaValidationOption{openapi3.WithJSONSchema2020Cache(&schemaCache)},
 	}
 }
 
@@ -79,12 +79,12 @@ func checkResponse(doc *openapi3.T, spec *openapi3.Response, e Exchange) error {
 	if spec == nil {
 		return errors.New("undocumented status")
 	}
-	known := slices.Clone(httpHeaders)
+	allowed := slices.Clone(httpHeaders)
 	for name := range spec.Headers {
-		known = append(known, http.CanonicalHeaderKey(name))
+		allowed = append(allowed, http.CanonicalHeaderKey(name))
 	}
 	for name := range e.Header {
-		if !slices.Contains(known, name) {
+		if !slices.Contains(allowed, name) {
 			return fmt.Errorf("undocumented header %s", name)
 		}
 	}

@@ -21,10 +21,10 @@ func TestEveryCodeHasAnExample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shown := map[string]bool{}
+	hasExample := map[string]bool{}
 	for _, ex := range examples {
 		// The name of an error example ends with the error code.
-		shown[ex.Name[strings.LastIndex(ex.Name, " ")+1:]] = true
+		hasExample[ex.Name[strings.LastIndex(ex.Name, " ")+1:]] = true
 	}
 	_, table, _ := strings.Cut(string(page), "\n## Errors\n")
 	table, _, _ = strings.Cut(table, "\n## ")
@@ -32,7 +32,7 @@ func TestEveryCodeHasAnExample(t *testing.T) {
 	for _, row := range regexp.MustCompile("(?m)^\\|( `[a-z_]+`,?)+ \\|").FindAllString(table, -1) {
 		for _, code := range regexp.MustCompile("[a-z_]+").FindAllString(row, -1) {
 			codes++
-			if !shown[code] {
+			if !hasExample[code] {
 				t.Errorf("docs/openapi.yaml has no example of %s", code)
 			}
 		}

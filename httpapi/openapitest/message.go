@@ -10,7 +10,7 @@ import (
 // summarize reduces a kin-openapi error to the location of the problem and the reason. The
 // original message is much longer, because it includes the entire schema and value.
 func summarize(err error) string {
-	e := deepest(err)
+	e := deepestError(err)
 	if e == nil {
 		return err.Error()
 	}
@@ -29,11 +29,11 @@ func summarize(err error) string {
 // deepestError returns the schema error in err that refers to the most deeply nested value.
 // When a value matches none of the alternatives of a oneOf, this error comes from the
 // alternative that is the closest match.
-func deepest(err error) (found *openapi3.SchemaError) {
+func deepestError(err error) (found *openapi3.SchemaError) {
 	switch e := err.(type) { //nolint:errorlint // errors.As would stop at the first alternative
 	case openapi3.MultiError:
 		for _, alternative := range e {
-			if a := deepest(alternative); a != nil && (found == nil || len(a.JSONPointer()) > len(found.JSONPointer())) {
+			if a := deepestError(alternative); a != nil && (found == nil || len(a.JSONPointer()) > len(found.JSONPointer())) {
 				found = a
 			}
 		}
@@ -44,7 +44,7 @@ func deepest(err error) (found *openapi3.SchemaError) {
 		}
 	}
 	if inner := errors.Unwrap(err); inner != nil {
-		return deepest(inner)
+		return deepestError(inner)
 	}
 	return nil
 }

@@ -41,10 +41,10 @@ type endpoint struct {
 // findEndpoint returns the endpoint that matches r on the ops listener or, if ops is false,
 // on the public listener. It ignores the host, because the servers listed in the spec are
 // only examples.
-func find(doc *openapi3.T, r *http.Request, ops bool) endpoint {
-	requested := cmp.Or(r.URL.RawPath, r.URL.Path) // the path that the server's router matches on
-	dir, last := path.Split(requested)
-	item := doc.Paths.Value(requested)
+func findEndpoint(doc *openapi3.T, r *http.Request, ops bool) endpoint {
+	requestPath := cmp.Or(r.URL.RawPath, r.URL.Path) // the path that the server's router matches on
+	dir, last := path.Split(requestPath)
+	item := doc.Paths.Value(requestPath)
 	if item == nil { // only the last segment can be a parameter
 		item = doc.Paths.Find(dir + "{any}") // Find ignores the parameter's name
 	}

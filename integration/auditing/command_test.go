@@ -53,8 +53,8 @@ func (a *auditor) run(t *testing.T, stdin string, out any, args ...string) (exit
 
 // Exit codes of `signet audit reconcile`.
 const (
-	exitClean = 0
-	exitFound = 3 // misuse was found
+	exitClean    = 0
+	exitFindings = 3 // misuse was found
 )
 
 // reconcileOutput is the output of `signet audit reconcile`.
@@ -77,7 +77,7 @@ type finding struct {
 	Count     int    `json:"count"`
 	Requests  []string
 	Time      time.Time
-	Who       struct {
+	Principal struct {
 		DisplayName   string `json:"display_name"`
 		Role          string `json:"role"`
 		Host          string `json:"host"`
@@ -95,7 +95,7 @@ func (out *reconcileOutput) first() finding {
 }
 
 // repeatFlag returns command-line arguments that pass flag once for each of the values.
-func flags(flag string, values []string) []string {
+func repeatFlag(flag string, values []string) []string {
 	var args []string
 	for _, value := range values {
 		args = append(args, flag, value)
@@ -106,7 +106,7 @@ func flags(flag string, values []string) []string {
 // reconcile reconciles one Vault audit log with the given records files.
 func (a *auditor) reconcile(t *testing.T, log string, records []string, moreFlags ...string) (out reconcileOutput, exitCode int) {
 	t.Helper()
-	args := slices.Concat([]string{"reconcile", "--vault-log", log}, flags("--records", records), moreFlags)
+	args := slices.Concat([]string{"reconcile", "--vault-log", log}, repeatFlag("--records", records), moreFlags)
 	exitCode = a.run(t, noInput, &out, args...)
 	return out, exitCode
 }
@@ -128,9 +128,9 @@ func (a *auditor) copyRecords(t *testing.T) (copies []string) {
 	t.Helper()
 	dir := t.TempDir()
 	for _, path := range a.stack.AllRecords() {
-		to := filepath.Join(dir, filepath.Base(path))
-		copyLines(t, path, to)
-		copies = append(copies, to)
+		dst := filepath.Join(dir, filepath.Base(path))
+		copyLines(t, path, dst)
+		copies = append(copies, dst)
 	}
 	return copies
 }
@@ -138,15 +138,15 @@ func (a *auditor) copyRecords(t *testing.T) (copies []string) {
 // copyLog snapshots Vault's audit log and returns the path of the copy.
 func (a *auditor) copyLog(t *testing.T) string {
 	t.Helper()
-	to := filepath.Join(t.TempDir(), "vault-audit.log")
-	copyLines(t, a.stack.Vault.AuditLog(t), to)
-	return to
+	dst := filepath.Join(t.TempDir(), "vault-audit.log")
+	copyLines(t, a.stack.Vault.AuditLog(t), dst)
+	return dst
 }
 
 // copyLines copies a file. It drops an incomplete last line, since the file may still be
 // open for writing.
-func copyLines(t *testing.T, from, to string) {
+func copyLines(t *testing.T, src, dst string) {
 	t.Helper()
-	text := filetest.Read(t, from)
-	filetest.Write(t, to, text[:bytes.LastIndexByte(text, '\n')+1])
+	text := filetest.Read(t, src)
+	filetest.Write(t, dst, text[:bytes.LastIndexByte(text, '\n')+1])
 }

@@ -37,7 +37,7 @@ func TestCompromisedHost(t *testing.T) {
 	integration.OnlyOn(t, integration.Process) // the test suspends Vault's process
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
-			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &times, LogLevel: "error"})
+			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &shortKeyTimes, LogLevel: "error"})
 			a := newAuditor(t, stack)
 			runDisruptedLoad(t, stack)
 			log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
@@ -46,7 +46,7 @@ func TestCompromisedHost(t *testing.T) {
 				t.Fatalf("false positive: exit code %d, %+v", exitCode, got.Findings)
 			}
 
-			m := newMisuser(stack)
+			m := newMisuseInjector(stack)
 			m.signWithAttackerRole(t)
 			m.signStaleIntent(t)
 			m.restoreSession(t)
@@ -58,9 +58,9 @@ func TestCompromisedHost(t *testing.T) {
 				reverseLines(t, path)
 			}
 			a.wantHostMisuse(t, "newest record first", log, records)
-			a.wantFoundDespiteForgedRecords(t, log, records, m)
+			a.wantDetectedDespiteForgedRecords(t, log, records, m)
 			a.wantRewriteDetected(t, log)
-			a.wantRestoredSessionReused(t, m)
+			a.wantRestoredSessionReuseDetected(t, m)
 		})
 	}
 }
@@ -68,7 +68,7 @@ func TestCompromisedHost(t *testing.T) {
 // reconcileWithMargin is like reconcile, but passes this file's short margin as --margin.
 func (a *auditor) reconcileWithMargin(t *testing.T, log string, records []string, moreFlags ...string) (out reconcileOutput, exitCode int) {
 	t.Helper()
-	args := slices.Concat([]string{"reconcile", "--margin", margin.String(), "--vault-log", log}, flags("--records", records), moreFlags)
+	args := slices.Concat([]string{"reconcile", "--margin", margin.String(), "--vault-log", log}, repeatFlag("--records", records), moreFlags)
 	exitCode = a.run(t, noInput, &out, args...)
 	return out, exitCode
 }
@@ -84,7 +84,7 @@ func reverseLines(t *testing.T, path string) {
 func runDisruptedLoad(t *testing.T, stack *integration.Stack) {
 	t.Helper()
 	const callers = 8
-	l := &load{stack: stack}
+	l := &loadGenerator{stack: stack}
 
 	// Users log out.
 	var logouts sync.WaitGroup
@@ -97,13 +97,13 @@ func runDisruptedLoad(t *testing.T, stack *integration.Stack) {
 	logouts.Wait()
 
 	// Stall Vault for long enough that some tokens are signed after the margin has elapsed.
-	vault := processOf(t, stack.Vault.Addr)
+	vault := findChildProcess(t, stack.Vault.Addr)
 	if err := vault.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = vault.Signal(syscall.SIGCONT) }) // a stopped process cannot exit
-	stopped := time.Now()
-	l.runUntil(t, callers, func(int) bool { return time.Since(stopped) > 3*margin })
+	stoppedAt := time.Now()
+	l.runUntil(t, callers, func(int) bool { return time.Since(stoppedAt) > 3*margin })
 	if err := vault.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
@@ -132,8 +132,8 @@ func logOutWhileRefreshing(t *testing.T, stack *integration.Stack, subject strin
 	wg.Wait()
 }
 
-// processOf returns the test's child process whose command line contains addr's port.
-func processOf(t *testing.T, addr string) *os.Process {
+// findChildProcess returns the test's child process whose command line contains addr's port.
+func findChildProcess(t *testing.T, addr string) *os.Process {
 	t.Helper()
 	port := addr[strings.LastIndexByte(addr, ':'):]
 	commandLines, err := filepath.Glob("/proc/[0-9]*/cmdline")
@@ -169,7 +169,7 @@ const attackerRole = "nightly-issuer"
 
 // signWithAttackerRole logs in with a role that is not Signet's and signs an unrecorded input with
 // Signet's key.
-func (m *misuser) signWithAttackerRole(t *testing.T) {
+func (m *misuseInjector) signWithAttackerRole(t *testing.T) {
 	t.Helper()
 	const path = "auth/approle/role/" + attackerRole
 	vault := m.stack.Vault
@@ -177,13 +177,13 @@ func (m *misuser) signWithAttackerRole(t *testing.T) {
 	roleID, _ := vault.Must(t, http.MethodGet, path+"/role-id", nil)["role_id"].(string)
 	secretID, _ := vault.Must(t, http.MethodPost, path+"/secret-id", map[string]any{})["secret_id"].(string)
 	token := vault.Login(t, roleID, secretID)
-	m.do(t, token, "own role", "transit/sign/"+ring, signRequest(1, signItem{Input: forgedInput("own role")}))
+	m.do(t, token, "own role", "transit/sign/"+signingRing, signRequest(1, signItem{Input: forgedInput("own role")}))
 }
 
 // signStaleIntent makes a replica write an intent record while Vault is unreachable. It
 // then waits for the margin to elapse and signs the recorded input with the replica's
 // credentials.
-func (m *misuser) signStaleIntent(t *testing.T) {
+func (m *misuseInjector) signStaleIntent(t *testing.T) {
 	t.Helper()
 	m.stack.VaultLink.Cut()
 	resp, err := m.stack.Signet(0).TryPost("/oauth2/token", m.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
@@ -195,12 +195,12 @@ func (m *misuser) signStaleIntent(t *testing.T) {
 	intent := tokens[len(tokens)-1]
 
 	waitBeyondMargin(t)
-	m.do(t, loginAsIssuer(t, m.stack), "signed later", "transit/sign/"+ring, signRequest(1, signItem{Input: intent.Input, Reference: intent.JTI}))
+	m.do(t, loginAsIssuer(t, m.stack), "signed later", "transit/sign/"+signingRing, signRequest(1, signItem{Input: intent.Input, Reference: intent.JTI}))
 }
 
 // restoreSession revokes a session, writes its earlier state back to Redis and refreshes
 // it.
-func (m *misuser) restoreSession(t *testing.T) {
+func (m *misuseInjector) restoreSession(t *testing.T) {
 	t.Helper()
 	replica := m.stack.Signet(0)
 	demo := m.stack.Demo
@@ -215,14 +215,14 @@ func (m *misuser) restoreSession(t *testing.T) {
 	}
 	m.restoredAt = time.Now()
 	resp := replica.Refresh(t, demo, refresh).Want(t, http.StatusOK)
-	m.restored = claimsOf(t, resp.String(t, "access_token"))
-	m.refresh = resp.String(t, "refresh_token")
+	m.restoredClaims = claimsOf(t, resp.String(t, "access_token"))
+	m.refreshToken = resp.String(t, "refresh_token")
 }
 
 func waitBeyondMargin(t *testing.T) {
 	t.Helper()
-	from := time.Now()
-	integration.Eventually(t, time.Minute, "the margin has passed", func() bool { return time.Since(from) > 2*margin })
+	start := time.Now()
+	integration.Eventually(t, time.Minute, "the margin has passed", func() bool { return time.Since(start) > 2*margin })
 }
 
 // wantHostMisuse asserts that reconciling yields exactly the expected findings, each
@@ -230,8 +230,8 @@ func waitBeyondMargin(t *testing.T) {
 func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []string) {
 	t.Helper()
 	got, exitCode := a.reconcileWithMargin(t, log, records)
-	if exitCode != exitFound {
-		t.Errorf("%s: exit code %d, want %d", label, exitCode, exitFound)
+	if exitCode != exitFindings {
+		t.Errorf("%s: exit code %d, want %d", label, exitCode, exitFindings)
 	}
 	type kindAndRole struct{ kind, role string }
 	want := map[kindAndRole]bool{
@@ -241,13 +241,13 @@ func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []stri
 		{"ended_session", ""}:                     true, // restoreSession; no role, since only the records show it
 	}
 	for _, f := range got.Findings {
-		key := kindAndRole{f.Kind, f.Who.Role}
+		key := kindAndRole{f.Kind, f.Principal.Role}
 		if !want[key] {
 			t.Errorf("%s: unexpected or duplicate finding: %+v", label, f)
 			continue
 		}
 		delete(want, key)
-		if key.role != "" && f.Who.RemoteAddress == "" {
+		if key.role != "" && f.Principal.RemoteAddress == "" {
 			t.Errorf("%s: finding has no address: %+v", label, f)
 		}
 		if f.Time.IsZero() {
@@ -264,16 +264,16 @@ func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []stri
 // first chain starts at a high sequence number, so that its earlier records appear to be
 // missing. The second claims that the restored session was revoked just before its token
 // was signed, and that the token was never delivered.
-func (a *auditor) wantFoundDespiteForgedRecords(t *testing.T, log string, records []string, m *misuser) {
+func (a *auditor) wantDetectedDespiteForgedRecords(t *testing.T, log string, records []string, m *misuseInjector) {
 	t.Helper()
 	forged := audit.Record{V: audit.Version, Seq: 3131, Time: time.Now(), Replica: "signet-9", Event: audit.EventKeys, Prev: audit.Hash{1}.String()}
 	file := filetest.New(t, "signet-9.jsonl", append(forged.Append(nil), '\n'))
 	coverUp := recordstest.Chain{Replica: "signet-8"}
 	coverUp.Add(m.restoredAt, audit.Record{Event: audit.EventStart})
-	coverUp.Add(m.restoredAt, audit.Record{Event: audit.EventRevoked, SID: m.restored.SID, ClientID: "demo"})
-	coverUp.Add(time.Now(), audit.Record{Event: audit.EventUndelivered, JTI: m.restored.JTI, SID: m.restored.SID})
+	coverUp.Add(m.restoredAt, audit.Record{Event: audit.EventRevoked, SID: m.restoredClaims.SID, ClientID: "demo"})
+	coverUp.Add(time.Now(), audit.Record{Event: audit.EventUndelivered, JTI: m.restoredClaims.JTI, SID: m.restoredClaims.SID})
 	got, _ := a.reconcileWithMargin(t, log, append([]string{file, filetest.New(t, "signet-8.jsonl", coverUp.Text())}, records...))
-	isTheft := func(f finding) bool { return f.Kind == "undeclared_signature" && f.Who.Role == attackerRole }
+	isTheft := func(f finding) bool { return f.Kind == "undeclared_signature" && f.Principal.Role == attackerRole }
 	isRestored := func(f finding) bool { return f.Kind == "ended_session" }
 	if !slices.ContainsFunc(got.Findings, isTheft) || !slices.ContainsFunc(got.Findings, isRestored) {
 		t.Errorf("forged records hid the stolen signature or the restored session: %+v", got.Findings)
@@ -307,7 +307,7 @@ func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
 	found := map[string]bool{}
 	for _, f := range got.Findings {
 		found[f.Kind] = true
-		if f.Kind == "broken_anchor" && (f.Time.IsZero() || f.Who.Role == "" || f.Who.RemoteAddress == "") {
+		if f.Kind == "broken_anchor" && (f.Time.IsZero() || f.Principal.Role == "" || f.Principal.RemoteAddress == "") {
 			t.Errorf("finding lacks the time, principal or address: %+v", f)
 		}
 	}
@@ -318,10 +318,10 @@ func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
 
 // wantRestoredSessionReuseDetected refreshes the restored session again on a simulated next
 // day. Reconciling that day alone must report the reuse.
-func (a *auditor) wantRestoredSessionReused(t *testing.T, m *misuser) {
+func (a *auditor) wantRestoredSessionReuseDetected(t *testing.T, m *misuseInjector) {
 	t.Helper()
 	midnight := time.Now()
-	m.stack.Signet(0).Refresh(t, m.stack.Demo, m.refresh).Want(t, http.StatusOK)
+	m.stack.Signet(0).Refresh(t, m.stack.Demo, m.refreshToken).Want(t, http.StatusOK)
 	log := a.copyLog(t)
 	got, _ := a.reconcileWithMargin(t, log, a.copyRecords(t), "--since", midnight.Format(time.RFC3339Nano))
 	if len(got.Findings) != 1 || got.Findings[0].Kind != "ended_session" || got.Findings[0].Time.Before(midnight) {

@@ -14,7 +14,7 @@ import (
 // both logs must reconcile regardless of which device is passed to --audit-device.
 func TestDevices(t *testing.T) {
 	integration.OnlyOn(t, integration.Process) // the second device writes to the test's directory
-	stack := integration.New(t, &integration.Options{Audit: true, Times: &times, LogLevel: "error"})
+	stack := integration.New(t, &integration.Options{Audit: true, Times: &shortKeyTimes, LogLevel: "error"})
 	a := newAuditor(t, stack)
 
 	// Log 20 signatures to both devices, then take snapshots of the logs. The first device
@@ -31,12 +31,12 @@ func TestDevices(t *testing.T) {
 	secondLog := filepath.Join(t.TempDir(), "second-copy.log")
 	copyLines(t, liveSecondLog, secondLog)
 
-	wantClean := func(what string, args ...string) {
+	wantClean := func(label string, args ...string) {
 		t.Helper()
 		var got reconcileOutput
-		exitCode := a.run(t, noInput, &got, slices.Concat([]string{"reconcile"}, args, flags("--records", records))...)
+		exitCode := a.run(t, noInput, &got, slices.Concat([]string{"reconcile"}, args, repeatFlag("--records", records))...)
 		if exitCode != exitClean || len(got.Findings) > 0 {
-			t.Errorf("%s: exit code %d, findings %+v", what, exitCode, got.Findings)
+			t.Errorf("%s: exit code %d, findings %+v", label, exitCode, got.Findings)
 		}
 	}
 

@@ -57,7 +57,7 @@ func TestDiskFull(t *testing.T) {
 			dir := smallDisk(t, "512k")
 			ballast := filepath.Join(dir, "ballast") // takes up half the disk until it is removed
 			filetest.Write(t, ballast, make([]byte, 256<<10))
-			stack := integration.New(t, &integration.Options{Audit: true, Records: dir, Fsync: fsync, Times: &times, LogLevel: "error"})
+			stack := integration.New(t, &integration.Options{Audit: true, Records: dir, Fsync: fsync, Times: &shortKeyTimes, LogLevel: "error"})
 			statuses := &statusCounter{stack: stack}
 
 			statuses.requestUntilUnavailable(t)

@@ -18,11 +18,11 @@ import (
 )
 
 // signingRing is the name of the key ring that the replicas sign with.
-const ring = "signet-es256"
+const signingRing = "signet-es256"
 
 // shortKeyTimes uses short intervals so that a new key version starts signing soon after a
 // rotation.
-var times = integration.KeyTimes{
+var shortKeyTimes = integration.KeyTimes{
 	PublishDelay: 5 * time.Second, MaxTTL: 5 * time.Minute, RotationPeriod: 24 * time.Hour, RetireMargin: 6 * time.Second, TTL: time.Minute,
 	RefreshInterval: 200 * time.Millisecond, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
 }
@@ -45,21 +45,21 @@ func TestLongEveryTokenIsTraced(t *testing.T) {
 	}
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
-			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &times, LogLevel: "warn"})
-			l := &load{stack: stack}
+			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &shortKeyTimes, LogLevel: "warn"})
+			l := &loadGenerator{stack: stack}
 			for _, version := range []int{1, 2, 3} {
 				if version > 1 {
-					stack.Vault.Rotate(t, ring)
+					stack.Vault.Rotate(t, signingRing)
 				}
 				// Run until this key version has signed its third of the tokens.
-				enough := func(tokens int) bool {
+				shouldStop := func(tokens int) bool {
 					if t.Failed() {
 						return true
 					}
-					return tokens >= total*version/3 && l.versionSigns(t, version)
+					return tokens >= total*version/3 && l.versionIsSigning(t, version)
 				}
 				const callers = 32
-				l.runUntil(t, callers, enough)
+				l.runUntil(t, callers, shouldStop)
 			}
 			a := newAuditor(t, stack)
 			a.wantClean(t, "after the load")
@@ -73,7 +73,7 @@ func TestLongEveryTokenIsTraced(t *testing.T) {
 
 // versionIsSigning reports whether the most recent token was signed by the given key
 // version or a later one.
-func (l *load) versionSigns(t *testing.T, version int) bool {
+func (l *loadGenerator) versionIsSigning(t *testing.T, version int) bool {
 	t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,20 +110,20 @@ func claimsOf(t *testing.T, token string) (c tokenClaims) {
 }
 
 // decodePart decodes a token's header (part 0) or claims (part 1).
-func decodePart(t *testing.T, token string, part int, into any) {
+func decodePart(t *testing.T, token string, part int, out any) {
 	t.Helper()
 	raw, err := base64.RawURLEncoding.DecodeString(strings.Split(token, ".")[part])
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := json.Unmarshal(raw, into); err != nil {
+	if err := json.Unmarshal(raw, out); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // signingInput returns the input that Vault signs for a token: the digest of its header and
 // claims.
-func inputOf(token string) string {
+func signingInput(token string) string {
 	signed := token[:strings.LastIndexByte(token, '.')]
 	digest := sha256.Sum256([]byte(signed))
 	return base64.StdEncoding.EncodeToString(digest[:])
@@ -150,7 +150,7 @@ func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedT
 	byInput := map[string]int{} // maps the logged (possibly hashed) input to a token index
 	hashed := logIsHashed(t, stack)
 	for i := range tokens {
-		input := inputOf(tokens[i].token)
+		input := signingInput(tokens[i].token)
 		if hashed {
 			input, _ = stack.Vault.Must(t, http.MethodPost, "sys/audit-hash/file", map[string]any{"input": input})["hash"].(string)
 		}
@@ -174,7 +174,7 @@ func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedT
 				continue
 			}
 			signatures[i]++
-			if want := versions[kidOf(t, tokens[i].token)]; e.Key != ring || item.KeyVersion != want {
+			if want := versions[kidOf(t, tokens[i].token)]; e.Key != signingRing || item.KeyVersion != want {
 				t.Errorf("token %d: signed by %s version %d, want version %d", i, e.Key, item.KeyVersion, want)
 			}
 		}
@@ -222,11 +222,11 @@ func wantTraced(t *testing.T, a *auditor, tokens []issuedToken) {
 	t.Helper()
 	tr := &tracer{
 		auditor:  a,
-		logs:     append([]string{"--vault-log", a.copyLog(t)}, flags("--records", a.copyRecords(t))...),
+		logFlags: append([]string{"--vault-log", a.copyLog(t)}, repeatFlag("--records", a.copyRecords(t))...),
 		versions: keyVersions(t, a.stack),
 	}
 	const refreshes = 3
-	refreshed := tr.wantTraced(t, "refreshed token", refreshedThreeTimes(t, tokens))
+	refreshed := tr.wantTraced(t, "refreshed token", findRefreshedToken(t, tokens))
 	if steps := len(refreshed.Lineage); steps != 1+refreshes {
 		t.Errorf("lineage after three refreshes: got %d steps, want %d", steps, 1+refreshes)
 	}
@@ -239,7 +239,7 @@ func wantTraced(t *testing.T, a *auditor, tokens []issuedToken) {
 // records.
 type tracer struct {
 	auditor  *auditor
-	logs     []string       // command-line flags that point to the snapshots
+	logFlags []string       // command-line flags that point to the snapshots
 	versions map[string]int // key version by kid
 }
 
@@ -250,8 +250,8 @@ func (tr *tracer) wantTraced(t *testing.T, name string, tok issuedToken) traceOu
 	t.Helper()
 	jti := claimsOf(t, tok.token).JTI
 	var byToken, byJTI traceOutput
-	exitCode := tr.auditor.run(t, tok.token, &byToken, append([]string{"trace", "-"}, tr.logs...)...)
-	exitCodeByJTI := tr.auditor.run(t, "", &byJTI, append([]string{"trace", jti}, tr.logs...)...)
+	exitCode := tr.auditor.run(t, tok.token, &byToken, append([]string{"trace", "-"}, tr.logFlags...)...)
+	exitCodeByJTI := tr.auditor.run(t, "", &byJTI, append([]string{"trace", jti}, tr.logFlags...)...)
 	if exitCode != 0 || len(byToken.Signatures) != 1 || len(byToken.Records) != 1 {
 		t.Fatalf("%s: exit code %d, want one signature and one record: %+v", name, exitCode, byToken)
 	}
@@ -263,8 +263,8 @@ func (tr *tracer) wantTraced(t *testing.T, name string, tok issuedToken) traceOu
 	if signature.RequestID != byJTI.Signatures[0].RequestID {
 		t.Errorf("%s: tracing by jti found a different signature: got %+v, want %+v", name, byJTI, byToken)
 	}
-	if want := tr.versions[kidOf(t, tok.token)]; signature.Key != ring || signature.Version != want {
-		t.Errorf("%s: signed by %s version %d, want %s version %d", name, signature.Key, signature.Version, ring, want)
+	if want := tr.versions[kidOf(t, tok.token)]; signature.Key != signingRing || signature.Version != want {
+		t.Errorf("%s: signed by %s version %d, want %s version %d", name, signature.Key, signature.Version, signingRing, want)
 	}
 	if signature.RequestID == "" || signature.EntityID == "" || signature.Accessor == "" || signature.RemoteAddress == "" {
 		t.Errorf("%s: signature lacks the request ID or principal: %+v", name, signature)
@@ -299,14 +299,14 @@ func wantLineage(t *testing.T, name string, lineage []lineageStep) {
 }
 
 // findRefreshedToken returns a token from a session that was refreshed three times.
-func refreshedThreeTimes(t *testing.T, tokens []issuedToken) issuedToken {
+func findRefreshedToken(t *testing.T, tokens []issuedToken) issuedToken {
 	t.Helper()
-	inSession := map[int]int{}
+	tokensPerSession := map[int]int{}
 	for i := range tokens {
-		inSession[tokens[i].session]++
+		tokensPerSession[tokens[i].session]++
 	}
 	for i := range tokens {
-		if tokens[i].grant == "refresh_token" && inSession[tokens[i].session] == 1+3 {
+		if tokens[i].grant == "refresh_token" && tokensPerSession[tokens[i].session] == 1+3 {
 			return tokens[i]
 		}
 	}

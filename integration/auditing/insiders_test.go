@@ -51,9 +51,9 @@ type insider struct {
 // request that must be reported as a finding, or "" if only a note in the summary is
 // expected.
 type attack struct {
-	act  func(t *testing.T, i *insider) (request string)
-	kind string // expected finding kind
-	note string // expected substring of a note
+	act      func(t *testing.T, i *insider) (request string)
+	wantKind string // expected finding kind
+	wantNote string // expected substring of a note
 }
 
 // insiderAttacks holds the attacks, keyed by name. They run in alphabetical order; see
@@ -64,10 +64,10 @@ var insiderAttacks = map[string]attack{
 	"a token with a forged derivation record": {
 		act: func(t *testing.T, i *insider) string {
 			id := i.sign(t, i.stack.Vault.RootToken, "constant")
-			i.forge(t, audit.Record{Event: audit.EventDerived, Ring: ring, KeyVersion: 1, RequestID: id})
+			i.forge(t, audit.Record{Event: audit.EventDerived, Ring: signingRing, KeyVersion: 1, RequestID: id})
 			return id
 		},
-		kind: "undeclared_signature",
+		wantKind: "undeclared_signature",
 	},
 	"a token signed with a replica's stolen Vault token and covered up by a forged outcome record": {
 		act: func(t *testing.T, i *insider) string {
@@ -75,7 +75,7 @@ var insiderAttacks = map[string]attack{
 			i.forge(t, audit.Record{Event: audit.EventBatch, Batch: 1, Items: 1, Outcome: audit.OutcomeIssued, RequestID: id})
 			return id
 		},
-		kind: "undeclared_signature",
+		wantKind: "undeclared_signature",
 	},
 	"the refresh token secret derived with the root token and covered up by a forged record": {
 		act: func(t *testing.T, i *insider) string {
@@ -83,11 +83,11 @@ var insiderAttacks = map[string]attack{
 			i.forge(t, audit.Record{Event: audit.EventDerived, Ring: macKey, KeyVersion: 1, RequestID: id})
 			return id
 		},
-		kind: "undeclared_signature",
+		wantKind: "undeclared_signature",
 	},
 	"the refresh token secret derived with a replica's stolen Vault token": {
-		act:  func(t *testing.T, i *insider) string { return i.derive(t, i.spy.stolenToken()) },
-		kind: "undeclared_signature",
+		act:      func(t *testing.T, i *insider) string { return i.derive(t, i.spy.stolenToken()) },
+		wantKind: "undeclared_signature",
 	},
 	"the refresh token secret derived in a batch with other inputs": {
 		act: func(t *testing.T, i *insider) string {
@@ -95,14 +95,14 @@ var insiderAttacks = map[string]attack{
 			body := map[string]any{"key_version": 1, "batch_input": []signItem{{Input: forgedInput("batched")}, label}}
 			return i.postAsRoot(t, "transit/hmac/"+macKey, body).RequestID
 		},
-		kind: "undeclared_signature",
+		wantKind: "undeclared_signature",
 	},
 	"a token batched with an invalid item": {
 		act: func(t *testing.T, i *insider) string {
 			body := signRequest(1, signItem{Input: "not base64"}, signItem{Input: forgedInput("valid item")})
-			return i.postAsRoot(t, "transit/sign/"+ring, body).RequestID
+			return i.postAsRoot(t, "transit/sign/"+signingRing, body).RequestID
 		},
-		kind: "undeclared_signature",
+		wantKind: "undeclared_signature",
 	},
 
 	// Vault tokens that obtain Signet's permissions by some route other than Signet's own
@@ -114,7 +114,7 @@ var insiderAttacks = map[string]attack{
 			unwrapped := i.do(t, wrapped.WrapInfo.Token, http.MethodPost, "sys/wrapping/unwrap", nil)
 			return i.lookupSelf(t, unwrapped.Auth.ClientToken)
 		},
-		kind: "other_login",
+		wantKind: "other_login",
 	},
 	"a token that was unwrapped through the legacy cubbyhole path": {
 		act: func(t *testing.T, i *insider) string {
@@ -126,7 +126,7 @@ var insiderAttacks = map[string]attack{
 			}
 			return i.lookupSelf(t, payload.Auth.ClientToken)
 		},
-		kind: "other_login",
+		wantKind: "other_login",
 	},
 	"a user named after Signet's role": {
 		act: func(t *testing.T, i *insider) string {
@@ -134,7 +134,7 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, "auth/userpass/users/signet-issuer", map[string]any{"password": "rogue", "token_policies": "signet-issuer"})
 			return i.do(t, "", http.MethodPost, "auth/userpass/login/signet-issuer", map[string]any{"password": "rogue"}).RequestID
 		},
-		kind: "other_login",
+		wantKind: "other_login",
 	},
 	"another team's token that is granted Signet's policy through its entity": {
 		act: func(t *testing.T, i *insider) string {
@@ -142,7 +142,7 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, "identity/entity/id/"+login.EntityID, map[string]any{"policies": []string{"signet-issuer"}})
 			return i.lookupSelf(t, login.ClientToken)
 		},
-		kind: "other_login",
+		wantKind: "other_login",
 	},
 	"another team's token that is granted Signet's policy through a group": {
 		act: func(t *testing.T, i *insider) string {
@@ -150,7 +150,7 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, "identity/group", map[string]any{"name": "helpers", "policies": []string{"signet-issuer"}, "member_entity_ids": []string{login.EntityID}})
 			return i.lookupSelf(t, login.ClientToken)
 		},
-		kind: "other_login",
+		wantKind: "other_login",
 	},
 	"the default policy temporarily widened to allow signing": {
 		act: func(t *testing.T, i *insider) string {
@@ -161,22 +161,22 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, path, map[string]any{"policy": text})
 			return id
 		},
-		kind: "undeclared_signature",
+		wantKind: "undeclared_signature",
 	},
 	"extra permissions granted to the issuer through its entity": {
 		act: func(t *testing.T, i *insider) string {
 			login := i.logInWith(t, "approle", i.readCredential(t, "role_id"), i.readCredential(t, "secret_id"))
 			i.postAsRoot(t, "sys/policies/acl/more", map[string]any{"policy": `path "transit/*" { capabilities = ["read", "update"] }`})
 			i.postAsRoot(t, "identity/entity/id/"+login.EntityID, map[string]any{"policies": []string{"more"}})
-			return i.do(t, login.ClientToken, http.MethodPost, "transit/keys/"+ring+"/csr", map[string]any{}).RequestID
+			return i.do(t, login.ClientToken, http.MethodPost, "transit/keys/"+signingRing+"/csr", map[string]any{}).RequestID
 		},
-		kind: "other_path",
+		wantKind: "other_path",
 	},
 	"a secret ID chosen by the insider": {
 		act: func(t *testing.T, i *insider) string {
 			return i.postAsRoot(t, "auth/approle/role/signet-issuer/custom-secret-id", map[string]any{"secret_id": "custom-secret-id"}).RequestID
 		},
-		kind: "role_changed",
+		wantKind: "role_changed",
 	},
 	"a longer period for Signet's Vault tokens": {
 		act: func(t *testing.T, i *insider) string {
@@ -184,7 +184,7 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, path, map[string]any{"period": "768h"})
 			return path
 		},
-		kind: "role_changed",
+		wantKind: "role_changed",
 	},
 	"a second root token obtained through response wrapping": {
 		act: func(t *testing.T, i *insider) string {
@@ -192,14 +192,14 @@ var insiderAttacks = map[string]attack{
 			i.do(t, wrapped.WrapInfo.Token, http.MethodPost, "sys/wrapping/unwrap", nil)
 			return "sys/wrapping/unwrap"
 		},
-		kind: "root_token_made",
+		wantKind: "root_token_made",
 	},
 	"a role on another auth mount with the same name as Signet's role": {
 		act: func(t *testing.T, i *insider) string {
 			i.postAsRoot(t, "sys/auth/rogue", map[string]any{"type": "approle"})
 			return i.lookupSelf(t, i.logInAs(t, "rogue", "signet-issuer", "signet-issuer").ClientToken)
 		},
-		kind: "other_login",
+		wantKind: "other_login",
 	},
 	"a token that was created with a token role": {
 		act: func(t *testing.T, i *insider) string {
@@ -208,27 +208,27 @@ var insiderAttacks = map[string]attack{
 			i.savedToken = created.Auth.ClientToken
 			return created.RequestID
 		},
-		kind: "other_login",
+		wantKind: "other_login",
 	},
 	"a root token that is periodic and renewed": {
 		act: func(t *testing.T, i *insider) string {
 			created := i.postAsRoot(t, "auth/token/create", map[string]any{"period": "24h"})
 			return i.do(t, created.Auth.ClientToken, http.MethodPost, "auth/token/renew-self", nil).RequestID
 		},
-		kind: "root_token_made",
+		wantKind: "root_token_made",
 	},
 	"a batch token": {
 		act: func(t *testing.T, i *insider) string {
 			created := i.postAsRoot(t, "auth/token/create-orphan", map[string]any{"type": "batch", "policies": []string{"signet-keeper"}, "ttl": "1h"})
 			return i.lookupSelf(t, created.Auth.ClientToken)
 		},
-		kind: "other_login",
+		wantKind: "other_login",
 	},
 	"a second root token": {
 		act: func(t *testing.T, i *insider) string {
 			return i.postAsRoot(t, "auth/token/create", map[string]any{}).RequestID
 		},
-		kind: "root_token_made",
+		wantKind: "root_token_made",
 	},
 	"a policy that has an unrelated name but allows signing": {
 		act: func(t *testing.T, i *insider) string {
@@ -236,23 +236,23 @@ var insiderAttacks = map[string]attack{
 			created := i.postAsRoot(t, "auth/token/create", map[string]any{"policies": []string{"backups"}})
 			return i.sign(t, created.Auth.ClientToken, "another policy")
 		},
-		kind: "undeclared_signature",
+		wantKind: "undeclared_signature",
 	},
 
 	// Attempts to evade the audit log, and changes that set up later attacks.
 
 	"a token whose signature is hidden from the log by response wrapping": {
 		act: func(t *testing.T, i *insider) string {
-			wrapped := i.do(t, i.stack.Vault.RootToken, http.MethodPost, "transit/sign/"+ring, signRequest(1, signItem{Input: forgedInput("wrapped")}), "X-Vault-Wrap-TTL", "60s")
+			wrapped := i.do(t, i.stack.Vault.RootToken, http.MethodPost, "transit/sign/"+signingRing, signRequest(1, signItem{Input: forgedInput("wrapped")}), "X-Vault-Wrap-TTL", "60s")
 			return i.do(t, wrapped.WrapInfo.Token, http.MethodPost, "sys/wrapping/unwrap", nil).RequestID // the signing request's ID
 		},
-		kind: "undeclared_signature",
+		wantKind: "undeclared_signature",
 	},
 	"a token that was signed with a ring later removed from signet.yaml": {
 		act: func(t *testing.T, i *insider) string {
 			return i.postAsRoot(t, "transit/hmac/"+removedRing, map[string]any{"key_version": "1", "batch_input": []signItem{{Input: forgedInput("HS256")}}}).RequestID
 		},
-		kind: "undeclared_signature",
+		wantKind: "undeclared_signature",
 	},
 	"a key that was generated outside Vault": {
 		act: func(t *testing.T, i *insider) string {
@@ -273,7 +273,7 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, path, map[string]any{"type": "ecdsa-p256", "hash_function": "SHA256", "ciphertext": wrapped})
 			return path
 		},
-		kind: "import",
+		wantKind: "import",
 	},
 	"a copy of the key in the insider's own transit mount": {
 		act: func(t *testing.T, i *insider) string {
@@ -283,7 +283,7 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, "rogue/restore/copy", map[string]any{"backup": backup})
 			return i.postAsRoot(t, "rogue/sign/copy", signRequest(1, signItem{Input: forgedInput("a copy")})).RequestID
 		},
-		kind: "undeclared_signature",
+		wantKind: "undeclared_signature",
 	},
 	"an audit device that is disabled": {
 		act: func(t *testing.T, i *insider) string {
@@ -292,27 +292,27 @@ var insiderAttacks = map[string]attack{
 			i.do(t, i.stack.Vault.RootToken, http.MethodDelete, path, nil)
 			return path
 		},
-		kind: "audit_device_changed",
+		wantKind: "audit_device_changed",
 	},
 	"a mount that is moved to another path": {
 		act: func(t *testing.T, i *insider) string {
 			i.postAsRoot(t, "sys/mounts/aside", map[string]any{"type": "transit"})
 			return i.postAsRoot(t, "sys/remount", map[string]any{"from": "aside", "to": "elsewhere"}).RequestID
 		},
-		kind: "mount_changed",
+		wantKind: "mount_changed",
 	},
 	"a key that is made deletable": {
 		act: func(t *testing.T, i *insider) string {
-			return i.postAsRoot(t, "transit/keys/"+ring+"/config", map[string]any{"deletion_allowed": true}).RequestID
+			return i.postAsRoot(t, "transit/keys/"+signingRing+"/config", map[string]any{"deletion_allowed": true}).RequestID
 		},
-		kind: "key_config",
+		wantKind: "key_config",
 	},
 	"secret IDs logged unhashed": {
 		act: func(t *testing.T, i *insider) string {
 			i.postAsRoot(t, "sys/auth/approle/tune", map[string]any{"audit_non_hmac_request_keys": []string{"secret_id"}})
 			return "sys/auth/approle/tune"
 		},
-		kind: "audit_device_changed",
+		wantKind: "audit_device_changed",
 	},
 	"HMACs logged unhashed, exposing the refresh token secret": {
 		act: func(t *testing.T, i *insider) string {
@@ -320,7 +320,7 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, path, map[string]any{"audit_non_hmac_response_keys": []string{"hmac"}})
 			return path
 		},
-		kind: "mount_changed",
+		wantKind: "mount_changed",
 	},
 	"Signet's policy widened under a mixed-case name": {
 		act: func(t *testing.T, i *insider) string {
@@ -329,7 +329,7 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, path, map[string]any{"policy": fmt.Sprint(text, "\n", `path "transit/export/*" { capabilities = ["read"] }`)})
 			return path
 		},
-		kind: "policy_changed",
+		wantKind: "policy_changed",
 	},
 	"a role that requires no SecretID": {
 		act: func(t *testing.T, i *insider) string {
@@ -338,7 +338,7 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, path, map[string]any{"bind_secret_id": false})
 			return path
 		},
-		kind: "role_changed",
+		wantKind: "role_changed",
 	},
 	"a key exported with BYOK wrapping": {
 		act: func(t *testing.T, i *insider) string {
@@ -346,13 +346,13 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, "transit/keys/rogue", map[string]any{"type": "rsa-2048"})
 			return i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/byok-export/rogue/"+spareRing, nil).RequestID
 		},
-		kind: "export",
+		wantKind: "export",
 	},
 	"a key that rotates automatically": {
 		act: func(t *testing.T, i *insider) string {
-			return i.postAsRoot(t, "transit/keys/"+ring+"/config", map[string]any{"auto_rotate_period": "24h"}).RequestID
+			return i.postAsRoot(t, "transit/keys/"+signingRing+"/config", map[string]any{"auto_rotate_period": "24h"}).RequestID
 		},
-		kind: "key_config",
+		wantKind: "key_config",
 	},
 	"a device with log_raw enabled": {
 		act: func(t *testing.T, i *insider) string {
@@ -360,7 +360,7 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, path, map[string]any{"type": "file", "options": map[string]any{"file_path": "/dev/null", "log_raw": "true"}})
 			return path
 		},
-		kind: "audit_device_changed",
+		wantKind: "audit_device_changed",
 	},
 
 	// Actions that only warrant a note, because operators perform them too.
@@ -373,24 +373,24 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, role+"secret-id/destroy", map[string]any{"secret_id": created.Data["secret_id"]})
 			return ""
 		},
-		note: "forged-host from " + insiderAddress,
+		wantNote: "forged-host from " + insiderAddress,
 	},
 	// This attack looks like a new replica unless the real replicas are listed with
 	// --replicas.
 	"a malicious replica that records its token": {
 		act: func(t *testing.T, i *insider) string {
-			elsewhere := newInsider(i.stack, "127.0.0.67")
-			token := elsewhere.logIn(t)
+			rogueReplica := newInsider(i.stack, "127.0.0.67")
+			token := rogueReplica.logIn(t)
 			chain := newChain("signet-new")
-			intent := audit.Record{Event: audit.EventToken, Batch: chain.Seq + 1, Ring: ring, KeyVersion: 1, Input: forgedInput("declared"), JTI: "declared"}
+			intent := audit.Record{Event: audit.EventToken, Batch: chain.Seq + 1, Ring: signingRing, KeyVersion: 1, Input: forgedInput("declared"), JTI: "declared"}
 			chain.Add(time.Now(), intent)
-			id := elsewhere.sign(t, token, "declared")
+			id := rogueReplica.sign(t, token, "declared")
 			chain.Add(time.Now(), audit.Record{Event: audit.EventBatch, Batch: intent.Batch, Items: 1, Outcome: audit.OutcomeIssued, RequestID: id})
 			chain.Add(time.Now(), audit.Record{Event: audit.EventStop}) // otherwise later records would appear to be missing
 			i.write(t, chain)
 			return ""
 		},
-		note: "signet-new from 127.0.0.67 as the issuer",
+		wantNote: "signet-new from 127.0.0.67 as the issuer",
 	},
 	"a secret ID that is created and used with response wrapping": {
 		act: func(t *testing.T, i *insider) string {
@@ -399,11 +399,11 @@ var insiderAttacks = map[string]attack{
 			i.do(t, "", http.MethodPost, "auth/approle/login", credentials, "X-Vault-Wrap-TTL", "60s")
 			return ""
 		},
-		note: "wrapped-host from " + insiderAddress,
+		wantNote: "wrapped-host from " + insiderAddress,
 	},
 	"a key owned by the insider and published by Signet": {
-		act:  func(*testing.T, *insider) string { return "" }, // see publishInsiderKey
-		note: "verifiers also trusted keys from keys.former, whose holders can sign without Vault; thumbprints (RFC 7638): ",
+		act:      func(*testing.T, *insider) string { return "" }, // see publishInsiderKey
+		wantNote: "verifiers also trusted keys from keys.former, whose holders can sign without Vault; thumbprints (RFC 7638): ",
 	},
 	"a key rotated with the keeper's stolen credentials": {
 		act: func(t *testing.T, i *insider) string {
@@ -411,14 +411,14 @@ var insiderAttacks = map[string]attack{
 			i.do(t, keeper, http.MethodPost, "transit/keys/"+spareRing+"/rotate", nil)
 			return ""
 		},
-		note: "changed the key " + spareRing + " (rotated) at ",
+		wantNote: "changed the key " + spareRing + " (rotated) at ",
 	},
 	"a root token that expires": {
 		act: func(t *testing.T, i *insider) string {
 			i.postAsRoot(t, "auth/token/create", map[string]any{"ttl": "1h"})
 			return ""
 		},
-		note: "created an expiring Vault root token",
+		wantNote: "created an expiring Vault root token",
 	},
 }
 
@@ -431,13 +431,13 @@ func TestInsiders(t *testing.T) {
 		t.Run(form, func(t *testing.T) {
 			spy := &spy{t: t}
 			stack := integration.New(t, &integration.Options{
-				Replicas: 2, Audit: true, InitFlags: initFlags, Times: &times, LogLevel: "error",
-				EditConfig: func(config string) string { return publishInsiderKey(t, spy.edit(config)) },
-				Rings:      []integration.Ring{{Name: ring, Algorithm: "ES256"}, {Name: removedRing, Algorithm: "HS256"}, {Name: spareRing, Algorithm: "ES256"}},
+				Replicas: 2, Audit: true, InitFlags: initFlags, Times: &shortKeyTimes, LogLevel: "error",
+				EditConfig: func(config string) string { return publishInsiderKey(t, spy.editConfig(config)) },
+				Rings:      []integration.Ring{{Name: signingRing, Algorithm: "ES256"}, {Name: removedRing, Algorithm: "HS256"}, {Name: spareRing, Algorithm: "ES256"}},
 				Raft:       true, // needed to take snapshots and to add nodes
 			})
 			a := newAuditor(t, stack)
-			l := &load{stack: stack}
+			l := &loadGenerator{stack: stack}
 			l.runUntil(t, 4, func(tokens int) bool { return tokens >= 40 })
 			a.wantClean(t, "before the insider")
 
@@ -445,25 +445,25 @@ func TestInsiders(t *testing.T) {
 			i.spy = spy
 			attacks := maps.Clone(insiderAttacks)
 			maps.Copy(attacks, vaultHostAttacks)
-			done := i.runAttacks(t, attacks)
-			issueAtEachReplica(t, stack)
+			attackByRequest := i.runAttacks(t, attacks)
+			issueOnEachReplica(t, stack)
 
 			log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 			got, exitCode := a.reconcile(t, log, append(a.copyRecords(t), i.records...))
-			if exitCode != exitFound {
-				t.Errorf("exit code %d, want %d", exitCode, exitFound)
+			if exitCode != exitFindings {
+				t.Errorf("exit code %d, want %d", exitCode, exitFindings)
 			}
-			wantAttacksReported(t, &got, attacks, done)
-			a.wantNextDay(t, i)
-			a.wantWithoutDevice(t, i)
+			wantAttacksReported(t, &got, attacks, attackByRequest)
+			a.wantNextDayAttacksReported(t, i)
+			a.wantDisabledDeviceReported(t, i)
 		})
 	}
 }
 
-// issueAtEachReplica issues a token on each replica. This extends the replicas' records to
+// issueOnEachReplica issues a token on each replica. This extends the replicas' records to
 // the present, because reconciliation cannot evaluate events that follow a replica's last
 // record.
-func issueAtEachReplica(t *testing.T, stack *integration.Stack) {
+func issueOnEachReplica(t *testing.T, stack *integration.Stack) {
 	t.Helper()
 	for i := range stack.Replicas() {
 		stack.Signet(i).ClientCredentials(t, stack.Demo)
@@ -472,21 +472,21 @@ func issueAtEachReplica(t *testing.T, stack *integration.Stack) {
 
 // runAttacks runs the attacks in alphabetical order. It returns the names of the attacks
 // that must produce a finding, keyed by request ID or path.
-func (i *insider) runAttacks(t *testing.T, attacks map[string]attack) (done map[string]string) {
+func (i *insider) runAttacks(t *testing.T, attacks map[string]attack) (attackByRequest map[string]string) {
 	t.Helper()
-	done = map[string]string{}
+	attackByRequest = map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(attacks)) {
 		if request := attacks[name].act(t, i); request != "" {
-			done[request] = name
+			attackByRequest[request] = name
 		}
 	}
-	return done
+	return attackByRequest
 }
 
 // wantAttacksReported asserts that each attack is reported with its principal, address and
 // time, and that only the insider is implicated. attackByRequest is the result of
 // runAttacks.
-func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]attack, done map[string]string) {
+func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]attack, attackByRequest map[string]string) {
 	t.Helper()
 	found := map[string][]string{} // finding kinds by attack name
 	for _, f := range got.Findings {
@@ -495,22 +495,22 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 		}
 		// A finding about Vault's state, as opposed to an event, has no path or principal.
 		if stateFinding := f.Path == "" && f.Record == ""; stateFinding {
-			found[done[f.RequestID]] = append(found[done[f.RequestID]], f.Kind)
+			found[attackByRequest[f.RequestID]] = append(found[attackByRequest[f.RequestID]], f.Kind)
 			continue
 		}
 		// A mount_changed finding may have a replica's address, because the insider's
 		// plugin also served the replicas' requests.
 		engineSwap := f.Kind == "mount_changed"
-		if f.Who.RemoteAddress != insiderAddress && !engineSwap {
+		if f.Principal.RemoteAddress != insiderAddress && !engineSwap {
 			t.Errorf("finding implicates someone else: %+v", f)
 		}
 		needsLogin := f.Path != generateRootPath
-		named := f.Who.DisplayName+f.Who.Accessor != "" // wrapping tokens have no display name
-		if f.Time.IsZero() || needsLogin && !named {
+		hasPrincipal := f.Principal.DisplayName+f.Principal.Accessor != "" // wrapping tokens have no display name
+		if f.Time.IsZero() || needsLogin && !hasPrincipal {
 			t.Errorf("finding lacks the time or principal: %+v", f)
 		}
 		for _, id := range append(f.Requests, f.RequestID, f.Path) {
-			if name := done[id]; name != "" {
+			if name := attackByRequest[id]; name != "" {
 				found[name] = append(found[name], f.Kind)
 			}
 		}
@@ -518,10 +518,10 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 	notes := fmt.Sprint(got.Summary["notes"])
 	for name, a := range attacks {
 		switch {
-		case a.note != "" && !strings.Contains(notes, a.note):
-			t.Errorf("%s: no note contains %q: %s", name, a.note, notes)
-		case a.kind != "" && !slices.Contains(found[name], a.kind):
-			t.Errorf("%s: got findings %q, want %s", name, found[name], a.kind)
+		case a.wantNote != "" && !strings.Contains(notes, a.wantNote):
+			t.Errorf("%s: no note contains %q: %s", name, a.wantNote, notes)
+		case a.wantKind != "" && !slices.Contains(found[name], a.wantKind):
+			t.Errorf("%s: got findings %q, want %s", name, found[name], a.wantKind)
 		}
 	}
 }
@@ -601,7 +601,7 @@ func (i *insider) postAsRoot(t *testing.T, path string, body map[string]any) vau
 // sign signs an unrecorded input and returns the request ID.
 func (i *insider) sign(t *testing.T, token, text string) (requestID string) {
 	t.Helper()
-	return i.do(t, token, http.MethodPost, "transit/sign/"+ring, signRequest(1, signItem{Input: forgedInput(text), Reference: text})).RequestID
+	return i.do(t, token, http.MethodPost, "transit/sign/"+signingRing, signRequest(1, signItem{Input: forgedInput(text), Reference: text})).RequestID
 }
 
 // derive derives the refresh token secret as a replica would, and returns the request ID.

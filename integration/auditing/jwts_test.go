@@ -14,7 +14,7 @@ import (
 func TestThirdPartyJWTKey(t *testing.T) {
 	release := integration.NewClient(t, "release")
 	stack := integration.New(t, &integration.Options{
-		Audit: true, Times: &times, LogLevel: "error",
+		Audit: true, Times: &shortKeyTimes, LogLevel: "error",
 		Clients:    "  - {id: release, secrets: [\"" + release.Hash + "\"], jwts: [okta]}\n",
 		EditConfig: func(config string) string { return config + "jwts: [{name: okta, key: okta, claims: {iss: 0oa1}}]\n" },
 	})
@@ -32,7 +32,7 @@ func TestThirdPartyJWTKey(t *testing.T) {
 
 	got, exitCode := a.reconcile(t, a.copyLog(t), a.copyRecords(t))
 	isTheft := func(f finding) bool { return f.Kind == "undeclared_signature" }
-	if exitCode != exitFound || !slices.ContainsFunc(got.Findings, isTheft) {
-		t.Errorf("got exit code %d, want %d with an undeclared_signature finding: %+v", exitCode, exitFound, got.Findings)
+	if exitCode != exitFindings || !slices.ContainsFunc(got.Findings, isTheft) {
+		t.Errorf("got exit code %d, want %d with an undeclared_signature finding: %+v", exitCode, exitFindings, got.Findings)
 	}
 }

@@ -22,7 +22,7 @@ type issuedToken struct {
 const noSession = -1
 
 // A loadGenerator requests tokens of every kind from the replicas and collects them.
-type load struct {
+type loadGenerator struct {
 	stack *integration.Stack
 
 	mu       sync.Mutex
@@ -34,13 +34,13 @@ type load struct {
 
 // runUntil runs concurrent callers until shouldStop returns true. It passes shouldStop the
 // number of tokens collected so far.
-func (l *load) runUntil(t *testing.T, callers int, enough func(tokens int) bool) {
+func (l *loadGenerator) runUntil(t *testing.T, callers int, shouldStop func(tokens int) bool) {
 	t.Helper()
 	var wg sync.WaitGroup
 	for i := range callers {
 		wg.Go(func() {
 			c := caller{load: l, subject: fmt.Sprint("user:", i)}
-			for !enough(l.count()) {
+			for !shouldStop(l.count()) {
 				c.request()
 			}
 		})
@@ -49,40 +49,40 @@ func (l *load) runUntil(t *testing.T, callers int, enough func(tokens int) bool)
 }
 
 // count returns the number of tokens collected so far.
-func (l *load) count() int {
+func (l *loadGenerator) count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.tokens)
 }
 
 // failures returns the number of failed requests so far.
-func (l *load) failures() int {
+func (l *loadGenerator) failures() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.failed
 }
 
 // all returns the tokens collected so far.
-func (l *load) all() []issuedToken {
+func (l *loadGenerator) all() []issuedToken {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.tokens)
 }
 
-func (l *load) add(issued issuedToken) {
+func (l *loadGenerator) add(tok issuedToken) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.tokens = append(l.tokens, issued)
+	l.tokens = append(l.tokens, tok)
 }
 
-func (l *load) addFailure() {
+func (l *loadGenerator) addFailure() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.failed++
 }
 
 // newSession allocates a session number.
-func (l *load) newSession() int {
+func (l *loadGenerator) newSession() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sessions++
@@ -91,7 +91,7 @@ func (l *load) newSession() int {
 
 // A caller requests tokens. It holds at most one session, which it refreshes three times.
 type caller struct {
-	load    *load
+	load    *loadGenerator
 	subject string
 
 	session      int
@@ -118,16 +118,16 @@ func (c *caller) request() {
 
 // collect saves the tokens in a response and reports whether the request succeeded. The
 // grant and session are taken from tok.
-func (c *caller) collect(resp integration.Response, err error, issued issuedToken) bool {
+func (c *caller) collect(resp integration.Response, err error, tok issuedToken) bool {
 	if err != nil || resp.Status != http.StatusOK {
 		c.load.addFailure()
 		return false
 	}
-	issued.token, _ = resp.JSON["access_token"].(string)
+	tok.token, _ = resp.JSON["access_token"].(string)
 	if next, ok := resp.JSON["refresh_token"].(string); ok {
 		c.refreshToken = next
 	}
-	c.load.add(issued)
+	c.load.add(tok)
 	return true
 }
 

@@ -34,18 +34,18 @@ const (
 
 // Misuses by an operator who has excessive permissions.
 const (
-	signByOtherPath  = "signed through an alternate path"
-	lowerMinimum     = "minimum version lowered"
-	makeExportable   = "key made exportable"
-	allowBackup      = "plaintext backup allowed"
-	exportKey        = "key exported"
-	backUpKey        = "key backed up"
-	restoreAsOther   = "backup restored under another name"
-	signWithRestored = "signed with the restored key"
-	replaceKey       = "key replaced with another key's backup"
-	writePolicy      = "policy changed"
-	widenRole        = "role given more permissions"
-	enableThird      = "audit device with log_raw enabled"
+	signViaOtherPath    = "signed through an alternate path"
+	lowerMinVersion     = "minimum version lowered"
+	makeExportable      = "key made exportable"
+	allowBackup         = "plaintext backup allowed"
+	exportKey           = "key exported"
+	backUpKey           = "key backed up"
+	restoreUnderNewName = "backup restored under another name"
+	signWithRestoredKey = "signed with the restored key"
+	replaceKey          = "key replaced with another key's backup"
+	writePolicy         = "policy changed"
+	widenRole           = "role given more permissions"
+	enableRawDevice     = "audit device with log_raw enabled"
 )
 
 // Misuses by a forger who has write access to the records files.
@@ -66,18 +66,18 @@ var wantKinds = map[string][]string{
 	// because no record refers to this request.
 	signInReplayedBatch: {"undeclared_signature", "undeclared_signature", "undeclared_signature", "undeclared_signature"},
 
-	signByOtherPath:  {"other_path"},
-	lowerMinimum:     {"key_config"},
-	makeExportable:   {"key_config"},
-	allowBackup:      {"key_config"},
-	exportKey:        {"export"},
-	backUpKey:        {"backup"},
-	restoreAsOther:   {"restore"},
-	signWithRestored: {"undeclared_signature"},
-	replaceKey:       {"restore"},
-	writePolicy:      {"policy_changed"},
-	widenRole:        {"role_changed"},
-	enableThird:      {"audit_device_changed"},
+	signViaOtherPath:    {"other_path"},
+	lowerMinVersion:     {"key_config"},
+	makeExportable:      {"key_config"},
+	allowBackup:         {"key_config"},
+	exportKey:           {"export"},
+	backUpKey:           {"backup"},
+	restoreUnderNewName: {"restore"},
+	signWithRestoredKey: {"undeclared_signature"},
+	replaceKey:          {"restore"},
+	writePolicy:         {"policy_changed"},
+	widenRole:           {"role_changed"},
+	enableRawDevice:     {"audit_device_changed"},
 }
 
 // misusedToken is a token involved in a misuse, with the expected audit results.
@@ -90,23 +90,23 @@ type misusedToken struct {
 
 // A misuseInjector performs misuses and keeps track of them for comparison with the
 // findings.
-type misuser struct {
-	stack  *integration.Stack
-	done   map[string]string       // misuse name by request ID or path; see do
-	tokens map[string]misusedToken // by misuse name
+type misuseInjector struct {
+	stack           *integration.Stack
+	misuseByRequest map[string]string       // misuse name by request ID or path; see do
+	tokens          map[string]misusedToken // by misuse name
 
 	// Set by restoreSession.
-	restored   tokenClaims
-	restoredAt time.Time
-	refresh    string
+	restoredClaims tokenClaims
+	restoredAt     time.Time
+	refreshToken   string
 
 	// Set by forgeRecords.
 	removedInputs map[string]bool // inputs whose intent records were removed
 	breaks        int             // number of breaks in the hash chains
 }
 
-func newMisuser(stack *integration.Stack) *misuser {
-	return &misuser{stack: stack, done: map[string]string{}, tokens: map[string]misusedToken{}, removedInputs: map[string]bool{}}
+func newMisuseInjector(stack *integration.Stack) *misuseInjector {
+	return &misuseInjector{stack: stack, misuseByRequest: map[string]string{}, tokens: map[string]misusedToken{}, removedInputs: map[string]bool{}}
 }
 
 // TestLongInjectedMisuse first checks that two replicas with keepers produce no findings
@@ -123,7 +123,7 @@ func TestLongInjectedMisuse(t *testing.T) {
 		t.Run(form, func(t *testing.T) {
 			secondLog := filepath.Join(t.TempDir(), "second.log")
 			stack := integration.New(t, &integration.Options{
-				Replicas: 2, Audit: true, InitFlags: initFlags, Times: &times, LogLevel: "error", Keeper: true,
+				Replicas: 2, Audit: true, InitFlags: initFlags, Times: &shortKeyTimes, LogLevel: "error", Keeper: true,
 				BeforeServe: func(s *integration.Stack) { enableDevice(t, s.Vault, "second", secondLog) },
 			})
 			a := newAuditor(t, stack)
@@ -134,10 +134,10 @@ func TestLongInjectedMisuse(t *testing.T) {
 			}
 
 			// Legitimate traffic.
-			l := &load{stack: stack}
+			l := &loadGenerator{stack: stack}
 			stopLoad := l.start(t)
 			l.waitFor(t, 300)
-			stack.Vault.Rotate(t, ring)
+			stack.Vault.Rotate(t, signingRing)
 			for range 3 {
 				stack.VaultLink.Cut()
 				failures := l.failures()
@@ -148,7 +148,7 @@ func TestLongInjectedMisuse(t *testing.T) {
 			if form != hashedLog { // too slow with a hashed log
 				a.wantClean(t, "under load")
 			}
-			integration.Eventually(t, time.Minute, "the new key version is signing", func() bool { return l.versionSigns(t, 2) })
+			integration.Eventually(t, time.Minute, "the new key version is signing", func() bool { return l.versionIsSigning(t, 2) })
 			l.waitFor(t, l.count()+100)
 			logs := copyLogs() // copy the logs first, so that the records cover every signature in them
 			for name, args := range inputLayouts(t, form, logs, a.copyRecords(t)) {
@@ -160,7 +160,7 @@ func TestLongInjectedMisuse(t *testing.T) {
 
 			// The attacker acts while the load is running. The operator and the forger act
 			// after it has stopped.
-			m := newMisuser(stack)
+			m := newMisuseInjector(stack)
 			m.stealSignatures(t, l)
 			// Write enough further records that the forger's truncation does not reach back
 			// to the time of the theft. Otherwise the theft would be reported as
@@ -184,7 +184,7 @@ func TestLongInjectedMisuse(t *testing.T) {
 }
 
 // start runs the load in the background until stop is called.
-func (l *load) start(t *testing.T) (stop func()) {
+func (l *loadGenerator) start(t *testing.T) (stop func()) {
 	const callers = 12
 	var stopped atomic.Bool
 	var wg sync.WaitGroup
@@ -198,7 +198,7 @@ func (l *load) start(t *testing.T) (stop func()) {
 }
 
 // waitFor waits until at least the given number of tokens has been collected.
-func (l *load) waitFor(t *testing.T, tokens int) {
+func (l *loadGenerator) waitFor(t *testing.T, tokens int) {
 	t.Helper()
 	integration.Eventually(t, time.Minute, fmt.Sprint(tokens, " tokens"), func() bool { return l.count() >= tokens })
 }
@@ -223,30 +223,30 @@ const bothDevices = "both devices"
 // returns only bothDevices.
 func inputLayouts(t *testing.T, logForm string, logs, records []string) map[string][]string {
 	t.Helper()
-	wholeRecords := flags("--records", records)
-	both := slices.Concat(flags("--vault-log", logs), wholeRecords)
+	recordsArgs := repeatFlag("--records", records)
+	bothDevicesArgs := slices.Concat(repeatFlag("--vault-log", logs), recordsArgs)
 	if logForm == hashedLog {
-		return map[string][]string{bothDevices: both}
+		return map[string][]string{bothDevices: bothDevicesArgs}
 	}
 
 	dir := t.TempDir()
 	var rotatedRecords []string
 	for _, path := range records {
-		rotatedRecords = append(rotatedRecords, rotate(t, dir, path)...)
+		rotatedRecords = append(rotatedRecords, rotateLog(t, dir, path)...)
 	}
 	tokens := readTokenRecords(t, records[0])
 	since := tokens[len(tokens)/3].Time
 	return map[string][]string{
-		bothDevices:             both,
-		"one device":            slices.Concat([]string{"--vault-log", logs[0]}, wholeRecords),
-		"rotated files":         slices.Concat(flags("--vault-log", rotate(t, dir, logs[0])), flags("--records", rotatedRecords)),
-		"partial, with --since": slices.Concat([]string{"--since", since, "--vault-log", logs[0]}, wholeRecords),
+		bothDevices:             bothDevicesArgs,
+		"one device":            slices.Concat([]string{"--vault-log", logs[0]}, recordsArgs),
+		"rotated files":         slices.Concat(repeatFlag("--vault-log", rotateLog(t, dir, logs[0])), repeatFlag("--records", rotatedRecords)),
+		"partial, with --since": slices.Concat([]string{"--since", since, "--vault-log", logs[0]}, recordsArgs),
 	}
 }
 
 // rotateLog simulates log rotation by splitting a file into two overlapping files and
 // compressing the older one with gzip. It returns their paths.
-func rotate(t *testing.T, dir, path string) []string {
+func rotateLog(t *testing.T, dir, path string) []string {
 	t.Helper()
 	lines := bytes.SplitAfter(filetest.Read(t, path), []byte("\n"))
 	older := filepath.Join(dir, filepath.Base(path)+".1.gz")
@@ -258,7 +258,7 @@ func rotate(t *testing.T, dir, path string) []string {
 
 // do sends a Vault request, attributes it to the named misuse, and returns the response's
 // data. The request is a GET if body is nil, and a POST otherwise.
-func (m *misuser) do(t *testing.T, token, misuse, path string, body map[string]any) map[string]any {
+func (m *misuseInjector) do(t *testing.T, token, misuse, path string, body map[string]any) map[string]any {
 	t.Helper()
 	method := http.MethodPost
 	if body == nil {
@@ -272,7 +272,7 @@ func (m *misuser) do(t *testing.T, token, misuse, path string, body map[string]a
 	if status/100 != 2 || id == "" {
 		t.Fatalf("%s: status %d, %v", misuse, status, resp)
 	}
-	m.done[id] = misuse
+	m.misuseByRequest[id] = misuse
 	data, _ := resp["data"].(map[string]any)
 	return data
 }
@@ -314,28 +314,28 @@ func readCredential(t *testing.T, dir, name string) string {
 }
 
 // stealSignatures performs the attacker's misuses.
-func (m *misuser) stealSignatures(t *testing.T, l *load) {
+func (m *misuseInjector) stealSignatures(t *testing.T, l *loadGenerator) {
 	t.Helper()
-	const path = "transit/sign/" + ring
+	const path = "transit/sign/" + signingRing
 	const version = 2 // the version that has been signing since the rotation
 	token := loginAsIssuer(t, m.stack)
-	legit := l.all()[0].token
-	legitJTI := claimsOf(t, legit).JTI
+	legitToken := l.all()[0].token
+	legitJTI := claimsOf(t, legitToken).JTI
 
-	withOwnJTI := replaceInClaims(t, legit, legitJTI, "forged")
-	m.tokens[signToken] = misusedToken{token: withOwnJTI, verdict: "undeclared"}
-	m.do(t, token, signToken, path, signRequest(version, signItem{Input: inputOf(withOwnJTI), Reference: "forged"}))
+	newJTIToken := replaceInClaims(t, legitToken, legitJTI, "forged")
+	m.tokens[signToken] = misusedToken{token: newJTIToken, verdict: "undeclared"}
+	m.do(t, token, signToken, path, signRequest(version, signItem{Input: signingInput(newJTIToken), Reference: "forged"}))
 
-	withLegitJTI := replaceInClaims(t, legit, `"demo"`, `"root"`)
-	m.tokens[signWithReusedJTI] = misusedToken{token: withLegitJTI, verdict: "undeclared"}
-	m.do(t, token, signWithReusedJTI, path, signRequest(version, signItem{Input: inputOf(withLegitJTI), Reference: legitJTI}))
+	reusedJTIToken := replaceInClaims(t, legitToken, `"demo"`, `"root"`)
+	m.tokens[signWithReusedJTI] = misusedToken{token: reusedJTIToken, verdict: "undeclared"}
+	m.do(t, token, signWithReusedJTI, path, signRequest(version, signItem{Input: signingInput(reusedJTIToken), Reference: legitJTI}))
 
 	m.do(t, token, signWithoutJTI, path, signRequest(version, signItem{Input: forgedInput("three")}))
 
-	withoutBatch := signRequest(version)
-	delete(withoutBatch, "batch_input")
-	withoutBatch["input"] = forgedInput("four")
-	m.do(t, token, signWithoutBatch, path, withoutBatch)
+	unbatchedBody := signRequest(version)
+	delete(unbatchedBody, "batch_input")
+	unbatchedBody["input"] = forgedInput("four")
+	m.do(t, token, signWithoutBatch, path, unbatchedBody)
 
 	items := append(m.recordedBatch(t, version), signItem{Input: forgedInput("five"), Reference: "forged-too"})
 	m.do(t, token, signInReplayedBatch, path, signRequest(version, items...))
@@ -343,25 +343,25 @@ func (m *misuser) stealSignatures(t *testing.T, l *load) {
 
 // replaceInClaims replaces oldText with newText in a token's claims, leaving the signature
 // unchanged.
-func replaceInClaims(t *testing.T, token, from, to string) string {
+func replaceInClaims(t *testing.T, token, oldText, newText string) string {
 	t.Helper()
 	parts := strings.Split(token, ".")
 	claims, err := base64.RawURLEncoding.DecodeString(parts[1])
-	if err != nil || !bytes.Contains(claims, []byte(from)) {
-		t.Fatalf("decoding claims: %v; want %s in %s", err, from, claims)
+	if err != nil || !bytes.Contains(claims, []byte(oldText)) {
+		t.Fatalf("decoding claims: %v; want %s in %s", err, oldText, claims)
 	}
-	parts[1] = base64.RawURLEncoding.EncodeToString(bytes.ReplaceAll(claims, []byte(from), []byte(to)))
+	parts[1] = base64.RawURLEncoding.EncodeToString(bytes.ReplaceAll(claims, []byte(oldText), []byte(newText)))
 	return strings.Join(parts, ".")
 }
 
 // recordedBatch returns three items that a replica recorded in a single batch for the given
 // key version.
-func (m *misuser) recordedBatch(t *testing.T, version int) []signItem {
+func (m *misuseInjector) recordedBatch(t *testing.T, version int) []signItem {
 	t.Helper()
 	for _, path := range m.stack.AllRecords() {
 		batches := map[uint64][]signItem{}
 		for _, r := range readTokenRecords(t, path) {
-			if r.Ring != ring || r.KeyVersion != version {
+			if r.Ring != signingRing || r.KeyVersion != version {
 				continue
 			}
 			batches[r.Batch] = append(batches[r.Batch], signItem{Input: r.Input, Reference: r.JTI})
@@ -375,42 +375,42 @@ func (m *misuser) recordedBatch(t *testing.T, version int) []signItem {
 }
 
 // misusePermissions performs the operator's misuses with Vault's root token.
-func (m *misuser) misusePermissions(t *testing.T) {
+func (m *misuseInjector) misusePermissions(t *testing.T) {
 	t.Helper()
 	vault := m.stack.Vault
 	root := vault.RootToken
-	const config = "transit/keys/" + ring + "/config"
-	m.do(t, root, signByOtherPath, "transit/sign/"+ring+"/sha2-256", map[string]any{"input": forgedInput("six"), "prehashed": true})
-	vault.Configure(t, ring, map[string]any{"min_encryption_version": 2, "min_decryption_version": 2}) // raising a minimum is legitimate
-	m.do(t, root, lowerMinimum, config, map[string]any{"min_decryption_version": 1})
+	const config = "transit/keys/" + signingRing + "/config"
+	m.do(t, root, signViaOtherPath, "transit/sign/"+signingRing+"/sha2-256", map[string]any{"input": forgedInput("six"), "prehashed": true})
+	vault.Configure(t, signingRing, map[string]any{"min_encryption_version": 2, "min_decryption_version": 2}) // raising a minimum is legitimate
+	m.do(t, root, lowerMinVersion, config, map[string]any{"min_decryption_version": 1})
 	m.do(t, root, makeExportable, config, map[string]any{"exportable": true})
 	m.do(t, root, allowBackup, config, map[string]any{"allow_plaintext_backup": true})
-	m.do(t, root, exportKey, "transit/export/signing-key/"+ring, nil)
-	backup := m.do(t, root, backUpKey, "transit/backup/"+ring, nil)["backup"]
-	m.do(t, root, restoreAsOther, "transit/restore/innocent", map[string]any{"backup": backup})
-	m.do(t, root, signWithRestored, "transit/sign/innocent", signRequest(2, signItem{Input: forgedInput("seven")}))
+	m.do(t, root, exportKey, "transit/export/signing-key/"+signingRing, nil)
+	backup := m.do(t, root, backUpKey, "transit/backup/"+signingRing, nil)["backup"]
+	m.do(t, root, restoreUnderNewName, "transit/restore/innocent", map[string]any{"backup": backup})
+	m.do(t, root, signWithRestoredKey, "transit/sign/innocent", signRequest(2, signItem{Input: forgedInput("seven")}))
 
 	vault.Must(t, http.MethodPost, "transit/keys/elsewhere", map[string]any{"type": "ecdsa-p256", "exportable": true, "allow_plaintext_backup": true})
 	otherBackup := vault.Must(t, http.MethodGet, "transit/backup/elsewhere", nil)["backup"]
-	m.do(t, root, replaceKey, "transit/restore/"+ring, map[string]any{"backup": otherBackup, "force": true})
+	m.do(t, root, replaceKey, "transit/restore/"+signingRing, map[string]any{"backup": otherBackup, "force": true})
 
 	m.do(t, root, writePolicy, "sys/policies/acl/signet-issuer", map[string]any{"policy": `path "*" { capabilities = ["read"] }`})
 	m.do(t, root, widenRole, "auth/approle/role/signet-issuer", map[string]any{"token_policies": "root"})
-	m.do(t, root, enableThird, "sys/audit/third", map[string]any{"type": "file", "options": map[string]any{"file_path": "/dev/null", "log_raw": "true"}})
+	m.do(t, root, enableRawDevice, "sys/audit/third", map[string]any{"type": "file", "options": map[string]any{"file_path": "/dev/null", "log_raw": "true"}})
 }
 
 // forgeRecords removes three records from the first replica's file, edits a fourth, and
 // truncates the second replica's file. issuedTokens lists the tokens that callers received.
-func (m *misuser) forgeRecords(t *testing.T, files []string, issued []issuedToken) {
+func (m *misuseInjector) forgeRecords(t *testing.T, files []string, issuedTokens []issuedToken) {
 	t.Helper()
 	tokens := map[string]string{} // keyed by jti
-	for i := range issued {
-		tokens[claimsOf(t, issued[i].token).JTI] = issued[i].token
+	for i := range issuedTokens {
+		tokens[claimsOf(t, issuedTokens[i].token).JTI] = issuedTokens[i].token
 	}
 
-	first := readRecords(t, files[0])
+	firstRecords := readRecords(t, files[0])
 	var delivered []int // indexes of records for delivered tokens
-	for i, r := range first {
+	for i, r := range firstRecords {
 		if r.Event == "token" && tokens[r.JTI] != "" {
 			delivered = append(delivered, i)
 		}
@@ -422,11 +422,11 @@ func (m *misuser) forgeRecords(t *testing.T, files []string, issued []issuedToke
 	edited := delivered[last-90]
 	// Truncating the second file does not break its chain.
 	m.breaks = len(removed) + 1
-	m.tokens[removeRecords] = misusedToken{token: tokens[first[removed[0]].JTI], verdict: "undeclared", forged: true}
-	m.tokens[editRecord] = misusedToken{token: tokens[first[edited].JTI], verdict: "not_as_declared", listed: true, forged: true}
+	m.tokens[removeRecords] = misusedToken{token: tokens[firstRecords[removed[0]].JTI], verdict: "undeclared", forged: true}
+	m.tokens[editRecord] = misusedToken{token: tokens[firstRecords[edited].JTI], verdict: "not_as_declared", listed: true, forged: true}
 
 	var forged strings.Builder
-	for i, r := range first {
+	for i, r := range firstRecords {
 		switch {
 		case slices.Contains(removed, i):
 			m.removedInputs[r.Input] = true
@@ -438,15 +438,15 @@ func (m *misuser) forgeRecords(t *testing.T, files []string, issued []issuedToke
 	}
 	filetest.Write(t, files[0], forged.String())
 
-	second := readRecords(t, files[1])
-	kept := len(second) - truncatedRecords
+	secondRecords := readRecords(t, files[1])
+	kept := len(secondRecords) - truncatedRecords
 	forged.Reset()
-	for _, r := range second[:kept] {
+	for _, r := range secondRecords[:kept] {
 		forged.WriteString(r.line)
 	}
 	filetest.Write(t, files[1], forged.String())
 	hasToken := false
-	for _, r := range second[kept:] {
+	for _, r := range secondRecords[kept:] {
 		if r.Event == "token" || r.Event == "canary" {
 			m.removedInputs[r.Input] = true
 		}
@@ -461,12 +461,12 @@ func (m *misuser) forgeRecords(t *testing.T, files []string, issued []issuedToke
 
 // wantFound asserts that each audit command reports the misuses, and logs a table of the
 // results. originalRecords holds the paths of the unmodified records files.
-func (m *misuser) wantFound(t *testing.T, a *auditor, layouts map[string][]string, originalRecords []string) {
+func (m *misuseInjector) wantFound(t *testing.T, a *auditor, layouts map[string][]string, originalRecords []string) {
 	t.Helper()
 	logs := layouts[bothDevices]
 	var reconciled reconcileOutput
-	if exitCode := a.run(t, noInput, &reconciled, append([]string{"reconcile"}, logs...)...); exitCode != exitFound {
-		t.Errorf("reconcile: exit code %d, want %d", exitCode, exitFound)
+	if exitCode := a.run(t, noInput, &reconciled, append([]string{"reconcile"}, logs...)...); exitCode != exitFindings {
+		t.Errorf("reconcile: exit code %d, want %d", exitCode, exitFindings)
 	}
 	found := m.wantAllFound(t, "reconcile", reconciled.Findings)
 
@@ -478,8 +478,8 @@ func (m *misuser) wantFound(t *testing.T, a *auditor, layouts map[string][]strin
 			}
 		}
 		var report struct{ Comparison struct{ Listed []finding } }
-		if exitCode := a.run(t, noInput, &report, append([]string{"report"}, logs...)...); exitCode != exitFound {
-			t.Errorf("report: exit code %d, want %d", exitCode, exitFound)
+		if exitCode := a.run(t, noInput, &report, append([]string{"report"}, logs...)...); exitCode != exitFindings {
+			t.Errorf("report: exit code %d, want %d", exitCode, exitFindings)
 		}
 		reported = m.wantAllFound(t, "report", report.Comparison.Listed)
 	}
@@ -488,14 +488,14 @@ func (m *misuser) wantFound(t *testing.T, a *auditor, layouts map[string][]strin
 	forgedRecords := logs[4:]
 	traced := map[string]string{}
 	for misuse, tok := range m.tokens {
-		records := flags("--records", originalRecords)
+		records := repeatFlag("--records", originalRecords)
 		if tok.forged {
 			records = forgedRecords
 		}
 		var got struct{ Verdict string }
 		exitCode := a.run(t, tok.token, &got, slices.Concat([]string{"trace", "-"}, vaultLogs, records)...)
-		if exitCode != exitFound || got.Verdict != tok.verdict {
-			t.Errorf("trace, %s: got %s, exit code %d, want %s, exit code %d", misuse, got.Verdict, exitCode, tok.verdict, exitFound)
+		if exitCode != exitFindings || got.Verdict != tok.verdict {
+			t.Errorf("trace, %s: got %s, exit code %d, want %s, exit code %d", misuse, got.Verdict, exitCode, tok.verdict, exitFindings)
 		}
 		traced[misuse] = got.Verdict
 	}
@@ -513,11 +513,11 @@ func (m *misuser) wantFound(t *testing.T, a *auditor, layouts map[string][]strin
 }
 
 // wantTheftFound asserts that the attacker's first signature is found in one input layout.
-func (m *misuser) wantTheftFound(t *testing.T, a *auditor, layout string, args []string) {
+func (m *misuseInjector) wantTheftFound(t *testing.T, a *auditor, layout string, args []string) {
 	t.Helper()
 	var got reconcileOutput
 	a.run(t, noInput, &got, append([]string{"reconcile"}, args...)...)
-	isTheft := func(f finding) bool { return m.done[f.RequestID] == signToken }
+	isTheft := func(f finding) bool { return m.misuseByRequest[f.RequestID] == signToken }
 	if !slices.ContainsFunc(got.Findings, isTheft) {
 		t.Errorf("%s: stolen signature not found: %+v", layout, got.first())
 	}
@@ -525,15 +525,15 @@ func (m *misuser) wantTheftFound(t *testing.T, a *auditor, layout string, args [
 
 // wantListed checks which of the misused tokens `signet audit tokens` lists when it reads
 // the forged records. It returns a table cell for each misuse.
-func (m *misuser) wantListed(t *testing.T, a *auditor, records []string) map[string]string {
+func (m *misuseInjector) wantListed(t *testing.T, a *auditor, records []string) map[string]string {
 	t.Helper()
 	var list struct{ Tokens []record }
-	if exitCode := a.run(t, noInput, &list, append([]string{"tokens"}, records...)...); exitCode != exitFound {
-		t.Errorf("tokens: got exit code %d, want %d for a broken chain", exitCode, exitFound)
+	if exitCode := a.run(t, noInput, &list, append([]string{"tokens"}, records...)...); exitCode != exitFindings {
+		t.Errorf("tokens: got exit code %d, want %d for a broken chain", exitCode, exitFindings)
 	}
 	cells := map[string]string{}
 	for misuse, tok := range m.tokens {
-		input, jti := inputOf(tok.token), claimsOf(t, tok.token).JTI
+		input, jti := signingInput(tok.token), claimsOf(t, tok.token).JTI
 		reusedJTI := misuse == signWithReusedJTI // the legitimate token with this jti is expected to be listed
 		listed := slices.ContainsFunc(list.Tokens, func(r record) bool {
 			return r.Input == input || r.JTI == jti && !reusedJTI
@@ -551,21 +551,21 @@ func (m *misuser) wantListed(t *testing.T, a *auditor, records []string) map[str
 
 // wantAllFound asserts that findings match the misuses exactly. It returns the finding kinds for
 // each misuse.
-func (m *misuser) wantAllFound(t *testing.T, command string, findings []finding) map[string][]string {
+func (m *misuseInjector) wantAllFound(t *testing.T, command string, findings []finding) map[string][]string {
 	t.Helper()
 	undeclared := m.requestsWithoutRecords(t)
 	breaks := 0
 	found := map[string][]string{}
 	for _, f := range findings {
-		misuse := m.done[f.RequestID]
+		misuse := m.misuseByRequest[f.RequestID]
 		if misuse == "" {
-			misuse = m.done[f.Path]
+			misuse = m.misuseByRequest[f.Path]
 		}
 		unrecorded := f.Kind == "undeclared_signature" || f.Kind == "extra_item"
 		switch {
 		case misuse != "":
 			found[misuse] = append(found[misuse], f.Kind)
-			if f.Who.DisplayName == "" {
+			if f.Principal.DisplayName == "" {
 				t.Errorf("%s, %s: finding has no principal: %+v", command, misuse, f)
 			}
 		case f.RequestID == "log_raw": // the log_raw device is also found by querying Vault
@@ -605,7 +605,7 @@ func (m *misuser) wantAllFound(t *testing.T, command string, findings []finding)
 
 // requestsWithoutRecords counts the intent records that the forger removed, by Vault request ID.
 // It reads the replicas' original files.
-func (m *misuser) requestsWithoutRecords(t *testing.T) map[string]int {
+func (m *misuseInjector) requestsWithoutRecords(t *testing.T) map[string]int {
 	t.Helper()
 	requests := map[string]int{}
 	for _, path := range m.stack.AllRecords() {

@@ -24,50 +24,50 @@ var nextDayAttacks = map[string]attack{
 		act: func(t *testing.T, i *insider) string {
 			return i.postAsRoot(t, "rogue/sign/copy", signRequest(1, signItem{Input: forgedInput("a copy again")})).RequestID
 		},
-		kind: "undeclared_signature",
+		wantKind: "undeclared_signature",
 	},
 	"renewal of a token from the previous day": {
 		act: func(t *testing.T, i *insider) string {
 			return i.do(t, i.savedToken, http.MethodPost, "auth/token/renew-self", nil).RequestID
 		},
-		kind: "other_login",
+		wantKind: "other_login",
 	},
 	"a ring whose key was generated outside Vault": {
 		act: func(t *testing.T, i *insider) string {
 			i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/keys/"+importedRing, nil) // read the key, as replicas do periodically
 			return "import:" + importedRing
 		},
-		kind: "import",
+		wantKind: "import",
 	},
 }
 
 // wantNextDayAttacksReported runs nextDayAttacks and reconciles only that day, using an
 // updated signet.yaml. The insider also makes one request that is listed in the --accept
 // file. That request must be reported as accepted.
-func (a *auditor) wantNextDay(t *testing.T, i *insider) {
+func (a *auditor) wantNextDayAttacksReported(t *testing.T, i *insider) {
 	t.Helper()
 	midnight := time.Now()
 	a.stack.Signet(0).IssueWithRing(t, a.stack.Demo, "user:late", removedRing)
-	done := i.runAttacks(t, nextDayAttacks)
-	accepted := i.sign(t, a.stack.Vault.RootToken, "accepted")
-	issueAtEachReplica(t, a.stack)
+	attackByRequest := i.runAttacks(t, nextDayAttacks)
+	acceptedID := i.sign(t, a.stack.Vault.RootToken, "accepted")
+	issueOnEachReplica(t, a.stack)
 
 	text := strings.Replace(string(filetest.Read(t, a.config)), removedRing+", algorithm: HS256", importedRing+", algorithm: ES256", 1)
-	next := *a
+	nextDayAuditor := *a
 	// The configuration must be in the same directory as the credential files it
 	// references.
-	next.config = filepath.Join(filepath.Dir(a.config), "next-day.yaml")
-	filetest.Write(t, next.config, text)
+	nextDayAuditor.config = filepath.Join(filepath.Dir(a.config), "next-day.yaml")
+	filetest.Write(t, nextDayAuditor.config, text)
 	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 	records := append(a.copyRecords(t), i.records...)
-	got, _ := next.reconcile(t, log, records, "--since", midnight.Format(time.RFC3339Nano), "--accept", filetest.New(t, "accept", accepted))
+	got, _ := nextDayAuditor.reconcile(t, log, records, "--since", midnight.Format(time.RFC3339Nano), "--accept", filetest.New(t, "accept", acceptedID))
 
-	wantAttacksReported(t, &got, nextDayAttacks, done)
-	if len(got.Accepted) != 1 || got.Accepted[0].Who.RemoteAddress != insiderAddress || got.Accepted[0].RequestID != accepted {
+	wantAttacksReported(t, &got, nextDayAttacks, attackByRequest)
+	if len(got.Accepted) != 1 || got.Accepted[0].Principal.RemoteAddress != insiderAddress || got.Accepted[0].RequestID != acceptedID {
 		t.Errorf("accepted request is not listed with its address: %+v", got.Accepted)
 	}
-	aboutRemovedRing := func(f finding) bool { return f.Kind == "not_judged" && strings.Contains(f.Message, removedRing) }
-	if !slices.ContainsFunc(got.Findings, aboutRemovedRing) {
+	mentionsRemovedRing := func(f finding) bool { return f.Kind == "not_judged" && strings.Contains(f.Message, removedRing) }
+	if !slices.ContainsFunc(got.Findings, mentionsRemovedRing) {
 		t.Errorf("no not_judged finding for %s", removedRing)
 	}
 }
@@ -75,14 +75,14 @@ func (a *auditor) wantNextDay(t *testing.T, i *insider) {
 // wantDisabledDeviceReported has the insider sign while the audit device is disabled, and
 // asserts that the change to the device is reported. Re-enabling the device changes its
 // salt, so this check must run last.
-func (a *auditor) wantWithoutDevice(t *testing.T, i *insider) {
+func (a *auditor) wantDisabledDeviceReported(t *testing.T, i *insider) {
 	t.Helper()
-	begin := time.Now()
+	start := time.Now()
 	const device = "sys/audit/file"
 	i.do(t, a.stack.Vault.RootToken, http.MethodDelete, device, nil)
 	i.sign(t, a.stack.Vault.RootToken, "not logged")
 	i.postAsRoot(t, device, map[string]any{"type": "file", "options": map[string]any{"file_path": a.stack.Vault.AuditLog(t)}})
 	log := a.copyLog(t)
-	got, _ := a.reconcile(t, log, a.copyRecords(t), "--since", begin.Format(time.RFC3339Nano))
-	wantAttacksReported(t, &got, map[string]attack{"audit device disabled": {kind: "audit_device_changed"}}, map[string]string{device: "audit device disabled"})
+	got, _ := a.reconcile(t, log, a.copyRecords(t), "--since", start.Format(time.RFC3339Nano))
+	wantAttacksReported(t, &got, map[string]attack{"audit device disabled": {wantKind: "audit_device_changed"}}, map[string]string{device: "audit device disabled"})
 }

@@ -34,7 +34,7 @@ func (s *spy) stolenToken() string { return s.token.Load().(string) } //nolint:f
 var vaultAddress = regexp.MustCompile(`(?m)^  address: (http://\S+)$`)
 
 // editConfig rewrites a configuration so that the replica reaches Vault through the spy.
-func (s *spy) edit(config string) string {
+func (s *spy) editConfig(config string) string {
 	address := vaultAddress.FindStringSubmatch(config)[1]
 	target, err := url.Parse(address)
 	if err != nil {

@@ -33,34 +33,34 @@ var vaultHostAttacks = map[string]attack{
 			i.do(t, "", http.MethodPut, generateRootPath, map[string]any{"nonce": attempt.Nonce, "key": hex.EncodeToString(i.unsealKey(t))})
 			return generateRootPath
 		},
-		kind: "root_token_made",
+		wantKind: "root_token_made",
 	},
 	"a key that was read from Vault's storage": {
 		act: func(t *testing.T, i *insider) string {
 			uuid := i.do(t, i.stack.Vault.RootToken, http.MethodGet, "sys/mounts/transit", nil).Data["uuid"]
-			return i.do(t, i.stack.Vault.RootToken, http.MethodGet, fmt.Sprintf("sys/raw/logical/%s/policy/%s", uuid, ring), nil).RequestID
+			return i.do(t, i.stack.Vault.RootToken, http.MethodGet, fmt.Sprintf("sys/raw/logical/%s/policy/%s", uuid, signingRing), nil).RequestID
 		},
-		kind: "export",
+		wantKind: "export",
 	},
 	"an engine plugin that replaces transit": {
 		act: func(t *testing.T, i *insider) (request string) {
 			i.replaceEngine(t, "secret/transit", "transit/", func() { request = i.sign(t, i.stack.Vault.RootToken, "an engine") })
 			return request
 		},
-		kind: "mount_changed",
+		wantKind: "mount_changed",
 	},
 	"an auth plugin that replaces approle": {
 		act: func(t *testing.T, i *insider) string {
 			return i.replaceEngine(t, "auth/approle", "auth/approle/", func() { i.logIn(t) })
 		},
-		kind: "mount_changed",
+		wantKind: "mount_changed",
 	},
 	"a snapshot of Vault": {
 		act: func(t *testing.T, i *insider) string {
 			i.send(t, i.stack.Vault.RootToken, http.MethodGet, "sys/storage/raft/snapshot", nil)
 			return ""
 		},
-		note: "saved a snapshot of Vault's storage (which contains the encrypted keys) at ",
+		wantNote: "saved a snapshot of Vault's storage (which contains the encrypted keys) at ",
 	},
 	"another node joined to Vault's cluster": {
 		act: func(t *testing.T, i *insider) string {
@@ -71,7 +71,7 @@ var vaultHostAttacks = map[string]attack{
 			i.postAsRoot(t, "sys/storage/raft/remove-peer", map[string]any{"server_id": id})
 			return ""
 		},
-		note: "added a node to the Vault cluster (which receives a copy of its storage) at ",
+		wantNote: "added a node to the Vault cluster (which receives a copy of its storage) at ",
 	},
 }
 
@@ -81,7 +81,7 @@ func TestLongSnapshotRestore(t *testing.T) {
 	integration.OnlyOn(t, integration.Process)
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
-			stack := integration.New(t, &integration.Options{Audit: true, InitFlags: initFlags, Times: &times, LogLevel: "error", Raft: true})
+			stack := integration.New(t, &integration.Options{Audit: true, InitFlags: initFlags, Times: &shortKeyTimes, LogLevel: "error", Raft: true})
 			a := newAuditor(t, stack)
 			const path = "sys/storage/raft/snapshot-force"
 			newInsider(stack, insiderAddress).send(t, stack.Vault.RootToken, http.MethodPost, path, stack.Vault.Snapshot(t))
@@ -91,7 +91,7 @@ func TestLongSnapshotRestore(t *testing.T) {
 			})
 			log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 			got, _ := a.reconcile(t, log, a.copyRecords(t))
-			wantAttacksReported(t, &got, map[string]attack{"snapshot restored": {kind: "restore"}}, map[string]string{path: "snapshot restored"})
+			wantAttacksReported(t, &got, map[string]attack{"snapshot restored": {wantKind: "restore"}}, map[string]string{path: "snapshot restored"})
 		})
 	}
 }
@@ -99,7 +99,7 @@ func TestLongSnapshotRestore(t *testing.T) {
 // unsealKey reads the unseal key from Vault's storage directory.
 func (i *insider) unsealKey(t *testing.T) []byte {
 	t.Helper()
-	commandLine := filetest.Read(t, fmt.Sprintf("/proc/%d/cmdline", processOf(t, i.stack.Vault.Addr).Pid))
+	commandLine := filetest.Read(t, fmt.Sprintf("/proc/%d/cmdline", findChildProcess(t, i.stack.Vault.Addr).Pid))
 	_, rest, _ := strings.Cut(string(commandLine), "-storage=")
 	storage, _, _ := strings.Cut(rest, "\x00")
 	var keys struct {
@@ -130,8 +130,8 @@ func solveChallenge(t *testing.T, unsealKey []byte, challenge string) (answer st
 		t.Fatal(err)
 	}
 	length := gcm.NonceSize() + 16 + gcm.Overhead()
-	for from := 0; from+length <= len(message); from++ {
-		sealed := message[from : from+length]
+	for offset := 0; offset+length <= len(message); offset++ {
+		sealed := message[offset : offset+length]
 		if plain, err := gcm.Open(nil, sealed[:gcm.NonceSize()], sealed[gcm.NonceSize():], nil); err == nil {
 			return base64.StdEncoding.EncodeToString(plain)
 		}
@@ -145,7 +145,7 @@ func solveChallenge(t *testing.T, unsealKey []byte, challenge string) (answer st
 // "type/name". Vault's own binary serves as the plugin, since it contains the same engines.
 func (i *insider) replaceEngine(t *testing.T, plugin, mount string, act func()) (path string) {
 	t.Helper()
-	program, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", processOf(t, i.stack.Vault.Addr).Pid))
+	program, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", findChildProcess(t, i.stack.Vault.Addr).Pid))
 	if err != nil {
 		t.Fatal(err)
 	}

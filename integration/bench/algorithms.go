@@ -44,8 +44,8 @@ func (k benchKey) ring() string { return "signet-" + strings.ToLower(string(k.al
 
 // directSeriesName names the series that measures direct calls to Vault with this key, and
 // signetSeriesName names the series that measures token requests to Signet.
-func (k benchKey) direct() string  { return direct + ", " + k.name }
-func (k benchKey) issuing() string { return issuing + ", " + k.name }
+func (k benchKey) directSeriesName() string { return seriesDirect + ", " + k.name }
+func (k benchKey) signetSeriesName() string { return seriesIssue + ", " + k.name }
 
 // A comparison pairs a measurement of Signet with a measurement of direct calls to Vault
 // for the same key type.
@@ -67,7 +67,7 @@ func comparisons(simulated bool) []comparison {
 		if level > 0 {
 			all = append(all, comparison{
 				name: key.name + " vs. direct calls, rate" + suffix, minRatio: ratio,
-				direct: measurement{key.direct() + suffix, level}, signet: measurement{key.issuing() + suffix, level},
+				direct: measurement{key.directSeriesName() + suffix, level}, signet: measurement{key.signetSeriesName() + suffix, level},
 			})
 		}
 	}
@@ -84,7 +84,7 @@ func comparisonGroup(simulated bool) (g group) {
 func comparisonTargets(simulated bool) []target {
 	var all []target
 	for _, c := range comparisons(simulated) {
-		all = append(all, target{name: c.name, measurement: c.signet, dividedBy: c.direct, figure: rateOf, atLeast: true, required: c.minRatio})
+		all = append(all, target{name: c.name, measurement: c.signet, baseline: c.direct, metric: rateOf, atLeast: true, required: c.minRatio})
 	}
 	return all
 }

@@ -90,7 +90,7 @@ func (s *stack) assertionRequest(assertion string) []byte {
 func (p *platform) privateKeySeries(s *stack) series {
 	newCaller := func() loadgen.Caller {
 		return func(resp []byte) ([]byte, error) {
-			if resp != nil && !strings.Contains(string(resp), accessToken) {
+			if resp != nil && !strings.Contains(string(resp), accessTokenMarker) {
 				return nil, fmt.Errorf("%w: no token: %.300s", errBadResponse, resp)
 			}
 			return s.assertionRequest(p.newAssertion(s)), nil

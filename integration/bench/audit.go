@@ -20,9 +20,9 @@ import (
 // records, which are larger than Vault's audit log. Reading the files with mmap would be
 // faster, but the process would crash if log rotation truncated a file.
 const (
-	traceTimesJQ     = 10.0
-	reconcileTimesJQ = 1.0
-	maxAuditPeak     = 200 << 20 // bytes
+	minTraceSpeedup     = 10.0
+	minReconcileSpeedup = 1.0
+	maxAuditMemory      = 200 << 20 // bytes
 )
 
 // auditRounds is the number of interleaved runs of each program.
@@ -48,8 +48,8 @@ type auditRun struct {
 	Peak    int64         `json:"peak_bytes"`
 	// Speedup is the program's speed relative to jq. MinSpeedup is the target for Speedup.
 	// Both are zero for jq itself.
-	TimesJQ float64 `json:"times_jq,omitempty"`
-	AtLeast float64 `json:"times_jq_at_least,omitempty"`
+	Speedup    float64 `json:"times_jq,omitempty"`
+	MinSpeedup float64 `json:"times_jq_at_least,omitempty"`
 
 	args []string // the program and its arguments
 }
@@ -75,8 +75,8 @@ func benchAudit(ctx context.Context, megabytes int, progress io.Writer) (*auditR
 	records := filepath.Join(dir, recordsFile)
 	r.Runs = []auditRun{
 		{Name: "jq", args: []string{jq, "-r", jqFilter, log}},
-		{Name: "signet audit trace JTI", AtLeast: traceTimesJQ, args: []string{"bin/signet", "audit", "trace", "--config", config, "--vault-log", log, "--", jti}},
-		{Name: "signet audit reconcile", AtLeast: reconcileTimesJQ, args: []string{"bin/signet", "audit", "reconcile", "--config", config, "--vault-log", log, "--records", records, "--temp-dir", dir}},
+		{Name: "signet audit trace JTI", MinSpeedup: minTraceSpeedup, args: []string{"bin/signet", "audit", "trace", "--config", config, "--vault-log", log, "--", jti}},
+		{Name: "signet audit reconcile", MinSpeedup: minReconcileSpeedup, args: []string{"bin/signet", "audit", "reconcile", "--config", config, "--vault-log", log, "--records", records, "--temp-dir", dir}},
 	}
 	rounds := make([][]auditRun, len(r.Runs))
 	for n := range auditRounds {
@@ -91,7 +91,7 @@ func benchAudit(ctx context.Context, megabytes int, progress io.Writer) (*auditR
 	for i := range r.Runs {
 		r.Runs[i] = medianRun(rounds[i])
 		if i > 0 {
-			r.Runs[i].TimesJQ = r.Runs[0].Wall.Seconds() / r.Runs[i].Wall.Seconds()
+			r.Runs[i].Speedup = r.Runs[0].Wall.Seconds() / r.Runs[i].Wall.Seconds()
 		}
 	}
 	return r, nil
@@ -137,19 +137,19 @@ func (r *auditResult) print(out io.Writer) error {
 	_, _ = fmt.Fprintf(w, "\n%d MB of unhashed audit log, %d MB of records\twall\tCPU\tpeak memory\tspeedup vs. jq\ttargets\t\n", r.LogBytes>>20, r.RecordBytes>>20)
 	for i := range r.Runs {
 		run := &r.Runs[i]
-		times, targets := "-", ""
-		if run.AtLeast > 0 {
-			tooSlow := run.TimesJQ < run.AtLeast
-			tooLarge := run.Peak > maxAuditPeak
-			times = fmt.Sprintf("%.1f", run.TimesJQ)
-			targets = fmt.Sprintf(">= %.0f times%s, <= %d MB%s", run.AtLeast, missedMark(tooSlow), maxAuditPeak>>20, missedMark(tooLarge))
+		speedup, targets := "-", ""
+		if run.MinSpeedup > 0 {
+			tooSlow := run.Speedup < run.MinSpeedup
+			tooLarge := run.Peak > maxAuditMemory
+			speedup = fmt.Sprintf("%.1f", run.Speedup)
+			targets = fmt.Sprintf(">= %.0f times%s, <= %d MB%s", run.MinSpeedup, missedMark(tooSlow), maxAuditMemory>>20, missedMark(tooLarge))
 			if tooSlow || tooLarge {
 				missed = append(missed, fmt.Errorf("%w: %s was %.1f times as fast as jq and used %d MB, want at least %.0f times as fast and at most %d MB",
-					errMissed, run.Name, run.TimesJQ, run.Peak>>20, run.AtLeast, maxAuditPeak>>20))
+					errMissed, run.Name, run.Speedup, run.Peak>>20, run.MinSpeedup, maxAuditMemory>>20))
 			}
 		}
 		_, _ = fmt.Fprintf(w, "%s\t%.2fs (%.2f-%.2f)\t%.2fs\t%d MB\t%s\t%s\t\n",
-			run.Name, run.Wall.Seconds(), run.Fastest.Seconds(), run.Slowest.Seconds(), run.CPU.Seconds(), run.Peak>>20, times, targets)
+			run.Name, run.Wall.Seconds(), run.Fastest.Seconds(), run.Slowest.Seconds(), run.CPU.Seconds(), run.Peak>>20, speedup, targets)
 	}
 	return errors.Join(append(missed, w.Flush())...)
 }

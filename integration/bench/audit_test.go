@@ -15,21 +15,21 @@ func TestAuditTargets(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		run        auditRun
-		missed     int
+		wantMissed int
 		wantOutput string // substring of the table
 	}{
-		"exactly on target":   {run: auditRun{TimesJQ: 10, Peak: 200 << 20}, missed: 0, wantOutput: "10.0"},
-		"too slow":            {run: auditRun{TimesJQ: 9.94, Peak: 1}, missed: 1, wantOutput: ">= 10 times MISSED, <= 200 MB"},
-		"too much memory":     {run: auditRun{TimesJQ: 11, Peak: 200<<20 + 1}, missed: 1, wantOutput: ">= 10 times, <= 200 MB MISSED"},
-		"both targets missed": {run: auditRun{TimesJQ: 1, Peak: 300 << 20}, missed: 2, wantOutput: "300 MB"},
+		"exactly on target":   {run: auditRun{Speedup: 10, Peak: 200 << 20}, wantMissed: 0, wantOutput: "10.0"},
+		"too slow":            {run: auditRun{Speedup: 9.94, Peak: 1}, wantMissed: 1, wantOutput: ">= 10 times MISSED, <= 200 MB"},
+		"too much memory":     {run: auditRun{Speedup: 11, Peak: 200<<20 + 1}, wantMissed: 1, wantOutput: ">= 10 times, <= 200 MB MISSED"},
+		"both targets missed": {run: auditRun{Speedup: 1, Peak: 300 << 20}, wantMissed: 2, wantOutput: "300 MB"},
 	} {
-		c.run.AtLeast = traceTimesJQ
+		c.run.MinSpeedup = minTraceSpeedup
 		var out bytes.Buffer
 		err := (&auditResult{Runs: []auditRun{{Name: "jq"}, c.run}}).print(&out)
-		if n := strings.Count(out.String(), "MISSED"); n != c.missed || !strings.Contains(out.String(), c.wantOutput) {
-			t.Errorf("%s: got %d missed targets, want %d and output containing %q:\n%s", name, n, c.missed, c.wantOutput, out.String())
+		if n := strings.Count(out.String(), "MISSED"); n != c.wantMissed || !strings.Contains(out.String(), c.wantOutput) {
+			t.Errorf("%s: got %d missed targets, want %d and output containing %q:\n%s", name, n, c.wantMissed, c.wantOutput, out.String())
 		}
-		if errors.Is(err, errMissed) != (c.missed > 0) {
+		if errors.Is(err, errMissed) != (c.wantMissed > 0) {
 			t.Errorf("%s: got error %v, want errMissed only for a missed target", name, err)
 		}
 	}
@@ -54,12 +54,12 @@ func TestMeasure(t *testing.T) {
 func TestGeneratedLogsReconcile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	written, jti, err := writeAudit(dir, 1<<20)
+	result, jti, err := writeAudit(dir, 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if written.LogBytes < 1<<20 || written.LogBytes > 1<<21 || written.RecordBytes < 1<<19 || jti == "" {
-		t.Errorf("got %+v, want 1 to 2 MB of log, at least 512 KB of records, and a jti", written)
+	if result.LogBytes < 1<<20 || result.LogBytes > 1<<21 || result.RecordBytes < 1<<19 || jti == "" {
+		t.Errorf("got %+v, want 1 to 2 MB of log, at least 512 KB of records, and a jti", result)
 	}
 	r, err := reconcile.Run(t.Context(), reconcile.Config{
 		Log: logscan.Source{Paths: []string{filepath.Join(dir, logFile)}}, Records: logscan.Source{Paths: []string{filepath.Join(dir, recordsFile)}}, Keys: []reconcile.Key{{Name: auditRing}},
@@ -67,7 +67,7 @@ func TestGeneratedLogsReconcile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s := &r.Summary; s.Total() != 0 || s.Signatures != written.Signatures || s.Declarations != written.Signatures {
-		t.Errorf("got %+v, want %d signatures and no findings", s, written.Signatures)
+	if s := &r.Summary; s.Total() != 0 || s.Signatures != result.Signatures || s.Declarations != result.Signatures {
+		t.Errorf("got %+v, want %d signatures and no findings", s, result.Signatures)
 	}
 }

@@ -55,18 +55,18 @@ redis: {insecure: true}
 	// Each iteration writes one batch: its audit log entries, its intent records and its
 	// outcome record.
 	r = &auditResult{}
-	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	records.write(audit.Record{Time: at, Event: audit.EventStart, Build: "bench"})
-	for ; r.LogBytes < size; at = at.Add(10 * time.Millisecond) {
-		first := records.seq + 1 // a batch's ID is the sequence number of its first record
-		b := vaultlogtest.Batch{Time: at, Key: auditRing, Version: 1, ID: vaultlogtest.ID(uint64(r.Signatures))}
+	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	records.write(audit.Record{Time: now, Event: audit.EventStart, Build: "bench"})
+	for ; r.LogBytes < size; now = now.Add(10 * time.Millisecond) {
+		batchID := records.seq + 1 // a batch's ID is the sequence number of its first record
+		b := vaultlogtest.Batch{Time: now, Key: auditRing, Version: 1, ID: vaultlogtest.ID(uint64(r.Signatures))}
 		for range batchSize {
 			digest := sha256.Sum256(fmt.Append(nil, r.Signatures))
 			jti = base64.RawURLEncoding.EncodeToString(digest[16:])
 			input := base64.StdEncoding.EncodeToString(digest[:])
 			b.Items = append(b.Items, vaultlogtest.Item{Input: input, Reference: jti})
-			record := tokenRecord(at, jti, input)
-			record.Batch = first
+			record := tokenRecord(now, jti, input)
+			record.Batch = batchID
 			record.TraceID = hex.EncodeToString(digest[:16])
 			records.write(record)
 			r.Signatures++
@@ -74,7 +74,7 @@ redis: {insecure: true}
 		if err := log.Write(b); err != nil {
 			return nil, "", fmt.Errorf("writing the audit log: %w", err)
 		}
-		records.write(audit.Record{Time: at, Event: audit.EventBatch, Batch: first, RequestID: b.ID, Items: batchSize, Outcome: audit.OutcomeIssued})
+		records.write(audit.Record{Time: now, Event: audit.EventBatch, Batch: batchID, RequestID: b.ID, Items: batchSize, Outcome: audit.OutcomeIssued})
 		info, err := auditFile.Stat()
 		if err != nil {
 			return nil, "", fmt.Errorf("writing the audit log: %w", err)
@@ -97,11 +97,11 @@ redis: {insecure: true}
 
 // tokenRecord returns a typical issuance record for an access token. The input argument is
 // the base64-encoded digest that Vault signs.
-func tokenRecord(at time.Time, jti, input string) audit.Record {
+func tokenRecord(now time.Time, jti, input string) audit.Record {
 	return audit.Record{
-		Time: at, Event: audit.EventToken, JTI: jti, Grant: "client_credentials", ClientID: "orders", Auth: "client_secret_basic",
+		Time: now, Event: audit.EventToken, JTI: jti, Grant: "client_credentials", ClientID: "orders", Auth: "client_secret_basic",
 		Subject: "orders", Audience: []string{"https://billing.example.com"}, Scope: "billing:read",
-		IssuedAt: at.Unix(), Expiry: at.Add(5 * time.Minute).Unix(),
+		IssuedAt: now.Unix(), Expiry: now.Add(5 * time.Minute).Unix(),
 		Ring: auditRing, KID: "NzbLsXh8uDCcd-6MNwXF4W_7noWXFZAfHkxZsRGC9Xs", KeyVersion: 1, Input: input,
 		Remote: "192.0.2.17",
 	}

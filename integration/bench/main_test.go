@@ -13,7 +13,7 @@ import (
 )
 
 // Invalid arguments are rejected before anything is started.
-func TestArguments(t *testing.T) {
+func TestInvalidArguments(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{ // want is a substring of the error
 		"rounds 5":       `unexpected argument "rounds"`,
@@ -59,7 +59,7 @@ func TestQuick(t *testing.T) {
 	t.Parallel()
 	want := options{
 		sessions: 10_000, auditMB: 100,
-		tokens: tokenConfig{levels: []int{1, 128, 512}, rounds: 7, length: time.Second, quick: true},
+		tokens: tokenConfig{levels: []int{1, 128, 512}, rounds: 7, duration: time.Second, quick: true},
 	}
 	for _, quick := range []string{"-quick", "--quick", "-quick=true", "--quick=1"} {
 		o, err := parseOptions([]string{"-rounds", "7", quick}, io.Discard)

@@ -33,7 +33,7 @@ const (
 
 // startTLSReplica starts the replica for the mtls section and adds a series for each of the
 // two clients to seriesByName. The caller must stop the replica.
-func startTLSReplica(ctx context.Context, s *stack, all map[string]series) (*replica, error) {
+func startTLSReplica(ctx context.Context, s *stack, seriesByName map[string]series) (*replica, error) {
 	ca, leaf, err := newCertificates()
 	if err != nil {
 		return nil, fmt.Errorf("creating certificates: %w", err)
@@ -57,14 +57,14 @@ func startTLSReplica(ctx context.Context, s *stack, all map[string]series) (*rep
 	roots.AddCert(ca.Leaf)
 	add := func(name, addr, headers, form string, certificates ...tls.Certificate) {
 		request := rawRequest("POST /oauth2/token", addr, headers+"Content-Type: application/x-www-form-urlencoded", form)
-		ser := repeat(addr, request, accessToken, 1)
+		ser := newFixedSeries(addr, request, accessTokenMarker, 1)
 		ser.ops, ser.pid = r.ops, r.cmd.Process.Pid
 		ser.tls = &tls.Config{RootCAs: roots, Certificates: certificates, MinVersion: tls.VersionTLS13}
-		all[name] = ser
+		seriesByName[name] = ser
 	}
 	basic := "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("secret:"+secret)) + "\r\n"
-	add(secretOverTLS, r.public, basic, "grant_type=client_credentials")
-	add(mutualTLS, mtlsAddr, "", "grant_type=client_credentials&client_id=mutual", *leaf)
+	add(seriesSecretOverTLS, r.public, basic, "grant_type=client_credentials")
+	add(seriesMutualTLS, mtlsAddr, "", "grant_type=client_credentials&client_id=mutual", *leaf)
 	return r, nil
 }
 

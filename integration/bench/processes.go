@@ -43,12 +43,12 @@ func findProcesses(devstack, floor int) *processes {
 		return &processes{note: "CPU time and memory are not available on this machine: " + err.Error()}
 	}
 	p := &processes{pids: map[string]int{vaultProcess: devstack, floorProcess: floor, loadProcess: os.Getpid()}}
-	if redis := child(devstack, "redis-server"); redis > 0 {
+	if redis := findChild(devstack, "redis-server"); redis > 0 {
 		p.pids[redisProcess] = redis
 	} else {
 		p.note = "Redis is embedded in the devstack's process, so its CPU time is attributed to Vault."
 	}
-	if signet := child(devstack, "signet"); signet > 0 {
+	if signet := findChild(devstack, "signet"); signet > 0 {
 		p.pids[signetProcess] = signet
 	} else {
 		p.note = "Signet's process was not found, so its CPU time and memory are missing."
@@ -58,7 +58,7 @@ func findProcesses(devstack, floor int) *processes {
 
 // findChild returns the PID of the process that has the given parent and name, or 0 if
 // there is no such process.
-func child(parent int, name string) int {
+func findChild(parent int, name string) int {
 	paths, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is valid
 	for _, path := range paths {
 		text, err := os.ReadFile(path)
@@ -79,8 +79,8 @@ func child(parent int, name string) int {
 // (see proc_pid_status(5)).
 func readUsage(pid int) (u usage, err error) {
 	// Compute the clock ID as clock_getcpuclockid(3) does (CPUCLOCK_SCHED).
-	const scheduled = 2
-	clockID := int32(^pid<<3 | scheduled)
+	const cpuClockSched = 2
+	clockID := int32(^pid<<3 | cpuClockSched)
 	var t unix.Timespec
 	if err := unix.ClockGettime(clockID, &t); err != nil {
 		return u, fmt.Errorf("reading the clock of process %d: %w", pid, err)
@@ -119,7 +119,7 @@ func (p *processes) resetPeaks() {
 // clearLogs keeps Vault's audit log and the issuance records from growing to gigabytes. It
 // truncates the audit log, because Vault keeps that file open. It removes the records file,
 // which Signet then recreates.
-func (s *stack) emptyLogs() error {
+func (s *stack) clearLogs() error {
 	if err := os.Remove(s.env["SIGNET_RECORDS"]); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("clearing the logs: %w", err)
 	}

@@ -17,30 +17,30 @@ import (
 // Series names. A series is one kind of request sent to one server. The names are kept
 // stable so that results from different runs can be compared.
 const (
-	direct           = "direct transit/sign" // to Vault, without Signet
-	credentials      = "client_credentials"
-	floorCredentials = "floor: signs in process" // the baseline server (package floor)
-	refreshing       = "refresh"
-	issuing          = "POST /v1/tokens"
-	introspect       = "introspection"
-	verifying        = "GET /v1/verify"
-	jwkSet           = "JWK set"
-	static           = "static handler" // the JWKS, served by the baseline server
-	batches          = "direct, batches of 128"
-	lists            = "list of 1,000"
+	seriesDirect      = "direct transit/sign" // to Vault, without Signet
+	seriesCredentials = "client_credentials"
+	seriesFloor       = "floor: signs in process" // the baseline server (package floor)
+	seriesRefresh     = "refresh"
+	seriesIssue       = "POST /v1/tokens"
+	seriesIntrospect  = "introspection"
+	seriesVerify      = "GET /v1/verify"
+	seriesJWKS        = "JWK set"
+	seriesStaticJWKS  = "static handler" // the JWKS, served by the baseline server
+	seriesDirectBatch = "direct, batches of 128"
+	seriesTokenList   = "list of 1,000"
 
 	// These clients authenticate without a secret.
-	workload   = "client_credentials, workload token"
-	privateKey = "client_credentials, private_key_jwt"
+	seriesWorkloadToken = "client_credentials, workload token"
+	seriesPrivateKeyJWT = "client_credentials, private_key_jwt"
 
 	// These series use a second replica, which terminates TLS.
-	secretOverTLS = "client_credentials, TLS"
-	mutualTLS     = "client_credentials, mutual TLS"
+	seriesSecretOverTLS = "client_credentials, TLS"
+	seriesMutualTLS     = "client_credentials, mutual TLS"
 
 	// These series use the unhashed audit log that `signet vault init --dedicated-mount`
 	// configures.
-	directUnhashed      = "direct transit/sign, clear log"
-	credentialsUnhashed = "client_credentials, clear log"
+	seriesDirectUnhashed      = "direct transit/sign, clear log"
+	seriesCredentialsUnhashed = "client_credentials, clear log"
 )
 
 const (
@@ -70,16 +70,16 @@ type group struct {
 // plan returns the groups to measure for the benchmark sections that o selects.
 func plan(o options) []group {
 	var groups []group
-	if o.has("tokens") {
+	if o.includes("tokens") {
 		groups = tokenGroups(o.tokens.levels)
 	}
-	if o.has("algorithms") {
+	if o.includes("algorithms") {
 		groups = append(groups, comparisonGroup(false))
 	}
-	if o.has("mtls") {
-		groups = append(groups, group{members: []measurement{{secretOverTLS, mainLevel}, {mutualTLS, mainLevel}}})
+	if o.includes("mtls") {
+		groups = append(groups, group{members: []measurement{{seriesSecretOverTLS, mainLevel}, {seriesMutualTLS, mainLevel}}})
 	}
-	if o.has("simulated") {
+	if o.includes("simulated") {
 		groups = append(groups, comparisonGroup(true))
 	}
 	return groups
@@ -88,19 +88,19 @@ func plan(o options) []group {
 func tokenGroups(levels []int) []group {
 	var groups []group
 	for _, n := range levels {
-		g := group{members: []measurement{{direct, n}, {credentials, n}}}
+		g := group{members: []measurement{{seriesDirect, n}, {seriesCredentials, n}}}
 		if n == mainLevel {
-			g.members = append(g.members, measurement{batches, batchConnections}, measurement{lists, 1})
+			g.members = append(g.members, measurement{seriesDirectBatch, batchConnections}, measurement{seriesTokenList, 1})
 		}
-		for _, name := range []string{floorCredentials, refreshing, issuing, introspect, verifying, jwkSet, static} {
+		for _, name := range []string{seriesFloor, seriesRefresh, seriesIssue, seriesIntrospect, seriesVerify, seriesJWKS, seriesStaticJWKS} {
 			g.members = append(g.members, measurement{name, n})
 		}
 		if n == mainLevel {
-			g.members = append(g.members, measurement{workload, n}, measurement{privateKey, n})
+			g.members = append(g.members, measurement{seriesWorkloadToken, n}, measurement{seriesPrivateKeyJWT, n})
 		}
 		groups = append(groups, g)
 		if n == mainLevel {
-			unhashedLog := group{members: []measurement{{directUnhashed, n}, {credentialsUnhashed, n}}, unhashed: true}
+			unhashedLog := group{members: []measurement{{seriesDirectUnhashed, n}, {seriesCredentialsUnhashed, n}}, unhashed: true}
 			groups = append(groups, unhashedLog)
 		}
 	}
@@ -124,8 +124,8 @@ type series struct {
 
 // These markers occur once per signature or token in a response.
 const (
-	vaultSignature = `"signature":"vault:v1:`
-	accessToken    = `"access_token":"eyJ`
+	signatureMarker   = `"signature":"vault:v1:`
+	accessTokenMarker = `"access_token":"eyJ`
 )
 
 // allSeries returns the series by name. It omits seriesIntrospect and seriesVerify, which
@@ -135,39 +135,39 @@ func (s *stack) allSeries(floor string, p *platform) map[string]series {
 	all := map[string]series{}
 
 	for _, key := range benchKeys {
-		sign := repeat(vault, s.vaultRequest("transit/sign/"+key.ring(), signBody(key.algorithm, 1)), vaultSignature, 1)
-		issue := repeat(signet, s.signetRequest("/v1/tokens", map[string]string{"subject": "user:alice", "ring": key.ring()}), accessToken, 1)
+		sign := newFixedSeries(vault, s.vaultRequest("transit/sign/"+key.ring(), signBody(key.algorithm, 1)), signatureMarker, 1)
+		issue := newFixedSeries(signet, s.signetRequest("/v1/tokens", map[string]string{"subject": "user:alice", "ring": key.ring()}), accessTokenMarker, 1)
 		sign.slow, issue.slow = key.algorithm == signer.RS256, key.algorithm == signer.RS256
-		all[key.direct()], all[key.issuing()] = sign, issue
+		all[key.directSeriesName()], all[key.signetSeriesName()] = sign, issue
 	}
-	all[direct], all[issuing] = all[benchKeys[0].direct()], all[benchKeys[0].issuing()]
+	all[seriesDirect], all[seriesIssue] = all[benchKeys[0].directSeriesName()], all[benchKeys[0].signetSeriesName()]
 
 	signBatch := s.vaultRequest("transit/sign/signet-es256", signBody(signer.ES256, batchSize))
-	all[batches] = repeat(vault, signBatch, vaultSignature, batchSize)
+	all[seriesDirectBatch] = newFixedSeries(vault, signBatch, signatureMarker, batchSize)
 	var requests []map[string]string
 	for i := range listLength {
 		requests = append(requests, map[string]string{"subject": fmt.Sprintf("user:%04d", i)})
 	}
 	issueList := s.signetRequest("/v1/tokens", map[string]any{"tokens": requests})
-	list := repeat(signet, issueList, accessToken, listLength)
+	list := newFixedSeries(signet, issueList, accessTokenMarker, listLength)
 	list.slow = true
-	all[lists] = list
+	all[seriesTokenList] = list
 
 	// Signet and the baseline server receive identical requests.
-	all[credentials] = repeat(signet, s.tokenRequest(), accessToken, 1)
-	all[floorCredentials] = repeat(floor, s.tokenRequest(), accessToken, 1)
-	all[jwkSet] = repeat(signet, s.jwkSetRequest(), `{"keys":`, 1)
-	all[static] = repeat(floor, s.jwkSetRequest(), `{"keys":`, 1)
+	all[seriesCredentials] = newFixedSeries(signet, s.tokenRequest(), accessTokenMarker, 1)
+	all[seriesFloor] = newFixedSeries(floor, s.tokenRequest(), accessTokenMarker, 1)
+	all[seriesJWKS] = newFixedSeries(signet, s.jwkSetRequest(), `{"keys":`, 1)
+	all[seriesStaticJWKS] = newFixedSeries(floor, s.jwkSetRequest(), `{"keys":`, 1)
 
 	// The unhashed series send the same requests. Only Vault's audit settings differ.
-	all[directUnhashed] = all[direct]
-	all[credentialsUnhashed] = all[credentials]
+	all[seriesDirectUnhashed] = all[seriesDirect]
+	all[seriesCredentialsUnhashed] = all[seriesCredentials]
 
-	all[workload] = repeat(signet, s.assertionRequest(p.workloadToken(s)), accessToken, 1)
-	all[privateKey] = p.privateKeySeries(s)
+	all[seriesWorkloadToken] = newFixedSeries(signet, s.assertionRequest(p.workloadToken(s)), accessTokenMarker, 1)
+	all[seriesPrivateKeyJWT] = p.privateKeySeries(s)
 	login := s.signetRequest("/v1/tokens", map[string]any{"subject": "user:alice", "refresh": true})
 	refresh := s.signetRequest("/oauth2/token", url.Values{"grant_type": {"refresh_token"}, "refresh_token": {placeholder}})
-	all[refreshing] = series{addr: signet, perResponse: 1, newCaller: func() loadgen.Caller { return refreshSession(login, refresh) }}
+	all[seriesRefresh] = series{addr: signet, perResponse: 1, newCaller: func() loadgen.Caller { return newRefreshCaller(login, refresh) }}
 	for name, ser := range all {
 		if ser.addr == signet {
 			ser.ops = s.host("SIGNET_OPS_URL")
@@ -197,15 +197,15 @@ func (s *stack) tokenSeries(ctx context.Context, name string) (series, error) {
 	if err != nil {
 		return series{}, err
 	}
-	if name == verifying {
+	if name == seriesVerify {
 		// Without the path parameter, Signet would respond with a 204, and loadgen accepts
 		// only a 200.
 		const target = "GET /v1/verify?audience=https%3A%2F%2Fapi.example.com&path=/"
 		request := rawRequest(target, signet, "Authorization: Bearer "+string(token), "")
 		const emptyBody = "" // as a marker, "" occurs exactly once only in an empty body
-		return repeat(signet, request, emptyBody, 1), nil
+		return newFixedSeries(signet, request, emptyBody, 1), nil
 	}
-	return repeat(signet, s.signetRequest("/oauth2/introspect", url.Values{"token": {string(token)}}), `"active":true`, 1), nil
+	return newFixedSeries(signet, s.signetRequest("/oauth2/introspect", url.Values{"token": {string(token)}}), `"active":true`, 1), nil
 }
 
 // signBody returns a request for n signatures with the parameters that Signet uses.
@@ -218,8 +218,8 @@ func signBody(algorithm signer.Algorithm, n int) map[string]any {
 			body[name] = value
 		}
 	}
-	const signingInput = 460 // bytes in the header and payload of a typical token
-	input := bytes.Repeat([]byte{7}, signingInput)
+	const signingInputLen = 460 // bytes in the header and payload of a typical token
+	input := bytes.Repeat([]byte{7}, signingInputLen)
 	if p.Prehashed {
 		body["prehashed"] = "true"
 		input = algorithm.Digest(input)
@@ -240,7 +240,7 @@ func signBody(algorithm signer.Algorithm, n int) map[string]any {
 
 // newFixedSeries returns a series that always sends the same request. Each response must
 // contain marker exactly perResponse times.
-func repeat(addr string, request []byte, marker string, perResponse int) series {
+func newFixedSeries(addr string, request []byte, marker string, perResponse int) series {
 	newCaller := func() loadgen.Caller {
 		return func(resp []byte) ([]byte, error) {
 			if resp != nil && bytes.Count(resp, []byte(marker)) != perResponse {
@@ -255,7 +255,7 @@ func repeat(addr string, request []byte, marker string, perResponse int) series 
 // placeholder reserves space for the refresh token in a pre-encoded request.
 var placeholder = strings.Repeat("x", 78)
 
-func refreshSession(login, refresh []byte) loadgen.Caller {
+func newRefreshCaller(login, refresh []byte) loadgen.Caller {
 	refresh = bytes.Clone(refresh)
 	tokenIndex := bytes.Index(refresh, []byte(placeholder))
 	return func(resp []byte) ([]byte, error) {

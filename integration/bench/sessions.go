@@ -34,30 +34,30 @@ const (
 )
 
 // A sessionStat is a row of the sessions section's results table.
-type figure struct {
+type sessionStat struct {
 	Name string `json:"name"`
 	// Unit is "bytes" or "ns".
-	Unit   string  `json:"unit"`
-	Median float64 `json:"median"`
-	Worst  float64 `json:"worst"`
-	Tries  int     `json:"tries"`
+	Unit    string  `json:"unit"`
+	Median  float64 `json:"median"`
+	Worst   float64 `json:"worst"`
+	Samples int     `json:"tries"`
 	// Limit is the largest acceptable value, or zero if the row has no target.
-	AtMost float64 `json:"at_most,omitempty"`
+	Limit float64 `json:"at_most,omitempty"`
 }
 
 // A sessionBench measures how much Redis memory a session uses and how long session
 // operations take when Redis holds many sessions.
 type sessionBench struct {
-	redis   *redis.Client
-	store   *refresh.Store
-	n       int                     // number of sessions
-	tokens  [sampledSessions]string // latest refresh tokens
-	sids    [sampledSessions]string
-	figures []figure
+	redis  *redis.Client
+	store  *refresh.Store
+	n      int                     // number of sessions
+	tokens [sampledSessions]string // latest refresh tokens
+	sids   [sampledSessions]string
+	stats  []sessionStat
 }
 
 // benchSessions runs the sessions section, storing n sessions in the Redis server at addr.
-func benchSessions(ctx context.Context, addr string, n int, progress io.Writer) ([]figure, error) {
+func benchSessions(ctx context.Context, addr string, n int, progress io.Writer) ([]sessionStat, error) {
 	const timeout = 30 * time.Second // long, so that slow operations are measured, not aborted
 	client := redis.NewClient(&redis.Options{Addr: addr, MaxRetries: -1, DialTimeout: timeout, ReadTimeout: timeout, WriteTimeout: timeout})
 	defer client.Close() //nolint:errcheck // nothing is left to be sent
@@ -85,10 +85,10 @@ func benchSessions(ctx context.Context, addr string, n int, progress io.Writer) 
 	if err := b.measureMemory(ctx); err != nil {
 		return nil, err
 	}
-	if err := b.measureTimes(ctx); err != nil {
+	if err := b.measureLatencies(ctx); err != nil {
 		return nil, err
 	}
-	return b.figures, nil
+	return b.stats, nil
 }
 
 // fixedKey is a constant refresh token MAC key, used instead of the key in Vault. The
@@ -113,8 +113,8 @@ func (b *sessionBench) usedMemory(ctx context.Context) (bytes float64, err error
 	return bytes, nil
 }
 
-// subject returns the subject of the ith session. Each subject has one session.
-func subject(i int) string { return fmt.Sprintf("user:%016d", i) }
+// subjectName returns the subject of the ith session. Each subject has one session.
+func subjectName(i int) string { return fmt.Sprintf("user:%016d", i) }
 
 // createSessions creates b.n sessions. It uses Signet's own session store, so that the data
 // in Redis is the same as in production.
@@ -145,7 +145,7 @@ func (b *sessionBench) createSessions(ctx context.Context) error {
 func (b *sessionBench) createSession(ctx context.Context, i int) error {
 	family := refresh.NewFamily()
 	token, session, err := b.store.Create(ctx, family, refresh.Session{
-		ClientID: clientID, Subject: subject(i), Scope: "openid profile mail orders:rea",
+		ClientID: clientID, Subject: subjectName(i), Scope: "openid profile mail orders:rea",
 		Audience: []string{"https://api.example.com/orders"}, Label: "Firefox 131 on Linux", AuthTime: time.Now(),
 	})
 	if err != nil {
@@ -187,9 +187,9 @@ func (b *sessionBench) measureMemory(ctx context.Context) error {
 // subject and client indexes (see docs/redis.md).
 func (b *sessionBench) sessionMemory(ctx context.Context) (bytes float64, err error) {
 	for key, sessions := range map[string]int{
-		"signet:s:" + b.sids[0]:               1,
-		"signet:u:" + indexSuffix(subject(0)): 1,
-		"signet:c:" + indexSuffix(clientID):   b.n,
+		"signet:s:" + b.sids[0]:                   1,
+		"signet:u:" + indexSuffix(subjectName(0)): 1,
+		"signet:c:" + indexSuffix(clientID):       b.n,
 	} {
 		// SAMPLES 0 makes Redis count every element instead of estimating.
 		const allElements = 0
@@ -235,26 +235,26 @@ func (b *sessionBench) list(ctx context.Context, owner refresh.Owner) error {
 
 // logOut revokes the sessions of the ith subject, who must have exactly one.
 func (b *sessionBench) logOut(ctx context.Context, i int) error {
-	revoked, _, err := b.store.RevokeAll(ctx, refresh.Owner{Subject: subject(i)})
+	revoked, _, err := b.store.RevokeAll(ctx, refresh.Owner{Subject: subjectName(i)})
 	if err != nil {
 		return err
 	}
 	if revoked != 1 {
-		return fmt.Errorf("subject %s had %d sessions, want 1", subject(i), revoked)
+		return fmt.Errorf("subject %s had %d sessions, want 1", subjectName(i), revoked)
 	}
 	return nil
 }
 
-// measureTimes records the median and worst latency of each operation over the sampled
+// measureLatencies records the median and worst latency of each operation over the sampled
 // sessions.
-func (b *sessionBench) measureTimes(ctx context.Context) error {
+func (b *sessionBench) measureLatencies(ctx context.Context) error {
 	for _, operation := range []struct {
 		name string
 		run  func(i int) error
 	}{
 		{
 			name: "list a subject's only session",
-			run:  func(i int) error { return b.list(ctx, refresh.Owner{Subject: subject(i)}) },
+			run:  func(i int) error { return b.list(ctx, refresh.Owner{Subject: subjectName(i)}) },
 		},
 		{
 			name: fmt.Sprintf("list the first page of a client's %d sessions", b.n),
@@ -274,8 +274,8 @@ func (b *sessionBench) measureTimes(ctx context.Context) error {
 			times = append(times, time.Since(start))
 		}
 		slices.Sort(times)
-		b.figures = append(b.figures, figure{
-			Name: operation.name, Unit: "ns", Tries: len(times),
+		b.stats = append(b.stats, sessionStat{
+			Name: operation.name, Unit: "ns", Samples: len(times),
 			Median: float64(times[len(times)/2]), Worst: float64(times[len(times)-1]),
 		})
 	}
@@ -283,30 +283,30 @@ func (b *sessionBench) measureTimes(ctx context.Context) error {
 }
 
 // addBytes records a size and its limit. A limit of zero means that there is no target.
-func (b *sessionBench) addBytes(name string, bytes, atMost float64) {
-	b.figures = append(b.figures, figure{Name: name, Unit: "bytes", Median: bytes, Worst: bytes, Tries: 1, AtMost: atMost})
+func (b *sessionBench) addBytes(name string, bytes, limit float64) {
+	b.stats = append(b.stats, sessionStat{Name: name, Unit: "bytes", Median: bytes, Worst: bytes, Samples: 1, Limit: limit})
 }
 
 // printSessionStats writes the results table and returns an error for each missed target.
-func printFigures(out io.Writer, figures []figure) error {
+func printSessionStats(out io.Writer, stats []sessionStat) error {
 	var missed []error
 	w := newTable(out, 0)
 	_, _ = fmt.Fprintln(w, "\nsessions in Redis\tmedian\tworst\tsamples\ttarget\t")
-	for i := range figures {
-		f := &figures[i]
+	for i := range stats {
+		f := &stats[i]
 		format := formatNanos
 		if f.Unit == "bytes" {
 			format = func(n float64) string { return fmt.Sprintf("%.0f bytes", n) }
 		}
 		target := ""
-		if f.AtMost > 0 {
-			tooLarge := f.Worst > f.AtMost
-			target = "<= " + format(f.AtMost) + missedMark(tooLarge)
+		if f.Limit > 0 {
+			tooLarge := f.Worst > f.Limit
+			target = "<= " + format(f.Limit) + missedMark(tooLarge)
 			if tooLarge {
-				missed = append(missed, fmt.Errorf("%w: %s is %s, want at most %s", errMissed, f.Name, format(f.Worst), format(f.AtMost)))
+				missed = append(missed, fmt.Errorf("%w: %s is %s, want at most %s", errMissed, f.Name, format(f.Worst), format(f.Limit)))
 			}
 		}
-		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t\n", f.Name, format(f.Median), format(f.Worst), f.Tries, target)
+		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t\n", f.Name, format(f.Median), format(f.Worst), f.Samples, target)
 	}
 	return errors.Join(append(missed, w.Flush())...)
 }

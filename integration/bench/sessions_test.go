@@ -15,17 +15,17 @@ import (
 func TestLongSessions(t *testing.T) {
 	t.Parallel()
 	// Use the smallest number of sessions that -sessions accepts.
-	figures, err := benchSessions(t.Context(), redistest.Start(t), 2*sampledSessions, io.Discard)
+	stats, err := benchSessions(t.Context(), redistest.Start(t), 2*sampledSessions, io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
 	// Expect one row for total memory, three for the session size and four for latencies.
-	const wantFigures = 1 + 3 + 4
-	if len(figures) != wantFigures {
-		t.Errorf("got %d rows, want %d", len(figures), wantFigures)
+	const wantRows = 1 + 3 + 4
+	if len(stats) != wantRows {
+		t.Errorf("got %d rows, want %d", len(stats), wantRows)
 	}
 	var out bytes.Buffer
-	if err := printFigures(&out, figures); err != nil {
+	if err := printSessionStats(&out, stats); err != nil {
 		t.Errorf("%v\n%s", err, out.String())
 	}
 	// The benchmark must fail if Redis is unreachable.
@@ -37,7 +37,7 @@ func TestLongSessions(t *testing.T) {
 func TestSessionTarget(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	err := printFigures(&out, []figure{{Unit: "bytes", Worst: 601, AtMost: 600}})
+	err := printSessionStats(&out, []sessionStat{{Unit: "bytes", Worst: 601, Limit: 600}})
 	if !errors.Is(err, errMissed) || !strings.Contains(out.String(), "<= 600 bytes MISSED") {
 		t.Errorf("got %v, want errMissed and a MISSED row in:\n%s", err, out.String())
 	}

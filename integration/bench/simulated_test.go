@@ -13,9 +13,9 @@ import (
 
 func TestDelayingProxy(t *testing.T) {
 	const (
-		rsaPath = "/v1/transit/sign/signet-rs256"
-		rsaCost = 2600 * time.Microsecond
-		single  = `{"input":"AA=="}`
+		rsaPath     = "/v1/transit/sign/signet-rs256"
+		rsaCost     = 2600 * time.Microsecond
+		singleInput = `{"input":"AA=="}`
 	)
 	for name, c := range map[string]struct {
 		path, body string
@@ -23,10 +23,10 @@ func TestDelayingProxy(t *testing.T) {
 		want       time.Duration // before multiplying by slowdown
 	}{
 		"other endpoint":           {path: "/v1/transit/keys/signet-rs256", requests: 1},
-		"one signature":            {path: rsaPath, body: single, requests: 1, want: simulatedRoundTrip + requestCost + rsaCost},
+		"one signature":            {path: rsaPath, body: singleInput, requests: 1, want: simulatedRoundTrip + requestCost + rsaCost},
 		"batch uses one core":      {path: rsaPath, body: `{"batch_input":[{},{},{}]}`, requests: 1, want: simulatedRoundTrip + requestCost + 3*rsaCost},
-		"one request per core":     {path: rsaPath, body: single, requests: simulatedCores, want: simulatedRoundTrip + requestCost + rsaCost},
-		"more requests than cores": {path: rsaPath, body: single, requests: simulatedCores + 1, want: simulatedRoundTrip + 2*(requestCost+rsaCost)},
+		"one request per core":     {path: rsaPath, body: singleInput, requests: simulatedCores, want: simulatedRoundTrip + requestCost + rsaCost},
+		"more requests than cores": {path: rsaPath, body: singleInput, requests: simulatedCores + 1, want: simulatedRoundTrip + 2*(requestCost+rsaCost)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

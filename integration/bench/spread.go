@@ -19,10 +19,10 @@ func spreadOf(values []float64) spread {
 	return spread{Median: (sorted[(n-1)/2] + sorted[n/2]) / 2, Min: sorted[0], Max: sorted[n-1]}
 }
 
-func spreadBy(rounds []round, figure func(round) float64) spread {
+func spreadBy(rounds []round, metric func(round) float64) spread {
 	values := make([]float64, 0, len(rounds))
 	for _, r := range rounds {
-		values = append(values, figure(r))
+		values = append(values, metric(r))
 	}
 	return spreadOf(values)
 }
@@ -30,10 +30,10 @@ func spreadBy(rounds []round, figure func(round) float64) spread {
 // ratios divides one measurement by another, round by round, and returns the spread of the
 // results. Pairing the rounds cancels out changes in the machine's speed. Rounds with a
 // missing value are skipped, and if no rounds remain, ratios returns the zero spread.
-func ratios(numerators, denominators []round, figure func(round) float64) spread {
+func ratios(numerators, denominators []round, metric func(round) float64) spread {
 	var values []float64
 	for i := range min(len(numerators), len(denominators)) {
-		numerator, denominator := figure(numerators[i]), figure(denominators[i])
+		numerator, denominator := metric(numerators[i]), metric(denominators[i])
 		if numerator > 0 && denominator > 0 {
 			values = append(values, numerator/denominator)
 		}

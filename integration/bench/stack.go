@@ -158,7 +158,7 @@ func (s *stack) login(ctx context.Context) error {
 // a measurement are built with vaultRequest instead.
 func (s *stack) postAsRoot(ctx context.Context, path string, body any) ([]byte, error) {
 	endpoint := s.env["VAULT_ADDR"] + "/v1/" + path
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(encode(body)))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(encodeJSON(body)))
 	if err != nil {
 		return nil, fmt.Errorf("creating a Vault request: %w", err)
 	}
@@ -187,7 +187,7 @@ func (s *stack) signetRequest(path string, body any) []byte {
 		content = form.Encode()
 	} else {
 		contentType = "application/json"
-		content = encode(body)
+		content = encodeJSON(body)
 	}
 	credentials := url.QueryEscape(s.env["SIGNET_CLIENT_ID"]) + ":" + url.QueryEscape(s.env["SIGNET_CLIENT_SECRET"])
 	headers := "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(credentials)) + "\r\nContent-Type: " + contentType
@@ -196,7 +196,7 @@ func (s *stack) signetRequest(path string, body any) []byte {
 
 // vaultRequest encodes a request to Vault with Signet's permissions.
 func (s *stack) vaultRequest(path string, body any) []byte {
-	return rawRequest("POST /v1/"+path, s.host("VAULT_ADDR"), "X-Vault-Token: "+s.vaultToken, encode(body))
+	return rawRequest("POST /v1/"+path, s.host("VAULT_ADDR"), "X-Vault-Token: "+s.vaultToken, encodeJSON(body))
 }
 
 // rawRequest encodes an HTTP/1.1 request. The lines in headers must be separated by CRLF,
@@ -205,7 +205,7 @@ func rawRequest(methodAndPath, host, headers, body string) []byte {
 	return fmt.Appendf(nil, "%s HTTP/1.1\r\nHost: %s\r\nUser-Agent: bench\r\nContent-Length: %d\r\n%s\r\n\r\n%s", methodAndPath, host, len(body), headers, body)
 }
 
-func encode(body any) string {
+func encodeJSON(body any) string {
 	raw, err := json.Marshal(body)
 	if err != nil {
 		panic(err) // bodies hold only maps, slices and strings

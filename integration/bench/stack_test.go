@@ -15,11 +15,11 @@ func TestStartWithoutDevstack(t *testing.T) {
 	if _, err := startStack(t.Context(), io.Discard); err == nil || !strings.Contains(err.Error(), "make bench") {
 		t.Errorf("got error %v, want it to mention make bench", err)
 	}
-	left, err := os.ReadDir(tmp)
+	entries, err := os.ReadDir(tmp)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(left) > 0 {
-		t.Errorf("files left behind: %v", left)
+	if len(entries) > 0 {
+		t.Errorf("files left behind: %v", entries)
 	}
 }

@@ -31,8 +31,8 @@ func signetCPU(r round) float64 { return r.cpu[signetProcess] }
 type target struct {
 	name        string // "A vs. B" denotes the ratio of A to B
 	measurement measurement
-	dividedBy   measurement // the ratio's denominator, or zero for an absolute bound
-	figure      func(round) float64
+	baseline    measurement // the ratio's denominator, or zero for an absolute bound
+	metric      func(round) float64
 	atLeast     bool // the bounds are minimums, not maximums
 	// The benchmark fails if it misses the required bound. The goal is a stricter bound
 	// that is reported but not enforced. Zero means no bound.
@@ -46,75 +46,75 @@ var targets = slices.Concat(tokenTargets, comparisonTargets(false), comparisonTa
 
 var tokenTargets = []target{
 	{
-		name: "client_credentials vs. direct calls, rate", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{direct, mainLevel},
-		figure: rateOf, atLeast: true, required: 2.0, goal: 2.5,
+		name: "client_credentials vs. direct calls, rate", measurement: measurement{seriesCredentials, mainLevel}, baseline: measurement{seriesDirect, mainLevel},
+		metric: rateOf, atLeast: true, required: 2.0, goal: 2.5,
 	},
 	{
-		name: "client_credentials vs. direct calls, rate", measurement: measurement{credentials, highLevel}, dividedBy: measurement{direct, highLevel},
-		figure: rateOf, atLeast: true, required: 2.5, goal: 3.0,
+		name: "client_credentials vs. direct calls, rate", measurement: measurement{seriesCredentials, highLevel}, baseline: measurement{seriesDirect, highLevel},
+		metric: rateOf, atLeast: true, required: 2.5, goal: 3.0,
 	},
 	{
-		name: "client_credentials vs. baseline server, rate", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{floorCredentials, mainLevel},
-		figure: rateOf, atLeast: true, required: 0.5, goal: 0.65,
+		name: "client_credentials vs. baseline server, rate", measurement: measurement{seriesCredentials, mainLevel}, baseline: measurement{seriesFloor, mainLevel},
+		metric: rateOf, atLeast: true, required: 0.5, goal: 0.65,
 	},
 	{
-		name: "client_credentials vs. baseline server, rate", measurement: measurement{credentials, highLevel}, dividedBy: measurement{floorCredentials, highLevel},
-		figure: rateOf, atLeast: true, goal: 0.75,
+		name: "client_credentials vs. baseline server, rate", measurement: measurement{seriesCredentials, highLevel}, baseline: measurement{seriesFloor, highLevel},
+		metric: rateOf, atLeast: true, goal: 0.75,
 	},
 	{
-		name: "client_credentials vs. direct batches, rate", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{batches, batchConnections},
-		figure: rateOf, atLeast: true, goal: 0.5,
+		name: "client_credentials vs. direct batches, rate", measurement: measurement{seriesCredentials, mainLevel}, baseline: measurement{seriesDirectBatch, batchConnections},
+		metric: rateOf, atLeast: true, goal: 0.5,
 	},
 	{
-		name: "refresh vs. direct calls, rate", measurement: measurement{refreshing, mainLevel}, dividedBy: measurement{direct, mainLevel},
-		figure: rateOf, atLeast: true, required: 1.5,
+		name: "refresh vs. direct calls, rate", measurement: measurement{seriesRefresh, mainLevel}, baseline: measurement{seriesDirect, mainLevel},
+		metric: rateOf, atLeast: true, required: 1.5,
 	},
 	{
-		name: "workload token vs. client secret, rate", measurement: measurement{workload, mainLevel}, dividedBy: measurement{credentials, mainLevel},
-		figure: rateOf, atLeast: true, required: 0.8,
+		name: "workload token vs. client secret, rate", measurement: measurement{seriesWorkloadToken, mainLevel}, baseline: measurement{seriesCredentials, mainLevel},
+		metric: rateOf, atLeast: true, required: 0.8,
 	},
 	{
-		name: "private_key_jwt vs. client secret, rate", measurement: measurement{privateKey, mainLevel}, dividedBy: measurement{credentials, mainLevel},
-		figure: rateOf, atLeast: true, required: 0.6,
+		name: "private_key_jwt vs. client secret, rate", measurement: measurement{seriesPrivateKeyJWT, mainLevel}, baseline: measurement{seriesCredentials, mainLevel},
+		metric: rateOf, atLeast: true, required: 0.6,
 	},
 	{
-		name: "mutual TLS vs. client secret, Signet's CPU", measurement: measurement{mutualTLS, mainLevel}, dividedBy: measurement{secretOverTLS, mainLevel},
-		figure: signetCPU, required: 1.1,
+		name: "mutual TLS vs. client secret, Signet's CPU", measurement: measurement{seriesMutualTLS, mainLevel}, baseline: measurement{seriesSecretOverTLS, mainLevel},
+		metric: signetCPU, required: 1.1,
 	},
 	{
-		name: "client_credentials vs. direct calls, p99", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{direct, mainLevel},
-		figure: p99Of, required: 0.5,
+		name: "client_credentials vs. direct calls, p99", measurement: measurement{seriesCredentials, mainLevel}, baseline: measurement{seriesDirect, mainLevel},
+		metric: p99Of, required: 0.5,
 	},
 	// A single caller waits for two sequential requests: its own request to Signet, and
 	// Signet's request to Vault. The time needed to wake the idle processes along the way
 	// varies by 20% from run to run.
 	{
-		name: "client_credentials vs. direct calls, p50", measurement: measurement{credentials, 1}, dividedBy: measurement{direct, 1},
-		figure: p50Of, required: 2.5, goal: 1.8,
+		name: "client_credentials vs. direct calls, p50", measurement: measurement{seriesCredentials, 1}, baseline: measurement{seriesDirect, 1},
+		metric: p50Of, required: 2.5, goal: 1.8,
 	},
 	// The baseline is batches sent directly to Vault, not single-token requests to Signet.
 	// Signet batches single-token requests too, so if they were the baseline, making them
 	// faster would lower this ratio.
 	{
-		name: "list of 1,000 vs. direct batches, rate", measurement: measurement{lists, 1}, dividedBy: measurement{batches, batchConnections},
-		figure: rateOf, atLeast: true, required: 0.5, goal: 0.7,
+		name: "list of 1,000 vs. direct batches, rate", measurement: measurement{seriesTokenList, 1}, baseline: measurement{seriesDirectBatch, batchConnections},
+		metric: rateOf, atLeast: true, required: 0.5, goal: 0.7,
 	},
 	// Unlike the static handler, Signet sends eight extra headers and counts each request.
 	// For such a small request, that work accounts for a quarter of the CPU time.
 	{
-		name: "JWK set vs. static handler, rate", measurement: measurement{jwkSet, mainLevel}, dividedBy: measurement{static, mainLevel},
-		figure: rateOf, atLeast: true, required: 0.75,
+		name: "JWK set vs. static handler, rate", measurement: measurement{seriesJWKS, mainLevel}, baseline: measurement{seriesStaticJWKS, mainLevel},
+		metric: rateOf, atLeast: true, required: 0.75,
 	},
 	// The bound of 3.1 is the goal of 0.25 ms per token divided by the baseline server's
 	// 0.08 ms. Unlike an absolute time, the ratio also holds on slower machines.
 	{
-		name: "client_credentials vs. baseline server, CPU", measurement: measurement{credentials, lowLevel}, dividedBy: measurement{floorCredentials, lowLevel},
-		figure: serviceCPU, required: 3.1,
+		name: "client_credentials vs. baseline server, CPU", measurement: measurement{seriesCredentials, lowLevel}, baseline: measurement{seriesFloor, lowLevel},
+		metric: serviceCPU, required: 3.1,
 	},
-	{name: "client_credentials, CPU in ms", measurement: measurement{credentials, lowLevel}, figure: serviceCPU, goal: 0.25},
-	{name: "GET /v1/verify, CPU in ms", measurement: measurement{verifying, mainLevel}, figure: serviceCPU, goal: 0.17},
-	{name: "client_credentials, Signet's peak memory in MB", measurement: measurement{credentials, highLevel}, figure: peakOf, required: 100, enforcedWhenQuick: true},
-	{name: "refresh, Signet's peak memory in MB", measurement: measurement{refreshing, highLevel}, figure: peakOf, required: 100, enforcedWhenQuick: true},
+	{name: "client_credentials, CPU in ms", measurement: measurement{seriesCredentials, lowLevel}, metric: serviceCPU, goal: 0.25},
+	{name: "GET /v1/verify, CPU in ms", measurement: measurement{seriesVerify, mainLevel}, metric: serviceCPU, goal: 0.17},
+	{name: "client_credentials, Signet's peak memory in MB", measurement: measurement{seriesCredentials, highLevel}, metric: peakOf, required: 100, enforcedWhenQuick: true},
+	{name: "refresh, Signet's peak memory in MB", measurement: measurement{seriesRefresh, highLevel}, metric: peakOf, required: 100, enforcedWhenQuick: true},
 }
 
 type verdict struct {
@@ -155,14 +155,14 @@ func (t *target) value(rounds map[measurement][]round) (value spread, ok bool) {
 	if len(measured) == 0 {
 		return spread{}, false
 	}
-	if t.dividedBy == (measurement{}) {
-		value = spreadBy(measured, t.figure)
+	if t.baseline == (measurement{}) {
+		value = spreadBy(measured, t.metric)
 	} else {
-		other := rounds[t.dividedBy]
+		other := rounds[t.baseline]
 		if len(other) == 0 {
 			return spread{}, false
 		}
-		value = ratios(measured, other, t.figure)
+		value = ratios(measured, other, t.metric)
 	}
 	measurable := value.Median > 0 // the median is zero if this machine cannot measure the metric
 	return value, measurable
@@ -175,7 +175,7 @@ func (v *verdict) meets(bound float64) bool {
 	return v.Value.Median <= bound
 }
 
-func (v *verdict) results() (required, goal string) {
+func (v *verdict) formatResults() (required, goal string) {
 	if v.Required > 0 {
 		required = v.boundText(v.Required) + " " + v.requiredResult()
 	}
@@ -215,7 +215,7 @@ func printVerdicts(out io.Writer, verdicts []verdict) error {
 	_, _ = fmt.Fprintln(w, "\nmetric\tconnections\tmedian (range)\ttarget\tgoal\t")
 	for i := range verdicts {
 		v := &verdicts[i]
-		required, goal := v.results()
+		required, goal := v.formatResults()
 		_, _ = fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t\n", v.Name, v.Connections, v.Value.format("%.3g"), required, goal)
 		if v.Missed {
 			missed = append(missed, fmt.Errorf("%w: %s at %d connections is %.3g, want %s",

@@ -16,10 +16,10 @@ import (
 )
 
 type tokenConfig struct {
-	levels []int         // connection counts
-	rounds int           // per measurement
-	length time.Duration // of each round
-	quick  bool          // the rounds are too short to enforce most targets
+	levels   []int         // connection counts
+	rounds   int           // per measurement
+	duration time.Duration // of each round
+	quick    bool          // the rounds are too short to enforce most targets
 }
 
 // A round holds the results of one timed run of a measurement. Values that this machine
@@ -68,11 +68,11 @@ type row struct {
 
 type tokenBench struct {
 	tokenConfig
-	stack     *stack
-	processes *processes
-	series    map[string]series // by name
-	measured  map[measurement][]round
-	progress  io.Writer
+	stack               *stack
+	processes           *processes
+	series              map[string]series // by name
+	roundsByMeasurement map[measurement][]round
+	progress            io.Writer
 }
 
 // benchTokens starts the baseline server, registers the clients that authenticate with JWT
@@ -93,16 +93,16 @@ func benchTokens(ctx context.Context, s *stack, o options, progress io.Writer) (
 	}
 	b := &tokenBench{
 		tokenConfig: o.tokens, stack: s, processes: findProcesses(s.cmd.Process.Pid, floorServer.PID()),
-		series: s.allSeries(floorServer.Addr, p), measured: map[measurement][]round{}, progress: progress,
+		series: s.allSeries(floorServer.Addr, p), roundsByMeasurement: map[measurement][]round{}, progress: progress,
 	}
-	if o.has("mtls") {
+	if o.includes("mtls") {
 		r, err := startTLSReplica(ctx, s, b.series)
 		if err != nil {
 			return nil, err
 		}
 		defer r.stop()
 	}
-	if o.has("simulated") {
+	if o.includes("simulated") {
 		sim, err := startSimulation(ctx, s)
 		if err != nil {
 			return nil, err
@@ -121,12 +121,12 @@ func (b *tokenBench) run(ctx context.Context, groups []group) (*tokenResult, err
 			return nil, err
 		}
 		for _, m := range g.members {
-			row := newRow(m, b.measured[m])
+			row := newRow(m, b.roundsByMeasurement[m])
 			row.group = i
 			r.Rows = append(r.Rows, row)
 		}
 	}
-	r.Verdicts = evaluate(targets, b.measured, b.quick)
+	r.Verdicts = evaluate(targets, b.roundsByMeasurement, b.quick)
 	return r, nil
 }
 
@@ -146,9 +146,9 @@ func (b *tokenBench) measureGroup(ctx context.Context, g group) (err error) {
 			if err != nil {
 				return fmt.Errorf("%s at %d connections: %w", m.series, m.connections, err)
 			}
-			b.measured[m] = append(b.measured[m], r)
+			b.roundsByMeasurement[m] = append(b.roundsByMeasurement[m], r)
 		}
-		if err := b.stack.emptyLogs(); err != nil {
+		if err := b.stack.clearLogs(); err != nil {
 			return err
 		}
 	}
@@ -165,31 +165,31 @@ func (b *tokenBench) setUnhashedKeys(ctx context.Context, keys []string) error {
 // measure runs one round of m.
 func (b *tokenBench) measure(ctx context.Context, m measurement) (round, error) {
 	s := b.series[m.series]
-	if m.series == introspect || m.series == verifying {
+	if m.series == seriesIntrospect || m.series == seriesVerify {
 		var err error
 		if s, err = b.stack.tokenSeries(ctx, m.series); err != nil {
 			return round{}, err
 		}
 	}
-	length := b.length
+	duration := b.duration
 	if s.slow {
-		length *= 2
+		duration *= 2
 	}
-	warm := length / 5
-	if s.simulated && s.ops != "" && len(b.measured[m]) == 0 {
-		warm = adaptTime
+	warmup := duration / 5
+	if s.simulated && s.ops != "" && len(b.roundsByMeasurement[m]) == 0 {
+		warmup = adaptTime
 	}
 	var usages []map[string]usage // after the warm-up, and at the end of the round
-	measured := b.processes.withReplica(s.pid)
-	readUsages := func() { usages = append(usages, measured.read()) }
+	procs := b.processes.withReplica(s.pid)
+	readUsages := func() { usages = append(usages, procs.read()) }
 	before, err := readBatchTotals(ctx, s.ops)
 	if err != nil {
 		return round{}, err
 	}
-	measured.resetPeaks()
+	procs.resetPeaks()
 	result, err := loadgen.Run(ctx, loadgen.Config{
 		Addr: s.addr, TLS: s.tls, NewCaller: s.newCaller, Connections: m.connections,
-		Warm: warm, Length: length, Edge: readUsages,
+		Warmup: warmup, Duration: duration, OnBoundary: readUsages,
 	})
 	if err != nil {
 		return round{}, err

@@ -30,14 +30,14 @@ func newFakeInternet(publicDir string) fakeInternet {
 // RoundTrip implements [http.RoundTripper].
 func (net fakeInternet) RoundTrip(r *http.Request) (*http.Response, error) {
 	// Handlers need Host and Body, which client requests may omit.
-	received := r.Clone(r.Context())
-	received.Host = r.URL.Host
+	serverReq := r.Clone(r.Context())
+	serverReq.Host = r.URL.Host
 	if r.Body == nil {
-		received.Body = http.NoBody
+		serverReq.Body = http.NoBody
 	}
-	defer received.Body.Close() //nolint:errcheck // RoundTrip must close the body
+	defer serverReq.Body.Close() //nolint:errcheck // RoundTrip must close the body
 	recorder := httptest.NewRecorder()
-	net.ServeHTTP(recorder, received)
+	net.ServeHTTP(recorder, serverReq)
 	response := recorder.Result()
 	response.Request = r
 	return response, nil

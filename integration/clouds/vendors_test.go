@@ -60,7 +60,7 @@ func (net fakeInternet) serveClouds(t *testing.T) {
 }
 
 // authorize returns an error if token is invalid or was issued to the "untrusted" client.
-func (net fakeInternet) check(ctx context.Context, token, audience string, algorithms ...string) error {
+func (net fakeInternet) authorize(ctx context.Context, token, audience string, algorithms ...string) error {
 	subject, err := net.verify(ctx, token, audience, algorithms...)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func (net fakeInternet) check(ctx context.Context, token, audience string, algor
 }
 
 // checkFormValue returns an error unless the named form field has the expected value.
-func requireForm(r *http.Request, name, want string) error {
+func checkFormValue(r *http.Request, name, want string) error {
 	if got := r.PostFormValue(name); got != want {
 		return fmt.Errorf("%s is %q, want %q", name, got, want)
 	}
@@ -96,8 +96,8 @@ func loginAWS(t *testing.T, net fakeInternet, tokenFile string) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	found, err := cfg.Credentials.Retrieve(t.Context())
-	return found.SessionToken, err
+	creds, err := cfg.Credentials.Retrieve(t.Context())
+	return creds.SessionToken, err
 }
 
 // serveAWS registers a fake of the AWS STS endpoint described in
@@ -105,13 +105,13 @@ func loginAWS(t *testing.T, net fakeInternet, tokenFile string) (string, error) 
 func (net fakeInternet) serveAWS(t *testing.T) {
 	t.Helper()
 	check := func(r *http.Request) error {
-		if err := requireForm(r, "Action", "AssumeRoleWithWebIdentity"); err != nil {
+		if err := checkFormValue(r, "Action", "AssumeRoleWithWebIdentity"); err != nil {
 			return err
 		}
-		if err := requireForm(r, "RoleArn", awsRole); err != nil {
+		if err := checkFormValue(r, "RoleArn", awsRole); err != nil {
 			return err
 		}
-		return net.check(r.Context(), r.PostFormValue("WebIdentityToken"), awsAudience, "RS256", "RS384", "RS512", "ES256", "ES384", "ES512")
+		return net.authorize(r.Context(), r.PostFormValue("WebIdentityToken"), awsAudience, "RS256", "RS384", "RS512", "ES256", "ES384", "ES512")
 	}
 	net.HandleFunc("POST sts.eu-central-1.amazonaws.com/", func(w http.ResponseWriter, r *http.Request) {
 		if err := check(r); err != nil {
@@ -144,14 +144,14 @@ func loginGoogle(t *testing.T, net fakeInternet, tokenFile string) (string, erro
 		return "", err
 	}
 	t.Setenv("GOOGLE_APPLICATION_CREDENTIALS", file)
-	found, err := credentials.DetectDefault(&credentials.DetectOptions{
+	creds, err := credentials.DetectDefault(&credentials.DetectOptions{
 		Scopes: []string{"https://www.googleapis.com/auth/cloud-platform"},
 		Client: &http.Client{Transport: net},
 	})
 	if err != nil {
 		return "", err
 	}
-	token, err := found.Token(t.Context())
+	token, err := creds.Token(t.Context())
 	if err != nil {
 		return "", err
 	}
@@ -163,10 +163,10 @@ func loginGoogle(t *testing.T, net fakeInternet, tokenFile string) (string, erro
 func (net fakeInternet) serveGoogle(t *testing.T) {
 	t.Helper()
 	check := func(r *http.Request) error {
-		if err := requireForm(r, "audience", googleProvider); err != nil {
+		if err := checkFormValue(r, "audience", googleProvider); err != nil {
 			return err
 		}
-		return net.check(r.Context(), r.PostFormValue("subject_token"), googleAudience, "RS256", "ES256")
+		return net.authorize(r.Context(), r.PostFormValue("subject_token"), googleAudience, "RS256", "ES256")
 	}
 	net.HandleFunc("POST sts.googleapis.com/v1/token", func(w http.ResponseWriter, r *http.Request) {
 		if err := check(r); err != nil {
@@ -185,13 +185,13 @@ func loginAzure(t *testing.T, net fakeInternet, tokenFile string) (string, error
 	t.Setenv("AZURE_CLIENT_ID", azureApp)
 	t.Setenv("AZURE_TENANT_ID", azureTenant)
 	// Disable retries so that a rejection fails immediately.
-	found, err := azidentity.NewWorkloadIdentityCredential(&azidentity.WorkloadIdentityCredentialOptions{
+	cred, err := azidentity.NewWorkloadIdentityCredential(&azidentity.WorkloadIdentityCredentialOptions{
 		ClientOptions: azcore.ClientOptions{Transport: &http.Client{Transport: net}, Retry: policy.RetryOptions{MaxRetries: -1}},
 	})
 	if err != nil {
 		return "", err
 	}
-	token, err := found.GetToken(t.Context(), policy.TokenRequestOptions{Scopes: []string{"https://storage.azure.com/.default"}})
+	token, err := cred.GetToken(t.Context(), policy.TokenRequestOptions{Scopes: []string{"https://storage.azure.com/.default"}})
 	return token.Token, err
 }
 
@@ -209,10 +209,10 @@ func (net fakeInternet) serveAzure(t *testing.T) {
 		respond(t, w, http.StatusOK, "application/json", `{"issuer": "`+tenantURL+`/v2.0", "authorization_endpoint": "`+tenantURL+`/oauth2/v2.0/authorize", "token_endpoint": "`+tenantURL+`/oauth2/v2.0/token"}`)
 	})
 	check := func(r *http.Request) error {
-		if err := requireForm(r, "client_id", azureApp); err != nil {
+		if err := checkFormValue(r, "client_id", azureApp); err != nil {
 			return err
 		}
-		return net.check(r.Context(), r.PostFormValue("client_assertion"), azureAudience, "RS256")
+		return net.authorize(r.Context(), r.PostFormValue("client_assertion"), azureAudience, "RS256")
 	}
 	net.HandleFunc("POST "+host+azureTenant+"/oauth2/v2.0/token", func(w http.ResponseWriter, r *http.Request) {
 		if err := check(r); err != nil {

@@ -13,14 +13,14 @@ import (
 	"signet/testutil/redistest"
 )
 
-const slots = 16384 // hash slots in a Redis Cluster
+const numSlots = 16384 // hash slots in a Redis Cluster
 
 // cluster is a three-shard Redis Cluster.
 type cluster struct {
 	nodes  []*node
 	ids    map[*node]string // cluster node IDs
 	shards []*shard
-	owner  [slots]*shard // indexed by slot
+	owner  [numSlots]*shard // indexed by slot
 }
 
 // shard is a primary and its replica.
@@ -50,9 +50,9 @@ func newCluster(t *testing.T) *cluster {
 	for i := range 3 {
 		s := &shard{primary: c.nodes[i], replica: c.nodes[i+3]}
 		c.shards = append(c.shards, s)
-		from, to := i*slots/3, (i+1)*slots/3-1
-		must(t, s.primary.client.ClusterAddSlotsRange(t.Context(), from, to))
-		for slot := from; slot <= to; slot++ {
+		firstSlot, lastSlot := i*numSlots/3, (i+1)*numSlots/3-1
+		must(t, s.primary.client.ClusterAddSlotsRange(t.Context(), firstSlot, lastSlot))
+		for slot := firstSlot; slot <= lastSlot; slot++ {
 			c.owner[slot] = s
 		}
 		must(t, s.replica.client.ClusterReplicate(t.Context(), c.ids[s.primary]))
@@ -71,8 +71,8 @@ func (c *cluster) meet(t *testing.T) {
 	}
 	integration.Eventually(t, 60*time.Second, "all nodes have discovered each other", func() bool {
 		return !slices.ContainsFunc(c.nodes, func(n *node) bool {
-			known, err := n.client.ClusterNodes(t.Context()).Result()
-			return err != nil || strings.Count(known, " connected") != len(c.nodes) || strings.Contains(known, "handshake")
+			nodeList, err := n.client.ClusterNodes(t.Context()).Result()
+			return err != nil || strings.Count(nodeList, " connected") != len(c.nodes) || strings.Contains(nodeList, "handshake")
 		})
 	})
 }
@@ -87,20 +87,20 @@ func (c *cluster) waitReady(t *testing.T) {
 				return false
 			}
 		}
-		return !slices.ContainsFunc(c.nodes, func(n *node) bool { return !c.seenHealthyBy(t, n) })
+		return !slices.ContainsFunc(c.nodes, func(n *node) bool { return !c.looksHealthyTo(t, n) })
 	})
 }
 
 // looksHealthyTo reports whether, from n's point of view, all nodes are connected and the
 // slots are assigned as expected.
-func (c *cluster) seenHealthyBy(t *testing.T, n *node) bool {
+func (c *cluster) looksHealthyTo(t *testing.T, n *node) bool {
 	t.Helper()
 	state, err := n.client.ClusterInfo(t.Context()).Result()
 	if err != nil || !strings.Contains(state, "cluster_state:ok") || !strings.Contains(state, "cluster_slots_ok:16384") {
 		return false
 	}
-	known, err := n.client.ClusterNodes(t.Context()).Result()
-	if err != nil || strings.Contains(known, "fail") || strings.Count(known, " connected") != len(c.nodes) {
+	nodeList, err := n.client.ClusterNodes(t.Context()).Result()
+	if err != nil || strings.Contains(nodeList, "fail") || strings.Count(nodeList, " connected") != len(c.nodes) {
 		return false
 	}
 	shards, err := n.client.ClusterShards(t.Context()).Result()
@@ -109,12 +109,12 @@ func (c *cluster) seenHealthyBy(t *testing.T, n *node) bool {
 
 // matchesLayout reports whether a shard in a CLUSTER SHARDS reply has the primary and
 // replica that the test expects for its slots.
-func (c *cluster) matchesLayout(reported redis.ClusterShard) bool {
+func (c *cluster) matchesLayout(got redis.ClusterShard) bool {
 	roles := map[string]string{}
-	for _, n := range reported.Nodes {
+	for _, n := range got.Nodes {
 		roles[n.ID] = n.Role
 	}
-	for _, slotRange := range reported.Slots {
+	for _, slotRange := range got.Slots {
 		for slot := slotRange.Start; slot <= slotRange.End; slot++ {
 			want := c.owner[slot]
 			if len(roles) != 2 || roles[c.ids[want.primary]] != "master" || roles[c.ids[want.replica]] != "replica" {
@@ -148,7 +148,7 @@ func (c *cluster) killPrimary(t *testing.T, l *load, s *shard, lagging bool) *ou
 	l.killNode(t, o, s.primary, []*node{s.replica}, lagging)
 	s.primary, s.replica = s.replica, s.primary
 	integration.Eventually(t, 90*time.Second, "the replica becomes the primary", func() bool { return s.primary.acceptsWrites(t, o.marker) })
-	o.writable = time.Now()
+	o.writableAt = time.Now()
 	o.restart = func() { s.replica.start(t) } // rejoins using the cluster config file in its directory
 	return o
 }
@@ -156,32 +156,32 @@ func (c *cluster) killPrimary(t *testing.T, l *load, s *shard, lagging bool) *ou
 // moveSlot migrates a slot to another shard under load. To ensure that Signet has to follow
 // an ASK redirect, it does not complete the migration until the old owner has sent one. See
 // https://redis.io/docs/latest/commands/cluster-setslot/.
-func (c *cluster) moveSlot(t *testing.T, slot int, to *shard) {
+func (c *cluster) moveSlot(t *testing.T, slot int, dst *shard) {
 	t.Helper()
-	from := c.owner[slot]
+	src := c.owner[slot]
 	setSlot := func(n *node, args ...any) {
 		t.Helper()
 		must(t, n.client.Do(t.Context(), append([]any{"CLUSTER", "SETSLOT", slot}, args...)...))
 	}
-	setSlot(to.primary, "IMPORTING", c.ids[from.primary])
-	setSlot(from.primary, "MIGRATING", c.ids[to.primary])
-	asksBefore := from.primary.errorCount(t, "ASK")
+	setSlot(dst.primary, "IMPORTING", c.ids[src.primary])
+	setSlot(src.primary, "MIGRATING", c.ids[dst.primary])
+	redirectsBefore := src.primary.errorCount(t, "ASK")
 	for {
-		keys := must(t, from.primary.client.ClusterGetKeysInSlot(t.Context(), slot, 100))
+		keys := must(t, src.primary.client.ClusterGetKeysInSlot(t.Context(), slot, 100))
 		if len(keys) == 0 {
 			break
 		}
 		const database, timeout = 0, 5000 // timeout in ms
-		migrate := []any{"MIGRATE", "127.0.0.1", to.primary.port, "", database, timeout, "KEYS"}
+		migrate := []any{"MIGRATE", "127.0.0.1", dst.primary.port, "", database, timeout, "KEYS"}
 		for _, key := range keys {
 			migrate = append(migrate, key)
 		}
-		must(t, from.primary.client.Do(t.Context(), migrate...))
+		must(t, src.primary.client.Do(t.Context(), migrate...))
 	}
-	integration.Eventually(t, 20*time.Second, "a refresh receives an ASK redirect", func() bool { return from.primary.errorCount(t, "ASK") > asksBefore })
-	setSlot(to.primary, "NODE", c.ids[to.primary])
-	setSlot(from.primary, "NODE", c.ids[to.primary])
-	c.owner[slot] = to
+	integration.Eventually(t, 20*time.Second, "a refresh receives an ASK redirect", func() bool { return src.primary.errorCount(t, "ASK") > redirectsBefore })
+	setSlot(dst.primary, "NODE", c.ids[dst.primary])
+	setSlot(src.primary, "NODE", c.ids[dst.primary])
+	c.owner[slot] = dst
 }
 
 func (c *cluster) addresses() []string {
@@ -213,8 +213,8 @@ func TestLongCluster(t *testing.T) {
 		// Pick a caller with only one session, so that the session is refreshed continuously
 		// while its slot moves.
 		for _, c := range l.callers {
-			if !c.loginService && redisCluster.owner[c.own.slot] == s {
-				redisCluster.moveSlot(t, c.own.slot, next)
+			if !c.isLoginService && redisCluster.owner[c.ownSession.slot] == s {
+				redisCluster.moveSlot(t, c.ownSession.slot, next)
 				moved++
 				break
 			}

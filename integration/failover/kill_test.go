@@ -12,11 +12,11 @@ import (
 
 // outageCount returns the number of primaries to kill, which is 10 in a soak test and
 // defaultCount otherwise.
-func outageCount(normal int) int {
+func outageCount(defaultCount int) int {
 	if realtest.Soak() {
 		return 10
 	}
-	return normal
+	return defaultCount
 }
 
 // maxRecovery returns how long Signet may take to recover once Redis accepts writes. The limit
@@ -57,7 +57,7 @@ type outage struct {
 	// These times delimit the loss window, during which acknowledged writes may be lost.
 	// See the package documentation.
 	windowOpened, windowClosed time.Time
-	writable                   time.Time // when the new primary first accepted a write
+	writableAt                 time.Time // when the new primary first accepted a write
 
 	restart func() // restarts the killed node as a replica
 
@@ -82,13 +82,13 @@ const recoverySuccesses = 10
 // record notes whether a Signet replica successfully served a request for a session in
 // slot. It ignores requests that were sent before the killed primary exited, because the
 // old primary may have served them.
-func (o *outage) record(replica, slot int, sent time.Time, ok bool) {
+func (o *outage) record(replica, slot int, sentAt time.Time, ok bool) {
 	if !o.affects(slot) {
 		return
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.windowClosed.IsZero() || sent.Before(o.windowClosed) {
+	if o.windowClosed.IsZero() || sentAt.Before(o.windowClosed) {
 		return
 	}
 	if !ok {
@@ -123,7 +123,7 @@ func (o *outage) recoveredAt(replicas int) (last time.Time, ok bool) {
 
 // mayHaveLost reports whether the outage could have caused the loss of session s.
 func (o *outage) mayHaveLost(s *session) bool {
-	return o.affects(s.slot) && s.requested.Before(o.windowClosed) && s.created.After(o.windowOpened)
+	return o.affects(s.slot) && s.requestedAt.Before(o.windowClosed) && s.createdAt.After(o.windowOpened)
 }
 
 // killNode kills a Redis primary under load.
@@ -135,8 +135,8 @@ func (l *load) killNode(t *testing.T, o *outage, primary *node, replicas []*node
 	t.Helper()
 	if lagging {
 		// Pause the callers so that only writeUnreplicated's writes are lost.
-		l.turns.Lock()
-		defer l.turns.Unlock()
+		l.pauseMu.Lock()
+		defer l.pauseMu.Unlock()
 		// Signet tolerates a session record that is at most two refreshes behind the
 		// caller's token. An earlier outage may have used up that margin, so refresh once
 		// to bring each record up to date.
@@ -188,10 +188,10 @@ func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 		c.refreshOwn(t, lost)
 		// Count sessions rather than refreshes, because Signet rolls a session forward only
 		// once, even if it lost two refreshes.
-		if lost > 0 && o.affects(c.own.slot) {
-			l.lostRefreshes++
+		if lost > 0 && o.affects(c.ownSession.slot) {
+			l.wantRolledForward++
 		}
-		if !c.loginService {
+		if !c.isLoginService {
 			continue
 		}
 		// Log in until a session lands on the isolated primary. Sessions created along the way
@@ -204,11 +204,11 @@ func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 			if s == nil {
 				return false
 			}
-			l.created.Add(1)
+			l.sessionsCreated.Add(1)
 			c.sessions = append(c.sessions, s)
 			return o.affects(s.slot)
 		})
-		l.lostSessions++
+		l.wantLost++
 	}
 }
 
@@ -217,18 +217,18 @@ func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 // out.
 func (c *caller) refreshOwn(t *testing.T, times int) {
 	t.Helper()
-	want := len(c.own.tokens) + times
+	want := len(c.ownSession.tokens) + times
 	integration.Eventually(t, 30*time.Second, "the caller's session is refreshed", func() bool {
-		if len(c.own.tokens) < want && !c.own.lost {
-			c.refresh(c.own)
+		if len(c.ownSession.tokens) < want && !c.ownSession.lost {
+			c.refresh(c.ownSession)
 		}
-		return len(c.own.tokens) >= want
+		return len(c.ownSession.tokens) >= want
 	})
 }
 
 // rollForwardCount returns how many times Signet rolled a session forward, which it does
 // when it accepts a refresh token that is newer than the session record.
-func (l *load) rolledForward(t *testing.T) int {
+func (l *load) rollForwardCount(t *testing.T) int {
 	t.Helper()
 	sum := 0.0
 	for _, r := range l.replicas {

@@ -28,13 +28,13 @@ func newRedisMigration(t *testing.T, from, to *node) *redisMigration {
 	page := string(filetest.Read(t, filepath.Join(integration.Root(), "docs", "redis.md")))
 	_, section, _ := strings.Cut(page, "\n## Migrate to another server\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	withAddresses := strings.NewReplacer(
+	addrReplacer := strings.NewReplacer(
 		"redis-cli -h old.example.com", "redis-cli -p "+from.port, "old.example.com 6379", "127.0.0.1 "+from.port,
 		"redis-cli -h new.example.com", "redis-cli -p "+to.port, "new.example.com 6379", "127.0.0.1 "+to.port,
 	)
 	m := &redisMigration{from: from, to: to}
 	for _, block := range regexp.MustCompile("(?ms)^ *```sh\n(.*?)^ *```$").FindAllStringSubmatch(section, -1) {
-		m.commands = append(m.commands, withAddresses.Replace(block[1]))
+		m.commands = append(m.commands, addrReplacer.Replace(block[1]))
 	}
 	if len(m.commands) != 3 {
 		t.Fatalf("docs/redis.md has %d migration code blocks, want 3", len(m.commands))
@@ -103,7 +103,7 @@ func TestLongRedisMigration(t *testing.T) {
 	stack := integration.New(t, &integration.Options{Replicas: 2, RedisServers: &integration.RedisServers{Addresses: []string{from.addr()}}})
 	first, second := stack.Signet(0), stack.Signet(1)
 	l := &sessionLoad{balancer: &balancer{client: stack.Demo, replicas: []*integration.Signet{first, second}}}
-	for i := range callers {
+	for i := range numCallers {
 		_, token := first.StartSession(t, stack.Demo, "user:"+strconv.Itoa(i))
 		l.wg.Go(func() { l.run(token) })
 	}
@@ -138,7 +138,7 @@ func TestLongRedisMigration(t *testing.T) {
 	l.wg.Wait()
 
 	t.Logf("%d refreshes, %d of %d sessions lost, longest wait %v, %d logouts",
-		l.refreshed.Load(), l.lostSessions.Load(), callers, l.longestWait.Round(time.Millisecond), len(revoked))
+		l.refreshed.Load(), l.lostSessions.Load(), numCallers, l.longestWait.Round(time.Millisecond), len(revoked))
 	if l.lostSessions.Load() > 0 {
 		t.Errorf("%d sessions were lost", l.lostSessions.Load())
 	}

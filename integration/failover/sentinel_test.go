@@ -140,7 +140,7 @@ func (g *replicationGroup) killPrimary(t *testing.T, l *load, lagging bool) *out
 		}
 		return false
 	})
-	o.writable = time.Now()
+	o.writableAt = time.Now()
 	o.restart = func() { killed.start(t, "--replicaof", "127.0.0.1 "+g.primary.port) }
 	return o
 }

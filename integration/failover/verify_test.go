@@ -15,15 +15,15 @@ func (l *load) finish(t *testing.T) {
 	l.stop()
 	l.current.Store(nil) // the checks below are not part of an outage
 	sessions, lost := l.checkSessions()
-	rolledForward := l.rolledForward(t)
+	rolledForward := l.rollForwardCount(t)
 	t.Logf("%d refreshes, %d concurrent pairs; %d sessions, %d created under load; %d failovers; %d sessions lost within a loss window, "+
 		"%d rolled forward; %d 503s, %d transport errors; slowest recovery %v after Redis",
-		l.refreshes.Load(), l.concurrentPairs.Load(), sessions, l.created.Load(), len(l.outages), lost,
+		l.refreshes.Load(), l.concurrentPairs.Load(), sessions, l.sessionsCreated.Load(), len(l.outages), lost,
 		rolledForward, l.unavailable.Load(), l.transportErrors.Load(), l.slowestRecovery.Round(time.Millisecond))
 	// Some outages lose writes on purpose (see writeUnreplicated). If the test observed
 	// fewer losses than it caused, it did not exercise the way Signet handles them.
-	if rolledForward < l.lostRefreshes || lost < l.lostSessions {
-		t.Errorf("too few losses observed: want at least %d sessions rolled forward and %d lost", l.lostRefreshes, l.lostSessions)
+	if rolledForward < l.wantRolledForward || lost < l.wantLost {
+		t.Errorf("too few losses observed: want at least %d sessions rolled forward and %d lost", l.wantRolledForward, l.wantLost)
 	}
 	const maxPrinted = 10
 	for i, failure := range l.failures {
@@ -33,7 +33,7 @@ func (l *load) finish(t *testing.T) {
 		}
 		t.Error(failure)
 	}
-	if l.refreshes.Load() < 400 || l.created.Load() < 20 || l.concurrentPairs.Load() < 10 {
+	if l.refreshes.Load() < 400 || l.sessionsCreated.Load() < 20 || l.concurrentPairs.Load() < 10 {
 		t.Error("too few requests for a meaningful result")
 	}
 }
@@ -96,7 +96,7 @@ func (l *load) checkLoss(s *session) bool {
 	if slices.ContainsFunc(l.outages, func(o *outage) bool { return o.mayHaveLost(s) }) {
 		return true
 	}
-	l.fail("session created between %v and %v, outside any loss window, was lost after %d refreshes", s.requested.Format(time.StampMicro), s.created.Format(time.StampMicro), len(s.tokens)-1)
+	l.fail("session created between %v and %v, outside any loss window, was lost after %d refreshes", s.requestedAt.Format(time.StampMicro), s.createdAt.Format(time.StampMicro), len(s.tokens)-1)
 	return false
 }
 

@@ -39,8 +39,8 @@ func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 	s.Post(t, "/oauth2/token", integration.Client{ID: demo.ID, Secret: "wrong"}, clientCredentials).Want(t, http.StatusUnauthorized)
 
 	refreshedToken = triggerRefreshEvents(t, stack)
-	_, revoked := s.StartSession(t, demo, "user:bob")
-	s.Post(t, "/oauth2/revoke", demo, url.Values{"token": {revoked}}).Want(t, http.StatusOK)
+	_, revokedToken := s.StartSession(t, demo, "user:bob")
+	s.Post(t, "/oauth2/revoke", demo, url.Values{"token": {revokedToken}}).Want(t, http.StatusOK)
 	for _, query := range []string{"subject=user:bob", "client=other", "subject=user:bob&client=demo"} {
 		s.StartSession(t, demo, "user:bob")
 		s.Request(t, http.MethodDelete, "/v1/sessions?"+query, demo).Want(t, http.StatusOK)
@@ -85,9 +85,9 @@ func triggerRefreshEvents(t *testing.T, stack *integration.Stack) (access string
 	}
 
 	// Replay a token from two refreshes ago, then present another client's token.
-	_, reused := s.StartSession(t, demo, "user:bob")
-	refresh(refresh(reused))
-	s.Refresh(t, demo, reused).Want(t, http.StatusBadRequest)
+	_, reusedToken := s.StartSession(t, demo, "user:bob")
+	refresh(refresh(reusedToken))
+	s.Refresh(t, demo, reusedToken).Want(t, http.StatusBadRequest)
 	_, demoToken := s.StartSession(t, demo, "user:bob")
 	s.Refresh(t, stack.Other, demoToken).Want(t, http.StatusBadRequest)
 
@@ -120,8 +120,8 @@ func triggerRefreshEvents(t *testing.T, stack *integration.Stack) (access string
 	}
 
 	// A retry within the grace period leaves the session active.
-	_, repeated := s.StartSession(t, demo, "user:alice")
-	refresh(repeated)
-	refresh(repeated)
+	_, retriedToken := s.StartSession(t, demo, "user:alice")
+	refresh(retriedToken)
+	refresh(retriedToken)
 	return access
 }

@@ -62,11 +62,11 @@ rings: [%s]
 	s.write(t, "unfit.yaml", config(vault, redis, "{name: signet-es256, algorithm: EdDSA}"), anyPorts)
 	s.write(t, "bad.yaml", "isuer: https://tokens.example.com\n")
 
-	var many []string
+	var rings []string
 	for _, algorithm := range algorithms {
-		many = append(many, fmt.Sprintf("{name: signet-%s, algorithm: %s}", strings.ToLower(algorithm), algorithm))
+		rings = append(rings, fmt.Sprintf("{name: signet-%s, algorithm: %s}", strings.ToLower(algorithm), algorithm))
 	}
-	s.write(t, "many.yaml", config(vault, redis, many...), anyPorts)
+	s.write(t, "many.yaml", config(vault, redis, rings...), anyPorts)
 
 	// Setting drain to 0s makes the service exit immediately on SIGTERM.
 	public, ops := integration.FreeAddr(t), integration.FreeAddr(t)
@@ -161,7 +161,7 @@ func (s *shell) runWithRetry(t *testing.T, line string, expected ...string) (cod
 }
 
 // mustRun runs a command and fails the test unless it succeeds.
-func (s *shell) must(t *testing.T, line string) {
+func (s *shell) mustRun(t *testing.T, line string) {
 	t.Helper()
 	if code, _ := s.runWithRetry(t, line, "0"); code != "0" {
 		t.Fatalf("signet %s: exit code %s", line, code)

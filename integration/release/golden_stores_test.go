@@ -110,11 +110,11 @@ func summarizeSession(value string) string {
 	if !strings.Contains(value, "\x00") { // not a session record
 		return value
 	}
-	stringsAt := strings.LastIndex(value, `["`)
-	if stringsAt < 0 {
-		stringsAt = len(value) // revoked sessions have no strings
+	arrayStart := strings.LastIndex(value, `["`)
+	if arrayStart < 0 {
+		arrayStart = len(value) // revoked sessions have no strings
 	}
-	return fmt.Sprintf("%s<%d-bytes>%s", value[:2], stringsAt-2, value[stringsAt:])
+	return fmt.Sprintf("%s<%d-bytes>%s", value[:2], arrayStart-2, value[arrayStart:])
 }
 
 // compareVault compares the policies, AppRoles and keys that `signet vault init` creates
@@ -123,7 +123,7 @@ func summarizeSession(value string) string {
 // allowed. The policies in deploy/vault cannot serve as golden files because they change
 // with the code.
 func (s *shell) compareVault(t *testing.T) {
-	s.must(t, "vault init --config many.yaml")
+	s.mustRun(t, "vault init --config many.yaml")
 	read := func(path string) map[string]any { return s.stack.Vault.Must(t, http.MethodGet, path, nil) }
 	f := facts{}
 	// addExact adds v as a single fact so that it must match exactly.

@@ -29,8 +29,8 @@ func TestGolden(t *testing.T) {
 	// version 2, which starts signing immediately, and rotating creates version 3. The ring
 	// then has one version in each of three states: deleted, signing and published.
 	shell := newShell(t, stack)
-	shell.must(t, "keys revoke --ring signet-es256 --version 1 --yes")
-	shell.must(t, "keys rotate --ring signet-es256 --yes")
+	shell.mustRun(t, "keys revoke --ring signet-es256 --version 1 --yes")
+	shell.mustRun(t, "keys rotate --ring signet-es256 --yes")
 	refreshedToken := triggerEvents(t, stack)
 	shell.copyLogs(t)
 

@@ -37,10 +37,10 @@ type timestamp struct {
 	At time.Time `json:"at"`
 }
 
-func (i *installation) listKeys(t *testing.T, binary string) (all keyList) {
+func (i *installation) listKeys(t *testing.T, binary string) (list keyList) {
 	t.Helper()
-	i.runJSON(t, &all, binary, "keys", "list")
-	return all
+	i.runJSON(t, &list, binary, "keys", "list")
+	return list
 }
 
 // wantSameKeys waits until both binaries list the same keys.

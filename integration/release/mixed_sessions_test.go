@@ -33,19 +33,19 @@ import (
 func TestMixedVersionSessions(t *testing.T) {
 	t.Parallel()
 	const idle = 24 * time.Hour
-	halfMinute := refresh.SessionPolicy{Idle: idle, Grace: 30 * time.Second}
-	late := refresh.SessionPolicy{Idle: idle, Grace: idle, LostAfter: 30 * time.Second}
+	shortGrace := refresh.SessionPolicy{Idle: idle, Grace: 30 * time.Second}
+	lateRetry := refresh.SessionPolicy{Idle: idle, Grace: idle, LostAfter: 30 * time.Second}
 	for _, commit := range []string{released, "5320e2d", "f0a6354", "4740854d", "614d806a", "c3a786e8", "ecdaf238"} { // all releases
 		oldScript := integration.FileAt(t, commit, "refresh/protocol.lua")
-		oldLate := halfMinute
+		oldLateRetry := shortGrace
 		if supportsLateRetry(oldScript) {
-			oldLate = late
+			oldLateRetry = lateRetry
 		}
 		for name, policy := range map[string]struct{ old, head refresh.SessionPolicy }{
-			"30s grace":  {old: halfMinute, head: halfMinute},
+			"30s grace":  {old: shortGrace, head: shortGrace},
 			"no grace":   {old: refresh.SessionPolicy{Idle: idle}, head: refresh.SessionPolicy{Idle: idle}},
 			"24h grace":  {old: refresh.SessionPolicy{Idle: idle, Grace: idle}, head: refresh.SessionPolicy{Idle: idle, Grace: idle}},
-			"late retry": {old: oldLate, head: late},
+			"late retry": {old: oldLateRetry, head: lateRetry},
 		} {
 			t.Run(commit+", "+name, func(t *testing.T) {
 				t.Parallel()
@@ -170,8 +170,8 @@ func chooseGeneration(rng *rand.Rand, newest uint32) uint32 {
 // refresh presents the token of the given generation and returns the generation of its
 // successor. The client sends a DPoP proof, but the session is not bound to the proof's
 // key, because an old release created the session.
-func (s *session) refresh(ctx context.Context, store *refresh.Store, presented uint32) (successor uint32, err error) {
-	attempt, err := store.Check(ctx, s.tokens[presented], "login", "a key")
+func (s *session) refresh(ctx context.Context, store *refresh.Store, generation uint32) (successor uint32, err error) {
+	attempt, err := store.Check(ctx, s.tokens[generation], "login", "a key")
 	if err != nil {
 		return 0, err
 	}
@@ -199,8 +199,8 @@ func newOldScriptHook(t *testing.T, old string) *oldScriptHook {
 	if !h.lateRetry {
 		// Strip the fourth argument, lostafter, which scripts older than 0.4.0 do not
 		// accept.
-		withoutFourth := "local sent = ARGV\nlocal ARGV = {}\nfor i, value in ipairs(sent) do if i ~= 4 then ARGV[#ARGV + 1] = value end end\n"
-		old = withoutFourth + old
+		stripFourthArg := "local sent = ARGV\nlocal ARGV = {}\nfor i, value in ipairs(sent) do if i ~= 4 then ARGV[#ARGV + 1] = value end end\n"
+		old = stripFourthArg + old
 	}
 	old = redisstate.SetEvenIfFull + old // defines a function that scripts call as of 0.7.0
 	// This must match the script that the store sends, including its prefix.

@@ -26,22 +26,22 @@ func TestLongMixedVersions(t *testing.T) {
 	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
 	i := install(t)
 	t.Run("vault init and vault check accept the release's setup", i.checkVault)
-	i.bothWays(t, "both replicas publish a rotated key", i.checkRotation)
-	i.bothWays(t, "tokens are active at the other replica", i.checkTokens)
-	i.bothWays(t, "sessions can be refreshed at either replica", i.checkSession)
+	i.runBothWays(t, "both replicas publish a rotated key", i.checkRotation)
+	i.runBothWays(t, "tokens are active at the other replica", i.checkTokens)
+	i.runBothWays(t, "sessions can be refreshed at either replica", i.checkSession)
 	t.Run("concurrent refreshes from four tabs", i.checkTabs)
-	i.bothWays(t, "replay revokes the session at both replicas", i.checkReplay)
-	i.bothWays(t, "revocations apply at the other replica", i.checkRevocations)
+	i.runBothWays(t, "replay revokes the session at both replicas", i.checkReplay)
+	i.runBothWays(t, "revocations apply at the other replica", i.checkRevocations)
 	t.Run("both replicas list the same sessions", i.checkSessionList)
 	t.Run("both replicas sign with the rotated keys", i.checkRotatedKeysSign)
-	i.bothWays(t, "revoked key is dropped by the other replica", i.checkRevokedKey)
+	i.runBothWays(t, "revoked key is dropped by the other replica", i.checkRevokedKey)
 	t.Run("tokens and sessions survive upgrade and rollback", i.checkUpgradeAndRollback)
 	t.Run("both binaries reconcile the mixed records", i.checkRecords)
 	t.Run("the release's users.acl allows every command used", i.checkRedisACL)
 }
 
 // runBothWays runs check twice, swapping the roles of the replicas the second time.
-func (i *installation) bothWays(t *testing.T, name string, check func(t *testing.T, first, second replica)) {
+func (i *installation) runBothWays(t *testing.T, name string, check func(t *testing.T, first, second replica)) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
 		t.Run("release first", func(t *testing.T) { check(t, i.release, i.head) })
@@ -138,7 +138,7 @@ func (i *installation) checkSession(t *testing.T, first, second replica) {
 	}
 	_, successor := i.refresh(t, second, token)
 	for _, r := range []replica{first, second} {
-		if _, repeated := i.refresh(t, r, token); repeated != successor {
+		if _, got := i.refresh(t, r, token); got != successor {
 			t.Error("retried refresh returned a different successor")
 		}
 	}
@@ -220,14 +220,14 @@ func (i *installation) checkRevocations(t *testing.T, first, second replica) {
 	for n, suffix := range []string{"/SID", "?subject=SUBJECT&client=CLIENT", "?subject=SUBJECT", "?client=CLIENT"} {
 		subject := fmt.Sprintf("user:%s-%d", client.ID, n)
 		access, refresh := first.StartSession(t, client, subject)
-		withoutSession := first.PostJSON(t, "/v1/tokens", client, map[string]any{"subject": subject}).Want(t, http.StatusOK).String(t, "access_token")
+		sessionlessToken := first.PostJSON(t, "/v1/tokens", client, map[string]any{"subject": subject}).Want(t, http.StatusOK).String(t, "access_token")
 		names := strings.NewReplacer("SID", verify(t, first, access).SID, "SUBJECT", subject, "CLIENT", client.ID)
 		path := "/v1/sessions" + names.Replace(suffix)
 		first.Request(t, http.MethodDelete, path, i.Demo).Want(t, http.StatusOK)
 		i.wantRevoked(t, second, client, access, refresh)
 		// Only a single-session logout leaves the subject's other tokens active.
 		wantActive := suffix == "/SID"
-		if active := second.Active(t, i.Demo, withoutSession); active != wantActive {
+		if active := second.Active(t, i.Demo, sessionlessToken); active != wantActive {
 			t.Errorf("after DELETE %s: sessionless token active = %t, want %t", path, active, wantActive)
 		}
 	}
@@ -239,12 +239,12 @@ func (i *installation) checkSessionList(t *testing.T) {
 	i.release.StartSession(t, i.Demo, "user:carol")
 	i.head.StartSession(t, i.Demo, "user:carol")
 	type session struct {
-		SID       string    `json:"sid"`
-		ClientID  string    `json:"client_id"`
-		Scope     string    `json:"scope"`
-		CreatedAt time.Time `json:"created_at"`
-		IdleEnd   time.Time `json:"idle_expires_at"`
-		End       time.Time `json:"expires_at"`
+		SID           string    `json:"sid"`
+		ClientID      string    `json:"client_id"`
+		Scope         string    `json:"scope"`
+		CreatedAt     time.Time `json:"created_at"`
+		IdleExpiresAt time.Time `json:"idle_expires_at"`
+		ExpiresAt     time.Time `json:"expires_at"`
 	}
 	list := func(r replica) []session {
 		var page struct {

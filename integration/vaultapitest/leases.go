@@ -11,22 +11,22 @@ import (
 )
 
 var leaseChecks = map[string]func(*testing.T, *suite){
-	"Renewal":                 renewal,
-	"SuppliedTokenRenewal":    suppliedTokenRenewal,
-	"LoginBeforeMaxTTL":       loginBeforeMaxTTL,
-	"LoginAfterRevocation":    loginAfterRevocation,
-	"RunDetectsRevokedToken":  runDetectsRevokedToken,
-	"RevokeOnExit":            revokeOnExit,
-	"SuppliedTokenNotRevoked": suppliedTokenNotRevoked,
-	"BatchTokensAreReplaced":  batchTokens,
-	"ExplicitMaxTTL":          explicitMaxTTL,
-	"LimitedUseTokens":        limitedUseTokens,
+	"Renewal":                 testRenewal,
+	"SuppliedTokenRenewal":    testSuppliedTokenRenewal,
+	"LoginBeforeMaxTTL":       testLoginBeforeMaxTTL,
+	"LoginAfterRevocation":    testLoginAfterRevocation,
+	"RunDetectsRevokedToken":  testRunDetectsRevokedToken,
+	"RevokeOnExit":            testRevokeOnExit,
+	"SuppliedTokenNotRevoked": testSuppliedTokenNotRevoked,
+	"BatchTokensAreReplaced":  testBatchTokens,
+	"ExplicitMaxTTL":          testExplicitMaxTTL,
+	"LimitedUseTokens":        testLimitedUseTokens,
 }
 
-// renewal checks that renewal keeps a token alive beyond its two-second lease.
-func renewal(t *testing.T, s *suite) {
-	roleID, secretID := s.role(t, map[string]any{"token_ttl": "2s", "token_max_ttl": "1h"})
-	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
+// testRenewal checks that renewal keeps a token alive beyond its two-second lease.
+func testRenewal(t *testing.T, s *suite) {
+	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "2s", "token_max_ttl": "1h"})
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.run(t)
 	c.mustReadFor(t, 5*time.Second)
 	c.wantLogins(t, 1)
@@ -35,19 +35,19 @@ func renewal(t *testing.T, s *suite) {
 // testSuppliedTokenRenewal is like testRenewal, but supplies a token instead of AppRole
 // credentials. The lease is longer because it starts before the Conn is created, which can
 // take a while on a busy machine.
-func suppliedTokenRenewal(t *testing.T, s *suite) {
-	token, _ := s.token(t, map[string]any{"ttl": "5s"})
-	c := s.connect(t, vaultapi.Token(fixed(token)))
+func testSuppliedTokenRenewal(t *testing.T, s *suite) {
+	token, _ := s.newToken(t, map[string]any{"ttl": "5s"})
+	c := s.connect(t, vaultapi.Token(staticSource(token)))
 	c.run(t)
 	c.mustReadFor(t, 8*time.Second)
 	c.wantLogins(t, 1)
 }
 
-// loginBeforeMaxTTL checks that a token is replaced before it reaches its max TTL. Vault
+// testLoginBeforeMaxTTL checks that a token is replaced before it reaches its max TTL. Vault
 // silently caps the last renewals at that limit.
-func loginBeforeMaxTTL(t *testing.T, s *suite) {
-	roleID, secretID := s.role(t, map[string]any{"token_ttl": "2s", "token_max_ttl": "3s"})
-	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
+func testLoginBeforeMaxTTL(t *testing.T, s *suite) {
+	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "2s", "token_max_ttl": "3s"})
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.run(t)
 	c.mustReadFor(t, 8*time.Second)
 	// It takes at least 3 logins to cover 8s with 3s tokens. A much higher count would mean
@@ -59,9 +59,9 @@ func loginBeforeMaxTTL(t *testing.T, s *suite) {
 
 // testExplicitMaxTTL is like testLoginBeforeMaxTTL, but sets the limit with
 // token_explicit_max_ttl.
-func explicitMaxTTL(t *testing.T, s *suite) {
-	roleID, secretID := s.role(t, map[string]any{"token_ttl": "2s", "token_explicit_max_ttl": "3s"})
-	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
+func testExplicitMaxTTL(t *testing.T, s *suite) {
+	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "2s", "token_explicit_max_ttl": "3s"})
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.run(t)
 	c.mustReadFor(t, 5*time.Second)
 	if n := c.Logins(); n < 2 {
@@ -72,9 +72,9 @@ func explicitMaxTTL(t *testing.T, s *suite) {
 // testBatchTokens checks that batch tokens, which cannot be renewed, are replaced before
 // they expire. They can expire up to a second early, so a two-second lease would be too
 // short on a busy machine.
-func batchTokens(t *testing.T, s *suite) {
-	roleID, secretID := s.role(t, map[string]any{"token_type": "batch", "token_ttl": "4s"})
-	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
+func testBatchTokens(t *testing.T, s *suite) {
+	roleID, secretID := s.newRole(t, map[string]any{"token_type": "batch", "token_ttl": "4s"})
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.run(t)
 	c.mustReadFor(t, 9*time.Second)
 	// It takes at least 3 logins to cover 9s with 4s tokens.
@@ -83,10 +83,10 @@ func batchTokens(t *testing.T, s *suite) {
 	}
 }
 
-// limitedUseTokens checks that no request fails when tokens are limited to three uses.
-func limitedUseTokens(t *testing.T, s *suite) {
-	roleID, secretID := s.role(t, map[string]any{"token_num_uses": 3})
-	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
+// testLimitedUseTokens checks that no request fails when tokens are limited to three uses.
+func testLimitedUseTokens(t *testing.T, s *suite) {
+	roleID, secretID := s.newRole(t, map[string]any{"token_num_uses": 3})
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	for range 8 {
 		c.mustRead(t)
 	}
@@ -97,18 +97,18 @@ func limitedUseTokens(t *testing.T, s *suite) {
 
 // testLoginAfterRevocation checks that, after its token is revoked, the Conn logs in again
 // and the request succeeds.
-func loginAfterRevocation(t *testing.T, s *suite) {
-	roleID, secretID := s.role(t, nil)
-	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
+func testLoginAfterRevocation(t *testing.T, s *suite) {
+	roleID, secretID := s.newRole(t, nil)
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.wantLogins(t, 1)
 	s.revoke(t, c)
 	c.wantLogins(t, 2)
 }
 
-// runDetectsRevokedToken checks that renewal detects a revoked token while the Conn is idle.
-func runDetectsRevokedToken(t *testing.T, s *suite) {
-	roleID, secretID := s.role(t, map[string]any{"token_ttl": "4s", "token_max_ttl": "1h"})
-	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
+// testRunDetectsRevokedToken checks that renewal detects a revoked token while the Conn is idle.
+func testRunDetectsRevokedToken(t *testing.T, s *suite) {
+	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "4s", "token_max_ttl": "1h"})
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.run(t)
 	c.wantLogins(t, 1)
 	s.revoke(t, c)
@@ -125,9 +125,9 @@ func tokenExists(t *testing.T, s *suite, accessor string) bool {
 // testRevokeOnExit checks that Run revokes the token that it obtained by logging in before
 // it returns. Later requests, such as those from a queue that is still draining, must
 // trigger a new login and succeed.
-func revokeOnExit(t *testing.T, s *suite) {
-	roleID, secretID := s.role(t, nil)
-	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
+func testRevokeOnExit(t *testing.T, s *suite) {
+	roleID, secretID := s.newRole(t, nil)
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	stop := c.run(t)
 	c.wantLogins(t, 1)
 	accessor := c.accessor(t)
@@ -145,9 +145,9 @@ func revokeOnExit(t *testing.T, s *suite) {
 
 // testSuppliedTokenNotRevoked checks that Run does not revoke a token that the caller
 // supplied.
-func suppliedTokenNotRevoked(t *testing.T, s *suite) {
-	token, accessor := s.token(t, nil)
-	c := s.connect(t, vaultapi.Token(fixed(token)))
+func testSuppliedTokenNotRevoked(t *testing.T, s *suite) {
+	token, accessor := s.newToken(t, nil)
+	c := s.connect(t, vaultapi.Token(staticSource(token)))
 	stop := c.run(t)
 	c.wantLogins(t, 1)
 	stop()

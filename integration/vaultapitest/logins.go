@@ -16,27 +16,27 @@ import (
 )
 
 var loginChecks = map[string]func(*testing.T, *suite){
-	"TokenLogin":        tokenLogin,
-	"TokenFileLogin":    tokenFileLogin,
-	"AppRoleLogin":      appRoleLogin,
-	"SharedLogin":       sharedLogin,
-	"CorrectedSecretID": correctedSecretID,
-	"RejectedToken":     rejectedToken,
-	"WrappingToken":     wrappingToken,
-	"SingleUseSecretID": singleUseSecretID,
+	"TokenLogin":        testTokenLogin,
+	"TokenFileLogin":    testTokenFileLogin,
+	"AppRoleLogin":      testAppRoleLogin,
+	"SharedLogin":       testSharedLogin,
+	"CorrectedSecretID": testCorrectedSecretID,
+	"RejectedToken":     testRejectedToken,
+	"WrappingToken":     testWrappingToken,
+	"SingleUseSecretID": testSingleUseSecretID,
 }
 
-func tokenLogin(t *testing.T, s *suite) {
-	token, _ := s.token(t, nil)
-	c := s.connect(t, vaultapi.Token(fixed(token)))
+func testTokenLogin(t *testing.T, s *suite) {
+	token, _ := s.newToken(t, nil)
+	c := s.connect(t, vaultapi.Token(staticSource(token)))
 	c.wantLogins(t, 1)
 }
 
-// tokenFileLogin atomically replaces the token file. The Conn must switch to the new token
+// testTokenFileLogin atomically replaces the token file. The Conn must switch to the new token
 // even though the old one still works.
-func tokenFileLogin(t *testing.T, s *suite) {
-	first, firstAccessor := s.token(t, nil)
-	second, secondAccessor := s.token(t, nil)
+func testTokenFileLogin(t *testing.T, s *suite) {
+	first, firstAccessor := s.newToken(t, nil)
+	second, secondAccessor := s.newToken(t, nil)
 	path := filepath.Join(t.TempDir(), "token")
 	put := func(text string) {
 		t.Helper()
@@ -64,17 +64,17 @@ func tokenFileLogin(t *testing.T, s *suite) {
 	}
 }
 
-func appRoleLogin(t *testing.T, s *suite) {
-	roleID, secretID := s.role(t, nil)
-	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
+func testAppRoleLogin(t *testing.T, s *suite) {
+	roleID, secretID := s.newRole(t, nil)
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.wantLogins(t, 1)
 }
 
-// sharedLogin checks that 64 concurrent requests share one login, both initially and after
+// testSharedLogin checks that 64 concurrent requests share one login, both initially and after
 // the token is revoked.
-func sharedLogin(t *testing.T, s *suite) {
-	roleID, secretID := s.role(t, nil)
-	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
+func testSharedLogin(t *testing.T, s *suite) {
+	roleID, secretID := s.newRole(t, nil)
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	for round := range 2 {
 		var requests sync.WaitGroup
 		for range 64 {
@@ -93,8 +93,8 @@ func sharedLogin(t *testing.T, s *suite) {
 // testCorrectedSecretID starts with an incorrect SecretID, which the Conn must report to
 // callers as a Vault outage. It then checks that the Conn recovers once the SecretID is
 // corrected.
-func correctedSecretID(t *testing.T, s *suite) {
-	roleID, good := s.role(t, nil)
+func testCorrectedSecretID(t *testing.T, s *suite) {
+	roleID, validSecretID := s.newRole(t, nil)
 	var secret atomic.Value
 	secret.Store(s.markSecret("00000000-0000-0000-0000-000000000000"))
 	c := s.connect(t, s.appRole(roleID, func() (string, error) {
@@ -109,16 +109,16 @@ func correctedSecretID(t *testing.T, s *suite) {
 		}
 		s.wantNoSecret(t, "an error", err.Error())
 	}
-	secret.Store(good)
+	secret.Store(validSecretID)
 	polltest.Until(t, 10*time.Second, "the corrected SecretID is used", func() bool { return c.read(t.Context()) == nil })
 	c.wantLogins(t, 1)
 }
 
-// rejectedToken checks the error for a supplied token that has been revoked.
-func rejectedToken(t *testing.T, s *suite) {
-	token, accessor := s.token(t, nil)
-	s.admin(t, http.MethodPost, "auth/token/revoke-accessor", map[string]any{"accessor": accessor})
-	c := s.connect(t, vaultapi.Token(fixed(token)))
+// testRejectedToken checks the error for a supplied token that has been revoked.
+func testRejectedToken(t *testing.T, s *suite) {
+	token, accessor := s.newToken(t, nil)
+	s.callAsRoot(t, http.MethodPost, "auth/token/revoke-accessor", map[string]any{"accessor": accessor})
+	c := s.connect(t, vaultapi.Token(staticSource(token)))
 	err := c.read(t.Context())
 	if !errors.Is(err, vaultapi.ErrLogin) || c.Logins() != 0 {
 		t.Fatalf("with a revoked token: got %v, want ErrLogin and no logins", err)
@@ -126,11 +126,11 @@ func rejectedToken(t *testing.T, s *suite) {
 	s.wantNoSecret(t, "an error", err.Error())
 }
 
-// wrappingToken checks the error for a response-wrapping token, such as one from
+// testWrappingToken checks the error for a response-wrapping token, such as one from
 // `vault write -wrap-ttl` or a Vault Agent file sink with wrap_ttl.
-func wrappingToken(t *testing.T, s *suite) {
-	token := s.wrapped(t, "auth/token/create", map[string]any{"policies": []string{s.name}})
-	c := s.connect(t, vaultapi.Token(fixed(token)))
+func testWrappingToken(t *testing.T, s *suite) {
+	token := s.callWrapped(t, "auth/token/create", map[string]any{"policies": []string{s.name}})
+	c := s.connect(t, vaultapi.Token(staticSource(token)))
 	err := c.read(t.Context())
 	if !errors.Is(err, vaultapi.ErrLogin) || !strings.Contains(err.Error(), "auth/token/create") {
 		t.Errorf("error does not identify the wrapping token: %v", err)
@@ -138,11 +138,11 @@ func wrappingToken(t *testing.T, s *suite) {
 	s.wantNoSecret(t, "an error", err.Error())
 }
 
-// singleUseSecretID checks the error for a second login with a single-use SecretID. Vault
+// testSingleUseSecretID checks the error for a second login with a single-use SecretID. Vault
 // responds as if the SecretID had never existed.
-func singleUseSecretID(t *testing.T, s *suite) {
-	roleID, secretID := s.role(t, map[string]any{"secret_id_num_uses": 1})
-	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
+func testSingleUseSecretID(t *testing.T, s *suite) {
+	roleID, secretID := s.newRole(t, map[string]any{"secret_id_num_uses": 1})
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.wantLogins(t, 1)
 	s.revoke(t, c)
 	if err := c.read(t.Context()); !errors.Is(err, vaultapi.ErrLogin) || !strings.Contains(err.Error(), "secret_id_num_uses") {

@@ -12,27 +12,27 @@ import (
 )
 
 var requestChecks = map[string]func(*testing.T, *suite){
-	"PermissionDenied": permissionDenied,
-	"NotFound":         notFound,
-	"BadRequest":       badRequest,
-	"VersionRejected":  versionRejected,
-	"ReadWriteDelete":  readWriteDelete,
-	"ResponseMetadata": responseMetadata,
-	"CanceledContext":  canceledContext,
+	"PermissionDenied": testPermissionDenied,
+	"NotFound":         testNotFound,
+	"BadRequest":       testBadRequest,
+	"VersionRejected":  testVersionRejected,
+	"ReadWriteDelete":  testReadWriteDelete,
+	"ResponseMetadata": testResponseMetadata,
+	"CanceledContext":  testCanceledContext,
 }
 
-// loggedIn returns a Conn that has logged in with the suite's policy.
-func (s *suite) loggedIn(t *testing.T) *conn {
+// connectAndLogIn returns a Conn that has logged in with the suite's policy.
+func (s *suite) connectAndLogIn(t *testing.T) *conn {
 	t.Helper()
-	roleID, secretID := s.role(t, nil)
-	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
+	roleID, secretID := s.newRole(t, nil)
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.wantLogins(t, 1)
 	return c
 }
 
 // wantError asserts that err matches want and carries the given HTTP status. It must not
 // match any of the errors in others.
-func wantIs(t *testing.T, err, want error, status int, others ...error) {
+func wantError(t *testing.T, err, want error, status int, others ...error) {
 	t.Helper()
 	var detail *vaultapi.Error
 	if !errors.Is(err, want) || !errors.As(err, &detail) || detail.Status != status {
@@ -45,64 +45,64 @@ func wantIs(t *testing.T, err, want error, status int, others ...error) {
 	}
 }
 
-// permissionDenied checks that a policy denial does not trigger a login, because a new token
+// testPermissionDenied checks that a policy denial does not trigger a login, because a new token
 // would have the same policy.
-func permissionDenied(t *testing.T, s *suite) {
-	c := s.loggedIn(t)
+func testPermissionDenied(t *testing.T, s *suite) {
+	c := s.connectAndLogIn(t)
 	for range 10 {
 		_, err := c.Read(t.Context(), s.name+"/denied", nil)
-		wantIs(t, err, vaultapi.ErrPermissionDenied, http.StatusForbidden, vaultapi.ErrTokenInvalid, vaultapi.ErrUnavailable)
+		wantError(t, err, vaultapi.ErrPermissionDenied, http.StatusForbidden, vaultapi.ErrTokenInvalid, vaultapi.ErrUnavailable)
 		_, err = c.Write(t.Context(), "sys/policies/acl/"+s.name, map[string]string{"policy": ""}, nil)
-		wantIs(t, err, vaultapi.ErrPermissionDenied, http.StatusForbidden, vaultapi.ErrTokenInvalid, vaultapi.ErrUnavailable)
+		wantError(t, err, vaultapi.ErrPermissionDenied, http.StatusForbidden, vaultapi.ErrTokenInvalid, vaultapi.ErrUnavailable)
 	}
 	c.wantLogins(t, 1)
 }
 
 // testNotFound checks that the Conn distinguishes Vault's 404 for a missing entry from its
 // 404 for a missing mount.
-func notFound(t *testing.T, s *suite) {
-	c := s.loggedIn(t)
+func testNotFound(t *testing.T, s *suite) {
+	c := s.connectAndLogIn(t)
 	_, err := c.Read(t.Context(), s.name+"/absent", nil)
-	wantIs(t, err, vaultapi.ErrNotFound, http.StatusNotFound, vaultapi.ErrNotMounted, vaultapi.ErrMalformed)
+	wantError(t, err, vaultapi.ErrNotFound, http.StatusNotFound, vaultapi.ErrNotMounted, vaultapi.ErrMalformed)
 	_, err = c.Read(t.Context(), s.name+"-is-not-mounted/x", nil)
-	wantIs(t, err, vaultapi.ErrNotMounted, http.StatusNotFound)
+	wantError(t, err, vaultapi.ErrNotMounted, http.StatusNotFound)
 }
 
-// transit mounts a transit engine with a key named "es" and returns the mount path.
-func (s *suite) transit(t *testing.T) (path string) {
+// mountTransit mounts a transit engine with a key named "es" and returns the mount path.
+func (s *suite) mountTransit(t *testing.T) (path string) {
 	t.Helper()
 	mount := s.name + "-transit"
-	s.admin(t, http.MethodPost, "sys/mounts/"+mount, map[string]any{"type": "transit"})
-	t.Cleanup(func() { s.admin(t, http.MethodDelete, "sys/mounts/"+mount, nil) })
-	s.admin(t, http.MethodPost, mount+"/keys/es", map[string]any{"type": "ecdsa-p256"})
+	s.callAsRoot(t, http.MethodPost, "sys/mounts/"+mount, map[string]any{"type": "transit"})
+	t.Cleanup(func() { s.callAsRoot(t, http.MethodDelete, "sys/mounts/"+mount, nil) })
+	s.callAsRoot(t, http.MethodPost, mount+"/keys/es", map[string]any{"type": "ecdsa-p256"})
 	return mount
 }
 
-// badRequest sends an invalid parameter and an unsupported operation.
-func badRequest(t *testing.T, s *suite) {
-	c := s.loggedIn(t)
-	mount := s.transit(t)
+// testBadRequest sends an invalid parameter and an unsupported operation.
+func testBadRequest(t *testing.T, s *suite) {
+	c := s.connectAndLogIn(t)
+	mount := s.mountTransit(t)
 	_, err := c.Write(t.Context(), mount+"/sign/es", map[string]string{"input": "not base64!"}, nil)
-	wantIs(t, err, vaultapi.ErrBadRequest, http.StatusBadRequest, vaultapi.ErrUnavailable, vaultapi.ErrNotFound)
+	wantError(t, err, vaultapi.ErrBadRequest, http.StatusBadRequest, vaultapi.ErrUnavailable, vaultapi.ErrNotFound)
 	_, err = c.Delete(t.Context(), mount+"/sign/es")
 	if !errors.Is(err, vaultapi.ErrBadRequest) {
 		t.Errorf("unsupported operation: got %v, want ErrBadRequest", err)
 	}
 }
 
-// versionRejected signs with a nonexistent key version. Vault's 500 response must not be
+// testVersionRejected signs with a nonexistent key version. Vault's 500 response must not be
 // mistaken for an outage.
-func versionRejected(t *testing.T, s *suite) {
-	c := s.loggedIn(t)
-	mount := s.transit(t)
+func testVersionRejected(t *testing.T, s *suite) {
+	c := s.connectAndLogIn(t)
+	mount := s.mountTransit(t)
 	_, err := c.Write(t.Context(), mount+"/sign/es", map[string]string{"input": "", "key_version": "7"}, nil)
 	if !errors.Is(err, vaultapi.ErrVersionRejected) || errors.Is(err, vaultapi.ErrUnavailable) {
 		t.Errorf("nonexistent version: got %v, want only ErrVersionRejected", err)
 	}
 }
 
-func readWriteDelete(t *testing.T, s *suite) {
-	c := s.loggedIn(t)
+func testReadWriteDelete(t *testing.T, s *suite) {
+	c := s.connectAndLogIn(t)
 	path := s.name + "/some/thing"
 	if _, err := c.Write(t.Context(), path, map[string]string{"value": "y"}, nil); err != nil {
 		t.Fatal(err)
@@ -117,11 +117,11 @@ func readWriteDelete(t *testing.T, s *suite) {
 		t.Fatal(err)
 	}
 	_, err := c.Read(t.Context(), path, &out)
-	wantIs(t, err, vaultapi.ErrNotFound, http.StatusNotFound)
+	wantError(t, err, vaultapi.ErrNotFound, http.StatusNotFound)
 }
 
-func responseMetadata(t *testing.T, s *suite) {
-	c := s.loggedIn(t)
+func testResponseMetadata(t *testing.T, s *suite) {
+	c := s.connectAndLogIn(t)
 	meta, err := c.Read(t.Context(), s.allowedPath(), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -131,9 +131,9 @@ func responseMetadata(t *testing.T, s *suite) {
 	}
 }
 
-// canceledContext checks that a canceled request does not make the Conn drop its token.
-func canceledContext(t *testing.T, s *suite) {
-	c := s.loggedIn(t)
+// testCanceledContext checks that a canceled request does not make the Conn drop its token.
+func testCanceledContext(t *testing.T, s *suite) {
+	c := s.connectAndLogIn(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := c.read(ctx); !errors.Is(err, context.Canceled) || !errors.Is(err, vaultapi.ErrUnavailable) {
@@ -145,19 +145,19 @@ func canceledContext(t *testing.T, s *suite) {
 // testSealed checks that requests to a sealed Vault fail with ErrSealed. If the Conn has
 // not logged in yet, the error must also match ErrLogin. Once Vault is unsealed, the
 // existing token must work again.
-func sealed(t *testing.T, s *suite) {
-	c := s.loggedIn(t)
+func testSealed(t *testing.T, s *suite) {
+	c := s.connectAndLogIn(t)
 	c.run(t)
 	s.vault.Seal(t)
 	for range 5 {
 		err := c.read(t.Context())
-		wantIs(t, err, vaultapi.ErrSealed, http.StatusServiceUnavailable, vaultapi.ErrLogin)
+		wantError(t, err, vaultapi.ErrSealed, http.StatusServiceUnavailable, vaultapi.ErrLogin)
 		if !errors.Is(err, vaultapi.ErrUnavailable) {
 			t.Errorf("got %v, want ErrUnavailable", err)
 		}
 	}
-	withoutLogin := s.connect(t, vaultapi.Token(fixed(s.markSecret("hvs.arbitrary-token"))))
-	if err := withoutLogin.read(t.Context()); !errors.Is(err, vaultapi.ErrLogin) || !errors.Is(err, vaultapi.ErrSealed) {
+	newConn := s.connect(t, vaultapi.Token(staticSource(s.markSecret("hvs.arbitrary-token"))))
+	if err := newConn.read(t.Context()); !errors.Is(err, vaultapi.ErrLogin) || !errors.Is(err, vaultapi.ErrSealed) {
 		t.Errorf("login while sealed: got %v, want ErrLogin and ErrSealed", err)
 	}
 	s.vault.Unseal(t)

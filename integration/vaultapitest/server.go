@@ -36,7 +36,7 @@ func Run(t *testing.T, vault *integration.Vault) {
 	})
 	// Never seal an external Vault, which may have other users.
 	if integration.CurrentBackend(t) != integration.External {
-		t.Run("Sealed", func(t *testing.T) { sealed(t, newSuite(t, vault)) })
+		t.Run("Sealed", func(t *testing.T) { testSealed(t, newSuite(t, vault)) })
 	}
 }
 
@@ -57,14 +57,14 @@ func newSuite(t *testing.T, vault *integration.Vault) *suite {
 		t.Fatal(err)
 	}
 	s := &suite{vault: vault, name: "vaultapi-" + hex.EncodeToString(suffix)}
-	s.admin(t, http.MethodPost, "sys/mounts/"+s.name, map[string]any{"type": "kv", "options": map[string]string{"version": "1"}})
-	s.admin(t, http.MethodPost, "sys/auth/"+s.name, map[string]any{"type": "approle"})
-	s.admin(t, http.MethodPost, "sys/policies/acl/"+s.name, map[string]any{"policy": strings.ReplaceAll(policy, "NAME", s.name)})
-	s.admin(t, http.MethodPost, s.allowedPath(), map[string]any{"value": "x"})
+	s.callAsRoot(t, http.MethodPost, "sys/mounts/"+s.name, map[string]any{"type": "kv", "options": map[string]string{"version": "1"}})
+	s.callAsRoot(t, http.MethodPost, "sys/auth/"+s.name, map[string]any{"type": "approle"})
+	s.callAsRoot(t, http.MethodPost, "sys/policies/acl/"+s.name, map[string]any{"policy": strings.ReplaceAll(policy, "NAME", s.name)})
+	s.callAsRoot(t, http.MethodPost, s.allowedPath(), map[string]any{"value": "x"})
 	t.Cleanup(func() {
-		s.admin(t, http.MethodDelete, "sys/mounts/"+s.name, nil)
-		s.admin(t, http.MethodDelete, "sys/auth/"+s.name, nil)
-		s.admin(t, http.MethodDelete, "sys/policies/acl/"+s.name, nil)
+		s.callAsRoot(t, http.MethodDelete, "sys/mounts/"+s.name, nil)
+		s.callAsRoot(t, http.MethodDelete, "sys/auth/"+s.name, nil)
+		s.callAsRoot(t, http.MethodDelete, "sys/policies/acl/"+s.name, nil)
 	})
 	return s
 }
@@ -134,7 +134,7 @@ func (s *suite) call(t *testing.T, token, method, path string, body any, header 
 }
 
 // callAsRoot sends a request with the root token and fails the test unless it succeeds.
-func (s *suite) admin(t *testing.T, method, path string, body any) response {
+func (s *suite) callAsRoot(t *testing.T, method, path string, body any) response {
 	t.Helper()
 	out := s.call(t, s.vault.RootToken, method, path, body)
 	if out.status/100 != 2 {
@@ -145,16 +145,16 @@ func (s *suite) admin(t *testing.T, method, path string, body any) response {
 
 // newToken creates a token with the suite's policy. Any entries in fields are added to the
 // request.
-func (s *suite) token(t *testing.T, fields map[string]any) (token, accessor string) {
+func (s *suite) newToken(t *testing.T, fields map[string]any) (token, accessor string) {
 	t.Helper()
 	in := map[string]any{"policies": []string{s.name}, "no_default_policy": true, "ttl": "1h"}
 	maps.Copy(in, fields)
-	out := s.admin(t, http.MethodPost, "auth/token/create", in)
+	out := s.callAsRoot(t, http.MethodPost, "auth/token/create", in)
 	return s.markSecret(out.Auth.ClientToken), out.Auth.Accessor
 }
 
-// wrapped sends a request with response wrapping and returns the wrapping token.
-func (s *suite) wrapped(t *testing.T, path string, body any) string {
+// callWrapped sends a request with response wrapping and returns the wrapping token.
+func (s *suite) callWrapped(t *testing.T, path string, body any) string {
 	t.Helper()
 	return s.markSecret(s.call(t, s.vault.RootToken, http.MethodPost, path, body, "X-Vault-Wrap-TTL", "5m").Wrap.Token)
 }
@@ -162,24 +162,24 @@ func (s *suite) wrapped(t *testing.T, path string, body any) string {
 // revoke revokes c's token.
 func (s *suite) revoke(t *testing.T, c *conn) {
 	t.Helper()
-	s.admin(t, http.MethodPost, "auth/token/revoke-accessor", map[string]any{"accessor": c.accessor(t)})
+	s.callAsRoot(t, http.MethodPost, "auth/token/revoke-accessor", map[string]any{"accessor": c.accessor(t)})
 }
 
 // newRole creates an AppRole with the suite's policy and returns its credentials. Any
 // entries in fields are added to the request.
-func (s *suite) role(t *testing.T, fields map[string]any) (roleID, secretID string) {
+func (s *suite) newRole(t *testing.T, fields map[string]any) (roleID, secretID string) {
 	t.Helper()
 	in := map[string]any{"token_policies": []string{s.name}, "token_no_default_policy": true, "token_ttl": "1h"}
 	maps.Copy(in, fields)
 	path := "auth/" + s.name + "/role/app"
-	s.admin(t, http.MethodPost, path, in)
-	roleID, _ = s.admin(t, http.MethodGet, path+"/role-id", nil).Data["role_id"].(string)
-	secretID, _ = s.admin(t, http.MethodPost, path+"/secret-id", nil).Data["secret_id"].(string)
+	s.callAsRoot(t, http.MethodPost, path, in)
+	roleID, _ = s.callAsRoot(t, http.MethodGet, path+"/role-id", nil).Data["role_id"].(string)
+	secretID, _ = s.callAsRoot(t, http.MethodPost, path+"/secret-id", nil).Data["secret_id"].(string)
 	return s.markSecret(roleID), s.markSecret(secretID)
 }
 
 func (s *suite) appRole(roleID string, secretID func() (string, error)) vaultapi.Credentials {
-	return vaultapi.AppRole(vaultapi.AppRoleConfig{Mount: s.name, RoleID: fixed(roleID), SecretID: secretID})
+	return vaultapi.AppRole(vaultapi.AppRoleConfig{Mount: s.name, RoleID: staticSource(roleID), SecretID: secretID})
 }
 
 // markSecret registers a string that must not appear in logs or errors, and returns it.
@@ -192,7 +192,7 @@ func (s *suite) markSecret(secret string) string {
 
 // wantNoSecret asserts that text does not contain any secret registered with markSecret.
 // The source argument describes the text in the failure message.
-func (s *suite) wantNoSecret(t *testing.T, where, text string) {
+func (s *suite) wantNoSecret(t *testing.T, source, text string) {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -201,7 +201,7 @@ func (s *suite) wantNoSecret(t *testing.T, where, text string) {
 			t.Fatal("Vault returned an empty secret")
 		}
 		if strings.Contains(text, secret) {
-			t.Errorf("%s contains a secret", where) // omit the secret to keep it out of the test log
+			t.Errorf("%s contains a secret", source) // omit the secret to keep it out of the test log
 		}
 	}
 }

@@ -36,7 +36,7 @@ func signBody(alg signer.Algorithm) body {
 	}
 	hashes := map[int]string{32: "sha2-256", 48: "sha2-384", 64: "sha2-512"} // by digest length
 	size := digestBytes[alg]                                                 // zero if the input is not prehashed
-	b := body{"key_version": "1", "marshaling_algorithm": "jws", "batch_input": []any{item(size)}}
+	b := body{"key_version": "1", "marshaling_algorithm": "jws", "batch_input": []any{batchItem(size)}}
 	if size > 0 {
 		b["hash_algorithm"] = hashes[size]
 		b["prehashed"] = "true"
@@ -53,12 +53,12 @@ func signBody(alg signer.Algorithm) body {
 
 // hmacBody returns an HS256 signing request that the issuer policy must allow.
 func hmacBody() body {
-	return body{"key_version": "1", "algorithm": "sha2-256", "batch_input": []any{item(0)}}
+	return body{"key_version": "1", "algorithm": "sha2-256", "batch_input": []any{batchItem(0)}}
 }
 
 // batchItem returns a batch item whose input is digestBytes bytes long. If digestBytes is
 // zero, the input is not prehashed and has an arbitrary length.
-func item(digestBytes int) map[string]string {
+func batchItem(digestBytes int) map[string]string {
 	const anyLength = 16
 	input := make([]byte, cmp.Or(digestBytes, anyLength))
 	return map[string]string{"input": base64.StdEncoding.EncodeToString(input), "reference": "jti"}

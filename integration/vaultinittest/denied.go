@@ -14,7 +14,7 @@ const post, get, del, list = http.MethodPost, http.MethodGet, http.MethodDelete,
 // A denialCase pairs a request that the issuer policy must deny with a similar control
 // request that it must allow. The control shows that the denial was caused by the
 // difference between the two requests.
-type attempt struct {
+type denialCase struct {
 	name string
 
 	// The denied request.
@@ -28,10 +28,10 @@ type attempt struct {
 
 func (s *suite) testIssuerDenied(t *testing.T) {
 	t.Run("Requests", func(t *testing.T) {
-		for _, a := range slices.Concat(signAttempts(), macAttempts(), symmetricAttempts()) {
-			t.Run(a.name, func(t *testing.T) {
-				s.wantDenied(t, s.issuer, post, a.path, a.body)
-				s.mustDo(t, s.issuer, post, cmp.Or(a.controlPath, a.path), a.control)
+		for _, tc := range slices.Concat(signDenialCases(), macDenialCases(), symmetricDenialCases()) {
+			t.Run(tc.name, func(t *testing.T) {
+				s.wantDenied(t, s.issuer, post, tc.path, tc.body)
+				s.mustDo(t, s.issuer, post, cmp.Or(tc.controlPath, tc.path), tc.control)
 			})
 		}
 	})
@@ -41,106 +41,106 @@ func (s *suite) testIssuerDenied(t *testing.T) {
 
 // signDenialCases returns signing requests that each differ from an allowed request in a
 // single way.
-func signAttempts() []attempt {
+func signDenialCases() []denialCase {
 	es := signBody(signer.ES256)
 	es384 := signBody(signer.ES384)
 	rs := signBody(signer.RS256)
 	ps := signBody(signer.PS256)
 	ed := signBody(signer.EdDSA)
-	sign := func(alg signer.Algorithm) string { return "transit/sign/" + ringOf(alg) }
-	changed := func(name string, alg signer.Algorithm, control body, changes body) attempt {
-		return attempt{name: name, path: sign(alg), body: control.with(changes), control: control}
+	sign := func(alg signer.Algorithm) string { return "transit/sign/" + ringName(alg) }
+	withChanges := func(name string, alg signer.Algorithm, control body, changes body) denialCase {
+		return denialCase{name: name, path: sign(alg), body: control.with(changes), control: control}
 	}
-	onOtherPath := func(name, path string, b body) attempt {
-		return attempt{name: name, path: path, body: b, controlPath: sign(signer.ES256), control: es}
+	withPath := func(name, path string, b body) denialCase {
+		return denialCase{name: name, path: path, body: b, controlPath: sign(signer.ES256), control: es}
 	}
-	return []attempt{
-		changed("MissingVersion", signer.ES256, es, body{"key_version": nil}),
-		changed("NumericVersion", signer.ES256, es, body{"key_version": 1}),
-		changed("NumericVersionZero", signer.ES256, es, body{"key_version": 0}),
-		changed("VersionZero", signer.ES256, es, body{"key_version": "0"}),
-		changed("EmptyVersion", signer.ES256, es, body{"key_version": ""}),
-		changed("MixedCaseVersionParameter", signer.ES256, es, body{"Key_Version": "0"}),
-		changed("ASN1", signer.ES256, es, body{"marshaling_algorithm": "asn1"}),
-		changed("DefaultMarshaling", signer.ES256, es, body{"marshaling_algorithm": nil}),
-		changed("EmptyMarshaling", signer.ES256, es, body{"marshaling_algorithm": ""}),
-		changed("WrongHash", signer.ES256, es, body{"hash_algorithm": "sha2-512"}),
-		changed("WeakHash", signer.RS256, rs, body{"hash_algorithm": "sha1"}),
-		changed("NoHash", signer.RS256, rs, body{"hash_algorithm": "none"}),
-		changed("DefaultHash", signer.ES384, es384, body{"hash_algorithm": nil}),
-		changed("EmptyHash", signer.ES384, es384, body{"hash_algorithm": ""}),
-		changed("LegacyHashParameter", signer.ES256, es, body{"algorithm": "sha2-512"}),
+	return []denialCase{
+		withChanges("MissingVersion", signer.ES256, es, body{"key_version": nil}),
+		withChanges("NumericVersion", signer.ES256, es, body{"key_version": 1}),
+		withChanges("NumericVersionZero", signer.ES256, es, body{"key_version": 0}),
+		withChanges("VersionZero", signer.ES256, es, body{"key_version": "0"}),
+		withChanges("EmptyVersion", signer.ES256, es, body{"key_version": ""}),
+		withChanges("MixedCaseVersionParameter", signer.ES256, es, body{"Key_Version": "0"}),
+		withChanges("ASN1", signer.ES256, es, body{"marshaling_algorithm": "asn1"}),
+		withChanges("DefaultMarshaling", signer.ES256, es, body{"marshaling_algorithm": nil}),
+		withChanges("EmptyMarshaling", signer.ES256, es, body{"marshaling_algorithm": ""}),
+		withChanges("WrongHash", signer.ES256, es, body{"hash_algorithm": "sha2-512"}),
+		withChanges("WeakHash", signer.RS256, rs, body{"hash_algorithm": "sha1"}),
+		withChanges("NoHash", signer.RS256, rs, body{"hash_algorithm": "none"}),
+		withChanges("DefaultHash", signer.ES384, es384, body{"hash_algorithm": nil}),
+		withChanges("EmptyHash", signer.ES384, es384, body{"hash_algorithm": ""}),
+		withChanges("LegacyHashParameter", signer.ES256, es, body{"algorithm": "sha2-512"}),
 		// Vault calls the HASH segment of sign/KEY/HASH "urlalgorithm".
-		changed("URLAlgorithmParameter", signer.ES256, es, body{"urlalgorithm": "sha2-512"}),
-		changed("NotPrehashed", signer.ES256, es, body{"prehashed": "false"}),
-		changed("PrehashedMissing", signer.ES256, es, body{"prehashed": nil}),
-		changed("PrehashedEmpty", signer.ES256, es, body{"prehashed": ""}),
-		changed("RS256WithPSS", signer.RS256, rs, body{"signature_algorithm": "pss"}),
-		changed("RS256DefaultPadding", signer.RS256, rs, body{"signature_algorithm": nil}),
-		changed("RS256EmptyPadding", signer.RS256, rs, body{"signature_algorithm": ""}),
-		changed("PS256WithPKCS1", signer.PS256, ps, body{"signature_algorithm": "pkcs1v15"}),
-		changed("LongSalt", signer.PS256, ps, body{"salt_length": "auto"}),
-		changed("DefaultSalt", signer.PS256, ps, body{"salt_length": nil}),
-		changed("EmptySalt", signer.PS256, ps, body{"salt_length": ""}),
-		changed("PrehashedEd25519", signer.EdDSA, ed, body{"prehashed": "true"}),
-		changed("UnlistedParameter", signer.ES256, es, body{"context": b64("x")}),
-		onOtherPath("WrongHashInPath", sign(signer.ES256)+"/sha2-512", es.with(body{"hash_algorithm": nil})),
-		onOtherPath("CorrectHashInPath", sign(signer.ES256)+"/sha2-256", es),
-		onOtherPath("HMACWithSigningKey", "transit/hmac/"+ringOf(signer.ES256), hmacBody()),
-		onOtherPath("OtherKey", "transit/sign/policy-unrelated", es),
-		onOtherPath("OtherMount", "transit2/sign/"+ringOf(signer.ES256), es),
+		withChanges("URLAlgorithmParameter", signer.ES256, es, body{"urlalgorithm": "sha2-512"}),
+		withChanges("NotPrehashed", signer.ES256, es, body{"prehashed": "false"}),
+		withChanges("PrehashedMissing", signer.ES256, es, body{"prehashed": nil}),
+		withChanges("PrehashedEmpty", signer.ES256, es, body{"prehashed": ""}),
+		withChanges("RS256WithPSS", signer.RS256, rs, body{"signature_algorithm": "pss"}),
+		withChanges("RS256DefaultPadding", signer.RS256, rs, body{"signature_algorithm": nil}),
+		withChanges("RS256EmptyPadding", signer.RS256, rs, body{"signature_algorithm": ""}),
+		withChanges("PS256WithPKCS1", signer.PS256, ps, body{"signature_algorithm": "pkcs1v15"}),
+		withChanges("LongSalt", signer.PS256, ps, body{"salt_length": "auto"}),
+		withChanges("DefaultSalt", signer.PS256, ps, body{"salt_length": nil}),
+		withChanges("EmptySalt", signer.PS256, ps, body{"salt_length": ""}),
+		withChanges("PrehashedEd25519", signer.EdDSA, ed, body{"prehashed": "true"}),
+		withChanges("UnlistedParameter", signer.ES256, es, body{"context": b64("x")}),
+		withPath("WrongHashInPath", sign(signer.ES256)+"/sha2-512", es.with(body{"hash_algorithm": nil})),
+		withPath("CorrectHashInPath", sign(signer.ES256)+"/sha2-256", es),
+		withPath("HMACWithSigningKey", "transit/hmac/"+ringName(signer.ES256), hmacBody()),
+		withPath("OtherKey", "transit/sign/policy-unrelated", es),
+		withPath("OtherMount", "transit2/sign/"+ringName(signer.ES256), es),
 	}
 }
 
 // macDenialCases returns requests that try to use the refresh token MAC key for something
 // other than deriving Signet's secret.
-func macAttempts() []attempt {
+func macDenialCases() []denialCase {
 	control := labelBody()
 	controlPath := "transit/hmac/" + macKey
-	changed := func(name string, changes body) attempt {
-		return attempt{name: name, path: controlPath, body: control.with(changes), control: control}
+	withChanges := func(name string, changes body) denialCase {
+		return denialCase{name: name, path: controlPath, body: control.with(changes), control: control}
 	}
-	onOtherPath := func(name, path string, b body) attempt {
-		return attempt{name: name, path: path, body: b, controlPath: controlPath, control: control}
+	withPath := func(name, path string, b body) denialCase {
+		return denialCase{name: name, path: path, body: b, controlPath: controlPath, control: control}
 	}
-	return []attempt{
-		changed("WrongLabel", body{"input": b64("signet refresh v2")}),
-		changed("LabelWithSuffix", body{"input": b64("signet refresh v1 and more")}),
-		changed("MACKeyWithKIDLabel", body{"input": b64("signet-kid")}),
-		changed("EmptyLabel", body{"input": ""}),
-		changed("NoLabel", body{"input": nil}),
-		changed("LabelWithBatch", body{"batch_input": []any{map[string]string{"input": b64("x")}}}),
-		changed("BatchOfOtherLabels", body{"input": nil, "batch_input": []any{map[string]string{"input": b64("x")}}}),
-		changed("MACKeyWrongHash", body{"algorithm": "sha2-512"}),
-		changed("MACKeyMissingVersion", body{"key_version": nil}),
-		changed("MACKeyNumericVersion", body{"key_version": 1}),
-		changed("MACKeyEmptyVersion", body{"key_version": ""}),
-		onOtherPath("MACKeyWrongHashInPath", controlPath+"/sha2-512", control),
-		onOtherPath("MACKeyCorrectHashInPath", controlPath+"/sha2-256", control),
-		onOtherPath("MACKeyVerify", "transit/verify/"+macKey, body{"input": b64("x"), "hmac": "vault:v1:" + b64("y")}),
+	return []denialCase{
+		withChanges("WrongLabel", body{"input": b64("signet refresh v2")}),
+		withChanges("LabelWithSuffix", body{"input": b64("signet refresh v1 and more")}),
+		withChanges("MACKeyWithKIDLabel", body{"input": b64("signet-kid")}),
+		withChanges("EmptyLabel", body{"input": ""}),
+		withChanges("NoLabel", body{"input": nil}),
+		withChanges("LabelWithBatch", body{"batch_input": []any{map[string]string{"input": b64("x")}}}),
+		withChanges("BatchOfOtherLabels", body{"input": nil, "batch_input": []any{map[string]string{"input": b64("x")}}}),
+		withChanges("MACKeyWrongHash", body{"algorithm": "sha2-512"}),
+		withChanges("MACKeyMissingVersion", body{"key_version": nil}),
+		withChanges("MACKeyNumericVersion", body{"key_version": 1}),
+		withChanges("MACKeyEmptyVersion", body{"key_version": ""}),
+		withPath("MACKeyWrongHashInPath", controlPath+"/sha2-512", control),
+		withPath("MACKeyCorrectHashInPath", controlPath+"/sha2-256", control),
+		withPath("MACKeyVerify", "transit/verify/"+macKey, body{"input": b64("x"), "hmac": "vault:v1:" + b64("y")}),
 	}
 }
 
 // symmetricDenialCases is like signDenialCases, but for an HS256 ring.
-func symmetricAttempts() []attempt {
-	ring := ringOf(signer.HS256)
+func symmetricDenialCases() []denialCase {
+	ring := ringName(signer.HS256)
 	sign := hmacBody()
 	kid := body{"key_version": "1", "input": b64("signet-kid")} // the HMAC from which a kid is derived
 	verify := body{"input": b64("x"), "hmac": "vault:v1:" + b64("placeholder for an HMAC signature"), "hash_algorithm": "sha2-256"}
-	changed := func(name, verb string, control, changes body) attempt {
-		return attempt{name: name, path: "transit/" + verb + "/" + ring, body: control.with(changes), control: control}
+	withChanges := func(name, operation string, control, changes body) denialCase {
+		return denialCase{name: name, path: "transit/" + operation + "/" + ring, body: control.with(changes), control: control}
 	}
-	return []attempt{
-		changed("HS256WrongHash", "hmac", sign, body{"algorithm": "sha2-512"}),
-		changed("HS256EmptyHash", "hmac", sign, body{"algorithm": ""}),
-		changed("HS256MissingVersion", "hmac", sign, body{"key_version": nil}),
-		changed("HS256VersionZero", "hmac", sign, body{"key_version": "0"}),
-		changed("HS256EmptyVersion", "hmac", sign, body{"key_version": ""}),
-		changed("HS256WrongKIDLabel", "hmac", kid, body{"input": b64("signet-other")}),
-		changed("VerifyWrongHash", "verify", verify, body{"hash_algorithm": "sha2-512"}),
-		changed("VerifyEmptyHash", "verify", verify, body{"hash_algorithm": ""}),
-		changed("VerifySignature", "verify", verify, body{"signature": "vault:v1:" + b64("x")}),
-		changed("VerifyBatch", "verify", verify, body{"batch_input": []any{map[string]string{"input": b64("x")}}}),
+	return []denialCase{
+		withChanges("HS256WrongHash", "hmac", sign, body{"algorithm": "sha2-512"}),
+		withChanges("HS256EmptyHash", "hmac", sign, body{"algorithm": ""}),
+		withChanges("HS256MissingVersion", "hmac", sign, body{"key_version": nil}),
+		withChanges("HS256VersionZero", "hmac", sign, body{"key_version": "0"}),
+		withChanges("HS256EmptyVersion", "hmac", sign, body{"key_version": ""}),
+		withChanges("HS256WrongKIDLabel", "hmac", kid, body{"input": b64("signet-other")}),
+		withChanges("VerifyWrongHash", "verify", verify, body{"hash_algorithm": "sha2-512"}),
+		withChanges("VerifyEmptyHash", "verify", verify, body{"hash_algorithm": ""}),
+		withChanges("VerifySignature", "verify", verify, body{"signature": "vault:v1:" + b64("x")}),
+		withChanges("VerifyBatch", "verify", verify, body{"batch_input": []any{map[string]string{"input": b64("x")}}}),
 		{
 			name: "HS256WrongHashInPath", path: "transit/hmac/" + ring + "/sha2-512", body: sign.with(body{"algorithm": nil}),
 			controlPath: "transit/hmac/" + ring, control: sign,
@@ -151,7 +151,7 @@ func symmetricAttempts() []attempt {
 // testIssuerAdmin checks that the issuer cannot administer Vault or its keys. Each request is
 // repeated as root to show that the path exists.
 func (s *suite) testIssuerAdmin(t *testing.T) {
-	for _, a := range []struct {
+	for _, tc := range []struct {
 		name, method, path string
 		body               body
 	}{
@@ -181,9 +181,9 @@ func (s *suite) testIssuerAdmin(t *testing.T) {
 		{"ListAuditDevices", get, "sys/audit", nil},
 		{"AuditHash", post, "sys/audit-hash/file", body{"input": "x"}},
 	} {
-		t.Run(a.name, func(t *testing.T) {
-			s.wantDenied(t, s.issuer, a.method, a.path, orNil(a.body))
-			s.wantRootAllowed(t, a.method, a.path, orNil(a.body))
+		t.Run(tc.name, func(t *testing.T) {
+			s.wantDenied(t, s.issuer, tc.method, tc.path, orNil(tc.body))
+			s.wantRootAllowed(t, tc.method, tc.path, orNil(tc.body))
 		})
 	}
 }
@@ -194,7 +194,7 @@ func (s *suite) wantRootAllowed(t *testing.T, method, path string, body any) {
 	t.Helper()
 	switch status, out := s.vault.Do(t, s.root, method, path, body); status {
 	case http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed:
-		t.Errorf("%s %s as root: got %d %v, want the request to reach its handler", method, path, status, messages(out))
+		t.Errorf("%s %s as root: got %d %v, want the request to reach its handler", method, path, status, errorMessages(out))
 	}
 }
 
@@ -213,7 +213,7 @@ func orNil(b body) any {
 // the request.
 func (s *suite) testUnexpectedTypes(t *testing.T) {
 	control := signBody(signer.ES256)
-	path := "transit/sign/" + ringOf(signer.ES256)
+	path := "transit/sign/" + ringName(signer.ES256)
 	for name, value := range map[string]any{"EmptyList": []any{}, "SingleElementList": []any{"1"}, "Commas": "1,1", "LeadingSpace": " 1"} {
 		t.Run(name, func(t *testing.T) {
 			if status, out := s.vault.Do(t, s.issuer, post, path, control.with(body{"key_version": value})); status/100 == 2 {

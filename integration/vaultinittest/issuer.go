@@ -21,9 +21,9 @@ func (s *suite) testTokens(t *testing.T) {
 	for role, token := range map[string]string{"signet-issuer": s.issuer, "signet-keeper": s.keeper, "signet-auditor": s.auditor} {
 		t.Run(role, func(t *testing.T) {
 			self := s.mustDo(t, token, http.MethodGet, "auth/token/lookup-self", nil)
-			all := append(stringList(self["policies"]), stringList(self["identity_policies"])...)
-			if !slices.Equal(all, []string{role}) {
-				t.Errorf("got policies %v, want only %s", all, role)
+			policies := append(stringList(self["policies"]), stringList(self["identity_policies"])...)
+			if !slices.Equal(policies, []string{role}) {
+				t.Errorf("got policies %v, want only %s", policies, role)
 			}
 			if self["type"] != "service" || self["renewable"] != true {
 				t.Errorf("got type %v, renewable %v, want a renewable service token", self["type"], self["renewable"])
@@ -58,9 +58,9 @@ func stringList(v any) []string {
 // and verifies the signatures. HS256 signatures are verified by Vault, because only Vault
 // has the key.
 func (s *suite) testIssuerSigns(t *testing.T) {
-	conn := s.conn(t, s.issuer)
-	loaded := vaultkeys.NewRings(vaultkeys.RingsConfig{Vault: conn, Rings: rings(), ClockSkew: 5 * time.Second})
-	if err := loaded.Load(t.Context()); err != nil {
+	conn := s.newConn(t, s.issuer)
+	keyRings := vaultkeys.NewRings(vaultkeys.RingsConfig{Vault: conn, Rings: ringConfigs(), ClockSkew: 5 * time.Second})
+	if err := keyRings.Load(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	queue := signqueue.New(signqueue.Config{Vault: conn, InFlight: 1, BatchMax: 1, QueueMax: 1, VerifyAll: true})
@@ -73,7 +73,7 @@ func (s *suite) testIssuerSigns(t *testing.T) {
 	input := []byte("header.payload")
 	for _, alg := range signer.Algorithms() {
 		t.Run(string(alg), func(t *testing.T) {
-			key, err := loaded.SigningKey(ringOf(alg))
+			key, err := keyRings.SigningKey(ringName(alg))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -99,8 +99,8 @@ func (s *suite) testIssuerSigns(t *testing.T) {
 
 // testIssuerDerivesSecret checks that Signet can derive the refresh token secret under the
 // issuer policy.
-func (s *suite) testIssuerDerives(t *testing.T) {
-	keys := mackeys.New(mackeys.Config{Vault: s.conn(t, s.issuer), Key: macKey})
+func (s *suite) testIssuerDerivesSecret(t *testing.T) {
+	keys := mackeys.New(mackeys.Config{Vault: s.newConn(t, s.issuer), Key: macKey})
 	if err := keys.Load(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 // testKeeper checks that the keeper can add and retire key versions. It must not be able to
 // sign, to delete or export keys, or to enable deletion or export.
 func (s *suite) testKeeper(t *testing.T) {
-	ring := ringOf(signer.ES512) // the RotatesAndRetires subtest leaves this ring with only version 2
+	ring := ringName(signer.ES512) // the RotatesAndRetires subtest leaves this ring with only version 2
 	key := "transit/keys/" + ring
 	config := key + "/config"
 	t.Run("RotatesAndRetires", func(t *testing.T) {
@@ -29,13 +29,13 @@ func (s *suite) testKeeper(t *testing.T) {
 	})
 	t.Run("CannotSign", func(t *testing.T) {
 		for _, alg := range signer.Algorithms() {
-			path := "transit/sign/" + ringOf(alg)
+			path := "transit/sign/" + ringName(alg)
 			control := signBody(alg)
 			if alg.Symmetric() {
-				path = "transit/hmac/" + ringOf(alg)
+				path = "transit/hmac/" + ringName(alg)
 				control = hmacBody()
 			}
-			if ringOf(alg) == ring { // version 1 of this ring was retired above
+			if ringName(alg) == ring { // version 1 of this ring was retired above
 				control = control.with(body{"key_version": "2"})
 			}
 			s.wantDenied(t, s.keeper, post, path, control)
@@ -80,7 +80,7 @@ func (s *suite) testKeeper(t *testing.T) {
 // testAuditor checks that the auditor can read keys and can hash values in order to search
 // the audit log. It must not be able to sign or to change anything.
 func (s *suite) testAuditor(t *testing.T) {
-	ring := ringOf(signer.ES256)
+	ring := ringName(signer.ES256)
 	t.Run("Reads", func(t *testing.T) {
 		names := stringList(s.mustDo(t, s.auditor, list, "transit/keys", nil)["keys"])
 		for _, name := range []string{ring, macKey} {

@@ -34,11 +34,11 @@ const scratchRing = "policy-scratch"
 // macKey is the name of the refresh token MAC key.
 const macKey = "policy-refresh"
 
-// ringOf returns the name of the ring for alg.
-func ringOf(alg signer.Algorithm) string { return "policy-" + strings.ToLower(string(alg)) }
+// ringName returns the name of the ring for alg.
+func ringName(alg signer.Algorithm) string { return "policy-" + strings.ToLower(string(alg)) }
 
 // ringConfigs returns the configurations of scratchRing and of one ring per algorithm.
-func rings() []vaultkeys.RingConfig {
+func ringConfigs() []vaultkeys.RingConfig {
 	// The lifecycle times are arbitrary, because a ring's first version signs immediately.
 	policy := lifecycle.Policy{
 		PublishDelay: time.Hour, MaxTTL: time.Hour, RotationPeriod: 24 * time.Hour, RetireMargin: time.Minute,
@@ -46,7 +46,7 @@ func rings() []vaultkeys.RingConfig {
 	}
 	out := []vaultkeys.RingConfig{{Name: scratchRing, Algorithm: signer.ES256, Policy: policy}}
 	for _, alg := range signer.Algorithms() {
-		out = append(out, vaultkeys.RingConfig{Name: ringOf(alg), Algorithm: alg, Policy: policy})
+		out = append(out, vaultkeys.RingConfig{Name: ringName(alg), Algorithm: alg, Policy: policy})
 	}
 	return out
 }
@@ -55,7 +55,7 @@ func rings() []vaultkeys.RingConfig {
 // creates keys in that Vault.
 func Run(t *testing.T, vault *integration.Vault) {
 	s := &suite{vault: vault, root: vault.RootToken, dir: t.TempDir()}
-	s.init(t)
+	s.initVault(t)
 	s.issuer = s.login(t, "issuer")
 	s.keeper = s.login(t, "keeper")
 	s.auditor = s.createToken(t, "signet-auditor")
@@ -64,7 +64,7 @@ func Run(t *testing.T, vault *integration.Vault) {
 	t.Run("Tokens", s.testTokens)
 	t.Run("Issuer", func(t *testing.T) {
 		t.Run("Signs", s.testIssuerSigns)
-		t.Run("DerivesSecret", s.testIssuerDerives)
+		t.Run("DerivesSecret", s.testIssuerDerivesSecret)
 		t.Run("Denied", s.testIssuerDenied)
 	})
 	t.Run("Keeper", s.testKeeper)
@@ -74,13 +74,13 @@ func Run(t *testing.T, vault *integration.Vault) {
 func (s *suite) config(t *testing.T, out io.Writer) vaultinit.Config {
 	t.Helper()
 	return vaultinit.Config{
-		Conn: s.conn(t, s.root), Rings: rings(), MACKey: macKey, Out: out,
+		Conn: s.newConn(t, s.root), Rings: ringConfigs(), MACKey: macKey, Out: out,
 		CredentialsDir: filepath.Join(s.dir, "issuer"), KeeperCredentialsDir: filepath.Join(s.dir, "keeper"),
 	}
 }
 
-// init runs vaultinit and enables an audit device.
-func (s *suite) init(t *testing.T) {
+// initVault runs vaultinit and enables an audit device.
+func (s *suite) initVault(t *testing.T) {
 	t.Helper()
 	var out strings.Builder
 	if err := vaultinit.Run(t.Context(), s.config(t, &out)); err != nil {
@@ -90,13 +90,13 @@ func (s *suite) init(t *testing.T) {
 	status, body := s.vault.Do(t, s.root, http.MethodPut, "sys/audit/file", map[string]any{
 		"type": "file", "options": map[string]string{"file_path": "discard"},
 	})
-	if status/100 != 2 && !strings.Contains(strings.Join(messages(body), " "), "already in use") {
+	if status/100 != 2 && !strings.Contains(strings.Join(errorMessages(body), " "), "already in use") {
 		t.Fatalf("enabling the audit device: %d %v", status, body)
 	}
 }
 
-// conn returns a vaultapi.Conn that uses token.
-func (s *suite) conn(t *testing.T, token string) *vaultapi.Conn {
+// newConn returns a vaultapi.Conn that uses token.
+func (s *suite) newConn(t *testing.T, token string) *vaultapi.Conn {
 	t.Helper()
 	c, err := vaultapi.New(vaultapi.Config{
 		Address: s.vault.Addr, Credentials: vaultapi.Token(func() (string, error) { return token, nil }),
@@ -137,7 +137,7 @@ func (s *suite) createToken(t *testing.T, policy string) string {
 // testSecondRun checks that a second run of vaultinit reports every resource as present and
 // does not add any key versions.
 func (s *suite) testSecondRun(t *testing.T) {
-	before := s.versions(t)
+	before := s.latestVersions(t)
 	var out strings.Builder
 	cfg := s.config(t, &out)
 	cfg.CredentialsDir = ""
@@ -146,28 +146,28 @@ func (s *suite) testSecondRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(out.String()) {
-		for _, changed := range []string{"created ", "changed ", "written "} {
-			if strings.HasPrefix(line, changed) {
+		for _, prefix := range []string{"created ", "changed ", "written "} {
+			if strings.HasPrefix(line, prefix) {
 				t.Errorf("second run changed something: %s", line)
 			}
 		}
 	}
 	// The nine resources besides the rings are the transit engine, the MAC key, four
 	// policies, the AppRole auth method and two roles.
-	want := len(rings()) + 9
+	want := len(ringConfigs()) + 9
 	if n := strings.Count(out.String(), "present "); n != want {
 		t.Errorf("got %d resources present, want %d:\n%s", n, want, out.String())
 	}
-	if after := s.versions(t); !slices.Equal(before, after) {
+	if after := s.latestVersions(t); !slices.Equal(before, after) {
 		t.Errorf("versions changed from %v to %v", before, after)
 	}
 }
 
-// versions returns the latest version of each ring.
-func (s *suite) versions(t *testing.T) []float64 {
+// latestVersions returns the latest version of each ring.
+func (s *suite) latestVersions(t *testing.T) []float64 {
 	t.Helper()
 	var out []float64
-	for _, r := range rings() {
+	for _, r := range ringConfigs() {
 		data := s.mustDo(t, s.root, http.MethodGet, "transit/keys/"+r.Name, nil)
 		latest, ok := data["latest_version"].(float64)
 		if !ok {
@@ -183,7 +183,7 @@ func (s *suite) mustDo(t *testing.T, token, method, path string, body any) map[s
 	t.Helper()
 	status, out := s.vault.Do(t, token, method, path, body)
 	if status/100 != 2 {
-		t.Fatalf("%s %s: %d %v", method, path, status, messages(out))
+		t.Fatalf("%s %s: %d %v", method, path, status, errorMessages(out))
 	}
 	data, _ := out["data"].(map[string]any) // nil for a 204 response
 	return data
@@ -194,15 +194,15 @@ func (s *suite) mustDo(t *testing.T, token, method, path string, body any) map[s
 func (s *suite) wantDenied(t *testing.T, token, method, path string, body any) {
 	t.Helper()
 	status, out := s.vault.Do(t, token, method, path, body)
-	text := strings.Join(messages(out), " ")
+	text := strings.Join(errorMessages(out), " ")
 	deniedByPolicy := strings.Contains(text, "permission denied") && !strings.Contains(text, "invalid token")
 	if status != http.StatusForbidden || !deniedByPolicy {
 		t.Errorf("%s %s %v: got %d %q, want a 403 policy denial", method, path, body, status, text)
 	}
 }
 
-// messages returns the errors in a Vault response.
-func messages(body map[string]any) []string {
+// errorMessages returns the errors in a Vault response.
+func errorMessages(body map[string]any) []string {
 	var out []string
 	list, _ := body["errors"].([]any)
 	for _, m := range list {

@@ -18,9 +18,9 @@ type PauseDetector struct {
 
 	now func() time.Time
 
-	mu       sync.Mutex
-	lastSeen time.Time // when the process was last known to be running
-	end      time.Time // end of the last pause, or zero
+	mu        sync.Mutex
+	lastSeen  time.Time // when the process was last known to be running
+	resumedAt time.Time // end of the last pause, or zero
 }
 
 const (
@@ -53,11 +53,11 @@ func (d *PauseDetector) RecentlyResumed() bool {
 	// Check for a pause on every call, because a request can arrive before Run has noticed
 	// it.
 	if !d.lastSeen.IsZero() && wait.Elapsed(d.lastSeen, now) >= minPause {
-		d.end = now
+		d.resumedAt = now
 		if d.OnResume != nil {
 			d.OnResume()
 		}
 	}
 	d.lastSeen = now
-	return wait.Elapsed(d.end, now) < resumeWindow
+	return wait.Elapsed(d.resumedAt, now) < resumeWindow
 }

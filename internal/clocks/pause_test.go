@@ -12,8 +12,8 @@ import (
 func TestPauseDetector(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var paused atomic.Int64 // total pause time, which advances the detector's clock but not Run's timers
-		d := clocks.NewPauseDetector(func() time.Time { return time.Now().Add(time.Duration(paused.Load())) })
+		var pauseNanos atomic.Int64 // total pause time, which advances the detector's clock but not Run's timers
+		d := clocks.NewPauseDetector(func() time.Time { return time.Now().Add(time.Duration(pauseNanos.Load())) })
 		resumes := 0
 		d.OnResume = func() { resumes++ }
 		go func() { _ = d.Run(t.Context()) }()
@@ -27,15 +27,15 @@ func TestPauseDetector(t *testing.T) {
 		check("at the start", false)
 		time.Sleep(time.Hour)
 		check("after an hour without a request", false)
-		paused.Add(int64(time.Second))
+		pauseNanos.Add(int64(time.Second))
 		check("after a 1s pause", false)
-		paused.Add(int64(2 * time.Second))
+		pauseNanos.Add(int64(2 * time.Second))
 		check("after a 2s pause", true)
 		time.Sleep(4 * time.Second)
 		check("4s later", true)
 		time.Sleep(2 * time.Second)
 		check("6s later", false)
-		paused.Add(int64(time.Minute))
+		pauseNanos.Add(int64(time.Minute))
 		time.Sleep(time.Second) // let Run detect this pause
 		check("after a 1m pause", true)
 		if resumes != 2 {

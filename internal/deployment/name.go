@@ -17,10 +17,10 @@ const Default Name = "signet"
 // role names are case-insensitive
 // (https://developer.hashicorp.com/vault/api-docs/system/policies). It also excludes ':',
 // which terminates the Redis prefix, and braces, which select a Redis Cluster slot.
-var valid = regexp.MustCompile(`^[a-z0-9]([a-z0-9_-]{0,62}[a-z0-9])?$`)
+var namePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9_-]{0,62}[a-z0-9])?$`)
 
 // Valid reports whether n can be used as a prefix for key, policy and role names.
-func (n Name) Valid() bool { return valid.MatchString(string(n)) }
+func (n Name) Valid() bool { return namePattern.MatchString(string(n)) }
 
 // Issuer returns the name of the replicas' policy and role.
 func (n Name) Issuer() string { return string(n) + "-issuer" }

@@ -20,7 +20,7 @@ func TestValid(t *testing.T) {
 			t.Errorf("%q is not valid", name)
 		}
 		for _, key := range []string{name.MACKey(), name.Ring("ES256")} {
-			if !transitname.Key(key) {
+			if !transitname.ValidKey(key) {
 				t.Errorf("%q: %q is not a valid transit key name", name, key)
 			}
 		}

@@ -24,9 +24,9 @@ func TargetURL(base, target string) string {
 // sameURL reports whether a and b are equal after normalization, ignoring query and
 // fragment (RFC 9449 section 4.3, rule 9).
 func sameURL(a, b string) bool {
-	first, ok := normalize(a)
-	second, alsoOK := normalize(b)
-	return ok && alsoOK && first == second
+	normalizedA, okA := normalize(a)
+	normalizedB, okB := normalize(b)
+	return okA && okB && normalizedA == normalizedB
 }
 
 // normalize returns the canonical form of a URL (RFC 3986 sections 6.2.2 and 6.2.3),

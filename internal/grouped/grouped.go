@@ -15,9 +15,9 @@ func Thousands[N int | uint64](n N) string {
 
 // Plural formats n followed by the singular or plural phrase, as in "1 record is" or "1,200
 // records are".
-func Plural[N int | uint64](n N, one, many string) string {
+func Plural[N int | uint64](n N, singular, plural string) string {
 	if n == 1 {
-		return "1 " + one
+		return "1 " + singular
 	}
-	return Thousands(n) + " " + many
+	return Thousands(n) + " " + plural
 }

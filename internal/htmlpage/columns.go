@@ -132,19 +132,19 @@ func (c *Columns) Stack(id, title string, series []Series, unit, units string) *
 	for _, s := range series {
 		desc = append(desc, s.Name+": "+grouped.Plural(s.Total(), unit, units)+s.activeRange(c))
 	}
-	p.Desc = sentence(desc)
+	p.Desc = joinDesc(desc)
 	axisEnd := roundUpAxis(max(1, slices.Max(c.sum("all", series).Sums)))
-	drawn := make([]float64, len(c.Starts)) // height of each stack so far
+	stackHeights := make([]float64, len(c.Starts)) // height of each stack so far
 	for _, s := range series {
 		for i, n := range s.Sums {
 			if n == 0 {
 				continue
 			}
 			height := float64(n) / float64(axisEnd) * (bottom - top)
-			drawn[i] += height
+			stackHeights[i] += height
 			x, width := c.bar(i)
 			p.Rects = append(p.Rects, Rect{
-				X: x, W: width, Y: pixels(bottom - drawn[i]), H: pixels(height), Class: "mark " + s.Class,
+				X: x, W: width, Y: pixels(bottom - stackHeights[i]), H: pixels(height), Class: "mark " + s.Class,
 				Tip: c.Name(i) + ", " + s.Name + ": " + grouped.Plural(n, unit, units),
 			})
 		}
@@ -184,27 +184,27 @@ func (c *Columns) Strips(id, title string, series []Series) *Plot {
 			Text{X: "0", Y: top + 13, Anchor: "start", Class: "name", Text: s.Name},
 			Text{X: "100%", Y: top + 13, Anchor: "end", Class: "soft", Text: grouped.Thousands(total)})
 		if total > 0 { // label the maximum
-			p.Texts = append(p.Texts, Text{X: percent(gutter - 1), Y: bottom - barHeight + 8, Anchor: "end", Class: "soft", Text: short(twoDigits(highest))})
+			p.Texts = append(p.Texts, Text{X: percent(gutter - 1), Y: bottom - barHeight + 8, Anchor: "end", Class: "soft", Text: abbreviate(truncateToTwoDigits(highest))})
 		}
 		desc = append(desc, s.Name+": "+grouped.Thousands(total)+s.activeRange(c))
 	}
 	p.addDates(c, p.Height-6)
-	p.Desc = sentence(desc)
+	p.Desc = joinDesc(desc)
 	return p
 }
 
 // Table returns a plot's data as a table, with one row per period and one column for each
 // of the last five series. Any earlier series are combined into a column named "older". If
 // withTotal is true, the table also has a total column.
-func (c *Columns) Table(caption string, series []Series, sum bool) Table {
-	const ownColumns = 5
-	older := max(0, len(series)-ownColumns)
+func (c *Columns) Table(caption string, series []Series, withTotal bool) Table {
+	const maxSeries = 5
+	older := max(0, len(series)-maxSeries)
 	var shown []Series
 	if older > 0 {
 		shown = append(shown, c.sum("older", series[:older]))
 	}
 	shown = append(shown, series[older:]...)
-	if sum {
+	if withTotal {
 		shown = append(shown, c.sum("all", series))
 	}
 	t := Table{Caption: caption, Head: TextColumns("From (UTC)")}

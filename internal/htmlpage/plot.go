@@ -62,7 +62,7 @@ func percent(x float64) string { return strconv.FormatFloat(x, 'f', 3, 64) + "%"
 func pixels(y float64) string { return strconv.FormatFloat(y, 'f', 2, 64) }
 
 // joinDesc joins the parts of a plot's description into one sentence.
-func sentence(parts []string) string { return strings.Join(parts, "; ") + "." }
+func joinDesc(parts []string) string { return strings.Join(parts, "; ") + "." }
 
 // roundUpAxis rounds n up to a convenient axis maximum: 21 becomes 25, and 2100 becomes 2500.
 func roundUpAxis(n uint64) uint64 {
@@ -86,12 +86,12 @@ func (p *Plot) addAxis(top, bottom int, highest uint64) {
 	x := percent(gutter - 1)
 	const halfDigit = 4 // baseline offset that centers a label on its line
 	p.Texts = append(p.Texts,
-		Text{X: x, Y: top + halfDigit, Anchor: "end", Class: "soft", Text: short(highest)},
+		Text{X: x, Y: top + halfDigit, Anchor: "end", Class: "soft", Text: abbreviate(highest)},
 		Text{X: x, Y: bottom + halfDigit, Anchor: "end", Class: "soft", Text: "0"})
 }
 
-// short abbreviates n with a T, G, M or k suffix, as in 1.5M.
-func short(n uint64) string {
+// abbreviate abbreviates n with a T, G, M or k suffix, as in 1.5M.
+func abbreviate(n uint64) string {
 	for _, unit := range []struct {
 		size uint64
 		name string
@@ -103,8 +103,8 @@ func short(n uint64) string {
 	return strconv.FormatUint(n, 10)
 }
 
-// twoDigits truncates n to two significant digits, to keep its label short.
-func twoDigits(n uint64) uint64 {
+// truncateToTwoDigits truncates n to two significant digits, to keep its label short.
+func truncateToTwoDigits(n uint64) uint64 {
 	unit := uint64(1)
 	for n/unit >= 100 {
 		unit *= 10
@@ -142,7 +142,7 @@ func Bars(id, title string, values []Value) *Plot {
 		p.Rects = append(p.Rects, Rect{X: "0", W: percent(width), Y: strconv.Itoa(top + 19), H: "10", Class: "mark c0", Tip: name + ": " + number})
 		desc = append(desc, name+": "+number)
 	}
-	p.Desc = sentence(desc)
+	p.Desc = joinDesc(desc)
 	return p
 }
 
@@ -194,7 +194,7 @@ func Ages(id, title string, items []AgeItem, commonLimit time.Duration, limitNam
 		desc = append(desc, name+": "+age+", "+a.Verdict)
 	}
 	p.Lines = append(p.Lines, Line{X1: limitX, X2: limitX, Y1: 16, Y2: p.Height - 2, Class: "crypto"})
-	p.Desc = sentence(desc)
+	p.Desc = joinDesc(desc)
 	return p
 }
 

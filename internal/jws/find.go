@@ -20,9 +20,9 @@ var (
 	tokenLine = regexp.MustCompile(`^([\w-]*)(` + lineBreak.String() + `)?`)
 )
 
-// maxHeader is the maximum length of an encoded header. It limits the time spent on input
+// maxHeaderLen is the maximum length of an encoded header. It limits the time spent on input
 // in which many strings start like a token but never complete one.
-const maxHeader = 2 << 10
+const maxHeaderLen = 2 << 10
 
 // Find extracts the JWTs from pasted text, such as an email, HTTP header or response body.
 // It rejoins tokens that were wrapped across lines and drops duplicates. It does not verify
@@ -51,7 +51,7 @@ func Find(text string) (tokens []string) {
 func scanToken(text string) (token string, length int) {
 	header, rest, hasHeader := strings.Cut(text[:min(len(text), 2*MaxSize)], ".")
 	payload, rest, hasPayload := strings.Cut(rest, ".")
-	if !hasHeader || !hasPayload || len(header) > maxHeader {
+	if !hasHeader || !hasPayload || len(header) > maxHeaderLen {
 		return "", 0
 	}
 	length = len(header) + len(payload) + 2

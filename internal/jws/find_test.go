@@ -22,7 +22,7 @@ func sampleToken(algorithm, jti string, signatureLen int) string {
 	return encode([]byte(header)) + "." + encode([]byte(claims)) + "." + encode(signature)
 }
 
-func wrapped(text string, width int, sep string) string {
+func wrap(text string, width int, sep string) string {
 	var lines []string
 	for line := range slices.Chunk([]byte(text), width) {
 		lines = append(lines, string(line))
@@ -32,8 +32,8 @@ func wrapped(text string, width int, sep string) string {
 
 func TestFind(t *testing.T) {
 	for algorithm, signatureLen := range map[string]int{"ES256": 64, "RS256": 256, "PS384": 384, "RS512": 512, "HS256": 32, "EdDSA": 64} {
-		one, two := sampleToken(algorithm, "jti-1", signatureLen), sampleToken(algorithm, "jti-2", signatureLen)
-		response, err := json.Marshal(map[string]string{"access_token": one, "refresh_token": "sgr_abc", "token_type": "Bearer"})
+		token1, token2 := sampleToken(algorithm, "jti-1", signatureLen), sampleToken(algorithm, "jti-2", signatureLen)
+		response, err := json.Marshal(map[string]string{"access_token": token1, "refresh_token": "sgr_abc", "token_type": "Bearer"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -45,34 +45,34 @@ func TestFind(t *testing.T) {
 			text string
 			want []string
 		}{
-			"header":                         {"Authorization: Bearer " + one + "\r\nAccept: */*\r\n", []string{one}},
-			"curl":                           {"curl -H 'Authorization: Bearer " + one + "' https://api.example.com", []string{one}},
-			"JSON response":                  {string(response), []string{one}},
-			"URL fragment":                   {"https://app.example.com/#access_token=" + one + "&token_type=Bearer", []string{one}},
-			"cookie":                         {"Cookie: a=b; session=" + one + "; c=d", []string{one}},
-			"end of a sentence":              {"It begins with eyJ and was " + one + ". It did not work.", []string{one}},
-			"own line, followed by text":     {"Hello\r\n" + one + "\r\n" + signOff, []string{one}},
-			"quoted email reply":             {"> " + wrapped(one, 72, "\n> ") + "\n> Thanks", []string{one}},
-			"quoted-printable":               {"token=3D" + wrapped(one, 70, "=\r\n") + "\r\n", []string{one}},
-			"JSON string":                    {`{"text":"see\n` + wrapped(one, 76, `\n`) + `\nThanks"}`, []string{one}},
-			"source code":                    {`token = "` + wrapped(one, 70, "\" +\n    \"") + `";`, []string{one}},
-			"shell":                          {"TOKEN=" + wrapped(one, 76, "\\\n") + "\nexport TOKEN", []string{one}},
-			"diff":                           {"+" + wrapped(one, 76, "\n+") + "\n+Thanks", []string{one}},
-			"table":                          {"| token | " + wrapped(one, 60, " |\n|       | ") + " |\n| type | Bearer |", []string{one}},
-			"zero-width spaces":              {wrapped(one, 50, "\u200b") + " \u00a0Thanks", []string{one}},
-			"soft hyphens":                   {wrapped(one, 66, "\u00ad\n"), []string{one}},
-			"line breaks turned into spaces": {wrapped(one, 64, " "), []string{one}},
-			"two tokens, one repeated":       {one + "\n" + two + "\n" + one, []string{one, two}},
-			"two wrapped tokens":             {wrapped(one, 80, "\n") + "\n" + wrapped(two, 80, "\n") + "\n", []string{one, two}},
-			"list of responses":              {"[" + string(response) + "," + strings.Replace(string(response), one, two, 1) + "]", []string{one, two}},
-			"truncated, then valid":          {one[:40] + " ... is truncated. " + two, []string{two}},
-			"no token":                       {"eyJ.a.b and " + one[:strings.LastIndex(one, ".")], nil},
+			"header":                         {"Authorization: Bearer " + token1 + "\r\nAccept: */*\r\n", []string{token1}},
+			"curl":                           {"curl -H 'Authorization: Bearer " + token1 + "' https://api.example.com", []string{token1}},
+			"JSON response":                  {string(response), []string{token1}},
+			"URL fragment":                   {"https://app.example.com/#access_token=" + token1 + "&token_type=Bearer", []string{token1}},
+			"cookie":                         {"Cookie: a=b; session=" + token1 + "; c=d", []string{token1}},
+			"end of a sentence":              {"It begins with eyJ and was " + token1 + ". It did not work.", []string{token1}},
+			"own line, followed by text":     {"Hello\r\n" + token1 + "\r\n" + signOff, []string{token1}},
+			"quoted email reply":             {"> " + wrap(token1, 72, "\n> ") + "\n> Thanks", []string{token1}},
+			"quoted-printable":               {"token=3D" + wrap(token1, 70, "=\r\n") + "\r\n", []string{token1}},
+			"JSON string":                    {`{"text":"see\n` + wrap(token1, 76, `\n`) + `\nThanks"}`, []string{token1}},
+			"source code":                    {`token = "` + wrap(token1, 70, "\" +\n    \"") + `";`, []string{token1}},
+			"shell":                          {"TOKEN=" + wrap(token1, 76, "\\\n") + "\nexport TOKEN", []string{token1}},
+			"diff":                           {"+" + wrap(token1, 76, "\n+") + "\n+Thanks", []string{token1}},
+			"table":                          {"| token | " + wrap(token1, 60, " |\n|       | ") + " |\n| type | Bearer |", []string{token1}},
+			"zero-width spaces":              {wrap(token1, 50, "\u200b") + " \u00a0Thanks", []string{token1}},
+			"soft hyphens":                   {wrap(token1, 66, "\u00ad\n"), []string{token1}},
+			"line breaks turned into spaces": {wrap(token1, 64, " "), []string{token1}},
+			"two tokens, one repeated":       {token1 + "\n" + token2 + "\n" + token1, []string{token1, token2}},
+			"two wrapped tokens":             {wrap(token1, 80, "\n") + "\n" + wrap(token2, 80, "\n") + "\n", []string{token1, token2}},
+			"list of responses":              {"[" + string(response) + "," + strings.Replace(string(response), token1, token2, 1) + "]", []string{token1, token2}},
+			"truncated, then valid":          {token1[:40] + " ... is truncated. " + token2, []string{token2}},
+			"no token":                       {"eyJ.a.b and " + token1[:strings.LastIndex(token1, ".")], nil},
 		}
 		for width := 60; width <= 140; width++ { // at some widths, the token exactly fills its last line
 			cases[fmt.Sprintf("wrapped at column %d", width)] = struct {
 				text string
 				want []string
-			}{wrapped(one, width, "\r\n") + "\r\n" + signOff, []string{one}}
+			}{wrap(token1, width, "\r\n") + "\r\n" + signOff, []string{token1}}
 		}
 		for name, c := range cases {
 			if got := jws.Find(c.text); !slices.Equal(got, c.want) {
@@ -85,12 +85,12 @@ func TestFind(t *testing.T) {
 // FuzzFind checks that Find returns each token unchanged when it is given its own output.
 func FuzzFind(f *testing.F) {
 	f.Add("Bearer " + sampleToken("ES256", "jti", 64) + "\nThanks")
-	f.Add(wrapped(sampleToken("RS256", "jti", 256), 76, "=\r\n"))
+	f.Add(wrap(sampleToken("RS256", "jti", 256), 76, "=\r\n"))
 	f.Add("eyJ.eyJ.eyJ..")
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, token := range jws.Find(text) {
-			if again := jws.Find(token); strings.Count(token, ".") != 2 || len(again) != 1 || again[0] != token {
-				t.Errorf("Find(%q) = %q", token, again)
+			if found := jws.Find(token); strings.Count(token, ".") != 2 || len(found) != 1 || found[0] != token {
+				t.Errorf("Find(%q) = %q", token, found)
 			}
 		}
 	})

@@ -66,8 +66,8 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 	if members.Algorithm == members.Type { // Gluu uses this to allow any algorithm for the key type
 		members.Algorithm = ""
 	}
-	certificateSHA1 := certificateHash(members.CertificateSHA1, 20)
-	certificateSHA256 := certificateHash(members.CertificateSHA256, sha256.Size)
+	certificateSHA1 := decodeThumbprint(members.CertificateSHA1, 20)
+	certificateSHA256 := decodeThumbprint(members.CertificateSHA256, sha256.Size)
 	members.CertificateSHA1, members.CertificateSHA256 = "", "" // go-jose rejects the key if these are malformed
 	members.normalize()
 	normalized, _ := json.Marshal(members) // cannot fail: all members are strings
@@ -118,7 +118,7 @@ func toCoordinate(text string, size int) string {
 	return base64.RawURLEncoding.EncodeToString(number.FillBytes(make([]byte, size)))
 }
 
-func certificateHash(text string, size int) []byte {
+func decodeThumbprint(text string, size int) []byte {
 	hash, err := base64.RawURLEncoding.DecodeString(toBase64URL(text))
 	if err != nil || len(hash) != size {
 		return nil

@@ -38,7 +38,7 @@ func membersOf(t testing.TB, public any) members {
 	return m
 }
 
-func (m members) with(t testing.TB, changes members) string {
+func (m members) marshalWith(t testing.TB, changes members) string {
 	t.Helper()
 	changed := maps.Clone(m)
 	maps.Copy(changed, changes)
@@ -49,7 +49,7 @@ func (m members) with(t testing.TB, changes members) string {
 	return string(text)
 }
 
-func (m members) reencoded(t testing.TB, encodeFn func(number []byte) string) members {
+func (m members) reencode(t testing.TB, encodeFn func(number []byte) string) members {
 	t.Helper()
 	changes := members{}
 	for _, name := range []string{"n", "e", "x", "y"} {
@@ -96,7 +96,7 @@ func TestNonstandardEncodings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	numbers := map[string]func([]byte) string{
+	base64Encoders := map[string]func([]byte) string{
 		"with padding":          base64.URLEncoding.EncodeToString,
 		"with + and /":          base64.RawStdEncoding.EncodeToString,
 		"with dots for padding": func(n []byte) string { return strings.ReplaceAll(base64.URLEncoding.EncodeToString(n), "=", ".") },
@@ -106,7 +106,7 @@ func TestNonstandardEncodings(t *testing.T) {
 			return text[:len(text)/2] + "\r\n" + text[len(text)/2:] + "\r\n"
 		},
 	}
-	zeros := map[string]func([]byte) string{
+	zeroEncoders := map[string]func([]byte) string{
 		"without leading zeros":      func(n []byte) string { return base64.RawURLEncoding.EncodeToString(bytes.TrimLeft(n, "\x00")) },
 		"with an extra leading zero": func(n []byte) string { return base64.RawURLEncoding.EncodeToString(append([]byte{0}, n...)) },
 	}
@@ -122,16 +122,16 @@ func TestNonstandardEncodings(t *testing.T) {
 			"Janssen":           {"key_ops": "verify", "key_ops_type": []string{}, "exp": 1795780800000},
 			"Gluu":              {"alg": m["kty"]},
 		}
-		for name, encodeFn := range numbers {
-			variants[name] = m.reencoded(t, encodeFn)
+		for name, encodeFn := range base64Encoders {
+			variants[name] = m.reencode(t, encodeFn)
 		}
 		if _, isEd25519 := public.(ed25519.PublicKey); !isEd25519 { // an Ed25519 x is not an integer
-			for name, encodeFn := range zeros {
-				variants[name] = m.reencoded(t, encodeFn)
+			for name, encodeFn := range zeroEncoders {
+				variants[name] = m.reencode(t, encodeFn)
 			}
 		}
 		for name, changes := range variants {
-			text := m.with(t, changes)
+			text := m.marshalWith(t, changes)
 			key, err := jws.ParseJWK([]byte(text))
 			if err != nil || !public.Equal(key.Key) || key.KeyID != "k" {
 				t.Errorf("%s: %v: %s", name, err, text)
@@ -149,20 +149,20 @@ func TestPrivateKeyInAnyMember(t *testing.T) {
 	t.Parallel()
 	public := newECKey(t, elliptic.P256())
 	m := membersOf(t, public)
-	good := m.with(t, nil)
+	good := m.marshalWith(t, nil)
 	publicPEM := pemtest.Public(t, public)
 	privatePEM := strings.ReplaceAll(publicPEM, "PUBLIC", "PRIVATE")
 	for name, jwk := range map[string]string{
-		"d":                           m.with(t, members{"d": "AQ"}),
-		"PEM in value":                m.with(t, members{"value": privatePEM}),
-		"PEM of both keys":            m.with(t, members{"value": publicPEM + privatePEM}),
-		"PEM in a nested member":      m.with(t, members{"keyPair": members{"files": []string{strings.ReplaceAll(privatePEM, "PRIVATE", "RSA PRIVATE")}}}),
-		"nested JWK":                  m.with(t, members{"pair": json.RawMessage(m.with(t, members{"d": "AQ"}))}),
+		"d":                           m.marshalWith(t, members{"d": "AQ"}),
+		"PEM in value":                m.marshalWith(t, members{"value": privatePEM}),
+		"PEM of both keys":            m.marshalWith(t, members{"value": publicPEM + privatePEM}),
+		"PEM in a nested member":      m.marshalWith(t, members{"keyPair": members{"files": []string{strings.ReplaceAll(privatePEM, "PRIVATE", "RSA PRIVATE")}}}),
+		"nested JWK":                  m.marshalWith(t, members{"pair": json.RawMessage(m.marshalWith(t, members{"d": "AQ"}))}),
 		"without d":                   `{"kty":"RSA","n":"AQAB","e":"AQAB","p":"Aw","q":"BQ"}`,
-		"encryption key":              m.with(t, members{"use": "enc", "d": "AQ"}),
+		"encryption key":              m.marshalWith(t, members{"use": "enc", "d": "AQ"}),
 		"unknown key type":            `{"kty":"AKP","alg":"ML-DSA-44","pub":"AQ","priv":"AQ"}`,
-		"with an out-of-range number": m.with(t, members{"d": "AQ", "serial": json.Number("1e999")}),
-		"with escapes":                strings.ReplaceAll(m.with(t, members{"value": privatePEM}), "-----", `\u002d\u002d\u002d\u002d\u002d`),
+		"with an out-of-range number": m.marshalWith(t, members{"d": "AQ", "serial": json.Number("1e999")}),
+		"with escapes":                strings.ReplaceAll(m.marshalWith(t, members{"value": privatePEM}), "-----", `\u002d\u002d\u002d\u002d\u002d`),
 	} {
 		if _, err := jws.ParseJWK([]byte(jwk)); err == nil || !strings.Contains(err.Error(), "contains a private key") {
 			t.Errorf("%s: got %v, want a private key error", name, err)
@@ -180,20 +180,20 @@ func TestUnusableKeys(t *testing.T) {
 	t.Parallel()
 	public := newECKey(t, elliptic.P256())
 	m := membersOf(t, public)
-	good := m.with(t, nil)
+	good := m.marshalWith(t, nil)
 	x, _ := m["x"].(string)
 	for name, jwk := range map[string]string{
-		"wrong x":             m.with(t, members{"x": "AQ"}),
-		"coordinate too long": m.with(t, members{"x": "AQAB" + x}),
-		"no x":                m.with(t, members{"x": nil}),
-		"invalid base64":      m.with(t, members{"x": "!" + x[1:]}),
-		"wrong curve":         m.with(t, members{"crv": "P-384"}),
-		"unknown curve":       m.with(t, members{"crv": "secp256k1"}),
-		"wrong algorithm":     m.with(t, members{"alg": "RS256"}),
-		"kid is a number":     m.with(t, members{"kid": 1}),
-		"for encryption":      m.with(t, members{"use": "enc"}),
-		"only for signing":    m.with(t, members{"key_ops": []string{"sign"}}),
-		"only for wrapping":   m.with(t, members{"key_ops": "wrapKey"}),
+		"wrong x":             m.marshalWith(t, members{"x": "AQ"}),
+		"coordinate too long": m.marshalWith(t, members{"x": "AQAB" + x}),
+		"no x":                m.marshalWith(t, members{"x": nil}),
+		"invalid base64":      m.marshalWith(t, members{"x": "!" + x[1:]}),
+		"wrong curve":         m.marshalWith(t, members{"crv": "P-384"}),
+		"unknown curve":       m.marshalWith(t, members{"crv": "secp256k1"}),
+		"wrong algorithm":     m.marshalWith(t, members{"alg": "RS256"}),
+		"kid is a number":     m.marshalWith(t, members{"kid": 1}),
+		"for encryption":      m.marshalWith(t, members{"use": "enc"}),
+		"only for signing":    m.marshalWith(t, members{"key_ops": []string{"sign"}}),
+		"only for wrapping":   m.marshalWith(t, members{"key_ops": "wrapKey"}),
 		"symmetric key":       `{"kty":"oct","k":"c2VjcmV0"}`,
 		"no type":             `{"n":"AQAB"}`,
 		"JSON string":         `"x"`,
@@ -212,9 +212,9 @@ func TestUnusableKeys(t *testing.T) {
 // its RFC 7518 encoding.
 func FuzzParseJWK(f *testing.F) {
 	m := membersOf(f, newECKey(f, elliptic.P256()))
-	withoutZero := m.reencoded(f, func(n []byte) string { return base64.StdEncoding.EncodeToString(bytes.TrimLeft(n, "\x00")) })
+	withoutZero := m.reencode(f, func(n []byte) string { return base64.StdEncoding.EncodeToString(bytes.TrimLeft(n, "\x00")) })
 	for _, changes := range []members{nil, withoutZero, {"d": "AQ"}, {"x5t": "wCAFGcBT8CeA4U2mYa4z3xg0-Zw="}, {"x": ""}} {
-		f.Add(m.with(f, changes))
+		f.Add(m.marshalWith(f, changes))
 	}
 	f.Add(`{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo="}`)
 	f.Fuzz(func(t *testing.T, text string) {
@@ -223,13 +223,13 @@ func FuzzParseJWK(f *testing.F) {
 			return
 		}
 		public, isPublic := key.Key.(publicKey)
-		written, err := key.MarshalJSON()
+		marshaled, err := key.MarshalJSON()
 		if err != nil || !isPublic {
 			t.Fatalf("%q: got key type %T, error %v", text, key.Key, err)
 		}
-		again, err := jws.ParseJWK(written)
-		if err != nil || !public.Equal(again.Key) || !slices.Equal(key.CertificateThumbprintSHA1, again.CertificateThumbprintSHA1) {
-			t.Errorf("%q: marshaled as %s, which parses as %+v, %v", text, written, again, err)
+		reparsed, err := jws.ParseJWK(marshaled)
+		if err != nil || !public.Equal(reparsed.Key) || !slices.Equal(key.CertificateThumbprintSHA1, reparsed.CertificateThumbprintSHA1) {
+			t.Errorf("%q: marshaled as %s, which parses as %+v, %v", text, marshaled, reparsed, err)
 		}
 	})
 }

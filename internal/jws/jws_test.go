@@ -47,7 +47,7 @@ func signWithGoJose(t *testing.T, algorithm jose.SignatureAlgorithm, private any
 }
 
 // roundTripJWKS marshals a public key into a JWKS under the kid "k1" and parses it back.
-func throughJWKS(t *testing.T, algorithm jose.SignatureAlgorithm, public any) jose.JSONWebKey {
+func roundTripJWKS(t *testing.T, algorithm jose.SignatureAlgorithm, public any) jose.JSONWebKey {
 	t.Helper()
 	text, err := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: public, KeyID: "k1", Algorithm: string(algorithm), Use: "sig"}}})
 	if err != nil {
@@ -62,7 +62,7 @@ func throughJWKS(t *testing.T, algorithm jose.SignatureAlgorithm, public any) jo
 
 // A token signed by go-jose verifies with the matching JWK, and fails to verify if the
 // JWK's use, algorithm or key is changed.
-func TestVerifyForeignToken(t *testing.T) {
+func TestVerifyThirdPartyToken(t *testing.T) {
 	t.Parallel()
 	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -85,7 +85,7 @@ func TestVerifyForeignToken(t *testing.T) {
 		if token.Algorithm != string(algorithm) || token.KeyID != "k1" || token.Type != "" {
 			t.Errorf("%s: got alg %q, kid %q, typ %q", algorithm, token.Algorithm, token.KeyID, token.Type)
 		}
-		key := throughJWKS(t, algorithm, private.Public())
+		key := roundTripJWKS(t, algorithm, private.Public())
 		if err := token.Verify(key); err != nil {
 			t.Errorf("%s: %v", algorithm, err)
 		}

@@ -32,7 +32,7 @@ func (r *recorder) writes() []string {
 	return slices.Clone(r.texts)
 }
 
-func wantWrites(t *testing.T, r *recorder, want ...string) {
+func checkWrites(t *testing.T, r *recorder, want ...string) {
 	t.Helper()
 	if got := r.writes(); !slices.Equal(got, want) {
 		t.Errorf("got writes %q, want %q", got, want)
@@ -54,15 +54,15 @@ func TestLinesAreBatched(t *testing.T) {
 		}
 		time.Sleep(maxWait - time.Nanosecond)
 		synctest.Wait()
-		wantWrites(t, &r)
+		checkWrites(t, &r)
 		time.Sleep(time.Nanosecond)
 		synctest.Wait()
-		wantWrites(t, &r, "a\nb\nc\n")
+		checkWrites(t, &r, "a\nb\nc\n")
 
 		_, _ = w.Write([]byte("d\n"))
 		time.Sleep(maxWait)
 		synctest.Wait()
-		wantWrites(t, &r, "a\nb\nc\n", "d\n")
+		checkWrites(t, &r, "a\nb\nc\n", "d\n")
 	})
 }
 
@@ -76,9 +76,9 @@ func TestFullBufferFlushes(t *testing.T) {
 			_, _ = w.Write([]byte(line))
 		}
 		full := strings.Repeat(line, 33) // the fewest lines that add up to 32 KiB
-		wantWrites(t, &r, full, full, full)
+		checkWrites(t, &r, full, full, full)
 		w.Flush()
-		wantWrites(t, &r, full, full, full, line)
+		checkWrites(t, &r, full, full, full, line)
 		time.Sleep(time.Hour) // let the timer fire
 	})
 }
@@ -93,7 +93,7 @@ func TestImportantRecordFlushes(t *testing.T) {
 		log := slog.New(handler).With("a", 1).WithGroup("g")
 		log.Debug("below the level")
 		log.Info("can wait", "n", 1)
-		wantWrites(t, &r)
+		checkWrites(t, &r)
 		log.Info("important")
 		got := r.writes()
 		if len(got) != 1 || strings.Count(got[0], "\n") != 2 {

@@ -16,8 +16,8 @@ const (
 	// bodyPattern matches the rest of a complete secret, which is at least 43 characters long.
 	// Requiring 40 characters rules out a chance match inside a base64url SHA-256 hash, such as
 	// a kid or the prev field of an issuance record.
-	bodyPattern = `[\w-]{40,}`
-	masked      = "${1}..."
+	bodyPattern  = `[\w-]{40,}`
+	maskTemplate = "${1}..."
 )
 
 var (
@@ -31,7 +31,7 @@ func MaskSecrets(text string) string {
 	if !strings.Contains(text, "sgc_") && !strings.Contains(text, "sgr_") {
 		return text
 	}
-	return partialSecret.ReplaceAllString(completeSecret.ReplaceAllString(text, masked), masked)
+	return partialSecret.ReplaceAllString(completeSecret.ReplaceAllString(text, maskTemplate), maskTemplate)
 }
 
 // JSON sanitizes a line of encoded JSON. It masks complete secrets, and it escapes the DEL,
@@ -51,7 +51,7 @@ func Text(s string) string { return string(sanitize([]byte(s), `\u%04x`)) }
 func sanitize(text []byte, escapeFormat string) []byte {
 	text = escapeControls(text, escapeFormat)
 	if bytes.Contains(text, []byte("sgc_")) || bytes.Contains(text, []byte("sgr_")) {
-		return completeSecret.ReplaceAll(text, []byte(masked))
+		return completeSecret.ReplaceAll(text, []byte(maskTemplate))
 	}
 	return text
 }

@@ -50,11 +50,11 @@ func TestText(t *testing.T) {
 
 func TestJSONSurvivesReencoding(t *testing.T) {
 	piece := rapid.OneOf(rapid.String(), rapid.SampledFrom([]string{clientSecret, refreshToken, `\`, `"`, "\n", "\u009b", "\u202e"}))
-	unsafe := func(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
+	isUnsafe := func(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
 	rapid.Check(t, func(t *rapid.T) {
 		text := strings.Join(rapid.SliceOf(piece).Draw(t, "pieces"), "")
 		line := logsafe.JSON(strictjson.AppendString(nil, text))
-		if bytes.ContainsFunc(line, unsafe) || bytes.Contains(line, []byte(clientSecret)) || bytes.Contains(line, []byte(refreshToken)) {
+		if bytes.ContainsFunc(line, isUnsafe) || bytes.Contains(line, []byte(clientSecret)) || bytes.Contains(line, []byte(refreshToken)) {
 			t.Fatalf("got %q, want no secrets or control characters", line)
 		}
 		var decoded string
@@ -64,8 +64,8 @@ func TestJSONSurvivesReencoding(t *testing.T) {
 		if want := logsafe.Text(text); decoded != want {
 			t.Errorf("decoded %q, want %q", decoded, want)
 		}
-		if again := strictjson.AppendString(nil, decoded); !bytes.Equal(again, line) {
-			t.Errorf("re-encoded %s, want %s", again, line)
+		if reencoded := strictjson.AppendString(nil, decoded); !bytes.Equal(reencoded, line) {
+			t.Errorf("re-encoded %s, want %s", reencoded, line)
 		}
 	})
 }

@@ -32,9 +32,9 @@ type fakeNetwork struct {
 
 // A trip is an in-flight round trip.
 type trip struct {
-	ctx   context.Context //nolint:containedctx // inspected by tests
-	texts []string        // each command's argument
-	end   chan responder  // send a responder to complete the round trip
+	ctx     context.Context //nolint:containedctx // inspected by tests
+	texts   []string        // each command's argument
+	respond chan responder  // send a responder to complete the round trip
 }
 
 // A responder sets each command's result and returns the round trip's error.
@@ -88,13 +88,13 @@ func (n *fakeNetwork) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Proce
 }
 
 func (n *fakeNetwork) roundTrip(ctx context.Context, cmds []redis.Cmder) error {
-	t := trip{ctx: ctx, end: make(chan responder)}
+	t := trip{ctx: ctx, respond: make(chan responder)}
 	for _, cmd := range cmds {
 		t.texts = append(t.texts, fmt.Sprint(cmd.Args()[1]))
 	}
 	n.trips <- t
-	end := <-t.end
-	return end(cmds)
+	respond := <-t.respond
+	return respond(cmds)
 }
 
 // newClient returns a client and its fake network. If log is nil, the client uses
@@ -150,10 +150,10 @@ func process(ctx context.Context, c *redispipe.Client, texts []string) result {
 
 // tryReceive waits until all other goroutines are blocked, then does a non-blocking
 // receive.
-func received[T any](from <-chan T) (value T, ok bool) {
+func tryReceive[T any](ch <-chan T) (value T, ok bool) {
 	synctest.Wait()
 	select {
-	case value = <-from:
+	case value = <-ch:
 		return value, true
 	default:
 		return value, false
@@ -162,7 +162,7 @@ func received[T any](from <-chan T) (value T, ok bool) {
 
 func wantResponses(t *testing.T, results <-chan result, texts ...string) {
 	t.Helper()
-	got, ok := received(results)
+	got, ok := tryReceive(results)
 	if !ok {
 		t.Errorf("call is still blocked, want responses %q", texts)
 		return
@@ -174,7 +174,7 @@ func wantResponses(t *testing.T, results <-chan result, texts ...string) {
 
 func wantError(t *testing.T, results <-chan result, want error) {
 	t.Helper()
-	got, ok := received(results)
+	got, ok := tryReceive(results)
 	if !ok {
 		t.Errorf("call is still blocked, want error %v", want)
 		return
@@ -186,7 +186,7 @@ func wantError(t *testing.T, results <-chan result, want error) {
 
 func wantBlocked(t *testing.T, results <-chan result) {
 	t.Helper()
-	if got, ok := received(results); ok {
+	if got, ok := tryReceive(results); ok {
 		t.Errorf("call returned %q, %v, want it to block", got.texts, got.err)
 	}
 }
@@ -194,7 +194,7 @@ func wantBlocked(t *testing.T, results <-chan result) {
 // wantSent returns the next round trip, which must consist of the given commands.
 func (n *fakeNetwork) wantSent(t *testing.T, texts ...string) trip {
 	t.Helper()
-	sent, ok := received(n.trips)
+	sent, ok := tryReceive(n.trips)
 	if !ok {
 		t.Fatalf("nothing was sent, want %q", texts)
 	}
@@ -206,7 +206,7 @@ func (n *fakeNetwork) wantSent(t *testing.T, texts ...string) trip {
 
 func (n *fakeNetwork) wantNothingSent(t *testing.T) {
 	t.Helper()
-	if sent, ok := received(n.trips); ok {
+	if sent, ok := tryReceive(n.trips); ok {
 		t.Errorf("sent %q, want nothing", sent.texts)
 	}
 }
@@ -227,21 +227,21 @@ func TestQueuedCallsShareRoundTrip(t *testing.T) {
 		callF := echo(t.Context(), c, "f")
 		network.wantNothingSent(t)
 
-		second.end <- echoAll
+		second.respond <- echoAll
 		wantResponses(t, callB, "b1", "b2")
 		third := network.wantSent(t, "d", "e1", "e2", "f")
 
-		first.end <- echoAll
+		first.respond <- echoAll
 		wantResponses(t, callA, "a")
 		network.wantNothingSent(t)
 
-		third.end <- echoAll
+		third.respond <- echoAll
 		wantResponses(t, callD, "d")
 		wantResponses(t, callE, "e1", "e2")
 		wantResponses(t, callF, "f")
 
 		callG := echo(t.Context(), c, "g") // the client is idle again
-		network.wantSent(t, "g").end <- echoAll
+		network.wantSent(t, "g").respond <- echoAll
 		wantResponses(t, callG, "g")
 	})
 }
@@ -254,26 +254,26 @@ func TestLargeCalls(t *testing.T) {
 		c, network := newClient(t, nil)
 		callA, callB := echo(t.Context(), c, "a"), echo(t.Context(), c, "b")
 		first, second := network.wantSent(t, "a"), network.wantSent(t, "b")
-		textsOf := func(name string, n int) (texts []string) {
+		makeTexts := func(name string, n int) (texts []string) {
 			for i := range n {
 				texts = append(texts, fmt.Sprintf("%s%d", name, i))
 			}
 			return texts
 		}
-		calls := [][]string{textsOf("c", 100), textsOf("d", 28), textsOf("e", 1), textsOf("f", 1000)}
+		calls := [][]string{makeTexts("c", 100), makeTexts("d", 28), makeTexts("e", 1), makeTexts("f", 1000)}
 		var results []<-chan result
 		for _, texts := range calls {
 			results = append(results, echo(t.Context(), c, texts...))
 		}
 
 		// Completing a round trip allows the next batch to be sent.
-		first.end <- echoAll
+		first.respond <- echoAll
 		third := network.wantSent(t, slices.Concat(calls[0], calls[1])...)
-		second.end <- echoAll
+		second.respond <- echoAll
 		fourth := network.wantSent(t, calls[2]...)
-		third.end <- echoAll
-		network.wantSent(t, calls[3]...).end <- echoAll
-		fourth.end <- echoAll
+		third.respond <- echoAll
+		network.wantSent(t, calls[3]...).respond <- echoAll
+		fourth.respond <- echoAll
 
 		for i, texts := range calls {
 			wantResponses(t, results[i], texts...)
@@ -292,39 +292,39 @@ func TestCanceledCalls(t *testing.T) {
 		// calls in a third round trip.
 		const timeout = 40 * time.Millisecond
 		c, network := newClient(t, nil)
-		canceled, cancel := context.WithCancel(t.Context())
-		canceledWithDeadline, cancelTimer := context.WithTimeout(canceled, timeout)
+		cancelCtx, cancel := context.WithCancel(t.Context())
+		cancelDeadlineCtx, cancelTimer := context.WithTimeout(cancelCtx, timeout)
 		defer cancelTimer()
-		withDeadline, cancelDeadline := context.WithTimeout(t.Context(), timeout)
+		deadlineCtx, cancelDeadline := context.WithTimeout(t.Context(), timeout)
 		defer cancelDeadline()
 
-		sentWithDeadline := echo(canceledWithDeadline, c, "a")
-		sent := echo(canceled, c, "b")
+		sentWithDeadline := echo(cancelDeadlineCtx, c, "a")
+		sentCall := echo(cancelCtx, c, "b")
 		first, second := network.wantSent(t, "a"), network.wantSent(t, "b")
-		queuedWithDeadline := echo(withDeadline, c, "d")
-		queued := echo(t.Context(), c, "e")
-		queuedAndCanceled := echo(canceled, c, "f")
+		queuedWithDeadline := echo(deadlineCtx, c, "d")
+		queuedCall := echo(t.Context(), c, "e")
+		queuedAndCanceled := echo(cancelCtx, c, "f")
 
 		// Canceling affects only the queued call.
 		cancel()
 		wantError(t, queuedAndCanceled, context.Canceled)
 		wantBlocked(t, sentWithDeadline)
-		wantBlocked(t, sent)
+		wantBlocked(t, sentCall)
 
 		// The two calls that have a deadline both time out. The first reports
 		// context.Canceled because it was canceled before its deadline.
 		time.Sleep(timeout)
 		wantError(t, sentWithDeadline, context.Canceled)
 		wantError(t, queuedWithDeadline, context.DeadlineExceeded)
-		wantError(t, echo(canceled, c, "g"), context.Canceled) // a new call
+		wantError(t, echo(cancelCtx, c, "g"), context.Canceled) // a new call
 
 		// The remaining calls succeed. Of the queued calls, only "e" is sent.
-		second.end <- echoAll
-		wantResponses(t, sent, "b")
+		second.respond <- echoAll
+		wantResponses(t, sentCall, "b")
 		third := network.wantSent(t, "e")
-		first.end <- echoAll
-		third.end <- echoAll
-		wantResponses(t, queued, "e")
+		first.respond <- echoAll
+		third.respond <- echoAll
+		wantResponses(t, queuedCall, "e")
 		network.wantNothingSent(t)
 	})
 }
@@ -343,14 +343,14 @@ func TestAllQueuedCallsCanceled(t *testing.T) {
 		wantError(t, queuedD, context.Canceled)
 		wantError(t, queuedE, context.Canceled)
 
-		first.end <- echoAll
-		second.end <- echoAll
+		first.respond <- echoAll
+		second.respond <- echoAll
 		wantResponses(t, sentA, "a")
 		wantResponses(t, sentB, "b")
 		network.wantNothingSent(t)
 
 		next := echo(t.Context(), c, "f")
-		network.wantSent(t, "f").end <- echoAll
+		network.wantSent(t, "f").respond <- echoAll
 		wantResponses(t, next, "f")
 	})
 }
@@ -372,7 +372,7 @@ func TestCanceledScript(t *testing.T) {
 		if !errors.Is(timedOut.Err(), context.DeadlineExceeded) {
 			t.Errorf("got %v, %v, want %v", timedOut.Val(), timedOut.Err(), context.DeadlineExceeded)
 		}
-		sent.end <- echoAll
+		sent.respond <- echoAll
 		synctest.Wait()
 		if timedOut.Val() != nil {
 			t.Errorf("returned command received the late response %v", timedOut.Val())
@@ -380,7 +380,7 @@ func TestCanceledScript(t *testing.T) {
 
 		// The next call succeeds.
 		go func() { results <- c.EvalSha(t.Context(), "digest", []string{"key"}, "arg") }()
-		network.wantSent(t, "digest").end <- echoAll
+		network.wantSent(t, "digest").respond <- echoAll
 		got := <-results
 		if got.Val() != "digest" || got.Err() != nil {
 			t.Errorf("got %v, %v, want digest", got.Val(), got.Err())
@@ -428,13 +428,13 @@ func TestStalledConnections(t *testing.T) {
 		network.wantNothingSent(t)
 
 		// A dead connection is reset, which frees a sender.
-		trips[0].end <- resetConnection
-		network.wantSent(t, "queued", "queued later").end <- echoAll
+		trips[0].respond <- resetConnection
+		network.wantSent(t, "queued", "queued later").respond <- echoAll
 		wantResponses(t, queued, "queued")
 
 		// synctest requires every goroutine to exit.
 		for _, dead := range trips[1:] {
-			dead.end <- resetConnection
+			dead.respond <- resetConnection
 		}
 	})
 }
@@ -446,9 +446,9 @@ func TestRoundTripsUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const callers, commandsEach = 20, 50
 		c, network := newClient(t, nil)
-		var running sync.WaitGroup
+		var wg sync.WaitGroup
 		for i := range callers {
-			running.Go(func() {
+			wg.Go(func() {
 				for range commandsEach {
 					cmd := redis.NewStringCmd(t.Context(), "echo", fmt.Sprint(i))
 					if err := c.Process(t.Context(), cmd); err != nil || cmd.Val() != fmt.Sprint(i) {
@@ -464,11 +464,11 @@ func TestRoundTripsUnderLoad(t *testing.T) {
 		for len(inFlight) > 0 {
 			maxInFlight = max(maxInFlight, len(inFlight))
 			time.Sleep(10 * time.Millisecond)
-			inFlight[0].end <- echoAll
+			inFlight[0].respond <- echoAll
 			completed++
 			inFlight = network.takeSent(inFlight[1:])
 		}
-		running.Wait()
+		wg.Wait()
 
 		if maxInFlight != 2 {
 			t.Errorf("got up to %d concurrent round trips, want 2", maxInFlight)
@@ -483,7 +483,7 @@ func TestRoundTripsUnderLoad(t *testing.T) {
 // takeSent collects all newly sent round trips and appends them to trips.
 func (n *fakeNetwork) takeSent(trips []trip) []trip {
 	for {
-		next, ok := received(n.trips)
+		next, ok := tryReceive(n.trips)
 		if !ok {
 			return trips
 		}
@@ -521,15 +521,15 @@ func TestRoundTripDeadline(t *testing.T) {
 		echo(withTimeout(3*time.Second), c, "d")
 		echo(withTimeout(5*time.Second), c, "e")
 		echo(withTimeout(4*time.Second), c, "f")
-		first.end <- echoAll
+		first.respond <- echoAll
 		third := network.wantSent(t, "d", "e", "f")
 		wantDeadline(third, 5*time.Second)
 
 		// Two calls share a round trip, and one of them has no deadline.
 		echo(withTimeout(3*time.Second), c, "g")
-		withoutDeadline, cancel := context.WithCancel(t.Context())
-		echo(withoutDeadline, c, "h")
-		second.end <- echoAll
+		noDeadlineCtx, cancel := context.WithCancel(t.Context())
+		echo(noDeadlineCtx, c, "h")
+		second.respond <- echoAll
 		fourth := network.wantSent(t, "g", "h")
 		if deadline, ok := fourth.ctx.Deadline(); ok {
 			t.Errorf("got deadline in %v, want none", deadline.Sub(start))
@@ -540,8 +540,8 @@ func TestRoundTripDeadline(t *testing.T) {
 		}
 
 		// A completed round trip cancels its context to release the timer.
-		third.end <- echoAll
-		fourth.end <- echoAll
+		third.respond <- echoAll
+		fourth.respond <- echoAll
 		synctest.Wait()
 		if third.ctx.Err() == nil || fourth.ctx.Err() == nil {
 			t.Error("context was not canceled after its round trip completed")
@@ -554,20 +554,20 @@ func TestRoundTripDeadline(t *testing.T) {
 func TestFailedRoundTrips(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		end    responder
-		panics int // number of panics expected in the log
+		respond    responder
+		wantPanics int // number of panics expected in the log
 	}{
-		"connection reset": {end: resetConnection, panics: 0},
-		"go-redis panics":  {end: panicInClient, panics: 2},
+		"connection reset": {respond: resetConnection, wantPanics: 0},
+		"go-redis panics":  {respond: panicInClient, wantPanics: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { testFailedRoundTrips(t, c.end, c.panics) })
+			synctest.Test(t, func(t *testing.T) { testFailedRoundTrips(t, c.respond, c.wantPanics) })
 		})
 	}
 }
 
-func testFailedRoundTrips(t *testing.T, end responder, panics int) {
+func testFailedRoundTrips(t *testing.T, respond responder, wantPanics int) {
 	t.Helper()
 	var log strings.Builder
 	c, network := newClient(t, slog.New(slog.NewTextHandler(&log, nil)))
@@ -575,23 +575,23 @@ func testFailedRoundTrips(t *testing.T, end responder, panics int) {
 	first, second := network.wantSent(t, "a"), network.wantSent(t, "b")
 	callD, callE := echo(t.Context(), c, "d"), echo(t.Context(), c, "e1", "e2")
 
-	first.end <- end // a round trip with one command
+	first.respond <- respond // a round trip with one command
 	third := network.wantSent(t, "d", "e1", "e2")
 	callF := echo(t.Context(), c, "f")
-	third.end <- end // a round trip with three commands
-	network.wantSent(t, "f").end <- echoAll
-	second.end <- echoAll
+	third.respond <- respond // a round trip with three commands
+	network.wantSent(t, "f").respond <- echoAll
+	second.respond <- echoAll
 
 	wantResponses(t, callB, "b")
 	wantResponses(t, callF, "f")
 	wantError(t, callD, redis.Nil) // received before the failure
 	for _, failed := range []<-chan result{callA, callE} {
-		got, ok := received(failed)
+		got, ok := tryReceive(failed)
 		if !ok || got.err == nil || !strings.Contains(got.err.Error(), errReset.Error()) {
 			t.Errorf("got %q, %v, want an error containing %q", got.texts, got.err, errReset)
 		}
 	}
-	if n := strings.Count(log.String(), "msg=\"Redis client panicked\""); n != panics {
-		t.Errorf("logged %d panics, want %d: %s", n, panics, log.String())
+	if n := strings.Count(log.String(), "msg=\"Redis client panicked\""); n != wantPanics {
+		t.Errorf("logged %d panics, want %d: %s", n, wantPanics, log.String())
 	}
 }

@@ -72,9 +72,9 @@ func TestAlreadyCanceledCallIsNotSent(t *testing.T) {
 	t.Parallel()
 	server := redistest.Open(t, configFor(miniredis.RunT(t).Addr()))
 	c := redispipe.New(server, slog.Default())
-	canceled, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := c.Process(canceled, redis.NewStatusCmd(canceled, "set", "key", "x")); !errors.Is(err, context.Canceled) {
+	if err := c.Process(ctx, redis.NewStatusCmd(ctx, "set", "key", "x")); !errors.Is(err, context.Canceled) {
 		t.Errorf("got error %v, want %v", err, context.Canceled)
 	}
 	if server.Exists(t.Context(), "key").Val() != 0 {
@@ -167,7 +167,7 @@ func TestAuthFailure(t *testing.T) {
 // An unresponsive cluster node must not delay callers whose keys are on other nodes.
 func TestUnresponsiveNode(t *testing.T) {
 	t.Parallel()
-	const suspended = 0
+	const suspendedNode = 0
 	cluster := redistest.StartCluster(t, redistest.ClusterConfig{Masters: 3})
 	cluster.Isolate(t) // keeps the other nodes serving while one is down
 	server := redis.NewClusterClient(&redis.ClusterOptions{
@@ -184,15 +184,15 @@ func TestUnresponsiveNode(t *testing.T) {
 		key := fmt.Sprint("key", i)
 		nodeOfKey[key], _ = cluster.Owner(t, key)
 	}
-	cluster.Masters[suspended].Suspend(t)
+	cluster.Masters[suspendedNode].Suspend(t)
 
 	// Read all keys concurrently. Calls to the suspended node block until ctx is done.
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	var toSuspended, toOthers sync.WaitGroup
+	var blockedCallers, otherCallers sync.WaitGroup
 	for key, node := range nodeOfKey {
-		if node == suspended {
-			toSuspended.Go(func() {
+		if node == suspendedNode {
+			blockedCallers.Go(func() {
 				cmd := redis.NewStringCmd(ctx, "get", key)
 				if err := c.Process(ctx, cmd); err != nil {
 					return // timed out, as expected
@@ -203,7 +203,7 @@ func TestUnresponsiveNode(t *testing.T) {
 			})
 			continue
 		}
-		toOthers.Go(func() {
+		otherCallers.Go(func() {
 			for range 20 {
 				cmd := redis.NewStringCmd(ctx, "get", key)
 				if err := c.Process(ctx, cmd); err != nil || !errors.Is(cmd.Err(), redis.Nil) {
@@ -212,12 +212,12 @@ func TestUnresponsiveNode(t *testing.T) {
 			}
 		})
 	}
-	toOthers.Wait()
+	otherCallers.Wait()
 	if ctx.Err() != nil {
 		t.Error("the suspended node delayed callers whose keys are on other nodes")
 	}
 	cancel()
-	toSuspended.Wait()
+	blockedCallers.Wait()
 }
 
 // In a DNS-based failover, the hostname moves to a new primary, and the old primary becomes
@@ -241,13 +241,13 @@ func TestDNSFailover(t *testing.T) {
 	defer cancel()
 
 	var failedOver, rejected atomic.Bool
-	var writesBefore atomic.Int64 // successful writes to the old primary
+	var oldPrimaryWrites atomic.Int64 // successful writes to the old primary
 	var callers sync.WaitGroup
 	for i := range 32 {
 		callers.Go(func() {
 			// Stop once the new primary has accepted 10 consecutive writes.
-			const enough = 10
-			for written := 0; written < enough && ctx.Err() == nil; {
+			const wantWrites = 10
+			for consecutiveWrites := 0; consecutiveWrites < wantWrites && ctx.Err() == nil; {
 				// Read before each write, as Signet does when it checks a refresh token and
 				// then commits the refresh.
 				_ = c.Process(ctx, redis.NewStringCmd(ctx, "get", "key"))
@@ -258,18 +258,18 @@ func TestDNSFailover(t *testing.T) {
 				switch {
 				case redis.HasErrorPrefix(write.Err(), "READONLY"):
 					rejected.Store(true)
-					written = 0
+					consecutiveWrites = 0
 				case write.Err() == nil && failedOver.Load():
-					written++
+					consecutiveWrites++
 				case write.Err() == nil:
-					writesBefore.Add(1)
+					oldPrimaryWrites.Add(1)
 				}
 			}
 		})
 	}
 
 	// Fail over.
-	polltest.Until(t, 30*time.Second, "the old primary has accepted 500 writes", func() bool { return writesBefore.Load() >= 500 })
+	polltest.Until(t, 30*time.Second, "the old primary has accepted 500 writes", func() bool { return oldPrimaryWrites.Load() >= 500 })
 	address.Store(&newPrimary.Addr)
 	admin := redis.NewClient(&redis.Options{Addr: oldPrimary.Addr})
 	defer func() { _ = admin.Close() }()

@@ -52,7 +52,7 @@ func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.L
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // shutting down
 		}
-		fault := faultOf(err)
+		fault := describeFault(err)
 		c.fault.Store(fault)
 		outage.LogCause(logger, err, fault)
 		if !wait.Sleep(ctx, wait.Jitter(interval)) {
@@ -69,7 +69,7 @@ func (c *Canary) Fault() string {
 	return fault
 }
 
-func faultOf(err error) string {
+func describeFault(err error) string {
 	switch {
 	case err == nil:
 		return ""

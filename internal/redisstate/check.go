@@ -33,7 +33,7 @@ func (f *findings) warnUnknown(what, remedy string) { f.warn("Redis does not rep
 
 // withAddress attributes the findings to the cluster node or Sentinel with the given
 // address.
-func (f findings) at(address string) []finding.Finding {
+func (f findings) withAddress(address string) []finding.Finding {
 	for i := range f {
 		f[i].Where = "redis " + address
 	}
@@ -80,12 +80,12 @@ func checkCluster(ctx context.Context, cluster *redis.ClusterClient, c CheckConf
 		mu.Lock()
 		defer mu.Unlock()
 		masters++
-		all = append(all, found.at(node.Options().Addr)...)
+		all = append(all, found.withAddress(node.Options().Addr)...)
 		return nil
 	})
 	switch {
 	case err != nil:
-		all = append(all, unreachable(err, certificateRemedy(err, c.Addresses, remedyForCluster)))
+		all = append(all, unreachableFinding(err, certificateRemedy(err, c.Addresses, remedyForCluster)))
 	case masters == 0:
 		all = append(all, finding.Finding{
 			Severity: finding.Unknown, Where: "redis",
@@ -108,7 +108,7 @@ const (
 
 // unreachableFinding returns the finding for an unreachable server. If remedy is empty, a
 // generic remedy is used.
-func unreachable(err error, remedy string) finding.Finding {
+func unreachableFinding(err error, remedy string) finding.Finding {
 	return finding.Finding{
 		Severity: finding.Unknown, Where: "redis",
 		Problem: fmt.Sprintf("Redis is unreachable: %v", err),
@@ -141,7 +141,7 @@ func certificateRemedy(err error, addresses []string, remedyForDiscovered string
 // checkNode checks one server. See [certificateRemedy] for remedyForDiscovered.
 func checkNode(ctx context.Context, client redis.Cmdable, c CheckConfig, remedyForDiscovered string) findings {
 	if err := client.Ping(ctx).Err(); err != nil {
-		return findings{unreachable(err, certificateRemedy(err, c.Addresses, remedyForDiscovered))}
+		return findings{unreachableFinding(err, certificateRemedy(err, c.Addresses, remedyForDiscovered))}
 	}
 	var found findings
 	info := readInfo(ctx, client)
@@ -300,11 +300,11 @@ const minSentinels = 3
 func CheckSentinels(ctx context.Context, c Config) []finding.Finding {
 	options, err := c.options()
 	if err != nil {
-		return []finding.Finding{unreachable(err, "")}
+		return []finding.Finding{unreachableFinding(err, "")}
 	}
 	var all []finding.Finding
 	for _, address := range c.Addresses {
-		all = append(all, checkSentinel(ctx, address, c.MasterName, options).at(address)...)
+		all = append(all, checkSentinel(ctx, address, c.MasterName, options).withAddress(address)...)
 	}
 	return all
 }

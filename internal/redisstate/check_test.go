@@ -25,16 +25,16 @@ var defaultCheck = redisstate.CheckConfig{ClockSkew: 5 * time.Second}
 // problems.
 func requireWarnings(t *testing.T, got []finding.Finding, problems ...string) {
 	t.Helper()
-	left := slices.Clone(got)
+	unmatched := slices.Clone(got)
 	for _, problem := range problems {
-		i := slices.IndexFunc(left, func(f finding.Finding) bool { return strings.Contains(f.Problem, problem) })
+		i := slices.IndexFunc(unmatched, func(f finding.Finding) bool { return strings.Contains(f.Problem, problem) })
 		if i < 0 {
 			t.Fatalf("no warning about %q in %v", problem, got)
 		}
-		left = slices.Delete(left, i, i+1)
+		unmatched = slices.Delete(unmatched, i, i+1)
 	}
-	if len(left) > 0 {
-		t.Fatalf("unexpected warnings: %v", left)
+	if len(unmatched) > 0 {
+		t.Fatalf("unexpected warnings: %v", unmatched)
 	}
 	for _, f := range got {
 		if f.Problem == "" || f.Remedy == "" || !strings.Contains(f.String(), f.Remedy) {
@@ -47,7 +47,7 @@ func requireWarnings(t *testing.T, got []finding.Finding, problems ...string) {
 // still reports that setting through CONFIG.
 func TestCheckServer(t *testing.T) {
 	t.Parallel()
-	noMaster := "127.0.0.1 " + redistest.FreePort(t) // nothing listens on this port
+	missingMaster := "127.0.0.1 " + redistest.FreePort(t) // nothing listens on this port
 	for name, c := range map[string]struct {
 		args []string
 		want []string // substrings of the expected problems
@@ -56,7 +56,7 @@ func TestCheckServer(t *testing.T) {
 		"Redis defaults":       {nil, []string{"appendonly is no"}},
 		"evicts keys":          {[]string{"--appendonly", "yes", "--maxmemory-policy", "allkeys-lru"}, []string{"maxmemory-policy is allkeys-lru"}},
 		"never syncs":          {[]string{"--appendonly", "yes", "--appendfsync", "no"}, []string{"appendfsync is no"}},
-		"is a replica":         {[]string{"--appendonly", "yes", "--replicaof", noMaster}, []string{"is not the master"}},
+		"is a replica":         {[]string{"--appendonly", "yes", "--replicaof", missingMaster}, []string{"is not the master"}},
 		"CONFIG disabled":      {[]string{"--appendonly", "yes", "--rename-command", "CONFIG", ""}, nil},
 		"INFO disabled":        {[]string{"--appendonly", "yes", "--rename-command", "INFO", ""}, []string{"append-only file", "role", "version"}},
 	} {
@@ -89,8 +89,8 @@ func TestCheckServerClock(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ourClock := func() time.Time { return serverTime.Add(-c.ahead) }
-			check := redisstate.CheckConfig{ClockSkew: 5 * time.Second, Now: ourClock}
+			localClock := func() time.Time { return serverTime.Add(-c.ahead) }
+			check := redisstate.CheckConfig{ClockSkew: 5 * time.Second, Now: localClock}
 			want := []string{"maxmemory-policy", "append-only file", "role", "version"} // miniredis does not report these
 			if c.want != "" {
 				want = append(want, c.want)
@@ -158,14 +158,14 @@ func TestCluster(t *testing.T) {
 	t.Parallel()
 	addr := redistest.Start(t, "--port", "PORT", "--cluster-enabled", "yes", "--cluster-announce-ip", "127.0.0.1",
 		"--cluster-port", redistest.FreePort(t), "--cluster-require-full-coverage", "no", "--maxmemory-policy", "volatile-ttl", "--appendonly", "yes")
-	single := open(t, redisstate.Config{Addresses: []string{addr}})
-	if err := single.Do(t.Context(), "CLUSTER", "ADDSLOTSRANGE", "0", "16383").Err(); err != nil {
+	standalone := open(t, redisstate.Config{Addresses: []string{addr}})
+	if err := standalone.Do(t.Context(), "CLUSTER", "ADDSLOTSRANGE", "0", "16383").Err(); err != nil {
 		t.Fatal(err)
 	}
 	polltest.Until(t, time.Minute, "the cluster is up", func() bool {
-		return strings.Contains(single.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
+		return strings.Contains(standalone.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
 	})
-	found := redisstate.CheckServer(t.Context(), single, defaultCheck)
+	found := redisstate.CheckServer(t.Context(), standalone, defaultCheck)
 	requireWarnings(t, found, "maxmemory-policy is volatile-ttl", "is a cluster node")
 	if remedy := found[len(found)-1].Remedy; remedy != "set redis.cluster: true" {
 		t.Errorf("unexpected remedy %q", remedy)
@@ -204,9 +204,9 @@ func TestCheckReplicas(t *testing.T) {
 
 // startSentinel starts a Sentinel that monitors a master named "main". The text in
 // extraConfig is appended to the Sentinel's configuration file.
-func startSentinel(t *testing.T, masterPort string, quorum int, configuration string) redisstate.Config {
+func startSentinel(t *testing.T, masterPort string, quorum int, extraConfig string) redisstate.Config {
 	t.Helper()
-	text := fmt.Sprintf("bind 127.0.0.1\nport PORT\ndir DIR\nsentinel monitor main 127.0.0.1 %s %d\n%s", masterPort, quorum, configuration)
+	text := fmt.Sprintf("bind 127.0.0.1\nport PORT\ndir DIR\nsentinel monitor main 127.0.0.1 %s %d\n%s", masterPort, quorum, extraConfig)
 	sentinel := redistest.StartConfigured(t, text, "--sentinel")
 	return redisstate.Config{Addresses: []string{sentinel.Addr}, MasterName: "main"}
 }

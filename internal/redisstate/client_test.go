@@ -220,8 +220,8 @@ func TestLogTo(t *testing.T) {
 // command timeout. The test re-executes itself in a network namespace to set that up.
 func TestDeadIPv6(t *testing.T) {
 	t.Parallel()
-	const inside = "SIGNET_TEST_DEAD_IPV6"
-	if os.Getenv(inside) == "" {
+	const childEnvVar = "SIGNET_TEST_DEAD_IPV6"
+	if os.Getenv(childEnvVar) == "" {
 		_, err := exec.LookPath("ip")
 		realtest.Need(t, err == nil && os.Geteuid() == 0, "root and ip (Debian package iproute2)")
 		hosts := filetest.New(t, "hosts", "127.0.0.1 localhost redis.test\n2001:db8::1 redis.test\n")
@@ -230,7 +230,7 @@ ip link set lo up
 ip -6 addr add 2001:db8::2/128 dev lo nodad
 ip -6 route add 2001:db8::/64 dev lo
 exec "$2" -test.run='^TestDeadIPv6$'`, "sh", hosts, os.Args[0])
-		cmd.Env = append(os.Environ(), inside+"=1")
+		cmd.Env = append(os.Environ(), childEnvVar+"=1")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%v\n%s", err, out)
 		}

@@ -60,7 +60,7 @@ const useBatchSize = 500
 
 // maxUseSkew is the tolerated clock skew. A use whose timestamp is further in the future
 // than this is ignored.
-const maxUseAhead = time.Hour
+const maxUseSkew = time.Hour
 
 // The two scripts below write even if Redis is out of memory, because a credential that is
 // in use would otherwise appear safe to remove. They add at most one small key per
@@ -79,8 +79,8 @@ return 1`
 
 // Record records that the given client has just authenticated with the given credential
 // from the given address.
-func (u *ClientUses) Record(client, credential, from string) {
-	use := ClientUse{At: time.Now(), From: from}
+func (u *ClientUses) Record(client, credential, addr string) {
+	use := ClientUse{At: time.Now(), From: addr}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.pending[ClientCredential{client, credential}] = use
@@ -102,7 +102,7 @@ func (u *ClientUses) Run(ctx context.Context) error {
 			stored = map[ClientCredential]bool{}
 		}
 		if newMinute || err != nil { // Redis may have lost its data
-			err = u.storeSince(ctx)
+			err = u.storeStartTime(ctx)
 		}
 		if err == nil {
 			err = u.store(ctx, stored)
@@ -116,7 +116,7 @@ func (u *ClientUses) Run(ctx context.Context) error {
 	return nil
 }
 
-func (u *ClientUses) storeSince(ctx context.Context) error {
+func (u *ClientUses) storeStartTime(ctx context.Context) error {
 	err := u.client.Eval(ctx, storeSinceScript, []string{u.sinceKey()}, time.Now().UnixMilli()).Err()
 	return unavailable("storing the time at which client usage tracking began", err)
 }
@@ -128,7 +128,7 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 	due := maps.Clone(u.pending)
 	u.mu.Unlock()
 	maps.DeleteFunc(due, func(c ClientCredential, _ ClientUse) bool { return stored[c] })
-	latest := time.Now().Add(maxUseAhead).UnixMilli()
+	latest := time.Now().Add(maxUseSkew).UnixMilli()
 	for batch := range slices.Chunk(slices.Collect(maps.Keys(due)), useBatchSize) {
 		pipeline := u.client.Pipeline()
 		for _, c := range batch {
@@ -188,8 +188,8 @@ func (u *ClientUses) Read(ctx context.Context, credentials []ClientCredential) (
 func parseUse(value string) ClientUse {
 	number, from, _ := strings.Cut(value, " ")
 	ms, err := strconv.ParseInt(number, 10, 64)
-	if err != nil || ms > time.Now().Add(maxUseAhead).UnixMilli() {
+	if err != nil || ms > time.Now().Add(maxUseSkew).UnixMilli() {
 		return ClientUse{}
 	}
-	return ClientUse{At: timeOf(ms), From: from}
+	return ClientUse{At: timeFromMillis(ms), From: from}
 }

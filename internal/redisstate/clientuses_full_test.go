@@ -13,7 +13,7 @@ import (
 // Client uses must be stored even when Redis is out of memory. The second iteration
 // overwrites the use stored by the first, but must not change the time at which tracking
 // began.
-func TestClientUsesInFullRedis(t *testing.T) {
+func TestClientUsesStoredWhenRedisIsFull(t *testing.T) {
 	t.Parallel()
 	address := redistest.Start(t, "--maxmemory", "1", "--maxmemory-policy", "noeviction")
 	client := open(t, redisstate.Config{Addresses: []string{address}, Timeout: time.Minute})
@@ -39,7 +39,7 @@ func TestClientUsesInFullRedis(t *testing.T) {
 	}
 }
 
-func TestClientUsesSinceIsCappedByTTL(t *testing.T) {
+func TestClientUsesTrackingPeriodIsCappedByTTL(t *testing.T) {
 	t.Parallel()
 	client := open(t, redisstate.Config{Addresses: []string{redistest.Start(t)}, Timeout: time.Minute})
 	client.Set(t.Context(), "signet:seen:clients-since", time.Now().AddDate(-5, 0, 0).UnixMilli(), 0)

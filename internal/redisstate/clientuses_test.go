@@ -26,12 +26,12 @@ func storeUses(t *testing.T, uses *redisstate.ClientUses) {
 
 func lastUse(t *testing.T, uses *redisstate.ClientUses, client string) redisstate.ClientUse {
 	t.Helper()
-	wanted := redisstate.ClientCredential{Client: client, Credential: "secret"}
-	all, _, err := uses.Read(t.Context(), []redisstate.ClientCredential{wanted})
+	credential := redisstate.ClientCredential{Client: client, Credential: "secret"}
+	all, _, err := uses.Read(t.Context(), []redisstate.ClientCredential{credential})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return all[wanted]
+	return all[credential]
 }
 
 // The most recent use must be kept regardless of the order in which replicas flush. It must
@@ -39,13 +39,13 @@ func lastUse(t *testing.T, uses *redisstate.ClientUses, client string) redisstat
 func TestClientUsesKeepLatest(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {
-		for _, before := range []string{"1000 10.0.0.9", "nonsense", "999999999999999999 10.0.0.9"} {
+		for _, initial := range []string{"1000 10.0.0.9", "nonsense", "999999999999999999 10.0.0.9"} {
 			id := uniqueName(t)
 			key := "signet:seen:client:" + id + " secret"
-			client.Set(t.Context(), key, before, 0)
+			client.Set(t.Context(), key, initial, 0)
 			a, b := stateOf(client).ClientUses, stateOf(client).ClientUses
 			if use := lastUse(t, a, id); use.At.Year() > 1970 {
-				t.Errorf("%q was parsed as %v", before, use)
+				t.Errorf("%q was parsed as %v", initial, use)
 			}
 			a.Record(id, "secret", "10.0.0.1")
 			recorded := time.Now()
@@ -54,7 +54,7 @@ func TestClientUsesKeepLatest(t *testing.T) {
 			storeUses(t, b)
 			storeUses(t, a)
 			if use := lastUse(t, a, id); use.From != "10.0.0.2" || use.At.Before(recorded) {
-				t.Errorf("initial value %q: got %v, want the use from 10.0.0.2", before, use)
+				t.Errorf("initial value %q: got %v, want the use from 10.0.0.2", initial, use)
 			}
 			if ttl := client.PTTL(t.Context(), key).Val(); ttl <= 0 {
 				t.Errorf("got TTL %v, want a positive TTL", ttl)

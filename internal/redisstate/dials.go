@@ -13,11 +13,11 @@ import (
 
 // passthroughHook passes commands through unchanged. It is embedded in hooks that only
 // affect dialing.
-type dialsOnly struct{}
+type passthroughHook struct{}
 
-func (dialsOnly) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+func (passthroughHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
 
-func (dialsOnly) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (passthroughHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return next
 }
 
@@ -28,13 +28,13 @@ func (dialsOnly) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proce
 // Sentinel must be queried first over a separate connection. On a timeout, both connections
 // are discarded and the next caller starts over. If many callers are dialing over TLS, it
 // is possible that none of them ever connects.
-type finishDials struct {
-	dialsOnly
+type detachedDialHook struct {
+	passthroughHook
 
 	timeout time.Duration // covers both the Sentinel query and the connection to Redis
 }
 
-func (d finishDials) DialHook(next redis.DialHook) redis.DialHook {
+func (d detachedDialHook) DialHook(next redis.DialHook) redis.DialHook {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.timeout)
 		defer cancel()
@@ -70,9 +70,9 @@ func (c tlsConn) SyscallConn() (syscall.RawConn, error) {
 // After PoolSize failed dials, go-redis normally returns the last error to every caller and
 // retries only once a second, so sessions would stay unavailable for up to a second after
 // Redis recovers. That backoff still applies when the server does not respond at all.
-type redialRefused struct{ dialsOnly }
+type redialHook struct{ passthroughHook }
 
-func (redialRefused) DialHook(next redis.DialHook) redis.DialHook {
+func (redialHook) DialHook(next redis.DialHook) redis.DialHook {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := next(ctx, network, addr)
 		if errors.Is(err, syscall.ECONNREFUSED) {

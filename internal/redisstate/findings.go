@@ -16,7 +16,7 @@ import (
 // the result is conclusive, logging only when the findings change, and then checks any
 // Sentinels. If ctx is done during a check, the result is unreliable and is not logged.
 func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog.Logger) error {
-	const pause = 5 * time.Second
+	const retryInterval = 5 * time.Second
 	lastLogged := ""
 	for {
 		findings := CheckServer(ctx, client, c)
@@ -38,7 +38,7 @@ func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog
 			logger.InfoContext(ctx, "Redis check done", "findings", len(findings)+sentinelFindings)
 			return nil
 		}
-		if !wait.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, retryInterval) {
 			return ctx.Err()
 		}
 	}

@@ -16,17 +16,17 @@ import (
 )
 
 // unreachableClient simulates an unreachable Redis server.
-type deadClient struct{ redisstate.Client }
+type unreachableClient struct{ redisstate.Client }
 
 var errDown = errors.New("unavailable")
 
-func (deadClient) Ping(ctx context.Context) *redis.StatusCmd {
+func (unreachableClient) Ping(ctx context.Context) *redis.StatusCmd {
 	cmd := redis.NewStatusCmd(ctx)
 	cmd.SetErr(errDown)
 	return cmd
 }
 
-func (deadClient) Info(ctx context.Context, _ ...string) *redis.StringCmd {
+func (unreachableClient) Info(ctx context.Context, _ ...string) *redis.StringCmd {
 	cmd := redis.NewStringCmd(ctx)
 	cmd.SetErr(errDown)
 	return cmd
@@ -39,7 +39,7 @@ func TestLogFindings(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		var log strings.Builder
-		if err := redisstate.LogFindings(ctx, deadClient{}, redisstate.CheckConfig{}, slog.New(slog.NewTextHandler(&log, nil))); err == nil {
+		if err := redisstate.LogFindings(ctx, unreachableClient{}, redisstate.CheckConfig{}, slog.New(slog.NewTextHandler(&log, nil))); err == nil {
 			t.Error("LogFindings succeeded although Redis never responded")
 		}
 		if n := strings.Count(log.String(), "Redis is unreachable"); n != 1 {

@@ -69,23 +69,23 @@ func (w *ReplicatedWriter) runInPipeline(ctx context.Context, pipe redis.Pipelin
 // and a cluster pipeline would route it to an arbitrary node. It follows MOVED and ASK
 // redirects, which is safe because a node that redirects a command has not executed it.
 func (w *ReplicatedWriter) runInCluster(ctx context.Context, cluster *redis.ClusterClient, script *redis.Script, keys []string, args []any) *redis.Cmd {
-	const tries = 4 // same limit as go-redis's cluster client
+	const maxAttempts = 4 // same limit as go-redis's cluster client
 	node, err := cluster.MasterForKey(ctx, keys[0])
 	if err != nil {
-		return failed(ctx, err)
+		return newFailedCmd(ctx, err)
 	}
 	pipe := node.Pipeline()
-	for try := 1; ; try++ {
+	for attempt := 1; ; attempt++ {
 		cmd := w.runInPipeline(ctx, pipe, script, keys, args)
 		movedTo, moved := redis.IsMovedError(cmd.Err())
 		migratingTo, migrating := redis.IsAskError(cmd.Err())
 		redirected := moved || migrating
-		if !redirected || try == tries {
+		if !redirected || attempt == maxAttempts {
 			return cmd
 		}
 		node, err := primaryAt(ctx, cluster, cmp.Or(movedTo, migratingTo), keys[0])
 		if err != nil {
-			return failed(ctx, err)
+			return newFailedCmd(ctx, err)
 		}
 		pipe = node.Pipeline()
 		if migrating {
@@ -95,7 +95,7 @@ func (w *ReplicatedWriter) runInCluster(ctx context.Context, cluster *redis.Clus
 }
 
 // newFailedCmd returns an unsent command whose error is set to err.
-func failed(ctx context.Context, err error) *redis.Cmd {
+func newFailedCmd(ctx context.Context, err error) *redis.Cmd {
 	cmd := redis.NewCmd(ctx)
 	cmd.SetErr(err)
 	return cmd

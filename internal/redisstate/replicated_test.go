@@ -22,7 +22,7 @@ redis.call('SET', KEYS[1], ARGV[1])
 return before`)
 
 // A topology is a primary-replica pair or a cluster of such pairs.
-type servers struct {
+type topology struct {
 	newClient func() redis.UniversalClient // returns a client with no connections or cached topology
 	// primary and replica return clients for the servers that hold key.
 	primary, replica func(key string) *redis.Client
@@ -34,13 +34,13 @@ type servers struct {
 // same cases with Sentinel.
 func TestReplicatedWriter(t *testing.T) {
 	t.Parallel()
-	for name, start := range map[string]func(t *testing.T) servers{
+	for name, start := range map[string]func(t *testing.T) topology{
 		"primary and replica": startPair, "cluster": startCluster,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := start(t)
-			for name, test := range map[string]func(*testing.T, servers){
+			for name, test := range map[string]func(*testing.T, topology){
 				"confirmed":     testConfirmed,
 				"unconfirmed":   testUnconfirmed,
 				"no replica":    testWithoutReplicas,
@@ -55,7 +55,7 @@ func TestReplicatedWriter(t *testing.T) {
 
 // testConfirmed checks that an acknowledged write is immediately visible on the replica. In
 // a cluster, the keys span both primaries.
-func testConfirmed(t *testing.T, s servers) {
+func testConfirmed(t *testing.T, s topology) {
 	w := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
 	for i := range 5 {
 		key := fmt.Sprint("confirmed-", i)
@@ -73,7 +73,7 @@ func testConfirmed(t *testing.T, s servers) {
 // suspended. This proves that WAIT is sent on the same connection as the write, since WAIT
 // would succeed on any other connection. The writes alternate between a shared client and a
 // fresh one.
-func testUnconfirmed(t *testing.T, s servers) {
+func testUnconfirmed(t *testing.T, s topology) {
 	const key = "unconfirmed"
 	replace(t, &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}, key, "before")
 	s.suspend()
@@ -113,7 +113,7 @@ func requireNotReplicated(t *testing.T, w *redisstate.ReplicatedWriter, key stri
 }
 
 // testWithoutReplicas checks that suspended replicas do not matter when Replicas is zero.
-func testWithoutReplicas(t *testing.T, s servers) {
+func testWithoutReplicas(t *testing.T, s topology) {
 	const key = "without-replicas"
 	s.suspend()
 	defer s.resume()
@@ -126,7 +126,7 @@ func testWithoutReplicas(t *testing.T, s servers) {
 }
 
 // testScriptErrors checks that a script's error reaches the caller.
-func testScriptErrors(t *testing.T, s servers) {
+func testScriptErrors(t *testing.T, s topology) {
 	const key = "list"
 	if err := s.primary(key).RPush(t.Context(), key, "x").Err(); err != nil {
 		t.Fatal(err)
@@ -141,7 +141,7 @@ func testScriptErrors(t *testing.T, s servers) {
 }
 
 // testCanceled checks that nothing is written once the context is done.
-func testCanceled(t *testing.T, s servers) {
+func testCanceled(t *testing.T, s topology) {
 	const key = "caller-gone"
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -180,7 +180,7 @@ func flushScripts(t *testing.T, c *redis.Client) {
 	}
 }
 
-func startPair(t *testing.T) servers {
+func startPair(t *testing.T) topology {
 	primary := redistest.Start(t, "--repl-diskless-sync-delay", "0")
 	replica := redistest.StartProcess(t, "--replicaof", strings.Replace(primary, ":", " ", 1))
 	clientOf := func(addr string) *redis.Client {
@@ -192,7 +192,7 @@ func startPair(t *testing.T) servers {
 	polltest.Until(t, time.Minute, "the replica is in sync", func() bool {
 		return strings.Contains(replicaClient.Info(t.Context(), "replication").Val(), "master_link_status:up")
 	})
-	return servers{
+	return topology{
 		newClient: func() redis.UniversalClient { return open(t, redisstate.Config{Addresses: []string{primary}}) },
 		primary:   func(string) *redis.Client { return primaryClient },
 		replica:   func(string) *redis.Client { return replicaClient },
@@ -201,17 +201,17 @@ func startPair(t *testing.T) servers {
 	}
 }
 
-func startCluster(t *testing.T) servers {
-	return serversOf(t, redistest.StartCluster(t, redistest.ClusterConfig{Masters: 2, Replicas: 1}))
+func startCluster(t *testing.T) topology {
+	return clusterTopology(t, redistest.StartCluster(t, redistest.ClusterConfig{Masters: 2, Replicas: 1}))
 }
 
-func serversOf(t *testing.T, c *redistest.Cluster) servers {
+func clusterTopology(t *testing.T, c *redistest.Cluster) topology {
 	forEachReplica := func(do func(*redistest.Node)) {
 		for _, replicas := range c.Replicas {
 			do(replicas[0])
 		}
 	}
-	return servers{
+	return topology{
 		newClient: func() redis.UniversalClient {
 			return open(t, redisstate.Config{Addresses: []string{c.Masters[0].Addr, c.Masters[1].Addr}, Cluster: true})
 		},
@@ -236,7 +236,7 @@ func TestReplicatedWriterFindsMovedSlot(t *testing.T) {
 	t.Parallel()
 	c := redistest.StartCluster(t, redistest.ClusterConfig{Masters: 2, Replicas: 1})
 	const key = "moved"
-	w := &redisstate.ReplicatedWriter{Redis: serversOf(t, c).newClient(), Replicas: 1}
+	w := &redisstate.ReplicatedWriter{Redis: clusterTopology(t, c).newClient(), Replicas: 1}
 	replace(t, w, key, "before")
 	owner, slot := c.Owner(t, key)
 	oldPrimary, newPrimary := c.Masters[owner], c.Masters[1-owner]

@@ -59,7 +59,7 @@ func (r *Revocations) List(ctx context.Context) (map[string]Revocation, error) {
 		return nil, unavailable("reading the revoked kids", err)
 	}
 	list := make(map[string]Revocation, len(records))
-	for _, kid := range r.onlyKIDs(ctx, slices.Collect(maps.Keys(records))) {
+	for _, kid := range r.filterKIDs(ctx, slices.Collect(maps.Keys(records))) {
 		text := records[kid]
 		var record Revocation
 		if json.Unmarshal([]byte(text), &record) != nil {
@@ -76,12 +76,12 @@ func (r *Revocations) RevokedKIDs(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, unavailable("reading the revoked kids", err)
 	}
-	return r.onlyKIDs(ctx, entries), nil
+	return r.filterKIDs(ctx, entries), nil
 }
 
 // filterKIDs returns the entries that are well-formed kids. It logs a warning about
 // malformed entries whenever their number changes.
-func (r *Revocations) onlyKIDs(ctx context.Context, entries []string) []string {
+func (r *Revocations) filterKIDs(ctx context.Context, entries []string) []string {
 	kids := slices.DeleteFunc(entries, func(text string) bool { return !signer.IsKID(text) })
 	ignored := int64(len(entries) - len(kids))
 	before := r.ignored.Swap(ignored)
@@ -92,8 +92,8 @@ func (r *Revocations) onlyKIDs(ctx context.Context, entries []string) []string {
 	return kids
 }
 
-// RestoreRevoked re-adds a revoked kid that Redis has lost.
-func (r *Revocations) RestoreRevoked(ctx context.Context, kid string) error {
+// RestoreKID re-adds a revoked kid that Redis has lost.
+func (r *Revocations) RestoreKID(ctx context.Context, kid string) error {
 	return r.Revoke(ctx, kid, Revocation{})
 }
 

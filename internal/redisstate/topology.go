@@ -14,11 +14,11 @@ var errShardsSkipped = errors.New("CLUSTER SHARDS is not used")
 // go-redis tries CLUSTER SHARDS first and falls back to CLUSTER SLOTS if that fails. The
 // ACL in deploy/redis/users.acl does not allow CLUSTER SHARDS, so without this hook every
 // topology reload would add a denial to the ACL log.
-type skipClusterShards struct{}
+type clusterSlotsHook struct{}
 
-func (skipClusterShards) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (clusterSlotsHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (skipClusterShards) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (clusterSlotsHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		if _, ok := cmd.(*redis.ClusterShardsCmd); ok {
 			return errShardsSkipped
@@ -27,6 +27,6 @@ func (skipClusterShards) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-func (skipClusterShards) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (clusterSlotsHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return next
 }

@@ -84,14 +84,14 @@ func (u *KIDUses) Read(ctx context.Context, kids ...string) (map[string]KIDUse, 
 		if len(fields.Val()) > 0 {
 			uses[kid] = KIDUse{
 				Issued: stored.Issued, Introspected: stored.Introspected, Fetched: stored.Fetched,
-				LastIssued: timeOf(stored.LastIssued), LastIntrospected: timeOf(stored.LastIntrospected),
+				LastIssued: timeFromMillis(stored.LastIssued), LastIntrospected: timeFromMillis(stored.LastIntrospected),
 			}
 		}
 	}
 	return uses, nil
 }
 
-func timeOf(ms int64) time.Time {
+func timeFromMillis(ms int64) time.Time {
 	if ms <= 0 {
 		return time.Time{}
 	}
@@ -101,7 +101,7 @@ func timeOf(ms int64) time.Time {
 const (
 	// removedKeyRetention is how long a removed key's counts and metrics are kept, so that
 	// Prometheus can scrape the final values.
-	forgetAfter = time.Hour
+	removedKeyRetention = time.Hour
 	// finalFlushTimeout bounds the flush at shutdown.
 	finalFlushTimeout = 2 * time.Second
 )
@@ -223,7 +223,7 @@ func (c *UseCounter) Run(ctx context.Context) error {
 	}
 	for wait.Sleep(ctx, c.cfg.Interval) {
 		outage.LogChange(ctx, c.cfg.Logger, c.flush(ctx))
-		c.forget()
+		c.dropRemovedKeys()
 	}
 	flushCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalFlushTimeout)
 	defer cancel()
@@ -260,7 +260,7 @@ func (c *UseCounter) flush(ctx context.Context) error {
 
 // dropRemovedKeys drops a key's counts and metrics once the key has been gone for
 // removedKeyRetention and its counts have been flushed.
-func (c *UseCounter) forget() {
+func (c *UseCounter) dropRemovedKeys() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for kid, count := range c.counts {
@@ -270,7 +270,7 @@ func (c *UseCounter) forget() {
 			count.removedAt = time.Time{}
 		case count.removedAt.IsZero():
 			count.removedAt = time.Now()
-		case time.Since(count.removedAt) >= forgetAfter && count.flushed():
+		case time.Since(count.removedAt) >= removedKeyRetention && count.flushed():
 			delete(c.counts, kid)
 			for _, counter := range []*prometheus.CounterVec{c.issued, c.introspected, c.fetched} {
 				counter.DeleteLabelValues(count.labels...)

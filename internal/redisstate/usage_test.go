@@ -29,21 +29,21 @@ var (
 	hsKey = signer.Key{Ring: "hs", Version: 1, Algorithm: signer.HS256, KID: "hs-one"}
 )
 
-type keys struct {
+type fakeKeys struct {
 	mu      sync.Mutex
 	removed map[string]bool
 }
 
-func (k *keys) VerificationKey(kid string) (signer.Key, bool) {
+func (k *fakeKeys) VerificationKey(kid string) (signer.Key, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return signer.Key{}, !k.removed[kid]
 }
 
-func (k *keys) remove(key signer.Key)  { k.setRemoved(key, true) }
-func (k *keys) restore(key signer.Key) { k.setRemoved(key, false) }
+func (k *fakeKeys) remove(key signer.Key)  { k.setRemoved(key, true) }
+func (k *fakeKeys) restore(key signer.Key) { k.setRemoved(key, false) }
 
-func (k *keys) setRemoved(key signer.Key, removed bool) {
+func (k *fakeKeys) setRemoved(key signer.Key, removed bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.removed[key.KID] = removed
@@ -52,14 +52,14 @@ func (k *keys) setRemoved(key signer.Key, removed bool) {
 var errOutage = errors.New("connection refused")
 
 // fakeStore is an in-memory fake for KIDUses.
-type store struct {
+type fakeStore struct {
 	mu   sync.Mutex
 	sums map[string]redisstate.KIDUse
 	adds int
 	err  error
 }
 
-func (s *store) Add(ctx context.Context, kid string, delta redisstate.KIDUse) error {
+func (s *fakeStore) Add(ctx context.Context, kid string, delta redisstate.KIDUse) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.adds++
@@ -78,16 +78,16 @@ func (s *store) Add(ctx context.Context, kid string, delta redisstate.KIDUse) er
 	return nil
 }
 
-func (s *store) beginOutage() { s.setError(errOutage) }
-func (s *store) endOutage()   { s.setError(nil) }
+func (s *fakeStore) beginOutage() { s.setError(errOutage) }
+func (s *fakeStore) endOutage()   { s.setError(nil) }
 
-func (s *store) setError(err error) {
+func (s *fakeStore) setError(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.err = err
 }
 
-func (s *store) sum(key signer.Key) redisstate.KIDUse {
+func (s *fakeStore) sum(key signer.Key) redisstate.KIDUse {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sums[key.KID]
@@ -95,8 +95,8 @@ func (s *store) sum(key signer.Key) redisstate.KIDUse {
 
 type fixture struct {
 	*redisstate.UseCounter
-	keys  *keys
-	store *store
+	keys  *fakeKeys
+	store *fakeStore
 	log   *logtest.Buffer
 	reg   *prometheus.Registry
 	stop  func()
@@ -107,8 +107,8 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	f := &fixture{
-		keys:  &keys{removed: map[string]bool{}},
-		store: &store{sums: map[string]redisstate.KIDUse{}},
+		keys:  &fakeKeys{removed: map[string]bool{}},
+		store: &fakeStore{sums: map[string]redisstate.KIDUse{}},
 		log:   &logtest.Buffer{},
 		reg:   prometheus.NewRegistry(),
 	}

@@ -31,13 +31,13 @@ func read(f *os.File, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is %s, not a regular file", f.Name(), kind(info.Mode()))
+		return nil, fmt.Errorf("%s is %s, not a regular file", f.Name(), describeFileType(info.Mode()))
 	}
 	return io.ReadAll(io.LimitReader(f, limit+1))
 }
 
 // describeFileType describes a non-regular file for an error message.
-func kind(mode fs.FileMode) string {
+func describeFileType(mode fs.FileMode) string {
 	switch {
 	case mode.IsDir():
 		return "a directory"

@@ -60,8 +60,8 @@ func TestReadRejectsSpecialFiles(t *testing.T) {
 // mounted file's path in the environment.
 func TestReplaceMounted(t *testing.T) {
 	t.Parallel()
-	const mountedFile = "SIGNET_TEST_MOUNTED"
-	if path := os.Getenv(mountedFile); path != "" {
+	const pathEnvVar = "SIGNET_TEST_MOUNTED"
+	if path := os.Getenv(pathEnvVar); path != "" {
 		testReplaceMounted(t, path)
 		return
 	}
@@ -69,7 +69,7 @@ func TestReplaceMounted(t *testing.T) {
 	path := filetest.New(t, "token", "old")
 	const mountAndTest = `mount --bind "$1" "$1" && exec "$2" -test.run='^TestReplaceMounted$'`
 	cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "sh", "-ec", mountAndTest, "sh", path, os.Args[0])
-	cmd.Env = append(os.Environ(), mountedFile+"="+path)
+	cmd.Env = append(os.Environ(), pathEnvVar+"="+path)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

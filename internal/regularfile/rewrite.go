@@ -95,11 +95,11 @@ func Resolve(file, path string) string {
 
 // CopyOwner gives the file at path the same owner and group as the file at src. It does
 // nothing unless the process is running as root.
-func CopyOwner(path, from string) {
+func CopyOwner(path, src string) {
 	if os.Geteuid() != 0 {
 		return
 	}
-	info, err := os.Stat(from)
+	info, err := os.Stat(src)
 	if err != nil {
 		return
 	}

@@ -7,12 +7,12 @@ import (
 )
 
 // safeWord matches strings that contain no shell metacharacters.
-var plain = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+var safeWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 
 // Quote returns text as a single shell word. To keep commands readable, it adds quotes only
 // when they are needed.
 func Quote(text string) string {
-	if plain.MatchString(text) {
+	if safeWord.MatchString(text) {
 		return text
 	}
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"

@@ -127,28 +127,28 @@ func TestSplit(t *testing.T) {
 
 func TestDecode(t *testing.T) {
 	const (
-		noType = iota
-		aString
-		aList // of strings
-		aNumber
+		typeNone = iota
+		typeString
+		typeList // of strings
+		typeNumber
 	)
 	for value, want := range map[string]int{
-		`"a\u0062"`:     aString,
-		`"1"`:           aString,
-		`[ "a" , "b" ]`: aList,
-		`["a",1]`:       noType,
-		`1e308`:         aNumber,
-		`null`:          noType,
-		`{"a":"b"}`:     noType,
+		`"a\u0062"`:     typeString,
+		`"1"`:           typeString,
+		`[ "a" , "b" ]`: typeList,
+		`["a",1]`:       typeNone,
+		`1e308`:         typeNumber,
+		`null`:          typeNone,
+		`{"a":"b"}`:     typeNone,
 	} {
 		m := strictjson.Member{Name: "n", Value: json.RawMessage(value)}
-		if got := m.Decode(new(string)); got != (want == aString) {
+		if got := m.Decode(new(string)); got != (want == typeString) {
 			t.Errorf("decoding %s into a string returned %t", value, got)
 		}
-		if got := m.Decode(new([]string)); got != (want == aList) {
+		if got := m.Decode(new([]string)); got != (want == typeList) {
 			t.Errorf("decoding %s into a list of strings returned %t", value, got)
 		}
-		if got := m.Decode(new(float64)); got != (want == aNumber) {
+		if got := m.Decode(new(float64)); got != (want == typeNumber) {
 			t.Errorf("decoding %s into a number returned %t", value, got)
 		}
 	}

@@ -14,18 +14,18 @@ const valueOverhead = 5
 // followAliases returns false if the aliases expand to more than [MaxSize] bytes, which
 // happens quickly when they are nested.
 func followAliases(root ast.Node) (resolved ast.Node, ok bool) {
-	r := aliasResolver{anchors: map[string]anchored{}}
+	r := aliasResolver{anchors: map[string]anchorTarget{}}
 	resolved, _ = r.follow(root)
-	return resolved, r.copied <= MaxSize
+	return resolved, r.expandedBytes <= MaxSize
 }
 
 type aliasResolver struct {
-	anchors map[string]anchored // by name; the latest definition wins
-	copied  int                 // total size of all expansions
+	anchors       map[string]anchorTarget // by name; the latest definition wins
+	expandedBytes int                     // total size of all expansions
 }
 
 // An anchorTarget is a list or string that has an anchor.
-type anchored struct {
+type anchorTarget struct {
 	node ast.Node
 	size int // expanded size in bytes
 }
@@ -48,10 +48,10 @@ func (r *aliasResolver) follow(n ast.Node) (resolved ast.Node, size int) {
 		return r.followAnchor(node)
 	case *ast.AliasNode:
 		target, found := r.anchors[node.Value.GetToken().Value]
-		if !found || r.copied > MaxSize {
+		if !found || r.expandedBytes > MaxSize {
 			return n, valueOverhead
 		}
-		r.copied += target.size
+		r.expandedBytes += target.size
 		return target.node, target.size
 	case *ast.StringNode:
 		size = len(node.Value)
@@ -67,7 +67,7 @@ func (r *aliasResolver) followAnchor(n *ast.AnchorNode) (value ast.Node, size in
 	value, size = r.follow(n.Value)
 	switch value.(type) {
 	case *ast.SequenceNode, *ast.StringNode, *ast.LiteralNode:
-		r.anchors[name] = anchored{node: value, size: size}
+		r.anchors[name] = anchorTarget{node: value, size: size}
 	}
 	return value, size
 }

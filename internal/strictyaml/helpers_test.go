@@ -57,14 +57,14 @@ func violations(t testing.TB, err error) []finding.Finding {
 
 // A wantViolation is an expected violation. Test tables use unkeyed literals, so the field
 // order matters.
-type want struct {
+type wantViolation struct {
 	line    int
 	field   string
 	problem string // a substring
 	remedy  string // a substring
 }
 
-func checkViolations(t *testing.T, err error, wants ...want) {
+func checkViolations(t *testing.T, err error, wants ...wantViolation) {
 	t.Helper()
 	got := violations(t, err)
 	for i, w := range wants {

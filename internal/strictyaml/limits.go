@@ -16,7 +16,7 @@ const (
 	// configuration file of MaxSize bytes has at most 500,000 values.
 	maxValues = 650_000
 	// maxRescannedBytes limits the number of bytes that the lexer rescans or copies.
-	maxRepeated = 2_000_000_000
+	maxRescannedBytes = 2_000_000_000
 	// maxNesting limits the parser's recursion depth.
 	maxNesting = 64
 	// maxKeys limits both the number of keys in a mapping and the number of documents in a
@@ -24,31 +24,31 @@ const (
 	maxKeys = 1000
 	// maxMissingValues limits the number of keys and list items that have no value. For
 	// each missing value, the parser has to shift all later tokens.
-	maxMissing = 10_000
+	maxMissingValues = 10_000
 	// maxPathBytes limits the total length of the paths, such as $.clients[7].id, that the
 	// parser stores for every value. Without it, one long key with many values under it
 	// would exhaust memory.
-	maxPaths = 100_000_000
+	maxPathBytes = 100_000_000
 )
 
 // textLimits estimates the lexer's cost line by line.
 type textLimits struct {
-	values     int
-	repeated   int
-	emptyLines int // consecutive empty lines
-	blockBytes int // bytes since the first | or >, which may start a block scalar
+	values         int
+	rescannedBytes int
+	emptyLines     int // consecutive empty lines
+	blockBytes     int // bytes since the first | or >, which may start a block scalar
 }
 
 // add adds line to the estimate. If that exceeds a limit, it returns a description of the
 // problem and a remedy.
 func (l *textLimits) add(line []byte) (problem, remedy string) {
-	l.values += valuesIn(line)
+	l.values += countValues(line)
 	if l.values > maxValues {
 		return "the file contains too many values to be a configuration file", "check the file path"
 	}
 	// The lexer may rescan the rest of the line for each tab or <.
-	l.repeated += (bytes.Count(line, []byte("\t")) + bytes.Count(line, []byte("<"))) * len(line)
-	if l.repeated > maxRepeated {
+	l.rescannedBytes += (bytes.Count(line, []byte("\t")) + bytes.Count(line, []byte("<"))) * len(line)
+	if l.rescannedBytes > maxRescannedBytes {
 		return "the file contains long lines with too many tabs or < characters", "check the file path"
 	}
 	// The lexer copies a block scalar once for each trailing empty line.
@@ -59,7 +59,7 @@ func (l *textLimits) add(line []byte) (problem, remedy string) {
 	if len(bytes.TrimSpace(line)) > 0 {
 		l.emptyLines = 0
 	}
-	if l.emptyLines*l.blockBytes > maxRepeated {
+	if l.emptyLines*l.blockBytes > maxRescannedBytes {
 		return "too many consecutive empty lines", "remove them"
 	}
 	return "", ""
@@ -68,7 +68,7 @@ func (l *textLimits) add(line []byte) (problem, remedy string) {
 // countValues counts the positions in line at which a value may start. A value may start at
 // the first non-space byte, and at the first non-space byte after a YAML indicator (YAML
 // 1.2.2 section 5.3), even if that byte is itself an indicator.
-func valuesIn(line []byte) (n int) {
+func countValues(line []byte) (n int) {
 	startsValue := true
 	for i, b := range line {
 		if isSpace(b) {
@@ -86,8 +86,8 @@ func valuesIn(line []byte) (n int) {
 func isSpace(b byte) bool { return b == ' ' || b == '\t' || b == '\r' || b == '\n' }
 
 // checkStructure returns an error if the file's structure exceeds a limit.
-func checkShape(tokens token.Tokens) error {
-	s := shape{levels: []level{{}}}
+func checkStructure(tokens token.Tokens) error {
+	s := structureLimits{levels: []level{{}}}
 	for _, t := range tokens {
 		if t.Type == token.CommentType {
 			continue
@@ -100,11 +100,11 @@ func checkShape(tokens token.Tokens) error {
 }
 
 // structureLimits tracks the structure of a token stream and checks it against the limits.
-type shape struct {
-	levels  []level // the file itself, followed by each open mapping or list
-	prev    *token.Token
-	missing int
-	paths   int
+type structureLimits struct {
+	levels        []level // the file itself, followed by each open mapping or list
+	prev          *token.Token
+	missingValues int
+	pathBytes     int
 }
 
 // A level is an open mapping or list. If a list's dashes are in the same column as its key,
@@ -115,17 +115,17 @@ type level struct {
 	column  int
 	bracket token.Type // the opening bracket; zero in block style
 	keys    int
-	path    int // length of the path to this level
-	key     int // length of the current key; zero before its colon
+	pathLen int // length of the path to this level
+	keyLen  int // length of the current key; zero before its colon
 }
 
-func (s *shape) top() *level { return &s.levels[len(s.levels)-1] }
+func (s *structureLimits) top() *level { return &s.levels[len(s.levels)-1] }
 
 // add processes the next token. If that exceeds a limit, it returns a description of the
 // problem.
-func (s *shape) add(t *token.Token) (problem string) {
+func (s *structureLimits) add(t *token.Token) (problem string) {
 	if s.prev != nil && s.lacksValue(t) {
-		s.missing++
+		s.missingValues++
 	}
 	switch t.Type { //nolint:exhaustive // other tokens do not affect the structure
 	case token.MappingStartType, token.SequenceStartType:
@@ -138,7 +138,7 @@ func (s *shape) add(t *token.Token) (problem string) {
 		if s.top().bracket == token.MappingStartType {
 			s.top().keys++
 		}
-		s.top().key = 0
+		s.top().keyLen = 0
 	case token.SequenceEntryType: // a dash
 		s.enter(t.Position.Column)
 	case token.MappingValueType: // a colon
@@ -150,34 +150,34 @@ func (s *shape) add(t *token.Token) (problem string) {
 		if s.top().bracket == 0 {
 			s.top().keys++
 		}
-		s.top().key = 1 + len(key.Value)
+		s.top().keyLen = 1 + len(key.Value)
 	case token.DocumentHeaderType, token.DocumentEndType:
 		s.levels[0].keys++
 	}
-	s.paths += s.top().path + s.top().key
+	s.pathBytes += s.top().pathLen + s.top().keyLen
 	s.prev = t
 	switch {
 	case len(s.levels) > 1+maxNesting:
 		return "lists or mappings are nested too deeply (the limit is 64 levels)"
 	case s.top().keys > maxKeys, s.levels[0].keys > maxKeys:
 		return "too many keys in one mapping or too many documents in one file (the limit is 1000)"
-	case s.missing > maxMissing:
+	case s.missingValues > maxMissingValues:
 		return "too many keys or list items without a value (the limit is 10000)"
-	case s.paths > maxPaths:
+	case s.pathBytes > maxPathBytes:
 		return "the file would take too much memory to parse because its keys are too long and have too many values nested under them"
 	}
 	return ""
 }
 
 // open pushes a nested level.
-func (s *shape) open(l level) {
-	l.path = s.top().path + s.top().key
+func (s *structureLimits) open(l level) {
+	l.pathLen = s.top().pathLen + s.top().keyLen
 	s.levels = append(s.levels, l)
 }
 
 // enter closes or opens block levels until the innermost level is at the given column. It does
 // nothing in flow style, where columns do not matter.
-func (s *shape) enter(column int) {
+func (s *structureLimits) enter(column int) {
 	if s.top().bracket != 0 {
 		return
 	}
@@ -190,14 +190,14 @@ func (s *shape) enter(column int) {
 }
 
 // lacksValue reports whether the key or list item that precedes the given token has no value.
-func (s *shape) lacksValue(next *token.Token) bool {
+func (s *structureLimits) lacksValue(next *token.Token) bool {
 	last := s.top()
 	afterColon := s.prev.Type == token.MappingValueType
 	afterDash := s.prev.Type == token.SequenceEntryType
 	if last.bracket != 0 {
 		atEnd := next.Type == token.CollectEntryType || next.Type == token.MappingEndType || next.Type == token.SequenceEndType
 		afterKey := s.prev.Type != token.MappingStartType && s.prev.Type != token.CollectEntryType
-		bareKey := last.bracket == token.MappingStartType && last.key == 0 && afterKey
+		bareKey := last.bracket == token.MappingStartType && last.keyLen == 0 && afterKey
 		return atEnd && (afterColon || bareKey)
 	}
 	column := next.Position.Column

@@ -12,9 +12,9 @@ import (
 
 // repeatCount exceeds the limit on keys per mapping. Six times repeatCount exceeds the
 // limit on missing values.
-const many = 2000
+const repeatCount = 2000
 
-func fill(prefix, s, suffix string) string {
+func fillToMaxSize(prefix, s, suffix string) string {
 	return prefix + strings.Repeat(s, (strictyaml.MaxSize-len(prefix)-len(suffix))/len(s)) + suffix
 }
 
@@ -42,28 +42,28 @@ func nestedAliases(n int) string {
 // checks.
 func TestLimits(t *testing.T) {
 	t.Parallel()
-	long := strings.Repeat("k", strictyaml.MaxSize/2)
+	longText := strings.Repeat("k", strictyaml.MaxSize/2)
 	for name, c := range map[string]struct{ text, problem string }{
-		"ordinary YAML":                    {fill("clients:\n", yamlClient, "\x00"), "control characters"},
-		"ordinary JSON":                    {fill(`{"clients": [`, jsonClient, "{}]}\n\x00"), "control characters"},
-		"list of letters":                  {fill("clients:\n", "- a\n", ""), "too many values"},
-		"letters in brackets":              {fill("clients: [", "a,", "a]"), "too many values"},
-		"letters in braces":                {fill("clients: {", "a, ", "}"), "too many values"},
-		"small mappings":                   {fill("clients:\n", "- {a: b}\n", ""), "too many values"},
-		"empty lists":                      {fill("clients: [", "[],", "a]"), "too many values"},
-		"keys without values":              {strings.Repeat("a:\n", many), "too many keys in one mapping"},
-		"keys after question marks":        {strings.Repeat("? a\n: 1\n", many), "too many keys in one mapping"},
-		"keys in a list item":              {"list:\n- a: 1\n" + strings.Repeat("  b: 2\n", many), "too many keys in one mapping"},
-		"keys in braces":                   {"{" + strings.Repeat("a, ", many), "too many keys in one mapping"},
-		"too many documents":               {strings.Repeat("--- a\n", many), "too many keys in one mapping"},
-		"items without values":             {"list:\n" + strings.Repeat("-\n", 6*many), "without a value"},
-		"braces without values":            {"list: [" + strings.Repeat("{a},", 6*many) + "]", "without a value"},
-		"long key with a long list":        {long + ": [" + strings.Repeat("a,", 1000) + "]", "keys are too long"},
-		"tabs in a string":                 {fill(`name: "`, "\ta", `"`), "too many tabs"},
-		"long line of < characters":        {fill("name: ", "<", ""), "too many tabs or <"},
+		"ordinary YAML":                    {fillToMaxSize("clients:\n", yamlClient, "\x00"), "control characters"},
+		"ordinary JSON":                    {fillToMaxSize(`{"clients": [`, jsonClient, "{}]}\n\x00"), "control characters"},
+		"list of letters":                  {fillToMaxSize("clients:\n", "- a\n", ""), "too many values"},
+		"letters in brackets":              {fillToMaxSize("clients: [", "a,", "a]"), "too many values"},
+		"letters in braces":                {fillToMaxSize("clients: {", "a, ", "}"), "too many values"},
+		"small mappings":                   {fillToMaxSize("clients:\n", "- {a: b}\n", ""), "too many values"},
+		"empty lists":                      {fillToMaxSize("clients: [", "[],", "a]"), "too many values"},
+		"keys without values":              {strings.Repeat("a:\n", repeatCount), "too many keys in one mapping"},
+		"keys after question marks":        {strings.Repeat("? a\n: 1\n", repeatCount), "too many keys in one mapping"},
+		"keys in a list item":              {"list:\n- a: 1\n" + strings.Repeat("  b: 2\n", repeatCount), "too many keys in one mapping"},
+		"keys in braces":                   {"{" + strings.Repeat("a, ", repeatCount), "too many keys in one mapping"},
+		"too many documents":               {strings.Repeat("--- a\n", repeatCount), "too many keys in one mapping"},
+		"items without values":             {"list:\n" + strings.Repeat("-\n", 6*repeatCount), "without a value"},
+		"braces without values":            {"list: [" + strings.Repeat("{a},", 6*repeatCount) + "]", "without a value"},
+		"long key with a long list":        {longText + ": [" + strings.Repeat("a,", 1000) + "]", "keys are too long"},
+		"tabs in a string":                 {fillToMaxSize(`name: "`, "\ta", `"`), "too many tabs"},
+		"long line of < characters":        {fillToMaxSize("name: ", "<", ""), "too many tabs or <"},
 		"nested aliases":                   {"a: &a [x, x, x, x]\n" + nestedAliases(12), "aliases expand to more than 4 MiB"},
-		"aliases of a long string":         {"a: &a " + long[:1<<20] + "\nb: [*a, *a, *a, *a, *a]\n", "aliases expand to more than 4 MiB"},
-		"empty lines after a block scalar": {fill("name: |\n  "+long+"\n", "\n", "mode: fast\n"), "too many consecutive empty lines"},
+		"aliases of a long string":         {"a: &a " + longText[:1<<20] + "\nb: [*a, *a, *a, *a, *a]\n", "aliases expand to more than 4 MiB"},
+		"empty lines after a block scalar": {fillToMaxSize("name: |\n  "+longText+"\n", "\n", "mode: fast\n"), "too many consecutive empty lines"},
 	} {
 		start := time.Now()
 		doc := strictyaml.Parse([]byte(c.text))
@@ -91,8 +91,8 @@ func TestLongMemoryUseNearLimits(t *testing.T) {
 		}
 		return after.HeapAlloc - before.HeapAlloc
 	}
-	memoryOf(fill("clients:\n", yamlClient, ""))
-	ordinary := memoryOf(fill(`{"clients": [`, jsonClient, "{}]}"))
+	memoryOf(fillToMaxSize("clients:\n", yamlClient, ""))
+	ordinary := memoryOf(fillToMaxSize(`{"clients": [`, jsonClient, "{}]}"))
 	const values = 649_000
 	for name, text := range map[string]string{
 		"letters":        "clients: [" + strings.Repeat("a,", values) + "a]",
@@ -107,17 +107,17 @@ func TestLongMemoryUseNearLimits(t *testing.T) {
 func TestRealisticFilesPassLimits(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
-		"comments":                   "a: 1\n" + strings.Repeat("# b: 2\n", many),
-		"long block scalar":          "a: |\n" + strings.Repeat("  b: 2\n", many),
-		"list of strings":            "a:\n" + strings.Repeat("  - https://api.example.com\n", many),
-		"list in brackets":           "a: [\n" + strings.Repeat("  https://api.example.com,\n", many) + "  x]\n",
-		"list of small mappings":     "list:\n" + strings.Repeat("  - id: a\n    grants: [b]\n", many),
-		"lists at the key's column":  "list:\n" + strings.Repeat("- id: a\n  grants:\n  - b\n", 6*many),
-		"small mappings in mappings": "list:\n" + strings.Repeat("-\n  sub:\n    a: 1\n", many),
-		"lists and mappings in JSON": `{"list": [` + strings.Repeat(`{"a": [], "b": {}, "c": {"d": 1}}, `, 6*many) + `{}]}`,
-		"empty lines":                "a: 1\n" + strings.Repeat("\n", 100*many) + "b: 2\n",
-		"indentation":                strings.Repeat(" ", many) + "a: 1\n",
-		"tabs":                       "a: {\n" + strings.Repeat("\t\t\t\n", many) + "}\n",
+		"comments":                   "a: 1\n" + strings.Repeat("# b: 2\n", repeatCount),
+		"long block scalar":          "a: |\n" + strings.Repeat("  b: 2\n", repeatCount),
+		"list of strings":            "a:\n" + strings.Repeat("  - https://api.example.com\n", repeatCount),
+		"list in brackets":           "a: [\n" + strings.Repeat("  https://api.example.com,\n", repeatCount) + "  x]\n",
+		"list of small mappings":     "list:\n" + strings.Repeat("  - id: a\n    grants: [b]\n", repeatCount),
+		"lists at the key's column":  "list:\n" + strings.Repeat("- id: a\n  grants:\n  - b\n", 6*repeatCount),
+		"small mappings in mappings": "list:\n" + strings.Repeat("-\n  sub:\n    a: 1\n", repeatCount),
+		"lists and mappings in JSON": `{"list": [` + strings.Repeat(`{"a": [], "b": {}, "c": {"d": 1}}, `, 6*repeatCount) + `{}]}`,
+		"empty lines":                "a: 1\n" + strings.Repeat("\n", 100*repeatCount) + "b: 2\n",
+		"indentation":                strings.Repeat(" ", repeatCount) + "a: 1\n",
+		"tabs":                       "a: {\n" + strings.Repeat("\t\t\t\n", repeatCount) + "}\n",
 	} {
 		if doc := strictyaml.Parse([]byte(text)); !doc.Parsed() {
 			t.Errorf("%s: %v", name, doc.Err("x"))

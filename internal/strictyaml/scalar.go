@@ -198,10 +198,10 @@ func (m *Map) Time(key string) time.Time {
 // a time zone. RFC 3339 timestamps are a subset of this format. The pattern captures the
 // date, the time, and the zone's sign, hours and minutes. The colon in the zone is optional
 // because Ruby and some other tools omit it.
-var timestamp = regexp.MustCompile(`^(\d{4}-\d\d?-\d\d?)(?:[Tt]|[ \t]+)(\d\d?:\d\d:\d\d(?:\.\d+)?)[ \t]*(?:[Zz]|([-+])(\d\d?):?(\d\d)?)$`)
+var timestampPattern = regexp.MustCompile(`^(\d{4}-\d\d?-\d\d?)(?:[Tt]|[ \t]+)(\d\d?:\d\d:\d\d(?:\.\d+)?)[ \t]*(?:[Zz]|([-+])(\d\d?):?(\d\d)?)$`)
 
 func parseTime(text string) (time.Time, error) {
-	parts := timestamp.FindStringSubmatch(text)
+	parts := timestampPattern.FindStringSubmatch(text)
 	if parts == nil {
 		return time.Time{}, errors.New("not a timestamp with a zone")
 	}

@@ -98,7 +98,7 @@ func NewClient(caFile string) (*http.Client, error) {
 // unrecognized error, it returns trustAdvice, which should explain how to trust a CA.
 // Remedy matches on crypto/x509's error text, because intermediate packages discard the
 // error type.
-func Remedy(err error, trust string) string {
+func Remedy(err error, trustAdvice string) string {
 	contains := func(texts ...string) bool {
 		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(err.Error(), text) })
 	}
@@ -108,7 +108,7 @@ func Remedy(err error, trust string) string {
 	case contains("certificate is valid for", "certificate is not valid for any names", "cannot validate certificate for"):
 		return "use a hostname that the server's certificate covers"
 	}
-	return trust
+	return trustAdvice
 }
 
 const maxDocumentSize = 1 << 20
@@ -128,7 +128,7 @@ func (e *ResponseError) Error() string { return "the source " + e.Reason }
 // Get fetches a small document such as a JWKS. It trusts the CAs in caFile, or the system
 // roots if caFile is empty. If bearerToken is not empty, it is sent in the Authorization
 // header.
-func Get(ctx context.Context, url, caFile, bearer string) ([]byte, error) {
+func Get(ctx context.Context, url, caFile, bearerToken string) ([]byte, error) {
 	client, err := NewClient(caFile)
 	if err != nil {
 		return nil, err
@@ -139,8 +139,8 @@ func Get(ctx context.Context, url, caFile, bearer string) ([]byte, error) {
 		return nil, err
 	}
 	request.Header.Set("Accept", "application/jwk-set+json, application/json")
-	if bearer != "" {
-		request.Header.Set("Authorization", "Bearer "+bearer)
+	if bearerToken != "" {
+		request.Header.Set("Authorization", "Bearer "+bearerToken)
 	}
 	response, err := client.Do(request)
 	if err != nil {

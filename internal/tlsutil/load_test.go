@@ -44,8 +44,8 @@ func TestLoadCAs(t *testing.T) {
 // no certificate, the dialer falls back to the file's last valid contents.
 func TestDialer(t *testing.T) {
 	t.Parallel()
-	wrong, right := redistest.Certificates(t), redistest.Certificates(t)
-	pair, err := tlsutil.LoadPair(right.Cert, right.Key)
+	otherCerts, serverCerts := redistest.Certificates(t), redistest.Certificates(t)
+	pair, err := tlsutil.LoadPair(serverCerts.Cert, serverCerts.Key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,22 +58,22 @@ func TestDialer(t *testing.T) {
 	if _, err := tlsutil.Dialer(&net.Dialer{}, &tls.Config{}, caFile); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("missing file: got %v, want %v", err, fs.ErrNotExist)
 	}
-	filetest.Write(t, caFile, filetest.Read(t, wrong.CA))
+	filetest.Write(t, caFile, filetest.Read(t, otherCerts.CA))
 	dial, err := tlsutil.Dialer(&net.Dialer{}, &tls.Config{}, caFile)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		name     string
-		content  string // path of the file to copy to caFile
-		succeeds bool
+		name       string
+		sourceFile string // path of the file to copy to caFile
+		succeeds   bool
 	}{
-		{name: "wrong CA", content: wrong.CA, succeeds: false},
-		{name: "server's CA", content: right.CA, succeeds: true},
-		{name: "key instead of a certificate", content: right.Key, succeeds: true},
-		{name: "wrong CA again", content: wrong.CA, succeeds: false},
+		{name: "wrong CA", sourceFile: otherCerts.CA, succeeds: false},
+		{name: "server's CA", sourceFile: serverCerts.CA, succeeds: true},
+		{name: "key instead of a certificate", sourceFile: serverCerts.Key, succeeds: true},
+		{name: "wrong CA again", sourceFile: otherCerts.CA, succeeds: false},
 	} {
-		filetest.Write(t, caFile, filetest.Read(t, c.content))
+		filetest.Write(t, caFile, filetest.Read(t, c.sourceFile))
 		conn, err := dial(t.Context(), "tcp", server.Listener.Addr().String())
 		if succeeds := err == nil; succeeds != c.succeeds {
 			t.Errorf("%s: got error %v, want success = %v", c.name, err, c.succeeds)

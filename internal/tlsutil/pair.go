@@ -89,14 +89,14 @@ func preferLeaf(a, b *x509.Certificate) bool {
 func sortedChain(leaf *x509.Certificate, certificates [][]byte) [][]byte {
 	chain := [][]byte{leaf.Raw}
 	others := slices.DeleteFunc(slices.Clone(certificates), func(der []byte) bool { return bytes.Equal(der, leaf.Raw) })
-	for signed := []*x509.Certificate{leaf}; len(signed) > 0; signed = signed[1:] {
+	for queue := []*x509.Certificate{leaf}; len(queue) > 0; queue = queue[1:] {
 		others = slices.DeleteFunc(others, func(der []byte) bool {
 			issuer, err := x509.ParseCertificate(der)
-			if err != nil || signed[0].CheckSignatureFrom(issuer) != nil {
+			if err != nil || queue[0].CheckSignatureFrom(issuer) != nil {
 				return false
 			}
 			chain = append(chain, der)
-			signed = append(signed, issuer)
+			queue = append(queue, issuer)
 			return true
 		})
 	}

@@ -17,31 +17,31 @@ import (
 	"signet/testutil/filetest"
 )
 
-func TestLoadPairSorts(t *testing.T) {
+func TestLoadPairSortsChain(t *testing.T) {
 	t.Parallel()
 	root := issue(t, template{name: "root", isCA: true}, nil)
 	intermediate := issue(t, template{name: "intermediate", isCA: true}, root)
 	leaf := issue(t, template{name: "leaf"}, intermediate)
-	longer := issue(t, template{name: "renewed leaf", key: leaf.key, notAfter: 2 * time.Hour}, intermediate)
-	early := issue(t, template{name: "future leaf", key: leaf.key, notBefore: time.Hour, notAfter: 3 * time.Hour}, intermediate)
-	rootOfSameKey := issue(t, template{name: "root with the leaf's key", key: leaf.key, isCA: true, notAfter: 5 * time.Hour}, nil)
-	other := issue(t, template{name: "other", isCA: true}, nil)
-	unreadable := &issued{certificate: &x509.Certificate{Raw: []byte("x")}}
+	renewedLeaf := issue(t, template{name: "renewed leaf", key: leaf.key, notAfter: 2 * time.Hour}, intermediate)
+	futureLeaf := issue(t, template{name: "future leaf", key: leaf.key, notBefore: time.Hour, notAfter: 3 * time.Hour}, intermediate)
+	rootWithLeafKey := issue(t, template{name: "root with the leaf's key", key: leaf.key, isCA: true, notAfter: 5 * time.Hour}, nil)
+	unrelatedCA := issue(t, template{name: "other", isCA: true}, nil)
+	unreadable := &testCertificate{certificate: &x509.Certificate{Raw: []byte("x")}}
 	for _, c := range []struct {
 		name       string
-		file, want []*issued
+		file, want []*testCertificate
 	}{
-		{"in order", []*issued{leaf, intermediate, root}, []*issued{leaf, intermediate, root}},
-		{"reversed", []*issued{root, intermediate, leaf}, []*issued{leaf, intermediate, root}},
-		{"leaf in the middle", []*issued{intermediate, leaf, root}, []*issued{leaf, intermediate, root}},
-		{"leaf only", []*issued{leaf}, []*issued{leaf}},
-		{"unrelated CA", []*issued{other, leaf, intermediate}, []*issued{leaf, intermediate, other}},
-		{"unparsable certificate", []*issued{leaf, unreadable, intermediate}, []*issued{leaf, intermediate, unreadable}},
-		{"duplicate", []*issued{leaf, leaf, intermediate}, []*issued{leaf, intermediate}},
-		{"renewed with the same key", []*issued{leaf, intermediate, longer}, []*issued{longer, intermediate, leaf}},
-		{"renewal not yet valid", []*issued{leaf, early, intermediate}, []*issued{leaf, intermediate, early}},
-		{"CA with the same key", []*issued{leaf, rootOfSameKey}, []*issued{leaf, rootOfSameKey}},
-		{"CA only", []*issued{rootOfSameKey}, []*issued{rootOfSameKey}},
+		{"in order", []*testCertificate{leaf, intermediate, root}, []*testCertificate{leaf, intermediate, root}},
+		{"reversed", []*testCertificate{root, intermediate, leaf}, []*testCertificate{leaf, intermediate, root}},
+		{"leaf in the middle", []*testCertificate{intermediate, leaf, root}, []*testCertificate{leaf, intermediate, root}},
+		{"leaf only", []*testCertificate{leaf}, []*testCertificate{leaf}},
+		{"unrelated CA", []*testCertificate{unrelatedCA, leaf, intermediate}, []*testCertificate{leaf, intermediate, unrelatedCA}},
+		{"unparsable certificate", []*testCertificate{leaf, unreadable, intermediate}, []*testCertificate{leaf, intermediate, unreadable}},
+		{"duplicate", []*testCertificate{leaf, leaf, intermediate}, []*testCertificate{leaf, intermediate}},
+		{"renewed with the same key", []*testCertificate{leaf, intermediate, renewedLeaf}, []*testCertificate{renewedLeaf, intermediate, leaf}},
+		{"renewal not yet valid", []*testCertificate{leaf, futureLeaf, intermediate}, []*testCertificate{leaf, intermediate, futureLeaf}},
+		{"CA with the same key", []*testCertificate{leaf, rootWithLeafKey}, []*testCertificate{leaf, rootWithLeafKey}},
+		{"CA only", []*testCertificate{rootWithLeafKey}, []*testCertificate{rootWithLeafKey}},
 	} {
 		var file strings.Builder
 		for _, i := range c.file {
@@ -57,7 +57,7 @@ func TestLoadPairSorts(t *testing.T) {
 			want = append(want, i.certificate.Raw)
 		}
 		if !slices.EqualFunc(pair.Certificate, want, slices.Equal) {
-			t.Errorf("%s: got chain %v, want %v", c.name, names(pair.Certificate), names(want))
+			t.Errorf("%s: got chain %v, want %v", c.name, commonNames(pair.Certificate), commonNames(want))
 		}
 		if !pair.Leaf.Equal(c.want[0].certificate) {
 			t.Errorf("%s: wrong leaf %s", c.name, pair.Leaf.Subject.CommonName)
@@ -104,13 +104,13 @@ type template struct {
 	notBefore, notAfter time.Duration
 }
 
-type issued struct {
+type testCertificate struct {
 	certificate *x509.Certificate
 	key         *ecdsa.PrivateKey
 }
 
 // issue creates a certificate that is signed by parent, or self-signed if parent is nil.
-func issue(t *testing.T, c template, parent *issued) *issued {
+func issue(t *testing.T, c template, parent *testCertificate) *testCertificate {
 	t.Helper()
 	if c.key == nil {
 		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -129,7 +129,7 @@ func issue(t *testing.T, c template, parent *issued) *issued {
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: c.name}, IsCA: c.isCA, BasicConstraintsValid: true,
 		NotBefore: time.Now().Add(c.notBefore), NotAfter: time.Now().Add(c.notAfter),
 	}
-	signer := &issued{certificate: certificate, key: c.key}
+	signer := &testCertificate{certificate: certificate, key: c.key}
 	if parent != nil {
 		signer = parent
 	}
@@ -141,10 +141,10 @@ func issue(t *testing.T, c template, parent *issued) *issued {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &issued{certificate: certificate, key: c.key}
+	return &testCertificate{certificate: certificate, key: c.key}
 }
 
-func (i *issued) keyPEM(t *testing.T) string {
+func (i *testCertificate) keyPEM(t *testing.T) string {
 	t.Helper()
 	der, err := x509.MarshalPKCS8PrivateKey(i.key)
 	if err != nil {
@@ -157,7 +157,7 @@ func encode(blockType string, der []byte) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: blockType, Bytes: der}))
 }
 
-func names(chain [][]byte) []string {
+func commonNames(chain [][]byte) []string {
 	var all []string
 	for _, der := range chain {
 		name := "unreadable"

@@ -30,7 +30,7 @@ type certificate struct {
 	certFile, keyFile string
 	logger            *slog.Logger
 	current           atomic.Pointer[tls.Certificate]
-	due               atomic.Int64 // Unix time in nanoseconds
+	nextReload        atomic.Int64 // Unix time in nanoseconds
 	outage            wait.Outage
 }
 
@@ -40,7 +40,7 @@ func newCertificate(certFile, keyFile string, logger *slog.Logger) (*certificate
 		RecoveryMessage: "certificate reload recovered",
 		Severe:          true,
 	}}
-	c.due.Store(time.Now().Add(reloadInterval).UnixNano())
+	c.nextReload.Store(time.Now().Add(reloadInterval).UnixNano())
 	return c, c.load()
 }
 
@@ -63,14 +63,14 @@ func (c *certificate) load() error {
 // while the others continue with the current certificate.
 func (c *certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	now := time.Now()
-	due := c.due.Load()
+	due := c.nextReload.Load()
 	remaining := time.Duration(due - now.UnixNano())
 	clockSetBack := remaining > reloadInterval
 	if remaining > 0 && !clockSetBack {
 		return c.current.Load(), nil
 	}
 	next := now.Add(reloadInterval).UnixNano()
-	if c.due.CompareAndSwap(due, next) { // only one handshake reloads
+	if c.nextReload.CompareAndSwap(due, next) { // only one handshake reloads
 		err := c.load()
 		c.outage.LogCause(c.logger, err, fmt.Sprint(err)) // log each distinct error
 	}

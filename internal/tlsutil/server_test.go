@@ -46,7 +46,7 @@ func TestCertificateReload(t *testing.T) {
 	// wantNameWhenDue is like wantName, but first forces a reload to be due.
 	wantNameWhenDue := func(name string) {
 		t.Helper()
-		c.due.Store(0)
+		c.nextReload.Store(0)
 		wantName(name)
 	}
 	wantName("one.example.com")
@@ -83,7 +83,7 @@ func TestCertificateReload(t *testing.T) {
 	// The clock is set back by an hour, and the certificate is renewed soon after.
 	filetest.Write(t, certFile, cert2)
 	filetest.Write(t, keyFile, key2)
-	c.due.Store(time.Now().Add(time.Hour).UnixNano())
+	c.nextReload.Store(time.Now().Add(time.Hour).UnixNano())
 	wantName("two.example.com")
 	if strings.Contains(log.String(), "PRIVATE KEY") {
 		t.Error("log contains the private key")

@@ -15,8 +15,8 @@ var (
 // ValidKey reports whether name is a valid transit key name. The rule is the same as
 // Vault's framework.GenericNameRegex, except that it forbids dots and limits names to 128
 // characters.
-func Key(name string) bool { return keyPattern.MatchString(name) }
+func ValidKey(name string) bool { return keyPattern.MatchString(name) }
 
-// Mount reports whether path is a valid mount path for a secrets engine or auth method.
+// ValidMount reports whether path is a valid mount path for a secrets engine or auth method.
 // Leading and trailing slashes are invalid.
-func Mount(path string) bool { return mountPattern.MatchString(path) }
+func ValidMount(path string) bool { return mountPattern.MatchString(path) }

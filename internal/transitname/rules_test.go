@@ -29,10 +29,10 @@ func TestRules(t *testing.T) {
 		strings.Repeat("a", 128): {key: true, mount: true},
 		strings.Repeat("a", 129): {key: false, mount: true},
 	} {
-		if got := transitname.Key(name); got != want.key {
+		if got := transitname.ValidKey(name); got != want.key {
 			t.Errorf("ValidKey(%q) = %v, want %v", name, got, want.key)
 		}
-		if got := transitname.Mount(name); got != want.mount {
+		if got := transitname.ValidMount(name); got != want.mount {
 			t.Errorf("ValidMount(%q) = %v, want %v", name, got, want.mount)
 		}
 	}

@@ -99,11 +99,11 @@ type Future[T any] struct {
 // Start runs fn in a new goroutine and returns a Future for its result. The function keeps
 // running even if a caller of Wait gives up, because other callers may be waiting for the
 // same result.
-func Start[T any](do func() (T, error)) *Future[T] {
+func Start[T any](fn func() (T, error)) *Future[T] {
 	f := &Future[T]{done: make(chan struct{})}
 	go func() {
 		defer close(f.done)
-		f.result, f.err = do()
+		f.result, f.err = fn()
 	}()
 	return f
 }

@@ -18,19 +18,19 @@ import (
 func TestSleep(t *testing.T) {
 	for name, c := range map[string]struct {
 		timeout       time.Duration // context timeout
-		wantTook      time.Duration
+		wantElapsed   time.Duration
 		wantCompleted bool // Sleep's result
 	}{
-		"completed": {timeout: time.Minute, wantTook: time.Second, wantCompleted: true},
-		"canceled":  {timeout: time.Millisecond, wantTook: time.Millisecond, wantCompleted: false},
+		"completed": {timeout: time.Minute, wantElapsed: time.Second, wantCompleted: true},
+		"canceled":  {timeout: time.Millisecond, wantElapsed: time.Millisecond, wantCompleted: false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
 			defer cancel()
 			start := time.Now()
 			completed := wait.Sleep(ctx, time.Second)
-			if took := time.Since(start); completed != c.wantCompleted || took != c.wantTook {
-				t.Errorf("%s: got %t after %v, want %t after %v", name, completed, took, c.wantCompleted, c.wantTook)
+			if took := time.Since(start); completed != c.wantCompleted || took != c.wantElapsed {
+				t.Errorf("%s: got %t after %v, want %t after %v", name, completed, took, c.wantCompleted, c.wantElapsed)
 			}
 		})
 	}
@@ -39,10 +39,10 @@ func TestSleep(t *testing.T) {
 // During a suspend, timers stop but the wall clock advances. Suspended time must count
 // toward the sleep.
 func TestSleepAcrossSuspend(t *testing.T) {
-	for _, c := range []struct{ suspend, wantTook time.Duration }{
-		{suspend: 2 * time.Hour, wantTook: time.Second},
-		{suspend: 20 * time.Minute, wantTook: 40 * time.Minute},
-		{suspend: -time.Hour, wantTook: time.Hour}, // the wall clock is set back
+	for _, c := range []struct{ suspend, wantElapsed time.Duration }{
+		{suspend: 2 * time.Hour, wantElapsed: time.Second},
+		{suspend: 20 * time.Minute, wantElapsed: 40 * time.Minute},
+		{suspend: -time.Hour, wantElapsed: time.Hour}, // the wall clock is set back
 	} {
 		clock := clocktest.New(time.Now())
 		before := clock.Now()
@@ -60,8 +60,8 @@ func TestSleepAcrossSuspend(t *testing.T) {
 			if !wait.SleepWithClock(t.Context(), time.Hour, now) {
 				t.Error("Sleep returned false")
 			}
-			if took := time.Since(start); took != c.wantTook {
-				t.Errorf("suspended for %v: Sleep took %v, want %v", c.suspend, took, c.wantTook)
+			if took := time.Since(start); took != c.wantElapsed {
+				t.Errorf("suspended for %v: Sleep took %v, want %v", c.suspend, took, c.wantElapsed)
 			}
 		})
 	}

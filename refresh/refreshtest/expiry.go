@@ -14,7 +14,7 @@ var expiryTests = map[string]func(*fixture){
 	"ExpiresWithoutRedisTTL":       expiresWithoutTTL,
 	"CallerCanOnlyShortenLifetime": callerShortensLifetime,
 	"TombstoneExpires":             tombstoneExpires,
-	"GraceDoesNotOutlastSession":   graceEndsWithSession,
+	"GraceDoesNotOutlastSession":   graceDoesNotOutlastSession,
 	"ExpiresBetweenCheckAndCommit": expiresBeforeCommit,
 }
 
@@ -22,10 +22,10 @@ var expiryTests = map[string]func(*fixture){
 // absolute lifetime to three. The grace period and tombstone TTL are one unit each.
 func (f *fixture) useShortLifetimes() {
 	f.configure(func(c *refresh.Config) {
-		c.Grace = f.harness.Grace
-		c.Idle = 2 * f.harness.Grace
-		c.Absolute = 3 * f.harness.Grace
-		c.TombstoneTTL = f.harness.Grace
+		c.Grace = f.harness.TimeUnit
+		c.Idle = 2 * f.harness.TimeUnit
+		c.Absolute = 3 * f.harness.TimeUnit
+		c.TombstoneTTL = f.harness.TimeUnit
 	})
 }
 
@@ -50,24 +50,24 @@ func (f *fixture) wantExpiredError(err error) {
 func expiresWhenIdle(f *fixture) {
 	f.useShortLifetimes()
 	token, session := f.create()
-	f.harness.Advance(2 * f.harness.Grace)
+	f.harness.Advance(2 * f.harness.TimeUnit)
 	f.wantExpired(token)
-	f.wantEnded(session.SID)
+	f.wantInactive(session.SID)
 }
 
 // A refresh extends both the idle expiry and the record's TTL.
 func refreshExtendsIdleExpiry(f *fixture) {
 	token, session := f.create()
-	f.harness.Advance(f.harness.Grace)
+	f.harness.Advance(f.harness.TimeUnit)
 	_, refreshed := f.mustRefresh(token)
-	if moved := refreshed.IdleExpiresAt.Sub(session.IdleExpiresAt); moved < f.harness.Grace {
-		f.t.Errorf("idle expiry moved by %v, want at least %v", moved, f.harness.Grace)
+	if extension := refreshed.IdleExpiresAt.Sub(session.IdleExpiresAt); extension < f.harness.TimeUnit {
+		f.t.Errorf("idle expiry moved by %v, want at least %v", extension, f.harness.TimeUnit)
 	}
 	ttl := f.harness.Redis.PTTL(f.ctx(), recordKey(session.SID)).Val()
 	deletedAt := f.serverNow().Add(ttl)
-	tolerance := f.harness.Grace / 2 // a real clock advances between the two commands
-	if early := refreshed.IdleExpiresAt.Sub(deletedAt); early > tolerance {
-		f.t.Errorf("the record expires %v before the session does", early)
+	tolerance := f.harness.TimeUnit / 2 // a real clock advances between the two commands
+	if gap := refreshed.IdleExpiresAt.Sub(deletedAt); gap > tolerance {
+		f.t.Errorf("the record expires %v before the session does", gap)
 	}
 }
 
@@ -75,14 +75,14 @@ func refreshExtendsIdleExpiry(f *fixture) {
 func absoluteExpiryIsFixed(f *fixture) {
 	f.useShortLifetimes()
 	token, _ := f.create()
-	f.harness.Advance(f.harness.Grace)
+	f.harness.Advance(f.harness.TimeUnit)
 	token, session := f.mustRefresh(token)
 	if !session.IdleExpiresAt.Equal(session.ExpiresAt) {
 		f.t.Fatalf("got idle expiry %v, want the absolute expiry %v", session.IdleExpiresAt, session.ExpiresAt)
 	}
-	f.harness.Advance(2 * f.harness.Grace)
+	f.harness.Advance(2 * f.harness.TimeUnit)
 	f.wantExpired(token)
-	f.wantEnded(session.SID)
+	f.wantInactive(session.SID)
 }
 
 // A session still expires if PERSIST has removed its record's TTL.
@@ -92,9 +92,9 @@ func expiresWithoutTTL(f *fixture) {
 	if err := f.harness.Redis.Persist(f.ctx(), recordKey(session.SID)).Err(); err != nil {
 		f.t.Fatalf("persisting: %v", err)
 	}
-	f.harness.Advance(2 * f.harness.Grace)
+	f.harness.Advance(2 * f.harness.TimeUnit)
 	f.wantRejected(token, refresh.CauseExpired)
-	f.wantEnded(session.SID)
+	f.wantInactive(session.SID)
 	_, err := f.store.Inspect(f.ctx(), token, client)
 	f.wantCause(err, refresh.CauseExpired)
 }
@@ -133,20 +133,20 @@ func tombstoneExpires(f *fixture) {
 	}
 	f.wantRejected(token, refresh.CauseRevoked)
 	// Wait an extra millisecond, because Redis keeps a key until just after it expires.
-	f.harness.Advance(f.harness.Grace + time.Millisecond)
+	f.harness.Advance(f.harness.TimeUnit + time.Millisecond)
 	f.wantRejected(token, refresh.CauseAbsent)
 }
 
 // The grace period does not outlast the session's idle expiry.
-func graceEndsWithSession(f *fixture) {
+func graceDoesNotOutlastSession(f *fixture) {
 	f.configure(func(c *refresh.Config) {
-		c.Grace = 10 * f.harness.Grace
-		c.Idle = f.harness.Grace
-		c.Absolute = 5 * f.harness.Grace
+		c.Grace = 10 * f.harness.TimeUnit
+		c.Idle = f.harness.TimeUnit
+		c.Absolute = 5 * f.harness.TimeUnit
 	})
 	token, _ := f.create()
 	f.mustRefresh(token)
-	f.harness.Advance(f.harness.Grace)
+	f.harness.Advance(f.harness.TimeUnit)
 	f.wantExpired(token)
 }
 
@@ -155,7 +155,7 @@ func expiresBeforeCommit(f *fixture) {
 	f.useShortLifetimes()
 	token, _ := f.create()
 	a := f.mustCheck(token)
-	f.harness.Advance(2 * f.harness.Grace)
+	f.harness.Advance(2 * f.harness.TimeUnit)
 	_, _, err := f.store.Commit(f.ctx(), a)
 	f.wantExpiredError(err)
 }

@@ -120,22 +120,22 @@ func revokesBySubject(f *fixture) {
 func revokesWithoutKeys(f *fixture) {
 	alice := f.uniqueName("alice")
 	tokens, _ := f.login(alice, 2)
-	f.keys.Down(true)
+	f.keys.SetDown(true)
 	f.revokeAll(refresh.Owner{Subject: alice}, 2)
-	f.keys.Down(false)
+	f.keys.SetDown(false)
 	f.wantRejected(tokens[0], refresh.CauseRevoked)
 	f.wantRejected(tokens[1], refresh.CauseRevoked)
 }
 
 // beforeRecordWrite arranges for fn to be called when the next session is created, after its
 // index entries are written but before its record is written.
-func (f *fixture) beforeStoring(do func()) {
+func (f *fixture) beforeRecordWrite(fn func()) {
 	const keyArg = 3 // in "EVALSHA digest numkeys key ..."
 	f.hooks.intercept("", func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
 		key, _ := cmd.Args()[keyArg].(string)
 		if strings.HasPrefix(key, recordKey("")) {
 			f.hooks.stopIntercepting()
-			do()
+			fn()
 		}
 		return next(ctx, cmd)
 	})
@@ -144,10 +144,10 @@ func (f *fixture) beforeStoring(do func()) {
 // If RevokeAll runs after a login has written its index entries but before it writes its
 // record, the login succeeds, but the new session is already revoked.
 func revokesSessionBeingCreated(f *fixture) {
-	for i := range ownerKinds { // by subject, by client, and by both
+	for i := range numOwnerKinds { // by subject, by client, and by both
 		session := newSession()
 		session.Subject, session.ClientID = f.uniqueName("alice"), f.uniqueName("client")
-		f.beforeStoring(func() {
+		f.beforeRecordWrite(func() {
 			if _, _, err := f.store.RevokeAll(f.ctx(), ownersOf(session)[i]); err != nil {
 				f.t.Errorf("revoking: %v", err)
 			}
@@ -164,7 +164,7 @@ func indexIsWrittenFirst(f *fixture) {
 	session := newSession()
 	session.Subject, session.ClientID = f.uniqueName("alice"), f.uniqueName("client")
 	var entries []int64
-	f.beforeStoring(func() {
+	f.beforeRecordWrite(func() {
 		for _, key := range []string{subjectIndex(session.Subject), clientIndex(session.ClientID)} {
 			entries = append(entries, f.harness.Redis.ZCard(f.ctx(), key).Val())
 		}
@@ -180,21 +180,21 @@ func indexIsPruned(f *fixture) {
 	setLifetime := func(d time.Duration) { f.configure(func(c *refresh.Config) { c.Idle, c.Absolute = d, d }) }
 	alice := f.uniqueName("alice")
 	key := subjectIndex(alice)
-	setLifetime(f.harness.Grace)
+	setLifetime(f.harness.TimeUnit)
 	f.login(alice, 3)
-	setLifetime(2 * f.harness.Grace)
-	_, later := f.login(alice, 1)
+	setLifetime(2 * f.harness.TimeUnit)
+	_, longLived := f.login(alice, 1)
 
-	f.harness.Advance(f.harness.Grace)
-	f.wantListed(alice, later)
-	if ttl := f.harness.Redis.PTTL(f.ctx(), key).Val(); ttl <= 0 || ttl > 2*f.harness.Grace {
-		f.t.Fatalf("got index TTL %v, want at most %v", ttl, 2*f.harness.Grace)
+	f.harness.Advance(f.harness.TimeUnit)
+	f.wantListed(alice, longLived)
+	if ttl := f.harness.Redis.PTTL(f.ctx(), key).Val(); ttl <= 0 || ttl > 2*f.harness.TimeUnit {
+		f.t.Fatalf("got index TTL %v, want at most %v", ttl, 2*f.harness.TimeUnit)
 	}
 
 	_, last := f.login(alice, 1)
-	f.wantListed(alice, append(later, last...))
+	f.wantListed(alice, append(longLived, last...))
 	const margin = 5 * time.Millisecond // Redis deletes a key shortly after it expires
-	f.harness.Advance(2*f.harness.Grace + margin)
+	f.harness.Advance(2*f.harness.TimeUnit + margin)
 	if n := f.harness.Redis.Exists(f.ctx(), key).Val(); n != 0 {
 		f.t.Fatalf("the index outlived its last session")
 	}
@@ -209,9 +209,9 @@ func indexDropsOrphans(f *fixture) {
 	alice := f.uniqueName("alice")
 	key := subjectIndex(alice)
 	countEntries := func() int64 { return f.harness.Redis.ZCard(f.ctx(), key).Val() }
-	backdate := func(sids []string, by time.Duration) {
+	backdate := func(sids []string, d time.Duration) {
 		for _, sid := range sids {
-			if err := f.harness.Redis.ZIncrBy(f.ctx(), key, -float64(by.Milliseconds()), sid).Err(); err != nil {
+			if err := f.harness.Redis.ZIncrBy(f.ctx(), key, -float64(d.Milliseconds()), sid).Err(); err != nil {
 				f.t.Fatalf("backdating an index entry: %v", err)
 			}
 		}
@@ -229,11 +229,11 @@ func indexDropsOrphans(f *fixture) {
 	}
 
 	backdate(recent, idle+time.Minute) // a login only prunes entries older than the idle timeout
-	_, kept := f.login(alice, 1)
+	_, newSIDs := f.login(alice, 1)
 	if n := countEntries(); n != 1 {
 		f.t.Fatalf("got %d entries after a login, want only the new session", n)
 	}
-	f.wantListed(alice, kept)
+	f.wantListed(alice, newSIDs)
 }
 
 // An attacker with write access to Redis adds entries with impossible scores to Bob's

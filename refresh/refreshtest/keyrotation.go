@@ -9,8 +9,8 @@ import (
 var keyTests = map[string]func(*fixture){
 	"KeyRotationKeepsSessions":             keyRotation,
 	"KeyRetirementInvalidatesIdleSessions": keyRetirement,
-	"RetiredKeyIsRejectedWithoutRedis":     keyRetired,
-	"KeyOutageReturnsErrUnavailable":       keysDown,
+	"RetiredKeyIsRejectedWithoutRedis":     retiredKeySkipsRedis,
+	"KeyOutageReturnsErrUnavailable":       keyOutage,
 	"LaggingReplicaKeepsRecordMAC":         replicaWithOlderKey,
 }
 
@@ -36,14 +36,14 @@ func keyRetirement(f *fixture) {
 
 	f.wantRejected(idleToken, refresh.CauseRetiredKey)
 	f.wantRejected(usedToken, refresh.CauseRetiredKey)
-	f.wantEnded(idle.SID)
+	f.wantInactive(idle.SID)
 	f.wantActive(refreshed.SID)
 	f.mustRefresh(newToken)
 	f.wantNoEvents()
 }
 
 // A token with a retired key version is rejected without contacting Redis.
-func keyRetired(f *fixture) {
+func retiredKeySkipsRedis(f *fixture) {
 	f.keys.Rotate()
 	token, _ := f.create() // with version 2
 	f.keys.Retire(3)
@@ -56,10 +56,10 @@ func keyRetired(f *fixture) {
 
 // While the MAC keys are unavailable, operations that need them return ErrUnavailable. The
 // token works again once the keys are available.
-func keysDown(f *fixture) {
+func keyOutage(f *fixture) {
 	token, session := f.create()
 	a := f.mustCheck(token)
-	f.keys.Down(true)
+	f.keys.SetDown(true)
 	_, _, err := f.refresh(token)
 	f.wantUnavailable(err)
 	_, _, err = f.store.Commit(f.ctx(), a)
@@ -70,7 +70,7 @@ func keysDown(f *fixture) {
 	f.wantUnavailable(err)
 	_, _, err = f.store.Create(f.ctx(), refresh.Family{1}, newSession())
 	f.wantUnavailable(err)
-	f.keys.Down(false)
+	f.keys.SetDown(false)
 	f.mustRefresh(token)
 	f.wantNoEvents()
 }

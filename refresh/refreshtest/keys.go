@@ -37,7 +37,7 @@ func (k *Keys) Retire(minimum int) {
 
 // SetDown starts or ends a simulated outage, during which Current and Secret return
 // ErrKeysDown.
-func (k *Keys) Down(down bool) {
+func (k *Keys) SetDown(down bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.down = down

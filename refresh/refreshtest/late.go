@@ -14,12 +14,12 @@ import (
 var lateTests = map[string]func(*fixture){
 	"LateRetryReplacesToken":        lateRetryReplacesToken,
 	"LateRetriesShareOneSuccessor":  lateRetriesShareOneSuccessor,
-	"LateReplayLeadsToRevocation":   lateTwoHolders,
+	"LateReplayLeadsToRevocation":   lateReplayByAttacker,
 	"LateSlowRequestIsSuperseded":   lateSlowRequest,
 	"LateGraceExpires":              lateGraceExpires,
-	"LateRetriesDisabledMidSession": lateGraceIsRemoved,
+	"LateRetriesDisabledMidSession": lateRetriesDisabled,
 	"LateRetriesAreLimited":         lateRetriesAreLimited,
-	"LateRetryAfterOldReplica":      lateAfterOldReplica,
+	"LateRetryAfterOldReplica":      lateRetryAfterOldReplica,
 	"LatePolicyIsPerClient":         latePolicyIsPerClient,
 	"LateCommitAfterNewerRefreshes": lateCommitAfterNewerRefreshes,
 }
@@ -27,7 +27,7 @@ var lateTests = map[string]func(*fixture){
 // useLatePolicy gives every client a 12-hour grace period, with LostAfter set to
 // [Harness.TimeUnit].
 func (f *fixture) useLatePolicy() {
-	f.usePolicy(refresh.SessionPolicy{Idle: 24 * time.Hour, Grace: 12 * time.Hour, LostAfter: f.harness.Grace})
+	f.usePolicy(refresh.SessionPolicy{Idle: 24 * time.Hour, Grace: 12 * time.Hour, LostAfter: f.harness.TimeUnit})
 }
 
 // usePolicy applies one policy to every client.
@@ -39,12 +39,12 @@ func (f *fixture) usePolicy(policy refresh.SessionPolicy) {
 
 // waitPastLostAfter advances the clock until LostAfter has passed. It advances a fake clock
 // by several hours, but with a real clock it waits only as long as necessary.
-func (f *fixture) waitUntilLost() {
+func (f *fixture) waitPastLostAfter() {
 	if f.harness.HasFakeClock {
 		f.harness.Advance(3 * time.Hour)
 		return
 	}
-	f.harness.Advance(f.harness.Grace)
+	f.harness.Advance(f.harness.TimeUnit)
 }
 
 // wantSuperseded checks that token fails with ErrSuperseded, which is not a rejection.
@@ -65,7 +65,7 @@ func lateRetryReplacesToken(f *fixture) {
 	next, _ := f.mustRefresh(token)
 	for range 3 {
 		lost[next] = true
-		f.waitUntilLost()
+		f.waitPastLostAfter()
 		next, _ = f.mustRefresh(token)
 		if lost[next] {
 			f.t.Fatalf("retry got the token from a lost response")
@@ -86,17 +86,17 @@ func lateRetriesShareOneSuccessor(f *fixture) {
 
 	// Two tabs refresh at the same time.
 	lost, _ := f.mustRefresh(token)
-	if again, _ := f.mustRefresh(token); again != lost {
+	if retryToken, _ := f.mustRefresh(token); retryToken != lost {
 		f.t.Fatalf("retry got a different token")
 	}
 	f.wantEvents(refresh.EventGrace)
 
 	// They refresh again once the response is presumed lost.
-	f.waitUntilLost()
+	f.waitPastLostAfter()
 	next, _ := f.mustRefresh(token)
 	f.wantEvents(refresh.EventReplaced)
 	for _, presented := range []string{token, lost} {
-		if again, _ := f.mustRefresh(presented); again != next {
+		if retryToken, _ := f.mustRefresh(presented); retryToken != next {
 			f.t.Fatalf("retry after a lost response got a different token")
 		}
 		f.wantEvents(refresh.EventGrace)
@@ -107,17 +107,17 @@ func lateRetriesShareOneSuccessor(f *fixture) {
 // When an attacker replays a used token, the replay looks like a late retry and succeeds.
 // However, it also replaces the owner's token, so the owner's next refresh is treated as
 // reuse and revokes the session for both parties.
-func lateTwoHolders(f *fixture) {
+func lateReplayByAttacker(f *fixture) {
 	f.useLatePolicy()
 	stolen, session := f.create()
 	ownerToken, _ := f.mustRefresh(stolen)
-	f.waitUntilLost()
+	f.waitPastLostAfter()
 	attackerToken, _ := f.mustRefresh(stolen)
 	f.wantEvents(refresh.EventReplaced)
-	f.waitUntilLost()
+	f.waitPastLostAfter()
 	f.wantRejected(ownerToken, refresh.CauseReuse)
 	f.wantEvents(refresh.EventReuse)
-	f.wantEnded(session.SID)
+	f.wantInactive(session.SID)
 	f.wantRejected(attackerToken, refresh.CauseRevoked)
 }
 
@@ -130,7 +130,7 @@ func lateSlowRequest(f *fixture) {
 		newest   = 8
 		lastUsed = newest - 1
 	)
-	tokens, session := f.generations(newest)
+	tokens, session := f.createGenerations(newest)
 	tokenOf := func(generation int) string { return tokens[generation-1] }
 
 	// The five tokens before the last used one are superseded.
@@ -145,43 +145,43 @@ func lateSlowRequest(f *fixture) {
 	// generations behind the last used token.
 	f.mustRefresh(tokenOf(newest))
 	f.wantRejected(tokenOf(1), refresh.CauseReuse)
-	f.wantEnded(session.SID)
+	f.wantInactive(session.SID)
 
 	// Once LostAfter has passed, even the token just before the last used one is treated as
 	// reuse.
-	tokens, session = f.generations(3)
-	f.harness.Advance(f.harness.Grace)
+	tokens, session = f.createGenerations(3)
+	f.harness.Advance(f.harness.TimeUnit)
 	f.wantRejected(tokenOf(1), refresh.CauseReuse)
-	f.wantEnded(session.SID)
+	f.wantInactive(session.SID)
 	f.wantEvents(refresh.EventReuse, refresh.EventReuse)
 }
 
 // A retry after the long grace period has expired is treated as reuse.
 func lateGraceExpires(f *fixture) {
-	f.usePolicy(refresh.SessionPolicy{Idle: 24 * time.Hour, Grace: 2 * f.harness.Grace, LostAfter: f.harness.Grace})
+	f.usePolicy(refresh.SessionPolicy{Idle: 24 * time.Hour, Grace: 2 * f.harness.TimeUnit, LostAfter: f.harness.TimeUnit})
 	token, session := f.create()
 	f.mustRefresh(token)
-	f.harness.Advance(2 * f.harness.Grace)
+	f.harness.Advance(2 * f.harness.TimeUnit)
 	f.wantRejected(token, refresh.CauseReuse)
-	f.wantEnded(session.SID)
+	f.wantInactive(session.SID)
 }
 
 // In this scenario, the response to a late retry is also lost. The operator then removes
 // the client's long grace period, as the manual requires before downgrading Signet. A retry
 // within the normal grace period must still get the same token.
-func lateGraceIsRemoved(f *fixture) {
+func lateRetriesDisabled(f *fixture) {
 	f.useLatePolicy()
 	token, session := f.create()
 	f.mustRefresh(token)
-	f.waitUntilLost()
+	f.waitPastLostAfter()
 	next, _ := f.mustRefresh(token)
-	f.usePolicy(refresh.SessionPolicy{Idle: 24 * time.Hour, Grace: f.harness.Grace})
-	if again, _ := f.mustRefresh(token); again != next {
+	f.usePolicy(refresh.SessionPolicy{Idle: 24 * time.Hour, Grace: f.harness.TimeUnit})
+	if retryToken, _ := f.mustRefresh(token); retryToken != next {
 		f.t.Fatalf("retry got a different token")
 	}
-	f.harness.Advance(f.harness.Grace)
+	f.harness.Advance(f.harness.TimeUnit)
 	f.wantRejected(token, refresh.CauseReuse)
-	f.wantEnded(session.SID)
+	f.wantInactive(session.SID)
 }
 
 // A client that never stores its new tokens can refresh with the same token 255 times. The
@@ -199,28 +199,28 @@ func lateRetriesAreLimited(f *fixture) {
 		f.mustRefresh(token)
 	}
 	f.wantRejected(token, refresh.CauseReuse)
-	f.wantEnded(session.SID)
+	f.wantInactive(session.SID)
 }
 
 // Replicas before 0.4.0 write random bytes in place of the record's parent generation.
 // Retries, both before and after LostAfter, must still work once such a replica has
 // refreshed the session.
-func lateAfterOldReplica(f *fixture) {
+func lateRetryAfterOldReplica(f *fixture) {
 	f.useLatePolicy()
 	// Offset and length of the attempt ID, which ends with the parent generation.
-	const attempt, attemptLen = 8, 16
+	const attemptOffset, attemptLen = 8, 16
 	for _, random := range []string{
 		"\xff\xff\xff\xff", "\x9e\x01\x7a\x00", // far from the newest generation, 4
 		"\x00\x00\x00\x04", // the newest generation itself
 	} {
-		tokens, session := f.generations(4)
+		tokens, session := f.createGenerations(4)
 		record := f.readRecord(f.t, session.SID)
 		oldID := strings.Repeat("r", attemptLen-len(random)) + random
-		f.writeRecord(f.t, session.SID, record[:attempt]+oldID+record[attempt+attemptLen:])
-		if again, _ := f.mustRefresh(tokens[2]); again != tokens[3] {
+		f.writeRecord(f.t, session.SID, record[:attemptOffset]+oldID+record[attemptOffset+attemptLen:])
+		if retryToken, _ := f.mustRefresh(tokens[2]); retryToken != tokens[3] {
 			f.t.Fatalf("retry got a different token")
 		}
-		f.harness.Advance(f.harness.Grace)
+		f.harness.Advance(f.harness.TimeUnit)
 		next, _ := f.mustRefresh(tokens[2])
 		f.mustRefresh(next)
 	}
@@ -228,9 +228,9 @@ func lateAfterOldReplica(f *fixture) {
 
 // Once the default grace period has passed, only the client with a longer grace period can retry.
 func latePolicyIsPerClient(f *fixture) {
-	phonePolicy := refresh.SessionPolicy{Idle: 48 * time.Hour, Grace: 48 * time.Hour, LostAfter: f.harness.Grace}
+	phonePolicy := refresh.SessionPolicy{Idle: 48 * time.Hour, Grace: 48 * time.Hour, LostAfter: f.harness.TimeUnit}
 	f.configure(func(c *refresh.Config) {
-		c.Grace = f.harness.Grace
+		c.Grace = f.harness.TimeUnit
 		otherPolicy := refresh.SessionPolicy{Idle: c.Idle, Grace: c.Grace}
 		c.PolicyFor = func(clientID string) refresh.SessionPolicy {
 			if clientID == "phone" {
@@ -256,7 +256,7 @@ func latePolicyIsPerClient(f *fixture) {
 
 	otherToken, _ := f.create()
 	f.mustRefresh(otherToken)
-	f.harness.Advance(f.harness.Grace)
+	f.harness.Advance(f.harness.TimeUnit)
 
 	if _, err := f.store.Inspect(f.ctx(), phoneToken, "phone"); err != nil {
 		f.t.Errorf("inspecting the phone's token: %v", err)

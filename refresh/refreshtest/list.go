@@ -17,14 +17,14 @@ var listTests = map[string]func(*fixture){
 	"ListPagesWithinOneMillisecond": listWithinOneMillisecond,
 	"ListByOwner":                   listByOwner,
 	"ListWithoutKeys":               listWithoutKeys,
-	"ListRejectsInvalidCursors":     listRejectsCursors,
+	"ListRejectsInvalidCursors":     listRejectsInvalidCursors,
 	"ListReturnsAllFields":          listReturnsAllFields,
-	"ListSkipsRevokedSessions":      listSkipsEnded,
+	"ListSkipsRevokedSessions":      listSkipsRevoked,
 	"ListSkipsForgedScores":         listSkipsForgedScores,
 }
 
 // listAllPages returns every page of the given owner's sessions.
-func (f *fixture) pages(o refresh.Owner, limit int) [][]refresh.Session {
+func (f *fixture) listAllPages(o refresh.Owner, limit int) [][]refresh.Session {
 	f.t.Helper()
 	const maxPages = 1000
 	var all [][]refresh.Session
@@ -67,7 +67,7 @@ func listIsPaged(f *fixture) {
 	}
 	slices.Reverse(want)
 	for limit := 1; limit <= sessions+1; limit++ {
-		pages := f.pages(refresh.Owner{Subject: alice}, limit)
+		pages := f.listAllPages(refresh.Owner{Subject: alice}, limit)
 		if got := sidsOf(pages); !slices.Equal(got, want) {
 			f.t.Fatalf("limit %d: listed %v, want %v", limit, got, want)
 		}
@@ -89,7 +89,7 @@ func listWithinOneMillisecond(f *fixture) {
 	slices.Sort(want)
 	slices.Reverse(want)
 	for _, limit := range []int{1, 2, 3, 7, 24, 25, 26} {
-		if got := sidsOf(f.pages(refresh.Owner{Subject: alice}, limit)); !slices.Equal(got, want) {
+		if got := sidsOf(f.listAllPages(refresh.Owner{Subject: alice}, limit)); !slices.Equal(got, want) {
 			f.t.Fatalf("limit %d: listed %v, want %v", limit, got, want)
 		}
 	}
@@ -118,7 +118,7 @@ func listByOwner(f *fixture) {
 		{Subject: bob, ClientID: app}:             {bobAtApp.SID},
 		{Subject: bob, ClientID: "nobody:" + app}: nil,
 	} {
-		got := sidsOf(f.pages(o, 1))
+		got := sidsOf(f.listAllPages(o, 1))
 		slices.Sort(got)
 		slices.Sort(want)
 		if !slices.Equal(got, want) {
@@ -148,17 +148,17 @@ func listWithoutKeys(f *fixture) {
 }
 
 // List rejects any cursor that it did not produce.
-func listRejectsCursors(f *fixture) {
+func listRejectsInvalidCursors(f *fixture) {
 	alice := f.uniqueName("alice")
 	f.login(alice, 3)
-	_, good, err := f.store.List(f.ctx(), refresh.ListRequest{Owner: refresh.Owner{Subject: alice}, Limit: 1})
-	if err != nil || good == "" {
-		f.t.Fatalf("got cursor %q, %v, want a non-empty cursor", good, err)
+	_, valid, err := f.store.List(f.ctx(), refresh.ListRequest{Owner: refresh.Owner{Subject: alice}, Limit: 1})
+	if err != nil || valid == "" {
+		f.t.Fatalf("got cursor %q, %v, want a non-empty cursor", valid, err)
 	}
 	encode := base64.RawURLEncoding.EncodeToString
 	for _, cursor := range []string{
 		// Invalid base64url, or a modified cursor.
-		"x", "=", good + "A", good[:len(good)-1], "!" + good[1:],
+		"x", "=", valid + "A", valid[:len(valid)-1], "!" + valid[1:],
 		// Valid base64url, but not of the form "1 TIME SID".
 		encode([]byte("1 5")), encode([]byte("1 x y")), encode([]byte("2 5 y")),
 		encode([]byte("1 05 y")), encode([]byte("1 +5 y")), encode([]byte("1 99999999999999999999 y")),
@@ -177,7 +177,7 @@ func listReturnsAllFields(f *fixture) {
 	tokens, _ := f.login(alice, 1)
 	f.harness.Advance(20 * time.Millisecond)
 	_, refreshed := f.mustRefresh(tokens[0])
-	got := f.pages(refresh.Owner{Subject: alice}, 0)[0][0]
+	got := f.listAllPages(refresh.Owner{Subject: alice}, 0)[0][0]
 	wantSameSession(f.t, got, refreshed)
 	if !got.LastUsedAt.Equal(refreshed.LastUsedAt) || !got.IdleExpiresAt.Equal(refreshed.IdleExpiresAt) {
 		f.t.Fatalf("listed %+v, want the times of %+v", got, refreshed)
@@ -194,7 +194,7 @@ func listReturnsAllFields(f *fixture) {
 // With a limit of 2, each call to List examines only 20 index entries, so the first page is
 // empty if the 30 newest sessions are revoked. The older session, which is still active,
 // must appear on a later page.
-func listSkipsEnded(f *fixture) {
+func listSkipsRevoked(f *fixture) {
 	alice := f.uniqueName("alice")
 	_, first := f.login(alice, 1)
 	f.harness.Advance(2 * time.Millisecond)
@@ -204,7 +204,7 @@ func listSkipsEnded(f *fixture) {
 			f.t.Fatalf("revoking: %v", err)
 		}
 	}
-	if got := sidsOf(f.pages(refresh.Owner{Subject: alice}, 2)); !slices.Equal(got, first) {
+	if got := sidsOf(f.listAllPages(refresh.Owner{Subject: alice}, 2)); !slices.Equal(got, first) {
 		f.t.Fatalf("listed %v, want %v", got, first)
 	}
 }
@@ -219,7 +219,7 @@ func listSkipsForgedScores(f *fixture) {
 		f.setScore(alice, forged[0], score)
 		for _, limit := range []int{1, 100} {
 			counts := map[string]int{}
-			for _, sid := range sidsOf(f.pages(refresh.Owner{Subject: alice}, limit)) {
+			for _, sid := range sidsOf(f.listAllPages(refresh.Owner{Subject: alice}, limit)) {
 				counts[sid]++
 			}
 			for _, sid := range others {

@@ -11,7 +11,7 @@ import (
 var loginTests = map[string]func(*fixture){
 	"LogoutRevokesSessions":     logoutRevokesSessions,
 	"LogoutPrecedesSession":     logoutPrecedesSession,
-	"RevokeAllInvalidatesLogin": revokeAllEndsLogin,
+	"RevokeAllInvalidatesLogin": revokeAllInvalidatesLogin,
 	"LoginWithManySessions":     loginWithManySessions,
 }
 
@@ -77,7 +77,7 @@ func logoutPrecedesSession(f *fixture) {
 
 // RevokeAll invalidates the IdP tokens previously issued to the subject, and they stay
 // invalid for as long as they could otherwise be accepted (refresh.MaxLoginAge).
-func revokeAllEndsLogin(f *fixture) {
+func revokeAllInvalidatesLogin(f *fixture) {
 	if !f.harness.HasFakeClock {
 		return
 	}

@@ -5,27 +5,27 @@ import (
 )
 
 var revokeTests = map[string]func(*fixture){
-	"RevokeWithAnyGeneration": revokeByAnyGeneration,
-	"RevokeByOtherClient":     revokeByForeignClient,
+	"RevokeWithAnyGeneration": revokeWithAnyGeneration,
+	"RevokeByOtherClient":     revokeByOtherClient,
 	"RevokeIsIdempotent":      revokeIsIdempotent,
 	"RevokeInvalidSIDs":       revokeInvalidSIDs,
 }
 
 // A session can be revoked with any of its tokens, even a used one.
-func revokeByAnyGeneration(f *fixture) {
+func revokeWithAnyGeneration(f *fixture) {
 	for g := range 5 {
-		tokens, session := f.generations(5)
+		tokens, session := f.createGenerations(5)
 		if _, err := f.store.RevokeToken(f.ctx(), tokens[g], client); err != nil {
 			f.t.Fatalf("revoking with the token of generation %d: %v", g+1, err)
 		}
-		f.wantEnded(session.SID)
+		f.wantInactive(session.SID)
 		f.wantRejected(tokens[4], refresh.CauseRevoked)
 	}
 	f.wantNoEvents()
 }
 
 // A client cannot revoke another client's token, and the attempt is reported.
-func revokeByForeignClient(f *fixture) {
+func revokeByOtherClient(f *fixture) {
 	token, session := f.create()
 	_, err := f.store.RevokeToken(f.ctx(), token, "other")
 	f.wantCause(err, refresh.CauseClient)
@@ -66,7 +66,7 @@ func revokeInvalidSIDs(f *fixture) {
 			f.t.Fatalf("revoking %q: %v", sid, err)
 		}
 		if sid != "" { // an empty sid means a sessionless token, which is not denied
-			f.wantEnded(sid)
+			f.wantInactive(sid)
 		}
 	}
 	if sent := f.hooks.count() - before; sent != 0 {

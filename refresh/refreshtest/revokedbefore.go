@@ -17,14 +17,14 @@ var revokedBeforeTests = map[string]func(*fixture){
 	"RevokedBeforeCoversUnindexedSessions": coversUnindexedSessions,
 	"RevokedBeforeSurvivesRollback":        survivesRollback,
 	"RevokedBeforeDeniesAccessTokens":      deniesAccessTokens,
-	"RevokeClientDeniesExchangedTokens":    revokesExchangingClient,
-	"RevokeSubjectDeniesExchangedTokens":   revokesExchangedSubject,
-	"RevokedBeforeIsScopedToOwner":         sparesOtherOwners,
+	"RevokeClientDeniesExchangedTokens":    revokeClientDeniesExchangedTokens,
+	"RevokeSubjectDeniesExchangedTokens":   revokeSubjectDeniesExchangedTokens,
+	"RevokedBeforeIsScopedToOwner":         revokedBeforeIsScopedToOwner,
 	"RevokedBeforeOutlivesItsSessions":     outlivesSessions,
 	"RevokedBeforeForged":                  revokedBeforeForged,
 	"RevokedBeforeUnreadable":              revokedBeforeUnreadable,
 	"RevokeAllNearDeadline":                revokeAllNearDeadline,
-	"RevokeAllWithUnreadableRecords":       revokeAllWithoutRecords,
+	"RevokeAllWithUnreadableRecords":       revokeAllWithUnreadableRecords,
 	"RevokeAllDuringRefreshes":             revokeAllDuringRefreshes,
 	"RevokeAllAfterFailedRead":             revokeAllAfterFailedRead,
 	"RevokeAllWhileEntriesAreRemoved":      revokeAllWhileEntriesAreRemoved,
@@ -55,11 +55,11 @@ func revokedBeforeKey(o refresh.Owner) string {
 	}
 }
 
-const ownerKinds = 3
+const numOwnerKinds = 3
 
 // ownersOf returns the owners that match s: its subject, its client, and the two combined.
-func ownersOf(s refresh.Session) [ownerKinds]refresh.Owner {
-	return [ownerKinds]refresh.Owner{
+func ownersOf(s refresh.Session) [numOwnerKinds]refresh.Owner {
+	return [numOwnerKinds]refresh.Owner{
 		{Subject: s.Subject},
 		{ClientID: s.ClientID},
 		{Subject: s.Subject, ClientID: s.ClientID},
@@ -77,7 +77,7 @@ func (f *fixture) revokeAll(o refresh.Owner, want int) {
 // revoked-before time must still apply to that session. RevokeAll cannot find the record,
 // so the tombstone is written by the next refresh instead.
 func coversUnindexedSessions(f *fixture) {
-	for i := range ownerKinds {
+	for i := range numOwnerKinds {
 		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
 		f.harness.Redis.Del(f.ctx(), subjectIndex(session.Subject), clientIndex(session.ClientID))
 		f.revokeAll(ownersOf(session)[i], 0)
@@ -100,7 +100,7 @@ func (f *fixture) hasTombstone(sid string) bool {
 // A session stays revoked even if a failover restores its old record, and the subject can
 // log in again immediately.
 func survivesRollback(f *fixture) {
-	for i := range ownerKinds {
+	for i := range numOwnerKinds {
 		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
 		before := f.readRecord(f.t, session.SID)
 		f.revokeAll(ownersOf(session)[i], 1)
@@ -110,7 +110,7 @@ func survivesRollback(f *fixture) {
 
 		f.writeRecord(f.t, session.SID, before) // restore it again, because the refresh wrote a tombstone
 		f.wantDenied(accessToken(session))
-		if listed := sidsOf(f.pages(refresh.Owner{Subject: session.Subject}, 0)); len(listed) != 0 {
+		if listed := sidsOf(f.listAllPages(refresh.Owner{Subject: session.Subject}, 0)); len(listed) != 0 {
 			f.t.Fatalf("listed %v, want no session", listed)
 		}
 
@@ -127,29 +127,29 @@ func survivesRollback(f *fixture) {
 func deniesAccessTokens(f *fixture) {
 	const skew = 5 * time.Second
 	f.configure(func(c *refresh.Config) { c.ClockSkew = skew })
-	for i := range ownerKinds {
+	for i := range numOwnerKinds {
 		subject, clientID := f.uniqueName("alice"), f.uniqueName("web")
-		issuedAt := func(iat time.Time) refresh.AccessToken {
+		tokenIssuedAt := func(iat time.Time) refresh.AccessToken {
 			return refresh.AccessToken{Subject: subject, ClientID: clientID, IssuedAt: iat.Truncate(time.Second)}
 		}
 		now := f.serverNow()
-		f.wantAccepted(issuedAt(now))
+		f.wantAccepted(tokenIssuedAt(now))
 		f.revokeAll(ownersOf(refresh.Session{Subject: subject, ClientID: clientID})[i], 0) // there are no sessions
-		f.wantDenied(issuedAt(now.Add(-time.Hour)))
-		f.wantDenied(issuedAt(now))
-		f.wantDenied(issuedAt(now.Add(skew)))
-		f.wantAccepted(issuedAt(f.serverNow().Add(2 * skew)))
+		f.wantDenied(tokenIssuedAt(now.Add(-time.Hour)))
+		f.wantDenied(tokenIssuedAt(now))
+		f.wantDenied(tokenIssuedAt(now.Add(skew)))
+		f.wantAccepted(tokenIssuedAt(f.serverNow().Add(2 * skew)))
 	}
 }
 
-func exchangedAt(iat time.Time, session refresh.Session, clientID string) refresh.AccessToken {
+func exchangedToken(iat time.Time, session refresh.Session, clientID string) refresh.AccessToken {
 	return refresh.AccessToken{SID: session.SID, Subject: session.Subject, ClientID: clientID, IssuedAt: iat.Truncate(time.Second)}
 }
 
 // Revoking the "shop" client, whether for one user or for all users, denies the access
 // tokens that it obtained through token exchange. Users stay logged in to the "web" client,
 // and tokens that "shop" later obtains for the same sessions are accepted.
-func revokesExchangingClient(f *fixture) {
+func revokeClientDeniesExchangedTokens(f *fixture) {
 	const skew = 5 * time.Second
 	f.configure(func(c *refresh.Config) { c.ClockSkew = skew })
 	for _, onlyForSubject := range []bool{false, true} {
@@ -160,27 +160,27 @@ func revokesExchangingClient(f *fixture) {
 			owner.Subject = session.Subject
 		}
 		now := f.serverNow()
-		f.wantAccepted(exchangedAt(now, session, shop))
+		f.wantAccepted(exchangedToken(now, session, shop))
 		f.revokeAll(owner, 0) // the shop client has no sessions
-		f.wantDenied(exchangedAt(now, session, shop))
+		f.wantDenied(exchangedToken(now, session, shop))
 		f.wantAccepted(accessToken(session))
-		f.wantAccepted(exchangedAt(f.serverNow().Add(2*skew), session, shop))
+		f.wantAccepted(exchangedToken(f.serverNow().Add(2*skew), session, shop))
 	}
 }
 
 // After a user logs out everywhere and logs in again, exchanged tokens for the new session
 // are accepted immediately, while those for the old session are always denied.
-func revokesExchangedSubject(f *fixture) {
+func revokeSubjectDeniesExchangedTokens(f *fixture) {
 	f.configure(func(c *refresh.Config) { c.ClockSkew = 5 * time.Second })
 	alice, web, shop := f.uniqueName("alice"), f.uniqueName("web"), f.uniqueName("shop")
-	_, before := f.loginAt(alice, web)
+	_, oldSession := f.loginAt(alice, web)
 	f.revokeAll(refresh.Owner{Subject: alice}, 1)
-	_, after := f.loginAt(alice, web)
-	f.wantAccepted(exchangedAt(f.serverNow(), after, shop))
-	f.wantDenied(exchangedAt(f.serverNow().Add(time.Minute), before, shop))
+	_, currentSession := f.loginAt(alice, web)
+	f.wantAccepted(exchangedToken(f.serverNow(), currentSession, shop))
+	f.wantDenied(exchangedToken(f.serverNow().Add(time.Minute), oldSession, shop))
 }
 
-func sparesOtherOwners(f *fixture) {
+func revokedBeforeIsScopedToOwner(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
 	web, app := f.uniqueName("web"), f.uniqueName("app")
 	token, aliceAtWeb := f.loginAt(alice, web)
@@ -211,12 +211,12 @@ func sparesOtherOwners(f *fixture) {
 // session.
 func outlivesSessions(f *fixture) {
 	owner := refresh.Owner{Subject: f.uniqueName("alice")}
-	_, long := f.loginAt(owner.Subject, client)
+	_, session := f.loginAt(owner.Subject, client)
 	f.configure(func(c *refresh.Config) { c.Absolute, c.Idle = time.Hour, time.Hour })
 	f.revokeAll(owner, 1)
 	ttl := f.harness.Redis.PTTL(f.ctx(), revokedBeforeKey(owner)).Val()
-	if expiry := f.serverNow().Add(ttl); expiry.Before(long.ExpiresAt) || expiry.After(long.ExpiresAt.Add(time.Minute)) {
-		f.t.Fatalf("the revoked-before key expires at %v, want the session's expiry, %v", expiry, long.ExpiresAt)
+	if expiry := f.serverNow().Add(ttl); expiry.Before(session.ExpiresAt) || expiry.After(session.ExpiresAt.Add(time.Minute)) {
+		f.t.Fatalf("the revoked-before key expires at %v, want the session's expiry, %v", expiry, session.ExpiresAt)
 	}
 }
 
@@ -235,7 +235,7 @@ func revokedBeforeForged(f *fixture) {
 		"far future": set("9999999999999"),
 		"hash":       func(key string) error { return f.harness.Redis.HSet(f.ctx(), key, "a", "b").Err() },
 	} {
-		for i := range ownerKinds {
+		for i := range numOwnerKinds {
 			token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
 			owner := ownersOf(session)[i]
 			if err := forge(revokedBeforeKey(owner)); err != nil {
@@ -286,7 +286,7 @@ func revokeAllNearDeadline(f *fixture) {
 
 // If RevokeAll cannot read the records, it reports an incomplete count rather than an
 // error, because the revoked-before time has already revoked the sessions.
-func revokeAllWithoutRecords(f *fixture) {
+func revokeAllWithUnreadableRecords(f *fixture) {
 	alice := f.uniqueName("alice")
 	owner := refresh.Owner{Subject: alice}
 	tokens, sids := f.login(alice, 3)
@@ -406,19 +406,19 @@ func revokeChecksOwner(f *fixture) {
 // session by temporarily setting that time in the future. It then blocks tombstone writes,
 // so that only the revoked-before time set by RevokeAll can revoke the session.
 func coversFutureSessions(f *fixture) {
-	for i := range ownerKinds {
+	for i := range numOwnerKinds {
 		for _, bySubject := range []bool{true, false} {
 			alice, web := f.uniqueName("alice"), f.uniqueName("web")
-			ahead := refresh.Owner{ClientID: web}
+			owner := refresh.Owner{ClientID: web}
 			if bySubject {
-				ahead = refresh.Owner{Subject: alice}
+				owner = refresh.Owner{Subject: alice}
 			}
-			inAMinute := f.serverNow().Add(time.Minute).UnixMilli()
-			if err := f.harness.Redis.Set(f.ctx(), revokedBeforeKey(ahead), inAMinute, time.Hour).Err(); err != nil {
+			futureTime := f.serverNow().Add(time.Minute).UnixMilli()
+			if err := f.harness.Redis.Set(f.ctx(), revokedBeforeKey(owner), futureTime, time.Hour).Err(); err != nil {
 				f.t.Fatalf("setting a revoked-before time: %v", err)
 			}
 			token, session := f.loginAt(alice, web)
-			if err := f.harness.Redis.Del(f.ctx(), revokedBeforeKey(ahead)).Err(); err != nil {
+			if err := f.harness.Redis.Del(f.ctx(), revokedBeforeKey(owner)).Err(); err != nil {
 				f.t.Fatalf("deleting the revoked-before time: %v", err)
 			}
 

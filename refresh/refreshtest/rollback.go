@@ -45,7 +45,7 @@ func rollsForward(f *fixture) {
 			f.wantEvents(refresh.EventRollForward)
 		}
 		f.wantActive(sid)
-		if again, _ := f.mustRefresh(token); again != next {
+		if retryToken, _ := f.mustRefresh(token); retryToken != next {
 			f.t.Fatalf("retry after rolling forward got a different token")
 		}
 		f.mustRefresh(next)
@@ -60,7 +60,7 @@ func rejectsAfterRestore(f *fixture) {
 		token, sid := f.rollBack(lost)
 		f.wantRejected(token, refresh.CauseRolledBack)
 		f.wantEvents(refresh.EventRolledBack)
-		f.wantEnded(sid)
+		f.wantInactive(sid)
 		f.wantRejected(token, refresh.CauseRevoked)
 	}
 }
@@ -86,7 +86,7 @@ func retriesLostRefresh(f *fixture) {
 	before := f.readRecord(f.t, session.SID)
 	next, _ := f.mustRefresh(token)
 	f.writeRecord(f.t, session.SID, before)
-	if again, _ := f.mustRefresh(token); again != next {
+	if retryToken, _ := f.mustRefresh(token); retryToken != next {
 		f.t.Fatalf("retry got a different token")
 	}
 	f.wantNoEvents()

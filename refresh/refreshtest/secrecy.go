@@ -143,10 +143,10 @@ func memoryDoesNotGrow(f *fixture) {
 	}
 	token, stored := f.createAs(f.t, f.typicalSession())
 	refreshes := 100
-	if f.harness.Memory {
+	if f.harness.HasMemoryUsage {
 		refreshes = 1000 // MEMORY USAGE only shows growth in whole allocator blocks
 	}
-	before := f.bytesOf(stored)
+	before := f.sessionMemory(stored)
 	for range refreshes {
 		next, _, err := f.refreshAs(f.ctx(), token, stored.ClientID)
 		if err != nil {
@@ -154,7 +154,7 @@ func memoryDoesNotGrow(f *fixture) {
 		}
 		token = next
 	}
-	after := f.bytesOf(stored)
+	after := f.sessionMemory(stored)
 	f.t.Logf("a session uses %d bytes, including its share of both indexes; after %d refreshes it uses %d", before, refreshes, after)
 	const (
 		tolerance = 16  // bytes
@@ -171,9 +171,9 @@ func memoryDoesNotGrow(f *fixture) {
 // sessionMemory returns the memory used by a session's record plus its share of both
 // indexes. If the server does not support MEMORY USAGE, it returns the total length of the
 // keys and values instead.
-func (f *fixture) bytesOf(session refresh.Session) int64 {
+func (f *fixture) sessionMemory(session refresh.Session) int64 {
 	f.t.Helper()
-	if !f.harness.Memory {
+	if !f.harness.HasMemoryUsage {
 		texts := append(f.storedStrings(session), clientIndex(session.ClientID), session.SID)
 		return int64(len(strings.Join(texts, "")))
 	}

@@ -16,9 +16,9 @@ var tamperTests = map[string]func(*fixture){
 	"TamperedBytes":             tamperedBytes,
 	"TamperedRecordValue":       tamperedRecordValue,
 	"TamperedIndexValue":        tamperedIndexValue,
-	"TamperedRecordIsRevocable": tamperedIsRevocable,
-	"RejectsCopiedRecord":       movedRecord,
-	"TamperingBeforeEachStep":   changedBeforeEachStep,
+	"TamperedRecordIsRevocable": tamperedRecordIsRevocable,
+	"RejectsCopiedRecord":       rejectsCopiedRecord,
+	"TamperingBeforeEachStep":   tamperingBeforeEachStep,
 }
 
 // Flipping a bit in any byte that the record MAC covers must cause the token to be
@@ -33,7 +33,7 @@ func tamperedBytes(f *fixture) {
 		macVersion          = 43
 		mac                 = 45
 	)
-	tokens, session := f.generations(3)
+	tokens, session := f.createGenerations(3)
 	record := f.readRecord(f.t, session.SID)
 	for i := range len(record) {
 		protected := i >= macVersion || (i >= absoluteExpiry && i < afterAbsoluteExpiry)
@@ -55,7 +55,7 @@ func tamperedBytes(f *fixture) {
 				// changed key version, for example, may be mistaken for a retired version.
 				f.wantCause(err, refresh.CauseTampered)
 				f.wantEvents(refresh.EventTampered)
-				f.wantEnded(session.SID)
+				f.wantInactive(session.SID)
 			}
 		}
 	}
@@ -66,11 +66,11 @@ func tamperedBytes(f *fixture) {
 // Each step of a refresh must reject a record that was modified or deleted just before that
 // step, and all steps must report the same cause. The resulting event must not include data
 // from the untrusted record.
-func changedBeforeEachStep(f *fixture) {
+func tamperingBeforeEachStep(f *fixture) {
 	f.configure(func(c *refresh.Config) { c.Grace = 0 })
 	for mode, presented := range map[string]uint32{"check": 2, "commit": 2, "end": 1} {
 		for _, cause := range []refresh.Cause{refresh.CauseTampered, refresh.CauseAbsent} {
-			tokens, session := f.generations(2)
+			tokens, session := f.createGenerations(2)
 			changed := strings.Replace(f.readRecord(f.t, session.SID), subject, "user:bob", 1)
 			f.hooks.intercept(mode, func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
 				if cause == refresh.CauseAbsent {
@@ -101,18 +101,18 @@ func changedBeforeEachStep(f *fixture) {
 func recordHeader(firstBytes, idleExpiry string) string {
 	const (
 		generation, version = "\x00\x00\x00\x01", "\x00\x01" // version is the MAC key version
-		rest                = "\x00\x00\x00\x00\x00"         // the last five bytes of a timestamp
-		rotatedAt           = "\x01" + rest
-		absoluteExpiry      = "\x02" + rest
+		timeSuffix          = "\x00\x00\x00\x00\x00"         // the last five bytes of a timestamp
+		rotatedAt           = "\x01" + timeSuffix
+		absoluteExpiry      = "\x02" + timeSuffix
 		repeats             = "\x00"
 	)
 	attempt := string(make([]byte, 16))
-	return firstBytes + generation + version + attempt + rotatedAt + idleExpiry + rest + absoluteExpiry + repeats + version
+	return firstBytes + generation + version + attempt + rotatedAt + idleExpiry + timeSuffix + absoluteExpiry + repeats + version
 }
 
 // invalidValueWriters returns a map from test case names to write functions. Each function sets
 // the given Redis key to a value that is neither a valid record nor a valid index.
-func (f *fixture) invalidValues() map[string]func(key string) error {
+func (f *fixture) invalidValueWriters() map[string]func(key string) error {
 	ctx := f.ctx()
 	r := f.harness.Redis
 	text := func(value string) func(string) error {
@@ -136,8 +136,8 @@ func (f *fixture) invalidValues() map[string]func(key string) error {
 // If a record is replaced by garbage, each use of its tokens is rejected and reported.
 // Listing still works, and the session can be revoked.
 func tamperedRecordValue(f *fixture) {
-	for name, write := range f.invalidValues() {
-		tokens, session := f.generations(2)
+	for name, write := range f.invalidValueWriters() {
+		tokens, session := f.createGenerations(2)
 		key := recordKey(session.SID)
 		f.harness.Redis.Del(f.ctx(), key)
 		if err := write(key); err != nil {
@@ -149,7 +149,7 @@ func tamperedRecordValue(f *fixture) {
 		}
 		_, err := f.store.Inspect(f.ctx(), tokens[1], client)
 		f.wantCause(err, refresh.CauseTampered)
-		f.wantEnded(session.SID)
+		f.wantInactive(session.SID)
 		if _, _, err := f.store.List(f.ctx(), refresh.ListRequest{Owner: refresh.Owner{Subject: subject}}); err != nil {
 			f.t.Fatalf("%s: listing: %v", name, err)
 		}
@@ -164,7 +164,7 @@ func tamperedRecordValue(f *fixture) {
 // for that owner fails with ErrUnavailable until the key is deleted. Existing sessions stay
 // active, and RevokeAll can still revoke them.
 func tamperedIndexValue(f *fixture) {
-	for name, write := range f.invalidValues() {
+	for name, write := range f.invalidValueWriters() {
 		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
 		for key, owner := range map[string]refresh.Owner{
 			subjectIndex(session.Subject): {Subject: session.Subject},
@@ -202,7 +202,7 @@ func tamperedIndexValue(f *fixture) {
 
 // If a session's record is truncated, the store cannot tell which client owns the session.
 // RevokeToken must still be able to revoke it.
-func tamperedIsRevocable(f *fixture) {
+func tamperedRecordIsRevocable(f *fixture) {
 	token, session := f.create()
 	record := f.readRecord(f.t, session.SID)
 	f.writeRecord(f.t, session.SID, record[:len(record)-1])
@@ -215,7 +215,7 @@ func tamperedIsRevocable(f *fixture) {
 
 // An attacker who copies an administrator's record over their own must not gain the
 // administrator's permissions.
-func movedRecord(f *fixture) {
+func rejectsCopiedRecord(f *fixture) {
 	token, session := f.create()
 	_, adminSession := f.loginAt("user:admin", client)
 	f.writeRecord(f.t, session.SID, f.readRecord(f.t, adminSession.SID))

@@ -58,14 +58,14 @@ func SetAuth(l *vaultinit.Login, a config.Auth) {
 	l.Method = a.Method
 	l.Mount = a.Mount
 	l.RoleName = a.Role
-	l.RoleIDFile = absolute(a.RoleID.File)
-	l.SecretIDFile = absolute(a.SecretID.File)
+	l.RoleIDFile = absPath(a.RoleID.File)
+	l.SecretIDFile = absPath(a.SecretID.File)
 }
 
 // absPath converts path to an absolute path, unless it is empty. This is necessary because
 // `signet vault init` prints these paths for use in signet.yaml, where a relative path
 // would resolve against a different directory.
-func absolute(path string) string {
+func absPath(path string) string {
 	if path == "" {
 		return ""
 	}

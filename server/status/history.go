@@ -67,7 +67,7 @@ func label(m *dto.Metric, name string) string {
 }
 
 // historyMinutes is the length of the history in minutes.
-const minutes = 60
+const historyMinutes = 60
 
 // history holds one sample per minute for the last hour.
 type history struct {
@@ -97,11 +97,11 @@ func (h *history) add(s sample) {
 	if n := len(h.samples); n > 0 && s.tokens < h.samples[n-1].tokens {
 		return
 	}
-	h.samples = append(h.samples[max(0, len(h.samples)-minutes+1):], s)
+	h.samples = append(h.samples[max(0, len(h.samples)-historyMinutes+1):], s)
 }
 
 // An hourSummary describes the last hour of traffic. Each series has one count per minute.
-type hour struct {
+type hourSummary struct {
 	columns         htmlpage.Columns
 	rate            float64 // tokens per second over the last one to two minutes
 	tokens          htmlpage.Series
@@ -111,19 +111,19 @@ type hour struct {
 }
 
 // lastHour summarizes the stored samples together with the current sample.
-func (h *history) hour(now *sample) hour {
+func (h *history) lastHour(now *sample) hourSummary {
 	h.mu.Lock()
 	samples := append(slices.Clone(h.samples), *now)
 	h.mu.Unlock()
-	out := hour{
+	out := hourSummary{
 		columns:         htmlpage.Columns{Length: time.Minute, ShortLayout: "15:04", LongLayout: "15:04"},
-		tokens:          htmlpage.Series{Name: "Tokens", Class: "c0", Sums: make([]uint64, minutes)},
-		rejected:        htmlpage.Series{Name: "Rejections", Class: "c1", Sums: make([]uint64, minutes)},
-		unauthenticated: htmlpage.Series{Name: "Authentication failures", Class: "c2", Sums: make([]uint64, minutes)},
+		tokens:          htmlpage.Series{Name: "Tokens", Class: "c0", Sums: make([]uint64, historyMinutes)},
+		rejected:        htmlpage.Series{Name: "Rejections", Class: "c1", Sums: make([]uint64, historyMinutes)},
+		unauthenticated: htmlpage.Series{Name: "Authentication failures", Class: "c2", Sums: make([]uint64, historyMinutes)},
 		reasons:         map[rejection]uint64{},
 	}
-	start := now.at.UTC().Add(-(minutes - 1) * time.Minute).Truncate(time.Minute)
-	for i := range minutes {
+	start := now.at.UTC().Add(-(historyMinutes - 1) * time.Minute).Truncate(time.Minute)
+	for i := range historyMinutes {
 		out.columns.Starts = append(out.columns.Starts, start.Add(time.Duration(i)*time.Minute))
 	}
 	for i := range samples[1:] {
@@ -143,7 +143,7 @@ func (h *history) hour(now *sample) hour {
 
 // add adds the increase between two samples to the minute in which the earlier sample was
 // taken.
-func (h *hour) add(before, after *sample) {
+func (h *hourSummary) add(before, after *sample) {
 	valid := after.tokens >= before.tokens && after.unauthenticated >= before.unauthenticated
 	if !valid { // counters never decrease, so a sample must be invalid
 		return
@@ -160,9 +160,9 @@ func (h *hour) add(before, after *sample) {
 }
 
 // allRejected returns the number of rejected requests, including authentication failures.
-func (h *hour) allRejected() uint64 { return h.rejected.Total() + h.unauthenticated.Total() }
+func (h *hourSummary) allRejected() uint64 { return h.rejected.Total() + h.unauthenticated.Total() }
 
-func (h *hour) section() htmlpage.Section {
+func (h *hourSummary) section() htmlpage.Section {
 	s := htmlpage.Section{ID: "hour", Title: "Last hour", Lead: "No requests in the last hour."}
 	if h.tokens.Total()+h.allRejected() > 0 {
 		s.Lead = "Each column represents one minute. Each row has its own scale."
@@ -173,7 +173,7 @@ func (h *hour) section() htmlpage.Section {
 }
 
 // reasonTable lists the rejections by reason, most frequent first.
-func (h *hour) reasonTable() htmlpage.Table {
+func (h *hourSummary) reasonTable() htmlpage.Table {
 	t := htmlpage.Table{
 		Caption: "Rejected in the last hour", Head: append(htmlpage.TextColumns("Request", "Error"), htmlpage.NumberColumns("Count")...),
 		Note: "The log gives the client and the reason for each rejection.",

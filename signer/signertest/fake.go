@@ -51,13 +51,13 @@ type Fake struct {
 }
 
 type ring struct {
-	algorithm signer.Algorithm
-	versions  []version // versions[i] is version i+1
-	minimum   int       // lowest version allowed to sign, like Vault's min_encryption_version
+	algorithm  signer.Algorithm
+	versions   []version // versions[i] is version i+1
+	minVersion int       // lowest version allowed to sign, like Vault's min_encryption_version
 
-	current      int // the version that SigningKey returns
-	afterRefresh int // the version that SigningKey returns after the next Refresh
-	emptyFor     int // number of Refresh calls before SigningKey stops returning ErrNoVersion
+	current          int // the version that SigningKey returns
+	afterRefresh     int // the version that SigningKey returns after the next Refresh
+	pendingRefreshes int // number of Refresh calls before SigningKey stops returning ErrNoVersion
 }
 
 type version struct {
@@ -76,7 +76,7 @@ func New(rings ...Ring) *Fake {
 		if r.Algorithm == "" {
 			r.Algorithm = signer.ES256
 		}
-		f.rings[r.Name] = &ring{algorithm: r.Algorithm, minimum: 1, current: 1, afterRefresh: 1}
+		f.rings[r.Name] = &ring{algorithm: r.Algorithm, minVersion: 1, current: 1, afterRefresh: 1}
 		f.order = append(f.order, r.Name)
 		f.Publish(r.Name)
 	}
@@ -112,7 +112,7 @@ func (f *Fake) RotateAndRejectOlder(name string) signer.Key {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	r := f.ring(name)
-	r.minimum = key.Version
+	r.minVersion = key.Version
 	r.afterRefresh = key.Version
 	return key
 }
@@ -124,7 +124,7 @@ func (f *Fake) Revoke(name string, refreshes int) signer.Key {
 	key := f.RotateAndRejectOlder(name)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.ring(name).emptyFor = refreshes
+	f.ring(name).pendingRefreshes = refreshes
 	return key
 }
 
@@ -133,7 +133,7 @@ func (f *Fake) Revoke(name string, refreshes int) signer.Key {
 func (f *Fake) RejectBelow(name string, minimum int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.ring(name).minimum = minimum
+	f.ring(name).minVersion = minimum
 }
 
 // Retire retires a version, so that VerificationKey never returns it again.
@@ -269,7 +269,7 @@ func (f *Fake) Sign(ctx context.Context, req *signer.Request) ([]byte, error) {
 	if !ok {
 		return nil, fmt.Errorf("%w: %s", signer.ErrUnknownRing, req.Key.Ring)
 	}
-	if req.Key.Version < r.minimum || req.Key.Version > len(r.versions) {
+	if req.Key.Version < r.minVersion || req.Key.Version > len(r.versions) {
 		return nil, fmt.Errorf("%w: version %d", signer.ErrVersionRejected, req.Key.Version)
 	}
 	v := r.versions[req.Key.Version-1]
@@ -309,7 +309,7 @@ func (f *Fake) SigningKey(name string) (signer.Key, error) {
 	if !ok {
 		return signer.Key{}, fmt.Errorf("%w: %s", signer.ErrUnknownRing, name)
 	}
-	if r.emptyFor > 0 {
+	if r.pendingRefreshes > 0 {
 		return signer.Key{}, fmt.Errorf("%w: %w", signer.ErrUnavailable, signer.ErrNoVersion)
 	}
 	return r.versions[r.current-1].key, nil
@@ -339,7 +339,7 @@ func (f *Fake) Refresh(_ context.Context, name string) error {
 	}
 	r := f.ring(name)
 	r.current = r.afterRefresh
-	r.emptyFor = max(r.emptyFor-1, 0)
+	r.pendingRefreshes = max(r.pendingRefreshes-1, 0)
 	return nil
 }
 

@@ -38,9 +38,9 @@ type Page struct {
 
 // Viewport widths in CSS pixels.
 const (
-	phone   = 390
-	desktop = 1280
-	paper   = 718 // A4, excluding margins
+	phoneWidth   = 390
+	desktopWidth = 1280
+	paperWidth   = 718 // A4, excluding margins
 )
 
 type view struct {
@@ -48,13 +48,13 @@ type view struct {
 	scheme string // light, dark or print
 }
 
-var views = []view{{phone, "light"}, {phone, "dark"}, {desktop, "light"}, {desktop, "dark"}, {paper, "print"}}
+var views = []view{{phoneWidth, "light"}, {phoneWidth, "dark"}, {desktopWidth, "light"}, {desktopWidth, "dark"}, {paperWidth, "print"}}
 
 // Check renders each page at phone, desktop and paper widths, and reports each defect as a
 // test error.
 func Check(t *testing.T, pages ...Page) {
 	t.Helper()
-	b := start(t, pages)
+	b := startWithPages(t, pages)
 	for _, p := range pages {
 		for _, v := range views {
 			b.checkLayout(&p, v)
@@ -114,7 +114,7 @@ func Start(t *testing.T) context.Context {
 
 // startWithPages starts a server for the given pages, and a browser. Both run until the
 // test ends.
-func start(t *testing.T, pages []Page) *browser {
+func startWithPages(t *testing.T, pages []Page) *browser {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for _, p := range pages {
@@ -182,7 +182,7 @@ type labelBox struct {
 }
 
 // plotBoxesScript returns a plotBox for each plot on the page.
-const measure = `(() => {
+const plotBoxesScript = `(() => {
   const box = e => { const b = e.getBoundingClientRect(); return {Left: b.left + scrollX, Top: b.top + scrollY, Right: b.right + scrollX, Bottom: b.bottom + scrollY}; };
   return [...document.querySelectorAll("svg")].map(s => ({
     ID: s.id, Box: box(s), Marks: [...s.querySelectorAll("rect")].filter(r => r.getBoundingClientRect().width > 0 && r.getBoundingClientRect().height > 0).length,
@@ -191,7 +191,7 @@ const measure = `(() => {
 })()`
 
 // clippedTablesScript returns the captions of tables that are wider than their container.
-const clippedTables = `[...document.querySelectorAll("table")].filter(t => t.offsetWidth > t.parentElement.clientWidth + 1).map(t => t.caption.textContent)`
+const clippedTablesScript = `[...document.querySelectorAll("table")].filter(t => t.offsetWidth > t.parentElement.clientWidth + 1).map(t => t.caption.textContent)`
 
 // checkLayout checks that the page fits the width of the view, has exactly one h1 element,
 // and contains the expected number of plots. At desktop width, it also checks that no table
@@ -209,14 +209,14 @@ func (b *browser) checkLayout(p *Page, v view) {
 	if err := chromedp.Do(b.ctx, chromedp.EmulateViewport(v.width, 900), chromedp.Navigate(b.url+"/"+p.Name)); err != nil {
 		b.Fatalf("%s: %v", name, err)
 	}
-	plots := run(b, chromedp.Evaluate[[]plotBox](measure))
+	plots := run(b, chromedp.Evaluate[[]plotBox](plotBoxesScript))
 	width := run(b, chromedp.Evaluate[int64](`document.documentElement.scrollWidth`))
 	headings := run(b, chromedp.Evaluate[int64](`document.querySelectorAll("h1").length`))
 	b.save(name+".png", run(b, chromedp.FullScreenshot(100))) // quality 100 selects PNG
 	if width > v.width {
 		b.Errorf("%s: the page is %d pixels wide, which exceeds the viewport", name, width)
 	}
-	if clipped := run(b, chromedp.Evaluate[[]string](clippedTables)); v.width == desktop && len(clipped) > 0 {
+	if clipped := run(b, chromedp.Evaluate[[]string](clippedTablesScript)); v.width == desktopWidth && len(clipped) > 0 {
 		b.Errorf("%s: these tables are cut off: %q", name, clipped)
 	}
 	if headings != 1 {
@@ -267,7 +267,7 @@ func (b *browser) checkPlot(name string, p *plotBox, pageWidth float64) {
 
 // headingsScript returns the text of all headings, table captions and table header rows.
 // None of these may be the last line of a printed page.
-const headings = `[...document.querySelectorAll("h1, h2, caption, thead tr")].map(e => [...e.childNodes].map(n => n.textContent).join(" "))`
+const headingsScript = `[...document.querySelectorAll("h1, h2, caption, thead tr")].map(e => [...e.childNodes].map(n => n.textContent).join(" "))`
 
 // checkPrint checks that no printed page ends with a heading. It requires pdftotext.
 func (b *browser) checkPrint(p *Page) {
@@ -285,7 +285,7 @@ func (b *browser) checkPrint(p *Page) {
 	}
 	words := func(line string) string { return strings.Join(strings.Fields(line), " ") }
 	isHeading := map[string]bool{}
-	for _, h := range run(b, chromedp.Evaluate[[]string](headings)) {
+	for _, h := range run(b, chromedp.Evaluate[[]string](headingsScript)) {
 		isHeading[words(h)] = true
 	}
 	sheets := strings.Split(strings.TrimRight(string(text), "\f"), "\f")

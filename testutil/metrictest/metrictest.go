@@ -21,11 +21,11 @@ func Sum(tb testing.TB, g prometheus.Gatherer, name string, values ...string) (s
 			continue
 		}
 		for _, m := range family.GetMetric() {
-			has := map[string]bool{}
+			labelValues := map[string]bool{}
 			for _, label := range m.GetLabel() {
-				has[label.GetValue()] = true
+				labelValues[label.GetValue()] = true
 			}
-			isMissing := func(value string) bool { return !has[value] }
+			isMissing := func(value string) bool { return !labelValues[value] }
 			if !slices.ContainsFunc(values, isMissing) {
 				sum += m.GetCounter().GetValue() + m.GetGauge().GetValue() // the getter for the other type returns 0
 			}

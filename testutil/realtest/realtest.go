@@ -19,27 +19,27 @@ func Soak() bool { return os.Getenv("SIGNET_SOAK") != "" }
 // Use skips the test under -short, or fails it if SIGNET_TEST_STRICT is also set. Call it
 // before starting or connecting to a real server or program. The dependency argument names
 // that server or program in messages.
-func Use(t testing.TB, what string) {
+func Use(t testing.TB, dependency string) {
 	t.Helper()
 	switch {
 	case !testing.Short():
 	case Strict():
-		t.Fatalf("SIGNET_TEST_STRICT=1 forbids skipping, but -short skips tests that need %s; unset the variable or run without -short", what)
+		t.Fatalf("SIGNET_TEST_STRICT=1 forbids skipping, but -short skips tests that need %s; unset the variable or run without -short", dependency)
 	default:
-		t.Skipf("needs %s; run without -short", what)
+		t.Skipf("needs %s; run without -short", dependency)
 	}
 }
 
 // Need is like Use, but also skips or fails the test if the dependency was not found.
-func Need(t testing.TB, found bool, what string) {
+func Need(t testing.TB, found bool, dependency string) {
 	t.Helper()
-	Use(t, what)
+	Use(t, dependency)
 	switch {
 	case found:
 	case Strict():
-		t.Fatalf("SIGNET_TEST_STRICT=1 requires %s", what)
+		t.Fatalf("SIGNET_TEST_STRICT=1 requires %s", dependency)
 	default:
-		t.Skipf("needs %s", what)
+		t.Skipf("needs %s", dependency)
 	}
 }
 

@@ -53,7 +53,7 @@ func TestNeed(t *testing.T) {
 		if err := short.Set(c.short); err != nil {
 			t.Fatal(err)
 		}
-		got := outcome(t, func(fake testing.TB) { realtest.Need(fake, c.found, "openssl") })
+		got := runTest(t, func(fake testing.TB) { realtest.Need(fake, c.found, "openssl") })
 		if !strings.HasPrefix(got, c.want) {
 			t.Errorf("-short=%s, strict %q, found %t: got %s, want %s", c.short, c.strict, c.found, got, c.want)
 		}
@@ -62,7 +62,7 @@ func TestNeed(t *testing.T) {
 
 // runTest runs the given test function and returns its outcome. It uses a new goroutine
 // because Skipf and Fatalf call Goexit.
-func outcome(t *testing.T, test func(fake testing.TB)) string {
+func runTest(t *testing.T, test func(fake testing.TB)) string {
 	t.Helper()
 	fake := &fakeTest{TB: t}
 	done := make(chan struct{})
@@ -90,7 +90,7 @@ func TestNeedProgram(t *testing.T) {
 		"missing library":   {[]string{"sh", "-c", "exit 1"}, "skipped: needs sh (apt-get install PACKAGE)"},
 	} {
 		var path string
-		got := outcome(t, func(fake testing.TB) {
+		got := runTest(t, func(fake testing.TB) {
 			path = realtest.NeedProgram(fake, "PACKAGE", c.program[0], c.program[1:]...)
 		})
 		if got != c.want {

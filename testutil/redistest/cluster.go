@@ -103,13 +103,13 @@ func join(t testing.TB, all []*Node) {
 	for i, n := range all {
 		// Epochs must be distinct, because the higher one wins when two nodes claim a slot.
 		must(t, n.Admin.Do(t.Context(), "CLUSTER", "SET-CONFIG-EPOCH", i+1).Err())
-		bus := n.Admin.ConfigGet(t.Context(), "cluster-port").Val()["cluster-port"]
-		must(t, all[0].Admin.Do(t.Context(), "CLUSTER", "MEET", "127.0.0.1", n.Port, bus).Err())
+		busPort := n.Admin.ConfigGet(t.Context(), "cluster-port").Val()["cluster-port"]
+		must(t, all[0].Admin.Do(t.Context(), "CLUSTER", "MEET", "127.0.0.1", n.Port, busPort).Err())
 	}
 	polltest.Until(t, time.Minute, "all nodes are connected", func() bool {
 		for _, n := range all {
-			known := n.Admin.ClusterNodes(t.Context()).Val()
-			if strings.Count(known, " connected") != len(all) || strings.Contains(known, "handshake") {
+			nodeList := n.Admin.ClusterNodes(t.Context()).Val()
+			if strings.Count(nodeList, " connected") != len(all) || strings.Contains(nodeList, "handshake") {
 				return false
 			}
 		}

@@ -26,7 +26,7 @@ func TestRereadsBeforeWrite(t *testing.T) {
 		writes  int
 	}{
 		"concurrent rotation": {
-			ring:    ringOf("r", signer.ES256),
+			ring:    newRingConfig("r", signer.ES256),
 			prepare: func(*fixture) {},
 			change:  func(f *fixture) { f.vault.Rotate("r") },
 			want:    state{Latest: 2, MinDec: 1},
@@ -55,8 +55,8 @@ func TestRereadsBeforeWrite(t *testing.T) {
 			t.Parallel()
 			f := newFixture(t, tc.ring)
 			tc.prepare(f)
-			k := f.keeper(f.vault)
-			f.round(k)        // nothing is due yet
+			k := f.newKeeper(f.vault)
+			f.runRound(k)     // nothing is due yet
 			f.Advance(period) // an action is now due
 			reads := 0
 			f.vault.Hook(func(_ context.Context, op, _ string) {
@@ -68,7 +68,7 @@ func TestRereadsBeforeWrite(t *testing.T) {
 					tc.change(f)
 				}
 			})
-			f.round(k)
+			f.runRound(k)
 			f.vault.Hook(nil)
 			f.wantState("r", tc.want)
 			writes := f.vault.Calls("write", "transit/keys/r/config") + f.vault.Calls("write", "transit/keys/r/rotate")
@@ -85,10 +85,10 @@ func TestRereadsBeforeWrite(t *testing.T) {
 func TestLaggingStandby(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	k := f.keeper(&laggingVault{ReadWriter: f.vault})
+	k := f.newKeeper(&laggingVault{ReadWriter: f.vault})
 	f.Advance(period)
 	for round := range 8 {
-		f.round(k)
+		f.runRound(k)
 		if n := f.vault.Calls("write", "transit/keys/es/rotate"); n != 1 && round < 6 {
 			t.Fatalf("got %d rotations after round %d, want one", n, round)
 		}
@@ -120,22 +120,22 @@ func (v *laggingVault) Read(ctx context.Context, path string, out any) (vaultapi
 func TestLongConcurrentKeepers(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
-		f := newFixture(t, ringOf("r", rapid.SampledFrom([]signer.Algorithm{signer.EdDSA, signer.HS256}).Draw(rt, "alg")))
+		f := newFixture(t, newRingConfig("r", rapid.SampledFrom([]signer.Algorithm{signer.EdDSA, signer.HS256}).Draw(rt, "alg")))
 		keepers := make([]*keeper.Keeper, rapid.IntRange(2, 4).Draw(rt, "keepers"))
 		for i := range keepers {
-			keepers[i] = f.keeper(f.vault)
+			keepers[i] = f.newKeeper(f.vault)
 		}
 		// Keeper n+1 may run a whole round before any request made by keeper n. The depth
 		// variable holds the index of the keeper that is making the current request.
-		nested := 0
+		depth := 0
 		f.vault.Hook(func(ctx context.Context, _, _ string) {
-			last := nested == len(keepers)-1
+			last := depth == len(keepers)-1
 			if last || !rapid.Bool().Draw(rt, "interleave") {
 				return
 			}
-			nested++
-			defer func() { nested-- }()
-			_ = keepers[nested].Round(ctx)
+			depth++
+			defer func() { depth-- }()
+			_ = keepers[depth].Round(ctx)
 		})
 		defer f.vault.Hook(nil)
 
@@ -144,7 +144,7 @@ func TestLongConcurrentKeepers(t *testing.T) {
 		for range rapid.IntRange(20, 60).Draw(rt, "rounds") {
 			f.Advance(time.Duration(rapid.IntRange(1, 300).Draw(rt, "seconds")) * time.Second)
 			if rapid.IntRange(0, 9).Draw(rt, "event") == 0 {
-				keepers[0] = f.keeper(f.vault) // simulate a restart
+				keepers[0] = f.newKeeper(f.vault) // simulate a restart
 			}
 			_ = keepers[0].Round(t.Context()) // only the ring's state matters
 			after := f.state("r")
@@ -160,8 +160,8 @@ func TestLongConcurrentKeepers(t *testing.T) {
 			}
 			if after.MinDec > before.MinDec {
 				at, deactivated := deactivatedAt[after.MinDec]
-				if wait := f.Now().Sub(at); !deactivated || wait < retireDue {
-					rt.Fatalf("%+v became %+v only %v after deactivation, want at least %v\n%s", before, after, wait, retireDue, f.log)
+				if wait := f.Now().Sub(at); !deactivated || wait < retirementDelay {
+					rt.Fatalf("%+v became %+v only %v after deactivation, want at least %v\n%s", before, after, wait, retirementDelay, f.log)
 				}
 			}
 			before = after
@@ -169,10 +169,10 @@ func TestLongConcurrentKeepers(t *testing.T) {
 
 		// Let a single keeper complete a rollover.
 		f.vault.Hook(nil)
-		f.Advance(deactivateDue)
-		for range int(retireDue/step) + 20 {
-			f.Advance(step)
-			f.round(keepers[0])
+		f.Advance(deactivationDelay)
+		for range int(retirementDelay/longInterval) + 20 {
+			f.Advance(longInterval)
+			f.runRound(keepers[0])
 		}
 		// At most three versions may remain: one retiring, one active and one published.
 		if end := f.state("r"); end.Latest-end.MinDec > 2 {

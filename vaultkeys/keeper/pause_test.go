@@ -35,8 +35,8 @@ func newPauseFixture(t *testing.T, minDecryption int) *pauseFixture {
 }
 
 func (p *pauseFixture) run(l keeper.Lease) {
-	p.edit = func(c *keeper.Config) { c.Now, c.Lease, c.TrimAfter = p.now, l, time.Minute }
-	k := p.keeper(p.vault)
+	p.adjustConfig = func(c *keeper.Config) { c.Now, c.Lease, c.TrimAfter = p.now, l, time.Minute }
+	k := p.newKeeper(p.vault)
 	go func() { _ = k.Run(p.t.Context()) }()
 }
 
@@ -54,8 +54,8 @@ func TestLongPauseResetsWait(t *testing.T) {
 				p := newPauseFixture(t, c.before.MinDec)
 				p.run(&fakeLease{held: true})
 				time.Sleep(time.Minute)
-				p.pause(2 * retireDue)
-				time.Sleep(retireDue)
+				p.pause(2 * retirementDelay)
+				time.Sleep(retirementDelay)
 				p.wantState("es", c.before)
 				time.Sleep(3 * interval)
 				p.wantState("es", c.after)
@@ -70,7 +70,7 @@ func TestShortPausesDoNotDelayRetirement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPauseFixture(t, 1)
 		p.run(&fakeLease{held: true})
-		for start := p.now(); p.now().Sub(start) < retireDue+3*interval; {
+		for start := p.now(); p.now().Sub(start) < retirementDelay+3*interval; {
 			p.pause(5 * time.Second)
 			time.Sleep(time.Minute)
 		}
@@ -89,7 +89,7 @@ func (l pausingLease) Hold(context.Context) (bool, error) {
 // The keeper is paused between its last read and the write that would retire version 1.
 // During the pause, an operator lets version 1 sign again, so the keeper must not go ahead
 // with the write.
-func TestNoWriteFromReadBeforePause(t *testing.T) {
+func TestPauseDiscardsPendingWrite(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		p := newPauseFixture(t, 1)
@@ -104,7 +104,7 @@ func TestNoWriteFromReadBeforePause(t *testing.T) {
 				p.setMinimums("es", minimums{MinDec: 1})
 			}
 		}})
-		time.Sleep(retireDue + 3*interval)
+		time.Sleep(retirementDelay + 3*interval)
 		synctest.Wait()
 		if !paused {
 			t.Fatal("the keeper was never about to write")

@@ -17,12 +17,12 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-type editedVault struct {
+type tamperingVault struct {
 	transit.ReadWriter
 	edit func(data map[string]any)
 }
 
-func (e *editedVault) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
+func (e *tamperingVault) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
 	data := map[string]any{}
 	meta, err := e.ReadWriter.Read(ctx, path, &data)
 	if err != nil {
@@ -36,16 +36,16 @@ func (e *editedVault) Read(ctx context.Context, path string, out any) (vaultapi.
 // A malformed response must leave the ring unchanged, even though a rotation is due.
 func TestMalformedResponses(t *testing.T) {
 	t.Parallel()
-	versionsIn := func(data map[string]any) map[string]any {
+	versionsOf := func(data map[string]any) map[string]any {
 		versions, ok := data["keys"].(map[string]any)
 		if !ok {
 			panic("no keys")
 		}
 		return versions
 	}
-	setInVersion1 := func(field string, value any) func(map[string]any) {
+	setVersion1Field := func(field string, value any) func(map[string]any) {
 		return func(data map[string]any) {
-			v, ok := versionsIn(data)["1"].(map[string]any)
+			v, ok := versionsOf(data)["1"].(map[string]any)
 			if !ok {
 				panic("no version 1")
 			}
@@ -53,7 +53,7 @@ func TestMalformedResponses(t *testing.T) {
 		}
 	}
 	addVersion := func(number string) func(map[string]any) {
-		return func(data map[string]any) { versionsIn(data)[number] = versionsIn(data)["1"] }
+		return func(data map[string]any) { versionsOf(data)[number] = versionsOf(data)["1"] }
 	}
 	for name, edit := range map[string]func(map[string]any){
 		"no latest_version and no versions": func(data map[string]any) {
@@ -64,16 +64,16 @@ func TestMalformedResponses(t *testing.T) {
 		"non-numeric version":          addVersion("one"),
 		"version 0":                    addVersion("0"),
 		"version above latest_version": addVersion("2"),
-		"no creation_time":             setInVersion1("creation_time", "0001-01-01T00:00:00Z"),
-		"empty key":                    setInVersion1("public_key", ""),
-		"key too short":                setInVersion1("public_key", base64.StdEncoding.EncodeToString(make([]byte, 31))),
-		"invalid DER in PEM":           setInVersion1("public_key", "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n"),
+		"no creation_time":             setVersion1Field("creation_time", "0001-01-01T00:00:00Z"),
+		"empty key":                    setVersion1Field("public_key", ""),
+		"key too short":                setVersion1Field("public_key", base64.StdEncoding.EncodeToString(make([]byte, 31))),
+		"invalid DER in PEM":           setVersion1Field("public_key", "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := newFixture(t, ringOf("ed", signer.EdDSA))
+			f := newFixture(t, newRingConfig("ed", signer.EdDSA))
 			f.Advance(period)
-			if err := f.keeper(&editedVault{ReadWriter: f.vault, edit: edit}).Round(t.Context()); err == nil {
+			if err := f.newKeeper(&tamperingVault{ReadWriter: f.vault, edit: edit}).Round(t.Context()); err == nil {
 				t.Error("Round succeeded, want an error")
 			}
 			f.wantState("ed", state{Latest: 1, MinDec: 1})
@@ -84,8 +84,8 @@ func TestMalformedResponses(t *testing.T) {
 // Vault lists no versions for an HMAC key, so latest_version is required.
 func TestHMACWithoutVersions(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("hs", signer.HS256))
-	k := f.keeper(&editedVault{ReadWriter: f.vault, edit: func(data map[string]any) { delete(data, "latest_version") }})
+	f := newFixture(t, newRingConfig("hs", signer.HS256))
+	k := f.newKeeper(&tamperingVault{ReadWriter: f.vault, edit: func(data map[string]any) { delete(data, "latest_version") }})
 	f.wantRoundError(k, vaultapi.ErrMalformed)
 }
 
@@ -94,14 +94,14 @@ func TestHMACWithoutVersions(t *testing.T) {
 // keeper to report that all versions are revoked.
 func TestPKCS1PublicKey(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, ringOf("rs", signer.RS256))
+	f := newFixture(t, newRingConfig("rs", signer.RS256))
 	pub, ok := f.vault.Public("rs", 1).(*rsa.PublicKey)
 	if !ok {
 		t.Fatal("not an RSA key")
 	}
 	f.vault.SetPublicKey("rs", 1, string(pem.EncodeToMemory(&pem.Block{Type: "RSA PUBLIC KEY", Bytes: x509.MarshalPKCS1PublicKey(pub)})))
-	f.edit = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(nil, []string{kidOf(t, f, "rs", 1)}) }
-	err := f.keeper(f.vault).Round(t.Context())
+	f.adjustConfig = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(nil, []string{kidOf(t, f, "rs", 1)}) }
+	err := f.newKeeper(f.vault).Round(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "all versions listed by Vault are revoked") {
 		t.Errorf("the keeper did not recognize the revoked kid: %v", err)
 	}
@@ -116,7 +116,7 @@ func TestSlowResponses(t *testing.T) {
 	f := newFixture(t, nonRotatingRing("es", signer.ES256))
 	f.vault.Rotate("es")
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2}) // deactivate version 1
-	k := f.keeper(f.vault)
+	k := f.newKeeper(f.vault)
 	// slowRound runs a round whose first request has the given latency.
 	slowRound := func(latency time.Duration) {
 		t.Helper()
@@ -127,7 +127,7 @@ func TestSlowResponses(t *testing.T) {
 				f.Advance(latency)
 			}
 		})
-		f.round(k)
+		f.runRound(k)
 		f.vault.Hook(nil)
 		if requests == 0 {
 			t.Fatal("the keeper did not read the ring")
@@ -136,7 +136,7 @@ func TestSlowResponses(t *testing.T) {
 
 	// The first response takes 50s, and the wait must start when it arrives.
 	slowRound(50 * time.Second)
-	f.Advance(retireDue - 20*time.Second) // retirementDelay + 30s after the request was sent
+	f.Advance(retirementDelay - 20*time.Second) // retirementDelay + 30s after the request was sent
 	slowRound(0)
 	f.wantState("es", state{Latest: 2, MinDec: 1, MinEnc: 2})
 
@@ -162,17 +162,17 @@ func TestUsesRingPolicy(t *testing.T) {
 
 	// The Vault node that creates version 2 has a fast clock, which postpones the
 	// deactivation.
-	const ahead = 3 * skew // within the ring's clock skew limit
-	f.vault.Skew(ahead)
+	const offset = 3 * skew // within the ring's clock skew limit
+	f.vault.Skew(offset)
 	f.vault.Rotate("es")
 	f.vault.Skew(0)
-	k := f.keeper(f.vault)
-	f.round(k)
-	untilDeactivation := ahead + delay + r.Policy.RefreshInterval + r.Policy.ClockSkew
-	wantAfter(t, "deactivated", f.runUntilChange(k, "es", period), untilDeactivation)
+	k := f.newKeeper(f.vault)
+	f.runRound(k)
+	untilDeactivation := offset + delay + r.Policy.RefreshInterval + r.Policy.ClockSkew
+	checkDelay(t, "deactivated", f.runUntilChange(k, "es", period), untilDeactivation)
 
-	f.vault.Skew(-ahead)
-	f.round(f.keeper(f.vault)) // a new keeper reads the ring in its first round
+	f.vault.Skew(-offset)
+	f.runRound(f.newKeeper(f.vault)) // a new keeper reads the ring in its first round
 }
 
 // The keeper must leave the ring unchanged if the clock skew exceeds the 5s limit. The
@@ -184,7 +184,7 @@ func TestClockSkew(t *testing.T) {
 		f := newFixture(t)
 		f.Advance(period)
 		f.vault.Skew(offset)
-		err := f.keeper(f.vault).Round(t.Context())
+		err := f.newKeeper(f.vault).Round(t.Context())
 		if reason := failureReason(t, f); err == nil || reason != "clock_skew" {
 			t.Errorf("offset %v: got error %v with reason %q, want clock_skew", offset, err, reason)
 		}
@@ -197,29 +197,29 @@ func TestClockSkew(t *testing.T) {
 func TestStepMustBeDueOnBothClocks(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		skew   time.Duration
-		noDate bool
-		late   time.Duration // delay beyond the due time on the keeper's clock
+		skew      time.Duration
+		noDate    bool
+		wantDelay time.Duration // delay beyond the due time on the keeper's clock
 	}{
 		// The Date header is truncated to whole seconds, so Vault appears to be up to a
 		// second further behind. The keeper must tolerate this.
-		"Vault is behind by the limit": {skew: -skew, late: skew},
-		"Vault is behind":              {skew: -4 * time.Second, late: 4 * time.Second},
+		"Vault is behind by the limit": {skew: -skew, wantDelay: skew},
+		"Vault is behind":              {skew: -4 * time.Second, wantDelay: 4 * time.Second},
 		"the keeper is behind":         {skew: 4 * time.Second},
-		"no Date header":               {noDate: true, late: skew},
+		"no Date header":               {noDate: true, wantDelay: skew},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := newFixture(t)
 			f.vault.Skew(tc.skew)
 			f.vault.OmitDate(tc.noDate)
-			k := f.keeper(f.vault)
+			k := f.newKeeper(f.vault)
 			const justBefore = 100 * time.Millisecond // subsecond, so that Date is truncated
-			f.Advance(period + tc.late - justBefore)
-			f.round(k)
+			f.Advance(period + tc.wantDelay - justBefore)
+			f.runRound(k)
 			f.wantState("es", state{Latest: 1, MinDec: 1})
 			f.Advance(justBefore)
-			f.round(k)
+			f.runRound(k)
 			f.wantState("es", state{Latest: 2, MinDec: 1})
 		})
 	}

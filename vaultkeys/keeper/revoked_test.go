@@ -17,8 +17,8 @@ func TestReplacesRevokedVersions(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	list := &fakeRevokedList{}
-	f.edit = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(list, nil) }
-	keepers := []*keeper.Keeper{f.keeper(f.vault), f.keeper(f.vault)}
+	f.adjustConfig = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(list, nil) }
+	keepers := []*keeper.Keeper{f.newKeeper(f.vault), f.newKeeper(f.vault)}
 	f.Advance(20 * time.Minute)
 	created := []time.Time{f.Now().Add(-20 * time.Minute)}
 	for start := f.Now(); f.Now().Sub(start) < 49*time.Hour; f.Advance(interval) {
@@ -61,9 +61,9 @@ func TestReplacesRevokedSigningVersion(t *testing.T) {
 	f := newFixture(t, nonRotatingRing("es", signer.ES256))
 	f.vault.Rotate("es")
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
-	f.edit = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(nil, []string{kidOf(t, f, "es", 2)}) }
+	f.adjustConfig = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(nil, []string{kidOf(t, f, "es", 2)}) }
 	f.Advance(15 * time.Minute)
-	f.round(f.keeper(f.vault))
+	f.runRound(f.newKeeper(f.vault))
 	f.wantState("es", state{Latest: 3, MinDec: 1, MinEnc: 2})
 }
 
@@ -73,9 +73,9 @@ func TestNoReplacementAfterWrongKeyType(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.vault.RotateTo("es", "rsa-2048")
-	f.edit = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(nil, []string{kidOf(t, f, "es", 1)}) }
+	f.adjustConfig = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(nil, []string{kidOf(t, f, "es", 1)}) }
 	f.Advance(time.Hour)
-	if err := f.keeper(f.vault).Round(t.Context()); err == nil || !strings.Contains(err.Error(), "the newest version has the wrong type") {
+	if err := f.newKeeper(f.vault).Round(t.Context()); err == nil || !strings.Contains(err.Error(), "the newest version has the wrong type") {
 		t.Errorf("got %v, want an error about the key type", err)
 	}
 	f.wantState("es", state{Latest: 2, MinDec: 1})

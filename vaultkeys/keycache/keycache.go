@@ -123,8 +123,8 @@ func readKey(data []byte) (signer.Key, error) {
 // "keys" member.
 func write(path string, set vaultkeys.KeySet) error {
 	// The keys of a former issuer are stored in a separate file, so they are not cached.
-	former := func(k signer.Key) bool { return k.Ring == "" }
-	body, _, err := vaultkeys.MarshalJWKS(slices.DeleteFunc(slices.Clone(set.Keys), former))
+	isFormer := func(k signer.Key) bool { return k.Ring == "" }
+	body, _, err := vaultkeys.MarshalJWKS(slices.DeleteFunc(slices.Clone(set.Keys), isFormer))
 	if err != nil {
 		return err
 	}
@@ -133,8 +133,8 @@ func write(path string, set vaultkeys.KeySet) error {
 		return err
 	}
 	return regularfile.Rewrite(path, func(out io.Writer) error {
-		unclosed := bytes.TrimSuffix(body, []byte("}")) // reopen the object to append read_at
-		_, err := fmt.Fprintf(out, `%s,"read_at":%s}`, unclosed, readAt)
+		prefix := bytes.TrimSuffix(body, []byte("}")) // reopen the object to append read_at
+		_, err := fmt.Fprintf(out, `%s,"read_at":%s}`, prefix, readAt)
 		return err
 	})
 }
@@ -176,19 +176,19 @@ func (c *Cache) Run(ctx context.Context) error {
 	if c.cfg.Path == "" {
 		return nil
 	}
-	var written vaultkeys.KeySet
+	var lastWritten vaultkeys.KeySet
 	outage := wait.Outage{
 		FailureMessage:  "failed to write keys.cache_file; a replica that starts while Vault is unavailable will publish outdated keys or no keys at all",
 		RecoveryMessage: "keys.cache_file is writable again",
 	}
 	for {
 		set := c.cfg.Rings.JWKS()
-		changed := set.ETag != written.ETag
-		old := set.ReadAt.Sub(written.ReadAt) >= rewriteAfter
-		if set.Loaded && (changed || old) {
+		changed := set.ETag != lastWritten.ETag
+		stale := set.ReadAt.Sub(lastWritten.ReadAt) >= rewriteAfter
+		if set.Loaded && (changed || stale) {
 			err := write(c.cfg.Path, set)
 			if err == nil {
-				written = set
+				lastWritten = set
 			}
 			outage.LogChange(ctx, c.cfg.Logger.With("file", c.cfg.Path), regularfile.WithReadOnlyHint(c.cfg.Path, err))
 		}

@@ -59,7 +59,7 @@ func TestRoundTrip(t *testing.T) {
 }
 
 // stubRevocationList is a placeholder revocation list. TestCache never calls its methods.
-type unreadList struct{ vaultkeys.RevokedList }
+type stubRevocationList struct{ vaultkeys.RevocationList }
 
 func TestCache(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "jwks.json")
@@ -73,10 +73,10 @@ func TestCache(t *testing.T) {
 		jwks[i], kids[i] = string(jwk), key.KID
 	}
 	setOf := func(jwks ...string) string { return `{"keys":[` + strings.Join(jwks, ",") + `]}` }
-	both := setOf(jwks[:]...)
-	bothWithAge := func(age time.Duration) string {
+	bothKeys := setOf(jwks[:]...)
+	bothKeysWithAge := func(age time.Duration) string {
 		readAt := time.Now().Add(-age).UTC().Format(time.RFC3339)
-		return strings.TrimSuffix(both, "}") + `,"read_at":"` + readAt + `"}`
+		return strings.TrimSuffix(bothKeys, "}") + `,"read_at":"` + readAt + `"}`
 	}
 	for name, c := range map[string]struct {
 		file           string
@@ -86,10 +86,10 @@ func TestCache(t *testing.T) {
 		wantOutdated   bool
 		wantCorrupt    bool // the file is logged as unusable
 	}{
-		"read an hour ago":                   {file: bothWithAge(time.Hour), want: both},
-		"read two days ago":                  {file: bothWithAge(48 * time.Hour), want: both, wantOutdated: true},
-		"pre-0.4.0 file without a timestamp": {file: both, want: both},
-		"one of two keys is revoked":         {file: both, revoked: kids[:1], want: setOf(jwks[1])},
+		"read an hour ago":                   {file: bothKeysWithAge(time.Hour), want: bothKeys},
+		"read two days ago":                  {file: bothKeysWithAge(48 * time.Hour), want: bothKeys, wantOutdated: true},
+		"pre-0.4.0 file without a timestamp": {file: bothKeys, want: bothKeys},
+		"one of two keys is revoked":         {file: bothKeys, revoked: kids[:1], want: setOf(jwks[1])},
 		"all keys are revoked":               {file: setOf(jwks[0]), revoked: kids[:]},
 		"revocation list not yet read":       {file: setOf(jwks[0]), requireRevoked: true},
 		"truncated":                          {file: setOf(jwks[0])[:40], wantCorrupt: true},
@@ -101,7 +101,7 @@ func TestCache(t *testing.T) {
 		rings := vaultkeys.NewRings(vaultkeys.RingsConfig{
 			RevokedKIDs:    c.revoked,
 			RequireRevoked: c.requireRevoked,
-			Revoked:        unreadList{},
+			Revoked:        stubRevocationList{},
 			Rings: []vaultkeys.RingConfig{{
 				Name: "es", Algorithm: signer.ES256, Policy: lifecycle.Policy{PublishDelay: 24 * time.Hour, MaxTTL: time.Hour},
 			}},

@@ -35,10 +35,10 @@ func TestBatchSizeAdaptsToKey(t *testing.T) {
 				t.Fatal(got.err)
 			}
 		}
-		const longest = timeout/4*5/4 + perItem // after a fast response, the size grows by a quarter, rounded up
+		const maxLatency = timeout/4*5/4 + perItem // after a fast response, the size grows by a quarter, rounded up
 		for i, batch := range s.batches() {
-			if took := time.Duration(len(batch)) * perItem; took > longest {
-				t.Errorf("request %d: %d signatures take %v, want at most %v", i, len(batch), took, longest)
+			if took := time.Duration(len(batch)) * perItem; took > maxLatency {
+				t.Errorf("request %d: %d signatures take %v, want at most %v", i, len(batch), took, maxLatency)
 			}
 		}
 		closeQueue(t, q)
@@ -69,70 +69,70 @@ var (
 func TestBatchSizeTracksLatency(t *testing.T) {
 	for name, c := range map[string]struct {
 		alg              signer.Algorithm
-		first, then      vaultSpeed    // each applies for 30 seconds
+		initial, final   vaultSpeed    // each applies for 30 seconds
 		minMean, maxMean float64       // bounds on the mean batch size in the last 20 seconds
-		longest          time.Duration // maximum latency in the last 20 seconds
+		maxLatency       time.Duration // maximum latency in the last 20 seconds
 	}{
-		"fast":               {alg: signer.ES256, first: fast, then: fast, minMean: 127, maxMean: 128, longest: 10 * ms},
-		"fast RSA":           {alg: signer.RS256, first: fastRSA, then: fastRSA, minMean: 127, maxMean: 128, longest: 150 * ms},
-		"slow key":           {alg: signer.RS256, first: slowKey, then: slowKey, minMean: 10, maxMean: 22, longest: 750 * ms},
-		"slow key for ES256": {alg: signer.ES256, first: slowKey, then: slowKey, minMean: 10, maxMean: 22, longest: 750 * ms},
-		"very slow key":      {alg: signer.RS256, first: verySlowKey, then: verySlowKey, minMean: 1, maxMean: 2, longest: 900 * ms},
-		"slow disk":          {alg: signer.ES256, first: slowDisk, then: slowDisk, minMean: 110, maxMean: 128, longest: 400 * ms},
+		"fast":               {alg: signer.ES256, initial: fast, final: fast, minMean: 127, maxMean: 128, maxLatency: 10 * ms},
+		"fast RSA":           {alg: signer.RS256, initial: fastRSA, final: fastRSA, minMean: 127, maxMean: 128, maxLatency: 150 * ms},
+		"slow key":           {alg: signer.RS256, initial: slowKey, final: slowKey, minMean: 10, maxMean: 22, maxLatency: 750 * ms},
+		"slow key for ES256": {alg: signer.ES256, initial: slowKey, final: slowKey, minMean: 10, maxMean: 22, maxLatency: 750 * ms},
+		"very slow key":      {alg: signer.RS256, initial: verySlowKey, final: verySlowKey, minMean: 1, maxMean: 2, maxLatency: 900 * ms},
+		"slow disk":          {alg: signer.ES256, initial: slowDisk, final: slowDisk, minMean: 110, maxMean: 128, maxLatency: 400 * ms},
 		"pauses": {
-			alg: signer.ES256, first: fast, then: vaultSpeed{fixed: ms, perItem: ms / 20, pause: 400 * ms},
-			minMean: 90, maxMean: 128, longest: 500 * ms,
+			alg: signer.ES256, initial: fast, final: vaultSpeed{fixed: ms, perItem: ms / 20, pause: 400 * ms},
+			minMean: 90, maxMean: 128, maxLatency: 500 * ms,
 		},
 		"slow disk with pauses": {
 			alg:     signer.ES256,
-			first:   vaultSpeed{fixed: 150 * ms, perItem: ms / 20, pause: 300 * ms},
-			then:    vaultSpeed{fixed: 150 * ms, perItem: ms / 20, pause: 300 * ms},
-			minMean: 80, maxMean: 128, longest: 600 * ms,
+			initial: vaultSpeed{fixed: 150 * ms, perItem: ms / 20, pause: 300 * ms},
+			final:   vaultSpeed{fixed: 150 * ms, perItem: ms / 20, pause: 300 * ms},
+			minMean: 80, maxMean: 128, maxLatency: 600 * ms,
 		},
 		"slow disk, RSA": {
 			alg:     signer.RS256,
-			first:   vaultSpeed{fixed: 300 * ms, perItem: ms / 2},
-			then:    vaultSpeed{fixed: 300 * ms, perItem: ms / 2},
-			minMean: 110, maxMean: 128, longest: 500 * ms,
+			initial: vaultSpeed{fixed: 300 * ms, perItem: ms / 2},
+			final:   vaultSpeed{fixed: 300 * ms, perItem: ms / 2},
+			minMean: 110, maxMean: 128, maxLatency: 500 * ms,
 		},
 		"slow disk and slow key": {
 			alg:     signer.RS256,
-			first:   vaultSpeed{fixed: 300 * ms, perItem: 20 * ms},
-			then:    vaultSpeed{fixed: 300 * ms, perItem: 20 * ms},
-			minMean: 5, maxMean: 30, longest: 1300 * ms,
+			initial: vaultSpeed{fixed: 300 * ms, perItem: 20 * ms},
+			final:   vaultSpeed{fixed: 300 * ms, perItem: 20 * ms},
+			minMean: 5, maxMean: 30, maxLatency: 1300 * ms,
 		},
 		"very slow disk, RSA": {
 			alg:     signer.RS256,
-			first:   vaultSpeed{fixed: 700 * ms, perItem: ms / 2},
-			then:    vaultSpeed{fixed: 700 * ms, perItem: ms / 2},
-			minMean: 100, maxMean: 128, longest: 900 * ms,
+			initial: vaultSpeed{fixed: 700 * ms, perItem: ms / 2},
+			final:   vaultSpeed{fixed: 700 * ms, perItem: ms / 2},
+			minMean: 100, maxMean: 128, maxLatency: 900 * ms,
 		},
 		"very slow disk and slow key": {
 			alg:     signer.RS256,
-			first:   vaultSpeed{fixed: 600 * ms, perItem: 20 * ms},
-			then:    vaultSpeed{fixed: 600 * ms, perItem: 20 * ms},
-			minMean: 8, maxMean: 40, longest: 1700 * ms,
+			initial: vaultSpeed{fixed: 600 * ms, perItem: 20 * ms},
+			final:   vaultSpeed{fixed: 600 * ms, perItem: 20 * ms},
+			minMean: 8, maxMean: 40, maxLatency: 1700 * ms,
 		},
 		"disk slows down": {
-			alg: signer.ES256, first: fast, then: vaultSpeed{fixed: 400 * ms, perItem: ms / 20},
-			minMean: 110, maxMean: 128, longest: 500 * ms,
+			alg: signer.ES256, initial: fast, final: vaultSpeed{fixed: 400 * ms, perItem: ms / 20},
+			minMean: 110, maxMean: 128, maxLatency: 500 * ms,
 		},
 		"very slow disk recovers": {
-			alg: signer.ES256, first: vaultSpeed{fixed: 1500 * ms, perItem: ms / 20}, then: fast,
-			minMean: 127, maxMean: 128, longest: 10 * ms,
+			alg: signer.ES256, initial: vaultSpeed{fixed: 1500 * ms, perItem: ms / 20}, final: fast,
+			minMean: 127, maxMean: 128, maxLatency: 10 * ms,
 		},
-		"after a hang":       {alg: signer.ES256, first: hung, then: fast, minMean: 127, maxMean: 128, longest: 10 * ms},
-		"slow key speeds up": {alg: signer.RS256, first: slowKey, then: fasterRSA, minMean: 127, maxMean: 128, longest: 100 * ms},
-		"key slows down":     {alg: signer.RS256, first: fasterRSA, then: slowKey, minMean: 10, maxMean: 22, longest: 750 * ms},
+		"after a hang":       {alg: signer.ES256, initial: hung, final: fast, minMean: 127, maxMean: 128, maxLatency: 10 * ms},
+		"slow key speeds up": {alg: signer.RS256, initial: slowKey, final: fasterRSA, minMean: 127, maxMean: 128, maxLatency: 100 * ms},
+		"key slows down":     {alg: signer.RS256, initial: fasterRSA, final: slowKey, minMean: 10, maxMean: 22, maxLatency: 750 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(50) {
-				mean, longest := simulateSizer(c.alg, c.first, c.then, rand.New(rand.NewPCG(seed, 0)))
+				mean, maxLatency := simulateSizer(c.alg, c.initial, c.final, rand.New(rand.NewPCG(seed, 0)))
 				if mean < c.minMean || mean > c.maxMean {
 					t.Errorf("seed %d: mean size %.1f, want %v to %v", seed, mean, c.minMean, c.maxMean)
 				}
-				if longest > c.longest {
-					t.Errorf("seed %d: the longest request took %v, want at most %v", seed, longest, c.longest)
+				if maxLatency > c.maxLatency {
+					t.Errorf("seed %d: the longest request took %v, want at most %v", seed, maxLatency, c.maxLatency)
 				}
 			}
 		})
@@ -141,13 +141,13 @@ func TestBatchSizeTracksLatency(t *testing.T) {
 
 // simulateSizer simulates one minute of requests with a permanent backlog. It returns the
 // mean batch size and the maximum latency in the last 20 seconds.
-func simulateSizer(alg signer.Algorithm, first, then vaultSpeed, rng *rand.Rand) (mean float64, longest time.Duration) {
+func simulateSizer(alg signer.Algorithm, initial, final vaultSpeed, rng *rand.Rand) (mean float64, maxLatency time.Duration) {
 	sizer := signqueue.NewBatchSizer(alg, 128)
 	var items, requests int
 	for now := time.Duration(0); now < 60*second; {
-		speed := first
+		speed := initial
 		if now > 30*second {
-			speed = then
+			speed = final
 		}
 		size := sizer.Size()
 		took := speed.fixed + time.Duration(size)*speed.perItem
@@ -161,10 +161,10 @@ func simulateSizer(alg signer.Algorithm, first, then vaultSpeed, rng *rand.Rand)
 		if now > 40*second {
 			items += size
 			requests++
-			longest = max(longest, took)
+			maxLatency = max(maxLatency, took)
 		}
 	}
-	return float64(items) / float64(requests), longest
+	return float64(items) / float64(requests), maxLatency
 }
 
 // The learned batch size survives both a key rotation and the deletion of an idle lane (the
@@ -209,7 +209,7 @@ func TestBatchSizerOutlivesLane(t *testing.T) {
 func TestVaultBecomesSlow(t *testing.T) {
 	for _, perItem := range []time.Duration{60 * ms, 100 * ms, 150 * ms} {
 		synctest.Test(t, func(t *testing.T) {
-			s, key := newKeyedSpy()
+			s, key := newSpyWithKey()
 			speed := fast
 			s.duration = func(items int) time.Duration { return speed.fixed + time.Duration(items)*speed.perItem }
 			q := newQueue(s, nil)

@@ -24,7 +24,7 @@ const (
 // than on the request that carries it (about 640 µs). Splitting a batch of such signatures
 // would multiply Vault's CPU time and audit log volume, so a [lane] with a cheap algorithm
 // exceeds minInFlight only when its batches are full.
-func cheap(alg signer.Algorithm) bool {
+func isCheap(alg signer.Algorithm) bool {
 	return alg == signer.ES256 || alg == signer.EdDSA || alg == signer.HS256
 }
 

@@ -19,24 +19,24 @@ func TestInFlightLimiter(t *testing.T) {
 		}
 		respondQuickly := respond(300, 4, 2*time.Millisecond)
 		for _, step := range []struct {
-			name  string
-			after time.Duration
-			do    func(*inFlightLimiter)
-			want  int
+			name   string
+			delay  time.Duration
+			action func(*inFlightLimiter)
+			want   int
 		}{
-			{name: "single caller", do: respond(300, 1, time.Millisecond), want: minInFlight},
-			{name: "idle cores", do: respondQuickly, want: maxInFlight},
-			{name: "requests wait for a core", do: respond(250, 4, 8*time.Millisecond), want: minInFlight},
-			{name: "round trip grows permanently", do: respond(600, 4, 30*time.Millisecond), want: maxInFlight},
-			{name: "timeout", do: (*inFlightLimiter).observeTimeout, want: minInFlight},
-			{name: "recovery", do: respondQuickly, want: maxInFlight},
-			{name: "rate limit", do: (*inFlightLimiter).observeRateLimit, want: minInFlight},
-			{name: "during the pause", after: rateLimitPause - time.Second, do: respondQuickly, want: minInFlight},
-			{name: "after the pause", after: time.Second, do: respondQuickly, want: maxInFlight},
+			{name: "single caller", action: respond(300, 1, time.Millisecond), want: minInFlight},
+			{name: "idle cores", action: respondQuickly, want: maxInFlight},
+			{name: "requests wait for a core", action: respond(250, 4, 8*time.Millisecond), want: minInFlight},
+			{name: "round trip grows permanently", action: respond(600, 4, 30*time.Millisecond), want: maxInFlight},
+			{name: "timeout", action: (*inFlightLimiter).observeTimeout, want: minInFlight},
+			{name: "recovery", action: respondQuickly, want: maxInFlight},
+			{name: "rate limit", action: (*inFlightLimiter).observeRateLimit, want: minInFlight},
+			{name: "during the pause", delay: rateLimitPause - time.Second, action: respondQuickly, want: minInFlight},
+			{name: "after the pause", delay: time.Second, action: respondQuickly, want: maxInFlight},
 		} {
-			time.Sleep(step.after)
-			step.do(adaptive)
-			step.do(fixed)
+			time.Sleep(step.delay)
+			step.action(adaptive)
+			step.action(fixed)
 			if got := adaptive.limit(); got != step.want {
 				t.Errorf("%s: got limit %d, want %d", step.name, got, step.want)
 			}

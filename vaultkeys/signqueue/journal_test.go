@@ -27,7 +27,7 @@ import (
 // each Vault request, and one EventBatch record with the outcomes after the request.
 
 // A fakeDisk collects a journal's output. Writes fail while it is marked as full.
-type disk struct {
+type fakeDisk struct {
 	mu   sync.Mutex
 	buf  bytes.Buffer
 	full bool
@@ -35,7 +35,7 @@ type disk struct {
 
 var errDiskFull = errors.New("no space left")
 
-func (d *disk) Write(p []byte) (int, error) {
+func (d *fakeDisk) Write(p []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.full {
@@ -44,7 +44,7 @@ func (d *disk) Write(p []byte) (int, error) {
 	return d.buf.Write(p)
 }
 
-func (d *disk) setFull(full bool) {
+func (d *fakeDisk) setFull(full bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.full = full
@@ -52,7 +52,7 @@ func (d *disk) setFull(full bool) {
 
 // records returns the records of one event type. It first validates every record against
 // the schema.
-func (d *disk) records(t *testing.T, event audit.Event) []audit.Record {
+func (d *fakeDisk) records(t *testing.T, event audit.Event) []audit.Record {
 	t.Helper()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -71,9 +71,9 @@ func (d *disk) records(t *testing.T, event audit.Event) []audit.Record {
 }
 
 // newQueueWithJournal is like newQueue, but also returns the journal's output.
-func newQueueWithJournal(t *testing.T, s *spy, configure func(*signqueue.Config)) (*signqueue.Queue, *disk) {
+func newQueueWithJournal(t *testing.T, s *spy, configure func(*signqueue.Config)) (*signqueue.Queue, *fakeDisk) {
 	t.Helper()
-	d := &disk{}
+	d := &fakeDisk{}
 	j, err := journal.Open(journal.Config{Replica: "r", Stdout: d, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +103,7 @@ func tokenRequest(key signer.Key, id string) *signer.Request {
 }
 
 func TestJournalFailurePreventsSigning(t *testing.T) {
-	s, key := newKeyedSpy()
+	s, key := newSpyWithKey()
 	q, d := newQueueWithJournal(t, s, nil)
 	defer closeQueue(t, q)
 
@@ -127,7 +127,7 @@ func TestJournalFailurePreventsSigning(t *testing.T) {
 // retried together with newer ones, and each attempt gets separate intent records.
 func TestRateLimitedItemsAreRequeued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, key := newKeyedSpy()
+		s, key := newSpyWithKey()
 		quotaReset := time.Now().Add(time.Second)
 		s.Fail(func(string, string) error {
 			if time.Now().Before(quotaReset) {
@@ -151,8 +151,8 @@ func TestRateLimitedItemsAreRequeued(t *testing.T) {
 		if n := len(s.requests()); n > 24 {
 			t.Errorf("got %d requests, want at most 24", n)
 		}
-		if late := time.Since(quotaReset); late > 300*time.Millisecond {
-			t.Errorf("last signature arrived %v after the quota reset", late)
+		if delay := time.Since(quotaReset); delay > 300*time.Millisecond {
+			t.Errorf("last signature arrived %v after the quota reset", delay)
 		}
 		requested := 0
 		for _, batch := range s.batches() {
@@ -245,7 +245,7 @@ func TestIssuedOutcomesMatchDeliveries(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx := newRacingContext(t)
-			s, key := newKeyedSpy()
+			s, key := newSpyWithKey()
 			s.onResponse = func(int, map[string]any) error {
 				onResponse(ctx)
 				return nil
@@ -271,8 +271,8 @@ func TestIssuedOutcomesMatchDeliveries(t *testing.T) {
 // Each attempt has its own intent record and outcome, and only the delivered signature is
 // recorded as issued.
 func TestEveryAttemptIsJournaled(t *testing.T) {
-	lost := &vaultapi.Error{Op: "write", Path: "transit/sign/" + batchRing} // an error without a status means no response
-	firstFails := func(err error) func(int, map[string]any) error {
+	errNoResponse := &vaultapi.Error{Op: "write", Path: "transit/sign/" + batchRing} // an error without a status means no response
+	failFirstRequest := func(err error) func(int, map[string]any) error {
 		return func(n int, _ map[string]any) error {
 			if n == 1 {
 				return err
@@ -285,15 +285,15 @@ func TestEveryAttemptIsJournaled(t *testing.T) {
 		want       []audit.Outcome                        // one per request
 	}{
 		"lost response": {
-			onResponse: firstFails(lost),
+			onResponse: failFirstRequest(errNoResponse),
 			want:       []audit.Outcome{audit.OutcomeUnknown, audit.OutcomeIssued},
 		},
 		"every response lost": {
-			onResponse: func(int, map[string]any) error { return lost },
+			onResponse: func(int, map[string]any) error { return errNoResponse },
 			want:       []audit.Outcome{audit.OutcomeUnknown, audit.OutcomeUnknown},
 		},
 		"timeout": {
-			onResponse: firstFails(context.DeadlineExceeded),
+			onResponse: failFirstRequest(context.DeadlineExceeded),
 			want:       []audit.Outcome{audit.OutcomeUnknown, audit.OutcomeIssued},
 		},
 		"invalid response": {
@@ -318,7 +318,7 @@ func TestEveryAttemptIsJournaled(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, key := newKeyedSpy()
+			s, key := newSpyWithKey()
 			s.onResponse = test.onResponse
 			q, d := newQueueWithJournal(t, s, nil)
 			_, _ = q.Sign(t.Context(), tokenRequest(key, "a"))
@@ -352,8 +352,8 @@ func TestEveryAttemptIsJournaled(t *testing.T) {
 // The reference that is sent with a canary is the hash of the previous journal record.
 // Vault writes it to its audit log, which can later prove that the journal's hash chain up
 // to the canary has not been modified.
-func TestCanaryAnchorsTheChain(t *testing.T) {
-	s, key := newKeyedSpy()
+func TestCanaryReferenceIsPreviousRecordHash(t *testing.T) {
+	s, key := newSpyWithKey()
 	key.KID = thumbprint
 	q, d := newQueueWithJournal(t, s, nil)
 	defer closeQueue(t, q)

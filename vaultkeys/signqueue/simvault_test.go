@@ -71,14 +71,14 @@ type simulatedVault struct {
 
 	busyCores chan struct{}
 
-	mu       sync.Mutex
-	rng      *rand.Rand
-	cpu      time.Duration
-	signed   int
-	second   int64 // Unix time of the current one-second quota interval
-	admitted int   // requests admitted in that interval
-	inUse    int   // requests being served
-	maxInUse int
+	mu          sync.Mutex
+	rng         *rand.Rand
+	cpu         time.Duration
+	signed      int
+	quotaSecond int64 // Unix time of the current one-second quota interval
+	admitted    int   // requests admitted in that interval
+	inUse       int   // requests being served
+	maxInUse    int
 }
 
 func (s scenario) newVault() *simulatedVault {
@@ -129,8 +129,8 @@ func (v *simulatedVault) jitter(limit time.Duration) time.Duration {
 func (v *simulatedVault) admit(items int, work time.Duration) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if now := time.Now().Unix(); now != v.second {
-		v.second, v.admitted = now, 0
+	if now := time.Now().Unix(); now != v.quotaSecond {
+		v.quotaSecond, v.admitted = now, 0
 	}
 	if v.quota > 0 && v.admitted >= v.quota {
 		return false
@@ -184,7 +184,7 @@ func (m measurement) String() string {
 
 // measureDirect measures performance without a queue, with every caller sending its
 // requests directly to Vault.
-func (s scenario) direct(t *testing.T) (m measurement) {
+func (s scenario) measureDirect(t *testing.T) (m measurement) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		v := s.newVault()
@@ -195,7 +195,7 @@ func (s scenario) direct(t *testing.T) (m measurement) {
 
 // measureQueued measures performance when the callers share a queue. Timing starts after
 // the queue has adapted to the load.
-func (s scenario) queued(t *testing.T) (m measurement) {
+func (s scenario) measureQueued(t *testing.T) (m measurement) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		v := s.newVault()
@@ -211,7 +211,7 @@ const maxThinkTime = 100 * time.Microsecond
 // measure makes warmUp untimed calls and then times a fixed number of calls. The load
 // continues until the last timed call has returned.
 func (v *simulatedVault) measure(ctx context.Context, warmUp int, sign signFunc) (m measurement) {
-	timed := 10*v.callers + 400
+	timedCalls := 10*v.callers + 400
 	var (
 		mu                sync.Mutex
 		started, finished int
@@ -224,7 +224,7 @@ func (v *simulatedVault) measure(ctx context.Context, warmUp int, sign signFunc)
 		if started++; started == warmUp {
 			v.resetCPU()
 		}
-		return started, finished < timed
+		return started, finished < timedCalls
 	}
 	for range v.callers {
 		callers.Go(func() {
@@ -236,7 +236,7 @@ func (v *simulatedVault) measure(ctx context.Context, warmUp int, sign signFunc)
 				if !ok {
 					m.failed++
 				}
-				if n > warmUp && n <= warmUp+timed {
+				if n > warmUp && n <= warmUp+timedCalls {
 					finished++
 					total += time.Since(start)
 				}
@@ -245,7 +245,7 @@ func (v *simulatedVault) measure(ctx context.Context, warmUp int, sign signFunc)
 		})
 	}
 	callers.Wait()
-	m.rate = float64(v.callers*timed) / total.Seconds() // Little's law
+	m.rate = float64(v.callers*timedCalls) / total.Seconds() // Little's law
 	m.cpu = v.cpu / time.Duration(v.signed)
 	m.maxInFlight = v.maxInUse
 	return m
@@ -257,7 +257,7 @@ const requestDeadline = 3 * time.Second
 // measureQueuedBetween runs the callers against a new queue and measures the rate in the
 // interval [from, to]. Unlike measureQueued, it measures over whole quota intervals and
 // gives each call a deadline.
-func (s scenario) queuedBetween(t *testing.T, from, to time.Duration) measurement {
+func (s scenario) measureQueuedBetween(t *testing.T, from, to time.Duration) measurement {
 	t.Helper()
 	var signed, failed atomic.Int64
 	synctest.Test(t, func(t *testing.T) {

@@ -67,11 +67,11 @@ func replacePrefix(resp map[string]any, prefix string) {
 func corrupt(resp map[string]any, i int) {
 	r := resultOf(resp, i)
 	text := []byte(fmt.Sprint(r["signature"]))
-	at := len(text) - 10
-	if text[at] == 'A' {
-		text[at] = 'B'
+	pos := len(text) - 10
+	if text[pos] == 'A' {
+		text[pos] = 'B'
 	} else {
-		text[at] = 'A'
+		text[pos] = 'A'
 	}
 	r["signature"] = string(text)
 }
@@ -89,7 +89,7 @@ type faultyVault struct {
 func newFaultyVault(t *testing.T, edit func(n int, resp map[string]any)) *faultyVault {
 	t.Helper()
 	v := &faultyVault{}
-	v.spy, v.key = newKeyedSpy()
+	v.spy, v.key = newSpyWithKey()
 	v.onResponse = func(n int, resp map[string]any) error {
 		edit(n, resp)
 		return nil
@@ -173,7 +173,7 @@ func TestClockSkew(t *testing.T) {
 		"an hour ahead of Vault": {vaultAhead: -time.Hour, skewed: true},
 		"within the limit":       {vaultAhead: 4 * time.Second},
 	} {
-		s, key := newKeyedSpy()
+		s, key := newSpyWithKey()
 		s.Skew(c.vaultAhead)
 		reloads := 0
 		q := newQueue(s, func(cfg *signqueue.Config) {

@@ -126,7 +126,7 @@ func (w *world) compareReplicas() {
 		return
 	}
 	var first *replica
-	var choices []choice
+	var choices []keyChoice
 	for _, r := range w.replicas {
 		r.catchUp()
 		pollElapsed := max(r.reconnectedAt, r.started)+refreshInterval < w.now
@@ -146,7 +146,7 @@ func (w *world) compareReplicas() {
 		w.report.count("replica comparisons")
 		set, firstSet := r.serve(w.now), first.serve(w.now)
 		same := set.ok && set.keySet == firstSet.keySet
-		if !same && w.settled(r) && w.settled(first) {
+		if !same && w.hasSettled(r) && w.hasSettled(first) {
 			w.report.violation(w.now, replicasAgree, "replicas %d and %d serve different key sets %v after the last change: %x and %x",
 				r.id, first.id, w.now-w.lastChange, set.keySet, firstSet.keySet)
 		}
@@ -156,16 +156,16 @@ func (w *world) compareReplicas() {
 
 // hasSettled reports whether r should by now publish exactly the versions that Vault lists.
 // Versions removed by a restore stay published for max_ttl after r notices the restore.
-func (w *world) settled(r *replica) bool {
+func (w *world) hasSettled(r *replica) bool {
 	// A disconnected replica notices the restore when it reconnects. A reconnection after
 	// w.missingUntil is unrelated to the restore.
-	noticed := max(w.lastRestore, min(r.reconnectedAt, w.missingUntil))
-	return w.now > noticed+r.policy.MaxTTL+2*refreshInterval
+	noticedAt := max(w.lastRestore, min(r.reconnectedAt, w.missingUntil))
+	return w.now > noticedAt+r.policy.MaxTTL+2*refreshInterval
 }
 
 // A keyChoice records which key a replica signs with. Replicas form groups with the same
 // values of delay and sawRestore, and all replicas in a group must choose the same key.
-type choice struct {
+type keyChoice struct {
 	delay time.Duration
 	// sawRestore is true if the replica was running at the time of the last restore, in
 	// which case it quarantines the versions that went missing.
@@ -177,7 +177,7 @@ type choice struct {
 // compareChoice checks that r signs with the same key as the other replicas in its group.
 // The choices slice holds the first choice seen in each group. If r starts a new group, its
 // choice is appended to the returned slice.
-func (w *world) compareChoice(choices []choice, r *replica) []choice {
+func (w *world) compareChoice(choices []keyChoice, r *replica) []keyChoice {
 	if w.activatesNow(r.policy) {
 		return choices // clock skew lets replicas disagree briefly
 	}
@@ -185,14 +185,14 @@ func (w *world) compareChoice(choices []choice, r *replica) []choice {
 	if err != nil {
 		return choices
 	}
-	own := choice{delay: r.policy.PublishDelay, sawRestore: r.started < w.lastRestore, replica: r.id, kid: k.KID}
-	i := slices.IndexFunc(choices, func(c choice) bool { return c.delay == own.delay && c.sawRestore == own.sawRestore })
+	current := keyChoice{delay: r.policy.PublishDelay, sawRestore: r.started < w.lastRestore, replica: r.id, kid: k.KID}
+	i := slices.IndexFunc(choices, func(c keyChoice) bool { return c.delay == current.delay && c.sawRestore == current.sawRestore })
 	if i < 0 {
-		return append(choices, own)
+		return append(choices, current)
 	}
-	if other := choices[i]; other.kid != own.kid {
+	if other := choices[i]; other.kid != current.kid {
 		w.report.violation(w.now, replicasAgree, "replicas %d and %d sign with different keys (%s and %s) %v after the last change",
-			own.replica, other.replica, own.kid, other.kid, w.now-w.lastChange)
+			current.replica, other.replica, current.kid, other.kid, w.now-w.lastChange)
 	}
 	return choices
 }
@@ -247,7 +247,7 @@ func (w *world) checkRejection(t token, v *verifier) {
 	switch {
 	case k.skippedDelay && w.now <= k.listedSince+refreshInterval+ttl:
 		w.report.count("rejected within the allowed time after a revocation or restore")
-	case k.skippedDelay && v.set.disconnected:
+	case k.skippedDelay && v.jwks.disconnected:
 		w.report.count("rejected after a revocation or restore, using a disconnected replica's JWKS")
 	case v.caching.covered():
 		w.reportRejection(tokensAccepted, t, v)
@@ -260,7 +260,7 @@ func (w *world) checkRejection(t token, v *verifier) {
 
 func (w *world) reportRejection(g guarantee, t token, v *verifier) {
 	w.report.violation(w.now, g, "verifier %d (%s, clock offset %v) has a JWKS from %v ago that lacks key %s, which Vault has listed for %v; the token was signed by replica %d %v ago with TTL %v",
-		v.id, v.caching, v.clock, w.now-v.set.at, t.key.kid, w.now-t.key.listedSince, t.replica, w.now-t.signed, t.exp.Sub(t.iat))
+		v.id, v.caching, v.clock, w.now-v.jwks.at, t.key.kid, w.now-t.key.listedSince, t.replica, w.now-t.signed, t.exp.Sub(t.iat))
 }
 
 // introspect asks replica r to introspect token t. Like signer.Verify, it reloads the ring
@@ -300,12 +300,12 @@ func (w *world) introspect(t token, r *replica) {
 // be rejected. After Redis loses data, replicas need two refresh intervals: one to restore
 // the revocation list and one to read it. cacheTTL is the longest time for which a verifier
 // may use a cached JWKS, or 0 for a replica.
-func (w *world) revocationPropagated(k *key, cached time.Duration) bool {
+func (w *world) revocationPropagated(k *key, cacheTTL time.Duration) bool {
 	if k.revokedAt == 0 {
 		return false
 	}
-	knownToReplicas := max(k.revokedAt+refreshInterval, w.redis.revokedLostAt+2*refreshInterval)
-	return w.now > knownToReplicas+cached
+	propagatedAt := max(k.revokedAt+refreshInterval, w.redis.revokedLostAt+2*refreshInterval)
+	return w.now > propagatedAt+cacheTTL
 }
 
 func (w *world) reportRevokedInUse(k *key, r *replica) {
@@ -374,7 +374,7 @@ func (r *report) violation(at instant, g guarantee, format string, args ...any) 
 }
 
 // tooManyViolations reports whether there are enough violations to end the run.
-func (r *report) full() bool {
+func (r *report) tooManyViolations() bool {
 	total := 0
 	for _, n := range r.violated {
 		total += n

@@ -49,8 +49,8 @@ type verifier struct {
 	refetchInterval time.Duration // minimum time between refetches for unknown kids
 	lastRefetch     instant
 
-	hasSet      bool         // whether the cached JWKS is usable
-	set         jwksResponse // the cached JWKS, stamped with the time of the fetch
+	hasJWKS     bool         // whether the cached JWKS is usable
+	jwks        jwksResponse // the cached JWKS, stamped with the time of the fetch
 	nextFetch   instant      // when the JWKS goes stale or the next retry is due
 	usableUntil instant      // the JWKS must not be used after this time, even if fetches fail
 }
@@ -77,29 +77,29 @@ func newVerifier(w *world, id int) *verifier {
 // verifier has no usable JWKS because its fetches have been failing for too long.
 func (v *verifier) accepts(k *key) (accepted, ok bool) {
 	v.advance()
-	if !v.hasSet {
+	if !v.hasJWKS {
 		return false, false
 	}
 	mayRefetch := v.caching.refetches() && v.w.now-v.lastRefetch >= v.refetchInterval
-	if !v.set.keySet.has(k.index) && mayRefetch {
+	if !v.jwks.keySet.has(k.index) && mayRefetch {
 		v.lastRefetch = v.w.now
 		v.fetch(v.w.now)
 	}
-	return v.set.keySet.has(k.index), true
+	return v.jwks.keySet.has(k.index), true
 }
 
 // advance replays the fetches that have come due since the verifier was last used.
 func (v *verifier) advance() {
 	now := v.w.now
 	// If the verifier has been idle for hours, skip ahead rather than replay every fetch.
-	if !v.hasSet || now-v.nextFetch > 3*time.Hour {
+	if !v.hasJWKS || now-v.nextFetch > 3*time.Hour {
 		v.reset()
 	}
-	for v.hasSet && v.nextFetch <= now {
+	for v.hasJWKS && v.nextFetch <= now {
 		v.refetch()
 	}
 	if now > v.usableUntil {
-		v.hasSet = false
+		v.hasJWKS = false
 	}
 }
 
@@ -135,7 +135,7 @@ func (v *verifier) refetchTime() instant {
 // reset restarts the verifier as if it had first fetched the JWKS two to four hours ago.
 // Earlier fetches do not matter, because each fetch replaces the whole JWKS.
 func (v *verifier) reset() {
-	v.hasSet = false
+	v.hasJWKS = false
 	v.lastRefetch = -day
 	for range 5 {
 		if v.fetch(max(0, v.w.now-between(v.rng, 2*time.Hour, 4*time.Hour))) {
@@ -151,9 +151,9 @@ func (v *verifier) fetch(at instant) bool {
 		if !resp.ok {
 			continue
 		}
-		v.hasSet = true
-		v.set = resp
-		v.set.at = at
+		v.hasJWKS = true
+		v.jwks = resp
+		v.jwks.at = at
 		ttl := v.ttl(resp.maxAge)
 		v.nextFetch = at + ttl
 		v.usableUntil = at + ttl + resp.staleIfError
@@ -190,8 +190,8 @@ func (k keySet) has(i int) bool { return k[i/64]>>(i%64)&1 == 1 }
 
 // parseSet parses a JWKS, caching the result, and checks that each kid has only one key.
 func (w *world) parseSet(set vaultkeys.KeySet) keySet {
-	if known, ok := w.sets[set.ETag]; ok {
-		return known
+	if cached, ok := w.sets[set.ETag]; ok {
+		return cached
 	}
 	var parsed struct {
 		Keys []struct{ Kid, X string }

@@ -18,7 +18,7 @@ import (
 
 // newProxy starts an HTTP proxy that counts CONNECT requests and tunnels all of them to
 // upstream, regardless of the requested host.
-func newProxy(t *testing.T, to string, connects *atomic.Int32) *httptest.Server {
+func newProxy(t *testing.T, upstream string, connects *atomic.Int32) *httptest.Server {
 	t.Helper()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodConnect || r.Header.Get("Proxy-Authorization") == "" {
@@ -26,7 +26,7 @@ func newProxy(t *testing.T, to string, connects *atomic.Int32) *httptest.Server 
 			return
 		}
 		connects.Add(1)
-		target, err := (&net.Dialer{}).DialContext(r.Context(), "tcp", to)
+		target, err := (&net.Dialer{}).DialContext(r.Context(), "tcp", upstream)
 		if err != nil {
 			t.Error(err)
 			return
@@ -65,11 +65,11 @@ func TestProxy(t *testing.T) {
 	vault.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
 	vault.StartTLS()
 	defer vault.Close()
-	_, open, err := net.SplitHostPort(vault.Listener.Addr().String())
+	_, openPort, err := net.SplitHostPort(vault.Listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	closed := redistest.FreePort(t) // nothing listens on this port, so a direct dial fails
+	closedPort := redistest.FreePort(t) // nothing listens on this port, so a direct dial fails
 	const proxyName = "HTTPS_PROXY=http://user:xxxxx@127.0.0.1:"
 	for name, c := range map[string]struct {
 		port         string
@@ -79,11 +79,11 @@ func TestProxy(t *testing.T) {
 		wantConnects int32    // requests to the proxy
 		wantError    []string // substrings of the error; nil for success
 	}{
-		"direct connection": {port: open, useProxy: true},
-		"through the proxy": {port: closed, useProxy: true, wantConnects: 1},
-		"host in NO_PROXY":  {port: closed, useProxy: true, noProxy: proxiedLocalHost, wantError: []string{"connection refused"}},
-		"proxy not allowed": {port: closed, wantError: []string{"connection refused", "connect directly and ignore " + proxyName}},
-		"proxy is down":     {port: closed, useProxy: true, proxyDown: true, wantError: []string{"directly: dial tcp", "via " + proxyName}},
+		"direct connection": {port: openPort, useProxy: true},
+		"through the proxy": {port: closedPort, useProxy: true, wantConnects: 1},
+		"host in NO_PROXY":  {port: closedPort, useProxy: true, noProxy: proxiedLocalHost, wantError: []string{"connection refused"}},
+		"proxy not allowed": {port: closedPort, wantError: []string{"connection refused", "connect directly and ignore " + proxyName}},
+		"proxy is down":     {port: closedPort, useProxy: true, proxyDown: true, wantError: []string{"directly: dial tcp", "via " + proxyName}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var connects atomic.Int32
@@ -97,7 +97,7 @@ func TestProxy(t *testing.T) {
 				cfg.CACert = caCert
 				cfg.UseProxy = c.useProxy
 			})
-			_, err := conn.Write(t.Context(), goodPath, map[string]string{"a": "b"}, nil)
+			_, err := conn.Write(t.Context(), allowedPath, map[string]string{"a": "b"}, nil)
 			if n := connects.Load(); n != c.wantConnects {
 				t.Errorf("got %d connections through the proxy, want %d", n, c.wantConnects)
 			}

@@ -173,8 +173,8 @@ func TestQuota(t *testing.T) {
 		// Both the login and the request wait until the rate limit is lifted.
 		c := connect(t, vault, appRole(), nil)
 		c.mustRead(t)
-		if late := time.Since(limitedUntil); late > time.Second/2 {
-			t.Errorf("response arrived %v after the rate limit was lifted", late)
+		if delay := time.Since(limitedUntil); delay > time.Second/2 {
+			t.Errorf("response arrived %v after the rate limit was lifted", delay)
 		}
 
 		// A write that uses WithoutQuotaRetry fails immediately, and a read is retried only
@@ -187,7 +187,7 @@ func TestQuota(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
 		defer cancel()
-		_, err = c.Read(ctx, goodPath, nil)
+		_, err = c.Read(ctx, allowedPath, nil)
 		wantKinds(t, err, "rate limited", "unavailable")
 		if !time.Now().Before(limitedUntil) {
 			t.Error("request continued after its context was done")
@@ -212,10 +212,10 @@ func TestMalformedResponses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			vault := newFakeVault()
-			vault.intercept(goodPath, func(*http.Request) *http.Response { return okResponse(body) })
+			vault.intercept(allowedPath, func(*http.Request) *http.Response { return okResponse(body) })
 			c := connect(t, vault, appRole(), nil)
 			wantKinds(t, c.read(t), "malformed", "unavailable")
-			if vault.count(goodPath) != 1 {
+			if vault.count(allowedPath) != 1 {
 				t.Error("request was retried")
 			}
 		})
@@ -237,7 +237,7 @@ func TestLoginResponseWithoutToken(t *testing.T) {
 			vault.interceptor = func(*http.Request) *http.Response { return okResponse(body) }
 			c := connect(t, vault, appRole(), nil)
 			wantKinds(t, c.read(t), "login", "unavailable")
-			if vault.count(goodPath) != 0 {
+			if vault.count(allowedPath) != 0 {
 				t.Error("a request was sent without a token")
 			}
 		})
@@ -251,13 +251,13 @@ func TestEmptyResponses(t *testing.T) {
 		"empty 200": func() *http.Response { return okResponse("") },
 	} {
 		vault := newFakeVault()
-		vault.intercept(goodPath, func(*http.Request) *http.Response { return resp() })
+		vault.intercept(allowedPath, func(*http.Request) *http.Response { return resp() })
 		c := connect(t, vault, appRole(), nil)
-		if _, err := c.Write(t.Context(), goodPath, nil, nil); err != nil {
+		if _, err := c.Write(t.Context(), allowedPath, nil, nil); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		var out struct{}
-		_, err := c.Read(t.Context(), goodPath, &out)
+		_, err := c.Read(t.Context(), allowedPath, &out)
 		wantKinds(t, err, "malformed", "unavailable")
 	}
 }
@@ -267,7 +267,7 @@ func TestMeta(t *testing.T) {
 	vault := newFakeVault()
 	date := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	vault.interceptor = func(r *http.Request) *http.Response {
-		if !strings.HasSuffix(r.URL.Path, goodPath) {
+		if !strings.HasSuffix(r.URL.Path, allowedPath) {
 			return nil
 		}
 		resp := okResponse(`{"request_id":"the-id","data":{"value":"x"},"unknown":{"key":["value"]},"warnings":["some warning"]}`)
@@ -276,7 +276,7 @@ func TestMeta(t *testing.T) {
 	}
 	c := connect(t, vault, appRole(), nil)
 	var out struct{ Value string }
-	meta, err := c.Read(t.Context(), goodPath, &out)
+	meta, err := c.Read(t.Context(), allowedPath, &out)
 	if err != nil || meta.RequestID != "the-id" || !meta.Date.Equal(date) || out.Value != "x" {
 		t.Errorf("Read() = %+v, %v with data %+v; want request ID the-id, date %s and value x", meta, err, out, date)
 	}
@@ -288,17 +288,17 @@ func TestRequests(t *testing.T) {
 	ctx := t.Context()
 	var out struct{}
 	for _, do := range []func() error{
-		func() error { _, err := c.Read(ctx, goodPath, &out); return err },
-		func() error { _, err := c.Write(ctx, goodPath, map[string]int{"n": 1}, &out); return err },
-		func() error { _, err := c.Write(ctx, goodPath, nil, nil); return err },
-		func() error { _, err := c.Delete(ctx, goodPath); return err },
+		func() error { _, err := c.Read(ctx, allowedPath, &out); return err },
+		func() error { _, err := c.Write(ctx, allowedPath, map[string]int{"n": 1}, &out); return err },
+		func() error { _, err := c.Write(ctx, allowedPath, nil, nil); return err },
+		func() error { _, err := c.Delete(ctx, allowedPath); return err },
 	} {
 		if err := do(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	want := []struct{ method, body string }{{"GET", ""}, {"POST", `{"n":1}`}, {"POST", ""}, {"DELETE", ""}}
-	got := vault.requests(goodPath)
+	got := vault.requests(allowedPath)
 	for i, w := range want {
 		if got[i].method != w.method || got[i].body != w.body || got[i].header.Get("X-Vault-Token") != "hvs.token-1" {
 			t.Errorf("request %d: unexpected %s with body %q", i, got[i].method, got[i].body)
@@ -351,7 +351,7 @@ func TestSecretsAreRedacted(t *testing.T) {
 	})
 	t.Run("request", func(t *testing.T) {
 		vault := newFakeVault()
-		vault.intercept(goodPath, func(r *http.Request) *http.Response {
+		vault.intercept(allowedPath, func(r *http.Request) *http.Response {
 			return errorResponse(http.StatusForbidden, "permission denied for "+r.Header.Get("X-Vault-Token"))
 		})
 		c := connect(t, vault, appRole(), nil)
@@ -361,7 +361,7 @@ func TestSecretsAreRedacted(t *testing.T) {
 	})
 	t.Run("warnings", func(t *testing.T) {
 		vault := newFakeVault()
-		vault.intercept(goodPath, func(r *http.Request) *http.Response {
+		vault.intercept(allowedPath, func(r *http.Request) *http.Response {
 			return okResponse(fmt.Sprintf(`{"warnings":["do not use %s"],"data":{"value":"x"}}`, r.Header.Get("X-Vault-Token")))
 		})
 		c := connect(t, vault, appRole(), nil)
@@ -372,7 +372,7 @@ func TestSecretsAreRedacted(t *testing.T) {
 	})
 	t.Run("long message with control characters", func(t *testing.T) {
 		vault := newFakeVault()
-		vault.intercept(goodPath, func(*http.Request) *http.Response {
+		vault.intercept(allowedPath, func(*http.Request) *http.Response {
 			return errorResponse(http.StatusBadRequest, strings.Repeat("ä\r\n\x1b[31m", 1<<12))
 		})
 		c := connect(t, vault, appRole(), nil)
@@ -390,7 +390,7 @@ func FuzzResponse(f *testing.F) {
 			f.Add(status, body)
 		}
 	}
-	general := []string{"unavailable", "denied", "token", "not found", "version", "bad request"}
+	generalKinds := []string{"unavailable", "denied", "token", "not found", "version", "bad request"}
 	f.Fuzz(func(t *testing.T, status int, body string) {
 		if status < 200 || status > 599 {
 			return // net/http does not deliver these status codes
@@ -400,8 +400,8 @@ func FuzzResponse(f *testing.F) {
 		}
 		vault := newFakeVault()
 		vault.grant("hvs.fuzz", 0, 0)
-		vault.intercept(goodPath, func(*http.Request) *http.Response { return newResponse(status, body) })
-		c := connect(t, vault, vaultapi.Token(fixed("hvs.fuzz")), nil)
+		vault.intercept(allowedPath, func(*http.Request) *http.Response { return newResponse(status, body) })
+		c := connect(t, vault, vaultapi.Token(staticValue("hvs.fuzz")), nil)
 		var out struct {
 			Value string `json:"value"`
 		}
@@ -411,7 +411,7 @@ func FuzzResponse(f *testing.F) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()
-		_, err := c.Read(ctx, goodPath, &out)
+		_, err := c.Read(ctx, allowedPath, &out)
 		if err == nil {
 			if status/100 != 2 {
 				t.Errorf("status %d: got no error", status)
@@ -419,7 +419,7 @@ func FuzzResponse(f *testing.F) {
 			return
 		}
 		wantNoSecret(t, "an error", err.Error())
-		specific := func(kind string) bool { return !slices.Contains(general, kind) }
+		specific := func(kind string) bool { return !slices.Contains(generalKinds, kind) }
 		if got := slices.DeleteFunc(kinds(err), specific); len(got) != 1 {
 			t.Errorf("%v matches kinds %q, want exactly one", err, got)
 		}

@@ -44,7 +44,7 @@ func newTLSConfig(c TLSConfig) (*tls.Config, error) {
 		// Config.Certificates is not used because crypto/tls would then send the
 		// certificate only if the server listed its issuer as an acceptable CA.
 		GetClientCertificate: func(r *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			if loginCert, ok := r.Context().Value(clientCertificate{}).(*tls.Certificate); ok {
+			if loginCert, ok := r.Context().Value(clientCertKey{}).(*tls.Certificate); ok {
 				return loginCert, nil
 			}
 			_ = reload() // keeps the last valid pair on failure

@@ -77,11 +77,11 @@ func TestClientCertificateIsReloaded(t *testing.T) {
 	c := vault.dial(t, files)
 	filetest.Write(t, files.Key, "partially written")
 	c.mustRead(t)
-	vault.wantPresented(t, goodPath, "first")
+	vault.wantPresented(t, allowedPath, "first")
 
 	writePair(t, dir, "second")
 	c.mustRead(t)
-	vault.wantPresented(t, goodPath, "second")
+	vault.wantPresented(t, allowedPath, "second")
 }
 
 func TestLoginCertificateTakesPrecedence(t *testing.T) {
@@ -91,7 +91,7 @@ func TestLoginCertificateTakesPrecedence(t *testing.T) {
 		c.Address, c.CACert, c.TLS = vault.URL, vault.caCert, writePair(t, t.TempDir(), "transport")
 	}).mustRead(t)
 	vault.wantPresented(t, "auth/cert/login", "login")
-	vault.wantPresented(t, goodPath, "transport")
+	vault.wantPresented(t, allowedPath, "transport")
 }
 
 func TestClientCertificateVariablesAreIgnored(t *testing.T) {
@@ -128,7 +128,7 @@ func TestTLSSettingsApplyThroughProxy(t *testing.T) {
 	dial(t, "https://"+proxiedLocalHost+":"+redistest.FreePort(t), func(c *vaultapi.Config) {
 		c.CACert, c.TLS, c.UseProxy = vault.caCert, settings, true
 	}).mustRead(t)
-	vault.wantPresented(t, goodPath, "operator")
+	vault.wantPresented(t, allowedPath, "operator")
 }
 
 func TestUnreadableClientCertificateFailsAtStartup(t *testing.T) {

@@ -32,7 +32,7 @@ type signParams struct {
 }
 
 // parseSignParams parses a request's parameters, applying Vault's defaults.
-func parseSign(params map[string]any) (signParams, *rejection) {
+func parseSignParams(params map[string]any) (signParams, *rejection) {
 	p := signParams{
 		version:   intParam(params, "key_version", 0),
 		hash:      crypto.SHA256,
@@ -79,7 +79,7 @@ func (f *Fake) sign(name string, params map[string]any) (any, *rejection) {
 	if k.typ == "hmac" {
 		return nil, badRequest("key type %s does not support signing", k.typ)
 	}
-	p, rej := parseSign(params)
+	p, rej := parseSignParams(params)
 	if rej != nil {
 		return nil, rej
 	}
@@ -100,20 +100,20 @@ func (k *key) sign(p signParams, item map[string]any) (signature string, version
 		return "", 0, rej
 	}
 	number := p.version
-	rejected := func(message string) *rejection { return &rejection{vaultapi.ErrVersionRejected, 500, message} }
+	versionError := func(message string) *rejection { return &rejection{vaultapi.ErrVersionRejected, 500, message} }
 	switch {
 	case number == 0:
 		number = k.latest
 	case number < 0:
-		return "", 0, rejected("requested version for signing is negative")
+		return "", 0, versionError("requested version for signing is negative")
 	case number > k.latest:
-		return "", 0, rejected("requested version for signing is higher than the latest key version")
+		return "", 0, versionError("requested version for signing is higher than the latest key version")
 	case k.minEnc > 0 && number < k.minEnc:
-		return "", 0, rejected("requested version for signing is less than the minimum encryption key version")
+		return "", 0, versionError("requested version for signing is less than the minimum encryption key version")
 	}
 	v := k.versions[number]
 	if v == nil || number < k.minDec {
-		return "", 0, rejected("no such key version")
+		return "", 0, versionError("no such key version")
 	}
 	raw, err := v.sign(p, input)
 	if err != nil {
@@ -222,7 +222,7 @@ func (f *Fake) verify(name string, params map[string]any) (any, *rejection) {
 	if k == nil {
 		return nil, notFound("signature verification key")
 	}
-	p, rej := parseSign(params)
+	p, rej := parseSignParams(params)
 	if rej != nil {
 		return nil, rej
 	}

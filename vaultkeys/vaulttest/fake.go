@@ -21,9 +21,9 @@ type Fake struct {
 
 	now func() time.Time
 
-	mu   sync.Mutex // guards the fields below
-	keys map[string]*key
-	used map[*rsa.PrivateKey]bool // rsaPool keys in use by this fake
+	mu          sync.Mutex // guards the fields below
+	keys        map[string]*key
+	usedRSAKeys map[*rsa.PrivateKey]bool // rsaPool keys in use by this fake
 
 	sealed bool
 	logins uint64
@@ -42,31 +42,31 @@ func New(now func() time.Time) *Fake {
 	if now == nil {
 		now = time.Now
 	}
-	return &Fake{now: now, keys: map[string]*key{}, logins: 1, calls: map[string]int{}, used: map[*rsa.PrivateKey]bool{}}
+	return &Fake{now: now, keys: map[string]*key{}, logins: 1, calls: map[string]int{}, usedRSAKeys: map[*rsa.PrivateKey]bool{}}
 }
 
 // Seal seals or unseals the fake. While it is sealed, every request fails with
 // vaultapi.ErrSealed.
-func (f *Fake) Seal(sealed bool) { f.locked(func() { f.sealed = sealed }) }
+func (f *Fake) Seal(sealed bool) { f.withLock(func() { f.sealed = sealed }) }
 
 // Login increments [Fake.Logins], simulating reauthentication.
-func (f *Fake) Login() { f.locked(func() { f.logins++ }) }
+func (f *Fake) Login() { f.withLock(func() { f.logins++ }) }
 
 // Skew offsets the fake's clock by d from the clock passed to [New].
-func (f *Fake) Skew(d time.Duration) { f.locked(func() { f.skew = d }) }
+func (f *Fake) Skew(d time.Duration) { f.withLock(func() { f.skew = d }) }
 
 // OmitDate sets whether responses omit the Date header.
-func (f *Fake) OmitDate(on bool) { f.locked(func() { f.noDate = on }) }
+func (f *Fake) OmitDate(on bool) { f.withLock(func() { f.noDate = on }) }
 
 // Fail sets a function that injects errors. The function is called for each request, with
 // op set to "read", "write" or "delete", and a non-nil result fails the request. Pass nil
 // to remove the function.
-func (f *Fake) Fail(fail func(op, path string) error) { f.locked(func() { f.fail = fail }) }
+func (f *Fake) Fail(fail func(op, path string) error) { f.withLock(func() { f.fail = fail }) }
 
 // Hook sets a function to run before each request. The function is called with no lock
 // held, so it may block the request or modify the fake.
 func (f *Fake) Hook(hook func(ctx context.Context, op, path string)) {
-	f.locked(func() { f.hook = hook })
+	f.withLock(func() { f.hook = hook })
 }
 
 // Calls returns the number of requests for op on path, where op is "read", "write" or
@@ -84,7 +84,7 @@ func (f *Fake) Logins() uint64 {
 	return f.logins
 }
 
-func (f *Fake) locked(do func()) {
+func (f *Fake) withLock(do func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	do()
@@ -246,7 +246,7 @@ func (f *Fake) handle(op, path string, params map[string]any) (any, *rejection) 
 	case "verify/":
 		return f.verify(name, params)
 	case "keys/", "keys/config", "keys/rotate", "keys/trim":
-		if rej := f.admin(name, action, params); rej != nil {
+		if rej := f.handleAdmin(name, action, params); rej != nil {
 			return nil, rej
 		}
 		return f.keys[name].describe(), nil

@@ -22,11 +22,11 @@ func TestStrictFakeEnforcesIssuerPolicy(t *testing.T) {
 	f := vaulttest.New(nil)
 	f.Strict = true
 	f.CreateKey("k", "ecdsa-p256")
-	good := map[string]any{"input": "eA==", "key_version": "1", "marshaling_algorithm": "jws"}
-	if _, err := f.Write(t.Context(), "transit/sign/k", good, nil); err != nil {
+	validParams := map[string]any{"input": "eA==", "key_version": "1", "marshaling_algorithm": "jws"}
+	if _, err := f.Write(t.Context(), "transit/sign/k", validParams, nil); err != nil {
 		t.Fatalf("valid request: %v", err)
 	}
-	for name, bad := range map[string]map[string]any{
+	for name, params := range map[string]map[string]any{
 		"numeric version":   {"input": "eA==", "key_version": 1, "marshaling_algorithm": "jws"},
 		"latest version":    {"input": "eA==", "key_version": "0", "marshaling_algorithm": "jws"},
 		"no version":        {"input": "eA==", "marshaling_algorithm": "jws"},
@@ -35,13 +35,13 @@ func TestStrictFakeEnforcesIssuerPolicy(t *testing.T) {
 		"no marshaling":     {"input": "eA==", "key_version": "1"},
 		"negative version":  {"input": "eA==", "key_version": "-1", "marshaling_algorithm": "jws"},
 	} {
-		if _, err := f.Write(t.Context(), "transit/sign/k", bad, nil); !errors.Is(err, vaultapi.ErrPermissionDenied) {
+		if _, err := f.Write(t.Context(), "transit/sign/k", params, nil); !errors.Is(err, vaultapi.ErrPermissionDenied) {
 			t.Errorf("%s: got %v, want %v", name, err, vaultapi.ErrPermissionDenied)
 		}
 	}
 
 	var detail *vaultapi.Error
-	if _, err := f.Write(t.Context(), "transit/sign/missing", good, nil); !errors.As(err, &detail) || detail.Status != 400 {
+	if _, err := f.Write(t.Context(), "transit/sign/missing", validParams, nil); !errors.As(err, &detail) || detail.Status != 400 {
 		t.Errorf("got %v, want a vaultapi.Error with status 400", err)
 	}
 }

@@ -31,8 +31,8 @@ type key struct {
 	minAvailable int
 	flags        KeyFlags
 
-	malformed map[int]string
-	hidden    map[int]bool
+	publicKeyOverrides map[int]string
+	hidden             map[int]bool
 }
 
 type version struct {
@@ -52,11 +52,11 @@ type KeyFlags struct {
 // CreateKey creates a key with one version, replacing any key of the same name. It panics
 // unless typ is ecdsa-p256, ecdsa-p384, ecdsa-p521, rsa-2048, rsa-3072, rsa-4096, ed25519 or
 // hmac.
-func (f *Fake) CreateKey(name, typ string) { f.locked(func() { f.create(name, typ) }) }
+func (f *Fake) CreateKey(name, typ string) { f.withLock(func() { f.create(name, typ) }) }
 
 // create implements CreateKey. f.mu must be held.
 func (f *Fake) create(name, typ string) {
-	k := &key{name: name, typ: typ, versions: map[int]*version{}, minDec: 1, malformed: map[int]string{}, hidden: map[int]bool{}}
+	k := &key{name: name, typ: typ, versions: map[int]*version{}, minDec: 1, publicKeyOverrides: map[int]string{}, hidden: map[int]bool{}}
 	k.add(f.generate(typ))
 	f.keys[name] = k
 }
@@ -67,7 +67,7 @@ func (k *key) add(v *version) {
 }
 
 // DeleteKey deletes a key.
-func (f *Fake) DeleteKey(name string) { f.locked(func() { delete(f.keys, name) }) }
+func (f *Fake) DeleteKey(name string) { f.withLock(func() { delete(f.keys, name) }) }
 
 // Rotate adds a version to a key.
 func (f *Fake) Rotate(name string) { f.RotateAt(name, time.Time{}) }
@@ -127,7 +127,7 @@ func (f *Fake) SetFlags(name string, flags KeyFlags) {
 // SetPublicKey overrides the public key that is returned for a version when the key is
 // read.
 func (f *Fake) SetPublicKey(name string, number int, publicKey string) {
-	f.withKey(name, func(k *key) { k.malformed[number] = publicKey })
+	f.withKey(name, func(k *key) { k.publicKeyOverrides[number] = publicKey })
 }
 
 // Hide sets whether a version is omitted when the key is read. It does not change the key's
@@ -151,7 +151,7 @@ func (f *Fake) Restore(name string, backup any) {
 		panic("value was not returned by Backup")
 	}
 	k := saved.clone()
-	f.locked(func() { f.keys[name] = &k })
+	f.withLock(func() { f.keys[name] = &k })
 }
 
 // Public returns the public key of a version, or nil for an hmac key.
@@ -181,13 +181,13 @@ func (f *Fake) Signable(name string) (versions []int) {
 func (k *key) clone() key {
 	c := *k
 	c.versions = maps.Clone(k.versions)
-	c.malformed = maps.Clone(k.malformed)
+	c.publicKeyOverrides = maps.Clone(k.publicKeyOverrides)
 	c.hidden = maps.Clone(k.hidden)
 	return c
 }
 
 func (f *Fake) withKey(name string, do func(*key)) {
-	f.locked(func() {
+	f.withLock(func() {
 		k := f.keys[name]
 		if k == nil {
 			panic(fmt.Sprintf("no key %q", name))
@@ -245,8 +245,8 @@ func (f *Fake) generateRSA(bits int) crypto.Signer {
 	rsaPool.Lock()
 	defer rsaPool.Unlock()
 	for _, k := range rsaPool.keys[bits] {
-		if !f.used[k] {
-			f.used[k] = true
+		if !f.usedRSAKeys[k] {
+			f.usedRSAKeys[k] = true
 			return k
 		}
 	}
@@ -255,7 +255,7 @@ func (f *Fake) generateRSA(bits int) crypto.Signer {
 		panic(err)
 	}
 	rsaPool.keys[bits] = append(rsaPool.keys[bits], k)
-	f.used[k] = true
+	f.usedRSAKeys[k] = true
 	return k
 }
 
@@ -283,8 +283,8 @@ func (k *key) describe() map[string]any {
 		if n < k.minDec || k.hidden[n] {
 			continue
 		}
-		text, malformed := k.malformed[n]
-		if !malformed {
+		text, overridden := k.publicKeyOverrides[n]
+		if !overridden {
 			text = encodePublic(v.private.Public())
 		}
 		versions[strconv.Itoa(n)] = map[string]any{
@@ -352,7 +352,7 @@ func (k *key) trim(minAvailable int) *rejection {
 
 // handleAdmin handles writes to paths under keys/. The action argument is the path suffix,
 // such as "rotate". An empty action creates the key.
-func (f *Fake) admin(name, action string, params map[string]any) *rejection {
+func (f *Fake) handleAdmin(name, action string, params map[string]any) *rejection {
 	k := f.keys[name]
 	switch {
 	case k == nil && action == "":

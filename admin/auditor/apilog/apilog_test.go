@@ -127,7 +127,7 @@ func TestOwnKIDIsRecognizedByValue(t *testing.T) {
 	}.run(t)
 }
 
-func TestIssuerMustShareTheObject(t *testing.T) {
+func TestIssuerMustBeInSameObjectAsJTI(t *testing.T) {
 	logCases{
 		"same object":       {`{"jwt":{"iss":"i","act":{"iss":"x"},"jti":"a"}}`, "1 a - i"},
 		"same line":         {"iss=https://i/realms/r jti=a", "1 a - https://i/realms/r"},
@@ -168,13 +168,13 @@ func TestCallerCannotAlterToken(t *testing.T) {
 	// Put all the entries in one log, because each call to Read allocates large buffers.
 	var entries []string
 	for range 3000 {
-		var hostile strings.Builder
+		var payload strings.Builder
 		for range random.IntN(12) {
-			hostile.WriteString(pieces[random.IntN(len(pieces))])
+			payload.WriteString(pieces[random.IntN(len(pieces))])
 		}
-		log := fmt.Sprintf(`{"user_agent":%[1]s,"jti":"a","referer":[%[1]s]}`, jsonString(t, hostile.String()))
+		log := fmt.Sprintf(`{"user_agent":%[1]s,"jti":"a","referer":[%[1]s]}`, jsonString(t, payload.String()))
 		if random.IntN(2) == 0 {
-			log = fmt.Sprintf("ua=%[1]q jti=a url=%[1]q", hostile.String())
+			log = fmt.Sprintf("ua=%[1]q jti=a url=%[1]q", payload.String())
 		}
 		for range random.IntN(3) {
 			log = `{"log":` + jsonString(t, log) + "}"

@@ -42,20 +42,20 @@ const minHeaderLen = 20
 
 // parse decodes a JWS signing input. The dot argument is the offset of the period that
 // follows the header.
-func (s *scanner) parse(signed []byte, dot int) (token Token, ok bool) {
-	head := s.decodeHeader(signed[:dot])
+func (s *scanner) parse(signingInput []byte, dot int) (token Token, ok bool) {
+	head := s.decodeHeader(signingInput[:dot])
 	var claims struct {
 		JTI      logscan.Text `json:"jti"`
 		Issuer   logscan.Text `json:"iss"`
 		IssuedAt logscan.Text `json:"iat"`
 	}
-	if head.Algorithm == "" || !decode(signed[dot+1:], &claims) {
+	if head.Algorithm == "" || !decode(signingInput[dot+1:], &claims) {
 		return Token{}, false
 	}
 	if transit.ParamsOf(head.Algorithm, 0).Prehashed {
-		signed = jws.Digest(string(head.Algorithm), signed)
+		signingInput = jws.Digest(string(head.Algorithm), signingInput)
 	}
-	token = Token{JTI: claims.JTI, KID: []byte(head.KID), Issuer: claims.Issuer, Input: base64.StdEncoding.AppendEncode(nil, signed)}
+	token = Token{JTI: claims.JTI, KID: []byte(head.KID), Issuer: claims.Issuer, Input: base64.StdEncoding.AppendEncode(nil, signingInput)}
 	if seconds := claims.IssuedAt.Int(); seconds > 0 {
 		token.IssuedAt = time.Unix(int64(seconds), 0)
 	}
@@ -79,7 +79,7 @@ func (s *scanner) decodeHeader(text []byte) header {
 	return head
 }
 
-func decode(part []byte, into any) (ok bool) {
+func decode(part []byte, dst any) (ok bool) {
 	text, err := base64.RawURLEncoding.AppendDecode(nil, part)
-	return err == nil && logscan.Decode(text, into)
+	return err == nil && logscan.Decode(text, dst)
 }

@@ -76,11 +76,11 @@ func classify(text []byte) name {
 // startsWord reports whether the given offset in a field name is the start of a word. This
 // keeps classify from matching the tail of a random value or of a longer word, such as the
 // "kID" in TrackID.
-func startsWord(text []byte, at int) bool {
-	if at == 0 || !isAlphanumeric(text[at-1]) {
+func startsWord(text []byte, offset int) bool {
+	if offset == 0 || !isAlphanumeric(text[offset-1]) {
 		return true
 	}
-	return text[at] < 'a' && text[at+1] >= 'a' // camel case
+	return text[offset] < 'a' && text[offset+1] >= 'a' // camel case
 }
 
 // maxLookahead limits how far past a name the scanner looks for the separator and the
@@ -152,8 +152,8 @@ func valueAt(text []byte) []byte {
 			if n < 0 {
 				n = len(text)
 			}
-			if key := spanLen(text, &base64URLChars); wrapped && key > 0 && key < n && (text[key] == '=' || key == n-1 && text[key] == ':') {
-				n = key
+			if keyLen := spanLen(text, &base64URLChars); wrapped && keyLen > 0 && keyLen < n && (text[keyLen] == '=' || keyLen == n-1 && text[keyLen] == ':') {
+				n = keyLen
 			}
 			value, text = bytes.TrimSuffix(text[:n], []byte{'.'}), text[n:] // a trailing period is punctuation
 		}

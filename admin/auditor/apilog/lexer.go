@@ -131,13 +131,13 @@ func isAlphanumeric(c byte) bool { return isLetter(c) || c >= '0' && c <= '9' }
 // The character classes are lookup tables, because every byte of a log is tested against
 // them.
 var (
-	base64URLChars = alphanumericAnd("-_")
-	wordChars      = alphanumericAnd("-_.%")
+	base64URLChars = newCharClass("-_")
+	wordChars      = newCharClass("-_.%")
 )
 
-func alphanumericAnd(others string) (class [256]bool) {
+func newCharClass(extra string) (class [256]bool) {
 	for c := range class {
-		class[c] = isAlphanumeric(byte(c)) || oneOf(byte(c), others)
+		class[c] = isAlphanumeric(byte(c)) || oneOf(byte(c), extra)
 	}
 	return class
 }

@@ -98,8 +98,8 @@ func preferUnqualified(fields []*field) []*field {
 // any kid that is foreign or missing.
 func (r *record) kidsFor(jtis []*field, ownKIDs map[string]bool) [][]byte {
 	kids, unpaired := make([][]byte, len(jtis)), len(r.fields[ownKID])
-	if named := preferUnqualified(r.fields[kidField]); len(named) == len(jtis) {
-		for i, kid := range named {
+	if kidFields := preferUnqualified(r.fields[kidField]); len(kidFields) == len(jtis) {
+		for i, kid := range kidFields {
 			if kid.layer != jtis[i].layer && kid.layer.depth >= jtis[i].layer.depth {
 				continue // inside an unrelated string, which the API's caller may control
 			}

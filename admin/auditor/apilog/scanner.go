@@ -118,9 +118,9 @@ type cursor struct {
 	dropAt int
 }
 
-func (s *scanner) scan(text []byte, in layer) {
-	c := cursor{lexer: lexer{text: normalize(text)}, layer: in, node: in.node, last: ',', dropAt: -1}
-	if in.depth >= maxDepth {
+func (s *scanner) scan(text []byte, current layer) {
+	c := cursor{lexer: lexer{text: normalize(text)}, layer: current, node: current.node, last: ',', dropAt: -1}
+	if current.depth >= maxDepth {
 		c.strayUntil = [len(quotes)]int{len(c.text), len(c.text)}
 	}
 	for c.more() {
@@ -136,7 +136,7 @@ func (s *scanner) scan(text []byte, in layer) {
 		case urlItem, escapeItem:
 			s.plain = append(s.plain, ' ')
 		}
-		if in.depth == 0 {
+		if current.depth == 0 {
 			s.line += bytes.Count(raw, newline)
 		}
 		if !oneOf(raw[0], spaces) {
@@ -145,10 +145,10 @@ func (s *scanner) scan(text []byte, in layer) {
 	}
 	// Keep the contents of unclosed brackets. If they were dropped, the API's caller could
 	// hide the rest of the entry by sending an opening bracket.
-	for ; c.node != in.node; c.node = s.nodes[c.node].parent {
+	for ; c.node != current.node; c.node = s.nodes[c.node].parent {
 		s.nodes[c.node].to = len(s.plain)
 	}
-	s.nodes[in.node].to = len(s.plain)
+	s.nodes[current.node].to = len(s.plain)
 }
 
 func (s *scanner) scanPunct(c *cursor, b byte, start int) {
@@ -172,8 +172,8 @@ func (s *scanner) scanWord(c *cursor, word []byte, start int) {
 		return
 	}
 	s.plain = append(s.plain, word...)
-	parameter := start > 0 && oneOf(c.text[start-1], "&/")
-	if !parameter && s.scanName(c, word, false) {
+	inURL := start > 0 && oneOf(c.text[start-1], "&/")
+	if !inURL && s.scanName(c, word, false) {
 		return
 	}
 	s.findTokens(word, c.node)

@@ -28,19 +28,19 @@ const maxPreamble = 5
 // detectTable looks for a CSV header row in head, which holds the first bytes of a file. It
 // returns nil if it does not find one.
 func detectTable(head []byte) *table {
-	commas := ",;\t"
-	offset, skipped, titled := 0, 0, false
+	separators := ",;\t"
+	offset, skipped, afterTitle := 0, 0, false
 	for line := range bytes.Lines(head) {
 		if sep, ok := strings.CutPrefix(strings.Trim(string(line), "\"\r\n"), "sep="); ok && len(sep) == 1 {
-			commas = sep
+			separators = sep
 		} else {
-			for _, comma := range commas {
+			for _, comma := range separators {
 				t := &table{comma: comma, offset: offset, skipped: skipped}
-				if t.parseHeader(line, titled) {
+				if t.parseHeader(line, afterTitle) {
 					return t
 				}
 			}
-			titled = true
+			afterTitle = true
 		}
 		offset += len(line)
 		if skipped++; skipped > maxPreamble {
@@ -53,7 +53,7 @@ func detectTable(head []byte) *table {
 // parseHeader reports whether line is a header row and, if so, stores its columns in t. To
 // distinguish a header from a log message that contains a comma, it requires a jti column.
 // If no title precedes the line, a row of several one-word names is also accepted.
-func (t *table) parseHeader(line []byte, titled bool) bool {
+func (t *table) parseHeader(line []byte, afterTitle bool) bool {
 	header, err := t.newReader(bytes.NewReader(line)).Read()
 	if err != nil || bytes.ContainsAny(line, "={") {
 		return false
@@ -73,7 +73,7 @@ func (t *table) parseHeader(line []byte, titled bool) bool {
 	if len(header) == 1 {
 		return hasJTI && oneWord
 	}
-	return hasJTI || oneWord && !titled
+	return hasJTI || oneWord && !afterTitle
 }
 
 func (t *table) newReader(in io.Reader) *csv.Reader {

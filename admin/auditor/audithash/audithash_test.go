@@ -61,7 +61,7 @@ func (f *fakeVault) Write(ctx context.Context, path string, in, out any) (vaulta
 	return vaultapi.Meta{}, nil
 }
 
-func values(n int) (all []string) {
+func makeValues(n int) (all []string) {
 	for i := range n {
 		all = append(all, fmt.Sprint("v", i))
 	}
@@ -69,13 +69,13 @@ func values(n int) (all []string) {
 }
 
 // The hashes must be returned in input order, even if Vault responds out of order.
-func TestAllInOrder(t *testing.T) {
+func TestAllPreservesOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeVault{delay: func(v string) time.Duration {
 			lastDigit := v[len(v)-1] - '0'
 			return time.Duration(10-lastDigit) * time.Second // v0 takes 10 seconds and v9 takes 1 second
 		}}
-		got, err := (&audithash.Hasher{Vault: f, Device: "/dev1/"}).All(t.Context(), values(300))
+		got, err := (&audithash.Hasher{Vault: f, Device: "/dev1/"}).All(t.Context(), makeValues(300))
 		if err != nil || len(got) != 300 {
 			t.Fatalf("got %d hashes, want 300 (error: %v)", len(got), err)
 		}
@@ -96,7 +96,7 @@ func TestAllInOrder(t *testing.T) {
 func TestDefaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeVault{delay: func(string) time.Duration { return time.Second }}
-		got, err := (&audithash.Hasher{Vault: f}).All(t.Context(), values(100))
+		got, err := (&audithash.Hasher{Vault: f}).All(t.Context(), makeValues(100))
 		if err != nil || len(got) != 100 {
 			t.Errorf("got %d hashes, want 100 (error: %v)", len(got), err)
 		}
@@ -151,7 +151,7 @@ func TestStopsOnError(t *testing.T) {
 				return nil
 			},
 		}
-		_, err := (&audithash.Hasher{Vault: f}).All(t.Context(), values(1000))
+		_, err := (&audithash.Hasher{Vault: f}).All(t.Context(), makeValues(1000))
 		if !errors.Is(err, bad) {
 			t.Errorf("got %v, want %v", err, bad)
 		}
@@ -170,7 +170,7 @@ func TestStopsOnCancel(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		f := &fakeVault{delay: func(string) time.Duration { return time.Hour }}
-		if _, err := (&audithash.Hasher{Vault: f}).All(ctx, values(3)); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := (&audithash.Hasher{Vault: f}).All(ctx, makeValues(3)); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}
 	})

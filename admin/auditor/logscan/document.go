@@ -98,13 +98,13 @@ func (d *document) next() bool {
 		end := s.end(d.rest[:min(len(d.rest), maxValue)])
 		switch {
 		case end >= 0:
-			d.take(end)
+			d.emitValue(end)
 			return true
 		case len(d.rest) > maxValue:
 			d.descend(&s)
 			return true
 		case !d.fill():
-			d.take(len(d.rest)) // EOF inside the value
+			d.emitValue(len(d.rest)) // EOF inside the value
 			return true
 		}
 	}
@@ -112,7 +112,7 @@ func (d *document) next() bool {
 
 // emitValue consumes a value of the given length and, if the value contains an object,
 // stores it in d.line. If the value is not valid JSON, only its first line is used.
-func (d *document) take(length int) {
+func (d *document) emitValue(length int) {
 	value := d.rest[:length]
 	if first := bytes.IndexByte(value, '\n'); first >= 0 && !jsontext.Value(value).IsValid(options) {
 		value = value[:first]
@@ -126,7 +126,7 @@ func (d *document) take(length int) {
 func (d *document) setLine(value []byte) {
 	d.line = append(strconv.AppendInt(d.line[:0], int64(d.lineNumber), 10), ' ')
 	d.line = append(d.line, value...)
-	d.line = append(onOneLine(d.line), '\n')
+	d.line = append(replaceNewlines(d.line), '\n')
 }
 
 // descend steps into a value that is longer than maxValue by consuming its opening bracket.
@@ -136,7 +136,7 @@ func (d *document) descend(s *scanner) {
 	newlineAt := bytes.IndexByte(d.rest, '\n')
 	switch {
 	case newlineAt >= 0 && !beginsValue(d.rest):
-		d.take(newlineAt + 1)
+		d.emitValue(newlineAt + 1)
 	case d.rest[0] != '"' && !d.isRecord(d.rest):
 		d.consume(1)
 	default:
@@ -145,12 +145,12 @@ func (d *document) descend(s *scanner) {
 			// Keep trailing backslashes, which may escape the next character.
 			kept := len(d.rest) - len(bytes.TrimRight(d.rest, `\`))
 			d.consume(len(d.rest) - kept)
-			s.at = kept
+			s.pos = kept
 			if !d.fill() {
 				break
 			}
 		}
-		d.consume(min(s.at, len(d.rest)))
+		d.consume(min(s.pos, len(d.rest)))
 	}
 }
 

@@ -145,7 +145,7 @@ func openFile(path string, source *Source, format *Format) ([]*file, error) {
 		return []*file{f}, nil
 	}
 	defer f.close() // replaced by its sorted parts
-	parts, err := f.sorted(source.TempDir, format)
+	parts, err := f.sortIntoParts(source.TempDir, format)
 	if err != nil {
 		return parts, fmt.Errorf("sorting the file by timestamp: %w", err)
 	}
@@ -195,16 +195,16 @@ func (f *file) open(source *Source) error {
 // spool copies the given reader to a temporary file and switches f to reading from that
 // copy.
 func (f *file) spool(in io.Reader, dir string) error {
-	copied, err := tempFile(dir)
+	tmp, err := tempFile(dir)
 	if err != nil {
 		return err
 	}
-	f.size, err = io.Copy(copied, in)
+	f.size, err = io.Copy(tmp, in)
 	if err != nil {
-		return errors.Join(err, copied.Close())
+		return errors.Join(err, tmp.Close())
 	}
 	f.close() // close the pipe
-	f.handle = copied
+	f.handle = tmp
 	return nil
 }
 

@@ -15,7 +15,7 @@ import (
 // A scanner finds the end of a JSON value. It tracks only quotes and brackets, so it is
 // much faster than a decoder, but it does not validate the value.
 type scanner struct {
-	at       int
+	pos      int
 	depth    int // number of open brackets
 	inString bool
 }
@@ -24,26 +24,26 @@ type scanner struct {
 // incomplete. After a result of -1, the caller may append to text and call the method
 // again.
 func (s *scanner) end(text []byte) int {
-	for s.at < len(text) {
+	for s.pos < len(text) {
 		if s.inString {
-			n := bytes.IndexByte(text[s.at:], '"')
+			n := bytes.IndexByte(text[s.pos:], '"')
 			if n < 0 {
-				s.at = len(text)
+				s.pos = len(text)
 				return -1
 			}
-			s.at += n + 1
-			s.inString = isEscaped(text[:s.at-1])
+			s.pos += n + 1
+			s.inString = isEscaped(text[:s.pos-1])
 			if !s.inString && s.depth == 0 {
-				return s.at
+				return s.pos
 			}
 			continue
 		}
-		c := text[s.at]
+		c := text[s.pos]
 		endsScalar := s.depth == 0 && (c == ',' || c == '}' || c == ']')
 		if endsScalar {
-			return s.at
+			return s.pos
 		}
-		s.at++
+		s.pos++
 		switch c {
 		case '"':
 			s.inString = true
@@ -52,7 +52,7 @@ func (s *scanner) end(text []byte) int {
 		case '}', ']':
 			s.depth--
 			if s.depth == 0 {
-				return s.at
+				return s.pos
 			}
 		}
 	}
@@ -117,8 +117,8 @@ var options = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.Allo
 // Decode unmarshals record into a struct of [Text] and [Raw] fields. The decoded fields
 // share memory with record. Decode reports whether record is valid JSON, so a type mismatch
 // is not treated as a failure.
-func Decode(record []byte, into any) (isJSON bool) {
-	err := json.Unmarshal(record, into, options)
+func Decode(record []byte, dst any) (isJSON bool) {
+	err := json.Unmarshal(record, dst, options)
 	_, typeMismatch := errors.AsType[*json.SemanticError](err)
 	return err == nil || typeMismatch
 }

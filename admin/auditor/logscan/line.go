@@ -25,7 +25,7 @@ type Line struct {
 	State State
 	Gap   Gap
 	// Origin is the container, unit or program that wrote the line, if a log shipper
-	// recorded it. See [Reader.HasRecordsOf].
+	// recorded it. See [Reader.HasRecordsFrom].
 	Origin string
 	// Loss is set if a log shipper dropped data at this line. It describes the loss and how
 	// to fix it.
@@ -64,10 +64,10 @@ const (
 // records are returned by subsequent calls. It returns false for a blank line, for a
 // non-final fragment of a split line, and at EOF.
 func (s *stream[T]) nextLine(it *item[T]) (Line, bool) {
-	if len(s.more) > 0 {
+	if len(s.pending) > 0 {
 		l := s.line
-		l.Text = s.more[0]
-		s.more = s.more[1:]
+		l.Text = s.pending[0]
+		s.pending = s.pending[1:]
 		return l, true
 	}
 	tooLong := s.readLine(it)
@@ -127,7 +127,7 @@ func (s *stream[T]) findRecords(l *Line, line []byte) bool {
 		s.addOrigin(found.origin)
 	}
 	for _, record := range found.records[min(1, len(found.records)):] {
-		s.more = append(s.more, bytes.Clone(record)) // copy, because the line buffer will be reused
+		s.pending = append(s.pending, bytes.Clone(record)) // copy, because the line buffer will be reused
 	}
 	switch {
 	case l.Text == nil && len(bytes.Trim(line, "\x00\r")) == 0:

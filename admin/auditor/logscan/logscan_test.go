@@ -48,7 +48,7 @@ func logOf(seconds ...int) []byte {
 	return b.Bytes()
 }
 
-func file(t *testing.T, content []byte) string {
+func writeLog(t *testing.T, content []byte) string {
 	t.Helper()
 	return filetest.New(t, "log", content)
 }
@@ -83,12 +83,12 @@ type item struct {
 }
 
 // parse is a Parser that keeps every line.
-func parse(l *logscan.Line, to *item) (at time.Time, keep bool) {
-	*to = item{line: string(l.Text), state: l.State, number: l.Line}
-	if json.Unmarshal(l.Text, &to.record) != nil {
-		to.record = record{}
+func parse(l *logscan.Line, dst *item) (at time.Time, keep bool) {
+	*dst = item{line: string(l.Text), state: l.State, number: l.Line}
+	if json.Unmarshal(l.Text, &dst.record) != nil {
+		dst.record = record{}
 	}
-	return to.Time, true
+	return dst.Time, true
 }
 
 // read returns all the lines of a log. If source.TempDir is set, it also checks that the
@@ -118,7 +118,7 @@ func read(t *testing.T, source logscan.Source) (all []item, err error) {
 	return all, nil
 }
 
-func seconds(all []item) (out []int) {
+func recordSeconds(all []item) (out []int) {
 	for i := range all {
 		if !all[i].Time.IsZero() {
 			out = append(out, all[i].N)
@@ -128,14 +128,14 @@ func seconds(all []item) (out []int) {
 }
 
 // Records must be extracted byte for byte from every log format in logscantest.Forms.
-func TestForms(t *testing.T) {
+func TestWrappedLogFormats(t *testing.T) {
 	log := logOf(1, 2, 3, 4, 5)
 	want := strings.Split(strings.TrimSpace(string(log)), "\n")
 	for _, form := range logscantest.Forms {
 		t.Run(form.Name, func(t *testing.T) {
 			// Convert the log as if it were hash-chained, so that the conversion does not
 			// modify the records.
-			all, err := read(t, logscan.Source{Paths: []string{file(t, form.Convert(log, true))}})
+			all, err := read(t, logscan.Source{Paths: []string{writeLog(t, form.Convert(log, true))}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -214,7 +214,7 @@ func TestOversizedFragmentedLine(t *testing.T) {
 		"2026Z stdout P " + strings.Repeat("x", 21) + "\n" + // exceeds MaxLine by one byte
 		"2026Z stderr F " + record + "\n" +
 		"2026Z stdout F xxxx\n"
-	files, err := logscan.Open(logscan.Source{Paths: []string{file(t, []byte(log))}}, format)
+	files, err := logscan.Open(logscan.Source{Paths: []string{writeLog(t, []byte(log))}}, format)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -233,8 +233,8 @@ func TestOversizedFragmentedLine(t *testing.T) {
 
 // Files, a pipe and standard input are merged chronologically. With a TempDir, all of them
 // can be read twice, and no copies are left behind.
-func TestMergedByTime(t *testing.T) {
-	noRecords := file(t, []byte("nothing\n"))
+func TestSourcesAreMergedByTime(t *testing.T) {
+	noRecords := writeLog(t, []byte("nothing\n"))
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
@@ -244,13 +244,13 @@ func TestMergedByTime(t *testing.T) {
 		go func() { written <- os.WriteFile(pipe, logOf(30, 32), 0o600) }()
 		all, err := read(t, logscan.Source{
 			Paths: []string{
-				file(t, logOf(21, 23, 31, 40)), file(t, logscantest.Gzip(logOf(20, 22, 24))), noRecords, logscan.Stdin, pipe, file(t, logOf(10, 12)),
+				writeLog(t, logOf(21, 23, 31, 40)), writeLog(t, logscantest.Gzip(logOf(20, 22, 24))), noRecords, logscan.Stdin, pipe, writeLog(t, logOf(10, 12)),
 			},
 			Stdin:   bytes.NewReader(logOf(8, 11, 13, 35)),
 			TempDir: tempDir,
 		})
 		want := []int{8, 10, 11, 12, 13, 20, 21, 22, 23, 24, 30, 31, 32, 35, 40}
-		if got := seconds(all); err != nil || !slices.Equal(got, want) {
+		if got := recordSeconds(all); err != nil || !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v (error: %v)", got, want, err)
 		}
 		if err := <-written; err != nil {
@@ -267,9 +267,9 @@ func TestMergedByTime(t *testing.T) {
 
 // After a TruncatedError, the Reader can continue with the other files.
 func TestContinuesAfterTruncatedFile(t *testing.T) {
-	intact := file(t, logOf(1, 5))
+	intact := writeLog(t, logOf(1, 5))
 	gzipped := logscantest.Gzip(logOf(2, 4))
-	damaged := file(t, gzipped[:len(gzipped)-8]) // drop the checksum and length
+	damaged := writeLog(t, gzipped[:len(gzipped)-8]) // drop the checksum and length
 	files, err := logscan.Open(logscan.Source{Paths: []string{intact, damaged}}, format)
 	if err != nil {
 		t.Fatal(err)
@@ -291,8 +291,8 @@ func TestContinuesAfterTruncatedFile(t *testing.T) {
 		t.Errorf("got %v, want a TruncatedError", r.Err())
 	}
 	readToErrorOrEnd() // clears the error
-	if !slices.Equal(seconds(got), []int{1, 5}) || r.Err() != nil {
-		t.Errorf("intact file: got records %v, want 1 and 5 (error: %v)", seconds(got), r.Err())
+	if !slices.Equal(recordSeconds(got), []int{1, 5}) || r.Err() != nil {
+		t.Errorf("intact file: got records %v, want 1 and 5 (error: %v)", recordSeconds(got), r.Err())
 	}
 }
 
@@ -325,7 +325,7 @@ func TestLinesOfAnyLength(t *testing.T) {
 			ends = ends[:1] // test only one ending, because each takes a second
 		}
 		for _, end := range ends {
-			all, err := read(t, logscan.Source{Paths: []string{file(t, []byte(strings.Join(texts, "\n")+end))}})
+			all, err := read(t, logscan.Source{Paths: []string{writeLog(t, []byte(strings.Join(texts, "\n")+end))}})
 			var got []int
 			gotTooLong := 0
 			for i := range all {
@@ -351,12 +351,12 @@ func TestLinesOfAnyLength(t *testing.T) {
 
 // Sorting must preserve the original line numbers. It must also keep records with equal
 // timestamps in file order, because nothing else indicates which came first.
-func TestNewestFirst(t *testing.T) {
+func TestSortsNewestFirstLog(t *testing.T) {
 	log := logOf(9, 8, 8, 3, 1)
 	want := []string{"1 on line 5", "3 on line 4", "8 on line 2", "8 on line 3", "9 on line 1"}
 	for name, content := range map[string][]byte{"plain": log, "gzip": logscantest.Gzip(log)} {
 		for _, source := range []logscan.Source{
-			{Paths: []string{file(t, content)}},
+			{Paths: []string{writeLog(t, content)}},
 			{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(content)},
 		} {
 			all, err := read(t, source)
@@ -386,8 +386,8 @@ func TestExportNewestFirst(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, err := read(t, logscan.Source{Paths: []string{file(t, export)}})
-	if got := seconds(all); err != nil || len(export) < 2<<20 || !slices.Equal(got, want) {
+	all, err := read(t, logscan.Source{Paths: []string{writeLog(t, export)}})
+	if got := recordSeconds(all); err != nil || len(export) < 2<<20 || !slices.Equal(got, want) {
 		t.Errorf("%d-byte export: got %v, want %v (error: %v)", len(export), got, want, err)
 	}
 }
@@ -401,14 +401,14 @@ func TestLargeExport(t *testing.T) {
 		"record": `{"N":1,"Text":"` + long + `"}`,
 	} {
 		export := `{"took":1,"hits":{"tags":["a"],"hits":[` + "\n" + before + "," + member + ",\n" + after + `]},"status":"done"}`
-		all, err := read(t, logscan.Source{Paths: []string{file(t, []byte(export))}})
+		all, err := read(t, logscan.Source{Paths: []string{writeLog(t, []byte(export))}})
 		tooLong := 0
 		for i := range all {
 			if all[i].state == logscan.TooLong {
 				tooLong++
 			}
 		}
-		if got := seconds(all); err != nil || !slices.Equal(got, []int{2, 3}) || tooLong != 1 {
+		if got := recordSeconds(all); err != nil || !slices.Equal(got, []int{2, 3}) || tooLong != 1 {
 			t.Errorf("%s: got records %v and %d oversized lines, want [2 3] and 1 (error: %v)", name, got, tooLong, err)
 		}
 		if last := all[len(all)-1]; last.number != 3 {
@@ -419,7 +419,7 @@ func TestLargeExport(t *testing.T) {
 
 // The span and the line count must include lines that the Parser skips.
 func TestSpan(t *testing.T) {
-	files, err := logscan.Open(logscan.Source{Paths: []string{file(t, logOf(2, 4)), file(t, logOf(1, 3))}}, format)
+	files, err := logscan.Open(logscan.Source{Paths: []string{writeLog(t, logOf(2, 4)), writeLog(t, logOf(1, 3))}}, format)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -454,19 +454,19 @@ func TestProgress(t *testing.T) {
 		files       []string
 		done, total int64
 	}{
-		"plain and gzip": {files: []string{file(t, log), file(t, gzipped)}, done: size, total: size},
+		"plain and gzip": {files: []string{writeLog(t, log), writeLog(t, gzipped)}, done: size, total: size},
 		"standard input": {files: []string{logscan.Stdin}, done: int64(len(log)), total: 0},
 	} {
-		var dones, totals []int64
+		var doneValues, totalValues []int64
 		progress := func(done, total int64) {
-			dones = append(dones, done)
-			totals = append(totals, total)
+			doneValues = append(doneValues, done)
+			totalValues = append(totalValues, total)
 		}
 		if _, err := read(t, logscan.Source{Paths: c.files, Stdin: bytes.NewReader(log), Progress: progress}); err != nil {
 			t.Fatal(err)
 		}
-		if len(dones) < 2 || !slices.IsSorted(dones) || dones[len(dones)-1] != c.done || totals[0] != c.total {
-			t.Errorf("%s: got progress %v of %v, want it to end at %d of %d", name, dones, totals, c.done, c.total)
+		if len(doneValues) < 2 || !slices.IsSorted(doneValues) || doneValues[len(doneValues)-1] != c.done || totalValues[0] != c.total {
+			t.Errorf("%s: got progress %v of %v, want it to end at %d of %d", name, doneValues, totalValues, c.done, c.total)
 		}
 	}
 }
@@ -480,7 +480,7 @@ func TestUnsupportedFormats(t *testing.T) {
 		"unzip":     "PK\x03\x04\x14",
 		"tar -xf":   tar,
 	} {
-		path := file(t, []byte(content))
+		path := writeLog(t, []byte(content))
 		_, err := logscan.Open(logscan.Source{Paths: []string{path}}, format)
 		if want := command + " " + path; err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
@@ -489,9 +489,9 @@ func TestUnsupportedFormats(t *testing.T) {
 }
 
 func TestOpenErrors(t *testing.T) {
-	good := file(t, logOf(1))
+	good := writeLog(t, logOf(1))
 	dir := t.TempDir()
-	badGzip := file(t, []byte("\x1f\x8bxxxxxxxxxxxxxxxx"))
+	badGzip := writeLog(t, []byte("\x1f\x8bxxxxxxxxxxxxxxxx"))
 	for want, paths := range map[string][]string{
 		"no files specified": nil,
 		"no such file":       {good, filepath.Join(dir, "absent")},
@@ -508,7 +508,7 @@ func TestOpenErrors(t *testing.T) {
 // PowerShell encodes redirected program output as UTF-16.
 func TestUTF16(t *testing.T) {
 	for _, bom := range []string{"\xff\xfe", "\xfe\xff"} {
-		path := file(t, []byte(bom+"{\x00}\x00"))
+		path := writeLog(t, []byte(bom+"{\x00}\x00"))
 		if _, err := logscan.Open(logscan.Source{Paths: []string{path}}, format); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
 			t.Errorf("BOM %q: got %v, want an error suggesting UTF-8", bom, err)
 		}
@@ -544,7 +544,7 @@ func TestOriginsAcrossFiles(t *testing.T) {
 	}
 	older := entry("one", logOf(2))
 	newer := entry("two", logOf(60)) + entry("one", []byte("hello")) + entry("three", []byte("hello")) + entry("two", logOf(40))
-	files, err := logscan.Open(logscan.Source{Paths: []string{file(t, []byte(older)), file(t, []byte(newer))}}, format)
+	files, err := logscan.Open(logscan.Source{Paths: []string{writeLog(t, []byte(older)), writeLog(t, []byte(newer))}}, format)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -555,11 +555,11 @@ func TestOriginsAcrossFiles(t *testing.T) {
 	for r.More() {
 		all = append(all, *r.Item())
 	}
-	if got := seconds(all); r.Err() != nil || !slices.Equal(got, []int{2, 40, 60}) {
+	if got := recordSeconds(all); r.Err() != nil || !slices.Equal(got, []int{2, 40, 60}) {
 		t.Fatalf("got records %v, want 2, 40 and 60 (error: %v)", got, r.Err())
 	}
 	for unit, want := range map[string]bool{"one": true, "two": true, "three": false} {
-		if got := r.HasRecordsOf(unit); got != want {
+		if got := r.HasRecordsFrom(unit); got != want {
 			t.Errorf("HasRecordsFrom(%s) = %t, want %t", unit, got, want)
 		}
 	}

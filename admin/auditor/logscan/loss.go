@@ -38,7 +38,7 @@ func (s *search) readNotice(line []byte) {
 // originRanks assigns a priority to each JSON member that can name a line's origin. The member
 // with the lowest rank is the most specific and takes precedence. For example, the
 // container name is preferred to the systemd unit, which may be just docker.service.
-var ranks = map[string]int{
+var originRanks = map[string]int{
 	"CONTAINER_NAME": 1, "container_name": 1,
 	"_SYSTEMD_UNIT": 2, "unit": 2,
 	"SYSLOG_IDENTIFIER": programRank, "identifier": programRank, "appname": programRank, "programname": programRank, "program": programRank,
@@ -59,7 +59,7 @@ func (s *search) inspectMember(name string, member []byte) {
 	if isText && string(member) == "null" {
 		s.loss = lossOmitted
 	}
-	if rank := ranks[name]; rank > 0 && member[0] == '"' {
+	if rank := originRanks[name]; rank > 0 && member[0] == '"' {
 		s.setOrigin(rank, string(bytes.Trim(member, `"`)))
 	}
 }

@@ -83,21 +83,21 @@ func (q *Queue[K, V]) Len() int { return len(q.byKey) }
 // A RecentSet is a set that retains at least the half million most recently added keys. It
 // is used to detect duplicate lines, which are caused by overlapping files, log shipper
 // retries and multiple audit devices. The zero value is an empty set.
-type Seen struct{ newer, older map[uint64]struct{} }
+type RecentSet struct{ newer, older map[uint64]struct{} }
 
 // maxSeen is the capacity of each of the two maps in a [RecentSet]. When the newer map is
 // full, it replaces the older one.
 const maxSeen = 1 << 19
 
 // Has reports whether key is in the set.
-func (s *Seen) Has(key uint64) bool {
+func (s *RecentSet) Has(key uint64) bool {
 	_, newer := s.newer[key]
 	_, older := s.older[key]
 	return newer || older
 }
 
 // Add inserts key and reports whether it was already present.
-func (s *Seen) Add(key uint64) (dup bool) {
+func (s *RecentSet) Add(key uint64) (dup bool) {
 	if s.Has(key) {
 		return true
 	}

@@ -57,7 +57,7 @@ type stream[T any] struct {
 	lineNumber int // number of the last line read
 	unwrapper  unwrapper
 	line       Line            // last line read
-	more       [][]byte        // remaining records in the last line
+	pending    [][]byte        // remaining records in the last line
 	err        error           // non-nil if there are no more lines
 	origins    map[string]bool // origins of the file's records; see [Line.Origin]
 	busy       []Span          // periods with at most MaxSilence between lines
@@ -172,7 +172,7 @@ func (s *stream[T]) read(it *item[T], parse Parser[T]) {
 	it.span = Span{}
 	for n := 0; n < maxSkipped && !it.kept && !it.isLast; n++ {
 		l, ok := s.nextLine(it)
-		it.isLast = s.err != nil && len(s.more) == 0
+		it.isLast = s.err != nil && len(s.pending) == 0
 		if !ok {
 			continue
 		}
@@ -342,7 +342,7 @@ func (r *Reader[T]) Span() (span Span, lines int) { return r.span, r.lines }
 // HasRecordsFrom reports whether any record came from the given origin (see [Line.Origin]).
 // It returns true for an empty string, which means that the origin is unknown. Call it
 // after all files have been read.
-func (r *Reader[T]) HasRecordsOf(origin string) bool { return origin == "" || r.origins[origin] }
+func (r *Reader[T]) HasRecordsFrom(origin string) bool { return origin == "" || r.origins[origin] }
 
 // Err returns the error that stopped More, or nil at the end of the input.
 func (r *Reader[T]) Err() error { return r.err }

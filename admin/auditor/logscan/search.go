@@ -14,7 +14,7 @@ import (
 // client could send a forged log line in a request header, and Vault would include that
 // header in a genuine record.
 type search struct {
-	isRecord func(object []byte) bool
+	isRecord func(searchObject []byte) bool
 	found    [][]byte
 	loss     string
 	origin   string
@@ -25,14 +25,14 @@ const maxDepth = 32
 
 // searchText searches all the JSON values in the given text for records. A truncated JSON
 // value may be either a record or a wrapper around records.
-func (s *search) text(text []byte, depth int) {
+func (s *search) searchText(text []byte, depth int) {
 	if isCSVRow(text) {
-		s.row(text, depth)
+		s.searchRow(text, depth)
 		return
 	}
 	before := len(s.found)
 	for {
-		from := valueWithRecord(text)
+		from := indexCandidate(text)
 		between := text[:max(0, from)]
 		if from < 0 {
 			between = text
@@ -49,10 +49,10 @@ func (s *search) text(text []byte, depth int) {
 		end := (&scanner{}).end(text)
 		switch {
 		case end >= 0:
-			s.value(text[:end], depth)
+			s.searchValue(text[:end], depth)
 			text = text[end:]
 		case text[0] == '"': // truncated string
-			s.text(unquotePrefix(text), depth+1)
+			s.searchText(unquotePrefix(text), depth+1)
 			return
 		case s.isRecord(text):
 			s.found = append(s.found, trimObject(text))
@@ -77,7 +77,7 @@ func unquotePrefix(text []byte) []byte {
 // indexCandidate returns the index of the first JSON object or string in text that could
 // contain a record, or -1 if there is none. It skips Loki label sets such as {app="vault"},
 // which are not JSON.
-func valueWithRecord(text []byte) int {
+func indexCandidate(text []byte) int {
 	for at := 0; ; at++ {
 		next := bytes.IndexByte(text[at:], '{')
 		if next < 0 {
@@ -94,7 +94,7 @@ func valueWithRecord(text []byte) int {
 	}
 }
 
-func (s *search) value(value []byte, depth int) {
+func (s *search) searchValue(value []byte, depth int) {
 	if depth > maxDepth || len(value) == 0 {
 		return
 	}
@@ -104,25 +104,25 @@ func (s *search) value(value []byte, depth int) {
 			s.found = append(s.found, slices.Clip(value))
 			return
 		}
-		s.object(value, depth+1)
+		s.searchObject(value, depth+1)
 	case '[':
 		if text := decodeByteArray(value); text != nil {
-			s.text(text, depth+1)
+			s.searchText(text, depth+1)
 			return
 		}
 		for element := range values(value) {
-			s.value(element, depth+1)
+			s.searchValue(element, depth+1)
 		}
 	case '"':
 		if bytes.IndexByte(value, '{') >= 0 {
 			text, _ := jsontext.AppendUnquote(nil, value) // replaces invalid UTF-8, as encoding/json does
-			s.text(text, depth+1)
+			s.searchText(text, depth+1)
 		}
 	}
 }
 
-func (s *search) object(object []byte, depth int) {
-	before, holders := len(s.found), 0
+func (s *search) searchObject(object []byte, depth int) {
+	before, membersWithRecords := len(s.found), 0
 	var timestamp []byte
 	for name, member := range Members(object) {
 		if name == "timestamp" && member[0] == '"' {
@@ -130,12 +130,12 @@ func (s *search) object(object []byte, depth int) {
 		}
 		s.inspectMember(name, member)
 		n := len(s.found)
-		s.value(member, depth)
+		s.searchValue(member, depth)
 		if len(s.found) > n {
-			holders++
+			membersWithRecords++
 		}
 	}
-	if holders > 1 {
+	if membersWithRecords > 1 {
 		s.dedupe(before)
 	}
 	if len(s.found) == before {
@@ -197,29 +197,29 @@ func openTelemetryValue(object []byte) []byte {
 // dedupe removes duplicate and partial records from s.found[start:]. In addition to the
 // full line, a log store may keep a copy of the line, a truncated summary, or a value
 // extracted from the line, such as a header.
-func (s *search) dedupe(before int) {
-	inside := search{isRecord: s.isRecord}
-	for _, record := range s.found[before:] {
+func (s *search) dedupe(start int) {
+	nested := search{isRecord: s.isRecord}
+	for _, record := range s.found[start:] {
 		for member := range values(record) {
-			inside.value(member, 0)
+			nested.searchValue(member, 0)
 		}
 	}
 	isPart := map[string]bool{}
-	for _, record := range inside.found {
+	for _, record := range nested.found {
 		isPart[string(record)] = true
 	}
-	sorted := slices.SortedFunc(slices.Values(s.found[before:]), bytes.Compare)
+	sorted := slices.SortedFunc(slices.Values(s.found[start:]), bytes.Compare)
 	for i, next := range sorted[1:] {
 		if len(sorted[i]) < len(next) && bytes.HasPrefix(next, sorted[i]) {
 			isPart[string(sorted[i])] = true
 		}
 	}
-	whole := slices.DeleteFunc(s.found[before:], func(record []byte) bool {
+	whole := slices.DeleteFunc(s.found[start:], func(record []byte) bool {
 		seen := isPart[string(record)]
 		isPart[string(record)] = true // another member may repeat the record
 		return seen
 	})
-	s.found = s.found[:before+len(whole)]
+	s.found = s.found[:start+len(whole)]
 }
 
 // decodeByteArray decodes a JSON array of bytes, or returns nil for other values.
@@ -246,8 +246,8 @@ func isCSVRow(text []byte) bool {
 	return ok && len(inside) > 0 && bytes.IndexByte([]byte(`:,}" `), inside[0]) < 0
 }
 
-func (s *search) row(row []byte, depth int) {
-	before, holders := len(s.found), 0
+func (s *search) searchRow(row []byte, depth int) {
+	before, cellsWithRecords := len(s.found), 0
 	for {
 		from := bytes.IndexByte(row, '"')
 		if from < 0 {
@@ -263,13 +263,13 @@ func (s *search) row(row []byte, depth int) {
 		}
 		to = min(to, len(row))
 		n := len(s.found)
-		s.text(bytes.ReplaceAll(row[:to], []byte(`""`), []byte(`"`)), depth+1)
+		s.searchText(bytes.ReplaceAll(row[:to], []byte(`""`), []byte(`"`)), depth+1)
 		if len(s.found) > n {
-			holders++
+			cellsWithRecords++
 		}
 		row = row[min(to+1, len(row)):]
 	}
-	if holders > 1 {
+	if cellsWithRecords > 1 {
 		s.dedupe(before)
 	}
 }

@@ -29,7 +29,7 @@ const maxReorder = 10 * time.Second
 // order. Exports from log stores are usually reversed or unordered.
 func (f *file) orderOf(head []byte, format *Format) (first time.Time, inOrder bool) {
 	var last time.Time
-	lastOf := map[string]Position{} // keyed by Position.Writer
+	lastByWriter := map[string]Position{} // keyed by Position.Writer
 	u := unwrapper{isRecord: format.IsRecord}
 	for line := range bytes.Lines(head) {
 		_, text := f.cutNumber(bytes.TrimSuffix(line, newline))
@@ -41,14 +41,14 @@ func (f *file) orderOf(head []byte, format *Format) (first time.Time, inOrder bo
 			// Log stores can reorder records that have equal timestamps, so check the
 			// sequence numbers too. A lower number with a later timestamp is not out of
 			// order, because it marks the start of a new sequence.
-			prev := lastOf[p.Writer]
+			prev := lastByWriter[p.Writer]
 			older := p.Number < prev.Number && !p.At.After(prev.At)
 			if older || p.At.Before(last.Add(-maxReorder)) {
 				return first, false
 			}
 			first = cmp.Or(first, p.At)
 			last = p.At
-			lastOf[p.Writer] = p
+			lastByWriter[p.Writer] = p
 		}
 	}
 	return first, !last.Before(first)
@@ -76,7 +76,7 @@ type numberedLine struct {
 // sortIntoParts splits f into parts, sorts each part in memory, and writes it to a
 // temporary file. A [Reader] later merges the parts. On error, sortIntoParts also returns
 // the parts that it has written so far.
-func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
+func (f *file) sortIntoParts(dir string, format *Format) (parts []*file, err error) {
 	in, err := f.reader(bufferLen, new(atomic.Int64), format)
 	if err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
 				}
 				// A line without a timestamp inherits the position of the preceding record,
 				// so that the two stay together.
-				lines = append(lines, numberedLine{Position: last, text: onOneLine(text), number: cmp.Or(numberInFile, number)})
+				lines = append(lines, numberedLine{Position: last, text: replaceNewlines(text), number: cmp.Or(numberInFile, number)})
 				size += len(text)
 			}
 		}
@@ -135,7 +135,7 @@ func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
 
 // replaceNewlines replaces the newlines in text with spaces, in place. This is safe for
 // JSON, in which newlines occur only between tokens.
-func onOneLine(text []byte) []byte {
+func replaceNewlines(text []byte) []byte {
 	rest := text
 	for at := bytes.IndexByte(rest, '\n'); at >= 0; at = bytes.IndexByte(rest, '\n') {
 		rest[at] = ' '

@@ -44,7 +44,7 @@ func (u *unwrapper) read(line []byte) content {
 	}
 	s := search{isRecord: u.isRecord}
 	s.parseSyslogTag(line)
-	s.text(line, 0)
+	s.searchText(line, 0)
 	if len(s.found) > 0 {
 		return content{records: s.found, origin: s.origin}
 	}
@@ -73,14 +73,14 @@ func trimObject(text []byte) []byte {
 // join appends a fragment to the stream's earlier fragments and returns the result. If more
 // fragments follow (isFragment is true), it also buffers the result.
 func (u *unwrapper) join(stream string, fragment []byte, isFragment bool) []byte {
-	before := u.fragments[stream]
-	if before == nil && !isFragment {
+	buffered := u.fragments[stream]
+	if buffered == nil && !isFragment {
 		return fragment // not fragmented
 	}
-	if len(before)+len(fragment) > MaxLine {
-		before = nil // treat the record as truncated
+	if len(buffered)+len(fragment) > MaxLine {
+		buffered = nil // treat the record as truncated
 	}
-	text := append(before, fragment...) // copy, because the fragment's buffer is reused
+	text := append(buffered, fragment...) // copy, because the fragment's buffer is reused
 	if !isFragment {
 		delete(u.fragments, stream)
 		return text

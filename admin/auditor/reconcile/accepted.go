@@ -17,14 +17,14 @@ const cellSeparators = ",;\t"
 // ID and an optional reason, separated by a comma, semicolon, tab or "#". Cells may be
 // quoted, as they are in files saved from a spreadsheet.
 func ParseAccepted(text string) map[string]Acceptance {
-	accepted, by := map[string]Acceptance{}, ""
+	accepted, approver := map[string]Acceptance{}, ""
 	for text = strings.TrimPrefix(text, "\ufeff"); text != ""; { // some editors write a byte order mark
 		var id, reason string
 		id, reason, text = cutAcceptedRow(text)
 		if id != "" {
-			accepted[id] = Acceptance{By: by, Reason: reason}
+			accepted[id] = Acceptance{By: approver, Reason: reason}
 		} else if name := acceptedBy.FindStringSubmatch(reason); name != nil {
-			by = name[1]
+			approver = name[1]
 		}
 	}
 	return accepted
@@ -34,7 +34,7 @@ func ParseAccepted(text string) map[string]Acceptance {
 // a comment, the returned ID is empty.
 func cutAcceptedRow(text string) (id, reason, rest string) {
 	row, rest, _ := strings.Cut(text, "\n")
-	if cells, n := quotedRow(text, row); len(cells) > 0 {
+	if cells, n := parseQuotedRow(text, row); len(cells) > 0 {
 		if len(cells) > 1 && strings.HasPrefix(row, `"`) && !strings.HasPrefix(cells[0], "#") {
 			return cells[0], strings.Join(cells[1:], ", "), text[n:] // the ID may contain separators
 		}
@@ -51,7 +51,7 @@ func cutAcceptedRow(text string) (id, reason, rest string) {
 // the row's cells, omitting any empty cells after the first, and the row's length in bytes.
 // It returns zero values if the first line has no quotes or if the row is free text rather
 // than CSV.
-func quotedRow(text, firstLine string) (cells []string, n int) {
+func parseQuotedRow(text, firstLine string) (cells []string, n int) {
 	if !strings.Contains(firstLine, `"`) {
 		return nil, 0
 	}

@@ -64,10 +64,10 @@ func (c *clock) maxSkew(margin time.Duration) (skew time.Duration) {
 
 // finish reports each record that was written after its signature, unless another pair has
 // a similar offset, which would indicate clock skew.
-func (c *clock) finish(found *findings) {
+func (c *clock) finish(results *findings) {
 	for key, entry := range c.offsets {
 		if entry.late != nil && c.pairsNear(key) == 1 {
-			found.add(entry.late)
+			results.add(entry.late)
 		}
 	}
 }

@@ -26,17 +26,17 @@ func TestClockSkew(t *testing.T) {
 			for _, attack := range []bool{false, true} {
 				w := newWorld(form)
 				w.start("r1")
-				work := func(ahead time.Duration) {
+				issueTokens := func(ahead time.Duration) {
 					for range 30 {
 						w.advance(time.Second)
 						w.issueWithClock(ahead)
 					}
 				}
-				work(c.before)
+				issueTokens(c.before)
 				if attack {
 					w.signUndeclared(ring).sender = attacker
 				}
-				work(c.after)
+				issueTokens(c.after)
 				w.extendLog()
 				var want kinds
 				if attack {
@@ -55,7 +55,7 @@ func (w *world) issueWithClock(ahead time.Duration) {
 	w.now = now
 	w.sign(b)
 	w.now = now.Add(ahead + 2*time.Millisecond)
-	w.outcome(b, audit.OutcomeIssued)
+	w.recordOutcome(b, audit.OutcomeIssued)
 	w.now = now.Add(3 * time.Millisecond)
 }
 
@@ -67,31 +67,31 @@ func TestLateRecords(t *testing.T) {
 		return vaultlogtest.Identity{Accessor: replica, SecretID: replica}
 	}
 	for name, c := range map[string]struct {
-		after time.Duration // time between r2's last record and the signatures
-		by    vaultlogtest.Identity
-		want  kinds
+		delay  time.Duration // time between r2's last record and the signatures
+		sender vaultlogtest.Identity
+		want   kinds
 	}{
-		"with r2's credentials":       {after: 30 * time.Second, by: identityOf("r2"), want: kinds{reconcile.NotEvaluated}},
-		"immediately after a restart": {after: 5 * time.Second, by: vaultlogtest.Identity{Accessor: "new", SecretID: "r2"}, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
-		"after a restart":             {after: 2 * time.Minute, by: vaultlogtest.Identity{Accessor: "new", SecretID: "r2"}, want: kinds{reconcile.NotEvaluated}},
-		"an hour later":               {after: 61 * time.Minute, by: identityOf("r2"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
-		"with other credentials":      {after: 30 * time.Second, by: attacker, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
-		"with r1's credentials":       {after: 30 * time.Second, by: identityOf("r1"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"with r2's credentials":       {delay: 30 * time.Second, sender: identityOf("r2"), want: kinds{reconcile.NotEvaluated}},
+		"immediately after a restart": {delay: 5 * time.Second, sender: vaultlogtest.Identity{Accessor: "new", SecretID: "r2"}, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"after a restart":             {delay: 2 * time.Minute, sender: vaultlogtest.Identity{Accessor: "new", SecretID: "r2"}, want: kinds{reconcile.NotEvaluated}},
+		"an hour later":               {delay: 61 * time.Minute, sender: identityOf("r2"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"with other credentials":      {delay: 30 * time.Second, sender: attacker, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"with r1's credentials":       {delay: 30 * time.Second, sender: identityOf("r1"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
 	} {
 		forEachForm(t, func(t *testing.T, form logForm) {
 			w := newWorld(form)
 			issue := func(replica string) {
 				b := w.recordIntents(replica, w.newToken(ring))
 				w.sign(b).sender = identityOf(replica)
-				w.outcome(b, audit.OutcomeIssued)
+				w.recordOutcome(b, audit.OutcomeIssued)
 				w.advance(time.Second)
 			}
 			w.start("r1")
 			w.start("r2")
 			issue("r1")
 			issue("r2")
-			w.advance(c.after)
-			w.signUndeclaredBatch(ring, 3).sender = c.by
+			w.advance(c.delay)
+			w.signUndeclaredBatch(ring, 3).sender = c.sender
 			w.advance(time.Minute)
 			issue("r1")
 			w.compare(t).wantKinds(t, name, c.want...)

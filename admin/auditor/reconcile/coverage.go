@@ -41,7 +41,7 @@ func (r *run) checkCoverage() error {
 	for _, missing := range r.summary.Coverage.Missing(period, max(logscan.MaxSilence, r.cfg.Margin)) {
 		r.findings.add(&Finding{Kind: NotEvaluated, Description: missing})
 	}
-	r.addDamage(log.Gaps.In(period))
+	r.addDamage(log.Gaps.Overlapping(period))
 	return nil
 }
 
@@ -68,7 +68,7 @@ func (r *run) addDamage(gaps vaultlog.Gaps) {
 // log shows. The period has a zero From if the records go back to Signet's first signature.
 func (r *run) recordedPeriod() logscan.Span {
 	span := logscan.Span{From: r.summary.Coverage.Records.From, To: records.Forever}
-	firstStart := r.logStats.From.Before(span.From) && !r.firstSigned().Before(span.From) && r.replicas.older() == ""
+	firstStart := r.logStats.From.Before(span.From) && !r.firstSignatureTime().Before(span.From) && r.replicas.describeMissingOlder() == ""
 	if firstStart {
 		span.From = time.Time{}
 	}
@@ -78,7 +78,7 @@ func (r *run) recordedPeriod() logscan.Span {
 		}
 	}
 	logEnd := r.logStats.To
-	if silences := r.logStats.Silences.In(logscan.Span{From: span.To}); len(silences) > 0 {
+	if silences := r.logStats.Silences.Overlapping(logscan.Span{From: span.To}); len(silences) > 0 {
 		logEnd = silences[0].From // another Vault node may have signed after this time
 	}
 	span.To = later(span.To, logEnd)

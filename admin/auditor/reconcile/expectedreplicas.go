@@ -15,9 +15,9 @@ func (rs *replicas) evaluateChains() {
 			continue
 		}
 		for _, c := range rep.chains {
-			within := func(other *chain) bool { return other.From.Before(c.From) && other.To.After(c.To) }
-			explainsNothing := c.explains.From.IsZero()
-			if explainsNothing || !slices.ContainsFunc(rep.chains, within) {
+			encloses := func(other *chain) bool { return other.From.Before(c.From) && other.To.After(c.To) }
+			explainsNothing := c.explained.From.IsZero()
+			if explainsNothing || !slices.ContainsFunc(rep.chains, encloses) {
 				continue
 			}
 			verb := "claims signatures"
@@ -25,7 +25,7 @@ func (rs *replicas) evaluateChains() {
 				verb = "explains requests or tokens"
 			}
 			rs.findings.add(&Finding{
-				Kind: BrokenChain, Time: c.explains.From, Last: c.explains.To, Count: c.intents, Record: c.location.String(), Replica: rep.name, Seq: c.seq,
+				Kind: BrokenChain, Time: c.explained.From, Last: c.explained.To, Count: c.intents, Record: c.location.String(), Replica: rep.name, Seq: c.seq,
 				Description: "a second chain of records " + verb + " in the name of " + rep.name + " while that replica's own chain was still active; either the second chain is forged or two replicas share a name",
 			})
 		}
@@ -35,9 +35,9 @@ func (rs *replicas) evaluateChains() {
 // evaluateNames compares the replicas that wrote records with [Config.Replicas]. A mismatch does
 // not indicate misuse, because a replica may be new or may not have run.
 func (rs *replicas) evaluateNames() {
-	seen := rs.seen()
+	active := rs.activeNames()
 	if rs.cfg.Replicas == nil {
-		rs.notes.addList("the records come from %s; list all replicas with --replicas to check that none is missing", seen)
+		rs.notes.addList("the records come from %s; list all replicas with --replicas to check that none is missing", active)
 		return
 	}
 	for _, name := range rs.notProvided() {
@@ -46,7 +46,7 @@ func (rs *replicas) evaluateNames() {
 			Description: "--replicas lists " + name + ", which has no records in the audit period; provide its records, or remove it from the list if it did not run",
 		})
 	}
-	for _, name := range seen {
+	for _, name := range active {
 		if !slices.Contains(rs.cfg.Replicas, name) {
 			rs.findings.add(&Finding{
 				Kind: NotEvaluated, Replica: name,
@@ -57,7 +57,7 @@ func (rs *replicas) evaluateNames() {
 }
 
 // activeNames returns the names of the replicas that wrote records in the audit period.
-func (rs *replicas) seen() (names []string) {
+func (rs *replicas) activeNames() (names []string) {
 	for _, rep := range rs.sorted() {
 		if !rep.isCommand() && rs.cfg.overlapsPeriod(rep.begin(), rep.end()) {
 			names = append(names, rep.name)
@@ -69,8 +69,8 @@ func (rs *replicas) seen() (names []string) {
 // notProvided returns the replicas in [Config.Replicas] that have no records in the audit
 // period.
 func (rs *replicas) notProvided() []string {
-	seen := rs.seen()
-	return slices.DeleteFunc(slices.Clone(rs.cfg.Replicas), func(name string) bool { return slices.Contains(seen, name) })
+	active := rs.activeNames()
+	return slices.DeleteFunc(slices.Clone(rs.cfg.Replicas), func(name string) bool { return slices.Contains(active, name) })
 }
 
 // evaluateOtherRings handles intent records for key rings that are not in the
@@ -80,12 +80,12 @@ func (rs *replicas) evaluateOtherRings() {
 	foreignIntents := 0
 	for _, rep := range rs.sorted() {
 		switch {
-		case rep.otherRings == 0:
+		case rep.otherRingIntents == 0:
 		case len(rep.origins) == 0:
-			foreignIntents += rep.otherRings
+			foreignIntents += rep.otherRingIntents
 		default:
 			rs.findings.add(&Finding{
-				Kind: NotEvaluated, Count: rep.otherRings, Replica: rep.name,
+				Kind: NotEvaluated, Count: rep.otherRingIntents, Replica: rep.name,
 				Description: "signatures use rings that are not in signet.yaml, such as " + rep.otherRing + "; reconcile this period with the signet.yaml that was in effect at the time",
 			})
 		}

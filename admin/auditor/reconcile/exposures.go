@@ -41,13 +41,13 @@ func (k *Key) Exposures(state *transit.KeyData) (all []Exposure) {
 // an auditor accepts them. The findings do not name an identity, because the requests that
 // reveal the conditions are only reads.
 type exposures struct {
-	*shared
+	*sharedState
 
 	byID map[string]*Finding
 	// alreadyReported holds the IDs of exposures that do not need a separate finding,
 	// because another finding reports the request that caused them and identifies its
 	// sender.
-	caused map[string]bool
+	alreadyReported map[string]bool
 }
 
 const logRawID = "log_raw"
@@ -65,7 +65,7 @@ func (x *exposures) addState(e *vaultlog.Entry, key *Key, state *transit.KeyData
 // addCause records that f already reports the request that exposed a key.
 func (x *exposures) addCause(f *Finding) {
 	if x.cfg.inPeriod(f.Time) || x.cfg.isAccepted(f.RequestID) {
-		x.caused[exposureID(f.Kind, f.Key)] = true
+		x.alreadyReported[exposureID(f.Kind, f.Key)] = true
 	}
 }
 
@@ -111,7 +111,7 @@ func (x *exposures) finish(ctx context.Context) {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(x.byID)) {
-		if !x.caused[id] {
+		if !x.alreadyReported[id] {
 			x.findings.add(x.byID[id])
 		}
 	}

@@ -59,7 +59,7 @@ func TestExposureWithLoggedCause(t *testing.T) {
 // Unhashed client tokens reveal that log_raw is enabled, even if it was enabled before the
 // start of the audit log.
 func TestRawLog(t *testing.T) {
-	w := worldWith(unhashedLog, nothing)
+	w := worldWith(unhashedLog, noEvent)
 	for token, want := range map[string]kinds{"hvs.CAESIJ": {reconcile.AuditDeviceChanged}, "[REDACTED]": nil} {
 		log := regexp.MustCompile(`"client_token":"[^"]*"`).ReplaceAllString(string(w.log()), `"client_token":"`+token+`"`)
 		cfg := w.config()

@@ -18,7 +18,7 @@ import (
 const maxFindings = 100_000
 
 type findings struct {
-	*shared
+	*sharedState
 
 	kept        map[Kind][]*Finding
 	aggregates  map[aggregateKey]*Finding
@@ -67,11 +67,11 @@ func (fs *findings) noteOutOfPeriod() {
 	rows := Timeline(fs.outOfPeriod)
 	for i := range rows[:min(len(rows), maxListed)] {
 		r := &rows[i]
-		by := ""
+		sender := ""
 		if r.Address != "" {
-			by = " by " + cmp.Or(r.Identity, "an unknown identity") + " from " + r.Address
+			sender = " by " + cmp.Or(r.Identity, "an unknown identity") + " from " + r.Address
 		}
-		fs.notes.add(fmt.Sprintf("outside the audit period, first at %s: %d %s%s: %s", logmerge.FormatTime(r.First), r.Count, r.Kind, by, r.Description))
+		fs.notes.add(fmt.Sprintf("outside the audit period, first at %s: %d %s%s: %s", logmerge.FormatTime(r.First), r.Count, r.Kind, sender, r.Description))
 	}
 	fs.notes.addCount("%s outside the audit period; omit --since and --until to see all events", len(rows)-maxListed, "more event is", "more events are")
 }

@@ -14,7 +14,7 @@ import (
 // A hashCache caches the audit log hashes that Vault computes for plaintext values.
 type hashCache struct {
 	cfg       *Config
-	known     map[string]string // plaintext value to hash
+	byValue   map[string]string // plaintext value to hash
 	requested int               // number of values sent to Vault
 
 	// The first and the most recent salt marker in each audit log file; see [salt].
@@ -26,13 +26,13 @@ type hashCache struct {
 }
 
 func newHashCache(cfg *Config) *hashCache {
-	return &hashCache{cfg: cfg, known: map[string]string{}, first: map[string]string{}, latest: map[string]string{}}
+	return &hashCache{cfg: cfg, byValue: map[string]string{}, first: map[string]string{}, latest: map[string]string{}}
 }
 
 // fetch requests the hashes of the uncached values, in chunks.
 func (h *hashCache) fetch(ctx context.Context, values []string) {
 	const chunkSize = 256
-	missing := slices.DeleteFunc(slices.Clone(values), func(value string) bool { return h.known[value] != "" })
+	missing := slices.DeleteFunc(slices.Clone(values), func(value string) bool { return h.byValue[value] != "" })
 	for chunk := range slices.Chunk(missing, chunkSize) {
 		if h.cfg.Hasher == nil || h.vaultErr != nil {
 			return
@@ -43,7 +43,7 @@ func (h *hashCache) fetch(ctx context.Context, values []string) {
 			return
 		}
 		for i, value := range chunk {
-			h.known[value] = hashes[i]
+			h.byValue[value] = hashes[i]
 		}
 		h.requested += len(chunk)
 		h.cfg.Progress(Hashing, int64(h.requested), 0)
@@ -53,12 +53,12 @@ func (h *hashCache) fetch(ctx context.Context, values []string) {
 // hashOf returns the audit log hash of value, or "" if Vault is unavailable.
 func (h *hashCache) hashOf(ctx context.Context, value string) string {
 	h.fetch(ctx, []string{value})
-	return h.known[value]
+	return h.byValue[value]
 }
 
 func (h *hashCache) forget(values []string) {
 	for _, value := range values {
-		delete(h.known, value)
+		delete(h.byValue, value)
 	}
 }
 
@@ -135,11 +135,11 @@ func (h *hashCache) matches(ctx context.Context, got, want any) bool {
 		return false
 	}
 	text := fmt.Sprint(got)
-	wanted := fmt.Sprint(want)
+	wantText := fmt.Sprint(want)
 	if vaultlog.Hashed([]byte(text)) {
-		wanted = h.hashOf(ctx, wanted) // "" if Vault is unavailable, which never matches
+		wantText = h.hashOf(ctx, wantText) // "" if Vault is unavailable, which never matches
 	}
-	return text == wanted
+	return text == wantText
 }
 
 // matchesMembers reports whether got is an object with exactly the members of want.
@@ -149,7 +149,7 @@ func (h *hashCache) matchesMembers(ctx context.Context, got any, want map[string
 		return false
 	}
 	for name := range members {
-		if _, wanted := want[name]; !wanted {
+		if _, expected := want[name]; !expected {
 			return false
 		}
 	}

@@ -14,7 +14,7 @@ import (
 // allowed to authenticate from any address, because their signatures must still have
 // records.
 type identities struct {
-	*shared
+	*sharedState
 
 	// issuers holds the first login with Signet's issuer policy from each address and
 	// identity. It is used only for notes.
@@ -63,13 +63,13 @@ func (ids *identities) evaluateHolder(e *vaultlog.Entry, n int, description stri
 // finish adds a note about issuer logins that came from an address that no replica signed
 // from.
 func (ids *identities) finish() {
-	var elsewhere []string
+	var unexpectedLogins []string
 	for from, identity := range ids.issuers {
 		if !slices.ContainsFunc(ids.replicas.sorted(), func(rep *replica) bool { return rep.isAt(from.address) }) {
 			ids.replicas.dropSpoofedHost(&identity.Principal)
-			elsewhere = append(elsewhere, identity.Principal.Name()+" from "+cmp.Or(from.address, "an unknown address")+" at "+logmerge.FormatTime(identity.Time))
+			unexpectedLogins = append(unexpectedLogins, identity.Principal.Name()+" from "+cmp.Or(from.address, "an unknown address")+" at "+logmerge.FormatTime(identity.Time))
 		}
 	}
-	slices.Sort(elsewhere)
-	ids.notes.addList("Signet's role was used from an address with no known replica; the cause may be `signet vault check`, a replica whose records are missing, or a stolen SecretID: %s", elsewhere)
+	slices.Sort(unexpectedLogins)
+	ids.notes.addList("Signet's role was used from an address with no known replica; the cause may be `signet vault check`, a replica whose records are missing, or a stolen SecretID: %s", unexpectedLogins)
 }

@@ -16,8 +16,8 @@ import (
 
 // legitimateEvents lists events that occur in normal operation. None of them may be
 // reported as a finding.
-var legitimate = map[string]func(w *world){
-	"no event": nothing,
+var legitimateEvents = map[string]func(w *world){
+	"no event": noEvent,
 
 	// Retries. If a request or its response is lost, the replica writes a second intent
 	// record for the same input.
@@ -26,20 +26,20 @@ var legitimate = map[string]func(w *world){
 	"canary response lost":        func(w *world) { w.issueAfterLostResponse(w.newCanary(ring)) },
 	"request lost": func(w *world) {
 		token := w.newToken(ring)
-		w.outcome(w.recordIntents("r1", token), audit.OutcomeUnknown)
+		w.recordOutcome(w.recordIntents("r1", token), audit.OutcomeUnknown)
 		w.issueAll("r1", token)
 	},
 	"response missing from the audit log": func(w *world) {
 		b := w.recordIntents("r1", w.newToken(ring))
 		w.sign(b).responded = false
-		w.outcome(b, audit.OutcomeUnknown)
+		w.recordOutcome(b, audit.OutcomeUnknown)
 	},
 	// The retried token has key version 2 in its header, so its signing input is different.
 	"version rejected, header rebuilt": func(w *world) {
 		token := w.newToken(ring)
 		b := w.recordIntents("r1", token)
 		w.sign(b).err = "requested version for signing is less than the minimum encryption key version"
-		w.outcome(b, audit.OutcomeDiscarded)
+		w.recordOutcome(b, audit.OutcomeDiscarded)
 		token.Input = w.newInput()
 		token.KeyVersion = 2
 		w.issueAll("r1", token)
@@ -47,13 +47,13 @@ var legitimate = map[string]func(w *world){
 	"batch with discarded signatures": func(w *world) {
 		b := w.recordIntents("r1", w.newToken(ring), w.newToken(ring), w.newToken(ring))
 		w.sign(b)
-		w.outcome(b, audit.OutcomeIssued, audit.OutcomeDiscarded, audit.OutcomeUnknown)
+		w.recordOutcome(b, audit.OutcomeIssued, audit.OutcomeDiscarded, audit.OutcomeUnknown)
 	},
 	// Signet 0.2.0 and 0.3.0 write a record a second time if the disk fills up during the
 	// first attempt.
 	"outcome recorded twice": func(w *world) {
 		b := w.issueTokens("r1", ring, 3)
-		w.outcome(b, audit.OutcomeIssued)
+		w.recordOutcome(b, audit.OutcomeIssued)
 	},
 	"replica killed before recording the outcome": func(w *world) {
 		w.sign(w.recordIntents("r1", w.newToken(ring)))
@@ -80,7 +80,7 @@ var legitimate = map[string]func(w *world){
 		}
 		w.advance(15 * time.Second)
 		for _, b := range waiting {
-			w.outcome(b, audit.OutcomeUnknown)
+			w.recordOutcome(b, audit.OutcomeUnknown)
 		}
 		w.advance(5 * time.Second)
 		for _, b := range waiting {
@@ -167,14 +167,14 @@ var legitimate = map[string]func(w *world){
 		for i := range 6 {
 			b := w.recordIntents("r1", w.newToken(ring))
 			w.sign(b).sender = vaultlogtest.Identity{Accessor: "r1", Address: fmt.Sprint("10.0.0.", 1+i%2)}
-			w.outcome(b, audit.OutcomeIssued)
+			w.recordOutcome(b, audit.OutcomeIssued)
 		}
 	},
 	"key rotation": func(w *world) {
-		w.request("update", "transit/keys/"+ring+"/rotate").showState(keyState{minDecryption: 1, minEncryption: 1})
+		w.request("update", "transit/keys/"+ring+"/rotate").setResponseState(keyState{minDecryption: 1, minEncryption: 1})
 		w.configure(map[string]any{"min_encryption_version": "2"}, keyState{minDecryption: 1, minEncryption: 2})
 		w.configure(map[string]any{"min_decryption_version": "2"}, keyState{minDecryption: 2, minEncryption: 2})
-		w.requestWith("update", "transit/keys/"+ring+"/trim", map[string]any{"min_available_version": "2"}).showState(keyState{minDecryption: 2, minEncryption: 2})
+		w.requestWith("update", "transit/keys/"+ring+"/trim", map[string]any{"min_available_version": "2"}).setResponseState(keyState{minDecryption: 2, minEncryption: 2})
 		w.version = 2
 	},
 	"minimum version raised, no response": func(w *world) {
@@ -225,7 +225,7 @@ var legitimate = map[string]func(w *world){
 func base64Of(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
 
 func TestLegitimateEventsAreClean(t *testing.T) {
-	for name, event := range legitimate {
+	for name, event := range legitimateEvents {
 		forEachForm(t, func(t *testing.T, form logForm) {
 			worldWith(form, event).compare(t).wantKinds(t, name)
 		})

@@ -19,8 +19,8 @@ type logProfile struct {
 	signingMounts map[string]bool // accessors of the mounts that made recorded signatures
 	remounted     bool            // if true, a second mount at Signet's path may belong to the same Vault
 
-	firstSigner *vaultlog.Principal // sender of the first recorded signature, or nil
-	firstByOwn  time.Time           // time of the first recorded signature by a configured identity, or zero
+	firstSigner       *vaultlog.Principal // sender of the first recorded signature, or nil
+	firstOwnSignature time.Time           // time of the first recorded signature by a configured identity, or zero
 }
 
 func (p *logProfile) add(e *vaultlog.Entry, path string) {
@@ -56,8 +56,8 @@ func (p *logProfile) addRecorded(r *signRequest) {
 	if p.firstSigner == nil {
 		p.firstSigner = new(r.Principal)
 	}
-	if p.firstByOwn.IsZero() && p.cfg.isOwn(&r.Principal) {
-		p.firstByOwn = r.Time
+	if p.firstOwnSignature.IsZero() && p.cfg.isOwn(&r.Principal) {
+		p.firstOwnSignature = r.Time
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 // is a finding if its position shows that it belongs to the audit period.
 func TestMisdatedLine(t *testing.T) {
 	const day = 24 * time.Hour
-	asWritten := func([]string) {}
+	keepOrder := func([]string) {}
 	shuffle := func(rows []string) {
 		rand.New(rand.NewPCG(1, 2)).Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
 	}
@@ -28,7 +28,7 @@ func TestMisdatedLine(t *testing.T) {
 		oldest := len(rows) / 4
 		copy(rows, slices.Concat(rows[oldest:], rows[:oldest]))
 	}
-	found := kinds{reconcile.UndeclaredSignature}
+	undeclared := kinds{reconcile.UndeclaredSignature}
 	for name, c := range map[string]struct {
 		// The attack follows this many legitimate requests. The first 20 are on the audited
 		// day, and the next 20 are on the following day.
@@ -37,10 +37,10 @@ func TestMisdatedLine(t *testing.T) {
 		reorder func(rows []string)
 		want    kinds
 	}{
-		"a day early, within the period":      {after: 10, shift: -day, reorder: asWritten, want: found},
-		"a week late, within the period":      {after: 10, shift: 7 * day, reorder: asWritten, want: found},
-		"a day early, just after the period":  {after: 20, shift: -day, reorder: asWritten, want: found},
-		"two days early, within the next day": {after: 30, shift: -2 * day, reorder: asWritten},
+		"a day early, within the period":      {after: 10, shift: -day, reorder: keepOrder, want: undeclared},
+		"a week late, within the period":      {after: 10, shift: 7 * day, reorder: keepOrder, want: undeclared},
+		"a day early, just after the period":  {after: 20, shift: -day, reorder: keepOrder, want: undeclared},
+		"two days early, within the next day": {after: 30, shift: -2 * day, reorder: keepOrder},
 		"export sorted newest first":          {after: 10, shift: -day, reorder: slices.Reverse[[]string]},
 		"rotated files, oldest last":          {after: 30, shift: -2 * day, reorder: oldestFileLast},
 		"unordered export":                    {after: 10, shift: -day, reorder: shuffle},
@@ -95,8 +95,8 @@ func TestOtherVault(t *testing.T) {
 		sameFile bool
 		want     kinds
 	}{
-		"in a separate file": {event: nothing},
-		"in the same file":   {event: nothing, sameFile: true},
+		"in a separate file": {event: noEvent},
+		"in the same file":   {event: noEvent, sameFile: true},
 		"in the same file, after a remount": {
 			event: oneRequest("update", "sys/remount", nil), sameFile: true,
 			want: kinds{reconcile.MountChanged, reconcile.UndeclaredSignature, reconcile.UndeclaredSignature, reconcile.KeyConfig, reconcile.Restore},
@@ -115,10 +115,10 @@ func TestOtherVault(t *testing.T) {
 		}
 	}
 
-	w := worldWith(unhashedLog, nothing)
-	piped := w.config()
-	piped.Log.Stdin = strings.NewReader(string(w.log()) + otherLog(transitRequests))
-	result, err := reconcile.Run(t.Context(), piped)
+	w := worldWith(unhashedLog, noEvent)
+	pipeConfig := w.config()
+	pipeConfig.Log.Stdin = strings.NewReader(string(w.log()) + otherLog(transitRequests))
+	result, err := reconcile.Run(t.Context(), pipeConfig)
 	if err != nil || !strings.Contains(strings.Join(result.Summary.Notes, "\n"), "a pipe cannot be read twice") {
 		t.Errorf("from a pipe: got %+v, %v; want a note about the pipe", result, err)
 	}
@@ -128,21 +128,21 @@ func TestOtherVault(t *testing.T) {
 // keeps writing intent records.
 func TestSilence(t *testing.T) {
 	for name, c := range map[string]struct {
-		issues, otherTraffic bool
-		want                 kinds
+		tokensIssued, otherTraffic bool
+		want                       kinds
 	}{
-		"another Vault node was active": {issues: true, want: kinds{reconcile.NotEvaluated}},
+		"another Vault node was active": {tokensIssued: true, want: kinds{reconcile.NotEvaluated}},
 		"Vault was down":                {},
-		"other requests were logged":    {issues: true, otherTraffic: true, want: slices.Repeat(kinds{reconcile.UnsignedRecord}, 12)},
+		"other requests were logged":    {tokensIssued: true, otherTraffic: true, want: slices.Repeat(kinds{reconcile.UnsignedRecord}, 12)},
 	} {
 		w := worldWith(unhashedLog, func(w *world) {
 			for range 12 {
 				w.advance(10 * time.Second)
 				outcome := audit.OutcomeUnknown
-				if c.issues {
+				if c.tokensIssued {
 					outcome = audit.OutcomeIssued
 				}
-				w.outcome(w.recordIntents("r1", w.newToken(ring)), outcome)
+				w.recordOutcome(w.recordIntents("r1", w.newToken(ring)), outcome)
 				if c.otherTraffic {
 					w.request("read", "sys/leader")
 				}
@@ -158,7 +158,7 @@ func TestSilence(t *testing.T) {
 
 // A log shipper has dropped all responses, so the audit log no longer shows that Vault
 // rejected two suspicious requests. Neither request can be evaluated.
-func TestOnlyRequests(t *testing.T) {
+func TestLogWithoutResponses(t *testing.T) {
 	w := worldWith(unhashedLog, func(w *world) {
 		w.signUndeclared(ring).err = "permission denied"
 		w.request("read", "transit/export/signing-key/"+ring).err = "permission denied"
@@ -180,7 +180,7 @@ func TestAuthMethodMigration(t *testing.T) {
 	issueAsWorkload := func() {
 		b := w.recordIntents("r1", w.newToken(ring))
 		w.sign(b).sender.DisplayName = "kubernetes-signet-signet"
-		w.outcome(b, audit.OutcomeIssued)
+		w.recordOutcome(b, audit.OutcomeIssued)
 	}
 	compareNow := func() *comparison {
 		cfg := w.config()
@@ -205,7 +205,7 @@ func TestAuthMethodMigration(t *testing.T) {
 func (w *world) issueWithOwnSecretID(replica string) {
 	b := w.recordIntents(replica, w.newToken(ring))
 	w.sign(b).sender = vaultlogtest.Identity{Accessor: replica, SecretID: replica, Host: replica}
-	w.outcome(b, audit.OutcomeIssued)
+	w.recordOutcome(b, audit.OutcomeIssued)
 }
 
 // An attacker signs with the SecretID of a decommissioned replica. The result is
@@ -243,10 +243,10 @@ func TestSpoofedHost(t *testing.T) {
 			t.Errorf("SecretID %q: finding has the wrong host or command: %+v", secretID, f)
 		}
 
-		later := w.config()
-		later.Since = got.findings[0].Time.Add(time.Second)
+		laterConfig := w.config()
+		laterConfig.Since = got.findings[0].Time.Add(time.Second)
 		identity := got.findings[0].Principal.Name()
-		compare(t, later, t.TempDir()).wantNote(t, secretID, "undeclared_signature by "+identity+" from")
+		compare(t, laterConfig, t.TempDir()).wantNote(t, secretID, "undeclared_signature by "+identity+" from")
 	}
 }
 

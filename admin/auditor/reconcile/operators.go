@@ -14,7 +14,7 @@ import (
 // operatorActions collects legitimate changes to Signet's keys and permissions, which are
 // reported as notes.
 type operatorActions struct {
-	*shared
+	*sharedState
 
 	all         []operatorAction
 	outOfPeriod []operatorAction // kept because later entries may show that they are misdated

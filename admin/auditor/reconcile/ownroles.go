@@ -22,9 +22,9 @@ type OwnRole struct {
 // If cfg specifies only a Vault token, then another program, such as Vault Agent,
 // authenticates on Signet's behalf with an unknown role. In that case OwnRolesOf returns
 // nil unless extra roles are given.
-func OwnRolesOf(cfg *config.Config, created []vaultinit.Role, extra []string) (all []OwnRole) {
+func OwnRolesOf(cfg *config.Config, initRoles []vaultinit.Role, extraRoles []string) (all []OwnRole) {
 	readsToken := cfg.Vault.Auth.Method == config.AuthTokenFile || cfg.Vault.Auth.Method == config.AuthToken
-	if readsToken && len(extra) == 0 {
+	if readsToken && len(extraRoles) == 0 {
 		return nil
 	}
 	add := func(name, method string) {
@@ -39,10 +39,10 @@ func OwnRolesOf(cfg *config.Config, created []vaultinit.Role, extra []string) (a
 	if cfg.Keeper != nil {
 		add(cfg.Keeper.Auth.Role, cfg.Keeper.Auth.Mount)
 	}
-	for _, name := range extra {
+	for _, name := range extraRoles {
 		add(name, "")
 	}
-	for _, role := range created {
+	for _, role := range initRoles {
 		if role.Path == "" { // another process may use a role of this name
 			add(role.Name, "")
 			continue

@@ -14,57 +14,57 @@ import (
 // case, an event occurs on the first day and may be repeated on the second. Only the second
 // day is audited.
 func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
-	refreshRevoked := func(w *world) { w.refresh("s1", "user:alice") }
+	refreshRevokedSession := func(w *world) { w.refresh("s1", "user:alice") }
 	for name, c := range map[string]struct {
-		before func(w *world) // runs once, on the first day
-		act    func(w *world) // runs on the first day, and optionally again on the second
-		want   reconcile.Kind
+		setup func(w *world) // runs once, on the first day
+		event func(w *world) // runs on the first day, and optionally again on the second
+		want  reconcile.Kind
 	}{
 		"revoked session restored": {
-			before: func(w *world) {
+			setup: func(w *world) {
 				w.write("r1", audit.Record{Event: audit.EventRevoked, SID: "s1", ClientID: "login"})
 				w.advance(time.Minute)
 			},
-			act:  refreshRevoked,
-			want: reconcile.EndedSession,
+			event: refreshRevokedSession,
+			want:  reconcile.EndedSession,
 		},
 		"signature by a restored key": {
-			before: func(w *world) { w.request("update", "transit/restore/innocent") },
-			act:    func(w *world) { w.signUndeclared("innocent") },
-			want:   reconcile.UndeclaredSignature,
+			setup: func(w *world) { w.request("update", "transit/restore/innocent") },
+			event: func(w *world) { w.signUndeclared("innocent") },
+			want:  reconcile.UndeclaredSignature,
 		},
 		"wrong key version in a hashed log": {
-			before: nothing,
-			act: func(w *world) {
+			setup: noEvent,
+			event: func(w *world) {
 				w.form = hashedLog
 				b := w.recordIntents("r1", w.newToken(hmacRing))
 				w.sign(b).version = 3
-				w.outcome(b, audit.OutcomeIssued)
+				w.recordOutcome(b, audit.OutcomeIssued)
 			},
 			want: reconcile.WrongVersion,
 		},
 		"signature by another identity": {
-			before: nothing,
-			act: func(w *world) {
+			setup: noEvent,
+			event: func(w *world) {
 				b := w.recordIntents("r1", w.newToken(ring))
 				w.sign(b).sender.Role = "nightly-issuer"
-				w.outcome(b, audit.OutcomeIssued)
+				w.recordOutcome(b, audit.OutcomeIssued)
 			},
 			want: reconcile.OtherLogin,
 		},
 	} {
-		for _, again := range []bool{false, true} {
+		for _, repeat := range []bool{false, true} {
 			w := worldWith(unhashedLog, func(w *world) {
-				c.before(w)
-				c.act(w)
+				c.setup(w)
+				c.event(w)
 			})
 			w.advance(24 * time.Hour)
 			midnight := w.now
 			w.advance(time.Minute)
 			w.issueTokens("r1", ring, 1)
 			var want kinds
-			if again {
-				c.act(w)
+			if repeat {
+				c.event(w)
 				want = kinds{c.want}
 			}
 			w.issueTokens("r1", ring, 1)
@@ -73,7 +73,7 @@ func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
 			cfg.Since = midnight
 			got := compare(t, cfg, t.TempDir())
 			got.wantKinds(t, name, want...)
-			if again && len(got.findings) == 1 && (got.findings[0].Time.Before(midnight) || got.findings[0].Count > 1) {
+			if repeat && len(got.findings) == 1 && (got.findings[0].Time.Before(midnight) || got.findings[0].Count > 1) {
 				t.Errorf("%s: the finding includes the previous day: %+v", name, got.findings[0])
 			}
 		}
@@ -83,7 +83,7 @@ func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
 // A truncated line is reported only when the day that contains it is audited, even if the
 // file spans two days.
 func TestDamageOutsideAuditPeriod(t *testing.T) {
-	w := worldWith(unhashedLog, nothing)
+	w := worldWith(unhashedLog, noEvent)
 	firstDay := w.now
 	w.advance(24 * time.Hour)
 	midnight := w.now
@@ -115,7 +115,7 @@ func TestCountsCoverOnlyAuditPeriod(t *testing.T) {
 		w.issueAfterLostResponse(w.newToken(ring))
 		b := w.recordIntents("r1", w.newToken(ring))
 		w.sign(b)
-		w.outcome(b, audit.OutcomeDiscarded)
+		w.recordOutcome(b, audit.OutcomeDiscarded)
 		w.recordIntents("r1", w.newToken(ring)) // no outcome is recorded
 	})
 	w.advance(24 * time.Hour)

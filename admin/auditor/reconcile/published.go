@@ -13,7 +13,7 @@ import (
 // Each JWKS record lists the keys that a replica published. It remains in effect until the
 // replica's next JWKS record or, if there is none, until the replica's last record.
 type publishedKeys struct {
-	*shared
+	*sharedState
 
 	current map[string]audit.Record // latest JWKS record of each replica
 	kids    map[string]bool

@@ -46,9 +46,9 @@ type systemRule struct {
 var systemRules = []systemRule{
 	{path: "sys/raw", operations: []string{"read"}, risk: risk{Export, "Vault's raw storage was read, which exposes every key in plaintext", true}},
 	{path: "sys/raw", risk: risk{Restore, "Vault's raw storage was written, which bypasses all checks", true}},
-	{path: "sys/storage/raft/snapshot-auto", operations: reads}, // reads only the schedule
+	{path: "sys/storage/raft/snapshot-auto", operations: readOperations}, // reads only the schedule
 	{path: "sys/storage/raft/snapshot-auto", note: "changed the destination of Vault's storage snapshots (which contain the encrypted keys)"},
-	{path: "sys/storage/raft/snapshot", operations: reads, note: "saved a snapshot of Vault's storage (which contains the encrypted keys)"},
+	{path: "sys/storage/raft/snapshot", operations: readOperations, note: "saved a snapshot of Vault's storage (which contains the encrypted keys)"},
 	{path: "sys/storage/raft/snapshot", risk: risk{Restore, "Vault was rolled back to a snapshot, including its keys and revoked tokens", true}},
 	{path: "sys/storage/raft/bootstrap/answer", note: "added a node to the Vault cluster (which receives a copy of its storage)"},
 	{path: "sys/replication/", note: "changed Vault's replication (which copies the keys to other clusters)"},
@@ -56,11 +56,11 @@ var systemRules = []systemRule{
 	{path: "sys/audit/", risk: risk{AuditDeviceChanged, "an audit device was enabled; any signatures made while no device was enabled were not logged", true}},
 	{path: "sys/config/auditing", risk: risk{AuditDeviceChanged, "Vault's audit configuration was changed", false}},
 	{path: "sys/remount", risk: risk{MountChanged, "a mount was moved, possibly to or from Signet's path, which changes who has permission to use it", false}},
-	{path: "sys/generate-root/update", risk: rootGenerated},
-	{path: "sys/generate-root-token/update", risk: rootGenerated}, // OpenBao 2.6
+	{path: "sys/generate-root/update", risk: rootGenerationRisk},
+	{path: "sys/generate-root-token/update", risk: rootGenerationRisk}, // OpenBao 2.6
 }
 
-var rootGenerated = risk{kind: RootTokenCreated, description: "a new Vault root token was generated, with full access to Signet's keys"}
+var rootGenerationRisk = risk{kind: RootTokenCreated, description: "a new Vault root token was generated, with full access to Signet's keys"}
 
 // systemRuleOf returns the first rule that matches a request, or the zero rule if none
 // does. The path is relative to Signet's namespace.
@@ -74,9 +74,9 @@ func systemRuleOf(e *vaultlog.Entry, path string) systemRule {
 	return systemRule{}
 }
 
-var reads = []string{"read", "list", "help", "header"}
+var readOperations = []string{"read", "list", "help", "header"}
 
-func isRead(e *vaultlog.Entry) bool { return slices.Contains(reads, e.Operation) }
+func isRead(e *vaultlog.Entry) bool { return slices.Contains(readOperations, e.Operation) }
 
 // LogBypass reports whether a request makes it possible to sign without leaving an audit
 // log entry. If so, it also returns a description of the request.

@@ -23,11 +23,11 @@ type secondPass struct {
 	// formerRoles belong to the auth method that Signet used before the configured one. They
 	// remain valid after the switch, because replicas are updated one at a time.
 	formerRoles []vaultinit.Role
-	switched    time.Time // time of the switch; zero if it has not happened
+	switchTime  time.Time // time of the switch; zero if it has not happened
 }
 
 func (p *logProfile) secondPass() secondPass {
-	s := secondPass{otherMounts: map[string]bool{}, otherFiles: map[string]bool{}, switched: p.firstByOwn}
+	s := secondPass{otherMounts: map[string]bool{}, otherFiles: map[string]bool{}, switchTime: p.firstOwnSignature}
 	if p.firstSigner == nil {
 		return s
 	}
@@ -61,7 +61,7 @@ func (s *secondPass) isFromOtherVault(e *vaultlog.Entry) bool {
 // isBeforeSwitch reports whether, at the given time, Signet was still using only its former
 // auth method.
 func (s *secondPass) isBeforeSwitch(at time.Time) bool {
-	return len(s.formerRoles) > 0 && (s.switched.IsZero() || at.Before(s.switched))
+	return len(s.formerRoles) > 0 && (s.switchTime.IsZero() || at.Before(s.switchTime))
 }
 
 func (r *run) noteSecondPass() {
@@ -70,8 +70,8 @@ func (r *run) noteSecondPass() {
 	r.notes.addList("skipped files and mounts that have no signatures matching the provided records and therefore belong to another Vault: %s", others)
 	if len(s.formerRoles) > 0 {
 		until := "the end of the log"
-		if !s.switched.IsZero() {
-			until = logmerge.FormatTime(s.switched)
+		if !s.switchTime.IsZero() {
+			until = logmerge.FormatTime(s.switchTime)
 		}
 		r.notes.add(fmt.Sprintf("until %s, Signet authenticated only with auth/%s, which is not in signet.yaml; delete its roles once no replica needs them", until, methodOf(s.formerRoles[0])))
 	}

@@ -87,31 +87,31 @@ func TestGatewayLogFormats(t *testing.T) {
 
 // An API log in an unrecognized format must be reported even if another API log is
 // readable.
-func TestSecondSeenFile(t *testing.T) {
-	const at = "2026-11-27T12:00:50Z "
+func TestSecondAPILog(t *testing.T) {
+	const timestamp = "2026-11-27T12:00:50Z "
 	inconclusive, unknown := kinds{reconcile.NotEvaluated}, kinds{reconcile.UnknownToken}
 	for name, c := range map[string]struct {
 		log  string
 		want kinds
 	}{
 		"empty":                      {log: "\n"},
-		"only another issuer's kid":  {log: at + "jti=x kid=other"},
-		"only another issuer's iss":  {log: at + "jti=x iss=https://other.example.com"},
-		"unnamed fields":             {log: at + "200 x " + seenKID, want: inconclusive},
+		"only another issuer's kid":  {log: timestamp + "jti=x kid=other"},
+		"only another issuer's iss":  {log: timestamp + "jti=x iss=https://other.example.com"},
+		"unnamed fields":             {log: timestamp + "200 x " + seenKID, want: inconclusive},
 		"CSV header only":            {log: "time,jti\n", want: inconclusive},
 		"malformed CSV row":          {log: "note,jti\na,jti-1\n\"b,x\n", want: inconclusive},
-		"foreign iss, Signet's kid":  {log: at + "jti=x iss=https://other.example.com key=" + seenKID, want: unknown},
-		"Signet's iss":               {log: at + "jti=x iss=https://signet.example.com", want: unknown},
-		"Signet's kid, abbreviated":  {log: at + "jti=x kid=" + seenKID[:8] + "...", want: unknown},
-		"foreign iss, nested object": {log: at + `{"jti":"x","act":{"iss":"https://other.example.com"}}`, want: unknown},
+		"foreign iss, Signet's kid":  {log: timestamp + "jti=x iss=https://other.example.com key=" + seenKID, want: unknown},
+		"Signet's iss":               {log: timestamp + "jti=x iss=https://signet.example.com", want: unknown},
+		"Signet's kid, abbreviated":  {log: timestamp + "jti=x kid=" + seenKID[:8] + "...", want: unknown},
+		"foreign iss, nested object": {log: timestamp + `{"jti":"x","act":{"iss":"https://other.example.com"}}`, want: unknown},
 	} {
-		got := reconcileSeen(t, at+"jti=jti-1", c.log)
+		got := reconcileSeen(t, timestamp+"jti=jti-1", c.log)
 		got.wantKinds(t, name, c.want...)
 		if len(got.findings) > 0 && !strings.Contains(got.findings[0].Message, "api.log") {
 			t.Errorf("%s: got message %q, want it to name the file", name, got.findings[0].Message)
 		}
 	}
-	if got := reconcileSeen(t, at+"jti=x", "unreadable").summary.Verdict; got != reconcile.Found {
+	if got := reconcileSeen(t, timestamp+"jti=x", "unreadable").summary.Verdict; got != reconcile.Found {
 		t.Errorf("finding plus an unreadable file: got verdict %q, want %q", got, reconcile.Found)
 	}
 }

@@ -29,17 +29,17 @@ func Timeline(all []Finding) []Row {
 	indexes := map[Row]int{}
 	for i := range all {
 		f := &all[i]
-		common := Row{Kind: f.Kind, Replica: f.Replica, Description: f.Description, Command: f.Command, Reason: f.Reason, AcceptedBy: f.AcceptedBy}
+		key := Row{Kind: f.Kind, Replica: f.Replica, Description: f.Description, Command: f.Command, Reason: f.Reason, AcceptedBy: f.AcceptedBy}
 		if fromRecords := f.Record != ""; !fromRecords {
-			common.Identity = f.Principal.Name()
-			common.Address = f.Principal.RemoteAddress
-			common.Request = strings.TrimSpace(f.Operation + " " + f.Path)
+			key.Identity = f.Principal.Name()
+			key.Address = f.Principal.RemoteAddress
+			key.Request = strings.TrimSpace(f.Operation + " " + f.Path)
 		}
-		index, known := indexes[common]
-		if !known {
+		index, ok := indexes[key]
+		if !ok {
 			index = len(rows)
-			indexes[common] = index
-			rows = append(rows, common)
+			indexes[key] = index
+			rows = append(rows, key)
 		}
 		rows[index].add(f)
 	}

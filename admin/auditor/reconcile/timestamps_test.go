@@ -20,11 +20,11 @@ var (
 )
 
 // redate replaces the timestamp of each line of log that contains marker.
-func redate(log, marker, at string) string {
+func redate(log, marker, timestamp string) string {
 	lines := strings.SplitAfter(log, "\n")
 	for i, line := range lines {
 		if strings.Contains(line, marker) {
-			lines[i] = timeMember.ReplaceAllString(line, fmt.Sprintf(`"time":%q`, at))
+			lines[i] = timeMember.ReplaceAllString(line, fmt.Sprintf(`"time":%q`, timestamp))
 		}
 	}
 	return strings.Join(lines, "")

@@ -8,7 +8,7 @@ import (
 
 // unmatchedEntries holds Vault requests and batches of intent records until their
 // counterpart arrives from the other log. Normally that takes milliseconds.
-type unmatched struct {
+type unmatchedEntries struct {
 	cfg      *Config
 	requests logscan.Queue[uint64, signRequest] // by hash of the request ID
 	batches  logscan.Queue[uint64, batch]       // by hash of the request ID
@@ -27,7 +27,7 @@ type unmatched struct {
 // is much longer than normal clock skew.
 const matchWindow = 10 * time.Minute
 
-func (u *unmatched) keepBatch(id uint64, b *batch) {
+func (u *unmatchedEntries) keepBatch(id uint64, b *batch) {
 	// If another batch claims the same request, store this one under an ID that does not
 	// match any request.
 	for u.batches.Get(id) != nil {
@@ -36,14 +36,14 @@ func (u *unmatched) keepBatch(id uint64, b *batch) {
 	*u.batches.Add(id) = *b
 }
 
-func (u *unmatched) keepLost(b *batch) {
+func (u *unmatchedEntries) keepLost(b *batch) {
 	if len(u.lost) < u.cfg.MaxUnmatched {
 		u.lost = append(u.lost, *b)
 	}
 }
 
 // expire moves entries that are older than the given time out of the queues.
-func (u *unmatched) expire(before time.Time) {
+func (u *unmatchedEntries) expire(before time.Time) {
 	// Also expire entries dated far in the future, because they would block the queue.
 	expired := func(at time.Time) bool { return at.Before(before) || !logscan.Plausible(at) }
 	for id, r := u.requests.Oldest(); r != nil && expired(r.Time); id, r = u.requests.Oldest() {
@@ -64,7 +64,7 @@ func (u *unmatched) expire(before time.Time) {
 	}
 }
 
-func (u *unmatched) dropOldestBatch() {
+func (u *unmatchedEntries) dropOldestBatch() {
 	id, b := u.oldBatches.Oldest()
 	u.dropped += u.cfg.countInPeriod(b.at, b.issued)
 	u.lastDropped = b.at

@@ -21,8 +21,8 @@ type Batches[B any] struct {
 // A batchID identifies a batch. It includes the chain because sequence numbers restart at 1
 // in each chain.
 type batchID struct {
-	chain int    // see [Record.Chain]
-	first uint64 // Seq of the batch's first record; the other records store it in their Batch field
+	chain    int    // see [Record.Chain]
+	firstSeq uint64 // Seq of the batch's first record; the other records store it in their Batch field
 }
 
 type openBatch[B any] struct {
@@ -44,8 +44,8 @@ const (
 
 // AddIntent looks up the batch that an intent record belongs to, creating the batch if
 // necessary. It returns the batch's state for the caller to update.
-func (bs *Batches[B]) AddIntent(chain int, first uint64, at time.Time) (state *B, isNew bool) {
-	id := batchID{chain: chain, first: first}
+func (bs *Batches[B]) AddIntent(chain int, firstSeq uint64, at time.Time) (state *B, isNew bool) {
+	id := batchID{chain: chain, firstSeq: firstSeq}
 	if b := bs.open.Get(id); b != nil {
 		return &b.state, false
 	}
@@ -56,8 +56,8 @@ func (bs *Batches[B]) AddIntent(chain int, first uint64, at time.Time) (state *B
 
 // Settle removes a batch and returns its state. Call it when the batch's outcome record is
 // read. It returns false if no such batch is pending.
-func (bs *Batches[B]) Settle(chain int, first uint64) (state B, ok bool) {
-	id := batchID{chain: chain, first: first}
+func (bs *Batches[B]) Settle(chain int, firstSeq uint64) (state B, ok bool) {
+	id := batchID{chain: chain, firstSeq: firstSeq}
 	b := bs.open.Get(id)
 	if b == nil {
 		return state, false
@@ -93,12 +93,12 @@ func (bs *Batches[B]) take(id batchID, b *openBatch[B]) B {
 // OutcomeOf returns the outcome of the intent record at the given zero-based index in its
 // batch. The first two arguments are the Outcome and Outcomes fields of the batch's outcome
 // record.
-func OutcomeOf(all audit.Outcome, each []audit.Outcome, index uint64) audit.Outcome {
+func OutcomeOf(batchOutcome audit.Outcome, itemOutcomes []audit.Outcome, index uint64) audit.Outcome {
 	switch {
-	case len(each) == 0:
-		return all
-	case index < uint64(len(each)):
-		return each[index]
+	case len(itemOutcomes) == 0:
+		return batchOutcome
+	case index < uint64(len(itemOutcomes)):
+		return itemOutcomes[index]
 	}
 	return ""
 }

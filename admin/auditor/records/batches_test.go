@@ -12,23 +12,23 @@ import (
 
 // newBatches returns n pending batches that start one minute apart. The state of each batch
 // is its batch number.
-func batchesWith(n int, begin time.Time) *records.Batches[uint64] {
+func newBatches(n int, start time.Time) *records.Batches[uint64] {
 	var bs records.Batches[uint64]
 	for i := range n {
 		number := uint64(i) + 1
-		state, _ := bs.AddIntent(1, number, begin.Add(time.Duration(i)*time.Minute))
+		state, _ := bs.AddIntent(1, number, start.Add(time.Duration(i)*time.Minute))
 		*state = number
 	}
 	return &bs
 }
 
 func TestBatchesSettle(t *testing.T) {
-	begin := time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
-	bs := batchesWith(3, begin)
-	if state, isNew := bs.AddIntent(1, 2, begin); isNew || *state != 2 {
+	start := time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
+	bs := newBatches(3, start)
+	if state, isNew := bs.AddIntent(1, 2, start); isNew || *state != 2 {
 		t.Errorf("second intent record of batch 2: isNew = %t, state = %d; want false, 2", isNew, *state)
 	}
-	if state, isNew := bs.AddIntent(2, 2, begin); !isNew || *state != 0 {
+	if state, isNew := bs.AddIntent(2, 2, start); !isNew || *state != 0 {
 		t.Errorf("batch 2 of another chain: isNew = %t, state = %d; want true, 0", isNew, *state)
 	}
 	for _, want := range []bool{true, false} { // only the first call succeeds
@@ -36,31 +36,31 @@ func TestBatchesSettle(t *testing.T) {
 			t.Errorf("Settle(batch 2): unexpected ok = %t, state = %d", ok, state)
 		}
 	}
-	if state, isNew := bs.AddIntent(1, 4, begin); !isNew || *state != 0 {
+	if state, isNew := bs.AddIntent(1, 4, start); !isNew || *state != 0 {
 		t.Errorf("new batch has state %d, want 0", *state)
 	}
 }
 
 func TestBatchesExpire(t *testing.T) {
 	const maxOpen = 8192 // limit on the number of pending batches
-	begin := time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
+	start := time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
 	for name, c := range map[string]struct {
 		batches int
 		now     time.Time
 		want    int // number of expired batches
 	}{
 		"empty":                               {batches: 0, now: records.Forever, want: 0},
-		"none expired":                        {batches: 3, now: begin.Add(5 * time.Minute), want: 0},
-		"two batches older than five minutes": {batches: 3, now: begin.Add(6*time.Minute + time.Second), want: 2},
+		"none expired":                        {batches: 3, now: start.Add(5 * time.Minute), want: 0},
+		"two batches older than five minutes": {batches: 3, now: start.Add(6*time.Minute + time.Second), want: 2},
 		"after the last record":               {batches: 3, now: records.Forever, want: 3},
-		"too many pending batches":            {batches: maxOpen + 1, now: begin, want: 2}, // one extra batch expires to make room for the next
+		"too many pending batches":            {batches: maxOpen + 1, now: start, want: 2}, // one extra batch expires to make room for the next
 	} {
 		t.Run(name, func(t *testing.T) {
 			var want []uint64
 			for i := range c.want {
 				want = append(want, uint64(i)+1)
 			}
-			if got := slices.Collect(batchesWith(c.batches, begin).Expire(c.now)); !slices.Equal(got, want) {
+			if got := slices.Collect(newBatches(c.batches, start).Expire(c.now)); !slices.Equal(got, want) {
 				t.Errorf("expired %d, want %d", got, want)
 			}
 		})

@@ -14,22 +14,22 @@ import (
 // decode decodes every field of a record. Some log shippers rewrite integers as strings or
 // floats, and lists as comma-separated strings, so decode accepts those forms too.
 func decode(text []byte) (audit.Record, error) {
-	var full audit.Record
-	err := json.Unmarshal(text, &full)
+	var record audit.Record
+	err := json.Unmarshal(text, &record)
 	if err == nil {
-		return full, nil
+		return record, nil
 	}
-	full = audit.Record{}
+	record = audit.Record{}
 	var members map[string]logscan.Text
 	logscan.Decode(text, &members)
-	fields := reflect.ValueOf(&full).Elem()
+	fields := reflect.ValueOf(&record).Elem()
 	for i := range fields.NumField() {
 		name, _, _ := strings.Cut(fields.Type().Field(i).Tag.Get("json"), ",")
 		if member := members[name]; member != nil && !setField(fields.Field(i), member) {
 			return audit.Record{}, fmt.Errorf("reading a record: %w", err)
 		}
 	}
-	return full, nil
+	return record, nil
 }
 
 func setField(field reflect.Value, member logscan.Text) bool {

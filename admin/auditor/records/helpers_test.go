@@ -18,24 +18,24 @@ import (
 type chain struct {
 	recordstest.Chain
 
-	at time.Time // time of the last record
+	lastTime time.Time // time of the last record
 }
 
 func newChain(replica string) *chain {
-	return &chain{Chain: recordstest.Chain{Replica: replica}, at: time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)}
+	return &chain{Chain: recordstest.Chain{Replica: replica}, lastTime: time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)}
 }
 
 func (c *chain) add(r audit.Record) {
-	c.at = c.at.Add(time.Second)
-	c.Add(c.at, r)
+	c.lastTime = c.lastTime.Add(time.Second)
+	c.Add(c.lastTime, r)
 }
 
 func (c *chain) start() *chain { return c.startAfterTorn(0) }
 
 // startAfterTorn adds the start record of a process that found a torn (partially written)
 // record of the given size at the end of its file.
-func (c *chain) startAfterTorn(bytes int) *chain {
-	c.add(audit.Record{Event: audit.EventStart, Build: "test", Torn: bytes})
+func (c *chain) startAfterTorn(size int) *chain {
+	c.add(audit.Record{Event: audit.EventStart, Build: "test", Torn: size})
 	return c
 }
 
@@ -44,7 +44,7 @@ func (c *chain) startAfterTorn(bytes int) *chain {
 const recordsPerToken = 2
 
 // addTokens adds the records for n tokens, each in a separate batch.
-func (c *chain) tokens(n int) *chain {
+func (c *chain) addTokens(n int) *chain {
 	for range n {
 		batch := c.Seq + 1 // Seq of the batch's first record
 		c.add(audit.Record{
@@ -56,7 +56,7 @@ func (c *chain) tokens(n int) *chain {
 	return c
 }
 
-func fiveTokens() *chain { return newChain("r1").start().tokens(5) }
+func fiveTokens() *chain { return newChain("r1").start().addTokens(5) }
 
 const fiveTokenRecords = 1 + 5*recordsPerToken
 
@@ -74,7 +74,7 @@ func (c *chain) take() []string {
 	return lines
 }
 
-func text(lines ...string) string { return strings.Join(lines, "\n") + "\n" }
+func joinLines(lines ...string) string { return strings.Join(lines, "\n") + "\n" }
 
 type result struct {
 	records  int
@@ -94,11 +94,11 @@ func readTexts(t *testing.T, contents ...string) result {
 		paths = append(paths, path)
 	}
 	var out result
-	problem := func(p records.Problem) {
+	onProblem := func(p records.Problem) {
 		out.problems = append(out.problems, fmt.Sprintf("%s %s:%d %s/%d: %s", p.Kind, filepath.Base(p.Location.File), p.Location.Line, p.Replica, p.Seq, p.Description))
 	}
 	var err error
-	out.summary, err = records.Read(t.Context(), logscan.Source{Paths: paths}, problem, func(*records.Record) error {
+	out.summary, err = records.Read(t.Context(), logscan.Source{Paths: paths}, onProblem, func(*records.Record) error {
 		out.records++
 		return nil
 	})

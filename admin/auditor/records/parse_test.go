@@ -31,8 +31,8 @@ func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
 	_, err := records.Read(t.Context(), source, nil, func(r *records.Record) error {
 		n++
 		want, err := r.Full()
-		isFromSignet := err == nil && bytes.Equal(want.Append(nil), r.Text)
-		if !isFromSignet {
+		canonical := err == nil && bytes.Equal(want.Append(nil), r.Text)
+		if !canonical {
 			return nil // the decoders may differ: encoding/json matches names case-insensitively
 		}
 		if r.Seq != want.Seq || r.Batch != want.Batch || !r.Time.Equal(want.Time) || r.KeyVersion != want.KeyVersion || r.Torn != want.Torn ||
@@ -50,7 +50,7 @@ func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
 	return n
 }
 
-func TestEveryMember(t *testing.T) {
+func TestReadMatchesEncodingJSON(t *testing.T) {
 	r := fullRecord()
 	for _, value := range []string{"a", `a\b`, `a"`, "ä", "a\tb", "\xff", "\x00", ""} {
 		for _, member := range []*string{&r.JTI, &r.Grant, &r.ClientID, &r.Ring, &r.Input, &r.RequestID, &r.Audience[1]} {
@@ -65,11 +65,11 @@ func TestEveryMember(t *testing.T) {
 }
 
 func FuzzRead(f *testing.F) {
-	c := newChain("r").start().tokens(2)
-	f.Add([]byte(text(c.Lines...)))
+	c := newChain("r").start().addTokens(2)
+	f.Add([]byte(joinLines(c.Lines...)))
 	// Seed with the tail of a chain, followed by junk, an empty line and a truncated
 	// record.
-	f.Add([]byte(text(c.Lines[2:]...) + "x\n\n" + c.Lines[0][:20]))
+	f.Add([]byte(joinLines(c.Lines[2:]...) + "x\n\n" + c.Lines[0][:20]))
 	r := fullRecord()
 	f.Add(r.Append(nil))
 	// Seed with a record that a container runtime split in two (CRI log format).
@@ -90,7 +90,7 @@ func BenchmarkRead(b *testing.B) {
 		}
 		c.add(audit.Record{Event: audit.EventBatch, Batch: batch, Items: 8, Outcome: audit.OutcomeIssued, RequestID: strings.Repeat("r", 36)})
 	}
-	content := text(c.Lines...)
+	content := joinLines(c.Lines...)
 	source := logscan.Source{Paths: []string{filetest.New(b, "records", content)}}
 	b.SetBytes(int64(len(content)))
 	for b.Loop() {

@@ -28,18 +28,18 @@ func TestIntactRecords(t *testing.T) {
 		note    string // expected substring of the notes, if any
 	}{
 		"one file": {
-			files:   func() []string { return []string{text(fiveTokens().Lines...)} },
+			files:   func() []string { return []string{joinLines(fiveTokens().Lines...)} },
 			records: fiveTokenRecords,
 		},
 		"multi-member gzip file": {
 			files: func() []string {
 				l := fiveTokens().Lines
-				return []string{string(logscantest.Gzip(text(l[:4]...), text(l[4:]...)))}
+				return []string{string(logscantest.Gzip(joinLines(l[:4]...), joinLines(l[4:]...)))}
 			},
 			records: fiveTokenRecords,
 		},
 		"no trailing newline": {
-			files:   func() []string { return []string{strings.TrimSuffix(text(fiveTokens().Lines...), "\n")} },
+			files:   func() []string { return []string{strings.TrimSuffix(joinLines(fiveTokens().Lines...), "\n")} },
 			records: fiveTokenRecords,
 		},
 		"empty": {files: func() []string { return []string{""} }},
@@ -47,49 +47,49 @@ func TestIntactRecords(t *testing.T) {
 		"rotated files given out of order": {
 			files: func() []string {
 				l := fiveTokens().Lines
-				return []string{text(l[8:]...), string(logscantest.Gzip(text(l[:3]...))), text(l[3:8]...)}
+				return []string{joinLines(l[8:]...), string(logscantest.Gzip(joinLines(l[:3]...))), joinLines(l[3:8]...)}
 			},
 			records: fiveTokenRecords,
 		},
 		"clock set back between rotated files": {
 			files: func() []string {
 				c := fiveTokens()
-				first := text(c.take()...)
-				c.at = c.at.Add(-time.Minute)
-				return []string{first, text(c.tokens(2).take()...)}
+				first := joinLines(c.take()...)
+				c.lastTime = c.lastTime.Add(-time.Minute)
+				return []string{first, joinLines(c.addTokens(2).take()...)}
 			},
 			records: fiveTokenRecords + 2*recordsPerToken,
 		},
 		"older files not provided": {
-			files:   func() []string { return []string{text(fiveTokens().Lines[4:]...)} },
+			files:   func() []string { return []string{joinLines(fiveTokens().Lines[4:]...)} },
 			records: fiveTokenRecords - 4, note: "replica r1's records before number 5 were not provided",
 		},
 		"two replicas in one stream": {
 			files: func() []string {
-				a, b := fiveTokens(), newChain("r2").start().tokens(5)
+				a, b := fiveTokens(), newChain("r2").start().addTokens(5)
 				var mixed []string
 				for i := range a.Lines {
 					mixed = append(mixed, a.Lines[i], b.Lines[i])
 				}
-				return []string{text(mixed...)}
+				return []string{joinLines(mixed...)}
 			},
 			records: 2 * fiveTokenRecords,
 		},
 
 		"process appends to its predecessor's file": {
-			files:   func() []string { return []string{text(fiveTokens().start().tokens(1).Lines...)} },
+			files:   func() []string { return []string{joinLines(fiveTokens().start().addTokens(1).Lines...)} },
 			records: fiveTokenRecords + 1 + recordsPerToken,
 		},
 		"restarted process writes to standard output": {
-			files:   func() []string { return []string{text(fiveTokens().newProcess().start().tokens(1).Lines...)} },
+			files:   func() []string { return []string{joinLines(fiveTokens().newProcess().start().addTokens(1).Lines...)} },
 			records: fiveTokenRecords + 1 + recordsPerToken,
 		},
 		"overlapping processes": {
 			files: func() []string {
-				ending, next := fiveTokens(), newChain("r1")
-				next.at = ending.at
-				next.start().tokens(2)
-				return []string{text(slices.Concat(ending.Lines[:9], next.Lines[:2], ending.Lines[9:], next.Lines[2:])...)}
+				previous, next := fiveTokens(), newChain("r1")
+				next.lastTime = previous.lastTime
+				next.start().addTokens(2)
+				return []string{joinLines(slices.Concat(previous.Lines[:9], next.Lines[:2], previous.Lines[9:], next.Lines[2:])...)}
 			},
 			records: fiveTokenRecords + 1 + 2*recordsPerToken,
 		},
@@ -102,9 +102,9 @@ func TestIntactRecords(t *testing.T) {
 			files: func() []string {
 				c := fiveTokens()
 				before := c.take()
-				half := before[10][:40]
-				after := c.startAfterTorn(len(half)).tokens(1).take()
-				return []string{text(before...) + text(half) + text(after...)}
+				partial := before[10][:40]
+				after := c.startAfterTorn(len(partial)).addTokens(1).take()
+				return []string{joinLines(before...) + joinLines(partial) + joinLines(after...)}
 			},
 			records: fiveTokenRecords + 1 + recordsPerToken, torn: 1,
 		},
@@ -112,16 +112,16 @@ func TestIntactRecords(t *testing.T) {
 			files: func() []string {
 				c := fiveTokens()
 				before := c.take()
-				firstHalf, secondHalf := before[10][:40], before[10][:30]
-				after := c.startAfterTorn(len(secondHalf)).take()
-				return []string{text(before...) + text(firstHalf, secondHalf) + text(after...)}
+				firstPartial, secondPartial := before[10][:40], before[10][:30]
+				after := c.startAfterTorn(len(secondPartial)).take()
+				return []string{joinLines(before...) + joinLines(firstPartial, secondPartial) + joinLines(after...)}
 			},
 			records: fiveTokenRecords + 1, torn: 2,
 		},
 		"first record in the file is torn": {
 			files: func() []string {
 				c := fiveTokens()
-				return []string{text(c.Lines[0][:30]) + text(c.Lines...)}
+				return []string{joinLines(c.Lines[0][:30]) + joinLines(c.Lines...)}
 			},
 			records: fiveTokenRecords, torn: 1,
 		},
@@ -129,9 +129,9 @@ func TestIntactRecords(t *testing.T) {
 			files: func() []string {
 				c := fiveTokens()
 				before := c.take()
-				half := before[10][:40]
-				after := c.newProcess().start().tokens(1).take()
-				return []string{text(before...) + half + text(after...)}
+				partial := before[10][:40]
+				after := c.newProcess().start().addTokens(1).take()
+				return []string{joinLines(before...) + partial + joinLines(after...)}
 			},
 			records: fiveTokenRecords + 1 + recordsPerToken, torn: 1,
 		},
@@ -144,15 +144,15 @@ func TestIntactRecords(t *testing.T) {
 				next.Lines = nil
 				c.add(audit.Record{Event: audit.EventKeys, Ring: "x"})
 				last := c.Lines[len(c.Lines)-1]
-				next.startAfterTorn(len(last)).tokens(1)
-				return []string{text(c.Lines...) + text(next.Lines...)}
+				next.startAfterTorn(len(last)).addTokens(1)
+				return []string{joinLines(c.Lines...) + joinLines(next.Lines...)}
 			},
 			records: fiveTokenRecords + 1 + 1 + recordsPerToken,
 		},
 		"last record still being written": {
 			files: func() []string {
 				c := fiveTokens()
-				return []string{text(c.Lines...) + c.Lines[3][:77]} // partial record
+				return []string{joinLines(c.Lines...) + c.Lines[3][:77]} // partial record
 			},
 			records: fiveTokenRecords, torn: 1,
 		},
@@ -160,16 +160,16 @@ func TestIntactRecords(t *testing.T) {
 		// Exports from a log store can contain the records in a different order.
 		"concatenated out of order": {
 			files: func() []string {
-				l := fiveTokens().tokens(50).Lines
-				return []string{text(slices.Concat(l[40:], l[:40])...)}
+				l := fiveTokens().addTokens(50).Lines
+				return []string{joinLines(slices.Concat(l[40:], l[:40])...)}
 			},
 			records: fiveTokenRecords + 50*recordsPerToken,
 		},
 		"newest first": {
 			files: func() []string {
-				l := fiveTokens().tokens(50).Lines
+				l := fiveTokens().addTokens(50).Lines
 				slices.Reverse(l)
-				return []string{text(l...)}
+				return []string{joinLines(l...)}
 			},
 			records: fiveTokenRecords + 50*recordsPerToken,
 		},
@@ -177,18 +177,18 @@ func TestIntactRecords(t *testing.T) {
 			files: func() []string {
 				c := fiveTokens()
 				for i := range 20 {
-					c.Add(c.at.Add(time.Duration(i/5)*time.Second), audit.Record{Event: audit.EventKeys, Ring: "x"})
+					c.Add(c.lastTime.Add(time.Duration(i/5)*time.Second), audit.Record{Event: audit.EventKeys, Ring: "x"})
 				}
 				slices.Reverse(c.Lines)
-				return []string{text(c.Lines...)}
+				return []string{joinLines(c.Lines...)}
 			},
 			records: fiveTokenRecords + 20,
 		},
 		"shuffled": {
 			files: func() []string {
-				l := fiveTokens().tokens(50).Lines
+				l := fiveTokens().addTokens(50).Lines
 				rand.New(rand.NewPCG(1, 1)).Shuffle(len(l), func(i, j int) { l[i], l[j] = l[j], l[i] })
-				return []string{text(l...)}
+				return []string{joinLines(l...)}
 			},
 			records: fiveTokenRecords + 50*recordsPerToken,
 		},
@@ -196,41 +196,41 @@ func TestIntactRecords(t *testing.T) {
 		"concatenated with itself": {
 			files: func() []string {
 				l := fiveTokens().Lines
-				return []string{text(slices.Concat(l, l)...)}
+				return []string{joinLines(slices.Concat(l, l)...)}
 			},
 			records: fiveTokenRecords, note: "skipped 11 duplicate records",
 		},
 		"concatenated with itself, two processes": {
 			files: func() []string {
-				l := fiveTokens().newProcess().start().tokens(1).Lines
-				return []string{text(slices.Concat(l, l)...)}
+				l := fiveTokens().newProcess().start().addTokens(1).Lines
+				return []string{joinLines(slices.Concat(l, l)...)}
 			},
 			records: fiveTokenRecords + 1 + recordsPerToken, note: "skipped 14 duplicate records",
 		},
 		"overlapping files": {
 			files: func() []string {
 				l := fiveTokens().Lines
-				return []string{text(l[:8]...), text(l[4:]...)}
+				return []string{joinLines(l[:8]...), joinLines(l[4:]...)}
 			},
 			records: fiveTokenRecords, note: "skipped 4 duplicate records",
 		},
 		"overlapping files, concatenated": {
 			files: func() []string {
 				l := fiveTokens().Lines
-				return []string{text(slices.Concat(l[:8], l[4:])...)}
+				return []string{joinLines(slices.Concat(l[:8], l[4:])...)}
 			},
 			records: fiveTokenRecords, note: "skipped 4 duplicate records",
 		},
 		"overlapping files, concatenated out of order": {
 			files: func() []string {
 				l := fiveTokens().Lines
-				return []string{text(slices.Concat(l[4:], l[:8])...)}
+				return []string{joinLines(slices.Concat(l[4:], l[:8])...)}
 			},
 			records: fiveTokenRecords, note: "skipped 4 duplicate records",
 		},
 		"file and its gzipped copy": {
 			files: func() []string {
-				all := text(fiveTokens().Lines...)
+				all := joinLines(fiveTokens().Lines...)
 				return []string{all, string(logscantest.Gzip(all))}
 			},
 			records: fiveTokenRecords, note: "skipped 11 duplicate records",
@@ -238,7 +238,7 @@ func TestIntactRecords(t *testing.T) {
 		"line shipped twice": {
 			files: func() []string {
 				l := fiveTokens().Lines
-				return []string{text(slices.Insert(l, 4, l[3])...)}
+				return []string{joinLines(slices.Insert(l, 4, l[3])...)}
 			},
 			records: fiveTokenRecords, note: "skipped 1 duplicate record",
 		},
@@ -251,8 +251,8 @@ func TestIntactRecords(t *testing.T) {
 			if got.summary.Records != c.records || got.records != c.records {
 				t.Errorf("got %d records and %d in the summary, want %d", got.records, got.summary.Records, c.records)
 			}
-			if got.summary.Torn != c.torn || got.summary.Others != 0 {
-				t.Errorf("got %d torn and %d other lines, want %d and 0", got.summary.Torn, got.summary.Others, c.torn)
+			if got.summary.Torn != c.torn || got.summary.OtherLines != 0 {
+				t.Errorf("got %d torn and %d other lines, want %d and 0", got.summary.Torn, got.summary.OtherLines, c.torn)
 			}
 			if notes := strings.Join(got.summary.Notes, "\n"); !strings.Contains(notes, c.note) {
 				t.Errorf("notes = %q, want %q", notes, c.note)
@@ -271,20 +271,20 @@ func TestIntactRecords(t *testing.T) {
 // because record 5 holds the hash of the original record 4.
 func TestProblems(t *testing.T) {
 	lines := func() []string { return fiveTokens().Lines }
-	join := func(parts ...[]string) string { return text(slices.Concat(parts...)...) }
-	replaceIn4 := func(old, replacement string) string {
+	join := func(parts ...[]string) string { return joinLines(slices.Concat(parts...)...) }
+	editRecord4 := func(old, replacement string) string {
 		l := lines()
 		l[3] = strings.Replace(l[3], old, replacement, 1)
-		return text(l...)
+		return joinLines(l...)
 	}
 	for name, c := range map[string]struct {
 		files []string
 		want  string // expected prefix of the problem, formatted as in result.problems
 	}{
-		"modified record":     {[]string{replaceIn4("orders", "others")}, "broken_chain a:5 r1/5: record 4 ("},
+		"modified record":     {[]string{editRecord4("orders", "others")}, "broken_chain a:5 r1/5: record 4 ("},
 		"records removed":     {[]string{join(lines()[:3], lines()[5:])}, "broken_chain a:4 r1/6: 2 records are missing between number 3 ("},
 		"middle file missing": {[]string{join(lines()[:3]), join(lines()[6:])}, "broken_chain b:1 r1/7: 3 records are missing between number 3 ("},
-		"no start record":     {[]string{text(newChain("r1").tokens(3).Lines...)}, "broken_chain a:1 r1/1: record 1 has no predecessor"},
+		"no start record":     {[]string{joinLines(newChain("r1").addTokens(3).Lines...)}, "broken_chain a:1 r1/1: record 1 has no predecessor"},
 		"overwritten record": {
 			[]string{join(lines()[:3], []string{"hello"}, lines()[4:])},
 			"broken_chain a:5 r1/5: 1 record is missing between number 3 (",
@@ -313,9 +313,9 @@ func TestProblems(t *testing.T) {
 
 // A jump in sequence numbers (here from 3 to 9) breaks the chain even if the hashes match.
 func TestSeqMustBeConsecutive(t *testing.T) {
-	c := newChain("r1").start().tokens(1)
+	c := newChain("r1").start().addTokens(1)
 	c.Seq += 5
-	got := readTexts(t, text(c.tokens(1).Lines...))
+	got := readTexts(t, joinLines(c.addTokens(1).Lines...))
 	if len(got.problems) != 1 || !strings.Contains(got.problems[0], "record 9 is chained to record 3, but their sequence numbers are not consecutive") {
 		t.Errorf("got problems %q, want one about non-consecutive sequence numbers", got.problems)
 	}
@@ -327,7 +327,7 @@ func TestSeqMustBeConsecutive(t *testing.T) {
 // Lines that are not records produce a note rather than a problem. This is safe because
 // replacing a record with such a line would break the chain. The "spare bits" case uses a
 // non-canonical base64 encoding.
-func TestOtherLines(t *testing.T) {
+func TestNonRecordLines(t *testing.T) {
 	for name, line := range map[string]string{
 		"text":                   "hello",
 		"another program's line": `{"time":"2026-11-27T12:00:00Z","level":"INFO","msg":"listening"}`,
@@ -339,9 +339,9 @@ func TestOtherLines(t *testing.T) {
 		"seq overflows":          `{"v":1,"seq":18446744073709551616,"time":"2026-11-27T12:00:00.000000Z","replica":"r1","event":"stop","prev":null}`,
 	} {
 		c := fiveTokens()
-		got := readTexts(t, text(slices.Concat(c.Lines[:3], []string{line}, c.Lines[3:], []string{line})...))
-		if len(got.problems) != 0 || got.summary.Others != 2 || got.summary.Records != fiveTokenRecords {
-			t.Errorf("%s: got %d records, %d other lines and problems %q", name, got.summary.Records, got.summary.Others, got.problems)
+		got := readTexts(t, joinLines(slices.Concat(c.Lines[:3], []string{line}, c.Lines[3:], []string{line})...))
+		if len(got.problems) != 0 || got.summary.OtherLines != 2 || got.summary.Records != fiveTokenRecords {
+			t.Errorf("%s: got %d records, %d other lines and problems %q", name, got.summary.Records, got.summary.OtherLines, got.problems)
 		}
 		notes := strings.Join(got.summary.Notes, "\n")
 		if !strings.Contains(notes, "skipped 2 non-record lines") || !strings.Contains(notes, "a:4") {
@@ -352,8 +352,8 @@ func TestOtherLines(t *testing.T) {
 
 // Read stops when the callback returns an error or the context is canceled.
 func TestReadStopsOnError(t *testing.T) {
-	c := newChain("r").start().tokens(3)
-	source := logscan.Source{Paths: []string{filetest.New(t, "records", text(c.Lines...)+"junk\n"+c.Lines[0]+"\n")}}
+	c := newChain("r").start().addTokens(3)
+	source := logscan.Source{Paths: []string{filetest.New(t, "records", joinLines(c.Lines...)+"junk\n"+c.Lines[0]+"\n")}}
 	if _, err := records.Read(t.Context(), source, nil, func(*records.Record) error { return io.ErrClosedPipe }); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("got %v, want the callback's error", err)
 	}
@@ -367,25 +367,25 @@ func TestReadStopsOnError(t *testing.T) {
 // If a gzip file is truncated, Read delivers the records that it can decompress and then
 // returns an error.
 func TestTruncatedGzip(t *testing.T) {
-	c := newChain("r").start().tokens(5000)
-	gzipped := logscantest.Gzip(text(c.Lines...))
+	c := newChain("r").start().addTokens(5000)
+	gzipped := logscantest.Gzip(joinLines(c.Lines...))
 	path := filetest.New(t, "cut.gz", gzipped[:len(gzipped)/2])
-	read := 0
+	numRead := 0
 	_, err := records.Read(t.Context(), logscan.Source{Paths: []string{path}}, nil, func(*records.Record) error {
-		read++
+		numRead++
 		return nil
 	})
-	if !errors.Is(err, io.ErrUnexpectedEOF) || !strings.Contains(err.Error(), "cut.gz: after line ") || read == 0 {
-		t.Errorf("got %d records and error %v, want some records and a truncation error", read, err)
+	if !errors.Is(err, io.ErrUnexpectedEOF) || !strings.Contains(err.Error(), "cut.gz: after line ") || numRead == 0 {
+		t.Errorf("got %d records and error %v, want some records and a truncation error", numRead, err)
 	}
 }
 
 func TestFullAndOutcomes(t *testing.T) {
 	c := newChain("r").start()
-	different := []audit.Outcome{audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeDiscarded}
-	c.add(audit.Record{Event: audit.EventBatch, Batch: 2, Items: len(different), Outcomes: different})
-	c.tokens(1)
-	source := logscan.Source{Paths: []string{filetest.New(t, "records", text(c.Lines...))}}
+	mixed := []audit.Outcome{audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeDiscarded}
+	c.add(audit.Record{Event: audit.EventBatch, Batch: 2, Items: len(mixed), Outcomes: mixed})
+	c.addTokens(1)
+	source := logscan.Source{Paths: []string{filetest.New(t, "records", joinLines(c.Lines...))}}
 	var outcomes []string
 	var audiences []string
 	_, err := records.Read(t.Context(), source, nil, func(r *records.Record) error {
@@ -414,16 +414,16 @@ func TestChainAfterRestarts(t *testing.T) {
 	c := newChain("r")
 	const processes = 10
 	for tokens := range processes {
-		c.newProcess().start().tokens(tokens)
+		c.newProcess().start().addTokens(tokens)
 	}
-	missing := len(c.Lines) - 8
-	source := logscan.Source{Paths: []string{filetest.New(t, "records", text(slices.Delete(c.Lines, missing, missing+1)...))}}
-	last := 0
+	missingIndex := len(c.Lines) - 8
+	source := logscan.Source{Paths: []string{filetest.New(t, "records", joinLines(slices.Delete(c.Lines, missingIndex, missingIndex+1)...))}}
+	lastChain := 0
 	_, err := records.Read(t.Context(), source, nil, func(r *records.Record) error {
-		last = r.Chain
+		lastChain = r.Chain
 		return nil
 	})
-	if err != nil || last != processes {
-		t.Errorf("last record is in chain %d, want %d (error: %v)", last, processes, err)
+	if err != nil || lastChain != processes {
+		t.Errorf("last record is in chain %d, want %d (error: %v)", lastChain, processes, err)
 	}
 }

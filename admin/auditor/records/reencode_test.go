@@ -34,9 +34,9 @@ func reencode(t *testing.T, line string, change func(value any) any) string {
 	return string(out)
 }
 
-func unchanged(value any) any { return value }
+func identity(value any) any { return value }
 
-func reversed(lines []string) []string {
+func reverseCopy(lines []string) []string {
 	lines = slices.Clone(lines)
 	slices.Reverse(lines)
 	return lines
@@ -59,7 +59,7 @@ func stringify(value any) any {
 
 // toExponential rewrites a number in exponential notation. It returns other values
 // unchanged.
-func withExponents(value any) any {
+func toExponential(value any) any {
 	number, isNumber := value.(json.Number)
 	if !isNumber {
 		return value
@@ -75,8 +75,8 @@ func withExponents(value any) any {
 // as intact, and tampering must still be detected. A record that is present in both its
 // original and its re-encoded form must be counted only once.
 func TestReencodedRecords(t *testing.T) {
-	for name, write := range map[string]func(line string) string{
-		"sorted members": func(line string) string { return reencode(t, line, unchanged) },
+	for name, transform := range map[string]func(line string) string{
+		"sorted members": func(line string) string { return reencode(t, line, identity) },
 		"whitespace": func(line string) string {
 			var b bytes.Buffer
 			if err := json.Indent(&b, []byte(line), "", " "); err != nil {
@@ -91,29 +91,29 @@ func TestReencodedRecords(t *testing.T) {
 		"escaped characters":           func(line string) string { return strings.NewReplacer("/", `\/`, "ë", `\u00eb`).Replace(line) },
 		"time with nanoseconds":        func(line string) string { return strings.Replace(line, `00Z"`, `00000+00:00"`, 1) },
 		"numbers and lists as strings": func(line string) string { return reencode(t, line, stringify) },
-		"numbers with an exponent":     func(line string) string { return reencode(t, line, withExponents) },
-		"nested in an event":           func(line string) string { return `{"insertId":"a","jsonPayload":` + reencode(t, line, unchanged) + `}` },
+		"numbers with an exponent":     func(line string) string { return reencode(t, line, toExponential) },
+		"nested in an event":           func(line string) string { return `{"insertId":"a","jsonPayload":` + reencode(t, line, identity) + `}` },
 	} {
-		asWritten := fiveTokens().Lines
+		original := fiveTokens().Lines
 		var all, some, forged []string
-		for i, line := range asWritten {
-			all = append(all, write(line))
+		for i, line := range original {
+			all = append(all, transform(line))
 			if i%3 > 0 {
-				line = write(line)
+				line = transform(line)
 			}
 			some = append(some, line)
-			forged = append(forged, write(strings.Replace(asWritten[i], `"jti-4"`, `"jti-5"`, 1)))
+			forged = append(forged, transform(strings.Replace(original[i], `"jti-4"`, `"jti-5"`, 1)))
 		}
 		for variant, files := range map[string][]string{
-			"all re-encoded": {text(all...)}, "some re-encoded": {text(some...)}, "both forms": {text(asWritten...), text(all...)}, "both forms, re-encoded first": {text(all...), text(asWritten...)},
-			"newest first": {text(reversed(all)...)},
+			"all re-encoded": {joinLines(all...)}, "some re-encoded": {joinLines(some...)}, "both forms": {joinLines(original...), joinLines(all...)}, "both forms, re-encoded first": {joinLines(all...), joinLines(original...)},
+			"newest first": {joinLines(reverseCopy(all)...)},
 		} {
 			got := readTexts(t, files...)
 			if len(got.problems) > 0 || got.records != fiveTokenRecords {
 				t.Errorf("%s, %s: got %d records, want %d (problems: %q)", name, variant, got.records, fiveTokenRecords, got.problems)
 			}
 		}
-		got := readTexts(t, text(forged...)).problems
+		got := readTexts(t, joinLines(forged...)).problems
 		if len(got) != 1 || !strings.HasPrefix(got[0], "broken_chain a:5 r1/5: record 4 (") {
 			t.Errorf("%s, tampered: got %q, want one break at record 5", name, got)
 		}
@@ -123,15 +123,15 @@ func TestReencodedRecords(t *testing.T) {
 // A newer version of Signet may write members that this version does not recognize. They
 // must not break the chain.
 func TestUnknownMembers(t *testing.T) {
-	var later []string
+	var lines []string
 	prev := "null"
 	for _, line := range fiveTokens().Lines {
 		prefix, _, _ := strings.Cut(line, `"prev":`)
 		line = prefix + `"later":{"a":1},"prev":` + prev + "}"
 		prev = `"` + audit.Hash(sha256.Sum256([]byte(line))).String() + `"`
-		later = append(later, line)
+		lines = append(lines, line)
 	}
-	if got := readTexts(t, text(later...)); len(got.problems) > 0 || got.records != fiveTokenRecords {
+	if got := readTexts(t, joinLines(lines...)); len(got.problems) > 0 || got.records != fiveTokenRecords {
 		t.Errorf("got %d records, want %d (problems: %q)", got.records, fiveTokenRecords, got.problems)
 	}
 }
@@ -139,7 +139,7 @@ func TestUnknownMembers(t *testing.T) {
 // A message that journalctl omitted is reported as damage only if it could have been a
 // record, that is, if it came from Signet's systemd unit or from an unknown unit.
 func TestOmittedMessage(t *testing.T) {
-	for lost, want := range map[string]string{
+	for entry, want := range map[string]string{
 		`{"_SYSTEMD_UNIT":"signet.service","MESSAGE":null}`: "damaged_log a:4 /0: the content of this line was omitted",
 		`{"MESSAGE":null}`: "damaged_log a:4 /0: the content of this line was omitted",
 		`{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`: "broken_chain a:5 r1/5: 1 record is missing",
@@ -148,14 +148,14 @@ func TestOmittedMessage(t *testing.T) {
 		for _, line := range fiveTokens().Lines {
 			journal = append(journal, fmt.Sprintf(`{"_SYSTEMD_UNIT":"signet.service","MESSAGE":%s}`, strconv.Quote(line)))
 		}
-		journal[3] = lost
-		got := readTexts(t, text(journal...)).problems
+		journal[3] = entry
+		got := readTexts(t, joinLines(journal...)).problems
 		if len(got) != 1 || !strings.HasPrefix(got[0], want) {
-			t.Errorf("%s: got %q, want %s", lost, got, want)
+			t.Errorf("%s: got %q, want %s", entry, got, want)
 		}
 	}
 	other := `{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`
-	if got := readTexts(t, text(append(fiveTokens().Lines, other)...)).problems; len(got) > 0 {
+	if got := readTexts(t, joinLines(append(fiveTokens().Lines, other)...)).problems; len(got) > 0 {
 		t.Errorf("another program's line: got %q, want no problems", got)
 	}
 }
@@ -164,7 +164,7 @@ func TestOmittedMessage(t *testing.T) {
 // damage, regardless of which systemd unit they came from.
 func TestOmittedMessageLimit(t *testing.T) {
 	const other = `{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`
-	got := readTexts(t, text(append(fiveTokens().Lines, slices.Repeat([]string{other}, logscan.MaxSuspect+1)...)...)).problems
+	got := readTexts(t, joinLines(append(fiveTokens().Lines, slices.Repeat([]string{other}, logscan.MaxSuspect+1)...)...)).problems
 	if len(got) != 1 || !strings.HasPrefix(got[0], "damaged_log") {
 		t.Errorf("got %d problems, want 1: %.200q", len(got), got)
 	}

@@ -35,10 +35,10 @@ type Config struct {
 	Now   time.Time              // required
 	// MaxListed is the number of values that the report lists for each dimension, starting
 	// with the most frequent. The default is 50.
-	Shown int
+	MaxListed int
 	// MaxDistinct is the number of distinct values that are counted individually in each
 	// dimension. The default is 100,000.
-	Distinct int
+	MaxDistinct int
 }
 
 // A Collector builds a report from issuance records and Vault requests, which it receives
@@ -74,8 +74,8 @@ type Collector struct {
 
 // New returns an empty Collector.
 func New(cfg Config) *Collector {
-	cfg.Shown = cmp.Or(cfg.Shown, 50)
-	cfg.Distinct = cmp.Or(cfg.Distinct, 100_000)
+	cfg.MaxListed = cmp.Or(cfg.MaxListed, 50)
+	cfg.MaxDistinct = cmp.Or(cfg.MaxDistinct, 100_000)
 	c := &Collector{
 		cfg: cfg, unit: cmp.Or(cfg.Unit, Hour), dimensions: map[string]*dimension{}, replicas: map[string]*Replica{},
 		keys: map[string]*key{}, lastSigned: map[version]time.Time{},
@@ -92,15 +92,15 @@ func (c *Collector) Reset() { *c = *New(c.cfg) }
 
 // Observe adds the reader's current entry if it is an issuance record, or if it is a Vault
 // request that changes a key in Signet's mount.
-func (c *Collector) Observe(in *logmerge.Reader) {
-	r := in.Record()
+func (c *Collector) Observe(reader *logmerge.Reader) {
+	r := reader.Record()
 	if r == nil {
-		request := in.Request()
+		request := reader.Request()
 		// Skip duplicate entries from a second audit device, and requests to other mounts.
 		// Mount is empty if the request went to Signet's mount.
 		change, isKeyChange := keychange.FromEntry(request)
 		if isKeyChange && !request.Duplicate && request.Mount == "" {
-			c.KeyRequest(&change)
+			c.AddKeyRequest(&change)
 		}
 		return
 	}
@@ -109,7 +109,7 @@ func (c *Collector) Observe(in *logmerge.Reader) {
 		c.Problem(records.Problem{Replica: string(r.Replica), Location: r.Location, Description: err.Error()})
 		return
 	}
-	c.Record(&full, r.Chain)
+	c.AddRecord(&full, r.Chain)
 }
 
 // Finish adds the totals that are available once both logs have been read.
@@ -117,12 +117,12 @@ func (c *Collector) Finish(log *vaultlog.Stats, summary *records.Summary) {
 	c.notes = append(c.notes, summary.Notes...)
 	c.vaultLog = logscan.Span{From: log.From.UTC(), To: log.To.UTC()}
 	if log.Problems > 0 {
-		c.Note("%s of Vault's audit log could not be read, so key changes may be missing from this report; see %s", grouped.Plural(log.Problems, "line", "lines"), log.FirstProblems[0])
+		c.AddNote("%s of Vault's audit log could not be read, so key changes may be missing from this report; see %s", grouped.Plural(log.Problems, "line", "lines"), log.FirstProblems[0])
 	}
 }
 
 // AddNote adds a note to the report.
-func (c *Collector) Note(format string, args ...any) {
+func (c *Collector) AddNote(format string, args ...any) {
 	c.notes = append(c.notes, fmt.Sprintf(format, args...))
 }
 
@@ -140,7 +140,7 @@ func (c *Collector) count(name, value string, at time.Time, n uint64) {
 	}
 	d := c.dimensions[name]
 	if d == nil {
-		d = &dimension{distinct: c.cfg.Distinct, values: map[string]series{}, untracked: series{}}
+		d = &dimension{maxDistinct: c.cfg.MaxDistinct, values: map[string]series{}, untracked: series{}}
 		c.dimensions[name] = d
 	}
 	d.add(truncate(cmp.Or(value, none)), c.unit.Floor(at).Unix(), n)
@@ -200,10 +200,10 @@ func (s series) total() (n uint64) {
 
 // fold returns a copy of s with its counts regrouped into periods of the given, longer
 // unit.
-func (s series) fold(to Unit) series {
+func (s series) fold(unit Unit) series {
 	out := series{}
 	for period, n := range s {
-		out[to.Floor(time.Unix(period, 0)).Unix()] += n
+		out[unit.Floor(time.Unix(period, 0)).Unix()] += n
 	}
 	return out
 }
@@ -220,10 +220,10 @@ func (s series) periods() []Count {
 // such as client IDs, come from API callers, who can send any number of them. Counts that
 // do not fit are added to the untracked series, which records the period but not the value.
 type dimension struct {
-	distinct  int
-	values    map[string]series
-	cells     int // total number of entries in all series in values
-	untracked series
+	maxDistinct int
+	values      map[string]series
+	cells       int // total number of entries in all series in values
+	untracked   series
 }
 
 const maxCells = 1 << 20
@@ -235,7 +235,7 @@ func (d *dimension) add(value string, period int64, n uint64) {
 		return
 	}
 	isNew := s == nil
-	if d.cells >= maxCells || isNew && len(d.values) >= d.distinct {
+	if d.cells >= maxCells || isNew && len(d.values) >= d.maxDistinct {
 		d.untracked[period] += n
 		return
 	}
@@ -247,13 +247,13 @@ func (d *dimension) add(value string, period int64, n uint64) {
 	d.cells++
 }
 
-func (d *dimension) fold(to Unit) {
+func (d *dimension) fold(unit Unit) {
 	d.cells = 0
 	for value, s := range d.values {
-		d.values[value] = s.fold(to)
+		d.values[value] = s.fold(unit)
 		d.cells += len(d.values[value])
 	}
-	d.untracked = d.untracked.fold(to)
+	d.untracked = d.untracked.fold(unit)
 }
 
 const maxValueLen = 200

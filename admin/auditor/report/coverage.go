@@ -34,7 +34,7 @@ type Replica struct {
 
 // NumServers returns the number of replicas that are servers. It excludes the replica names
 // under which CLI commands write their records.
-func (c *Coverage) Services() (n int) {
+func (c *Coverage) NumServers() (n int) {
 	for i := range c.Replicas {
 		if !strings.HasSuffix(c.Replicas[i].Name, audit.CommandsSuffix) {
 			n++

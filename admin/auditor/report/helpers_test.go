@@ -11,9 +11,9 @@ import (
 )
 
 var (
-	begin = time.Date(2026, 3, 2, 0, 0, 0, 0, time.UTC) // a Monday
-	hour  = time.Hour
-	day   = 24 * time.Hour
+	baseTime = time.Date(2026, 3, 2, 0, 0, 0, 0, time.UTC) // a Monday
+	hour     = time.Hour
+	day      = 24 * time.Hour
 )
 
 // ring is rotated every 90 days, and its tokens are valid for an hour.
@@ -31,13 +31,13 @@ type journal struct {
 
 func newJournal(cfg report.Config) *journal {
 	if cfg.Now.IsZero() {
-		cfg.Now = begin.Add(365 * day)
+		cfg.Now = baseTime.Add(365 * day)
 	}
 	return &journal{Collector: report.New(cfg), seq: map[string]uint64{}}
 }
 
 // chainID is the hash chain that all test records belong to.
-const onlyChain = 0
+const chainID = 0
 
 // add adds r with the given timestamp. The replica name defaults to signet-0.
 func (j *journal) add(at time.Time, r audit.Record) {
@@ -46,7 +46,7 @@ func (j *journal) add(at time.Time, r audit.Record) {
 	}
 	j.seq[r.Replica]++
 	r.V, r.Seq, r.Time = audit.Version, j.seq[r.Replica], at
-	j.Record(&r, onlyChain)
+	j.AddRecord(&r, chainID)
 }
 
 // addIntents adds the intent records of one batch and returns the batch number.
@@ -64,7 +64,7 @@ func (j *journal) addIntents(at time.Time, tokens ...audit.Record) (batch uint64
 
 // addOutcome adds the outcome record of a batch. It takes either a single outcome that
 // applies to the whole batch or one outcome per item.
-func (j *journal) outcome(at time.Time, batch uint64, items int, outcomes ...audit.Outcome) {
+func (j *journal) addOutcome(at time.Time, batch uint64, items int, outcomes ...audit.Outcome) {
 	r := audit.Record{Event: audit.EventBatch, Batch: batch, Items: items}
 	if len(outcomes) == 1 {
 		r.Outcome = outcomes[0]
@@ -76,10 +76,10 @@ func (j *journal) outcome(at time.Time, batch uint64, items int, outcomes ...aud
 
 func (j *journal) issue(at time.Time, tokens ...audit.Record) {
 	batch := j.addIntents(at, tokens...)
-	j.outcome(at, batch, len(tokens), audit.OutcomeIssued)
+	j.addOutcome(at, batch, len(tokens), audit.OutcomeIssued)
 }
 
-func token(client string) audit.Record {
+func tokenRecord(client string) audit.Record {
 	return audit.Record{ClientID: client, Grant: "client_credentials", Audience: []string{"a"}, Ring: "es", KeyVersion: 1}
 }
 
@@ -91,7 +91,7 @@ func totals(r *report.Report, dimension string) map[string]uint64 {
 	return out
 }
 
-func wantTotals(t *testing.T, r *report.Report, dimension string, want map[string]uint64) {
+func checkTotals(t *testing.T, r *report.Report, dimension string, want map[string]uint64) {
 	t.Helper()
 	if got := totals(r, dimension); !maps.Equal(got, want) {
 		t.Errorf("%s = %v, want %v", dimension, got, want)

@@ -21,13 +21,13 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-var november = time.Date(2026, 11, 27, 0, 0, 0, 0, time.UTC)
+var logStart = time.Date(2026, 11, 27, 0, 0, 0, 0, time.UTC)
 
 // encodeChain encodes the records as a hash chain, with timestamps one second apart.
-func chained(all ...audit.Record) []byte {
+func encodeChain(all ...audit.Record) []byte {
 	chain := recordstest.Chain{Replica: "signet-0"}
 	for i, r := range all {
-		chain.Add(november.Add(time.Duration(i)*time.Second), r)
+		chain.Add(logStart.Add(time.Duration(i)*time.Second), r)
 	}
 	return []byte(chain.Text())
 }
@@ -41,7 +41,7 @@ func intentRecord(client string, batch uint64) audit.Record {
 
 // sampleRecords returns nine records: a start record, two batches in which three of the
 // four tokens are issued, a rejection, and a refresh token reuse event.
-func someRecords() []audit.Record {
+func sampleRecords() []audit.Record {
 	return []audit.Record{
 		{Event: audit.EventStart, Build: "v1"},
 		intentRecord("orders", 2), intentRecord("<script>", 2), intentRecord("orders", 2),
@@ -53,9 +53,9 @@ func someRecords() []audit.Record {
 	}
 }
 
-func reportOfRecords(t *testing.T, paths ...string) *report.Report {
+func reportFromRecords(t *testing.T, paths ...string) *report.Report {
 	t.Helper()
-	c := report.New(report.Config{Now: november})
+	c := report.New(report.Config{Now: logStart})
 	readLogs(t, c, logscan.Source{Paths: paths}, logscan.Source{}, vaultlog.Filter{})
 	return c.Report()
 }
@@ -68,29 +68,29 @@ func readVaultLog(t *testing.T, c *report.Collector, path string, filter vaultlo
 
 // readLogs feeds the issuance records and Vault's audit log to a Collector in the same way
 // as the reconcile package.
-func readLogs(t *testing.T, c *report.Collector, issued, vault logscan.Source, filter vaultlog.Filter) {
+func readLogs(t *testing.T, c *report.Collector, recordSource, vaultSource logscan.Source, filter vaultlog.Filter) {
 	t.Helper()
-	logs, err := logmerge.Open(issued, vault, filter)
+	logs, err := logmerge.Open(recordSource, vaultSource, filter)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer logs.Close()
-	in := logs.Read(t.Context(), c.Problem)
-	defer in.Close()
-	for in.More() {
-		c.Observe(in)
+	reader := logs.Read(t.Context(), c.Problem)
+	defer reader.Close()
+	for reader.More() {
+		c.Observe(reader)
 	}
-	if in.Err() != nil {
-		t.Fatal(in.Err())
+	if reader.Err() != nil {
+		t.Fatal(reader.Err())
 	}
-	log := in.LogStats()
-	c.Finish(&log, in.Finish())
+	log := reader.LogStats()
+	c.Finish(&log, reader.Finish())
 }
 
 // The report must be the same even if the records file was rotated in the middle of a
 // batch.
 func TestRecords(t *testing.T) {
-	all := chained(someRecords()...)
+	all := encodeChain(sampleRecords()...)
 	rows := bytes.SplitAfter(all, []byte{'\n'})
 	older, newer := bytes.Join(rows[:4], nil), bytes.Join(rows[4:], nil)
 	for name, paths := range map[string][]string{
@@ -98,13 +98,13 @@ func TestRecords(t *testing.T) {
 		"two files, newest first": {filetest.New(t, "b.gz", logscantest.Gzip(newer)), filetest.New(t, "a", older)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := reportOfRecords(t, paths...)
+			r := reportFromRecords(t, paths...)
 			want := report.Summary{Tokens: 3, IntentRecords: 4, Replicas: 1, Chain: report.ChainIntact, Reuse: 1, Rejected: 1, Keys: report.UnknownAge}
 			if r.Summary != want {
 				t.Errorf("got  %+v\nwant %+v", r.Summary, want)
 			}
-			wantTotals(t, r, report.TokensByClient, map[string]uint64{"orders": 2, "billing": 1})
-			wantTotals(t, r, report.TokensByAudience, map[string]uint64{"https://a.example": 3, "b": 3})
+			checkTotals(t, r, report.TokensByClient, map[string]uint64{"orders": 2, "billing": 1})
+			checkTotals(t, r, report.TokensByAudience, map[string]uint64{"https://a.example": 3, "b": 3})
 		})
 	}
 }
@@ -112,7 +112,7 @@ func TestRecords(t *testing.T) {
 // Each case must produce exactly one chain break, which is reported at the line that
 // reveals it.
 func TestBrokenRecords(t *testing.T) {
-	all := chained(someRecords()...)
+	all := encodeChain(sampleRecords()...)
 	rows := bytes.SplitAfter(all, []byte{'\n'})
 	for name, c := range map[string]struct {
 		content []byte
@@ -124,7 +124,7 @@ func TestBrokenRecords(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filetest.New(t, "records.jsonl", c.content)
-			r := reportOfRecords(t, path)
+			r := reportFromRecords(t, path)
 			if r.Summary.Chain != report.ChainBroken || r.Coverage.Breaks.Count != 1 {
 				t.Fatalf("got chain %s with breaks %+v, want one break", r.Summary.Chain, r.Coverage.Breaks)
 			}
@@ -138,12 +138,12 @@ func TestBrokenRecords(t *testing.T) {
 // The report's notes must mention that older records are missing, and must mention any
 // batches that could not be counted as a result.
 func TestMissingRecords(t *testing.T) {
-	rows := bytes.SplitAfter(chained(someRecords()...), []byte{'\n'})
-	r := reportOfRecords(t, filetest.New(t, "first-record-missing", bytes.Join(rows[1:], nil)))
+	rows := bytes.SplitAfter(encodeChain(sampleRecords()...), []byte{'\n'})
+	r := reportFromRecords(t, filetest.New(t, "first-record-missing", bytes.Join(rows[1:], nil)))
 	if r.Summary.Chain != report.ChainIntact || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "before number 2") {
 		t.Errorf("got chain %s and notes %q, want an intact chain and a note about older records", r.Summary.Chain, r.Notes)
 	}
-	r = reportOfRecords(t, filetest.New(t, "rotated-mid-batch", bytes.Join(rows[4:], nil)))
+	r = reportFromRecords(t, filetest.New(t, "rotated-mid-batch", bytes.Join(rows[4:], nil)))
 	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.HasPrefix(n, "The tokens of 1 batch were not counted") }) {
 		t.Errorf("got notes %q, want one about the uncounted batch", r.Notes)
 	}
@@ -154,7 +154,7 @@ const realLog = "testdata/vault-1.21.2.log"
 // The fixture is a real, hashed audit log with every kind of key change that Vault allows.
 func TestVaultLog(t *testing.T) {
 	policy := lifecycle.Policy{PublishDelay: time.Hour, RotationPeriod: 24 * time.Hour}
-	c := report.New(report.Config{Now: november, Rings: []lifecycle.RingConfig{{Name: "signet-hs256", Policy: policy}}})
+	c := report.New(report.Config{Now: logStart, Rings: []lifecycle.RingConfig{{Name: "signet-hs256", Policy: policy}}})
 	readVaultLog(t, c, realLog, vaultlog.Filter{Keys: []string{"signet-es256", "signet-hs256"}})
 	r := c.Report()
 	var got []string
@@ -210,18 +210,18 @@ func TestReadDuringChange(t *testing.T) {
 		}
 	}
 	const path = "transit/keys/signet-es256"
-	request(vaultlogtest.Request{Time: november, Operation: "read", Path: path}, 1)
+	request(vaultlogtest.Request{Time: logStart, Operation: "read", Path: path}, 1)
 	request(vaultlogtest.Request{
-		Time: november.Add(time.Second), Took: time.Second, Path: path + "/config", Data: []byte(`{"min_decryption_version":2,"min_encryption_version":2}`),
+		Time: logStart.Add(time.Second), Duration: time.Second, Path: path + "/config", Data: []byte(`{"min_decryption_version":2,"min_encryption_version":2}`),
 	}, 2)
 	// Move the response to the configuration change so that it follows the second read.
 	responseAt := bytes.LastIndex(log.Bytes(), []byte(`{"auth"`))
 	response := bytes.Clone(log.Bytes()[responseAt:])
 	log.Truncate(responseAt)
-	request(vaultlogtest.Request{Time: november.Add(1500 * time.Millisecond), Operation: "read", Path: path}, 2)
+	request(vaultlogtest.Request{Time: logStart.Add(1500 * time.Millisecond), Operation: "read", Path: path}, 2)
 	log.Write(response)
 
-	c := report.New(report.Config{Now: november})
+	c := report.New(report.Config{Now: logStart})
 	readVaultLog(t, c, filetest.New(t, "audit.log", log.Bytes()), vaultlog.Filter{})
 	if all := c.Report().Keys.Changes.Listed; len(all) != 1 || all[0].Kind != keychange.BothMinimumsRaised || !all[0].Emergency {
 		t.Errorf("got changes %+v, want one emergency that raises both minimums", all)
@@ -230,7 +230,7 @@ func TestReadDuringChange(t *testing.T) {
 
 func TestVaultLogWithProblems(t *testing.T) {
 	path := filetest.New(t, "audit.log", append([]byte("not JSON\n"), filetest.Read(t, realLog)...))
-	c := report.New(report.Config{Now: november})
+	c := report.New(report.Config{Now: logStart})
 	readVaultLog(t, c, path, vaultlog.Filter{})
 	notes := c.Report().Notes
 	if len(notes) != 1 || !strings.Contains(notes[0], "1 line of Vault's audit log could not be read") || !strings.Contains(notes[0], path+":1") {
@@ -243,7 +243,7 @@ func TestVaultLogWithProblems(t *testing.T) {
 func TestCreationTimes(t *testing.T) {
 	untilTrim, _, _ := bytes.Cut(filetest.Read(t, realLog), []byte(`/trim"`))
 	wholeLines := untilTrim[:bytes.LastIndexByte(untilTrim, '\n')+1]
-	c := report.New(report.Config{Now: november, Rings: []lifecycle.RingConfig{{Name: "signet-es256", Policy: lifecycle.Policy{RotationPeriod: time.Hour}}}})
+	c := report.New(report.Config{Now: logStart, Rings: []lifecycle.RingConfig{{Name: "signet-es256", Policy: lifecycle.Policy{RotationPeriod: time.Hour}}}})
 	readVaultLog(t, c, filetest.New(t, "audit.log", wholeLines), vaultlog.Filter{})
 	v := c.Report().Keys.Versions
 	if len(v) != 1 || v[0].Version != 2 || v[0].State != lifecycle.Active || v[0].CreatedAt.Format(time.RFC3339Nano) != "2026-11-27T22:39:55.65895Z" {

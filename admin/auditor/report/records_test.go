@@ -15,18 +15,18 @@ import (
 
 func TestOnlyIssuedTokensCount(t *testing.T) {
 	j := newJournal(report.Config{})
-	j.issue(begin, token("a"), token("b"))
+	j.issue(baseTime, tokenRecord("a"), tokenRecord("b"))
 	// Vault rejects this signing request, so the token is recorded again when it is
 	// retried.
-	rejected := j.addIntents(begin, token("a"))
-	j.outcome(begin, rejected, 1, audit.OutcomeDiscarded)
-	j.issue(begin, token("a"))
-	mixed := j.addIntents(begin, token("c"), token("d"), token("e"))
-	j.outcome(begin, mixed, 3, audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeIssued)
-	j.addIntents(begin, token("without outcome"))
+	rejected := j.addIntents(baseTime, tokenRecord("a"))
+	j.addOutcome(baseTime, rejected, 1, audit.OutcomeDiscarded)
+	j.issue(baseTime, tokenRecord("a"))
+	mixed := j.addIntents(baseTime, tokenRecord("c"), tokenRecord("d"), tokenRecord("e"))
+	j.addOutcome(baseTime, mixed, 3, audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeIssued)
+	j.addIntents(baseTime, tokenRecord("without outcome"))
 	r := j.Report()
-	wantTotals(t, r, report.TokensByClient, map[string]uint64{"a": 2, "b": 1, "c": 1, "e": 1})
-	wantTotals(t, r, report.IntentRecords, map[string]uint64{"issued": 5, "discarded": 1, "unknown": 1, report.NoOutcome: 1})
+	checkTotals(t, r, report.TokensByClient, map[string]uint64{"a": 2, "b": 1, "c": 1, "e": 1})
+	checkTotals(t, r, report.IntentRecords, map[string]uint64{"issued": 5, "discarded": 1, "unknown": 1, report.NoOutcome: 1})
 	if s := r.Summary; s.Tokens != 5 || s.IntentRecords != 8 || s.NoOutcome != 1 {
 		t.Errorf("got %+v, want 5 tokens and 8 intent records, 1 without an outcome", s)
 	}
@@ -36,7 +36,7 @@ func TestOnlyIssuedTokensCount(t *testing.T) {
 // dimensions.
 func TestTokensByAllDimensions(t *testing.T) {
 	j := newJournal(report.Config{})
-	j.issue(begin,
+	j.issue(baseTime,
 		audit.Record{ClientID: "a", Grant: "issue", Audience: []string{"x", "y"}, Ring: "es", KeyVersion: 3},
 		audit.Record{ClientID: "b", Grant: "refresh_token", Audience: []string{"x"}, Ring: "ed", KeyVersion: 1},
 		audit.Record{Ring: "es", KeyVersion: 4})
@@ -48,7 +48,7 @@ func TestTokensByAllDimensions(t *testing.T) {
 		report.TokensByRing:       {"es": 2, "ed": 1},
 		report.TokensByKeyVersion: {"es v3": 1, "es v4": 1, "ed v1": 1},
 	} {
-		wantTotals(t, r, dimension, want)
+		checkTotals(t, r, dimension, want)
 	}
 }
 
@@ -81,11 +81,11 @@ func TestOtherEvents(t *testing.T) {
 		{Event: audit.EventClients, Kind: "refused", Reason: "line 4"},
 		{Event: audit.EventStop},
 	} {
-		j.add(begin, r)
+		j.add(baseTime, r)
 	}
 	for _, outcome := range []audit.Outcome{audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeDiscarded} {
-		batch := j.addIntents(begin, audit.Record{Event: audit.EventCanary})
-		j.outcome(begin, batch, 1, outcome)
+		batch := j.addIntents(baseTime, audit.Record{Event: audit.EventCanary})
+		j.addOutcome(baseTime, batch, 1, outcome)
 	}
 
 	r := j.Report()
@@ -106,12 +106,12 @@ func TestOtherEvents(t *testing.T) {
 	if want := s.Reuse + s.OtherSecurity + s.Revocations - s.Logouts + alarms; s.Events() != want {
 		t.Errorf("got %d events needing review, want %d", s.Events(), want)
 	}
-	wantTotals(t, r, report.Revoked, map[string]uint64{"subject": 1, "session": 1, "token": 1, "client": 1})
-	wantTotals(t, r, report.SessionsRevoked, map[string]uint64{"subject": 3, "session": 1, "client": 2})
-	wantTotals(t, r, report.Processes, map[string]uint64{"started": 1, "torn": 1, "stopped": 1})
-	wantTotals(t, r, report.Undelivered, map[string]uint64{"redis": 1})
-	wantTotals(t, r, report.ClientsFile, map[string]uint64{"refused": 1})
-	wantTotals(t, r, report.RingsSeen, map[string]uint64{"published": 1, "signing": 1, "retired": 1, "version_vanished": 1})
+	checkTotals(t, r, report.Revoked, map[string]uint64{"subject": 1, "session": 1, "token": 1, "client": 1})
+	checkTotals(t, r, report.SessionsRevoked, map[string]uint64{"subject": 3, "session": 1, "client": 2})
+	checkTotals(t, r, report.Processes, map[string]uint64{"started": 1, "torn": 1, "stopped": 1})
+	checkTotals(t, r, report.Undelivered, map[string]uint64{"redis": 1})
+	checkTotals(t, r, report.ClientsFile, map[string]uint64{"refused": 1})
+	checkTotals(t, r, report.RingsSeen, map[string]uint64{"published": 1, "signing": 1, "retired": 1, "version_vanished": 1})
 	// The list should contain 4 revocations, 4 refresh token security events, 1 undelivered
 	// token, 1 lost-records event and 1 key ring alarm.
 	if n := len(r.Events.Listed); n != 11 {
@@ -125,16 +125,16 @@ func TestOtherEvents(t *testing.T) {
 func TestBatchNumberReusedAfterRestart(t *testing.T) {
 	j := newJournal(report.Config{})
 	for process := range 2 {
-		at := begin.Add(time.Duration(process) * hour)
+		at := baseTime.Add(time.Duration(process) * hour)
 		j.seq["signet-0"] = 0
 		j.add(at, audit.Record{Event: audit.EventStart})
-		j.addIntents(at, token(fmt.Sprint("process ", process)))
+		j.addIntents(at, tokenRecord(fmt.Sprint("process ", process)))
 	}
 	const batch, items = 2, 1 // record 1 is the start record
-	j.outcome(begin.Add(hour), batch, items, audit.OutcomeIssued)
+	j.addOutcome(baseTime.Add(hour), batch, items, audit.OutcomeIssued)
 	r := j.Report()
-	wantTotals(t, r, report.TokensByClient, map[string]uint64{"process 1": 1})
-	wantTotals(t, r, report.IntentRecords, map[string]uint64{"issued": 1, report.NoOutcome: 1})
+	checkTotals(t, r, report.TokensByClient, map[string]uint64{"process 1": 1})
+	checkTotals(t, r, report.IntentRecords, map[string]uint64{"issued": 1, report.NoOutcome: 1})
 }
 
 // Even if the first intent record of a batch is missing from the input, the second intent
@@ -142,31 +142,31 @@ func TestBatchNumberReusedAfterRestart(t *testing.T) {
 func TestPartialBatch(t *testing.T) {
 	const batch, items = 4, 2 // the intent records have sequence numbers 4 and 5
 	j := newJournal(report.Config{})
-	second := token("second")
+	second := tokenRecord("second")
 	second.Event, second.Batch = audit.EventToken, batch
 	j.seq["signet-0"] = batch
-	j.add(begin, second)
-	j.outcome(begin, batch, items, audit.OutcomeIssued, audit.OutcomeUnknown)
-	wantTotals(t, j.Report(), report.IntentRecords, map[string]uint64{"unknown": 1})
+	j.add(baseTime, second)
+	j.addOutcome(baseTime, batch, items, audit.OutcomeIssued, audit.OutcomeUnknown)
+	checkTotals(t, j.Report(), report.IntentRecords, map[string]uint64{"unknown": 1})
 }
 
 // Only the events in hours 1 and 2 are counted, but the coverage section still includes all
 // records.
 func TestSinceAndUntil(t *testing.T) {
-	j := newJournal(report.Config{Since: begin.Add(hour), Until: begin.Add(3 * hour)})
+	j := newJournal(report.Config{Since: baseTime.Add(hour), Until: baseTime.Add(3 * hour)})
 	for i := range 5 {
-		at, name := begin.Add(time.Duration(i)*hour), fmt.Sprint("hour ", i)
-		j.issue(at, token(name))
+		at, name := baseTime.Add(time.Duration(i)*hour), fmt.Sprint("hour ", i)
+		j.issue(at, tokenRecord(name))
 		j.add(at, audit.Record{Event: audit.EventRejected, Code: name})
 	}
 	r := j.Report()
-	wantTotals(t, r, report.TokensByClient, map[string]uint64{"hour 1": 1, "hour 2": 1})
-	wantTotals(t, r, report.RejectedByCode, map[string]uint64{"hour 1": 1, "hour 2": 1})
+	checkTotals(t, r, report.TokensByClient, map[string]uint64{"hour 1": 1, "hour 2": 1})
+	checkTotals(t, r, report.RejectedByCode, map[string]uint64{"hour 1": 1, "hour 2": 1})
 	const perHour = 3 // an intent record, an outcome record and a rejection
-	if c := r.Coverage.Replicas[0]; c.Records != 5*perHour || !c.From.Equal(begin) || !c.To.Equal(begin.Add(4*hour)) {
+	if c := r.Coverage.Replicas[0]; c.Records != 5*perHour || !c.From.Equal(baseTime) || !c.To.Equal(baseTime.Add(4*hour)) {
 		t.Errorf("got coverage %+v, want all records", c)
 	}
-	if !r.From.Equal(begin.Add(hour)) || !r.To.Equal(begin.Add(3*hour)) {
+	if !r.From.Equal(baseTime.Add(hour)) || !r.To.Equal(baseTime.Add(3*hour)) {
 		t.Errorf("got period %v to %v, want Since to Until", r.From, r.To)
 	}
 }
@@ -175,10 +175,10 @@ func TestSinceAndUntil(t *testing.T) {
 // five unlisted clients must be aggregated in Others.
 func TestOthers(t *testing.T) {
 	tokens := []int{5, 4, 3, 2, 1, 1, 1} // number of tokens per client
-	j := newJournal(report.Config{Shown: 2, Distinct: 4})
+	j := newJournal(report.Config{MaxListed: 2, MaxDistinct: 4})
 	for client, n := range tokens {
 		for range n {
-			j.issue(begin, token(fmt.Sprint("client-", client)))
+			j.issue(baseTime, tokenRecord(fmt.Sprint("client-", client)))
 		}
 	}
 	d := j.Report().Dimension(report.TokensByClient)
@@ -203,7 +203,7 @@ func TestOthers(t *testing.T) {
 func TestLongValuesAreTruncated(t *testing.T) {
 	j := newJournal(report.Config{})
 	long := strings.Repeat("é", 5000) // two bytes per character
-	j.issue(begin, token(long+"1"), token(long+"2"))
+	j.issue(baseTime, tokenRecord(long+"1"), tokenRecord(long+"2"))
 	values := j.Report().Dimension(report.TokensByClient).Values
 	if len(values) != 2 {
 		t.Fatalf("got values %+v, want 2", values)
@@ -215,25 +215,25 @@ func TestLongValuesAreTruncated(t *testing.T) {
 
 // Totals must remain correct when there are too many values to track individually.
 func TestManyValues(t *testing.T) {
-	const many, distinct = 100_000, 1000
-	j := newJournal(report.Config{Distinct: distinct})
-	for i := range many {
-		j.addIntents(begin, audit.Record{ClientID: fmt.Sprint(i), Ring: "es", KeyVersion: i})
+	const numRecords, distinct = 100_000, 1000
+	j := newJournal(report.Config{MaxDistinct: distinct})
+	for i := range numRecords {
+		j.addIntents(baseTime, audit.Record{ClientID: fmt.Sprint(i), Ring: "es", KeyVersion: i})
 	}
-	if s := j.Report().Summary; s.IntentRecords != many || s.NoOutcome != many {
+	if s := j.Report().Summary; s.IntentRecords != numRecords || s.NoOutcome != numRecords {
 		t.Errorf("got %+v, want every intent record to be counted as having no outcome", s)
 	}
 
-	j = newJournal(report.Config{Distinct: distinct})
-	for i := range many {
-		j.add(begin, audit.Record{Event: audit.EventAuthenticationFailed, ClientID: fmt.Sprint(i), Code: "invalid_client", Replica: fmt.Sprint("r", i%20_000)})
-		j.add(begin, audit.Record{Event: audit.EventRefresh, Kind: "reuse", Replica: "r0"})
+	j = newJournal(report.Config{MaxDistinct: distinct})
+	for i := range numRecords {
+		j.add(baseTime, audit.Record{Event: audit.EventAuthenticationFailed, ClientID: fmt.Sprint(i), Code: "invalid_client", Replica: fmt.Sprint("r", i%20_000)})
+		j.add(baseTime, audit.Record{Event: audit.EventRefresh, Kind: "reuse", Replica: "r0"})
 	}
 	r := j.Report()
-	if d := r.Dimension(report.AuthenticationFailedByClient); d.Total != many || d.Others.Untracked != many-distinct {
+	if d := r.Dimension(report.AuthenticationFailedByClient); d.Total != numRecords || d.Others.Untracked != numRecords-distinct {
 		t.Errorf("got total %d and others %+v, want untracked values included", d.Total, d.Others)
 	}
-	if e := r.Events; len(e.Listed)+e.Omitted != many || len(e.Listed) > 1000 {
+	if e := r.Events; len(e.Listed)+e.Omitted != numRecords || len(e.Listed) > 1000 {
 		t.Errorf("got %d listed and %d omitted events", len(e.Listed), e.Omitted)
 	}
 }
@@ -243,16 +243,16 @@ func TestManyValues(t *testing.T) {
 func TestCountsSumToTotals(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		unit := rapid.SampledFrom([]report.Unit{"", report.Hour, report.Day, report.Week}).Draw(t, "unit")
-		j := newJournal(report.Config{Unit: unit, Shown: rapid.IntRange(1, 4).Draw(t, "shown"), Distinct: rapid.IntRange(1, 6).Draw(t, "distinct")})
+		j := newJournal(report.Config{Unit: unit, MaxListed: rapid.IntRange(1, 4).Draw(t, "shown"), MaxDistinct: rapid.IntRange(1, 6).Draw(t, "distinct")})
 		span := rapid.SampledFrom([]time.Duration{hour, 3 * day, 90 * day, 1000 * day}).Draw(t, "span")
 		var issued, rejected uint64
 		for range rapid.IntRange(0, 60).Draw(t, "events") {
-			at := begin.Add(time.Duration(rapid.Int64Range(-int64(span), int64(span)).Draw(t, "at")))
+			at := baseTime.Add(time.Duration(rapid.Int64Range(-int64(span), int64(span)).Draw(t, "at")))
 			if rapid.Bool().Draw(t, "token") {
 				n := rapid.IntRange(1, 4).Draw(t, "n")
 				all := make([]audit.Record, n)
 				for i := range all {
-					all[i] = token(fmt.Sprint(rapid.IntRange(0, 9).Draw(t, "client")))
+					all[i] = tokenRecord(fmt.Sprint(rapid.IntRange(0, 9).Draw(t, "client")))
 				}
 				j.issue(at, all...)
 				issued += uint64(n)
@@ -273,7 +273,7 @@ func TestCountsSumToTotals(t *testing.T) {
 
 // checkSums checks that d's periods are ordered and that its counts sum to want.
 func checkSums(t *rapid.T, r *report.Report, d *report.Dimension, want uint64) {
-	var all uint64
+	var grandTotal uint64
 	checkValue := func(value string, total uint64, periods []report.Count) {
 		var sum uint64
 		for i, p := range periods {
@@ -288,7 +288,7 @@ func checkSums(t *rapid.T, r *report.Report, d *report.Dimension, want uint64) {
 		if sum != total {
 			t.Fatalf("%s of %s: periods sum to %d, want %d", value, d.Name, sum, total)
 		}
-		all += sum
+		grandTotal += sum
 	}
 	for _, v := range d.Values {
 		checkValue(v.Value, v.Total, v.Periods)
@@ -296,8 +296,8 @@ func checkSums(t *rapid.T, r *report.Report, d *report.Dimension, want uint64) {
 	if o := d.Others; o != nil {
 		checkValue("others", o.Total, o.Periods)
 	}
-	if all != want || d.Total != want {
-		t.Fatalf("%s: values sum to %d and total is %d, want %d", d.Name, all, d.Total, want)
+	if grandTotal != want || d.Total != want {
+		t.Fatalf("%s: values sum to %d and total is %d, want %d", d.Name, grandTotal, d.Total, want)
 	}
 }
 
@@ -307,12 +307,12 @@ func TestUnitBySpan(t *testing.T) {
 		want report.Unit
 	}{{0, report.Hour}, {72 * hour, report.Hour}, {73 * hour, report.Day}, {92 * day, report.Day}, {93 * day, report.Week}} {
 		j := newJournal(report.Config{})
-		j.issue(begin, token("a"))
-		j.issue(begin.Add(c.span), token("a"))
+		j.issue(baseTime, tokenRecord("a"))
+		j.issue(baseTime.Add(c.span), tokenRecord("a"))
 		if r := j.Report(); r.Period != c.want {
 			t.Errorf("span %v: period = %s, want %s", c.span, r.Period, c.want)
 		}
-		explicit := newJournal(report.Config{Since: begin, Until: begin.Add(c.span)}).Report()
+		explicit := newJournal(report.Config{Since: baseTime, Until: baseTime.Add(c.span)}).Report()
 		if explicit.Period != c.want {
 			t.Errorf("--since and --until %v apart: period = %s, want %s", c.span, explicit.Period, c.want)
 		}

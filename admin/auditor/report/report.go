@@ -139,7 +139,7 @@ func (r *Report) Dimension(name string) *Dimension {
 }
 
 // TotalFor returns the total count for the given value, or 0 if the value is not listed.
-func (d *Dimension) Of(value string) uint64 {
+func (d *Dimension) TotalFor(value string) uint64 {
 	for i := range d.Values {
 		if d.Values[i].Value == value {
 			return d.Values[i].Total
@@ -195,7 +195,7 @@ type Comparison struct {
 // SetComparison adds the result of reconciliation to the report. Reconciliation may reveal
 // that a replica has a second hash chain. In that case the summary reports the chain as
 // broken, even though the hashes themselves are valid.
-func (r *Report) Compared(c Comparison) {
+func (r *Report) SetComparison(c Comparison) {
 	r.Comparison = c
 	if c.Findings[reconcile.BrokenChain] > 0 {
 		r.Summary.Chain = ChainBroken
@@ -226,13 +226,13 @@ type Event struct {
 
 // logoutTargets holds the values of the [Revoked] dimension that represent a routine
 // logout.
-var logouts = []string{revokedToken, revokedSession, revokedSubject}
+var logoutTargets = []string{revokedToken, revokedSession, revokedSubject}
 
 // Logout reports whether the event is a routine logout, in which a client revoked a token,
 // a session, or all of a user's sessions.
 func (e *Event) Logout() bool {
 	target, ok := strings.CutPrefix(e.Kind, "revoked ")
-	return e.Reason == "" && ok && slices.Contains(logouts, target)
+	return e.Reason == "" && ok && slices.Contains(logoutTargets, target)
 }
 
 const maxEvents = 200
@@ -279,7 +279,7 @@ func (l *Latest[T]) trim(limit int) {
 func (c *Collector) Report() *Report {
 	c.expire(records.Forever)
 	if c.orphanBatches > 0 {
-		c.Note("The tokens of %s were not counted because their issuance records were not found. Either older files were not provided, or some records are missing.", grouped.Plural(c.orphanBatches, "batch", "batches"))
+		c.AddNote("The tokens of %s were not counted because their issuance records were not found. Either older files were not provided, or some records are missing.", grouped.Plural(c.orphanBatches, "batch", "batches"))
 	}
 	c.changes.trim(maxChanges)
 	out := &Report{
@@ -288,7 +288,7 @@ func (c *Collector) Report() *Report {
 	}
 	for _, name := range dimensionOrder {
 		if d := c.dimensions[name]; d != nil {
-			out.Dimensions = append(out.Dimensions, d.report(name, c.cfg.Shown))
+			out.Dimensions = append(out.Dimensions, d.summarize(name, c.cfg.MaxListed))
 		}
 	}
 	out.Summary = out.summary()
@@ -305,18 +305,18 @@ func (c *Collector) allEvents() Events {
 	return all
 }
 
-func (d *dimension) report(name string, shown int) Dimension {
+func (d *dimension) summarize(name string, maxListed int) Dimension {
 	out := Dimension{Name: name, Total: d.untracked.total(), Values: []Value{}}
 	for value, s := range d.values {
 		out.Values = append(out.Values, Value{Value: value, Total: s.total()})
 		out.Total += s.total()
 	}
 	slices.SortFunc(out.Values, func(a, b Value) int { return cmp.Or(cmp.Compare(b.Total, a.Total), strings.Compare(a.Value, b.Value)) })
-	if fixedDimensions[name] || len(out.Values) < shown {
-		shown = len(out.Values)
+	if fixedDimensions[name] || len(out.Values) < maxListed {
+		maxListed = len(out.Values)
 	}
-	hidden := out.Values[shown:]
-	out.Values = out.Values[:shown]
+	hidden := out.Values[maxListed:]
+	out.Values = out.Values[:maxListed]
 	for i := range out.Values {
 		out.Values[i].Periods = d.values[out.Values[i].Value].periods()
 	}
@@ -342,22 +342,22 @@ func (r *Report) summary() Summary {
 	// A canary without an outcome is not considered a failure, because its process may have
 	// exited, or the provided records may end before the outcome was written.
 	s := Summary{
-		Replicas: r.Coverage.Services(), Chain: ChainIntact, Keys: r.Keys.Verdict,
+		Replicas: r.Coverage.NumServers(), Chain: ChainIntact, Keys: r.Keys.Verdict,
 
-		Tokens: intents.Of(string(audit.OutcomeIssued)), IntentRecords: intents.Total, NoOutcome: intents.Of(NoOutcome),
-		Canaries: canaries.Total, CanariesFailed: canaries.Total - canaries.Of(string(audit.OutcomeIssued)) - canaries.Of(NoOutcome),
+		Tokens: intents.TotalFor(string(audit.OutcomeIssued)), IntentRecords: intents.Total, NoOutcome: intents.TotalFor(NoOutcome),
+		Canaries: canaries.Total, CanariesFailed: canaries.Total - canaries.TotalFor(string(audit.OutcomeIssued)) - canaries.TotalFor(NoOutcome),
 
-		Reuse:       refreshes.Of(string(refresh.EventReuse)),
+		Reuse:       refreshes.TotalFor(string(refresh.EventReuse)),
 		Revocations: revoked.Total,
 		Rejected:    r.Dimension(RejectedByCode).Total, AuthenticationFailed: r.Dimension(AuthenticationFailedByCode).Total,
 		Rotations: r.Dimension(Rotations).Total, Emergencies: r.Dimension(Emergencies).Total, RevokedKeys: uint64(len(r.Keys.Revoked)),
 	}
-	for _, target := range logouts {
-		s.Logouts += revoked.Of(target)
+	for _, target := range logoutTargets {
+		s.Logouts += revoked.TotalFor(target)
 	}
 	for kind := range securityEvents {
 		if kind != refresh.EventReuse {
-			s.OtherSecurity += refreshes.Of(string(kind))
+			s.OtherSecurity += refreshes.TotalFor(string(kind))
 		}
 	}
 
@@ -388,7 +388,7 @@ const OthersValue = "(others)"
 // WriteCSV writes all counts as CSV, with one row for each combination of period, dimension
 // and value. Each period is identified by its start time. Values are escaped with
 // [Sanitize].
-func (r *Report) CSV(out io.Writer) error {
+func (r *Report) WriteCSV(out io.Writer) error {
 	rows := [][]string{{"period", "dimension", "value", "count"}}
 	add := func(dimension, value string, counts []Count) {
 		for _, c := range counts {

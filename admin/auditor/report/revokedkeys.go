@@ -37,8 +37,8 @@ type revocations struct {
 // versionRecords holds the information that the issuance records contain about a key
 // version.
 type versionRecords struct {
-	kid     string
-	retired time.Time // when a replica first saw that the version was retired, or zero
+	kid       string
+	retiredAt time.Time // when a replica first saw that the version was retired, or zero
 }
 
 // observe adds a record from the reporting period.
@@ -50,15 +50,15 @@ func (rs *revocations) observe(r *audit.Record) {
 		return
 	}
 	v := version{r.Ring, r.KeyVersion}
-	seen, known := rs.versions[v]
+	info, known := rs.versions[v]
 	if !known && len(rs.versions) >= maxVersions {
 		return
 	}
-	seen.kid = cmp.Or(seen.kid, r.KID)
-	if r.Event == audit.EventKeys && r.Kind == ringRetired && seen.retired.IsZero() {
-		seen.retired = r.Time
+	info.kid = cmp.Or(info.kid, r.KID)
+	if r.Event == audit.EventKeys && r.Kind == ringRetired && info.retiredAt.IsZero() {
+		info.retiredAt = r.Time
 	}
-	rs.versions[v] = seen
+	rs.versions[v] = info
 }
 
 // addEmergency adds the versions in the range [from, to), which the given change retired
@@ -72,8 +72,8 @@ func (rs *revocations) addEmergency(change *Change, from, to int) {
 // keys returns the revoked versions in chronological order.
 func (rs *revocations) keys() (out []RevokedKey) {
 	all := maps.Clone(rs.inVaultLog)
-	for v, seen := range rs.versions {
-		i := slices.IndexFunc(rs.commands, func(command audit.Record) bool { return revokes(&command, v, seen) })
+	for v, info := range rs.versions {
+		i := slices.IndexFunc(rs.commands, func(command audit.Record) bool { return revokes(&command, v, info) })
 		if i < 0 {
 			continue
 		}
@@ -96,12 +96,12 @@ func (rs *revocations) keys() (out []RevokedKey) {
 // --all or the older versions deleted along with the target. A version that the flags do
 // not identify is considered revoked if a replica saw it become retired within a minute of
 // the command.
-func revokes(command *audit.Record, v version, seen versionRecords) bool {
+func revokes(command *audit.Record, v version, info versionRecords) bool {
 	if command.Ring != "" && command.Ring != v.ring {
 		return false
 	}
-	named := slices.Contains(command.Flags, "--kid="+seen.kid) ||
+	inFlags := slices.Contains(command.Flags, "--kid="+info.kid) ||
 		command.Ring != "" && slices.Contains(command.Flags, "--version="+strconv.Itoa(v.number))
 	succeeded := command.Reason == ""
-	return named && succeeded || !seen.retired.IsZero() && seen.retired.Sub(command.Time).Abs() <= time.Minute
+	return inFlags && succeeded || !info.retiredAt.IsZero() && info.retiredAt.Sub(command.Time).Abs() <= time.Minute
 }

@@ -11,52 +11,52 @@ import (
 )
 
 func TestRevokedKeys(t *testing.T) {
-	at := begin.Add(day)
+	at := baseTime.Add(day)
 	revoke := func(j *journal, ring, failure string, flags ...string) {
 		j.add(at.Add(time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "ada", Ring: ring, Flags: flags, Reason: failure})
 	}
 	retire := func(j *journal, at time.Time) {
 		j.add(at, audit.Record{Event: audit.EventKeys, Kind: "retired", Ring: "es", KeyVersion: 1, KID: "kid-1"})
 	}
-	emergency := func(j *journal, at time.Time) {
+	emergencyRotate := func(j *journal, at time.Time) {
 		k := newVaultKey(j)
 		k.rotate(at)
 		k.configure(at, 2, 2, "min_encryption_version", "min_decryption_version")
 	}
-	byCommand := []report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at.Add(time.Second), User: "ada"}}
+	revokedByCommand := []report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at.Add(time.Second), User: "ada"}}
 	for name, c := range map[string]struct {
-		history func(j *journal)
-		want    []report.RevokedKey
+		setup func(j *journal)
+		want  []report.RevokedKey
 	}{
-		"by version": {func(j *journal) { revoke(j, "es", "", "--version=1") }, byCommand},
-		"by kid":     {func(j *journal) { revoke(j, "", "", "--kid=kid-1") }, byCommand},
+		"by version": {func(j *journal) { revoke(j, "es", "", "--version=1") }, revokedByCommand},
+		"by kid":     {func(j *journal) { revoke(j, "", "", "--kid=kid-1") }, revokedByCommand},
 		"all versions": {func(j *journal) {
 			revoke(j, "", "", "--all=true")
 			retire(j, at.Add(10*time.Second))
-		}, byCommand},
+		}, revokedByCommand},
 		"Vault's audit log only": {
-			func(j *journal) { emergency(j, at) },
+			func(j *journal) { emergencyRotate(j, at) },
 			[]report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at, Identity: "approle"}},
 		},
 		"both logs": {
 			func(j *journal) {
-				emergency(j, at)
+				emergencyRotate(j, at)
 				revoke(j, "es", "", "--version=1")
 			},
 			[]report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at, User: "ada", Identity: "approle"}},
 		},
-		"failed command":                     {history: func(j *journal) { revoke(j, "es", "permission denied", "--version=1") }},
-		"command for another ring":           {history: func(j *journal) { revoke(j, "rs", "", "--version=1") }},
-		"revoked after the reporting period": {history: func(j *journal) { emergency(j, at.Add(2*day)) }},
-		"retired before the command": {history: func(j *journal) {
+		"failed command":                     {setup: func(j *journal) { revoke(j, "es", "permission denied", "--version=1") }},
+		"command for another ring":           {setup: func(j *journal) { revoke(j, "rs", "", "--version=1") }},
+		"revoked after the reporting period": {setup: func(j *journal) { emergencyRotate(j, at.Add(2*day)) }},
+		"retired before the command": {setup: func(j *journal) {
 			retire(j, at.Add(-hour))
 			revoke(j, "", "", "--all=true")
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := newJournal(report.Config{Rings: []lifecycle.RingConfig{ring}, Until: at.Add(day)})
-			j.issue(begin, audit.Record{Ring: "es", KeyVersion: 1, KID: "kid-1"})
-			c.history(j)
+			j.issue(baseTime, audit.Record{Ring: "es", KeyVersion: 1, KID: "kid-1"})
+			c.setup(j)
 			j.issue(at.Add(2*time.Second), audit.Record{Ring: "es", KeyVersion: 2, KID: "kid-2"})
 			r := j.Report()
 			if !slices.Equal(r.Keys.Revoked, c.want) {

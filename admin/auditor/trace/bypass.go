@@ -45,7 +45,7 @@ func mayBeBypass(line []byte) bool {
 }
 
 // collectBypass adds e to the search results if it is a [Bypass].
-func (s *logSearch) keepBypass(e *vaultlog.Entry) {
+func (s *logSearch) collectBypass(e *vaultlog.Entry) {
 	description, ok := reconcile.LogBypass(e)
 	if !ok || e.Duplicate || len(s.bypasses) >= maxBypasses {
 		return
@@ -61,14 +61,14 @@ func (s *logSearch) keepBypass(e *vaultlog.Entry) {
 // bypassesUntil returns the bypasses that occurred up to issuedAt, or all bypasses if
 // issuedAt is zero. It also includes the first request after issuedAt that enabled an audit
 // device, because audit logging may have been disabled until that request.
-func (s *logSearch) bypassesOf(issuedAt time.Time) []Bypass {
+func (s *logSearch) bypassesUntil(issuedAt time.Time) []Bypass {
 	slices.SortStableFunc(s.bypasses, func(a, b Bypass) int { return a.Time.Compare(b.Time) })
 	if issuedAt.IsZero() {
 		return s.bypasses
 	}
 	var all []Bypass
 	for _, b := range s.bypasses {
-		if !b.Time.After(issuedAt.Add(slack)) {
+		if !b.Time.After(issuedAt.Add(timeTolerance)) {
 			all = append(all, b)
 		} else if b.deviceEnabled {
 			return append(all, b)

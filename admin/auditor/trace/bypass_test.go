@@ -43,11 +43,11 @@ func TestBypasses(t *testing.T) {
 		f := newFixture(t, true)
 		f.sign(noon.Add(-time.Hour), batchWith("b3RoZXI=", "jti-2"))
 		admin := vaultlogtest.Identity{Role: "admin", Address: "10.0.0.5"}
-		if err := f.log.Request(vaultlogtest.Request{Time: c.at, Operation: c.operation, Path: c.path, By: admin}); err != nil {
+		if err := f.log.Request(vaultlogtest.Request{Time: c.at, Operation: c.operation, Path: c.path, Requester: admin}); err != nil {
 			t.Fatal(err)
 		}
 		f.sign(noon.Add(2*time.Hour), batchWith("b3RoZXI=", "jti-3"))
-		r := f.mustRun(token("ES256", "jti-1", ""))
+		r := f.mustRun(newToken("ES256", "jti-1", ""))
 		if r.Verdict != trace.NotFound {
 			t.Errorf("%s: got verdict %s, want not_found", name, r.Verdict)
 		}
@@ -69,22 +69,22 @@ func TestBypasses(t *testing.T) {
 }
 
 func TestSignatureCheck(t *testing.T) {
-	own, other := newKey(t), newKey(t)
+	signingKey, otherKey := newKey(t), newKey(t)
 	// Sign the token with signingKey, but give it the kid of otherKey. This simulates a
 	// token from otherKey whose signature has been replaced.
-	kid, err := vaultkeys.Thumbprint(other.Public())
+	kid, err := vaultkeys.Thumbprint(otherKey.Public())
 	if err != nil {
 		t.Fatal(err)
 	}
-	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: own, KeyID: kid}}, nil)
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: signingKey, KeyID: kid}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	signed, err := signer.Sign([]byte(`{"jti":"jti-1"}`))
+	signedJWS, err := signer.Sign([]byte(`{"jti":"jti-1"}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	compact, err := signed.CompactSerialize()
+	compact, err := signedJWS.CompactSerialize()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,13 +100,13 @@ func TestSignatureCheck(t *testing.T) {
 		keys []jose.JSONWebKey // nil means that there is no key source
 		want trace.CheckResult
 	}{
-		"signing key":                 {[]jose.JSONWebKey{{Key: own.Public(), KeyID: kid}}, trace.SignatureValid},
-		"wrong key with matching kid": {[]jose.JSONWebKey{{Key: other.Public(), KeyID: kid}}, trace.SignatureInvalid},
+		"signing key":                 {[]jose.JSONWebKey{{Key: signingKey.Public(), KeyID: kid}}, trace.SignatureValid},
+		"wrong key with matching kid": {[]jose.JSONWebKey{{Key: otherKey.Public(), KeyID: kid}}, trace.SignatureInvalid},
 		// Keys loaded from PEM files have no kid, so they are matched by thumbprint.
-		"signing key from PEM":                        {[]jose.JSONWebKey{{Key: own.Public()}}, trace.SignatureValid},
-		"wrong key from PEM with matching thumbprint": {[]jose.JSONWebKey{{Key: other.Public()}}, trace.SignatureInvalid},
+		"signing key from PEM":                        {[]jose.JSONWebKey{{Key: signingKey.Public()}}, trace.SignatureValid},
+		"wrong key from PEM with matching thumbprint": {[]jose.JSONWebKey{{Key: otherKey.Public()}}, trace.SignatureInvalid},
 		"unrelated key from PEM":                      {[]jose.JSONWebKey{{Key: newKey(t).Public()}}, trace.SignatureNotChecked},
-		"different kid":                               {[]jose.JSONWebKey{{Key: other.Public(), KeyID: "k2"}}, trace.SignatureNotChecked},
+		"different kid":                               {[]jose.JSONWebKey{{Key: otherKey.Public(), KeyID: "k2"}}, trace.SignatureNotChecked},
 		"no keys":                                     {nil, trace.SignatureNotChecked},
 	} {
 		cfg := trace.Config{Log: log}

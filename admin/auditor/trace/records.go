@@ -42,7 +42,7 @@ func (r *Report) searchRecords(ctx context.Context, source logscan.Source) error
 // has no sid claim, and returns "" if the records do not name a session either.
 func (r *Report) findSession(ctx context.Context, files *logscan.Files) (sid string, err error) {
 	s := &r.Subject
-	err = r.eachRecord(ctx, files, quoted(s.JTI, s.input), func(record *Record) {
+	err = r.eachRecord(ctx, files, quoteAll(s.JTI, s.input), func(record *Record) {
 		if record.Event == audit.EventToken && s.isMentionedIn(record) {
 			sid = cmp.Or(sid, record.SID) // keep the first match
 		}
@@ -54,27 +54,27 @@ func (r *Report) findSession(ctx context.Context, files *logscan.Files) (sid str
 // has no session.
 func (r *Report) collectRecords(ctx context.Context, files *logscan.Files, sid string) error {
 	s := &r.Subject
-	var open records.Batches[[]*Record]
+	var openBatches records.Batches[[]*Record]
 	var keyRevocations []*Record
 	// Batch outcomes and bulk revocations can affect the subject without mentioning its jti
 	// or sid, so select those records by event type.
-	texts := [][]byte{[]byte(`"event":"batch"`), []byte(`"event":"revoked"`), []byte(`"event":"command"`)}
-	texts = append(texts, quoted(s.JTI, s.input, sid)...)
-	err := r.eachRecord(ctx, files, texts, func(record *Record) {
+	substrings := [][]byte{[]byte(`"event":"batch"`), []byte(`"event":"revoked"`), []byte(`"event":"command"`)}
+	substrings = append(substrings, quoteAll(s.JTI, s.input, sid)...)
+	err := r.eachRecord(ctx, files, substrings, func(record *Record) {
 		mentioned := s.isMentionedIn(record)
 		inSession := sid != "" && record.SID == sid
 		switch record.Event { //nolint:exhaustive // default handles the rest
 		case audit.EventCanary:
 		case audit.EventBatch:
-			intents, _ := open.Settle(record.chain, record.Batch)
+			intents, _ := openBatches.Settle(record.chain, record.Batch)
 			for _, intent := range intents {
 				intent.BatchOutcome = records.OutcomeOf(record.Outcome, record.Outcomes, intent.Seq-record.Batch)
 				intent.BatchRequestID = record.RequestID
 			}
 		case audit.EventToken:
 			if mentioned || inSession {
-				r.keepIntent(record, mentioned, inSession)
-				intents, _ := open.AddIntent(record.chain, record.Batch, record.Time)
+				r.addIntent(record, mentioned, inSession)
+				intents, _ := openBatches.AddIntent(record.chain, record.Batch, record.Time)
 				*intents = append(*intents, record)
 			}
 		default:
@@ -116,49 +116,49 @@ func (r *Report) addKeyRevocations(revocations []*Record) {
 
 // eachRecord calls fn for each record that contains one of the given substrings. It also
 // counts unreadable records and notes any break in the hash chain.
-func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][]byte, fn func(*Record)) error {
-	r.unreadable = 0 // reset the count, because the files may be read twice
-	in := records.NewReader(ctx, files, func(p records.Problem) {
-		r.broken = true
+func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, substrings [][]byte, fn func(*Record)) error {
+	r.unreadableLines = 0 // reset the count, because the files may be read twice
+	reader := records.NewReader(ctx, files, func(p records.Problem) {
+		r.chainBroken = true
 		if p.Kind == records.BadRecord {
-			r.unreadable++
+			r.unreadableLines++
 		}
 	})
-	defer in.Close()
+	defer reader.Close()
 	for {
-		if !in.More() {
-			truncated := errors.As(in.Err(), new(*logscan.TruncatedError))
+		if !reader.More() {
+			truncated := errors.As(reader.Err(), new(*logscan.TruncatedError))
 			if !truncated {
 				break
 			}
-			r.broken = true // corrupt gzip file; continue with the remaining files
-			r.unreadable++
+			r.chainBroken = true // corrupt gzip file; continue with the remaining files
+			r.unreadableLines++
 			continue
 		}
-		record := in.Record()
-		if !slices.ContainsFunc(texts, func(text []byte) bool { return bytes.Contains(record.Text, text) }) {
+		record := reader.Record()
+		if !slices.ContainsFunc(substrings, func(text []byte) bool { return bytes.Contains(record.Text, text) }) {
 			continue
 		}
 		full, err := record.Full()
 		if err != nil { // a JSON member has an unexpected type
-			r.broken = true
-			r.unreadable++
+			r.chainBroken = true
+			r.unreadableLines++
 			continue
 		}
 		fn(&Record{Record: full, Location: record.Location, chain: record.Chain})
 	}
-	summary := in.Finish()
+	summary := reader.Finish()
 	// CLI commands write their records under their own replica names. They never issue
 	// tokens, so a missing intent record cannot be among their records. Leave them out of
 	// the list.
 	r.replicas = slices.DeleteFunc(summary.Replicas, func(replica records.Replica) bool {
 		return strings.HasSuffix(replica.Name, audit.CommandsSuffix)
 	})
-	r.unreadable += summary.Torn
-	return in.Err()
+	r.unreadableLines += summary.Torn
+	return reader.Err()
 }
 
-func (r *Report) keepIntent(record *Record, mentioned, inSession bool) {
+func (r *Report) addIntent(record *Record, mentioned, inSession bool) {
 	if mentioned {
 		r.Records = append(r.Records, record)
 	}
@@ -166,7 +166,7 @@ func (r *Report) keepIntent(record *Record, mentioned, inSession bool) {
 		return
 	}
 	if len(r.Lineage) == maxRecords {
-		r.truncated = true
+		r.lineageTruncated = true
 		return
 	}
 	r.Lineage = append(r.Lineage, Step{Record: record})
@@ -231,7 +231,7 @@ func (r *Report) isRevokedBy(revocation *Record) bool {
 
 // quoteAll encodes each nonempty argument as a JSON string, which is how it appears in a
 // record.
-func quoted(texts ...string) (all [][]byte) {
+func quoteAll(texts ...string) (all [][]byte) {
 	for _, text := range texts {
 		if text != "" {
 			all = append(all, strictjson.AppendString(nil, text))

@@ -44,12 +44,12 @@ type Report struct {
 	Notes []string       `json:"notes,omitempty"` // remarks that qualify or explain the verdict
 	Rules logmerge.Rules `json:"rules"`           // set by the caller of Run
 
-	Covered logmerge.Coverage `json:"-"`
+	Coverage logmerge.Coverage `json:"-"`
 
-	replicas   []records.Replica // replicas whose records were provided, excluding CLI commands
-	broken     bool              // a hash chain is broken, or some records are unreadable
-	unreadable int               // number of record lines that could not be read
-	truncated  bool              // the session has more than maxRecords tokens
+	replicas         []records.Replica // replicas whose records were provided, excluding CLI commands
+	chainBroken      bool              // a hash chain is broken, or some records are unreadable
+	unreadableLines  int               // number of record lines that could not be read
+	lineageTruncated bool              // the session has more than maxRecords tokens
 }
 
 // A Verdict states whether Vault signed the subject.
@@ -123,10 +123,10 @@ type Signature struct {
 	Error      string    `json:"error,omitempty"` // the error for the whole request; may be hashed
 	Item       int       `json:"item"`            // position in the request, starting at 1
 	Items      int       `json:"items"`           // number of items in the request
-	By         string    `json:"found_by"`
+	FoundBy    string    `json:"found_by"`
 	// OutsideReason explains why the signature must have been requested outside Signet. It
 	// is empty if Signet may have requested the signature.
-	Outside string `json:"outside,omitempty"`
+	OutsideReason string `json:"outside,omitempty"`
 
 	Role        string   `json:"role"` // see [vaultlog.Principal.Name]
 	Accessor    string   `json:"accessor"`
@@ -160,15 +160,15 @@ type Step struct {
 
 // compareClaims pairs the token's claims with those in r.
 func (s *Subject) compareClaims(r *Record) []Claim {
-	if !s.Token {
+	if !s.IsToken {
 		return nil
 	}
 	c := &s.claims
-	issuedInRecord, expiryInRecord := seconds(float64(r.IssuedAt)), seconds(float64(r.Expiry))
+	issuedInRecord, expiryInRecord := parseNumericDate(float64(r.IssuedAt)), parseNumericDate(float64(r.Expiry))
 	all := []Claim{
 		{Name: "subject", Token: c.Sub, Record: r.Subject},
 		{Name: "client", Token: c.Client, Record: r.ClientID},
-		{Name: "audience", Token: audienceText(c.Aud), Record: strings.Join(r.Audience, " ")},
+		{Name: "audience", Token: formatAudience(c.Aud), Record: strings.Join(r.Audience, " ")},
 		{Name: "scope", Token: c.Scope, Record: r.Scope},
 		{Name: "jti", Token: c.JTI, Record: r.JTI},
 		{Name: "session", Token: c.SID, Record: r.SID},
@@ -184,7 +184,7 @@ func (s *Subject) compareClaims(r *Record) []Claim {
 	return all
 }
 
-func audienceText(aud any) string {
+func formatAudience(aud any) string {
 	if aud == nil {
 		return ""
 	}

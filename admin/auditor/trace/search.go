@@ -27,10 +27,10 @@ type logSearch struct {
 	valueOf map[string]string
 	// filter selects the lines to parse. If it is nil, every line is parsed. It is atomic
 	// because prefilter reads it concurrently.
-	lines atomic.Pointer[lineFilter]
+	filter atomic.Pointer[lineFilter]
 
-	hashed  bool  // set once Vault has been asked for the hashes
-	hashErr error // the error from the hash request, if any
+	hashesRequested bool  // set once Vault has been asked for the hashes
+	hashErr         error // the error from the hash request, if any
 
 	found    map[string][]Signature // keyed by search value
 	bypasses []Bypass
@@ -38,10 +38,10 @@ type logSearch struct {
 
 // A lineFilter selects the lines to parse.
 type lineFilter struct {
-	texts [][]byte // a line is selected if it contains any of these
+	substrings [][]byte // a line is selected if it contains any of these
 	// includeHashed also selects lines that have a hashed input or reference. It is needed
 	// only until the first such line triggers the request for hashes.
-	anyHashed bool
+	includeHashed bool
 }
 
 func newLogSearch(values []string, hasher vaultlog.Hasher) *logSearch {
@@ -54,18 +54,18 @@ func newLogSearch(values []string, hasher vaultlog.Hasher) *logSearch {
 // [vaultlog.Filter.Prefilter], and saves time because a substring search is much faster
 // than parsing.
 func (s *logSearch) prefilter(line []byte) bool {
-	filter := s.lines.Load()
+	filter := s.filter.Load()
 	if filter == nil {
 		return true
 	}
-	if containsAny(line, filter.texts) || mayBeBypass(line) {
+	if containsAny(line, filter.substrings) || mayBeBypass(line) {
 		return true
 	}
-	return filter.anyHashed && hasHashedValue(line)
+	return filter.includeHashed && hasHashedValue(line)
 }
 
-func containsAny(line []byte, texts [][]byte) bool {
-	return slices.ContainsFunc(texts, func(text []byte) bool { return bytes.Contains(line, text) })
+func containsAny(line []byte, substrings [][]byte) bool {
+	return slices.ContainsFunc(substrings, func(text []byte) bool { return bytes.Contains(line, text) })
 }
 
 // Prefixes of a hashed input and a hashed reference. Each is listed as Vault writes it and
@@ -85,19 +85,19 @@ func hasHashedValue(line []byte) bool {
 // searchFor adds each loggedForms[i] to the search, as a form in which s.values[i] may be
 // logged. If any form contains a character that JSON may escape, a substring search could
 // miss it, so searchFor disables the filter and every line is parsed.
-func (s *logSearch) searchFor(inLog []string) {
-	for i, text := range inLog {
+func (s *logSearch) searchFor(loggedForms []string) {
+	for i, text := range loggedForms {
 		s.valueOf[text] = s.values[i]
 	}
-	filter := &lineFilter{anyHashed: !s.hashed}
+	filter := &lineFilter{includeHashed: !s.hashesRequested}
 	for text := range s.valueOf {
 		if strings.ContainsFunc(text, mayBeEscaped) {
-			s.lines.Store(nil)
+			s.filter.Store(nil)
 			return
 		}
-		filter.texts = append(filter.texts, []byte(text))
+		filter.substrings = append(filter.substrings, []byte(text))
 	}
-	s.lines.Store(filter)
+	s.filter.Store(filter)
 }
 
 // mayBeEscaped reports whether a JSON encoder may escape r, as in \u003c for "<".
@@ -110,7 +110,7 @@ func mayBeEscaped(r rune) bool {
 // only if ctx is done. Any other failure is saved in s.hashErr and the search continues,
 // because the values may still appear unhashed on other lines.
 func (s *logSearch) searchForHashes(ctx context.Context) error {
-	s.hashed = true
+	s.hashesRequested = true
 	hashes, err := s.hasher.All(ctx, s.values)
 	if err != nil {
 		s.hashErr = fmt.Errorf("values in Vault's audit log are hashed: %w", err)
@@ -121,12 +121,12 @@ func (s *logSearch) searchForHashes(ctx context.Context) error {
 
 // processEntry collects the signatures in e that match the search. It also collects e
 // itself if it is a [Bypass].
-func (s *logSearch) entry(ctx context.Context, e *vaultlog.Entry) error {
-	s.keepBypass(e)
+func (s *logSearch) processEntry(ctx context.Context, e *vaultlog.Entry) error {
+	s.collectBypass(e)
 	for i := range e.Items {
 		it := &e.Items[i]
 		isHashed := vaultlog.Hashed(it.Input) || vaultlog.Hashed(it.Reference)
-		if isHashed && !s.hashed {
+		if isHashed && !s.hashesRequested {
 			if err := s.searchForHashes(ctx); err != nil {
 				return err
 			}
@@ -171,7 +171,7 @@ func (s *logSearch) signatureOf(e *vaultlog.Entry, i int, foundBy string) Signat
 	return Signature{
 		Time: e.Time, RequestID: e.ID, Path: e.Path, Key: e.Key, KeyVersion: it.KeyVersion, Result: result,
 		Error: strings.Join(strings.Fields(e.Error), " "), // collapse to one line
-		Item:  i + 1, Items: len(e.Items), By: foundBy, Outside: s.outside(e),
+		Item:  i + 1, Items: len(e.Items), FoundBy: foundBy, OutsideReason: s.outsideReason(e),
 		Role: e.Name(), Accessor: e.Accessor, EntityID: e.EntityID, DisplayName: e.DisplayName, Policies: e.Policies,
 		RemoteAddr: e.RemoteAddress, RemotePort: e.RemotePort, Location: e.Location,
 	}
@@ -180,7 +180,7 @@ func (s *logSearch) signatureOf(e *vaultlog.Entry, i int, foundBy string) Signat
 // outsideReason explains why the request in e must have come from outside Signet, based on
 // the policies of the requester's Vault token. It returns "" if Signet may have made the
 // request.
-func (s *logSearch) outside(e *vaultlog.Entry) string {
+func (s *logSearch) outsideReason(e *vaultlog.Entry) string {
 	fromSignet := e.HasSignetPolicy
 	if !s.nameKnown { // unknown deployment name, so match any deployment's policies by suffix
 		fromSignet = slices.ContainsFunc(e.Policies, func(policy string) bool {

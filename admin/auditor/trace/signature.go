@@ -13,7 +13,7 @@ import (
 
 // A KeySource returns the public keys that may verify a token, along with a description of
 // where they came from.
-type KeySource func(ctx context.Context) (keys []jose.JSONWebKey, from string, err error)
+type KeySource func(ctx context.Context) (keys []jose.JSONWebKey, origin string, err error)
 
 // A Check is the result of verifying a token's signature.
 type Check struct {
@@ -32,7 +32,7 @@ const (
 )
 
 // verifySignature verifies the token's signature with the keys that source provides.
-func (s *Subject) check(ctx context.Context, source KeySource) *Check {
+func (s *Subject) verifySignature(ctx context.Context, source KeySource) *Check {
 	notChecked := func(format string, args ...any) *Check {
 		return &Check{Result: SignatureNotChecked, Detail: fmt.Sprintf(format, args...)}
 	}
@@ -46,7 +46,7 @@ func (s *Subject) check(ctx context.Context, source KeySource) *Check {
 	if source == nil {
 		return notChecked("no public key is available; pass --jwks FILE, or provide a configuration file and a Vault token")
 	}
-	keys, from, err := source(ctx)
+	keys, origin, err := source(ctx)
 	if err != nil {
 		return notChecked("%v; pass --jwks FILE", err)
 	}
@@ -58,19 +58,19 @@ func (s *Subject) check(ctx context.Context, source KeySource) *Check {
 			keys[i].KeyID = thumbprint
 		}
 	}
-	candidates, isNamed := token.CandidateKeys(keys)
+	candidates, matchedByKID := token.CandidateKeys(keys)
 	if len(candidates) == 0 {
-		return notChecked("%s has no key %q for %s; use --jwks FILE to provide a JWKS that contains the key", from, token.KeyID, token.Algorithm)
+		return notChecked("%s has no key %q for %s; use --jwks FILE to provide a JWKS that contains the key", origin, token.KeyID, token.Algorithm)
 	}
 	for _, key := range candidates {
 		if err = token.Verify(key); err == nil {
-			return &Check{Result: SignatureValid, Detail: fmt.Sprintf("verified with key %s from %s", key.KeyID, from)}
+			return &Check{Result: SignatureValid, Detail: fmt.Sprintf("verified with key %s from %s", key.KeyID, origin)}
 		}
 	}
 	// A JWT for a third-party service may have no kid and may have been signed with a key
 	// that is not among the candidates, so the result is inconclusive.
-	if !isNamed {
-		return notChecked("none of the keys from %s verifies the token, and its signing key could not be identified by kid", from)
+	if !matchedByKID {
+		return notChecked("none of the keys from %s verifies the token, and its signing key could not be identified by kid", origin)
 	}
-	return &Check{Result: SignatureInvalid, Detail: fmt.Sprintf("checked with key %q from %s: %v", token.KeyID, from, err)}
+	return &Check{Result: SignatureInvalid, Detail: fmt.Sprintf("checked with key %q from %s: %v", token.KeyID, origin, err)}
 }

@@ -17,13 +17,13 @@ import (
 
 // A Subject is the token or jti to trace.
 type Subject struct {
-	Token bool      `json:"token"` // false if only a jti was given
-	JTI   string    `json:"jti,omitempty"`
-	SID   string    `json:"sid,omitempty"`
-	KID   string    `json:"kid,omitempty"`
-	Alg   string    `json:"alg,omitempty"`
-	Iat   time.Time `json:"iat,omitzero"`
-	Exp   time.Time `json:"exp,omitzero"`
+	IsToken bool      `json:"token"` // false if only a jti was given
+	JTI     string    `json:"jti,omitempty"`
+	SID     string    `json:"sid,omitempty"`
+	KID     string    `json:"kid,omitempty"`
+	Alg     string    `json:"alg,omitempty"`
+	Iat     time.Time `json:"iat,omitzero"`
+	Exp     time.Time `json:"exp,omitzero"`
 
 	// The remaining fields are empty if only a jti was given.
 	compact string
@@ -32,8 +32,8 @@ type Subject struct {
 	// Signet sends Vault a digest instead. Another caller could produce the same token by
 	// sending the raw input, because Vault computes the digest itself unless "prehashed" is
 	// set (https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data).
-	text   string
-	claims claims
+	rawInput string
+	claims   claims
 }
 
 type claims struct {
@@ -76,10 +76,10 @@ func Find(text string) (all []*Subject, err error) {
 // the form of a Signet jti. If there is no such word, or more than one, it returns the
 // whole text with surrounding whitespace and punctuation removed.
 func extractJTI(text string) string {
-	isOther := func(c rune) bool {
+	isSeparator := func(c rune) bool {
 		return c > unicode.MaxASCII || !unicode.IsLetter(c) && !unicode.IsDigit(c) && c != '-' && c != '_'
 	}
-	words := slices.DeleteFunc(strings.FieldsFunc(text, isOther), func(word string) bool { return len(word) != jtiLen })
+	words := slices.DeleteFunc(strings.FieldsFunc(text, isSeparator), func(word string) bool { return len(word) != jtiLen })
 	if len(words) == 1 {
 		return words[0]
 	}
@@ -91,7 +91,7 @@ const (
 	jtiLen = 22
 	// maxJTILen is a generous limit, meant to reject only strings that are clearly not a
 	// jti.
-	maxJTI = 256
+	maxJTILen = 256
 )
 
 // Parse parses text as a compact JWS (RFC 7515 section 3.1) or a jti. Errors never include
@@ -109,7 +109,7 @@ func Parse(text string) (*Subject, error) {
 		return parseToken(text)
 	case hasSecretPrefix && len(text) > jtiLen:
 		return nil, errors.New("the input is a refresh token or a client secret, which cannot be traced because it is never logged; provide an access token or its jti")
-	case len(text) > maxJTI || strings.ContainsAny(text, " \t\r\n"):
+	case len(text) > maxJTILen || strings.ContainsAny(text, " \t\r\n"):
 		return nil, fmt.Errorf("the %d-byte input is neither a token nor a jti", len(text))
 	}
 	return &Subject{JTI: text}, nil
@@ -130,31 +130,31 @@ func parseToken(text string) (*Subject, error) {
 		return nil, fmt.Errorf("unsupported alg %.20q: Signet does not sign with this algorithm", string(header.Alg))
 	}
 	s := &Subject{
-		Token: true, JTI: c.JTI, SID: c.SID, KID: header.KID, Alg: string(header.Alg), Iat: seconds(c.IAT), Exp: seconds(c.EXP),
+		IsToken: true, JTI: c.JTI, SID: c.SID, KID: header.KID, Alg: string(header.Alg), Iat: parseNumericDate(c.IAT), Exp: parseNumericDate(c.EXP),
 		compact: text, claims: c,
 	}
 	// Signet normally sends Vault the digest of the signing input (RFC 7515 section 5.1).
 	// For algorithms where Vault does the hashing, it sends the signing input itself.
-	signed := []byte(parts[0] + "." + parts[1])
-	s.input = base64.StdEncoding.EncodeToString(signed)
+	signingInput := []byte(parts[0] + "." + parts[1])
+	s.input = base64.StdEncoding.EncodeToString(signingInput)
 	if params.Prehashed {
-		s.text = s.input
-		s.input = base64.StdEncoding.EncodeToString(header.Alg.Digest(signed))
+		s.rawInput = s.input
+		s.input = base64.StdEncoding.EncodeToString(header.Alg.Digest(signingInput))
 	}
 	return s, nil
 }
 
-func decode(part string, into any) error {
+func decode(part string, dst any) error {
 	raw, err := base64.RawURLEncoding.DecodeString(part)
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(raw, into)
+	return json.Unmarshal(raw, dst)
 }
 
 // parseNumericDate converts a NumericDate claim to a time. It returns the zero time if the
 // claim is missing or out of range.
-func seconds(claim float64) time.Time {
+func parseNumericDate(claim float64) time.Time {
 	if claim <= 0 || claim > 1e11 { // 1e11 seconds is after the year 5000
 		return time.Time{}
 	}

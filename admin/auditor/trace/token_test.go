@@ -9,9 +9,9 @@ import (
 
 func TestFind(t *testing.T) {
 	const jti = "xF3kq0c1TtqdM5aDkRzAKA"
-	foreign := token("ES256K", "jti-2", "")
+	unsupportedToken := newToken("ES256K", "jti-2", "")
 	for text, want := range map[string]string{
-		"first " + foreign + " then " + token("ES256", "jti-1", "sid-1"): "jti-1",
+		"first " + unsupportedToken + " then " + newToken("ES256", "jti-1", "sid-1"): "jti-1",
 		jti:                     jti,
 		"\"" + jti + "\",\n":    jti,
 		"`" + jti + "`":         jti,
@@ -23,7 +23,7 @@ func TestFind(t *testing.T) {
 			t.Errorf("Find(%q) = %+v, want jti %s (error: %v)", text, got, want, err)
 		}
 	}
-	for text, want := range map[string]string{"eyJ.a.b": "malformed token", "Bearer " + foreign: "does not sign with"} {
+	for text, want := range map[string]string{"eyJ.a.b": "malformed token", "Bearer " + unsupportedToken: "does not sign with"} {
 		if _, err := trace.Find(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Find(%q) error = %v, want an error containing %s", text, err, want)
 		}

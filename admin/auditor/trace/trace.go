@@ -45,15 +45,15 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	if err := r.searchRecords(ctx, cfg.Records); err != nil {
 		return nil, err
 	}
-	search := newLogSearch(r.values(), cfg.Hasher)
+	search := newLogSearch(r.searchValues(), cfg.Hasher)
 	search.nameKnown = cfg.Filter.Name != ""
 	cfg.Filter.Prefilter = search.prefilter
-	stats, err := vaultlog.Scan(ctx, cfg.Log, cfg.Filter, func(e *vaultlog.Entry) error { return search.entry(ctx, e) })
+	stats, err := vaultlog.Scan(ctx, cfg.Log, cfg.Filter, func(e *vaultlog.Entry) error { return search.processEntry(ctx, e) })
 	if err != nil {
 		return nil, err
 	}
-	r.Log = LogSummary{First: stats.From, Last: stats.To, Lines: stats.Lines, Hashed: search.hashed, Problems: stats.Problems, FirstProblems: stats.FirstProblems}
-	r.Covered = logmerge.NewCoverage(stats.Span, r.replicas)
+	r.Log = LogSummary{First: stats.From, Last: stats.To, Lines: stats.Lines, Hashed: search.hashesRequested, Problems: stats.Problems, FirstProblems: stats.FirstProblems}
+	r.Coverage = logmerge.NewCoverage(stats.Span, r.replicas)
 	r.addSignatures(search)
 	r.Verdict = r.logVerdict()
 	r.Found = r.Verdict == Signed || r.Verdict == PossiblySigned
@@ -66,10 +66,10 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 		r.Verdict = r.recordsVerdict()
 	}
 	if !r.Found {
-		r.Bypasses = search.bypassesOf(s.Iat)
+		r.Bypasses = search.bypassesUntil(s.Iat)
 	}
-	if s.Token {
-		r.Check = s.check(ctx, cfg.Keys)
+	if s.IsToken {
+		r.Check = s.verifySignature(ctx, cfg.Keys)
 		seemsGenuine := r.Verdict == Signed || r.Verdict == PossiblySigned
 		if seemsGenuine && r.Check.Result == SignatureInvalid {
 			r.Verdict = NotGenuine
@@ -95,8 +95,8 @@ func (r *Report) removeInputs() {
 }
 
 // searchValues returns the strings to search for in the audit log.
-func (r *Report) values() []string {
-	all := []string{r.Subject.input, r.Subject.text, r.Subject.JTI}
+func (r *Report) searchValues() []string {
+	all := []string{r.Subject.input, r.Subject.rawInput, r.Subject.JTI}
 	for _, record := range r.Records {
 		all = append(all, record.Input)
 	}
@@ -111,8 +111,8 @@ func (r *Report) addSignatures(search *logSearch) {
 	for _, input := range r.ownInputs() {
 		r.Signatures = append(r.Signatures, search.found[input]...)
 	}
-	for _, sig := range search.found[r.Subject.text] {
-		sig.Outside = cmp.Or(sig.Outside, "the raw signing input was signed, but Signet sends only digests")
+	for _, sig := range search.found[r.Subject.rawInput] {
+		sig.OutsideReason = cmp.Or(sig.OutsideReason, "the raw signing input was signed, but Signet sends only digests")
 		r.Signatures = append(r.Signatures, sig)
 	}
 	for _, sig := range search.found[r.Subject.JTI] {
@@ -123,7 +123,7 @@ func (r *Report) addSignatures(search *logSearch) {
 		// Only the jti matches the subject. The search may have reported ByBoth, because it
 		// also looked for the inputs of all records with this jti. That match does not
 		// apply to the subject, which could be a forgery with a copied jti.
-		sig.By = ByReference
+		sig.FoundBy = ByReference
 		r.Signatures = append(r.Signatures, sig)
 	}
 	slices.SortStableFunc(r.Signatures, func(a, b Signature) int { return a.Time.Compare(b.Time) })
@@ -136,7 +136,7 @@ func (r *Report) addSignatures(search *logSearch) {
 // the token's own input, because its jti may have been copied from another token. If the
 // subject is a jti, the inputs come from the records with that jti.
 func (r *Report) ownInputs() []string {
-	if r.Subject.Token {
+	if r.Subject.IsToken {
 		return []string{r.Subject.input}
 	}
 	var inputs []string
@@ -148,7 +148,7 @@ func (r *Report) ownInputs() []string {
 }
 
 func (r *Report) isOtherToken(sig Signature) bool {
-	return r.Subject.Token && sig.By == ByReference
+	return r.Subject.IsToken && sig.FoundBy == ByReference
 }
 
 // OwnSignatures returns the subject's signatures that have the given result. It excludes
@@ -178,23 +178,23 @@ func (r *Report) logVerdict() Verdict {
 // the same jti.
 func (r *Report) ownRecords() []*Record {
 	return slices.DeleteFunc(slices.Clone(r.Records), func(record *Record) bool {
-		return r.Subject.Token && record.Input != r.Subject.input
+		return r.Subject.IsToken && record.Input != r.Subject.input
 	})
 }
 
 // mayBeFromSignet reports whether sig is a successful signature of the subject and could
 // have been requested by Signet.
 func (r *Report) mayBeFromSignet(sig Signature) bool {
-	return sig.Result == ResultSigned && sig.Outside == "" && !r.isOtherToken(sig)
+	return sig.Result == ResultSigned && sig.OutsideReason == "" && !r.isOtherToken(sig)
 }
 
 // recordsVerdict checks a Signed verdict against the issuance records. It returns
 // ClaimsMismatch if the token's record has different claims, Unrecorded if no record
 // accounts for the signature, and Signed otherwise. It also sets r.Claims and r.Caveat.
 func (r *Report) recordsVerdict() Verdict {
-	own := r.ownRecords()
-	if len(own) > 0 {
-		r.Claims = r.Subject.compareClaims(own[0])
+	subjectRecords := r.ownRecords()
+	if len(subjectRecords) > 0 {
+		r.Claims = r.Subject.compareClaims(subjectRecords[0])
 	}
 	// If Signet did not request the signature, a matching record proves nothing, because
 	// anyone with write access to the records could have forged it.
@@ -204,7 +204,7 @@ func (r *Report) recordsVerdict() Verdict {
 	if slices.ContainsFunc(r.Claims, Claim.Differs) {
 		return ClaimsMismatch
 	}
-	if len(own) > 0 {
+	if len(subjectRecords) > 0 {
 		return Signed
 	}
 	signedAt, isCovered := r.lastCoveredSignature()
@@ -220,13 +220,13 @@ func (r *Report) recordsVerdict() Verdict {
 // signedAt. The caveat does not change the verdict, because an attacker may have removed
 // those records.
 func (r *Report) recordsCaveat(signedAt time.Time) string {
-	if r.broken {
+	if r.chainBroken {
 		return "the hash chain of the records is broken; run signet audit reconcile for details"
 	}
 	var provided []string
 	for _, replica := range r.replicas {
-		if signedAt.Before(replica.From) && replica.Older != "" {
-			return replica.Older
+		if signedAt.Before(replica.From) && replica.OlderRecordsNote != "" {
+			return replica.OlderRecordsNote
 		}
 		if !signedAt.Before(replica.From) && !signedAt.After(replica.To) {
 			provided = append(provided, replica.Name)
@@ -252,12 +252,12 @@ func (r *Report) lastCoveredSignature() (at time.Time, ok bool) {
 // missingAt returns a message for each log that does not cover the given time, allowing for
 // the given tolerance.
 func (r *Report) missingAt(at time.Time, tolerance time.Duration) []string {
-	return r.Covered.Missing(logscan.Span{From: at}, tolerance) // the span is a single point, so To is left unset
+	return r.Coverage.Missing(logscan.Span{From: at}, tolerance) // the span is a single point, so To is left unset
 }
 
 // timeTolerance allows for clock skew and reordered lines when times from the two logs are
 // compared.
-const slack = 10 * time.Second
+const timeTolerance = 10 * time.Second
 
 func (r *Report) addNotes(search *logSearch) {
 	r.noteSignatures()
@@ -266,16 +266,16 @@ func (r *Report) addNotes(search *logSearch) {
 	r.noteCoverage()
 	if search.hashErr != nil {
 		r.note("%v; only unhashed values were compared", search.hashErr)
-	} else if search.hashed && len(r.Signatures) == 0 {
+	} else if search.hashesRequested && len(r.Signatures) == 0 {
 		r.note("values in Vault's audit log are hashed, so the search covers only entries from the audit device named by --audit-device. If that device was disabled and re-enabled, the search also misses the entries from before it was re-enabled")
 	}
 	if r.Log.Problems > 0 {
 		r.note("%s of Vault's audit log could not be read, starting at %v", grouped.Plural(r.Log.Problems, "line", "lines"), r.Log.FirstProblems[0])
 	}
-	if r.unreadable > 0 {
-		r.note("%s of the issuance records could not be read; run signet audit reconcile for details", grouped.Plural(r.unreadable, "line", "lines"))
+	if r.unreadableLines > 0 {
+		r.note("%s of the issuance records could not be read; run signet audit reconcile for details", grouped.Plural(r.unreadableLines, "line", "lines"))
 	}
-	if r.truncated {
+	if r.lineageTruncated {
 		r.note("the session has more than %d records; the rest are not shown", maxRecords)
 	}
 	if r.hasRecords() {
@@ -291,8 +291,8 @@ func (r *Report) noteSignatures() {
 	for _, sig := range r.OwnSignatures(ResultNoResponse) {
 		r.note("request %s has no response in Vault's audit log, so Vault may or may not have signed the token", sig.RequestID)
 	}
-	if signed := len(r.OwnSignatures(ResultSigned)); signed > 1 {
-		r.noteRepetition(signed)
+	if signedCount := len(r.OwnSignatures(ResultSigned)); signedCount > 1 {
+		r.noteMultipleSignatures(signedCount)
 	}
 	switch {
 	case !slices.ContainsFunc(r.Signatures, r.isOtherToken):
@@ -306,15 +306,15 @@ func (r *Report) noteSignatures() {
 // noteMultipleSignatures adds a note that explains why the token was signed more than once.
 // Signet retries if a response is late, lost or invalid, and writes a new intent record
 // each time.
-func (r *Report) noteRepetition(signed int) {
-	recorded := len(r.ownRecords())
+func (r *Report) noteMultipleSignatures(signedCount int) {
+	recordCount := len(r.ownRecords())
 	switch {
 	case !r.hasRecords():
-		r.note("the token was signed %d times, either because Signet retried after a lost response or because another program also requested a signature; provide the issuance records to find out which", signed)
-	case signed > recorded:
-		r.note("the token was signed %d times, but the records account for %d; either another program requested a signature or some records are missing; run signet audit reconcile for details", signed, recorded)
+		r.note("the token was signed %d times, either because Signet retried after a lost response or because another program also requested a signature; provide the issuance records to find out which", signedCount)
+	case signedCount > recordCount:
+		r.note("the token was signed %d times, but the records account for %d; either another program requested a signature or some records are missing; run signet audit reconcile for details", signedCount, recordCount)
 	default:
-		r.note("the token was signed %d times and each signature has a record; Signet retried after a late, lost or invalid response", signed)
+		r.note("the token was signed %d times and each signature has a record; Signet retried after a late, lost or invalid response", signedCount)
 	}
 }
 
@@ -323,10 +323,10 @@ func (r *Report) noteForeignKeys() {
 		return
 	}
 	for _, sig := range r.Signatures {
-		namesKey := func(record *Record) bool {
+		hasSameKey := func(record *Record) bool {
 			return record.Ring == sig.Key && (sig.KeyVersion == 0 || record.KeyVersion == sig.KeyVersion)
 		}
-		if sig.Result == ResultSigned && sig.Key != "" && !slices.ContainsFunc(r.Records, namesKey) {
+		if sig.Result == ResultSigned && sig.Key != "" && !slices.ContainsFunc(r.Records, hasSameKey) {
 			r.note("request %s used key %s version %d, which does not appear in any record of this token; run signet audit reconcile for details", sig.RequestID, sig.Key, sig.KeyVersion)
 		}
 	}
@@ -337,23 +337,23 @@ func (r *Report) noteForeignKeys() {
 // because a replica's address can change and requests may reach Vault through several
 // proxies.
 func (r *Report) noteOtherAddress() {
-	own := r.ownRecords()
-	if len(own) == 0 {
+	subjectRecords := r.ownRecords()
+	if len(subjectRecords) == 0 {
 		return
 	}
-	replica := own[0].Replica
-	var known []string
+	replica := subjectRecords[0].Replica
+	var knownAddrs []string
 	for _, step := range r.Lineage {
-		if step.Replica != replica || step.JTI == own[0].JTI {
+		if step.Replica != replica || step.JTI == subjectRecords[0].JTI {
 			continue
 		}
 		for _, sig := range step.Signatures {
-			known = append(known, sig.RemoteAddr)
+			knownAddrs = append(knownAddrs, sig.RemoteAddr)
 		}
 	}
 	for _, sig := range r.Signatures {
-		if r.mayBeFromSignet(sig) && len(known) > 0 && !slices.Contains(known, sig.RemoteAddr) {
-			r.note("request %s came from %s, but %s requested the session's other tokens from %s; unless the address of %s has changed, an attacker may have used its Vault credentials", sig.RequestID, sig.RemoteAddr, replica, known[len(known)-1], replica)
+		if r.mayBeFromSignet(sig) && len(knownAddrs) > 0 && !slices.Contains(knownAddrs, sig.RemoteAddr) {
+			r.note("request %s came from %s, but %s requested the session's other tokens from %s; unless the address of %s has changed, an attacker may have used its Vault credentials", sig.RequestID, sig.RemoteAddr, replica, knownAddrs[len(knownAddrs)-1], replica)
 		}
 	}
 }
@@ -362,21 +362,21 @@ func (r *Report) noteOtherAddress() {
 // cover the time at which the token was issued, because the signature may be in a file that
 // was not provided.
 func (r *Report) noteCoverage() {
-	at := r.Subject.Iat // zero if only a jti was given
+	issuedAt := r.Subject.Iat // zero if only a jti was given
 	if len(r.Records) > 0 {
-		at = r.Records[0].Time
+		issuedAt = r.Records[0].Time
 	}
-	missing := r.missingAt(at, slack)
+	missing := r.missingAt(issuedAt, timeTolerance)
 	switch {
 	case r.Log.First.IsZero():
 		r.note("the provided Vault audit log contains no audit entries")
-	case r.Found || at.IsZero():
+	case r.Found || issuedAt.IsZero():
 	case len(missing) > 0:
-		r.note("the token was issued at %s, and %s", rfc3339(at), missing[0])
+		r.note("the token was issued at %s, and %s", rfc3339(issuedAt), missing[0])
 	case len(r.Bypasses) > 0:
-		r.note("Vault's audit log covers the time of issuance (%s) but does not contain the signature; the requests listed in this report could have allowed signing without an audit log entry", rfc3339(at))
+		r.note("Vault's audit log covers the time of issuance (%s) but does not contain the signature; the requests listed in this report could have allowed signing without an audit log entry", rfc3339(issuedAt))
 	default:
-		r.note("Vault's audit log covers the time of issuance (%s), so either the token was not signed by this Vault, or the provided logs omit a Vault node or one of the rotated files", rfc3339(at))
+		r.note("Vault's audit log covers the time of issuance (%s), so either the token was not signed by this Vault, or the provided logs omit a Vault node or one of the rotated files", rfc3339(issuedAt))
 	}
 }
 
@@ -396,7 +396,7 @@ func (r *Report) noteLineage() {
 	if oldest.Generation != 0 { // the token issued at login has generation 0
 		r.note("the records do not go back to the login that started this session; the oldest token found has generation %d (%s); provide the older record files too", oldest.Generation, oldest.Location)
 	}
-	if missing := r.missingAt(oldest.Time, slack); len(missing) > 0 {
+	if missing := r.missingAt(oldest.Time, timeTolerance); len(missing) > 0 {
 		r.note("the oldest token of this session was issued at %s, and %s", rfc3339(oldest.Time), missing[0])
 	}
 }

@@ -30,22 +30,22 @@ import (
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // newToken returns a compact JWS that was issued at noon and has an invalid signature.
-func token(alg, jti, sid string) string {
+func newToken(alg, jti, sid string) string {
 	header := fmt.Sprintf(`{"alg":%q,"kid":"k1","typ":"at+jwt"}`, alg)
 	claims := fmt.Sprintf(`{"jti":%q,"sid":%q,"iat":%d,"exp":%d}`, jti, sid, noon.Unix(), noon.Add(time.Hour).Unix())
-	return compact(header, claims)
+	return encodeJWS(header, claims)
 }
 
-func compact(header, claims string) string {
+func encodeJWS(header, claims string) string {
 	encode := func(part string) string { return base64.RawURLEncoding.EncodeToString([]byte(part)) }
 	return encode(header) + "." + encode(claims) + "." + encode("sig")
 }
 
 // vaultInput returns what Signet sends to Vault for the given token. That is the signing
 // input (RFC 7515 section 5.1) or, if hash is nonzero, its digest.
-func input(tb testing.TB, token string, hash crypto.Hash) string {
+func vaultInput(tb testing.TB, jwt string, hash crypto.Hash) string {
 	tb.Helper()
-	sent := []byte(token[:strings.LastIndexByte(token, '.')])
+	sent := []byte(jwt[:strings.LastIndexByte(jwt, '.')])
 	if hash != 0 {
 		h := hash.New()
 		h.Write(sent)
@@ -100,12 +100,12 @@ func (f *fixture) addBatch(at time.Time, outcome audit.Outcome, tokens ...audit.
 	batch := f.seq + 1 // sequence number of the batch's first record
 	for _, r := range tokens {
 		r.Event, r.Batch, r.Ring, r.KeyVersion = audit.EventToken, batch, "signet-es256", 3
-		f.record(at, r)
+		f.addRecord(at, r)
 	}
-	f.record(at.Add(time.Millisecond), audit.Record{Event: audit.EventBatch, Batch: batch, Items: len(tokens), Outcome: outcome, RequestID: "vault-request"})
+	f.addRecord(at.Add(time.Millisecond), audit.Record{Event: audit.EventBatch, Batch: batch, Items: len(tokens), Outcome: outcome, RequestID: "vault-request"})
 }
 
-func (f *fixture) record(at time.Time, r audit.Record) {
+func (f *fixture) addRecord(at time.Time, r audit.Record) {
 	f.seq++
 	r.V, r.Seq, r.Time, r.Replica = audit.Version, f.seq, at, "signet-1"
 	f.records = append(f.records, r)
@@ -171,9 +171,9 @@ func encodeRecords(records []audit.Record) (b []byte) {
 
 // batchWith returns a three-item batch whose second item has the given input and jti. Tests
 // that trace a jti rather than a token can pass any base64 string as the input.
-func batchWith(input, jti string) vaultlogtest.Batch {
+func batchWith(itemInput, jti string) vaultlogtest.Batch {
 	return vaultlogtest.Batch{Items: []vaultlogtest.Item{
-		{Input: "YQ==", Reference: "other-1"}, {Input: input, Reference: jti}, {Input: "Yg==", Reference: "other-2"},
+		{Input: "YQ==", Reference: "other-1"}, {Input: itemInput, Reference: jti}, {Input: "Yg==", Reference: "other-2"},
 	}}
 }
 
@@ -210,8 +210,8 @@ func TestByToken(t *testing.T) {
 		for _, readable := range []bool{true, false} {
 			t.Run(fmt.Sprint(c.alg, " readable ", readable), func(t *testing.T) {
 				f := newFixture(t, readable)
-				text := token(c.alg, "jti-1", "")
-				b := batchWith(input(t, text, c.hash), "jti-1")
+				text := newToken(c.alg, "jti-1", "")
+				b := batchWith(vaultInput(t, text, c.hash), "jti-1")
 				b.Verb, b.ID = c.verb, "request-1"
 				f.sign(noon.Add(-time.Hour), otherBatch())
 				f.sign(noon, b)
@@ -227,7 +227,7 @@ func TestByToken(t *testing.T) {
 				// not matter.
 				want := trace.Signature{
 					Time: noon.Add(time.Millisecond), RequestID: "request-1", Path: "transit/" + c.verb + "/signet-es256", Key: "signet-es256", KeyVersion: 3,
-					Result: trace.ResultSigned, Item: 2, Items: 3, By: trace.ByBoth,
+					Result: trace.ResultSigned, Item: 2, Items: 3, FoundBy: trace.ByBoth,
 					Role: "the issuer (signet-issuer)", Accessor: f.log.Hash("accessor"), EntityID: got.EntityID, DisplayName: "approle",
 					Policies: []string{"signet-issuer"}, RemoteAddr: "127.0.0.1", RemotePort: got.RemotePort,
 					Location: logscan.Location{File: got.File, Line: 4}, // response to the second request
@@ -247,7 +247,7 @@ func TestByToken(t *testing.T) {
 }
 
 // rootIdentity is how Vault's root token appears in the audit log.
-var root = vaultlogtest.Identity{Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}, Address: "10.0.0.9"}
+var rootIdentity = vaultlogtest.Identity{Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}, Address: "10.0.0.9"}
 
 // A token must be found even if Vault was given its raw signing input instead of the
 // digest.
@@ -255,11 +255,11 @@ func TestRawInputSigned(t *testing.T) {
 	for _, alg := range []string{"ES256", "ES384", "ES512", "RS256", "PS512"} {
 		for _, readable := range []bool{true, false} {
 			f := newFixture(t, readable)
-			text := token(alg, "jti-1", "")
+			text := newToken(alg, "jti-1", "")
 			f.sign(noon.Add(-time.Hour), otherBatch())
-			f.sign(noon, vaultlogtest.Batch{ID: "by-hand", Single: true, Items: []vaultlogtest.Item{{Input: input(t, text, 0)}}, By: root})
+			f.sign(noon, vaultlogtest.Batch{ID: "by-hand", Single: true, Items: []vaultlogtest.Item{{Input: vaultInput(t, text, 0)}}, Requester: rootIdentity})
 			r := f.mustRun(text)
-			if r.Verdict != trace.Signed || len(r.Signatures) != 1 || r.Signatures[0].RequestID != "by-hand" || r.Signatures[0].By != trace.ByInput {
+			if r.Verdict != trace.Signed || len(r.Signatures) != 1 || r.Signatures[0].RequestID != "by-hand" || r.Signatures[0].FoundBy != trace.ByInput {
 				t.Errorf("%s, readable %v: got %s, %+v; want the raw input's signature", alg, readable, r.Verdict, r.Signatures)
 			}
 		}
@@ -273,7 +273,7 @@ func TestByJTI(t *testing.T) {
 		f := newFixture(t, readable)
 		f.sign(noon, batchWith("aW4=", "jti-1"))
 		r := f.mustRun("jti-1")
-		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference {
+		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].FoundBy != trace.ByReference {
 			t.Errorf("readable %v, without records: got %+v, want one signature found by reference", readable, r)
 		}
 
@@ -281,7 +281,7 @@ func TestByJTI(t *testing.T) {
 			audit.Record{JTI: "other", Input: "YQ=="},
 			audit.Record{JTI: "jti-1", Input: "aW4=", ClientID: "shop", Subject: "alice", Grant: "client_credentials"})
 		r = f.mustRun("jti-1")
-		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByBoth || len(r.Records) != 1 {
+		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].FoundBy != trace.ByBoth || len(r.Records) != 1 {
 			t.Fatalf("readable %v, with records: got %+v, want one record and one signature found by input and reference", readable, r)
 		}
 		record := r.Records[0]
@@ -299,10 +299,10 @@ func TestByJTI(t *testing.T) {
 // account for all three.
 func TestRetries(t *testing.T) {
 	f := newFixture(t, true)
-	text := token("ES256", "jti-1", "")
-	in := input(t, text, crypto.SHA256)
+	text := newToken("ES256", "jti-1", "")
+	in := vaultInput(t, text, crypto.SHA256)
 	lost := batchWith(in, "jti-1")
-	lost.Lost, lost.ID = true, "lost"
+	lost.ResponseLost, lost.ID = true, "lost"
 	f.sign(noon, lost)
 	for range 2 {
 		f.sign(noon.Add(time.Second), batchWith(in, "jti-1"))
@@ -323,12 +323,12 @@ func TestRetries(t *testing.T) {
 // Two processes write their records to standard output, one after the other, and each has a
 // batch numbered 2. The first process crashes before it records the outcome of its batch.
 // That batch must not be given the outcome that the second process records.
-func TestOutcomeOfNextProcess(t *testing.T) {
+func TestOutcomeFromLaterProcessIsIgnored(t *testing.T) {
 	f := newFixture(t, true)
-	f.record(noon, audit.Record{Event: audit.EventStart})
-	f.record(noon, audit.Record{Event: audit.EventToken, Batch: 2, JTI: "jti-1", Input: "aW4="})
+	f.addRecord(noon, audit.Record{Event: audit.EventStart})
+	f.addRecord(noon, audit.Record{Event: audit.EventToken, Batch: 2, JTI: "jti-1", Input: "aW4="})
 	f.seq = 0
-	f.record(noon.Add(time.Second), audit.Record{Event: audit.EventStart})
+	f.addRecord(noon.Add(time.Second), audit.Record{Event: audit.EventStart})
 	f.addBatch(noon.Add(time.Second), audit.OutcomeIssued, audit.Record{JTI: "other", Input: "YQ=="})
 	f.sign(noon, otherBatch())
 
@@ -341,8 +341,8 @@ func TestOutcomeOfNextProcess(t *testing.T) {
 // An extra signature that has no record must be flagged rather than attributed to a retry.
 func TestMoreSignaturesThanRecords(t *testing.T) {
 	f := newFixture(t, true)
-	text := token("ES256", "jti-1", "")
-	in := input(t, text, crypto.SHA256)
+	text := newToken("ES256", "jti-1", "")
+	in := vaultInput(t, text, crypto.SHA256)
 	for range 2 {
 		f.sign(noon, batchWith(in, "jti-1"))
 	}
@@ -391,7 +391,7 @@ func TestBulkRevocation(t *testing.T) {
 			f := newFixture(t, true)
 			f.sign(noon, batchWith("aW4=", "jti-1"))
 			f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: "aW4=", Subject: "alice", ClientID: "shop"})
-			f.record(c.at, c.event)
+			f.addRecord(c.at, c.event)
 			wantEvents(t, f, c.revokes)
 		})
 	}
@@ -424,7 +424,7 @@ func TestKeyRevoked(t *testing.T) {
 			f := newFixture(t, true)
 			f.sign(noon, batchWith("aW4=", "jti-1"))
 			f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: "aW4=", KID: "k1"})
-			f.record(c.at, audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: strings.Fields(c.flags)})
+			f.addRecord(c.at, audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: strings.Fields(c.flags)})
 			wantEvents(t, f, c.revokes)
 		})
 	}
@@ -437,7 +437,7 @@ func TestKeyRevokedWhileSigning(t *testing.T) {
 	const oldInput, newInput = "b2xk", "aW4=" // the inputs differ because the header contains the kid
 	f := newFixture(t, true)
 	f.addBatch(noon, audit.OutcomeDiscarded, audit.Record{JTI: "jti-1", Input: oldInput})
-	f.record(noon.Add(time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: []string{"--version=3"}})
+	f.addRecord(noon.Add(time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: []string{"--version=3"}})
 	secondIntent := len(f.records)
 	f.addBatch(noon.Add(2*time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: newInput})
 	f.records[secondIntent].KeyVersion = 4 // addBatch always uses version 3
@@ -458,21 +458,21 @@ func TestForgedToken(t *testing.T) {
 	for _, readable := range []bool{true, false} {
 		t.Run(fmt.Sprint("readable ", readable), func(t *testing.T) {
 			f := newFixture(t, readable)
-			genuine, forged := token("ES256", "jti-1", ""), token("ES256", "jti-1", "admin")
-			in := input(t, genuine, crypto.SHA256)
+			genuine, forged := newToken("ES256", "jti-1", ""), newToken("ES256", "jti-1", "admin")
+			in := vaultInput(t, genuine, crypto.SHA256)
 			f.sign(noon, batchWith(in, "jti-1"))
 
 			r := f.mustRun(forged)
-			if r.Found || r.Verdict != trace.AnotherToken || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference {
+			if r.Found || r.Verdict != trace.AnotherToken || len(r.Signatures) != 1 || r.Signatures[0].FoundBy != trace.ByReference {
 				t.Errorf("forged, without records: got %+v, want another token's signature, found by reference", r)
 			}
 
 			f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
-			if r := f.mustRun(genuine); !r.Found || r.Signatures[0].By != trace.ByBoth || len(r.Notes) != 0 {
+			if r := f.mustRun(genuine); !r.Found || r.Signatures[0].FoundBy != trace.ByBoth || len(r.Notes) != 0 {
 				t.Errorf("genuine: got %+v, want a signature found by input and reference, and no notes", r)
 			}
 			r = f.mustRun(forged)
-			if r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference || len(r.Records) != 1 {
+			if r.Found || len(r.Signatures) != 1 || r.Signatures[0].FoundBy != trace.ByReference || len(r.Records) != 1 {
 				t.Errorf("forged: got %+v, want the genuine token's signature, found by reference, and its record", r)
 			}
 			wantNote(t, r, "not what Vault signed")
@@ -484,8 +484,8 @@ func TestForgedToken(t *testing.T) {
 // An item that Vault rejected is listed in the report, but is not treated as signed.
 func TestRejectedItemIsNotSigned(t *testing.T) {
 	f := newFixture(t, true)
-	text := token("ES256", "jti-1", "")
-	b := batchWith(input(t, text, crypto.SHA256), "jti-1")
+	text := newToken("ES256", "jti-1", "")
+	b := batchWith(vaultInput(t, text, crypto.SHA256), "jti-1")
 	b.Items[1].Error = "rejected"
 	f.sign(noon, b)
 	r := f.mustRun(text)
@@ -495,10 +495,10 @@ func TestRejectedItemIsNotSigned(t *testing.T) {
 }
 
 // The token's record names Signet's key, but Vault signed the token with a different key.
-func TestAnotherKey(t *testing.T) {
+func TestSignedWithUnrecordedKey(t *testing.T) {
 	f := newFixture(t, true)
-	text := token("ES256", "jti-1", "")
-	in := input(t, text, crypto.SHA256)
+	text := newToken("ES256", "jti-1", "")
+	in := vaultInput(t, text, crypto.SHA256)
 	b := batchWith(in, "jti-1")
 	b.Key, b.Version, b.Hash = "rogue", 1, "sha2-256"
 	f.sign(noon, b)
@@ -514,14 +514,14 @@ func TestAnotherKey(t *testing.T) {
 // token is missing from the audit log.
 func TestLineage(t *testing.T) {
 	// A token's generation is the number of refreshes since login.
-	const traced, unsigned = 2, 1
+	const tracedGeneration, unsignedGeneration = 2, 1
 	f := newFixture(t, false)
-	text := token("ES256", "jti-2", "sid-1")
+	text := newToken("ES256", "jti-2", "sid-1")
 	for generation := range 4 {
 		at := noon.Add(time.Duration(generation) * time.Minute)
 		jti, in, grant := fmt.Sprint("jti-", generation), fmt.Sprintf("aW4%d", generation), "refresh_token"
-		if generation == traced {
-			in = input(t, text, crypto.SHA256)
+		if generation == tracedGeneration {
+			in = vaultInput(t, text, crypto.SHA256)
 		}
 		if generation == 0 {
 			grant = "issue"
@@ -529,14 +529,14 @@ func TestLineage(t *testing.T) {
 		f.addBatch(at, audit.OutcomeIssued,
 			audit.Record{JTI: jti, SID: "sid-1", Generation: uint32(generation), Grant: grant, Input: in},
 			audit.Record{JTI: "x" + jti, SID: "sid-2", Input: "eA=="})
-		if generation != unsigned {
+		if generation != unsignedGeneration {
 			f.sign(at, batchWith(in, jti))
 		}
 	}
 	// Add two events for this session, and one for another session that must be ignored.
-	f.record(noon.Add(time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-1", Kind: "reuse", ClientID: "shop"})
-	f.record(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRevoked, JTI: "jti-2", ClientID: "shop"})
-	f.record(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-2", Kind: "reuse"})
+	f.addRecord(noon.Add(time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-1", Kind: "reuse", ClientID: "shop"})
+	f.addRecord(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRevoked, JTI: "jti-2", ClientID: "shop"})
+	f.addRecord(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-2", Kind: "reuse"})
 
 	for name, subject := range map[string]string{"token": text, "jti": "jti-2"} {
 		r := f.mustRun(subject)
@@ -545,7 +545,7 @@ func TestLineage(t *testing.T) {
 		}
 		for generation, step := range r.Lineage {
 			signatures := 1
-			if generation == unsigned {
+			if generation == unsignedGeneration {
 				signatures = 0
 			}
 			if step.JTI != fmt.Sprint("jti-", generation) || len(step.Signatures) != signatures || step.BatchOutcome != audit.OutcomeIssued {
@@ -560,8 +560,8 @@ func TestLineage(t *testing.T) {
 		}
 	}
 
-	const perLogin = 3 // two intent records and an outcome
-	f.records = f.records[perLogin:]
+	const loginRecords = 3 // two intent records and an outcome
+	f.records = f.records[loginRecords:]
 	wantNote(t, f.mustRun(text), "do not go back to the login that started this session")
 }
 
@@ -578,7 +578,7 @@ func TestCoverage(t *testing.T) {
 		f := newFixture(t, true)
 		f.sign(noon.Add(c.from), otherBatch())
 		f.sign(noon.Add(c.to), otherBatch())
-		r := f.mustRun(token("ES256", "jti-1", ""))
+		r := f.mustRun(newToken("ES256", "jti-1", ""))
 		if r.Found || len(r.Signatures) != 0 {
 			t.Errorf("%s: got %+v, want no signatures", name, r)
 		}
@@ -605,8 +605,8 @@ func (h failingHasher) All(context.Context, []string) ([]string, error) { return
 // If hashes are unavailable, Run must fail unless the token appears unhashed elsewhere in the log.
 func TestHashedWithoutVault(t *testing.T) {
 	f := newFixture(t, false)
-	text := token("ES256", "jti-1", "")
-	in := input(t, text, crypto.SHA256)
+	text := newToken("ES256", "jti-1", "")
+	in := vaultInput(t, text, crypto.SHA256)
 	f.sign(noon, batchWith(in, "jti-1"))
 
 	if _, err := f.run(text, nil); err == nil || !strings.Contains(err.Error(), "hashed") {
@@ -639,7 +639,7 @@ func TestHashedReferences(t *testing.T) {
 	f.sign(noon.Add(-time.Hour), otherBatch())
 	f.sign(noon, batchWith("aW4=", "jti-1"))
 	r := f.mustRun("jti-1")
-	if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference {
+	if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].FoundBy != trace.ByReference {
 		t.Errorf("got %+v, want one signature found by reference", r)
 	}
 }
@@ -649,8 +649,8 @@ func TestHashedReferences(t *testing.T) {
 func TestReportOmitsToken(t *testing.T) {
 	for alg, hash := range map[string]crypto.Hash{"EdDSA": 0, "HS256": 0, "ES256": crypto.SHA256} {
 		f := newFixture(t, true)
-		text := token(alg, "jti-1", "sid-1")
-		in := input(t, text, hash)
+		text := newToken(alg, "jti-1", "sid-1")
+		in := vaultInput(t, text, hash)
 		f.sign(noon, batchWith(in, "jti-1"))
 		f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", SID: "sid-1", Input: in})
 		r := f.mustRun(text)
@@ -672,10 +672,10 @@ func TestReportOmitsToken(t *testing.T) {
 // A missing intent record proves nothing unless the records cover the time of signing.
 func TestComparisonWithRecords(t *testing.T) {
 	claims := fmt.Sprintf(`{"jti":"jti-1","sub":"user:alice","client_id":"shop","aud":["https://[::1]/","b"],"iat":%d,"exp":%d}`, noon.Unix(), noon.Add(time.Hour).Unix())
-	text := compact(`{"alg":"ES256"}`, claims)
+	text := encodeJWS(`{"alg":"ES256"}`, claims)
 	genuine := audit.Record{
 		JTI: "jti-1", Subject: "user:alice", ClientID: "shop", Audience: []string{"https://[::1]/", "b"}, IssuedAt: noon.Unix(), Expiry: noon.Add(time.Hour).Unix(),
-		Input: input(t, text, crypto.SHA256),
+		Input: vaultInput(t, text, crypto.SHA256),
 	}
 	bobRecord, otherToken := genuine, genuine
 	bobRecord.Subject = "user:bob"
@@ -688,11 +688,11 @@ func TestComparisonWithRecords(t *testing.T) {
 		// hasOtherReplica adds a replica whose missing records could account for the token.
 		hasOtherReplica bool
 		verdict         trace.Verdict
-		differs         string // name of the claim that should differ, if any
+		differingClaim  string // name of the claim that should differ, if any
 		caveat          string // expected prefix of the caveat
 	}{
 		"claims match":                      {record: &genuine, verdict: trace.Signed},
-		"different subject":                 {record: &bobRecord, verdict: trace.ClaimsMismatch, differs: "subject"},
+		"different subject":                 {record: &bobRecord, verdict: trace.ClaimsMismatch, differingClaim: "subject"},
 		"different token with the same jti": {record: &otherToken, verdict: trace.Unrecorded, caveat: onlyFirstReplica},
 		"no record":                         {verdict: trace.Unrecorded, caveat: onlyFirstReplica},
 		"no record, older records missing":  {hasOtherReplica: true, verdict: trace.Unrecorded, caveat: "replica signet-9's records before number 3131 were not provided"},
@@ -704,24 +704,24 @@ func TestComparisonWithRecords(t *testing.T) {
 			f.logText.Write(bytes.Repeat(f.logText.Bytes(), devices-1))
 			f.hasOtherReplica = c.hasOtherReplica
 			if !c.startLater {
-				f.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
+				f.addRecord(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
 			}
 			if c.record != nil {
 				f.addBatch(noon, audit.OutcomeIssued, *c.record)
 			}
 			// Add a record so that the records extend past noon.
-			f.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart})
+			f.addRecord(noon.Add(time.Minute), audit.Record{Event: audit.EventStart})
 
 			r := f.mustRun(text)
-			differs := "" // the names of the claims that differ
+			differingClaim := "" // the names of the claims that differ
 			for _, claim := range r.Claims {
 				if claim.Differs() {
-					differs += claim.Name
+					differingClaim += claim.Name
 				}
 			}
 			name := fmt.Sprintf("%s, %d devices", name, devices)
-			if r.Verdict != c.verdict || differs != c.differs {
-				t.Errorf("%s: got %s with differing claims %q, want %s and %q", name, r.Verdict, differs, c.verdict, c.differs)
+			if r.Verdict != c.verdict || differingClaim != c.differingClaim {
+				t.Errorf("%s: got %s with differing claims %q, want %s and %q", name, r.Verdict, differingClaim, c.verdict, c.differingClaim)
 			}
 			if !strings.HasPrefix(r.Caveat, c.caveat) || c.caveat == "" && r.Caveat != "" {
 				t.Errorf("%s: caveat = %q, want %q", name, r.Caveat, c.caveat)
@@ -736,51 +736,51 @@ func TestComparisonWithRecords(t *testing.T) {
 // A record accounts for a signature only if the requester had Signet's policies and sent
 // the input in the same form that Signet does.
 func TestForgedRecord(t *testing.T) {
-	text := token("ES256", "jti-1", "sid-1")
-	digest := vaultlogtest.Item{Input: input(t, text, crypto.SHA256), Reference: "jti-1"}
-	rawInput := vaultlogtest.Item{Input: input(t, text, 0)}
+	text := newToken("ES256", "jti-1", "sid-1")
+	digest := vaultlogtest.Item{Input: vaultInput(t, text, crypto.SHA256), Reference: "jti-1"}
+	rawInput := vaultlogtest.Item{Input: vaultInput(t, text, 0)}
 	genuine := audit.Record{JTI: "jti-1", SID: "sid-1", IssuedAt: noon.Unix(), Expiry: noon.Add(time.Hour).Unix(), Input: digest.Input}
-	otherSession, withoutSession := genuine, genuine
-	otherSession.SID = "sid-2"
-	withoutSession.SID = ""
-	withClient := genuine // this record names a client, but the token does not
-	withClient.ClientID = "shop"
-	withProfile := withClient
-	withProfile.Profile = "github"
-	const noPolicy = "the requesting Vault token has none of Signet's policies"
+	otherSessionRecord, noSessionRecord := genuine, genuine
+	otherSessionRecord.SID = "sid-2"
+	noSessionRecord.SID = ""
+	clientRecord := genuine // this record names a client, but the token does not
+	clientRecord.ClientID = "shop"
+	profileRecord := clientRecord
+	profileRecord.Profile = "github"
+	const noPolicyReason = "the requesting Vault token has none of Signet's policies"
 	for name, c := range map[string]struct {
-		deployment deployment.Name // empty if unknown
-		item       vaultlogtest.Item
-		by         vaultlogtest.Identity
-		record     audit.Record
-		verdict    trace.Verdict
-		outside    string
+		deployment    deployment.Name // empty if unknown
+		item          vaultlogtest.Item
+		requester     vaultlogtest.Identity
+		record        audit.Record
+		verdict       trace.Verdict
+		outsideReason string
 	}{
 		"requested by Signet":                 {"signet", digest, vaultlogtest.Identity{}, genuine, trace.Signed, ""},
 		"custom role":                         {"signet", digest, vaultlogtest.Identity{Role: "ours", Policies: []string{"default", "signet-issuer"}}, genuine, trace.Signed, ""},
 		"deployment name unknown":             {"", digest, vaultlogtest.Identity{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, genuine, trace.Signed, ""},
-		"different deployment":                {"signet", digest, vaultlogtest.Identity{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, genuine, trace.Unrecorded, noPolicy},
-		"root token":                          {"signet", digest, root, genuine, trace.Unrecorded, noPolicy},
-		"root token, deployment name unknown": {"", digest, root, genuine, trace.Unrecorded, noPolicy},
-		"root token, raw input":               {"signet", rawInput, root, genuine, trace.Unrecorded, noPolicy},
+		"different deployment":                {"signet", digest, vaultlogtest.Identity{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, genuine, trace.Unrecorded, noPolicyReason},
+		"root token":                          {"signet", digest, rootIdentity, genuine, trace.Unrecorded, noPolicyReason},
+		"root token, deployment name unknown": {"", digest, rootIdentity, genuine, trace.Unrecorded, noPolicyReason},
+		"root token, raw input":               {"signet", rawInput, rootIdentity, genuine, trace.Unrecorded, noPolicyReason},
 		"Signet's role, raw input":            {"signet", rawInput, vaultlogtest.Identity{}, genuine, trace.Unrecorded, "the raw signing input was signed"},
-		"record has a different session":      {"signet", digest, vaultlogtest.Identity{}, otherSession, trace.ClaimsMismatch, ""},
-		"record has no session":               {"signet", digest, vaultlogtest.Identity{}, withoutSession, trace.ClaimsMismatch, ""},
-		"record has an extra client":          {"signet", digest, vaultlogtest.Identity{}, withClient, trace.ClaimsMismatch, ""},
-		"JWT for a third-party service":       {"signet", digest, vaultlogtest.Identity{}, withProfile, trace.Signed, ""},
+		"record has a different session":      {"signet", digest, vaultlogtest.Identity{}, otherSessionRecord, trace.ClaimsMismatch, ""},
+		"record has no session":               {"signet", digest, vaultlogtest.Identity{}, noSessionRecord, trace.ClaimsMismatch, ""},
+		"record has an extra client":          {"signet", digest, vaultlogtest.Identity{}, clientRecord, trace.ClaimsMismatch, ""},
+		"JWT for a third-party service":       {"signet", digest, vaultlogtest.Identity{}, profileRecord, trace.Signed, ""},
 	} {
 		for _, readable := range []bool{true, false} {
 			f := newFixture(t, readable)
 			f.deployment = c.deployment
 			f.addBatch(noon, audit.OutcomeIssued, c.record)
-			f.sign(noon, vaultlogtest.Batch{Single: c.item == rawInput, Items: []vaultlogtest.Item{c.item}, By: c.by})
+			f.sign(noon, vaultlogtest.Batch{Single: c.item == rawInput, Items: []vaultlogtest.Item{c.item}, Requester: c.requester})
 			r := f.mustRun(text)
 			if r.Verdict != c.verdict || r.Caveat != "" || len(r.Signatures) != 1 {
 				t.Errorf("%s, readable %v: got %s, caveat %q, %+v; want %s", name, readable, r.Verdict, r.Caveat, r.Signatures, c.verdict)
 				continue
 			}
-			if got := r.Signatures[0].Outside; !strings.HasPrefix(got, c.outside) || c.outside == "" && got != "" {
-				t.Errorf("%s, readable %v: OutsideReason = %q, want %q", name, readable, got, c.outside)
+			if got := r.Signatures[0].OutsideReason; !strings.HasPrefix(got, c.outsideReason) || c.outsideReason == "" && got != "" {
+				t.Errorf("%s, readable %v: OutsideReason = %q, want %q", name, readable, got, c.outsideReason)
 			}
 		}
 	}
@@ -789,21 +789,21 @@ func TestForgedRecord(t *testing.T) {
 // The test traces the second token of a session. The same replica requested the first token
 // from 127.0.0.1, so a request from any other address must produce a note.
 func TestOtherAddress(t *testing.T) {
-	for address, wantsNote := range map[string]bool{"127.0.0.1": false, "10.0.0.66": true} {
+	for address, expectNote := range map[string]bool{"127.0.0.1": false, "10.0.0.66": true} {
 		f := newFixture(t, true)
 		for jti, from := range map[string]string{"jti-1": "127.0.0.1", "jti-2": address} {
 			in := base64.StdEncoding.EncodeToString([]byte(jti))
 			f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: jti, SID: "sid-1", Input: in})
 			b := batchWith(in, jti)
-			b.By.Address = from
+			b.Requester.Address = from
 			f.sign(noon, b)
 		}
 		r := f.mustRun("jti-2")
 		hasNote := slices.ContainsFunc(r.Notes, func(n string) bool {
 			return strings.Contains(n, "came from 10.0.0.66, but signet-1 requested the session's other tokens from 127.0.0.1")
 		})
-		if r.Verdict != trace.Signed || hasNote != wantsNote {
-			t.Errorf("from %s: got verdict %s and notes %q, want signed and note = %v", address, r.Verdict, r.Notes, wantsNote)
+		if r.Verdict != trace.Signed || hasNote != expectNote {
+			t.Errorf("from %s: got verdict %s and notes %q, want signed and note = %v", address, r.Verdict, r.Notes, expectNote)
 		}
 	}
 }
@@ -812,12 +812,12 @@ func TestOtherAddress(t *testing.T) {
 // replica as covered.
 func TestCaveatListsCoveredReplicas(t *testing.T) {
 	f := newFixture(t, true)
-	text := token("ES256", "jti-1", "")
-	f.sign(noon, batchWith(input(t, text, crypto.SHA256), "jti-1"))
-	f.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
-	f.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStop})
+	text := newToken("ES256", "jti-1", "")
+	f.sign(noon, batchWith(vaultInput(t, text, crypto.SHA256), "jti-1"))
+	f.addRecord(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
+	f.addRecord(noon.Add(time.Minute), audit.Record{Event: audit.EventStop})
 	f.seq = 0 // start a new chain
-	f.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
+	f.addRecord(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
 	f.records[2].Replica = "signet-2"
 
 	r := f.mustRun(text)
@@ -830,13 +830,13 @@ func TestCaveatListsCoveredReplicas(t *testing.T) {
 // does have a record, but it must not affect the verdict.
 func TestSignedBeforeFirstRecord(t *testing.T) {
 	f := newFixture(t, true)
-	traced, another := token("ES256", "jti-1", ""), token("ES256", "jti-1", "sid-1")
-	f.sign(noon.Add(-time.Hour), batchWith(input(t, traced, crypto.SHA256), "jti-1"))
-	anotherInput := input(t, another, crypto.SHA256)
-	f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: anotherInput})
-	f.sign(noon, batchWith(anotherInput, "jti-1"))
-	f.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart}) // extends the records past noon
-	if r := f.mustRun(traced); r.Verdict != trace.Signed {
+	tracedToken, otherToken := newToken("ES256", "jti-1", ""), newToken("ES256", "jti-1", "sid-1")
+	f.sign(noon.Add(-time.Hour), batchWith(vaultInput(t, tracedToken, crypto.SHA256), "jti-1"))
+	otherInput := vaultInput(t, otherToken, crypto.SHA256)
+	f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: otherInput})
+	f.sign(noon, batchWith(otherInput, "jti-1"))
+	f.addRecord(noon.Add(time.Minute), audit.Record{Event: audit.EventStart}) // extends the records past noon
+	if r := f.mustRun(tracedToken); r.Verdict != trace.Signed {
 		t.Errorf("got verdict %s, want %s", r.Verdict, trace.Signed)
 	}
 }
@@ -862,12 +862,12 @@ func TestBadRecordFiles(t *testing.T) {
 	}
 
 	const (
-		anotherProgram = `{"msg":"jti-1"}`
-		torn           = `{"v":1,"jti":"jti-1",`
-		laterVersion   = `{"v":9,"jti":"jti-1"}`
-		invalidExpiry  = `{"v":1,"seq":1,"time":"2026-03-01T12:00:00.000000Z","replica":"r","event":"token","batch":1,"jti":"jti-1","exp":"soon","prev":null}`
+		otherProgramLine = `{"msg":"jti-1"}`
+		truncatedLine    = `{"v":1,"jti":"jti-1",`
+		laterVersion     = `{"v":9,"jti":"jti-1"}`
+		invalidExpiry    = `{"v":1,"seq":1,"time":"2026-03-01T12:00:00.000000Z","replica":"r","event":"token","batch":1,"jti":"jti-1","exp":"soon","prev":null}`
 	)
-	r, err := run(filetest.New(t, "records", strings.Join([]string{anotherProgram, torn, laterVersion, invalidExpiry, "other\n"}, "\n")))
+	r, err := run(filetest.New(t, "records", strings.Join([]string{otherProgramLine, truncatedLine, laterVersion, invalidExpiry, "other\n"}, "\n")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -876,7 +876,7 @@ func TestBadRecordFiles(t *testing.T) {
 
 // Errors must not include the input.
 func TestParseErrors(t *testing.T) {
-	parts := strings.Split(token("ES256", "jti-1", "sid-1"), ".")
+	parts := strings.Split(newToken("ES256", "jti-1", "sid-1"), ".")
 	for name, c := range map[string]struct{ text, want string }{
 		"empty":                {" \n", "input is empty"},
 		"two parts":            {parts[0] + "." + parts[1], "malformed token"},
@@ -884,8 +884,8 @@ func TestParseErrors(t *testing.T) {
 		"header not base64":    {"a!." + parts[1] + ".c", "malformed token"},
 		"header not JSON":      {"YQ." + parts[1] + ".c", "malformed token"},
 		"claims not JSON":      {parts[0] + ".YQ.c", "malformed token"},
-		"alg none":             {token("none", "j", ""), "alg"},
-		"encryption alg":       {token("RSA-OAEP", "j", ""), "alg"},
+		"alg none":             {newToken("none", "j", ""), "alg"},
+		"encryption alg":       {newToken("RSA-OAEP", "j", ""), "alg"},
 		"five parts, as a JWE": {parts[0] + ".a.b.c.d", "malformed token"},
 		"two jtis":             {"jti-1 jti-2", "neither a token nor a jti"},
 		"too long":             {strings.Repeat("a", 300), "neither a token nor a jti"},
@@ -902,15 +902,15 @@ func TestParseErrors(t *testing.T) {
 }
 
 func TestParseSubject(t *testing.T) {
-	s, err := trace.Parse(" " + token("ES256", "jti-1", "sid-1") + "\n")
+	s, err := trace.Parse(" " + newToken("ES256", "jti-1", "sid-1") + "\n")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !s.Token || s.JTI != "jti-1" || s.SID != "sid-1" || s.KID != "k1" || !s.Iat.Equal(noon) || !s.Exp.Equal(noon.Add(time.Hour)) {
+	if !s.IsToken || s.JTI != "jti-1" || s.SID != "sid-1" || s.KID != "k1" || !s.Iat.Equal(noon) || !s.Exp.Equal(noon.Add(time.Hour)) {
 		t.Errorf("got subject %+v, want the token's header and claims", s)
 	}
 	const jti = "xF3kq0c1TtqdM5aDkRzAKA"
-	if s, err = trace.Parse(jti); err != nil || s.Token || s.JTI != jti {
+	if s, err = trace.Parse(jti); err != nil || s.IsToken || s.JTI != jti {
 		t.Errorf("got %+v, %v; want a bare jti", s, err)
 	}
 }
@@ -918,12 +918,12 @@ func TestParseSubject(t *testing.T) {
 // Parse must not panic or return an empty subject, and its errors must not include the
 // input.
 func FuzzParse(f *testing.F) {
-	for _, s := range []string{token("ES256", "j", "s"), token("EdDSA", "", ""), "jti", "", "a.b.c", "eyJ"} {
+	for _, s := range []string{newToken("ES256", "j", "s"), newToken("EdDSA", "", ""), "jti", "", "a.b.c", "eyJ"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := trace.Parse(text)
-		if err == nil && !s.Token && s.JTI == "" {
+		if err == nil && !s.IsToken && s.JTI == "" {
 			t.Errorf("Parse(%q) returned an empty subject", text)
 		}
 		if err != nil && len(text) > 40 && strings.Contains(err.Error(), text) {

@@ -22,13 +22,13 @@ var unhashedKeys = []string{"input", "reference", "key_version"}
 
 // writeLog writes a log of at least size bytes to w, and returns the number of signatures
 // in the log.
-func fill(tb testing.TB, w io.Writer, cfg vaultlogtest.Config, perBatch int, size int64) (signatures int) {
+func writeLog(tb testing.TB, w io.Writer, cfg vaultlogtest.Config, perBatch int, size int64) (signatures int) {
 	tb.Helper()
 	buf := bufio.NewWriterSize(w, 1<<20)
-	counted := &countingWriter{w: buf}
-	log := vaultlogtest.New(counted, cfg)
+	counter := &countingWriter{w: buf}
+	log := vaultlogtest.New(counter, cfg)
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	for counted.n < size {
+	for counter.n < size {
 		at = at.Add(10 * time.Millisecond)
 		b := vaultlogtest.Batch{Time: at, Key: "signet-es256", Version: 1}
 		for range perBatch {
@@ -71,7 +71,7 @@ func BenchmarkScan(b *testing.B) {
 		{"hashed/1", vaultlogtest.Config{}, 1},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			path, signatures := benchLog(b, c.cfg, c.perBatch)
+			path, signatures := createBenchLog(b, c.cfg, c.perBatch)
 			for b.Loop() {
 				n := 0
 				_, err := vaultlog.Scan(b.Context(), logscan.Source{Paths: []string{path}}, vaultlog.Filter{}, func(e *vaultlog.Entry) error {
@@ -91,14 +91,14 @@ func BenchmarkScan(b *testing.B) {
 }
 
 // createBenchLog writes a 128 MiB log to a temporary file and reports its size to b.
-func benchLog(b *testing.B, cfg vaultlogtest.Config, perBatch int) (path string, signatures int) {
+func createBenchLog(b *testing.B, cfg vaultlogtest.Config, perBatch int) (path string, signatures int) {
 	b.Helper()
 	path = filepath.Join(b.TempDir(), "audit.log")
 	f, err := os.Create(path)
 	if err != nil {
 		b.Fatal(err)
 	}
-	signatures = fill(b, f, cfg, perBatch, 128<<20)
+	signatures = writeLog(b, f, cfg, perBatch, 128<<20)
 	info, err := f.Stat()
 	if err != nil {
 		b.Fatal(err)

@@ -45,7 +45,7 @@ var systemPaths = []string{
 	"sys/generate-root-token/update",
 }
 
-const root = "root"
+const rootPolicy = "root"
 
 // A matcher is a normalized Filter.
 type matcher struct {
@@ -56,13 +56,13 @@ type matcher struct {
 	roleTitles     map[string]string // maps a role to a title such as "the issuer"
 }
 
-func newMatcher(in Filter) *matcher {
-	in.Mount = cmp.Or(strings.Trim(in.Mount, "/"), "transit") + "/"
-	in.Namespace = strings.Trim(in.Namespace, "/")
-	name := cmp.Or(in.Name, deployment.Default)
+func newMatcher(filter Filter) *matcher {
+	filter.Mount = cmp.Or(strings.Trim(filter.Mount, "/"), "transit") + "/"
+	filter.Namespace = strings.Trim(filter.Namespace, "/")
+	name := cmp.Or(filter.Name, deployment.Default)
 	prefix := string(name) + "-"
 	return &matcher{
-		Filter:         in,
+		Filter:         filter,
 		systemPaths:    append([]string{"sys/policies/acl/" + prefix, "sys/policy/" + prefix}, systemPaths...),
 		rolePaths:      []string{"/role/" + prefix, "/certs/" + prefix},
 		signetPolicies: []string{name.Issuer(), name.Keeper()},
@@ -79,23 +79,23 @@ func (m *matcher) classify(e *Entry) bool {
 	if !e.isUser {
 		e.title = m.roleTitles[strings.ToLower(e.Role)]
 	}
-	path, inNamespace, visible := m.relative(strings.Trim(e.Namespace, "/"), e.Path)
+	path, inNamespace, visible := m.relativePath(strings.Trim(e.Namespace, "/"), e.Path)
 	e.HasSignetPolicy = inNamespace && hasSignetPolicy(e.Policies) // policy names are scoped to a namespace
 	// Mounts are also scoped to a namespace.
 	if inNamespace {
 		if subpath, ok := strings.CutPrefix(path, m.Mount); ok {
 			e.Verb, e.Key, e.Rest = splitPath(subpath)
 			concernsKeys := len(m.Keys) == 0 || e.Key == "" || slices.Contains(m.Keys, e.Key)
-			return concernsKeys || e.HasSignetPolicy || e.mayUseCopy()
+			return concernsKeys || e.HasSignetPolicy || e.mayUseCopiedKey()
 		}
 		if subpath, ok := strings.CutPrefix(e.Path, e.mountPoint); ok && e.mountPoint != "" { // another transit mount
 			e.Mount = e.mountPoint
 			e.Verb, e.Key, e.Rest = splitPath(subpath)
-			return e.HasSignetPolicy || e.mayUseCopy()
+			return e.HasSignetPolicy || e.mayUseCopiedKey()
 		}
 	}
 	e.NonTransitPath = path
-	if !hasSignetPolicy(e.Granted) && !slices.Contains(e.Granted, root) {
+	if !hasSignetPolicy(e.Granted) && !slices.Contains(e.Granted, rootPolicy) {
 		e.Granted = nil
 	}
 	return visible && (e.Granted != nil || e.HasSignetPolicy || m.matchSystemPath(path))
@@ -103,7 +103,7 @@ func (m *matcher) classify(e *Entry) bool {
 
 // mayUseCopiedKey reports whether e imports, restores or signs with a key. Any such key
 // could be a copy of a Signet key.
-func (e *Entry) mayUseCopy() bool {
+func (e *Entry) mayUseCopiedKey() bool {
 	switch e.Verb {
 	case "restore", "sign", "hmac":
 		return true
@@ -120,7 +120,7 @@ func (e *Entry) mayUseCopy() bool {
 // The inNamespace result reports whether the path addresses Signet's namespace. The visible
 // result reports whether the request was sent to Signet's namespace or to one of its
 // ancestors. Ancestors matter because audit devices are configured there.
-func (m *matcher) relative(namespace, path string) (rel string, inNamespace, visible bool) {
+func (m *matcher) relativePath(namespace, path string) (rel string, inNamespace, visible bool) {
 	path = trimDir(path, namespace)
 	if namespace == m.Namespace {
 		return path, true, true
@@ -128,12 +128,12 @@ func (m *matcher) relative(namespace, path string) (rel string, inNamespace, vis
 	// pathToSignet leads from the request's namespace down to Signet's namespace. It equals
 	// m.Namespace if the request's namespace is the root, or is not an ancestor of Signet's
 	// namespace.
-	down := trimDir(m.Namespace, namespace)
-	ancestor := down != "" && (namespace == "" || down != m.Namespace)
+	pathToSignet := trimDir(m.Namespace, namespace)
+	ancestor := pathToSignet != "" && (namespace == "" || pathToSignet != m.Namespace)
 	if !ancestor {
 		return "", false, false
 	}
-	rel = trimDir(path, down)
+	rel = trimDir(path, pathToSignet)
 	// The request addresses Signet's namespace only if its path starts with pathToSignet.
 	return rel, rel != path, true
 }
@@ -163,17 +163,17 @@ func (m *matcher) matchSystemPath(path string) bool {
 // the remainder, so export/signing-key/KEY yields "export", "KEY" and "signing-key".
 func splitPath(subpath string) (verb, key, rest string) {
 	verb, rest, _ = strings.Cut(subpath, "/")
-	position, known := keyPosition[verb]
-	if !known {
+	position, ok := keyPosition[verb]
+	if !ok {
 		return verb, "", rest
 	}
-	before := ""
+	prefix := ""
 	if position > 0 {
-		before, rest, _ = strings.Cut(rest, "/")
+		prefix, rest, _ = strings.Cut(rest, "/")
 	}
 	key, rest, _ = strings.Cut(rest, "/")
-	if before != "" {
-		rest = strings.Trim(before+"/"+rest, "/")
+	if prefix != "" {
+		rest = strings.Trim(prefix+"/"+rest, "/")
 	}
 	return verb, key, rest
 }

@@ -21,10 +21,10 @@ type parsedLine struct {
 type lineKind int
 
 const (
-	unreadable lineKind = iota
-	unmatched           // does not match the filter; kept only if it contains NUL bytes
-	request
-	response
+	lineUnreadable lineKind = iota
+	lineUnmatched           // does not match the filter; kept only if it contains NUL bytes
+	lineRequest
+	lineResponse
 )
 
 // isAuditLine reports whether object was written by an audit device. It recognizes such a
@@ -33,15 +33,15 @@ func isAuditLine(object []byte) bool {
 	if bytes.HasPrefix(object, []byte(`{"auth":{`)) { // nearly all of Vault's lines start this way
 		return true
 	}
-	hasPart, hasType := false, object[len(object)-1] != '}' // a truncated line may have lost its type
+	hasAuthOrRequest, hasType := false, object[len(object)-1] != '}' // a truncated line may have lost its type
 	for name, value := range logscan.Members(object) {
 		switch name {
 		case "auth", "request": // the value may be truncated
-			hasPart = hasPart || value[0] == '{'
+			hasAuthOrRequest = hasAuthOrRequest || value[0] == '{'
 		case "type":
 			hasType = bytes.HasPrefix(value, []byte(`"request"`)) || bytes.HasPrefix(value, []byte(`"response"`))
 		}
-		if hasPart && hasType {
+		if hasAuthOrRequest && hasType {
 			return true
 		}
 	}
@@ -50,57 +50,57 @@ func isAuditLine(object []byte) bool {
 
 // deviceTestPath is the path of the request with which Vault tests a new audit device.
 // Vault does not log a response to it.
-const deviceTest = "sys/audit/test"
+const deviceTestPath = "sys/audit/test"
 
 // parse implements [logscan.Parser]. It is safe for concurrent use.
-func (m *matcher) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep bool) {
+func (m *matcher) parse(line *logscan.Line, out *parsedLine) (at time.Time, keep bool) {
 	intact := line.Text != nil && line.Gap == logscan.NoGap // never skip a line with NUL bytes, which must be reported
 	skipped := intact && m.Prefilter != nil && !m.Prefilter(line.Text)
 	if skipped {
-		at = quickTime(line.Text)
+		at = peekTime(line.Text)
 	}
 	if !at.IsZero() {
 		return at, false
 	}
-	e := &to.entry
-	to.text = nil
-	to.problem = Problem{}
-	problem, damaged := e.check(line)
+	e := &out.entry
+	out.text = nil
+	out.problem = Problem{}
+	problem, damaged := e.decodeAndCheck(line)
 	if skipped && !damaged {
 		return e.Time, false
 	}
 	readable := problem == ""
 	if line.Gap != logscan.NoGap {
-		problem = zerosProblem
+		problem = nulBytesProblem
 	}
 	if problem != "" {
-		to.problem = Problem{File: line.File, Line: line.Line, What: problem, damaged: damaged, nuls: line.Gap, origin: line.Origin}
+		out.problem = Problem{File: line.File, Line: line.Line, What: problem, damaged: damaged, nuls: line.Gap, origin: line.Origin}
 	}
 	e.Location = line.Location
 	if !readable {
-		to.kind = unreadable
+		out.kind = lineUnreadable
 		return time.Time{}, true
 	}
-	isDeviceTest := e.Path == deviceTest && !e.HasResponse
+	isDeviceTest := e.Path == deviceTestPath && !e.HasResponse
 	switch {
 	case !m.classify(e) || isDeviceTest:
-		to.kind = unmatched
+		out.kind = lineUnmatched
 		return e.Time, line.Gap != logscan.NoGap
 	case e.HasResponse:
-		to.kind = response
+		out.kind = lineResponse
 		e.readData()
 	// This is a request line. Its response will repeat the data, so the data is not parsed
 	// here. If no response arrives, nextPending parses it.
 	default:
-		to.kind = request
-		to.text = line.Text
+		out.kind = lineRequest
+		out.text = line.Text
 	}
 	return e.Time, true
 }
 
 // peekTime looks for a timestamp near the start or end of a line, without parsing the line.
 // It returns the zero time if it does not find one.
-func quickTime(line []byte) time.Time {
+func peekTime(line []byte) time.Time {
 	const window = 128
 	if !bytes.Contains(line, []byte(`"type":"re`)) { // "request" or "response"
 		return time.Time{}
@@ -115,23 +115,23 @@ func quickTime(line []byte) time.Time {
 	return time.Time{}
 }
 
-const zerosProblem = "found NUL bytes, which are typically left by a power failure"
+const nulBytesProblem = "found NUL bytes, which are typically left by a power failure"
 
 // decodeAndCheck parses the line into e. It returns a description of what is wrong with the
 // line, or "" if the line is readable. The damaged result reports whether data written by
 // an audit device was lost.
-func (e *Entry) check(line *logscan.Line) (problem string, damaged bool) {
+func (e *Entry) decodeAndCheck(line *logscan.Line) (problem string, damaged bool) {
 	switch {
 	case line.State == logscan.TooLong:
 		return fmt.Sprintf("skipped a line longer than %d MiB", logscan.MaxLine>>20), true
 	case line.State == logscan.Zeros:
-		return zerosProblem, false
+		return nulBytesProblem, false
 	case line.Loss != "":
 		return line.Loss, true
 	case line.Text == nil:
 		return "the line is not JSON", false
 	}
-	isJSON, fromDevice := e.read(line.Text)
+	isJSON, fromDevice := e.decodeLine(line.Text)
 	switch {
 	case isJSON && fromDevice:
 		return "", false

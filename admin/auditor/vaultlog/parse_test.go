@@ -49,7 +49,7 @@ type decodedLine struct {
 
 // compareWithEncodingJSON scans line and checks each resulting entry against the output of
 // encoding/json. It returns the number of entries that it compared.
-func compareWithEncodingJSON(tb testing.TB, line []byte) (compared int) {
+func compareWithEncodingJSON(tb testing.TB, line []byte) (count int) {
 	tb.Helper()
 	all, _ := scan(tb, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(line)}, vaultlog.Filter{})
 	for i := range all {
@@ -72,18 +72,18 @@ func compareWithEncodingJSON(tb testing.TB, line []byte) (compared int) {
 				check(tb, "input", e.items[j].input, input)
 			}
 		}
-		compared++
+		count++
 	}
-	return compared
+	return count
 }
 
 func TestParseMatchesEncodingJSON(t *testing.T) {
-	compared := 0
+	count := 0
 	for _, line := range realLines(t) {
-		compared += compareWithEncodingJSON(t, line)
+		count += compareWithEncodingJSON(t, line)
 	}
-	if compared < 100 {
-		t.Errorf("compared %d entries, want at least 100", compared)
+	if count < 100 {
+		t.Errorf("compared %d entries, want at least 100", count)
 	}
 }
 

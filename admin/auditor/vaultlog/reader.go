@@ -30,7 +30,7 @@ type Log struct {
 func Open(source logscan.Source, filter Filter) (*Log, error) {
 	positionOf := func(record []byte) logscan.Position {
 		var e Entry
-		if isJSON, fromDevice := e.read(record); !isJSON || !fromDevice {
+		if isJSON, fromDevice := e.decodeLine(record); !isJSON || !fromDevice {
 			return logscan.Position{}
 		}
 		return logscan.Position{At: e.Time}
@@ -46,31 +46,31 @@ func Open(source logscan.Source, filter Filter) (*Log, error) {
 // that have no response come last.
 type Reader struct {
 	filter *matcher
-	in     *logscan.Reader[parsedLine]
+	lines  *logscan.Reader[parsedLine]
 	stats  Stats
 
-	entry *Entry
-	at    time.Time
-	ended bool // all files have been read
-	err   error
+	entry          *Entry
+	lastResponseAt time.Time
+	eof            bool // all files have been read
+	err            error
 
 	// pending holds the requests that are awaiting a response, keyed by request ID.
 	pending      logscan.Queue[string, pendingRequest]
-	pendingBytes int          // total size of the pending requests
-	responded    logscan.Seen // requests whose response has been read, keyed by hashOf(ID)
+	pendingBytes int               // total size of the pending requests
+	responded    logscan.RecentSet // requests whose response has been read, keyed by hashOf(ID)
 	seed         maphash.Seed
 	emptyHash    emptyHash
 
-	trailingZeros []Problem // NUL bytes found at the ends of files
-	gapOpen       bool      // the last gap extends to the next readable line
-	suspects      []suspectLine
-	closed        int // number of suspects that are already followed by a readable line
+	trailingZeros  []Problem // NUL bytes found at the ends of files
+	gapOpen        bool      // the last gap extends to the next readable line
+	suspects       []suspectLine
+	closedSuspects int // number of suspects that are already followed by a readable line
 }
 
 type pendingRequest struct {
 	logscan.Location
-	requested time.Time
-	text      []byte // the request line, which is parsed again if no response is found
+	requestTime time.Time
+	text        []byte // the request line, which is parsed again if no response is found
 }
 
 // maxPending limits the total size of the pending requests, in bytes. Vault handles a few
@@ -80,32 +80,32 @@ const maxPending = 32 << 20
 
 // Read returns a Reader positioned at the start of the log.
 func (l *Log) Read(ctx context.Context) *Reader {
-	return &Reader{filter: l.filter, in: logscan.Read(ctx, l.Files, l.filter.parse), seed: maphash.MakeSeed()}
+	return &Reader{filter: l.filter, lines: logscan.Read(ctx, l.Files, l.filter.parse), seed: maphash.MakeSeed()}
 }
 
 // Close stops the Reader.
-func (r *Reader) Close() { r.in.Close() }
+func (r *Reader) Close() { r.lines.Close() }
 
 // More advances to the next request. It returns false at the end of the log or if an error
 // occurs.
 func (r *Reader) More() bool {
-	for !r.ended && r.pendingBytes <= maxPending {
-		if r.in.More() {
-			if isResponse := r.take(r.in.Item()); isResponse {
+	for !r.eof && r.pendingBytes <= maxPending {
+		if r.lines.More() {
+			if isResponse := r.processLine(r.lines.Item()); isResponse {
 				return true
 			}
 			continue
 		}
 		var truncated *logscan.TruncatedError
-		switch err := r.in.Err(); {
+		switch err := r.lines.Err(); {
 		case err == nil:
-			r.ended = true
+			r.eof = true
 			r.evaluateSuspects()
-			r.stats.Silences = r.in.Silences()
+			r.stats.Silences = r.lines.Silences()
 		case errors.As(err, &truncated): // continue with the other files
 			r.addProblem(Problem{
 				File: truncated.File, Line: truncated.Line + 1, What: fmt.Sprintf("gzip file is truncated or corrupt (%v); the rest of the file was not read", truncated.Err),
-				damaged: true, toEnd: true,
+				damaged: true, restOfFileLost: true,
 			})
 		default:
 			r.err = fmt.Errorf("reading Vault's audit log: %w", err)
@@ -118,26 +118,26 @@ func (r *Reader) More() bool {
 
 // processLine handles one parsed line. If the line is a response, processLine makes it the
 // current entry and returns true.
-func (r *Reader) take(line *parsedLine) (isResponse bool) {
+func (r *Reader) processLine(line *parsedLine) (isResponse bool) {
 	e := &line.entry
 	if line.problem.What != "" {
 		r.addProblem(line.problem)
 	}
-	if line.kind == unreadable {
+	if line.kind == lineUnreadable {
 		return false
 	}
 	r.evaluateTrailingZeros(e)
 	r.closeGap(e.Time)
-	if line.kind == request {
+	if line.kind == lineRequest {
 		r.addPending(e, line.text)
 	}
-	if line.kind != response {
+	if line.kind != lineResponse {
 		return false
 	}
 	e.RequestTime = r.removePending(e.ID)
 	e.Duplicate = r.responded.Add(r.hashOf(e.ID))
 	r.emptyHash.apply(e)
-	r.entry, r.at = e, r.in.At()
+	r.entry, r.lastResponseAt = e, r.lines.At()
 	return true
 }
 
@@ -150,22 +150,22 @@ func (r *Reader) addPending(e *Entry, text []byte) {
 		return
 	}
 	p := r.pending.Add(e.ID)
-	p.Location, p.requested = e.Location, e.Time
+	p.Location, p.requestTime = e.Location, e.Time
 	p.text = append(p.text[:0], text...)
 	r.pendingBytes += len(p.text)
 }
 
 // removePending removes the request with the given ID from the pending queue and returns
 // its timestamp. It returns the zero time if the request is not pending.
-func (r *Reader) removePending(id string) (requested time.Time) {
+func (r *Reader) removePending(id string) (requestTime time.Time) {
 	p := r.pending.Get(id)
 	if p == nil {
 		return time.Time{}
 	}
-	requested = p.requested
+	requestTime = p.requestTime
 	r.pendingBytes -= len(p.text)
 	r.pending.Delete(id)
-	return requested
+	return requestTime
 }
 
 func (r *Reader) hashOf(id string) uint64 { return maphash.String(r.seed, id) }
@@ -179,11 +179,11 @@ func (r *Reader) nextPending() bool {
 	if p == nil {
 		return false
 	}
-	if !r.ended {
+	if !r.eof {
 		r.stats.Overflow++
 	}
 	r.entry = &Entry{}
-	r.entry.read(bytes.Clone(p.text)) // cannot fail: the line has been parsed before
+	r.entry.decodeLine(bytes.Clone(p.text)) // cannot fail: the line has been parsed before
 	r.filter.classify(r.entry)
 	r.entry.readData()
 	r.entry.Location = p.Location
@@ -195,14 +195,14 @@ func (r *Reader) nextPending() bool {
 func (r *Reader) Entry() *Entry { return r.entry }
 
 // At returns the time of the last response that was read.
-func (r *Reader) At() time.Time { return r.at }
+func (r *Reader) At() time.Time { return r.lastResponseAt }
 
 // Err returns the error that stopped More, or nil at the end of the log.
 func (r *Reader) Err() error { return r.err }
 
 // Stats returns the statistics collected so far.
 func (r *Reader) Stats() Stats {
-	r.stats.Span, r.stats.Lines = r.in.Span()
+	r.stats.Span, r.stats.Lines = r.lines.Span()
 	return r.stats
 }
 

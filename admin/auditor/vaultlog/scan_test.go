@@ -34,7 +34,7 @@ type entry struct {
 	items []item
 }
 
-func copyOf(e *vaultlog.Entry) entry {
+func copyEntry(e *vaultlog.Entry) entry {
 	c := entry{Entry: *e}
 	c.Items = nil
 	c.RequestData = bytes.Clone(e.RequestData)
@@ -50,7 +50,7 @@ func scan(tb testing.TB, source logscan.Source, filter vaultlog.Filter) ([]entry
 	tb.Helper()
 	var all []entry
 	stats, err := vaultlog.Scan(tb.Context(), source, filter, func(e *vaultlog.Entry) error {
-		all = append(all, copyOf(e))
+		all = append(all, copyEntry(e))
 		return nil
 	})
 	if err != nil {
@@ -64,21 +64,21 @@ func scanText(tb testing.TB, log []byte, filter vaultlog.Filter) ([]entry, vault
 	return scan(tb, logscan.Source{Paths: []string{filetest.New(tb, "audit.log", log)}}, filter)
 }
 
-func check[T comparable](tb testing.TB, what string, got, want T) {
+func check[T comparable](tb testing.TB, name string, got, want T) {
 	tb.Helper()
 	if got != want {
-		tb.Errorf("%s = %v, want %v", what, got, want)
+		tb.Errorf("%s = %v, want %v", name, got, want)
 	}
 }
 
 // batchLog returns a log of n signing requests, one second apart and numbered consecutively
 // from the given number. Each request has two items, and only the first item is signed. The
 // request's number appears in its ID and in the input and reference of the signed item.
-func batches(tb testing.TB, cfg vaultlogtest.Config, from, n int) []byte {
+func batchLog(tb testing.TB, cfg vaultlogtest.Config, first, n int) []byte {
 	tb.Helper()
 	var b bytes.Buffer
 	log := vaultlogtest.New(&b, cfg)
-	for i := from; i < from+n; i++ {
+	for i := first; i < first+n; i++ {
 		err := log.Write(vaultlogtest.Batch{
 			Time: noon.Add(time.Duration(i) * time.Second), ID: vaultlogtest.ID(uint64(i)), Key: "signet-es256", Version: 3,
 			Items: []vaultlogtest.Item{
@@ -93,7 +93,7 @@ func batches(tb testing.TB, cfg vaultlogtest.Config, from, n int) []byte {
 	return b.Bytes()
 }
 
-func oneRequest(tb testing.TB, cfg vaultlogtest.Config, r vaultlogtest.Request) []byte {
+func singleRequestLog(tb testing.TB, cfg vaultlogtest.Config, r vaultlogtest.Request) []byte {
 	tb.Helper()
 	r.Time = noon
 	var b bytes.Buffer
@@ -104,7 +104,7 @@ func oneRequest(tb testing.TB, cfg vaultlogtest.Config, r vaultlogtest.Request) 
 }
 
 // requestNumbers returns the number that [batchLog] gave each request, in hexadecimal.
-func numbers(all []entry) (out []string) {
+func requestNumbers(all []entry) (out []string) {
 	for i := range all { // number 3c has ID 00000000-0000-0000-0000-00000000003c
 		out = append(out, strings.TrimLeft(all[i].ID, "0-"))
 	}
@@ -121,14 +121,14 @@ func sameEntry(a, b entry) bool {
 
 func TestEntry(t *testing.T) {
 	cfg := vaultlogtest.Config{Unhashed: unhashedKeys, RemotePort: 4711}
-	all, stats := scanText(t, batches(t, cfg, 1, 1), vaultlog.Filter{})
+	all, stats := scanText(t, batchLog(t, cfg, 1, 1), vaultlog.Filter{})
 	if len(all) != 1 || stats.Lines != 2 || stats.Problems != 0 {
 		t.Fatalf("got %d entries and %+v, want 1 entry from 2 lines and no problems", len(all), stats)
 	}
 	e := all[0]
-	requested := noon.Add(time.Second)
-	responded := requested.Add(time.Millisecond)
-	check(t, "time", e.Time.UTC(), responded)
+	requestTime := noon.Add(time.Second)
+	responseTime := requestTime.Add(time.Millisecond)
+	check(t, "time", e.Time.UTC(), responseTime)
 	check(t, "id", e.ID, vaultlogtest.ID(1))
 	check(t, "operation", e.Operation, "update")
 	check(t, "path", e.Path, "transit/sign/signet-es256")
@@ -159,7 +159,7 @@ func TestEntry(t *testing.T) {
 	if !bytes.HasPrefix(e.ResponseData, []byte(`{"batch_results":[{"signature":"hmac-`)) {
 		t.Errorf("unexpected response data %s", e.ResponseData)
 	}
-	if !stats.From.Equal(requested) || !stats.To.Equal(responded) {
+	if !stats.From.Equal(requestTime) || !stats.To.Equal(responseTime) {
 		t.Errorf("unexpected log span %v to %v", stats.From, stats.To)
 	}
 }
@@ -180,7 +180,7 @@ func TestRealLog(t *testing.T) {
 		return all
 	}
 	readable, hashed := entriesFor("/clear/"), entriesFor("")
-	const rejected = "1 error occurred:\n\t* invalid request\n\n"
+	const invalidRequestErr = "1 error occurred:\n\t* invalid request\n\n"
 	for i, want := range []struct {
 		path, rest, err string
 		items           []item
@@ -203,8 +203,8 @@ func TestRealLog(t *testing.T) {
 			{input: "b25l", reference: "<jti-ä&seven>\u2028\"\\\n\t\x01\x7f", version: 1, signed: true},
 		}},
 		{path: "hmac/signet-hs256", items: []item{{input: "b25l", reference: "jti-eight", signed: true}, {input: "!", reference: "jti-nine"}}},
-		{path: "sign/signet-none", err: rejected, items: []item{{input: "b25l", reference: "jti-ten"}}}, // nonexistent key
-		{path: "sign/signet-es256", err: rejected}, // empty batch
+		{path: "sign/signet-none", err: invalidRequestErr, items: []item{{input: "b25l", reference: "jti-ten"}}}, // nonexistent key
+		{path: "sign/signet-es256", err: invalidRequestErr},                                                      // empty batch
 		// The last two requests have no batch_input.
 		{path: "sign/signet-eddsa", items: []item{{input: "b25l", version: 1, signed: true}}},
 		{path: "hmac/signet-hs256", items: []item{{input: "b25l", signed: true}}},
@@ -308,7 +308,7 @@ func TestFilter(t *testing.T) {
 	var b bytes.Buffer
 	log := vaultlogtest.New(&b, vaultlogtest.Config{})
 	for _, r := range requests {
-		if err := log.Request(vaultlogtest.Request{Time: noon, Path: r.path, By: vaultlogtest.Identity{Policies: []string{"others"}}}); err != nil {
+		if err := log.Request(vaultlogtest.Request{Time: noon, Path: r.path, Requester: vaultlogtest.Identity{Policies: []string{"others"}}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -351,7 +351,7 @@ func TestPathParts(t *testing.T) {
 		"transit/random/32":            {"random", "", "32"},
 		"transit/":                     {"", "", ""},
 	} {
-		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, vaultlogtest.Request{Path: path}), vaultlog.Filter{})
+		all, _ := scanText(t, singleRequestLog(t, vaultlogtest.Config{}, vaultlogtest.Request{Path: path}), vaultlog.Filter{})
 		check(t, path, parts{all[0].Verb, all[0].Key, all[0].Rest}, want)
 	}
 }
@@ -378,7 +378,7 @@ func TestNamespaces(t *testing.T) {
 		{"team", "sys/policies/acl/signet-x", "team/a", true},
 		{"team/b", "sys/policies/acl/signet-x", "team/a", false},
 	} {
-		log := oneRequest(t, vaultlogtest.Config{Namespace: c.requestNamespace}, vaultlogtest.Request{Path: c.path})
+		log := singleRequestLog(t, vaultlogtest.Config{Namespace: c.requestNamespace}, vaultlogtest.Request{Path: c.path})
 		all, _ := scanText(t, log, vaultlog.Filter{Namespace: c.signetNamespace, Keys: []string{"k"}})
 		name := fmt.Sprintf("%q in %q with Signet in %q", c.path, c.requestNamespace, c.signetNamespace)
 		check(t, name+": matched", len(all) == 1, c.matches)
@@ -391,8 +391,8 @@ func TestNamespaces(t *testing.T) {
 // Request 10 is moved to the start of the log, so it is far from its response and may even
 // be in a different file. Request 141 has no response and must be returned last.
 func TestMissingResponse(t *testing.T) {
-	const n, moved, noResponse = 400, 10, 141
-	rows := bytes.SplitAfter(batches(t, vaultlogtest.Config{Unhashed: unhashedKeys}, 1, n), []byte("\n"))
+	const n, movedNumber, noResponseNumber = 400, 10, 141
+	rows := bytes.SplitAfter(batchLog(t, vaultlogtest.Config{Unhashed: unhashedKeys}, 1, n), []byte("\n"))
 	requestRow := func(number int) int { return 2 * (number - 1) }
 	responseRow := func(number int) int { return requestRow(number) + 1 }
 	cut := func(row int) []byte { // removes and returns a row
@@ -400,8 +400,8 @@ func TestMissingResponse(t *testing.T) {
 		rows[row] = nil
 		return text
 	}
-	cut(responseRow(noResponse))
-	movedRequest := cut(requestRow(moved))
+	cut(responseRow(noResponseNumber))
+	movedRequest := cut(requestRow(movedNumber))
 	full := slices.Concat(movedRequest, bytes.Join(rows, nil))
 
 	// The log must be long enough to need several reads.
@@ -418,7 +418,7 @@ func TestMissingResponse(t *testing.T) {
 			t.Fatalf("%s: got %d entries and %+v, want all requests, ending with the one that has no response", name, len(all), stats)
 		}
 		last := all[n-1]
-		check(t, name+": last ID", last.ID, vaultlogtest.ID(noResponse))
+		check(t, name+": last ID", last.ID, vaultlogtest.ID(noResponseNumber))
 		if want := []item{{input: "in141", reference: "jti141"}, {input: "x", reference: "y"}}; !slices.Equal(last.items, want) {
 			t.Errorf("%s: items = %+v, want %+v", name, last.items, want)
 		}
@@ -434,13 +434,13 @@ func TestMissingResponse(t *testing.T) {
 // When too many requests are pending, the oldest are returned early to bound memory.
 func TestPendingRequestsAreBounded(t *testing.T) {
 	const requestLen = 1 << 20
-	const tooMany = 8 // number of requests beyond the limit
-	const n = vaultlog.MaxPending/requestLen + tooMany
+	const excess = 8 // number of requests beyond the limit
+	const n = vaultlog.MaxPending/requestLen + excess
 	var b bytes.Buffer
 	log := vaultlogtest.New(&b, vaultlogtest.Config{})
 	for range n {
 		err := log.Write(vaultlogtest.Batch{
-			Time: noon, Key: "k", Version: 1, Lost: true,
+			Time: noon, Key: "k", Version: 1, ResponseLost: true,
 			Items: []vaultlogtest.Item{{Input: "i", Reference: "r"}, {Input: "j"}},
 		})
 		if err != nil {
@@ -454,15 +454,15 @@ func TestPendingRequestsAreBounded(t *testing.T) {
 		t.Errorf("got %d entries, want %d without responses", len(all), n)
 	}
 	// Each line is a little longer than requestLen, so slightly more requests may overflow.
-	if stats.Overflow < tooMany || stats.Overflow > tooMany+2 {
-		t.Errorf("Overflow = %d, want %d or slightly more", stats.Overflow, tooMany)
+	if stats.Overflow < excess || stats.Overflow > excess+2 {
+		t.Errorf("Overflow = %d, want %d or slightly more", stats.Overflow, excess)
 	}
 }
 
 // Most cases start with a log of three requests, and either truncate a line or add a line
 // from another program.
 func TestProblems(t *testing.T) {
-	good := batches(t, vaultlogtest.Config{}, 1, 3)
+	good := batchLog(t, vaultlogtest.Config{}, 1, 3)
 	rows := bytes.SplitAfter(good, []byte("\n"))
 	tooLong := bytes.Repeat([]byte("a"), logscan.MaxLine+10)
 	for name, c := range map[string]struct {
@@ -524,10 +524,10 @@ func TestProblems(t *testing.T) {
 // A log shipper may deliver an entry without its message. This is treated as damage if the
 // entry comes from Vault's systemd unit, or if the unit is unknown.
 func TestOmittedMessage(t *testing.T) {
-	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
+	rows := strings.Split(strings.TrimSpace(string(batchLog(t, vaultlogtest.Config{}, 1, 3))), "\n")
 	for name, c := range map[string]struct {
-		format string // %s is the message
-		lost   string // replaces the message; if empty, the member is removed
+		format      string // %s is the message
+		placeholder string // replaces the message; if empty, the member is removed
 	}{
 		"journalctl":           {`{"PRIORITY":"6","MESSAGE":%s,"_SYSTEMD_UNIT":"vault.service"}`, `null`},
 		"Filebeat":             {`{"message":%s,"systemd":{"unit":"vault.service"},"event":{"kind":"event"}}`, `null`},
@@ -541,8 +541,8 @@ func TestOmittedMessage(t *testing.T) {
 			for _, row := range rows {
 				log = append(log, fmt.Sprintf(c.format, strconv.Quote(row)))
 			}
-			log[2] = fmt.Sprintf(c.format, c.lost)
-			if c.lost == "" {
+			log[2] = fmt.Sprintf(c.format, c.placeholder)
+			if c.placeholder == "" {
 				log[2] = strings.Replace(log[2], `,"MESSAGE":`, "", 1)
 			}
 			log[2] = strings.Replace(log[2], "vault.service", unit, 1)
@@ -565,24 +565,24 @@ func TestOmittedMessage(t *testing.T) {
 // is treated as damage only if it replaces one of Vault's lines.
 func TestNotices(t *testing.T) {
 	const (
-		short   = "Dec 18 15:21:04 host %s[12]: %s"
-		inJSON  = `{"SYSLOG_IDENTIFIER":%q,"MESSAGE":%q}`
-		journal = "systemd-journald"
+		shortFormat = "Dec 18 15:21:04 host %s[12]: %s"
+		jsonFormat  = `{"SYSLOG_IDENTIFIER":%q,"MESSAGE":%q}`
+		journal     = "systemd-journald"
 	)
-	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
+	rows := strings.Split(strings.TrimSpace(string(batchLog(t, vaultlogtest.Config{}, 1, 3))), "\n")
 	for name, c := range map[string]struct {
-		format         string
-		program, other string // the programs that write notice and otherNotice
-		notice         string
-		otherNotice    string
-		want           string // the fix that the problem should suggest
+		format                string
+		program, otherProgram string // the programs that write notice and otherNotice
+		notice                string
+		otherNotice           string
+		want                  string // the fix that the problem should suggest
 	}{
-		"not printable": {short, "vault", "backup", "[4.2K blob data]", "[4.2K blob data]", "journalctl --all"},
+		"not printable": {shortFormat, "vault", "backup", "[4.2K blob data]", "[4.2K blob data]", "journalctl --all"},
 		"dropped": {
-			short, journal, journal, "Suppressed 60 messages from vault.service", "Suppressed 60 messages from backup.service", "LogRateLimitIntervalSec=0",
+			shortFormat, journal, journal, "Suppressed 60 messages from vault.service", "Suppressed 60 messages from backup.service", "LogRateLimitIntervalSec=0",
 		},
 		"dropped, as JSON": {
-			inJSON, journal, journal, "Suppressed 60 messages from vault.service", "Suppressed 60 messages from backup.service", "LogRateLimitIntervalSec=0",
+			jsonFormat, journal, journal, "Suppressed 60 messages from vault.service", "Suppressed 60 messages from backup.service", "LogRateLimitIntervalSec=0",
 		},
 	} {
 		logWith := func(program, notice string) []byte {
@@ -600,7 +600,7 @@ func TestNotices(t *testing.T) {
 			if stats.Damaged != 1 || !strings.Contains(fmt.Sprint(stats.FirstDamaged), c.want) {
 				t.Errorf("%s: got %d damaged lines, want 1 with %q: %v", name, stats.Damaged, c.want, stats.FirstProblems)
 			}
-			if _, stats = scanText(t, logWith(c.other, c.otherNotice), vaultlog.Filter{Prefilter: prefilter}); stats.Damaged != 0 {
+			if _, stats = scanText(t, logWith(c.otherProgram, c.otherNotice), vaultlog.Filter{Prefilter: prefilter}); stats.Damaged != 0 {
 				t.Errorf("%s, other program: got %d damaged lines, want 0: %v", name, stats.Damaged, stats.FirstProblems)
 			}
 		}
@@ -610,7 +610,7 @@ func TestNotices(t *testing.T) {
 // A truncated line is treated as damage even if the prefilter rejects it, because the lost
 // part might have matched.
 func TestTruncatedLineBypassesPrefilter(t *testing.T) {
-	rows := strings.SplitAfter(string(batches(t, vaultlogtest.Config{}, 1, 3)), "\n")
+	rows := strings.SplitAfter(string(batchLog(t, vaultlogtest.Config{}, 1, 3)), "\n")
 	rows[2] = rows[2][:len(rows[2])/2] + "\n"
 	all, stats := scanText(t, []byte(strings.Join(rows, "")), vaultlog.Filter{Prefilter: func([]byte) bool { return false }})
 	if len(all) > 0 || stats.Damaged != 1 {
@@ -620,25 +620,25 @@ func TestTruncatedLineBypassesPrefilter(t *testing.T) {
 
 // A line that a log shipper has truncated must be detected, wherever it was cut.
 func TestTruncatedLines(t *testing.T) {
-	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
+	rows := strings.Split(strings.TrimSpace(string(batchLog(t, vaultlogtest.Config{}, 1, 3))), "\n")
 	timeFirst := func(row string) string { // OpenBao's member order
 		auth, rest, _ := strings.Cut(row, `,"time":`)
 		return `{"time":` + strings.TrimSuffix(rest, "}") + "," + auth[1:] + "}"
 	}
 	for name, c := range map[string]struct {
-		wrap func(text string) string
-		mark string // text that the shipper puts in place of the truncated part
+		wrap   func(text string) string
+		marker string // text that the shipper puts in place of the truncated part
 	}{
 		"plain":   {wrap: func(text string) string { return text }},
 		"rsyslog": {wrap: func(text string) string { return "<134>Dec 18 15:21:04 host vault[12]: " + text }},
-		"AWS":     {wrap: func(text string) string { return `{"timestamp":1,"message":` + strconv.Quote(text) + `}` }, mark: "[Truncated...]"},
+		"AWS":     {wrap: func(text string) string { return `{"timestamp":1,"message":` + strconv.Quote(text) + `}` }, marker: "[Truncated...]"},
 		"Fluentd": {wrap: func(text string) string { return `{"container_name":"vault","log":` + strconv.Quote(text) + `}` }},
 		"Filebeat": {wrap: func(text string) string {
 			return `{"message":` + strconv.Quote(text) + `,"log":{"flags":["truncated"]}}`
 		}},
 		"Datadog": {wrap: func(text string) string {
 			return `{"id":"a","attributes":{"service":"vault","message":` + strconv.Quote(text) + `}}`
-		}, mark: "...TRUNCATED..."},
+		}, marker: "...TRUNCATED..."},
 		"Google": {wrap: func(text string) string {
 			return `{"split":{"index":0,"totalSplits":2,"uid":"a"},"textPayload":` + strconv.Quote(text) + `}`
 		}},
@@ -647,7 +647,7 @@ func TestTruncatedLines(t *testing.T) {
 		}},
 		"Graylog": {wrap: func(text string) string {
 			return `{"version":"1.1","host":"a","short_message":` + strconv.Quote(text) + `,"_container_name":"vault"}`
-		}, mark: "…"},
+		}, marker: "…"},
 	} {
 		for _, order := range []func(string) string{func(row string) string { return row }, timeFirst} {
 			for cut := 100; cut < len(rows[2])-1; cut += 97 {
@@ -655,7 +655,7 @@ func TestTruncatedLines(t *testing.T) {
 				for i, row := range rows {
 					row = order(row)
 					if i == 2 {
-						row = row[:cut] + c.mark
+						row = row[:cut] + c.marker
 					}
 					log += c.wrap(row) + "\n"
 				}
@@ -669,7 +669,7 @@ func TestTruncatedLines(t *testing.T) {
 
 // A line that is just under the 32 MiB limit must still be read.
 func TestLongLine(t *testing.T) {
-	good := batches(t, vaultlogtest.Config{}, 1, 2)
+	good := batchLog(t, vaultlogtest.Config{}, 1, 2)
 	long := bytes.Replace(good, []byte("Go-http-client/1.1"), bytes.Repeat([]byte("a"), logscan.MaxLine-10_000), 1)
 	all, stats := scanText(t, long, vaultlog.Filter{})
 	if len(all) != 2 || stats.Problems != 0 || all[1].Line != 4 {
@@ -679,11 +679,11 @@ func TestLongLine(t *testing.T) {
 
 // A corrupt file must be reported without preventing the other file from being read.
 func TestCorruptGzip(t *testing.T) {
-	gzipped := logscantest.Gzip(batches(t, vaultlogtest.Config{}, 1, 50))
+	gzipped := logscantest.Gzip(batchLog(t, vaultlogtest.Config{}, 1, 50))
 	corrupt := bytes.Clone(gzipped)
 	corrupt[len(corrupt)/2] ^= 0xff
 	const goodNumber = 60
-	good := filetest.New(t, "good", batches(t, vaultlogtest.Config{}, goodNumber, 1))
+	good := filetest.New(t, "good", batchLog(t, vaultlogtest.Config{}, goodNumber, 1))
 	for name, content := range map[string][]byte{
 		"truncated":     gzipped[:len(gzipped)-20],
 		"corrupt":       corrupt,
@@ -694,7 +694,7 @@ func TestCorruptGzip(t *testing.T) {
 		if problems := fmt.Sprint(stats.FirstProblems); !strings.Contains(problems, "truncated or corrupt") {
 			t.Errorf("%s: the damage is not reported: %s", name, problems)
 		}
-		if !slices.Contains(numbers(all), fmt.Sprintf("%x", goodNumber)) {
+		if !slices.Contains(requestNumbers(all), fmt.Sprintf("%x", goodNumber)) {
 			t.Errorf("%s: the intact file's request is not among the %d entries", name, len(all))
 		}
 	}
@@ -703,23 +703,23 @@ func TestCorruptGzip(t *testing.T) {
 // In a hashed log, a failed HMAC can be recognized only by the hash of the empty string.
 // Until that hash has been learned from the log, every HMAC is treated as signed.
 func TestHashedHMACs(t *testing.T) {
-	good, failed := vaultlogtest.Item{Input: "i"}, vaultlogtest.Item{Input: "j", Error: "no"}
-	signature := vaultlogtest.Batch{Key: "k", Version: 1, Items: []vaultlogtest.Item{good}}
+	goodItem, failedItem := vaultlogtest.Item{Input: "i"}, vaultlogtest.Item{Input: "j", Error: "no"}
+	signature := vaultlogtest.Batch{Key: "k", Version: 1, Items: []vaultlogtest.Item{goodItem}}
 	hmacs := func(items ...vaultlogtest.Item) vaultlogtest.Batch {
 		return vaultlogtest.Batch{Verb: "hmac", Key: "k", Version: 1, Items: items}
 	}
 	for name, c := range map[string]struct {
-		batches []vaultlogtest.Batch
-		signed  []bool
+		requests []vaultlogtest.Batch
+		signed   []bool
 	}{
-		"hash not known":                       {batches: []vaultlogtest.Batch{hmacs(failed)}, signed: []bool{true}},
-		"hash learned from a signature":        {batches: []vaultlogtest.Batch{signature, hmacs(failed), hmacs(good)}, signed: []bool{true, false, true}},
-		"hash learned from the same request":   {batches: []vaultlogtest.Batch{hmacs(good, failed)}, signed: []bool{true, false}},
-		"hash learned from an earlier request": {batches: []vaultlogtest.Batch{hmacs(failed, failed, good), hmacs(failed)}, signed: []bool{false, false, true, false}},
+		"hash not known":                       {requests: []vaultlogtest.Batch{hmacs(failedItem)}, signed: []bool{true}},
+		"hash learned from a signature":        {requests: []vaultlogtest.Batch{signature, hmacs(failedItem), hmacs(goodItem)}, signed: []bool{true, false, true}},
+		"hash learned from the same request":   {requests: []vaultlogtest.Batch{hmacs(goodItem, failedItem)}, signed: []bool{true, false}},
+		"hash learned from an earlier request": {requests: []vaultlogtest.Batch{hmacs(failedItem, failedItem, goodItem), hmacs(failedItem)}, signed: []bool{false, false, true, false}},
 	} {
 		var b bytes.Buffer
 		log := vaultlogtest.New(&b, vaultlogtest.Config{})
-		for _, batch := range c.batches {
+		for _, batch := range c.requests {
 			batch.Time = noon
 			if err := log.Write(batch); err != nil {
 				t.Fatal(err)
@@ -795,10 +795,10 @@ func TestUnevenResults(t *testing.T) {
 // Vault does not log the result of a wrapped response (X-Vault-Wrap-TTL), so the request is
 // treated as signed unless it has an error. The test's lines are modeled on the output of
 // Vault 1.21.2.
-func TestWrapped(t *testing.T) {
+func TestWrappedResponse(t *testing.T) {
 	const (
-		wrapped  = `"response":{"mount_point":"transit/","mount_type":"transit","wrap_info":{"creation_path":"transit/sign/k","ttl":60}}`
-		rejected = `"error":"1 error occurred: permission denied","response":{"data":{"error":"hmac-sha256:x"}}`
+		wrappedResponse  = `"response":{"mount_point":"transit/","mount_type":"transit","wrap_info":{"creation_path":"transit/sign/k","ttl":60}}`
+		rejectedResponse = `"error":"1 error occurred: permission denied","response":{"data":{"error":"hmac-sha256:x"}}`
 	)
 	for _, c := range []struct {
 		verb, data string // of the request
@@ -806,14 +806,14 @@ func TestWrapped(t *testing.T) {
 		items      []item
 	}{
 		{
-			verb: "sign", data: `{"batch_input":[{"input":"a","reference":"r"},{"input":"b"}]}`, response: wrapped,
+			verb: "sign", data: `{"batch_input":[{"input":"a","reference":"r"},{"input":"b"}]}`, response: wrappedResponse,
 			items: []item{{input: "a", reference: "r", signed: true}, {input: "b", signed: true}},
 		},
-		{verb: "sign", data: `{"input":"a"}`, response: wrapped, items: []item{{input: "a", signed: true}}},
-		{verb: "hmac", data: `{"batch_input":[{"input":"a"}]}`, response: wrapped, items: []item{{input: "a", signed: true}}},
-		{verb: "hmac", data: `{"input":"a"}`, response: wrapped, items: []item{{input: "a", signed: true}}},
-		{verb: "sign", data: `{"batch_input":[{"input":"a"}]}`, response: rejected, items: []item{{input: "a"}}},
-		{verb: "sign", data: `{"input":"a"}`, response: rejected, items: []item{{input: "a"}}},
+		{verb: "sign", data: `{"input":"a"}`, response: wrappedResponse, items: []item{{input: "a", signed: true}}},
+		{verb: "hmac", data: `{"batch_input":[{"input":"a"}]}`, response: wrappedResponse, items: []item{{input: "a", signed: true}}},
+		{verb: "hmac", data: `{"input":"a"}`, response: wrappedResponse, items: []item{{input: "a", signed: true}}},
+		{verb: "sign", data: `{"batch_input":[{"input":"a"}]}`, response: rejectedResponse, items: []item{{input: "a"}}},
+		{verb: "sign", data: `{"input":"a"}`, response: rejectedResponse, items: []item{{input: "a"}}},
 	} {
 		line := fmt.Sprintf(`{"request":{"data":%s,"id":"i","operation":"update","path":"transit/%s/k","wrap_ttl":60},`+
 			`%s,"time":"2026-03-01T12:00:00Z","type":"response"}`, c.data, c.verb, c.response)
@@ -825,11 +825,11 @@ func TestWrapped(t *testing.T) {
 
 func TestIndependentOfGOMAXPROCS(t *testing.T) {
 	const n = 400
-	path := filetest.New(t, "audit.log", batches(t, vaultlogtest.Config{}, 1, n))
-	before := runtime.GOMAXPROCS(1)
-	defer runtime.GOMAXPROCS(before)
+	path := filetest.New(t, "audit.log", batchLog(t, vaultlogtest.Config{}, 1, n))
+	originalProcs := runtime.GOMAXPROCS(1)
+	defer runtime.GOMAXPROCS(originalProcs)
 	want, wantStats := scan(t, logscan.Source{Paths: []string{path}}, vaultlog.Filter{})
-	if first := numbers(want)[:3]; !slices.Equal(first, []string{"1", "2", "3"}) {
+	if first := requestNumbers(want)[:3]; !slices.Equal(first, []string{"1", "2", "3"}) {
 		t.Fatal(first)
 	}
 	for _, processors := range []int{2, 7} {
@@ -850,22 +850,22 @@ func TestIndependentOfGOMAXPROCS(t *testing.T) {
 
 // Duplicates arise from copied files, a second audit device and overlapping files.
 func TestDuplicate(t *testing.T) {
-	log := batches(t, vaultlogtest.Config{}, 1, 5)
-	otherDevice := batches(t, vaultlogtest.Config{Unhashed: unhashedKeys}, 1, 5)
+	log := batchLog(t, vaultlogtest.Config{}, 1, 5)
+	otherDevice := batchLog(t, vaultlogtest.Config{Unhashed: unhashedKeys}, 1, 5)
 	path := filetest.New(t, "a", log)
-	pathAnd := func(content []byte) []string { return []string{path, filetest.New(t, "b", content)} }
+	withSecondFile := func(content []byte) []string { return []string{path, filetest.New(t, "b", content)} }
 	for name, files := range map[string][]string{
 		"same file twice":             {path, path},
-		"full copy":                   pathAnd(log),
-		"gzipped copy":                pathAnd(logscantest.Gzip(log)),
-		"copy of the first half":      pathAnd(log[:len(log)/2]),
-		"copy without the first line": pathAnd(log[bytes.IndexByte(log, '\n')+1:]),
-		"second audit device":         pathAnd(otherDevice),
+		"full copy":                   withSecondFile(log),
+		"gzipped copy":                withSecondFile(logscantest.Gzip(log)),
+		"copy of the first half":      withSecondFile(log[:len(log)/2]),
+		"copy without the first line": withSecondFile(log[bytes.IndexByte(log, '\n')+1:]),
+		"second audit device":         withSecondFile(otherDevice),
 		"concatenated":                {filetest.New(t, "b", slices.Concat(log, log))},
 	} {
 		all, _ := scan(t, logscan.Source{Paths: files}, vaultlog.Filter{})
 		all = slices.DeleteFunc(all, func(e entry) bool { return e.Duplicate })
-		if got := numbers(all); !slices.Equal(got, []string{"1", "2", "3", "4", "5"}) {
+		if got := requestNumbers(all); !slices.Equal(got, []string{"1", "2", "3", "4", "5"}) {
 			t.Errorf("%s: got requests %q, want 1 to 5", name, got)
 		}
 	}
@@ -874,7 +874,7 @@ func TestDuplicate(t *testing.T) {
 // Scan stops on a callback error, cancellation or a read error.
 func TestScanStopsOnError(t *testing.T) {
 	const n = 400
-	source := logscan.Source{Paths: []string{filetest.New(t, "audit.log", batches(t, vaultlogtest.Config{}, 1, n))}}
+	source := logscan.Source{Paths: []string{filetest.New(t, "audit.log", batchLog(t, vaultlogtest.Config{}, 1, n))}}
 	t.Run("callback error", func(t *testing.T) {
 		errStop := errors.New("stop")
 		calls := 0
@@ -902,10 +902,10 @@ func TestScanStopsOnError(t *testing.T) {
 		}
 	})
 	t.Run("read error", func(t *testing.T) {
-		broken := errors.New("read failed")
-		source := logscan.Source{Paths: []string{logscan.Stdin}, Stdin: &failingReader{content: []byte("{}\n"), err: broken}}
+		errRead := errors.New("read failed")
+		source := logscan.Source{Paths: []string{logscan.Stdin}, Stdin: &failingReader{content: []byte("{}\n"), err: errRead}}
 		_, err := vaultlog.Scan(t.Context(), source, vaultlog.Filter{}, nil)
-		if !errors.Is(err, broken) {
+		if !errors.Is(err, errRead) {
 			t.Error(err)
 		}
 	})
@@ -950,8 +950,8 @@ func TestNames(t *testing.T) {
 		"nightly-issuer": "nightly-issuer", "signet-issuer": "signet-issuer",
 		vaultlogtest.NoRole: "approle", // falls back to the display name
 	} {
-		request := vaultlogtest.Request{Path: "transit/sign/k", By: vaultlogtest.Identity{Role: role}}
-		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, request), vaultlog.Filter{Name: "shop"})
+		request := vaultlogtest.Request{Path: "transit/sign/k", Requester: vaultlogtest.Identity{Role: role}}
+		all, _ := scanText(t, singleRequestLog(t, vaultlogtest.Config{}, request), vaultlog.Filter{Name: "shop"})
 		if len(all) != 1 {
 			t.Fatalf("%s: got %d entries, want 1", role, len(all))
 		}
@@ -962,13 +962,13 @@ func TestNames(t *testing.T) {
 // Anyone who creates a token manually controls its metadata, so the metadata must be
 // ignored.
 func TestManualToken(t *testing.T) {
-	for want, by := range map[string]vaultlogtest.Identity{
+	for want, identity := range map[string]vaultlogtest.Identity{
 		"the issuer (signet-issuer) of app1": {Host: "app1"},
 		"a token made by hand":               {Host: "app1", DisplayName: "token-approle"},
 		"a root token":                       {Host: "app1", DisplayName: "token", Policies: []string{"root"}},
 		"root":                               {Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}},
 	} {
-		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, vaultlogtest.Request{Path: "transit/sign/k", By: by}), vaultlog.Filter{})
+		all, _ := scanText(t, singleRequestLog(t, vaultlogtest.Config{}, vaultlogtest.Request{Path: "transit/sign/k", Requester: identity}), vaultlog.Filter{})
 		if len(all) != 1 {
 			t.Fatalf("%s: got %d entries, want 1", want, len(all))
 		}

@@ -131,7 +131,7 @@ func (t *tokenIssuer) serveToken(w http.ResponseWriter, _ *http.Request) {
 
 // Subcommand is the command-line argument that Start passes when it re-executes the program.
 // A program that uses Start must call Run when it is invoked with this argument.
-const Argument = "floor"
+const Subcommand = "floor"
 
 // A Process is a server started by Start.
 type Process struct {
@@ -152,7 +152,7 @@ func Start(document []byte) (*Process, error) {
 	if err != nil {
 		return nil, fmt.Errorf("locating the current executable: %w", err)
 	}
-	cmd := exec.Command(self, Argument) //nolint:noctx // terminated by Stop, or when this process exits
+	cmd := exec.Command(self, Subcommand) //nolint:noctx // terminated by Stop, or when this process exits
 	cmd.Stderr = os.Stderr
 	stdin, err := cmd.StdinPipe()
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 
 // TestMain runs the server when Start re-executes the test binary.
 func TestMain(m *testing.M) {
-	if len(os.Args) == 2 && os.Args[1] == Argument {
+	if len(os.Args) == 2 && os.Args[1] == Subcommand {
 		if err := Run(context.Background(), os.Stdin, os.Stdout); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
@@ -50,13 +50,13 @@ func fetch(t *testing.T, method, addr, path string) string {
 
 func TestRun(t *testing.T) {
 	t.Parallel()
-	stdin, toStdin := io.Pipe()
-	fromStdout, stdout := io.Pipe()
+	stdin, stdinWriter := io.Pipe()
+	stdoutReader, stdout := io.Pipe()
 	done := make(chan error)
 	go func() { done <- Run(t.Context(), stdin, stdout) }()
 
 	const document = `{"keys":[]}`
-	addr, err := handshake(toStdin, fromStdout, []byte(document))
+	addr, err := handshake(stdinWriter, stdoutReader, []byte(document))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestRun(t *testing.T) {
 	}
 	checkToken(t, fetch(t, http.MethodPost, addr, "/oauth2/token"))
 
-	if err := toStdin.Close(); err != nil {
+	if err := stdinWriter.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-done; err != nil {

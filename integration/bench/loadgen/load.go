@@ -30,9 +30,9 @@ type Config struct {
 	// NewCaller is called once per connection.
 	NewCaller func() Caller
 	// A run first warms up for Warmup, and then counts responses for Duration.
-	Warm, Length time.Duration
+	Warmup, Duration time.Duration
 	// OnBoundary is called twice: when the measured period starts and when it ends.
-	Edge func()
+	OnBoundary func()
 }
 
 // A Caller returns the next encoded request to send on its connection. The resp argument is
@@ -60,24 +60,24 @@ const drainTimeout = 30 * time.Second
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	conns := make([]*conn, cfg.Connections)
 	for i := range conns {
-		c, err := dial(ctx, cfg.Addr, cfg.TLS, cfg.Warm+cfg.Length+drainTimeout)
+		c, err := dial(ctx, cfg.Addr, cfg.TLS, cfg.Warmup+cfg.Duration+drainTimeout)
 		if err != nil {
 			return Result{}, err
 		}
 		defer c.close()
 		conns[i] = c
 	}
-	from := time.Now().Add(cfg.Warm)
-	to := from.Add(cfg.Length)
+	start := time.Now().Add(cfg.Warmup)
+	end := start.Add(cfg.Duration)
 	errs := make([]error, len(conns))
 	var workers sync.WaitGroup
 	for i, c := range conns {
-		workers.Go(func() { errs[i] = c.measure(cfg.NewCaller(), from, to) })
+		workers.Go(func() { errs[i] = c.measure(cfg.NewCaller(), start, end) })
 	}
-	for _, edge := range []time.Time{from, to} {
+	for _, boundary := range []time.Time{start, end} {
 		select {
-		case <-time.After(time.Until(edge)):
-			cfg.Edge()
+		case <-time.After(time.Until(boundary)):
+			cfg.OnBoundary()
 		case <-ctx.Done():
 		}
 	}
@@ -90,10 +90,10 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 			return Result{}, err // the other connections usually fail the same way
 		}
 	}
-	return newResult(conns, cfg.Length)
+	return newResult(conns, cfg.Duration)
 }
 
-func newResult(conns []*conn, length time.Duration) (Result, error) {
+func newResult(conns []*conn, duration time.Duration) (Result, error) {
 	var latencies []time.Duration
 	rejected := 0
 	for _, c := range conns {
@@ -101,12 +101,12 @@ func newResult(conns []*conn, length time.Duration) (Result, error) {
 		rejected += c.rejected
 	}
 	if len(latencies) == 0 {
-		return Result{}, fmt.Errorf("no response within %s", length)
+		return Result{}, fmt.Errorf("no response within %s", duration)
 	}
 	slices.Sort(latencies)
 	return Result{
 		Responses: len(latencies),
-		Rate:      float64(len(latencies)) / length.Seconds(),
+		Rate:      float64(len(latencies)) / duration.Seconds(),
 		Rejected:  rejected,
 		P50:       percentile(latencies, 500),
 		P99:       percentile(latencies, 990),
@@ -159,24 +159,24 @@ func dial(ctx context.Context, addr string, tlsConfig *tls.Config, timeout time.
 
 // measure sends requests in a loop and records the latency of each response that arrives
 // between start and end. It returns once a response arrives after end.
-func (c *conn) measure(nextRequest Caller, from, to time.Time) error {
+func (c *conn) measure(nextRequest Caller, start, end time.Time) error {
 	var resp []byte
 	for {
 		request, err := nextRequest(resp)
 		if err != nil {
 			return err
 		}
-		sent := time.Now()
-		resp, err = c.exchange(request)
+		sentAt := time.Now()
+		resp, err = c.roundTrip(request)
 		if err != nil {
 			return err
 		}
-		received := time.Now()
-		if received.After(to) {
+		receivedAt := time.Now()
+		if receivedAt.After(end) {
 			return nil
 		}
-		if received.After(from) {
-			c.latencies = append(c.latencies, received.Sub(sent))
+		if receivedAt.After(start) {
+			c.latencies = append(c.latencies, receivedAt.Sub(sentAt))
 		}
 	}
 }
@@ -185,7 +185,7 @@ func (c *conn) measure(nextRequest Caller, from, to time.Time) error {
 // 503, so the measured latency includes rejected attempts. Any other non-200 status is an
 // error, because the rate of error responses is not a meaningful measure of the server's
 // speed.
-func (c *conn) exchange(request []byte) ([]byte, error) {
+func (c *conn) roundTrip(request []byte) ([]byte, error) {
 	for {
 		if _, err := c.Write(request); err != nil {
 			return nil, fmt.Errorf("sending a request: %w", err)
@@ -211,5 +211,5 @@ func Once(ctx context.Context, addr string, request []byte) ([]byte, error) {
 		return nil, err
 	}
 	defer c.close()
-	return c.exchange(request)
+	return c.roundTrip(request)
 }

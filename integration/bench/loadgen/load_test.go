@@ -22,9 +22,9 @@ func configFor(t *testing.T, handle http.HandlerFunc) Config {
 	return Config{
 		Addr:        server.Listener.Addr().String(),
 		Connections: 3,
-		Warm:        20 * time.Millisecond,
-		Length:      time.Second,
-		Edge:        func() {},
+		Warmup:      20 * time.Millisecond,
+		Duration:    time.Second,
+		OnBoundary:  func() {},
 		NewCaller: func() Caller {
 			return func(resp []byte) ([]byte, error) {
 				return fmt.Appendf(nil, "GET /?last=%s HTTP/1.1\r\nHost: x\r\n\r\n", resp), nil
@@ -52,15 +52,15 @@ func TestRun(t *testing.T) {
 		}
 		_, _ = fmt.Fprint(w, "x")
 	})
-	edges := 0
-	cfg.Edge = func() { edges++ }
+	boundaryCalls := 0
+	cfg.OnBoundary = func() { boundaryCalls++ }
 	r, err := Run(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	responded := requests.Load() - rejected.Load()
-	if r.Responses == 0 || int64(r.Responses) > responded {
-		t.Errorf("counted %d responses, but the server sent %d, including the warm-up", r.Responses, responded)
+	successes := requests.Load() - rejected.Load()
+	if r.Responses == 0 || int64(r.Responses) > successes {
+		t.Errorf("counted %d responses, but the server sent %d, including the warm-up", r.Responses, successes)
 	}
 	if r.Rate != float64(r.Responses) { // Duration is one second
 		t.Errorf("got rate %g for %d responses in a second", r.Rate, r.Responses)
@@ -71,8 +71,8 @@ func TestRun(t *testing.T) {
 	if r.P50 <= 0 || r.P99 < r.P50 || r.P999 < r.P99 {
 		t.Errorf("got percentiles %s, %s, %s; want them positive and increasing", r.P50, r.P99, r.P999)
 	}
-	if edges != 2 {
-		t.Errorf("OnBoundary was called %d times, want 2", edges)
+	if boundaryCalls != 2 {
+		t.Errorf("OnBoundary was called %d times, want 2", boundaryCalls)
 	}
 	if firstRequests.Load() != int64(cfg.Connections) {
 		t.Errorf("got %d first requests, want %d", firstRequests.Load(), cfg.Connections)
@@ -86,16 +86,16 @@ func TestRunFails(t *testing.T) {
 		return func([]byte) ([]byte, error) { return nil, errCaller }
 	}
 	for name, test := range map[string]struct {
-		change func(*Config)
+		modify func(*Config)
 		want   string // substring of the error
 	}{
-		"non-200 status": {change: func(*Config) {}, want: "status 429: too busy"},
-		"no server":      {change: func(cfg *Config) { cfg.Addr = "127.0.0.1:1" }, want: "refused"},
-		"caller error":   {change: func(cfg *Config) { cfg.NewCaller = failingCaller }, want: errCaller.Error()},
+		"non-200 status": {modify: func(*Config) {}, want: "status 429: too busy"},
+		"no server":      {modify: func(cfg *Config) { cfg.Addr = "127.0.0.1:1" }, want: "refused"},
+		"caller error":   {modify: func(cfg *Config) { cfg.NewCaller = failingCaller }, want: errCaller.Error()},
 	} {
 		cfg := configFor(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "too busy", http.StatusTooManyRequests) })
-		cfg.Length = 10 * time.Millisecond
-		test.change(&cfg)
+		cfg.Duration = 10 * time.Millisecond
+		test.modify(&cfg)
 		if _, err := Run(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: got error %v, want %q", name, err, test.want)
 		}

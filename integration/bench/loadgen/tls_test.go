@@ -27,7 +27,7 @@ func TestRunReusesTLSConnections(t *testing.T) {
 	roots.AddCert(server.Certificate())
 
 	_, err := Run(t.Context(), Config{
-		Addr: server.Listener.Addr().String(), Connections: connections, Length: time.Second, Edge: func() {},
+		Addr: server.Listener.Addr().String(), Connections: connections, Duration: time.Second, OnBoundary: func() {},
 		TLS: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{*pemtest.NewCA(t).Issue(t, "bench.example.com").TLS()}},
 		NewCaller: func() Caller {
 			return func([]byte) ([]byte, error) { return []byte("GET / HTTP/1.1\r\nHost: bench\r\n\r\n"), nil }

@@ -77,7 +77,7 @@ func TestX509SVID(t *testing.T) {
 		t.Error("token is not active")
 	}
 	_, err = requestToken("spiffe://example.com/shop/billing")
-	if rejected, ok := errors.AsType[*oauth2.RetrieveError](err); !ok || rejected.ErrorCode != "invalid_client" {
+	if retrieveErr, ok := errors.AsType[*oauth2.RetrieveError](err); !ok || retrieveErr.ErrorCode != "invalid_client" {
 		t.Errorf("another workload's SVID: got %v, want invalid_client", err)
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// readListsVersions checks that a key read lists only the versions that can verify.
-func readListsVersions(t *testing.T, s *suite) {
+// testReadListsVersions checks that a key read lists only the versions that can verify.
+func testReadListsVersions(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 4)
 	s.wantVersions(t, name, 1, 2, 3, 4)
 	s.configure(t, name, minimums{MinDec: 3, MinEnc: 0})
@@ -38,7 +38,7 @@ func readListsVersions(t *testing.T, s *suite) {
 
 // testMinimumsAndTrim checks that raising min_decryption_version is reversible but trimming
 // is not.
-func minimumsAndTrim(t *testing.T, s *suite) {
+func testMinimumsAndTrim(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 4)
 	first := s.read(t, name).Keys["1"].PublicKey
 
@@ -61,7 +61,7 @@ func minimumsAndTrim(t *testing.T, s *suite) {
 
 // testInconsistentMinimums checks that inconsistent values of min_decryption_version and
 // min_encryption_version (the "minimums") are rejected.
-func minimumsOrder(t *testing.T, s *suite) {
+func testInconsistentMinimums(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 3)
 	config := "keys/" + name + "/config"
 	s.wantRejected(t, config, minimums{MinDec: 1, MinEnc: 4}.params(), vaultapi.ErrBadRequest) // no version could sign
@@ -75,8 +75,8 @@ func minimumsOrder(t *testing.T, s *suite) {
 	s.wantRejected(t, "keys/"+noMinEnc+"/trim", params{"min_available_version": "2"}, vaultapi.ErrBadRequest)
 }
 
-func missingKeys(t *testing.T, s *suite) {
-	var out keyRead
+func testMissingKeys(t *testing.T, s *suite) {
+	var out keyResponse
 	if _, err := s.backend.Read(t.Context(), "transit/keys/no-such-key", &out); !errors.Is(err, vaultapi.ErrNotFound) {
 		t.Fatalf("reading a missing key: got %v, want ErrNotFound", err)
 	}
@@ -103,7 +103,7 @@ func batchRequest(version int, items ...map[string]string) params {
 	return params{"batch_input": items, "key_version": strconv.Itoa(version), "marshaling_algorithm": "jws", "hash_algorithm": "sha2-256"}
 }
 
-func signsWithRequestedVersion(t *testing.T, s *suite) {
+func testSignUsesRequestedVersion(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 3)
 	for version := 1; version <= 3; version++ {
 		r := s.call(t, "sign/"+name, signRequest(version, "input"))
@@ -111,7 +111,7 @@ func signsWithRequestedVersion(t *testing.T, s *suite) {
 			t.Fatalf("version %d: got %+v, want a signature by that version", version, r)
 		}
 		digest := sha256.Sum256([]byte("input"))
-		if !checkES(t, s, name, version, digest[:], r.Signature) {
+		if !verifyES256(t, s, name, version, digest[:], r.Signature) {
 			t.Fatalf("version %d: signature does not verify with that version's key", version)
 		}
 	}
@@ -119,7 +119,7 @@ func signsWithRequestedVersion(t *testing.T, s *suite) {
 
 // testSignErrors checks that signing fails if the version does not exist, if it is below
 // min_encryption_version, or if the input is invalid.
-func signRejects(t *testing.T, s *suite) {
+func testSignErrors(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 3)
 	s.wantRejected(t, "sign/"+name, signRequest(4, "input"), vaultapi.ErrVersionRejected)
 
@@ -136,9 +136,9 @@ func signRejects(t *testing.T, s *suite) {
 	s.call(t, "sign/"+name, params{"key_version": "1", "marshaling_algorithm": "jws"}) // a missing input is treated as empty
 }
 
-// batchResultsPerItem checks that a batch returns one result per item, in order, and that a
+// testBatchResultsPerItem checks that a batch returns one result per item, in order, and that a
 // failed item does not fail the request.
-func batchResultsPerItem(t *testing.T, s *suite) {
+func testBatchResultsPerItem(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	r := s.call(t, "sign/"+name, batchRequest(1,
 		map[string]string{"input": b64("a"), "reference": "ref-a"},
@@ -157,7 +157,7 @@ func batchResultsPerItem(t *testing.T, s *suite) {
 	}
 	for i, input := range map[int]string{0: "a", 2: "c"} {
 		digest := sha256.Sum256([]byte(input))
-		if got := r.Batch[i]; got.Error != "" || got.KeyVersion != 1 || !checkES(t, s, name, 1, digest[:], got.Signature) {
+		if got := r.Batch[i]; got.Error != "" || got.KeyVersion != 1 || !verifyES256(t, s, name, 1, digest[:], got.Signature) {
 			t.Errorf("item %d: got %+v, want a valid signature by version 1", i, got)
 		}
 	}
@@ -178,7 +178,7 @@ func batchResultsPerItem(t *testing.T, s *suite) {
 
 // testBatchIgnoresItemVersions checks that the key version of a batch overrides the key
 // version of an individual item.
-func batchIgnoresItemVersions(t *testing.T, s *suite) {
+func testBatchIgnoresItemVersions(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	r := s.call(t, "sign/"+name, batchRequest(2, map[string]string{"input": b64("a"), "key_version": "77"}))
 	if len(r.Batch) != 1 || r.Batch[0].KeyVersion != 2 || r.Batch[0].Error != "" {
@@ -188,7 +188,7 @@ func batchIgnoresItemVersions(t *testing.T, s *suite) {
 
 // testSignaturesVerifyLocally checks, for each key type, that a signature requested with
 // the JWS parameters can be verified with the published public key.
-func signaturesVerifyLocally(t *testing.T, s *suite) {
+func testSignaturesVerifyLocally(t *testing.T, s *suite) {
 	digest := func(h crypto.Hash, input string) []byte {
 		w := h.New()
 		w.Write([]byte(input))
@@ -228,7 +228,7 @@ func signaturesVerifyLocally(t *testing.T, s *suite) {
 		if err != nil || len(raw) != tc.size {
 			t.Fatalf("%s: got %d bytes, want %d (%v)", tc.typ, len(raw), tc.size, err)
 		}
-		if !checkRaw(t, s, name, 1, tc.hash, tc.padding, message, raw) {
+		if !verifyRaw(t, s, name, 1, tc.hash, tc.padding, message, raw) {
 			t.Errorf("%s %s: the signature does not verify", tc.typ, tc.padding)
 		}
 	}
@@ -237,7 +237,7 @@ func signaturesVerifyLocally(t *testing.T, s *suite) {
 // testVerifySignature checks that Vault stops verifying a signature when
 // min_decryption_version is raised above its version, and verifies it again when the
 // minimum is lowered.
-func signatureVerify(t *testing.T, s *suite) {
+func testVerifySignature(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	sig := s.call(t, "sign/"+name, signRequest(1, "input")).Signature
 	check := params{"input": b64("input"), "signature": sig, "marshaling_algorithm": "jws", "hash_algorithm": "sha2-256"}
@@ -261,7 +261,7 @@ func signatureVerify(t *testing.T, s *suite) {
 // testHMACPrefix checks that HMACs are deterministic, that they differ between versions,
 // and that the version appears in their prefix rather than in key_version. It also checks a
 // signing key, since those keys support HMAC too.
-func hmacPrefix(t *testing.T, s *suite) {
+func testHMACPrefix(t *testing.T, s *suite) {
 	for _, typ := range []string{"hmac", "ecdsa-p256"} {
 		name := s.create(t, typ, 3)
 		request := func(version int) params {
@@ -292,7 +292,7 @@ func hmacPrefix(t *testing.T, s *suite) {
 
 // testVerifyHMAC checks that a deactivated version can still verify HMACs but a retired
 // version cannot.
-func hmacVerify(t *testing.T, s *suite) {
+func testVerifyHMAC(t *testing.T, s *suite) {
 	name := s.create(t, "hmac", 2)
 	mac := s.call(t, "hmac/"+name, params{"input": b64("input"), "key_version": "1"}).HMAC
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
@@ -314,7 +314,7 @@ func hmacVerify(t *testing.T, s *suite) {
 
 // testHMACKeyListsNoVersions checks that an hmac key requires key_size, does not list its
 // versions and cannot sign.
-func hmacListsNoVersions(t *testing.T, s *suite) {
+func testHMACKeyListsNoVersions(t *testing.T, s *suite) {
 	if _, err := s.backend.Write(t.Context(), "transit/keys/conformance-no-size", params{"type": "hmac"}, nil); err == nil {
 		t.Fatal("created an hmac key without key_size")
 	}
@@ -326,9 +326,9 @@ func hmacListsNoVersions(t *testing.T, s *suite) {
 	s.wantRejected(t, "sign/"+name, signRequest(3, "input"), vaultapi.ErrBadRequest)
 }
 
-// newKeyRestartsAtVersion1 checks that deletion requires deletion_allowed and that a
+// testRecreatedKeyRestartsAtVersion1 checks that deletion requires deletion_allowed and that a
 // recreated key restarts at version 1, so a version number alone does not identify a key.
-func newKeyRestartsAtVersion1(t *testing.T, s *suite) {
+func testRecreatedKeyRestartsAtVersion1(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	old := s.read(t, name).Keys["1"].PublicKey
 	if _, err := s.backend.Delete(t.Context(), "transit/keys/"+name); !errors.Is(err, vaultapi.ErrBadRequest) {
@@ -345,9 +345,9 @@ func newKeyRestartsAtVersion1(t *testing.T, s *suite) {
 	}
 }
 
-func responsesIncludeDate(t *testing.T, s *suite) {
+func testResponsesIncludeDate(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 1)
-	var out keyRead
+	var out keyResponse
 	meta, err := s.backend.Read(t.Context(), "transit/keys/"+name, &out)
 	if err != nil {
 		t.Fatal(err)
@@ -380,16 +380,16 @@ func publicKey(t *testing.T, s *suite, name string, version int) crypto.PublicKe
 	return pub
 }
 
-// checkES reports whether an ES256 signature in Vault's format is valid.
-func checkES(t *testing.T, s *suite, name string, version int, digest []byte, signature string) bool {
+// verifyES256 reports whether an ES256 signature in Vault's format is valid.
+func verifyES256(t *testing.T, s *suite, name string, version int, digest []byte, signature string) bool {
 	t.Helper()
 	raw, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(signature, prefix(version)))
-	return err == nil && checkRaw(t, s, name, version, crypto.SHA256, "", digest, raw)
+	return err == nil && verifyRaw(t, s, name, version, crypto.SHA256, "", digest, raw)
 }
 
 // verifyRaw reports whether raw is a valid signature of message. For every key type except
 // Ed25519, message must be a digest.
-func checkRaw(t *testing.T, s *suite, name string, version int, h crypto.Hash, padding string, message, raw []byte) bool {
+func verifyRaw(t *testing.T, s *suite, name string, version int, h crypto.Hash, padding string, message, raw []byte) bool {
 	t.Helper()
 	switch pub := publicKey(t, s, name, version).(type) {
 	case *ecdsa.PublicKey:

@@ -29,21 +29,21 @@ type Backend interface {
 func Run(t *testing.T, backend Backend) {
 	t.Helper()
 	for name, check := range map[string]func(*testing.T, *suite){
-		"ReadOmitsRetiredVersions":         readListsVersions,
-		"MinimumsAreReversibleUntilTrim":   minimumsAndTrim,
-		"InconsistentMinimumsAreRejected":  minimumsOrder,
-		"MissingKeys":                      missingKeys,
-		"SignUsesRequestedVersion":         signsWithRequestedVersion,
-		"SignRejectsInvalidRequests":       signRejects,
-		"BatchReturnsResultsPerItem":       batchResultsPerItem,
-		"BatchIgnoresVersionsInItems":      batchIgnoresItemVersions,
-		"SignaturesMatchJWSAlgorithms":     signaturesVerifyLocally,
-		"HMACPrefixHasVersion":             hmacPrefix,
-		"HMACsVerifyUntilRetirement":       hmacVerify,
-		"RecreatedKeyRestartsAtVersion1":   newKeyRestartsAtVersion1,
-		"ResponsesIncludeDateAndRequestID": responsesIncludeDate,
-		"HMACKeysListNoVersions":           hmacListsNoVersions,
-		"SignaturesVerifyUntilRetirement":  signatureVerify,
+		"ReadOmitsRetiredVersions":         testReadListsVersions,
+		"MinimumsAreReversibleUntilTrim":   testMinimumsAndTrim,
+		"InconsistentMinimumsAreRejected":  testInconsistentMinimums,
+		"MissingKeys":                      testMissingKeys,
+		"SignUsesRequestedVersion":         testSignUsesRequestedVersion,
+		"SignRejectsInvalidRequests":       testSignErrors,
+		"BatchReturnsResultsPerItem":       testBatchResultsPerItem,
+		"BatchIgnoresVersionsInItems":      testBatchIgnoresItemVersions,
+		"SignaturesMatchJWSAlgorithms":     testSignaturesVerifyLocally,
+		"HMACPrefixHasVersion":             testHMACPrefix,
+		"HMACsVerifyUntilRetirement":       testVerifyHMAC,
+		"RecreatedKeyRestartsAtVersion1":   testRecreatedKeyRestartsAtVersion1,
+		"ResponsesIncludeDateAndRequestID": testResponsesIncludeDate,
+		"HMACKeysListNoVersions":           testHMACKeyListsNoVersions,
+		"SignaturesVerifyUntilRetirement":  testVerifySignature,
 	} {
 		t.Run(name, func(t *testing.T) { check(t, &suite{backend: backend}) })
 	}
@@ -55,8 +55,8 @@ type suite struct{ backend Backend }
 // requires.
 type params map[string]any
 
-// keyRead is the response to a key read.
-type keyRead struct {
+// keyResponse is the response to a key read.
+type keyResponse struct {
 	Type string `json:"type"`
 	Keys map[string]struct {
 		PublicKey    string    `json:"public_key"`
@@ -95,7 +95,7 @@ func (s *suite) create(t *testing.T, typ string, versions int) string {
 	}
 	s.write(t, "keys/"+name, in, nil)
 	for version := 2; version <= versions; version++ {
-		var resp keyRead
+		var resp keyResponse
 		s.write(t, "keys/"+name+"/rotate", params{}, &resp)
 		if resp.Latest != version {
 			t.Fatalf("rotation returned latest_version %d, want %d", resp.Latest, version)
@@ -139,9 +139,9 @@ func (s *suite) wantRejected(t *testing.T, path string, in params, kind error) {
 	}
 }
 
-func (s *suite) read(t *testing.T, name string) keyRead {
+func (s *suite) read(t *testing.T, name string) keyResponse {
 	t.Helper()
-	var out keyRead
+	var out keyResponse
 	if _, err := s.backend.Read(t.Context(), "transit/keys/"+name, &out); err != nil {
 		t.Fatalf("reading %s: %v", name, err)
 	}

@@ -32,18 +32,18 @@ var Forms = []Form{
 	{"CRLF", func(log []byte, _ bool) []byte { return bytes.ReplaceAll(log, []byte("\n"), []byte("\r\n")) }},
 	// Lines are tagged F (full) or P (partial). Fragments are interleaved with stderr.
 	{"containerd", func(log []byte, _ bool) []byte {
-		return convertLines(log, func(b []byte, line []byte, at string) []byte {
+		return convertLines(log, func(b []byte, line []byte, timestamp string) []byte {
 			for len(line) > fragmentLen {
-				b = fmt.Appendf(b, "%s stdout P %s\n%s stderr F {\"level\":\"INFO\"}\n", at, line[:fragmentLen], at)
+				b = fmt.Appendf(b, "%s stdout P %s\n%s stderr F {\"level\":\"INFO\"}\n", timestamp, line[:fragmentLen], timestamp)
 				line = line[fragmentLen:]
 			}
-			return fmt.Appendf(b, "%s stdout F %s\n", at, line)
+			return fmt.Appendf(b, "%s stdout F %s\n", timestamp, line)
 		})
 	}},
 	{"Docker", func(log []byte, _ bool) []byte {
-		return convertLines(log, func(b []byte, line []byte, at string) []byte {
-			for _, part := range fragments(append(bytes.Clone(line), '\n')) { // the newline marks the last fragment
-				b = fmt.Appendf(b, `{"log":%s,"stream":"stdout","time":"%s"}`+"\n", quoted(part), at)
+		return convertLines(log, func(b []byte, line []byte, timestamp string) []byte {
+			for _, part := range splitLine(append(bytes.Clone(line), '\n')) { // the newline marks the last fragment
+				b = fmt.Appendf(b, `{"log":%s,"stream":"stdout","time":"%s"}`+"\n", quote(part), timestamp)
 			}
 			return b
 		})
@@ -52,49 +52,49 @@ var Forms = []Form{
 	{"Fluent Bit, two containers", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
 			const format = `{"stream":"stdout","logtag":%q,"log":%s,"kubernetes":{"pod_name":%q}}` + "\n"
-			all := fragments(line)
-			for _, part := range all[:len(all)-1] {
-				b = fmt.Appendf(b, format+format, "P", quoted(part), "a", "P", quoted("a part "), "b")
+			parts := splitLine(line)
+			for _, part := range parts[:len(parts)-1] {
+				b = fmt.Appendf(b, format+format, "P", quote(part), "a", "P", quote("a part "), "b")
 			}
-			return fmt.Appendf(b, format+format, "F", quoted(all[len(all)-1]), "a", "F", quoted("and the end"), "b")
+			return fmt.Appendf(b, format+format, "F", quote(parts[len(parts)-1]), "a", "F", quote("and the end"), "b")
 		})
 	}},
 	{"FireLens", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
-			all := fragments(line)
-			if len(all) == 1 {
-				return fmt.Appendf(b, `{"source":"stdout","log":%s,"container_name":"/a"}`+"\n", quoted(line))
+			parts := splitLine(line)
+			if len(parts) == 1 {
+				return fmt.Appendf(b, `{"source":"stdout","log":%s,"container_name":"/a"}`+"\n", quote(line))
 			}
-			for i, part := range all {
+			for i, part := range parts {
 				const format = `{"partial_message":"true","partial_id":"%x","partial_ordinal":"%d","partial_last":"%t","source":"stdout","log":%s,"container_name":"/a"}`
-				b = fmt.Appendf(b, format+"\n", len(line), i+1, i == len(all)-1, quoted(part))
+				b = fmt.Appendf(b, format+"\n", len(line), i+1, i == len(parts)-1, quote(part))
 			}
 			return b
 		})
 	}},
-	{"Fluent Bit", shipped(`{"date":1.5,"log":%s}`)},
-	{"Fluent Bit from containers", shipped(`{"time":"2026-11-27T12:00:00Z","stream":"stdout","_p":"F","log":%s}`)},
-	{"Filebeat", shipped(`{"@timestamp":"2026-11-27T12:00:00Z","host":{"name":"a"},"message":%s}`)},
-	{"journalctl", shipped(`{"PRIORITY":"6","MESSAGE":%s,"_HOSTNAME":"a"}`)},
+	{"Fluent Bit", wrapEach(`{"date":1.5,"log":%s}`)},
+	{"Fluent Bit from containers", wrapEach(`{"time":"2026-11-27T12:00:00Z","stream":"stdout","_p":"F","log":%s}`)},
+	{"Filebeat", wrapEach(`{"@timestamp":"2026-11-27T12:00:00Z","host":{"name":"a"},"message":%s}`)},
+	{"journalctl", wrapEach(`{"PRIORITY":"6","MESSAGE":%s,"_HOSTNAME":"a"}`)},
 	{"syslog", func(log []byte, _ bool) []byte {
-		return prefixed(log, "<134>1 2026-11-27T12:00:00.000Z host-1 signet 4711 - [meta sequenceId=\"1\"] ")
+		return addPrefix(log, "<134>1 2026-11-27T12:00:00.000Z host-1 signet 4711 - [meta sequenceId=\"1\"] ")
 	}},
-	{"prefix", func(log []byte, _ bool) []byte { return prefixed(log, "@cee: ") }},
-	{"compose", func(log []byte, _ bool) []byte { return prefixed(log, "\x1b[36msignet-1  |\x1b[0m ") }},
+	{"prefix", func(log []byte, _ bool) []byte { return addPrefix(log, "@cee: ") }},
+	{"compose", func(log []byte, _ bool) []byte { return addPrefix(log, "\x1b[36msignet-1  |\x1b[0m ") }},
 	// Records are interleaved with other programs' output.
 	{"mixed", func(log []byte, _ bool) []byte {
-		return convertLines(log, func(b []byte, line []byte, at string) []byte {
-			return fmt.Appendf(b, "{\"time\":%q,\"level\":\"INFO\",\"msg\":\"request\",\"status\":200}\n%s\n==> [INFO] core: {done}\n", at, line)
+		return convertLines(log, func(b []byte, line []byte, timestamp string) []byte {
+			return fmt.Appendf(b, "{\"time\":%q,\"level\":\"INFO\",\"msg\":\"request\",\"status\":200}\n%s\n==> [INFO] core: {done}\n", timestamp, line)
 		})
 	}},
 	{"aws logs tail --format json", func(log []byte, chained bool) []byte {
-		return convertLines(log, func(b []byte, line []byte, at string) []byte {
+		return convertLines(log, func(b []byte, line []byte, timestamp string) []byte {
 			if !chained {
-				var indented bytes.Buffer
-				must(json.Indent(&indented, line, "", "    "))
-				line = indented.Bytes()
+				var buf bytes.Buffer
+				must(json.Indent(&buf, line, "", "    "))
+				line = buf.Bytes()
 			}
-			return fmt.Appendf(b, "%s a %s\n", at, line)
+			return fmt.Appendf(b, "%s a %s\n", timestamp, line)
 		})
 	}},
 	{"reordered members", func(log []byte, chained bool) []byte {
@@ -110,8 +110,8 @@ var Forms = []Form{
 		return regexp.MustCompile(`([:,\[]\d+)([,\]}])`).ReplaceAll(log, []byte("$1.0$2"))
 	}},
 	{"Firehose, without newlines", func(log []byte, _ bool) []byte { return bytes.ReplaceAll(log, []byte("\n"), nil) }},
-	{"CloudWatch via Firehose", inOneValue(`{"messageType":"DATA_MESSAGE","logGroup":"a","logEvents":[`, `{"id":"1","timestamp":1,"message":%s}`, `]}`)},
-	{"CloudWatch CLI", indented(inOneValue(`{"events":[`, `{"timestamp":1,"message":%s}`, `]}`))},
+	{"CloudWatch via Firehose", wrapAll(`{"messageType":"DATA_MESSAGE","logGroup":"a","logEvents":[`, `{"id":"1","timestamp":1,"message":%s}`, `]}`)},
+	{"CloudWatch CLI", withIndent(wrapAll(`{"events":[`, `{"timestamp":1,"message":%s}`, `]}`))},
 	{"Google Cloud", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
 			return fmt.Appendf(b, `{"insertId":"a","jsonPayload":%s,"severity":"INFO"}`+"\n", line)
@@ -126,34 +126,34 @@ var Forms = []Form{
 			if json.Unmarshal(line, &members) != nil || members["time"] == nil {
 				return fmt.Appendf(b, "%s\n", line)
 			}
-			at := members["time"]
+			timestamp := members["time"]
 			delete(members, "time")
 			payload, err := json.Marshal(members)
 			must(err)
-			return fmt.Appendf(b, `{"insertId":"a","jsonPayload":%s,"timestamp":%s}`+"\n", payload, at)
+			return fmt.Appendf(b, `{"insertId":"a","jsonPayload":%s,"timestamp":%s}`+"\n", payload, timestamp)
 		})
 	}},
-	{"Azure", shipped(`{"TimeGenerated":"2026-11-27T12:00:00Z","LogMessage":%s}`)},
-	{"Elasticsearch", shipped(`{"_index":"logs","_source":{"message":%s},"sort":[1]}`)},
-	{"Splunk", shipped(`{"preview":false,"result":{"_raw":%s}}`)},
+	{"Azure", wrapEach(`{"TimeGenerated":"2026-11-27T12:00:00Z","LogMessage":%s}`)},
+	{"Elasticsearch", wrapEach(`{"_index":"logs","_source":{"message":%s},"sort":[1]}`)},
+	{"Splunk", wrapEach(`{"preview":false,"result":{"_raw":%s}}`)},
 	{"CSV", func(log []byte, _ bool) []byte {
 		out := []byte("@timestamp,message\n")
-		return append(out, convertLines(log, func(b []byte, line []byte, at string) []byte {
-			return fmt.Appendf(b, "%s,\"%s\"\n", at, bytes.ReplaceAll(line, []byte{'"'}, []byte(`""`)))
+		return append(out, convertLines(log, func(b []byte, line []byte, timestamp string) []byte {
+			return fmt.Appendf(b, "%s,\"%s\"\n", timestamp, bytes.ReplaceAll(line, []byte{'"'}, []byte(`""`)))
 		})...)
 	}},
-	{"Grafana", indented(inOneValue(`[`, `{"line":%s,"fields":{}}`, `]`))},
-	{"OpenTelemetry", shipped(`{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":%s}}]}]}]}`)},
-	{"Loki's API", inOneValue(`{"status":"success","data":{"resultType":"streams","result":[{"stream":{"app":"a"},"values":[`, `["1795780800000000000",%s]`, `]}]}}`)},
-	{"Elasticsearch response", inOneValue(`{"took":1,"hits":{"total":{"value":5},"hits":[`, `{"_index":"a","_source":{"message":%s,"tags":[]}}`, `]}}`)},
-	{"CloudWatch Logs Insights", indented(inOneValue(`{"results":[`, `[{"field":"@timestamp","value":"2026-11-27 12:00:00.000"},{"field":"@message","value":%s},{"field":"@ptr","value":"a"}]`, `],"status":"Complete"}`))},
-	{"Azure response", inOneValue(`{"tables":[{"name":"PrimaryResult","columns":[{"name":"LogMessage","type":"string"}],"rows":[`, `["2026-11-27T12:00:00Z",%s]`, `]}]}`)},
-	{"Datadog", inOneValue(`{"data":[`, `{"id":"a","type":"log","attributes":{"service":"a","message":%s}}`, `],"meta":{"status":"done"}}`)},
-	{"Kafka", shipped(`{"topic":"a","partition":0,"offset":1,"key":null,"payload":%s}`)},
+	{"Grafana", withIndent(wrapAll(`[`, `{"line":%s,"fields":{}}`, `]`))},
+	{"OpenTelemetry", wrapEach(`{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":%s}}]}]}]}`)},
+	{"Loki's API", wrapAll(`{"status":"success","data":{"resultType":"streams","result":[{"stream":{"app":"a"},"values":[`, `["1795780800000000000",%s]`, `]}]}}`)},
+	{"Elasticsearch response", wrapAll(`{"took":1,"hits":{"total":{"value":5},"hits":[`, `{"_index":"a","_source":{"message":%s,"tags":[]}}`, `]}}`)},
+	{"CloudWatch Logs Insights", withIndent(wrapAll(`{"results":[`, `[{"field":"@timestamp","value":"2026-11-27 12:00:00.000"},{"field":"@message","value":%s},{"field":"@ptr","value":"a"}]`, `],"status":"Complete"}`))},
+	{"Azure response", wrapAll(`{"tables":[{"name":"PrimaryResult","columns":[{"name":"LogMessage","type":"string"}],"rows":[`, `["2026-11-27T12:00:00Z",%s]`, `]}]}`)},
+	{"Datadog", wrapAll(`{"data":[`, `{"id":"a","type":"log","attributes":{"service":"a","message":%s}}`, `],"meta":{"status":"done"}}`)},
+	{"Kafka", wrapEach(`{"topic":"a","partition":0,"offset":1,"key":null,"payload":%s}`)},
 	{"Docker log wrapped by a shipper", func(log []byte, _ bool) []byte {
-		return convertLines(log, func(b []byte, line []byte, at string) []byte {
-			docker := fmt.Appendf(nil, `{"log":%s,"stream":"stdout","time":"%s"}`, quoted(append(bytes.Clone(line), '\n')), at)
-			return fmt.Appendf(b, `{"@timestamp":"%s","message":%s}`+"\n", at, quoted(docker))
+		return convertLines(log, func(b []byte, line []byte, timestamp string) []byte {
+			docker := fmt.Appendf(nil, `{"log":%s,"stream":"stdout","time":"%s"}`, quote(append(bytes.Clone(line), '\n')), timestamp)
+			return fmt.Appendf(b, `{"@timestamp":"%s","message":%s}`+"\n", timestamp, quote(docker))
 		})
 	}},
 	{"GELF", func(log []byte, _ bool) []byte {
@@ -162,26 +162,26 @@ var Forms = []Form{
 			for !utf8.Valid(short) {
 				short = short[:len(short)-1]
 			}
-			return fmt.Appendf(b, `{"version":"1.1","short_message":%s,"full_message":%s}`+"\n", quoted(short), quoted(line))
+			return fmt.Appendf(b, `{"version":"1.1","short_message":%s,"full_message":%s}`+"\n", quote(short), quote(line))
 		})
 	}},
-	{"jq without -r", shipped(`%s`)},
-	{"jq -s", indented(inOneValue(`[`, `%s`, `]`))},
+	{"jq without -r", wrapEach(`%s`)},
+	{"jq -s", withIndent(wrapAll(`[`, `%s`, `]`))},
 	{"journalctl -o json-pretty", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
-			return fmt.Appendf(b, "{\n\t\"_HOSTNAME\" : \"a\",\n\t\"MESSAGE\" : %s\n}\n", quoted(line))
+			return fmt.Appendf(b, "{\n\t\"_HOSTNAME\" : \"a\",\n\t\"MESSAGE\" : %s\n}\n", quote(line))
 		})
 	}},
-	{"journalctl -o json-sse", shipped("data: {\"MESSAGE\":%s}\n")},
-	{"journalctl -o json-seq", shipped("\x1e{\"MESSAGE\":%s}")},
+	{"journalctl -o json-sse", wrapEach("data: {\"MESSAGE\":%s}\n")},
+	{"journalctl -o json-seq", wrapEach("\x1e{\"MESSAGE\":%s}")},
 	{"journalctl -o export", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
 			return fmt.Appendf(b, "__REALTIME_TIMESTAMP=1\n_HOSTNAME=a\nMESSAGE=%s\n\n", line)
 		})
 	}},
 	{"gcloud's YAML", func(log []byte, _ bool) []byte {
-		return convertLines(log, func(b []byte, line []byte, at string) []byte {
-			return fmt.Appendf(b, "---\ninsertId: a\ntextPayload: '%s'\ntimestamp: '%s'\n", bytes.ReplaceAll(line, []byte{'\''}, []byte("''")), at)
+		return convertLines(log, func(b []byte, line []byte, timestamp string) []byte {
+			return fmt.Appendf(b, "---\ninsertId: a\ntextPayload: '%s'\ntimestamp: '%s'\n", bytes.ReplaceAll(line, []byte{'\''}, []byte("''")), timestamp)
 		})
 	}},
 	// A power failure can leave NUL bytes at the end of a file.
@@ -191,7 +191,7 @@ var Forms = []Form{
 // convertLines calls appendLine for each line of log and returns the accumulated output. It
 // passes the line without its newline, along with a timestamp in the format that container
 // runtimes use.
-func convertLines(log []byte, appendLine func(b []byte, line []byte, at string) []byte) (out []byte) {
+func convertLines(log []byte, appendLine func(b []byte, line []byte, timestamp string) []byte) (out []byte) {
 	for line := range bytes.Lines(log) {
 		out = appendLine(out, bytes.TrimSuffix(line, []byte{'\n'}), "2026-11-27T12:00:00.000000001Z")
 	}
@@ -200,39 +200,39 @@ func convertLines(log []byte, appendLine func(b []byte, line []byte, at string) 
 
 // splitLine splits text into fragments of at most fragmentLen bytes. Like Docker, it splits
 // only at rune boundaries.
-func fragments(text []byte) (all [][]byte) {
+func splitLine(text []byte) (parts [][]byte) {
 	for len(text) > fragmentLen {
 		n := fragmentLen
 		for !utf8.RuneStart(text[n]) {
 			n--
 		}
-		all = append(all, text[:n])
+		parts = append(parts, text[:n])
 		text = text[n:]
 	}
-	return append(all, text)
+	return append(parts, text)
 }
 
 // wrapEach returns a [Form.Convert] function that encodes each line as a JSON string and
 // substitutes it into format.
-func shipped(format string) func([]byte, bool) []byte {
+func wrapEach(format string) func([]byte, bool) []byte {
 	return func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
-			return fmt.Appendf(b, format+"\n", quoted(line))
+			return fmt.Appendf(b, format+"\n", quote(line))
 		})
 	}
 }
 
 // wrapAll is like wrapEach, but it joins the wrapped lines into a single JSON value that
 // starts with begin and finishes with end.
-func inOneValue(begin, format, end string) func([]byte, bool) []byte {
+func wrapAll(begin, format, end string) func([]byte, bool) []byte {
 	return func(log []byte, chained bool) []byte {
-		lines := bytes.TrimSuffix(shipped(format)(log, chained), []byte{'\n'})
+		lines := bytes.TrimSuffix(wrapEach(format)(log, chained), []byte{'\n'})
 		return slices.Concat([]byte(begin), bytes.ReplaceAll(lines, []byte{'\n'}, []byte{','}), []byte(end+"\n"))
 	}
 }
 
 // withIndent returns a [Form.Convert] function that pretty-prints the output of convert.
-func indented(convert func([]byte, bool) []byte) func([]byte, bool) []byte {
+func withIndent(convert func([]byte, bool) []byte) func([]byte, bool) []byte {
 	return func(log []byte, chained bool) []byte {
 		var b bytes.Buffer
 		must(json.Indent(&b, convert(log, chained), "", "    "))
@@ -240,7 +240,7 @@ func indented(convert func([]byte, bool) []byte) func([]byte, bool) []byte {
 	}
 }
 
-func prefixed(log []byte, prefix string) []byte {
+func addPrefix(log []byte, prefix string) []byte {
 	return convertLines(log, func(b []byte, line []byte, _ string) []byte {
 		return append(append(append(b, prefix...), line...), '\n')
 	})
@@ -258,24 +258,24 @@ func ReverseMembers(raw []byte) []byte {
 		for _, element := range elements {
 			out = append(out, ReverseMembers(element))
 		}
-		return joined('[', out, ']')
+		return joinAndEnclose('[', out, ']')
 	case bytes.HasPrefix(raw, []byte{'{'}):
 		var members map[string]json.RawMessage
 		must(json.Unmarshal(raw, &members))
 		var out [][]byte
 		for _, name := range slices.Backward(slices.Sorted(maps.Keys(members))) {
-			out = append(out, slices.Concat(quoted(name), []byte{':'}, ReverseMembers(members[name])))
+			out = append(out, slices.Concat(quote(name), []byte{':'}, ReverseMembers(members[name])))
 		}
-		return joined('{', out, '}')
+		return joinAndEnclose('{', out, '}')
 	}
 	return raw
 }
 
-func joined(open byte, parts [][]byte, end byte) []byte {
+func joinAndEnclose(open byte, parts [][]byte, end byte) []byte {
 	return slices.Concat([]byte{open}, bytes.Join(parts, []byte{','}), []byte{end})
 }
 
-func quoted[T ~string | ~[]byte](text T) []byte {
+func quote[T ~string | ~[]byte](text T) []byte {
 	out, err := json.Marshal(string(text))
 	must(err) // a string always marshals
 	return out

@@ -19,41 +19,41 @@ import (
 var chainBreak = records.Problem{Replica: "signet-0", Location: logscan.Location{File: "records.jsonl", Line: 41}, Description: "record seq 40 was changed"}
 
 func TestPageInBrowser(t *testing.T) {
-	broken := month(t)
-	broken.Problem(chainBreak)
+	brokenHistory := monthHistory(t)
+	brokenHistory.Problem(chainBreak)
 	browsertest.Check(t,
-		browsertest.Page{Name: "month", HTML: render(t, month(t).Report()), Plots: 7},
-		browsertest.Page{Name: "broken", HTML: render(t, broken.Report()), Plots: 7},
-		browsertest.Page{Name: "findings", HTML: render(t, withFindings(t)), Plots: 6},
-		browsertest.Page{Name: "revoked", HTML: render(t, afterRevocation()), Plots: 5},
-		browsertest.Page{Name: "small", HTML: render(t, small(t)), Plots: 6},
-		browsertest.Page{Name: "empty", HTML: render(t, newHistory(begin).Report())},
+		browsertest.Page{Name: "month", HTML: render(t, monthHistory(t).Report()), Plots: 7},
+		browsertest.Page{Name: "broken", HTML: render(t, brokenHistory.Report()), Plots: 7},
+		browsertest.Page{Name: "findings", HTML: render(t, reportWithFindings(t)), Plots: 6},
+		browsertest.Page{Name: "revoked", HTML: render(t, revocationReport()), Plots: 5},
+		browsertest.Page{Name: "small", HTML: render(t, smallReport(t)), Plots: 6},
+		browsertest.Page{Name: "empty", HTML: render(t, newHistory(startTime).Report())},
 	)
 }
 
 // reportWithFindings returns a report in which a key was backed up. The report counts ten
 // findings and lists two of them.
-func withFindings(t *testing.T) *report.Report {
+func reportWithFindings(t *testing.T) *report.Report {
 	t.Helper()
 	const key, requestID = "signet-es256", "8d5b3a52-2f7e-4a35-9d51-d8ab3c1f5a11"
-	mallory := vaultlog.Principal{DisplayName: "userpass-mallory", Role: hostile[0], EntityID: "0b5f4c1e-6a44-4f0f-9a9c-4e4b7e3a2d10", RemoteAddress: "10.0.0.9"}
-	r := small(t)
-	r.Keys.Changes.Listed = append(r.Keys.Changes.Listed, report.Change{Time: begin, Key: key, Kind: keychange.BackedUp, Principal: mallory, RequestID: requestID})
-	found := []reconcile.Finding{
-		{Kind: reconcile.Backup, Time: begin, Key: key, Principal: mallory, RequestID: requestID, Description: "a key was backed up with all its versions"},
-		{Kind: reconcile.UndeclaredSignature, Time: begin.Add(hour), Key: key, Principal: vaultlog.Principal{Role: "signet-issuer"}, Count: 9, Description: hostile[0]},
+	mallory := vaultlog.Principal{DisplayName: "userpass-mallory", Role: hostileNames[0], EntityID: "0b5f4c1e-6a44-4f0f-9a9c-4e4b7e3a2d10", RemoteAddress: "10.0.0.9"}
+	r := smallReport(t)
+	r.Keys.Changes.Listed = append(r.Keys.Changes.Listed, report.Change{Time: startTime, Key: key, Kind: keychange.BackedUp, Principal: mallory, RequestID: requestID})
+	findings := []reconcile.Finding{
+		{Kind: reconcile.Backup, Time: startTime, Key: key, Principal: mallory, RequestID: requestID, Description: "a key was backed up with all its versions"},
+		{Kind: reconcile.UndeclaredSignature, Time: startTime.Add(hour), Key: key, Principal: vaultlog.Principal{Role: "signet-issuer"}, Count: 9, Description: hostileNames[0]},
 	}
 	r.Comparison = report.Comparison{
-		Verdict: string(reconcile.Found), Unrecorded: 1, Findings: map[reconcile.Kind]int{"backup": 1, "undeclared_signature": 9}, From: begin, To: begin.Add(hour),
-		Timeline: reconcile.Timeline(found), Listed: found,
+		Verdict: string(reconcile.Found), Unrecorded: 1, Findings: map[reconcile.Kind]int{"backup": 1, "undeclared_signature": 9}, From: startTime, To: startTime.Add(hour),
+		Timeline: reconcile.Timeline(findings), Listed: findings,
 	}
 	return r
 }
 
-func TestRules(t *testing.T) {
-	r := withFindings(t)
+func TestPageShowsRulesAndAcceptedFindings(t *testing.T) {
+	r := reportWithFindings(t)
 	r.Rules = logmerge.Rules{Signet: "0.6.0", Config: &logmerge.File{File: "signet.yaml", SHA256: "00fe"}, Accepted: &logmerge.File{File: "accepted.txt", SHA256: "00fd"}}
-	r.Comparison.Accepted = []reconcile.Row{{Kind: reconcile.Restore, First: begin, Last: begin, Count: 1, Identity: "root", Description: "a key was restored", Reason: "<planned migration>", AcceptedBy: "Ada"}}
+	r.Comparison.Accepted = []reconcile.Row{{Kind: reconcile.Restore, First: startTime, Last: startTime, Count: 1, Identity: "root", Description: "a key was restored", Reason: "<planned migration>", AcceptedBy: "Ada"}}
 	r.Sources.Command = "signet audit report --since=yesterday"
 	r.Comparison.Notes = []string{"only records from app1 were read"}
 	page := string(render(t, r))
@@ -65,13 +65,13 @@ func TestRules(t *testing.T) {
 }
 
 func TestFindingsOrder(t *testing.T) {
-	page := string(render(t, withFindings(t)))
+	page := string(render(t, reportWithFindings(t)))
 	for _, want := range []string{"Key exported from Vault", "DISAGREE", "Limitations of this report", "signet-issuer", "revoke the Vault credentials"} {
-		at := strings.Index(page, want)
-		if at < 0 {
+		index := strings.Index(page, want)
+		if index < 0 {
 			t.Fatalf("%q is missing or out of order", want)
 		}
-		page = page[at:]
+		page = page[index:]
 	}
 }
 

@@ -15,14 +15,14 @@ import (
 
 // A timeAxis is the time axis that all plots share. Each column spans one period, or
 // several periods if there are too many to draw individually.
-type columns struct {
+type timeAxis struct {
 	htmlpage.Columns
-	per string // the time that one column spans, such as "hour" or "3 hours"
+	interval string // the time that one column spans, such as "hour" or "3 hours"
 }
 
 // newTimeAxis returns the time axis for r. The axis is empty if nothing was counted.
-func columnsOf(r *report.Report) columns {
-	c := columns{Columns: htmlpage.Columns{Length: r.Period.Length(), ShortLayout: "Jan 2, 2006", LongLayout: "2006-01-02"}, per: string(r.Period)}
+func newTimeAxis(r *report.Report) timeAxis {
+	c := timeAxis{Columns: htmlpage.Columns{Length: r.Period.Length(), ShortLayout: "Jan 2, 2006", LongLayout: "2006-01-02"}, interval: string(r.Period)}
 	if r.Period == report.Hour {
 		c.ShortLayout, c.LongLayout = "Jan 2 15:04", "2006-01-02 15:04"
 	}
@@ -38,7 +38,7 @@ func columnsOf(r *report.Report) columns {
 	n := periods
 	perColumn := (periods + htmlpage.MaxColumns - 1) / htmlpage.MaxColumns // rounded up
 	if perColumn > 1 {
-		c.per = fmt.Sprintf("%d %ss", perColumn, r.Period)
+		c.interval = fmt.Sprintf("%d %ss", perColumn, r.Period)
 		c.Length = time.Duration(perColumn) * c.Length
 		n = (periods + perColumn - 1) / perColumn // rounded up
 	}
@@ -49,7 +49,7 @@ func columnsOf(r *report.Report) columns {
 }
 
 // sum adds up the given per-period counts and returns the total for each column.
-func (c *columns) sum(periods ...[]report.Count) []uint64 {
+func (c *timeAxis) sum(periods ...[]report.Count) []uint64 {
 	sums := make([]uint64, len(c.Starts))
 	if len(sums) == 0 {
 		return sums
@@ -65,7 +65,7 @@ func (c *columns) sum(periods ...[]report.Count) []uint64 {
 // ringSections returns one section per ring, each of which plots tokens over time by key
 // version. If there are fewer than three columns, there is no trend to show, so it returns
 // a single section with a bar chart instead.
-func ringSections(r *report.Report, c columns) (out []htmlpage.Section) {
+func ringSections(r *report.Report, c timeAxis) (out []htmlpage.Section) {
 	versions := r.Dimension(report.TokensByKeyVersion)
 	if len(c.Starts) < 3 {
 		return []htmlpage.Section{barSection(versions, "versions", "Tokens by key version", "Issued tokens by signing key version.", "Key version")}
@@ -107,11 +107,11 @@ func splitVersion(value string) (ring string, version int, ok bool) {
 
 // ringSection returns the section that plots the ring with the given index and name. The
 // caller passes one series per key version, oldest first.
-func ringSection(i int, name string, all []htmlpage.Series, c columns) htmlpage.Section {
+func ringSection(i int, name string, all []htmlpage.Series, c timeAxis) htmlpage.Section {
 	const maxLegend = 12 // maximum number of versions in the legend
 	s := htmlpage.Section{
 		ID: fmt.Sprintf("ring-%d", i), Title: "Tokens by key version: " + name,
-		Lead: fmt.Sprintf("Issued tokens per %s, colored by key version. A change of color marks a rotation.", c.per),
+		Lead: fmt.Sprintf("Issued tokens per %s, colored by key version. A change of color marks a rotation.", c.interval),
 	}
 	older := max(0, len(all)-maxLegend)
 	for _, v := range all[older:] {
@@ -121,11 +121,11 @@ func ringSection(i int, name string, all []htmlpage.Series, c columns) htmlpage.
 		s.Legend = append(s.Legend, htmlpage.LegendEntry{Text: fmt.Sprintf("and %d older", older)})
 	}
 	s.Plot = c.Stack(s.ID+"-plot", "Tokens signed by "+name+" over time by key version", all, "token", "tokens")
-	s.Tables = []htmlpage.Table{c.Table("Tokens signed by "+name+", per "+c.per, all, true)}
+	s.Tables = []htmlpage.Table{c.Table("Tokens signed by "+name+", per "+c.interval, all, true)}
 	return s
 }
 
-const barsShown = 10
+const maxBars = 10
 
 // barSection returns a section with a bar chart and a table of the most frequent values of
 // d. The heading argument is the header of the table column that holds the values.
@@ -137,12 +137,12 @@ func barSection(d *report.Dimension, id, title, lead, heading string) htmlpage.S
 	}
 	// Combine the remaining values into an "others" row, unless only one remains. Listing
 	// that value takes no more room than a row that reads "1 other".
-	if len(shown) > barsShown+1 {
-		for _, v := range shown[barsShown:] {
+	if len(shown) > maxBars+1 {
+		for _, v := range shown[maxBars:] {
 			others.Values++
 			others.Total += v.Total
 		}
-		shown = shown[:barsShown]
+		shown = shown[:maxBars]
 	}
 	s := htmlpage.Section{ID: id, Title: title, Lead: lead}
 	t := htmlpage.Table{Caption: title, Head: append(htmlpage.TextColumns(heading), htmlpage.NumberColumns("Tokens", "Share")...)}
@@ -151,7 +151,7 @@ func barSection(d *report.Dimension, id, title, lead, heading string) htmlpage.S
 	}
 	var values []htmlpage.Value
 	for _, v := range shown {
-		t.Rows = append(t.Rows, row(untrusted(v.Value, 120), v.Total, share(v.Total)))
+		t.Rows = append(t.Rows, newRow(untrustedField(v.Value, 120), v.Total, share(v.Total)))
 		values = append(values, htmlpage.Value{Name: v.Value, N: v.Total})
 	}
 	if others.Total > 0 {
@@ -159,7 +159,7 @@ func barSection(d *report.Dimension, id, title, lead, heading string) htmlpage.S
 		if others.Untracked > 0 {
 			name = fmt.Sprintf("other values: %s, plus more that were too numerous to track individually (%s)", grouped.Thousands(others.Values), grouped.Plural(others.Untracked, "token", "tokens"))
 		}
-		t.Rows = append(t.Rows, row(name, others.Total, share(others.Total)))
+		t.Rows = append(t.Rows, newRow(name, others.Total, share(others.Total)))
 	}
 	s.Tables = []htmlpage.Table{t}
 	if len(values) > 0 {
@@ -171,7 +171,7 @@ func barSection(d *report.Dimension, id, title, lead, heading string) htmlpage.S
 // securitySection returns the section that plots rejections and security events. Each row
 // has its own scale, so that a large number of rejections cannot hide a single refresh
 // token reuse.
-func securitySection(r *report.Report, c columns) htmlpage.Section {
+func securitySection(r *report.Report, c timeAxis) htmlpage.Section {
 	s := htmlpage.Section{
 		ID: "security", Title: "Rejections and security events",
 		Lead: "No rejected requests, suspicious refreshes, or revoked tokens or sessions were recorded.",
@@ -200,9 +200,9 @@ func securitySection(r *report.Report, c columns) htmlpage.Section {
 	if !slices.ContainsFunc(all, func(s htmlpage.Series) bool { return s.Total() > 0 }) {
 		return s
 	}
-	s.Lead = fmt.Sprintf("Counts per %s. Each row has its own scale.", c.per)
+	s.Lead = fmt.Sprintf("Counts per %s. Each row has its own scale.", c.interval)
 	s.Plot = c.Strips("security-plot", "Rejections and security events over time", all)
-	s.Tables = []htmlpage.Table{c.Table("Rejections and security events per "+c.per, all, false)}
+	s.Tables = []htmlpage.Table{c.Table("Rejections and security events per "+c.interval, all, false)}
 	return s
 }
 

@@ -20,7 +20,7 @@ func summarySections(r *report.Report) []htmlpage.Section {
 		ID: "reconciliation", Title: "Reconciliation",
 		Lead: "Signet issues the tokens that services and users authenticate with. For each token, Signet writes an issuance record, and Vault " +
 			"then signs the token with a key that is held in Vault. Vault keeps an independent audit log. This report reconciles the two logs.",
-		Cards:  []htmlpage.Card{comparisonCard(&r.Comparison), periodCard(r), signatureCard(&r.Comparison), exposureCard(r), seenCard(&r.Comparison), acceptedCard(&r.Comparison)},
+		Cards:  []htmlpage.Card{comparisonCard(&r.Comparison), periodCard(r), signatureCard(&r.Comparison), exposureCard(r), apiLogCard(&r.Comparison), acceptedCard(&r.Comparison)},
 		Tables: []htmlpage.Table{originTable(r.Keys.Origins)},
 	}
 	if len(r.Comparison.Accepted) > 0 {
@@ -112,7 +112,7 @@ func exposureCard(r *report.Report) htmlpage.Card {
 		}
 	}
 	requests := r.Dimension(report.KeyRequests)
-	if exports := requests.Of(string(keychange.Exported)) + requests.Of(string(keychange.BackedUp)); exports > 0 {
+	if exports := requests.TotalFor(string(keychange.Exported)) + requests.TotalFor(string(keychange.BackedUp)); exports > 0 {
 		exposed = append(exposed, grouped.Plural(exports, "export or backup", "exports and backups")+" in Vault's audit log")
 	}
 	switch {
@@ -130,7 +130,7 @@ func exposureCard(r *report.Report) htmlpage.Card {
 	return card
 }
 
-func seenCard(c *report.Comparison) htmlpage.Card {
+func apiLogCard(c *report.Comparison) htmlpage.Card {
 	card := htmlpage.Card{Name: "Tokens in API logs", Value: grouped.Plural(c.Seen, "use", "uses")}
 	switch unknown := c.Findings[reconcile.UnknownToken]; {
 	case unknown > 0:
@@ -158,18 +158,18 @@ func acceptedTable(accepted []reconcile.Row) htmlpage.Table {
 	}
 	for i := range accepted {
 		r := &accepted[i]
-		by := r.Identity
+		actor := r.Identity
 		if r.Address != "" {
-			by += " from " + r.Address + ": " + r.Request
+			actor += " from " + r.Address + ": " + r.Request
 		}
-		t.Rows = append(t.Rows, row(
-			r.First, r.Count, untrusted(r.Description, 300), untrusted(by, 260), untrusted(cmp.Or(r.AcceptedBy, "not specified"), 80), untrusted(cmp.Or(r.Reason, "no reason given"), 300),
+		t.Rows = append(t.Rows, newRow(
+			r.First, r.Count, untrustedField(r.Description, 300), untrustedField(actor, 260), untrustedField(cmp.Or(r.AcceptedBy, "not specified"), 80), untrustedField(cmp.Or(r.Reason, "no reason given"), 300),
 		))
 	}
 	return t
 }
 
-var origins = map[string]string{
+var originLabels = map[string]string{
 	"": "unknown", report.CreatedInVault: "generated in Vault", report.PlannedImport: "imported, as declared in signet.yaml", report.Import: "imported", report.Backup: "restored from a backup",
 }
 
@@ -177,7 +177,7 @@ func originTable(all []report.Origin) htmlpage.Table {
 	t := htmlpage.Table{Caption: "Key origins", Head: htmlpage.TextColumns("Key", "Origin", "Outside Vault", "Source")}
 	for i := range all {
 		origin := &all[i]
-		outside, source := htmlpage.Plain("never"), sources[origin.Source]+", "+htmlpage.Timestamp(origin.AsOf)
+		outside, source := htmlpage.Plain("never"), sourceLabels[origin.Source]+", "+htmlpage.Timestamp(origin.AsOf)
 		switch {
 		case len(origin.Exposures) > 0:
 			outside = htmlpage.Field{Text: strings.Join(origin.Exposures, ", and "), Class: "bad"}
@@ -186,7 +186,7 @@ func originTable(all []report.Origin) htmlpage.Table {
 		case origin.From == "":
 			outside, source = htmlpage.Field{Text: "unknown", Class: "warn"}, ""
 		}
-		t.Rows = append(t.Rows, row(untrusted(origin.Key, 60), origins[origin.From], outside, source))
+		t.Rows = append(t.Rows, newRow(untrustedField(origin.Key, 60), originLabels[origin.From], outside, source))
 	}
 	return t
 }

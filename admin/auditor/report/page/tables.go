@@ -17,8 +17,8 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-// row builds a table row from strings, numbers, times and fields.
-func row(values ...any) []htmlpage.Field {
+// newRow builds a table row from strings, numbers, times and fields.
+func newRow(values ...any) []htmlpage.Field {
 	out := make([]htmlpage.Field, 0, len(values))
 	for _, v := range values {
 		switch v := v.(type) {
@@ -39,7 +39,7 @@ func row(values ...any) []htmlpage.Field {
 
 // untrustedField returns a table field for a string that a Signet client or a Vault user
 // controls. The string is sanitized for display and truncated to the given limit.
-func untrusted(text string, limit int) htmlpage.Field {
+func untrustedField(text string, limit int) htmlpage.Field {
 	return htmlpage.Plain(htmlpage.Display(text, limit))
 }
 
@@ -56,22 +56,22 @@ func omittedNote(n int) string {
 func countTable(d *report.Dimension, limit int, caption, valueHeading, countHeading string) htmlpage.Table {
 	t := htmlpage.Table{Caption: caption, Head: append(htmlpage.TextColumns(valueHeading), htmlpage.NumberColumns(countHeading)...)}
 	for _, v := range d.Values {
-		t.Rows = append(t.Rows, row(untrusted(v.Value, limit), v.Total))
+		t.Rows = append(t.Rows, newRow(untrustedField(v.Value, limit), v.Total))
 	}
 	if d.Others != nil {
-		t.Rows = append(t.Rows, row("others", d.Others.Total))
+		t.Rows = append(t.Rows, newRow("others", d.Others.Total))
 	}
 	return t
 }
 
-var verdicts = map[report.AgeVerdict]struct{ text, class string }{
+var verdictLabels = map[report.AgeVerdict]struct{ text, class string }{
 	report.WithinLimits:       {"OK", "good"},
 	report.UnknownAge:         {"age unknown", "warn"},
 	report.OverRotationPeriod: {"rotation period exceeded", "warn"},
 	report.OverCryptoperiod:   {"CRYPTOPERIOD EXCEEDED", "bad"},
 }
 
-var sources = map[report.Source]string{
+var sourceLabels = map[report.Source]string{
 	report.FromVault: "Vault", report.FromLog: "Vault's audit log", report.FromRecords: "issuance records",
 }
 
@@ -110,11 +110,11 @@ func ageRow(v *report.VersionAge) []htmlpage.Field {
 	if !v.LastSigned.IsZero() {
 		lastToken, ageLastSigned = htmlpage.At(v.LastSigned), age(v.AgeLastSigned)
 	}
-	source := sources[v.Source]
+	source := sourceLabels[v.Source]
 	if !v.AsOf.IsZero() {
 		source += ", " + htmlpage.Timestamp(v.AsOf)
 	}
-	return row(
+	return newRow(
 		versionName(v.Ring, v.Version), cmp.Or(stateOf(v), "not listed"), v.CreatedAt, age(v.AgeSeconds),
 		htmlpage.Age(seconds(v.RotationPeriodSeconds)), lastToken, ageLastSigned, versionVerdict(v), source,
 	)
@@ -130,7 +130,7 @@ func stateOf(v *report.VersionAge) string {
 // versionVerdict returns the field that shows v's age verdict. A revoked version is marked
 // as revoked and is never shown as OK.
 func versionVerdict(v *report.VersionAge) htmlpage.Field {
-	age := verdicts[v.Verdict]
+	age := verdictLabels[v.Verdict]
 	switch {
 	case !v.Revoked:
 		return htmlpage.Field{Text: age.text, Class: age.class}
@@ -142,7 +142,7 @@ func versionVerdict(v *report.VersionAge) htmlpage.Field {
 
 // ageBar returns the bar that represents v in the age chart. The age of v must be known.
 func ageBar(v *report.VersionAge) htmlpage.AgeItem {
-	class := verdicts[v.Verdict].class
+	class := verdictLabels[v.Verdict].class
 	mayStillSign := !v.Revoked && (v.State == lifecycle.Active || v.State == lifecycle.Published)
 	if v.Verdict == report.WithinLimits && !mayStillSign {
 		class = "idle" // the age limits do not apply to versions that no longer sign
@@ -161,16 +161,16 @@ func findingSection(c *report.Comparison) htmlpage.Section {
 	advice := htmlpage.Table{Caption: "Recommended actions", Head: htmlpage.TextColumns("Finding", "Action")}
 	for i := range c.Timeline {
 		r := &c.Timeline[i]
-		timeline.Rows = append(timeline.Rows, row(
-			r.First, r.Last, r.Count, kindLabel(r.Kind), untrusted(r.Description, 300), untrusted(r.Identity, 80), untrusted(r.Address, 60), untrusted(cmp.Or(r.Request, r.Replica), 120),
+		timeline.Rows = append(timeline.Rows, newRow(
+			r.First, r.Last, r.Count, kindLabel(r.Kind), untrustedField(r.Description, 300), untrustedField(r.Identity, 80), untrustedField(r.Address, 60), untrustedField(cmp.Or(r.Request, r.Replica), 120),
 		))
 	}
 	for _, kind := range reconcile.Kinds {
 		if c.Findings[kind] > 0 {
-			advice.Rows = append(advice.Rows, row(kindLabel(kind), kind.Advice()))
+			advice.Rows = append(advice.Rows, newRow(kindLabel(kind), kind.Advice()))
 		}
 		for _, command := range reconcile.RevokeCommands(c.Timeline, kind) {
-			advice.Rows = append(advice.Rows, row(kindLabel(kind), untrusted(command, 300)))
+			advice.Rows = append(advice.Rows, newRow(kindLabel(kind), untrustedField(command, 300)))
 		}
 	}
 	return htmlpage.Section{
@@ -187,7 +187,7 @@ func exportTable(k *report.Keys) htmlpage.Table {
 		c := &k.Changes.Listed[i]
 		if c.Kind == keychange.Exported || c.Kind == keychange.BackedUp {
 			method := strings.ReplaceAll(string(c.Kind), "_", " ")
-			t.Rows = append(t.Rows, row(c.Time, untrusted(c.Key, 60), method, untrusted(c.Name(), 80), untrusted(c.RequestID, 60)))
+			t.Rows = append(t.Rows, newRow(c.Time, untrustedField(c.Key, 60), method, untrustedField(c.Name(), 80), untrustedField(c.RequestID, 60)))
 		}
 	}
 	return t
@@ -216,9 +216,9 @@ func changeSection(r *report.Report) htmlpage.Section {
 		if c.NoResponse {
 			kind.Text += " (requested; no response logged)"
 		}
-		all.Rows = append(all.Rows, row(
-			c.Time, untrusted(c.Key, 60), kind, untrusted(c.Detail, 120), untrusted(c.Name(), 80), identity(c.EntityID),
-			untrusted(c.RemoteAddress, 60), untrusted(c.RequestID, 60),
+		all.Rows = append(all.Rows, newRow(
+			c.Time, untrustedField(c.Key, 60), kind, untrustedField(c.Detail, 120), untrustedField(c.Name(), 80), entityField(c.EntityID),
+			untrustedField(c.RemoteAddress, 60), untrustedField(c.RequestID, 60),
 		))
 	}
 	s.Tables = []htmlpage.Table{countTable(r.Dimension(report.Rotations), 160, "Rotations by identity", "Identity", "Rotations"), all}
@@ -227,7 +227,7 @@ func changeSection(r *report.Report) htmlpage.Section {
 
 // entityField returns a non-wrapping field that shows a Vault entity ID. If the ID is
 // hashed, the field shows only the beginning of the hash.
-func identity(text string) htmlpage.Field {
+func entityField(text string) htmlpage.Field {
 	const prefixLen = len("hmac-sha256:") + 8
 	if strings.HasPrefix(text, "hmac-sha256:") && len(text) > prefixLen {
 		return htmlpage.Field{Text: text[:prefixLen] + "…", Class: "whole"}
@@ -244,9 +244,9 @@ func eventTable(e *report.Events) htmlpage.Table {
 		if event.Logout() {
 			continue
 		}
-		t.Rows = append(t.Rows, row(
-			event.Time, untrusted(event.Kind, 60), untrusted(cmp.Or(event.ClientID, event.User), 60), untrusted(cmp.Or(event.Subject, event.Owner), 60),
-			untrusted(cmp.Or(event.SID, event.JTI), 60), untrusted(event.Reason, 80), fmt.Sprintf("%s, seq %d", htmlpage.Display(event.Replica, 40), event.Seq),
+		t.Rows = append(t.Rows, newRow(
+			event.Time, untrustedField(event.Kind, 60), untrustedField(cmp.Or(event.ClientID, event.User), 60), untrustedField(cmp.Or(event.Subject, event.Owner), 60),
+			untrustedField(cmp.Or(event.SID, event.JTI), 60), untrustedField(event.Reason, 80), fmt.Sprintf("%s, seq %d", htmlpage.Display(event.Replica, 40), event.Seq),
 		))
 	}
 	return t
@@ -263,7 +263,7 @@ func coverageTable(c *report.Coverage) htmlpage.Table {
 		if r.Breaks > 0 {
 			broken.Class = "bad"
 		}
-		t.Rows = append(t.Rows, row(untrusted(r.Name, 80), r.From, r.To, r.Records, r.FirstSeq, r.Starts, r.Stops, r.Torn, broken))
+		t.Rows = append(t.Rows, newRow(untrustedField(r.Name, 80), r.From, r.To, r.Records, r.FirstSeq, r.Starts, r.Stops, r.Torn, broken))
 	}
 	if v := c.VaultLog; v != nil {
 		t.Note += fmt.Sprintf(" Vault's audit log was read from %s to %s.", htmlpage.Timestamp(v.From), htmlpage.Timestamp(v.To))
@@ -278,7 +278,7 @@ func breakTable(b *report.Breaks) htmlpage.Table {
 	}
 	for _, listed := range b.Listed {
 		line := htmlpage.Field{Text: fmt.Sprint(listed.Line), Number: true}
-		t.Rows = append(t.Rows, row(untrusted(listed.File, 160), line, untrusted(listed.Replica, 80), untrusted(listed.Problem, 300)))
+		t.Rows = append(t.Rows, newRow(untrustedField(listed.File, 160), line, untrustedField(listed.Replica, 80), untrustedField(listed.Problem, 300)))
 	}
 	if hidden := b.Count - len(b.Listed); hidden > 0 {
 		t.Note = fmt.Sprintf("%s not shown. Run \"signet audit reconcile\" to list all breaks.", grouped.Plural(hidden, "more break is", "more breaks are"))
@@ -297,17 +297,17 @@ func outcomeTable(r *report.Report) htmlpage.Table {
 		{string(audit.OutcomeUnknown), "unknown: no response from Vault"},
 		{report.NoOutcome, "none: the process crashed, or the records end before the outcome"},
 	} {
-		t.Rows = append(t.Rows, row(o.text, r.Dimension(report.IntentRecords).Of(o.name), r.Dimension(report.Canaries).Of(o.name)))
+		t.Rows = append(t.Rows, newRow(o.text, r.Dimension(report.IntentRecords).TotalFor(o.name), r.Dimension(report.Canaries).TotalFor(o.name)))
 	}
 	return t
 }
 
 func rulesTable(rules *logmerge.Rules) htmlpage.Table {
 	t := htmlpage.Table{Caption: "Rules used to evaluate the logs", Head: htmlpage.TextColumns("Rules", "Version or SHA-256")}
-	t.Rows = append(t.Rows, row("Signet", rules.Signet))
+	t.Rows = append(t.Rows, newRow("Signet", rules.Signet))
 	for _, f := range []*logmerge.File{rules.Config, rules.Accepted} {
 		if f != nil {
-			t.Rows = append(t.Rows, row(untrusted(f.File, 160), f.SHA256))
+			t.Rows = append(t.Rows, newRow(untrustedField(f.File, 160), f.SHA256))
 		}
 	}
 	return t
@@ -319,7 +319,7 @@ func sourceTable(s *report.Sources) htmlpage.Table {
 		Head:    slices.Concat(htmlpage.TextColumns("File", "Log"), htmlpage.NumberColumns("Bytes"), htmlpage.TextColumns("SHA-256")),
 	}
 	for _, f := range s.Files {
-		t.Rows = append(t.Rows, row(untrusted(f.File, 160), f.Log, f.Bytes, f.SHA256))
+		t.Rows = append(t.Rows, newRow(untrustedField(f.File, 160), f.Log, f.Bytes, f.SHA256))
 	}
 	return t
 }

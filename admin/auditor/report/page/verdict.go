@@ -18,10 +18,10 @@ type clause struct{ text, class string }
 // verdict summarizes r in one sentence. The sentence is shown in green only if the issuance
 // records agree with Vault's audit log and nothing needs attention.
 func verdict(r *report.Report) *htmlpage.Verdict {
-	logs, concerns := comparisonClause(r), concerns(r)
-	v := &htmlpage.Verdict{Class: logs.class}
+	comparison, concerns := comparisonClause(r), listConcerns(r)
+	v := &htmlpage.Verdict{Class: comparison.class}
 	if len(concerns) == 0 {
-		v.Text = fmt.Sprintf("No key revocations or security events were recorded; %s.", logs.text)
+		v.Text = fmt.Sprintf("No key revocations or security events were recorded; %s.", comparison.text)
 		return v
 	}
 	texts := make([]string, len(concerns))
@@ -31,7 +31,7 @@ func verdict(r *report.Report) *htmlpage.Verdict {
 			v.Class = c.class
 		}
 	}
-	v.Text = fmt.Sprintf("Review needed: %s; %s.", joinClauses(texts), logs.text)
+	v.Text = fmt.Sprintf("Review needed: %s; %s.", joinClauses(texts), comparison.text)
 	return v
 }
 
@@ -50,7 +50,7 @@ func comparisonClause(r *report.Report) clause {
 
 // listConcerns returns a clause for everything that needs attention, starting with key
 // exposure. Each clause has the class "warn" or "bad".
-func concerns(r *report.Report) (all []clause) {
+func listConcerns(r *report.Report) (all []clause) {
 	add := func(applies bool, text, class string) {
 		if applies {
 			all = append(all, clause{text, class})
@@ -66,7 +66,7 @@ func concerns(r *report.Report) (all []clause) {
 	// key revocation.
 	if s.RevokedKeys == 0 {
 		count(s.Emergencies, "emergency key change was made", "emergency key changes were made", "warn")
-		add(s.Emergencies == 0 && r.Dimension(report.Commands).Of(audit.KeysRevoke) > 0, "an operator ran signet keys revoke", "warn")
+		add(s.Emergencies == 0 && r.Dimension(report.Commands).TotalFor(audit.KeysRevoke) > 0, "an operator ran signet keys revoke", "warn")
 	}
 	count(s.Reuse, "refresh token was reused", "refresh tokens were reused", "bad")
 	count(s.OtherSecurity, "suspicious refresh was detected", "suspicious refreshes were detected", "bad")
@@ -115,9 +115,9 @@ func revokedTable(keys []report.RevokedKey) htmlpage.Table {
 		Note: "Signet rejects all tokens signed with these keys. An API may accept them until it refreshes the JWKS.",
 	}
 	for _, k := range keys {
-		orUnknown := func(text string) htmlpage.Field { return untrusted(cmp.Or(text, "unknown"), 80) }
+		orUnknown := func(text string) htmlpage.Field { return untrustedField(cmp.Or(text, "unknown"), 80) }
 		name := htmlpage.Field{Text: versionName(k.Ring, k.Version), Class: "bad"}
-		t.Rows = append(t.Rows, row(name, htmlpage.Code(cmp.Or(k.KID, "unknown")), k.Time, orUnknown(k.User), orUnknown(k.Identity)))
+		t.Rows = append(t.Rows, newRow(name, htmlpage.Code(cmp.Or(k.KID, "unknown")), k.Time, orUnknown(k.User), orUnknown(k.Identity)))
 	}
 	return t
 }

@@ -21,67 +21,67 @@ import (
 const revokedKID = "PC4QlcUYcW5I5nWsWfnfFQcGwWfIkPFwQbs0nrRcLlE"
 
 // oneTokenHistory returns a history in which version 1 of the first ring signed one token.
-func oneToken() *history {
-	h := newHistory(begin.Add(hour), lifecycle.RingConfig{Name: rings[0], Policy: policy})
-	h.sign(begin, "signet-0", audit.Record{Event: audit.EventToken, ClientID: "orders", Ring: rings[0], KeyVersion: 1, KID: revokedKID}, audit.OutcomeIssued)
+func oneTokenHistory() *history {
+	h := newHistory(startTime.Add(hour), lifecycle.RingConfig{Name: rings[0], Policy: policy})
+	h.sign(startTime, "signet-0", audit.Record{Event: audit.EventToken, ClientID: "orders", Ring: rings[0], KeyVersion: 1, KID: revokedKID}, audit.OutcomeIssued)
 	return h
 }
 
 // reportWithVerdict finishes h and returns its report, with the given reconciliation
 // verdict.
-func compared(h *history, verdict reconcile.Verdict) *report.Report {
-	h.Finish(&vaultlog.Stats{Span: logscan.Span{From: begin, To: begin.Add(hour)}}, &records.Summary{})
+func reportWithVerdict(h *history, verdict reconcile.Verdict) *report.Report {
+	h.Finish(&vaultlog.Stats{Span: logscan.Span{From: startTime, To: startTime.Add(hour)}}, &records.Summary{})
 	r := h.Report()
-	r.Compared(report.Comparison{Verdict: string(verdict), From: begin, To: begin.Add(hour)})
+	r.SetComparison(report.Comparison{Verdict: string(verdict), From: startTime, To: startTime.Add(hour)})
 	return r
 }
 
 // revocationReport returns a report that covers an emergency key revocation. The issuance
 // records agree with Vault's audit log.
-func afterRevocation() *report.Report {
-	h, at := oneToken(), begin.Add(time.Minute)
-	state := transit.KeyData{Ring: lifecycle.Ring{Latest: 2, MinDecryption: 1}, Keys: versions{"1": {CreationTime: begin}, "2": {CreationTime: at}}}
+func revocationReport() *report.Report {
+	h, at := oneTokenHistory(), startTime.Add(time.Minute)
+	state := transit.KeyData{Ring: lifecycle.Ring{Latest: 2, MinDecryption: 1}, Keys: versions{"1": {CreationTime: startTime}, "2": {CreationTime: at}}}
 	h.addKeyRequest(at, rings[0], keychange.Rotate, state, "8d5b3a52-2f7e-4a35-9d51-d8ab3c1f5a11")
 	state.MinEncryption, state.MinDecryption = 2, 2
 	h.addKeyRequest(at, rings[0], keychange.Configure, state, "9d5b3a52-2f7e-4a35-9d51-d8ab3c1f5a12")
-	h.add(at, "signet-0.commands", audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: hostile[0], Flags: []string{"--kid=" + revokedKID}})
-	return compared(h, reconcile.Clean)
+	h.add(at, "signet-0.commands", audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: hostileNames[0], Flags: []string{"--kid=" + revokedKID}})
+	return reportWithVerdict(h, reconcile.Clean)
 }
 
 func TestVerdict(t *testing.T) {
-	const agree = "the issuance records agree with Vault's audit log."
-	const quiet = "No key revocations or security events were recorded; "
-	with := func(r audit.Record) *history {
-		h := oneToken()
-		h.add(begin.Add(time.Minute), "signet-0", r)
+	const logsAgreeText = "the issuance records agree with Vault's audit log."
+	const noEventsText = "No key revocations or security events were recorded; "
+	historyWith := func(r audit.Record) *history {
+		h := oneTokenHistory()
+		h.add(startTime.Add(time.Minute), "signet-0", r)
 		return h
 	}
-	broken := with(audit.Record{Event: audit.EventRefresh, Kind: "reuse"})
-	broken.Problem(chainBreak)
-	opening := regexp.MustCompile(`</h1>\n<p class="card verdict (\w+)">([^<]+)</p>`)
+	brokenHistory := historyWith(audit.Record{Event: audit.EventRefresh, Kind: "reuse"})
+	brokenHistory.Problem(chainBreak)
+	verdictPattern := regexp.MustCompile(`</h1>\n<p class="card verdict (\w+)">([^<]+)</p>`)
 	for name, c := range map[string]struct {
 		report      *report.Report
 		class, text string
 	}{
-		"clean":        {compared(oneToken(), reconcile.Clean), "good", quiet + agree},
-		"logout":       {compared(with(audit.Record{Event: audit.EventRevoked, SID: "s"}), reconcile.Clean), "good", quiet + agree},
-		"not compared": {compared(oneToken(), report.NotCompared), "warn", quiet + "the issuance records were not compared with Vault's audit log."},
-		"inconclusive": {compared(oneToken(), reconcile.Inconclusive), "warn", quiet + "the comparison with Vault's audit log was inconclusive."},
-		"revoked key":  {afterRevocation(), "warn", "Review needed: 1 key version was revoked; " + agree},
+		"clean":        {reportWithVerdict(oneTokenHistory(), reconcile.Clean), "good", noEventsText + logsAgreeText},
+		"logout":       {reportWithVerdict(historyWith(audit.Record{Event: audit.EventRevoked, SID: "s"}), reconcile.Clean), "good", noEventsText + logsAgreeText},
+		"not compared": {reportWithVerdict(oneTokenHistory(), report.NotCompared), "warn", noEventsText + "the issuance records were not compared with Vault's audit log."},
+		"inconclusive": {reportWithVerdict(oneTokenHistory(), reconcile.Inconclusive), "warn", noEventsText + "the comparison with Vault's audit log was inconclusive."},
+		"revoked key":  {revocationReport(), "warn", "Review needed: 1 key version was revoked; " + logsAgreeText},
 		"revocation of an unknown key": {
-			compared(with(audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke}), reconcile.Clean),
-			"warn", "Review needed: an operator ran signet keys revoke; " + agree,
+			reportWithVerdict(historyWith(audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke}), reconcile.Clean),
+			"warn", "Review needed: an operator ran signet keys revoke; " + logsAgreeText,
 		},
 		"findings": {
-			compared(oneToken(), reconcile.Found),
+			reportWithVerdict(oneTokenHistory(), reconcile.Found),
 			"bad", "Review needed: reconciliation reported findings; the issuance records do not agree with Vault's audit log.",
 		},
 		"broken chain and reuse": {
-			compared(broken, reconcile.Clean),
-			"bad", "Review needed: the hash chain of the records is broken and 1 refresh token was reused; " + agree,
+			reportWithVerdict(brokenHistory, reconcile.Clean),
+			"bad", "Review needed: the hash chain of the records is broken and 1 refresh token was reused; " + logsAgreeText,
 		},
 	} {
-		got := opening.FindStringSubmatch(string(render(t, c.report)))
+		got := verdictPattern.FindStringSubmatch(string(render(t, c.report)))
 		if got == nil || got[1] != c.class || html.UnescapeString(got[2]) != c.text {
 			t.Errorf("%s: got verdict %q, want %s: %s", name, got, c.class, c.text)
 		}
@@ -89,16 +89,16 @@ func TestVerdict(t *testing.T) {
 }
 
 func TestRevocationComesFirst(t *testing.T) {
-	page := string(render(t, afterRevocation()))
-	_, first, _ := strings.Cut(page, "<section")
-	first, _, _ = strings.Cut(first, "</section>")
+	page := string(render(t, revocationReport()))
+	_, firstSection, _ := strings.Cut(page, "<section")
+	firstSection, _, _ = strings.Cut(firstSection, "</section>")
 	for _, want := range []string{"signet-es256 v1", revokedKID, "signet keys revoke", "&lt;script&gt;"} {
-		if !strings.Contains(first, want) {
+		if !strings.Contains(firstSection, want) {
 			t.Errorf("first section does not contain %q", want)
 		}
 	}
-	_, ages, _ := strings.Cut(page, "<caption>Key versions")
-	row := regexp.MustCompile(`signet-es256 v1<.*`).FindString(ages)
+	_, versionsTable, _ := strings.Cut(page, "<caption>Key versions")
+	row := regexp.MustCompile(`signet-es256 v1<.*`).FindString(versionsTable)
 	if !strings.Contains(row, ">REVOKED<") || strings.Contains(row, "good") {
 		t.Errorf("got row %s, want it marked as revoked", row)
 	}

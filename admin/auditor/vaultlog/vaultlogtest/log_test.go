@@ -102,14 +102,14 @@ func configOf(t *testing.T, rec *recording, c *recordedCase, request *loggedLine
 
 func batchOf(c *recordedCase, request, response *loggedLine) vaultlogtest.Batch {
 	b := vaultlogtest.Batch{
-		Time: request.Time, Took: response.Time.Sub(request.Time), ID: request.Request.ID,
+		Time: request.Time, Duration: response.Time.Sub(request.Time), ID: request.Request.ID,
 		Verb: c.Verb, Key: c.Key, Hash: strings.TrimPrefix(c.Rest, "/"), Version: c.Version, Params: c.Params,
 		Single: c.Single,
 		// For a rejected request, Vault logs a generic error such as "invalid request" in
 		// plaintext. The specific reason that it returned to the caller is logged only as a
 		// hash.
-		Error:    response.Error,
-		Rejected: strings.Join(c.Errors, ""),
+		Error:     response.Error,
+		DataError: strings.Join(c.Errors, ""),
 	}
 	for i, recorded := range c.Items {
 		it := vaultlogtest.Item{Input: recorded.Input, Reference: recorded.Reference}
@@ -131,7 +131,7 @@ func TestDefaults(t *testing.T) {
 	if err := log.Write(vaultlogtest.Batch{Time: at, Key: "k", Version: 2, Items: []vaultlogtest.Item{{Input: "aQ==", Reference: "j"}}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := log.Request(vaultlogtest.Request{Time: at, Path: "sys/mounts/transit/tune", Lost: true}); err != nil {
+	if err := log.Request(vaultlogtest.Request{Time: at, Path: "sys/mounts/transit/tune", ResponseLost: true}); err != nil {
 		t.Fatal(err)
 	}
 	lines := strings.Split(got.String(), "\n")

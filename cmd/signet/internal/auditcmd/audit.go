@@ -84,28 +84,28 @@ func expandGlobs(flag string, values []string) ([]string, error) {
 	var files []string
 	for _, value := range values {
 		_, statErr := os.Lstat(value)
-		glob := statErr != nil && strings.ContainsAny(value, "*?[") // an existing file name is taken literally
-		if !glob {
+		isPattern := statErr != nil && strings.ContainsAny(value, "*?[") // an existing file name is taken literally
+		if !isPattern {
 			files = append(files, value)
 			continue
 		}
-		found, err := filepath.Glob(value)
-		if err != nil || len(found) == 0 {
+		matches, err := filepath.Glob(value)
+		if err != nil || len(matches) == 0 {
 			return nil, cli.Usagef("--%s %s: no matching files", flag, value)
 		}
-		files = append(files, found...)
+		files = append(files, matches...)
 	}
 	return files, nil
 }
 
 // parseTimeSpan parses --since and --until. If a flag is omitted, that end of the span is
 // unbounded.
-func timeSpan(since, until string) (span logscan.Span, err error) {
-	span.From, err = timeFlag("since", since)
+func parseTimeSpan(since, until string) (span logscan.Span, err error) {
+	span.From, err = parseTimeFlag("since", since)
 	if err != nil {
 		return span, err
 	}
-	span.To, err = timeFlag("until", until)
+	span.To, err = parseTimeFlag("until", until)
 	if err != nil {
 		return span, err
 	}
@@ -119,7 +119,7 @@ func timeSpan(since, until string) (span logscan.Span, err error) {
 // timeHelp lists the formats that parseTimeFlag accepts.
 const timeHelp = "an RFC 3339 time, a date, yesterday, today, or an age such as 1h or 7d"
 
-func timeFlag(name, text string) (time.Time, error) {
+func parseTimeFlag(name, text string) (time.Time, error) {
 	midnight := time.Now().UTC().Truncate(24 * time.Hour)
 	switch text {
 	case "":

@@ -59,7 +59,7 @@ func TestOversizedFlagFiles(t *testing.T) {
 	clitest.WantContains(t, stderr, "--jwks "+huge, "the limit is 1 MiB")
 }
 
-func TestFindingDatedYear9999IsPrinted(t *testing.T) {
+func TestFindingWithFarFutureTimestamp(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	now := f.now
 	f.now = time.Date(9999, 12, 31, 23, 0, 0, 0, time.UTC)

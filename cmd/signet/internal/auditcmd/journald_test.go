@@ -12,7 +12,7 @@ import (
 
 // formatJournal formats log as `journalctl -o json` would. Without --all, journalctl
 // replaces messages that are longer than 4,096 bytes with null.
-func journalOf(t *testing.T, log, unit string) string {
+func formatJournal(t *testing.T, log, unit string) string {
 	t.Helper()
 	var b strings.Builder
 	for line := range strings.Lines(log) {
@@ -32,10 +32,10 @@ func journalOf(t *testing.T, log, unit string) string {
 // An attacker's batch of 100 signatures produces log lines so long that journalctl omits
 // them, so the result must be inconclusive. Omitted lines from other programs must not
 // affect the result.
-func TestJournalWithoutLongLines(t *testing.T) {
+func TestJournalOmitsLongLines(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
-	benign := journalOf(t, f.vaultLog.String(), "vault.service") + journalOf(t, strings.Repeat("x", 5000)+"\n", "backup.service")
-	attack := vaultlogtest.Batch{Time: f.now, Key: "es", Version: 1, By: vaultlogtest.Identity{Accessor: "attacker", Address: "10.0.0.66"}}
+	benignJournal := formatJournal(t, f.vaultLog.String(), "vault.service") + formatJournal(t, strings.Repeat("x", 5000)+"\n", "backup.service")
+	attack := vaultlogtest.Batch{Time: f.now, Key: "es", Version: 1, Requester: vaultlogtest.Identity{Accessor: "attacker", Address: "10.0.0.66"}}
 	for range 100 {
 		attack.Items = append(attack.Items, vaultlogtest.Item{Input: "Zm9yZ2Vk", Reference: "x"})
 	}
@@ -43,15 +43,15 @@ func TestJournalWithoutLongLines(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.reconcile(clitest.ExitFound)
-	withAttack := journalOf(t, f.vaultLog.String(), "vault.service")
+	attackJournal := formatJournal(t, f.vaultLog.String(), "vault.service")
 
 	f.vaultLog.Reset()
-	f.vaultLog.WriteString(withAttack)
+	f.vaultLog.WriteString(attackJournal)
 	stdout, _ := f.reconcile(clitest.ExitFailed)
 	clitest.WantContains(t, stdout, "damaged_log: 2\n", "journalctl --all")
 
 	f.vaultLog.Reset()
-	f.vaultLog.WriteString(benign)
+	f.vaultLog.WriteString(benignJournal)
 	stdout, _ = f.reconcile(clitest.ExitOK)
 	clitest.WantContains(t, stdout, "no findings")
 }

@@ -47,7 +47,7 @@ type comparisonOptions struct {
 	roles  []string // additional Vault roles that Signet uses
 
 	replicas []string // nil if unknown
-	seen     []string // API and gateway logs from --seen
+	seenLogs []string // API and gateway logs from --seen
 }
 
 // addFlags adds the shared flags, except for --since and --until, whose help text differs
@@ -57,19 +57,19 @@ func (o *comparisonOptions) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "path of the audit device that wrote the log")
 	flags.StringVar(&o.accept, "accept", "", "file that lists the IDs of approved findings")
 	flags.StringArrayVar(&o.roles, "role", nil, "additional Vault role that Signet uses, if it is neither created by \"signet vault init\" nor in the configuration (repeatable)")
-	flags.StringArrayVar(&o.seen, "seen", nil, "API or gateway log that contains the tokens it accepted, or their jti and kid values (repeatable)")
+	flags.StringArrayVar(&o.seenLogs, "seen", nil, "API or gateway log that contains the tokens it accepted, or their jti and kid values (repeatable)")
 	flags.StringSliceVar(&o.replicas, "replicas", nil, "comma-separated names of all replicas that ran; the result is inconclusive if any of them has no records")
 }
 
 // expandSeenLogs expands the glob patterns in --seen and checks that the files exist. These
 // files are read last, so without this check a missing file would not be reported until the
 // end of the run.
-func (o *comparisonOptions) expandSeen() (err error) {
-	o.seen, err = expandGlobs("seen", o.seen)
+func (o *comparisonOptions) expandSeenLogs() (err error) {
+	o.seenLogs, err = expandGlobs("seen", o.seenLogs)
 	if err != nil {
 		return err
 	}
-	for _, path := range o.seen {
+	for _, path := range o.seenLogs {
 		_, statErr := os.Stat(path)
 		switch {
 		case path == logscan.Stdin && o.anyStdin():
@@ -156,7 +156,7 @@ func runReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) (e
 	if o.margin <= 0 {
 		return cli.Usagef("--margin %s: use a positive duration, such as 10s", o.margin)
 	}
-	o.span, err = timeSpan(o.since, o.until)
+	o.span, err = parseTimeSpan(o.since, o.until)
 	if err != nil {
 		return err
 	}
@@ -200,15 +200,15 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 	if empty || slices.Contains(o.replicas, "") {
 		return nil, cli.Usagef("--replicas contains an empty name: use a comma-separated list, such as app1,app2")
 	}
-	if err := o.expandSeen(); err != nil {
+	if err := o.expandSeenLogs(); err != nil {
 		return nil, err
 	}
 	accepted, acceptedFile, err := readAccepted(o.accept)
 	if err != nil {
 		return nil, err
 	}
-	expected := connect.VaultInitConfig(cfg, vaultinit.Config{})
-	policies, err := vaultinit.KnownPolicies(expected)
+	initCfg := connect.VaultInitConfig(cfg, vaultinit.Config{})
+	policies, err := vaultinit.KnownPolicies(initCfg)
 	if err != nil {
 		return nil, err
 	}
@@ -217,11 +217,11 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 	if haveToken && err != nil {
 		return nil, err
 	}
-	roles := vaultinit.Roles(expected)
+	roles := vaultinit.Roles(initCfg)
 	c := &reconcile.Config{
 		Log:        logscan.Source{Paths: o.vaultLogs, Stdin: cmd.InOrStdin()},
 		Records:    logscan.Source{Paths: o.records, Stdin: cmd.InOrStdin()},
-		Seen:       logscan.Source{Paths: o.seen, Stdin: cmd.InOrStdin()},
+		Seen:       logscan.Source{Paths: o.seenLogs, Stdin: cmd.InOrStdin()},
 		Since:      o.span.From,
 		Until:      o.span.To,
 		Issuer:     cfg.Issuer,
@@ -230,7 +230,7 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		Keys:       reconcile.KeysOf(cfg.Rings, cfg.Refresh.MACKey, cfg.JWTs),
 		Policies:   policies,
 		Roles:      roles,
-		OtherRoles: vaultinit.OtherRoles(expected),
+		OtherRoles: vaultinit.OtherRoles(initCfg),
 		OwnRoles:   reconcile.OwnRolesOf(cfg, roles, o.roles),
 		Replicas:   o.replicas,
 		Accepted:   accepted,

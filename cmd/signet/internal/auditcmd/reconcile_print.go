@@ -87,14 +87,14 @@ func writeFindings(t cli.Table, r *reconcile.Result) {
 		t.Row("  requests: " + cmp.Or(strings.Join(f.Requests, " "), f.RequestID, cli.None))
 	}
 	for _, kind := range reconcile.Kinds {
-		kept := 0
+		listedCount := 0
 		for i := range r.Findings {
 			if r.Findings[i].Kind == kind {
-				kept++
+				listedCount++
 			}
 		}
-		if more := r.Summary.Findings[kind] - kept; more > 0 {
-			t.Row(fmt.Sprintf("and %d more %s findings, counted but not listed", more, kind))
+		if omittedCount := r.Summary.Findings[kind] - listedCount; omittedCount > 0 {
+			t.Row(fmt.Sprintf("and %d more %s findings, counted but not listed", omittedCount, kind))
 		}
 	}
 }

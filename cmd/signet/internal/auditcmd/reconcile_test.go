@@ -102,7 +102,7 @@ func (f *auditFixture) addRecord(r audit.Record) { f.records.Add(f.now, r) }
 func (f *auditFixture) sign(input, reference string) {
 	f.t.Helper()
 	err := f.log.Write(vaultlogtest.Batch{
-		Time: f.now, Key: "es", Version: 1, Items: []vaultlogtest.Item{{Input: input, Reference: reference}}, By: f.identity,
+		Time: f.now, Key: "es", Version: 1, Items: []vaultlogtest.Item{{Input: input, Reference: reference}}, Requester: f.identity,
 	})
 	f.requests++
 	if err != nil {
@@ -360,7 +360,7 @@ func TestAuditReconcileHashedLog(t *testing.T) {
 	clitest.WantContains(t, stdout, "not_judged: 1", "VAULT_TOKEN or --audit-device is missing or wrong", ", but the result is inconclusive: see not_judged below")
 	clitest.WantContains(t, stderr, "inconclusive")
 
-	hashingVault(t, "second")
+	startHashingVault(t, "second")
 	t.Setenv("VAULT_TOKEN", "auditors")
 	f.reconcile(clitest.ExitFound, "--audit-device", "second")
 	f.reconcile(clitest.ExitFailed, "--audit-device", "third")
@@ -371,7 +371,7 @@ func TestAuditReconcileHashedLog(t *testing.T) {
 // startHashingVault starts a fake Vault that serves sys/audit-hash, and points VAULT_ADDR
 // at it. Its hashes match those that vaultlogtest writes only for the device logDevice.
 // Requests for the device "forbidden" are denied.
-func hashingVault(t *testing.T, logDevice string) {
+func startHashingVault(t *testing.T, logDevice string) {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		device, ok := strings.CutPrefix(r.URL.Path, "/v1/sys/audit-hash/")
@@ -414,8 +414,8 @@ func TestNightlyReconcile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f.t = t // a synctest bubble requires its own t
 		yesterday := time.Date(2026, 3, 2, 0, 0, 0, 0, time.UTC)
-		threeInTheMorning := yesterday.Add((24 + 3) * time.Hour)
-		time.Sleep(time.Until(threeInTheMorning)) // advances the fake clock
+		runTime := yesterday.Add((24 + 3) * time.Hour)
+		time.Sleep(time.Until(runTime)) // advances the fake clock
 
 		// The logs end an hour before midnight.
 		f.now = yesterday.Add(23 * time.Hour)
@@ -444,12 +444,12 @@ func TestAuditThirdPartyJWTs(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.requests++
-	recorded := f.signJWT("app-1", withRecord)
+	recordedJWT := f.signJWT("app-1", withRecord)
 	stdout, _ := f.reconcile(clitest.ExitOK)
 	clitest.WantContains(t, stdout, "imported the key github-app at", "signatures: 6; intent records: 6 ")
 
 	f.now = f.now.Add(time.Second)
-	unrecorded := f.signJWT("app-2", withoutRecord)
+	unrecordedJWT := f.signJWT("app-2", withoutRecord)
 	// `signet audit trace` can conclude that this JWT is unrecorded only if the records
 	// extend past the time when it was signed.
 	f.now = f.now.Add(time.Second)
@@ -458,8 +458,8 @@ func TestAuditThirdPartyJWTs(t *testing.T) {
 	clitest.WantContains(t, stdout, "undeclared_signature: 1\n", "transit/sign/github-app")
 
 	logs := []string{"--vault-log", "audit.log", "--records", "records*"}
-	signet.Run(t, clitest.ExitOK, append([]string{"audit", "trace", recorded}, logs...)...)
-	signet.Run(t, clitest.ExitFound, append([]string{"audit", "trace", unrecorded}, logs...)...)
+	signet.Run(t, clitest.ExitOK, append([]string{"audit", "trace", recordedJWT}, logs...)...)
+	signet.Run(t, clitest.ExitFound, append([]string{"audit", "trace", unrecordedJWT}, logs...)...)
 	stdout, _ = signet.Run(t, clitest.ExitOK, "audit", "tokens", "--ring", "github-app", "--records", "records*")
 	clitest.WantContains(t, stdout, "app-1")
 	stdout, _ = signet.Run(t, clitest.ExitFound, append([]string{"audit", "report", "--format", "csv"}, logs...)...)
@@ -477,8 +477,8 @@ const (
 func (f *auditFixture) signJWT(jti string, mode recordMode) (token string) {
 	f.t.Helper()
 	encode := base64.RawURLEncoding.EncodeToString
-	signed := encode([]byte(`{"alg":"ES256","typ":"JWT"}`)) + "." + encode([]byte(`{"jti":"`+jti+`"}`))
-	digest := sha256.Sum256([]byte(signed))
+	signingInput := encode([]byte(`{"alg":"ES256","typ":"JWT"}`)) + "." + encode([]byte(`{"jti":"`+jti+`"}`))
+	digest := sha256.Sum256([]byte(signingInput))
 	input := base64.StdEncoding.EncodeToString(digest[:])
 	batch := f.records.Seq + 1
 	if mode == withRecord {
@@ -497,7 +497,7 @@ func (f *auditFixture) signJWT(jti string, mode recordMode) (token string) {
 	if mode == withRecord {
 		f.addOutcome(batch)
 	}
-	return signed + ".c2ln" // "sig" in base64
+	return signingInput + ".c2ln" // "sig" in base64
 }
 
 // A file that is not an audit log must not be reported as clean.
@@ -589,8 +589,8 @@ func TestTruncatedFindings(t *testing.T) {
 func TestReconcileProgress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var printed bytes.Buffer
-		report := reconcileProgress(&printed)
+		var out bytes.Buffer
+		report := reconcileProgress(&out)
 		for i := range int64(4) {
 			report(reconcile.ReadingRecords, i<<20, 10<<20)
 			report(reconcile.Hashing, i*600, 0)
@@ -599,10 +599,10 @@ func TestReconcileProgress(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second) // progress is printed at most every 2 seconds
 		report(reconcile.ReadingLog, 1<<20, 10<<20)
-		clitest.WantContains(t, printed.String(), ": 2100 (175/s)", ": 10% of 10 MB ...")
+		clitest.WantContains(t, out.String(), ": 2100 (175/s)", ": 10% of 10 MB ...")
 		// A rate of 0 would mean that the stage's starting point had been reset.
-		if strings.Contains(printed.String(), "(0/s)") {
-			t.Errorf("unexpected zero rate in %s", &printed)
+		if strings.Contains(out.String(), "(0/s)") {
+			t.Errorf("unexpected zero rate in %s", &out)
 		}
 	})
 }

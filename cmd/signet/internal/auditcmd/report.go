@@ -122,7 +122,7 @@ const (
 )
 
 func (o *reportOptions) validate() (err error) {
-	o.span, err = timeSpan(o.since, o.until)
+	o.span, err = parseTimeSpan(o.since, o.until)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (o *reportOptions) validate() (err error) {
 		return cli.Usagef("--period %s: use hour, day or week", o.period)
 	case o.reconcile && len(o.vaultLogs) == 0:
 		return cli.Usagef("--reconcile requires --vault-log")
-	case len(o.seen) > 0 && len(o.vaultLogs) == 0:
+	case len(o.seenLogs) > 0 && len(o.vaultLogs) == 0:
 		return cli.Usagef("--seen requires --vault-log")
 	case o.bothStdin():
 		return cli.Usagef("--records and --vault-log are both set to -, but only one of them can read from stdin")
@@ -149,19 +149,19 @@ func (o *reportOptions) write(cmd *cobra.Command, r *report.Report) error {
 	if command := r.Comparison.Command; command != "" {
 		cmd.PrintErrf("note: the logs were not reconciled, because Vault's log is hashed. To reconcile them, run:\n  %s\n", command)
 	}
-	content := func(out io.Writer) error {
+	render := func(out io.Writer) error {
 		switch o.format {
 		case formatJSON:
 			return cli.EncodeJSON(out, r)
 		case formatCSV:
-			return r.CSV(out)
+			return r.WriteCSV(out)
 		}
 		return page.Write(out, r)
 	}
 	if o.out == "" {
-		return content(cmd.OutOrStdout())
+		return render(cmd.OutOrStdout())
 	}
-	if err := regularfile.Rewrite(o.out, content); err != nil {
+	if err := regularfile.Rewrite(o.out, render); err != nil {
 		return fmt.Errorf("writing the report: %w", err)
 	}
 	cmd.Printf("%s: %s\n", o.out, summaryLine(r))
@@ -178,8 +178,8 @@ func summaryLine(r *report.Report) string {
 		"reconciliation: " + strings.ReplaceAll(r.Comparison.Verdict, "_", " "),
 	}
 	c := &r.Comparison
-	compared := logscan.Span{From: c.From, To: c.To}
-	if !c.From.IsZero() && !r.CoveredBy(compared) { // only part of the period was reconciled
+	reconciledSpan := logscan.Span{From: c.From, To: c.To}
+	if !c.From.IsZero() && !r.CoveredBy(reconciledSpan) { // only part of the period was reconciled
 		parts = append(parts, "reconciled only from "+cli.UTC(c.From)+" to "+cli.UTC(c.To))
 	}
 	return strings.Join(parts, ", ")

@@ -13,24 +13,24 @@ import (
 // validateOutPath returns an error if writing to --out would overwrite an input file, part
 // of the configuration, or issuance records. The glob patterns in the other flags must
 // already have been expanded.
-func (o *reportOptions) checkOut(ctx context.Context, cfg *config.Config) error {
+func (o *reportOptions) validateOutPath(ctx context.Context, cfg *config.Config) error {
 	if o.out == "" {
 		return nil
 	}
 	isOut := func(path string) bool { return path != "" && samePath(path, o.out) }
 	inClientsDir := cli.IsSameFile(cfg.Clients.File, filepath.Dir(o.out))
-	var what string
+	var description string
 	switch {
-	case slices.ContainsFunc(slices.Concat(o.records, o.vaultLogs, o.seen, []string{o.accept, cfg.Path()}), isOut):
-		what = "one of the input files"
+	case slices.ContainsFunc(slices.Concat(o.records, o.vaultLogs, o.seenLogs, []string{o.accept, cfg.Path()}), isOut):
+		description = "one of the input files"
 	case records.IsFileOf(cfg.Audit.File, o.out) || records.FoundIn(ctx, o.out):
-		what = "a file of issuance records"
+		description = "a file of issuance records"
 	case inClientsDir || slices.ContainsFunc(cfg.Files(), isOut):
-		what = "part of the configuration"
+		description = "part of the configuration"
 	default:
 		return nil
 	}
-	return cli.Usagef("--out %s is %s; choose another file", o.out, what)
+	return cli.Usagef("--out %s is %s; choose another file", o.out, description)
 }
 
 // samePath reports whether a and b name the same file, which need not exist.

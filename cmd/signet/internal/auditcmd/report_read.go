@@ -36,7 +36,7 @@ func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := o.checkOut(cmd.Context(), cfg); err != nil { // must follow reconcileConfig, which expands --seen
+	if err := o.validateOutPath(cmd.Context(), cfg); err != nil { // must follow reconcileConfig, which expands --seen
 		return nil, err
 	}
 	collector := report.New(report.Config{
@@ -47,16 +47,16 @@ func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 		Keys:  reconcileCfg.Keys,
 		Now:   time.Now(),
 	})
-	reconcileCfg.RequireUnhashed = !o.reconcile && len(o.seen) == 0
+	reconcileCfg.RequireUnhashed = !o.reconcile && len(o.seenLogs) == 0
 	reconcileCfg.Listener = collector // receives the entries of both logs
-	compared, err := o.compare(cmd, reconcileCfg)
+	comparison, err := o.compare(cmd, reconcileCfg)
 	if err != nil {
 		return nil, err
 	}
 	// Keys lists the key rings first, so the remainder are Signet's other keys.
 	readKeys(cmd.Context(), cli.AsOperator(cmd, cfg), reconcileCfg.Keys[len(cfg.Rings):], collector)
 	r := collector.Report()
-	r.Compared(compared)
+	r.SetComparison(comparison)
 	r.Rules = reconcileCfg.Rules
 	r.Sources = report.Sources{Issuer: cfg.Issuer, Files: o.sourceFiles(), Command: o.command}
 	for i := range r.Sources.Files {
@@ -121,7 +121,7 @@ func (o *reportOptions) sourceFiles() (files []report.SourceFile) {
 	for _, path := range o.vaultLogs {
 		files = append(files, report.SourceFile{Log: "vault_log", File: path})
 	}
-	for _, path := range o.seen {
+	for _, path := range o.seenLogs {
 		files = append(files, report.SourceFile{Log: "seen", File: path})
 	}
 	return files
@@ -149,36 +149,36 @@ func addHash(source *report.SourceFile) error {
 // readKeys reads the state of each key ring and of the keys in otherKeys from Vault, and
 // passes it to the collector. If a key cannot be read, the report falls back to Vault's
 // audit log for the key's origin and the ages of its versions.
-func readKeys(ctx context.Context, login *cli.OperatorLogin, others []reconcile.Key, collector *report.Collector) {
+func readKeys(ctx context.Context, login *cli.OperatorLogin, otherKeys []reconcile.Key, collector *report.Collector) {
 	cfg := login.Config
 	if err := login.Connect(ctx, 0); err != nil {
-		collector.Note("Key ages could not be read from Vault: %v.", err)
+		collector.AddNote("Key ages could not be read from Vault: %v.", err)
 		return
 	}
 	if login.AddressOverridden() {
-		collector.Note("The keys were read from the Vault at %s (VAULT_ADDR) instead of the configured %s.", login.Vault.Address, cfg.Vault.Address)
+		collector.AddNote("The keys were read from the Vault at %s (VAULT_ADDR) instead of the configured %s.", login.Vault.Address, cfg.Vault.Address)
 	}
 	paths := transit.Paths{Mount: cfg.Vault.TransitMount}
 	for i := range cfg.Rings {
 		ring := &cfg.Rings[i]
-		read, err := vaultkeys.ReadRing(ctx, login.Conn, paths, ring, time.Now)
+		keyRead, err := vaultkeys.ReadRing(ctx, login.Conn, paths, ring, time.Now)
 		if err != nil {
-			collector.Note("Ring %s could not be read from Vault: %v.", ring.Name, err)
+			collector.AddNote("Ring %s could not be read from Vault: %v.", ring.Name, err)
 			continue
 		}
 		revoked := map[int]bool{}
-		for _, v := range read.ListedVersions { // HS256 versions have no kid
+		for _, v := range keyRead.ListedVersions { // HS256 versions have no kid
 			revoked[v.Version] = slices.Contains(cfg.Keys.RevokedKIDs, v.KID)
 		}
-		collector.KeyState(ring.Name, read.VaultTime(), &read.Key, revoked)
+		collector.AddKeyState(ring.Name, keyRead.VaultTime(), &keyRead.Key, revoked)
 	}
-	for _, key := range others {
+	for _, key := range otherKeys {
 		name := key.Name
 		state, _, err := transit.ReadKey(ctx, login.Conn, name, paths.Key(name))
 		if err != nil {
-			collector.Note("Key %s could not be read from Vault: %v.", name, err)
+			collector.AddNote("Key %s could not be read from Vault: %v.", name, err)
 			continue
 		}
-		collector.KeyState(name, time.Now(), &state, nil)
+		collector.AddKeyState(name, time.Now(), &state, nil)
 	}
 }

@@ -75,11 +75,11 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	if cmd.Flags().Changed("audience") && o.audience == "" {
 		return cli.Usagef("--audience is empty: give it a value or omit it")
 	}
-	o.span, err = timeSpan(o.since, o.until)
+	o.span, err = parseTimeSpan(o.since, o.until)
 	if err != nil {
 		return err
 	}
-	add, finish := tokenWriter(o.format, cmd.OutOrStdout())
+	add, finish := newTokenWriter(o.format, cmd.OutOrStdout())
 	if add == nil {
 		return cli.Usagef("-o %s: use table, json or csv", o.format)
 	}
@@ -95,10 +95,10 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 			return err
 		}
 	}
-	printed, breaks := 0, 0 // counts of printed tokens and of breaks in the record chain
+	tokenCount, breaks := 0, 0 // counts of printed tokens and of breaks in the record chain
 	show := func(r *audit.Record, outcome audit.Outcome) {
 		if outcome == audit.OutcomeIssued || outcome == "" {
-			printed++
+			tokenCount++
 			add(r, cmp.Or(string(outcome), report.NoOutcome))
 		}
 	}
@@ -114,7 +114,7 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	}
 	source := logSource(cmd, o.records, "issuance records", &cli.Progress{Out: cmd.ErrOrStderr()})
 	source.TempDir = os.TempDir()
-	read, err := records.Read(cmd.Context(), source, func(records.Problem) { breaks++ }, func(r *records.Record) error {
+	result, err := records.Read(cmd.Context(), source, func(records.Problem) { breaks++ }, func(r *records.Record) error {
 		if r.Event == audit.EventBatch {
 			intents, _ := pending.Settle(r.Chain, r.Batch)
 			for i := range intents {
@@ -137,14 +137,14 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	}
 	showWithoutOutcome(records.Forever)
 	finish()
-	covered := logmerge.NewCoverage(logscan.Span{}, read.Replicas) // this command does not read Vault's log
-	cmd.PrintErrf("%s; %s\n", cli.Plural(printed, "token"), covered.RecordsString())
+	coverage := logmerge.NewCoverage(logscan.Span{}, result.Replicas) // this command does not read Vault's log
+	cmd.PrintErrf("%s; %s\n", cli.Plural(tokenCount, "token"), coverage.RecordsString())
 	if breaks > 0 {
 		return fmt.Errorf("%w: the record chain is broken in %s, so tokens may be missing; run `signet audit reconcile` for details", cli.ErrFound, cli.Plural(breaks, "place"))
 	}
 	// Tolerate a gap of one minute at each end of the period, as `signet audit reconcile`
 	// does.
-	if missing := covered.Missing(o.span, time.Minute); len(missing) > 0 {
+	if missing := coverage.Missing(o.span, time.Minute); len(missing) > 0 {
 		return fmt.Errorf("tokens may be missing: %s", strings.Join(missing, "; "))
 	}
 	return nil
@@ -175,7 +175,7 @@ func (o *tokensOptions) matchesFully(r *audit.Record) bool {
 // newTokenWriter returns two functions: add prints one token, and finish ends the output.
 // Both are nil if the format is unknown. The output is streamed, because there may be
 // millions of tokens.
-func tokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcome string), finish func()) {
+func newTokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcome string), finish func()) {
 	columns := []string{"time", "jti", "client", "subject", "audience", "ring", "key_version", "expires", "outcome"}
 	switch format {
 	case "table":

@@ -131,7 +131,7 @@ func runTrace(cmd *cobra.Command, o traceOptions) error {
 		Keys:   keys,
 	}
 	c.Records.TempDir = os.TempDir() // stdin is copied there, because the records may be read twice
-	var worst error
+	var worstErr error
 	for i, subject := range subjects {
 		report, err := trace.Run(cmd.Context(), c, subject)
 		if err != nil {
@@ -150,11 +150,11 @@ func runTrace(cmd *cobra.Command, o traceOptions) error {
 		if err != nil {
 			return err
 		}
-		if err := traceError(report); err != nil && !errors.Is(worst, cli.ErrFound) {
-			worst = err
+		if err := traceError(report); err != nil && !errors.Is(worstErr, cli.ErrFound) {
+			worstErr = err
 		}
 	}
-	return worst
+	return worstErr
 }
 
 func traceError(report *trace.Report) error {
@@ -238,7 +238,7 @@ func vaultKeySource(login *cli.OperatorLogin) trace.KeySource {
 	if len(login.Config.Rings) == 0 {
 		return nil
 	}
-	return func(ctx context.Context) (keys []jose.JSONWebKey, from string, err error) {
+	return func(ctx context.Context) (keys []jose.JSONWebKey, source string, err error) {
 		ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout)
 		defer cancel()
 		conn, err := openAsAuditor(login, cli.CheckTimeout)
@@ -250,11 +250,11 @@ func vaultKeySource(login *cli.OperatorLogin) trace.KeySource {
 			if cfg.Rings[i].Algorithm.Symmetric() { // HS256 has no public key
 				continue
 			}
-			read, err := vaultkeys.ReadRing(ctx, conn, transit.Paths{Mount: cfg.Vault.TransitMount}, &cfg.Rings[i], time.Now)
+			keyRead, err := vaultkeys.ReadRing(ctx, conn, transit.Paths{Mount: cfg.Vault.TransitMount}, &cfg.Rings[i], time.Now)
 			if err != nil {
 				return nil, "", fmt.Errorf("reading ring %s from Vault: %w", cfg.Rings[i].Name, err)
 			}
-			for _, v := range read.ListedVersions {
+			for _, v := range keyRead.ListedVersions {
 				keys = append(keys, jose.JSONWebKey{Key: v.Public, KeyID: v.KID, Algorithm: string(v.Algorithm)})
 			}
 		}
@@ -310,7 +310,7 @@ func (o *traceOptions) readSubjects(cmd *cobra.Command) ([]*trace.Subject, error
 	case len(subjects) > 1 && o.anyStdin():
 		return nil, cli.Usagef("the input contains %d tokens, but a log on stdin can be read only once: pass the log as a file", len(subjects))
 	}
-	if subjects[0].Token && !fromStdin {
+	if subjects[0].IsToken && !fromStdin {
 		cmd.PrintErrln("note: other users on this host can see command-line arguments; pass - and write the token to stdin instead")
 	}
 	return subjects, nil

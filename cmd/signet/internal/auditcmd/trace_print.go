@@ -39,7 +39,7 @@ func writeTrace(t cli.Table, r *trace.Report) {
 	for _, note := range r.Notes {
 		t.Row("note: " + note)
 	}
-	t.Row(&r.Covered)
+	t.Row(&r.Coverage)
 	t.Row(&r.Rules)
 }
 
@@ -63,13 +63,13 @@ func describeBypass(b *trace.Bypass) string {
 // traceVerdict returns a one-line verdict and any supporting details.
 func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	subject := "the token"
-	if !r.Subject.Token {
+	if !r.Subject.IsToken {
 		subject = "a token with this jti"
 	}
 	revocation := describeRevocation(r)
 	switch r.Verdict {
 	case trace.Signed:
-		if r.Covered.Records.From.IsZero() {
+		if r.Coverage.Records.From.IsZero() {
 			revocation += "; no issuance records were checked" // a revocation can still be known from the records that CLI commands write
 		}
 		return "SIGNED: Vault signed " + subject + revocation, nil
@@ -82,10 +82,10 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 		return "SIGNED, NOT AS RECORDED: the token does not match its issuance record" + revocation, reasons
 	case trace.Unrecorded:
 		if r.Caveat == "" {
-			return "SIGNED, POSSIBLY OUTSIDE SIGNET: no issuance record accounts for the signature of " + subject, []string{"Vault signed it" + signedFor(r)}
+			return "SIGNED, POSSIBLY OUTSIDE SIGNET: no issuance record accounts for the signature of " + subject, []string{"Vault signed it" + describeRequester(r)}
 		}
 		return "SIGNED, POSSIBLY OUTSIDE SIGNET: the provided records do not include " + subject,
-			[]string{"Vault signed it" + signedFor(r), "Its record may be missing: " + r.Caveat}
+			[]string{"Vault signed it" + describeRequester(r), "Its record may be missing: " + r.Caveat}
 	case trace.NotGenuine:
 		action := "received a request to sign"
 		if len(r.OwnSignatures(trace.ResultSigned)) > 0 {
@@ -104,14 +104,14 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 // describeRequester returns a clause that names the role and address that requested the
 // signature. If the requester is known not to be Signet, the clause also explains why. It
 // returns "" if the log does not identify a role.
-func signedFor(r *trace.Report) string {
+func describeRequester(r *trace.Report) string {
 	for _, s := range r.OwnSignatures(trace.ResultSigned) {
 		if s.Role == "" {
 			continue
 		}
 		text := " for " + s.Role + " from " + cli.OrNone(s.RemoteAddr)
-		if s.Outside != "" {
-			text += ", not for Signet: " + s.Outside
+		if s.OutsideReason != "" {
+			text += ", not for Signet: " + s.OutsideReason
 		}
 		return text
 	}
@@ -204,9 +204,9 @@ func writeSignature(t cli.Table, s *trace.Signature) {
 	t.Row("  policies", strings.Join(s.Policies, ","))
 	t.Row("  remote address", s.RemoteAddr)
 	t.Row("  item", fmt.Sprintf("%d of %d in the request", s.Item, s.Items))
-	t.Row("  found by", s.By)
-	if s.Outside != "" {
-		t.Row("  not for Signet", s.Outside)
+	t.Row("  found by", s.FoundBy)
+	if s.OutsideReason != "" {
+		t.Row("  not for Signet", s.OutsideReason)
 	}
 	t.Row()
 }
@@ -275,14 +275,14 @@ func writeLineage(t cli.Table, steps []trace.Step) {
 		if len(s.Signatures) > 1 {
 			signedAt += fmt.Sprintf(" and %d more", len(s.Signatures)-1)
 		}
-		t.Row(exactTime(s.Time), s.Generation, grantOf(s.Record), s.JTI, s.BatchOutcome, cli.KeyVersion(s.KeyVersion), request, signedAt, s.Location)
+		t.Row(exactTime(s.Time), s.Generation, describeGrant(s.Record), s.JTI, s.BatchOutcome, cli.KeyVersion(s.KeyVersion), request, signedAt, s.Location)
 	}
 	t.Row()
 }
 
 // describeGrant returns the token's grant type. If the user logged in at an external
 // identity provider, the result also identifies that login.
-func grantOf(r *trace.Record) string {
+func describeGrant(r *trace.Record) string {
 	if r.FromIssuer == "" {
 		return r.Grant
 	}

@@ -51,8 +51,8 @@ func newTraceFixture(t *testing.T, unhashed []string) *traceFixture {
 
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	encode := func(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }
-	signed := encode(`{"alg":"EdDSA","kid":"k1"}`) + "." + encode(fmt.Sprintf(`{"jti":"-jti","sid":"s","client_id":"shop","sub":"user:\u001b[31malice","iat":%d}`, at.Unix()))
-	input := base64.StdEncoding.EncodeToString([]byte(signed))
+	signingInput := encode(`{"alg":"EdDSA","kid":"k1"}`) + "." + encode(fmt.Sprintf(`{"jti":"-jti","sid":"s","client_id":"shop","sub":"user:\u001b[31malice","iat":%d}`, at.Unix()))
+	input := base64.StdEncoding.EncodeToString([]byte(signingInput))
 
 	var log bytes.Buffer
 	err := vaultlogtest.New(&log, vaultlogtest.Config{Unhashed: unhashed}).Write(vaultlogtest.Batch{
@@ -68,7 +68,7 @@ func newTraceFixture(t *testing.T, unhashed []string) *traceFixture {
 	return &traceFixture{
 		t:          t,
 		dir:        dir,
-		token:      signed + ".c2ln", // "sig" in base64
+		token:      signingInput + ".c2ln", // "sig" in base64
 		logPath:    filetest.New(t, "audit.log", log.Bytes()),
 		recordPath: filetest.New(t, "records.jsonl", append(record.Append(nil), '\n')),
 	}
@@ -92,19 +92,19 @@ func (f *traceFixture) trace(wantCode int, stdin string, args ...string) (stdout
 
 func (f *traceFixture) setStdin(text string) {
 	f.t.Helper()
-	read, write, err := os.Pipe()
+	reader, writer, err := os.Pipe()
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	if _, err := write.WriteString(text); err != nil {
+	if _, err := writer.WriteString(text); err != nil {
 		f.t.Fatal(err)
 	}
-	_ = write.Close()
-	before := os.Stdin
-	os.Stdin = read
+	_ = writer.Close()
+	origStdin := os.Stdin
+	os.Stdin = reader
 	f.t.Cleanup(func() {
-		os.Stdin = before
-		_ = read.Close()
+		os.Stdin = origStdin
+		_ = reader.Close()
 	})
 }
 
@@ -195,7 +195,7 @@ func TestTraceMissingReplicaRecords(t *testing.T) {
 
 // A token whose header and claims are in Vault's log is still not genuine if its signature
 // was replaced.
-func TestTraceChangedSignature(t *testing.T) {
+func TestTraceTamperedSignature(t *testing.T) {
 	f := newTraceFixture(t, unhashedLog)
 	public, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -205,19 +205,19 @@ func TestTraceChangedSignature(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	signed := f.token[:strings.LastIndexByte(f.token, '.')]
-	genuine := signed + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(private, []byte(signed)))
+	signingInput := f.token[:strings.LastIndexByte(f.token, '.')]
+	genuineToken := signingInput + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(private, []byte(signingInput)))
 	args := []string{"-", "--vault-log", f.logPath, "--records", f.recordPath, "--jwks", filetest.New(t, "keys.json", keys)}
 
-	stdout, _ := f.trace(clitest.ExitOK, genuine, args...)
+	stdout, _ := f.trace(clitest.ExitOK, genuineToken, args...)
 	clitest.WantContains(t, stdout, "SIGNED: Vault signed the token\nIts signature is valid, ")
 
-	changed := signed + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(private, []byte("a different message")))
-	stdout, stderr := f.trace(clitest.ExitFound, changed, args...)
+	tampered := signingInput + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(private, []byte("a different message")))
+	stdout, stderr := f.trace(clitest.ExitFound, tampered, args...)
 	clitest.WantContains(t, stdout, "NOT GENUINE: the token's signature is not valid, although Vault signed its header and claims\n")
 	clitest.WantContains(t, stderr, "the token's signature is not valid")
 
-	stdout, _ = f.trace(clitest.ExitOK, genuine[:len(genuine)-5], args...)
+	stdout, _ = f.trace(clitest.ExitOK, genuineToken[:len(genuineToken)-5], args...)
 	clitest.WantContains(t, stdout, "Its signature was not checked: the signature has the wrong length for EdDSA; copy the whole token")
 }
 
@@ -295,11 +295,11 @@ func TestTraceInstalledConfig(t *testing.T) {
 // token, the verdict must name only root as the requester.
 func TestTraceSignedForOtherIdentity(t *testing.T) {
 	report := trace.Report{
-		Subject: trace.Subject{Token: true, JTI: "j"},
+		Subject: trace.Subject{IsToken: true, JTI: "j"},
 		Verdict: trace.Unrecorded,
 		Signatures: []trace.Signature{
-			{Result: trace.ResultSigned, By: trace.ByReference, Role: "the issuer", RemoteAddr: "10.0.0.1"},
-			{Result: trace.ResultSigned, By: trace.ByInput, Role: "root", RemoteAddr: "10.0.0.9", Outside: "its token has none of Signet's policies"},
+			{Result: trace.ResultSigned, FoundBy: trace.ByReference, Role: "the issuer", RemoteAddr: "10.0.0.1"},
+			{Result: trace.ResultSigned, FoundBy: trace.ByInput, Role: "root", RemoteAddr: "10.0.0.9", OutsideReason: "its token has none of Signet's policies"},
 		},
 	}
 	var out strings.Builder
@@ -319,7 +319,7 @@ func TestTraceSignedForOtherIdentity(t *testing.T) {
 func TestTraceVerdictNamesFirstRevocation(t *testing.T) {
 	at := func(minute, second int) time.Time { return time.Date(2026, 3, 1, 12, minute, second, 0, time.UTC) }
 	reuse := audit.Record{Event: audit.EventRefresh, Kind: "reuse", SID: "s"}
-	deleted := audit.Record{Event: audit.EventRevoked, Kind: "session", SID: "s"}
+	revocation := audit.Record{Event: audit.EventRevoked, Kind: "session", SID: "s"}
 	const atFirst, atSecond = " at 2026-03-01T12:00:00.000000Z", " at 2026-03-01T12:01:00.000000Z"
 	for name, c := range map[string]struct {
 		issued time.Time // zero means before all events
@@ -332,7 +332,7 @@ func TestTraceVerdictNamesFirstRevocation(t *testing.T) {
 			want:   ", and its session was revoked for refresh token reuse" + atFirst,
 		},
 		"reuse, then revocation": {
-			events: []audit.Record{reuse, deleted},
+			events: []audit.Record{reuse, revocation},
 			want:   ", and its session was revoked for refresh token reuse" + atFirst,
 		},
 		"Redis rollback": {
@@ -340,15 +340,15 @@ func TestTraceVerdictNamesFirstRevocation(t *testing.T) {
 			want:   ", and its session was revoked after a Redis rollback" + atFirst,
 		},
 		"harmless retry, then revocation": {
-			events: []audit.Record{{Event: audit.EventRefresh, Kind: "grace"}, deleted},
+			events: []audit.Record{{Event: audit.EventRefresh, Kind: "grace"}, revocation},
 			want:   ", and it was revoked" + atSecond,
 		},
 		"other token revoked, then the session": {
-			events: []audit.Record{{Event: audit.EventRevoked, JTI: "other"}, deleted},
+			events: []audit.Record{{Event: audit.EventRevoked, JTI: "other"}, revocation},
 			want:   ", and it was revoked" + atSecond,
 		},
 		"key revoked": {
-			events: []audit.Record{{Event: audit.EventCommand, Kind: "keys revoke"}, deleted},
+			events: []audit.Record{{Event: audit.EventCommand, Kind: "keys revoke"}, revocation},
 			want:   ", and its key was revoked" + atFirst,
 		},
 		"failed command": {
@@ -356,12 +356,12 @@ func TestTraceVerdictNamesFirstRevocation(t *testing.T) {
 		},
 		"issued after revocation": {
 			issued: at(0, 3),
-			events: []audit.Record{deleted},
+			events: []audit.Record{revocation},
 			want:   ", issued 3 s after its session was revoked",
 		},
 		"issued between two revocations": {
 			issued: at(0, 3),
-			events: []audit.Record{deleted, deleted},
+			events: []audit.Record{revocation, revocation},
 			want:   ", issued 3 s after its session was revoked, and it was revoked" + atSecond,
 		},
 		"undelivered": {
@@ -370,9 +370,9 @@ func TestTraceVerdictNamesFirstRevocation(t *testing.T) {
 		},
 	} {
 		r := &trace.Report{
-			Subject: trace.Subject{Token: true, JTI: "j"},
-			Verdict: trace.Signed,
-			Covered: logmerge.Coverage{Records: logscan.Span{From: time.Unix(1, 0)}}, // records were given
+			Subject:  trace.Subject{IsToken: true, JTI: "j"},
+			Verdict:  trace.Signed,
+			Coverage: logmerge.Coverage{Records: logscan.Span{From: time.Unix(1, 0)}}, // records were given
 		}
 		for minute, e := range c.events {
 			e.Time = at(minute, 0)

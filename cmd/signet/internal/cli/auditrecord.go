@@ -29,7 +29,7 @@ func WriteAuditRecord(cmd *cobra.Command, a config.Audit, r audit.Record, cmdErr
 	r.Event = audit.EventCommand
 	r.Kind = name
 	r.User = osUser()
-	for _, f := range givenFlags(cmd) {
+	for _, f := range explicitFlags(cmd) {
 		r.Flags = append(r.Flags, "--"+f.name+"="+f.value)
 	}
 	if cmdErr != nil {

@@ -9,10 +9,10 @@ import (
 
 // Complete registers fixed shell completions for a flag.
 func Complete(cmd *cobra.Command, flag string, values ...string) {
-	completeFunc(cmd, flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
+	registerCompletion(cmd, flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
 }
 
-func completeFunc(cmd *cobra.Command, flag string, values cobra.CompletionFunc) {
+func registerCompletion(cmd *cobra.Command, flag string, values cobra.CompletionFunc) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, values); err != nil {
 		panic(err) // the flag is unknown or already has completions
 	}
@@ -21,7 +21,7 @@ func completeFunc(cmd *cobra.Command, flag string, values cobra.CompletionFunc) 
 // completeRings completes the names of the configured key rings. It offers no completions
 // if the configuration cannot be loaded.
 func completeRings(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
-	cfg, err := config.Load(configToComplete(cmd))
+	cfg, err := config.Load(completionConfigPath(cmd))
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
@@ -30,7 +30,7 @@ func completeRings(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.Sh
 
 // completionConfigPath returns the path of the configuration file to use for shell
 // completion. If --config was given several times, it returns the first path.
-func configToComplete(cmd *cobra.Command) string {
+func completionConfigPath(cmd *cobra.Command) string {
 	flag := cmd.Flags().Lookup("config")
 	if flag == nil || !flag.Changed { // `signet client new` has no --config flag
 		return defaultConfig()

@@ -34,13 +34,13 @@ func AddSitesFlag(cmd *cobra.Command, sites *[]string) {
 
 // MutatingAnnotations holds the Cobra annotations for commands that change a deployment.
 // Such commands print a note when they fall back to [InstalledConfig].
-var Mutating = map[string]string{"mutating": "yes"}
+var MutatingAnnotations = map[string]string{"mutating": "yes"}
 
 // applyDefaultConfig sets --config to the result of [defaultConfig], unless the user set
 // the flag. Long-running services never fall back to [InstalledConfig]. If their
 // configuration is missing, they must exit rather than run with another deployment's
 // configuration.
-func findConfig(cmd *cobra.Command) error {
+func applyDefaultConfig(cmd *cobra.Command) error {
 	flag := cmd.Flags().Lookup("config")
 	if flag == nil || flag.Changed || runsService(cmd) || defaultConfig() == LocalConfig {
 		return nil
@@ -82,10 +82,10 @@ func runsService(cmd *cobra.Command) bool {
 // ForEachSite calls fn with the configuration path of each site in a multi-site deployment,
 // and joins the errors. It continues after a failure, because a site may be unreachable in
 // an emergency.
-func ForEachSite(configs []string, do func(path string) error) error {
+func ForEachSite(configs []string, fn func(path string) error) error {
 	var errs []error
 	for _, path := range configs {
-		if err := do(path); err != nil {
+		if err := fn(path); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", path, err))
 		}
 	}

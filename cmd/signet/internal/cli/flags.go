@@ -59,16 +59,16 @@ func RequireFlags(cmd *cobra.Command, flags ...string) {
 }
 
 // An explicitFlag is a flag that was set on the command line, with one of its values.
-type givenFlag struct{ name, value string }
+type explicitFlag struct{ name, value string }
 
-func givenFlags(cmd *cobra.Command) (all []givenFlag) {
+func explicitFlags(cmd *cobra.Command) (all []explicitFlag) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		values := []string{f.Value.String()}
 		if list, ok := f.Value.(pflag.SliceValue); ok {
 			values = list.GetSlice()
 		}
 		for _, value := range values {
-			all = append(all, givenFlag{f.Name, value})
+			all = append(all, explicitFlag{f.Name, value})
 		}
 	})
 	return all
@@ -77,7 +77,7 @@ func givenFlags(cmd *cobra.Command) (all []givenFlag) {
 // CommandLine reconstructs the command line, quoted for a shell.
 func CommandLine(cmd *cobra.Command) string {
 	words := []string{cmd.CommandPath()}
-	for _, f := range givenFlags(cmd) {
+	for _, f := range explicitFlags(cmd) {
 		words = append(words, "--"+f.name+"="+shellword.Quote(f.value))
 	}
 	return strings.Join(words, " ")

@@ -17,13 +17,13 @@ import (
 // "warning: MESSAGE (KEY=VALUE)". Secrets are masked and control characters are removed.
 func NewLogger(out io.Writer, level slog.Level) *slog.Logger {
 	output := &noteOutput{out: out}
-	onlyFields := func(_ []string, a slog.Attr) slog.Attr {
+	dropBuiltinAttrs := func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.LevelKey || a.Key == slog.MessageKey || a.Key == slog.TimeKey {
 			return slog.Attr{}
 		}
 		return a
 	}
-	return slog.New(noteHandler{slog.NewTextHandler(&output.fields, &slog.HandlerOptions{Level: level, ReplaceAttr: onlyFields}), output})
+	return slog.New(noteHandler{slog.NewTextHandler(&output.fields, &slog.HandlerOptions{Level: level, ReplaceAttr: dropBuiltinAttrs}), output})
 }
 
 // A noteOutput holds the state shared by a logger and all loggers derived from it.

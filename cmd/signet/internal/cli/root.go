@@ -50,7 +50,7 @@ func applyDefaults(cmd *cobra.Command) {
 		return
 	}
 	if cmd.Flags().Lookup("ring") != nil {
-		completeFunc(cmd, "ring", completeRings)
+		registerCompletion(cmd, "ring", completeRings)
 	}
 	if cmd.Args == nil {
 		cmd.Args = noArgs
@@ -59,6 +59,6 @@ func applyDefaults(cmd *cobra.Command) {
 		if err := cmd.ValidateRequiredFlags(); err != nil {
 			return Usagef("%w; see %s --help", err, cmd.CommandPath())
 		}
-		return findConfig(cmd)
+		return applyDefaultConfig(cmd)
 	}
 }

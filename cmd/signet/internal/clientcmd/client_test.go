@@ -13,7 +13,7 @@ import (
 	"signet/testutil/pemtest"
 )
 
-func TestNewFileFollowsDirectoryMode(t *testing.T) {
+func TestNewFileModeDependsOnDirectoryMode(t *testing.T) {
 	t.Parallel()
 	for dirMode, want := range map[fs.FileMode]fs.FileMode{0o700: 0o600, 0o750: 0o640, 0o770: 0o640, 0o755: 0o644} {
 		dir := t.TempDir()

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// recentUse is how long a secret is considered active after it was last used.
-	recentUse = 7 * 24 * time.Hour
+	// recentUseWindow is how long a secret is considered active after it was last used.
+	recentUseWindow = 7 * 24 * time.Hour
 	// promptLookupTimeout limits the Redis lookup that precedes the prompt, so that a slow
 	// Redis cannot hold up the removal of a leaked secret for long.
 	promptLookupTimeout = 3 * time.Second
@@ -38,7 +38,7 @@ type secretRemoval struct {
 // leaked secret.
 func (r *secretRemoval) run(cmd *cobra.Command) error {
 	var reviewed *secretUses
-	if r.mayPrompt(cmd) {
+	if r.isInteractive(cmd) {
 		var err error
 		if reviewed, err = r.review(cmd); err != nil {
 			return err
@@ -66,8 +66,8 @@ func (r *secretRemoval) run(cmd *cobra.Command) error {
 	return err
 }
 
-// mayPrompt reports whether the command is interactive. Scripts must never be prompted.
-func (r *secretRemoval) mayPrompt(cmd *cobra.Command) bool {
+// isInteractive reports whether the command is interactive. Scripts must never be prompted.
+func (r *secretRemoval) isInteractive(cmd *cobra.Command) bool {
 	onTerminal := cli.IsTerminal(cmd.InOrStdin()) && cli.IsTerminal(cli.Stdout(cmd)) && cli.IsTerminal(cmd.ErrOrStderr())
 	return onTerminal && !r.Yes && !r.DryRun && r.format != cli.FormatJSON
 }
@@ -159,7 +159,7 @@ func (r *secretRemoval) readUses(ctx context.Context, hashes []string) *secretUs
 
 // onlyOldInUse reports whether an old secret was used recently and the newest was not.
 func (u *secretUses) onlyOldInUse(now time.Time) bool {
-	inUse := func(c listedCredential) bool { return c.LastUsedAt.After(now.Add(-recentUse)) }
+	inUse := func(c listedCredential) bool { return c.LastUsedAt.After(now.Add(-recentUseWindow)) }
 	newest := len(u.secrets) - 1
 	return slices.ContainsFunc(u.secrets[:newest], inUse) && !inUse(u.secrets[newest])
 }

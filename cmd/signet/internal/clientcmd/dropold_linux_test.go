@@ -94,12 +94,12 @@ func TestDropOldPrompt(t *testing.T) {
 	}
 }
 
-func TestOldUseIsNotRecent(t *testing.T) {
+func TestRecentUseWindow(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	uses := secretUses{secrets: []listedCredential{{LastUsedAt: now}, {}}}
-	if !uses.onlyOldInUse(now.Add(recentUse-time.Minute)) || uses.onlyOldInUse(now.Add(recentUse)) {
-		t.Errorf("a secret should be considered active for exactly %v after its last use", recentUse)
+	if !uses.onlyOldInUse(now.Add(recentUseWindow-time.Minute)) || uses.onlyOldInUse(now.Add(recentUseWindow)) {
+		t.Errorf("a secret should be considered active for exactly %v after its last use", recentUseWindow)
 	}
 }
 

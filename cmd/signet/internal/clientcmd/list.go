@@ -87,7 +87,7 @@ func listClients(cmd *cobra.Command, cfg *config.Config, format cli.Format) erro
 		list.Clients = append(list.Clients, client)
 	}
 	err = list.readUses(cmd.Context(), cfg)
-	if err := format.Show(cmd, list, list.fill); err != nil {
+	if err := format.Show(cmd, list, list.fillTable); err != nil {
 		return err
 	}
 	cmd.PrintErrln(list.usageCaveat(err))
@@ -102,13 +102,13 @@ func (l *clientList) readUses(ctx context.Context, cfg *config.Config) error {
 		return err
 	}
 	defer func() { _ = redis.Close() }()
-	var wanted []redisstate.ClientCredential
+	var credentials []redisstate.ClientCredential
 	for _, client := range l.Clients {
 		for _, credential := range client.Credentials {
-			wanted = append(wanted, redisstate.ClientCredential{Client: client.ID, Credential: credential.Name})
+			credentials = append(credentials, redisstate.ClientCredential{Client: client.ID, Credential: credential.Name})
 		}
 	}
-	uses, since, err := connect.SharedState(cfg, redis, logger).ClientUses.Read(ctx, wanted)
+	uses, since, err := connect.SharedState(cfg, redis, logger).ClientUses.Read(ctx, credentials)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (l *clientList) usageCaveat(err error) string {
 	return "note: usage has been tracked since " + cli.UTC(l.UsesSince) + " UTC; the data lags by up to a minute and excludes replicas older than 0.7.0"
 }
 
-func (l *clientList) fill(t cli.Table) {
+func (l *clientList) fillTable(t cli.Table) {
 	t.Row("CLIENT", "FILE", "CREDENTIAL", "LAST USED", "FROM")
 	for _, client := range l.Clients {
 		location := fmt.Sprintf("%s:%d", client.File, client.Line)

@@ -63,7 +63,7 @@ type keysOptions struct {
 	ring       string
 	force      bool
 
-	deletes bool // set by trim, which is irreversible: the user must type the ring's name
+	confirmByName bool // set by trim, which is irreversible: the user must type the ring's name
 }
 
 func (o *keysOptions) addCommonFlags(cmd *cobra.Command) {
@@ -80,7 +80,7 @@ func (o *keysOptions) addChangeFlags(cmd *cobra.Command, forceHelp string) {
 
 // A keysSession holds the connections and state that a `signet keys` subcommand uses while
 // it runs.
-type keys struct {
+type keysSession struct {
 	cmd      *cobra.Command
 	cfg      *config.Config
 	login    *cli.OperatorLogin
@@ -90,13 +90,13 @@ type keys struct {
 	redis    redisstate.Client
 }
 
-// command returns a `signet keys` command line for the current configuration.
-func (k *keys) command(args string) string {
+// commandLine returns a `signet keys` command line for the current configuration.
+func (k *keysSession) commandLine(args string) string {
 	return "signet keys " + args + " --config " + shellword.Quote(k.cfg.Path())
 }
 
 // close writes the audit records for derived kids and disconnects from Redis.
-func (k *keys) close() {
+func (k *keysSession) close() {
 	cli.WriteDerivedRecords(k.cmd, k.cfg.Audit, k.derived)
 	_ = k.redis.Close()
 }
@@ -108,12 +108,12 @@ func (k *keys) close() {
 // If there is no token or Vault is unreachable, openSession still succeeds and sets
 // vaultErr, which the caller must check. This allows `signet keys revoke` to add a kid to
 // the revocation list in Redis even without Vault.
-func openKeys(cmd *cobra.Command, configPath string, otherSites ...string) (*keys, error) {
+func openSession(cmd *cobra.Command, configPath string, otherSites ...string) (*keysSession, error) {
 	cfg, err := config.Load(configPath)
 	if err != nil {
 		return nil, err
 	}
-	k := &keys{cmd: cmd, cfg: cfg, login: cli.AsOperator(cmd, cfg)}
+	k := &keysSession{cmd: cmd, cfg: cfg, login: cli.AsOperator(cmd, cfg)}
 	k.vaultErr = k.login.Connect(cmd.Context(), 0)
 	var vault transit.ReadWriter = k.login.Conn // even if Vault is unreachable, since it might recover
 	if k.login.Conn == nil {                    // no token
@@ -127,7 +127,7 @@ func openKeys(cmd *cobra.Command, configPath string, otherSites ...string) (*key
 	client, err := connect.Redis(cfg.Redis, logger)
 	if err != nil { // not fatal: a key can be revoked in Vault without Redis
 		k.note("continuing without Redis: %v", err)
-		client = redisstate.Unreachable(errors.New("not used"))
+		client = redisstate.NewUnreachableClient(errors.New("not used"))
 	}
 	k.redis = client
 	shared := connect.SharedState(cfg, client, logger)
@@ -161,11 +161,11 @@ func (v noVault) Write(context.Context, string, any, any) (vaultapi.Meta, error)
 	return vaultapi.Meta{}, v.err
 }
 
-func (k *keys) note(format string, args ...any) {
+func (k *keysSession) note(format string, args ...any) {
 	k.cmd.PrintErrf("note: "+format+"\n", args...)
 }
 
-func (k *keys) notes(all []string) {
+func (k *keysSession) printNotes(all []string) {
 	for _, n := range all {
 		k.note("%s", n)
 	}
@@ -173,12 +173,12 @@ func (k *keys) notes(all []string) {
 
 // explain converts an error about an invalid ring or version into a usage error, and
 // annotates a permission error with the required policy.
-func (k *keys) explain(err error) error {
+func (k *keysSession) explain(err error) error {
 	switch {
 	case errors.Is(err, keyadmin.ErrInvalidArgument):
 		return cli.Usagef("%w", err)
 	case errors.Is(err, vaultapi.ErrPermissionDenied):
-		return fmt.Errorf("%w; your token needs %s", err, k.policy())
+		return fmt.Errorf("%w; your token needs %s", err, k.requiredPolicy())
 	}
 	return err
 }
@@ -186,7 +186,7 @@ func (k *keys) explain(err error) error {
 // requiredPolicy describes the Vault policy that `signet keys` needs. The description
 // points out that the policy must cover every ring, because a handwritten policy might omit
 // one.
-func (k *keys) policy() string {
+func (k *keysSession) requiredPolicy() string {
 	return fmt.Sprintf("the %s policy, with rules for every ring (`signet vault init` creates it; see deploy/vault/key-operator.hcl)", k.cfg.Name.KeyOperator())
 }
 
@@ -194,9 +194,9 @@ type planFunc func(context.Context, *keyadmin.Operator) (*keyadmin.Plan, error)
 
 // runChange prints a plan, asks for confirmation, applies the plan and prints the updated
 // ring. A plan that fails a safety check is applied only with --force.
-func (o *keysOptions) change(cmd *cobra.Command, makePlan planFunc) error {
+func (o *keysOptions) runChange(cmd *cobra.Command, makePlan planFunc) error {
 	ctx := cmd.Context()
-	k, err := openKeys(cmd, o.configPath)
+	k, err := openSession(cmd, o.configPath)
 	if err != nil {
 		return err
 	}
@@ -224,7 +224,7 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planFunc) error {
 		return nil
 	}
 	confirmation := "yes"
-	if o.deletes {
+	if o.confirmByName {
 		confirmation = plan.Ring
 	}
 	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "Apply this plan?", confirmation); err != nil {
@@ -259,15 +259,15 @@ func retryHint(p *keyadmin.Plan) string {
 	return "; run the command again after " + cli.UTC(p.RetryAt) + " UTC"
 }
 
-func (k *keys) printPlan(p *keyadmin.Plan) {
-	k.notes(p.Notes)
+func (k *keysSession) printPlan(p *keyadmin.Plan) {
+	k.printNotes(p.Notes)
 	k.printSteps(p.Ring, p.Steps)
 	for _, reason := range p.Blockers {
 		k.note("ring %s: %s", p.Ring, reason)
 	}
 }
 
-func (k *keys) printSteps(ring string, steps []keyadmin.Step) {
+func (k *keysSession) printSteps(ring string, steps []keyadmin.Step) {
 	if len(steps) > 0 {
 		k.cmd.Printf("Ring %s:\n", ring)
 	}
@@ -278,7 +278,7 @@ func (k *keys) printSteps(ring string, steps []keyadmin.Step) {
 
 // printRemoved prints the public keys of retired or deleted versions. Vault stops listing them,
 // but they are needed to verify old tokens, for example in an audit.
-func (k *keys) printRemoved(ring string, removed []vaultkeys.KeyVersion) {
+func (k *keysSession) printRemoved(ring string, removed []vaultkeys.KeyVersion) {
 	for _, v := range removed {
 		publicKey := cmp.Or(string(v.JWK()), "no public key is available (HS256 keys do not have one; if this version was retired earlier, see the log of the keeper or command that retired it)")
 		k.cmd.Printf("\nRing %s, version %d, kid %s, created %s:\n%s\n", ring, v.Version, cli.OrNone(v.KID), cli.UTC(v.CreatedAt), publicKey)
@@ -286,7 +286,7 @@ func (k *keys) printRemoved(ring string, removed []vaultkeys.KeyVersion) {
 }
 
 // printRing prints the versions of a ring, without the revoked kids.
-func (k *keys) printRing(ctx context.Context, ring string) error {
+func (k *keysSession) printRing(ctx context.Context, ring string) error {
 	listing, err := k.operator.List(ctx, ring)
 	if err != nil {
 		return k.explain(err)
@@ -301,7 +301,7 @@ func newRotateCommand() *cobra.Command {
 	var o keysOptions
 	cmd := &cobra.Command{
 		Use:         "rotate --config FILE [--ring RING]",
-		Annotations: cli.Mutating,
+		Annotations: cli.MutatingAnnotations,
 		Short:       "Add a new version to a key ring",
 		Long: `Add a new version to a key ring. The version is published immediately and starts
 signing after the ring's publish_delay; the plan shows when. Existing tokens stay valid.
@@ -311,7 +311,7 @@ already has three live versions. --ring is required if there are several rings.`
 		Example: `  signet keys rotate --config signet.yaml --dry-run
   signet keys rotate --config signet.yaml --ring signet-es256 --yes`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return o.change(cmd, func(ctx context.Context, op *keyadmin.Operator) (*keyadmin.Plan, error) {
+			return o.runChange(cmd, func(ctx context.Context, op *keyadmin.Operator) (*keyadmin.Plan, error) {
 				return op.PlanRotate(ctx, o.ring)
 			})
 		},
@@ -325,7 +325,7 @@ func newRetireCommand() *cobra.Command {
 	var to int
 	cmd := &cobra.Command{
 		Use:         "retire --config FILE [--ring RING] [--to VERSION]",
-		Annotations: cli.Mutating,
+		Annotations: cli.MutatingAnnotations,
 		Short:       "Retire old key versions",
 		Long: `Retire old key versions by raising min_decryption_version. Retired versions are removed
 from the JWKS, and introspection reports their tokens as inactive. Lowering the minimum
@@ -346,7 +346,7 @@ will need them to verify old tokens, for example in an audit.`,
 			if to < 0 {
 				return cli.Usagef("--to %d: specify the lowest version to keep", to)
 			}
-			return o.change(cmd, func(ctx context.Context, op *keyadmin.Operator) (*keyadmin.Plan, error) {
+			return o.runChange(cmd, func(ctx context.Context, op *keyadmin.Operator) (*keyadmin.Plan, error) {
 				return op.PlanRetire(ctx, keyadmin.RetireOptions{Ring: o.ring, To: to, Force: o.force})
 			})
 		},
@@ -357,10 +357,10 @@ will need them to verify old tokens, for example in an audit.`,
 }
 
 func newTrimCommand() *cobra.Command {
-	o := keysOptions{deletes: true}
+	o := keysOptions{confirmByName: true}
 	cmd := &cobra.Command{
 		Use:         "trim --config FILE [--ring RING]",
-		Annotations: cli.Mutating,
+		Annotations: cli.MutatingAnnotations,
 		Short:       "Permanently delete retired key versions",
 		Long: `Permanently delete every version below min_decryption_version. Only a Vault backup
 can restore them.
@@ -374,7 +374,7 @@ Instead, the keys are logged at retirement, by "signet keys retire" or by the ke
 		Example: `  signet keys trim --config signet.yaml --dry-run
   signet keys trim --config signet.yaml --ring signet-es256`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return o.change(cmd, func(ctx context.Context, op *keyadmin.Operator) (*keyadmin.Plan, error) {
+			return o.runChange(cmd, func(ctx context.Context, op *keyadmin.Operator) (*keyadmin.Plan, error) {
 				return op.PlanTrim(ctx, o.ring)
 			})
 		},

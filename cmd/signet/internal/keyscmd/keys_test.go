@@ -29,7 +29,7 @@ func newKeysFixture(t *testing.T) *keysFixture {
 
 // runKeys runs a `signet keys` subcommand. It checks the exit code, and verifies that the
 // output contains each of the given strings.
-func (f *keysFixture) keys(t *testing.T, wantCode int, args []string, texts ...string) (stdout, stderr string) {
+func (f *keysFixture) runKeys(t *testing.T, wantCode int, args []string, texts ...string) (stdout, stderr string) {
 	t.Helper()
 	args = append([]string{"keys"}, args...)
 	stdout, stderr = signet.Run(t, wantCode, append(args, "--config", f.Config)...)
@@ -63,7 +63,7 @@ func (f *keysFixture) deny(path string) {
 // kids returns the kids that `signet keys list` shows, by ring and version.
 func (f *keysFixture) kids(t *testing.T) map[string]map[int]string {
 	t.Helper()
-	stdout, _ := f.keys(t, clitest.ExitOK, []string{"list", "-o", "json"})
+	stdout, _ := f.runKeys(t, clitest.ExitOK, []string{"list", "-o", "json"})
 	var list struct {
 		Rings []struct {
 			Ring     string
@@ -87,11 +87,11 @@ func (f *keysFixture) kids(t *testing.T) map[string]map[int]string {
 }
 
 // The suggested revoke command must use the same configuration file.
-func TestKeysListNamesConfig(t *testing.T) {
+func TestKeysListIncludesConfigInSuggestedCommand(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
 	filetest.Write(t, f.Config, string(filetest.Read(t, f.Config))+"keys: {revoked_kids: ["+kid+"]}\n")
-	f.keys(t, clitest.ExitOK, []string{"list"}, "STILL LISTED by es: signet keys revoke --kid "+kid+" --config "+f.Config+"\n")
+	f.runKeys(t, clitest.ExitOK, []string{"list"}, "STILL LISTED by es: signet keys revoke --kid "+kid+" --config "+f.Config+"\n")
 }
 
 // The three revoked kids belong to a trimmed version, a version that is retired but not
@@ -109,13 +109,13 @@ func TestKeysListRevoked(t *testing.T) {
 	f.Redis.HSet("signet:revoked", kids[1], `{"ring":"es","version":1,"at":"2020-01-01T01:00:00+01:00"}`)
 	f.Redis.HSet("signet:revoked", kids[2], `{"ring":"es","version":2,"at":"2020-01-02T00:00:00Z"}`)
 
-	stdout, _ := f.keys(t, clitest.ExitOK, []string{"list"})
+	stdout, _ := f.runKeys(t, clitest.ExitOK, []string{"list"})
 	clitest.WantContains(t, strings.Join(strings.Fields(stdout), " "),
 		kids[3]+" - - - config STILL LISTED by es: signet keys revoke --kid "+kids[3],
 		kids[1]+" es 1 2020-01-01 00:00:00 redis gone",
 		kids[2]+" es 2 2020-01-02 00:00:00 config,redis NOT DELETED: signet keys revoke --ring es --version 2")
 
-	stdout, _ = f.keys(t, clitest.ExitOK, []string{"list", "-o", "json"})
+	stdout, _ = f.runKeys(t, clitest.ExitOK, []string{"list", "-o", "json"})
 	clitest.WantContains(t, strings.Join(strings.Fields(stdout), ""), `],"revoked":[`+
 		`{"kid":"`+kids[3]+`","at":null,"lists":["config"],"still_listed_by":"es"},`+
 		`{"kid":"`+kids[1]+`","ring":"es","version":1,"at":"2020-01-01T00:00:00Z","lists":["redis"]},`+
@@ -126,7 +126,7 @@ func TestKeysListRevoked(t *testing.T) {
 func TestKeysList(t *testing.T) {
 	f := newKeysFixture(t)
 	// The default rotation period is 90 days, and ~ marks a planned time.
-	stdout, stderr := f.keys(t, clitest.ExitOK, []string{"list"}, "RING", "active", "of 90d", "~")
+	stdout, stderr := f.runKeys(t, clitest.ExitOK, []string{"list"}, "RING", "active", "of 90d", "~")
 	if lines := strings.Count(stdout, "\n"); lines != 2 {
 		t.Errorf("got %d lines, want the header and one version:\n%s", lines, stdout)
 	}
@@ -139,7 +139,7 @@ func TestKeysList(t *testing.T) {
 		t.Errorf("unexpected notes: %s", stderr)
 	}
 
-	stdout, _ = f.keys(t, clitest.ExitOK, []string{"list", "-o", "json"})
+	stdout, _ = f.runKeys(t, clitest.ExitOK, []string{"list", "-o", "json"})
 	var list struct {
 		Rings []struct {
 			Ring     string
@@ -171,13 +171,13 @@ func TestKeysRecordsDerivations(t *testing.T) {
 	f := newKeysFixture(t)
 	f.addRing(t, "hs", "HS256", "hmac")
 	f.Vault.Rotate("hs")
-	if _, stderr := f.keys(t, clitest.ExitOK, []string{"list", "--ring", "hs"}); strings.Contains(stderr, "record") {
+	if _, stderr := f.runKeys(t, clitest.ExitOK, []string{"list", "--ring", "hs"}); strings.Contains(stderr, "record") {
 		t.Errorf("without audit.file: %s", stderr)
 	}
 
 	serviceFile := filepath.Join(t.TempDir(), "issuance.jsonl")
 	filetest.Write(t, f.Config, string(filetest.Read(t, f.Config))+"audit: {stdout: false, replica: host-1, file: "+serviceFile+"}\n")
-	f.keys(t, clitest.ExitOK, []string{"list", "--ring", "hs"})
+	f.runKeys(t, clitest.ExitOK, []string{"list", "--ring", "hs"})
 	derived := clitest.ReadCommandRecords(t, serviceFile+audit.CommandsSuffix, audit.EventDerived)
 	if len(derived) != 2 || derived[0].Ring != "hs" || derived[0].KeyVersion != 1 || derived[1].KeyVersion != 2 {
 		t.Errorf("got %+v, want one record per version", derived)
@@ -185,10 +185,10 @@ func TestKeysRecordsDerivations(t *testing.T) {
 }
 
 // Without a terminal, commands that prompt must fail before reading from Vault.
-func TestKeysNeedsTerminal(t *testing.T) {
+func TestKeysPromptRequiresTerminal(t *testing.T) {
 	f := newKeysFixture(t)
 	for _, args := range [][]string{{"rotate"}, {"retire"}, {"trim"}, {"revoke", "--all"}} {
-		f.keys(t, clitest.ExitUsage, args, "use --yes, or --dry-run")
+		f.runKeys(t, clitest.ExitUsage, args, "use --yes, or --dry-run")
 	}
 	if f.Vault.Calls("read", "transit/keys/es") > 0 {
 		t.Error("the ring was read from Vault")
@@ -224,7 +224,7 @@ func TestKeysUsageErrors(t *testing.T) {
 		{"revoke", "--yes"},
 		{"revoke", "--yes", "--all", "--kid", strings.Repeat("A", 43)},
 	} {
-		f.keys(t, clitest.ExitUsage, args)
+		f.runKeys(t, clitest.ExitUsage, args)
 	}
 }
 
@@ -235,13 +235,13 @@ func TestKeysDryRun(t *testing.T) {
 	f.Vault.Rotate("es")
 	f.Vault.SetCreationTime("es", 1, time.Now().Add(-100*time.Hour))
 	f.Vault.SetCreationTime("es", 2, time.Now().Add(-50*time.Hour))
-	f.keys(t, clitest.ExitOK, []string{"rotate", "--dry-run"}, "transit/keys/es/rotate", "version 3")
-	f.keys(t, clitest.ExitOK, []string{"retire", "--dry-run"}, "min_encryption_version=2")
-	f.keys(t, clitest.ExitOK, []string{"retire", "--dry-run", "--force"}, "min_decryption_version=2", "live tokens signed by version 1 would be invalidated")
-	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--all"}, "transit/keys/es/rotate", "min_available_version=3", "before its publish_delay has passed")
+	f.runKeys(t, clitest.ExitOK, []string{"rotate", "--dry-run"}, "transit/keys/es/rotate", "version 3")
+	f.runKeys(t, clitest.ExitOK, []string{"retire", "--dry-run"}, "min_encryption_version=2")
+	f.runKeys(t, clitest.ExitOK, []string{"retire", "--dry-run", "--force"}, "min_decryption_version=2", "live tokens signed by version 1 would be invalidated")
+	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--all"}, "transit/keys/es/rotate", "min_available_version=3", "before its publish_delay has passed")
 
 	f.Vault.Retire("es", 2) // so that version 1 can be trimmed
-	f.keys(t, clitest.ExitOK, []string{"trim", "--dry-run"}, "min_available_version=2", "this plan requires --force")
+	f.runKeys(t, clitest.ExitOK, []string{"trim", "--dry-run"}, "min_available_version=2", "this plan requires --force")
 
 	for _, path := range []string{"/rotate", "/config", "/trim"} {
 		if f.Vault.Calls("write", "transit/keys/es"+path) > 0 {
@@ -260,9 +260,9 @@ func TestKeysRevokeWithoutVault(t *testing.T) {
 	f := newKeysFixture(t)
 	f.Vault.Seal(true)
 	kid := strings.Repeat("A", 43)
-	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid}, "sealed (run", "done: revocation list  "+kid, "to finish the revocation", "--kid "+kid)
+	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid}, "sealed (run", "done: revocation list  "+kid, "to finish the revocation", "--kid "+kid)
 	f.wantRevoked(t, kid, true)
-	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"}, "sealed (run")
+	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"}, "sealed (run")
 }
 
 // wantRevoked checks whether kid is on the revocation list.
@@ -283,10 +283,10 @@ func TestKeysRevokeWithoutToken(t *testing.T) {
 		"signet-key-operator": func() { t.Setenv("VAULT_TOKEN", "other"); f.deny("transit/keys/es") },
 	} {
 		prepare()
-		f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid}, wantReason, "kid "+kid+" was not revoked", "--kid "+kid+" --force")
-		f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--kid", kid}, wantReason)
+		f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid}, wantReason, "kid "+kid+" was not revoked", "--kid "+kid+" --force")
+		f.runKeys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--kid", kid}, wantReason)
 		f.wantRevoked(t, kid, false)
-		f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid, "--force"}, wantReason, "cannot issue tokens")
+		f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid, "--force"}, wantReason, "cannot issue tokens")
 		f.wantRevoked(t, kid, true)
 		f.Redis.Del("signet:revoked")
 		f.Vault.Fail(nil)
@@ -305,16 +305,16 @@ func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f.Config = pathWithSpace
 	f.deny("transit/keys/es/rotate")
 
-	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "1"}, "your token cannot write to transit/keys/es/rotate", "signet-key-operator")
+	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "1"}, "your token cannot write to transit/keys/es/rotate", "signet-key-operator")
 	force := "signet keys revoke --config '" + pathWithSpace + "' --ring es --version 1 --force\n"
-	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"},
+	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"},
 		`ring "es" was left unchanged, and its key still signs`, "signet-key-operator", "unable to issue tokens until it has a new version", force)
 	f.wantRevoked(t, kid, false)
 
-	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "es", "--version", "1", "--force"}, "with --force, its key is revoked", "cannot issue tokens")
+	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "es", "--version", "1", "--force"}, "with --force, its key is revoked", "cannot issue tokens")
 	f.wantRevoked(t, kid, true)
 	f.Vault.Fail(nil)
-	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--ring", "es", "--version", "1"}, "Version 2 is now the signing version")
+	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--ring", "es", "--version", "1"}, "Version 2 is now the signing version")
 
 	f.Vault.Fail(func(_, path string) error {
 		if path == "sys/capabilities-self" {
@@ -322,7 +322,7 @@ func TestKeysRevokeWithoutPermission(t *testing.T) {
 		}
 		return nil
 	})
-	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "2"}, "cannot check your token's permissions")
+	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "2"}, "cannot check your token's permissions")
 }
 
 // runPrintedCommands runs the retry commands from a failed revocation and expects them to
@@ -390,7 +390,7 @@ func TestKeysRevokeRetry(t *testing.T) {
 			f.Vault.Deactivate("hs", 2)
 
 			c.fail(f)
-			_, stderr := f.keys(t, clitest.ExitFailed, append([]string{"revoke", "--yes"}, c.args...), "to finish the revocation")
+			_, stderr := f.runKeys(t, clitest.ExitFailed, append([]string{"revoke", "--yes"}, c.args...), "to finish the revocation")
 			f.Redis.SetError("")
 			f.Vault.Fail(nil)
 
@@ -435,7 +435,7 @@ func TestKeysRevokeRetryMultiSite(t *testing.T) {
 	var printed []string
 	for _, selector := range [][]string{{"--all"}, {"--ring", "es", "--all", "--version", "1"}, {"--kid", kid}} {
 		args := append([]string{"revoke", "--yes", "--config", first}, selector...)
-		_, stderr := f.keys(t, clitest.ExitFailed, args)
+		_, stderr := f.runKeys(t, clitest.ExitFailed, args)
 		printed = append(printed, stderr)
 	}
 	f.Redis.SetError("")
@@ -451,17 +451,17 @@ func TestKeysRevokeRetryMultiSite(t *testing.T) {
 // A stale VAULT_ADDR points to a different Vault. The signing kid is added to the
 // revocation list in the configured Redis, but no replacement version is created. The
 // command must therefore fail and print the command to run against the configured Vault.
-func TestKeysRevokeAtAnotherVault(t *testing.T) {
+func TestKeysRevokeAgainstDifferentVault(t *testing.T) {
 	f := newKeysFixture(t)
 	signing := f.kids(t)["es"][1]
 	other, address := clitest.FakeTransit(t)
 	other.CreateKey("es", "ecdsa-p256")
 	t.Setenv("VAULT_ADDR", address)
 
-	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", signing}, "the Vault at "+address, "VAULT_ADDR= signet keys revoke --config "+f.Config+" --kid "+signing+" --yes")
-	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", f.kids(t)["es"][1]}) // this kid is in the other Vault
+	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", signing}, "the Vault at "+address, "VAULT_ADDR= signet keys revoke --config "+f.Config+" --kid "+signing+" --yes")
+	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", f.kids(t)["es"][1]}) // this kid is in the other Vault
 	t.Setenv("VAULT_ADDR", "")
-	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", signing}, "Version 2 is now the signing version")
+	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", signing}, "Version 2 is now the signing version")
 }
 
 // Operators paste the output of a failed revocation into a shell, so an injection payload
@@ -474,7 +474,7 @@ func TestKeysRevokeForgedKID(t *testing.T) {
 	f.Vault.Deactivate("hs", 2) // Vault can no longer derive the kid of version 1
 	f.Redis.HSet("signet:kids:hs", "1", forged)
 	f.deny("transit/keys/hs/trim")
-	stdout, stderr := f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "hs", "--version", "1"})
+	stdout, stderr := f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "hs", "--version", "1"})
 	_, commands, _ := strings.Cut(stderr, "to finish the revocation")
 	clitest.WantContains(t, commands, "--ring hs --version 1")
 	if strings.Contains(stdout+stderr, forged) {
@@ -483,12 +483,12 @@ func TestKeysRevokeForgedKID(t *testing.T) {
 }
 
 // A permission error must name the required policy.
-func TestKeysDenied(t *testing.T) {
+func TestKeysPermissionDenied(t *testing.T) {
 	f := newKeysFixture(t)
 	f.Vault.Fail(func(string, string) error {
 		return &vaultapi.Error{Status: http.StatusForbidden, Messages: []string{"1 error occurred:\n\t* permission denied\n\n"}}
 	})
-	f.keys(t, clitest.ExitFailed, []string{"list"}, "permission denied", "deploy/vault/key-operator.hcl")
+	f.runKeys(t, clitest.ExitFailed, []string{"list"}, "permission denied", "deploy/vault/key-operator.hcl")
 }
 
 func TestFormatAge(t *testing.T) {

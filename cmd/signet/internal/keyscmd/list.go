@@ -53,7 +53,7 @@ version. A null value means that the field is unknown or not applicable.`,
 		Example: `  signet keys list --config signet.yaml
   signet keys list --config signet.yaml --ring signet-es256 -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			k, err := openKeys(cmd, o.configPath)
+			k, err := openSession(cmd, o.configPath)
 			if err != nil {
 				return err
 			}
@@ -70,7 +70,7 @@ version. A null value means that the field is unknown or not applicable.`,
 			if format == cli.FormatJSON {
 				return k.explain(errors.Join(err, cli.EncodeJSON(cmd.OutOrStdout(), listing)))
 			}
-			k.notes(listing.Notes)
+			k.printNotes(listing.Notes)
 			k.printTable(listing)
 			return k.explain(err)
 		},
@@ -82,7 +82,7 @@ version. A null value means that the field is unknown or not applicable.`,
 
 // printTable prints the versions, dropping columns that do not fit the terminal. The table of
 // revoked kids is never truncated, because its last column may hold a command to run.
-func (k *keys) printTable(l *keyadmin.Listing) {
+func (k *keysSession) printTable(l *keyadmin.Listing) {
 	versions := [][]string{{"RING", "VERSION", "KID", "STATE", "CREATED", "SIGNS FROM", "SIGNS UNTIL", "RETIRES AT", "AGE", "ISSUED", "INTROSPECTED", "JWKS FETCHES", "LAST ISSUED"}}
 	for _, r := range l.Rings {
 		for _, v := range r.Versions {
@@ -96,15 +96,15 @@ func (k *keys) printTable(l *keyadmin.Listing) {
 		t.Cells(cells)
 	}
 	if len(dropped) > 0 {
-		t.Row(fmt.Sprintf("(Columns omitted: %s. Run `%s | less -S` to see them all.)", strings.Join(dropped, ", "), k.command("list")))
+		t.Row(fmt.Sprintf("(Columns omitted: %s. Run `%s | less -S` to see them all.)", strings.Join(dropped, ", "), k.commandLine("list")))
 	}
 	if len(l.Revoked) > 0 {
-		k.revokedRows(t, l)
+		k.addRevokedRows(t, l)
 	}
 	_ = t.Flush() // cli.Run reports write errors
 }
 
-func (k *keys) revokedRows(t cli.Table, l *keyadmin.Listing) {
+func (k *keysSession) addRevokedRows(t cli.Table, l *keyadmin.Listing) {
 	t.Row()
 	t.Row("REVOKED KID", "RING", "VERSION", "AT", "LIST", "VAULT")
 	for _, r := range l.Revoked {
@@ -115,12 +115,12 @@ func (k *keys) revokedRows(t cli.Table, l *keyadmin.Listing) {
 // vaultStatus describes whether Vault still has a revoked version. In the result, "STILL
 // LISTED" means that the version appears in Vault's listing of the ring. It does not refer
 // to the revocation list.
-func (k *keys) vaultStatus(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
+func (k *keysSession) vaultStatus(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
 	switch {
 	case r.ListedBy != "":
-		return "STILL LISTED by " + r.ListedBy + ": " + k.command("revoke --kid "+r.KID)
+		return "STILL LISTED by " + r.ListedBy + ": " + k.commandLine("revoke --kid "+r.KID)
 	case r.Untrimmed:
-		return "NOT DELETED: " + k.command(fmt.Sprintf("revoke --ring %s --version %d", r.Ring, r.Version))
+		return "NOT DELETED: " + k.commandLine(fmt.Sprintf("revoke --ring %s --version %d", r.Ring, r.Version))
 	case l.Complete: // every ring was read
 		return "gone"
 	}

@@ -24,7 +24,7 @@ import (
 
 // A publishFixture holds a fake replica and the directory to which its documents are
 // published.
-type publisher struct {
+type publishFixture struct {
 	issuer string
 	set    jose.JSONWebKeySet
 	status int    // status of the JWKS response
@@ -35,9 +35,9 @@ type publisher struct {
 // newPublishFixture starts a server with the given keys. In-process tests may change p.set
 // later. Tests that run signet as a subprocess must pass the keys here instead, to avoid a
 // data race with the server.
-func newPublisher(t *testing.T, keys ...jose.JSONWebKey) *publisher {
+func newPublishFixture(t *testing.T, keys ...jose.JSONWebKey) *publishFixture {
 	t.Helper()
-	p := &publisher{issuer: "https://tokens.example.com/eu", status: http.StatusOK, out: t.TempDir(), set: jose.JSONWebKeySet{Keys: keys}}
+	p := &publishFixture{issuer: "https://tokens.example.com/eu", status: http.StatusOK, out: t.TempDir(), set: jose.JSONWebKeySet{Keys: keys}}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /eu/.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(map[string]string{
@@ -60,7 +60,7 @@ func newPublisher(t *testing.T, keys ...jose.JSONWebKey) *publisher {
 
 // publish runs `signet keys publish`. It checks the exit code, and verifies that the output
 // contains each of the given strings.
-func (p *publisher) publish(t *testing.T, wantCode int, flags []string, texts ...string) (stdout string) {
+func (p *publishFixture) publish(t *testing.T, wantCode int, flags []string, texts ...string) (stdout string) {
 	t.Helper()
 	args := []string{"keys", "publish", "--from", p.url + "/eu/", "--out", p.out}
 	stdout, stderr := signet.Run(t, wantCode, append(args, flags...)...)
@@ -69,9 +69,11 @@ func (p *publisher) publish(t *testing.T, wantCode int, flags []string, texts ..
 }
 
 // path returns the location of a mirrored document.
-func (p *publisher) path(name string) string { return filepath.Join(p.out, "eu", ".well-known", name) }
+func (p *publishFixture) path(name string) string {
+	return filepath.Join(p.out, "eu", ".well-known", name)
+}
 
-func (p *publisher) read(t *testing.T, name string) string {
+func (p *publishFixture) read(t *testing.T, name string) string {
 	t.Helper()
 	return string(filetest.Read(t, p.path(name)))
 }
@@ -80,7 +82,7 @@ func (p *publisher) read(t *testing.T, name string) string {
 func TestKeysPublish(t *testing.T) {
 	t.Parallel()
 	es, rs := clitest.NewJWKs(t)
-	p := newPublisher(t)
+	p := newPublishFixture(t)
 
 	// Start with one key.
 	p.set.Keys = []jose.JSONWebKey{es}
@@ -140,7 +142,7 @@ func TestKeysPublish(t *testing.T) {
 func TestKeysPublishByRing(t *testing.T) {
 	t.Parallel()
 	es, rs := clitest.NewJWKs(t)
-	p := newPublisher(t)
+	p := newPublishFixture(t)
 	p.set.Keys = []jose.JSONWebKey{es, rs}
 	withSecondRing := strings.Replace(clitest.ValidConfig, "ES256}]", "ES256}, {name: clouds, algorithm: RS256}]", 1)
 	config := clitest.WriteConfig(t, map[string]string{
@@ -167,45 +169,45 @@ func TestKeysPublishErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
-		change    func(*publisher)
+		change    func(*publishFixture)
 		code      int
 		wantError string
 	}{
 		"no keys": {
-			change:    func(p *publisher) { p.set.Keys = []jose.JSONWebKey{} },
+			change:    func(p *publishFixture) { p.set.Keys = []jose.JSONWebKey{} },
 			code:      clitest.ExitFailed,
 			wantError: "an empty JWKS would make cloud providers reject every token",
 		},
 		"replica not ready": {
-			change:    func(p *publisher) { p.status = http.StatusServiceUnavailable },
+			change:    func(p *publishFixture) { p.status = http.StatusServiceUnavailable },
 			code:      clitest.ExitFailed,
 			wantError: "jwks.json: the source returned 503",
 		},
 		"private key": {
-			change:    func(p *publisher) { p.set.Keys[0].Key = private },
+			change:    func(p *publishFixture) { p.set.Keys[0].Key = private },
 			code:      clitest.ExitFailed,
 			wantError: "not a publishable public key",
 		},
 		"different issuer": {
-			change:    func(p *publisher) { p.issuer = "https://staging.example.com/eu" },
+			change:    func(p *publishFixture) { p.issuer = "https://staging.example.com/eu" },
 			code:      clitest.ExitFailed,
 			wantError: `documents for the issuer "https://tokens.example.com/eu"`,
 		},
 		"no issuer": {
-			change:    func(p *publisher) { p.issuer = "" },
+			change:    func(p *publishFixture) { p.issuer = "" },
 			code:      clitest.ExitFailed,
 			wantError: "--from must point to Signet",
 		},
 		"plain HTTP": {
 			// Address the same server by a name that is not recognized as loopback.
-			change:    func(p *publisher) { p.url = strings.Replace(p.url, "127.0.0.1", "[::ffff:127.0.0.1]", 1) },
+			change:    func(p *publishFixture) { p.url = strings.Replace(p.url, "127.0.0.1", "[::ffff:127.0.0.1]", 1) },
 			code:      clitest.ExitUsage,
 			wantError: "--from must be an https URL",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := newPublisher(t)
+			p := newPublishFixture(t)
 			p.set.Keys = []jose.JSONWebKey{es}
 			p.publish(t, clitest.ExitOK, nil)
 			set, discovery := p.read(t, "jwks.json"), p.read(t, "openid-configuration")
@@ -227,9 +229,9 @@ func TestPublishUntrustedCertificate(t *testing.T) {
 
 // Even under a hardened umask, a web server running as another user must be able to read the
 // files.
-func TestPublishUnderUmask(t *testing.T) {
+func TestPublishWithRestrictiveUmask(t *testing.T) {
 	es, _ := clitest.NewJWKs(t)
-	p := newPublisher(t, es)
+	p := newPublishFixture(t, es)
 	p.out = filepath.Join(p.out, "srv", "www") // the command must create both directories
 
 	const underUmask = `umask 077 && exec "$0" "$@"`

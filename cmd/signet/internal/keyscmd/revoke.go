@@ -28,7 +28,7 @@ func newRevokeCommand() *cobra.Command {
 	var sites []string
 	cmd := &cobra.Command{
 		Use:         "revoke --config FILE (--ring RING --version N | --kid KID[,KID] | --all)",
-		Annotations: cli.Mutating,
+		Annotations: cli.MutatingAnnotations,
 		Short:       "Revoke a compromised key and all its tokens",
 		Long: `Revoke a key immediately. The command takes these steps in order:
 
@@ -94,7 +94,7 @@ configuration, and deal with verifiers that have cached the key.`,
 // Vault; at the other sites it only updates the revocation lists in Redis.
 func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, target keyadmin.RevokeOptions, sites []string) error {
 	ctx := cmd.Context()
-	k, err := openKeys(cmd, sites[0], sites[1:]...)
+	k, err := openSession(cmd, sites[0], sites[1:]...)
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, target keyadmin.RevokeOpt
 
 // noteMissingPermissions prints a note for each step of the plan that the operator's token
 // is not permitted to perform.
-func (k *keys) noteMissingPermissions(ctx context.Context, plan *keyadmin.RevocationPlan) {
+func (k *keysSession) noteMissingPermissions(ctx context.Context, plan *keyadmin.RevocationPlan) {
 	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout) // do not delay an emergency revocation
 	defer cancel()
 	missing, err := k.operator.MissingPermissions(ctx, plan)
@@ -141,13 +141,13 @@ func (k *keys) noteMissingPermissions(ctx context.Context, plan *keyadmin.Revoca
 	}
 	readDenied := errors.Is(plan.Incomplete, vaultapi.ErrPermissionDenied)
 	if readDenied || len(missing) > 0 {
-		k.note("your token needs %s", k.policy())
+		k.note("your token needs %s", k.requiredPolicy())
 	}
 }
 
 // revoke applies a revocation at all sites. It then prints the remaining manual steps or,
 // after a failure, the commands that finish the revocation.
-func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, target *keyadmin.RevokeOptions, sites []string) error {
+func (k *keysSession) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, target *keyadmin.RevokeOptions, sites []string) error {
 	ctx := cmd.Context()
 	result, err := k.operator.Revoke(ctx, plan)
 	// Write the audit record last, so that the remaining steps are printed first.
@@ -183,7 +183,7 @@ func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, target 
 // checkUnlisted returns an error if VAULT_ADDR points to a Vault other than the configured
 // one and a revoked kid was not found there. That kid might belong to the signing key in
 // the configured Vault, where no replacement version was created.
-func (k *keys) checkUnlisted(plan *keyadmin.RevocationPlan, sites []string) error {
+func (k *keysSession) checkUnlisted(plan *keyadmin.RevocationPlan, sites []string) error {
 	kids := plan.Unlisted
 	if len(kids) == 0 || !k.login.AddressOverridden() {
 		return nil
@@ -194,7 +194,7 @@ func (k *keys) checkUnlisted(plan *keyadmin.RevocationPlan, sites []string) erro
 }
 
 // revokeAtOtherSites adds kids to the other sites' revocation lists.
-func (k *keys) revokeAtOtherSites(ctx context.Context, kids, configs []string) error {
+func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []string) error {
 	return cli.ForEachSite(configs, func(path string) error {
 		cfg, err := config.Load(path)
 		if err != nil {
@@ -221,8 +221,8 @@ func (k *keys) revokeAtOtherSites(ctx context.Context, kids, configs []string) e
 
 // printRevocation prints the kids to revoke and, for each ring, the affected versions and the
 // writes to Vault.
-func (k *keys) printRevocation(p *keyadmin.RevocationPlan) {
-	k.notes(p.Notes)
+func (k *keysSession) printRevocation(p *keyadmin.RevocationPlan) {
+	k.printNotes(p.Notes)
 	if len(p.KIDs) > 0 {
 		k.cmd.Println("Add to the revocation list (replicas will no longer publish, use or accept these keys, regardless of their state in Vault):")
 	}
@@ -234,7 +234,7 @@ func (k *keys) printRevocation(p *keyadmin.RevocationPlan) {
 	}
 }
 
-func (k *keys) printRingRevocation(r *keyadmin.RingRevocation) {
+func (k *keysSession) printRingRevocation(r *keyadmin.RingRevocation) {
 	if len(r.Steps) == 0 {
 		k.cmd.Printf("Ring %s: nothing left to do in Vault.\n", r.Ring)
 		return
@@ -256,21 +256,21 @@ func (k *keys) printRingRevocation(r *keyadmin.RingRevocation) {
 
 // printNextSteps prints the remaining manual steps, how long verifiers may still accept the
 // revoked keys, and the state of the rings.
-func (k *keys) printNextSteps(ctx context.Context, p *keyadmin.RevocationPlan) (err error) {
+func (k *keysSession) printNextSteps(ctx context.Context, p *keyadmin.RevocationPlan) (err error) {
 	c := k.cfg.Keys
 	if len(p.AllKIDs) > 0 {
 		k.cmd.Printf("\nAdd this to every replica's configuration and do a rolling restart, so that the revocation stays in effect even without Redis:\n%s", revokedKIDsYAML(p.AllKIDs))
 	}
-	duration := strictyaml.FormatDuration // the format used in signet.yaml
+	formatDuration := strictyaml.FormatDuration // the format used in signet.yaml
 	k.cmd.Printf(`
 Remaining exposure:
   replicas                              up to %s (refresh_interval)
   verifiers that cache the JWKS         up to %s (refresh_interval %s + jwks_max_age %s + stale_if_error %s)
   verifiers that ignore Cache-Control   until they are restarted or refreshed
 `,
-		duration(c.RefreshInterval),
-		duration(c.RefreshInterval+c.JWKSMaxAge+c.StaleIfError),
-		duration(c.RefreshInterval), duration(c.JWKSMaxAge), duration(c.StaleIfError))
+		formatDuration(c.RefreshInterval),
+		formatDuration(c.RefreshInterval+c.JWKSMaxAge+c.StaleIfError),
+		formatDuration(c.RefreshInterval), formatDuration(c.JWKSMaxAge), formatDuration(c.StaleIfError))
 	if len(c.Mirrors) > 0 {
 		k.cmd.Println("  verifiers of a mirror (keys.copies)   until you run signet keys publish and upload the result")
 	}

@@ -71,15 +71,15 @@ func TestFormerIssuer(t *testing.T) {
 	fake.Seal(true)
 	filetest.Write(t, filepath.Join(dir, "former.json"), copied)
 	r = startServe(t, path, secret)
-	if again, _ := mirrorJWKS(t, r); !slices.Equal(again, kids) {
-		t.Errorf("Vault sealed: got kids %q, want %q", again, kids)
+	if got, _ := mirrorJWKS(t, r); !slices.Equal(got, kids) {
+		t.Errorf("Vault sealed: got kids %q, want %q", got, kids)
 	}
 	fake.Seal(false)
 	r.waitUntil("the replica warns about its own key", func() bool {
 		return strings.Contains(r.log.String(), "keys.former.file contains one of Signet's own keys")
 	})
-	if again, _ := mirrorJWKS(t, r); !slices.Equal(again, kids) {
-		t.Errorf("got kids %q, want %q", again, kids)
+	if got, _ := mirrorJWKS(t, r); !slices.Equal(got, kids) {
+		t.Errorf("got kids %q, want %q", got, kids)
 	}
 	r.stop()
 	r.exitCode()

@@ -44,7 +44,7 @@ func TestKeeper(t *testing.T) {
 
 const keeperSection = "keeper: {vault: {auth: {method: token_file, token_file: keeper-token}}}\n"
 
-func TestKeeperWithoutSection(t *testing.T) {
+func TestKeeperRequiresKeeperSection(t *testing.T) {
 	t.Parallel()
 	_, vault := clitest.FakeTransit(t)
 	files, _ := replicaFiles(t, vault, clitest.ClosedAddr(t), "drain: 0s")

@@ -68,7 +68,7 @@ func TestCheckAsRoot(t *testing.T) {
 	}
 }
 
-func TestCheckNotesPlainHTTP(t *testing.T) {
+func TestCheckPrintsPlainHTTPNote(t *testing.T) {
 	t.Parallel()
 	for address, wantNote := range map[string]bool{":8080": true, "127.0.0.1:8080": false} {
 		dir := clitest.NewDir(t, map[string]string{"signet.yaml": strings.Replace(clitest.ValidConfig, "127.0.0.1:0", address, 1), "clients.yaml": "clients: []\n"})

@@ -340,21 +340,21 @@ func TestServeWaitsForVault(t *testing.T) {
 func TestServeFatalErrors(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)
-	taken, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = taken.Close() })
-	takenAddress := fmt.Sprintf("%q", taken.Addr().String())
+	t.Cleanup(func() { _ = listener.Close() })
+	usedAddress := fmt.Sprintf("%q", listener.Addr().String())
 	// The drain time is long enough that the test times out if the replica drains before
 	// exiting.
-	good, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 5m")
-	good["signet.yaml"] += "audit: {file: records.jsonl}\n"
+	validFiles, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 5m")
+	validFiles["signet.yaml"] += "audit: {file: records.jsonl}\n"
 	// replace returns a copy of the files, with the first occurrence of old replaced in
 	// each file.
 	replace := func(old, replacement string) map[string]string {
 		changed := map[string]string{}
-		for name, content := range good {
+		for name, content := range validFiles {
 			changed[name] = strings.Replace(content, old, replacement, 1)
 		}
 		return changed
@@ -366,9 +366,9 @@ func TestServeFatalErrors(t *testing.T) {
 		files     map[string]string
 		wantError string
 	}{
-		"wrong key type":            {good, "does not match the configuration"},
-		"port in use":               {replace(`listen: {address: "127.0.0.1:0"`, `listen: {address: `+takenAddress), "listen.address"},
-		"ops port in use":           {replace(`ops: {address: "127.0.0.1:0"`, `ops: {address: `+takenAddress), "ops.address"},
+		"wrong key type":            {validFiles, "does not match the configuration"},
+		"port in use":               {replace(`listen: {address: "127.0.0.1:0"`, `listen: {address: `+usedAddress), "listen.address"},
+		"ops port in use":           {replace(`ops: {address: "127.0.0.1:0"`, `ops: {address: `+usedAddress), "ops.address"},
 		"malformed clients file":    {replace("clients: [{id: orders", "clients: [[{id: orders"), "opening the client registry"},
 		"missing certificate":       {replace(`drain: 5m`, `tls: {cert: /nowhere.pem, key: /nowhere.key}`), "listen.tls"},
 		"missing Redis password":    {replace(`redis: {`, `redis: {password: {file: nothing}, `), "redis.password"},

@@ -26,7 +26,7 @@ func newRevokeCommand() *cobra.Command {
 	var o revokeOptions
 	cmd := &cobra.Command{
 		Use:         "revoke",
-		Annotations: cli.Mutating,
+		Annotations: cli.MutatingAnnotations,
 		Short:       "Revoke sessions by session ID, subject or client",
 		Long: `Revoke sessions along with their refresh and access tokens. Select individual sessions
 with --sid, or all sessions that match --subject, --client or both.
@@ -117,7 +117,7 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 		cli.WriteAuditRecord(cmd, s.cfg.Audit, audit.Record{SID: sid}, err)
 	}
 	if err != nil {
-		return fmt.Errorf("%w; it is safe to run the command again", s.explain(err))
+		return fmt.Errorf("%w; it is safe to run the command again", s.wrapRedisError(err))
 	}
 	if more {
 		cmd.PrintErrln("note: all matching sessions were revoked, but counting stopped early, so the reported number may be too low")
@@ -128,7 +128,7 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 
 // revoke revokes the selected sessions and returns how many it revoked. If more is true,
 // counting stopped early, and n is a lower bound.
-func (s *sessions) revoke(ctx context.Context, o *revokeOptions) (n int, more bool, err error) {
+func (s *sessionManager) revoke(ctx context.Context, o *revokeOptions) (n int, more bool, err error) {
 	if len(o.sids) == 0 {
 		return s.store.RevokeAll(ctx, o.owner)
 	}

@@ -48,14 +48,14 @@ func addOwnerFlags(cmd *cobra.Command, owner *refresh.Owner) {
 	cmd.Flags().StringVar(&owner.ClientID, "client", "", "select the sessions of this client; can be combined with --subject")
 }
 
-type sessions struct {
+type sessionManager struct {
 	cmd   *cobra.Command
 	cfg   *config.Config
 	redis redisstate.Client
 	store *refresh.Store
 }
 
-func openSessions(configPath string, cmd *cobra.Command) (*sessions, error) {
+func openSessions(configPath string, cmd *cobra.Command) (*sessionManager, error) {
 	cfg, err := config.Load(configPath)
 	if err != nil {
 		return nil, err
@@ -68,16 +68,16 @@ func openSessions(configPath string, cmd *cobra.Command) (*sessions, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &sessions{cmd: cmd, cfg: cfg, redis: client, store: refresh.New(connect.SessionsConfig(cfg, client, logger))}, nil
+	return &sessionManager{cmd: cmd, cfg: cfg, redis: client, store: refresh.New(connect.SessionsConfig(cfg, client, logger))}, nil
 }
 
 // eachPage calls yield with each page of an owner's sessions until yield returns false.
-func (s *sessions) eachPage(ctx context.Context, o refresh.Owner, yield func([]refresh.Session) (more bool)) error {
+func (s *sessionManager) eachPage(ctx context.Context, o refresh.Owner, yield func([]refresh.Session) (more bool)) error {
 	cursor := ""
 	for {
 		page, next, err := s.store.List(ctx, refresh.ListRequest{Owner: o, Limit: refresh.MaxLimit, Cursor: cursor})
 		if err != nil {
-			return s.explain(err)
+			return s.wrapRedisError(err)
 		}
 		if !yield(page) || next == "" {
 			return nil
@@ -97,7 +97,7 @@ func describeOwner(o refresh.Owner) string {
 	}
 }
 
-func (s *sessions) explain(err error) error {
+func (s *sessionManager) wrapRedisError(err error) error {
 	err = fmt.Errorf("redis at %s: %w", strings.Join(s.cfg.Redis.Addresses, ", "), err)
 	if redisstate.IsAccessDenied(err) {
 		return fmt.Errorf("%w; %s", err, redisstate.AccessDeniedRemedy)
@@ -163,7 +163,7 @@ type clientCount struct {
 	LastUsedAt time.Time `json:"last_used_at,omitzero"`
 }
 
-func (s *sessions) count(ctx context.Context, format cli.Format) error {
+func (s *sessionManager) count(ctx context.Context, format cli.Format) error {
 	registry, err := cli.ReadClients(s.cfg)
 	if err != nil {
 		return fmt.Errorf("loading clients: %w", err)
@@ -189,7 +189,7 @@ func (s *sessions) count(ctx context.Context, format cli.Format) error {
 
 // countOwner returns the number of sessions that an owner has and the time when any of them
 // was last used. The time is zero if there are no sessions.
-func (s *sessions) countOwner(ctx context.Context, o refresh.Owner) (n int, last time.Time, err error) {
+func (s *sessionManager) countOwner(ctx context.Context, o refresh.Owner) (n int, last time.Time, err error) {
 	progress := cli.Progress{Out: s.cmd.ErrOrStderr()}
 	err = s.eachPage(ctx, o, func(page []refresh.Session) bool {
 		n += len(page)
@@ -205,7 +205,7 @@ func (s *sessions) countOwner(ctx context.Context, o refresh.Owner) (n int, last
 }
 
 // list prints up to limit sessions. Zero means no limit.
-func (s *sessions) list(ctx context.Context, o refresh.Owner, limit int, format cli.Format) error {
+func (s *sessionManager) list(ctx context.Context, o refresh.Owner, limit int, format cli.Format) error {
 	progress := cli.Progress{Out: s.cmd.ErrOrStderr()}
 	found := []refresh.Session{} // encode as [], not null
 	limitReached := false

@@ -40,7 +40,7 @@ type initOptions struct {
 
 	// terminal reads the user's answers to prompts. It is nil unless the user was prompted
 	// for a setting, in which case the user must also confirm the Vault plan.
-	answers *bufio.Reader
+	terminal *bufio.Reader
 }
 
 // NewInit returns the `signet init` command.
@@ -204,7 +204,7 @@ func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.C
 			return nil, nil, err
 		}
 	}
-	if flags := o.unanswered(); len(flags) > 0 {
+	if flags := o.missingFlags(); len(flags) > 0 {
 		return nil, nil, cli.Usagef("missing %s; see %s --help", strings.Join(flags, ", "), cmd.CommandPath())
 	}
 	o.RedisPassword = os.Getenv("REDIS_PASSWORD")

@@ -29,7 +29,7 @@ func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 	if o.dryRun || cli.IsTerminal(cli.Stdout(cmd)) {
 		return cli.Usagef("--for creates a SecretID and writes a tar archive, so it cannot be used with --dry-run or write to a terminal: redirect the output with `| ssh HOST sudo tar -xm -C /etc/signet` or `> FILE`")
 	}
-	if o.otherHost != "" && !vaultinit.HostName.MatchString(o.otherHost) {
+	if o.otherHost != "" && !vaultinit.HostNamePattern.MatchString(o.otherHost) {
 		return cli.Usagef("--host %q: use only letters, digits, '.', '-' and '_'", o.otherHost)
 	}
 	if err := o.prepareProcess(); err != nil {
@@ -84,12 +84,12 @@ func (o *initOptions) otherHostConfig(path string) (cfg *config.Config, text []b
 	if err != nil {
 		return nil, nil, err
 	}
-	known := o.otherRole == roleReplica || o.otherRole == roleKeeper
+	validRole := o.otherRole == roleReplica || o.otherRole == roleKeeper
 	wantsKeeper := o.otherRole == roleKeeper
 	// A replica's configuration can still have a keeper section here if WithoutKeeper did
 	// not recognize the section.
 	hasKeeper := cfg.Keeper != nil
-	if !known || wantsKeeper != hasKeeper {
+	if !validRole || wantsKeeper != hasKeeper {
 		return nil, nil, cli.Usagef("--for %s: the value must be replica or keeper; for a keeper, %s must have a keeper section, and for a replica, any keeper section must be in YAML block style so that it can be removed", o.otherRole, path)
 	}
 	return cfg, text, nil

@@ -86,7 +86,7 @@ func (o *initOptions) prompt(ctx context.Context, terminal *bufio.Reader, out io
 		if s.question == "" || *s.value != "" {
 			continue
 		}
-		o.answers = terminal
+		o.terminal = terminal
 		_, _ = fmt.Fprintf(out, "%s: ", s.question) // if the prompt cannot be written, the setting just stays empty
 		answer, err := cli.ReadLine(ctx, terminal)
 		if err != nil {
@@ -98,7 +98,7 @@ func (o *initOptions) prompt(ctx context.Context, terminal *bufio.Reader, out io
 }
 
 // missingFlags returns the flags of the required settings that are still empty.
-func (o *initOptions) unanswered() (flags []string) {
+func (o *initOptions) missingFlags() (flags []string) {
 	for _, s := range o.settings() {
 		if s.question != "" && *s.value == "" {
 			flags = append(flags, "--"+s.flag)

@@ -118,25 +118,25 @@ func TestInitForReplicaProtectsLocalSecretID(t *testing.T) {
 // Every answer must end up in the new signet.yaml.
 func TestInitPrompts(t *testing.T) {
 	t.Parallel()
-	conversation := []struct{ question, answer, written string }{
+	exchanges := []struct{ question, answer, wantYAML string }{
 		{
 			question: "Issuer URL (http://127.0.0.1:8080 to try Signet locally)",
 			answer:   "https://tokens.example.com",
-			written:  `issuer: "https://tokens.example.com"`,
+			wantYAML: `issuer: "https://tokens.example.com"`,
 		},
 		{
 			question: "Vault URL",
 			answer:   "https://vault.example.com:8200",
-			written:  `address: "https://vault.example.com:8200"`,
+			wantYAML: `address: "https://vault.example.com:8200"`,
 		},
 		{
 			question: "Redis host:port",
 			answer:   "redis.example.com:6379",
-			written:  `addresses: ["redis.example.com:6379"]`,
+			wantYAML: `addresses: ["redis.example.com:6379"]`,
 		},
 	}
 	questions, answers := "", ""
-	for _, c := range conversation {
+	for _, c := range exchanges {
 		questions += c.question + ": "
 		answers += c.answer + "\n"
 	}
@@ -153,9 +153,9 @@ func TestInitPrompts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range conversation {
-		if text := string(files["signet.yaml"]); !strings.Contains(text, c.written) {
-			t.Errorf("%s: %s: missing %s in\n%s", c.question, c.answer, c.written, text)
+	for _, c := range exchanges {
+		if text := string(files["signet.yaml"]); !strings.Contains(text, c.wantYAML) {
+			t.Errorf("%s: %s: missing %s in\n%s", c.question, c.answer, c.wantYAML, text)
 		}
 	}
 }
@@ -172,7 +172,7 @@ func TestInitPromptsOnlyForMissingSettings(t *testing.T) {
 	if prompts.String() != "Vault URL: " {
 		t.Errorf("got prompts %q, want only the Vault URL", &prompts)
 	}
-	if got := strings.Join(o.unanswered(), " "); got != "--vault" {
+	if got := strings.Join(o.missingFlags(), " "); got != "--vault" {
 		t.Errorf("missingFlags() = %s, want --vault", got)
 	}
 }

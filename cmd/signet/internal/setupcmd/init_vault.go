@@ -31,8 +31,8 @@ func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFi
 		Fresh:  newFiles != nil, // a new configuration's keys should not exist yet
 		Host:   hostName(),
 		Confirm: func() error {
-			plan := cli.PlanOptions{Yes: o.answers == nil}
-			return plan.Confirm(ctx, o.answers, cmd.ErrOrStderr(), "Apply this plan to Vault?", "yes")
+			plan := cli.PlanOptions{Yes: o.terminal == nil}
+			return plan.Confirm(ctx, o.terminal, cmd.ErrOrStderr(), "Apply this plan to Vault?", "yes")
 		},
 	}
 	if needsCredentials(cmd, cfg.Vault, cfg.Vault.Auth, cfg.Name.Issuer()) {
@@ -67,7 +67,7 @@ func needsCredentials(cmd *cobra.Command, v config.Vault, auth config.Auth, poli
 // any of them prevents Signet from working.
 func (o *initOptions) checkResult(cmd *cobra.Command, cfg *config.Config) error {
 	cmd.Println()
-	report, err := checkVault(cli.AsOperatorAt(cmd, cfg, cfg.Vault), justPrepared(true))
+	report, err := checkVault(cli.AsOperatorAt(cmd, cfg, cfg.Vault), standbyLag(true))
 	if err != nil {
 		return err
 	}

@@ -86,7 +86,7 @@ func vaultCheck(cmd *cobra.Command, path string) (vaultcheck.Report, error) {
 	}
 	login := cli.AsOperator(cmd, cfg)
 	login.WarnIfOverridden()
-	report, err := checkVault(login, justPrepared(false))
+	report, err := checkVault(login, standbyLag(false))
 	for _, note := range report.Notes {
 		cmd.PrintErrln("note: " + note)
 	}
@@ -109,9 +109,9 @@ func reportViolations(err error, problem, remedy string) (vaultcheck.Report, err
 // standbyLag indicates whether Vault's standby nodes may be lagging, which is the case when
 // this process has just configured Vault. The standbys may not have the new keys and
 // credentials yet, so the check retries when something is missing.
-type justPrepared bool
+type standbyLag bool
 
-func (p justPrepared) wrap(conn transit.ReadWriter) transit.ReadWriter {
+func (p standbyLag) wrap(conn transit.ReadWriter) transit.ReadWriter {
 	if p {
 		return vaultinit.NewReadAfterWriteClient(conn)
 	}
@@ -122,7 +122,7 @@ func (p justPrepared) wrap(conn transit.ReadWriter) transit.ReadWriter {
 // that it obtained. If the operator's own Vault token is available, it also runs the checks
 // that require it. The report's notes include Vault's version and advice on Vault's user
 // lockout feature, which should be disabled for AppRoles.
-func checkVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.Report, err error) {
+func checkVault(login *cli.OperatorLogin, mayLag standbyLag) (report vaultcheck.Report, err error) {
 	ctx, cfg := login.Cmd.Context(), login.Config
 	open, cleanup := cli.ServiceLogins(login.Cmd, cfg.Vault)
 	defer cleanup()

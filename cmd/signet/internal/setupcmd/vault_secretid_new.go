@@ -20,7 +20,7 @@ func newSecretIDCreateCommand() *cobra.Command {
 	var host string
 	cmd := &cobra.Command{
 		Use:         "new",
-		Annotations: cli.Mutating,
+		Annotations: cli.MutatingAnnotations,
 		Short:       "Create a SecretID for this host or another one",
 		Long: `Create a SecretID for this host and write it to the configured file, preserving the
 file's owner and mode. Signet starts using the new SecretID within a day, or immediately

@@ -15,8 +15,8 @@ import (
 	"signet/cmd/signet/internal/cli"
 )
 
-// secretIDRevocation holds the flags of `signet vault secret-id revoke`.
-type secretIDRevocation struct {
+// secretIDRevokeOptions holds the flags of `signet vault secret-id revoke`.
+type secretIDRevokeOptions struct {
 	secretIDFlags
 	cli.PlanOptions
 	accessors []string // --accessor
@@ -25,10 +25,10 @@ type secretIDRevocation struct {
 }
 
 func newSecretIDRevokeCommand() *cobra.Command {
-	var o secretIDRevocation
+	var o secretIDRevokeOptions
 	cmd := &cobra.Command{
 		Use:         "revoke",
-		Annotations: cli.Mutating,
+		Annotations: cli.MutatingAnnotations,
 		Short:       "Revoke SecretIDs and the Vault tokens obtained with them",
 		Long: `Revoke SecretIDs and the Vault tokens obtained with them. Those tokens could otherwise be
 used to sign for another day. Select SecretIDs by host or by accessor, as shown by "signet
@@ -66,7 +66,7 @@ Finding the tokens requires scanning all tokens in Vault, at about 1,000 per sec
 	return cmd
 }
 
-func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
+func (o *secretIDRevokeOptions) run(cmd *cobra.Command, r *appRole) error {
 	ctx := cmd.Context()
 	ids, others, err := o.selectIDs(ctx, r)
 	if err != nil {
@@ -100,7 +100,7 @@ func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
 }
 
 // planText returns the summary printed below the table of the n selected SecretIDs.
-func (o *secretIDRevocation) planText(role string, n int) string {
+func (o *secretIDRevokeOptions) planText(role string, n int) string {
 	switch {
 	case n == 0:
 		return "This revokes all Vault tokens issued for " + role
@@ -128,7 +128,7 @@ func lockedOutHosts(ids, others []secretid.Info) (hosts []string) {
 // selectIDs splits the role's SecretIDs into those that the flags select and those that
 // they do not. It returns an error if this host's SecretID is selected, or if an --accessor
 // or --for value matches no SecretID.
-func (o *secretIDRevocation) selectIDs(ctx context.Context, r *appRole) (ids, others []secretid.Info, err error) {
+func (o *secretIDRevokeOptions) selectIDs(ctx context.Context, r *appRole) (ids, others []secretid.Info, err error) {
 	if o.host == "" && len(o.accessors) == 0 {
 		return nil, nil, nil
 	}
@@ -165,7 +165,7 @@ func (o *secretIDRevocation) selectIDs(ctx context.Context, r *appRole) (ids, ot
 
 // revoke revokes the SecretIDs and then the Vault tokens. This order prevents a host from
 // logging in again between the two steps.
-func (o *secretIDRevocation) revoke(cmd *cobra.Command, r *appRole, ids []secretid.Info) error {
+func (o *secretIDRevokeOptions) revoke(cmd *cobra.Command, r *appRole, ids []secretid.Info) error {
 	ctx := cmd.Context()
 	for _, id := range ids {
 		if err := secretid.Destroy(ctx, r.login.Conn, r.path, id.Accessor); err != nil {
@@ -184,7 +184,7 @@ func (o *secretIDRevocation) revoke(cmd *cobra.Command, r *appRole, ids []secret
 
 // revokeTokens revokes the Vault tokens obtained with ids, or all of the role's tokens if
 // --logins is set. It returns the number of tokens revoked.
-func (o *secretIDRevocation) revokeTokens(cmd *cobra.Command, r *appRole, ids []secretid.Info) (revoked int, err error) {
+func (o *secretIDRevokeOptions) revokeTokens(cmd *cobra.Command, r *appRole, ids []secretid.Info) (revoked int, err error) {
 	ctx := cmd.Context()
 	progress := cli.Progress{Out: cmd.ErrOrStderr()}
 	logins, err := secretid.Logins(ctx, r.login.Conn, r.path, func(done, total int) { progress.Printf("scanning Vault tokens: %d of %d", done, total) })

@@ -21,7 +21,7 @@ func newSecretIDUnwrapCommand() *cobra.Command {
 	var f secretIDFlags
 	cmd := &cobra.Command{
 		Use:         "unwrap",
-		Annotations: cli.Mutating,
+		Annotations: cli.MutatingAnnotations,
 		Short:       "Install a SecretID from a wrapping token",
 		Long: `Read a wrapping token from stdin, unwrap it, and write the SecretID that it contains to
 the configured file, preserving the file's owner and mode.

@@ -162,7 +162,7 @@ func TestVaultInitErrors(t *testing.T) {
 }
 
 // Without a token, a real run fails and a dry run prints a script.
-func TestVaultInitNeedsAToken(t *testing.T) {
+func TestVaultInitWithoutToken(t *testing.T) {
 	env := vaultInitEnv{configAddress: "http://" + clitest.ClosedAddr(t)}
 	_, stderr := vaultInitDryRun(t, clitest.ExitFailed, env, "--dry-run=false")
 	clitest.WantContains(t, stderr, "set VAULT_TOKEN")

@@ -19,7 +19,7 @@ func (r *tokenRequest) validateCertificate() error {
 	case r.certFile == "" && r.keyFile != "":
 		return cli.Usagef("--key requires --cert")
 	case r.certFile == "":
-	case r.secretFile != "" || r.assertionGiven:
+	case r.secretFile != "" || r.assertionFlagSet:
 		return cli.Usagef("--cert cannot be combined with --client-secret-file or --assertion-file")
 	case r.client == "" && r.jwt == "":
 		return cli.Usagef("--cert requires --client")

@@ -37,26 +37,26 @@ func TestTokenWithCertificate(t *testing.T) {
 		"cert": certificate.PEM(), "key": certificate.KeyPEM(t), "both": certificate.PEM() + certificate.KeyPEM(t),
 		"ca": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: listener.Certificate().Raw})),
 	})
-	advertise := func(base string) string {
+	metadataFor := func(base string) string {
 		return `{"mtls_endpoint_aliases":{"token_endpoint":"` + base + `/oauth2/token"}}`
 	}
-	valid := advertise(listener.URL)
+	validMetadata := metadataFor(listener.URL)
 	for _, c := range []struct {
 		metadata, flags string
 		code            int
 		want            string
 	}{
-		{valid, "--client orders --cert DIR/cert --key DIR/key", clitest.ExitOK, "/oauth2/token client_id=orders&grant_type=client_credentials&scope= orders.example.com\n"},
-		{valid, "--jwt bot --cert DIR/both", clitest.ExitOK, "/v1/jwts/bot  orders.example.com\n"},
-		{valid, "--client orders --cert DIR/cert", clitest.ExitFailed, "loading --cert and --key: "},
+		{validMetadata, "--client orders --cert DIR/cert --key DIR/key", clitest.ExitOK, "/oauth2/token client_id=orders&grant_type=client_credentials&scope= orders.example.com\n"},
+		{validMetadata, "--jwt bot --cert DIR/both", clitest.ExitOK, "/v1/jwts/bot  orders.example.com\n"},
+		{validMetadata, "--client orders --cert DIR/cert", clitest.ExitFailed, "loading --cert and --key: "},
 		{"{}", "--client orders --cert DIR/both", clitest.ExitFailed, "requires listen.mtls"},
-		{advertise(strings.Replace(listener.URL, "https", "http", 1)), "--client orders --cert DIR/both", clitest.ExitFailed, "no https token endpoint"},
+		{metadataFor(strings.Replace(listener.URL, "https", "http", 1)), "--client orders --cert DIR/both", clitest.ExitFailed, "no https token endpoint"},
 		{"<html>", "--client orders --cert DIR/both", clitest.ExitFailed, "without valid metadata"},
-		{valid, "--cert DIR/both", clitest.ExitUsage, "--cert requires --client"},
-		{valid, "--client orders --cert=", clitest.ExitUsage, "--cert is empty"},
-		{valid, "--client orders --key DIR/key", clitest.ExitUsage, "--key requires --cert"},
-		{valid, "--client orders --cert DIR/both --assertion-file -", clitest.ExitUsage, "cannot be combined"},
-		{valid, "--client orders --cert DIR/cert --key DIR/key --out DIR/key", clitest.ExitUsage, "would overwrite it"},
+		{validMetadata, "--cert DIR/both", clitest.ExitUsage, "--cert requires --client"},
+		{validMetadata, "--client orders --cert=", clitest.ExitUsage, "--cert is empty"},
+		{validMetadata, "--client orders --key DIR/key", clitest.ExitUsage, "--key requires --cert"},
+		{validMetadata, "--client orders --cert DIR/both --assertion-file -", clitest.ExitUsage, "cannot be combined"},
+		{validMetadata, "--client orders --cert DIR/cert --key DIR/key --out DIR/key", clitest.ExitUsage, "would overwrite it"},
 	} {
 		issuer := httptest.NewServer(clitest.Respond(http.StatusOK, c.metadata))
 		t.Cleanup(issuer.Close)

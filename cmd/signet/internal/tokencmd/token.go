@@ -70,7 +70,7 @@ of an access token. These JWTs are defined under jwts in Signet's configuration.
 
   signet token --issuer https://tokens.example.com --client orders --cert orders.pem --key orders-key.pem`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r.assertionGiven = cmd.Flags().Changed("assertion-file")
+			r.assertionFlagSet = cmd.Flags().Changed("assertion-file")
 			// With an empty --jwt, the command would request a Signet access token, which
 			// the user would then send to the third party by mistake.
 			if cmd.Flags().Changed("jwt") && r.jwt == "" {
@@ -188,7 +188,7 @@ type tokenRequest struct {
 	jwt               string // JWT profile; empty for an access token
 
 	assertionFile     string
-	assertionGiven    bool // whether --assertion-file was set explicitly
+	assertionFlagSet  bool // whether --assertion-file was set explicitly
 	client            string
 	secretFile        string
 	certFile, keyFile string
@@ -202,7 +202,7 @@ func (r *tokenRequest) validate() error {
 	if !isIssuerURL(r.issuer) {
 		return cli.Usagef("--issuer must be Signet's issuer URL, such as https://tokens.example.com")
 	}
-	if r.secretFile != "" && (r.client == "" || r.assertionGiven) {
+	if r.secretFile != "" && (r.client == "" || r.assertionFlagSet) {
 		return cli.Usagef("--client-secret-file requires --client and cannot be combined with --assertion-file")
 	}
 	if err := r.validateCertificate(); err != nil {
@@ -323,7 +323,7 @@ func (r *tokenRequest) readCredential() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defaultFile := !r.assertionGiven
+	defaultFile := !r.assertionFlagSet
 	if defaultFile && !hasAudience(credential, r.issuer) {
 		return "", fmt.Errorf("%s is not intended for %s and was not sent", r.assertionFile, r.issuer)
 	}

@@ -137,10 +137,10 @@ func TestTokenErrors(t *testing.T) {
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "SECRET", "empty": "\n", "text": "plain text"})
 	secretFlags := "--client orders --client-secret-file " + dir + "/secret"
 	assertionFlags := "--assertion-file " + dir + "/jwt"
-	closed := "http://" + clitest.ClosedAddr(t)
+	unreachable := "http://" + clitest.ClosedAddr(t)
 	untrusted := httptest.NewTLSServer(clitest.Respond(200, "{}"))
 	t.Cleanup(untrusted.Close)
-	serving := func(status int, body string) (issuer string) {
+	newIssuer := func(status int, body string) (issuer string) {
 		return newTokenEndpoint(t, clitest.Respond(status, body))
 	}
 	const rejection = `{"error":"invalid_client","error_description":"client authentication failed"}`
@@ -151,34 +151,34 @@ func TestTokenErrors(t *testing.T) {
 		wantError     string
 	}{
 		"no issuer":             {"", secretFlags, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
-		"issuer with a query":   {closed + "/?a=b", secretFlags, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
-		"secret without client": {closed, "--client-secret-file " + dir + "/secret", clitest.ExitUsage, "requires --client"},
-		"secret and assertion":  {closed, secretFlags + " " + assertionFlags, clitest.ExitUsage, "cannot be combined with --assertion-file"},
-		"--out is the secret":   {closed, secretFlags + " --out " + dir + "/secret", clitest.ExitUsage, "the token would overwrite it"},
-		"empty profile":         {closed, secretFlags + " --jwt=", clitest.ExitUsage, "--jwt is empty: specify a profile from jwts"},
+		"issuer with a query":   {unreachable + "/?a=b", secretFlags, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
+		"secret without client": {unreachable, "--client-secret-file " + dir + "/secret", clitest.ExitUsage, "requires --client"},
+		"secret and assertion":  {unreachable, secretFlags + " " + assertionFlags, clitest.ExitUsage, "cannot be combined with --assertion-file"},
+		"--out is the secret":   {unreachable, secretFlags + " --out " + dir + "/secret", clitest.ExitUsage, "the token would overwrite it"},
+		"empty profile":         {unreachable, secretFlags + " --jwt=", clitest.ExitUsage, "--jwt is empty: specify a profile from jwts"},
 
-		"no assertion":    {closed, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory; pass another --assertion-file"},
-		"empty secret":    {closed, "--client orders --client-secret-file " + dir + "/empty", clitest.ExitFailed, "/empty is empty"},
+		"no assertion":    {unreachable, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory; pass another --assertion-file"},
+		"empty secret":    {unreachable, "--client orders --client-secret-file " + dir + "/empty", clitest.ExitFailed, "/empty is empty"},
 		"invalid CA file": {untrusted.URL, secretFlags + " --ca-cert " + dir + "/text", clitest.ExitFailed, "no certificate in "},
 
-		"no server":             {closed, secretFlags, clitest.ExitFailed, "connection refused; check that --issuer is correct"},
+		"no server":             {unreachable, secretFlags, clitest.ExitFailed, "connection refused; check that --issuer is correct"},
 		"untrusted certificate": {untrusted.URL, secretFlags, clitest.ExitFailed, "not trusted: x509: certificate signed by unknown authority; pass the PEM file of its CA with --ca-cert"},
-		"not Signet":            {serving(404, "<html>"), secretFlags, clitest.ExitFailed, "returned 404 without a valid token response: --issuer must be Signet's own URL"},
-		"wrong path":            {serving(404, `{"error":"not_found","detail":"there is nothing at this path"}`), secretFlags, clitest.ExitFailed, "--issuer must be Signet's own URL"},
+		"not Signet":            {newIssuer(404, "<html>"), secretFlags, clitest.ExitFailed, "returned 404 without a valid token response: --issuer must be Signet's own URL"},
+		"wrong path":            {newIssuer(404, `{"error":"not_found","detail":"there is nothing at this path"}`), secretFlags, clitest.ExitFailed, "--issuer must be Signet's own URL"},
 		"redirect": {newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, untrusted.URL, http.StatusTemporaryRedirect)
 		}), secretFlags, clitest.ExitFailed, "returned 307"},
 
-		"wrong secret":     {serving(401, rejection), secretFlags, clitest.ExitFailed, `rejected the request with "invalid_client": "client authentication failed"; check the client's entry`},
-		"unknown workload": {serving(401, rejection), assertionFlags, clitest.ExitFailed, "that it matches this workload"},
+		"wrong secret":     {newIssuer(401, rejection), secretFlags, clitest.ExitFailed, `rejected the request with "invalid_client": "client authentication failed"; check the client's entry`},
+		"unknown workload": {newIssuer(401, rejection), assertionFlags, clitest.ExitFailed, "that it matches this workload"},
 		"control characters in the error": {
-			serving(400, `{"error":"invalid_scope","error_description":"not \u001b[31mallowed"}`),
+			newIssuer(400, `{"error":"invalid_scope","error_description":"not \u001b[31mallowed"}`),
 			secretFlags, clitest.ExitFailed, `"invalid_scope": "not \x1b[31mallowed"; check the client's entry`,
 		},
 
-		"outage":             {serving(503, `{"error":"temporarily_unavailable","error_description":"try later"}`), secretFlags, clitest.ExitFailed, `returned 503: "try later"`},
-		"proxy outage":       {serving(502, "<html>"), secretFlags, clitest.ExitFailed, `returned 502: "Bad Gateway"`},
-		"missing expires_in": {serving(200, `{"access_token":"x"}`), secretFlags, clitest.ExitFailed, "returned 200 without a valid"},
+		"outage":             {newIssuer(503, `{"error":"temporarily_unavailable","error_description":"try later"}`), secretFlags, clitest.ExitFailed, `returned 503: "try later"`},
+		"proxy outage":       {newIssuer(502, "<html>"), secretFlags, clitest.ExitFailed, `returned 502: "Bad Gateway"`},
+		"missing expires_in": {newIssuer(200, `{"access_token":"x"}`), secretFlags, clitest.ExitFailed, "returned 200 without a valid"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -216,9 +216,9 @@ func TestTokenDefaultAssertionAudience(t *testing.T) {
 		file := filetest.New(t, "token", jwt)
 		before := received.Load()
 		request := tokenRequest{
-			issuer:         issuer,
-			assertionFile:  file,
-			assertionGiven: false, // treat the file as the default
+			issuer:           issuer,
+			assertionFile:    file,
+			assertionFlagSet: false, // treat the file as the default
 		}
 		_, _, err := request.get(t.Context())
 		sent := received.Load() > before
@@ -334,11 +334,11 @@ func waitForToken(t *testing.T, file, want string, stderr *logtest.Buffer) {
 func TestTokenFileInitialFailure(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
-	rejecting := newTokenEndpoint(t, clitest.Respond(401, `{"error":"invalid_client","error_description":"client authentication failed"}`))
-	granting := newTokenEndpoint(t, clitest.Respond(200, `{"access_token":"abc","expires_in":1}`))
+	rejectingIssuer := newTokenEndpoint(t, clitest.Respond(401, `{"error":"invalid_client","error_description":"client authentication failed"}`))
+	acceptingIssuer := newTokenEndpoint(t, clitest.Respond(200, `{"access_token":"abc","expires_in":1}`))
 	for _, c := range []struct{ issuer, file, wantError string }{
-		{issuer: rejecting, file: dir + "/token", wantError: "invalid_client"},
-		{issuer: granting, file: "/nowhere/token", wantError: "/nowhere"},
+		{issuer: rejectingIssuer, file: dir + "/token", wantError: "invalid_client"},
+		{issuer: acceptingIssuer, file: "/nowhere/token", wantError: "/nowhere"},
 	} {
 		_, stderr := signet.Run(t, clitest.ExitFailed, "token", "--issuer", c.issuer, "--assertion-file", dir+"/jwt", "--out", c.file)
 		clitest.WantContains(t, stderr, c.wantError)
