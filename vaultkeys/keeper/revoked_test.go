@@ -16,7 +16,7 @@ import (
 func TestReplacesRevokedVersions(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	list := &fakeRevokedList{}
+	list := &fakeRevocationList{}
 	f.adjustConfig = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(list, nil) }
 	keepers := []*keeper.Keeper{f.newKeeper(f.vault), f.newKeeper(f.vault)}
 	f.Advance(20 * time.Minute)
