@@ -41,7 +41,7 @@ func TestJWTProfileKeys(t *testing.T) {
 	}
 	out := mustRun(t, f, withJWTs)
 	for _, want := range []string{
-		"created      key            transit/keys/okta", "missing      key            transit/keys/github", "okta, version 2,", public, `"kid":"b2"`, `"kid":"c2"`, "okta, version 3,",
+		"created      key            transit/keys/okta", "missing      key            transit/keys/github", "okta, version 2.", public, `"kid":"b2"`, `"kid":"c2"`, "okta, version 3.",
 		"| vault transit import transit/keys/github @/dev/stdin type=rsa-2048",
 	} {
 		if !strings.Contains(out, want) {

@@ -217,7 +217,7 @@ func TestReplicasFlag(t *testing.T) {
 	stdout, _ = f.reconcile(clitest.ExitFailed, "--replicas", "signet-1,signet-2")
 	clitest.WantContains(t, stdout, "--replicas lists signet-2, which has no records")
 	stdout, _ = f.reconcile(clitest.ExitFailed, "--replicas", "signet-2")
-	clitest.WantContains(t, stdout, "records of signet-1, which --replicas does not list")
+	clitest.WantContains(t, stdout, "records from signet-1, which --replicas does not list")
 	for _, empty := range []string{"", "signet-1,"} {
 		_, stderr := f.reconcile(clitest.ExitUsage, "--replicas", empty)
 		clitest.WantContains(t, stderr, "--replicas contains an empty name")
