@@ -1,0 +1,82 @@
+package config
+
+import (
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+
+	"signet/internal/strictyaml"
+)
+
+// Loopback reports whether host is a loopback name or address.
+func Loopback(host string) bool {
+	if host == "localhost" || strings.HasSuffix(host, ".localhost") { // RFC 6761 section 6.3
+		return true
+	}
+	ip, err := netip.ParseAddr(host)
+	return err == nil && ip.IsLoopback()
+}
+
+func (l *loader) listen(m *strictyaml.Map) Listen {
+	m.RejectNull("tls")
+	listen := Listen{
+		Address: address(m, DefaultListenAddress),
+		Drain:   m.Duration("drain", strictyaml.DurationRange{Default: DefaultDrain, Max: 5 * time.Minute}),
+		// The proxy must close idle connections before Signet does. Otherwise it could
+		// reuse a connection that Signet is closing and return a 502. The default exceeds
+		// the 60 seconds that many proxies use.
+		IdleTimeout: m.Duration("idle_timeout", strictyaml.DurationRange{Default: DefaultIdleTimeout, Min: time.Second, Max: time.Hour}),
+	}
+	tls := m.Map("tls")
+	tls.RejectNull("cert", "key")
+	listen.TLS.Cert, listen.TLS.Key = l.certificate(tls)
+	listen.MTLS = l.mtls(m.Map("mtls"), listen.TLS)
+	for _, text := range m.Strings("trusted_proxies") {
+		network, err := parseNetwork(text.Value)
+		if err != nil {
+			l.doc.Reject(text.At, strictyaml.Quote(text.Value)+" is not an IP address or CIDR range", "use a value such as 10.0.0.7 or 10.0.0.0/8")
+		}
+		listen.TrustedProxies = append(listen.TrustedProxies, network)
+	}
+	return listen
+}
+
+// parseNetwork parses a CIDR range or a single IP address.
+func parseNetwork(text string) (netip.Prefix, error) {
+	if address, err := netip.ParseAddr(text); err == nil {
+		return netip.PrefixFrom(address, address.BitLen()), nil
+	}
+	return netip.ParsePrefix(text)
+}
+
+// address reads a listener's host:port. An empty host means all interfaces, and port 0
+// selects an ephemeral port.
+func address(m *strictyaml.Map, def string) string {
+	address := m.String("address", def)
+	if problem := hostPortProblem(address); problem != "" {
+		m.Reject("address", problem, "set `address: \""+def+"\"` or another host:port")
+	}
+	return address
+}
+
+func hostPortProblem(address string) string {
+	if problem := strictyaml.CheckQuotes(address); problem != "" {
+		return problem
+	}
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return strictyaml.Quote(address) + " is not host:port"
+	}
+	if problem := strictyaml.CheckInvisible(host); problem != "" {
+		return problem
+	}
+	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
+		return strictyaml.Quote(port) + " is not a port from 1 to 65535"
+	}
+	if strings.ContainsAny(host, " /\t") {
+		return strictyaml.Quote(host) + " is not a valid host"
+	}
+	return ""
+}
