@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 
 	"signet/testutil/filetest"
@@ -41,18 +40,4 @@ func StartBalancer(t testing.TB, replicas ...*Signet) *Balancer {
 	config = exampleServer.ReplaceAllString(config, "")
 	child := StartChild(t, "haproxy", haproxy, "-f", filetest.New(t, "haproxy.cfg", config))
 	return &Balancer{Child: child, URL: "http://" + address}
-}
-
-// Pause suspends the replica with SIGSTOP to simulate a paused container. The replica's
-// connections stay open but unresponsive until resume is called or the test ends. Pause
-// requires the Process backend.
-func (s *Signet) Pause(t testing.TB) (resume func()) {
-	t.Helper()
-	process := s.process.cmd.Process
-	if err := process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
-	resume = func() { _ = process.Signal(syscall.SIGCONT) } // fails only if the process has exited
-	t.Cleanup(resume)
-	return resume
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -158,4 +159,18 @@ func (l *tokenList) all() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.list)
+}
+
+// Pause suspends the replica with SIGSTOP to simulate a paused container. The replica's
+// connections stay open but unresponsive until resume is called or the test ends. Pause
+// requires the Process backend.
+func (s *Signet) Pause(t testing.TB) (resume func()) {
+	t.Helper()
+	process := s.process.cmd.Process
+	if err := process.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	resume = func() { _ = process.Signal(syscall.SIGCONT) } // fails only if the process has exited
+	t.Cleanup(resume)
+	return resume
 }
