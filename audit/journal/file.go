@@ -99,10 +99,23 @@ func openLocked(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
-		return nil, errors.Join(fmt.Errorf("%s: %w", path, errLocked), f.Close())
+	if err := lock(f); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), f.Close())
 	}
 	return f, nil
+}
+
+// lock takes an exclusive lock on f without waiting. It returns errLocked only if another
+// process holds the lock.
+func lock(f *os.File) error {
+	err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	switch {
+	case errors.Is(err, syscall.EWOULDBLOCK):
+		return errLocked
+	case err != nil:
+		return fmt.Errorf("cannot lock the file: %w; check that the file system supports flock", err)
+	}
+	return nil
 }
 
 // Write checks whether the file has been renamed, then appends b. It skips the check after
