@@ -47,7 +47,7 @@ type trackedBody struct {
 
 var errBodyTooSlow = &issuer.Error{
 	Code:        issuer.Unavailable,
-	Description: "too many large requests are arriving slowly, and this one was the slowest; retry and send the body without pausing",
+	Description: "too many large requests are arriving slowly, and this one was the oldest; retry and send the body without pausing",
 	RetryAfter:  time.Second,
 }
 

@@ -41,7 +41,8 @@ func FormatDuration(d time.Duration) string {
 }
 
 // Plural formats a count with the singular or plural of noun, as in "1 finding" or "2
-// findings".
+// findings". Unlike grouped.Plural, it omits thousands separators, because scripts read
+// command output.
 func Plural[N int | uint64](n N, noun string) string {
 	if n == 1 {
 		return "1 " + noun
