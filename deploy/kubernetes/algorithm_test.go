@@ -25,7 +25,7 @@ func TestAlgorithm(t *testing.T) {
 		"algorithm: RS256":                  `[{"algorithm":"RS256","name":"signet-rs256","rsa_bits":3072}]`,
 		"{algorithm: PS512, rsaBits: 4096}": `[{"algorithm":"PS512","name":"signet-ps512","rsa_bits":4096}]`,
 	} {
-		all := renderObjects(t, "least", values)
+		all := renderObjects(t, "minimal", values)
 		for _, name := range []string{"signet", "signet-keeper"} {
 			var config struct{ Rings json.RawMessage }
 			if err := yaml.Unmarshal([]byte(find[*core.ConfigMap](t, all, name).Data["signet.yaml"]), &config); err != nil {
@@ -45,7 +45,7 @@ func TestBadAlgorithm(t *testing.T) {
 		"rsaBits: 3072":                     "does not apply to ES256",
 		"{algorithm: ES384, config: {issuer: https://t, vault: {address: https://v}, redis: {addresses: ['r:1']}, rings: [{name: a}]}}": "cannot be combined",
 	} {
-		if _, err := render(loadValues(t, "least", values)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := render(loadValues(t, "minimal", values)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", values, err, want)
 		}
 	}
@@ -78,7 +78,7 @@ func TestUpgradeCannotReplaceRing(t *testing.T) {
 		{release: "signet", values: "algorithm: ES384", wantErr: replaceErr},
 		{release: "another", values: "algorithm: ES384"},
 	} {
-		_, err := renderRelease(c.release, loadValues(t, "least", c.values), renderWithCluster)
+		_, err := renderRelease(c.release, loadValues(t, "minimal", c.values), renderWithCluster)
 		if (err == nil) != (c.wantErr == "") || !strings.Contains(fmt.Sprint(err), c.wantErr) {
 			t.Errorf("%s with %s: got %v, want %q", c.release, c.values, err, c.wantErr)
 		}

@@ -31,7 +31,7 @@ func TestChart(t *testing.T) {
 	for valuesName, secrets := range map[string]struct {
 		replicas, keeper []string // the Secrets that each Deployment must mount
 	}{
-		"least": {},
+		"minimal": {},
 		"large": {
 			replicas: []string{"redis-ca", "signet-redis", "vault-ca"},
 			keeper:   []string{"redis-ca", "signet-redis", "vault-ca"},

@@ -24,7 +24,7 @@ func newClientEntry(id string) map[string]any {
 
 func renderClients(t *testing.T, clients any, clientFiles map[string]any) (map[string]string, error) {
 	t.Helper()
-	values := loadValues(t, "least", "")
+	values := loadValues(t, "minimal", "")
 	values["clients"] = clients
 	values["clientFiles"] = clientFiles
 	return render(values)

@@ -27,7 +27,7 @@ func TestMutualTLSExample(t *testing.T) {
 	_, section, _ := strings.Cut(string(filetest.Read(t, "../../docs/kubernetes.md")), "\n## Mutual TLS\n")
 	_, values, _ := strings.Cut(section, "```yaml\n")
 	values, _, _ = strings.Cut(values, "```")
-	all := renderObjects(t, "least", strings.Replace(values, "config:\n", requiredConfig, 1))
+	all := renderObjects(t, "minimal", strings.Replace(values, "config:\n", requiredConfig, 1))
 	replicas, keeper := find[*apps.Deployment](t, all, "signet"), find[*apps.Deployment](t, all, "signet-keeper")
 	checkPod(t, all, replicas, []string{"signet-mtls", "workload-ca"})
 	checkPod(t, all, keeper, nil)
@@ -60,7 +60,7 @@ func TestMutualTLSAllowsAllPeersByDefault(t *testing.T) {
 }
 
 func TestMutualTLSPortIsClosedByDefault(t *testing.T) {
-	all := renderObjects(t, "least", "")
+	all := renderObjects(t, "minimal", "")
 	if hasPort(find[*apps.Deployment](t, all, "signet"), "mtls") || len(find[*core.Service](t, all, "signet").Spec.Ports) != 1 || mtlsRule(t, all) != nil {
 		t.Error("the mutual TLS port is exposed without config.listen.mtls")
 	}
@@ -72,7 +72,7 @@ func TestMutualTLSSchema(t *testing.T) {
 		"{url: 'http://m'}":                    "'/config/listen/mtls/url'",
 		"{url: 'https://m', address: ':9443'}": "'/config/listen/mtls/address'",
 	} {
-		_, err := render(loadValues(t, "least", requiredConfig+"  listen: {mtls: "+mtls+"}"))
+		_, err := render(loadValues(t, "minimal", requiredConfig+"  listen: {mtls: "+mtls+"}"))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", mtls, err, want)
 		}

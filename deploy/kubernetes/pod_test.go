@@ -41,8 +41,8 @@ func TestPod(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unpatched := renderObjects(t, "least", "")
-	patched := renderObjects(t, "least", podValue(t))
+	unpatched := renderObjects(t, "minimal", "")
+	patched := renderObjects(t, "minimal", podValue(t))
 	for _, name := range []string{"signet", "signet-keeper"} {
 		template, err := json.Marshal(find[*apps.Deployment](t, unpatched, name).Spec.Template)
 		if err != nil {
@@ -107,7 +107,7 @@ func TestServiceAccounts(t *testing.T) {
 	manual := string(filetest.Read(t, "../../docs/kubernetes.md"))
 	_, clientsValue, _ := strings.Cut(manual, "```yaml\nclients:\n")
 	clientsValue, _, _ = strings.Cut(clientsValue, "```")
-	all := renderObjects(t, "least", "clients:\n"+clientsValue)
+	all := renderObjects(t, "minimal", "clients:\n"+clientsValue)
 	replicas := find[*apps.Deployment](t, all, "signet")
 	keeper := find[*apps.Deployment](t, all, "signet-keeper")
 	checkPod(t, all, keeper, nil) // fails on any extra volume

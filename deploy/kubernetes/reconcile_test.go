@@ -67,7 +67,7 @@ func TestReconcile(t *testing.T) {
 }
 
 func TestReconcileDisabledWithoutFlags(t *testing.T) {
-	if jobs := findAll[*batch.CronJob](renderObjects(t, "least", "reconcile: {schedule: 0 4 * * *}")); len(jobs) > 0 {
+	if jobs := findAll[*batch.CronJob](renderObjects(t, "minimal", "reconcile: {schedule: 0 4 * * *}")); len(jobs) > 0 {
 		t.Errorf("CronJob %s was rendered without reconcile.flags", jobs[0].Name)
 	}
 }

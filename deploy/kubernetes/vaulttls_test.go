@@ -11,7 +11,7 @@ import (
 
 func TestVaultClientCertificateIsMounted(t *testing.T) {
 	const dir = "/etc/signet/secrets/vault-client"
-	all := renderObjects(t, "least", `
+	all := renderObjects(t, "minimal", `
 config:
   issuer: https://tokens.example.com
   vault: {address: "https://vault:8200", tls: {cert: `+dir+`/tls.crt, key: `+dir+`/tls.key}}
