@@ -85,12 +85,14 @@ func TestRunFails(t *testing.T) {
 	failingCaller := func() Caller {
 		return func([]byte) ([]byte, error) { return nil, errCaller }
 	}
+	stopped := httptest.NewServer(nil)
+	stopped.Close()
 	for name, test := range map[string]struct {
 		modify func(*Config)
 		want   string // substring of the error
 	}{
 		"non-200 status": {modify: func(*Config) {}, want: "status 429: too busy"},
-		"no server":      {modify: func(cfg *Config) { cfg.Addr = "127.0.0.1:1" }, want: "refused"},
+		"no server":      {modify: func(cfg *Config) { cfg.Addr = stopped.Listener.Addr().String() }, want: "refused"},
 		"caller error":   {modify: func(cfg *Config) { cfg.NewCaller = failingCaller }, want: errCaller.Error()},
 	} {
 		cfg := configFor(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "too busy", http.StatusTooManyRequests) })
