@@ -205,13 +205,14 @@ func TestReconnectsImmediately(t *testing.T) {
 func TestLogTo(t *testing.T) {
 	var log logtest.Buffer
 	redisstate.LogTo(slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))
-	client := open(t, redisstate.Config{Addresses: []string{"127.0.0.1:" + redistest.FreePort(t)}})
+	client := redisstate.NewUnreachableClient(errors.New("injected dial failure"))
+	t.Cleanup(func() { _ = client.Close() })
 	if err := client.Ping(t.Context()).Err(); err == nil {
-		t.Fatal("got a response from an unused port")
+		t.Fatal("Ping succeeded without a connection")
 	}
-	for line := range strings.Lines(log.String()) {
-		if !strings.HasPrefix(line, "{") {
-			t.Errorf("line bypassed the logger: %q", line)
+	for _, want := range []string{`"level":"DEBUG"`, "injected dial failure"} {
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("log does not contain %q:\n%s", want, log.String())
 		}
 	}
 }

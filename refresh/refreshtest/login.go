@@ -78,9 +78,6 @@ func logoutPrecedesSession(f *fixture) {
 // RevokeAll invalidates the IdP tokens previously issued to the subject, and they stay
 // invalid for as long as they could otherwise be accepted (refresh.MaxLoginAge).
 func revokeAllInvalidatesLogin(f *fixture) {
-	if !f.harness.HasFakeClock {
-		return
-	}
 	f.configure(func(c *refresh.Config) { c.Absolute, c.TombstoneTTL = time.Hour, time.Hour })
 	o := refresh.Owner{Subject: f.uniqueName("alice"), ClientID: "portal"}
 	login := refresh.Login{Names: []string{f.uniqueName("login")}, SignedAt: f.serverNow()}
@@ -95,11 +92,15 @@ func revokeAllInvalidatesLogin(f *fixture) {
 	if isLoggedOut(login) {
 		f.t.Error("a new login is reported as logged out")
 	}
-	f.harness.Advance(time.Minute)
+	f.harness.Advance(f.harness.TimeUnit)
 	if _, _, err := f.store.RevokeAll(f.ctx(), refresh.Owner{Subject: o.Subject}); err != nil {
 		f.t.Fatal(err)
 	}
-	f.harness.Advance(refresh.MaxLoginAge - time.Minute)
+	elapsed := f.harness.TimeUnit
+	if f.harness.HasFakeClock { // a real clock would take too long to reach the limit
+		elapsed = refresh.MaxLoginAge - f.harness.TimeUnit
+	}
+	f.harness.Advance(elapsed)
 	if !isLoggedOut(login) {
 		f.t.Error("the login survived the revocation of its subject")
 	}
