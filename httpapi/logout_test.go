@@ -126,6 +126,7 @@ func (f *logoutFixture) queue(prefix string, n int) {
 	}
 }
 
+// wantAfter waits for d and then checks how many logouts are applied and confirmed.
 func (f *logoutFixture) wantAfter(d time.Duration, applied, confirmed int) {
 	f.t.Helper()
 	time.Sleep(d)

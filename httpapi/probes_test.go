@@ -81,9 +81,9 @@ func TestProbes(t *testing.T) {
 	}
 }
 
-// On the public listener, / mirrors the status of /readyz for cloud load balancers (GET)
-// and HAProxy (OPTIONS). The metrics count these requests under /readyz, whose 503s do not
-// trigger an alert.
+// On the public listener, the root path returns the same status as /readyz, for cloud load
+// balancers (GET) and HAProxy (OPTIONS). The metrics count these requests under /readyz,
+// whose 503s do not trigger an alert.
 func TestLoadBalancerProbe(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -103,7 +103,7 @@ func TestLoadBalancerProbe(t *testing.T) {
 	s.Drain()
 	wantStatus(http.StatusServiceUnavailable)
 	if got := s.metric("signet_http_requests_total", "/readyz", "503"); got != 6 {
-		t.Errorf("counted %v requests as /readyz with status 503, want 6", got)
+		t.Errorf("the metrics count %v requests to /readyz with status 503, want 6", got)
 	}
 }
 

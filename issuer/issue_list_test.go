@@ -231,7 +231,7 @@ func TestIssueListCanceled(t *testing.T) {
 			Subject: requests[i].Subject, Reason: "temporarily_unavailable",
 		})
 		if hasSession := r.SID != ""; hasSession != requests[i].Refresh {
-			t.Errorf("record %d: sid = %q, want non-empty = %t", i, r.SID, requests[i].Refresh)
+			t.Errorf("record %d: sid = %q, want a session: %t", i, r.SID, requests[i].Refresh)
 		}
 	}
 

@@ -15,7 +15,7 @@ func (h *harness) wantRevokedCount(n int, err error, want int) {
 }
 
 // The subject user:alice has one session with the "login" client and one with the "rival"
-// client. Each case name starts with the caller's sessions permission: all, own or none.
+// client. Each case name starts with the caller's "sessions" permission: all, own or none.
 func TestListAndRevokeSessions(t *testing.T) {
 	t.Parallel()
 	alice := refresh.Owner{Subject: "user:alice"}
@@ -69,7 +69,7 @@ func TestListAndRevokeSessions(t *testing.T) {
 	}
 }
 
-// Revoking a client's sessions also revokes those of its tokens that do not belong to a
+// Revoking a client's sessions also revokes the client's tokens that do not belong to a
 // session.
 func TestRevokeSessionsIncludesClientTokens(t *testing.T) {
 	t.Parallel()
@@ -87,7 +87,7 @@ func TestRevokeSessionsIncludesClientTokens(t *testing.T) {
 
 // RevokeSession is a no-op if the session belongs to another client, the subject does not
 // match, or the session is already revoked. It returns an error only if the caller has no
-// sessions permission.
+// "sessions" permission.
 func TestRevokeSession(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

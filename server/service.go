@@ -50,7 +50,7 @@ type service struct {
 	registry *clients.Registry
 
 	// Set by assemble.
-	usage       *redisstate.UseCounter // counts the uses of each key ID
+	usage       *redisstate.UseCounter // counts how often each key ID is used
 	canary      *signer.Canary         // checks that each ring can sign
 	redisCanary *redisstate.Canary     // checks that Redis accepts the writes needed for a login
 	pauses      *clocks.PauseDetector
@@ -166,10 +166,10 @@ func (s *service) newAPI() *httpapi.Server {
 	})
 }
 
-// bodyMemoryLimit returns the total memory allowed for partially received request bodies.
-// It returns 0, meaning no limit, if the heap is unlimited. The result is only a quarter of
-// the heap limit, because a body occupies about twice its size until it is garbage
-// collected, and its connection needs memory too.
+// bodyMemoryLimit returns the total memory allowed for partially received request bodies,
+// or 0 (unlimited) if the Go runtime has no memory limit. The result is only a quarter of
+// memoryLimit, because a body occupies about twice its size until it is garbage collected,
+// and its connection needs memory too.
 func bodyMemoryLimit(memoryLimit int64) int64 {
 	if memoryLimit == math.MaxInt64 {
 		return 0
@@ -291,8 +291,8 @@ func (s *service) connectVault() error {
 }
 
 // suspectRing triggers an immediate canary for a key ring that could not be read, because
-// signing with that ring may be failing too. s.canary is always set by then, because no
-// ring is read until assemble has created it.
+// signing with that ring may be failing too. s.canary is never nil here, because assemble
+// creates it before any ring is read.
 func (s *service) suspectRing(ring string) { s.canary.Suspect(ring) }
 
 // reloadRing reloads a ring after the signing queue has discarded signatures. It ignores

@@ -20,8 +20,8 @@ import (
 	"signet/signer/signertest"
 )
 
-// For each algorithm, this test signs a token with the ring's second version. Verify and
-// two independent libraries must look up the key by its kid and accept the token.
+// For each algorithm, this test signs a token with the ring's second version. Signer.Verify
+// and two independent libraries must look up the key by its kid and accept the token.
 func TestSignedTokensVerifyIndependently(t *testing.T) {
 	fake := signertest.New(allRings()...)
 	s := newSigner(fake)
@@ -190,7 +190,7 @@ func TestSignRejectsInvalidClaims(t *testing.T) {
 		"exp and iat in the same second": func(c *signer.Claims) { c.Expiry = c.IssuedAt.Add(900 * time.Millisecond) }, // times are truncated to seconds
 		"exp before iat":                 func(c *signer.Claims) { c.Expiry = c.IssuedAt.Add(-time.Hour) },
 		"year 10000":                     func(c *signer.Claims) { c.Expiry = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC) },
-		"over 16 KiB":                    func(c *signer.Claims) { c.Scope = strings.Repeat("a", 20<<10) },
+		"token over 16 KiB":              func(c *signer.Claims) { c.Scope = strings.Repeat("a", 20<<10) },
 		"claim without a name":           custom("", `1`),
 		"claim name not UTF-8":           custom("\xff", `1`),
 		"claim without a value":          custom("x", ``),
@@ -204,7 +204,7 @@ func TestSignRejectsInvalidClaims(t *testing.T) {
 		"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "client_id", "scope", "sid", "auth_time",
 		"act", "may_act", "cnf", "azp", "oiat", "status", "ISS", "Exp", "ſub", "Client_ID",
 	} {
-		cases["registered "+name] = custom(name, `"x"`)
+		cases["registered claim "+name] = custom(name, `"x"`)
 	}
 	for name, change := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -284,11 +284,11 @@ func TestSignErrors(t *testing.T) {
 			prepare: func(fake *signertest.Fake) { fake.FailBackend(signer.ErrOverloaded) },
 			want:    signer.ErrOverloaded, wantSigns: 1,
 		},
-		"only version rejected": {
+		"the only version is rejected": {
 			prepare: func(fake *signertest.Fake) { fake.RejectBelow("r", 2) },
 			want:    signer.ErrUnavailable, wantSigns: 1,
 		},
-		"both versions rejected": {
+		"both versions are rejected": {
 			prepare: func(fake *signertest.Fake) {
 				fake.RotateAndRejectOlder("r")
 				fake.RejectBelow("r", 3) // only versions 1 and 2 exist

@@ -62,8 +62,8 @@ func (mon *mirrorMonitor) run(ctx context.Context) {
 }
 
 // poll reads each mirror and then checks it for problems. A mirror is checked only right
-// after it is read. Otherwise, revoking a key would raise a false alarm if the mirror had
-// already been updated since the last read.
+// after it is read. Otherwise, a key revocation could raise a false alarm for a mirror that
+// has been updated since the last read.
 func (mon *mirrorMonitor) poll(ctx context.Context) {
 	for _, m := range mon.mirrors {
 		m.readErr = m.read(ctx, mon.rings.cfg.Now)

@@ -13,8 +13,8 @@ import (
 
 func (p *planner) policySteps(ctx context.Context) ([]step, error) {
 	mountChanged, err := p.checkMountChange(ctx)
-	// If the mount changed, that explains any paths that the policies would lose, so do not
-	// report them separately.
+	// A changed mount explains any paths that the policies would lose, so do not report
+	// those paths separately.
 	if err != nil || mountChanged {
 		return nil, err
 	}
@@ -48,9 +48,9 @@ func (p *planner) policySteps(ctx context.Context) ([]step, error) {
 	return steps, nil
 }
 
-// checkMountChange reports whether the deployment's keys are in a different transit engine
-// from the configured one, and adds a problem if so. It finds the keys' location in the
-// issuer policy that is stored in Vault.
+// checkMountChange reports whether the deployment's keys are in a transit engine other than
+// the configured one, and adds a problem if so. It reads the keys' location from the issuer
+// policy that is stored in Vault.
 //
 // The check is skipped if [Config.NewKeys] or [Config.Fresh] is set. For a fresh
 // configuration, policySteps reports the conflict instead.
@@ -131,7 +131,7 @@ func (p *planner) keyOperatorStep(ctx context.Context) ([]step, error) {
 	return []step{out}, nil
 }
 
-// uncoveredRings returns the names of the rings that policy does not fully cover. It
+// uncoveredRings returns the names of the rings that the policy does not fully cover. It
 // returns nil if the policy is not written in HCL, because its paths cannot be determined.
 func (p *planner) uncoveredRings(policy string) (uncovered []string) {
 	var granted []*regexp.Regexp

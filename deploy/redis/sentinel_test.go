@@ -105,9 +105,9 @@ func promote(t *testing.T, s *sentinelSetup, replica *redisServer) {
 	}
 }
 
-// TestSentinel checks that the signet user's ACL rules are sufficient before and after a
-// failover, and that Signet's Sentinel user has no unnecessary permissions. It also tests
-// concurrent callers and recovery from closed connections.
+// TestSentinel checks that the ACL rules of the Redis user "signet" are sufficient before
+// and after a failover, and that Signet's Sentinel user has no unnecessary permissions. It
+// also tests concurrent callers and recovery from closed connections.
 func TestSentinel(t *testing.T) {
 	t.Parallel()
 	s := startSentinels(t)
@@ -125,7 +125,7 @@ func TestSentinel(t *testing.T) {
 	testFailover(t, s, client, replica)
 }
 
-// testConcurrentCallers uses a new client from 40 goroutines concurrently, so that every
+// testConcurrentCallers has 40 goroutines use a new client concurrently, so that every
 // connection must first ask a Sentinel for the primary's address.
 //
 // On a slow machine, some callers time out while connecting. The client must still finish

@@ -1,5 +1,5 @@
-// Command statuspicture regenerates docs/status.png. It uses Chromium to take a screenshot
-// of the status page of the Signet instance that "make run" starts. It first requests some
+// Command statuspicture regenerates docs/status.png, a screenshot of the status page. It
+// needs Chromium and the Signet instance that "make run" starts. It first requests some
 // tokens and rotates the key so that the page has something to show. Run it from the
 // repository root:
 //

@@ -42,7 +42,7 @@ func newRedisMigration(t *testing.T, from, to *node) *redisMigration {
 	return m
 }
 
-// run runs the nth code block and returns its output.
+// run runs code block n and returns its output.
 func (m *redisMigration) run(t *testing.T, n int) string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), "sh", "-ec", m.commands[n]).CombinedOutput()
@@ -70,7 +70,7 @@ func (m *redisMigration) runAll(t *testing.T) {
 type revokedSession struct{ access, refresh string }
 
 // logOut creates a session and revokes it, retrying on errors. It returns nil if the
-// session could not be created, or if the load was stopped before the revocation succeeded.
+// session could not be created, or if l was stopped before the revocation succeeded.
 func (l *sessionLoad) logOut() *revokedSession {
 	var revoked revokedSession
 	for _, replica := range l.balancer.replicas {

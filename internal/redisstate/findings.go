@@ -13,8 +13,8 @@ import (
 )
 
 // LogFindings checks Redis and logs anything that puts sessions at risk. It retries until
-// the result is conclusive, logging only when the findings change, and then checks any
-// Sentinels. If ctx is done during a check, the result is unreliable and is not logged.
+// the result is conclusive, logging only when the findings change, and then checks the
+// Sentinels, if any. If ctx is done during a check, the result is unreliable and is not logged.
 func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog.Logger) error {
 	const retryInterval = 5 * time.Second
 	lastLogged := ""
@@ -50,8 +50,8 @@ func logFindings(ctx context.Context, logger *slog.Logger, findings []finding.Fi
 	}
 }
 
-// logSentinelFindings checks any Sentinels, logs the findings and returns how many there
-// were. It returns an error only if ctx is done.
+// logSentinelFindings checks the Sentinels, if any, then logs the findings and returns
+// their count. It returns an error only if ctx is done.
 func logSentinelFindings(ctx context.Context, c CheckConfig, logger *slog.Logger) (int, error) {
 	if c.Sentinels == nil {
 		return 0, nil

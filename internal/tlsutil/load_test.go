@@ -27,7 +27,7 @@ func TestLoadCAs(t *testing.T) {
 	}
 	filetest.Write(t, path, "no PEM\n")
 	if _, err := tlsutil.LoadCAs(path); err == nil || !strings.Contains(err.Error(), "no certificate in "+path) {
-		t.Errorf("file without certificates: got %v, want a no-certificate error", err)
+		t.Errorf("file without certificates: got %v, want a \"no certificate\" error", err)
 	}
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	filetest.Write(t, path, "\ufeff"+string(certificate))
@@ -84,7 +84,7 @@ func TestDialer(t *testing.T) {
 	}
 }
 
-// Remedy suggests trusting a CA only for an unknown authority error.
+// Remedy suggests trusting a CA only if the error is an x509.UnknownAuthorityError.
 func TestRemedy(t *testing.T) {
 	t.Parallel()
 	certificate := &x509.Certificate{DNSNames: []string{"a.example.com"}}

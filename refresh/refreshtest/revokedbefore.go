@@ -11,8 +11,8 @@ import (
 )
 
 // revokedBeforeTests cover RevokeAll and the revoked-before times that it sets. A
-// revoked-before time revokes all earlier sessions of a subject, a client, or a subject at
-// one client.
+// revoked-before time revokes all earlier sessions of an owner: a subject, a client, or a
+// subject-client pair.
 var revokedBeforeTests = map[string]func(*fixture){
 	"RevokedBeforeCoversUnindexedSessions": coversUnindexedSessions,
 	"RevokedBeforeSurvivesRollback":        survivesRollback,
@@ -97,8 +97,8 @@ func (f *fixture) hasTombstone(sid string) bool {
 	return strings.HasPrefix(f.readRecord(f.t, sid), "1r")
 }
 
-// A session stays revoked even if a failover restores its old record, and the subject can
-// log in again immediately.
+// A session stays revoked even if a failover restores its old record. The subject can log
+// in again immediately.
 func survivesRollback(f *fixture) {
 	for i := range numOwnerKinds {
 		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
@@ -146,9 +146,10 @@ func exchangedToken(iat time.Time, session refresh.Session, clientID string) ref
 	return refresh.AccessToken{SID: session.SID, Subject: session.Subject, ClientID: clientID, IssuedAt: iat.Truncate(time.Second)}
 }
 
-// Revoking the "shop" client, whether for one user or for all users, denies the access
-// tokens that it obtained through token exchange. Users stay logged in to the "web" client,
-// and tokens that "shop" later obtains for the same sessions are accepted.
+// Calling RevokeAll for the "shop" client, whether for one user or for all users, denies
+// the access tokens that "shop" obtained through token exchange. Users stay logged in to
+// the "web" client, and tokens that "shop" later obtains for the same sessions are
+// accepted.
 func revokeClientDeniesExchangedTokens(f *fixture) {
 	const skew = 5 * time.Second
 	f.configure(func(c *refresh.Config) { c.ClockSkew = skew })
@@ -221,8 +222,8 @@ func outlivesSessions(f *fixture) {
 }
 
 // If a revoked-before value is corrupt, the store cannot determine which sessions are
-// revoked, so all of the owner's tokens and logins fail. Calling RevokeAll repairs the
-// value.
+// revoked, so it rejects all of the owner's tokens and logins. Calling RevokeAll repairs
+// the value.
 func revokedBeforeForged(f *fixture) {
 	set := func(value string) func(key string) error {
 		return func(key string) error { return f.harness.Redis.Set(f.ctx(), key, value, 0).Err() }
@@ -357,12 +358,12 @@ func revokeAllAfterFailedRead(f *fixture) {
 	f.revokeAll(refresh.Owner{Subject: alice}, 3)
 }
 
-// RevokeAll must find every session for the "web" client, even if other entries are pruned
-// while it pages through an index that consists mostly of sessions for the "app" client.
+// RevokeAll must find every session of the "web" client, even if other entries are pruned
+// while it pages through the index. Most entries in the index belong to the "app" client.
 func revokeAllWhileEntriesAreRemoved(f *fixture) {
 	const batchSize, atWeb = 500, 3
 	alice, web, app := f.uniqueName("alice"), f.uniqueName("web"), f.uniqueName("app")
-	var others []any // IDs of the app sessions
+	var others []any
 	for range batchSize {
 		_, session := f.loginAt(alice, app)
 		others = append(others, session.SID)
@@ -372,8 +373,8 @@ func revokeAllWhileEntriesAreRemoved(f *fixture) {
 		f.loginAt(alice, web)
 	}
 	removed := false
-	// Use the hook to remove entries just before the first pipeline. It never injects a
-	// failure.
+	// Use the hook to remove entries just before the first pipeline. The hook never injects
+	// a failure.
 	f.hooks.failPipelines(func(redis.Cmder) bool {
 		if !removed {
 			removed = true
@@ -402,9 +403,9 @@ func revokeChecksOwner(f *fixture) {
 // Clock skew between cluster nodes, or a clock that is set back, can put a session's start
 // time in the future. RevokeAll must also revoke such a session.
 //
-// New sessions always start after the revoked-before time, so the test creates such a
-// session by temporarily setting that time in the future. It then blocks tombstone writes,
-// so that only the revoked-before time set by RevokeAll can revoke the session.
+// New sessions always start after the revoked-before time, so the test temporarily sets
+// that time in the future and creates a session. It then blocks tombstone writes, so that
+// only the revoked-before time set by RevokeAll can revoke the session.
 func coversFutureSessions(f *fixture) {
 	for i := range numOwnerKinds {
 		for _, bySubject := range []bool{true, false} {

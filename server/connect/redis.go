@@ -42,7 +42,7 @@ func KeyRingState(s *redisstate.State) vaultkeys.Shared {
 	return vaultkeys.Shared{
 		KIDs:          s.KIDs,          // recorded key ID of each version
 		Deactivations: s.Deactivations, // when min_encryption_version was raised
-		FirstSeen:     s.FirstSeen,     // substitutes for creation times that Vault omits (e.g., for HS256)
+		FirstSeen:     s.FirstSeen,     // fallback for creation times that Vault omits (e.g., for HS256)
 		MaxTTLs:       s.MaxTTLs,       // maximum token lifetime of each replica
 		Retirements:   s.Retirements,   // highest min_decryption_version of each ring
 	}

@@ -67,8 +67,8 @@ func (s *Subject) verifySignature(ctx context.Context, source KeySource) *Check 
 			return &Check{Result: SignatureValid, Detail: fmt.Sprintf("verified with key %s from %s", key.KeyID, origin)}
 		}
 	}
-	// A JWT for a third-party service may have no kid and may have been signed with a key
-	// that is not among the candidates, so the result is inconclusive.
+	// A JWT for a third-party service may have no kid, and its signing key may not be among
+	// the candidates, so the result is inconclusive.
 	if !matchedByKID {
 		return notChecked("none of the keys from %s verifies the token, and its signing key could not be identified by kid", origin)
 	}

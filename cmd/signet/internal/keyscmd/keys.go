@@ -55,7 +55,7 @@ Exit codes: 0 success or nothing to do, 1 failed or rejected, 2 usage error.`,
 	return cmd
 }
 
-// keysOptions holds the flags of the list, rotate, retire and trim subcommands. The list
+// keysOptions holds the flags of the list, rotate, retire and trim subcommands. The "list"
 // subcommand uses only --config and --ring.
 type keysOptions struct {
 	cli.PlanOptions
@@ -86,7 +86,7 @@ type keysSession struct {
 	login    *cli.OperatorLogin
 	vaultErr error // set if Vault is unusable
 	operator *keyadmin.Operator
-	derived  []audit.Record // records of the kids that Vault derived for this command
+	derived  []audit.Record // audit records of this command's HS256 kid derivations
 	redis    redisstate.Client
 }
 
@@ -115,12 +115,12 @@ func openSession(cmd *cobra.Command, configPath string, otherSites ...string) (*
 	}
 	k := &keysSession{cmd: cmd, cfg: cfg, login: cli.AsOperator(cmd, cfg)}
 	k.vaultErr = k.login.Connect(cmd.Context(), 0)
-	var vault transit.ReadWriter = k.login.Conn // even if Vault is unreachable, since it might recover
+	var vault transit.ReadWriter = k.login.Conn // used even if Vault is unreachable, since it might recover
 	if k.login.Conn == nil {                    // no token
 		vault = noVault{keyadmin.ErrNoToken} // the caller reports vaultErr, which explains the fix
 	}
 	if k.login.AddressOverridden() {
-		k.note("using the Vault at %s (VAULT_ADDR) instead of the configured %s, so its state will not be recorded in Redis and the timestamps in Redis will be ignored; "+
+		k.note("using the Vault at %s (VAULT_ADDR) instead of the configured %s, so that Vault's state will not be recorded in Redis and the timestamps in Redis will be ignored; "+
 			"if both addresses refer to the same Vault, use the configured one", k.login.Vault.Address, cfg.Vault.Address)
 	}
 	logger := cli.NewLogger(cmd.ErrOrStderr(), slog.LevelInfo)
@@ -239,8 +239,8 @@ func (o *keysOptions) runChange(cmd *cobra.Command, makePlan planFunc) error {
 	incomplete := len(plan.Removed) == 0 && !plan.RetryAt.IsZero()
 	if incomplete {
 		// So far, `signet keys retire` has only raised min_encryption_version, because the
-		// old versions' tokens must expire first. Build a new plan to find out when the
-		// versions can be retired, since that depends on when the minimum was raised.
+		// old versions' tokens must expire first. The earliest retirement time depends on
+		// when that write happened, so build a new plan to find it.
 		next, err := makePlan(ctx, k.operator)
 		if err != nil {
 			return k.explain(err)
@@ -285,7 +285,7 @@ func (k *keysSession) printRemoved(ring string, removed []vaultkeys.KeyVersion) 
 	}
 }
 
-// printRing prints the versions of a ring, without the revoked kids.
+// printRing prints the versions of a ring but omits the list of revoked kids.
 func (k *keysSession) printRing(ctx context.Context, ring string) error {
 	listing, err := k.operator.List(ctx, ring)
 	if err != nil {
@@ -333,8 +333,8 @@ restores versions that were not trimmed, but the keeper's next run retires them 
 
 To keep live tokens valid, a version is retired only after it has been below
 min_encryption_version for max_ttl plus retire_margin. Until then, the command only
-raises min_encryption_version and prints the time at which to run it again. You do not
-need to do so if a keeper retires the version first. Use --force to retire the versions
+raises min_encryption_version and tells you when to run it again. A second run is
+unnecessary if a keeper retires the version first. Use --force to retire the versions
 immediately. This flag is required if Redis is unavailable, because Redis records when
 each version stopped signing.
 
