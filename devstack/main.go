@@ -58,8 +58,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	}
 }
 
-// exitCode prints err and returns the exit code that signet would use: 0 for success, 1 for
-// failure and 2 for a usage error.
+// exitCode prints err and returns an exit code, following signet's convention: 0 for
+// success, 1 for failure and 2 for a usage error.
 func exitCode(err error, stderr io.Writer) int {
 	switch {
 	case err == nil, errors.Is(err, flag.ErrHelp):

@@ -20,10 +20,10 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestLongAlgorithmMigration follows the steps in docs/key-rotation.md for changing the
-// signing algorithm, on two replicas that are serving traffic. Every request must succeed,
-// and an existing session must survive. Verifiers must accept every token, even if they
-// cache the JWKS for the maximum time allowed.
+// TestLongAlgorithmMigration changes the signing algorithm on two replicas that are serving
+// traffic, following the steps in docs/key-rotation.md. Every request must succeed, and an
+// existing session must survive. Verifiers must accept every token, even if they cache the
+// JWKS for the maximum time allowed.
 func TestLongAlgorithmMigration(t *testing.T) {
 	t.Parallel()
 	for _, target := range []struct {
@@ -170,7 +170,7 @@ func (m *algorithmMigration) setRings(t *testing.T, lines string) {
 	}
 }
 
-// moveOtherClient switches the stack's Other client, which owns the session, to the given
+// moveOtherClient switches the client m.stack.Other, which owns the session, to the given
 // ring and waits until both replicas have applied the change. In the meantime, the client's
 // requests may receive a 503, as they may after any change to its entry in clients.yaml.
 func (m *algorithmMigration) moveOtherClient(t *testing.T, ring, oldKID string) {

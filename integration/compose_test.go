@@ -42,7 +42,7 @@ func TestCompose(t *testing.T) {
 	tokens := make([]string, len(replicas)) // tokens[i] is from replicas[i]
 	// Introspection works only once a replica can read the denylist in Redis.
 	for i, replica := range replicas {
-		integration.Eventually(t, timeUntilDeadline(ctx, t), replica.URL+" serves a token and reads the denylist", func() bool {
+		integration.Eventually(t, timeUntilDeadline(ctx, t), replica.URL+" issues a token and reads the denylist", func() bool {
 			resp, err := replica.TryPost("/oauth2/token", client, url.Values{"grant_type": {"client_credentials"}})
 			if err != nil || resp.Status != http.StatusOK {
 				return false
@@ -151,8 +151,8 @@ func (c *compose) run(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// readDemoClient returns the demo client. It reads the secret from a comment in
-// clients.yaml, where the secret is provided for users to copy.
+// readDemoClient returns the demo client. It reads the secret from the comment in
+// clients.yaml that users copy it from.
 func readDemoClient(t *testing.T) integration.Client {
 	t.Helper()
 	raw := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "compose", "clients.yaml"))

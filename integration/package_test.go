@@ -119,8 +119,8 @@ func (h *host) runAsRoot(env []string, command ...string) string {
 }
 
 // serve runs the systemd unit's command as the service user with an empty environment, and
-// waits until the service issues a token. The client argument holds the credentials for the
-// token request, in the form ID:SECRET.
+// waits until the service issues a token. The client argument is the ID:SECRET pair with
+// which to request the token.
 func (h *host) serve(client string) {
 	h.t.Helper()
 	unit := h.read("usr/lib/systemd/system/signet.service")
@@ -148,9 +148,9 @@ func (h *host) serve(client string) {
 	}
 }
 
-// newNamespaceProxy starts an HTTPS proxy to Vault and returns its URL. It mimics Vault
-// Enterprise by rejecting requests without the given namespace, except for sys/health and
-// sys/audit, which must use the root namespace.
+// newNamespaceProxy starts an HTTPS proxy to Vault and returns its URL. Like Vault
+// Enterprise, the proxy rejects requests that lack the given namespace. Requests to
+// sys/health and sys/audit must use the root namespace instead.
 func newNamespaceProxy(t *testing.T, vault *integration.Vault, namespace string, files redistest.PEMFiles) (baseURL string) {
 	t.Helper()
 	target, err := url.Parse(vault.Addr)
@@ -185,7 +185,7 @@ func newNamespaceProxy(t *testing.T, vault *integration.Vault, namespace string,
 // namespace, and Redis ACL users.
 func TestPackage(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
+	integration.OnlyOn(t, integration.Process, integration.Docker) // the default names would clash with other tests in a shared Vault
 	first, second := newHost(t), newHost(t)
 	if first.has("etc/signet/signet.yaml") {
 		t.Error("the package ships a configuration, so the service would start with it")
@@ -282,7 +282,7 @@ func TestPackagedManual(t *testing.T) {
 
 // originalLogrotate is the content of /etc/logrotate.d/signet as first released. The
 // packaged file must never change. Operators edit it to retain records longer, so a new
-// version would make dpkg prompt, which would stall unattended upgrades.
+// version would trigger a dpkg prompt and stall unattended upgrades.
 const originalLogrotate = `/var/log/signet/issuance.jsonl {
     weekly
     rotate 104
@@ -319,9 +319,9 @@ func buildOlderPackage(t *testing.T) (deb string) {
 	return deb
 }
 
-// TestUnattendedUpgrade upgrades from an older package whose example configuration is
-// untouched, moved or edited. dpkg must not prompt, must remove the obsolete example, and
-// must preserve the operator's changes.
+// TestUnattendedUpgrade upgrades from an older package after the operator has moved its
+// example configuration, edited it or left it alone. dpkg must not prompt, must remove the
+// obsolete example, and must preserve the operator's changes.
 func TestUnattendedUpgrade(t *testing.T) {
 	t.Parallel()
 	const example, logrotate = "etc/signet/signet.yaml.example", "etc/logrotate.d/signet"
@@ -331,10 +331,10 @@ func TestUnattendedUpgrade(t *testing.T) {
 	}{
 		"untouched": {change: func(*host) error { return nil }, wantKept: ""},
 		"moved": {change: func(h *host) error {
-			return os.Rename(h.path(example), h.path("etc/signet/mine"))
-		}, wantKept: "etc/signet/mine"},
+			return os.Rename(h.path(example), h.path("etc/signet/moved.yaml"))
+		}, wantKept: "etc/signet/moved.yaml"},
 		"edited": {change: func(h *host) error {
-			return os.WriteFile(h.path(example), []byte("issuer: https://mine.example.com\n"), 0o600)
+			return os.WriteFile(h.path(example), []byte("issuer: https://edited.example.com\n"), 0o600)
 		}, wantKept: example + ".dpkg-bak"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -367,7 +367,7 @@ func TestPurge(t *testing.T) {
 	t.Parallel()
 	h := newHost(t)
 	if out := h.dpkg("--purge", "signet"); strings.Contains(out, "Vault") {
-		t.Errorf("purging an unused package mentions Vault credentials:\n%s", out)
+		t.Errorf("purging an unused package printed the warning about Vault credentials:\n%s", out)
 	}
 	for _, dir := range []string{"etc/signet", "var/log/signet", "var/lib/signet"} {
 		if h.has(dir) {
@@ -378,7 +378,7 @@ func TestPurge(t *testing.T) {
 	h.dpkg("--install", packagePath(t))
 	kept := []string{"etc/signet/signet.yaml", "var/log/signet/issuance.jsonl"}
 	for _, path := range kept {
-		filetest.Write(t, h.path(path), "mine")
+		filetest.Write(t, h.path(path), "the operator's data")
 	}
 	// A removed package may be reinstalled, so the warning about Vault credentials is
 	// printed only on purge.

@@ -59,8 +59,8 @@ func TestSignProfile(t *testing.T) {
 // botProfile is a minimal profile.
 var botProfile = signer.Profile{Name: "bot", TTL: time.Minute, Header: `{"typ":"JWT"}`, Claims: `{"iss":1}`}
 
-// When signing fails, SignProfile reloads the key once to detect whether it was deleted,
-// and still returns the signing error.
+// When signing fails, SignProfile reloads the key once to check whether the key was
+// deleted, and then returns the signing error.
 func TestSignProfileReloadsKey(t *testing.T) {
 	t.Parallel()
 	vault := signertest.New(signertest.Ring{Name: "bot", Algorithm: signer.RS256})
@@ -71,7 +71,7 @@ func TestSignProfileReloadsKey(t *testing.T) {
 		t.Errorf("got %v, want ErrUnavailable", err)
 	}
 	if n := vault.Refreshes(); n != 1 {
-		t.Errorf("the key was refreshed %d times, want once", n)
+		t.Errorf("the key was reloaded %d times, want once", n)
 	}
 }
 

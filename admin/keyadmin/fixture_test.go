@@ -32,9 +32,9 @@ const (
 
 	// retireWait is the time from a version's deactivation until its last tokens have expired.
 	retireWait = maxTTL + margin
-	// recordDelay is added to deactivation times when they are recorded. Vault's Date
-	// header is truncated to whole seconds, so a version could otherwise be retired too
-	// early.
+	// recordDelay is added to deactivation times when they are recorded. Without it, a
+	// version could be retired too early, because Vault's Date header is truncated to whole
+	// seconds.
 	recordDelay = time.Second
 )
 
@@ -45,7 +45,7 @@ var policy = lifecycle.Policy{
 
 // redis is an in-memory fake of all the Redis stores that an Operator uses.
 type redis struct {
-	vaultkeys.KIDStore // nil; an Operator calls only the methods below
+	vaultkeys.KIDStore // embedded but nil, since an Operator calls only the methods defined below
 
 	err           error
 	revoked       map[string]redisstate.Revocation
@@ -55,8 +55,8 @@ type redis struct {
 	uses          map[string]redisstate.KIDUse
 	successors    []string // e.g. "es 2"
 
-	// firstSeen has keys such as "hs 1" for an HS256 version, and "es:retired 2" for a
-	// value of min_decryption_version.
+	// firstSeen is keyed by strings such as "hs 1" for an HS256 version, or "es:retired 2"
+	// for a value of min_decryption_version.
 	firstSeen map[string]time.Time
 }
 
@@ -198,7 +198,8 @@ func (f *fixture) advance(d time.Duration) {
 
 func (f *fixture) operator() *keyadmin.Operator { return keyadmin.New(f.cfg) }
 
-// syncRedis records new versions and minimums in Redis, as a side effect of listing the rings.
+// syncRedis records new versions and minimum versions in Redis, as a side effect of listing
+// the rings.
 func (f *fixture) syncRedis() {
 	f.t.Helper()
 	f.list()

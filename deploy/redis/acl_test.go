@@ -15,8 +15,8 @@ import (
 // clusterGrants lists the ACL rules that the signet user needs only with Redis Cluster.
 var clusterGrants = []string{"+cluster|slots", "+cluster|info", "+asking"}
 
-// oldReleaseGrants lists the ACL rules that only earlier releases of Signet need. Those
-// releases keep running during an upgrade.
+// oldReleaseGrants lists the ACL rules that only earlier releases of Signet need. Replicas
+// of those releases are still running during an upgrade.
 var oldReleaseGrants = []string{"+zcount", "+command"}
 
 // TestACLIsSufficientAndMinimal checks that the signet user in users.acl can do everything
@@ -61,7 +61,8 @@ func TestACLIsSufficientAndMinimal(t *testing.T) {
 	}
 }
 
-// TestSecondDeploymentACL checks that the signet and shop users differ only in their key prefix.
+// TestSecondDeploymentACL checks that the ACL users "signet" and "shop" differ only in
+// their key prefix.
 func TestSecondDeploymentACL(t *testing.T) {
 	t.Parallel()
 	users := readWithPasswords(t, "users.acl")

@@ -47,8 +47,8 @@ func startStack(ctx context.Context, progress io.Writer) (*stack, error) {
 	var output bytes.Buffer
 	s.cmd.Stdout, s.cmd.Stderr = &output, &output
 	// Terminate the devstack if this program is killed. Pdeathsig fires when the thread
-	// that started the child exits (see prctl(2)). That is safe here, because Go terminates
-	// a thread only if it is locked to a goroutine.
+	// that started the child exits (see prctl(2)). That cannot happen early here, because
+	// Go terminates only threads that are locked to a goroutine.
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	_, _ = fmt.Fprintln(progress, "starting Vault, Redis and Signet ...")
 	if err := s.cmd.Start(); err != nil {
@@ -194,7 +194,7 @@ func (s *stack) signetRequest(path string, body any) []byte {
 	return rawRequest("POST "+path, s.host("SIGNET_URL"), headers, content)
 }
 
-// vaultRequest encodes a request to Vault with Signet's permissions.
+// vaultRequest encodes a request to Vault, authenticated with Signet's Vault token.
 func (s *stack) vaultRequest(path string, body any) []byte {
 	return rawRequest("POST /v1/"+path, s.host("VAULT_ADDR"), "X-Vault-Token: "+s.vaultToken, encodeJSON(body))
 }

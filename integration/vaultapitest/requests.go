@@ -30,8 +30,8 @@ func (s *suite) connectAndLogIn(t *testing.T) *conn {
 	return c
 }
 
-// wantError asserts that err matches want and carries the given HTTP status. It must not
-// match any of the errors in others.
+// wantError asserts that err matches want, carries the given HTTP status, and matches none
+// of the unwanted errors.
 func wantError(t *testing.T, err, want error, status int, others ...error) {
 	t.Helper()
 	var detail *vaultapi.Error

@@ -26,9 +26,9 @@ func (b body) with(changes body) body {
 	return out
 }
 
-// signBody returns a request to sign with key version 1, which the issuer policy must
-// allow. It deliberately does not use the signing packages, so that the tests fail if those
-// packages start sending something that the policy denies.
+// signBody returns a signing request for key version 1. The issuer policy must allow it.
+// The request is deliberately not built by the signing packages, so that what the policy
+// allows cannot drift along with their code.
 func signBody(alg signer.Algorithm) body {
 	digestBytes := map[signer.Algorithm]int{
 		signer.ES256: 32, signer.ES384: 48, signer.ES512: 64, signer.RS256: 32, signer.RS384: 48, signer.RS512: 64,
@@ -65,7 +65,7 @@ func batchItem(digestBytes int) map[string]string {
 }
 
 // labelBody returns the HMAC request that derives the refresh token secret from the MAC key
-// and a fixed label. The issuer policy must allow it.
+// and a fixed label. The issuer policy must allow this request.
 func labelBody() body {
 	return body{"key_version": "1", "input": b64("signet refresh v1")}
 }

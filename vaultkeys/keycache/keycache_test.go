@@ -29,9 +29,9 @@ func newPublicKey(t *testing.T) signer.Key {
 	return signer.Key{KID: kid, Algorithm: signer.ES256, Public: private.Public()}
 }
 
-// Writing the cache truncates the timestamp to seconds and omits the former issuer's keys.
-// The file must start with the "keys" member, because releases before 0.4.0 recognize it by
-// that prefix.
+// Writing the cache truncates the timestamp to seconds and omits the former issuer's keys,
+// which have no ring. The file must start with the "keys" member, because releases before
+// 0.4.0 recognize the file by that prefix.
 func TestRoundTrip(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "jwks.json")
 	readAt := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)

@@ -28,10 +28,10 @@ const (
 	// version that reappears can sign again. A replica cannot wait any longer, because all
 	// replicas must publish the same keys within one refresh interval.
 	Confirmations = 3
-	// MaxLag is how long a version must be absent before keepers, CLI commands and package
-	// mackeys treat it as missing. They wait longer than replicas because acting on a wrong
-	// conclusion would add an unnecessary version or log users out, which cannot be undone.
-	// See [LagDetector].
+	// MaxLag is how long a version must be absent before keepers, CLI commands and the
+	// mackeys package treat it as missing. They wait longer than replicas because a wrong
+	// conclusion would make them add an unnecessary version or log users out, and neither
+	// can be undone. See [LagDetector].
 	MaxLag = time.Minute
 )
 
@@ -55,8 +55,8 @@ func NewSharedReader(now func() time.Time, read func(ctx context.Context) error)
 	return &SharedReader{now: now, read: read}
 }
 
-// Poll reads the key at the given interval until ctx is done. The interval is capped at one
-// second until a read has succeeded.
+// Poll reads the key at the given interval until ctx is done. Before the first successful
+// read, the interval is capped at one second.
 func (s *SharedReader) Poll(ctx context.Context, interval time.Duration) {
 	for {
 		s.mu.Lock()

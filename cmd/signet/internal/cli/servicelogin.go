@@ -14,7 +14,7 @@ import (
 )
 
 // CheckTimeout is the timeout for a command's Vault requests. It is longer than the timeout
-// in `signet serve`, where a client is waiting for a token.
+// in `signet serve`, because no client is waiting for a token.
 const CheckTimeout = 10 * time.Second
 
 // ServiceLogins lets a command test Signet's own Vault credentials. The open function returns a
