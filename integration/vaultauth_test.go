@@ -85,7 +85,7 @@ func signJWT(t *testing.T, key *ecdsa.PrivateKey, claims map[string]any) string 
 	return text
 }
 
-// ServeHTTP serves the TokenReview requests of Vault's kubernetes auth method.
+// ServeHTTP handles TokenReview requests from Vault's kubernetes auth method.
 func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var review struct {
 		Spec struct {
@@ -243,7 +243,7 @@ func checkCertAuthRole(t *testing.T, vault *integration.Vault, config string) {
 		}
 		_ = resp.Body.Close()
 		if resp.StatusCode != want {
-			t.Errorf("reissued certificate for %s: status %d, want %d", name, resp.StatusCode, want)
+			t.Errorf("certificate with common name %s: got status %d, want %d", name, resp.StatusCode, want)
 		}
 	}
 }

@@ -45,6 +45,6 @@ func TestBoundTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	if key := h.claims(exchanged.AccessToken).BoundKey; key != shop.BoundKey {
-		t.Errorf("exchanged token is bound to %q, want the service's key", key)
+		t.Errorf("exchanged token is bound to %q, want the key of client shop", key)
 	}
 }

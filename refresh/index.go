@@ -13,9 +13,9 @@ import (
 )
 
 // An index is a Redis sorted set that holds the session IDs (sids) of one subject or
-// client, scored by creation time. A session's entries are written before its record, so an
-// index contains all of its owner's sessions. It may also contain entries for sessions that
-// have ended, for logins that failed, and anything that other programs have written to it.
+// client, scored by creation time. A session's index entries are written before its record,
+// so an index contains all of its owner's sessions. It may also contain entries that were
+// left by ended sessions or failed logins, or written by other programs.
 
 // An entry is a member of an index. Indexes are read in descending order by score, and then
 // by sid.
@@ -56,7 +56,7 @@ func (s *Store) addToIndexes(ctx context.Context, sid string, session *Session) 
 	subject := Owner{Subject: session.Subject}
 	clientKeys := []string{s.keyspace.revokedBefore(client)}
 	subjectKeys := []string{s.keyspace.revokedBefore(subject), s.keyspace.revokedBefore(session.owner())}
-	const now = 0 // addToIndex substitutes the current time
+	const now = 0 // tells addToIndex to use the current time
 	clientResult, err := s.addToIndex(ctx, client, clientKeys, sid, now, maxExpiry)
 	if err != nil {
 		return 0, 0, err
@@ -127,9 +127,9 @@ func parseIndexResult(cmd *redis.Cmd) (result indexResult, err error) {
 	return result, nil
 }
 
-// prune removes the orphans among the few index entries that were sampled during a login. Doing
-// this at each login keeps the index's size proportional to the number of active sessions.
-// Errors are ignored, since later logins prune again.
+// prune removes any orphans among the few index entries that were sampled during a login.
+// Doing this at each login keeps the index's size proportional to the number of active
+// sessions. Errors are ignored, because pruning is repeated at later logins.
 func (s *Store) prune(ctx context.Context, o Owner, result indexResult) {
 	// Skip sessions created within the idle timeout, which are probably still active. The
 	// new session's start time approximates the current time. If a revoked-before time in

@@ -46,7 +46,7 @@ func readErrorFinding(err error) finding.Finding {
 }
 
 var clientErrorDesc = prometheus.NewDesc("signet_clients_mistake_info",
-	"Always 1, with one series per location of an error in the client files (first 10 errors only). The place label gives the file, line and client.", []string{"place"}, nil)
+	"Always 1, with one series for each place in the client files that has an error (first 10 errors only). The place label gives the file, line and client.", []string{"place"}, nil)
 
 func (clientConfigErrors) Describe(ch chan<- *prometheus.Desc) { ch <- clientErrorDesc }
 

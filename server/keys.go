@@ -37,8 +37,8 @@ func (s *service) runRings(ctx context.Context) error {
 // retire a key version too early. It makes the first attempt synchronously and then repeats
 // the report in the background at every refresh interval.
 //
-// reportMaxTTLs returns even if the first attempt fails, because signing cannot start until
-// it returns and must not depend on Redis being available.
+// reportMaxTTLs returns even if the first attempt fails. Signing cannot start until it
+// returns, and signing must not depend on Redis being available.
 func (s *service) reportMaxTTLs(ctx context.Context) {
 	outage := wait.Outage{
 		FailureMessage:  "failed to report max_ttl to keepers; the previous report stays valid for 12h",
@@ -56,7 +56,7 @@ func (s *service) reportMaxTTLs(ctx context.Context) {
 	})
 }
 
-// runMACKeys loads the refresh token MAC keys and refreshes them until ctx is done.
+// runMACKeys loads the refresh token MAC keys and keeps reloading them until ctx is done.
 func (s *service) runMACKeys(ctx context.Context) error {
 	if err := s.load(ctx, "refresh token key", s.macKeys.Load); err != nil {
 		return err

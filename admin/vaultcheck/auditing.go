@@ -76,9 +76,8 @@ const (
 )
 
 // checkUnhashedFields adds a finding for each leak that an audit setting causes by leaving
-// the given fields unhashed. Each suggested command overwrites the whole setting, so the
-// value that it writes omits the fields of all leaks. Otherwise, applying one remedy would
-// undo another.
+// the given fields unhashed. Each suggested command overwrites the whole setting, so it has
+// to fix all the leaks together. Otherwise, applying one remedy would undo another.
 func (c *checker) checkUnhashedFields(where, setting string, fields []string, leaks ...leak) {
 	harmless := slices.Clone(fields)
 	for _, leak := range leaks {

@@ -20,7 +20,7 @@ import (
 // NeedsCredentials reports whether l needs a new RoleID and SecretID. That is the case if
 // either credential file is missing or empty, if Vault rejects the credentials, or if they
 // belong to another deployment. The connect function must authenticate as described by l,
-// and the policy argument names the policy that the resulting token should have.
+// and policy is the Vault policy that the resulting token should have.
 //
 // NeedsCredentials returns false if Vault is unreachable, since the credentials may be
 // valid. It also returns false if no SecretID file is configured.

@@ -121,8 +121,8 @@ func checkPod(t *testing.T, all objects, d *apps.Deployment, secrets []string) {
 }
 
 // checkMounts checks that d's pods mount the configuration, the service account token and
-// the given Secrets. Replicas must also mount the clients ConfigMap. No other mounts are
-// allowed.
+// the given Secrets. Replicas must also mount the signet-clients ConfigMap. No other mounts
+// are allowed.
 func checkMounts(t *testing.T, all objects, d *apps.Deployment, secrets []string) {
 	t.Helper()
 	pod := &d.Spec.Template.Spec

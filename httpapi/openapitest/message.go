@@ -27,8 +27,8 @@ func summarize(err error) string {
 }
 
 // deepestError returns the schema error in err that refers to the most deeply nested value.
-// When a value matches none of the alternatives of a oneOf, this error comes from the
-// alternative that is the closest match.
+// When a value matches none of the alternatives of a oneOf, this picks the error from the
+// alternative that came closest to matching.
 func deepestError(err error) (found *openapi3.SchemaError) {
 	switch e := err.(type) { //nolint:errorlint // errors.As would stop at the first alternative
 	case openapi3.MultiError:

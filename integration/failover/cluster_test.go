@@ -153,8 +153,8 @@ func (c *cluster) killPrimary(t *testing.T, l *load, s *shard, lagging bool) *ou
 	return o
 }
 
-// moveSlot migrates a slot to another shard under load. To ensure that Signet has to follow
-// an ASK redirect, it does not complete the migration until the old owner has sent one. See
+// moveSlot migrates a slot to another shard under load. It completes the migration only
+// after the old owner has sent an ASK redirect, so that Signet has to follow one. See
 // https://redis.io/docs/latest/commands/cluster-setslot/.
 func (c *cluster) moveSlot(t *testing.T, slot int, dst *shard) {
 	t.Helper()
@@ -193,8 +193,8 @@ func (c *cluster) addresses() []string {
 }
 
 // TestLongCluster kills one Redis Cluster primary after another under load. Before each
-// kill, it migrates a slot that holds a live session from that primary to another shard.
-// The package documentation lists the invariants that the test checks.
+// kill, it moves one of that primary's slots to another shard, choosing a slot that holds a
+// live session. The package documentation lists the invariants that the test checks.
 func TestLongCluster(t *testing.T) {
 	parallelUnlessSoak(t)
 	redisCluster := newCluster(t)
@@ -202,7 +202,7 @@ func TestLongCluster(t *testing.T) {
 		Replicas: replicaCount(), LogLevel: "warn", Refresh: map[string]string{"grace": grace},
 		RedisServers: &integration.RedisServers{Addresses: redisCluster.addresses(), Cluster: true},
 	})
-	var primaries []func(slot int) bool // each reports whether one shard owns a slot
+	var primaries []func(slot int) bool // one per shard; reports whether it owns the slot
 	for _, s := range redisCluster.shards {
 		primaries = append(primaries, func(slot int) bool { return redisCluster.owner[slot] == s })
 	}

@@ -110,8 +110,7 @@ type Table struct {
 func (t Table) Scrolls() bool { return len(t.Rows) > 20 }
 
 // Stacks reports whether each row of t is shown as a list of labeled values on narrow
-// screens. A table keeps its normal layout if it has few columns or if most of them are
-// numeric.
+// screens. Tables with few columns, or few text columns, keep their normal layout.
 func (t Table) Stacks() bool {
 	text := 0
 	for _, c := range t.Head {

@@ -76,8 +76,8 @@ func absPath(path string) string {
 	return abs
 }
 
-// VaultInitConfig returns a copy of c with the auth methods and the names of the keys,
-// policies and roles filled in from cfg.
+// VaultInitConfig returns a copy of c, filled in from cfg with the auth methods and the
+// names of the keys, policies and roles.
 func VaultInitConfig(cfg *config.Config, c vaultinit.Config) vaultinit.Config {
 	c.ConfigPath = cfg.Path()
 	c.Address = cfg.Vault.Address

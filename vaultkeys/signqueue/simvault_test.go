@@ -64,7 +64,8 @@ func (s scenario) withTwoInFlight() scenario {
 	return s
 }
 
-// A simulatedVault computes a request's signatures sequentially on one core, like Vault.
+// A simulatedVault, like the real Vault, computes a request's signatures sequentially on
+// one core.
 type simulatedVault struct {
 	transit.Vault // only Write is called
 	scenario

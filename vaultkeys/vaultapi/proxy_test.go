@@ -48,8 +48,8 @@ func newProxy(t *testing.T, upstream string, connects *atomic.Int32) *httptest.S
 	return srv
 }
 
-// proxiedLocalHost is a local address that Go will reach through a proxy. Go always
-// connects directly to localhost and 127.0.0.1.
+// proxiedLocalHost is a local address for which Go uses the proxy, unlike localhost and
+// 127.0.0.1, to which it always connects directly.
 const proxiedLocalHost = "0.0.0.0"
 
 // HTTPS_PROXY is used only if Config.UseProxy is set and the direct connection fails.
@@ -82,7 +82,7 @@ func TestProxy(t *testing.T) {
 		"direct connection": {port: openPort, useProxy: true},
 		"through the proxy": {port: closedPort, useProxy: true, wantConnects: 1},
 		"host in NO_PROXY":  {port: closedPort, useProxy: true, noProxy: proxiedLocalHost, wantError: []string{"connection refused"}},
-		"proxy not allowed": {port: closedPort, wantError: []string{"connection refused", "connect directly and ignore " + proxyName}},
+		"UseProxy not set":  {port: closedPort, wantError: []string{"connection refused", "connect directly and ignore " + proxyName}},
 		"proxy is down":     {port: closedPort, useProxy: true, proxyDown: true, wantError: []string{"directly: dial tcp", "via " + proxyName}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -70,8 +70,8 @@ type Reader struct {
 	started    bool
 }
 
-// Read returns a Reader positioned at the start of both logs. If the callback is not nil,
-// it is called for each problem found in the issuance records.
+// Read returns a Reader positioned at the start of both logs. If onProblem is not nil, it
+// is called for each problem found in the issuance records.
 func (l *Logs) Read(ctx context.Context, onProblem func(records.Problem)) *Reader {
 	return &Reader{records: records.NewReader(ctx, l.records, onProblem), vault: l.vault.Read(ctx)}
 }

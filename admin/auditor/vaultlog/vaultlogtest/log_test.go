@@ -18,8 +18,8 @@ type recording struct {
 	EntityID string    `json:"entity_id"`
 	Issued   time.Time `json:"issued"`
 	// Hashes maps each value to its hash, as returned by sys/audit-hash. That endpoint
-	// rejects the empty string, so its hash was copied from the error field of a signed
-	// item in the log.
+	// rejects the empty string, so the hash of "" was copied from the log, where it is the
+	// error field of each successfully signed item.
 	Hashes map[string]string `json:"hashes"`
 	Cases  []recordedCase    `json:"cases"`
 }
@@ -55,7 +55,7 @@ type loggedLine struct {
 	} `json:"request"`
 }
 
-// Generated lines must match Vault's byte for byte.
+// The generated lines must be byte-for-byte identical to those that Vault wrote.
 func TestMatchesVault(t *testing.T) {
 	var rec recording
 	decode(t, filetest.Read(t, "testdata/vault-1.21.2.json"), &rec)

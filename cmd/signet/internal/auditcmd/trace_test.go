@@ -28,10 +28,10 @@ import (
 	"signet/testutil/realtest"
 )
 
-// traceFixture holds a token, a Vault log with the token's signing request, and its
-// issuance record. The token uses EdDSA, which signs the message rather than a digest. Both
-// logs therefore contain the token's header and claims, and the command must not print this
-// encoded form.
+// traceFixture holds a token, its issuance record, and a Vault log with its signing
+// request. The token uses EdDSA, which signs the message rather than a digest. Both logs
+// therefore contain the token's encoded header and claims, which the command must not
+// print.
 type traceFixture struct {
 	t          *testing.T
 	dir        string
@@ -193,8 +193,8 @@ func TestTraceMissingReplicaRecords(t *testing.T) {
 	}
 }
 
-// A token whose header and claims are in Vault's log is still not genuine if its signature
-// was replaced.
+// A token with a replaced signature is not genuine, even if its header and claims are in
+// Vault's log.
 func TestTraceTamperedSignature(t *testing.T) {
 	f := newTraceFixture(t, unhashedLog)
 	public, private, err := ed25519.GenerateKey(nil)
@@ -267,8 +267,8 @@ func TestAuditTraceUsageErrors(t *testing.T) {
 	f.trace(clitest.ExitFailed, "", "jti", "--vault-log", f.logPath, "--config", filepath.Join(f.dir, "missing.yaml"))
 }
 
-// Falling back to /etc/signet/signet.yaml must not change the exit code, because scripts
-// rely on it. This must hold even if the records on this host do not include the token.
+// Falling back to /etc/signet/signet.yaml must not change the exit code, which scripts rely
+// on, even if the records on this host do not include the token.
 func TestTraceInstalledConfig(t *testing.T) {
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
 	f := newTraceFixture(t, []string{"input", "reference"})

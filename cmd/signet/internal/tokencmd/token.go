@@ -60,8 +60,8 @@ atomically, and is left unchanged while Signet is unreachable. A new file is rea
 by its owner; an existing file keeps its permissions. In a container, mount the directory
 that contains the file, because a file that is mounted on its own cannot be replaced.
 
-With --jwt, the command requests a JWT for a third-party service such as GitHub instead
-of an access token. These JWTs are defined under jwts in Signet's configuration.`,
+With --jwt, the command requests a JWT for a third-party service, such as GitHub, and not
+an access token. JWT profiles are defined under jwts in Signet's configuration.`,
 		Example: `  signet token --issuer https://tokens.example.com --audience https://billing.example.com
 
   signet token --issuer https://tokens.example.com --client orders --client-secret-file secret --out /run/orders/token
@@ -101,7 +101,7 @@ of an access token. These JWTs are defined under jwts in Signet's configuration.
 	flags.StringVar(&r.issuer, "issuer", "", "Signet's issuer URL, such as https://tokens.example.com (required)")
 	flags.StringArrayVar(&r.audiences, "audience", nil, "audience to request (repeatable; default: the client's first audience)")
 	flags.StringArrayVar(&r.scopes, "scope", nil, "scope to request (repeatable; default: the client's own scopes)")
-	flags.StringVar(&r.jwt, "jwt", "", "request a JWT for a third-party service with this profile, instead of an access token")
+	flags.StringVar(&r.jwt, "jwt", "", "use this profile to request a JWT for a third-party service, not an access token")
 	flags.StringVar(&r.assertionFile, "assertion-file", "/var/run/secrets/kubernetes.io/serviceaccount/token", "file with the JWT issued by the workload's platform, reread for each request; use - for standard input")
 	flags.StringVar(&r.client, "client", "", "client ID; required with a secret or certificate, or if the assertion matches several clients")
 	flags.StringVar(&r.secretFile, "client-secret-file", "", "file with the client secret, used instead of an assertion and reread for each request")
@@ -113,8 +113,8 @@ of an access token. These JWTs are defined under jwts in Signet's configuration.
 	return cmd
 }
 
-// keepFresh writes a token to the file out and keeps renewing the token before it expires,
-// until ctx is done.
+// keepFresh writes a token to the file named by out and keeps renewing the token before it
+// expires, until the command is stopped.
 //
 // Until the first token has been written, only transient errors are retried, because any
 // other error may mean that the command line is wrong. After that, every error is retried,
@@ -150,8 +150,8 @@ func keepFresh(cmd *cobra.Command, r *tokenRequest, out string) error {
 	}
 }
 
-// writeToken requests a token and writes it to the file out. It does not add a trailing
-// newline, because some programs would treat the newline as part of the token.
+// writeToken requests a token and writes it to the file named by out. It does not add a
+// trailing newline, because some programs would treat the newline as part of the token.
 func writeToken(ctx context.Context, r *tokenRequest, out string) (ttl time.Duration, err error) {
 	token, ttl, err := r.get(ctx)
 	if err != nil {
