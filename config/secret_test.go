@@ -78,8 +78,8 @@ func TestLoadRejectsNamedPipe(t *testing.T) {
 	}
 }
 
-// When every file is missing and the environment variable is empty, CheckFiles reports each
-// secret and certificate setting, in the order in which they appear in the configuration.
+// When every file is missing and SIGNET_SECRET_ID is empty, CheckFiles reports all secret
+// and certificate settings, in the order in which they appear in the configuration.
 func TestCheckFilesReportsAll(t *testing.T) {
 	c, err := config.Load("testdata/good/full.yaml")
 	if err != nil {

@@ -22,7 +22,7 @@ const (
 
 // newDetailsServer returns a test server and a form for each grant. With any of these
 // forms, the client "agent" obtains a token that carries allDetails. The client "plain" may
-// use the same grants, but is not allowed the authorization_details claim.
+// use the same grants, but not the authorization_details claim.
 func newDetailsServer(t *testing.T) (*federationServer, map[string][]string) {
 	t.Helper()
 	s := newFederationServer(t)

@@ -26,13 +26,13 @@ func TestParseItemValidatesNestedJSON(t *testing.T) {
 		}
 	}
 	rejected := map[string]string{
-		"claim nested 16 levels deep":       nested(16),
-		"duplicate name in a claim":         `{"claims":{"a":{"x":1,"x":2}}}`,
-		"escaped duplicate inside an array": `{"claims":{"a":[{"x":1,"\u0078":2}]}}`,
-		"lone surrogate in a claim":         `{"claims":{"a":"\ud800"}}`,
-		"lone surrogate in a claim name":    `{"claims":{"\udc00":1}}`,
-		"lone surrogate in the label":       `{"label":"\ud800"}`,
-		"lone surrogate in an audience":     `{"audience":["\ud800\u0041"]}`,
+		"claim nested 16 levels deep":        nested(16),
+		"duplicate name in a claim":          `{"claims":{"a":{"x":1,"x":2}}}`,
+		"escaped duplicate name in an array": `{"claims":{"a":[{"x":1,"\u0078":2}]}}`,
+		"lone surrogate in a claim":          `{"claims":{"a":"\ud800"}}`,
+		"lone surrogate in a claim name":     `{"claims":{"\udc00":1}}`,
+		"lone surrogate in the label":        `{"label":"\ud800"}`,
+		"lone surrogate in an audience":      `{"audience":["\ud800\u0041"]}`,
 	}
 	for name, body := range rejected {
 		if _, err := httpapi.ParseItem([]byte(body)); err == nil {
@@ -41,8 +41,8 @@ func TestParseItemValidatesNestedJSON(t *testing.T) {
 	}
 }
 
-// TestSerializerQuirks sends requests that deviate from docs/openapi.yaml the way real
-// libraries do.
+// TestSerializerQuirks sends requests that imitate how real libraries deviate from
+// docs/openapi.yaml.
 func TestSerializerQuirks(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)

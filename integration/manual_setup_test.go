@@ -19,7 +19,7 @@ type freshInstall struct {
 	vault       *integration.Vault
 	signet      *integration.Signet
 	user, admin terminal // user has no Vault token; admin has the root token
-	servers     []string // old and new text that points a command at the test's servers
+	servers     []string // replacement pairs (old, new) that point commands at the test's servers
 }
 
 func newFreshInstall(t *testing.T) *freshInstall {
@@ -40,7 +40,7 @@ func (f *freshInstall) read(t *testing.T, name string) string {
 	return string(filetest.Read(t, filepath.Join(f.user.dir, name)))
 }
 
-// wantCheckPassed runs signet vault check with the signet.yaml in dir.
+// wantCheckPassed requires "signet vault check" to pass with the signet.yaml in dir.
 func (f *freshInstall) wantCheckPassed(t *testing.T, dir string) {
 	t.Helper()
 	if out := f.admin.run(t, "signet vault check --config "+dir+"/signet.yaml"); !strings.Contains(out, " checks passed\n") {
@@ -61,8 +61,8 @@ func (f *freshInstall) wantNewSecretID(t *testing.T, term terminal, dir, command
 	f.wantCheckPassed(t, dir)
 }
 
-// TestDocumentedSetup deploys Signet as the README describes. It then rotates the SecretID
-// and moves the transit mount with the commands in docs/vault.md.
+// TestDocumentedSetup deploys Signet as the README describes. It then uses the commands in
+// docs/vault.md to rotate the SecretID and move the transit mount.
 func TestDocumentedSetup(t *testing.T) {
 	t.Parallel()
 	f := newFreshInstall(t)

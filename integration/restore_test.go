@@ -19,7 +19,7 @@ import (
 // snapshot, which brings the key back. The replicas must not use or publish the key, and
 // each must raise an alarm. The test covers replicas that start:
 //   - before the snapshot;
-//   - after the snapshot, so that the restored Vault does not recognize their Vault token;
+//   - after the snapshot, so their Vault token is unknown to the restored Vault;
 //   - after the restore;
 //   - after Redis has lost the revocation list, leaving only keys.revoked_kids.
 func TestLongRevocationSurvivesRestore(t *testing.T) {
@@ -56,7 +56,8 @@ func TestLongRevocationSurvivesRestore(t *testing.T) {
 	replicas = append(replicas, startReplica())
 	checkRevokedKeyIsUnused(t, stack, replicas, token)
 	// The key that signed nextKeyToken is missing from the restored Vault, but a replica
-	// that has already seen that key must keep publishing it until its tokens expire.
+	// that has already seen that key must keep publishing it until the tokens it signed
+	// expire.
 	if !replicas[0].Active(t, stack.Demo, nextKeyToken) {
 		t.Error("a token that was signed between the revocation and the restore is inactive")
 	}
@@ -90,9 +91,9 @@ func TestLongRevocationSurvivesRestore(t *testing.T) {
 }
 
 // checkRevokedKeyIsUnused checks that the replicas neither use nor publish the revoked key
-// that signed token, even though Vault still lists it. A replica raises an alarm each time
-// it reads the key from Vault, so the check continues until every replica has raised five
-// alarms.
+// that signed token, even though Vault still lists the key. A replica raises an alarm each
+// time it reads the key from Vault, so the check continues until every replica has raised
+// five alarms.
 func checkRevokedKeyIsUnused(t *testing.T, stack *integration.Stack, replicas []*integration.Signet, token string) {
 	t.Helper()
 	revokedKID := kidOf(t, token)
@@ -124,7 +125,7 @@ func tryToken(t *testing.T, stack *integration.Stack, s *integration.Signet) int
 }
 
 // emergencyTimes holds the key lifecycle timing for TestLongRevokeUnderLoad. The test
-// expects replicas to react to a revocation within RefreshInterval, so that value must
+// expects replicas to react to a revocation within RefreshInterval, so that interval must
 // exceed the scheduling delays on a busy machine. PublishDelay is long enough that a new
 // version does not start signing before the revocation.
 var emergencyTimes = integration.KeyTimes{
@@ -133,7 +134,7 @@ var emergencyTimes = integration.KeyTimes{
 }
 
 // TestLongRevokeUnderLoad repeatedly runs "signet keys revoke" on the signing key while
-// three replicas serve token requests. In every other round, the next key version is
+// three replicas serve token requests. In alternate rounds, the next key version is
 // already published and must take over. In the remaining rounds, the command must create a
 // new version.
 //
@@ -248,8 +249,8 @@ func (r *revocation) rejectionsByReplica() [][]string {
 }
 
 // watchJWKS polls each replica's JWKS every 10 ms until the revoked key disappears. The
-// returned function waits for the polling to finish. Its result holds, for each replica,
-// the send time of the first request whose response did not contain the key.
+// returned function waits for the polling to finish. For each replica, it returns the send
+// time of the first request whose response did not contain the key.
 func (r *revocation) watchJWKS(t *testing.T, replicas []*integration.Signet) (waitDropped func() []time.Time) {
 	t.Helper()
 	dropped := make([]time.Time, len(replicas))
@@ -272,7 +273,7 @@ func (r *revocation) watchJWKS(t *testing.T, replicas []*integration.Signet) (wa
 	return func() []time.Time { wg.Wait(); return dropped }
 }
 
-// runKeysRevoke runs signet keys revoke.
+// runKeysRevoke runs "signet keys revoke".
 func runKeysRevoke(t *testing.T, stack *integration.Stack, kid string) {
 	t.Helper()
 	integration.Command{VaultToken: stack.Vault.RootToken}.Run(t, "keys", "revoke", "--config", stack.Config(0), "--kid", kid, "--yes").Want(t, 0)

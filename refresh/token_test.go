@@ -110,8 +110,8 @@ func TestNewFamily(t *testing.T) {
 	}
 }
 
-// Each token has exactly one accepted encoding, even though base64 decoders ignore the trailing
-// bits of the last character.
+// Each token has exactly one accepted encoding, even though base64 decoders ignore the
+// trailing bits of the last character.
 func TestTokenEncodingIsCanonical(t *testing.T) {
 	t.Parallel()
 	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"

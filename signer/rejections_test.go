@@ -15,8 +15,8 @@ import (
 	"signet/signer/signertest"
 )
 
-// A rejection is a class of invalid tokens. Its tokens function builds them and returns
-// them keyed by a description of their defect.
+// A rejection is a class of invalid tokens. The function in its tokens field builds them,
+// keyed by a description of their defect.
 type rejection struct {
 	class  string
 	tokens func(*forger) map[string]string
@@ -131,8 +131,8 @@ func rejections(keysURL string) []rejection {
 	}
 }
 
-// headersWith returns a function that builds one token for each replacement, by
-// substituting that text for old in a valid header.
+// headersWith returns a function that builds one token per replacement, by substituting the
+// replacement for old in a valid header.
 func headersWith(old string, replacements ...string) func(*forger) map[string]string {
 	return func(f *forger) map[string]string {
 		tokens := make(map[string]string)

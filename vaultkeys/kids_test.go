@@ -56,7 +56,7 @@ func (s *fakeKIDStore) SaveProof(_ context.Context, ring string, version int, pr
 	return s.err
 }
 
-// setEntry sets a version's entry in a fakeKIDStore's kids or proofs.
+// setEntry sets a version's entry in a fakeKIDStore's kids or proofs map.
 func setEntry(entries map[string]map[int]string, ring string, version int, value string) {
 	if entries[ring] == nil {
 		entries[ring] = map[int]string{}
@@ -172,7 +172,7 @@ signet_ring_versions{ring="hs",state="vanished"} 0
 
 	// Once min_encryption_version is lowered, Vault can derive the kid again, so an invalid
 	// proof is harmless.
-	setEntry(store.proofs, "hs", 1, "false")
+	setEntry(store.proofs, "hs", 1, "bogus")
 	f.vault.Deactivate("hs", 1)
 	lateReplica.load(t)
 	lateReplica.wantVersion1(t, deactivatedKID)
@@ -216,8 +216,8 @@ func TestKIDRecoveryIsRetried(t *testing.T) {
 	lateReplica.load(t)
 	lateReplica.wantVersion1(t, deactivatedKID)
 
-	// A new Vault login invalidates the cache, because the replica may now be connected to
-	// a different Vault.
+	// A new Vault login invalidates the cached kids, because the replica may now be
+	// connected to a different Vault.
 	store.err = nil
 	f.vault.Login()
 	lateReplica.load(t)
@@ -270,7 +270,8 @@ func TestRevokedVersionCannotBeAliased(t *testing.T) {
 			}
 
 			for _, kid := range []string{revokedKID, recordedKID} {
-				// Version 2's kid may resolve, but not to version 1.
+				// The recorded kid may be version 2's, but neither kid may resolve to
+				// version 1.
 				if k, ok := lateReplica.rings.VerificationKey(kid); ok && k.Version == 1 {
 					t.Errorf("kid %q resolves to %+v", kid, k)
 				}
@@ -322,8 +323,7 @@ func TestInvalidProofIsRepaired(t *testing.T) {
 	}
 }
 
-// forgedProof returns a base64-encoded proof whose MAC is bogus and has the given size in
-// bytes.
+// forgedProof returns a base64-encoded proof with a bogus MAC of size bytes.
 func forgedProof(size int) string {
 	return base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("x"), size))
 }

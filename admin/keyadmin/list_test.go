@@ -27,8 +27,8 @@ func findVersion(t *testing.T, listing *keyadmin.Listing, ring string, number in
 	return keyadmin.VersionListing{}
 }
 
-// wantVersion is the expected row for a version. Wherever a time is zero, the listing must
-// give a reason instead.
+// wantVersion is the expected row for a version. Wherever a time is zero or only planned,
+// the listing must give a reason.
 type wantVersion struct {
 	state                            lifecycle.State
 	signsFrom, signsUntil, retiresAt keyadmin.Estimate
@@ -259,8 +259,8 @@ func TestListSymmetric(t *testing.T) {
 	}
 }
 
-// Values that are stored only in Redis must be omitted, and either the row or a note must
-// give the reason.
+// When Redis is down, values that are stored only there must be omitted, and either the row
+// or a note must give the reason.
 func TestListWithoutRedis(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringConfig("es", signer.ES256), ringConfig("hs", signer.HS256))

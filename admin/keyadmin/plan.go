@@ -22,9 +22,8 @@ type Plan struct {
 	Blockers []string               // reasons why the plan must not be applied unless it is forced
 	Removed  []vaultkeys.KeyVersion // versions to be retired or trimmed
 	Notes    Notes
-	// RetryAt, if nonzero, is the time at which the command should be rerun, because the
-	// next step becomes due or a blocker no longer applies. It is measured on Vault's
-	// clock.
+	// RetryAt, if nonzero, is when the command should be rerun, because by then the next
+	// step will be due or a blocker will no longer apply. It is measured on Vault's clock.
 	RetryAt time.Time
 
 	ring   *vaultkeys.RingConfig
@@ -99,7 +98,8 @@ func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, st
 	}
 	// Keep polling if a read fails or a Vault node is lagging.
 	for writtenAt := o.cfg.Now(); ; {
-		// readRing also records in Redis when min_encryption_version reached its current value.
+		// readRing also saves in Redis the time at which min_encryption_version reached its
+		// current value.
 		state, err := o.readRing(ctx, ring)
 		switch {
 		case err == nil && actionVisible(&state.Key, step.action):
@@ -119,8 +119,8 @@ func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, st
 }
 
 // recordRetirement saves the new min_decryption_version in Redis, so that keepers can
-// restore it if it is later lowered. Keepers also record retirements, but not until the
-// last token signed by the retired versions has expired.
+// restore the value if it is later lowered. Keepers also record retirements, but not until
+// the last token signed by the retired versions has expired.
 func (o *Operator) recordRetirement(ctx context.Context, state *ringState) {
 	lowest := state.ListedVersions[0]
 	if o.cfg.OtherVault || lowest.KID == "" {

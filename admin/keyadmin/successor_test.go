@@ -28,8 +28,8 @@ func (f *fixture) failWrites(path string, err error) {
 	})
 }
 
-// If a ring's only version is suspect and Vault rejects the rotation, Revoke must leave the
-// ring unchanged. Revoking that version would leave the ring unable to issue tokens.
+// If a ring's only version is to be revoked and Vault rejects the rotation, Revoke must
+// leave the ring unchanged. Otherwise the ring would be unable to issue tokens.
 func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 	t.Parallel()
 	for name, rejection := range map[string]error{
@@ -57,7 +57,7 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 			f.wantState("b", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 			f.wantRevokedKIDs(kidB)
 			if !slices.Equal(otherSites, []string{kidB}) {
-				t.Errorf("revoked at other sites: got %q, want %q", otherSites, kidB)
+				t.Errorf("kids revoked at other sites: got %q, want %q", otherSites, kidB)
 			}
 			if len(out.Skipped) != 1 || out.Skipped[0].Ring != "a" || !out.Skipped[0].Force {
 				t.Fatalf("got skipped %+v, want ring a with Force", out.Skipped)
@@ -149,8 +149,8 @@ func TestRevokeAlwaysLeavesSigningVersion(t *testing.T) {
 		for _, s := range []keyadmin.RevokeOptions{{Version: 2}, {Version: 3}, {All: true}} {
 			t.Run(fmt.Sprintf("%s, %+v", name, s), func(t *testing.T) {
 				t.Parallel()
-				// Inject the disruption at the nth request to Vault. No revocation makes as
-				// many as 12 requests.
+				// Inject the disruption at the nth request to Vault. Every revocation makes
+				// fewer than 12 requests.
 				for n := 1; n <= 12; n++ {
 					f := newThreeVersionFixture(t)
 					f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2}) // deactivate version 1

@@ -28,8 +28,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// password is shared by all test users. It has no spaces because Sentinel writes it to its
-// configuration file unquoted, and would then fail to parse the file.
+// password is shared by all test users. It must not contain spaces, because Sentinel would
+// write it to its configuration file unquoted and then fail to parse the file.
 const password = "shared-test-password"
 
 var (
@@ -98,8 +98,8 @@ func readDenials(t *testing.T, admin redis.UniversalClient, user string) []strin
 	var denied []string
 	for _, entry := range entries {
 		fields := parseLogEntry(t, entry)
-		// Ignore CONFIG GET, which Signet tries at startup. It is deliberately denied in
-		// users.acl, because it would reveal masterauth.
+		// Ignore CONFIG GET, which Signet tries at startup. users.acl deliberately denies
+		// the command because it would reveal masterauth.
 		if fields["username"] == user && fields["object"] != "config|get" {
 			denied = append(denied, fmt.Sprintf("%v %v", fields["reason"], fields["object"]))
 		}

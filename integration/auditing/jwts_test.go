@@ -8,9 +8,9 @@ import (
 	"signet/integration"
 )
 
-// TestThirdPartyJWTKey checks that JWTs that Signet signs for a third-party service produce
-// no findings. Signing directly with the same key, using the issuer's Vault credentials,
-// must produce a finding.
+// TestThirdPartyJWTKey checks that there are no findings when Signet signs JWTs for a
+// third-party service. Signing directly in Vault with the same key and the issuer's Vault
+// credentials must produce a finding.
 func TestThirdPartyJWTKey(t *testing.T) {
 	release := integration.NewClient(t, "release")
 	stack := integration.New(t, &integration.Options{

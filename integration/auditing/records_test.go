@@ -26,7 +26,7 @@ func readRecords(t *testing.T, path string) (all []record) {
 	for line := range bytes.Lines(filetest.Read(t, path)) {
 		var r record
 		if err := json.Unmarshal(line, &r); err != nil {
-			continue // still being written, or the replica was killed mid-write
+			continue // the line is still being written, or the replica was killed mid-write
 		}
 		r.line = string(line)
 		all = append(all, r)

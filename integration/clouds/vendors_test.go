@@ -18,7 +18,7 @@ import (
 
 // A cloud describes a provider whose SDK can exchange a Signet token for cloud credentials.
 type cloud struct {
-	// login exchanges the token in tokenFile using the SDK.
+	// login uses the SDK to exchange the token in tokenFile.
 	login func(t *testing.T, net fakeInternet, tokenFile string) (credentials string, err error)
 	// audience is the aud claim that the cloud requires.
 	audience string
@@ -196,7 +196,7 @@ func loginAzure(t *testing.T, net fakeInternet, tokenFile string) (string, error
 }
 
 // serveAzure registers a fake Entra ID with two discovery endpoints and a token endpoint.
-// It accepts only RS256, because Microsoft documents no other algorithm:
+// The fake accepts only RS256, because Microsoft documents no other algorithm:
 // https://learn.microsoft.com/entra/workload-id/workload-identity-federation-considerations.
 func (net fakeInternet) serveAzure(t *testing.T) {
 	t.Helper()

@@ -1,7 +1,7 @@
 // Package redispipe batches the Redis commands of concurrent callers into shared round
 // trips (https://redis.io/docs/latest/develop/using-commands/pipelining/). Socket reads and
 // writes dominate the cost of small commands, both in this process and in Redis, so
-// batching raises throughput. When there is only one caller, it adds 20 µs per command.
+// batching raises throughput. With a single caller, batching adds 20 µs per command.
 //
 // A command is sent immediately if only a few round trips are in flight. Otherwise it is
 // queued, and the queued commands are sent together when a round trip completes.
@@ -90,7 +90,7 @@ func (c *Client) waitAfterCancel(cl *call) error {
 	c.mu.Lock()
 	sent := cl.sent
 	c.mu.Unlock()
-	if !sent { // it will never be sent, because dequeue drops canceled calls
+	if !sent { // dequeue drops canceled calls, so this one will never be sent
 		return cl.ctx.Err()
 	}
 	var deadline <-chan time.Time

@@ -14,8 +14,8 @@ type FailingConn struct {
 	Conn transit.ReadWriter
 	// N is the 1-based index of the request to fail.
 	N int
-	// DropResponse lets Vault process the Nth request and then discards the response. By
-	// default, the request never reaches Vault.
+	// If DropResponse is set, Vault processes the Nth request but the response is
+	// discarded. By default, the request never reaches Vault.
 	DropResponse bool
 	// Fail returns the error for the Nth request. It is called once.
 	Fail func() error

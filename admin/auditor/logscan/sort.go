@@ -19,9 +19,9 @@ type Position struct {
 	Writer string // identifies the sequence that Number belongs to
 }
 
-// maxReorder is the amount by which a timestamp may precede that of the previous line in a
-// log that is considered sorted. Some reordering is normal, because several threads or
-// replicas may write to the log concurrently.
+// maxReorder is how far a timestamp may step back from one line to the next in a log that
+// still counts as sorted. Some reordering is normal, because several threads or replicas
+// may write to the log concurrently.
 const maxReorder = 10 * time.Second
 
 // orderOf inspects head, which holds the first bytes of the file. It returns the time of
@@ -64,7 +64,7 @@ func (f *file) cutNumber(line []byte) (number int, rest []byte) {
 	return Text(digits).Int(), rest
 }
 
-// partLen is the number of bytes sorted in memory at a time.
+// partLen is the number of bytes to sort in memory at a time.
 const partLen = 64 << 20
 
 type numberedLine struct {
@@ -144,7 +144,7 @@ func replaceNewlines(text []byte) []byte {
 	return text
 }
 
-// writePart sorts lines and writes them to a temporary file, each prefixed with its
+// writePart sorts lines and writes them to a temporary file, prefixing each with its
 // original line number.
 func (f *file) writePart(dir string, lines []numberedLine) (*file, error) {
 	slices.SortStableFunc(lines, func(a, b numberedLine) int {

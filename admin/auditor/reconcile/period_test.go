@@ -128,6 +128,6 @@ func TestCountsCoverOnlyAuditPeriod(t *testing.T) {
 		t.Errorf("got %+v, want %+v", countsOf(&got.summary), want)
 	}
 	if strings.Contains(got.notes, "r2 from") {
-		t.Errorf("notes name a replica that was idle in the audit period: %s", got.notes)
+		t.Errorf("the notes mention a replica that was idle in the audit period: %s", got.notes)
 	}
 }

@@ -29,10 +29,10 @@ func reconcileSeen(t *testing.T, logs ...string) *comparison {
 	return compare(t, cfg, t.TempDir())
 }
 
-// Each log line follows the product's documented format, with the token's jti and kid added
-// in a way that the product supports. The URL and the User-Agent come from a malicious
-// caller. They are crafted to implicate another token, to exempt the caller's own token
-// from the check, and to backdate the line.
+// Each log line follows the gateway's documented format, with the token's jti and kid added
+// in a way that the gateway supports. The URL and the User-Agent come from a malicious
+// caller, who crafts them to implicate another token, to exempt their own token from the
+// check, and to backdate the line.
 func TestGatewayLogFormats(t *testing.T) {
 	const (
 		hostileURL  = "/orders/2020-01-01T00:00:00Z?jti=framed&kid=other"
@@ -112,6 +112,6 @@ func TestSecondAPILog(t *testing.T) {
 		}
 	}
 	if got := reconcileSeen(t, timestamp+"jti=x", "unreadable").summary.Verdict; got != reconcile.Found {
-		t.Errorf("finding plus an unreadable file: got verdict %q, want %q", got, reconcile.Found)
+		t.Errorf("one finding and one unreadable file: got verdict %q, want %q", got, reconcile.Found)
 	}
 }

@@ -60,8 +60,8 @@ func fiveTokens() *chain { return newChain("r1").start().addTokens(5) }
 
 const fiveTokenRecords = 1 + 5*recordsPerToken
 
-// newProcess simulates the restart of a process that writes its records to standard output,
-// which starts a new chain.
+// newProcess simulates the restart of a process that writes its records to standard output.
+// Such a restart begins a new chain.
 func (c *chain) newProcess() *chain {
 	c.Restart()
 	return c

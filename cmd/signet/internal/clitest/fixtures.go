@@ -41,7 +41,7 @@ func Respond(status int, body string) http.HandlerFunc {
 	}
 }
 
-// FakeVault starts a fake Vault with no mounts. It reports that it is sealed for the first
+// FakeVault starts a fake Vault with no mounts. The server is sealed for the first
 // sealedFor requests, and then accepts the token "operators" in the namespace "team".
 func FakeVault(t *testing.T, sealedFor int32) (address string, requests *atomic.Int32) {
 	t.Helper()

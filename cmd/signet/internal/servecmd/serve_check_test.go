@@ -112,11 +112,11 @@ func TestServeCheck(t *testing.T) {
 			files:      map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": noClients},
 			wantErrors: []string{"vault.auth.token", "token", "add --without-secrets"},
 		},
-		"valid without secrets": {
+		"valid with --without-secrets": {
 			files: map[string]string{"signet.yaml": withTLS + "audit: {file: /no/such/directory/records}\n", "clients.yaml": "clients: [{id: a}]\n"},
 			flag:  "--without-secrets",
 		},
-		"invalid client without secrets": {
+		"invalid client with --without-secrets": {
 			files:      map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": "clients: [{id: a, ttl: 9h, keys: {file: a.pem}}]\n"},
 			flag:       "--without-secrets",
 			wantErrors: []string{"clients[a].ttl: 9h is longer than max_ttl", "clients[a].keys.file: open", "a.pem: no such file"},
@@ -192,8 +192,8 @@ func TestServeCheck(t *testing.T) {
 }
 
 // The YAML parser converts some numbers. For example, it reads an ID with leading zeros as
-// octal. This causes only a warning, because an existing installation might rely on the
-// converted value.
+// octal. A conversion causes only a warning, because an existing installation might rely on
+// the converted value.
 func TestCheckWarnsAboutConvertedNumbers(t *testing.T) {
 	t.Parallel()
 	for claims, wantWarning := range map[string]string{

@@ -31,7 +31,7 @@ func newSecretIDRevokeCommand() *cobra.Command {
 		Annotations: cli.MutatingAnnotations,
 		Short:       "Revoke SecretIDs and the Vault tokens obtained with them",
 		Long: `Revoke SecretIDs and the Vault tokens obtained with them. Those tokens could otherwise be
-used to sign for another day. Select SecretIDs by host or by accessor, as shown by "signet
+used to sign for up to a day. Select SecretIDs by host or by accessor, as shown by "signet
 vault secret-id list". The command does not revoke the SecretID that this host uses.
 
 Some SecretIDs, such as those created with "vault write", have no host name. Their tokens
@@ -62,7 +62,7 @@ Finding the tokens requires scanning all tokens in Vault, at about 1,000 per sec
 	o.AddFlags(cmd)
 	cmd.Flags().StringSliceVar(&o.accessors, "accessor", nil, "revoke the SecretID with this accessor (repeatable)")
 	cmd.Flags().StringVar(&o.host, "for", "", "revoke all SecretIDs created for this host")
-	cmd.Flags().BoolVar(&o.allLogins, "logins", false, "revoke all of the role's Vault tokens, including those from other SecretIDs")
+	cmd.Flags().BoolVar(&o.allLogins, "logins", false, "revoke all of the role's Vault tokens, whichever SecretID they came from")
 	return cmd
 }
 
@@ -111,9 +111,9 @@ func (o *secretIDRevokeOptions) planText(role string, n int) string {
 	}
 }
 
-// lockedOutHosts returns the hosts that would be left without a SecretID if ids were
-// revoked and only others remained. It skips SecretIDs without a host name, because there
-// is no way to tell which hosts use them.
+// lockedOutHosts returns the hosts that would be left without a SecretID after revoking
+// ids, given the remaining SecretIDs in others. It skips SecretIDs without a host name,
+// because there is no way to tell which hosts use them.
 func lockedOutHosts(ids, others []secretid.Info) (hosts []string) {
 	for _, id := range ids {
 		host := id.Host()
