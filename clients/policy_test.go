@@ -37,8 +37,8 @@ func TestAllowsSubject(t *testing.T) {
 		"equal":                     {[]string{"alice"}, "alice", true},
 		"another subject":           {[]string{"alice"}, "bob", false},
 		"different case":            {[]string{"alice"}, "Alice", false},
-		"prefix only":               {[]string{"alice"}, "alice2", false},
-		"suffix only":               {[]string{"alice"}, "malice", false},
+		"extra suffix":              {[]string{"alice"}, "alice2", false},
+		"extra prefix":              {[]string{"alice"}, "malice", false},
 		"star":                      {[]string{"user:*"}, "user:alice", true},
 		"star matching nothing":     {[]string{"user:*"}, "user:", false},
 		"star across a colon":       {[]string{"user:*"}, "user:a:b", false},
@@ -102,7 +102,7 @@ func TestAllowsClaim(t *testing.T) {
 	}
 }
 
-// No entry may list a registered claim, in any letter case.
+// A client's claims setting must not include a registered claim, regardless of case.
 func TestRegisteredClaims(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "scope", "client_id", "typ", "alg", "kid", "active", "token_type"} {
@@ -119,7 +119,7 @@ func TestAudience(t *testing.T) {
 	t.Parallel()
 	c := newClient(t, clients.Entry{Audiences: []string{"https://a", "https://b", "https://c", "https://d/", "https://e", "https://e/", "https://f/api"}})
 	for name, audiences := range map[string]struct{ requested, want []string }{
-		"defaults to the first":    {nil, []string{"https://a"}},
+		"first is the default":     {nil, []string{"https://a"}},
 		"empty list":               {[]string{}, []string{"https://a"}},
 		"single audience":          {[]string{"https://b"}, []string{"https://b"}},
 		"request order is kept":    {[]string{"https://c", "https://a"}, []string{"https://c", "https://a"}},

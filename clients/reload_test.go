@@ -46,7 +46,7 @@ func TestReloadWriteMethods(t *testing.T) {
 	}
 }
 
-// A configMap updates a clients file as Kubernetes updates a ConfigMap volume:
+// A configMap updates a clients file the way Kubernetes updates a ConfigMap volume:
 //
 //	clients.yaml -> ..data/clients.yaml   never changes
 //	..data -> ..2026_01_31_2              replaced for each version
@@ -106,7 +106,7 @@ func TestInvalidFileKeepsLastValidClients(t *testing.T) {
 		corrupt func(t *testing.T, path string)
 		wantErr string // a substring of the error
 	}{
-		"violation":    {replaceWith(invalidFile), "is not a valid client ID"},
+		"invalid ID":   {replaceWith(invalidFile), "is not a valid client ID"},
 		"invalid YAML": {replaceWith("clients: ["), "invalid YAML"},
 		"empty":        {replaceWith(""), "the file is empty"},
 		"truncated":    {replaceWith("clients:"), "expected a list, got no value"},
@@ -129,7 +129,7 @@ func TestInvalidFileKeepsLastValidClients(t *testing.T) {
 					f.waitFor("the registry is no longer stale", func() bool { return !f.isStale() })
 					wantNew := validText == withNewClient
 					if !f.hasClient("a")() || f.hasClient("new")() != wantNew {
-						t.Errorf("got clients %q, want client a to be active and new client active = %t", f.IDs(), wantNew)
+						t.Errorf("got clients %q, want hasClient(a) = true and hasClient(new) = %t", f.IDs(), wantNew)
 					}
 				})
 			})
@@ -156,7 +156,7 @@ func TestReloadWithKeys(t *testing.T) {
 			t.Error("client k was dropped when its key file was removed")
 		}
 
-		// The last valid entries do not survive a restart.
+		// The last valid entry for client k does not survive a restart.
 		restarted := newFixture(t, f.path)
 		if restarted.hasClient("k")() || !restarted.hasClient("a")() || !restarted.isStale() {
 			t.Errorf("after a restart: got clients %q and stale = %t, want only client a and stale = true", restarted.IDs(), restarted.isStale())

@@ -57,7 +57,8 @@ func FuzzParseBasic(f *testing.F) {
 	f.Fuzz(func(t *testing.T, header string) {
 		id, secret, ok := httpapi.ParseBasic(header)
 		if !ok {
-			// The ID may be set, because a client with a certificate sends no secret.
+			// ParseBasic may still return an ID, because a client with a certificate sends
+			// no secret.
 			if secret != "" {
 				t.Fatalf("got secret %q from a rejected header", secret)
 			}

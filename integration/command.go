@@ -44,8 +44,8 @@ func (c Command) Run(t testing.TB, args ...string) Result {
 		Stdout: stdout.String(), Stderr: stderr.String(), Code: cmd.ProcessState.ExitCode(),
 		command: "signet " + strings.Join(args, " "),
 	}
-	// Do not look for the test root token, which is an ordinary word that may appear in any
-	// output.
+	// Skip the leak check for the tests' root token, an ordinary word that may appear in
+	// any output.
 	checkForLeak := len(c.VaultToken) > len(rootToken)
 	if checkForLeak && strings.Contains(r.Output(), c.VaultToken) {
 		t.Errorf("%s printed the Vault token", r.command)

@@ -12,8 +12,8 @@ import (
 	"signet/integration"
 )
 
-// These constants list the requests that succeed in each state. Every other request that
-// servedRequests sends receives a 503.
+// These constants list the requests that succeed in each state. All other requests sent by
+// servedRequests receive a 503.
 const (
 	withoutVault = "JWKS, metadata, introspection, revocation, session listing, /livez, /readyz"
 	withoutRedis = "JWKS, metadata, client_credentials, user token, /livez, /readyz"
@@ -24,8 +24,8 @@ const (
 
 // TestOutages checks the behavior described in docs/operations.md#failure-modes, both for a
 // replica that is already running and for one that starts during the outage. Both replicas
-// must recover fully without a restart, so that a client whose refresh request failed with
-// a 503 can retry with the same refresh token.
+// must recover fully without a restart. A refresh token whose request failed with a 503
+// must still work afterward.
 func TestOutages(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Docker, integration.Process) // the test seals Vault
@@ -45,8 +45,8 @@ func TestOutages(t *testing.T) {
 
 	for name, outage := range map[string]struct {
 		begin, end        func()
-		running, starting string // requests that each replica serves
-		settings          string // keysSettings of the starting replica
+		running, starting string // the requests that each replica should serve
+		settings          string // keysSettings for the replica that starts during the outage
 	}{
 		"Vault is sealed": {
 			begin: func() { stack.Vault.Seal(t) }, end: func() { stack.Vault.Unseal(t) },

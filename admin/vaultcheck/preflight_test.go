@@ -18,10 +18,9 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// deniedConn simulates a Vault that is initially sealed. After the number of requests given
-// by sealedRequests, it denies every request instead. Its Logins method returns zero on the
-// first call, to simulate a replica that has not logged in yet, and a positive count
-// afterward.
+// deniedConn simulates a Vault that is sealed for the first sealedRequests requests and
+// denies all later ones. Its Logins method returns zero on the first call, to simulate a
+// replica that has not logged in yet, and a positive count afterward.
 type deniedConn struct {
 	sealedRequests, requests int
 	loginsCalls              uint64 // number of calls to Logins

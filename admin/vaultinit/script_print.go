@@ -35,13 +35,13 @@ func (c *Config) printScript(ctx context.Context, policies []Policy) error {
 		"Terraform can read the policy files that the script writes: policy = file(\"" + policies[0].Name + ".hcl\")")
 	r.line("%s", crlfGuard)
 
-	// The planner requires non-AppRole auth methods to be enabled and configured. That
-	// cannot be checked without access to Vault, so assume that they are, and state the
-	// requirement in a comment in the script.
+	// The planner requires auth methods other than AppRole to be enabled and configured.
+	// Without access to Vault, assume that they are, and add a comment to the script that
+	// states the requirement.
 	for _, id := range c.Identities() {
 		l := id.Login
-		// Skip AppRole, which the script enables itself, and skip a method that was already
-		// handled for the other identity.
+		// Skip AppRole, which the script enables itself, and any method that was already
+		// handled for the other identity (issuer or keeper).
 		if l.Method == "" || l.Method == AppRole || authMethods[l.Mount+"/"].Type != "" {
 			continue
 		}
@@ -84,7 +84,7 @@ func (c *Config) printScript(ctx context.Context, policies []Policy) error {
 }
 
 // credentialCommands prints the commands that fetch a RoleID and a response-wrapped
-// SecretID. `signet vault secret-id unwrap` later unwraps the SecretID and writes it to its
+// SecretID. `signet vault secret-id unwrap` later unwraps the SecretID and saves it to a
 // file.
 func (r *report) credentialCommands(id *Identity, owner secretid.Owner) {
 	unwrap := "signet vault secret-id unwrap"
@@ -191,7 +191,7 @@ func (rec *commandRecorder) Write(_ context.Context, path string, in, _ any) (me
 			rec.commands = append(rec.commands, hereDocument("vault write "+path+" -", string(text)))
 			return meta, nil
 		}
-		// Vault reads NAME=text as the one-element list ["text"].
+		// For a list parameter, Vault reads NAME=text as ["text"].
 		command = append(command, name+"="+strings.Trim(value, `["]`))
 	}
 	rec.commands = append(rec.commands, wrapScript(strings.Join(command, " ")))

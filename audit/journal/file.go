@@ -200,7 +200,7 @@ func (f *file) sync(upTo int64) error {
 	if upTo <= f.failedUpTo {
 		return syncError(errors.New("an earlier fsync that covered this record failed"))
 	}
-	// Load the count before the fsync, which may not cover concurrent writes.
+	// Load the counter first, because the fsync might not cover concurrent writes.
 	written := f.written.Load()
 	if f.synced >= min(upTo, written) { // upTo may be syncAll
 		return nil
@@ -239,7 +239,8 @@ type tail struct {
 // KiB, because they hold up to 4 KiB of custom claims that have been base64-encoded twice.
 const maxLine = 1 << 20
 
-// ErrNotJournal indicates that the file belongs to another program and must not be written to.
+// ErrNotJournal indicates that the file belongs to another program and must not be
+// modified.
 var ErrNotJournal = errors.New("the file does not end in an issuance record; move it or configure a different file")
 
 // CheckFile returns [ErrNotRegular] or [ErrNotJournal] if [Open] would reject the file at

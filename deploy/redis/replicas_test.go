@@ -15,8 +15,8 @@ import (
 )
 
 // testRevocationWithoutReplicas checks that every kind of revocation returns
-// ErrNotReplicated while the replicas are suspended, even when it is retried. It then
-// checks that the revocations succeed once the replicas resume.
+// ErrNotReplicated while the Redis replicas are suspended, even on a retry. It then checks
+// that the revocations succeed once the replicas resume.
 func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, replicas ...*redistest.Process) {
 	t.Helper()
 	const replicasAck = 1

@@ -132,11 +132,11 @@ func (b *syncBuffer) String() string {
 	return b.buf.String()
 }
 
-// fakeVault implements the audit device endpoints, which are the only part of Vault's API
-// that the stack calls.
+// fakeVault implements the audit device endpoints, the only part of Vault's API that the
+// stack calls.
 type fakeVault struct {
 	mu       sync.Mutex
-	auditLog string     // audit device path; empty if not enabled
+	auditLog string     // the audit device's file_path; empty if no device is enabled
 	failed   chan error // tests send an error here to simulate a crash
 	closed   bool
 }

@@ -29,10 +29,10 @@ var (
 	commandLine = regexp.MustCompile(`(?m)^  ([a-z]+)  `)
 )
 
-// compareFlags compares the name, shorthand and default of every flag shown by --help with
+// compareFlags checks the name, shorthand and default of every flag shown by --help against
 // the golden file. Deprecated flags are hidden from the help, but scripts may still use
-// them. If the help omits a flag in the golden file, the test therefore passes that flag to
-// the command to see whether it is still accepted.
+// them. So if a flag from the golden file is missing from the help, the test runs the
+// command with that flag to see whether it is still accepted.
 func (s *shell) compareFlags(t *testing.T) {
 	f := facts{}
 	s.addFlags(t, f, "")

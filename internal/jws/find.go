@@ -13,8 +13,8 @@ import (
 const whitespace = `(?:[\s\x{a0}\x{ad}\x{200b}\x{feff}]|\\[nrt])`
 
 var (
-	// lineBreak matches a line wrap inside a token, which consists of whitespace and any
-	// punctuation around it. Examples of such punctuation are ">" in quoted email, "=" in
+	// lineBreak matches the whitespace and surrounding punctuation at the point where a
+	// token was wrapped. Examples of such punctuation are ">" in quoted email, "=" in
 	// quoted-printable text, and quotation marks, "+" or a backslash in source code.
 	lineBreak = regexp.MustCompile(`[^\w.-]*` + whitespace + `(?:` + whitespace + `|[^\w.-])*`)
 	tokenLine = regexp.MustCompile(`^([\w-]*)(` + lineBreak.String() + `)?`)
@@ -69,10 +69,10 @@ func scanToken(text string) (token string, length int) {
 	return header + "." + payload + "." + signature, length + signatureLen
 }
 
-// scanSignature returns the signature at the start of text, which may be wrapped across
-// several lines. A later line is treated as part of the signature only if none of the
-// preceding lines ends early and the joined signature has a valid length for the given
-// algorithm.
+// scanSignature returns the signature at the start of text. The signature may be wrapped,
+// so scanSignature joins lines up to and including the first one that is shorter than the
+// previous line. It keeps the added lines only if they give the signature a valid length
+// for the algorithm.
 func scanSignature(text, algorithm string) (signature string, length int) {
 	match := tokenLine.FindStringSubmatch(text)
 	signature, length = match[1], len(match[1])

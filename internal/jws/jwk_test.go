@@ -112,6 +112,7 @@ func TestNonstandardEncodings(t *testing.T) {
 	}
 	for _, public := range []publicKey{&rsaKey.PublicKey, newECKey(t, elliptic.P256()), newECKey(t, elliptic.P384()), newECKey(t, elliptic.P521()), edKey} {
 		m := membersOf(t, public)
+		// A variant named after a product imitates that product's JWKs.
 		variants := map[string]members{
 			"canonical":         {},
 			"UAA":               {"value": pemtest.Public(t, public)},
@@ -158,7 +159,7 @@ func TestPrivateKeyInAnyMember(t *testing.T) {
 		"PEM of both keys":            m.marshalWith(t, members{"value": publicPEM + privatePEM}),
 		"PEM in a nested member":      m.marshalWith(t, members{"keyPair": members{"files": []string{strings.ReplaceAll(privatePEM, "PRIVATE", "RSA PRIVATE")}}}),
 		"nested JWK":                  m.marshalWith(t, members{"pair": json.RawMessage(m.marshalWith(t, members{"d": "AQ"}))}),
-		"without d":                   `{"kty":"RSA","n":"AQAB","e":"AQAB","p":"Aw","q":"BQ"}`,
+		"RSA primes without d":        `{"kty":"RSA","n":"AQAB","e":"AQAB","p":"Aw","q":"BQ"}`,
 		"encryption key":              m.marshalWith(t, members{"use": "enc", "d": "AQ"}),
 		"unknown key type":            `{"kty":"AKP","alg":"ML-DSA-44","pub":"AQ","priv":"AQ"}`,
 		"with an out-of-range number": m.marshalWith(t, members{"d": "AQ", "serial": json.Number("1e999")}),

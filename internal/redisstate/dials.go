@@ -82,9 +82,9 @@ func (redialHook) DialHook(next redis.DialHook) redis.DialHook {
 	}
 }
 
-// refusedConn is a placeholder for a connection that was refused. Reading from it or
-// writing to it fails with err. The pool discards it when it checks the socket or, at the
-// latest, on first use.
+// refusedConn is a placeholder for a connection that was refused. Reads and writes fail
+// with err. The pool discards the placeholder when checking its socket or, at the latest,
+// on first use.
 type refusedConn struct{ err error }
 
 func (r refusedConn) Read([]byte) (int, error)              { return 0, r.err }

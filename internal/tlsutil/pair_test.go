@@ -77,7 +77,7 @@ eA==
 `
 	parameters := encode("EC PARAMETERS", []byte("x"))
 	for _, c := range []struct{ name, key, want string }{
-		{"PKCS #8", encode("ENCRYPTED PRIVATE KEY", []byte("x")), "has a passphrase"},
+		{"encrypted PKCS #8", encode("ENCRYPTED PRIVATE KEY", []byte("x")), "has a passphrase"},
 		{"legacy encryption", parameters + legacyKey, "has a passphrase"},
 		{"mismatched key", issue(t, template{name: "other"}, nil).keyPEM(t), "private key does not match"},
 		{"no key", parameters, "failed to find"},
@@ -160,7 +160,7 @@ func encode(blockType string, der []byte) string {
 func commonNames(chain [][]byte) []string {
 	var all []string
 	for _, der := range chain {
-		name := "unreadable"
+		name := "unparsable"
 		if certificate, err := x509.ParseCertificate(der); err == nil {
 			name = certificate.Subject.CommonName
 		}

@@ -28,10 +28,11 @@ type Subject struct {
 	// The remaining fields are empty if only a jti was given.
 	compact string
 	input   string // the base64-encoded input that Signet sends to Vault
-	// rawInput is the JWS signing input, in base64. It is set only for algorithms for which
-	// Signet sends Vault a digest instead. Another caller could produce the same token by
-	// sending the raw input, because Vault computes the digest itself unless "prehashed" is
-	// set (https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data).
+	// rawInput is the base64-encoded JWS signing input. It is set only if Signet sends
+	// Vault a digest instead, which depends on the algorithm. Another caller could produce
+	// the same token by sending the raw input, because Vault computes the digest itself
+	// unless "prehashed" is set
+	// (https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data).
 	rawInput string
 	claims   claims
 }

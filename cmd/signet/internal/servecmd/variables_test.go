@@ -54,7 +54,7 @@ func TestEmptyVariable(t *testing.T) {
 			t.Setenv(tt.variable, "")
 			_, stderr := signet.Run(t, tt.wantCode, append(strings.Fields(tt.args), "--config", path)...)
 			if got, want := strings.Contains(stderr, tt.variable+" is empty"), tt.wantCode != clitest.ExitOK; got != want {
-				t.Errorf("variable reported = %t, want %t\n%s", got, want, stderr)
+				t.Errorf("stderr reports the empty variable = %t, want %t\n%s", got, want, stderr)
 			}
 		})
 	}
