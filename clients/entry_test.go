@@ -108,7 +108,7 @@ func requireEqual(t *rapid.T, c *clients.Client, e clients.Entry) {
 	if got != want {
 		t.Fatalf("got %+v, want %+v", got, want)
 	}
-	// Skip patterns, because a subject that contains a star is never allowed.
+	// Skip wildcard patterns, because a requested subject may never contain "*".
 	for _, s := range e.Subjects {
 		if !strings.Contains(s, "*") && !c.AllowsSubject(s) {
 			t.Fatalf("subject %q was lost", s)
@@ -316,7 +316,7 @@ func TestAddToErrors(t *testing.T) {
 }
 
 // An operator might append the entire output of `signet client new`, including the
-// plaintext secret, to the file. The error must give the line without revealing the secret.
+// plaintext secret, to the file. The error must give the line number but not the secret.
 func TestPlaintextSecretInFile(t *testing.T) {
 	t.Parallel()
 	secret, _ := clients.NewSecret()

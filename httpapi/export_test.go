@@ -1,6 +1,6 @@
 package httpapi
 
-// MaxUnverifiedLogouts is the capacity of the queue of unverified logouts.
+// MaxUnverifiedLogouts is the capacity of the queue of logout tokens awaiting verification.
 const MaxUnverifiedLogouts = maxUnverifiedLogouts
 
 // Parsers exported for the fuzz tests.

@@ -20,7 +20,7 @@ func TestPolicies(t *testing.T) {
 
 func TestOperatorPolicy(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
+	integration.OnlyOn(t, integration.Process, integration.Docker) // an external Vault is shared with tests that use the same default names
 	vault := integration.NewVault(t)
 	policy := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
 	vault.Must(t, http.MethodPut, "sys/policies/acl/operator", map[string]any{"policy": string(policy)})

@@ -47,7 +47,7 @@ func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject
 // that owner so far, including tokens that do not belong to a session.
 //
 // It returns the number of sessions revoked. If it runs out of time while counting them,
-// the more result is true and n is a lower bound.
+// n is a lower bound and more is set to true.
 func (i *Issuer) RevokeSessions(ctx context.Context, caller *Caller, owner refresh.Owner) (n int, more bool, err error) {
 	owner, err = requireOwner(caller.Client, owner)
 	if err != nil {

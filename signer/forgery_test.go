@@ -130,7 +130,7 @@ func wrongPaddings(f *forger) map[string]string {
 		}
 	}
 	for _, ring := range []string{"PS256", "PS384", "PS512"} {
-		tokens[ring+" trailer"] = f.withPadding(ring, setByte(255, 0xcc)) // must be 0xbc; 0xcc is ISO 9796-2
+		tokens[ring+" trailer"] = f.withPadding(ring, setByte(255, 0xcc)) // the valid trailer is 0xbc; 0xcc is from ISO 9796-2
 		tokens[ring+" padding"] = f.withPadding(ring, func(block []byte) []byte { block[1] ^= 1; return block })
 	}
 	return tokens
@@ -236,7 +236,7 @@ func nonCanonicalEncodings(f *forger) map[string]string {
 				})
 				if changed {
 					tokens[fmt.Sprintf("%s %s: %s", a, partName, name)] = token
-				} else if part != signaturePart { // a signature may have no underscore or unused bits
+				} else if part != signaturePart { // some signatures have no underscore or unused bit to change
 					f.t.Errorf("case %s left the %s unchanged", name, partName)
 				}
 			}

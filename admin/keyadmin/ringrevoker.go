@@ -15,9 +15,9 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// successorTimeout limits how long a revocation waits for a successor, which is the new
-// version added to a ring that has no other usable version. The timeout is short because
-// the suspect kids are not revoked until that rotation finishes or times out.
+// successorTimeout limits how long a revocation waits for a successor: the new version that
+// is added to a ring with no other usable version. The timeout is short because the suspect
+// (possibly compromised) kids are not revoked until the wait ends.
 const successorTimeout = 5 * time.Second
 
 var errNoSuccessor = errors.New("no other version can sign, and none could be added")
@@ -173,9 +173,9 @@ func (r *ringRevoker) read(ctx context.Context) (*ringState, error) {
 	return state, nil
 }
 
-// addRemoved logs the given versions and adds them to r.removed, skipping any that it
-// already contains. Vault stops listing a version as soon as min_decryption_version is
-// raised above it, which happens before the version is deleted.
+// addRemoved logs the given versions and adds them to r.removed, skipping duplicates. It
+// must be called before min_decryption_version is raised, because Vault then stops listing
+// the versions, even though it has not deleted them yet.
 func (r *ringRevoker) addRemoved(versions []vaultkeys.KeyVersion) {
 	isRecorded := func(v vaultkeys.KeyVersion) bool {
 		return slices.ContainsFunc(r.removed, func(other vaultkeys.KeyVersion) bool { return other.Version == v.Version && other.KID == v.KID })

@@ -49,8 +49,8 @@ type planner struct {
 	sharesKeys     bool   // at least one configured key already exists in Vault
 	sharingWarning string // set if a new configuration joins an existing deployment
 
-	// keyOwners maps each key path of another deployment to the issuer policy that covers
-	// it. It is nil until readKeyOwners is called.
+	// keyOwners maps the path of each key that belongs to another deployment to the issuer
+	// policy that covers the key. It is nil until readKeyOwners is called.
 	keyOwners map[string]string
 }
 

@@ -26,7 +26,7 @@ const (
 )
 
 // A floodKey identifies the rate-limited events that share one summary record. To keep the
-// number of summaries small, it excludes values that the caller controls, such as the
+// number of summaries small, it excludes values that the requester controls, such as the
 // client ID.
 type floodKey struct {
 	event          audit.Event

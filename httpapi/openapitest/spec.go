@@ -24,7 +24,7 @@ var Spec = sync.OnceValues(func() (*openapi3.T, error) {
 	if err := doc.Validate(context.Background()); err != nil {
 		return nil, fmt.Errorf("docs/openapi.yaml: %w", err)
 	}
-	// Check requires every request that received a 2xx response to conform to the spec. A
+	// [Check] requires every request that received a 2xx response to conform to the spec. A
 	// batch request receives a 200 even if some of its items are malformed, so the items
 	// must be left unconstrained.
 	doc.Components.Schemas["TokenRequests"].Value.Properties["tokens"].Value.Items = nil

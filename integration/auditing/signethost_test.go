@@ -54,8 +54,8 @@ func (s *spy) editConfig(config string) string {
 	return strings.Replace(config, address, server.URL, 1)
 }
 
-// publishInsiderKey rewrites a configuration so that Signet publishes the insider's key as
-// the key of a former issuer. This lets the insider sign valid tokens without Vault.
+// publishInsiderKey rewrites a configuration so that Signet publishes a malicious insider's
+// key as the key of a former issuer. The insider can then sign valid tokens without Vault.
 func publishInsiderKey(t *testing.T, config string) string {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -17,10 +17,10 @@ import (
 )
 
 // A two-core machine cannot show how well Signet uses a Vault server with many cores. The
-// benchmark's simulated section therefore puts a proxy in front of Vault that delays each
-// signing request as a 16-core Vault would. Both the direct calls and a second Signet
-// replica go through this proxy. All delays are multiplied by slowdown, so that the real
-// Vault is never the bottleneck. As a result, only the ratios are meaningful.
+// benchmark's simulated section therefore uses a proxy to delay each signing request as a
+// 16-core Vault would. Both the direct calls to Vault and a second Signet replica go
+// through this proxy. All delays are multiplied by slowdown, so that the real Vault is
+// never the bottleneck. As a result, only the ratios are meaningful.
 const (
 	simulatedCores     = 16
 	simulatedRoundTrip = 2 * time.Millisecond

@@ -96,7 +96,7 @@ func randomPlaceholder(s string) string {
 	return "<characters>"
 }
 
-// goldenStart is earlier than every timestamp written during TestGolden.
+// goldenStart is a time that precedes every timestamp written during TestGolden.
 var goldenStart time.Time
 
 // timePlaceholder returns <time>, <s> or <ms>, depending on the format of s. A time in the

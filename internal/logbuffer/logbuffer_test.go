@@ -83,15 +83,15 @@ func TestFullBufferFlushes(t *testing.T) {
 	})
 }
 
-// Logging an important record flushes it along with the records already in the buffer. This
-// also holds for handlers derived with With and WithGroup.
+// A record for which canWait returns false is flushed immediately, along with the records
+// already in the buffer. This also holds for handlers derived with With and WithGroup.
 func TestImportantRecordFlushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r recorder
 		canWait := func(record *slog.Record) bool { return record.Message == "can wait" }
 		handler := logbuffer.JSON(logbuffer.New(&r, maxWait), slog.LevelInfo, canWait)
 		log := slog.New(handler).With("a", 1).WithGroup("g")
-		log.Debug("below the level")
+		log.Debug("below the log level")
 		log.Info("can wait", "n", 1)
 		checkWrites(t, &r)
 		log.Info("important")

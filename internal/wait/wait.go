@@ -31,9 +31,9 @@ func sleep(ctx context.Context, d time.Duration, now func() time.Time) bool {
 	}
 }
 
-// Elapsed returns the time between two results of time.Now, as the larger of the monotonic
-// and wall clock differences. It needs both because the monotonic clock stops during a
-// suspend, and the wall clock may be set back.
+// Elapsed returns the time between two results of time.Now, measured by the monotonic clock
+// or the wall clock, whichever gives more. It needs both because the monotonic clock stops
+// during a suspend, and the wall clock may be set back.
 func Elapsed(earlier, later time.Time) time.Duration {
 	monotonic := later.Sub(earlier)
 	wall := later.Round(0).Sub(earlier.Round(0)) // Round strips the monotonic reading

@@ -47,7 +47,8 @@ func (f *fixture) waitPastLostAfter() {
 	f.harness.Advance(f.harness.TimeUnit)
 }
 
-// wantSuperseded checks that token fails with ErrSuperseded, which is not a rejection.
+// wantSuperseded checks that refreshing token fails with ErrSuperseded, which is a
+// temporary failure rather than a rejection.
 func (f *fixture) wantSuperseded(token string) {
 	f.t.Helper()
 	_, _, err := f.refresh(token)
@@ -68,7 +69,7 @@ func lateRetryReplacesToken(f *fixture) {
 		f.waitPastLostAfter()
 		next, _ = f.mustRefresh(token)
 		if lost[next] {
-			f.t.Fatalf("retry got the token from a lost response")
+			f.t.Fatalf("retry got the same token as a lost response")
 		}
 		f.wantEvents(refresh.EventReplaced)
 	}
@@ -166,9 +167,9 @@ func lateGraceExpires(f *fixture) {
 	f.wantInactive(session.SID)
 }
 
-// In this scenario, the response to a late retry is also lost. The operator then removes
-// the client's long grace period, as the manual requires before downgrading Signet. A retry
-// within the normal grace period must still get the same token.
+// Both the original response and the response to a late retry are lost. The operator then
+// removes the client's long grace period, as the manual requires before downgrading Signet.
+// A retry within the normal grace period must still get the same token.
 func lateRetriesDisabled(f *fixture) {
 	f.useLatePolicy()
 	token, session := f.create()
@@ -269,8 +270,8 @@ func latePolicyIsPerClient(f *fixture) {
 	f.wantRejected(otherToken, refresh.CauseReuse)
 }
 
-// If two other refreshes complete between a check and its commit, the commit returns
-// ErrSuperseded and the newest token remains valid.
+// If two other refreshes complete between Check and Commit, Commit returns ErrSuperseded
+// and the newest token remains valid.
 func lateCommitAfterNewerRefreshes(f *fixture) {
 	f.useLatePolicy()
 	token, session := f.create()

@@ -65,7 +65,7 @@ func revokeInvalidSIDs(f *fixture) {
 		if _, err := f.store.Revoke(f.ctx(), sid, refresh.Owner{}); err != nil {
 			f.t.Fatalf("revoking %q: %v", sid, err)
 		}
-		if sid != "" { // an empty sid means a sessionless token, which is not denied
+		if sid != "" { // an empty sid means a token without a session, which stays valid
 			f.wantInactive(sid)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 const HMACKeyBytes = 64
 
 // Params holds the transit parameters for a JWS algorithm. Transit's defaults are
-// unsuitable for JWS. RSA defaults to PSS with the maximum salt length, and ECDSA defaults
-// to ASN.1 encoding and to SHA-256 regardless of the curve
+// unsuitable for JWS: RSA uses PSS with the maximum salt length, and ECDSA uses ASN.1
+// encoding and SHA-256 regardless of the curve
 // (https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data).
 type Params struct {
 	KeyType            string // the "type" of the transit key

@@ -9,6 +9,6 @@
 //
 // The signet binary can use the fake over HTTP; see [Fake.ServeHTTP].
 //
-// The fake does not implement tokens, encryption or audit logs. Its only support for
+// The fake does not implement Vault tokens, encryption or audit logs. Its only support for
 // policies is [Fake.Strict].
 package vaulttest

@@ -28,7 +28,7 @@ import (
 	"signet/refresh"
 )
 
-// Version is the version of the report's JSON format, which is stored in the "v" member.
+// Version is the version of the report's JSON format. It is stored in the "v" member.
 // Within a version, members may be added but are never renamed, removed or redefined.
 const Version = 1
 
@@ -185,7 +185,7 @@ type Comparison struct {
 	Notes    []string            `json:"notes,omitempty"`
 	From     time.Time           `json:"from,omitzero"` // start of the period that the verdict covers
 	To       time.Time           `json:"to,omitzero"`
-	// Reason explains why the comparison was skipped or incomplete.
+	// Reason explains why the comparison was skipped or is incomplete.
 	Reason string `json:"why,omitempty"`
 	// Command is a command line that would compare the logs. It is set only if the
 	// comparison was skipped because Vault's audit log is hashed.
@@ -381,8 +381,7 @@ func (r *Report) summary() Summary {
 	return s
 }
 
-// OthersValue is the name in the CSV value column under which all unlisted values are
-// aggregated.
+// OthersValue appears in the CSV value column on rows that aggregate the unlisted values.
 const OthersValue = "(others)"
 
 // WriteCSV writes all counts as CSV, with one row for each combination of period, dimension
