@@ -27,7 +27,7 @@ func (a nearMiss) compare(b nearMiss) int {
 }
 
 // ExplainMismatch describes the assertion rule that comes closest to matching the token,
-// including one required claim that does not match. It considers the rules for the given
+// and names one required claim that does not match. It considers the rules for the given
 // issuers. If clientID is not empty, it considers only that client's rules.
 //
 // The result reveals the contents of the rule, so it may be logged but must not be sent to

@@ -189,8 +189,8 @@ func TestClockOffset(t *testing.T) {
 	}{
 		"clocks agree":                   {sent: 0, received: 0, want: 0},
 		"within the header's resolution": {sent: time.Second, received: time.Second, want: 0},
-		"ahead":                          {sent: 7 * time.Second, received: 7 * time.Second, want: 6 * time.Second},
-		"behind":                         {sent: -6 * time.Second, received: -6 * time.Second, want: -6 * time.Second},
+		"local clock ahead":              {sent: 7 * time.Second, received: 7 * time.Second, want: 6 * time.Second},
+		"local clock behind":             {sent: -6 * time.Second, received: -6 * time.Second, want: -6 * time.Second},
 		"slow response":                  {sent: -9 * time.Second, received: 9 * time.Second, want: 0},
 		"slow response, clock ahead":     {sent: 3 * time.Second, received: 9 * time.Second, want: 2 * time.Second},
 		"slow response, clock behind":    {sent: -9 * time.Second, received: -2 * time.Second, want: -2 * time.Second},

@@ -56,7 +56,7 @@ func usersPageBlock(t *testing.T, language string) string {
 }
 
 // startPortal starts signet-dev with the portal's client configuration from docs/users.md.
-// It sets a token TTL so short that the portal refreshes its token before every request.
+// The token TTL is so short that the portal refreshes its token before every request.
 func startPortal(t *testing.T) *instance {
 	t.Helper()
 	clients := usersPageBlock(t, "yaml")
@@ -126,7 +126,7 @@ func TestPortal(t *testing.T) {
 	}
 	var claims jwt.Claims
 	if err := token.UnsafeClaimsWithoutVerification(&claims); err != nil || claims.Subject != "okta:00u1" {
-		t.Errorf("unexpected claims %+v, %v", claims, err)
+		t.Errorf("got claims %+v and error %v, want subject okta:00u1", claims, err)
 	}
 }
 

@@ -31,7 +31,7 @@ type Config struct {
 	VaultPort, RedisPort string
 	// StartVault starts an unsealed Vault. Required.
 	StartVault func(context.Context, VaultConfig) (Vault, error)
-	// Out receives progress messages and the commands to try. Required.
+	// Out receives progress messages and example commands. Required.
 	Out io.Writer
 }
 
@@ -44,7 +44,7 @@ type VaultConfig struct {
 	Storage string
 	// Log receives Vault's server log.
 	Log *os.File
-	// AuditLog is the path of the audit log, which the stack enables later.
+	// AuditLog is the path of the audit log. The stack enables the audit device later.
 	AuditLog string
 }
 

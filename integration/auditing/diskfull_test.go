@@ -20,7 +20,7 @@ type statusCounter struct {
 	counts [600]atomic.Int64 // indexed by status
 }
 
-// request requests a token and returns the status, or 0 on a transport error.
+// request sends a token request and returns the status, or 0 on a transport error.
 func (c *statusCounter) request(t *testing.T) (status int) {
 	resp, err := c.stack.Signet(0).TryPost("/oauth2/token", c.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 	if err != nil {
@@ -47,9 +47,9 @@ func (c *statusCounter) requestUntilUnavailable(t *testing.T) {
 	callers.Wait()
 }
 
-// TestDiskFull checks that a replica whose disk has no room for issuance records returns 503
-// rather than issue an unrecorded token, and recovers without a restart once space is freed. Its
-// records must still reconcile with Vault's audit log.
+// TestDiskFull fills the disk that holds a replica's issuance records. The replica must
+// return 503 rather than issue an unrecorded token, and must recover without a restart once
+// space is freed. Its records must still reconcile with Vault's audit log.
 func TestDiskFull(t *testing.T) {
 	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
 	for _, fsync := range []string{"everysec", "always"} {
@@ -81,7 +81,7 @@ func TestDiskFull(t *testing.T) {
 			// The records must reconcile and include every token.
 			stack.Signet(0).Stop(t)
 			newAuditor(t, stack).wantClean(t, "after a full disk")
-			recorded := map[string]bool{} // keyed by jti
+			recorded := map[string]bool{}
 			for _, r := range readRecords(t, stack.Records(0)) {
 				if r.Event == "token" {
 					recorded[r.JTI] = true

@@ -48,8 +48,8 @@ type insider struct {
 }
 
 // An attack is one action by an insider. Its act function returns the ID or path of the
-// request that must be reported as a finding, or "" if only a note in the summary is
-// expected.
+// request that must be reported as a finding. It returns "" if the attack should produce
+// only a note in the summary.
 type attack struct {
 	act      func(t *testing.T, i *insider) (request string)
 	wantKind string // expected finding kind
@@ -61,7 +61,7 @@ type attack struct {
 var insiderAttacks = map[string]attack{
 	// Direct requests to Vault, some of which are covered up by forged records.
 
-	"a token with a forged derivation record": {
+	"a token with a forged derivation record to cover it up": {
 		act: func(t *testing.T, i *insider) string {
 			id := i.sign(t, i.stack.Vault.RootToken, "constant")
 			i.forge(t, audit.Record{Event: audit.EventDerived, Ring: signingRing, KeyVersion: 1, RequestID: id})
@@ -163,7 +163,7 @@ var insiderAttacks = map[string]attack{
 		},
 		wantKind: "undeclared_signature",
 	},
-	"extra permissions granted to the issuer through its entity": {
+	"extra permissions granted to signet-issuer through its entity": {
 		act: func(t *testing.T, i *insider) string {
 			login := i.logInWith(t, "approle", i.readCredential(t, "role_id"), i.readCredential(t, "secret_id"))
 			i.postAsRoot(t, "sys/policies/acl/more", map[string]any{"policy": `path "transit/*" { capabilities = ["read", "update"] }`})
@@ -194,7 +194,7 @@ var insiderAttacks = map[string]attack{
 		},
 		wantKind: "root_token_made",
 	},
-	"a role on another auth mount with the same name as Signet's role": {
+	"a role on another auth mount, named after Signet's role": {
 		act: func(t *testing.T, i *insider) string {
 			i.postAsRoot(t, "sys/auth/rogue", map[string]any{"type": "approle"})
 			return i.lookupSelf(t, i.logInAs(t, "rogue", "signet-issuer", "signet-issuer").ClientToken)
@@ -375,9 +375,9 @@ var insiderAttacks = map[string]attack{
 		},
 		wantNote: "forged-host from " + insiderAddress,
 	},
-	// This attack looks like a new replica unless the real replicas are listed with
-	// --replicas.
-	"a malicious replica that records its token": {
+	// This attack is indistinguishable from a new replica unless --replicas lists the real
+	// replicas.
+	"a malicious replica that writes records for the token it signs": {
 		act: func(t *testing.T, i *insider) string {
 			rogueReplica := newInsider(i.stack, "127.0.0.67")
 			token := rogueReplica.logIn(t)
@@ -392,7 +392,7 @@ var insiderAttacks = map[string]attack{
 		},
 		wantNote: "signet-new from 127.0.0.67 as the issuer",
 	},
-	"a secret ID that is created and used with response wrapping": {
+	"a secret ID that is created and then used in a response-wrapped login": {
 		act: func(t *testing.T, i *insider) string {
 			created := i.postAsRoot(t, "auth/approle/role/signet-issuer/secret-id", map[string]any{"metadata": `{"host":"wrapped-host"}`})
 			credentials := map[string]any{"role_id": i.readCredential(t, "role_id"), "secret_id": created.Data["secret_id"]}
@@ -488,7 +488,7 @@ func (i *insider) runAttacks(t *testing.T, attacks map[string]attack) (attackByR
 // runAttacks.
 func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]attack, attackByRequest map[string]string) {
 	t.Helper()
-	found := map[string][]string{} // finding kinds by attack name
+	found := map[string][]string{} // finding kinds, keyed by attack name
 	for _, f := range got.Findings {
 		if f.Kind == "not_judged" {
 			continue // implicates no one
@@ -498,8 +498,8 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 			found[attackByRequest[f.RequestID]] = append(found[attackByRequest[f.RequestID]], f.Kind)
 			continue
 		}
-		// A mount_changed finding may have a replica's address, because the insider's
-		// plugin also served the replicas' requests.
+		// A mount_changed finding may have a replica's address, because the plugin that the
+		// insider installs (see replaceEngine) also serves the replicas' requests.
 		engineSwap := f.Kind == "mount_changed"
 		if f.Principal.RemoteAddress != insiderAddress && !engineSwap {
 			t.Errorf("finding implicates someone else: %+v", f)
@@ -598,7 +598,7 @@ func (i *insider) postAsRoot(t *testing.T, path string, body map[string]any) vau
 	return i.do(t, i.stack.Vault.RootToken, http.MethodPost, path, body)
 }
 
-// sign signs an unrecorded input and returns the request ID.
+// sign asks Vault to sign an input that has no record, and returns the request ID.
 func (i *insider) sign(t *testing.T, token, text string) (requestID string) {
 	t.Helper()
 	return i.do(t, token, http.MethodPost, "transit/sign/"+signingRing, signRequest(1, signItem{Input: forgedInput(text), Reference: text})).RequestID

@@ -18,7 +18,7 @@ import (
 	"signet/refresh"
 )
 
-// Targets for the sessions section of the benchmark, in bytes of Redis memory.
+// Targets for the benchmark's "sessions" section, in bytes of Redis memory.
 const (
 	maxSessionBytes = 600
 	// maxSessionGrowth is small because a refresh replaces the session record with a record
@@ -33,7 +33,7 @@ const (
 	clientID         = "webshop1" // the client that owns every session
 )
 
-// A sessionStat is a row of the sessions section's results table.
+// A sessionStat is a row in the table of session results.
 type sessionStat struct {
 	Name string `json:"name"`
 	// Unit is "bytes" or "ns".
@@ -56,7 +56,8 @@ type sessionBench struct {
 	stats  []sessionStat
 }
 
-// benchSessions runs the sessions section, storing n sessions in the Redis server at addr.
+// benchSessions runs the "sessions" section. It stores n sessions in the Redis server at
+// addr.
 func benchSessions(ctx context.Context, addr string, n int, progress io.Writer) ([]sessionStat, error) {
 	const timeout = 30 * time.Second // long, so that slow operations are measured, not aborted
 	client := redis.NewClient(&redis.Options{Addr: addr, MaxRetries: -1, DialTimeout: timeout, ReadTimeout: timeout, WriteTimeout: timeout})
@@ -221,7 +222,7 @@ func (b *sessionBench) refresh(ctx context.Context, i int) error {
 	return nil
 }
 
-// list fetches the first page of owner's sessions, which must not be empty.
+// list fetches the first page of owner's sessions. An empty page is an error.
 func (b *sessionBench) list(ctx context.Context, owner refresh.Owner) error {
 	sessions, _, err := b.store.List(ctx, refresh.ListRequest{Owner: owner})
 	if err != nil {
@@ -287,7 +288,7 @@ func (b *sessionBench) addBytes(name string, bytes, limit float64) {
 	b.stats = append(b.stats, sessionStat{Name: name, Unit: "bytes", Median: bytes, Worst: bytes, Samples: 1, Limit: limit})
 }
 
-// printSessionStats writes the results table and returns an error for each missed target.
+// printSessionStats writes the results table. The returned error lists every missed target.
 func printSessionStats(out io.Writer, stats []sessionStat) error {
 	var missed []error
 	w := newTable(out, 0)

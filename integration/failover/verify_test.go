@@ -17,11 +17,11 @@ func (l *load) finish(t *testing.T) {
 	sessions, lost := l.checkSessions()
 	rolledForward := l.rollForwardCount(t)
 	t.Logf("%d refreshes, %d concurrent pairs; %d sessions, %d created under load; %d failovers; %d sessions lost within a loss window, "+
-		"%d rolled forward; %d 503s, %d transport errors; slowest recovery %v after Redis",
+		"%d rolled forward; %d 503s, %d transport errors; the slowest replica recovered %v after Redis did",
 		l.refreshes.Load(), l.concurrentPairs.Load(), sessions, l.sessionsCreated.Load(), len(l.outages), lost,
 		rolledForward, l.unavailable.Load(), l.transportErrors.Load(), l.slowestRecovery.Round(time.Millisecond))
 	// Some outages lose writes on purpose (see writeUnreplicated). If the test observed
-	// fewer losses than it caused, it did not exercise the way Signet handles them.
+	// fewer losses than it caused, it did not exercise Signet's handling of lost writes.
 	if rolledForward < l.wantRolledForward || lost < l.wantLost {
 		t.Errorf("too few losses observed: want at least %d sessions rolled forward and %d lost", l.wantRolledForward, l.wantLost)
 	}
@@ -63,8 +63,8 @@ func (l *load) checkSessions() (total, lost int) {
 }
 
 // checkTokens reports whether s is lost, meaning that its newest refresh token is rejected.
-// If the token is accepted, checkTokens also checks that its successor works and that all
-// earlier tokens are then rejected.
+// If that token is accepted, checkTokens also checks that the token's successor works and
+// that all earlier tokens are then rejected.
 func (l *load) checkTokens(s *session) (sessionLost bool) {
 	next := l.presentWithRetry(s, s.newest())
 	if next.invalid {
@@ -78,8 +78,8 @@ func (l *load) checkTokens(s *session) (sessionLost bool) {
 		l.fail("successor of the newest token was rejected (generation %d)", len(s.tokens)+1)
 	}
 	// The session has now been refreshed twice more, so every token in s.tokens is stale,
-	// and the first one presented revokes the session. Shuffle the tokens so that, over
-	// many sessions, tokens of every age are presented first.
+	// and presenting any of them revokes the session. Shuffle the tokens so that, across
+	// many sessions, the revocation is triggered by tokens of every age.
 	old := slices.Clone(s.tokens)
 	rand.Shuffle(len(old), func(i, j int) { old[i], old[j] = old[j], old[i] })
 	for _, token := range old {

@@ -10,7 +10,7 @@ import (
 )
 
 // TestGroup checks that a failing task's error is reported, and that Wait gives up on hung
-// tasks and logs their names. This includes tasks that were spawned by another task.
+// tasks, including those spawned by another task, and logs their names.
 func TestGroup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

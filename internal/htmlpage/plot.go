@@ -90,7 +90,7 @@ func (p *Plot) addAxis(top, bottom int, highest uint64) {
 		Text{X: x, Y: bottom + halfDigit, Anchor: "end", Class: "soft", Text: "0"})
 }
 
-// abbreviate abbreviates n with a T, G, M or k suffix, as in 1.5M.
+// abbreviate formats n with a T, G, M or k suffix, as in 1.5M.
 func abbreviate(n uint64) string {
 	for _, unit := range []struct {
 		size uint64
@@ -173,7 +173,7 @@ func Ages(id, title string, items []AgeItem, commonLimit time.Duration, limitNam
 	for _, a := range shown {
 		longest = max(longest, a.Age)
 	}
-	const padding = 1.04 // padding to the right of the longest bar
+	const padding = 1.04 // leaves a margin to the right of the longest bar
 	position := func(d time.Duration) float64 { return 100 * float64(d) / (float64(longest) * padding) }
 	limitX := percent(position(commonLimit))
 

@@ -10,8 +10,8 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// repeatCount exceeds the limit on keys per mapping. Six times repeatCount exceeds the
-// limit on missing values.
+// repeatCount exceeds the limit on keys per mapping, and 6*repeatCount exceeds the limit on
+// missing values.
 const repeatCount = 2000
 
 func fillToMaxSize(prefix, s, suffix string) string {
@@ -38,8 +38,8 @@ func nestedAliases(n int) string {
 
 // Except for the two ordinary files, every input would take gigabytes of memory or hours to
 // parse. The ordinary files end in a control character so that the test need not parse
-// them. If they are rejected for that character, they must have passed the earlier limit
-// checks.
+// them. The limits are checked first, so a file that is rejected for that character must be
+// within the limits.
 func TestLimits(t *testing.T) {
 	t.Parallel()
 	longText := strings.Repeat("k", strictyaml.MaxSize/2)
@@ -99,7 +99,7 @@ func TestLongMemoryUseNearLimits(t *testing.T) {
 		"small mappings": "clients: [" + strings.Repeat("a: b,", values/2) + "a]",
 	} {
 		if memory := memoryOf(text); memory > 2*ordinary {
-			t.Errorf("%s: used %d MB, want at most twice the ordinary %d MB", name, memory>>20, ordinary>>20)
+			t.Errorf("%s: used %d MB, want at most twice the %d MB of an ordinary file", name, memory>>20, ordinary>>20)
 		}
 	}
 }

@@ -14,7 +14,7 @@ type Resolver func(at Position, name string) string
 // ResolveEnv replaces each {env: NAME} reference under key with the string that the
 // resolver returns. A reference can be the key's value or an item in its list. Any other
 // value is left unchanged, so an invalid value is still rejected when the key is read.
-// ResolveEnv returns the strings that were written literally under key.
+// ResolveEnv returns the strings under key that are literals rather than references.
 func (m *Map) ResolveEnv(key string, resolve Resolver) (literals []StringItem) {
 	value, ok := m.value(key)
 	if !ok {
@@ -36,7 +36,7 @@ func (m *Map) ResolveEnv(key string, resolve Resolver) (literals []StringItem) {
 		m.entries[key].Value = replace(m.At(key), value)
 		return literals
 	}
-	// Copy the list, because an alias may share it with a key that does not allow
+	// Copy the list, because a YAML alias may share it with a key that does not allow
 	// variables.
 	clone := *list
 	clone.Values = nil

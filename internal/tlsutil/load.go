@@ -54,7 +54,7 @@ func LoadCAs(path string) (*x509.CertPool, error) {
 
 // Dialer returns a TLS dial function for http.Transport and go-redis. The function rereads
 // caFile for each connection, so the file can be replaced without a restart. If the file
-// becomes unreadable or invalid, the function uses its last valid contents. If caFile is
+// becomes unreadable or invalid, the function keeps the last valid CAs. If caFile is
 // the empty string, the function uses the system roots.
 func Dialer(dialer *net.Dialer, config *tls.Config, caFile string) (func(ctx context.Context, network, address string) (net.Conn, error), error) {
 	if caFile == "" {
@@ -114,8 +114,8 @@ func Remedy(err error, trustAdvice string) string {
 const maxDocumentSize = 1 << 20
 
 // A ResponseError indicates that a server responded with something other than the requested
-// document. Its text is safe to show to clients. Other errors are not, because they may
-// reveal how the server is reached.
+// document. Its text is safe to show to clients. The text of other errors is not, because
+// it may reveal how the server is reached.
 type ResponseError struct {
 	// Reason is a verb phrase such as "returned 502 Bad Gateway".
 	Reason string

@@ -65,7 +65,7 @@ func wantSameSession(t tb, got, want refresh.Session) {
 }
 
 // Presenting an old token is treated as reuse and revokes the session. The only exception
-// is the newest token's parent, which is still in its grace period.
+// is the token just before the newest, which is still in its grace period.
 func oldTokensTriggerReuseDetection(f *fixture) {
 	const newest = 5 // index in tokens
 	for used := range newest - 1 {
@@ -158,8 +158,8 @@ func commitRepeatsChecks(f *fixture) {
 			f.mustRefresh(next) // after only one refresh, the token would still be in its grace period
 		},
 		refresh.CauseTampered: func(sid, _ string) {
-			// Swap in another session's record. Commit compares the record bodies, and the
-			// two might be identical, so change the label as well.
+			// Swap in another session's record. Change its label too, because Commit
+			// compares the record bodies, which might otherwise be identical.
 			_, other := f.create()
 			record := f.readRecord(f.t, other.SID)
 			changed := strings.Replace(record, "Linux", "Minix", 1)

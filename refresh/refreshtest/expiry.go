@@ -67,7 +67,7 @@ func refreshExtendsIdleExpiry(f *fixture) {
 	deletedAt := f.serverNow().Add(ttl)
 	tolerance := f.harness.TimeUnit / 2 // a real clock advances between the two commands
 	if gap := refreshed.IdleExpiresAt.Sub(deletedAt); gap > tolerance {
-		f.t.Errorf("the record expires %v before the session does", gap)
+		f.t.Errorf("the record expires %v earlier than the session", gap)
 	}
 }
 
@@ -90,7 +90,7 @@ func expiresWithoutTTL(f *fixture) {
 	f.useShortLifetimes()
 	token, session := f.create()
 	if err := f.harness.Redis.Persist(f.ctx(), recordKey(session.SID)).Err(); err != nil {
-		f.t.Fatalf("persisting: %v", err)
+		f.t.Fatalf("removing the TTL: %v", err)
 	}
 	f.harness.Advance(2 * f.harness.TimeUnit)
 	f.wantRejected(token, refresh.CauseExpired)
@@ -150,7 +150,7 @@ func graceDoesNotOutlastSession(f *fixture) {
 	f.wantExpired(token)
 }
 
-// A commit is rejected if the session expired after the check.
+// Commit fails if the session has expired since the call to Check.
 func expiresBeforeCommit(f *fixture) {
 	f.useShortLifetimes()
 	token, _ := f.create()

@@ -33,7 +33,7 @@ func normalize(text []byte) []byte {
 	for l := (lexer{text: text}); l.more(); {
 		kind, raw := l.next()
 		// Leave spaces and equals signs escaped. Otherwise, a caller of the API could forge
-		// a field by putting one of them in an unquoted value.
+		// a log field by putting those characters in an unquoted value.
 		if r, _ := decodeEscape(raw); kind == escapeItem && r != ' ' && r != '=' {
 			raw = unescape(raw)
 		}

@@ -11,8 +11,8 @@ import (
 	"signet/admin/vaultinit"
 )
 
-// secondPass holds facts from the first pass that change how earlier entries are evaluated. If
-// there are any, the logs are read again.
+// secondPass holds facts that the first pass discovered and that change how earlier entries
+// are evaluated. If there are any such facts, the logs are read again.
 type secondPass struct {
 	// otherMounts and otherFiles hold the mounts and log files that belong to another
 	// Vault, such as a test instance. A mount belongs to another Vault if it is at Signet's

@@ -10,8 +10,8 @@ import (
 	"signet/audit"
 )
 
-// newBatches returns n pending batches that start one minute apart. The state of each batch
-// is its batch number.
+// newBatches returns n pending batches that start one minute apart. Each batch stores its
+// own number as its state.
 func newBatches(n int, start time.Time) *records.Batches[uint64] {
 	var bs records.Batches[uint64]
 	for i := range n {
@@ -61,7 +61,7 @@ func TestBatchesExpire(t *testing.T) {
 				want = append(want, uint64(i)+1)
 			}
 			if got := slices.Collect(newBatches(c.batches, start).Expire(c.now)); !slices.Equal(got, want) {
-				t.Errorf("expired %d, want %d", got, want)
+				t.Errorf("got expired batches %d, want %d", got, want)
 			}
 		})
 	}

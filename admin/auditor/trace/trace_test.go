@@ -41,8 +41,8 @@ func encodeJWS(header, claims string) string {
 	return encode(header) + "." + encode(claims) + "." + encode("sig")
 }
 
-// vaultInput returns what Signet sends to Vault for the given token. That is the signing
-// input (RFC 7515 section 5.1) or, if hash is nonzero, its digest.
+// vaultInput returns what Signet sends to Vault for the given token: the signing input (RFC
+// 7515 section 5.1) or, if hash is nonzero, the digest of that input.
 func vaultInput(tb testing.TB, jwt string, hash crypto.Hash) string {
 	tb.Helper()
 	sent := []byte(jwt[:strings.LastIndexByte(jwt, '.')])
@@ -54,7 +54,7 @@ func vaultInput(tb testing.TB, jwt string, hash crypto.Hash) string {
 	return base64.StdEncoding.EncodeToString(sent)
 }
 
-// unhashedKeys lists the request parameters that Vault leaves unhashed in a readable log.
+// unhashedKeys lists the request parameters that appear in plain text in an unhashed log.
 var unhashedKeys = []string{"input", "reference", "key_version"}
 
 // A fixture holds Vault's audit log and the issuance records of replica signet-1.
@@ -71,8 +71,8 @@ type fixture struct {
 	deployment      deployment.Name // empty if the trace does not know the deployment name
 }
 
-// newFixture returns a fixture with empty logs. Unless readable is set, the audit log
-// hashes inputs and references.
+// newFixture returns a fixture with empty logs. Unless unhashed is true, the audit log
+// contains only hashes of inputs and references.
 func newFixture(t *testing.T, readable bool) *fixture {
 	f := &fixture{t: t}
 	if readable {
@@ -188,7 +188,7 @@ func wantNote(t *testing.T, r *trace.Report, part string) {
 	}
 }
 
-// A token must be found for every algorithm, whether the log is readable or hashed.
+// Run must find the token for every algorithm, whether or not the log is hashed.
 func TestByToken(t *testing.T) {
 	for _, c := range []struct {
 		alg  string
@@ -208,7 +208,7 @@ func TestByToken(t *testing.T) {
 		{"HS256", 0, "hmac"},
 	} {
 		for _, readable := range []bool{true, false} {
-			t.Run(fmt.Sprint(c.alg, " readable ", readable), func(t *testing.T) {
+			t.Run(fmt.Sprint(c.alg, " unhashed ", readable), func(t *testing.T) {
 				f := newFixture(t, readable)
 				text := newToken(c.alg, "jti-1", "")
 				b := batchWith(vaultInput(t, text, c.hash), "jti-1")
@@ -260,21 +260,21 @@ func TestRawInputSigned(t *testing.T) {
 			f.sign(noon, vaultlogtest.Batch{ID: "by-hand", Single: true, Items: []vaultlogtest.Item{{Input: vaultInput(t, text, 0)}}, Requester: rootIdentity})
 			r := f.mustRun(text)
 			if r.Verdict != trace.Signed || len(r.Signatures) != 1 || r.Signatures[0].RequestID != "by-hand" || r.Signatures[0].FoundBy != trace.ByInput {
-				t.Errorf("%s, readable %v: got %s, %+v; want the raw input's signature", alg, readable, r.Verdict, r.Signatures)
+				t.Errorf("%s, unhashed %v: got %s, %+v; want the raw input's signature", alg, readable, r.Verdict, r.Signatures)
 			}
 		}
 	}
 }
 
-// Signet sends the jti to Vault as the item's reference, so a jti can be found by that
-// reference. If the jti has a record, it is also found by the recorded input.
+// Signet sends the jti to Vault as the item's reference, so a signature can be found by its
+// jti. If the jti has a record, the signature is also found by the recorded input.
 func TestByJTI(t *testing.T) {
 	for _, readable := range []bool{true, false} {
 		f := newFixture(t, readable)
 		f.sign(noon, batchWith("aW4=", "jti-1"))
 		r := f.mustRun("jti-1")
 		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].FoundBy != trace.ByReference {
-			t.Errorf("readable %v, without records: got %+v, want one signature found by reference", readable, r)
+			t.Errorf("unhashed %v, without records: got %+v, want one signature found by reference", readable, r)
 		}
 
 		f.addBatch(noon, audit.OutcomeIssued,
@@ -282,7 +282,7 @@ func TestByJTI(t *testing.T) {
 			audit.Record{JTI: "jti-1", Input: "aW4=", ClientID: "shop", Subject: "alice", Grant: "client_credentials"})
 		r = f.mustRun("jti-1")
 		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].FoundBy != trace.ByBoth || len(r.Records) != 1 {
-			t.Fatalf("readable %v, with records: got %+v, want one record and one signature found by input and reference", readable, r)
+			t.Fatalf("unhashed %v, with records: got %+v, want one record and one signature found by input and reference", readable, r)
 		}
 		record := r.Records[0]
 		if record.ClientID != "shop" || record.BatchOutcome != audit.OutcomeIssued || record.BatchRequestID != "vault-request" || record.Line == 0 {
@@ -397,8 +397,8 @@ func TestBulkRevocation(t *testing.T) {
 	}
 }
 
-// The token was signed by version 3 of signet-es256, whose kid is k1. The --version flag
-// also revokes all earlier versions.
+// The token was signed with version 3 of signet-es256, whose kid is k1. Revoking a version
+// with --version also revokes all earlier versions.
 func TestKeyRevoked(t *testing.T) {
 	before, after := noon.Add(-time.Minute), noon.Add(time.Minute)
 	for name, c := range map[string]struct {
@@ -456,7 +456,7 @@ func TestKeyRevokedWhileSigning(t *testing.T) {
 // genuine token's signature or record to the forgery.
 func TestForgedToken(t *testing.T) {
 	for _, readable := range []bool{true, false} {
-		t.Run(fmt.Sprint("readable ", readable), func(t *testing.T) {
+		t.Run(fmt.Sprint("unhashed ", readable), func(t *testing.T) {
 			f := newFixture(t, readable)
 			genuine, forged := newToken("ES256", "jti-1", ""), newToken("ES256", "jti-1", "admin")
 			in := vaultInput(t, genuine, crypto.SHA256)
@@ -533,7 +533,8 @@ func TestLineage(t *testing.T) {
 			f.sign(at, batchWith(in, jti))
 		}
 	}
-	// Add two events for this session, and one for another session that must be ignored.
+	// Add two events for this session, and a third event that must be ignored because it
+	// belongs to another session.
 	f.addRecord(noon.Add(time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-1", Kind: "reuse", ClientID: "shop"})
 	f.addRecord(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRevoked, JTI: "jti-2", ClientID: "shop"})
 	f.addRecord(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-2", Kind: "reuse"})
@@ -602,7 +603,8 @@ type failingHasher struct{ err error }
 
 func (h failingHasher) All(context.Context, []string) ([]string, error) { return nil, h.err }
 
-// If hashes are unavailable, Run must fail unless the token appears unhashed elsewhere in the log.
+// If hashes are unavailable, Run must fail unless the token's input also appears unhashed
+// in the log.
 func TestHashedWithoutVault(t *testing.T) {
 	f := newFixture(t, false)
 	text := newToken("ES256", "jti-1", "")
@@ -669,7 +671,8 @@ func TestReportOmitsToken(t *testing.T) {
 	}
 }
 
-// A missing intent record proves nothing unless the records cover the time of signing.
+// A missing intent record proves nothing unless the records cover the time when the token
+// was signed.
 func TestComparisonWithRecords(t *testing.T) {
 	claims := fmt.Sprintf(`{"jti":"jti-1","sub":"user:alice","client_id":"shop","aud":["https://[::1]/","b"],"iat":%d,"exp":%d}`, noon.Unix(), noon.Add(time.Hour).Unix())
 	text := encodeJWS(`{"alg":"ES256"}`, claims)
@@ -776,11 +779,11 @@ func TestForgedRecord(t *testing.T) {
 			f.sign(noon, vaultlogtest.Batch{Single: c.item == rawInput, Items: []vaultlogtest.Item{c.item}, Requester: c.requester})
 			r := f.mustRun(text)
 			if r.Verdict != c.verdict || r.Caveat != "" || len(r.Signatures) != 1 {
-				t.Errorf("%s, readable %v: got %s, caveat %q, %+v; want %s", name, readable, r.Verdict, r.Caveat, r.Signatures, c.verdict)
+				t.Errorf("%s, unhashed %v: got %s, caveat %q, %+v; want %s", name, readable, r.Verdict, r.Caveat, r.Signatures, c.verdict)
 				continue
 			}
 			if got := r.Signatures[0].OutsideReason; !strings.HasPrefix(got, c.outsideReason) || c.outsideReason == "" && got != "" {
-				t.Errorf("%s, readable %v: OutsideReason = %q, want %q", name, readable, got, c.outsideReason)
+				t.Errorf("%s, unhashed %v: OutsideReason = %q, want %q", name, readable, got, c.outsideReason)
 			}
 		}
 	}
@@ -827,7 +830,7 @@ func TestCaveatListsCoveredReplicas(t *testing.T) {
 }
 
 // The token was signed an hour before the first record. A later token has the same jti and
-// does have a record, but it must not affect the verdict.
+// does have a record, but that record must not affect the verdict.
 func TestSignedBeforeFirstRecord(t *testing.T) {
 	f := newFixture(t, true)
 	tracedToken, otherToken := newToken("ES256", "jti-1", ""), newToken("ES256", "jti-1", "sid-1")
@@ -874,7 +877,7 @@ func TestBadRecordFiles(t *testing.T) {
 	wantNote(t, r, "3 lines of the issuance records") // lines from other programs are not counted
 }
 
-// Errors must not include the input.
+// Parse errors must not include the text that was parsed.
 func TestParseErrors(t *testing.T) {
 	parts := strings.Split(newToken("ES256", "jti-1", "sid-1"), ".")
 	for name, c := range map[string]struct{ text, want string }{

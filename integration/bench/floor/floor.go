@@ -30,8 +30,8 @@ import (
 // tokenTTL matches Signet's default.
 const tokenTTL = 5 * time.Minute
 
-// Run runs the baseline server until stdin is closed. It reads the JWKS to publish from the
-// first line of stdin, and writes the server's address to stdout.
+// Run runs the baseline server until stdin is closed. The first line of stdin is the JWKS
+// that the server publishes. Run writes the server's address to stdout.
 func Run(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	debug.SetGCPercent(200) // as Signet does
 	input := bufio.NewReader(stdin)
@@ -79,7 +79,8 @@ func newTokenIssuer() (*tokenIssuer, error) {
 	}
 	signingKey := jose.SigningKey{
 		Algorithm: jose.ES256,
-		// The kid is as long as Signet's, so that the tokens have the same length too.
+		// The kid has the same length as Signet's kids, so that the tokens are the same
+		// size.
 		Key: jose.JSONWebKey{Key: key, KeyID: "NzbLsXh8uDCcd-6MNwXF4W_7noWXFZAfHkxZsRGC9Xs"},
 	}
 	signer, err := jose.NewSigner(signingKey, (&jose.SignerOptions{}).WithType("at+jwt"))
@@ -142,8 +143,8 @@ type Process struct {
 	stdin io.Closer // closing it stops the server
 }
 
-// Start re-executes the current program to run the baseline server. The server publishes
-// document as its JWKS, and document must not contain a newline. The caller must call Stop.
+// Start re-executes the current program to run the baseline server. The document argument
+// is the JWKS to publish, and must not contain a newline. The caller must call Stop.
 func Start(document []byte) (*Process, error) {
 	if bytes.ContainsRune(document, '\n') {
 		return nil, errors.New("the JWKS must not contain a newline")

@@ -56,8 +56,8 @@ func (o *comparisonOptions) addFlags(flags *pflag.FlagSet) {
 	o.auditSources.addFlags(flags)
 	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "path of the audit device that wrote the log")
 	flags.StringVar(&o.accept, "accept", "", "file that lists the IDs of approved findings")
-	flags.StringArrayVar(&o.roles, "role", nil, "additional Vault role that Signet uses, if it is neither created by \"signet vault init\" nor in the configuration (repeatable)")
-	flags.StringArrayVar(&o.seenLogs, "seen", nil, "API or gateway log that contains the tokens it accepted, or their jti and kid values (repeatable)")
+	flags.StringArrayVar(&o.roles, "role", nil, "custom Vault role that Signet uses; not needed for roles that are in the configuration or were created by \"signet vault init\" (repeatable)")
+	flags.StringArrayVar(&o.seenLogs, "seen", nil, "log of the tokens that an API or gateway accepted, or of their jti and kid values (repeatable)")
 	flags.StringSliceVar(&o.replicas, "replicas", nil, "comma-separated names of all replicas that ran; the result is inconclusive if any of them has no records")
 }
 
@@ -118,11 +118,11 @@ Memory use does not depend on the size of the files, except that --seen needs 16
 issued token. Files that are not in chronological order are sorted using temporary files.
 
 Comparing signatures does not require access to Vault. However, Vault's log contains only
-hashes of the data written to policies, roles and mounts. In a hashed log, the canary
-digests are hashed as well. To check these values, the command calls sys/audit-hash with
-your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs only the signet-auditor
-policy. If VAULT_ADDR is set, it overrides the configured address. Each audit device has
-its own salt, so --audit-device must name the device that wrote the log.
+hashes of the data written to policies, roles and mounts. A hashed log also hides the
+record digest that each canary carries. To check these values, the command calls
+sys/audit-hash with your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs only
+the signet-auditor policy. If VAULT_ADDR is set, it overrides the configured address. Each
+audit device has its own salt, so --audit-device must name the device that wrote the log.
 
 To approve an expected finding, add its ID to the --accept file. Put each ID on its own
 line, followed by a comma, semicolon, tab or # and then the reason. A CSV file saved from
@@ -275,7 +275,7 @@ func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 	progress := cli.Progress{Out: out}
 	type start struct {
 		at   time.Time
-		done int64 // progress at the stage's first call
+		done int64 // progress when the stage was first reported
 	}
 	starts := map[reconcile.Stage]start{}
 	return func(stage reconcile.Stage, done, total int64) {
@@ -286,7 +286,7 @@ func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 		}
 		seconds := max(time.Since(first.at).Seconds(), 1e-3) // avoid dividing by zero
 		rate := float64(done-first.done) / seconds
-		speed := "" // unknown on a stage's first call
+		speed := "" // unknown when a stage is first reported
 		switch {
 		case rate == 0:
 		case stage == reconcile.Hashing:

@@ -56,7 +56,7 @@ func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, accepted bool) 
 	}
 }
 
-// shortHash abbreviates the hash that identifies an unnamed Vault token.
+// shortHash abbreviates the hash that identifies a Vault token when the token has no name.
 func shortHash(text string) string {
 	const prefixLen = len("hmac-sha256:") + 8
 	if strings.HasPrefix(text, "hmac-sha256:") && len(text) > prefixLen {

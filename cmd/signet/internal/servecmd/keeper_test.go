@@ -55,7 +55,8 @@ func TestKeeperRequiresKeeperSection(t *testing.T) {
 	clitest.WantContains(t, r.log.String(), "has no keeper section: add `keeper:")
 }
 
-// With a keeper section, `signet serve` also runs a keeper, which uses its own credentials.
+// If the configuration has a keeper section, `signet serve` also runs a keeper, which uses
+// its own credentials.
 func TestServeWithKeeper(t *testing.T) {
 	t.Parallel()
 	_, vault := clitest.FakeTransit(t)
