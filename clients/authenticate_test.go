@@ -90,8 +90,8 @@ func TestEverySecretAuthenticates(t *testing.T) {
 }
 
 // Rejecting an unknown ID or a client without secrets must take as long as rejecting a
-// client that has a secret. Otherwise, the timing would reveal which IDs exist. The test
-// uses an 8 MiB wrong secret, so that hashing it dominates the measured time.
+// known client's wrong secret. Otherwise, the timing would reveal which IDs exist. The
+// wrong secret is 8 MiB long, so that hashing it dominates the measured time.
 func TestAuthenticateTimingIsUniform(t *testing.T) {
 	secret, hash := clients.NewSecret()
 	r := mustOpen(t, renderFile(t, clients.Entry{ID: "x", Secrets: []string{hash}}, clients.Entry{ID: "none"}))
@@ -116,7 +116,7 @@ func TestAuthenticateTimingIsUniform(t *testing.T) {
 			muchFaster = otherCost < knownCost/4
 		}
 		if muchFaster {
-			t.Errorf("rejecting %s took %s, want about %s (the time to reject a client that has a secret)", id, otherCost, knownCost)
+			t.Errorf("rejecting %s took %s, want about %s (the time to reject a known client's wrong secret)", id, otherCost, knownCost)
 		}
 	}
 }

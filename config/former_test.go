@@ -48,31 +48,31 @@ func TestFormerKeys(t *testing.T) {
 		want    []string // kid and algorithm of each key
 		wantErr string
 	}{
-		"single key":             {text: validSet, want: []string{"2021 key ES256"}},
-		"byte order mark":        {text: "\ufeff" + validSet + "\r\n", want: []string{"2021 key ES256"}},
-		"Keycloak JWKS":          {text: keycloakSet, want: []string{"V3rRzf_j RS256"}},
-		"EdDSA and Ed25519":      {text: set(`"kid":"a","alg":"EdDSA",`+edKey, `"kid":"b","alg":"Ed25519",`+edKey), want: []string{"a EdDSA", "b Ed25519"}},
-		"UAA JWKS":               {text: set(`"kid":"a","alg":"EdDSA","value":` + quote(pem) + `,` + edKey), want: []string{"a EdDSA"}},
-		"null members":           {text: set(`"kid":"a","alg":"ES256","use":null,"d":null,"k":null,"x5t":null,` + ecKey), want: []string{"a ES256"}},
-		"truncated coordinate":   {text: set(`"kid":"a","alg":"ES256",`+ecKey, `"kid":"b","alg":"ES256",`+ecKey[:len(ecKey)-8]+`"`), wantErr: `contains the key "b", which cannot verify "ES256" signatures`},
-		"private key in value":   {text: set(`"kid":"a","alg":"EdDSA","value":` + quote(strings.ReplaceAll(pem, "PUBLIC", "PRIVATE")) + `,` + edKey), wantErr: "contains a private key"},
-		"no kid":                 {text: set(`"alg":"ES256",` + ecKey), want: []string{" ES256"}},
-		"UTF-16":                 {text: encodeUTF16(validSet), wantErr: "is encoded as UTF-16"},
-		"PEM":                    {text: pem, wantErr: "contains PEM or a single key instead of a JWKS"},
-		"bare JWK":               {text: "{" + ecKey + "}", wantErr: "contains PEM or a single key instead of a JWKS"},
-		"private key in PEM":     {text: strings.ReplaceAll(pem, "PUBLIC", "PRIVATE"), wantErr: "contains a private key"},
-		"private key":            {text: set(`"kid":"a","alg":"ES256","d":"jpsQnnGQmL-YBIffH1136cspYG6-0iY7X1fCE9-E9LI",` + ecKey), wantErr: "contains a private key"},
-		"symmetric key":          {text: set(`"kid":"a","alg":"HS256","kty":"oct","k":"c2VjcmV0"`), wantErr: `contains the symmetric key "a"`},
-		"private encryption key": {text: set(`"kid":"a","use":"enc","d":"AA",` + rsaKey), wantErr: "contains a private key"},
-		"no alg":                 {text: set(`"kid":"a",` + ecKey), wantErr: `contains the key "a" without an algorithm`},
-		"kty as alg":             {text: set(`"kid":"a","alg":"EC",` + ecKey), wantErr: `contains the key "a" without an algorithm`},
-		"alg does not match key": {text: set(`"kid":"a","alg":"RS256",` + ecKey), wantErr: `contains the key "a", which cannot verify "RS256" signatures`},
-		"short RSA key":          {text: set(`"kid":"a","alg":"RS256","kty":"RSA","e":"AQAB","n":"0vx7agoebGcQ"`), wantErr: "keys must be RSA (at least 2048 bits)"},
-		"only encryption keys":   {text: set(`"use":"enc",` + rsaKey), wantErr: "contains no signing keys"},
-		"empty JWKS":             {text: `{"keys":[]}`, wantErr: "contains no signing keys"},
-		"discovery document":     {text: `{"issuer":"https://tokens.example.com"}`, wantErr: "is neither a JWKS nor"},
-		"HTML page":              {text: "<html>", wantErr: "is neither a JWKS nor"},
-		"empty file":             {text: "", wantErr: "is neither a JWKS nor"},
+		"single key":              {text: validSet, want: []string{"2021 key ES256"}},
+		"byte order mark":         {text: "\ufeff" + validSet + "\r\n", want: []string{"2021 key ES256"}},
+		"Keycloak JWKS":           {text: keycloakSet, want: []string{"V3rRzf_j RS256"}},
+		"EdDSA and Ed25519":       {text: set(`"kid":"a","alg":"EdDSA",`+edKey, `"kid":"b","alg":"Ed25519",`+edKey), want: []string{"a EdDSA", "b Ed25519"}},
+		"Cloud Foundry UAA JWKS":  {text: set(`"kid":"a","alg":"EdDSA","value":` + quote(pem) + `,` + edKey), want: []string{"a EdDSA"}},
+		"null members":            {text: set(`"kid":"a","alg":"ES256","use":null,"d":null,"k":null,"x5t":null,` + ecKey), want: []string{"a ES256"}},
+		"truncated coordinate":    {text: set(`"kid":"a","alg":"ES256",`+ecKey, `"kid":"b","alg":"ES256",`+ecKey[:len(ecKey)-8]+`"`), wantErr: `contains the key "b", which cannot verify "ES256" signatures`},
+		"private key in UAA JWKS": {text: set(`"kid":"a","alg":"EdDSA","value":` + quote(strings.ReplaceAll(pem, "PUBLIC", "PRIVATE")) + `,` + edKey), wantErr: "contains a private key"},
+		"no kid":                  {text: set(`"alg":"ES256",` + ecKey), want: []string{" ES256"}},
+		"UTF-16":                  {text: encodeUTF16(validSet), wantErr: "is encoded as UTF-16"},
+		"PEM":                     {text: pem, wantErr: "contains PEM or a single key instead of a JWKS"},
+		"bare JWK":                {text: "{" + ecKey + "}", wantErr: "contains PEM or a single key instead of a JWKS"},
+		"private key in PEM":      {text: strings.ReplaceAll(pem, "PUBLIC", "PRIVATE"), wantErr: "contains a private key"},
+		"private key":             {text: set(`"kid":"a","alg":"ES256","d":"jpsQnnGQmL-YBIffH1136cspYG6-0iY7X1fCE9-E9LI",` + ecKey), wantErr: "contains a private key"},
+		"symmetric key":           {text: set(`"kid":"a","alg":"HS256","kty":"oct","k":"c2VjcmV0"`), wantErr: `contains the symmetric key "a"`},
+		"private encryption key":  {text: set(`"kid":"a","use":"enc","d":"AA",` + rsaKey), wantErr: "contains a private key"},
+		"no alg":                  {text: set(`"kid":"a",` + ecKey), wantErr: `contains the key "a" without an algorithm`},
+		"kty as alg":              {text: set(`"kid":"a","alg":"EC",` + ecKey), wantErr: `contains the key "a" without an algorithm`},
+		"alg does not match key":  {text: set(`"kid":"a","alg":"RS256",` + ecKey), wantErr: `contains the key "a", which cannot verify "RS256" signatures`},
+		"short RSA key":           {text: set(`"kid":"a","alg":"RS256","kty":"RSA","e":"AQAB","n":"0vx7agoebGcQ"`), wantErr: "keys must be RSA (at least 2048 bits)"},
+		"only encryption keys":    {text: set(`"use":"enc",` + rsaKey), wantErr: "contains no signing keys"},
+		"empty JWKS":              {text: `{"keys":[]}`, wantErr: "contains no signing keys"},
+		"discovery document":      {text: `{"issuer":"https://tokens.example.com"}`, wantErr: "is neither a JWKS nor"},
+		"HTML page":               {text: "<html>", wantErr: "is neither a JWKS nor"},
+		"empty file":              {text: "", wantErr: "is neither a JWKS nor"},
 	} {
 		former := config.Former{File: filetest.New(t, "former.json", test.text), Until: time.Now().Add(time.Hour)}
 		keys, err := former.Keys(time.Now())
@@ -92,7 +92,7 @@ func TestFormerKeys(t *testing.T) {
 	}
 }
 
-// A missing file is a violation only until the time in keys.former.until.
+// A missing key file is a violation, unless keys.former.until has passed.
 func TestFormerWarnings(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour

@@ -18,8 +18,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// dontWaitForBodies configures s to time out immediately if any part of a request body does
-// not arrive together with the headers.
+// dontWaitForBodies configures s to time out immediately unless the whole request body
+// arrives together with the headers.
 func dontWaitForBodies(s *http.Server) {
 	s.ReadTimeout = time.Nanosecond
 	s.ReadHeaderTimeout = time.Minute // otherwise ReadTimeout limits the headers too
@@ -232,10 +232,10 @@ func TestClientChangedDuringUpload(t *testing.T) {
 		body     string
 		status   int
 	}{
-		"one token":               {clientID: "login", body: goodJSON, status: http.StatusServiceUnavailable},
-		"batch":                   {clientID: "login", body: batchOf(goodJSON), status: http.StatusServiceUnavailable},
-		"large batch":             {clientID: "login", body: largeBatch, status: http.StatusServiceUnavailable},
-		"another client's secret": {clientID: "orders", body: goodJSON, status: http.StatusOK},
+		"one token":              {clientID: "login", body: goodJSON, status: http.StatusServiceUnavailable},
+		"batch":                  {clientID: "login", body: batchOf(goodJSON), status: http.StatusServiceUnavailable},
+		"large batch":            {clientID: "login", body: largeBatch, status: http.StatusServiceUnavailable},
+		"another client changed": {clientID: "orders", body: goodJSON, status: http.StatusOK},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

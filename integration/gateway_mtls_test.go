@@ -36,14 +36,13 @@ type tlsGateway struct {
 	dir  string // holds the PEM files that bindingSection names
 }
 
-// bindingQueryEdit is a pair of old and new text that replaces the scope check in the
-// examples with a certificate check. The clients of an mtlsStack do not have the scope that
-// the examples require.
+// bindingQueryEdit is an old/new string pair that replaces the examples' scope check with a
+// certificate check. The clients of an mtlsStack lack the scope that the examples require.
 var bindingQueryEdit = []string{"&scope=orders%3Aread", "&certificate=header"}
 
 // TestGatewaysCheckCertificateBinding configures each gateway as described in
-// bindingSection. A certificate-bound token must reach the API only over a connection that
-// presents the matching certificate.
+// bindingSection. A certificate-bound token must reach the API only if the client presents
+// the matching certificate.
 func TestGatewaysCheckCertificateBinding(t *testing.T) {
 	t.Parallel()
 	s := newMTLSStack(t)
@@ -131,8 +130,8 @@ func clientTLS(roots *x509.CertPool, certificate *pemtest.Certificate) *tls.Conf
 	return config
 }
 
-// send presents token on a new connection and returns the status code. If forged is not
-// empty, it is sent in the client certificate headers.
+// send presents token on a new connection and returns the status code. If forgedHeader is
+// not empty, it is sent in the client certificate headers.
 func (g *tlsGateway) send(t *testing.T, config *tls.Config, token, forged string) (int, error) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+g.readers+"/orders/7", http.NoBody)

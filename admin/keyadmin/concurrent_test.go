@@ -74,7 +74,7 @@ func TestConcurrentRevokeAll(t *testing.T) {
 }
 
 // A second revocation is planned while the first is waiting for concurrent runs to finish
-// planning. Each of them then adds a version, and both new versions must survive.
+// planning. Each revocation then adds a version, and both new versions must survive.
 func TestConcurrentRevokeAllHS256(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringConfig("hs", signer.HS256))
@@ -87,7 +87,7 @@ func TestConcurrentRevokeAllHS256(t *testing.T) {
 		secondPlan, err = second.PlanRevoke(ctx, all)
 		return err == nil
 	}
-	// Interrupt after the ring has been read twice, which takes two requests each time.
+	// Interrupt after two reads of the ring, each of which takes two requests.
 	f.cfg.Vault = &interruptedVault{ReadWriter: f.vault, n: 5, interrupt: func() {
 		if _, err := second.Revoke(t.Context(), secondPlan); err != nil {
 			t.Error(err)
@@ -115,7 +115,7 @@ func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 		"followed by a regular rotation": {signer.ES256, func(f *fixture) { f.vault.Rotate("hs") }, all, 4},
 		"not marked as a successor":      {signer.ES256, func(f *fixture) { f.redis.successors = nil }, all, 3},
 		"different Vault":                {signer.ES256, func(f *fixture) { f.cfg.OtherVault = true }, all, 3},
-		"no creation time":               {signer.HS256, func(*fixture) {}, all, 3},
+		"HS256, no creation time":        {signer.HS256, func(*fixture) {}, all, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -51,9 +51,9 @@ func (c *Config) Keys() []Key {
 // Vault.
 func (k Key) Imported() bool { return k.JWT != nil && k.JWT.Imported }
 
-// Problems returns the reasons why the Vault key described by d cannot be used as k. It
-// returns the problems that [transit.KeyData] reports, and adds another if k must be
-// imported but Vault generated the key.
+// Problems returns the reasons why the Vault key described by d cannot be used as k. These
+// are the problems that [transit.KeyData] reports, plus one more if k must be imported but
+// Vault generated the key.
 func (k Key) Problems(d *transit.KeyData) []string {
 	problems := d.Problems(k.Params.KeyType)
 	if k.Imported() && !d.Imported {
@@ -87,8 +87,8 @@ func (p *planner) keySteps(ctx context.Context) ([]step, error) {
 }
 
 // keyStep returns the step that creates k. If k already exists and allows deletion, the
-// step disables deletion instead. keyStep adds a problem if the existing key is unusable or
-// belongs to another deployment.
+// step disables deletion instead. keyStep reports a problem if the existing key is unusable
+// or belongs to another deployment.
 func (p *planner) keyStep(ctx context.Context, k Key) (step, error) {
 	path := p.paths.Key(k.Name)
 	out := step{kind: "key", name: path, note: fmt.Sprintf("%s, %s", k.Params.KeyType, k.Use)}

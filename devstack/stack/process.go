@@ -25,8 +25,8 @@ type program struct {
 	Log  string   // path of the output file
 }
 
-// A child is the process of a program that has been started. The kernel kills the child if
-// this process exits first.
+// A child is the process started for a program. The kernel kills the child if the current
+// process exits first.
 type child struct {
 	name, log string
 	process   *os.Process
@@ -46,8 +46,8 @@ func (p program) start() (*child, error) {
 		cmd.Env = cleanEnv()
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{
-		// A separate process group shields the child from Ctrl-C, so that this process can
-		// stop its children in order.
+		// A separate process group shields the child from Ctrl-C, so that the parent can
+		// stop its children in the right order.
 		Setpgid:   true,
 		Pdeathsig: syscall.SIGKILL,
 	}

@@ -15,7 +15,7 @@ type keys struct {
 	RootToken string `json:"root_token"`
 }
 
-// keysFile is the name of the file in the storage directory that holds the keys.
+// keysFile is the name of the file that holds the keys. It is in the storage directory.
 const keysFile = "keys.json"
 
 // createDataDir creates Vault's data directory inside the storage directory and returns its path.

@@ -50,15 +50,15 @@ var benignCases = []nightlyCase{
 		n.do(t, n.stack.Vault.RootToken, http.MethodGet, "transit/export/signing-key/billing", nil)
 	}},
 	{name: "an export attempt is denied", act: func(t *testing.T, n *nightlyRun) { n.attemptExport(t) }},
-	{name: "the log has only requests", wantKinds: []string{"not_judged"}, wantText: "contains only requests", act: func(t *testing.T, n *nightlyRun) {
+	{name: "the log has requests but no responses", wantKinds: []string{"not_judged"}, wantText: "contains only requests", act: func(t *testing.T, n *nightlyRun) {
 		n.attemptExport(t)
 		n.flags = []string{"--margin", margin.String()}
-		// Wait out the margin, because a request that close to the end of the log might
+		// Wait out the margin, because a request within the margin of the log's end might
 		// still receive a response.
 		waitDuration(t, margin)
 		n.dropLines(func(line string) bool { return strings.Contains(line, `"type":"response"`) })
 	}},
-	{name: "numbers are written as 1.0", act: func(_ *testing.T, n *nightlyRun) {
+	{name: "integers are logged as floats, such as 1.0", act: func(_ *testing.T, n *nightlyRun) {
 		n.editLog = func(log string) string { return regexp.MustCompile(`(":\d+)([,}])`).ReplaceAllString(log, "$1.0$2") }
 	}},
 	{name: "Google's Ops Agent ships the log", act: func(_ *testing.T, n *nightlyRun) {
@@ -114,9 +114,9 @@ var misuseCases = []nightlyCase{
 	{
 		name: "a key that was exportable from the start", wantKinds: []string{"key_config"},
 		before: func(t *testing.T, n *nightlyRun) {
-			n.postAsRoot(t, "transit/keys/loose", map[string]any{"type": "ecdsa-p256", "exportable": true})
+			n.postAsRoot(t, "transit/keys/insecure", map[string]any{"type": "ecdsa-p256", "exportable": true})
 		},
-		act: func(t *testing.T, n *nightlyRun) { n.useKey(t, "loose") },
+		act: func(t *testing.T, n *nightlyRun) { n.useKey(t, "insecure") },
 	},
 	{name: "a signature backdated by a day", wantKinds: []string{"undeclared_signature"}, wantText: "timestamp is out of sequence", act: func(t *testing.T, n *nightlyRun) {
 		n.shiftTimestamps(n.sign(t, n.stack.Vault.RootToken, "backdated"), -24*time.Hour)
@@ -137,7 +137,7 @@ var misuseCases = []nightlyCase{
 		})
 		n.dropLines(func(line string) bool { return strings.Contains(line, all[last].RequestID) })
 		n.flags = []string{"--margin", "2s"}
-		waitDuration(t, 4*time.Second) // move the gap away from the end of the log
+		waitDuration(t, 4*time.Second) // keep the removed entry away from the end of the log
 	}},
 	{name: "a device with log_raw is enabled", wantKinds: []string{"audit_device_changed"}, wantText: "logs secrets in plaintext", act: func(t *testing.T, n *nightlyRun) {
 		n.enableDeviceWithLogRaw(t, "raw", "true")

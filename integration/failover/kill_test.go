@@ -80,8 +80,8 @@ func (o *outage) closeWindow() {
 const recoverySuccesses = 10
 
 // record notes whether a Signet replica successfully served a request for a session in
-// slot. It ignores requests that were sent before the killed primary exited, because the
-// old primary may have served them.
+// slot. It ignores requests that were sent before the killed primary exited, because that
+// primary may have served them.
 func (o *outage) record(replica, slot int, sentAt time.Time, ok bool) {
 	if !o.affects(slot) {
 		return
@@ -175,15 +175,15 @@ func cutReplication(t *testing.T, primary *node, replicas []*node) {
 }
 
 // writeUnreplicated sends the writes that will be lost when the isolated primary is killed.
-// It refreshes each caller's own session up to twice, because two is the most lost
-// refreshes that Signet tolerates. Each caller that acts as a login service also creates
-// one session on the isolated primary.
+// It refreshes each caller's own session up to twice, because Signet tolerates at most two
+// lost refreshes. Each caller that acts as a login service also creates one session on the
+// isolated primary.
 func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 	t.Helper()
 	for i, c := range l.callers {
-		// Callers are assigned round robin to as many as three primaries. Changing the
-		// count after every third caller therefore gives each primary sessions that lose 0,
-		// 1 and 2 refreshes.
+		// Callers are assigned round robin to as many as three primaries. Changing
+		// lostRefreshes after every third caller therefore gives each primary sessions that
+		// lose 0, 1 and 2 refreshes.
 		lost := i / 3 % 3
 		c.refreshOwn(t, lost)
 		// Count sessions rather than refreshes, because Signet rolls a session forward only
@@ -212,9 +212,9 @@ func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 	}
 }
 
-// refreshOwn refreshes the caller's own session until it has succeeded the given number of
-// times. That session predates every outage and must not be lost. If it is, the test times
-// out.
+// refreshOwn refreshes the caller's own session the given number of times, retrying
+// failures. That session predates every outage, so it must survive. If it is lost, the test
+// times out.
 func (c *caller) refreshOwn(t *testing.T, times int) {
 	t.Helper()
 	want := len(c.ownSession.tokens) + times
@@ -237,7 +237,7 @@ func (l *load) rollForwardCount(t *testing.T) int {
 	return int(sum)
 }
 
-// keyInSlots returns a key whose slot satisfies affects.
+// keyInSlots returns a key in a slot for which affects returns true.
 func keyInSlots(affects func(slot int) bool) string {
 	for i := 0; ; i++ {
 		if key := "marker:" + strconv.Itoa(i); affects(slotOf(key)) {

@@ -40,8 +40,8 @@ func newReplicationGroup(t *testing.T) *replicationGroup {
 	return g
 }
 
-// startSentinel starts Sentinel number i. The 1.5-second timeout is long enough that the
-// Sentinel does not mark the primary as down just because the machine is busy.
+// startSentinel starts Sentinel number i. Its down-after timeout of 1.5 seconds is long
+// enough that it does not mark the primary as down just because the machine is busy.
 func (g *replicationGroup) startSentinel(t *testing.T, i int) {
 	t.Helper()
 	dir, port := t.TempDir(), redistest.FreePort(t)

@@ -14,8 +14,8 @@ import (
 )
 
 // triggerEvents triggers every event that shows up in issuance records, Redis or metrics,
-// except for those that take a long time to occur. It returns an access token that was
-// issued by refreshing a session. That session is still active.
+// except for those that take a long time to occur. It returns an access token from a
+// refreshed session that is still active.
 func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken string) {
 	t.Helper()
 	s, demo := stack.Signet(0), stack.Demo
@@ -59,7 +59,7 @@ func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 	waitMetric("signet_ring_read_failures_total", "", 1)
 	waitMetric("signet_mackey_read_failures_total", "", 1)
 	stack.VaultLink.Restore()
-	// Wait for the canaries, the test signatures that show whether Vault can sign.
+	// Wait for the canaries to succeed.
 	waitMetric("signet_canaries_total", `result="ok",ring="signet-es256"`, 2)
 
 	// Trigger a failed and a successful reload of the clients file.
@@ -73,7 +73,7 @@ func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 }
 
 // triggerRefreshEvents triggers every event that signet_refresh_events_total counts. It
-// returns the access token from the last refresh, whose session is still active.
+// returns the access token from the last refresh. That token's session is still active.
 func triggerRefreshEvents(t *testing.T, stack *integration.Stack) (access string) {
 	t.Helper()
 	s, demo, store := stack.Signet(0), stack.Demo, stack.Redis.Client
@@ -91,9 +91,9 @@ func triggerRefreshEvents(t *testing.T, stack *integration.Stack) (access string
 	_, demoToken := s.StartSession(t, demo, "user:bob")
 	s.Refresh(t, stack.Other, demoToken).Want(t, http.StatusBadRequest)
 
-	// Each case overwrites a session record. Two of them restore an earlier version of the
-	// record, as a failover might. Replicas tolerate up to two lost refreshes. The third
-	// case corrupts the record's MAC.
+	// Each case overwrites a session record. Two cases restore an earlier version of the
+	// record, as a failover might (replicas tolerate up to two lost refreshes). The third
+	// corrupts the record's MAC.
 	for event, c := range map[string]struct {
 		lostRefreshes int
 		macXOR        byte // XORed into one byte of the MAC

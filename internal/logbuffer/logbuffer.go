@@ -30,7 +30,7 @@ const flushThreshold = 32 << 10
 // New returns a Writer that buffers each line for at most maxWait. The data from a single
 // Write call is never split across writes to out.
 func New(out io.Writer, maxWait time.Duration) *Writer {
-	const longLine = 4 << 10 // headroom for the line that crosses flushThreshold
+	const longLine = 4 << 10 // for the line that crosses flushThreshold
 	w := &Writer{out: out, maxWait: maxWait, lines: make([]byte, 0, flushThreshold+longLine)}
 	w.timer = time.AfterFunc(maxWait, w.Flush)
 	w.timer.Stop() // Write starts it
@@ -64,7 +64,7 @@ func (w *Writer) flush() {
 	if len(w.lines) == 0 {
 		return
 	}
-	_, _ = w.out.Write(w.lines) // see Write
+	_, _ = w.out.Write(w.lines) // Write explains why the error is ignored
 	w.lines = w.lines[:0]
 }
 

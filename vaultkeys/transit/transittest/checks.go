@@ -19,7 +19,7 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// testReadListsVersions checks that a key read lists only the versions that can verify.
+// testReadListsVersions checks that reading a key lists only the versions that can verify.
 func testReadListsVersions(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 4)
 	s.wantVersions(t, name, 1, 2, 3, 4)
@@ -42,7 +42,7 @@ func testMinimumsAndTrim(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 4)
 	first := s.read(t, name).Keys["1"].PublicKey
 
-	// Lowering the minimum restores the old versions.
+	// Lowering min_decryption_version restores the old versions.
 	s.configure(t, name, minimums{MinDec: 3, MinEnc: 3})
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 3})
 	s.wantVersions(t, name, 1, 2, 3, 4)
@@ -50,8 +50,8 @@ func testMinimumsAndTrim(t *testing.T, s *suite) {
 		t.Fatal("version 1 was restored with a different key")
 	}
 
-	// Only versions below both minimums can be trimmed, and trimmed versions cannot be
-	// restored.
+	// Only versions below both min_decryption_version and min_encryption_version can be
+	// trimmed, and trimming is permanent.
 	s.configure(t, name, minimums{MinDec: 3, MinEnc: 3})
 	s.wantRejected(t, "keys/"+name+"/trim", params{"min_available_version": "4"}, vaultapi.ErrBadRequest)
 	s.write(t, "keys/"+name+"/trim", params{"min_available_version": "3"}, nil)
@@ -176,8 +176,8 @@ func testBatchResultsPerItem(t *testing.T, s *suite) {
 	}
 }
 
-// testBatchIgnoresItemVersions checks that the key version of a batch overrides the key
-// version of an individual item.
+// testBatchIgnoresItemVersions checks that a batch's key_version overrides that of an
+// individual item.
 func testBatchIgnoresItemVersions(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	r := s.call(t, "sign/"+name, batchRequest(2, map[string]string{"input": b64("a"), "key_version": "77"}))
@@ -234,9 +234,8 @@ func testSignaturesVerifyLocally(t *testing.T, s *suite) {
 	}
 }
 
-// testVerifySignature checks that Vault stops verifying a signature when
-// min_decryption_version is raised above its version, and verifies it again when the
-// minimum is lowered.
+// testVerifySignature checks that Vault rejects a signature while min_decryption_version is
+// above the signature's version, and accepts it again once that minimum is lowered.
 func testVerifySignature(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	sig := s.call(t, "sign/"+name, signRequest(1, "input")).Signature
@@ -254,13 +253,13 @@ func testVerifySignature(t *testing.T, s *suite) {
 	s.wantRejected(t, "verify/"+name, check, vaultapi.ErrVersionRejected)
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
 	if !s.call(t, "verify/"+name, check).Valid {
-		t.Fatal("valid signature was rejected after lowering the minimum")
+		t.Fatal("valid signature was rejected after lowering min_decryption_version")
 	}
 }
 
 // testHMACPrefix checks that HMACs are deterministic, that they differ between versions,
-// and that the version appears in their prefix rather than in key_version. It also checks a
-// signing key, since those keys support HMAC too.
+// and that Vault reports the version in the HMAC's prefix rather than in key_version. It
+// also covers a signing key, since those support HMAC too.
 func testHMACPrefix(t *testing.T, s *suite) {
 	for _, typ := range []string{"hmac", "ecdsa-p256"} {
 		name := s.create(t, typ, 3)
@@ -290,8 +289,8 @@ func testHMACPrefix(t *testing.T, s *suite) {
 	}
 }
 
-// testVerifyHMAC checks that a deactivated version can still verify HMACs but a retired
-// version cannot.
+// testVerifyHMAC checks that a version below min_encryption_version can still verify HMACs,
+// but one below min_decryption_version cannot.
 func testVerifyHMAC(t *testing.T, s *suite) {
 	name := s.create(t, "hmac", 2)
 	mac := s.call(t, "hmac/"+name, params{"input": b64("input"), "key_version": "1"}).HMAC

@@ -145,7 +145,7 @@ func ageBar(v *report.VersionAge) htmlpage.AgeItem {
 	class := verdictLabels[v.Verdict].class
 	mayStillSign := !v.Revoked && (v.State == lifecycle.Active || v.State == lifecycle.Published)
 	if v.Verdict == report.WithinLimits && !mayStillSign {
-		class = "idle" // the age limits do not apply to versions that no longer sign
+		class = "idle" // the version no longer signs, so its current age does not matter
 	}
 	return htmlpage.AgeItem{
 		Name: v.Ring, Suffix: strings.TrimSpace(fmt.Sprintf("v%d %s", v.Version, stateOf(v))), Age: seconds(*v.AgeSeconds),

@@ -22,9 +22,9 @@ func newListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List clients and when their credentials were last used",
-		Long: `List each client with its file and line, and when each of its credentials (secrets,
-keys, workload issuers and certificates) was last used. Times are in UTC. A credential
-with no recorded use shows "not since" and the time at which tracking began.
+		Long: `List each client with its file and line, and show when each of its credentials
+(secrets, keys, workload issuers and certificates) was last used. Times are in UTC. A
+credential with no recorded use shows "not since" and the time at which tracking began.
 
 Any request with a valid credential counts as a use, including introspection. Replicas
 record uses in Redis within a minute. If Redis is unavailable, the clients are still
