@@ -10,10 +10,10 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// overlapWarnings warns about each client that has an assertions rule with the same issuer
-// and audience as some users rule. A user's token could then be used to authenticate as
-// that client. Requiring different claim values does not prevent this, because a claim may
-// be an array that satisfies both rules.
+// overlapWarnings warns about each client whose `assertions` rule has the same issuer and
+// audience as any client's `users` rule. A user's token could then be used to authenticate
+// as the client with the `assertions` rule. Requiring different claim values does not
+// prevent this, because a claim may be an array that satisfies both rules.
 func (r *Registry) overlapWarnings(clients map[string]*Client) map[*file][]finding.Finding {
 	type userRule struct{ clientID, audience string }
 	byIssuer := map[string][]userRule{}

@@ -47,8 +47,8 @@ const browserScript = `(async () => {
   return steps;
 })()`
 
-// TestLongBrowserDPoP uses a browser to log in on the page in docs/examples/login and then
-// call an API behind nginx.
+// TestLongBrowserDPoP uses a browser to log in through the example login service
+// (docs/examples/login) and then call an API behind nginx.
 func TestLongBrowserDPoP(t *testing.T) {
 	t.Parallel()
 	program := filepath.Join(t.TempDir(), "login")

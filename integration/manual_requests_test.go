@@ -17,14 +17,14 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// The issuer URLs that the manual's examples use.
+// The issuer URLs in the manual's examples.
 const (
 	exampleIssuer = "https://tokens.example.com"
 	exampleOkta   = "https://acme.okta.com"
 )
 
-// A requestStack is a stack configured with the clients that the manual's example requests
-// use.
+// A requestStack is a stack that has the clients needed for the example requests in the
+// manual.
 type requestStack struct {
 	*integration.Stack
 
@@ -34,7 +34,7 @@ type requestStack struct {
 	oktaKey *ecdsa.PrivateKey
 }
 
-// TestDocumentedRequests creates clients and requests tokens with the commands in the manual.
+// TestDocumentedRequests uses the manual's commands to create clients and request tokens.
 func TestDocumentedRequests(t *testing.T) {
 	t.Parallel()
 	s := newRequestStack(t)
@@ -96,7 +96,7 @@ func (s *requestStack) clientEntries(t *testing.T) string {
 `, hash("shop"), billingAudience, hash("agent-login"), hash("gateway")) + issuers
 }
 
-// createClients runs the manual's signet client new commands.
+// createClients runs the manual's `signet client new` commands.
 func (s *requestStack) createClients(t *testing.T) {
 	t.Helper()
 	ca := pemtest.NewCA(t)
@@ -121,7 +121,7 @@ func (s *requestStack) curl(t *testing.T, command string) integration.Response {
 	return resp
 }
 
-// wantToken checks that a token is active and has the claims in the JSON object want.
+// wantToken checks that a token is active and has the claims in want, a JSON object.
 func (s *requestStack) wantToken(t *testing.T, token, want string) {
 	t.Helper()
 	if !s.Signet(0).Active(t, integration.Client{ID: "gateway", Secret: s.secrets["gateway"]}, token) {

@@ -142,9 +142,9 @@ type tokenList struct {
 	list []string
 }
 
-// maxTokens limits the size of a tokenList, because long tests issue a very large number of
-// tokens. Checking the first tokens is enough: a replica that logs tokens will have logged
-// those too.
+// maxTokens limits the size of a tokenList, because long tests issue a huge number of
+// tokens. Checking the earliest ones is enough: a replica that logs any tokens will have
+// logged those too.
 const maxTokens = 2000
 
 func (l *tokenList) add(token string) {

@@ -329,7 +329,7 @@ func (v *Vault) Snapshot(t testing.TB) []byte {
 }
 
 // Restore restores a snapshot. Vault does this asynchronously, so Restore polls until
-// isRestored returns true. That function should check for state that is unique to the
+// isRestored returns true. isRestored should check for state that is unique to the
 // snapshot, such as an older key version.
 func (v *Vault) Restore(t testing.TB, snapshot []byte, isRestored func() bool) {
 	t.Helper()

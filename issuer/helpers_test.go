@@ -126,7 +126,7 @@ func defaultClients() map[string]clients.Entry {
 			TTL: loginTTL, Ring: "main", Introspect: true, Sessions: "own",
 		},
 		// The "wide" client may use any key ring and any subject. The issuer must still
-		// reject a client ID as the subject.
+		// reject a subject that is a client ID.
 		"wide": {
 			Grants: []string{"issue", "client_credentials"}, Subjects: []string{"*"}, Audiences: []string{api},
 		},

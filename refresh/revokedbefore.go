@@ -11,9 +11,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A revoked-before time revokes every session that was created up to that time for a
-// subject, a client, or a combination of the two. It is stored in Redis, in ms. It is
-// checked every time a session is used, so it works even if the session's index entry is
+// A revoked-before time applies to a subject, a client, or a combination of the two, and
+// revokes all their sessions created up to that time. It is stored in Redis, in ms. It is
+// checked whenever a session is used, so it works even if the session's index entry is
 // missing or a failover restores an old session record.
 
 // A revokedBeforeChange describes an update to a revoked-before time. The zero value means
@@ -203,7 +203,7 @@ func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err err
 }
 
 // coversIssuedAt reports whether revokedBefore covers a token issued at the given time. It
-// allows for clock skew, because the issue time does not come from the Redis clock.
+// allows for clock skew, because only revokedBefore comes from the Redis clock.
 func (s *Store) coversIssuedAt(revokedBefore int64, issuedAt time.Time) bool {
 	return revokedBefore != 0 && issuedAt.UnixMilli() <= revokedBefore+s.cfg.ClockSkew.Milliseconds()
 }

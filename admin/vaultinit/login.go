@@ -173,7 +173,7 @@ func certificatePEM(c *x509.Certificate) string {
 type Identity struct {
 	Name    string // "issuer" or "keeper"
 	Policy  string // name of both the policy and the role
-	Login   Login  // no role is created if Method is empty
+	Login   Login  // if Method is still empty after defaults are applied, no role is created
 	Setting string // the configuration section that Login comes from
 
 	dir        string // directory to write credentials to; empty to skip writing them
@@ -208,7 +208,7 @@ func (id *Identity) Flag() string {
 //
 //   - Vault's "default" policy is omitted. It is a template that Vault renders on every
 //     request, which halves signing throughput.
-//   - Tokens are service tokens, because batch tokens cannot be renewed or revoked.
+//   - The role issues service tokens, because batch tokens cannot be renewed or revoked.
 //   - The number of uses is unlimited, because every signature counts as a use.
 //   - Tokens last at most a day, which limits the value of a stolen token. Signet renews its
 //     token, and logs in again before the token expires.

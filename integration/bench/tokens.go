@@ -19,13 +19,13 @@ type tokenConfig struct {
 	levels   []int         // connection counts
 	rounds   int           // per measurement
 	duration time.Duration // of each round
-	quick    bool          // the rounds are too short to enforce most targets
+	quick    bool          // if set, rounds are too short for most targets to be enforced
 }
 
 // A round holds the results of one timed run of a measurement. Values that this machine
 // cannot measure are zero.
 type round struct {
-	rate           float64            // signatures or documents per second
+	rate           float64            // signatures or JWKS documents per second
 	p50, p99, p999 float64            // latency in ns
 	cpu            map[string]float64 // µs per signature or document, by process
 	peak           int64              // Signet's peak memory, in bytes
@@ -241,7 +241,8 @@ func newRow(m measurement, rounds []round) row {
 	return r
 }
 
-// print writes the results and the targets, and returns an error for each missed target.
+// print writes the results and the targets. It returns an error that lists any missed
+// targets.
 func (r *tokenResult) print(out io.Writer) error {
 	w := newTable(out, tabwriter.AlignRight)
 	_, _ = fmt.Fprintf(w, "%d CPUs\tconnections\tper second\tp50\tp99\tp99.9\t503\tbatch\tCPU µs/op: %s\tSignet's peak\t\n", r.CPUs, strings.Join(processNames, "\t"))
@@ -277,7 +278,7 @@ func (r *tokenResult) print(out io.Writer) error {
 	return printVerdicts(out, r.Verdicts)
 }
 
-// formatNanos formats a duration in nanoseconds to three significant digits, such as 1.23ms.
+// formatNanos formats ns nanoseconds to three significant digits, as in 1.23ms.
 func formatNanos(ns float64) string {
 	d := time.Duration(ns)
 	unit := time.Nanosecond // place value of the third significant digit

@@ -25,7 +25,7 @@ type sample struct {
 	unauthenticated uint64               // client authentication failures
 }
 
-// A rejection is a key for grouping rejected requests by request type and OAuth error code.
+// A rejection groups rejected requests by request type and OAuth error code.
 type rejection struct{ operation, code string }
 
 // readMetrics samples the metrics. It treats metrics that cannot be read as zero instead of
@@ -145,7 +145,7 @@ func (h *history) lastHour(now *sample) hourSummary {
 // taken.
 func (h *hourSummary) add(before, after *sample) {
 	valid := after.tokens >= before.tokens && after.unauthenticated >= before.unauthenticated
-	if !valid { // counters never decrease, so a sample must be invalid
+	if !valid { // counters never decrease, so one of the samples is invalid
 		return
 	}
 	minute := h.columns.Index(before.at)

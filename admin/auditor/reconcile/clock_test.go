@@ -12,7 +12,7 @@ import (
 
 // A skewed or stepped replica clock must not cause false findings or hide real ones.
 func TestClockSkew(t *testing.T) {
-	for name, c := range map[string]struct{ before, after time.Duration }{ // how far the replica's clock is ahead
+	for name, c := range map[string]struct{ before, after time.Duration }{ // how far ahead the replica's clock is in each half of the test
 		"in sync":             {},
 		"ahead":               {before: 30 * time.Second, after: 30 * time.Second},
 		"behind":              {before: -30 * time.Second, after: -30 * time.Second},
@@ -59,9 +59,10 @@ func (w *world) issueWithClock(ahead time.Duration) {
 	w.now = now.Add(3 * time.Millisecond)
 }
 
-// In this test, the latest records of replica r2 have not arrived. Signatures made with its
-// credentials within an hour of its last record are reported as not evaluated. Later
-// signatures, and signatures made with other credentials, are reported as undeclared.
+// The latest records of replica r2 have not arrived. Signatures made with its credentials
+// within an hour of its last record are reported as not evaluated, unless they use a new
+// Vault token within logscan.MaxSilence of that record. All other signatures are reported
+// as undeclared.
 func TestLateRecords(t *testing.T) {
 	identityOf := func(replica string) vaultlogtest.Identity {
 		return vaultlogtest.Identity{Accessor: replica, SecretID: replica}

@@ -44,9 +44,8 @@ type exposures struct {
 	*sharedState
 
 	byID map[string]*Finding
-	// alreadyReported holds the IDs of exposures that do not need a separate finding,
-	// because another finding reports the request that caused them and identifies its
-	// sender.
+	// alreadyReported holds the IDs of exposures that need no separate finding, because
+	// another finding already reports the request that caused the exposure and who sent it.
 	alreadyReported map[string]bool
 }
 

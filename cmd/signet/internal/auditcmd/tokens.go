@@ -46,7 +46,7 @@ Files can be plain or gzipped, rotated, from several replicas, and in any order.
 output, values that a spreadsheet would treat as formulas are prefixed with an apostrophe.
 
 The exit code is 0 on success and 3 if the record chain is broken. It is 1 if the records
-do not cover the whole period from --since to --until, so that tokens may be missing.`,
+do not cover the whole period from --since to --until; tokens may then be missing.`,
 		Example: `  signet audit tokens --ring signet-es256 --key-version 3 --since 2026-11-27
   signet audit tokens --audience https://ledger.example.com --since yesterday
   signet audit tokens --client orders -o csv`,
