@@ -107,7 +107,7 @@ func randomTypo(random *rand.Rand, text string) string {
 	case 0: // drop a character
 		pos := random.IntN(len(text))
 		return text[:pos] + text[pos+1:]
-	case 1, 2: // drop punctuation
+	case 1, 2: // drop punctuation, a space or a plural "s"
 		replacements := [][2]string{{"- ", "-"}, {"- ", "  "}, {": ", ":"}, {": ", " "}, {"]", ""}, {"}", ""}, {`"`, ""}, {"s:", ":"}}
 		pair := replacements[random.IntN(len(replacements))]
 		lines[n] = strings.Replace(line, pair[0], pair[1], 1)
@@ -182,9 +182,9 @@ func collectAccess(r *clients.Registry) map[access]bool {
 	return all
 }
 
-// otherFile lets a replica start even if the file under test is rejected. No test token
-// comes from its issuer, which only keeps references to "ci" valid if a typo damages that
-// name.
+// otherFile lets a replica start even if the file under test is rejected. Its issuer keeps
+// references to "ci" valid if a typo damages that name in the file under test. No test
+// token comes from that issuer.
 const otherFile = `issuers: [{name: ci, issuer: "https://elsewhere"}]`
 
 // A replica is a registry whose directory contains the file under test and otherFile.

@@ -124,7 +124,7 @@ func exampleClients(t *testing.T, doc *openapi3.T) (entries string, credentials 
 	t.Helper()
 	// The invalid_client examples use the unregistered ID "nobody".
 	credentials = map[string]integration.Client{"nobody": {ID: "nobody", Secret: "wrong"}}
-	policies, _ := doc.Extensions["x-clients"].([]any) // entries of clients.yaml without secrets
+	policies, _ := doc.Extensions["x-clients"].([]any) // clients.yaml entries that have no secrets yet
 	for _, policy := range policies {
 		entry, _ := policy.(map[string]any)
 		client := integration.NewClient(t, fmt.Sprint(entry["id"]))

@@ -24,7 +24,7 @@ import (
 
 // Read loads a mirror's two files by calling the given function. It returns the issuer from
 // the discovery document and the keys from the JWKS. If only one of the files is readable,
-// Read returns that file's contents along with the error.
+// Read returns the result from that file along with the error.
 func Read(readFile func(name string) ([]byte, error)) (issuer string, set jose.JSONWebKeySet, err error) {
 	var discovery struct{ Issuer string }
 	decodeFile := func(name string, document any) error {
@@ -123,7 +123,7 @@ func discoveryDocument(issuer string, keys []signer.Key) ([]byte, error) {
 	})
 }
 
-// mkdirPublic creates dir and its parents, and makes them world-readable. It sets the mode
+// mkdirPublic creates dir and any missing parents, and makes them world-readable. It sets the mode
 // in a separate call, because the umask on a hardened host would otherwise prevent a web
 // server from reading the directories.
 func mkdirPublic(dir string) error {

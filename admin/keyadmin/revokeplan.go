@@ -43,7 +43,7 @@ type RingRevocation struct {
 	// UpTo is the highest suspect version. Vault can trim only the oldest versions, so all older
 	// versions are deleted too.
 	UpTo     int
-	Affected []AffectedVersion // listed versions that will be deleted, which invalidates their tokens
+	Affected []AffectedVersion // versions listed by Vault that will be deleted, invalidating their tokens
 	// Next is the version that is expected to sign after the revocation. Early indicates
 	// that this version will start signing before its publish_delay has elapsed, so some
 	// verifiers will not have its public key yet.
@@ -102,7 +102,7 @@ func (o *Operator) PlanRevoke(ctx context.Context, opts RevokeOptions) (*Revocat
 			continue
 		}
 		p.Notes.add("kid %s was not found in any configured ring; if that is unexpected, check it against `signet keys list`. The kid stays revoked even if its key is restored from a backup. "+
-			"If it belongs to a retired version that is not yet trimmed, specify the ring and version to delete that version", kid)
+			"If it belongs to a retired version that is not yet trimmed, delete that version by specifying its ring and version number", kid)
 	}
 	p.AllKIDs = r.union(p.suspectKIDs)
 	return p, nil
@@ -163,8 +163,8 @@ func (p *RevocationPlan) lowerBound(ring *RingRevocation, r *revokedSet) int {
 	state := ring.state
 	latest := state.Key.Latest
 	if p.requested.Above > 0 {
-		// An explicit Above option takes precedence. Otherwise, a rerun while Redis is
-		// unavailable would add a second version.
+		// An explicit Above option takes precedence, so that a rerun while Redis is
+		// unavailable does not add a second version.
 		//
 		// A value greater than the latest version would cause the ring to be rotated
 		// repeatedly, so cap it. findInRing rejects such a value, except when the operator
@@ -216,10 +216,10 @@ func (o *Operator) addSteps(r *RingRevocation, revokedKIDs []string) {
 	}
 }
 
-// newMinimum returns the version to which the ring's minimum versions must be raised. This
-// is the lowest listed version that is greater than r.Above and greater than every revoked
-// version. If there is no such version, it is the version that the next rotation will
-// create.
+// newMinimum returns the new min_encryption_version and min_decryption_version. This is the
+// lowest version listed by Vault that is greater than r.Above and greater than every
+// revoked version. If there is no such version, it is the version that the next rotation
+// will create.
 //
 // The pending result is false once Vault has deleted all suspect and revoked versions. The
 // revokedKIDs argument supplements state's copy of the revocation list, which is incomplete

@@ -38,15 +38,15 @@ func (j *Journal) RecordIntent(batch []*signer.Request) (id uint64, references [
 }
 
 // writeIntents writes a batch's intent records. The upTo result is the number of bytes that
-// must be synced before signing. It is read while j.mu is held, so that it excludes the
-// bytes of later batches. Otherwise [file.sync] could overlook a failed fsync that covered
+// must be synced before signing. That number is read while j.mu is held, so that it
+// excludes later batches. Otherwise [file.sync] could overlook a failed fsync that covered
 // this batch.
 func (j *Journal) writeIntents(batch []*signer.Request) (id uint64, references []string, upTo int64, err error) {
 	now := j.cfg.Now()
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.gather()
-	first := j.seq + uint64(len(j.queue)) + 1 // the queued records come first
+	first := j.seq + uint64(len(j.queue)) + 1 // the batch ID; queued records precede the batch
 	records := make([]audit.Record, len(batch))
 	for i, request := range batch {
 		records[i] = request.Record
@@ -82,7 +82,7 @@ func (j *Journal) RecordOutcome(batch uint64, requestID string, outcomes []audit
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.queue = append(j.queue, r) // stays queued until it can be written
-	_ = j.write(nil)             // write logs and counts any error
+	_ = j.write(nil)             // j.write itself logs and counts any error
 }
 
 // outcomeRecord builds a batch's outcome record. It sets Outcome if all outcomes are equal, and

@@ -24,7 +24,7 @@ import (
 func Run(t *testing.T, vault *integration.Vault) {
 	t.Helper()
 	// The parallel checks are grouped so that they finish before Vault is sealed.
-	t.Run("Open", func(t *testing.T) {
+	t.Run("Unsealed", func(t *testing.T) {
 		for _, group := range []map[string]func(*testing.T, *suite){loginChecks, leaseChecks, requestChecks} {
 			for name, check := range group {
 				t.Run(name, func(t *testing.T) {
@@ -133,7 +133,7 @@ func (s *suite) call(t *testing.T, token, method, path string, body any, header 
 	return out
 }
 
-// callAsRoot sends a request with the root token and fails the test unless it succeeds.
+// callAsRoot sends a request with the root token. It fails the test if the request fails.
 func (s *suite) callAsRoot(t *testing.T, method, path string, body any) response {
 	t.Helper()
 	out := s.call(t, s.vault.RootToken, method, path, body)

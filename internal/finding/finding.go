@@ -20,7 +20,7 @@ const (
 // A Finding describes a problem or a check that could not run.
 type Finding struct {
 	Severity Severity `json:"severity"`
-	// Where is the location of the problem. It can be a setting such as
+	// Where locates the problem. It can be a setting such as
 	// rings[0].publish_delay, a Vault path or identity, a key ring, or a server. It is
 	// empty if the problem applies to a whole file.
 	Where string `json:"where"`

@@ -67,10 +67,10 @@ func sortedPair(certPEM, keyPEM []byte) (tls.Certificate, error) {
 	return best, nil
 }
 
-// preferLeaf reports whether certificate a should be presented rather than b when both match
-// the key. It first prefers a non-CA certificate, because some users reuse the CA's key for its
-// first leaf. It then prefers a certificate whose validity period has begun, and finally the
-// one that expires later.
+// preferLeaf reports whether certificate a should be presented rather than b when both
+// match the key. It first prefers a non-CA certificate, because some users reuse a CA's key
+// for the first leaf that the CA issues. It then prefers a certificate whose validity
+// period has begun, and finally the one that expires later.
 func preferLeaf(a, b *x509.Certificate) bool {
 	if a.IsCA != b.IsCA {
 		return b.IsCA

@@ -350,8 +350,8 @@ func TestEveryAttemptIsJournaled(t *testing.T) {
 }
 
 // The reference that is sent with a canary is the hash of the previous journal record.
-// Vault writes it to its audit log, which can later prove that the journal's hash chain up
-// to the canary has not been modified.
+// Vault writes the hash to its audit log, which can later prove that the journal's hash
+// chain up to the canary has not been modified.
 func TestCanaryReferenceIsPreviousRecordHash(t *testing.T) {
 	s, key := newSpyWithKey()
 	key.KID = thumbprint

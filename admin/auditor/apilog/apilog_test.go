@@ -66,7 +66,7 @@ func TestFormats(t *testing.T) {
 	logCases{
 		"JSON":                    {`{"kid":"k","list":[{},{}],"claims":{"jti": "a"}}` + "\n" + `{"jti":null}`, "1 a k"},
 		"JSON in a string":        {`{"log":"{\"jti\": \"a\", \"kid\":\"k\"}\n"}`, "1 a k"},
-		"JSON in bare quotes":     {`200 "{"jti":"a","iss":"i"}" "curl"`, "1 a - i"},
+		"quoted, unescaped JSON":  {`200 "{"jti":"a","iss":"i"}" "curl"`, "1 a - i"},
 		"pretty-printed JSON":     {"[\n  {\n    \"jti\": \"a\",\n    \"kid\": \"k\"\n  },\n  {\n    \"jti\": \"b\"\n  }\n]\n", "2 a k; 6 b"},
 		"list of objects":         {`[{"jti":"a"}, {"kid":"k","jti":"b"}]`, "1 a; 1 b k"},
 		"list of lines":           {`{"values":[["1","jti=a"],["2","jti=b kid=k"]]}`, "1 a; 1 b k"},
@@ -119,7 +119,7 @@ func TestOwnKIDIsRecognizedByValue(t *testing.T) {
 	logCases{
 		"unknown wrapper":      {"jti=a kid=Just OWN", "1 a OWN"},
 		"different field name": {`{"jti":"a","key":"OWN","iss":"i"}`, "1 a OWN i"},
-		"with a foreign kid":   {"kid=k jti=a signed by OWN.", "1 a OWN"},
+		"with an unknown kid":  {"kid=k jti=a signed by OWN.", "1 a OWN"},
 		"in another element":   {`[{"jti":"a","kid":"k"},{"jti":"b","key":"OWN"}]`, "1 a k; 1 b OWN"},
 		"in another column":    {"jti,key\na,OWN", "2 a OWN"},
 		"part of a word":       {"jti=a kid=k xOWN", "1 a k"},

@@ -31,8 +31,8 @@ type lexer struct {
 	// It is assumed to be the log's field delimiter.
 	delimiter byte
 	// strayUntil holds an offset for each kind of quote. Before that offset, the quote is
-	// treated as punctuation and cannot start a string. Without it, every unclosed quote
-	// would cause a rescan, and lexing would take quadratic time.
+	// treated as punctuation and cannot start a string. Without strayUntil, every unclosed
+	// quote would cause a rescan, and lexing would take quadratic time.
 	strayUntil [len(quotes)]int
 }
 
@@ -100,8 +100,8 @@ func (l *lexer) unquotedLen() int {
 }
 
 // stringLen returns the length of the quoted string at the start of text. If the closing
-// quote is missing or is immediately followed by a word, ok is false and n is the number of
-// bytes examined.
+// quote is missing or is immediately followed by a word, "{" or "/", then ok is false and n
+// is the number of bytes examined.
 func stringLen(text []byte) (n int, ok bool) {
 	quote := text[0]
 	for i := 1; i < len(text); i++ {

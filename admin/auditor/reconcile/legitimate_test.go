@@ -159,7 +159,7 @@ var legitimateEvents = map[string]func(w *world){
 		w.derive(macKey, mackeys.Label)
 		w.recordDerived(macKey, w.derive(macKey, mackeys.Label))
 	},
-	"logins without signatures, and a renewal": func(w *world) {
+	"login and token renewal, but no signing": func(w *world) {
 		w.logIn("auth/approle/login", attacker)
 		w.logIn("auth/token/renew-self", vaultlogtest.Identity{})
 	},
@@ -177,7 +177,7 @@ var legitimateEvents = map[string]func(w *world){
 		w.requestWith("update", "transit/keys/"+ring+"/trim", map[string]any{"min_available_version": "2"}).setResponseState(keyState{minDecryption: 2, minEncryption: 2})
 		w.version = 2
 	},
-	"minimum version raised, no response": func(w *world) {
+	"min_decryption_version raised, no response": func(w *world) {
 		w.requestWith("update", "transit/keys/"+ring+"/config", map[string]any{"min_decryption_version": "2"}).responded = false
 	},
 	"deletion disallowed": func(w *world) {
@@ -207,8 +207,8 @@ var legitimateEvents = map[string]func(w *world){
 		w.request("list", "transit/keys/")
 		w.request("list", "sys/raw/logical")
 	},
-	// The signet-key-operator policy is included because operators are free to edit it.
-	// `signet vault init` creates the policy but never overwrites it.
+	// This case includes the signet-key-operator policy because operators are free to edit
+	// it. `signet vault init` creates the policy but never overwrites it.
 	"changes to other teams' keys, policies, roles and mounts": func(w *world) {
 		for _, path := range []string{
 			"transit/sign/billing", "transit/encrypt/billing", "transit/datakey/plaintext/billing", "transit/random/32", "transit/hash/sha2-256",

@@ -52,7 +52,7 @@ func TestTokensByAllDimensions(t *testing.T) {
 	}
 }
 
-// This test covers every event type other than tokens, as well as canaries with every
+// This test covers most event types other than tokens, including canaries with every
 // possible outcome.
 func TestOtherEvents(t *testing.T) {
 	j := newJournal(report.Config{})
@@ -186,8 +186,8 @@ func TestOthers(t *testing.T) {
 		t.Errorf("got values %+v with total %d, want 5 and 4 with total 17", d.Values, d.Total)
 	}
 	const (
-		hidden    = 3 + 2     // third and fourth clients
-		untracked = 1 + 1 + 1 // last three clients
+		hidden    = 3 + 2     // tokens of the third and fourth clients
+		untracked = 1 + 1 + 1 // tokens of the last three clients
 	)
 	o := d.Others
 	if o == nil || o.Values != 2 || o.Untracked != untracked || o.Total != hidden+untracked {

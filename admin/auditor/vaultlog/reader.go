@@ -61,10 +61,10 @@ type Reader struct {
 	seed         maphash.Seed
 	emptyHash    emptyHash
 
-	trailingZeros  []Problem // NUL bytes found at the ends of files
-	gapOpen        bool      // the last gap extends to the next readable line
-	suspects       []suspectLine
-	closedSuspects int // number of suspects that are already followed by a readable line
+	trailingZeros  []Problem     // NUL bytes found at the ends of files
+	gapOpen        bool          // the last gap extends to the next readable line
+	suspects       []suspectLine // damaged lines that Vault may not have written
+	closedSuspects int           // how many suspects already have a readable line after them
 }
 
 type pendingRequest struct {

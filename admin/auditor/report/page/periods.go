@@ -105,8 +105,8 @@ func splitVersion(value string) (ring string, version int, ok bool) {
 	return value[:i], version, err == nil
 }
 
-// ringSection returns the section that plots the ring with the given index and name. The
-// caller passes one series per key version, oldest first.
+// ringSection returns the section that plots the i'th ring. The caller passes one series
+// per key version, oldest first.
 func ringSection(i int, name string, all []htmlpage.Series, c timeAxis) htmlpage.Section {
 	const maxLegend = 12 // maximum number of versions in the legend
 	s := htmlpage.Section{
@@ -186,8 +186,8 @@ func securitySection(r *report.Report, c timeAxis) htmlpage.Section {
 		d := r.Dimension(row.dimension)
 		var periods [][]report.Count
 		for _, v := range d.Values {
-			// Most unusual refreshes are caused by lost responses, so plot only those that
-			// are security events.
+			// Lost responses cause most of the unusual refreshes, so plot only the
+			// refreshes that are security events.
 			if row.dimension != report.Refresh || report.IsSecurityEvent(v.Value) {
 				periods = append(periods, v.Periods)
 			}

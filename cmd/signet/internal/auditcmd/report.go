@@ -38,7 +38,7 @@ func newReportCommand() *cobra.Command {
   - a sign-off page with the verdict, revoked keys, accepted findings, the origin of each
     key, and the limits of what the logs can show
   - tokens by client, audience, ring, key version and grant
-  - rejected requests, failed authentications and revocations
+  - revocations, rejected requests and failed authentications
   - refresh token reuse and other security events
   - the age of each key version, compared with its rotation period and with the two-year
     cryptoperiod (NIST SP 800-57)
@@ -63,7 +63,7 @@ with the columns period, dimension, value and count.
 
 If Vault's log is unhashed, the command also checks that every signature has an issuance
 record, as "signet audit reconcile" does. A hashed log is reconciled only if you pass
---reconcile or --seen. Otherwise, the report begins by showing how to run that check.
+--reconcile or --seen. Without those flags, the report first shows how to run the check.
 
 The exit code is 3 if the record chain is broken, and 1 if no records fall between --since
 and --until. If the logs were reconciled, the exit code is also 3 if there are findings,
