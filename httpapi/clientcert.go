@@ -39,8 +39,9 @@ func forwardedThumbprint(c *call, trusted bool) (string, error) {
 	return clients.Thumbprint(der), nil
 }
 
-// parseClientCert decodes a single certificate from a byte sequence (RFC 9440 section 2.1)
-// or from URL-encoded PEM, as nginx sends it. It returns nil for anything else.
+// parseClientCert decodes a single certificate from a structured-field byte sequence (RFC
+// 9440 section 2.1) or from URL-encoded PEM, which nginx sends. It returns nil for anything
+// else.
 func parseClientCert(value string) []byte {
 	if encoded, ok := strings.CutPrefix(value, ":"); ok {
 		encoded, closed := strings.CutSuffix(encoded, ":")

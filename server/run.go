@@ -68,7 +68,7 @@ func (s *service) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	api := map[string]*server{"public": public} // keyed by the listener's name in the log
+	api := map[string]*server{"public": public} // keyed by listener name, as logged
 	if s.cfg.Listen.MTLS.Address != "" {
 		if api["mtls"], err = s.listenMTLS(ctx, public, slots); err != nil {
 			return errors.Join(err, public.listener.Close())

@@ -79,9 +79,9 @@ func TestTimesOutOfRange(t *testing.T) {
 		f.redis.uses[f.kid("es", 1)] = redisstate.KIDUse{Issued: 1, LastIssued: at}
 		listing := f.list()
 		listed := map[string]time.Time{
-			"revocation":         listing.Revoked[0].At.Time,
-			"creation of hs 1":   findVersion(t, listing, "hs", 1).CreatedAt.Time,
-			"last token of es 1": findVersion(t, listing, "es", 1).Usage.LastIssued.Time,
+			"revocation":                 listing.Revoked[0].At.Time,
+			"creation of hs version 1":   findVersion(t, listing, "hs", 1).CreatedAt.Time,
+			"last token of es version 1": findVersion(t, listing, "es", 1).Usage.LastIssued.Time,
 		}
 		for entry, got := range listed {
 			if !got.IsZero() {

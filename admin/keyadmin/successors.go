@@ -70,8 +70,8 @@ func (state *ringState) isRecent(version int) bool {
 const planningTime = 2 * time.Second
 
 // awaitOtherPlans gives concurrent runs time to finish planning before all versions of an
-// HS256 ring are revoked. Any run that builds its plan after the successor is added has to
-// treat the successor as suspect.
+// HS256 ring are revoked. A run that builds its plan after the successor is added cannot
+// tell that the successor is recent, and has to treat it as suspect.
 func (o *Operator) awaitOtherPlans(ctx context.Context, p *RevocationPlan) {
 	isSymmetric := func(r RingRevocation) bool { return r.state.Config.Algorithm.Symmetric() }
 	if p.requested.allVersions() && slices.ContainsFunc(p.Rings, isSymmetric) {

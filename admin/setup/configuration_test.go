@@ -100,9 +100,9 @@ func TestConfigurationRejectsInvalidOptions(t *testing.T) {
 	}
 }
 
-// The service runs without the environment of `signet init`, so values taken from that
-// environment must be saved. A CA bundle that only its owner can read is copied, whereas a
-// world-readable bundle is referenced at its original path.
+// The service does not inherit the environment in which `signet init` ran, so values taken
+// from that environment must be saved. A CA bundle that only its owner can read is copied,
+// whereas a world-readable bundle is referenced at its original path.
 func TestConfigurationFromEnvironment(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -22,8 +22,8 @@ import (
 type ReadAfterWriteClient struct {
 	transit.ReadWriter
 
-	// created holds the time at which each path was written. An entry also applies to all
-	// paths below its own, and the entry for the empty path applies to all of Vault.
+	// created holds the time at which each path was written. An entry also covers all
+	// subpaths, and the entry for the empty path covers all of Vault.
 	created   map[string]time.Time
 	lastWrite time.Time
 }
@@ -68,8 +68,8 @@ func (c *ReadAfterWriteClient) retry(ctx context.Context, path string, send func
 func (c *ReadAfterWriteClient) mayBeLag(path string, err error) bool {
 	switch {
 	case errors.Is(err, vaultapi.ErrNotMounted), hasMessage(err, "no mount entry found"):
-		// A mount is created by writing to a different path from the one requested, so any
-		// recent write could explain the error.
+		// A mount is created by a write to sys/, not to the requested path, so any recent
+		// write could explain the error.
 		return c.isNew(path) || time.Since(c.lastWrite) < maxStandbyLag
 	case errors.Is(err, vaultapi.ErrLoginRejected), errors.Is(err, vaultapi.ErrPermissionDenied):
 		// The standby may not yet have the SecretID or the new token. Retrying cannot

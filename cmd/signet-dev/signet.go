@@ -86,7 +86,7 @@ func (p program) runSignet(ctx context.Context, configPath, logLevel string) err
 // signetLog forwards signet's log, dropping warnings about the fake Vault and Redis.
 type signetLog struct {
 	out  io.Writer
-	line []byte // current line, until it is complete
+	line []byte // buffers the current line until it is complete
 }
 
 // fakeBackendWarning matches log lines from signet's deployment checks, which can be

@@ -33,7 +33,8 @@ func TestRestoreUnderSentinel(t *testing.T) {
 	backup := filetest.Read(t, dumpFile)
 	_, newSession := mustLogin(t, store)
 
-	// Start the primary without its append-only file, so that it loads the backup.
+	// Stop everything, then restart the primary without its append-only file so that it
+	// loads the backup.
 	for _, server := range slices.Concat(s.sentinels, s.servers) {
 		server.Stop(t)
 	}

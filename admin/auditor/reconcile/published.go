@@ -10,8 +10,9 @@ import (
 )
 
 // publishedKeys determines which keys were trusted by verifiers during the audit period.
-// Each JWKS record lists the keys that a replica published. It remains in effect until the
-// replica's next JWKS record or, if there is none, until the replica's last record.
+// Each JWKS record lists the keys that a replica published. The list remains in effect
+// until the replica's next JWKS record or, if there is none, until its last record of any
+// kind.
 type publishedKeys struct {
 	*sharedState
 
@@ -38,7 +39,8 @@ func (p *publishedKeys) end(replica string, at time.Time) {
 	}
 }
 
-// finish adds the notes. It must be called after the last record has been read.
+// finish adds notes that list the trusted keys. It must be called after the last record has
+// been read.
 func (p *publishedKeys) finish() {
 	for replica := range p.current {
 		p.end(replica, p.replicas.byName[replica].last)

@@ -66,8 +66,8 @@ func readVaultLog(t *testing.T, c *report.Collector, path string, filter vaultlo
 	readLogs(t, c, noRecords, logscan.Source{Paths: []string{path}}, filter)
 }
 
-// readLogs feeds the issuance records and Vault's audit log to a Collector in the same way
-// as the reconcile package.
+// readLogs feeds the issuance records and Vault's audit log to a Collector, as the
+// reconcile package does.
 func readLogs(t *testing.T, c *report.Collector, recordSource, vaultSource logscan.Source, filter vaultlog.Filter) {
 	t.Helper()
 	logs, err := logmerge.Open(recordSource, vaultSource, filter)
@@ -136,7 +136,7 @@ func TestBrokenRecords(t *testing.T) {
 }
 
 // The report's notes must mention that older records are missing, and must mention any
-// batches that could not be counted as a result.
+// batches that are therefore not counted.
 func TestMissingRecords(t *testing.T) {
 	rows := bytes.SplitAfter(encodeChain(sampleRecords()...), []byte{'\n'})
 	r := reportFromRecords(t, filetest.New(t, "first-record-missing", bytes.Join(rows[1:], nil)))
@@ -214,7 +214,7 @@ func TestReadDuringChange(t *testing.T) {
 	request(vaultlogtest.Request{
 		Time: logStart.Add(time.Second), Duration: time.Second, Path: path + "/config", Data: []byte(`{"min_decryption_version":2,"min_encryption_version":2}`),
 	}, 2)
-	// Move the response to the configuration change so that it follows the second read.
+	// Move the configuration change's response so that it follows the second read.
 	responseAt := bytes.LastIndex(log.Bytes(), []byte(`{"auth"`))
 	response := bytes.Clone(log.Bytes()[responseAt:])
 	log.Truncate(responseAt)

@@ -118,8 +118,8 @@ func scanLine(tb testing.TB, line string) ([]entry, vaultlog.Stats) {
 }
 
 // A value of an unexpected type is either treated as missing or kept as raw JSON, but every
-// element of a batch must still yield an item. The responses here are empty, so they look
-// like wrapped responses and all items are treated as signed.
+// element of a batch must still yield an item. The responses here are empty, as they are
+// with Vault's response wrapping, so all items are treated as signed.
 func TestUnexpectedValues(t *testing.T) {
 	for request, want := range map[string][]item{
 		`{"batch_input":[{"reference":"r","input":"i"},{},null,7,{"input":null,"x":{"input":"no"}}]}`: {
@@ -154,11 +154,11 @@ func TestInvalidLines(t *testing.T) {
 
 func FuzzLog(f *testing.F) {
 	for i, line := range realLines(f) {
-		if i%8 < 2 { // use one in four request/response pairs as a seed
+		if i%8 < 2 { // use every fourth request/response pair as a seed
 			f.Add(line)
 		}
 	}
-	// Add lines as container runtimes frame them: a CRI line that is split into two
+	// Add lines in the log formats of container runtimes: a CRI line that is split into two
 	// fragments, and a Docker line.
 	f.Add([]byte("2026-03-01T12:00:00.1Z stdout P {\"request\":{\"id\"\n2026-03-01T12:00:00.1Z stdout F :\"x\"}}\n"))
 	f.Add([]byte(`{"log":"{\"request\":{}}\n","stream":"stdout","time":"t"}`))

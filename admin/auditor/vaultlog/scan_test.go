@@ -72,8 +72,8 @@ func check[T comparable](tb testing.TB, name string, got, want T) {
 }
 
 // batchLog returns a log of n signing requests, one second apart and numbered consecutively
-// from the given number. Each request has two items, and only the first item is signed. The
-// request's number appears in its ID and in the input and reference of the signed item.
+// starting at first. Each request has two items, only one of which is signed. The request's
+// number appears in its ID and in the signed item's input and reference.
 func batchLog(tb testing.TB, cfg vaultlogtest.Config, first, n int) []byte {
 	tb.Helper()
 	var b bytes.Buffer
@@ -227,8 +227,8 @@ func TestRealLog(t *testing.T) {
 	}
 }
 
-// The log is scanned once with each of four filters. For each path, a bit mask lists the
-// scans that must return it.
+// The log is scanned four times, each with a different filter. For each path, a bit mask
+// specifies which scans must return it.
 func TestFilter(t *testing.T) {
 	const (
 		allKeys    = 1 << iota // all keys in the "transit" mount
@@ -243,8 +243,8 @@ func TestFilter(t *testing.T) {
 		path  string
 		scans int
 	}{
-		// Requests that sign, import or restore match for any key or mount, because the key
-		// could be a copy of a Signet key.
+		// Sign, import and restore requests match regardless of key or mount, because the
+		// key could be a copy of a Signet key.
 		{"transit/sign/signet-es256", allKeys | oneKey | otherMount},
 		{"transit/sign/signet-es256/sha2-512", allKeys | oneKey | otherMount},
 		{"transit/sign/other", allKeys | oneKey | otherMount},
@@ -529,12 +529,12 @@ func TestOmittedMessage(t *testing.T) {
 		format      string // %s is the message
 		placeholder string // replaces the message; if empty, the member is removed
 	}{
-		"journalctl":           {`{"PRIORITY":"6","MESSAGE":%s,"_SYSTEMD_UNIT":"vault.service"}`, `null`},
-		"Filebeat":             {`{"message":%s,"systemd":{"unit":"vault.service"},"event":{"kind":"event"}}`, `null`},
-		"OpenTelemetry":        {`{"body":{"kvlistValue":{"values":[{"key":"MESSAGE","value":%s},{"key":"_SYSTEMD_UNIT","value":{"stringValue":"vault.service"}}]}}}`, `{}`},
-		"Elasticsearch":        {`{"_index":"logs","_source":{"message":%s,"container_name":"vault.service"}}`, `null`},
-		"entry read too early": {`{"__REALTIME_TIMESTAMP":"1","_SYSTEMD_UNIT":"vault.service","MESSAGE":%s}`, ``},
-		"no unit":              {`{"MESSAGE":%s}`, `null`},
+		"journalctl":        {`{"PRIORITY":"6","MESSAGE":%s,"_SYSTEMD_UNIT":"vault.service"}`, `null`},
+		"Filebeat":          {`{"message":%s,"systemd":{"unit":"vault.service"},"event":{"kind":"event"}}`, `null`},
+		"OpenTelemetry":     {`{"body":{"kvlistValue":{"values":[{"key":"MESSAGE","value":%s},{"key":"_SYSTEMD_UNIT","value":{"stringValue":"vault.service"}}]}}}`, `{}`},
+		"Elasticsearch":     {`{"_index":"logs","_source":{"message":%s,"container_name":"vault.service"}}`, `null`},
+		"no MESSAGE member": {`{"__REALTIME_TIMESTAMP":"1","_SYSTEMD_UNIT":"vault.service","MESSAGE":%s}`, ``},
+		"no unit":           {`{"MESSAGE":%s}`, `null`},
 	} {
 		for _, unit := range []string{"vault.service", "backup.service"} {
 			var log []string
@@ -575,7 +575,7 @@ func TestNotices(t *testing.T) {
 		program, otherProgram string // the programs that write notice and otherNotice
 		notice                string
 		otherNotice           string
-		want                  string // the fix that the problem should suggest
+		want                  string // the fix that the problem description should suggest
 	}{
 		"not printable": {shortFormat, "vault", "backup", "[4.2K blob data]", "[4.2K blob data]", "journalctl --all"},
 		"dropped": {
@@ -700,8 +700,9 @@ func TestCorruptGzip(t *testing.T) {
 	}
 }
 
-// In a hashed log, a failed HMAC can be recognized only by the hash of the empty string.
-// Until that hash has been learned from the log, every HMAC is treated as signed.
+// In a hashed log, the only sign of a failed HMAC is that its result is the hash of the
+// empty string. Until that hash has been learned from the log, every HMAC is treated as
+// signed.
 func TestHashedHMACs(t *testing.T) {
 	goodItem, failedItem := vaultlogtest.Item{Input: "i"}, vaultlogtest.Item{Input: "j", Error: "no"}
 	signature := vaultlogtest.Batch{Key: "k", Version: 1, Items: []vaultlogtest.Item{goodItem}}
@@ -959,8 +960,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// Anyone who creates a token manually controls its metadata, so the metadata must be
-// ignored.
+// The metadata of a manually created token must be ignored, because the token's creator
+// controls it.
 func TestManualToken(t *testing.T) {
 	for want, identity := range map[string]vaultlogtest.Identity{
 		"the issuer (signet-issuer) of app1": {Host: "app1"},

@@ -46,8 +46,8 @@ var errNotConfirmed = errors.New("not confirmed; no changes were made")
 // steps, such as after revoking all keys but before creating a new one.
 func IgnoreBrokenPipe() { signal.Ignore(syscall.SIGPIPE) }
 
-// Confirm prints the question and prompts the user to type a confirmation word, the want
-// argument. It returns an error on any other input. With --yes, it does not prompt. It also
+// Confirm prints the question and prompts the user to type the confirmation word given in
+// want. It returns an error on any other input. With --yes, it does not prompt. It also
 // calls [IgnoreBrokenPipe] so that SIGPIPE cannot interrupt the changes that follow.
 func (o *PlanOptions) Confirm(ctx context.Context, in io.Reader, out io.Writer, question, want string) error {
 	IgnoreBrokenPipe()

@@ -301,7 +301,7 @@ func TestServeReloadsVaultCA(t *testing.T) {
 }
 
 // A replica waits for Vault to be unsealed, because it needs the keys. It does not wait for
-// Redis, because it can sign without it.
+// Redis, which is not needed for signing.
 func TestServeWaitsForVault(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)
@@ -335,8 +335,8 @@ func TestServeWaitsForVault(t *testing.T) {
 	}
 }
 
-// Errors that only an operator can fix make the replica exit immediately. It must still write a
-// stop record, because it did not crash.
+// Errors that only an operator can fix make the replica exit immediately. The replica must
+// still write a stop record, because it did not crash.
 func TestServeFatalErrors(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)
