@@ -12,8 +12,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// keyLayouts returns one render function for each way to write a list of keys in YAML. The
-// output is the value of a setting that is indented by four spaces.
+// keyLayouts returns one render function for each way to write a list of keys in YAML. Each
+// function assumes that the setting's name is indented by four spaces.
 func keyLayouts(t *testing.T) map[string]func(seeds []byte) string {
 	t.Helper()
 	join := func(seeds []byte, separator string, render func(seed byte) string) string {
@@ -63,6 +63,7 @@ func seedsOf(t *testing.T, source clients.KeySource) (seeds []byte) {
 	return seeds
 }
 
+// After a rejected edit, only keys that appear in both versions of the file remain valid.
 func TestRejectedEditKeepsKeysIndividually(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ before, after, want []byte }{

@@ -11,8 +11,8 @@ import (
 	"signet/issuer"
 )
 
-// smallBody is the size in bytes of the largest body that a bodyLimiter does not track.
-// Nearly all bodies are smaller than this.
+// maxUntrackedBody is the size in bytes of the largest body that a bodyLimiter does not
+// track. Nearly all bodies are smaller than this.
 const smallBody = 8 << 10
 
 // A bodyLimiter bounds the total memory held by partially read request bodies. Sending a

@@ -21,8 +21,8 @@ type Balancer struct {
 // address.
 var exampleServer = regexp.MustCompile(`(?m)^ *server .*example\.com.*\n`)
 
-// StartBalancer starts HAProxy in front of the replicas. All requests go to the first
-// replica while it is healthy.
+// StartBalancer starts HAProxy in front of the replicas. Ordinary token requests go to the
+// first replica while it is healthy and not saturated.
 func StartBalancer(t testing.TB, replicas ...*Signet) *Balancer {
 	t.Helper()
 	haproxy := NeedProgram(t, "haproxy", "haproxy")

@@ -11,8 +11,8 @@ import (
 )
 
 // TestRunbooks pastes the commands from the key rotation, incident response and recovery
-// pages into a shell and runs them against a devstack. It uses only one shell, because the
-// commands are destructive and cannot be repeated.
+// pages into a shell and runs them against a devstack. It uses only the first of the
+// supported shells, because the commands are destructive and cannot be repeated.
 func TestRunbooks(t *testing.T) {
 	t.Parallel()
 	integration.NeedProgram(t, "curl", "curl")

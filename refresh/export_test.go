@@ -5,9 +5,9 @@ import "slices"
 // Pipelined is the interface through which a store batches commands.
 type Pipelined = pipelinedClient
 
-// WrapPipelined replaces the store's Pipelined with a wrapper. It must be called before the
-// store is used. Unlike a Redis client hook, which runs after batching, the wrapper has
-// access to each caller's context.
+// WrapPipelined replaces the store's Pipelined with a wrapper. Call it before using the
+// store. Unlike a Redis client hook, which runs after batching, the wrapper has access to
+// each caller's context.
 func (s *Store) WrapPipelined(wrap func(Pipelined) Pipelined) { s.pipelined = wrap(s.pipelined) }
 
 // Reparse parses and re-encodes a token.

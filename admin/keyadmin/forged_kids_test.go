@@ -9,12 +9,12 @@ import (
 	"signet/signer"
 )
 
-// Vault cannot supply the kid of version 1, and the record in Redis has been forged to hold
+// Vault cannot supply the kid of version 1, and the entry in Redis has been forged to hold
 // the kid of an uncompromised key. That kid must not be revoked, and the plan must include
 // a note about it.
 //
-// In the last case, the operator deliberately revokes that other key by its kid. The forged
-// record must not cause the "hs" ring to be included in the revocation.
+// In the last test case, the operator deliberately revokes the uncompromised key by its
+// kid. The forged entry must not pull the "hs" ring into the revocation.
 func TestRevokeWithForgedKID(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -98,9 +98,9 @@ func TestRevokeWithForgedKID(t *testing.T) {
 	}
 }
 
-// The record for the "hs" ring is forged to hold the kid of a version in the "hs2" ring.
-// Vault cannot derive the kid of either version. The "hs2" version was not selected for
-// revocation, so its kid must not be revoked.
+// The Redis entry for the "hs" ring is forged to hold the kid of a version in the "hs2"
+// ring. Vault cannot derive the kid of either version. The "hs2" version was not selected
+// for revocation, so its kid must not be revoked.
 func TestRevokeAllIgnoresOtherRings(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringConfig("hs", signer.HS256), ringConfig("hs2", signer.HS256))
@@ -120,7 +120,7 @@ func TestRevokeAllIgnoresOtherRings(t *testing.T) {
 }
 
 // A kid that is known only from Redis could belong to an unreadable ring, so it must not be
-// revoked until all rings are readable. The steps in Vault must still be performed
+// revoked until all rings are readable. The revocation's Vault steps must still run
 // immediately.
 func TestRevokeRecordedKIDWithUnreadableRing(t *testing.T) {
 	t.Parallel()

@@ -121,8 +121,8 @@ func recode(in, out any) error {
 	return json.Unmarshal(text, out)
 }
 
-// A fixture holds a correctly configured fake Vault and the three connections used to check
-// it.
+// A fixture holds a correctly configured fake Vault and the three connections that the
+// check uses.
 type fixture struct {
 	vault                    *vaulttest.Fake
 	issuer, keeper, operator *fakeConn
@@ -132,7 +132,7 @@ type fixture struct {
 
 const macKey = "signet-refresh"
 
-// newFixture returns a Vault with the rings es (ES256), ed (Ed25519) and hs (HS256), the
+// newFixture returns a fixture with the rings es (ES256), ed (Ed25519) and hs (HS256), the
 // refresh token MAC key, and identities with exactly the permissions that they need.
 func newFixture(t *testing.T) *fixture {
 	t.Helper()

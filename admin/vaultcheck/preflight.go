@@ -27,7 +27,8 @@ type Preflight struct {
 // several hundred sequential requests.
 const preflightTimeout = 30 * time.Second
 
-// NewPreflight returns a Preflight that runs the given check on the replica's own connection.
+// NewPreflight returns a Preflight that runs the given check over the replica's own Vault
+// connection.
 func NewPreflight(check Config, conn transit.Vault, logger *slog.Logger, metrics prometheus.Registerer) *Preflight {
 	check.Issuer = conn
 	check.WithoutSignatures = true
@@ -47,8 +48,8 @@ func NewPreflight(check Config, conn transit.Vault, logger *slog.Logger, metrics
 // at debug level, because the connection already logs its own login failures.
 var errNoLogin = errors.New("not logged in to Vault yet")
 
-// Run retries the check with exponential backoff until it completes. It returns an error only
-// if ctx is done first.
+// Run retries the check with exponential backoff until an attempt completes. It returns an
+// error only if ctx is done first.
 func (p *Preflight) Run(ctx context.Context) error {
 	backoff := time.Second
 	for {

@@ -85,8 +85,7 @@ func podValue(t *testing.T) string {
 	return string(values)
 }
 
-// sortLists sorts the lists in pod whose order is not significant, so that pods can be
-// compared.
+// sortLists sorts pod's order-insensitive lists, so that pods can be compared.
 func sortLists(pod *core.PodSpec) {
 	slices.SortFunc(pod.Containers, func(a, b core.Container) int { return strings.Compare(a.Name, b.Name) })
 	slices.SortFunc(pod.Volumes, func(a, b core.Volume) int { return strings.Compare(a.Name, b.Name) })
@@ -144,7 +143,7 @@ func apiServerFiles(t *testing.T, pod *core.PodSpec) []string {
 		t.Errorf("got CA certificate from ConfigMap %s, want kube-root-ca.crt", name)
 	}
 	dir := mounts[mount].MountPath
-	return []string{dir + "/" + token.Path, dir + "/ca.crt"} // ca.crt is the key in that ConfigMap
+	return []string{dir + "/" + token.Path, dir + "/ca.crt"} // ca.crt is an entry in that ConfigMap
 }
 
 // TestSidecar checks the `signet token` sidecar example in docs/kubernetes.md. The pod must be

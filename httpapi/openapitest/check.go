@@ -121,8 +121,8 @@ func checkRequest(doc *openapi3.T, ep endpoint, r *http.Request) error {
 }
 
 // checkAuthScheme verifies that the request uses the given security scheme, which is either
-// an Authorization scheme or a client certificate. kin-openapi calls this function for each
-// scheme that the endpoint accepts.
+// an Authorization header scheme or a client certificate. kin-openapi calls this function
+// for each scheme that the endpoint accepts.
 func checkAuthScheme(_ context.Context, input *openapi3filter.AuthenticationInput) error {
 	r := input.RequestValidationInput.Request
 	if input.SecurityScheme.Type == "mutualTLS" {

@@ -8,8 +8,8 @@ import (
 )
 
 // Load tests send hundreds of thousands of requests, and each check costs 0.3 ms of CPU
-// time under the race detector. Therefore the first alwaysCheckFirst exchanges of each kind
-// are all checked, and later ones are only sampled.
+// time under the race detector. Therefore, after alwaysCheckFirst exchanges of a kind, only
+// one in every sampleInterval is checked.
 const (
 	alwaysCheckFirst = 1000
 	sampleInterval   = 100

@@ -97,7 +97,7 @@ func readUsage(pid int) (u usage, err error) {
 }
 
 // read returns each process's usage, keyed by name. It silently omits processes that have
-// exited, because an exit also makes requests fail, and those errors are more useful.
+// exited, because an exit also makes requests fail, and the request errors are more useful.
 func (p *processes) read() map[string]usage {
 	usages := map[string]usage{}
 	for name, pid := range p.pids {
@@ -108,7 +108,7 @@ func (p *processes) read() map[string]usage {
 	return usages
 }
 
-// resetPeaks resets each process's peak memory, where Linux allows it.
+// resetPeaks resets each process's peak memory, if Linux allows it.
 func (p *processes) resetPeaks() {
 	for _, pid := range p.pids {
 		// Writing 5 resets the peak resident set size (see proc_pid_clear_refs(5)).

@@ -105,8 +105,8 @@ func (s *shell) copyLogs(t *testing.T) {
 		all := strings.SplitAfter(s.read(t, path), "\n")
 		return all[:len(all)-1] // the last line may be incomplete
 	}
-	// Copy Vault's log before the records so that every signature in the log has a record,
-	// even if the replica signs something between the two copies.
+	// Copy Vault's log first, so that every signature in it has a record even if the
+	// replica signs something before the records are copied.
 	s.write(t, "audit.log", readLines(s.stack.Vault.AuditLog(t))...)
 	records := readLines(s.stack.Records(0))
 	s.write(t, "records.jsonl", records...)
@@ -116,8 +116,9 @@ func (s *shell) copyLogs(t *testing.T) {
 	s.write(t, "misuse.log", readLines(s.stack.Vault.AuditLog(t))...)
 }
 
-// run runs a signet command with Vault's root token. To run a long-running command, pass a
-// whileRunning function. The command receives SIGTERM when that function returns.
+// run runs a signet command with Vault's root token. For a command that does not exit on
+// its own, pass a whileRunning function. The command receives SIGTERM when that function
+// returns.
 func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int, stdout string) {
 	t.Helper()
 	binary := integration.SignetForCommands(t) // the first call builds the binary, which can take minutes
@@ -145,8 +146,8 @@ func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int
 	return cmd.ProcessState.ExitCode(), out.String()
 }
 
-// runWithRetry runs a command and retries it if it unexpectedly exits with code 1, up to
-// five attempts in total. On a busy machine, that code might just mean that Vault or Redis
+// runWithRetry runs a command up to five times, retrying if it exits with code 1 and that
+// code is not in expected. On a busy machine, code 1 might just mean that Vault or Redis
 // timed out.
 func (s *shell) runWithRetry(t *testing.T, line string, expected ...string) (code, stdout string) {
 	t.Helper()

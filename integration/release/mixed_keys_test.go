@@ -65,8 +65,8 @@ func (i *installation) sameJWKS(t *testing.T) bool {
 	return string(i.release.Get(t, path).Body) == string(i.head.Get(t, path).Body)
 }
 
-// checkRotation rotates a key with the first replica's binary and waits for both replicas
-// to publish the new version.
+// checkRotation uses the first replica's binary to rotate a key, and waits for both
+// replicas to publish the new version.
 func (i *installation) checkRotation(t *testing.T, first, second replica) {
 	before := len(second.KIDs(t))
 	i.run(t, first.binary, "keys", "rotate", "--ring", first.ring, "--yes")
@@ -115,7 +115,7 @@ func (i *installation) deactivateHS256Version(t *testing.T) (token string) {
 	t.Helper()
 	token = i.issue(t, i.release, hs256Ring)
 	version := i.Vault.Latest(t, hs256Ring)
-	integration.Eventually(t, maxWait, "the kid is recorded where the release expects it", func() bool {
+	integration.Eventually(t, maxWait, "the kid is recorded where the release binary expects it", func() bool {
 		return i.redis.HExists(t.Context(), "signet:kids:"+hs256Ring, fmt.Sprintf("%d.proof", version)).Val()
 	})
 	i.Vault.Rotate(t, hs256Ring)

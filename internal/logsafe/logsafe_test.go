@@ -34,6 +34,7 @@ func TestMaskSecrets(t *testing.T) {
 }
 
 func TestText(t *testing.T) {
+	// A base64url SHA-256 hash that happens to start with sgr_ must not be masked.
 	hash := "sgr_" + strings.Repeat("x", 39)
 	for text, want := range map[string]string{
 		clientSecret + " " + refreshToken: "sgc_... sgr_...",

@@ -33,8 +33,8 @@ type KIDUses struct{ namespace }
 // key returns the name of the Redis hash that holds kid's counts and last-use times.
 func (u *KIDUses) key(kid string) string { return u.prefix + "kid:" + kid }
 
-// usageTTL is how long an unused kid's counts are kept: the maximum key lifetime of two
-// years, plus a month.
+// usageTTL is how long a kid's counts are kept after its last use: the maximum key lifetime
+// of two years, plus a month.
 const usageTTL = (17520 + 720) * time.Hour
 
 var addUseScript = redis.NewScript(`
@@ -205,7 +205,7 @@ func (c *UseCounter) countOf(key *signer.Key) *keyCount {
 	}
 	count := &keyCount{labels: []string{key.Ring, strconv.Itoa(key.Version), key.KID}}
 	c.counts[key.KID] = count
-	// Start each series at 0, or Prometheus's increase() would miss the first use.
+	// Start each series at 0; otherwise Prometheus's increase() would miss the first use.
 	c.issued.WithLabelValues(count.labels...)
 	c.introspected.WithLabelValues(count.labels...)
 	if !key.Algorithm.Symmetric() { // symmetric keys are not in the JWKS

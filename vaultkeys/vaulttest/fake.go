@@ -36,7 +36,7 @@ type Fake struct {
 	requests int // total count, used for request IDs
 }
 
-// New returns an empty fake. The now function is Vault's clock. If it is nil, time.Now is
+// New returns an empty fake that uses now as Vault's clock. If now is nil, time.Now is
 // used.
 func New(now func() time.Time) *Fake {
 	if now == nil {
@@ -187,7 +187,7 @@ func badRequest(format string, args ...any) *rejection {
 }
 
 // notFound returns the error for an operation on a nonexistent key. Transit responds to
-// such operations with 400. It uses 404 only for a read of the key itself.
+// such operations with status 400, and uses 404 only for a read of the key itself.
 func notFound(what string) *rejection {
 	return &rejection{vaultapi.ErrNotFound, 400, what + " not found"}
 }

@@ -80,8 +80,8 @@ func (q *Queue[K, V]) Oldest() (key K, value *V) {
 // Len returns the number of keys.
 func (q *Queue[K, V]) Len() int { return len(q.byKey) }
 
-// A RecentSet is a set that retains at least the half million most recently added keys. It
-// is used to detect duplicate lines, which are caused by overlapping files, log shipper
+// A RecentSet is a set that retains at least the 500,000 most recently added keys. It is
+// used to detect duplicate lines, which are caused by overlapping files, log shipper
 // retries and multiple audit devices. The zero value is an empty set.
 type RecentSet struct{ newer, older map[uint64]struct{} }
 

@@ -7,9 +7,10 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// An unwrapper strips the framing that container runtimes, log shippers, log stores,
-// syslog, terminals and Vault's "prefix" option add to records. It preserves each record
-// byte for byte, because each issuance record contains the hash of the previous one.
+// An unwrapper strips the framing around records. Framing is added by container runtimes,
+// log shippers, log stores, syslog, terminals and Vault's "prefix" option. Records are
+// preserved byte for byte, because each issuance record contains the hash of the previous
+// one.
 type unwrapper struct {
 	isRecord func(object []byte) bool
 	// fragments holds the incomplete line, if any, of each output stream.
@@ -27,7 +28,7 @@ type content struct {
 	origin     string
 }
 
-// read unwraps line. The returned records may share memory with it.
+// read unwraps line. The returned records may share memory with line.
 func (u *unwrapper) read(line []byte) content {
 	line = bytes.TrimPrefix(line, []byte("\ufeff"))
 	if u.isPlain(line) {
@@ -70,7 +71,7 @@ func trimObject(text []byte) []byte {
 	return text[from:to:to]
 }
 
-// join appends a fragment to the stream's earlier fragments and returns the result. If more
+// join appends fragment to the stream's earlier fragments and returns the result. If more
 // fragments follow (isFragment is true), it also buffers the result.
 func (u *unwrapper) join(stream string, fragment []byte, isFragment bool) []byte {
 	buffered := u.fragments[stream]

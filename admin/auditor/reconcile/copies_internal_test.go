@@ -25,13 +25,13 @@ func TestIsCopy(t *testing.T) {
 		mount, key            string
 		wantCopied, wantKnown bool
 	}{
-		"the ring itself":                     {key: "es", wantCopied: true, wantKnown: true},
-		"another key":                         {key: "another", wantKnown: true},
-		"a key without a public key":          {key: "hmac"},
-		"a deleted key":                       {key: "gone"},
-		"a key in a missing mount":            {mount: "elsewhere/", key: "es"},
-		"an unnamed restore":                  {wantCopied: true, wantKnown: true},
-		"an unnamed restore in another mount": {mount: "elsewhere/"},
+		"the ring itself":               {key: "es", wantCopied: true, wantKnown: true},
+		"another key":                   {key: "another", wantKnown: true},
+		"a key without a public key":    {key: "hmac"},
+		"a deleted key":                 {key: "gone"},
+		"a key in a missing mount":      {mount: "elsewhere/", key: "es"},
+		"a restore with no key name":    {wantCopied: true, wantKnown: true},
+		"no key name, in another mount": {mount: "elsewhere/"},
 	} {
 		copied, known := cfg.isCopy(t.Context(), foreignKey{mount: c.mount, key: c.key})
 		if copied != c.wantCopied || known != c.wantKnown {

@@ -18,8 +18,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// Log rotation, crashes and copying of files must not be reported as problems, and each
-// record must be returned exactly once.
+// Log rotation, crashes and copied files must not be reported as problems, and each record
+// must be returned exactly once.
 func TestIntactRecords(t *testing.T) {
 	for name, c := range map[string]struct {
 		files   func() []string // file contents
@@ -95,9 +95,9 @@ func TestIntactRecords(t *testing.T) {
 		},
 
 		// The following cases simulate a crash in the middle of a write, which leaves a
-		// torn (partially written) record. They use a prefix of the last of the 11 records
-		// from fiveTokens as the torn record. The start record of the next process stores
-		// the length of that prefix.
+		// torn (partially written) record. The torn record is a prefix of record 11, the
+		// last one from fiveTokens. The next process stores the length of that prefix in
+		// its start record.
 		"torn record followed by a restart": {
 			files: func() []string {
 				c := fiveTokens()
@@ -125,7 +125,7 @@ func TestIntactRecords(t *testing.T) {
 			},
 			records: fiveTokenRecords, torn: 1,
 		},
-		"torn record on standard output": { // the next process's first record continues the same line
+		"torn record on standard output": { // the next process's first record follows on the same line
 			files: func() []string {
 				c := fiveTokens()
 				before := c.take()
@@ -137,7 +137,7 @@ func TestIntactRecords(t *testing.T) {
 		},
 		"complete record without a newline": {
 			// The next process treats the last record in the file as torn, so its start
-			// record has the same predecessor and sequence number as that record.
+			// record reuses that record's predecessor and sequence number.
 			files: func() []string {
 				c := fiveTokens()
 				next := *c

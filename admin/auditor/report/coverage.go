@@ -28,12 +28,12 @@ type Replica struct {
 	LastSeq  uint64 `json:"last_seq"`
 	Starts   int    `json:"starts"` // process starts
 	Stops    int    `json:"stops"`  // clean shutdowns
-	Torn     int    `json:"torn"`   // crashes while writing a record
+	Torn     int    `json:"torn"`   // records cut short by a crash
 	Breaks   int    `json:"chain_breaks"`
 }
 
-// NumServers returns the number of replicas that are servers. It excludes the replica names
-// under which CLI commands write their records.
+// NumServers returns the number of server replicas. It excludes the replica names that CLI
+// commands use for their own records.
 func (c *Coverage) NumServers() (n int) {
 	for i := range c.Replicas {
 		if !strings.HasSuffix(c.Replicas[i].Name, audit.CommandsSuffix) {
@@ -43,8 +43,8 @@ func (c *Coverage) NumServers() (n int) {
 	return n
 }
 
-// overlaps reports whether any replica's records overlap the interval. A zero end time means
-// that the interval has no end.
+// overlaps reports whether any replica's records overlap the given interval. If to is zero,
+// the interval has no end.
 func (c *Coverage) overlaps(from, to time.Time) bool {
 	return slices.ContainsFunc(c.Replicas, func(replica Replica) bool {
 		endsBefore := replica.To.Before(from)
@@ -76,7 +76,7 @@ type Break struct {
 
 const maxBreaks = 100
 
-// Problem adds a chain break or an unreadable record.
+// Problem adds a chain break or an unreadable record to the report.
 func (c *Collector) Problem(p records.Problem) {
 	c.breaks.Count++
 	if len(c.breaks.Listed) < maxBreaks {

@@ -106,7 +106,7 @@ func (s *suite) create(t *testing.T, typ string, versions int) string {
 
 type minimums vaulttest.Minimums
 
-// params returns the request body that sets both minimums.
+// params returns the request body that sets both minimum versions.
 func (m minimums) params() params {
 	return params{"min_decryption_version": strconv.Itoa(m.MinDec), "min_encryption_version": strconv.Itoa(m.MinEnc)}
 }

@@ -79,8 +79,8 @@ func (l *OperatorLogin) Open(timeout time.Duration) (*vaultapi.Conn, error) {
 	})
 }
 
-// Connect opens l.Conn and retries for up to timeout until Vault responds. It makes at least one
-// attempt, and does not retry if Vault rejects the token.
+// Connect opens l.Conn and retries until Vault responds or timeout elapses. It makes at
+// least one attempt, and does not retry if Vault rejects the token.
 func (l *OperatorLogin) Connect(ctx context.Context, timeout time.Duration) error {
 	const changeTimeout = 30 * time.Second // generating a 4096-bit RSA key takes seconds
 	conn, err := l.Open(changeTimeout)
@@ -124,11 +124,11 @@ func (l *OperatorLogin) Hint(err error) error {
 	if l.Config.Name == deployment.Default {
 		return fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl", err)
 	}
-	return fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl, after adapting its names to this deployment with sed s/%s-/%s-/g", err, deployment.Default, l.Config.Name)
+	return fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl; adapt the names in that file to this deployment with sed s/%s-/%s-/g", err, deployment.Default, l.Config.Name)
 }
 
-// Record adds the token's display name to r and passes it to [WriteAuditRecord]. It looks
-// up the name even after Ctrl-C, because interrupted commands are also recorded.
+// Record adds the token's display name to r and passes r to [WriteAuditRecord]. It looks up
+// the name even after Ctrl-C, because interrupted commands are also recorded.
 func (l *OperatorLogin) Record(r audit.Record, cmdErr error) {
 	if l.Conn != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(l.Cmd.Context()), 5*time.Second)

@@ -15,9 +15,9 @@ import (
 	"signet/server/connect"
 )
 
-// A client's session settings apply up to the limits in the refresh section of signet.yaml.
-// A larger value is capped with a warning. LostAfter is set only if the client has its own
-// grace setting and the effective grace period exceeds 30s.
+// A client's session settings apply up to any limits set in the refresh section of
+// signet.yaml. A larger value is capped, and a warning is logged. LostAfter is set only if
+// the client has its own grace setting and the effective grace period exceeds 30s.
 func TestSessionPolicy(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour

@@ -46,8 +46,8 @@ func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFi
 	}
 	vault := cfg.Vault
 	if o.dryRun {
-		// The new signet.yaml may refer to a copy of the CA file, which a dry run does not
-		// write.
+		// The new signet.yaml may refer to a copy of the CA file, but a dry run does not
+		// create that copy.
 		vault.CACert = cmp.Or(os.Getenv("VAULT_CACERT"), vault.CACert)
 	}
 	return vaultInit(cli.AsOperatorAt(cmd, cfg, vault), v, 0)
@@ -64,7 +64,7 @@ func needsCredentials(cmd *cobra.Command, v config.Vault, auth config.Auth, poli
 }
 
 // checkResult checks Vault and Redis and prints the findings. It returns [cli.ErrFound] if
-// any of them prevents Signet from working.
+// any finding prevents Signet from working.
 func (o *initOptions) checkResult(cmd *cobra.Command, cfg *config.Config) error {
 	cmd.Println()
 	report, err := checkVault(cli.AsOperatorAt(cmd, cfg, cfg.Vault), standbyLag(true))

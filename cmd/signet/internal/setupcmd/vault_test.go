@@ -170,8 +170,8 @@ func TestVaultInitWithoutToken(t *testing.T) {
 	clitest.WantContains(t, stdout, "vault write transit/keys/signet-es256 ")
 }
 
-// --exit-code tells a pipeline whether Vault needs changes. The command cannot determine
-// that without a Vault token, so it fails if there is none.
+// The --exit-code flag tells a pipeline whether Vault needs changes. The command cannot
+// determine that without a Vault token, so it fails if there is none.
 func TestVaultInitExitCode(t *testing.T) {
 	address, _ := clitest.FakeVault(t, 0)
 	for name, c := range map[string]struct {
@@ -192,7 +192,8 @@ func TestVaultInitExitCode(t *testing.T) {
 	}
 }
 
-// With --wait, the command retries until Vault is unsealed and reports the reason only once.
+// With --wait, the command retries until Vault is unsealed, and reports only once why it is
+// waiting.
 func TestVaultInitWaits(t *testing.T) {
 	address, requests := clitest.FakeVault(t, 2)
 	stdout, stderr := vaultInitDryRun(t, clitest.ExitOK, vaultInitEnv{configAddress: address, token: "operators"}, "--wait", "1m")
@@ -208,7 +209,7 @@ func TestVaultInitWaits(t *testing.T) {
 	clitest.WantContains(t, stdout, "would create")
 }
 
-// With cert auth, roles are bound to the contents of the certificates rather than to their
+// With cert auth, roles are bound to the contents of the certificate files, not to their
 // paths. This also holds for a replica's configuration, which has no keeper section.
 func TestCertificateBindings(t *testing.T) {
 	t.Parallel()
