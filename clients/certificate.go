@@ -155,9 +155,9 @@ func (x *certificateIndex) match(c *Certificate, now time.Time) *verification {
 // rejected as invalid, the result is a placeholder client with Rejected set, as in
 // [Registry.Authenticate].
 //
-// Any error either is ErrAmbiguousCertificate or wraps ErrAuthentication. An error that
-// wraps ErrAuthentication reveals details of the rules, so it may be logged but must not be
-// sent to the caller.
+// The only errors are ErrAmbiguousCertificate and errors that wrap ErrAuthentication. An
+// error that wraps ErrAuthentication reveals details of the rules, so it may be logged but
+// must not be sent to the caller.
 func (r *Registry) AuthenticateCertificate(id string, c *Certificate, now time.Time) (CertificateMatch, error) {
 	current := r.freshSnapshot()
 	v := current.certificates.match(c, now)

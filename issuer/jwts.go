@@ -39,7 +39,8 @@ func (i *Issuer) jwt(ctx context.Context, caller *Caller, name string) (*JWTResp
 	if err != nil {
 		return nil, err
 	}
-	// The client's credentials may have been removed during signing; see [Issuer.sign].
+	// The client's credentials may have been removed while the JWT was being signed; see
+	// [Issuer.sign].
 	if !i.cfg.Clients.IsUnchanged(caller.Client) {
 		i.recordUndelivered(caller, signer.Token{Claims: signer.Claims{ID: id, Subject: caller.ID}}, ErrClientChanged)
 		return nil, ErrClientChanged

@@ -28,7 +28,7 @@ type simulation struct {
 	rings     map[string]*ringNumbers // by name
 }
 
-// ringNumbers tracks a ring's version numbers in Vault.
+// ringVersions tracks a ring's version numbers in Vault.
 type ringNumbers struct {
 	latest int
 	minDec int // min_decryption_version
@@ -112,7 +112,8 @@ func (s *simulation) actions() map[string]func(*rapid.T) {
 	}
 }
 
-// read reloads both replicas. This may fail if Vault is sealed or lists no versions.
+// read reloads both replicas. Load is allowed to fail, because Vault may be sealed or list
+// no versions.
 func (s *simulation) read(t *rapid.T) {
 	s.Advance(time.Second) // exceed the minimum interval between reads
 	for _, r := range s.replicas {

@@ -34,18 +34,17 @@ import (
 type Config struct {
 	Vault       transit.ReadWriter     // required
 	Mount       string                 // defaults to transit
-	Rings       []vaultkeys.RingConfig // required; each policy must be complete
-	RevokedKIDs []string               // kids that the configuration revokes, in addition to those in Redis
+	Rings       []vaultkeys.RingConfig // required; each Policy is used without applying defaults
+	RevokedKIDs []string               // kids revoked in the configuration, in addition to those revoked in Redis
 	// Shared, Revoked and Uses provide access to Redis. All three are required. If Redis is
 	// unavailable, steps that depend on it run only if they are forced. Revocations are the
 	// exception: they proceed without Redis.
 	Shared  vaultkeys.Shared
 	Revoked RevocationList
 	Uses    KIDUsageReader
-	// OtherVault indicates that the Vault field may refer to a different Vault from the one
-	// that the replicas use. The Operator then neither reads nor writes the timestamps in
-	// Shared, because they describe the replicas' keys. A revocation still updates the
-	// revocation list.
+	// OtherVault indicates that this Vault may not be the one that the replicas use. The
+	// Operator then neither reads nor writes the timestamps in Shared, because they
+	// describe the replicas' keys. A revocation still updates the revocation list.
 	OtherVault bool
 	// RevokeAtOtherSites, if set, adds kids to the revocation lists of other sites that share
 	// this Vault but have their own Redis.
@@ -58,8 +57,7 @@ type Config struct {
 	Now     func() time.Time   // used only if Vault sends no Date header; defaults to time.Now
 	OnWrite func(Step)         // called after each write; required
 	Emit    func(audit.Record) // optional; receives a record for each HS256 kid derivation
-	// Logger is used to log each write and any public keys that the write removes. It is
-	// required.
+	// Logger logs each write and any public keys that the write removes. It is required.
 	Logger *slog.Logger
 }
 
@@ -75,7 +73,7 @@ var (
 	// ErrNoToken indicates that no request was sent because there is no Vault token.
 	ErrNoToken = errors.New("no Vault token")
 	// ErrTimeout indicates that the writes did not become visible in time, because the
-	// Vault node is lagging or someone keeps reverting them.
+	// Vault node is lagging or someone keeps reverting the writes.
 	ErrTimeout = errors.New("timed out")
 )
 
@@ -156,8 +154,8 @@ type RevocationList interface {
 	List(ctx context.Context) (map[string]redisstate.Revocation, error)
 	// Revoke adds kid to the list. An existing entry is left unchanged.
 	Revoke(ctx context.Context, kid string, entry redisstate.Revocation) error
-	// MarkSuccessor records that a revocation added the given version to replace the
-	// revoked ones. The mark expires after one minute.
+	// MarkSuccessor records that a revocation created the given version to replace the
+	// revoked versions. The mark expires after one minute.
 	MarkSuccessor(ctx context.Context, ring string, version int) error
 	IsSuccessor(ctx context.Context, ring string, version int) (bool, error)
 }

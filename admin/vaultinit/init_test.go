@@ -70,7 +70,7 @@ func TestFirstRunCreatesEverything(t *testing.T) {
 	afterAppRole := slices.Index(allResources, "sys/auth/approle") + 1
 	wantWrites(t, f, slices.Insert(slices.Clone(allResources), afterAppRole, lockoutPath)...)
 	if n := strings.Count("\n"+out, "\ncreated "); n != len(allResources) {
-		t.Errorf("got %d resources created, want %d:\n%s", n, len(allResources), out)
+		t.Errorf("got %d created resources, want %d:\n%s", n, len(allResources), out)
 	}
 	for path, want := range map[string]map[string]any{
 		"transit/keys/web":            {"type": "ecdsa-p256", "exportable": false, "allow_plaintext_backup": false},
@@ -141,8 +141,8 @@ func TestAdviceOnlyWithoutCredentials(t *testing.T) {
 	}
 }
 
-// Run must disable AppRole's user lockout or explain how to. While the lockout is enabled,
-// failed logins from one host lock out all hosts.
+// Run must disable AppRole's user lockout or explain how to do so. While the lockout is
+// enabled, failed logins from one host lock out all hosts.
 func TestLockout(t *testing.T) {
 	const command = "`vault auth tune -user-lockout-disable=true approle/`"
 	f := newFakeVault()
@@ -161,7 +161,7 @@ func TestLockout(t *testing.T) {
 	}
 
 	f = newFakeVault()
-	f.fail["write "+lockoutPath] = vaultapi.ErrPermissionDenied // as with the operator.hcl of earlier releases
+	f.fail["write "+lockoutPath] = vaultapi.ErrPermissionDenied // as under the operator.hcl policy from earlier releases
 	if out := mustRun(t, f, nil); !strings.Contains(out, command) {
 		t.Errorf("no lockout advice when tuning is denied:\n%s", out)
 	}
@@ -173,7 +173,7 @@ func TestSecondRunWritesNothing(t *testing.T) {
 	out := mustRun(t, f, nil)
 	wantWrites(t, f)
 	if n := strings.Count(out, "present "); n != len(allResources) {
-		t.Errorf("got %d resources present, want %d:\n%s", n, len(allResources), out)
+		t.Errorf("got %d resources reported as present, want %d:\n%s", n, len(allResources), out)
 	}
 }
 
@@ -285,7 +285,7 @@ func TestRepairsDrift(t *testing.T) {
 		before      any
 		after       any // the value expected after the repair; nil skips the check
 		otherFields map[string]any
-		write       string // the path that Run should write; defaults to the path field
+		write       string // the path that Run should write, if different from the path above
 		report      string // text expected in the report
 	}{
 		"deletable key": {
@@ -295,7 +295,7 @@ func TestRepairsDrift(t *testing.T) {
 		"edited policy": {
 			path: "sys/policies/acl/signet-issuer", field: "policy", before: `path "*" {}`, report: "the stored text differed",
 		},
-		"default policy":              {path: issuerRole, field: "token_no_default_policy", before: false, after: true},
+		"default policy attached":     {path: issuerRole, field: "token_no_default_policy", before: false, after: true},
 		"extra policy":                {path: keeperRole, field: "token_policies", before: []any{"signet-keeper", "admin"}},
 		"batch tokens":                {path: issuerRole, field: "token_type", before: "batch", after: "service"},
 		"no SecretID required":        {path: issuerRole, field: "bind_secret_id", before: false, after: true},
@@ -332,7 +332,7 @@ func TestRepairsDrift(t *testing.T) {
 				}
 			}
 			if !strings.Contains(out, c.report) || !strings.Contains(out, "changed ") {
-				t.Errorf("the report lacks %q or a changed resource:\n%s", c.report, out)
+				t.Errorf("the report lacks %q or lists no changed resource:\n%s", c.report, out)
 			}
 
 			mustRun(t, f, nil)
@@ -341,7 +341,7 @@ func TestRepairsDrift(t *testing.T) {
 	}
 }
 
-// Dropping a ring would remove paths that a running replica may still need.
+// Dropping a ring would remove policy paths that a running replica may still need.
 func TestNarrowingPoliciesNeedsFlag(t *testing.T) {
 	f := newFakeVault()
 	mustRun(t, f, nil)
@@ -386,7 +386,7 @@ func TestMountChange(t *testing.T) {
 	}{
 		"without a flag":         {wantErr: []string{move, "other teams", "signing is unavailable until then", "--new-keys"}},
 		"with --narrow-policies": {change: func(c *vaultinit.Config) { c.NarrowPolicies = true }, wantErr: []string{move}},
-		"new path in use": {
+		"new mount path already in use": {
 			setup:   func(f *fakeVault) { f.stored["sys/mounts"]["signing/"] = map[string]any{"type": "transit"} },
 			wantErr: []string{move + " (first move or disable the existing mount at signing/)"},
 		},
@@ -426,8 +426,8 @@ func TestMountChange(t *testing.T) {
 				}
 			}
 			if err != nil {
-				// The advice to add the paths to the configuration is recognized by the
-				// phrase "would lose".
+				// The phrase "would lose" identifies the other remedy, which is to add the
+				// paths to the configuration.
 				advisesMove := strings.Contains(err.Error(), move)
 				advisesPaths := strings.Contains(err.Error(), "would lose")
 				if advisesMove && advisesPaths {
@@ -479,8 +479,8 @@ func TestPreservesOperatorSettings(t *testing.T) {
 	}
 }
 
-// If another program creates the key first, Vault keeps that key and reports success, so
-// Run must validate the key after creating it.
+// If another program creates the key first, Vault keeps that key but still reports success,
+// so Run must validate the key after creating it.
 func TestKeyCreationRace(t *testing.T) {
 	f := newFakeVault()
 	f.beforeWrite = func(path string) {
@@ -494,8 +494,8 @@ func TestKeyCreationRace(t *testing.T) {
 	}
 }
 
-// Run must retry reads of paths that it has just created, but must not wait for a key that
-// has not been imported yet.
+// When a Vault standby lags, Run must retry reads of paths that it has just created, but
+// must not wait for a key that has not been imported yet.
 func TestLaggingStandby(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

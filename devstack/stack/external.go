@@ -14,8 +14,9 @@ import (
 	"time"
 )
 
-// FindVault returns a Config.StartVault function that uses `vault` from the PATH or, failing
-// that, a local Docker image. It never pulls an image, and returns nil if it finds neither.
+// FindVault returns a Config.StartVault function that uses `vault` from the PATH or,
+// failing that, a local Docker image. FindVault returns nil if it finds neither. It never
+// pulls an image.
 func FindVault(ctx context.Context) func(context.Context, VaultConfig) (Vault, error) {
 	if path, err := exec.LookPath("vault"); err == nil {
 		return func(ctx context.Context, cfg VaultConfig) (Vault, error) {
@@ -76,7 +77,7 @@ func dockerArgs(cfg VaultConfig, container, imageID string) []string {
 }
 
 // containerName derives a container name from the audit log's path, so that each stack
-// directory always has the same, unique name.
+// directory has its own stable name.
 func containerName(auditLog string) string {
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(auditLog))

@@ -54,9 +54,9 @@ func stringList(v any) []string {
 	return out
 }
 
-// testIssuerSigns runs Signet's signing code with every algorithm under the issuer policy
-// and verifies the signatures. HS256 signatures are verified by Vault, because only Vault
-// has the key.
+// testIssuerSigns runs Signet's signing code with every algorithm, using the issuer role's
+// token, and verifies the signatures. HS256 signatures are verified by Vault, because only
+// Vault has the key.
 func (s *suite) testIssuerSigns(t *testing.T) {
 	conn := s.newConn(t, s.issuer)
 	keyRings := vaultkeys.NewRings(vaultkeys.RingsConfig{Vault: conn, Rings: ringConfigs(), ClockSkew: 5 * time.Second})
@@ -97,8 +97,8 @@ func (s *suite) testIssuerSigns(t *testing.T) {
 	}
 }
 
-// testIssuerDerivesSecret checks that Signet can derive the refresh token secret under the
-// issuer policy.
+// testIssuerDerivesSecret checks that the issuer policy allows Signet to derive the refresh
+// token secret.
 func (s *suite) testIssuerDerivesSecret(t *testing.T) {
 	keys := mackeys.New(mackeys.Config{Vault: s.newConn(t, s.issuer), Key: macKey})
 	if err := keys.Load(t.Context()); err != nil {

@@ -27,11 +27,11 @@ func TestInFlightLimiter(t *testing.T) {
 			{name: "single caller", action: respond(300, 1, time.Millisecond), want: minInFlight},
 			{name: "idle cores", action: respondQuickly, want: maxInFlight},
 			{name: "requests wait for a core", action: respond(250, 4, 8*time.Millisecond), want: minInFlight},
-			{name: "round trip grows permanently", action: respond(600, 4, 30*time.Millisecond), want: maxInFlight},
+			{name: "round-trip time rises permanently", action: respond(600, 4, 30*time.Millisecond), want: maxInFlight},
 			{name: "timeout", action: (*inFlightLimiter).observeTimeout, want: minInFlight},
 			{name: "recovery", action: respondQuickly, want: maxInFlight},
 			{name: "rate limit", action: (*inFlightLimiter).observeRateLimit, want: minInFlight},
-			{name: "during the pause", delay: rateLimitPause - time.Second, action: respondQuickly, want: minInFlight},
+			{name: "during the rate limit pause", delay: rateLimitPause - time.Second, action: respondQuickly, want: minInFlight},
 			{name: "after the pause", delay: time.Second, action: respondQuickly, want: maxInFlight},
 		} {
 			time.Sleep(step.delay)

@@ -25,8 +25,8 @@ type batchRequest struct {
 	BatchInput          []batchInput `json:"batch_input"`
 }
 
-// A batchInput requests one signature. Even a single signature is sent as a batch. That
-// costs slightly more, but otherwise Vault would not log the reference that links the
+// A batchInput requests one signature. Even a single signature is requested as a batch.
+// That costs slightly more, but otherwise Vault would not log the reference that links the
 // signature to its journal record.
 type batchInput struct {
 	Input     []byte `json:"input"` // marshaled as standard base64, as Vault expects
@@ -64,7 +64,7 @@ func newTemplate(alg signer.Algorithm) batchRequest {
 	return template
 }
 
-// request builds the Vault request for items, which must belong to l.
+// request builds the Vault request for items, which must all belong to this lane.
 func (l *lane) request(items []*item) *batchRequest {
 	req := l.template
 	req.KeyVersion = strconv.Itoa(l.key.version)
@@ -104,8 +104,8 @@ func (r *batchResponse) results(items []*item) ([]result, error) {
 	return out, nil
 }
 
-// signature returns the raw signature or HMAC, after checking its version and length
-// against key.
+// signature returns the raw signature or HMAC, after checking that its version and length
+// match the key.
 func (r *batchResult) signature(key signer.Key) ([]byte, error) {
 	encoded := r.Signature
 	if key.Algorithm.Symmetric() {

@@ -14,7 +14,7 @@ type scanner struct {
 
 	nodes  []node // parents precede their children
 	fields []field
-	// plain is the decoded entry, excluding the parts that the API's callers control.
+	// plain is the decoded entry, excluding the parts controlled by the API's callers.
 	plain []byte
 	line  int // current line, relative to the entry's first line
 }
@@ -51,7 +51,7 @@ type layer struct {
 	depth int // number of enclosing strings
 }
 
-// maxDepth is the maximum depth to which nested strings are decoded. Quotes that are nested
+// maxDepth limits how many levels of nested strings are decoded. Quotes that are nested
 // more deeply are treated as punctuation.
 const maxDepth = 8
 
@@ -209,8 +209,8 @@ func (s *scanner) scanString(c *cursor, quoted []byte, start int) {
 }
 
 // scanName reports whether the item that was just read is the name of a relevant field. If
-// so, it records the field or, if the API's caller controls the field, arranges to skip its
-// value.
+// so, it records the field, unless the API's caller controls it, in which case scanName
+// arranges to skip the value.
 func (s *scanner) scanName(c *cursor, text []byte, quoted bool) bool {
 	rest := c.text[c.pos:]
 	n := separatorLen(rest)

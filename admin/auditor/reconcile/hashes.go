@@ -17,7 +17,8 @@ type hashCache struct {
 	byValue   map[string]string // plaintext value to hash
 	requested int               // number of values sent to Vault
 
-	// The first and the most recent salt marker in each audit log file; see [salt].
+	// first and latest hold each audit log file's first and most recent salt marker; see
+	// [salt].
 	first, latest map[string]string
 
 	// vaultErr, once set, stops further calls to Vault. The run continues, and anything that
@@ -66,8 +67,8 @@ func (h *hashCache) forget(values []string) {
 // its own salt, which changes when the device is re-enabled. Signet can request hashes from
 // Vault only for the current salt of a single device.
 //
-// The hash of the marshaling_algorithm parameter serves as a marker for the salt. Nearly
-// every signing request has that parameter, it is always hashed, and it has only two
+// The hash of the marshaling_algorithm parameter serves as a marker for the salt. That
+// parameter appears in nearly every signing request, is always hashed, and has only two
 // possible values.
 type salt struct {
 	file       string
@@ -142,7 +143,8 @@ func (h *hashCache) matches(ctx context.Context, got, want any) bool {
 	return text == wantText
 }
 
-// matchesMembers reports whether got is an object with exactly the members of want.
+// matchesMembers reports whether got is an object that matches every member of want and has
+// no others.
 func (h *hashCache) matchesMembers(ctx context.Context, got any, want map[string]any) bool {
 	members, ok := got.(map[string]any)
 	if !ok {

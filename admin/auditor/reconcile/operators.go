@@ -17,7 +17,7 @@ type operatorActions struct {
 	*sharedState
 
 	all         []operatorAction
-	outOfPeriod []operatorAction // kept because later entries may show that they are misdated
+	outOfPeriod []operatorAction // kept because later log entries may show that these actions are misdated
 }
 
 type operatorAction struct {

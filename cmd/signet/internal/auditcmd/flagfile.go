@@ -10,7 +10,7 @@ import (
 // Size limits for files that are read into memory.
 const (
 	maxJWKSSize   = 1 << 20
-	maxAcceptSize = 64 << 20 // several times what is needed to list every finding ID that is kept for one kind
+	maxAcceptSize = 64 << 20 // several times the size needed to list the maximum number of findings of one kind
 )
 
 var errTooLarge = errors.New("file too large")

@@ -20,7 +20,7 @@ func NewKeeper() *cobra.Command {
 keeper if the configuration has a keeper section. This command does not serve tokens,
 so it can run on a host that has no permission to sign.
 
-A ring is rotated when its newest version reaches rotation_period. The previous version
+A ring is rotated when its newest version is rotation_period old. The previous version
 keeps signing for publish_delay, and remains valid until its last token expires. It
 is safe to run several keepers and to kill any of them at any time.
 

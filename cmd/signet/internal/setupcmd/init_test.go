@@ -31,7 +31,7 @@ func TestInitWithoutTerminal(t *testing.T) {
 }
 
 // If signet.yaml already exists, init must report that it ignores REDIS_PASSWORD, unless
-// the configuration resolves to the same password.
+// the configured password is the same.
 func TestInitIgnoresRedisPassword(t *testing.T) {
 	for name, c := range map[string]struct {
 		redis       string // redis section of signet.yaml
@@ -58,8 +58,8 @@ func TestInitIgnoresRedisPassword(t *testing.T) {
 	}
 }
 
-// If Redis rejects the password, the error must mention REDIS_PASSWORD. No files may be
-// written, so that the next run picks up the corrected variable.
+// If Redis rejects the password, the error must mention REDIS_PASSWORD. init must not write
+// any files, so that the next run picks up the corrected variable.
 func TestInitRedisPasswordErrors(t *testing.T) {
 	unreachable := "http://" + clitest.ClosedAddr(t)
 	clearInitEnvironment(t)
@@ -85,7 +85,7 @@ func TestInitRedisPasswordErrors(t *testing.T) {
 // rather than those from the environment.
 func TestInitDryRunUsesConfiguredVault(t *testing.T) {
 	clearInitEnvironment(t)
-	address, _ := clitest.FakeVault(t, 0) // namespace "team"
+	address, _ := clitest.FakeVault(t, 0) // accepts the token "operators" in the namespace "team"
 	t.Setenv("VAULT_TOKEN", "operators")
 	t.Setenv("VAULT_ADDR", "http://"+clitest.ClosedAddr(t))
 	t.Setenv("VAULT_NAMESPACE", "another")
@@ -95,8 +95,8 @@ func TestInitDryRunUsesConfiguredVault(t *testing.T) {
 	clitest.WantContains(t, stdout, "transit/keys/signet-es256")
 }
 
-// --for must fail if the SecretID file is outside the directory, because the archive would
-// overwrite this host's SecretID.
+// `init --for` must fail if the SecretID file is outside the configuration directory,
+// because the archive would overwrite this host's SecretID.
 func TestInitForReplicaProtectsLocalSecretID(t *testing.T) {
 	clearInitEnvironment(t)
 	t.Setenv("VAULT_TOKEN", "x")
@@ -160,7 +160,7 @@ func TestInitPrompts(t *testing.T) {
 	}
 }
 
-// Only missing settings are prompted for. A setting is still missing if the user answers
+// init prompts only for missing settings. A setting is still missing if the user answers
 // with an empty line.
 func TestInitPromptsOnlyForMissingSettings(t *testing.T) {
 	t.Parallel()
