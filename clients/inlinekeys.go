@@ -10,7 +10,7 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// A keyCredential is a part of a keys or jwks setting that can be removed on its own. It is
+// A keyCredential is an individually removable part of a "keys" or "jwks" setting. It is
 // either a single inline key or, if the setting refers to a file or URL, the whole setting.
 type keyCredential struct {
 	text string // see [credentialText]
@@ -22,9 +22,9 @@ var pemBlock = regexp.MustCompile(`(?s)-----BEGIN .*?-----END [^-]*-----`)
 // quoteEscaper escapes a value for use in a double-quoted YAML or JSON string.
 var quoteEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `\r`, "\t", `\t`)
 
-// keyCredentials splits a keys or jwks setting into credentials. The set argument holds the
+// keyCredentials splits a "keys" or "jwks" setting into credentials. keySet holds the
 // setting's inline keys (KeySource.Set). If any key cannot be located in the text of the
-// file, the whole setting is treated as a single credential.
+// clients file, the whole setting is treated as a single credential.
 func keyCredentials(m *strictyaml.Map, setting, set string) []keyCredential {
 	whole := []keyCredential{{text: credentialText(m.Source(setting))}}
 	keys := splitKeys(set)

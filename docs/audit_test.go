@@ -55,7 +55,7 @@ func TestSessionEventsReference(t *testing.T) {
 	checkReference(t, referenceRows(t, "sessions.md", "Session events"), want)
 }
 
-// referenceRows parses the table in the section of page that has the given title. It
+// referenceRows finds the section with the given title in page and parses its table. It
 // considers only rows that start with a name in code font, and maps each name to the rest
 // of its row.
 func referenceRows(t *testing.T, page, title string) map[string]string {

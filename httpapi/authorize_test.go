@@ -7,7 +7,7 @@ import (
 )
 
 // The authorization endpoint serves a static page. It must not redirect, and the page must
-// not reflect anything from the URL.
+// not echo anything from the URL.
 func TestAuthorize(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)

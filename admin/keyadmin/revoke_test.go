@@ -38,7 +38,7 @@ func TestRevoke(t *testing.T) {
 		suspects    func(f *fixture) keyadmin.RevokeOptions
 		want        state
 		wantSigning int   // the signing version after the revocation; zero if no ring changes
-		revoked     []int // versions whose kids are revoked; if empty, the requested kids are expected instead
+		revoked     []int // versions whose kids must be revoked; if empty, the kids in RevokeOptions must be revoked
 		affected    []int
 		writes      int
 	}{
@@ -183,8 +183,8 @@ func newThreeVersionFixture(t *testing.T) *fixture {
 func TestRevokeNeverPromotesRevokedVersion(t *testing.T) {
 	t.Parallel()
 	for name, revokeKID := range map[string]func(f *fixture, kid string){
-		"in Redis":             func(f *fixture, kid string) { f.redis.revoked[kid] = redisstate.Revocation{} },
-		"in the configuration": func(f *fixture, kid string) { f.cfg.RevokedKIDs = []string{kid} },
+		"revoked in Redis":             func(f *fixture, kid string) { f.redis.revoked[kid] = redisstate.Revocation{} },
+		"revoked in the configuration": func(f *fixture, kid string) { f.cfg.RevokedKIDs = []string{kid} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -233,8 +233,8 @@ func (f *fixture) tryRevoke(opts keyadmin.RevokeOptions) error {
 	return err
 }
 
-// interruptAndRerun fails the nth request of a revocation, and then reruns the revocation.
-// It returns false if the first run made fewer than n requests.
+// interruptAndRerun makes the nth request of a revocation fail, and then reruns the
+// revocation. It returns false if the first run sent fewer than n requests.
 func interruptAndRerun(t *testing.T, opts keyadmin.RevokeOptions, n int, responseLost bool, want state) bool {
 	t.Helper()
 	f := newThreeVersionFixture(t)
@@ -252,7 +252,7 @@ func interruptAndRerun(t *testing.T, opts keyadmin.RevokeOptions, n int, respons
 		rerun.Above = 3 // keeps the rerun from adding another version
 	}
 	if n%2 == 0 && !opts.All {
-		// In every other iteration, rerun by kid. Vault may no longer list that kid by now.
+		// When n is even, rerun by kid. Vault may no longer list that kid.
 		rerun = keyadmin.RevokeOptions{KIDs: []string{kid}, Rotate: opts.Rotate, Above: rerun.Above}
 	}
 	if _, _, err := f.revoke(rerun); err != nil {
@@ -285,7 +285,7 @@ func TestRevokeRetries(t *testing.T) {
 				}
 				f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 				wantOutcomeRemoved(t, out, 1, 2, 3)
-				if conn.Count < n { // each request has now been failed once
+				if conn.Count < n { // the failure has now been injected into every request
 					break
 				}
 			}
@@ -304,8 +304,8 @@ func wantOutcomeRemoved(t *testing.T, out *keyadmin.Outcome, versions ...int) {
 	}
 }
 
-// The ring is changed just before each of a revocation's first 8 requests in turn. That
-// covers every request, because an undisturbed revocation makes fewer than 8.
+// Iteration n changes the ring just before the revocation's nth request. Eight iterations
+// cover every request, because an undisturbed revocation sends fewer than eight.
 func TestRevokeWithConcurrentChanges(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(f *fixture){
@@ -457,8 +457,8 @@ func TestRevokeWhenRedisFailsAfterPlanning(t *testing.T) {
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 }
 
-// Even without Redis, no new version is needed if the version to revoke is already retired,
-// or if the Above option allows version 3 to sign.
+// Even without Redis, no new version is needed if the version being revoked is already
+// retired, or if the Above option allows version 3 to sign.
 func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -538,25 +538,25 @@ func TestRevokeSymmetric(t *testing.T) {
 		prepare  func(f *fixture, kid string)
 		kidKnown bool
 	}{
-		"derived by Vault": {
+		"kid derived by Vault": {
 			prepare:  func(*fixture, string) {},
 			kidKnown: true,
 		},
-		"deactivated, recorded in Redis": {
+		"version deactivated, kid recorded in Redis": {
 			prepare: func(f *fixture, kid string) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
 				f.redis.kids["hs"][1] = kid
 			},
 			kidKnown: true,
 		},
-		"derivation denied, recorded in Redis": {
+		"derivation denied, kid recorded in Redis": {
 			prepare: func(f *fixture, kid string) {
 				f.deny("transit/hmac/hs")
 				f.redis.kids["hs"][1] = kid
 			},
 			kidKnown: true,
 		},
-		"derivation denied, not recorded": {
+		"derivation denied, kid not recorded": {
 			prepare: func(f *fixture, _ string) {
 				f.deny("transit/hmac/hs")
 				clear(f.redis.kids["hs"])
@@ -674,12 +674,12 @@ func TestRevokeRejectsInvalidAbove(t *testing.T) {
 	t.Parallel()
 	f := newThreeVersionFixture(t)
 	for name, s := range map[string]keyadmin.RevokeOptions{
-		"without Rotate":                  {Version: 2, Above: 3},
-		"greater than the latest version": {Version: 2, Rotate: true, Above: 4},
-		"without a ring":                  {All: true, Rotate: true, Above: 3},
+		"without Rotate":                 {Version: 2, Above: 3},
+		"higher than the latest version": {Version: 2, Rotate: true, Above: 4},
+		"without a ring":                 {All: true, Rotate: true, Above: 3},
 	} {
 		if _, err := f.operator().PlanRevoke(t.Context(), s); !errors.Is(err, keyadmin.ErrInvalidArgument) {
-			t.Errorf("Above %s: got %v, want %v", name, err, keyadmin.ErrInvalidArgument)
+			t.Errorf("setting Above %s: got %v, want %v", name, err, keyadmin.ErrInvalidArgument)
 		}
 	}
 }

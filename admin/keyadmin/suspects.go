@@ -22,11 +22,11 @@ type RevokeOptions struct {
 	// selects every version up to and including that one.
 	All bool
 	// Rotate requires the ring to switch to a new signing version, even if an existing
-	// version is usable. A version is considered new if it is greater than the Above field,
+	// version is usable. A version counts as new if its number exceeds the Above field,
 	// which defaults to the latest version.
 	Rotate bool
-	// Above is used when repeating a run that had Rotate set. It holds the ring's latest
-	// version from before that run, so that the version that was added then is accepted as
+	// Above is used to retry a revocation that had Rotate set. It holds the ring's latest
+	// version before the first attempt, so that a version added by that attempt counts as
 	// new.
 	Above int
 	// Force revokes a kid even if Vault rejects the rotation and the ring will be left
@@ -52,7 +52,7 @@ func (opts RevokeOptions) validate() error {
 		return fmt.Errorf("%w: specify --kid KID, --ring RING --version N, or --all", ErrInvalidArgument)
 	}
 	for _, kid := range opts.KIDs {
-		if !signer.IsKID(kid) { // revocation is permanent, so keep typos off the list
+		if !signer.IsKID(kid) { // revocation is permanent, so reject mistyped kids
 			return fmt.Errorf("%w: %q is not a Signet kid (43 base64url characters, ending in one of AEIMQUYcgkosw048); to revoke a former issuer's key, remove it from the file named by keys.former.file and restart the replicas", ErrInvalidArgument, kid)
 		}
 	}
@@ -61,7 +61,7 @@ func (opts RevokeOptions) validate() error {
 
 // findSuspects determines which versions are suspect, meaning that opts selects them for
 // revocation. It returns a RingRevocation, with SuspectVersions and UpTo set, for each ring
-// that has such versions. It is not an error if a requested kid is not found in any ring.
+// that has such versions. A requested kid that is in no ring is not an error.
 //
 // Revocation is urgent, so if some rings cannot be read, findSuspects returns the results
 // for the remaining rings along with the joined errors.

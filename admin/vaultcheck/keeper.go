@@ -101,8 +101,8 @@ func (c *checker) checkKeeperRaisesMinimums(ctx context.Context, id *identity) e
 	return nil
 }
 
-// checkKeeperCannotSign checks that Vault denies the signing requests that the issuer
-// normally sends when they come from the keeper instead.
+// checkKeeperCannotSign sends the issuer's usual signing requests as the keeper and checks
+// that Vault denies them.
 func (c *checker) checkKeeperCannotSign(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		if !c.typeOK[r.Name] {

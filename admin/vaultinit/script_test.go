@@ -13,8 +13,8 @@ import (
 )
 
 // runScript runs script with a fake vault command. The fake prints each argument in angle
-// brackets, and also echoes stdin if the last argument is "-". It fails policy reads unless
-// the POLICIES environment variable is set.
+// brackets, and also echoes stdin if the last argument is "-". Reading a policy fails
+// unless the POLICIES environment variable is set.
 func runScript(t *testing.T, script string) (dir, out string, code int) {
 	t.Helper()
 	dir = t.TempDir()
@@ -37,7 +37,8 @@ func runScript(t *testing.T, script string) (dir, out string, code int) {
 	return dir, string(text), 0
 }
 
-// The script must survive line wrapping and pass shell metacharacters to Vault unchanged.
+// The script must survive an email client's line wrapping and must pass shell
+// metacharacters to Vault unchanged.
 func TestScriptSurvivesEmail(t *testing.T) {
 	t.Parallel()
 	const subject = "spiffe://example.com/signet \\ $(touch touched) `touch touched` \"$HOME\" followed by enough padding text to force a line break here"
@@ -62,7 +63,7 @@ func TestScriptSurvivesEmail(t *testing.T) {
 		t.Errorf("vault did not receive the subject %q:\n%s", subject, out)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "touched")); err == nil {
-		t.Error("the shell executed a command in the subject")
+		t.Error("the shell executed a command embedded in the subject")
 	}
 	policies, err := vaultinit.Policies(vaultinit.Config{Rings: twoRings})
 	if err != nil {
@@ -83,7 +84,7 @@ func TestScriptSurvivesEmail(t *testing.T) {
 	}
 	_, outWithPolicies, _ := runScript(t, "export POLICIES=1\n"+script)
 	if strings.Contains(outWithPolicies, keyOperatorWrite) || !strings.Contains(outWithPolicies, "<policy><write><signet-keeper>") {
-		t.Errorf("with existing policies: want every policy except the key operator policy to be rewritten, got\n%s", outWithPolicies)
+		t.Errorf("with existing policies: want all but the key operator policy to be overwritten, got\n%s", outWithPolicies)
 	}
 
 	wrapped, err := exec.CommandContext(t.Context(), "fold", "-s", "-w", "76", filepath.Join(dir, "script.sh")).Output()

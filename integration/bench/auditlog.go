@@ -24,8 +24,8 @@ const (
 )
 
 // writeAudit writes an unhashed Vault audit log of at least size bytes, along with matching
-// issuance records. It returns the jti of the last token, because tracing that token
-// requires reading the whole log.
+// issuance records. It returns the jti of the last token, because `signet audit trace` must
+// read the whole log to find that token.
 func writeAudit(dir string, size int64) (r *auditResult, jti string, err error) {
 	// `signet audit` needs a valid configuration, but it does not connect to any of these
 	// servers.
@@ -115,7 +115,7 @@ type recordWriter struct {
 	line []byte // reused buffer
 }
 
-// write appends r. Errors are reported by the next out.Flush.
+// write appends r. Any error is reported by the next call to out.Flush.
 func (w *recordWriter) write(r audit.Record) {
 	w.seq++
 	r.V, r.Seq, r.Replica, r.Prev = audit.Version, w.seq, "signet-1", w.head

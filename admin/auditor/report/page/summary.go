@@ -68,7 +68,7 @@ func acceptedSuffix(c *report.Comparison) string {
 }
 
 // periodCard shows the period that the reconciliation verdict covers. If the logs were not
-// compared, it shows the period that the counts cover.
+// compared, it shows the period of the report's counts.
 func periodCard(r *report.Report) htmlpage.Card {
 	from, to := cmp.Or(r.Comparison.From, r.From), cmp.Or(r.Comparison.To, r.To)
 	if from.IsZero() || to.IsZero() {

@@ -9,10 +9,10 @@ import (
 	"signet/internal/shellword"
 )
 
-// emptyValues lists the selector flags, which narrow down what a command acts on. It maps
-// each flag to the value that results from passing an unset shell variable, as in
-// --ring="$RING". If such a flag were treated as omitted, the command could act on every
-// ring, version or session.
+// emptyValues maps each selector flag to the value that it gets from an unset shell
+// variable, as in --ring="$RING". Selector flags narrow down what a command acts on, so if
+// an empty one were treated as omitted, the command could act on every ring, version or
+// session.
 var emptyValues = map[string]string{
 	"ring": "", "kid": "[]", "version": "0", "above": "0", // signet keys
 	"subject": "", "client": "", "sid": "[]", // signet sessions

@@ -40,7 +40,7 @@ func newRevokeCommand() *cobra.Command {
 Raising the minimums also revokes all older versions; the plan lists them.
 
 If Vault denies step 1, the ring is left unchanged, because revoking the key would leave it
-unable to issue tokens. The command exits with code 1 and names the policy it needs. Use
+unable to issue tokens. The command exits with code 1 and names the required policy. Use
 --force to revoke the key anyway, or --dry-run to list the permissions your token lacks.
 
 If Redis is unavailable, the command still completes the steps in Vault and exits with
@@ -54,8 +54,8 @@ reliable way to add that version's kid to the revocation list.
 
 --all revokes every existing version. Use it if keys may have been copied or misused and
 you do not know which ones. If an operator has left the team and there is no sign of
-misuse, "signet keys rotate" is enough. Adding --ring and --version limits --all to that
-version and older ones. Use this to repeat a revocation without affecting newer versions.
+misuse, "signet keys rotate" is enough. With --ring and --version, --all revokes only that
+version and older ones, so you can repeat a revocation without affecting newer versions.
 
 Several operators can run the command with --all at the same time, because it skips any
 version that another revocation created in the last 10 seconds. This requires Redis. For an
@@ -180,9 +180,9 @@ func (k *keysSession) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, 
 	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, retryCommands("", sites, result.Remaining, " --yes"))
 }
 
-// checkUnlisted returns an error if VAULT_ADDR points to a Vault other than the configured
-// one and a revoked kid was not found there. That kid might belong to the signing key in
-// the configured Vault, where no replacement version was created.
+// checkUnlisted returns an error if VAULT_ADDR overrides the configured Vault and a revoked
+// kid was not found at that address. The kid might belong to the signing key in the
+// configured Vault, where no replacement version was created.
 func (k *keysSession) checkUnlisted(plan *keyadmin.RevocationPlan, sites []string) error {
 	kids := plan.Unlisted
 	if len(kids) == 0 || !k.login.AddressOverridden() {
@@ -272,7 +272,7 @@ Remaining exposure:
 		formatDuration(c.RefreshInterval+c.JWKSMaxAge+c.StaleIfError),
 		formatDuration(c.RefreshInterval), formatDuration(c.JWKSMaxAge), formatDuration(c.StaleIfError))
 	if len(c.Mirrors) > 0 {
-		k.cmd.Println("  verifiers of a mirror (keys.copies)   until you run signet keys publish and upload the result")
+		k.cmd.Println("  verifiers that use a JWKS mirror      until you run signet keys publish and upload the result (see keys.copies)")
 	}
 	for _, r := range p.Rings {
 		err = errors.Join(err, k.printRing(ctx, r.Ring)) // keep going if a ring cannot be read
