@@ -13,7 +13,7 @@ const DefaultMTLSAddress = ":8443"
 // MTLS configures the listener for mutual TLS client authentication (RFC 8705). The zero
 // value means that the listener is disabled.
 type MTLS struct {
-	// Address is host:port; default ":8443".
+	// Address is the host:port to listen on. It defaults to ":8443".
 	Address string
 	// URL is the https origin at which clients reach the listener, without a trailing slash.
 	URL string

@@ -57,8 +57,8 @@ func (s *testServer) subjectOf(resp map[string]any) any {
 	}
 }
 
-// Each item in a batch must have the same result as it would as a single request, apart
-// from the token values.
+// Each item must produce the same result in a batch as in a single request, apart from the
+// token values.
 func TestBatchMatchesSingleRequests(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -147,31 +147,31 @@ func TestBatchEnvelope(t *testing.T) {
 		status       int
 		code         string
 	}{
-		"empty":                    {"login", `{"tokens":[]}`, 400, "invalid_request"},
-		"null":                     {"login", `{"tokens":null}`, 400, "invalid_request"},
-		"object":                   {"login", `{"tokens":` + goodJSON + `}`, 400, "invalid_request"},
-		"string":                   {"login", `{"tokens":"x"}`, 400, "invalid_request"},
-		"number":                   {"login", `{"tokens":1}`, 400, "invalid_request"},
-		"bare array":               {"login", `[` + goodJSON + `]`, 400, "invalid_request"},
-		"top-level ttl":            {"login", `{"tokens":[` + goodJSON + `],"ttl":"5m"}`, 400, "invalid_request"},
-		"top-level subject":        {"login", `{"subject":"user:alice","tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
-		"unknown member":           {"login", `{"tokens":[` + goodJSON + `],"x":1}`, 400, "invalid_request"},
-		"duplicate":                {"login", `{"tokens":[` + goodJSON + `],"tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
-		"escaped duplicate":        {"login", `{"tokens":[` + goodJSON + `],"\u0074okens":[` + goodJSON + `]}`, 400, "invalid_request"},
-		"wrong case":               {"login", `{"Tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
-		"1,001 requests":           {"login", batchOf(userRequests(1001)...), 400, "invalid_request"},
-		"1,001 numbers":            {"login", batchOf(slices.Repeat([]string{"0"}, 1001)...), 400, "invalid_request"},
-		"truncated":                {"login", good[:len(good)-1], 400, "invalid_request"},
-		"trailing comma":           {"login", `{"tokens":[` + goodJSON + `,]}`, 400, "invalid_request"},
-		"truncated item":           {"login", `{"tokens":[{"subject":]}`, 400, "invalid_request"},
-		"trailing text":            {"login", good + "x", 400, "invalid_request"},
-		"trailing batch":           {"login", good + good, 400, "invalid_request"},
-		"two byte order marks":     {"login", "\ufeff\ufeff" + good, 400, "invalid_request"},
-		"not UTF-8":                {"login", batchOf(goodJSON, "{\"subject\":\"user:\xff\"}"), 400, "invalid_request"},
-		"30,000 levels deep":       {"login", `{"tokens":[` + strings.Repeat("[", 30_000) + strings.Repeat("]", 30_000) + `]}`, 400, "invalid_request"},
-		"too large":                {"login", batchOf(goodJSON, strings.Repeat(" ", 1<<20)+goodJSON), 413, "invalid_request"},
-		"no issue grant":           {"orders", good, 400, "unauthorized_client"},
-		"no issue grant, bad item": {"orders", batchOf(`{}`), 400, "unauthorized_client"},
+		"empty":                            {"login", `{"tokens":[]}`, 400, "invalid_request"},
+		"null":                             {"login", `{"tokens":null}`, 400, "invalid_request"},
+		"object":                           {"login", `{"tokens":` + goodJSON + `}`, 400, "invalid_request"},
+		"string":                           {"login", `{"tokens":"x"}`, 400, "invalid_request"},
+		"number":                           {"login", `{"tokens":1}`, 400, "invalid_request"},
+		"bare array":                       {"login", `[` + goodJSON + `]`, 400, "invalid_request"},
+		"top-level ttl":                    {"login", `{"tokens":[` + goodJSON + `],"ttl":"5m"}`, 400, "invalid_request"},
+		"top-level subject":                {"login", `{"subject":"user:alice","tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
+		"unknown member":                   {"login", `{"tokens":[` + goodJSON + `],"x":1}`, 400, "invalid_request"},
+		"duplicate member":                 {"login", `{"tokens":[` + goodJSON + `],"tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
+		"duplicate member, escaped":        {"login", `{"tokens":[` + goodJSON + `],"\u0074okens":[` + goodJSON + `]}`, 400, "invalid_request"},
+		"capitalized member name":          {"login", `{"Tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
+		"1,001 requests":                   {"login", batchOf(userRequests(1001)...), 400, "invalid_request"},
+		"1,001 numbers":                    {"login", batchOf(slices.Repeat([]string{"0"}, 1001)...), 400, "invalid_request"},
+		"truncated":                        {"login", good[:len(good)-1], 400, "invalid_request"},
+		"trailing comma":                   {"login", `{"tokens":[` + goodJSON + `,]}`, 400, "invalid_request"},
+		"truncated item":                   {"login", `{"tokens":[{"subject":]}`, 400, "invalid_request"},
+		"trailing text":                    {"login", good + "x", 400, "invalid_request"},
+		"trailing batch":                   {"login", good + good, 400, "invalid_request"},
+		"two byte order marks":             {"login", "\ufeff\ufeff" + good, 400, "invalid_request"},
+		"not UTF-8":                        {"login", batchOf(goodJSON, "{\"subject\":\"user:\xff\"}"), 400, "invalid_request"},
+		"30,000 levels deep":               {"login", `{"tokens":[` + strings.Repeat("[", 30_000) + strings.Repeat("]", 30_000) + `]}`, 400, "invalid_request"},
+		"too large":                        {"login", batchOf(goodJSON, strings.Repeat(" ", 1<<20)+goodJSON), 413, "invalid_request"},
+		"client lacks the issue grant":     {"orders", good, 400, "unauthorized_client"},
+		"client lacks the grant, bad item": {"orders", batchOf(`{}`), 400, "unauthorized_client"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := s.withT(t)

@@ -30,8 +30,8 @@ const (
 	goodJSON = `{"subject":"user:alice"}`
 )
 
-// Some of the malformed requests include a valid refresh token. Rejecting them must not
-// revoke its session.
+// Some of the malformed requests include a valid refresh token. Rejecting those requests
+// must not revoke the token's session.
 func TestMalformedRequests(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -82,8 +82,8 @@ func TestMalformedRequests(t *testing.T) {
 	}
 }
 
-// badForms returns invalid form requests. They authenticate as the "login" client unless
-// they test credentials.
+// badForms returns invalid form requests. Except for those that test credentials, they
+// authenticate as the "login" client.
 func (s *testServer) badForms(endpoint string) []badRequest {
 	all := s.badTransport(endpoint, goodForm)
 	all = append(all, s.badAuthorization(endpoint, goodForm)...)
@@ -123,23 +123,23 @@ func (s *testServer) badForms(endpoint string) []badRequest {
 	add("malformed query", 400, func(r *http.Request) { r.URL.RawQuery = "%zz=IN-THE-URL" })
 	add("semicolon in the query", 400, func(r *http.Request) { r.URL.RawQuery = "a=1;token=IN-THE-URL" })
 
-	addBody("lone percent", "%")
+	addBody("lone percent sign", "%")
 	addBody("truncated escape", "token=%f")
 	addBody("bad escape", "token=%zz")
 	addBody("bad escape in a name", "%zz=a")
 	addBody("semicolon", "grant_type=a;token=b")
 	addBody("empty", "")
 	addBody("only separators", "&&==&")
-	addBody("wrong-case names", "Token=a&GRANT_TYPE=client_credentials")
+	addBody("names in the wrong case", "Token=a&GRANT_TYPE=client_credentials")
 	addBody("empty values", "token=&grant_type=&refresh_token=")
 
-	// These requests send form credentials in addition to valid Basic credentials.
+	// These requests send credentials in the form, in addition to valid Basic credentials.
 	secret := s.secrets["login"]
-	addBody("secret in both places", goodForm+"&client_id=login&client_secret="+secret)
+	addBody("secret in both the header and the form", goodForm+"&client_id=login&client_secret="+secret)
 	addBody("different secret in the form", goodForm+"&client_secret=wrong")
 	addBody("different ID in the form", goodForm+"&client_id=orders")
 
-	// These requests have invalid form credentials and no Authorization header.
+	// These requests have invalid credentials in the form and no Authorization header.
 	for name, credentials := range map[string]string{
 		"no secret":             "&client_id=login",
 		"empty secret":          "&client_id=login&client_secret=",

@@ -37,8 +37,8 @@ func (v *Vault) Import(t testing.TB, key, keyType string, private any) {
 	})
 }
 
-// WrapKey wraps a private key, given as PKCS #8 DER, with the transit engine's PEM-encoded
-// wrapping key. It returns the ciphertext in base64.
+// WrapKey uses the transit engine's PEM-encoded wrapping key to wrap a private key, given
+// as PKCS #8 DER. It returns the ciphertext in base64.
 func WrapKey(wrappingKey string, private []byte) (ciphertext string, err error) {
 	block, _ := pem.Decode([]byte(wrappingKey))
 	if block == nil {

@@ -14,13 +14,12 @@ import (
 
 const alarmProfileKey = "jwt_key_unusable"
 
-// ProfileKeys holds the signing keys for JWT profiles. A profile describes a JWT that a
-// client uses to authenticate to a third-party service, and specifies the transit key and
-// version used to sign it.
+// ProfileKeys holds the signing keys for JWT profiles. A profile describes a JWT with which
+// a client authenticates to a third-party service. It names the transit key and version
+// that sign the JWT.
 //
-// These keys are not part of a key ring and are never published or rotated. If a key is
-// missing or invalid, only the profile that uses it is disabled, and only until a later
-// read succeeds.
+// These keys are not part of a key ring and are never published or rotated. A missing or
+// invalid key disables only the profile that uses it, until a later read succeeds.
 //
 // ProfileKeys implements signer.SigningKeys, with profile names in place of ring names.
 type ProfileKeys struct {
@@ -53,7 +52,8 @@ func NewProfileKeys(rings *Rings, profiles []signer.Profile) *ProfileKeys {
 		r.last.Store(&profileState{err: fmt.Errorf("%w: key %q has not been read yet", signer.ErrUnavailable, profile.Key)})
 		r.reads = transit.NewSharedReader(time.Now, func(ctx context.Context) error { return p.read(ctx, r) })
 		p.readers[profile.Name] = r
-		// Start the series at 0, as in newRingMetrics. The key name serves as the ring label.
+		// Start the counter at 0, as in newRingMetrics. The key name serves as the ring
+		// label.
 		rings.metrics.alarms.WithLabelValues(profile.Key, alarmProfileKey)
 	}
 	return p

@@ -15,7 +15,7 @@ type RingStatus struct {
 	Algorithm signer.Algorithm
 
 	// ReadAt is when the ring was last read from Vault. If it is zero, the ring has not
-	// been read, and all of the fields below except Policy are unset.
+	// been read, and the fields below are unset except for RingState.Policy.
 	ReadAt time.Time
 	lifecycle.RingState
 	// Versions holds the versions that Vault lists, in ascending order, followed by any

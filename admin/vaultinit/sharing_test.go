@@ -18,7 +18,7 @@ const (
 	issuerRole   = "auth/approle/role/signet-issuer"
 )
 
-// freshInit returns a function that configures Run as `signet init` does for a new
+// freshInit returns a function that configures Run the way `signet init` does for a new
 // directory.
 func freshInit(dir, issuer string) func(*vaultinit.Config) {
 	return func(c *vaultinit.Config) {
@@ -86,7 +86,7 @@ func TestRetryWithCorrectedIssuer(t *testing.T) {
 			t.Fatalf("got %v, want %v", err, vaultapi.ErrUnavailable)
 		}
 		if _, err := run(t, f, freshInit(t.TempDir(), secondIssuer)); err == nil {
-			t.Error("Run succeeded with a different issuer from another directory, want an error")
+			t.Error("Run succeeded in another directory with a different issuer, want an error")
 		}
 		mustRun(t, f, freshInit(dir, secondIssuer))
 	})

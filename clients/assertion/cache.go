@@ -26,7 +26,8 @@ type cachedToken struct {
 	expiry time.Time
 }
 
-// lookupCache returns the result for a previously accepted token. It evicts stale entries.
+// lookupCache returns the result for a previously accepted token. If the entry is stale, it
+// is evicted instead.
 func (v *Verifier) lookupCache(ctx context.Context, hash tokenHash) (AuthResult, bool) {
 	v.mu.Lock()
 	token, ok := v.cache[hash]

@@ -19,9 +19,9 @@ func withDetail(err error, detail string) error {
 	return &ValidationError{Reason: invalid.Reason, Detail: detail}
 }
 
-// unknownIssuerError returns the error for an iss claim that matches no configured issuer.
-// If an issuer's URL differs from iss only in spelling, the error's Detail names that
-// issuer.
+// unknownIssuerError returns the error for an iss claim that matches no configured issuer
+// exactly. If an issuer's URL is a near match (see [clients.IsSameIssuer]), the error's
+// Detail names that issuer.
 func (v *Verifier) unknownIssuerError(iss string) error {
 	err := reject("iss is neither a configured issuer nor a client with keys")
 	if similar := v.cfg.Clients.Issuers(iss); len(similar) > 0 {

@@ -19,9 +19,10 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestLongMixedVersions runs one replica of the first release and one of the current code
-// against the same Vault, Redis and files, as happens during a rolling upgrade or rollback.
-// Each replica must be able to use the keys, tokens and sessions that the other created.
+// TestLongMixedVersions runs one replica of the first release ("release") and one of the
+// current code ("head") against the same Vault, Redis and files, as happens during a
+// rolling upgrade or rollback. Each replica must be able to use the keys, tokens and
+// sessions that the other created.
 func TestLongMixedVersions(t *testing.T) {
 	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
 	i := install(t)
@@ -29,7 +30,7 @@ func TestLongMixedVersions(t *testing.T) {
 	i.runBothWays(t, "both replicas publish a rotated key", i.checkRotation)
 	i.runBothWays(t, "tokens are active at the other replica", i.checkTokens)
 	i.runBothWays(t, "sessions can be refreshed at either replica", i.checkSession)
-	t.Run("concurrent refreshes from four tabs", i.checkTabs)
+	t.Run("concurrent refreshes from four browser tabs", i.checkTabs)
 	i.runBothWays(t, "replay revokes the session at both replicas", i.checkReplay)
 	i.runBothWays(t, "revocations apply at the other replica", i.checkRevocations)
 	t.Run("both replicas list the same sessions", i.checkSessionList)
@@ -54,9 +55,9 @@ func (i *installation) runBothWays(t *testing.T, name string, check func(t *test
 func (i *installation) checkVault(t *testing.T) {
 	plan := i.run(t, i.head.binary, "vault", "init", "--dry-run")
 	for _, change := range regexp.MustCompile("(?m)^would .*").FindAllString(plan, -1) {
-		// Two changes are expected. The auditor policy now allows hashing with audit
-		// devices other than the default one, and there is a new policy for operators who
-		// revoke keys.
+		// Two changes are expected. The current auditor policy also allows hashing with
+		// non-default audit devices, and there is a new policy for operators who revoke
+		// keys.
 		if !strings.Contains(change, " signet-auditor ") && !strings.HasSuffix(change, " signet-key-operator") {
 			t.Errorf("unexpected change: vault init %s", change)
 		}
@@ -64,7 +65,7 @@ func (i *installation) checkVault(t *testing.T) {
 	i.run(t, i.head.binary, "vault", "check") // fails on any finding
 }
 
-// issue returns an access token that r signed with ring.
+// issue returns an access token that r signed with the given ring.
 func (i *installation) issue(t *testing.T, r replica, ring string) string {
 	t.Helper()
 	return r.IssueWithRing(t, i.Demo, "user:alice", ring)
@@ -107,8 +108,7 @@ func verify(t *testing.T, r replica, token string) (c claims) {
 }
 
 // checkTokens has the first replica issue a token from each ring. The second replica must
-// report each token as active. It must also publish the signing key, except for hs256Ring,
-// which is symmetric.
+// report each token as active and, except for the symmetric hs256Ring, publish its key.
 func (i *installation) checkTokens(t *testing.T, first, second replica) {
 	for _, ring := range []string{i.release.ring, i.head.ring, hs256Ring} {
 		token := i.issue(t, first, ring)
@@ -215,8 +215,8 @@ func (i *installation) checkRevocations(t *testing.T, first, second replica) {
 
 	// Logging out a subject or a client also revokes its sessionless tokens, including any
 	// that are issued in the following second or two (see docs/api.md). Each logout
-	// therefore uses a different subject, and the client-wide logout comes last. The
-	// uppercase words are placeholders.
+	// therefore uses a different subject, and the client-wide logout comes last. SID,
+	// SUBJECT and CLIENT are placeholders.
 	for n, suffix := range []string{"/SID", "?subject=SUBJECT&client=CLIENT", "?subject=SUBJECT", "?client=CLIENT"} {
 		subject := fmt.Sprintf("user:%s-%d", client.ID, n)
 		access, refresh := first.StartSession(t, client, subject)
@@ -261,9 +261,9 @@ func (i *installation) checkSessionList(t *testing.T) {
 	}
 }
 
-// checkUpgradeAndRollback restarts the released replica with the current binary and then
-// with the released one. No other replica is running, so all state comes from Vault, Redis
-// and the files. Tokens must keep their status, and the session must remain refreshable.
+// checkUpgradeAndRollback restarts the release replica with the head binary and then with
+// the release binary. No other replica is running, so all state comes from Vault, Redis and
+// the files. Tokens must keep their status, and the session must remain refreshable.
 func (i *installation) checkUpgradeAndRollback(t *testing.T) {
 	access, refreshToken := i.release.StartSession(t, i.Demo, "user:alice")
 	revoked := i.release.ClientCredentials(t, i.Demo)
@@ -307,7 +307,7 @@ func (i *installation) checkRecords(t *testing.T) {
 	i.release.Stop(t)
 	text := filetest.Read(t, i.Records(0))
 	if n := strings.Count(string(text), `"event":"start"`); n != 3 {
-		t.Errorf("%d processes wrote %s, want 3 (release, head, release)", n, i.Records(0))
+		t.Errorf("%d processes wrote to %s, want 3 (release, head, release)", n, i.Records(0))
 	}
 	for _, binary := range []string{i.head.binary, i.release.binary} {
 		// The command fails on any finding.
@@ -323,8 +323,8 @@ func (i *installation) checkRedisACL(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, entry := range denied {
-		// Replicas try to run CONFIG GET at startup. The ACL denies it on purpose because
-		// it would reveal the masterauth password.
+		// Replicas try to run CONFIG GET at startup. The ACL deliberately denies that
+		// command because it would reveal the masterauth password.
 		if entry.Object != "config|get" {
 			t.Errorf("the release's users.acl denies %s %s to %s", entry.Reason, entry.Object, entry.Username)
 		}

@@ -139,7 +139,7 @@ func (m *Map) Int(key string, r IntRange) int {
 // upper bound.
 type DurationRange struct{ Default, Min, Max time.Duration }
 
-// Duration returns the Go duration, such as 1h30m, under key. A unit is required.
+// Duration returns the value under key as a Go duration, such as 1h30m. A unit is required.
 func (m *Map) Duration(key string, r DurationRange) time.Duration {
 	value, ok := m.value(key)
 	if !ok {
@@ -212,7 +212,8 @@ func parseTime(text string) (time.Time, error) {
 	return t.UTC(), err
 }
 
-// FormatDuration formats d without trailing zero units, such as 24h instead of 24h0m0s.
+// FormatDuration formats d without trailing zero units, for example as 24h instead of
+// 24h0m0s.
 func FormatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {

@@ -38,8 +38,8 @@ func Usagef(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", errUsage, fmt.Errorf(format, args...))
 }
 
-// MarkViolations wraps validation errors in [ErrFound]. Any other error, such as an
-// unreadable file, means that the check could not be completed and is returned unchanged.
+// MarkViolations wraps validation errors in [ErrFound]. Other errors, such as an unreadable
+// file, are returned unchanged because they mean that the check could not be completed.
 func MarkViolations(err error) error {
 	if violations, ok := errors.AsType[*strictyaml.Error](err); ok {
 		return fmt.Errorf("%w:\n%w", ErrFound, violations)

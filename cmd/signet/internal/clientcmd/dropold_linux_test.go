@@ -99,12 +99,12 @@ func TestRecentUseWindow(t *testing.T) {
 	now := time.Now()
 	uses := secretUses{secrets: []listedCredential{{LastUsedAt: now}, {}}}
 	if !uses.onlyOldInUse(now.Add(recentUseWindow-time.Minute)) || uses.onlyOldInUse(now.Add(recentUseWindow)) {
-		t.Errorf("a secret should be considered active for exactly %v after its last use", recentUseWindow)
+		t.Errorf("a secret should count as in use for exactly %v after its last use", recentUseWindow)
 	}
 }
 
-// If a secret is added while the prompt is open, it must not replace the secret that the
-// user chose to keep.
+// If another secret is added while the prompt is open, the command must not keep it in
+// place of the secret that the user chose to keep.
 func TestDropOldRejectsUnreviewedSecrets(t *testing.T) {
 	t.Parallel()
 	hashes := []string{clients.Hash("a"), clients.Hash("b"), clients.Hash("c")}

@@ -21,10 +21,10 @@ func newListCommand() *cobra.Command {
 		Short: "List key versions and revoked kids",
 		Long: `List every version of every key ring, followed by the revoked kids.
 
-Columns for key versions (omitted if they do not fit the terminal):
+Columns for key versions (any that do not fit the terminal are omitted):
 
   SIGNS FROM, UNTIL  the period in which the version signs new tokens
-  RETIRES AT         when its last token expires, after which it can be retired
+  RETIRES AT         when its last token expires and the version can be retired
   AGE                its age, and the ring's rotation period
   ISSUED             the number of tokens it has signed
   INTROSPECTED       the number of times those tokens were introspected
@@ -39,7 +39,7 @@ Columns for revoked kids:
 Markers:
 
   ~                  a planned time that depends on a future step
-  !                  rotation is overdue, but the version is signing or will sign
+  !                  the version is overdue for rotation but is signing or will sign
   !!                 the version is more than two years old
   -                  unknown or not applicable; -o json gives the reason
 

@@ -38,8 +38,8 @@ type initOptions struct {
 	dryRun bool
 	ticket bool // --ticket: print a script for the team that runs Vault
 
-	// terminal reads the user's answers to prompts. It is nil unless the user was prompted
-	// for a setting, in which case the user must also confirm the Vault plan.
+	// terminal reads the user's answers. It is set only if the user was prompted for a
+	// setting, in which case they must also confirm the Vault plan.
 	terminal *bufio.Reader
 }
 
@@ -58,8 +58,8 @@ func NewInit() *cobra.Command {
 
 The command uses your own Vault token (VAULT_TOKEN or ~/.vault-token); docs/vault.md lists
 the required policy. On a terminal, it prompts for missing settings and then asks you to
-confirm the plan. It is safe to run the command again, because existing files and correct
-Vault settings are left unchanged.
+confirm the plan. It is safe to run the command again, because it keeps existing files and
+skips any Vault settings that are already correct.
 
 If Vault already has a deployment with the same --name and a different issuer, the
 command stops before changing Vault. If it cannot determine that deployment's issuer, it
@@ -68,7 +68,7 @@ warns and continues.
 When it creates signet.yaml, the command also saves the values of REDIS_PASSWORD,
 VAULT_NAMESPACE, VAULT_CACERT and VAULT_TLS_SERVER_NAME in the output directory. It never
 saves your VAULT_CLIENT_KEY. When run as root, it creates the files as the user who owns
-the directory. For /etc/signet, that is the user that the service runs as.
+the directory. For /etc/signet, this is the user that the service runs as.
 
 If another team runs Vault, use --ticket, which does not require a Vault token. The
 command then writes the configuration files and, instead of configuring Vault, prints a
@@ -97,7 +97,7 @@ contain a SecretID. Instead, the Vault command that creates one is printed to st
 	flags.StringVar(&o.client, "client", "app", "ID of the first client")
 	flags.StringVar(&o.audience, "audience", "api", "audience of the first client's tokens")
 	flags.StringVar(&o.Dir, "dir", ".", "output directory")
-	flags.StringVar(&o.otherRole, "for", "", "write a configuration archive to stdout for another host with this role: replica or keeper")
+	flags.StringVar(&o.otherRole, "for", "", "write another host's configuration archive to stdout; the value is that host's role: replica or keeper")
 	cli.Complete(cmd, "for", roleReplica, roleKeeper)
 	flags.StringVar(&o.otherHost, "host", "", "with --for, the host name to record with the SecretID")
 	flags.BoolVar(&o.ticket, "ticket", false, "instead of configuring Vault, print a setup script for the team that runs it")
@@ -227,7 +227,7 @@ func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.C
 
 // checkRedisPassword returns an error if Redis rejects REDIS_PASSWORD. It runs before
 // signet.yaml is written, because otherwise a second attempt would keep that file and
-// ignore the corrected variable. Other Redis problems are left for checkResult to report.
+// ignore the corrected variable. checkResult reports any other Redis problems.
 func (o *initOptions) checkRedisPassword(ctx context.Context, cfg *config.Config) error {
 	r := cfg.Redis
 	r.Password = config.Secret{}
@@ -266,11 +266,10 @@ func (o *initOptions) prepareProcess() error {
 		}
 		return err
 	}
-	// The user that the service runs as owns /etc/signet and must be able to read the new
-	// files.
+	// /etc/signet belongs to the service's user, who must be able to read the new files.
 	owner, ok := setup.OwnerOf(o.Dir)
-	// Keep the current user if the process is not running as root, or if the directory
-	// belongs to root or is under /home.
+	// Keep the current user if the process is not running as root, if root owns the
+	// directory, or if the service cannot reach it (under /home, for example).
 	if !ok || !setup.ServiceCanAccess(o.Dir) {
 		return nil
 	}
@@ -294,8 +293,8 @@ func (o *initOptions) preview(cmd *cobra.Command, cfg *config.Config, newFiles s
 	return o.prepareVault(cmd, cfg, newFiles)
 }
 
-// writeTicket implements --ticket. It writes the configuration files without Vault
-// credentials and prints a script that creates the credentials. All other output goes to
+// writeTicket implements --ticket. It writes the configuration files but no Vault
+// credentials, and prints a script that creates the credentials. All other output goes to
 // stderr, so that stdout can be sent to the team that runs Vault.
 func (o *initOptions) writeTicket(cmd *cobra.Command, cfg *config.Config, newFiles setup.Files) error {
 	script := cmd.OutOrStdout()
@@ -367,7 +366,7 @@ func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config,
 
 // printListeners reports listen addresses that are in use or differ from the defaults.
 func printListeners(cmd *cobra.Command, cfg *config.Config) {
-	localTrial := strings.HasPrefix(cfg.Issuer, "http:") // for a local trial, the port must match the issuer URL
+	localTrial := strings.HasPrefix(cfg.Issuer, "http:") // in a local trial, the port must match the issuer URL
 	if localTrial && !setup.IsFree(cmd.Context(), cfg.Listen.Address) {
 		cli.PrintStatus(cmd, "IN USE", "listen.address", cfg.Listen.Address+": stop the process that listens there, or set another port in `issuer` and `listen`")
 	}
