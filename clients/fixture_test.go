@@ -20,8 +20,8 @@ import (
 	"signet/testutil/polltest"
 )
 
-// Clients files used by many tests. invalidFile is rejected as a whole because of its
-// unknown top-level key. It also contains an invalid client ID.
+// These clients files are used by many tests. invalidFile is rejected as a whole because of
+// its unknown top-level key. It also contains an invalid client ID.
 const (
 	validFileA  = "clients:\n  - id: a\n"
 	validFileB  = "clients:\n  - id: b\n"

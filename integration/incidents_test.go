@@ -51,7 +51,7 @@ func TestPausedReplicaDoesNotRevokeSession(t *testing.T) {
 	}
 	refresh()
 	refresh()
-	integration.Eventually(t, time.Minute, "the pause is long enough to detect", func() bool { return time.Since(start) > 2500*time.Millisecond })
+	integration.Eventually(t, time.Minute, "the pause is long enough to be detected", func() bool { return time.Since(start) > 2500*time.Millisecond })
 	signal(t, paused, syscall.SIGCONT)
 
 	if status := <-lateStatus; status != http.StatusServiceUnavailable {
@@ -79,15 +79,15 @@ func TestFirstRequestSucceeds(t *testing.T) {
 		resp, _ = replica.TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}}) // fails until the replica listens
 		waited = time.Since(start)
 	}
-	// On a busy machine the replica may time out waiting for Vault.
+	// Tolerate a slow 503, because on a busy machine the replica may time out waiting for
+	// Vault.
 	if timedOut := resp.Status == http.StatusServiceUnavailable && waited > time.Second/2; !timedOut {
 		resp.Want(t, http.StatusOK)
 	}
 }
 
-// TestRedisOutOfMemory checks that a replica reports that Redis is out of memory even
-// before any request arrives, and that the API and CLI can still revoke tokens, sessions
-// and keys.
+// TestRedisOutOfMemory checks that a replica reports an out-of-memory Redis even before any
+// request arrives, and that the API and CLI can still revoke tokens, sessions and keys.
 func TestRedisOutOfMemory(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Docker, integration.Process)

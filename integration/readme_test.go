@@ -18,7 +18,7 @@ import (
 // files.
 var shells = [][]string{{"sh", "-i"}, {"bash", "--norc", "--noediting", "-i"}, {"zsh", "-f", "-i"}}
 
-// forEachShell runs test sequentially with each shell, skipping those that are not installed.
+// forEachShell runs test with each installed shell in turn.
 func forEachShell(t *testing.T, test func(t *testing.T, shell []string)) {
 	t.Helper()
 	for _, shell := range shells {

@@ -108,7 +108,7 @@ func TestClientCredentialsRejectsInvalidRequests(t *testing.T) {
 		"grant not allowed":           {"login", issuer.TokenRequest{}, issuer.UnauthorizedClient},
 		"scope not allowed":           {"orders", issuer.TokenRequest{Scope: "admin"}, issuer.InvalidScope},
 		"second scope not allowed":    {"orders", issuer.TokenRequest{Scope: "billing:read admin"}, issuer.InvalidScope},
-		"literal pattern":             {"orders", issuer.TokenRequest{Scope: "orders:*"}, issuer.InvalidScope},
+		"scope is a pattern":          {"orders", issuer.TokenRequest{Scope: "orders:*"}, issuer.InvalidScope},
 		"* does not match a colon":    {"orders", issuer.TokenRequest{Scope: "orders:a:b"}, issuer.InvalidScope},
 		"malformed scope":             {"orders", issuer.TokenRequest{Scope: "billing:read\x00"}, issuer.InvalidScope},
 		"policy without scopes":       {"mac", issuer.TokenRequest{Scope: "a"}, issuer.InvalidScope},
@@ -159,8 +159,8 @@ func TestIssue(t *testing.T) {
 		"minimum ttl":           {request: issuer.IssueRequest{TTL: time.Second}, wantTTL: time.Second},
 		"maximum ttl":           {request: issuer.IssueRequest{TTL: loginTTL}, wantTTL: loginTTL},
 		"explicit ring":         {request: issuer.IssueRequest{Ring: "main"}},
-		// The token is issued at 5.6s and expires at 7.1s. These times are truncated to 5s
-		// and 7s.
+		// The token is issued 5.6s past the minute and expires at 7.1s. These times are
+		// truncated to 5s and 7s.
 		"fractional ttl": {request: issuer.IssueRequest{TTL: 1500 * time.Millisecond}, wantTTL: 2 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -184,7 +184,7 @@ func TestIssue(t *testing.T) {
 		"another ring's maximum ttl": {request: issuer.IssueRequest{Ring: "fast", TTL: 10 * time.Minute}, wantTTL: 10 * time.Minute, wantRing: "fast"},
 		// Client IDs are case-sensitive, so "Orders" is a valid subject even though
 		// "orders" is a client.
-		"client ID in different case": {request: issuer.IssueRequest{Subject: "Orders"}},
+		"subject differs from a client ID only in case": {request: issuer.IssueRequest{Subject: "Orders"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			test.request.Subject = cmp.Or(test.request.Subject, "alice")
@@ -245,38 +245,38 @@ func TestIssueRejectsInvalidRequests(t *testing.T) {
 	}
 	const noSubject = "none" // sentinel for an empty Subject
 	table := map[string]testCase{
-		"without issue grant":                {"orders", issuer.IssueRequest{}, issuer.UnauthorizedClient},
-		"without refresh_token grant":        {"wide", issuer.IssueRequest{Subject: "alice", Refresh: true}, issuer.UnauthorizedClient},
-		"no subject":                         {"wide", issuer.IssueRequest{Subject: noSubject}, issuer.InvalidRequest},
-		"subject not allowed":                {"login", issuer.IssueRequest{Subject: "admin:alice"}, issuer.AccessDenied},
-		"* does not match a colon":           {"login", issuer.IssueRequest{Subject: "user:a:b"}, issuer.AccessDenied},
-		"subject is a pattern":               {"login", issuer.IssueRequest{Subject: "user:*"}, issuer.AccessDenied},
-		"subject is a client":                {"wide", issuer.IssueRequest{Subject: "orders"}, issuer.AccessDenied},
-		"subject is the client itself":       {"wide", issuer.IssueRequest{Subject: "wide"}, issuer.AccessDenied},
-		"subject with NUL":                   {"login", issuer.IssueRequest{Subject: "user:a\x00"}, issuer.AccessDenied},
-		"subject not UTF-8":                  {"login", issuer.IssueRequest{Subject: "user:\xff"}, issuer.AccessDenied},
-		"subject too long":                   {"login", issuer.IssueRequest{Subject: "user:" + strings.Repeat("a", 251)}, issuer.AccessDenied},
-		"scope not allowed":                  {"login", issuer.IssueRequest{Scope: "admin"}, issuer.InvalidScope},
-		"audience not allowed":               {"login", issuer.IssueRequest{Audience: []string{"https://evil.example.com"}}, issuer.InvalidTarget},
-		"empty audience":                     {"login", issuer.IssueRequest{Audience: []string{""}}, issuer.InvalidTarget},
-		"claim not allowed":                  {"login", claim("department", `"x"`), issuer.AccessDenied},
-		"policy without claims":              {"wide", issuer.IssueRequest{Subject: "alice", Claims: claim("tenant", `1`).Claims}, issuer.AccessDenied},
-		"claim without name":                 {"login", claim("", `1`), issuer.InvalidRequest},
-		"capitalized claim":                  {"login", claim("Tenant", `1`), issuer.AccessDenied},
-		"duplicate member in claim":          {"login", claim("tenant", `{"a":1,"a":2}`), issuer.InvalidRequest},
-		"claim is not JSON":                  {"login", claim("tenant", `{`), issuer.InvalidRequest},
-		"claim too deep":                     {"login", claim("tenant", strings.Repeat("[", 20)+strings.Repeat("]", 20)), issuer.InvalidRequest},
-		"lone surrogate in claim":            {"login", claim("tenant", `"\ud800"`), issuer.InvalidRequest},
-		"number in a claim too large":        {"login", claim("tenant", `[-1e999999]`), issuer.InvalidRequest},
-		"claims too large":                   {"login", claim("tenant", `"`+longestTenant+`x"`), issuer.InvalidRequest},
-		"claim name too long":                {"login", claim(strings.Repeat("x", clients.MaxClaimsSize), `1`), issuer.InvalidRequest},
-		"ttl exceeds policy":                 {"login", issuer.IssueRequest{TTL: loginTTL + 1}, issuer.InvalidRequest},
-		"ttl exceeds default ring's limit":   {"wide", issuer.IssueRequest{Subject: "alice", TTL: time.Hour + 1}, issuer.InvalidRequest},
-		"ttl exceeds requested ring's limit": {"wide", issuer.IssueRequest{Subject: "alice", Ring: "fast", TTL: 11 * time.Minute}, issuer.InvalidRequest},
-		"ttl under a second":                 {"login", issuer.IssueRequest{TTL: time.Second - 1}, issuer.InvalidRequest},
-		"negative ttl":                       {"login", issuer.IssueRequest{TTL: -time.Minute}, issuer.InvalidRequest},
-		"ring not allowed":                   {"login", issuer.IssueRequest{Ring: "fast"}, issuer.AccessDenied},
-		"unknown ring":                       {"wide", issuer.IssueRequest{Subject: "alice", Ring: "other"}, issuer.AccessDenied},
+		"client lacks the issue grant":         {"orders", issuer.IssueRequest{}, issuer.UnauthorizedClient},
+		"client lacks the refresh_token grant": {"wide", issuer.IssueRequest{Subject: "alice", Refresh: true}, issuer.UnauthorizedClient},
+		"no subject":                           {"wide", issuer.IssueRequest{Subject: noSubject}, issuer.InvalidRequest},
+		"subject not allowed":                  {"login", issuer.IssueRequest{Subject: "admin:alice"}, issuer.AccessDenied},
+		"* does not match a colon":             {"login", issuer.IssueRequest{Subject: "user:a:b"}, issuer.AccessDenied},
+		"subject is a pattern":                 {"login", issuer.IssueRequest{Subject: "user:*"}, issuer.AccessDenied},
+		"subject is a client":                  {"wide", issuer.IssueRequest{Subject: "orders"}, issuer.AccessDenied},
+		"subject is the client itself":         {"wide", issuer.IssueRequest{Subject: "wide"}, issuer.AccessDenied},
+		"subject with NUL":                     {"login", issuer.IssueRequest{Subject: "user:a\x00"}, issuer.AccessDenied},
+		"subject not UTF-8":                    {"login", issuer.IssueRequest{Subject: "user:\xff"}, issuer.AccessDenied},
+		"subject too long":                     {"login", issuer.IssueRequest{Subject: "user:" + strings.Repeat("a", 251)}, issuer.AccessDenied},
+		"scope not allowed":                    {"login", issuer.IssueRequest{Scope: "admin"}, issuer.InvalidScope},
+		"audience not allowed":                 {"login", issuer.IssueRequest{Audience: []string{"https://evil.example.com"}}, issuer.InvalidTarget},
+		"empty audience":                       {"login", issuer.IssueRequest{Audience: []string{""}}, issuer.InvalidTarget},
+		"claim not allowed":                    {"login", claim("department", `"x"`), issuer.AccessDenied},
+		"policy without claims":                {"wide", issuer.IssueRequest{Subject: "alice", Claims: claim("tenant", `1`).Claims}, issuer.AccessDenied},
+		"claim without name":                   {"login", claim("", `1`), issuer.InvalidRequest},
+		"capitalized claim":                    {"login", claim("Tenant", `1`), issuer.AccessDenied},
+		"duplicate member in claim":            {"login", claim("tenant", `{"a":1,"a":2}`), issuer.InvalidRequest},
+		"claim is not JSON":                    {"login", claim("tenant", `{`), issuer.InvalidRequest},
+		"claim nested too deeply":              {"login", claim("tenant", strings.Repeat("[", 20)+strings.Repeat("]", 20)), issuer.InvalidRequest},
+		"lone surrogate in claim":              {"login", claim("tenant", `"\ud800"`), issuer.InvalidRequest},
+		"number in a claim too large":          {"login", claim("tenant", `[-1e999999]`), issuer.InvalidRequest},
+		"claims too large":                     {"login", claim("tenant", `"`+longestTenant+`x"`), issuer.InvalidRequest},
+		"claim name too long":                  {"login", claim(strings.Repeat("x", clients.MaxClaimsSize), `1`), issuer.InvalidRequest},
+		"ttl exceeds policy":                   {"login", issuer.IssueRequest{TTL: loginTTL + 1}, issuer.InvalidRequest},
+		"ttl exceeds default ring's limit":     {"wide", issuer.IssueRequest{Subject: "alice", TTL: time.Hour + 1}, issuer.InvalidRequest},
+		"ttl exceeds requested ring's limit":   {"wide", issuer.IssueRequest{Subject: "alice", Ring: "fast", TTL: 11 * time.Minute}, issuer.InvalidRequest},
+		"ttl under a second":                   {"login", issuer.IssueRequest{TTL: time.Second - 1}, issuer.InvalidRequest},
+		"negative ttl":                         {"login", issuer.IssueRequest{TTL: -time.Minute}, issuer.InvalidRequest},
+		"ring not allowed":                     {"login", issuer.IssueRequest{Ring: "fast"}, issuer.AccessDenied},
+		"unknown ring":                         {"wide", issuer.IssueRequest{Subject: "alice", Ring: "other"}, issuer.AccessDenied},
 	}
 	// Registered claims are rejected as malformed before the policy is consulted.
 	for _, name := range []string{
@@ -433,7 +433,7 @@ func TestIssueWithoutRedis(t *testing.T) {
 	_, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:alice", Refresh: true})
 	h.wantCode(t, err, issuer.Unavailable)
 	if n := h.issuedCount("issue", "main"); n != 0 {
-		t.Errorf("counted %v undelivered tokens, want none", n)
+		t.Errorf("counted %v issued tokens, want none because no token was delivered", n)
 	}
 	if _, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:alice"}); err != nil {
 		t.Errorf("Issue without a session failed: %v", err)
@@ -462,7 +462,7 @@ func TestIssueCanceled(t *testing.T) {
 func TestSubjectRejectedOnceRegisteredAsClient(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	wide := h.caller("wide") // looked up before the change
+	wide := h.caller("wide") // looked up before alice becomes a client
 	if _, err := h.Issue(t.Context(), wide, issuer.IssueRequest{Subject: "alice"}); err != nil {
 		t.Fatal(err)
 	}

@@ -121,8 +121,8 @@ func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 	}
 }
 
-// TestCanary checks that the canary reports each Redis fault that prevents logins, and
-// stops reporting it once it is fixed.
+// TestCanary checks that the canary reports each Redis fault that prevents logins, until
+// the fault is fixed.
 func TestCanary(t *testing.T) {
 	t.Parallel()
 	client, setConfig := startWithACL(t)

@@ -45,8 +45,8 @@ func TestDevices(t *testing.T) {
 	wantClean("second device without --audit-device", "--vault-log", secondLog)
 	wantClean("both logs", "--vault-log", secondLog, "--vault-log", firstLog)
 
-	// Re-enable the first device, which gives it a new salt. The policies that `signet
-	// vault init` wrote earlier cannot be checked with the new salt, so exclude them with
+	// Re-enable the first device, which gives it a new salt. The earlier policy writes by
+	// `signet vault init` cannot be checked with the new salt, so exclude them with
 	// --since.
 	since := "--since=" + readTokenRecords(t, records[0])[0].Time
 	stack.Vault.Must(t, http.MethodDelete, "sys/audit/file", nil)

@@ -27,9 +27,9 @@ import (
 // at random between an old and a new replica. Both sessions must get the same responses for
 // as long as the reference session is active.
 //
-// Releases before 0.4.0 do not support late retries, which are retries that arrive long
-// after a response was lost. In the "late retry" case, replicas of those releases use the
-// 30-second grace period instead.
+// A late retry is one that arrives long after a response was lost. Releases before 0.4.0 do
+// not support late retries, so in the "late retry" subtest they use the 30-second grace
+// period instead.
 func TestMixedVersionSessions(t *testing.T) {
 	t.Parallel()
 	const idle = 24 * time.Hour
@@ -202,7 +202,7 @@ func newOldScriptHook(t *testing.T, old string) *oldScriptHook {
 		stripFourthArg := "local sent = ARGV\nlocal ARGV = {}\nfor i, value in ipairs(sent) do if i ~= 4 then ARGV[#ARGV + 1] = value end end\n"
 		old = stripFourthArg + old
 	}
-	old = redisstate.SetEvenIfFull + old // defines a function that scripts call as of 0.7.0
+	old = redisstate.SetEvenIfFull + old // defines a function used since 0.7.0
 	// This must match the script that the store sends, including its prefix.
 	head := redisstate.SetEvenIfFull + string(filetest.Read(t, "../../refresh/protocol.lua"))
 	h.scripts = map[string]string{head: old, redis.NewScript(head).Hash(): redis.NewScript(old).Hash()}

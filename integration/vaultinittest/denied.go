@@ -39,8 +39,8 @@ func (s *suite) testIssuerDenied(t *testing.T) {
 	t.Run("UnexpectedTypes", s.testUnexpectedTypes)
 }
 
-// signDenialCases returns signing requests that each differ from an allowed request in a
-// single way.
+// signDenialCases returns signing requests that each differ from an allowed request in only
+// one respect.
 func signDenialCases() []denialCase {
 	es := signBody(signer.ES256)
 	es384 := signBody(signer.ES384)
@@ -110,7 +110,7 @@ func macDenialCases() []denialCase {
 		withChanges("EmptyLabel", body{"input": ""}),
 		withChanges("NoLabel", body{"input": nil}),
 		withChanges("LabelWithBatch", body{"batch_input": []any{map[string]string{"input": b64("x")}}}),
-		withChanges("BatchOfOtherLabels", body{"input": nil, "batch_input": []any{map[string]string{"input": b64("x")}}}),
+		withChanges("BatchWithOtherLabel", body{"input": nil, "batch_input": []any{map[string]string{"input": b64("x")}}}),
 		withChanges("MACKeyWrongHash", body{"algorithm": "sha2-512"}),
 		withChanges("MACKeyMissingVersion", body{"key_version": nil}),
 		withChanges("MACKeyNumericVersion", body{"key_version": 1}),
@@ -148,8 +148,8 @@ func symmetricDenialCases() []denialCase {
 	}
 }
 
-// testIssuerAdmin checks that the issuer cannot administer Vault or its keys. Each request is
-// repeated as root to show that the path exists.
+// testIssuerAdmin checks that the issuer role cannot administer Vault or its keys. Each
+// request is repeated as root to show that the path exists.
 func (s *suite) testIssuerAdmin(t *testing.T) {
 	for _, tc := range []struct {
 		name, method, path string

@@ -60,8 +60,8 @@ func violations(t testing.TB, err error) []finding.Finding {
 type wantViolation struct {
 	line    int
 	field   string
-	problem string // a substring
-	remedy  string // a substring
+	problem string // expected substring of Problem
+	remedy  string // expected substring of Remedy
 }
 
 func checkViolations(t *testing.T, err error, wants ...wantViolation) {

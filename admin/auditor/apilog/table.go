@@ -52,7 +52,7 @@ func detectTable(head []byte) *table {
 
 // parseHeader reports whether line is a header row and, if so, stores its columns in t. To
 // distinguish a header from a log message that contains a comma, it requires a jti column.
-// If no title precedes the line, a row of several one-word names is also accepted.
+// The exception is a row of several one-word names with no title before it.
 func (t *table) parseHeader(line []byte, afterTitle bool) bool {
 	header, err := t.newReader(bytes.NewReader(line)).Read()
 	if err != nil || bytes.ContainsAny(line, "={") {
@@ -117,8 +117,9 @@ func (r *reader) readRow(t *table, row []string, line int) {
 	before := r.stats.Tokens
 	r.scanner.scanRow(t.columns, row)
 	r.emit(line)
-	// Detect rows that parsed but may have lost their jti. An unquoted separator can shift
-	// the jti out of its column, and an unclosed quote can make it part of another cell.
+	// Detect rows that were parsed but may have lost their jti. An unquoted separator can
+	// shift the jti out of its column, and an unclosed quote can make it part of another
+	// cell.
 	shifted := len(row) > len(t.columns) && strings.Join(row[len(t.columns):], "") != ""
 	swallowed := len(row) < len(t.columns) && strings.Contains(row[len(row)-1], "\n")
 	if swallowed || t.joinsRows(row) || shifted && r.stats.Tokens == before {
@@ -127,8 +128,8 @@ func (r *reader) readRow(t *table, row []string, line int) {
 }
 
 // joinsRows reports whether a tab-separated row could also be read as several complete
-// rows. The API's caller can cause this by sending two unescaped quotes, because the CSV
-// reader then treats all the rows between the quotes as one cell.
+// rows. A caller of the logged API can cause this by sending two unescaped quotes, because
+// the CSV reader then treats all the rows between the quotes as one cell.
 func (t *table) joinsRows(row []string) bool {
 	if t.comma != '\t' || !slices.ContainsFunc(row, func(cell string) bool { return strings.Contains(cell, "\n") }) {
 		return false

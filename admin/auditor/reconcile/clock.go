@@ -16,12 +16,12 @@ type clock struct {
 
 type offset struct {
 	pairs int
-	late  *Finding // finding for the first pair, if it was recorded after signing
+	late  *Finding // finding for the first pair whose record postdates its signature
 }
 
-// minDelayedPairs is the number of signatures that must lag their records by the same amount to
-// indicate skew. With fewer, the cause could be a stalled Vault. Two pairs are enough to indicate
-// skew in the opposite direction, because signing never happens before the record is written.
+// minDelayedPairs is how many signatures must lag their records by the same amount before
+// the lag is attributed to skew rather than a stalled Vault. If signatures appear to
+// precede their records, two pairs are enough, because the record is always written first.
 const minDelayedPairs = 10
 
 // compare measures the skew from the timestamps of an intent record and its signature. If

@@ -14,10 +14,10 @@ import (
 	"signet/testutil/filetest"
 )
 
-// The logs span three days, and the audit period is the second day. An attack on the first
-// day is outside the period, so it only produces a note. A second attack is logged with the
-// wrong timestamp, and each case places it at a different position in the file. That attack
-// is a finding if its position shows that it belongs to the audit period.
+// The logs span three days, and the audit period is the second day. The first attack occurs
+// before the period, so it produces only a note. A second attack is logged with the wrong
+// timestamp, and each case places it at a different position in the file. That attack is a
+// finding if its position shows that it belongs to the audit period.
 func TestMisdatedLine(t *testing.T) {
 	const day = 24 * time.Hour
 	keepOrder := func([]string) {}
@@ -71,15 +71,15 @@ func TestMisdatedLine(t *testing.T) {
 			got := compare(t, cfg, t.TempDir())
 			got.wantKinds(t, name, c.want...)
 			if hasNote := strings.Contains(got.notes, "saved a snapshot"); hasNote != (c.want != nil) {
-				t.Errorf("%s: the snapshot and the attack were dated differently:\n%s", name, got.notes)
+				t.Errorf("%s: the snapshot must be noted if and only if the attack is a finding:\n%s", name, got.notes)
 			}
 			got.wantNote(t, name, " undeclared_signature by root from "+insiderAddress)
 		})
 	}
 }
 
-// The input includes the audit log of a second Vault, used for testing, that has the same
-// mount and key names. Its entries must not be attributed to Signet's Vault.
+// The input includes the audit log of a test Vault with the same mount and key names as
+// Signet's Vault. The test Vault's entries must not be attributed to Signet's.
 func TestOtherVault(t *testing.T) {
 	other := newWorld(unhashedLog)
 	other.advance(40 * time.Second)
@@ -171,8 +171,8 @@ func TestLogWithoutResponses(t *testing.T) {
 	got.wantNote(t, "only requests", "contains only requests")
 }
 
-// Signet migrates from AppRole to Kubernetes auth. Writing the new role is legitimate until
-// the role is first used to sign. After that, it is a finding.
+// Signet migrates from AppRole to Kubernetes auth. A write to the new role is legitimate
+// until the role is first used to sign. Any later write is a finding.
 func TestAuthMethodMigration(t *testing.T) {
 	setup := vaultinit.Config{Issuer: vaultinit.Login{Method: vaultinit.Kubernetes}}
 	role := vaultinit.Roles(vaultinit.Config{Issuer: vaultinit.Login{Method: vaultinit.Kubernetes, Bound: "signet/signet", Audience: "vault"}})[0]
@@ -252,8 +252,8 @@ func TestSpoofedHost(t *testing.T) {
 
 // Re-enabling the audit device changes its salt, so Vault can no longer reproduce the older
 // hashes. A single unexplained signature is then inconclusive, because it could be the
-// probe from `signet vault check`. Two signatures with different inputs cannot both be
-// probes, so they are reported, but only for the identity that requested them.
+// probe from `signet vault check`. If one identity requests two signatures with different
+// inputs, they cannot both be probes, so only that identity's signatures are reported.
 func TestOlderSalt(t *testing.T) {
 	w := worldWith(hashedLog, func(w *world) {
 		w.signUndeclared(ring).sender = vaultlogtest.Identity{Accessor: "check"}

@@ -6,17 +6,17 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// unmatchedEntries holds Vault requests and batches of intent records until their
+// unmatchedEntries holds each Vault request or batch of intent records until its
 // counterpart arrives from the other log. Normally that takes milliseconds.
 type unmatchedEntries struct {
 	cfg      *Config
-	requests logscan.Queue[uint64, signRequest] // by hash of the request ID
-	batches  logscan.Queue[uint64, batch]       // by hash of the request ID
+	requests logscan.Queue[uint64, signRequest] // keyed by request ID hash
+	batches  logscan.Queue[uint64, batch]       // keyed by request ID hash
 
 	// Entries that have waited longer than matchWindow are paired at the end of the run.
 	oldRequests []signRequest
 	oldBatches  logscan.Queue[uint64, batch] // oldest first
-	oldIssued   int                          // total issued tokens and canaries ever added to oldBatches
+	oldIssued   int                          // running total of tokens and canaries added to oldBatches
 	lost        []batch                      // batches with no request ID, because the response was lost
 	overflow    int                          // signatures in requests dropped because of Config.MaxUnmatched
 	dropped     int                          // issued tokens in batches dropped for the same reason
@@ -42,7 +42,7 @@ func (u *unmatchedEntries) keepLost(b *batch) {
 	}
 }
 
-// expire moves entries that are older than the given time out of the queues.
+// expire moves entries that predate the given time to oldRequests and oldBatches.
 func (u *unmatchedEntries) expire(before time.Time) {
 	// Also expire entries dated far in the future, because they would block the queue.
 	expired := func(at time.Time) bool { return at.Before(before) || !logscan.Plausible(at) }
@@ -56,7 +56,7 @@ func (u *unmatchedEntries) expire(before time.Time) {
 	}
 	for id, b := u.batches.Oldest(); b != nil && expired(b.at); id, b = u.batches.Oldest() {
 		if u.oldBatches.Len() >= u.cfg.MaxUnmatched {
-			u.dropOldestBatch() // it probably predates the audit log
+			u.dropOldestBatch() // the oldest batch probably predates Vault's audit log
 		}
 		u.oldBatches.Set(id, *b)
 		u.oldIssued += b.issued

@@ -22,7 +22,7 @@ type Batches[B any] struct {
 // in each chain.
 type batchID struct {
 	chain    int    // see [Record.Chain]
-	firstSeq uint64 // Seq of the batch's first record; the other records store it in their Batch field
+	firstSeq uint64 // Seq of the batch's first record, which every record of the batch stores in Batch
 }
 
 type openBatch[B any] struct {
@@ -85,7 +85,7 @@ func (bs *Batches[B]) Expire(now time.Time) iter.Seq[B] {
 
 func (bs *Batches[B]) take(id batchID, b *openBatch[B]) B {
 	state := b.state
-	*b = openBatch[B]{} // release the state, because the queue keeps this element
+	*b = openBatch[B]{} // release the state, because the queue keeps this element for reuse
 	bs.open.Delete(id)
 	return state
 }

@@ -29,15 +29,16 @@ type Config struct {
 	Connections int
 	// NewCaller is called once per connection.
 	NewCaller func() Caller
-	// A run first warms up for Warmup, and then counts responses for Duration.
+	// Warmup is how long a run waits before it counts responses. Duration is the length of
+	// the measured period that follows.
 	Warmup, Duration time.Duration
 	// OnBoundary is called twice: when the measured period starts and when it ends.
 	OnBoundary func()
 }
 
 // A Caller returns the next encoded request to send on its connection. The resp argument is
-// the body of the previous response, or nil on the first call. It is valid only during the
-// call.
+// the body of the previous response, or nil on the first call. The slice is valid only
+// during the call.
 type Caller func(resp []byte) (request []byte, err error)
 
 // A Result describes the responses that arrived during the measured period.
@@ -183,8 +184,7 @@ func (c *conn) measure(nextRequest Caller, start, end time.Time) error {
 
 // roundTrip sends request and returns the response body. It retries immediately after a
 // 503, so the measured latency includes rejected attempts. Any other non-200 status is an
-// error, because the rate of error responses is not a meaningful measure of the server's
-// speed.
+// error, because error responses say little about the server's speed.
 func (c *conn) roundTrip(request []byte) ([]byte, error) {
 	for {
 		if _, err := c.Write(request); err != nil {

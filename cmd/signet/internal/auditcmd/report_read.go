@@ -53,7 +53,7 @@ func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Keys lists the key rings first, so the remainder are Signet's other keys.
+	// reconcileCfg.Keys lists the key rings first, followed by Signet's other keys.
 	readKeys(cmd.Context(), cli.AsOperator(cmd, cfg), reconcileCfg.Keys[len(cfg.Rings):], collector)
 	r := collector.Report()
 	r.SetComparison(comparison)
@@ -68,8 +68,8 @@ func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	return r, cmd.Context().Err()
 }
 
-// compare reconciles the logs. If the logs cannot be compared, it returns an error only if
-// --reconcile is set. Otherwise, it returns a Comparison that gives the reason.
+// compare reconciles the logs. If they cannot be compared, it returns a Comparison that
+// gives the reason, or an error if --reconcile is set.
 func (o *reportOptions) compare(cmd *cobra.Command, reconcileCfg *reconcile.Config) (report.Comparison, error) {
 	result, err := runComparison(cmd, reconcileCfg)
 	if err == nil {
@@ -146,9 +146,9 @@ func addHash(source *report.SourceFile) error {
 	return err
 }
 
-// readKeys reads the state of each key ring and of the keys in otherKeys from Vault, and
-// passes it to the collector. If a key cannot be read, the report falls back to Vault's
-// audit log for the key's origin and the ages of its versions.
+// readKeys reads the state of the key rings and otherKeys from Vault and passes it to the
+// collector. If a key cannot be read, the report takes the key's origin and version ages
+// from Vault's audit log instead.
 func readKeys(ctx context.Context, login *cli.OperatorLogin, otherKeys []reconcile.Key, collector *report.Collector) {
 	cfg := login.Config
 	if err := login.Connect(ctx, 0); err != nil {
@@ -167,7 +167,7 @@ func readKeys(ctx context.Context, login *cli.OperatorLogin, otherKeys []reconci
 			continue
 		}
 		revoked := map[int]bool{}
-		for _, v := range keyRead.ListedVersions { // HS256 versions have no kid
+		for _, v := range keyRead.ListedVersions { // ReadRing leaves KID empty for HS256 versions
 			revoked[v.Version] = slices.Contains(cfg.Keys.RevokedKIDs, v.KID)
 		}
 		collector.AddKeyState(ring.Name, keyRead.VaultTime(), &keyRead.Key, revoked)

@@ -55,8 +55,8 @@ func TestAuditReport(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout := makeReport(path, "--out", out)
 	clitest.WantContains(t, stdout, out+": 1 token from 1 intent record, chain intact, 0 events to review, key ages ok")
-	// The client name must be escaped. The source of the key age must be Vault, followed by
-	// a date.
+	// The client ID must be escaped. The key age's source must be shown as "Vault" followed
+	// by a date.
 	clitest.WantContains(t, string(filetest.Read(t, out)), "&lt;b&gt;orders", "Vault, 20")
 	info, err := os.Stat(out)
 	if err != nil {
@@ -158,7 +158,7 @@ func TestAuditReportEmptyPeriod(t *testing.T) {
 	}
 }
 
-// RECORDS, LOG and EMPTY are placeholders for file paths.
+// In the command lines below, RECORDS, LOG and EMPTY stand for file paths.
 func TestAuditReportErrors(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	recordsFile, _ := newRecordsFile(t)
@@ -221,8 +221,9 @@ func TestAuditReportProtectsInputs(t *testing.T) {
 	}
 }
 
-// The test adds a sixth token, which has no outcome, as if its process had died. That
-// token's fields look like spreadsheet formulas, so the CSV output must escape them.
+// The fixture has five tokens. The test adds a sixth with no outcome record, as if the
+// replica had crashed. That token's fields look like spreadsheet formulas, so the CSV
+// output must escape them.
 func TestAuditTokens(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.addRecord(audit.Record{
@@ -270,6 +271,6 @@ func TestAuditTokens(t *testing.T) {
 	if lines := strings.Count(table, "\n"); lines != 1+5 {
 		t.Errorf("got %d lines, want the header and 5 tokens:\n%s", lines, table)
 	}
-	list(clitest.ExitFailed, "--since", "2026-02-01") // the records begin later
+	list(clitest.ExitFailed, "--since", "2026-02-01") // earlier than the first record
 	list(clitest.ExitUsage, "-o", "yaml")
 }

@@ -47,8 +47,8 @@ func rejectUnknownCommand(group *cobra.Command, args []string) error {
 	return Usagef("unknown command %q%s; see %s --help", args[0], hint, group.CommandPath())
 }
 
-// nearestCommands returns the subcommands whose names start with typo or are most similar
-// to it, up to an edit distance of two.
+// nearestCommands returns the subcommands whose names start with the mistyped name or are
+// closest to it, up to an edit distance of two.
 func nearestCommands(group *cobra.Command, typo string) (names []string) {
 	const maxEdits = 2
 	for edits := 1; edits <= maxEdits && len(names) == 0 && typo != ""; edits++ {

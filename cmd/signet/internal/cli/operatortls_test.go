@@ -13,7 +13,7 @@ func TestOperatorTLS(t *testing.T) {
 		want                        config.VaultTLS
 		wantErr                     bool
 	}{
-		{name: "no variables", want: configured},
+		{name: "no environment variables", want: configured},
 		{name: "certificate", cert: "my.pem", key: "my.key", want: config.VaultTLS{Cert: "my.pem", Key: "my.key", ServerName: "vault"}},
 		{name: "server name", serverName: "other", want: config.VaultTLS{Cert: "service.pem", Key: "service.key", ServerName: "other"}},
 		{name: "certificate without key", cert: "my.pem", wantErr: true},

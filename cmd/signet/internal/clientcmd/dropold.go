@@ -66,7 +66,8 @@ func (r *secretRemoval) run(cmd *cobra.Command) error {
 	return err
 }
 
-// isInteractive reports whether the command is interactive. Scripts must never be prompted.
+// isInteractive reports whether the command may prompt the user. Scripts must never be
+// prompted.
 func (r *secretRemoval) isInteractive(cmd *cobra.Command) bool {
 	onTerminal := cli.IsTerminal(cmd.InOrStdin()) && cli.IsTerminal(cli.Stdout(cmd)) && cli.IsTerminal(cmd.ErrOrStderr())
 	return onTerminal && !r.Yes && !r.DryRun && r.format != cli.FormatJSON
@@ -89,7 +90,7 @@ func (r *secretRemoval) review(cmd *cobra.Command) (*secretUses, error) {
 	}
 	uses.print(cmd)
 	if uses.onlyOldInUse(time.Now()) {
-		question := fmt.Sprintf("Client %s still appears to be using an old secret and will be locked out if you remove it.", r.id)
+		question := fmt.Sprintf("Client %s still appears to be using an old secret and will be locked out if you remove that secret.", r.id)
 		if err := r.Confirm(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout(), question, "yes"); err != nil {
 			return nil, err
 		}

@@ -19,14 +19,13 @@ import (
 )
 
 // TestFormerIssuer checks that a replica publishes the key of a former issuer (the service
-// that Signet replaced) alongside its own key, including the certificate thumbprints. The
+// that Signet replaced), with its certificate thumbprints, alongside Signet's own key. The
 // replica must also write a record of the published keys.
 //
 // The test then uses the published JWKS as the former issuer's key file, as if an operator
-// had downloaded the file after the issuer's address had already been switched to Signet.
-// Each key must still be published exactly once, even while Vault is sealed. The replica
-// must warn that the file contains its own key, and must stop publishing that key once it
-// is revoked.
+// had downloaded the file after pointing the issuer's address at Signet. Each key must
+// still be published exactly once, even while Vault is sealed. The replica must warn that
+// the file contains Signet's own key, and must stop publishing that key once it is revoked.
 func TestFormerIssuer(t *testing.T) {
 	t.Parallel()
 	_, former := clitest.NewJWKs(t)
