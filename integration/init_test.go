@@ -35,7 +35,7 @@ func TestInit(t *testing.T) {
 	dir := t.TempDir()
 	configFile := filepath.Join(dir, "signet.yaml")
 	issuer := "http://" + integration.FreeAddr(t)
-	// --vault and signet.yaml must take precedence over VAULT_ADDR.
+	// Both --vault and signet.yaml must take precedence over VAULT_ADDR.
 	decoy := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		t.Errorf("VAULT_ADDR received %s %s", r.Method, r.URL)
 	}))

@@ -77,14 +77,14 @@ func TestRejectsLargeHTTP2Frame(t *testing.T) {
 }
 
 // Load balancers open connections without sending requests. By default, net/http waits five
-// seconds for such connections, but they must not delay this server's shutdown.
+// seconds for such connections during shutdown, but this server must not wait.
 func TestShutdownDoesNotWaitForUnusedConnections(t *testing.T) {
 	t.Parallel()
 	server := newServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler))
 	if err := server.listen(t.Context(), "127.0.0.1:0", "listen.address"); err != nil {
 		t.Fatal(err)
 	}
-	// Wait until the server has tracked the connection.
+	// accepted is closed once the server is tracking the connection.
 	accepted := make(chan struct{})
 	trackState := server.ConnState
 	server.ConnState = func(c net.Conn, state http.ConnState) {

@@ -22,7 +22,7 @@ const (
 var nextDayAttacks = map[string]attack{
 	"reuse of the copied key": {
 		act: func(t *testing.T, i *insider) string {
-			return i.postAsRoot(t, "rogue/sign/copy", signRequest(1, signItem{Input: forgedInput("a copy again")})).RequestID
+			return i.postAsRoot(t, "rogue/sign/copy", signRequest(1, signItem{Input: forgedInput("second use of the copy")})).RequestID
 		},
 		wantKind: "undeclared_signature",
 	},
@@ -72,9 +72,9 @@ func (a *auditor) wantNextDayAttacksReported(t *testing.T, i *insider) {
 	}
 }
 
-// wantDisabledDeviceReported has the insider sign while the audit device is disabled, and
-// asserts that the change to the device is reported. Re-enabling the device changes its
-// salt, so this check must run last.
+// wantDisabledDeviceReported makes the insider request a signature while the audit device
+// is disabled, and asserts that the change to the device is reported. Re-enabling the
+// device changes its salt, so this check must run last.
 func (a *auditor) wantDisabledDeviceReported(t *testing.T, i *insider) {
 	t.Helper()
 	start := time.Now()

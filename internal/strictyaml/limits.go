@@ -51,7 +51,7 @@ func (l *textLimits) add(line []byte) (problem, remedy string) {
 	if l.rescannedBytes > maxRescannedBytes {
 		return "the file contains long lines with too many tabs or < characters", "check the file path"
 	}
-	// The lexer copies a block scalar once for each trailing empty line.
+	// The lexer copies a block scalar once for each empty line that follows it.
 	if l.blockBytes > 0 || bytes.ContainsAny(line, "|>") {
 		l.blockBytes += len(line)
 	}

@@ -5,7 +5,7 @@ import (
 )
 
 // keyTests cover rotating and retiring the MAC key, which authenticates both tokens and
-// records.
+// session records.
 var keyTests = map[string]func(*fixture){
 	"KeyRotationKeepsSessions":             keyRotation,
 	"KeyRetirementInvalidatesIdleSessions": keyRetirement,

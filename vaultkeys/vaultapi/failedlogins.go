@@ -45,8 +45,8 @@ func (f *failedLogins) add(cause error, credentials fingerprint, workedBefore bo
 }
 
 // resetBackoff allows the next login to be attempted immediately. It is called after the
-// credentials or the Vault cluster have changed. Another failure restarts the backoff. The
-// failure count is preserved so that a successful login is logged as a recovery.
+// credentials or the Vault cluster have changed. If that login fails, the backoff starts
+// over. The failure count is preserved so that a successful login is logged as a recovery.
 func (f *failedLogins) resetBackoff() {
 	f.notBefore = time.Time{}
 	f.policy = nil

@@ -84,8 +84,8 @@ func TestErrorResponses(t *testing.T) {
 		"403 from a proxy":         {status: 403, body: `Forbidden`, want: []string{"malformed", "unavailable"}, wantResult: "malformed"},
 		"404 from another service": {status: 404, body: `{"message":"no such page"}`, want: []string{"malformed", "unavailable"}, wantResult: "malformed"},
 
-		// Rejections. Vault's response is the same whether a policy denies the path or a
-		// parameter.
+		// Rejections. Vault's response is the same whether a policy denies access to the
+		// path or forbids a parameter.
 		"denied by policy":         {status: 403, body: errorBody(multiError("permission denied")), want: []string{"denied"}, wantResult: "permission_denied"},
 		"not found":                {status: 404, body: `{"errors":[]}`, want: []string{"not found"}, wantResult: "not_found"},
 		"not found, with warnings": {status: 404, body: `{"request_id":"r","data":{}}`, want: []string{"not found"}, wantResult: "not_found"},
@@ -100,7 +100,7 @@ func TestErrorResponses(t *testing.T) {
 		"invalid JSON":          {status: 500, body: errorBody("error parsing JSON"), want: []string{"bad request"}, wantResult: "bad_request"},
 
 		// Rejected key versions.
-		"sign below the minimum version": {
+		"sign below min_encryption_version": {
 			status: 500, body: errorBody(multiError("requested version for signing is less than the minimum encryption key version")),
 			want: []string{"version"}, wantResult: "version_refused",
 		},
@@ -108,7 +108,7 @@ func TestErrorResponses(t *testing.T) {
 			status: 500, body: errorBody(multiError("requested version for signing is higher than the latest key version")),
 			want: []string{"version"}, wantResult: "version_refused",
 		},
-		"verify below the minimum version": {
+		"verify below min_decryption_version": {
 			status: 400, body: errorBody("ciphertext or signature version is disallowed by policy (too old)"),
 			want: []string{"version"}, wantResult: "version_refused",
 		},
@@ -319,11 +319,11 @@ func TestRequests(t *testing.T) {
 		}
 	}
 	if login := vault.requests(loginPath)[0]; login.header.Get("X-Vault-Token") != "" {
-		t.Error("the login request included a token")
+		t.Error("the login request included a Vault token")
 	}
 }
 
-// If Vault would redirect a path elsewhere, the request is rejected without being sent.
+// A path that Vault would redirect is rejected before any request is sent.
 func TestBadPaths(t *testing.T) {
 	for _, path := range []string{"", "/a", "a/", "a//b", "a/../b", "./a", "a/..", "a\nb", "a/\x00"} {
 		vault := newFakeVault()

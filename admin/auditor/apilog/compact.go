@@ -18,7 +18,7 @@ type header struct {
 
 // findTokens searches word for tokens in JWS compact serialization (RFC 7515 section 7.1)
 // and adds them to s.fields. A token's signature may be truncated or redacted. findTokens
-// avoids [jws.Find], which can also rejoin wrapped lines but is many times slower.
+// does not use [jws.Find], which can also rejoin wrapped lines but is many times slower.
 func (s *scanner) findTokens(word []byte, node int) {
 	for len(word) > minHeaderLen {
 		dot := spanLen(word, &base64URLChars)
@@ -26,7 +26,7 @@ func (s *scanner) findTokens(word []byte, node int) {
 			// Other characters may precede the header, as in "token_eyJ...". The header
 			// does not have to begin with "eyJ", however, because a forger could start the
 			// JSON with a space.
-			from := max(0, bytes.Index(word[:dot], []byte("eyJ"))) // {" in base64
+			from := max(0, bytes.Index(word[:dot], []byte("eyJ"))) // base64 of {" and a letter
 			end := dot + 1 + spanLen(word[dot+1:], &base64URLChars)
 			if token, ok := s.parse(word[from:end], dot-from); ok {
 				s.fields = append(s.fields, field{name: name{kind: compactToken}, token: &token, node: node})

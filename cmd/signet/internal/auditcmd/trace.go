@@ -46,13 +46,13 @@ It also shows the token's issuance record. If the token belongs to a session, it
 session's earlier tokens, back to the login.
 
 Pass either the token or its jti. Because other users on this host can see command-line
-arguments, it is safer to pass - and write the token to stdin. The input can be any text
+arguments, it is safer to pass "-" and write the token to stdin. The input can be any text
 that contains tokens, such as an email, an HTTP header or a Signet response. The command
 traces every token in the input and never prints the tokens themselves.
 
 A token is looked up by its signing input, and can be traced even after it has expired. A
 jti is looked up by the reference that Signet sends with each signing request, or through
-its issuance record. If a jti starts with a dash, put -- before it.
+the token's issuance record. If a jti starts with a dash, put "--" before it.
 
 Logs and records can be plain or gzipped, and can be given in any order. To read several
 files, repeat the flag or use a quoted glob pattern. Use "--vault-log -" to read the log
@@ -74,7 +74,7 @@ The exit code is 0 if the log contains a signature for the token, and 1 if it do
 It is 3 if the token is suspicious for any of these reasons:
 
   - it differs from its issuance record
-  - it is missing from the records for the time when it was signed
+  - it has no issuance record, although the records cover the time of signing
   - its signature was requested by an identity other than Signet
   - its signature is invalid`,
 		Example: `  signet audit trace - --vault-log /var/log/vault/audit.log --records issuance.jsonl
@@ -330,10 +330,10 @@ func (o *traceOptions) loadConfig(cmd *cobra.Command) (*config.Config, error) {
 		return &config.Config{Vault: config.Vault{TransitMount: config.DefaultTransitMount}}, nil
 	}
 	if err == nil && installed {
-		// Ignore audit.file in the installed configuration. That file holds only this
-		// host's records, so another replica's token would appear to have been signed
-		// outside Signet. That would change the exit code for scripts that run without a
-		// configuration.
+		// Ignore audit.file in the installed configuration. The file that it names holds
+		// only this host's records, so another replica's token would appear to have been
+		// signed outside Signet. That would change the exit code for scripts that run
+		// without a configuration.
 		cfg.Audit = config.Audit{}
 		cmd.PrintErrf("note: no %s in the current directory; using %s, but reading issuance records only from --records\n", cli.LocalConfig, cli.InstalledConfig)
 	}

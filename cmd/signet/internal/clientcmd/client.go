@@ -186,8 +186,8 @@ func findConfigFor(file string) *config.Config {
 	dir := filepath.Dir(file)
 	for _, path := range []string{filepath.Join(dir, cli.LocalConfig), filepath.Join(dir, "..", cli.LocalConfig), cli.LocalConfig, cli.InstalledConfig} {
 		// Skip shared directories such as /tmp. Another user could plant a configuration
-		// there that names their own Redis server and uses an arbitrary file as the
-		// password, which would leak that file.
+		// there that names their own Redis server and any file as the password file, which
+		// would leak that file's contents.
 		if info, err := os.Stat(filepath.Dir(path)); err != nil || info.Mode()&os.ModeSticky != 0 {
 			continue
 		}
