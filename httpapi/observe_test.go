@@ -161,7 +161,8 @@ func TestPanic(t *testing.T) {
 	}
 }
 
-// The error does not set RetryAfter, so Retry-After falls back to its one-second minimum.
+// A request that exceeds its deadline receives a 503. The fake's error does not set
+// RetryAfter, so Retry-After falls back to its one-second minimum.
 func TestDeadline(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t, func(c *httpapi.Config) {
@@ -207,7 +208,7 @@ func TestRemoteAddr(t *testing.T) {
 	for name, c := range map[string]struct {
 		peer, header, value, want string
 	}{
-		"no header":                     {proxy, "X", "y", "10.0.0.1"},
+		"no forwarding header":          {proxy, "X", "y", "10.0.0.1"},
 		"one proxy":                     {proxy, "X-Forwarded-For", client, client},
 		"with a port":                   {proxy, "X-Forwarded-For", client + ":5000", client},
 		"untrusted peer":                {"203.0.113.9:1", "X-Forwarded-For", client, "203.0.113.9"},
@@ -241,8 +242,8 @@ func TestRemoteAddr(t *testing.T) {
 	}
 }
 
-// Malformed unauthenticated requests are not recorded, because anyone could use them to
-// flood the audit log.
+// Rejections are recorded, except for malformed requests from unauthenticated callers.
+// Recording those would let anyone flood the audit log.
 func TestRejectionsAreRecorded(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("x", 300)

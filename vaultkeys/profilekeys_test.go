@@ -34,7 +34,7 @@ func TestProfileKeys(t *testing.T) {
 			t.Errorf("SigningKey: got %v, want ErrUnavailable containing %s", err, wantText)
 		}
 		if alarms := keys.Alarms(); len(alarms) != 1 || alarms[0].Ring != "app" || alarms[0].Finding().Problem == "" || alarms[0].Since.IsZero() {
-			t.Errorf("alarms = %+v, want one for key app", alarms)
+			t.Errorf("alarms = %+v, want one for the key named app", alarms)
 		}
 	}
 	wantUnusable("does not exist")

@@ -9,8 +9,8 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-// The times in the listing must match those on the status page, which uses
-// [lifecycle.RingState.Forecast]. The test compares them over the course of six rotations.
+// The times that `signet keys list` shows must match those on the status page, which uses
+// [lifecycle.RingState.Forecast]. The test compares them over six rotations.
 func TestListAgreesWithStatus(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -43,8 +43,8 @@ func TestExpiryIsRecorded(t *testing.T) {
 	}{
 		"no expiry": {ttl: 0, wantExpiry: "", wantCount: 1},
 		"role TTL":  {ttl: 10 * day, wantExpiry: "2026-03-11T12:00:00Z", wantCount: 1},
-		// Create detects the cap only when it reads the response, so it creates a second
-		// SecretID and tries to destroy the first.
+		// Create learns of the cap only from Vault's response, so it creates a second
+		// SecretID with the correct expiry and tries to destroy the first.
 		"capped at maximum lease":     {ttl: 90 * day, wantExpiry: "2026-04-02T12:00:00Z", wantCount: 1},
 		"capped, with destroy denied": {ttl: 90 * day, denied: role + "/secret-id-accessor/destroy", wantExpiry: "2026-04-02T12:00:00Z", wantCount: 2},
 	} {

@@ -25,8 +25,8 @@ func TestDeployedPolicies(t *testing.T) {
 	if len(policies) != 3 {
 		t.Fatalf("got %d policies, want 3", len(policies))
 	}
-	// The example key operator policy also includes an HS256 ring, to show the rules for
-	// one.
+	// The example policy for key operators also includes an HS256 ring, to show the rules
+	// for such a ring.
 	keyOperator, err := vaultinit.KeyOperatorPolicy(vaultinit.Config{Rings: []vaultkeys.RingConfig{
 		{Name: "signet-es256", Algorithm: signer.ES256}, {Name: "signet-hs256", Algorithm: signer.HS256},
 	}})
@@ -146,8 +146,8 @@ func TestDedicatedMountOnFirstRun(t *testing.T) {
 	}
 }
 
-// Run configures a new engine at a custom path to log request fields unhashed, but leaves
-// an existing engine unchanged.
+// When Run creates an engine at a custom path, it configures the engine to log request
+// fields unhashed. It leaves an existing engine unchanged.
 func TestCustomMount(t *testing.T) {
 	withCustomMount := func(c *vaultinit.Config) { c.Mount = "signet" }
 	countUnhashed := func(f *fakeVault) int {

@@ -2,8 +2,8 @@ package strictyaml
 
 import "github.com/goccy/go-yaml/ast"
 
-// valueOverhead is the number of bytes added to each value's size. It accounts for the "  -
-// " prefix and the newline of a list item.
+// valueOverhead is the number of bytes added to each value's size. It accounts for a list
+// item's indentation, dash, space and newline.
 const valueOverhead = 5
 
 // followAliases strips anchors and replaces each alias with the list or string it refers to

@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Sum adds up the series of the named counter or gauge that have all of the given label
-// values. Label names are ignored. Sum returns 0 if no series matches.
+// Sum adds up the named counter or gauge over all series that have every one of the given
+// label values. Label names are ignored. Sum returns 0 if no series matches.
 func Sum(tb testing.TB, g prometheus.Gatherer, name string, values ...string) (sum float64) {
 	tb.Helper()
 	families, err := g.Gather()

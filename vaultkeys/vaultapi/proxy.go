@@ -51,7 +51,8 @@ func newProxy(address *url.URL, c Config, vaultTLS *tls.Config) (*proxy, error) 
 	tunneled.RootCAs = tlsConfig.RootCAs
 	p.transport = &http.Transport{
 		Proxy: http.ProxyURL(proxyURL), TLSClientConfig: tunneled, DisableCompression: true,
-		// Dial an https proxy without Vault's server name and client certificate.
+		// When dialing an https proxy, do not use Vault's server name or the client
+		// certificate.
 		DialTLSContext:  (&tls.Dialer{Config: tlsConfig}).DialContext,
 		MaxConnsPerHost: c.MaxConns, MaxIdleConnsPerHost: c.MaxConns, IdleConnTimeout: idleTimeout,
 	}

@@ -32,8 +32,9 @@ type aggregateKey struct {
 	role, displayName, address, description string
 }
 
-// add adds a finding. A finding outside the audit period is deferred to recheckOutOfPeriod,
-// because later entries may show that its timestamp is wrong.
+// add adds a finding. If the finding indicates misuse outside the audit period, it is
+// deferred to recheckOutOfPeriod, because later entries may show that its timestamp is
+// wrong.
 func (fs *findings) add(f *Finding) {
 	switch {
 	case fs.cfg.inPeriod(f.Time):
@@ -109,7 +110,7 @@ func (fs *findings) accept(f *Finding) {
 	}
 }
 
-// recordedKinds lists the finding kinds for requests that a replica recorded, but recorded
+// recordedKinds lists the kinds of finding in which a replica recorded the request, but
 // inaccurately. Because a record exists, these findings do not suggest that the replica's
 // credentials were stolen.
 var recordedKinds = []Kind{ExtraItem, WrongVersion, DeclaredLate, BrokenAnchor}

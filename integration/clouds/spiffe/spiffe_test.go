@@ -40,7 +40,7 @@ func issueSVID(t *testing.T, ca *pemtest.Certificate, id string) *pemtest.Certif
 }
 
 // TestX509SVID checks that a workload can authenticate with an X.509-SVID. An intermediate
-// CA issues the SVIDs for both Signet and the workload, as it does when SPIRE has an
+// CA issues the SVIDs for both Signet and the workload, as happens when SPIRE has an
 // upstream authority.
 func TestX509SVID(t *testing.T) {
 	t.Parallel()

@@ -347,7 +347,7 @@ func TestTimeline(t *testing.T) {
 	}
 }
 
-// If the log is hashed, the command needs Vault to determine whether a single unrecorded
+// If the log is hashed, the command must query Vault to find out whether a lone unrecorded
 // signature came from `signet vault check`. Each audit device has its own salt, so the
 // command must use the device that wrote the log.
 func TestAuditReconcileHashedLog(t *testing.T) {
@@ -361,7 +361,7 @@ func TestAuditReconcileHashedLog(t *testing.T) {
 	clitest.WantContains(t, stderr, "inconclusive")
 
 	startHashingVault(t, "second")
-	t.Setenv("VAULT_TOKEN", "auditors")
+	t.Setenv("VAULT_TOKEN", "auditor-token")
 	f.reconcile(clitest.ExitFound, "--audit-device", "second")
 	f.reconcile(clitest.ExitFailed, "--audit-device", "third")
 	stdout, _ = f.reconcile(clitest.ExitFailed, "--audit-device", "forbidden")
@@ -369,8 +369,8 @@ func TestAuditReconcileHashedLog(t *testing.T) {
 }
 
 // startHashingVault starts a fake Vault that serves sys/audit-hash, and points VAULT_ADDR
-// at it. Its hashes match those that vaultlogtest writes only for the device logDevice.
-// Requests for the device "forbidden" are denied.
+// at it. Only the device logDevice returns the same hashes as vaultlogtest. Requests for
+// the device "forbidden" are denied.
 func startHashingVault(t *testing.T, logDevice string) {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -506,7 +506,7 @@ func TestAuditReconcileInvalidLog(t *testing.T) {
 	for content, wantError := range map[string]string{
 		"":                "found no audit log entry in audit.log",
 		`{"v":1}` + "\n":  "audit.log:1",
-		"\x00\x01 no log": "NUL bytes",
+		"\x00\x01 binary": "NUL bytes",
 	} {
 		f.vaultLog.Reset()
 		f.vaultLog.WriteString(content)
@@ -546,6 +546,7 @@ func TestAuditReconcileUsage(t *testing.T) {
 	clitest.WantContains(t, stderr, "records")
 }
 
+// A token that appears in a --seen log but has no issuance record is a finding.
 func TestAuditSeenTokens(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	f.addRecord(audit.Record{Event: audit.EventStop})

@@ -10,6 +10,7 @@ import (
 	"testing"
 )
 
+// The confirmation word here is the ring name "es".
 func TestConfirm(t *testing.T) {
 	for input, want := range map[string]error{
 		"es\n":     nil,
@@ -45,8 +46,7 @@ func TestConfirmCanceled(t *testing.T) {
 	}
 }
 
-// /dev/zero is used in place of a terminal, because tests might not have access to a real
-// one.
+// /dev/zero stands in for a terminal, because tests might not have a real one.
 func TestIsTerminal(t *testing.T) {
 	for path, want := range map[string]bool{
 		os.DevNull:  false,

@@ -26,8 +26,8 @@ func New() *cobra.Command {
 		Short:   "Count, list and revoke sessions",
 		Long: `Count, list and revoke refresh token sessions.
 
-These commands need only Redis, so they work while Vault is sealed. Anyone with the Redis
-password can therefore revoke sessions. The commands show session records as stored,
+These commands need only Redis, so they work while Vault is sealed, and anyone with the
+Redis password can revoke sessions. The commands show session records as stored,
 without verifying their MACs. The server verifies the MAC each time a session is used.
 
 Tables and JSON go to stdout; notes and errors go to stderr. Times are in UTC.
@@ -61,8 +61,8 @@ func openSessions(configPath string, cmd *cobra.Command) (*sessionManager, error
 		return nil, err
 	}
 	logger := cli.NewLogger(cmd.ErrOrStderr(), slog.LevelWarn)
-	// A command may need a thousand requests to read a million sessions. Raise the timeout
-	// so that one slow response does not abort the whole command.
+	// Reading a million sessions can take a thousand requests. Raise the timeout so that
+	// one slow response does not abort the whole command.
 	cfg.Redis.Timeout = max(cfg.Redis.Timeout, 10*time.Second)
 	client, err := connect.Redis(cfg.Redis, logger)
 	if err != nil {

@@ -108,7 +108,7 @@ func TestSessionsList(t *testing.T) {
 	f := newSessionsFixture(t)
 	f.login("user:alice", "login", "Firefox on Linux")
 	_, bobSID := f.login("user:bob", "login", "\x1b[2J\tx") // terminal escape sequence
-	f.login("user:alice", "gone", "")                       // a client that was removed from the file
+	f.login("user:alice", "removed", "")                    // this client is not in the clients file
 
 	stdout, _ := f.sessions(clitest.ExitOK, "list")
 	lines := strings.Split(strings.TrimSpace(stdout), "\n")
@@ -116,10 +116,10 @@ func TestSessionsList(t *testing.T) {
 		t.Fatalf("want the header and two clients:\n%s", stdout)
 	}
 	if cells := strings.Fields(lines[1]); cells[0] != "login" || cells[1] != "2" {
-		t.Errorf("want 2 sessions for login: %s", lines[1])
+		t.Errorf("want 2 sessions for client login: %s", lines[1])
 	}
 	if got := strings.Join(strings.Fields(lines[2]), " "); got != "orders 0 -" {
-		t.Errorf("want no sessions for orders: %s", lines[2])
+		t.Errorf("want no sessions for client orders: %s", lines[2])
 	}
 
 	stdout, _ = f.sessions(clitest.ExitOK, "list", "--subject", "user:alice")
@@ -162,9 +162,9 @@ func TestSessionsList(t *testing.T) {
 	}
 }
 
-// Every revocation except a dry run appends a record to the file named audit.file +
-// ".commands", and keeps that file's hash chain intact. If the file is not writable, the
-// command still succeeds and prints the record instead.
+// Every revocation except a dry run appends a record to <audit.file>.commands, and keeps
+// that file's hash chain intact. If the file is not writable, the command still succeeds
+// and prints the record instead.
 func TestRevokeWritesAuditRecords(t *testing.T) {
 	f := newSessionsFixture(t)
 	dir := filepath.Join(t.TempDir(), "records")
@@ -220,28 +220,28 @@ func TestSessionsRevoke(t *testing.T) {
 
 	stdout, _ := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--dry-run")
 	clitest.WantContains(t, stdout, "for user:alice (2 active)")
-	wantActive(aliceAtLogin, true, "alice at login")
+	wantActive(aliceAtLogin, true, "alice's session at client login")
 
 	f.sessions(clitest.ExitOK, "revoke", "--sid", sid, "--yes")
 	f.sessions(clitest.ExitOK, "revoke", "--sid", sid, "--yes") // idempotent
-	wantActive(aliceAtLogin, false, "alice at login")
-	wantActive(aliceAtOther, true, "alice at other")
+	wantActive(aliceAtLogin, false, "alice's session at client login")
+	wantActive(aliceAtOther, true, "alice's session at client other")
 
 	stdout, _ = f.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--yes")
 	clitest.WantContains(t, stdout, "Sessions revoked: 1.")
-	wantActive(aliceAtOther, false, "alice at other")
-	wantActive(bobAtLogin, true, "bob at login")
+	wantActive(aliceAtOther, false, "alice's session at client other")
+	wantActive(bobAtLogin, true, "bob's session at client login")
 
 	stdout, _ = f.sessions(clitest.ExitOK, "revoke", "--client", "login", "--yes")
 	clitest.WantContains(t, stdout, "Sessions revoked: 1.")
-	wantActive(bobAtLogin, false, "bob at login")
+	wantActive(bobAtLogin, false, "bob's session at client login")
 
-	// Revoking all sessions does not affect later logins.
+	// Revoking all of a user's or client's sessions does not affect later logins.
 	laterLogin, _ := f.login("user:alice", "login", "")
-	wantActive(laterLogin, true, "alice's new login")
+	wantActive(laterLogin, true, "alice's new session")
 }
 
-// Ambiguous selectors must fail without revoking anything.
+// A command that fails with a usage error must not revoke anything.
 func TestSessionsUsageErrors(t *testing.T) {
 	f := newSessionsFixture(t)
 	token, _ := f.login("user:alice", "login", "")

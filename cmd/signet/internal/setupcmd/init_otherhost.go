@@ -43,8 +43,8 @@ func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	// The SecretID file must be inside the configuration directory. Otherwise the archive would
-	// overwrite this host's SecretID.
+	// The SecretID file must be inside the configuration directory. Otherwise, extracting
+	// the archive could overwrite this host's SecretID.
 	secretFile, err := filepath.Rel(o.Dir, role.auth.SecretID.File)
 	if err != nil || !filepath.IsLocal(secretFile) {
 		return cli.Usagef("--for requires the secret_id file to be in the directory of %s: set `secret_id: {file: credentials/secret_id}`", path)

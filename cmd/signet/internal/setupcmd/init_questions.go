@@ -20,8 +20,8 @@ import (
 //   - If it has a question, update TestInitPrompts and TestInitPromptsOnlyForMissingSettings.
 //
 // A setting that has a question is required, so `signet init` fails if the setting is missing
-// and there is no terminal. Add the flag for such a setting to every command line that
-// contains --redis. These appear in NewInit, cli.NewRoot, README.md, the docs and the
+// and there is no terminal. Add such a setting's flag to every command line that
+// contains --redis. Those lines are in NewInit, cli.NewRoot, README.md, the docs and the
 // integration tests.
 //
 // The flags for the first client are not settings. They have defaults and are never prompted
@@ -87,7 +87,7 @@ func (o *initOptions) prompt(ctx context.Context, terminal *bufio.Reader, out io
 			continue
 		}
 		o.terminal = terminal
-		_, _ = fmt.Fprintf(out, "%s: ", s.question) // if the prompt cannot be written, the setting just stays empty
+		_, _ = fmt.Fprintf(out, "%s: ", s.question) // read the answer even if the prompt cannot be written
 		answer, err := cli.ReadLine(ctx, terminal)
 		if err != nil {
 			return err
