@@ -118,8 +118,8 @@ func jwtClaims(m *strictyaml.Map, issuer string) string {
 	return marshalObject(members)
 }
 
-// fixedMembers returns the entries of m as JSON members. It rejects reserved names
-// case-insensitively, because Signet either sets or forbids those members.
+// fixedMembers returns the entries of m as JSON members. It rejects any name that matches a
+// reserved name, ignoring case, because Signet either sets or forbids those members.
 func fixedMembers(m *strictyaml.Map, reserved ...string) map[string]json.RawMessage {
 	members := map[string]json.RawMessage{}
 	_ = json.Unmarshal([]byte(m.JSON()), &members) // cannot fail: m.JSON returns an object

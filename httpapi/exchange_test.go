@@ -61,18 +61,18 @@ func TestFederatedUserRejected(t *testing.T) {
 		"invalid token":                 {"portal", exchange("x", "id_token"), 400, "invalid_request", "the user's token was rejected: it has expired"},
 		"invalid token with jwt-bearer": {"portal", []string{"grant_type", jwtGrant, "assertion", "x"}, 400, "invalid_grant", "it has expired"},
 		"no assertion":                  {"portal", []string{"grant_type", jwtGrant}, 400, "invalid_request", "assertion is missing"},
-		"issuer down":                   {"portal", exchange("unreadable keys", "id_token"), 503, "temporarily_unavailable", "retry the request"},
-		"issuer down with jwt-bearer":   {"portal", []string{"grant_type", jwtGrant, "assertion", "unreadable keys"}, 503, "temporarily_unavailable", "retry the request"},
+		"IdP down":                      {"portal", exchange("unreadable keys", "id_token"), 503, "temporarily_unavailable", "retry the request"},
+		"IdP down with jwt-bearer":      {"portal", []string{"grant_type", jwtGrant, "assertion", "unreadable keys"}, 503, "temporarily_unavailable", "retry the request"},
 		"unknown token type":            {"portal", exchange("user alice", "saml2"), 400, "invalid_request", "subject_token_type must be"},
 		"actor token without a type":    {"portal", append(exchange("user alice", "id_token"), "actor_token", "x"), 400, "invalid_request", "the actor must be the client itself"},
 		"Signet's own token":            {"portal", exchange(signetToken, "access_token"), 400, "invalid_request", "not active"},
 
 		// These clients have no "users" rules, so they do not trust any identity provider.
-		"untrusted ID token":       {"login", exchange(foreignToken, "id_token"), 400, "invalid_request", untrustedIssuerMsg},
-		"untrusted access token":   {"gateway", exchange(foreignToken, "access_token"), 400, "invalid_request", untrustedIssuerMsg},
-		"grant not allowed":        {"orders", exchange(foreignToken, "access_token"), 400, "unauthorized_client", "may not use the token_exchange grant"},
-		"jwt-bearer without rules": {"login", []string{"grant_type", jwtGrant, "assertion", "user alice"}, 400, "unsupported_grant_type", "send the assertion without other credentials"},
-		"malformed token":          {"gateway", exchange("x", "access_token"), 400, "invalid_request", "not active"},
+		"untrusted ID token":        {"login", exchange(foreignToken, "id_token"), 400, "invalid_request", untrustedIssuerMsg},
+		"untrusted access token":    {"gateway", exchange(foreignToken, "access_token"), 400, "invalid_request", untrustedIssuerMsg},
+		"grant not allowed":         {"orders", exchange(foreignToken, "access_token"), 400, "unauthorized_client", "may not use the token_exchange grant"},
+		"jwt-bearer without a rule": {"login", []string{"grant_type", jwtGrant, "assertion", "user alice"}, 400, "unsupported_grant_type", "send the assertion without other credentials"},
+		"malformed token":           {"gateway", exchange("x", "access_token"), 400, "invalid_request", "not active"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -11,9 +11,9 @@ import (
 	"signet/vaultkeys"
 )
 
-// Some gateways accept only two keys and are given the first and the last key of each
-// algorithm. The former issuer's keys must therefore come after Signet's first key and, if
-// Signet has two keys, before its second.
+// Some verifiers try only the first and the last key of each algorithm. The former issuer's
+// keys must therefore come after Signet's first key and, if Signet has two keys, before its
+// second.
 //
 // The list of former keys also includes one of Signet's own keys, as if the JWKS file had
 // been saved from Signet. That key must be published only once, and a warning about it must

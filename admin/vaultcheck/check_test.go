@@ -50,13 +50,13 @@ func TestWithoutSignatures(t *testing.T) {
 	f := newFixture(t)
 	f.wantFindings(t)
 	if len(f.issuer.signedPaths) != 3 {
-		t.Errorf("got signatures at %q, want one per ring", f.issuer.signedPaths)
+		t.Errorf("got signatures from the paths %q, want one per ring", f.issuer.signedPaths)
 	}
 	f.cfg.WithoutSignatures = true
 	f.issuer.signedPaths = nil
 	f.wantFindings(t)
 	if len(f.issuer.signedPaths) > 0 {
-		t.Errorf("got signatures at %q, want none", f.issuer.signedPaths)
+		t.Errorf("got signatures from the paths %q, want none", f.issuer.signedPaths)
 	}
 	f.issuer.fail["transit/sign/es"] = vaultapi.ErrPermissionDenied
 	f.wantFindings(t, "fail transit/sign/es: Vault rejected a request that the issuer needs")
@@ -97,7 +97,7 @@ func TestFindings(t *testing.T) {
 			mutate: func(f *fixture) { f.issuer.extra["transit/keys/ed"] = map[string]any{"derived": true} },
 			want:   []string{"fail transit/keys/ed: uses key derivation"},
 		},
-		"imported key without rotation": {
+		"imported key without allow_rotation": {
 			mutate: func(f *fixture) {
 				f.issuer.extra["transit/keys/ed"] = map[string]any{"imported_key": true, "imported_key_allow_rotation": false}
 			},
@@ -106,7 +106,7 @@ func TestFindings(t *testing.T) {
 				"fail transit/keys/ed: was imported without allow_rotation",
 			},
 		},
-		"imported key with rotation": {
+		"imported key with allow_rotation": {
 			mutate: func(f *fixture) {
 				f.issuer.extra["transit/keys/ed"] = map[string]any{"imported_key": true, "imported_key_allow_rotation": true}
 			},
@@ -126,7 +126,7 @@ func TestFindings(t *testing.T) {
 			mutate: func(f *fixture) { f.vault.Rotate("hs"); f.vault.Retire("hs", 2) },
 		},
 		// The Date header has a resolution of one second, so the check reports the smallest
-		// offset that is consistent with it.
+		// offset consistent with the header.
 		"Vault's clock is 10 s behind": {
 			mutate: func(f *fixture) { f.vault.Skew(-10 * time.Second) },
 			want:   []string{"fail clock: this host's clock is 9s ahead of Vault's, which exceeds clock_skew (5s)"},
@@ -162,7 +162,7 @@ func TestFindings(t *testing.T) {
 			mutate: func(f *fixture) { f.issuer.fail["transit/sign/es"] = denied },
 			want:   []string{"fail transit/sign/es: Vault rejected a request that the issuer needs"},
 		},
-		"issuer cannot derive": {
+		"issuer cannot derive values with HMAC": {
 			mutate: func(f *fixture) {
 				f.issuer.deny = func(path string, in map[string]any) bool {
 					return strings.HasPrefix(path, "transit/hmac/") && in["input"] != nil
@@ -230,7 +230,7 @@ func TestFindings(t *testing.T) {
 				"fail issuer: can rotate a key: transit/keys/es/rotate (update), transit/keys/signet-refresh/rotate (create, update) (its policies: signet-issuer); `signet vault init --config signet.yaml --narrow-policies` rewrites the policy signet-issuer",
 			},
 		},
-		"issuer can select a hash by path": {
+		"issuer can select a hash algorithm in the path": {
 			mutate: func(f *fixture) {
 				for _, path := range []string{"sign/es/sha3-224", "sign/es/sha3-256", "hmac/es/sha3-384", "sign/ed/sha3-512"} {
 					f.issuer.capabilities["transit/"+path] = []string{"update"}
@@ -489,7 +489,7 @@ func TestProbeIsNotASigningInput(t *testing.T) {
 		got[alg] = vaultcheck.ProbeInput(alg)
 	}
 	const text = "c2lnbmV0IHZhdWx0IGNoZWNrOiBuZXZlciBhIHRva2Vu"   // ProbeText in base64
-	const digest = "EVvEcxzSRLvLwxpIdUdW16HfANw4ndzFwB7XcWvj7RU=" // SHA-256 of ProbeText in base64
+	const digest = "EVvEcxzSRLvLwxpIdUdW16HfANw4ndzFwB7XcWvj7RU=" // base64-encoded SHA-256 of ProbeText
 	want := map[signer.Algorithm]string{signer.ES256: digest, signer.EdDSA: text, signer.HS256: text}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got inputs %v, want %v", got, want)

@@ -124,8 +124,8 @@ func listen(ctx context.Context, address string) (net.Listener, error) {
 	return (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 }
 
-// listenPublic listens on the given addresses. Only the first must be available, because
-// the second is ::1, which requires IPv6.
+// listenPublic listens on the given addresses. The first is required. The second, ::1, is
+// skipped if IPv6 is unavailable.
 func listenPublic(ctx context.Context, addresses []string) (listeners []net.Listener, err error) {
 	for i, address := range addresses {
 		l, err := listen(ctx, address)

@@ -9,9 +9,8 @@ import (
 
 const host = "127.0.0.1"
 
-// listen listens on the given loopback port, or on any free port if port is "" or "0". The
-// envName argument names the environment variable that sets the port. It is used in error
-// messages.
+// listen listens on the given loopback port, or on any free port if port is "" or "0".
+// Error messages refer to envName, the environment variable that sets the port.
 func listen(ctx context.Context, port, envName string) (net.Listener, error) {
 	if port == "" {
 		port = "0"

@@ -29,7 +29,7 @@ func newFakeInternet(publicDir string) fakeInternet {
 
 // RoundTrip implements [http.RoundTripper].
 func (net fakeInternet) RoundTrip(r *http.Request) (*http.Response, error) {
-	// Handlers need Host and Body, which client requests may omit.
+	// Handlers need Host and Body, which outgoing requests may omit.
 	serverReq := r.Clone(r.Context())
 	serverReq.Host = r.URL.Host
 	if r.Body == nil {
@@ -43,8 +43,8 @@ func (net fakeInternet) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
-// verify uses OIDC discovery to verify a token and validate its claims, as a cloud does. It
-// returns the subject.
+// verify uses OIDC discovery to verify a token and validate its claims, as a cloud provider
+// does. It returns the subject.
 func (net fakeInternet) verify(ctx context.Context, token, audience string, algorithms ...string) (subject string, err error) {
 	ctx = oidc.ClientContext(ctx, &http.Client{Transport: net})
 	provider, err := oidc.NewProvider(ctx, issuer)

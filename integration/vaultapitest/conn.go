@@ -92,7 +92,7 @@ func (c *conn) accessor(t *testing.T) string {
 // staticSource returns a credential source that always returns s.
 func staticSource(s string) func() (string, error) { return func() (string, error) { return s, nil } }
 
-// mustReadFor sends requests for the duration d and fails on the first error.
+// mustReadFor sends requests for the duration d and fails the test on the first error.
 func (c *conn) mustReadFor(t *testing.T, d time.Duration) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)

@@ -40,8 +40,8 @@ type ClientUses struct {
 	pending map[ClientCredential]ClientUse
 }
 
-// key returns the Redis key that holds the last use of c, in the form "MILLISECONDS
-// ADDRESS". It uses the "seen:" prefix, which deploy/redis/users.acl allows in every
+// key returns the Redis key for the last use of c. The key's value has the form
+// "MILLISECONDS ADDRESS". The "seen:" prefix is allowed by deploy/redis/users.acl in every
 // release.
 func (u *ClientUses) key(c ClientCredential) string {
 	return u.prefix + "seen:client:" + c.Client + " " + c.Credential
@@ -121,8 +121,8 @@ func (u *ClientUses) storeStartTime(ctx context.Context) error {
 	return unavailable("storing the time at which client usage tracking began", err)
 }
 
-// store flushes the pending uses of all credentials that are not in the stored set, and
-// then adds those credentials to the set.
+// store flushes each pending use whose credential is not in stored, and then adds that
+// credential to stored.
 func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool) error {
 	u.mu.Lock()
 	due := maps.Clone(u.pending)
@@ -140,7 +140,7 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 		u.mu.Lock()
 		for _, c := range batch {
 			stored[c] = true
-			if u.pending[c] == due[c] { // otherwise it was used again during the flush
+			if u.pending[c] == due[c] { // otherwise c was used again during the flush
 				delete(u.pending, c)
 			}
 		}

@@ -10,8 +10,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// Client uses must be stored even when Redis is out of memory. The second iteration
-// overwrites the use stored by the first, but must not change the time at which tracking
+// A client's last use must be stored even when Redis is out of memory. The second iteration
+// overwrites the first iteration's entry, but must not change the time at which tracking
 // began.
 func TestClientUsesStoredWhenRedisIsFull(t *testing.T) {
 	t.Parallel()

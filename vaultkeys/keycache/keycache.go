@@ -55,7 +55,7 @@ func Open(cfg Config) *Cache {
 	if path == "" {
 		return c
 	}
-	cached, err := read(path) // empty on error
+	cached, err := read(path) // cached is empty on error
 	c.initial = cached
 	switch {
 	case errors.Is(err, errNotACache):
@@ -118,9 +118,9 @@ func readKey(data []byte) (signer.Key, error) {
 	return signer.Key{KID: jwk.KeyID, Algorithm: signer.Algorithm(jwk.Algorithm), Public: jwk.Key}, nil
 }
 
-// write saves the rings' keys and the time at which they were read. The timestamp must
-// follow the keys, because releases before 0.4.0 recognize a cache file by its leading
-// "keys" member.
+// write saves the rings' keys and the time at which they were read. The timestamp must come
+// after the keys in the file, because releases before 0.4.0 recognize a cache file by its
+// leading "keys" member.
 func write(path string, set vaultkeys.KeySet) error {
 	// The keys of a former issuer are stored in a separate file, so they are not cached.
 	isFormer := func(k signer.Key) bool { return k.Ring == "" }

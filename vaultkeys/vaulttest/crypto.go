@@ -164,8 +164,8 @@ func (p signParams) digest(input []byte) []byte {
 	return h.Sum(nil)
 }
 
-// hmac handles transit/hmac. The response reports the key version only in the HMAC's prefix
-// and has no key_version field.
+// hmac handles transit/hmac. The response has no key_version field, so the version appears
+// only in the HMAC's prefix.
 func (f *Fake) hmac(name string, params map[string]any) (any, *rejection) {
 	k := f.keys[name]
 	if k == nil {

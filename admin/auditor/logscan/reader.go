@@ -39,8 +39,8 @@ type Reader[T any] struct {
 	last   *stream[T]   // source of the current item, or nil
 
 	err      error
-	done     atomic.Int64 // bytes read
-	reported int64        // byte count last passed to Source.Progress
+	done     atomic.Int64
+	reported int64 // value last passed to Source.Progress
 	span     Span
 	lines    int // number of lines in finished files
 	origins  map[string]bool
@@ -57,7 +57,7 @@ type stream[T any] struct {
 	lineNumber int // number of the last line read
 	unwrapper  unwrapper
 	line       Line            // last line read
-	pending    [][]byte        // remaining records in the last line
+	pending    [][]byte        // unprocessed records from the last line read
 	err        error           // non-nil if there are no more lines
 	origins    map[string]bool // origins of the file's records; see [Line.Origin]
 	busy       []Span          // periods with at most MaxSilence between lines
@@ -111,14 +111,14 @@ func (r *Reader[T]) openNext() {
 		r.err = fmt.Errorf("%s: %w", f.name, err)
 		return
 	}
-	// Each file has at most three chunks: one that is being filled, one that is ready, and
-	// one that is being read.
+	// Each file has at most three chunks: one being filled, one ready and one being
+	// consumed.
 	s := &stream[T]{
 		file: f, in: in, unwrapper: unwrapper{isRecord: r.files.format.IsRecord}, origins: map[string]bool{},
 		ready: make(chan []item[T], 1), free: make(chan []item[T], 3),
 	}
 	if f.pipe != nil {
-		go s.run(r.ctx, r.parse) // Close does not wait for a pipe
+		go s.run(r.ctx, r.parse) // Close does not wait for this goroutine
 	} else {
 		r.wg.Go(func() { s.run(r.ctx, r.parse) })
 	}
@@ -157,8 +157,8 @@ func (s *stream[T]) addOrigin(origin string) {
 	}
 }
 
-// MaxSuspect is the maximum number of damaged lines that a caller should buffer. Callers
-// hold on to such lines until all files have been read, because only then can
+// MaxSuspectLines is the maximum number of damaged lines that a caller should buffer.
+// Callers hold on to such lines until all files have been read, because only then can
 // [Reader.HasRecordsFrom] indicate whether the lines came from a program that writes
 // records.
 const MaxSuspect = 100_000
@@ -194,9 +194,9 @@ func Plausible(at time.Time) bool {
 	return at.Unix() >= 0 && at.Unix() < year2200
 }
 
-// MaxSilence is an upper bound on the interval between the lines that a running replica
-// produces in the issuance records and in Vault's audit log. The bound holds because each
-// replica signs a canary every 45 seconds.
+// MaxSilence is the longest that a running replica goes without adding a line to the
+// issuance records and to Vault's audit log. The bound holds because each replica signs a
+// canary every 45 seconds.
 const MaxSilence = time.Minute
 
 // widenLast merges the given span into the last element of spans. If the two are more than
@@ -231,8 +231,8 @@ func (r *Reader[T]) Silences() (silences []Span) {
 	return silences
 }
 
-// advance moves s to the next item that the Parser kept. It returns false at EOF or on
-// error, in which case it sets r.err.
+// advance moves s to the next item that the Parser kept. It returns false at EOF. On error,
+// it sets r.err and returns false.
 func (r *Reader[T]) advance(s *stream[T]) bool {
 	for {
 		if s.current != nil && s.current.isLast {
@@ -315,7 +315,7 @@ func (r *Reader[T]) More() bool {
 		}
 		r.openNext()
 	}
-	r.last = nil // its item has not been returned, so the next call must not advance it
+	r.last = nil // the stream's current item has not been returned, so the next call must not skip it
 	return false
 }
 

@@ -11,8 +11,8 @@ import (
 	"signet/internal/grouped"
 )
 
-// checkNotEmpty returns an error if either input has no entries. Otherwise, a run on the
-// wrong files would appear to be clean.
+// checkNotEmpty returns an error if either input has no entries, so that a run on the wrong
+// files does not appear to be clean.
 func (r *run) checkNotEmpty() error {
 	if r.recordStats.Records == 0 && len(r.summary.Findings) == 0 {
 		return emptyInputError("issuance record", r.cfg.Records.Paths, nil)

@@ -13,9 +13,9 @@ import (
 type risk struct {
 	kind        Kind
 	description string
-	// bypassesLog is true if, after the request, tokens can be signed without leaving an
-	// audit log entry. If the request enabled an audit device, that was possible before the
-	// request instead.
+	// bypassesLog is true if the request makes it possible to sign tokens without leaving
+	// an audit log entry. It is also true for enabling an audit device, because earlier
+	// signatures may not have been logged.
 	bypassesLog bool
 }
 
@@ -91,9 +91,10 @@ func LogBypass(e *vaultlog.Entry) (description string, ok bool) {
 	return r.description, r.bypassesLog
 }
 
-// bypassPaths holds a substring of every path for which [LogBypass] can return true.
+// bypassPaths holds path fragments. Every path for which [LogBypass] can return true
+// contains one.
 var bypassPaths = func() []string {
-	parts := []string{"export/", "/backup/", "/restore", "/import"} // the verbs of keychange.FromEntry
+	parts := []string{"export/", "/backup/", "/restore", "/import"} // transit verbs; see keychange.FromEntry
 	for _, rule := range systemRules {
 		if rule.bypassesLog {
 			parts = append(parts, rule.path)
