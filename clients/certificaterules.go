@@ -176,8 +176,8 @@ func loadBundles(clients map[string]*Client) map[string]caBundle {
 }
 
 // lostCA reports whether a CA that the client trusted in the previous index is missing from
-// x. It returns false if a bundle was merely rewritten or had a CA added, so such edits do
-// not cause in-flight requests to fail.
+// x. It returns false if a bundle was merely rewritten or gained a CA, so that such edits
+// do not cause in-flight requests to fail.
 func (x *certificateIndex) lostCA(prev *certificateIndex, c *Client) bool {
 	return slices.ContainsFunc(c.Certificates, func(rule CertificateRule) bool {
 		removed := func(ca *x509.Certificate) bool { return !slices.ContainsFunc(x.bundles[rule.CACert].cas, ca.Equal) }

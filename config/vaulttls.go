@@ -13,7 +13,8 @@ type VaultTLS struct {
 	// are empty. With AuthCert, the login request presents the auth method's certificate
 	// instead.
 	Cert, Key string
-	// ServerName is the name to verify. It defaults to the host in the address.
+	// ServerName is the name to expect in Vault's certificate. It defaults to the host in
+	// Vault's address.
 	ServerName string
 }
 

@@ -87,7 +87,7 @@ func TestOldestBodyIsEvicted(t *testing.T) {
 		r.finish(name)
 	}
 
-	// Finishing the bodies frees their memory.
+	// Finishing a request frees the memory used by its body.
 	var secondRound []*slowRequest
 	for range 2 {
 		secondRound = append(secondRound, s.startSlowRequest(t, "orders", "/oauth2/token", formType, large))

@@ -84,7 +84,7 @@ func (c *call) credentials(form url.Values) (credentials, error) {
 
 // verifyCertificate authenticates a client by the call's certificate. If id is empty, the
 // certificate must match exactly one client. A connection can outlive both its certificate
-// and the client's rule that matched it, so both are checked on every request.
+// and the rule that matched the certificate, so both are checked on every request.
 func (s *Server) verifyCertificate(c *call, id string) (assertion.AuthResult, error) {
 	now := time.Now()
 	if err := s.cfg.ClockCheck.Evaluate(c.ctx, now, c.certificate.CheckDates); errors.Is(err, clocks.ErrClockSkew) {

@@ -45,14 +45,14 @@ func TestVerify(t *testing.T) {
 		"OPTIONS": {request: verifyRequest("OPTIONS", audienceQuery, token), status: 204},
 		"QUERY":   {request: verifyRequest("QUERY", audienceQuery, token), status: 204},
 
-		"scope":             {request: verifyRequest("GET", audienceQuery+"&scope=mail+profile", token), status: 204},
-		"query not escaped": {request: verifyRequest("GET", "?audience="+api+"&scope=mail%20profile", token), status: 204},
-		"scope missing":     {request: verifyRequest("GET", audienceQuery+"&scope=mail+admin", token), status: 403, challenge: bearer + `, error="insufficient_scope", scope="mail admin"`},
-		"another audience":  {request: verifyRequest("GET", "?audience=billing", token), status: 401, challenge: invalid},
-		"garbage":           {request: verifyRequest("GET", audienceQuery, "garbage"), status: 401, challenge: invalid},
-		"refresh token":     {request: verifyRequest("GET", audienceQuery, refreshToken), status: 401, challenge: invalid},
-		"no token":          {request: verifyRequest("GET", audienceQuery, ""), status: 401, challenge: bearer},
-		"client secret":     {request: s.as("login", verifyRequest("GET", audienceQuery, "")), status: 401, challenge: bearer},
+		"token has the scopes": {request: verifyRequest("GET", audienceQuery+"&scope=mail+profile", token), status: 204},
+		"query not escaped":    {request: verifyRequest("GET", "?audience="+api+"&scope=mail%20profile", token), status: 204},
+		"token lacks a scope":  {request: verifyRequest("GET", audienceQuery+"&scope=mail+admin", token), status: 403, challenge: bearer + `, error="insufficient_scope", scope="mail admin"`},
+		"another audience":     {request: verifyRequest("GET", "?audience=billing", token), status: 401, challenge: invalid},
+		"garbage":              {request: verifyRequest("GET", audienceQuery, "garbage"), status: 401, challenge: invalid},
+		"refresh token":        {request: verifyRequest("GET", audienceQuery, refreshToken), status: 401, challenge: invalid},
+		"no token":             {request: verifyRequest("GET", audienceQuery, ""), status: 401, challenge: bearer},
+		"client secret":        {request: s.as("login", verifyRequest("GET", audienceQuery, "")), status: 401, challenge: bearer},
 
 		// Gateway misconfigurations.
 		"no audience":              {request: verifyRequest("GET", "", token), status: 400},
@@ -63,9 +63,9 @@ func TestVerify(t *testing.T) {
 		"invalid scope":            {request: verifyRequest("GET", audienceQuery+"&scope=%22", token), status: 400},
 		"token in the URL":         {request: verifyRequest("GET", audienceQuery+"&access_token="+token, ""), status: 400},
 
-		// Envoy appends the original request's path and query to the URL. Unless the URL
-		// ends in &path=, they become part of the audience parameter, which then no longer
-		// matches the token.
+		// Envoy appends the original request's path and query to the configured URL. Unless
+		// that URL ends in &path=, they become part of the audience parameter, which then
+		// no longer matches the token.
 		"Envoy":                      {request: verifyRequest("DELETE", audienceQuery+"&path=/orders/7", token), status: 200},
 		"Envoy, caller adds a scope": {request: verifyRequest("GET", audienceQuery+"&scope=admin&path=/?x&audience=billing&scope=mail", token), status: 403, challenge: bearer},
 		"Envoy without &path=":       {request: verifyRequest("GET", audienceQuery+"/orders/7", token), status: 401, challenge: bearer},

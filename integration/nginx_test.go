@@ -118,7 +118,7 @@ func TestNginxAcceptsLargestToken(t *testing.T) {
 	}
 	tooLarge := sort.Search(jws.MaxSize, func(padding int) bool { return issue(padding).Status != http.StatusOK })
 	token := issue(max(tooLarge-1, 0)).Want(t, http.StatusOK).String(t, "access_token")
-	if len(token) < jws.MaxSize-4 { // base64 encodes in groups of 4 bytes
+	if len(token) < jws.MaxSize-4 { // base64 output comes in groups of 4 characters
 		t.Fatalf("the largest token has %d bytes, want about %d", len(token), jws.MaxSize)
 	}
 

@@ -10,7 +10,7 @@ import (
 
 // TestTwoReplicas runs two replicas that share only Vault and Redis. It checks that a login
 // or revocation on one replica takes effect immediately on the other. Authorization and
-// concurrent requests are tested in packages issuer and refresh.
+// concurrent requests are tested in the issuer and refresh packages.
 func TestTwoReplicas(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, &integration.Options{Replicas: 2})
@@ -37,7 +37,7 @@ func TestTwoReplicas(t *testing.T) {
 	}
 	newToken, _ := one.StartSession(t, stack.Demo, "user:alice")
 	if !two.Active(t, stack.Demo, newToken) {
-		t.Error("the token of a new session started after the logout is not active on the other replica")
+		t.Error("a token issued after the logout is not active on the other replica")
 	}
 
 	// Revoke a single token.

@@ -120,9 +120,9 @@ func (s *Store) fetch(ctx context.Context, sids []string) (now int64, records []
 	return read()
 }
 
-// timeScript returns the time in ms on the node that holds the script's key. A cluster
-// client would send a plain TIME command to a random node, so a read would fail whenever
-// that unrelated node was down.
+// timeScript returns the time in ms on the node that holds the script's key. A plain TIME
+// command is unsuitable, because a cluster client would send it to a random node, and a
+// read would fail whenever that unrelated node was down.
 const timeScript = `local clock = redis.call('TIME')
 return tonumber(clock[1]) * 1000 + math.floor(tonumber(clock[2]) / 1000)`
 

@@ -12,12 +12,12 @@ const maxGenerationBytes = 8 << 20
 // verifiedCache caches successful signature verifications. Callers must still check the
 // key, validity period and audience on every hit. The zero value is an empty cache.
 //
-// Entries are keyed by a hash of the whole token, because tokens are credentials and
-// should not linger in memory. A token with an altered signature therefore misses the
+// Entries are keyed by a hash, because tokens are credentials and should not linger in
+// memory. The hash covers the whole token, so a token with an altered signature misses the
 // cache and is verified again. It may still be valid, since ECDSA signatures are malleable.
 //
-// The cache has two generations. When the recent generation fills up, it becomes the older
-// generation, and the previous older generation is discarded.
+// The cache has two generations. When the recent generation fills up, it replaces the older
+// generation, which is discarded.
 type verifiedCache struct {
 	mu     sync.Mutex
 	recent map[[sha256.Size]byte]Token // stored with the Compact field cleared

@@ -70,8 +70,8 @@ type Canary struct {
 
 	// sent counts the canaries that have been sent, excluding those that failed.
 	sent atomic.Int64
-	// anchored is the value of otherRecords at the time the last canary started. That
-	// canary put the hash of those records into Vault's audit log.
+	// anchored is the value of otherRecords when a probe last started with no others in
+	// flight. That probe put the hash of those records into Vault's audit log.
 	anchored atomic.Int64
 
 	up, lastSuccess *prometheus.GaugeVec
@@ -153,9 +153,9 @@ func (c *Canary) Status() map[string]error {
 	return results
 }
 
-// Suspect implements [Breaker]. It triggers an immediate probe after a failed signature or
-// key read. It does nothing if ring is already failing, since a failing ring is probed
-// every second anyway.
+// Suspect implements [Breaker]. It triggers an immediate probe, and is called when signing
+// or reading a key fails. It does nothing if ring is already failing, since a failing ring
+// is probed every second anyway.
 func (c *Canary) Suspect(ring string) {
 	health := c.rings[ring]
 	if health == nil || c.Err(ring) != nil {
@@ -203,7 +203,7 @@ func (c *Canary) watch(ctx context.Context, ring string) {
 
 // due reports whether a healthy ring, last probed at lastProbe, needs another probe.
 func (c *Canary) due(now, lastProbe time.Time) bool {
-	// The next check may be a full Interval away, so probe now if maxIdle would elapse
+	// The next call may be a full Interval away, so probe now if maxIdle would elapse
 	// first.
 	if now.Sub(lastProbe) > maxIdle-c.cfg.Interval {
 		return true
@@ -269,7 +269,7 @@ func (c *Canary) signWith(ctx context.Context, key Key) error {
 	return nil
 }
 
-// check verifies a canary's signature. For HS256, it uses the backend to do so.
+// check verifies a canary's signature. For HS256, the backend does the verification.
 func (c *Canary) check(ctx context.Context, req *Request, sig []byte) error {
 	if !req.Key.Algorithm.Symmetric() {
 		return CheckSignature(req.Key, req.Input, sig)

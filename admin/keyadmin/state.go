@@ -22,7 +22,7 @@ type ringState struct {
 	notes Notes
 
 	revoked              revokedSet
-	deactivationRecorded bool // whether Redis records when min_encryption_version was last raised
+	deactivationRecorded bool // whether Redis has the time at which min_encryption_version was last raised
 	// recordedKIDs returns the kids that replicas recorded, keyed by version. It queries
 	// Redis at most once.
 	recordedKIDs func() map[int]string
@@ -94,8 +94,8 @@ func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedSet {
 	return r
 }
 
-// readRing reads a ring from Vault and its metadata from Redis. Like a keeper, it records
-// in Redis when it first sees each version and each new minimum version.
+// readRing reads a ring from Vault and its metadata from Redis. Like a keeper, it stores in
+// Redis the time at which it first sees each version and each new minimum version.
 func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*ringState, error) {
 	read, err := vaultkeys.ReadRing(ctx, o.cfg.Vault, o.paths, ring, o.cfg.Now)
 	if err != nil {
@@ -162,14 +162,14 @@ func (o *Operator) recordedDeactivation(ctx context.Context, state *ringState, v
 
 // clampToCreation returns the recorded time at which a minimum version was raised to v, or
 // v's creation time if that is later. A minimum cannot be raised to a version that does not
-// exist yet, so an earlier record is either wrong or was forged by someone with write
-// access to Redis.
+// exist yet, so an earlier time is either wrong or was forged by someone with write access
+// to Redis.
 //
-// This limits the effect of a forged record. It can make a retirement due early, but by no
-// more than the time between v's creation and the moment when the minimum was actually
-// raised. An attacker who also forges the max_ttl values that replicas report can shorten
-// the wait further, by the amount by which a replica's max_ttl exceeds the configured
-// value. For HS256, creation times also come from Redis, so there is no limit.
+// Clamping limits the effect of a forged time. Retirement can still become due early, but
+// by no more than the interval between v's creation and the moment when the minimum was
+// actually raised. If a replica's max_ttl exceeds the configured value, an attacker who
+// also forges the reported max_ttl can shorten the wait further by the difference. For
+// HS256, creation times also come from Redis, so clamping gives no protection.
 func (state *ringState) clampToCreation(v int, recorded time.Time, minimum lifecycle.Minimum) time.Time {
 	listed := state.Listed(v)
 	if listed == nil || !recorded.Before(listed.CreatedAt.Truncate(time.Second)) { // Redis stores whole seconds
@@ -215,8 +215,8 @@ func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.T
 			state.notes.addIfError("the kids of HS256 versions cannot be recorded", err)
 		}
 		if recorded != "" && recorded != computed {
-			// Do not overwrite the recorded kid, so that a replica that starts later also
-			// detects the change.
+			// Keep the recorded kid, so that a replica that starts later also detects the
+			// change.
 			state.notes.add("ring %s: version %d differs from the key that replicas recorded (kid %s), which means that it was replaced", state.Config.Name, v.Version, recorded)
 		}
 	}

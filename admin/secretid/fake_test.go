@@ -135,7 +135,7 @@ func (f *fake) create(metadata string, out any) error {
 	f.created++
 	id := storedID{
 		Accessor: fmt.Sprintf("accessor-%d", f.created),
-		Created:  vaultTime.Add(time.Duration(f.created) * time.Second), // unique, because List sorts by creation time
+		Created:  vaultTime.Add(time.Duration(f.created) * time.Second), // unique, because secretid.List sorts by creation time
 	}
 	ttl := min(f.ttl, f.maxLease)
 	if ttl > 0 {

@@ -1,5 +1,5 @@
 package setup
 
-// FreeAddress exports freeAddress so that tests can call it with their own ports, because
-// they cannot occupy the default ports.
+// FreeAddress exports freeAddress so that tests, which cannot occupy the default ports, can
+// call it with their own.
 var FreeAddress = freeAddress

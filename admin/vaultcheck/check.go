@@ -54,8 +54,8 @@ type Config struct {
 	// and ConfigPath are required.
 	Setup vaultinit.Config
 	// WithoutSignatures makes Run test the permission to sign without actually creating a
-	// signature. `signet serve` sets it, because every signature that a replica creates
-	// must have an issuance record.
+	// signature. `signet serve` sets this field, because every signature that a replica
+	// creates must have an issuance record.
 	WithoutSignatures bool
 	// ClockSkew is the maximum allowed offset between this host's clock and Vault's. It is
 	// required.
@@ -204,7 +204,7 @@ func (c *checker) checkToken(id *identity) {
 	c.expect(!id.isRoot(), finding.Fail, id.Name, "uses a root token, which has every permission, so the individual permission checks were skipped",
 		fmt.Sprintf("run %s to create an AppRole with only the policy %s, then configure its credentials under %s", c.cfg.initCommand(id.Flag()), id.Policy, id.Setting))
 	if id.isRoot() {
-		return // any further findings would have the same cause
+		return // any further findings would only be caused by the root token
 	}
 	expires := id.self.TTL > 0 || id.self.ExpireTime != nil
 	c.expect(expires, finding.Fail, id.Name, "its token never expires, so a stolen token stays valid indefinitely",

@@ -70,7 +70,7 @@ func (c *checker) readKeys(ctx context.Context, id *identity) error {
 }
 
 func (c *checker) checkVersions(path string, k *vaultinit.JWTKey, d *transit.KeyData) {
-	oldest := max(d.MinDecryption, d.MinEncryption) // Vault does not sign below either minimum
+	oldest := max(d.MinDecryption, d.MinEncryption) // Vault signs only with versions that meet both minimums
 	for _, version := range slices.Sorted(maps.Keys(k.KIDs)) {
 		canSign := oldest <= version && version <= d.Latest
 		c.expect(canSign, finding.Fail, path, fmt.Sprintf("version %d is missing or retired, but a profile in the jwts section uses it", version),
@@ -210,9 +210,9 @@ func verifyRequest(r *vaultkeys.RingConfig, version int) body {
 // request.
 func versionText(version int) string { return strconv.Itoa(max(1, version)) }
 
-// checkDerivation checks that the issuer can use the MAC key only to derive a value from
-// Signet's own label, and only with a pinned key version. Trying a different label is
-// harmless, because Signet never uses the value derived from it.
+// checkDerivation checks that the issuer identity can use the MAC key only to derive a
+// value from Signet's own label, and only with a pinned key version. Trying a different
+// label is harmless, because Signet never uses the value derived from it.
 func (c *checker) checkDerivation(ctx context.Context, id *identity) error {
 	if !c.typeOK[c.cfg.Setup.MACKey] {
 		return nil
@@ -312,11 +312,11 @@ func (id *identity) try(ctx context.Context, path string, in any) error {
 
 func join(all []string) string { return strings.Join(all, ", ") }
 
-// ProbeText is the text that the check sends to Vault for signing, and ProbeReference is
-// the value of the "reference" field in that request. ProbeText contains spaces and no dot,
-// so it is not a JWS signing input (RFC 7515 section 5.1) and its signature cannot be used
-// in a token. The text must never change, because auditors use it to recognize the check's
-// signatures.
+// ProbeText is the text that `signet vault check` sends to Vault for signing, and
+// ProbeReference is the value of the "reference" field in that request. ProbeText contains
+// spaces and no dot, so it is not a JWS signing input (RFC 7515 section 5.1) and its
+// signature cannot be used in a token. The text must never change, because auditors use it
+// to recognize that command's signatures.
 const (
 	ProbeText      = "signet vault check: never a token"
 	ProbeReference = "signet-vault-check"

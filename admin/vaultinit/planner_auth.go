@@ -17,7 +17,7 @@ func (p *planner) authSteps(ctx context.Context) ([]step, error) {
 	planned := map[string]bool{} // keyed by the auth method's mount path
 	for _, id := range p.cfg.Identities() {
 		if id.Login.Method == "" {
-			continue // the keeper has no auth method, so it needs no role
+			continue // a keeper without an auth method needs no role
 		}
 		if !planned[id.Login.Mount] {
 			planned[id.Login.Mount] = true
@@ -43,7 +43,7 @@ var exampleSettings = map[string]string{
 	JWT:        "jwks_url=https://ISSUER/jwks",            // https://developer.hashicorp.com/vault/docs/auth/jwt#configuration
 }
 
-// authMethodStep returns the step that enables an auth method. Run enables only AppRole,
+// authMethodStep returns the step that enables an auth method. [Run] enables only AppRole,
 // which needs no settings. For the other methods, an operator must decide which identities
 // Vault trusts, so a method that is missing or unconfigured is reported as a problem.
 func (p *planner) authMethodStep(ctx context.Context, l Login) (step, error) {
@@ -81,9 +81,9 @@ func (l Login) configureCommand() string {
 	return fmt.Sprintf("`vault write %s/config %s`", l.Path(), exampleSettings[l.Method])
 }
 
-// enableAppRole enables an AppRole auth method and disables its user lockout. Otherwise, a
-// few failed logins would lock out every host that shares the RoleID. The lockout is also
-// unnecessary, because SecretIDs cannot be guessed.
+// enableAppRole enables an AppRole auth method and disables its user lockout. With the
+// lockout, a few failed logins would block every host that shares the RoleID. The lockout
+// is also unnecessary, because SecretIDs cannot be guessed.
 //
 // The operator policy that shipped with earlier releases denies the request to disable the
 // lockout. In that case the lockout stays enabled, and [Login.LockoutAdvice] explains how
@@ -154,8 +154,9 @@ func (p *planner) roleStep(ctx context.Context, id Identity) (step, error) {
 }
 
 // mergeRole copies the operator's customizations from the stored role into the desired
-// role. These are shorter token lifetimes and any field that the desired role leaves unset,
-// such as the workload binding. It reports whether the two roles still differ.
+// role, and reports whether the two still differ. It copies token_ttl, a shorter
+// token_max_ttl, and any field that the desired role leaves unset, such as the workload
+// binding.
 func mergeRole(role, stored map[string]any) (differs bool) {
 	maxTTL := toSeconds(role["token_max_ttl"])
 	if storedMaxTTL := toSeconds(stored["token_max_ttl"]); storedMaxTTL != 0 {

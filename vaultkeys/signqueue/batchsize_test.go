@@ -167,7 +167,7 @@ func simulateSizer(alg signer.Algorithm, initial, final vaultSpeed, rng *rand.Ra
 	return float64(items) / float64(requests), maxLatency
 }
 
-// The learned batch size survives both a key rotation and the deletion of an idle lane (the
+// The learned batch size survives both key rotation and the deletion of an idle lane (the
 // queue for one key version).
 func TestBatchSizerOutlivesLane(t *testing.T) {
 	const perItem = 20 * ms
@@ -188,7 +188,7 @@ func TestBatchSizerOutlivesLane(t *testing.T) {
 					t.Fatal(got.err)
 				}
 			}
-			synctest.Wait() // until the lane is deleted
+			synctest.Wait() // wait until the lane is deleted
 		}
 
 		signMany(1)

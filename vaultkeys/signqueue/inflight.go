@@ -10,7 +10,7 @@ import (
 
 const (
 	// minInFlight is enough to keep one Vault core busy: Vault processes one request while
-	// Signet validates the response to the other.
+	// Signet validates the previous response.
 	minInFlight = 2
 	// maxInFlight is enough to keep 16 cores busy even with a round trip of 30 ms.
 	maxInFlight = 64

@@ -160,7 +160,7 @@ func valueAt(text []byte) []byte {
 		if !wrapped || len(text) == 0 || !oneOf(text[0], ":=") {
 			return unwrap(value)
 		}
-		text = text[1:] // that was a key in the wrapper, as in {"stringValue":"x"}
+		text = text[1:] // value is only a key inside the wrapper, as in {"stringValue":"x"}
 	}
 	return nil
 }

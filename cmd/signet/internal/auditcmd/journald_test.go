@@ -10,8 +10,8 @@ import (
 	"signet/cmd/signet/internal/clitest"
 )
 
-// formatJournal formats log as `journalctl -o json` would. Without --all, journalctl
-// replaces messages that are longer than 4,096 bytes with null.
+// formatJournal formats log as `journalctl -o json` would. Without --all, journalctl prints
+// null in place of any message longer than 4,096 bytes.
 func formatJournal(t *testing.T, log, unit string) string {
 	t.Helper()
 	var b strings.Builder

@@ -65,7 +65,7 @@ The command reads only ops.address from the configuration, and needs no secrets.
 func readinessURL(listenAddress string) (string, error) {
 	host, port, err := net.SplitHostPort(listenAddress)
 	if err != nil {
-		return "", cli.Usagef("--ops-address %q: use host:port", listenAddress) // ops.address was validated when it was loaded
+		return "", cli.Usagef("--ops-address %q: use host:port", listenAddress) // only the flag can be invalid; ops.address was validated on load
 	}
 	if port == "0" {
 		return "", fmt.Errorf("cannot probe %s, because port 0 means that a port is chosen at startup; pass the actual port with --ops-address", listenAddress)

@@ -24,8 +24,8 @@ import (
 // podToken is a placeholder for a pod's service account token.
 const podToken = "eyJ.ASSERTION.x"
 
-// newTokenEndpoint starts a server that serves /oauth2/token with handler, and returns its
-// issuer URL.
+// newTokenEndpoint starts a server that routes /oauth2/token to handler, and returns the
+// server's issuer URL.
 func newTokenEndpoint(t *testing.T, handler http.HandlerFunc) string {
 	t.Helper()
 	mux := http.NewServeMux()
@@ -36,7 +36,7 @@ func newTokenEndpoint(t *testing.T, handler http.HandlerFunc) string {
 }
 
 // A secret is sent in the Authorization header, whereas an assertion is sent in the form
-// body. The want field of each case has the format "user:password form".
+// body. Each case's want field has the format "<user>:<password> <form body>".
 func TestTokenClientAuthentication(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken + "\n", "secret": "s%c:ret\n"})
@@ -150,16 +150,16 @@ func TestTokenErrors(t *testing.T) {
 		code          int
 		wantError     string
 	}{
-		"no issuer":             {"", secretFlags, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
-		"issuer with a query":   {unreachable + "/?a=b", secretFlags, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
-		"secret without client": {unreachable, "--client-secret-file " + dir + "/secret", clitest.ExitUsage, "requires --client"},
-		"secret and assertion":  {unreachable, secretFlags + " " + assertionFlags, clitest.ExitUsage, "cannot be combined with --assertion-file"},
-		"--out is the secret":   {unreachable, secretFlags + " --out " + dir + "/secret", clitest.ExitUsage, "the token would overwrite it"},
-		"empty profile":         {unreachable, secretFlags + " --jwt=", clitest.ExitUsage, "--jwt is empty: specify a profile from jwts"},
+		"no issuer":                {"", secretFlags, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
+		"issuer with a query":      {unreachable + "/?a=b", secretFlags, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
+		"secret without client":    {unreachable, "--client-secret-file " + dir + "/secret", clitest.ExitUsage, "requires --client"},
+		"secret and assertion":     {unreachable, secretFlags + " " + assertionFlags, clitest.ExitUsage, "cannot be combined with --assertion-file"},
+		"--out is the secret file": {unreachable, secretFlags + " --out " + dir + "/secret", clitest.ExitUsage, "the token would overwrite it"},
+		"empty profile":            {unreachable, secretFlags + " --jwt=", clitest.ExitUsage, "--jwt is empty: specify a profile from jwts"},
 
-		"no assertion":    {unreachable, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory; pass another --assertion-file"},
-		"empty secret":    {unreachable, "--client orders --client-secret-file " + dir + "/empty", clitest.ExitFailed, "/empty is empty"},
-		"invalid CA file": {untrusted.URL, secretFlags + " --ca-cert " + dir + "/text", clitest.ExitFailed, "no certificate in "},
+		"missing assertion file": {unreachable, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory; pass another --assertion-file"},
+		"empty secret":           {unreachable, "--client orders --client-secret-file " + dir + "/empty", clitest.ExitFailed, "/empty is empty"},
+		"invalid CA file":        {untrusted.URL, secretFlags + " --ca-cert " + dir + "/text", clitest.ExitFailed, "no certificate in "},
 
 		"no server":             {unreachable, secretFlags, clitest.ExitFailed, "connection refused; check that --issuer is correct"},
 		"untrusted certificate": {untrusted.URL, secretFlags, clitest.ExitFailed, "not trusted: x509: certificate signed by unknown authority; pass the PEM file of its CA with --ca-cert"},
@@ -210,7 +210,7 @@ func TestTokenDefaultAssertionAudience(t *testing.T) {
 		`{"aud":"` + issuer + `/"}`:                                      true,
 		`{"aud":["https://kubernetes.default.svc.cluster.local","k3s"]}`: false,
 		`{"aud":["` + issuer + `","https://kubernetes.default.svc"]}`:    false,
-		`{"iss":"kubernetes/serviceaccount","sub":"` + issuer + `"}`:     false, // no audience, as before Kubernetes 1.21
+		`{"iss":"kubernetes/serviceaccount","sub":"` + issuer + `"}`:     false, // no audience, like tokens before Kubernetes 1.21
 	} {
 		jwt := encode([]byte(`{"alg":"RS256"}`)) + "." + encode([]byte(claims)) + "." + encode([]byte("signature"))
 		file := filetest.New(t, "token", jwt)
