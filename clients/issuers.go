@@ -31,7 +31,7 @@ type KeySource struct {
 // provider. Its tokens either authenticate workloads as clients or are exchanged for Signet
 // tokens on behalf of users.
 type Issuer struct {
-	// Name is unique within a file. The assertions and users settings refer to it.
+	// Name is unique within a file. The "assertions" and "users" settings refer to it.
 	Name string
 	// URL is the iss claim of the issuer's tokens. Several issuers may have the same URL,
 	// as Kubernetes clusters do by default.
@@ -151,8 +151,8 @@ func (p *parser) issuers(root *strictyaml.Map) {
 	}
 }
 
-// IsSecureURL reports whether a URL is safe to fetch keys from. It must use HTTPS, or HTTP
-// with a loopback host.
+// IsSecureURL reports whether a URL is safe to fetch keys from. The URL must use HTTPS, or
+// HTTP with a loopback host.
 func IsSecureURL(text string) bool {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.User != nil || u.Fragment != "" {

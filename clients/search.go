@@ -9,9 +9,9 @@ func withoutSpace(text string) string { return strings.Join(strings.Fields(text)
 
 // credentialText returns the string to search for when checking whether a credential is
 // still in a clients file; see [newCredentialSearcher]. The source argument is the
-// credential's YAML text with its comments already removed, so anything in it that looks
-// like a comment is part of a value, as in "deploy #1". In that case the whitespace is
-// kept, because it marks where the apparent comment begins.
+// credential's YAML text without comments. The result normally omits whitespace. If a value
+// contains what looks like a comment, as in "deploy #1", the whitespace is kept because it
+// marks where the apparent comment begins.
 func credentialText(source string) string {
 	if commentPattern.MatchString(source) {
 		return source

@@ -40,8 +40,8 @@ func (c *Config) CertificatesToRenew(now time.Time) (findings []finding.Finding)
 }
 
 // validityProblem describes why c needs renewal, or returns "" if it does not. Renewal is
-// due when the remaining time is less than both a week and a tenth of the certificate's
-// lifetime. ACME clients normally renew much earlier than that.
+// due one week before expiry or when a tenth of the certificate's lifetime remains,
+// whichever is later. ACME clients normally renew much earlier.
 func validityProblem(c *x509.Certificate, now time.Time) string {
 	tenth := c.NotAfter.Sub(c.NotBefore) / 10
 	switch {
@@ -85,8 +85,8 @@ func (m *CertificateMonitor) Run(ctx context.Context) error {
 			due = 1
 		}
 		m.due.Set(due)
-		// The error text changes when a certificate expires, so using it as the cause logs
-		// the problem again at that point.
+		// The error text changes when a certificate expires, which makes LogCause log the
+		// problem again.
 		outage.LogCause(m.logger, err, fmt.Sprint(err))
 		if !wait.Sleep(ctx, time.Minute) {
 			return nil

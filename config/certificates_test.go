@@ -19,7 +19,8 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// The certificates are valid for two hours, so renewal is due when 12 minutes remain.
+// The certificates are valid for two hours, so renewal is due when a tenth of that time (12
+// minutes) remains.
 func TestCertificatesToRenew(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

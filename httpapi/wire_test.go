@@ -84,10 +84,10 @@ func TestRawRequests(t *testing.T) {
 			text: head + "Upgrade: h2c\r\nConnection: Upgrade\r\n" + length + "\r\n" + form, status: 200,
 		},
 
-		"no length":                {text: head + "\r\n", status: 400}, // implies no body (RFC 9112 section 6.3)
-		"length 0":                 {text: head + "Content-Length: 0\r\n\r\n", status: 400},
-		"two lengths":              {text: head + length + "Content-Length: 3\r\n\r\n" + form, status: 400, closes: true},
-		"length and empty chunked": {text: head + length + chunked + "\r\n0\r\n\r\n", status: 400}, // the length is ignored
+		"no length":                     {text: head + "\r\n", status: 400}, // implies no body (RFC 9112 section 6.3)
+		"length 0":                      {text: head + "Content-Length: 0\r\n\r\n", status: 400},
+		"two lengths":                   {text: head + length + "Content-Length: 3\r\n\r\n" + form, status: 400, closes: true},
+		"length and empty chunked body": {text: head + length + chunked + "\r\n0\r\n\r\n", status: 400}, // the length is ignored
 
 		// The body size limit is 64 KiB. The oversized bodies are 70,000 (0x11170) bytes
 		// long.

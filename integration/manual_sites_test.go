@@ -79,7 +79,7 @@ func awaitToken(t *testing.T, signet *integration.Signet, client integration.Cli
 }
 
 // TestDocumentedRedisPromotion checks that the command in docs/high-availability.md makes a
-// Redis replica writable. Package failover tests the effect on sessions.
+// Redis replica writable. The failover tests cover the effect on sessions.
 func TestDocumentedRedisPromotion(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)

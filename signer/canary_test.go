@@ -124,7 +124,7 @@ func TestCanaryRejectsOnlyFailingRing(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		if n := fake.SignCalls() - before; n < 8 || n > 16 {
-			t.Errorf("got %d canaries in 10s of failure, want about one per second", n)
+			t.Errorf("got %d canaries in 10s while ring a was failing, want about one per second", n)
 		}
 
 		// The next probe, within a second, detects the recovery.
@@ -132,7 +132,7 @@ func TestCanaryRejectsOnlyFailingRing(t *testing.T) {
 		time.Sleep(1300 * time.Millisecond)
 		synctest.Wait()
 		if err := c.Err("a"); err != nil {
-			t.Errorf("Err(a) = %v 1.3s after Vault recovered, want nil", err)
+			t.Errorf("1.3s after Vault recovered: Err(a) = %v, want nil", err)
 		}
 		if err := c.Status()["a"]; err != nil {
 			t.Errorf("Status()[a] = %v after recovery, want nil", err)
@@ -184,7 +184,7 @@ func TestCanarySchedule(t *testing.T) {
 		for range 3600 {
 			time.Sleep(time.Second)
 			synctest.Wait()
-			if age := oldestSuccessAge(t, registry); age > 11*time.Second { // 10s, plus truncation to whole seconds
+			if age := oldestSuccessAge(t, registry); age > 11*time.Second { // updated every 10s and truncated to whole seconds
 				t.Fatalf("last-success metric is %v old, want at most 11s", age)
 			}
 		}

@@ -32,9 +32,9 @@ func (f facts) addJSON(t *testing.T, name, text string) {
 	f.addValue(name, document)
 }
 
-// addValue recursively adds a decoded JSON value. Array elements are added under the name
-// of the array, and strings that contain a JSON object are decoded. It skips nulls, as well
-// as array elements that are human-readable text, because they do not appear in every run.
+// addValue recursively adds a decoded JSON value. It adds array elements under the name of
+// the array and decodes strings that contain a JSON object. It skips nulls, as well as
+// array elements that are human-readable text, because they do not appear in every run.
 func (f facts) addValue(name string, v any) {
 	switch v := v.(type) {
 	case map[string]any:
@@ -80,7 +80,7 @@ func (f facts) addCSV(t *testing.T, text string) {
 // separator separates a name's values in a golden file.
 const separator = " | "
 
-// line formats name and its distinct values as a golden file line.
+// line returns the golden file line that lists the distinct values of name.
 func (f facts) line(name string) string {
 	values := slices.Sorted(slices.Values(f[name]))
 	return name + " = " + strings.Join(slices.Compact(values), separator)

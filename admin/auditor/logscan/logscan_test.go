@@ -157,7 +157,7 @@ func TestWrappedLogFormats(t *testing.T) {
 }
 
 // In each case, the want field lists the extracted lines, separated by "|". A record
-// extends from the first { to the last }, or to the end of the line if it is truncated.
+// extends from the first { to the last }, or to the end of the line if there is no }.
 // "2026Z" is a placeholder for the container runtime's timestamp.
 func TestContainerFraming(t *testing.T) {
 	for name, c := range map[string]struct{ log, want string }{
@@ -392,7 +392,7 @@ func TestExportNewestFirst(t *testing.T) {
 	}
 }
 
-// One oversized member of an export must not hide the other records.
+// One oversized entry in an export must not hide the other records.
 func TestLargeExport(t *testing.T) {
 	long := strings.Repeat("x", logscan.MaxLine+1)
 	before, after := strings.TrimSpace(string(logOf(2))), strings.TrimSpace(string(logOf(3)))
@@ -417,7 +417,7 @@ func TestLargeExport(t *testing.T) {
 	}
 }
 
-// The span and the line count must include lines that the Parser skips.
+// The time span and the line count must include lines that the Parser skips.
 func TestSpan(t *testing.T) {
 	files, err := logscan.Open(logscan.Source{Paths: []string{writeLog(t, logOf(2, 4)), writeLog(t, logOf(1, 3))}}, format)
 	if err != nil {

@@ -26,12 +26,12 @@ type Config struct {
 	// Since and Until define the reporting period, [Since, Until). Only events in that
 	// interval are counted. A zero value leaves that end of the interval unbounded.
 	Since, Until time.Time
-	// Unit is the length of the periods that counts are grouped into. The default depends
-	// on how much time the report covers: hours for up to three days, days for up to 92
-	// days, and weeks beyond that.
+	// Unit is the length of the shorter periods into which counts are grouped. The default
+	// depends on how much time the report covers: hours for up to three days, days for up
+	// to 92 days, and weeks beyond that.
 	Unit  Unit
 	Rings []lifecycle.RingConfig // the rings for which to report version ages
-	Keys  []reconcile.Key        // the keys for which to report origins
+	Keys  []reconcile.Key        // the keys for which to report an [Origin]
 	Now   time.Time              // required
 	// MaxListed is the number of values that the report lists for each dimension, starting
 	// with the most frequent. The default is 50.
@@ -53,7 +53,7 @@ type Collector struct {
 	notes []string
 
 	dimensions map[string]*dimension
-	unit       Unit         // increases as span grows, unless Config.Unit is set
+	unit       Unit         // gets longer as c.span grows, unless Config.Unit is set
 	span       logscan.Span // time range of everything counted so far
 	events     Events       // excluding logouts
 	logouts    Events
@@ -159,7 +159,8 @@ func (c *Collector) adjustUnit() {
 	c.unit = want
 }
 
-// Unit is the length of a reporting period. Periods are aligned to UTC.
+// Unit is the length of the periods into which counts are grouped. Periods are aligned to
+// UTC.
 type Unit string
 
 // Period units. Weeks start on Monday.
@@ -222,7 +223,7 @@ func (s series) periods() []Count {
 type dimension struct {
 	maxDistinct int
 	values      map[string]series
-	cells       int // total number of entries in all series in values
+	cells       int // number of (value, period) pairs in values
 	untracked   series
 }
 
