@@ -47,7 +47,7 @@ type Options struct {
 	Name string
 	// Rings defaults to a single ES256 ring, signet-es256.
 	Rings []Ring
-	// Times defaults to the shortest durations that Signet's configuration checks allow,
+	// Times defaults to the shortest durations that pass Signet's configuration validation,
 	// except that the rotation period is one day.
 	Times *KeyTimes
 	// Refresh holds settings for the refresh section, such as "grace": "0s".
@@ -244,7 +244,7 @@ func (s *Stack) checkLogs(t testing.TB) {
 		if strings.Contains(log, "WARNING: DATA RACE") {
 			t.Errorf("data race in signet:\n%s", tail(log, 8000))
 		}
-		if s.options.Binary == "" { // older releases logged inconsistent field types
+		if s.options.Binary == "" { // otherwise it may be an older release, whose log field types are inconsistent
 			checkFieldTypes(t, log)
 		}
 		records, err := os.ReadFile(signet.records)

@@ -16,7 +16,7 @@ func (d *draft) bind() error {
 	}
 	certificate := d.caller.Certificate
 	if certificate == nil {
-		return Reject(InvalidRequest, "this client's tokens are bound to its certificate; send client_id and no other credentials to the token endpoint in mtls_endpoint_aliases")
+		return Reject(InvalidRequest, "this client's tokens are bound to its certificate; send client_id and no other credentials to the token endpoint listed in mtls_endpoint_aliases")
 	}
 	d.claims.BoundCertificate = certificate.Thumbprint
 	d.capExpiry(certificate.NotAfter)

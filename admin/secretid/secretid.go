@@ -198,7 +198,7 @@ type Login struct {
 
 // Used reports whether the login was made with secretID. It compares their metadata, which
 // is unique for every SecretID created by [Create]. SecretIDs created with the Vault CLI
-// have no metadata, so a login made with one of them matches all of them.
+// have no metadata, so Used cannot tell them apart: a login made with one matches them all.
 func (l *Login) Used(secretID *Info) bool { return maps.Equal(l.metadata, secretID.Metadata) }
 
 // Logins returns the tokens that were obtained through role and are still valid. Vault does

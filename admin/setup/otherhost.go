@@ -22,12 +22,11 @@ func WithoutKeeper(text []byte) []byte { return keeperSection.ReplaceAll(text, n
 
 // ForOtherHost returns the files that another host needs in order to run with cfg. It omits
 // the SecretID, because each host has its own. The text argument is the YAML that cfg was
-// parsed from, login holds the other host's Vault authentication settings, and keyFiles
+// parsed from, auth holds the other host's Vault authentication settings, and keyFiles
 // lists the key files that the clients file references.
 //
-// Secrets in environment variables and files outside the configuration directory, such as
-// CA bundles, are copied into the directory, and signet.yaml is rewritten to point to the
-// copies.
+// Files outside the configuration directory, such as CA bundles, are copied into it, as are
+// secrets held in environment variables. signet.yaml is rewritten to point to the copies.
 func ForOtherHost(cfg *config.Config, login config.Auth, text []byte, keyFiles []string) (Files, error) {
 	c := collector{dir: filepath.Dir(cfg.Path()), text: string(text), files: Files{}}
 	for _, secret := range []config.Secret{login.RoleID, cfg.Redis.Password, cfg.Redis.SentinelPassword} {

@@ -8,7 +8,7 @@ import (
 )
 
 // An operator who is told that another process holds the lock will look for that process,
-// so no other failure may be reported as errLocked.
+// so other failures must not be reported as errLocked.
 func TestLockErrors(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "records.jsonl")
 	f, err := openLocked(path)

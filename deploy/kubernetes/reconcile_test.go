@@ -41,7 +41,7 @@ func TestReconcile(t *testing.T) {
 		t.Errorf("got restart policy %s, want Never", pod.RestartPolicy)
 	}
 	if pod.PriorityClassName != "high" {
-		t.Errorf("got priority class %q, want high (set in the pod value)", pod.PriorityClassName)
+		t.Errorf("got priority class %q, want high (set under pod in the Helm values)", pod.PriorityClassName)
 	}
 	isSecret := func(volume core.Volume) bool { return volume.Secret != nil }
 	if pod.ServiceAccountName != "" || slices.ContainsFunc(pod.Volumes, isSecret) {

@@ -142,7 +142,7 @@ func TestStorage(t *testing.T) {
 
 	second, url := start(t, vaultserver.Config{Storage: dir, RootToken: "ignored"})
 	if second.RootToken != "root" {
-		t.Errorf("root token = %q, want the original", second.RootToken)
+		t.Errorf("root token = %q, want the token from the first start", second.RootToken)
 	}
 	if second.UnsealKey != first.UnsealKey {
 		t.Error("unseal key changed after the restart")

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// The following functions extract from a round the metrics that targets can refer to.
+// Each of the following functions extracts one metric from a round.
 
 func rateOf(r round) float64 { return r.rate }
 func p50Of(r round) float64  { return r.p50 }
@@ -16,8 +16,8 @@ func p99Of(r round) float64  { return r.p99 }
 func peakOf(r round) float64 { return float64(r.peak) / (1 << 20) }
 
 // serviceCPU returns the CPU time of the service under test, in milliseconds per signature
-// or document. Each round puts load on either Signet (with Vault and Redis) or the baseline
-// server, so the service under test is whichever used more CPU.
+// or document served. Each round puts load on either Signet (with Vault and Redis) or the
+// baseline server, so the service under test is whichever used more CPU.
 func serviceCPU(r round) float64 {
 	signet := r.cpu[vaultProcess] + r.cpu[redisProcess] + r.cpu[signetProcess]
 	return max(signet, r.cpu[floorProcess]) / 1000 // from µs to ms
@@ -92,9 +92,9 @@ var tokenTargets = []target{
 		name: "client_credentials vs. direct calls, p50", measurement: measurement{seriesCredentials, 1}, baseline: measurement{seriesDirect, 1},
 		metric: p50Of, required: 2.5, goal: 1.8,
 	},
-	// The baseline is batches sent directly to Vault, not single-token requests to Signet.
-	// Signet batches single-token requests too, so if they were the baseline, making them
-	// faster would lower this ratio.
+	// This ratio's baseline is batches sent directly to Vault, not single-token requests to
+	// Signet. Signet also groups those requests into batches, so if they were the baseline,
+	// making them faster would lower this ratio.
 	{
 		name: "list of 1,000 vs. direct batches, rate", measurement: measurement{seriesTokenList, 1}, baseline: measurement{seriesDirectBatch, batchConnections},
 		metric: rateOf, atLeast: true, required: 0.5, goal: 0.7,
@@ -122,7 +122,7 @@ type verdict struct {
 	Connections int    `json:"connections"`
 	Value       spread `json:"value"`
 	AtLeast     bool   `json:"at_least"`
-	// The JSON names are stable so that results from different runs can be compared.
+	// The JSON names must not change, so that results from different runs can be compared.
 	Required float64 `json:"must,omitempty"`
 	Goal     float64 `json:"beyond,omitempty"`
 	// Enforced is false if the target has no required bound, or if the rounds were too

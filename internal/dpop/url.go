@@ -52,7 +52,7 @@ func normalizePath(path string) string {
 		c := path[i]
 		encoded := c == '%'
 		if encoded {
-			decoded, err := url.PathUnescape(path[i : i+3]) // url.Parse has checked that two digits follow
+			decoded, err := url.PathUnescape(path[i : i+3]) // url.Parse has checked that two hex digits follow
 			if err != nil {
 				return path
 			}

@@ -56,7 +56,7 @@ func TestCheckServer(t *testing.T) {
 		"Redis defaults":       {nil, []string{"appendonly is no"}},
 		"evicts keys":          {[]string{"--appendonly", "yes", "--maxmemory-policy", "allkeys-lru"}, []string{"maxmemory-policy is allkeys-lru"}},
 		"never syncs":          {[]string{"--appendonly", "yes", "--appendfsync", "no"}, []string{"appendfsync is no"}},
-		"is a replica":         {[]string{"--appendonly", "yes", "--replicaof", missingMaster}, []string{"is not the master"}},
+		"server is a replica":  {[]string{"--appendonly", "yes", "--replicaof", missingMaster}, []string{"is not the master"}},
 		"CONFIG disabled":      {[]string{"--appendonly", "yes", "--rename-command", "CONFIG", ""}, nil},
 		"INFO disabled":        {[]string{"--appendonly", "yes", "--rename-command", "INFO", ""}, []string{"append-only file", "role", "version"}},
 	} {

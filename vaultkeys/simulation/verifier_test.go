@@ -103,8 +103,8 @@ func (v *verifier) advance() {
 	}
 }
 
-// refetch performs the fetch due at nextFetch, retrying every 30s until it succeeds or reaches
-// the current time.
+// refetch performs the fetch due at nextFetch. It retries every 30s until a fetch succeeds
+// or the next retry lies in the future.
 func (v *verifier) refetch() {
 	at := v.refetchTime()
 	for at <= v.w.now {
@@ -188,7 +188,8 @@ type keySet [8]uint64
 func (k *keySet) add(i int)     { k[i/64] |= 1 << (i % 64) }
 func (k keySet) has(i int) bool { return k[i/64]>>(i%64)&1 == 1 }
 
-// parseSet parses a JWKS, caching the result, and checks that each kid has only one key.
+// parseSet parses a JWKS and caches the result. It checks that each kid identifies only one
+// key.
 func (w *world) parseSet(set vaultkeys.KeySet) keySet {
 	if cached, ok := w.sets[set.ETag]; ok {
 		return cached

@@ -14,8 +14,8 @@ func (w *world) readState(key, members string) {
 	w.request("read", "transit/keys/"+key).response = []byte(`{"latest_version":1,"min_decryption_version":1,` + members + `}`)
 }
 
-// A key that was exposed before the start of the audit log is reported on every run until
-// an operator accepts the finding.
+// A key that was exposed (for example, made exportable) before the start of the audit log
+// is reported on every run until an operator accepts the finding.
 func TestExposedKey(t *testing.T) {
 	for state, want := range map[string]reconcile.Kind{
 		`"imported_key":true`:           reconcile.Import,
@@ -49,7 +49,7 @@ func TestExposureWithLoggedCause(t *testing.T) {
 	got.wantKinds(t, "import followed by a read", reconcile.Import)
 	cfg := w.config()
 	cfg.Accepted = map[string]reconcile.Acceptance{got.findings[0].RequestID: {}}
-	compare(t, cfg, t.TempDir()).wantKinds(t, "the request was accepted")
+	compare(t, cfg, t.TempDir()).wantKinds(t, "finding accepted by request ID")
 
 	cfg = w.config()
 	cfg.Keys[1].Imported = true

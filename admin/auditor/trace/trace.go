@@ -38,8 +38,8 @@ type Config struct {
 	Keys KeySource
 }
 
-// Run traces a token or jti. It is not an error if the token is missing from the logs; the
-// report's verdict indicates that instead.
+// Run traces the subject s, which is a token or a jti. A token that is missing from the
+// logs is not an error; the report's verdict says that it was not found.
 func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	r := &Report{Subject: *s, Signatures: []Signature{}, Records: []*Record{}}
 	if err := r.searchRecords(ctx, cfg.Records); err != nil {
@@ -121,8 +121,8 @@ func (r *Report) addSignatures(search *logSearch) {
 			continue
 		}
 		// Only the jti matches the subject. The search may have reported ByBoth, because it
-		// also looked for the inputs of all records with this jti. That match does not
-		// apply to the subject, which could be a forgery with a copied jti.
+		// also looked for the inputs of all records with this jti. Those inputs are not the
+		// subject's, and the subject could be a forgery with a copied jti.
 		sig.FoundBy = ByReference
 		r.Signatures = append(r.Signatures, sig)
 	}

@@ -60,7 +60,7 @@ func TestRun(t *testing.T) {
 	}
 	successes := requests.Load() - rejected.Load()
 	if r.Responses == 0 || int64(r.Responses) > successes {
-		t.Errorf("counted %d responses, but the server sent %d, including the warm-up", r.Responses, successes)
+		t.Errorf("counted %d responses, but the server sent %d successful ones, including the warm-up", r.Responses, successes)
 	}
 	if r.Rate != float64(r.Responses) { // Duration is one second
 		t.Errorf("got rate %g for %d responses in a second", r.Rate, r.Responses)
@@ -163,7 +163,7 @@ func TestReaderRejectsMalformedResponses(t *testing.T) {
 		"truncated body":             "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\na",
 		"gzip":                       "HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip\r\n\r\na",
 		"chunk longer than declared": "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nab\r\n0\r\n\r\n",
-		"status without a body":      "HTTP/1.1 204 No Content\r\nContent-Length: 0\r\n\r\n",
+		"204 No Content":             "HTTP/1.1 204 No Content\r\nContent-Length: 0\r\n\r\n",
 		"not HTTP":                   "+PONG\r\n",
 	} {
 		if status, body, err := readLast(stream); err == nil {

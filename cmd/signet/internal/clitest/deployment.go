@@ -84,8 +84,9 @@ redis: {addresses: ["`+d.Redis.Addr()+`"], insecure: true}
 	return d
 }
 
-// ReadCommandRecords checks that the file at path holds a single intact chain of the audit
-// records that commands write. It returns the records with the given event type.
+// ReadCommandRecords reads the file at path, in which commands have written audit records,
+// and checks that they form a single intact chain. It returns the records with the given
+// event type.
 func ReadCommandRecords(t *testing.T, path string, event audit.Event) (found []audit.Record) {
 	t.Helper()
 	schematest.Check(t, filetest.Read(t, path))

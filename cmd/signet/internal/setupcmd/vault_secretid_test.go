@@ -11,7 +11,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// The plan must name the hosts that would lose their last SecretID, and print a properly
+// A dry run must name the hosts that would lose their last SecretID, and print a properly
 // quoted command that creates a new one. Host app2 has one SecretID, and host app3 has two.
 func TestRevokeWarnsAboutLockedOutHosts(t *testing.T) {
 	hosts := map[string]string{"a2": "app2", "a3": "app3", "b3": "app3"} // by accessor
@@ -65,7 +65,7 @@ redis: {tls: {}}
 }
 
 // After a role is recreated, Vault rejects a login that combines a new SecretID with the
-// old RoleID. The error must suggest the command that writes a new RoleID as well.
+// old RoleID. The error must suggest the command that replaces both.
 func TestNewSecretIDForRecreatedRole(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/v1/auth/approle/login" {
@@ -79,9 +79,9 @@ func TestNewSecretIDForRecreatedRole(t *testing.T) {
 	t.Setenv("VAULT_TOKEN", "operators")
 	t.Setenv("VAULT_ADDR", "")
 	t.Setenv("VAULT_NAMESPACE", "")
-	path := clitest.WriteConfig(t, map[string]string{"role_id": "old", "keepers_role_id": "old", "signet.yaml": `issuer: https://tokens.example.com
+	path := clitest.WriteConfig(t, map[string]string{"role_id": "old", "keeper_role_id": "old", "signet.yaml": `issuer: https://tokens.example.com
 vault: {address: "` + server.URL + `", insecure: true, auth: {method: approle, role_id: {file: role_id}, secret_id: {file: secret_id}}}
-keeper: {vault: {auth: {method: approle, role_id: {file: keepers_role_id}, secret_id: {file: keepers_secret_id}}}}
+keeper: {vault: {auth: {method: approle, role_id: {file: keeper_role_id}, secret_id: {file: keeper_secret_id}}}}
 rings: [{name: signet-es256}]
 redis: {tls: {}}
 `})
@@ -100,7 +100,7 @@ func TestReadVaultToken(t *testing.T) {
 		"Key                 Value\n---                 -----\nwrapping_token:     " + token + "\nwrapping_accessor:  x\n": token,
 		"{\n  \"wrap_info\": {\n    \"token\": \"" + token + ".nsid1\",\n":                                                 token + ".nsid1",
 		"s.abcdefghijklmnopqrstuvwx":      "s.abcdefghijklmnopqrstuvwx",
-		"a token of another kind\nsecond": "a token of another kind",
+		"token in unknown format\nsecond": "token in unknown format",
 		"":                                "",
 	} {
 		got, err := readVaultToken(t.Context(), strings.NewReader(text))
