@@ -36,8 +36,8 @@ type batchStats struct {
 	worst     outcome // the most severe failure; zero if every item succeeded
 }
 
-// issueLargeBatch handles a request whose body exceeds maxBody, which only a batch may do.
-// It acquires a batch slot before reading the body.
+// issueLargeBatch handles a request whose body exceeds maxBody. Only a batch may be that
+// large. The method acquires a batch slot before reading the body.
 func (s *Server) issueLargeBatch(c *call) error {
 	release, err := s.batches.acquire(c.caller.ID)
 	if err != nil {
@@ -86,7 +86,7 @@ func (s *Server) issueBatch(c *call, batch []json.RawMessage) error {
 			items[n] = result.Response
 			continue
 		}
-		// Handle the error as serve does for a single request.
+		// Handle the error as Server.serve does for a single request.
 		if errors.Is(result.Err, issuer.ErrPanic) {
 			s.metrics.panics.Inc()
 		}

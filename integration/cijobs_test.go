@@ -51,7 +51,7 @@ func TestGitLabCI(t *testing.T) {
 type ciJob struct {
 	signet     *integration.Signet
 	definition string // the job's YAML
-	platform   string // iss of the platform's ID tokens
+	platform   string // iss claim of the platform's ID tokens
 	key        *ecdsa.PrivateKey
 }
 
@@ -83,7 +83,7 @@ func (j ciJob) value(t *testing.T, path string) (value string) {
 	return value
 }
 
-// idToken returns an ID token from the platform with the given claims.
+// idToken returns a platform ID token that contains the given claims.
 func (j ciJob) idToken(t *testing.T, claims map[string]any) string {
 	t.Helper()
 	now := time.Now().Unix()

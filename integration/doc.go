@@ -22,11 +22,12 @@
 //   - the manual's examples for obtaining and verifying tokens: getting_test.go,
 //     verifying_test.go, gateway_test.go, workloads_test.go, openapi_test.go,
 //     readme_test.go, algorithms_test.go
-//   - migration from another issuer and back without any token being rejected:
+//   - migration from another issuer and back, with no tokens rejected:
 //     migration_test.go
 //   - replica consistency and behavior during failures: replicas_test.go, outage_test.go,
-//     incidents_test.go, clock_test.go, list_test.go
-//   - client usage reporting and broken client files: clients_test.go
+//     incidents_test.go, clock_test.go
+//   - large token batches: list_test.go
+//   - client usage reporting and invalid clients files: clients_test.go
 //   - key rotation and permanent revocation: rotation_test.go, keys_test.go,
 //     restore_test.go
 //   - least privilege for each Vault identity: policy_test.go, check_test.go,

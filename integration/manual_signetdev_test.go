@@ -12,8 +12,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestSignetDevWithDockerRun starts signet-dev with each docker run command in the manual,
-// and checks that the example requests that follow the command succeed.
+// TestSignetDevWithDockerRun starts signet-dev with each `docker run` command in the
+// manual, and checks that the accompanying example requests succeed.
 func TestSignetDevWithDockerRun(t *testing.T) {
 	t.Parallel()
 	needSignetDev(t)

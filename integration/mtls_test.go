@@ -29,9 +29,10 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// An mtlsStack is a test stack whose replica has a mutual TLS listener. It has three
+// An mtlsStack is a test stack whose replica has a mutual TLS listener. The stack has three
 // clients: "orders", "billing" and "retired". Only "billing" receives certificate-bound
-// tokens. Each client authenticates with a certificate that ca issued for its SPIFFE ID.
+// tokens. Each client authenticates with a certificate that the test CA issued for the
+// client's SPIFFE ID.
 type mtlsStack struct {
 	*integration.Stack
 
@@ -73,7 +74,7 @@ func (s *mtlsStack) newClient(t *testing.T, id string, certificate *pemtest.Cert
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(filetest.Read(t, s.serverCert))
 	c := &mtlsClient{config: clientcredentials.Config{
-		ClientID: id, TokenURL: "https://" + s.address + "/oauth2/token", AuthStyle: oauth2.AuthStyleInParams, // a fixed style disables retries
+		ClientID: id, TokenURL: "https://" + s.address + "/oauth2/token", AuthStyle: oauth2.AuthStyleInParams, // an explicit style stops x/oauth2 from retrying
 	}}
 	c.certificate.Store(certificate.TLS())
 	c.transport = &http.Transport{ForceAttemptHTTP2: http2, TLSClientConfig: &tls.Config{
@@ -112,13 +113,13 @@ func TestMutualTLS(t *testing.T) {
 	t.Parallel()
 	s := newMTLSStack(t)
 	for name, test := range map[string]func(*testing.T){
-		"curl":                          s.testCurl,
-		"x/oauth2":                      s.testOAuth2,
-		"untrusted CA":                  s.testUntrustedCA,
-		"expired on an open connection": s.testExpiredOnOpenConnection,
-		"removed rule":                  s.testRemovedRule,
-		"renewal with HTTP 1.1":         func(t *testing.T) { s.testRenewal(t, false) },
-		"renewal with HTTP 2":           func(t *testing.T) { s.testRenewal(t, true) },
+		"curl":         s.testCurl,
+		"x/oauth2":     s.testOAuth2,
+		"untrusted CA": s.testUntrustedCA,
+		"certificate expires on an open connection": s.testExpiredOnOpenConnection,
+		"removed rule":          s.testRemovedRule,
+		"renewal with HTTP 1.1": func(t *testing.T) { s.testRenewal(t, false) },
+		"renewal with HTTP 2":   func(t *testing.T) { s.testRenewal(t, true) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -193,9 +194,9 @@ func (s *mtlsStack) testUntrustedCA(t *testing.T) {
 	c.mustToken(t)
 }
 
-// testExpiredOnOpenConnection lets the certificate expire on an open connection. It sends
-// no request until then, because Signet closes the connection after responding if the
-// certificate is about to expire.
+// testExpiredOnOpenConnection lets the certificate expire on an open connection. The test
+// sends no request before the expiry, because Signet closes the connection after responding
+// if the certificate is about to expire.
 func (s *mtlsStack) testExpiredOnOpenConnection(t *testing.T) {
 	certificate := s.ca.Issue(t, spiffeID("orders"), pemtest.ExpiresIn(2*time.Second))
 	c := s.newClient(t, "orders", certificate, false)

@@ -22,7 +22,7 @@ import (
 // a new version. The replica may reject at most one request per switch.
 func TestRevokeWithEachPolicy(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
+	integration.OnlyOn(t, integration.Process, integration.Docker) // the default names would clash with other tests in a shared Vault
 	stack := integration.New(t, nil)
 	installerPolicy := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
 	stack.Vault.Must(t, http.MethodPut, "sys/policies/acl/signet-operator", map[string]any{"policy": string(installerPolicy)})
@@ -138,8 +138,8 @@ func newSealingProxy(t *testing.T, vault *integration.Vault, suffix string, seal
 	return server.URL
 }
 
-// TestRevokeAtTwoSites revokes a key under load at two sites that share Vault but not Redis.
-// Each site may reject at most one request per key change.
+// TestRevokeAtTwoSites revokes a key while two sites are under load. The sites share Vault
+// but not Redis. Each may reject at most one request per key change.
 func TestRevokeAtTwoSites(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // each site needs its own Redis
@@ -172,7 +172,7 @@ func TestRevokeAtTwoSites(t *testing.T) {
 		revoke  func(kid string)
 	}{
 		{"one command", 1, func(kid string) { revoke(kid, berlin, paris).Want(t, 0, "is now the signing version") }},
-		{"without Redis", 2, func(kid string) {
+		{"one site's Redis is unreachable", 2, func(kid string) {
 			stack.RedisLink.Cut()
 			revoke(kid, berlin, paris).Want(t, 1, "is now the signing version", "NOT ON THE REVOCATION LIST", kid)
 			stack.RedisLink.Restore()

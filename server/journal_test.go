@@ -58,8 +58,8 @@ func TestAuditFileError(t *testing.T) {
 	}
 }
 
-// The stamp changes when the keys change and at midnight UTC, regardless of the local time
-// zone.
+// A jwksStamp changes when the keys change and at midnight UTC, regardless of the local
+// time zone.
 func TestJWKSStamp(t *testing.T) {
 	t.Parallel()
 	evening := time.Date(2026, 3, 1, 23, 59, 0, 0, time.UTC)

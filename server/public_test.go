@@ -14,8 +14,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 )
 
-// When the connection limit is reached with one request in flight and all other connections
-// idle, a new client is served and the in-flight request still completes.
+// At the connection limit, with one request in flight and all other connections idle, a new
+// client is served and the in-flight request still completes.
 func TestEvictionAtConnectionLimit(t *testing.T) {
 	t.Parallel()
 	for protocol, http2 := range map[string]bool{"HTTP/1.1": false, "HTTP/2.0": true} {

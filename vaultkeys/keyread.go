@@ -26,9 +26,9 @@ type KeyRead struct {
 	// HS256, Vault reports only the version numbers, and [KeyRead.SyncShared] adds the kids
 	// and creation times.
 	ListedVersions []KeyVersion
-	// Unusable maps each version that is incompatible with the ring's algorithm to the
-	// reason. These versions are omitted from ListedVersions. They can exist because Vault
-	// 2.2 Enterprise can rotate a key to another type.
+	// Unusable holds an error for each version that does not match the ring's algorithm.
+	// These versions are omitted from ListedVersions. They can exist because Vault 2.2
+	// Enterprise can change a key's type during rotation.
 	Unusable map[int]error
 	// RingState is set by [KeyRead.Evaluate]. Its Versions field holds only the listed
 	// versions that are eligible to sign.
@@ -137,9 +137,9 @@ func (r *KeyRead) VaultTime() time.Time {
 }
 
 // Evaluate sets r.RingState for the given time. A listed version is eligible to sign unless
-// the excluded function returns true for its kid, for example because the kid is revoked. A
-// version whose kid was recovered from a proof in Redis ([FromProof]) is also ineligible,
-// because kids are recovered that way only for deactivated versions.
+// excluded(kid) is true, for example because the kid is revoked. A version whose kid was
+// recovered from a proof in Redis ([FromProof]) is also ineligible, because kids are
+// recovered that way only for deactivated versions.
 func (r *KeyRead) Evaluate(now time.Time, excluded func(kid string) bool) {
 	r.RingState = lifecycle.RingState{Ring: r.Key.Ring, Policy: r.Config.EffectivePolicy(), Now: now}
 	for _, v := range r.ListedVersions {

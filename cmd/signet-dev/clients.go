@@ -42,10 +42,9 @@ func (s settings) clientsFile(jwksURL string) (string, error) {
 	return s.withIDsAsSecrets(s.clients, text, jwksURL)
 }
 
-// withIDsAsSecrets rewrites a clients file so that each client authenticates with its ID as
-// the secret instead of with its production credentials. It keeps only the issuers that
-// users rules refer to, and points them at jwksURL so that signet does not contact external
-// hosts.
+// withIDsAsSecrets rewrites a clients file so that each client's ID serves as its secret,
+// replacing its production credentials. It keeps only the issuers named in a client's
+// "users" rules, and points them at jwksURL so that signet does not contact external hosts.
 //
 // Each client stays on its original line, so that the line numbers in signet's messages
 // match the file at path.
@@ -67,7 +66,7 @@ func (s settings) withIDsAsSecrets(path string, text []byte, jwksURL string) (st
 			delete(client, key)
 		}
 		client["secrets"] = []string{clients.Hash(id)}
-		startLine := m.At("").Line // for a missing key, At returns the line where the client starts
+		startLine := m.At("").Line // given a key that does not exist, At returns the client's first line
 		b.WriteString(strings.Repeat("\n", startLine-line))
 		line = startLine
 		b.WriteString(flowItem(client))

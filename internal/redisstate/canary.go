@@ -28,12 +28,12 @@ var canaryScript = redis.NewScript(`return redis.call('SET', KEYS[1], '1', 'PX',
 
 // Canary returns a canary and registers its gauge. Call Run to start it.
 func (s *State) Canary(metrics prometheus.Registerer) *Canary {
-	// Use the denylist's key prefix, which existing ACLs already allow. The key cannot
+	// Use the denylist's key prefix, which existing Redis ACLs already allow. The key cannot
 	// collide with a denylist entry, because token IDs never contain a colon.
 	c := &Canary{writer: s.Denied.durable, key: s.Denied.key("canary:" + rand.Text())}
 	promauto.With(metrics).NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "signet_redis_up",
-		Help: "1 if Redis accepted the last test write and enough replicas acknowledged it, 0 otherwise.",
+		Help: "1 if Redis accepted the last test write and enough Redis replicas acknowledged it, 0 otherwise.",
 	}, func() float64 {
 		if c.Fault() != "" {
 			return 0

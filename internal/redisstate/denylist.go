@@ -50,7 +50,7 @@ func (d *Denylist) Deny(ctx context.Context, jti string, ttl time.Duration) erro
 // must not accept the token.
 func (d *Denylist) Denied(ctx context.Context, jti string) (bool, error) {
 	exists := redis.NewIntCmd(ctx, "exists", d.key(jti))
-	if err := d.send(ctx, exists); err != nil { // on error, the pipeline may still be using the command
+	if err := d.send(ctx, exists); err != nil { // do not read the result: the pipeline may still be using the command
 		return false, unavailable("checking the denylist", err)
 	}
 	return exists.Val() > 0, nil
@@ -80,7 +80,7 @@ return 1`)
 // make the ID usable again. If Redis is unavailable when release is called, the ID stays
 // marked as used.
 //
-// These markers share the denylist's key prefix because existing ACLs allow only certain
+// These markers share the denylist's key prefix because existing Redis ACLs allow only certain
 // keys. Single-use IDs are longer than token IDs, so the keys cannot collide.
 func (d *Denylist) UseOnce(ctx context.Context, id string, ttl time.Duration) (first bool, release func(), err error) {
 	first, err = d.mark(ctx, d.key(id), max(1, ttl.Milliseconds()))

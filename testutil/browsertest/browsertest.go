@@ -67,7 +67,7 @@ func Check(t *testing.T, pages ...Page) {
 		t.Errorf("the browser reported %q", b.messages)
 	}
 	for _, url := range b.requests {
-		if !strings.HasPrefix(url, b.url+"/") && url != "data:," { // data:, is an empty favicon
+		if !strings.HasPrefix(url, b.url+"/") && url != "data:," { // "data:," is an empty favicon
 			t.Errorf("a page loaded the external resource %s", url)
 		}
 	}
@@ -112,8 +112,8 @@ func Start(t *testing.T) context.Context {
 	return ctx
 }
 
-// startWithPages starts a server for the given pages, and a browser. Both run until the
-// test ends.
+// startWithPages starts a browser and a server that hosts the given pages. Both run until
+// the test ends.
 func startWithPages(t *testing.T, pages []Page) *browser {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -115,8 +115,8 @@ func Members(object []byte) iter.Seq2[string, []byte] {
 var options = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 
 // Decode unmarshals record into a struct of [Text] and [Raw] fields. The decoded fields
-// share memory with record. Decode reports whether record is valid JSON, so a type mismatch
-// is not treated as a failure.
+// share memory with record. Decode reports whether record is valid JSON, even if a value
+// has the wrong type for its field.
 func Decode(record []byte, dst any) (isJSON bool) {
 	err := json.Unmarshal(record, dst, options)
 	_, typeMismatch := errors.AsType[*json.SemanticError](err)

@@ -54,7 +54,7 @@ func (s *auditSources) requireRecords(a config.Audit) error {
 	return nil
 }
 
-// findRecords uses audit.file and its rotated files as the records if --records is not set.
+// findRecords defaults s.records to audit.file and its rotated files.
 func (s *auditSources) findRecords(a config.Audit) {
 	if len(s.records) == 0 && a.File != "" {
 		s.records = records.Files(a.File)

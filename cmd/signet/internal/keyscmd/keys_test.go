@@ -27,8 +27,8 @@ func newKeysFixture(t *testing.T) *keysFixture {
 	return &keysFixture{clitest.NewDeployment(t)}
 }
 
-// runKeys runs a `signet keys` subcommand. It checks the exit code, and verifies that the
-// output contains each of the given strings.
+// runKeys runs a `signet keys` subcommand. It checks the exit code and that the output
+// contains each of the given strings.
 func (f *keysFixture) runKeys(t *testing.T, wantCode int, args []string, texts ...string) (stdout, stderr string) {
 	t.Helper()
 	args = append([]string{"keys"}, args...)
@@ -86,7 +86,7 @@ func (f *keysFixture) kids(t *testing.T) map[string]map[int]string {
 	return kids
 }
 
-// The suggested revoke command must use the same configuration file.
+// The suggested revoke command must use the same configuration file as the list command.
 func TestKeysListIncludesConfigInSuggestedCommand(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
@@ -210,7 +210,7 @@ func TestKeysUsageErrors(t *testing.T) {
 		{"revoke", "--yes", "--version", "7"},
 		{"revoke", "--yes", "--kid", "x"},
 
-		// Empty flags must not select every ring or version.
+		// An empty flag value must not select every ring or version.
 		{"list", "--ring", ""},
 		{"rotate", "--yes", "--ring", ""},
 		{"retire", "--yes", "--ring", ""},
@@ -293,10 +293,10 @@ func TestKeysRevokeWithoutToken(t *testing.T) {
 	}
 }
 
-// The ring has only one version, and the operator's token lacks permission to rotate it,
-// like the token used for `signet init`. A dry run must name the missing permission, a real
-// run must not change anything, and the suggested --force command must quote the
-// configuration path. A final run with full permissions completes the revocation.
+// The ring has only one version. Like the token used for `signet init`, the operator's
+// token lacks permission to rotate the key. A dry run must name the missing permission, a
+// real run must not change anything, and the suggested --force command must quote the
+// configuration path. A later run with full permissions completes the revocation.
 func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
@@ -450,7 +450,7 @@ func TestKeysRevokeRetryMultiSite(t *testing.T) {
 
 // A stale VAULT_ADDR points to a different Vault. The signing kid is added to the
 // revocation list in the configured Redis, but no replacement version is created. The
-// command must therefore fail and print the command to run against the configured Vault.
+// revocation must therefore fail and print the command to run against the configured Vault.
 func TestKeysRevokeAgainstDifferentVault(t *testing.T) {
 	f := newKeysFixture(t)
 	signing := f.kids(t)["es"][1]
