@@ -107,8 +107,8 @@ func main() {
 }
 `
 
-// TestSignetDevInCompose starts the docker-compose.yml from docs/testing.md with a clients
-// file in the production format. An API built from the code in docs/verifying.md must find
+// TestSignetDevInCompose starts the docker-compose.yml from docs/testing.md, using a
+// production-format clients file. An API built from the code in docs/verifying.md must find
 // the JWKS at signet.localhost and verify a token that was requested from outside the
 // containers.
 func TestSignetDevInCompose(t *testing.T) {

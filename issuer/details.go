@@ -11,9 +11,9 @@ import (
 
 const detailsClaim = "authorization_details"
 
-// narrowDetails reduces the token's authorization_details claim to the requested elements
-// (RFC 9396 section 6). The requested argument holds the values of the
-// authorization_details request parameter. It is ignored if the token has no such claim.
+// narrowDetails reduces the token's authorization_details claim to the elements listed in
+// the request parameter of the same name (RFC 9396 section 6). If the token has no such
+// claim, the parameter is ignored.
 //
 // Elements are compared as whole JSON values, because only the API that defines an element
 // type can determine whether one element implies another (section 6.1).

@@ -34,8 +34,8 @@ func IsToken(text string) bool { return strings.HasPrefix(text, tokenPrefix) }
 // tokens. The family alone is not enough to forge a token.
 type Family [16]byte
 
-// NewFamily returns a random family. It is separate from [Store.Create] because the first
-// access token needs the SID and is signed before the session is stored.
+// NewFamily returns a random family. This step is separate from [Store.Create] because the
+// first access token needs the SID and is signed before the session is stored.
 func NewFamily() (f Family) {
 	_, _ = rand.Read(f[:]) // never fails
 	return f

@@ -36,7 +36,7 @@ func TestTwoDeployments(t *testing.T) {
 		"sys/policies/acl/shop-issuer", "sys/policies/acl/shop-keeper", "sys/policies/acl/shop-auditor", "sys/policies/acl/shop-key-operator",
 		"auth/approle/role/shop-issuer", "auth/approle/role/shop-keeper")
 	if !strings.Contains(out, "\nname: shop\n") {
-		t.Errorf("the advice omits the name:\n%s", out)
+		t.Errorf("the output omits the deployment name:\n%s", out)
 	}
 
 	f.stored["transit/keys/unowned"] = map[string]any{"type": "ecdsa-p256"}
@@ -210,9 +210,9 @@ func TestWorkloads(t *testing.T) {
 	}
 }
 
-// If the file includes the CA certificate and the client has a name without wildcards, the
-// role trusts that CA and name, so that renewed certificates keep working. Otherwise the
-// role pins the client certificate.
+// If the certificate file includes the CA certificate, and the client certificate has a
+// name without wildcards, the role trusts that CA and name, so that renewed certificates
+// keep working. Otherwise the role pins the client certificate.
 func TestRenewedCertificates(t *testing.T) {
 	ca := newCA(t)
 	uri, err := url.Parse("spiffe://example.com/signet")

@@ -36,7 +36,7 @@ Request a token:
 Rotate the key (the new version is published immediately and starts signing after 10 seconds):
   bin/signet keys rotate --config "$SIGNET_CONFIG" --ring "$SIGNET_RING" --yes
 
-The 10-second delay is for demos only: JWT libraries cache the JWKS for up to 15 minutes and reject the new key's tokens until they refresh it.
+The 10-second delay is for demos only: JWT libraries cache the JWKS for up to 15 minutes and reject tokens signed with the new key until they refresh their cache.
 For a tour of users, sessions, revocation and auditing, see docs/tour.md
 
 Ctrl-C stops everything.`

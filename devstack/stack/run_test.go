@@ -14,8 +14,8 @@ import (
 	"signet/devstack/stack"
 )
 
-// Once the stack is ready, it must have written the env file, be serving the API and have
-// printed the commands to try.
+// Once the stack is ready, the env file must exist, the API must respond, and the output
+// must show commands to try.
 func TestReady(t *testing.T) {
 	ts := newTestStack(t).start(t)
 	env := ts.awaitReady(t)
@@ -154,7 +154,8 @@ func TestStartupErrors(t *testing.T) {
 		"serve fails":                          {change: func(ts *testStack) { ts.Signet = linkFakeSignet(t, serveFails) }, want: []string{"signet serve exited", "fake: bad configuration"}},
 		"token request rejected":               {change: func(ts *testStack) { ts.Signet = linkFakeSignet(t, rejectsTokens) }, want: []string{"first token", "401"}},
 		"persistent data without redis-server": {change: func(ts *testStack) { ts.Data = ts.Dir + "-data" }, want: []string{"install redis-server"}}, // the embedded Redis cannot persist data
-		// Each run overwrites the stack's directory, so it cannot hold persistent data.
+		// The stack's directory cannot hold persistent data, because each run overwrites
+		// it.
 		"data directory same as stack directory": {change: func(ts *testStack) { ts.Data = ts.Dir }, want: []string{"SIGNET_DEVSTACK_DIR"}},
 	} {
 		t.Run(name, func(t *testing.T) {

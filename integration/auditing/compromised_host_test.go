@@ -198,8 +198,8 @@ func (m *misuseInjector) signStaleIntent(t *testing.T) {
 	m.do(t, loginAsIssuer(t, m.stack), "signed later", "transit/sign/"+signingRing, signRequest(1, signItem{Input: intent.Input, Reference: intent.JTI}))
 }
 
-// restoreSession revokes a session, writes its earlier state back to Redis and refreshes
-// it.
+// restoreSession revokes a session, writes its earlier state back to Redis and then
+// refreshes the session.
 func (m *misuseInjector) restoreSession(t *testing.T) {
 	t.Helper()
 	replica := m.stack.Signet(0)
@@ -238,7 +238,7 @@ func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []stri
 		{"other_login", attackerRole}:             true, // signWithAttackerRole
 		{"undeclared_signature", attackerRole}:    true, // signWithAttackerRole
 		{"undeclared_signature", "signet-issuer"}: true, // signStaleIntent
-		{"ended_session", ""}:                     true, // restoreSession; no role, since only the records show it
+		{"ended_session", ""}:                     true, // restoreSession; no role, because only the records show this misuse
 	}
 	for _, f := range got.Findings {
 		key := kindAndRole{f.Kind, f.Principal.Role}
@@ -276,7 +276,7 @@ func (a *auditor) wantDetectedDespiteForgedRecords(t *testing.T, log string, rec
 	isTheft := func(f finding) bool { return f.Kind == "undeclared_signature" && f.Principal.Role == attackerRole }
 	isRestored := func(f finding) bool { return f.Kind == "ended_session" }
 	if !slices.ContainsFunc(got.Findings, isTheft) || !slices.ContainsFunc(got.Findings, isRestored) {
-		t.Errorf("forged records hid the stolen signature or the restored session: %+v", got.Findings)
+		t.Errorf("forged records hid the attacker's signature or the restored session: %+v", got.Findings)
 	}
 }
 

@@ -109,7 +109,7 @@ func (c *nightlyCase) check(t *testing.T, got *reconcileOutput, exitCode int) {
 		}
 		wantExit = exitFindings
 		if f.Principal.RemoteAddress != "" && f.Principal.RemoteAddress != insiderAddress || strings.Contains(f.Principal.Host, innocentHost) {
-			t.Errorf("%s: finding implicates someone else: %+v", c.name, f)
+			t.Errorf("%s: finding implicates someone other than the insider: %+v", c.name, f)
 		}
 	}
 	kinds = slices.Compact(kinds)
@@ -119,9 +119,9 @@ func (c *nightlyCase) check(t *testing.T, got *reconcileOutput, exitCode int) {
 	t.Logf("%s: exit code %d %v", c.name, exitCode, kinds)
 }
 
-// TestRetiredReplica has an attacker sign with the SecretID of a decommissioned replica.
-// Later records from another replica show that the retired replica's records cannot still
-// be in transit, so the signature must be reported as a finding.
+// TestRetiredReplica simulates an attacker who signs using the SecretID of a decommissioned
+// replica. Later records from another replica show that the decommissioned replica's
+// records cannot still be in transit, so the signature must be reported.
 func TestRetiredReplica(t *testing.T) {
 	integration.OnlyOn(t, integration.Process)
 	for form, initFlags := range logForms {

@@ -54,7 +54,8 @@ type auditRun struct {
 	args []string // the program and its arguments
 }
 
-// benchAudit writes an unhashed audit log with matching records and times each program on it.
+// benchAudit writes an unhashed audit log and matching issuance records, then times each
+// program.
 func benchAudit(ctx context.Context, megabytes int, progress io.Writer) (*auditResult, error) {
 	jq, err := exec.LookPath("jq")
 	if err != nil {

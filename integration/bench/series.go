@@ -29,7 +29,7 @@ const (
 	seriesDirectBatch = "direct, batches of 128"
 	seriesTokenList   = "list of 1,000"
 
-	// These clients authenticate without a secret.
+	// In these series, the client authenticates without a secret.
 	seriesWorkloadToken = "client_credentials, workload token"
 	seriesPrivateKeyJWT = "client_credentials, private_key_jwt"
 
@@ -119,7 +119,7 @@ type series struct {
 	// slow doubles the duration of each round. It is set for series that produce so few
 	// responses that one more or one fewer would skew the rate.
 	slow      bool
-	simulated bool // uses the delaying proxy, so CPU time and memory are not reported
+	simulated bool // a proxy adds latency, so CPU time and memory are not reported
 }
 
 // These markers occur once per signature or token in a response.
@@ -159,7 +159,7 @@ func (s *stack) allSeries(floor string, p *platform) map[string]series {
 	all[seriesJWKS] = newFixedSeries(signet, s.jwkSetRequest(), `{"keys":`, 1)
 	all[seriesStaticJWKS] = newFixedSeries(floor, s.jwkSetRequest(), `{"keys":`, 1)
 
-	// The unhashed series send the same requests. Only Vault's audit settings differ.
+	// The unhashed series reuse the requests above. Only Vault's audit settings differ.
 	all[seriesDirectUnhashed] = all[seriesDirect]
 	all[seriesCredentialsUnhashed] = all[seriesCredentials]
 
@@ -202,13 +202,14 @@ func (s *stack) tokenSeries(ctx context.Context, name string) (series, error) {
 		// only a 200.
 		const target = "GET /v1/verify?audience=https%3A%2F%2Fapi.example.com&path=/"
 		request := rawRequest(target, signet, "Authorization: Bearer "+string(token), "")
-		const emptyBody = "" // as a marker, "" occurs exactly once only in an empty body
+		const emptyBody = "" // bytes.Count(body, "") is 1 only if the body is empty
 		return newFixedSeries(signet, request, emptyBody, 1), nil
 	}
 	return newFixedSeries(signet, s.signetRequest("/oauth2/introspect", url.Values{"token": {string(token)}}), `"active":true`, 1), nil
 }
 
-// signBody returns a request for n signatures with the parameters that Signet uses.
+// signBody returns the body of a request for n signatures, using the same parameters as
+// Signet.
 // https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data
 func signBody(algorithm signer.Algorithm, n int) map[string]any {
 	p := transit.ParamsOf(algorithm, 0)

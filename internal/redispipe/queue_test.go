@@ -101,7 +101,7 @@ func (n *fakeNetwork) roundTrip(ctx context.Context, cmds []redis.Cmder) error {
 // slog.Default().
 func newClient(t *testing.T, log *slog.Logger) (*redispipe.Client, *fakeNetwork) {
 	t.Helper()
-	server := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", MaxRetries: -1}) // never dialed, because the hook intercepts everything
+	server := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", MaxRetries: -1}) // never dialed, because the hook intercepts every command
 	t.Cleanup(func() { _ = server.Close() })
 	network := &fakeNetwork{trips: make(chan trip, 100)}
 	server.AddHook(network)
@@ -305,7 +305,7 @@ func TestCanceledCalls(t *testing.T) {
 		queuedCall := echo(t.Context(), c, "e")
 		queuedAndCanceled := echo(cancelCtx, c, "f")
 
-		// Canceling affects only the queued call.
+		// Of the three canceled calls, only the queued one returns.
 		cancel()
 		wantError(t, queuedAndCanceled, context.Canceled)
 		wantBlocked(t, sentWithDeadline)
@@ -427,7 +427,7 @@ func TestStalledConnections(t *testing.T) {
 		echo(t.Context(), c, "queued later")
 		network.wantNothingSent(t)
 
-		// A dead connection is reset, which frees a sender.
+		// Resetting a hung connection makes room for another round trip.
 		trips[0].respond <- resetConnection
 		network.wantSent(t, "queued", "queued later").respond <- echoAll
 		wantResponses(t, queued, "queued")
@@ -539,7 +539,7 @@ func TestRoundTripDeadline(t *testing.T) {
 			t.Error("canceling one call canceled the shared round trip")
 		}
 
-		// A completed round trip cancels its context to release the timer.
+		// When a round trip completes, its context is canceled to release the timer.
 		third.respond <- echoAll
 		fourth.respond <- echoAll
 		synctest.Wait()

@@ -107,10 +107,10 @@ func TestPKCS1PublicKey(t *testing.T) {
 	}
 }
 
-// The keeper may count only the time during which a deactivation was definitely in effect.
-// That period starts when the keeper first receives a response showing the deactivation,
-// because the minimum may have been raised just before. It ends when the keeper sends its
-// latest request, because the minimum may have been lowered right afterward.
+// Only time during which a deactivation was definitely in effect counts toward the
+// retirement delay. That time starts when the keeper first receives a response showing the
+// deactivation, because min_encryption_version may have just been raised. It ends when the
+// keeper sends its latest request, because the value may have been lowered right afterward.
 func TestSlowResponses(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nonRotatingRing("es", signer.ES256))
@@ -134,19 +134,19 @@ func TestSlowResponses(t *testing.T) {
 		}
 	}
 
-	// The first response takes 50s, and the wait must start when it arrives.
+	// The first response takes 50s. The delay must start when that response arrives.
 	slowRound(50 * time.Second)
 	f.Advance(retirementDelay - 20*time.Second) // retirementDelay + 30s after the request was sent
 	slowRound(0)
 	f.wantState("es", state{Latest: 2, MinDec: 1, MinEnc: 2})
 
-	// The request is sent 10s before the wait ends, and the response arrives 20s after it
+	// The request is sent 10s before the delay ends, and the response arrives 20s after it
 	// ends.
 	f.Advance(10 * time.Second)
 	slowRound(30 * time.Second)
 	f.wantState("es", state{Latest: 2, MinDec: 1, MinEnc: 2})
 
-	// The request is sent after the wait ends.
+	// The request is sent after the delay ends.
 	slowRound(0)
 	f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2})
 }

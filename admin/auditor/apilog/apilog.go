@@ -25,8 +25,8 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// A Token describes a token that was found in a log. It is valid only until the callback
-// that receives it returns.
+// A Token describes a token that was found in a log. The callback that receives a Token
+// must not retain it.
 type Token struct {
 	logscan.Location
 

@@ -45,7 +45,7 @@ func isDocument(head []byte, isRecord func([]byte) bool) bool {
 		next := bytes.TrimLeft(first[end:], whitespace+",")
 		return len(next) > 0 && next[0] == '{'
 	}
-	if !hasNewline { // the line is longer than the head, or is still being written
+	if !hasNewline { // the line extends beyond head, or is still being written
 		return len(head) > headLen/2 && !isRecord(first)
 	}
 	return beginsValue(head)
