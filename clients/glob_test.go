@@ -39,8 +39,8 @@ func matchesAny(patterns []string, s string) bool {
 }
 
 // patterns generates short patterns from a small alphabet. The alphabet is weighted toward
-// "a" and "*" so that values often match. The test client's ID, "x", is excluded because it
-// cannot be a subject.
+// "a" and "*" so that values often match. The pattern "x" is excluded because it is the
+// test client's ID, which cannot be a subject.
 func patterns() *rapid.Generator[[]string] {
 	pattern := rapid.StringOfN(rapid.SampledFrom([]rune("aab:/**")), 1, 10, -1).
 		Filter(func(s string) bool { return !strings.Contains(s, "**") && s != "x" })

@@ -16,7 +16,7 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// durations holds the settings that are checked against each other by the guards
+// durations holds the settings that the guards check against each other
 // (docs/configuration.md#guards).
 type durations struct {
 	publishDelay, maxTTL, rotationPeriod, retireMargin time.Duration // rings[0]
@@ -35,8 +35,9 @@ func (d durations) safe() bool {
 		d.ttl <= d.maxTTL
 }
 
-// Load must accept a random set of durations if and only if it is safe. If Load rejects the
-// durations, applying the suggested remedies must lead to a valid configuration.
+// Load must accept a random set of durations if and only if the set is safe. If Load
+// rejects the durations, applying the suggested remedies must lead to a valid
+// configuration.
 func TestGuardsHoldInEveryAcceptedFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "signet.yaml")
 	rapid.Check(t, func(t *rapid.T) {

@@ -89,9 +89,8 @@ func listenTLS(addr, certFile, keyFile string) (net.Listener, error) {
 	return listener, nil
 }
 
-// watchVault blocks until the server fails or ctx is done, and closes the server in the
-// latter case. Like Vault itself, it reopens the audit logs on SIGHUP to support log
-// rotation.
+// watchVault blocks until the server fails or ctx is done. If ctx is done, it closes the
+// server. Like Vault itself, it reopens the audit logs on SIGHUP to support log rotation.
 func watchVault(ctx context.Context, server *vaultserver.Server, stderr io.Writer) error {
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)

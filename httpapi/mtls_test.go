@@ -25,8 +25,9 @@ import (
 
 const mtlsURL = "https://mtls.example.com"
 
-// An mtlsServer is a testServer with additional mutual TLS clients. Each authenticates with
-// a certificate from ca whose DNS name is the client's ID.
+// An mtlsServer is a testServer with two additional clients, "plain" and "bound". Each
+// authenticates with a certificate that is issued by ca and has the client's ID as its DNS
+// name.
 type mtlsServer struct {
 	*testServer
 
@@ -171,8 +172,9 @@ func TestCertificateWithClockSkew(t *testing.T) {
 	s.wantError(s.send(overMTLS(s.ca.Issue(t, "plain"), tokenFormRequest("grant_type=client_credentials&client_id=plain"))), 503, "temporarily_unavailable")
 }
 
-// If the certificate matches the client, a JWT in the grant is a user's token. It is a
-// workload token only if the certificate is unrelated to the client.
+// If the certificate matches the client, a JWT in the grant is treated as a user's token.
+// The JWT is treated as a workload token only if the certificate is unrelated to the
+// client.
 func TestCertificateTakesPrecedenceOverWorkloadGrant(t *testing.T) {
 	t.Parallel()
 	s := newMTLSServer(t)
@@ -272,15 +274,15 @@ func TestVerifyCertificateBoundToken(t *testing.T) {
 		"no closing colon":          {bound, optIn, []string{strings.TrimSuffix(clientCertHeader(cert), ":")}, 401},
 		"two headers":               {bound, optIn, []string{clientCertHeader(cert), clientCertHeader(otherCert)}, 401},
 		"joined headers":            {bound, optIn, []string{clientCertHeader(cert) + ", " + clientCertHeader(otherCert)}, 401},
-		"joined PEM":                {bound, optIn, []string{escaped + ", " + clientCertHeader(otherCert)}, 401},
+		"joined headers, PEM first": {bound, optIn, []string{escaped + ", " + clientCertHeader(otherCert)}, 401},
 		"PEM chain":                 {bound, optIn, []string{url.PathEscape(cert.PEM() + otherCert.PEM())}, 401},
 
-		"bearer token":                    {bearer, optIn, []string{"garbage"}, 204},
-		"bearer token, binding required":  {bearer, optIn + "&bound=true", []string{clientCertHeader(cert)}, 401},
-		"invalid certificate parameter":   {bearer, "&certificate=true", nil, 400},
-		"bound parameter after path":      {bearer, "&path=&bound=true/orders", nil, 400},
-		"bound parameter from the caller": {bearer, "&path=/orders?x&bound=true", nil, 200},
-		"invalid bound parameter":         {bearer, "&bound=1", nil, 400},
+		"bearer token":                   {bearer, optIn, []string{"garbage"}, 204},
+		"bearer token, binding required": {bearer, optIn + "&bound=true", []string{clientCertHeader(cert)}, 401},
+		"invalid certificate parameter":  {bearer, "&certificate=true", nil, 400},
+		"bound=true after path":          {bearer, "&path=&bound=true/orders", nil, 400},
+		"bound=true injected by caller":  {bearer, "&path=/orders?x&bound=true", nil, 200},
+		"invalid value bound=1":          {bearer, "&bound=1", nil, 400},
 	} {
 		w := httptest.NewRecorder()
 		s.public.ServeHTTP(w, setHeader(verifyRequest(http.MethodGet, "?audience="+api+c.query, c.token), "Client-Cert", c.headers...))

@@ -13,10 +13,10 @@ import (
 	"signet/testutil/filetest"
 )
 
-// ticketConfig is a configuration that uses everything signet vault init provisions: rings
-// for three algorithms, a keeper, and two jwts profiles, one with an imported key and one
-// with a generated key. It is a format string whose arguments are the addresses of Redis
-// and Vault.
+// ticketConfig is a configuration that uses everything that `signet vault init` provisions:
+// rings for three algorithms, a keeper, and two jwts profiles, one with an imported key and
+// one with a generated key. It is a format string whose arguments are the addresses of
+// Redis and Vault.
 const ticketConfig = `issuer: https://tokens.example.com
 rings: [{name: es}, {name: hs, algorithm: HS256}, {name: ps, algorithm: PS256}]
 redis: {addresses: [%q], insecure: true}
@@ -34,10 +34,10 @@ keeper:
 `
 
 // TestInitWithTicket sets up Signet in an organization where another team operates Vault.
-// When it has no Vault token, signet vault init --dry-run prints a script (the "ticket")
-// for that team to run. The test runs the script with the root token and installs the
-// resulting credentials, after which signet vault check must pass. A second host then
-// obtains its credentials in the same way.
+// Without a Vault token, `signet vault init --dry-run` prints a script (the "ticket") for
+// that team to run. The test runs the script with the root token and installs the resulting
+// credentials, after which `signet vault check` must pass. A second host then obtains its
+// credentials in the same way.
 func TestInitWithTicket(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
@@ -64,7 +64,7 @@ func TestInitWithTicket(t *testing.T) {
 	}
 	signet := integration.SignetBinary(t)
 	vaultTeam := []string{"VAULT_ADDR=" + vault.Addr, "VAULT_TOKEN=" + vault.RootToken}
-	// wantCheckPassed runs signet vault check and requires it to pass. It uses the root
+	// wantCheckPassed runs `signet vault check` and requires it to pass. It uses the root
 	// token, because listing audit devices is a privileged operation.
 	wantCheckPassed := func(args ...string) {
 		t.Helper()
@@ -73,8 +73,8 @@ func TestInitWithTicket(t *testing.T) {
 		}
 	}
 
-	// signet init --ticket writes a configuration and prints the same script as
-	// signet vault init --dry-run.
+	// `signet init --ticket` writes a configuration and prints the same script as `signet
+	// vault init --dry-run`.
 	initTicket := run(nil, "", signet, "init", "--dir", "new", "--issuer", "http://"+integration.FreeAddr(t), "--vault", vault.Addr, "--redis", redis.Addr, "--ticket")
 	dryRun := run(nil, "", signet, "vault", "init", "--config", filepath.Join(dir, "new", "signet.yaml"), "--dry-run")
 	if !strings.HasSuffix(initTicket, dryRun) || !strings.Contains(initTicket, "Secret for client app") {
@@ -113,7 +113,7 @@ func TestInitWithTicket(t *testing.T) {
 		t.Errorf("got %d public keys, want 2:\n%s", n, out)
 	}
 
-	// For the second host, signet init writes an archive that contains the configuration
+	// For the second host, `signet init` writes an archive that contains the configuration
 	// and clients.yaml. On stderr, it prints the command that the Vault team must run to
 	// create a SecretID.
 	filetest.Write(t, filepath.Join(dir, "clients.yaml"), "clients: [{id: a}]\n")

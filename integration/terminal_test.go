@@ -18,7 +18,7 @@ import (
 // fencedBlock matches a code block, including one that is indented in a list.
 var fencedBlock = regexp.MustCompile("(?ms)^( *)```\\w*(\n.*?)^ *```$")
 
-// blockWith returns the code block on a page that contains text, and fails the test unless
+// blockWith searches page for the code block that contains text, and fails the test unless
 // there is exactly one such block. A leading newline in text matches the start of any line.
 // The page argument is a path relative to the repository root. The replace argument lists
 // pairs of old and new strings to substitute in the result.
@@ -101,8 +101,8 @@ var (
 	exampleTarget     = regexp.MustCompile(`\S*(example\.com|/etc/signet|/var/run)\S*`)
 )
 
-// requireLocal fails the test if commands still name one of the manual's example servers or
-// system directories.
+// requireLocal fails the test if the commands still refer to one of the manual's example
+// servers or system directories.
 func requireLocal(t *testing.T, commands string) {
 	t.Helper()
 	if target := exampleTarget.FindString(exampleIdentifier.ReplaceAllString(commands, "")); target != "" {
@@ -110,7 +110,8 @@ func requireLocal(t *testing.T, commands string) {
 	}
 }
 
-// printedSecret returns the client secret in the output of signet init or signet client new.
+// printedSecret returns the client secret in the output of `signet init` or `signet client
+// new`.
 func printedSecret(t *testing.T, out string) string {
 	t.Helper()
 	secret := regexp.MustCompile(`sgc_[\w-]+`).FindString(out)

@@ -147,8 +147,8 @@ func (tr *traffic) checkToken(replica int, token string, sent, received time.Tim
 }
 
 // verifyLater verifies a token at a random time before exp. One token in four is instead
-// verified 10 ms before exp, when a prematurely retired key is most likely to be missing.
-// One token in twenty is also introspected.
+// verified 10 ms before exp, when a key that was retired too early is most likely to be
+// missing from the JWKS. One token in twenty is also introspected.
 func (tr *traffic) verifyLater(token string, exp time.Time) {
 	wait := rand.N(max(time.Until(exp), 1))
 	if rand.N(4) == 0 {
@@ -194,7 +194,8 @@ func (tr *traffic) introspect(token string, exp time.Time) {
 // signs with a new key too soon.
 type verifier struct {
 	replicas []*integration.Signet // each JWKS fetch uses a random replica
-	// useStale extends the cache lifetime by stale-if-error, as if every refresh failed.
+	// useStale extends the cache lifetime by the stale-if-error period, as if every refresh
+	// failed.
 	useStale        bool
 	otherAlgorithms []string // accepted in addition to ES256
 

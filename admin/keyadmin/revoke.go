@@ -24,7 +24,7 @@ type Outcome struct {
 	SigningVersions map[string]int
 	Removed         map[string][]vaultkeys.KeyVersion // versions that Vault no longer lists, by ring name
 	// Remaining describes how to finish a revocation that failed. Each entry holds the
-	// options for one more run of the command, in the order in which they should be run.
+	// options for one more run of the command, and the runs should happen in this order.
 	// The original options cannot simply be reused, because they could also select versions
 	// that this run added.
 	Remaining []RevokeOptions
@@ -75,7 +75,7 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 		errs = append(errs, o.cfg.RevokeAtOtherSites(ctx, slices.DeleteFunc(slices.Clone(p.AllKIDs), isSkipped)))
 	}
 	kids := slices.DeleteFunc(slices.Clone(p.KIDs), func(k RevokedKID) bool { return isSkipped(k.KID) })
-	missing, _ := o.addToRevocationList(ctx, kids) // the retry below reports the error
+	missing, _ := o.addToRevocationList(ctx, kids) // failures are retried and reported below
 	for _, r := range rings {
 		if err := r.revoke(ctx, out); err != nil {
 			errs = append(errs, fmt.Errorf("ring %q: %w", r.plan.Ring, err))

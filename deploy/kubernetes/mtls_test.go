@@ -13,9 +13,9 @@ import (
 	"signet/testutil/filetest"
 )
 
-// requiredConfig holds the mandatory settings of the chart's config value. A test that
-// overrides config must repeat them, because the override replaces the whole config value
-// from the values file.
+// requiredConfig holds the settings that the chart requires under config. A test that
+// overrides config must repeat them, because the override replaces the whole config section
+// of the values file.
 const requiredConfig = `config:
   issuer: https://tokens.example.com
   vault: {address: "https://vault.example.com:8200"}

@@ -34,7 +34,7 @@ func newPlatform() *platform {
 }
 
 // registerClients adds both clients to the devstack's clients.yaml and waits for Signet to
-// reload it.
+// reload the file.
 func (p *platform) registerClients(ctx context.Context, s *stack) error {
 	path := filepath.Join(s.dir, "clients.yaml")
 	old, err := os.ReadFile(path)

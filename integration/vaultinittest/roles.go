@@ -46,7 +46,7 @@ func (s *suite) testKeeper(t *testing.T) {
 		s.wantDenied(t, s.keeper, post, "transit/hmac/"+macKey, labelBody())
 		s.mustDo(t, s.issuer, post, "transit/hmac/"+macKey, labelBody())
 	})
-	control := body{"min_decryption_version": "2"} // a no-op, because the minimum is already 2
+	control := body{"min_decryption_version": "2"} // a no-op, because min_decryption_version is already 2
 	for name, b := range map[string]body{
 		"Exportable":            {"exportable": true},
 		"ExportableString":      {"exportable": "true"},
@@ -77,8 +77,8 @@ func (s *suite) testKeeper(t *testing.T) {
 	}
 }
 
-// testAuditor checks that the auditor can read keys and can hash values in order to search
-// the audit log. It must not be able to sign or to change anything.
+// testAuditor checks that the auditor can read keys, and can compute the hashes needed to
+// search the audit log. It must not be able to sign or to change anything.
 func (s *suite) testAuditor(t *testing.T) {
 	ring := ringName(signer.ES256)
 	t.Run("Reads", func(t *testing.T) {

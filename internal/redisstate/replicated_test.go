@@ -142,7 +142,7 @@ func testScriptErrors(t *testing.T, s topology) {
 
 // testCanceled checks that nothing is written once the context is done.
 func testCanceled(t *testing.T, s topology) {
-	const key = "caller-gone"
+	const key = "canceled"
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	w := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}

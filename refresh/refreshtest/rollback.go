@@ -6,7 +6,7 @@ import (
 	"signet/refresh"
 )
 
-// rollbackTests cover records that have reverted to a generation older than that of the
+// rollbackTests cover session records that have reverted to an older generation than the
 // client's token.
 var rollbackTests = map[string]func(*fixture){
 	"RollsForwardAfterFailover": rollsForward,

@@ -15,7 +15,8 @@ var secrecyTests = map[string]func(*fixture){
 	"MemoryDoesNotGrow":             memoryDoesNotGrow,
 }
 
-// wantInvalid checks that err rejects a token as malformed, forged or using a retired key.
+// wantInvalid checks that the cause of err is a malformed token, a forged token or a
+// retired key.
 func (f *fixture) wantInvalid(err error) {
 	f.t.Helper()
 	switch cause := causeOf(err); cause { //nolint:exhaustive // the other causes are for genuine tokens
@@ -93,7 +94,7 @@ func redisContainsNoToken(f *fixture) {
 	secrets := []string{
 		string(family), string(mac), token[4:],
 		base64.RawURLEncoding.EncodeToString(family),
-		base64.StdEncoding.EncodeToString(family)[:21], // the characters unaffected by the following bytes
+		base64.StdEncoding.EncodeToString(family)[:21], // the characters that do not depend on the bytes after family
 	}
 	wantInvalid := func(text string) {
 		f.t.Helper()

@@ -11,8 +11,9 @@ import (
 
 // TLSConfig holds the optional TLS settings of a [Conn].
 type TLSConfig struct {
-	// Cert and Key are the PEM files of a client certificate. With [Cert] credentials,
-	// logins and token renewals present the certificate from those credentials instead.
+	// Cert and Key are the PEM files of a client certificate. If the Conn uses [Cert]
+	// credentials, logins and token renewals present the certificate from those credentials
+	// instead.
 	Cert, Key string
 	// ServerName is the name to verify in the server's certificate, even after a redirect
 	// from a standby node. It defaults to the host being dialed.

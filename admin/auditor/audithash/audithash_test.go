@@ -139,7 +139,7 @@ func TestErrorsIncludeRemedy(t *testing.T) {
 func TestStopsOnError(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	synctest.Test(t, func(t *testing.T) {
-		bad := errors.New("bad")
+		bad := errors.New("injected failure")
 		var calls atomic.Int64
 		f := &fakeVault{
 			delay: func(string) time.Duration { return time.Second },

@@ -16,8 +16,8 @@ import (
 type identities struct {
 	*sharedState
 
-	// issuers holds the first login with Signet's issuer policy from each address and
-	// identity. It is used only for notes.
+	// issuers holds the first login with Signet's issuer policy for each combination of
+	// address and identity. It is used only for notes.
 	issuers map[origin]*Finding
 }
 
@@ -27,8 +27,8 @@ func (ids *identities) evaluateTokens(e *vaultlog.Entry, path string) {
 	if e.Duplicate {
 		return
 	}
-	// If Signet is configured with a Vault token instead of a role, an operator has to
-	// create that token, so creating one is not a finding.
+	// If Signet is configured with a Vault token instead of a role (OwnRoles is nil), an
+	// operator has to create that token, so creating one is not a finding.
 	created := strings.HasPrefix(path, "auth/token/create") && ids.cfg.OwnRoles != nil
 	switch {
 	case slices.Contains(e.Granted, "root"):
@@ -60,8 +60,7 @@ func (ids *identities) evaluateHolder(e *vaultlog.Entry, n int, description stri
 	ids.findings.aggregate(OtherLogin, e, n, description)
 }
 
-// finish adds a note about issuer logins that came from an address that no replica signed
-// from.
+// finish adds a note about issuer logins from addresses where no replica has signed.
 func (ids *identities) finish() {
 	var unexpectedLogins []string
 	for from, identity := range ids.issuers {

@@ -39,8 +39,8 @@ func TestImplausibleTimestampDoesNotHideSignature(t *testing.T) {
 			undeclared = append(undeclared, e.requestID)
 		}
 	})
-	// A log is sorted before reading only if its first megabyte is out of order. The
-	// padding fills that megabyte, so that the test also covers logs that are not sorted.
+	// The reader sorts a log only if the first megabyte is out of order. The padding fills
+	// that megabyte, so that the test also covers logs that are read without sorting.
 	padding := strings.Repeat(strings.Repeat("#", 1023)+"\n", 1025)
 	for _, at := range implausibleTimes {
 		for name, logs := range map[string][2]string{
@@ -65,8 +65,8 @@ func TestImplausibleTimestampDoesNotHideSignature(t *testing.T) {
 	}
 }
 
-// A request near the end of the log may still be in flight, but one dated in the far future
-// cannot be.
+// A request near the end of the log may lack a response because it is still in flight. A
+// request that is dated in the far future must not be treated as in flight.
 func TestImplausibleTimestampWithoutResponse(t *testing.T) {
 	var id string
 	w := worldWith(unhashedLog, func(w *world) {

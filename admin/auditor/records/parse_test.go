@@ -44,7 +44,7 @@ func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
 		return nil
 	})
 	isGzip := bytes.HasPrefix(text, []byte{0x1f, 0x8b})
-	if err != nil && !isGzip { // the fuzzer can produce corrupt gzip data, for which an error is expected
+	if err != nil && !isGzip { // the fuzzer can produce corrupt gzip data, which causes an error
 		t.Fatal(err)
 	}
 	return n

@@ -32,9 +32,9 @@ func newRevokeCommand() *cobra.Command {
 with --sid, or all sessions that match --subject, --client or both.
 
 --subject and --client also revoke previously issued access tokens that have no session,
-such as a client's own tokens. With these flags, every matching session started so far
-stays revoked, even if a Redis failover restores its record. A server that only verifies
-signatures still accepts a revoked access token until it expires.
+such as a client's own tokens. With these flags, every matching session that already
+exists stays revoked, even if a Redis failover restores its record. A server that only
+verifies signatures still accepts a revoked access token until the token expires.
 
 A revoked session cannot be restored; the user must log in again. The command exits with
 code 1 if it fails, or if fewer Redis replicas acknowledge the change than
@@ -75,7 +75,7 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 		return err
 	}
 	defer s.redis.Close() //nolint:errcheck // write errors were already reported
-	var plan, word string // word is the text that the user must type to confirm
+	var plan, word string // confirmation is the text that the user must type
 	if len(o.sids) > 0 {
 		plan = "This revokes the following sessions, if they are active: " + strings.Join(o.sids, ", ")
 		word = o.sids[0]

@@ -42,12 +42,12 @@ Each finding is printed on one line, with a suggested fix:
   warn     the guarantees hold, but something else is wrong
   unknown  something could not be checked
 
-Exit codes: 0 all checks passed, 1 Vault could not be queried, 3 there are findings,
-including findings about the configuration.
+The exit code is 0 if all checks passed, 1 if Vault could not be queried, and 3 if there
+are findings, including findings about the configuration.
 
 Listing the audit devices requires your own Vault token (VAULT_TOKEN or ~/.vault-token),
 which is sent to VAULT_ADDR if that is set. Without a token, the devices are reported as
-"unknown". In a pipeline, a token with the signet-auditor policy is enough.`,
+"unknown". In a CI pipeline, a token with the signet-auditor policy is enough.`,
 		Example: `  signet vault check --config signet.yaml
   signet vault check --config signet.yaml -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -119,9 +119,9 @@ func (p standbyLag) wrap(conn transit.ReadWriter) transit.ReadWriter {
 }
 
 // checkVault checks Vault using Signet's credentials, and then revokes the Vault tokens
-// that it obtained. If the operator's own Vault token is available, it also runs the checks
-// that require it. The report's notes include Vault's version and advice on Vault's user
-// lockout feature, which should be disabled for AppRoles.
+// that it obtained. If the operator's own Vault token is available, checkVault also runs
+// the checks that require that token. The report's notes include Vault's version and advice
+// on Vault's user lockout feature, which should be disabled for AppRoles.
 func checkVault(login *cli.OperatorLogin, mayLag standbyLag) (report vaultcheck.Report, err error) {
 	ctx, cfg := login.Cmd.Context(), login.Config
 	open, cleanup := cli.ServiceLogins(login.Cmd, cfg.Vault)
@@ -178,9 +178,9 @@ func checkVault(login *cli.OperatorLogin, mayLag standbyLag) (report vaultcheck.
 	return report, nil
 }
 
-// secretIDExpiryNotes returns a note if the SecretID under the given configuration setting
-// expires soon. This is a note rather than a finding because some roles issue SecretIDs
-// that last only a few days. A zero expiry means that the SecretID never expires.
+// secretIDExpiryNotes returns a note if the SecretID in the given setting expires soon.
+// This is a note rather than a finding because some roles issue SecretIDs that last only a
+// few days. A zero expiry means that the SecretID never expires.
 func secretIDExpiryNotes(setting, command string, expiry, now time.Time) (notes []string) {
 	if !vaultapi.SecretIDExpiresSoon(expiry, now) {
 		return nil

@@ -102,7 +102,7 @@ func unwrap(cmd *cobra.Command, v config.Vault, token string) (string, error) {
 	}
 	err = conn.Unwrap(ctx, token, &wrapped)
 	if err != nil && !errors.Is(err, vaultapi.ErrUnavailable) {
-		return "", fmt.Errorf("cannot unwrap the token: it is not a wrapping token from this Vault, has expired, or was already used. "+
+		return "", fmt.Errorf("cannot unwrap the token: it has expired, was already used, or is not a wrapping token from this Vault. "+
 			"Unless someone on your team used it, revoke the SecretID and create another: %w", err)
 	}
 	if err != nil {
