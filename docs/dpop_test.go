@@ -141,9 +141,9 @@ func TestBrowserReusesKey(t *testing.T) {
 	}
 }
 
-// TestBrowserRetriesOnlyRejectedRequests checks that dpop.js retries a request with a new
-// nonce only if the request was rejected with a 400 or 401. A nonce alone must not trigger
-// a retry, because an API may attach one to any response.
+// TestBrowserRetriesOnlyRejectedRequests checks that dpop.js retries a request only if the
+// response is a 400 or 401 that carries a nonce. A nonce alone must not trigger a
+// retry, because an API may attach one to any response.
 func TestBrowserRetriesOnlyRejectedRequests(t *testing.T) {
 	t.Parallel()
 	browser := browsertest.Start(t)

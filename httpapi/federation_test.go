@@ -249,7 +249,7 @@ func TestFederationScenarios(t *testing.T) {
 			text := string(filetest.Read(s.t, s.clientsPath))
 			filetest.Write(s.t, s.clientsPath, strings.Replace(text, "  - {name: okta,", "  - {name: former,", 1))
 			if err := s.clients.Reload(); err == nil {
-				s.t.Error("Reload accepted clients that refer to a removed issuer")
+				s.t.Error("Reload succeeded although clients refer to a removed issuer")
 			}
 			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("mallory", 0, nil), false), 400, "invalid_request", "may not exchange tokens from issuer")

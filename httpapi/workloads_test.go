@@ -57,25 +57,25 @@ func TestSPIFFERequest(t *testing.T) {
 	t.Parallel()
 	s := newFederationServer(t)
 	s.setClients(map[string]string{
-		"orders": `grants: [client_credentials], assertions: [{issuer: okta, subject: "` + ordersSPIFFEID + `"}, {issuer: okta, subject: pod}]`,
-		"keyed":  "grants: [client_credentials], keys: " + *s.partner.jwks.Load(),
+		"orders":   `grants: [client_credentials], assertions: [{issuer: okta, subject: "` + ordersSPIFFEID + `"}, {issuer: okta, subject: pod}]`,
+		"has-keys": "grants: [client_credentials], keys: " + *s.partner.jwks.Load(),
 	})
 	svid, pod := s.okta.workloadToken(nil), s.okta.workloadToken(map[string]any{"sub": "pod"})
-	selfSigned := s.partner.workloadToken(map[string]any{"iss": "keyed", "sub": "keyed"})
+	selfSigned := s.partner.workloadToken(map[string]any{"iss": "has-keys", "sub": "has-keys"})
 	for name, test := range map[string]struct {
 		assertionType, token, clientID string
 		want                           int
 	}{
-		"no client_id":                  {"jwt-spiffe", svid, "", 200},
-		"client ID":                     {"jwt-spiffe", svid, "orders", 200},
-		"SPIFFE ID":                     {"jwt-spiffe", svid, ordersSPIFFEID, 200},
-		"SPIFFE ID with jwt-bearer":     {"jwt-bearer", svid, ordersSPIFFEID, 200},
-		"another SPIFFE ID":             {"jwt-spiffe", svid, ordersSPIFFEID + "2", 401},
-		"another client":                {"jwt-spiffe", svid, "keyed", 401},
-		"sub that is not a SPIFFE ID":   {"jwt-spiffe", pod, "pod", 401},
-		"private_key_jwt":               {"jwt-bearer", selfSigned, "", 200},
-		"private_key_jwt as a JWT-SVID": {"jwt-spiffe", selfSigned, "", 400},
-		"unknown type":                  {"saml2-bearer", svid, "", 400},
+		"no client_id":                   {"jwt-spiffe", svid, "", 200},
+		"client_id of the client":        {"jwt-spiffe", svid, "orders", 200},
+		"SPIFFE ID as client_id":         {"jwt-spiffe", svid, ordersSPIFFEID, 200},
+		"SPIFFE ID with jwt-bearer":      {"jwt-bearer", svid, ordersSPIFFEID, 200},
+		"another SPIFFE ID as client_id": {"jwt-spiffe", svid, ordersSPIFFEID + "2", 401},
+		"client_id of another client":    {"jwt-spiffe", svid, "has-keys", 401},
+		"sub that is not a SPIFFE ID":    {"jwt-spiffe", pod, "pod", 401},
+		"private_key_jwt":                {"jwt-bearer", selfSigned, "", 200},
+		"private_key_jwt as a JWT-SVID":  {"jwt-spiffe", selfSigned, "", 400},
+		"unknown type":                   {"saml2-bearer", svid, "", 400},
 	} {
 		if w := s.postAssertion(test.assertionType, test.token, test.clientID); w.Code != test.want {
 			t.Errorf("%s: got status %d, want %d: %s", name, w.Code, test.want, w.Body)

@@ -8,7 +8,7 @@ import (
 )
 
 // TestInitAlgorithm checks the type of key that signet init creates for each --algorithm
-// value. The check that init runs at the end also signs with the new key.
+// value. The final checks in signet init also sign with the new key.
 func TestInitAlgorithm(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)

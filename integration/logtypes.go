@@ -21,7 +21,7 @@ func checkFieldTypes(t testing.TB, log string) {
 			continue
 		}
 		if json.Unmarshal([]byte(line), &fields) != nil {
-			continue // not a structured line, such as a panic
+			continue // unstructured output, such as a panic
 		}
 		for name, value := range fields {
 			valueType := fmt.Sprintf("%T", value)

@@ -56,7 +56,8 @@ func startProcess(t testing.TB, name string, env []string, path string, args ...
 	return c
 }
 
-// Kill simulates a crash with SIGKILL and waits for the process to exit. It is idempotent.
+// Kill sends SIGKILL to simulate a crash and waits for the process to exit. It is
+// idempotent.
 func (c *Child) Kill() {
 	_ = c.cmd.Process.Kill() // fails only if the process has exited
 	<-c.done

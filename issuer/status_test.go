@@ -126,7 +126,7 @@ func TestIntrospectRefreshTokens(t *testing.T) {
 		"current token":                           {"login", second.RefreshToken, true},
 		"used token within grace period":          {"login", first.RefreshToken, true},
 		"another client":                          {"rival", second.RefreshToken, false},
-		"audience of the session":                 {"gateway", second.RefreshToken, false},
+		"client in the session's audience":        {"gateway", second.RefreshToken, false},
 		"client without introspection permission": {"orders", second.RefreshToken, false},
 		"last character changed":                  {"login", second.RefreshToken[:refresh.TokenLength-1] + "!", false},
 		"prefix only":                             {"login", "sgr_", false},
@@ -186,7 +186,7 @@ func TestIntrospectDuringOutage(t *testing.T) {
 	h.redis.SetError("")
 
 	h.macKeys.SetDown(true)
-	wantUnavailable(login.AccessToken, login.RefreshToken) // session records have a MAC too
+	wantUnavailable(login.AccessToken, login.RefreshToken) // the access token's session record has a MAC too
 	h.macKeys.SetDown(false)
 
 	h.ready = false // public keys not loaded
@@ -331,7 +331,7 @@ func TestVerify(t *testing.T) {
 	t.Parallel()
 	usage := &keyUsage{}
 	h := newHarness(t, func(c *issuer.Config) { c.Usage = usage })
-	login := h.login() // for api and billing, with the scope "profile mail orders:read"
+	login := h.login() // audiences: api and billing; scope: "profile mail orders:read"
 	unscopedToken := h.clientToken("mac", issuer.TokenRequest{})
 	revoked := h.login().AccessToken
 	if err := h.Revoke(t.Context(), h.caller("login"), revoked); err != nil {
@@ -374,7 +374,7 @@ func TestVerify(t *testing.T) {
 	if !slices.Contains(usage.introspected, "mac") || !slices.Contains(usage.introspected, "main") {
 		t.Errorf("introspections were counted for rings %v, want at least mac and main", usage.introspected)
 	}
-	// Vault's capacity is divided among client IDs. Verify requests come from gateways,
+	// Vault's capacity is divided among client IDs. Calls to Verify come from gateways,
 	// which all share one ID that does not belong to any client.
 	for _, request := range h.backend.MACRequests() {
 		id := request.Record.ClientID
@@ -420,7 +420,7 @@ func TestUnrelatedTokensDoNotReachVault(t *testing.T) {
 	}
 
 	if !h.isActive("login", token) {
-		t.Error("the token is inactive for its audience")
+		t.Error("the token is inactive for a client that shares its audience")
 	}
 	if err := h.Revoke(t.Context(), h.caller("mac"), token); err != nil {
 		t.Error(err)
@@ -484,8 +484,8 @@ func TestUsage(t *testing.T) {
 	introspected := []string{"mac", "fast", "main"}
 	usage.check(t, issued, introspected)
 
-	// Invalid tokens, refresh tokens and tokens unrelated to the calling client are not
-	// counted.
+	// Introspection is not counted for invalid tokens, refresh tokens, or tokens unrelated
+	// to the calling client.
 	forged := fast.AccessToken[:len(fast.AccessToken)-8] + "AAAAAAAA"
 	for _, token := range []string{"", "a.b.c", forged, refreshed.RefreshToken} {
 		h.introspect("login", token)
@@ -495,7 +495,7 @@ func TestUsage(t *testing.T) {
 	}
 	usage.check(t, issued, introspected)
 
-	// A revoked token is counted because it is still in use.
+	// Introspection of a revoked token is counted because the token is still in use.
 	if err := h.Revoke(t.Context(), h.caller("mac"), macToken); err != nil {
 		t.Fatal(err)
 	}

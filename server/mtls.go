@@ -12,7 +12,7 @@ import (
 )
 
 // listenMTLS opens the mutual TLS listener and returns its server. The public server tracks
-// the mutual TLS connections as well, and both listeners share one connection limit.
+// the connections of both listeners, which share one connection limit.
 func (s *service) listenMTLS(ctx context.Context, public *server, slots connectionSlots) (*server, error) {
 	settings := s.cfg.Listen.MTLS
 	tlsConfig, err := tlsutil.ServerConfig(settings.TLS.Cert, settings.TLS.Key, s.logger)

@@ -13,8 +13,8 @@ import (
 )
 
 // checkSharing prevents a new configuration from silently joining an existing deployment.
-// It returns an error if the metadata of any of the deployment's SecretIDs records a
-// different issuer URL. Otherwise it sets p.sharingWarning.
+// It returns an error if any of that deployment's SecretIDs has a different issuer URL in
+// its metadata, and sets p.sharingWarning if none does.
 func (p *planner) checkSharing(ctx context.Context) error {
 	if !p.cfg.Fresh || !p.sharesKeys {
 		return nil
@@ -42,7 +42,7 @@ func (p *planner) checkSharing(ctx context.Context) error {
 	return nil
 }
 
-// recordedIssuers returns the SecretIDs that belong to the role of id and have an issuer
+// recordedIssuers returns the SecretIDs that belong to id's AppRole and have an issuer
 // URL in their metadata.
 //
 // It omits the SecretID that this host already holds, so that a failed run can be retried

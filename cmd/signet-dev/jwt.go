@@ -22,7 +22,7 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// jwtHandler serves POST /dev/jwt, which signs arbitrary headers and claims with signet's
+// jwtHandler serves POST /dev/jwt, which signs arbitrary headers and claims with Signet's
 // keys.
 type jwtHandler struct {
 	issuer, audience string
@@ -128,8 +128,8 @@ func (h *jwtHandler) sign(ctx context.Context, key signer.Key, req jwtRequest) (
 	return input + "." + base64.RawURLEncoding.EncodeToString(signature), nil
 }
 
-// validToken returns the default header and claims for a token from the issuer iss, which
-// is given as raw JSON. If iss is nil, the issuer is Signet.
+// validToken returns the default header and claims for a token whose issuer is iss, a raw
+// JSON value. If iss is nil, the issuer is Signet.
 func (h *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, claims map[string]any) {
 	now := time.Now()
 	header = map[string]any{"alg": key.Algorithm, "kid": key.KID, "typ": "at+jwt"}
@@ -160,7 +160,7 @@ func (h *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, cl
 	return header, claims
 }
 
-// newKey creates a key that does not belong to any of signet's rings.
+// newKey creates a key that does not belong to any of Signet's rings.
 func (h *jwtHandler) newKey(algorithm signer.Algorithm) signer.Key {
 	r := ring{name: "wrong-" + rand.Text(), algorithm: algorithm}
 	h.vault.CreateKey(r.name, r.keyType())

@@ -66,7 +66,7 @@ func (f *fixture) wantListed(subject string, want []string) {
 	got := make([]string, len(sessions))
 	for i, s := range sessions {
 		if s.Subject != subject || s.ClientID != client || s.Label == "" || s.ExpiresAt.IsZero() {
-			f.t.Fatalf("listed %+v, want a session for %s at %s with a label and an expiry", s, subject, client)
+			f.t.Fatalf("listed %+v, want a session with subject %s, client %s, a label and an expiry", s, subject, client)
 		}
 		got[i] = s.SID
 	}
@@ -219,7 +219,7 @@ func indexDropsOrphans(f *fixture) {
 
 	_, recent := f.login(alice, 2)
 	_, old := f.login(alice, 3)
-	backdate(old, 2*time.Minute) // more than the one minute that a login has to store its record
+	backdate(old, 2*time.Minute) // exceeds the one minute allowed for storing a record
 	for _, sid := range slices.Concat(recent, old) {
 		f.harness.Redis.Del(f.ctx(), recordKey(sid))
 	}
@@ -250,7 +250,7 @@ func forgedEntries(f *fixture) {
 	}
 	for _, member := range []string{aliceSIDs[0], "nonsense", "*", refresh.Family{7}.SID()} {
 		forge(member, 9e15) // far in the future
-		// Each additional score needs its own member.
+		// A member has only one score, so vary the member.
 		forge(member+"!", 1)
 		forge(member+"?", math.Inf(-1))
 		forge(member+"#", math.Inf(1))

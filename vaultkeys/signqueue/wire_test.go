@@ -37,12 +37,12 @@ var faults = map[string]func(resp map[string]any){
 	"no prefix":          func(resp map[string]any) { replacePrefix(resp, "") },
 	"prefix v01":         func(resp map[string]any) { replacePrefix(resp, "vault:v01:") },
 	"line break":         func(resp map[string]any) { replacePrefix(resp, "vault:v1:\n") },
-	"padded": func(resp map[string]any) { // a JWS uses base64url without padding (RFC 7515 section 2)
+	"padded signature": func(resp map[string]any) { // a JWS uses base64url without padding (RFC 7515 section 2)
 		r := resultOf(resp, 1)
 		r["signature"] = fmt.Sprint(r["signature"], "==")
 	},
-	"too short":          func(resp map[string]any) { resultOf(resp, 1)["signature"] = "vault:v1:AAAA" },
-	"empty":              func(resp map[string]any) { resultOf(resp, 1)["signature"] = "" },
+	"short signature":    func(resp map[string]any) { resultOf(resp, 1)["signature"] = "vault:v1:AAAA" },
+	"empty signature":    func(resp map[string]any) { resultOf(resp, 1)["signature"] = "" },
 	"swapped signatures": func(resp map[string]any) { swap(resp, "signature") },
 	"all zeros": func(resp map[string]any) { // some libraries accept an all-zero ECDSA signature (CVE-2022-21449)
 		for i := range 2 {
@@ -122,7 +122,7 @@ func (v *faultyVault) signBatch(t *testing.T, size int) (first outcome, batch []
 		batch = append(batch, <-out)
 	}
 	first = <-firstOut
-	synctest.Wait() // until the queue has deleted the idle lane
+	synctest.Wait() // lets the queue delete the idle lane
 	return first, batch
 }
 
@@ -161,9 +161,9 @@ func TestInvalidResponseIsDiscarded(t *testing.T) {
 	}
 }
 
-// A paused VM resumes with stale clocks, which can be detected only from the timestamp in
-// Vault's response. The tokens would have incorrect timestamps, so the queue discards them
-// and reloads the ring without retrying.
+// A paused VM resumes with stale clocks, and only the timestamp in Vault's response reveals
+// this. The tokens would have incorrect timestamps, so the queue discards them and reloads
+// the ring without retrying.
 func TestClockSkew(t *testing.T) {
 	for name, c := range map[string]struct {
 		vaultAhead time.Duration
@@ -304,12 +304,12 @@ func TestItemsFailIndependently(t *testing.T) {
 		text string // Vault's error message
 		want error
 	}{
-		"version below the minimum": {text: "requested version for signing is less than the minimum encryption key version", want: signer.ErrVersionRejected},
-		"version above the latest":  {text: "requested version for signing is higher than the latest key version", want: signer.ErrVersionRejected},
-		"archived version":          {text: "no such key version", want: signer.ErrVersionRejected},
-		"HMAC version too old":      {text: "cannot generate HMAC: version is too old (disallowed by policy)", want: signer.ErrVersionRejected},
-		"HMAC version too new":      {text: "cannot generate HMAC: key version does not exist; latest key version is 1", want: signer.ErrVersionRejected},
-		"bad input":                 {text: "unable to decode input: illegal base64 data", want: signer.ErrUnavailable},
+		"below min_encryption_version": {text: "requested version for signing is less than the minimum encryption key version", want: signer.ErrVersionRejected},
+		"above the latest version":     {text: "requested version for signing is higher than the latest key version", want: signer.ErrVersionRejected},
+		"archived version":             {text: "no such key version", want: signer.ErrVersionRejected},
+		"HMAC version too old":         {text: "cannot generate HMAC: version is too old (disallowed by policy)", want: signer.ErrVersionRejected},
+		"HMAC version too new":         {text: "cannot generate HMAC: key version does not exist; latest key version is 1", want: signer.ErrVersionRejected},
+		"bad input":                    {text: "unable to decode input: illegal base64 data", want: signer.ErrUnavailable},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -17,8 +17,8 @@ const (
 )
 
 // checkChange runs just before Vault's state changes. It counts the change and checks that
-// no key is retired while it has unexpired tokens. If restoring a backup raises the minimum
-// versions, that is not treated as a deactivation or a retirement.
+// no key is retired while it has unexpired tokens. A restore from backup never counts as a
+// deactivation or a retirement, even if it raises the minimum versions.
 func (w *world) checkChange(c change) {
 	if c.kind == "rotate" {
 		w.checkRotation(c)
@@ -163,8 +163,8 @@ func (w *world) hasSettled(r *replica) bool {
 	return w.now > noticedAt+r.policy.MaxTTL+2*refreshInterval
 }
 
-// A keyChoice records which key a replica signs with. Replicas form groups with the same
-// values of delay and sawRestore, and all replicas in a group must choose the same key.
+// A keyChoice records which key a replica signs with. Replicas are grouped by delay and
+// sawRestore, and all replicas in a group must choose the same key.
 type keyChoice struct {
 	delay time.Duration
 	// sawRestore is true if the replica was running at the time of the last restore, in
@@ -273,9 +273,9 @@ func (w *world) introspect(t token, r *replica) {
 	k := t.key
 	_, ok := r.rings.VerificationKey(k.kid)
 	if !ok {
-		// age is a lower bound on the token's age, so any more recent read of the ring must
-		// include the token's key. The bound allows for clock skew between two replicas,
-		// signing latency and the truncation of iat.
+		// age is a lower bound on the token's age, so any read of the ring within that time
+		// must include the token's key. The bound allows for clock skew between two
+		// replicas, signing latency and the truncation of iat.
 		age := max(0, r.now().Sub(t.iat)-2*clockSkew-requestDeadline-time.Second)
 		if err := r.rings.RefreshOlderThan(w.ctx, age); err != nil {
 			w.report.count("failed introspections")

@@ -8,9 +8,8 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// maxTimeSearch is the number of bytes at the start of a log record that are searched for a
-// timestamp. Records can be nested, so searching each one in full would take quadratic
-// time.
+// maxTimeSearch limits the search for a timestamp to this many bytes at the start of a log
+// record. Records can be nested, so searching each one in full would take quadratic time.
 const maxTimeSearch = 16 << 10
 
 var stripSeparators = strings.NewReplacer("UTC", "Z", "T", "", " ", "", ":", "")
@@ -29,7 +28,7 @@ var timeFormats = []struct {
 	{regexp.MustCompile(`\[(\d\d/\w{3}/\d{4}:\d\d:\d\d:\d\d [+-]\d{4})\]`), func(text string) (time.Time, error) {
 		return time.Parse("02/Jan/2006:15:04:05 -0700", text)
 	}},
-	// Unix time in seconds. For finer units, only the first ten digits are used.
+	// Unix time in seconds or a finer unit. The first ten digits are the seconds.
 	{regexp.MustCompile(`"(?:t|ts|time|timestamp)":\s*(\d{10})`), func(text string) (time.Time, error) {
 		return time.Unix(int64(logscan.Text(text).Int()), 0), nil
 	}},

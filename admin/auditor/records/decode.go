@@ -33,7 +33,7 @@ func decode(text []byte) (audit.Record, error) {
 }
 
 func setField(field reflect.Value, member logscan.Text) bool {
-	switch field.Kind() { //nolint:exhaustive // Record has no other kinds
+	switch field.Kind() { //nolint:exhaustive // covers every field of Record
 	case reflect.String:
 		field.SetString(string(member))
 	case reflect.Int, reflect.Int64:

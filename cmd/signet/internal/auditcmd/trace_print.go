@@ -70,7 +70,7 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	switch r.Verdict {
 	case trace.Signed:
 		if r.Coverage.Records.From.IsZero() {
-			revocation += "; no issuance records were checked" // a revocation can still be known from the records that CLI commands write
+			revocation += "; no issuance records were checked" // records written by CLI commands may still show a revocation
 		}
 		return "SIGNED: Vault signed " + subject + revocation, nil
 	case trace.ClaimsMismatch:
@@ -101,9 +101,9 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	return "NOT FOUND: the provided Vault log has no signature for " + subject, nil
 }
 
-// describeRequester returns a clause that names the role and address that requested the
-// signature. If the requester is known not to be Signet, the clause also explains why. It
-// returns "" if the log does not identify a role.
+// describeRequester returns a clause that names the role and address from which the
+// signature was requested. If the requester is known not to be Signet, the clause also
+// gives the evidence. It returns "" if the log does not identify a role.
 func describeRequester(r *trace.Report) string {
 	for _, s := range r.OwnSignatures(trace.ResultSigned) {
 		if s.Role == "" {
