@@ -31,8 +31,8 @@ func TestMigration(t *testing.T) {
 	m := newMigration(t)
 	caching := &cachingVerifier{address: m.issuer + "/keys.json"}
 	caching.readKeys(t)
-	// go-oidc reads the list of supported algorithms only at startup. As moving.md
-	// explains, an API that is never restarted must therefore not be sent ES256 tokens.
+	// go-oidc reads the list of supported algorithms only at startup, so an API cannot
+	// accept ES256 tokens until it is restarted (see docs/key-rotation.md).
 	neverRestarted, restarted := newGoOIDC(t, m.issuer), newGoOIDC(t, m.issuer)
 	m.verifiers = []example{
 		{name: "long JWKS cache", try: caching.verify},
@@ -50,8 +50,8 @@ func TestMigration(t *testing.T) {
 	})
 }
 
-// TestLongMigration is like TestMigration, but uses six verifiers from docs/verifying.md,
-// configured with the former issuer's JWKS URL and token type.
+// TestLongMigration is like TestMigration, but uses six verifiers from docs/verifying.md.
+// They are configured with the former issuer's JWKS URL and token type.
 func TestLongMigration(t *testing.T) {
 	t.Parallel()
 	m := newMigration(t)
@@ -290,8 +290,8 @@ func (m *migration) startHAProxy(t *testing.T, config string) {
 	})
 }
 
-// captureSecretHashes has HAProxy log the hash of each client secret, and returns the hashes by
-// client ID.
+// captureSecretHashes makes HAProxy log the hash of each client secret, and returns the
+// hashes by client ID.
 func (m *migration) captureSecretHashes(t *testing.T) (hashes map[string]string) {
 	t.Helper()
 	m.startHAProxy(t, m.page.gatewayFile(t, "haproxy-secrets.cfg", "bind :8080", "bind "+strings.TrimPrefix(m.issuer, "http://"))+
@@ -313,8 +313,8 @@ func (m *migration) captureSecretHashes(t *testing.T) (hashes map[string]string)
 	return hashes
 }
 
-// checkMirroredTraffic has nginx mirror a token request to Signet. The client is not
-// registered with Signet, which must record the client's ID.
+// checkMirroredTraffic makes nginx mirror a token request to Signet. Signet must record the
+// client's ID, even though it does not know the client.
 func (m *migration) checkMirroredTraffic(t *testing.T) {
 	t.Helper()
 	address, dir := integration.FreeAddr(t), t.TempDir()
@@ -355,8 +355,8 @@ func (m *migration) signWithoutSignet(t *testing.T) string {
 		"KID="+kid, "VERSION=1", "PATH="+programs+":"+os.Getenv("PATH"), "VAULT_ADDR="+m.stack.Vault.Addr, "VAULT_TOKEN="+m.stack.Vault.RootToken))
 }
 
-// stopSignet gives HAProxy a copy of the JWKS and then stops Signet. It also adds a new
-// verifier, which has only that copy to fetch its keys from.
+// stopSignet gives HAProxy a copy of the JWKS and then stops Signet. It also adds a
+// verifier that can get its keys only from that copy.
 func (m *migration) stopSignet(t *testing.T) {
 	t.Helper()
 	signet := m.stack.Signet(0)
@@ -431,7 +431,7 @@ func newGoOIDC(t *testing.T, issuer string) (verify func(token string) error) {
 const (
 	formerKID           = "2021-key"             // as in docs/recipes/moving.md
 	formerRefreshPrefix = "session-of-"          // followed by the user name
-	es256HeaderPrefix   = "eyJhbGciOiJFUzI1NiIs" // {"alg":"ES256", in base64url
+	es256HeaderPrefix   = "eyJhbGciOiJFUzI1NiIs" // base64url encoding of the prefix `{"alg":"ES256",`
 )
 
 // A formerIssuer is a fake of the issuer that Signet replaces. It uses the same paths and

@@ -33,7 +33,7 @@ func TestSignLimitsReloads(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	b := &manualBreaker{}
 	s := signer.New(signer.Config{Keys: fake, Backend: fake, Issuer: testIssuer, Breaker: b, Now: testNow})
-	const reloadsNeeded = 1000 // far more reloads than Sign attempts
+	const reloadsNeeded = 1000 // far more than Sign will attempt
 	fake.Revoke("r", reloadsNeeded)
 	_, err := s.Sign(t.Context(), "r", testClaims(), audit.Record{})
 	if !errors.Is(err, signer.ErrUnavailable) || !errors.Is(err, signer.ErrNoVersion) {
@@ -61,7 +61,7 @@ func TestSignDoesNotRetryFailedReload(t *testing.T) {
 	}
 }
 
-// unreadableKeys wraps the fake so that every call to Refresh is counted and fails.
+// unreadableKeys wraps the fake so that Refresh always fails. It counts the failures.
 type unreadableKeys struct {
 	*signertest.Fake
 

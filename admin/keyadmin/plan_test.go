@@ -18,8 +18,8 @@ import (
 )
 
 // Values for Apply's force argument. RetireOptions.Force is a separate setting, which plans
-// a whole retirement as a single run. Such a plan is always blocked, so it must also be
-// applied with withForce.
+// a whole retirement as a single run. Such a plan always has a blocker, so Apply also needs
+// withForce.
 const (
 	withForce    = true
 	withoutForce = false
@@ -165,11 +165,11 @@ func TestRetire(t *testing.T) {
 	}
 	f.apply(p)
 	f.wantState("es", state{Latest: 2, MinDec: 1, MinEnc: 2})
-	// The wait starts at the deactivation time recorded in Redis, which includes
-	// recordDelay.
+	// The wait starts at the deactivation time recorded in Redis, which is recordDelay
+	// later than now.
 	due := f.now.Add(recordDelay + retireWait)
 
-	// Attempt the second run while the retirement is still recordDelay away from being due.
+	// Attempt the second run too early, when the retirement is still recordDelay away.
 	f.advance(retireWait)
 	p = f.planRetire(keyadmin.RetireOptions{})
 	f.wantBlockers(p, "live tokens signed by version 1 would be invalidated: the last one expires at "+due.Format("2006-01-02 15:04:05"))
@@ -200,7 +200,7 @@ func TestRetire(t *testing.T) {
 	}
 }
 
-// forceRetire retires the non-signing versions of the "es" ring in a single run.
+// forceRetire retires, in a single run, the versions of the "es" ring that no longer sign.
 func (f *fixture) forceRetire() error {
 	p, err := f.operator().PlanRetire(f.t.Context(), keyadmin.RetireOptions{Force: true})
 	if err != nil {
@@ -210,8 +210,8 @@ func (f *fixture) forceRetire() error {
 }
 
 // The new min_decryption_version must be recorded in Redis, so that keepers can restore it
-// if it is lowered. The exception is a retirement in a Vault other than the one that the
-// replicas use.
+// if it is lowered. It is not recorded if the command targets a Vault that the replicas do
+// not use.
 func TestRetirementIsRecorded(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -261,9 +261,9 @@ func newTwoVersionFixture(t *testing.T) *fixture {
 	return f
 }
 
-// The wait before a retirement is the margin plus either the max_ttl that replicas report
-// or the configured max_ttl, whichever is larger. If no replica has reported a max_ttl, the
-// wait is the margin plus 12 hours.
+// The wait before a retirement is the margin plus the larger of the configured max_ttl and
+// the max_ttl that replicas report. If no replica has reported a max_ttl, the wait is the
+// margin plus 12 hours.
 func TestRetireWaitsForReportedTTL(t *testing.T) {
 	t.Parallel()
 	const noReport = time.Duration(0)
@@ -332,8 +332,8 @@ func TestTrim(t *testing.T) {
 	}
 
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 0})
-	// Planning records the retirement time. No recordDelay is added, because that applies
-	// only to deactivations.
+	// Planning records the retirement time. The wait does not include recordDelay, which
+	// applies only to deactivations.
 	f.wantBlockers(f.planTrim(), "the retirement of version 1 was first observed at")
 	f.advance(retireWait)
 	p = f.planTrim()
@@ -377,7 +377,7 @@ func TestTrimSymmetric(t *testing.T) {
 	f.apply(p)
 }
 
-// If the ring changes after a plan is built, the plan must be applied only if replanning
+// If the ring changes after a plan is built, Apply may proceed only if replanning
 // yields the same steps. In addition, a minimum version must never be lowered. The plan is
 // unchanged in five of the twelve cases:
 //
@@ -490,7 +490,7 @@ func TestRetireResumesAfterAnyFailure(t *testing.T) {
 	}
 }
 
-// retireWithFailure attempts to retire version 1 while failing the nth request, and then
+// retireWithFailure attempts to retire version 1, makes the nth request fail, and then
 // reruns the retirement. It returns false if the first run made fewer than n requests.
 func retireWithFailure(t *testing.T, n int, responseLost bool, failure error) bool {
 	t.Helper()
@@ -545,7 +545,7 @@ func (v *laggingVault) Write(ctx context.Context, path string, in, out any) (vau
 	if _, err := v.ReadWriter.Read(ctx, "transit/keys/es", &v.old); err != nil {
 		return vaultapi.Meta{}, err
 	}
-	v.staleReads = 3 // any number works, provided that the reads finish within Config.Timeout
+	v.staleReads = 3 // any number works if the reads finish within Config.Timeout
 	meta, err := v.ReadWriter.Write(ctx, path, in, out)
 	if v.loseResponses {
 		return vaultapi.Meta{}, vaultapi.ErrUnavailable
@@ -571,7 +571,7 @@ func TestLaggingStandby(t *testing.T) {
 }
 
 // A lagging standby does not report the latest version until the revocation has added
-// another version. The newly added version must sign, rather than the one that the standby
+// another. The version that the revocation added must sign, not the one that the standby
 // omitted.
 func TestRevokeWithLaggingStandby(t *testing.T) {
 	t.Parallel()

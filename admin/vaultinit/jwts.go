@@ -17,16 +17,16 @@ import (
 )
 
 // A JWTKey is a transit key used by one or more profiles in the jwts section of the
-// configuration. It is not rotated automatically, because a third-party service holds a
-// copy of its public key.
+// configuration. The key is not rotated automatically, because a third-party service holds
+// a copy of its public key.
 type JWTKey struct {
 	vaultkeys.RingConfig // only the name, algorithm and RSA size are used
 
 	// Imported indicates that an operator imports the key, so Run must not create it.
 	Imported bool
 	// KIDs maps each key version in use to the kids under which third parties have
-	// registered it. The map is never empty. Profiles that share a version may use
-	// different kids, and an empty string means that a profile has no kid.
+	// registered that version. The map is never empty. Profiles that share a version may
+	// use different kids, and an empty string means that a profile has no kid.
 	KIDs map[int][]string
 }
 
@@ -69,8 +69,8 @@ func (c *Config) printPublicKeys(ctx context.Context, r *report) error {
 		k := &c.JWTs[i]
 		read, err := vaultkeys.ReadRing(ctx, c.vault, paths, &k.RingConfig, time.Now)
 		if errors.Is(err, vaultapi.ErrNotFound) {
-			// There is nothing to print for a key that Run creates itself. Such a key can
-			// be missing only in a dry run.
+			// A key that Run creates itself can be missing only in a dry run, and there is
+			// nothing to print for it.
 			if k.Imported {
 				r.line("\n%s", k.importCommands(paths))
 			}

@@ -5,8 +5,8 @@ package prometheus_test
 type alertCase struct {
 	name   string // describes the scenario
 	minute int    // evaluation time; the series start at minute 0
-	// wantLabels holds the labels that the alert should fire with, other than severity. If
-	// it is empty, the alert must not fire.
+	// wantLabels holds the expected labels of the alert, other than severity. An empty
+	// string means that the alert must not fire.
 	wantLabels string
 	// Each series has one sample per minute, written in promtool's notation. For example, "7x3"
 	// is the value 7 at minutes 0 to 3, "0+60x5" starts at 0 and grows by 60 five times, and
@@ -15,8 +15,8 @@ type alertCase struct {
 	series []string
 }
 
-// alertCases holds cases on both sides of each threshold in alerts.yaml. Alerts with a `for`
-// clause are evaluated several minutes after their series change.
+// alertCases holds cases on both sides of each threshold in alerts.yaml. An alert with a
+// `for` clause is evaluated several minutes after the change in its input.
 var alertCases = map[string][]alertCase{
 	"SignetGone": {
 		{name: "all replicas in a namespace disappear", minute: 20, wantLabels: `{namespace="prod",job="signet"}`, series: []string{
@@ -109,7 +109,7 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetUnavailable": {
-		{name: "one request is rejected per minute", minute: 10, wantLabels: `{use_case="token"}`, series: []string{
+		{name: "one request per minute is rejected", minute: 10, wantLabels: `{use_case="token"}`, series: []string{
 			`signet_requests_refused_total{code="temporarily_unavailable",use_case="token"} 0+1x20`,
 		}},
 		{name: "requests were rejected long ago", minute: 10, series: []string{
@@ -167,7 +167,7 @@ var alertCases = map[string][]alertCase{
 			`signet_clients_fingerprint{job="signet",instance="a"} 7x5 8x20`,
 			`signet_clients_fingerprint{job="signet",instance="b"} 7x30`,
 		}},
-		{name: "two replicas have had different clients for only 2 minutes, and another job also differs", minute: 8, series: []string{
+		{name: "two replicas have had different clients for only 2 minutes, and another job has its own clients", minute: 8, series: []string{
 			`signet_clients_fingerprint{job="signet",instance="a"} 7x5 8x20`,
 			`signet_clients_fingerprint{job="signet",instance="b"} 7x30`,
 			`signet_clients_fingerprint{job="test"} 9x30`,
@@ -248,7 +248,7 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetRevocationsUnread": {
-		{name: "one read fails per minute", minute: 12, wantLabels: `{instance="a"}`, series: []string{
+		{name: "one read per minute fails", minute: 12, wantLabels: `{instance="a"}`, series: []string{
 			`signet_revoked_list_read_failures_total{instance="a"} 0+1x20`,
 		}},
 		{name: "reads recovered after failing for five minutes", minute: 12, series: []string{
@@ -263,8 +263,8 @@ var alertCases = map[string][]alertCase{
 			`signet_revoked_list_restored_total{instance="a"} 0x10`,
 		}},
 	},
-	// The threshold is the sum of 90 days until rotation, one day until the new version is
-	// activated, and one extra hour.
+	// The threshold is 90 days until rotation, plus one day until the new version is
+	// activated, plus one hour.
 	"SignetKeyOld": {
 		{name: "the key is 92 days old", minute: 1, wantLabels: `{ring="es"}`, series: []string{
 			`signet_ring_key_age_seconds{ring="es"} 8000000x5`,
@@ -300,7 +300,7 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	// This alert also fires if no keeper has read its keys recently. These cases keep the
-	// last read timestamp current, so that the outcome depends only on the lease.
+	// timestamp of the last read up to date, so that the outcome depends only on the lease.
 	"SignetKeeperStopped": {
 		{name: "the lease is held only in another job", minute: 7, wantLabels: `{job="signet"}`, series: []string{
 			`signet_keeper_lease_held{job="signet"} 0x20`,
@@ -401,8 +401,8 @@ var alertCases = map[string][]alertCase{
 			`signet_refresh_events_total{kind="reuse"} 0+1x1510`,
 		}},
 	},
-	// The alert compares the number of failed authentications with the number in the same
-	// hour a day earlier. It must ignore successful authentications. The threshold for
+	// The alert compares the number of failed authentications in the last hour with the
+	// same hour a day earlier. It must ignore successful authentications. The threshold for
 	// forged refresh tokens is fixed at ten per hour.
 	"SignetGuessing": {
 		{name: "200 wrong secrets, with no earlier data", minute: 20, wantLabels: `{}`, series: []string{

@@ -27,7 +27,7 @@ import (
 const (
 	signToken           = "forged token signed"
 	signWithReusedJTI   = "forged token signed with a legitimate jti"
-	signWithoutJTI      = "signed without a reference" // Signet sends the jti as the reference
+	signWithoutJTI      = "signed without a reference" // a batch item's reference normally holds the jti
 	signWithoutBatch    = "signed without a batch"
 	signInReplayedBatch = "signed in a replayed batch"
 )
@@ -85,7 +85,7 @@ type misusedToken struct {
 	token   string
 	verdict string // expected verdict of `signet audit trace`
 	listed  bool   // whether `signet audit tokens` lists it
-	forged  bool   // whether to trace it in the forged records instead of the originals
+	forged  bool   // whether to trace it using the forged records instead of the originals
 }
 
 // A misuseInjector performs misuses and keeps track of them for comparison with the
@@ -101,7 +101,7 @@ type misuseInjector struct {
 	refreshToken   string
 
 	// Set by forgeRecords.
-	removedInputs map[string]bool // inputs whose intent records were removed
+	removedInputs map[string]bool // signing inputs whose intent records were removed
 	breaks        int             // number of breaks in the hash chains
 }
 
@@ -114,9 +114,9 @@ func newMisuseInjector(stack *integration.Stack) *misuseInjector {
 // listed above. The audit commands must report all of them and nothing else. The test logs
 // a table of each command's results.
 //
-// The commands read the logs of both audit devices. The first stolen signature must also be
-// found when the logs are supplied in the other ways that inputLayouts returns. Those
-// layouts are skipped for hashed logs, where reconciling costs one Vault call per record.
+// The commands read the logs of both audit devices. The attacker's first signature must
+// also be found in every other layout of the input files; see inputLayouts. Those layouts
+// are skipped for hashed logs, where reconciling costs one Vault call per record.
 func TestLongInjectedMisuse(t *testing.T) {
 	integration.OnlyOn(t, integration.Process) // the second device writes to the test's directory
 	for form, initFlags := range logForms {
@@ -162,9 +162,9 @@ func TestLongInjectedMisuse(t *testing.T) {
 			// after it has stopped.
 			m := newMisuseInjector(stack)
 			m.stealSignatures(t, l)
-			// Write enough further records that the forger's truncation does not reach back
-			// to the time of the theft. Otherwise the theft would be reported as
-			// inconclusive instead of as a finding.
+			// Wait for more records, so that the forger's truncation does not reach back to
+			// the time of the theft. Otherwise the theft would be reported as inconclusive
+			// instead of as a finding.
 			waitForRecords(t, stack.Records(1), 3*truncatedRecords)
 			l.waitFor(t, l.count()+100)
 			stopLoad()
@@ -290,8 +290,8 @@ func signRequest(keyVersion int, items ...signItem) map[string]any {
 	}
 }
 
-// forgedInput returns a signing input that no replica has recorded. It consists of text
-// padded to the length of a SHA-256 digest.
+// forgedInput returns a signing input that no replica has recorded: the given text, padded
+// to the length of a SHA-256 digest.
 func forgedInput(text string) string {
 	padded := text + strings.Repeat(".", sha256.Size)
 	return base64.StdEncoding.EncodeToString([]byte(padded[:sha256.Size]))
@@ -415,8 +415,8 @@ func (m *misuseInjector) forgeRecords(t *testing.T, files []string, issuedTokens
 			delivered = append(delivered, i)
 		}
 	}
-	// Pick records near the end, so that the layout that uses --since includes them. Space
-	// them out so that each one causes a separate break in the chain.
+	// Pick records near the end, so that the --since layout includes them. Space them out
+	// so that each one causes a separate break in the chain.
 	last := len(delivered) - 1
 	removed := []int{delivered[last-20], delivered[last-60], delivered[last-120]}
 	edited := delivered[last-90]
@@ -549,8 +549,8 @@ func (m *misuseInjector) wantListed(t *testing.T, a *auditor, records []string) 
 	return cells
 }
 
-// wantAllFound asserts that findings match the misuses exactly. It returns the finding kinds for
-// each misuse.
+// wantAllFound asserts that the findings match the misuses exactly. It returns the kinds of
+// finding reported for each misuse.
 func (m *misuseInjector) wantAllFound(t *testing.T, command string, findings []finding) map[string][]string {
 	t.Helper()
 	undeclared := m.requestsWithoutRecords(t)
@@ -595,8 +595,8 @@ func (m *misuseInjector) wantAllFound(t *testing.T, command string, findings []f
 			t.Errorf("%s: request %s: %d unrecorded signatures were not reported", command, id, n)
 		}
 	}
-	// The forger makes no Vault requests, so the loop above could count these findings but
-	// not attribute them. Add them for the results table.
+	// The forger makes no Vault requests, so the findings about the forgery could be
+	// counted above but not attributed to a misuse. Add them for the results table.
 	found[removeRecords] = []string{"undeclared_signature", "broken_chain"}
 	found[editRecord] = []string{"broken_chain"}
 	found[truncateRecords] = []string{"not_judged"}

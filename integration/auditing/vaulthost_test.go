@@ -24,8 +24,8 @@ import (
 // unseal key.
 const generateRootPath = "sys/generate-root/update"
 
-// vaultHostAttacks require root on Vault's host, which gives access to its storage, binaries
-// and unseal key.
+// vaultHostAttacks require root access to Vault's host, which exposes Vault's storage,
+// binaries and unseal key.
 var vaultHostAttacks = map[string]attack{
 	"a root token that was generated with the unseal key": {
 		act: func(t *testing.T, i *insider) string {
@@ -75,8 +75,8 @@ var vaultHostAttacks = map[string]attack{
 	},
 }
 
-// TestLongSnapshotRestore checks that an insider who rolls Vault back to a snapshot is
-// reported. The restore stalls Vault for a few seconds.
+// TestLongSnapshotRestore checks that the auditor reports an insider who restores a
+// snapshot of Vault. The restore stalls Vault for a few seconds.
 func TestLongSnapshotRestore(t *testing.T) {
 	integration.OnlyOn(t, integration.Process)
 	for form, initFlags := range logForms {

@@ -44,8 +44,8 @@ func compareMetrics(t *testing.T, text string) {
 }
 
 // compareRecords compares the JSON members of each type of issuance record with the golden
-// file. It ignores their order, which is free to change between releases because the hash
-// chain covers each line as it was written.
+// file. It ignores member order, which may change between releases because the hash chain
+// covers each line as it was written.
 func compareRecords(t *testing.T, path string) {
 	text := filetest.Read(t, path)
 	f := facts{}
@@ -97,7 +97,7 @@ func (f facts) addKey(t *testing.T, client *redis.Client, key string) {
 		return // expired since it was listed
 	}
 	if client.PTTL(ctx, key).Val() < 0 {
-		f.add(name, keyType, "stays") // no TTL
+		f.add(name, keyType, "stays") // "stays" means no TTL; "ends" means that the key expires
 	} else {
 		f.add(name, keyType, "ends")
 	}
@@ -117,11 +117,11 @@ func summarizeSession(value string) string {
 	return fmt.Sprintf("%s<%d-bytes>%s", value[:2], arrayStart-2, value[arrayStart:])
 }
 
-// compareVault compares the policies, AppRoles and keys that `signet vault init` creates
-// with the golden file. The rule for each path must be exactly the same as in the release,
-// because even an addition, such as a required parameter, can deny requests that used to be
-// allowed. The policies in deploy/vault cannot serve as golden files because they change
-// with the code.
+// compareVault checks the policies, AppRoles and keys created by `signet vault init`
+// against the golden file. The rule for each path must be exactly the same as in the
+// release, because even an addition, such as a required parameter, can deny requests that
+// used to be allowed. The policies in deploy/vault cannot serve as golden files because
+// they change with the code.
 func (s *shell) compareVault(t *testing.T) {
 	s.mustRun(t, "vault init --config many.yaml")
 	read := func(path string) map[string]any { return s.stack.Vault.Must(t, http.MethodGet, path, nil) }

@@ -19,7 +19,7 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A suite holds a Vault initialized by vaultinit and a token for each role.
+// A suite holds a Vault that vaultinit has initialized, and a token for each role.
 type suite struct {
 	vault *integration.Vault
 	dir   string // directory for the issuer and keeper credentials
@@ -27,7 +27,7 @@ type suite struct {
 	root, issuer, keeper, auditor string // tokens
 }
 
-// scratchRing is the key ring that administrative requests operate on. The tests repeat
+// scratchRing is the key ring on which the tests try administrative requests. They repeat
 // those requests as root, which can leave the ring unusable, so no test signs with it.
 const scratchRing = "policy-scratch"
 
@@ -108,7 +108,8 @@ func (s *suite) newConn(t *testing.T, token string) *vaultapi.Conn {
 	return c
 }
 
-// login logs in with the credential files in dir, as Signet does, and returns the token.
+// login logs in to Vault as Signet does, and returns the token. It reads the credentials
+// from the given subdirectory of s.dir.
 func (s *suite) login(t *testing.T, dir string) string {
 	t.Helper()
 	read := func(name string) string {
@@ -121,8 +122,8 @@ func (s *suite) login(t *testing.T, dir string) string {
 	return s.vault.Login(t, read("role_id"), read("secret_id"))
 }
 
-// createToken returns a token that has only the given policy, like the one an operator
-// would get by logging in.
+// createToken returns a token that has only the given policy, like the token that an
+// operator would get by logging in.
 func (s *suite) createToken(t *testing.T, policy string) string {
 	t.Helper()
 	_, body := s.vault.Do(t, s.root, http.MethodPost, "auth/token/create", map[string]any{"policies": []string{policy}, "no_default_policy": true})

@@ -1,9 +1,9 @@
-// Package htmlpage renders self-contained HTML pages with SVG plots. They use no scripts,
-// external fonts or images. Pages are responsive and support dark mode, printing and
+// Package htmlpage renders self-contained HTML pages with SVG plots. The pages use no scripts,
+// external fonts or images. They are responsive and support dark mode, printing and
 // screen readers.
 //
 // The template escapes all text, but untrusted strings such as client IDs may still contain
-// invisible or misleading characters. Callers must pass them through [Display].
+// invisible or misleading characters. Callers must pass such strings through [Display].
 package htmlpage
 
 import (
@@ -18,7 +18,7 @@ import (
 //go:embed page.gohtml
 var source string
 
-// plot.css defines the colors and styles the plots. page.css styles everything else.
+// plot.css holds the colors and the styles for plots. page.css holds all other styles.
 var (
 	//go:embed page.css
 	pageStyle string
@@ -71,7 +71,7 @@ type Section struct {
 	Small     []Table // shown side by side at the end
 }
 
-// A Card is one figure in a summary. Class selects its color: good, warn, bad or "".
+// A Card shows one value in a summary. Class selects its color: good, warn, bad or "".
 type Card struct {
 	Name, Value, Class string
 	Details            []string

@@ -9,9 +9,8 @@ import (
 	"signet/signer"
 )
 
-// KIDs records the kid of each key version. This is necessary because Vault cannot provide
-// the kid of a deactivated HS256 version, or of any version of a key that has been
-// replaced.
+// KIDs records the kid of each key version, because Vault cannot provide the kid of a
+// deactivated HS256 version, or of any version of a replaced key.
 //
 // For an HS256 version, KIDs also stores a proof, which is an HMAC that Vault computed with
 // that version. The kid is the hash of the proof. Vault can verify the proof even after the

@@ -108,8 +108,8 @@ func (r *Revocations) successorKey(ring string, version int) string {
 }
 
 // MarkSuccessor records that the given version was added to the ring to replace a revoked
-// version, so that a concurrent revocation does not replace it in turn. The marker expires
-// after one minute.
+// version, so that a concurrent revocation does not also replace the new version. The
+// marker expires after one minute.
 func (r *Revocations) MarkSuccessor(ctx context.Context, ring string, version int) error {
 	err := markScript.Run(ctx, r.client, []string{r.successorKey(ring, version)}, successorTTL.Milliseconds()).Err()
 	return unavailable("marking a successor version", err)

@@ -18,7 +18,8 @@ var (
 )
 
 // readEntries reads a log that is not in CSV format. An entry consists of a line and any
-// indented lines that follow it, as in pretty-printed JSON.
+// indented lines that follow it, as in pretty-printed JSON. A line that begins with "{"
+// always starts a new entry, even if it is indented.
 func (r *reader) readEntries(in io.Reader) error {
 	entries := bufio.NewScanner(in)
 	entries.Buffer(make([]byte, maxEntry/4), 2*maxEntry)

@@ -34,8 +34,7 @@ type revocations struct {
 	versions   map[version]versionRecords
 }
 
-// versionRecords holds the information that the issuance records contain about a key
-// version.
+// versionRecords holds what the issuance records say about a key version.
 type versionRecords struct {
 	kid       string
 	retiredAt time.Time // when a replica first saw that the version was retired, or zero
@@ -93,9 +92,8 @@ func (rs *revocations) keys() (out []RevokedKey) {
 
 // revokes reports whether the given `signet keys revoke` command revoked version v. The
 // command's record contains only its flags, which do not identify the versions selected by
-// --all or the older versions deleted along with the target. A version that the flags do
-// not identify is considered revoked if a replica saw it become retired within a minute of
-// the command.
+// --all or the older versions deleted along with the target. Such a version is considered
+// revoked if a replica observed its retirement within a minute of the command.
 func revokes(command *audit.Record, v version, info versionRecords) bool {
 	if command.Ring != "" && command.Ring != v.ring {
 		return false

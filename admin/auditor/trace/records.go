@@ -100,9 +100,9 @@ func (r *Report) collectRecords(ctx context.Context, files *logscan.Files, sid s
 	return nil
 }
 
-// addKeyRevocations adds to r.Events the revocations that cover the key that signed the
-// subject. It must run after all records have been read, because only the batch outcomes
-// show which intent record produced the issued token.
+// addKeyRevocations adds to r.Events the revocations that cover the subject's signing key.
+// It must run after all records have been read, because only the batch outcomes show which
+// intent record produced the issued token.
 func (r *Report) addKeyRevocations(revocations []*Record) {
 	for _, revocation := range revocations {
 		isRevoked := func(intent *Record) bool {
@@ -148,9 +148,9 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, substring
 		fn(&Record{Record: full, Location: record.Location, chain: record.Chain})
 	}
 	summary := reader.Finish()
-	// CLI commands write their records under their own replica names. They never issue
-	// tokens, so a missing intent record cannot be among their records. Leave them out of
-	// the list.
+	// CLI commands write their records under their own replica names. Leave those names out
+	// of the list, because commands never issue tokens and so cannot be missing an intent
+	// record.
 	r.replicas = slices.DeleteFunc(summary.Replicas, func(replica records.Replica) bool {
 		return strings.HasSuffix(replica.Name, audit.CommandsSuffix)
 	})
@@ -173,7 +173,7 @@ func (r *Report) addIntent(record *Record, mentioned, inSession bool) {
 }
 
 // isMentionedIn reports whether r has the subject's jti or signing input. If only the jti
-// matches, r may describe a different token from which the subject's jti was copied.
+// matches, the subject's jti may have been copied from the token that r describes.
 func (s *Subject) isMentionedIn(r *Record) bool {
 	return s.JTI != "" && r.JTI == s.JTI || s.input != "" && r.Input == s.input
 }
@@ -214,8 +214,8 @@ func revokesKeyOf(revocation, intent *Record) bool {
 }
 
 // isRevokedBy reports whether a bulk revocation covers the traced token or another token in
-// its session. A bulk revocation selects tokens by user (its Subject field), by client (its
-// Owner field) or both.
+// its session. A bulk revocation selects tokens by user (revocation.Subject), by client
+// (revocation.Owner) or by both.
 func (r *Report) isRevokedBy(revocation *Record) bool {
 	targeted := revocation.JTI != "" || revocation.SID != ""
 	if targeted || revocation.Subject+revocation.Owner == "" {
