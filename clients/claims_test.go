@@ -106,7 +106,7 @@ func TestFingerprintCoversNesting(t *testing.T) {
 }
 
 // Each case edits a rule and introduces an error elsewhere in the file. The old rule must
-// stay active only if the edit leaves its text intact.
+// stay active if and only if the edit leaves the rule's text intact.
 func TestClaimsAfterRejectedEdit(t *testing.T) {
 	t.Parallel()
 	const token = `{"k8s.io": {"ns": "batch", "sa": {"name": "run #1"}}}`
@@ -120,22 +120,22 @@ func TestClaimsAfterRejectedEdit(t *testing.T) {
 		claims, from, to string
 		wantKept         bool
 	}{
-		"flow, unchanged":            {flow, "", "", true},
-		"flow, new value":            {flow, "batch", "shop", false},
-		"flow, new parent":           {flow, "k8s.io", "k9s.io", false},
-		"flow, new leaf":             {flow, "batch", "batch, pod: x", false},
-		"flow, emptied":              {flow, "ns: batch", "", false},
-		"block, unchanged":           {block, "", "", true},
-		"block, new comment":         {block, "io:", "io: # pods", true},
-		"block, longer value":        {block, "batch", "batch-v2", false},
-		"block, emptied":             {block, "ns: batch", "", false},
-		"#, unchanged":               {flowWithHash, "", "", true},
-		"#, comment after the rule":  {flowWithHash, "}}", "}} # jobs", true},
-		"#, edited within the value": {flowWithHash, "#1", "#2", false},
-		"#, edited after the value":  {flowWithHash, "batch", "shop", false},
-		"#, commented out":           {flowWithHash, "claims:", "# claims:", false},
-		"# in a block, unchanged":    {blockWithHash, "", "", true},
-		"# in a block, edited":       {blockWithHash, "#1", "#12", false},
+		"flow, unchanged":               {flow, "", "", true},
+		"flow, new value":               {flow, "batch", "shop", false},
+		"flow, new parent":              {flow, "k8s.io", "k9s.io", false},
+		"flow, new leaf":                {flow, "batch", "batch, pod: x", false},
+		"flow, emptied":                 {flow, "ns: batch", "", false},
+		"block, unchanged":              {block, "", "", true},
+		"block, new comment":            {block, "io:", "io: # pods", true},
+		"block, longer value":           {block, "batch", "batch-v2", false},
+		"block, emptied":                {block, "ns: batch", "", false},
+		"# in flow, unchanged":          {flowWithHash, "", "", true},
+		"# in flow, new comment":        {flowWithHash, "}}", "}} # jobs", true},
+		"# in flow, value edited":       {flowWithHash, "#1", "#2", false},
+		"# in flow, later value edited": {flowWithHash, "batch", "shop", false},
+		"# in flow, commented out":      {flowWithHash, "claims:", "# claims:", false},
+		"# in block, unchanged":         {blockWithHash, "", "", true},
+		"# in block, value edited":      {blockWithHash, "#1", "#12", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -171,7 +171,7 @@ func TestKeyEditedAfterHashSign(t *testing.T) {
 				t.Fatal("file was accepted")
 			}
 			if got := credentialsOfA(f.Registry, 200); got != want {
-				t.Errorf("got credentials %q, want %q, after\n%s", got, want, file(seed))
+				t.Errorf("got credentials %q, want %q, after loading\n%s", got, want, file(seed))
 			}
 		}
 	}

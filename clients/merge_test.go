@@ -47,11 +47,11 @@ func TestDirectoryMerge(t *testing.T) {
 	for name, steps := range map[string][]step{
 		"valid changes": {
 			{name: "a file is added", write: files{"c.yml": "clients: [{id: c}]"}, wantClients: "a b c"},
-			{name: "a file loses its clients", write: files{"c.yml": "clients: []"}, wantClients: "a b"},
+			{name: "a file's client list is emptied", write: files{"c.yml": "clients: []"}, wantClients: "a b"},
 			{name: "a file is removed", write: files{"b.YAML": removed}, wantClients: "a"},
 			{name: "unrelated files are ignored", write: files{".d.yaml": invalidFile, "d.yaml~": invalidFile, "README.md": "x"}, wantClients: "a"},
 		},
-		"invalid file keeps its clients": {
+		"an invalid file keeps its previous clients": {
 			{name: "one file is invalid", write: files{"a.yaml": invalidFile}, wantClients: "a b", wantRejected: "a.yaml"},
 			{name: "another file changes", write: files{"b.YAML": "clients: [{id: e}]"}, wantClients: "a e", wantRejected: "a.yaml"},
 			{name: "both files are invalid", write: files{"b.YAML": "clients"}, wantClients: "a e", wantRejected: "a.yaml b.YAML"},
@@ -257,7 +257,7 @@ func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 
-		// The edited file wins, and the other is rejected.
+		// The edited entry wins, and the stale one is rejected.
 		filetest.Write(t, filepath.Join(dir, c.changed), withSecret(newHash))
 		message := fmt.Sprint(f.Reload())
 		if !strings.HasPrefix(message, c.unchanged+":2: ") || !strings.Contains(message, "in "+c.changed) {
@@ -271,7 +271,7 @@ func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 			t.Errorf("%s: leaked secret was accepted, or new secret was rejected", name)
 		}
 
-		// After a restart, both files are rejected.
+		// After a restart, both entries for "orders" are rejected.
 		restarted := newFixture(t, dir)
 		if accepts(restarted, leakedSecret) || accepts(restarted, newSecret) {
 			t.Errorf("%s: a secret was accepted after a restart", name)

@@ -12,8 +12,7 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-// readRings reads the key rings. The keys argument supplies the settings that all rings
-// share.
+// readRings reads the key rings and applies the shared settings in keys to each of them.
 func (l *loader) readRings(root *strictyaml.Map, keys Keys) []lifecycle.RingConfig {
 	noNewViolations := l.doc.Checkpoint()
 	l.rings = root.Maps("rings")
@@ -73,7 +72,7 @@ func algorithm(m *strictyaml.Map) (a signer.Algorithm, rsaBits int) {
 	return a, bits
 }
 
-// checkTransitName rejects the setting identified by key if its value is not a valid
+// checkTransitName rejects the setting identified by key if its value, name, is not a valid
 // transit key name.
 func checkTransitName(m *strictyaml.Map, key, name string) {
 	if !transitname.ValidKey(name) {

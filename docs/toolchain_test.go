@@ -8,9 +8,9 @@ import (
 )
 
 // TestToolchain checks that every module and the Dockerfile use the Go version named in
-// README.md. An older go command downloads the version on go.mod's toolchain line or, if
-// there is no such line, on its go line. If the modules disagreed, Signet and the devstack
-// could be built with different versions.
+// README.md. An older go command downloads the version named by go.mod's toolchain
+// directive or, if there is none, by its go directive. If the modules disagreed, Signet and
+// the devstack could be built with different versions.
 func TestToolchain(t *testing.T) {
 	t.Parallel()
 	readme, err := fs.ReadFile(tree, "README.md")

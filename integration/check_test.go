@@ -74,10 +74,11 @@ func enableDiscardAuditDevice(t *testing.T, vault *integration.Vault) {
 	vault.Must(t, http.MethodPut, "sys/audit/file", map[string]any{"type": "file", "options": map[string]string{"file_path": "discard"}})
 }
 
-// TestVaultCheckIsReadOnly compares all keys before and after a check. The check probes
-// whether the keeper may raise a key's minimum versions, and whether the issuer may compute
-// HMACs of the key derivation labels. Each probe is a request for the nonexistent version
-// 999999999, which Vault must reject with status 400 without changing anything.
+// TestVaultCheckIsReadOnly compares all keys before and after a check. The check sends
+// probes to learn whether the keeper may raise a key's minimum versions, and whether the
+// issuer may compute HMACs of the key derivation labels. Each probe is a request for the
+// nonexistent version 999999999, which Vault must reject with status 400 without changing
+// anything.
 func TestVaultCheckIsReadOnly(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // enables an audit device
@@ -87,7 +88,7 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 	for range 2 {
 		c.write(t, "M/keys/R/rotate", nil)
 	}
-	// Vault rejects any min_available_version until the other two minimums are set. Set
+	// Vault rejects any min_available_version until the two minimums below are set. Set
 	// them so that the nonexistent version is the only reason to reject the probe.
 	c.write(t, "M/keys/R/config", map[string]any{"min_decryption_version": "2", "min_encryption_version": "2"})
 	hs256Key := "M/keys/" + c.hs256Ring
@@ -127,7 +128,7 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 func useAnotherKey(t *testing.T, c *checkFixture, finding string) {
 	t.Helper()
 	if !strings.Contains(finding, "set a different key name under rings") {
-		t.Errorf("the finding does not advise another key name: %s", finding)
+		t.Errorf("the finding does not suggest a different key name: %s", finding)
 	}
 	c.ring += "-2"
 	c.writeConfig(t)
@@ -150,10 +151,9 @@ func keyFaults() []fault {
 	}
 }
 
-// policyFaults returns faults that add permissions to the issuer and keeper policies or
-// remove permissions from them. The regular expressions match the text of
-// deploy/vault/issuer.hcl and deploy/vault/keeper.hcl, as rendered for the fixture's mount
-// and keys.
+// policyFaults returns faults that make the issuer's or keeper's policy grant too much or
+// too little. The regular expressions match the text of deploy/vault/issuer.hcl and
+// deploy/vault/keeper.hcl, as rendered for the fixture's mount and keys.
 func policyFaults() []fault {
 	const issuer, keeper = "signet-issuer", "signet-keeper"
 	// allow adds a rule to a policy.
@@ -254,14 +254,14 @@ func credentialFaults() []fault {
 func useAuditorToken(t *testing.T, c *checkFixture, finding string) {
 	t.Helper()
 	if !strings.Contains(finding, "VAULT_TOKEN") && !strings.Contains(finding, "signet-auditor") {
-		t.Errorf("the finding does not advise another token: %s", finding)
+		t.Errorf("the finding does not suggest a different token: %s", finding)
 	}
 	c.operatorToken = c.vault.NewToken(t, "signet-auditor")
 }
 
 // auditFaults returns faults that disable Vault's audit log or leak secrets into it.
 func auditFaults() []fault {
-	// tune exempts request or response fields from hashing in the audit log.
+	// tune returns a fault injector that exempts fields from hashing in the audit log.
 	tune := func(setting, members string) func(*testing.T, *checkFixture) {
 		return func(t *testing.T, c *checkFixture) {
 			c.write(t, "sys/mounts/"+c.name+"/tune", map[string]any{setting: members})
@@ -413,7 +413,8 @@ func (c *checkFixture) write(t *testing.T, path string, fields map[string]any) {
 
 var quotedCommand = regexp.MustCompile("`([^`]+)`")
 
-// runSuggestedCommands runs the commands in a finding, replacing the placeholder DIR with "new".
+// runSuggestedCommands runs the commands quoted in a finding, with the directory "new" in
+// place of DIR.
 func (c *checkFixture) runSuggestedCommands(t *testing.T, finding string) {
 	t.Helper()
 	commands := quotedCommand.FindAllStringSubmatch(finding, -1)
@@ -426,7 +427,7 @@ func (c *checkFixture) runSuggestedCommands(t *testing.T, finding string) {
 	}
 }
 
-// runCommand runs a signet or vault command. The Vault CLI may not be installed, so vault
+// runCommand runs a signet or vault command. The Vault CLI might not be installed, so vault
 // commands are translated to API calls.
 func (c *checkFixture) runCommand(t *testing.T, words []string) {
 	t.Helper()

@@ -29,7 +29,7 @@ func TestDockerRun(t *testing.T) {
 	compose.up(ctx, t, "vault", "redis")
 	project := compose.command[len(compose.command)-1]
 	t.Cleanup(func() {
-		// Ignore errors, because a failed test may not have created these resources.
+		// Ignore errors, because a failed test might not have created these resources.
 		_ = exec.CommandContext(context.WithoutCancel(ctx), "docker", "rm", "--force", project).Run()
 		_ = exec.CommandContext(context.WithoutCancel(ctx), "docker", "volume", "rm", project).Run()
 	})

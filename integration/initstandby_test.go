@@ -52,7 +52,7 @@ func TestInitThroughLaggingStandby(t *testing.T) {
 			const lockoutThreshold = 5 // Vault's default
 			failedLogins := standby.rejected["invalid role or secret ID"]
 			if failedLogins >= lockoutThreshold || c.lookupLags && failedLogins > 0 {
-				t.Errorf("got %d failed logins", failedLogins)
+				t.Errorf("too many failed logins: %d", failedLogins)
 			}
 		})
 	}
@@ -88,7 +88,7 @@ func newLaggingStandby(t *testing.T, vault *integration.Vault, lookupLags bool) 
 	return s
 }
 
-// peekJSON decodes body into out if it is JSON, and replaces body so that it can be read
+// peekJSON decodes body into out, ignoring errors, and replaces body so that it can be read
 // again.
 func peekJSON(body *io.ReadCloser, out any) {
 	text, _ := io.ReadAll(*body) // a truncated body fails the request later

@@ -5,7 +5,7 @@ import (
 	"signet/signer"
 )
 
-// recordUndelivered records that a signed token never reached the client because of err.
+// recordUndelivered records that err prevented a signed token from reaching the client.
 // Without this record, an auditor would see the signature in Vault's audit log and assume
 // that the token was delivered.
 func (i *Issuer) recordUndelivered(caller *Caller, token signer.Token, err error) {

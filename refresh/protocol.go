@@ -43,11 +43,11 @@ type verdict struct {
 
 var errMalformedResult = errors.New("unexpected script result from Redis")
 
-// evaluate runs protocol.lua on the attempt's token. The "check" mode is read-only,
-// "commit" rotates the token, and "end" revokes the session after a reuse or rollback. The
-// script documents the extra arguments for each mode.
+// evaluate runs protocol.lua on the attempt's token. Mode "check" is read-only, "commit"
+// rotates the token, and "end" revokes the session after a reuse or rollback. The script
+// documents the extra arguments for each mode.
 func (s *Store) evaluate(ctx context.Context, a *Attempt, mode string, extra ...any) (verdict, error) {
-	rollbackUntil := max(0, s.cfg.AcceptRollbackUntil.UnixMilli()) // the zero Time is negative
+	rollbackUntil := max(0, s.cfg.AcceptRollbackUntil.UnixMilli()) // UnixMilli is negative for the zero Time
 	args := append([]any{
 		mode, a.token.generation, a.policy.Grace.Milliseconds(), a.policy.LostAfter.Milliseconds(), rollbackUntil,
 	}, extra...)
@@ -68,8 +68,8 @@ func (s *Store) evaluate(ctx context.Context, a *Attempt, mode string, extra ...
 	}
 	r, ok := parseRecord(reply[2])
 	if !ok || r.revoked {
-		// The script only returns active records. If parseRecord finds the record invalid
-		// or revoked, it cannot be trusted.
+		// The script returns only active records, so a record that turns out to be invalid
+		// or revoked cannot be trusted.
 		v.outcome = outcomeBad
 		return v, nil
 	}

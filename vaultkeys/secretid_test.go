@@ -8,7 +8,7 @@ import (
 	"signet/vaultkeys"
 )
 
-// The alarm is raised when the SecretID expires in less than a week. It clears after the
+// The alarm is raised if the SecretID will expire in less than a week. It clears after the
 // replica logs in with a new SecretID. Each step builds on the previous one.
 func TestSecretIDExpiryAlarm(t *testing.T) {
 	t.Parallel()

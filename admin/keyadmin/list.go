@@ -125,8 +125,8 @@ func (o *Operator) readUsage(ctx context.Context, state *ringState) map[string]r
 	return uses
 }
 
-// entry describes a revoked kid: which revocation lists contain it, and whether any of the
-// given rings still holds its key.
+// entry describes a revoked kid. It shows which revocation lists contain the kid, and
+// whether any of the given rings still holds its key.
 func (r *revokedSet) entry(kid string, states []*ringState) RevokedKID {
 	revocation, inRedis := r.redis[kid]
 	entry := RevokedKID{KID: kid, Ring: revocation.Ring, Version: revocation.Version, At: Timestamp{revocation.At}}
@@ -232,8 +232,8 @@ type RevokedKID struct {
 	// ListedBy is the ring in which Vault still lists the key, if any. The revocation
 	// should have deleted the key, so replicas raise an alarm if it is still listed.
 	ListedBy string `json:"still_listed_by,omitempty"`
-	// Untrimmed indicates that Vault still stores the version even though it no longer
-	// lists it. Lowering min_decryption_version would make the version usable for
-	// verification again.
+	// Untrimmed indicates that the version is no longer listed but is still stored in
+	// Vault. Lowering min_decryption_version would make the version usable for verification
+	// again.
 	Untrimmed bool `json:"-"`
 }

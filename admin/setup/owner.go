@@ -23,11 +23,10 @@ const (
 
 // worldAccessible reports whether the service would have the given permission on an
 // absolute path, regardless of the user that it runs as. This is the case if all users have
-// that permission, all users can search every ancestor directory, and no ancestor is listed
-// in hiddenDirs.
+// that permission, all users can search every ancestor directory, and neither the path nor
+// an ancestor is listed in hiddenDirs.
 //
-// The check stops when it reaches base, which is a directory that the service must be able
-// to access in any case.
+// The check stops at base, a directory that the service must be able to access anyway.
 func worldAccessible(permission fs.FileMode, path, base string) bool {
 	for path != base && path != "/" {
 		info, err := os.Stat(path)

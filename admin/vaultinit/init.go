@@ -31,7 +31,7 @@ const DefaultMount = "transit"
 
 // Config configures [Run].
 type Config struct {
-	// Conn is the operator's connection to Vault. If it is nil, Run instead prints a script
+	// Conn is the operator's connection to Vault. If it is nil, Run only prints a script
 	// that another team can run to prepare Vault for first use.
 	Conn secretid.Vault
 	// Out receives the report. It is required.
@@ -63,9 +63,10 @@ type Config struct {
 	// NewKeys allows Run to create keys at Mount even though the deployment already has
 	// keys in another transit engine. The old paths are removed from the policies.
 	NewKeys bool
-	// Fresh indicates that the configuration was just written. If its keys already exist in
-	// Vault, they may belong to another deployment. Run then fails if an existing SecretID
-	// records an issuer other than IssuerURL, and prints a warning otherwise.
+	// Fresh indicates that the configuration file was just generated. If the keys that it
+	// names already exist in Vault, they may belong to another deployment. Run then fails
+	// if an existing SecretID records an issuer other than IssuerURL, and prints a warning
+	// otherwise.
 	Fresh bool
 
 	// The following fields describe the credentials to write on this host.
@@ -117,8 +118,8 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// validate checks that the configuration is valid. In particular, names must not contain
-// characters that have a special meaning in a policy's HCL.
+// validate checks the configuration. In particular, names must not contain characters that
+// have a special meaning in a policy's HCL.
 func (c *Config) validate() error {
 	if c.CredentialsDir != "" && filepath.Clean(c.CredentialsDir) == filepath.Clean(c.KeeperCredentialsDir) {
 		return errors.New("the issuer and the keeper need separate credentials directories, because anyone who can read both sets of credentials can sign tokens as well as rotate keys")

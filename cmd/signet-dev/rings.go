@@ -16,7 +16,7 @@ import (
 type ring struct {
 	name      string
 	algorithm signer.Algorithm
-	rsaBits   int // zero selects the same default as in signet.yaml
+	rsaBits   int // if zero, the signet.yaml default applies
 }
 
 // keyType returns the ring's transit key type, or "" if the algorithm is unknown.

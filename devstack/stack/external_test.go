@@ -9,9 +9,9 @@ import (
 	"signet/devstack/stack"
 )
 
-// TestFindVault checks that the stack runs the vault binary that is on the PATH, and
-// reports the binary's exit status and output if it fails. The tests in package integration
-// use a real Vault.
+// TestFindVault checks that the stack runs the vault binary on the PATH and, if the binary
+// fails, reports its exit status and output. The tests in package integration use a real
+// Vault.
 func TestFindVault(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)

@@ -71,8 +71,8 @@ func (n *node) acceptsWrites(t *testing.T, key string) bool {
 }
 
 // confirmWrite writes to key, waits for the given number of replicas to confirm the write,
-// and returns the time just before it was sent. Because replication is ordered, those
-// replicas also have every write that was acknowledged before that time.
+// and returns the time just before the write was sent. Because replication is ordered,
+// those replicas also have every write that was acknowledged before that time.
 func (n *node) confirmWrite(t *testing.T, key string, replicas int) (before time.Time) {
 	t.Helper()
 	integration.Eventually(t, 30*time.Second, n.name+"'s replicas confirm a write", func() bool {

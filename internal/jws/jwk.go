@@ -63,7 +63,7 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 	if members.Use == "jwt-svid" { // SPIFFE's name for "sig"
 		members.Use = "sig"
 	}
-	if members.Algorithm == members.Type { // Gluu uses this to allow any algorithm for the key type
+	if members.Algorithm == members.Type { // Gluu's way to allow any algorithm for the key type
 		members.Algorithm = ""
 	}
 	certificateSHA1 := decodeThumbprint(members.CertificateSHA1, 20)
@@ -76,7 +76,7 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 		return jose.JSONWebKey{}, errUnusableKey
 	}
 	if _, isEd25519 := key.Key.(ed25519.PublicKey); isEd25519 {
-		// The key may specify EdDSA while its tokens use Ed25519, or vice versa.
+		// The key's alg may be EdDSA while its tokens' alg is Ed25519, or vice versa.
 		key.Algorithm = ""
 	}
 	key.CertificateThumbprintSHA1, key.CertificateThumbprintSHA256 = certificateSHA1, certificateSHA256

@@ -55,9 +55,9 @@ func writeBuffered(f io.Writer, write func(io.Writer) error) error {
 	return out.Flush()
 }
 
-// WithReadOnlyHint adds advice to err if it shows that path is on a read-only file system.
-// Operators can run into this because the packaged systemd units can write only under
-// /var/lib/signet and /var/log/signet.
+// WithReadOnlyHint adds advice to err if err indicates that path is on a read-only file
+// system. Operators can run into this because the packaged systemd units can write only
+// under /var/lib/signet and /var/log/signet.
 func WithReadOnlyHint(path string, err error) error {
 	if !errors.Is(err, syscall.EROFS) {
 		return err

@@ -12,8 +12,8 @@ import (
 	"signet/vaultkeys/keeper"
 )
 
-// WarnIfAbsent warns only if no keeper has been running for a full minute. It does not warn
-// if a keeper starts after 50 seconds or if Redis requests fail.
+// WarnIfAbsent warns only after a full minute without a keeper. It does not warn if a
+// keeper starts after 50 seconds or if Redis requests fail.
 func TestWarnIfAbsent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -35,9 +35,9 @@ func (s *search) readNotice(line []byte) {
 	}
 }
 
-// originRanks assigns a priority to each JSON member that can name a line's origin. The member
-// with the lowest rank is the most specific and takes precedence. For example, the
-// container name is preferred to the systemd unit, which may be just docker.service.
+// originRanks ranks the JSON members that can name a line's origin. The member with the
+// lowest number is the most specific and takes precedence. For example, the container name
+// is preferred to the systemd unit, which may be just docker.service.
 var originRanks = map[string]int{
 	"CONTAINER_NAME": 1, "container_name": 1,
 	"_SYSTEMD_UNIT": 2, "unit": 2,

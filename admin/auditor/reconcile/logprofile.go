@@ -83,12 +83,12 @@ type logFile struct {
 	mounts map[string]bool // accessors of the mounts at Signet's path
 
 	// first and last are the line numbers of the first and last entries in the audit
-	// period. end is the number of the next line that is dated after the period. Each field
+	// period. end is the first subsequent line that is dated after the period. Each field
 	// is zero if there is no such line.
 	first, last, end int
 
-	// Entries are read in time order. forwards and backwards count how often the line
-	// number increased or decreased from the previous entry, which shows whether a log
+	// Entries are read in time order. The fields forwards and backwards count how often the
+	// line number increased or decreased from the previous entry, which shows whether a log
 	// store reordered the lines.
 	previous, forwards, backwards int
 

@@ -48,7 +48,7 @@ func comparisonClause(r *report.Report) clause {
 	return clause{"the issuance records were not compared with Vault's audit log", "warn"}
 }
 
-// listConcerns returns a clause for everything that needs attention, starting with key
+// listConcerns returns a clause for each issue that needs attention, starting with key
 // exposure. Each clause has the class "warn" or "bad".
 func listConcerns(r *report.Report) (all []clause) {
 	add := func(applies bool, text, class string) {

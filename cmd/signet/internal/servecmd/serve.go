@@ -73,8 +73,8 @@ code 3 if there are any. In a CI pipeline that has no secrets, add --without-sec
 	return cmd
 }
 
-// logFlushInterval is the maximum time that request log lines are buffered so that they can
-// be written in batches.
+// logFlushInterval is the longest that an access log line is buffered. Buffering allows the
+// lines to be written in batches.
 const logFlushInterval = 10 * time.Millisecond
 
 // newLogger returns a buffered JSON logger. The caller must call flush before exiting.

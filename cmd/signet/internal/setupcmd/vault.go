@@ -49,7 +49,7 @@ func newVaultInitCommand() *cobra.Command {
 
 If the deployment has a name other than signet, that name is used as the prefix for the
 policies, the roles and the MAC key. The command is safe to run at any time. It leaves
-correct settings and key versions unchanged, and never deletes anything.
+key versions and correct settings unchanged, and never deletes anything.
 
 For each key under jwts, the command prints the public key in PEM and JWK format, so that
 you can give it to the service that verifies those JWTs. For a key with "imported: true",
@@ -155,9 +155,9 @@ func setWorkload(l *vaultinit.Login, boundTo string, a *config.Auth) error {
 	return nil
 }
 
-// vaultInit implements `signet vault init`. Except in a dry run, it writes an audit record
-// of the attempt. A dry run prints a script instead of a plan if the operator has no Vault
-// token, if Vault denies access, or if Vault is unavailable.
+// vaultInit implements `signet vault init`. Unless this is a dry run or the connection
+// fails, it writes an audit record. A dry run prints a script instead of a plan if the
+// operator has no Vault token, if Vault denies access, or if Vault is unavailable.
 func vaultInit(login *cli.OperatorLogin, o vaultinit.Config, wait time.Duration) error {
 	ctx := login.Cmd.Context()
 	o.Out = login.Cmd.OutOrStdout()

@@ -112,9 +112,9 @@ func (r *appRole) wrap(cmd *cobra.Command, host string) error {
 	return nil
 }
 
-// revokeUnused revokes a new SecretID that could not be delivered, and returns the original
-// error, cause. If the revocation also fails, the returned error includes the accessor so
-// that the user can revoke the SecretID manually.
+// revokeUnused revokes a new SecretID that could not be delivered, and returns cause. If
+// the revocation also fails, the returned error includes the accessor so that the user can
+// revoke the SecretID manually.
 func (r *appRole) revokeUnused(ctx context.Context, cause error, accessor string) error {
 	if err := secretid.Destroy(ctx, r.login.Conn, r.path, accessor); err != nil {
 		return fmt.Errorf("%w; the new SecretID with accessor %s could not be revoked and is still valid: %w", cause, accessor, err)
