@@ -36,7 +36,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if c.Issuer == "" || len(c.Rings) == 0 || c.Vault.Auth.Method == "" {
-			t.Fatalf("accepted without an issuer, ring or auth method: %+v", c)
+			t.Fatalf("accepted a configuration without an issuer, ring or auth method: %+v", c)
 		}
 		if maxTTL := c.Rings[0].Policy.MaxTTL; c.Tokens.TTL > maxTTL {
 			t.Fatalf("accepted ttl %s, which exceeds max_ttl %s", c.Tokens.TTL, maxTTL)

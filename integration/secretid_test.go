@@ -16,9 +16,9 @@ import (
 	"signet/testutil/filetest"
 )
 
-// customMounts is a test fixture that consists of a Vault server, with transit and AppRole
-// mounted at non-default paths, and a matching signet.yaml. The configured Vault address
-// has a trailing slash, which Signet must accept just as the Vault CLI does.
+// customMounts is a test fixture: a Vault server with transit and AppRole mounted at
+// non-default paths, and a matching signet.yaml. The configured Vault address has a
+// trailing slash, which Signet must accept just as the Vault CLI does.
 type customMounts struct {
 	vault *integration.Vault
 	dir   string // holds signet.yaml and this host's credentials/
@@ -29,7 +29,7 @@ type customMounts struct {
 // Redis address is a dummy, because the commands under test do not use Redis.
 func newCustomMounts(t *testing.T) *customMounts {
 	t.Helper()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
+	integration.OnlyOn(t, integration.Process, integration.Docker) // the default role and policy names would collide on a shared Vault
 	m := &customMounts{vault: integration.NewVault(t), dir: t.TempDir()}
 	m.vault.EnableAudit(t) // otherwise "signet vault check" reports a finding
 	// Adapt operator.hcl to the custom paths.
@@ -116,7 +116,7 @@ func TestSecretIDs(t *testing.T) {
 		t.Error("the file does not contain a new, valid SecretID")
 	}
 
-	// The command that `new` prints revokes the old SecretID and its tokens.
+	// `new` prints a command that revokes the old SecretID and its tokens.
 	oldAccessor := regexp.MustCompile(`--accessor (\S+)`).FindStringSubmatch(result.Output())
 	if oldAccessor == nil {
 		t.Fatalf("output has no command to revoke the old SecretID:\n%s", result.Output())
@@ -199,7 +199,7 @@ func TestTransitMountChange(t *testing.T) {
 	}
 }
 
-// countSecretIDs returns the number of SecretIDs that the issuer role has.
+// countSecretIDs returns the number of SecretIDs that the signet-issuer role has.
 func (m *customMounts) countSecretIDs(t *testing.T) int {
 	t.Helper()
 	out := m.secretID(t, "list", "-o", "json").Want(t, 0).Stdout

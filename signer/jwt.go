@@ -12,8 +12,8 @@ import (
 	"signet/audit"
 )
 
-// A Profile describes a JWT that a client uses to authenticate to a third-party service,
-// such as GitHub, and the key that signs it. See docs/configuration.md#jwts.
+// A Profile describes a JWT with which a client authenticates to a third-party service,
+// such as GitHub. It also names the signing key. See docs/configuration.md#jwts.
 type Profile struct {
 	// Name identifies the profile in client requests.
 	Name string
@@ -29,7 +29,7 @@ type Profile struct {
 	RSABits   int
 	// TTL is the lifetime of the JWT, measured from the time of signing.
 	TTL time.Duration
-	// KID is the kid parameter in Header, if there is one.
+	// KID is the value of the kid parameter in Header, if present.
 	KID string
 	// Header and Claims are non-empty JSON objects. SignProfile adds alg to the header. It
 	// also adds iat, exp and jti to the claims.

@@ -69,14 +69,14 @@ func TestForOtherHost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Key files are skipped if they are missing or outside the directory.
+	// Client key files are skipped if they are missing or outside the directory.
 	keyFiles := []string{dir + "/keys/a.pem", root + "/pki/platform.pem", dir + "/keys/missing.pem"}
 	files, err := setup.ForOtherHost(cfg, cfg.Vault.Auth, text, keyFiles)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	// Parse the result as if the other host's configuration directory were /there.
+	// Parse the result as if the other host's configuration directory were "/there".
 	other, err := config.Parse("/there/signet.yaml", files["signet.yaml"])
 	if err != nil {
 		t.Fatalf("%v\n%s", err, files["signet.yaml"])

@@ -30,7 +30,7 @@ func TestDryRunShowsChanges(t *testing.T) {
 		t.Errorf("empty Vault: got %v, want %v", err, vaultinit.ErrIncomplete)
 	}
 
-	// After a real run, no policy heading is printed.
+	// After a real run, a dry run prints no policy heading.
 	mustRun(t, f, nil)
 	if out, err := dryRun(nil); err != nil || strings.Contains(out, "policy signet-issuer -") {
 		t.Errorf("prepared Vault: got %v, want no error and no policy diff:\n%s", err, out)

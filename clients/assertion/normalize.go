@@ -27,7 +27,7 @@ func parseExternal(rawToken string) (*jws.Token, error) {
 
 // normalizeClaims converts claims to their standard types and drops malformed optional ones.
 func normalizeClaims(claims []strictjson.Member) (normalized []strictjson.Member) {
-	for _, m := range strictjson.WithoutNulls(claims) { // typed languages emit null for unset fields
+	for _, m := range strictjson.WithoutNulls(claims) { // issuers written in typed languages emit null for unset fields
 		usable := true
 		switch m.Name {
 		case "exp", "iat":

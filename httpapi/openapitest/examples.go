@@ -82,8 +82,8 @@ func exampleNames(operation *openapi3.Operation) map[string]bool {
 }
 
 // value returns the value of the named example, or nil if it does not exist. It also
-// applies the example's x-client, x-bearer and x-status extensions to ex. The x-status
-// extension selects the expected response when the operation has several without a body.
+// applies the example's x-client, x-bearer and x-status extensions to ex. If the operation
+// has several responses without a body, x-status selects the expected one.
 func (ex *Example) value(examples openapi3.Examples, name string) any {
 	example := examples[name]
 	if example == nil {
@@ -157,8 +157,8 @@ func encodeForm(form map[string]any) string {
 }
 
 // findResponse sets the expected response to the one that has an example with the given
-// name. If no response has such an example, it falls back to the response without a body,
-// since that response cannot have examples.
+// name. If no response has such an example, findResponse falls back to the response without
+// a body, since that response cannot have examples.
 func (ex *Example) findResponse(operation *openapi3.Operation, name string) {
 	for status, response := range operation.Responses.Map() {
 		if len(response.Value.Content) == 0 && ex.schema == nil && ex.status == 0 {

@@ -25,8 +25,8 @@ type PauseDetector struct {
 
 const (
 	minPause = 2 * time.Second
-	// resumeWindow is how long after a pause RecentlyResumed reports true. It is longer
-	// than it takes to drain the stale requests.
+	// resumeWindow is how long RecentlyResumed reports true after a pause. Draining the
+	// stale requests takes less time than this.
 	resumeWindow = 5 * time.Second
 )
 
@@ -51,7 +51,7 @@ func (d *PauseDetector) RecentlyResumed() bool {
 	defer d.mu.Unlock()
 	now := d.now()
 	// Check for a pause on every call, because a request can arrive before Run has noticed
-	// it.
+	// the pause.
 	if !d.lastSeen.IsZero() && wait.Elapsed(d.lastSeen, now) >= minPause {
 		d.resumedAt = now
 		if d.OnResume != nil {

@@ -152,7 +152,7 @@ func TestParse(t *testing.T) {
 }
 
 // Parse rejects any token that is not in canonical compact serialization. It also rejects
-// headers that change the token's meaning.
+// header parameters that change the token's meaning.
 func TestParseRejects(t *testing.T) {
 	t.Parallel()
 	withHeader := func(text string) string { return encode(text) + "." + encode(claims) + "." + sig }
@@ -173,7 +173,7 @@ func TestParseRejects(t *testing.T) {
 		"compressed":            withHeader(`{"alg":"RS256","zip":"DEF"}`),
 		"uppercase header name": withHeader(`{"alg":"RS256","ALG":"none"}`),
 		"alg null":              withHeader(`{"alg":null}`),
-		"duplicate header":      withHeader(`{"alg":"RS256","alg":"none"}`),
+		"duplicate header name": withHeader(`{"alg":"RS256","alg":"none"}`),
 		"duplicate claim":       withClaims(`{"sub":"a","\u0073ub":"b"}`),
 		"lone surrogate":        withClaims(`{"sub":"\ud800"}`),
 		"not UTF-8":             withClaims("{\"sub\":\"\xff\"}"),

@@ -195,7 +195,7 @@ func TestUnresponsiveNode(t *testing.T) {
 			blockedCallers.Go(func() {
 				cmd := redis.NewStringCmd(ctx, "get", key)
 				if err := c.Process(ctx, cmd); err != nil {
-					return // timed out, as expected
+					return // ctx is done, as expected
 				}
 				if err := cmd.Err(); err == nil || errors.Is(err, redis.Nil) { // redis.Nil is also a response
 					t.Errorf("the suspended node responded: %v", err)

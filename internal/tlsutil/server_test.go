@@ -13,8 +13,8 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// Handshakes always get the last valid pair, and reload failures are logged once per cause
-// rather than per handshake.
+// Handshakes always use the last valid certificate and key. Reload failures are logged once
+// per cause rather than per handshake.
 func TestCertificateReload(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -43,7 +43,7 @@ func TestCertificateReload(t *testing.T) {
 			t.Errorf("got certificate for %s, want %s", got.Leaf.Subject.CommonName, name)
 		}
 	}
-	// wantNameWhenDue is like wantName, but first forces a reload to be due.
+	// wantNameWhenDue is like wantName, but it first makes a reload due.
 	wantNameWhenDue := func(name string) {
 		t.Helper()
 		c.nextReload.Store(0)
@@ -80,7 +80,7 @@ func TestCertificateReload(t *testing.T) {
 	filetest.Write(t, keyFile, key1)
 	wantNameWhenDue("one.example.com")
 
-	// The clock is set back by an hour, and the certificate is renewed soon after.
+	// Simulate a renewal soon after the clock was set back by an hour.
 	filetest.Write(t, certFile, cert2)
 	filetest.Write(t, keyFile, key2)
 	c.nextReload.Store(time.Now().Add(time.Hour).UnixNano())

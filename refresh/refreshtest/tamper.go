@@ -51,7 +51,7 @@ func tamperedBytes(f *fixture) {
 			case !errors.Is(err, refresh.ErrInvalid):
 				f.t.Fatalf("byte %d changed: got %v, want ErrInvalid", i, err)
 			case i >= mac:
-				// The cause is predictable only for changes to the MAC and the body. A
+				// The cause is predictable only for changes to the MAC or the body. A
 				// changed key version, for example, may be mistaken for a retired version.
 				f.wantCause(err, refresh.CauseTampered)
 				f.wantEvents(refresh.EventTampered)
@@ -95,9 +95,9 @@ func tamperingBeforeEachStep(f *fixture) {
 	}
 }
 
-// recordHeader returns a record header whose absolute expiry is far in the future (its
-// first byte is 2). firstBytes is the header's two leading bytes, which hold the format and
-// status. idleExpiry is the first byte of the idle expiry.
+// recordHeader returns a record header whose absolute expiry is far in the future (the
+// timestamp's first byte is 2). firstBytes is the header's two leading bytes, which hold
+// the format and status. idleExpiry is the first byte of the idle expiry.
 func recordHeader(firstBytes, idleExpiry string) string {
 	const (
 		generation, version = "\x00\x00\x00\x01", "\x00\x01" // version is the MAC key version

@@ -60,8 +60,8 @@ func (c *Certificate) Issue(tb testing.TB, san string, changes ...func(*x509.Cer
 	return create(tb, c, template, changes...)
 }
 
-// ExpiresIn returns an option for Issue or Intermediate that makes the certificate expire
-// after d. A negative d produces an expired certificate.
+// ExpiresIn returns a template change, for use with Issue or Intermediate, that makes the
+// certificate expire after d. A negative d produces an expired certificate.
 func ExpiresIn(d time.Duration) func(*x509.Certificate) {
 	return func(c *x509.Certificate) { c.NotAfter = time.Now().Add(d) }
 }

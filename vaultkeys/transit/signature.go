@@ -90,9 +90,9 @@ type verifyRequest struct {
 // VerifyHMAC reports whether mac is the HMAC of input under the given version of the HS256
 // key at path (see [Paths.Verify]). Vault can verify with any version at or above
 // min_decryption_version, including versions that can no longer sign
-// (https://developer.hashicorp.com/vault/api-docs/secret/transit#verify-signed-data). For
-// any other version, VerifyHMAC returns false. An error means that validity could not be
-// determined.
+// (https://developer.hashicorp.com/vault/api-docs/secret/transit#verify-signed-data). For a
+// retired or nonexistent version, VerifyHMAC returns false. An error means that validity
+// could not be determined.
 func VerifyHMAC(ctx context.Context, v ReadWriter, path string, version int, input, mac []byte) (bool, error) {
 	in := verifyRequest{
 		Input:         input,

@@ -14,7 +14,7 @@ import (
 )
 
 // A Conn reads its SecretID's expiry from the login response and retains it after logins
-// start failing. Logging in within a week of the expiry causes an alarm to be logged.
+// start failing. A login within a week of the expiry logs an alarm.
 func TestSecretIDExpiry(t *testing.T) {
 	const day = 24 * time.Hour
 	for name, c := range map[string]struct {

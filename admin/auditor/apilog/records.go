@@ -8,7 +8,7 @@ import (
 )
 
 // A record is the part of a log entry that describes one request. Usually it is the whole
-// entry. However, log stores can export many requests as one list, so if several elements
+// entry. However, a log store may export many requests as one list, so if several elements
 // of a list contain tokens, each of those elements is a separate record.
 type record struct {
 	text   []byte
@@ -94,14 +94,14 @@ func preferUnqualified(fields []*field) []*field {
 // kid are paired with the jti fields in order.
 //
 // A token with a foreign kid (one that is not Signet's) is exempt from the audit.
-// Therefore, if one of Signet's key IDs appears anywhere else in the record, it replaces
-// any kid that is foreign or missing.
+// Therefore, if one of Signet's key IDs appears anywhere else in the record, that ID
+// replaces any kid that is foreign or missing.
 func (r *record) kidsFor(jtis []*field, ownKIDs map[string]bool) [][]byte {
 	kids, unpaired := make([][]byte, len(jtis)), len(r.fields[ownKID])
 	if kidFields := preferUnqualified(r.fields[kidField]); len(kidFields) == len(jtis) {
 		for i, kid := range kidFields {
 			if kid.layer != jtis[i].layer && kid.layer.depth >= jtis[i].layer.depth {
-				continue // inside an unrelated string, which the API's caller may control
+				continue // the kid is inside an unrelated string, which the API's caller may control
 			}
 			if kids[i] = kid.value; ownKIDs[string(kid.value)] {
 				unpaired--

@@ -32,8 +32,8 @@ func (rs *replicas) evaluateChains() {
 	}
 }
 
-// evaluateNames compares the replicas that wrote records with [Config.Replicas]. A mismatch does
-// not indicate misuse, because a replica may be new or may not have run.
+// evaluateNames compares the replicas that wrote records with [Config.Replicas]. A mismatch
+// does not prove misuse, because a replica may be new or may not have run.
 func (rs *replicas) evaluateNames() {
 	active := rs.activeNames()
 	if rs.cfg.Replicas == nil {

@@ -17,7 +17,7 @@ type OwnRole struct {
 }
 
 // OwnRolesOf returns Signet's roles: the roles in cfg, the roles that `signet vault init`
-// creates, and any extra roles that the auditor names.
+// creates, and any extra roles that the auditor specifies.
 //
 // If cfg specifies only a Vault token, then another program, such as Vault Agent,
 // authenticates on Signet's behalf with an unknown role. In that case OwnRolesOf returns
@@ -43,7 +43,7 @@ func OwnRolesOf(cfg *config.Config, initRoles []vaultinit.Role, extraRoles []str
 		add(name, "")
 	}
 	for _, role := range initRoles {
-		if role.Path == "" { // another process may use a role of this name
+		if role.Path == "" { // init creates no role, but another program may use one with this name
 			add(role.Name, "")
 			continue
 		}
@@ -58,8 +58,8 @@ func methodOf(role vaultinit.Role) string {
 	return strings.TrimPrefix(path.Dir(path.Dir(role.Path)), "auth/")
 }
 
-// otherRolesOf returns the [Config.OtherRoles] for the principal's auth method, or nil if the
-// principal used none of them.
+// otherRolesOf returns the [Config.OtherRoles] for the principal's auth method, or nil if
+// the principal's role is not among them.
 func (c *Config) otherRolesOf(principal *vaultlog.Principal) []vaultinit.Role {
 	roles := slices.DeleteFunc(slices.Clone(c.OtherRoles), func(role vaultinit.Role) bool { return !principal.MatchesAuthMethod(methodOf(role)) })
 	if !slices.ContainsFunc(roles, func(role vaultinit.Role) bool { return strings.EqualFold(role.Name, principal.Role) }) {

@@ -36,11 +36,11 @@ type Record struct {
 	RequestID  logscan.Text  `json:"request_id"`
 	Outcome    audit.Outcome `json:"outcome"`
 	// Outcomes is set in an [audit.EventBatch] record and has one entry for each intent
-	// record in the batch. It is nil if all of them had the same result, which is then in
-	// Outcome.
+	// record in the batch. It is nil if they all had the same result, in which case Outcome
+	// holds that result.
 	Outcomes []audit.Outcome `json:"outcomes"`
 	// Torn is set in a start record if the process found a partially written record at the
-	// end of its file. It is the length of that partial record in bytes.
+	// end of its file. Torn is the length of that partial record in bytes.
 	Torn int `json:"torn"`
 	// Fingerprint is set in an [audit.EventClients] record. It identifies the client
 	// configuration that is in effect from then on.
@@ -102,8 +102,8 @@ func (r *Record) decodePrev() (ok bool) {
 // Full decodes all members of the record.
 func (r *Record) Full() (audit.Record, error) { return decode(r.Text) }
 
-// canonicalHash hashes the record as this version of Signet would encode it. If the record is
-// invalid, it hashes the text unchanged.
+// canonicalHash hashes the record as this version of Signet would encode it. If the record
+// is invalid, canonicalHash hashes the text as is.
 func canonicalHash(text []byte) audit.Hash {
 	full, err := decode(text)
 	if err != nil {

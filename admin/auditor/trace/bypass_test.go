@@ -19,8 +19,8 @@ import (
 )
 
 // The token was issued at noon, but its signature is not in the audit log. The report must
-// list the requests that could have allowed signing without a log entry. A request made
-// after noon qualifies only if it enabled an audit device.
+// list the requests that could have made it possible to sign without leaving a log entry. A
+// request made after noon is listed only if it enabled an audit device.
 func TestBypasses(t *testing.T) {
 	beforeToken, afterToken := noon.Add(-time.Minute), noon.Add(time.Hour)
 	for name, c := range map[string]struct {

@@ -68,8 +68,8 @@ func containsAny(line []byte, substrings [][]byte) bool {
 	return slices.ContainsFunc(substrings, func(text []byte) bool { return bytes.Contains(line, text) })
 }
 
-// Prefixes of a hashed input and a hashed reference. Each is listed as Vault writes it and
-// as log shippers reformat it.
+// Prefixes of a hashed input and a hashed reference, in both Vault's format and the one
+// that log shippers produce.
 var (
 	hashedInput     = [][]byte{[]byte(`"input":"hmac-`), []byte(`"input": "hmac-`)}
 	hashedReference = [][]byte{[]byte(`"reference":"hmac-`), []byte(`"reference": "hmac-`)}
@@ -146,8 +146,8 @@ func (s *logSearch) processEntry(ctx context.Context, e *vaultlog.Entry) error {
 	return nil
 }
 
-// add records a signature for the given search value. It ignores duplicates that were
-// logged by another audit device.
+// add records a signature for the given search value, unless the signature is a duplicate
+// from another audit device.
 func (s *logSearch) add(value string, sig Signature) {
 	isCopy := func(other Signature) bool {
 		return other.RequestID == sig.RequestID && other.Item == sig.Item && other.Result == sig.Result
@@ -177,12 +177,12 @@ func (s *logSearch) signatureOf(e *vaultlog.Entry, i int, foundBy string) Signat
 	}
 }
 
-// outsideReason explains why the request in e must have come from outside Signet, based on
-// the policies of the requester's Vault token. It returns "" if Signet may have made the
+// outsideReason uses the policies of the requester's Vault token to explain why the request
+// in e must have come from outside Signet. It returns "" if Signet may have made the
 // request.
 func (s *logSearch) outsideReason(e *vaultlog.Entry) string {
 	fromSignet := e.HasSignetPolicy
-	if !s.nameKnown { // unknown deployment name, so match any deployment's policies by suffix
+	if !s.nameKnown { // match any deployment's policies by suffix
 		fromSignet = slices.ContainsFunc(e.Policies, func(policy string) bool {
 			return strings.HasSuffix(policy, deployment.Name("").Issuer()) || strings.HasSuffix(policy, deployment.Name("").Keeper())
 		})

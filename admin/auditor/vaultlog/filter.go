@@ -13,8 +13,8 @@ import (
 type Filter struct {
 	// Mount is Signet's transit mount. The default is "transit". A request to this mount
 	// matches if it names one of the keys in Keys, or if it does not name a key at all. A
-	// request for another key or transit mount matches only if it imports a key, restores a
-	// key or signs, because that key could be a copy of a Signet key.
+	// request for another key or transit mount matches only if it imports, restores or
+	// signs with a key, because that key could be a copy of a Signet key.
 	Mount string
 	Keys  []string // nil selects all keys
 	// Namespace is Signet's Vault Enterprise namespace, or empty for the root namespace.
@@ -29,7 +29,7 @@ type Filter struct {
 
 // keyPosition maps each transit verb to the number of path segments between the verb and
 // the key name. For example, the number is 0 for sign/KEY and 1 for export/signing-key/KEY.
-// Requests with any other verb always match the filter. See
+// On Signet's mount, requests with any other verb always match the filter. See
 // https://developer.hashicorp.com/vault/api-docs/secret/transit.
 var keyPosition = map[string]int{
 	"keys": 0, "sign": 0, "verify": 0, "hmac": 0, "encrypt": 0, "decrypt": 0, "rewrap": 0, "backup": 0, "restore": 0,
@@ -50,7 +50,7 @@ const rootPolicy = "root"
 // A matcher is a normalized Filter.
 type matcher struct {
 	Filter                           // Mount ends in a slash; Namespace has its slashes trimmed
-	systemPaths    []string          // also includes the paths of the deployment's policies
+	systemPaths    []string          // the package-level list plus the deployment's policy paths
 	rolePaths      []string          // substrings of the deployment's role paths
 	signetPolicies []string          // policies that grant use of Signet's keys
 	roleTitles     map[string]string // maps a role to a title such as "the issuer"
@@ -70,8 +70,8 @@ func newMatcher(filter Filter) *matcher {
 	}
 }
 
-// classify reports whether e matches the filter. It also fills in the parts of e's path and
-// the title of its role.
+// classify reports whether e matches the filter. It also sets e's path components and role
+// title.
 func (m *matcher) classify(e *Entry) bool {
 	hasSignetPolicy := func(policies []string) bool {
 		return slices.ContainsFunc(policies, func(policy string) bool { return slices.Contains(m.signetPolicies, policy) })

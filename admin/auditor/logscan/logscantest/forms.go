@@ -19,7 +19,7 @@ type Form struct {
 	Name string
 	// Convert converts a plain log to this form. If chained is true, the log is
 	// hash-chained, as issuance records are, and Convert preserves each record's bytes.
-	// Otherwise it may reorder JSON members.
+	// Otherwise Convert may reorder JSON members.
 	Convert func(log []byte, chained bool) []byte
 }
 
@@ -188,9 +188,9 @@ var Forms = []Form{
 	{"NUL tail", func(log []byte, _ bool) []byte { return append(bytes.Clone(log), make([]byte, 3000)...) }},
 }
 
-// convertLines calls appendLine for each line of log and returns the accumulated output. It
-// passes the line without its newline, along with a timestamp in the format that container
-// runtimes use.
+// convertLines calls appendLine for each line of log and returns the accumulated output.
+// appendLine receives the line without its newline, and a timestamp in the format that
+// container runtimes use.
 func convertLines(log []byte, appendLine func(b []byte, line []byte, timestamp string) []byte) (out []byte) {
 	for line := range bytes.Lines(log) {
 		out = appendLine(out, bytes.TrimSuffix(line, []byte{'\n'}), "2026-11-27T12:00:00.000000001Z")

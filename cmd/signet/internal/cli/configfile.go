@@ -52,8 +52,8 @@ func applyDefaultConfig(cmd *cobra.Command) error {
 }
 
 // defaultConfig returns InstalledConfig if that file exists and LocalConfig does not.
-// Otherwise, it returns LocalConfig. An InstalledConfig that exists but is unreadable is
-// still returned, so that the command reports the error.
+// Otherwise, it returns LocalConfig. An unreadable InstalledConfig counts as existing, so
+// that the command reports the error.
 func defaultConfig() string {
 	if IsMissing(LocalConfig) && !IsMissing(InstalledConfig) {
 		return InstalledConfig
