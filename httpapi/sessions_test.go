@@ -111,7 +111,7 @@ func TestSessionsRejections(t *testing.T) {
 	}
 	withBody := s.as("admin", request(http.MethodDelete, "/v1/sessions?subject=x", "client=login"))
 	s.wantError(s.send(withBody), http.StatusBadRequest, "invalid_request")
-	// Authentication is checked before the query.
+	// The client is authenticated before the query is validated.
 	s.wantError(s.send(request(http.MethodGet, "/v1/sessions?subject=x", "")), http.StatusUnauthorized, "invalid_client")
 	s.wantError(s.send(request(http.MethodDelete, "/v1/sessions?subject=", "")), http.StatusUnauthorized, "invalid_client")
 }

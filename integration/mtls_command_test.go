@@ -10,9 +10,9 @@ import (
 	"signet/testutil/polltest"
 )
 
-// TestMutualTLSCommands checks that signet token discovers the mutual TLS listener from the
-// server metadata, and that signet client list then shows when the certificate was last
-// used.
+// TestMutualTLSCommands checks that `signet token` discovers the mutual TLS listener from
+// the server metadata, and that `signet client list` then shows when the certificate was
+// last used.
 func TestMutualTLSCommands(t *testing.T) {
 	t.Parallel()
 	s := newMTLSStack(t)

@@ -22,7 +22,9 @@ import (
 // belongs to the other deployment.
 func TestLongDeploymentIsolation(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default name too
+	// The test needs its own Vault, because other tests also use the default deployment
+	// name.
+	integration.OnlyOn(t, integration.Process, integration.Docker)
 	first := &deployment{
 		Stack: integration.New(t, &integration.Options{Keeper: true, Audit: true, RetryOn503: true}),
 		name:  "signet",
@@ -57,8 +59,8 @@ func TestLongDeploymentIsolation(t *testing.T) {
 // checkAllCommandsRan fails the test if isolationTest does not cover every signet command.
 func checkAllCommandsRan(t *testing.T, deployments ...*deployment) {
 	t.Helper()
-	// The replicas already run serve and the keeper. The other exempt commands use neither
-	// Vault nor Redis.
+	// The replicas already run the serve command and the keeper. The other exempt commands
+	// use neither Vault nor Redis.
 	exempt := []string{"serve", "keeper", "health", "keys publish", "client new", "client secret", "token", "version"}
 	for _, command := range subcommands(t) {
 		if slices.Contains(exempt, command) {
@@ -135,7 +137,7 @@ func (i *isolationTest) checkOwner(t *testing.T, after string) {
 	t.Helper()
 	for _, token := range []string{i.access, i.accessWithoutSession} {
 		if !i.ownerSignet.Active(t, i.owner.Demo, token) {
-			t.Fatalf("after %s, the other deployment's token is inactive", after)
+			t.Fatalf("after %s, the owner's token is inactive", after)
 		}
 	}
 	i.refresh = i.ownerSignet.Refresh(t, i.owner.Demo, i.refresh).Want(t, http.StatusOK).String(t, "refresh_token")
@@ -145,10 +147,10 @@ func (i *isolationTest) useTokens(t *testing.T) {
 	t.Helper()
 	client := i.neighbor.Demo
 	if i.neighborSignet.Active(t, client, i.access) || i.neighborSignet.Active(t, client, i.accessWithoutSession) {
-		t.Error("introspection accepted the other deployment's token")
+		t.Error("introspection accepted the owner's token")
 	}
 	if slices.Contains(i.neighborSignet.KIDs(t), i.kid) {
-		t.Error("the JWKS contains the other deployment's key")
+		t.Error("the JWKS contains the owner's key")
 	}
 	i.neighborSignet.Refresh(t, client, i.refresh).WantError(t, http.StatusBadRequest, "invalid_grant")
 	for _, token := range []string{i.access, i.accessWithoutSession, i.refresh} {
@@ -163,7 +165,7 @@ func (i *isolationTest) listClients(t *testing.T) {
 	t.Helper()
 	out := i.neighbor.run(t, "client", "list").Want(t, 0, i.neighbor.Demo.ID).Output()
 	if ownerSecret := clients.SecretName(clients.Hash(i.owner.Demo.Secret)); strings.Contains(out, ownerSecret) {
-		t.Errorf("client list shows the other deployment's secret:\n%s", out)
+		t.Errorf("client list shows the owner's secret:\n%s", out)
 	}
 }
 
@@ -172,7 +174,7 @@ func (i *isolationTest) revokeSessions(t *testing.T) {
 	client := i.neighbor.Demo
 	body := i.neighborSignet.Request(t, http.MethodGet, "/v1/sessions?subject="+i.subject, client).Want(t, http.StatusOK).Body
 	if strings.Contains(string(body), i.subject) {
-		t.Errorf("the other deployment's sessions are listed: %s", body)
+		t.Errorf("the owner's sessions are listed: %s", body)
 	}
 	for _, query := range []string{"subject=" + i.subject, "client=" + i.owner.Demo.ID} {
 		i.neighborSignet.Request(t, http.MethodDelete, "/v1/sessions?"+query, client).Want(t, http.StatusOK)
@@ -180,7 +182,7 @@ func (i *isolationTest) revokeSessions(t *testing.T) {
 	i.checkOwner(t, "DELETE /v1/sessions")
 	out := i.neighbor.run(t, "sessions", "list", "--subject", i.subject, "-o", "json").Want(t, 0).Output()
 	if strings.Contains(out, i.owner.Demo.ID) {
-		t.Errorf("sessions list shows the other deployment's sessions: %s", out)
+		t.Errorf("sessions list shows the owner's sessions: %s", out)
 	}
 	i.neighbor.run(t, "sessions", "revoke", "--subject", i.subject, "--yes").Want(t, 0)
 }
@@ -189,7 +191,7 @@ func (i *isolationTest) changeKeys(t *testing.T) {
 	t.Helper()
 	i.neighbor.run(t, "keys", "revoke", "--kid", i.kid, "--yes").Want(t, 0)
 	if out := i.neighbor.run(t, "keys", "list").Want(t, 0).Output(); strings.Contains(out, i.owner.ring()) {
-		t.Errorf("keys list shows the other deployment's ring:\n%s", out)
+		t.Errorf("keys list shows the owner's ring:\n%s", out)
 	}
 	for _, verb := range []string{"rotate", "retire", "trim"} {
 		i.neighbor.run(t, "keys", verb, "--ring", i.owner.ring(), "--force", "--yes").Want(t, 2, "unknown ring")
@@ -241,7 +243,7 @@ func (i *isolationTest) replaceSecretIDs(t *testing.T) {
 	}
 	out := i.neighbor.run(t, "vault", "secret-id", "list", "-o", "json").Want(t, 0).Stdout
 	if !accessorPattern.MatchString(out) || strings.Contains(out, ownerAccessor[1]) {
-		t.Errorf("secret-id list must show only this deployment's SecretIDs: %s", out)
+		t.Errorf("secret-id list must show only the neighbor's SecretIDs: %s", out)
 	}
 	i.neighbor.run(t, "vault", "secret-id", "revoke", "--accessor", ownerAccessor[1], "--yes").Want(t, 1, "or belongs to another role")
 	wrappingToken := i.neighbor.run(t, "vault", "secret-id", "new", "--for", "app2").Want(t, 0).Stdout
@@ -262,17 +264,17 @@ func (i *isolationTest) readLogs(t *testing.T) {
 		t.Fatalf("audit trace: %v\n%s", err, out)
 	}
 	if len(report.Signatures) != 1 || report.Signatures[0].Key != i.owner.ring() {
-		t.Errorf("audit trace does not show the signature of the other deployment's key: %s", out)
+		t.Errorf("audit trace does not show the signature made with the owner's key: %s", out)
 	}
 	if len(report.Records)+len(report.Lineage)+len(report.Events) > 0 {
-		t.Errorf("audit trace exposes the other deployment's records: %s", out)
+		t.Errorf("audit trace exposes the owner's records: %s", out)
 	}
 	for _, result := range []integration.Result{
 		i.neighbor.run(t, "audit", "report", "--vault-log", log, "--records", records, "--reconcile", "--format", "json"),
 		i.neighbor.run(t, "audit", "tokens", "--records", records),
 	} {
 		if strings.Contains(result.Want(t, 0, i.neighbor.ring()).Output(), i.owner.ring()) {
-			t.Errorf("an audit command shows the other deployment: %s", result.Output())
+			t.Errorf("an audit command shows the owner's ring: %s", result.Output())
 		}
 	}
 }

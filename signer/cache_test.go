@@ -117,7 +117,7 @@ func TestVerifiedCacheIsBounded(t *testing.T) {
 	for i := range total {
 		cache.Put(signer.Token{Compact: nthToken(i)})
 		if _, ok := cache.Get("used"); !ok {
-			t.Fatalf("token in use was evicted after %d insertions", i)
+			t.Fatalf("frequently used token was evicted after %d insertions", i)
 		}
 	}
 	if _, ok := cache.Get("unused"); ok {

@@ -148,7 +148,7 @@ func (f *fakeVault) findSecretID(body map[string]any) *fakeSecretID {
 //
 //   - A mount becomes an entry of sys/mounts or sys/auth.
 //   - A key's config is merged into the key.
-//   - An existing key is left unchanged.
+//   - Creating a key that already exists has no effect.
 //   - A new role gets a RoleID.
 func (f *fakeVault) store(path string, body map[string]any) {
 	for _, table := range []string{"sys/mounts", "sys/auth"} {
@@ -172,8 +172,8 @@ func (f *fakeVault) store(path string, body map[string]any) {
 	}
 }
 
-// storeMount stores an entry in sys/mounts or sys/auth. If name ends in "/tune", it stores
-// the settings of the existing entry instead.
+// storeMount stores an entry in sys/mounts or sys/auth. If name ends in "/tune", it
+// replaces the settings of the existing entry instead.
 func (f *fakeVault) storeMount(table, name string, body map[string]any) {
 	name, isTune := strings.CutSuffix(name, "/tune")
 	if !isTune {

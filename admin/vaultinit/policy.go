@@ -146,13 +146,14 @@ func labelValues(text string) []string {
 	return []string{base64.StdEncoding.EncodeToString([]byte(text))}
 }
 
-// IssuerRules returns the rules for the requests that packages signqueue and vaultkeys send
-// to a ring. Every parameter that affects how Vault signs is restricted to fixed values.
+// IssuerRules returns the rules for the requests that the signqueue and vaultkeys packages
+// send to a ring. Every parameter that affects how Vault signs is restricted to fixed
+// values.
 //
 // Signet signs in batches. For asymmetric rings, the rules also allow a request with a
 // single "input". This grants no additional access, and it lets an operator compare the two
-// request forms. For HS256, the only "input" allowed outside a batch is
-// [vaultkeys.KIDLabel], whose HMAC yields the kid of a key version.
+// request forms. For HS256, the only "input" that transit/hmac may receive outside a batch
+// is [vaultkeys.KIDLabel], whose HMAC yields the kid of a key version.
 func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
 	p := transit.ParamsOf(r.Algorithm, r.RSABits)
 	batch := param{name: "batch_input", optional: true}

@@ -10,8 +10,8 @@ import (
 	core "k8s.io/api/core/v1"
 )
 
-// shopFile is a client file as saved by a Windows editor. Its comment mentions the path of
-// a Secret, which the chart must not mount.
+// shopFile is a client file as saved by a Windows editor. Its YAML comment mentions a
+// Secret's path, but the chart must not mount that Secret.
 const shopFile = "\ufeff# Passwords are in /etc/signet/secrets/NAME/KEY.\r\n\r\n" +
 	"clients:\r\n" +
 	"  - {id: shop, secrets: ['sha256:47DEQpj8HBSa-_TImW-5JCeuQeRkm5NMpJWZG3hSuFA'], grants: [client_credentials], audiences: [api]}  \r\n"

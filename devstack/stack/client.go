@@ -27,9 +27,9 @@ func hashSecret(secret string) string {
 	return "sha256:" + base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// loadOrCreateSecret returns the client secret stored at path, creating it if necessary.
-// Storing the secret keeps scripts working across restarts. If path is empty, it returns a
-// new secret without saving it.
+// loadOrCreateSecret returns the client secret stored at path, creating it if necessary. If
+// path is empty, it returns a new secret without saving it. A stored secret lets scripts
+// keep working across restarts.
 func loadOrCreateSecret(path string) (string, error) {
 	if path == "" {
 		return newSecret(), nil

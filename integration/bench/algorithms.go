@@ -19,13 +19,12 @@ const rsaBits = 3072
 type benchKey struct {
 	name      string
 	algorithm signer.Algorithm
-	cost      time.Duration // Vault's CPU time per signature, used by the simulated section
+	cost      time.Duration // Vault's CPU time per signature, for the benchmark's simulated section
 	// minRatio is the minimum ratio of Signet's rate to the rate of direct calls, measured
 	// with mainLevel connections.
 	minRatio float64
-	// simulatedRatio is the minimum ratio in the simulated section of the benchmark,
-	// measured with simulatedLevel connections. That section skips the key if
-	// simulatedLevel is zero.
+	// simulatedRatio is the minimum ratio in the simulated section, measured with
+	// simulatedLevel connections. That section skips the key if simulatedLevel is zero.
 	simulatedLevel int
 	simulatedRatio float64
 }

@@ -33,8 +33,8 @@ func testRenewal(t *testing.T, s *suite) {
 }
 
 // testSuppliedTokenRenewal is like testRenewal, but supplies a token instead of AppRole
-// credentials. The lease is longer because it starts before the Conn is created, which can
-// take a while on a busy machine.
+// credentials. The lease is longer because it is already running while the Conn is being
+// created, which can be slow on a busy machine.
 func testSuppliedTokenRenewal(t *testing.T, s *suite) {
 	token, _ := s.newToken(t, map[string]any{"ttl": "5s"})
 	c := s.connect(t, vaultapi.Token(staticSource(token)))
@@ -70,8 +70,8 @@ func testExplicitMaxTTL(t *testing.T, s *suite) {
 }
 
 // testBatchTokens checks that batch tokens, which cannot be renewed, are replaced before
-// they expire. They can expire up to a second early, so a two-second lease would be too
-// short on a busy machine.
+// they expire. A batch token can expire up to a second early, so a two-second lease would
+// be too short on a busy machine.
 func testBatchTokens(t *testing.T, s *suite) {
 	roleID, secretID := s.newRole(t, map[string]any{"token_type": "batch", "token_ttl": "4s"})
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
@@ -96,7 +96,7 @@ func testLimitedUseTokens(t *testing.T, s *suite) {
 }
 
 // testLoginAfterRevocation checks that, after its token is revoked, the Conn logs in again
-// and the request succeeds.
+// and its next request succeeds.
 func testLoginAfterRevocation(t *testing.T, s *suite) {
 	roleID, secretID := s.newRole(t, nil)
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
@@ -122,9 +122,9 @@ func tokenExists(t *testing.T, s *suite, accessor string) bool {
 	return s.call(t, s.vault.RootToken, http.MethodPost, "auth/token/lookup-accessor", map[string]any{"accessor": accessor}).status == http.StatusOK
 }
 
-// testRevokeOnExit checks that Run revokes the token that it obtained by logging in before
-// it returns. Later requests, such as those from a queue that is still draining, must
-// trigger a new login and succeed.
+// testRevokeOnExit checks that, before returning, Run revokes the token from the Conn's own
+// login. Later requests, such as those from a queue that is still draining, must trigger a
+// new login and succeed.
 func testRevokeOnExit(t *testing.T, s *suite) {
 	roleID, secretID := s.newRole(t, nil)
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
@@ -132,7 +132,7 @@ func testRevokeOnExit(t *testing.T, s *suite) {
 	c.wantLogins(t, 1)
 	accessor := c.accessor(t)
 	if !tokenExists(t, s, accessor) {
-		t.Fatal("token was revoked before Run returned")
+		t.Fatal("token was revoked before Run was told to stop")
 	}
 	stop()
 	if tokenExists(t, s, accessor) {

@@ -236,9 +236,9 @@ func (f *findings) checkClock(ctx context.Context, client redis.Cmdable, c Check
 	}
 }
 
-// readInfo returns the server's settings and state, keyed by INFO field name. It also runs
-// CONFIG GET to read appendfsync and as a second source for maxmemory-policy, but managed
-// services often disable that command.
+// readInfo returns the server's settings and state, keyed by INFO field name. It also tries
+// CONFIG GET, which managed services often disable. That command is the only source for
+// appendfsync and a second source for maxmemory-policy.
 func readInfo(ctx context.Context, client redis.Cmdable) map[string]string {
 	info := map[string]string{}
 	for _, section := range []string{"server", "memory", "persistence", "replication"} {
@@ -283,7 +283,7 @@ func checkClusterNode(ctx context.Context, node *redis.Client) (found findings) 
 	case info["cluster_slots_ok"] != allSlots:
 		found.warn(fmt.Sprintf("only %s of %s slots are served, so sessions in the remaining slots are unavailable", info["cluster_slots_ok"], allSlots), "check the output of CLUSTER NODES, and make sure every master has a replica")
 	}
-	// There is no warning if CONFIG is disabled.
+	// If CONFIG is disabled, this check is silently skipped.
 	const fullCoverage = "cluster-require-full-coverage"
 	settings, err := node.ConfigGet(ctx, fullCoverage).Result()
 	if err == nil && settings[fullCoverage] == "yes" {

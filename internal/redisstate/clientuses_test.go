@@ -63,9 +63,9 @@ func TestClientUsesKeepLatest(t *testing.T) {
 	})
 }
 
-// Uses that are recorded during an outage must be flushed afterward, even if they do not
-// fit in one batch. A second use of the same credential must not be flushed within the same
-// minute.
+// Credential uses that are recorded during an outage must be flushed afterward, even if
+// they do not fit in one batch. A second use of a credential must not be flushed in the
+// same minute as the first.
 func TestClientUsesThrottleWrites(t *testing.T) {
 	t.Parallel()
 	server := miniredis.RunT(t)

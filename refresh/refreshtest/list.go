@@ -171,7 +171,8 @@ func listRejectsInvalidCursors(f *fixture) {
 	}
 }
 
-// List returns both the fields passed to Create and the times of the last refresh.
+// List returns the fields that were passed to Create, and the timestamps from the last
+// refresh.
 func listReturnsAllFields(f *fixture) {
 	alice := f.uniqueName("alice")
 	tokens, _ := f.login(alice, 1)
@@ -180,7 +181,7 @@ func listReturnsAllFields(f *fixture) {
 	got := f.listAllPages(refresh.Owner{Subject: alice}, 0)[0][0]
 	wantSameSession(f.t, got, refreshed)
 	if !got.LastUsedAt.Equal(refreshed.LastUsedAt) || !got.IdleExpiresAt.Equal(refreshed.IdleExpiresAt) {
-		f.t.Fatalf("listed %+v, want the times of %+v", got, refreshed)
+		f.t.Fatalf("listed %+v, want the timestamps of %+v", got, refreshed)
 	}
 	if !got.LastUsedAt.After(got.CreatedAt) {
 		f.t.Fatalf("listed %+v, want LastUsedAt after CreatedAt", got)

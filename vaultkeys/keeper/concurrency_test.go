@@ -40,7 +40,7 @@ func TestRereadsBeforeWrite(t *testing.T) {
 			change: func(f *fixture) { f.setMinimums("r", minimums{MinDec: 1, MinEnc: 3}) },
 			want:   state{Latest: 3, MinDec: 1, MinEnc: 3},
 		},
-		"concurrently lowered min_encryption_version is restored without a retirement": {
+		"min_encryption_version lowered concurrently: restored, and nothing is retired": {
 			ring: nonRotatingRing("r", signer.ES256),
 			prepare: func(f *fixture) {
 				f.vault.Rotate("r")
@@ -125,7 +125,7 @@ func TestLongConcurrentKeepers(t *testing.T) {
 		for i := range keepers {
 			keepers[i] = f.newKeeper(f.vault)
 		}
-		// Keeper n+1 may run a whole round before any request made by keeper n. The depth
+		// Before each of keeper n's requests, keeper n+1 may run a whole round. The depth
 		// variable holds the index of the keeper that is making the current request.
 		depth := 0
 		f.vault.Hook(func(ctx context.Context, _, _ string) {

@@ -4,8 +4,8 @@
 // shipper.
 //
 // [Open] opens the files, and [Read] returns a [Reader] that merges them chronologically.
-// The Reader parses the files in parallel and uses a bounded amount of memory. The records
-// and vaultlog packages interpret the extracted records.
+// The Reader parses the files in parallel and uses a bounded amount of memory. The
+// extracted records are interpreted by package records and package vaultlog.
 package logscan
 
 import (
@@ -31,12 +31,12 @@ type Source struct {
 	Paths []string  // at least one, in any order; may include [Stdin]
 	Stdin io.Reader // required if Paths includes [Stdin]
 	// TempDir is the directory for temporary copies. Standard input and pipes are copied so
-	// that they can be read more than once, and unordered files are copied in order to sort
-	// them. If TempDir is empty, pipes are not copied, and sorted copies are written to
-	// os.TempDir(). Closing the files removes all the copies.
+	// that they can be read more than once, and unordered files are copied for sorting. If
+	// TempDir is empty, pipes are not copied, and sorted copies are written to
+	// os.TempDir(). [Files.Close] removes all the copies.
 	TempDir string
-	// Progress, if not nil, is called periodically. It receives the number of bytes read,
-	// before decompression, and the total size of the files, which is zero if unknown.
+	// Progress, if not nil, is called periodically with the number of bytes read (before
+	// decompression) and the total size of the files, which is zero if unknown.
 	Progress func(done, total int64)
 }
 

@@ -160,8 +160,8 @@ func withTime(record, timestamp []byte) []byte {
 
 // inspectEntry handles two cases that inspectMember cannot detect from a single member.
 // First, OpenTelemetry encodes each attribute as an object with "key" and "value" members,
-// and such an attribute may name the line's origin. Second, a journal entry that was read
-// too early has no MESSAGE member, which means that its content was lost.
+// and such an attribute may name the line's origin. Second, a journald entry may have no
+// MESSAGE member (if it was read too early), in which case its content is lost.
 func (s *search) inspectEntry(object []byte) {
 	var key, value []byte
 	fromJournal, hasText := false, false
@@ -195,8 +195,8 @@ func openTelemetryValue(object []byte) []byte {
 }
 
 // dedupe removes duplicate and partial records from s.found[start:]. In addition to the
-// full line, a log store may keep a copy of the line, a truncated summary, or a value
-// extracted from the line, such as a header.
+// full line, a log store may keep a second copy, a truncated summary, or a value extracted
+// from the line, such as a header.
 func (s *search) dedupe(start int) {
 	nested := search{isRecord: s.isRecord}
 	for _, record := range s.found[start:] {

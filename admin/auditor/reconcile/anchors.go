@@ -8,7 +8,7 @@ import (
 )
 
 // anchors verifies the anchors in Vault's audit log. An anchor is the hash of the record
-// that precedes a canary, which the replica sends to Vault as the canary's reference.
+// that precedes a canary. The replica sends this hash to Vault as the canary's reference.
 // Checking anchors detects edited records even if the rest of the hash chain was
 // recomputed.
 type anchors struct {
@@ -67,8 +67,8 @@ func (a *anchors) addValues(requestID uint64, values loggedValues) {
 }
 
 // flush checks the queued canaries that were signed before the given time. It does nothing
-// until anchorBatchSize requests have accumulated. If final is true, it checks all canaries
-// regardless.
+// until anchorBatchSize requests have accumulated. If final is true, it checks all queued
+// canaries immediately.
 func (a *anchors) flush(ctx context.Context, before time.Time, final bool) {
 	if a.hashed.Len() < anchorBatchSize && !final {
 		return

@@ -58,8 +58,8 @@ func newPublishFixture(t *testing.T, keys ...jose.JSONWebKey) *publishFixture {
 	return p
 }
 
-// publish runs `signet keys publish`. It checks the exit code, and verifies that the output
-// contains each of the given strings.
+// publish runs `signet keys publish`. It checks the exit code and that the output contains
+// each of the given strings.
 func (p *publishFixture) publish(t *testing.T, wantCode int, flags []string, texts ...string) (stdout string) {
 	t.Helper()
 	args := []string{"keys", "publish", "--from", p.url + "/eu/", "--out", p.out}

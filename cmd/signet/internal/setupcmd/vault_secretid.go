@@ -167,8 +167,7 @@ func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (string
 		return fmt.Errorf("writing the SecretID: %w", err)
 	}
 	if errors.Is(statErr, fs.ErrNotExist) {
-		// The user that the service runs as owns the directory and must be able to read the
-		// new file.
+		// The service's user owns the directory and must be able to read the new file.
 		regularfile.CopyOwner(file, filepath.Dir(file))
 	}
 	return nil
