@@ -19,7 +19,7 @@ func TestClientConfigErrors(t *testing.T) {
 		&fs.PathError{Op: "open", Path: "/etc/signet/clients/b\xe4nk.yaml", Err: fs.ErrPermission},
 	}
 	clientErrors := clientConfigErrors(func() []error { return errs })
-	const want = `# HELP signet_clients_mistake_info Always 1, with one series per location of an error in the client files (first 10 errors only). The place label gives the file, line and client.
+	const want = `# HELP signet_clients_mistake_info Always 1, with one series for each place in the client files that has an error (first 10 errors only). The place label gives the file, line and client.
 # TYPE signet_clients_mistake_info gauge
 signet_clients_mistake_info{place="b?nk.yaml"} 1
 signet_clients_mistake_info{place="shop.yaml:7: clients[shop].ttl"} 1

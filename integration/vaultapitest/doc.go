@@ -5,7 +5,7 @@
 //
 // To run a single check:
 //
-//	go test -run TestVaultConnectionConforms/Open/RevokeOnExit ./integration
+//	go test -run TestVaultConnectionConforms/Unsealed/RevokeOnExit ./integration
 //
 // The unit tests in vaultapi use a fake Vault to cover hour-long leases and responses that
 // a real Vault does not produce on demand. Package transittest covers the transit engine.
