@@ -26,20 +26,20 @@ func TestAuthenticate(t *testing.T) {
 		clients.Entry{ID: "Two"},
 	))
 	type credentials struct{ id, secret string }
-	for name, accepted := range map[string]credentials{
+	for name, creds := range map[string]credentials{
 		"first secret":   {"two", first},
 		"second secret":  {"two", second},
 		"another client": {"other", otherSecret},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			client, err := r.Authenticate(accepted.id, accepted.secret)
-			if err != nil || client.ID != accepted.id {
-				t.Fatalf("got %v, %v, want client %s", client, err, accepted.id)
+			client, err := r.Authenticate(creds.id, creds.secret)
+			if err != nil || client.ID != creds.id {
+				t.Fatalf("got %v, %v, want client %s", client, err, creds.id)
 			}
 		})
 	}
-	for name, rejected := range map[string]credentials{
+	for name, creds := range map[string]credentials{
 		"another client's secret":              {"two", otherSecret},
 		"wrong secret":                         {"other", first},
 		"truncated secret":                     {"two", first[:len(first)-1]},
@@ -60,7 +60,7 @@ func TestAuthenticate(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			client, err := r.Authenticate(rejected.id, rejected.secret)
+			client, err := r.Authenticate(creds.id, creds.secret)
 			if client != nil || !errors.Is(err, clients.ErrAuthentication) {
 				t.Fatalf("got %v, %v, want ErrAuthentication", client, err)
 			}
@@ -172,12 +172,12 @@ func TestNewSecret(t *testing.T) {
 		}
 		seen[secret] = true
 		seen[hash] = true
-		random, err := base64.RawURLEncoding.Strict().DecodeString(encoded)
-		if err != nil || len(random) != 32 {
-			t.Fatalf("got %d bytes, %v; want 32", len(random), err)
+		randomBytes, err := base64.RawURLEncoding.Strict().DecodeString(encoded)
+		if err != nil || len(randomBytes) != 32 {
+			t.Fatalf("got %d bytes, %v; want 32", len(randomBytes), err)
 		}
 		for bit := range ones {
-			ones[bit] += int(random[bit/8]>>(bit%8)) & 1
+			ones[bit] += int(randomBytes[bit/8]>>(bit%8)) & 1
 		}
 	}
 	// Allow ten standard deviations. One standard deviation is sqrt(n)/2, about 16.

@@ -94,11 +94,11 @@ func TestCachedVerificationExpiresWithTheChain(t *testing.T) {
 	t.Parallel()
 	ca := pemtest.NewCA(t)
 	r := newFixture(t, newDir(t, files{"ca.pem": ca.PEM(), "a.yaml": "clients: [{id: a, certificates: [" + ordersRule + "]}]"})).Registry
-	for name, issued := range map[string]*pemtest.Certificate{
+	for name, cert := range map[string]*pemtest.Certificate{
 		"leaf":         ca.Issue(t, ordersURI, pemtest.ExpiresIn(10*time.Minute)),
 		"intermediate": ca.Intermediate(t, pemtest.ExpiresIn(10*time.Minute)).Issue(t, ordersURI),
 	} {
-		c, now := clients.NewCertificate(issued.Chain), time.Now()
+		c, now := clients.NewCertificate(cert.Chain), time.Now()
 		before, after := certificateResult(r, "a", c, now), certificateResult(r, "a", c, now.Add(11*time.Minute))
 		if before != "a" || after != "401" {
 			t.Errorf("%s: got %s before expiry and %s after, want a and 401", name, before, after)
@@ -112,27 +112,27 @@ func TestCertificatesAfterEdit(t *testing.T) {
 	t.Parallel()
 	ca, nextCA := pemtest.NewCA(t), pemtest.NewCA(t)
 	const (
-		newRule = `{ca_cert: ca.pem, dns: new.example.com}`
-		head    = "clients:\n  - id: a\n"
-		valid   = head + "    certificates:\n      - " + ordersRule + "\n"
-		typo    = "    scope: [x]\n"
+		newRule   = `{ca_cert: ca.pem, dns: new.example.com}`
+		head      = "clients:\n  - id: a\n"
+		validFile = head + "    certificates:\n      - " + ordersRule + "\n"
+		typo      = "    scope: [x]\n"
 	)
 	for name, c := range map[string]struct {
 		file, text          string // empty text means that the file is removed
 		wantOld, wantNew    string
 		wantInFlightFailure bool
 	}{
-		"rule added":                  {"a.yaml", valid + "      - " + newRule + "\n", "a", "a", true},
+		"rule added":                  {"a.yaml", validFile + "      - " + newRule + "\n", "a", "a", true},
 		"rule removed":                {"a.yaml", head, "401", "401", true},
-		"typo":                        {"a.yaml", valid + typo, "a", "401", false},
-		"certificates misspelled":     {"a.yaml", strings.Replace(valid, "certificates", "certificate", 1), "a", "401", false},
-		"typo in the ID":              {"a.yaml", strings.Replace(valid, "id: a", `id: "a:"`, 1), "a", "401", false},
-		"rule added, typo":            {"a.yaml", valid + "      - " + newRule + "\n" + typo, "a", "503", false},
-		"rule added, invalid YAML":    {"a.yaml", valid + "      - " + newRule + "\n\tx\n", "a", "503", false},
+		"typo":                        {"a.yaml", validFile + typo, "a", "401", false},
+		"certificates misspelled":     {"a.yaml", strings.Replace(validFile, "certificates", "certificate", 1), "a", "401", false},
+		"typo in the ID":              {"a.yaml", strings.Replace(validFile, "id: a", `id: "a:"`, 1), "a", "401", false},
+		"rule added, typo":            {"a.yaml", validFile + "      - " + newRule + "\n" + typo, "a", "503", false},
+		"rule added, invalid YAML":    {"a.yaml", validFile + "      - " + newRule + "\n\tx\n", "a", "503", false},
 		"rule replaced, typo":         {"a.yaml", head + "    certificates: [" + newRule + "]\n" + typo, "401", "503", true},
 		"rule commented out, typo":    {"a.yaml", head + "    # certificates: [" + ordersRule + "]\n" + typo, "401", "401", true},
-		"rule moved, error elsewhere": {"a.yaml", strings.Replace(valid, "id: a", "id: b", 1) + "  - {id: c, ttl: 1}\n", "401", "401", true},
-		"CA path changed, typo":       {"a.yaml", strings.Replace(valid, "ca.pem", "next.pem", 1) + typo, "503", "401", true},
+		"rule moved, error elsewhere": {"a.yaml", strings.Replace(validFile, "id: a", "id: b", 1) + "  - {id: c, ttl: 1}\n", "401", "401", true},
+		"CA path changed, typo":       {"a.yaml", strings.Replace(validFile, "ca.pem", "next.pem", 1) + typo, "503", "401", true},
 		"CA added":                    {"ca.pem", nextCA.PEM() + ca.PEM(), "a", "401", false},
 		"CA replaced":                 {"ca.pem", "# renewed\n" + nextCA.PEM() + nextCA.PEM(), "401", "401", true},
 		"CA file invalid":             {"ca.pem", "garbage", "503", "401", true},
@@ -140,7 +140,7 @@ func TestCertificatesAfterEdit(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir := newDir(t, files{"a.yaml": valid, "ca.pem": ca.PEM(), "next.pem": nextCA.PEM()})
+			dir := newDir(t, files{"a.yaml": validFile, "ca.pem": ca.PEM(), "next.pem": nextCA.PEM()})
 			r := newFixture(t, dir).Registry
 			oldConn, newConn := clients.NewCertificate(ca.Issue(t, ordersURI).Chain), clients.NewCertificate(ca.Issue(t, "new.example.com").Chain)
 			check := func(wantOld, wantNew string) {
@@ -158,8 +158,8 @@ func TestCertificatesAfterEdit(t *testing.T) {
 			}
 			_ = r.Reload() // many of the edits are deliberately invalid
 			check(c.wantOld, c.wantNew)
-			if fails := !r.IsUnchanged(inFlight); fails != c.wantInFlightFailure {
-				t.Errorf("in-flight request failed = %t, want %t", fails, c.wantInFlightFailure)
+			if gotFailure := !r.IsUnchanged(inFlight); gotFailure != c.wantInFlightFailure {
+				t.Errorf("in-flight request failed = %t, want %t", gotFailure, c.wantInFlightFailure)
 			}
 		})
 	}
@@ -169,21 +169,21 @@ func TestCertificateSettings(t *testing.T) {
 	t.Parallel()
 	ca := pemtest.NewCA(t)
 	const (
-		bound = "certificate_bound: true, audiences: [api], "
-		rules = "certificates: [" + ordersRule + "], "
+		boundSettings = "certificate_bound: true, audiences: [api], "
+		rules         = "certificates: [" + ordersRule + "], "
 	)
 	// Each value is a substring of the expected error, or empty if the settings are valid.
 	for settings, want := range map[string]string{
-		bound + rules + "grants: [client_credentials, token_exchange], exchanges: [api]": "",
-		bound + "introspect: true, dpop: true":                                           "",
-		rules + "grants: [issue, refresh_token], audiences: [api], dpop: true":           "",
+		boundSettings + rules + "grants: [client_credentials, token_exchange], exchanges: [api]": "",
+		boundSettings + "introspect: true, dpop: true":                                           "",
+		rules + "grants: [issue, refresh_token], audiences: [api], dpop: true":                   "",
 
-		bound + "grants: [client_credentials]":                     "requires certificates",
-		bound + rules + "grants: [issue]":                          "issue or refresh_token",
-		bound + rules + "grants: [refresh_token]":                  "issue or refresh_token",
-		bound + rules + "jwts: [github]":                           "combined with jwts",
-		bound + rules + "grants: [client_credentials], dpop: true": "combined with dpop",
-		"certificate_bound: null":                                  "certificate_bound: is null",
+		boundSettings + "grants: [client_credentials]":                     "requires certificates",
+		boundSettings + rules + "grants: [issue]":                          "issue or refresh_token",
+		boundSettings + rules + "grants: [refresh_token]":                  "issue or refresh_token",
+		boundSettings + rules + "jwts: [github]":                           "combined with jwts",
+		boundSettings + rules + "grants: [client_credentials], dpop: true": "combined with dpop",
+		"certificate_bound: null":                                          "certificate_bound: is null",
 
 		"certificates: [{dns: a}]":                               "ca_cert",
 		"certificates: [{ca_cert: none.pem, dns: a}]":            "no such file",
@@ -220,7 +220,7 @@ func TestMalformedCABundle(t *testing.T) {
 	}
 }
 
-func TestCertificatesWithoutListener(t *testing.T) {
+func TestCertificateRulesWarnWithoutMutualTLS(t *testing.T) {
 	t.Parallel()
 	cfg := newConfig(t, "clients: [{id: a, certificates: ["+ordersRule+"]}]")
 	filetest.Write(t, filepath.Join(filepath.Dir(cfg.Path), "ca.pem"), pemtest.NewCA(t).PEM())

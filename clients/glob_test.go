@@ -98,7 +98,7 @@ func FuzzSubject(f *testing.F) {
 		expressions = append(expressions, strings.ReplaceAll(regexp.QuoteMeta(p), `\*`, `[^:/*]+`))
 	}
 	want := regexp.MustCompile(`\A(?:` + strings.Join(expressions, "|") + `)\z`)
-	control := regexp.MustCompile(`\p{Cc}`)
+	controlChar := regexp.MustCompile(`\p{Cc}`)
 	c := newClient(f, clients.Entry{Subjects: list})
 	for _, s := range []string{"user:a", "user:a:b", "x/aabbcc", "zoë", "zoës", "exact", "user:*", "user:\n", "user:\xff"} {
 		f.Add(s)
@@ -108,7 +108,7 @@ func FuzzSubject(f *testing.F) {
 		if got && !want.MatchString(s) {
 			t.Errorf("%q was allowed", s)
 		}
-		validSubject := len(s) <= clients.MaxSubjectLength && utf8.ValidString(s) && !control.MatchString(s)
+		validSubject := len(s) <= clients.MaxSubjectLength && utf8.ValidString(s) && !controlChar.MatchString(s)
 		if !got && validSubject && want.MatchString(s) {
 			t.Errorf("%q was rejected", s)
 		}

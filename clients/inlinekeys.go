@@ -25,9 +25,9 @@ var quoteEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `
 // keyCredentials splits a "keys" or "jwks" setting into credentials. keySet holds the
 // setting's inline keys (KeySource.Set). If any key cannot be located in the text of the
 // clients file, the whole setting is treated as a single credential.
-func keyCredentials(m *strictyaml.Map, setting, set string) []keyCredential {
+func keyCredentials(m *strictyaml.Map, setting, keySet string) []keyCredential {
 	whole := []keyCredential{{text: credentialText(m.Source(setting))}}
-	keys := splitKeys(set)
+	keys := splitKeys(keySet)
 	var texts []string
 	if m.IsMap(setting) {
 		for _, source := range m.Map(setting).ItemSources("keys") {

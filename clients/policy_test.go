@@ -13,15 +13,15 @@ func TestAllows(t *testing.T) {
 	t.Parallel()
 	// token_exchange is omitted because it also requires the exchanges setting.
 	all := []clients.Grant{clients.GrantClientCredentials, clients.GrantRefreshToken, clients.GrantIssue}
-	for _, listed := range [][]clients.Grant{nil, all[:1], all[1:2], all[2:], all[:2], all} {
+	for _, listedGrants := range [][]clients.Grant{nil, all[:1], all[1:2], all[2:], all[:2], all} {
 		e := clients.Entry{Audiences: []string{"api"}}
-		for _, g := range listed {
+		for _, g := range listedGrants {
 			e.Grants = append(e.Grants, string(g))
 		}
 		c := newClient(t, e)
 		for _, g := range append(slices.Clone(all), "", "password", "Issue") {
-			if want := slices.Contains(listed, g); c.Allows(g) != want {
-				t.Errorf("grants %q: Allows(%q) = %t, want %t", listed, g, !want, want)
+			if want := slices.Contains(listedGrants, g); c.Allows(g) != want {
+				t.Errorf("grants %q: Allows(%q) = %t, want %t", listedGrants, g, !want, want)
 			}
 		}
 	}

@@ -215,7 +215,7 @@ func (r replica) saveAndCheckRejected(text string) bool {
 func TestTyposDoNotGrantAccess(t *testing.T) {
 	t.Parallel()
 	dir := newDir(t, files{"z.yaml": otherFile})
-	rejected, failed := 0, 0
+	rejections, failures := 0, 0
 	for seed := range uint64(numSeeds) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		runningReplica := startReplica(t, dir, baseFile)
@@ -226,27 +226,27 @@ func TestTyposDoNotGrantAccess(t *testing.T) {
 			if !runningReplica.saveAndCheckRejected(text) {
 				continue
 			}
-			rejected++
+			rejections++
 			newReplica := startReplica(t, dir, text)
-			valid := collectAccess(newReplica.Registry)
-			if !isYAML(text) && len(valid) > 0 {
+			accessAtStartup := collectAccess(newReplica.Registry)
+			if !isYAML(text) && len(accessAtStartup) > 0 {
 				t.Fatalf("seed %d: invalid YAML granted access at startup:\n%s", seed, text)
 			}
 			gained := collectAccess(runningReplica.Registry)
 			maps.DeleteFunc(gained, func(a access, _ bool) bool {
 				// A valid entry may use an issuer that only the running replica still has.
 				usesOldIssuer := strings.HasPrefix(a.credential, "job") && len(newReplica.Issuers("https://ci")) == 0
-				return before[a] || valid[a] || usesOldIssuer && slices.Contains(newReplica.IDs(), a.id)
+				return before[a] || accessAtStartup[a] || usesOldIssuer && slices.Contains(newReplica.IDs(), a.id)
 			})
 			if len(gained) > 0 {
-				if failed++; failed <= 3 {
+				if failures++; failures <= 3 {
 					t.Errorf("seed %d: gained %v after loading\n%s", seed, slices.Collect(maps.Keys(gained)), text)
 				}
 			}
 		}
 	}
-	if failed > 0 || rejected < numSeeds {
-		t.Errorf("%d of %d rejected versions granted access", failed, rejected)
+	if failures > 0 || rejections < numSeeds {
+		t.Errorf("%d of %d rejected versions granted access", failures, rejections)
 	}
 }
 
@@ -280,10 +280,10 @@ func TestRemovedCredentialStopsWorking(t *testing.T) {
 		}
 		runningReplica := startReplica(t, dir, baseFile)
 		runningReplica.saveAndCheckRejected(text)
-		gained := collectAccess(runningReplica.Registry)
-		valid := collectAccess(startReplica(t, dir, text).Registry)
-		for a := range gained {
-			if a.credential == removal.credential && !valid[a] {
+		currentAccess := collectAccess(runningReplica.Registry)
+		accessAtStartup := collectAccess(startReplica(t, dir, text).Registry)
+		for a := range currentAccess {
+			if a.credential == removal.credential && !accessAtStartup[a] {
 				t.Fatalf("seed %d: %v still works after the credential was removed from\n%s", seed, a, text)
 			}
 		}
@@ -300,12 +300,12 @@ var credentialTexts = map[string]string{
 
 // isIntact reports whether a credential appears in text, ignoring whitespace and comments.
 func isIntact(credential, text string) bool {
-	var code strings.Builder
+	var withoutComments strings.Builder
 	for line := range strings.Lines(text) {
 		before, _, _ := strings.Cut(line, "#")
-		code.WriteString(before)
+		withoutComments.WriteString(before)
 	}
-	return strings.Contains(withoutSpace(code.String()), withoutSpace(credentialTexts[credential]))
+	return strings.Contains(withoutSpace(withoutComments.String()), withoutSpace(credentialTexts[credential]))
 }
 
 // After a typo causes a rejection, a running replica must keep every permission, unless a
@@ -313,7 +313,7 @@ func isIntact(credential, text string) bool {
 func TestTyposDoNotLockOutClients(t *testing.T) {
 	t.Parallel()
 	dir := newDir(t, files{"z.yaml": otherFile})
-	rejected, failed := 0, 0
+	rejections, failures := 0, 0
 	for seed := range uint64(numSeeds) {
 		runningReplica := startReplica(t, dir, baseFile)
 		lost := collectAccess(runningReplica.Registry)
@@ -321,7 +321,7 @@ func TestTyposDoNotLockOutClients(t *testing.T) {
 		if !runningReplica.saveAndCheckRejected(text) || strings.TrimSpace(text) == "" {
 			continue
 		}
-		rejected++
+		rejections++
 		after, newReplica := collectAccess(runningReplica.Registry), startReplica(t, dir, text)
 		maps.DeleteFunc(lost, func(a access, _ bool) bool {
 			validIssuer := a.id == "" && len(newReplica.Issuers("https://ci")) > 0
@@ -329,12 +329,12 @@ func TestTyposDoNotLockOutClients(t *testing.T) {
 			return after[a] || damaged || validIssuer || slices.Contains(newReplica.IDs(), a.id)
 		})
 		if len(lost) > 0 {
-			if failed++; failed <= 3 {
+			if failures++; failures <= 3 {
 				t.Errorf("seed %d: lost %v after loading\n%s", seed, slices.Collect(maps.Keys(lost)), text)
 			}
 		}
 	}
-	if failed > 0 || rejected < numSeeds/2 {
-		t.Errorf("%d of %d rejected versions locked a client out", failed, rejected)
+	if failures > 0 || rejections < numSeeds/2 {
+		t.Errorf("%d of %d rejected versions locked a client out", failures, rejections)
 	}
 }

@@ -55,7 +55,7 @@ func variablesInCode(t *testing.T) []string {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && (isGenerated(name) || slices.Contains(notShipped, name)):
+		case entry.IsDir() && (shouldSkip(name) || slices.Contains(notShipped, name)):
 			return fs.SkipDir
 		case path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go"):
 			return nil

@@ -74,7 +74,7 @@ func declaredMetrics(t *testing.T) map[string]string {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && isGenerated(name):
+		case entry.IsDir() && shouldSkip(name):
 			return fs.SkipDir
 		case path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go"):
 			return nil

@@ -10,7 +10,7 @@ import (
 	"signet/httpapi"
 )
 
-func TestRevokeUnwrapsToken(t *testing.T) {
+func TestRevokeStripsAuthSchemeAndQuotes(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	for _, format := range []string{"Bearer %s", "bEARER  %s", "DPoP %s", "dpop %s", `"%s"`, "'%s'\n", `"Bearer %s"`, `Bearer "%s"`, "Bearer Bearer %s"} {

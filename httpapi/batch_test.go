@@ -141,7 +141,7 @@ func TestNestedBatch(t *testing.T) {
 func TestBatchEnvelope(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
-	good := batchOf(goodJSON)
+	validBatch := batchOf(goodJSON)
 	for name, c := range map[string]struct {
 		client, body string
 		status       int
@@ -161,16 +161,16 @@ func TestBatchEnvelope(t *testing.T) {
 		"capitalized member name":          {"login", `{"Tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
 		"1,001 requests":                   {"login", batchOf(userRequests(1001)...), 400, "invalid_request"},
 		"1,001 numbers":                    {"login", batchOf(slices.Repeat([]string{"0"}, 1001)...), 400, "invalid_request"},
-		"truncated":                        {"login", good[:len(good)-1], 400, "invalid_request"},
+		"truncated":                        {"login", validBatch[:len(validBatch)-1], 400, "invalid_request"},
 		"trailing comma":                   {"login", `{"tokens":[` + goodJSON + `,]}`, 400, "invalid_request"},
 		"truncated item":                   {"login", `{"tokens":[{"subject":]}`, 400, "invalid_request"},
-		"trailing text":                    {"login", good + "x", 400, "invalid_request"},
-		"trailing batch":                   {"login", good + good, 400, "invalid_request"},
-		"two byte order marks":             {"login", "\ufeff\ufeff" + good, 400, "invalid_request"},
+		"trailing text":                    {"login", validBatch + "x", 400, "invalid_request"},
+		"trailing batch":                   {"login", validBatch + validBatch, 400, "invalid_request"},
+		"two byte order marks":             {"login", "\ufeff\ufeff" + validBatch, 400, "invalid_request"},
 		"not UTF-8":                        {"login", batchOf(goodJSON, "{\"subject\":\"user:\xff\"}"), 400, "invalid_request"},
 		"30,000 levels deep":               {"login", `{"tokens":[` + strings.Repeat("[", 30_000) + strings.Repeat("]", 30_000) + `]}`, 400, "invalid_request"},
 		"too large":                        {"login", batchOf(goodJSON, strings.Repeat(" ", 1<<20)+goodJSON), 413, "invalid_request"},
-		"client lacks the issue grant":     {"orders", good, 400, "unauthorized_client"},
+		"client lacks the issue grant":     {"orders", validBatch, 400, "unauthorized_client"},
 		"client lacks the grant, bad item": {"orders", batchOf(`{}`), 400, "unauthorized_client"},
 	} {
 		t.Run(name, func(t *testing.T) {

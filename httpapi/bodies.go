@@ -13,7 +13,7 @@ import (
 
 // maxUntrackedBody is the size in bytes of the largest body that a bodyLimiter does not
 // track. Nearly all bodies are smaller than this.
-const smallBody = 8 << 10
+const maxUntrackedBody = 8 << 10
 
 // A bodyLimiter bounds the total memory held by partially read request bodies. Sending a
 // body slowly requires no credentials, so a few hosts could otherwise exhaust memory.
@@ -56,7 +56,7 @@ var errBodyEvicted = errors.New("request body evicted: partially read bodies exc
 func (b *trackedBody) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
 	b.size += int64(n)
-	if b.limiter.limit > 0 && b.size > smallBody && !b.limiter.track(b) {
+	if b.limiter.limit > 0 && b.size > maxUntrackedBody && !b.limiter.track(b) {
 		return n, errBodyEvicted
 	}
 	return n, err
@@ -102,7 +102,7 @@ func (l *bodyLimiter) untrack(b *trackedBody) {
 // finish stops tracking b, after which b is never interrupted. It reports false if b has
 // been evicted.
 func (l *bodyLimiter) finish(b *trackedBody) bool {
-	if b.size <= smallBody { // never tracked
+	if b.size <= maxUntrackedBody { // never tracked
 		return true
 	}
 	l.mu.Lock()

@@ -104,19 +104,19 @@ func FuzzParseItem(f *testing.F) {
 				t.Errorf("%q: accepted invalid UTF-8 in %+v", text, r)
 			}
 		}
-		var lenient struct {
+		var stdlibResult struct {
 			Subject string `json:"subject"`
 			Refresh bool   `json:"refresh"`
 			Scope   string `json:"scope"`
 			Ring    string `json:"ring"`
 			Claims  any    `json:"claims"` // may be [], which is how PHP encodes an empty object
 		}
-		if err := json.Unmarshal([]byte(text), &lenient); err != nil {
+		if err := json.Unmarshal([]byte(text), &stdlibResult); err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
 		got := comparedFields{Subject: r.Subject, Refresh: r.Refresh, Scope: r.Scope, Ring: r.Ring, Claims: len(r.Claims)}
-		claims, _ := lenient.Claims.(map[string]any)
-		want := comparedFields{Subject: lenient.Subject, Refresh: lenient.Refresh, Scope: lenient.Scope, Ring: lenient.Ring, Claims: len(claims)}
+		claims, _ := stdlibResult.Claims.(map[string]any)
+		want := comparedFields{Subject: stdlibResult.Subject, Refresh: stdlibResult.Refresh, Scope: stdlibResult.Scope, Ring: stdlibResult.Ring, Claims: len(claims)}
 		if got != want {
 			t.Errorf("%q: got %+v, want %+v (from encoding/json)", text, got, want)
 		}
@@ -142,14 +142,14 @@ func FuzzParseBatch(f *testing.F) {
 		if len(items) < 1 || len(items) > 1000 {
 			t.Fatalf("%q: got %d items, want 1 to 1000", text, len(items))
 		}
-		var lenient map[string][]json.RawMessage
-		if err := json.Unmarshal([]byte(text), &lenient); err != nil {
+		var stdlibResult map[string][]json.RawMessage
+		if err := json.Unmarshal([]byte(text), &stdlibResult); err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
-		maps.DeleteFunc(lenient, func(_ string, value []json.RawMessage) bool { return value == nil }) // null is treated as absent
+		maps.DeleteFunc(stdlibResult, func(_ string, value []json.RawMessage) bool { return value == nil }) // null is treated as absent
 		isSame := func(a, b json.RawMessage) bool { return bytes.Equal(a, b) }
-		if len(lenient) != 1 || !slices.EqualFunc(items, lenient["tokens"], isSame) {
-			t.Fatalf("%q: got items %q, want %q (from encoding/json)", text, items, lenient)
+		if len(stdlibResult) != 1 || !slices.EqualFunc(items, stdlibResult["tokens"], isSame) {
+			t.Fatalf("%q: got items %q, want %q (from encoding/json)", text, items, stdlibResult)
 		}
 		if r, err := httpapi.ParseItem([]byte(text)); err == nil {
 			t.Fatalf("%q also parses as a single request: %+v", text, r)

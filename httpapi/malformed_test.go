@@ -85,7 +85,7 @@ func TestMalformedRequests(t *testing.T) {
 // badForms returns invalid form requests. Except for those that test credentials, they
 // authenticate as the "login" client.
 func (s *testServer) badForms(endpoint string) []badRequest {
-	all := s.badTransport(endpoint, goodForm)
+	all := s.badHTTPRequests(endpoint, goodForm)
 	all = append(all, s.badAuthorization(endpoint, goodForm)...)
 	add := func(name string, status int, change func(*http.Request)) {
 		r := s.as("login", request(http.MethodPost, endpoint, goodForm))
@@ -166,7 +166,7 @@ func (s *testServer) goodRequest(endpoint, body string) *http.Request {
 	return r
 }
 
-func (s *testServer) badTransport(endpoint, validBody string) (all []badRequest) {
+func (s *testServer) badHTTPRequests(endpoint, validBody string) (all []badRequest) {
 	add := func(name string, status int, change func(*http.Request)) {
 		r := s.goodRequest(endpoint, validBody)
 		change(r)
@@ -342,7 +342,7 @@ func (s *testServer) badRefreshTokens(validToken string) (all []badRequest) {
 }
 
 func (s *testServer) badIssueRequests() []badRequest {
-	all := s.badTransport("/v1/tokens", goodJSON)
+	all := s.badHTTPRequests("/v1/tokens", goodJSON)
 	all = append(all, s.badAuthorization("/v1/tokens", goodJSON)...)
 	for _, contentType := range []string{formType, "text/json", "application/jwt", "application/json; charset=latin1"} {
 		r := s.goodRequest("/v1/tokens", goodJSON)

@@ -115,9 +115,9 @@ func TestCertificateAuthentication(t *testing.T) {
 	publicRequest.TLS = &tls.ConnectionState{PeerCertificates: plain.Chain}
 
 	for name, c := range map[string]struct {
-		request   *http.Request
-		status    int
-		wantClose bool
+		request    *http.Request
+		status     int
+		connClosed bool
 	}{
 		"client_id":                            {overMTLS(plain, tokenFormRequest(plainForm)), 200, false},
 		"Basic without a secret":               {overMTLS(plain, setHeader(tokenFormRequest(grant), "Authorization", basicAuth("plain", ""))), 200, false},
@@ -139,8 +139,8 @@ func TestCertificateAuthentication(t *testing.T) {
 		"bound client without mTLS":            {tokenFormRequest(exchangeFormFor("bound", "proof of bound")), 400, false},
 	} {
 		w := s.send(c.request)
-		if wantClose := w.Header().Get("Connection") == "close"; w.Code != c.status || wantClose != c.wantClose {
-			t.Errorf("%s: got status %d (connection closed: %t), want %d (%t): %s", name, w.Code, wantClose, c.status, c.wantClose, w.Body)
+		if connClosed := w.Header().Get("Connection") == "close"; w.Code != c.status || connClosed != c.connClosed {
+			t.Errorf("%s: got status %d (connection closed: %t), want %d (%t): %s", name, w.Code, connClosed, c.status, c.connClosed, w.Body)
 		}
 	}
 }

@@ -155,8 +155,8 @@ func TestPanic(t *testing.T) {
 		t.Errorf("counted %v requests, want 2", n)
 	}
 	record := s.accessLog()[0]
-	logged, _ := record["error"].(string)
-	if record["level"] != "ERROR" || !strings.Contains(logged, "observe_test.go") {
+	loggedError, _ := record["error"].(string)
+	if record["level"] != "ERROR" || !strings.Contains(loggedError, "observe_test.go") {
 		t.Errorf("got log record %v, want the stack trace at level ERROR", record)
 	}
 }

@@ -132,15 +132,15 @@ func TestDeadlineStartsAfterBody(t *testing.T) {
 			lastRead := time.Now() // unchanged if there is no body
 			r.Body = io.NopCloser(timedBody{Reader: r.Body, lastRead: &lastRead})
 			w := s.withT(t).send(r)
-			finished := time.Now()
+			finishedAt := time.Now()
 			if w.Code != http.StatusOK {
 				t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 			}
 			// The timeout must have started between the last read of the body and the
 			// response.
-			if deadline.Before(lastRead.Add(limit)) || deadline.After(finished.Add(limit)) {
+			if deadline.Before(lastRead.Add(limit)) || deadline.After(finishedAt.Add(limit)) {
 				t.Errorf("deadline is %v after the last read and %v after the response, want a timeout of %v that starts between the two",
-					deadline.Sub(lastRead), deadline.Sub(finished), limit)
+					deadline.Sub(lastRead), deadline.Sub(finishedAt), limit)
 			}
 		})
 	}
@@ -172,8 +172,8 @@ func TestSlowAuthentication(t *testing.T) {
 			start := time.Now()
 			s := s.withT(t)
 			s.wantError(s.send(r), http.StatusServiceUnavailable, "temporarily_unavailable")
-			if took := time.Since(start); took != limit {
-				t.Errorf("%s: responded after %v, want %v", name, took, limit)
+			if elapsed := time.Since(start); elapsed != limit {
+				t.Errorf("%s: responded after %v, want %v", name, elapsed, limit)
 			}
 		})
 	}

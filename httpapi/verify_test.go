@@ -32,7 +32,7 @@ func TestVerify(t *testing.T) {
 	recorder.Take(t) // discard the records written during login
 	const audienceQuery = "?audience=https%3A%2F%2Fapi.example.com"
 	const bearer = `Bearer realm="signet"`
-	const invalid = bearer + `, error="invalid_token", error_description="`
+	const invalidTokenChallenge = bearer + `, error="invalid_token", error_description="`
 	for name, c := range map[string]struct {
 		request   *http.Request
 		status    int
@@ -48,9 +48,9 @@ func TestVerify(t *testing.T) {
 		"token has the scopes": {request: verifyRequest("GET", audienceQuery+"&scope=mail+profile", token), status: 204},
 		"query not escaped":    {request: verifyRequest("GET", "?audience="+api+"&scope=mail%20profile", token), status: 204},
 		"token lacks a scope":  {request: verifyRequest("GET", audienceQuery+"&scope=mail+admin", token), status: 403, challenge: bearer + `, error="insufficient_scope", scope="mail admin"`},
-		"another audience":     {request: verifyRequest("GET", "?audience=billing", token), status: 401, challenge: invalid},
-		"garbage":              {request: verifyRequest("GET", audienceQuery, "garbage"), status: 401, challenge: invalid},
-		"refresh token":        {request: verifyRequest("GET", audienceQuery, refreshToken), status: 401, challenge: invalid},
+		"another audience":     {request: verifyRequest("GET", "?audience=billing", token), status: 401, challenge: invalidTokenChallenge},
+		"garbage":              {request: verifyRequest("GET", audienceQuery, "garbage"), status: 401, challenge: invalidTokenChallenge},
+		"refresh token":        {request: verifyRequest("GET", audienceQuery, refreshToken), status: 401, challenge: invalidTokenChallenge},
 		"no token":             {request: verifyRequest("GET", audienceQuery, ""), status: 401, challenge: bearer},
 		"client secret":        {request: s.as("login", verifyRequest("GET", audienceQuery, "")), status: 401, challenge: bearer},
 
@@ -121,11 +121,11 @@ func TestVerifyEscapesHeaders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		issued := s.send(s.tokensRequest("login", string(body)))
-		if issued.Code != http.StatusOK && strings.ContainsAny(subject, "\r\n") {
+		resp := s.send(s.tokensRequest("login", string(body)))
+		if resp.Code != http.StatusOK && strings.ContainsAny(subject, "\r\n") {
 			continue // Signet does not issue tokens for such subjects
 		}
-		token, _ := jsonBody(t, issued)["access_token"].(string)
+		token, _ := jsonBody(t, resp)["access_token"].(string)
 		header := s.send(verifyRequest("GET", "?audience="+api, token)).Header()
 		value := header.Get("Signet-Subject")
 		if strings.ContainsAny(value, " ,;\"\r\n") {

@@ -46,30 +46,30 @@ var bindingQueryEdit = []string{"&scope=orders%3Aread", "&certificate=header"}
 func TestGatewaysCheckCertificateBinding(t *testing.T) {
 	t.Parallel()
 	s := newMTLSStack(t)
-	owner, other := s.ca.Intermediate(t).Issue(t, spiffeID("billing")), s.ca.Issue(t, spiffeID("billing"))
-	bound := s.newClient(t, "billing", owner, false).mustToken(t)
-	unbound := s.newClient(t, "orders", s.ca.Issue(t, spiffeID("orders")), false).mustToken(t)
-	leaf := &pemtest.Certificate{Chain: owner.Chain[:1]}
-	rfc9440 := ":" + base64.StdEncoding.EncodeToString(owner.Chain[0].Raw) + ":"
-	escaped := url.PathEscape(leaf.PEM())
+	boundCert, otherCert := s.ca.Intermediate(t).Issue(t, spiffeID("billing")), s.ca.Issue(t, spiffeID("billing"))
+	boundToken := s.newClient(t, "billing", boundCert, false).mustToken(t)
+	unboundToken := s.newClient(t, "orders", s.ca.Issue(t, spiffeID("orders")), false).mustToken(t)
+	leaf := &pemtest.Certificate{Chain: boundCert.Chain[:1]}
+	rfc9440 := ":" + base64.StdEncoding.EncodeToString(boundCert.Chain[0].Raw) + ":"
+	escapedPEM := url.PathEscape(leaf.PEM())
 
 	// The first request warms the gateway's cache, if it has one, so that an incorrect
 	// cache hit would make a later case fail.
 	requests := []struct {
-		name, token string
-		certificate *pemtest.Certificate
-		forged      string // value of the certificate headers
-		want        int
+		name, token  string
+		certificate  *pemtest.Certificate
+		forgedHeader string // value of the certificate headers
+		want         int
 	}{
-		{"bound certificate", bound, owner, "", http.StatusAccepted},
-		{"another certificate", bound, other, "", http.StatusUnauthorized},
-		{"no certificate", bound, nil, "", http.StatusUnauthorized},
-		{"forged RFC 9440 header", bound, nil, rfc9440, http.StatusUnauthorized},
-		{"forged PEM header", bound, nil, escaped, http.StatusUnauthorized},
-		{"another certificate and a forged header", bound, other, rfc9440, http.StatusUnauthorized},
-		{"bound certificate and a stray header", bound, owner, ":AAAA:", http.StatusAccepted},
-		{"unbound token", unbound, nil, "", http.StatusAccepted},
-		{"unbound token with a certificate", unbound, other, "", http.StatusAccepted},
+		{"bound certificate", boundToken, boundCert, "", http.StatusAccepted},
+		{"another certificate", boundToken, otherCert, "", http.StatusUnauthorized},
+		{"no certificate", boundToken, nil, "", http.StatusUnauthorized},
+		{"forged RFC 9440 header", boundToken, nil, rfc9440, http.StatusUnauthorized},
+		{"forged PEM header", boundToken, nil, escapedPEM, http.StatusUnauthorized},
+		{"another certificate and a forged header", boundToken, otherCert, rfc9440, http.StatusUnauthorized},
+		{"bound certificate and a stray header", boundToken, boundCert, ":AAAA:", http.StatusAccepted},
+		{"unbound token", unboundToken, nil, "", http.StatusAccepted},
+		{"unbound token with a certificate", unboundToken, otherCert, "", http.StatusAccepted},
 	}
 	for name, start := range map[string]func(*tlsGateway, *testing.T) *integration.Child{
 		"nginx":                         (*tlsGateway).startNginx,
@@ -84,14 +84,14 @@ func TestGatewaysCheckCertificateBinding(t *testing.T) {
 			g, roots := newTLSGateway(t, s, api)
 			gateway := start(g, t)
 			integration.Eventually(t, 30*time.Second, "the gateway accepts an unbound token", func() bool {
-				status, _ := g.send(t, clientTLS(roots, nil), unbound, "")
+				status, _ := g.send(t, clientTLS(roots, nil), unboundToken, "")
 				return status == http.StatusAccepted
 			})
 			api.takeRequests()
 			for _, r := range requests {
 				config := clientTLS(roots, r.certificate)
 				for _, session := range []string{"first", "resumable"} {
-					status, err := g.send(t, config, r.token, r.forged)
+					status, err := g.send(t, config, r.token, r.forgedHeader)
 					reached := len(api.takeRequests()) > 0
 					if status != r.want || reached != (r.want == http.StatusAccepted) {
 						t.Errorf("%s, %s connection: got %d (%v), want %d; reached the API: %t\n%s", r.name, session, status, err, r.want, reached, gateway.Log())
@@ -132,16 +132,16 @@ func clientTLS(roots *x509.CertPool, certificate *pemtest.Certificate) *tls.Conf
 
 // send presents token on a new connection and returns the status code. If forgedHeader is
 // not empty, it is sent in the client certificate headers.
-func (g *tlsGateway) send(t *testing.T, config *tls.Config, token, forged string) (int, error) {
+func (g *tlsGateway) send(t *testing.T, config *tls.Config, token, forgedHeader string) (int, error) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+g.readers+"/orders/7", http.NoBody)
 	if err != nil {
 		t.Fatal(err)
 	}
 	r.Header.Set("Authorization", "Bearer "+token)
-	if forged != "" {
+	if forgedHeader != "" {
 		for _, name := range []string{"Client-Cert", "Client_Cert", "SSL_CLIENT_CERT"} {
-			r.Header.Set(name, forged)
+			r.Header.Set(name, forgedHeader)
 		}
 	}
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}, Timeout: clientTimeout}

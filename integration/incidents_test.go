@@ -34,35 +34,35 @@ func signal(t *testing.T, s *integration.Signet, sig syscall.Signal) {
 func TestPausedReplicaDoesNotRevokeSession(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, &integration.Options{Replicas: 2})
-	paused, other := stack.Signet(0), stack.Signet(1)
-	_, firstToken := other.StartSession(t, stack.Demo, "user:alice")
+	pausedReplica, otherReplica := stack.Signet(0), stack.Signet(1)
+	_, firstToken := otherReplica.StartSession(t, stack.Demo, "user:alice")
 
-	signal(t, paused, syscall.SIGSTOP)
-	defer signal(t, paused, syscall.SIGCONT)
+	signal(t, pausedReplica, syscall.SIGSTOP)
+	defer signal(t, pausedReplica, syscall.SIGCONT)
 	start := time.Now()
 	lateStatus := make(chan int, 1)
 	go func() {
-		resp, _ := paused.TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {firstToken}})
+		resp, _ := pausedReplica.TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {firstToken}})
 		lateStatus <- resp.Status
 	}()
 	latestToken := firstToken
 	refresh := func() {
-		latestToken = other.Refresh(t, stack.Demo, latestToken).Want(t, http.StatusOK).String(t, "refresh_token")
+		latestToken = otherReplica.Refresh(t, stack.Demo, latestToken).Want(t, http.StatusOK).String(t, "refresh_token")
 	}
 	refresh()
 	refresh()
 	integration.Eventually(t, time.Minute, "the pause is long enough to be detected", func() bool { return time.Since(start) > 2500*time.Millisecond })
-	signal(t, paused, syscall.SIGCONT)
+	signal(t, pausedReplica, syscall.SIGCONT)
 
 	if status := <-lateStatus; status != http.StatusServiceUnavailable {
 		t.Errorf("stale request: got status %d, want 503", status)
 	}
 	refresh()
 	integration.Eventually(t, time.Minute, "the first token is rejected", func() bool {
-		return paused.Refresh(t, stack.Demo, firstToken).Status == http.StatusBadRequest
+		return pausedReplica.Refresh(t, stack.Demo, firstToken).Status == http.StatusBadRequest
 	})
-	other.Refresh(t, stack.Demo, latestToken).WantError(t, http.StatusBadRequest, "invalid_grant")
-	if !strings.Contains(paused.Log(), "process pause detected") {
+	otherReplica.Refresh(t, stack.Demo, latestToken).WantError(t, http.StatusBadRequest, "invalid_grant")
+	if !strings.Contains(pausedReplica.Log(), "process pause detected") {
 		t.Error("the log does not mention the pause")
 	}
 }

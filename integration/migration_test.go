@@ -33,20 +33,20 @@ func TestMigration(t *testing.T) {
 	caching.readKeys(t)
 	// go-oidc reads the list of supported algorithms only at startup, so an API cannot
 	// accept ES256 tokens until it is restarted (see docs/key-rotation.md).
-	neverRestarted, restarted := newGoOIDC(t, m.issuer), newGoOIDC(t, m.issuer)
+	verifyNeverRestarted, verifyRestarted := newGoOIDC(t, m.issuer), newGoOIDC(t, m.issuer)
 	m.verifiers = []example{
 		{name: "long JWKS cache", try: caching.verify},
-		{name: "go-oidc", try: func(token string) error { return restarted(token) }},
+		{name: "go-oidc", try: func(token string) error { return verifyRestarted(token) }},
 		{name: "go-oidc, never restarted, without ES256", try: func(token string) error {
 			if strings.HasPrefix(token, es256HeaderPrefix) {
 				return nil
 			}
-			return neverRestarted(token)
+			return verifyNeverRestarted(token)
 		}},
 	}
 	m.run(t, func() {
 		caching.readKeys(t)
-		restarted = newGoOIDC(t, m.issuer)
+		verifyRestarted = newGoOIDC(t, m.issuer)
 	})
 }
 
@@ -306,8 +306,8 @@ func (m *migration) captureSecretHashes(t *testing.T) (hashes map[string]string)
 	for _, line := range regexp.MustCompile(`(?m)^200 (\w+) (sha256:\S+)$`).FindAllStringSubmatch(m.haproxy.Log(), -1) {
 		hashes[line[1]] = line[2]
 	}
-	printed := runShell(t, t.TempDir(), m.page.code(t, prepareSection, 2), "SECRET="+m.clients[0].Secret)
-	if got := strings.TrimSpace(printed); got != hashes[m.clients[0].ID] {
+	output := runShell(t, t.TempDir(), m.page.code(t, prepareSection, 2), "SECRET="+m.clients[0].Secret)
+	if got := strings.TrimSpace(output); got != hashes[m.clients[0].ID] {
 		t.Errorf("the documented command printed %s, but HAProxy logged %v", got, hashes)
 	}
 	return hashes
@@ -324,8 +324,8 @@ func (m *migration) checkMirroredTraffic(t *testing.T) {
 		"former.example.com:8080", m.former.Listener.Addr().String(),
 		"signet.example.com:8080", strings.TrimPrefix(m.stack.Signet(0).URL, "http://")) + "}\n}\n"
 	nginx := integration.StartChild(t, "nginx", "nginx", "-e", "stderr", "-p", dir, "-c", write(t, dir, "nginx.conf", config))
-	forgotten := integration.Client{ID: "forgotten", Secret: "x"}
-	m.former.secrets[forgotten.ID] = forgotten.Secret
+	forgottenClient := integration.Client{ID: "forgotten", Secret: "x"}
+	m.former.secrets[forgottenClient.ID] = forgottenClient.Secret
 	integration.Eventually(t, 10*time.Second, "nginx responds", func() bool {
 		resp, err := http.Get("http://" + address) //nolint:noctx // a local address
 		if err == nil {
@@ -333,7 +333,7 @@ func (m *migration) checkMirroredTraffic(t *testing.T) {
 		}
 		return err == nil
 	})
-	result := postTo(t, "http://"+address+"/token", forgotten, formType, "grant_type=client_credentials").Want(t, http.StatusOK)
+	result := postTo(t, "http://"+address+"/token", forgottenClient, formType, "grant_type=client_credentials").Want(t, http.StatusOK)
 	if kid := kidOf(t, result.String(t, "access_token")); kid != formerKID {
 		t.Errorf("got kid %s, want the former issuer's", kid)
 	}
@@ -362,8 +362,8 @@ func (m *migration) stopSignet(t *testing.T) {
 	signet := m.stack.Signet(0)
 	jwksFile := write(t, t.TempDir(), "both.json", string(signet.Get(t, "/.well-known/jwks.json").Want(t, http.StatusOK).Body))
 	m.startProxy(t, func(config string) string {
-		const last = "    default_backend former\n"
-		return strings.Replace(initialConfig(config), last, m.page.code(t, rollbackSection, 0, "/etc/haproxy/both.json", jwksFile)+last, 1)
+		const defaultBackend = "    default_backend former\n"
+		return strings.Replace(initialConfig(config), defaultBackend, m.page.code(t, rollbackSection, 0, "/etc/haproxy/both.json", jwksFile)+defaultBackend, 1)
 	})
 	signet.Stop(t)
 	verifier := &cachingVerifier{address: m.issuer + "/keys.json"}
@@ -453,7 +453,7 @@ func newFormerIssuer(t *testing.T, issuer string, clients ...integration.Client)
 	if f.key, err = rsa.GenerateKey(rand.Reader, 2048); err != nil {
 		t.Fatal(err)
 	}
-	public := jose.JSONWebKey{Key: f.key.Public(), KeyID: formerKID, Algorithm: "RS256", Use: "sig"}
+	publicKey := jose.JSONWebKey{Key: f.key.Public(), KeyID: formerKID, Algorithm: "RS256", Use: "sig"}
 	mux := http.NewServeMux()
 	serve := func(pattern string, result func(r *http.Request) any) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
@@ -464,7 +464,7 @@ func newFormerIssuer(t *testing.T, issuer string, clients ...integration.Client)
 			_ = json.NewEncoder(w).Encode(body)
 		})
 	}
-	serve("GET /keys.json", func(*http.Request) any { return jose.JSONWebKeySet{Keys: []jose.JSONWebKey{public}} })
+	serve("GET /keys.json", func(*http.Request) any { return jose.JSONWebKeySet{Keys: []jose.JSONWebKey{publicKey}} })
 	serve("GET /.well-known/openid-configuration", func(*http.Request) any {
 		return map[string]any{"issuer": issuer, "jwks_uri": issuer + "/keys.json", "id_token_signing_alg_values_supported": []string{"RS256"}}
 	})

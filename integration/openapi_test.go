@@ -36,10 +36,10 @@ func TestExamples(t *testing.T) {
 		return config + "jwts: [{name: release-bot, key: release-bot, ttl: 9m, claims: {iss: Iv23liABC}}]\n"
 	}})
 	s := stack.Signet(0)
-	const login = "POST /v1/tokens session" // the example that starts a session
-	loginIndex := slices.IndexFunc(examples, func(e openapitest.Example) bool { return e.Name == login })
+	const loginExampleName = "POST /v1/tokens session" // the example that starts a session
+	loginIndex := slices.IndexFunc(examples, func(e openapitest.Example) bool { return e.Name == loginExampleName })
 	if loginIndex < 0 {
-		t.Fatalf("docs/openapi.yaml has no example %q", login)
+		t.Fatalf("docs/openapi.yaml has no example %q", loginExampleName)
 	}
 	for _, example := range examples {
 		if example.Fault {
@@ -143,11 +143,11 @@ func exampleClients(t *testing.T, doc *openapi3.T) (entries string, credentials 
 // startLiveSession revokes user:alice's sessions and starts a new one. The returned
 // replacer maps the example values in docs/openapi.yaml to the new session's tokens and
 // sid.
-func startLiveSession(t *testing.T, doc *openapi3.T, s *integration.Signet, login integration.Client, request string) *strings.Replacer {
+func startLiveSession(t *testing.T, doc *openapi3.T, s *integration.Signet, loginClient integration.Client, request string) *strings.Replacer {
 	t.Helper()
-	s.Request(t, http.MethodDelete, "/v1/sessions?subject=user:alice", login).Want(t, http.StatusOK)
-	tokens := s.PostJSON(t, "/v1/tokens", login, json.RawMessage(request)).Want(t, http.StatusOK)
-	introspection := s.Post(t, "/oauth2/introspect", login, map[string][]string{"token": {tokens.String(t, "refresh_token")}}).Want(t, http.StatusOK)
+	s.Request(t, http.MethodDelete, "/v1/sessions?subject=user:alice", loginClient).Want(t, http.StatusOK)
+	tokens := s.PostJSON(t, "/v1/tokens", loginClient, json.RawMessage(request)).Want(t, http.StatusOK)
+	introspection := s.Post(t, "/oauth2/introspect", loginClient, map[string][]string{"token": {tokens.String(t, "refresh_token")}}).Want(t, http.StatusOK)
 	example := func(schema string) string { return fmt.Sprint(doc.Components.Schemas[schema].Value.Examples[0]) }
 	return strings.NewReplacer(
 		example("AccessToken"), tokens.String(t, "access_token"),

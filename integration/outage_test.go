@@ -68,7 +68,7 @@ func TestOutages(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var tokens userTokens
 			tokens.access, tokens.refresh = running.StartSession(t, stack.Demo, "user:alice")
-			_, tokens.toRevoke = running.StartSession(t, stack.Demo, "user:alice")
+			_, tokens.refreshToRevoke = running.StartSession(t, stack.Demo, "user:alice")
 			keysSettings = outage.settings
 
 			outage.begin()
@@ -85,7 +85,7 @@ func TestOutages(t *testing.T) {
 // userTokens holds the tokens that servedRequests presents on every call. Reusing them
 // works because a used refresh token remains valid for 30 seconds (refresh.grace), and
 // because revocation is idempotent.
-type userTokens struct{ access, refresh, toRevoke string }
+type userTokens struct{ access, refresh, refreshToRevoke string }
 
 // wantServed waits until a replica serves exactly the requests in want.
 func wantServed(t *testing.T, stack *integration.Stack, s *integration.Signet, tokens userTokens, want string) {
@@ -124,7 +124,7 @@ func servedRequests(t *testing.T, stack *integration.Stack, s *integration.Signe
 		{"login", issue(map[string]any{"subject": "user:alice", "refresh": true})},
 		{"refresh", s.Refresh(t, stack.Demo, tokens.refresh).Status},
 		{"introspection", post("/oauth2/introspect", url.Values{"token": {tokens.access}})},
-		{"revocation", post("/oauth2/revoke", url.Values{"token": {tokens.toRevoke}})},
+		{"revocation", post("/oauth2/revoke", url.Values{"token": {tokens.refreshToRevoke}})},
 		{"session listing", s.Request(t, http.MethodGet, "/v1/sessions?subject=user:alice", stack.Demo).Status},
 		{"/livez", s.Probe("/livez")},
 		{"/readyz", s.Probe("/readyz")},

@@ -258,7 +258,7 @@ func TestPackagedManual(t *testing.T) {
 	t.Parallel()
 	manual := newHost(t).path("usr/share/doc/signet")
 	link := regexp.MustCompile(`\]\(([^)\s#]+)`)
-	followed := 0
+	linkCount := 0
 	err := filepath.WalkDir(manual, func(page string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(page) != ".md" || strings.HasPrefix(page, manual+"/licenses/") {
 			return err
@@ -268,15 +268,15 @@ func TestPackagedManual(t *testing.T) {
 			if strings.Contains(target, ":") { // https: or mailto:
 				continue
 			}
-			followed++
+			linkCount++
 			if _, err := os.Stat(filepath.Join(filepath.Dir(page), target)); err != nil {
 				t.Errorf("%s links to %s, which is not installed", strings.TrimPrefix(page, manual+"/"), target)
 			}
 		}
 		return nil
 	})
-	if err != nil || followed == 0 {
-		t.Errorf("followed %d links with error %v, want at least one and no error", followed, err)
+	if err != nil || linkCount == 0 {
+		t.Errorf("followed %d links with error %v, want at least one and no error", linkCount, err)
 	}
 }
 
@@ -376,8 +376,8 @@ func TestPurge(t *testing.T) {
 	}
 
 	h.dpkg("--install", packagePath(t))
-	kept := []string{"etc/signet/signet.yaml", "var/log/signet/issuance.jsonl"}
-	for _, path := range kept {
+	keptFiles := []string{"etc/signet/signet.yaml", "var/log/signet/issuance.jsonl"}
+	for _, path := range keptFiles {
 		filetest.Write(t, h.path(path), "the operator's data")
 	}
 	// A removed package may be reinstalled, so the warning about Vault credentials is
@@ -386,7 +386,7 @@ func TestPurge(t *testing.T) {
 		t.Errorf("dpkg --remove printed the warning that is meant for --purge:\n%s", out)
 	}
 	out := h.dpkg("--purge", "signet")
-	for _, path := range kept {
+	for _, path := range keptFiles {
 		if !h.has(path) {
 			t.Errorf("%s was removed", path)
 		}

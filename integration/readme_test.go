@@ -118,10 +118,10 @@ func TestDocs(t *testing.T) {
 	t.Parallel()
 	integration.NeedProgram(t, "curl", "curl")
 	devstack := integration.StartDevstack(t)
-	programs := t.TempDir()
-	installVaultCommand(t, programs)
+	binDir := t.TempDir()
+	installVaultCommand(t, binDir)
 	commands := pageCommands(t, "docs/api.md") + pageCommands(t, "docs/vault.md")
-	environment := ". " + devstack.Dir + "/env\nVAULT_ADDR=$VAULT_ADDR/\nPATH=" + programs + ":$PATH\n"
+	environment := ". " + devstack.Dir + "/env\nVAULT_ADDR=$VAULT_ADDR/\nPATH=" + binDir + ":$PATH\n"
 	forEachShell(t, func(t *testing.T, shell []string) {
 		forDevstack := strings.NewReplacer(
 			"@keeper/", "@"+devstack.Dir+"/keeper/", "https://tokens.example.com", "$SIGNET_URL",

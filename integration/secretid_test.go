@@ -185,10 +185,10 @@ func TestTransitMountChange(t *testing.T) {
 	// create new keys.
 	const move = "vault secrets move signing/ tokens/"
 	m.run(t, "", "vault", "init", "--narrow-policies").Want(t, 1, "`"+move+"`")
-	programs := t.TempDir()
-	installVaultCommand(t, programs)
+	binDir := t.TempDir()
+	installVaultCommand(t, binDir)
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", move)
-	cmd.Env = append(os.Environ(), "PATH="+programs+":"+os.Getenv("PATH"), "VAULT_ADDR="+m.vault.Addr, "VAULT_TOKEN="+m.token)
+	cmd.Env = append(os.Environ(), "PATH="+binDir+":"+os.Getenv("PATH"), "VAULT_ADDR="+m.vault.Addr, "VAULT_TOKEN="+m.token)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

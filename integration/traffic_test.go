@@ -78,8 +78,8 @@ func (f *failures) report() (count int, first string) {
 // traffic continues until stop is called or the test ends.
 func (tr *traffic) start(t *testing.T, connections int) {
 	t.Helper()
-	const verifiers = 8 // use several, so that their JWKS caches differ in age
-	for i := range verifiers {
+	const numVerifiers = 8 // use several, so that their JWKS caches differ in age
+	for i := range numVerifiers {
 		tr.verifiers = append(tr.verifiers, &verifier{replicas: tr.replicas, useStale: i%2 == 1, otherAlgorithms: tr.otherAlgorithms})
 	}
 	for replica := range tr.replicas {

@@ -17,10 +17,10 @@ import (
 // Import imports a private key into the transit engine, like `vault transit import`. If the
 // transit key already exists, the private key becomes its next version. See
 // https://developer.hashicorp.com/vault/docs/secrets/transit/key-wrapping-guide
-func (v *Vault) Import(t testing.TB, key, keyType string, private any) {
+func (v *Vault) Import(t testing.TB, key, keyType string, privateKey any) {
 	t.Helper()
 	wrappingKey, _ := v.Must(t, http.MethodGet, "transit/wrapping_key", nil)["public_key"].(string)
-	der, err := x509.MarshalPKCS8PrivateKey(private)
+	der, err := x509.MarshalPKCS8PrivateKey(privateKey)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,32 +39,32 @@ func (v *Vault) Import(t testing.TB, key, keyType string, private any) {
 
 // WrapKey uses the transit engine's PEM-encoded wrapping key to wrap a private key, given
 // as PKCS #8 DER. It returns the ciphertext in base64.
-func WrapKey(wrappingKey string, private []byte) (ciphertext string, err error) {
+func WrapKey(wrappingKey string, privateDER []byte) (ciphertext string, err error) {
 	block, _ := pem.Decode([]byte(wrappingKey))
 	if block == nil {
 		return "", fmt.Errorf("wrapping key is not PEM: %q", wrappingKey)
 	}
-	public, err := x509.ParsePKIXPublicKey(block.Bytes)
+	publicKey, err := x509.ParsePKIXPublicKey(block.Bytes)
 	if err != nil {
 		return "", err
 	}
 	// The wrapping key encrypts an ephemeral AES key, which encrypts the private key.
-	ephemeral := make([]byte, 32)
-	if _, err := rand.Read(ephemeral); err != nil {
+	aesKey := make([]byte, 32)
+	if _, err := rand.Read(aesKey); err != nil {
 		return "", err
 	}
-	wrappedEphemeral, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, public.(*rsa.PublicKey), ephemeral, nil) //nolint:forcetypeassert // the wrapping key is always RSA
+	wrappedAESKey, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, publicKey.(*rsa.PublicKey), aesKey, nil) //nolint:forcetypeassert // the wrapping key is always RSA
 	if err != nil {
 		return "", err
 	}
-	wrappedPrivate := keyWrap(ephemeral, private)
-	return base64.StdEncoding.EncodeToString(append(wrappedEphemeral, wrappedPrivate...)), nil
+	wrappedPrivateKey := aesKeyWrap(aesKey, privateDER)
+	return base64.StdEncoding.EncodeToString(append(wrappedAESKey, wrappedPrivateKey...)), nil
 }
 
-// keyWrap implements AES key wrap with padding (RFC 5649 section 4.1). The loop follows the
+// aesKeyWrap implements AES key wrap with padding (RFC 5649 section 4.1). The loop follows the
 // index-based algorithm in RFC 3394 section 2.2.1 and uses its variable names. The output
 // buffer holds the register A followed by the blocks R[1] to R[n], which are 8 bytes each.
-func keyWrap(key, plaintext []byte) []byte {
+func aesKeyWrap(key, plaintext []byte) []byte {
 	block, err := aes.NewCipher(key)
 	if err != nil {
 		panic(err) // the key is always 32 bytes

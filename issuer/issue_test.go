@@ -141,8 +141,8 @@ var longestTenant = strings.Repeat("x", clients.MaxClaimsSize-len("tenant")-len(
 func TestIssue(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	custom := map[string]json.RawMessage{"tenant": json.RawMessage(`"acme"`), "roles": json.RawMessage(`["a",{"b":1}]`)}
-	largest := map[string]json.RawMessage{"tenant": json.RawMessage(`"` + longestTenant + `"`)}
+	customClaims := map[string]json.RawMessage{"tenant": json.RawMessage(`"acme"`), "roles": json.RawMessage(`["a",{"b":1}]`)}
+	largestClaims := map[string]json.RawMessage{"tenant": json.RawMessage(`"` + longestTenant + `"`)}
 
 	// The "login" client's policy sets both a TTL and a key ring, so the client can shorten
 	// the TTL but cannot choose another ring.
@@ -153,8 +153,8 @@ func TestIssue(t *testing.T) {
 		wantTTL   time.Duration // defaults to loginTTL
 	}{
 		"defaults":              {},
-		"custom claims":         {request: issuer.IssueRequest{Claims: custom}},
-		"largest custom claims": {request: issuer.IssueRequest{Claims: largest}},
+		"custom claims":         {request: issuer.IssueRequest{Claims: customClaims}},
+		"largest custom claims": {request: issuer.IssueRequest{Claims: largestClaims}},
 		"explicit scope":        {request: issuer.IssueRequest{Scope: "orders:7"}, wantScope: "orders:7"},
 		"minimum ttl":           {request: issuer.IssueRequest{TTL: time.Second}, wantTTL: time.Second},
 		"maximum ttl":           {request: issuer.IssueRequest{TTL: loginTTL}, wantTTL: loginTTL},
@@ -513,9 +513,9 @@ func TestClientChangedInFlight(t *testing.T) {
 
 	vault.afterSign, redis.beforeCreate = nil, replaceSecret
 	h.wantCode(t, issue(true), issuer.Unavailable)
-	listed, _, err := h.store.List(t.Context(), refresh.ListRequest{Owner: refresh.Owner{Subject: "user:bob"}})
-	if err != nil || len(listed) != 0 {
-		t.Errorf("got sessions %+v, %v; want none", listed, err)
+	sessions, _, err := h.store.List(t.Context(), refresh.ListRequest{Owner: refresh.Owner{Subject: "user:bob"}})
+	if err != nil || len(sessions) != 0 {
+		t.Errorf("got sessions %+v, %v; want none", sessions, err)
 	}
 
 	vault.afterSign = func() {

@@ -469,14 +469,14 @@ func TestUsage(t *testing.T) {
 	macToken := h.clientToken("mac", issuer.TokenRequest{})
 	login := h.login()
 	refreshed := h.mustRefresh(login.RefreshToken)
-	fast, err := h.Issue(t.Context(), h.caller("wide"), issuer.IssueRequest{Subject: "bob", Ring: "fast"})
+	fastRingResponse, err := h.Issue(t.Context(), h.caller("wide"), issuer.IssueRequest{Subject: "bob", Ring: "fast"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	issued := []string{"mac", "main", "main", "fast"}
 	usage.check(t, issued, nil)
 
-	for _, token := range []string{macToken, fast.AccessToken, refreshed.AccessToken} {
+	for _, token := range []string{macToken, fastRingResponse.AccessToken, refreshed.AccessToken} {
 		if !h.isActive("login", token) {
 			t.Fatal("a new token is inactive")
 		}
@@ -486,11 +486,11 @@ func TestUsage(t *testing.T) {
 
 	// Introspection is not counted for invalid tokens, refresh tokens, or tokens unrelated
 	// to the calling client.
-	forged := fast.AccessToken[:len(fast.AccessToken)-8] + "AAAAAAAA"
+	forged := fastRingResponse.AccessToken[:len(fastRingResponse.AccessToken)-8] + "AAAAAAAA"
 	for _, token := range []string{"", "a.b.c", forged, refreshed.RefreshToken} {
 		h.introspect("login", token)
 	}
-	if h.isActive("gateway", fast.AccessToken) {
+	if h.isActive("gateway", fastRingResponse.AccessToken) {
 		t.Fatal("token is active for an unrelated client")
 	}
 	usage.check(t, issued, introspected)

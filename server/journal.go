@@ -46,11 +46,11 @@ func (s *service) openJournal(stdout io.Writer) error {
 			return AuditFileError(a.File, err)
 		}
 	}
-	opened, err := journal.Open(c)
+	j, err := journal.Open(c)
 	if err != nil {
 		return AuditFileError(a.File, err)
 	}
-	s.journal = opened
+	s.journal = j
 	if a.File != "" {
 		// If an operator runs `signet serve` manually as root, the file must remain
 		// writable by the service account afterward.

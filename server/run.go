@@ -37,11 +37,11 @@ func Serve(ctx context.Context, cfg *config.Config, version string, stdout io.Wr
 	if _, err := memlimit.Set(memlimit.WithRatio(0.8)); err != nil {
 		logger.WarnContext(ctx, "cannot determine available memory; running without a Go memory limit", "error", err, "remedy", "set GOMEMLIMIT")
 	}
-	module := "off"
+	fipsModule := "off"
 	if fips140.Enabled() {
-		module = fips140.Version()
+		fipsModule = fips140.Version()
 	}
-	logger.InfoContext(ctx, "starting", "build", version, "fips140", module, "issuer", cfg.Issuer, "pid", os.Getpid())
+	logger.InfoContext(ctx, "starting", "build", version, "fips140", fipsModule, "issuer", cfg.Issuer, "pid", os.Getpid())
 	if warning := cfg.PlainHTTPWarning(); warning != "" {
 		logger.InfoContext(ctx, warning)
 	}
@@ -160,13 +160,13 @@ func (s *service) drain(ctx context.Context, api map[string]*server, ops *server
 			s.logger.WarnContext(ctx, "timed out waiting for in-flight requests", "error", err)
 		}
 	}
-	var stopping sync.WaitGroup
+	var wg sync.WaitGroup
 	// Stop the servers concurrently, so that none of them keeps accepting requests that it
 	// will not have time to finish.
 	for _, server := range api {
-		stopping.Go(func() { shutDown(server) })
+		wg.Go(func() { shutDown(server) })
 	}
-	stopping.Wait()
+	wg.Wait()
 	shutDown(ops)
 }
 

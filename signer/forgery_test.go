@@ -112,9 +112,9 @@ func wrongSaltLengths(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for _, a := range []signer.Algorithm{signer.PS256, signer.PS384, signer.PS512} {
 		hashSize := a.Hash().Size()
-		longest := keySize - hashSize - 2 // RFC 8017 section 9.1.1
+		maxSaltLength := keySize - hashSize - 2 // RFC 8017 section 9.1.1
 		// The default salt length for PSS is 20 (RFC 8017 appendix A.2.3).
-		for _, length := range []int{0, 20, hashSize - 1, hashSize + 1, longest} {
+		for _, length := range []int{0, 20, hashSize - 1, hashSize + 1, maxSaltLength} {
 			tokens[fmt.Sprintf("%s %d", a, length)] = f.withSalt(a, length)
 		}
 	}
@@ -207,20 +207,20 @@ func nonCanonicalEncodings(f *forger) map[string]string {
 	insert := func(text string) func(string) string {
 		return func(part string) string { return part[:8] + text + part[8:] }
 	}
-	add := func(text string) func(string) string {
+	appendText := func(text string) func(string) string {
 		return func(part string) string { return part + text }
 	}
 	tokens := make(map[string]string)
 	for name, reencode := range map[string]func(string) string{
 		"leading space":        func(part string) string { return " " + part },
 		"space inside":         insert(" "),
-		"trailing space":       add(" "),
+		"trailing space":       appendText(" "),
 		"LF inside":            insert("\n"),
 		"CR inside":            insert("\r"),
-		"trailing CRLF":        add("\r\n"),
+		"trailing CRLF":        appendText("\r\n"),
 		"NUL inside":           insert("\x00"),
 		"padding":              func(part string) string { return part + strings.Repeat("=", -len(part)&3) },
-		"too much padding":     add("===="),
+		"too much padding":     appendText("===="),
 		"unused bit set":       withUnusedBit,
 		"standard alphabet":    strings.NewReplacer("-", "+", "_", "/").Replace,
 		"percent-encoded":      func(part string) string { return fmt.Sprintf("%s%%%02X%s", part[:8], part[8], part[9:]) },
@@ -299,19 +299,19 @@ func TestVerifyRejectsInvalidKeys(t *testing.T) {
 		weakKeys = append(weakKeys, private)
 	}
 	for _, a := range signer.Algorithms() {
-		valid := f.backend.Key(string(a), 1)
+		validKey := f.backend.Key(string(a), 1)
 		sign := func(input []byte) ([]byte, error) {
-			return f.backend.Sign(t.Context(), &signer.Request{Key: valid, Input: input})
+			return f.backend.Sign(t.Context(), &signer.Request{Key: validKey, Input: input})
 		}
-		if err := f.verifyWithKey(valid, sign); err != nil {
+		if err := f.verifyWithKey(validKey, sign); err != nil {
 			t.Fatalf("%s with its own key: %v", a, err)
 		}
-		for _, badName := range []signer.Algorithm{"RSA-OAEP-256", "ECDH-ES", "A256KW", "dir", "none", ""} {
-			key := valid
-			key.Algorithm = badName
+		for _, badAlgorithm := range []signer.Algorithm{"RSA-OAEP-256", "ECDH-ES", "A256KW", "dir", "none", ""} {
+			key := validKey
+			key.Algorithm = badAlgorithm
 			wantRejected("key intended for "+string(a), key, sign)
 		}
-		switch public := valid.Public.(type) {
+		switch public := validKey.Public.(type) {
 		case *rsa.PublicKey:
 			for _, private := range weakKeys {
 				key := signer.Key{Algorithm: a, Public: private.Public()}

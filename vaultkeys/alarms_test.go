@@ -92,13 +92,13 @@ func TestOneTimeAlarms(t *testing.T) {
 	f := newFixture(t, nil)
 	f.vault.Rotate("es")
 	f.load(t)
-	missing := vaultkeys.Alarm{Ring: "es", Kind: "version_vanished", Version: 2, KID: esKID(t, f, 2), Since: f.Now()}
+	wantAlarm := vaultkeys.Alarm{Ring: "es", Kind: "version_vanished", Version: 2, KID: esKID(t, f, 2), Since: f.Now()}
 	f.vault.Hide("es", 2, true)
 	f.load(t)
 	f.Advance(maxTTL + time.Hour - time.Nanosecond)
 	f.load(t)
-	if got := f.rings.Alarms(); len(got) != 1 || got[0] != missing {
-		t.Fatalf("alarms = %+v, want %+v", got, missing)
+	if got := f.rings.Alarms(); len(got) != 1 || got[0] != wantAlarm {
+		t.Fatalf("alarms = %+v, want %+v", got, wantAlarm)
 	}
 	f.Advance(time.Nanosecond)
 	f.wantAlarms(t, "")
@@ -108,9 +108,9 @@ func TestOneTimeAlarms(t *testing.T) {
 	f.load(t)
 	f.vault.Hide("es", 2, true)
 	f.load(t)
-	missing.Since = f.Now()
-	if got := f.rings.Alarms(); len(got) != 1 || got[0] != missing {
-		t.Fatalf("second occurrence: alarms = %+v, want %+v", got, missing)
+	wantAlarm.Since = f.Now()
+	if got := f.rings.Alarms(); len(got) != 1 || got[0] != wantAlarm {
+		t.Fatalf("second occurrence: alarms = %+v, want %+v", got, wantAlarm)
 	}
 	if n := strings.Count(f.log.String(), "alarm=version_vanished"); n != 2 {
 		t.Fatalf("alarm was logged %d times, want twice\n%s", n, f.log)

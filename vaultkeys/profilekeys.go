@@ -111,8 +111,8 @@ func (p *ProfileKeys) read(ctx context.Context, r *profileReader) error {
 }
 
 func (p *ProfileKeys) find(ctx context.Context, profile *signer.Profile) (signer.Key, error) {
-	key := &RingConfig{Name: profile.Key, Algorithm: profile.Algorithm, RSABits: profile.RSABits}
-	kr, err := ReadRing(ctx, p.rings.cfg.Vault, transit.Paths{Mount: p.rings.cfg.Mount}, key, time.Now)
+	keyConfig := &RingConfig{Name: profile.Key, Algorithm: profile.Algorithm, RSABits: profile.RSABits}
+	kr, err := ReadRing(ctx, p.rings.cfg.Vault, transit.Paths{Mount: p.rings.cfg.Mount}, keyConfig, time.Now)
 	if err != nil {
 		return signer.Key{}, err
 	}

@@ -25,11 +25,11 @@ type simulation struct {
 	// mustAgree is true until a version is hidden or a key is replaced. After that, the
 	// replicas may disagree, depending on when each read the ring.
 	mustAgree bool
-	rings     map[string]*ringNumbers // by name
+	rings     map[string]*ringVersions // by name
 }
 
 // ringVersions tracks a ring's version numbers in Vault.
-type ringNumbers struct {
+type ringVersions struct {
 	latest int
 	minDec int // min_decryption_version
 	minEnc int // min_encryption_version
@@ -40,7 +40,7 @@ var ringNames = []string{"es", "ed"}
 // newSimulation returns a simulation with both replicas loaded. Version 2 of ring "es" is
 // revoked.
 func newSimulation(t *rapid.T) *simulation {
-	s := &simulation{Clock: newClock(), mustAgree: true, rings: map[string]*ringNumbers{}}
+	s := &simulation{Clock: newClock(), mustAgree: true, rings: map[string]*ringVersions{}}
 	s.vault = vaulttest.New(s.Now)
 	s.createKey("es")
 	s.createKey("ed")
@@ -66,7 +66,7 @@ func newSimulation(t *rapid.T) *simulation {
 // createKey creates or replaces the ring's key.
 func (s *simulation) createKey(ring string) {
 	s.vault.CreateKey(ring, map[string]string{"es": "ecdsa-p256", "ed": "ed25519"}[ring])
-	s.rings[ring] = &ringNumbers{latest: 1, minDec: 1}
+	s.rings[ring] = &ringVersions{latest: 1, minDec: 1}
 }
 
 // actions returns the actions for [rapid.T.Repeat]. The action with the empty name checks

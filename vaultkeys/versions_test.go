@@ -120,7 +120,7 @@ func TestJWKSMembers(t *testing.T) {
 func TestParsePublicRejectsMismatchedKeys(t *testing.T) {
 	t.Parallel()
 	vault := vaulttest.New(nil)
-	encoded := map[string]string{} // public keys by type, as Vault returns them
+	encodedKeys := map[string]string{} // public keys by type, as Vault returns them
 	for _, typ := range []string{"ecdsa-p256", "ecdsa-p384", "ecdsa-p521", "rsa-2048", "rsa-3072", "ed25519"} {
 		vault.CreateKey(typ, typ)
 		var out struct {
@@ -131,20 +131,20 @@ func TestParsePublicRejectsMismatchedKeys(t *testing.T) {
 		if _, err := vault.Read(t.Context(), "transit/keys/"+typ, &out); err != nil {
 			t.Fatal(err)
 		}
-		encoded[typ] = out.Keys["1"].PublicKey
+		encodedKeys[typ] = out.Keys["1"].PublicKey
 	}
 	for _, alg := range signer.Algorithms() {
 		if alg.Symmetric() {
 			continue
 		}
-		for typ, text := range encoded {
+		for typ, text := range encodedKeys {
 			matches := transit.ParamsOf(alg, 0).KeyType == typ // 0 selects the default RSA size
 			if _, err := vaultkeys.ParsePublic(alg, 0, text); (err == nil) != matches {
 				t.Errorf("ParsePublic(%s) with a %s key: unexpected result, err = %v", alg, typ, err)
 			}
 		}
 	}
-	if _, err := vaultkeys.ParsePublic(signer.RS256, 3072, encoded["rsa-3072"]); err != nil {
+	if _, err := vaultkeys.ParsePublic(signer.RS256, 3072, encodedKeys["rsa-3072"]); err != nil {
 		t.Errorf("RSA 3072: %v", err)
 	}
 

@@ -20,7 +20,7 @@ type interruptedVault struct {
 	interrupt func()
 }
 
-func (v *interruptedVault) count() {
+func (v *interruptedVault) countRequest() {
 	v.n--
 	if v.n == 0 {
 		v.interrupt()
@@ -28,12 +28,12 @@ func (v *interruptedVault) count() {
 }
 
 func (v *interruptedVault) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
-	v.count()
+	v.countRequest()
 	return v.ReadWriter.Read(ctx, path, out)
 }
 
 func (v *interruptedVault) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
-	v.count()
+	v.countRequest()
 	return v.ReadWriter.Write(ctx, path, in, out)
 }
 
@@ -47,7 +47,7 @@ func TestConcurrentRevokeAll(t *testing.T) {
 			t.Parallel()
 			for n := 1; ; n++ {
 				f := newFixture(t)
-				leaked := f.kid("es", 1)
+				leakedKID := f.kid("es", 1)
 				vault := &interruptedVault{ReadWriter: f.vault, n: n, interrupt: func() {
 					f.cfg.Vault = f.vault
 					for range 2 {
@@ -64,7 +64,7 @@ func TestConcurrentRevokeAll(t *testing.T) {
 				if s := f.state("es"); s.Avail != 2 || s.MinDec != 2 || out.SigningVersions["es"] < 2 {
 					t.Errorf("interrupted before request %d: got ring %+v with signing version %d, want version 1 deleted and version 2 kept", n, s, out.SigningVersions["es"])
 				}
-				f.wantRevokedKIDs(leaked)
+				f.wantRevokedKIDs(leakedKID)
 				if wasInterrupted := vault.n <= 0; !wasInterrupted {
 					return
 				}
@@ -78,49 +78,49 @@ func TestConcurrentRevokeAll(t *testing.T) {
 func TestConcurrentRevokeAllHS256(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringConfig("hs", signer.HS256))
-	all := keyadmin.RevokeOptions{All: true}
-	leaked := f.firstHMACKID()
-	second := f.operator()
+	revokeAll := keyadmin.RevokeOptions{All: true}
+	leakedKID := f.firstHMACKID()
+	secondOperator := f.operator()
 	var secondPlan *keyadmin.RevocationPlan
 	f.cfg.Pause = func(ctx context.Context, _ time.Duration) bool {
 		var err error
-		secondPlan, err = second.PlanRevoke(ctx, all)
+		secondPlan, err = secondOperator.PlanRevoke(ctx, revokeAll)
 		return err == nil
 	}
 	// Interrupt after two reads of the ring, each of which takes two requests.
 	f.cfg.Vault = &interruptedVault{ReadWriter: f.vault, n: 5, interrupt: func() {
-		if _, err := second.Revoke(t.Context(), secondPlan); err != nil {
+		if _, err := secondOperator.Revoke(t.Context(), secondPlan); err != nil {
 			t.Error(err)
 		}
 	}}
-	if _, _, err := f.revoke(all); err != nil {
+	if _, _, err := f.revoke(revokeAll); err != nil {
 		t.Fatal(err)
 	}
 	f.wantState("hs", state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2})
-	f.wantRevokedKIDs(leaked)
+	f.wantRevokedKIDs(leakedKID)
 }
 
 func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 	t.Parallel()
-	all := keyadmin.RevokeOptions{All: true}
+	revokeAll := keyadmin.RevokeOptions{All: true}
 	for name, c := range map[string]struct {
 		algorithm   signer.Algorithm
 		betweenRuns func(f *fixture) // runs after the first revocation has added version 2
 		secondOpts  keyadmin.RevokeOptions
 		wantOldest  int
 	}{
-		"just added":                     {signer.ES256, func(f *fixture) { f.advance(9 * time.Second) }, all, 2},
-		"past the grace period":          {signer.ES256, func(f *fixture) { f.advance(10 * time.Second) }, all, 3},
+		"just added":                     {signer.ES256, func(f *fixture) { f.advance(9 * time.Second) }, revokeAll, 2},
+		"past the grace period":          {signer.ES256, func(f *fixture) { f.advance(10 * time.Second) }, revokeAll, 3},
 		"selected explicitly":            {signer.ES256, func(*fixture) {}, keyadmin.RevokeOptions{All: true, Version: 2}, 3},
-		"followed by a regular rotation": {signer.ES256, func(f *fixture) { f.vault.Rotate("hs") }, all, 4},
-		"not marked as a successor":      {signer.ES256, func(f *fixture) { f.redis.successors = nil }, all, 3},
-		"different Vault":                {signer.ES256, func(f *fixture) { f.cfg.OtherVault = true }, all, 3},
-		"HS256, no creation time":        {signer.HS256, func(*fixture) {}, all, 3},
+		"followed by a regular rotation": {signer.ES256, func(f *fixture) { f.vault.Rotate("hs") }, revokeAll, 4},
+		"not marked as a successor":      {signer.ES256, func(f *fixture) { f.redis.successors = nil }, revokeAll, 3},
+		"different Vault":                {signer.ES256, func(f *fixture) { f.cfg.OtherVault = true }, revokeAll, 3},
+		"HS256, no creation time":        {signer.HS256, func(*fixture) {}, revokeAll, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := newFixture(t, ringConfig("hs", c.algorithm))
-			if _, _, err := f.revoke(all); err != nil {
+			if _, _, err := f.revoke(revokeAll); err != nil {
 				t.Fatal(err)
 			}
 			c.betweenRuns(f)

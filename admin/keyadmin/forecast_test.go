@@ -14,12 +14,12 @@ import (
 func TestListAgreesWithStatus(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	var keeper lifecycle.Observations
+	var observations lifecycle.Observations
 	var deactivatedAt time.Time // as seen by the status page
 	for end := f.now.Add(6 * period); f.now.Before(end); f.advance(time.Minute) {
 		ring := ringFromListing(f.list())
-		keeper.Observe(ring, f.now, f.now)
-		steps := (&lifecycle.RingState{Ring: ring, Policy: policy, Now: f.now, Observations: &keeper}).Plan(0)
+		observations.Observe(ring, f.now, f.now)
+		steps := (&lifecycle.RingState{Ring: ring, Policy: policy, Now: f.now, Observations: &observations}).Plan(0)
 		if step := firstDue(steps, f.now); step != nil {
 			f.runKeeperStep(*step, ring)
 			if step.Kind == lifecycle.Deactivate {
@@ -30,11 +30,11 @@ func TestListAgreesWithStatus(t *testing.T) {
 		listing := f.list()
 		ring = ringFromListing(listing)
 		forecast := map[int]lifecycle.Timeline{}
-		page := lifecycle.RingState{Ring: ring, Policy: policy, Now: f.now}
+		pageState := lifecycle.RingState{Ring: ring, Policy: policy, Now: f.now}
 		if !deactivatedAt.IsZero() {
-			page.DeactivatedAt = func(int) lifecycle.Estimate { return lifecycle.Estimate{At: deactivatedAt} }
+			pageState.DeactivatedAt = func(int) lifecycle.Estimate { return lifecycle.Estimate{At: deactivatedAt} }
 		}
-		for _, times := range page.Forecast() {
+		for _, times := range pageState.Forecast() {
 			forecast[times.Version] = times
 		}
 		for _, v := range listing.Rings[0].Versions {

@@ -78,12 +78,12 @@ func TestTimesOutOfRange(t *testing.T) {
 		f.forgeCreation("hs", 1, at)
 		f.redis.uses[f.kid("es", 1)] = redisstate.KIDUse{Issued: 1, LastIssued: at}
 		listing := f.list()
-		listed := map[string]time.Time{
+		listedTimes := map[string]time.Time{
 			"revocation":                 listing.Revoked[0].At.Time,
 			"creation of hs version 1":   findVersion(t, listing, "hs", 1).CreatedAt.Time,
 			"last token of es version 1": findVersion(t, listing, "es", 1).Usage.LastIssued.Time,
 		}
-		for entry, got := range listed {
+		for entry, got := range listedTimes {
 			if !got.IsZero() {
 				t.Errorf("with %v in Redis, %s: got %v, want zero", at, entry, got)
 			}

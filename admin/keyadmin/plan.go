@@ -222,29 +222,29 @@ func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, e
 
 func (o *Operator) addRetireSteps(state *ringState, p *Plan, opts *RetireOptions) {
 	wait := state.ExpiryWait()
-	older := versionRange(state.Key.MinLive(), opts.To-1)
+	olderVersions := versionRange(state.Key.MinLive(), opts.To-1)
 	if state.Key.MinEncryption < opts.To { // Vault may still sign with the older versions
 		effect := fmt.Sprintf("versions below %d stop signing; no tokens are invalidated", opts.To)
 		p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: opts.To}, effect)
 		if !opts.Force { // the first of two runs
 			if !state.deactivationRecorded {
-				p.block("the deactivation time cannot be recorded without Redis, so there will be no way to tell when %s can be retired", older)
+				p.block("the deactivation time cannot be recorded without Redis, so there will be no way to tell when %s can be retired", olderVersions)
 			}
 			p.RetryAt = state.Now.Add(wait)
 			return
 		}
-		p.block("live tokens signed by %s would be invalidated: a token signed just now is valid for up to %v", older, wait)
+		p.block("live tokens signed by %s would be invalidated: a token signed just now is valid for up to %v", olderVersions, wait)
 	} else { // the older versions are already deactivated
 		due := state.RetiresAt(opts.To - 1)
 		if due.At.IsZero() {
-			p.block("live tokens signed by %s may be invalidated: %s", older, due.Reason)
+			p.block("live tokens signed by %s may be invalidated: %s", olderVersions, due.Reason)
 		} else if due.At.After(state.Now) {
-			p.block("live tokens signed by %s would be invalidated: the last one expires at %s", older, formatTime(due.At))
+			p.block("live tokens signed by %s would be invalidated: the last one expires at %s", olderVersions, formatTime(due.At))
 			p.RetryAt = due.At
 		}
 	}
 	p.Removed = state.versionsBelow(opts.To)
-	effect := fmt.Sprintf("removes %s from the JWKS, and introspection then reports the affected tokens as inactive; lowering min_decryption_version reverses this", older)
+	effect := fmt.Sprintf("removes %s from the JWKS, and introspection then reports the affected tokens as inactive; lowering min_decryption_version reverses this", olderVersions)
 	p.addAction(o, lifecycle.Action{Kind: lifecycle.Retire, Version: opts.To}, effect)
 }
 
@@ -258,26 +258,26 @@ func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 			state.notes.add("ring %s: there are no retired versions to trim", p.Ring)
 			return nil
 		}
-		oldest, lowest := state.Key.MinStored(), state.Key.MinLive()
-		older := versionRange(oldest, lowest-1)
+		minStored, minLive := state.Key.MinStored(), state.Key.MinLive()
+		retiredVersions := versionRange(minStored, minLive-1)
 		due := state.TrimsAt().At
 		if due.IsZero() {
-			p.block("the retirement time of %s is unknown", older)
+			p.block("the retirement time of %s is unknown", retiredVersions)
 		} else if due.After(state.Now) {
 			p.RetryAt = due
 			p.block("the retirement of %s was first observed at %s; until %s, lowering min_decryption_version could still restore live tokens",
-				older, formatTime(state.RetiredSince), formatTime(due))
+				retiredVersions, formatTime(state.RetiredSince), formatTime(due))
 		}
-		for n := oldest; n < lowest; n++ {
+		for n := minStored; n < minLive; n++ {
 			found := state.byNumber(n)
 			// If Vault reused the version number, only the first key found still exists.
 			p.Removed = append(p.Removed, found[0])
 		}
-		if state.Key.MinEncryption < lowest { // Vault cannot trim above min_encryption_version
-			p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: lowest}, "required before trimming; no listed version is affected")
+		if state.Key.MinEncryption < minLive { // Vault cannot trim above min_encryption_version
+			p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: minLive}, "required before trimming; no listed version is affected")
 		}
-		effect := fmt.Sprintf("permanently deletes %s, which can then be recovered only from a Vault backup", older)
-		p.addAction(o, lifecycle.Action{Kind: lifecycle.Trim, Version: lowest}, effect)
+		effect := fmt.Sprintf("permanently deletes %s, which can then be recovered only from a Vault backup", retiredVersions)
+		p.addAction(o, lifecycle.Action{Kind: lifecycle.Trim, Version: minLive}, effect)
 		return nil
 	})
 }

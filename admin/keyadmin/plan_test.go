@@ -289,8 +289,8 @@ func TestRetireRejectsInvalidTargets(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.vault.Rotate("es")
-	planError := func(r keyadmin.RetireOptions) error {
-		_, err := f.operator().PlanRetire(t.Context(), r)
+	planError := func(opts keyadmin.RetireOptions) error {
+		_, err := f.operator().PlanRetire(t.Context(), opts)
 		return err
 	}
 	if err := planError(keyadmin.RetireOptions{To: 2, Force: true}); !errors.Is(err, keyadmin.ErrRejected) || !strings.Contains(err.Error(), "signs with version 1") {
@@ -411,7 +411,7 @@ func TestApplyAfterConcurrentChange(t *testing.T) {
 				f.wantNoBlockers(p)
 
 				change(f)
-				changed := f.state("es")
+				before := f.state("es")
 				newPlan, err := plan(f)
 				unchanged := err == nil && formatSteps(newPlan) == formatSteps(p) && len(newPlan.Blockers) == 0
 
@@ -424,8 +424,8 @@ func TestApplyAfterConcurrentChange(t *testing.T) {
 					t.Errorf("the plan changed from %s to %s: got writes %v and error %v, want only an error", formatSteps(p), formatSteps(newPlan), f.steps, err)
 				}
 				after := f.state("es")
-				if after.MinDec < changed.MinDec || after.MinEnc < changed.MinEnc {
-					t.Errorf("a minimum version was lowered: %+v became %+v", changed, after)
+				if after.MinDec < before.MinDec || after.MinEnc < before.MinEnc {
+					t.Errorf("a minimum version was lowered: %+v became %+v", before, after)
 				}
 				if after.MinDec > 3 {
 					t.Errorf("version 3 was retired, but it is the signing version: %+v", after)

@@ -736,8 +736,8 @@ func TestRevokeRetired(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			isUnknown := strings.Contains(strings.Join(p.Notes, "\n"), "the kid of version 1 is unknown")
-			if isUnknown == c.recorded {
+			notedAsUnknown := strings.Contains(strings.Join(p.Notes, "\n"), "the kid of version 1 is unknown")
+			if notedAsUnknown == c.recorded {
 				t.Errorf("kid recorded: %v, but the notes are %q", c.recorded, p.Notes)
 			}
 			f.wantState("es", state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2})

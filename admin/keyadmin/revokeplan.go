@@ -69,14 +69,14 @@ type AffectedVersion struct {
 // PlanRevoke returns a plan for a revocation. If an earlier run of the command was
 // interrupted, the plan contains only the remaining steps.
 func (o *Operator) PlanRevoke(ctx context.Context, opts RevokeOptions) (*RevocationPlan, error) {
-	found, err := o.findSuspects(ctx, opts)
+	rings, err := o.findSuspects(ctx, opts)
 	// Proceed with whichever rings are readable. A kid can be revoked even if no ring can
 	// be read.
-	canRevokeSome := len(found) > 0 || len(opts.KIDs) > 0
+	canRevokeSome := len(rings) > 0 || len(opts.KIDs) > 0
 	if err != nil && (errors.Is(err, ErrInvalidArgument) || !canRevokeSome) {
 		return nil, err
 	}
-	p := &RevocationPlan{Rings: found, Incomplete: err, requested: opts}
+	p := &RevocationPlan{Rings: rings, Incomplete: err, requested: opts}
 	if err != nil {
 		p.Notes.add("rings that could not be read are left unchanged: %v", err)
 	}
@@ -252,9 +252,9 @@ func (r *RingRevocation) needsVersion(state *ringState, revokedKIDs []string) bo
 	if !pending || hasNewer {
 		return false
 	}
-	after := *state.KeyRead
-	after.Evaluate(state.Now, func(kid string) bool { return state.revoked.has(kid) || slices.Contains(revokedKIDs, kid) })
-	return !state.revoked.isKnown() || after.SigningVersion() == 0
+	afterRevocation := *state.KeyRead
+	afterRevocation.Evaluate(state.Now, func(kid string) bool { return state.revoked.has(kid) || slices.Contains(revokedKIDs, kid) })
+	return !state.revoked.isKnown() || afterRevocation.SigningVersion() == 0
 }
 
 // signingVersionAfterRaise returns the version that would sign once min_encryption_version

@@ -31,13 +31,13 @@ type ringRevoker struct {
 	rotation     Step
 	latest       int               // latest version before the rotation
 	rotating     *wait.Future[int] // in-flight rotation, if any; yields the new version
-	added        int               // version added by this run, if any
+	addedVersion int               // version added by this run, if any
 	freedStorage bool              // whether this run trimmed retired versions to free storage
 
-	lastSeen string                 // most recently read ring state, for error messages
-	removed  []vaultkeys.KeyVersion // versions that this run deletes
-	lowest   int
-	signing  int
+	lastSeen       string                 // most recently read ring state, for error messages
+	removed        []vaultkeys.KeyVersion // versions that this run deletes
+	minLive        int
+	signingVersion int
 }
 
 // ensureSuccessors rotates each ring that would otherwise be unable to sign. It returns one
@@ -67,8 +67,8 @@ func (r *ringRevoker) awaitSuccessor(ctx context.Context, err error) error {
 		}
 		err = r.addSuccessor(ctx)
 	}
-	hasOther := !r.plan.NeedsVersion || r.added > 0
-	if err == nil || hasOther {
+	hasOtherVersion := !r.plan.NeedsVersion || r.addedVersion > 0
+	if err == nil || hasOtherVersion {
 		return nil
 	}
 	if isRejection(err) {
@@ -110,9 +110,9 @@ func (r *ringRevoker) revoke(ctx context.Context, out *Outcome) error {
 	defer cancel()
 	err := r.run(ctx)
 	if err == nil {
-		out.SigningVersions[r.plan.Ring] = r.signing
+		out.SigningVersions[r.plan.Ring] = r.signingVersion
 	}
-	isListed := func(v vaultkeys.KeyVersion) bool { return v.Version >= r.lowest }
+	isListed := func(v vaultkeys.KeyVersion) bool { return v.Version >= r.minLive }
 	out.Removed[r.plan.Ring] = slices.DeleteFunc(r.removed, isListed)
 	return err
 }
@@ -147,7 +147,7 @@ func (r *ringRevoker) round(ctx context.Context) (done bool, err error) {
 	}
 	minimum, pending := r.plan.newMinimum(state, r.revokedKIDs)
 	if !pending {
-		r.signing = state.SigningVersion()
+		r.signingVersion = state.SigningVersion()
 		return true, nil
 	}
 	if minimum > state.Key.Latest {
@@ -157,7 +157,7 @@ func (r *ringRevoker) round(ctx context.Context) (done bool, err error) {
 	if err := r.o.write(ctx, r.o.revocationSteps(state, minimum)[0]); err != nil {
 		return false, err
 	}
-	r.lowest = max(r.lowest, minimum)
+	r.minLive = max(r.minLive, minimum)
 	return false, nil
 }
 
@@ -169,7 +169,7 @@ func (r *ringRevoker) read(ctx context.Context) (*ringState, error) {
 	key := &state.Key
 	r.lastSeen = fmt.Sprintf("latest_version %d, min_encryption_version %d, min_decryption_version %d, min_available_version %d",
 		key.Latest, key.MinEncryption, key.MinDecryption, key.MinAvailable)
-	r.lowest = max(r.lowest, key.MinLive()) // a lagging standby may report a lower minimum
+	r.minLive = max(r.minLive, key.MinLive()) // a lagging standby may report a lower minimum
 	return state, nil
 }
 
@@ -187,7 +187,7 @@ func (r *ringRevoker) addRemoved(versions []vaultkeys.KeyVersion) {
 
 func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 	latest := state.Key.Latest
-	if latest < r.added { // rotating again would add a second version
+	if latest < r.addedVersion { // rotating again would add a second version
 		return transit.ErrStaleRead
 	}
 	if reason := state.Unusable[latest]; reason != nil {
@@ -231,7 +231,7 @@ func (r *ringRevoker) awaitVersion(ctx context.Context) error {
 		return r.freeStorage(ctx, err)
 	}
 	r.o.cfg.OnWrite(r.rotation)
-	r.added = number
+	r.addedVersion = number
 	r.o.markSuccessor(ctx, r.plan.Ring, number)
 	// From here on, the only versions allowed to sign are the new version and any successor
 	// that a concurrent revocation added. Older versions are excluded for two reasons. One

@@ -43,9 +43,9 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 			f := newFixture(t, ringConfig("a", signer.ES256), ringConfig("b", signer.ES256))
 			kidA, kidB := f.kid("a", 1), f.kid("b", 1)
 			f.failWrites("transit/keys/a/rotate", rejection)
-			var otherSites []string
+			var otherSiteKIDs []string
 			f.cfg.RevokeAtOtherSites = func(_ context.Context, kids []string) error {
-				otherSites = kids
+				otherSiteKIDs = kids
 				return nil
 			}
 
@@ -56,8 +56,8 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 			f.wantState("a", state{Latest: 1, MinDec: 1})
 			f.wantState("b", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 			f.wantRevokedKIDs(kidB)
-			if !slices.Equal(otherSites, []string{kidB}) {
-				t.Errorf("kids revoked at other sites: got %q, want %q", otherSites, kidB)
+			if !slices.Equal(otherSiteKIDs, []string{kidB}) {
+				t.Errorf("kids revoked at other sites: got %q, want %q", otherSiteKIDs, kidB)
 			}
 			if len(out.Skipped) != 1 || out.Skipped[0].Ring != "a" || !out.Skipped[0].Force {
 				t.Fatalf("got skipped %+v, want ring a with Force", out.Skipped)
@@ -69,9 +69,9 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 				t.Error("Revoke with Force succeeded even though Vault rejected the rotation")
 			}
 			f.wantRevokedKIDs(kidA, kidB)
-			_, secondResult, err := f.revoke(keyadmin.RevokeOptions{Ring: "a", Version: 1})
-			if err == nil || strings.Contains(err.Error(), "its key still signs") || len(secondResult.Skipped) > 0 {
-				t.Errorf("got skipped %+v and error %v; an already revoked key must not be skipped", secondResult.Skipped, err)
+			_, repeatResult, err := f.revoke(keyadmin.RevokeOptions{Ring: "a", Version: 1})
+			if err == nil || strings.Contains(err.Error(), "its key still signs") || len(repeatResult.Skipped) > 0 {
+				t.Errorf("got skipped %+v and error %v; an already revoked key must not be skipped", repeatResult.Skipped, err)
 			}
 			f.vault.Fail(nil)
 			f.cfg.Timeout = timeout

@@ -79,7 +79,7 @@ func (o *Operator) findSuspects(ctx context.Context, opts RevokeOptions) ([]Ring
 		}
 		states[ring.Name], readErr = o.readRing(ctx, ring)
 	} else {
-		readErr = o.readRemaining(ctx, states)
+		readErr = o.readRemainingRings(ctx, states)
 	}
 	var found []RingRevocation
 	for i := range o.cfg.Rings {
@@ -192,7 +192,7 @@ func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation,
 	var kept []vaultkeys.KeyVersion
 	for _, v := range ring.SuspectVersions {
 		if v.KIDFrom == vaultkeys.FromRecord && v.KID != "" {
-			err := o.readRemaining(ctx, states) // the kid must be compared against all rings
+			err := o.readRemainingRings(ctx, states) // the kid must be compared against all rings
 			errs = append(errs, err)
 		}
 		fromRedis := v.KIDFrom != vaultkeys.FromVault && v.KID != ""
@@ -215,7 +215,7 @@ func highestVersion(versions []vaultkeys.KeyVersion) (n int) {
 	return n
 }
 
-func (o *Operator) readRemaining(ctx context.Context, states map[string]*ringState) error {
+func (o *Operator) readRemainingRings(ctx context.Context, states map[string]*ringState) error {
 	var errs []error
 	for i := range o.cfg.Rings {
 		ring := &o.cfg.Rings[i]
@@ -230,9 +230,9 @@ func (o *Operator) readRemaining(ctx context.Context, states map[string]*ringSta
 }
 
 func (opts *RevokeOptions) covers(ring string, version int) bool {
-	isRing := opts.Ring == "" || opts.Ring == ring
+	ringMatches := opts.Ring == "" || opts.Ring == ring
 	inRange := opts.Version == 0 || version <= opts.Version
-	return opts.All && isRing && inRange
+	return opts.All && ringMatches && inRange
 }
 
 // verifyKID reports whether a kid that is known only from Redis is safe to revoke. It is

@@ -82,32 +82,32 @@ func TestLogins(t *testing.T) {
 	first := mustCreate(t, f, "app1")
 	second := mustCreate(t, f, "app1")
 	otherHost := mustCreate(t, f, "app2")
-	want := f.login(first.ID)
+	firstAccessor := f.login(first.ID)
 	f.login(second.ID)
 	f.login(otherHost.ID)
 	f.tokens["other role"] = token{Path: "auth/approle/login", Metadata: map[string]string{"role_name": "billing"}}
 	f.tokens["other method"] = token{Path: "auth/ldap/login", Metadata: map[string]string{"role_name": "signet-issuer"}}
 
-	tokensSeen := 0
-	logins, err := secretid.Logins(t.Context(), f, role, func(int, int) { tokensSeen++ })
+	progressCalls := 0
+	logins, err := secretid.Logins(t.Context(), f, role, func(int, int) { progressCalls++ })
 	if err != nil || len(logins) != 3 {
 		t.Fatalf("got %d logins, %v; want 3", len(logins), err)
 	}
-	if listed := len(f.tokens) + 2; tokensSeen != listed { // the fake also lists two stale accessors
-		t.Errorf("progress was called %d times for %d tokens", tokensSeen, listed)
+	if listed := len(f.tokens) + 2; progressCalls != listed { // the fake also lists two stale accessors
+		t.Errorf("progress was called %d times for %d tokens", progressCalls, listed)
 	}
 
 	id := mustList(t, f)[0]
 	logins = slices.DeleteFunc(logins, func(l secretid.Login) bool { return !l.Used(&id) })
-	if len(logins) != 1 || logins[0].Accessor != want {
-		t.Fatalf("logins with %s: got %+v, want %s", id.Accessor, logins, want)
+	if len(logins) != 1 || logins[0].Accessor != firstAccessor {
+		t.Fatalf("logins with %s: got %+v, want %s", id.Accessor, logins, firstAccessor)
 	}
 	before := len(f.tokens)
 	if err := logins[0].Revoke(t.Context(), f); err != nil {
 		t.Fatal(err)
 	}
-	if _, exists := f.tokens[want]; exists || len(f.tokens) != before-1 {
-		t.Errorf("after revoking %s: got tokens %v, want only that token removed", want, f.tokens)
+	if _, exists := f.tokens[firstAccessor]; exists || len(f.tokens) != before-1 {
+		t.Errorf("after revoking %s: got tokens %v, want only that token removed", firstAccessor, f.tokens)
 	}
 }
 

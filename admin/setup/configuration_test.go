@@ -69,13 +69,13 @@ func TestFreeAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = listener.Close() })
-	taken := listener.Addr().String()
-	free := setup.FreeAddress(t.Context(), taken, "")
-	if free == taken || !strings.HasPrefix(free, "127.0.0.1:") || !setup.IsFree(t.Context(), free) {
-		t.Errorf("%s is in use: got %s, want a free address on the same host", taken, free)
+	usedAddr := listener.Addr().String()
+	freeAddr := setup.FreeAddress(t.Context(), usedAddr, "")
+	if freeAddr == usedAddr || !strings.HasPrefix(freeAddr, "127.0.0.1:") || !setup.IsFree(t.Context(), freeAddr) {
+		t.Errorf("%s is in use: got %s, want a free address on the same host", usedAddr, freeAddr)
 	}
-	if got := setup.FreeAddress(t.Context(), free, ""); got != free {
-		t.Errorf("%s is free: got %s, want the same address", free, got)
+	if got := setup.FreeAddress(t.Context(), freeAddr, ""); got != freeAddr {
+		t.Errorf("%s is free: got %s, want the same address", freeAddr, got)
 	}
 }
 

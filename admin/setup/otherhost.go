@@ -27,9 +27,9 @@ func WithoutKeeper(text []byte) []byte { return keeperSection.ReplaceAll(text, n
 //
 // Files outside the configuration directory, such as CA bundles, are copied into it, as are
 // secrets held in environment variables. signet.yaml is rewritten to point to the copies.
-func ForOtherHost(cfg *config.Config, login config.Auth, text []byte, keyFiles []string) (Files, error) {
+func ForOtherHost(cfg *config.Config, auth config.Auth, text []byte, keyFiles []string) (Files, error) {
 	c := collector{dir: filepath.Dir(cfg.Path()), text: string(text), files: Files{}}
-	for _, secret := range []config.Secret{login.RoleID, cfg.Redis.Password, cfg.Redis.SentinelPassword} {
+	for _, secret := range []config.Secret{auth.RoleID, cfg.Redis.Password, cfg.Redis.SentinelPassword} {
 		if err := c.addSecret(secret); err != nil {
 			return nil, err
 		}

@@ -20,27 +20,27 @@ type redisServer struct {
 // parseRedisURL parses o.Redis. Its errors never quote the URL, which may contain a
 // password.
 func (o *Options) parseRedisURL() (redisServer, error) {
-	malformed := optionErrorf("--redis: want [USER@]HOST[:PORT], optionally prefixed with rediss:// or redis://; pass the password in REDIS_PASSWORD")
+	errMalformed := optionErrorf("--redis: want [USER@]HOST[:PORT], optionally prefixed with rediss:// or redis://; pass the password in REDIS_PASSWORD")
 	text := o.Redis
 	if !strings.Contains(text, "://") {
 		text = "//" + text
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "" && u.Scheme != "redis" && u.Scheme != "rediss" || u.Hostname() == "" {
-		return redisServer{}, malformed
+		return redisServer{}, errMalformed
 	}
 	password, _ := u.User.Password()
 	database := strings.TrimPrefix(u.Path, "/")
-	number, err := strconv.ParseUint(cmp.Or(database, "0"), 10, 32)
+	databaseNumber, err := strconv.ParseUint(cmp.Or(database, "0"), 10, 32)
 	switch {
 	case password != "":
 		return redisServer{}, optionErrorf("--redis: remove the password from the URL and pass it in REDIS_PASSWORD, because other users can read command lines")
 	case err != nil, u.Fragment != "", strings.Contains(u.Hostname(), ":") && !strings.HasPrefix(u.Host, "["):
-		return redisServer{}, malformed
+		return redisServer{}, errMalformed
 	case strings.Trim(u.Hostname(), "0123456789") == "", strings.Contains(u.Hostname(), ","): // a bare port, or a list of hosts
-		return redisServer{}, malformed
-	case number != 0:
-		return redisServer{}, optionErrorf("--redis: Signet always uses database 0 and distinguishes its keys with a prefix (set with --name); remove /%d from the URL", number)
+		return redisServer{}, errMalformed
+	case databaseNumber != 0:
+		return redisServer{}, optionErrorf("--redis: Signet always uses database 0 and distinguishes its keys with a prefix (set with --name); remove /%d from the URL", databaseNumber)
 	case u.RawQuery != "":
 		return redisServer{}, optionErrorf("--redis: URL parameters are not supported; remove them, and use rediss:// to enable TLS or --redis-ca to trust a private CA")
 	}

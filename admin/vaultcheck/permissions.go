@@ -136,7 +136,7 @@ func (c *checker) expectNoPermissions(ctx context.Context, id *identity, perms [
 	for _, p := range perms {
 		var allowed []string
 		for _, path := range p.paths {
-			harmful := slices.DeleteFunc(slices.Clone(capabilities[path]), p.harmless)
+			harmful := slices.DeleteFunc(slices.Clone(capabilities[path]), p.isHarmless)
 			if len(harmful) > 0 {
 				allowed = append(allowed, fmt.Sprintf("%s (%s)", path, join(harmful)))
 			}
@@ -150,7 +150,7 @@ func (c *checker) expectNoPermissions(ctx context.Context, id *identity, perms [
 	return nil
 }
 
-func (p permission) harmless(capability string) bool {
+func (p permission) isHarmless(capability string) bool {
 	switch capability {
 	case "deny", "list", "subscribe", "recover":
 		return true

@@ -67,7 +67,7 @@ func (c *Config) printPublicKeys(ctx context.Context, r *report) error {
 	paths := transit.Paths{Mount: c.Mount}
 	for i := range c.JWTs {
 		k := &c.JWTs[i]
-		read, err := vaultkeys.ReadRing(ctx, c.vault, paths, &k.RingConfig, time.Now)
+		keyRead, err := vaultkeys.ReadRing(ctx, c.vault, paths, &k.RingConfig, time.Now)
 		if errors.Is(err, vaultapi.ErrNotFound) {
 			// A key that Run creates itself can be missing only in a dry run, and there is
 			// nothing to print for it.
@@ -83,7 +83,7 @@ func (c *Config) printPublicKeys(ctx context.Context, r *report) error {
 		// Also print versions that are newer than those in use, because the third party
 		// must have a version's public key before a profile switches to it.
 		oldestUsed := slices.Min(slices.Collect(maps.Keys(k.KIDs)))
-		for _, v := range read.ListedVersions {
+		for _, v := range keyRead.ListedVersions {
 			if v.Version < oldestUsed {
 				continue
 			}

@@ -52,15 +52,15 @@ path "transit/keys/web/*" {}
 // it.
 func TestKeyOperatorPolicyDenied(t *testing.T) {
 	t.Parallel()
-	for _, denied := range []string{"write ", "read "} {
+	for _, deniedOp := range []string{"write ", "read "} {
 		f := newFakeVault()
-		f.fail[denied+keyOperatorPath] = vaultapi.ErrPermissionDenied
+		f.fail[deniedOp+keyOperatorPath] = vaultapi.ErrPermissionDenied
 		out := mustRun(t, f, nil)
 		if want := "not allowed  policy         signet-key-operator (permission denied"; !strings.Contains(out, want) {
-			t.Errorf("%s: the report lacks %q:\n%s", denied, want, out)
+			t.Errorf("%s: the report lacks %q:\n%s", deniedOp, want, out)
 		}
 		if len(f.writes) < len(allResources)-1 {
-			t.Errorf("%s: too few writes: %q", denied, f.writes)
+			t.Errorf("%s: too few writes: %q", deniedOp, f.writes)
 		}
 		mustRun(t, f, strictDryRun)
 	}

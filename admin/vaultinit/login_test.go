@@ -91,7 +91,7 @@ func TestPolicyListingDenied(t *testing.T) {
 }
 
 func TestWorkloads(t *testing.T) {
-	client := newCertificate(t, &x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, nil).text
+	clientPEM := newCertificate(t, &x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, nil).text
 	for method, c := range map[string]struct {
 		rolePrefix string
 		config     map[string]any // the auth method's settings, if it needs any
@@ -122,8 +122,8 @@ func TestWorkloads(t *testing.T) {
 		},
 		vaultinit.Cert: {
 			rolePrefix:    "auth/cert/certs/signet-",
-			role:          map[string]any{"certificate": client},
-			issuer:        client,
+			role:          map[string]any{"certificate": clientPEM},
+			issuer:        clientPEM,
 			tooBroad:      newCA(t).text,
 			setupCommands: []string{"`vault auth enable -path=cert cert`"},
 		},

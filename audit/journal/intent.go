@@ -46,19 +46,19 @@ func (j *Journal) writeIntents(batch []*signer.Request) (id uint64, references [
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.gather()
-	first := j.seq + uint64(len(j.queue)) + 1 // the batch ID; queued records precede the batch
+	firstSeq := j.seq + uint64(len(j.queue)) + 1 // the batch ID; queued records precede the batch
 	records := make([]audit.Record, len(batch))
 	for i, request := range batch {
 		records[i] = request.Record
 		records[i].Time = now
-		records[i].Batch = first
+		records[i].Batch = firstSeq
 		records[i].Input = base64.StdEncoding.EncodeToString(request.Sent) // exactly as sent to Vault
 	}
 	if err := j.write(records); err != nil {
 		// After a partial write, the whole batch stays in the chain and needs an outcome.
-		inChain := j.seq >= first
+		inChain := j.seq >= firstSeq
 		if inChain {
-			j.queue = append(j.queue, outcomeRecord(first, "", discardedOutcomes(len(batch)), now))
+			j.queue = append(j.queue, outcomeRecord(firstSeq, "", discardedOutcomes(len(batch)), now))
 		}
 		return 0, nil, 0, err
 	}
@@ -72,7 +72,7 @@ func (j *Journal) writeIntents(batch []*signer.Request) (id uint64, references [
 	if j.file != nil {
 		upTo = j.file.written.Load()
 	}
-	return first, references, upTo, nil
+	return firstSeq, references, upTo, nil
 }
 
 // RecordOutcome records the outcomes of a batch, one for each intent record and in the same

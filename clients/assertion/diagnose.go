@@ -9,14 +9,14 @@ import (
 // withDetail returns err with detail prepended to its Detail field, if err is a
 // ValidationError. It returns a copy, because some errors are shared package variables.
 func withDetail(err error, detail string) error {
-	invalid, ok := errors.AsType[*ValidationError](err)
+	validationErr, ok := errors.AsType[*ValidationError](err)
 	if !ok {
 		return err
 	}
-	if invalid.Detail != "" {
-		detail += "; " + invalid.Detail
+	if validationErr.Detail != "" {
+		detail += "; " + validationErr.Detail
 	}
-	return &ValidationError{Reason: invalid.Reason, Detail: detail}
+	return &ValidationError{Reason: validationErr.Reason, Detail: detail}
 }
 
 // unknownIssuerError returns the error for an iss claim that matches no configured issuer

@@ -216,8 +216,8 @@ clients:
 // wantRejected checks that err is a ValidationError whose Reason contains the given text.
 func wantRejected(t *testing.T, err error, reason string) {
 	t.Helper()
-	invalid, ok := errors.AsType[*assertion.ValidationError](err)
-	if !ok || !strings.Contains(invalid.Reason, reason) {
+	validationErr, ok := errors.AsType[*assertion.ValidationError](err)
+	if !ok || !strings.Contains(validationErr.Reason, reason) {
 		t.Errorf("got %v, want a ValidationError containing %q", err, reason)
 	}
 }

@@ -86,8 +86,8 @@ func (r hostRewriter) RoundTrip(req *http.Request) (*http.Response, error) {
 func TestPortal(t *testing.T) {
 	i := startPortal(t)
 	code := string(filetest.Read(t, "users_test.go"))
-	documented := usersPageBlock(t, "go")
-	if _, function, _ := strings.Cut(documented, "\n)\n\n"); function == "" || !strings.Contains(code, function) {
+	documentedCode := usersPageBlock(t, "go")
+	if _, function, _ := strings.Cut(documentedCode, "\n)\n\n"); function == "" || !strings.Contains(code, function) {
 		t.Errorf("the function in docs/users.md differs from logIn in this file:\n%s", function)
 	}
 

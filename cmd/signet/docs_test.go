@@ -21,18 +21,18 @@ var update = flag.Bool("update", false, "regenerate the table in docs/commands.m
 // TestCommandReference checks that the table in docs/commands.md matches the help text.
 func TestCommandReference(t *testing.T) {
 	const (
-		page  = "../../docs/commands.md"
-		begin = "-update -->\n"
-		end   = "<!-- End of generated text -->"
+		page        = "../../docs/commands.md"
+		beginMarker = "-update -->\n"
+		endMarker   = "<!-- End of generated text -->"
 	)
-	before, rest, hasBegin := strings.Cut(string(filetest.Read(t, page)), begin)
-	got, after, hasEnd := strings.Cut(rest, end)
+	before, rest, hasBegin := strings.Cut(string(filetest.Read(t, page)), beginMarker)
+	got, after, hasEnd := strings.Cut(rest, endMarker)
 	if !hasBegin || !hasEnd {
 		t.Fatalf("%s is missing the marker comments around the generated table", page)
 	}
 	want := "\n| Command | Purpose | Flags |\n|---|---|---|\n" + commandRows(newRootCommand()) + "\n"
 	if *update {
-		filetest.Write(t, page, before+begin+want+end+after)
+		filetest.Write(t, page, before+beginMarker+want+endMarker+after)
 	} else if got != want {
 		t.Errorf("%s is out of date; run this test with -update to get:\n%s", page, want)
 	}

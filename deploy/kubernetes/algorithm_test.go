@@ -71,11 +71,11 @@ func TestUpgradeCannotReplaceRing(t *testing.T) {
 	renderWithCluster := func(signet chart.Charter, values common.Values) (map[string]string, error) {
 		return engine.RenderWithClient(signet, values, &rest.Config{Host: cluster.URL})
 	}
-	const replaceErr = "would replace the key ring signet-rs256"
+	const replacementErr = "would replace the key ring signet-rs256"
 	for _, c := range []struct{ release, values, wantErr string }{
 		{release: "signet", values: "{algorithm: RS256, rsaBits: 2048}"},
-		{release: "signet", values: "algorithm: RS256", wantErr: replaceErr},
-		{release: "signet", values: "algorithm: ES384", wantErr: replaceErr},
+		{release: "signet", values: "algorithm: RS256", wantErr: replacementErr},
+		{release: "signet", values: "algorithm: ES384", wantErr: replacementErr},
 		{release: "another", values: "algorithm: ES384"},
 	} {
 		_, err := renderRelease(c.release, loadValues(t, "minimal", c.values), renderWithCluster)

@@ -22,12 +22,12 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 	const replicasAck = 1
 	store := newStore(client, replicasAck)
 	denylist := redisstate.New(redisstate.StateConfig{Redis: client, ReplicasAck: replicasAck}).Denied
-	firstToken, first := mustLogin(t, store)
+	firstToken, firstSession := mustLogin(t, store)
 	secondToken, _ := mustLogin(t, store)
-	_, third := mustLogin(t, store)
+	_, thirdSession := mustLogin(t, store)
 	revocations := map[string]func(context.Context) error{ // keyed by what is revoked
 		"a session": func(ctx context.Context) error {
-			_, err := store.Revoke(ctx, first.SID, refresh.Owner{})
+			_, err := store.Revoke(ctx, firstSession.SID, refresh.Owner{})
 			return err
 		},
 		"a refresh token": func(ctx context.Context) error {
@@ -35,7 +35,7 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 			return err
 		},
 		"a session on behalf of its client": func(ctx context.Context) error {
-			_, err := store.Revoke(ctx, third.SID, refresh.Owner{ClientID: clientID})
+			_, err := store.Revoke(ctx, thirdSession.SID, refresh.Owner{ClientID: clientID})
 			return err
 		},
 		"all sessions of a subject": func(ctx context.Context) error {

@@ -77,8 +77,8 @@ func (plugins) IsBuiltinEntPlugin(string, consts.PluginType) bool { return false
 // Tests use it to simulate an insider who replaces one of Vault's own plugins.
 func ServePlugin(name string) error {
 	all := newPlugins()
-	factory, isSecrets := all.secrets[name]
-	if !isSecrets {
+	factory, isSecretsEngine := all.secrets[name]
+	if !isSecretsEngine {
 		factory = all.credentials[name]
 	}
 	if err := plugin.ServeMultiplex(&plugin.ServeOpts{BackendFactoryFunc: factory}); err != nil {

@@ -23,16 +23,16 @@ import (
 func TestBalancer(t *testing.T) {
 	// The first replica has its own disk, and the other two share a second disk. Each
 	// records file is a symlink to a file on the replica's disk.
-	records := t.TempDir()
+	recordsDir := t.TempDir()
 	firstDisk := smallDisk(t, "1m")
 	otherDisk := smallDisk(t, "4m")
 	for i, disk := range []string{firstDisk, otherDisk, otherDisk} {
 		name := "signet-" + strconv.Itoa(i) + ".yaml.jsonl"
-		if err := os.Symlink(filepath.Join(disk, name), filepath.Join(records, name)); err != nil {
+		if err := os.Symlink(filepath.Join(disk, name), filepath.Join(recordsDir, name)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	stack := integration.New(t, &integration.Options{Replicas: 3, LogLevel: "error", Records: records})
+	stack := integration.New(t, &integration.Options{Replicas: 3, LogLevel: "error", Records: recordsDir})
 	balancer := integration.StartBalancer(t, stack.Signet(0), stack.Signet(1), stack.Signet(2))
 
 	grant := url.Values{"grant_type": {"client_credentials"}}
@@ -65,14 +65,14 @@ func TestBalancer(t *testing.T) {
 
 	fillDisk(t, firstDisk)
 	integration.Eventually(t, 10*time.Second, "the first replica cannot sign", func() bool { return cannotSign(0) })
-	failed := 0
+	failures := 0
 	for range 500 {
 		if requestToken() != http.StatusOK {
-			failed++
+			failures++
 		}
 	}
-	if failed > 0 {
-		t.Errorf("%d of 500 token requests failed\n%s", failed, balancer.Log())
+	if failures > 0 {
+		t.Errorf("%d of 500 token requests failed\n%s", failures, balancer.Log())
 	}
 
 	fillDisk(t, otherDisk)

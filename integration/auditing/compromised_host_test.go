@@ -273,9 +273,9 @@ func (a *auditor) wantDetectedDespiteForgedRecords(t *testing.T, log string, rec
 	coverUp.Add(m.restoredAt, audit.Record{Event: audit.EventRevoked, SID: m.restoredClaims.SID, ClientID: "demo"})
 	coverUp.Add(time.Now(), audit.Record{Event: audit.EventUndelivered, JTI: m.restoredClaims.JTI, SID: m.restoredClaims.SID})
 	got, _ := a.reconcileWithMargin(t, log, append([]string{file, filetest.New(t, "signet-8.jsonl", coverUp.Text())}, records...))
-	isTheft := func(f finding) bool { return f.Kind == "undeclared_signature" && f.Principal.Role == attackerRole }
-	isRestored := func(f finding) bool { return f.Kind == "ended_session" }
-	if !slices.ContainsFunc(got.Findings, isTheft) || !slices.ContainsFunc(got.Findings, isRestored) {
+	isAttackerSignature := func(f finding) bool { return f.Kind == "undeclared_signature" && f.Principal.Role == attackerRole }
+	isRestoredSession := func(f finding) bool { return f.Kind == "ended_session" }
+	if !slices.ContainsFunc(got.Findings, isAttackerSignature) || !slices.ContainsFunc(got.Findings, isRestoredSession) {
 		t.Errorf("forged records hid the attacker's signature or the restored session: %+v", got.Findings)
 	}
 }

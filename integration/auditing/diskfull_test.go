@@ -81,15 +81,15 @@ func TestDiskFull(t *testing.T) {
 			// The records must reconcile and include every token.
 			stack.Signet(0).Stop(t)
 			newAuditor(t, stack).wantClean(t, "after a full disk")
-			recorded := map[string]bool{}
+			recordedJTIs := map[string]bool{}
 			for _, r := range readRecords(t, stack.Records(0)) {
 				if r.Event == "token" {
-					recorded[r.JTI] = true
+					recordedJTIs[r.JTI] = true
 				}
 			}
 			delivered := statuses.counts[http.StatusOK].Load()
-			if int64(len(recorded)) < delivered {
-				t.Errorf("%d tokens were delivered, but only %d were recorded", delivered, len(recorded))
+			if int64(len(recordedJTIs)) < delivered {
+				t.Errorf("%d tokens were delivered, but only %d were recorded", delivered, len(recordedJTIs))
 			}
 			t.Logf("%d tokens delivered, %d requests rejected with 503", delivered, statuses.counts[http.StatusServiceUnavailable].Load())
 		})

@@ -160,7 +160,7 @@ func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedT
 
 	versions := keyVersions(t, stack)
 	signatures := make([]int, len(tokens)) // number of signatures for each token
-	others := 0
+	otherSignatures := 0
 	scanLog(t, stack, func(e *vaultlog.Entry) {
 		if e.Verb != "sign" {
 			return
@@ -171,7 +171,7 @@ func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedT
 			}
 			i, ok := byInput[string(item.Input)]
 			if !ok {
-				others++
+				otherSignatures++
 				continue
 			}
 			signatures[i]++
@@ -190,7 +190,7 @@ func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedT
 	if mismatches > 0 {
 		t.Errorf("%d of %d tokens do not appear exactly once in Vault's audit log", mismatches, len(tokens))
 	}
-	t.Logf("%d tokens logged exactly once, %d other signatures (canaries, checks)", len(tokens)-mismatches, others)
+	t.Logf("%d tokens logged exactly once, %d other signatures (canaries, checks)", len(tokens)-mismatches, otherSignatures)
 }
 
 // scanLog calls visit for each request in Vault's audit log.
@@ -251,10 +251,10 @@ func (tr *tracer) wantTraced(t *testing.T, name string, tok issuedToken) traceOu
 	t.Helper()
 	jti := claimsOf(t, tok.token).JTI
 	var byToken, byJTI traceOutput
-	exitCode := tr.auditor.run(t, tok.token, &byToken, append([]string{"trace", "-"}, tr.logFlags...)...)
+	exitCodeByToken := tr.auditor.run(t, tok.token, &byToken, append([]string{"trace", "-"}, tr.logFlags...)...)
 	exitCodeByJTI := tr.auditor.run(t, "", &byJTI, append([]string{"trace", jti}, tr.logFlags...)...)
-	if exitCode != 0 || len(byToken.Signatures) != 1 || len(byToken.Records) != 1 {
-		t.Fatalf("%s: exit code %d, want one signature and one record: %+v", name, exitCode, byToken)
+	if exitCodeByToken != 0 || len(byToken.Signatures) != 1 || len(byToken.Records) != 1 {
+		t.Fatalf("%s: exit code %d, want one signature and one record: %+v", name, exitCodeByToken, byToken)
 	}
 	if exitCodeByJTI != 0 || len(byJTI.Signatures) != 1 {
 		t.Fatalf("%s, by jti: exit code %d, want one signature: %+v", name, exitCodeByJTI, byJTI)

@@ -488,14 +488,14 @@ func (i *insider) runAttacks(t *testing.T, attacks map[string]attack) (attackByR
 // runAttacks.
 func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]attack, attackByRequest map[string]string) {
 	t.Helper()
-	found := map[string][]string{} // finding kinds, keyed by attack name
+	kindsByAttack := map[string][]string{} // finding kinds, keyed by attack name
 	for _, f := range got.Findings {
 		if f.Kind == "not_judged" {
 			continue // implicates no one
 		}
 		// A finding about Vault's state, as opposed to an event, has no path or principal.
 		if stateFinding := f.Path == "" && f.Record == ""; stateFinding {
-			found[attackByRequest[f.RequestID]] = append(found[attackByRequest[f.RequestID]], f.Kind)
+			kindsByAttack[attackByRequest[f.RequestID]] = append(kindsByAttack[attackByRequest[f.RequestID]], f.Kind)
 			continue
 		}
 		// A mount_changed finding may have a replica's address, because the plugin that the
@@ -511,7 +511,7 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 		}
 		for _, id := range append(f.Requests, f.RequestID, f.Path) {
 			if name := attackByRequest[id]; name != "" {
-				found[name] = append(found[name], f.Kind)
+				kindsByAttack[name] = append(kindsByAttack[name], f.Kind)
 			}
 		}
 	}
@@ -520,8 +520,8 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 		switch {
 		case a.wantNote != "" && !strings.Contains(notes, a.wantNote):
 			t.Errorf("%s: no note contains %q: %s", name, a.wantNote, notes)
-		case a.wantKind != "" && !slices.Contains(found[name], a.wantKind):
-			t.Errorf("%s: got findings %q, want %s", name, found[name], a.wantKind)
+		case a.wantKind != "" && !slices.Contains(kindsByAttack[name], a.wantKind):
+			t.Errorf("%s: got findings %q, want %s", name, kindsByAttack[name], a.wantKind)
 		}
 	}
 }

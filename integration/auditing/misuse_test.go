@@ -128,9 +128,9 @@ func TestLongInjectedMisuse(t *testing.T) {
 			})
 			a := newAuditor(t, stack)
 			copyLogs := func() []string {
-				copied := filepath.Join(t.TempDir(), "second.log")
-				copyLines(t, secondLog, copied)
-				return []string{a.copyLog(t), copied}
+				logCopy := filepath.Join(t.TempDir(), "second.log")
+				copyLines(t, secondLog, logCopy)
+				return []string{a.copyLog(t), logCopy}
 			}
 
 			// Legitimate traffic.
@@ -439,14 +439,14 @@ func (m *misuseInjector) forgeRecords(t *testing.T, files []string, issuedTokens
 	filetest.Write(t, files[0], forged.String())
 
 	secondRecords := readRecords(t, files[1])
-	kept := len(secondRecords) - truncatedRecords
+	keepCount := len(secondRecords) - truncatedRecords
 	forged.Reset()
-	for _, r := range secondRecords[:kept] {
+	for _, r := range secondRecords[:keepCount] {
 		forged.WriteString(r.line)
 	}
 	filetest.Write(t, files[1], forged.String())
 	hasToken := false
-	for _, r := range secondRecords[kept:] {
+	for _, r := range secondRecords[keepCount:] {
 		if r.Event == "token" || r.Event == "canary" {
 			m.removedInputs[r.Input] = true
 		}
@@ -463,12 +463,12 @@ func (m *misuseInjector) forgeRecords(t *testing.T, files []string, issuedTokens
 // results. originalRecords holds the paths of the unmodified records files.
 func (m *misuseInjector) wantFound(t *testing.T, a *auditor, layouts map[string][]string, originalRecords []string) {
 	t.Helper()
-	logs := layouts[bothDevices]
-	var reconciled reconcileOutput
-	if exitCode := a.run(t, noInput, &reconciled, append([]string{"reconcile"}, logs...)...); exitCode != exitFindings {
+	inputArgs := layouts[bothDevices]
+	var reconcileResult reconcileOutput
+	if exitCode := a.run(t, noInput, &reconcileResult, append([]string{"reconcile"}, inputArgs...)...); exitCode != exitFindings {
 		t.Errorf("reconcile: exit code %d, want %d", exitCode, exitFindings)
 	}
-	found := m.wantAllFound(t, "reconcile", reconciled.Findings)
+	found := m.wantAllFound(t, "reconcile", reconcileResult.Findings)
 
 	reported := map[string][]string{}
 	if len(layouts) > 1 { // the log is unhashed; see inputLayouts
@@ -478,14 +478,14 @@ func (m *misuseInjector) wantFound(t *testing.T, a *auditor, layouts map[string]
 			}
 		}
 		var report struct{ Comparison struct{ Listed []finding } }
-		if exitCode := a.run(t, noInput, &report, append([]string{"report"}, logs...)...); exitCode != exitFindings {
+		if exitCode := a.run(t, noInput, &report, append([]string{"report"}, inputArgs...)...); exitCode != exitFindings {
 			t.Errorf("report: exit code %d, want %d", exitCode, exitFindings)
 		}
 		reported = m.wantAllFound(t, "report", report.Comparison.Listed)
 	}
 
-	vaultLogs := logs[:4] // two --vault-log flags and their values
-	forgedRecords := logs[4:]
+	vaultLogArgs := inputArgs[:4] // two --vault-log flags and their values
+	forgedRecords := inputArgs[4:]
 	traced := map[string]string{}
 	for misuse, tok := range m.tokens {
 		records := repeatFlag("--records", originalRecords)
@@ -493,7 +493,7 @@ func (m *misuseInjector) wantFound(t *testing.T, a *auditor, layouts map[string]
 			records = forgedRecords
 		}
 		var got struct{ Verdict string }
-		exitCode := a.run(t, tok.token, &got, slices.Concat([]string{"trace", "-"}, vaultLogs, records)...)
+		exitCode := a.run(t, tok.token, &got, slices.Concat([]string{"trace", "-"}, vaultLogArgs, records)...)
 		if exitCode != exitFindings || got.Verdict != tok.verdict {
 			t.Errorf("trace, %s: got %s, exit code %d, want %s, exit code %d", misuse, got.Verdict, exitCode, tok.verdict, exitFindings)
 		}

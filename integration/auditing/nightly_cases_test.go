@@ -90,10 +90,10 @@ var benignCases = []nightlyCase{
 // misuseCases are the cases that must produce findings.
 var misuseCases = []nightlyCase{
 	{name: "a token with a spoofed host in its metadata", wantKinds: []string{"undeclared_signature", "other_login"}, act: func(t *testing.T, n *nightlyRun) {
-		created := n.postAsRoot(t, "auth/token/create", map[string]any{
+		resp := n.postAsRoot(t, "auth/token/create", map[string]any{
 			"policies": []string{"signet-issuer"}, "display_name": "approle", "meta": map[string]string{"role_name": "signet-issuer", "host": innocentHost},
 		})
-		n.sign(t, created.Auth.ClientToken, "spoofed host")
+		n.sign(t, resp.Auth.ClientToken, "spoofed host")
 	}},
 	{
 		name: "a key that was imported long ago", wantKinds: []string{"import"}, before: importKey("imported"),
@@ -132,10 +132,10 @@ var misuseCases = []nightlyCase{
 	{name: "an audit log entry is removed", wantKinds: []string{"unsigned_record"}, act: func(t *testing.T, n *nightlyRun) {
 		n.issue(t)
 		all := readRecords(t, n.stack.Records(0))
-		last := slices.IndexFunc(all, func(r record) bool {
+		firstBatch := slices.IndexFunc(all, func(r record) bool {
 			return r.Event == "batch" && r.Time > n.start.UTC().Format("2006-01-02T15:04:05.000000Z")
 		})
-		n.dropLines(func(line string) bool { return strings.Contains(line, all[last].RequestID) })
+		n.dropLines(func(line string) bool { return strings.Contains(line, all[firstBatch].RequestID) })
 		n.flags = []string{"--margin", "2s"}
 		waitDuration(t, 4*time.Second) // keep the removed entry away from the end of the log
 	}},
@@ -151,8 +151,8 @@ var misuseCases = []nightlyCase{
 		},
 	},
 	{name: "a token is signed outside Vault", wantKinds: []string{"unknown_token"}, wantText: "api.log:2", act: func(t *testing.T, n *nightlyRun) {
-		forged := signES256(t, newKey(t), n.stack.Signet(0).KIDs(t)[0], `{"jti":"forged"}`)
-		n.writeAPILog(t, n.issue(t), forged, n.issue(t))
+		forgedToken := signES256(t, newKey(t), n.stack.Signet(0).KIDs(t)[0], `{"jti":"forged"}`)
+		n.writeAPILog(t, n.issue(t), forgedToken, n.issue(t))
 	}},
 	{name: "a token is forged with a legitimate jti", wantKinds: []string{"unknown_token"}, wantText: "differs from the token that was signed", act: func(t *testing.T, n *nightlyRun) {
 		n.writeAPILog(t, replaceInClaims(t, n.issue(t), `"demo"`, `"root"`))

@@ -78,9 +78,9 @@ func (a *auditor) runNightlyCase(t *testing.T, c *nightlyCase) {
 		copyLines(t, n.deviceLog(n.secondDevice), secondLog) // this log must also be copied before the records
 		n.flags = append(n.flags, "--vault-log", secondLog)
 	}
-	runAuditor := *a
-	runAuditor.config = n.writeConfig(t)
-	got, exitCode := runAuditor.reconcile(t, log, a.copyRecords(t), append(n.flags, "--since", n.start.Format(time.RFC3339Nano))...)
+	nightlyAuditor := *a
+	nightlyAuditor.config = n.writeConfig(t)
+	got, exitCode := nightlyAuditor.reconcile(t, log, a.copyRecords(t), append(n.flags, "--since", n.start.Format(time.RFC3339Nano))...)
 	c.check(t, &got, exitCode)
 	if c.after != nil {
 		c.after(t, n)

@@ -130,7 +130,7 @@ const (
 
 // allSeries returns the series by name. It omits seriesIntrospect and seriesVerify, which
 // [stack.tokenSeries] creates for each round.
-func (s *stack) allSeries(floor string, p *platform) map[string]series {
+func (s *stack) allSeries(floorAddr string, p *platform) map[string]series {
 	vault, signet := s.host("VAULT_ADDR"), s.host("SIGNET_URL")
 	all := map[string]series{}
 
@@ -155,9 +155,9 @@ func (s *stack) allSeries(floor string, p *platform) map[string]series {
 
 	// Signet and the baseline server receive identical requests.
 	all[seriesCredentials] = newFixedSeries(signet, s.tokenRequest(), accessTokenMarker, 1)
-	all[seriesFloor] = newFixedSeries(floor, s.tokenRequest(), accessTokenMarker, 1)
+	all[seriesFloor] = newFixedSeries(floorAddr, s.tokenRequest(), accessTokenMarker, 1)
 	all[seriesJWKS] = newFixedSeries(signet, s.jwkSetRequest(), `{"keys":`, 1)
-	all[seriesStaticJWKS] = newFixedSeries(floor, s.jwkSetRequest(), `{"keys":`, 1)
+	all[seriesStaticJWKS] = newFixedSeries(floorAddr, s.jwkSetRequest(), `{"keys":`, 1)
 
 	// The unhashed series reuse the requests above. Only Vault's audit settings differ.
 	all[seriesDirectUnhashed] = all[seriesDirect]

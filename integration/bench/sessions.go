@@ -165,7 +165,7 @@ func (b *sessionBench) measureMemory(ctx context.Context) error {
 	if err := b.refresh(ctx, 0); err != nil {
 		return err
 	}
-	first, err := b.sessionMemory(ctx)
+	initialSize, err := b.sessionMemory(ctx)
 	if err != nil {
 		return err
 	}
@@ -174,13 +174,13 @@ func (b *sessionBench) measureMemory(ctx context.Context) error {
 			return err
 		}
 	}
-	last, err := b.sessionMemory(ctx)
+	finalSize, err := b.sessionMemory(ctx)
 	if err != nil {
 		return err
 	}
-	b.addBytes("session size after 1 refresh", first, maxSessionBytes)
-	b.addBytes(fmt.Sprintf("session size after %d refreshes", manyRefreshes), last, maxSessionBytes)
-	b.addBytes("growth since the first refresh", last-first, maxSessionGrowth)
+	b.addBytes("session size after 1 refresh", initialSize, maxSessionBytes)
+	b.addBytes(fmt.Sprintf("session size after %d refreshes", manyRefreshes), finalSize, maxSessionBytes)
+	b.addBytes("growth since the first refresh", finalSize-initialSize, maxSessionGrowth)
 	return nil
 }
 
@@ -290,24 +290,24 @@ func (b *sessionBench) addBytes(name string, bytes, limit float64) {
 
 // printSessionStats writes the results table. The returned error lists every missed target.
 func printSessionStats(out io.Writer, stats []sessionStat) error {
-	var missed []error
+	var errs []error
 	w := newTable(out, 0)
 	_, _ = fmt.Fprintln(w, "\nsessions in Redis\tmedian\tworst\tsamples\ttarget\t")
 	for i := range stats {
-		f := &stats[i]
+		stat := &stats[i]
 		format := formatNanos
-		if f.Unit == "bytes" {
+		if stat.Unit == "bytes" {
 			format = func(n float64) string { return fmt.Sprintf("%.0f bytes", n) }
 		}
 		target := ""
-		if f.Limit > 0 {
-			tooLarge := f.Worst > f.Limit
-			target = "<= " + format(f.Limit) + missedMark(tooLarge)
+		if stat.Limit > 0 {
+			tooLarge := stat.Worst > stat.Limit
+			target = "<= " + format(stat.Limit) + missedMark(tooLarge)
 			if tooLarge {
-				missed = append(missed, fmt.Errorf("%w: %s is %s, want at most %s", errMissed, f.Name, format(f.Worst), format(f.Limit)))
+				errs = append(errs, fmt.Errorf("%w: %s is %s, want at most %s", errMissed, stat.Name, format(stat.Worst), format(stat.Limit)))
 			}
 		}
-		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t\n", f.Name, format(f.Median), format(f.Worst), f.Samples, target)
+		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t\n", stat.Name, format(stat.Median), format(stat.Worst), stat.Samples, target)
 	}
-	return errors.Join(append(missed, w.Flush())...)
+	return errors.Join(append(errs, w.Flush())...)
 }

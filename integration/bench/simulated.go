@@ -114,10 +114,10 @@ func (sim *simulation) stop() {
 // that goes through Signet.
 func (sim *simulation) addSeries(all map[string]series) {
 	for _, key := range benchKeys {
-		direct, issue := all[key.directSeriesName()], all[key.signetSeriesName()]
+		direct, viaSignet := all[key.directSeriesName()], all[key.signetSeriesName()]
 		direct.addr, direct.slow, direct.simulated = strings.TrimPrefix(sim.proxy.URL, "http://"), true, true
-		issue.addr, issue.ops, issue.slow, issue.simulated = sim.replica.public, sim.replica.ops, true, true
-		all[key.directSeriesName()+simulatedSuffix], all[key.signetSeriesName()+simulatedSuffix] = direct, issue
+		viaSignet.addr, viaSignet.ops, viaSignet.slow, viaSignet.simulated = sim.replica.public, sim.replica.ops, true, true
+		all[key.directSeriesName()+simulatedSuffix], all[key.signetSeriesName()+simulatedSuffix] = direct, viaSignet
 	}
 }
 

@@ -13,7 +13,7 @@ func rateOf(r round) float64 { return r.rate }
 func p50Of(r round) float64  { return r.p50 }
 func p99Of(r round) float64  { return r.p99 }
 
-func peakOf(r round) float64 { return float64(r.peak) / (1 << 20) }
+func peakMemoryOf(r round) float64 { return float64(r.peak) / (1 << 20) }
 
 // serviceCPU returns the CPU time of the service under test, in milliseconds per signature
 // or document served. Each round puts load on either Signet (with Vault and Redis) or the
@@ -113,8 +113,8 @@ var tokenTargets = []target{
 	},
 	{name: "client_credentials, CPU in ms", measurement: measurement{seriesCredentials, lowLevel}, metric: serviceCPU, goal: 0.25},
 	{name: "GET /v1/verify, CPU in ms", measurement: measurement{seriesVerify, mainLevel}, metric: serviceCPU, goal: 0.17},
-	{name: "client_credentials, Signet's peak memory in MB", measurement: measurement{seriesCredentials, highLevel}, metric: peakOf, required: 100, enforcedWhenQuick: true},
-	{name: "refresh, Signet's peak memory in MB", measurement: measurement{seriesRefresh, highLevel}, metric: peakOf, required: 100, enforcedWhenQuick: true},
+	{name: "client_credentials, Signet's peak memory in MB", measurement: measurement{seriesCredentials, highLevel}, metric: peakMemoryOf, required: 100, enforcedWhenQuick: true},
+	{name: "refresh, Signet's peak memory in MB", measurement: measurement{seriesRefresh, highLevel}, metric: peakMemoryOf, required: 100, enforcedWhenQuick: true},
 }
 
 type verdict struct {

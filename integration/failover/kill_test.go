@@ -184,11 +184,11 @@ func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 		// Callers are assigned round robin to as many as three primaries. Changing
 		// lostRefreshes after every third caller therefore gives each primary sessions that
 		// lose 0, 1 and 2 refreshes.
-		lost := i / 3 % 3
-		c.refreshOwn(t, lost)
+		lostRefreshes := i / 3 % 3
+		c.refreshOwn(t, lostRefreshes)
 		// Count sessions rather than refreshes, because Signet rolls a session forward only
 		// once, even if it lost two refreshes.
-		if lost > 0 && o.affects(c.ownSession.slot) {
+		if lostRefreshes > 0 && o.affects(c.ownSession.slot) {
 			l.wantRolledForward++
 		}
 		if !c.isLoginService {

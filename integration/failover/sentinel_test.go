@@ -127,10 +127,10 @@ func (g *replicationGroup) failOnUnplannedFailover(t *testing.T) {
 func (g *replicationGroup) killPrimary(t *testing.T, l *load, lagging bool) *outage {
 	t.Helper()
 	g.waitReady(t)
-	killed := g.primary
-	replicas := slices.DeleteFunc(slices.Clone(g.nodes), func(n *node) bool { return n == killed })
+	oldPrimary := g.primary
+	replicas := slices.DeleteFunc(slices.Clone(g.nodes), func(n *node) bool { return n == oldPrimary })
 	o := &outage{affects: everySlot, marker: "marker"}
-	l.killNode(t, o, killed, replicas, lagging)
+	l.killNode(t, o, oldPrimary, replicas, lagging)
 	integration.Eventually(t, 90*time.Second, "a replica becomes the primary", func() bool {
 		for _, n := range replicas {
 			if n.acceptsWrites(t, o.marker) {
@@ -141,7 +141,7 @@ func (g *replicationGroup) killPrimary(t *testing.T, l *load, lagging bool) *out
 		return false
 	})
 	o.writableAt = time.Now()
-	o.restart = func() { killed.start(t, "--replicaof", "127.0.0.1 "+g.primary.port) }
+	o.restart = func() { oldPrimary.start(t, "--replicaof", "127.0.0.1 "+g.primary.port) }
 	return o
 }
 

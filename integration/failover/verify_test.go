@@ -80,11 +80,11 @@ func (l *load) checkTokens(s *session) (sessionLost bool) {
 	// The session has now been refreshed twice more, so every token in s.tokens is stale,
 	// and presenting any of them revokes the session. Shuffle the tokens so that, across
 	// many sessions, the revocation is triggered by tokens of every age.
-	old := slices.Clone(s.tokens)
-	rand.Shuffle(len(old), func(i, j int) { old[i], old[j] = old[j], old[i] })
-	for _, token := range old {
+	staleTokens := slices.Clone(s.tokens)
+	rand.Shuffle(len(staleTokens), func(i, j int) { staleTokens[i], staleTokens[j] = staleTokens[j], staleTokens[i] })
+	for _, token := range staleTokens {
 		if res := l.presentWithRetry(s, token); !res.invalid {
-			l.fail("stale token %d of %d was accepted", slices.Index(s.tokens, token)+1, len(old))
+			l.fail("stale token %d of %d was accepted", slices.Index(s.tokens, token)+1, len(staleTokens))
 		}
 	}
 	return false

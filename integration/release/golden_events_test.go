@@ -64,10 +64,10 @@ func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 
 	// Trigger a failed and a successful reload of the clients file.
 	clientsFile := filepath.Join(filepath.Dir(stack.Config(0)), "clients.yaml")
-	valid := filetest.Read(t, clientsFile)
+	validYAML := filetest.Read(t, clientsFile)
 	filetest.Write(t, clientsFile, "clients: none\n")
 	waitMetric("signet_clients_reloads_total", `result="error"`, 1)
-	filetest.Write(t, clientsFile, valid)
+	filetest.Write(t, clientsFile, validYAML)
 	waitMetric("signet_clients_reloads_total", `result="ok"`, 1)
 	return refreshedToken
 }

@@ -270,7 +270,7 @@ func (i *installation) checkUpgradeAndRollback(t *testing.T) {
 	i.release.Post(t, "/oauth2/revoke", i.Demo, url.Values{"token": {revoked}}).Want(t, http.StatusOK)
 	i.head.Stop(t)
 	for _, binary := range []string{i.head.binary, i.release.binary} {
-		deactivatedToken := i.deactivateHS256Version(t)
+		hs256Token := i.deactivateHS256Version(t)
 		i.Binary = binary
 		i.Restart(t, i.release.Signet)
 		for _, c := range []struct {
@@ -278,7 +278,7 @@ func (i *installation) checkUpgradeAndRollback(t *testing.T) {
 			active      bool
 		}{
 			{kind: "session access token", token: access, active: true},
-			{kind: "token signed by a deactivated HS256 version", token: deactivatedToken, active: true},
+			{kind: "token signed by a deactivated HS256 version", token: hs256Token, active: true},
 			{kind: "revoked token", token: revoked, active: false},
 		} {
 			if active := i.release.Active(t, i.Demo, c.token); active != c.active {

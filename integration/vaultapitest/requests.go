@@ -32,13 +32,13 @@ func (s *suite) connectAndLogIn(t *testing.T) *conn {
 
 // wantError asserts that err matches want, carries the given HTTP status, and matches none
 // of the unwanted errors.
-func wantError(t *testing.T, err, want error, status int, others ...error) {
+func wantError(t *testing.T, err, want error, status int, unwanted ...error) {
 	t.Helper()
 	var detail *vaultapi.Error
 	if !errors.Is(err, want) || !errors.As(err, &detail) || detail.Status != status {
 		t.Errorf("got %v, want %v with status %d", err, want, status)
 	}
-	for _, other := range others {
+	for _, other := range unwanted {
 		if errors.Is(err, other) {
 			t.Errorf("%v unexpectedly matches %v", err, other)
 		}

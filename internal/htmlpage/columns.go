@@ -167,13 +167,13 @@ func (c *Columns) Strips(id, title string, series []Series) *Plot {
 	for row, s := range series {
 		top := row * rowHeight
 		bottom := top + titleHeight + barHeight
-		highest, total := max(1, slices.Max(s.Sums)), s.Total()
+		maxValue, total := max(1, slices.Max(s.Sums)), s.Total()
 		for i, n := range s.Sums {
 			if n == 0 {
 				continue
 			}
 			x, width := c.bar(i)
-			height := max(2, float64(n)/float64(highest)*barHeight) // keep tiny bars visible
+			height := max(2, float64(n)/float64(maxValue)*barHeight) // keep tiny bars visible
 			p.Rects = append(p.Rects, Rect{
 				X: x, W: width, Y: pixels(float64(bottom) - height), H: pixels(height), Class: "mark " + s.Class,
 				Tip: c.Name(i) + ": " + grouped.Thousands(n),
@@ -184,7 +184,7 @@ func (c *Columns) Strips(id, title string, series []Series) *Plot {
 			Text{X: "0", Y: top + 13, Anchor: "start", Class: "name", Text: s.Name},
 			Text{X: "100%", Y: top + 13, Anchor: "end", Class: "soft", Text: grouped.Thousands(total)})
 		if total > 0 { // label the maximum
-			p.Texts = append(p.Texts, Text{X: percent(gutter - 1), Y: bottom - barHeight + 8, Anchor: "end", Class: "soft", Text: abbreviate(truncateToTwoDigits(highest))})
+			p.Texts = append(p.Texts, Text{X: percent(gutter - 1), Y: bottom - barHeight + 8, Anchor: "end", Class: "soft", Text: abbreviate(truncateToTwoDigits(maxValue))})
 		}
 		desc = append(desc, s.Name+": "+grouped.Thousands(total)+s.activeRange(c))
 	}
@@ -198,12 +198,12 @@ func (c *Columns) Strips(id, title string, series []Series) *Plot {
 // withTotal is true, the table also has a total column.
 func (c *Columns) Table(caption string, series []Series, withTotal bool) Table {
 	const maxSeries = 5
-	older := max(0, len(series)-maxSeries)
+	olderCount := max(0, len(series)-maxSeries)
 	var shown []Series
-	if older > 0 {
-		shown = append(shown, c.sum("older", series[:older]))
+	if olderCount > 0 {
+		shown = append(shown, c.sum("older", series[:olderCount]))
 	}
-	shown = append(shown, series[older:]...)
+	shown = append(shown, series[olderCount:]...)
 	if withTotal {
 		shown = append(shown, c.sum("all", series))
 	}

@@ -79,15 +79,15 @@ func roundUpAxis(n uint64) uint64 {
 }
 
 // addAxis draws and labels two horizontal lines, one at zero and one at the y-axis maximum.
-func (p *Plot) addAxis(top, bottom int, highest uint64) {
+func (p *Plot) addAxis(top, bottom int, axisMax uint64) {
 	p.Lines = append(p.Lines,
 		Line{X1: percent(gutter), X2: "100%", Y1: top, Y2: top, Class: "grid"},
 		Line{X1: percent(gutter), X2: "100%", Y1: bottom, Y2: bottom, Class: "axis"})
 	x := percent(gutter - 1)
-	const halfDigit = 4 // baseline offset that centers a label on its line
+	const halfDigitHeight = 4 // baseline offset that centers a label on its line
 	p.Texts = append(p.Texts,
-		Text{X: x, Y: top + halfDigit, Anchor: "end", Class: "soft", Text: abbreviate(highest)},
-		Text{X: x, Y: bottom + halfDigit, Anchor: "end", Class: "soft", Text: "0"})
+		Text{X: x, Y: top + halfDigitHeight, Anchor: "end", Class: "soft", Text: abbreviate(axisMax)},
+		Text{X: x, Y: bottom + halfDigitHeight, Anchor: "end", Class: "soft", Text: "0"})
 }
 
 // abbreviate formats n with a T, G, M or k suffix, as in 1.5M.
@@ -160,10 +160,10 @@ type AgeItem struct {
 // items. Ages returns nil if there are no items.
 func Ages(id, title string, items []AgeItem, commonLimit time.Duration, limitName string) *Plot {
 	const (
-		maxRows   = 12
-		rowHeight = 36
-		firstTop  = 24  // leaves space for the common limit's label
-		nameWidth = 130 // in pixels; the rest of the row is for Suffix and the age
+		maxRows     = 12
+		rowHeight   = 36
+		firstRowTop = 24  // leaves space for the common limit's label
+		nameWidth   = 130 // in pixels; the rest of the row is for Suffix and the age
 	)
 	if len(items) == 0 {
 		return nil
@@ -177,11 +177,11 @@ func Ages(id, title string, items []AgeItem, commonLimit time.Duration, limitNam
 	position := func(d time.Duration) float64 { return 100 * float64(d) / (float64(longest) * padding) }
 	limitX := percent(position(commonLimit))
 
-	p := &Plot{ID: id, Title: title, Height: firstTop + rowHeight*len(shown) + 4}
+	p := &Plot{ID: id, Title: title, Height: firstRowTop + rowHeight*len(shown) + 4}
 	p.Texts = append(p.Texts, Text{X: limitX, Y: 12, Anchor: "end", Class: "soft", Text: limitName + ": " + Age(commonLimit)})
 	var desc []string
 	for i, a := range shown {
-		top := firstTop + i*rowHeight
+		top := firstRowTop + i*rowHeight
 		name := fitWidth(a.Name, nameWidth) + " " + a.Suffix
 		age := Age(a.Age)
 		p.Texts = append(p.Texts,

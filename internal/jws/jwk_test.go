@@ -150,7 +150,7 @@ func TestPrivateKeyInAnyMember(t *testing.T) {
 	t.Parallel()
 	public := newECKey(t, elliptic.P256())
 	m := membersOf(t, public)
-	good := m.marshalWith(t, nil)
+	validJWK := m.marshalWith(t, nil)
 	publicPEM := pemtest.Public(t, public)
 	privatePEM := strings.ReplaceAll(publicPEM, "PUBLIC", "PRIVATE")
 	for name, jwk := range map[string]string{
@@ -168,7 +168,7 @@ func TestPrivateKeyInAnyMember(t *testing.T) {
 		if _, err := jws.ParseJWK([]byte(jwk)); err == nil || !strings.Contains(err.Error(), "contains a private key") {
 			t.Errorf("%s: got %v, want a private key error", name, err)
 		}
-		for _, set := range []string{`{"keys":[` + good + `,` + jwk + `]}`, `{"keys":[` + good + `],"other":` + jwk + `}`} {
+		for _, set := range []string{`{"keys":[` + validJWK + `,` + jwk + `]}`, `{"keys":[` + validJWK + `],"other":` + jwk + `}`} {
 			if _, err := jws.ParseKeys([]byte(set)); err == nil || !strings.Contains(err.Error(), "contains a private key") {
 				t.Errorf("%s, in a JWKS: got %v, want a private key error", name, err)
 			}
@@ -181,7 +181,7 @@ func TestUnusableKeys(t *testing.T) {
 	t.Parallel()
 	public := newECKey(t, elliptic.P256())
 	m := membersOf(t, public)
-	good := m.marshalWith(t, nil)
+	validJWK := m.marshalWith(t, nil)
 	x, _ := m["x"].(string)
 	for name, jwk := range map[string]string{
 		"wrong x":             m.marshalWith(t, members{"x": "AQ"}),
@@ -202,7 +202,7 @@ func TestUnusableKeys(t *testing.T) {
 		if _, err := jws.ParseJWK([]byte(jwk)); err == nil || !strings.Contains(err.Error(), "cannot verify signatures") {
 			t.Errorf("%s: got %v, want an unusable key error", name, err)
 		}
-		keys, err := jws.ParseKeys([]byte(`{"keys":[` + jwk + `,` + good + `]}`))
+		keys, err := jws.ParseKeys([]byte(`{"keys":[` + jwk + `,` + validJWK + `]}`))
 		if err != nil || len(keys) != 1 || !public.Equal(keys[0].Key) {
 			t.Errorf("%s: got %d keys, %v, want only the valid key", name, len(keys), err)
 		}

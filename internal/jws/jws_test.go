@@ -99,9 +99,9 @@ func TestVerifyThirdPartyToken(t *testing.T) {
 			"nil key":             func(k *jose.JSONWebKey) { k.Key = nil },
 			"another Ed25519 key": func(k *jose.JSONWebKey) { k.Key = ed25519.PublicKey(make([]byte, ed25519.PublicKeySize)) },
 		} {
-			wrong := key
-			change(&wrong)
-			if token.Verify(wrong) == nil {
+			wrongKey := key
+			change(&wrongKey)
+			if token.Verify(wrongKey) == nil {
 				t.Errorf("%s: token verified with the wrong key: %s", algorithm, name)
 			}
 		}

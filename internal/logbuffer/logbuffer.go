@@ -30,8 +30,8 @@ const flushThreshold = 32 << 10
 // New returns a Writer that buffers each line for at most maxWait. The data from a single
 // Write call is never split across writes to out.
 func New(out io.Writer, maxWait time.Duration) *Writer {
-	const longLine = 4 << 10 // for the line that crosses flushThreshold
-	w := &Writer{out: out, maxWait: maxWait, lines: make([]byte, 0, flushThreshold+longLine)}
+	const headroom = 4 << 10 // for the line that crosses flushThreshold
+	w := &Writer{out: out, maxWait: maxWait, lines: make([]byte, 0, flushThreshold+headroom)}
 	w.timer = time.AfterFunc(maxWait, w.Flush)
 	w.timer.Stop() // Write starts it
 	return w

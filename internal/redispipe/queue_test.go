@@ -101,11 +101,11 @@ func (n *fakeNetwork) roundTrip(ctx context.Context, cmds []redis.Cmder) error {
 // slog.Default().
 func newClient(t *testing.T, log *slog.Logger) (*redispipe.Client, *fakeNetwork) {
 	t.Helper()
-	server := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", MaxRetries: -1}) // never dialed, because the hook intercepts every command
-	t.Cleanup(func() { _ = server.Close() })
+	redisClient := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", MaxRetries: -1}) // never dialed, because the hook intercepts every command
+	t.Cleanup(func() { _ = redisClient.Close() })
 	network := &fakeNetwork{trips: make(chan trip, 100)}
-	server.AddHook(network)
-	return redispipe.New(server, cmp.Or(log, slog.Default())), network
+	redisClient.AddHook(network)
+	return redispipe.New(redisClient, cmp.Or(log, slog.Default())), network
 }
 
 // A result is the outcome of a call to Process.
@@ -292,18 +292,18 @@ func TestCanceledCalls(t *testing.T) {
 		// calls in a third round trip.
 		const timeout = 40 * time.Millisecond
 		c, network := newClient(t, nil)
-		cancelCtx, cancel := context.WithCancel(t.Context())
-		cancelDeadlineCtx, cancelTimer := context.WithTimeout(cancelCtx, timeout)
+		cancelableCtx, cancel := context.WithCancel(t.Context())
+		cancelableDeadlineCtx, cancelTimer := context.WithTimeout(cancelableCtx, timeout)
 		defer cancelTimer()
 		deadlineCtx, cancelDeadline := context.WithTimeout(t.Context(), timeout)
 		defer cancelDeadline()
 
-		sentWithDeadline := echo(cancelDeadlineCtx, c, "a")
-		sentCall := echo(cancelCtx, c, "b")
+		sentWithDeadline := echo(cancelableDeadlineCtx, c, "a")
+		sentCall := echo(cancelableCtx, c, "b")
 		first, second := network.wantSent(t, "a"), network.wantSent(t, "b")
 		queuedWithDeadline := echo(deadlineCtx, c, "d")
 		queuedCall := echo(t.Context(), c, "e")
-		queuedAndCanceled := echo(cancelCtx, c, "f")
+		queuedAndCanceled := echo(cancelableCtx, c, "f")
 
 		// Of the three canceled calls, only the queued one returns.
 		cancel()
@@ -316,7 +316,7 @@ func TestCanceledCalls(t *testing.T) {
 		time.Sleep(timeout)
 		wantError(t, sentWithDeadline, context.Canceled)
 		wantError(t, queuedWithDeadline, context.DeadlineExceeded)
-		wantError(t, echo(cancelCtx, c, "g"), context.Canceled) // a new call
+		wantError(t, echo(cancelableCtx, c, "g"), context.Canceled) // a new call
 
 		// The remaining calls succeed. Of the queued calls, only "e" is sent.
 		second.respond <- echoAll
@@ -406,18 +406,18 @@ func TestStalledConnections(t *testing.T) {
 		trips := []trip{network.wantSent(t, "0"), network.wantSent(t, "1")}
 		for len(trips) < maxTrips {
 			// A call that arrives after a 50 ms stall is sent immediately.
-			late := fmt.Sprint("late", len(trips))
+			lateText := fmt.Sprint("late", len(trips))
 			time.Sleep(stallTime)
-			lateCall := echo(t.Context(), c, late)
-			trips = append(trips, network.wantSent(t, late))
+			lateCall := echo(t.Context(), c, lateText)
+			trips = append(trips, network.wantSent(t, lateText))
 			wantBlocked(t, lateCall)
 
 			// A call that arrives right after a round trip starts is sent 50 ms later.
-			early := fmt.Sprint("early", len(trips))
-			earlyCall := echo(t.Context(), c, early)
+			earlyText := fmt.Sprint("early", len(trips))
+			earlyCall := echo(t.Context(), c, earlyText)
 			network.wantNothingSent(t)
 			time.Sleep(stallTime)
-			trips = append(trips, network.wantSent(t, early))
+			trips = append(trips, network.wantSent(t, earlyText))
 			wantBlocked(t, earlyCall)
 		}
 
@@ -433,8 +433,8 @@ func TestStalledConnections(t *testing.T) {
 		wantResponses(t, queued, "queued")
 
 		// synctest requires every goroutine to exit.
-		for _, dead := range trips[1:] {
-			dead.respond <- resetConnection
+		for _, stalledTrip := range trips[1:] {
+			stalledTrip.respond <- resetConnection
 		}
 	})
 }

@@ -49,8 +49,8 @@ func TestCallersGetOwnResponses(t *testing.T) {
 			t.Parallel()
 			server := start(t)
 			counter := &tripCounter{}
-			if single, ok := server.(*redis.Client); ok {
-				single.AddHook(counter)
+			if standaloneClient, ok := server.(*redis.Client); ok {
+				standaloneClient.AddHook(counter)
 			}
 			c := redispipe.New(server, slog.Default())
 			var callers sync.WaitGroup

@@ -77,9 +77,9 @@ func describeFault(err error) string {
 		return "is out of memory"
 	case IsAccessDenied(err):
 		return "is denying access to Signet's ACL user"
-	case errors.Is(err, ErrNotReplicated), hasPrefix(err, "NOREPLICAS"):
+	case errors.Is(err, ErrNotReplicated), hasErrorPrefix(err, "NOREPLICAS"):
 		return "has too few replicas"
-	case hasPrefix(err, "READONLY", "MISCONF"):
+	case hasErrorPrefix(err, "READONLY", "MISCONF"):
 		return "is rejecting writes"
 	}
 	return "is not responding"

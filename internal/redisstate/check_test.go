@@ -143,10 +143,10 @@ func TestCertificateRemedy(t *testing.T) {
 			client := open(t, redisstate.Config{Addresses: []string{addr}, TLS: &c.tls, Timeout: time.Minute})
 			check := defaultCheck
 			check.Addresses = []string{c.configured}
-			found := redisstate.CheckServer(t.Context(), client, check)
-			requireWarnings(t, found, "is unreachable")
-			if !strings.Contains(found[0].Remedy, c.want) {
-				t.Errorf("got %s, want a remedy containing %q", found[0], c.want)
+			findings := redisstate.CheckServer(t.Context(), client, check)
+			requireWarnings(t, findings, "is unreachable")
+			if !strings.Contains(findings[0].Remedy, c.want) {
+				t.Errorf("got %s, want a remedy containing %q", findings[0], c.want)
 			}
 		})
 	}
@@ -165,16 +165,16 @@ func TestCluster(t *testing.T) {
 	polltest.Until(t, time.Minute, "the cluster is up", func() bool {
 		return strings.Contains(standalone.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
 	})
-	found := redisstate.CheckServer(t.Context(), standalone, defaultCheck)
-	requireWarnings(t, found, "maxmemory-policy is volatile-ttl", "is a cluster node")
-	if remedy := found[len(found)-1].Remedy; remedy != "set redis.cluster: true" {
+	findings := redisstate.CheckServer(t.Context(), standalone, defaultCheck)
+	requireWarnings(t, findings, "maxmemory-policy is volatile-ttl", "is a cluster node")
+	if remedy := findings[len(findings)-1].Remedy; remedy != "set redis.cluster: true" {
 		t.Errorf("unexpected remedy %q", remedy)
 	}
 	cluster := open(t, redisstate.Config{Addresses: []string{addr}, Cluster: true})
-	found = redisstate.CheckServer(t.Context(), cluster, defaultCheck)
-	requireWarnings(t, found, "maxmemory-policy is volatile-ttl")
-	if found[0].Where != "redis "+addr {
-		t.Errorf("got a warning about %q, want redis %s", found[0].Where, addr)
+	findings = redisstate.CheckServer(t.Context(), cluster, defaultCheck)
+	requireWarnings(t, findings, "maxmemory-policy is volatile-ttl")
+	if findings[0].Where != "redis "+addr {
+		t.Errorf("got a warning about %q, want redis %s", findings[0].Where, addr)
 	}
 }
 
@@ -198,8 +198,8 @@ func TestCheckReplicas(t *testing.T) {
 	withoutInfo := redistest.Start(t, "--appendonly", "yes", "--rename-command", "INFO", "")
 	c := defaultCheck
 	c.ReplicasAck = 1
-	found := redisstate.CheckServer(t.Context(), open(t, redisstate.Config{Addresses: []string{withoutInfo}}), c)
-	requireWarnings(t, found, "append-only file", "role", "version", "how many replicas")
+	findings := redisstate.CheckServer(t.Context(), open(t, redisstate.Config{Addresses: []string{withoutInfo}}), c)
+	requireWarnings(t, findings, "append-only file", "role", "version", "how many replicas")
 }
 
 // startSentinel starts a Sentinel that monitors a master named "main". The text in
@@ -236,10 +236,10 @@ func TestCheckSentinels(t *testing.T) {
 	requireWarnings(t, redisstate.CheckSentinels(t.Context(), restricted), "cannot get the address of main")
 
 	down := redisstate.Config{Addresses: []string{"127.0.0.1:" + redistest.FreePort(t)}, MasterName: "main"}
-	found := redisstate.CheckSentinels(t.Context(), down)
-	requireWarnings(t, found, "cannot get the address of main")
-	if found[0].Where != "redis "+down.Addresses[0] {
-		t.Errorf("got a warning about %q, want redis %s", found[0].Where, down.Addresses[0])
+	findings := redisstate.CheckSentinels(t.Context(), down)
+	requireWarnings(t, findings, "cannot get the address of main")
+	if findings[0].Where != "redis "+down.Addresses[0] {
+		t.Errorf("got a warning about %q, want redis %s", findings[0].Where, down.Addresses[0])
 	}
 
 	missingCA := down

@@ -68,17 +68,17 @@ func TestDenylist(t *testing.T) {
 			t.Fatalf("permanent entry has TTL %v, want none", left)
 		}
 
-		short := id + "-short"
-		deny(short, 2*time.Second)
-		requireDenied(short, true)
+		shortLivedID := id + "-short"
+		deny(shortLivedID, 2*time.Second)
+		requireDenied(shortLivedID, true)
 		wait(2*time.Second + 50*time.Millisecond)
-		requireDenied(short, false)
+		requireDenied(shortLivedID, false)
 
 		// Redis rejects a TTL of 0, so sub-millisecond TTLs are rounded up. The entry may
 		// have expired already, in which case PTTL is negative and the check still passes.
-		shortest := id + "-shortest"
-		deny(shortest, time.Nanosecond)
-		if left := timeLeft(shortest); left > time.Millisecond {
+		subMillisecondID := id + "-shortest"
+		deny(subMillisecondID, time.Nanosecond)
+		if left := timeLeft(subMillisecondID); left > time.Millisecond {
 			t.Fatalf("got TTL %v, want at most 1ms", left)
 		}
 	})
@@ -115,9 +115,9 @@ func TestDenylistFailsClosed(t *testing.T) {
 	if denied, err := list.Denied(t.Context(), "jti"); err != nil || denied {
 		t.Fatalf("Denied = %t, %v, want false", denied, err)
 	}
-	canceled, cancel := context.WithCancel(t.Context())
+	canceledCtx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if denied, err := list.Denied(canceled, "jti"); !errors.Is(err, redisstate.ErrUnavailable) {
+	if denied, err := list.Denied(canceledCtx, "jti"); !errors.Is(err, redisstate.ErrUnavailable) {
 		t.Errorf("canceled context: Denied = %t, %v, want ErrUnavailable", denied, err)
 	}
 	server.Suspend(t)

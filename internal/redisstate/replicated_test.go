@@ -183,12 +183,12 @@ func flushScripts(t *testing.T, c *redis.Client) {
 func startPair(t *testing.T) topology {
 	primary := redistest.Start(t, "--repl-diskless-sync-delay", "0")
 	replica := redistest.StartProcess(t, "--replicaof", strings.Replace(primary, ":", " ", 1))
-	clientOf := func(addr string) *redis.Client {
+	clientFor := func(addr string) *redis.Client {
 		client := redis.NewClient(&redis.Options{Addr: addr})
 		t.Cleanup(func() { _ = client.Close() })
 		return client
 	}
-	primaryClient, replicaClient := clientOf(primary), clientOf(replica.Addr)
+	primaryClient, replicaClient := clientFor(primary), clientFor(replica.Addr)
 	polltest.Until(t, time.Minute, "the replica is in sync", func() bool {
 		return strings.Contains(replicaClient.Info(t.Context(), "replication").Val(), "master_link_status:up")
 	})

@@ -92,14 +92,14 @@ func TestLongMemoryUseNearLimits(t *testing.T) {
 		return after.HeapAlloc - before.HeapAlloc
 	}
 	memoryOf(fillToMaxSize("clients:\n", yamlClient, ""))
-	ordinary := memoryOf(fillToMaxSize(`{"clients": [`, jsonClient, "{}]}"))
+	ordinaryMemory := memoryOf(fillToMaxSize(`{"clients": [`, jsonClient, "{}]}"))
 	const values = 649_000
 	for name, text := range map[string]string{
 		"letters":        "clients: [" + strings.Repeat("a,", values) + "a]",
 		"small mappings": "clients: [" + strings.Repeat("a: b,", values/2) + "a]",
 	} {
-		if memory := memoryOf(text); memory > 2*ordinary {
-			t.Errorf("%s: used %d MB, want at most twice the %d MB of an ordinary file", name, memory>>20, ordinary>>20)
+		if memory := memoryOf(text); memory > 2*ordinaryMemory {
+			t.Errorf("%s: used %d MB, want at most twice the %d MB of an ordinary file", name, memory>>20, ordinaryMemory>>20)
 		}
 	}
 }

@@ -26,7 +26,7 @@ func TestLoadPairSortsChain(t *testing.T) {
 	futureLeaf := issue(t, template{name: "future leaf", key: leaf.key, notBefore: time.Hour, notAfter: 3 * time.Hour}, intermediate)
 	rootWithLeafKey := issue(t, template{name: "root with the leaf's key", key: leaf.key, isCA: true, notAfter: 5 * time.Hour}, nil)
 	unrelatedCA := issue(t, template{name: "other", isCA: true}, nil)
-	unreadable := &testCertificate{certificate: &x509.Certificate{Raw: []byte("x")}}
+	unparsableCert := &testCertificate{certificate: &x509.Certificate{Raw: []byte("x")}}
 	for _, c := range []struct {
 		name       string
 		file, want []*testCertificate
@@ -36,7 +36,7 @@ func TestLoadPairSortsChain(t *testing.T) {
 		{"leaf in the middle", []*testCertificate{intermediate, leaf, root}, []*testCertificate{leaf, intermediate, root}},
 		{"leaf only", []*testCertificate{leaf}, []*testCertificate{leaf}},
 		{"unrelated CA", []*testCertificate{unrelatedCA, leaf, intermediate}, []*testCertificate{leaf, intermediate, unrelatedCA}},
-		{"unparsable certificate", []*testCertificate{leaf, unreadable, intermediate}, []*testCertificate{leaf, intermediate, unreadable}},
+		{"unparsable certificate", []*testCertificate{leaf, unparsableCert, intermediate}, []*testCertificate{leaf, intermediate, unparsableCert}},
 		{"duplicate", []*testCertificate{leaf, leaf, intermediate}, []*testCertificate{leaf, intermediate}},
 		{"renewed with the same key", []*testCertificate{leaf, intermediate, renewedLeaf}, []*testCertificate{renewedLeaf, intermediate, leaf}},
 		{"renewal not yet valid", []*testCertificate{leaf, futureLeaf, intermediate}, []*testCertificate{leaf, intermediate, futureLeaf}},
@@ -158,13 +158,13 @@ func encode(blockType string, der []byte) string {
 }
 
 func commonNames(chain [][]byte) []string {
-	var all []string
+	var names []string
 	for _, der := range chain {
 		name := "unparsable"
 		if certificate, err := x509.ParseCertificate(der); err == nil {
 			name = certificate.Subject.CommonName
 		}
-		all = append(all, name)
+		names = append(names, name)
 	}
-	return all
+	return names
 }

@@ -68,9 +68,9 @@ func wantSameSession(t tb, got, want refresh.Session) {
 // is the token just before the newest, which is still in its grace period.
 func oldTokensTriggerReuseDetection(f *fixture) {
 	const newest = 5 // index in tokens
-	for used := range newest - 1 {
+	for usedIndex := range newest - 1 {
 		tokens, session := f.createGenerations(newest + 1)
-		f.wantRejected(tokens[used], refresh.CauseReuse)
+		f.wantRejected(tokens[usedIndex], refresh.CauseReuse)
 		f.wantEvents(refresh.EventReuse)
 		f.wantInactive(session.SID)
 		for _, token := range tokens {
@@ -122,11 +122,11 @@ func foreignClientCannotTriggerReuse(f *fixture) {
 // consumes the newest token nor triggers reuse detection. The client can continue with the
 // right key, or without a key if it stops sending DPoP proofs.
 func rejectsForeignKey(f *fixture) {
-	bound := newSession()
-	bound.BoundKey = "the browser's key"
-	first, session := f.createAs(f.t, bound)
+	boundSession := newSession()
+	boundSession.BoundKey = "the browser's key"
+	first, session := f.createAs(f.t, boundSession)
 	newest := first
-	for _, key := range []string{bound.BoundKey, bound.BoundKey, ""} {
+	for _, key := range []string{boundSession.BoundKey, boundSession.BoundKey, ""} {
 		for _, token := range []string{first, newest} {
 			_, err := f.store.Check(f.ctx(), token, client, "an attacker's key")
 			f.wantCause(err, refresh.CauseKey)

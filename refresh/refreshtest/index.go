@@ -81,9 +81,9 @@ func (f *fixture) wantListed(subject string, want []string) {
 func listsBySubject(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
 	tokens, sids := f.login(alice, 3)
-	_, others := f.login(bob, 1)
+	_, bobSIDs := f.login(bob, 1)
 	f.wantListed(alice, sids)
-	f.wantListed(bob, others)
+	f.wantListed(bob, bobSIDs)
 	f.wantListed(f.uniqueName("nobody"), nil)
 	f.mustRefresh(tokens[0])
 	f.wantListed(alice, sids)

@@ -62,13 +62,13 @@ func (f *fixture) wantSuperseded(token string) {
 func lateRetryReplacesToken(f *fixture) {
 	f.useLatePolicy()
 	token, session := f.create()
-	lost := map[string]bool{} // tokens from lost responses
+	lostTokens := map[string]bool{} // tokens from lost responses
 	next, _ := f.mustRefresh(token)
 	for range 3 {
-		lost[next] = true
+		lostTokens[next] = true
 		f.waitPastLostAfter()
 		next, _ = f.mustRefresh(token)
-		if lost[next] {
+		if lostTokens[next] {
 			f.t.Fatalf("retry got the same token as a lost response")
 		}
 		f.wantEvents(refresh.EventReplaced)
@@ -86,8 +86,8 @@ func lateRetriesShareOneSuccessor(f *fixture) {
 	token, _ := f.create()
 
 	// Two tabs refresh at the same time.
-	lost, _ := f.mustRefresh(token)
-	if retryToken, _ := f.mustRefresh(token); retryToken != lost {
+	lostToken, _ := f.mustRefresh(token)
+	if retryToken, _ := f.mustRefresh(token); retryToken != lostToken {
 		f.t.Fatalf("retry got a different token")
 	}
 	f.wantEvents(refresh.EventGrace)
@@ -96,7 +96,7 @@ func lateRetriesShareOneSuccessor(f *fixture) {
 	f.waitPastLostAfter()
 	next, _ := f.mustRefresh(token)
 	f.wantEvents(refresh.EventReplaced)
-	for _, presented := range []string{token, lost} {
+	for _, presented := range []string{token, lostToken} {
 		if retryToken, _ := f.mustRefresh(presented); retryToken != next {
 			f.t.Fatalf("retry after a lost response got a different token")
 		}
@@ -241,9 +241,9 @@ func latePolicyIsPerClient(f *fixture) {
 		}
 	})
 
-	phone := newSession()
-	phone.ClientID = "phone"
-	phoneToken, session := f.createAs(f.t, phone)
+	phoneSession := newSession()
+	phoneSession.ClientID = "phone"
+	phoneToken, session := f.createAs(f.t, phoneSession)
 	if idle := session.IdleExpiresAt.Sub(session.CreatedAt); idle != phonePolicy.Idle {
 		f.t.Errorf("got idle timeout %v for the phone, want %v", idle, phonePolicy.Idle)
 	}
@@ -275,10 +275,10 @@ func latePolicyIsPerClient(f *fixture) {
 func lateCommitAfterNewerRefreshes(f *fixture) {
 	f.useLatePolicy()
 	token, session := f.create()
-	a := f.mustCheck(token)
+	attempt := f.mustCheck(token)
 	next, _ := f.mustRefresh(token)
 	newest, _ := f.mustRefresh(next)
-	if _, _, err := f.store.Commit(f.ctx(), a); !errors.Is(err, refresh.ErrSuperseded) {
+	if _, _, err := f.store.Commit(f.ctx(), attempt); !errors.Is(err, refresh.ErrSuperseded) {
 		f.t.Fatalf("got error %v, want ErrSuperseded", err)
 	}
 	f.wantEvents(refresh.EventSuperseded)

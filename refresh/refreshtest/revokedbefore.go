@@ -361,15 +361,15 @@ func revokeAllAfterFailedRead(f *fixture) {
 // RevokeAll must find every session of the "web" client, even if other entries are pruned
 // while it pages through the index. Most entries in the index belong to the "app" client.
 func revokeAllWhileEntriesAreRemoved(f *fixture) {
-	const batchSize, atWeb = 500, 3
+	const batchSize, numWebSessions = 500, 3
 	alice, web, app := f.uniqueName("alice"), f.uniqueName("web"), f.uniqueName("app")
-	var others []any
+	var appSIDs []any
 	for range batchSize {
 		_, session := f.loginAt(alice, app)
-		others = append(others, session.SID)
+		appSIDs = append(appSIDs, session.SID)
 	}
 	f.harness.Advance(2 * time.Millisecond) // make the web sessions the newest
-	for range atWeb {
+	for range numWebSessions {
 		f.loginAt(alice, web)
 	}
 	removed := false
@@ -378,11 +378,11 @@ func revokeAllWhileEntriesAreRemoved(f *fixture) {
 	f.hooks.failPipelines(func(redis.Cmder) bool {
 		if !removed {
 			removed = true
-			f.harness.Redis.ZRem(f.ctx(), subjectIndex(alice), others[:atWeb]...)
+			f.harness.Redis.ZRem(f.ctx(), subjectIndex(alice), appSIDs[:numWebSessions]...)
 		}
 		return false
 	})
-	f.revokeAll(refresh.Owner{Subject: alice, ClientID: web}, atWeb)
+	f.revokeAll(refresh.Owner{Subject: alice, ClientID: web}, numWebSessions)
 }
 
 func revokeChecksOwner(f *fixture) {

@@ -283,15 +283,15 @@ func (b *browser) checkPrint(p *Page) {
 	if err != nil {
 		b.Fatalf("%s: %v", program, err)
 	}
-	words := func(line string) string { return strings.Join(strings.Fields(line), " ") }
+	collapseSpaces := func(line string) string { return strings.Join(strings.Fields(line), " ") }
 	isHeading := map[string]bool{}
 	for _, h := range run(b, chromedp.Evaluate[[]string](headingsScript)) {
-		isHeading[words(h)] = true
+		isHeading[collapseSpaces(h)] = true
 	}
 	sheets := strings.Split(strings.TrimRight(string(text), "\f"), "\f")
 	for i, sheet := range sheets {
 		lines := strings.Split(strings.TrimSpace(sheet), "\n")
-		if last := words(lines[len(lines)-1]); isHeading[last] {
+		if last := collapseSpaces(lines[len(lines)-1]); isHeading[last] {
 			b.Errorf("%s: printed page %d of %d ends with the heading %q", p.Name, i+1, len(sheets), last)
 		}
 	}

@@ -214,11 +214,11 @@ func TestStepMustBeDueOnBothClocks(t *testing.T) {
 			f.vault.Skew(tc.skew)
 			f.vault.OmitDate(tc.noDate)
 			k := f.newKeeper(f.vault)
-			const justBefore = 100 * time.Millisecond // subsecond, so that Date is truncated
-			f.Advance(period + tc.wantDelay - justBefore)
+			const leadTime = 100 * time.Millisecond // subsecond, so that Date is truncated
+			f.Advance(period + tc.wantDelay - leadTime)
 			f.runRound(k)
 			f.wantState("es", state{Latest: 1, MinDec: 1})
-			f.Advance(justBefore)
+			f.Advance(leadTime)
 			f.runRound(k)
 			f.wantState("es", state{Latest: 2, MinDec: 1})
 		})

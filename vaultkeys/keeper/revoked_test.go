@@ -20,19 +20,19 @@ func TestReplacesRevokedVersions(t *testing.T) {
 	f.adjustConfig = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(list, nil) }
 	keepers := []*keeper.Keeper{f.newKeeper(f.vault), f.newKeeper(f.vault)}
 	f.Advance(20 * time.Minute)
-	created := []time.Time{f.Now().Add(-20 * time.Minute)}
+	creationTimes := []time.Time{f.Now().Add(-20 * time.Minute)}
 	for start := f.Now(); f.Now().Sub(start) < 49*time.Hour; f.Advance(interval) {
 		list.kids = nil
-		for n := range created {
+		for n := range creationTimes {
 			list.kids = append(list.kids, kidOf(t, f, "es", n+1))
 		}
 		for _, k := range keepers {
 			_ = k.Round(t.Context()) // fails while rate limited
 		}
 		switch f.state("es").Latest {
-		case len(created):
-		case len(created) + 1:
-			created = append(created, f.Now())
+		case len(creationTimes):
+		case len(creationTimes) + 1:
+			creationTimes = append(creationTimes, f.Now())
 		default:
 			t.Fatalf("several versions were added in one round: %+v", f.state("es"))
 		}
@@ -41,11 +41,11 @@ func TestReplacesRevokedVersions(t *testing.T) {
 		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute, // four per day, including version 1
 		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute,
 	}
-	if len(created) <= len(wantAges) {
-		t.Fatalf("%d versions were created, want more than %d: %v\n%s", len(created), len(wantAges), created, f.log)
+	if len(creationTimes) <= len(wantAges) {
+		t.Fatalf("%d versions were created, want more than %d: %v\n%s", len(creationTimes), len(wantAges), creationTimes, f.log)
 	}
 	for i, want := range wantAges {
-		if age := created[i+1].Sub(created[i]); age < want || age > want+interval {
+		if age := creationTimes[i+1].Sub(creationTimes[i]); age < want || age > want+interval {
 			t.Errorf("version %d was created %v after its predecessor, want %v", i+2, age, want)
 		}
 	}

@@ -38,8 +38,8 @@ func TestRoundTrip(t *testing.T) {
 	key := newPublicKey(t)
 	ringKey := key
 	ringKey.Ring = "es"
-	former := newPublicKey(t)
-	written := vaultkeys.KeySet{Keys: []signer.Key{ringKey, former}, ReadAt: readAt.Add(time.Millisecond)}
+	formerKey := newPublicKey(t)
+	written := vaultkeys.KeySet{Keys: []signer.Key{ringKey, formerKey}, ReadAt: readAt.Add(time.Millisecond)}
 	if err := write(path, written); err != nil {
 		t.Fatal(err)
 	}

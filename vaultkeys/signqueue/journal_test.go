@@ -154,12 +154,12 @@ func TestRateLimitedItemsAreRequeued(t *testing.T) {
 		if delay := time.Since(quotaReset); delay > 300*time.Millisecond {
 			t.Errorf("last signature arrived %v after the quota reset", delay)
 		}
-		requested := 0
+		signatureCount := 0
 		for _, batch := range s.batches() {
-			requested += len(batch)
+			signatureCount += len(batch)
 		}
-		if n := len(d.records(t, audit.EventToken)); n != requested {
-			t.Errorf("got %d intent records for %d requested signatures", n, requested)
+		if n := len(d.records(t, audit.EventToken)); n != signatureCount {
+			t.Errorf("got %d intent records for %d requested signatures", n, signatureCount)
 		}
 
 		// If the quota never resets, the call fails at the caller's deadline.

@@ -68,7 +68,7 @@ func (w *world) checkRotation(c change) {
 	w.lastRotation = w.now
 	// The schedule allows three live versions: one retiring, one active and one published.
 	live := c.to.latest - c.to.minDec + 1
-	restored := w.overfull || w.lowered
+	restored := w.overfull || w.minimumLowered
 	if live > 3+len(w.unscheduled) && !restored {
 		w.report.violation(w.now, fewLiveVersions, "%d live versions after a rotation by %s, %d of them unscheduled", live, createdBy, len(w.unscheduled))
 	}
@@ -108,7 +108,7 @@ func (w *world) updateListedKeys(c change) {
 		}
 	}
 	if c.to.minDec != c.from.minDec {
-		w.lowered = c.to.minDec < c.from.minDec
+		w.minimumLowered = c.to.minDec < c.from.minDec
 	}
 	w.unscheduled = slices.DeleteFunc(w.unscheduled, func(n int) bool { return n < c.to.minDec || n > c.to.latest })
 	// Only a restore sets w.overfull. The flag stays set until enough versions have been
@@ -136,7 +136,7 @@ func (w *world) compareReplicas() {
 		if !r.rings.Ready() && w.now < w.redis.recoveredAt+refreshInterval {
 			continue // still waiting for the revocation list after a Redis outage
 		}
-		if r.polled < w.lastChange {
+		if r.polledAt < w.lastChange {
 			w.report.violation(w.now, replicasAgree, "replica %d has not read Vault since the change %v ago", r.id, w.now-w.lastChange)
 			continue
 		}
@@ -260,7 +260,7 @@ func (w *world) checkRejection(t token, v *verifier) {
 
 func (w *world) reportRejection(g guarantee, t token, v *verifier) {
 	w.report.violation(w.now, g, "verifier %d (%s, clock offset %v) has a JWKS from %v ago that lacks key %s, which Vault has listed for %v; the token was signed by replica %d %v ago with TTL %v",
-		v.id, v.caching, v.clock, w.now-v.jwks.at, t.key.kid, w.now-t.key.listedSince, t.replica, w.now-t.signed, t.exp.Sub(t.iat))
+		v.id, v.caching, v.clock, w.now-v.jwks.at, t.key.kid, w.now-t.key.listedSince, t.replica, w.now-t.signedAt, t.exp.Sub(t.iat))
 }
 
 // introspect asks replica r to introspect token t. Like signer.Verify, it reloads the ring
@@ -292,7 +292,7 @@ func (w *world) introspect(t token, r *replica) {
 		w.report.count("reported inactive by a disconnected replica after a revocation or restore")
 	case !ok && !k.deleted:
 		w.report.violation(w.now, tokensActive, "replica %d lacks key %s, which Vault has listed for %v; the token was signed by replica %d %v ago with TTL %v",
-			r.id, k.kid, w.now-k.listedSince, t.replica, w.now-t.signed, t.exp.Sub(t.iat))
+			r.id, k.kid, w.now-k.listedSince, t.replica, w.now-t.signedAt, t.exp.Sub(t.iat))
 	}
 }
 

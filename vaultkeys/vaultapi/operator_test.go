@@ -51,7 +51,7 @@ func TestSecretIDExpiry(t *testing.T) {
 					t.Errorf("alarm = %t, want %t:\n%s", alarm, c.wantAlarm, conn.log)
 				}
 
-				vault.revoke()
+				vault.revokeAll()
 				vault.intercept(loginPath, func(*http.Request) *http.Response {
 					return errorResponse(http.StatusBadRequest, "invalid role or secret ID")
 				})

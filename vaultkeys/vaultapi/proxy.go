@@ -47,10 +47,10 @@ func newProxy(address *url.URL, c Config, vaultTLS *tls.Config) (*proxy, error) 
 		}
 		tlsConfig.RootCAs = roots
 	}
-	tunneled := vaultTLS.Clone()
-	tunneled.RootCAs = tlsConfig.RootCAs
+	tunnelTLS := vaultTLS.Clone()
+	tunnelTLS.RootCAs = tlsConfig.RootCAs
 	p.transport = &http.Transport{
-		Proxy: http.ProxyURL(proxyURL), TLSClientConfig: tunneled, DisableCompression: true,
+		Proxy: http.ProxyURL(proxyURL), TLSClientConfig: tunnelTLS, DisableCompression: true,
 		// When dialing an https proxy, do not use Vault's server name or the client
 		// certificate.
 		DialTLSContext:  (&tls.Dialer{Config: tlsConfig}).DialContext,

@@ -70,7 +70,7 @@ func TestProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	closedPort := redistest.FreePort(t) // nothing listens on this port, so a direct dial fails
-	const proxyName = "HTTPS_PROXY=http://user:xxxxx@127.0.0.1:"
+	const redactedProxy = "HTTPS_PROXY=http://user:xxxxx@127.0.0.1:"
 	for name, c := range map[string]struct {
 		port         string
 		useProxy     bool
@@ -82,8 +82,8 @@ func TestProxy(t *testing.T) {
 		"direct connection": {port: openPort, useProxy: true},
 		"through the proxy": {port: closedPort, useProxy: true, wantConnects: 1},
 		"host in NO_PROXY":  {port: closedPort, useProxy: true, noProxy: proxiedLocalHost, wantError: []string{"connection refused"}},
-		"UseProxy not set":  {port: closedPort, wantError: []string{"connection refused", "connect directly and ignore " + proxyName}},
-		"proxy is down":     {port: closedPort, useProxy: true, proxyDown: true, wantError: []string{"directly: dial tcp", "via " + proxyName}},
+		"UseProxy not set":  {port: closedPort, wantError: []string{"connection refused", "connect directly and ignore " + redactedProxy}},
+		"proxy is down":     {port: closedPort, useProxy: true, proxyDown: true, wantError: []string{"directly: dial tcp", "via " + redactedProxy}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var connects atomic.Int32

@@ -94,7 +94,7 @@ func TestLoginCertificateTakesPrecedence(t *testing.T) {
 	vault.wantPresented(t, allowedPath, "transport")
 }
 
-func TestClientCertificateVariablesAreIgnored(t *testing.T) {
+func TestClientCertificateEnvVarsAreIgnored(t *testing.T) {
 	vault := newMutualTLSVault(t)
 	files := writePair(t, t.TempDir(), "operator")
 	t.Setenv("VAULT_CLIENT_CERT", files.Cert)

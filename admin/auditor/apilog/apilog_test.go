@@ -62,7 +62,7 @@ func compactToken(algorithm, jti string) string {
 
 func TestFormats(t *testing.T) {
 	const jti, uuid = "UwXFx-k6wFJaLM9C3DLq5g", "0b1f3c52-7a41-4d0e-9f0a-2b7e5c6d8f90"
-	long := `{"jti":"a","more":"` + strings.Repeat("x", 300_000) + `","kid":"k"}`
+	longEntry := `{"jti":"a","more":"` + strings.Repeat("x", 300_000) + `","kid":"k"}`
 	logCases{
 		"JSON":                    {`{"kid":"k","list":[{},{}],"claims":{"jti": "a"}}` + "\n" + `{"jti":null}`, "1 a k"},
 		"JSON in a string":        {`{"log":"{\"jti\": \"a\", \"kid\":\"k\"}\n"}`, "1 a k"},
@@ -70,7 +70,7 @@ func TestFormats(t *testing.T) {
 		"pretty-printed JSON":     {"[\n  {\n    \"jti\": \"a\",\n    \"kid\": \"k\"\n  },\n  {\n    \"jti\": \"b\"\n  }\n]\n", "2 a k; 6 b"},
 		"list of objects":         {`[{"jti":"a"}, {"kid":"k","jti":"b"}]`, "1 a; 1 b k"},
 		"list of lines":           {`{"values":[["1","jti=a"],["2","jti=b kid=k"]]}`, "1 a; 1 b k"},
-		"very long line":          {"[" + strings.Repeat(long+",", 9) + long + "]", strings.Repeat("1 a k; ", 9) + "1 a k"},
+		"very long line":          {"[" + strings.Repeat(longEntry+",", 9) + longEntry + "]", strings.Repeat("1 a k; ", 9) + "1 a k"},
 		"text":                    {"GET / jti=a kid=k\r\nGET / jti=- kid=-\r\nGET / jti= status=401\r\njwt_jti=\"b\"\r\n", "1 a k; 4 b"},
 		"text without spaces":     {"1|GET|/x|jti=a\n2,path=/x,jti=b", "1 a; 2 b"},
 		"indented text":           {" jti=a kid=OWN\n jti=b kid=k\n", "1 a OWN; 1 b k"},

@@ -83,8 +83,8 @@ func decodeEscape(text []byte) (r rune, n int) {
 	if strings.IndexByte(`"'/`, text[1]) >= 0 {
 		return rune(text[1]), 2
 	}
-	const longest = len(`\U0010ffff`)
-	head := string(text[:min(len(text), longest)])
+	const maxEscapeLen = len(`\U0010ffff`)
+	head := string(text[:min(len(text), maxEscapeLen)])
 	r, _, tail, err := strconv.UnquoteChar(head, 0)
 	if err != nil {
 		return 0, 0

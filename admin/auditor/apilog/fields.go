@@ -130,14 +130,14 @@ func wrapperLen(text []byte) int {
 // Some(...) removed.
 func valueAt(text []byte) []byte {
 	text = text[:min(len(text), maxLookahead)]
-	wrapped, stray := false, false
+	wrapped, strayQuote := false, false
 	for len(text) > 0 {
 		text = text[wrapperLen(text):]
 		var value []byte
 		switch c := text[0]; {
-		case oneOf(c, quotes) && !stray:
+		case oneOf(c, quotes) && !strayQuote:
 			n, ok := stringLen(text)
-			if stray = !ok; stray {
+			if strayQuote = !ok; strayQuote {
 				continue
 			}
 			value, text = unquote(text[:n]), text[n:]

@@ -158,10 +158,10 @@ func (s *scanner) scanPunct(c *cursor, b byte, start int) {
 	}
 	s.plain = append(s.plain, b)
 	if i := strings.IndexByte(closers, b); i >= 0 && s.nodes[c.node].opener == openers[i] {
-		closed, n := c.node, &s.nodes[c.node]
+		closedNode, n := c.node, &s.nodes[c.node]
 		n.to, c.node = len(s.plain), n.parent
 		if n.drop {
-			s.nodes, s.fields, s.plain = s.nodes[:closed], s.fields[:n.firstField], s.plain[:n.from]
+			s.nodes, s.fields, s.plain = s.nodes[:closedNode], s.fields[:n.firstField], s.plain[:n.from]
 		}
 	}
 }
@@ -217,14 +217,14 @@ func (s *scanner) scanName(c *cursor, text []byte, quoted bool) bool {
 	if n == 0 {
 		return false
 	}
-	classified := classify(text)
-	switch classified.kind { //nolint:exhaustive // classify never returns ownKID or compactToken
+	fieldName := classify(text)
+	switch fieldName.kind { //nolint:exhaustive // classify never returns ownKID or compactToken
 	case otherField:
 		return false
 	case callerField:
 		c.dropValue(n, quoted)
 	default:
-		s.fields = append(s.fields, field{name: classified, value: valueAt(rest[n:]), separator: rest[0], node: c.node, layer: c.layer})
+		s.fields = append(s.fields, field{name: fieldName, value: valueAt(rest[n:]), separator: rest[0], node: c.node, layer: c.layer})
 	}
 	return true
 }

@@ -58,7 +58,7 @@ func (t *table) parseHeader(line []byte, afterTitle bool) bool {
 	if err != nil || bytes.ContainsAny(line, "={") {
 		return false
 	}
-	hasJTI, oneWord := false, true
+	hasJTI, allOneWord := false, true
 	for _, cell := range header {
 		cell = strings.TrimSpace(cell)
 		if strings.ContainsAny(cell, ",;\t") || strings.IndexAny(cell, "0123456789[") == 0 {
@@ -67,13 +67,13 @@ func (t *table) parseHeader(line []byte, afterTitle bool) bool {
 		column := classify([]byte(cell))
 		t.columns = append(t.columns, column)
 		hasJTI = hasJTI || column.kind == jtiField
-		oneWord = oneWord && cell != "" && !strings.ContainsAny(cell, " :")
+		allOneWord = allOneWord && cell != "" && !strings.ContainsAny(cell, " :")
 	}
 	t.header = header
 	if len(header) == 1 {
-		return hasJTI && oneWord
+		return hasJTI && allOneWord
 	}
-	return hasJTI || oneWord && !afterTitle
+	return hasJTI || allOneWord && !afterTitle
 }
 
 func (t *table) newReader(in io.Reader) *csv.Reader {
@@ -114,7 +114,7 @@ func (r *reader) readRows(in io.Reader, t *table) error {
 }
 
 func (r *reader) readRow(t *table, row []string, line int) {
-	before := r.stats.Tokens
+	tokensBefore := r.stats.Tokens
 	r.scanner.scanRow(t.columns, row)
 	r.emit(line)
 	// Detect rows that were parsed but may have lost their jti. An unquoted separator can
@@ -122,7 +122,7 @@ func (r *reader) readRow(t *table, row []string, line int) {
 	// cell.
 	shifted := len(row) > len(t.columns) && strings.Join(row[len(t.columns):], "") != ""
 	swallowed := len(row) < len(t.columns) && strings.Contains(row[len(row)-1], "\n")
-	if swallowed || t.joinsRows(row) || shifted && r.stats.Tokens == before {
+	if swallowed || t.joinsRows(row) || shifted && r.stats.Tokens == tokensBefore {
 		r.addMalformed(line)
 	}
 }
@@ -134,13 +134,13 @@ func (t *table) joinsRows(row []string) bool {
 	if t.comma != '\t' || !slices.ContainsFunc(row, func(cell string) bool { return strings.Contains(cell, "\n") }) {
 		return false
 	}
-	complete := 0
+	completeRows := 0
 	for line := range strings.Lines(strings.Join(row, "\t")) {
 		if strings.Count(line, "\t") >= len(t.columns)-1 {
-			complete++
+			completeRows++
 		}
 	}
-	return complete > 1
+	return completeRows > 1
 }
 
 func (r *reader) addMalformed(line int) {

@@ -139,21 +139,21 @@ func TestErrorsIncludeRemedy(t *testing.T) {
 func TestStopsOnError(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	synctest.Test(t, func(t *testing.T) {
-		bad := errors.New("injected failure")
+		errInjected := errors.New("injected failure")
 		var calls atomic.Int64
 		f := &fakeVault{
 			delay: func(string) time.Duration { return time.Second },
 			err: func(v string) error {
 				calls.Add(1)
 				if v == "v7" {
-					return bad
+					return errInjected
 				}
 				return nil
 			},
 		}
 		_, err := (&audithash.Hasher{Vault: f}).All(t.Context(), makeValues(1000))
-		if !errors.Is(err, bad) {
-			t.Errorf("got %v, want %v", err, bad)
+		if !errors.Is(err, errInjected) {
+			t.Errorf("got %v, want %v", err, errInjected)
 		}
 		// The call for v7 is one of the first 16, which all return at the same time, so up
 		// to 16 more calls may start before the Hasher sees the error.

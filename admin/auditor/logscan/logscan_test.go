@@ -351,7 +351,7 @@ func TestLinesOfAnyLength(t *testing.T) {
 
 // Sorting must preserve the original line numbers. It must also keep records with equal
 // timestamps in file order, because nothing else indicates which came first.
-func TestSortsNewestFirstLog(t *testing.T) {
+func TestSortsReverseChronologicalLog(t *testing.T) {
 	log := logOf(9, 8, 8, 3, 1)
 	want := []string{"1 on line 5", "3 on line 4", "8 on line 2", "8 on line 3", "9 on line 1"}
 	for name, content := range map[string][]byte{"plain": log, "gzip": logscantest.Gzip(log)} {

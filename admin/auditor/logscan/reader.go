@@ -38,13 +38,13 @@ type Reader[T any] struct {
 	open   []*stream[T] // files being read
 	last   *stream[T]   // source of the current item, or nil
 
-	err      error
-	done     atomic.Int64
-	reported int64 // value last passed to Source.Progress
-	span     Span
-	lines    int // number of lines in finished files
-	origins  map[string]bool
-	busy     []Span // periods of activity in finished files
+	err           error
+	bytesRead     atomic.Int64
+	bytesReported int64 // value last passed to Source.Progress
+	span          Span
+	lines         int // number of lines in finished files
+	origins       map[string]bool
+	busy          []Span // periods of activity in finished files
 }
 
 // A stream holds the state of a file that is being read. Each stream has a goroutine that
@@ -106,7 +106,7 @@ func (r *Reader[T]) Close() {
 func (r *Reader[T]) openNext() {
 	f := r.queued[0]
 	r.queued = r.queued[1:]
-	in, err := f.reader(bufferLen, &r.done, &r.files.format)
+	in, err := f.reader(bufferLen, &r.bytesRead, &r.files.format)
 	if err != nil {
 		r.err = fmt.Errorf("%s: %w", f.name, err)
 		return
@@ -161,7 +161,7 @@ func (s *stream[T]) addOrigin(origin string) {
 // Callers hold on to such lines until all files have been read, because only then can
 // [Reader.HasRecordsFrom] indicate whether the lines came from a program that writes
 // records.
-const MaxSuspect = 100_000
+const MaxSuspectLines = 100_000
 
 // maxOrigins limits the number of origins that are tracked per file. It exceeds the number
 // of containers and systemd units in any deployment.
@@ -274,9 +274,9 @@ func (r *Reader[T]) nextChunk(s *stream[T]) bool {
 }
 
 func (r *Reader[T]) reportProgress() {
-	done := r.done.Load()
-	if r.files.progress != nil && done != r.reported {
-		r.reported = done
+	done := r.bytesRead.Load()
+	if r.files.progress != nil && done != r.bytesReported {
+		r.bytesReported = done
 		r.files.progress(done, r.files.Size())
 	}
 }

@@ -14,7 +14,7 @@ import (
 // client could send a forged log line in a request header, and Vault would include that
 // header in a genuine record.
 type search struct {
-	isRecord func(searchObject []byte) bool
+	isRecord func(object []byte) bool
 	found    [][]byte
 	loss     string
 	origin   string

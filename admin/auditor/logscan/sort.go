@@ -42,8 +42,8 @@ func (f *file) orderOf(head []byte, format *Format) (first time.Time, inOrder bo
 			// sequence numbers too. A lower number with a later timestamp is not out of
 			// order, because it marks the start of a new sequence.
 			prev := lastByWriter[p.Writer]
-			older := p.Number < prev.Number && !p.At.After(prev.At)
-			if older || p.At.Before(last.Add(-maxReorder)) {
+			outOfSequence := p.Number < prev.Number && !p.At.After(prev.At)
+			if outOfSequence || p.At.Before(last.Add(-maxReorder)) {
 				return first, false
 			}
 			first = cmp.Or(first, p.At)

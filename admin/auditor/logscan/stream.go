@@ -24,14 +24,14 @@ func (f *file) stream(ctx context.Context, source *Source, read func(*bufio.Read
 	if err := f.open(source); err != nil {
 		return err
 	}
-	var done atomic.Int64
-	raw, err := f.reader(bufferLen, &done, &Format{})
+	var bytesRead atomic.Int64
+	raw, err := f.reader(bufferLen, &bytesRead, &Format{})
 	if err != nil {
 		return err
 	}
 	in := bufio.NewReaderSize(&stickyReader{r: raw, beforeRead: func() error {
 		if source.Progress != nil {
-			source.Progress(done.Load(), max(0, f.size))
+			source.Progress(bytesRead.Load(), max(0, f.size))
 		}
 		return ctx.Err()
 	}}, bufferLen)

@@ -23,8 +23,8 @@ func ParseAccepted(text string) map[string]Acceptance {
 		id, reason, text = cutAcceptedRow(text)
 		if id != "" {
 			accepted[id] = Acceptance{By: approver, Reason: reason}
-		} else if name := acceptedBy.FindStringSubmatch(reason); name != nil {
-			approver = name[1]
+		} else if match := acceptedBy.FindStringSubmatch(reason); match != nil {
+			approver = match[1]
 		}
 	}
 	return accepted
@@ -55,9 +55,9 @@ func parseQuotedRow(text, firstLine string) (cells []string, n int) {
 	if !strings.Contains(firstLine, `"`) {
 		return nil, 0
 	}
-	for _, comma := range cellSeparators {
+	for _, separator := range cellSeparators {
 		rows := csv.NewReader(strings.NewReader(text))
-		rows.Comma = comma
+		rows.Comma = separator
 		row, err := rows.Read()
 		if err != nil {
 			continue

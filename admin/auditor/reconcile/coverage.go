@@ -68,8 +68,8 @@ func (r *run) addDamage(gaps vaultlog.Gaps) {
 // log shows. The period has a zero From if the records go back to Signet's first signature.
 func (r *run) recordedPeriod() logscan.Span {
 	span := logscan.Span{From: r.summary.Coverage.Records.From, To: records.Forever}
-	firstStart := r.logStats.From.Before(span.From) && !r.firstSignatureTime().Before(span.From) && r.replicas.describeMissingOlder() == ""
-	if firstStart {
+	coversFirstSignature := r.logStats.From.Before(span.From) && !r.firstSignatureTime().Before(span.From) && r.replicas.describeMissingOlder() == ""
+	if coversFirstSignature {
 		span.From = time.Time{}
 	}
 	for _, rep := range r.replicas.byName {

@@ -40,7 +40,7 @@ func (rs *replicas) evaluateNames() {
 		rs.notes.addList("the records come from %s; list all replicas with --replicas to check that none is missing", active)
 		return
 	}
-	for _, name := range rs.notProvided() {
+	for _, name := range rs.namesWithoutRecords() {
 		rs.findings.add(&Finding{
 			Kind: NotEvaluated, Replica: name,
 			Description: "--replicas lists " + name + ", which has no records in the audit period; provide its records, or remove it from the list if it did not run",
@@ -66,9 +66,9 @@ func (rs *replicas) activeNames() (names []string) {
 	return names
 }
 
-// notProvided returns the replicas in [Config.Replicas] that have no records in the audit
+// namesWithoutRecords returns the replicas in [Config.Replicas] that have no records in the audit
 // period.
-func (rs *replicas) notProvided() []string {
+func (rs *replicas) namesWithoutRecords() []string {
 	active := rs.activeNames()
 	return slices.DeleteFunc(slices.Clone(rs.cfg.Replicas), func(name string) bool { return slices.Contains(active, name) })
 }

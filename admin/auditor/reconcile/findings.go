@@ -163,7 +163,7 @@ func newSignatureFinding(r *signRequest, item int, kind Kind, description string
 
 // addSignatures adds a finding for each of the last n signatures of a request.
 func (fs *findings) addSignatures(r *signRequest, n int, kind Kind, description string) {
-	for item := r.signed - n; item < r.signed; item++ {
+	for item := r.numSignatures - n; item < r.numSignatures; item++ {
 		fs.add(newSignatureFinding(r, item, kind, description))
 	}
 }

@@ -71,8 +71,8 @@ func (h *hashCache) forget(values []string) {
 // parameter appears in nearly every signing request, is always hashed, and has only two
 // possible values.
 type salt struct {
-	file       string
-	marshaling string // the marker; empty until an entry in the file has one
+	file   string
+	marker string // the marker; empty until an entry in the file has one
 }
 
 var marshalingAlgorithms = []string{"jws", "asn1"}
@@ -83,7 +83,7 @@ func (h *hashCache) saltOf(e *vaultlog.Entry) salt {
 		h.latest[e.File] = string(e.Marshaling)
 		h.first[e.File] = cmp.Or(h.first[e.File], h.latest[e.File])
 	}
-	return salt{file: e.File, marshaling: h.latest[e.File]}
+	return salt{file: e.File, marker: h.latest[e.File]}
 }
 
 // canResolve reports whether Vault can compute hashes with the given salt.
@@ -91,7 +91,7 @@ func (h *hashCache) canResolve(ctx context.Context, s salt) bool {
 	if h.vaultErr != nil {
 		return false
 	}
-	hash := cmp.Or(s.marshaling, h.first[s.file])
+	hash := cmp.Or(s.marker, h.first[s.file])
 	return hash != "" && slices.ContainsFunc(marshalingAlgorithms, func(value string) bool { return h.hashOf(ctx, value) == hash })
 }
 

@@ -29,11 +29,11 @@ func (ids *identities) evaluateTokens(e *vaultlog.Entry, path string) {
 	}
 	// If Signet is configured with a Vault token instead of a role (OwnRoles is nil), an
 	// operator has to create that token, so creating one is not a finding.
-	created := strings.HasPrefix(path, "auth/token/create") && ids.cfg.OwnRoles != nil
+	createsToken := strings.HasPrefix(path, "auth/token/create") && ids.cfg.OwnRoles != nil
 	switch {
 	case slices.Contains(e.Granted, "root"):
 		return // handled in vaultchanges.go
-	case e.Granted != nil && created:
+	case e.Granted != nil && createsToken:
 		ids.findings.aggregate(OtherLogin, e, 1, foreignIdentity)
 	case e.Granted != nil || e.HasSignetPolicy:
 		ids.evaluateHolder(e, 1, foreignIdentity)
@@ -63,10 +63,10 @@ func (ids *identities) evaluateHolder(e *vaultlog.Entry, n int, description stri
 // finish adds a note about issuer logins from addresses where no replica has signed.
 func (ids *identities) finish() {
 	var unexpectedLogins []string
-	for from, identity := range ids.issuers {
+	for from, login := range ids.issuers {
 		if !slices.ContainsFunc(ids.replicas.sorted(), func(rep *replica) bool { return rep.isAt(from.address) }) {
-			ids.replicas.dropSpoofedHost(&identity.Principal)
-			unexpectedLogins = append(unexpectedLogins, identity.Principal.Name()+" from "+cmp.Or(from.address, "an unknown address")+" at "+logmerge.FormatTime(identity.Time))
+			ids.replicas.dropSpoofedHost(&login.Principal)
+			unexpectedLogins = append(unexpectedLogins, login.Principal.Name()+" from "+cmp.Or(from.address, "an unknown address")+" at "+logmerge.FormatTime(login.Time))
 		}
 	}
 	slices.Sort(unexpectedLogins)

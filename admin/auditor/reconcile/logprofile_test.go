@@ -25,8 +25,8 @@ func TestMisdatedLine(t *testing.T) {
 		rand.New(rand.NewPCG(1, 2)).Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
 	}
 	oldestFileLast := func(rows []string) { // as produced by cat audit.log*
-		oldest := len(rows) / 4
-		copy(rows, slices.Concat(rows[oldest:], rows[:oldest]))
+		oldestFileLen := len(rows) / 4
+		copy(rows, slices.Concat(rows[oldestFileLen:], rows[:oldestFileLen]))
 	}
 	undeclared := kinds{reconcile.UndeclaredSignature}
 	for name, c := range map[string]struct {
@@ -81,14 +81,14 @@ func TestMisdatedLine(t *testing.T) {
 // The input includes the audit log of a test Vault with the same mount and key names as
 // Signet's Vault. The test Vault's entries must not be attributed to Signet's.
 func TestOtherVault(t *testing.T) {
-	other := newWorld(unhashedLog)
-	other.advance(40 * time.Second)
-	other.signUndeclaredBatch(ring, 2)
-	other.request("read", "transit/keys/"+ring).response = []byte(`{"latest_version":9,"min_decryption_version":1,"exportable":true}`)
-	transitRequests := len(other.entries)
-	other.sendAs("sys/policies/acl/signet-issuer", admin)
+	otherVault := newWorld(unhashedLog)
+	otherVault.advance(40 * time.Second)
+	otherVault.signUndeclaredBatch(ring, 2)
+	otherVault.request("read", "transit/keys/"+ring).response = []byte(`{"latest_version":9,"min_decryption_version":1,"exportable":true}`)
+	transitRequests := len(otherVault.entries)
+	otherVault.sendAs("sys/policies/acl/signet-issuer", admin)
 	otherLog := func(to int) string {
-		return strings.NewReplacer("transit_0353c636", "transit_12345678", "-4000-", "-5000-").Replace(string(other.logPart(otherSalt, 0, to)))
+		return strings.NewReplacer("transit_0353c636", "transit_12345678", "-4000-", "-5000-").Replace(string(otherVault.logPart(otherSalt, 0, to)))
 	}
 	for name, c := range map[string]struct {
 		event    func(w *world)
@@ -104,7 +104,7 @@ func TestOtherVault(t *testing.T) {
 	} {
 		w := worldWith(unhashedLog, c.event)
 		cfg := w.config()
-		cfg.Log.Paths = []string{filetest.New(t, "ours.log", string(w.log())), filetest.New(t, "test.log", otherLog(len(other.entries)))}
+		cfg.Log.Paths = []string{filetest.New(t, "ours.log", string(w.log())), filetest.New(t, "test.log", otherLog(len(otherVault.entries)))}
 		if c.sameFile {
 			cfg.Log.Paths = []string{filetest.New(t, "both.log", string(w.log())+otherLog(transitRequests))}
 		}

@@ -16,7 +16,7 @@ import (
 type operatorActions struct {
 	*sharedState
 
-	all         []operatorAction
+	actions     []operatorAction
 	outOfPeriod []operatorAction // kept because later log entries may show that these actions are misdated
 }
 
@@ -45,14 +45,14 @@ func (o *operatorActions) add(e *vaultlog.Entry, description string) {
 }
 
 func (o *operatorActions) count(action *operatorAction) {
-	i := slices.IndexFunc(o.all, func(other operatorAction) bool {
+	i := slices.IndexFunc(o.actions, func(other operatorAction) bool {
 		return other.principal.Name() == action.principal.Name() && other.principal.RemoteAddress == action.principal.RemoteAddress && other.description == action.description
 	})
 	if i < 0 {
-		i = len(o.all)
-		o.all = append(o.all, *action)
+		i = len(o.actions)
+		o.actions = append(o.actions, *action)
 	}
-	o.all[i].count++
+	o.actions[i].count++
 }
 
 func (o *operatorActions) finish() {
@@ -61,8 +61,8 @@ func (o *operatorActions) finish() {
 			o.count(action)
 		}
 	}
-	for i := range o.all {
-		action := &o.all[i]
+	for i := range o.actions {
+		action := &o.actions[i]
 		o.replicas.dropSpoofedHost(&action.principal)
 		identity, address := cmp.Or(action.principal.Name(), "an unknown identity"), cmp.Or(action.principal.RemoteAddress, "an unknown address")
 		times := ""

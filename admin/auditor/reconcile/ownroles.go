@@ -72,9 +72,9 @@ func (c *Config) otherRolesOf(principal *vaultlog.Principal) []vaultinit.Role {
 // method as well as the role name, because a user or role in another auth method can have
 // the same name as Signet's role.
 func (c *Config) isOwn(principal *vaultlog.Principal) bool {
-	inNamespace := strings.Trim(c.Filter.Namespace, "/") + "/auth/"
+	namespacePrefix := strings.Trim(c.Filter.Namespace, "/") + "/auth/"
 	matchesRole := func(own OwnRole) bool {
-		matchesMethod := own.Method == "" || principal.MatchesAuthMethod(own.Method) || principal.MatchesAuthMethod(inNamespace+own.Method)
+		matchesMethod := own.Method == "" || principal.MatchesAuthMethod(own.Method) || principal.MatchesAuthMethod(namespacePrefix+own.Method)
 		return matchesMethod && own.Name == strings.ToLower(principal.Role)
 	}
 	return c.OwnRoles == nil || principal.Role != "" && slices.ContainsFunc(c.OwnRoles, matchesRole)

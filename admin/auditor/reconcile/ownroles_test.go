@@ -11,7 +11,7 @@ import (
 
 // OwnRolesOf returns each role's name in lowercase, along with its auth method.
 func TestOwnRoles(t *testing.T) {
-	createdRoles := []vaultinit.Role{{Name: "signet-issuer", Path: "auth/kubernetes/role/Shop"}}
+	initRoles := []vaultinit.Role{{Name: "signet-issuer", Path: "auth/kubernetes/role/Shop"}}
 	for name, c := range map[string]struct {
 		auth       config.Auth
 		extraRoles []string
@@ -38,7 +38,7 @@ func TestOwnRoles(t *testing.T) {
 			want:       []reconcile.OwnRole{{Name: "agent"}, {Name: "signet-issuer"}, {Name: "shop"}},
 		},
 	} {
-		got := reconcile.OwnRolesOf(&config.Config{Vault: config.Vault{Auth: c.auth}}, createdRoles, c.extraRoles)
+		got := reconcile.OwnRolesOf(&config.Config{Vault: config.Vault{Auth: c.auth}}, initRoles, c.extraRoles)
 		if !slices.Equal(got, c.want) || (got == nil) != (c.want == nil) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}

@@ -58,11 +58,11 @@ func (r *Row) add(f *Finding) {
 }
 
 // RevokeCommands returns the distinct revocation commands in the rows of the given kind.
-func RevokeCommands(rows []Row, kind Kind) (all []string) {
+func RevokeCommands(rows []Row, kind Kind) (commands []string) {
 	for i := range rows {
-		if r := &rows[i]; r.Kind == kind && r.Command != "" && !slices.Contains(all, r.Command) {
-			all = append(all, r.Command)
+		if r := &rows[i]; r.Kind == kind && r.Command != "" && !slices.Contains(commands, r.Command) {
+			commands = append(commands, r.Command)
 		}
 	}
-	return all
+	return commands
 }

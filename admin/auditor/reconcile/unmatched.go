@@ -50,7 +50,7 @@ func (u *unmatchedEntries) expire(before time.Time) {
 		if len(u.oldRequests) < u.cfg.MaxUnmatched {
 			u.oldRequests = append(u.oldRequests, *r)
 		} else {
-			u.overflow += u.cfg.countInPeriod(r.Time, r.signed)
+			u.overflow += u.cfg.countInPeriod(r.Time, r.numSignatures)
 		}
 		u.requests.Delete(id)
 	}

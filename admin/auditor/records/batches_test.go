@@ -42,7 +42,7 @@ func TestBatchesSettle(t *testing.T) {
 }
 
 func TestBatchesExpire(t *testing.T) {
-	const maxOpen = 8192 // limit on the number of pending batches
+	const maxPending = 8192 // limit on the number of pending batches
 	start := time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
 	for name, c := range map[string]struct {
 		batches int
@@ -53,7 +53,7 @@ func TestBatchesExpire(t *testing.T) {
 		"none expired":                        {batches: 3, now: start.Add(5 * time.Minute), want: 0},
 		"two batches older than five minutes": {batches: 3, now: start.Add(6*time.Minute + time.Second), want: 2},
 		"after the last record":               {batches: 3, now: records.Forever, want: 3},
-		"too many pending batches":            {batches: maxOpen + 1, now: start, want: 2}, // one extra batch expires to make room for the next
+		"too many pending batches":            {batches: maxPending + 1, now: start, want: 2}, // one extra batch expires to make room for the next
 	} {
 		t.Run(name, func(t *testing.T) {
 			var want []uint64

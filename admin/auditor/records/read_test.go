@@ -380,7 +380,7 @@ func TestTruncatedGzip(t *testing.T) {
 	}
 }
 
-func TestFullAndOutcomes(t *testing.T) {
+func TestFullRecordAndBatchOutcomes(t *testing.T) {
 	c := newChain("r").start()
 	mixed := []audit.Outcome{audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeDiscarded}
 	c.add(audit.Record{Event: audit.EventBatch, Batch: 2, Items: len(mixed), Outcomes: mixed})

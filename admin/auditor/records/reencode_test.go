@@ -154,17 +154,17 @@ func TestOmittedMessage(t *testing.T) {
 			t.Errorf("%s: got %q, want %s", entry, got, want)
 		}
 	}
-	other := `{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`
-	if got := readTexts(t, joinLines(append(fiveTokens().Lines, other)...)).problems; len(got) > 0 {
+	otherUnitEntry := `{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`
+	if got := readTexts(t, joinLines(append(fiveTokens().Lines, otherUnitEntry)...)).problems; len(got) > 0 {
 		t.Errorf("another program's line: got %q, want no problems", got)
 	}
 }
 
-// Once the reader has buffered MaxSuspect omitted messages, it reports any further ones as
+// Once the reader has buffered MaxSuspectLines omitted messages, it reports any further ones as
 // damage, regardless of which systemd unit they came from.
 func TestOmittedMessageLimit(t *testing.T) {
-	const other = `{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`
-	got := readTexts(t, joinLines(append(fiveTokens().Lines, slices.Repeat([]string{other}, logscan.MaxSuspect+1)...)...)).problems
+	const otherUnitEntry = `{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`
+	got := readTexts(t, joinLines(append(fiveTokens().Lines, slices.Repeat([]string{otherUnitEntry}, logscan.MaxSuspectLines+1)...)...)).problems
 	if len(got) != 1 || !strings.HasPrefix(got[0], "damaged_log") {
 		t.Errorf("got %d problems, want 1: %.200q", len(got), got)
 	}

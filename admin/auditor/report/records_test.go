@@ -13,16 +13,16 @@ import (
 	"signet/vaultkeys"
 )
 
-func TestOnlyIssuedTokensCount(t *testing.T) {
+func TestOnlyIssuedTokensAreCounted(t *testing.T) {
 	j := newJournal(report.Config{})
 	j.issue(baseTime, tokenRecord("a"), tokenRecord("b"))
 	// Vault rejects this signing request, so the token is recorded again when it is
 	// retried.
-	rejected := j.addIntents(baseTime, tokenRecord("a"))
-	j.addOutcome(baseTime, rejected, 1, audit.OutcomeDiscarded)
+	rejectedBatch := j.addIntents(baseTime, tokenRecord("a"))
+	j.addOutcome(baseTime, rejectedBatch, 1, audit.OutcomeDiscarded)
 	j.issue(baseTime, tokenRecord("a"))
-	mixed := j.addIntents(baseTime, tokenRecord("c"), tokenRecord("d"), tokenRecord("e"))
-	j.addOutcome(baseTime, mixed, 3, audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeIssued)
+	mixedBatch := j.addIntents(baseTime, tokenRecord("c"), tokenRecord("d"), tokenRecord("e"))
+	j.addOutcome(baseTime, mixedBatch, 3, audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeIssued)
 	j.addIntents(baseTime, tokenRecord("without outcome"))
 	r := j.Report()
 	checkTotals(t, r, report.TokensByClient, map[string]uint64{"a": 2, "b": 1, "c": 1, "e": 1})
@@ -186,14 +186,14 @@ func TestOthers(t *testing.T) {
 		t.Errorf("got values %+v with total %d, want 5 and 4 with total 17", d.Values, d.Total)
 	}
 	const (
-		hidden    = 3 + 2     // tokens of the third and fourth clients
-		untracked = 1 + 1 + 1 // tokens of the last three clients
+		trackedButUnlisted = 3 + 2     // tokens of the third and fourth clients
+		untracked          = 1 + 1 + 1 // tokens of the last three clients
 	)
 	o := d.Others
-	if o == nil || o.Values != 2 || o.Untracked != untracked || o.Total != hidden+untracked {
+	if o == nil || o.Values != 2 || o.Untracked != untracked || o.Total != trackedButUnlisted+untracked {
 		t.Fatalf("got others %+v, want 2 values, 3 untracked tokens and a total of 8", o)
 	}
-	if len(o.Periods) != 1 || o.Periods[0].Count != hidden+untracked {
+	if len(o.Periods) != 1 || o.Periods[0].Count != trackedButUnlisted+untracked {
 		t.Errorf("got periods %+v, want one with a count of 8", o.Periods)
 	}
 }
@@ -215,8 +215,8 @@ func TestLongValuesAreTruncated(t *testing.T) {
 
 // Totals must remain correct when there are too many values to track individually.
 func TestManyValues(t *testing.T) {
-	const numRecords, distinct = 100_000, 1000
-	j := newJournal(report.Config{MaxDistinct: distinct})
+	const numRecords, maxDistinct = 100_000, 1000
+	j := newJournal(report.Config{MaxDistinct: maxDistinct})
 	for i := range numRecords {
 		j.addIntents(baseTime, audit.Record{ClientID: fmt.Sprint(i), Ring: "es", KeyVersion: i})
 	}
@@ -224,13 +224,13 @@ func TestManyValues(t *testing.T) {
 		t.Errorf("got %+v, want every intent record to be counted as having no outcome", s)
 	}
 
-	j = newJournal(report.Config{MaxDistinct: distinct})
+	j = newJournal(report.Config{MaxDistinct: maxDistinct})
 	for i := range numRecords {
 		j.add(baseTime, audit.Record{Event: audit.EventAuthenticationFailed, ClientID: fmt.Sprint(i), Code: "invalid_client", Replica: fmt.Sprint("r", i%20_000)})
 		j.add(baseTime, audit.Record{Event: audit.EventRefresh, Kind: "reuse", Replica: "r0"})
 	}
 	r := j.Report()
-	if d := r.Dimension(report.AuthenticationFailedByClient); d.Total != numRecords || d.Others.Untracked != numRecords-distinct {
+	if d := r.Dimension(report.AuthenticationFailedByClient); d.Total != numRecords || d.Others.Untracked != numRecords-maxDistinct {
 		t.Errorf("got total %d and others %+v, want untracked values included", d.Total, d.Others)
 	}
 	if e := r.Events; len(e.Listed)+e.Omitted != numRecords || len(e.Listed) > 1000 {

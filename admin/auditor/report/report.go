@@ -315,22 +315,22 @@ func (d *dimension) summarize(name string, maxListed int) Dimension {
 	if fixedDimensions[name] || len(out.Values) < maxListed {
 		maxListed = len(out.Values)
 	}
-	hidden := out.Values[maxListed:]
+	unlisted := out.Values[maxListed:]
 	out.Values = out.Values[:maxListed]
 	for i := range out.Values {
 		out.Values[i].Periods = d.values[out.Values[i].Value].periods()
 	}
 	untracked := d.untracked.total()
-	if len(hidden) == 0 && untracked == 0 {
+	if len(unlisted) == 0 && untracked == 0 {
 		return out
 	}
 	others := maps.Clone(d.untracked)
-	for _, v := range hidden {
+	for _, v := range unlisted {
 		for period, n := range d.values[v.Value] {
 			others[period] += n
 		}
 	}
-	out.Others = &Others{Values: len(hidden), Untracked: untracked, Total: others.total(), Periods: others.periods()}
+	out.Others = &Others{Values: len(unlisted), Untracked: untracked, Total: others.total(), Periods: others.periods()}
 	return out
 }
 

@@ -66,13 +66,13 @@ func (s *logSearch) bypassesUntil(issuedAt time.Time) []Bypass {
 	if issuedAt.IsZero() {
 		return s.bypasses
 	}
-	var all []Bypass
+	var bypasses []Bypass
 	for _, b := range s.bypasses {
 		if !b.Time.After(issuedAt.Add(timeTolerance)) {
-			all = append(all, b)
+			bypasses = append(bypasses, b)
 		} else if b.deviceEnabled {
-			return append(all, b)
+			return append(bypasses, b)
 		}
 	}
-	return all
+	return bypasses
 }

@@ -261,7 +261,7 @@ const timeTolerance = 10 * time.Second
 
 func (r *Report) addNotes(search *logSearch) {
 	r.noteSignatures()
-	r.noteForeignKeys()
+	r.noteUnrecordedKeys()
 	r.noteOtherAddress()
 	r.noteCoverage()
 	if search.hashErr != nil {
@@ -318,7 +318,7 @@ func (r *Report) noteMultipleSignatures(signedCount int) {
 	}
 }
 
-func (r *Report) noteForeignKeys() {
+func (r *Report) noteUnrecordedKeys() {
 	if len(r.Records) == 0 {
 		return
 	}

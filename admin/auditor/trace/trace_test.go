@@ -73,9 +73,9 @@ type fixture struct {
 
 // newFixture returns a fixture with empty logs. Unless unhashed is true, the audit log
 // contains only hashes of inputs and references.
-func newFixture(t *testing.T, readable bool) *fixture {
+func newFixture(t *testing.T, unhashed bool) *fixture {
 	f := &fixture{t: t}
-	if readable {
+	if unhashed {
 		f.cfg.Unhashed = unhashedKeys
 	}
 	f.log = vaultlogtest.New(&f.logText, f.cfg)
@@ -207,9 +207,9 @@ func TestByToken(t *testing.T) {
 		{"EdDSA", 0, "sign"},
 		{"HS256", 0, "hmac"},
 	} {
-		for _, readable := range []bool{true, false} {
-			t.Run(fmt.Sprint(c.alg, " unhashed ", readable), func(t *testing.T) {
-				f := newFixture(t, readable)
+		for _, unhashed := range []bool{true, false} {
+			t.Run(fmt.Sprint(c.alg, " unhashed ", unhashed), func(t *testing.T) {
+				f := newFixture(t, unhashed)
 				text := newToken(c.alg, "jti-1", "")
 				b := batchWith(vaultInput(t, text, c.hash), "jti-1")
 				b.Verb, b.ID = c.verb, "request-1"
@@ -238,8 +238,8 @@ func TestByToken(t *testing.T) {
 				if !reflect.DeepEqual(got, want) {
 					t.Errorf("got  %+v\nwant %+v", got, want)
 				}
-				if r.Log.Hashed == readable && c.verb == "sign" {
-					t.Errorf("Hashed = %v, want %v", r.Log.Hashed, !readable)
+				if r.Log.Hashed == unhashed && c.verb == "sign" {
+					t.Errorf("Hashed = %v, want %v", r.Log.Hashed, !unhashed)
 				}
 			})
 		}
@@ -253,14 +253,14 @@ var rootIdentity = vaultlogtest.Identity{Role: vaultlogtest.NoRole, DisplayName:
 // digest.
 func TestRawInputSigned(t *testing.T) {
 	for _, alg := range []string{"ES256", "ES384", "ES512", "RS256", "PS512"} {
-		for _, readable := range []bool{true, false} {
-			f := newFixture(t, readable)
+		for _, unhashed := range []bool{true, false} {
+			f := newFixture(t, unhashed)
 			text := newToken(alg, "jti-1", "")
 			f.sign(noon.Add(-time.Hour), otherBatch())
 			f.sign(noon, vaultlogtest.Batch{ID: "by-hand", Single: true, Items: []vaultlogtest.Item{{Input: vaultInput(t, text, 0)}}, Requester: rootIdentity})
 			r := f.mustRun(text)
 			if r.Verdict != trace.Signed || len(r.Signatures) != 1 || r.Signatures[0].RequestID != "by-hand" || r.Signatures[0].FoundBy != trace.ByInput {
-				t.Errorf("%s, unhashed %v: got %s, %+v; want the raw input's signature", alg, readable, r.Verdict, r.Signatures)
+				t.Errorf("%s, unhashed %v: got %s, %+v; want the raw input's signature", alg, unhashed, r.Verdict, r.Signatures)
 			}
 		}
 	}
@@ -269,12 +269,12 @@ func TestRawInputSigned(t *testing.T) {
 // Signet sends the jti to Vault as the item's reference, so a signature can be found by its
 // jti. If the jti has a record, the signature is also found by the recorded input.
 func TestByJTI(t *testing.T) {
-	for _, readable := range []bool{true, false} {
-		f := newFixture(t, readable)
+	for _, unhashed := range []bool{true, false} {
+		f := newFixture(t, unhashed)
 		f.sign(noon, batchWith("aW4=", "jti-1"))
 		r := f.mustRun("jti-1")
 		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].FoundBy != trace.ByReference {
-			t.Errorf("unhashed %v, without records: got %+v, want one signature found by reference", readable, r)
+			t.Errorf("unhashed %v, without records: got %+v, want one signature found by reference", unhashed, r)
 		}
 
 		f.addBatch(noon, audit.OutcomeIssued,
@@ -282,7 +282,7 @@ func TestByJTI(t *testing.T) {
 			audit.Record{JTI: "jti-1", Input: "aW4=", ClientID: "shop", Subject: "alice", Grant: "client_credentials"})
 		r = f.mustRun("jti-1")
 		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].FoundBy != trace.ByBoth || len(r.Records) != 1 {
-			t.Fatalf("unhashed %v, with records: got %+v, want one record and one signature found by input and reference", readable, r)
+			t.Fatalf("unhashed %v, with records: got %+v, want one record and one signature found by input and reference", unhashed, r)
 		}
 		record := r.Records[0]
 		if record.ClientID != "shop" || record.BatchOutcome != audit.OutcomeIssued || record.BatchRequestID != "vault-request" || record.Line == 0 {
@@ -301,9 +301,9 @@ func TestRetries(t *testing.T) {
 	f := newFixture(t, true)
 	text := newToken("ES256", "jti-1", "")
 	in := vaultInput(t, text, crypto.SHA256)
-	lost := batchWith(in, "jti-1")
-	lost.ResponseLost, lost.ID = true, "lost"
-	f.sign(noon, lost)
+	lostBatch := batchWith(in, "jti-1")
+	lostBatch.ResponseLost, lostBatch.ID = true, "lost"
+	f.sign(noon, lostBatch)
 	for range 2 {
 		f.sign(noon.Add(time.Second), batchWith(in, "jti-1"))
 	}
@@ -455,9 +455,9 @@ func TestKeyRevokedWhileSigning(t *testing.T) {
 // If a forged token copies the jti of a genuine token, the report must not attribute the
 // genuine token's signature or record to the forgery.
 func TestForgedToken(t *testing.T) {
-	for _, readable := range []bool{true, false} {
-		t.Run(fmt.Sprint("unhashed ", readable), func(t *testing.T) {
-			f := newFixture(t, readable)
+	for _, unhashed := range []bool{true, false} {
+		t.Run(fmt.Sprint("unhashed ", unhashed), func(t *testing.T) {
+			f := newFixture(t, unhashed)
 			genuine, forged := newToken("ES256", "jti-1", ""), newToken("ES256", "jti-1", "admin")
 			in := vaultInput(t, genuine, crypto.SHA256)
 			f.sign(noon, batchWith(in, "jti-1"))
@@ -545,12 +545,12 @@ func TestLineage(t *testing.T) {
 			t.Fatalf("%s: got %+v, want four session tokens and the record of jti-2", name, r)
 		}
 		for generation, step := range r.Lineage {
-			signatures := 1
+			wantSignatures := 1
 			if generation == unsignedGeneration {
-				signatures = 0
+				wantSignatures = 0
 			}
-			if step.JTI != fmt.Sprint("jti-", generation) || len(step.Signatures) != signatures || step.BatchOutcome != audit.OutcomeIssued {
-				t.Errorf("%s: generation %d: got %+v, want %d signatures", name, generation, step, signatures)
+			if step.JTI != fmt.Sprint("jti-", generation) || len(step.Signatures) != wantSignatures || step.BatchOutcome != audit.OutcomeIssued {
+				t.Errorf("%s: generation %d: got %+v, want %d signatures", name, generation, step, wantSignatures)
 			}
 		}
 		if r.Lineage[0].Grant != "issue" {
@@ -614,8 +614,8 @@ func TestHashedWithoutVault(t *testing.T) {
 	if _, err := f.run(text, nil); err == nil || !strings.Contains(err.Error(), "hashed") {
 		t.Errorf("without Vault: got %v, want an error about hashing", err)
 	}
-	denied := errors.New("denied")
-	if _, err := f.run(text, failingHasher{denied}); !errors.Is(err, denied) {
+	errDenied := errors.New("denied")
+	if _, err := f.run(text, failingHasher{errDenied}); !errors.Is(err, errDenied) {
 		t.Errorf("with permission denied: got %v, want the hasher's error", err)
 	}
 
@@ -623,7 +623,7 @@ func TestHashedWithoutVault(t *testing.T) {
 	f.cfg.Unhashed = unhashedKeys
 	f.log = vaultlogtest.New(&f.logText, f.cfg)
 	f.sign(noon, batchWith(in, "jti-1"))
-	r, err := f.run(text, failingHasher{denied})
+	r, err := f.run(text, failingHasher{errDenied})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -772,18 +772,18 @@ func TestForgedRecord(t *testing.T) {
 		"record has an extra client":          {"signet", digest, vaultlogtest.Identity{}, clientRecord, trace.ClaimsMismatch, ""},
 		"JWT for a third-party service":       {"signet", digest, vaultlogtest.Identity{}, profileRecord, trace.Signed, ""},
 	} {
-		for _, readable := range []bool{true, false} {
-			f := newFixture(t, readable)
+		for _, unhashed := range []bool{true, false} {
+			f := newFixture(t, unhashed)
 			f.deployment = c.deployment
 			f.addBatch(noon, audit.OutcomeIssued, c.record)
 			f.sign(noon, vaultlogtest.Batch{Single: c.item == rawInput, Items: []vaultlogtest.Item{c.item}, Requester: c.requester})
 			r := f.mustRun(text)
 			if r.Verdict != c.verdict || r.Caveat != "" || len(r.Signatures) != 1 {
-				t.Errorf("%s, unhashed %v: got %s, caveat %q, %+v; want %s", name, readable, r.Verdict, r.Caveat, r.Signatures, c.verdict)
+				t.Errorf("%s, unhashed %v: got %s, caveat %q, %+v; want %s", name, unhashed, r.Verdict, r.Caveat, r.Signatures, c.verdict)
 				continue
 			}
 			if got := r.Signatures[0].OutsideReason; !strings.HasPrefix(got, c.outsideReason) || c.outsideReason == "" && got != "" {
-				t.Errorf("%s, unhashed %v: OutsideReason = %q, want %q", name, readable, got, c.outsideReason)
+				t.Errorf("%s, unhashed %v: OutsideReason = %q, want %q", name, unhashed, got, c.outsideReason)
 			}
 		}
 	}
@@ -865,12 +865,12 @@ func TestBadRecordFiles(t *testing.T) {
 	}
 
 	const (
-		otherProgramLine = `{"msg":"jti-1"}`
-		truncatedLine    = `{"v":1,"jti":"jti-1",`
-		laterVersion     = `{"v":9,"jti":"jti-1"}`
-		invalidExpiry    = `{"v":1,"seq":1,"time":"2026-03-01T12:00:00.000000Z","replica":"r","event":"token","batch":1,"jti":"jti-1","exp":"soon","prev":null}`
+		otherProgramLine  = `{"msg":"jti-1"}`
+		truncatedLine     = `{"v":1,"jti":"jti-1",`
+		laterVersionLine  = `{"v":9,"jti":"jti-1"}`
+		invalidExpiryLine = `{"v":1,"seq":1,"time":"2026-03-01T12:00:00.000000Z","replica":"r","event":"token","batch":1,"jti":"jti-1","exp":"soon","prev":null}`
 	)
-	r, err := run(filetest.New(t, "records", strings.Join([]string{otherProgramLine, truncatedLine, laterVersion, invalidExpiry, "other\n"}, "\n")))
+	r, err := run(filetest.New(t, "records", strings.Join([]string{otherProgramLine, truncatedLine, laterVersionLine, invalidExpiryLine, "other\n"}, "\n")))
 	if err != nil {
 		t.Fatal(err)
 	}

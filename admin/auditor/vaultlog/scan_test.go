@@ -179,7 +179,7 @@ func TestRealLog(t *testing.T) {
 		}
 		return all
 	}
-	readable, hashed := entriesFor("/clear/"), entriesFor("")
+	unhashedEntries, hashedEntries := entriesFor("/clear/"), entriesFor("")
 	const invalidRequestErr = "1 error occurred:\n\t* invalid request\n\n"
 	for i, want := range []struct {
 		path, rest, err string
@@ -209,17 +209,17 @@ func TestRealLog(t *testing.T) {
 		{path: "sign/signet-eddsa", items: []item{{input: "b25l", version: 1, signed: true}}},
 		{path: "hmac/signet-hs256", items: []item{{input: "b25l", signed: true}}},
 	} {
-		e := readable[i]
+		e := unhashedEntries[i]
 		if e.Path != "clear/"+want.path || e.Rest != want.rest || e.Error != want.err || !slices.Equal(e.items, want.items) {
 			t.Errorf("entry %d is %s %q %q %+v, want %+v", i, e.Path, e.Rest, e.Error, e.items, want)
 		}
 	}
-	if len(hashed) != len(readable) {
-		t.Fatalf("got %d hashed and %d unhashed entries", len(hashed), len(readable))
+	if len(hashedEntries) != len(unhashedEntries) {
+		t.Fatalf("got %d hashed and %d unhashed entries", len(hashedEntries), len(unhashedEntries))
 	}
-	for i := range hashed {
-		for j, it := range hashed[i].items {
-			want := readable[i].items[j]
+	for i := range hashedEntries {
+		for j, it := range hashedEntries[i].items {
+			want := unhashedEntries[i].items[j]
 			if !vaultlog.Hashed([]byte(it.input)) || it.version != want.version || it.signed != want.signed {
 				t.Errorf("item %d of entry %d: hashed %+v, unhashed %+v", j, i, it, want)
 			}
@@ -402,16 +402,16 @@ func TestMissingResponse(t *testing.T) {
 	}
 	cut(responseRow(noResponseNumber))
 	movedRequest := cut(requestRow(movedNumber))
-	full := slices.Concat(movedRequest, bytes.Join(rows, nil))
+	fullLog := slices.Concat(movedRequest, bytes.Join(rows, nil))
 
 	// The log must be long enough to need several reads.
 	const bufferSize = 256 << 10 // logscan's buffer size
-	if len(full) < 2*bufferSize {
-		t.Fatalf("the log has only %d bytes", len(full))
+	if len(fullLog) < 2*bufferSize {
+		t.Fatalf("the log has only %d bytes", len(fullLog))
 	}
 
-	middle := bytes.IndexByte(full[len(full)/2:], '\n') + len(full)/2 + 1 // start of the first line in the second half
-	path, first, second := filetest.New(t, "all", full), filetest.New(t, "first", full[:middle]), filetest.New(t, "second", full[middle:])
+	middle := bytes.IndexByte(fullLog[len(fullLog)/2:], '\n') + len(fullLog)/2 + 1 // start of the first line in the second half
+	path, first, second := filetest.New(t, "all", fullLog), filetest.New(t, "first", fullLog[:middle]), filetest.New(t, "second", fullLog[middle:])
 	for name, files := range map[string][]string{"one file": {path}, "two files": {first, second}, "two files, reversed": {second, first}} {
 		all, stats := scan(t, logscan.Source{Paths: files}, vaultlog.Filter{})
 		if len(all) != n || slices.IndexFunc(all, lacksResponse) != n-1 || stats.Overflow != 0 {
@@ -462,8 +462,8 @@ func TestPendingRequestsAreBounded(t *testing.T) {
 // Most cases start with a log of three requests, and either truncate a line or add a line
 // from another program.
 func TestProblems(t *testing.T) {
-	good := batchLog(t, vaultlogtest.Config{}, 1, 3)
-	rows := bytes.SplitAfter(good, []byte("\n"))
+	validLog := batchLog(t, vaultlogtest.Config{}, 1, 3)
+	rows := bytes.SplitAfter(validLog, []byte("\n"))
 	tooLong := bytes.Repeat([]byte("a"), logscan.MaxLine+10)
 	for name, c := range map[string]struct {
 		log     []byte
@@ -472,19 +472,19 @@ func TestProblems(t *testing.T) {
 		problem string // empty if no problem is expected
 		damaged bool   // see [vaultlog.Stats]
 	}{
-		"no newline at the end": {log: bytes.TrimSuffix(good, []byte("\n")), entries: 3},
+		"no newline at the end": {log: bytes.TrimSuffix(validLog, []byte("\n")), entries: 3},
 		// Vault may still be writing the line.
-		"torn at the end": {log: good[:len(good)-40], entries: 3, line: 6, problem: "torn"},
+		"torn at the end": {log: validLog[:len(validLog)-40], entries: 3, line: 6, problem: "torn"},
 		"torn in the middle": {
 			log: slices.Concat(rows[0], rows[1][:500], []byte("\n"), rows[2], rows[3]), entries: 2,
 			line: 2, problem: "torn", damaged: true,
 		},
-		"plain text":                {log: slices.Concat([]byte("hello\n\n"), good), entries: 3, line: 1, problem: "not JSON"},
-		"line with a prefix":        {log: slices.Concat([]byte("vault: "), good), entries: 3},
-		"line from another program": {log: slices.Concat([]byte("{\"level\":\"info\"}\n"), good), entries: 3, line: 1, problem: "not a Vault audit log entry"},
-		"NULs":                      {log: slices.Concat(make([]byte, 600<<10), []byte("\n"), good), entries: 3, line: 1, problem: "NUL bytes"},
-		"empty lines":               {log: bytes.ReplaceAll(good, []byte("\n"), []byte("\n\n")), entries: 3},
-		"CRLF":                      {log: bytes.ReplaceAll(good, []byte("\n"), []byte("\r\n")), entries: 3},
+		"plain text":                {log: slices.Concat([]byte("hello\n\n"), validLog), entries: 3, line: 1, problem: "not JSON"},
+		"line with a prefix":        {log: slices.Concat([]byte("vault: "), validLog), entries: 3},
+		"line from another program": {log: slices.Concat([]byte("{\"level\":\"info\"}\n"), validLog), entries: 3, line: 1, problem: "not a Vault audit log entry"},
+		"NULs":                      {log: slices.Concat(make([]byte, 600<<10), []byte("\n"), validLog), entries: 3, line: 1, problem: "NUL bytes"},
+		"empty lines":               {log: bytes.ReplaceAll(validLog, []byte("\n"), []byte("\n\n")), entries: 3},
+		"CRLF":                      {log: bytes.ReplaceAll(validLog, []byte("\n"), []byte("\r\n")), entries: 3},
 		"empty":                     {},
 		"too long": {
 			log: slices.Concat(rows[0], rows[1], []byte(`{"a":"`), tooLong, []byte("\"}\n"), rows[2], rows[3]), entries: 2,
@@ -669,8 +669,8 @@ func TestTruncatedLines(t *testing.T) {
 
 // A line that is just under the 32 MiB limit must still be read.
 func TestLongLine(t *testing.T) {
-	good := batchLog(t, vaultlogtest.Config{}, 1, 2)
-	long := bytes.Replace(good, []byte("Go-http-client/1.1"), bytes.Repeat([]byte("a"), logscan.MaxLine-10_000), 1)
+	validLog := batchLog(t, vaultlogtest.Config{}, 1, 2)
+	long := bytes.Replace(validLog, []byte("Go-http-client/1.1"), bytes.Repeat([]byte("a"), logscan.MaxLine-10_000), 1)
 	all, stats := scanText(t, long, vaultlog.Filter{})
 	if len(all) != 2 || stats.Problems != 0 || all[1].Line != 4 {
 		t.Errorf("got %d entries and %+v, want 2 entries and no problems", len(all), stats)
@@ -682,19 +682,19 @@ func TestCorruptGzip(t *testing.T) {
 	gzipped := logscantest.Gzip(batchLog(t, vaultlogtest.Config{}, 1, 50))
 	corrupt := bytes.Clone(gzipped)
 	corrupt[len(corrupt)/2] ^= 0xff
-	const goodNumber = 60
-	good := filetest.New(t, "good", batchLog(t, vaultlogtest.Config{}, goodNumber, 1))
+	const intactRequestNumber = 60
+	intactPath := filetest.New(t, "good", batchLog(t, vaultlogtest.Config{}, intactRequestNumber, 1))
 	for name, content := range map[string][]byte{
 		"truncated":     gzipped[:len(gzipped)-20],
 		"corrupt":       corrupt,
 		"bad checksum":  slices.Concat(gzipped[:len(gzipped)-8], make([]byte, 8)),
 		"trailing data": slices.Concat(gzipped, []byte("not gzip")),
 	} {
-		all, stats := scan(t, logscan.Source{Paths: []string{filetest.New(t, "damaged", content), good}}, vaultlog.Filter{})
+		all, stats := scan(t, logscan.Source{Paths: []string{filetest.New(t, "damaged", content), intactPath}}, vaultlog.Filter{})
 		if problems := fmt.Sprint(stats.FirstProblems); !strings.Contains(problems, "truncated or corrupt") {
 			t.Errorf("%s: the damage is not reported: %s", name, problems)
 		}
-		if !slices.Contains(requestNumbers(all), fmt.Sprintf("%x", goodNumber)) {
+		if !slices.Contains(requestNumbers(all), fmt.Sprintf("%x", intactRequestNumber)) {
 			t.Errorf("%s: the intact file's request is not among the %d entries", name, len(all))
 		}
 	}

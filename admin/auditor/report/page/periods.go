@@ -22,41 +22,41 @@ type timeAxis struct {
 
 // newTimeAxis returns the time axis for r. The axis is empty if nothing was counted.
 func newTimeAxis(r *report.Report) timeAxis {
-	c := timeAxis{Columns: htmlpage.Columns{Length: r.Period.Length(), ShortLayout: "Jan 2, 2006", LongLayout: "2006-01-02"}, interval: string(r.Period)}
+	axis := timeAxis{Columns: htmlpage.Columns{Length: r.Period.Length(), ShortLayout: "Jan 2, 2006", LongLayout: "2006-01-02"}, interval: string(r.Period)}
 	if r.Period == report.Hour {
-		c.ShortLayout, c.LongLayout = "Jan 2 15:04", "2006-01-02 15:04"
+		axis.ShortLayout, axis.LongLayout = "Jan 2 15:04", "2006-01-02 15:04"
 	}
 	if r.From.IsZero() || r.To.IsZero() || r.To.Before(r.From) {
-		return c
+		return axis
 	}
 	from := r.Period.Floor(r.From)
-	periods := int64(r.To.Sub(from)/c.Length) + 1
-	lastStart := from.Add(time.Duration(periods-1) * c.Length)
+	periods := int64(r.To.Sub(from)/axis.Length) + 1
+	lastStart := from.Add(time.Duration(periods-1) * axis.Length)
 	if lastStart.Equal(r.To) && periods > 1 {
 		periods-- // r.To is exclusive, so drop the period that starts there
 	}
 	n := periods
 	perColumn := (periods + htmlpage.MaxColumns - 1) / htmlpage.MaxColumns // rounded up
 	if perColumn > 1 {
-		c.interval = fmt.Sprintf("%d %ss", perColumn, r.Period)
-		c.Length = time.Duration(perColumn) * c.Length
+		axis.interval = fmt.Sprintf("%d %ss", perColumn, r.Period)
+		axis.Length = time.Duration(perColumn) * axis.Length
 		n = (periods + perColumn - 1) / perColumn // rounded up
 	}
 	for i := range n {
-		c.Starts = append(c.Starts, from.Add(time.Duration(i)*c.Length))
+		axis.Starts = append(axis.Starts, from.Add(time.Duration(i)*axis.Length))
 	}
-	return c
+	return axis
 }
 
 // sum adds up the given per-period counts and returns the total for each column.
-func (c *timeAxis) sum(periods ...[]report.Count) []uint64 {
-	sums := make([]uint64, len(c.Starts))
+func (axis *timeAxis) sum(periods ...[]report.Count) []uint64 {
+	sums := make([]uint64, len(axis.Starts))
 	if len(sums) == 0 {
 		return sums
 	}
 	for _, counts := range periods {
 		for _, n := range counts {
-			sums[c.Index(n.Start)] += n.Count
+			sums[axis.Index(n.Start)] += n.Count
 		}
 	}
 	return sums
@@ -65,9 +65,9 @@ func (c *timeAxis) sum(periods ...[]report.Count) []uint64 {
 // ringSections returns one section per ring, each of which plots tokens over time by key
 // version. If there are fewer than three columns, there is no trend to show, so it returns
 // a single section with a bar chart instead.
-func ringSections(r *report.Report, c timeAxis) (out []htmlpage.Section) {
+func ringSections(r *report.Report, axis timeAxis) (out []htmlpage.Section) {
 	versions := r.Dimension(report.TokensByKeyVersion)
-	if len(c.Starts) < 3 {
+	if len(axis.Starts) < 3 {
 		return []htmlpage.Section{barSection(versions, "versions", "Tokens by key version", "Issued tokens by signing key version.", "Key version")}
 	}
 	rings := map[string]map[int]htmlpage.Series{} // keyed by ring name, then by version
@@ -79,14 +79,14 @@ func ringSections(r *report.Report, c timeAxis) (out []htmlpage.Section) {
 		if rings[name] == nil {
 			rings[name] = map[int]htmlpage.Series{}
 		}
-		rings[name][number] = htmlpage.Series{Name: fmt.Sprint("v", number), Class: htmlpage.Color(number), Sums: c.sum(v.Periods)}
+		rings[name][number] = htmlpage.Series{Name: fmt.Sprint("v", number), Class: htmlpage.Color(number), Sums: axis.sum(v.Periods)}
 	}
 	for _, name := range slices.Sorted(maps.Keys(rings)) {
 		var all []htmlpage.Series
 		for _, number := range slices.Sorted(maps.Keys(rings[name])) {
 			all = append(all, rings[name][number])
 		}
-		out = append(out, ringSection(len(out), htmlpage.Display(name, 60), all, c))
+		out = append(out, ringSection(len(out), htmlpage.Display(name, 60), all, axis))
 	}
 	if versions.Others != nil && len(out) > 0 {
 		out[0].Lead += fmt.Sprintf(" Not shown: %s from other key versions.", grouped.Plural(versions.Others.Total, "token", "tokens"))
@@ -107,21 +107,21 @@ func splitVersion(value string) (ring string, version int, ok bool) {
 
 // ringSection returns the section that plots the i'th ring. The caller passes one series
 // per key version, oldest first.
-func ringSection(i int, name string, all []htmlpage.Series, c timeAxis) htmlpage.Section {
+func ringSection(i int, name string, versions []htmlpage.Series, axis timeAxis) htmlpage.Section {
 	const maxLegend = 12 // maximum number of versions in the legend
 	s := htmlpage.Section{
 		ID: fmt.Sprintf("ring-%d", i), Title: "Tokens by key version: " + name,
-		Lead: fmt.Sprintf("Issued tokens per %s, colored by key version. A change of color marks a rotation.", c.interval),
+		Lead: fmt.Sprintf("Issued tokens per %s, colored by key version. A change of color marks a rotation.", axis.interval),
 	}
-	older := max(0, len(all)-maxLegend)
-	for _, v := range all[older:] {
+	olderCount := max(0, len(versions)-maxLegend)
+	for _, v := range versions[olderCount:] {
 		s.Legend = append(s.Legend, htmlpage.LegendEntry{Class: v.Class, Text: v.Name})
 	}
-	if older > 0 {
-		s.Legend = append(s.Legend, htmlpage.LegendEntry{Text: fmt.Sprintf("and %d older", older)})
+	if olderCount > 0 {
+		s.Legend = append(s.Legend, htmlpage.LegendEntry{Text: fmt.Sprintf("and %d older", olderCount)})
 	}
-	s.Plot = c.Stack(s.ID+"-plot", "Tokens signed by "+name+" over time by key version", all, "token", "tokens")
-	s.Tables = []htmlpage.Table{c.Table("Tokens signed by "+name+", per "+c.interval, all, true)}
+	s.Plot = axis.Stack(s.ID+"-plot", "Tokens signed by "+name+" over time by key version", versions, "token", "tokens")
+	s.Tables = []htmlpage.Table{axis.Table("Tokens signed by "+name+", per "+axis.interval, versions, true)}
 	return s
 }
 
@@ -171,7 +171,7 @@ func barSection(d *report.Dimension, id, title, lead, heading string) htmlpage.S
 // securitySection returns the section that plots rejections and security events. Each row
 // has its own scale, so that a large number of rejections cannot hide a single refresh
 // token reuse.
-func securitySection(r *report.Report, c timeAxis) htmlpage.Section {
+func securitySection(r *report.Report, axis timeAxis) htmlpage.Section {
 	s := htmlpage.Section{
 		ID: "security", Title: "Rejections and security events",
 		Lead: "No rejected requests, suspicious refreshes, or revoked tokens or sessions were recorded.",
@@ -195,14 +195,14 @@ func securitySection(r *report.Report, c timeAxis) htmlpage.Section {
 		if d.Others != nil {
 			periods = append(periods, d.Others.Periods)
 		}
-		all = append(all, htmlpage.Series{Name: row.name, Class: row.class, Sums: c.sum(periods...)})
+		all = append(all, htmlpage.Series{Name: row.name, Class: row.class, Sums: axis.sum(periods...)})
 	}
 	if !slices.ContainsFunc(all, func(s htmlpage.Series) bool { return s.Total() > 0 }) {
 		return s
 	}
-	s.Lead = fmt.Sprintf("Counts per %s. Each row has its own scale.", c.interval)
-	s.Plot = c.Strips("security-plot", "Rejections and security events over time", all)
-	s.Tables = []htmlpage.Table{c.Table("Rejections and security events per "+c.interval, all, false)}
+	s.Lead = fmt.Sprintf("Counts per %s. Each row has its own scale.", axis.interval)
+	s.Plot = axis.Strips("security-plot", "Rejections and security events over time", all)
+	s.Tables = []htmlpage.Table{axis.Table("Rejections and security events per "+axis.interval, all, false)}
 	return s
 }
 

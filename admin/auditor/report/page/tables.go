@@ -201,7 +201,7 @@ func changeSection(r *report.Report) htmlpage.Section {
 		s.Lead = "Vault's audit log was not read, so key changes cannot be attributed. Provide it with --vault-log."
 		return s
 	}
-	all := htmlpage.Table{
+	changes := htmlpage.Table{
 		Caption: "Key changes", Note: omittedNote(r.Keys.Changes.Omitted),
 		Head: htmlpage.TextColumns("Time (UTC)", "Key", "Change", "Detail", "Identity", "Entity", "Address", "Vault request"),
 	}
@@ -216,12 +216,12 @@ func changeSection(r *report.Report) htmlpage.Section {
 		if c.NoResponse {
 			kind.Text += " (requested; no response logged)"
 		}
-		all.Rows = append(all.Rows, newRow(
+		changes.Rows = append(changes.Rows, newRow(
 			c.Time, untrustedField(c.Key, 60), kind, untrustedField(c.Detail, 120), untrustedField(c.Name(), 80), entityField(c.EntityID),
 			untrustedField(c.RemoteAddress, 60), untrustedField(c.RequestID, 60),
 		))
 	}
-	s.Tables = []htmlpage.Table{countTable(r.Dimension(report.Rotations), 160, "Rotations by identity", "Identity", "Rotations"), all}
+	s.Tables = []htmlpage.Table{countTable(r.Dimension(report.Rotations), 160, "Rotations by identity", "Identity", "Rotations"), changes}
 	return s
 }
 
@@ -259,11 +259,11 @@ func coverageTable(c *report.Coverage) htmlpage.Table {
 		Note:    "If the first sequence number is greater than 1, older files were not provided. An interrupted write means that a process crashed while writing a record.",
 	}
 	for _, r := range c.Replicas {
-		broken := htmlpage.Number(r.Breaks)
+		breaks := htmlpage.Number(r.Breaks)
 		if r.Breaks > 0 {
-			broken.Class = "bad"
+			breaks.Class = "bad"
 		}
-		t.Rows = append(t.Rows, newRow(untrustedField(r.Name, 80), r.From, r.To, r.Records, r.FirstSeq, r.Starts, r.Stops, r.Torn, broken))
+		t.Rows = append(t.Rows, newRow(untrustedField(r.Name, 80), r.From, r.To, r.Records, r.FirstSeq, r.Starts, r.Stops, r.Torn, breaks))
 	}
 	if v := c.VaultLog; v != nil {
 		t.Note += fmt.Sprintf(" Vault's audit log was read from %s to %s.", htmlpage.Timestamp(v.From), htmlpage.Timestamp(v.To))
@@ -276,12 +276,12 @@ func breakTable(b *report.Breaks) htmlpage.Table {
 		Caption: "Hash chain breaks",
 		Head:    slices.Concat(htmlpage.TextColumns("File"), htmlpage.NumberColumns("Line"), htmlpage.TextColumns("Replica", "Problem")),
 	}
-	for _, listed := range b.Listed {
-		line := htmlpage.Field{Text: fmt.Sprint(listed.Line), Number: true}
-		t.Rows = append(t.Rows, newRow(untrustedField(listed.File, 160), line, untrustedField(listed.Replica, 80), untrustedField(listed.Problem, 300)))
+	for _, chainBreak := range b.Listed {
+		line := htmlpage.Field{Text: fmt.Sprint(chainBreak.Line), Number: true}
+		t.Rows = append(t.Rows, newRow(untrustedField(chainBreak.File, 160), line, untrustedField(chainBreak.Replica, 80), untrustedField(chainBreak.Problem, 300)))
 	}
-	if hidden := b.Count - len(b.Listed); hidden > 0 {
-		t.Note = fmt.Sprintf("%s not shown. Run \"signet audit reconcile\" to list all breaks.", grouped.Plural(hidden, "more break is", "more breaks are"))
+	if omittedCount := b.Count - len(b.Listed); omittedCount > 0 {
+		t.Note = fmt.Sprintf("%s not shown. Run \"signet audit reconcile\" to list all breaks.", grouped.Plural(omittedCount, "more break is", "more breaks are"))
 	}
 	return t
 }

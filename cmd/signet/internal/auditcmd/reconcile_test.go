@@ -246,11 +246,11 @@ func TestRevocationAdvice(t *testing.T) {
 func TestAcceptFile(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.signUnrecorded("x")
-	for order, content := range map[string]string{"little endian": "\xff\xfe0\x00", "big endian": "\xfe\xff\x000"} {
+	for byteOrder, content := range map[string]string{"little endian": "\xff\xfe0\x00", "big endian": "\xfe\xff\x000"} {
 		f.writeFile("accepted", content)
 		_, stderr := f.reconcile(clitest.ExitFailed, "--accept", "accepted")
 		if !strings.Contains(stderr, "accepted is UTF-16, which PowerShell writes by default: save it as UTF-8") {
-			t.Errorf("%s: %s", order, stderr)
+			t.Errorf("%s: %s", byteOrder, stderr)
 		}
 	}
 	f.writeFile("accepted", "undeclared_signature\n")

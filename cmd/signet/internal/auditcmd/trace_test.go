@@ -273,9 +273,9 @@ func TestTraceInstalledConfig(t *testing.T) {
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
 	f := newTraceFixture(t, []string{"input", "reference"})
 	installed := clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: issuance.jsonl}\n"})
-	otherToken := strings.NewReplacer(`"jti":"-jti"`, `"jti":"other"`, `"input":"`, `"input":"b3Ro`)
+	toOtherToken := strings.NewReplacer(`"jti":"-jti"`, `"jti":"other"`, `"input":"`, `"input":"b3Ro`)
 	records := filepath.Join(installed, "issuance.jsonl")
-	before := otherToken.Replace(string(filetest.Read(t, f.recordPath)))
+	before := toOtherToken.Replace(string(filetest.Read(t, f.recordPath)))
 	after := strings.Replace(before, "12:00:00", "12:00:01", 1) // make the records span the signing time
 	filetest.Write(t, records, before+after)
 	f.trace(clitest.ExitFound, f.token, "-", "--vault-log", f.logPath, "--records", records)
@@ -320,7 +320,7 @@ func TestTraceVerdictNamesFirstRevocation(t *testing.T) {
 	at := func(minute, second int) time.Time { return time.Date(2026, 3, 1, 12, minute, second, 0, time.UTC) }
 	reuse := audit.Record{Event: audit.EventRefresh, Kind: "reuse", SID: "s"}
 	revocation := audit.Record{Event: audit.EventRevoked, Kind: "session", SID: "s"}
-	const atFirst, atSecond = " at 2026-03-01T12:00:00.000000Z", " at 2026-03-01T12:01:00.000000Z"
+	const atFirstEvent, atSecondEvent = " at 2026-03-01T12:00:00.000000Z", " at 2026-03-01T12:01:00.000000Z"
 	for name, c := range map[string]struct {
 		issued time.Time // zero means before all events
 		events []audit.Record
@@ -329,27 +329,27 @@ func TestTraceVerdictNamesFirstRevocation(t *testing.T) {
 		"no event": {},
 		"refresh token reuse": {
 			events: []audit.Record{reuse},
-			want:   ", and its session was revoked for refresh token reuse" + atFirst,
+			want:   ", and its session was revoked for refresh token reuse" + atFirstEvent,
 		},
 		"reuse, then revocation": {
 			events: []audit.Record{reuse, revocation},
-			want:   ", and its session was revoked for refresh token reuse" + atFirst,
+			want:   ", and its session was revoked for refresh token reuse" + atFirstEvent,
 		},
 		"Redis rollback": {
 			events: []audit.Record{{Event: audit.EventRefresh, Kind: "rolled_back"}},
-			want:   ", and its session was revoked after a Redis rollback" + atFirst,
+			want:   ", and its session was revoked after a Redis rollback" + atFirstEvent,
 		},
 		"harmless retry, then revocation": {
 			events: []audit.Record{{Event: audit.EventRefresh, Kind: "grace"}, revocation},
-			want:   ", and it was revoked" + atSecond,
+			want:   ", and it was revoked" + atSecondEvent,
 		},
 		"other token revoked, then the session": {
 			events: []audit.Record{{Event: audit.EventRevoked, JTI: "other"}, revocation},
-			want:   ", and it was revoked" + atSecond,
+			want:   ", and it was revoked" + atSecondEvent,
 		},
 		"key revoked": {
 			events: []audit.Record{{Event: audit.EventCommand, Kind: "keys revoke"}, revocation},
-			want:   ", and its key was revoked" + atFirst,
+			want:   ", and its key was revoked" + atFirstEvent,
 		},
 		"failed command": {
 			events: []audit.Record{{Event: audit.EventCommand, Kind: "sessions revoke", Reason: "no Redis"}},
@@ -362,7 +362,7 @@ func TestTraceVerdictNamesFirstRevocation(t *testing.T) {
 		"issued between two revocations": {
 			issued: at(0, 3),
 			events: []audit.Record{revocation, revocation},
-			want:   ", issued 3 s after its session was revoked, and it was revoked" + atSecond,
+			want:   ", issued 3 s after its session was revoked, and it was revoked" + atSecondEvent,
 		},
 		"undelivered": {
 			events: []audit.Record{{Event: audit.EventUndelivered, JTI: "j"}},

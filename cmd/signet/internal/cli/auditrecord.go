@@ -67,8 +67,8 @@ func saveRecords(cmd *cobra.Command, a config.Audit, records ...audit.Record) er
 func printRecord(cmd *cobra.Command, a config.Audit, r audit.Record, reason string) {
 	var lines bytes.Buffer
 	_ = writeRecords(cmd, a, journal.Config{Stdout: &lines}, r) // cannot fail on a buffer
-	if all := bytes.Split(lines.Bytes(), []byte("\n")); len(all) > 1 {
-		commandRecord := all[1] // all[0] is the start record
+	if records := bytes.Split(lines.Bytes(), []byte("\n")); len(records) > 1 {
+		commandRecord := records[1] // all[0] is the start record
 		cmd.PrintErrf("audit record (%s): %s\n", reason, commandRecord)
 	}
 }

@@ -35,8 +35,8 @@ func completionConfigPath(cmd *cobra.Command) string {
 	if flag == nil || !flag.Changed { // `signet client new` has no --config flag
 		return defaultConfig()
 	}
-	if sites, ok := flag.Value.(pflag.SliceValue); ok {
-		return sites.GetSlice()[0]
+	if paths, ok := flag.Value.(pflag.SliceValue); ok {
+		return paths.GetSlice()[0]
 	}
 	return flag.Value.String()
 }

@@ -37,14 +37,14 @@ type secretRemoval struct {
 // for usage data only after the removal, so that a Redis outage cannot delay revoking a
 // leaked secret.
 func (r *secretRemoval) run(cmd *cobra.Command) error {
-	var reviewed *secretUses
+	var reviewedUses *secretUses
 	if r.isInteractive(cmd) {
 		var err error
-		if reviewed, err = r.review(cmd); err != nil {
+		if reviewedUses, err = r.review(cmd); err != nil {
 			return err
 		}
 	}
-	before, err := r.edit(r.DryRun, reviewed)
+	before, err := r.edit(r.DryRun, reviewedUses)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (r *secretRemoval) run(cmd *cobra.Command) error {
 	if len(dropped) == 0 {
 		return err
 	}
-	if reviewed == nil {
+	if reviewedUses == nil {
 		cmd.PrintErrln()
 		r.readUses(cmd.Context(), before).print(cmd)
 	}

@@ -75,8 +75,8 @@ func listClients(cmd *cobra.Command, cfg *config.Config, format cli.Format) erro
 	if err != nil {
 		return fmt.Errorf("loading clients: %w", err)
 	}
-	for _, rejected := range registry.Errors() {
-		cmd.PrintErrf("warning: replicas reject this configuration:\n%v\n", rejected)
+	for _, rejection := range registry.Errors() {
+		cmd.PrintErrf("warning: replicas reject this configuration:\n%v\n", rejection)
 	}
 	list := clientList{Clients: []listedClient{}}
 	for _, entry := range registry.List() {

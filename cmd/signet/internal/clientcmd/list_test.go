@@ -66,13 +66,13 @@ func TestClientList(t *testing.T) {
 issuers: [{name: ci, issuer: "https://ci.example.com"}]
 `,
 	})
-	list := []string{"client", "list", "--config", filepath.Join(f.dir, "signet.yaml")}
-	stdout, stderr := signet.Run(t, clitest.ExitOK, list...)
+	listArgs := []string{"client", "list", "--config", filepath.Join(f.dir, "signet.yaml")}
+	stdout, stderr := signet.Run(t, clitest.ExitOK, listArgs...)
 	clitest.WantContains(t, stdout+stderr, "unknown", "no replica running 0.7.0 or later has used")
 
 	f.recordUse(t, "orders", clients.SecretName(old), "10.0.3.7")
 	f.recordUse(t, "cards", "key kPrK_qmx", "\x1b[2J")
-	stdout, stderr = signet.Run(t, clitest.ExitOK, list...)
+	stdout, stderr = signet.Run(t, clitest.ExitOK, listArgs...)
 	clitest.WantContains(t, stderr, "bank.yaml:2: clients[pay].ttl: 9h is longer than max_ttl", "usage has been tracked since 20")
 	got := regexp.MustCompile(`  +`).ReplaceAllString(regexp.MustCompile(`20\S+ \d\S+`).ReplaceAllString(stdout, "TIME"), "|")
 	want := `CLIENT|FILE|CREDENTIAL|LAST USED|FROM
@@ -88,7 +88,7 @@ dead|shop.yaml:4|-|-|-
 	}
 
 	f.redis.Close()
-	stdout, stderr = signet.Run(t, clitest.ExitOK, append(list, "-o", "json")...)
+	stdout, stderr = signet.Run(t, clitest.ExitOK, append(listArgs, "-o", "json")...)
 	var listed clientList
 	if err := json.Unmarshal([]byte(stdout), &listed); err != nil || len(listed.Clients) != 4 || strings.Contains(stdout, "uses_since") {
 		t.Errorf("without Redis: %v\n%s", err, stdout)
@@ -103,17 +103,17 @@ func TestDropOldSecretInUse(t *testing.T) {
 	before := "clients:\n  - id: orders\n    " + line + "\n"
 	f := newClientsFixture(t, map[string]string{"shop.yaml": before})
 	f.recordUse(t, "orders", clients.SecretName(old), "10.0.3.7")
-	uses := []string{"The old secret " + clients.SecretName(old) + " was last used 2h", "from 10.0.3.7", "has no recorded use"}
-	secret := []string{"client", "secret", "--file", f.file("shop.yaml"), "--id", "orders"}
+	wantUsageNotes := []string{"The old secret " + clients.SecretName(old) + " was last used 2h", "from 10.0.3.7", "has no recorded use"}
+	secretArgs := []string{"client", "secret", "--file", f.file("shop.yaml"), "--id", "orders"}
 
-	signet.Run(t, clitest.ExitUsage, append(secret, "--dry-run")...)
-	_, stderr := signet.Run(t, clitest.ExitOK, append(secret, "--drop-old", "--dry-run")...)
-	clitest.WantContains(t, stderr, uses...)
+	signet.Run(t, clitest.ExitUsage, append(secretArgs, "--dry-run")...)
+	_, stderr := signet.Run(t, clitest.ExitOK, append(secretArgs, "--drop-old", "--dry-run")...)
+	clitest.WantContains(t, stderr, wantUsageNotes...)
 	if got := string(filetest.Read(t, f.file("shop.yaml"))); got != before {
 		t.Errorf("--dry-run changed the file:\n%s", got)
 	}
-	_, stderr = signet.Run(t, clitest.ExitOK, append(secret, "--drop-old")...)
-	clitest.WantContains(t, stderr, append(uses, line)...)
+	_, stderr = signet.Run(t, clitest.ExitOK, append(secretArgs, "--drop-old")...)
+	clitest.WantContains(t, stderr, append(wantUsageNotes, line)...)
 	if got := string(filetest.Read(t, f.file("shop.yaml"))); strings.Contains(got, old) {
 		t.Errorf("the file still contains the old secret:\n%s", got)
 	}

@@ -306,9 +306,9 @@ func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f.deny("transit/keys/es/rotate")
 
 	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "1"}, "your token cannot write to transit/keys/es/rotate", "signet-key-operator")
-	force := "signet keys revoke --config '" + pathWithSpace + "' --ring es --version 1 --force\n"
+	forceCommand := "signet keys revoke --config '" + pathWithSpace + "' --ring es --version 1 --force\n"
 	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"},
-		`ring "es" was left unchanged, and its key still signs`, "signet-key-operator", "unable to issue tokens until it has a new version", force)
+		`ring "es" was left unchanged, and its key still signs`, "signet-key-operator", "unable to issue tokens until it has a new version", forceCommand)
 	f.wantRevoked(t, kid, false)
 
 	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "es", "--version", "1", "--force"}, "with --force, its key is revoked", "cannot issue tokens")
@@ -420,7 +420,7 @@ func TestKeysRevokeRetry(t *testing.T) {
 // The first site's revocation list also contains a shell injection payload, which must not
 // appear in those commands.
 func TestKeysRevokeRetryMultiSite(t *testing.T) {
-	const forged = "x; reboot"
+	const forgedKID = "x; reboot"
 	f := newKeysFixture(t) // provides the second site's Redis
 	kid := f.kids(t)["es"][1]
 	text, err := os.ReadFile(f.Config)
@@ -428,13 +428,13 @@ func TestKeysRevokeRetryMultiSite(t *testing.T) {
 		t.Fatal(err)
 	}
 	firstRedis := miniredis.RunT(t)
-	firstRedis.HSet("signet:revoked", forged, "{}")
-	first := filetest.New(t, "first.yaml", strings.ReplaceAll(string(text), f.Redis.Addr(), firstRedis.Addr()))
+	firstRedis.HSet("signet:revoked", forgedKID, "{}")
+	firstConfig := filetest.New(t, "first.yaml", strings.ReplaceAll(string(text), f.Redis.Addr(), firstRedis.Addr()))
 
 	f.Redis.SetError("LOADING Redis is loading the dataset in memory")
 	var printed []string
 	for _, selector := range [][]string{{"--all"}, {"--ring", "es", "--all", "--version", "1"}, {"--kid", kid}} {
-		args := append([]string{"revoke", "--yes", "--config", first}, selector...)
+		args := append([]string{"revoke", "--yes", "--config", firstConfig}, selector...)
 		_, stderr := f.runKeys(t, clitest.ExitFailed, args)
 		printed = append(printed, stderr)
 	}
@@ -442,7 +442,7 @@ func TestKeysRevokeRetryMultiSite(t *testing.T) {
 	for _, stderr := range printed {
 		f.Redis.Del("signet:revoked")
 		commands, _ := runPrintedCommands(t, stderr)
-		if f.Redis.HGet("signet:revoked", kid) == "" || strings.Contains(commands, forged) {
+		if f.Redis.HGet("signet:revoked", kid) == "" || strings.Contains(commands, forgedKID) {
 			t.Errorf("the kid is missing from the second site's revocation list, or the commands contain the injection payload:%s", commands)
 		}
 	}
@@ -453,31 +453,31 @@ func TestKeysRevokeRetryMultiSite(t *testing.T) {
 // revocation must therefore fail and print the command to run against the configured Vault.
 func TestKeysRevokeAgainstDifferentVault(t *testing.T) {
 	f := newKeysFixture(t)
-	signing := f.kids(t)["es"][1]
-	other, address := clitest.FakeTransit(t)
-	other.CreateKey("es", "ecdsa-p256")
+	signingKID := f.kids(t)["es"][1]
+	otherVault, address := clitest.FakeTransit(t)
+	otherVault.CreateKey("es", "ecdsa-p256")
 	t.Setenv("VAULT_ADDR", address)
 
-	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", signing}, "the Vault at "+address, "VAULT_ADDR= signet keys revoke --config "+f.Config+" --kid "+signing+" --yes")
+	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", signingKID}, "the Vault at "+address, "VAULT_ADDR= signet keys revoke --config "+f.Config+" --kid "+signingKID+" --yes")
 	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", f.kids(t)["es"][1]}) // this kid is in the other Vault
 	t.Setenv("VAULT_ADDR", "")
-	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", signing}, "Version 2 is now the signing version")
+	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", signingKID}, "Version 2 is now the signing version")
 }
 
 // Operators paste the output of a failed revocation into a shell, so an injection payload
 // that is stored as a kid in Redis must not be printed.
 func TestKeysRevokeForgedKID(t *testing.T) {
-	const forged = "x; reboot"
+	const forgedKID = "x; reboot"
 	f := newKeysFixture(t)
 	f.addRing(t, "hs", "HS256", "hmac")
 	f.Vault.Rotate("hs")
 	f.Vault.Deactivate("hs", 2) // Vault can no longer derive the kid of version 1
-	f.Redis.HSet("signet:kids:hs", "1", forged)
+	f.Redis.HSet("signet:kids:hs", "1", forgedKID)
 	f.deny("transit/keys/hs/trim")
 	stdout, stderr := f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "hs", "--version", "1"})
 	_, commands, _ := strings.Cut(stderr, "to finish the revocation")
 	clitest.WantContains(t, commands, "--ring hs --version 1")
-	if strings.Contains(stdout+stderr, forged) {
+	if strings.Contains(stdout+stderr, forgedKID) {
 		t.Errorf("the forged kid was printed:\n%s%s", stdout, stderr)
 	}
 }

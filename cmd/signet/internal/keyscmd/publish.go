@@ -71,14 +71,14 @@ func (o *publishOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	before, err := jwkscopy.Write(dir, issuer, keys)
+	previousKeys, err := jwkscopy.Write(dir, issuer, keys)
 	if errors.Is(err, jwkscopy.ErrOtherIssuer) {
 		return fmt.Errorf("%w: choose another directory with --out", err)
 	}
 	if err != nil {
 		return err
 	}
-	printKeyChanges(cmd, before, keys)
+	printKeyChanges(cmd, previousKeys, keys)
 	cmd.Printf("%s has %s for %s\n", dir, cli.Plural(len(keys), "key"), issuer)
 	return nil
 }

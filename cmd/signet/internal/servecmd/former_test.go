@@ -28,11 +28,11 @@ import (
 // the file contains Signet's own key, and must stop publishing that key once it is revoked.
 func TestFormerIssuer(t *testing.T) {
 	t.Parallel()
-	_, former := clitest.NewJWKs(t)
-	former.KeyID = "2021 key"
-	former.CertificateThumbprintSHA1 = []byte("20 bytes of a SHA-1.")
-	former.CertificateThumbprintSHA256 = []byte("and these are 32 of a SHA-256...")
-	file, err := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{former}})
+	_, formerKey := clitest.NewJWKs(t)
+	formerKey.KeyID = "2021 key"
+	formerKey.CertificateThumbprintSHA1 = []byte("20 bytes of a SHA-1.")
+	formerKey.CertificateThumbprintSHA256 = []byte("and these are 32 of a SHA-256...")
+	file, err := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{formerKey}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,30 +45,30 @@ func TestFormerIssuer(t *testing.T) {
 	dir := filepath.Dir(path)
 
 	r := startServe(t, path, secret)
-	kids, copied := mirrorJWKS(t, r)
-	if len(kids) != 2 || kids[1] != former.KeyID {
-		t.Fatalf("got kids %q, want Signet's own and %q", kids, former.KeyID)
+	kids, mirroredJWKS := mirrorJWKS(t, r)
+	if len(kids) != 2 || kids[1] != formerKey.KeyID {
+		t.Fatalf("got kids %q, want Signet's own and %q", kids, formerKey.KeyID)
 	}
-	clitest.WantContains(t, copied, `"x5t":"MjAgYnl0ZXMgb2YgYSBTSEEtMS4"`, `"x5t#S256":"YW5kIHRoZXNlIGFyZSAzMiBvZiBhIFNIQS0yNTYuLi4"`)
+	clitest.WantContains(t, mirroredJWKS, `"x5t":"MjAgYnl0ZXMgb2YgYSBTSEEtMS4"`, `"x5t#S256":"YW5kIHRoZXNlIGFyZSAzMiBvZiBhIFNIQS0yNTYuLi4"`)
 	metadata := r.get("http://" + r.public + "/.well-known/openid-configuration")
 	clitest.WantContains(t, metadata, `"id_token_signing_alg_values_supported":["ES256","RS256"]`)
 	r.waitUntil("the keys are in keys.cache_file", func() bool {
 		text, err := os.ReadFile(filepath.Join(dir, "cache.json"))
-		return err == nil && strings.Contains(string(text), kids[0]) && !strings.Contains(string(text), former.KeyID)
+		return err == nil && strings.Contains(string(text), kids[0]) && !strings.Contains(string(text), formerKey.KeyID)
 	})
-	thumbprint, err := vaultkeys.Thumbprint(former.Key)
+	thumbprint, err := vaultkeys.Thumbprint(formerKey.Key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	published := fmt.Sprintf(`"event":"jwks","kids":[%q],"former":[%q]`, kids[0], thumbprint)
+	wantRecord := fmt.Sprintf(`"event":"jwks","kids":[%q],"former":[%q]`, kids[0], thumbprint)
 	r.waitUntil("the published keys are recorded", func() bool {
-		return strings.Contains(string(filetest.Read(t, filepath.Join(dir, "records"))), published)
+		return strings.Contains(string(filetest.Read(t, filepath.Join(dir, "records"))), wantRecord)
 	})
 	r.stop()
 	r.exitCode()
 
 	fake.Seal(true)
-	filetest.Write(t, filepath.Join(dir, "former.json"), copied)
+	filetest.Write(t, filepath.Join(dir, "former.json"), mirroredJWKS)
 	r = startServe(t, path, secret)
 	if got, _ := mirrorJWKS(t, r); !slices.Equal(got, kids) {
 		t.Errorf("Vault sealed: got kids %q, want %q", got, kids)

@@ -30,12 +30,12 @@ func TestCheckAsRoot(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			// t.TempDir cannot be used, because only root can access its parent directory.
-			etc, err := os.MkdirTemp("/srv", "signet")
+			dir, err := os.MkdirTemp("/srv", "signet")
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Cleanup(func() { _ = os.RemoveAll(etc) })
-			if err := os.Chown(etc, nobody, nobody); err != nil {
+			t.Cleanup(func() { _ = os.RemoveAll(dir) })
+			if err := os.Chown(dir, nobody, nobody); err != nil {
 				t.Fatal(err)
 			}
 			for file, text := range map[string]string{
@@ -44,7 +44,7 @@ func TestCheckAsRoot(t *testing.T) {
 				"clients.yaml":  "clients: [{id: a}]\n",
 				"records.jsonl": "",
 			} {
-				path := filepath.Join(etc, file)
+				path := filepath.Join(dir, file)
 				filetest.Write(t, path, text)
 				if file == c.rootOwned {
 					continue
@@ -54,7 +54,7 @@ func TestCheckAsRoot(t *testing.T) {
 				}
 			}
 			cmd := exec.CommandContext(t.Context(), os.Args[0], "serve", "--check", "--config", "signet.yaml")
-			cmd.Dir = etc
+			cmd.Dir = dir
 			cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
 			output, err := cmd.CombinedOutput()
 			if err != nil || !strings.HasSuffix(string(output), " is valid\n") {

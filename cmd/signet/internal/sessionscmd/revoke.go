@@ -74,18 +74,18 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 	if err != nil {
 		return err
 	}
-	defer s.redis.Close() //nolint:errcheck // write errors were already reported
-	var plan, word string // confirmation is the text that the user must type
+	defer s.redis.Close()         //nolint:errcheck // write errors were already reported
+	var plan, confirmation string // confirmation is the text that the user must type
 	if len(o.sids) > 0 {
 		plan = "This revokes the following sessions, if they are active: " + strings.Join(o.sids, ", ")
-		word = o.sids[0]
+		confirmation = o.sids[0]
 	} else {
 		n, _, err := s.countOwner(ctx, o.owner)
 		if err != nil {
 			return err
 		}
 		plan = fmt.Sprintf("This revokes all sessions %[1]s (%[2]d active) and every access token issued so far %[1]s.", describeOwner(o.owner), n)
-		word = cmp.Or(o.owner.Subject, o.owner.ClientID)
+		confirmation = cmp.Or(o.owner.Subject, o.owner.ClientID)
 	}
 	if len(o.sites) > 1 {
 		plan = configPath + ": " + plan
@@ -103,7 +103,7 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 	if o.DryRun {
 		return nil
 	}
-	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "Revoke?", word); err != nil {
+	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "Revoke?", confirmation); err != nil {
 		return err
 	}
 	n, more, err := s.revoke(ctx, o)

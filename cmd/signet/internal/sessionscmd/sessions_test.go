@@ -88,7 +88,7 @@ func (f *sessionsFixture) sessions(wantCode int, args ...string) (stdout, stderr
 
 // Unlike `signet serve`, the session commands must tolerate a response slower than the
 // configured Redis timeout. Both commands read sessions with ZRANGE.
-func TestSessionsToleratesSlowRedis(t *testing.T) {
+func TestSessionCommandsTolerateSlowRedis(t *testing.T) {
 	f := newSessionsFixture(t)
 	f.login("user:alice", "login", "")
 	for _, args := range [][]string{{"list"}, {"revoke", "--client", "login", "--yes"}} {

@@ -32,8 +32,8 @@ type initOptions struct {
 
 	client, audience string // for the first client
 
-	otherRole string // --for: "replica" or "keeper"; empty when setting up this host
-	otherHost string // --host
+	otherHostRole string // --for: "replica" or "keeper"; empty when setting up this host
+	otherHost     string // --host
 
 	dryRun bool
 	ticket bool // --ticket: print a script for the team that runs Vault
@@ -97,7 +97,7 @@ contain a SecretID. Instead, the Vault command that creates one is printed to st
 	flags.StringVar(&o.client, "client", "app", "ID of the first client")
 	flags.StringVar(&o.audience, "audience", "api", "audience of the first client's tokens")
 	flags.StringVar(&o.Dir, "dir", ".", "output directory")
-	flags.StringVar(&o.otherRole, "for", "", "write another host's configuration archive to stdout; the value is that host's role: replica or keeper")
+	flags.StringVar(&o.otherHostRole, "for", "", "write another host's configuration archive to stdout; the value is that host's role: replica or keeper")
 	cli.Complete(cmd, "for", roleReplica, roleKeeper)
 	flags.StringVar(&o.otherHost, "host", "", "with --for, the host name to record with the SecretID")
 	flags.BoolVar(&o.ticket, "ticket", false, "instead of configuring Vault, print a setup script for the team that runs it")
@@ -114,7 +114,7 @@ func runInit(cmd *cobra.Command, o *initOptions) error {
 	if o.Algorithm == "" { // e.g. an unset shell variable
 		return cli.Usagef("--algorithm is empty: omit it to use the default, %s", signer.ES256)
 	}
-	if o.otherHost != "" && o.otherRole == "" {
+	if o.otherHost != "" && o.otherHostRole == "" {
 		return cli.Usagef("--host requires --for")
 	}
 	dir, err := filepath.Abs(o.Dir)
@@ -123,7 +123,7 @@ func runInit(cmd *cobra.Command, o *initOptions) error {
 	}
 	o.Dir = dir
 	path := filepath.Join(o.Dir, "signet.yaml")
-	if o.otherRole != "" {
+	if o.otherHostRole != "" {
 		return o.packOtherHost(cmd, path)
 	}
 	cfg, newFiles, err := o.loadOrGenerate(cmd, path)

@@ -39,7 +39,7 @@ func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	role, err := appRoleOf(cfg, o.otherRole == roleKeeper)
+	role, err := appRoleOf(cfg, o.otherHostRole == roleKeeper)
 	if err != nil {
 		return err
 	}
@@ -77,20 +77,20 @@ func (o *initOptions) otherHostConfig(path string) (cfg *config.Config, text []b
 	if err != nil {
 		return nil, nil, cli.Usagef("--for requires this host's existing configuration in the directory given by --dir: %w", err)
 	}
-	if o.otherRole != roleKeeper {
+	if o.otherHostRole != roleKeeper {
 		text = setup.WithoutKeeper(text)
 	}
 	cfg, err = config.Parse(path, text)
 	if err != nil {
 		return nil, nil, err
 	}
-	validRole := o.otherRole == roleReplica || o.otherRole == roleKeeper
-	wantsKeeper := o.otherRole == roleKeeper
+	validRole := o.otherHostRole == roleReplica || o.otherHostRole == roleKeeper
+	wantsKeeper := o.otherHostRole == roleKeeper
 	// A replica's configuration can still have a keeper section here if WithoutKeeper did
 	// not recognize the section.
 	hasKeeper := cfg.Keeper != nil
 	if !validRole || wantsKeeper != hasKeeper {
-		return nil, nil, cli.Usagef("--for %s: the value must be replica or keeper; for a keeper, %s must have a keeper section, and for a replica, any keeper section must be in YAML block style so that it can be removed", o.otherRole, path)
+		return nil, nil, cli.Usagef("--for %s: the value must be replica or keeper; for a keeper, %s must have a keeper section, and for a replica, any keeper section must be in YAML block style so that it can be removed", o.otherHostRole, path)
 	}
 	return cfg, text, nil
 }

@@ -23,18 +23,18 @@ func configWithVault(address string) string {
 // Invalid files and rejected credentials are reported as findings (exit code 3). If Vault
 // is unreachable, the command fails (exit code 1) and prints nothing to stdout.
 func TestVaultCheckWithoutVault(t *testing.T) {
-	unreachable := "http://" + clitest.ClosedAddr(t)
+	unreachableURL := "http://" + clitest.ClosedAddr(t)
 	clitest.ClearVaultToken(t)
 	vault, _ := clitest.FakeVault(t, 0) // rejects the token "x"
-	rejectingConfig, unreachableConfig := configWithVault(vault), configWithVault(unreachable)
-	shortDelay := strings.Replace(unreachableConfig, "algorithm: ES256}", "algorithm: ES256, publish_delay: 10m}", 1)
+	rejectingConfig, unreachableConfig := configWithVault(vault), configWithVault(unreachableURL)
+	shortDelayConfig := strings.Replace(unreachableConfig, "algorithm: ES256}", "algorithm: ES256, publish_delay: 10m}", 1)
 
 	for name, c := range map[string]struct {
 		files        map[string]string
 		wantFindings []string
 	}{
 		"publish_delay too short": {
-			files: map[string]string{"signet.yaml": shortDelay, "token": "x"},
+			files: map[string]string{"signet.yaml": shortDelayConfig, "token": "x"},
 			wantFindings: []string{
 				// 1h5m20s = jwks_max_age (5m) + stale_if_error (1h) + refresh_interval (10s)
 				// + twice clock_skew (5s).
@@ -67,7 +67,7 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 	}{
 		"unreachable Vault": {
 			files:     map[string]string{"signet.yaml": unreachableConfig, "token": "x"},
-			wantError: "cannot query Vault (vault.address is " + unreachable,
+			wantError: "cannot query Vault (vault.address is " + unreachableURL,
 		},
 		"no configuration": {files: nil, wantError: "signet.yaml"},
 	} {

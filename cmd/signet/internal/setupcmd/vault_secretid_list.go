@@ -38,15 +38,15 @@ each one was created for. An accessor identifies a SecretID but cannot be used t
 			if err != nil {
 				return r.login.Hint(fmt.Errorf("listing SecretIDs: %w", err))
 			}
-			own, err := r.ownAccessor(cmd.Context())
+			ownAccessor, err := r.ownAccessor(cmd.Context())
 			if err != nil {
 				cmd.PrintErrf("note: %v\n", err) // no entry will be marked as this host's
 			}
 			all := []secretIDJSON{}
 			for _, id := range ids {
-				all = append(all, secretIDJSON{Accessor: id.Accessor, Host: id.Host(), Created: id.Created, Expires: id.Expires, ThisHost: id.Accessor == own})
+				all = append(all, secretIDJSON{Accessor: id.Accessor, Host: id.Host(), Created: id.Created, Expires: id.Expires, ThisHost: id.Accessor == ownAccessor})
 			}
-			return format.Show(cmd, all, func(t cli.Table) { writeSecretIDs(t, ids, own) })
+			return format.Show(cmd, all, func(t cli.Table) { writeSecretIDs(t, ids, ownAccessor) })
 		},
 	}
 	f.addFlags(cmd)

@@ -136,7 +136,7 @@ func (o *secretIDRevokeOptions) selectIDs(ctx context.Context, r *appRole) (ids,
 	if err != nil {
 		return nil, nil, fmt.Errorf("listing SecretIDs: %w", err)
 	}
-	own, err := r.ownAccessor(ctx)
+	ownAccessor, err := r.ownAccessor(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -148,8 +148,8 @@ func (o *secretIDRevokeOptions) selectIDs(ctx context.Context, r *appRole) (ids,
 			others = append(others, id)
 			continue
 		}
-		if id.Accessor == own {
-			return nil, nil, fmt.Errorf("cannot revoke the SecretID with accessor %s because this host uses it (%s): replace it first with `%s`", own, r.auth.SecretID, r.command("new"))
+		if id.Accessor == ownAccessor {
+			return nil, nil, fmt.Errorf("cannot revoke the SecretID with accessor %s because this host uses it (%s): replace it first with `%s`", ownAccessor, r.auth.SecretID, r.command("new"))
 		}
 		missing = slices.DeleteFunc(missing, func(accessor string) bool { return accessor == id.Accessor })
 		ids = append(ids, id)

@@ -323,8 +323,8 @@ func (r *tokenRequest) readCredential() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defaultFile := !r.assertionFlagSet
-	if defaultFile && !hasAudience(credential, r.issuer) {
+	usingDefaultFile := !r.assertionFlagSet
+	if usingDefaultFile && !hasAudience(credential, r.issuer) {
 		return "", fmt.Errorf("%s is not intended for %s and was not sent", r.assertionFile, r.issuer)
 	}
 	return credential, nil
