@@ -49,7 +49,7 @@ func TestJWTBearerParameters(t *testing.T) {
 			continue // a request with an actor_token is never a workload grant
 		}
 		for _, grant := range [][]string{{"grant_type", jwtGrant, "assertion"}, {"grant_type", exchangeGrant, "subject_token"}} {
-			form := encodeForm(append(grant, "proof of orders", test.form[0], test.form[1])...)
+			form := encodeForm(append(grant, "workload-token:orders", test.form[0], test.form[1])...)
 			if w := s.send(request(http.MethodPost, "/oauth2/token", form)); w.Code != test.want {
 				t.Errorf("%s, in a workload grant sent as %s: got status %d, want %d: %s", name, grant[2], w.Code, test.want, w.Body)
 			}

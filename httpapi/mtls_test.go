@@ -136,7 +136,7 @@ func TestCertificateAuthentication(t *testing.T) {
 		"Client-Cert on the mTLS listener":     {overMTLS(nil, setHeader(tokenFormRequest(plainForm), "Client-Cert", clientCertHeader(plain))), 401, false},
 		"Client-Cert on the public listener":   {setHeader(tokenFormRequest(plainForm), "Client-Cert", clientCertHeader(plain)), 401, false},
 		"certificate on the public listener":   {publicRequest, 401, false},
-		"bound client without mTLS":            {tokenFormRequest(exchangeFormFor("bound", "proof of bound")), 400, false},
+		"bound client without mTLS":            {tokenFormRequest(exchangeFormFor("bound", "workload-token:bound")), 400, false},
 	} {
 		w := s.send(c.request)
 		if connClosed := w.Header().Get("Connection") == "close"; w.Code != c.status || connClosed != c.connClosed {
@@ -183,7 +183,7 @@ func TestCertificateTakesPrecedenceOverWorkloadGrant(t *testing.T) {
 	if got := s.introspectAs("plain", token)["sub"]; got != "okta:alice" {
 		t.Errorf("got sub %v, want okta:alice", got)
 	}
-	workload := exchangeFormFor("plain", "proof of plain")
+	workload := exchangeFormFor("plain", "workload-token:plain")
 	s.wantError(s.send(overMTLS(plain, tokenFormRequest(workload))), 400, "invalid_request")
 	s.wantError(s.send(overMTLS(s.ca.Issue(t, "plain", pemtest.ExpiresIn(-time.Minute)), tokenFormRequest(workload))), 401, "invalid_client")
 	s.accessToken(overMTLS(s.ca.Issue(t, "mesh"), tokenFormRequest(workload)))

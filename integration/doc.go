@@ -26,7 +26,7 @@
 //     migration_test.go
 //   - replica consistency and behavior during failures: replicas_test.go, outage_test.go,
 //     incidents_test.go, clock_test.go
-//   - large token batches: list_test.go
+//   - large token batches: batch_test.go
 //   - client usage reporting and invalid clients files: clients_test.go
 //   - key rotation and permanent revocation: rotation_test.go, keys_test.go,
 //     restore_test.go

@@ -161,7 +161,7 @@ func withTime(record, timestamp []byte) []byte {
 // inspectEntry handles two cases that inspectMember cannot detect from a single member.
 // First, OpenTelemetry encodes each attribute as an object with "key" and "value" members,
 // and such an attribute may name the line's origin. Second, a journald entry may have no
-// MESSAGE member (if it was read too early), in which case its content is lost.
+// MESSAGE member, in which case its content is lost.
 func (s *search) inspectEntry(object []byte) {
 	var key, value []byte
 	fromJournal, hasText := false, false

@@ -1,6 +1,6 @@
 // Package alicloudkms stubs the Alibaba Cloud auto-unseal wrapper of
-// github.com/hashicorp/go-kms-wrapping, so that the devstack builds without that SDK. It
-// reuses the stub in ../awskms.
+// github.com/hashicorp/go-kms-wrapping, so that the devstack builds without Alibaba's
+// SDK. It reuses the stub in ../awskms.
 package alicloudkms
 
 import "github.com/hashicorp/go-kms-wrapping/wrappers/awskms/v2"

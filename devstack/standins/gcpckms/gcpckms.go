@@ -1,6 +1,6 @@
 // Package gcpckms stubs the Google Cloud auto-unseal wrapper of
-// github.com/hashicorp/go-kms-wrapping, so that the devstack builds without that SDK. It
-// reuses the stub in ../awskms.
+// github.com/hashicorp/go-kms-wrapping, so that the devstack builds without Google's
+// SDK. It reuses the stub in ../awskms.
 package gcpckms
 
 import "github.com/hashicorp/go-kms-wrapping/wrappers/awskms/v2"

@@ -198,8 +198,8 @@ func convertLines(log []byte, appendLine func(b []byte, line []byte, timestamp s
 	return out
 }
 
-// splitLine splits text into fragments of at most fragmentLen bytes. Like Docker, it splits
-// only at rune boundaries.
+// splitLine splits text into fragments of at most fragmentLen bytes. It splits only at
+// rune boundaries, so that each fragment can be encoded as a JSON string.
 func splitLine(text []byte) (parts [][]byte) {
 	for len(text) > fragmentLen {
 		n := fragmentLen
@@ -293,9 +293,8 @@ func Gzip[T ~string | ~[]byte](parts ...T) []byte {
 	var b bytes.Buffer
 	for _, part := range parts {
 		z := gzip.NewWriter(&b)
-		if _, err := z.Write([]byte(part)); errors.Join(err, z.Close()) != nil {
-			panic(err) // writes to a buffer cannot fail
-		}
+		_, err := z.Write([]byte(part))
+		must(errors.Join(err, z.Close())) // writes to a buffer cannot fail
 	}
 	return b.Bytes()
 }
