@@ -26,9 +26,10 @@ func TestRestoreUnderSentinel(t *testing.T) {
 	// Create one session before the backup and one after.
 	store := newStore(redistest.Open(t, s.config), 1)
 	_, oldSession := mustLogin(t, store)
-	if err := primary.admin.Save(t.Context()).Err(); err != nil {
-		t.Fatal(err)
-	}
+	// SAVE fails while the primary is writing a snapshot for its replica.
+	polltest.Until(t, time.Minute, "the primary saves a snapshot", func() bool {
+		return primary.admin.Save(t.Context()).Err() == nil
+	})
 	dumpFile := filepath.Join(primary.Dir, "dump.rdb")
 	backup := filetest.Read(t, dumpFile)
 	_, newSession := mustLogin(t, store)
