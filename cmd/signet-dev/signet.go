@@ -17,9 +17,9 @@ import (
 	"signet/config"
 )
 
-// vaultTokenVariable names the environment variable that holds signet's Vault token. The fake
+// vaultAuthVariable names the environment variable that holds signet's Vault token. The fake
 // Vault accepts any value.
-const vaultTokenVariable = "SIGNET_DEV_LOGIN"
+const vaultAuthVariable = "SIGNET_DEV_LOGIN"
 
 func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*config.Config, error) {
 	public, err := freeAddress(ctx)
@@ -38,7 +38,7 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 	fmt.Fprintf(&b, "issuer: %q\n", s.issuer)
 	fmt.Fprintf(&b, "listen: {address: %q, drain: 0s}\n", public)
 	fmt.Fprintf(&b, "ops: {address: %q}\n", ops)
-	fmt.Fprintf(&b, "vault: {address: %q, insecure: true, auth: {method: token, token: {env: %s}}}\n", "http://"+vault, vaultTokenVariable)
+	fmt.Fprintf(&b, "vault: {address: %q, insecure: true, auth: {method: token, token: {env: %s}}}\n", "http://"+vault, vaultAuthVariable)
 	fmt.Fprintf(&b, "redis: {addresses: [%q], insecure: true, timeout: 1s}\n", redis)
 	b.WriteString("rings:\n")
 	for _, r := range s.rings { // use the highest permitted max_ttl, so that any client's ttl is valid
@@ -67,7 +67,7 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 // issuance records that signet writes to standard output.
 func (p program) runSignet(ctx context.Context, configPath, logLevel string) error {
 	cmd := exec.CommandContext(ctx, p.signet, "serve", "--config", configPath, "--log-level", logLevel) //nolint:gosec // G204: the binary next to this one
-	cmd.Env = append(os.Environ(), vaultTokenVariable+"=any")
+	cmd.Env = append(os.Environ(), vaultAuthVariable+"=any")
 	cmd.Stderr = &signetLog{out: p.stderr}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second
