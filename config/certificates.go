@@ -67,7 +67,7 @@ type CertificateMonitor struct {
 func NewCertificateMonitor(c *Config, logger *slog.Logger, metrics prometheus.Registerer) *CertificateMonitor {
 	return &CertificateMonitor{cfg: c, logger: logger, due: promauto.With(metrics).NewGauge(prometheus.GaugeOpts{
 		Name: "signet_certificate_renewal_due",
-		Help: "1 if one of this process's certificates has expired or will expire within a week or a tenth of its lifetime, whichever is shorter. The log names the certificate.",
+		Help: "1 if one of this process's certificates is not yet valid, has expired, or will expire within a week or a tenth of its lifetime, whichever is shorter. The log names the certificate.",
 	})}
 }
 

@@ -136,9 +136,9 @@ func (l *loader) mirrors(m *strictyaml.Map, issuer string) []string {
 		u, err := url.Parse(text.Value)
 		if err != nil || !validMirrorURL(u) {
 			// Do not echo the URL, which may contain a password.
-			l.doc.Reject(text.At, "is not an https URL", remedy)
+			l.doc.Reject(text.At, "is not an https URL, or contains a username or password", remedy)
 		} else if underIssuer(u, issuer) {
-			l.doc.Reject(text.At, "is under the issuer URL, so a replica would read back its own keys", remedy)
+			l.doc.Reject(text.At, "is under the issuer URL, so a replica might check its own JWKS instead of the mirror's", remedy)
 		}
 		all = append(all, text.Value)
 	}

@@ -131,7 +131,7 @@ func runInit(cmd *cobra.Command, o *initOptions) error {
 		return err
 	}
 	if o.ticket && newFiles == nil {
-		return cli.Usagef("--ticket requires a new directory, but %s already exists: run `signet vault init --config %s --dry-run` without a Vault token to print the script",
+		return cli.Usagef("--ticket is only for a new configuration, but %s already exists: to print the Vault setup script, run `signet vault init --config %s --dry-run` without a Vault token",
 			path, shellword.Quote(path))
 	}
 	if _, err := setup.FirstClient(o.client, o.audience).YAML(); err != nil { // validate before writing anything

@@ -27,7 +27,7 @@ const (
 func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 	out := cmd.OutOrStdout()
 	if o.dryRun || cli.IsTerminal(cli.Stdout(cmd)) {
-		return cli.Usagef("--for creates a SecretID and writes a tar archive, so it cannot be used with --dry-run or write to a terminal: redirect the output with `| ssh HOST sudo tar -xm -C /etc/signet` or `> FILE`")
+		return cli.Usagef("--for does not support --dry-run, and does not write its tar archive to a terminal: run it without --dry-run and redirect the output with `| ssh HOST sudo tar -xm -C /etc/signet` or `> FILE`")
 	}
 	if o.otherHost != "" && !vaultinit.HostNamePattern.MatchString(o.otherHost) {
 		return cli.Usagef("--host %q: use only letters, digits, '.', '-' and '_'", o.otherHost)
@@ -47,7 +47,7 @@ func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 	// the archive could overwrite this host's SecretID.
 	secretFile, err := filepath.Rel(o.Dir, role.auth.SecretID.File)
 	if err != nil || !filepath.IsLocal(secretFile) {
-		return cli.Usagef("--for requires the secret_id file to be in the directory of %s: set `secret_id: {file: credentials/secret_id}`", path)
+		return cli.Usagef("--for requires the secret_id file to be in the directory that contains %s: use a relative path, such as `secret_id: {file: credentials/secret_id}`", path)
 	}
 	files, err := filesForOtherHost(role, text)
 	if err != nil {
@@ -90,7 +90,7 @@ func (o *initOptions) otherHostConfig(path string) (cfg *config.Config, text []b
 	// not recognize the section.
 	hasKeeper := cfg.Keeper != nil
 	if !validRole || wantsKeeper != hasKeeper {
-		return nil, nil, cli.Usagef("--for %s: the value must be replica or keeper; for a keeper, %s must have a keeper section, and for a replica, any keeper section must be in YAML block style so that it can be removed", o.otherHostRole, path)
+		return nil, nil, cli.Usagef("--for %s: the value must be replica or keeper. --for keeper also requires a keeper section in %s; --for replica omits that section, and can do so only if it is in YAML block style", o.otherHostRole, path)
 	}
 	return cfg, text, nil
 }

@@ -45,7 +45,7 @@ func newVaultInitCommand() *cobra.Command {
   - a key for each ring and for each profile under jwts, plus the refresh token MAC key
   - the policies signet-issuer, signet-keeper and signet-auditor
   - the policy signet-key-operator for key administrators, unless it already exists
-  - the issuer and keeper roles
+  - the issuer role, which signs tokens, and the keeper role, which rotates keys
 
 If the deployment has a name other than signet, that name is used as the prefix for the
 policies, the roles and the MAC key. The command is safe to run at any time. It leaves
@@ -107,10 +107,10 @@ the configuration.`,
 	flags.BoolVar(&o.NewKeys, "new-keys", false, "create new keys after a switch to another transit engine; this invalidates all sessions")
 	flags.BoolVar(&o.DedicatedMount, "dedicated-mount", false, "log the signing input, jti and key version unhashed in Vault's audit log; use only if the transit engine is dedicated to Signet")
 	flags.DurationVar(&wait, "wait", 0, "how long to wait for Vault to be up and unsealed, such as 60s")
-	flags.StringVar(&o.CredentialsDir, "credentials-dir", "", "write the issuer's role_id and a new secret_id to this directory")
-	flags.StringVar(&o.KeeperCredentialsDir, "keeper-credentials-dir", "", "write the keeper's role_id and a new secret_id to this directory, for a host that does not serve tokens")
-	flags.StringVar(&workloads.issuer, "bound-to", "", "identity that can log in as the issuer: a service account's NAMESPACE/NAME (kubernetes), a subject (jwt) or a PEM file (cert; default: the configured certificate)")
-	flags.StringVar(&workloads.keeper, "keeper-bound-to", "", "identity that can log in as the keeper; must differ from --bound-to")
+	flags.StringVar(&o.CredentialsDir, "credentials-dir", "", "write the issuer role's role_id and a new secret_id to this directory")
+	flags.StringVar(&o.KeeperCredentialsDir, "keeper-credentials-dir", "", "write the keeper role's role_id and a new secret_id to this directory, for a host that does not serve tokens")
+	flags.StringVar(&workloads.issuer, "bound-to", "", "identity that can log in with the issuer role: a service account's NAMESPACE/NAME (kubernetes), a subject (jwt) or a PEM file (cert; default: the configured certificate)")
+	flags.StringVar(&workloads.keeper, "keeper-bound-to", "", "identity that can log in with the keeper role; must differ from --bound-to")
 	flags.StringVar(&workloads.audience, "bound-audience", "", "audience that login tokens must have (kubernetes and jwt auth methods only)")
 	return cmd
 }

@@ -27,18 +27,18 @@ func newVaultCheckCommand() *cobra.Command {
 		Long: `Verify that Vault is configured correctly for Signet:
 
   - keys match the configuration and cannot be extracted from Vault
-  - the issuer can sign with a pinned key version and cannot do anything else
-  - the keeper can rotate keys but cannot sign
+  - the issuer role can sign only with an explicit key version and cannot change keys
+  - the keeper role can rotate keys but cannot sign
   - this host's clock agrees with Vault's
   - the audit log is enabled and contains no secrets
 
-The command logs in with the configured issuer and keeper credentials. It exercises each
+The command logs in to Vault with each role's configured credentials. It exercises each
 permission that is harmless to try, for example by signing a string that is not a token.
 For the other permissions, it queries sys/capabilities-self. It does not change anything.
 
 Each finding is printed on one line, with a suggested fix:
 
-  fail     a guarantee in docs/vault.md does not hold
+  fail     Signet cannot work, or a guarantee in docs/vault.md does not hold
   warn     the guarantees hold, but something else is wrong
   unknown  something could not be checked
 
@@ -160,7 +160,7 @@ func checkVault(login *cli.OperatorLogin, mayLag standbyLag) (report vaultcheck.
 		return report, fmt.Errorf("interrupted: %w", ctx.Err())
 	}
 	if err != nil {
-		return report, fmt.Errorf("cannot query Vault (vault.address is %s; your own token is sent to VAULT_ADDR if that is set): %w", cfg.Vault.Address, err)
+		return report, fmt.Errorf("cannot query Vault (vault.address is %s): %w", cfg.Vault.Address, err)
 	}
 	now := time.Now()
 	report.Notes = append(report.Notes, secretIDExpiryNotes("vault.auth", "signet vault secret-id new", issuer.SecretIDExpiry(), now)...)

@@ -48,7 +48,7 @@ type secretIDFlags struct {
 
 func (f *secretIDFlags) addFlags(cmd *cobra.Command) {
 	cli.AddConfigFlag(cmd.Flags(), &f.config)
-	cmd.Flags().BoolVar(&f.keeper, "keeper", false, "use the keeper's role (keeper.vault.auth) instead of the issuer's")
+	cmd.Flags().BoolVar(&f.keeper, "keeper", false, "use the keeper role (keeper.vault.auth) instead of the issuer role (vault.auth)")
 }
 
 // An appRole is the configured AppRole of the issuer or the keeper.
@@ -111,7 +111,7 @@ func (r *appRole) command(args string) string {
 func (r *appRole) file() (string, error) {
 	file := r.auth.SecretID.File
 	if file == "" {
-		return "", cli.Usagef("%s.secret_id in %s is read from %s, which this command cannot set: use --for HOST to get a single-use wrapping token instead",
+		return "", cli.Usagef("%s.secret_id in %s is read from %s, which this command cannot set: change the setting to `{file: PATH}`, or get a wrapping token with `signet vault secret-id new --for HOST` and read the SecretID with `vault unwrap`",
 			r.identity.Setting, r.cfg.Path(), r.auth.SecretID)
 	}
 	target, err := filepath.EvalSymlinks(file)

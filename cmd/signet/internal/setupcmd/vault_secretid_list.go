@@ -25,7 +25,7 @@ func newSecretIDListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List SecretIDs and their hosts",
-		Long: `List the SecretIDs of the issuer's or the keeper's role, oldest first, with the host
+		Long: `List the SecretIDs of the issuer role or the keeper role, oldest first, with the host
 each one was created for. An accessor identifies a SecretID but cannot be used to log in.`,
 		Example: `  signet vault secret-id list --config signet.yaml
   signet vault secret-id list --config signet.yaml --keeper -o json`,

@@ -103,7 +103,7 @@ func unwrap(cmd *cobra.Command, v config.Vault, token string) (string, error) {
 	err = conn.Unwrap(ctx, token, &wrapped)
 	if err != nil && !errors.Is(err, vaultapi.ErrUnavailable) {
 		return "", fmt.Errorf("cannot unwrap the token: it has expired, was already used, or is not a wrapping token from this Vault. "+
-			"Unless someone on your team used it, revoke the SecretID and create another: %w", err)
+			"Unless someone on your team used it, the SecretID may have been intercepted, so revoke it and create another. The error was: %w", err)
 	}
 	if err != nil {
 		return "", fmt.Errorf("contacting Vault at %s: %w", v.Address, err)

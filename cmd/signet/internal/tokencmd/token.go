@@ -103,7 +103,7 @@ an access token. JWT profiles are defined under jwts in Signet's configuration.`
 	flags.StringArrayVar(&r.scopes, "scope", nil, "scope to request (repeatable; default: the client's own scopes)")
 	flags.StringVar(&r.jwt, "jwt", "", "use this profile to request a JWT for a third-party service, not an access token")
 	flags.StringVar(&r.assertionFile, "assertion-file", "/var/run/secrets/kubernetes.io/serviceaccount/token", "file with the JWT issued by the workload's platform, reread for each request; use - for standard input")
-	flags.StringVar(&r.client, "client", "", "client ID; required with a secret or certificate, or if the assertion matches several clients")
+	flags.StringVar(&r.client, "client", "", "client ID; required with a secret or certificate, or if the assertion matches several clients; with --jwt, allowed only with a secret")
 	flags.StringVar(&r.secretFile, "client-secret-file", "", "file with the client secret, used instead of an assertion and reread for each request")
 	flags.StringVar(&r.certFile, "cert", "", "PEM file with the client certificate and its intermediates, used instead of an assertion and reread for each request")
 	flags.StringVar(&r.keyFile, "key", "", "PEM file with the certificate's private key (default: the --cert file)")
@@ -306,7 +306,7 @@ func (r *tokenRequest) credential(ctx context.Context) (string, error) {
 	}
 	credential, err := r.readCredential()
 	if err != nil {
-		return "", fmt.Errorf("%w; pass another --assertion-file, or use --client with --client-secret-file or --cert. To mount a projected token at /var/run/secrets/signet/token, add this to the pod spec:\n"+podVolume, err, r.issuer)
+		return "", fmt.Errorf("%w; provide a usable credential with --assertion-file, or use --client with --client-secret-file or --cert. In Kubernetes, pass --assertion-file /var/run/secrets/signet/token and add this to the pod spec:\n"+podVolume, err, r.issuer)
 	}
 	return credential, nil
 }
@@ -325,7 +325,7 @@ func (r *tokenRequest) readCredential() (string, error) {
 	}
 	usingDefaultFile := !r.assertionFlagSet
 	if usingDefaultFile && !hasAudience(credential, r.issuer) {
-		return "", fmt.Errorf("%s is not intended for %s and was not sent", r.assertionFile, r.issuer)
+		return "", fmt.Errorf("the token in %s was not sent because its audience is not exactly %s", r.assertionFile, r.issuer)
 	}
 	return credential, nil
 }
