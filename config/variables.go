@@ -54,7 +54,7 @@ func resolveVariables(doc *strictyaml.Document) variables {
 		resolve := func(at strictyaml.Position, name string) string { return v.lookup(at, name, placeholder) }
 		for _, literal := range m.ResolveEnv(keys[len(keys)-1], resolve) {
 			if name, problem := strictyaml.CheckUnexpanded(literal.Value); problem != "" {
-				remedy := "use `{env: " + name + "}` as the whole value, or write the value itself"
+				remedy := "use `{env: " + name + "}` as the whole value, or write the value directly in the file"
 				v.unexpanded = append(v.unexpanded, literal.At.Finding(finding.Warn, problem, remedy))
 			}
 		}
@@ -73,7 +73,7 @@ func (v *variables) lookup(at strictyaml.Position, name, placeholder string) str
 	if set {
 		state = " is empty"
 	}
-	remedy := "set the variable to the value for this setting"
+	remedy := "set the variable, or write the value directly in the file"
 	if strings.HasPrefix(name, "$") {
 		remedy = "write the name without $, as in `{env: " + strings.Trim(name, "${}") + "}`"
 	}

@@ -76,7 +76,7 @@ func runVault(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 func listenTLS(addr, certFile, keyFile string) (net.Listener, error) {
 	certificate, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {
-		return nil, fmt.Errorf("%w: -tls-address requires -tls-cert and -tls-key: %w", errUsage, err)
+		return nil, fmt.Errorf("%w: cannot load -tls-cert and -tls-key, which -tls-address requires: %w", errUsage, err)
 	}
 	listener, err := tls.Listen("tcp", addr, &tls.Config{
 		Certificates: []tls.Certificate{certificate},

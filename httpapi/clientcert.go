@@ -26,7 +26,7 @@ func forwardedThumbprint(c *call, trusted bool) (string, error) {
 	c.Header().Set("Vary", "*") // disable caching, since gateways cache by token alone
 	if !trusted {
 		return "", issuer.Reject(issuer.InvalidToken,
-			"the token is bound to a certificate, but this gateway does not check certificates; to enable the check, the operator must have the gateway set the Client-Cert header and add &certificate=header to the gateway's /v1/verify URL")
+			"the token is bound to a certificate, but this gateway does not check certificates; its operator must add &certificate=header to the gateway's /v1/verify URL and configure the gateway to set the Client-Cert header")
 	}
 	var der []byte
 	if values := c.request.Header[clientCertHeader]; len(values) == 1 {

@@ -96,7 +96,7 @@ func (s *Server) verifyCertificate(c *call, id string) (assertion.AuthResult, er
 	}
 	match, err := s.cfg.Clients.AuthenticateCertificate(id, c.certificate, now)
 	if errors.Is(err, clients.ErrAmbiguousCertificate) {
-		return assertion.AuthResult{}, issuer.Reject(invalidClient, "client authentication failed: %v; give each client that uses /v1 its own SAN", err)
+		return assertion.AuthResult{}, issuer.Reject(invalidClient, "client authentication failed: %v; /v1 endpoints identify the client by its certificate alone, so give each client its own SAN", err)
 	}
 	if err != nil {
 		return assertion.AuthResult{}, &issuer.Error{

@@ -63,7 +63,7 @@ func CheckServer(ctx context.Context, client redis.UniversalClient, c CheckConfi
 		found := checkNode(ctx, client, c, remedyForSentinel)
 		text, err := client.Info(ctx, "cluster").Result()
 		if err == nil && parseInfo(text)["cluster_enabled"] == "1" {
-			found.warn("this Redis server is a cluster node, so sessions on the other nodes are unavailable", "set redis.cluster: true")
+			found.warn("this Redis server is a cluster node but redis.cluster is not set, so sessions on the other nodes are unavailable", "set redis.cluster: true")
 		}
 		return found
 	}
@@ -208,7 +208,7 @@ func (f *findings) checkReplicas(info map[string]string, needed int) {
 	}
 	if connected < needed {
 		f.warn(fmt.Sprintf("Redis has %s but refresh.replicas_ack is %d, so every revocation fails with 503", grouped.Plural(connected, "connected replica", "connected replicas"), needed),
-			"run one more replica than refresh.replicas_ack requires, so that one can fail, or lower the setting")
+			"add Redis replicas or lower refresh.replicas_ack; keep one spare replica, so that revocations still work if a replica fails")
 	}
 }
 
@@ -232,7 +232,7 @@ func (f *findings) checkClock(ctx context.Context, client redis.Cmdable, c Check
 		direction, difference = "behind", behind
 	}
 	if difference > c.ClockSkew {
-		f.warn(fmt.Sprintf("the Redis clock is %s %s this host's, which exceeds clock_skew %s", difference.Round(time.Millisecond), direction, c.ClockSkew), "run NTP on both hosts")
+		f.warn(fmt.Sprintf("the Redis clock is %s %s this host's, which exceeds clock_skew (%s)", difference.Round(time.Millisecond), direction, c.ClockSkew), "run NTP on both hosts")
 	}
 }
 
@@ -322,7 +322,7 @@ func checkSentinel(ctx context.Context, address, master string, o *redis.Univers
 	if err := sentinel.GetMasterAddrByName(ctx, master).Err(); err != nil {
 		// Sentinel addresses are always configured, never discovered.
 		remedy := cmp.Or(certificateRemedy(err, nil, remedyForConfigured), "check redis.addresses, redis.master_name, redis.sentinel_username and redis.sentinel_password")
-		found.warn(fmt.Sprintf("cannot get the address of %s from the Sentinel: %v", master, err), remedy)
+		found.warn(fmt.Sprintf("cannot get the address of master %s from the Sentinel: %v", master, err), remedy)
 		return found
 	}
 	others, err := sentinel.Sentinels(ctx, master).Result()
