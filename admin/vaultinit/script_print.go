@@ -93,7 +93,7 @@ func (r *report) credentialCommands(id *Identity, owner secretid.Owner) {
 	}
 	roleIDFile, secretIDFile := id.credentialPaths()
 	role := id.Login.Role(id.Policy)
-	r.script(fmt.Sprintf("\n# Send these credentials for the %s to the team that runs Signet. The role_id belongs in %q. "+
+	r.script(fmt.Sprintf("\n# The next two commands print the credentials of the %s role. Send them to the team that runs Signet. The role_id belongs in %q. "+
 		"The wrapping_token is valid for three days and can be used only once. To unwrap it and write the SecretID to %q, run `%s`.\n"+
 		"vault read %s/role-id\n%s", id.Name, roleIDFile, secretIDFile, unwrap, role, SecretIDRequest(role, owner)))
 }

@@ -19,7 +19,7 @@ func (p *planner) checkSharing(ctx context.Context) error {
 	if !p.cfg.Fresh || !p.sharesKeys {
 		return nil
 	}
-	evidence := "Its issuer is unknown, because none of the SecretIDs visible to your token has an issuer in its metadata."
+	evidence := "Its issuer URL is unknown, because none of the SecretIDs visible to your token has an issuer in its metadata."
 	for _, id := range p.cfg.Identities() {
 		recorded, err := p.recordedIssuers(ctx, id)
 		if err != nil {
@@ -27,12 +27,12 @@ func (p *planner) checkSharing(ctx context.Context) error {
 		}
 		for _, info := range recorded {
 			if info.Issuer() != p.cfg.IssuerURL {
-				return fmt.Errorf("a deployment named %s already exists in Vault with the issuer %q, not %q (recorded in SecretID accessor %s of %s). "+
+				return fmt.Errorf("a deployment named %s already exists in Vault with the issuer %q, not %q (according to the metadata of the SecretID with accessor %s in role %s). "+
 					"To set up a separate service, rerun this command with --name NAME. "+
 					"To add a host to that deployment, run `signet init --for replica` on one of its hosts",
 					p.cfg.Name, info.Issuer(), p.cfg.IssuerURL, info.Accessor, id.Policy)
 			}
-			evidence = "It has the same issuer."
+			evidence = "It has the same issuer URL."
 		}
 	}
 	p.sharingWarning = fmt.Sprintf("Warning: a deployment named %s already exists in Vault. %s\n"+

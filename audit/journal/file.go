@@ -183,7 +183,7 @@ func (f *file) reopen() error {
 	written := f.written.Load()
 	if err := errors.Join(f.f.Sync(), f.f.Close()); err != nil {
 		f.failedUpTo = written
-		f.log("the last records in the renamed file may not be on disk", "error", err)
+		f.log("cannot sync or close the renamed issuance record file; its last records may not be on disk", "error", err)
 	}
 	f.f = next
 	f.synced = written // the new file has nothing to sync yet

@@ -23,9 +23,9 @@ func withDetail(err error, detail string) error {
 // exactly. If an issuer's URL is a near match (see [clients.IsSameIssuer]), the error's
 // Detail names that issuer.
 func (v *Verifier) unknownIssuerError(iss string) error {
-	err := reject("iss is neither a configured issuer nor a client with keys")
+	err := reject("iss is neither a configured issuer nor the ID of a client that has public keys")
 	if similar := v.cfg.Clients.Issuers(iss); len(similar) > 0 {
-		return withDetail(err, "issuer "+similar[0].Name+" is configured as "+logsafe.Quote(similar[0].URL)+", but must match exactly")
+		return withDetail(err, "issuer "+similar[0].Name+" is configured as "+logsafe.Quote(similar[0].URL)+", and iss must match that exactly")
 	}
 	return err
 }

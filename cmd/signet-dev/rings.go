@@ -61,7 +61,7 @@ func parseRings(text string) (rings []ring, err error) {
 		name, algorithm, _ := strings.Cut(strings.TrimSpace(item), "=")
 		r := ring{name: name, algorithm: signer.Algorithm(algorithm)}
 		if !transitname.ValidKey(name) || r.keyType() == "" {
-			return nil, fmt.Errorf("%s=%s: %q is not NAME=ALGORITHM: for example, %[1]s=signet-es256=ES256,signet-rs256=RS256",
+			return nil, fmt.Errorf("%s=%s: %q is not NAME=ALGORITHM with a valid ring name and a supported algorithm: for example, %[1]s=signet-es256=ES256,signet-rs256=RS256",
 				ringsVariable.name, text, item)
 		}
 		rings = append(rings, r)

@@ -54,7 +54,7 @@ type comparisonOptions struct {
 // between commands.
 func (o *comparisonOptions) addFlags(flags *pflag.FlagSet) {
 	o.auditSources.addFlags(flags)
-	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "path of the audit device that wrote the log")
+	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "path of the audit device that wrote the log, as shown by \"vault audit list\"")
 	flags.StringVar(&o.accept, "accept", "", "file that lists the IDs of approved findings")
 	flags.StringArrayVar(&o.roles, "role", nil, "custom Vault role that Signet uses; not needed for roles that are in the configuration or were created by \"signet vault init\" (repeatable)")
 	flags.StringArrayVar(&o.seenLogs, "seen", nil, "log of the tokens that an API or gateway accepted, or of their jti and kid values (repeatable)")
@@ -118,11 +118,14 @@ Memory use does not depend on the size of the files, except that --seen needs 16
 issued token. Files that are not in chronological order are sorted using temporary files.
 
 Comparing signatures does not require access to Vault. However, Vault's log contains only
-hashes of the data written to policies, roles and mounts. A hashed log also hides the
-record digest that each canary carries. To check these values, the command calls
-sys/audit-hash with your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs only
-the signet-auditor policy. If VAULT_ADDR is set, it overrides the configured address. Each
-audit device has its own salt, so --audit-device must name the device that wrote the log.
+HMACs of the data written to policies, roles and mounts. In addition, each canary (a
+replica's test signature) sends Vault the hash of the preceding issuance record so that
+altered records can be detected, and Vault may log only an HMAC of that hash.
+
+To check these HMACs, the command calls sys/audit-hash with your own Vault token
+(VAULT_TOKEN or ~/.vault-token), which needs only the signet-auditor policy. If VAULT_ADDR
+is set, it overrides the configured address. Each audit device has its own salt, so
+--audit-device must name the device that wrote the log.
 
 To approve an expected finding, add its ID to the --accept file. Put each ID on its own
 line, followed by a comma, semicolon, tab or # and then the reason. A CSV file saved from
@@ -144,7 +147,7 @@ what is missing.`,
 	o.addFlags(flags)
 	flags.StringVar(&o.since, "since", "", "ignore activity before this time: "+timeHelp)
 	flags.StringVar(&o.until, "until", "", "ignore activity after this time: "+timeHelp)
-	flags.DurationVar(&o.margin, "margin", 10*time.Second, "tolerance for clock skew and for the delay between a record and its request")
+	flags.DurationVar(&o.margin, "margin", 10*time.Second, "tolerance for clock skew and for the delay between an issuance record and its Vault request")
 	flags.StringVar(&o.tempDir, "temp-dir", "", "directory for sorting out-of-order files; if set, piped input is also copied there (default: the system's temporary directory)")
 	flags.BoolVar(&o.all, "all", false, "show all timeline rows and list every finding with its IDs")
 	format.AddFlags(cmd)
@@ -333,4 +336,4 @@ func verdictError(verdict reconcile.Verdict) error {
 	return nil
 }
 
-var errInconclusive = errors.New("inconclusive: some of the activity in Vault's audit log could not be evaluated")
+var errInconclusive = errors.New("inconclusive: some of the input is missing or could not be evaluated")
