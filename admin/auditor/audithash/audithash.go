@@ -90,9 +90,9 @@ func explain(device string, err error) error {
 	vaultErr, ok := errors.AsType[*vaultapi.Error](err)
 	switch {
 	case errors.Is(err, vaultapi.ErrPermissionDenied):
-		return fmt.Errorf("hashing with audit device %q: the token lacks the update capability on sys/audit-hash/%s; use a token with the policy signet-auditor, or NAME-auditor if signet.yaml sets `name` (`signet vault init` creates this policy, and must be run again to cover a device other than \"file\"); if vault.namespace is set, the token must come from the root namespace, because audit devices exist only there: %w", device, device, err)
+		return fmt.Errorf("hashing with audit device %q: the token lacks the update capability on sys/audit-hash/%s; use a token with the policy signet-auditor (NAME-auditor if signet.yaml sets `name`), created in the root namespace even if vault.namespace is set; if the policy is missing or covers only the device \"file\", run `signet vault init`: %w", device, device, err)
 	case ok && strings.Contains(strings.Join(vaultErr.Messages, " "), "unknown audit backend"):
-		return fmt.Errorf("vault has no audit device %q; specify the device that wrote this log (see `vault audit list`): %w", device, err)
+		return fmt.Errorf("vault has no audit device %q; set --audit-device to the device that wrote this log (see `vault audit list`): %w", device, err)
 	}
 	return fmt.Errorf("hashing with audit device %q: %w", device, err)
 }

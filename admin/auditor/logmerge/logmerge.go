@@ -201,7 +201,7 @@ func (c *Coverage) Missing(period logscan.Span, slack time.Duration) (messages [
 		covered logscan.Span
 	}{
 		{name: "Vault's audit log", covered: c.Log},
-		{name: "the issuance log", covered: c.Records},
+		{name: "the log of issuance records", covered: c.Records},
 	} {
 		if log.covered.From.IsZero() {
 			continue

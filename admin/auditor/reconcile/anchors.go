@@ -52,7 +52,7 @@ func (a *anchors) compare(r *signRequest, rep *replica, canary *anchor, referenc
 	if canary.item >= len(references) || references[canary.item] == want {
 		return
 	}
-	f := newSignatureFinding(r, canary.item, BrokenAnchor, "this canary's reference in the audit log is not the hash of the preceding record, so earlier records were altered and the hash chain was recomputed")
+	f := newSignatureFinding(r, canary.item, BrokenAnchor, "the hash that this canary (test signature) left in Vault's audit log is not the hash of the preceding record, so earlier records were altered and the hash chain was recomputed")
 	f.Record = canary.location.String()
 	f.Replica = rep.name
 	f.Seq = canary.seq

@@ -20,9 +20,9 @@ func (rs *replicas) evaluateChains() {
 			if explainsNothing || !slices.ContainsFunc(rep.chains, encloses) {
 				continue
 			}
-			verb := "claims signatures"
+			verb := "claimed signatures"
 			if c.intents == 0 {
-				verb = "explains requests or tokens"
+				verb = "accounted for requests or tokens"
 			}
 			rs.findings.add(&Finding{
 				Kind: BrokenChain, Time: c.explained.From, Last: c.explained.To, Count: c.intents, Record: c.location.String(), Replica: rep.name, Seq: c.seq,

@@ -46,7 +46,7 @@ func (ids *identities) evaluateTokens(e *vaultlog.Entry, path string) {
 	}
 }
 
-const foreignIdentity = "a token with Signet's permissions was created without using Signet's roles"
+const foreignIdentity = "a Vault token with Signet's permissions was obtained without using Signet's roles"
 
 // evaluateHolder reports a finding that covers n signatures or requests, unless the Vault
 // token in e belongs to one of Signet's identities.
@@ -70,5 +70,5 @@ func (ids *identities) finish() {
 		}
 	}
 	slices.Sort(unexpectedLogins)
-	ids.notes.addList("Signet's role was used from an address with no known replica; the cause may be `signet vault check`, a replica whose records are missing, or a stolen SecretID: %s", unexpectedLogins)
+	ids.notes.addList("Signet's Vault role was used from an address with no known replica: %s; the cause may be `signet vault check`, a replica whose records are missing, or a stolen SecretID", unexpectedLogins)
 }

@@ -47,9 +47,9 @@ var systemRules = []systemRule{
 	{path: "sys/raw", operations: []string{"read"}, risk: risk{Export, "Vault's raw storage was read, which exposes every key in plaintext", true}},
 	{path: "sys/raw", risk: risk{Restore, "Vault's raw storage was written, which bypasses all checks", true}},
 	{path: "sys/storage/raft/snapshot-auto", operations: readOperations}, // reads only the schedule
-	{path: "sys/storage/raft/snapshot-auto", note: "changed the destination of Vault's storage snapshots (which contain the encrypted keys)"},
+	{path: "sys/storage/raft/snapshot-auto", note: "reconfigured Vault's automated storage snapshots (which contain the encrypted keys)"},
 	{path: "sys/storage/raft/snapshot", operations: readOperations, note: "saved a snapshot of Vault's storage (which contains the encrypted keys)"},
-	{path: "sys/storage/raft/snapshot", risk: risk{Restore, "Vault was rolled back to a snapshot, including its keys and revoked tokens", true}},
+	{path: "sys/storage/raft/snapshot", risk: risk{Restore, "Vault was rolled back to a snapshot, which can bring back old key versions and revoked Vault tokens", true}},
 	{path: "sys/storage/raft/bootstrap/answer", note: "added a node to the Vault cluster (which receives a copy of its storage)"},
 	{path: "sys/replication/", note: "changed Vault's replication (which copies the keys to other clusters)"},
 	{path: "sys/audit/", operations: []string{"delete"}, risk: risk{AuditDeviceChanged, "an audit device was disabled; signatures are not logged while no device is enabled", true}},

@@ -86,7 +86,7 @@ func signatureCard(c *report.Comparison) htmlpage.Card {
 	card.Details = []string{grouped.Plural(c.IntentRecords, "issuance record", "issuance records") + ", for tokens and test signatures"}
 	if c.Unrecorded > 0 {
 		card.Class = "bad"
-		card.Details = append(card.Details, grouped.Plural(c.Unrecorded, "signature", "signatures")+" without an issuance record")
+		card.Details = append(card.Details, grouped.Plural(c.Unrecorded, "signature", "signatures")+" without a matching issuance record")
 	} else if c.IntentRecords > c.Signatures {
 		card.Details = append(card.Details, "records outnumber signatures because failed attempts are also recorded")
 	}
@@ -121,7 +121,7 @@ func exposureCard(r *report.Report) htmlpage.Card {
 	case r.Comparison.Findings[reconcile.UnknownToken] > 0:
 		card.Value, card.Class, card.Details = "POSSIBLY", "bad", []string{"an API accepted a token that Signet did not issue"}
 	case len(unknown) > 0 || len(r.Keys.Origins) == 0:
-		card.Value, card.Class, card.Details = "unknown", "warn", []string{"neither Vault nor its audit log shows what state some of the keys were in at the end of the period"}
+		card.Value, card.Class, card.Details = "unknown", "warn", []string{"the state of some keys at the end of the period could not be determined from Vault or its audit log"}
 	case len(planned) > 0:
 		card.Value, card.Details = "planned import only", []string{"imported: " + strings.Join(planned, ", ")}
 	default:

@@ -175,7 +175,7 @@ func findingSection(c *report.Comparison) htmlpage.Section {
 	}
 	return htmlpage.Section{
 		ID: "findings", Title: "Findings", Wide: true, Tables: []htmlpage.Table{timeline, advice},
-		Lead: "This section lists Vault requests and tokens that have no matching issuance record, and records that have no matching request. With --format json, the report lists the first 500 findings individually, along with the IDs that you can use with --accept.",
+		Lead: "This section lists Vault requests and tokens that have no matching issuance record, records that have no matching request, unexpected changes in Vault, and other problems in the logs. With --format json, the report lists the first 500 findings individually, along with the IDs that you can use with --accept.",
 	}
 }
 
@@ -195,7 +195,7 @@ func exportTable(k *report.Keys) htmlpage.Table {
 
 func changeSection(r *report.Report) htmlpage.Section {
 	s := htmlpage.Section{ID: "changes", Title: "Key rotations and other changes", Lead: "Vault's audit log records the identity behind each change. " +
-		"The keeper and operators create new versions, then deactivate old ones (min encryption raised), retire them (min decryption raised) and delete them (trimmed). " +
+		"Operators and the keeper (the Signet component that rotates keys) create new key versions, then deactivate old ones (min encryption raised), retire them (min decryption raised) and delete them (trimmed). " +
 		"If a version is retired before its tokens have expired, those tokens become invalid, and the change is marked as an emergency."}
 	if r.Coverage.VaultLog == nil {
 		s.Lead = "Vault's audit log was not read, so key changes cannot be attributed. Provide it with --vault-log."
@@ -266,7 +266,7 @@ func coverageTable(c *report.Coverage) htmlpage.Table {
 		t.Rows = append(t.Rows, newRow(untrustedField(r.Name, 80), r.From, r.To, r.Records, r.FirstSeq, r.Starts, r.Stops, r.Torn, breaks))
 	}
 	if v := c.VaultLog; v != nil {
-		t.Note += fmt.Sprintf(" Vault's audit log was read from %s to %s.", htmlpage.Timestamp(v.From), htmlpage.Timestamp(v.To))
+		t.Note += fmt.Sprintf(" Vault's audit log covers %s to %s.", htmlpage.Timestamp(v.From), htmlpage.Timestamp(v.To))
 	}
 	return t
 }
