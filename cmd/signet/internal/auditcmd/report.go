@@ -50,12 +50,13 @@ stdin. To read several files, repeat the flag or use a quoted glob pattern, such
 'records-*.jsonl.gz'.
 
 Figures are aggregated by hour if the report covers up to three days, by day if it covers
-up to 92 days, and by week otherwise. Use --period to override this. Only issued tokens
-are counted.
+up to 92 days, and by week otherwise. Use --period to override this. Token counts include
+only tokens whose recorded outcome is "issued".
 
-Key ages are read from Vault (VAULT_ADDR) if your own token (VAULT_TOKEN or
-~/.vault-token) can read the keys, which requires only the signet-auditor policy.
-Otherwise, they are taken from Vault's audit log. The report states which source was used.
+Key ages are read from Vault if your own token (VAULT_TOKEN or ~/.vault-token) can read
+the keys, which requires only the signet-auditor policy. Otherwise, the ages are taken from
+Vault's audit log. The report states which source was used. If VAULT_ADDR is set, it
+overrides the configured address.
 
 The html format produces a single file with no scripts or network dependencies, and
 requires --out. The json format contains all of the data. The csv format is a single table
@@ -63,7 +64,8 @@ with the columns period, dimension, value and count.
 
 If Vault's log is unhashed, the command also checks that every signature has an issuance
 record, as "signet audit reconcile" does. A hashed log is reconciled only if you pass
---reconcile or --seen. Without those flags, the report first shows how to run the check.
+--reconcile or --seen. Without those flags, a notice at the top of the report gives the
+command that reconciles the logs.
 
 The exit code is 3 if the record chain is broken, and 1 if no records fall between --since
 and --until. If the logs were reconciled, the exit code is also 3 if there are findings,
@@ -98,7 +100,7 @@ func reportError(r *report.Report) error {
 		return fmt.Errorf("%w: Vault's audit log shows %s without a matching issuance record; run `signet audit reconcile` for details", cli.ErrFound, cli.Plural(n, "signature"))
 	}
 	if r.Summary.Chain == report.ChainNone {
-		return errors.New("no records fall between --since and --until: pass the files that cover this period")
+		return errors.New("the issuance records do not cover any part of the reporting period: check --since and --until, or pass the files for that period with --records")
 	}
 	return verdictError(reconcile.Verdict(r.Comparison.Verdict))
 }

@@ -81,7 +81,7 @@ func (o *reportOptions) compare(cmd *cobra.Command, reconcileCfg *reconcile.Conf
 	}
 	c := report.Comparison{Verdict: report.NotCompared, Reason: err.Error()}
 	if errors.Is(err, reconcile.ErrHashed) {
-		c.Reason = "Vault's log is hashed; use --reconcile to compare it"
+		c.Reason = "Vault's log is hashed; use --reconcile to compare it with the issuance records"
 		c.Command = o.command + " --reconcile"
 	}
 	return c, nil

@@ -51,8 +51,8 @@ that contains tokens, such as an email, an HTTP header or a Signet response. The
 traces every token in the input and never prints the tokens themselves.
 
 A token is looked up by its signing input, and can be traced even after it has expired. A
-jti is looked up by the reference that Signet sends with each signing request, or through
-the token's issuance record. If a jti starts with a dash, put "--" before it.
+jti is looked up in the "reference" field of Signet's signing requests, or through the
+token's issuance record. If a jti starts with a dash, put "--" before it.
 
 Logs and records can be plain or gzipped, and can be given in any order. To read several
 files, repeat the flag or use a quoted glob pattern. Use "--vault-log -" to read the log
@@ -67,8 +67,8 @@ VAULT_ADDR is set, it overrides the configured address.
 
 The token's signature is verified with the keys from --jwks, or with the keys in Vault if
 your Vault token can read them. If the signature cannot be checked, the output says so. If
-the token is not in the log, the output lists any earlier key exports and disabled audit
-devices.
+the token is not in the log, the output lists earlier events that could explain why: key
+exports and disabled audit devices.
 
 The exit code is 0 if the log contains a signature for the token, and 1 if it does not.
 It is 3 if the token is suspicious for any of these reasons:
@@ -94,7 +94,7 @@ It is 3 if the token is suspicious for any of these reasons:
 	}
 	flags := cmd.Flags()
 	o.addFlags(flags)
-	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "path of the audit device that wrote the log")
+	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "audit device that wrote the log, as shown in the Path column of \"vault audit list\"")
 	flags.StringVar(&o.jwks, "jwks", "", "file with the keys for verifying the token's signature: a JWKS, PEM, or the saved output of \"signet keys revoke\" (default: the configured keys in Vault)")
 	o.format.AddFlags(cmd)
 	return cmd
@@ -326,7 +326,7 @@ func (o *traceOptions) loadConfig(cmd *cobra.Command) (*config.Config, error) {
 	}
 	installed := o.configPath == cli.InstalledConfig
 	if errors.Is(err, fs.ErrNotExist) || installed && errors.Is(err, fs.ErrPermission) {
-		cmd.PrintErrf("note: no %s found; assuming that the transit mount is named %s, and using VAULT_ADDR if Vault must be contacted\n", cli.LocalConfig, config.DefaultTransitMount)
+		cmd.PrintErrf("note: no readable %s found; assuming that the transit mount is named %s, and using VAULT_ADDR if Vault must be contacted\n", cli.LocalConfig, config.DefaultTransitMount)
 		return &config.Config{Vault: config.Vault{TransitMount: config.DefaultTransitMount}}, nil
 	}
 	if err == nil && installed {

@@ -46,7 +46,7 @@ func writeTrace(t cli.Table, r *trace.Report) {
 func describeCheck(c *trace.Check) string {
 	result := map[trace.CheckResult]string{
 		trace.SignatureValid:      "Its signature is valid, ",
-		trace.SignatureInvalid:    "Its signature is NOT VALID, ",
+		trace.SignatureInvalid:    "Its signature is NOT VALID: ",
 		trace.SignatureNotChecked: "Its signature was not checked: ",
 	}[c.Result]
 	return result + c.Detail
@@ -93,7 +93,7 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 		}
 		return "NOT GENUINE: the token's signature is not valid, although Vault " + action + " its header and claims", nil
 	case trace.PossiblySigned:
-		return "POSSIBLY SIGNED: Vault received a request to sign " + subject + ", but its log has no response" + revocation, nil
+		return "POSSIBLY SIGNED: Vault received a request to sign " + subject + ", but did not log a response" + revocation, nil
 	case trace.AnotherToken:
 		return "NOT SIGNED: Vault signed a different token with this jti", nil
 	case trace.NotFound:
@@ -206,7 +206,7 @@ func writeSignature(t cli.Table, s *trace.Signature) {
 	t.Row("  item", fmt.Sprintf("%d of %d in the request", s.Item, s.Items))
 	t.Row("  found by", s.FoundBy)
 	if s.OutsideReason != "" {
-		t.Row("  not for Signet", s.OutsideReason)
+		t.Row("  outside Signet", s.OutsideReason)
 	}
 	t.Row()
 }

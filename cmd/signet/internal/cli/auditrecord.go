@@ -36,7 +36,7 @@ func WriteAuditRecord(cmd *cobra.Command, a config.Audit, r audit.Record, cmdErr
 		r.Reason = cmdErr.Error()
 	}
 	if a.File == "" {
-		printRecord(cmd, a, r, "audit.file is not set")
+		printRecord(cmd, a, r, "not saved, because audit.file is not set")
 		return
 	}
 	if err := saveRecords(cmd, a, r); err != nil {

@@ -56,7 +56,7 @@ func (l *OperatorLogin) AddressOverridden() bool {
 // WarnIfOverridden prints a note if the Vault address differs from the configured one.
 func (l *OperatorLogin) WarnIfOverridden() {
 	if l.AddressOverridden() {
-		l.Cmd.PrintErrf("note: using your Vault token at %s (VAULT_ADDR) instead of the configured %s\n", l.Vault.Address, l.Config.Vault.Address)
+		l.Cmd.PrintErrf("note: sending your Vault token to %s (VAULT_ADDR) instead of the configured %s\n", l.Vault.Address, l.Config.Vault.Address)
 	}
 }
 
@@ -124,7 +124,7 @@ func (l *OperatorLogin) Hint(err error) error {
 	if l.Config.Name == deployment.Default {
 		return fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl", err)
 	}
-	return fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl; adapt the names in that file to this deployment with sed s/%s-/%s-/g", err, deployment.Default, l.Config.Name)
+	return fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl; adapt the names in that file to this deployment with `sed s/%s-/%s-/g`", err, deployment.Default, l.Config.Name)
 }
 
 // Record adds the token's display name to r and passes r to [WriteAuditRecord]. It looks up
@@ -183,4 +183,4 @@ func OperatorToken() (token, source string, err error) {
 
 // ErrNoOperatorToken is returned when the operator has no Vault token.
 var ErrNoOperatorToken = errors.New("no Vault token: set VAULT_TOKEN or run `vault login`, which writes ~/.vault-token; " +
-	"an operator's token is required because Signet's own credentials cannot create keys or policies")
+	"this command needs your own token and cannot use Signet's credentials instead")

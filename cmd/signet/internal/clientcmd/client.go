@@ -83,8 +83,8 @@ To rotate an existing client's secret, use "signet client secret".`,
 	flags := cmd.Flags()
 	flags.StringVar(&file, "file", "", "clients file to add the entry to")
 	flags.StringVar(&entry.ID, "id", "", "client ID (required)")
-	flags.StringArrayVar(&entry.Assertions, "assertion", nil, "workload JWTs that authenticate the client instead of a secret, such as '{issuer: ci, subject: deploy}' (repeatable)")
-	flags.StringArrayVar(&entry.Certificates, "certificate", nil, "certificates that authenticate the client instead of a secret, such as '{ca_cert: ca.pem, dns: orders.example.com}' (repeatable)")
+	flags.StringArrayVar(&entry.Assertions, "assertion", nil, "rule matching the workload JWTs that authenticate the client instead of a secret, such as '{issuer: ci, subject: deploy}' (repeatable)")
+	flags.StringArrayVar(&entry.Certificates, "certificate", nil, "rule matching the certificates that authenticate the client instead of a secret, such as '{ca_cert: ca.pem, dns: orders.example.com}' (repeatable)")
 	flags.BoolVar(&entry.CertificateBound, "certificate-bound", false, "bind the client's tokens to its certificate")
 	flags.StringArrayVar(&entry.Grants, "grant", nil, fmt.Sprintf("allowed grant, one of %s (repeatable)", clients.GrantNames()))
 	cli.Complete(cmd, "grant", clients.GrantNames()...)
@@ -94,14 +94,14 @@ To rotate an existing client's secret, use "signet client secret".`,
 	flags.StringArrayVar(&entry.Claims, "claim", nil, "custom claim the client may set (repeatable)")
 	flags.StringArrayVar(&entry.Exchanges, "exchange", nil, "audience that identifies the client itself, allowing it to exchange tokens issued for that audience (repeatable)")
 	flags.StringArrayVar(&entry.JWTs, "jwt", nil, "JWT profile that the client may request, as defined under jwts in signet.yaml (repeatable)")
-	flags.StringArrayVar(&entry.Users, "users", nil, "federated users whose tokens the client may exchange, such as '{issuer: okta, audience: 0oa1}' (repeatable)")
-	flags.StringVar(&entry.OwnClaims, "own-claims", "", "claims added to the client's own tokens, such as '{tenant: acme}'")
+	flags.StringArrayVar(&entry.Users, "users", nil, "rule matching the federated users whose tokens the client may exchange, such as '{issuer: okta, audience: 0oa1}' (repeatable)")
+	flags.StringVar(&entry.OwnClaims, "own-claims", "", "custom claims added to the client's own tokens (client_credentials grant), such as '{tenant: acme}'")
 	flags.DurationVar(&entry.TTL, "ttl", time.Duration(0), "token lifetime, such as 5m (default: tokens.ttl)")
 	flags.DurationVar(&entry.Absolute, "absolute", time.Duration(0), "maximum session lifetime, such as 8h (default: refresh.absolute, or 12h with --users)")
 	flags.StringVar(&entry.Ring, "ring", "", "key ring that signs the client's tokens (default: the first ring)")
 	flags.StringVar(&entry.Type, "typ", "", "typ header of the client's tokens; use JWT for verifiers that reject at+jwt (default at+jwt)")
 	flags.BoolVar(&entry.DPoP, "dpop", false, "bind the client's tokens to the sender's key with DPoP")
-	flags.StringArrayVar(&entry.DPoPURLs, "dpop-url", nil, "with --dpop, a URL at which browsers call the client, such as https://login.example.com/refresh (repeatable)")
+	flags.StringArrayVar(&entry.DPoPURLs, "dpop-url", nil, "with --dpop, a URL of the client to which browsers send DPoP proofs, such as https://login.example.com/refresh (repeatable)")
 	flags.StringVar(&entry.Sessions, "sessions", "", "sessions the client may list and revoke: none, own or all (default none)")
 	cli.Complete(cmd, "sessions", string(clients.SessionsNone), string(clients.SessionsOwn), string(clients.SessionsAll))
 	flags.BoolVar(&entry.Introspect, "introspect", false, "allow the client to introspect tokens for its audiences")
@@ -133,7 +133,7 @@ func createClient(cmd *cobra.Command, entry clients.Entry, file string, format c
 				return "", err
 			}
 			if otherFile != "" {
-				cmd.PrintErrf("note: %s also defines client %s; replicas will reject the duplicate if clients.file points to this directory\n", otherFile, entry.ID)
+				cmd.PrintErrf("note: %s also defines client %s; replicas will reject the duplicate if clients.file points to the directory that holds both files\n", otherFile, entry.ID)
 			}
 			text, err = entry.AddTo(path, text)
 			if err != nil {
@@ -246,7 +246,7 @@ func lintEntry(e clients.Entry) (notes []string) {
 		notes = append(notes, "without --grant, --introspect, --sessions or --jwt, the client can only revoke tokens")
 	}
 	if slices.Contains(e.Grants, string(clients.GrantIssue)) && len(e.Subjects) == 0 {
-		notes = append(notes, "without --subject, the client cannot issue tokens for any subject")
+		notes = append(notes, "without --subject, the client cannot use the issue grant for subjects of its own choosing")
 	}
 	if len(e.Audiences) == 0 && (len(e.Grants) > 0 || e.Introspect) {
 		notes = append(notes, "without --audience, the client cannot obtain tokens or introspect other clients' tokens")

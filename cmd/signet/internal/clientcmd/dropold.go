@@ -148,7 +148,7 @@ func (r *secretRemoval) readUses(ctx context.Context, hashes []string) *secretUs
 		client.Credentials = append(client.Credentials, listedCredential{Credential: clients.Credential{Name: clients.SecretName(hash)}})
 	}
 	list := clientList{Clients: []listedClient{client}}
-	err := errors.New("could not find a signet.yaml that refers to this clients file; run `signet client list --config FILE` to see usage")
+	err := errors.New("could not find a signet.yaml that refers to this clients file; run `signet client list --config FILE` to see when each secret was last used")
 	if cfg := findConfigFor(r.file); cfg != nil {
 		// Wait for replicas to report recent uses. Otherwise, a secret that was just used
 		// could appear unused.

@@ -131,9 +131,9 @@ func (l *clientList) usageCaveat(err error) string {
 	case err != nil:
 		return fmt.Sprintf("warning: usage data is unavailable: %v", err)
 	case l.UsesSince.IsZero():
-		return "warning: usage data is unavailable: no replica running 0.7.0 or later has used this Redis instance"
+		return "warning: usage data is unavailable: no replica running Signet 0.7.0 or later has used this Redis instance"
 	}
-	return "note: usage has been tracked since " + cli.UTC(l.UsesSince) + " UTC; the data lags by up to a minute and excludes replicas older than 0.7.0"
+	return "note: usage has been tracked since " + cli.UTC(l.UsesSince) + " UTC; the data lags by up to a minute and excludes replicas older than Signet 0.7.0"
 }
 
 func (l *clientList) fillTable(t cli.Table) {

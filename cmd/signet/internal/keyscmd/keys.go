@@ -40,10 +40,10 @@ these flags is required if stdin is not a terminal. If a keeper or another opera
 changes the ring and makes the plan out of date, the command stops. You can then run it
 again.
 
-Redis stores the usage counters, the times at which minimum versions were raised, and
-the replicas' largest max_ttl. If Redis is unavailable, "list" shows - for these values,
-"retire" and "trim" require --force, and "revoke" always creates a new version, because
-it cannot tell whether an already published version has also been revoked.
+Redis stores the usage counters, the times at which versions stopped signing or were
+retired, and the replicas' largest max_ttl. If Redis is unavailable, "list" shows "-" for
+these values, "retire" and "trim" require --force, and "revoke" always creates a new
+version, because it cannot tell whether an already published version has also been revoked.
 
 Plans, tables and public keys go to stdout. Notes and a log of every write go to stderr.
 Exit codes: 0 success or nothing to do, 1 failed or rejected, 2 usage error.`,
@@ -120,8 +120,8 @@ func openSession(cmd *cobra.Command, configPath string, otherSites ...string) (*
 		vault = noVault{keyadmin.ErrNoToken} // the caller reports vaultErr, which explains the fix
 	}
 	if k.login.AddressOverridden() {
-		k.note("using the Vault at %s (VAULT_ADDR) instead of the configured %s, so that Vault's state will not be recorded in Redis and the timestamps in Redis will be ignored; "+
-			"if both addresses refer to the same Vault, use the configured one", k.login.Vault.Address, cfg.Vault.Address)
+		k.note("using the Vault at %s (VAULT_ADDR) instead of the configured %s; the key timestamps in Redis describe the configured Vault, so they will not be read or updated; "+
+			"if both addresses refer to the same Vault, unset VAULT_ADDR", k.login.Vault.Address, cfg.Vault.Address)
 	}
 	logger := cli.NewLogger(cmd.ErrOrStderr(), slog.LevelInfo)
 	client, err := connect.Redis(cfg.Redis, logger)
@@ -214,7 +214,7 @@ func (o *keysOptions) runChange(cmd *cobra.Command, makePlan planFunc) error {
 			k.note("this plan requires --force%s", retryHint(plan))
 			return nil
 		}
-		return fmt.Errorf("%w: no changes were made%s; use --force to override", keyadmin.ErrRejected, retryHint(plan))
+		return fmt.Errorf("%w: the plan failed a safety check, so no changes were made%s; use --force to override the check", keyadmin.ErrRejected, retryHint(plan))
 	}
 	if len(plan.Steps) == 0 {
 		k.cmd.Println("Nothing to do.")
@@ -256,7 +256,7 @@ func retryHint(p *keyadmin.Plan) string {
 	if p.RetryAt.IsZero() {
 		return ""
 	}
-	return "; run the command again after " + cli.UTC(p.RetryAt) + " UTC"
+	return "; to proceed safely, run the command again after " + cli.UTC(p.RetryAt) + " UTC"
 }
 
 func (k *keysSession) printPlan(p *keyadmin.Plan) {

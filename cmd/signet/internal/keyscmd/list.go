@@ -38,9 +38,9 @@ Columns for revoked kids:
 
 Markers:
 
-  ~                  a planned time that depends on a future step
-  !                  the version is overdue for rotation but is signing or will sign
-  !!                 the version is more than two years old
+  ~                  an estimate that depends on a future step, such as a rotation
+  !                  a current or future signing version is overdue for rotation
+  !!                 a current or future signing version is more than two years old
   -                  unknown or not applicable; -o json gives the reason
 
 Times are in UTC, according to Vault's clock. The counters and some times come from Redis.
@@ -112,15 +112,13 @@ func (k *keysSession) addRevokedRows(t cli.Table, l *keyadmin.Listing) {
 	}
 }
 
-// vaultStatus describes whether Vault still has a revoked version. In the result, "STILL
-// LISTED" means that the version appears in Vault's listing of the ring. It does not refer
-// to the revocation list.
+// vaultStatus describes whether Vault still has a revoked version.
 func (k *keysSession) vaultStatus(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
 	switch {
 	case r.ListedBy != "":
-		return "STILL LISTED by " + r.ListedBy + ": " + k.commandLine("revoke --kid "+r.KID)
+		return "STILL IN RING " + r.ListedBy + "; run: " + k.commandLine("revoke --kid "+r.KID)
 	case r.Untrimmed:
-		return "NOT DELETED: " + k.commandLine(fmt.Sprintf("revoke --ring %s --version %d", r.Ring, r.Version))
+		return "NOT DELETED; run: " + k.commandLine(fmt.Sprintf("revoke --ring %s --version %d", r.Ring, r.Version))
 	case l.Complete: // every ring was read
 		return "gone"
 	}

@@ -44,7 +44,7 @@ algorithm are included too.`,
 	flags.StringVar(&o.out, "out", "", "output directory (required)")
 	flags.StringVar(&o.ring, "ring", "", "include only keys with this ring's algorithm (default: all keys)")
 	flags.StringVar(&o.config, "config", cli.LocalConfig, "with --ring, the "+cli.ConfigHelp)
-	flags.StringVar(&o.caCert, "ca-cert", "", "PEM file of CAs to trust for Signet (default: the system roots)")
+	flags.StringVar(&o.caCert, "ca-cert", "", "PEM file of CAs for verifying the replica's TLS certificate (default: the system roots)")
 	cli.RequireFlags(cmd, "from", "out")
 	return cmd
 }
@@ -54,14 +54,14 @@ type publishOptions struct{ from, out, ring, config, caCert string }
 
 func (o *publishOptions) run(cmd *cobra.Command) error {
 	if !clients.IsSecureURL(o.from) || strings.Contains(o.from, "?") {
-		return cli.Usagef("--from must be an https URL, such as https://signet.internal, because an attacker who replaced a key in transit could forge tokens")
+		return cli.Usagef("--from must be an https URL with no credentials, query or fragment, such as https://signet.internal; without TLS, an attacker on the network could add their own key to the JWKS and forge tokens")
 	}
 	if o.out == "" { // an empty path would resolve to the root directory
-		return cli.Usagef("--out is empty: specify a directory, such as public")
+		return cli.Usagef("--out is empty: specify a directory, such as ./public")
 	}
 	issuer, served, err := o.fetch(cmd.Context())
 	if err != nil {
-		return fmt.Errorf("cannot fetch the issuer's documents from %s; nothing was written: %w", o.from, err)
+		return fmt.Errorf("cannot fetch the discovery document and JWKS from %s; nothing was written: %w", o.from, err)
 	}
 	keys, err := o.selectKeys(served)
 	if err != nil {

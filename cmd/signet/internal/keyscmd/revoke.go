@@ -33,8 +33,8 @@ func newRevokeCommand() *cobra.Command {
 		Long: `Revoke a key immediately. The command takes these steps in order:
 
   1. Rotate the ring, if no other version can sign.
-  2. Add the kid to the revocation list, which replicas enforce regardless of Vault.
-  3. Raise both minimum versions above the compromised version.
+  2. Add the kid to the revocation list in Redis. Replicas enforce it regardless of Vault.
+  3. Raise min_encryption_version and min_decryption_version above the compromised version.
   4. Trim the version, retrying until Vault confirms that it is gone.
 
 Raising the minimums also revokes all older versions; the plan lists them.
@@ -44,9 +44,10 @@ unable to issue tokens. The command exits with code 1 and names the required pol
 --force to revoke the key anyway, or --dry-run to list the permissions your token lacks.
 
 If Redis is unavailable, the command still completes the steps in Vault and exits with
-code 1. If Vault is unavailable, use --kid, which works without Vault. The kid is added to
-the revocation list after 5 seconds, and the ring then cannot issue tokens until it has a
-new version.
+code 1. If Vault is unavailable, use --kid, which adds the kid to the revocation list
+without Vault. If step 1 takes more than 5 seconds, the command also revokes the kid without
+waiting. In both cases, a ring with no other signing version cannot issue tokens until it
+has a new version.
 
 After a failure, finish the revocation with the commands printed at the end. Repeating
 the original command may not be enough. Once Vault has deleted a version, --kid is the only
@@ -58,9 +59,9 @@ misuse, "signet keys rotate" is enough. With --ring and --version, --all revokes
 version and older ones, so you can repeat a revocation without affecting newer versions.
 
 Several operators can run the command with --all at the same time, because it skips any
-version that another revocation created in the last 10 seconds. This requires Redis. For an
-HS256 ring, the commands must start within 2 seconds of each other, and each command
-waits for 2 seconds.
+version that another revocation created in the last 10 seconds. This requires Redis. Vault
+does not report when HS256 versions were created, so for an HS256 ring, each command instead
+waits 2 seconds before making changes, and the commands must start within that time.
 
 Sites that share a Vault may each have their own Redis and revocation list. Pass --config
 once per site to update every list. A site with its own Vault has its own keys, so run
@@ -211,7 +212,7 @@ func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []st
 				return err
 			}
 		}
-		k.cmd.Printf("done: updated the revocation list of %s\n", path)
+		k.cmd.Printf("done: updated the revocation list of the site configured in %s\n", path)
 		if cfg.Vault.Address != k.cfg.Vault.Address {
 			k.note("%s uses a different Vault (%s), whose keys were not changed; to revoke them, run the command with only that configuration", path, cfg.Vault.Address)
 		}
@@ -240,7 +241,7 @@ func (k *keysSession) printRingRevocation(r *keyadmin.RingRevocation) {
 		return
 	}
 	for _, v := range r.Affected {
-		outcome := "will also be deleted, invalidating its live tokens"
+		outcome := "will be deleted along with the revoked versions, invalidating its live tokens"
 		if v.Suspect {
 			outcome = "will be revoked, invalidating its live tokens"
 		}

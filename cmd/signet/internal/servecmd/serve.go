@@ -130,7 +130,7 @@ func checkAsService(cmd *cobra.Command, path string, cfg *config.Config) {
 	if owner, ok := setup.OwnerOf(dir); ok && owner.Become() == nil {
 		user = "user " + owner.Name
 		if _, _, err := validate(path, false); err != nil {
-			cmd.PrintErrf("note: %s owns %s, but `signet serve` would fail as that user; run `chown` on any files that root created there:\n%v\n", owner.Name, dir, err)
+			cmd.PrintErrf("note: user %s owns %s, but `signet serve` would fail as that user; run `chown` on any files that root created there:\n%v\n", owner.Name, dir, err)
 		}
 	}
 	if err := checkWritable(cfg.Audit.File); err != nil {

@@ -33,8 +33,8 @@ with --sid, or all sessions that match --subject, --client or both.
 
 --subject and --client also revoke previously issued access tokens that have no session,
 such as a client's own tokens. With these flags, every matching session that already
-exists stays revoked, even if a Redis failover restores its record. A server that only
-verifies signatures still accepts a revoked access token until the token expires.
+exists stays revoked, even if a Redis failover restores its record. A resource server
+that only verifies signatures still accepts a revoked access token until the token expires.
 
 A revoked session cannot be restored; the user must log in again. The command exits with
 code 1 if it fails, or if fewer Redis replicas acknowledge the change than
