@@ -126,7 +126,7 @@ func (o *Operator) ring(name string) (*vaultkeys.RingConfig, error) {
 		names = append(names, o.cfg.Rings[i].Name)
 	}
 	if name == "" {
-		return nil, fmt.Errorf("%w: several rings are configured; specify one of %q", ErrInvalidArgument, names)
+		return nil, fmt.Errorf("%w: several rings are configured; set --ring to one of %q", ErrInvalidArgument, names)
 	}
 	return nil, fmt.Errorf("%w: unknown ring %q; the configured rings are %q", ErrInvalidArgument, name, names)
 }
@@ -136,7 +136,7 @@ func (o *Operator) ring(name string) (*vaultkeys.RingConfig, error) {
 // replicas use.
 type otherVault struct{}
 
-var errOtherVault = errors.New("the timestamps in Redis belong to a different Vault")
+var errOtherVault = errors.New("the Vault address is overridden, so the timestamps in Redis may belong to a different Vault")
 
 func (otherVault) Observe(context.Context, string, int, time.Time) error { return errOtherVault }
 

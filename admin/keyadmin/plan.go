@@ -127,7 +127,7 @@ func (o *Operator) recordRetirement(ctx context.Context, state *ringState) {
 		return
 	}
 	if err := o.cfg.Shared.Retirements.Save(ctx, state.Config.Name, lowest.Version, lowest.KID); err != nil {
-		o.cfg.Logger.Warn("keys: cannot record the retirement in Redis; if min_decryption_version is lowered before a keeper records the retirement, it will not be restored",
+		o.cfg.Logger.Warn("keys: cannot record the retirement in Redis; if min_decryption_version is lowered before a keeper records the retirement, keepers will not raise it again",
 			"ring", state.Config.Name, "error", err)
 	}
 }
@@ -163,7 +163,7 @@ func (o *Operator) PlanRotate(ctx context.Context, ring string) (*Plan, error) {
 		for _, v := range state.Versions {
 			if state.State(v.Number) == lifecycle.Published {
 				at, _ := state.Activation(v.Number)
-				p.block("version %d is published but does not sign until %s", v.Number, formatTime(at))
+				p.block("a rotation is already in progress: version %d is published and starts signing at %s", v.Number, formatTime(at))
 			}
 		}
 		if live := state.Key.NumLive(); live >= lifecycle.MaxScheduledLive {
@@ -199,7 +199,7 @@ func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, e
 		case opts.To < 0 || opts.To > state.Key.Latest:
 			return fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, p.Ring, opts.To, state.Key.Latest)
 		case opts.To > signing:
-			return fmt.Errorf("%w: ring %q signs with version %d, and verifiers may not have fetched version %d yet; in an emergency, use `signet keys revoke`",
+			return fmt.Errorf("%w: ring %q still signs with version %d, which cannot be retired because verifiers may not have fetched version %d yet; in an emergency, use `signet keys revoke`",
 				ErrRejected, p.Ring, signing, opts.To)
 		case opts.To == 0:
 			// Store the default in opts, so that replanning keeps the same target even if
@@ -262,10 +262,10 @@ func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 		retiredVersions := versionRange(minStored, minLive-1)
 		due := state.TrimsAt().At
 		if due.IsZero() {
-			p.block("the retirement time of %s is unknown", retiredVersions)
+			p.block("the retirement time of %s is unknown, so some of the affected tokens may not have expired yet", retiredVersions)
 		} else if due.After(state.Now) {
 			p.RetryAt = due
-			p.block("the retirement of %s was first observed at %s; until %s, lowering min_decryption_version could still restore live tokens",
+			p.block("the retirement of %s was first observed at %s, so the affected tokens may not expire until %s; after trimming, you could no longer restore them by lowering min_decryption_version",
 				retiredVersions, formatTime(state.RetiredSince), formatTime(due))
 		}
 		for n := minStored; n < minLive; n++ {
@@ -274,7 +274,7 @@ func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 			p.Removed = append(p.Removed, found[0])
 		}
 		if state.Key.MinEncryption < minLive { // Vault cannot trim above min_encryption_version
-			p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: minLive}, "required before trimming; no listed version is affected")
+			p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: minLive}, "Vault requires this before trimming; only retired versions are affected")
 		}
 		effect := fmt.Sprintf("permanently deletes %s, which can then be recovered only from a Vault backup", retiredVersions)
 		p.addAction(o, lifecycle.Action{Kind: lifecycle.Trim, Version: minLive}, effect)

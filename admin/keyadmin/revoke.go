@@ -12,7 +12,7 @@ import (
 )
 
 // ErrNotListed indicates that kids could not be added to the revocation list in Redis.
-var ErrNotListed = errors.New("not on the revocation list")
+var ErrNotListed = errors.New("cannot update the revocation list in Redis")
 
 // An Outcome is the result of a revocation.
 type Outcome struct {

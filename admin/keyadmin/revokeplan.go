@@ -90,19 +90,19 @@ func (o *Operator) PlanRevoke(ctx context.Context, opts RevokeOptions) (*Revocat
 		}
 		if isDenied(err) && !opts.Force {
 			p.SkippedKIDs = append(p.SkippedKIDs, kid)
-			p.Incomplete = errors.Join(p.Incomplete, fmt.Errorf("kid %s was not revoked, because it may be its ring's only signing key; "+
+			p.Incomplete = errors.Join(p.Incomplete, fmt.Errorf("kid %s was not revoked, because without access to Vault there is no way to tell whether it is its ring's only signing key; "+
 				"use --force to revoke it anyway, which may leave the ring unable to issue tokens until it has a new version", kid))
 			continue
 		}
 		p.addKID(RevokedKID{KID: kid, At: Timestamp{o.cfg.Now().Round(0)}}, &r)
 		p.Unlisted = append(p.Unlisted, kid)
 		if err != nil {
-			p.Notes.add("kid %s was not found in any readable ring. If it is a signing key, its ring cannot issue tokens until you rerun this command to add a version, "+
-				"even if replicas can still reach Vault", kid)
+			p.Notes.add("kid %s was not found in any readable ring. If it is its ring's only signing key, then even replicas that can reach Vault cannot issue tokens from that ring "+
+				"until you rerun this command to add a version", kid)
 			continue
 		}
-		p.Notes.add("kid %s was not found in any configured ring; if that is unexpected, check it against `signet keys list`. The kid stays revoked even if its key is restored from a backup. "+
-			"If it belongs to a retired version that is not yet trimmed, delete that version by specifying its ring and version number", kid)
+		p.Notes.add("kid %s was not found in any configured ring; if that is unexpected, check it against `signet keys list`. The kid is revoked anyway, and stays revoked if its key is restored from a backup. "+
+			"If it belongs to a retired version that is not yet trimmed, delete that version by running this command with --ring and --version", kid)
 	}
 	p.AllKIDs = r.union(p.suspectKIDs)
 	return p, nil
@@ -153,7 +153,7 @@ func (o *Operator) planRing(p *RevocationPlan, ring *RingRevocation, r *revokedS
 	ring.Above = p.lowerBound(ring, r)
 	o.addSteps(ring, r.union(p.suspectKIDs))
 	if ring.NeedsVersion && p.requested.Force {
-		p.Notes.add("ring %s: with --force, its key is revoked even if Vault does not create version %d, which would leave the ring unable to issue tokens until it has a new version", ring.Ring, ring.Next)
+		p.Notes.add("ring %s: with --force, its key is revoked even if Vault fails to create version %d; in that case, the ring will be unable to issue tokens until it has a new version", ring.Ring, ring.Next)
 	}
 }
 

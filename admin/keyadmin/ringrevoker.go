@@ -219,7 +219,7 @@ func (o *Operator) rotate(ctx context.Context, s Step) (int, error) {
 	return key.Latest, nil
 }
 
-var errWrongType = errors.New("the latest version cannot sign, and a new version would have the same key type")
+var errWrongType = errors.New("the latest version cannot sign, and neither could a new version, because it would have the same key type")
 
 func (r *ringRevoker) awaitVersion(ctx context.Context) error {
 	number, err := r.rotating.Wait(ctx)

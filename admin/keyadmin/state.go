@@ -49,8 +49,8 @@ func (n *Notes) addIfError(message string, err error) {
 }
 
 const (
-	kidsUnavailableNote  = "the recorded kids are unavailable"
-	timesUnavailableNote = "the first-seen times of versions are unavailable"
+	kidsUnavailableNote  = "the kids recorded in Redis are unavailable"
+	timesUnavailableNote = "the times when key versions were first seen are unavailable"
 )
 
 // A revokedSet holds the kids that are revoked in the configuration or in Redis.
@@ -183,7 +183,7 @@ func (state *ringState) clampToCreation(v int, recorded time.Time, minimum lifec
 func (o *Operator) reportedTTL(ctx context.Context, state *ringState) time.Duration {
 	reported, err := o.cfg.Shared.MaxTTLs.Largest(ctx, state.Config.Name)
 	if reported <= 0 || err != nil {
-		state.notes.add("ring %s: no replica has reported its max_ttl; assuming a token lifetime of %v", state.Config.Name, lifecycle.FallbackMaxTTL)
+		state.notes.add("ring %s: no replica has reported its max_ttl, or Redis is unavailable; assuming a token lifetime of %v", state.Config.Name, lifecycle.FallbackMaxTTL)
 		return 0
 	}
 	return reported
@@ -201,7 +201,7 @@ func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.T
 			return fmt.Errorf("deriving the kid of version %d: %w", v.Version, err)
 		}
 		if computed == "" && recorded == "" {
-			state.notes.add("ring %s: the kid of version %d is unknown, because it is not in Redis and cannot be derived with this Vault token",
+			state.notes.add("ring %s: the kid of version %d is unknown, because it is not in Redis and cannot be derived: either the version no longer signs, or your Vault token cannot compute HMACs with this key",
 				state.Config.Name, v.Version)
 			continue
 		}
@@ -217,7 +217,7 @@ func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.T
 		if recorded != "" && recorded != computed {
 			// Keep the recorded kid, so that a replica that starts later also detects the
 			// change.
-			state.notes.add("ring %s: version %d differs from the key that replicas recorded (kid %s), which means that it was replaced", state.Config.Name, v.Version, recorded)
+			state.notes.add("ring %s: version %d no longer has the kid recorded in Redis (%s), which means that its key was replaced", state.Config.Name, v.Version, recorded)
 		}
 	}
 	return nil

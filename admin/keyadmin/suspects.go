@@ -43,7 +43,7 @@ func (opts RevokeOptions) validate() error {
 	case opts.Version < 0:
 		return fmt.Errorf("%w: version %d is negative", ErrInvalidArgument, opts.Version)
 	case opts.Above < 0 || aboveWithoutRotate:
-		return fmt.Errorf("%w: --above requires --rotate and a positive version", ErrInvalidArgument)
+		return fmt.Errorf("%w: --above must be positive and requires --rotate", ErrInvalidArgument)
 	case opts.Above > 0 && opts.All && opts.Ring == "":
 		return fmt.Errorf("%w: --above requires --ring", ErrInvalidArgument)
 	case len(opts.KIDs) > 0 && (opts.All || opts.Ring != "" || opts.Version != 0):

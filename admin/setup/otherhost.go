@@ -75,7 +75,7 @@ func (c *collector) addSecret(s config.Secret) error {
 	}
 	value, err := s.Read()
 	if err != nil {
-		return fmt.Errorf("the other host needs the value of the environment variable %s: set it here too (`sudo -E` preserves it): %w", s.Env, err)
+		return fmt.Errorf("cannot give the other host the secret in the environment variable %s: set that variable for this command (`sudo -E` preserves it): %w", s.Env, err)
 	}
 	name := "credentials/" + strings.ToLower(s.Env)
 	c.files[name] = []byte(value + "\n")

@@ -127,7 +127,7 @@ func (c *checker) checkAuditDevices(ctx context.Context) error {
 		return nil
 	}
 	c.expect(len(devices) > 0, finding.Warn, AuditDevices, "no audit device is enabled, so there is no record of what Vault signed",
-		"run `vault audit enable file file_path=/var/log/vault/audit.log` (on OpenBao, use the server configuration), and enable a second device, because Vault stops serving requests if it cannot write to any device")
+		"run `vault audit enable file file_path=/var/log/vault/audit.log` (on OpenBao, declare the device in the server configuration), and enable a second device, because Vault stops serving requests unless it can write to at least one")
 	for _, path := range slices.Sorted(maps.Keys(devices)) {
 		logsRaw, _ := strconv.ParseBool(devices[path].Options["log_raw"]) // false if unset
 		c.expect(!logsRaw, finding.Fail, AuditDevices+"/"+path, "log_raw is set, so Vault's audit log contains tokens and the refresh token secret",

@@ -51,7 +51,7 @@ func (c *checker) readKeys(ctx context.Context, id *identity) error {
 				c.cfg.initCommand("")+" creates the key or explains how to import it")
 			continue
 		case err != nil:
-			c.addFinding(finding.Fail, path, fmt.Sprintf("the %s cannot read it (%v)", id.Name, err), c.missingPermissionRemedy(id))
+			c.addFinding(finding.Fail, path, fmt.Sprintf("the %s's Vault token cannot read this key (%v)", id.Name, err), c.missingPermissionRemedy(id))
 			continue
 		}
 		if first := len(c.keys) == 0; first {
@@ -73,14 +73,14 @@ func (c *checker) checkVersions(path string, k *vaultinit.JWTKey, d *transit.Key
 	oldest := max(d.MinDecryption, d.MinEncryption) // Vault signs only with versions that meet both minimums
 	for _, version := range slices.Sorted(maps.Keys(k.KIDs)) {
 		canSign := oldest <= version && version <= d.Latest
-		c.expect(canSign, finding.Fail, path, fmt.Sprintf("version %d is missing or retired, but a profile in the jwts section uses it", version),
+		c.expect(canSign, finding.Fail, path, fmt.Sprintf("version %d is missing, deactivated or retired, but a profile in the jwts section uses it", version),
 			fmt.Sprintf("add a version with `vault write -f %[1]s/rotate` (for an imported key, `vault transit import-version %[1]s KEY`), or configure a different version",
 				path))
 	}
 }
 
 func (c *checker) checkFlags(path string, k vaultinit.Key, d *transit.KeyData) {
-	remedy := fmt.Sprintf("this cannot be undone: set a different key name under %s in %s, then run %s",
+	remedy := fmt.Sprintf("this cannot be changed on an existing key: set a different key name under %s in %s, then run %s",
 		k.Setting, c.cfg.Setup.ConfigPath, c.cfg.initCommand("--narrow-policies"))
 	problems := k.Problems(d)
 	for _, problem := range problems {
@@ -120,11 +120,11 @@ func (c *checker) checkAge(path string, k vaultinit.Key, d *transit.KeyData) {
 	// Overdue rotation is a note rather than a finding, because the ring may be rotated
 	// manually.
 	if limit == lifecycle.RotationPeriodLimit {
-		c.report.Notes = append(c.report.Notes, fmt.Sprintf("%s: its latest version %d is %d days old and overdue for rotation",
+		c.report.Notes = append(c.report.Notes, fmt.Sprintf("%s: its latest version (%d) is %d days old and overdue for rotation",
 			path, d.Latest, days))
 	}
 	c.expect(limit != lifecycle.CryptoperiodLimit, finding.Warn, path,
-		fmt.Sprintf("its latest version %d is %d days old, which exceeds the two-year limit for signing keys", d.Latest, days),
+		fmt.Sprintf("its latest version (%d) is %d days old, which exceeds the two-year limit for signing keys", d.Latest, days),
 		fmt.Sprintf("rotate the key by running `vault write -f %s/rotate` with the keeper's or an operator's token", path))
 }
 
@@ -223,7 +223,7 @@ func (c *checker) checkDerivation(ctx context.Context, id *identity) error {
 		return err
 	}
 	attempts := append(unpinnedAttempts(request), attempt{description: "a different label", body: deriveRequest(ProbeText)})
-	return c.expectDenied(ctx, id, path, "derive values other than the refresh token secret", attempts)
+	return c.expectDenied(ctx, id, path, "derive values other than the refresh token secret, or derive that secret without pinning a key version", attempts)
 }
 
 // deriveRequest returns an HMAC request for the given label. The request specifies
@@ -252,7 +252,7 @@ func (c *checker) expectAllowed(ctx context.Context, id *identity, path string, 
 		key := path[strings.LastIndex(path, "/")+1:]
 		remedy = "compare the key with the configuration: `vault read " + c.paths.Key(key) + "`"
 	}
-	c.expect(err == nil, finding.Fail, path, fmt.Sprintf("Vault rejected a request that the %s needs (%v)", id.Name, err), remedy)
+	c.expect(err == nil, finding.Fail, path, fmt.Sprintf("Vault rejected a request that the %s's Vault token must be able to make (%v)", id.Name, err), remedy)
 	return nil
 }
 
@@ -275,7 +275,7 @@ func (c *checker) expectDenied(ctx context.Context, id *identity, path, misuse s
 		}
 	}
 	c.expect(len(allowed) == 0, finding.Fail, path,
-		fmt.Sprintf("the %s can %s: its policy allows requests with %s (%s)", id.Name, misuse, join(allowed), id.policyNote()), c.excessPermissionRemedy(id))
+		fmt.Sprintf("the %s's Vault token can %s: its policy allows requests with %s (%s)", id.Name, misuse, join(allowed), id.policyNote()), c.excessPermissionRemedy(id))
 	return nil
 }
 
@@ -284,7 +284,7 @@ func (c *checker) missingPermissionRemedy(id *identity) string {
 }
 
 func (c *checker) excessPermissionRemedy(id *identity) string {
-	return fmt.Sprintf("%s rewrites the policy %s and its %s; remove all other policies from this identity",
+	return fmt.Sprintf("%s rewrites the policy %s and the %s of the same name; you must also remove any other policies from this identity",
 		c.cfg.initCommand("--narrow-policies"), id.Policy, id.Login.Kind())
 }
 

@@ -30,7 +30,7 @@ func (c *checker) checkKeeper(ctx context.Context) error {
 		keeper, issuer := id.self, c.issuer.self
 		sameToken := keeper.Accessor != "" && keeper.Accessor == issuer.Accessor
 		sameEntity := keeper.EntityID != "" && keeper.EntityID == issuer.EntityID // all tokens from an AppRole share one entity
-		c.expect(!sameToken && !sameEntity, finding.Fail, id.Name, "is the same identity as the issuer, so anyone who can sign can also rotate and retire keys",
+		c.expect(!sameToken && !sameEntity, finding.Fail, id.Name, "uses the same Vault identity as the issuer, so anyone who can sign can also rotate and retire keys",
 			fmt.Sprintf("run %s to create a separate identity, then configure it under %s", c.cfg.initCommand(id.Flag()), id.Setting))
 	}
 	checks := []func(context.Context, *identity) error{c.checkKeeperReads}
@@ -54,7 +54,7 @@ func (c *checker) checkKeeperReads(ctx context.Context, id *identity) error {
 		if isFatal(err) {
 			return err
 		}
-		c.expect(!isDenied(err), finding.Fail, path, fmt.Sprintf("the keeper cannot read it (%v)", err), c.missingPermissionRemedy(id))
+		c.expect(!isDenied(err), finding.Fail, path, fmt.Sprintf("the keeper's Vault token cannot read this key (%v)", err), c.missingPermissionRemedy(id))
 	}
 	return nil
 }
@@ -71,7 +71,7 @@ func (c *checker) checkKeeperRotates(ctx context.Context, id *identity) error {
 		return err
 	}
 	for _, path := range paths {
-		c.expect(slices.Contains(capabilities[path], "update"), finding.Fail, path, "the keeper cannot write to it, so it cannot rotate the key",
+		c.expect(slices.Contains(capabilities[path], "update"), finding.Fail, path, "the keeper's Vault token cannot write to this path, so it cannot rotate the key",
 			c.missingPermissionRemedy(id))
 	}
 	return nil

@@ -34,7 +34,7 @@ func NewPreflight(check Config, conn transit.Vault, logger *slog.Logger, metrics
 	check.WithoutSignatures = true
 	findings := prometheus.GaugeOpts{
 		Name: "signet_vault_check_findings",
-		Help: "Number of findings from the startup check of the issuer's Vault permissions, by severity (fail, warn or unknown). There is always at least one finding with severity unknown, because the issuer cannot list audit devices. The metric is absent until the check completes.",
+		Help: "Number of findings from the startup check of this replica's Vault permissions, by severity (fail, warn or unknown). There is always at least one finding with severity unknown, because a replica cannot list Vault's audit devices. The metric is absent until the check completes.",
 	}
 	return &Preflight{
 		check:    check,

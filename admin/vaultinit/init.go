@@ -333,7 +333,7 @@ func (r *report) printAdvice(c *Config) {
 	}
 	if keeper.Login.Method == AppRole {
 		role, secret := keeper.credentialPaths()
-		r.line("\nOn hosts that rotate and retire keys automatically (`signet keeper` or `signet serve`), add:\n")
+		r.line("\nOn hosts that rotate and retire keys automatically (`signet keeper` or `signet serve`), add this to the configuration:\n")
 		r.line("keeper:\n  vault:")
 		r.printAuth("    ", keeper.Login.Mount, role, secret)
 	}

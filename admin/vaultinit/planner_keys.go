@@ -68,7 +68,7 @@ func (k Key) Problems(d *transit.KeyData) []string {
 func (k Key) validate(path string, d *transit.KeyData) error {
 	var problems []error
 	for _, problem := range k.Problems(d) {
-		problems = append(problems, fmt.Errorf("%s %s; this cannot be undone: set a different key name under %s in the configuration, then rerun this command",
+		problems = append(problems, fmt.Errorf("%s %s; this cannot be changed on an existing key: set a different key name under %s in the configuration, then rerun this command",
 			path, problem, k.Setting))
 	}
 	return errors.Join(problems...)

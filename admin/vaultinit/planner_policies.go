@@ -37,11 +37,11 @@ func (p *planner) policySteps(ctx context.Context) ([]step, error) {
 			continue
 		}
 		if p.cfg.Fresh {
-			p.addProblem("a deployment named %s already exists in Vault with different rings: to set up a separate service, rerun this command with --name NAME; to add a host to that deployment, run `signet init --for replica` on one of its hosts",
+			p.addProblem("a deployment named %s already exists in Vault with different keys: to set up a separate service, rerun this command with --name NAME; to add a host to that deployment, run `signet init --for replica` on one of its hosts",
 				p.cfg.Name)
 			return nil, nil // report the conflict once, not for each policy
 		}
-		p.addProblem("policy %s would lose %s, which another configuration or a running replica may need: "+
+		p.addProblem("policy %s would lose its rules for %s, which another configuration or a running replica may need: "+
 			"add the missing rings or `jwts` to this configuration; if this is a separate deployment, give it a different name (`signet init --name`, or `name` in signet.yaml); if the paths are no longer used, run `signet vault init --narrow-policies`",
 			policy.Name, strings.Join(lost, ", "))
 	}
@@ -78,7 +78,7 @@ func (p *planner) checkMountChange(ctx context.Context) (mountChanged bool, err 
 		}
 		p.addProblem("this deployment's keys are at %[1]s/, but vault.transit_mount is %[2]s. Creating keys at the new path would invalidate all sessions, and verifiers would reject the new tokens. "+
 			"To move the whole engine, including other teams' keys, run `vault secrets move %[1]s/ %[2]s/`%[3]s, then `signet vault init --narrow-policies`, "+
-			"then restart each replica and keeper with this configuration; signing is unavailable until then. "+
+			"then restart each replica and keeper with this configuration; signing is unavailable from the move until the restart. "+
 			"To start over with new keys, or if other teams need the engine at %[1]s/, run `signet vault init --new-keys`", previous, p.cfg.Mount, hint)
 		return true, nil
 	}
@@ -124,7 +124,7 @@ func (p *planner) keyOperatorStep(ctx context.Context) ([]step, error) {
 		out = p.policyStep(policy, stored)
 	default:
 		if uncovered := p.uncoveredRings(stored); len(uncovered) > 0 {
-			out.note = "not overwritten, but lacks rules for " + strings.Join(uncovered, ", ") + ": add them as in deploy/vault/key-operator.hcl"
+			out.note = "lacks rules for " + strings.Join(uncovered, ", ") + ": this command never overwrites the policy, so add the rules as in deploy/vault/key-operator.hcl"
 		}
 	}
 	out.optional = true

@@ -234,7 +234,7 @@ func (r *Report) recordsCaveat(signedAt time.Time) string {
 	}
 	// The records do not include a list of all replicas, so the token may have been issued
 	// by a replica whose records were not provided.
-	return "records for that time were provided from " + cmp.Or(strings.Join(provided, ", "), "no replica") + "; provide the records of all other replicas before drawing conclusions"
+	return "the time of signing is covered by the records of " + cmp.Or(strings.Join(provided, ", "), "none of the replicas") + "; provide the records of all replicas before drawing conclusions"
 }
 
 // lastCoveredSignature returns the time of the subject's last signature within the period
@@ -297,9 +297,9 @@ func (r *Report) noteSignatures() {
 	switch {
 	case !slices.ContainsFunc(r.Signatures, r.isOtherToken):
 	case r.Found:
-		r.note("the jti also appears in Vault's audit log with a different input; when Vault rejects a key version, Signet retries with the same jti and another version")
+		r.note("the jti also appears in Vault's audit log with a different signing input; this can be normal, because Signet retries with the same jti and another key version when Vault rejects a version")
 	default:
-		r.note("the jti appears in Vault's audit log with a different input, so this token is not what Vault signed")
+		r.note("the jti appears in Vault's audit log with a different signing input, so this token is not what Vault signed")
 	}
 }
 
@@ -353,7 +353,7 @@ func (r *Report) noteOtherAddress() {
 	}
 	for _, sig := range r.Signatures {
 		if r.mayBeFromSignet(sig) && len(knownAddrs) > 0 && !slices.Contains(knownAddrs, sig.RemoteAddr) {
-			r.note("request %s came from %s, but %s requested the session's other tokens from %s; unless the address of %s has changed, an attacker may have used its Vault credentials", sig.RequestID, sig.RemoteAddr, replica, knownAddrs[len(knownAddrs)-1], replica)
+			r.note("request %s came from %s, but the requests that replica %s made for the session's other tokens came from %s; unless the address of %s has changed, an attacker may have used its Vault credentials", sig.RequestID, sig.RemoteAddr, replica, knownAddrs[len(knownAddrs)-1], replica)
 		}
 	}
 }
@@ -372,11 +372,11 @@ func (r *Report) noteCoverage() {
 		r.note("the provided Vault audit log contains no audit entries")
 	case r.Found || issuedAt.IsZero():
 	case len(missing) > 0:
-		r.note("the token was issued at %s, and %s", rfc3339(issuedAt), missing[0])
+		r.note("the token was issued at %s, but %s", rfc3339(issuedAt), missing[0])
 	case len(r.Bypasses) > 0:
 		r.note("Vault's audit log covers the time of issuance (%s) but does not contain the signature; the requests listed in this report could have allowed signing without an audit log entry", rfc3339(issuedAt))
 	default:
-		r.note("Vault's audit log covers the time of issuance (%s), so either the token was not signed by this Vault, or the provided logs omit a Vault node or one of the rotated files", rfc3339(issuedAt))
+		r.note("Vault's audit log covers the time of issuance (%s) but does not contain the signature, so either the token was not signed by this Vault, or the provided logs omit a Vault node or one of the rotated files", rfc3339(issuedAt))
 	}
 }
 
@@ -387,7 +387,7 @@ func (r *Report) noteLineage() {
 	case len(r.Records) == 0:
 		r.note("the token has no issuance record; either it was signed outside Signet, or you need to provide the records of all replicas")
 	case len(r.ownRecords()) == 0:
-		r.note("the records with this jti have a different input than the token; either this token reuses another token's jti, or it was modified")
+		r.note("the records with this jti have a different signing input than the token; either this token reuses another token's jti, or it was modified")
 	}
 	if len(r.Lineage) == 0 {
 		return
@@ -397,7 +397,7 @@ func (r *Report) noteLineage() {
 		r.note("the records do not go back to the login that started this session; the oldest token found has generation %d (%s); provide the older record files too", oldest.Generation, oldest.Location)
 	}
 	if missing := r.missingAt(oldest.Time, timeTolerance); len(missing) > 0 {
-		r.note("the oldest token of this session was issued at %s, and %s", rfc3339(oldest.Time), missing[0])
+		r.note("the oldest token of this session was issued at %s, but %s", rfc3339(oldest.Time), missing[0])
 	}
 }
 
