@@ -16,7 +16,7 @@ func (d *draft) bind() error {
 	}
 	certificate := d.caller.Certificate
 	if certificate == nil {
-		return Reject(InvalidRequest, "this client's tokens are bound to its certificate; send client_id and no other credentials to the token endpoint listed in mtls_endpoint_aliases")
+		return Reject(InvalidRequest, "this client must authenticate with mutual TLS because its tokens are certificate-bound; use the token endpoint in mtls_endpoint_aliases, and send client_id without a secret or assertion")
 	}
 	d.claims.BoundCertificate = certificate.Thumbprint
 	d.capExpiry(certificate.NotAfter)
@@ -32,7 +32,7 @@ func isBound(c *signer.Claims) bool { return c.BoundKey != "" || c.BoundCertific
 // because such an exchange would let an attacker use a stolen token without its key.
 func checkExchangeBinding(client *clients.Client, subjectBound bool) error {
 	if subjectBound && !client.DPoP && !client.CertificateBound {
-		return Reject(InvalidRequest, "the subject token is bound to a key, so only a client with dpop: true or certificate_bound: true may exchange it")
+		return Reject(InvalidRequest, "the subject token is bound to a key or a certificate, so only a client with dpop: true or certificate_bound: true may exchange it")
 	}
 	return nil
 }

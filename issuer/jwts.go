@@ -28,7 +28,7 @@ func (i *Issuer) JWT(ctx context.Context, caller *Caller, profile string) (*JWTR
 func (i *Issuer) jwt(ctx context.Context, caller *Caller, name string) (*JWTResponse, error) {
 	index := slices.IndexFunc(i.cfg.Profiles, func(p signer.Profile) bool { return p.Name == name })
 	if index < 0 || !slices.Contains(caller.JWTs, name) {
-		return nil, Reject(AccessDenied, "this client may not request this JWT; a Signet operator can add the JWT's name to the client's jwts setting")
+		return nil, Reject(AccessDenied, "the JWT profile does not exist or this client may not use it; a Signet operator can add the profile to the client's jwts setting")
 	}
 	profile := i.cfg.Profiles[index]
 	id := newTokenID()

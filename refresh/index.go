@@ -38,7 +38,7 @@ const maxCreateDelay = time.Minute
 // errEmptyLifetime indicates that the requested expiry has already passed on the Redis
 // clock, or precedes a revoked-before time. Signet only requests expiries far in the
 // future, so this error implies clock skew and is treated as an outage.
-var errEmptyLifetime = errors.New("the session would expire before it starts")
+var errEmptyLifetime = errors.New("the session would expire before it starts; check for clock skew between Signet and Redis")
 
 // addToIndexes adds a session to its client's and subject's indexes, and returns its creation
 // and expiry times.

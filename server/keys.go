@@ -41,7 +41,7 @@ func (s *service) runRings(ctx context.Context) error {
 // returns, and signing must not depend on Redis being available.
 func (s *service) reportMaxTTLs(ctx context.Context) {
 	outage := wait.Outage{
-		FailureMessage:  "failed to report max_ttl to keepers; the previous report stays valid for 12h",
+		FailureMessage:  "failed to report max_ttl to keepers through Redis; the last successful report stays valid for 12h",
 		RecoveryMessage: "max_ttl reporting has recovered",
 	}
 	report := func(ctx context.Context) {
@@ -91,7 +91,7 @@ func (s *service) load(ctx context.Context, resource string, read func(context.C
 func (s *service) loadRemedy(err error) string {
 	switch {
 	case strings.Contains(err.Error(), "failed to verify certificate"): // match crypto/tls's message, because the error type is lost
-		return tlsutil.Remedy(err, "add the server's CA to vault.ca_cert or redis.tls.ca_cert; both are reread for each connection")
+		return tlsutil.Remedy(err, "add the server's CA to vault.ca_cert or redis.tls.ca_cert; changes to those files take effect without a restart")
 	case redisstate.IsAccessDenied(err):
 		return redisstate.AccessDeniedRemedy
 	case errors.Is(err, vaultapi.ErrPermissionDenied):

@@ -100,7 +100,7 @@ func NewCanary(cfg CanaryConfig) *Canary {
 			Name: "signet_canary_up", Help: "Whether the ring's last canary (test signature) was signed and verified (1) or not (0).",
 		}, []string{"ring"}),
 		lastSuccess: factory.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "signet_canary_last_success_timestamp_seconds", Help: "Unix time of the ring's last successful canary. While the ring is healthy, the value also advances between canaries.",
+			Name: "signet_canary_last_success_timestamp_seconds", Help: "Unix time of the ring's last successful canary (test signature). While a healthy ring is not due for another canary, the value keeps advancing so that it does not look stale.",
 		}, []string{"ring"}),
 		results: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "signet_canaries_total", Help: "Canaries (test signatures) by result: ok, failed or overloaded.",

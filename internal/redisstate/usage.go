@@ -219,7 +219,7 @@ func (c *UseCounter) countOf(key *signer.Key) *keyCount {
 func (c *UseCounter) Run(ctx context.Context) error {
 	outage := wait.Outage{
 		FailureMessage:  "cannot store kid usage counts; will retry",
-		RecoveryMessage: "storing kid usage counts again",
+		RecoveryMessage: "resumed storing kid usage counts",
 	}
 	for wait.Sleep(ctx, c.cfg.Interval) {
 		outage.LogChange(ctx, c.cfg.Logger, c.flush(ctx))

@@ -41,7 +41,7 @@ func CopyOwnerAndMode(f *os.File, existing fs.FileInfo) error {
 	owner, ok := existing.Sys().(*syscall.Stat_t)
 	if ok && (int(owner.Uid) != os.Getuid() || int(owner.Gid) != os.Getgid()) {
 		if err := f.Chown(int(owner.Uid), int(owner.Gid)); err != nil {
-			return fmt.Errorf("%w: run this command as root, or as the file's owner with membership in the file's group", err)
+			return fmt.Errorf("%w; to preserve the file's owner and group, run this command as root, or as the owner (who must be in that group)", err)
 		}
 	}
 	return f.Chmod(existing.Mode().Perm())

@@ -116,7 +116,7 @@ func (m *Map) Int(key string, r IntRange) int {
 	if !ok {
 		return r.Default
 	}
-	remedy := fmt.Sprintf("use a number from %d to %d", r.Min, r.Max)
+	remedy := fmt.Sprintf("use an integer from %d to %d", r.Min, r.Max)
 	node, ok := value.(*ast.IntegerNode)
 	if !ok {
 		m.Reject(key, "expected an integer, got "+kind(value), remedy+", without quotes")

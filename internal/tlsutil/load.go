@@ -155,7 +155,7 @@ func Get(ctx context.Context, url, caFile, bearerToken string) ([]byte, error) {
 		return nil, err
 	}
 	if len(text) > maxDocumentSize {
-		return nil, &ResponseError{fmt.Sprintf("is larger than %d bytes", maxDocumentSize)}
+		return nil, &ResponseError{fmt.Sprintf("returned more than %d bytes", maxDocumentSize)}
 	}
 	return text, nil
 }

@@ -163,7 +163,7 @@ func (h *hourSummary) add(before, after *sample) {
 func (h *hourSummary) allRejected() uint64 { return h.rejected.Total() + h.unauthenticated.Total() }
 
 func (h *hourSummary) section() htmlpage.Section {
-	s := htmlpage.Section{ID: "hour", Title: "Last hour", Lead: "No requests in the last hour."}
+	s := htmlpage.Section{ID: "hour", Title: "Last hour", Lead: "No tokens were issued and no requests were rejected in the last hour."}
 	if h.tokens.Total()+h.allRejected() > 0 {
 		s.Lead = "Each column represents one minute. Each row has its own scale."
 		s.Plot = h.columns.Strips("hour-plot", "Tokens and rejections in the last hour", []htmlpage.Series{h.tokens, h.rejected, h.unauthenticated})
