@@ -55,7 +55,7 @@ func (r *Rings) WithFormer(ownKeys []signer.Key) []signer.Key {
 func (r *Rings) warnAboutFormerKeys(ctx context.Context) {
 	for _, k := range r.FormerKeys() {
 		if _, duplicate := r.VerificationKey(k.KID); duplicate {
-			r.cfg.Logger.WarnContext(ctx, "keys.former.file contains one of Signet's own keys, which would stay published after retirement",
+			r.cfg.Logger.WarnContext(ctx, "keys.former.file contains one of Signet's own keys, so that key would stay in the JWKS even after it is retired",
 				"kid", k.KID, "remedy", "remove this key from the file and restart the replicas")
 		}
 	}

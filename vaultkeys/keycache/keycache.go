@@ -113,7 +113,7 @@ func readKey(data []byte) (signer.Key, error) {
 		return signer.Key{}, fmt.Errorf("key %.50q: %w", jwk.KeyID, err)
 	}
 	if thumbprint != jwk.KeyID {
-		return signer.Key{}, fmt.Errorf("key %.50q does not match its kid", jwk.KeyID)
+		return signer.Key{}, fmt.Errorf("kid %.50q does not match the key's thumbprint", jwk.KeyID)
 	}
 	return signer.Key{KID: jwk.KeyID, Algorithm: signer.Algorithm(jwk.Algorithm), Public: jwk.Key}, nil
 }

@@ -71,7 +71,7 @@ func (t transport) send(req *http.Request) (*http.Response, error) {
 		return resp, directErr
 	}
 	if t.proxy.transport == nil {
-		return nil, fmt.Errorf("%w (except for operator commands, Signet's Vault clients connect directly and ignore %s)", directErr, t.proxy.name)
+		return nil, fmt.Errorf("%w (Signet dialed Vault directly and ignored %s; only operator commands use the proxy)", directErr, t.proxy.name)
 	}
 	clone, err := copyRequest(req)
 	if err != nil {
