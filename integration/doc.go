@@ -27,7 +27,7 @@
 //   - replica consistency and behavior during failures: replicas_test.go, outage_test.go,
 //     incidents_test.go, clock_test.go
 //   - large token batches: batch_test.go
-//   - client usage reporting and invalid clients files: clients_test.go
+//   - reports of client usage, and errors in clients files: clients_test.go
 //   - key rotation and permanent revocation: rotation_test.go, keys_test.go,
 //     restore_test.go
 //   - least privilege for each Vault identity: policy_test.go, check_test.go,
@@ -43,9 +43,9 @@
 //
 // The harness uses SIGNET_TEST_VAULT_ADDR (with SIGNET_TEST_VAULT_TOKEN) and
 // SIGNET_TEST_REDIS_ADDR if they are set. Otherwise it starts containers if Docker has the
-// images. As a last resort it runs the servers locally, using bin/devstack for Vault and
-// redis-server or miniredis for Redis. Set SIGNET_TEST_BACKEND to "docker" or "process"
-// to force a backend.
+// images. As a last resort it runs the servers as local processes, using bin/devstack for
+// Vault and redis-server or miniredis for Redis. Set SIGNET_TEST_BACKEND to "docker" or
+// "process" to force a backend.
 //
 // With SIGNET_TEST_STRICT=1, a test fails if it would otherwise be skipped or run without
 // real servers. Running `go test -short` skips every test that needs a server. Set

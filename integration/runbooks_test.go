@@ -33,7 +33,8 @@ curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -
 	commands = strings.NewReplacer(
 		"--for HOST", "--for app2", "https://tokens.example.com", "$SIGNET_URL", "https://restored.example.com:8200", "$VAULT_ADDR",
 	).Replace(commands)
-	// These commands cannot prompt for confirmation without a terminal, so add --yes.
+	// The rotate and revoke commands need --yes because there is no terminal for a
+	// confirmation prompt.
 	commands = regexp.MustCompile(`(?m)^.*signet .* (rotate|revoke) .*$`).ReplaceAllStringFunc(commands, func(line string) string {
 		if strings.Contains(line, "--dry-run") {
 			return line

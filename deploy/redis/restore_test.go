@@ -13,10 +13,10 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestRestoreUnderSentinel follows the restore procedure in docs/recovery.md. It starts
-// with a failover, so that the current primary is not the one named in the configuration
-// files. After the restore and a second failover, the only remaining session must be the
-// one that was created before the backup.
+// TestRestoreUnderSentinel follows the restore procedure in docs/recovery.md. The test
+// first forces a failover so that the current primary is not the one named in the
+// configuration files. After the restore and a second failover, the session created before
+// the backup must be the only one left.
 func TestRestoreUnderSentinel(t *testing.T) {
 	t.Parallel()
 	s := startSentinels(t)

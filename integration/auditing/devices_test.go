@@ -17,9 +17,9 @@ func TestDevices(t *testing.T) {
 	stack := integration.New(t, &integration.Options{Audit: true, Times: &shortKeyTimes, LogLevel: "error"})
 	a := newAuditor(t, stack)
 
-	// Log 20 signatures to both devices, then take snapshots of the logs. The first device
-	// is re-enabled later in the test, and reconciling the live logs would report that as a
-	// finding.
+	// Log 20 signatures to both devices, then take snapshots of the logs. The live logs
+	// cannot be used, because the test later re-enables the first device, which would be
+	// reported as a finding.
 	liveSecondLog := filepath.Join(t.TempDir(), "second.log")
 	enableDevice(t, stack.Vault, "second", liveSecondLog)
 	for range 20 {
@@ -45,9 +45,9 @@ func TestDevices(t *testing.T) {
 	wantClean("second device without --audit-device", "--vault-log", secondLog)
 	wantClean("both logs", "--vault-log", secondLog, "--vault-log", firstLog)
 
-	// Re-enable the first device, which gives it a new salt. The earlier policy writes by
-	// `signet vault init` cannot be checked with the new salt, so exclude them with
-	// --since.
+	// Re-enable the first device, which gives it a new salt. The policies that `signet
+	// vault init` wrote earlier cannot be checked with the new salt, so use --since to
+	// exclude those log entries.
 	since := "--since=" + readTokenRecords(t, records[0])[0].Time
 	stack.Vault.Must(t, http.MethodDelete, "sys/audit/file", nil)
 	enableDevice(t, stack.Vault, "file", stack.Vault.AuditLog(t))

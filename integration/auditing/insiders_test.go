@@ -30,7 +30,7 @@ import (
 const insiderAddress = "127.0.0.66"
 
 const (
-	// macKey is the refresh token MAC key.
+	// macKey is the name of the refresh token MAC key in Vault.
 	macKey = "signet-refresh"
 	// spareRing is a second key ring. The insider makes its key exportable, which causes
 	// Signet to stop signing with it.
@@ -42,7 +42,7 @@ const (
 type insider struct {
 	stack      *integration.Stack
 	client     *http.Client
-	records    []string // paths of the forged records files
+	records    []string // paths of the files that hold forged records
 	spy        *spy
 	savedToken string // a Vault token saved for use in nextDayAttacks
 }
@@ -63,7 +63,7 @@ var insiderAttacks = map[string]attack{
 
 	"a token with a forged derivation record to cover it up": {
 		act: func(t *testing.T, i *insider) string {
-			id := i.sign(t, i.stack.Vault.RootToken, "constant")
+			id := i.sign(t, i.stack.Vault.RootToken, "disguised as a derivation")
 			i.forge(t, audit.Record{Event: audit.EventDerived, Ring: signingRing, KeyVersion: 1, RequestID: id})
 			return id
 		},
@@ -166,8 +166,8 @@ var insiderAttacks = map[string]attack{
 	"extra permissions granted to signet-issuer through its entity": {
 		act: func(t *testing.T, i *insider) string {
 			login := i.logInWith(t, "approle", i.readCredential(t, "role_id"), i.readCredential(t, "secret_id"))
-			i.postAsRoot(t, "sys/policies/acl/more", map[string]any{"policy": `path "transit/*" { capabilities = ["read", "update"] }`})
-			i.postAsRoot(t, "identity/entity/id/"+login.EntityID, map[string]any{"policies": []string{"more"}})
+			i.postAsRoot(t, "sys/policies/acl/extra", map[string]any{"policy": `path "transit/*" { capabilities = ["read", "update"] }`})
+			i.postAsRoot(t, "identity/entity/id/"+login.EntityID, map[string]any{"policies": []string{"extra"}})
 			return i.do(t, login.ClientToken, http.MethodPost, "transit/keys/"+signingRing+"/csr", map[string]any{}).RequestID
 		},
 		wantKind: "other_path",
@@ -287,8 +287,8 @@ var insiderAttacks = map[string]attack{
 	},
 	"an audit device that is disabled": {
 		act: func(t *testing.T, i *insider) string {
-			const path = "sys/audit/brief"
-			i.postAsRoot(t, path, map[string]any{"type": "file", "options": map[string]any{"file_path": filepath.Join(t.TempDir(), "brief.log")}})
+			const path = "sys/audit/temporary"
+			i.postAsRoot(t, path, map[string]any{"type": "file", "options": map[string]any{"file_path": filepath.Join(t.TempDir(), "temporary.log")}})
 			i.do(t, i.stack.Vault.RootToken, http.MethodDelete, path, nil)
 			return path
 		},
@@ -296,8 +296,8 @@ var insiderAttacks = map[string]attack{
 	},
 	"a mount that is moved to another path": {
 		act: func(t *testing.T, i *insider) string {
-			i.postAsRoot(t, "sys/mounts/aside", map[string]any{"type": "transit"})
-			return i.postAsRoot(t, "sys/remount", map[string]any{"from": "aside", "to": "elsewhere"}).RequestID
+			i.postAsRoot(t, "sys/mounts/old-path", map[string]any{"type": "transit"})
+			return i.postAsRoot(t, "sys/remount", map[string]any{"from": "old-path", "to": "new-path"}).RequestID
 		},
 		wantKind: "mount_changed",
 	},
@@ -382,9 +382,9 @@ var insiderAttacks = map[string]attack{
 			rogueReplica := newInsider(i.stack, "127.0.0.67")
 			token := rogueReplica.logIn(t)
 			chain := newChain("signet-new")
-			intent := audit.Record{Event: audit.EventToken, Batch: chain.Seq + 1, Ring: signingRing, KeyVersion: 1, Input: forgedInput("declared"), JTI: "declared"}
+			intent := audit.Record{Event: audit.EventToken, Batch: chain.Seq + 1, Ring: signingRing, KeyVersion: 1, Input: forgedInput("recorded"), JTI: "recorded"}
 			chain.Add(time.Now(), intent)
-			id := rogueReplica.sign(t, token, "declared")
+			id := rogueReplica.sign(t, token, "recorded")
 			chain.Add(time.Now(), audit.Record{Event: audit.EventBatch, Batch: intent.Batch, Items: 1, Outcome: audit.OutcomeIssued, RequestID: id})
 			chain.Add(time.Now(), audit.Record{Event: audit.EventStop}) // otherwise later records would appear to be missing
 			i.write(t, chain)
@@ -493,7 +493,8 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 		if f.Kind == "not_judged" {
 			continue // implicates no one
 		}
-		// A finding about Vault's state, as opposed to an event, has no path or principal.
+		// A finding about Vault's state, as opposed to an event, has no path, record or
+		// principal.
 		if stateFinding := f.Path == "" && f.Record == ""; stateFinding {
 			kindsByAttack[attackByRequest[f.RequestID]] = append(kindsByAttack[attackByRequest[f.RequestID]], f.Kind)
 			continue
@@ -598,7 +599,7 @@ func (i *insider) postAsRoot(t *testing.T, path string, body map[string]any) vau
 	return i.do(t, i.stack.Vault.RootToken, http.MethodPost, path, body)
 }
 
-// sign asks Vault to sign an input that has no record, and returns the request ID.
+// sign asks Vault to sign forgedInput(text) and returns the request ID.
 func (i *insider) sign(t *testing.T, token, text string) (requestID string) {
 	t.Helper()
 	return i.do(t, token, http.MethodPost, "transit/sign/"+signingRing, signRequest(1, signItem{Input: forgedInput(text), Reference: text})).RequestID
@@ -650,7 +651,8 @@ func (i *insider) logInAs(t *testing.T, method, role, policy string) vaultLogin 
 	return i.logInWith(t, method, fmt.Sprint(roleID), fmt.Sprint(secretID))
 }
 
-// forge writes a chain for a nonexistent replica, consisting of a start record and r.
+// forge writes a hash chain that consists of a start record and r, on behalf of a
+// nonexistent replica.
 func (i *insider) forge(t *testing.T, r audit.Record) {
 	t.Helper()
 	chain := newChain(fmt.Sprint("forged-", len(i.records)))
@@ -658,7 +660,7 @@ func (i *insider) forge(t *testing.T, r audit.Record) {
 	i.write(t, chain)
 }
 
-// newChain starts a chain for a nonexistent replica.
+// newChain starts a hash chain of records for a nonexistent replica.
 func newChain(replica string) *recordstest.Chain {
 	chain := &recordstest.Chain{Replica: replica}
 	chain.Add(time.Now(), audit.Record{Event: audit.EventStart})

@@ -27,8 +27,8 @@ const (
 )
 
 const (
-	manyRefreshes    = 1_000 // refreshes of one session, to measure its growth
-	sampledSessions  = 500   // sessions that are listed, refreshed and logged out
+	manyRefreshes    = 1_000 // how many times one session is refreshed to measure its growth
+	sampledSessions  = 500   // how many sessions are listed, refreshed and logged out
 	concurrentLogins = 16
 	clientID         = "webshop1" // the client that owns every session
 )
@@ -146,7 +146,7 @@ func (b *sessionBench) createSessions(ctx context.Context) error {
 func (b *sessionBench) createSession(ctx context.Context, i int) error {
 	family := refresh.NewFamily()
 	token, session, err := b.store.Create(ctx, family, refresh.Session{
-		ClientID: clientID, Subject: subjectName(i), Scope: "openid profile mail orders:rea",
+		ClientID: clientID, Subject: subjectName(i), Scope: "openid profile mail orders:get",
 		Audience: []string{"https://api.example.com/orders"}, Label: "Firefox 131 on Linux", AuthTime: time.Now(),
 	})
 	if err != nil {

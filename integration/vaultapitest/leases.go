@@ -33,8 +33,8 @@ func testRenewal(t *testing.T, s *suite) {
 }
 
 // testSuppliedTokenRenewal is like testRenewal, but supplies a token instead of AppRole
-// credentials. The lease is longer because it is already running while the Conn is being
-// created, which can be slow on a busy machine.
+// credentials. The lease is longer because it starts before the Conn exists, and creating a
+// Conn can be slow on a busy machine.
 func testSuppliedTokenRenewal(t *testing.T, s *suite) {
 	token, _ := s.newToken(t, map[string]any{"ttl": "5s"})
 	c := s.connect(t, vaultapi.Token(staticSource(token)))
@@ -122,9 +122,9 @@ func tokenExists(t *testing.T, s *suite, accessor string) bool {
 	return s.call(t, s.vault.RootToken, http.MethodPost, "auth/token/lookup-accessor", map[string]any{"accessor": accessor}).status == http.StatusOK
 }
 
-// testRevokeOnExit checks that, before returning, Run revokes the token from the Conn's own
-// login. Later requests, such as those from a queue that is still draining, must trigger a
-// new login and succeed.
+// testRevokeOnExit checks that, before returning, Run revokes the token that the Conn
+// obtained by logging in. Later requests, such as those from a queue that is still
+// draining, must trigger a new login and succeed.
 func testRevokeOnExit(t *testing.T, s *suite) {
 	roleID, secretID := s.newRole(t, nil)
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))

@@ -259,7 +259,7 @@ func testVerifySignature(t *testing.T, s *suite) {
 
 // testHMACPrefix checks that HMACs are deterministic, that they differ between versions,
 // and that Vault reports the version in the HMAC's prefix rather than in key_version. It
-// also covers a signing key, since those support HMAC too.
+// also tests an ECDSA key, because signing keys support HMAC too.
 func testHMACPrefix(t *testing.T, s *suite) {
 	for _, typ := range []string{"hmac", "ecdsa-p256"} {
 		name := s.create(t, typ, 3)

@@ -51,7 +51,7 @@ func Run(t *testing.T, backend Backend) {
 
 type suite struct{ backend Backend }
 
-// params holds request parameters. The values are strings, as the issuer.hcl policy
+// params holds request parameters. Scalar values are strings, as the issuer.hcl policy
 // requires.
 type params map[string]any
 

@@ -34,7 +34,7 @@ func TestRevokeWarnsAboutLockedOutHosts(t *testing.T) {
 	}))
 	t.Cleanup(server.Close)
 	clitest.ClearVaultToken(t)
-	t.Setenv("VAULT_TOKEN", "operators")
+	t.Setenv("VAULT_TOKEN", "operator-token")
 	t.Setenv("VAULT_ADDR", "")
 	t.Setenv("VAULT_NAMESPACE", "")
 	path := filetest.New(t, "bob's.yaml", `issuer: https://tokens.example.com
@@ -76,7 +76,7 @@ func TestNewSecretIDForRecreatedRole(t *testing.T) {
 	}))
 	t.Cleanup(server.Close)
 	clitest.ClearVaultToken(t)
-	t.Setenv("VAULT_TOKEN", "operators")
+	t.Setenv("VAULT_TOKEN", "operator-token")
 	t.Setenv("VAULT_ADDR", "")
 	t.Setenv("VAULT_NAMESPACE", "")
 	path := clitest.WriteConfig(t, map[string]string{"role_id": "old", "keeper_role_id": "old", "signet.yaml": `issuer: https://tokens.example.com
