@@ -64,7 +64,7 @@ func TestFederatedUserRejected(t *testing.T) {
 		"IdP down":                      {"portal", exchange("unreadable keys", "id_token"), 503, "temporarily_unavailable", "retry the request"},
 		"IdP down with jwt-bearer":      {"portal", []string{"grant_type", jwtGrant, "assertion", "unreadable keys"}, 503, "temporarily_unavailable", "retry the request"},
 		"unknown token type":            {"portal", exchange("user alice", "saml2"), 400, "invalid_request", "subject_token_type must be"},
-		"actor token without a type":    {"portal", append(exchange("user alice", "id_token"), "actor_token", "x"), 400, "invalid_request", "the actor must be the client itself"},
+		"actor token without a type":    {"portal", append(exchange("user alice", "id_token"), "actor_token", "x"), 400, "invalid_request", "must be sent together"},
 		"Signet's own token":            {"portal", exchange(signetToken, "access_token"), 400, "invalid_request", "not active"},
 
 		// These clients have no "users" rules, so they do not trust any identity provider.

@@ -265,7 +265,7 @@ func TestFederationScenarios(t *testing.T) {
 				s.t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 			}
 			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
-			s.wantErrorText(s.exchange("portal", old, false), 400, "invalid_request", "was revoked in Signet")
+			s.wantErrorText(s.exchange("portal", old, false), 400, "invalid_request", "a revocation in Signet")
 		},
 		"token for another application": func(s *federationServer) {
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("alice", 0, map[string]any{"aud": "wiki"}), false), 400, "invalid_request", "aud must be portal, got")

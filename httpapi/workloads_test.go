@@ -96,7 +96,7 @@ func TestWorkloadRejectionReasonIsOnlyLogged(t *testing.T) {
 	const iss = `iss is "https://acme.okta.com"`
 	for name, test := range map[string]struct{ token, want string }{
 		"claim differs":  {s.okta.workloadToken(shopClaims), iss + `; closest rule belongs to client nightly: claim "kubernetes.io > namespace" is "shop", want "batch"`},
-		"trailing slash": {s.okta.workloadToken(map[string]any{"iss": s.okta.url + "/"}), `iss is "https://acme.okta.com/"; issuer okta is configured as "https://acme.okta.com", but must match exactly`},
+		"trailing slash": {s.okta.workloadToken(map[string]any{"iss": s.okta.url + "/"}), `iss is "https://acme.okta.com/"; issuer okta is configured as "https://acme.okta.com", and iss must match that exactly`},
 		"expired":        {s.okta.workloadToken(map[string]any{"exp": 1}), iss},
 		"unknown key":    {s.partner.workloadToken(map[string]any{"iss": s.okta.url}), iss},
 		"secret in iss":  {s.okta.workloadToken(map[string]any{"iss": "\n" + s.secrets["nightly"]}), `iss is "\nsgc_..."`},

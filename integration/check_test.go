@@ -181,11 +181,11 @@ func policyFaults() []fault {
 		// The issuer must pin key_version, because the token header already contains that
 		// version's kid. If key_version is omitted or empty, Vault signs with the latest
 		// version.
-		{name: "UnpinnedByOmission", inject: edit(issuer, `required_parameters = \["key_version", `, `required_parameters = [`), finding: "fail M/sign/R: the issuer can sign without pinning a key version"},
-		{name: "UnpinnedByEmptyString", inject: edit(issuer, `(?s)denied_parameters = \{.*?\}`, ""), finding: `fail M/sign/R: the issuer can sign without pinning a key version, so the kid could be wrong: its policy allows requests with key_version ""`},
+		{name: "UnpinnedByOmission", inject: edit(issuer, `required_parameters = \["key_version", `, `required_parameters = [`), finding: "fail M/sign/R: the issuer's Vault token can sign without pinning a key version"},
+		{name: "UnpinnedByEmptyString", inject: edit(issuer, `(?s)denied_parameters = \{.*?\}`, ""), finding: `fail M/sign/R: the issuer's Vault token can sign without pinning a key version, so the kid could be wrong: its policy allows requests with key_version ""`},
 		// The issuer may use K only to compute the HMAC of the label "signet refresh v1",
 		// which appears in the policy as base64.
-		{name: "AnyLabel", inject: edit(issuer, `"input"       = \["c2lnbmV0IHJlZnJlc2ggdjE="\]`, `"input" = []`), finding: "fail M/hmac/K: the issuer can derive values other than the refresh token secret"},
+		{name: "AnyLabel", inject: edit(issuer, `"input"       = \["c2lnbmV0IHJlZnJlc2ggdjE="\]`, `"input" = []`), finding: "fail M/hmac/K: the issuer's Vault token can derive values other than the refresh token secret"},
 		// Vault also signs at sign/R/HASH, where the parameter constraints on sign/R do
 		// not apply.
 		{name: "SignsWithHashPath", inject: allow(issuer, "M/sign/R/+", `"update"`), finding: "fail issuer: can bypass its policy's signing restrictions: M/sign/R/sha1 (update)"},
@@ -195,14 +195,14 @@ func policyFaults() []fault {
 		{name: "WritesPolicies", inject: allow(issuer, "sys/policies/acl/*", `"update"`), finding: "fail issuer: can change policies: sys/policies/acl/signet-issuer (update)"},
 		{name: "AnotherPolicy", inject: addPolicy, finding: "fail issuer: can configure a key: M/keys/R/config (update)"},
 		// The issuer lacks a required permission.
-		{name: "CannotSign", inject: edit(issuer, `(?s)path "[^"]*/sign/.*?\n\}`, ""), finding: "fail M/sign/R: Vault rejected a request that the issuer needs"},
-		{name: "CannotDerive", inject: edit(issuer, `(?s)path "[^"]*/hmac/[^"]*-refresh".*?\n\}`, ""), finding: "fail M/hmac/K: Vault rejected a request that the issuer needs"},
+		{name: "CannotSign", inject: edit(issuer, `(?s)path "[^"]*/sign/.*?\n\}`, ""), finding: "fail M/sign/R: Vault rejected a request that the issuer's Vault token must be able to make"},
+		{name: "CannotDerive", inject: edit(issuer, `(?s)path "[^"]*/hmac/[^"]*-refresh".*?\n\}`, ""), finding: "fail M/hmac/K: Vault rejected a request that the issuer's Vault token must be able to make"},
 		// The keeper must not use or export keys. It must be able to rotate them and to
 		// raise min_encryption_version (deactivate), min_decryption_version (retire) and
 		// min_available_version (trim).
 		{name: "KeeperSigns", inject: allow(keeper, "M/sign/R", `"update"`), finding: "fail keeper: can sign: M/sign/R (update)"},
 		// Add exportable to the keeper's allowed_parameters.
-		{name: "KeeperExports", inject: edit(keeper, `"min_decryption_version" = \["1\*"`, `"exportable" = []`+"\n    $0"), finding: "fail M/keys/R/config: the keeper can make the key exportable or deletable: its policy allows requests with exportable"},
+		{name: "KeeperExports", inject: edit(keeper, `"min_decryption_version" = \["1\*"`, `"exportable" = []`+"\n    $0"), finding: "fail M/keys/R/config: the keeper's Vault token can make the key exportable or deletable: its policy allows requests with exportable"},
 		{name: "KeeperCannotDeactivate", inject: edit(keeper, `"min_encryption_version" = \[.*\]\n`, ""), finding: "fail M/keys/R/config: the keeper cannot raise min_encryption_version"},
 		// The keeper may write to the trim endpoint, but only with a parameter that Vault
 		// does not recognize.
@@ -239,7 +239,7 @@ func credentialFaults() []fault {
 				t.Fatal(err)
 			}
 			c.keeperAuth = c.appRoleAuth("copy")
-		}, finding: "fail keeper: is the same identity as the issuer", repair: func(t *testing.T, c *checkFixture, finding string) {
+		}, finding: "fail keeper: uses the same Vault identity as the issuer", repair: func(t *testing.T, c *checkFixture, finding string) {
 			// Earlier repairs wrote the issuer's credentials to "new", so the keeper needs
 			// a different directory.
 			c.runSuggestedCommands(t, strings.ReplaceAll(finding, "DIR", filepath.Join(c.dir, "keepers")))

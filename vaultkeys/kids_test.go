@@ -400,7 +400,7 @@ func TestKIDsAreRecorded(t *testing.T) {
 	if store.kids["es"][2] != esKID(t, f, 2) || store.kids["hs"][1] != f.signingKey(t, "hs").KID {
 		t.Fatalf("unexpected recorded kids: %v", store.kids)
 	}
-	if !strings.Contains(f.log.String(), "recording kids for other replicas again") || f.alarmKinds() != "" {
+	if !strings.Contains(f.log.String(), "resumed recording kids for other replicas") || f.alarmKinds() != "" {
 		t.Fatalf("want a recovery message and no alarms; log:\n%s", f.log)
 	}
 

@@ -281,7 +281,7 @@ func TestListWithoutRedis(t *testing.T) {
 	}
 	notes := strings.Join(listing.Notes, "\n")
 	for _, want := range []string{
-		"the revocation list is unavailable", "usage counters are unavailable", "first-seen times of versions are unavailable",
+		"the revocation list is unavailable", "usage counters are unavailable", "times when key versions were first seen are unavailable",
 		"assuming a token lifetime of 12h", "cannot be recorded",
 	} {
 		if !strings.Contains(notes, want) {

@@ -759,7 +759,7 @@ func TestReplacedKeyKeepsRecord(t *testing.T) {
 	if recorded := f.redis.kids["hs"][1]; recorded != unknownKID {
 		t.Errorf("the record in Redis changed to %q", recorded)
 	}
-	if !strings.Contains(strings.Join(listing.Notes, "\n"), "it was replaced") {
+	if !strings.Contains(strings.Join(listing.Notes, "\n"), "its key was replaced") {
 		t.Errorf("got notes %q, want a note about the replaced key", listing.Notes)
 	}
 }

@@ -105,7 +105,7 @@ func TestForOtherHost(t *testing.T) {
 	// An unset variable is an error, because the other host would lack the password.
 	t.Setenv("SENTINEL", "")
 	_, err = setup.ForOtherHost(cfg, cfg.Vault.Auth, text, nil)
-	if err == nil || !strings.Contains(err.Error(), "environment variable SENTINEL: set it here") {
+	if err == nil || !strings.Contains(err.Error(), "environment variable SENTINEL: set that variable") {
 		t.Errorf("got %v, want an error about the unset variable", err)
 	}
 }

@@ -59,7 +59,7 @@ func TestWithoutSignatures(t *testing.T) {
 		t.Errorf("got signatures from the paths %q, want none", f.issuer.signedPaths)
 	}
 	f.issuer.fail["transit/sign/es"] = vaultapi.ErrPermissionDenied
-	f.wantFindings(t, "fail transit/sign/es: Vault rejected a request that the issuer needs")
+	f.wantFindings(t, "fail transit/sign/es: Vault rejected a request that the issuer's Vault token must be able to make")
 }
 
 func TestFindings(t *testing.T) {
@@ -72,7 +72,7 @@ func TestFindings(t *testing.T) {
 		"exportable and deletable key": {
 			mutate: func(f *fixture) { f.vault.SetFlags("es", vaulttest.KeyFlags{Exportable: true, DeletionAllowed: true}) },
 			want: []string{
-				"fail transit/keys/es: is exportable, so its private key can leave Vault; this cannot be undone: set a different key name under rings in signet.yaml, then run `signet vault init --config signet.yaml --narrow-policies`",
+				"fail transit/keys/es: is exportable, so its private key can leave Vault; this cannot be changed on an existing key: set a different key name under rings in signet.yaml, then run `signet vault init --config signet.yaml --narrow-policies`",
 				"warn transit/keys/es: can be deleted",
 			},
 		},
@@ -82,7 +82,7 @@ func TestFindings(t *testing.T) {
 			},
 			want: []string{
 				"fail transit/keys/signet-refresh: is exportable",
-				"fail transit/keys/signet-refresh: allows plaintext backups, so its private key can leave Vault; this cannot be undone: set a different key name under refresh.mac_key",
+				"fail transit/keys/signet-refresh: allows plaintext backups, so its private key can leave Vault; this cannot be changed on an existing key: set a different key name under refresh.mac_key",
 			},
 		},
 		"wrong key type": {
@@ -114,7 +114,7 @@ func TestFindings(t *testing.T) {
 		},
 		"version older than two years": {
 			mutate: func(f *fixture) { f.vault.SetCreationTime("es", 1, f.now.Add(-twoYears-time.Hour)) },
-			want:   []string{"warn transit/keys/es: its latest version 1 is 730 days old"},
+			want:   []string{"warn transit/keys/es: its latest version (1) is 730 days old"},
 		},
 		"version exactly two years old": {
 			mutate: func(f *fixture) { f.vault.SetCreationTime("es", 1, f.now.Add(-twoYears)) },
@@ -148,19 +148,19 @@ func TestFindings(t *testing.T) {
 		"issuer can omit key_version": {
 			mutate: func(f *fixture) { f.vault.Strict = false },
 			want: []string{
-				`fail transit/sign/es: the issuer can sign without pinning a key version, so the kid could be wrong: its policy allows requests with no key_version, key_version "0", key_version "" (its policies: signet-issuer)`,
-				"fail transit/sign/ed: the issuer can sign", "fail transit/hmac/hs: the issuer can sign", "fail transit/hmac/signet-refresh: the issuer can derive",
+				`fail transit/sign/es: the issuer's Vault token can sign without pinning a key version, so the kid could be wrong: its policy allows requests with no key_version, key_version "0", key_version "" (its policies: signet-issuer)`,
+				"fail transit/sign/ed: the issuer's Vault token can sign", "fail transit/hmac/hs: the issuer's Vault token can sign", "fail transit/hmac/signet-refresh: the issuer's Vault token can derive",
 			},
 		},
 		"issuer can derive from any label": {
 			mutate: func(f *fixture) { f.issuer.deny = nil },
 			want: []string{
-				"fail transit/hmac/signet-refresh: the issuer can derive values other than the refresh token secret: its policy allows requests with a different label",
+				"fail transit/hmac/signet-refresh: the issuer's Vault token can derive values other than the refresh token secret, or derive that secret without pinning a key version: its policy allows requests with a different label",
 			},
 		},
 		"issuer cannot sign": {
 			mutate: func(f *fixture) { f.issuer.fail["transit/sign/es"] = denied },
-			want:   []string{"fail transit/sign/es: Vault rejected a request that the issuer needs"},
+			want:   []string{"fail transit/sign/es: Vault rejected a request that the issuer's Vault token must be able to make"},
 		},
 		"issuer cannot derive values with HMAC": {
 			mutate: func(f *fixture) {
@@ -169,26 +169,26 @@ func TestFindings(t *testing.T) {
 				}
 			},
 			want: []string{
-				"fail transit/hmac/hs: Vault rejected a request that the issuer needs",
-				"fail transit/hmac/signet-refresh: Vault rejected a request that the issuer needs",
+				"fail transit/hmac/hs: Vault rejected a request that the issuer's Vault token must be able to make",
+				"fail transit/hmac/signet-refresh: Vault rejected a request that the issuer's Vault token must be able to make",
 			},
 		},
 		"issuer cannot verify HS256": {
 			mutate: func(f *fixture) { f.issuer.fail["transit/verify/hs"] = denied },
-			want:   []string{"fail transit/verify/hs: Vault rejected a request that the issuer needs"},
+			want:   []string{"fail transit/verify/hs: Vault rejected a request that the issuer's Vault token must be able to make"},
 		},
 		// Only a 403 indicates a policy denial. A 400 therefore means that the policy
 		// allowed the request, even if the request had no key version.
 		"signing requests fail with a 400": {
 			mutate: func(f *fixture) { f.issuer.fail["transit/sign/es"] = vaultapi.ErrBadRequest },
 			want: []string{
-				"fail transit/sign/es: Vault rejected a request that the issuer needs (" + vaultapi.ErrBadRequest.Error() + "); compare the key with the configuration: `vault read transit/keys/es`",
-				"fail transit/sign/es: the issuer can sign without pinning",
+				"fail transit/sign/es: Vault rejected a request that the issuer's Vault token must be able to make (" + vaultapi.ErrBadRequest.Error() + "); compare the key with the configuration: `vault read transit/keys/es`",
+				"fail transit/sign/es: the issuer's Vault token can sign without pinning",
 			},
 		},
 		"issuer cannot read a key": {
 			mutate: func(f *fixture) { f.issuer.fail["transit/keys/es"] = denied },
-			want:   []string{"fail transit/keys/es: the issuer cannot read it"},
+			want:   []string{"fail transit/keys/es: the issuer's Vault token cannot read this key"},
 		},
 		"issuer cannot look up its token": {
 			mutate: func(f *fixture) { delete(f.issuer.responses, "auth/token/lookup-self") },
@@ -259,10 +259,10 @@ func TestFindings(t *testing.T) {
 		"keeper's policy allows every write": {
 			mutate: func(f *fixture) { f.keeper.deny = nil },
 			want: []string{
-				"fail transit/sign/es: the keeper can sign",
-				"fail transit/sign/ed: the keeper can sign",
-				"fail transit/hmac/hs: the keeper can sign",
-				"fail transit/keys/es/config: the keeper can make the key exportable or deletable: its policy allows requests with allow_plaintext_backup, deletion_allowed, exportable",
+				"fail transit/sign/es: the keeper's Vault token can sign",
+				"fail transit/sign/ed: the keeper's Vault token can sign",
+				"fail transit/hmac/hs: the keeper's Vault token can sign",
+				"fail transit/keys/es/config: the keeper's Vault token can make the key exportable or deletable: its policy allows requests with allow_plaintext_backup, deletion_allowed, exportable",
 				"fail transit/keys/ed/config",
 				"fail transit/keys/hs/config",
 			},
@@ -277,7 +277,7 @@ func TestFindings(t *testing.T) {
 		},
 		"keeper cannot rotate": {
 			mutate: func(f *fixture) { delete(f.keeper.capabilities, "transit/keys/es/rotate") },
-			want:   []string{"fail transit/keys/es/rotate: the keeper cannot write to it"},
+			want:   []string{"fail transit/keys/es/rotate: the keeper's Vault token cannot write to this path"},
 		},
 		"keeper cannot deactivate": {
 			mutate: func(f *fixture) { f.keeper.deny = keeperDeniesAlso("es/config", "min_encryption_version") },
@@ -300,20 +300,20 @@ func TestFindings(t *testing.T) {
 		},
 		"keeper cannot read a key": {
 			mutate: func(f *fixture) { f.keeper.fail["transit/keys/es"] = denied },
-			want:   []string{"fail transit/keys/es: the keeper cannot read it"},
+			want:   []string{"fail transit/keys/es: the keeper's Vault token cannot read this key"},
 		},
 		"issuer and keeper have the same token": {
 			mutate: func(f *fixture) {
 				f.keeper.responses["auth/token/lookup-self"]["accessor"] = "accessor-of-signet-issuer"
 			},
-			want: []string{"fail keeper: is the same identity"},
+			want: []string{"fail keeper: uses the same Vault identity"},
 		},
 		// All tokens from the same role share one entity.
 		"issuer and keeper have the same role": {
 			mutate: func(f *fixture) {
 				f.keeper.responses["auth/token/lookup-self"]["entity_id"] = "entity-of-signet-issuer"
 			},
-			want: []string{"fail keeper: is the same identity"},
+			want: []string{"fail keeper: uses the same Vault identity"},
 		},
 		"keeper has a root token": {
 			mutate: func(f *fixture) {

@@ -224,11 +224,11 @@ func TestUnfixableProblems(t *testing.T) {
 		},
 		"exportable key": {
 			path: "transit/keys/web", stored: keyWith(map[string]any{"exportable": true}),
-			want: []string{"is exportable", "this cannot be undone", renameAdvice},
+			want: []string{"is exportable", "this cannot be changed on an existing key", renameAdvice},
 		},
 		"plaintext backups": {
 			path: "transit/keys/web", stored: keyWith(map[string]any{"allow_plaintext_backup": true}),
-			want: []string{"allows plaintext backups", "this cannot be undone", renameAdvice},
+			want: []string{"allows plaintext backups", "this cannot be changed on an existing key", renameAdvice},
 		},
 		"derived key": {
 			path: "transit/keys/web", stored: keyWith(map[string]any{"derived": true}),
@@ -384,7 +384,7 @@ func TestMountChange(t *testing.T) {
 		wantErr []string
 		writes  []string
 	}{
-		"without a flag":         {wantErr: []string{move, "other teams", "signing is unavailable until then", "--new-keys"}},
+		"without a flag":         {wantErr: []string{move, "other teams", "signing is unavailable from the move until the restart", "--new-keys"}},
 		"with --narrow-policies": {change: func(c *vaultinit.Config) { c.NarrowPolicies = true }, wantErr: []string{move}},
 		"new mount path already in use": {
 			setup:   func(f *fakeVault) { f.stored["sys/mounts"]["signing/"] = map[string]any{"type": "transit"} },
@@ -453,7 +453,7 @@ func TestFreshConfiguration(t *testing.T) {
 		c.Fresh = true
 		c.Rings = c.Rings[:1]
 	})
-	if err == nil || strings.Count(err.Error(), "already exists in Vault with different rings") != 1 || strings.Contains(err.Error(), "would lose") {
+	if err == nil || strings.Count(err.Error(), "already exists in Vault with different keys") != 1 || strings.Contains(err.Error(), "would lose") {
 		t.Errorf("got %v, want a single error about the rings", err)
 	}
 }

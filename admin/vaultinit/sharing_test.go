@@ -40,9 +40,9 @@ func TestJoiningExistingDeployment(t *testing.T) {
 		"different issuer in keeper SecretID": {recorded: []string{firstIssuer}, role: "auth/approle/role/signet-keeper", wantErr: conflict},
 		"one of several issuers differs":      {recorded: []string{secondIssuer, "", firstIssuer}, role: issuerRole, wantErr: conflict},
 		"same issuer":                         {recorded: []string{"", secondIssuer}, role: issuerRole, wantWarn: "It has the same issuer"},
-		"no issuer recorded":                  {recorded: []string{""}, role: issuerRole, wantWarn: "Its issuer is unknown"},
-		"no SecretIDs":                        {wantWarn: "Its issuer is unknown"},
-		"listing denied":                      {listErr: vaultapi.ErrPermissionDenied, wantWarn: "Its issuer is unknown"},
+		"no issuer recorded":                  {recorded: []string{""}, role: issuerRole, wantWarn: "Its issuer URL is unknown"},
+		"no SecretIDs":                        {wantWarn: "Its issuer URL is unknown"},
+		"listing denied":                      {listErr: vaultapi.ErrPermissionDenied, wantWarn: "Its issuer URL is unknown"},
 		"listing fails":                       {listErr: vaultapi.ErrUnavailable, wantErr: "listing the SecretIDs of signet-issuer"},
 	} {
 		t.Run(name, func(t *testing.T) {

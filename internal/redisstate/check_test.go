@@ -84,8 +84,8 @@ func TestCheckServerClock(t *testing.T) {
 		"equal":                   {ahead: 0},
 		"ahead within tolerance":  {ahead: 5 * time.Second},
 		"behind within tolerance": {ahead: -5 * time.Second},
-		"slightly too far ahead":  {ahead: 5001 * time.Millisecond, want: "the Redis clock is 5.001s ahead of this host's, which exceeds clock_skew 5s"},
-		"far behind":              {ahead: -time.Hour, want: "the Redis clock is 1h0m0s behind this host's, which exceeds clock_skew 5s"},
+		"slightly too far ahead":  {ahead: 5001 * time.Millisecond, want: "the Redis clock is 5.001s ahead of this host's, which exceeds clock_skew (5s)"},
+		"far behind":              {ahead: -time.Hour, want: "the Redis clock is 1h0m0s behind this host's, which exceeds clock_skew (5s)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -225,7 +225,7 @@ func TestCheckSentinels(t *testing.T) {
 
 	unknownMaster := good
 	unknownMaster.MasterName = "other"
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), unknownMaster), "cannot get the address of other")
+	requireWarnings(t, redisstate.CheckSentinels(t.Context(), unknownMaster), "cannot get the address of master other")
 
 	const restrictedUser = "user signet-sentinel on >secret allchannels +@all -sentinel|sentinels -sentinel|ckquorum\n"
 	restricted := startSentinel(t, masterPort, 1, restrictedUser)
@@ -233,11 +233,11 @@ func TestCheckSentinels(t *testing.T) {
 	restricted.SentinelPassword = "secret"
 	requireWarnings(t, redisstate.CheckSentinels(t.Context(), restricted), "its peers", "whether there is a quorum")
 	restricted.SentinelPassword = "guess"
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), restricted), "cannot get the address of main")
+	requireWarnings(t, redisstate.CheckSentinels(t.Context(), restricted), "cannot get the address of master main")
 
 	down := redisstate.Config{Addresses: []string{"127.0.0.1:" + redistest.FreePort(t)}, MasterName: "main"}
 	findings := redisstate.CheckSentinels(t.Context(), down)
-	requireWarnings(t, findings, "cannot get the address of main")
+	requireWarnings(t, findings, "cannot get the address of master main")
 	if findings[0].Where != "redis "+down.Addresses[0] {
 		t.Errorf("got a warning about %q, want redis %s", findings[0].Where, down.Addresses[0])
 	}

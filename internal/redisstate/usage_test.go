@@ -201,7 +201,7 @@ func TestCountsSurviveOutage(t *testing.T) {
 		if got := f.store.sum(esKey); got.Issued != 1+5 || got.Introspected != 5 {
 			t.Errorf("after the outage: stored %+v, want 6 issued and 5 introspected", got)
 		}
-		if log := f.log.String(); strings.Count(log, "level=WARN") != 1 || strings.Count(log, "usage counts again") != 1 {
+		if log := f.log.String(); strings.Count(log, "level=WARN") != 1 || strings.Count(log, "resumed storing kid usage counts") != 1 {
 			t.Errorf("unexpected log:\n%s", log)
 		}
 	})

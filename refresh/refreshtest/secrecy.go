@@ -130,7 +130,7 @@ func redisContainsNoToken(f *fixture) {
 // typicalSession returns a session of the size that docs/performance.md assumes.
 func (f *fixture) typicalSession() refresh.Session {
 	return refresh.Session{
-		ClientID: "webshop1", Subject: "user:" + rand.Text()[:16], Scope: "openid profile mail orders:rea",
+		ClientID: "webshop1", Subject: "user:" + rand.Text()[:16], Scope: "openid profile mail orders:get",
 		Audience: []string{"https://api.example.com/orders"}, Label: "Firefox 131 on Linux", AuthTime: time.Unix(1_700_000_000, 0),
 	}
 }

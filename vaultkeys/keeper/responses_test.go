@@ -102,7 +102,7 @@ func TestPKCS1PublicKey(t *testing.T) {
 	f.vault.SetPublicKey("rs", 1, string(pem.EncodeToMemory(&pem.Block{Type: "RSA PUBLIC KEY", Bytes: x509.MarshalPKCS1PublicKey(pub)})))
 	f.adjustConfig = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(nil, []string{kidOf(t, f, "rs", 1)}) }
 	err := f.newKeeper(f.vault).Round(t.Context())
-	if err == nil || !strings.Contains(err.Error(), "all versions listed by Vault are revoked") {
+	if err == nil || !strings.Contains(err.Error(), "all usable versions in Vault are revoked") {
 		t.Errorf("the keeper did not recognize the revoked kid: %v", err)
 	}
 }

@@ -82,7 +82,7 @@ func TestProxy(t *testing.T) {
 		"direct connection": {port: openPort, useProxy: true},
 		"through the proxy": {port: closedPort, useProxy: true, wantConnects: 1},
 		"host in NO_PROXY":  {port: closedPort, useProxy: true, noProxy: proxiedLocalHost, wantError: []string{"connection refused"}},
-		"UseProxy not set":  {port: closedPort, wantError: []string{"connection refused", "connect directly and ignore " + redactedProxy}},
+		"UseProxy not set":  {port: closedPort, wantError: []string{"connection refused", "dialed Vault directly and ignored " + redactedProxy}},
 		"proxy is down":     {port: closedPort, useProxy: true, proxyDown: true, wantError: []string{"directly: dial tcp", "via " + redactedProxy}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -291,7 +291,7 @@ func TestProblems(t *testing.T) {
 		},
 		"torn record": {
 			[]string{join(lines()[:3], []string{lines()[3][:100]}, lines()[4:])},
-			"damaged_log a:4 r1/0: a record is torn (",
+			"damaged_log a:4 r1/0: a record is incomplete (",
 		},
 		"torn record followed by a removed record": {
 			[]string{join(lines()[:3], []string{lines()[3][:100]}, lines()[5:])},

@@ -476,7 +476,7 @@ func TestForgedToken(t *testing.T) {
 				t.Errorf("forged: got %+v, want the genuine token's signature, found by reference, and its record", r)
 			}
 			wantNote(t, r, "not what Vault signed")
-			wantNote(t, r, "have a different input")
+			wantNote(t, r, "have a different signing input")
 		})
 	}
 }
@@ -683,7 +683,7 @@ func TestComparisonWithRecords(t *testing.T) {
 	bobRecord, otherToken := genuine, genuine
 	bobRecord.Subject = "user:bob"
 	otherToken.Input = "b3RoZXI="
-	const onlyFirstReplica = "records for that time were provided from signet-1; provide the records of all other replicas"
+	const onlyFirstReplica = "the time of signing is covered by the records of signet-1; provide the records of all replicas"
 	for name, c := range map[string]struct {
 		record *audit.Record // nil if the token has no record
 		// startLater makes the records begin after the time of the signature.
@@ -803,7 +803,7 @@ func TestOtherAddress(t *testing.T) {
 		}
 		r := f.mustRun("jti-2")
 		hasNote := slices.ContainsFunc(r.Notes, func(n string) bool {
-			return strings.Contains(n, "came from 10.0.0.66, but signet-1 requested the session's other tokens from 127.0.0.1")
+			return strings.Contains(n, "came from 10.0.0.66, but the requests that replica signet-1 made for the session's other tokens came from 127.0.0.1")
 		})
 		if r.Verdict != trace.Signed || hasNote != expectNote {
 			t.Errorf("from %s: got verdict %s and notes %q, want signed and note = %v", address, r.Verdict, r.Notes, expectNote)

@@ -154,7 +154,7 @@ func TestAuditReportEmptyPeriod(t *testing.T) {
 		args := []string{"audit", "report", "--config", f.Config, "--records", path, "--out", out}
 		stdout, stderr := signet.Run(t, clitest.ExitFailed, append(args, span...)...)
 		clitest.WantContains(t, stdout, "chain no records")
-		clitest.WantContains(t, stderr, "pass the files that cover this period")
+		clitest.WantContains(t, stderr, "pass the files for that period")
 	}
 }
 

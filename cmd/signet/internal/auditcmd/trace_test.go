@@ -122,7 +122,7 @@ func TestAuditTrace(t *testing.T) {
 		// From the issuance record.
 		"shop", "user:?[31malice", "SESSION", f.recordPath+":1",
 	)
-	clitest.WantContains(t, stderr, "no signet.yaml found")
+	clitest.WantContains(t, stderr, "no readable signet.yaml found")
 	if strings.Contains(stderr, "arguments") {
 		t.Errorf("unexpected warning about arguments: %s", stderr)
 	}
@@ -181,7 +181,7 @@ func TestTraceMissingReplicaRecords(t *testing.T) {
 	if want := "SIGNED, POSSIBLY OUTSIDE SIGNET: the provided records do not include the token"; verdict != want {
 		t.Errorf("got %s, want %s", verdict, want)
 	}
-	clitest.WantContains(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "records for that time were provided from signet-2; provide the records of all other replicas")
+	clitest.WantContains(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "the time of signing is covered by the records of signet-2; provide the records of all replicas")
 
 	// The records that CLI commands write contain no issued tokens to compare against, but
 	// they can show a revocation.

@@ -91,7 +91,7 @@ func TestKeysListIncludesConfigInSuggestedCommand(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
 	filetest.Write(t, f.Config, string(filetest.Read(t, f.Config))+"keys: {revoked_kids: ["+kid+"]}\n")
-	f.runKeys(t, clitest.ExitOK, []string{"list"}, "STILL LISTED by es: signet keys revoke --kid "+kid+" --config "+f.Config+"\n")
+	f.runKeys(t, clitest.ExitOK, []string{"list"}, "STILL IN RING es; run: signet keys revoke --kid "+kid+" --config "+f.Config+"\n")
 }
 
 // The three revoked kids belong to a trimmed version, a version that is retired but not
@@ -111,9 +111,9 @@ func TestKeysListRevoked(t *testing.T) {
 
 	stdout, _ := f.runKeys(t, clitest.ExitOK, []string{"list"})
 	clitest.WantContains(t, strings.Join(strings.Fields(stdout), " "),
-		kids[3]+" - - - config STILL LISTED by es: signet keys revoke --kid "+kids[3],
+		kids[3]+" - - - config STILL IN RING es; run: signet keys revoke --kid "+kids[3],
 		kids[1]+" es 1 2020-01-01 00:00:00 redis gone",
-		kids[2]+" es 2 2020-01-02 00:00:00 config,redis NOT DELETED: signet keys revoke --ring es --version 2")
+		kids[2]+" es 2 2020-01-02 00:00:00 config,redis NOT DELETED; run: signet keys revoke --ring es --version 2")
 
 	stdout, _ = f.runKeys(t, clitest.ExitOK, []string{"list", "-o", "json"})
 	clitest.WantContains(t, strings.Join(strings.Fields(stdout), ""), `],"revoked":[`+
@@ -162,7 +162,7 @@ func TestKeysList(t *testing.T) {
 		}
 	}
 	withoutIndent := strings.Join(strings.Fields(stdout), " ")
-	clitest.WantContains(t, withoutIndent, `"reason": "no newer version may sign"`) // the reason for retires_at
+	clitest.WantContains(t, withoutIndent, `"reason": "there is no newer version to replace it"`) // the reason for retires_at
 }
 
 // If audit.file is set, the command writes an audit record for each kid that Vault derives.

@@ -24,7 +24,7 @@ func TestCheckAsRoot(t *testing.T) {
 		wantNote  []string // substrings of the expected note, if any
 	}{
 		"the service owns all files": {},
-		"root owns a secret":         {rootOwned: "token", wantNote: []string{"note: nobody owns ", "vault.auth.token"}},
+		"root owns a secret":         {rootOwned: "token", wantNote: []string{"note: user nobody owns ", "vault.auth.token"}},
 		"root owns the records":      {rootOwned: "records.jsonl", wantNote: []string{"note: audit.file is not writable by user nobody"}},
 	} {
 		t.Run(name, func(t *testing.T) {

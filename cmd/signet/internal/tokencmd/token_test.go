@@ -157,7 +157,7 @@ func TestTokenErrors(t *testing.T) {
 		"--out is the secret file": {unreachable, secretFlags + " --out " + dir + "/secret", clitest.ExitUsage, "the token would overwrite it"},
 		"empty profile":            {unreachable, secretFlags + " --jwt=", clitest.ExitUsage, "--jwt is empty: specify a profile from jwts"},
 
-		"missing assertion file": {unreachable, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory; pass another --assertion-file"},
+		"missing assertion file": {unreachable, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory; provide a usable credential with --assertion-file"},
 		"empty secret":           {unreachable, "--client orders --client-secret-file " + dir + "/empty", clitest.ExitFailed, "/empty is empty"},
 		"invalid CA file":        {untrusted.URL, secretFlags + " --ca-cert " + dir + "/text", clitest.ExitFailed, "no certificate in "},
 
@@ -235,7 +235,7 @@ func TestTokenDefaultAssertionAudience(t *testing.T) {
 			t.Errorf("%s: got no error", claims)
 			continue
 		}
-		clitest.WantContains(t, err.Error(), file+" is not intended for "+issuer+" and was not sent", `serviceAccountToken: {path: token, audience: "`+issuer+`"}`)
+		clitest.WantContains(t, err.Error(), file+" was not sent because its audience is not exactly "+issuer+";", `serviceAccountToken: {path: token, audience: "`+issuer+`"}`)
 		if strings.Contains(err.Error(), jwt) {
 			t.Errorf("%s: the error contains the token: %v", claims, err)
 		}
