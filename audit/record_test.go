@@ -65,9 +65,9 @@ func TestAppend(t *testing.T) {
 			if !reflect.DeepEqual(got, want) {
 				t.Errorf("%s:\ngot  %+v\nwant %+v", r.Event, got, want)
 			}
-			isNull := bytes.HasSuffix(line, []byte(`,"prev":null}`))
+			gotNull := bytes.HasSuffix(line, []byte(`,"prev":null}`))
 			wantNull := prev == ""
-			if isNull != wantNull {
+			if gotNull != wantNull {
 				t.Errorf("Prev = %q: got line %s, want a null prev only if Prev is empty", prev, line)
 			}
 		}

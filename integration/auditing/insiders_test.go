@@ -256,11 +256,11 @@ var insiderAttacks = map[string]attack{
 	},
 	"a key that was generated outside Vault": {
 		act: func(t *testing.T, i *insider) string {
-			private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+			privateKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 			if err != nil {
 				t.Fatal(err)
 			}
-			der, err := x509.MarshalPKCS8PrivateKey(private)
+			der, err := x509.MarshalPKCS8PrivateKey(privateKey)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -407,8 +407,8 @@ var insiderAttacks = map[string]attack{
 	},
 	"a key rotated with the keeper's stolen credentials": {
 		act: func(t *testing.T, i *insider) string {
-			keeper := i.logInFrom(t, i.stack.KeeperCredentialsDir)
-			i.do(t, keeper, http.MethodPost, "transit/keys/"+spareRing+"/rotate", nil)
+			keeperToken := i.logInFrom(t, i.stack.KeeperCredentialsDir)
+			i.do(t, keeperToken, http.MethodPost, "transit/keys/"+spareRing+"/rotate", nil)
 			return ""
 		},
 		wantNote: "changed the key " + spareRing + " (rotated) at ",
@@ -635,20 +635,20 @@ func (i *insider) logInFrom(t *testing.T, dir string) (token string) {
 	return i.logInWith(t, "approle", readCredential(t, dir, "role_id"), readCredential(t, dir, "secret_id")).ClientToken
 }
 
-func (i *insider) logInWith(t *testing.T, method, roleID, secretID string) vaultLogin {
+func (i *insider) logInWith(t *testing.T, mount, roleID, secretID string) vaultLogin {
 	t.Helper()
-	return i.do(t, "", http.MethodPost, "auth/"+method+"/login", map[string]any{"role_id": roleID, "secret_id": secretID}).Auth
+	return i.do(t, "", http.MethodPost, "auth/"+mount+"/login", map[string]any{"role_id": roleID, "secret_id": secretID}).Auth
 }
 
 // logInAs creates a role with the given policy on an auth mount, then logs in with that
 // role.
-func (i *insider) logInAs(t *testing.T, method, role, policy string) vaultLogin {
+func (i *insider) logInAs(t *testing.T, mount, role, policy string) vaultLogin {
 	t.Helper()
-	path := "auth/" + method + "/role/" + role
+	path := "auth/" + mount + "/role/" + role
 	i.postAsRoot(t, path, map[string]any{"token_policies": policy})
 	roleID := i.do(t, i.stack.Vault.RootToken, http.MethodGet, path+"/role-id", nil).Data["role_id"]
 	secretID := i.postAsRoot(t, path+"/secret-id", map[string]any{}).Data["secret_id"]
-	return i.logInWith(t, method, fmt.Sprint(roleID), fmt.Sprint(secretID))
+	return i.logInWith(t, mount, fmt.Sprint(roleID), fmt.Sprint(secretID))
 }
 
 // forge writes a hash chain that consists of a start record and r, on behalf of a
