@@ -319,9 +319,9 @@ func buildOlderPackage(t *testing.T) (deb string) {
 	return deb
 }
 
-// TestUnattendedUpgrade upgrades from an older package after the operator has moved its
-// example configuration, edited it or left it alone. dpkg must not prompt, must remove the
-// obsolete example, and must preserve the operator's changes.
+// TestUnattendedUpgrade upgrades from an older package after the operator has moved, edited
+// or ignored the example configuration. dpkg must not prompt, must remove the obsolete
+// example, and must preserve the operator's changes.
 func TestUnattendedUpgrade(t *testing.T) {
 	t.Parallel()
 	const example, logrotate = "etc/signet/signet.yaml.example", "etc/logrotate.d/signet"
@@ -360,9 +360,9 @@ func TestUnattendedUpgrade(t *testing.T) {
 	}
 }
 
-// TestPurge checks that purging a package that was never used leaves nothing behind. If the
-// package was used, purging must keep the configuration and the records, and dpkg's output
-// must mention their directories.
+// TestPurge checks that purging an unused package leaves nothing behind. If the package was
+// used, purging must keep the configuration and the records, and dpkg's output must mention
+// their directories.
 func TestPurge(t *testing.T) {
 	t.Parallel()
 	h := newHost(t)

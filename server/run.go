@@ -104,7 +104,7 @@ func (s *service) run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		s.drain(taskCtx, api, ops)
-	case err = <-s.tasks.Failed(): // this error takes precedence over any from Close
+	case err = <-s.tasks.Failed(): // errors from Close are ignored in favor of this one
 		for _, server := range api {
 			_ = server.Close()
 		}

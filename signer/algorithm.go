@@ -64,9 +64,8 @@ func (a Algorithm) Hash() crypto.Hash { return jws.Hash(string(a)) }
 // Digest hashes input with [Algorithm.Hash]. It panics for EdDSA.
 func (a Algorithm) Digest(input []byte) []byte { return jws.Digest(string(a), input) }
 
-// Symmetric reports whether the algorithm is a MAC (RFC 7518 section 3.2). Such an
-// algorithm has no public key, so third parties can verify its tokens only through
-// introspection.
+// Symmetric reports whether the algorithm is a MAC (RFC 7518 section 3.2). A MAC has no
+// public key, so third parties must use introspection to verify such tokens.
 func (a Algorithm) Symmetric() bool { return a == HS256 }
 
 // RSA reports whether the algorithm uses an RSA key (RFC 7518 sections 3.3 and 3.5).

@@ -99,8 +99,9 @@ func negatedS(t *testing.T, key signer.Key, s string) string {
 	return string(negated.FillBytes(make([]byte, len(s))))
 }
 
-// After enough tokens are added to fill three generations, the cache holds at most two
-// generations' worth. It keeps a frequently used token and evicts an unused one.
+// The cache evicts tokens in batches called generations. Even after enough insertions to
+// fill three generations, it holds no more than two generations. It keeps a frequently used
+// token and evicts an unused one.
 func TestVerifiedCacheIsBounded(t *testing.T) {
 	t.Parallel()
 	const (

@@ -121,8 +121,8 @@ func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 	}
 }
 
-// TestCanary checks that the canary reports each Redis fault that prevents logins, until
-// the fault is fixed.
+// TestCanary checks each Redis fault that prevents logins. The canary must report the fault
+// until it is fixed.
 func TestCanary(t *testing.T) {
 	t.Parallel()
 	client, setConfig := startWithACL(t)

@@ -26,8 +26,8 @@ type nightlyRun struct {
 	secondDevice string // optional; another audit device whose log is included
 }
 
-// A nightlyCase describes the events that one nightly run covers and the output expected
-// from `signet audit reconcile`.
+// A nightlyCase describes the events covered by one nightly run and the expected output of
+// `signet audit reconcile`.
 type nightlyCase struct {
 	name          string
 	before, after func(t *testing.T, n *nightlyRun) // optional; run outside the reconciled period
@@ -120,8 +120,8 @@ func (c *nightlyCase) check(t *testing.T, got *reconcileOutput, exitCode int) {
 }
 
 // TestRetiredReplica simulates an attacker who signs using the SecretID of a decommissioned
-// replica. Later records from another replica show that the decommissioned replica's
-// records cannot still be in transit, so the signature must be reported.
+// replica. Another replica has much later records, so the missing record cannot merely be
+// delayed, and the signature must be reported.
 func TestRetiredReplica(t *testing.T) {
 	integration.OnlyOn(t, integration.Process)
 	for form, initFlags := range logForms {

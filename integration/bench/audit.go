@@ -38,7 +38,8 @@ type auditResult struct {
 	Runs        []auditRun `json:"runs"`
 }
 
-// An auditRun holds the timing of one program's median round and its peak memory over all rounds.
+// An auditRun holds the results for one program. Wall and CPU come from the median round,
+// and Peak is the maximum over all rounds.
 type auditRun struct {
 	Name    string        `json:"name"`
 	Wall    time.Duration `json:"wall_ns"`

@@ -7,9 +7,9 @@ import (
 	"signet/integration"
 )
 
-// TestGolden checks that the output and stored data of the current binary include
-// everything that testdata records for the first release. Additions are allowed. See the
-// package documentation for how to regenerate the files or test another binary.
+// TestGolden checks that the current binary still prints and stores everything that the
+// first release did, as recorded in testdata. Additions are allowed. See the package
+// documentation for how to regenerate the files or test another binary.
 func TestGolden(t *testing.T) {
 	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log and every Redis key
 	// Signet rounds some times down to the minute, so backdate goldenStart by a minute.

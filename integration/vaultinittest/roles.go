@@ -46,7 +46,7 @@ func (s *suite) testKeeper(t *testing.T) {
 		s.wantDenied(t, s.keeper, post, "transit/hmac/"+macKey, labelBody())
 		s.mustDo(t, s.issuer, post, "transit/hmac/"+macKey, labelBody())
 	})
-	control := body{"min_decryption_version": "2"} // a no-op, because min_decryption_version is already 2
+	control := body{"min_decryption_version": "2"} // an allowed request; a no-op, because min_decryption_version is already 2
 	for name, b := range map[string]body{
 		"Exportable":            {"exportable": true},
 		"ExportableString":      {"exportable": "true"},

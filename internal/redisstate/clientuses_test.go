@@ -34,8 +34,8 @@ func lastUse(t *testing.T, uses *redisstate.ClientUses, client string) redisstat
 	return all[credential]
 }
 
-// The most recent use must be kept regardless of the order in which replicas flush. It must
-// also overwrite an invalid stored value.
+// A credential's most recent use must be kept regardless of the order in which replicas
+// flush. A flush must also overwrite an invalid stored value.
 func TestClientUsesKeepLatest(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {

@@ -190,8 +190,8 @@ func lateRetriesDisabled(f *fixture) {
 //
 // The limit exists because replicas before 0.4.0 write random bytes in place of the
 // record's parent generation (the generation that was exchanged for the newest token).
-// protocol.lua assumes that the field is random if it is more than 255 generations behind
-// the newest.
+// protocol.lua treats a parent generation that is more than 255 behind the newest
+// generation as random bytes.
 func lateRetriesAreLimited(f *fixture) {
 	const maxRetries = 255
 	f.usePolicy(refresh.SessionPolicy{Idle: time.Hour, Grace: time.Hour, LostAfter: -time.Second})

@@ -36,8 +36,8 @@ func SharedState(cfg *config.Config, client redisstate.Client, logger *slog.Logg
 	})
 }
 
-// KeyRingState returns the shared state that keepers and `signet keys` need to rotate and
-// retire key versions.
+// KeyRingState returns the shared state that keepers and `signet keys` use when they rotate
+// and retire key versions.
 func KeyRingState(s *redisstate.State) vaultkeys.Shared {
 	return vaultkeys.Shared{
 		KIDs:          s.KIDs,          // recorded key ID of each version

@@ -28,8 +28,8 @@ func (c cacheStrategy) String() string {
 	return [...]string{"honors max-age", "caches 5m", "caches 15m", "honors max-age, refetches unknown kids", "caches 2h, refetches unknown kids", "caches 2h"}[c]
 }
 
-// covered reports whether Signet guarantees that a verifier with this strategy accepts all
-// valid tokens. The guarantee requires a cache lifetime that fits within the shortest
+// covered reports whether a verifier with this strategy is guaranteed to accept all valid
+// tokens. Signet's guarantee requires a cache lifetime that fits within the shortest
 // allowed publish_delay.
 func (c cacheStrategy) covered() bool { return c <= honorsMaxAgeRefetches }
 
