@@ -17,9 +17,9 @@ import (
 	"signet/devstack/vaultserver"
 )
 
-// runVault runs Vault until ctx is done. It accepts the same flags and environment
-// variables as `vault server -dev`. It also prints the unseal key and root token in the
-// same format, because tests parse that output.
+// runVault runs Vault until ctx is done. It imitates the flags and environment variables of
+// `vault server -dev`. It also prints the unseal key and root token in that command's
+// format, because tests parse the output.
 func runVault(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("devstack server", flag.ContinueOnError)
 	flags.SetOutput(stderr)

@@ -17,9 +17,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestDockerRun follows "Run with Docker" in docs/kubernetes.md. It uses the Vault and
-// Redis services from docker-compose.yml in place of production servers, so it disables
-// TLS.
+// TestDockerRun follows "Run with Docker" in docs/kubernetes.md. It disables TLS because it
+// uses the Vault and Redis services from docker-compose.yml in place of production servers.
 func TestDockerRun(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Docker)

@@ -7,8 +7,8 @@ import (
 	"signet/integration"
 )
 
-// TestInitAlgorithm checks the type of key that signet init creates for each --algorithm
-// value. The final checks in signet init also sign with the new key.
+// TestInitAlgorithm checks the type of key that `signet init` creates for each --algorithm
+// value. The command also signs with the new key during its final checks.
 func TestInitAlgorithm(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)

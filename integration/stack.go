@@ -110,11 +110,11 @@ type Stack struct {
 	// `signet vault init` wrote for the replicas and the keeper, respectively.
 	CredentialsDir, KeeperCredentialsDir string
 
-	// RevokedKIDs is the keys.revoked_kids setting. Tests may change it, which affects only
-	// replicas that are started afterward.
+	// RevokedKIDs is the keys.revoked_kids setting. Tests may change it. A change affects
+	// only replicas that are started afterward.
 	RevokedKIDs []string
 	// Binary is the signet binary that replicas run. Tests may change it, for example to
-	// the result of [SignetAt], which affects only replicas that are started afterward.
+	// the result of [SignetAt]. A change affects only replicas that are started afterward.
 	Binary string
 
 	signets []*Signet
@@ -244,7 +244,7 @@ func (s *Stack) checkLogs(t testing.TB) {
 		if strings.Contains(log, "WARNING: DATA RACE") {
 			t.Errorf("data race in signet:\n%s", tail(log, 8000))
 		}
-		if s.options.Binary == "" { // otherwise it may be an older release, whose log field types are inconsistent
+		if s.options.Binary == "" { // a custom binary may be an older release with inconsistent log field types
 			checkFieldTypes(t, log)
 		}
 		records, err := os.ReadFile(signet.records)

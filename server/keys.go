@@ -14,8 +14,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// runRings loads the key rings, which enables signing, and then keeps them refreshed until
-// ctx is done.
+// runRings loads the key rings so that signing can start, and then keeps them refreshed
+// until ctx is done.
 func (s *service) runRings(ctx context.Context) error {
 	s.reportMaxTTLs(ctx)
 	readRings := func(ctx context.Context) error {

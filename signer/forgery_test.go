@@ -333,7 +333,7 @@ func TestVerifyRejectsInvalidKeys(t *testing.T) {
 					return signertest.SignAs(a, f.backend.Private(string(other), 1), input)
 				}
 				wantRejected("key on the curve of "+string(other), key, signOnOtherCurve)
-				if other < a { // smaller curve, so r and s can be zero-padded
+				if other < a { // the other curve is smaller, so r and s can be zero-padded
 					length := (public.Params().BitSize + 7) / 8 // required length of r and s
 					wantRejected("key on the curve of "+string(other)+", r and s with leading zeros", key, func(input []byte) ([]byte, error) {
 						signature, err := signOnOtherCurve(input)

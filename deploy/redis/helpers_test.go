@@ -124,8 +124,8 @@ func parseLogEntry(t *testing.T, entry any) map[any]any {
 	return fields
 }
 
-// resetDenials clears the ACL log. It also flushes the script cache, which forces clients
-// to send their scripts again and so exercises the permission to do that.
+// resetDenials clears the ACL log. It also flushes the script cache, so that clients must
+// send their scripts again, which tests that they have permission to do so.
 func resetDenials(t *testing.T, admin redis.UniversalClient) {
 	t.Helper()
 	resetACLLog(t, admin)

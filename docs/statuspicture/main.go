@@ -127,7 +127,8 @@ func run(ctx context.Context, program string, args ...string) error {
 	return nil
 }
 
-// withVersion inserts a Version tEXt chunk after the PNG header (https://www.w3.org/TR/png/#11tEXt).
+// withVersion inserts a tEXt chunk with the keyword Version after the PNG header
+// (https://www.w3.org/TR/png/#11tEXt).
 func withVersion(picture []byte, version string) []byte {
 	const headerEnd = 8 + 25 // signature and IHDR chunk
 	data := "Version\x00" + version

@@ -50,7 +50,7 @@ const (
 	mainLevel = 128
 	highLevel = 512
 
-	batchSize        = 128 // Signet's default maximum
+	batchSize        = 128 // Signet's default batch size limit
 	batchConnections = 4
 	listLength       = 1000
 )
@@ -232,7 +232,7 @@ func signBody(algorithm signer.Algorithm, n int) map[string]any {
 	var items []map[string]string
 	for i := range n {
 		input[0] = byte(i) // the inputs must differ
-		// The reference is as long as a jti.
+		// The reference field has the length of a jti.
 		items = append(items, map[string]string{"input": base64.StdEncoding.EncodeToString(input), "reference": fmt.Sprintf("0123456789012345678%03d", i)})
 	}
 	body["batch_input"] = items

@@ -8,8 +8,8 @@ import (
 	"signet/internal/grouped"
 )
 
-// A Plot is an SVG image. Horizontal positions are percentages, so it fits any screen.
-// Vertical positions and font sizes are in pixels.
+// A Plot is an SVG image. Horizontal positions are percentages, so the plot fits any
+// screen. Vertical positions and font sizes are in pixels.
 type Plot struct {
 	ID, Title string
 	Desc      string // summary for screen readers

@@ -151,8 +151,8 @@ func (c *Client) enqueue(cl *call) {
 	c.startSenderIfNeeded()
 }
 
-// checkStall runs when a round trip has been in flight for stallTime. Without it, an extra
-// sender would not be started for the queued calls until a new call arrived.
+// checkStall runs when a round trip has been in flight for stallTime. Without this check,
+// the queued calls would not get an extra sender until a new call arrived.
 func (c *Client) checkStall() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

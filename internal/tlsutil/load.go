@@ -1,8 +1,8 @@
 // Package tlsutil loads CA bundles and key pairs from PEM files, and builds TLS clients
 // ([Dialer], [Get]) and servers ([ServerConfig]) from them.
 //
-// It does not watch the files. It rereads a CA bundle for each new connection, and a
-// server certificate at most every few seconds.
+// The package does not watch the files. It rereads a CA bundle for each new connection, and
+// rereads a server certificate at most once every few seconds.
 package tlsutil
 
 import (

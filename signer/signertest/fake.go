@@ -117,9 +117,8 @@ func (f *Fake) RotateAndRejectOlder(name string) signer.Key {
 	return key
 }
 
-// Revoke simulates the revocation of the signing version. The ring has no signing version
-// until Refresh has been called the given number of times. Revoke returns the new version
-// that will be used for signing after that.
+// Revoke simulates the revocation of the signing version and returns its replacement. The
+// ring has no signing version until Refresh has been called the given number of times.
 func (f *Fake) Revoke(name string, refreshes int) signer.Key {
 	key := f.RotateAndRejectOlder(name)
 	f.mu.Lock()
