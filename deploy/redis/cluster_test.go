@@ -39,7 +39,7 @@ func TestCluster(t *testing.T) {
 	}
 	requireNoDenials(t, try)
 
-	// Remove each cluster rule in turn.
+	// Remove each rule in clusterGrants in turn.
 	rules := userRules(t, readWithPasswords(t, "users.acl"), "signet")
 	for _, rule := range clusterGrants {
 		if rule == "+asking" { // needed only during slot migration; see testSlotMigration

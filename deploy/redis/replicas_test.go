@@ -63,9 +63,9 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 	}
 }
 
-// requireNotReplicated fails the test unless revoke returns ErrNotReplicated. If revoke
-// returns a different kind of ErrUnavailable, the call is retried, because the client may
-// time out on a busy machine.
+// requireNotReplicated fails the test unless revoke returns ErrNotReplicated. It retries
+// after any other error that wraps ErrUnavailable, because the client may time out on a
+// busy machine.
 func requireNotReplicated(t *testing.T, target string, revoke func(context.Context) error) {
 	t.Helper()
 	polltest.Until(t, 30*time.Second, "revoking "+target+" fails with ErrNotReplicated", func() bool {

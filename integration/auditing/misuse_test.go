@@ -523,8 +523,8 @@ func (m *misuseInjector) wantTheftFound(t *testing.T, a *auditor, layout string,
 	}
 }
 
-// wantListed checks which of the misused tokens `signet audit tokens` lists when it reads
-// the forged records. It returns a table cell for each misuse.
+// wantListed runs `signet audit tokens` on the forged records and checks which of the
+// misused tokens it lists. wantListed returns a table cell for each misuse.
 func (m *misuseInjector) wantListed(t *testing.T, a *auditor, records []string) map[string]string {
 	t.Helper()
 	var list struct{ Tokens []record }
@@ -571,7 +571,7 @@ func (m *misuseInjector) wantAllFound(t *testing.T, command string, findings []f
 		case f.RequestID == "log_raw": // the log_raw device is also found by querying Vault
 		case f.Kind == "broken_chain":
 			breaks++
-		case f.Kind == "not_judged": // the truncated records might still arrive
+		case f.Kind == "not_judged": // for all the auditor knows, the truncated records may still arrive
 			for _, id := range f.Requests {
 				delete(undeclared, id)
 			}
@@ -595,8 +595,8 @@ func (m *misuseInjector) wantAllFound(t *testing.T, command string, findings []f
 			t.Errorf("%s: request %s: %d unrecorded signatures were not reported", command, id, n)
 		}
 	}
-	// The forger makes no Vault requests, so the findings about the forgery could be
-	// counted above but not attributed to a misuse. Add them for the results table.
+	// The forger makes no Vault requests, so the loop above counts the resulting findings
+	// but cannot attribute them to a misuse. Add them here for the results table.
 	found[removeRecords] = []string{"undeclared_signature", "broken_chain"}
 	found[editRecord] = []string{"broken_chain"}
 	found[truncateRecords] = []string{"not_judged"}

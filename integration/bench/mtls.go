@@ -20,8 +20,8 @@ import (
 )
 
 // The mtls section of the benchmark compares two clients that differ only in how they
-// authenticate. Both use the same replica, which terminates TLS on its public and mutual
-// TLS listeners.
+// authenticate. Both use the same replica, which terminates TLS on its public listener and
+// on its mutual TLS listener.
 const (
 	certificateSAN = "bench.example.com"
 	tlsClients     = `clients:

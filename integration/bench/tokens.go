@@ -75,8 +75,8 @@ type tokenBench struct {
 	progress            io.Writer
 }
 
-// benchTokens starts the baseline server, registers the clients that authenticate with JWT
-// assertions, and runs the measurements that o selects.
+// benchTokens starts the baseline server (package floor), registers the clients that
+// authenticate with JWT assertions, and runs the measurements selected by o.
 func benchTokens(ctx context.Context, s *stack, o options, progress io.Writer) (*tokenResult, error) {
 	document, err := loadgen.Once(ctx, s.host("SIGNET_URL"), s.jwkSetRequest())
 	if err != nil {
@@ -155,7 +155,7 @@ func (b *tokenBench) measureGroup(ctx context.Context, g group) (err error) {
 	return nil
 }
 
-// setUnhashedKeys sets which request fields Vault's audit log records without hashing.
+// setUnhashedKeys selects the request fields that appear unhashed in Vault's audit log.
 // https://developer.hashicorp.com/vault/api-docs/system/mounts#tune-mount-configuration
 func (b *tokenBench) setUnhashedKeys(ctx context.Context, keys []string) error {
 	_, err := b.stack.postAsRoot(ctx, "sys/mounts/transit/tune", map[string][]string{"audit_non_hmac_request_keys": keys})
@@ -278,7 +278,7 @@ func (r *tokenResult) print(out io.Writer) error {
 	return printVerdicts(out, r.Verdicts)
 }
 
-// formatNanos formats ns nanoseconds to three significant digits, as in 1.23ms.
+// formatNanos formats a duration in nanoseconds to three significant digits, as in 1.23ms.
 func formatNanos(ns float64) string {
 	d := time.Duration(ns)
 	unit := time.Nanosecond // place value of the third significant digit

@@ -161,8 +161,8 @@ func (l *load) killNode(t *testing.T, o *outage, primary *node, replicas []*node
 	}
 }
 
-// cutReplication disconnects the replicas from the primary. It keeps them from reconnecting by
-// configuring a password that the primary does not have.
+// cutReplication disconnects the replicas from the primary. It keeps them from reconnecting
+// by giving them a wrong password.
 func cutReplication(t *testing.T, primary *node, replicas []*node) {
 	t.Helper()
 	for _, r := range replicas {

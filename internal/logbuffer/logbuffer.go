@@ -64,7 +64,7 @@ func (w *Writer) flush() {
 	if len(w.lines) == 0 {
 		return
 	}
-	_, _ = w.out.Write(w.lines) // Write explains why the error is ignored
+	_, _ = w.out.Write(w.lines) // see Writer.Write for why the error is ignored
 	w.lines = w.lines[:0]
 }
 

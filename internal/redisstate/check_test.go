@@ -152,7 +152,7 @@ func TestCertificateRemedy(t *testing.T) {
 	}
 }
 
-// CheckServer must warn if a cluster node is configured as a standalone server. In cluster
+// CheckServer must warn if a standalone client is connected to a cluster node. In cluster
 // mode, each finding must name the node that it applies to.
 func TestCluster(t *testing.T) {
 	t.Parallel()

@@ -11,9 +11,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// ErrNotReplicated indicates that a write reached the primary, but too few replicas
-// acknowledged it. The caller may rerun the script, but only if the script writes even when
-// the value is unchanged. This is because WAIT covers only the writes made on its own
+// ErrNotReplicated indicates that a script's write reached the primary, but too few
+// replicas acknowledged it. The caller may retry only if the script always writes, even
+// when the value is unchanged. This is because WAIT covers only the writes made on its own
 // connection, and succeeds immediately if there are none.
 var ErrNotReplicated = errors.New("too few replicas acknowledged the write")
 
