@@ -43,14 +43,8 @@ Finding the tokens requires scanning all tokens in Vault, at about 1,000 per sec
 		Example: `  signet vault secret-id revoke --config signet.yaml --for app2
   signet vault secret-id revoke --config signet.yaml --accessor 84896a0c-1347-aa90-a4f6-aca8b7558780 --yes
   signet vault secret-id revoke --config signet.yaml --logins`,
+		PersistentPreRunE: o.checkFlags,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			emptyHost := cmd.Flags().Changed("for") && o.host == ""
-			if emptyHost || slices.Contains(o.accessors, "") {
-				return cli.Usagef("--for or --accessor is empty: give it a value or omit it")
-			}
-			if o.host == "" && len(o.accessors) == 0 && !o.allLogins {
-				return cli.Usagef("specify --for HOST, --accessor ACCESSOR or --logins; `signet vault secret-id list` shows hosts and accessors")
-			}
 			r, err := o.connect(cmd)
 			if err != nil {
 				return err
@@ -64,6 +58,19 @@ Finding the tokens requires scanning all tokens in Vault, at about 1,000 per sec
 	cmd.Flags().StringVar(&o.host, "for", "", "revoke all SecretIDs created for the named host")
 	cmd.Flags().BoolVar(&o.allLogins, "logins", false, "revoke all of the role's Vault tokens, whichever SecretID they came from")
 	return cmd
+}
+
+// checkFlags replaces the parent command's hook, so that a missing selector is reported
+// before a missing --yes.
+func (o *secretIDRevokeOptions) checkFlags(cmd *cobra.Command, args []string) error {
+	emptyHost := cmd.Flags().Changed("for") && o.host == ""
+	if emptyHost || slices.Contains(o.accessors, "") {
+		return cli.Usagef("--for or --accessor is empty: give it a value or omit it")
+	}
+	if o.host == "" && len(o.accessors) == 0 && !o.allLogins {
+		return cli.Usagef("specify --for HOST, --accessor ACCESSOR or --logins; `signet vault secret-id list` shows hosts and accessors")
+	}
+	return cli.CheckFlags(cmd, args)
 }
 
 func (o *secretIDRevokeOptions) run(cmd *cobra.Command, r *appRole) error {

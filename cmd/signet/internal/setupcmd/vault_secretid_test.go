@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil/filetest"
 )
@@ -107,5 +109,35 @@ func TestReadVaultToken(t *testing.T) {
 		if err != nil || got != want {
 			t.Errorf("readVaultToken(%q) = %q, %v, want %q", text, got, err, want)
 		}
+	}
+}
+
+// These errors are detected without contacting Vault. Stdin is empty and is not a terminal.
+func TestSecretIDInputErrors(t *testing.T) {
+	clitest.ClearVaultToken(t)
+	withEmptyStdin := clitest.Program(func() *cobra.Command {
+		root := signet()
+		root.SetIn(strings.NewReader(""))
+		return root
+	})
+	path := clitest.WriteConfig(t, map[string]string{"signet.yaml": `issuer: https://tokens.example.com
+vault: {address: "https://` + clitest.ClosedAddr(t) + `", auth: {method: approle, role_id: {file: role_id}, secret_id: {file: secret_id}}}
+rings: [{name: signet-es256}]
+redis: {tls: {}}
+`})
+	for command, c := range map[string]struct {
+		code int
+		want string
+	}{
+		"unwrap":            {clitest.ExitFailed, "stdin is empty"},
+		"revoke":            {clitest.ExitUsage, "specify --for HOST, --accessor ACCESSOR or --logins"},
+		"revoke --for=":     {clitest.ExitUsage, "--for or --accessor is empty"},
+		"revoke --for app2": {clitest.ExitUsage, "use --yes"},
+	} {
+		t.Run(command, func(t *testing.T) {
+			args := append([]string{"vault", "secret-id"}, strings.Fields(command)...)
+			_, stderr := withEmptyStdin.Run(t, c.code, append(args, "--config", path)...)
+			clitest.WantContains(t, stderr, c.want)
+		})
 	}
 }

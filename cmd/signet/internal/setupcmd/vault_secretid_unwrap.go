@@ -45,6 +45,9 @@ and can be used only once. The command does not need your own Vault token.`,
 			if err != nil {
 				return err
 			}
+			if token == "" {
+				return errors.New("stdin is empty or starts with a blank line: pass the wrapping token on stdin")
+			}
 			tokenUsed := false
 			err = r.write(cmd, file, func() (string, error) {
 				secret, err := unwrap(cmd, r.cfg.Vault, token)
