@@ -160,7 +160,11 @@ func checkVault(login *cli.OperatorLogin, mayLag standbyLag) (report vaultcheck.
 		return report, fmt.Errorf("interrupted: %w", ctx.Err())
 	}
 	if err != nil {
-		return report, fmt.Errorf("cannot query Vault (vault.address is %s): %w", cfg.Vault.Address, err)
+		addresses := "vault.address is " + cfg.Vault.Address
+		if check.Operator != nil && login.AddressOverridden() { // either server may have failed
+			addresses += ", VAULT_ADDR is " + login.Vault.Address
+		}
+		return report, fmt.Errorf("cannot query Vault (%s): %w", addresses, withVaultRemedy(err))
 	}
 	now := time.Now()
 	report.Notes = append(report.Notes, secretIDExpiryNotes("vault.auth", "signet vault secret-id new", issuer.SecretIDExpiry(), now)...)
@@ -176,6 +180,19 @@ func checkVault(login *cli.OperatorLogin, mayLag standbyLag) (report vaultcheck.
 		}
 	}
 	return report, nil
+}
+
+// withVaultRemedy appends a remedy to an error that aborted the check, if one is known.
+func withVaultRemedy(err error) error {
+	switch {
+	case errors.Is(err, vaultapi.ErrSealed):
+		return fmt.Errorf("%w; unseal Vault with `vault operator unseal`", err)
+	case errors.Is(err, vaultapi.ErrRateLimited):
+		return fmt.Errorf("%w; try again later, or raise Vault's rate limit quota", err)
+	case errors.Is(err, vaultapi.ErrUnavailable) && !vaultcheck.LoginRejected(err):
+		return fmt.Errorf("%w; check that Vault is running and that the address and TLS settings are correct", err)
+	}
+	return err
 }
 
 // secretIDExpiryNotes returns a note if the SecretID in the given setting expires soon.

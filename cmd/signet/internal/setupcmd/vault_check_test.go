@@ -2,6 +2,7 @@ package setupcmd
 
 import (
 	"encoding/json"
+	"math"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -26,6 +27,7 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 	unreachableURL := "http://" + clitest.ClosedAddr(t)
 	clitest.ClearVaultToken(t)
 	vault, _ := clitest.FakeVault(t, 0) // rejects the token "x"
+	sealedVault, _ := clitest.FakeVault(t, math.MaxInt32)
 	rejectingConfig, unreachableConfig := configWithVault(vault), configWithVault(unreachableURL)
 	shortDelayConfig := strings.Replace(unreachableConfig, "algorithm: ES256}", "algorithm: ES256, publish_delay: 10m}", 1)
 
@@ -63,21 +65,38 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 
 	for name, c := range map[string]struct {
 		files     map[string]string
-		wantError string
+		wantError []string
 	}{
 		"unreachable Vault": {
 			files:     map[string]string{"signet.yaml": unreachableConfig, "token": "x"},
-			wantError: "cannot query Vault (vault.address is " + unreachableURL,
+			wantError: []string{"cannot query Vault (vault.address is " + unreachableURL, "check that Vault is running"},
 		},
-		"no configuration": {files: nil, wantError: "signet.yaml"},
+		"sealed Vault": {
+			files:     map[string]string{"signet.yaml": configWithVault(sealedVault), "token": "x"},
+			wantError: []string{"Vault is sealed", "`vault operator unseal`"},
+		},
+		"no configuration": {files: nil, wantError: []string{"signet.yaml"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			stdout, stderr := signet.Run(t, clitest.ExitFailed, "vault", "check", "--config", clitest.WriteConfig(t, c.files))
-			clitest.WantContains(t, stderr, c.wantError)
+			clitest.WantContains(t, stderr, c.wantError...)
 			if stdout != "" {
 				t.Errorf("unexpected stdout: %s", stdout)
 			}
 		})
+	}
+}
+
+// The error must mention VAULT_ADDR only if the check sends requests to a different server
+// because of that variable.
+func TestVaultCheckMentionsVaultAddr(t *testing.T) {
+	configured, other := "http://"+clitest.ClosedAddr(t), "http://"+clitest.ClosedAddr(t)
+	path := clitest.WriteConfig(t, map[string]string{"signet.yaml": configWithVault(configured), "token": "x"})
+	t.Setenv("VAULT_TOKEN", "operators")
+	for vaultAddr, want := range map[string]string{"": "", configured: "", other: ", VAULT_ADDR is " + other} {
+		t.Setenv("VAULT_ADDR", vaultAddr)
+		_, stderr := signet.Run(t, clitest.ExitFailed, "vault", "check", "--config", path)
+		clitest.WantContains(t, stderr, "(vault.address is "+configured+want+")")
 	}
 }
 
