@@ -220,7 +220,7 @@ func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.C
 	}
 	cfg, err := config.Parse(path, newFiles["signet.yaml"])
 	if err != nil {
-		return nil, nil, cli.Usagef("invalid configuration: %w", err)
+		return nil, nil, cli.Usagef("%w", o.attributeToFlags(cmd, err))
 	}
 	return cfg, newFiles, nil
 }

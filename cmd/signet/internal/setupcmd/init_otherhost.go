@@ -26,8 +26,11 @@ const (
 // SecretID is omitted, and packOtherHost prints instructions for requesting one.
 func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 	out := cmd.OutOrStdout()
-	if o.dryRun || cli.IsTerminal(cli.Stdout(cmd)) {
-		return cli.Usagef("--for does not support --dry-run, and does not write its tar archive to a terminal: run it without --dry-run and redirect the output with `| ssh HOST sudo tar -xm -C /etc/signet` or `> FILE`")
+	if o.dryRun {
+		return cli.Usagef("--for does not support --dry-run")
+	}
+	if cli.IsTerminal(cli.Stdout(cmd)) {
+		return cli.Usagef("--for writes a tar archive, but stdout is a terminal: redirect the output with `| ssh HOST sudo tar -xm -C /etc/signet` or `> FILE`")
 	}
 	if o.otherHost != "" && !vaultinit.HostNamePattern.MatchString(o.otherHost) {
 		return cli.Usagef("--host %q: use only letters, digits, '.', '-' and '_'", o.otherHost)
@@ -47,7 +50,12 @@ func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 	// the archive could overwrite this host's SecretID.
 	secretFile, err := filepath.Rel(o.Dir, role.auth.SecretID.File)
 	if err != nil || !filepath.IsLocal(secretFile) {
-		return cli.Usagef("--for requires the secret_id file to be in the directory that contains %s: use a relative path, such as `secret_id: {file: credentials/secret_id}`", path)
+		example := "credentials/secret_id"
+		if o.otherHostRole == roleKeeper {
+			example = "keeper/secret_id"
+		}
+		return cli.Usagef("--for requires the secret_id file to be in the directory that contains %s: set %s.secret_id to a relative path, such as `{file: %s}`",
+			path, role.identity.Setting, example)
 	}
 	files, err := filesForOtherHost(role, text)
 	if err != nil {
@@ -84,13 +92,13 @@ func (o *initOptions) otherHostConfig(path string) (cfg *config.Config, text []b
 	if err != nil {
 		return nil, nil, err
 	}
-	validRole := o.otherHostRole == roleReplica || o.otherHostRole == roleKeeper
-	wantsKeeper := o.otherHostRole == roleKeeper
-	// A replica's configuration can still have a keeper section here if WithoutKeeper did
-	// not recognize the section.
-	hasKeeper := cfg.Keeper != nil
-	if !validRole || wantsKeeper != hasKeeper {
-		return nil, nil, cli.Usagef("--for %s: the value must be replica or keeper. --for keeper also requires a keeper section in %s; --for replica omits that section, and can do so only if it is in YAML block style", o.otherHostRole, path)
+	switch {
+	case o.otherHostRole != roleReplica && o.otherHostRole != roleKeeper:
+		return nil, nil, cli.Usagef("--for must be replica or keeper")
+	case o.otherHostRole == roleKeeper && cfg.Keeper == nil:
+		return nil, nil, cli.Usagef("--for keeper requires a keeper section, but %s has none: run the command on a host that rotates keys", path)
+	case o.otherHostRole == roleReplica && cfg.Keeper != nil: // WithoutKeeper did not recognize the section
+		return nil, nil, cli.Usagef("--for replica cannot remove the keeper section from %s: write the file in YAML block style, with an unquoted `keeper:` at the start of a line", path)
 	}
 	return cfg, text, nil
 }

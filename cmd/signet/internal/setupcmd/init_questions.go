@@ -3,11 +3,16 @@ package setupcmd
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"os"
+
+	"github.com/spf13/cobra"
 
 	"signet/cmd/signet/internal/cli"
 	"signet/internal/deployment"
+	"signet/internal/strictyaml"
 	"signet/signer"
 )
 
@@ -17,6 +22,7 @@ import (
 //   - Add a field to setup.Options, and a row to settings below.
 //   - Render it in Options.Configuration in admin/setup/configuration.go, and add a case to
 //     TestConfiguration.
+//   - If package config can reject its value, add it to attributeToFlags.
 //   - If it has a question, update TestInitPrompts and TestInitPromptsOnlyForMissingSettings.
 //
 // A setting that has a question is required, so `signet init` fails if the setting is missing
@@ -105,4 +111,38 @@ func (o *initOptions) missingFlags() (flags []string) {
 		}
 	}
 	return flags
+}
+
+// attributeToFlags rewrites the violations in a generated signet.yaml, which has not been
+// written yet, so that they name the flag or environment variable that supplied each value.
+func (o *initOptions) attributeToFlags(cmd *cobra.Command, err error) error {
+	invalid, ok := errors.AsType[*strictyaml.Error](err)
+	if !ok {
+		return err
+	}
+	sources := map[string]string{
+		"name":                  "--name",
+		"issuer":                "--issuer",
+		"vault.address":         "--vault",
+		"vault.namespace":       "VAULT_NAMESPACE",
+		"vault.tls.server_name": "VAULT_TLS_SERVER_NAME",
+		"redis.addresses":       "--redis",
+		"redis.addresses[0]":    "--redis",
+	}
+	if !cmd.Flags().Changed("vault") && os.Getenv("VAULT_ADDR") != "" {
+		sources["vault.address"] = "VAULT_ADDR"
+	}
+	// Settings such as the ring's name are derived from these values. Their violations are
+	// only consequences, so they are shown only if there is nothing else to report.
+	var direct []error
+	for _, v := range invalid.Violations {
+		if source, ok := sources[v.Where]; ok {
+			v.Where = source
+			direct = append(direct, errors.New(v.Text()))
+		}
+	}
+	if len(direct) == 0 {
+		return fmt.Errorf("the flags produce an invalid configuration: %w", cli.WithoutLineNumbers(err))
+	}
+	return errors.Join(direct...)
 }

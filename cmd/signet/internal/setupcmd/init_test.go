@@ -95,9 +95,10 @@ func TestInitDryRunUsesConfiguredVault(t *testing.T) {
 	clitest.WantContains(t, stdout, "transit/keys/signet-es256")
 }
 
-// `init --for` must fail if the SecretID file is outside the configuration directory,
-// because the archive would overwrite this host's SecretID.
-func TestInitForReplicaProtectsLocalSecretID(t *testing.T) {
+// Each error of `init --for` must name its own cause. In particular, the command must fail if
+// the SecretID file is outside the configuration directory, because the archive would
+// overwrite this host's SecretID.
+func TestInitForOtherHostErrors(t *testing.T) {
 	clearInitEnvironment(t)
 	t.Setenv("VAULT_TOKEN", "x")
 	o := setup.Options{Issuer: "https://t", Vault: "https://" + clitest.ClosedAddr(t), Redis: "redis://" + clitest.ClosedAddr(t), Dir: t.TempDir()}
@@ -105,13 +106,64 @@ func TestInitForReplicaProtectsLocalSecretID(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := strings.ReplaceAll(string(files["signet.yaml"]), "credentials/", "/run/secrets/") // outside the directory
-	filetest.Write(t, filepath.Join(o.Dir, "signet.yaml"), text)
+	valid := string(files["signet.yaml"])
+	const outside = "requires the secret_id file to be in the directory"
+	for name, c := range map[string]struct {
+		config, flags string
+		want          []string
+	}{
+		"replica's SecretID is outside the directory": {
+			config: strings.ReplaceAll(valid, "credentials/", "/run/secrets/"), flags: "--for replica",
+			want: []string{outside, "set vault.auth.secret_id", "{file: credentials/secret_id}"},
+		},
+		"keeper's SecretID is outside the directory": {
+			config: strings.ReplaceAll(valid, "keeper/", "/run/secrets/"), flags: "--for keeper",
+			want: []string{outside, "set keeper.vault.auth.secret_id", "{file: keeper/secret_id}"},
+		},
+		"dry run":      {config: valid, flags: "--for replica --dry-run", want: []string{"--for does not support --dry-run\n"}},
+		"unknown role": {config: valid, flags: "--for foo", want: []string{"--for must be replica or keeper\n"}},
+		"no keeper section": {
+			config: string(setup.WithoutKeeper([]byte(valid))), flags: "--for keeper",
+			want: []string{"--for keeper requires a keeper section"},
+		},
+		"unrecognized keeper section": {
+			config: strings.Replace(valid, "\nkeeper:", "\n'keeper':", 1), flags: "--for replica",
+			want: []string{"cannot remove the keeper section"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			filetest.Write(t, filepath.Join(o.Dir, "signet.yaml"), c.config)
+			stdout, stderr := signet.Run(t, clitest.ExitUsage, append([]string{"init", "--dir", o.Dir}, strings.Fields(c.flags)...)...)
+			clitest.WantContains(t, stderr, c.want...)
+			if stdout != "" {
+				t.Errorf("unexpected archive of %d bytes", len(stdout))
+			}
+		})
+	}
+}
 
-	stdout, stderr := signet.Run(t, clitest.ExitUsage, "init", "--dir", o.Dir, "--for", "replica")
-	clitest.WantContains(t, stderr, "requires the secret_id file to be in the directory")
-	if stdout != "" {
-		t.Errorf("unexpected archive of %d bytes", len(stdout))
+// An invalid value must be attributed to its flag or variable, because signet.yaml does not
+// exist yet.
+func TestInitNamesInvalidFlag(t *testing.T) {
+	clearInitEnvironment(t)
+	clitest.ClearVaultToken(t) // keep the dry run from contacting Vault
+	for name, c := range map[string]struct{ flags, vaultAddr, want string }{
+		"Vault without a scheme": {flags: "--vault 127.0.0.1:8200", want: "--vault: "},
+		"VAULT_ADDR":             {vaultAddr: "127.0.0.1:8200", want: "VAULT_ADDR: "},
+		"issuer with a query":    {flags: "--vault https://v --issuer https://t?x", want: "--issuer: "},
+		"remote HTTP issuer":     {flags: "--vault https://v --issuer http://t", want: "--issuer: "},
+		"name":                   {flags: "--vault https://v --name Shop!", want: "--name: "},
+		"Redis port":             {flags: "--vault https://v --redis r:99999", want: "--redis: "},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("VAULT_ADDR", c.vaultAddr)
+			args := []string{"init", "--dry-run", "--dir", t.TempDir(), "--issuer", "https://t", "--redis", "r"}
+			_, stderr := signet.Run(t, clitest.ExitUsage, append(args, strings.Fields(c.flags)...)...)
+			clitest.WantContains(t, stderr, "usage error: "+c.want)
+			if strings.Contains(stderr, "signet.yaml") {
+				t.Errorf("the error cites a file that does not exist: %s", stderr)
+			}
+		})
 	}
 }
 
