@@ -236,6 +236,7 @@ func (c *Config) confirm(ctx context.Context, p *planner, steps []step) error {
 	}
 	if p.sharingWarning != "" {
 		r.line("\n%s", p.sharingWarning)
+		p.sharingWarning = "" // keep Run from printing it again
 	}
 	return c.Confirm()
 }

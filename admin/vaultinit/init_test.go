@@ -216,6 +216,7 @@ func TestUnfixableProblems(t *testing.T) {
 	for name, c := range map[string]struct {
 		path   string
 		stored map[string]any
+		keeper vaultinit.Login
 		want   []string
 	}{
 		"wrong key type": {
@@ -252,7 +253,12 @@ func TestUnfixableProblems(t *testing.T) {
 		},
 		"wrong auth method type": {
 			path: "sys/auth", stored: map[string]any{"approle/": map[string]any{"type": "jwt"}},
-			want: []string{`the mount approle/ has type "jwt", not "approle"`, "vault.auth.mount"},
+			want: []string{`the mount approle/ has type "jwt", not "approle"`, "set vault.auth.mount"},
+		},
+		"wrong auth method type for the keeper": {
+			path: "sys/auth", stored: map[string]any{"keepers/": map[string]any{"type": "jwt"}},
+			keeper: vaultinit.Login{Method: vaultinit.AppRole, Mount: "keepers"},
+			want:   []string{`the mount keepers/ has type "jwt", not "approle"`, "set keeper.vault.auth.mount"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -260,7 +266,7 @@ func TestUnfixableProblems(t *testing.T) {
 			f.stored[c.path] = c.stored
 			// An unrelated problem must be reported in the same error.
 			f.stored["transit/keys/legacy"] = map[string]any{"type": "hmac", "exportable": true}
-			_, err := run(t, f, func(cfg *vaultinit.Config) { cfg.CredentialsDir = t.TempDir() })
+			_, err := run(t, f, func(cfg *vaultinit.Config) { cfg.CredentialsDir, cfg.Keeper = t.TempDir(), c.keeper })
 			if err == nil {
 				t.Fatal("got no error")
 			}

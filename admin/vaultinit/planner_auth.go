@@ -21,7 +21,7 @@ func (p *planner) authSteps(ctx context.Context) ([]step, error) {
 		}
 		if !planned[id.Login.Mount] {
 			planned[id.Login.Mount] = true
-			method, err := p.authMethodStep(ctx, id.Login)
+			method, err := p.authMethodStep(ctx, id)
 			if err != nil {
 				return nil, err
 			}
@@ -46,9 +46,10 @@ var exampleSettings = map[string]string{
 // authMethodStep returns the step that enables an auth method. [Run] enables only AppRole,
 // which needs no settings. For the other methods, an operator must decide which identities
 // Vault trusts, so a method that is missing or unconfigured is reported as a problem.
-func (p *planner) authMethodStep(ctx context.Context, l Login) (step, error) {
+func (p *planner) authMethodStep(ctx context.Context, id Identity) (step, error) {
+	l := id.Login
 	out := step{kind: "auth method", name: l.Mount + "/"}
-	enabled, err := p.isMounted(ctx, "sys/auth", l.Mount, l.Method, "vault.auth.mount")
+	enabled, err := p.isMounted(ctx, "sys/auth", l.Mount, l.Method, id.Setting+".mount")
 	switch {
 	case err != nil:
 		return out, err

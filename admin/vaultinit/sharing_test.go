@@ -120,3 +120,29 @@ func TestSecretIDRequestMetadata(t *testing.T) {
 		}
 	}
 }
+
+func TestSharingWarningIsPrintedOnce(t *testing.T) {
+	t.Parallel()
+	confirm := func() error { return nil }
+	for name, c := range map[string]struct {
+		confirm func() error
+		dryRun  bool
+	}{
+		"without confirmation": {},
+		"with confirmation":    {confirm: confirm},
+		"dry run":              {confirm: confirm, dryRun: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFakeVault()
+			mustRun(t, f, nil)
+			out := mustRun(t, f, func(cfg *vaultinit.Config) {
+				freshInit(t.TempDir(), firstIssuer)(cfg)
+				cfg.Confirm, cfg.DryRun = c.confirm, c.dryRun
+			})
+			if n := strings.Count(out, "Warning: a deployment named signet already exists"); n != 1 {
+				t.Errorf("got %d warnings, want 1:\n%s", n, out)
+			}
+		})
+	}
+}
