@@ -92,7 +92,8 @@ func (p *Preflight) report(ctx context.Context, report Report) {
 			continue
 		}
 		logged++
-		p.logger.Log(ctx, levels[f.Severity], "vault check: "+f.Problem, "check", "vault", "severity", string(f.Severity), "where", f.Where, "remedy", f.Remedy)
+		// The message includes Where, because it is the implied subject of many problems.
+		p.logger.Log(ctx, levels[f.Severity], "vault check: "+f.Where+": "+f.Problem, "check", "vault", "severity", string(f.Severity), "where", f.Where, "remedy", f.Remedy)
 	}
 	for severity := range levels {
 		p.findings.WithLabelValues(string(severity)).Set(float64(findings[severity]))

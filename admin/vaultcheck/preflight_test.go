@@ -67,7 +67,7 @@ func TestPreflight(t *testing.T) {
 			}
 		}
 		for _, text := range []string{
-			`level=ERROR msg="vault check: the issuer's Vault token cannot read this key`, "where=transit/keys/signet-refresh", `remedy="` + "`signet vault init",
+			`level=ERROR msg="vault check: transit/keys/signet-refresh: the issuer's Vault token cannot read this key`, "where=transit/keys/signet-refresh", `remedy="` + "`signet vault init",
 			`msg="vault check done" passed=0 findings=4`,
 		} {
 			if !strings.Contains(log.String(), text) {
