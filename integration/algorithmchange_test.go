@@ -112,7 +112,7 @@ var migrationTimes = integration.KeyTimes{
 type algorithmMigration struct {
 	stack        *integration.Stack
 	balancer     *integration.Signet // sends requests through the load balancer
-	refreshToken string              // from a session created before the migration
+	refreshToken string              // belongs to a session created before the migration
 
 	// inService has one lock per replica. Each request to a replica holds the read lock,
 	// and a restart holds the write lock.

@@ -96,7 +96,7 @@ func TestAlgorithms(t *testing.T) {
 }
 
 // flip changes every character of a base64url string to A or E. The result can still be
-// decoded, because both are valid as the final character of an encoded MAC.
+// decoded, because an encoded MAC may end with either letter.
 func flip(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r == 'A' {

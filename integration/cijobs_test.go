@@ -15,8 +15,8 @@ import (
 	"signet/integration"
 )
 
-// TestGitHubActions runs the workflow step in docs/getting-tokens.md against a fake of the
-// runner's OIDC endpoint.
+// TestGitHubActions runs the workflow step from docs/getting-tokens.md. A fake server
+// stands in for the runner's OIDC endpoint.
 func TestGitHubActions(t *testing.T) {
 	t.Parallel()
 	job := newCIJob(t, "GitHub Actions", "https://token.actions.githubusercontent.com")
@@ -36,7 +36,8 @@ func TestGitHubActions(t *testing.T) {
 		"ACTIONS_ID_TOKEN_REQUEST_URL="+runner.URL+"/idtoken?api-version=2.0", "ACTIONS_ID_TOKEN_REQUEST_TOKEN=request-token")
 }
 
-// TestGitLabCI runs the job script in docs/getting-tokens.md with an ID token like GitLab's.
+// TestGitLabCI runs the job script from docs/getting-tokens.md, giving it an ID token like
+// GitLab's.
 func TestGitLabCI(t *testing.T) {
 	t.Parallel()
 	job := newCIJob(t, "GitLab CI/CD", "https://gitlab.com")

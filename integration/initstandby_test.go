@@ -18,7 +18,7 @@ import (
 	"signet/integration"
 )
 
-// TestInitThroughLaggingStandby runs signet init through a Vault standby node that sees
+// TestInitThroughLaggingStandby runs `signet init` through a Vault standby node that sees
 // each write only after a delay. The command must complete on its first run, and must
 // disable the AppRole lockout.
 func TestInitThroughLaggingStandby(t *testing.T) {

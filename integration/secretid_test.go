@@ -152,8 +152,8 @@ func TestSecretIDs(t *testing.T) {
 	}
 	m.unwrap(t, wrappingToken).Want(t, 1, "was already used")
 
-	// `revoke --for` revokes another host's access, as an operator would after losing that
-	// host.
+	// `revoke --for` revokes another host's access, which an operator does if that host is
+	// lost.
 	m.secretID(t, "new").Want(t, 0) // replace app2's SecretID with one for this host
 	m.secretID(t, "revoke", "--for", "app2", "--yes").Want(t, 0, "No SecretID will be left for app2, so the replicas running there cannot log in")
 	if m.tokenWorks(t, app2Token) {

@@ -25,8 +25,8 @@ type revokedBeforeChange struct {
 }
 
 func (s *Store) setRevokedBefore(ctx context.Context, o Owner) (revokedBeforeChange, error) {
-	// The key must outlive every session, access token and identity provider token (see
-	// [Login]) that was issued before the revocation. TombstoneTTL already exceeds the
+	// The Redis key must outlive every session, access token and identity provider token
+	// (see [Login]) that was issued before the revocation. TombstoneTTL already exceeds the
 	// validity period of any access token.
 	ttl := max(s.cfg.Absolute, s.cfg.TombstoneTTL, MaxLoginAge+s.cfg.ClockSkew) + s.cfg.ClockSkew
 	key := s.keyspace.revokedBefore(o)
@@ -203,7 +203,8 @@ func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err err
 }
 
 // coversIssuedAt reports whether revokedBefore covers a token issued at the given time. It
-// allows for clock skew, because only revokedBefore comes from the Redis clock.
+// allows for clock skew, because revokedBefore comes from the Redis clock and issuedAt does
+// not.
 func (s *Store) coversIssuedAt(revokedBefore int64, issuedAt time.Time) bool {
 	return revokedBefore != 0 && issuedAt.UnixMilli() <= revokedBefore+s.cfg.ClockSkew.Milliseconds()
 }

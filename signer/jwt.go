@@ -59,7 +59,7 @@ func (s *Signer) SignProfile(ctx context.Context, p Profile, now time.Time, reco
 	}
 	compact, _, err := s.sign(ctx, s.cfg.ProfileKeys, p.Name, &record, input)
 	if keyErr == nil && errors.Is(err, ErrUnavailable) && ctx.Err() == nil {
-		// If the key was deleted from Vault, Refresh detects that and raises the alarm.
+		// If the key was deleted from Vault, Refresh detects that and raises an alarm.
 		_ = s.cfg.ProfileKeys.Refresh(ctx, p.Name)
 	}
 	return compact, err

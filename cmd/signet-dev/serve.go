@@ -169,8 +169,8 @@ func waitUntilOK(ctx context.Context, url string) {
 	}
 }
 
-// directClient ignores HTTP_PROXY, which Docker may set in every container, because a proxy
-// cannot reach the local addresses that signet-dev connects to.
+// directClient ignores HTTP_PROXY, because a proxy cannot reach the local addresses that
+// signet-dev connects to. Docker may set that variable in every container.
 var directClient = &http.Client{Transport: &http.Transport{}, Timeout: 5 * time.Second}
 
 func getOK(ctx context.Context, url string) error {

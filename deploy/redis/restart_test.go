@@ -11,8 +11,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// startRestartable starts a server that has an append-only file and the ACL in users. It
-// returns the server and a function that opens a session store as the given user.
+// startRestartable starts a server with an append-only file and the given ACL. It returns
+// the server and a function that opens a session store as the given user.
 func startRestartable(t *testing.T, users string) (server *redistest.Process, open func(user string) *refresh.Store) {
 	t.Helper()
 	config := "port PORT\nbind 127.0.0.1\ndir DIR\nsave \"\"\nappendonly yes\n"

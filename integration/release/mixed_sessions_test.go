@@ -67,8 +67,8 @@ func TestMixedVersionSessions(t *testing.T) {
 // supportsLateRetry reports whether script is the protocol.lua of release 0.4.0 or later.
 func supportsLateRetry(script string) bool { return strings.Contains(script, "lostafter") }
 
-// mixedReplicas holds the session stores of an old and a new replica. The stores share a
-// Redis server with a fake clock.
+// mixedReplicas holds the session stores of an old replica and a new (HEAD) replica. The
+// stores share a Redis server that has a fake clock.
 type mixedReplicas struct {
 	redis     *miniredis.Miniredis
 	now       time.Time
@@ -202,7 +202,7 @@ func newOldScriptHook(t *testing.T, old string) *oldScriptHook {
 		stripFourthArg := "local sent = ARGV\nlocal ARGV = {}\nfor i, value in ipairs(sent) do if i ~= 4 then ARGV[#ARGV + 1] = value end end\n"
 		old = stripFourthArg + old
 	}
-	old = redisstate.SetEvenIfFull + old // defines a function used since 0.7.0
+	old = redisstate.SetEvenIfFull + old // defines a function that the script has called since 0.7.0
 	// This must match the script that the store sends, including its prefix.
 	head := redisstate.SetEvenIfFull + string(filetest.Read(t, "../../refresh/protocol.lua"))
 	h.scripts = map[string]string{head: old, redis.NewScript(head).Hash(): redis.NewScript(old).Hash()}

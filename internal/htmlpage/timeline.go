@@ -9,8 +9,8 @@ import (
 )
 
 // A Timeline shows rows of bars over time, with numbered events above them. The distance
-// between events grows logarithmically with the time between them, so that a period of an
-// hour stays visible next to one of three months.
+// between events grows logarithmically with the time between them, so that a one-hour
+// period stays visible next to a three-month period.
 type Timeline struct {
 	ID, Title, Desc string
 	// Width is the minimum rendered width in pixels. A label is omitted if it would not fit
@@ -112,8 +112,8 @@ func (t *Timeline) scale() scale {
 	slices.SortFunc(s, func(a, b scalePoint) int { return a.at.Compare(b.at) })
 	s = slices.CompactFunc(s, func(a, b scalePoint) bool { return a.at.Equal(b.at) })
 
-	// Lay out the points in arbitrary units. Adding 1 keeps points apart even if they are
-	// close in time.
+	// Lay out the points in arbitrary units. A minimum gap of 1 keeps points apart even if
+	// they are close in time.
 	for i := 1; i < len(s); i++ {
 		hours := s[i].at.Sub(s[i-1].at).Hours()
 		s[i].x = s[i-1].x + 1 + math.Log10(1+hours)

@@ -584,7 +584,7 @@ func testFailedRoundTrips(t *testing.T, respond responder, wantPanics int) {
 
 	wantResponses(t, callB, "b")
 	wantResponses(t, callF, "f")
-	wantError(t, callD, redis.Nil) // received before the failure
+	wantError(t, callD, redis.Nil) // this response arrived before the failure
 	for _, failed := range []<-chan result{callA, callE} {
 		got, ok := tryReceive(failed)
 		if !ok || got.err == nil || !strings.Contains(got.err.Error(), errReset.Error()) {
