@@ -196,6 +196,16 @@ func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05
 // the given period. The slack argument is the amount by which a log may fall short at
 // either end. Logs that were not provided are skipped.
 func (c *Coverage) Missing(period logscan.Span, slack time.Duration) (messages []string) {
+	// If the period has only one bound, that bound is both its first and its last known time.
+	first, last := period.From, period.To
+	switch {
+	case first.IsZero() && last.IsZero():
+		return nil
+	case first.IsZero():
+		first = last
+	case last.IsZero():
+		last = first
+	}
 	for _, log := range []struct {
 		name    string
 		covered logscan.Span
@@ -206,14 +216,11 @@ func (c *Coverage) Missing(period logscan.Span, slack time.Duration) (messages [
 		if log.covered.From.IsZero() {
 			continue
 		}
-		for _, bound := range []time.Time{period.From, period.To} {
-			switch {
-			case bound.IsZero():
-			case bound.Before(log.covered.From.Add(-slack)):
-				messages = append(messages, fmt.Sprintf("%s starts at %s and does not cover %s; include the older files", log.name, FormatTime(log.covered.From), FormatTime(bound)))
-			case bound.After(log.covered.To.Add(slack)):
-				messages = append(messages, fmt.Sprintf("%s ends at %s and does not cover %s; include the newer files", log.name, FormatTime(log.covered.To), FormatTime(bound)))
-			}
+		if first.Before(log.covered.From.Add(-slack)) {
+			messages = append(messages, fmt.Sprintf("%s starts at %s and does not cover %s; include the older files", log.name, FormatTime(log.covered.From), FormatTime(first)))
+		}
+		if last.After(log.covered.To.Add(slack)) {
+			messages = append(messages, fmt.Sprintf("%s ends at %s and does not cover %s; include the newer files", log.name, FormatTime(log.covered.To), FormatTime(last)))
 		}
 	}
 	return messages
