@@ -46,7 +46,8 @@ Files can be plain or gzipped, rotated, from several replicas, and in any order.
 output, values that a spreadsheet would treat as formulas are prefixed with an apostrophe.
 
 The exit code is 0 on success and 3 if the record chain is broken. It is 1 if the records
-do not cover the whole period from --since to --until; tokens may then be missing.`,
+do not cover the whole period from --since to --until; tokens may then be missing. It is
+also 1 if the input is not empty but contains no issuance record.`,
 		Example: `  signet audit tokens --ring signet-es256 --key-version 3 --since 2026-11-27
   signet audit tokens --audience https://ledger.example.com --since yesterday
   signet audit tokens --client orders -o csv`,
@@ -135,10 +136,20 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	if err != nil {
 		return err
 	}
+	// The wrong file must not look like proof that no tokens were issued. An empty file is
+	// accepted, because log rotation leaves one behind. Damage is reported below.
+	hasContent := result.OtherLines > 0 || result.Torn > 0
+	if hasContent && result.Records == 0 && breaks == 0 {
+		return fmt.Errorf("found no issuance record in %s; check that this is the right file", strings.Join(o.records, ", "))
+	}
 	showWithoutOutcome(records.Forever)
 	finish()
 	coverage := logmerge.NewCoverage(logscan.Span{}, result.Replicas) // this command does not read Vault's log
-	cmd.PrintErrf("%s; %s\n", cli.Plural(tokenCount, "token"), coverage.RecordsString())
+	covered := coverage.RecordsString()
+	if coverage.Replicas == 0 {
+		covered = "the input has no issuance records from any replica"
+	}
+	cmd.PrintErrf("%s; %s\n", cli.Plural(tokenCount, "token"), covered)
 	if breaks > 0 {
 		return fmt.Errorf("%w: the record chain is broken in %s, so tokens may be missing; run `signet audit reconcile` for details", cli.ErrFound, cli.Plural(breaks, "place"))
 	}
