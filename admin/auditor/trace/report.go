@@ -94,6 +94,9 @@ type LogSummary struct {
 	FirstProblems []vaultlog.Problem `json:"problem_lines,omitempty"`
 }
 
+// IsEmpty reports whether the log has no audit entries. It may still have other lines.
+func (s *LogSummary) IsEmpty() bool { return s.First.IsZero() }
+
 // Values of [Signature.FoundBy], which indicates how a signature was matched to the
 // subject.
 const (

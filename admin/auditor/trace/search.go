@@ -28,6 +28,8 @@ type logSearch struct {
 	// filter selects the lines to parse. If it is nil, every line is parsed. It is atomic
 	// because prefilter reads it concurrently.
 	filter atomic.Pointer[lineFilter]
+	// sawEntry is set once any line looks like an audit entry, even if it is not parsed.
+	sawEntry atomic.Bool
 
 	hashesRequested bool  // set once Vault has been asked for the hashes
 	hashErr         error // the error from the hash request, if any
@@ -54,6 +56,9 @@ func newLogSearch(values []string, hasher vaultlog.Hasher) *logSearch {
 // [vaultlog.Filter.Prefilter], and saves time because a substring search is much faster
 // than parsing.
 func (s *logSearch) prefilter(line []byte) bool {
+	if !s.sawEntry.Load() && bytes.Contains(line, []byte(`"request"`)) { // a member of every audit entry
+		s.sawEntry.Store(true)
+	}
 	filter := s.filter.Load()
 	if filter == nil {
 		return true
@@ -113,7 +118,7 @@ func (s *logSearch) searchForHashes(ctx context.Context) error {
 	s.hashesRequested = true
 	hashes, err := s.hasher.All(ctx, s.values)
 	if err != nil {
-		s.hashErr = fmt.Errorf("values in Vault's audit log are hashed: %w", err)
+		s.hashErr = fmt.Errorf("cannot search the hashed values in Vault's audit log: %w", err)
 	}
 	s.searchFor(hashes) // call this even if there are no hashes, to clear includeHashed
 	return ctx.Err()
@@ -122,6 +127,7 @@ func (s *logSearch) searchForHashes(ctx context.Context) error {
 // processEntry collects the signatures in e that match the search. It also collects e
 // itself if it is a [Bypass].
 func (s *logSearch) processEntry(ctx context.Context, e *vaultlog.Entry) error {
+	s.sawEntry.Store(true) // the prefilter does not see lines that have NUL bytes
 	s.collectBypass(e)
 	for i := range e.Items {
 		it := &e.Items[i]

@@ -12,7 +12,8 @@ import (
 )
 
 // A KeySource returns the public keys that may verify a token, along with a description of
-// where they came from.
+// where they came from. Its error is shown to the user as is, so it should include any
+// advice.
 type KeySource func(ctx context.Context) (keys []jose.JSONWebKey, origin string, err error)
 
 // A Check is the result of verifying a token's signature.
@@ -48,7 +49,7 @@ func (s *Subject) verifySignature(ctx context.Context, source KeySource) *Check 
 	}
 	keys, origin, err := source(ctx)
 	if err != nil {
-		return notChecked("%v; pass --jwks FILE", err)
+		return notChecked("%v", err)
 	}
 	for i := range keys {
 		// Keys loaded from PEM files have no kid. Signet uses a key's thumbprint as its

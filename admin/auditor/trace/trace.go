@@ -52,6 +52,11 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !search.sawEntry.Load() {
+		// The span includes the time of every skipped line, so another JSON log, such as the
+		// issuance records, would appear to cover the token.
+		stats.Span = logscan.Span{}
+	}
 	r.Log = LogSummary{First: stats.From, Last: stats.To, Lines: stats.Lines, Hashed: search.hashesRequested, Problems: stats.Problems, FirstProblems: stats.FirstProblems}
 	r.Coverage = logmerge.NewCoverage(stats.Span, r.replicas)
 	r.addSignatures(search)
@@ -368,7 +373,7 @@ func (r *Report) noteCoverage() {
 	}
 	missing := r.missingAt(issuedAt, timeTolerance)
 	switch {
-	case r.Log.First.IsZero():
+	case r.Log.IsEmpty():
 		r.note("the provided Vault audit log contains no audit entries")
 	case r.Found || issuedAt.IsZero():
 	case len(missing) > 0:

@@ -824,7 +824,7 @@ func TestCaveatListsCoveredReplicas(t *testing.T) {
 	f.records[2].Replica = "signet-2"
 
 	r := f.mustRun(text)
-	if r.Verdict != trace.Unrecorded || !strings.Contains(r.Caveat, "provided from signet-1;") {
+	if r.Verdict != trace.Unrecorded || !strings.Contains(r.Caveat, "the records of signet-1;") {
 		t.Errorf("got verdict %s and caveat %q, want %s and only signet-1", r.Verdict, r.Caveat, trace.Unrecorded)
 	}
 }

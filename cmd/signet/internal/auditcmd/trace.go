@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -169,10 +170,13 @@ func traceError(report *trace.Report) error {
 	case trace.NotGenuine:
 		return fmt.Errorf("%w: the token's signature is not valid", cli.ErrFound)
 	}
-	if !report.Found {
-		return errors.New("no matching signature found in Vault's audit log")
+	switch {
+	case report.Found:
+		return nil
+	case report.Log.IsEmpty():
+		return errors.New("the provided Vault log has no audit entries; check that --vault-log names the right file")
 	}
-	return nil
+	return errors.New("no matching signature found in Vault's audit log")
 }
 
 var errNoAuditorToken = errors.New("no Vault token: set VAULT_TOKEN to a token with the signet-auditor policy (NAME-auditor if signet.yaml sets `name`), or run `vault login`, which writes ~/.vault-token")
@@ -205,8 +209,11 @@ func (h *traceHasher) All(ctx context.Context, values []string) ([]string, error
 	}
 	hasher := audithash.Hasher{Vault: conn, Device: h.device}
 	hashes, err := hasher.All(ctx, values)
-	// Permission errors already explain what to do, so they are not wrapped.
-	if err != nil && !errors.Is(err, vaultapi.ErrPermissionDenied) {
+	// The errors for a missing permission and an unknown audit device (status 400) already
+	// explain what to do, so they are not wrapped.
+	vaultErr, ok := errors.AsType[*vaultapi.Error](err)
+	badRequest := ok && vaultErr.Status == http.StatusBadRequest
+	if err != nil && !badRequest && !errors.Is(err, vaultapi.ErrPermissionDenied) {
 		err = fmt.Errorf("vault at %s: %w", h.login.Vault.Address, err)
 	}
 	return hashes, err
@@ -238,28 +245,38 @@ func vaultKeySource(login *cli.OperatorLogin) trace.KeySource {
 	if len(login.Config.Rings) == 0 {
 		return nil
 	}
-	return func(ctx context.Context) (keys []jose.JSONWebKey, source string, err error) {
-		ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout)
-		defer cancel()
-		conn, err := openAsAuditor(login, cli.CheckTimeout)
+	return func(ctx context.Context) ([]jose.JSONWebKey, string, error) {
+		keys, err := readVaultKeys(ctx, login)
 		if err != nil {
-			return nil, "", err
-		}
-		cfg := login.Config
-		for i := range cfg.Rings {
-			if cfg.Rings[i].Algorithm.Symmetric() { // HS256 has no public key
-				continue
-			}
-			keyRead, err := vaultkeys.ReadRing(ctx, conn, transit.Paths{Mount: cfg.Vault.TransitMount}, &cfg.Rings[i], time.Now)
-			if err != nil {
-				return nil, "", fmt.Errorf("reading ring %s from Vault: %w", cfg.Rings[i].Name, err)
-			}
-			for _, v := range keyRead.ListedVersions {
-				keys = append(keys, jose.JSONWebKey{Key: v.Public, KeyID: v.KID, Algorithm: string(v.Algorithm)})
-			}
+			return nil, "", fmt.Errorf("%w; to verify the signature without Vault, pass --jwks FILE", err)
 		}
 		return keys, "Vault", nil
 	}
+}
+
+// readVaultKeys returns the public keys of all configured rings.
+func readVaultKeys(ctx context.Context, login *cli.OperatorLogin) ([]jose.JSONWebKey, error) {
+	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout)
+	defer cancel()
+	conn, err := openAsAuditor(login, cli.CheckTimeout)
+	if err != nil {
+		return nil, err
+	}
+	cfg := login.Config
+	var keys []jose.JSONWebKey
+	for i := range cfg.Rings {
+		if cfg.Rings[i].Algorithm.Symmetric() { // HS256 has no public key
+			continue
+		}
+		keyRead, err := vaultkeys.ReadRing(ctx, conn, transit.Paths{Mount: cfg.Vault.TransitMount}, &cfg.Rings[i], time.Now)
+		if err != nil {
+			return nil, fmt.Errorf("reading ring %s from Vault: %w", cfg.Rings[i].Name, err)
+		}
+		for _, v := range keyRead.ListedVersions {
+			keys = append(keys, jose.JSONWebKey{Key: v.Public, KeyID: v.KID, Algorithm: string(v.Algorithm)})
+		}
+	}
+	return keys, nil
 }
 
 func (o *traceOptions) validate() error {

@@ -53,11 +53,11 @@ func describeCheck(c *trace.Check) string {
 }
 
 func describeBypass(b *trace.Bypass) string {
-	text := fmt.Sprintf("%s, at %s by %s from %s, request %s", b.Description, cli.UTC(b.Time), cli.OrNone(b.Name()), cli.OrNone(b.RemoteAddress), b.RequestID)
+	text := fmt.Sprintf("at %s, %s from %s sent request %s", cli.UTC(b.Time), cmp.Or(b.Name(), "an unknown identity"), cmp.Or(b.RemoteAddress, "an unknown address"), b.RequestID)
 	if b.Key != "" {
-		text = b.Key + ": " + text
+		text += " for the key " + b.Key
 	}
-	return text
+	return text + ": " + b.Description
 }
 
 // traceVerdict returns a one-line verdict and any supporting details.
@@ -97,6 +97,10 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	case trace.AnotherToken:
 		return "NOT SIGNED: Vault signed a different token with this jti", nil
 	case trace.NotFound:
+	}
+	if r.Log.IsEmpty() {
+		return "NOT FOUND: the provided Vault log has no audit entries, so there was nothing to search",
+			[]string{"This does not show whether Vault signed " + subject + ". Check that --vault-log names Vault's audit log."}
 	}
 	return "NOT FOUND: the provided Vault log has no signature for " + subject, nil
 }
@@ -204,11 +208,20 @@ func writeSignature(t cli.Table, s *trace.Signature) {
 	t.Row("  policies", strings.Join(s.Policies, ","))
 	t.Row("  remote address", s.RemoteAddr)
 	t.Row("  item", fmt.Sprintf("%d of %d in the request", s.Item, s.Items))
-	t.Row("  found by", s.FoundBy)
+	t.Row("  found by", describeMatch(s.FoundBy))
 	if s.OutsideReason != "" {
 		t.Row("  outside Signet", s.OutsideReason)
 	}
 	t.Row()
+}
+
+// describeMatch explains a [trace.Signature.FoundBy] value.
+func describeMatch(foundBy string) string {
+	return map[string]string{
+		trace.ByInput:     "the token's signing input",
+		trace.ByReference: "the token's jti only",
+		trace.ByBoth:      "the token's signing input and its jti",
+	}[foundBy]
 }
 
 func writeClaims(t cli.Table, claims []trace.Claim) {

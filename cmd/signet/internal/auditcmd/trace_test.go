@@ -118,7 +118,7 @@ func TestAuditTrace(t *testing.T) {
 	}
 	clitest.WantContains(t, stdout,
 		// From the response on line 2 of Vault's log.
-		"request-1", "signet-eddsa", "approle", "127.0.0.1", "1 of 1 in the request", f.logPath+":2",
+		"request-1", "signet-eddsa", "approle", "127.0.0.1", "1 of 1 in the request", "signing input and its jti", f.logPath+":2",
 		// From the issuance record.
 		"shop", "user:?[31malice", "SESSION", f.recordPath+":1",
 	)
@@ -152,7 +152,7 @@ func TestAuditTrace(t *testing.T) {
 	// A jti that starts with a dash, first with the log in a file and then with the log on
 	// stdin.
 	stdout, _ = f.trace(clitest.ExitOK, "", "--vault-log", f.logPath, "--", "-jti")
-	clitest.WantContains(t, stdout, "found by")
+	clitest.WantContains(t, stdout, "found by", "the token's jti only")
 	f.trace(clitest.ExitOK, string(filetest.Read(t, f.logPath)), "--vault-log", "-", "--", "-jti")
 
 	// A jti that is not in the log.

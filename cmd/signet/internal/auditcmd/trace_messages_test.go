@@ -1,0 +1,87 @@
+package auditcmd
+
+import (
+	"crypto/ed25519"
+	"encoding/base64"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/trace"
+	"signet/admin/auditor/vaultlog"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/filetest"
+)
+
+// The wrong file must not produce a verdict that suggests a forged token.
+func TestTraceLogWithoutAuditEntries(t *testing.T) {
+	f := newTraceFixture(t, unhashedLog)
+	for name, log := range map[string]string{
+		"empty":            filetest.New(t, "empty", ""),
+		"junk":             filetest.New(t, "junk", "junk\n"),
+		"issuance records": f.recordPath,
+	} {
+		for _, subject := range []string{f.token, "another-jti"} {
+			stdout, stderr := f.trace(clitest.ExitFailed, subject, "-", "--vault-log", log)
+			if want := "NOT FOUND: the provided Vault log has no audit entries"; !strings.HasPrefix(stdout, want) {
+				t.Errorf("%s: got %s, want prefix %q", name, stdout, want)
+			}
+			clitest.WantContains(t, stderr, "check that --vault-log names the right file")
+		}
+	}
+	stdout, _ := f.trace(clitest.ExitFailed, "another-jti", "-", "--vault-log", f.logPath)
+	clitest.WantContains(t, stdout, "NOT FOUND: the provided Vault log has no signature")
+}
+
+func TestTraceSuggestsJWKSOnlyIfUnset(t *testing.T) {
+	f := newTraceFixture(t, unhashedLog)
+	token := f.token[:strings.LastIndexByte(f.token, '.')+1] + base64.RawURLEncoding.EncodeToString(make([]byte, ed25519.SignatureSize))
+	for _, c := range []struct {
+		flag, file string
+		wantAdvice bool
+	}{
+		{"--jwks", filetest.New(t, "junk", "junk"), false},
+		{"--jwks", filepath.Join(f.dir, "missing"), false},
+		{"--config", filetest.New(t, "signet.yaml", clitest.ValidConfig), true}, // there is no Vault token
+	} {
+		stdout, _ := f.trace(clitest.ExitOK, token, "-", "--vault-log", f.logPath, c.flag, c.file)
+		clitest.WantContains(t, stdout, "Its signature was not checked: ")
+		if got := strings.Contains(stdout, "pass --jwks FILE"); got != c.wantAdvice {
+			t.Errorf("%s %s: suggests --jwks = %t, want %t\n%s", c.flag, c.file, got, c.wantAdvice, stdout)
+		}
+	}
+}
+
+func TestTraceUnknownAuditDevice(t *testing.T) {
+	f := newTraceFixture(t, hashedLog)
+	vault := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusBadRequest)
+		_, _ = io.WriteString(w, `{"errors":["unknown audit backend \"x/\""]}`)
+	}))
+	defer vault.Close()
+	t.Setenv("VAULT_ADDR", vault.URL)
+	t.Setenv("VAULT_TOKEN", "test-token")
+	_, stderr := f.trace(clitest.ExitFailed, "", "jti", "--vault-log", f.logPath, "--audit-device", "x")
+	clitest.WantContains(t, stderr, `cannot search the hashed values in Vault's audit log: vault has no audit device "x"; set --audit-device`)
+}
+
+func TestBypassStartsWithTimeAndActor(t *testing.T) {
+	root := vaultlog.Principal{DisplayName: "root", RemoteAddress: "10.0.0.9"}
+	for _, c := range []struct {
+		bypass trace.Bypass
+		want   string
+	}{
+		{trace.Bypass{Principal: root, Description: "an audit device was enabled"}, "root from 10.0.0.9 sent request r1: an audit device was enabled"},
+		{trace.Bypass{Principal: root, Key: "es", Description: "a key was exported"}, "root from 10.0.0.9 sent request r1 for the key es: a key was exported"},
+	} {
+		c.bypass.Time, c.bypass.RequestID = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), "r1"
+		got := describeBypass(&c.bypass)
+		if !strings.HasPrefix(got, "at 2026-03-01") || !strings.HasSuffix(got, c.want) {
+			t.Errorf("got %q, want the time followed by %q", got, c.want)
+		}
+	}
+}
