@@ -68,7 +68,7 @@ func printRecord(cmd *cobra.Command, a config.Audit, r audit.Record, reason stri
 	var lines bytes.Buffer
 	_ = writeRecords(cmd, a, journal.Config{Stdout: &lines}, r) // cannot fail on a buffer
 	if records := bytes.Split(lines.Bytes(), []byte("\n")); len(records) > 1 {
-		commandRecord := records[1] // all[0] is the start record
+		commandRecord := records[1] // records[0] is the start record
 		cmd.PrintErrf("audit record (%s): %s\n", reason, commandRecord)
 	}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -24,10 +25,21 @@ var emptyValues = map[string]string{
 func CheckSelectors(cmd *cobra.Command, _ []string) error {
 	for name, empty := range emptyValues {
 		if f := cmd.Flags().Lookup(name); f != nil && f.Changed && f.Value.String() == empty {
-			return Usagef("--%s is empty: give it a value or omit it", name)
+			return emptySelectorError(f)
 		}
 	}
 	return nil
+}
+
+func emptySelectorError(f *pflag.Flag) error {
+	problem := "is empty: give it a value"
+	if f.Value.Type() == "int" {
+		problem = "is 0, but key versions start at 1: give it a version number"
+	}
+	if _, required := f.Annotations[cobra.BashCompOneRequiredFlag]; required {
+		return Usagef("--%s %s", f.Name, problem)
+	}
+	return Usagef("--%s %s or omit it", f.Name, problem)
 }
 
 // CheckFlags is like [CheckSelectors], but also fails if the command would prompt for
@@ -36,6 +48,24 @@ func CheckFlags(cmd *cobra.Command, args []string) error {
 	if err := CheckSelectors(cmd, args); err != nil {
 		return err
 	}
+	return checkCanPrompt(cmd)
+}
+
+// CheckFlagsWith is like [CheckFlags], but if the command cannot prompt and validate also
+// fails, it returns the error from validate, because adding --yes would not be enough.
+func CheckFlagsWith(validate func() error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		if err := CheckSelectors(cmd, args); err != nil {
+			return err
+		}
+		if err := checkCanPrompt(cmd); err != nil {
+			return cmp.Or(validate(), err)
+		}
+		return nil
+	}
+}
+
+func checkCanPrompt(cmd *cobra.Command) error {
 	flags := cmd.Flags()
 	if flags.Lookup("yes") == nil { // the command never prompts
 		return nil

@@ -1,0 +1,43 @@
+package cli
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"signet/config"
+)
+
+func TestConnectDiagnosesResponses(t *testing.T) {
+	t.Setenv("VAULT_TOKEN", "operator-token")
+	respond := func(status int, body string) string {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+			_, _ = io.WriteString(w, body)
+		}))
+		t.Cleanup(server.Close)
+		return server.URL
+	}
+	notVault := respond(http.StatusNotFound, "no such page")
+	secure := httptest.NewTLSServer(http.NotFoundHandler())
+	t.Cleanup(secure.Close)
+	for _, tt := range []struct{ name, address, want string }{
+		{"404 from another server", notVault, "unexpected response"},
+		{"200 from another server", respond(http.StatusOK, "<html>"), "unexpected response"},
+		{"proxy error", respond(http.StatusBadGateway, "bad gateway"), "cannot handle requests"},
+		{"https to a plain server", strings.Replace(notVault, "http:", "https:", 1), "does not use TLS"},
+		{"http to a TLS server", strings.Replace(secure.URL, "https:", "http:", 1), "use https://"},
+		{"rejected token", respond(http.StatusForbidden, `{"errors":["permission denied","invalid token"]}`), "replace the token"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			login := AsOperatorAt(&cobra.Command{}, &config.Config{}, config.Vault{Address: tt.address})
+			if err := login.Connect(t.Context(), 0); err == nil || !strings.Contains(err.Error(), tt.want) {
+				t.Errorf("got %v, want an error that contains %q", err, tt.want)
+			}
+		})
+	}
+}
