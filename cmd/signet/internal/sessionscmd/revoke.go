@@ -22,6 +22,18 @@ type revokeOptions struct {
 	sids  []string
 }
 
+func (o *revokeOptions) validate() error {
+	if hasOwner := o.owner != (refresh.Owner{}); hasOwner == (len(o.sids) > 0) {
+		return cli.Usagef("select sessions with either --sid, or --subject and/or --client")
+	}
+	for _, sid := range o.sids {
+		if !refresh.IsSID(sid) {
+			return cli.Usagef("--sid %q is not a valid session ID: want 22 characters (letters, digits, - or _), as shown by `signet sessions list` and in the sid claim", sid)
+		}
+	}
+	return nil
+}
+
 func newRevokeCommand() *cobra.Command {
 	var o revokeOptions
 	cmd := &cobra.Command{
@@ -46,14 +58,10 @@ site is unreachable, the sessions at the other sites are still revoked.`,
   signet sessions revoke --config signet.yaml --client orders --yes
   signet sessions revoke --config berlin.yaml --config paris.yaml --subject user:alice --yes
   signet sessions revoke --config signet.yaml --sid 47DEQpj8HBSa-_TImW-5JA`,
+		PersistentPreRunE: cli.CheckFlagsWith(o.validate),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if hasOwner := o.owner != (refresh.Owner{}); hasOwner == (len(o.sids) > 0) {
-				return cli.Usagef("select sessions with either --sid, or --subject and/or --client")
-			}
-			for _, sid := range o.sids {
-				if !refresh.IsSID(sid) {
-					return cli.Usagef("--sid %q is not a valid session ID: want 22 characters (letters, digits, - or _), as shown by `signet sessions list` and in the sid claim", sid)
-				}
+			if err := o.validate(); err != nil {
+				return err
 			}
 			if len(o.sites) == 1 {
 				return runRevoke(cmd, o.sites[0], &o)

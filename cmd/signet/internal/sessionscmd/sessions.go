@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -168,8 +169,16 @@ func (s *sessionManager) count(ctx context.Context, format cli.Format) error {
 	if err != nil {
 		return fmt.Errorf("loading clients: %w", err)
 	}
+	for _, rejection := range registry.Errors() {
+		s.cmd.PrintErrf("warning: replicas reject this configuration:\n%v\n", rejection)
+	}
+	var ids []string
+	for _, entry := range registry.List() { // includes rejected clients, which can still have sessions
+		ids = append(ids, entry.Client.ID)
+	}
+	slices.Sort(ids)
 	counts := []clientCount{}
-	for _, id := range registry.IDs() {
+	for _, id := range slices.Compact(ids) { // several files can define the same ID
 		n, last, err := s.countOwner(ctx, refresh.Owner{ClientID: id})
 		if err != nil {
 			return err

@@ -162,6 +162,20 @@ func TestSessionsList(t *testing.T) {
 	}
 }
 
+func TestSessionsListCountsRejectedClients(t *testing.T) {
+	f := newSessionsFixture(t)
+	f.login("user:alice", "login", "")
+	cfg, err := config.Load(f.config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	filetest.Write(t, cfg.Clients.File, strings.Replace(string(filetest.Read(t, cfg.Clients.File)), "refresh_token", "refresh_tokn", 1))
+
+	stdout, stderr := f.sessions(clitest.ExitOK, "list")
+	clitest.WantContains(t, strings.Join(strings.Fields(stdout), " "), "login 1 ", "orders 0 ")
+	clitest.WantContains(t, stderr, "warning: replicas reject this configuration", "refresh_tokn")
+}
+
 // Every revocation except a dry run appends a record to <audit.file>.commands, and keeps
 // that file's hash chain intact. If the file is not writable, the command still succeeds
 // and prints the record instead.
@@ -246,6 +260,7 @@ func TestSessionsUsageErrors(t *testing.T) {
 	f := newSessionsFixture(t)
 	token, _ := f.login("user:alice", "login", "")
 	for line, wantError := range map[string]string{
+		"revoke":                                      "select sessions with",
 		"revoke --yes":                                "select sessions with",
 		"revoke --yes --sid x --subject y":            "select sessions with",
 		"revoke --yes --sid x":                        "is not a valid session ID",
