@@ -26,20 +26,26 @@ import (
 // the discovery document and the keys from the JWKS. If only one of the files is readable,
 // Read returns the result from that file along with the error.
 func Read(readFile func(name string) ([]byte, error)) (issuer string, set jose.JSONWebKeySet, err error) {
+	issuer, discoveryErr := readIssuer(readFile)
+	setErr := decodeFile(readFile, "jwks.json", &set)
+	return issuer, set, errors.Join(discoveryErr, setErr)
+}
+
+func readIssuer(readFile func(name string) ([]byte, error)) (string, error) {
 	var discovery struct{ Issuer string }
-	decodeFile := func(name string, document any) error {
-		text, err := readFile(name)
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		if err := json.Unmarshal(text, document); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		return nil
+	err := decodeFile(readFile, "openid-configuration", &discovery)
+	return discovery.Issuer, err
+}
+
+func decodeFile(readFile func(name string) ([]byte, error), name string, document any) error {
+	text, err := readFile(name)
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
 	}
-	discoveryErr := decodeFile("openid-configuration", &discovery)
-	setErr := decodeFile("jwks.json", &set)
-	return discovery.Issuer, set, errors.Join(discoveryErr, setErr)
+	if err := json.Unmarshal(text, document); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
 }
 
 // Keys returns the keys in set. If alg is not empty, it returns only the keys for that
@@ -88,10 +94,15 @@ func Write(dir, issuer string, keys []signer.Key) (previous jose.JSONWebKeySet, 
 		return previous, err
 	}
 	readFile := func(name string) ([]byte, error) { return regularfile.Read(filepath.Join(dir, name), 1<<20) }
-	previousIssuer, previous, err := Read(readFile)
+	previousIssuer, discoveryErr := readIssuer(readFile)
 	// It does not matter if the existing JWKS is missing or corrupt, because it is about to
 	// be replaced.
-	isNew := previousIssuer == "" && errors.Is(err, fs.ErrNotExist)
+	setErr := decodeFile(readFile, "jwks.json", &previous)
+	isNew := previousIssuer == "" && errors.Is(errors.Join(discoveryErr, setErr), fs.ErrNotExist)
+	if previousIssuer == "" && !isNew {
+		cause := cmp.Or(discoveryErr, errors.New("openid-configuration has no issuer"))
+		return previous, fmt.Errorf("cannot check whether %s belongs to another issuer, so nothing was written: %w", dir, cause)
+	}
 	if previousIssuer != issuer && !isNew {
 		return previous, fmt.Errorf("%s contains documents for the issuer %q, not %q; %w", dir, previousIssuer, issuer, ErrOtherIssuer)
 	}

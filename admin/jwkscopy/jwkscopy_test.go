@@ -7,12 +7,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/admin/jwkscopy"
 	"signet/signer"
+	"signet/testutil/filetest"
 )
 
 // The first key for each algorithm is the signing key, so sorting must keep it first.
@@ -54,5 +56,30 @@ func TestCannotWriteJWKS(t *testing.T) {
 	}
 	if _, err := os.Stat(filepath.Join(dir, "openid-configuration")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("Stat of the discovery document returned %v, want fs.ErrNotExist", err)
+	}
+}
+
+func TestWriteReportsUnusableDiscoveryDocument(t *testing.T) {
+	t.Parallel()
+	public, _, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keys := []signer.Key{{KID: "ed", Algorithm: signer.EdDSA, Public: public}}
+	for _, tt := range []struct{ name, discovery, subdir, want string }{
+		{name: "corrupt", discovery: "<html>", want: "openid-configuration: invalid character"},
+		{name: "no issuer", discovery: "{}", want: "openid-configuration has no issuer"},
+		{name: "directory is a file", subdir: "jwks.json", want: "not a directory"},
+	} {
+		dir := t.TempDir()
+		filetest.Write(t, filepath.Join(dir, "jwks.json"), "{}")
+		filetest.Write(t, filepath.Join(dir, "openid-configuration"), tt.discovery)
+		_, err := jwkscopy.Write(filepath.Join(dir, tt.subdir), "https://tokens.example.com", keys)
+		if err == nil || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s: got %v, want an error that contains %q", tt.name, err, tt.want)
+		}
+		if got := string(filetest.Read(t, filepath.Join(dir, "jwks.json"))); got != "{}" {
+			t.Errorf("%s: the JWKS was replaced with %s", tt.name, got)
+		}
 	}
 }
