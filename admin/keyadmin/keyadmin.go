@@ -77,6 +77,17 @@ var (
 	ErrTimeout = errors.New("timed out")
 )
 
+// An argumentError matches [ErrInvalidArgument] without repeating that error's text.
+type argumentError struct{ message string }
+
+func (e *argumentError) Error() string { return e.message }
+
+func (e *argumentError) Unwrap() error { return ErrInvalidArgument }
+
+func invalidArgument(format string, args ...any) error {
+	return &argumentError{fmt.Sprintf(format, args...)}
+}
+
 // An Operator runs key ring commands. It is not safe for concurrent use.
 type Operator struct {
 	cfg     Config
@@ -126,9 +137,9 @@ func (o *Operator) ring(name string) (*vaultkeys.RingConfig, error) {
 		names = append(names, o.cfg.Rings[i].Name)
 	}
 	if name == "" {
-		return nil, fmt.Errorf("%w: several rings are configured; set --ring to one of %q", ErrInvalidArgument, names)
+		return nil, invalidArgument("several rings are configured; set --ring to one of %q", names)
 	}
-	return nil, fmt.Errorf("%w: unknown ring %q; the configured rings are %q", ErrInvalidArgument, name, names)
+	return nil, invalidArgument("unknown ring %q; the configured rings are %q", name, names)
 }
 
 // otherVault replaces the timestamp stores if [Config.OtherVault] is set. Every operation

@@ -119,7 +119,7 @@ func (o *Operator) readUsage(ctx context.Context, state *ringState) map[string]r
 	}
 	uses, err := o.cfg.Uses.Read(ctx, kids...)
 	if err != nil {
-		state.notes.add("usage counters are unavailable (%v)", err)
+		state.noteRedisError("usage counters are unavailable", err)
 		return nil
 	}
 	return uses

@@ -280,10 +280,10 @@ func TestListWithoutRedis(t *testing.T) {
 		t.Errorf("got %+v, want no creation time and a reason instead of an activation time", hs)
 	}
 	notes := strings.Join(listing.Notes, "\n")
-	for _, want := range []string{
-		"the revocation list is unavailable", "usage counters are unavailable", "times when key versions were first seen are unavailable",
-		"assuming a token lifetime of 12h", "cannot be recorded",
-	} {
+	if n := strings.Count(notes, errDown.Error()); n != 1 {
+		t.Errorf("the notes report the outage %d times, want once:\n%s", n, notes)
+	}
+	for _, want := range []string{"the revocation list is unavailable", "usage counters, timestamps", "assuming a token lifetime of 12h"} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("the notes do not contain %q:\n%s", want, notes)
 		}

@@ -197,7 +197,7 @@ func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, e
 		case signing == 0:
 			return fmt.Errorf("%w: ring %q has no signing version, because all versions are revoked; run `signet keys revoke` to add one", ErrRejected, p.Ring)
 		case opts.To < 0 || opts.To > state.Key.Latest:
-			return fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, p.Ring, opts.To, state.Key.Latest)
+			return invalidArgument("ring %q has no version %d; the latest is %d", p.Ring, opts.To, state.Key.Latest)
 		case opts.To > signing:
 			return fmt.Errorf("%w: ring %q still signs with version %d, which cannot be retired because verifiers may not have fetched version %d yet; in an emergency, use `signet keys revoke`",
 				ErrRejected, p.Ring, signing, opts.To)
@@ -210,7 +210,11 @@ func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, e
 			o.addRetireSteps(state, p, &opts)
 			return nil
 		}
-		state.notes.add("ring %s: all versions below %d are already retired", p.Ring, opts.To)
+		if opts.To == 1 {
+			state.notes.add("ring %s: there is nothing to retire, because version 1 is kept and there are no older versions", p.Ring)
+		} else {
+			state.notes.add("ring %s: all versions below %d are already retired", p.Ring, opts.To)
+		}
 		if next := state.NextVersion(opts.To); next != 0 {
 			if from := state.SignsFrom(next); !from.At.IsZero() {
 				state.notes.add("ring %s: version %d starts signing at %s; older versions can be retired after that", p.Ring, next, formatTime(from.At))

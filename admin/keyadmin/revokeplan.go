@@ -49,6 +49,8 @@ type RingRevocation struct {
 	// verifiers will not have its public key yet.
 	Next  int
 	Early bool
+	// AlreadySigning indicates that Next is also the signing version before the revocation.
+	AlreadySigning bool
 	// NeedsVersion indicates that no other version can sign, so the ring must be rotated first.
 	NeedsVersion bool
 	Steps        []Step
@@ -207,6 +209,7 @@ func (o *Operator) addSteps(r *RingRevocation, revokedKIDs []string) {
 	}
 	r.Steps = o.revocationSteps(state, minimum)
 	r.Next = state.signingVersionAfterRaise(minimum)
+	r.AlreadySigning = r.Next == state.SigningVersion()
 	r.NeedsVersion = r.needsVersion(state, revokedKIDs)
 	activation, listed := state.Activation(r.Next)
 	r.Early = !state.Config.Algorithm.Symmetric() && (!listed || activation.After(state.Now))

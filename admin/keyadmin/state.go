@@ -42,9 +42,11 @@ func (n *Notes) addAll(others Notes) {
 	}
 }
 
-func (n *Notes) addIfError(message string, err error) {
-	if err != nil {
-		n.add("%s (%v)", message, err)
+// noteRedisError adds a note if err is not nil. If the revocation list was unavailable too,
+// it adds nothing, because the note from readRevoked covers the whole outage.
+func (state *ringState) noteRedisError(message string, err error) {
+	if err != nil && state.revoked.isKnown() {
+		state.notes.add("%s (%v)", message, err)
 	}
 }
 
@@ -78,7 +80,7 @@ func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedSet {
 	r := revokedSet{config: o.cfg.RevokedKIDs}
 	listed, err := o.cfg.Revoked.List(ctx)
 	if err != nil {
-		n.add("the revocation list is unavailable (%v); using only the configuration's revoked_kids", err)
+		n.add("the revocation list is unavailable, so only the configuration's revoked_kids are used; usage counters, timestamps and recorded kids may also be missing (%v)", err)
 		return r
 	}
 	r.redis = map[string]redisstate.Revocation{}
@@ -109,16 +111,16 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 	state.revoked = o.readRevoked(ctx, &state.notes)
 	errs := state.SyncShared(ctx, &o.cfg.Shared, now)
 	state.deactivationRecorded = errs.Deactivation == nil
-	state.notes.addIfError("the time when min_encryption_version was raised cannot be recorded", errs.Deactivation)
-	state.notes.addIfError(timesUnavailableNote, errs.FirstSeen)
-	state.notes.addIfError(kidsUnavailableNote, errs.KIDs)
+	state.noteRedisError("the times when key versions stop signing cannot be recorded", errs.Deactivation)
+	state.noteRedisError(timesUnavailableNote, errs.FirstSeen)
+	state.noteRedisError(kidsUnavailableNote, errs.KIDs)
 	if ring.Algorithm.Symmetric() {
 		if err := o.computeKIDs(ctx, state, now); err != nil {
 			return nil, fmt.Errorf("reading ring %q: %w", ring.Name, err)
 		}
 	}
 	retired, err := state.RetiredAt(ctx, &o.cfg.Shared, now)
-	state.notes.addIfError(timesUnavailableNote, err)
+	state.noteRedisError(timesUnavailableNote, err)
 	state.Evaluate(now, state.revoked.has)
 	retired = zeroIfImplausible(retired, now)
 	if !retired.IsZero() {
@@ -212,7 +214,7 @@ func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.T
 		v.KID = computed
 		if recorded == "" && !o.cfg.OtherVault {
 			err := o.cfg.Shared.KIDs.Save(ctx, state.Config.Name, v.Version, computed)
-			state.notes.addIfError("the kids of HS256 versions cannot be recorded", err)
+			state.noteRedisError("the kids of HS256 versions cannot be recorded", err)
 		}
 		if recorded != "" && recorded != computed {
 			// Keep the recorded kid, so that a replica that starts later also detects the
@@ -238,6 +240,6 @@ func (o *Operator) computeKID(ctx context.Context, state *ringState, version int
 
 func (o *Operator) loadKIDs(ctx context.Context, state *ringState) map[int]string {
 	recorded, err := o.cfg.Shared.KIDs.Load(ctx, state.Config.Name)
-	state.notes.addIfError(kidsUnavailableNote, err)
+	state.noteRedisError(kidsUnavailableNote, err)
 	return recorded
 }

@@ -3,7 +3,6 @@ package keyadmin
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -37,23 +36,24 @@ type RevokeOptions struct {
 // allVersions reports whether opts selects all versions, without an upper bound.
 func (opts RevokeOptions) allVersions() bool { return opts.All && opts.Version == 0 }
 
-func (opts RevokeOptions) validate() error {
+// Validate returns [ErrInvalidArgument] if opts is malformed or selects no keys.
+func (opts RevokeOptions) Validate() error {
 	aboveWithoutRotate := opts.Above != 0 && !opts.Rotate
 	switch {
 	case opts.Version < 0:
-		return fmt.Errorf("%w: version %d is negative", ErrInvalidArgument, opts.Version)
+		return invalidArgument("version %d is negative", opts.Version)
 	case opts.Above < 0 || aboveWithoutRotate:
-		return fmt.Errorf("%w: --above must be positive and requires --rotate", ErrInvalidArgument)
+		return invalidArgument("--above must be positive and requires --rotate")
 	case opts.Above > 0 && opts.All && opts.Ring == "":
-		return fmt.Errorf("%w: --above requires --ring", ErrInvalidArgument)
+		return invalidArgument("--above requires --ring")
 	case len(opts.KIDs) > 0 && (opts.All || opts.Ring != "" || opts.Version != 0):
-		return fmt.Errorf("%w: --kid cannot be combined with --ring, --version or --all", ErrInvalidArgument)
+		return invalidArgument("--kid cannot be combined with --ring, --version or --all")
 	case len(opts.KIDs) == 0 && !opts.All && opts.Version == 0:
-		return fmt.Errorf("%w: specify --kid KID, --ring RING --version N, or --all", ErrInvalidArgument)
+		return invalidArgument("specify --kid KID, --ring RING --version N, or --all")
 	}
 	for _, kid := range opts.KIDs {
 		if !signer.IsKID(kid) { // revocation is permanent, so reject mistyped kids
-			return fmt.Errorf("%w: %q is not a Signet kid (43 base64url characters, ending in one of AEIMQUYcgkosw048); to revoke a former issuer's key, remove it from the file named by keys.former.file and restart the replicas", ErrInvalidArgument, kid)
+			return invalidArgument("%q is not a Signet kid (43 base64url characters, ending in one of AEIMQUYcgkosw048); to revoke a former issuer's key, remove it from the file named by keys.former.file and restart the replicas", kid)
 		}
 	}
 	return nil
@@ -66,7 +66,7 @@ func (opts RevokeOptions) validate() error {
 // Revocation is urgent, so if some rings cannot be read, findSuspects returns the results
 // for the remaining rings along with the joined errors.
 func (o *Operator) findSuspects(ctx context.Context, opts RevokeOptions) ([]RingRevocation, error) {
-	if err := opts.validate(); err != nil {
+	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
 	states := map[string]*ringState{} // by name; nil for an unreadable ring
@@ -113,9 +113,9 @@ func (o *Operator) findInRing(ctx context.Context, state *ringState, opts Revoke
 			ring.SuspectVersions = append(ring.SuspectVersions, state.byKID(kid)...)
 		}
 	case opts.Version > state.Key.Latest:
-		return ring, fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, ring.Ring, opts.Version, state.Key.Latest)
+		return ring, invalidArgument("ring %q has no version %d; the latest is %d", ring.Ring, opts.Version, state.Key.Latest)
 	case opts.Above > state.Key.Latest:
-		return ring, fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, ring.Ring, opts.Above, state.Key.Latest)
+		return ring, invalidArgument("ring %q has no version %d; the latest is %d", ring.Ring, opts.Above, state.Key.Latest)
 	case opts.All:
 		if opts.allVersions() {
 			ring.UpTo = o.newestSuspect(ctx, state)

@@ -214,7 +214,7 @@ func (o *keysOptions) runChange(cmd *cobra.Command, makePlan planFunc) error {
 			k.note("this plan requires --force%s", retryHint(plan))
 			return nil
 		}
-		return fmt.Errorf("%w: the plan failed a safety check, so no changes were made%s; use --force to override the check", keyadmin.ErrRejected, retryHint(plan))
+		return blockedError(plan)
 	}
 	if len(plan.Steps) == 0 {
 		k.cmd.Println("Nothing to do.")
@@ -248,6 +248,15 @@ func (o *keysOptions) runChange(cmd *cobra.Command, makePlan planFunc) error {
 		k.cmd.Printf("\nThe versions have not been retired yet%s.\n", retryHint(next))
 	}
 	return k.printRing(ctx, plan.Ring)
+}
+
+// blockedError returns the error for a plan that failed a safety check and was not forced.
+func blockedError(p *keyadmin.Plan) error {
+	remedy := "use --force to override the check"
+	if !p.RetryAt.IsZero() {
+		remedy = "run the command again after " + cli.UTC(p.RetryAt) + " UTC, or " + remedy
+	}
+	return fmt.Errorf("%w: the plan failed a safety check, so no changes were made; %s", keyadmin.ErrRejected, remedy)
 }
 
 // retryHint returns a clause that tells the user when to run the command again, or "" if no

@@ -3,6 +3,7 @@ package keyscmd
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"signet/cmd/signet/internal/clitest"
 )
@@ -25,5 +26,47 @@ func TestRevokeReportsMissingTokenOnce(t *testing.T) {
 	_, stderr := f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", strings.Repeat("A", 43)}, "no Vault token")
 	if n := strings.Count(stderr, "no Vault token:"); n != 1 {
 		t.Errorf("got the missing-token message %d times, want once:\n%s", n, stderr)
+	}
+}
+
+func TestMessagesMatchRingState(t *testing.T) {
+	fresh := func(*keysFixture) {}
+	rotated := func(f *keysFixture) { // version 2 signs
+		f.Vault.Rotate("es")
+		f.Vault.SetCreationTime("es", 1, time.Now().Add(-100*time.Hour))
+		f.Vault.SetCreationTime("es", 2, time.Now().Add(-50*time.Hour))
+	}
+	retired := func(f *keysFixture) {
+		rotated(f)
+		f.Vault.Retire("es", 2)
+	}
+	for _, tt := range []struct {
+		prepare func(*keysFixture)
+		args    string
+		code    int
+		want    string
+	}{
+		{fresh, "revoke", clitest.ExitUsage, "usage error: specify --kid"},
+		{fresh, "revoke --yes", clitest.ExitUsage, "usage error: specify --kid"},
+		{fresh, "revoke --version 0", clitest.ExitUsage, "--version is 0"},
+		{fresh, "revoke --version 1 --dry-run", clitest.ExitOK, "version 2 will take over signing"},
+		{rotated, "revoke --version 1 --dry-run", clitest.ExitOK, "version 2 will continue to sign."},
+		{fresh, "retire --yes", clitest.ExitOK, "there are no older versions"},
+		{retired, "retire --yes", clitest.ExitOK, "all versions below 2 are already retired"},
+		{retired, "trim --yes", clitest.ExitFailed, " UTC, or use --force"},
+	} {
+		f := newKeysFixture(t)
+		tt.prepare(f)
+		f.runKeys(t, tt.code, strings.Fields(tt.args), tt.want)
+	}
+}
+
+func TestListReportsRedisOutageOnce(t *testing.T) {
+	f := newKeysFixture(t)
+	f.addRing(t, "hs", "HS256", "hmac")
+	f.Redis.Close()
+	_, stderr := f.runKeys(t, clitest.ExitOK, []string{"list"})
+	if n := strings.Count(stderr, "redis is unavailable"); n != 1 {
+		t.Errorf("got %d reports of the outage, want 1:\n%s", n, stderr)
 	}
 }

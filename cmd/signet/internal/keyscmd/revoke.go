@@ -74,6 +74,12 @@ configuration, and deal with verifiers that have cached the key.`,
   signet keys revoke --config signet.yaml --all
   signet keys revoke --config signet.yaml --ring signet-es256 --version 3 --force
   signet keys revoke --config berlin.yaml --config paris.yaml --all`,
+		PersistentPreRunE: cli.CheckFlagsWith(func() error {
+			if err := target.Validate(); err != nil {
+				return cli.Usagef("%w", err)
+			}
+			return nil
+		}),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runRevoke(cmd, &o, target, sites)
 		},
@@ -251,7 +257,11 @@ func (k *keysSession) printRingRevocation(r *keyadmin.RingRevocation) {
 	if r.Early {
 		early = " before its publish_delay has passed; verifiers will reject its tokens until they refresh the JWKS"
 	}
-	k.cmd.Printf("Ring %s: version %d will take over signing%s.\n", r.Ring, r.Next, early)
+	action := "take over signing"
+	if r.AlreadySigning {
+		action = "continue to sign"
+	}
+	k.cmd.Printf("Ring %s: version %d will %s%s.\n", r.Ring, r.Next, action, early)
 	k.printSteps(r.Ring, r.Steps)
 }
 
