@@ -151,8 +151,8 @@ func (c *compose) run(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// readDemoClient returns the demo client. It reads the secret from the comment in
-// clients.yaml that users copy it from.
+// readDemoClient returns the demo client. It takes the secret from a comment in
+// clients.yaml, as users do.
 func readDemoClient(t *testing.T) integration.Client {
 	t.Helper()
 	raw := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "compose", "clients.yaml"))

@@ -60,7 +60,7 @@ func readEnvFile(t *testing.T, d *integration.Devstack) (*integration.Signet, in
 	return s, integration.Client{ID: env["SIGNET_CLIENT_ID"], Secret: env["SIGNET_CLIENT_SECRET"]}
 }
 
-// TestDevstackPassesVaultCheck runs signet vault check in a shell that has sourced the
+// TestDevstackPassesVaultCheck runs `signet vault check` in a shell that has sourced the
 // devstack's env file.
 func TestDevstackPassesVaultCheck(t *testing.T) {
 	t.Parallel()

@@ -92,8 +92,8 @@ func TestDocumentedSetup(t *testing.T) {
 	f.wantCheckPassed(t, ".")
 }
 
-// TestDocumentedTicket follows "If another team runs Vault" in docs/vault.md, and then
-// rotates the second host's SecretID.
+// TestDocumentedTicket follows the steps under "If another team runs Vault" in
+// docs/vault.md. It then adds a second host and rotates that host's SecretID.
 func TestDocumentedTicket(t *testing.T) {
 	t.Parallel()
 	f := newFreshInstall(t)

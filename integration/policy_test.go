@@ -62,9 +62,9 @@ vault:
 	}
 }
 
-// TestWorkloadIdentityRoles checks that "signet vault init" creates roles for the
-// kubernetes and jwt auth methods. Until the method is enabled and configured, init must
-// fail and suggest the vault command to run.
+// TestWorkloadIdentityRoles checks that `signet vault init` creates roles for the
+// kubernetes and jwt auth methods. Until the auth method is enabled and configured, init must
+// fail and suggest which Vault CLI command to run.
 func TestWorkloadIdentityRoles(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)

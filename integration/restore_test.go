@@ -56,8 +56,7 @@ func TestLongRevocationSurvivesRestore(t *testing.T) {
 	replicas = append(replicas, startReplica())
 	checkRevokedKeyIsUnused(t, stack, replicas, token)
 	// The key that signed nextKeyToken is missing from the restored Vault, but a replica
-	// that has already seen that key must keep publishing it until the tokens it signed
-	// expire.
+	// that has already seen the key must keep publishing it until the key's tokens expire.
 	if !replicas[0].Active(t, stack.Demo, nextKeyToken) {
 		t.Error("a token that was signed between the revocation and the restore is inactive")
 	}
@@ -124,10 +123,10 @@ func tryToken(t *testing.T, stack *integration.Stack, s *integration.Signet) int
 	return s.Post(t, "/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 }
 
-// emergencyTimes holds the key lifecycle timing for TestLongRevokeUnderLoad. The test
-// expects replicas to react to a revocation within RefreshInterval, so that interval must
-// exceed the scheduling delays on a busy machine. PublishDelay is long enough that a new
-// version does not start signing before the revocation.
+// emergencyTimes holds the key lifecycle timing for TestLongRevokeUnderLoad.
+// RefreshInterval must exceed the scheduling delays on a busy machine, because the test
+// expects replicas to react to a revocation within one interval. PublishDelay is long
+// enough that a new version does not start signing before the revocation.
 var emergencyTimes = integration.KeyTimes{
 	PublishDelay: 30 * time.Second, MaxTTL: 10 * time.Minute, RotationPeriod: 24 * time.Hour, RetireMargin: 6 * time.Second,
 	RefreshInterval: time.Second, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,

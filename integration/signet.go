@@ -25,7 +25,7 @@ type Signet struct {
 	records    string // path of the issuance records file
 
 	issued     tokenList
-	watcher    *openapitest.Watcher // validates exchanges against docs/openapi.yaml
+	watcher    *openapitest.Watcher // validates HTTP traffic against docs/openapi.yaml
 	retryOn503 bool
 }
 

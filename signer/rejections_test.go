@@ -15,8 +15,8 @@ import (
 	"signet/signer/signertest"
 )
 
-// A rejection is a class of invalid tokens. The function in its tokens field builds them,
-// keyed by a description of their defect.
+// A rejection is a class of invalid tokens. Its tokens function builds them and keys each
+// one by a description of its defect.
 type rejection struct {
 	class  string
 	tokens func(*forger) map[string]string

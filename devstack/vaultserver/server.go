@@ -27,8 +27,8 @@ type Config struct {
 	// Raft selects integrated storage, which is needed for snapshots. It requires Storage
 	// to be set.
 	Raft bool
-	// RootToken is the root token's ID. If it is empty, Vault generates a token. It is
-	// ignored if Storage already holds an initialized Vault.
+	// RootToken is the root token's ID. If it is empty, Vault generates a token. RootToken
+	// is ignored if Storage already holds an initialized Vault.
 	RootToken string
 	// LogLevel is trace, debug, info, warn (the default) or error.
 	LogLevel string

@@ -7,9 +7,9 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-// Load tests send hundreds of thousands of requests, and each check costs 0.3 ms of CPU
-// time under the race detector. Therefore, after alwaysCheckFirst exchanges of a kind, only
-// one in every sampleInterval is checked.
+// Load tests make hundreds of thousands of HTTP exchanges, and checking one costs 0.3 ms of
+// CPU time under the race detector. Therefore, after alwaysCheckFirst exchanges of the same
+// kind, only one in every sampleInterval is checked.
 const (
 	alwaysCheckFirst = 1000
 	sampleInterval   = 100

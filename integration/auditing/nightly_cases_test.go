@@ -53,8 +53,8 @@ var benignCases = []nightlyCase{
 	{name: "the log has requests but no responses", wantKinds: []string{"not_judged"}, wantText: "contains only requests", act: func(t *testing.T, n *nightlyRun) {
 		n.attemptExport(t)
 		n.flags = []string{"--margin", margin.String()}
-		// Wait out the margin, because a request within the margin of the log's end might
-		// still receive a response.
+		// Wait for the margin to pass, because reconcile assumes that a request near the
+		// end of the log may still receive a response.
 		waitDuration(t, margin)
 		n.dropLines(func(line string) bool { return strings.Contains(line, `"type":"response"`) })
 	}},
