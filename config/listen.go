@@ -54,9 +54,10 @@ func parseNetwork(text string) (netip.Prefix, error) {
 // address reads a listener's host:port. An empty host means all interfaces, and port 0
 // selects an ephemeral port.
 func address(m *strictyaml.Map, def string) string {
-	address := m.String("address", def)
+	remedy := "set `address: \"" + def + "\"` or another host:port"
+	address := m.Formatted("address", def, "host:port", remedy)
 	if problem := hostPortProblem(address); problem != "" {
-		m.Reject("address", problem, "set `address: \""+def+"\"` or another host:port")
+		m.Reject("address", problem, remedy)
 	}
 	return address
 }

@@ -2,6 +2,7 @@ package strictyaml
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 
 	"github.com/goccy/go-yaml"
@@ -158,11 +159,13 @@ func (s *structureLimits) add(t *token.Token) (problem string) {
 	s.prev = t
 	switch {
 	case len(s.levels) > 1+maxNesting:
-		return "lists or mappings are nested too deeply (the limit is 64 levels)"
-	case s.top().keys > maxKeys, s.levels[0].keys > maxKeys:
-		return "too many keys in one mapping or too many documents in one file (the limit is 1000)"
+		return fmt.Sprintf("lists or mappings are nested too deeply (the limit is %d levels)", maxNesting)
+	case s.levels[0].keys > maxKeys:
+		return fmt.Sprintf("too many documents in one file (more than %d)", maxKeys)
+	case s.top().keys > maxKeys:
+		return fmt.Sprintf("too many keys in one mapping (the limit is %d)", maxKeys)
 	case s.missingValues > maxMissingValues:
-		return "too many keys or list items without a value (the limit is 10000)"
+		return fmt.Sprintf("too many keys or list items without a value (the limit is %d)", maxMissingValues)
 	case s.pathBytes > maxPathBytes:
 		return "the file would take too much memory to parse because its keys are too long and have too many values nested under them"
 	}

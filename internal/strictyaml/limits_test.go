@@ -55,7 +55,7 @@ func TestLimits(t *testing.T) {
 		"keys after question marks":        {strings.Repeat("? a\n: 1\n", repeatCount), "too many keys in one mapping"},
 		"keys in a list item":              {"list:\n- a: 1\n" + strings.Repeat("  b: 2\n", repeatCount), "too many keys in one mapping"},
 		"keys in braces":                   {"{" + strings.Repeat("a, ", repeatCount), "too many keys in one mapping"},
-		"too many documents":               {strings.Repeat("--- a\n", repeatCount), "too many keys in one mapping"},
+		"too many documents":               {strings.Repeat("--- a\n", repeatCount), "too many documents in one file"},
 		"items without values":             {"list:\n" + strings.Repeat("-\n", 6*repeatCount), "without a value"},
 		"braces without values":            {"list: [" + strings.Repeat("{a},", 6*repeatCount) + "]", "without a value"},
 		"long key with a long list":        {longText + ": [" + strings.Repeat("a,", 1000) + "]", "keys are too long"},

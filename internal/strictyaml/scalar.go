@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/token"
 )
 
 // A StringItem is a string in a list, with its position.
@@ -32,6 +33,25 @@ func (m *Map) String(key, def string) string {
 	return s
 }
 
+// Formatted is like [Map.String], but for a setting whose format no number or boolean can
+// satisfy, such as host:port. Quoting such a value would not fix it, so the violation names
+// the format and gives the caller's remedy.
+func (m *Map) Formatted(key, def, format, remedy string) string {
+	if value, _ := m.value(key); isNumberOrBool(value) {
+		m.Reject(key, "expected "+format+", got "+kind(value), remedy)
+		return def
+	}
+	return m.String(key, def)
+}
+
+func isNumberOrBool(n ast.Node) bool {
+	switch n.(type) {
+	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
+		return true
+	}
+	return false
+}
+
 // Required returns the string under key. If the key is unset or empty, Required records a
 // violation that suggests the given example value.
 func (m *Map) Required(key, example string) string {
@@ -46,6 +66,10 @@ func (m *Map) Required(key, example string) string {
 // Choice returns the string under key, which must be one of the given options. The first
 // option is the default.
 func (m *Map) Choice(key string, options ...string) string {
+	if value, _ := m.value(key); isNumberOrBool(value) {
+		m.Reject(key, "expected a string, got "+kind(value), useOneOf(options))
+		return options[0]
+	}
 	s := m.String(key, options[0])
 	if !slices.Contains(options, s) {
 		m.Reject(key, Quote(s)+" is not a valid value", suggest(s, options))
@@ -69,13 +93,15 @@ func (m *Map) Strings(key string) []StringItem {
 // converting them, because `id: 010` could become "8". Its messages never quote the value,
 // which may be a misplaced secret.
 func (d *Document) stringValue(at Position, n ast.Node) (string, bool) {
+	if isNumberOrBool(n) {
+		d.Reject(at, "expected a string, got "+kind(n), "put it in quotes")
+		return "", false
+	}
 	switch node := n.(type) {
 	case *ast.StringNode:
 		return node.Value, true
 	case *ast.LiteralNode:
 		return node.Value.Value, true
-	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
-		d.Reject(at, "expected a string, got "+kind(n), "put it in quotes")
 	case *ast.MappingNode:
 		// In a flow collection, the parser reads an unquoted host:6379 as a mapping.
 		if first := firstToken(n); first != nil && CheckQuotes(first.Value) != "" {
@@ -101,10 +127,18 @@ func (m *Map) Bool(key string) bool {
 	}
 	node, ok := value.(*ast.BoolNode)
 	if !ok {
-		m.Reject(key, "expected true or false, got "+kind(value), "use true or false, without quotes")
+		m.Reject(key, "expected true or false, got "+kind(value), "use true or false"+quotesHint(value))
 		return false
 	}
 	return node.Value
+}
+
+// quotesHint returns the end of a remedy if n is a quoted string, and "" otherwise.
+func quotesHint(n ast.Node) string {
+	if t := firstToken(n); t != nil && (t.Type == token.SingleQuoteType || t.Type == token.DoubleQuoteType) {
+		return ", without quotes"
+	}
+	return ""
 }
 
 // An IntRange holds the default and the bounds for [Map.Int].
@@ -119,7 +153,7 @@ func (m *Map) Int(key string, r IntRange) int {
 	remedy := fmt.Sprintf("use an integer from %d to %d", r.Min, r.Max)
 	node, ok := value.(*ast.IntegerNode)
 	if !ok {
-		m.Reject(key, "expected an integer, got "+kind(value), remedy+", without quotes")
+		m.Reject(key, "expected an integer, got "+kind(value), remedy+quotesHint(value))
 		return r.Default
 	}
 	// Use the source text, because YAML parsers disagree on whether 010 is 8 or 10.
@@ -145,9 +179,14 @@ func (m *Map) Duration(key string, r DurationRange) time.Duration {
 	if !ok {
 		return r.Default
 	}
-	if node, ok := value.(*ast.IntegerNode); ok {
-		number := node.GetToken().Value
-		m.Reject(key, number+" has no unit", "use "+number+"s for seconds (units: ms, s, m, h)")
+	const remedy = "use a number and a unit, such as 30s, 5m or 24h"
+	if isNumberOrBool(value) {
+		text := value.GetToken().Value
+		if _, err := time.ParseDuration(text + "s"); err == nil {
+			m.Reject(key, text+" has no unit", "use "+text+"s for seconds (units: ms, s, m, h)")
+		} else {
+			m.Reject(key, Quote(text)+" is not a duration", remedy)
+		}
 		return r.Default
 	}
 	s, ok := m.doc.stringValue(m.At(key), value)
@@ -156,7 +195,7 @@ func (m *Map) Duration(key string, r DurationRange) time.Duration {
 	}
 	d, err := time.ParseDuration(s)
 	if err != nil {
-		m.Reject(key, Quote(s)+" is not a duration", "use a number and a unit, such as 30s, 5m or 24h"+dayHint(s))
+		m.Reject(key, Quote(s)+" is not a duration", remedy+dayHint(s))
 		return r.Default
 	}
 	if d < r.Min || (r.Max > 0 && d > r.Max) {
@@ -182,13 +221,14 @@ func dayHint(s string) string {
 // Time returns the YAML timestamp under key, or the zero time if key is unset. The timestamp
 // must include a time of day and a zone.
 func (m *Map) Time(key string) time.Time {
-	s := m.String(key, "")
+	const remedy = "use RFC 3339, such as 2026-01-31T15:04:05Z"
+	s := m.Formatted(key, "", "a timestamp", remedy)
 	if s == "" {
 		return time.Time{}
 	}
 	t, err := parseTime(s)
 	if err != nil {
-		m.Reject(key, Quote(s)+" is not a timestamp with a time zone", "use RFC 3339, such as 2026-01-31T15:04:05Z")
+		m.Reject(key, Quote(s)+" is not a timestamp with a time zone", remedy)
 		return time.Time{}
 	}
 	return t

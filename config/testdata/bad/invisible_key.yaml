@@ -1,4 +1,4 @@
-#! 2 | "\u00a0audit" | contains a no-break space (character 1) | did you mean audit?
+#! 2 | "\u00a0audit" | contains a no-break space at position 1 | did you mean audit?
  audit: {}
 issuer: https://tokens.example.com
 vault:

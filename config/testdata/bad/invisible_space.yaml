@@ -1,4 +1,4 @@
-#! 3 | | contains a no-break space (character 1), possibly pasted from a web page | a plain space
+#! 3 | | contains a no-break space at position 1, possibly pasted from a web page | a plain space
 vault:
   address: https://vault.example.com:8200
   auth: {method: token}
