@@ -135,6 +135,9 @@ func createClient(cmd *cobra.Command, entry clients.Entry, file string, format c
 			if otherFile != "" {
 				cmd.PrintErrf("note: %s also defines client %s; replicas will reject the duplicate if clients.file points to the directory that holds both files\n", otherFile, entry.ID)
 			}
+			if clients.Defines(path, text, entry.ID) {
+				return "", fmt.Errorf("client %s already exists in %s; choose another --id, or use `signet client secret` to give the existing client a new secret", entry.ID, file)
+			}
 			text, err = entry.AddTo(path, text)
 			if err != nil {
 				return "", fmt.Errorf("cannot add the entry (omit --file to print it, then add it manually): %w", cli.WithoutLineNumbers(err))

@@ -91,3 +91,21 @@ func TestNewClientWithoutSecret(t *testing.T) {
 	stdout, _ = signet.Run(t, clitest.ExitOK, "client", "list", "--config", filepath.Join(f.dir, "signet.yaml"))
 	clitest.WantContains(t, stdout, "certificate "+san+"  20", "10.0.3.7", "workload of ci")
 }
+
+func TestNewClientRemedies(t *testing.T) {
+	t.Parallel()
+	file := filetest.New(t, "clients.yaml", "clients:\n  - id: demo\n")
+	for _, c := range []struct {
+		flags string
+		code  int
+		want  string
+	}{
+		{"--id demo", clitest.ExitFailed, "client demo already exists in " + file + "; choose another --id"},
+		{"--id a --assertion ci", clitest.ExitUsage, "got a string; use a mapping such as '{issuer: ci, subject: deploy}'"},
+		{"--id a --users okta", clitest.ExitUsage, "got a string; use a mapping such as '{issuer: okta, audience: 0oa1}'"},
+		{"--id a --certificate=", clitest.ExitUsage, "certificates: is empty; use a mapping such as '{ca_cert: "},
+	} {
+		_, stderr := signet.Run(t, c.code, append([]string{"client", "new", "--file", file}, strings.Fields(c.flags)...)...)
+		clitest.WantContains(t, stderr, c.want)
+	}
+}
