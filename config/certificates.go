@@ -32,27 +32,28 @@ func (c *Config) CertificatesToRenew(now time.Time) (findings []finding.Finding)
 		if err != nil {
 			continue
 		}
-		if problem := validityProblem(pair.Leaf, now); problem != "" {
-			findings = append(findings, files.pos.Finding(finding.Warn, files.cert+" "+problem, "renew the certificate; no restart is needed"))
+		if problem, remedy := validityProblem(pair.Leaf, now); problem != "" {
+			findings = append(findings, files.pos.Finding(finding.Warn, files.cert+" "+problem, remedy))
 		}
 	}
 	return findings
 }
 
-// validityProblem describes why c needs renewal, or returns "" if it does not. Renewal is
-// due one week before expiry or when a tenth of the certificate's lifetime remains,
+// validityProblem returns a problem and a remedy if c is invalid or due for renewal. Renewal
+// is due one week before expiry or when a tenth of the certificate's lifetime remains,
 // whichever is later. ACME clients normally renew much earlier.
-func validityProblem(c *x509.Certificate, now time.Time) string {
+func validityProblem(c *x509.Certificate, now time.Time) (problem, remedy string) {
+	const renew = "renew the certificate; no restart is needed"
 	tenth := c.NotAfter.Sub(c.NotBefore) / 10
 	switch {
 	case now.Before(c.NotBefore):
-		return "is not valid before " + c.NotBefore.UTC().Format(time.RFC3339)
+		return "is not valid before " + c.NotBefore.UTC().Format(time.RFC3339), "check this host's clock, or install a certificate that is already valid"
 	case now.After(c.NotAfter):
-		return "expired at " + c.NotAfter.UTC().Format(time.RFC3339)
+		return "expired at " + c.NotAfter.UTC().Format(time.RFC3339), renew
 	case c.NotAfter.Sub(now) < min(tenth, 7*24*time.Hour):
-		return "expires at " + c.NotAfter.UTC().Format(time.RFC3339)
+		return "expires at " + c.NotAfter.UTC().Format(time.RFC3339), renew
 	}
-	return ""
+	return "", ""
 }
 
 // A CertificateMonitor reports certificates that are due for renewal. It logs them and sets
@@ -74,8 +75,8 @@ func NewCertificateMonitor(c *Config, logger *slog.Logger, metrics prometheus.Re
 // Run checks the certificates every minute until ctx is done.
 func (m *CertificateMonitor) Run(ctx context.Context) error {
 	outage := wait.Outage{
-		FailureMessage:  "certificate renewal is overdue",
-		RecoveryMessage: "all certificates have been renewed",
+		FailureMessage:  "a certificate is about to expire, has expired or is not yet valid",
+		RecoveryMessage: "all certificates are valid, and none is about to expire",
 		Severe:          true,
 	}
 	for {

@@ -40,12 +40,13 @@ redis: {tls: {}}
 	}
 	for name, test := range map[string]struct {
 		after time.Duration // from now
-		want  string        // substring of the problem, if any
+		want  string        // substring of the warning, if any
 	}{
-		"not yet valid":   {after: -2 * time.Hour, want: "is not valid before"},
-		"30 minutes left": {after: 30 * time.Minute},
-		"10 minutes left": {after: 50 * time.Minute, want: "expires at"},
-		"expired":         {after: 2 * time.Hour, want: "expired at"},
+		"not yet valid":         {after: -2 * time.Hour, want: "is not valid before"},
+		"not yet valid, remedy": {after: -2 * time.Hour, want: "Z; check this host's clock"},
+		"30 minutes left":       {after: 30 * time.Minute},
+		"10 minutes left":       {after: 50 * time.Minute, want: "expires at"},
+		"expired":               {after: 2 * time.Hour, want: "expired at"},
 	} {
 		found := c.CertificatesToRenew(created.Add(test.after))
 		if test.want == "" {
@@ -59,8 +60,8 @@ redis: {tls: {}}
 			t.Errorf("%s: got violations at %v, want %v", name, got, want)
 			continue
 		}
-		if !strings.Contains(found[0].Problem, test.want) {
-			t.Errorf("%s: got %q, want %q", name, found[0].Problem, test.want)
+		if !strings.Contains(found[0].Text(), test.want) {
+			t.Errorf("%s: got %q, want %q", name, found[0].Text(), test.want)
 		}
 	}
 }
