@@ -202,8 +202,11 @@ func (r *tokenRequest) validate() error {
 	if !isIssuerURL(r.issuer) {
 		return cli.Usagef("--issuer must be Signet's issuer URL, such as https://tokens.example.com")
 	}
-	if r.secretFile != "" && (r.client == "" || r.assertionFlagSet) {
-		return cli.Usagef("--client-secret-file requires --client and cannot be combined with --assertion-file")
+	if r.secretFile != "" && r.assertionFlagSet {
+		return cli.Usagef("--client-secret-file cannot be combined with --assertion-file")
+	}
+	if r.secretFile != "" && r.client == "" {
+		return cli.Usagef("--client-secret-file requires --client")
 	}
 	if err := r.validateCertificate(); err != nil {
 		return err
@@ -211,10 +214,11 @@ func (r *tokenRequest) validate() error {
 	if r.jwt == "" {
 		return nil
 	}
-	audienceOrScope := len(r.audiences)+len(r.scopes) > 0
-	clientWithoutSecret := r.client != "" && r.secretFile == ""
-	if audienceOrScope || clientWithoutSecret {
-		return cli.Usagef("--jwt cannot be combined with --audience or --scope, because the profile sets those values; with --jwt, --client is allowed only with --client-secret-file")
+	if len(r.audiences)+len(r.scopes) > 0 {
+		return cli.Usagef("--jwt cannot be combined with --audience or --scope, because the profile sets those values")
+	}
+	if r.client != "" && r.secretFile == "" {
+		return cli.Usagef("with --jwt, --client is allowed only with --client-secret-file")
 	}
 	return nil
 }
@@ -271,7 +275,7 @@ func (r *tokenRequest) get(ctx context.Context) (token string, ttl time.Duration
 	if err != nil {
 		return "", 0, err
 	}
-	return readResponse(endpoint, status, body)
+	return r.readResponse(endpoint, status, body)
 }
 
 // send sends req and reads the response. Network errors wrap errUnavailable.
@@ -305,10 +309,10 @@ func (r *tokenRequest) credential(ctx context.Context) (string, error) {
 		return readStdinAssertion(ctx, r.stdin)
 	}
 	credential, err := r.readCredential()
-	if err != nil {
+	if err != nil && r.secretFile == "" && !r.assertionFlagSet { // the user chose no credential
 		return "", fmt.Errorf("%w; provide a usable credential with --assertion-file, or use --client with --client-secret-file or --cert. In Kubernetes, pass --assertion-file /var/run/secrets/signet/token and add this to the pod spec:\n"+podVolume, err, r.issuer)
 	}
-	return credential, nil
+	return credential, err
 }
 
 // readCredential reads the client secret or the assertion from its file. The default
@@ -333,16 +337,17 @@ func (r *tokenRequest) readCredential() (string, error) {
 // readAssertion reads the JWT from the assertion file. The file may hold a bare JWT or a
 // platform's entire token response, such as the JSON that GitHub returns.
 func (r *tokenRequest) readAssertion() (string, error) {
-	file := config.Secret{File: r.assertionFile}
-	text, err := file.ReadLines()
+	text, err := config.Secret{File: r.assertionFile}.ReadLines("assertion")
 	if err != nil {
 		return "", err
 	}
 	found := jws.Find(text)
 	switch len(found) {
-	case 0: // send the contents anyway, and let Signet report what is wrong
-		text, err = file.Read()
-		return strings.TrimSpace(text), err
+	case 0:
+		if strings.ContainsAny(text, "\r\n\x00") {
+			return "", fmt.Errorf("reading the assertion: file %s does not contain a JWT", r.assertionFile)
+		}
+		return strings.TrimSpace(text), nil // send it anyway, and let Signet report what is wrong
 	case 1:
 		return found[0], nil
 	}
@@ -412,7 +417,7 @@ func hasAudience(text, issuer string) bool {
 
 // readResponse parses a response from the token endpoint (RFC 6749 sections 5.1 and 5.2) or
 // from the JWT endpoint, whose errors follow RFC 9457.
-func readResponse(endpoint string, status int, body []byte) (token string, ttl time.Duration, err error) {
+func (r *tokenRequest) readResponse(endpoint string, status int, body []byte) (token string, ttl time.Duration, err error) {
 	var response struct {
 		AccessToken string `json:"access_token"` // token endpoint
 		JWT         string `json:"jwt"`          // JWT endpoint
@@ -433,7 +438,11 @@ func readResponse(endpoint string, status int, body []byte) (token string, ttl t
 	case isTransient(status):
 		return "", 0, fmt.Errorf("%w: %s returned %d: %q", errUnavailable, endpoint, status, description)
 	case err != nil || response.Error == "" || status == http.StatusNotFound: // Signet returns 404 for unknown paths
-		return "", 0, fmt.Errorf("%s returned %d without a valid token response: --issuer must be Signet's own URL, and --jwt requires Signet 0.3.0 or later", endpoint, status)
+		remedy := "--issuer must be Signet's own URL"
+		if r.jwt != "" {
+			remedy += ", and --jwt requires Signet 0.3.0 or later"
+		}
+		return "", 0, fmt.Errorf("%s returned %d without a valid token response: %s", endpoint, status, remedy)
 	}
-	return "", 0, fmt.Errorf("%s rejected the request with %q: %q; check the client's entry in clients.yaml and make sure that it matches this workload", endpoint, response.Error, description)
+	return "", 0, fmt.Errorf("%s rejected the request with %q: %q", endpoint, response.Error, description)
 }

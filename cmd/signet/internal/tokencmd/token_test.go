@@ -134,7 +134,7 @@ func TestTokenThirdPartyJWT(t *testing.T) {
 // Errors must say what is wrong and how to fix it, and must never include a credential.
 func TestTokenErrors(t *testing.T) {
 	t.Parallel()
-	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "SECRET", "empty": "\n", "text": "plain text"})
+	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "SECRET", "empty": "\n", "text": "plain text", "lines": "SECRET\nSECRET"})
 	secretFlags := "--client orders --client-secret-file " + dir + "/secret"
 	assertionFlags := "--assertion-file " + dir + "/jwt"
 	unreachable := "http://" + clitest.ClosedAddr(t)
@@ -157,23 +157,26 @@ func TestTokenErrors(t *testing.T) {
 		"--out is the secret file": {unreachable, secretFlags + " --out " + dir + "/secret", clitest.ExitUsage, "the token would overwrite it"},
 		"empty profile":            {unreachable, secretFlags + " --jwt=", clitest.ExitUsage, "--jwt is empty: specify a profile from jwts"},
 
-		"missing assertion file": {unreachable, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory; provide a usable credential with --assertion-file"},
-		"empty secret":           {unreachable, "--client orders --client-secret-file " + dir + "/empty", clitest.ExitFailed, "/empty is empty"},
-		"invalid CA file":        {untrusted.URL, secretFlags + " --ca-cert " + dir + "/text", clitest.ExitFailed, "no certificate in "},
+		"missing assertion file":       {unreachable, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory\n"},
+		"empty assertion":              {unreachable, "--assertion-file " + dir + "/empty", clitest.ExitFailed, "reading the assertion: file " + dir + "/empty is empty\n"},
+		"assertion file without a JWT": {unreachable, "--assertion-file " + dir + "/lines", clitest.ExitFailed, "/lines does not contain a JWT"},
+		"empty secret":                 {unreachable, "--client orders --client-secret-file " + dir + "/empty", clitest.ExitFailed, "/empty is empty\n"},
+		"invalid CA file":              {untrusted.URL, secretFlags + " --ca-cert " + dir + "/text", clitest.ExitFailed, "no certificate in "},
 
 		"no server":             {unreachable, secretFlags, clitest.ExitFailed, "connection refused; check that --issuer is correct"},
 		"untrusted certificate": {untrusted.URL, secretFlags, clitest.ExitFailed, "not trusted: x509: certificate signed by unknown authority; pass the PEM file of its CA with --ca-cert"},
-		"not Signet":            {newIssuer(404, "<html>"), secretFlags, clitest.ExitFailed, "returned 404 without a valid token response: --issuer must be Signet's own URL"},
+		"not Signet":            {newIssuer(404, "<html>"), secretFlags, clitest.ExitFailed, "returned 404 without a valid token response: --issuer must be Signet's own URL\n"},
+		"no JWT endpoint":       {newIssuer(404, ""), secretFlags + " --jwt bot", clitest.ExitFailed, "--jwt requires Signet 0.3.0 or later"},
 		"wrong path":            {newIssuer(404, `{"error":"not_found","detail":"there is nothing at this path"}`), secretFlags, clitest.ExitFailed, "--issuer must be Signet's own URL"},
 		"redirect": {newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, untrusted.URL, http.StatusTemporaryRedirect)
 		}), secretFlags, clitest.ExitFailed, "returned 307"},
 
-		"wrong secret":     {newIssuer(401, rejection), secretFlags, clitest.ExitFailed, `rejected the request with "invalid_client": "client authentication failed"; check the client's entry`},
-		"unknown workload": {newIssuer(401, rejection), assertionFlags, clitest.ExitFailed, "that it matches this workload"},
+		"wrong secret":     {newIssuer(401, rejection), secretFlags, clitest.ExitFailed, `rejected the request with "invalid_client": "client authentication failed"` + "\n"},
+		"unknown workload": {newIssuer(401, rejection), assertionFlags, clitest.ExitFailed, `"client authentication failed"` + "\n"},
 		"control characters in the error": {
 			newIssuer(400, `{"error":"invalid_scope","error_description":"not \u001b[31mallowed"}`),
-			secretFlags, clitest.ExitFailed, `"invalid_scope": "not \x1b[31mallowed"; check the client's entry`,
+			secretFlags, clitest.ExitFailed, `"invalid_scope": "not \x1b[31mallowed"` + "\n",
 		},
 
 		"outage":             {newIssuer(503, `{"error":"temporarily_unavailable","error_description":"try later"}`), secretFlags, clitest.ExitFailed, `returned 503: "try later"`},
