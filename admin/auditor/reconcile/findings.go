@@ -204,7 +204,10 @@ func (fs *findings) all() []Finding {
 		})
 		for _, f := range kept {
 			fs.replicas.dropSpoofedHost(&f.Principal)
-			f.Message = f.Description + ": " + f.Kind.Advice()
+			f.Message = f.Description
+			if kind != NotEvaluated { // its remedy depends on the cause, which the description gives
+				f.Message += ": " + kind.Advice()
+			}
 			f.Command = fs.cfg.revokeCommand(f)
 			all = append(all, f.encodable())
 		}

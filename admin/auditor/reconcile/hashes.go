@@ -95,6 +95,17 @@ func (h *hashCache) canResolve(ctx context.Context, s salt) bool {
 	return hash != "" && slices.ContainsFunc(marshalingAlgorithms, func(value string) bool { return h.hashOf(ctx, value) == hash })
 }
 
+// unresolvedReason explains why canResolve returned false, and what to do about it.
+func (h *hashCache) unresolvedReason() string {
+	switch {
+	case h.cfg.Hasher == nil:
+		return "no Vault token was provided; set VAULT_TOKEN"
+	case h.vaultErr != nil:
+		return "the request to Vault failed; see the notes for the error"
+	}
+	return "the log's hashes could not be matched to the audit device; check that --audit-device names the device that wrote the log, and that it has not been re-enabled since"
+}
+
 // firstResolvable returns the request's values as logged by the first audit device whose
 // hashes Vault can compute. It returns nil if there is no such device.
 func (h *hashCache) firstResolvable(ctx context.Context, r *signRequest) *loggedValues {

@@ -357,7 +357,7 @@ func TestAuditReconcileHashedLog(t *testing.T) {
 
 	f.signUnrecorded("x")
 	stdout, stderr := f.reconcile(clitest.ExitFailed)
-	clitest.WantContains(t, stdout, "not_judged: 1", "VAULT_TOKEN or --audit-device is missing or wrong", ", but the result is inconclusive: see not_judged below")
+	clitest.WantContains(t, stdout, "not_judged: 1", "no Vault token was provided; set VAULT_TOKEN", ", but the result is inconclusive: see not_judged below")
 	clitest.WantContains(t, stderr, "inconclusive")
 
 	startHashingVault(t, "second")
