@@ -9,7 +9,7 @@ import (
 	"signet/audit"
 )
 
-// publishedKeys determines which keys were trusted by verifiers during the audit period.
+// publishedKeys determines which keys the JWKS listed during the audit period.
 // Each JWKS record lists the keys that a replica published. The list remains in effect
 // until the replica's next JWKS record or, if there is none, until its last record of any
 // kind.
@@ -39,12 +39,12 @@ func (p *publishedKeys) end(replica string, at time.Time) {
 	}
 }
 
-// finish adds notes that list the trusted keys. It must be called after the last record has
-// been read.
+// finish adds notes that list the published keys. It must be called after the last record
+// has been read.
 func (p *publishedKeys) finish() {
 	for replica := range p.current {
 		p.end(replica, p.replicas.byName[replica].last)
 	}
-	p.notes.addList("verifiers trusted the keys %s", slices.Sorted(maps.Keys(p.kids)))
-	p.notes.addList("verifiers also trusted keys from keys.former, whose holders can sign without Vault; thumbprints (RFC 7638): %s", slices.Sorted(maps.Keys(p.former)))
+	p.notes.addList("the JWKS listed the keys %s", slices.Sorted(maps.Keys(p.kids)))
+	p.notes.addList("the JWKS also listed keys from keys.former, whose holders can sign without Vault; thumbprints (RFC 7638): %s", slices.Sorted(maps.Keys(p.former)))
 }
