@@ -42,7 +42,10 @@ func comparisonCard(c *report.Comparison) htmlpage.Card {
 		card.Value, card.Class = "agree", "good"
 		card.Details = []string{"every signature has an issuance record, and every issued token has a signature" + acceptedSuffix(c)}
 	case reconcile.Found:
-		card.Value, card.Class = "DISAGREE", "bad"
+		card.Value, card.Class = "FINDINGS", "bad"
+		if logsDisagree(c) {
+			card.Value = "DISAGREE"
+		}
 		for _, kind := range reconcile.Kinds {
 			if n := c.Findings[kind]; n > 0 {
 				card.Details = append(card.Details, kindLabel(kind)+": "+grouped.Thousands(n))

@@ -41,11 +41,32 @@ func comparisonClause(r *report.Report) clause {
 	case reconcile.Clean:
 		return clause{"the issuance records agree with Vault's audit log" + acceptedSuffix(c), "good"}
 	case reconcile.Found:
-		return clause{"the issuance records do not agree with Vault's audit log", "bad"}
+		return clause{describeAgreement(c), "bad"}
 	case reconcile.Inconclusive:
 		return clause{"the comparison with Vault's audit log was inconclusive", "warn"}
 	}
 	return clause{"the issuance records were not compared with Vault's audit log", "warn"}
+}
+
+// describeAgreement says whether the two logs agree, given a comparison that has findings.
+// Many findings, such as a new root token, do not involve the issuance records.
+func describeAgreement(c *report.Comparison) string {
+	switch {
+	case logsDisagree(c):
+		return "the issuance records do not agree with Vault's audit log"
+	case c.Findings[reconcile.NotEvaluated]+c.Findings[reconcile.DamagedLog] > 0:
+		return "part of the comparison with Vault's audit log was inconclusive"
+	}
+	return "no mismatch was found between the issuance records and Vault's audit log" + acceptedSuffix(c)
+}
+
+func logsDisagree(c *report.Comparison) bool {
+	for kind, n := range c.Findings {
+		if n > 0 && kind.IndicatesMismatch() {
+			return true
+		}
+	}
+	return c.Unrecorded > 0
 }
 
 // listConcerns returns a clause for each issue that needs attention, starting with key
@@ -74,7 +95,9 @@ func listConcerns(r *report.Report) (all []clause) {
 	count(s.Revocations-s.Logouts, "client-wide session revocation was recorded", "client-wide session revocations were recorded", "warn")
 	add(s.Keys == report.OverCryptoperiod, "a key exceeded its cryptoperiod", "bad")
 	add(s.Keys == report.OverRotationPeriod, "a key exceeded its rotation period", "warn")
-	add(reconcile.Verdict(r.Comparison.Verdict) == reconcile.Found && len(all) == 0, "reconciliation reported findings", "bad")
+	// If the logs disagree, the comparison clause already implies that there are findings.
+	found := reconcile.Verdict(r.Comparison.Verdict) == reconcile.Found
+	add(found && (len(all) == 0 || !logsDisagree(&r.Comparison)), "reconciliation reported findings", "bad")
 	return all
 }
 

@@ -36,6 +36,16 @@ func reportWithVerdict(h *history, verdict reconcile.Verdict) *report.Report {
 	return r
 }
 
+// reportWithKinds returns a report that has one finding of each given kind.
+func reportWithKinds(kinds ...reconcile.Kind) *report.Report {
+	r := reportWithVerdict(oneTokenHistory(), reconcile.Found)
+	r.Comparison.Findings = map[reconcile.Kind]int{}
+	for _, kind := range kinds {
+		r.Comparison.Findings[kind]++
+	}
+	return r
+}
+
 // revocationReport returns a report that covers an emergency key revocation. The issuance
 // records agree with Vault's audit log.
 func revocationReport() *report.Report {
@@ -72,8 +82,16 @@ func TestVerdict(t *testing.T) {
 			reportWithVerdict(historyWith(audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke}), reconcile.Clean),
 			"warn", "Review needed: an operator ran signet keys revoke; " + logsAgreeText,
 		},
-		"findings": {
-			reportWithVerdict(oneTokenHistory(), reconcile.Found),
+		"finding without a mismatch": {
+			reportWithKinds(reconcile.RootTokenCreated),
+			"bad", "Review needed: reconciliation reported findings; no mismatch was found between the issuance records and Vault's audit log.",
+		},
+		"finding and missing input": {
+			reportWithKinds(reconcile.RootTokenCreated, reconcile.NotEvaluated),
+			"bad", "Review needed: reconciliation reported findings; part of the comparison with Vault's audit log was inconclusive.",
+		},
+		"mismatch": {
+			reportWithKinds(reconcile.RootTokenCreated, reconcile.UnsignedRecord),
 			"bad", "Review needed: reconciliation reported findings; the issuance records do not agree with Vault's audit log.",
 		},
 		"broken chain and reuse": {
@@ -84,6 +102,14 @@ func TestVerdict(t *testing.T) {
 		got := verdictPattern.FindStringSubmatch(string(render(t, c.report)))
 		if got == nil || got[1] != c.class || html.UnescapeString(got[2]) != c.text {
 			t.Errorf("%s: got verdict %q, want %s: %s", name, got, c.class, c.text)
+		}
+	}
+}
+
+func TestComparisonCard(t *testing.T) {
+	for kind, want := range map[reconcile.Kind]string{reconcile.RootTokenCreated: ">FINDINGS<", reconcile.UnsignedRecord: ">DISAGREE<"} {
+		if !strings.Contains(string(render(t, reportWithKinds(kind))), want) {
+			t.Errorf("%s: page does not contain %q", kind, want)
 		}
 	}
 }
