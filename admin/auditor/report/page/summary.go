@@ -77,7 +77,10 @@ func periodCard(r *report.Report) htmlpage.Card {
 	if from.IsZero() || to.IsZero() {
 		return htmlpage.Card{Name: "Period", Value: "none", Class: "warn", Details: []string{"no activity was recorded"}}
 	}
-	return htmlpage.Card{Name: "Period", Value: htmlpage.Age(max(0, to.Sub(from))), Details: []string{"from " + htmlpage.Timestamp(from), "to " + htmlpage.Timestamp(to)}}
+	if to.Before(from) {
+		return htmlpage.Card{Name: "Period", Value: "none", Class: "warn", Details: []string{"the logs do not cover the period"}}
+	}
+	return htmlpage.Card{Name: "Period", Value: htmlpage.Age(to.Sub(from)), Details: []string{"from " + htmlpage.Timestamp(from), "to " + htmlpage.Timestamp(to)}}
 }
 
 func signatureCard(c *report.Comparison) htmlpage.Card {

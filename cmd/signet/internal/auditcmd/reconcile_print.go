@@ -10,7 +10,7 @@ import (
 )
 
 // writeComparison prints the verdict, the timeline (at most limit rows) and the summary. If
-// the all argument is true, it also lists every finding with its request IDs.
+// the all argument is true, it also lists every finding with its IDs.
 func writeComparison(t cli.Table, r *reconcile.Result, limit int, all bool) {
 	writeVerdict(t, &r.Summary)
 	t.Row()
@@ -18,7 +18,7 @@ func writeComparison(t cli.Table, r *reconcile.Result, limit int, all bool) {
 		rows := reconcile.Timeline(r.Findings)
 		t.Row("FIRST", "LAST", "COUNT", "IDENTITY", "ADDRESS", "REQUEST OR REPLICA", "FINDING")
 		writeTimeline(t, rows, limit, false)
-		writeAdvice(t, &r.Summary, rows)
+		writeAdvice(t, &r.Summary, rows, all)
 	}
 	if len(r.Accepted) > 0 {
 		t.Row()
@@ -65,7 +65,7 @@ func shortHash(text string) string {
 	return text
 }
 
-func writeAdvice(t cli.Table, s *reconcile.Summary, rows []reconcile.Row) {
+func writeAdvice(t cli.Table, s *reconcile.Summary, rows []reconcile.Row, idsListed bool) {
 	for _, kind := range reconcile.Kinds {
 		if n := s.Findings[kind]; n > 0 {
 			t.Row()
@@ -76,15 +76,19 @@ func writeAdvice(t cli.Table, s *reconcile.Summary, rows []reconcile.Row) {
 			t.Row("  " + command)
 		}
 	}
+	whereToFind := "Use --all or -o json to see the IDs."
+	if idsListed {
+		whereToFind = "The IDs are listed below."
+	}
 	t.Row()
-	t.Row("To approve an expected finding, add its ID to the --accept file. Use --all or -o json to see the IDs.")
+	t.Row("To approve an expected finding, add its ID to the --accept file. " + whereToFind)
 }
 
 func writeFindings(t cli.Table, r *reconcile.Result) {
 	for i := range r.Findings {
 		f := &r.Findings[i]
 		t.Row(fmt.Sprintf("%s  %s  %s", cli.UTC(f.Time), f.Kind, strings.Join(findingDetails(f), ", ")))
-		t.Row("  requests: " + cmp.Or(strings.Join(f.Requests, " "), f.RequestID, cli.None))
+		t.Row("  IDs: " + cmp.Or(strings.Join(f.Requests, " "), f.RequestID, cli.None))
 	}
 	for _, kind := range reconcile.Kinds {
 		listedCount := 0
@@ -159,6 +163,9 @@ func writeSummary(t cli.Table, r *reconcile.Result) {
 
 func writeVerdict(t cli.Table, s *reconcile.Summary) {
 	period := fmt.Sprintf("from %s to %s", cli.UTC(s.From), cli.UTC(s.To))
+	if s.To.Before(s.From) { // a bound that defaults to the logs' coverage can precede --since or follow --until
+		period = "in the audit period"
+	}
 	switch s.Verdict {
 	case reconcile.Found:
 		t.Row(cli.Plural(s.Total(), "finding") + " " + period)

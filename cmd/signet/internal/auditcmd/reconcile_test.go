@@ -208,6 +208,25 @@ func TestAuditReconcile(t *testing.T) {
 	f.reconcile(clitest.ExitFound, "--since", "2026-03-01T12:00:50+00:00")
 }
 
+func TestReconcileWording(t *testing.T) {
+	f := newAuditFixture(t, unhashedLog)
+	f.signUnrecorded("x")
+	for _, c := range []struct {
+		flags []string
+		code  int
+		want  string
+	}{
+		{code: clitest.ExitFound, want: "Use --all or -o json to see the IDs."},
+		{flags: []string{"--all"}, code: clitest.ExitFound, want: "The IDs are listed below."},
+		{flags: []string{"--all"}, code: clitest.ExitFound, want: "\n  IDs: " + vaultlogtest.ID(f.requests)},
+		{flags: []string{"--since", "2030-01-01"}, code: clitest.ExitFailed, want: "no findings in the audit period, but"},
+		{flags: []string{"--until", "2020-01-01"}, code: clitest.ExitFailed, want: "no findings in the audit period, but"},
+	} {
+		stdout, _ := f.reconcile(c.code, c.flags...)
+		clitest.WantContains(t, stdout, c.want)
+	}
+}
+
 // The result is inconclusive unless --replicas names exactly the replicas that have records.
 func TestReplicasFlag(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)

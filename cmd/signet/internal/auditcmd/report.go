@@ -172,16 +172,24 @@ func (o *reportOptions) write(cmd *cobra.Command, r *report.Report) error {
 
 func summaryLine(r *report.Report) string {
 	s := &r.Summary
+	keyAges := strings.ReplaceAll(string(s.Keys), "_", " ")
+	if s.Keys == report.WithinLimits {
+		keyAges = "OK"
+	}
 	parts := []string{
 		cli.Plural(s.Tokens, "token") + " from " + cli.Plural(s.IntentRecords, "intent record"),
 		"chain " + strings.ReplaceAll(string(s.Chain), "_", " "),
 		cli.Plural(s.Events(), "event") + " to review",
-		"key ages " + strings.ReplaceAll(string(s.Keys), "_", " "),
+		"key ages: " + keyAges,
 		"reconciliation: " + strings.ReplaceAll(r.Comparison.Verdict, "_", " "),
 	}
 	c := &r.Comparison
 	reconciledSpan := logscan.Span{From: c.From, To: c.To}
-	if !c.From.IsZero() && !r.CoveredBy(reconciledSpan) { // only part of the period was reconciled
+	switch {
+	case c.From.IsZero():
+	case c.To.Before(c.From):
+		parts = append(parts, "no part of the period is covered by both logs")
+	case !r.CoveredBy(reconciledSpan):
 		parts = append(parts, "reconciled only from "+cli.UTC(c.From)+" to "+cli.UTC(c.To))
 	}
 	return strings.Join(parts, ", ")

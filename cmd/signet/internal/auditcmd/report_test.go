@@ -54,7 +54,7 @@ func TestAuditReport(t *testing.T) {
 
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout := makeReport(path, "--out", out)
-	clitest.WantContains(t, stdout, out+": 1 token from 1 intent record, chain intact, 0 events to review, key ages ok")
+	clitest.WantContains(t, stdout, out+": 1 token from 1 intent record, chain intact, 0 events to review, key ages: OK")
 	// The client ID must be escaped. The key age's source must be shown as "Vault" followed
 	// by a date.
 	clitest.WantContains(t, string(filetest.Read(t, out)), "&lt;b&gt;orders", "Vault, 20")
