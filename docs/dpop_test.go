@@ -62,7 +62,7 @@ func newProofServer(t *testing.T) *proofServer {
 	return s
 }
 
-// readProof decodes a request's DPoP proof. The method result is the proof's htm claim.
+// readProof decodes a request's DPoP proof. It returns the proof's htm claim as method.
 func readProof(r *http.Request) (request proofRequest, method string, err error) {
 	parts := strings.Split(r.Header.Get("DPoP"), ".")
 	if len(parts) != 3 {

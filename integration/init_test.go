@@ -57,7 +57,7 @@ func TestInit(t *testing.T) {
 
 	// Occupy the default ops port so that signet init must choose another.
 	var lc net.ListenConfig
-	if listener, err := lc.Listen(t.Context(), "tcp", config.DefaultOpsAddress); err == nil { // on error, the port is already taken
+	if listener, err := lc.Listen(t.Context(), "tcp", config.DefaultOpsAddress); err == nil { // an error means that the port is already taken
 		defer listener.Close() //nolint:errcheck // never accepts a connection
 	}
 	out := signetInit(flags...).Want(t, 0).Output()

@@ -123,13 +123,13 @@ func (i *isolationTest) run(t *testing.T) {
 	i.revokeSessions(t)
 	i.checkOwner(t, "session revocation")
 	i.changeKeys(t)
-	i.checkOwner(t, "keys rotate, retire and trim")
+	i.checkOwner(t, "signet keys rotate, retire and trim")
 	i.revokeAllKeys(t)
-	i.checkOwner(t, "keys revoke")
+	i.checkOwner(t, "signet keys revoke")
 	i.rerunInit(t)
-	i.checkOwner(t, "vault init and init")
+	i.checkOwner(t, "signet vault init and signet init")
 	i.replaceSecretIDs(t)
-	i.checkOwner(t, "vault secret-id")
+	i.checkOwner(t, "signet vault secret-id")
 	i.readLogs(t)
 }
 

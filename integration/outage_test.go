@@ -12,8 +12,8 @@ import (
 	"signet/integration"
 )
 
-// These constants list the requests that succeed in each state. All other requests sent by
-// servedRequests receive a 503.
+// These constants list the requests that succeed in each state. Every other request that
+// servedRequests sends receives a 503.
 const (
 	withoutVault = "JWKS, metadata, introspection, revocation, session listing, /livez, /readyz"
 	withoutRedis = "JWKS, metadata, client_credentials, user token, /livez, /readyz"

@@ -168,7 +168,7 @@ func (s *stack) startSignet(ctx context.Context) (err error) {
 	})
 }
 
-// getFirstToken checks the stack end to end.
+// getFirstToken requests a token as an end-to-end check.
 func (s *stack) getFirstToken(ctx context.Context) error {
 	return getToken(ctx, newHTTPClient(), "http://"+s.addr.public, demoClient, s.secret)
 }
@@ -183,7 +183,7 @@ func (s *stack) announce() error {
 	return nil
 }
 
-// variables returns the entries of the env file. Scripts and tests depend on their names.
+// variables returns the entries of the env file. Scripts and tests depend on these names.
 func (s *stack) variables() []envVar {
 	return []envVar{
 		{name: "SIGNET_URL", value: "http://" + s.addr.public},

@@ -73,7 +73,7 @@ func (s *shell) addFlags(t *testing.T, f facts, command string) {
 	_, subcommands, _ := strings.Cut(help, "\nExamples:\n")
 	subcommands, _, _ = strings.Cut(subcommands, "\nFlags:\n")
 	for _, match := range commandLine.FindAllStringSubmatch(subcommands, -1) {
-		if name := match[1]; name != "help" && name != "completion" { // added by the CLI library
+		if name := match[1]; name != "help" && name != "completion" { // the CLI library adds these two
 			s.addFlags(t, f, command+name+" ")
 		}
 	}

@@ -366,7 +366,7 @@ func TestConcurrentFirstCounts(t *testing.T) {
 	}
 }
 
-// Uses are counted on every request, so counting must not allocate.
+// Key usage is counted on every request, so counting must not allocate.
 func TestCountingDoesNotAllocate(t *testing.T) {
 	c := redisstate.NewUseCounter(redisstate.UseCounterConfig{})
 	set := []signer.Key{esKey, hsKey}

@@ -58,7 +58,7 @@ func logoutRevokesSessions(f *fixture) {
 	f.revokeLogin(user, signedAt, 0)
 	f.revokeLogin(second, signedAt.Add(-time.Minute), 0) // must not move the logout time backward
 	if loggedOut || !f.isActive(later) {
-		f.t.Error("a login that came after the logout was revoked")
+		f.t.Error("the logout revoked a later login")
 	}
 	if _, loggedOut := f.createFromLogin(signedAt, second, user); !loggedOut {
 		f.t.Error("AddLogin did not report that the login had been revoked")
