@@ -125,6 +125,9 @@ func (p *ProfileKeys) find(ctx context.Context, profile *signer.Profile) (signer
 	if reason := kr.Unusable[profile.Version]; reason != nil {
 		return signer.Key{}, reason
 	}
+	if profile.Version < kr.Key.MinLive() {
+		return signer.Key{}, fmt.Errorf("version %d of key %q is retired; set version %d or later under jwts in signet.yaml", profile.Version, profile.Key, kr.Key.MinLive())
+	}
 	return signer.Key{}, fmt.Errorf("key %q has no version %d; create or import it, or set a different version under jwts in signet.yaml", profile.Key, profile.Version)
 }
 

@@ -37,7 +37,7 @@ func TestProfileKeys(t *testing.T) {
 			t.Errorf("alarms = %+v, want one for the key named app", alarms)
 		}
 	}
-	wantUnusable("does not exist")
+	wantUnusable(`signing is unavailable: key "app" (transit/keys/app) does not exist`)
 	if !strings.Contains(log.String(), "alarm=jwt_key_unusable") {
 		t.Errorf("alarm was not logged:\n%s", &log)
 	}
@@ -64,4 +64,7 @@ func TestProfileKeys(t *testing.T) {
 	if alarms := keys.Alarms(); len(alarms) != 0 {
 		t.Errorf("alarms = %v, want none for a valid key", alarms)
 	}
+
+	vault.Retire("app", 3)
+	wantUnusable(`version 2 of key "app" is retired; set version 3 or later`)
 }

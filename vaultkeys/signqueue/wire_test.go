@@ -253,6 +253,9 @@ func TestVerifiesAllAfterInvalidResponse(t *testing.T) {
 		mode.Store(allBad)
 		first, _ := v.signBatch(t, 0)
 		wantErr(t, first.err, signer.ErrVersionRejected)
+		if !strings.HasPrefix(first.err.Error(), "invalid response from Vault") {
+			t.Errorf("got %v, want an error that blames the response", first.err)
+		}
 		if v.queue.Lanes() != 1 {
 			t.Error("idle lane was deleted along with its fault count")
 		}
