@@ -55,10 +55,10 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 	}
 	var members jwk
 	if json.Unmarshal(text, &members) != nil {
-		return jose.JSONWebKey{}, errUnusableKey
+		return jose.JSONWebKey{}, errMalformedJWK
 	}
 	if len(members.Operations) > 0 && !slices.Contains(members.Operations, "verify") {
-		return jose.JSONWebKey{}, errUnusableKey
+		return jose.JSONWebKey{}, errKeyOps
 	}
 	if members.Use == "jwt-svid" { // SPIFFE's name for "sig"
 		members.Use = "sig"
@@ -72,8 +72,11 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 	members.normalize()
 	normalized, _ := json.Marshal(members) // cannot fail: all members are strings
 	var key jose.JSONWebKey
-	if key.UnmarshalJSON(normalized) != nil || !canVerify(&key) {
-		return jose.JSONWebKey{}, errUnusableKey
+	if key.UnmarshalJSON(normalized) != nil {
+		return jose.JSONWebKey{}, errMalformedJWK
+	}
+	if err := checkUsable(&key); err != nil {
+		return jose.JSONWebKey{}, err
 	}
 	if _, isEd25519 := key.Key.(ed25519.PublicKey); isEd25519 {
 		// The key's alg may be EdDSA while its tokens' alg is Ed25519, or vice versa.

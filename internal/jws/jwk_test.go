@@ -209,6 +209,21 @@ func TestUnusableKeys(t *testing.T) {
 	}
 }
 
+func TestUnusableKeyErrorNamesTheCause(t *testing.T) {
+	t.Parallel()
+	m := membersOf(t, newECKey(t, elliptic.P256()))
+	for want, change := range map[string]members{
+		"its use must":         {"use": "enc"},
+		"its key_ops must":     {"key_ops": []string{"sign"}},
+		"its alg must":         {"alg": "RS256"},
+		"the JWK is malformed": {"x": nil},
+	} {
+		if _, err := jws.ParseJWK([]byte(m.marshalWith(t, change))); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: got %v, want an error containing %q", change, err, want)
+		}
+	}
+}
+
 // FuzzParseJWK checks that every accepted key is public and survives a round trip through
 // its RFC 7518 encoding.
 func FuzzParseJWK(f *testing.F) {
