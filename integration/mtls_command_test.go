@@ -31,6 +31,7 @@ func TestMutualTLSCommands(t *testing.T) {
 	}
 	polltest.Until(t, time.Minute, "client list shows the certificate's last use", func() bool {
 		out := integration.Command{}.Run(t, "client", "list", "--config", s.Config(0)).Want(t, 0).Stdout
+		// The "20" is the start of the timestamp's year.
 		return strings.Contains(out, "certificate "+spiffeID("billing")+"  20")
 	})
 }

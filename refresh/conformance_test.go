@@ -63,7 +63,7 @@ func dial(t *testing.T, addr string) *redis.Client {
 }
 
 // TestRedis runs the conformance suite against a real Redis server. If redis-server is not
-// installed, the test is skipped, unless SIGNET_TEST_STRICT is set, in which case it fails.
+// installed, the test is skipped, or fails if SIGNET_TEST_STRICT is set.
 func TestRedis(t *testing.T) {
 	t.Parallel()
 	addr := redistest.Server(t)

@@ -42,8 +42,8 @@ func (s *service) listenMTLS(ctx context.Context, public *server, slots connecti
 // is about to expire. Otherwise the next request on such a connection would be rejected
 // even if the client has renewed its certificate.
 //
-// A request that arrives just as its connection is closed will fail, so closeExpiring waits
-// until the certificate expires in less than half of [httpapi.ReconnectMargin]. By then,
+// A request that arrives just as its connection is closed will fail, so closeExpiring acts
+// only when the certificate has less than half of [httpapi.ReconnectMargin] left. By then,
 // every busy connection has already been closed gracefully after a response.
 func (s *server) closeExpiring(ctx context.Context) error {
 	for wait.Sleep(ctx, time.Second) {

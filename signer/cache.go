@@ -14,7 +14,8 @@ const maxGenerationBytes = 8 << 20
 //
 // Entries are keyed by a hash, because tokens are credentials and should not linger in
 // memory. The hash covers the whole token, so a token with an altered signature misses the
-// cache and is verified again. It may still be valid, since ECDSA signatures are malleable.
+// cache and is verified again. Such a token may still be valid, since ECDSA signatures are
+// malleable.
 //
 // The cache has two generations. When the recent generation fills up, it replaces the older
 // generation, which is discarded.

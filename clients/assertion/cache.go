@@ -44,8 +44,8 @@ func (v *Verifier) lookupCache(ctx context.Context, hash tokenHash) (AuthResult,
 	return token.result, true
 }
 
-// isCurrent reports whether token is unexpired and its client and keys are unchanged.
-// Changing an issuer's settings also changes every client that uses the issuer.
+// isCurrent reports whether token is unexpired and its client and keys are unchanged. A
+// client also counts as changed if the settings of one of its issuers change.
 func (v *Verifier) isCurrent(ctx context.Context, token cachedToken) bool {
 	if !v.cfg.Clients.IsUnchanged(token.result.Client) {
 		return false

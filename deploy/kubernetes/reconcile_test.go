@@ -72,8 +72,9 @@ func TestReconcileDisabledWithoutFlags(t *testing.T) {
 	}
 }
 
-// TestReconcileName checks that long release names are shortened with a hash to fit the CronJob
-// name limit. Names must stay unique and keep the suffix that the alerts match on.
+// TestReconcileName checks that long release names are shortened with a hash to fit the
+// length limit for CronJob names. Names must stay unique and keep the suffix that the
+// alerts match on.
 func TestReconcileName(t *testing.T) {
 	const maxLen = 52 // see ValidateCronJobCreate in Kubernetes' pkg/apis/batch/validation
 	for release, want := range map[string]string{

@@ -59,7 +59,7 @@ func findEndpoint(doc *openapi3.T, r *http.Request, ops bool) endpoint {
 	if item.Get != nil {
 		// x-any-method marks an endpoint that treats every method as GET.
 		anyMethod := item.Extensions["x-any-method"] == true
-		// Public endpoints have "security: []" and also support HEAD.
+		// Unauthenticated endpoints have "security: []" and also support HEAD.
 		isPublic := item.Get.Security != nil && len(*item.Get.Security) == 0
 		isPublicHead := isPublic && r.Method == http.MethodHead
 		if anyMethod || isPublicHead {

@@ -93,7 +93,7 @@ var tokenTargets = []target{
 		metric: p50Of, required: 2.5, goal: 1.8,
 	},
 	// This ratio's baseline is batches sent directly to Vault, not single-token requests to
-	// Signet. Signet also groups those requests into batches, so if they were the baseline,
+	// Signet. Signet batches single-token requests too, so if they were the baseline,
 	// making them faster would lower this ratio.
 	{
 		name: "list of 1,000 vs. direct batches, rate", measurement: measurement{seriesTokenList, 1}, baseline: measurement{seriesDirectBatch, batchConnections},

@@ -27,8 +27,8 @@ func (b body) with(changes body) body {
 }
 
 // signBody returns a signing request for key version 1. The issuer policy must allow it.
-// The request is deliberately not built by the signing packages, so that what the policy
-// allows cannot drift along with their code.
+// signBody deliberately avoids Signet's signing code, so that a change to that code cannot
+// silently change what the policy allows.
 func signBody(alg signer.Algorithm) body {
 	digestBytes := map[signer.Algorithm]int{
 		signer.ES256: 32, signer.ES384: 48, signer.ES512: 64, signer.RS256: 32, signer.RS384: 48, signer.RS512: 64,

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 )
 
-// TestGroup checks that a failing task's error is reported, and that Wait gives up on hung
-// tasks, including those spawned by another task, and logs their names.
+// TestGroup checks that a failing task's error is reported. Wait must give up on hung tasks
+// and log their names, even if another task spawned them.
 func TestGroup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

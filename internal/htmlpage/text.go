@@ -177,8 +177,8 @@ func (f Field) Classes() string {
 }
 
 // hasLongWord reports whether text contains a long word, such as a hash or a path, that may
-// have to be broken across lines to make the table fit. Such breaks are not allowed in
-// every cell, because they would also split ordinary words.
+// have to be broken across lines to make the table fit. Allowing such breaks in all cells
+// would also split ordinary words.
 func hasLongWord(text string) bool {
 	const maxWord = 16
 	return slices.ContainsFunc(strings.Fields(text), func(word string) bool { return len(word) > maxWord })

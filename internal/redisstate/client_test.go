@@ -174,8 +174,8 @@ func TestPasswordRotation(t *testing.T) {
 	}
 }
 
-// Even after many refused connections, the first command must succeed as soon as the server
-// is up.
+// Even after many refused connections, the first command that is sent after the server
+// starts must succeed.
 func TestReconnectsImmediately(t *testing.T) {
 	t.Parallel()
 	port := redistest.FreePort(t)

@@ -216,9 +216,9 @@ func (w *world) activatesNow(p lifecycle.Policy) bool {
 	return false
 }
 
-// verify presents token t to verifier v and calls checkRejection if v rejects it even
-// though it is valid. Tokens signed with deleted keys are skipped, since either outcome is
-// allowed for them.
+// verify presents token t to verifier v and calls checkRejection if v rejects a valid
+// token. Tokens signed with deleted keys are skipped, since either outcome is allowed for
+// them.
 func (w *world) verify(t token, v *verifier) {
 	if t.key.deleted || !t.valid(epoch.Add(w.now+v.clock)) {
 		return
@@ -273,9 +273,9 @@ func (w *world) introspect(t token, r *replica) {
 	k := t.key
 	_, ok := r.rings.VerificationKey(k.kid)
 	if !ok {
-		// age is a lower bound on the token's age, so any read of the ring within that time
-		// must include the token's key. The bound allows for clock skew between two
-		// replicas, signing latency and the truncation of iat.
+		// age is a lower bound on the token's age, so any read of the ring that is more
+		// recent than age must have seen the token's key. The bound allows for clock skew
+		// between two replicas, signing latency and the truncation of iat.
 		age := max(0, r.now().Sub(t.iat)-2*clockSkew-requestDeadline-time.Second)
 		if err := r.rings.RefreshOlderThan(w.ctx, age); err != nil {
 			w.report.count("failed introspections")
