@@ -23,8 +23,9 @@ type KeyTimes struct {
 	TTL time.Duration
 }
 
-// These are defaults for Options.Times. They are as short as Signet's configuration checks
-// allow, so that a test can afford to wait until a newly rotated key starts signing.
+// These are defaults for Options.Times. They are as short as Signet's configuration
+// validation allows, so that a test can afford to wait until a newly rotated key starts
+// signing.
 const (
 	RefreshInterval = 200 * time.Millisecond
 	PublishDelay    = 5 * time.Second
@@ -100,9 +101,9 @@ func (s *Stack) redisSection() string {
 		servers = &RedisServers{Addresses: []string{s.RedisLink.Addr}}
 	}
 	// Raise the timeout, because on a busy machine Redis can take longer than the default
-	// and replicas would treat that as an outage. There are two exceptions: failover tests
-	// (Options.RedisServers) measure behavior under the default timeout, and older releases
-	// (Options.Binary or SIGNET_BIN) reject the timeout setting.
+	// and replicas would treat that as an outage. There are two exceptions. Failover tests
+	// (Options.RedisServers) need to measure behavior under the default timeout, and older
+	// releases (Options.Binary or SIGNET_BIN) reject the timeout setting.
 	timeout := ""
 	if s.options.RedisServers == nil && s.options.Binary == "" && os.Getenv("SIGNET_BIN") == "" {
 		timeout = ", timeout: 1s"

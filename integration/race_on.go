@@ -5,8 +5,8 @@ package integration
 import "os"
 
 // raceEnabled reports whether this test binary was built with the race detector. If so,
-// strict and soak runs also build the signet binary with the race detector, because the
-// code under test runs in that binary.
+// runs with SIGNET_TEST_STRICT or SIGNET_SOAK also build the signet binary with the race
+// detector, because the code under test runs in that binary.
 const raceEnabled = true
 
 // init disables the race detector's one-second sleep at exit, because some tests start a

@@ -15,7 +15,7 @@ import (
 // An index is a Redis sorted set that holds the session IDs (sids) of one subject or
 // client, scored by creation time. A session's index entries are written before its record,
 // so an index contains all of its owner's sessions. It may also contain entries that were
-// left by ended sessions or failed logins, or written by other programs.
+// left behind by ended sessions or failed logins, or written by other programs.
 
 // An entry is a member of an index. Indexes are read in descending order by score, and then
 // by sid.
@@ -36,7 +36,7 @@ func newEntry(sid string, score float64) entry {
 const maxCreateDelay = time.Minute
 
 // errEmptyLifetime indicates that the requested expiry has already passed on the Redis
-// clock, or precedes a revoked-before time. Signet only requests expiries far in the
+// clock, or precedes a revoked-before time. Signet always requests an expiry far in the
 // future, so this error implies clock skew and is treated as an outage.
 var errEmptyLifetime = errors.New("the session would expire before it starts; check for clock skew between Signet and Redis")
 
@@ -66,7 +66,8 @@ func (s *Store) addToIndexes(ctx context.Context, sid string, session *Session) 
 		return 0, 0, err
 	}
 	if subjectResult.start > clientResult.start {
-		// The subject's revoked-before time delayed the start, so update the client's index too.
+		// The subject's revoked-before time moved the start later, so update the client's
+		// index too.
 		_, err := s.addToIndex(ctx, client, clientKeys, sid, subjectResult.start, maxExpiry)
 		if err != nil {
 			return 0, 0, err

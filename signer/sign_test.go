@@ -86,8 +86,8 @@ func verifyWithGolangJWT(t *testing.T, fake *signertest.Fake, compact string, a 
 	}
 }
 
-// Sign truncates times to whole seconds. It writes custom claims last, sorted by name and
-// as compact JSON.
+// Sign truncates times to whole seconds. It writes custom claims last, sorts them by name
+// and compacts their JSON.
 func TestSignExactEncoding(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(fake)
@@ -170,8 +170,8 @@ func TestSignWritesType(t *testing.T) {
 	}
 }
 
-// Sign rejects invalid claims without calling the backend. This includes custom claims that
-// use the name of a registered claim.
+// Sign rejects invalid claims without calling the backend. A custom claim is invalid if,
+// for example, it has the name of a registered claim.
 func TestSignRejectsInvalidClaims(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(fake)

@@ -81,8 +81,8 @@ func TestClientsPage(t *testing.T) {
 	}
 }
 
-// TestClientsPageViolation checks that the validation error quoted in the pull request
-// example of docs/clients.md matches the real output.
+// TestClientsPageViolation checks that the real validation error matches the one quoted in
+// the pull request example in docs/clients.md.
 func TestClientsPageViolation(t *testing.T) {
 	match := regexp.MustCompile(`(?m)^shop\.yaml:\d+(: .*)$`).FindSubmatch(filetest.Read(t, "../../docs/clients.md"))
 	if match == nil {

@@ -19,8 +19,8 @@ const issuer = "https://tokens.example.com"
 // regardless of an SDK's default endpoints.
 type fakeInternet struct{ *http.ServeMux }
 
-// newFakeInternet returns a fakeInternet with a single host, the issuer's, which serves the
-// files in publicDir.
+// newFakeInternet returns a fakeInternet whose only host is the issuer's. That host serves
+// the files in publicDir.
 func newFakeInternet(publicDir string) fakeInternet {
 	net := fakeInternet{http.NewServeMux()}
 	net.Handle("tokens.example.com/", http.FileServerFS(os.DirFS(publicDir)))

@@ -40,8 +40,8 @@ func newReplicationGroup(t *testing.T) *replicationGroup {
 	return g
 }
 
-// startSentinel starts Sentinel number i. Its down-after timeout of 1.5 seconds is long
-// enough that it does not mark the primary as down just because the machine is busy.
+// startSentinel starts Sentinel number i. The down-after timeout of 1.5 seconds is long
+// enough that a busy machine does not cause the primary to be marked as down.
 func (g *replicationGroup) startSentinel(t *testing.T, i int) {
 	t.Helper()
 	dir, port := t.TempDir(), redistest.FreePort(t)

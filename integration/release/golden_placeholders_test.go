@@ -83,7 +83,7 @@ var replacements = []struct {
 	{regexp.MustCompile(`\b(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z|1[6-9]\d{8}(\d{3})?)\b`), timePlaceholder},
 }
 
-// randomPlaceholder returns the placeholder for a random value, hash or encoded data. A
+// randomPlaceholder returns the placeholder for a random value, a hash or encoded data. A
 // string without uppercase letters or digits is assumed to be a long word and is returned
 // unchanged.
 func randomPlaceholder(s string) string {

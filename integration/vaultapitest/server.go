@@ -82,7 +82,7 @@ path "auth/token/renew-self" { capabilities = ["update"] }
 path "auth/token/revoke-self" { capabilities = ["update"] }
 `
 
-// allowedPath returns a path that exists and that the policy allows.
+// allowedPath returns an existing path that the policy allows.
 func (s *suite) allowedPath() string { return s.name + "/good" }
 
 type response struct {

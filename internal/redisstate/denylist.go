@@ -76,12 +76,12 @@ setevenfull('1', 'PX', ARGV[1])
 return 1`)
 
 // UseOnce marks a single-use ID, such as a client assertion's jti, as used for the given
-// TTL, and reports whether this is its first use. If so, the caller may call release to
-// make the ID usable again. If Redis is unavailable when release is called, the ID stays
+// TTL, and reports whether this is the ID's first use. If so, the caller may call release
+// to make the ID usable again. If Redis is unavailable when release is called, the ID stays
 // marked as used.
 //
-// These markers share the denylist's key prefix because existing Redis ACLs allow only certain
-// keys. Single-use IDs are longer than token IDs, so the keys cannot collide.
+// These markers share the denylist's key prefix because existing Redis ACLs allow only
+// certain keys. Single-use IDs are longer than token IDs, so the keys cannot collide.
 func (d *Denylist) UseOnce(ctx context.Context, id string, ttl time.Duration) (first bool, release func(), err error) {
 	first, err = d.mark(ctx, d.key(id), max(1, ttl.Milliseconds()))
 	if err != nil {

@@ -43,7 +43,7 @@ func TestCertificateReload(t *testing.T) {
 			t.Errorf("got certificate for %s, want %s", got.Leaf.Subject.CommonName, name)
 		}
 	}
-	// wantNameWhenDue is like wantName, but it first makes a reload due.
+	// wantNameWhenDue is like wantName, but it forces the files to be reloaded.
 	wantNameWhenDue := func(name string) {
 		t.Helper()
 		c.nextReload.Store(0)
@@ -75,7 +75,7 @@ func TestCertificateReload(t *testing.T) {
 		t.Errorf("got %d log lines about the missing file, want 1: %s", n, &log)
 	}
 
-	// Reloading recovers once the files hold a valid pair again.
+	// Reloads succeed again once the files hold a valid pair.
 	filetest.Write(t, certFile, cert1)
 	filetest.Write(t, keyFile, key1)
 	wantNameWhenDue("one.example.com")

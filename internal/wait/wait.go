@@ -68,8 +68,8 @@ func (o *Outage) LogChange(ctx context.Context, log *slog.Logger, err error) {
 	}
 }
 
-// LogCause is like LogChange, but it also logs a failure if its cause differs from that of
-// the previous failure.
+// LogCause is like LogChange, but during an outage it logs the failure again whenever the
+// cause changes.
 func (o *Outage) LogCause(log *slog.Logger, err error, cause string) {
 	failing := err != nil
 	o.mu.Lock()

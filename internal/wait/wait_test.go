@@ -36,8 +36,8 @@ func TestSleep(t *testing.T) {
 	}
 }
 
-// While the machine is suspended, timers stop but the wall clock advances. That time must
-// count toward the sleep.
+// While the machine is suspended, timers stop but the wall clock advances. The time spent
+// suspended must count toward the sleep.
 func TestSleepAcrossSuspend(t *testing.T) {
 	for _, c := range []struct{ suspend, wantElapsed time.Duration }{
 		{suspend: 2 * time.Hour, wantElapsed: time.Second},

@@ -120,7 +120,7 @@ func foreignClientCannotTriggerReuse(f *fixture) {
 
 // If a session is bound to a DPoP key, presenting its tokens with the wrong key neither
 // consumes the newest token nor triggers reuse detection. The client can continue with the
-// right key, or without a key if it stops sending DPoP proofs.
+// right key, or with no key if it stops sending DPoP proofs.
 func rejectsForeignKey(f *fixture) {
 	boundSession := newSession()
 	boundSession.BoundKey = "the browser's key"

@@ -160,9 +160,9 @@ func tamperedRecordValue(f *fixture) {
 	}
 }
 
-// If a subject's or client's index is replaced by garbage, creating and listing sessions
-// for that owner fails with ErrUnavailable until the key is deleted. Existing sessions stay
-// active, and RevokeAll can still revoke them.
+// If the index of a subject or client is replaced by garbage, Create and List fail for that
+// owner with ErrUnavailable until the Redis key is deleted. Existing sessions stay active,
+// and RevokeAll can still revoke them.
 func tamperedIndexValue(f *fixture) {
 	for name, write := range f.invalidValueWriters() {
 		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
@@ -213,8 +213,8 @@ func tamperedRecordIsRevocable(f *fixture) {
 	f.wantRejected(token, refresh.CauseRevoked)
 }
 
-// An attacker who copies an administrator's record over their own must not gain the
-// administrator's permissions.
+// An attacker who overwrites their own session record with an administrator's must not gain
+// the administrator's permissions.
 func rejectsCopiedRecord(f *fixture) {
 	token, session := f.create()
 	_, adminSession := f.loginAt("user:admin", client)
