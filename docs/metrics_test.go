@@ -89,7 +89,7 @@ func declaredMetrics(t *testing.T) map[string]string {
 		}
 		for _, m := range metricsIn(file) {
 			if path.Dir(name) == "vaultkeys/vaultapi" {
-				// Package server passes vaultapi a registerer that adds this label.
+				// The server package adds this label by wrapping vaultapi's registerer.
 				m.labels = append(m.labels, "login")
 			}
 			metrics[m.name] = formatMetric(m.kind, m.labels)

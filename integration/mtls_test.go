@@ -223,7 +223,7 @@ func (s *mtlsStack) testRemovedRule(t *testing.T) {
 	})
 	wantInvalidClient(t, err, "matches none of the client's rules")
 	if n := c.handshakes.Load(); n != 1 {
-		t.Errorf("got %d handshakes, want the rejection on the first connection", n)
+		t.Errorf("got %d handshakes, want 1: the existing connection should carry the rejection", n)
 	}
 }
 

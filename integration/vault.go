@@ -61,8 +61,8 @@ func NewVault(t testing.TB) *Vault {
 	panic("unreachable: CurrentBackend returns one of the three backends")
 }
 
-// startVaultProcess starts the Vault that is embedded in bin/devstack as a dev server,
-// adding args to its command line.
+// startVaultProcess starts a dev server from the copy of Vault embedded in bin/devstack. It
+// appends args to the server's command line.
 func startVaultProcess(t testing.TB, args ...string) *Vault {
 	t.Helper()
 	addr := FreeAddr(t)

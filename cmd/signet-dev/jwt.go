@@ -156,7 +156,7 @@ func (h *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, cl
 	for _, rule := range rules {
 		audiences = append(audiences, cmp.Or(rule.Audience, h.issuer))
 	}
-	claims["aud"] = audiences // lets every client with a rule for this issuer exchange the token
+	claims["aud"] = audiences // so that any client that trusts this issuer can exchange the token
 	return header, claims
 }
 

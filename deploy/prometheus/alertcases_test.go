@@ -256,10 +256,10 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetRevocationsLost": {
-		{name: "a revoked kid was restored", minute: 7, wantLabels: `{instance="a"}`, series: []string{
+		{name: "a lost kid was restored to the revocation list", minute: 7, wantLabels: `{instance="a"}`, series: []string{
 			`signet_revoked_list_restored_total{instance="a"} 0x5 1x10`,
 		}},
-		{name: "no revoked kid was restored", minute: 7, series: []string{
+		{name: "no kid was restored to the revocation list", minute: 7, series: []string{
 			`signet_revoked_list_restored_total{instance="a"} 0x10`,
 		}},
 	},

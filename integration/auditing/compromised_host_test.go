@@ -167,8 +167,8 @@ func findChildProcess(t *testing.T, addr string) *os.Process {
 // attackerRole is a Vault role that the attacker creates.
 const attackerRole = "nightly-issuer"
 
-// signWithAttackerRole logs in with a role that is not Signet's and signs an unrecorded input with
-// Signet's key.
+// signWithAttackerRole logs in with attackerRole and uses Signet's key to sign an input
+// that has no intent record.
 func (m *misuseInjector) signWithAttackerRole(t *testing.T) {
 	t.Helper()
 	const path = "auth/approle/role/" + attackerRole
@@ -177,7 +177,7 @@ func (m *misuseInjector) signWithAttackerRole(t *testing.T) {
 	roleID, _ := vault.Must(t, http.MethodGet, path+"/role-id", nil)["role_id"].(string)
 	secretID, _ := vault.Must(t, http.MethodPost, path+"/secret-id", map[string]any{})["secret_id"].(string)
 	token := vault.Login(t, roleID, secretID)
-	m.do(t, token, "own role", "transit/sign/"+signingRing, signRequest(1, signItem{Input: forgedInput("own role")}))
+	m.do(t, token, "attacker's role", "transit/sign/"+signingRing, signRequest(1, signItem{Input: forgedInput("attacker's role")}))
 }
 
 // signStaleIntent makes a replica write an intent record while Vault is unreachable. It
@@ -195,7 +195,7 @@ func (m *misuseInjector) signStaleIntent(t *testing.T) {
 	intent := tokens[len(tokens)-1]
 
 	waitBeyondMargin(t)
-	m.do(t, loginAsIssuer(t, m.stack), "signed later", "transit/sign/"+signingRing, signRequest(1, signItem{Input: intent.Input, Reference: intent.JTI}))
+	m.do(t, loginAsIssuer(t, m.stack), "stale intent record", "transit/sign/"+signingRing, signRequest(1, signItem{Input: intent.Input, Reference: intent.JTI}))
 }
 
 // restoreSession revokes a session, writes its earlier state back to Redis and then

@@ -202,7 +202,7 @@ func TestLongCluster(t *testing.T) {
 		Replicas: replicaCount(), LogLevel: "warn", Refresh: map[string]string{"grace": grace},
 		RedisServers: &integration.RedisServers{Addresses: redisCluster.addresses(), Cluster: true},
 	})
-	var primaries []func(slot int) bool // one per shard; reports whether it owns the slot
+	var primaries []func(slot int) bool // each function reports whether one shard owns the slot
 	for _, s := range redisCluster.shards {
 		primaries = append(primaries, func(slot int) bool { return redisCluster.owner[slot] == s })
 	}

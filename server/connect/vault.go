@@ -49,8 +49,8 @@ func Credentials(a config.Auth) vaultapi.Credentials {
 }
 
 // SetAuth copies the auth settings into l, which `signet vault init` uses to create a role.
-// With token auth, another program logs in to Vault on Signet's behalf and its auth method
-// is unknown. In that case l is left unchanged, so it defaults to AppRole.
+// With token auth, another program logs in to Vault on Signet's behalf by an unknown auth
+// method. In that case l is left unchanged, so the method defaults to AppRole.
 func SetAuth(l *vaultinit.Login, a config.Auth) {
 	if a.Method == config.AuthToken || a.Method == config.AuthTokenFile {
 		return
