@@ -89,7 +89,7 @@ func parse(token string) (parsedToken, bool) {
 func mint(key []byte, macVersion int, f Family, generation uint32) string {
 	raw := make([]byte, 0, rawLen)
 	raw = append(raw, tokenVersion)
-	raw = binary.BigEndian.AppendUint16(raw, uint16(macVersion)) //nolint:gosec // G115: derive bounds it to 16 bits
+	raw = binary.BigEndian.AppendUint16(raw, uint16(macVersion)) //nolint:gosec // G115: the derive function checks that it fits in 16 bits
 	raw = append(raw, f[:]...)
 	raw = binary.BigEndian.AppendUint32(raw, generation)
 	return encode(append(raw, mac(key, raw)...))

@@ -99,8 +99,8 @@ func (f *forger) withMAC(ring string, secret []byte) string {
 	return input + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// signedAs returns a token signed with the ring's key, using algorithm a instead of the
-// ring's own.
+// signedAs returns a token signed with the ring's key, but with the given algorithm instead
+// of the ring's algorithm.
 func (f *forger) signedAs(a signer.Algorithm, ring, header string) string {
 	f.t.Helper()
 	input := encode(header) + "." + encode(f.payload())

@@ -11,7 +11,7 @@ import (
 // or a file server hung. The journal prefixes the error with the sink's name.
 var errBlocked = errors.New("write timed out")
 
-// A sink delivers every record to the file or to standard output. Because writes can block
+// A sink delivers every record to a file or to standard output. Because writes can block
 // forever, a separate goroutine performs them one at a time, and the caller waits only
 // until the sink's timeout expires.
 type sink struct {

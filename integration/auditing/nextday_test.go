@@ -72,9 +72,9 @@ func (a *auditor) wantNextDayAttacksReported(t *testing.T, i *insider) {
 	}
 }
 
-// wantDisabledDeviceReported makes the insider request a signature while the audit device
-// is disabled, and asserts that the change to the device is reported. Re-enabling the
-// device changes its salt, so this check must run last.
+// wantDisabledDeviceReported requests a signature as the insider while the audit device is
+// disabled, and asserts that the change to the device is reported. Re-enabling the device
+// changes its salt, so this check must run last.
 func (a *auditor) wantDisabledDeviceReported(t *testing.T, i *insider) {
 	t.Helper()
 	start := time.Now()

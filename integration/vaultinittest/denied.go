@@ -11,9 +11,9 @@ import (
 
 const post, get, del, list = http.MethodPost, http.MethodGet, http.MethodDelete, "LIST"
 
-// A denialCase pairs a request that the issuer policy must deny with a similar control
-// request that it must allow. The control shows that the denial was caused by the
-// difference between the two requests.
+// A denialCase holds two similar requests: one that the issuer policy must deny, and a
+// control that the policy must allow. The control shows that the difference between the
+// requests caused the denial.
 type denialCase struct {
 	name string
 
@@ -70,7 +70,7 @@ func signDenialCases() []denialCase {
 		withChanges("DefaultHash", signer.ES384, es384, body{"hash_algorithm": nil}),
 		withChanges("EmptyHash", signer.ES384, es384, body{"hash_algorithm": ""}),
 		withChanges("LegacyHashParameter", signer.ES256, es, body{"algorithm": "sha2-512"}),
-		// Vault calls the HASH segment of sign/KEY/HASH "urlalgorithm".
+		// "urlalgorithm" is Vault's name for the HASH segment of sign/KEY/HASH.
 		withChanges("URLAlgorithmParameter", signer.ES256, es, body{"urlalgorithm": "sha2-512"}),
 		withChanges("NotPrehashed", signer.ES256, es, body{"prehashed": "false"}),
 		withChanges("PrehashedMissing", signer.ES256, es, body{"prehashed": nil}),
@@ -225,7 +225,7 @@ func (s *suite) testUnexpectedTypes(t *testing.T) {
 	label := labelBody()
 	labelPath := "transit/hmac/" + macKey
 	for name, value := range map[string]any{
-		"EmptyLabel": []any{}, "TwoLabels": b64("signet refresh v1") + "," + b64("signet refresh v1"), "LabelWithLeadingSpace": " " + b64("signet refresh v1"),
+		"EmptyListAsLabel": []any{}, "TwoLabels": b64("signet refresh v1") + "," + b64("signet refresh v1"), "LabelWithLeadingSpace": " " + b64("signet refresh v1"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			if status, out := s.vault.Do(t, s.issuer, post, labelPath, label.with(body{"input": value})); status/100 == 2 {

@@ -35,7 +35,7 @@ func TestLoadCAs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := len(pool.Subjects()); n != 1 { //nolint:staticcheck // SA1019: exact for a pool that is not the system's
+	if n := len(pool.Subjects()); n != 1 { //nolint:staticcheck // SA1019: Subjects is inaccurate only for the system pool
 		t.Errorf("got %d certificates, want 1", n)
 	}
 }
