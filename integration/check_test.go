@@ -18,10 +18,11 @@ import (
 	"signet/vaultkeys/mackeys"
 )
 
-// A fault is a misconfiguration that signet vault check must detect.
+// A fault is a misconfiguration that `signet vault check` must detect.
 //
-// This file abbreviates Vault paths: M is the transit mount, R a ring's signing key, and K
-// the refresh token MAC key. checkFixture.path expands them.
+// In this file, "the issuer" is the signet-issuer Vault role. Vault paths are abbreviated:
+// M is the transit mount, R a ring's signing key, and K the refresh token MAC key.
+// checkFixture.path expands them.
 type fault struct {
 	name string
 	// inject introduces the fault into a clean setup.
@@ -33,7 +34,7 @@ type fault struct {
 	repair func(t *testing.T, c *checkFixture, finding string)
 }
 
-// TestVaultCheck injects one fault at a time. signet vault check must report each fault,
+// TestVaultCheck injects one fault at a time. `signet vault check` must report each fault,
 // and must pass again once its advice has been followed.
 //
 // These faults need a real Vault, to show that Vault interprets policies, roles and
@@ -88,7 +89,7 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 	for range 2 {
 		c.write(t, "M/keys/R/rotate", nil)
 	}
-	// Vault rejects any min_available_version until the two minimums below are set. Set
+	// Vault rejects any min_available_version until the other two minimums are set. Set
 	// them so that the nonexistent version is the only reason to reject the probe.
 	c.write(t, "M/keys/R/config", map[string]any{"min_decryption_version": "2", "min_encryption_version": "2"})
 	hs256Key := "M/keys/" + c.hs256Ring
@@ -283,8 +284,8 @@ func auditFaults() []fault {
 	}
 }
 
-// A checkFixture holds a Signet configuration and the transit mount that signet vault init
-// prepared for it.
+// A checkFixture holds a Signet configuration and the transit mount that `signet vault
+// init` prepared for it.
 type checkFixture struct {
 	vault *integration.Vault
 	dir   string // holds the configuration and credentials
@@ -351,7 +352,7 @@ func (c *checkFixture) runSignet(t *testing.T, args ...string) {
 	integration.Command{Program: integration.SignetForCommands(t), VaultToken: c.vault.RootToken}.Run(t, args...).Want(t, 0)
 }
 
-// check runs signet vault check, which exits with status 3 if it has findings and with
+// check runs `signet vault check`, which exits with status 3 if it has findings and with
 // status 0 otherwise.
 func (c *checkFixture) check(t *testing.T) integration.Result {
 	t.Helper()
@@ -427,8 +428,8 @@ func (c *checkFixture) runSuggestedCommands(t *testing.T, finding string) {
 	}
 }
 
-// runCommand runs a signet or vault command. The Vault CLI might not be installed, so vault
-// commands are translated to API calls.
+// runCommand runs a signet or vault command. The Vault CLI might not be installed, so
+// `vault` commands are translated to API calls.
 func (c *checkFixture) runCommand(t *testing.T, words []string) {
 	t.Helper()
 	switch {

@@ -15,8 +15,8 @@ func checkFieldTypes(t testing.TB, log string) {
 	types := map[string]string{} // by field name
 	for line := range strings.Lines(log) {
 		var fields map[string]any
-		// Request lines dominate long logs and all have the same fields, so skip them
-		// for speed.
+		// For speed, skip the "request" lines, which dominate long logs and all have the
+		// same fields.
 		if strings.Contains(line, `"msg":"request"`) {
 			continue
 		}

@@ -14,8 +14,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// When a cluster node hangs, sessions that have no keys on that node can still be used,
-// listed and revoked.
+// When a cluster node hangs, sessions that have no Redis keys on that node can still be
+// used, listed and revoked.
 func TestUnresponsiveNode(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, redistest.ClusterConfig{Masters: 3})
@@ -81,7 +81,7 @@ func createSessionAvoidingNode(t *testing.T, cluster *redistest.Cluster, store *
 	}
 }
 
-// hashTag returns the part of a key that identifies a subject or client.
+// hashTag returns the part of a Redis key that identifies a subject or client.
 func hashTag(name string) string {
 	sum := sha256.Sum256([]byte(name))
 	return "{" + base64.RawURLEncoding.EncodeToString(sum[:])[:22] + "}"

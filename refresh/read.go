@@ -79,7 +79,7 @@ func (s *Store) verifiedSession(ctx context.Context, sid string, r *record) (Ses
 	return session, nil
 }
 
-// isFutureVersion reports whether version is newer than the current MAC key.
+// isFutureVersion reports whether version is newer than the current MAC key version.
 func (s *Store) isFutureVersion(version int) bool {
 	newest, err := s.currentKeys()
 	return err == nil && version > newest.version
@@ -126,8 +126,8 @@ func (s *Store) fetch(ctx context.Context, sids []string) (now int64, records []
 const timeScript = `local clock = redis.call('TIME')
 return tonumber(clock[1]) * 1000 + math.floor(tonumber(clock[2]) / 1000)`
 
-// queueRecords adds commands to pipe that read the Redis time and the records for sids,
-// which must not be empty. Call the returned function after executing pipe.
+// queueRecords adds to pipe the commands that read the Redis time and the records for sids.
+// The sids slice must not be empty. Call the returned function after executing pipe.
 func (s *Store) queueRecords(ctx context.Context, pipe redis.Pipeliner, sids []string) func() (now int64, records []string, err error) {
 	timeCmd := pipe.Eval(ctx, timeScript, []string{s.keyspace.session(sids[0])})
 	gets := make([]*redis.StringCmd, len(sids))

@@ -64,7 +64,8 @@ func (p *process) connectRedis() error {
 	return nil
 }
 
-// spawnMonitors starts the checks for expiring certificates and Redis misconfiguration.
+// spawnMonitors starts the checks that detect expiring certificates and a misconfigured
+// Redis.
 func (p *process) spawnMonitors(ctx context.Context) {
 	p.tasks.Spawn(ctx, "certificate monitor", config.NewCertificateMonitor(p.cfg, p.logger, p.metrics).Run)
 	p.tasks.Spawn(ctx, "redis check", func(ctx context.Context) error {

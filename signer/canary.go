@@ -52,7 +52,7 @@ func (c *CanaryConfig) defaults() {
 const (
 	// maxIdle is the maximum time between probes of a ring.
 	maxIdle = 45 * time.Second
-	// maxParallel limits concurrent probes, to leave Vault capacity for other work.
+	// maxParallel limits concurrent probes, so that Vault has capacity left for other work.
 	maxParallel = 16
 )
 
@@ -70,8 +70,9 @@ type Canary struct {
 
 	// sent counts the canaries that have been sent, excluding those that failed.
 	sent atomic.Int64
-	// anchored is the value of otherRecords when a probe last started with no others in
-	// flight. That probe put the hash of those records into Vault's audit log.
+	// anchored is the value that otherRecords had the last time a probe started with no
+	// other probes in flight. That probe put the hash of those records into Vault's audit
+	// log.
 	anchored atomic.Int64
 
 	up, lastSuccess *prometheus.GaugeVec
@@ -153,9 +154,9 @@ func (c *Canary) Status() map[string]error {
 	return results
 }
 
-// Suspect implements [Breaker]. It triggers an immediate probe, and is called when signing
-// or reading a key fails. It does nothing if ring is already failing, since a failing ring
-// is probed every second anyway.
+// Suspect implements [Breaker]. It triggers an immediate probe, and is called after a
+// failure to sign or to read a key. It does nothing if the ring is already failing, since a
+// failing ring is probed every second anyway.
 func (c *Canary) Suspect(ring string) {
 	health := c.rings[ring]
 	if health == nil || c.Err(ring) != nil {

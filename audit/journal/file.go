@@ -49,7 +49,7 @@ type file struct {
 	// syncMu is held during an fsync and guards the fields below.
 	syncMu sync.Mutex
 	// synced is the value of the written counter at the last successful fsync. The bytes
-	// after failedUpTo and up to this offset are known to be on disk.
+	// between failedUpTo and synced are known to be on disk.
 	synced int64
 	// failedUpTo is the value of the written counter at the last failed fsync. The bytes up
 	// to this offset may not be on disk, even if a later fsync succeeds.
@@ -235,8 +235,9 @@ type tail struct {
 	unterminated bool       // the last line, complete or not, has no newline
 }
 
-// maxLine is an upper bound on the length of a record. The largest Input fields are about 8
-// KiB, because they hold up to 4 KiB of custom claims that have been base64-encoded twice.
+// maxLine is an upper bound on the length of a record. A record's Input field can reach
+// about 8 KiB, because it holds up to 4 KiB of custom claims that have been base64-encoded
+// twice.
 const maxLine = 1 << 20
 
 // ErrNotJournal indicates that the file belongs to another program and must not be

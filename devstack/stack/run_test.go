@@ -15,7 +15,7 @@ import (
 )
 
 // Once the stack is ready, the env file must exist, the API must respond, and the output
-// must show commands to try.
+// must show example commands.
 func TestReady(t *testing.T) {
 	ts := newTestStack(t).start(t)
 	env := ts.awaitReady(t)

@@ -245,8 +245,7 @@ type tracer struct {
 }
 
 // wantTraced asserts that tracing finds a token's signature and record, given either the
-// token itself or its jti. It returns the trace output. The name identifies the token in
-// failure messages.
+// token itself or its jti. It returns the trace output. Failure messages begin with name.
 func (tr *tracer) wantTraced(t *testing.T, name string, tok issuedToken) traceOutput {
 	t.Helper()
 	jti := claimsOf(t, tok.token).JTI
@@ -284,8 +283,8 @@ func (tr *tracer) wantTraced(t *testing.T, name string, tok issuedToken) traceOu
 }
 
 // wantLineage asserts that lineage consists of a login at generation 0 followed by
-// consecutive refreshes, and that each step has one signature. The name identifies the
-// token in failure messages.
+// consecutive refreshes, and that each step has one signature. Failure messages begin with
+// name.
 func wantLineage(t *testing.T, name string, lineage []lineageStep) {
 	t.Helper()
 	for generation, step := range lineage {

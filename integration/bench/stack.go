@@ -126,7 +126,7 @@ func twoFreePorts() (first, second string, err error) {
 	return ports[0], ports[1], nil
 }
 
-// host returns the host:port of the URL that the env file assigns to variable.
+// host returns the host:port of the URL in the named variable of the env file.
 func (s *stack) host(variable string) string {
 	_, host, _ := strings.Cut(s.env[variable], "://")
 	return host

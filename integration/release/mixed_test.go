@@ -107,8 +107,9 @@ func verify(t *testing.T, r replica, token string) (c claims) {
 	return c
 }
 
-// checkTokens has the first replica issue a token from each ring. The second replica must
-// report each token as active and, except for the symmetric hs256Ring, publish its key.
+// checkTokens gets a token from the first replica for each ring. The second replica must
+// report each token as active and must publish the token's key, except for the symmetric
+// hs256Ring.
 func (i *installation) checkTokens(t *testing.T, first, second replica) {
 	for _, ring := range []string{i.release.ring, i.head.ring, hs256Ring} {
 		token := i.issue(t, first, ring)
@@ -148,9 +149,8 @@ func (i *installation) checkSession(t *testing.T, first, second replica) {
 // checkTabs simulates four browser tabs, two per replica, that present the same refresh
 // token concurrently. All tabs must get the same successor.
 //
-// The first release counts consecutive tokens that were presented more than once, and
-// revokes the session when the count reaches three. The current code resets the count, so
-// the session must survive.
+// The first release revokes a session once three tokens in a row have each been presented
+// more than once. The current code resets that count, so the session must survive.
 func (i *installation) checkTabs(t *testing.T) {
 	const tabs = 4
 	_, token := i.head.StartSession(t, i.Demo, "user:tabs")

@@ -1,5 +1,5 @@
-// Package vaultapitest tests how vaultapi.Conn handles logins, leases and errors, using a
-// real Vault. Call it from a test:
+// Package vaultapitest uses a real Vault to test how vaultapi.Conn handles logins, leases
+// and errors. Call it from a test:
 //
 //	vaultapitest.Run(t, integration.NewVault(t))
 //
@@ -7,6 +7,7 @@
 //
 //	go test -run TestVaultConnectionConforms/Unsealed/RevokeOnExit ./integration
 //
-// The unit tests in vaultapi use a fake Vault to cover hour-long leases and responses that
-// a real Vault does not produce on demand. Package transittest covers the transit engine.
+// The unit tests in vaultapi use a fake Vault to cover hour-long leases, as well as
+// responses that a real Vault does not produce on demand. Package transittest covers the
+// transit engine.
 package vaultapitest

@@ -34,7 +34,7 @@ type Revocations struct {
 	ignored atomic.Int64 // number of malformed entries in the last read
 }
 
-// key returns the Redis key of a hash that maps each kid to a Revocation.
+// key returns the name of the Redis hash that maps each kid to a Revocation.
 func (r *Revocations) key() string { return r.prefix + "revoked" }
 
 var revokeScript = redis.NewScript(`

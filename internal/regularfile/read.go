@@ -1,6 +1,6 @@
-// Package regularfile reads and atomically replaces small, operator-supplied files. It reads
-// only regular files, because os.ReadFile can block forever on a named pipe and never
-// reaches the end of a device such as /dev/zero.
+// Package regularfile reads and atomically replaces small, operator-supplied files. It
+// reads only regular files, because os.ReadFile can block forever on a named pipe and would
+// never reach the end of a device such as /dev/zero.
 package regularfile
 
 import (

@@ -141,8 +141,8 @@ func (f *fixture) beforeRecordWrite(fn func()) {
 	})
 }
 
-// If RevokeAll runs after a login has written its index entries but before it writes its
-// record, the login succeeds, but the new session is already revoked.
+// If RevokeAll runs after a login has written its index entries but before the login writes
+// its record, the login succeeds. However, the new session is already revoked.
 func revokesSessionBeingCreated(f *fixture) {
 	for i := range numOwnerKinds { // by subject, by client, and by both
 		session := newSession()

@@ -28,6 +28,6 @@ func (c *RingConfig) MaxVersions() int {
 	return maxVersionsRSA[cmp.Or(c.RSABits, 2048)]
 }
 
-// NumStored returns how many versions Vault stores. This includes retired versions, which
-// Vault does not list but keeps until they are trimmed.
+// NumStored returns how many versions Vault stores. The count includes retired versions,
+// which Vault keeps until they are trimmed but does not list.
 func (r *Ring) NumStored() int { return r.Latest - r.MinStored() + 1 }

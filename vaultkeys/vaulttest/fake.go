@@ -14,7 +14,7 @@ import (
 
 // A Fake is an in-memory transit engine mounted at "transit". It is safe for concurrent use.
 type Fake struct {
-	// Strict enforces the issuer's Vault policy (issuer.hcl). A request fails with
+	// Strict enforces the signet-issuer Vault policy (issuer.hcl). A request fails with
 	// vaultapi.ErrPermissionDenied if it has a non-string parameter, or if it is a signing
 	// request that does not pin key_version. Set Strict before using the fake.
 	Strict bool
@@ -255,7 +255,7 @@ func (f *Fake) handle(op, path string, params map[string]any) (any, *rejection) 
 	}
 }
 
-// applyIssuerPolicy rejects the requests that the issuer's Vault policy (issuer.hcl)
+// applyIssuerPolicy rejects the requests that the signet-issuer Vault policy (issuer.hcl)
 // denies.
 func applyIssuerPolicy(verb string, params map[string]any) *rejection {
 	denied := &rejection{vaultapi.ErrPermissionDenied, 403, "1 error occurred:\n\t* permission denied\n\n"}
