@@ -46,7 +46,7 @@ func TestEnvironmentVariables(t *testing.T) {
 }
 
 // variablesInCode returns the names of the environment variables that Signet's source code
-// reads. It skips tests and development tools.
+// reads. It skips tests and code that is not shipped.
 func variablesInCode(t *testing.T) []string {
 	t.Helper()
 	notShipped := []string{"devstack", "docs", "integration", "testutil"}

@@ -22,7 +22,7 @@ import (
 // a new version. The replica may reject at most one request per switch.
 func TestRevokeWithEachPolicy(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // the default names would clash with other tests in a shared Vault
+	integration.OnlyOn(t, integration.Process, integration.Docker) // in a shared Vault, other tests use the same key and policy names
 	stack := integration.New(t, nil)
 	installerPolicy := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
 	stack.Vault.Must(t, http.MethodPut, "sys/policies/acl/signet-operator", map[string]any{"policy": string(installerPolicy)})
@@ -79,7 +79,7 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 	stack := integration.New(t, nil)
 	replica := stack.Signet(0)
 	for _, c := range []struct {
-		sealedAt           string // path suffix of the request that triggers the seal
+		sealedAt           string // suffix of the request path that makes the proxy seal Vault
 		wantCode           int
 		want               string
 		wantOldTokenActive bool
@@ -115,8 +115,8 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 }
 
 // newSealingProxy starts a proxy to Vault and returns its URL. On the first request whose
-// path ends in suffix, the proxy seals Vault and closes the sealed channel before
-// forwarding the request.
+// path ends in suffix, the proxy seals Vault, signals this by closing the channel, and then
+// forwards the request.
 func newSealingProxy(t *testing.T, vault *integration.Vault, suffix string, sealed chan struct{}) string {
 	t.Helper()
 	target, err := url.Parse(vault.Addr)
@@ -139,7 +139,7 @@ func newSealingProxy(t *testing.T, vault *integration.Vault, suffix string, seal
 }
 
 // TestRevokeAtTwoSites revokes a key while two sites are under load. The sites share Vault
-// but not Redis. Each may reject at most one request per key change.
+// but not Redis. Each site may reject at most one request per key change.
 func TestRevokeAtTwoSites(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // each site needs its own Redis

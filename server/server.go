@@ -26,8 +26,8 @@ type server struct {
 	idleSince sync.Map
 }
 
-// newServer returns a server with timeouts and size limits, which net/http leaves unset by
-// default, so that a slow or idle client cannot hold a connection forever.
+// newServer returns a server with timeouts and size limits, so that a slow or idle client
+// cannot hold a connection forever. By default, net/http sets no timeouts.
 func newServer(handler http.Handler, logger *slog.Logger) *server {
 	const (
 		sendTimeout    = 10 * time.Second // for the client to send a request

@@ -125,7 +125,7 @@ func TestSentinel(t *testing.T) {
 	testFailover(t, s, client, replica)
 }
 
-// testConcurrentCallers has 40 goroutines use a new client concurrently, so that every
+// testConcurrentCallers uses a new client from 40 goroutines at once, so that every
 // connection must first ask a Sentinel for the primary's address.
 //
 // On a slow machine, some callers time out while connecting. The client must still finish

@@ -34,8 +34,8 @@ type clock struct {
 }
 
 // advance moves the miniredis clock to the current time. FastForward is slow because it
-// scans every key. To limit that cost, advance skips further calls for 20 times as long as
-// the previous FastForward took.
+// scans every key. To limit that cost, the interval between FastForward calls is at least
+// 20 times the duration of the previous call.
 func (c *clock) advance() {
 	// FastForward needs the miniredis lock. A Lua script holds that lock while it runs, and
 	// the script's commands also call advance. To avoid a deadlock, leave the update to a

@@ -44,8 +44,8 @@ func compareMetrics(t *testing.T, text string) {
 }
 
 // compareRecords compares the JSON members of each type of issuance record with the golden
-// file. It ignores member order, which may change between releases because the hash chain
-// covers each line as it was written.
+// file. It ignores member order. A release is free to change the order, because the hash
+// chain covers each line as it was written.
 func compareRecords(t *testing.T, path string) {
 	text := filetest.Read(t, path)
 	f := facts{}
@@ -118,10 +118,9 @@ func summarizeSession(value string) string {
 }
 
 // compareVault checks the policies, AppRoles and keys created by `signet vault init`
-// against the golden file. The rule for each path must be exactly the same as in the
-// release, because even an addition, such as a required parameter, can deny requests that
-// used to be allowed. The policies in deploy/vault cannot serve as golden files because
-// they change with the code.
+// against the golden file. The rule for each path must match exactly, because even an
+// addition, such as a required parameter, can deny requests that used to be allowed. The
+// policies in deploy/vault cannot serve as golden files because they change with the code.
 func (s *shell) compareVault(t *testing.T) {
 	s.mustRun(t, "vault init --config many.yaml")
 	read := func(path string) map[string]any { return s.stack.Vault.Must(t, http.MethodGet, path, nil) }

@@ -77,8 +77,7 @@ if before <= tonumber(ARGV[1]) or before > tonumber(ARGV[3]) then
 end
 return 1`
 
-// Record records that the given client has just authenticated with the given credential
-// from the given address.
+// Record notes that client has just authenticated from addr, using credential.
 func (u *ClientUses) Record(client, credential, addr string) {
 	use := ClientUse{At: time.Now(), From: addr}
 	u.mu.Lock()

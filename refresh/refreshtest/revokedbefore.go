@@ -403,9 +403,9 @@ func revokeChecksOwner(f *fixture) {
 // Clock skew between cluster nodes, or a clock that is set back, can put a session's start
 // time in the future. RevokeAll must also revoke such a session.
 //
-// New sessions always start after the revoked-before time, so the test temporarily sets
-// that time in the future and creates a session. It then blocks tombstone writes, so that
-// only the revoked-before time set by RevokeAll can revoke the session.
+// New sessions always start after the revoked-before time, so the test creates such a
+// session by temporarily moving that time into the future. It then blocks tombstone writes,
+// so that only the revoked-before time set by RevokeAll can revoke the session.
 func coversFutureSessions(f *fixture) {
 	for i := range numOwnerKinds {
 		for _, bySubject := range []bool{true, false} {

@@ -37,8 +37,8 @@ type Config struct {
 }
 
 // A Caller returns the next encoded request to send on its connection. The resp argument is
-// the body of the previous response, or nil on the first call. The slice is valid only
-// during the call.
+// the body of the previous response, or nil on the first call. The contents of resp are
+// valid only during the call.
 type Caller func(resp []byte) (request []byte, err error)
 
 // A Result describes the responses that arrived during the measured period.
