@@ -74,8 +74,8 @@ func TestAlgorithms(t *testing.T) {
 		if !s.Active(t, stack.Demo, token) {
 			t.Error("introspection reports a valid HS256 token as inactive")
 		}
-		forged := token[:len(token)-2] + flip(token[len(token)-2:])
-		if s.Active(t, stack.Demo, forged) {
+		forgedToken := token[:len(token)-2] + flip(token[len(token)-2:])
+		if s.Active(t, stack.Demo, forgedToken) {
 			t.Error("introspection accepted an HS256 token with a tampered MAC")
 		}
 

@@ -37,12 +37,12 @@ func CurrentBackend(t testing.TB) Backend {
 	if realtest.Strict() && !raceEnabled {
 		t.Fatal("SIGNET_TEST_STRICT=1 requires go test -race (and a C compiler)")
 	}
-	switch forced := os.Getenv("SIGNET_TEST_BACKEND"); forced {
+	switch override := os.Getenv("SIGNET_TEST_BACKEND"); override {
 	case "":
 	case string(Docker), string(Process):
-		return Backend(forced)
+		return Backend(override)
 	default:
-		t.Fatalf("invalid SIGNET_TEST_BACKEND %q: must be docker or process", forced)
+		t.Fatalf("invalid SIGNET_TEST_BACKEND %q: must be docker or process", override)
 	}
 	if os.Getenv("SIGNET_TEST_VAULT_ADDR") != "" {
 		return External

@@ -63,12 +63,12 @@ func TestInitWithTicket(t *testing.T) {
 		return string(out)
 	}
 	signet := integration.SignetBinary(t)
-	vaultTeam := []string{"VAULT_ADDR=" + vault.Addr, "VAULT_TOKEN=" + vault.RootToken}
+	vaultTeamEnv := []string{"VAULT_ADDR=" + vault.Addr, "VAULT_TOKEN=" + vault.RootToken}
 	// wantCheckPassed runs `signet vault check` and requires it to pass. It uses the root
 	// token, because listing audit devices is a privileged operation.
 	wantCheckPassed := func(args ...string) {
 		t.Helper()
-		if out := run(vaultTeam, "", signet, append([]string{"vault", "check"}, args...)...); !strings.Contains(out, " checks passed\n") {
+		if out := run(vaultTeamEnv, "", signet, append([]string{"vault", "check"}, args...)...); !strings.Contains(out, " checks passed\n") {
 			t.Errorf("signet vault check: %s", out)
 		}
 	}
@@ -86,13 +86,13 @@ func TestInitWithTicket(t *testing.T) {
 	run(nil, "", openssl, "genrsa", "-traditional", "-out", "PRIVATE-KEY.pem", "2048")
 	// The operator might not have access to Vault, so point VAULT_ADDR at a proxy that
 	// drops every connection.
-	unreachable := integration.NewProxy(t, strings.TrimPrefix(vault.Addr, "http://"))
-	unreachable.Cut()
-	ticket := run([]string{"VAULT_ADDR=http://" + unreachable.Addr}, "", signet, "vault", "init", "--dry-run")
-	printed := run(vaultTeam, ticket, "sh", "-e")
-	credentials := regexp.MustCompile(`role_id +(\S+)\n(?:.*\n)*?wrapping_token: +(\S+)`).FindAllStringSubmatch(printed, -1)
+	unreachableVault := integration.NewProxy(t, strings.TrimPrefix(vault.Addr, "http://"))
+	unreachableVault.Cut()
+	ticket := run([]string{"VAULT_ADDR=http://" + unreachableVault.Addr}, "", signet, "vault", "init", "--dry-run")
+	scriptOutput := run(vaultTeamEnv, ticket, "sh", "-e")
+	credentials := regexp.MustCompile(`role_id +(\S+)\n(?:.*\n)*?wrapping_token: +(\S+)`).FindAllStringSubmatch(scriptOutput, -1)
 	if len(credentials) != 2 {
-		t.Fatalf("got %d credentials, want the issuer's and the keeper's:\n%s\nscript:\n%s", len(credentials), printed, ticket)
+		t.Fatalf("got %d credentials, want the issuer's and the keeper's:\n%s\nscript:\n%s", len(credentials), scriptOutput, ticket)
 	}
 	// The unwrap command redeems each wrapping token and writes the SecretID to the
 	// configured file.
@@ -105,7 +105,7 @@ func TestInitWithTicket(t *testing.T) {
 		run(nil, wrappingToken+"\n", signet, "vault", "secret-id", "unwrap", fmt.Sprintf("--keeper=%t", role == "keeper"))
 	}
 	wantCheckPassed()
-	out := run(vaultTeam, "", signet, "vault", "init", "--dry-run")
+	out := run(vaultTeamEnv, "", signet, "vault", "init", "--dry-run")
 	if regexp.MustCompile(`(?m)^(would|missing) `).MatchString(out) {
 		t.Errorf("something is still missing:\n%s", out)
 	}
@@ -123,7 +123,7 @@ func TestInitWithTicket(t *testing.T) {
 	if command == nil || !strings.Contains(command[1], " metadata=host=app2,issuer=") {
 		t.Fatalf("no command for the second host:\n%s", request)
 	}
-	_, wrappingToken, _ := strings.Cut(run(vaultTeam, "", "sh", "-c", command[1]), "wrapping_token:")
+	_, wrappingToken, _ := strings.Cut(run(vaultTeamEnv, "", "sh", "-c", command[1]), "wrapping_token:")
 	run(nil, wrappingToken, signet, "vault", "secret-id", "unwrap", "--config", "app2/signet.yaml")
 	wantCheckPassed("--config", "app2/signet.yaml")
 }

@@ -45,12 +45,12 @@ func TestInitThroughLaggingStandby(t *testing.T) {
 			}
 			standby.Close()
 			for _, message := range c.wantRejected {
-				if standby.rejected[message] == 0 {
-					t.Errorf("the standby never responded with %q: got %v", message, standby.rejected)
+				if standby.rejections[message] == 0 {
+					t.Errorf("the standby never responded with %q: got %v", message, standby.rejections)
 				}
 			}
 			const lockoutThreshold = 5 // Vault's default
-			failedLogins := standby.rejected["invalid role or secret ID"]
+			failedLogins := standby.rejections["invalid role or secret ID"]
 			if failedLogins >= lockoutThreshold || c.lookupLags && failedLogins > 0 {
 				t.Errorf("too many failed logins: %d", failedLogins)
 			}
@@ -66,12 +66,12 @@ const standbyLag = time.Second
 type laggingStandby struct {
 	*httptest.Server
 
-	active     *httputil.ReverseProxy
+	activeNode *httputil.ReverseProxy
 	lookupLags bool // whether SecretID lookups lag too
 
-	mu       sync.Mutex
-	written  map[string]time.Time // time of the last write, by path, SecretID or token
-	rejected map[string]int       // number of rejections, by error message
+	mu         sync.Mutex
+	writtenAt  map[string]time.Time // time of the last write, by path, SecretID or token
+	rejections map[string]int       // number of rejections, by error message
 }
 
 func newLaggingStandby(t *testing.T, vault *integration.Vault, lookupLags bool) *laggingStandby {
@@ -80,9 +80,9 @@ func newLaggingStandby(t *testing.T, vault *integration.Vault, lookupLags bool) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &laggingStandby{lookupLags: lookupLags, written: map[string]time.Time{}, rejected: map[string]int{}}
-	s.active = httputil.NewSingleHostReverseProxy(target)
-	s.active.ModifyResponse = s.recordWrite
+	s := &laggingStandby{lookupLags: lookupLags, writtenAt: map[string]time.Time{}, rejections: map[string]int{}}
+	s.activeNode = httputil.NewSingleHostReverseProxy(target)
+	s.activeNode.ModifyResponse = s.recordWrite
 	s.Server = httptest.NewServer(s)
 	t.Cleanup(s.Close)
 	return s
@@ -107,7 +107,7 @@ func (s *laggingStandby) recordWrite(resp *http.Response) error {
 	defer s.mu.Unlock()
 	for _, created := range []any{resp.Request.URL.Path, body.Auth["client_token"], body.Data["secret_id"]} {
 		if key, ok := created.(string); ok {
-			s.written[key] = time.Now()
+			s.writtenAt[key] = time.Now()
 		}
 	}
 	return nil
@@ -116,7 +116,7 @@ func (s *laggingStandby) recordWrite(resp *http.Response) error {
 func (s *laggingStandby) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	status, message := s.staleResponse(r)
 	if status == 0 {
-		s.active.ServeHTTP(w, r)
+		s.activeNode.ServeHTTP(w, r)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -133,7 +133,7 @@ func (s *laggingStandby) staleResponse(r *http.Request) (status int, message str
 	peekJSON(&r.Body, &body)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	unseen := func(key string) bool { return time.Since(s.written[key]) < standbyLag }
+	unseen := func(key string) bool { return time.Since(s.writtenAt[key]) < standbyLag }
 	p := r.URL.Path
 	switch {
 	case unseen(r.Header.Get("X-Vault-Token")):
@@ -151,6 +151,6 @@ func (s *laggingStandby) staleResponse(r *http.Request) (status int, message str
 	default:
 		return 0, ""
 	}
-	s.rejected[message]++
+	s.rejections[message]++
 	return status, message
 }

@@ -29,13 +29,13 @@ import (
 func TestMigration(t *testing.T) {
 	t.Parallel()
 	m := newMigration(t)
-	caching := &cachingVerifier{address: m.issuer + "/keys.json"}
-	caching.readKeys(t)
+	cachingAPI := &cachingVerifier{address: m.issuer + "/keys.json"}
+	cachingAPI.readKeys(t)
 	// go-oidc reads the list of supported algorithms only at startup, so an API cannot
 	// accept ES256 tokens until it is restarted (see docs/key-rotation.md).
 	verifyNeverRestarted, verifyRestarted := newGoOIDC(t, m.issuer), newGoOIDC(t, m.issuer)
 	m.verifiers = []example{
-		{name: "long JWKS cache", try: caching.verify},
+		{name: "long JWKS cache", try: cachingAPI.verify},
 		{name: "go-oidc", try: func(token string) error { return verifyRestarted(token) }},
 		{name: "go-oidc, never restarted, without ES256", try: func(token string) error {
 			if strings.HasPrefix(token, es256HeaderPrefix) {
@@ -45,7 +45,7 @@ func TestMigration(t *testing.T) {
 		}},
 	}
 	m.run(t, func() {
-		caching.readKeys(t)
+		cachingAPI.readKeys(t)
 		verifyRestarted = newGoOIDC(t, m.issuer)
 	})
 }

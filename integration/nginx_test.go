@@ -91,12 +91,12 @@ func TestNginxKeepsReplicasAfter503(t *testing.T) {
 	// While Vault is sealed, any caller can cause a 503 by sending an unknown kid.
 	header := `{"alg":"ES256","typ":"at+jwt","kid":"` + strings.Repeat("A", 43) + `"}`
 	_, claimsAndSignature, _ := strings.Cut(token, ".")
-	unknownKID := base64.RawURLEncoding.EncodeToString([]byte(header)) + "." + claimsAndSignature
+	unknownKIDToken := base64.RawURLEncoding.EncodeToString([]byte(header)) + "." + claimsAndSignature
 	stack.Vault.Seal(t)
 	integration.Eventually(t, 30*time.Second, "an unknown kid causes a 503", func() bool {
-		return statusWithToken(t, g.address, unknownKID) == http.StatusInternalServerError
+		return statusWithToken(t, g.address, unknownKIDToken) == http.StatusInternalServerError
 	})
-	failRepeatedly(t, g, unknownKID)
+	failRepeatedly(t, g, unknownKIDToken)
 	g.wantStatus(t, token, http.StatusAccepted)
 }
 
@@ -116,8 +116,8 @@ func TestNginxAcceptsLargestToken(t *testing.T) {
 			"subject": "user:alice", "scope": scope, "claims": map[string]any{"tenant": strings.Repeat("x", padding)},
 		})
 	}
-	tooLarge := sort.Search(jws.MaxSize, func(padding int) bool { return issue(padding).Status != http.StatusOK })
-	token := issue(max(tooLarge-1, 0)).Want(t, http.StatusOK).String(t, "access_token")
+	minRejectedPadding := sort.Search(jws.MaxSize, func(padding int) bool { return issue(padding).Status != http.StatusOK })
+	token := issue(max(minRejectedPadding-1, 0)).Want(t, http.StatusOK).String(t, "access_token")
 	if len(token) < jws.MaxSize-4 { // base64 output comes in groups of 4 characters
 		t.Fatalf("the largest token has %d bytes, want about %d", len(token), jws.MaxSize)
 	}

@@ -79,17 +79,17 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 	stack := integration.New(t, nil)
 	replica := stack.Signet(0)
 	for _, c := range []struct {
-		sealedAt           string // suffix of the request path that makes the proxy seal Vault
+		sealTrigger        string // suffix of the request path that makes the proxy seal Vault
 		wantCode           int
 		want               string
 		wantOldTokenActive bool
 	}{
-		{sealedAt: "/rotate", wantCode: 1, want: "was left unchanged, and its key still signs", wantOldTokenActive: true},
-		{sealedAt: "/config", wantCode: 0, want: "is now the signing version"},
+		{sealTrigger: "/rotate", wantCode: 1, want: "was left unchanged, and its key still signs", wantOldTokenActive: true},
+		{sealTrigger: "/config", wantCode: 0, want: "is now the signing version"},
 	} {
 		token := replica.ClientCredentials(t, stack.Demo)
 		sealed := make(chan struct{})
-		address := newSealingProxy(t, stack.Vault, c.sealedAt, sealed)
+		address := newSealingProxy(t, stack.Vault, c.sealTrigger, sealed)
 
 		result := make(chan integration.Result, 1)
 		go func() {

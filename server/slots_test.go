@@ -27,11 +27,11 @@ func TestListenersShareSlots(t *testing.T) {
 		accepted := make(chan net.Conn, 3)
 		listen := func() (dial func()) {
 			incoming := make(chanListener, 1)
-			limited := slots.limit(incoming)
-			t.Cleanup(func() { _ = limited.Close() }) // must unblock an Accept that is waiting for a slot
+			listener := slots.limit(incoming)
+			t.Cleanup(func() { _ = listener.Close() }) // must unblock an Accept that is waiting for a slot
 			go func() {
 				for {
-					conn, err := limited.Accept()
+					conn, err := listener.Accept()
 					if errors.Is(err, net.ErrClosed) {
 						return
 					}

@@ -230,9 +230,9 @@ func nonCanonicalEncodings(f *forger) map[string]string {
 			for part, partName := range []string{"header", "payload", "signature"} {
 				changed := false
 				token := f.withEncoding(string(a), part, func(text string) string {
-					other := reencode(text)
-					changed = other != text
-					return other
+					reencoded := reencode(text)
+					changed = reencoded != text
+					return reencoded
 				})
 				if changed {
 					tokens[fmt.Sprintf("%s %s: %s", a, partName, name)] = token

@@ -44,8 +44,8 @@ func TestSigning(t *testing.T) {
 	_, err = os.Stat(root + "/dist/SHA256SUMS")
 	realtest.Need(t, err == nil, "the tools compiled by `make package`")
 	manual := filetest.Read(t, root+"/docs/packaging.md")
-	manualCommands := regexp.MustCompile("(?s)```sh\n(gpg --import public.asc\n.*?)```").FindSubmatch(manual)
-	if manualCommands == nil {
+	documentedCommands := regexp.MustCompile("(?s)```sh\n(gpg --import public.asc\n.*?)```").FindSubmatch(manual)
+	if documentedCommands == nil {
 		t.Fatal("docs/packaging.md has no package verification commands")
 	}
 
@@ -64,7 +64,7 @@ func TestSigning(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = run("gpgconf --kill all") })
 
-	checkFromDocs := "cd dist\n" + string(manualCommands[1])
+	checkFromDocs := "cd dist\n" + string(documentedCommands[1])
 	const (
 		checkRPM = `rpmkeys --dbpath "$PWD/rpm" --import dist/public.asc
 rpmkeys --dbpath "$PWD/rpm" --checksig --verbose dist/*.rpm | grep 'Signature.*: OK'`

@@ -13,10 +13,10 @@ import (
 
 // startRestartable starts a server with an append-only file and the given ACL. It returns
 // the server and a function that opens a session store as the given user.
-func startRestartable(t *testing.T, users string) (server *redistest.Process, open func(user string) *refresh.Store) {
+func startRestartable(t *testing.T, acl string) (server *redistest.Process, open func(user string) *refresh.Store) {
 	t.Helper()
 	config := "port PORT\nbind 127.0.0.1\ndir DIR\nsave \"\"\nappendonly yes\n"
-	server = redistest.StartConfigured(t, config+"aclfile "+filetest.New(t, "users.acl", users)+"\n")
+	server = redistest.StartConfigured(t, config+"aclfile "+filetest.New(t, "users.acl", acl)+"\n")
 	return server, func(user string) *refresh.Store {
 		c := redisstate.Config{Addresses: []string{server.Addr}, Username: user, Password: password, Timeout: 10 * time.Second}
 		return newStore(redistest.Open(t, c), 0)

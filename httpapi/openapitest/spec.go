@@ -60,9 +60,9 @@ func findEndpoint(doc *openapi3.T, r *http.Request, ops bool) endpoint {
 		// x-any-method marks an endpoint that treats every method as GET.
 		anyMethod := item.Extensions["x-any-method"] == true
 		// Unauthenticated endpoints have "security: []" and also support HEAD.
-		isPublic := item.Get.Security != nil && len(*item.Get.Security) == 0
-		isPublicHead := isPublic && r.Method == http.MethodHead
-		if anyMethod || isPublicHead {
+		unauthenticated := item.Get.Security != nil && len(*item.Get.Security) == 0
+		unauthenticatedHead := unauthenticated && r.Method == http.MethodHead
+		if anyMethod || unauthenticatedHead {
 			found.operation = item.Get
 		}
 	}

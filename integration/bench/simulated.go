@@ -55,12 +55,12 @@ func (p *delayingProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		time.Sleep(slowdown * simulatedRoundTrip)
 		p.cores <- struct{}{}
-		busy := time.After(slowdown * (requestCost + time.Duration(items)*key.cost))
+		delayElapsed := time.After(slowdown * (requestCost + time.Duration(items)*key.cost))
 		// Forward the request while the timer runs, so that the real signing time overlaps
 		// with the delay instead of adding to it.
 		resp := httptest.NewRecorder()
 		p.vault.ServeHTTP(resp, r)
-		<-busy
+		<-delayElapsed
 		<-p.cores
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(resp.Code)

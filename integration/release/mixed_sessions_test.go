@@ -157,14 +157,14 @@ func (r *mixedReplicas) compareSessions(ctx context.Context, seed uint64) (steps
 // chooseGeneration picks the token to present: the newest (probability 1/2), its
 // predecessor (3/8) or the one before that (1/8).
 func chooseGeneration(rng *rand.Rand, newest uint32) uint32 {
-	back := uint32(0)
+	generationsBack := uint32(0)
 	switch rng.Uint32N(8) {
 	case 0, 1, 2:
-		back = 1
+		generationsBack = 1
 	case 3:
-		back = 2
+		generationsBack = 2
 	}
-	return newest - min(back, newest-1) // the first generation is 1
+	return newest - min(generationsBack, newest-1) // the first generation is 1
 }
 
 // refresh presents the token of the given generation and returns the generation of its
@@ -239,8 +239,8 @@ func (h *oldScriptHook) replaceScript(cmd redis.Cmder) {
 	if len(args) <= script {
 		return
 	}
-	sent, _ := args[script].(string)
-	old, ok := h.scripts[sent]
+	sentScript, _ := args[script].(string)
+	old, ok := h.scripts[sentScript]
 	if !ok {
 		return
 	}

@@ -112,13 +112,13 @@ func (t Table) Scrolls() bool { return len(t.Rows) > 20 }
 // Stacks reports whether each row of t is shown as a list of labeled values on narrow
 // screens. Tables with few columns, or few text columns, keep their normal layout.
 func (t Table) Stacks() bool {
-	text := 0
+	textColumns := 0
 	for _, c := range t.Head {
 		if !c.Number {
-			text++
+			textColumns++
 		}
 	}
-	return len(t.Head) >= 4 && text >= 3
+	return len(t.Head) >= 4 && textColumns >= 3
 }
 
 // Column is the heading of a column.

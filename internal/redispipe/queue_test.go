@@ -368,14 +368,14 @@ func TestCanceledScript(t *testing.T) {
 		sent := network.wantSent(t, "digest")
 		time.Sleep(time.Second)
 		synctest.Wait()
-		timedOut := <-results
-		if !errors.Is(timedOut.Err(), context.DeadlineExceeded) {
-			t.Errorf("got %v, %v, want %v", timedOut.Val(), timedOut.Err(), context.DeadlineExceeded)
+		timedOutCmd := <-results
+		if !errors.Is(timedOutCmd.Err(), context.DeadlineExceeded) {
+			t.Errorf("got %v, %v, want %v", timedOutCmd.Val(), timedOutCmd.Err(), context.DeadlineExceeded)
 		}
 		sent.respond <- echoAll
 		synctest.Wait()
-		if timedOut.Val() != nil {
-			t.Errorf("returned command received the late response %v", timedOut.Val())
+		if timedOutCmd.Val() != nil {
+			t.Errorf("returned command received the late response %v", timedOutCmd.Val())
 		}
 
 		// The next call succeeds.
@@ -585,8 +585,8 @@ func testFailedRoundTrips(t *testing.T, respond responder, wantPanics int) {
 	wantResponses(t, callB, "b")
 	wantResponses(t, callF, "f")
 	wantError(t, callD, redis.Nil) // this response arrived before the failure
-	for _, failed := range []<-chan result{callA, callE} {
-		got, ok := tryReceive(failed)
+	for _, failedCall := range []<-chan result{callA, callE} {
+		got, ok := tryReceive(failedCall)
 		if !ok || got.err == nil || !strings.Contains(got.err.Error(), errReset.Error()) {
 			t.Errorf("got %q, %v, want an error containing %q", got.texts, got.err, errReset)
 		}

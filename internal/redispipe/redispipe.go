@@ -46,11 +46,11 @@ type Client struct {
 // disabled (MaxRetries is -1), because go-redis would otherwise resend every caller's
 // commands when a single response is lost.
 func New(client redis.UniversalClient, log *slog.Logger) *Client {
-	single, standalone := client.(*redis.Client)
+	nodeClient, standalone := client.(*redis.Client)
 	return &Client{
 		Scripter: client,
 		redis:    client,
-		batching: standalone && single.Options().MaxRetries == 0, // go-redis normalizes -1 to 0
+		batching: standalone && nodeClient.Options().MaxRetries == 0, // go-redis normalizes -1 to 0
 		log:      log,
 	}
 }
@@ -115,9 +115,9 @@ func (c *Client) waitAfterCancel(cl *call) error {
 func (c *Client) EvalSha(ctx context.Context, sha1 string, keys []string, args ...any) *redis.Cmd {
 	cmd := c.redis.Pipeline().EvalSha(ctx, sha1, keys, args...) // builds the command without sending it
 	if err := c.Process(ctx, cmd); err != nil {
-		failed := redis.NewCmd(ctx) // cmd may still be in use
-		failed.SetErr(err)
-		return failed
+		failedCmd := redis.NewCmd(ctx) // cmd may still be in use
+		failedCmd.SetErr(err)
+		return failedCmd
 	}
 	return cmd
 }

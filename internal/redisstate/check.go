@@ -197,17 +197,17 @@ func (f *findings) checkServer(info map[string]string) {
 }
 
 // checkReplicas warns if a master has too few replicas to acknowledge a revocation.
-func (f *findings) checkReplicas(info map[string]string, needed int) {
-	if needed == 0 || info["role"] == "slave" { // checkServer already warns if this is a replica
+func (f *findings) checkReplicas(info map[string]string, replicasAck int) {
+	if replicasAck == 0 || info["role"] == "slave" { // checkServer already warns if this is a replica
 		return
 	}
 	connected, err := strconv.Atoi(info["connected_slaves"])
 	if err != nil {
-		f.warnUnknown("how many replicas it has", fmt.Sprintf("make sure the number of replicas is at least %d (refresh.replicas_ack)", needed))
+		f.warnUnknown("how many replicas it has", fmt.Sprintf("make sure the number of replicas is at least %d (refresh.replicas_ack)", replicasAck))
 		return
 	}
-	if connected < needed {
-		f.warn(fmt.Sprintf("Redis has %s but refresh.replicas_ack is %d, so every revocation fails with 503", grouped.Plural(connected, "connected replica", "connected replicas"), needed),
+	if connected < replicasAck {
+		f.warn(fmt.Sprintf("Redis has %s but refresh.replicas_ack is %d, so every revocation fails with 503", grouped.Plural(connected, "connected replica", "connected replicas"), replicasAck),
 			"add Redis replicas or lower refresh.replicas_ack; keep one spare replica, so that revocations still work if a replica fails")
 	}
 }
@@ -325,13 +325,13 @@ func checkSentinel(ctx context.Context, address, master string, o *redis.Univers
 		found.warn(fmt.Sprintf("cannot get the address of master %s from the Sentinel: %v", master, err), remedy)
 		return found
 	}
-	others, err := sentinel.Sentinels(ctx, master).Result()
-	sentinels := len(others) + 1 // a Sentinel does not list itself
+	peers, err := sentinel.Sentinels(ctx, master).Result()
+	sentinelCount := len(peers) + 1 // a Sentinel does not list itself
 	switch {
 	case err != nil:
 		found.warn("the Sentinel does not report its peers", fmt.Sprintf("allow the SENTINEL SENTINELS command, or make sure there are at least %d Sentinels", minSentinels))
-	case sentinels < minSentinels:
-		found.warn(fmt.Sprintf("found only %s; losing one would leave no majority and prevent failover", grouped.Plural(sentinels, "Sentinel", "Sentinels")),
+	case sentinelCount < minSentinels:
+		found.warn(fmt.Sprintf("found only %s; losing one would leave no majority and prevent failover", grouped.Plural(sentinelCount, "Sentinel", "Sentinels")),
 			fmt.Sprintf("run at least %d Sentinels, on separate hosts", minSentinels))
 	}
 	switch err := sentinel.CkQuorum(ctx, master).Err(); {

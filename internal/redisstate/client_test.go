@@ -87,14 +87,14 @@ func TestTLS(t *testing.T) {
 	acl := filetest.New(t, "users.acl", "user default off\nuser signet on >secret ~signet:* +@all\n")
 	addr := redistest.Start(t, "--port", "0", "--tls-port", "PORT", "--tls-ca-cert-file", files.CA, "--tls-cert-file", files.Cert,
 		"--tls-key-file", files.Key, "--tls-auth-clients", "yes", "--aclfile", acl)
-	good := redisstate.Config{
+	validConfig := redisstate.Config{
 		Addresses: []string{addr}, Username: "signet", Password: "secret",
 		TLS: &redisstate.TLS{CACert: files.CA, Cert: files.Cert, Key: files.Key, ServerName: "redis.test"},
 	}
-	if err := open(t, good).Ping(t.Context()).Err(); err != nil {
+	if err := open(t, validConfig).Ping(t.Context()).Err(); err != nil {
 		t.Fatalf("Ping over TLS failed: %v", err)
 	}
-	bad := map[string]func(c *redisstate.Config){
+	misconfigurations := map[string]func(c *redisstate.Config){
 		"plain TCP":             func(c *redisstate.Config) { c.TLS = nil },
 		"system roots":          func(c *redisstate.Config) { c.TLS.CACert = "" },
 		"no client certificate": func(c *redisstate.Config) { c.TLS.Cert, c.TLS.Key = "", "" },
@@ -102,9 +102,9 @@ func TestTLS(t *testing.T) {
 		"wrong password":        func(c *redisstate.Config) { c.Password = "guess" },
 		"no user":               func(c *redisstate.Config) { c.Username, c.Password = "", "" },
 	}
-	for name, mutate := range bad {
-		c := good
-		tlsCopy := *good.TLS
+	for name, mutate := range misconfigurations {
+		c := validConfig
+		tlsCopy := *validConfig.TLS
 		c.TLS = &tlsCopy
 		mutate(&c)
 		if err := open(t, c).Ping(t.Context()).Err(); err == nil {
@@ -145,23 +145,23 @@ func closeConnections(t *testing.T, client redisstate.Client) {
 // with Config.Password if ReadPassword fails.
 func TestPasswordRotation(t *testing.T) {
 	t.Parallel()
-	const configured = "one"
-	const unreadable = "" // makes ReadPassword fail
+	const configuredPassword = "one"
+	const unreadableFile = "" // makes ReadPassword fail
 	var password atomic.Value
-	password.Store(configured)
+	password.Store(configuredPassword)
 	readPassword := func() (string, error) {
 		text, _ := password.Load().(string)
-		if text == unreadable {
+		if text == unreadableFile {
 			return "", errors.New("partially written")
 		}
 		return text, nil
 	}
-	addr := redistest.Start(t, "--requirepass", configured)
-	client := open(t, redisstate.Config{Addresses: []string{addr}, Password: configured, ReadPassword: readPassword})
+	addr := redistest.Start(t, "--requirepass", configuredPassword)
+	client := open(t, redisstate.Config{Addresses: []string{addr}, Password: configuredPassword, ReadPassword: readPassword})
 	for _, step := range []struct{ server, file string }{
 		{server: "two", file: "two"},
-		{server: configured, file: configured},
-		{server: configured, file: unreadable},
+		{server: configuredPassword, file: configuredPassword},
+		{server: configuredPassword, file: unreadableFile},
 	} {
 		if err := client.ConfigSet(t.Context(), "requirepass", step.server).Err(); err != nil {
 			t.Fatal(err)

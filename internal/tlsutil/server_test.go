@@ -43,34 +43,34 @@ func TestCertificateReload(t *testing.T) {
 			t.Errorf("got certificate for %s, want %s", got.Leaf.Subject.CommonName, name)
 		}
 	}
-	// wantNameWhenDue is like wantName, but it forces the files to be reloaded.
-	wantNameWhenDue := func(name string) {
+	// wantNameAfterReload is like wantName, but it forces the files to be reloaded.
+	wantNameAfterReload := func(name string) {
 		t.Helper()
 		c.nextReload.Store(0)
 		wantName(name)
 	}
 	wantName("one.example.com")
-	wantNameWhenDue("one.example.com")
+	wantNameAfterReload("one.example.com")
 
 	// Partway through a renewal, the new certificate does not match the old key.
 	filetest.Write(t, certFile, cert2)
 	wantName("one.example.com") // the files are not read at every handshake
-	wantNameWhenDue("one.example.com")
+	wantNameAfterReload("one.example.com")
 	if !strings.Contains(log.String(), "level=ERROR") {
 		t.Errorf("mismatched pair was not logged: %s", &log)
 	}
 	filetest.Write(t, keyFile, key2)
-	wantNameWhenDue("two.example.com")
+	wantNameAfterReload("two.example.com")
 
 	// Corrupt the certificate, then remove it.
 	filetest.Write(t, certFile, "")
-	wantNameWhenDue("two.example.com")
+	wantNameAfterReload("two.example.com")
 	if err := os.Remove(certFile); err != nil {
 		t.Fatal(err)
 	}
 	log.Reset()
-	wantNameWhenDue("two.example.com")
-	wantNameWhenDue("two.example.com")
+	wantNameAfterReload("two.example.com")
+	wantNameAfterReload("two.example.com")
 	if n := strings.Count(log.String(), "level=ERROR"); n != 1 {
 		t.Errorf("got %d log lines about the missing file, want 1: %s", n, &log)
 	}
@@ -78,7 +78,7 @@ func TestCertificateReload(t *testing.T) {
 	// Reloads succeed again once the files hold a valid pair.
 	filetest.Write(t, certFile, cert1)
 	filetest.Write(t, keyFile, key1)
-	wantNameWhenDue("one.example.com")
+	wantNameAfterReload("one.example.com")
 
 	// Simulate a renewal soon after the clock was set back by an hour.
 	filetest.Write(t, certFile, cert2)

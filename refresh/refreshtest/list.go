@@ -61,8 +61,8 @@ func listIsPaged(f *fixture) {
 	alice := f.uniqueName("alice")
 	var want []string
 	for range sessions {
-		_, sid := f.login(alice, 1)
-		want = append(want, sid...)
+		_, sids := f.login(alice, 1)
+		want = append(want, sids...)
 		f.harness.Advance(2 * time.Millisecond) // give each session a distinct creation time
 	}
 	slices.Reverse(want)
@@ -108,10 +108,10 @@ func (f *fixture) setScore(subject, sid string, score float64) {
 func listByOwner(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
 	web, app := f.uniqueName("web"), f.uniqueName("app")
-	_, aliceAtWeb := f.loginAt(alice, web)
-	_, aliceAtApp := f.loginAt(alice, app)
-	_, bobAtWeb := f.loginAt(bob, web)
-	_, bobAtApp := f.loginAt(bob, app)
+	_, aliceAtWeb := f.loginToClient(alice, web)
+	_, aliceAtApp := f.loginToClient(alice, app)
+	_, bobAtWeb := f.loginToClient(bob, web)
+	_, bobAtApp := f.loginToClient(bob, app)
 	for o, want := range map[refresh.Owner][]string{
 		{Subject: alice}:                          {aliceAtWeb.SID, aliceAtApp.SID},
 		{ClientID: web}:                           {aliceAtWeb.SID, bobAtWeb.SID},
@@ -151,14 +151,14 @@ func listWithoutKeys(f *fixture) {
 func listRejectsInvalidCursors(f *fixture) {
 	alice := f.uniqueName("alice")
 	f.login(alice, 3)
-	_, valid, err := f.store.List(f.ctx(), refresh.ListRequest{Owner: refresh.Owner{Subject: alice}, Limit: 1})
-	if err != nil || valid == "" {
-		f.t.Fatalf("got cursor %q, %v, want a non-empty cursor", valid, err)
+	_, validCursor, err := f.store.List(f.ctx(), refresh.ListRequest{Owner: refresh.Owner{Subject: alice}, Limit: 1})
+	if err != nil || validCursor == "" {
+		f.t.Fatalf("got cursor %q, %v, want a non-empty cursor", validCursor, err)
 	}
 	encode := base64.RawURLEncoding.EncodeToString
 	for _, cursor := range []string{
 		// Invalid base64url, or a modified cursor.
-		"x", "=", valid + "A", valid[:len(valid)-1], "!" + valid[1:],
+		"x", "=", validCursor + "A", validCursor[:len(validCursor)-1], "!" + validCursor[1:],
 		// Valid base64url, but not of the form "1 TIME SID".
 		encode([]byte("1 5")), encode([]byte("1 x y")), encode([]byte("2 5 y")),
 		encode([]byte("1 05 y")), encode([]byte("1 +5 y")), encode([]byte("1 99999999999999999999 y")),
@@ -197,16 +197,16 @@ func listReturnsAllFields(f *fixture) {
 // must appear on a later page.
 func listSkipsRevoked(f *fixture) {
 	alice := f.uniqueName("alice")
-	_, first := f.login(alice, 1)
+	_, activeSIDs := f.login(alice, 1)
 	f.harness.Advance(2 * time.Millisecond)
-	_, later := f.login(alice, 30)
-	for _, sid := range later {
+	_, revokedSIDs := f.login(alice, 30)
+	for _, sid := range revokedSIDs {
 		if _, err := f.store.Revoke(f.ctx(), sid, refresh.Owner{}); err != nil {
 			f.t.Fatalf("revoking: %v", err)
 		}
 	}
-	if got := sidsOf(f.listAllPages(refresh.Owner{Subject: alice}, 2)); !slices.Equal(got, first) {
-		f.t.Fatalf("listed %v, want %v", got, first)
+	if got := sidsOf(f.listAllPages(refresh.Owner{Subject: alice}, 2)); !slices.Equal(got, activeSIDs) {
+		f.t.Fatalf("listed %v, want %v", got, activeSIDs)
 	}
 }
 
@@ -215,15 +215,15 @@ func listSkipsRevoked(f *fixture) {
 func listSkipsForgedScores(f *fixture) {
 	for _, score := range []float64{math.Inf(-1), -1e300, -1.5, 1.5, 1e300, math.Inf(1)} {
 		alice := f.uniqueName("alice")
-		_, forged := f.login(alice, 1)
-		_, others := f.login(alice, 2)
-		f.setScore(alice, forged[0], score)
+		_, forgedSIDs := f.login(alice, 1)
+		_, otherSIDs := f.login(alice, 2)
+		f.setScore(alice, forgedSIDs[0], score)
 		for _, limit := range []int{1, 100} {
 			counts := map[string]int{}
 			for _, sid := range sidsOf(f.listAllPages(refresh.Owner{Subject: alice}, limit)) {
 				counts[sid]++
 			}
-			for _, sid := range others {
+			for _, sid := range otherSIDs {
 				if counts[sid] != 1 {
 					f.t.Fatalf("score %g, limit %d: session listed %d times, want once", score, limit, counts[sid])
 				}

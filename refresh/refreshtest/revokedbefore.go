@@ -33,7 +33,7 @@ var revokedBeforeTests = map[string]func(*fixture){
 	"RevokeAllWithinOneMillisecond":        revokeAllRepeatedly,
 }
 
-func (f *fixture) loginAt(subject, clientID string) (token string, stored refresh.Session) {
+func (f *fixture) loginToClient(subject, clientID string) (token string, stored refresh.Session) {
 	f.t.Helper()
 	session := newSession()
 	session.Subject, session.ClientID = subject, clientID
@@ -78,7 +78,7 @@ func (f *fixture) revokeAll(o refresh.Owner, want int) {
 // so the tombstone is written by the next refresh instead.
 func coversUnindexedSessions(f *fixture) {
 	for i := range numOwnerKinds {
-		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
+		token, session := f.loginToClient(f.uniqueName("alice"), f.uniqueName("web"))
 		f.harness.Redis.Del(f.ctx(), subjectIndex(session.Subject), clientIndex(session.ClientID))
 		f.revokeAll(ownersOf(session)[i], 0)
 		f.wantDenied(accessToken(session))
@@ -101,7 +101,7 @@ func (f *fixture) hasTombstone(sid string) bool {
 // in again immediately.
 func survivesRollback(f *fixture) {
 	for i := range numOwnerKinds {
-		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
+		token, session := f.loginToClient(f.uniqueName("alice"), f.uniqueName("web"))
 		before := f.readRecord(f.t, session.SID)
 		f.revokeAll(ownersOf(session)[i], 1)
 		f.writeRecord(f.t, session.SID, before)
@@ -114,7 +114,7 @@ func survivesRollback(f *fixture) {
 			f.t.Fatalf("listed %v, want no session", listed)
 		}
 
-		newToken, newSession := f.loginAt(session.Subject, session.ClientID)
+		newToken, newSession := f.loginToClient(session.Subject, session.ClientID)
 		f.wantAccepted(accessToken(newSession))
 		if _, _, err := f.refreshAs(f.ctx(), newToken, session.ClientID); err != nil {
 			f.t.Fatalf("refreshing the new session: %v", err)
@@ -155,7 +155,7 @@ func revokeClientDeniesExchangedTokens(f *fixture) {
 	f.configure(func(c *refresh.Config) { c.ClockSkew = skew })
 	for _, onlyForSubject := range []bool{false, true} {
 		shop := f.uniqueName("shop")
-		_, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
+		_, session := f.loginToClient(f.uniqueName("alice"), f.uniqueName("web"))
 		owner := refresh.Owner{ClientID: shop}
 		if onlyForSubject {
 			owner.Subject = session.Subject
@@ -174,9 +174,9 @@ func revokeClientDeniesExchangedTokens(f *fixture) {
 func revokeSubjectDeniesExchangedTokens(f *fixture) {
 	f.configure(func(c *refresh.Config) { c.ClockSkew = 5 * time.Second })
 	alice, web, shop := f.uniqueName("alice"), f.uniqueName("web"), f.uniqueName("shop")
-	_, oldSession := f.loginAt(alice, web)
+	_, oldSession := f.loginToClient(alice, web)
 	f.revokeAll(refresh.Owner{Subject: alice}, 1)
-	_, currentSession := f.loginAt(alice, web)
+	_, currentSession := f.loginToClient(alice, web)
 	f.wantAccepted(exchangedToken(f.serverNow(), currentSession, shop))
 	f.wantDenied(exchangedToken(f.serverNow().Add(time.Minute), oldSession, shop))
 }
@@ -184,9 +184,9 @@ func revokeSubjectDeniesExchangedTokens(f *fixture) {
 func revokedBeforeIsScopedToOwner(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
 	web, app := f.uniqueName("web"), f.uniqueName("app")
-	token, aliceAtWeb := f.loginAt(alice, web)
-	_, aliceAtApp := f.loginAt(alice, app)
-	_, bobAtWeb := f.loginAt(bob, web)
+	token, aliceAtWeb := f.loginToClient(alice, web)
+	_, aliceAtApp := f.loginToClient(alice, app)
+	_, bobAtWeb := f.loginToClient(bob, web)
 
 	f.revokeAll(refresh.Owner{Subject: alice, ClientID: web}, 1)
 	f.wantDenied(accessToken(aliceAtWeb))
@@ -212,7 +212,7 @@ func revokedBeforeIsScopedToOwner(f *fixture) {
 // session.
 func outlivesSessions(f *fixture) {
 	owner := refresh.Owner{Subject: f.uniqueName("alice")}
-	_, session := f.loginAt(owner.Subject, client)
+	_, session := f.loginToClient(owner.Subject, client)
 	f.configure(func(c *refresh.Config) { c.Absolute, c.Idle = time.Hour, time.Hour })
 	f.revokeAll(owner, 1)
 	ttl := f.harness.Redis.PTTL(f.ctx(), revokedBeforeKey(owner)).Val()
@@ -237,7 +237,7 @@ func revokedBeforeForged(f *fixture) {
 		"hash":       func(key string) error { return f.harness.Redis.HSet(f.ctx(), key, "a", "b").Err() },
 	} {
 		for i := range numOwnerKinds {
-			token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
+			token, session := f.loginToClient(f.uniqueName("alice"), f.uniqueName("web"))
 			owner := ownersOf(session)[i]
 			if err := forge(revokedBeforeKey(owner)); err != nil {
 				f.t.Fatalf("forging: %v", err)
@@ -253,7 +253,7 @@ func revokedBeforeForged(f *fixture) {
 			if _, _, err := f.store.RevokeAll(f.ctx(), owner); err != nil {
 				f.t.Fatalf("%s: revoking: %v", name, err)
 			}
-			newToken, _ := f.loginAt(session.Subject, session.ClientID)
+			newToken, _ := f.loginToClient(session.Subject, session.ClientID)
 			if _, _, err := f.refreshAs(f.ctx(), newToken, session.ClientID); err != nil {
 				f.t.Fatalf("%s: refreshing the new session: %v", name, err)
 			}
@@ -365,12 +365,12 @@ func revokeAllWhileEntriesAreRemoved(f *fixture) {
 	alice, web, app := f.uniqueName("alice"), f.uniqueName("web"), f.uniqueName("app")
 	var appSIDs []any
 	for range batchSize {
-		_, session := f.loginAt(alice, app)
+		_, session := f.loginToClient(alice, app)
 		appSIDs = append(appSIDs, session.SID)
 	}
 	f.harness.Advance(2 * time.Millisecond) // make the web sessions the newest
 	for range numWebSessions {
-		f.loginAt(alice, web)
+		f.loginToClient(alice, web)
 	}
 	removed := false
 	// Use the hook to remove entries just before the first pipeline. The hook never injects
@@ -386,7 +386,7 @@ func revokeAllWhileEntriesAreRemoved(f *fixture) {
 }
 
 func revokeChecksOwner(f *fixture) {
-	token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
+	token, session := f.loginToClient(f.uniqueName("alice"), f.uniqueName("web"))
 	revoke := func(clientID string, want bool) {
 		f.t.Helper()
 		if revoked, err := f.store.Revoke(f.ctx(), session.SID, refresh.Owner{ClientID: clientID}); err != nil || revoked != want {
@@ -418,7 +418,7 @@ func coversFutureSessions(f *fixture) {
 			if err := f.harness.Redis.Set(f.ctx(), revokedBeforeKey(owner), futureTime, time.Hour).Err(); err != nil {
 				f.t.Fatalf("setting a revoked-before time: %v", err)
 			}
-			token, session := f.loginAt(alice, web)
+			token, session := f.loginToClient(alice, web)
 			if err := f.harness.Redis.Del(f.ctx(), revokedBeforeKey(owner)).Err(); err != nil {
 				f.t.Fatalf("deleting the revoked-before time: %v", err)
 			}
@@ -438,7 +438,7 @@ func coversFutureSessions(f *fixture) {
 func revokeAllRepeatedly(f *fixture) {
 	owner := refresh.Owner{Subject: f.uniqueName("alice")}
 	for range 20 {
-		token, _ := f.loginAt(owner.Subject, "web")
+		token, _ := f.loginToClient(owner.Subject, "web")
 		if _, _, err := f.store.RevokeAll(f.ctx(), owner); err != nil {
 			f.t.Fatalf("revoking: %v", err)
 		}

@@ -165,7 +165,7 @@ func tamperedRecordValue(f *fixture) {
 // and RevokeAll can still revoke them.
 func tamperedIndexValue(f *fixture) {
 	for name, write := range f.invalidValueWriters() {
-		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
+		token, session := f.loginToClient(f.uniqueName("alice"), f.uniqueName("web"))
 		for key, owner := range map[string]refresh.Owner{
 			subjectIndex(session.Subject): {Subject: session.Subject},
 			clientIndex(session.ClientID): {ClientID: session.ClientID},
@@ -184,7 +184,7 @@ func tamperedIndexValue(f *fixture) {
 				f.t.Fatalf("%s: refreshing: %v", name, err)
 			}
 			f.harness.Redis.Del(f.ctx(), key)
-			f.loginAt(session.Subject, session.ClientID) // logins work again
+			f.loginToClient(session.Subject, session.ClientID) // logins work again
 		}
 
 		// Corrupt the subject's index again. Write to another key and rename it, because
@@ -217,7 +217,7 @@ func tamperedRecordIsRevocable(f *fixture) {
 // the administrator's permissions.
 func rejectsCopiedRecord(f *fixture) {
 	token, session := f.create()
-	_, adminSession := f.loginAt("user:admin", client)
+	_, adminSession := f.loginToClient("user:admin", client)
 	f.writeRecord(f.t, session.SID, f.readRecord(f.t, adminSession.SID))
 	f.wantRejected(token, refresh.CauseTampered)
 	f.wantEvents(refresh.EventTampered)
