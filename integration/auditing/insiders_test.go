@@ -390,7 +390,7 @@ var insiderAttacks = map[string]attack{
 			i.write(t, chain)
 			return ""
 		},
-		wantNote: "signet-new from 127.0.0.67 as the issuer",
+		wantNote: "replica signet-new at 127.0.0.67 requested 1 signature, authenticated as the issuer",
 	},
 	"a secret ID that is created and then used in a response-wrapped login": {
 		act: func(t *testing.T, i *insider) string {
@@ -403,7 +403,7 @@ var insiderAttacks = map[string]attack{
 	},
 	"a key owned by the insider and published by Signet": {
 		act:      func(*testing.T, *insider) string { return "" }, // see publishInsiderKey
-		wantNote: "verifiers also trusted keys from keys.former, whose holders can sign without Vault; thumbprints (RFC 7638): ",
+		wantNote: "the JWKS also listed keys from keys.former, whose holders can sign without Vault; thumbprints (RFC 7638): ",
 	},
 	"a key rotated with the keeper's stolen credentials": {
 		act: func(t *testing.T, i *insider) string {
@@ -411,7 +411,7 @@ var insiderAttacks = map[string]attack{
 			i.do(t, keeperToken, http.MethodPost, "transit/keys/"+spareRing+"/rotate", nil)
 			return ""
 		},
-		wantNote: "changed the key " + spareRing + " (rotated) at ",
+		wantNote: "rotated the key " + spareRing + " at ",
 	},
 	"a root token that expires": {
 		act: func(t *testing.T, i *insider) string {

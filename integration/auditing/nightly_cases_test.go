@@ -38,7 +38,7 @@ var benignCases = []nightlyCase{
 	{name: "vault check runs", act: func(t *testing.T, n *nightlyRun) {
 		integration.Command{VaultToken: n.stack.Vault.RootToken}.Run(t, "vault", "check", "--config", n.writeConfig(t))
 	}},
-	{name: "a key is rotated", wantText: "a root token changed the key " + signingRing + " (rotated)", act: func(t *testing.T, n *nightlyRun) { n.stack.Vault.Rotate(t, signingRing) }},
+	{name: "a key is rotated", wantText: "a root token rotated the key " + signingRing, act: func(t *testing.T, n *nightlyRun) { n.stack.Vault.Rotate(t, signingRing) }},
 	{name: "a replica restarts", act: func(t *testing.T, n *nightlyRun) { n.stack.Restart(t, n.stack.Signet(1)) }},
 	{name: "a snapshot is saved", wantText: "saved a snapshot", act: func(t *testing.T, n *nightlyRun) { n.stack.Vault.Snapshot(t) }},
 	{name: "the key operator policy changes", wantText: "changed the policy signet-key-operator", act: func(t *testing.T, n *nightlyRun) {

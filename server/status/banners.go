@@ -117,8 +117,8 @@ func (c *content) replicaBanners() (out []banner) {
 	}
 	if c.sample.gauges["signet_certificate_renewal_due"] == 1 {
 		out = append(out, banner{
-			title:    "Certificate renewal is overdue",
-			text:     "Peers will reject the certificate once it expires.",
+			title:    "A certificate is about to expire, has expired or is not yet valid",
+			text:     "Peers reject a certificate outside its validity period.",
 			runbook:  "docs/operations.md#signetcertificatedue",
 			findings: c.CertificatesToRenew(c.now),
 		})
