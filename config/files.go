@@ -54,9 +54,8 @@ func (l *loader) secretPath(m *strictyaml.Map, key, def string) string {
 	return path
 }
 
-// addSecretCheck registers a check, run by CheckFiles, that s is readable and does not look
-// like JSON. Vault and Vault Agent can write a whole JSON response instead of the bare
-// secret.
+// addSecretCheck makes CheckFiles verify that s is readable and does not look like JSON.
+// Vault and Vault Agent can write a whole JSON response instead of the bare secret.
 func (l *loader) addSecretCheck(m *strictyaml.Map, key string, s Secret) {
 	check := func() error {
 		text, err := s.Read()

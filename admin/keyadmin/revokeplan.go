@@ -43,7 +43,7 @@ type RingRevocation struct {
 	// UpTo is the highest suspect version. Vault can trim only the oldest versions, so all older
 	// versions are deleted too.
 	UpTo     int
-	Affected []AffectedVersion // versions listed by Vault that will be deleted, invalidating their tokens
+	Affected []AffectedVersion // listed versions that will be deleted, which invalidates their tokens
 	// Next is the version that is expected to sign after the revocation. Early indicates
 	// that this version will start signing before its publish_delay has elapsed, so some
 	// verifiers will not have its public key yet.
@@ -118,8 +118,8 @@ func isDenied(err error) bool {
 	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 }
 
-// MissingPermissions returns the paths that p writes to and for which the Vault token lacks
-// write permission. It returns an error if the token cannot query its capabilities.
+// MissingPermissions returns the paths in p's steps that the Vault token is not allowed to
+// write to. It returns an error if the token cannot query its capabilities.
 func (o *Operator) MissingPermissions(ctx context.Context, p *RevocationPlan) (paths []string, err error) {
 	for i := range p.Rings {
 		for _, step := range p.Rings[i].Steps {
@@ -219,14 +219,14 @@ func (o *Operator) addSteps(r *RingRevocation, revokedKIDs []string) {
 	}
 }
 
-// newMinimum returns the new min_encryption_version and min_decryption_version. This is the
-// lowest version listed by Vault that is greater than r.Above and greater than every
-// revoked version. If there is no such version, it is the version that the next rotation
-// will create.
+// newMinimum returns the value to which min_encryption_version and min_decryption_version
+// must be raised. This is the lowest listed version that is greater than both r.Above and
+// every revoked version. If there is no such version, it is the version that the next
+// rotation will create.
 //
 // The pending result is false once Vault has deleted all suspect and revoked versions. The
-// revokedKIDs argument supplements state's copy of the revocation list, which is incomplete
-// if Redis was unavailable.
+// revokedKIDs argument supplements the revocation list in state, which is incomplete if
+// Redis was unavailable.
 func (r *RingRevocation) newMinimum(state *ringState, revokedKIDs []string) (minimum int, pending bool) {
 	highestRevoked := r.UpTo
 	pending = r.UpTo >= state.Key.MinStored()

@@ -72,10 +72,10 @@ type Config struct {
 	// The following fields describe the credentials to write on this host.
 
 	// CredentialsDir and KeeperCredentialsDir are the directories in which Run writes the
-	// role_id and a new secret_id for the issuer and the keeper, respectively. They are
-	// created with mode 0700. If a path is empty, the report only explains how to obtain
-	// those credentials. The directories must differ, because anyone who can read both sets
-	// of credentials can sign tokens as well as rotate keys.
+	// role_id and a new secret_id for the issuer and the keeper, respectively. Run creates
+	// the directories with mode 0700. If a path is empty, the report only explains how to
+	// obtain those credentials. The directories must differ, because anyone who can read
+	// both sets of credentials can sign tokens as well as rotate keys.
 	CredentialsDir, KeeperCredentialsDir string
 	// Host, if set, is recorded in the metadata of new SecretIDs.
 	Host string

@@ -48,8 +48,8 @@ func isAuditLine(object []byte) bool {
 	return false
 }
 
-// deviceTestPath is the path of the request with which Vault tests a new audit device.
-// Vault does not log a response to it.
+// deviceTestPath is the path of the request that Vault logs to test a new audit device.
+// Vault does not log a response to that request.
 const deviceTestPath = "sys/audit/test"
 
 // parse implements [logscan.Parser]. It is safe for concurrent use.

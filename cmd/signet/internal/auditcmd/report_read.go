@@ -36,7 +36,7 @@ func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := o.validateOutPath(cmd.Context(), cfg); err != nil { // must follow reconcileConfig, which expands --seen
+	if err := o.validateOutPath(cmd.Context(), cfg); err != nil { // must run after reconcileConfig, which expands --seen
 		return nil, err
 	}
 	collector := report.New(report.Config{

@@ -15,7 +15,7 @@ import (
 	"signet/server/connect"
 )
 
-// A client's session settings apply up to any limits set in the refresh section of
+// A client's session settings are subject to any limits in the refresh section of
 // signet.yaml. A larger value is capped, and a warning is logged. LostAfter is set only if
 // the client has its own grace setting and the effective grace period exceeds 30s.
 func TestSessionPolicy(t *testing.T) {
