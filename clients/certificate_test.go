@@ -79,7 +79,7 @@ func TestAuthenticateCertificate(t *testing.T) {
 		"server-only intermediate":  {"orders", ca.Intermediate(t, usage(x509.ExtKeyUsageServerAuth)).Issue(t, ordersURI), "401"},
 		"key usage forbids signing": {"orders", ca.Issue(t, ordersURI, func(c *x509.Certificate) { c.KeyUsage = x509.KeyUsageKeyAgreement }), "401"},
 		"longer URI":                {"orders", ca.Issue(t, ordersURI+"/v2"), "401"},
-		"URI equal if normalized":   {"orders", ca.Issue(t, ordersURI+"#"), "401"},
+		"URI with empty fragment":   {"orders", ca.Issue(t, ordersURI+"#"), "401"},
 		"wildcard":                  {"orders", ca.Issue(t, "*.example.com"), "401"},
 		"name only in the subject":  {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.Subject.CommonName = "orders.example.com" }), "401"},
 		"URI in a DNS SAN":          {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.DNSNames = []string{ordersURI} }), "401"},

@@ -33,7 +33,7 @@ type token struct {
 // fake is an in-memory Vault that stores tokens and the SecretIDs of a single AppRole.
 type fake struct {
 	ttl      int64               // the role's secret_id_ttl in seconds; zero disables expiry
-	maxLease int64               // the auth method's maximum lease in seconds
+	maxLease int64               // the auth method's maximum lease TTL in seconds
 	ids      map[string]storedID // keyed by SecretID
 	created  int                 // number of SecretIDs ever created
 	tokens   map[string]token    // keyed by accessor

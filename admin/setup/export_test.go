@@ -1,5 +1,5 @@
 package setup
 
-// FreeAddress exports freeAddress so that tests, which cannot occupy the default ports, can
-// call it with their own.
+// FreeAddress exports freeAddress so that tests can call it with their own ports, since
+// they cannot occupy the default ones.
 var FreeAddress = freeAddress

@@ -191,8 +191,8 @@ func TestDedicatedMountKeepsExistingFields(t *testing.T) {
 // the old version in templates/released.
 func TestReleasedPolicies(t *testing.T) {
 	cfg := vaultinit.Config{Rings: []vaultkeys.RingConfig{{Name: "signet-es256", Algorithm: signer.ES256}}}
-	// The policies must be included even if a ring has since been added at either end of
-	// the list.
+	// KnownPolicies must include them even if a ring has since been added at either end of
+	// the ring list.
 	added := []vaultkeys.RingConfig{{Name: "added", Algorithm: signer.EdDSA}}
 	checkReleasedPolicies(t, vaultinit.Config{Rings: slices.Concat(cfg.Rings, added)})
 	checkReleasedPolicies(t, vaultinit.Config{Rings: slices.Concat(added, cfg.Rings)})

@@ -40,7 +40,7 @@ func TestRereadsBeforeWrite(t *testing.T) {
 			change: func(f *fixture) { f.setMinimums("r", minimums{MinDec: 1, MinEnc: 3}) },
 			want:   state{Latest: 3, MinDec: 1, MinEnc: 3},
 		},
-		"min_encryption_version lowered concurrently: restored, and nothing is retired": {
+		"min_encryption_version lowered concurrently: the keeper restores it instead of retiring": {
 			ring: nonRotatingRing("r", signer.ES256),
 			prepare: func(f *fixture) {
 				f.vault.Rotate("r")

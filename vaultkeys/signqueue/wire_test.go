@@ -228,8 +228,8 @@ func (v *faultyVault) wantOneRetry(t *testing.T) {
 	}
 }
 
-// By default, one random signature per response is verified. After an invalid response, all
-// signatures are verified until a valid response arrives.
+// By default, one randomly chosen signature per response is verified. After an invalid
+// response, all signatures are verified until a valid response arrives.
 func TestVerifiesAllAfterInvalidResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const (
@@ -254,7 +254,7 @@ func TestVerifiesAllAfterInvalidResponse(t *testing.T) {
 		first, _ := v.signBatch(t, 0)
 		wantErr(t, first.err, signer.ErrVersionRejected)
 		if !strings.HasPrefix(first.err.Error(), "invalid response from Vault") {
-			t.Errorf("got %v, want an error that blames the response", first.err)
+			t.Errorf("got %v, want an error about an invalid response", first.err)
 		}
 		if v.queue.Lanes() != 1 {
 			t.Error("idle lane was deleted along with its fault count")

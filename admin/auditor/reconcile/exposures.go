@@ -53,8 +53,7 @@ const logRawID = "log_raw"
 
 func exposureID(kind Kind, key string) string { return string(kind) + ":" + key }
 
-// addState checks the state of one of Signet's keys, as shown in a logged response, for
-// exposures.
+// addState adds the exposures that a logged response reveals about one of Signet's keys.
 func (x *exposures) addState(e *vaultlog.Entry, key *Key, state *transit.KeyData) {
 	for _, exposure := range key.Exposures(state) {
 		x.add(e, Finding{Kind: exposure.Kind, RequestID: exposureID(exposure.Kind, key.Name), Key: key.Name, Description: "the key " + key.Name + " " + exposure.Description})

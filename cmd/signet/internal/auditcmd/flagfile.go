@@ -10,7 +10,7 @@ import (
 // Size limits for files that are read into memory.
 const (
 	maxJWKSSize   = 1 << 20
-	maxAcceptSize = 64 << 20 // several times the size needed to list the maximum number of findings of one kind
+	maxAcceptSize = 64 << 20 // several times the size of a file that accepts the maximum number of findings of one kind
 )
 
 var errTooLarge = errors.New("file too large")

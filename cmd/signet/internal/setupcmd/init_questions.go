@@ -132,8 +132,9 @@ func (o *initOptions) attributeToFlags(cmd *cobra.Command, err error) error {
 	if !cmd.Flags().Changed("vault") && os.Getenv("VAULT_ADDR") != "" {
 		sources["vault.address"] = "VAULT_ADDR"
 	}
-	// Settings such as the ring's name are derived from these values. Their violations are
-	// only consequences, so they are shown only if there is nothing else to report.
+	// Other settings, such as the ring's name, are derived from these values. Violations in
+	// derived settings are only side effects, so they are shown only if there is nothing
+	// else to report.
 	var direct []error
 	for _, v := range invalid.Violations {
 		if source, ok := sources[v.Where]; ok {
