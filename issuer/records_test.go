@@ -190,7 +190,7 @@ func TestRevocationRecords(t *testing.T) {
 	_, err = h.RevokeSession(ctx, h.caller("admin"), sid, "")
 	wantNone(err)
 
-	// Revoke all the sessions that a subject has at the "login" client.
+	// Revoke all the sessions that the "login" client created for one subject.
 	h.login()
 	_, _, err = h.RevokeSessions(ctx, h.caller("admin"), refresh.Owner{Subject: "user:alice", ClientID: "login"})
 	wantRevoked(err, audit.Record{ClientID: "admin", Kind: "sessions", Subject: "user:alice", Owner: "login", Count: 1})

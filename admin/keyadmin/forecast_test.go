@@ -46,7 +46,7 @@ func TestListAgreesWithStatus(t *testing.T) {
 				"signs until": {v.SignsUntil.At, forecast[v.Version].Superseded},
 				"retires at":  {v.RetiresAt.At, forecast[v.Version].Retires},
 			} {
-				if times.listed.IsZero() { // the listing gives a reason instead
+				if times.listed.IsZero() { // the listing gives a reason instead of a time
 					continue
 				}
 				// Forecast assumes that each step runs as soon as it is due. However, this

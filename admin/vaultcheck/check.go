@@ -47,8 +47,8 @@ type Config struct {
 	// the keeper, respectively. Run uses them to check that the credentials work more than
 	// once.
 	ConnectIssuer, ConnectKeeper func() (transit.ReadWriter, error)
-	// Operator is a connection that can read sys/audit; the NAME-auditor policy suffices. If it
-	// is nil, the audit devices are reported as unchecked.
+	// Operator is a connection that can read sys/audit; the deployment's auditor policy
+	// suffices. If Operator is nil, the audit devices are reported as unchecked.
 	Operator transit.ReadWriter
 	// Setup is the `signet vault init` configuration to check against. Name, Mount, MACKey
 	// and ConfigPath are required.
@@ -204,7 +204,7 @@ func (c *checker) checkToken(id *identity) {
 	c.expect(!id.isRoot(), finding.Fail, id.Name, "uses a root token, which has every permission, so the individual permission checks were skipped",
 		fmt.Sprintf("run %s to create an AppRole with only the policy %s, then configure its credentials under %s", c.cfg.initCommand(id.Flag()), id.Policy, id.Setting))
 	if id.isRoot() {
-		return // any further findings would only be caused by the root token
+		return // any further findings would have the same cause
 	}
 	expires := id.self.TTL > 0 || id.self.ExpireTime != nil
 	c.expect(expires, finding.Fail, id.Name, "its token never expires, so a stolen token stays valid indefinitely",

@@ -316,7 +316,7 @@ func join(all []string) string { return strings.Join(all, ", ") }
 // ProbeReference is the value of the "reference" field in that request. ProbeText contains
 // spaces and no dot, so it is not a JWS signing input (RFC 7515 section 5.1) and its
 // signature cannot be used in a token. The text must never change, because auditors use it
-// to recognize that command's signatures.
+// to recognize the signatures that the check creates.
 const (
 	ProbeText      = "signet vault check: never a token"
 	ProbeReference = "signet-vault-check"

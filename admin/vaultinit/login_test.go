@@ -81,7 +81,7 @@ func TestTwoDeployments(t *testing.T) {
 func TestPolicyListingDenied(t *testing.T) {
 	f := newFakeVault()
 	f.fail["read sys/policy"] = vaultapi.ErrPermissionDenied
-	f.stored["transit/keys/web"] = map[string]any{"type": "ecdsa-p256"} // as after an interrupted run
+	f.stored["transit/keys/web"] = map[string]any{"type": "ecdsa-p256"} // as if left by an interrupted run
 	mustRun(t, f, nil)
 	mustRun(t, f, nil)
 	wantWrites(t, f)

@@ -60,8 +60,8 @@ const (
 	GapAtEnd
 )
 
-// nextLine reads a line into it.line and returns the first record in that line. Any further
-// records are returned by subsequent calls. It returns false for a blank line, for a
+// nextLine reads a line into it.line and returns the first record in that line. Subsequent
+// calls return the line's other records. nextLine returns false for a blank line, for a
 // non-final fragment of a split line, and at EOF.
 func (s *stream[T]) nextLine(it *item[T]) (Line, bool) {
 	if len(s.pending) > 0 {

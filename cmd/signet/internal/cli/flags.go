@@ -51,8 +51,8 @@ func CheckFlags(cmd *cobra.Command, args []string) error {
 	return checkCanPrompt(cmd)
 }
 
-// CheckFlagsWith is like [CheckFlags], but if the command cannot prompt and validate also
-// fails, it returns the error from validate, because adding --yes would not be enough.
+// CheckFlagsWith is like [CheckFlags], but it also calls validate when the command cannot
+// prompt. An error from validate takes precedence, because adding --yes would not fix it.
 func CheckFlagsWith(validate func() error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := CheckSelectors(cmd, args); err != nil {

@@ -196,8 +196,8 @@ func (s *sessionManager) count(ctx context.Context, format cli.Format) error {
 	})
 }
 
-// countOwner returns the number of sessions that an owner has and the time when any of them
-// was last used. The time is zero if there are no sessions.
+// countOwner returns the number of sessions that o has and their latest LastUsedAt, which
+// is zero if there are no sessions.
 func (s *sessionManager) countOwner(ctx context.Context, o refresh.Owner) (n int, last time.Time, err error) {
 	progress := cli.Progress{Out: s.cmd.ErrOrStderr()}
 	err = s.eachPage(ctx, o, func(page []refresh.Session) bool {

@@ -318,7 +318,7 @@ Send the script to the team that runs Vault. The script prints a role_id and a w
   signet vault check --config %[1]s
   signet serve --config %[1]s
 `, shellword.Quote(cfg.Path()))
-	// Without a connection, Run prints a script.
+	// Without a Vault connection, Run prints a script.
 	return vaultinit.Run(cmd.Context(), connect.VaultInitConfig(cfg, vaultinit.Config{DryRun: true, Host: hostName(), Out: script}))
 }
 
@@ -366,7 +366,7 @@ func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config,
 
 // printListeners reports listen addresses that are in use or differ from the defaults.
 func printListeners(cmd *cobra.Command, cfg *config.Config) {
-	localTrial := strings.HasPrefix(cfg.Issuer, "http:") // in a local trial, the port must match the issuer URL
+	localTrial := strings.HasPrefix(cfg.Issuer, "http:") // for local testing; the port must match the issuer URL
 	if localTrial && !setup.IsFree(cmd.Context(), cfg.Listen.Address) {
 		cli.PrintStatus(cmd, "IN USE", "listen.address", cfg.Listen.Address+": stop the process that listens there, or set another port in `issuer` and `listen`")
 	}

@@ -95,7 +95,7 @@ func TestInitDryRunUsesConfiguredVault(t *testing.T) {
 	clitest.WantContains(t, stdout, "transit/keys/signet-es256")
 }
 
-// Each error of `init --for` must name its own cause. In particular, the command must fail if
+// Each `init --for` error must state its specific cause. In particular, the command must fail if
 // the SecretID file is outside the configuration directory, because the archive would
 // overwrite this host's SecretID.
 func TestInitForOtherHostErrors(t *testing.T) {
@@ -148,12 +148,12 @@ func TestInitNamesInvalidFlag(t *testing.T) {
 	clearInitEnvironment(t)
 	clitest.ClearVaultToken(t) // keep the dry run from contacting Vault
 	for name, c := range map[string]struct{ flags, vaultAddr, want string }{
-		"Vault without a scheme": {flags: "--vault 127.0.0.1:8200", want: "--vault: "},
-		"VAULT_ADDR":             {vaultAddr: "127.0.0.1:8200", want: "VAULT_ADDR: "},
-		"issuer with a query":    {flags: "--vault https://v --issuer https://t?x", want: "--issuer: "},
-		"remote HTTP issuer":     {flags: "--vault https://v --issuer http://t", want: "--issuer: "},
-		"name":                   {flags: "--vault https://v --name Shop!", want: "--name: "},
-		"Redis port":             {flags: "--vault https://v --redis r:99999", want: "--redis: "},
+		"Vault URL without a scheme": {flags: "--vault 127.0.0.1:8200", want: "--vault: "},
+		"VAULT_ADDR":                 {vaultAddr: "127.0.0.1:8200", want: "VAULT_ADDR: "},
+		"issuer with a query":        {flags: "--vault https://v --issuer https://t?x", want: "--issuer: "},
+		"remote HTTP issuer":         {flags: "--vault https://v --issuer http://t", want: "--issuer: "},
+		"name":                       {flags: "--vault https://v --name Shop!", want: "--name: "},
+		"Redis port":                 {flags: "--vault https://v --redis r:99999", want: "--redis: "},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("VAULT_ADDR", c.vaultAddr)
