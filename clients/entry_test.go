@@ -269,8 +269,8 @@ func TestAddTo(t *testing.T) {
 		"issuers before clients":             {issuers + "clients:\n  - id: old\n", issuers + "clients:\n  - id: old\n" + added},
 		"issuers and no clients":             {issuers, issuers + "clients:\n" + added},
 		"list without indentation":           {"clients:\n- id: old\n  audiences:\n  - a\n", "clients:\n- id: old\n  audiences:\n  - a\n- id: new\n  audiences: [api]\n  introspect: true\n"},
-		"list with four spaces":              {"clients:\n    - id: old\n", "clients:\n    - id: old\n    - id: new\n      audiences: [api]\n      introspect: true\n"},
-		"issuers with four spaces": {
+		"list indented by four spaces":       {"clients:\n    - id: old\n", "clients:\n    - id: old\n    - id: new\n      audiences: [api]\n      introspect: true\n"},
+		"issuers indented by four spaces": {
 			"issuers:\n    - {name: ci, issuer: \"https://ci\"}\nclients:\n  - {id: old, assertions: [{issuer: ci, subject: s}]}\n",
 			"issuers:\n    - {name: ci, issuer: \"https://ci\"}\nclients:\n  - {id: old, assertions: [{issuer: ci, subject: s}]}\n" + added,
 		},

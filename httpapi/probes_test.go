@@ -81,9 +81,9 @@ func TestProbes(t *testing.T) {
 	}
 }
 
-// On the public listener, the root path returns the same status as /readyz, for cloud load
-// balancers (GET) and HAProxy (OPTIONS). The metrics count these requests under /readyz,
-// whose 503s do not trigger an alert.
+// Cloud load balancers (GET) and HAProxy (OPTIONS) probe the public listener's root path,
+// which returns the same status as /readyz. These requests are counted under /readyz in the
+// metrics, so their 503s do not trigger an alert.
 func TestLoadBalancerProbe(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)

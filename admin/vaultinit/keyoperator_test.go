@@ -47,9 +47,9 @@ path "transit/keys/web/*" {}
 	}
 }
 
-// Run must succeed without access to the key operator policy. The operator.hcl from release
-// 0.5.0 does not allow writing that policy, and other tokens might not even be able to read
-// it.
+// Run must succeed without access to the key operator policy. A token that uses
+// operator.hcl from release 0.5.0 cannot write that policy, and other tokens might not even
+// be able to read it.
 func TestKeyOperatorPolicyDenied(t *testing.T) {
 	t.Parallel()
 	for _, deniedOp := range []string{"write ", "read "} {

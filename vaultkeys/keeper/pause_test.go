@@ -40,8 +40,8 @@ func (p *pauseFixture) run(l keeper.Lease) {
 	go func() { _ = k.Run(p.t.Context()) }()
 }
 
-// A long pause restarts the wait before retiring or trimming, because one of the key's
-// minimum versions may have been lowered and raised again in the meantime.
+// After a long pause, the keeper restarts the retirement or trim delay, because one of the
+// key's minimum versions may have been lowered and raised again in the meantime.
 func TestLongPauseResetsWait(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ before, after state }{

@@ -209,8 +209,8 @@ func (s *scanner) scanString(c *cursor, quoted []byte, start int) {
 }
 
 // scanName reports whether the item that was just read is the name of a relevant field. If
-// so, it records the field, unless the API's caller controls it, in which case scanName
-// arranges to skip the value.
+// the API's caller controls that field, scanName arranges to skip its value. Any other
+// relevant field is recorded.
 func (s *scanner) scanName(c *cursor, text []byte, quoted bool) bool {
 	rest := c.text[c.pos:]
 	n := separatorLen(rest)

@@ -10,9 +10,9 @@ import (
 )
 
 // identities checks who holds Signet's permissions. It looks at the token policies in each
-// audit log entry, so it does not matter how a token was obtained. Signet's own roles are
-// allowed to authenticate from any address, because their signatures must still have
-// records.
+// audit log entry, so it does not matter how a token was obtained. Signet's own roles may
+// authenticate from any address, because every signature that they request must still have
+// an issuance record.
 type identities struct {
 	*sharedState
 

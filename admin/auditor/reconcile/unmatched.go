@@ -18,8 +18,8 @@ type unmatchedEntries struct {
 	oldBatches  logscan.Queue[uint64, batch] // oldest first
 	oldIssued   int                          // running total of tokens and canaries added to oldBatches
 	lost        []batch                      // batches with no request ID, because the response was lost
-	overflow    int                          // signatures in requests dropped because of Config.MaxUnmatched
-	dropped     int                          // issued tokens in batches dropped for the same reason
+	overflow    int                          // signatures in the requests that were dropped at the Config.MaxUnmatched limit
+	dropped     int                          // issued tokens in the batches that were dropped at the same limit
 	lastDropped time.Time                    // time of the last dropped batch
 }
 

@@ -24,8 +24,8 @@ type Report struct {
 	// verdict. It is empty for all other verdicts. It is also empty if every signature is
 	// known to have been requested outside Signet (see [Signature.OutsideReason]).
 	Caveat string `json:"doubt,omitempty"`
-	// Found is set if the audit log shows that Vault signed the subject, or that it
-	// received a request to do so and may have signed it.
+	// Found is set if the audit log shows that Vault either signed the subject or received
+	// a signing request for it and may have signed it.
 	Found      bool        `json:"found"`
 	Signatures []Signature `json:"signatures"`        // signatures matching the input or jti, oldest first
 	Records    []*Record   `json:"records"`           // intent records matching the input or jti

@@ -309,7 +309,7 @@ func (r *tokenRequest) credential(ctx context.Context) (string, error) {
 		return readStdinAssertion(ctx, r.stdin)
 	}
 	credential, err := r.readCredential()
-	if err != nil && r.secretFile == "" && !r.assertionFlagSet { // the user chose no credential
+	if err != nil && r.secretFile == "" && !r.assertionFlagSet { // the user did not specify a credential
 		return "", fmt.Errorf("%w; provide a usable credential with --assertion-file, or use --client with --client-secret-file or --cert. In Kubernetes, pass --assertion-file /var/run/secrets/signet/token and add this to the pod spec:\n"+podVolume, err, r.issuer)
 	}
 	return credential, err
@@ -321,7 +321,7 @@ func (r *tokenRequest) credential(ctx context.Context) (string, error) {
 func (r *tokenRequest) readCredential() (string, error) {
 	if r.secretFile != "" {
 		secret, err := config.Secret{File: r.secretFile}.Read()
-		return strings.TrimSpace(secret), err // secrets never start with whitespace
+		return strings.TrimSpace(secret), err // safe to trim: secrets never start with whitespace
 	}
 	credential, err := r.readAssertion()
 	if err != nil {
