@@ -9,7 +9,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// FuzzParse checks that Parse never panics and that every violation has a problem and a
+// FuzzParse checks that Parse never panics and that every violation states a problem and a
 // remedy. It also checks that every accepted configuration has an issuer, a ring, Vault
 // credentials and a ttl that does not exceed max_ttl.
 func FuzzParse(f *testing.F) {

@@ -183,8 +183,8 @@ func TestBatchEnvelope(t *testing.T) {
 	}
 }
 
-// Only a batch may exceed 64 KiB. Such a batch must have a Content-Length header, because
-// the server reserves a batch slot before reading the body.
+// Only a batch request may exceed 64 KiB. A request that large must have a Content-Length
+// header, because the server reserves a batch slot before reading the body.
 func TestMaxSizeBatch(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)

@@ -100,7 +100,7 @@ func (p *identityProvider) idToken(user string, age time.Duration, overrides map
 	return p.sign(claims)
 }
 
-// logoutToken returns a logout token of the given age that covers all of alice's logins.
+// logoutToken returns a token that ends all of alice's logins and has the given age.
 func (p *identityProvider) logoutToken(age time.Duration) string {
 	p.t.Helper()
 	issuedAt := time.Now().Add(-age)

@@ -261,7 +261,7 @@ func TestIssueRejectsInvalidRequests(t *testing.T) {
 		"empty audience":                       {"login", issuer.IssueRequest{Audience: []string{""}}, issuer.InvalidTarget},
 		"claim not allowed":                    {"login", claim("department", `"x"`), issuer.AccessDenied},
 		"policy without claims":                {"wide", issuer.IssueRequest{Subject: "alice", Claims: claim("tenant", `1`).Claims}, issuer.AccessDenied},
-		"claim without name":                   {"login", claim("", `1`), issuer.InvalidRequest},
+		"claim with no name":                   {"login", claim("", `1`), issuer.InvalidRequest},
 		"capitalized claim":                    {"login", claim("Tenant", `1`), issuer.AccessDenied},
 		"duplicate member in claim":            {"login", claim("tenant", `{"a":1,"a":2}`), issuer.InvalidRequest},
 		"claim is not JSON":                    {"login", claim("tenant", `{`), issuer.InvalidRequest},

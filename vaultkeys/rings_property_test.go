@@ -112,8 +112,8 @@ func (s *simulation) actions() map[string]func(*rapid.T) {
 	}
 }
 
-// read reloads both replicas. Load is allowed to fail, because Vault may be sealed or list
-// no versions.
+// read reloads both replicas. Load is allowed to fail, because Vault may be sealed or may
+// list no versions.
 func (s *simulation) read(t *rapid.T) {
 	s.Advance(time.Second) // exceed the minimum interval between reads
 	for _, r := range s.replicas {

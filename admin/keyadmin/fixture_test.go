@@ -32,9 +32,9 @@ const (
 
 	// retireWait is the time from a version's deactivation until its last tokens have expired.
 	retireWait = maxTTL + margin
-	// recordDelay is added to deactivation times when they are recorded. Without it, a
-	// version could be retired too early, because Vault's Date header is truncated to whole
-	// seconds.
+	// recordDelay is added to deactivation times when they are recorded, because Vault's
+	// Date header is truncated to whole seconds. Without it, a version could be retired too
+	// early.
 	recordDelay = time.Second
 )
 
@@ -198,8 +198,8 @@ func (f *fixture) advance(d time.Duration) {
 
 func (f *fixture) operator() *keyadmin.Operator { return keyadmin.New(f.cfg) }
 
-// syncRedis records new versions and minimum versions in Redis, as a side effect of listing
-// the rings.
+// syncRedis lists the rings, which records new versions and minimum versions in Redis as a
+// side effect.
 func (f *fixture) syncRedis() {
 	f.t.Helper()
 	f.list()

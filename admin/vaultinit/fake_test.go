@@ -21,7 +21,7 @@ type fakeVault struct {
 	secretIDs   []*fakeSecretID           // in order of creation
 
 	// These fields simulate a lagging standby.
-	lag      int            // number of reads of each new path that return 404
+	lag      int            // how many reads of each new path return 404
 	notFound map[string]int // remaining 404 responses, keyed by path
 }
 

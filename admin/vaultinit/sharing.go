@@ -42,11 +42,11 @@ func (p *planner) checkSharing(ctx context.Context) error {
 	return nil
 }
 
-// recordedIssuers returns the SecretIDs that belong to id's AppRole and have an issuer
+// secretIDsWithIssuer returns the SecretIDs that belong to id's AppRole and have an issuer
 // URL in their metadata.
 //
 // It omits the SecretID that this host already holds, so that a failed run can be retried
-// with a corrected issuer URL. It returns nil if the token is not allowed to list
+// with a corrected issuer URL. It returns nil if the Vault token is not allowed to list
 // SecretIDs, as is the case with early versions of the operator policy.
 func (p *planner) recordedIssuers(ctx context.Context, id Identity) ([]secretid.Info, error) {
 	if id.Login.Method != AppRole {

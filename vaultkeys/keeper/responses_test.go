@@ -107,8 +107,8 @@ func TestPKCS1PublicKey(t *testing.T) {
 	}
 }
 
-// Only time during which a deactivation was definitely in effect counts toward the
-// retirement delay. That time starts when the keeper first receives a response showing the
+// The retirement delay counts only the time during which a deactivation was definitely in
+// effect. That time starts when the keeper first receives a response showing the
 // deactivation, because min_encryption_version may have just been raised. It ends when the
 // keeper sends its latest request, because the value may have been lowered right afterward.
 func TestSlowResponses(t *testing.T) {
@@ -172,7 +172,7 @@ func TestUsesRingPolicy(t *testing.T) {
 	checkDelay(t, "deactivated", f.runUntilChange(k, "es", period), untilDeactivation)
 
 	f.vault.Skew(-offset)
-	f.runRound(f.newKeeper(f.vault)) // a new keeper reads the ring in its first round
+	f.runRound(f.newKeeper(f.vault)) // a new keeper reads the ring immediately and must tolerate the skew
 }
 
 // The keeper must leave the ring unchanged if the clock skew exceeds the 5s limit. The

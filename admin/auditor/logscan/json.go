@@ -184,7 +184,7 @@ func (t Text) Int() int {
 	return max(0, int(n))
 }
 
-// Integer parses t as an integer. It accepts all the notations that log stores use, such as
+// Integer parses t as an integer. It accepts all the notations used by log stores, such as
 // 1795780000, 1.0 and 1.79578e+09.
 func (t Text) Integer() (n int64, ok bool) {
 	n, err := strconv.ParseInt(string(t), 10, 64)

@@ -29,7 +29,7 @@ func reconcileSeen(t *testing.T, logs ...string) *comparison {
 	return compare(t, cfg, t.TempDir())
 }
 
-// Each log line follows the gateway's documented format, with the token's jti and kid added
+// Each log line follows a gateway's documented format, with the token's jti and kid added
 // in a way that the gateway supports. The URL and the User-Agent come from a malicious
 // caller, who crafts them to implicate another token, to exempt their own token from the
 // check, and to backdate the line.

@@ -28,9 +28,9 @@ import (
 	"signet/testutil/realtest"
 )
 
-// traceFixture holds a token, its issuance record, and a Vault log with its signing
-// request. The token uses EdDSA, which signs the message rather than a digest. Both logs
-// therefore contain the token's encoded header and claims, which the command must not
+// traceFixture holds a token, its issuance record, and a Vault log that shows the token
+// being signed. The token uses EdDSA, which signs the message rather than a digest. Both
+// logs therefore contain the token's encoded header and claims, which the command must not
 // print.
 type traceFixture struct {
 	t          *testing.T
@@ -183,8 +183,8 @@ func TestTraceMissingReplicaRecords(t *testing.T) {
 	}
 	clitest.WantContains(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "the time of signing is covered by the records of signet-2; provide the records of all replicas")
 
-	// The records that CLI commands write contain no issued tokens to compare against, but
-	// they can show a revocation.
+	// Records written by CLI commands contain no issued tokens to compare against, but they
+	// can show a revocation.
 	commandRecords := records("signet-2"+audit.CommandsSuffix, audit.Record{Event: audit.EventCommand, Kind: "sessions revoke", SID: "s"})
 	stdout, _ = f.trace(clitest.ExitOK, f.token, "-", "--vault-log", f.logPath, "--records", commandRecords)
 	verdict, _, _ = strings.Cut(stdout, "\n")
@@ -267,8 +267,8 @@ func TestAuditTraceUsageErrors(t *testing.T) {
 	f.trace(clitest.ExitFailed, "", "jti", "--vault-log", f.logPath, "--config", filepath.Join(f.dir, "missing.yaml"))
 }
 
-// Falling back to /etc/signet/signet.yaml must not change the exit code, which scripts rely
-// on, even if the records on this host do not include the token.
+// Scripts rely on the exit code, so falling back to /etc/signet/signet.yaml must not change
+// it, even if the records on this host do not include the token.
 func TestTraceInstalledConfig(t *testing.T) {
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
 	f := newTraceFixture(t, []string{"input", "reference"})
@@ -291,8 +291,8 @@ func TestTraceInstalledConfig(t *testing.T) {
 	clitest.WantContains(t, string(out), "note: no signet.yaml in the current directory; using /etc/signet/signet.yaml, but reading issuance records only from --records\n")
 }
 
-// If Vault's root token is used to sign a token that has the same jti as a legitimate
-// token, the verdict must name only root as the requester.
+// If Vault's root token is used to sign a JWT that has the same jti as a legitimate JWT,
+// the verdict must name only root as the requester.
 func TestTraceSignedForOtherIdentity(t *testing.T) {
 	report := trace.Report{
 		Subject: trace.Subject{IsToken: true, JTI: "j"},
