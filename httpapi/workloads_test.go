@@ -24,8 +24,8 @@ const (
 )
 
 // setClients replaces the configured clients. The entries map holds each client's settings,
-// keyed by client ID and written as a YAML flow mapping without the braces. Every client is
-// also given a secret and the test API as its audience.
+// keyed by client ID and written as a YAML flow mapping without the braces. Every client
+// also gets a secret, and its audience is the test API.
 func (s *federationServer) setClients(entries map[string]string) {
 	s.t.Helper()
 	text := fmt.Sprintf("issuers: [{name: okta, issuer: %q, jwks: {url: %q}}]\nclients:\n", s.okta.url, s.okta.jwksServer.URL)

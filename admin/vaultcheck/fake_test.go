@@ -121,8 +121,8 @@ func recode(in, out any) error {
 	return json.Unmarshal(text, out)
 }
 
-// A fixture holds a correctly configured fake Vault and the three connections that the
-// check uses.
+// A fixture holds a correctly configured fake Vault and the three connections that
+// vaultcheck.Run uses.
 type fixture struct {
 	vault                    *vaulttest.Fake
 	issuer, keeper, operator *fakeConn
@@ -189,8 +189,9 @@ func tokenWith(policies ...string) map[string]any {
 	}
 }
 
-// issuerDenies simulates the issuer's policy on the MAC key, which allows only the label
-// "signet refresh v1" (here in base64). vaulttest.Fake enforces the rules for the rings.
+// issuerDenies simulates the issuer's policy, which allows the MAC key to be used only with
+// the label "signet refresh v1" (here in base64). vaulttest.Fake enforces the rules for the
+// rings.
 func issuerDenies(path string, in map[string]any) bool {
 	return path == "transit/hmac/"+macKey && in["input"] != "c2lnbmV0IHJlZnJlc2ggdjE="
 }
@@ -235,7 +236,8 @@ func (f *fixture) readKeys(t *testing.T) map[string]map[string]any {
 	return all
 }
 
-// run returns the check's findings as text, and the number of passed checks.
+// run calls vaultcheck.Run. It returns the findings as text and the number of checks that
+// passed.
 func (f *fixture) run(t *testing.T) (all []string, passed int) {
 	t.Helper()
 	report, err := vaultcheck.Run(t.Context(), f.cfg)
@@ -251,7 +253,7 @@ func (f *fixture) run(t *testing.T) (all []string, passed int) {
 	return all, report.Passed
 }
 
-// wantFindings runs the check and expects one finding for each prefix in want, in order.
+// wantFindings calls run and expects one finding for each prefix in want, in order.
 func (f *fixture) wantFindings(t *testing.T, want ...string) {
 	t.Helper()
 	got, _ := f.run(t)

@@ -132,7 +132,7 @@ func (f *auditFixture) writeFile(name, content string) {
 // writeLogs writes both logs, splitting the records across two files as rotation would.
 func (f *auditFixture) writeLogs() {
 	f.t.Helper()
-	const rotatedAfter = 4 // lines
+	const rotatedAfter = 4 // number of lines in the rotated file
 	f.writeFile("records.1", strings.Join(f.records.Lines[:rotatedAfter], "\n")+"\n")
 	f.writeFile("records", strings.Join(f.records.Lines[rotatedAfter:], "\n")+"\n")
 	f.writeFile("audit.log", f.vaultLog.String())
@@ -451,9 +451,9 @@ func TestNightlyReconcile(t *testing.T) {
 	})
 }
 
-// Importing the key for a third-party JWT is not a finding if the configuration sets
-// "imported: true". The test then signs two JWTs, of which only the first has an issuance
-// record.
+// Importing the key that signs third-party JWTs is not a finding if the configuration sets
+// "imported: true". After the import, the test signs two JWTs, and only the first has an
+// issuance record.
 func TestAuditThirdPartyJWTs(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.writeFile("signet.yaml", string(filetest.Read(t, "signet.yaml"))+

@@ -60,8 +60,8 @@ Finding the tokens requires scanning all tokens in Vault, at about 1,000 per sec
 	return cmd
 }
 
-// checkFlags replaces the parent command's hook, so that a missing selector is reported
-// before a missing --yes.
+// checkFlags replaces the parent command's PersistentPreRunE, so that a missing --for,
+// --accessor or --logins is reported before a missing --yes.
 func (o *secretIDRevokeOptions) checkFlags(cmd *cobra.Command, args []string) error {
 	emptyHost := cmd.Flags().Changed("for") && o.host == ""
 	if emptyHost || slices.Contains(o.accessors, "") {
@@ -118,9 +118,9 @@ func (o *secretIDRevokeOptions) planText(role string, n int) string {
 	}
 }
 
-// lockedOutHosts returns the hosts that would be left without a SecretID after revoking
-// ids, given the remaining SecretIDs in others. It skips SecretIDs without a host name,
-// because there is no way to tell which hosts use them.
+// lockedOutHosts returns the hosts that would have no SecretID left after ids are revoked.
+// The others slice holds the SecretIDs that remain. SecretIDs without a host name are
+// skipped, because there is no way to tell which hosts use them.
 func lockedOutHosts(ids, others []secretid.Info) (hosts []string) {
 	for _, id := range ids {
 		host := id.Host()
