@@ -97,7 +97,7 @@ func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedSet {
 }
 
 // readRing reads a ring from Vault and its metadata from Redis. Like a keeper, it stores in
-// Redis the time at which it first sees each version and each new minimum version.
+// Redis the time at which it first sees each version and each raised minimum version.
 func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*ringState, error) {
 	read, err := vaultkeys.ReadRing(ctx, o.cfg.Vault, o.paths, ring, o.cfg.Now)
 	if err != nil {
@@ -217,8 +217,8 @@ func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.T
 			state.noteRedisError("the kids of HS256 versions cannot be recorded", err)
 		}
 		if recorded != "" && recorded != computed {
-			// Keep the recorded kid, so that a replica that starts later also detects the
-			// change.
+			// Leave the old kid in Redis, so that a replica that starts later also detects
+			// the change.
 			state.notes.add("ring %s: version %d no longer has the kid recorded in Redis (%s), which means that its key was replaced", state.Config.Name, v.Version, recorded)
 		}
 	}

@@ -51,9 +51,9 @@ func (c *Config) Keys() []Key {
 // Vault.
 func (k Key) Imported() bool { return k.JWT != nil && k.JWT.Imported }
 
-// Problems returns the reasons why the Vault key described by d cannot be used as k. These
-// are the problems that [transit.KeyData] reports, plus one more if k must be imported but
-// Vault generated the key.
+// Problems returns the reasons why the Vault key described by d cannot be used as k. It
+// returns the problems that [transit.KeyData] reports, and adds another if Vault generated
+// a key that should have been imported.
 func (k Key) Problems(d *transit.KeyData) []string {
 	problems := d.Problems(k.Params.KeyType)
 	if k.Imported() && !d.Imported {

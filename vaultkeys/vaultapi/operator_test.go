@@ -13,8 +13,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A Conn reads its SecretID's expiry from the login response and retains it after logins
-// start failing. A login within a week of the expiry logs an alarm.
+// A Conn reads its SecretID's expiry from the login response and retains the expiry after
+// logins start failing. It logs an alarm at login if the expiry is less than a week away.
 func TestSecretIDExpiry(t *testing.T) {
 	const day = 24 * time.Hour
 	for name, c := range map[string]struct {

@@ -23,10 +23,9 @@ func (s *scanner) findTokens(word []byte, node int) {
 	for len(word) > minHeaderLen {
 		dot := spanLen(word, &base64URLChars)
 		if dot >= minHeaderLen && dot < len(word) && word[dot] == '.' {
-			// Other characters may precede the header, as in "token_eyJ...". The header
-			// does not have to begin with "eyJ", however, because a forger could start the
-			// JSON with a space.
-			from := max(0, bytes.Index(word[:dot], []byte("eyJ"))) // base64 of {" and a letter
+			// Skip any prefix before "eyJ", as in "token_eyJ...". Do not require "eyJ",
+			// however, because a forger could start the header's JSON with a space.
+			from := max(0, bytes.Index(word[:dot], []byte("eyJ"))) // the base64 encoding of `{"` followed by a letter
 			end := dot + 1 + spanLen(word[dot+1:], &base64URLChars)
 			if token, ok := s.parse(word[from:end], dot-from); ok {
 				s.fields = append(s.fields, field{name: name{kind: compactToken}, token: &token, node: node})
@@ -40,7 +39,7 @@ func (s *scanner) findTokens(word []byte, node int) {
 // minHeaderLen is the length of {"alg":"ES256"} in base64.
 const minHeaderLen = 20
 
-// parse decodes a JWS signing input. The dot argument is the offset of the period that
+// parse decodes a JWS signing input. The dot argument is the offset of the "." that
 // follows the header.
 func (s *scanner) parse(signingInput []byte, dot int) (token Token, ok bool) {
 	head := s.decodeHeader(signingInput[:dot])

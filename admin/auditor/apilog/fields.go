@@ -73,7 +73,7 @@ func classify(text []byte) name {
 	return name{}
 }
 
-// startsWord reports whether the given offset in a field name is the start of a word. This
+// startsWord reports whether a word starts at the given offset in a field name. This check
 // keeps classify from matching the tail of a random value or of a longer word, such as the
 // "kID" in TrackID.
 func startsWord(text []byte, offset int) bool {
@@ -111,9 +111,9 @@ func separatorLen(text []byte) int {
 	return 0
 }
 
-// wrapperLen returns the length of the wrapper type name at the start of text, such as Some
-// in Some("x") or Optional in Optional[x]. It returns zero unless the name is followed by
-// an opening bracket or is the b of a Python bytes literal.
+// wrapperLen returns the length of the wrapper type's name at the start of text, such as
+// Some in Some("x") or Optional in Optional[x]. It returns zero unless the name is followed
+// by an opening bracket or is the b prefix of a Python bytes literal.
 func wrapperLen(text []byte) int {
 	for n, c := range text[:min(len(text), jtiLen)] {
 		if oneOf(c, openers) || n == 1 && text[0] == 'b' && c == '\'' { // b'x' is a Python bytes literal

@@ -105,8 +105,8 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	return "NOT FOUND: the provided Vault log has no signature for " + subject, nil
 }
 
-// describeRequester returns a clause that names the role and address from which the
-// signature was requested. If the requester is known not to be Signet, the clause also
+// describeRequester returns a clause that names the role that requested the signature and
+// the request's source address. If the requester is known not to be Signet, the clause also
 // gives the evidence. It returns "" if the log does not identify a role.
 func describeRequester(r *trace.Report) string {
 	for _, s := range r.OwnSignatures(trace.ResultSigned) {
@@ -129,7 +129,7 @@ func describeRequester(r *trace.Report) string {
 // session. The clause mentions such an event too, because no token should be issued for a
 // revoked session.
 func describeRevocation(r *trace.Report) string {
-	var issued time.Time // stays zero if there is no record, so that all events are treated as later
+	var issued time.Time // without a record, this stays zero and every event counts as after issuance
 	// If signing was retried, the token has several records. Use the last one.
 	for _, record := range r.Records {
 		issued = record.Time

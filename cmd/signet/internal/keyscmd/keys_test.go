@@ -27,8 +27,8 @@ func newKeysFixture(t *testing.T) *keysFixture {
 	return &keysFixture{clitest.NewDeployment(t)}
 }
 
-// runKeys runs a `signet keys` subcommand. It checks the exit code and that the output
-// contains each of the given strings.
+// runKeys runs a `signet keys` subcommand. It checks that the exit code is wantCode and
+// that the output contains each of the given strings.
 func (f *keysFixture) runKeys(t *testing.T, wantCode int, args []string, texts ...string) (stdout, stderr string) {
 	t.Helper()
 	args = append([]string{"keys"}, args...)
@@ -133,8 +133,8 @@ func TestKeysList(t *testing.T) {
 	if strings.Contains(stdout, "REVOKED") {
 		t.Errorf("unexpected revoked kids:\n%s", stdout)
 	}
-	// No replica has reported its max_ttl, so the command may print a note that it assumes
-	// 12h.
+	// No replica has reported its max_ttl, so the command may print a note about assuming a
+	// 12h token lifetime.
 	if strings.Contains(stderr, "note") && !strings.Contains(stderr, "12h") {
 		t.Errorf("unexpected notes: %s", stderr)
 	}
@@ -325,8 +325,8 @@ func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "2"}, "cannot check your token's permissions")
 }
 
-// runPrintedCommands runs the retry commands from a failed revocation and expects them to
-// succeed. It returns the commands and the output of the last one.
+// runPrintedCommands runs the retry commands that a failed revocation printed, and expects
+// them to succeed. It returns the commands and the output of the last one.
 func runPrintedCommands(t *testing.T, stderr string) (commands, stdout string) {
 	t.Helper()
 	_, commands, _ = strings.Cut(stderr, "to finish the revocation, run:")
@@ -343,7 +343,7 @@ func runPrintedCommands(t *testing.T, stderr string) (commands, stdout string) {
 // the revoked_kids snippet, and no ring may gain more than one version.
 //
 // Both rings start with versions 1 and 2. Version 1 of the "hs" ring is deactivated, so
-// Vault cannot derive its kid, which is available only from Redis.
+// its kid cannot be derived by Vault and is available only from Redis.
 func TestKeysRevokeRetry(t *testing.T) {
 	redisDown := func(f *keysFixture) { f.Redis.SetError("LOADING Redis is loading the dataset in memory") }
 	for name, c := range map[string]struct {
@@ -464,8 +464,8 @@ func TestKeysRevokeAgainstDifferentVault(t *testing.T) {
 	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", signingKID}, "Version 2 is now the signing version")
 }
 
-// Operators paste the output of a failed revocation into a shell, so an injection payload
-// that is stored as a kid in Redis must not be printed.
+// Operators paste the output of a failed revocation into a shell, so the command must not
+// print an injection payload that is stored as a kid in Redis.
 func TestKeysRevokeForgedKID(t *testing.T) {
 	const forgedKID = "x; reboot"
 	f := newKeysFixture(t)

@@ -317,7 +317,7 @@ func TestTokenFile(t *testing.T) {
 	}
 }
 
-// waitForToken waits until file contains want, and fails if it ever sees a partial token.
+// waitForToken waits until file contains want, and fails the test on a partial token.
 func waitForToken(t *testing.T, file, want string, stderr *logtest.Buffer) {
 	t.Helper()
 	polltest.Until(t, 30*time.Second, "the file contains "+want, func() bool {
@@ -369,7 +369,7 @@ func TestRenewalAndRetryDelays(t *testing.T) {
 	}
 }
 
-// The sidecar's command line in docs/kubernetes.md must parse and set --out.
+// The sidecar's command line in docs/kubernetes.md must be valid and must include --out.
 func TestSidecar(t *testing.T) {
 	t.Parallel()
 	page := string(filetest.Read(t, "../../../../docs/kubernetes.md"))
