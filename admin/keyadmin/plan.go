@@ -274,7 +274,8 @@ func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 		}
 		for n := minStored; n < minLive; n++ {
 			found := state.byNumber(n)
-			// If Vault reused the version number, only the first key found still exists.
+			// If Vault reused the version number, only the first of these keys still
+			// exists.
 			p.Removed = append(p.Removed, found[0])
 		}
 		if state.Key.MinEncryption < minLive { // Vault cannot trim above min_encryption_version

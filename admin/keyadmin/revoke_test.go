@@ -252,7 +252,7 @@ func interruptAndRerun(t *testing.T, opts keyadmin.RevokeOptions, n int, respons
 		rerun.Above = 3 // keeps the rerun from adding another version
 	}
 	if n%2 == 0 && !opts.All {
-		// When n is even, rerun by kid. Vault may no longer list that kid.
+		// When n is even, rerun by kid. By now, Vault might have stopped listing that kid.
 		rerun = keyadmin.RevokeOptions{KIDs: []string{kid}, Rotate: opts.Rotate, Above: rerun.Above}
 	}
 	if _, _, err := f.revoke(rerun); err != nil {
@@ -360,8 +360,8 @@ func TestRevokeWithConcurrentChanges(t *testing.T) {
 	}
 }
 
-// Vault rejects every trim, as it would if someone kept lowering the minimum versions. The
-// revocation must time out and report the ring's last known state.
+// In this test, Vault rejects every trim, as it would if someone kept lowering the minimum
+// versions. The revocation must time out and report the ring's last known state.
 func TestRevokeTimesOut(t *testing.T) {
 	t.Parallel()
 	f := newThreeVersionFixture(t)

@@ -23,7 +23,8 @@ const (
 
 // A Login describes how the issuer or the keeper authenticates to Vault.
 type Login struct {
-	// Method is the auth method's type. It defaults to AppRole.
+	// Method is the auth method's type. It defaults to AppRole; for the keeper, see
+	// [Config].
 	Method string
 	// Mount is the auth method's path. It defaults to Method.
 	Mount string
@@ -252,7 +253,7 @@ func isUnset(field any) bool {
 	return field == "" || isList && len(names) == 0
 }
 
-// A Role describes a Vault auth role in the form that [Run] creates it.
+// A Role describes a Vault auth role as [Run] would create it.
 type Role struct {
 	Name, Path string
 	// Body holds the fields that Run writes. A nil value marks a field that the

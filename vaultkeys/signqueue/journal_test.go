@@ -123,8 +123,8 @@ func TestJournalFailurePreventsSigning(t *testing.T) {
 	}
 }
 
-// In this test, Vault rate-limits every request for one second. The rejected items are
-// retried together with newer ones, and each attempt gets separate intent records.
+// In this test, Vault rate-limits all requests during the first second. The rejected items
+// are retried together with newer ones, and each attempt gets its own intent records.
 func TestRateLimitedItemsAreRequeued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, key := newSpyWithKey()

@@ -30,9 +30,9 @@ type lexer struct {
 	// delimiter is the most recent whitespace character, comma, semicolon or vertical bar.
 	// It is assumed to be the log's field delimiter.
 	delimiter byte
-	// strayUntil holds an offset for each kind of quote. Before that offset, the quote is
-	// treated as punctuation and cannot start a string. Without strayUntil, every unclosed
-	// quote would cause a rescan, and lexing would take quadratic time.
+	// strayUntil holds an offset for each kind of quote. Before that offset, quotes of that
+	// kind are treated as punctuation and cannot start a string. Without strayUntil, every
+	// unclosed quote would cause a rescan, and lexing would take quadratic time.
 	strayUntil [len(quotes)]int
 }
 

@@ -120,8 +120,8 @@ func (r *Reader) Record() *records.Record {
 	return r.records.Record()
 }
 
-// Request returns the current event as a Vault request. It is valid only if Record returns
-// nil.
+// Request returns the current event as a Vault request. The result is valid only if Record
+// returns nil.
 func (r *Reader) Request() *vaultlog.Entry { return r.vault.Entry() }
 
 // At returns the time up to which both logs have been read.

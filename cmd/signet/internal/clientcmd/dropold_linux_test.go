@@ -103,8 +103,8 @@ func TestRecentUseWindow(t *testing.T) {
 	}
 }
 
-// If another secret is added while the prompt is open, the command must not keep it in
-// place of the secret that the user chose to keep.
+// If a secret is added while the prompt is open, the command must not keep that secret
+// instead of the one that the user chose.
 func TestDropOldRejectsUnreviewedSecrets(t *testing.T) {
 	t.Parallel()
 	hashes := []string{clients.Hash("a"), clients.Hash("b"), clients.Hash("c")}

@@ -78,8 +78,8 @@ On the other host, pass the token to `+"`signet vault secret-id unwrap --config 
 	return files.WriteArchive(out)
 }
 
-// otherHostConfig adapts the signet.yaml at path for the other host. For a replica, it
-// removes the keeper section. For a keeper, it requires that section to be present.
+// otherHostConfig reads the signet.yaml at path and adapts it for the other host. For a
+// replica, it removes the keeper section. For a keeper, it requires that section.
 func (o *initOptions) otherHostConfig(path string) (cfg *config.Config, text []byte, err error) {
 	text, err = os.ReadFile(path) //nolint:gosec // G304: the operator chooses the path
 	if err != nil {
