@@ -55,8 +55,8 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// When AddSecret succeeds, it must only insert text, so the input must be a subsequence of
-// the output.
+// A successful AddSecret may only insert text, so the input must be a subsequence of the
+// output.
 func FuzzAddSecret(f *testing.F) {
 	_, hash := clients.NewSecret()
 	old := clients.Hash("old")

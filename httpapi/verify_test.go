@@ -64,8 +64,8 @@ func TestVerify(t *testing.T) {
 		"token in the URL":         {request: verifyRequest("GET", audienceQuery+"&access_token="+token, ""), status: 400},
 
 		// Envoy appends the original request's path and query to the configured URL. Unless
-		// that URL ends in &path=, they become part of the audience parameter, which then
-		// no longer matches the token.
+		// that URL ends in &path=, the appended text becomes part of the audience
+		// parameter, which then no longer matches the token.
 		"Envoy":                      {request: verifyRequest("DELETE", audienceQuery+"&path=/orders/7", token), status: 200},
 		"Envoy, caller adds a scope": {request: verifyRequest("GET", audienceQuery+"&scope=admin&path=/?x&audience=billing&scope=mail", token), status: 403, challenge: bearer},
 		"Envoy without &path=":       {request: verifyRequest("GET", audienceQuery+"/orders/7", token), status: 401, challenge: bearer},

@@ -14,9 +14,9 @@ import (
 
 const alarmProfileKey = "jwt_key_unusable"
 
-// ProfileKeys holds the signing keys for JWT profiles. A profile describes a JWT with which
-// a client authenticates to a third-party service. It names the transit key and version
-// that sign the JWT.
+// ProfileKeys holds the signing keys for JWT profiles. A profile describes a JWT that a
+// client uses to authenticate to a third-party service, and names the transit key and
+// version that sign it.
 //
 // These keys are not part of a key ring and are never published or rotated. A missing or
 // invalid key disables only the profile that uses it, until a later read succeeds.

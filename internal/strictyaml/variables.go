@@ -12,9 +12,10 @@ import (
 type Resolver func(at Position, name string) string
 
 // ResolveEnv replaces each {env: NAME} reference under key with the string that the
-// resolver returns. A reference can be the key's value or an item in its list. Any other
-// value is left unchanged, so an invalid value is still rejected when the key is read.
-// ResolveEnv returns the strings under key that are literals rather than references.
+// resolver returns. A reference can be the key's whole value or, if the value is a list,
+// one of its items. Any other value is left unchanged, so an invalid value is still
+// rejected when the key is read. ResolveEnv returns the strings under key that are literals
+// rather than references.
 func (m *Map) ResolveEnv(key string, resolve Resolver) (literals []StringItem) {
 	value, ok := m.value(key)
 	if !ok {

@@ -36,8 +36,8 @@ type systemRule struct {
 	path       string   // path prefix to match
 	operations []string // nil matches all writes
 	risk                // zero if harmless
-	// note describes a request that could give access to Signet's keys but that operators
-	// also make legitimately. It is a verb phrase, such as "saved a snapshot".
+	// note describes a request that could give access to Signet's keys but also has
+	// legitimate uses. It is a verb phrase, such as "saved a snapshot".
 	note string
 }
 
@@ -92,7 +92,7 @@ func LogBypass(e *vaultlog.Entry) (description string, ok bool) {
 }
 
 // bypassPaths holds path fragments. Every path for which [LogBypass] can return true
-// contains one.
+// contains one of them.
 var bypassPaths = func() []string {
 	parts := []string{"export/", "/backup/", "/restore", "/import"} // transit verbs; see keychange.FromEntry
 	for _, rule := range systemRules {

@@ -22,7 +22,7 @@ type Batches[B any] struct {
 // in each chain.
 type batchID struct {
 	chain    int    // see [Record.Chain]
-	firstSeq uint64 // Seq of the batch's first record, which every record of the batch stores in Batch
+	firstSeq uint64 // Seq of the batch's first record; the batch's records all store it in their Batch field
 }
 
 type openBatch[B any] struct {

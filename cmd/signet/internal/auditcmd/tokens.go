@@ -136,8 +136,9 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	// The wrong file must not look like proof that no tokens were issued. An empty file is
-	// accepted, because log rotation leaves one behind. Damage is reported below.
+	// If the user passed the wrong file, the output must not suggest that no tokens were
+	// issued. An empty file is accepted, because log rotation leaves one behind. Damaged
+	// records are reported below.
 	hasContent := result.OtherLines > 0 || result.Torn > 0
 	if hasContent && result.Records == 0 && breaks == 0 {
 		return fmt.Errorf("found no issuance record in %s; check that this is the right file", strings.Join(o.records, ", "))

@@ -335,8 +335,8 @@ func TestServeWaitsForVault(t *testing.T) {
 	}
 }
 
-// Errors that only an operator can fix make the replica exit immediately. The replica must
-// still write a stop record, because it did not crash.
+// The replica exits immediately on an error that only an operator can fix. It must still
+// write a stop record, because it did not crash.
 func TestServeFatalErrors(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)
@@ -486,7 +486,7 @@ func TestServeLogsOutageOnce(t *testing.T) {
 	for text, want := range map[string]int{
 		"failed to read key ring":          1,
 		"failed to read refresh token key": 1,
-		`"remedy":"startup continues once Vault responds; if Vault is running, check vault.address: ` + proxy.URL: 2, // once per message
+		`"remedy":"startup continues once Vault responds; if Vault is running, check vault.address: ` + proxy.URL: 2, // once with each message above
 	} {
 		if got := strings.Count(r.log.String(), `"`+strings.TrimPrefix(text, `"`)); got != want {
 			t.Errorf("%q was logged %d times, want %d: %s", text, got, want, r.log)

@@ -250,7 +250,7 @@ func TestSessionsRevoke(t *testing.T) {
 	clitest.WantContains(t, stdout, "Sessions revoked: 1.")
 	wantActive(bobAtLogin, false, "bob's session at client login")
 
-	// Revoking all of a user's or client's sessions does not affect later logins.
+	// Revoking all sessions of a user or client does not affect later logins.
 	laterLogin, _ := f.login("user:alice", "login", "")
 	wantActive(laterLogin, true, "alice's new session")
 }

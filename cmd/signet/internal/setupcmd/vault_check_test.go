@@ -92,7 +92,7 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 func TestVaultCheckMentionsVaultAddr(t *testing.T) {
 	configured, other := "http://"+clitest.ClosedAddr(t), "http://"+clitest.ClosedAddr(t)
 	path := clitest.WriteConfig(t, map[string]string{"signet.yaml": configWithVault(configured), "token": "x"})
-	t.Setenv("VAULT_TOKEN", "operators")
+	t.Setenv("VAULT_TOKEN", "operator-token")
 	for vaultAddr, want := range map[string]string{"": "", configured: "", other: ", VAULT_ADDR is " + other} {
 		t.Setenv("VAULT_ADDR", vaultAddr)
 		_, stderr := signet.Run(t, clitest.ExitFailed, "vault", "check", "--config", path)
