@@ -145,8 +145,8 @@ func (l *loader) mirrors(m *strictyaml.Map, issuer string) []string {
 	return all
 }
 
-// validMirrorURL reports whether u has a host, has no userinfo, and uses either https or,
-// with a loopback host, http.
+// validMirrorURL reports whether u is an https URL with a host and no userinfo. Plain http
+// is allowed only for a loopback host.
 func validMirrorURL(u *url.URL) bool {
 	if u.Hostname() == "" || u.User != nil {
 		return false

@@ -48,6 +48,7 @@ func TestJWTBearerParameters(t *testing.T) {
 		if test.form[0] == "actor_token" {
 			continue // a request with an actor_token is never a workload grant
 		}
+		// In a workload grant, the assertion or subject_token authenticates the client.
 		for _, grant := range [][]string{{"grant_type", jwtGrant, "assertion"}, {"grant_type", exchangeGrant, "subject_token"}} {
 			form := encodeForm(append(grant, "workload-token:orders", test.form[0], test.form[1])...)
 			if w := s.send(request(http.MethodPost, "/oauth2/token", form)); w.Code != test.want {

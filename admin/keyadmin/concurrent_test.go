@@ -100,6 +100,7 @@ func TestConcurrentRevokeAllHS256(t *testing.T) {
 	f.wantRevokedKIDs(leakedKID)
 }
 
+// A successor is a version that a revocation adds to replace the revoked versions.
 func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 	t.Parallel()
 	revokeAll := keyadmin.RevokeOptions{All: true}
@@ -137,9 +138,8 @@ func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 	}
 }
 
-// A concurrent revocation has already rotated the ring, but marks the new version as its
-// successor only a moment later. This revocation must wait for the mark and keep that
-// version.
+// A concurrent revocation has already rotated the ring, but has yet to mark the new version
+// as a successor. The revocation under test must wait for the mark and keep that version.
 func TestRevokeAllWaitsForSuccessorMark(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

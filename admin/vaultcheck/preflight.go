@@ -92,7 +92,7 @@ func (p *Preflight) report(ctx context.Context, report Report) {
 			continue
 		}
 		logged++
-		// The message includes Where, because it is the implied subject of many problems.
+		// The message includes f.Where, because f.Problem often has no subject.
 		p.logger.Log(ctx, levels[f.Severity], "vault check: "+f.Where+": "+f.Problem, "check", "vault", "severity", string(f.Severity), "where", f.Where, "remedy", f.Remedy)
 	}
 	for severity := range levels {

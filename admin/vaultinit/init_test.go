@@ -60,8 +60,8 @@ var allResources = []string{
 	"sys/auth/approle", "auth/approle/role/signet-issuer", "auth/approle/role/signet-keeper",
 }
 
-// lockoutPath is the path that Run writes to disable AppRole's user lockout. This write
-// does not appear in the report.
+// lockoutPath is where Run writes the setting that disables AppRole's user lockout. This
+// write does not appear in the report.
 const lockoutPath = "sys/auth/approle/tune"
 
 func TestFirstRunCreatesEverything(t *testing.T) {
@@ -161,7 +161,7 @@ func TestLockout(t *testing.T) {
 	}
 
 	f = newFakeVault()
-	f.fail["write "+lockoutPath] = vaultapi.ErrPermissionDenied // as under the operator.hcl policy from earlier releases
+	f.fail["write "+lockoutPath] = vaultapi.ErrPermissionDenied // operator.hcl from earlier releases denies this write
 	if out := mustRun(t, f, nil); !strings.Contains(out, command) {
 		t.Errorf("no lockout advice when tuning is denied:\n%s", out)
 	}

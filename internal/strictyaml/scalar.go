@@ -33,8 +33,8 @@ func (m *Map) String(key, def string) string {
 	return s
 }
 
-// Formatted is like [Map.String], but for a setting whose format no number or boolean can
-// satisfy, such as host:port. Quoting such a value would not fix it, so the violation names
+// Formatted is like [Map.String], but for a setting with a specific format, such as
+// host:port. Quoting a number or boolean would not make it valid, so the violation names
 // the format and gives the caller's remedy.
 func (m *Map) Formatted(key, def, format, remedy string) string {
 	if value, _ := m.value(key); isNumberOrBool(value) {
@@ -133,7 +133,7 @@ func (m *Map) Bool(key string) bool {
 	return node.Value
 }
 
-// quotesHint returns the end of a remedy if n is a quoted string, and "" otherwise.
+// quotesHint returns a suffix for a remedy if n is a quoted string, and "" otherwise.
 func quotesHint(n ast.Node) string {
 	if t := firstToken(n); t != nil && (t.Type == token.SingleQuoteType || t.Type == token.DoubleQuoteType) {
 		return ", without quotes"

@@ -33,9 +33,9 @@ func isCheap(alg signer.Algorithm) bool {
 //
 // Vault signs a batch sequentially on one core. While Vault has idle cores, it is faster to
 // send many concurrent requests. Otherwise a few large requests are better, because they
-// cost less per signature. The limiter uses latency to tell these cases apart: if a request
-// takes much longer than expected from the fastest responses so far, it must have waited
-// for a core.
+// cost less per signature. To tell these cases apart, the limiter estimates each request's
+// latency from the fastest responses so far. A request that takes much longer must have
+// waited for a core.
 type inFlightLimiter struct {
 	floor, ceiling float64
 
@@ -91,8 +91,9 @@ func (l *inFlightLimiter) observeRateLimit() {
 	l.current, l.pausedUntil = l.floor, time.Now().Add(rateLimitPause)
 }
 
-// observeTimeout drops the limit to its minimum. Items that time out are retried only once,
-// so few items should be in flight while the [batchSizer] searches for a size that works.
+// observeTimeout drops the limit to its minimum. This keeps few items in flight while the
+// [batchSizer] searches for a size that works, which matters because an item that times out
+// is retried only once.
 func (l *inFlightLimiter) observeTimeout() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

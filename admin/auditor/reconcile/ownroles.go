@@ -43,7 +43,8 @@ func OwnRolesOf(cfg *config.Config, initRoles []vaultinit.Role, extraRoles []str
 		add(name, "")
 	}
 	for _, role := range initRoles {
-		if role.Path == "" { // init creates no role, but another program may use one with this name
+		// `signet vault init` does not create this role, but another program may use it.
+		if role.Path == "" {
 			add(role.Name, "")
 			continue
 		}

@@ -53,8 +53,9 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 		return nil, err
 	}
 	if !search.sawEntry.Load() {
-		// The span includes the time of every skipped line, so another JSON log, such as the
-		// issuance records, would appear to cover the token.
+		// The span includes the time of every skipped line. Clear it, or a different JSON
+		// log passed by mistake, such as the issuance records, would appear to cover the
+		// token.
 		stats.Span = logscan.Span{}
 	}
 	r.Log = LogSummary{First: stats.From, Last: stats.To, Lines: stats.Lines, Hashed: search.hashesRequested, Problems: stats.Problems, FirstProblems: stats.FirstProblems}

@@ -63,7 +63,7 @@ type vaultInitEnv struct {
 	addr          string // VAULT_ADDR
 	namespace     string // VAULT_NAMESPACE
 	caCert        string // VAULT_CACERT
-	token         string // VAULT_TOKEN
+	token         string // VAULT_TOKEN; FakeVault accepts only "operators"
 	tokenFile     string // contents of ~/.vault-token
 }
 
@@ -192,8 +192,8 @@ func TestVaultInitExitCode(t *testing.T) {
 	}
 }
 
-// With --wait, the command retries until Vault is unsealed, and reports only once why it is
-// waiting.
+// With --wait, the command retries until Vault is unsealed. It prints the reason for
+// waiting only once.
 func TestVaultInitWaits(t *testing.T) {
 	address, requests := clitest.FakeVault(t, 2)
 	stdout, stderr := vaultInitDryRun(t, clitest.ExitOK, vaultInitEnv{configAddress: address, token: "operators"}, "--wait", "1m")
