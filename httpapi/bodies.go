@@ -69,7 +69,7 @@ func (b *trackedBody) interrupt() {
 	_ = http.NewResponseController(b.w).SetReadDeadline(past) // never fails over HTTP/1 or HTTP/2
 }
 
-// track accounts for the bytes read from b and evicts bodies as needed. It reports false
+// track accounts for the bytes read from b and evicts bodies as needed. It returns false
 // if b has been evicted.
 func (l *bodyLimiter) track(b *trackedBody) bool {
 	l.mu.Lock()
@@ -99,7 +99,7 @@ func (l *bodyLimiter) untrack(b *trackedBody) {
 	}
 }
 
-// finish stops tracking b, after which b is never interrupted. It reports false if b has
+// finish stops tracking b, after which b is never interrupted. It returns false if b has
 // been evicted.
 func (l *bodyLimiter) finish(b *trackedBody) bool {
 	if b.size <= maxUntrackedBody { // never tracked

@@ -68,8 +68,8 @@ func Keys(set jose.JSONWebKeySet, alg signer.Algorithm) (keys []signer.Key) {
 	return keys
 }
 
-// Directory returns the .well-known directory for the given issuer. Its location under
-// outDir mirrors the path of the issuer's URL.
+// Directory returns the issuer's .well-known directory. The directory's path under outDir
+// matches the path in the issuer's URL.
 func Directory(outDir, issuer string) (string, error) {
 	u, err := url.Parse(issuer)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 )
 
 // successorTimeout limits how long a revocation waits for a successor: the new version that
-// is added to a ring with no other usable version. The timeout is short because the suspect
-// (possibly compromised) kids are not revoked until the wait ends.
+// is added when a ring has no other usable version. The timeout is short because the
+// suspect (possibly compromised) kids are not revoked until the wait ends.
 const successorTimeout = 5 * time.Second
 
 var errNoSuccessor = errors.New("no other version can sign, and none could be added")
@@ -234,10 +234,10 @@ func (r *ringRevoker) awaitVersion(ctx context.Context) error {
 	r.addedVersion = number
 	r.o.markSuccessor(ctx, r.plan.Ring, number)
 	// From here on, the only versions allowed to sign are the new version and any successor
-	// that a concurrent revocation added. Older versions are excluded for two reasons. One
-	// of them may have been revoked since planning, which the next round would not notice
-	// if Redis failed. In addition, a lagging standby may have failed to report other
-	// versions that are just as suspect.
+	// that a concurrent revocation added. Older versions are excluded for two reasons.
+	// First, an older version may have been revoked since planning, and a Redis failure
+	// would hide that from the next round. Second, a lagging standby may have failed to
+	// report other versions that are just as suspect.
 	older := number - 1
 	for older > r.latest && r.o.isSuccessor(ctx, r.plan.Ring, older) {
 		older--

@@ -40,7 +40,7 @@ func worldAccessible(permission fs.FileMode, path, base string) bool {
 }
 
 // ServiceCanAccess reports whether the systemd service would be able to reach dir. For
-// example, it cannot reach directories under /home or /tmp, which are hidden from it.
+// example, directories under /home or /tmp are hidden from the service.
 func ServiceCanAccess(dir string) bool { return worldAccessible(othersSearch, filepath.Dir(dir), "/") }
 
 // An Owner is the user who owns a directory.

@@ -172,7 +172,7 @@ const realLog = "vaultlogtest/testdata/vault-1.21.2.log"
 func TestRealLog(t *testing.T) {
 	entriesFor := func(mount string) []entry {
 		all, stats := scan(t, logscan.Source{Paths: []string{realLog}}, vaultlog.Filter{Mount: mount})
-		// Drop signatures from the other mount.
+		// Drop the signatures that the other mount created.
 		all = slices.DeleteFunc(all, func(e entry) bool { return e.Mount != "" })
 		if stats.Problems != 0 || slices.ContainsFunc(all, lacksResponse) {
 			t.Fatalf("got %+v, want no problems and a response to every request", stats)
@@ -431,7 +431,7 @@ func TestMissingResponse(t *testing.T) {
 	}
 }
 
-// When too many requests are pending, the oldest are returned early to bound memory.
+// When too many requests are pending, the oldest are returned early to limit memory use.
 func TestPendingRequestsAreBounded(t *testing.T) {
 	const requestLen = 1 << 20
 	const excess = 8 // number of requests beyond the limit
@@ -700,8 +700,8 @@ func TestCorruptGzip(t *testing.T) {
 	}
 }
 
-// In a hashed log, the only sign of a failed HMAC is that its result is the hash of the
-// empty string. Until that hash has been learned from the log, every HMAC is treated as
+// In a hashed log, a failed HMAC can be recognized only because its result is the hash of
+// the empty string. Until that hash has been learned from the log, every HMAC is treated as
 // signed.
 func TestHashedHMACs(t *testing.T) {
 	goodItem, failedItem := vaultlogtest.Item{Input: "i"}, vaultlogtest.Item{Input: "j", Error: "no"}

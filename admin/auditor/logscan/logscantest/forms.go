@@ -294,7 +294,7 @@ func Gzip[T ~string | ~[]byte](parts ...T) []byte {
 	for _, part := range parts {
 		z := gzip.NewWriter(&b)
 		_, err := z.Write([]byte(part))
-		must(errors.Join(err, z.Close())) // writes to a buffer cannot fail
+		must(errors.Join(err, z.Close())) // writing to a buffer cannot fail
 	}
 	return b.Bytes()
 }

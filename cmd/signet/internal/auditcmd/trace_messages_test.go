@@ -17,7 +17,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// The wrong file must not produce a verdict that suggests a forged token.
+// If --vault-log names the wrong file, the verdict must not suggest a forged token.
 func TestTraceLogWithoutAuditEntries(t *testing.T) {
 	f := newTraceFixture(t, unhashedLog)
 	for name, log := range map[string]string{

@@ -71,8 +71,8 @@ func (o *PlanOptions) Confirm(ctx context.Context, in io.Reader, out io.Writer, 
 }
 
 // ReadLine reads a line and trims the surrounding whitespace. It returns errNotConfirmed as
-// soon as ctx is done. Terminal reads cannot be interrupted, so the read runs in a goroutine
-// that may outlive the call.
+// soon as ctx is done. Reading from a terminal cannot be interrupted, so the read runs in a
+// goroutine that may outlive the call.
 func ReadLine(ctx context.Context, in *bufio.Reader) (string, error) {
 	text, err := wait.Start(func() (string, error) { return in.ReadString('\n') }).Wait(ctx)
 	if ctx.Err() != nil { // never proceed after Ctrl-C, even if a line was read

@@ -72,8 +72,8 @@ and can be used only once. The command does not need your own Vault token.`,
 var vaultToken = regexp.MustCompile(`\b(?:hvs|s)\.[\w-]{20,}(?:\.\w+)?`)
 
 // readVaultToken returns the first Vault token in the input, skipping other lines such as
-// those that `vault write -wrap-ttl` prints. If no line contains a token, it returns the first
-// line. If the input is a terminal, it reads only one line.
+// those that `vault write -wrap-ttl` prints. It stops at a blank line, or after one line on
+// a terminal. If it finds no token, it returns the first line.
 func readVaultToken(ctx context.Context, in io.Reader) (string, error) {
 	buffered := bufio.NewReader(io.LimitReader(in, 64<<10))
 	first := ""
