@@ -106,7 +106,7 @@ func TestFingerprintCoversNesting(t *testing.T) {
 }
 
 // Each case edits a rule and introduces an error elsewhere in the file. The old rule must
-// stay active if and only if the edit leaves the rule's text intact.
+// stay active if and only if the rule's text is unchanged, apart from comments.
 func TestClaimsAfterRejectedEdit(t *testing.T) {
 	t.Parallel()
 	const token = `{"k8s.io": {"ns": "batch", "sa": {"name": "run #1"}}}`

@@ -16,8 +16,8 @@ import (
 const clientCertHeader = "Client-Cert"
 
 // forwardedThumbprint returns the thumbprint of the certificate that a gateway forwards
-// with a certificate-bound token. The trusted argument reports whether the gateway has
-// opted in to using the Client-Cert header.
+// with a certificate-bound token. It fails unless trusted is true, which means that the
+// gateway has opted in to using the Client-Cert header.
 //
 // Opting in is required because a gateway that does not set the header itself passes on
 // whatever its caller sent. Such a header would prove nothing, since certificates are

@@ -21,8 +21,8 @@ import (
 	"signet/testutil/polltest"
 )
 
-// A logoutBackend fakes token verification and Redis for the logout queues. A logout token
-// is simply the user's name. Names starting with "new-" cannot be verified until
+// A logoutBackend fakes token verification and Redis for the logout queues. Its logout
+// tokens are just user names. Names starting with "new-" cannot be verified until
 // keyKnownAt. Names starting with "forged-" can never be verified.
 type logoutBackend struct {
 	httpapi.TokenService

@@ -288,8 +288,8 @@ func (f *file) checkFormat(head []byte) error {
 }
 
 // reader returns a reader for the whole file. The reader decompresses gzip data and
-// converts a JSON export (see [document]) to lines. It adds the number of raw bytes that it
-// reads to the done counter.
+// converts a JSON export (see [document]) to lines. The done counter tracks how many raw
+// bytes have been read.
 func (f *file) reader(bufferSize int, done *atomic.Int64, format *Format) (*bufio.Reader, error) {
 	raw := &countingReader{r: f.pipe, n: done}
 	if f.pipe == nil {

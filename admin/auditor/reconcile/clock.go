@@ -9,8 +9,8 @@ type clock struct {
 	// ahead is how far the replica's clock is ahead of Vault's. It comes from the latest
 	// pair, except that a skew beyond [Config.Margin] must be confirmed by other pairs.
 	ahead time.Duration
-	// offsets groups the pairs whose skew exceeds the margin. The key is the skew divided by
-	// the margin.
+	// offsets groups the pairs whose skew exceeds the margin. It is keyed by the skew
+	// divided by the margin.
 	offsets map[int64]offset
 }
 

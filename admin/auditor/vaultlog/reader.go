@@ -1,4 +1,4 @@
-// Package vaultlog reads the output of Vault's file audit device. The device logs one JSON
+// Package vaultlog reads the output of Vault's file audit device. The device writes one JSON
 // line for each request and another for its response, and both lines carry the request ID.
 //
 // [Scan] and [Reader] select the requests that match a [Filter] and pair them with their
@@ -63,7 +63,7 @@ type Reader struct {
 
 	trailingZeros  []Problem     // NUL bytes found at the ends of files
 	gapOpen        bool          // the last gap extends to the next readable line
-	suspects       []suspectLine // damaged lines that Vault may not have written
+	suspects       []suspectLine // damaged lines that may come from a program other than Vault
 	closedSuspects int           // how many suspects already have a readable line after them
 }
 
@@ -73,9 +73,9 @@ type pendingRequest struct {
 	text        []byte // the request line, which is parsed again if no response is found
 }
 
-// maxPending limits the total size of the pending requests, in bytes. Vault handles a few
-// hundred requests concurrently, which take up far less space, so the limit is reached only
-// if responses are missing from the log.
+// maxPending limits the total size of the pending requests, in bytes. The few hundred
+// requests that Vault handles concurrently take up far less space, so the limit is reached
+// only if responses are missing from the log.
 const maxPending = 32 << 20
 
 // Read returns a Reader positioned at the start of the log.

@@ -188,9 +188,9 @@ func editClients(path, id string, edit func(path, text string) (string, error)) 
 func findConfigFor(file string) *config.Config {
 	dir := filepath.Dir(file)
 	for _, path := range []string{filepath.Join(dir, cli.LocalConfig), filepath.Join(dir, "..", cli.LocalConfig), cli.LocalConfig, cli.InstalledConfig} {
-		// Skip shared directories such as /tmp. Another user could plant a configuration
-		// there that names their own Redis server and any file as the password file, which
-		// would leak that file's contents.
+		// Skip shared directories such as /tmp, where another user could plant a
+		// configuration. By naming any file as the Redis password file, that user could
+		// leak its contents to their own Redis server.
 		if info, err := os.Stat(filepath.Dir(path)); err != nil || info.Mode()&os.ModeSticky != 0 {
 			continue
 		}

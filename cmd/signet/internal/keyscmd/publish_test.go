@@ -58,8 +58,8 @@ func newPublishFixture(t *testing.T, keys ...jose.JSONWebKey) *publishFixture {
 	return p
 }
 
-// publish runs `signet keys publish`. It checks the exit code and that the output contains
-// each of the given strings.
+// publish runs `signet keys publish` and checks the exit code. The output must contain each
+// of the given strings.
 func (p *publishFixture) publish(t *testing.T, wantCode int, flags []string, texts ...string) (stdout string) {
 	t.Helper()
 	args := []string{"keys", "publish", "--from", p.url + "/eu/", "--out", p.out}
@@ -199,7 +199,7 @@ func TestKeysPublishErrors(t *testing.T) {
 			wantError: "--from must point to Signet",
 		},
 		"plain HTTP": {
-			// Address the same server by a name that is not recognized as loopback.
+			// Reach the same server by a name that is not recognized as loopback.
 			change:    func(p *publishFixture) { p.url = strings.Replace(p.url, "127.0.0.1", "[::ffff:127.0.0.1]", 1) },
 			code:      clitest.ExitUsage,
 			wantError: "--from must be an https URL",
