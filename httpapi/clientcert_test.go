@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// Both encodings of the Client-Cert header must round-trip. If a gateway appends its own
-// value to the value that a caller sent, instead of overwriting it, the joined header must
-// not yield a certificate.
+// Both encodings of the Client-Cert header must round-trip. A gateway might append its own
+// value to a header that the caller sent, instead of overwriting the header. The joined
+// value must not yield a certificate.
 func FuzzParseClientCert(f *testing.F) {
 	f.Add([]byte("certificate"), ":YQ==:")
 	f.Add([]byte{0xfb, 0xff}, "-----BEGIN%20CERTIFICATE-----%0AYQ==%0A-----END%20CERTIFICATE-----%0A")

@@ -128,9 +128,9 @@ func (o *Operator) findInRing(ctx context.Context, state *ringState, opts Revoke
 }
 
 // byNumber returns the keys that have the given version number. If Vault does not list the
-// version, its kid is taken from the replicas' records or from an earlier revocation. If
-// those sources disagree, Vault must have reused the version number, and both keys are
-// suspect.
+// version, byNumber uses the kid that the replicas recorded in Redis or the kid from an
+// earlier revocation. If those kids differ, Vault must have reused the version number, and
+// both keys are suspect.
 func (state *ringState) byNumber(number int) []vaultkeys.KeyVersion {
 	if listed := state.Listed(number); listed != nil {
 		return []vaultkeys.KeyVersion{*listed}
@@ -147,7 +147,7 @@ func (state *ringState) byNumber(number int) []vaultkeys.KeyVersion {
 		}
 	}
 	if len(out) == 0 {
-		return []vaultkeys.KeyVersion{recorded} // with an empty kid
+		return []vaultkeys.KeyVersion{recorded} // the kid is unknown
 	}
 	return out
 }
@@ -156,9 +156,9 @@ func unlistedVersion(state *ringState, number int, kid string, source vaultkeys.
 	return vaultkeys.KeyVersion{Key: signer.Key{Ring: state.Config.Name, Version: number, KID: kid}, KIDFrom: source}
 }
 
-// byKID returns the versions that have the given kid. If Vault does not list such a
-// version, byKID searches earlier revocations and the replicas' records for a retired
-// version with that kid.
+// byKID returns the versions that have the given kid. If Vault lists none, byKID looks for
+// a retired version with that kid, first in earlier revocations and then in the kids that
+// the replicas recorded.
 func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 	var out []vaultkeys.KeyVersion
 	for _, v := range state.ListedVersions {

@@ -63,7 +63,7 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 	if members.Use == "jwt-svid" { // SPIFFE's name for "sig"
 		members.Use = "sig"
 	}
-	if members.Algorithm == members.Type { // Gluu's way to allow any algorithm for the key type
+	if members.Algorithm == members.Type { // Gluu sets alg to the key type to allow any algorithm
 		members.Algorithm = ""
 	}
 	certificateSHA1 := decodeThumbprint(members.CertificateSHA1, 20)

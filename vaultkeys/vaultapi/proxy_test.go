@@ -91,7 +91,7 @@ func TestProxy(t *testing.T) {
 			if c.proxyDown {
 				proxy.Close()
 			}
-			t.Setenv("HTTPS_PROXY", strings.Replace(proxy.URL, "://", "://user:word@", 1))
+			t.Setenv("HTTPS_PROXY", strings.Replace(proxy.URL, "://", "://user:hunter2@", 1))
 			t.Setenv("NO_PROXY", c.noProxy)
 			conn := dial(t, "https://"+proxiedLocalHost+":"+c.port, func(cfg *vaultapi.Config) {
 				cfg.CACert = caCert
@@ -115,7 +115,7 @@ func TestProxy(t *testing.T) {
 					t.Errorf("got %v, want it to contain %q", err, want)
 				}
 			}
-			if strings.Contains(err.Error(), "word") {
+			if strings.Contains(err.Error(), "hunter2") {
 				t.Errorf("error contains the password: %v", err)
 			}
 		})

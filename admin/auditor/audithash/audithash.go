@@ -29,7 +29,7 @@ const maxInFlight = 16
 
 // A Hasher hashes values with one audit device's salt. It is safe for concurrent use.
 type Hasher struct {
-	// Vault must use a token with the signet-auditor policy.
+	// Vault is a client whose token must have the signet-auditor policy.
 	Vault Vault
 	// Device is the path of the audit device that wrote the log. It defaults to [DefaultDevice].
 	Device string

@@ -42,7 +42,7 @@ func (f *file) stream(ctx context.Context, source *Source, read func(*bufio.Read
 	return read(in)
 }
 
-// A stickyReader returns its first error from every subsequent call. Otherwise,
+// A stickyReader keeps returning the first error that it encounters. Otherwise,
 // [bufio.Reader.Peek] would consume the error, and later reads would not see it.
 type stickyReader struct {
 	r          io.Reader

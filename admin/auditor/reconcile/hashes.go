@@ -72,7 +72,7 @@ func (h *hashCache) forget(values []string) {
 // possible values.
 type salt struct {
 	file   string
-	marker string // the marker; empty until an entry in the file has one
+	marker string // hash of marshaling_algorithm; empty until an entry in the file has one
 }
 
 var marshalingAlgorithms = []string{"jws", "asn1"}
