@@ -14,7 +14,7 @@ import (
 // this struct, because the registry's fingerprint is computed over them.
 type claim struct{ name, value string }
 
-// pathSeparator separates the elements of a nested claim's path. As invalid UTF-8, it
+// pathSeparator separates the elements of a nested claim's path. It is invalid UTF-8 and
 // cannot appear in a token or a clients file, so a top-level name can never be mistaken for
 // a path.
 const pathSeparator = "\xff"

@@ -61,7 +61,7 @@ func (s *Server) issueLargeBatch(c *call) error {
 // issueBatch responds with one token or error per item.
 func (s *Server) issueBatch(c *call, batch []json.RawMessage) error {
 	requests := make([]issuer.IssueRequest, 0, len(batch))
-	parseErrs := make([]error, len(batch)) // by item index; nil if the item is in requests
+	parseErrs := make([]error, len(batch)) // by item index; nil if the item is well formed
 	for n, text := range batch {
 		request, err := parseItem(text)
 		if err != nil {

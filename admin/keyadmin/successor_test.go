@@ -28,8 +28,8 @@ func (f *fixture) failWrites(path string, err error) {
 	})
 }
 
-// If a ring's only version is to be revoked and Vault rejects the rotation, Revoke must
-// leave the ring unchanged. Otherwise the ring would be unable to issue tokens.
+// If Vault rejects the rotation that would replace a ring's only version, Revoke must leave
+// the ring unchanged. Revoking that version would leave the ring unable to issue tokens.
 func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 	t.Parallel()
 	for name, rejection := range map[string]error{

@@ -122,7 +122,7 @@ const maxListedPaths = 4
 
 func (c *checker) expectNoPermissions(ctx context.Context, id *identity, perms []permission) error {
 	if id.isRoot() {
-		return nil // already reported
+		return nil // a root token already has its own finding
 	}
 	var paths []string
 	for i := range perms {

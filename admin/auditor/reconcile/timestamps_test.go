@@ -19,7 +19,7 @@ var (
 	timeMember = regexp.MustCompile(`"time":"[^"]*"`)
 )
 
-// redate replaces the timestamp of each line of log that contains marker.
+// redate replaces the timestamp in every log line that contains marker.
 func redate(log, marker, timestamp string) string {
 	lines := strings.SplitAfter(log, "\n")
 	for i, line := range lines {

@@ -127,7 +127,7 @@ func TestUnknownMembers(t *testing.T) {
 	prev := "null"
 	for _, line := range fiveTokens().Lines {
 		prefix, _, _ := strings.Cut(line, `"prev":`)
-		line = prefix + `"later":{"a":1},"prev":` + prev + "}"
+		line = prefix + `"future_member":{"a":1},"prev":` + prev + "}"
 		prev = `"` + audit.Hash(sha256.Sum256([]byte(line))).String() + `"`
 		lines = append(lines, line)
 	}

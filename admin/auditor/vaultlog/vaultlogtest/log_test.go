@@ -106,8 +106,8 @@ func batchOf(c *recordedCase, request, response *loggedLine) vaultlogtest.Batch 
 		Verb: c.Verb, Key: c.Key, Hash: strings.TrimPrefix(c.Rest, "/"), Version: c.Version, Params: c.Params,
 		Single: c.Single,
 		// For a rejected request, Vault logs a generic error such as "invalid request" in
-		// plaintext. The specific reason that it returned to the caller is logged only as a
-		// hash.
+		// plaintext. The caller receives a specific error message, which is logged only as
+		// a hash.
 		Error:     response.Error,
 		DataError: strings.Join(c.Errors, ""),
 	}

@@ -209,8 +209,8 @@ func (h *traceHasher) All(ctx context.Context, values []string) ([]string, error
 	}
 	hasher := audithash.Hasher{Vault: conn, Device: h.device}
 	hashes, err := hasher.All(ctx, values)
-	// The errors for a missing permission and an unknown audit device (status 400) already
-	// explain what to do, so they are not wrapped.
+	// Do not wrap the errors for a missing permission or an unknown audit device (status
+	// 400), because they already explain what to do.
 	vaultErr, ok := errors.AsType[*vaultapi.Error](err)
 	badRequest := ok && vaultErr.Status == http.StatusBadRequest
 	if err != nil && !badRequest && !errors.Is(err, vaultapi.ErrPermissionDenied) {
