@@ -20,9 +20,9 @@ const (
 	allDetails   = "[" + readFoo + ", " + readBar + "]"
 )
 
-// newDetailsServer returns a test server and a form for each grant. With any of these
-// forms, the client "agent" obtains a token that carries allDetails. The client "plain" may
-// use the same grants, but not the authorization_details claim.
+// newDetailsServer returns a test server and a token request form for each grant. With any
+// of these forms, the client "agent" obtains a token that carries allDetails. The client
+// "plain" may use the same grants, but may not set the authorization_details claim.
 func newDetailsServer(t *testing.T) (*federationServer, map[string][]string) {
 	t.Helper()
 	s := newFederationServer(t)

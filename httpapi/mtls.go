@@ -21,9 +21,9 @@ import (
 // tlsClientAuth is the registered name of the authentication method.
 const tlsClientAuth = "tls_client_auth"
 
-// ReconnectMargin is the period before a client certificate's expiry during which the
-// server closes the connection after each response. This makes the client reconnect with
-// its renewed certificate.
+// Once a client certificate is within ReconnectMargin of its expiry, the server closes the
+// connection after each response. This makes the client reconnect with its renewed
+// certificate.
 const ReconnectMargin = 20 * time.Second
 
 // An mtlsConn is the state of one connection to the mutual TLS listener.
@@ -72,7 +72,7 @@ func (c *call) credentials(form url.Values) (credentials, error) {
 		return creds, err
 	}
 	switch formID := form.Get("client_id"); {
-	case len(c.request.Header["Authorization"]) > 0 && (creds.id == "" || form == nil): // an unusable header
+	case len(c.request.Header["Authorization"]) > 0 && (creds.id == "" || form == nil): // the Authorization header is unusable
 		return creds, err
 	case creds.id == "" && form != nil:
 		return creds, issuer.Reject(invalidClient, "client_id is missing; it is required to authenticate with a certificate")

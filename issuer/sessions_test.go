@@ -69,7 +69,7 @@ func TestListAndRevokeSessions(t *testing.T) {
 	}
 }
 
-// Revoking a client's sessions also revokes the client's tokens that do not belong to a
+// Revoking a client's sessions also revokes any of its tokens that do not belong to a
 // session.
 func TestRevokeSessionsIncludesClientTokens(t *testing.T) {
 	t.Parallel()

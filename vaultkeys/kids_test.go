@@ -102,7 +102,7 @@ func withKIDStore(store vaultkeys.KIDStore) func(*vaultkeys.RingsConfig) {
 	return func(c *vaultkeys.RingsConfig) { c.KIDs = store }
 }
 
-// recordKIDs has the replica record its kids and proofs.
+// recordKIDs makes the replica record its kids and proofs.
 func (f *fixture) recordKIDs(t *testing.T) {
 	t.Helper()
 	recordKIDs := vaultkeys.KIDRecorder(f.rings)
@@ -234,8 +234,8 @@ func newRevokingReplica(f *fixture, store *fakeKIDStore, revokedKID string) *fix
 }
 
 // An attacker who holds the revoked key (version 1) records a new kid for it in Redis and
-// signs tokens with that kid. Replicas must ignore a recorded kid unless Vault verifies its
-// proof.
+// signs tokens with that kid. Replicas must ignore a recorded kid unless Vault verifies the
+// kid's proof.
 func TestRevokedVersionCannotBeAliased(t *testing.T) {
 	t.Parallel()
 	f, store, revokedKID := newDeactivatedFixture(t)
@@ -323,7 +323,7 @@ func TestInvalidProofIsRepaired(t *testing.T) {
 	}
 }
 
-// forgedProof returns a base64-encoded proof with a bogus MAC of size bytes.
+// forgedProof returns a base64-encoded proof whose bogus MAC is size bytes long.
 func forgedProof(size int) string {
 	return base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("x"), size))
 }

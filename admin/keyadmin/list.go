@@ -25,7 +25,7 @@ func (o *Operator) List(ctx context.Context, ring string) (*Listing, error) {
 		}
 		rings = []vaultkeys.RingConfig{*cfg}
 	}
-	out := Listing{Rings: []RingListing{}, Revoked: []RevokedKID{}, Notes: Notes{}} // encode as [], not null
+	out := Listing{Rings: []RingListing{}, Revoked: []RevokedKID{}, Notes: Notes{}} // empty slices encode as [], not null
 	var errs []error
 	var states []*ringState
 	for i := range rings {

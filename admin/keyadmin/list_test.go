@@ -53,7 +53,7 @@ func (f *fixture) wantListed(number int, want wantVersion) {
 		}
 		needsReason := event.want.At.IsZero() || event.want.Planned
 		if hasReason := event.got.Reason != ""; hasReason != needsReason {
-			f.t.Errorf("version %d, %s: got %+v, want a reason: %v", number, event.name, event.got, needsReason)
+			f.t.Errorf("version %d, %s: got %+v, want non-empty reason = %v", number, event.name, event.got, needsReason)
 		}
 	}
 }
@@ -151,8 +151,9 @@ func TestListPromotedVersion(t *testing.T) {
 	}
 }
 
-// The listing flags a signing version that exceeds an age limit. The lower of the two
-// limits is the rotation period plus one keeper interval and 10 minutes of slack.
+// The listing flags a signing version that exceeds an age limit. The first limit is the
+// rotation period plus one keeper interval and 10 minutes of slack. The second is two
+// years.
 func TestListAgeLimits(t *testing.T) {
 	t.Parallel()
 	const rotationLimit = period + interval + 10*time.Minute

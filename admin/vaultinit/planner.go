@@ -108,9 +108,9 @@ type mount struct {
 	} `json:"config"`
 }
 
-// isMounted reports whether the given table (sys/mounts or sys/auth) has a mount at path. It adds
-// a problem if the mount's type is not vaultType. The setting argument names the configuration
-// key that holds the path.
+// isMounted reports whether the given table (sys/mounts or sys/auth) has a mount at path.
+// It adds a problem if the mount's type is not vaultType. The setting argument names the
+// configuration key that holds the path.
 func (p *planner) isMounted(ctx context.Context, table, path, vaultType, setting string) (bool, error) {
 	var mounts map[string]mount
 	if err := p.read(ctx, table, &mounts); err != nil {
@@ -136,8 +136,8 @@ func (p *planner) engineSteps(ctx context.Context) ([]step, error) {
 }
 
 // transitEngineStep returns the step that mounts the transit engine. A new engine at a
-// non-default path is dedicated to Signet, so it is created with [UnhashedRequestKeys]
-// already exempt from hashing in Vault's audit log.
+// non-default path is dedicated to Signet, so the step also tells Vault not to hash
+// [UnhashedRequestKeys] in its audit log.
 func (p *planner) transitEngineStep(ctx context.Context) (step, error) {
 	out := step{kind: "transit engine", name: p.cfg.Mount + "/"}
 	exists, err := p.isMounted(ctx, "sys/mounts", p.cfg.Mount, "transit", "vault.transit_mount")

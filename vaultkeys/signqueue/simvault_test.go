@@ -22,8 +22,9 @@ import (
 // This file simulates a multi-core Vault on synctest's fake clock. In the simulation,
 // Signet's own work takes no time.
 
-// requestCost is the CPU time of a request, excluding its signatures. Like the signature
-// costs below, it was measured on an AMD EPYC with Vault 1.21 and its file audit device.
+// requestCost is the CPU time of a request, excluding its signatures. This cost and the
+// signature costs below were measured on an AMD EPYC with Vault 1.21 and a file audit
+// device.
 const requestCost = 640 * time.Microsecond
 
 type simulatedKey struct {
@@ -87,7 +88,7 @@ func (s scenario) newVault() *simulatedVault {
 }
 
 // signedMarker is a per-item error that the simulated Vault returns in place of a
-// signature. It cannot return a fake signature, because the queue would try to verify it.
+// signature. A fake signature would not work, because the queue would try to verify it.
 const signedMarker = "signed in a simulation"
 
 func (v *simulatedVault) Write(ctx context.Context, _ string, in, out any) (vaultapi.Meta, error) {

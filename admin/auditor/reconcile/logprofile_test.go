@@ -30,8 +30,8 @@ func TestMisdatedLine(t *testing.T) {
 	}
 	undeclared := kinds{reconcile.UndeclaredSignature}
 	for name, c := range map[string]struct {
-		// The attack follows this many legitimate requests. The first 20 are on the audited
-		// day, and the next 20 are on the following day.
+		// The second attack comes after this many of the 40 legitimate requests. The first
+		// 20 requests are on the audited day, and the rest are on the next day.
 		after   int
 		shift   time.Duration
 		reorder func(rows []string)
@@ -78,8 +78,8 @@ func TestMisdatedLine(t *testing.T) {
 	}
 }
 
-// The input includes the audit log of a test Vault with the same mount and key names as
-// Signet's Vault. The test Vault's entries must not be attributed to Signet's.
+// The input includes the audit log of a test Vault that has the same mount and key names as
+// Signet's Vault. That log's entries must not be attributed to Signet's Vault.
 func TestOtherVault(t *testing.T) {
 	otherVault := newWorld(unhashedLog)
 	otherVault.advance(40 * time.Second)
@@ -231,7 +231,7 @@ func TestRetiredReplica(t *testing.T) {
 // does not name the host if an insider merely labeled their own SecretID with the host's
 // name.
 func TestSpoofedHost(t *testing.T) {
-	for secretID, want := range map[string]string{"r1": "r1", "insider's": ""} {
+	for secretID, want := range map[string]string{"r1": "r1", "insider": ""} {
 		w := newWorld(unhashedLog)
 		w.start("r1")
 		w.issueWithOwnSecretID("r1")
@@ -252,8 +252,8 @@ func TestSpoofedHost(t *testing.T) {
 
 // Re-enabling the audit device changes its salt, so Vault can no longer reproduce the older
 // hashes. A single unexplained signature is then inconclusive, because it could be the
-// probe from `signet vault check`. If one identity requests two signatures with different
-// inputs, they cannot both be probes, so only that identity's signatures are reported.
+// probe from `signet vault check`. Two signatures that one identity requested for different
+// inputs cannot both be probes, so they are still reported.
 func TestOlderSalt(t *testing.T) {
 	w := worldWith(hashedLog, func(w *world) {
 		w.signUndeclared(ring).sender = vaultlogtest.Identity{Accessor: "check"}

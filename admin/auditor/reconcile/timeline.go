@@ -57,7 +57,8 @@ func (r *Row) add(f *Finding) {
 	r.Count += max(1, f.Count)
 }
 
-// RevokeCommands returns the distinct revocation commands in the rows of the given kind.
+// RevokeCommands returns the distinct revocation commands from those rows that have the
+// given kind.
 func RevokeCommands(rows []Row, kind Kind) (commands []string) {
 	for i := range rows {
 		if r := &rows[i]; r.Kind == kind && r.Command != "" && !slices.Contains(commands, r.Command) {

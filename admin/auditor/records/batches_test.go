@@ -33,7 +33,7 @@ func TestBatchesSettle(t *testing.T) {
 	}
 	for _, want := range []bool{true, false} { // only the first call succeeds
 		if state, ok := bs.Settle(1, 2); ok != want || ok && state != 2 {
-			t.Errorf("Settle(batch 2): unexpected ok = %t, state = %d", ok, state)
+			t.Errorf("Settle(batch 2) returned unexpected results: ok = %t, state = %d", ok, state)
 		}
 	}
 	if state, isNew := bs.AddIntent(1, 4, start); !isNew || *state != 0 {
@@ -53,7 +53,7 @@ func TestBatchesExpire(t *testing.T) {
 		"none expired":                        {batches: 3, now: start.Add(5 * time.Minute), want: 0},
 		"two batches older than five minutes": {batches: 3, now: start.Add(6*time.Minute + time.Second), want: 2},
 		"after the last record":               {batches: 3, now: records.Forever, want: 3},
-		"too many pending batches":            {batches: maxPending + 1, now: start, want: 2}, // one extra batch expires to make room for the next
+		"too many pending batches":            {batches: maxPending + 1, now: start, want: 2}, // the excess batch expires, plus one to make room for the next
 	} {
 		t.Run(name, func(t *testing.T) {
 			var want []uint64

@@ -73,8 +73,8 @@ func containsAny(line []byte, substrings [][]byte) bool {
 	return slices.ContainsFunc(substrings, func(text []byte) bool { return bytes.Contains(line, text) })
 }
 
-// Prefixes of a hashed input and a hashed reference, in both Vault's format and the one
-// that log shippers produce.
+// Prefixes of a hashed input and a hashed reference, both as Vault writes them and as log
+// shippers rewrite them.
 var (
 	hashedInput     = [][]byte{[]byte(`"input":"hmac-`), []byte(`"input": "hmac-`)}
 	hashedReference = [][]byte{[]byte(`"reference":"hmac-`), []byte(`"reference": "hmac-`)}
@@ -87,9 +87,10 @@ func hasHashedValue(line []byte) bool {
 	return containsAny(line, hashedInput) || containsAny(request, hashedReference)
 }
 
-// searchFor adds each loggedForms[i] to the search, as a form in which s.values[i] may be
-// logged. If any form contains a character that JSON may escape, a substring search could
-// miss it, so searchFor disables the filter and every line is parsed.
+// searchFor adds loggedForms to the search. Each loggedForms[i] is a form in which
+// s.values[i] may be logged. If any form contains a character that JSON may escape, a
+// substring search could miss that form, so searchFor disables the filter and every line is
+// parsed.
 func (s *logSearch) searchFor(loggedForms []string) {
 	for i, text := range loggedForms {
 		s.valueOf[text] = s.values[i]

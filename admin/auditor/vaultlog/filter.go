@@ -50,7 +50,7 @@ const rootPolicy = "root"
 // A matcher is a normalized Filter.
 type matcher struct {
 	Filter                           // Mount ends in a slash; Namespace has its slashes trimmed
-	systemPaths    []string          // the package-level list plus the deployment's policy paths
+	systemPaths    []string          // the package-level systemPaths plus the deployment's policy paths
 	rolePaths      []string          // substrings of the deployment's role paths
 	signetPolicies []string          // policies that grant use of Signet's keys
 	roleTitles     map[string]string // maps a role to a title such as "the issuer"
@@ -101,8 +101,8 @@ func (m *matcher) classify(e *Entry) bool {
 	return visible && (e.Granted != nil || e.HasSignetPolicy || m.matchSystemPath(path))
 }
 
-// mayUseCopiedKey reports whether e imports, restores or signs with a key. Any such key
-// could be a copy of a Signet key.
+// mayUseCopiedKey reports whether e imports a key, restores a key or signs with a key. Any
+// such key could be a copy of a Signet key.
 func (e *Entry) mayUseCopiedKey() bool {
 	switch e.Verb {
 	case "restore", "sign", "hmac":

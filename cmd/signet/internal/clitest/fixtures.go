@@ -23,7 +23,8 @@ func WantContains(t *testing.T, text string, parts ...string) {
 	}
 }
 
-// NewDir writes files, keyed by name, to a temporary directory and returns its path.
+// NewDir writes the given files, keyed by name, to a temporary directory and returns the
+// directory's path.
 func NewDir(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
