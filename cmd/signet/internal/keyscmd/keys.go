@@ -45,7 +45,7 @@ retired, and the replicas' largest max_ttl. If Redis is unavailable, "list" show
 these values, "retire" and "trim" require --force, and "revoke" always creates a new
 version, because it cannot tell whether an already published version has also been revoked.
 
-Plans, tables and public keys go to stdout. Notes and a log of every write go to stderr.
+Plans, completed writes, tables and public keys go to stdout. Notes and logs go to stderr.
 Exit codes: 0 success or nothing to do, 1 failed or rejected, 2 usage error.`,
 		Example: `  signet keys list --config signet.yaml
   signet keys revoke --config signet.yaml --ring signet-es256 --version 3`,
