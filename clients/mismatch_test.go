@@ -16,7 +16,7 @@ clients:
   - {id: plain}`)
 	const closest = "closest rule belongs to client "
 	for name, c := range map[string]struct{ token, clientID, want string }{
-		"most claims match":             {`{"sub": "shop:order", "repo": "7", "env": "staging"}`, "", closest + `deploy: claim "env" is "staging", want "production"`},
+		"most matching claims":          {`{"sub": "shop:order", "repo": "7", "env": "staging"}`, "", closest + `deploy: claim "env" is "staging", want "production"`},
 		"most similar value":            {`{"sub": "shop:order"}`, "", closest + `orders: claim "sub" is "shop:order", want "shop:orders"`},
 		"tie":                           {`{"sub": "x"}`, "", closest + `billing: claim "sub" is "x", want "shop:billing"`},
 		"missing claim":                 {`{"repo": 7}`, "", closest + `deploy: claim "env" is missing, want "production"`},
@@ -24,7 +24,7 @@ clients:
 		"not a string":                  {`{"repo": "7", "env": [1]}`, "", closest + `deploy: claim "env" is "[1]", want "production"`},
 		"client_id limits the search":   {`{"sub": "shop:orders"}`, "jobs", closest + `jobs: claim "k8s.io > ns" is missing, want "batch"`},
 		"client without a rule":         {`{"sub": "shop:orders"}`, "plain", "client_id does not identify a client that has an assertion rule for this issuer"},
-		"secret and control characters": {`{"sub": "\nsgr_abc\u202e\u009b"}`, "orders", closest + `orders: claim "sub" is "\nsgr_...\u202e\u009b", want "shop:orders"`},
+		"control characters and secret": {`{"sub": "\nsgr_abc\u202e\u009b"}`, "orders", closest + `orders: claim "sub" is "\nsgr_...\u202e\u009b", want "shop:orders"`},
 		"long value":                    {`{"sub": "` + strings.Repeat("x", 999) + `"}`, "orders", closest + `orders: claim "sub" is "` + strings.Repeat("x", 255) + `", want "shop:orders"`},
 	} {
 		if got := r.ExplainMismatch(r.Issuers("https://ci"), parseClaims(t, c.token), c.clientID); got != c.want {

@@ -41,8 +41,8 @@ func (r *Registry) reloadSettled() {
 // it reloads the files first. r.mu must not be held.
 func (r *Registry) freshSnapshot() *snapshot {
 	if g := r.pauses.Load(); g != nil {
-		// Check for a pause here, because this request may be scheduled before the
-		// detector's goroutine has noticed it.
+		// Check for a pause here, because this request may run before the detector's
+		// goroutine has noticed the pause.
 		g.detector.RecentlyResumed()
 		if reload := g.reload.Load(); reload != nil {
 			(*reload)()

@@ -10,7 +10,7 @@ import (
 	"signet/signer"
 )
 
-// The wait before version 1 can be retired starts at its deactivation time, which is
+// The waiting period for retiring version 1 starts at its deactivation time, which is
 // recorded only in Redis. A forged time that predates version 2 must be clamped to version
 // 2's creation time. The resulting wait is still too short, but that is unavoidable because
 // Vault does not report the real deactivation time.
@@ -35,7 +35,7 @@ func TestRetireWithForgedDeactivation(t *testing.T) {
 	f.wantNoBlockers(f.planRetire(keyadmin.RetireOptions{}))
 }
 
-// The wait before a version can be trimmed starts at its retirement time. A forged time
+// The waiting period for trimming a version starts at its retirement time. A forged time
 // that predates version 2 must be clamped to version 2's creation time.
 func TestTrimWithForgedRetirement(t *testing.T) {
 	t.Parallel()

@@ -42,7 +42,7 @@ type Config struct {
 	Shared  vaultkeys.Shared
 	Revoked RevocationList
 	Uses    KIDUsageReader
-	// OtherVault indicates that this Vault may not be the one that the replicas use. The
+	// OtherVault indicates that this Vault might not be the one that the replicas use. The
 	// Operator then neither reads nor writes the timestamps in Shared, because they
 	// describe the replicas' keys. A revocation still updates the revocation list.
 	OtherVault bool
@@ -54,10 +54,11 @@ type Config struct {
 	Timeout time.Duration
 	// Pause waits between reads and returns false if ctx is done. It defaults to a real sleep.
 	Pause   func(ctx context.Context, d time.Duration) bool
-	Now     func() time.Time   // used only if Vault sends no Date header; defaults to time.Now
+	Now     func() time.Time   // the local clock; defaults to time.Now
 	OnWrite func(Step)         // called after each write; required
 	Emit    func(audit.Record) // optional; receives a record for each HS256 kid derivation
-	// Logger logs each write and any public keys that the write removes. It is required.
+	// Logger logs warnings and the public keys of the versions that are removed. It is
+	// required.
 	Logger *slog.Logger
 }
 
@@ -179,7 +180,7 @@ type KIDUsageReader interface {
 
 // A Step describes one write of a plan.
 type Step struct {
-	Path   string // Vault path or Redis key
+	Path   string // Vault path, or "revocation list" for a write to Redis
 	Data   string // what is written; may be empty
 	Effect string // how the write affects versions and live tokens
 

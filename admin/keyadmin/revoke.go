@@ -34,10 +34,11 @@ type Outcome struct {
 	Skipped []RevokeOptions
 }
 
-// Revoke executes p. It first rotates each ring that has no other usable version. Next, it
-// adds the kids to the revocation lists, which take effect on the replicas within seconds.
-// It then rotates each ring if that is still necessary, raises the ring's minimum versions
-// and trims the ring until no suspect (possibly compromised) version remains.
+// Revoke executes p. It first rotates each ring that would otherwise be left without a
+// usable version. Next, it adds the kids to the revocation lists, which take effect on the
+// replicas within seconds. It then rotates each ring if that is still necessary, raises the
+// ring's minimum versions and trims the ring until no suspect (possibly compromised)
+// version remains.
 //
 // If Vault rejects the initial rotation, revoking the kids would leave the ring unable to
 // issue tokens, so the ring is skipped unless [RevokeOptions.Force] is set.

@@ -54,7 +54,7 @@ func KeyOperatorPolicy(cfg Config) (Policy, error) {
 }
 
 // KnownPolicies returns every policy that `signet vault init` may have written for this
-// deployment. `signet audit reconcile` compares them with the policy writes in Vault's
+// deployment. `signet audit reconcile` compares them with every policy write in Vault's
 // audit log, which goes back to the initial setup. Earlier policies never allow more than
 // those that [Policies] returns, but they may differ in two ways:
 //

@@ -37,8 +37,8 @@ func TestFind(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// signOff follows a token in some cases. It contains no period that would end the
-		// scan.
+		// signOff is the end of an email, and follows the token in some cases. It has no
+		// periods, because a period would end the scan.
 		const signOff = "Thanks\r\nAlice\r\n\r\nAlice Smith\r\nPlatform engineering at Example\r\nBuilding 7 room 12\r\n" +
 			"Some Street 1\r\n12345 Some Town\r\nPlease consider the environment before printing this email or any of its attachments\r\n"
 		cases := map[string]struct {

@@ -8,8 +8,8 @@ import (
 )
 
 // A logProfile accumulates facts that no single audit log entry reveals: which entries have
-// the wrong timestamp, which belong to another Vault, and how Signet first authenticated.
-// It is complete only after the last entry has been read.
+// the wrong timestamp, which entries belong to another Vault, and how Signet first
+// authenticated. It is complete only after the last entry has been read.
 type logProfile struct {
 	cfg   *Config
 	files map[string]*logFile
@@ -64,7 +64,7 @@ func (p *logProfile) addRecorded(r *signRequest) {
 // isMisdated reports whether an entry dated outside the audit period actually belongs to
 // the period. This is the case if the entry lies between the period's entries in the file,
 // or if it follows them but has an earlier timestamp. Clock skew and late delivery produce
-// such entries, and a run that audits the entry's stated date might never see them.
+// such entries, and a run that audits their stated dates might never see them.
 func (p *logProfile) isMisdated(location logscan.Location, at time.Time) bool {
 	file := p.files[location.File]
 	nearBoundary := p.cfg.inPeriod(at.Add(p.cfg.Margin)) || p.cfg.inPeriod(at.Add(-p.cfg.Margin)) // concurrent requests are logged out of order

@@ -243,7 +243,7 @@ func TestManyValues(t *testing.T) {
 func TestCountsSumToTotals(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		unit := rapid.SampledFrom([]report.Unit{"", report.Hour, report.Day, report.Week}).Draw(t, "unit")
-		j := newJournal(report.Config{Unit: unit, MaxListed: rapid.IntRange(1, 4).Draw(t, "shown"), MaxDistinct: rapid.IntRange(1, 6).Draw(t, "distinct")})
+		j := newJournal(report.Config{Unit: unit, MaxListed: rapid.IntRange(1, 4).Draw(t, "listed"), MaxDistinct: rapid.IntRange(1, 6).Draw(t, "distinct")})
 		span := rapid.SampledFrom([]time.Duration{hour, 3 * day, 90 * day, 1000 * day}).Draw(t, "span")
 		var issued, rejected uint64
 		for range rapid.IntRange(0, 60).Draw(t, "events") {

@@ -91,9 +91,10 @@ func (rs *revocations) keys() (out []RevokedKey) {
 }
 
 // revokes reports whether the given `signet keys revoke` command revoked version v. The
-// command's record contains only its flags, which do not identify the versions selected by
-// --all or the older versions deleted along with the target. Such a version is considered
-// revoked if a replica observed its retirement within a minute of the command.
+// command's record contains only the flags. These identify neither the versions that --all
+// selected nor the older versions that were deleted along with the target. Such a version
+// is considered revoked if a replica observed its retirement within a minute of the
+// command.
 func revokes(command *audit.Record, v version, info versionRecords) bool {
 	if command.Ring != "" && command.Ring != v.ring {
 		return false

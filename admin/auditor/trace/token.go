@@ -134,8 +134,9 @@ func parseToken(text string) (*Subject, error) {
 		IsToken: true, JTI: c.JTI, SID: c.SID, KID: header.KID, Alg: string(header.Alg), Iat: parseNumericDate(c.IAT), Exp: parseNumericDate(c.EXP),
 		compact: text, claims: c,
 	}
-	// Signet normally sends Vault the digest of the signing input (RFC 7515 section 5.1).
-	// For algorithms where Vault does the hashing, it sends the signing input itself.
+	// Signet normally sends the digest of the signing input (RFC 7515 section 5.1) to
+	// Vault. If Vault does the hashing for this algorithm, Signet sends the signing input
+	// itself.
 	signingInput := []byte(parts[0] + "." + parts[1])
 	s.input = base64.StdEncoding.EncodeToString(signingInput)
 	if params.Prehashed {

@@ -49,7 +49,8 @@ func comparisonClause(r *report.Report) clause {
 }
 
 // describeAgreement says whether the two logs agree, given a comparison that has findings.
-// Many findings, such as a new root token, do not involve the issuance records.
+// They may still agree, because many findings, such as a new root token, do not involve the
+// issuance records.
 func describeAgreement(c *report.Comparison) string {
 	switch {
 	case logsDisagree(c):

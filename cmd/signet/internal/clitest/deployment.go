@@ -84,9 +84,8 @@ redis: {addresses: ["`+d.Redis.Addr()+`"], insecure: true}
 	return d
 }
 
-// ReadCommandRecords reads the file at path, in which commands have written audit records,
-// and checks that they form a single intact chain. It returns the records with the given
-// event type.
+// ReadCommandRecords reads the audit records that commands have written to path. It checks
+// that they form a single intact chain, and returns those with the given event type.
 func ReadCommandRecords(t *testing.T, path string, event audit.Event) (found []audit.Record) {
 	t.Helper()
 	schematest.Check(t, filetest.Read(t, path))

@@ -54,7 +54,7 @@ func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFi
 }
 
 // needsCredentials tries to log in with auth, and reports whether a new RoleID and SecretID are
-// needed to obtain a token with the given policy.
+// needed to obtain a token that has the given policy.
 func needsCredentials(cmd *cobra.Command, v config.Vault, auth config.Auth, policy string) bool {
 	var login vaultinit.Login
 	connect.SetAuth(&login, auth)

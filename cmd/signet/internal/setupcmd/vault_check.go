@@ -182,7 +182,7 @@ func checkVault(login *cli.OperatorLogin, mayLag standbyLag) (report vaultcheck.
 	return report, nil
 }
 
-// withVaultRemedy appends a remedy to an error that aborted the check, if one is known.
+// withVaultRemedy appends a remedy, if one is known, to an error that aborted the check.
 func withVaultRemedy(err error) error {
 	switch {
 	case errors.Is(err, vaultapi.ErrSealed):
