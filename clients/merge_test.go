@@ -151,8 +151,8 @@ func TestDirectoryMerge(t *testing.T) {
 	}
 }
 
-// checkRejected checks that the registry's errors and metrics name exactly the files in the
-// space-separated list want.
+// checkRejected checks that the registry's errors and metrics report exactly the files in
+// want, which is a space-separated list.
 func (f *fixture) checkRejected(step, want string) {
 	f.t.Helper()
 	var rejected []string

@@ -123,7 +123,8 @@ func TestRotate(t *testing.T) {
 	f.apply(p)
 	f.wantState("es", state{Latest: 2, MinDec: 1})
 
-	// While version 2 is waiting to start signing, another rotation must be forced.
+	// While version 2 is waiting to start signing, another rotation is allowed only with
+	// force.
 	p = f.planRotate()
 	f.wantBlockers(p, "version 2 is published")
 	f.applyWithForce(p)
@@ -504,7 +505,7 @@ func retireWithFailure(t *testing.T, n int, responseLost bool, failure error) bo
 	if failed {
 		f.cfg.Vault = f.vault
 		if err := f.forceRetire(); err != nil {
-			t.Fatalf("rerun after request %d failed: %v", n, err)
+			t.Fatalf("request %d: the rerun failed: %v", n, err)
 		}
 	}
 	f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2})
@@ -570,9 +571,8 @@ func TestLaggingStandby(t *testing.T) {
 	wantOutcomeRemoved(t, out, 1, 2)
 }
 
-// A lagging standby does not report the latest version until the revocation has added
-// another. The version that the revocation added must sign, not the one that the standby
-// omitted.
+// A lagging standby omits the latest version (2) until the revocation has added another
+// (3). Version 3 must become the signing version, not version 2.
 func TestRevokeWithLaggingStandby(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -7,7 +7,7 @@ import (
 // evaluateChains reports nested hash chains. A chain is nested if its time span lies
 // entirely within the span of another chain from the same replica. Legitimate chains can
 // overlap during a restart, but they never nest. A nested chain is reported only if its
-// records explain some requests or tokens. Records written by CLI commands are exempt,
+// records account for requests or tokens. Records written by CLI commands are exempt,
 // because commands can run concurrently.
 func (rs *replicas) evaluateChains() {
 	for _, rep := range rs.byName {
@@ -32,7 +32,7 @@ func (rs *replicas) evaluateChains() {
 	}
 }
 
-// evaluateNames compares the replicas that wrote records with [Config.Replicas]. A mismatch
+// evaluateNames compares [Config.Replicas] with the replicas that wrote records. A mismatch
 // does not prove misuse, because a replica may be new or may not have run.
 func (rs *replicas) evaluateNames() {
 	active := rs.activeNames()
@@ -74,8 +74,9 @@ func (rs *replicas) namesWithoutRecords() []string {
 }
 
 // evaluateOtherRings handles intent records for key rings that are not in the
-// configuration. If the replica also signed with Signet's keys, the ring must have been
-// removed from the configuration. Otherwise the replica may belong to another deployment.
+// configuration. If the replica that wrote them also signed with Signet's keys, those rings
+// were evidently removed from the configuration. Otherwise the replica may belong to
+// another deployment.
 func (rs *replicas) evaluateOtherRings() {
 	foreignIntents := 0
 	for _, rep := range rs.sorted() {

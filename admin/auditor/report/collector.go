@@ -27,8 +27,8 @@ type Config struct {
 	// interval are counted. A zero value leaves that end of the interval unbounded.
 	Since, Until time.Time
 	// Unit is the length of the shorter periods into which counts are grouped. The default
-	// depends on how much time the report covers: hours for up to three days, days for up
-	// to 92 days, and weeks beyond that.
+	// is Hour if the report covers up to three days, Day if it covers up to 92 days, and
+	// Week otherwise.
 	Unit  Unit
 	Rings []lifecycle.RingConfig // the rings for which to report version ages
 	Keys  []reconcile.Key        // the keys for which to report an [Origin]

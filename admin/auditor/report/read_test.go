@@ -151,7 +151,8 @@ func TestMissingRecords(t *testing.T) {
 
 const realLog = "testdata/vault-1.21.2.log"
 
-// The fixture is a real, hashed audit log with every kind of key change that Vault allows.
+// The fixture is a real, hashed audit log with most kinds of key change (but no restore or
+// import).
 func TestVaultLog(t *testing.T) {
 	policy := lifecycle.Policy{PublishDelay: time.Hour, RotationPeriod: 24 * time.Hour}
 	c := report.New(report.Config{Now: logStart, Rings: []lifecycle.RingConfig{{Name: "signet-hs256", Policy: policy}}})

@@ -249,8 +249,7 @@ func TestByToken(t *testing.T) {
 // rootIdentity is how Vault's root token appears in the audit log.
 var rootIdentity = vaultlogtest.Identity{Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}, Address: "10.0.0.9"}
 
-// A token must be found even if Vault was given its raw signing input instead of the
-// digest.
+// A token must be found even if Vault signed the raw signing input instead of its digest.
 func TestRawInputSigned(t *testing.T) {
 	for _, alg := range []string{"ES256", "ES384", "ES512", "RS256", "PS512"} {
 		for _, unhashed := range []bool{true, false} {
@@ -789,8 +788,9 @@ func TestForgedRecord(t *testing.T) {
 	}
 }
 
-// The test traces the second token of a session. The same replica requested the first token
-// from 127.0.0.1, so a request from any other address must produce a note.
+// One replica issues two tokens in a session, and the test traces the second. The signing
+// request for the first token came from 127.0.0.1, so any other address must produce a
+// note.
 func TestOtherAddress(t *testing.T) {
 	for address, expectNote := range map[string]bool{"127.0.0.1": false, "10.0.0.66": true} {
 		f := newFixture(t, true)

@@ -163,7 +163,7 @@ func writeSummary(t cli.Table, r *reconcile.Result) {
 
 func writeVerdict(t cli.Table, s *reconcile.Summary) {
 	period := fmt.Sprintf("from %s to %s", cli.UTC(s.From), cli.UTC(s.To))
-	if s.To.Before(s.From) { // a bound that defaults to the logs' coverage can precede --since or follow --until
+	if s.To.Before(s.From) { // for example, if the logs end before --since or begin after --until
 		period = "in the audit period"
 	}
 	switch s.Verdict {

@@ -68,7 +68,7 @@ func TestNewClientWithoutSecret(t *testing.T) {
 	}
 	stdout, stderr = create(clitest.ExitOK, "--id", "cart", "--certificate", `{ca_cert: ca.pem, uri: "`+san+`"}`, "--certificate-bound")
 	if !strings.HasPrefix(stdout, "Updated ") {
-		t.Errorf("got %q, want no secret", stdout)
+		t.Errorf("got %q, want it to start with \"Updated\", not with a secret", stdout)
 	}
 	clitest.WantContains(t, stderr, "until you set listen.mtls")
 	text := string(filetest.Read(t, f.file("shop.yaml")))
