@@ -182,9 +182,9 @@ func collectAccess(r *clients.Registry) map[access]bool {
 	return all
 }
 
-// otherFile lets a replica start even if the file under test is rejected. Its issuer keeps
-// references to "ci" valid if a typo damages that name in the file under test. No test
-// token comes from that issuer.
+// otherFile lets a replica start even if the file under test is rejected. It also defines
+// an issuer named "ci", so references to that name stay valid if a typo damages the
+// definition in the file under test. No test token comes from this issuer.
 const otherFile = `issuers: [{name: ci, issuer: "https://elsewhere"}]`
 
 // A replica is a registry whose directory contains the file under test and otherFile.
@@ -258,7 +258,7 @@ func isYAML(text string) bool {
 }
 
 // TestRemovedCredentialStopsWorking removes one credential and adds a random typo. The
-// credential must stop working whether or not the result is rejected.
+// credential must stop working whether or not the edited file is rejected.
 func TestRemovedCredentialStopsWorking(t *testing.T) {
 	t.Parallel()
 	dir := newDir(t, files{"z.yaml": otherFile})

@@ -22,8 +22,8 @@ var envSettings = []struct{ field, placeholder string }{
 	{"vault.address", "https://unset.invalid"},
 	{"vault.namespace", "unset"},
 	{"redis.addresses", "unset.invalid:6379"},
-	// This placeholder appears only in records written by CLI commands, which must keep
-	// working in an emergency.
+	// Only CLI commands, which must keep working in an emergency, use this placeholder in
+	// their records.
 	{"audit.replica", "unset"},
 }
 
@@ -49,7 +49,7 @@ func resolveVariables(doc *strictyaml.Document) variables {
 		}
 		placeholder := s.placeholder
 		if s.field == "vault.address" && m.Bool("insecure") {
-			placeholder = "http://unset.invalid" // an https address would conflict with insecure
+			placeholder = "http://unset.invalid" // an https address would conflict with vault.insecure
 		}
 		resolve := func(at strictyaml.Position, name string) string { return v.lookup(at, name, placeholder) }
 		for _, literal := range m.ResolveEnv(keys[len(keys)-1], resolve) {

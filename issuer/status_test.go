@@ -180,7 +180,7 @@ func TestIntrospectDuringOutage(t *testing.T) {
 
 	h.redis.SetError("LOADING Redis is loading the dataset in memory")
 	wantUnavailable(login.AccessToken, login.RefreshToken, sessionlessToken)
-	if h.isActive("login", "a.b.c") { // does not require a Redis lookup
+	if h.isActive("login", "a.b.c") { // rejecting a malformed token needs no Redis lookup
 		t.Error("malformed token is active")
 	}
 	h.redis.SetError("")

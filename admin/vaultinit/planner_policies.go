@@ -13,8 +13,8 @@ import (
 
 func (p *planner) policySteps(ctx context.Context) ([]step, error) {
 	mountChanged, err := p.checkMountChange(ctx)
-	// A changed mount explains any paths that the policies would lose, so do not report
-	// those paths separately.
+	// If the mount changed, that is why the policies would lose paths, so do not report the
+	// paths separately.
 	if err != nil || mountChanged {
 		return nil, err
 	}
@@ -52,8 +52,8 @@ func (p *planner) policySteps(ctx context.Context) ([]step, error) {
 // the configured one, and adds a problem if so. It reads the keys' location from the issuer
 // policy that is stored in Vault.
 //
-// The check is skipped if [Config.NewKeys] or [Config.Fresh] is set. For a fresh
-// configuration, policySteps reports the conflict instead.
+// The check is skipped if [Config.NewKeys] or [Config.Fresh] is set. With Fresh, policySteps
+// reports a conflict with the existing deployment instead.
 func (p *planner) checkMountChange(ctx context.Context) (mountChanged bool, err error) {
 	if p.cfg.NewKeys || p.cfg.Fresh {
 		return false, nil
@@ -105,8 +105,8 @@ func (p *planner) policyStep(policy Policy, stored string) step {
 }
 
 // keyOperatorStep returns the step that creates the key operator policy. Once that policy
-// exists, operators maintain it themselves, so the step never overwrites it and only notes
-// which rings it does not cover.
+// exists, operators maintain it themselves, so the step never overwrites it. The step only
+// lists the rings that the policy does not cover.
 func (p *planner) keyOperatorStep(ctx context.Context) ([]step, error) {
 	policy, err := KeyOperatorPolicy(*p.cfg)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 // WarnIfAbsent warns only after a full minute without a keeper. It does not warn if a
-// keeper starts after 50 seconds or if Redis requests fail.
+// keeper starts 50 seconds late or if Redis requests fail.
 func TestWarnIfAbsent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

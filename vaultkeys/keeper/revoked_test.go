@@ -11,7 +11,7 @@ import (
 )
 
 // An attacker with write access to Redis revokes every new version. Two keepers must
-// replace the revoked versions promptly, but between them they must add at most one version
+// replace the revoked versions promptly, but together they may add at most one version
 // every 15 minutes and four versions per day.
 func TestReplacesRevokedVersions(t *testing.T) {
 	t.Parallel()

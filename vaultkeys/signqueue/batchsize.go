@@ -84,8 +84,8 @@ func (s *batchSizer) observe(items int, d, timeout time.Duration) {
 }
 
 // observeTimeout reduces the batch size sharply. Items that time out are retried only once,
-// so most retries must succeed even if Vault is now much slower. After a brief outage, the
-// batch size recovers within about ten responses.
+// so batches must be small enough to succeed even if Vault is now much slower. After a
+// brief outage, the batch size recovers within about ten responses.
 func (s *batchSizer) observeTimeout(items int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

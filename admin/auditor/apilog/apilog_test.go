@@ -293,7 +293,8 @@ func FuzzRead(f *testing.F) {
 	f.Add("\x1b[1mjti\x1b[0m=Some(\"a\") ua=[\\x22%22] \"GET /?x HTTP/1.1\" 200 - \"-\" \"OWN\"")
 	f.Fuzz(func(t *testing.T, log string) {
 		var lines []int
-		stats, _ := read(t, log, func(token *apilog.Token) { // the input may be a corrupt gzip file
+		// Ignore the error, because the input may be a corrupt gzip file.
+		stats, _ := read(t, log, func(token *apilog.Token) {
 			token.LoggedAt()
 			lines = append(lines, token.Line)
 			if len(token.JTI) == 0 && len(token.KID) == 0 && token.Input == nil {

@@ -50,9 +50,9 @@ func detectTable(head []byte) *table {
 	return nil
 }
 
-// parseHeader reports whether line is a header row and, if so, stores its columns in t. To
-// distinguish a header from a log message that contains a comma, it requires a jti column.
-// The exception is a row of several one-word names with no title before it.
+// parseHeader reports whether line is a header row and, if so, stores its columns in t. A
+// header must have a jti column, which distinguishes it from a log message that contains a
+// comma. A row of several one-word names needs no jti column unless it follows a title.
 func (t *table) parseHeader(line []byte, afterTitle bool) bool {
 	header, err := t.newReader(bytes.NewReader(line)).Read()
 	if err != nil || bytes.ContainsAny(line, "={") {
@@ -62,7 +62,7 @@ func (t *table) parseHeader(line []byte, afterTitle bool) bool {
 	for _, cell := range header {
 		cell = strings.TrimSpace(cell)
 		if strings.ContainsAny(cell, ",;\t") || strings.IndexAny(cell, "0123456789[") == 0 {
-			return false // the wrong separator, or a timestamp
+			return false // t.comma is the wrong separator, or the cell is a timestamp
 		}
 		column := classify([]byte(cell))
 		t.columns = append(t.columns, column)

@@ -290,7 +290,7 @@ func TestContinuesAfterTruncatedFile(t *testing.T) {
 	if _, truncated := errors.AsType[*logscan.TruncatedError](r.Err()); !truncated {
 		t.Errorf("got %v, want a TruncatedError", r.Err())
 	}
-	readToErrorOrEnd() // clears the error
+	readToErrorOrEnd() // calling More again clears the error
 	if !slices.Equal(recordSeconds(got), []int{1, 5}) || r.Err() != nil {
 		t.Errorf("intact file: got records %v, want 1 and 5 (error: %v)", recordSeconds(got), r.Err())
 	}
@@ -371,8 +371,8 @@ func TestSortsReverseChronologicalLog(t *testing.T) {
 	}
 }
 
-// TestExportNewestFirst reads a log store export that consists of a single line of several
-// megabytes.
+// TestExportNewestFirst reads an export from a log store. The export is a single line of
+// several megabytes.
 func TestExportNewestFirst(t *testing.T) {
 	var log bytes.Buffer
 	var want []int
@@ -536,7 +536,7 @@ func TestCancelWithIdleStdin(t *testing.T) {
 	r.Close()
 }
 
-// If a systemd unit wrote records to one file, HasRecordsFrom must return true for it, even
+// HasRecordsFrom must return true for a systemd unit that wrote records to one file, even
 // if a later, unsorted file contains only non-record output from that unit.
 func TestOriginsAcrossFiles(t *testing.T) {
 	entry := func(unit string, text []byte) string {

@@ -122,8 +122,8 @@ var legitimateEvents = map[string]func(w *world){
 
 	// Requests made by Signet's commands, its replicas and its operators.
 
-	// This command signs a probe with each key ring. It also tests the policies by sending
-	// requests that Vault is expected to reject.
+	// `signet vault check` signs a probe with each key ring. It also tests the policies by
+	// sending requests that Vault is expected to reject.
 	"signet vault check": func(w *world) {
 		for _, r := range rings {
 			w.signOne(r.Name, item{input: vaultcheck.ProbeInput(r.Algorithm), reference: vaultcheck.ProbeReference, version: 1})

@@ -18,7 +18,7 @@ type publishedKeys struct {
 
 	current map[string]audit.Record // latest JWKS record of each replica
 	kids    map[string]bool
-	former  map[string]bool // keys from outside Vault, each labeled with the replica that published it
+	former  map[string]bool // keys from keys.former, each labeled with the replica that published it
 }
 
 func (p *publishedKeys) add(r *audit.Record) {

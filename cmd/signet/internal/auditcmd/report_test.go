@@ -55,8 +55,8 @@ func TestAuditReport(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout := makeReport(path, "--out", out)
 	clitest.WantContains(t, stdout, out+": 1 token from 1 intent record, chain intact, 0 events to review, key ages: OK")
-	// The client ID must be escaped. The key age's source must be shown as "Vault" followed
-	// by a date.
+	// The page must escape the client ID, and must show the source of the key age as
+	// "Vault" followed by a date.
 	clitest.WantContains(t, string(filetest.Read(t, out)), "&lt;b&gt;orders", "Vault, 20")
 	info, err := os.Stat(out)
 	if err != nil {
@@ -257,7 +257,7 @@ func TestAuditTokens(t *testing.T) {
 		if len(out.Tokens) != want {
 			t.Errorf("%s: got %d tokens, want %d\n%s", flags, len(out.Tokens), want, text)
 		}
-		if strings.Contains(text, `"input"`) { // the input may contain the whole token except for its signature
+		if strings.Contains(text, `"input"`) { // a signing input may be the whole token except for its signature
 			t.Errorf("%s: the output contains the signing input:\n%s", flags, text)
 		}
 	}

@@ -66,7 +66,7 @@ The rest of the file is left unchanged. Every replica picks up the change.`,
 // write has succeeded.
 func addSecret(cmd *cobra.Command, file, id string, format cli.Format) error {
 	secret, hash := clients.NewSecret()
-	existing := 0 // number of existing secrets
+	existing := 0
 	err := editClients(file, id, func(path, text string) (changed string, err error) {
 		changed, existing, err = clients.AddSecret(path, text, id, hash)
 		return changed, err
