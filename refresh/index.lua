@@ -1,7 +1,7 @@
 -- Adds a session to an index and determines the session's start and expiry times, in ms.
 -- KEYS[1]: the index.
 -- KEYS[2..]: keys that hold revoked-before times. The session starts after all of these times.
--- ARGV: sid, absolute lifetime, latest expiry, and earliest start (0 means the current time).
+-- ARGV: sid, absolute lifetime, maximum expiry, and earliest start (0 means the current time).
 -- Returns the start, the expiry, and a random sample of the other entries with their scores.
 -- The caller uses the sample to prune the index.
 local clock = redis.call('TIME')

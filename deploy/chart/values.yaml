@@ -40,7 +40,7 @@ image:
   pullPolicy: "" # if empty, the Kubernetes default applies
 
 # A few large replicas put less load on Vault than many small ones. See docs/kubernetes.md.
-# Set to null when using an autoscaler, so that upgrades keep the current count.
+# Set replicas to null when using an autoscaler, so that upgrades keep the current count.
 replicas: 2
 resources:
   requests: {cpu: "1", memory: 256Mi}
@@ -81,7 +81,7 @@ dashboard:
 reconcile:
   flags: [] # set the log paths to enable the job: ["--vault-log=/logs/vault/*", "--records=/logs/signet/*"]
   schedule: "0 3 * * *" # UTC; leaves time for the previous day's last log lines to be shipped
-  pod: {} # like pod above, but for this job only; use it to mount the logs
+  pod: {} # like the top-level pod value, but for this job only; use it to mount the logs
 
 # An Ingress for the issuer's host name.
 ingress:

@@ -47,7 +47,7 @@ $GO list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir
 		(cd "$dir" && find . -type f \( -iname 'licen[sc]e*' -o -iname 'copying*' -o -iname 'notice*' -o -iname 'patents*' \) ! -name '*.go') |
 			while read -r license; do
 				mkdir -p "$doc/licenses/$module/$(dirname "$license")"
-				cat "$dir/$license" >"$doc/licenses/$module/$license" # the module cache is read-only
+				cat "$dir/$license" >"$doc/licenses/$module/$license" # cp would keep the read-only mode from the module cache
 			done
 		[ -d "$doc/licenses/$module" ] || { echo "make install: $module has no license file" >&2; exit 1; }
 	done

@@ -15,7 +15,7 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- end }}
 
 {{- /* Renders the complete signet.yaml. The defaults are applied here rather than in values.yaml,
-     because Helm would merge them even into values that set a different auth method or
+     because Helm would add them even if the user sets a different auth method or
      `insecure: true`. In either case, Signet would reject the result. */}}
 {{- define "signet.config" -}}
 {{- $config := deepCopy .Values.config }}
@@ -103,7 +103,7 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- end }}
 
 {{- /* Renders a pod template that runs .command (serve, keeper or audit) with the configuration in
-     .config. The pod's service account and ConfigMap are both called .name. The values in .files
+     .config. The pod's service account and ConfigMap take their name from .name. The values in .files
      are searched for file paths to determine which volumes to mount. */}}
 {{- define "signet.template" -}}
 {{- $serves := eq .command "serve" }}

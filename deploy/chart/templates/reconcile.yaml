@@ -10,7 +10,7 @@
 {{- range list (dict "spec" $job) (dict "metadata" ($patch.metadata | default dict) "spec" (omit $patch "metadata")) }}
 {{- include "signet.merge" (dict "to" $pod "from" .) }}
 {{- end }}
-{{- /* CronJob names are limited to 52 characters. Shorten the release name, because the alerts match on the suffix. */}}
+{{- /* CronJob names are limited to 52 characters. Shorten the release name but keep the suffix, which the alerts rely on. */}}
 {{- $release := .Release.Name }}
 {{- if gt (len $release) 36 }}
 {{- $release = printf "%s-%s" (trunc 27 $release | trimSuffix "-") (sha256sum $release | trunc 8) }}

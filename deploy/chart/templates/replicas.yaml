@@ -19,7 +19,7 @@ metadata:
     {{- include "signet.objectLabels" . | nindent 4 }}
 spec:
   {{- $replicas := .Values.replicas }}
-  {{- /* If replicas is null, keep the count that the autoscaler chose. Otherwise an upgrade would reset it to 1. */}}
+  {{- /* If replicas is null, keep the count that the autoscaler chose, so that an upgrade does not reset it to 1. */}}
   {{- if kindIs "invalid" $replicas }}
   {{- $replicas = dig "spec" "replicas" nil (lookup "apps/v1" "Deployment" .Release.Namespace .Release.Name) }}
   {{- end }}

@@ -17,7 +17,7 @@ export async function fetchWithProof(address, options = {}, token = undefined) {
   const nonce = response.headers.get("DPoP-Nonce");
   if (!nonce) return response;
   nonces.set(url.origin, nonce);
-  // Retry with the new nonce only if the request was rejected. Otherwise it may already have taken effect.
+  // Retry with the new nonce only after a rejection. Any other request may already have taken effect.
   const rejected = response.status === 400 || response.status === 401;
   return rejected ? send(nonce) : response;
 }
