@@ -88,9 +88,9 @@ func (p *parser) san(item *strictyaml.Map) SAN {
 }
 
 func isExactURI(text string) bool {
-	forbidden := func(r rune) bool { return r <= ' ' || r > '~' || r == '*' }
+	isForbidden := func(r rune) bool { return r <= ' ' || r > '~' || r == '*' }
 	u, err := url.Parse(text)
-	return err == nil && u.IsAbs() && !strings.ContainsFunc(text, forbidden)
+	return err == nil && u.IsAbs() && !strings.ContainsFunc(text, isForbidden)
 }
 
 // checkCertificateBound rejects settings that would let a client with certificate_bound
@@ -180,8 +180,8 @@ func loadBundles(clients map[string]*Client) map[string]caBundle {
 // do not cause in-flight requests to fail.
 func (x *certificateIndex) lostCA(prev *certificateIndex, c *Client) bool {
 	return slices.ContainsFunc(c.Certificates, func(rule CertificateRule) bool {
-		removed := func(ca *x509.Certificate) bool { return !slices.ContainsFunc(x.bundles[rule.CACert].cas, ca.Equal) }
-		return slices.ContainsFunc(prev.bundles[rule.CACert].cas, removed)
+		wasRemoved := func(ca *x509.Certificate) bool { return !slices.ContainsFunc(x.bundles[rule.CACert].cas, ca.Equal) }
+		return slices.ContainsFunc(prev.bundles[rule.CACert].cas, wasRemoved)
 	})
 }
 

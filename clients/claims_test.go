@@ -157,7 +157,7 @@ func TestClaimsAfterRejectedEdit(t *testing.T) {
 	}
 }
 
-func TestKeyEditedAfterHashSign(t *testing.T) {
+func TestKeyEditedAfterQuotedCommentCharacter(t *testing.T) {
 	t.Parallel()
 	const jwk = `{"kid": "key #1", "kty": "OKP", "crv": "Ed25519", "x": "X"}`
 	for _, keys := range []string{jwk, "{keys: [" + jwk + "]}", `'{"keys": [` + jwk + "]}'"} {

@@ -14,18 +14,18 @@ clients:
   - {id: deploy, assertions: [{issuer: ci, claims: {repo: "7", env: production}}]}
   - {id: jobs, assertions: [{issuer: ci, claims: {k8s.io: {ns: batch}}}]}
   - {id: plain}`)
-	const closest = "closest rule belongs to client "
+	const prefix = "closest rule belongs to client "
 	for name, c := range map[string]struct{ token, clientID, want string }{
-		"most matching claims":          {`{"sub": "shop:order", "repo": "7", "env": "staging"}`, "", closest + `deploy: claim "env" is "staging", want "production"`},
-		"most similar value":            {`{"sub": "shop:order"}`, "", closest + `orders: claim "sub" is "shop:order", want "shop:orders"`},
-		"tie":                           {`{"sub": "x"}`, "", closest + `billing: claim "sub" is "x", want "shop:billing"`},
-		"missing claim":                 {`{"repo": 7}`, "", closest + `deploy: claim "env" is missing, want "production"`},
-		"nested claim":                  {`{"k8s.io": {"ns": "bat"}}`, "", closest + `jobs: claim "k8s.io > ns" is "bat", want "batch"`},
-		"not a string":                  {`{"repo": "7", "env": [1]}`, "", closest + `deploy: claim "env" is "[1]", want "production"`},
-		"client_id limits the search":   {`{"sub": "shop:orders"}`, "jobs", closest + `jobs: claim "k8s.io > ns" is missing, want "batch"`},
+		"most matching claims":          {`{"sub": "shop:order", "repo": "7", "env": "staging"}`, "", prefix + `deploy: claim "env" is "staging", want "production"`},
+		"most similar value":            {`{"sub": "shop:order"}`, "", prefix + `orders: claim "sub" is "shop:order", want "shop:orders"`},
+		"tie":                           {`{"sub": "x"}`, "", prefix + `billing: claim "sub" is "x", want "shop:billing"`},
+		"missing claim":                 {`{"repo": 7}`, "", prefix + `deploy: claim "env" is missing, want "production"`},
+		"nested claim":                  {`{"k8s.io": {"ns": "bat"}}`, "", prefix + `jobs: claim "k8s.io > ns" is "bat", want "batch"`},
+		"not a string":                  {`{"repo": "7", "env": [1]}`, "", prefix + `deploy: claim "env" is "[1]", want "production"`},
+		"client_id limits the search":   {`{"sub": "shop:orders"}`, "jobs", prefix + `jobs: claim "k8s.io > ns" is missing, want "batch"`},
 		"client without a rule":         {`{"sub": "shop:orders"}`, "plain", "client_id does not identify a client that has an assertion rule for this issuer"},
-		"control characters and secret": {`{"sub": "\nsgr_abc\u202e\u009b"}`, "orders", closest + `orders: claim "sub" is "\nsgr_...\u202e\u009b", want "shop:orders"`},
-		"long value":                    {`{"sub": "` + strings.Repeat("x", 999) + `"}`, "orders", closest + `orders: claim "sub" is "` + strings.Repeat("x", 255) + `", want "shop:orders"`},
+		"control characters and secret": {`{"sub": "\nsgr_abc\u202e\u009b"}`, "orders", prefix + `orders: claim "sub" is "\nsgr_...\u202e\u009b", want "shop:orders"`},
+		"long value":                    {`{"sub": "` + strings.Repeat("x", 999) + `"}`, "orders", prefix + `orders: claim "sub" is "` + strings.Repeat("x", 255) + `", want "shop:orders"`},
 	} {
 		if got := r.ExplainMismatch(r.Issuers("https://ci"), parseClaims(t, c.token), c.clientID); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)

@@ -21,7 +21,7 @@ type MTLS struct {
 	TLS ServerTLS
 }
 
-func (l *loader) mtls(m *strictyaml.Map, public ServerTLS) MTLS {
+func (l *loader) mtls(m *strictyaml.Map, publicTLS ServerTLS) MTLS {
 	if !m.Present() {
 		return MTLS{}
 	}
@@ -33,7 +33,7 @@ func (l *loader) mtls(m *strictyaml.Map, public ServerTLS) MTLS {
 	}
 	mtls.TLS.Cert, mtls.TLS.Key = l.certificate(m)
 	if mtls.TLS == (ServerTLS{}) {
-		mtls.TLS = public
+		mtls.TLS = publicTLS
 	}
 	if mtls.TLS == (ServerTLS{}) {
 		m.Reject("cert", "is missing; a certificate is required because Signet terminates TLS on this listener", "set cert and key here or under listen.tls")

@@ -32,8 +32,8 @@ func newDetailsServer(t *testing.T) (*federationServer, map[string][]string) {
 		"plain": common,
 		"login": `grants: [issue], subjects: ["user:*"], claims: [authorization_details]`,
 	})
-	issued := s.send(s.tokensRequest("login", `{"subject": "user:a", "claims": {"authorization_details": `+allDetails+"}}"))
-	signetToken, _ := jsonBody(t, issued)["access_token"].(string)
+	issueResponse := s.send(s.tokensRequest("login", `{"subject": "user:a", "claims": {"authorization_details": `+allDetails+"}}"))
+	signetToken, _ := jsonBody(t, issueResponse)["access_token"].(string)
 	externalToken := s.okta.idToken("alice", 0, map[string]any{detailsParam: json.RawMessage(allDetails)})
 	return s, map[string][]string{
 		"client credentials": {"grant_type", "client_credentials"},

@@ -31,7 +31,7 @@ type logoutBackend struct {
 
 	mu                 sync.Mutex
 	readOnly           bool
-	noReplica          bool
+	noRedisReplica     bool
 	verifications      map[string]int
 	applied, confirmed map[string]bool
 }
@@ -69,17 +69,17 @@ func (b *logoutBackend) Logout(ctx context.Context, l assertion.Logout, record a
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.noReplica {
+	if b.noRedisReplica {
 		return &issuer.Error{Code: issuer.Unavailable, Description: "no replica"}
 	}
 	b.confirmed[l.Subject] = true
 	return nil
 }
 
-func (b *logoutBackend) setRedis(readOnly, noReplica bool) {
+func (b *logoutBackend) setRedis(readOnly, noRedisReplica bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.readOnly, b.noReplica = readOnly, noReplica
+	b.readOnly, b.noRedisReplica = readOnly, noRedisReplica
 }
 
 // A logoutFixture runs a server that retries queued logouts. It must be used inside a

@@ -181,13 +181,13 @@ func (s *testServer) badHTTPRequests(endpoint, validBody string) (all []badReque
 	}
 	add("two encodings", 415, func(r *http.Request) { r.Header["Content-Encoding"] = []string{"identity", "gzip"} })
 
-	large := validBody + strings.Repeat(" ", 64<<10)
+	largeBody := validBody + strings.Repeat(" ", 64<<10)
 	add("too large", 413, func(r *http.Request) {
-		r.Body = io.NopCloser(strings.NewReader(large))
-		r.ContentLength = int64(len(large))
+		r.Body = io.NopCloser(strings.NewReader(largeBody))
+		r.ContentLength = int64(len(largeBody))
 	})
 	add("too large, length unknown", 413, func(r *http.Request) {
-		r.Body = io.NopCloser(strings.NewReader(large))
+		r.Body = io.NopCloser(strings.NewReader(largeBody))
 		r.ContentLength = -1
 	})
 	add("Content-Length too large", 413, func(r *http.Request) { r.ContentLength = 1 << 40 })
@@ -206,7 +206,7 @@ func (s *testServer) badAuthorization(endpoint, validBody string) (all []badRequ
 	}
 	secret := s.secrets["login"]
 	encode := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
-	valid := encode("login:" + secret)
+	validCredentials := encode("login:" + secret)
 	for name, authorization := range map[string]string{
 		"empty":                 "",
 		"scheme only":           "Basic",
@@ -228,10 +228,10 @@ func (s *testServer) badAuthorization(endpoint, validBody string) (all []badRequ
 		"spaces":                "Basic " + encode(" login : "+secret),
 		"very long":             "Basic " + encode("login:"+strings.Repeat("x", 1<<20)),
 		"hash of a secret":      "Basic " + encode("login:sha256:abc"),
-		"repeated credentials":  "Basic " + valid + ", Basic " + valid,
-		"trailing text":         "Basic " + valid + " x",
-		"tab":                   "Basic\t" + valid,
-		"no scheme":             valid,
+		"repeated credentials":  "Basic " + validCredentials + ", Basic " + validCredentials,
+		"trailing text":         "Basic " + validCredentials + " x",
+		"tab":                   "Basic\t" + validCredentials,
+		"no scheme":             validCredentials,
 		"Bearer":                "Bearer " + secret,
 		"Digest":                "Digest username=login",
 	} {

@@ -38,14 +38,14 @@ func (m *fakeMirror) publish(f *fixture) { m.set(string(f.rings.JWKS().Body)) }
 // The returned check function polls the mirror, reloads the rings and returns the active
 // alarms in the form "ring kind version", such as "es copy_lags 2". Version 0 means that
 // the alarm applies to the whole ring.
-func newMirrorFixture(t *testing.T, delay time.Duration, revoked string) (f *fixture, m *fakeMirror, check func() string) {
+func newMirrorFixture(t *testing.T, delay time.Duration, revokedKID string) (f *fixture, m *fakeMirror, check func() string) {
 	t.Helper()
 	m = &fakeMirror{}
 	server := httptest.NewServer(m)
 	t.Cleanup(server.Close)
 	f = newFixture(t, func(cfg *vaultkeys.RingsConfig) {
 		cfg.JWKSMirrors = []string{server.URL}
-		cfg.RevokedKIDs = []string{revoked}
+		cfg.RevokedKIDs = []string{revokedKID}
 		for i := range cfg.Rings {
 			cfg.Rings[i].Policy.PublishDelay = delay
 		}

@@ -95,11 +95,11 @@ func TestListAcrossLifecycle(t *testing.T) {
 
 	// Once version 1 is deactivated, its retirement time no longer changes.
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
-	deactivated := f.now.Add(recordDelay)
-	retiring := wantVersion{state: lifecycle.Retiring, signsFrom: at(firstCreated), signsUntil: at(secondSigns), retiresAt: at(deactivated.Add(retireWait))}
-	f.wantListed(1, retiring)
+	deactivatedAt := f.now.Add(recordDelay)
+	wantRetiring := wantVersion{state: lifecycle.Retiring, signsFrom: at(firstCreated), signsUntil: at(secondSigns), retiresAt: at(deactivatedAt.Add(retireWait))}
+	f.wantListed(1, wantRetiring)
 	f.advance(time.Hour)
-	f.wantListed(1, retiring)
+	f.wantListed(1, wantRetiring)
 
 	// Retire version 1, then trim it.
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
@@ -144,10 +144,10 @@ func TestListPromotedVersion(t *testing.T) {
 	f.advance(time.Minute)
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 	f.syncRedis()
-	promoted := f.now.Add(recordDelay)
+	promotedAt := f.now.Add(recordDelay)
 	f.advance(2 * delay)
-	if v := findVersion(t, f.list(), "es", 2); !v.SignsFrom.At.Equal(promoted) {
-		t.Errorf("got SignsFrom %+v, want %v", v.SignsFrom, promoted)
+	if v := findVersion(t, f.list(), "es", 2); !v.SignsFrom.At.Equal(promotedAt) {
+		t.Errorf("got SignsFrom %+v, want %v", v.SignsFrom, promotedAt)
 	}
 }
 

@@ -79,15 +79,15 @@ const (
 // the given fields unhashed. Each suggested command overwrites the whole setting, so it has
 // to fix all the leaks together. Otherwise, applying one remedy would undo another.
 func (c *checker) checkUnhashedFields(where, setting string, fields []string, leaks ...leak) {
-	harmless := slices.Clone(fields)
+	harmlessFields := slices.Clone(fields)
 	for _, leak := range leaks {
-		harmless = slices.DeleteFunc(harmless, leak.has)
+		harmlessFields = slices.DeleteFunc(harmlessFields, leak.has)
 	}
 	for _, leak := range leaks {
 		found := slices.DeleteFunc(slices.Clone(fields), func(field string) bool { return !leak.has(field) })
 		c.expect(len(found) == 0, finding.Fail, where,
 			fmt.Sprintf("%s includes %s, so Vault's audit log contains %s", setting, join(found), leak.description),
-			fmt.Sprintf("run `vault write %s %s=%s`, then %s", where, setting, strings.Join(harmless, ","), leak.cleanup))
+			fmt.Sprintf("run `vault write %s %s=%s`, then %s", where, setting, strings.Join(harmlessFields, ","), leak.cleanup))
 	}
 }
 

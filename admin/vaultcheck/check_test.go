@@ -64,7 +64,7 @@ func TestWithoutSignatures(t *testing.T) {
 
 func TestFindings(t *testing.T) {
 	const twoYears = 2 * 365 * 24 * time.Hour // maximum signing key lifetime
-	denied := fmt.Errorf("fake: %w", vaultapi.ErrPermissionDenied)
+	deniedErr := fmt.Errorf("fake: %w", vaultapi.ErrPermissionDenied)
 	for name, c := range map[string]struct {
 		mutate func(*fixture)
 		want   []string // prefixes of the expected findings
@@ -159,7 +159,7 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		"issuer cannot sign": {
-			mutate: func(f *fixture) { f.issuer.fail["transit/sign/es"] = denied },
+			mutate: func(f *fixture) { f.issuer.fail["transit/sign/es"] = deniedErr },
 			want:   []string{"fail transit/sign/es: Vault rejected a request that the issuer's Vault token must be able to make"},
 		},
 		"issuer cannot derive values with HMAC": {
@@ -174,7 +174,7 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		"issuer cannot verify HS256": {
-			mutate: func(f *fixture) { f.issuer.fail["transit/verify/hs"] = denied },
+			mutate: func(f *fixture) { f.issuer.fail["transit/verify/hs"] = deniedErr },
 			want:   []string{"fail transit/verify/hs: Vault rejected a request that the issuer's Vault token must be able to make"},
 		},
 		// Only a 403 indicates a policy denial. A 400 therefore means that the policy
@@ -187,7 +187,7 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		"issuer cannot read a key": {
-			mutate: func(f *fixture) { f.issuer.fail["transit/keys/es"] = denied },
+			mutate: func(f *fixture) { f.issuer.fail["transit/keys/es"] = deniedErr },
 			want:   []string{"fail transit/keys/es: the issuer's Vault token cannot read this key"},
 		},
 		"issuer cannot look up its token": {
@@ -195,7 +195,7 @@ func TestFindings(t *testing.T) {
 			want:   []string{"unknown issuer: its token cannot look itself up"},
 		},
 		"issuer cannot query its capabilities": {
-			mutate: func(f *fixture) { f.issuer.fail["sys/capabilities-self"] = denied },
+			mutate: func(f *fixture) { f.issuer.fail["sys/capabilities-self"] = deniedErr },
 			want:   []string{"unknown issuer: its token cannot query sys/capabilities-self"},
 		},
 		"issuer has the default policy": {
@@ -299,7 +299,7 @@ func TestFindings(t *testing.T) {
 			want:   []string{"fail transit/keys/hs/trim: the keeper cannot raise min_available_version, so it cannot trim retired versions"},
 		},
 		"keeper cannot read a key": {
-			mutate: func(f *fixture) { f.keeper.fail["transit/keys/es"] = denied },
+			mutate: func(f *fixture) { f.keeper.fail["transit/keys/es"] = deniedErr },
 			want:   []string{"fail transit/keys/es: the keeper's Vault token cannot read this key"},
 		},
 		"issuer and keeper have the same token": {
@@ -441,16 +441,16 @@ func TestVaultUnavailable(t *testing.T) {
 
 func TestLoginsRejected(t *testing.T) {
 	f := newFixture(t)
-	rejected := fmt.Errorf("%w: %w", vaultapi.ErrLoginRejected, &vaultapi.Error{
+	rejectedErr := fmt.Errorf("%w: %w", vaultapi.ErrLoginRejected, &vaultapi.Error{
 		Op: "login", Path: "auth/approle/login", Status: 400, Messages: []string{"invalid role or secret ID"},
 	})
 	for path := range f.issuer.responses {
-		f.issuer.fail[path] = rejected
+		f.issuer.fail[path] = rejectedErr
 	}
 	f.wantFindings(t, "fail issuer: Vault rejected the credentials under vault.auth", "unknown sys/mounts/transit/tune: cannot be read")
 
-	f.keeper.fail["auth/token/lookup-self"] = rejected
-	f.operator.fail["sys/audit"] = rejected
+	f.keeper.fail["auth/token/lookup-self"] = rejectedErr
+	f.operator.fail["sys/audit"] = rejectedErr
 	f.wantFindings(t, "fail issuer: Vault rejected the credentials", "fail keeper: Vault rejected the credentials under keeper.vault.auth",
 		"unknown sys/mounts/transit/tune: cannot be read", "unknown sys/audit: Vault rejected the operator's token")
 

@@ -357,12 +357,12 @@ func probeRequest(r *vaultkeys.RingConfig, version int) body {
 		"key_version": versionText(version),
 		"batch_input": []map[string]string{{"input": ProbeInput(r.Algorithm), "reference": ProbeReference}},
 	}
-	hash := "hash_algorithm"
+	hashParam := "hash_algorithm"
 	if r.Algorithm.Symmetric() {
-		hash = "algorithm" // the name of this parameter at transit/hmac
+		hashParam = "algorithm" // the name of this parameter at transit/hmac
 	}
 	for name, value := range map[string]string{
-		hash: p.HashAlgorithm, "signature_algorithm": p.SignatureAlgorithm,
+		hashParam: p.HashAlgorithm, "signature_algorithm": p.SignatureAlgorithm,
 		"salt_length": p.SaltLength, "marshaling_algorithm": p.MarshalingAlgorithm,
 	} {
 		if value != "" {

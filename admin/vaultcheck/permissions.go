@@ -68,11 +68,11 @@ func (c *checker) checkIssuerPermissions(ctx context.Context, id *identity) erro
 		{action: "rotate a key", paths: []string{"<mount>/keys/<key>/rotate"}},
 		{action: "configure a key", paths: []string{"<mount>/keys/<key>/config", "<mount>/config/keys"}},
 		{action: "trim a key", paths: []string{"<mount>/keys/<key>/trim"}},
-		{action: "bypass its policy's signing restrictions", paths: c.unpinnedPaths()},
+		{action: "bypass its policy's signing restrictions", paths: c.bypassPaths()},
 	}, c.forbiddenPermissions(id)...))
 }
 
-func (c *checker) unpinnedPaths() []string {
+func (c *checker) bypassPaths() []string {
 	var all []string
 	for _, k := range c.cfg.Setup.Keys() {
 		all = append(all, withHashes(c.paths.Sign(k.Name))...)

@@ -21,7 +21,7 @@ func (p *planner) checkSharing(ctx context.Context) error {
 	}
 	evidence := "Its issuer URL is unknown, because none of the SecretIDs visible to your token has an issuer in its metadata."
 	for _, id := range p.cfg.Identities() {
-		recorded, err := p.recordedIssuers(ctx, id)
+		recorded, err := p.secretIDsWithIssuer(ctx, id)
 		if err != nil {
 			return fmt.Errorf("listing the SecretIDs of %s: %w", id.Policy, err)
 		}
@@ -48,7 +48,7 @@ func (p *planner) checkSharing(ctx context.Context) error {
 // It omits the SecretID that this host already holds, so that a failed run can be retried
 // with a corrected issuer URL. It returns nil if the Vault token is not allowed to list
 // SecretIDs, as is the case with early versions of the operator policy.
-func (p *planner) recordedIssuers(ctx context.Context, id Identity) ([]secretid.Info, error) {
+func (p *planner) secretIDsWithIssuer(ctx context.Context, id Identity) ([]secretid.Info, error) {
 	if id.Login.Method != AppRole {
 		return nil, nil
 	}

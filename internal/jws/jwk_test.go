@@ -228,8 +228,8 @@ func TestUnusableKeyErrorNamesTheCause(t *testing.T) {
 // its RFC 7518 encoding.
 func FuzzParseJWK(f *testing.F) {
 	m := membersOf(f, newECKey(f, elliptic.P256()))
-	withoutZero := m.reencode(f, func(n []byte) string { return base64.StdEncoding.EncodeToString(bytes.TrimLeft(n, "\x00")) })
-	for _, changes := range []members{nil, withoutZero, {"d": "AQ"}, {"x5t": "wCAFGcBT8CeA4U2mYa4z3xg0-Zw="}, {"x": ""}} {
+	withoutLeadingZeros := m.reencode(f, func(n []byte) string { return base64.StdEncoding.EncodeToString(bytes.TrimLeft(n, "\x00")) })
+	for _, changes := range []members{nil, withoutLeadingZeros, {"d": "AQ"}, {"x5t": "wCAFGcBT8CeA4U2mYa4z3xg0-Zw="}, {"x": ""}} {
 		f.Add(m.marshalWith(f, changes))
 	}
 	f.Add(`{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo="}`)

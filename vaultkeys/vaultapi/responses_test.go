@@ -419,8 +419,8 @@ func FuzzResponse(f *testing.F) {
 			return
 		}
 		wantNoSecret(t, "an error", err.Error())
-		specific := func(kind string) bool { return !slices.Contains(generalKinds, kind) }
-		if got := slices.DeleteFunc(kinds(err), specific); len(got) != 1 {
+		isSpecific := func(kind string) bool { return !slices.Contains(generalKinds, kind) }
+		if got := slices.DeleteFunc(kinds(err), isSpecific); len(got) != 1 {
 			t.Errorf("%v matches kinds %q, want exactly one", err, got)
 		}
 	})

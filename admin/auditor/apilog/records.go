@@ -65,16 +65,16 @@ func (s *scanner) records() []*record {
 // tokens returns the record's tokens. Those that were logged in full come first, followed
 // by those that are known only from a jti field.
 func (r *record) tokens(ownKIDs map[string]bool) (tokens []*Token) {
-	complete := map[string]bool{}
+	completeJTIs := map[string]bool{}
 	for _, f := range r.fields[compactToken] {
 		tokens = append(tokens, f.token)
-		complete[string(f.token.JTI)] = true
+		completeJTIs[string(f.token.JTI)] = true
 	}
 	jtis := preferUnqualified(r.fields[jtiField])
 	kids, issuers := r.kidsFor(jtis, ownKIDs), r.issuersFor(jtis)
 	for i, jti := range jtis {
 		token := &Token{JTI: orNil(jti.value), KID: orNil(kids[i]), Issuer: orNil(issuers[i])}
-		if !complete[string(token.JTI)] && (token.JTI != nil || token.KID != nil) { // a forger may omit the jti
+		if !completeJTIs[string(token.JTI)] && (token.JTI != nil || token.KID != nil) { // a forger may omit the jti
 			tokens = append(tokens, token)
 		}
 	}

@@ -29,13 +29,13 @@ type Logs struct {
 // Data that is appended to a file after it has been opened is not read. Signet writes each
 // record before it signs, so Open opens the audit log first. This ensures that the record
 // for every signature in the audit log is also read.
-func Open(issued, vault logscan.Source, filter vaultlog.Filter) (*Logs, error) {
+func Open(recordSource, logSource logscan.Source, filter vaultlog.Filter) (*Logs, error) {
 	l := &Logs{vault: &vaultlog.Log{Files: &logscan.Files{}}}
 	var logErr, recordsErr error
-	if len(vault.Paths) > 0 {
-		l.vault, logErr = vaultlog.Open(vault, filter)
+	if len(logSource.Paths) > 0 {
+		l.vault, logErr = vaultlog.Open(logSource, filter)
 	}
-	l.records, recordsErr = records.Open(issued)
+	l.records, recordsErr = records.Open(recordSource)
 	if err := errors.Join(recordsErr, logErr); err != nil {
 		l.Close()
 		return nil, err

@@ -34,8 +34,8 @@ const maxValue = MaxLine - 32
 func isDocument(head []byte, isRecord func([]byte) bool) bool {
 	head = bytes.TrimLeft(bytes.TrimPrefix(head, []byte("\ufeff")), whitespace)
 	first, _, hasNewline := bytes.Cut(head, newline)
-	if begin := bytes.TrimRight(first, whitespace); bytes.HasSuffix(begin, []byte{'{'}) {
-		return beginsValue(head[len(begin)-1:]) // "aws logs tail --format json" prefixes each value with a timestamp
+	if trimmed := bytes.TrimRight(first, whitespace); bytes.HasSuffix(trimmed, []byte{'{'}) {
+		return beginsValue(head[len(trimmed)-1:]) // "aws logs tail --format json" prefixes each value with a timestamp
 	}
 	if len(head) == 0 || head[0] != '{' && head[0] != '[' {
 		return false
@@ -84,8 +84,8 @@ func (d *document) Read(b []byte) (int, error) {
 func (d *document) next() bool {
 	for {
 		// Skip the text between values, which cannot hold a record.
-		if begin := bytes.IndexAny(d.rest, `{["`); begin >= 0 {
-			d.consume(begin)
+		if start := bytes.IndexAny(d.rest, `{["`); start >= 0 {
+			d.consume(start)
 			break
 		}
 		d.consume(len(d.rest))
@@ -114,8 +114,8 @@ func (d *document) next() bool {
 // stores it in d.line. If the value is not valid JSON, only its first line is used.
 func (d *document) emitValue(length int) {
 	value := d.rest[:length]
-	if first := bytes.IndexByte(value, '\n'); first >= 0 && !jsontext.Value(value).IsValid(options) {
-		value = value[:first]
+	if newlineAt := bytes.IndexByte(value, '\n'); newlineAt >= 0 && !jsontext.Value(value).IsValid(options) {
+		value = value[:newlineAt]
 	}
 	if bytes.IndexByte(value, '{') >= 0 {
 		d.setLine(value)
@@ -143,9 +143,9 @@ func (d *document) descend(s *scanner) {
 		d.setLine(d.rest[:min(len(d.rest), MaxLine+1)])
 		for s.end(d.rest) < 0 {
 			// Keep trailing backslashes, which may escape the next character.
-			kept := len(d.rest) - len(bytes.TrimRight(d.rest, `\`))
-			d.consume(len(d.rest) - kept)
-			s.pos = kept
+			backslashes := len(d.rest) - len(bytes.TrimRight(d.rest, `\`))
+			d.consume(len(d.rest) - backslashes)
+			s.pos = backslashes
 			if !d.fill() {
 				break
 			}

@@ -443,11 +443,11 @@ func TestProgress(t *testing.T) {
 	// The Reader must not reach the end of the log before the first call to Progress. It
 	// reads at most 100 lines ahead, so the log has 200 short lines followed by long lines
 	// that overflow the read buffer.
-	var all []int
+	var seconds []int
 	for n := range 200 {
-		all = append(all, 2*n)
+		seconds = append(seconds, 2*n)
 	}
-	log := logOf(append(all, 401, 403, 405, 407, 409, 411)...)
+	log := logOf(append(seconds, 401, 403, 405, 407, 409, 411)...)
 	gzipped := logscantest.Gzip(logOf(2, 4))
 	size := int64(len(log) + len(gzipped))
 	for name, c := range map[string]struct {

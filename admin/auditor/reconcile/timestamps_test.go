@@ -31,12 +31,12 @@ func redate(log, marker, timestamp string) string {
 }
 
 func TestImplausibleTimestampDoesNotHideSignature(t *testing.T) {
-	var undeclared []string
+	var undeclaredIDs []string
 	w := worldWith(unhashedLog, func(w *world) {
 		for range 3 {
 			e := w.signUndeclared(ring)
 			e.sender = admin
-			undeclared = append(undeclared, e.requestID)
+			undeclaredIDs = append(undeclaredIDs, e.requestID)
 		}
 	})
 	// The reader sorts a log only if the first megabyte is out of order. The padding fills
@@ -44,7 +44,7 @@ func TestImplausibleTimestampDoesNotHideSignature(t *testing.T) {
 	padding := strings.Repeat(strings.Repeat("#", 1023)+"\n", 1025)
 	for _, at := range implausibleTimes {
 		for name, logs := range map[string][2]string{
-			"undeclared request": {redate(string(w.log()), undeclared[0], at), w.records()},
+			"undeclared request": {redate(string(w.log()), undeclaredIDs[0], at), w.records()},
 			"recorded request":   {redate(string(w.log()), w.entries[0].requestID, at), w.records()},
 			"record":             {string(w.log()), redate(w.records(), `"jti-2"`, at)},
 		} {
@@ -52,7 +52,7 @@ func TestImplausibleTimestampDoesNotHideSignature(t *testing.T) {
 				cfg := w.config()
 				cfg.Log.Stdin, cfg.Records.Stdin = strings.NewReader(prefix+logs[0]), strings.NewReader(prefix+logs[1])
 				got := compare(t, cfg, t.TempDir())
-				for _, id := range undeclared {
+				for _, id := range undeclaredIDs {
 					if !slices.ContainsFunc(got.findings, func(f reconcile.Finding) bool { return f.RequestID == id && f.Kind == reconcile.UndeclaredSignature }) {
 						t.Errorf("%s dated %q: got %+v, want an undeclared signature in request %s", name, at, got.findings, id)
 					}

@@ -79,8 +79,8 @@ func (r *Record) read(text []byte) (isJSON, isRecord bool) {
 func (r *Record) readAsWritten(text []byte) (isJSON, isRecord bool) {
 	*r = Record{Text: text}
 	isJSON = logscan.Decode(text, r)
-	hasMembers := r.V == audit.Version && r.Seq != 0 && !r.Time.IsZero() && r.Event != "" && len(r.Replica) > 0
-	isRecord = isJSON && hasMembers && r.decodePrev()
+	hasRequiredMembers := r.V == audit.Version && r.Seq != 0 && !r.Time.IsZero() && r.Event != "" && len(r.Replica) > 0
+	isRecord = isJSON && hasRequiredMembers && r.decodePrev()
 	if isRecord {
 		r.Hash = sha256.Sum256(text)
 	}

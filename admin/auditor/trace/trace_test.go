@@ -679,9 +679,9 @@ func TestComparisonWithRecords(t *testing.T) {
 		JTI: "jti-1", Subject: "user:alice", ClientID: "shop", Audience: []string{"https://[::1]/", "b"}, IssuedAt: noon.Unix(), Expiry: noon.Add(time.Hour).Unix(),
 		Input: vaultInput(t, text, crypto.SHA256),
 	}
-	bobRecord, otherToken := genuine, genuine
+	bobRecord, otherTokenRecord := genuine, genuine
 	bobRecord.Subject = "user:bob"
-	otherToken.Input = "b3RoZXI="
+	otherTokenRecord.Input = "b3RoZXI="
 	const onlyFirstReplica = "the time of signing is covered by the records of signet-1; provide the records of all replicas"
 	for name, c := range map[string]struct {
 		record *audit.Record // nil if the token has no record
@@ -695,7 +695,7 @@ func TestComparisonWithRecords(t *testing.T) {
 	}{
 		"claims match":                      {record: &genuine, verdict: trace.Signed},
 		"different subject":                 {record: &bobRecord, verdict: trace.ClaimsMismatch, differingClaim: "subject"},
-		"different token with the same jti": {record: &otherToken, verdict: trace.Unrecorded, caveat: onlyFirstReplica},
+		"different token with the same jti": {record: &otherTokenRecord, verdict: trace.Unrecorded, caveat: onlyFirstReplica},
 		"no record":                         {verdict: trace.Unrecorded, caveat: onlyFirstReplica},
 		"no record, older records missing":  {hasOtherReplica: true, verdict: trace.Unrecorded, caveat: "replica signet-9's records before number 3131 were not provided"},
 		"no record, records start later":    {startLater: true, verdict: trace.Signed},

@@ -448,8 +448,8 @@ func TestPendingRequestsAreBounded(t *testing.T) {
 		}
 	}
 	userAgent := []byte("Go-http-client/1.1") // appears in every line
-	padded := bytes.ReplaceAll(b.Bytes(), userAgent, bytes.Repeat([]byte("a"), requestLen))
-	all, stats := scanText(t, padded, vaultlog.Filter{})
+	paddedLog := bytes.ReplaceAll(b.Bytes(), userAgent, bytes.Repeat([]byte("a"), requestLen))
+	all, stats := scanText(t, paddedLog, vaultlog.Filter{})
 	if len(all) != n || !lacksResponse(all[0]) || !lacksResponse(all[n-1]) {
 		t.Errorf("got %d entries, want %d without responses", len(all), n)
 	}
@@ -670,8 +670,8 @@ func TestTruncatedLines(t *testing.T) {
 // A line that is just under the 32 MiB limit must still be read.
 func TestLongLine(t *testing.T) {
 	validLog := batchLog(t, vaultlogtest.Config{}, 1, 2)
-	long := bytes.Replace(validLog, []byte("Go-http-client/1.1"), bytes.Repeat([]byte("a"), logscan.MaxLine-10_000), 1)
-	all, stats := scanText(t, long, vaultlog.Filter{})
+	logWithLongLine := bytes.Replace(validLog, []byte("Go-http-client/1.1"), bytes.Repeat([]byte("a"), logscan.MaxLine-10_000), 1)
+	all, stats := scanText(t, logWithLongLine, vaultlog.Filter{})
 	if len(all) != 2 || stats.Problems != 0 || all[1].Line != 4 {
 		t.Errorf("got %d entries and %+v, want 2 entries and no problems", len(all), stats)
 	}

@@ -47,16 +47,16 @@ func TestReportOutProtectsConfigurationAndRecords(t *testing.T) {
 }
 
 func TestOversizedFlagFiles(t *testing.T) {
-	huge := filetest.New(t, "huge", "")
-	if err := os.Truncate(huge, 8<<30); err != nil { // creates a sparse file
+	hugeFile := filetest.New(t, "huge", "")
+	if err := os.Truncate(hugeFile, 8<<30); err != nil { // creates a sparse file
 		t.Fatal(err)
 	}
-	_, stderr := newAuditFixture(t, unhashedLog).reconcile(clitest.ExitFailed, "--accept", huge)
-	clitest.WantContains(t, stderr, "--accept "+huge, "the limit is 64 MiB")
+	_, stderr := newAuditFixture(t, unhashedLog).reconcile(clitest.ExitFailed, "--accept", hugeFile)
+	clitest.WantContains(t, stderr, "--accept "+hugeFile, "the limit is 64 MiB")
 
 	f := newTraceFixture(t, unhashedLog)
-	_, stderr = f.trace(clitest.ExitFailed, f.token, "-", "--vault-log", f.logPath, "--jwks", huge)
-	clitest.WantContains(t, stderr, "--jwks "+huge, "the limit is 1 MiB")
+	_, stderr = f.trace(clitest.ExitFailed, f.token, "-", "--vault-log", f.logPath, "--jwks", hugeFile)
+	clitest.WantContains(t, stderr, "--jwks "+hugeFile, "the limit is 1 MiB")
 }
 
 func TestFindingWithFarFutureTimestamp(t *testing.T) {

@@ -10,12 +10,12 @@ import (
 // WithoutLineNumbers strips the line numbers from validation errors. Use it for generated
 // YAML, which the user has never seen.
 func WithoutLineNumbers(err error) error {
-	invalid, ok := errors.AsType[*strictyaml.Error](err)
+	validationErr, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
 		return err
 	}
-	errs := make([]error, 0, len(invalid.Violations))
-	for _, v := range invalid.Violations {
+	errs := make([]error, 0, len(validationErr.Violations))
+	for _, v := range validationErr.Violations {
 		field := v.Where
 		if field == "" { // file-level violation
 			field = "the file"

@@ -83,8 +83,8 @@ func (l *OperatorLogin) Open(timeout time.Duration) (*vaultapi.Conn, error) {
 // Connect opens l.Conn and retries until Vault responds or timeout elapses. It makes at
 // least one attempt, and does not retry if Vault rejects the token.
 func (l *OperatorLogin) Connect(ctx context.Context, timeout time.Duration) error {
-	const changeTimeout = 30 * time.Second // generating a 4096-bit RSA key takes seconds
-	conn, err := l.Open(changeTimeout)
+	const requestTimeout = 30 * time.Second // generating a 4096-bit RSA key takes seconds
+	conn, err := l.Open(requestTimeout)
 	if err != nil {
 		return err
 	}

@@ -92,7 +92,7 @@ func TestNewClientWithoutSecret(t *testing.T) {
 	clitest.WantContains(t, stdout, "certificate "+san+"  20", "10.0.3.7", "workload of ci")
 }
 
-func TestNewClientRemedies(t *testing.T) {
+func TestNewClientErrorsIncludeRemedy(t *testing.T) {
 	t.Parallel()
 	file := filetest.New(t, "clients.yaml", "clients:\n  - id: demo\n")
 	for _, c := range []struct {

@@ -40,7 +40,7 @@ func openTerminal(t *testing.T) (user, program *os.File) {
 
 func TestDropOldPrompt(t *testing.T) {
 	t.Parallel()
-	old, fresh := clients.Hash("old"), clients.Hash("new")
+	oldHash, newHash := clients.Hash("old"), clients.Hash("new")
 	for name, c := range map[string]struct {
 		flags, input                   string
 		newUsed, redisDown, redirected bool
@@ -59,10 +59,10 @@ func TestDropOldPrompt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			// The entry for the "bank" client is invalid, which must not block the removal.
-			f := newClientsFixture(t, map[string]string{"shop.yaml": "clients:\n  - id: orders\n    secrets: [\"" + old + `", "` + fresh + "\"]\n  - id: bank\n    ttl: 300\n"})
-			f.recordUse(t, "orders", clients.SecretName(old), "10.0.3.7")
+			f := newClientsFixture(t, map[string]string{"shop.yaml": "clients:\n  - id: orders\n    secrets: [\"" + oldHash + `", "` + newHash + "\"]\n  - id: bank\n    ttl: 300\n"})
+			f.recordUse(t, "orders", clients.SecretName(oldHash), "10.0.3.7")
 			if c.newUsed {
-				f.recordUse(t, "orders", clients.SecretName(fresh), "10.0.3.8")
+				f.recordUse(t, "orders", clients.SecretName(newHash), "10.0.3.8")
 			}
 			if c.issuerUnset {
 				f.useUnsetIssuer(t)
@@ -86,7 +86,7 @@ func TestDropOldPrompt(t *testing.T) {
 			screen, _ := io.ReadAll(user) // the read always ends with EIO
 
 			prompted := strings.Contains(string(screen), "Type yes to continue")
-			kept := strings.Contains(string(filetest.Read(t, f.file("shop.yaml"))), old)
+			kept := strings.Contains(string(filetest.Read(t, f.file("shop.yaml"))), oldHash)
 			if prompted != c.wantPrompt || kept != c.wantKept || (code == clitest.ExitOK) == kept {
 				t.Errorf("got prompt %t, old secret kept %t, exit code %d; want %t, %t:\n%s", prompted, kept, code, c.wantPrompt, c.wantKept, screen)
 			}

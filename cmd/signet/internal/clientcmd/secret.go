@@ -66,9 +66,9 @@ The rest of the file is left unchanged. Every replica picks up the change.`,
 // write has succeeded.
 func addSecret(cmd *cobra.Command, file, id string, format cli.Format) error {
 	secret, hash := clients.NewSecret()
-	existing := 0
+	oldSecretCount := 0
 	err := editClients(file, id, func(path, text string) (changed string, err error) {
-		changed, existing, err = clients.AddSecret(path, text, id, hash)
+		changed, oldSecretCount, err = clients.AddSecret(path, text, id, hash)
 		return changed, err
 	})
 	if err != nil {
@@ -83,7 +83,7 @@ func addSecret(cmd *cobra.Command, file, id string, format cli.Format) error {
 	if err != nil {
 		return fmt.Errorf("updated %s with hash %s but could not print the secret; remove the hash from client %s and try again: %w", file, hash, id, err)
 	}
-	if existing > 0 && format != cli.FormatJSON {
+	if oldSecretCount > 0 && format != cli.FormatJSON {
 		_, err = fmt.Fprintf(out, "Older secrets stay valid. Once the client uses the new one, run:\n\n  signet client secret --file %s --id %s --drop-old\n", shellword.Quote(file), shellword.Quote(id))
 	}
 	return err

@@ -81,13 +81,13 @@ func (o *keysOptions) addChangeFlags(cmd *cobra.Command, forceHelp string) {
 // A keysSession holds the connections and state that a `signet keys` subcommand uses while
 // it runs.
 type keysSession struct {
-	cmd      *cobra.Command
-	cfg      *config.Config
-	login    *cli.OperatorLogin
-	vaultErr error // set if Vault is unusable
-	operator *keyadmin.Operator
-	derived  []audit.Record // audit records of this command's HS256 kid derivations
-	redis    redisstate.Client
+	cmd            *cobra.Command
+	cfg            *config.Config
+	login          *cli.OperatorLogin
+	vaultErr       error // set if Vault is unusable
+	operator       *keyadmin.Operator
+	derivedRecords []audit.Record // audit records of this command's HS256 kid derivations
+	redis          redisstate.Client
 }
 
 // commandLine returns a `signet keys` command line for the current configuration.
@@ -97,7 +97,7 @@ func (k *keysSession) commandLine(args string) string {
 
 // close writes the audit records for derived kids and disconnects from Redis.
 func (k *keysSession) close() {
-	cli.WriteDerivedRecords(k.cmd, k.cfg.Audit, k.derived)
+	cli.WriteDerivedRecords(k.cmd, k.cfg.Audit, k.derivedRecords)
 	_ = k.redis.Close()
 }
 
@@ -145,7 +145,7 @@ func openSession(cmd *cobra.Command, configPath string, otherSites ...string) (*
 		},
 		Logger:  logger,
 		OnWrite: func(s keyadmin.Step) { k.cmd.Printf("done: %s\n", s) },
-		Emit:    func(r audit.Record) { k.derived = append(k.derived, r) },
+		Emit:    func(r audit.Record) { k.derivedRecords = append(k.derivedRecords, r) },
 	})
 	return k, nil
 }

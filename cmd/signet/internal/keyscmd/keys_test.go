@@ -432,14 +432,14 @@ func TestKeysRevokeRetryMultiSite(t *testing.T) {
 	firstConfig := filetest.New(t, "first.yaml", strings.ReplaceAll(string(text), f.Redis.Addr(), firstRedis.Addr()))
 
 	f.Redis.SetError("LOADING Redis is loading the dataset in memory")
-	var printed []string
+	var outputs []string
 	for _, selector := range [][]string{{"--all"}, {"--ring", "es", "--all", "--version", "1"}, {"--kid", kid}} {
 		args := append([]string{"revoke", "--yes", "--config", firstConfig}, selector...)
 		_, stderr := f.runKeys(t, clitest.ExitFailed, args)
-		printed = append(printed, stderr)
+		outputs = append(outputs, stderr)
 	}
 	f.Redis.SetError("")
-	for _, stderr := range printed {
+	for _, stderr := range outputs {
 		f.Redis.Del("signet:revoked")
 		commands, _ := runPrintedCommands(t, stderr)
 		if f.Redis.HGet("signet:revoked", kid) == "" || strings.Contains(commands, forgedKID) {

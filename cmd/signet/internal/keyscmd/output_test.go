@@ -8,7 +8,7 @@ import (
 	"signet/cmd/signet/internal/clitest"
 )
 
-func TestKeysDoesNotPrintJSONLogs(t *testing.T) {
+func TestKeysCommandDoesNotPrintJSONLogs(t *testing.T) {
 	f := newKeysFixture(t)
 	if _, stderr := f.runKeys(t, clitest.ExitOK, []string{"rotate", "--yes"}, "done: "); strings.Contains(stderr, `{"time"`) || strings.Contains(stderr, "/rotate") {
 		t.Errorf("rotate printed a log line for its Vault write: %s", stderr)

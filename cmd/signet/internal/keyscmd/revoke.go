@@ -253,15 +253,15 @@ func (k *keysSession) printRingRevocation(r *keyadmin.RingRevocation) {
 		}
 		k.cmd.Printf("Ring %s: version %d (%s, kid %s) %s.\n", r.Ring, v.Version, v.State, cli.OrNone(v.KID), outcome)
 	}
-	early := ""
+	earlyWarning := ""
 	if r.Early {
-		early = " before its publish_delay has passed; verifiers will reject its tokens until they refresh the JWKS"
+		earlyWarning = " before its publish_delay has passed; verifiers will reject its tokens until they refresh the JWKS"
 	}
 	action := "take over signing"
 	if r.AlreadySigning {
 		action = "continue to sign"
 	}
-	k.cmd.Printf("Ring %s: version %d will %s%s.\n", r.Ring, r.Next, action, early)
+	k.cmd.Printf("Ring %s: version %d will %s%s.\n", r.Ring, r.Next, action, earlyWarning)
 	k.printSteps(r.Ring, r.Steps)
 }
 

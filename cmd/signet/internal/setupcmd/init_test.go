@@ -61,7 +61,7 @@ func TestInitIgnoresRedisPassword(t *testing.T) {
 // If Redis rejects the password, the error must mention REDIS_PASSWORD. init must not write
 // any files, so that the next run picks up the corrected variable.
 func TestInitRedisPasswordErrors(t *testing.T) {
-	unreachable := "http://" + clitest.ClosedAddr(t)
+	unreachableVault := "http://" + clitest.ClosedAddr(t)
 	clearInitEnvironment(t)
 	t.Setenv("VAULT_TOKEN", "operators")
 	redis := miniredis.RunT(t)
@@ -70,10 +70,10 @@ func TestInitRedisPasswordErrors(t *testing.T) {
 	for password, want := range map[string]string{
 		"":      "redis at " + redis.Addr() + " requires a password; nothing was written: set REDIS_PASSWORD",
 		"wrong": "redis at " + redis.Addr() + " rejected REDIS_PASSWORD; nothing was written",
-		"right": unreachable, // fails later, at Vault
+		"right": unreachableVault, // fails later, at Vault
 	} {
 		t.Setenv("REDIS_PASSWORD", password)
-		_, stderr := signet.Run(t, clitest.ExitFailed, "init", "--dir", dir, "--issuer", "https://t", "--vault", unreachable, "--redis", redis.Addr())
+		_, stderr := signet.Run(t, clitest.ExitFailed, "init", "--dir", dir, "--issuer", "https://t", "--vault", unreachableVault, "--redis", redis.Addr())
 		clitest.WantContains(t, stderr, want)
 		if exists(filepath.Join(dir, "signet.yaml")) {
 			t.Errorf("password %q: signet.yaml was written", password)
@@ -106,28 +106,28 @@ func TestInitForOtherHostErrors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	valid := string(files["signet.yaml"])
-	const outside = "requires the secret_id file to be in the directory"
+	validConfig := string(files["signet.yaml"])
+	const wrongDirMessage = "requires the secret_id file to be in the directory"
 	for name, c := range map[string]struct {
 		config, flags string
 		want          []string
 	}{
 		"replica's SecretID is outside the directory": {
-			config: strings.ReplaceAll(valid, "credentials/", "/run/secrets/"), flags: "--for replica",
-			want: []string{outside, "set vault.auth.secret_id", "{file: credentials/secret_id}"},
+			config: strings.ReplaceAll(validConfig, "credentials/", "/run/secrets/"), flags: "--for replica",
+			want: []string{wrongDirMessage, "set vault.auth.secret_id", "{file: credentials/secret_id}"},
 		},
 		"keeper's SecretID is outside the directory": {
-			config: strings.ReplaceAll(valid, "keeper/", "/run/secrets/"), flags: "--for keeper",
-			want: []string{outside, "set keeper.vault.auth.secret_id", "{file: keeper/secret_id}"},
+			config: strings.ReplaceAll(validConfig, "keeper/", "/run/secrets/"), flags: "--for keeper",
+			want: []string{wrongDirMessage, "set keeper.vault.auth.secret_id", "{file: keeper/secret_id}"},
 		},
-		"dry run":      {config: valid, flags: "--for replica --dry-run", want: []string{"--for does not support --dry-run\n"}},
-		"unknown role": {config: valid, flags: "--for foo", want: []string{"--for must be replica or keeper\n"}},
+		"dry run":      {config: validConfig, flags: "--for replica --dry-run", want: []string{"--for does not support --dry-run\n"}},
+		"unknown role": {config: validConfig, flags: "--for foo", want: []string{"--for must be replica or keeper\n"}},
 		"no keeper section": {
-			config: string(setup.WithoutKeeper([]byte(valid))), flags: "--for keeper",
+			config: string(setup.WithoutKeeper([]byte(validConfig))), flags: "--for keeper",
 			want: []string{"--for keeper requires a keeper section"},
 		},
 		"unrecognized keeper section": {
-			config: strings.Replace(valid, "\nkeeper:", "\n'keeper':", 1), flags: "--for replica",
+			config: strings.Replace(validConfig, "\nkeeper:", "\n'keeper':", 1), flags: "--for replica",
 			want: []string{"cannot remove the keeper section"},
 		},
 	} {
