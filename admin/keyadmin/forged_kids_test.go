@@ -20,7 +20,7 @@ func TestRevokeWithForgedKID(t *testing.T) {
 	for name, c := range map[string]struct {
 		ring        string
 		prepare     func(f *fixture)
-		suspects    func(f *fixture) keyadmin.RevokeOptions // defaults to version 1 of the case's ring
+		options     func(f *fixture) keyadmin.RevokeOptions // defaults to version 1 of the case's ring
 		wantRevoked func(f *fixture) []string               // the expected revocation list; defaults to empty
 	}{
 		"live version of the same ring": {
@@ -50,7 +50,7 @@ func TestRevokeWithForgedKID(t *testing.T) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
 				f.redis.kids["hs"][1] = f.kid("other", 1)
 			},
-			suspects: func(*fixture) keyadmin.RevokeOptions {
+			options: func(*fixture) keyadmin.RevokeOptions {
 				return keyadmin.RevokeOptions{Ring: "hs", All: true, Version: 1}
 			},
 		},
@@ -60,7 +60,7 @@ func TestRevokeWithForgedKID(t *testing.T) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
 				f.redis.kids["hs"][1] = f.kid("other", 1)
 			},
-			suspects: func(f *fixture) keyadmin.RevokeOptions {
+			options: func(f *fixture) keyadmin.RevokeOptions {
 				return keyadmin.RevokeOptions{KIDs: []string{f.kid("other", 1)}}
 			},
 			wantRevoked: func(f *fixture) []string { return []string{f.kid("other", 1)} },
@@ -74,8 +74,8 @@ func TestRevokeWithForgedKID(t *testing.T) {
 			f.advance(delay)
 			c.prepare(f)
 			opts := keyadmin.RevokeOptions{Ring: c.ring, Version: 1}
-			if c.suspects != nil {
-				opts = c.suspects(f)
+			if c.options != nil {
+				opts = c.options(f)
 			}
 			var want []string
 			if c.wantRevoked != nil {

@@ -35,7 +35,7 @@ func (f *fixture) revoke(opts keyadmin.RevokeOptions) (*keyadmin.RevocationPlan,
 func TestRevoke(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		suspects    func(f *fixture) keyadmin.RevokeOptions
+		options     func(f *fixture) keyadmin.RevokeOptions
 		want        state
 		wantSigning int   // the signing version after the revocation; zero if no ring changes
 		revoked     []int // versions whose kids must be revoked; if empty, the kids in RevokeOptions must be revoked
@@ -43,51 +43,51 @@ func TestRevoke(t *testing.T) {
 		writes      int
 	}{
 		"retiring version": {
-			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 1} },
-			want:     state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, wantSigning: 2, revoked: []int{1}, affected: []int{1}, writes: 2,
+			options: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 1} },
+			want:    state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, wantSigning: 2, revoked: []int{1}, affected: []int{1}, writes: 2,
 		},
 		"retiring version with a higher min_encryption_version": {
-			suspects: func(f *fixture) keyadmin.RevokeOptions {
+			options: func(f *fixture) keyadmin.RevokeOptions {
 				f.setMinimums("es", minimums{MinDec: 1, MinEnc: 3})
 				return keyadmin.RevokeOptions{Version: 1}
 			},
 			want: state{Latest: 3, MinDec: 2, MinEnc: 3, Avail: 2}, wantSigning: 3, revoked: []int{1}, affected: []int{1}, writes: 2,
 		},
 		"active version": {
-			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Ring: "es", Version: 2} },
-			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
+			options: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Ring: "es", Version: 2} },
+			want:    state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
 		},
 		"active version by kid": {
-			suspects: func(f *fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{f.kid("es", 2)}} },
-			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
+			options: func(f *fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{f.kid("es", 2)}} },
+			want:    state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
 		},
 		"active version with Rotate": {
-			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 2, Rotate: true} },
-			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, revoked: []int{2}, affected: []int{1, 2, 3}, writes: 3,
+			options: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 2, Rotate: true} },
+			want:    state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, revoked: []int{2}, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"published version": {
-			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 3} },
-			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, revoked: []int{3}, affected: []int{1, 2, 3}, writes: 3,
+			options: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 3} },
+			want:    state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, revoked: []int{3}, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"all versions": {
-			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{All: true} },
-			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, revoked: []int{1, 2, 3}, affected: []int{1, 2, 3}, writes: 3,
+			options: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{All: true} },
+			want:    state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, revoked: []int{1, 2, 3}, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"all versions up to the active one": {
-			suspects: func(*fixture) keyadmin.RevokeOptions {
+			options: func(*fixture) keyadmin.RevokeOptions {
 				return keyadmin.RevokeOptions{All: true, Ring: "es", Version: 2}
 			},
 			want: state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, revoked: []int{1, 2}, affected: []int{1, 2}, writes: 2,
 		},
 		"unknown kid": {
-			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{unknownKID}} },
-			want:     state{Latest: 3, MinDec: 1, MinEnc: 0}, revoked: []int{},
+			options: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{unknownKID}} },
+			want:    state{Latest: 3, MinDec: 1, MinEnc: 0}, revoked: []int{},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := newThreeVersionFixture(t)
-			s := c.suspects(f)
+			s := c.options(f)
 			var kids []string
 			for _, v := range c.revoked {
 				kids = append(kids, f.kid("es", v))
@@ -468,12 +468,12 @@ func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 		wantSigning int
 	}{
 		"retired version": {
-			retired: true, suspects: keyadmin.RevokeOptions{Version: 1},
+			retired: true, options: keyadmin.RevokeOptions{Version: 1},
 			want: state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, wantSigning: 2,
 		},
 		"with Above": {
-			suspects: keyadmin.RevokeOptions{Version: 2, Rotate: true, Above: 2},
-			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3,
+			options: keyadmin.RevokeOptions{Version: 2, Rotate: true, Above: 2},
+			want:    state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -483,7 +483,7 @@ func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 				f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 			}
 			f.redis.err = errDown
-			p, out, err := f.revoke(c.suspects)
+			p, out, err := f.revoke(c.options)
 			if !errors.Is(err, keyadmin.ErrNotListed) {
 				t.Errorf("got %v, want %v", err, keyadmin.ErrNotListed)
 			}
@@ -703,18 +703,18 @@ func TestRevokeRetired(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		recorded bool
-		suspects func(kid string) keyadmin.RevokeOptions
+		options  func(kid string) keyadmin.RevokeOptions
 	}{
 		"by number": {
 			recorded: true,
-			suspects: func(string) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 1} },
+			options:  func(string) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 1} },
 		},
 		"by kid": {
 			recorded: true,
-			suspects: func(kid string) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{kid}} },
+			options:  func(kid string) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{kid}} },
 		},
 		"by number, kid not recorded": {
-			suspects: func(string) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 1} },
+			options: func(string) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 1} },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -732,7 +732,7 @@ func TestRevokeRetired(t *testing.T) {
 				t.Errorf("want version 1 retired with kid %q, got %+v", kid, v)
 			}
 
-			p, _, err := f.revoke(c.suspects(kid))
+			p, _, err := f.revoke(c.options(kid))
 			if err != nil {
 				t.Fatal(err)
 			}

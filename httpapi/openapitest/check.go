@@ -59,9 +59,9 @@ func checkExchange(doc *openapi3.T, ep endpoint, e Exchange) error {
 
 // schemaCache holds the schemas that kin-openapi has compiled as JSON Schema 2020-12.
 //
-// If a schema contains references but no keyword specific to 2020-12, kin-openapi validates
-// it under the OpenAPI 3.0 rules instead, and those rules reject null. See
-// compileJSONSchema2020 in that library.
+// Not every schema is compiled that way. If a schema contains references but no keyword
+// specific to 2020-12, kin-openapi validates it under the OpenAPI 3.0 rules, which reject
+// null. See compileJSONSchema2020 in that library.
 var schemaCache openapi3.JSONSchema2020Cache
 
 func options() *openapi3filter.Options {

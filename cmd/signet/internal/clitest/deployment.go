@@ -71,7 +71,7 @@ func NewDeployment(t *testing.T) *Deployment {
 	for _, name := range []string{"VAULT_ADDR", "VAULT_NAMESPACE", "VAULT_CACERT", "VAULT_CLIENT_CERT", "VAULT_CLIENT_KEY", "VAULT_TLS_SERVER_NAME"} {
 		t.Setenv(name, "")
 	}
-	t.Setenv("VAULT_TOKEN", "operators")
+	t.Setenv("VAULT_TOKEN", "operator-token")
 	d.Config = filetest.New(t, "signet.yaml", `issuer: https://tokens.example.com
 vault:
   address: `+address+`

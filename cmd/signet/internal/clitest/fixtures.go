@@ -43,7 +43,7 @@ func Respond(status int, body string) http.HandlerFunc {
 }
 
 // FakeVault starts a fake Vault with no mounts. The server is sealed for the first
-// sealedFor requests, and then accepts the token "operators" in the namespace "team".
+// sealedFor requests, and then accepts the token "operator-token" in the namespace "team".
 func FakeVault(t *testing.T, sealedFor int32) (address string, requests *atomic.Int32) {
 	t.Helper()
 	requests = &atomic.Int32{}
@@ -52,7 +52,7 @@ func FakeVault(t *testing.T, sealedFor int32) (address string, requests *atomic.
 		if r.URL.Path == "/v1/sys/health" {
 			namespace = "" // this endpoint exists only in the root namespace
 		}
-		allowed := r.Header.Get("X-Vault-Token") == "operators" && r.Header.Get("X-Vault-Namespace") == namespace
+		allowed := r.Header.Get("X-Vault-Token") == "operator-token" && r.Header.Get("X-Vault-Namespace") == namespace
 		missing := strings.HasPrefix(r.URL.Path, "/v1/transit/keys/") || strings.Contains(r.URL.Path, "/role/") || strings.HasPrefix(r.URL.Path, "/v1/sys/policies/")
 		sealed := requests.Add(1) <= sealedFor
 		switch {

@@ -37,16 +37,16 @@ func (f *keysFixture) runKeys(t *testing.T, wantCode int, args []string, texts .
 	return stdout, stderr
 }
 
-// addRing adds a ring to the configuration and its key to Vault.
-func (f *keysFixture) addRing(t *testing.T, name, algorithm, keyType string) {
+// addHS256Ring adds the ring "hs" to the configuration and its key to Vault.
+func (f *keysFixture) addHS256Ring(t *testing.T) {
 	t.Helper()
-	f.Vault.CreateKey(name, keyType)
+	f.Vault.CreateKey("hs", "hmac")
 	text, err := os.ReadFile(f.Config)
 	if err != nil {
 		t.Fatal(err)
 	}
 	const rings = "rings:\n"
-	entry := "  - {name: " + name + ", algorithm: " + algorithm + "}\n"
+	const entry = "  - {name: hs, algorithm: HS256}\n"
 	filetest.Write(t, f.Config, strings.Replace(string(text), rings, rings+entry, 1))
 }
 
@@ -169,7 +169,7 @@ func TestKeysList(t *testing.T) {
 // Otherwise, it silently skips these records.
 func TestKeysRecordsDerivations(t *testing.T) {
 	f := newKeysFixture(t)
-	f.addRing(t, "hs", "HS256", "hmac")
+	f.addHS256Ring(t)
 	f.Vault.Rotate("hs")
 	if _, stderr := f.runKeys(t, clitest.ExitOK, []string{"list", "--ring", "hs"}); strings.Contains(stderr, "record") {
 		t.Errorf("without audit.file: %s", stderr)
@@ -383,7 +383,7 @@ func TestKeysRevokeRetry(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newKeysFixture(t)
-			f.addRing(t, "hs", "HS256", "hmac")
+			f.addHS256Ring(t)
 			f.Vault.Rotate("es")
 			f.Vault.Rotate("hs")
 			kids := f.kids(t) // listing also stores the "hs" ring's kids in Redis
@@ -469,7 +469,7 @@ func TestKeysRevokeAgainstDifferentVault(t *testing.T) {
 func TestKeysRevokeForgedKID(t *testing.T) {
 	const forgedKID = "x; reboot"
 	f := newKeysFixture(t)
-	f.addRing(t, "hs", "HS256", "hmac")
+	f.addHS256Ring(t)
 	f.Vault.Rotate("hs")
 	f.Vault.Deactivate("hs", 2) // Vault can no longer derive the kid of version 1
 	f.Redis.HSet("signet:kids:hs", "1", forgedKID)

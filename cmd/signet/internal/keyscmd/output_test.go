@@ -63,7 +63,7 @@ func TestMessagesMatchRingState(t *testing.T) {
 
 func TestListReportsRedisOutageOnce(t *testing.T) {
 	f := newKeysFixture(t)
-	f.addRing(t, "hs", "HS256", "hmac")
+	f.addHS256Ring(t)
 	f.Redis.Close()
 	_, stderr := f.runKeys(t, clitest.ExitOK, []string{"list"})
 	if n := strings.Count(stderr, "redis is unavailable"); n != 1 {

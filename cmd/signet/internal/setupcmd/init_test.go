@@ -63,7 +63,7 @@ func TestInitIgnoresRedisPassword(t *testing.T) {
 func TestInitRedisPasswordErrors(t *testing.T) {
 	unreachableVault := "http://" + clitest.ClosedAddr(t)
 	clearInitEnvironment(t)
-	t.Setenv("VAULT_TOKEN", "operators")
+	t.Setenv("VAULT_TOKEN", "operator-token")
 	redis := miniredis.RunT(t)
 	redis.RequireAuth("right")
 	dir := t.TempDir()
@@ -85,8 +85,8 @@ func TestInitRedisPasswordErrors(t *testing.T) {
 // rather than those from the environment.
 func TestInitDryRunUsesConfiguredVault(t *testing.T) {
 	clearInitEnvironment(t)
-	address, _ := clitest.FakeVault(t, 0) // accepts the token "operators" in the namespace "team"
-	t.Setenv("VAULT_TOKEN", "operators")
+	address, _ := clitest.FakeVault(t, 0) // accepts the token "operator-token" in the namespace "team"
+	t.Setenv("VAULT_TOKEN", "operator-token")
 	t.Setenv("VAULT_ADDR", "http://"+clitest.ClosedAddr(t))
 	t.Setenv("VAULT_NAMESPACE", "another")
 	dir := clitest.NewDir(t, map[string]string{"signet.yaml": strings.Replace(clitest.ValidConfig,

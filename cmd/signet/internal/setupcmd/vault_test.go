@@ -63,7 +63,7 @@ type vaultInitEnv struct {
 	addr          string // VAULT_ADDR
 	namespace     string // VAULT_NAMESPACE
 	caCert        string // VAULT_CACERT
-	token         string // VAULT_TOKEN; FakeVault accepts only "operators"
+	token         string // VAULT_TOKEN; FakeVault accepts only "operator-token"
 	tokenFile     string // contents of ~/.vault-token
 }
 
@@ -100,9 +100,9 @@ func TestVaultInitEnvironmentPrecedence(t *testing.T) {
 	address, _ := clitest.FakeVault(t, 0)
 	for name, env := range map[string]vaultInitEnv{
 		"token file":                       {configAddress: address, tokenFile: "operators\n"},
-		"VAULT_TOKEN overrides the file":   {configAddress: address, token: "operators", tokenFile: "another"},
-		"VAULT_ADDR overrides signet.yaml": {configAddress: "http://" + clitest.ClosedAddr(t), addr: address, token: "operators"},
-		"VAULT_NAMESPACE":                  {configAddress: address, namespace: "team", token: "operators"},
+		"VAULT_TOKEN overrides the file":   {configAddress: address, token: "operator-token", tokenFile: "another"},
+		"VAULT_ADDR overrides signet.yaml": {configAddress: "http://" + clitest.ClosedAddr(t), addr: address, token: "operator-token"},
+		"VAULT_NAMESPACE":                  {configAddress: address, namespace: "team", token: "operator-token"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			stdout, _ := vaultInitDryRun(t, clitest.ExitOK, env)
@@ -131,23 +131,23 @@ func TestVaultInitErrors(t *testing.T) {
 			wantError: []string{".vault-token was rejected"},
 		},
 		"wrong namespace": {
-			env:       vaultInitEnv{configAddress: address, namespace: "other", token: "operators"},
+			env:       vaultInitEnv{configAddress: address, namespace: "other", token: "operator-token"},
 			wantError: []string{"was rejected"},
 		},
 		"no server": {
-			env:       vaultInitEnv{configAddress: unreachable, token: "operators"},
+			env:       vaultInitEnv{configAddress: unreachable, token: "operator-token"},
 			wantError: []string{unreachable, "no response"},
 		},
 		"sealed": {
-			env:       vaultInitEnv{configAddress: sealed, token: "operators"},
+			env:       vaultInitEnv{configAddress: sealed, token: "operator-token"},
 			wantError: []string{"sealed (run"},
 		},
 		"untrusted certificate": {
-			env:       vaultInitEnv{configAddress: address, addr: untrusted.URL, token: "operators"},
+			env:       vaultInitEnv{configAddress: address, addr: untrusted.URL, token: "operator-token"},
 			wantError: []string{"set VAULT_CACERT"},
 		},
 		"missing CA file": {
-			env:       vaultInitEnv{configAddress: address, token: "operators", caCert: "/nowhere.pem"},
+			env:       vaultInitEnv{configAddress: address, token: "operator-token", caCert: "/nowhere.pem"},
 			wantError: []string{"/nowhere.pem"},
 		},
 	} {
@@ -180,10 +180,10 @@ func TestVaultInitExitCode(t *testing.T) {
 		want      int
 		wantError string
 	}{
-		"changes needed":    {token: "operators", flags: []string{"--exit-code"}, want: clitest.ExitFound},
-		"without the flag":  {token: "operators", want: clitest.ExitOK},
+		"changes needed":    {token: "operator-token", flags: []string{"--exit-code"}, want: clitest.ExitFound},
+		"without the flag":  {token: "operator-token", want: clitest.ExitOK},
 		"without a token":   {flags: []string{"--exit-code"}, want: clitest.ExitFailed, wantError: cli.ErrNoOperatorToken.Error()},
-		"without --dry-run": {token: "operators", flags: []string{"--exit-code", "--dry-run=false"}, want: clitest.ExitUsage},
+		"without --dry-run": {token: "operator-token", flags: []string{"--exit-code", "--dry-run=false"}, want: clitest.ExitUsage},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, stderr := vaultInitDryRun(t, c.want, vaultInitEnv{configAddress: address, token: c.token}, c.flags...)
@@ -196,7 +196,7 @@ func TestVaultInitExitCode(t *testing.T) {
 // waiting only once.
 func TestVaultInitWaits(t *testing.T) {
 	address, requests := clitest.FakeVault(t, 2)
-	stdout, stderr := vaultInitDryRun(t, clitest.ExitOK, vaultInitEnv{configAddress: address, token: "operators"}, "--wait", "1m")
+	stdout, stderr := vaultInitDryRun(t, clitest.ExitOK, vaultInitEnv{configAddress: address, token: "operator-token"}, "--wait", "1m")
 	// Expect two requests while Vault is sealed, one successful health check, and at least
 	// two requests for the plan.
 	const minRequests = 5
