@@ -103,11 +103,16 @@ Findings include:
 
 Tokens that were signed outside Vault do not appear in Vault's log. To find them, pass
 your API and gateway logs with --seen. The command then reports any token in those logs
-that has no issuance record. It recognizes complete tokens, jti and kid fields in text
-(jti=ID) or JSON, CSV columns named jti and kid, and lists with one jti per line. A token
-is skipped if its kid belongs to another issuer, or if it has no kid and its iss claim
-names another issuer. If a file is not empty but contains no recognizable token, the
-result is inconclusive.
+that has no issuance record. It recognizes:
+
+  - complete tokens
+  - jti and kid fields in text (jti=ID) or JSON
+  - CSV columns named jti and kid
+  - files with one jti per line
+
+A token is skipped if its kid belongs to another issuer, or if it has no kid and its iss
+claim names another issuer. If a file is not empty but contains no recognizable token,
+the result is inconclusive.
 
 Files can be plain or gzipped, and their entries can be ordered oldest first or newest
 first. Lines may include the framing added by a container runtime, syslog or a terminal.

@@ -101,7 +101,7 @@ To rotate an existing client's secret, use "signet client secret".`,
 	flags.StringVar(&entry.Ring, "ring", "", "key ring that signs the client's tokens (default: the first ring)")
 	flags.StringVar(&entry.Type, "typ", "", "typ header of the client's tokens; use JWT for verifiers that reject at+jwt (default at+jwt)")
 	flags.BoolVar(&entry.DPoP, "dpop", false, "bind the client's tokens to the sender's key with DPoP")
-	flags.StringArrayVar(&entry.DPoPURLs, "dpop-url", nil, "with --dpop, a URL of the client to which browsers send DPoP proofs, such as https://login.example.com/refresh (repeatable)")
+	flags.StringArrayVar(&entry.DPoPURLs, "dpop-url", nil, "with --dpop, a URL where the client receives DPoP proofs from browsers, such as https://login.example.com/refresh (repeatable)")
 	flags.StringVar(&entry.Sessions, "sessions", "", "sessions the client may list and revoke: none, own or all (default none)")
 	cli.Complete(cmd, "sessions", string(clients.SessionsNone), string(clients.SessionsOwn), string(clients.SessionsAll))
 	flags.BoolVar(&entry.Introspect, "introspect", false, "allow the client to introspect tokens for its audiences")

@@ -44,9 +44,11 @@ unable to issue tokens. The command exits with code 1 and names the required pol
 --force to revoke the key anyway, or --dry-run to list the permissions your token lacks.
 
 If Redis is unavailable, the command still completes the steps in Vault and exits with
-code 1. If Vault is unavailable, use --kid, which adds the kid to the revocation list
-without Vault. If step 1 takes more than 5 seconds, the command also revokes the kid without
-waiting. In both cases, a ring with no other signing version cannot issue tokens until it
+code 1.
+
+If Vault is unavailable, use --kid, which adds the kid to the revocation list without
+Vault. If step 1 takes more than 5 seconds, the command stops waiting and revokes the kid
+anyway. In either case, a ring with no other signing version cannot issue tokens until it
 has a new version.
 
 After a failure, finish the revocation with the commands printed at the end. Repeating
@@ -93,7 +95,7 @@ configuration, and deal with verifiers that have cached the key.`,
 	flags.BoolVar(&target.All, "all", false, "revoke every existing version of --ring, or of all rings")
 	flags.BoolVar(&target.Rotate, "rotate", false, "create a new signing version even if an uncompromised one is already published")
 	flags.BoolVar(&target.Force, "force", false, "revoke even if Vault denies the rotation, leaving the ring unable to issue tokens until it is rotated")
-	flags.IntVar(&target.Above, "above", 0, "with --rotate, create a new version only if none is newer than this version; used by the retry commands that are printed after a failure (default: the latest version)")
+	flags.IntVar(&target.Above, "above", 0, "with --rotate, skip the rotation if the ring already has a usable version newer than `N`; used by the retry commands that are printed after a failure (default: the latest version)")
 	return cmd
 }
 
