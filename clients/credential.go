@@ -87,7 +87,7 @@ func (c *Client) Credentials() (all []Credential) {
 		all = append(all, Credential{Name: SecretName(hashOf(sum))})
 	}
 	all = append(all, c.Keys.credentials()...)
-	for _, rule := range c.proofs {
+	for _, rule := range c.assertions {
 		if workload := (Credential{Name: WorkloadName(rule.name)}); !slices.Contains(all, workload) {
 			all = append(all, workload)
 		}

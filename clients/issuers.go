@@ -84,7 +84,7 @@ type rule struct {
 func indexRules(clients map[string]*Client) map[Issuer]ruleIndex {
 	occurrences := map[claim]int{}
 	for _, c := range clients {
-		for _, assertion := range c.proofs {
+		for _, assertion := range c.assertions {
 			for _, required := range assertion.claims {
 				occurrences[required]++
 			}
@@ -92,7 +92,7 @@ func indexRules(clients map[string]*Client) map[Issuer]ruleIndex {
 	}
 	byIssuer := map[Issuer]ruleIndex{}
 	for _, c := range clients {
-		for _, assertion := range c.proofs {
+		for _, assertion := range c.assertions {
 			rarest := slices.MinFunc(assertion.claims, func(a, b claim) int { return occurrences[a] - occurrences[b] })
 			if byIssuer[assertion.issuer] == nil {
 				byIssuer[assertion.issuer] = ruleIndex{}

@@ -27,7 +27,7 @@ func (r *Registry) overlapWarnings(clients map[string]*Client) map[*file][]findi
 	warnings := map[*file][]finding.Finding{}
 	for _, f := range r.files {
 		for _, id := range slices.Sorted(maps.Keys(f.validClients)) {
-			for _, rule := range clients[id].proofs {
+			for _, rule := range clients[id].assertions {
 				rules, audience := byIssuer[issuerKey(rule.issuer.URL)], cmp.Or(rule.issuer.Audience, r.cfg.Issuer)
 				n := slices.IndexFunc(rules, func(u userRule) bool { return isSameAudience(u.audience, audience) })
 				if n < 0 {
