@@ -115,7 +115,7 @@ func (r *mixedReplicas) compareSessions(ctx context.Context, seed uint64) (steps
 	rng := rand.New(rand.NewPCG(seed, 0))
 	var reference, mixed session
 	for n, s := range []*session{&reference, &mixed} {
-		family := refresh.Family{byte(seed), byte(seed >> 8), byte(n)} // the session's secret ID
+		family := refresh.Family{byte(seed), byte(seed >> 8), byte(n)} // the token family ID, which is normally random
 		token, _, err := r.old.Create(ctx, family, refresh.Session{ClientID: "login", Subject: fmt.Sprint("user:", n)})
 		if err != nil {
 			return nil, err
