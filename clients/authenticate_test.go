@@ -55,8 +55,8 @@ func TestAuthenticate(t *testing.T) {
 		"client without secrets":               {"none", first},
 		"client without secrets, empty secret": {"none", ""},
 		// Unused hash slots are zero, and no secret may match them.
-		"client without secrets, zero bytes":  {"none", strings.Repeat("\x00", 32)},
-		"client without secrets, zero base64": {"none", strings.Repeat("A", 43)},
+		"client without secrets, NUL bytes":   {"none", strings.Repeat("\x00", 32)},
+		"client without secrets, base64 NULs": {"none", strings.Repeat("A", 43)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

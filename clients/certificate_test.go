@@ -20,7 +20,7 @@ const (
 	ordersRule = `{ca_cert: ca.pem, uri: "` + ordersURI + `"}`
 )
 
-// certificateResult returns the ID of the client that certificate c authenticates. If
+// certificateResult returns the ID of the client that is authenticated by c. If
 // authentication fails, it returns "ambiguous" or the HTTP status that the caller would
 // receive.
 func certificateResult(r *clients.Registry, id string, c *clients.Certificate, now time.Time) string {

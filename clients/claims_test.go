@@ -157,6 +157,7 @@ func TestClaimsAfterRejectedEdit(t *testing.T) {
 	}
 }
 
+// A quoted # does not start a comment, so an edit later on that line must be detected.
 func TestKeyEditedAfterQuotedCommentCharacter(t *testing.T) {
 	t.Parallel()
 	const jwk = `{"kid": "key #1", "kty": "OKP", "crv": "Ed25519", "x": "X"}`

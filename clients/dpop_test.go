@@ -37,7 +37,7 @@ clients:
 	}
 	withDPoP := strings.Replace(text, "{id: orders,", "{id: orders, dpop: true,", 1)
 	if fingerprint(t, withDPoP) == fingerprint(t, text) {
-		t.Error("dpop: true does not change the fingerprint")
+		t.Error("enabling DPoP did not change the fingerprint")
 	}
 }
 

@@ -35,7 +35,8 @@ func TestEntryRoundTrips(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		e := clients.Entry{ID: "x"}
 		var secrets []string
-		// Randomize only one field, because nearly every entry would be invalid otherwise.
+		// Put arbitrary strings in at most one field, because otherwise nearly every entry
+		// would be invalid.
 		switch rapid.IntRange(0, 6).Draw(rt, "field") {
 		case 0:
 			e.ID = name.Draw(rt, "id")
@@ -108,7 +109,7 @@ func requireEqual(t *rapid.T, c *clients.Client, e clients.Entry) {
 	if got != want {
 		t.Fatalf("got %+v, want %+v", got, want)
 	}
-	// Skip wildcard patterns, because a requested subject may never contain "*".
+	// Skip wildcard patterns, because a requested subject can never contain "*".
 	for _, s := range e.Subjects {
 		if !strings.Contains(s, "*") && !c.AllowsSubject(s) {
 			t.Fatalf("subject %q was lost", s)

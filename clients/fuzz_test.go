@@ -55,7 +55,7 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// A successful AddSecret may only insert text, so the input must be a subsequence of the
+// AddSecret must only insert text, so on success the input must be a subsequence of the
 // output.
 func FuzzAddSecret(f *testing.F) {
 	_, hash := clients.NewSecret()

@@ -261,7 +261,7 @@ func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 		filetest.Write(t, filepath.Join(dir, c.changed), withSecret(newHash))
 		message := fmt.Sprint(f.Reload())
 		if !strings.HasPrefix(message, c.unchanged+":2: ") || !strings.Contains(message, "in "+c.changed) {
-			t.Errorf("%s: got %s, want an error that line 2 of %q conflicts with %q", name, message, c.unchanged, c.changed)
+			t.Errorf("%s: got %s, want an error saying that line 2 of %q conflicts with %q", name, message, c.unchanged, c.changed)
 		}
 		accepts := func(f *fixture, secret string) bool {
 			client, err := f.Authenticate("orders", secret)
@@ -343,10 +343,10 @@ func TestFindDuplicate(t *testing.T) {
 		"ID only in new.yaml":         {files{"new.yaml": validFileA}, ""},
 		"ID only in ignored files":    {files{"a.yaml.old": validFileA, ".a.yaml": validFileA}, ""},
 		"one file lists only issuers": {files{"a.yaml": validFileA, "ci.yaml": "issuers: [{name: ci, issuer: \"https://ci\"}]"}, "a.yaml"},
-		// A directory that contains signet.yaml is never loaded as a whole, so it is not
-		// searched.
-		"next to signet.yaml":              {files{"a.yaml": validFileA, "signet.yaml": "issuer: https://t"}, ""},
-		"next to signet.yaml with clients": {files{"a.yaml": validFileA, "signet.yaml": "clients: {file: new.yaml}"}, ""},
+		// A directory that contains signet.yaml is never loaded as a clients directory, so
+		// it is not searched.
+		"next to signet.yaml":           {files{"a.yaml": validFileA, "signet.yaml": "issuer: https://t"}, ""},
+		"signet.yaml sets clients.file": {files{"a.yaml": validFileA, "signet.yaml": "clients: {file: new.yaml}"}, ""},
 	} {
 		dir := newDir(t, c.files)
 		got, err := clients.FindDuplicate(filepath.Join(dir, "new.yaml"), "a")

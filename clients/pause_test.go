@@ -13,8 +13,8 @@ import (
 )
 
 // newPausableFixture opens a registry whose client has a secret and an assertion rule. The
-// returned function simulates a process pause by advancing the registry's clock. It also
-// removes both credentials from the file.
+// returned function removes both credentials from the file, then simulates a process pause
+// by advancing the registry's clock.
 func newPausableFixture(t *testing.T) (f *fixture, pause func()) {
 	t.Helper()
 	var clockOffset atomic.Int64

@@ -11,7 +11,7 @@ import (
 
 func TestAllows(t *testing.T) {
 	t.Parallel()
-	// token_exchange is omitted because it also requires the exchanges setting.
+	// token_exchange is omitted because it also requires `exchanges` to be set.
 	all := []clients.Grant{clients.GrantClientCredentials, clients.GrantRefreshToken, clients.GrantIssue}
 	for _, listedGrants := range [][]clients.Grant{nil, all[:1], all[1:2], all[2:], all[:2], all} {
 		e := clients.Entry{Audiences: []string{"api"}}
@@ -102,7 +102,7 @@ func TestAllowsClaim(t *testing.T) {
 	}
 }
 
-// A client's claims setting must not include a registered claim, regardless of case.
+// A client's `claims` list must not include a registered claim, in any letter case.
 func TestRegisteredClaims(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "scope", "client_id", "typ", "alg", "kid", "active", "token_type"} {

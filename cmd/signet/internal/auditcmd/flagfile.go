@@ -10,7 +10,7 @@ import (
 // Size limits for files that are read into memory.
 const (
 	maxJWKSSize   = 1 << 20
-	maxAcceptSize = 64 << 20 // several times the size of a file that accepts the maximum number of findings of one kind
+	maxAcceptSize = 64 << 20 // fits several times as many finding IDs as the auditor keeps per kind
 )
 
 var errTooLarge = errors.New("file too large")
