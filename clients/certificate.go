@@ -149,10 +149,10 @@ func (x *certificateIndex) match(c *Certificate, now time.Time) *verification {
 	return v
 }
 
-// AuthenticateCertificate returns the client that c authenticates, according to the current
-// rules and the given time. If id is empty, c must match exactly one client. If no rule
-// matches, but one of the certificate's SANs appears in a client entry or file that was
-// rejected as invalid, the result is a placeholder client with Rejected set, as in
+// AuthenticateCertificate returns the client that c identifies under the current rules, at
+// the given time. If id is empty, c must match exactly one client. If no rule matches, but
+// one of the certificate's SANs appears in a client entry or file that was rejected as
+// invalid, the result is a placeholder client with Rejected set, as in
 // [Registry.Authenticate].
 //
 // The only errors are ErrAmbiguousCertificate and errors that wrap ErrAuthentication. An

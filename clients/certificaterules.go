@@ -20,7 +20,7 @@ type SAN struct {
 	Value string
 }
 
-// A CertificateRule is one item in a client's certificates setting. It matches any
+// A CertificateRule is one item in a client's `certificates` setting. It matches any
 // certificate that contains the given SAN and chains to a CA in the CACert file (RFC 8705
 // section 2.1).
 type CertificateRule struct {

@@ -11,7 +11,7 @@ import (
 
 // A claim is a name-value pair that a rule requires or that a token contains. The name of a
 // nested claim is its path, with the elements joined by pathSeparator. Do not add fields to
-// this struct, because the registry's fingerprint is computed over them.
+// this struct, because its fields are part of the registry's fingerprint.
 type claim struct{ name, value string }
 
 // pathSeparator separates the elements of a nested claim's path. It is invalid UTF-8 and
@@ -70,7 +70,7 @@ func claimsOf(token []strictjson.Member) map[claim]bool {
 	return set
 }
 
-// claimsSetting parses a rule's claims setting. The remedy argument is the advice to
+// claimsSetting parses a rule's `claims` setting. The remedy argument is the advice to
 // include in the error if the setting lists a registered claim, such as iss or sub.
 func claimsSetting(item *strictyaml.Map, remedy string) []claim {
 	var required []claim

@@ -21,9 +21,9 @@ type Credential struct {
 	KID string `json:"kid,omitempty"`
 }
 
-// SecretName returns a secret's name, which is a prefix of its hash. Secrets migrated from
-// another issuer may be weak, so the name reveals only 18 bits of the hash, which is too
-// few to confirm a guess.
+// SecretName returns a secret's name, which is a prefix of its hash. A secret that was
+// migrated from another issuer may be weak, so the name reveals only 18 bits of the hash,
+// too few to confirm a guess.
 func SecretName(hash string) string { return hash[:len(hashPrefix)+nameLength] }
 
 const nameLength = 3 // in base64 characters

@@ -52,7 +52,7 @@ func EditFile(path string, edit func(path, text string) (string, error)) error {
 	return nil
 }
 
-// FindDuplicate searches the directory that contains path for another clients file that
+// FindDuplicate looks for another clients file that is in the same directory as path and
 // defines a client with the given ID. It returns that file's path, or "" if there is no
 // such file. It also returns "" if the directory contains other kinds of YAML files, such
 // as signet.yaml, because such a directory is never loaded as a clients directory.

@@ -42,7 +42,7 @@ type Issuer struct {
 }
 
 // A tokenRule matches tokens from an external issuer. It is an item of a client's
-// assertions setting, or part of a [UserRule].
+// `assertions` setting, or part of a [UserRule].
 type tokenRule struct {
 	name   string              // the issuer's name
 	at     strictyaml.Position // where the name appears in the file; cleared by Registry.resolve
@@ -145,7 +145,7 @@ func (p *parser) issuers(root *strictyaml.Map) {
 			entry.keys = []keyCredential{{text: credentialText(m.Source("issuer"))}}
 		}
 		if issuer.Keys.Discovery != "" && !IsSecureURL(issuer.URL) {
-			m.Reject("issuer", strictyaml.Quote(issuer.URL)+" is not an https URL, so its keys cannot be discovered", "set jwks: {file: PATH} or jwks: {url: URL}")
+			m.Reject("issuer", strictyaml.Quote(issuer.URL)+" is not an https URL, so the issuer's keys cannot be discovered", "set jwks: {file: PATH} or jwks: {url: URL}")
 		}
 		entry.issuer = issuer
 	}
@@ -167,9 +167,9 @@ func IsSecureURL(text string) bool {
 	return false
 }
 
-// keySource parses a keys or jwks setting. If the setting contains only ca_cert, the keys
-// are located through OpenID Connect discovery. The discovery argument is the issuer URL to
-// use in that case. It is empty when parsing a client's keys, which cannot be discovered.
+// keySource parses a `keys` or `jwks` setting. If the setting contains only ca_cert, the
+// keys are located through OpenID Connect discovery. The discovery argument is the issuer
+// URL to use in that case. It is empty for a client's keys, which cannot be discovered.
 func (p *parser) keySource(m *strictyaml.Map, key, discovery string) KeySource {
 	if m.IsString(key) {
 		return inlineKeySource(m, key, m.String(key, ""))
@@ -207,7 +207,7 @@ func (p *parser) keySource(m *strictyaml.Map, key, discovery string) KeySource {
 	case s.File != "":
 		p.contents.keyFiles = append(p.contents.keyFiles, s.File)
 		if _, err := s.read(); err != nil {
-			source.Reject("file", err.Error(), "use a file that contains a JWKS or PEM public keys")
+			source.Reject("file", err.Error(), "use a file that contains either a JWKS or PEM public keys")
 		}
 	case !IsSecureURL(s.URL):
 		source.Reject("url", strictyaml.Quote(s.URL)+" is not an https URL", "use the https URL of a JWKS")

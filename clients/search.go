@@ -20,7 +20,7 @@ func credentialText(source string) string {
 }
 
 // newCredentialSearcher returns a function that reports whether a credential's text appears
-// in a file, not counting comments. The function builds its indexes on first use.
+// in a file, not counting comments. That function builds its indexes on first use.
 //
 // In a malformed file, quotes do not reliably show whether a # is part of a value or starts
 // a comment. A credential that contains a # therefore matches only if the part before the #

@@ -90,7 +90,8 @@ func BenchmarkScan(b *testing.B) {
 	}
 }
 
-// createBenchLog writes a 128 MiB log to a temporary file and reports its size to b.
+// createBenchLog writes a 128 MiB log to a temporary file and passes the size to
+// b.SetBytes.
 func createBenchLog(b *testing.B, cfg vaultlogtest.Config, perBatch int) (path string, signatures int) {
 	b.Helper()
 	path = filepath.Join(b.TempDir(), "audit.log")

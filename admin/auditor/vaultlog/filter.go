@@ -12,9 +12,9 @@ import (
 // keeper policy always match.
 type Filter struct {
 	// Mount is Signet's transit mount. The default is "transit". A request to this mount
-	// matches if it names one of the keys in Keys, or if it does not name a key at all. A
-	// request for another key or transit mount matches only if it imports, restores or
-	// signs with a key, because that key could be a copy of a Signet key.
+	// matches if it names a key in Keys, or names no key at all. A request for another key
+	// or another transit mount matches only if it imports a key, restores a key or signs
+	// with a key, because that key could be a copy of a Signet key.
 	Mount string
 	Keys  []string // nil selects all keys
 	// Namespace is Signet's Vault Enterprise namespace, or empty for the root namespace.

@@ -89,8 +89,8 @@ func (m *matcher) parse(line *logscan.Line, out *parsedLine) (at time.Time, keep
 	case e.HasResponse:
 		out.kind = lineResponse
 		e.readData()
-	// This is a request line. Its response will repeat the data, so the data is not parsed
-	// here. If no response arrives, nextPending parses it.
+	// This is a request line. Its data is not parsed here, because the response will repeat
+	// it. If no response arrives, nextPending parses the data.
 	default:
 		out.kind = lineRequest
 		out.text = line.Text

@@ -71,9 +71,9 @@ func check[T comparable](tb testing.TB, name string, got, want T) {
 	}
 }
 
-// batchLog returns a log of n signing requests, one second apart and numbered consecutively
-// starting at first. Each request has two items, only one of which is signed. The request's
-// number appears in its ID and in the signed item's input and reference.
+// batchLog returns a log of n signing requests, one second apart. The requests are numbered
+// first, first+1 and so on. Each request has two items, only one of which is signed. The
+// request's number appears in its ID and in the signed item's input and reference.
 func batchLog(tb testing.TB, cfg vaultlogtest.Config, first, n int) []byte {
 	tb.Helper()
 	var b bytes.Buffer
@@ -113,7 +113,8 @@ func requestNumbers(all []entry) (out []string) {
 
 func lacksResponse(e entry) bool { return !e.HasResponse }
 
-// sameEntry reports whether a and b are equal, ignoring RequestData and ResponseData.
+// sameEntry reports whether the main fields of a and b are equal. It does not compare
+// RequestData or ResponseData.
 func sameEntry(a, b entry) bool {
 	return a.ID == b.ID && a.Line == b.Line && a.Time.Equal(b.Time) && a.Path == b.Path && a.Error == b.Error &&
 		a.Accessor == b.Accessor && slices.Equal(a.items, b.items)
@@ -227,8 +228,8 @@ func TestRealLog(t *testing.T) {
 	}
 }
 
-// The log is scanned four times, each with a different filter. For each path, a bit mask
-// specifies which scans must return it.
+// The log is scanned with four different filters. For each path, a bit mask specifies which
+// of the four scans must return it.
 func TestFilter(t *testing.T) {
 	const (
 		allKeys    = 1 << iota // all keys in the "transit" mount
@@ -243,8 +244,8 @@ func TestFilter(t *testing.T) {
 		path  string
 		scans int
 	}{
-		// Sign, import and restore requests match regardless of key or mount, because the
-		// key could be a copy of a Signet key.
+		// A request to sign, import or restore matches regardless of key or mount, because
+		// the key could be a copy of a Signet key.
 		{"transit/sign/signet-es256", allKeys | oneKey | otherMount},
 		{"transit/sign/signet-es256/sha2-512", allKeys | oneKey | otherMount},
 		{"transit/sign/other", allKeys | oneKey | otherMount},
@@ -700,7 +701,7 @@ func TestCorruptGzip(t *testing.T) {
 	}
 }
 
-// In a hashed log, a failed HMAC can be recognized only because its result is the hash of
+// In a hashed log, a failed HMAC can be recognized only by its result, which is the hash of
 // the empty string. Until that hash has been learned from the log, every HMAC is treated as
 // signed.
 func TestHashedHMACs(t *testing.T) {
@@ -748,9 +749,9 @@ func onlyEntry(t *testing.T, line string) entry {
 	return all[0]
 }
 
-// An input without a result yields an item, and so does a result without an input, so that
-// no signature is missed. An input without a result is treated as signed unless there is an
-// error.
+// To avoid missing a signature, Scan yields an item even for an input without a result, or
+// a result without an input. An input without a result is treated as signed unless there is
+// an error.
 func TestUnevenResults(t *testing.T) {
 	for name, c := range map[string]struct {
 		request, response string // the "data" members
