@@ -1,21 +1,5 @@
 package clients
 
-// This file merges the clients files into one snapshot, according to these rules:
-//
-//   - If a file becomes unreadable, its previous contents stay in effect.
-//   - A rejected entry, including one that loses a conflict, falls back to its last valid
-//     version from the same file; see rejected.go.
-//   - Client IDs and secrets must be unique, and entries that share one are in conflict.
-//     Identical entries in several files are treated as a single entry.
-//   - In a conflict, the entry that previously owned the ID or secret wins, so that a new
-//     file cannot take over a client.
-//   - If one of several identical active entries is edited, the edited entry wins, so that
-//     a stale copy of the file cannot block the edit.
-//   - If a conflict has no winner, as is always the case at startup, none of the
-//     conflicting entries is active.
-//   - A client may reference an issuer in any file. An issuer that is defined in the
-//     client's own file takes precedence.
-
 import (
 	"cmp"
 	"crypto/sha256"

@@ -14,8 +14,8 @@ import (
 	"signet/vaultkeys/mackeys"
 )
 
-// legitimateEvents lists events that occur in normal operation. None of them may be
-// reported as a finding.
+// legitimateEvents lists events that occur in normal operation. They must not be
+// reported as findings.
 var legitimateEvents = map[string]func(w *world){
 	"no event": noEvent,
 
@@ -73,7 +73,7 @@ var legitimateEvents = map[string]func(w *world){
 		w.issueSigned(id, token)
 	},
 	// Vault is paused for 20 seconds, then signs the queued requests.
-	"Vault paused, then signs": func(w *world) {
+	"Vault signs after a pause": func(w *world) {
 		var waiting []*batch
 		for range 10 {
 			waiting = append(waiting, w.recordIntents("r1", w.newToken(ring), w.newToken(ring)))

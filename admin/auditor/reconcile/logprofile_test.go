@@ -14,7 +14,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// The logs span three days, and the audit period is the second day. The first attack occurs
+// The logs span three days, and the audit period is the second day. One attack occurs
 // before the period, so it produces only a note. A second attack is logged with the wrong
 // timestamp, and each case places it at a different position in the file. That attack is a
 // finding if its position shows that it belongs to the audit period.
@@ -24,7 +24,7 @@ func TestMisdatedLine(t *testing.T) {
 	shuffle := func(rows []string) {
 		rand.New(rand.NewPCG(1, 2)).Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
 	}
-	oldestFileLast := func(rows []string) { // as produced by cat audit.log*
+	oldestFileLast := func(rows []string) { // as produced by `cat audit.log*`
 		oldestFileLen := len(rows) / 4
 		copy(rows, slices.Concat(rows[oldestFileLen:], rows[:oldestFileLen]))
 	}
@@ -37,13 +37,13 @@ func TestMisdatedLine(t *testing.T) {
 		reorder func(rows []string)
 		want    kinds
 	}{
-		"a day early, within the period":      {after: 10, shift: -day, reorder: keepOrder, want: undeclared},
-		"a week late, within the period":      {after: 10, shift: 7 * day, reorder: keepOrder, want: undeclared},
-		"a day early, just after the period":  {after: 20, shift: -day, reorder: keepOrder, want: undeclared},
-		"two days early, within the next day": {after: 30, shift: -2 * day, reorder: keepOrder},
-		"export sorted newest first":          {after: 10, shift: -day, reorder: slices.Reverse[[]string]},
-		"rotated files, oldest last":          {after: 30, shift: -2 * day, reorder: oldestFileLast},
-		"unordered export":                    {after: 10, shift: -day, reorder: shuffle},
+		"dated a day early, placed in the period":         {after: 10, shift: -day, reorder: keepOrder, want: undeclared},
+		"dated a week late, placed in the period":         {after: 10, shift: 7 * day, reorder: keepOrder, want: undeclared},
+		"dated a day early, placed just after the period": {after: 20, shift: -day, reorder: keepOrder, want: undeclared},
+		"dated two days early, placed in the next day":    {after: 30, shift: -2 * day, reorder: keepOrder},
+		"log sorted newest first":                         {after: 10, shift: -day, reorder: slices.Reverse[[]string]},
+		"rotated files, oldest last":                      {after: 30, shift: -2 * day, reorder: oldestFileLast},
+		"shuffled log":                                    {after: 10, shift: -day, reorder: shuffle},
 	} {
 		forEachForm(t, func(t *testing.T, form logForm) {
 			w := worldWith(form, func(w *world) { w.signUndeclared(ring).sender = admin })

@@ -78,7 +78,7 @@ func TestGatewayLogFormats(t *testing.T) {
 			got.wantKinds(t, "forged token", reconcile.UnknownToken)
 			for _, f := range got.findings {
 				if f.JTI != forgedJTI || !strings.HasSuffix(f.Log, forgedLine) || f.Time.Year() != 2026 {
-					t.Errorf("got %+v, want %s on line 3 with the logger's time", f, forgedJTI)
+					t.Errorf("got %+v, want %s on line 3 with the gateway's timestamp", f, forgedJTI)
 				}
 			}
 		})

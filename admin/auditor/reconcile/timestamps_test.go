@@ -39,8 +39,8 @@ func TestImplausibleTimestampDoesNotHideSignature(t *testing.T) {
 			undeclaredIDs = append(undeclaredIDs, e.requestID)
 		}
 	})
-	// The reader sorts a log only if the first megabyte is out of order. The padding fills
-	// that megabyte, so that the test also covers logs that are read without sorting.
+	// A log is sorted only if its first megabyte is out of order. The padding fills that
+	// megabyte, so that the test also covers logs that are read without sorting.
 	padding := strings.Repeat(strings.Repeat("#", 1023)+"\n", 1025)
 	for _, at := range implausibleTimes {
 		for name, logs := range map[string][2]string{
@@ -78,6 +78,6 @@ func TestImplausibleTimestampWithoutResponse(t *testing.T) {
 	got := compare(t, cfg, t.TempDir())
 	got.wantKinds(t, "export", reconcile.Export)
 	if year := got.summary.LogTo.Year(); year != 2026 {
-		t.Errorf("got a log that covers the year %d, want 2026", year)
+		t.Errorf("got a log that ends in the year %d, want 2026", year)
 	}
 }
