@@ -105,7 +105,7 @@ redis: {tls: {}}
 			after time.Duration // since the previous step
 			renew bool
 			due   float64
-			lines int // cumulative log lines
+			lines int // total log lines so far
 		}{
 			{name: "new", due: 0, lines: 0},
 			{name: "expires soon", after: 55 * time.Minute, due: 1, lines: 1},

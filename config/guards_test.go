@@ -25,8 +25,8 @@ type durations struct {
 	ttl                                                time.Duration // tokens
 }
 
-// safe reports whether d satisfies the rules in docs/configuration.md#guards and has a ttl
-// no longer than max_ttl.
+// safe reports whether d satisfies the rules in docs/configuration.md#guards and its ttl
+// does not exceed max_ttl.
 func (d durations) safe() bool {
 	return d.publishDelay >= d.jwksMaxAge+d.staleIfError+d.refreshInterval+2*d.clockSkew &&
 		d.publishDelay >= 4*d.refreshInterval &&

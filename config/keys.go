@@ -72,8 +72,7 @@ func algorithm(m *strictyaml.Map) (a signer.Algorithm, rsaBits int) {
 	return a, bits
 }
 
-// checkTransitName rejects the setting identified by key if its value, name, is not a valid
-// transit key name.
+// checkTransitName rejects the setting at key if name is not a valid transit key name.
 func checkTransitName(m *strictyaml.Map, key, name string) {
 	if !transitname.ValidKey(name) {
 		m.Reject(key, strictyaml.Quote(name)+" is not a valid transit key name", "use up to 128 letters, digits, _ and -, with no leading or trailing -")
@@ -127,8 +126,8 @@ func (l *loader) revokedKIDs(m *strictyaml.Map) []string {
 }
 
 // mirrors reads the URLs of the JWKS mirrors. It rejects URLs under the issuer URL, because
-// the issuer's host may resolve to Signet itself inside the network. A replica would then
-// compare its JWKS against itself.
+// from inside the network the issuer's host may resolve to Signet itself. A replica would
+// then compare its JWKS with itself.
 func (l *loader) mirrors(m *strictyaml.Map, issuer string) []string {
 	const remedy = "use the mirror's origin URL, such as https://BUCKET.s3.amazonaws.com/.well-known/jwks.json"
 	var all []string

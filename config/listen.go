@@ -24,9 +24,9 @@ func (l *loader) listen(m *strictyaml.Map) Listen {
 	listen := Listen{
 		Address: address(m, DefaultListenAddress),
 		Drain:   m.Duration("drain", strictyaml.DurationRange{Default: DefaultDrain, Max: 5 * time.Minute}),
-		// A proxy in front of Signet must close idle connections first. Otherwise the proxy
-		// could reuse a connection that Signet is closing, and then return a 502. The
-		// default exceeds the 60 seconds that many proxies use.
+		// A proxy in front of Signet must close idle connections before Signet does.
+		// Otherwise the proxy could reuse a connection that Signet is closing, and then
+		// return a 502. The default exceeds the 60-second timeout of many proxies.
 		IdleTimeout: m.Duration("idle_timeout", strictyaml.DurationRange{Default: DefaultIdleTimeout, Min: time.Second, Max: time.Hour}),
 	}
 	tls := m.Map("tls")

@@ -22,8 +22,8 @@ var envSettings = []struct{ field, placeholder string }{
 	{"vault.address", "https://unset.invalid"},
 	{"vault.namespace", "unset"},
 	{"redis.addresses", "unset.invalid:6379"},
-	// Only CLI commands, which must keep working in an emergency, use this placeholder in
-	// their records.
+	// This placeholder appears only in the records of CLI commands, which must keep working
+	// in an emergency.
 	{"audit.replica", "unset"},
 }
 

@@ -46,8 +46,8 @@ func (s *shell) compareFlags(t *testing.T) {
 	f.compare(t, "flags.txt")
 }
 
-// addFlags adds the flags of a command and its subcommands to f. The command argument is
-// empty for the root command and otherwise ends in a space.
+// addFlags adds the flags of a command and its subcommands to f. command is empty for the
+// root command, and otherwise ends in a space.
 func (s *shell) addFlags(t *testing.T, f facts, command string) {
 	t.Helper()
 	_, help := s.run(t, command+"--help")
@@ -140,9 +140,9 @@ func (s *shell) compareOutput(t *testing.T, refreshedToken string) {
 	}
 }
 
-// compareServices checks the exit codes of `signet serve` and `signet keeper` after SIGTERM
-// against the golden file. It also checks the defaults that can only be observed on a
-// running replica.
+// compareServices stops `signet serve` and `signet keeper` with SIGTERM and checks their
+// exit codes against the golden file. It also checks the defaults that can only be observed
+// on a running replica.
 func (s *shell) compareServices(t *testing.T) {
 	waitReady := func() {
 		integration.Eventually(t, 30*time.Second, "the service is ready", func() bool { return s.service.Probe("/readyz") == http.StatusOK })

@@ -92,8 +92,8 @@ func triggerRefreshEvents(t *testing.T, stack *integration.Stack) (access string
 	s.Refresh(t, stack.Other, demoToken).Want(t, http.StatusBadRequest)
 
 	// Each case overwrites a session record. Two cases restore an earlier version of the
-	// record, as a failover might (replicas tolerate up to two lost refreshes). The third
-	// corrupts the record's MAC.
+	// record, as a Redis failover might. Signet tolerates up to two lost refreshes. The
+	// third case corrupts the record's MAC.
 	for event, c := range map[string]struct {
 		lostRefreshes int
 		macXOR        byte // XORed into one byte of the MAC

@@ -80,7 +80,7 @@ func (f facts) addCSV(t *testing.T, text string) {
 // separator separates a name's values in a golden file.
 const separator = " | "
 
-// line returns the golden file line that lists the distinct values of name.
+// line formats name and its distinct values as one line of a golden file.
 func (f facts) line(name string) string {
 	values := slices.Sorted(slices.Values(f[name]))
 	return name + " = " + strings.Join(slices.Compact(values), separator)

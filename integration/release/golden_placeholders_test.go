@@ -133,7 +133,7 @@ func formatDuration(d time.Duration) string {
 	switch {
 	case d%time.Hour == 0:
 		return fmt.Sprintf("%dh", d/time.Hour)
-	case d%time.Minute == 0: // String returns 1h5m0s
+	case d%time.Minute == 0: // d.String() ends in 0s, as in 1h5m0s
 		return strings.TrimSuffix(d.String(), "0s")
 	}
 	return d.String()

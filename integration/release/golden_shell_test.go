@@ -146,8 +146,8 @@ func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int
 	return cmd.ProcessState.ExitCode(), out.String()
 }
 
-// runWithRetry runs a command up to five times, retrying on exit code 1 unless expected
-// contains "1". On a busy machine, code 1 might just mean that Vault or Redis timed out.
+// runWithRetry runs a command up to five times, retrying on exit code 1 unless "1" is in
+// wantCodes. On a busy machine, code 1 might just mean that Vault or Redis timed out.
 func (s *shell) runWithRetry(t *testing.T, line string, expected ...string) (code, stdout string) {
 	t.Helper()
 	for range 5 {

@@ -112,7 +112,7 @@ func summarizeSession(value string) string {
 	}
 	arrayStart := strings.LastIndex(value, `["`)
 	if arrayStart < 0 {
-		arrayStart = len(value) // revoked sessions have no strings
+		arrayStart = len(value) // a revoked session's record has no array
 	}
 	return fmt.Sprintf("%s<%d-bytes>%s", value[:2], arrayStart-2, value[arrayStart:])
 }

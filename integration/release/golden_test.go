@@ -26,8 +26,8 @@ func TestGolden(t *testing.T) {
 	})
 
 	// Produce an example of everything in the golden files. Revoking version 1 creates
-	// version 2, which starts signing immediately, and rotating creates version 3. This
-	// leaves version 1 deleted, version 2 signing and version 3 published.
+	// version 2, which starts signing immediately, and rotating creates version 3.
+	// Afterward, version 1 is deleted, version 2 is signing and version 3 is published.
 	shell := newShell(t, stack)
 	shell.mustRun(t, "keys revoke --ring signet-es256 --version 1 --yes")
 	shell.mustRun(t, "keys rotate --ring signet-es256 --yes")

@@ -49,7 +49,7 @@ func (i *installation) wantSameKeys(t *testing.T) {
 	var release, head keyList
 	defer func() {
 		if t.Failed() {
-			t.Logf("release lists %+v\nhead lists %+v", release, head)
+			t.Logf("keys listed by the release binary: %+v\nkeys listed by the head binary: %+v", release, head)
 		}
 	}()
 	integration.Eventually(t, maxWait, "both binaries list the same keys", func() bool {

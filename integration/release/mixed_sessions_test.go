@@ -35,7 +35,7 @@ func TestMixedVersionSessions(t *testing.T) {
 	const idle = 24 * time.Hour
 	shortGrace := refresh.SessionPolicy{Idle: idle, Grace: 30 * time.Second}
 	lateRetry := refresh.SessionPolicy{Idle: idle, Grace: idle, LostAfter: 30 * time.Second}
-	for _, commit := range []string{releaseCommit, "5320e2d", "f0a6354", "4740854d", "614d806a", "c3a786e8", "ecdaf238"} { // all releases
+	for _, commit := range []string{releaseCommit, "5320e2d", "f0a6354", "4740854d", "614d806a", "c3a786e8", "ecdaf238"} { // one commit per release
 		oldScript := integration.FileAt(t, commit, "refresh/protocol.lua")
 		oldLateRetry := shortGrace
 		if supportsLateRetry(oldScript) {
@@ -83,7 +83,8 @@ func newMixedReplicas(t *testing.T, oldScript string, old, head refresh.SessionP
 	r.redis.SetTime(r.now)
 	keys := refreshtest.NewKeys()
 	open := func(policy refresh.SessionPolicy, hooks ...redis.Hook) *refresh.Store {
-		// refresh.Config requires a client that does not retry and honors context deadlines.
+		// refresh.Config requires a client that honors context deadlines and does not
+		// retry.
 		client := redis.NewClient(&redis.Options{Addr: r.redis.Addr(), MaxRetries: -1, ContextTimeoutEnabled: true})
 		t.Cleanup(func() { _ = client.Close() })
 		for _, hook := range hooks {
@@ -100,8 +101,8 @@ func newMixedReplicas(t *testing.T, oldScript string, old, head refresh.SessionP
 	return r
 }
 
-// A session tracks refresh tokens by generation. Login issues generation 1, and each
-// refresh issues the next.
+// A session tracks refresh tokens by generation. The first token is generation 1, and each
+// refresh issues the next generation.
 type session struct {
 	tokens map[uint32]string // by generation
 	newest uint32            // highest generation so far
@@ -109,8 +110,8 @@ type session struct {
 
 // compareSessions refreshes two sessions 30 times each, with the same pauses and token
 // generations. The reference session always uses the old replica, and the mixed session
-// uses a random one. It returns a description of each refresh, and an error if the sessions
-// get different responses.
+// picks a replica at random each time. compareSessions returns a description of each
+// refresh, and an error if the sessions get different responses.
 func (r *mixedReplicas) compareSessions(ctx context.Context, seed uint64) (steps []string, err error) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	var reference, mixed session
@@ -185,8 +186,8 @@ func (s *session) refresh(ctx context.Context, store *refresh.Store, generation 
 }
 
 // oldScriptHook makes a store behave as it did in an old release, by substituting that
-// release's protocol.lua in calls to Redis. A call carries either the source or the hash of
-// the script, so the scripts map has an entry for each.
+// release's protocol.lua in calls to Redis. A call carries either the script's source or
+// its hash, so the scripts field has an entry for each.
 type oldScriptHook struct {
 	scripts   map[string]string
 	lateRetry bool         // whether the old script supports late retries
@@ -202,7 +203,7 @@ func newOldScriptHook(t *testing.T, old string) *oldScriptHook {
 		stripFourthArg := "local sent = ARGV\nlocal ARGV = {}\nfor i, value in ipairs(sent) do if i ~= 4 then ARGV[#ARGV + 1] = value end end\n"
 		old = stripFourthArg + old
 	}
-	old = redisstate.SetEvenIfFull + old // defines a function that the script has called since 0.7.0
+	old = redisstate.SetEvenIfFull + old // the prefix defines a function that scripts from 0.7.0 onward call
 	// This must match the script that the store sends, including its prefix.
 	head := redisstate.SetEvenIfFull + string(filetest.Read(t, "../../refresh/protocol.lua"))
 	h.scripts = map[string]string{head: old, redis.NewScript(head).Hash(): redis.NewScript(old).Hash()}

@@ -107,9 +107,9 @@ func verify(t *testing.T, r replica, token string) (c claims) {
 	return c
 }
 
-// checkTokens gets a token from the first replica for each ring. The second replica must
-// report each token as active and must publish the token's key, except for the symmetric
-// hs256Ring.
+// checkTokens gets a token for each ring from the first replica. The second replica must
+// report each token as active. It must also publish the token's key, unless the ring is
+// hs256Ring, which is symmetric.
 func (i *installation) checkTokens(t *testing.T, first, second replica) {
 	for _, ring := range []string{i.release.ring, i.head.ring, hs256Ring} {
 		token := i.issue(t, first, ring)
@@ -149,8 +149,9 @@ func (i *installation) checkSession(t *testing.T, first, second replica) {
 // checkTabs simulates four browser tabs, two per replica, that present the same refresh
 // token concurrently. All tabs must get the same successor.
 //
-// The first release revokes a session once three tokens in a row have each been presented
-// more than once. The current code resets that count, so the session must survive.
+// The first release counts consecutive tokens that are each presented more than once, and
+// revokes the session when the count reaches three. The current code resets that count, so
+// the session must survive.
 func (i *installation) checkTabs(t *testing.T) {
 	const tabs = 4
 	_, token := i.head.StartSession(t, i.Demo, "user:tabs")
@@ -257,7 +258,7 @@ func (i *installation) checkSessionList(t *testing.T) {
 		return page.Sessions
 	}
 	if release, head := list(i.release), list(i.head); len(release) != 2 || !reflect.DeepEqual(release, head) {
-		t.Errorf("release lists %+v\nhead lists %+v", release, head)
+		t.Errorf("sessions listed by the release replica: %+v\nsessions listed by the head replica: %+v", release, head)
 	}
 }
 
@@ -302,7 +303,7 @@ func (i *installation) checkUpgradeAndRollback(t *testing.T) {
 }
 
 // checkRecords runs `signet audit reconcile` with each binary. By this point, both binaries
-// have written to the first replica's records file.
+// have written to the release replica's records file.
 func (i *installation) checkRecords(t *testing.T) {
 	i.release.Stop(t)
 	text := filetest.Read(t, i.Records(0))
