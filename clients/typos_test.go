@@ -275,7 +275,7 @@ func TestRemovedCredentialStopsWorking(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 2))
 		removal := removals[random.IntN(len(removals))]
 		text := randomTypo(random, strings.Replace(baseFile, expandCredentials(removal.from), expandCredentials(removal.to), 1))
-		if strings.TrimSpace(text) == "" || isIntact(removal.credential, text) { // the typo undid the removal
+		if strings.TrimSpace(text) == "" || isIntact(removal.credential, text) { // the typo emptied the file or undid the removal
 			continue
 		}
 		runningReplica := startReplica(t, dir, baseFile)

@@ -22,7 +22,7 @@ func (l *loader) vaultTLS(vault *strictyaml.Map) VaultTLS {
 	m := vault.Map("tls")
 	t := VaultTLS{ServerName: m.String("server_name", "")}
 	t.Cert, t.Key = l.certificate(m)
-	if m.Has("ca_cert") { // an easy mistake, because redis.tls has this key
+	if m.Has("ca_cert") { // an easy mistake, because redis.tls has this setting
 		m.Reject("ca_cert", "is not a setting of vault.tls", "move it to vault.ca_cert")
 	}
 	if t != (VaultTLS{}) && vault.Bool("insecure") {

@@ -156,7 +156,7 @@ func parseAge(text string) time.Duration {
 	return age
 }
 
-// logSource returns a source that is identified by name in progress messages.
+// logSource returns a source that reads paths. name labels its progress messages.
 func logSource(cmd *cobra.Command, paths []string, name string, progress *cli.Progress) logscan.Source {
 	return logscan.Source{Paths: paths, Stdin: cmd.InOrStdin(), Progress: func(done, total int64) {
 		if total > 0 {

@@ -43,7 +43,7 @@ type comparisonOptions struct {
 	span         logscan.Span // parsed from --since and --until
 
 	device string   // audit device that wrote the log
-	accept string   // file that lists accepted finding IDs
+	accept string   // file that lists the IDs of accepted findings
 	roles  []string // additional Vault roles that Signet uses
 
 	replicas []string // nil if unknown
@@ -122,10 +122,10 @@ from stdin, or a quoted glob pattern to read several files.
 Memory use does not depend on the size of the files, except that --seen needs 16 bytes per
 issued token. Files that are not in chronological order are sorted using temporary files.
 
-Comparing signatures does not require access to Vault. However, Vault's log contains only
-HMACs of the data written to policies, roles and mounts. In addition, each canary (a
-replica's test signature) sends Vault the hash of the preceding issuance record so that
-altered records can be detected, and Vault may log only an HMAC of that hash.
+Matching signatures to records does not require access to Vault. However, the data written
+to policies, roles and mounts appears in Vault's log only as HMACs. The hash in a canary
+might also be logged as an HMAC. (A canary is a replica's test signature. It carries the
+hash of the preceding issuance record, so that altered records can be detected.)
 
 To check these HMACs, the command calls sys/audit-hash with your own Vault token
 (VAULT_TOKEN or ~/.vault-token), which needs only the signet-auditor policy. If VAULT_ADDR
@@ -245,7 +245,7 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		Rules:      logmerge.Rules{Signet: cli.Version(cmd), Config: configFile(cfg), Accepted: acceptedFile},
 		Progress:   reconcileProgress(cmd.ErrOrStderr()),
 	}
-	if haveToken { // the token is optional, because an unhashed log can be checked without Vault
+	if haveToken { // without a token, checks that need Vault are reported as not evaluated
 		c.Vault = conn
 		c.Hasher = &audithash.Hasher{Vault: conn, Device: o.device}
 	}
@@ -313,9 +313,8 @@ func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 	}
 }
 
-// runComparison reconciles the logs. It makes garbage collection more frequent while it
-// runs, because most of the heap stays live until the end, so the default GOGC could double
-// memory use.
+// runComparison reconciles the logs, with more frequent garbage collection than usual. Most
+// of the heap stays live until the end, so the default GOGC could double memory use.
 func runComparison(cmd *cobra.Command, c *reconcile.Config) (*reconcile.Result, error) {
 	oldPercent := debug.SetGCPercent(50) // the default is 100
 	defer debug.SetGCPercent(oldPercent)

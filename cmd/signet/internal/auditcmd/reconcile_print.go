@@ -56,7 +56,8 @@ func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, accepted bool) 
 	}
 }
 
-// shortHash abbreviates the hash that identifies a Vault token when the token has no name.
+// shortHash abbreviates text if it is a hash. A Vault token that has no name is identified
+// by its hash.
 func shortHash(text string) string {
 	const prefixLen = len("hmac-sha256:") + 8
 	if strings.HasPrefix(text, "hmac-sha256:") && len(text) > prefixLen {
@@ -153,7 +154,7 @@ func writeSummary(t cli.Table, r *reconcile.Result) {
 	for _, note := range s.Notes {
 		t.Row("note: " + note)
 	}
-	t.Row(fmt.Sprintf("signatures: %d; intent records: %d (legitimate retries: %d, discarded: %d, outcome unknown: %d, outcome missing: %d, canaries: %d); signatures that need no record (Vault checks and key derivation): %d; tokens issued outside the period of Vault's log: %d; accepted findings: %d",
+	t.Row(fmt.Sprintf("signatures: %d; intent records: %d (legitimate retries: %d, discarded: %d, outcome unknown: %d, outcome missing: %d, canaries: %d); signatures that need no record (from `signet vault check` and key derivation): %d; tokens issued outside the period of Vault's log: %d; accepted findings: %d",
 		s.Signatures, s.Declarations, s.Retries, s.Discarded, s.Unknown, s.NoOutcome, s.Canaries, s.Known, s.NotCovered, s.Accepted))
 	if s.Seen > 0 {
 		t.Row("the API logs contain " + cli.Plural(s.Seen, "occurrence") + " of Signet tokens")

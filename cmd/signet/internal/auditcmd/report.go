@@ -33,7 +33,7 @@ func newReportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "report --config FILE [--records FILE...] [--vault-log FILE...] --out FILE",
 		Short: "Write an audit report on tokens, revocations and keys",
-		Long: `Write an audit report from the issuance records and Vault's audit log. It contains:
+		Long: `Write an audit report from the issuance records and Vault's audit log. The report contains:
 
   - a sign-off page with the verdict, revoked keys, accepted findings, the origin of each
     key, and the limits of what the logs can show
@@ -53,8 +53,8 @@ Figures are aggregated by hour if the report covers up to three days, by day if 
 up to 92 days, and by week otherwise. Use --period to override this. Token counts include
 only tokens whose recorded outcome is "issued".
 
-Key ages are read from Vault if your own token (VAULT_TOKEN or ~/.vault-token) can read
-the keys, which requires only the signet-auditor policy. Otherwise, the ages are taken from
+Key ages are read from Vault if your own Vault token (VAULT_TOKEN or ~/.vault-token) can
+read the keys; it needs only the signet-auditor policy. Otherwise, the ages are taken from
 Vault's audit log. The report states which source was used. If VAULT_ADDR is set, it
 overrides the configured address.
 
@@ -67,9 +67,9 @@ record, as "signet audit reconcile" does. A hashed log is reconciled only if you
 --reconcile or --seen. Without those flags, a notice at the top of the report gives the
 command that reconciles the logs.
 
-The exit code is 3 if the record chain is broken, and 1 if no records fall between --since
-and --until. If the logs were reconciled, the exit code is also 3 if there are findings,
-and 1 if the result is inconclusive. The report is written in all of these cases.`,
+The exit code is 3 if the hash chain that links the records is broken, or if reconciling
+the logs produces findings. It is 1 if no records fall between --since and --until, or if
+the reconciliation is inconclusive. The report is written in all of these cases.`,
 		Example: `  signet audit report --config signet.yaml --records records.jsonl --vault-log audit.log --out report.html
   signet audit report --config signet.yaml --vault-log audit.log --reconcile --out report.html
   signet audit report --config signet.yaml --records a.jsonl.gz --records b.jsonl --since 2026-10-01T00:00:00Z --format csv`,

@@ -21,9 +21,9 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// buildReport reads and reconciles the logs, and reads the state of the keys from Vault. A
-// hashed log is reconciled only if the user asks for it, because reconciling can change the
-// exit code, which scripts rely on.
+// buildReport reads and reconciles the logs, and reads the state of the keys from Vault. If
+// Vault's log is hashed, the logs are reconciled only on request, because reconciling can
+// change the exit code, which scripts rely on.
 func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	cfg, err := config.Load(o.configPath)
 	if err != nil {
@@ -147,8 +147,8 @@ func addHash(source *report.SourceFile) error {
 }
 
 // readKeys reads the state of the key rings and otherKeys from Vault and passes it to the
-// collector. If a key cannot be read, the report takes the key's origin and version ages
-// from Vault's audit log instead.
+// collector. If a key cannot be read, the report gets the key's origin and the ages of its
+// versions from Vault's audit log.
 func readKeys(ctx context.Context, login *cli.OperatorLogin, otherKeys []reconcile.Key, collector *report.Collector) {
 	cfg := login.Config
 	if err := login.Connect(ctx, 0); err != nil {

@@ -63,7 +63,7 @@ func TestAuditReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info.Mode().Perm() != 0o600 {
-		t.Errorf("got mode %v, want 0600 because the report names clients and subjects", info.Mode())
+		t.Errorf("got mode %v, want 0600 because the report identifies clients and subjects", info.Mode())
 	}
 
 	clitest.WantContains(t, makeReport(path, "--format", "csv"), "tokens_by_client,<b>orders,1\n")

@@ -38,16 +38,16 @@ func newTokensCommand() *cobra.Command {
 		Use:   "tokens [--ring NAME] [--key-version N] [--client ID] [--subject SUB] [--audience AUD]",
 		Short: "List issued tokens by key version, client, subject or audience",
 		Long: `List issued tokens from the issuance records of all replicas, optionally filtered by
-ring, key version, client, subject or audience. The outcome "none" means that the process
+ring, key version, client, subject or audience. The outcome "none" means that the replica
 died after it recorded the token but before it recorded an outcome, so the token may have
 been issued.
 
 Files can be plain or gzipped, rotated, from several replicas, and in any order. In CSV
 output, values that a spreadsheet would treat as formulas are prefixed with an apostrophe.
 
-The exit code is 0 on success and 3 if the record chain is broken. It is 1 if the records
-do not cover the whole period from --since to --until; tokens may then be missing. It is
-also 1 if the input is not empty but contains no issuance record.`,
+The exit code is 0 on success and 3 if the hash chain that links the records is broken. It
+is 1 if the records do not cover the whole period from --since to --until; tokens may then
+be missing. It is also 1 if the input is not empty but contains no issuance record.`,
 		Example: `  signet audit tokens --ring signet-es256 --key-version 3 --since 2026-11-27
   signet audit tokens --audience https://ledger.example.com --since yesterday
   signet audit tokens --client orders -o csv`,

@@ -287,7 +287,7 @@ func (o *traceOptions) validate() error {
 	case slices.Contains(o.vaultLogs, "") || slices.Contains(o.records, ""):
 		return cli.Usagef("--vault-log or --records is empty: give it a file name or omit it")
 	case subjectSharesStdin || o.bothStdin():
-		return cli.Usagef("only one of the token, --vault-log and --records can come from stdin")
+		return cli.Usagef("only one input can come from stdin: the token, --vault-log or --records")
 	case strings.Trim(o.device, "/") == "":
 		return cli.Usagef("--audit-device is empty: run `vault audit list` to see the available devices")
 	}
@@ -298,7 +298,7 @@ const (
 	// maxInputSize limits the size of the input that is searched for tokens. A typical
 	// email is far smaller.
 	maxInputSize = 1 << 20
-	// maxTokens limits how many tokens are traced at a time, because the logs are reread
+	// maxTokens limits how many tokens one command can trace, because the logs are reread
 	// for each token.
 	maxTokens = 20
 )

@@ -70,7 +70,7 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	switch r.Verdict {
 	case trace.Signed:
 		if r.Coverage.Records.From.IsZero() {
-			revocation += "; no issuance records were checked" // records written by CLI commands may still show a revocation
+			revocation += "; no issuance records were checked" // append, because records written by CLI commands may still show a revocation
 		}
 		return "SIGNED: Vault signed " + subject + revocation, nil
 	case trace.ClaimsMismatch:
@@ -105,9 +105,9 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	return "NOT FOUND: the provided Vault log has no signature for " + subject, nil
 }
 
-// describeRequester returns a clause that names the role that requested the signature and
-// the request's source address. If the requester is known not to be Signet, the clause also
-// gives the evidence. It returns "" if the log does not identify a role.
+// describeRequester returns a clause that gives the role and address of the signature's
+// requester. If the requester is known not to be Signet, the clause also gives the
+// evidence. It returns "" if the log does not identify a role.
 func describeRequester(r *trace.Report) string {
 	for _, s := range r.OwnSignatures(trace.ResultSigned) {
 		if s.Role == "" {
@@ -146,7 +146,7 @@ func describeRevocation(r *trace.Report) string {
 		if !event.Time.Before(issued) {
 			return sessionRevoked + ", and " + cause + " at " + exactTime(event.Time)
 		}
-		sessionRevoked = ", issued " + formatDelay(issued.Sub(event.Time)) + " after its session was revoked"
+		sessionRevoked = "; the token was issued " + formatDelay(issued.Sub(event.Time)) + " after its session was revoked"
 	}
 	return sessionRevoked
 }
