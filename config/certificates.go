@@ -23,8 +23,8 @@ type certificateFiles struct {
 	cert, key string
 }
 
-// CertificatesToRenew returns a warning for each of Signet's certificates that is invalid
-// or about to expire at the given time. It skips unreadable files, because
+// CertificatesToRenew returns a warning for each of Signet's certificates that, at the
+// given time, is invalid or about to expire. It skips unreadable files, because
 // [Config.CheckFiles] reports those.
 func (c *Config) CertificatesToRenew(now time.Time) (findings []finding.Finding) {
 	for _, files := range c.certificates {

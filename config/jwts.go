@@ -75,13 +75,13 @@ func checkProfileConflict(m *strictyaml.Map, p, other signer.Profile) {
 	}
 }
 
-// jwtHeader returns a profile's kid and its header as a JSON object. The typ member
-// defaults to JWT. The header does not include alg, which Signet sets.
+// jwtHeader returns a profile's kid and its JSON-encoded header. The typ member defaults to
+// JWT. The header does not include alg, which Signet sets.
 func jwtHeader(m *strictyaml.Map) (kid, header string) {
 	members := fixedMembers(m, "alg", "b64", "crit")
 	maps.DeleteFunc(members, func(_ string, value json.RawMessage) bool { return string(value) == "null" }) // null means unset
 	kid = stringMember(m, members, "kid")
-	stringMember(m, members, "typ") // validation only
+	stringMember(m, members, "typ") // called only to validate typ
 	if members["typ"] == nil {
 		members["typ"] = json.RawMessage(`"JWT"`)
 	}

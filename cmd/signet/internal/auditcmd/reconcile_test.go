@@ -110,7 +110,7 @@ func (f *auditFixture) sign(input, reference string) {
 	}
 }
 
-// signUnrecorded adds a signature by an attacker, with no issuance record.
+// signUnrecorded adds an attacker's signature to Vault's log, with no issuance record.
 func (f *auditFixture) signUnrecorded(reference string) {
 	f.t.Helper()
 	f.identity = vaultlogtest.Identity{Accessor: "attacker", Address: "10.0.0.66"}
@@ -152,8 +152,8 @@ func (f *auditFixture) reconcile(wantCode int, args ...string) (stdout, stderr s
 	return stdout, stderr
 }
 
-// A signature without a record is a finding, unless its request ID is accepted or --until
-// excludes it.
+// A signature without a record is a finding, unless the --accept file lists its request ID
+// or the signature is later than --until.
 func TestAuditReconcile(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	stdout, stderr := f.reconcile(clitest.ExitOK)
@@ -278,7 +278,7 @@ func TestAcceptFile(t *testing.T) {
 }
 
 // --records defaults to audit.file and its rotated files. The default must not include
-// "records2", whose name merely starts with the same prefix.
+// "records2", whose name merely has the same prefix.
 func TestAuditFindsRecords(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.writeLogs()
@@ -388,7 +388,7 @@ func TestAuditReconcileHashedLog(t *testing.T) {
 }
 
 // startHashingVault starts a fake Vault that serves sys/audit-hash, and points VAULT_ADDR
-// at it. Only the device logDevice returns the same hashes as vaultlogtest. Requests for
+// at it. Only the device named by logDevice returns the same hashes as vaultlogtest. Requests for
 // the device "forbidden" are denied.
 func startHashingVault(t *testing.T, logDevice string) {
 	t.Helper()

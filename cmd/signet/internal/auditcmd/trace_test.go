@@ -183,8 +183,8 @@ func TestTraceMissingReplicaRecords(t *testing.T) {
 	}
 	clitest.WantContains(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "the time of signing is covered by the records of signet-2; provide the records of all replicas")
 
-	// Records written by CLI commands contain no issued tokens to compare against, but they
-	// can show a revocation.
+	// Records from CLI commands contain no issued tokens to compare against, but they can
+	// show a revocation.
 	commandRecords := records("signet-2"+audit.CommandsSuffix, audit.Record{Event: audit.EventCommand, Kind: "sessions revoke", SID: "s"})
 	stdout, _ = f.trace(clitest.ExitOK, f.token, "-", "--vault-log", f.logPath, "--records", commandRecords)
 	verdict, _, _ = strings.Cut(stdout, "\n")
@@ -267,8 +267,8 @@ func TestAuditTraceUsageErrors(t *testing.T) {
 	f.trace(clitest.ExitFailed, "", "jti", "--vault-log", f.logPath, "--config", filepath.Join(f.dir, "missing.yaml"))
 }
 
-// Scripts rely on the exit code, so falling back to /etc/signet/signet.yaml must not change
-// it, even if the records on this host do not include the token.
+// Scripts rely on the exit code, so it must not change when the command falls back to
+// /etc/signet/signet.yaml, even if this host's records do not include the token.
 func TestTraceInstalledConfig(t *testing.T) {
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
 	f := newTraceFixture(t, []string{"input", "reference"})

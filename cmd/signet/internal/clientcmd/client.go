@@ -48,9 +48,9 @@ certificate, and no secret is generated. A relative ca_cert path is resolved aga
 the directory of --file.
 
 If replicas would reject the entry, the command adds it anyway and prints a warning.
-This check needs a signet.yaml that refers to the clients file. The command looks for
-one in the clients file's directory, in its parent, in the current directory, and at
-` + cli.InstalledConfig + `. It prints a warning if none is found.
+To check the entry, it needs a signet.yaml that refers to the clients file. It looks in
+the clients file's directory, in that directory's parent, in the current directory, and at
+` + cli.InstalledConfig + `. If it finds no such file, it prints a warning.
 
 To rotate an existing client's secret, use "signet client secret".`,
 		Example: `  signet client new --file clients.yaml --id orders --grant client_credentials \
@@ -83,26 +83,26 @@ To rotate an existing client's secret, use "signet client secret".`,
 	flags := cmd.Flags()
 	flags.StringVar(&file, "file", "", "clients file to add the entry to")
 	flags.StringVar(&entry.ID, "id", "", "client ID (required)")
-	flags.StringArrayVar(&entry.Assertions, "assertion", nil, "rule matching the workload JWTs that authenticate the client instead of a secret, such as '{issuer: ci, subject: deploy}' (repeatable)")
-	flags.StringArrayVar(&entry.Certificates, "certificate", nil, "rule matching the certificates that authenticate the client instead of a secret, such as '{ca_cert: ca.pem, dns: orders.example.com}' (repeatable)")
+	flags.StringArrayVar(&entry.Assertions, "assertion", nil, "rule matching the workload JWTs that the client may present instead of a secret, such as '{issuer: ci, subject: deploy}' (repeatable)")
+	flags.StringArrayVar(&entry.Certificates, "certificate", nil, "rule matching the certificates that the client may present instead of a secret, such as '{ca_cert: ca.pem, dns: orders.example.com}' (repeatable)")
 	flags.BoolVar(&entry.CertificateBound, "certificate-bound", false, "bind the client's tokens to its certificate")
 	flags.StringArrayVar(&entry.Grants, "grant", nil, fmt.Sprintf("allowed grant, one of %s (repeatable)", clients.GrantNames()))
 	cli.Complete(cmd, "grant", clients.GrantNames()...)
-	flags.StringArrayVar(&entry.Audiences, "audience", nil, "audience the client may request; the first is the default (repeatable)")
-	flags.StringArrayVar(&entry.Scopes, "scope", nil, "scope the client may request, such as profile or 'orders:*'; 'read:\\*' matches a literal * (repeatable)")
-	flags.StringArrayVar(&entry.Subjects, "subject", nil, "subject the client may issue tokens for, such as 'user:*' (repeatable)")
-	flags.StringArrayVar(&entry.Claims, "claim", nil, "custom claim the client may set (repeatable)")
+	flags.StringArrayVar(&entry.Audiences, "audience", nil, "audience that the client may request; the first is the default (repeatable)")
+	flags.StringArrayVar(&entry.Scopes, "scope", nil, "scope that the client may request, such as profile or 'orders:*'; 'read:\\*' matches a literal * (repeatable)")
+	flags.StringArrayVar(&entry.Subjects, "subject", nil, "subject for which the client may issue tokens, such as 'user:*' (repeatable)")
+	flags.StringArrayVar(&entry.Claims, "claim", nil, "custom claim that the client may set (repeatable)")
 	flags.StringArrayVar(&entry.Exchanges, "exchange", nil, "audience that identifies the client itself, allowing it to exchange tokens issued for that audience (repeatable)")
 	flags.StringArrayVar(&entry.JWTs, "jwt", nil, "JWT profile that the client may request, as defined under jwts in signet.yaml (repeatable)")
 	flags.StringArrayVar(&entry.Users, "users", nil, "rule matching the federated users whose tokens the client may exchange, such as '{issuer: okta, audience: 0oa1}' (repeatable)")
-	flags.StringVar(&entry.OwnClaims, "own-claims", "", "custom claims added to the client's own tokens (client_credentials grant), such as '{tenant: acme}'")
+	flags.StringVar(&entry.OwnClaims, "own-claims", "", "custom claims to add to the client's own tokens (client_credentials grant), such as '{tenant: acme}'")
 	flags.DurationVar(&entry.TTL, "ttl", time.Duration(0), "token lifetime, such as 5m (default: tokens.ttl)")
 	flags.DurationVar(&entry.Absolute, "absolute", time.Duration(0), "maximum session lifetime, such as 8h (default: refresh.absolute, or 12h with --users)")
 	flags.StringVar(&entry.Ring, "ring", "", "key ring that signs the client's tokens (default: the first ring)")
 	flags.StringVar(&entry.Type, "typ", "", "typ header of the client's tokens; use JWT for verifiers that reject at+jwt (default at+jwt)")
 	flags.BoolVar(&entry.DPoP, "dpop", false, "bind the client's tokens to the sender's key with DPoP")
 	flags.StringArrayVar(&entry.DPoPURLs, "dpop-url", nil, "with --dpop, a URL where the client receives DPoP proofs from browsers, such as https://login.example.com/refresh (repeatable)")
-	flags.StringVar(&entry.Sessions, "sessions", "", "sessions the client may list and revoke: none, own or all (default none)")
+	flags.StringVar(&entry.Sessions, "sessions", "", "which sessions the client may list and revoke: none, own or all (default none)")
 	cli.Complete(cmd, "sessions", string(clients.SessionsNone), string(clients.SessionsOwn), string(clients.SessionsAll))
 	flags.BoolVar(&entry.Introspect, "introspect", false, "allow the client to introspect tokens for its audiences")
 	format.AddFlags(cmd)
@@ -168,8 +168,7 @@ type secretOutput struct {
 }
 
 // editClients edits or creates the clients file at path; see [clients.EditFile]. If path is
-// a directory, it returns an error that suggests a file name for the client with the given
-// ID.
+// a directory, the returned error suggests a file name for the client with the given ID.
 func editClients(path, id string, edit func(path, text string) (string, error)) error {
 	path = regularfile.FollowLinks(path)
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
@@ -189,8 +188,8 @@ func findConfigFor(file string) *config.Config {
 	dir := filepath.Dir(file)
 	for _, path := range []string{filepath.Join(dir, cli.LocalConfig), filepath.Join(dir, "..", cli.LocalConfig), cli.LocalConfig, cli.InstalledConfig} {
 		// Skip shared directories such as /tmp, where another user could plant a
-		// configuration. By naming any file as the Redis password file, that user could
-		// leak its contents to their own Redis server.
+		// configuration. That configuration could name any file as the Redis password file
+		// and so leak the file to that user's Redis server.
 		if info, err := os.Stat(filepath.Dir(path)); err != nil || info.Mode()&os.ModeSticky != 0 {
 			continue
 		}

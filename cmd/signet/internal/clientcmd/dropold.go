@@ -33,9 +33,9 @@ type secretRemoval struct {
 	format   cli.Format
 }
 
-// run removes all of the client's secrets except the newest. In non-interactive use, it
-// queries Redis for usage data only after the removal, so that a Redis outage cannot delay
-// revoking a leaked secret.
+// run removes all of the client's secrets except the newest. Unless the command is
+// interactive, run queries Redis for usage data only after the removal, so that a Redis
+// outage cannot delay revoking a leaked secret.
 func (r *secretRemoval) run(cmd *cobra.Command) error {
 	var reviewedUses *secretUses
 	if r.isInteractive(cmd) {

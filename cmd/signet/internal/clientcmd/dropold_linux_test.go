@@ -103,8 +103,8 @@ func TestRecentUseWindow(t *testing.T) {
 	}
 }
 
-// If a secret is added while the prompt is open, the command must not keep that secret
-// instead of the one that the user chose.
+// If a secret is added while the prompt is open, the command must fail. Otherwise, it would
+// remove the secret that the user meant to keep.
 func TestDropOldRejectsUnreviewedSecrets(t *testing.T) {
 	t.Parallel()
 	hashes := []string{clients.Hash("a"), clients.Hash("b"), clients.Hash("c")}

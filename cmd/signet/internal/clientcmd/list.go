@@ -27,7 +27,7 @@ func newListCommand() *cobra.Command {
 credential with no recorded use shows "not since" and the time at which tracking began.
 
 Any request with a valid credential counts as a use, including introspection. Replicas
-record uses in Redis within a minute. If Redis is unavailable, the clients are still
+record each use in Redis within a minute. If Redis is unavailable, the clients are still
 listed, but without usage data. In that case, the JSON output omits uses_since and
 cannot be used to identify unused clients.
 

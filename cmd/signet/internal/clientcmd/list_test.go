@@ -56,7 +56,7 @@ func TestClientList(t *testing.T) {
 	t.Parallel()
 	old, fresh := clients.Hash("old"), clients.Hash("new")
 	f := newClientsFixture(t, map[string]string{
-		"shop.yaml": "clients:\n  - id: orders\n    secrets: [\"" + old + "\", \"" + fresh + "\"]\n  - {id: dead}\n",
+		"shop.yaml": "clients:\n  - id: orders\n    secrets: [\"" + old + "\", \"" + fresh + "\"]\n  - {id: no-credentials}\n",
 		// This key's thumbprint is given in RFC 8037, appendix A.3.
 		"bank.yaml": `clients:
   - {id: pay, keys: {url: "https://pay.example.com/jwks"}, ttl: 9h}
@@ -81,7 +81,7 @@ cards|bank.yaml:3|key kPrK_qmx first|TIME|?[2J
 cards|bank.yaml:3|workload of ci|not since TIME|-
 orders|shop.yaml:2|` + clients.SecretName(old) + `|TIME|10.0.3.7
 orders|shop.yaml:2|` + clients.SecretName(fresh) + `|not since TIME|-
-dead|shop.yaml:4|-|-|-
+no-credentials|shop.yaml:4|-|-|-
 `
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)

@@ -32,7 +32,7 @@ On a terminal, --drop-old prompts for confirmation if an old secret was used in 
 last 7 days and the newest was not. It never prompts with --yes or -o json, when input
 or output is redirected, or when Redis is unreachable.
 
-The rest of the file is left unchanged. Every replica picks up the change.`,
+The command edits only the client's list of secrets. Every replica picks up the change.`,
 		Example: `  signet client secret --file clients.yaml --id orders
   signet client secret --file clients.yaml --id orders --drop-old --dry-run
   signet client secret --file clients.yaml --id orders --drop-old`,

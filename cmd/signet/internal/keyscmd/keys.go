@@ -41,9 +41,9 @@ changes the ring and makes the plan out of date, the command stops. You can then
 again.
 
 Redis stores the usage counters, the times at which versions stopped signing or were
-retired, and the replicas' largest max_ttl. If Redis is unavailable, "list" shows "-" for
-these values, "retire" and "trim" require --force, and "revoke" always creates a new
-version, because it cannot tell whether an already published version has also been revoked.
+retired, and the largest max_ttl that any replica uses. If Redis is unavailable, "list"
+shows "-" for these values, and "retire" and "trim" require --force. Without Redis,
+"revoke" also cannot tell which other versions are revoked, so it always creates a new one.
 
 Plans, completed writes, tables and public keys go to stdout. Notes and logs go to stderr.
 Exit codes: 0 success or nothing to do, 1 failed or rejected, 2 usage error.`,
@@ -86,7 +86,7 @@ type keysSession struct {
 	login          *cli.OperatorLogin
 	vaultErr       error // set if Vault is unusable
 	operator       *keyadmin.Operator
-	derivedRecords []audit.Record // audit records of this command's HS256 kid derivations
+	derivedRecords []audit.Record // audit records for the HS256 kids that this command derived
 	redis          redisstate.Client
 }
 
@@ -127,7 +127,7 @@ func openSession(cmd *cobra.Command, configPath string, otherSites ...string) (*
 	client, err := connect.Redis(cfg.Redis, logger)
 	if err != nil { // not fatal: a key can be revoked in Vault without Redis
 		k.note("continuing without Redis: %v", err)
-		client = redisstate.NewUnreachableClient(errors.New("not used"))
+		client = redisstate.NewUnreachableClient(errors.New("the command is running without Redis"))
 	}
 	k.redis = client
 	shared := connect.SharedState(cfg, client, logger)
@@ -187,7 +187,7 @@ func (k *keysSession) explain(err error) error {
 // points out that the policy must cover every ring, because a handwritten policy might omit
 // one.
 func (k *keysSession) requiredPolicy() string {
-	return fmt.Sprintf("the %s policy, with rules for every ring (`signet vault init` creates it; see deploy/vault/key-operator.hcl)", k.cfg.Name.KeyOperator())
+	return fmt.Sprintf("the %s policy, with rules for every ring (`signet vault init` creates this policy; see deploy/vault/key-operator.hcl)", k.cfg.Name.KeyOperator())
 }
 
 type planFunc func(context.Context, *keyadmin.Operator) (*keyadmin.Plan, error)
@@ -316,7 +316,8 @@ func newRotateCommand() *cobra.Command {
 signing after the ring's publish_delay; the plan shows when. Existing tokens stay valid.
 
 --force is required if an earlier version is still waiting to sign, or if the ring
-already has three live versions. --ring is required if there are several rings.`,
+already has three live (not yet retired) versions. --ring is required if there are
+several rings.`,
 		Example: `  signet keys rotate --config signet.yaml --dry-run
   signet keys rotate --config signet.yaml --ring signet-es256 --yes`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -337,8 +338,9 @@ func newRetireCommand() *cobra.Command {
 		Annotations: cli.MutatingAnnotations,
 		Short:       "Retire old key versions",
 		Long: `Retire old key versions by raising min_decryption_version. Retired versions are removed
-from the JWKS, and introspection reports their tokens as inactive. Lowering the minimum
-restores versions that were not trimmed, but the keeper's next run retires them again.
+from the JWKS, and introspection reports their tokens as inactive. Lowering
+min_decryption_version restores versions that were not trimmed, but the keeper's next run
+retires them again.
 
 To keep live tokens valid, a version is retired only after it has been below
 min_encryption_version for max_ttl plus retire_margin. Until then, the command only

@@ -21,7 +21,7 @@ func newListCommand() *cobra.Command {
 		Short: "List key versions and revoked kids",
 		Long: `List every version of every key ring, followed by the revoked kids.
 
-Columns for key versions (any that do not fit the terminal are omitted):
+Columns for key versions (a column is omitted if it does not fit in the terminal):
 
   SIGNS FROM, UNTIL  the period in which the version signs new tokens
   RETIRES AT         when its last token expires and the version can be retired
@@ -33,7 +33,7 @@ Columns for key versions (any that do not fit the terminal are omitted):
 
 Columns for revoked kids:
 
-  LIST               where the kid is revoked: config (revoked_kids), redis, or both
+  LIST               the list that revokes the kid: config (revoked_kids), redis, or both
   VAULT              whether a ring still has the version
 
 Markers:
@@ -43,7 +43,8 @@ Markers:
   !!                 a current or future signing version is more than two years old
   -                  unknown or not applicable; -o json gives the reason
 
-Times are in UTC, according to Vault's clock. The counters and some times come from Redis.
+Times are in UTC, according to Vault's clock. Redis supplies the counters and some of
+the timestamps.
 
 In the JSON output, "state" is published, active, retiring, retired, trimmed or revoked
 (on a revocation list but still in Vault). If a current or future signing version is too

@@ -31,7 +31,7 @@ func TestRevokeReportsMissingTokenOnce(t *testing.T) {
 
 func TestMessagesMatchRingState(t *testing.T) {
 	fresh := func(*keysFixture) {}
-	rotated := func(f *keysFixture) { // version 2 signs
+	rotated := func(f *keysFixture) { // makes version 2 the signing version
 		f.Vault.Rotate("es")
 		f.Vault.SetCreationTime("es", 1, time.Now().Add(-100*time.Hour))
 		f.Vault.SetCreationTime("es", 2, time.Now().Add(-50*time.Hour))

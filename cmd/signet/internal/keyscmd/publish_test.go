@@ -68,7 +68,7 @@ func (p *publishFixture) publish(t *testing.T, wantCode int, flags []string, tex
 	return stdout
 }
 
-// path returns the location of a mirrored document.
+// path returns the location of a published document.
 func (p *publishFixture) path(name string) string {
 	return filepath.Join(p.out, "eu", ".well-known", name)
 }
@@ -160,7 +160,7 @@ func TestKeysPublishByRing(t *testing.T) {
 	p.publish(t, clitest.ExitFailed, []string{"--ring", "clouds", "--config", "nowhere.yaml"}, "--ring requires the configuration", "nowhere.yaml")
 }
 
-// If the replica serves something invalid, the existing mirror must be left unchanged.
+// If the replica serves something invalid, the published files must be left unchanged.
 func TestKeysPublishErrors(t *testing.T) {
 	t.Parallel()
 	es, _ := clitest.NewJWKs(t)
@@ -214,7 +214,7 @@ func TestKeysPublishErrors(t *testing.T) {
 			c.change(p)
 			p.publish(t, c.code, nil, c.wantError)
 			if p.read(t, "jwks.json") != set || p.read(t, "openid-configuration") != discovery {
-				t.Error("the mirror changed")
+				t.Error("the published files changed")
 			}
 		})
 	}

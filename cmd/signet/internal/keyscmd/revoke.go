@@ -33,17 +33,17 @@ func newRevokeCommand() *cobra.Command {
 		Long: `Revoke a key immediately. The command takes these steps in order:
 
   1. Rotate the ring, if no other version can sign.
-  2. Add the kid to the revocation list in Redis. Replicas enforce it regardless of Vault.
+  2. Add the kid to the revocation list in Redis. This takes effect even without Vault.
   3. Raise min_encryption_version and min_decryption_version above the compromised version.
   4. Trim the version, retrying until Vault confirms that it is gone.
 
 Raising the minimums also revokes all older versions; the plan lists them.
 
-If Vault denies step 1, the ring is left unchanged, because revoking the key would leave it
-unable to issue tokens. The command exits with code 1 and names the required policy. Use
---force to revoke the key anyway, or --dry-run to list the permissions your token lacks.
+If Vault denies step 1, the key is not revoked, because its ring would then be unable to
+issue tokens. The command exits with code 1 and names the required policy. Use --force to
+revoke the key anyway, or --dry-run to list the permissions that your token lacks.
 
-If Redis is unavailable, the command still completes the steps in Vault and exits with
+If Redis is unavailable, the command still completes the steps in Vault, but exits with
 code 1.
 
 If Vault is unavailable, use --kid, which adds the kid to the revocation list without
@@ -63,13 +63,13 @@ version and older ones, so you can repeat a revocation without affecting newer v
 Several operators can run the command with --all at the same time, because it skips any
 version that another revocation created in the last 10 seconds. This requires Redis. Vault
 does not report when HS256 versions were created, so for an HS256 ring, each command instead
-waits 2 seconds before making changes, and the commands must start within that time.
+waits 2 seconds before making changes, and all the commands must start within that time.
 
 Sites that share a Vault may each have their own Redis and revocation list. Pass --config
 once per site to update every list. A site with its own Vault has its own keys, so run
 the command separately for that site.
 
-Finally, the command prints the remaining manual steps: set revoked_kids in the
+When it finishes, the command prints the remaining manual steps: set revoked_kids in the
 configuration, and deal with verifiers that have cached the key.`,
 		Example: `  signet keys revoke --config signet.yaml --ring signet-es256 --version 3 --dry-run
   signet keys revoke --config signet.yaml --kid PC4QlcUYcW5I5nWsWfnfFQcGwWfIkPFwQbs0nrRcLlE
