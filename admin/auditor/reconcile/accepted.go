@@ -48,9 +48,9 @@ func cutAcceptedRow(text string) (id, reason, rest string) {
 }
 
 // parseQuotedRow parses the start of text as a CSV row, which may span lines. It returns
-// the row's cells, omitting any empty cells after the first, and the row's length in bytes.
-// It returns zero values if the first line has no quotes or if the row is free text rather
-// than CSV.
+// the row's cells and its length in bytes. Empty cells are omitted, except in the first
+// column. It returns zero values if the first line has no quotes or if the row is free text
+// rather than CSV.
 func parseQuotedRow(text, firstLine string) (cells []string, n int) {
 	if !strings.Contains(firstLine, `"`) {
 		return nil, 0

@@ -3,8 +3,9 @@ package reconcile
 import "time"
 
 // A clock tracks the clock skew between a replica and Vault. An intent record and its
-// signature form a pair, and the difference between their timestamps measures the skew to
-// within Vault's latency. Either clock may be stepped or suspended at any time.
+// signature form a pair. The difference between their timestamps estimates the skew, with
+// an error of at most Vault's latency. Either clock may be stepped or suspended at any
+// time.
 type clock struct {
 	// ahead is how far the replica's clock is ahead of Vault's. It comes from the latest
 	// pair, except that a skew beyond [Config.Margin] must be confirmed by other pairs.

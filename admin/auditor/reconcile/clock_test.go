@@ -59,10 +59,10 @@ func (w *world) issueWithClock(ahead time.Duration) {
 	w.now = now.Add(3 * time.Millisecond)
 }
 
-// The latest records of replica r2 have not arrived. Signatures made with its credentials
-// within an hour of its last record are reported as not evaluated, unless they use a new
-// Vault token within logscan.MaxSilence of that record. All other signatures are reported
-// as undeclared.
+// The latest records of replica r2 have not arrived. Signatures made with r2's credentials
+// up to an hour after its last record are reported as not evaluated. The exception is a
+// signature made with a new Vault token no later than logscan.MaxSilence after that record.
+// It is reported as undeclared, as are all other signatures.
 func TestLateRecords(t *testing.T) {
 	identityOf := func(replica string) vaultlogtest.Identity {
 		return vaultlogtest.Identity{Accessor: replica, SecretID: replica}

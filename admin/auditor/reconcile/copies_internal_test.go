@@ -25,7 +25,7 @@ func TestIsCopy(t *testing.T) {
 		mount, key            string
 		wantCopied, wantKnown bool
 	}{
-		"the ring itself":               {key: "es", wantCopied: true, wantKnown: true},
+		"Signet's own key":              {key: "es", wantCopied: true, wantKnown: true},
 		"another key":                   {key: "another", wantKnown: true},
 		"a key without a public key":    {key: "hmac"},
 		"a deleted key":                 {key: "gone"},

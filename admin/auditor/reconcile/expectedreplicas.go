@@ -87,7 +87,7 @@ func (rs *replicas) evaluateOtherRings() {
 		default:
 			rs.findings.add(&Finding{
 				Kind: NotEvaluated, Count: rep.otherRingIntents, Replica: rep.name,
-				Description: "signatures use rings that are not in signet.yaml, such as " + rep.otherRing + "; reconcile this period with the signet.yaml that was in effect at the time",
+				Description: "the records refer to key rings that are not in signet.yaml, such as " + rep.otherRing + "; reconcile this period with the signet.yaml that was in effect at the time",
 			})
 		}
 	}

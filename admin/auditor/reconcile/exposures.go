@@ -36,10 +36,10 @@ func (k *Key) Exposures(state *transit.KeyData) (all []Exposure) {
 	return all
 }
 
-// exposures detects persistent conditions: exposed keys and audit devices that log secrets.
-// Every run reports these conditions, under stable IDs such as import:signet-es256, until
-// an auditor accepts them. The findings do not name an identity, because the requests that
-// reveal the conditions are only reads.
+// exposures detects two persistent conditions: a key that is exposed, and an audit device
+// that logs secrets. Every run reports these conditions, under stable IDs such as
+// import:signet-es256, until an auditor accepts them. The findings do not name an identity,
+// because the requests that reveal the conditions are only reads.
 type exposures struct {
 	*sharedState
 
@@ -73,7 +73,7 @@ func (x *exposures) evaluateEntry(e *vaultlog.Entry) {
 	}
 }
 
-const logsSecrets = "logs secrets in plaintext (log_raw), including Vault tokens and the refresh token secret"
+const logsSecrets = "is set to log secrets in plaintext (log_raw), including Vault tokens and the refresh token secret"
 
 func (x *exposures) add(e *vaultlog.Entry, f Finding) {
 	if x.byID[f.RequestID] != nil || !x.cfg.inPeriod(e.Time) {

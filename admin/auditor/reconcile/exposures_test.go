@@ -15,7 +15,7 @@ func (w *world) readState(key, members string) {
 }
 
 // A key that was exposed (for example, made exportable) before the start of the audit log
-// is reported on every run until an operator accepts the finding.
+// is reported on every run until an auditor accepts the finding.
 func TestExposedKey(t *testing.T) {
 	for state, want := range map[string]reconcile.Kind{
 		`"imported_key":true`:           reconcile.Import,

@@ -116,8 +116,8 @@ func (fs *findings) accept(f *Finding) {
 var recordedKinds = []Kind{ExtraItem, WrongVersion, DeclaredLate, BrokenAnchor}
 
 // revokeCommand returns the command that revokes the SecretID used in the finding's
-// request. It returns "" if no revocation is needed or if the audit log does not name the
-// SecretID's host.
+// request. It returns "" if no revocation is needed or if the audit log does not show which
+// host the SecretID was created for.
 func (c *Config) revokeCommand(f *Finding) string {
 	implicated := f.Kind.IndicatesMisuse() && !slices.Contains(recordedKinds, f.Kind)
 	if !implicated || f.Principal.Host == "" || !c.isOwn(&f.Principal) {
@@ -205,7 +205,7 @@ func (fs *findings) all() []Finding {
 		for _, f := range kept {
 			fs.replicas.dropSpoofedHost(&f.Principal)
 			f.Message = f.Description
-			if kind != NotEvaluated { // its remedy depends on the cause, which the description gives
+			if kind != NotEvaluated { // for NotEvaluated, the remedy depends on the cause given in the description
 				f.Message += ": " + kind.Advice()
 			}
 			f.Command = fs.cfg.revokeCommand(f)

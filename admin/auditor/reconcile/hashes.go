@@ -103,7 +103,7 @@ func (h *hashCache) unresolvedReason() string {
 	case h.vaultErr != nil:
 		return "the request to Vault failed; see the notes for the error"
 	}
-	return "the log's hashes could not be matched to the audit device; check that --audit-device names the device that wrote the log, and that it has not been re-enabled since"
+	return "the log's hashes could not be matched to the audit device; check that --audit-device names the device that wrote the log, and that the device has not been re-enabled since then"
 }
 
 // firstResolvable returns the request's values as logged by the first audit device whose

@@ -16,8 +16,8 @@ import (
 type identities struct {
 	*sharedState
 
-	// issuers holds the first login with Signet's issuer policy for each combination of
-	// address and identity. It is used only for notes.
+	// issuerLogins holds the first login that received Signet's issuer policy, for each
+	// combination of address and identity. It is used only for notes.
 	issuers map[origin]*Finding
 }
 
@@ -60,7 +60,7 @@ func (ids *identities) evaluateHolder(e *vaultlog.Entry, n int, description stri
 	ids.findings.aggregate(OtherLogin, e, n, description)
 }
 
-// finish adds a note about issuer logins from addresses where no replica has signed.
+// finish adds a note about the issuerLogins whose address no replica used for signing.
 func (ids *identities) finish() {
 	var unexpectedLogins []string
 	for from, login := range ids.issuers {

@@ -19,7 +19,7 @@ type logProfile struct {
 	signingMounts map[string]bool // accessors of the mounts that made recorded signatures
 	remounted     bool            // if true, a second mount at Signet's path may belong to the same Vault
 
-	firstSigner       *vaultlog.Principal // sender of the first recorded signature, or nil
+	firstSigner       *vaultlog.Principal // who requested the first recorded signature, or nil
 	firstOwnSignature time.Time           // time of the first recorded signature by a configured identity, or zero
 }
 
@@ -63,8 +63,9 @@ func (p *logProfile) addRecorded(r *signRequest) {
 
 // isMisdated reports whether an entry dated outside the audit period actually belongs to
 // the period. This is the case if the entry lies between the period's entries in the file,
-// or if it follows them but has an earlier timestamp. Clock skew and late delivery produce
-// such entries, and a run that audits their stated dates might never see them.
+// or if it follows them but is dated before the period. Clock skew and late delivery
+// produce such entries, and an audit of the period in which they are dated might never see
+// them.
 func (p *logProfile) isMisdated(location logscan.Location, at time.Time) bool {
 	file := p.files[location.File]
 	nearBoundary := p.cfg.inPeriod(at.Add(p.cfg.Margin)) || p.cfg.inPeriod(at.Add(-p.cfg.Margin)) // concurrent requests are logged out of order

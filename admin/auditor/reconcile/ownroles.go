@@ -43,7 +43,8 @@ func OwnRolesOf(cfg *config.Config, initRoles []vaultinit.Role, extraRoles []str
 		add(name, "")
 	}
 	for _, role := range initRoles {
-		// `signet vault init` does not create this role, but another program may use it.
+		// `signet vault init` does not create a role that has no path, but another program
+		// may use that role.
 		if role.Path == "" {
 			add(role.Name, "")
 			continue

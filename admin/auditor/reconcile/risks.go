@@ -27,7 +27,7 @@ var keyRisks = map[keychange.Action]risk{
 	keychange.Delete:    {kind: KeyDeleted, description: "a key was deleted"},
 	keychange.Export:    {kind: Export, description: "a key was exported from Vault", bypassesLog: true},
 	keychange.Backup:    {kind: Backup, description: "all versions of a key were exported in a backup", bypassesLog: true},
-	keychange.Restore:   {kind: Restore, description: "a key was restored, which can replace it or bring back trimmed versions", bypassesLog: true},
+	keychange.Restore:   {kind: Restore, description: "a key was restored, which can overwrite the existing key or bring back trimmed versions", bypassesLog: true},
 	keychange.Import:    {kind: Import, description: "an externally generated key was imported into Vault", bypassesLog: true},
 }
 
@@ -49,13 +49,13 @@ var systemRules = []systemRule{
 	{path: "sys/storage/raft/snapshot-auto", operations: readOperations}, // reads only the schedule
 	{path: "sys/storage/raft/snapshot-auto", note: "reconfigured Vault's automated storage snapshots (which contain the encrypted keys)"},
 	{path: "sys/storage/raft/snapshot", operations: readOperations, note: "saved a snapshot of Vault's storage (which contains the encrypted keys)"},
-	{path: "sys/storage/raft/snapshot", risk: risk{Restore, "Vault was rolled back to a snapshot, which can bring back old key versions and revoked Vault tokens", true}},
-	{path: "sys/storage/raft/bootstrap/answer", note: "added a node to the Vault cluster (which receives a copy of its storage)"},
+	{path: "sys/storage/raft/snapshot", risk: risk{Restore, "Vault was rolled back to a snapshot, which can bring back revoked Vault tokens and old key versions", true}},
+	{path: "sys/storage/raft/bootstrap/answer", note: "added a node to the Vault cluster (the node receives a copy of Vault's storage)"},
 	{path: "sys/replication/", note: "changed Vault's replication (which copies the keys to other clusters)"},
 	{path: "sys/audit/", operations: []string{"delete"}, risk: risk{AuditDeviceChanged, "an audit device was disabled; signatures are not logged while no device is enabled", true}},
 	{path: "sys/audit/", risk: risk{AuditDeviceChanged, "an audit device was enabled; any signatures made while no device was enabled were not logged", true}},
 	{path: "sys/config/auditing", risk: risk{AuditDeviceChanged, "Vault's audit configuration was changed", false}},
-	{path: "sys/remount", risk: risk{MountChanged, "a mount was moved, possibly to or from Signet's path, which changes who has permission to use it", false}},
+	{path: "sys/remount", risk: risk{MountChanged, "a mount was moved, possibly to or from Signet's path; moving a mount changes who has permission to use it", false}},
 	{path: "sys/generate-root/update", risk: rootGenerationRisk},
 	{path: "sys/generate-root-token/update", risk: rootGenerationRisk}, // OpenBao 2.6
 }

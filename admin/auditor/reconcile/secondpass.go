@@ -67,12 +67,12 @@ func (s *secondPass) isBeforeSwitch(at time.Time) bool {
 func (r *run) noteSecondPass() {
 	s := &r.secondPass
 	others := slices.Concat(slices.Sorted(maps.Keys(s.otherFiles)), slices.Sorted(maps.Keys(s.otherMounts)))
-	r.notes.addList("skipped files and mounts that have no signatures matching the provided records and therefore belong to another Vault: %s", others)
+	r.notes.addList("skipped the following files and mounts, which have no signatures matching the provided records and therefore belong to another Vault: %s", others)
 	if len(s.formerRoles) > 0 {
 		until := "the end of the log"
 		if !s.switchTime.IsZero() {
 			until = logmerge.FormatTime(s.switchTime)
 		}
-		r.notes.add(fmt.Sprintf("until %s, Signet authenticated only with auth/%s, which is not in signet.yaml; delete its roles once no replica needs them", until, methodOf(s.formerRoles[0])))
+		r.notes.add(fmt.Sprintf("until %s, Signet authenticated only with auth/%s, which is not in signet.yaml; delete that auth method's roles once no replica needs them", until, methodOf(s.formerRoles[0])))
 	}
 }
