@@ -390,7 +390,7 @@ var insiderAttacks = map[string]attack{
 			i.write(t, chain)
 			return ""
 		},
-		wantNote: "replica signet-new at 127.0.0.67 requested 1 signature, authenticated as the issuer",
+		wantNote: "replica signet-new at 127.0.0.67 requested 1 signature while authenticated as the issuer",
 	},
 	"a secret ID that is created and then used in a response-wrapped login": {
 		act: func(t *testing.T, i *insider) string {

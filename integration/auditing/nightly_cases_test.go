@@ -139,12 +139,12 @@ var misuseCases = []nightlyCase{
 		n.flags = []string{"--margin", "2s"}
 		waitDuration(t, 4*time.Second) // keep the removed entry away from the end of the log
 	}},
-	{name: "a device with log_raw is enabled", wantKinds: []string{"audit_device_changed"}, wantText: "logs secrets in plaintext", act: func(t *testing.T, n *nightlyRun) {
+	{name: "a device with log_raw is enabled", wantKinds: []string{"audit_device_changed"}, wantText: "is set to log secrets in plaintext", act: func(t *testing.T, n *nightlyRun) {
 		n.enableDeviceWithLogRaw(t, "raw", "true")
 	}},
 	{name: "the log_raw device is still enabled and its log is omitted", wantKinds: []string{"audit_device_changed"}, wantText: "its audit device raw/", act: func(*testing.T, *nightlyRun) {}},
 	{
-		name: "the log_raw device is still enabled and its log is included", wantKinds: []string{"audit_device_changed"}, wantText: "raw.log logs secrets",
+		name: "the log_raw device is still enabled and its log is included", wantKinds: []string{"audit_device_changed"}, wantText: "raw.log is set to log secrets",
 		act: func(_ *testing.T, n *nightlyRun) { n.secondDevice = "raw" },
 		after: func(t *testing.T, n *nightlyRun) {
 			n.do(t, n.stack.Vault.RootToken, http.MethodDelete, "sys/audit/raw", nil)

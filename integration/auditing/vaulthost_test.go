@@ -71,7 +71,7 @@ var vaultHostAttacks = map[string]attack{
 			i.postAsRoot(t, "sys/storage/raft/remove-peer", map[string]any{"server_id": id})
 			return ""
 		},
-		wantNote: "added a node to the Vault cluster (which receives a copy of its storage) at ",
+		wantNote: "added a node to the Vault cluster (the node receives a copy of Vault's storage) at ",
 	},
 }
 

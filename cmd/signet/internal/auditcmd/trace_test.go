@@ -251,9 +251,9 @@ func TestAuditTraceUsageErrors(t *testing.T) {
 		{"got 2 arguments, want one", []string{f.token, f.recordPath, "--vault-log", f.logPath}},
 		{"--vault-log FILE", []string{"jti"}},
 		{"is empty", []string{"jti", "--vault-log", ""}},
-		{"only one of the token", []string{"jti", "--vault-log", "-", "--records", "-"}},
-		{"only one of the token", []string{"-", "--vault-log", f.logPath, "--records", "-"}},
-		{"only one of the token", []string{"-", "--vault-log", "-"}},
+		{"only one input can come from stdin", []string{"jti", "--vault-log", "-", "--records", "-"}},
+		{"only one input can come from stdin", []string{"-", "--vault-log", f.logPath, "--records", "-"}},
+		{"only one input can come from stdin", []string{"-", "--vault-log", "-"}},
 		{"--audit-device", []string{"jti", "--vault-log", f.logPath, "--audit-device", "/"}},
 		{"use table or json", []string{"jti", "--vault-log", f.logPath, "-o", "yaml"}},
 		{"malformed token", []string{"eyJhbGciOi", "--vault-log", f.logPath}}, // looks like a token
@@ -357,12 +357,12 @@ func TestTraceVerdictNamesFirstRevocation(t *testing.T) {
 		"issued after revocation": {
 			issued: at(0, 3),
 			events: []audit.Record{revocation},
-			want:   ", issued 3 s after its session was revoked",
+			want:   "; the token was issued 3 s after its session was revoked",
 		},
 		"issued between two revocations": {
 			issued: at(0, 3),
 			events: []audit.Record{revocation, revocation},
-			want:   ", issued 3 s after its session was revoked, and it was revoked" + atSecondEvent,
+			want:   "; the token was issued 3 s after its session was revoked, and it was revoked" + atSecondEvent,
 		},
 		"undelivered": {
 			events: []audit.Record{{Event: audit.EventUndelivered, JTI: "j"}},
