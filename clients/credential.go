@@ -84,7 +84,7 @@ func (s KeySource) credentials() (all []Credential) {
 // rules. Credentials of the same kind are listed in file order.
 func (c *Client) Credentials() (all []Credential) {
 	for _, sum := range c.secrets.all() {
-		all = append(all, Credential{Name: SecretName(hashOf(sum))})
+		all = append(all, Credential{Name: SecretName(formatHash(sum))})
 	}
 	all = append(all, c.Keys.credentials()...)
 	for _, rule := range c.assertions {

@@ -44,13 +44,13 @@ func (c *Config) CertificatesToRenew(now time.Time) (findings []finding.Finding)
 // whichever is later. ACME clients normally renew much earlier.
 func validityProblem(c *x509.Certificate, now time.Time) (problem, remedy string) {
 	const renew = "renew the certificate; no restart is needed"
-	tenth := c.NotAfter.Sub(c.NotBefore) / 10
+	tenthOfLifetime := c.NotAfter.Sub(c.NotBefore) / 10
 	switch {
 	case now.Before(c.NotBefore):
 		return "is not valid before " + c.NotBefore.UTC().Format(time.RFC3339), "check this host's clock, or install a certificate that is already valid"
 	case now.After(c.NotAfter):
 		return "expired at " + c.NotAfter.UTC().Format(time.RFC3339), renew
-	case c.NotAfter.Sub(now) < min(tenth, 7*24*time.Hour):
+	case c.NotAfter.Sub(now) < min(tenthOfLifetime, 7*24*time.Hour):
 		return "expires at " + c.NotAfter.UTC().Format(time.RFC3339), renew
 	}
 	return "", ""

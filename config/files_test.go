@@ -77,12 +77,12 @@ func locations(t *testing.T, err error) []string {
 	if err == nil {
 		return nil
 	}
-	invalid, ok := errors.AsType[*strictyaml.Error](err)
+	verr, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
 		t.Fatalf("got error %v, want *strictyaml.Error", err)
 	}
 	var all []string
-	for _, v := range invalid.Violations {
+	for _, v := range verr.Violations {
 		all = append(all, fmt.Sprintf("%s:%d", v.Where, v.Line))
 		if v.Problem == "" || v.Remedy == "" {
 			t.Errorf("incomplete violation: %+v", v)

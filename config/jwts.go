@@ -69,8 +69,8 @@ func checkProfileConflict(m *strictyaml.Map, p, other signer.Profile) {
 	if other.Name == p.Name && p.Name != "" {
 		m.Reject("name", strictyaml.Quote(p.Name)+" is already used by another profile", "give each profile a unique name")
 	}
-	sameKind := other.Algorithm == p.Algorithm && other.RSABits == p.RSABits && other.Imported == p.Imported
-	if other.Key == p.Key && !sameKind {
+	sameKeySettings := other.Algorithm == p.Algorithm && other.RSABits == p.RSABits && other.Imported == p.Imported
+	if other.Key == p.Key && !sameKeySettings {
 		m.Reject("key", "profile "+strictyaml.Quote(other.Name)+" uses this key with a different algorithm, rsa_bits or imported setting", "use the same settings in both profiles, or a different key")
 	}
 }

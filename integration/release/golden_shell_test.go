@@ -148,12 +148,12 @@ func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int
 
 // runWithRetry runs a command up to five times, retrying on exit code 1 unless "1" is in
 // wantCodes. On a busy machine, code 1 might just mean that Vault or Redis timed out.
-func (s *shell) runWithRetry(t *testing.T, line string, expected ...string) (code, stdout string) {
+func (s *shell) runWithRetry(t *testing.T, line string, wantCodes ...string) (code, stdout string) {
 	t.Helper()
 	for range 5 {
 		n, out := s.run(t, line)
 		code, stdout = strconv.Itoa(n), out
-		if n != 1 || slices.Contains(expected, code) {
+		if n != 1 || slices.Contains(wantCodes, code) {
 			break
 		}
 	}

@@ -222,8 +222,8 @@ func (i *installation) checkRevocations(t *testing.T, first, second replica) {
 		subject := fmt.Sprintf("user:%s-%d", client.ID, n)
 		access, refresh := first.StartSession(t, client, subject)
 		sessionlessToken := first.PostJSON(t, "/v1/tokens", client, map[string]any{"subject": subject}).Want(t, http.StatusOK).String(t, "access_token")
-		names := strings.NewReplacer("SID", verify(t, first, access).SID, "SUBJECT", subject, "CLIENT", client.ID)
-		path := "/v1/sessions" + names.Replace(suffix)
+		placeholders := strings.NewReplacer("SID", verify(t, first, access).SID, "SUBJECT", subject, "CLIENT", client.ID)
+		path := "/v1/sessions" + placeholders.Replace(suffix)
 		first.Request(t, http.MethodDelete, path, i.Demo).Want(t, http.StatusOK)
 		i.wantRevoked(t, second, client, access, refresh)
 		// Only a single-session logout leaves the subject's other tokens active.
@@ -267,8 +267,8 @@ func (i *installation) checkSessionList(t *testing.T) {
 // the files. Tokens must keep their status, and the session must remain refreshable.
 func (i *installation) checkUpgradeAndRollback(t *testing.T) {
 	access, refreshToken := i.release.StartSession(t, i.Demo, "user:alice")
-	revoked := i.release.ClientCredentials(t, i.Demo)
-	i.release.Post(t, "/oauth2/revoke", i.Demo, url.Values{"token": {revoked}}).Want(t, http.StatusOK)
+	revokedToken := i.release.ClientCredentials(t, i.Demo)
+	i.release.Post(t, "/oauth2/revoke", i.Demo, url.Values{"token": {revokedToken}}).Want(t, http.StatusOK)
 	i.head.Stop(t)
 	for _, binary := range []string{i.head.binary, i.release.binary} {
 		hs256Token := i.deactivateHS256Version(t)
@@ -280,7 +280,7 @@ func (i *installation) checkUpgradeAndRollback(t *testing.T) {
 		}{
 			{kind: "session access token", token: access, active: true},
 			{kind: "token signed by a deactivated HS256 version", token: hs256Token, active: true},
-			{kind: "revoked token", token: revoked, active: false},
+			{kind: "revoked token", token: revokedToken, active: false},
 		} {
 			if active := i.release.Active(t, i.Demo, c.token); active != c.active {
 				t.Errorf("%s: %s: active = %t", filepath.Base(binary), c.kind, active)
@@ -319,11 +319,11 @@ func (i *installation) checkRecords(t *testing.T) {
 // checkRedisACL checks that the release's users.acl did not deny any command that either
 // binary sent.
 func (i *installation) checkRedisACL(t *testing.T) {
-	denied, err := i.redis.ACLLog(t.Context(), 100).Result()
+	denials, err := i.redis.ACLLog(t.Context(), 100).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, entry := range denied {
+	for _, entry := range denials {
 		// Replicas try to run CONFIG GET at startup. The ACL deliberately denies that
 		// command because it would reveal the masterauth password.
 		if entry.Object != "config|get" {

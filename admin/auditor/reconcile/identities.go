@@ -18,7 +18,7 @@ type identities struct {
 
 	// issuerLogins holds the first login that received Signet's issuer policy, for each
 	// combination of address and identity. It is used only for notes.
-	issuers map[origin]*Finding
+	issuerLogins map[origin]*Finding
 }
 
 // evaluateTokens checks the Vault token that authenticated a request, and any token in the
@@ -41,8 +41,8 @@ func (ids *identities) evaluateTokens(e *vaultlog.Entry, path string) {
 	from := origin{address: e.RemoteAddress, identity: e.Name()}
 	// For a login, Vault logs the new token as the requester, even if the response is wrapped.
 	login := strings.Contains(path, "/login") && slices.Contains(e.Policies, ids.cfg.Filter.Name.Issuer()) && ids.cfg.inPeriod(e.Time)
-	if login && ids.issuers[from] == nil && len(ids.issuers) < maxFindings {
-		ids.issuers[from] = &Finding{Time: e.Time, Principal: e.Principal}
+	if login && ids.issuerLogins[from] == nil && len(ids.issuerLogins) < maxFindings {
+		ids.issuerLogins[from] = &Finding{Time: e.Time, Principal: e.Principal}
 	}
 }
 
@@ -63,7 +63,7 @@ func (ids *identities) evaluateHolder(e *vaultlog.Entry, n int, description stri
 // finish adds a note about the issuerLogins whose address no replica used for signing.
 func (ids *identities) finish() {
 	var unexpectedLogins []string
-	for from, login := range ids.issuers {
+	for from, login := range ids.issuerLogins {
 		if !slices.ContainsFunc(ids.replicas.sorted(), func(rep *replica) bool { return rep.isAt(from.address) }) {
 			ids.replicas.dropSpoofedHost(&login.Principal)
 			unexpectedLogins = append(unexpectedLogins, login.Principal.Name()+" from "+cmp.Or(from.address, "an unknown address")+" at "+logmerge.FormatTime(login.Time))

@@ -89,7 +89,7 @@ func TestAuditReport(t *testing.T) {
 func TestAuditReportWithoutVault(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	path, _ := newRecordsFile(t)
-	wantNote := func(name string) {
+	checkKeyAgeNote := func(name string) {
 		t.Helper()
 		stdout, _ := signet.Run(t, clitest.ExitOK, "audit", "report", "--config", f.Config, "--records", path, "--format", "json")
 		var r report.Report
@@ -104,9 +104,9 @@ func TestAuditReportWithoutVault(t *testing.T) {
 		}
 	}
 	f.Vault.Seal(true)
-	wantNote("sealed")
+	checkKeyAgeNote("sealed")
 	clitest.ClearVaultToken(t)
-	wantNote("no token")
+	checkKeyAgeNote("no token")
 }
 
 // The report is written even if the chain is broken.

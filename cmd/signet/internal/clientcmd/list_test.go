@@ -54,9 +54,9 @@ func (f clientsFixture) recordUse(t *testing.T, client, credential, from string)
 
 func TestClientList(t *testing.T) {
 	t.Parallel()
-	old, fresh := clients.Hash("old"), clients.Hash("new")
+	oldHash, newHash := clients.Hash("old"), clients.Hash("new")
 	f := newClientsFixture(t, map[string]string{
-		"shop.yaml": "clients:\n  - id: orders\n    secrets: [\"" + old + "\", \"" + fresh + "\"]\n  - {id: no-credentials}\n",
+		"shop.yaml": "clients:\n  - id: orders\n    secrets: [\"" + oldHash + "\", \"" + newHash + "\"]\n  - {id: no-credentials}\n",
 		// This key's thumbprint is given in RFC 8037, appendix A.3.
 		"bank.yaml": `clients:
   - {id: pay, keys: {url: "https://pay.example.com/jwks"}, ttl: 9h}
@@ -70,7 +70,7 @@ issuers: [{name: ci, issuer: "https://ci.example.com"}]
 	stdout, stderr := signet.Run(t, clitest.ExitOK, listArgs...)
 	clitest.WantContains(t, stdout+stderr, "unknown", "no replica running Signet 0.7.0 or later has used")
 
-	f.recordUse(t, "orders", clients.SecretName(old), "10.0.3.7")
+	f.recordUse(t, "orders", clients.SecretName(oldHash), "10.0.3.7")
 	f.recordUse(t, "cards", "key kPrK_qmx", "\x1b[2J")
 	stdout, stderr = signet.Run(t, clitest.ExitOK, listArgs...)
 	clitest.WantContains(t, stderr, "bank.yaml:2: clients[pay].ttl: 9h is longer than max_ttl", "usage has been tracked since 20")
@@ -79,8 +79,8 @@ issuers: [{name: ci, issuer: "https://ci.example.com"}]
 pay|bank.yaml:2 (rejected)|-|-|-
 cards|bank.yaml:3|key kPrK_qmx first|TIME|?[2J
 cards|bank.yaml:3|workload of ci|not since TIME|-
-orders|shop.yaml:2|` + clients.SecretName(old) + `|TIME|10.0.3.7
-orders|shop.yaml:2|` + clients.SecretName(fresh) + `|not since TIME|-
+orders|shop.yaml:2|` + clients.SecretName(oldHash) + `|TIME|10.0.3.7
+orders|shop.yaml:2|` + clients.SecretName(newHash) + `|not since TIME|-
 no-credentials|shop.yaml:4|-|-|-
 `
 	if got != want {
@@ -89,8 +89,8 @@ no-credentials|shop.yaml:4|-|-|-
 
 	f.redis.Close()
 	stdout, stderr = signet.Run(t, clitest.ExitOK, append(listArgs, "-o", "json")...)
-	var listed clientList
-	if err := json.Unmarshal([]byte(stdout), &listed); err != nil || len(listed.Clients) != 4 || strings.Contains(stdout, "uses_since") {
+	var list clientList
+	if err := json.Unmarshal([]byte(stdout), &list); err != nil || len(list.Clients) != 4 || strings.Contains(stdout, "uses_since") {
 		t.Errorf("without Redis: %v\n%s", err, stdout)
 	}
 	clitest.WantContains(t, stderr, "usage data is unavailable: ")
@@ -98,12 +98,12 @@ no-credentials|shop.yaml:4|-|-|-
 
 func TestDropOldSecretInUse(t *testing.T) {
 	t.Parallel()
-	old, fresh := clients.Hash("old"), clients.Hash("new")
-	line := `secrets: ["` + old + `", "` + fresh + `"]`
-	before := "clients:\n  - id: orders\n    " + line + "\n"
+	oldHash, newHash := clients.Hash("old"), clients.Hash("new")
+	secretsLine := `secrets: ["` + oldHash + `", "` + newHash + `"]`
+	before := "clients:\n  - id: orders\n    " + secretsLine + "\n"
 	f := newClientsFixture(t, map[string]string{"shop.yaml": before})
-	f.recordUse(t, "orders", clients.SecretName(old), "10.0.3.7")
-	wantUsageNotes := []string{"The old secret " + clients.SecretName(old) + " was last used 2h", "from 10.0.3.7", "has no recorded use"}
+	f.recordUse(t, "orders", clients.SecretName(oldHash), "10.0.3.7")
+	wantUsageNotes := []string{"The old secret " + clients.SecretName(oldHash) + " was last used 2h", "from 10.0.3.7", "has no recorded use"}
 	secretArgs := []string{"client", "secret", "--file", f.file("shop.yaml"), "--id", "orders"}
 
 	signet.Run(t, clitest.ExitUsage, append(secretArgs, "--dry-run")...)
@@ -113,8 +113,8 @@ func TestDropOldSecretInUse(t *testing.T) {
 		t.Errorf("--dry-run changed the file:\n%s", got)
 	}
 	_, stderr = signet.Run(t, clitest.ExitOK, append(secretArgs, "--drop-old")...)
-	clitest.WantContains(t, stderr, append(wantUsageNotes, line)...)
-	if got := string(filetest.Read(t, f.file("shop.yaml"))); strings.Contains(got, old) {
+	clitest.WantContains(t, stderr, append(wantUsageNotes, secretsLine)...)
+	if got := string(filetest.Read(t, f.file("shop.yaml"))); strings.Contains(got, oldHash) {
 		t.Errorf("the file still contains the old secret:\n%s", got)
 	}
 }

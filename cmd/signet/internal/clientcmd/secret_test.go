@@ -17,8 +17,8 @@ import (
 func TestClientSecret(t *testing.T) {
 	t.Parallel()
 	const before = "# team clients\nclients:\n- id: orders # owner: Bob\n  secrets: [OLD]\n"
-	old := clients.Hash("old")
-	dir := clitest.NewDir(t, map[string]string{"clients.yaml": strings.Replace(before, "OLD", old, 1)})
+	oldHash := clients.Hash("old")
+	dir := clitest.NewDir(t, map[string]string{"clients.yaml": strings.Replace(before, "OLD", oldHash, 1)})
 	file, link := filepath.Join(dir, "clients.yaml"), filepath.Join(dir, "link")
 	if err := os.Chmod(file, 0o640); err != nil {
 		t.Fatal(err)
@@ -45,30 +45,30 @@ func TestClientSecret(t *testing.T) {
 		}
 	}
 
-	added := run()
-	secret := strings.Fields(added)[5] // follows "Client secret (shown only once):"
-	clitest.WantContains(t, added, "Client secret (shown only once):\n\n  sgc_", "signet client secret --file "+link+" --id orders --drop-old\n")
-	wantSecrets(old, clients.Hash(secret))
+	addOutput := run()
+	secret := strings.Fields(addOutput)[5] // follows "Client secret (shown only once):"
+	clitest.WantContains(t, addOutput, "Client secret (shown only once):\n\n  sgc_", "signet client secret --file "+link+" --id orders --drop-old\n")
+	wantSecrets(oldHash, clients.Hash(secret))
 
-	clitest.WantContains(t, run("--drop-old"), "Removed:\n\n  "+old+"\n")
+	clitest.WantContains(t, run("--drop-old"), "Removed:\n\n  "+oldHash+"\n")
 	wantSecrets(clients.Hash(secret))
 	clitest.WantContains(t, run("--drop-old"), "Nothing to do")
 	wantSecrets(clients.Hash(secret))
 
-	var created struct{ ID, Secret, Hash string }
-	if err := json.Unmarshal([]byte(run("-o", "json")), &created); err != nil {
+	var addResult struct{ ID, Secret, Hash string }
+	if err := json.Unmarshal([]byte(run("-o", "json")), &addResult); err != nil {
 		t.Fatal(err)
 	}
-	if created.ID != "orders" || created.Hash != clients.Hash(created.Secret) {
-		t.Errorf("got %+v, want client orders and the hash of its secret", created)
+	if addResult.ID != "orders" || addResult.Hash != clients.Hash(addResult.Secret) {
+		t.Errorf("got %+v, want client orders and the hash of its secret", addResult)
 	}
-	wantSecrets(clients.Hash(secret), created.Hash)
-	var dropped struct{ Dropped []string }
-	if err := json.Unmarshal([]byte(run("--drop-old", "-o", "json")), &dropped); err != nil {
+	wantSecrets(clients.Hash(secret), addResult.Hash)
+	var dropResult struct{ Dropped []string }
+	if err := json.Unmarshal([]byte(run("--drop-old", "-o", "json")), &dropResult); err != nil {
 		t.Fatal(err)
 	}
-	if len(dropped.Dropped) != 1 || dropped.Dropped[0] != clients.Hash(secret) {
-		t.Errorf("got %+v, want only the previous hash", dropped)
+	if len(dropResult.Dropped) != 1 || dropResult.Dropped[0] != clients.Hash(secret) {
+		t.Errorf("got %+v, want only the previous hash", dropResult)
 	}
 }
 

@@ -165,8 +165,8 @@ func (k *keysSession) note(format string, args ...any) {
 	k.cmd.PrintErrf("note: "+format+"\n", args...)
 }
 
-func (k *keysSession) printNotes(all []string) {
-	for _, n := range all {
+func (k *keysSession) printNotes(notes []string) {
+	for _, n := range notes {
 		k.note("%s", n)
 	}
 }

@@ -52,8 +52,8 @@ func (f *keysFixture) addHS256Ring(t *testing.T) {
 
 // deny makes Vault deny all requests to path, as a policy would.
 func (f *keysFixture) deny(path string) {
-	f.Vault.Fail(func(_, requested string) error {
-		if requested == path {
+	f.Vault.Fail(func(_, requestPath string) error {
+		if requestPath == path {
 			return &vaultapi.Error{Status: http.StatusForbidden, Messages: []string{"permission denied"}}
 		}
 		return nil
@@ -178,9 +178,9 @@ func TestKeysRecordsDerivations(t *testing.T) {
 	serviceFile := filepath.Join(t.TempDir(), "issuance.jsonl")
 	filetest.Write(t, f.Config, string(filetest.Read(t, f.Config))+"audit: {stdout: false, replica: host-1, file: "+serviceFile+"}\n")
 	f.runKeys(t, clitest.ExitOK, []string{"list", "--ring", "hs"})
-	derived := clitest.ReadCommandRecords(t, serviceFile+audit.CommandsSuffix, audit.EventDerived)
-	if len(derived) != 2 || derived[0].Ring != "hs" || derived[0].KeyVersion != 1 || derived[1].KeyVersion != 2 {
-		t.Errorf("got %+v, want one record per version", derived)
+	records := clitest.ReadCommandRecords(t, serviceFile+audit.CommandsSuffix, audit.EventDerived)
+	if len(records) != 2 || records[0].Ring != "hs" || records[0].KeyVersion != 1 || records[1].KeyVersion != 2 {
+		t.Errorf("got %+v, want one record per version", records)
 	}
 }
 

@@ -30,14 +30,14 @@ func TestRevokeReportsMissingTokenOnce(t *testing.T) {
 }
 
 func TestMessagesMatchRingState(t *testing.T) {
-	fresh := func(*keysFixture) {}
-	rotated := func(f *keysFixture) { // makes version 2 the signing version
+	doNothing := func(*keysFixture) {}
+	rotate := func(f *keysFixture) { // makes version 2 the signing version
 		f.Vault.Rotate("es")
 		f.Vault.SetCreationTime("es", 1, time.Now().Add(-100*time.Hour))
 		f.Vault.SetCreationTime("es", 2, time.Now().Add(-50*time.Hour))
 	}
-	retired := func(f *keysFixture) {
-		rotated(f)
+	rotateAndRetire := func(f *keysFixture) {
+		rotate(f)
 		f.Vault.Retire("es", 2)
 	}
 	for _, tt := range []struct {
@@ -46,14 +46,14 @@ func TestMessagesMatchRingState(t *testing.T) {
 		code    int
 		want    string
 	}{
-		{fresh, "revoke", clitest.ExitUsage, "usage error: specify --kid"},
-		{fresh, "revoke --yes", clitest.ExitUsage, "usage error: specify --kid"},
-		{fresh, "revoke --version 0", clitest.ExitUsage, "--version is 0"},
-		{fresh, "revoke --version 1 --dry-run", clitest.ExitOK, "version 2 will take over signing"},
-		{rotated, "revoke --version 1 --dry-run", clitest.ExitOK, "version 2 will continue to sign."},
-		{fresh, "retire --yes", clitest.ExitOK, "there are no older versions"},
-		{retired, "retire --yes", clitest.ExitOK, "all versions below 2 are already retired"},
-		{retired, "trim --yes", clitest.ExitFailed, " UTC, or use --force"},
+		{doNothing, "revoke", clitest.ExitUsage, "usage error: specify --kid"},
+		{doNothing, "revoke --yes", clitest.ExitUsage, "usage error: specify --kid"},
+		{doNothing, "revoke --version 0", clitest.ExitUsage, "--version is 0"},
+		{doNothing, "revoke --version 1 --dry-run", clitest.ExitOK, "version 2 will take over signing"},
+		{rotate, "revoke --version 1 --dry-run", clitest.ExitOK, "version 2 will continue to sign."},
+		{doNothing, "retire --yes", clitest.ExitOK, "there are no older versions"},
+		{rotateAndRetire, "retire --yes", clitest.ExitOK, "all versions below 2 are already retired"},
+		{rotateAndRetire, "trim --yes", clitest.ExitFailed, " UTC, or use --force"},
 	} {
 		f := newKeysFixture(t)
 		tt.prepare(f)

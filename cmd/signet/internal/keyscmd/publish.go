@@ -59,11 +59,11 @@ func (o *publishOptions) run(cmd *cobra.Command) error {
 	if o.out == "" { // an empty path would resolve to the root directory
 		return cli.Usagef("--out is empty: specify a directory, such as ./public")
 	}
-	issuer, served, err := o.fetch(cmd.Context())
+	issuer, servedKeys, err := o.fetch(cmd.Context())
 	if err != nil {
 		return fmt.Errorf("cannot fetch the discovery document and JWKS from %s; nothing was written: %w", o.from, err)
 	}
-	keys, err := o.selectKeys(served)
+	keys, err := o.selectKeys(servedKeys)
 	if err != nil {
 		return err
 	}
@@ -103,13 +103,13 @@ func (o *publishOptions) fetch(ctx context.Context) (issuer string, set jose.JSO
 	return issuer, set, nil
 }
 
-func printKeyChanges(cmd *cobra.Command, before jose.JSONWebKeySet, keys []signer.Key) {
+func printKeyChanges(cmd *cobra.Command, previousKeys jose.JSONWebKeySet, keys []signer.Key) {
 	for _, k := range keys {
-		if len(before.Key(k.KID)) == 0 {
+		if len(previousKeys.Key(k.KID)) == 0 {
 			cmd.Printf("new: %s, %s\n", k.KID, k.Algorithm)
 		}
 	}
-	for _, old := range before.Keys {
+	for _, old := range previousKeys.Keys {
 		if !slices.ContainsFunc(keys, func(k signer.Key) bool { return k.KID == old.KeyID }) {
 			cmd.Printf("removed: %s, %s: the key may have been revoked, so upload the files immediately\n", old.KeyID, old.Algorithm)
 		}
@@ -118,7 +118,7 @@ func printKeyChanges(cmd *cobra.Command, before jose.JSONWebKeySet, keys []signe
 
 // selectKeys returns the keys that the replica serves. If --ring is set, it returns only
 // the keys with that ring's algorithm.
-func (o *publishOptions) selectKeys(served jose.JSONWebKeySet) ([]signer.Key, error) {
+func (o *publishOptions) selectKeys(servedKeys jose.JSONWebKeySet) ([]signer.Key, error) {
 	algorithm := signer.Algorithm("") // empty matches any algorithm
 	if o.ring != "" {
 		cfg, err := config.Load(o.config)
@@ -131,7 +131,7 @@ func (o *publishOptions) selectKeys(served jose.JSONWebKeySet) ([]signer.Key, er
 		}
 		algorithm = cfg.Rings[i].Algorithm
 	}
-	keys := jwkscopy.Keys(served, algorithm)
+	keys := jwkscopy.Keys(servedKeys, algorithm)
 	if len(keys) == 0 {
 		return nil, fmt.Errorf("%s serves no matching keys; nothing was written, because an empty JWKS would make cloud providers reject every token", o.from)
 	}

@@ -111,8 +111,8 @@ func TestKeysPublish(t *testing.T) {
 
 	// Another replica may list the same keys in a different order.
 	before := p.read(t, "jwks.json")
-	old := time.Now().Add(-time.Hour)
-	if err := os.Chtimes(p.path("jwks.json"), old, old); err != nil {
+	anHourAgo := time.Now().Add(-time.Hour)
+	if err := os.Chtimes(p.path("jwks.json"), anHourAgo, anHourAgo); err != nil {
 		t.Fatal(err)
 	}
 	slices.Reverse(p.set.Keys)
@@ -164,7 +164,7 @@ func TestKeysPublishByRing(t *testing.T) {
 func TestKeysPublishErrors(t *testing.T) {
 	t.Parallel()
 	es, _ := clitest.NewJWKs(t)
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	privateKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -184,7 +184,7 @@ func TestKeysPublishErrors(t *testing.T) {
 			wantError: "jwks.json: the source returned 503",
 		},
 		"private key": {
-			change:    func(p *publishFixture) { p.set.Keys[0].Key = private },
+			change:    func(p *publishFixture) { p.set.Keys[0].Key = privateKey },
 			code:      clitest.ExitFailed,
 			wantError: "not a publishable public key",
 		},
