@@ -48,7 +48,7 @@ func TestJWTProfileKeys(t *testing.T) {
 			t.Errorf("the report lacks %q:\n%s", want, out)
 		}
 	}
-	if strings.Contains(out, "version 1,") {
+	if strings.Contains(out, "okta, version 1.") {
 		t.Errorf("the report includes the unused version 1:\n%s", out)
 	}
 	if slices.Contains(f.writes, "transit/keys/github") {

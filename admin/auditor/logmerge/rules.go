@@ -16,12 +16,13 @@ type File struct {
 	SHA256 string `json:"sha256"`
 }
 
-// Strings returns one description for the Signet version and one for each file.
+// Strings returns one description for the Signet version and one for each file. The
+// descriptions are values in the CSV report, so they must not be reworded.
 func (r *Rules) Strings() []string {
 	all := []string{"signet " + r.Signet}
 	for _, f := range []*File{r.Config, r.Accepted} {
 		if f != nil {
-			all = append(all, f.File+" sha256:"+f.SHA256)
+			all = append(all, f.File+" with the SHA-256 "+f.SHA256)
 		}
 	}
 	return all

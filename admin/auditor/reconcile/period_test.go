@@ -127,7 +127,7 @@ func TestCountsCoverOnlyAuditPeriod(t *testing.T) {
 	if want := (counts{signatures: 1, intents: 1}); countsOf(&got.summary) != want {
 		t.Errorf("got %+v, want %+v", countsOf(&got.summary), want)
 	}
-	if strings.Contains(got.notes, "r2 from") {
+	if strings.Contains(got.notes, "replica r2 at") {
 		t.Errorf("the notes mention a replica that was idle in the audit period: %s", got.notes)
 	}
 }

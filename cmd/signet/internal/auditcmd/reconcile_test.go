@@ -196,7 +196,7 @@ func TestAuditReconcile(t *testing.T) {
 		stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted")
 		clitest.WantContains(t, stdout,
 			"REASON  FINDING\n2026-03-01 12:00:50  2026-03-01 12:00:50  1      the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  ours    signed by Vault without an issuance record\n",
-			"accepted findings: 1\nevaluated with signet dev, signet.yaml sha256:"+f.hashOf("signet.yaml")+", accepted sha256:"+f.hashOf("accepted")+"\n",
+			"accepted findings: 1\nevaluated with signet dev, signet.yaml with the SHA-256 "+f.hashOf("signet.yaml")+", accepted with the SHA-256 "+f.hashOf("accepted")+"\n",
 			"no findings from ",
 		)
 	}
