@@ -9,6 +9,7 @@ import (
 
 	"signet/admin/auditor/logmerge"
 	"signet/admin/auditor/vaultlog"
+	"signet/internal/grouped"
 	"signet/internal/shellword"
 )
 
@@ -72,7 +73,7 @@ func (fs *findings) noteOutOfPeriod() {
 		if r.Address != "" {
 			sender = " by " + cmp.Or(r.Identity, "an unknown identity") + " from " + r.Address
 		}
-		fs.notes.add(fmt.Sprintf("outside the audit period, first at %s: %d %s%s: %s", logmerge.FormatTime(r.First), r.Count, r.Kind, sender, r.Description))
+		fs.notes.add(fmt.Sprintf("outside the audit period, first at %s: %s of type %s%s: %s", logmerge.FormatTime(r.First), grouped.Plural(r.Count, "event", "events"), r.Kind, sender, r.Description))
 	}
 	fs.notes.addCount("%s outside the audit period; omit --since and --until to see all events", len(rows)-maxListed, "more event is", "more events are")
 }

@@ -1,4 +1,4 @@
-#! 9 | refresh.grace | longer than idle 168h | set grace to 30s
+#! 9 | refresh.grace | longer than refresh.idle (168h) | set grace to 30s
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 9 | refresh.idle | longer than absolute 720h | set idle to 720h
+#! 9 | refresh.idle | longer than refresh.absolute (720h) | set idle to 720h
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

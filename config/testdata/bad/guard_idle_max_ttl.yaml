@@ -1,4 +1,4 @@
-#! 9 | refresh.idle | shorter than the longest max_ttl 1h | set idle to 1h
+#! 9 | refresh.idle | shorter than the longest max_ttl (1h) | set idle to 1h
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

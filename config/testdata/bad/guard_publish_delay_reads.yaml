@@ -1,4 +1,4 @@
-#! 7 | rings[0].publish_delay | half of 1m | set publish_delay to 2m
+#! 7 | rings[0].publish_delay | half of publish_delay (1m) | set publish_delay to 2m
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 7 | rings[0].retire_margin | the request deadline 3s = 23s | set retire_margin to 23s
+#! 7 | rings[0].retire_margin | the request deadline (3s) = 23s | set retire_margin to 23s
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

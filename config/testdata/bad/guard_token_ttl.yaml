@@ -1,4 +1,4 @@
-#! 9 | tokens.ttl | 2h is longer than max_ttl 1h | set ttl to 1h
+#! 9 | tokens.ttl | 2h is longer than the max_ttl (1h) | set ttl to 1h
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -178,7 +178,7 @@ func summaryLine(r *report.Report) string {
 	}
 	parts := []string{
 		cli.Plural(s.Tokens, "token") + " from " + cli.Plural(s.IntentRecords, "intent record"),
-		"chain " + strings.ReplaceAll(string(s.Chain), "_", " "),
+		"hash chain: " + strings.ReplaceAll(string(s.Chain), "_", " "),
 		cli.Plural(s.Events(), "event") + " to review",
 		"key ages: " + keyAges,
 		"reconciliation: " + strings.ReplaceAll(r.Comparison.Verdict, "_", " "),

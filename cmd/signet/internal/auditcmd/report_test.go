@@ -54,7 +54,7 @@ func TestAuditReport(t *testing.T) {
 
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout := makeReport(path, "--out", out)
-	clitest.WantContains(t, stdout, out+": 1 token from 1 intent record, chain intact, 0 events to review, key ages: OK")
+	clitest.WantContains(t, stdout, out+": 1 token from 1 intent record, hash chain: intact, 0 events to review, key ages: OK")
 	// The page must escape the client ID, and must show the source of the key age as
 	// "Vault" followed by a date.
 	clitest.WantContains(t, string(filetest.Read(t, out)), "&lt;b&gt;orders", "Vault, 20")
@@ -117,7 +117,7 @@ func TestAuditReportBrokenChain(t *testing.T) {
 	filetest.Write(t, path, records.Text())
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout, stderr := signet.Run(t, clitest.ExitFound, "audit", "report", "--config", f.Config, "--records", path, "--out", out)
-	clitest.WantContains(t, stdout, "chain broken")
+	clitest.WantContains(t, stdout, "hash chain: broken")
 	clitest.WantContains(t, stderr, "broken in 1 place; run `signet audit reconcile`")
 	clitest.WantContains(t, string(filetest.Read(t, out)), `role="alert"`)
 }
@@ -153,7 +153,7 @@ func TestAuditReportEmptyPeriod(t *testing.T) {
 		out := filepath.Join(t.TempDir(), "report.html")
 		args := []string{"audit", "report", "--config", f.Config, "--records", path, "--out", out}
 		stdout, stderr := signet.Run(t, clitest.ExitFailed, append(args, span...)...)
-		clitest.WantContains(t, stdout, "chain no records")
+		clitest.WantContains(t, stdout, "hash chain: no records")
 		clitest.WantContains(t, stderr, "pass the files for that period")
 	}
 }

@@ -73,7 +73,7 @@ issuers: [{name: ci, issuer: "https://ci.example.com"}]
 	f.recordUse(t, "orders", clients.SecretName(oldHash), "10.0.3.7")
 	f.recordUse(t, "cards", "key kPrK_qmx", "\x1b[2J")
 	stdout, stderr = signet.Run(t, clitest.ExitOK, listArgs...)
-	clitest.WantContains(t, stderr, "bank.yaml:2: clients[pay].ttl: 9h is longer than max_ttl", "usage has been tracked since 20")
+	clitest.WantContains(t, stderr, "bank.yaml:2: clients[pay].ttl: 9h is longer than the max_ttl", "usage has been tracked since 20")
 	got := regexp.MustCompile(`  +`).ReplaceAllString(regexp.MustCompile(`20\S+ \d\S+`).ReplaceAllString(stdout, "TIME"), "|")
 	want := `CLIENT|FILE|CREDENTIAL|LAST USED|FROM
 pay|bank.yaml:2 (rejected)|-|-|-
@@ -124,7 +124,7 @@ func TestClientNewWarns(t *testing.T) {
 	t.Parallel()
 	f := newClientsFixture(t, map[string]string{"shop.yaml": "clients: [{id: orders}]\n", "broken.yaml": "clients: ["})
 	for _, c := range []struct{ id, flags, file, want string }{
-		{"slow", "--ttl 9h", f.file("bank.yaml"), "bank.yaml:6: clients[slow].ttl: 9h is longer than max_ttl 1h"},
+		{"slow", "--ttl 9h", f.file("bank.yaml"), "bank.yaml:6: clients[slow].ttl: 9h is longer than the max_ttl (1h)"},
 		{"batch", "--ring x", f.file("bank.yaml"), `clients[batch].ring: unknown ring "x"`},
 		{"portal", `--grant token_exchange --users {"issuer":"okta"}`, f.file("bank.yaml"), `unknown issuer "okta"`},
 		{"orders", "", f.file("bank.yaml"), `"orders" is already used by a client in shop.yaml`},

@@ -119,7 +119,7 @@ func TestServeCheck(t *testing.T) {
 		"invalid client with --without-secrets": {
 			files:      map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": "clients: [{id: a, ttl: 9h, keys: {file: a.pem}}]\n"},
 			flag:       "--without-secrets",
-			wantErrors: []string{"clients[a].ttl: 9h is longer than max_ttl", "clients[a].keys.file: open", "a.pem: no such file"},
+			wantErrors: []string{"clients[a].ttl: 9h is longer than the max_ttl", "clients[a].keys.file: open", "a.pem: no such file"},
 		},
 		"empty secret": {
 			files:      map[string]string{"signet.yaml": clitest.ValidConfig, "token": "\n", "clients.yaml": noClients},

@@ -99,7 +99,7 @@ redis: {tls: {}}
 func TestVaultInitEnvironmentPrecedence(t *testing.T) {
 	address, _ := clitest.FakeVault(t, 0)
 	for name, env := range map[string]vaultInitEnv{
-		"token file":                       {configAddress: address, tokenFile: "operators\n"},
+		"token file":                       {configAddress: address, tokenFile: "operator-token\n"},
 		"VAULT_TOKEN overrides the file":   {configAddress: address, token: "operator-token", tokenFile: "another"},
 		"VAULT_ADDR overrides signet.yaml": {configAddress: "http://" + clitest.ClosedAddr(t), addr: address, token: "operator-token"},
 		"VAULT_NAMESPACE":                  {configAddress: address, namespace: "team", token: "operator-token"},
