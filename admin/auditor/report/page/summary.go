@@ -19,7 +19,7 @@ func summarySections(r *report.Report) []htmlpage.Section {
 	s := htmlpage.Section{
 		ID: "reconciliation", Title: "Reconciliation",
 		Lead: "Signet issues the tokens that services and users authenticate with. For each token, Signet writes an issuance record, and Vault " +
-			"then signs the token with a key that is held in Vault. Vault keeps an independent audit log. This report reconciles the two logs.",
+			"then signs the token with a key that is held in Vault. Vault keeps an independent audit log. This report reconciles the issuance records with that log.",
 		Cards:  []htmlpage.Card{comparisonCard(&r.Comparison), periodCard(r), signatureCard(&r.Comparison), exposureCard(r), apiLogCard(&r.Comparison), acceptedCard(&r.Comparison)},
 		Tables: []htmlpage.Table{originTable(r.Keys.Origins)},
 	}

@@ -137,16 +137,16 @@ func describeRevocation(r *trace.Report) string {
 	sessionRevoked := ""
 	for _, event := range r.Events {
 		if event.Event == audit.EventUndelivered && event.JTI == r.Subject.JTI {
-			return sessionRevoked + ", and it was never delivered"
+			return ", and it was never delivered" + sessionRevoked
 		}
 		cause := revocationCause(event, r.Subject.JTI)
 		if cause == "" {
 			continue
 		}
 		if !event.Time.Before(issued) {
-			return sessionRevoked + ", and " + cause + " at " + exactTime(event.Time)
+			return ", and " + cause + " at " + exactTime(event.Time) + sessionRevoked
 		}
-		sessionRevoked = "; the token was issued " + formatDelay(issued.Sub(event.Time)) + " after its session was revoked"
+		sessionRevoked = "; the token was issued " + formatDelay(issued.Sub(event.Time)) + " after an earlier revocation of its session"
 	}
 	return sessionRevoked
 }

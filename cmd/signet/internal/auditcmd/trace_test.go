@@ -299,7 +299,7 @@ func TestTraceSignedForOtherIdentity(t *testing.T) {
 		Verdict: trace.Unrecorded,
 		Signatures: []trace.Signature{
 			{Result: trace.ResultSigned, FoundBy: trace.ByReference, Role: "the issuer", RemoteAddr: "10.0.0.1"},
-			{Result: trace.ResultSigned, FoundBy: trace.ByInput, Role: "root", RemoteAddr: "10.0.0.9", OutsideReason: "its token has none of Signet's policies"},
+			{Result: trace.ResultSigned, FoundBy: trace.ByInput, Role: "root", RemoteAddr: "10.0.0.9", OutsideReason: "the requesting Vault token has none of Signet's policies"},
 		},
 	}
 	var out strings.Builder
@@ -308,7 +308,7 @@ func TestTraceSignedForOtherIdentity(t *testing.T) {
 	_ = table.Flush()
 	clitest.WantContains(t, out.String(),
 		"SIGNED, POSSIBLY OUTSIDE SIGNET: no issuance record accounts for the signature of the token\n",
-		"Vault signed it for root from 10.0.0.9, not for Signet: its token has none of Signet's policies\n",
+		"Vault signed it for root from 10.0.0.9, not for Signet: the requesting Vault token has none of Signet's policies\n",
 	)
 	if err := traceError(&report); !errors.Is(err, cli.ErrFound) {
 		t.Errorf("got %v, want %v", err, cli.ErrFound)
@@ -357,12 +357,12 @@ func TestTraceVerdictNamesFirstRevocation(t *testing.T) {
 		"issued after revocation": {
 			issued: at(0, 3),
 			events: []audit.Record{revocation},
-			want:   "; the token was issued 3 s after its session was revoked",
+			want:   "; the token was issued 3 s after an earlier revocation of its session",
 		},
 		"issued between two revocations": {
 			issued: at(0, 3),
 			events: []audit.Record{revocation, revocation},
-			want:   "; the token was issued 3 s after its session was revoked, and it was revoked" + atSecondEvent,
+			want:   ", and it was revoked" + atSecondEvent + "; the token was issued 3 s after an earlier revocation of its session",
 		},
 		"undelivered": {
 			events: []audit.Record{{Event: audit.EventUndelivered, JTI: "j"}},

@@ -92,7 +92,7 @@ To rotate an existing client's secret, use "signet client secret".`,
 	flags.StringArrayVar(&entry.Scopes, "scope", nil, "scope that the client may request, such as profile or 'orders:*'; 'read:\\*' matches a literal * (repeatable)")
 	flags.StringArrayVar(&entry.Subjects, "subject", nil, "subject for which the client may issue tokens, such as 'user:*' (repeatable)")
 	flags.StringArrayVar(&entry.Claims, "claim", nil, "custom claim that the client may set (repeatable)")
-	flags.StringArrayVar(&entry.Exchanges, "exchange", nil, "audience that identifies the client itself, allowing it to exchange tokens issued for that audience (repeatable)")
+	flags.StringArrayVar(&entry.Exchanges, "exchange", nil, "audience that identifies this client; the client may exchange tokens that were issued for that audience (repeatable)")
 	flags.StringArrayVar(&entry.JWTs, "jwt", nil, "JWT profile that the client may request, as defined under jwts in signet.yaml (repeatable)")
 	flags.StringArrayVar(&entry.Users, "users", nil, "rule matching the federated users whose tokens the client may exchange, such as '{issuer: okta, audience: 0oa1}' (repeatable)")
 	flags.StringVar(&entry.OwnClaims, "own-claims", "", "custom claims to add to the client's own tokens (client_credentials grant), such as '{tenant: acme}'")

@@ -32,7 +32,7 @@ listed, but without usage data. In that case, the JSON output omits uses_since a
 cannot be used to identify unused clients.
 
 Secrets are identified by a prefix of their hash, keys by a prefix of their thumbprint,
-and certificates by the SAN that their rule matches. For every request, replicas log
+and certificates by the SAN given in the clients file. For every request, replicas log
 this identifier in the credential field, along with the caller's address.`,
 		Example: `  signet client list --config signet.yaml
   signet client list --config signet.yaml -o json`,

@@ -43,7 +43,8 @@ again.
 Redis stores the usage counters, the times at which versions stopped signing or were
 retired, and the largest max_ttl that any replica uses. If Redis is unavailable, "list"
 shows "-" for these values, and "retire" and "trim" require --force. Without Redis,
-"revoke" also cannot tell which other versions are revoked, so it always creates a new one.
+"revoke" cannot tell whether the remaining versions have been revoked, so it creates a new
+signing version instead of switching to one of them.
 
 Plans, completed writes, tables and public keys go to stdout. Notes and logs go to stderr.
 Exit codes: 0 success or nothing to do, 1 failed or rejected, 2 usage error.`,

@@ -44,9 +44,11 @@ func newRevokeCommand() *cobra.Command {
 with --sid, or all sessions that match --subject, --client or both.
 
 --subject and --client also revoke previously issued access tokens that have no session,
-such as a client's own tokens. With these flags, every matching session that already
-exists stays revoked, even if a Redis failover restores its record. A resource server
-that only verifies signatures still accepts a revoked access token until the token expires.
+such as a client's own tokens. Sessions revoked with these flags stay revoked even if a
+Redis failover restores their records. Sessions created later are not affected.
+
+A resource server that only verifies signatures still accepts a revoked access token until
+the token expires.
 
 A revoked session cannot be restored; the user must log in again. The command exits with
 code 1 if it fails, or if fewer Redis replicas acknowledge the change than

@@ -100,7 +100,7 @@ contain a SecretID. Instead, the Vault command that creates one is printed to st
 	flags.StringVar(&o.otherHostRole, "for", "", "write another host's configuration archive to stdout; the value is that host's role: replica or keeper")
 	cli.Complete(cmd, "for", roleReplica, roleKeeper)
 	flags.StringVar(&o.otherHost, "host", "", "with --for, the host name to record with the SecretID")
-	flags.BoolVar(&o.ticket, "ticket", false, "instead of configuring Vault, print a setup script for the team that runs it")
+	flags.BoolVar(&o.ticket, "ticket", false, "instead of configuring Vault, print a setup script for the team that operates Vault")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "print the files and the Vault plan without changing anything")
 	return cmd
 }

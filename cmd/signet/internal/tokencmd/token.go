@@ -60,8 +60,8 @@ atomically, and is left unchanged while Signet is unreachable. A new file is rea
 by its owner; an existing file keeps its permissions. In a container, mount the directory
 that contains the file, because a file that is mounted on its own cannot be replaced.
 
-With --jwt, the command requests a JWT for a third-party service, such as GitHub, and not
-an access token. JWT profiles are defined under jwts in Signet's configuration.`,
+With --jwt, the command requests a JWT for a third-party service, such as GitHub, instead
+of an access token. JWT profiles are defined under jwts in Signet's configuration.`,
 		Example: `  signet token --issuer https://tokens.example.com --audience https://billing.example.com
 
   signet token --issuer https://tokens.example.com --client orders --client-secret-file secret --out /run/orders/token
@@ -103,7 +103,7 @@ an access token. JWT profiles are defined under jwts in Signet's configuration.`
 	flags.StringArrayVar(&r.scopes, "scope", nil, "scope to request (repeatable; default: the client's own scopes)")
 	flags.StringVar(&r.jwt, "jwt", "", "use this profile to request a JWT for a third-party service, not an access token")
 	flags.StringVar(&r.assertionFile, "assertion-file", "/var/run/secrets/kubernetes.io/serviceaccount/token", "file with the JWT issued by the workload's platform, reread for each request; use - for standard input")
-	flags.StringVar(&r.client, "client", "", "client ID; required with a secret or certificate, or if the assertion matches several clients; with --jwt, allowed only with a secret")
+	flags.StringVar(&r.client, "client", "", "client ID; required with a secret or certificate, or if the assertion matches several clients; if you use --jwt, omit this flag unless you authenticate with a secret")
 	flags.StringVar(&r.secretFile, "client-secret-file", "", "file with the client secret, used instead of an assertion and reread for each request")
 	flags.StringVar(&r.certFile, "cert", "", "PEM file with the client certificate and its intermediates, used instead of an assertion and reread for each request")
 	flags.StringVar(&r.keyFile, "key", "", "PEM file with the certificate's private key (default: the --cert file)")
