@@ -51,9 +51,9 @@ type CheckConfig struct {
 	Sentinels func() (Config, error)
 }
 
-// CheckServer warns about server settings that put sessions at risk or cannot be read. None
-// of these warnings stops Signet from running. If the server is unreachable, CheckServer
-// returns a finding of severity Unknown, and the caller should retry later.
+// CheckServer warns about server settings that put sessions at risk or that it cannot read.
+// None of these warnings stops Signet from running. If the server is unreachable,
+// CheckServer returns a finding of severity Unknown, and the caller should retry later.
 func CheckServer(ctx context.Context, client redis.UniversalClient, c CheckConfig) []finding.Finding {
 	if c.Now == nil {
 		c.Now = time.Now
@@ -237,7 +237,7 @@ func (f *findings) checkClock(ctx context.Context, client redis.Cmdable, c Check
 }
 
 // readInfo returns the server's settings and state, keyed by INFO field name. It also tries
-// CONFIG GET, which managed services often disable. That command is the only source for
+// CONFIG GET, which managed services often disable. CONFIG GET is the only source for
 // appendfsync and a second source for maxmemory-policy.
 func readInfo(ctx context.Context, client redis.Cmdable) map[string]string {
 	info := map[string]string{}

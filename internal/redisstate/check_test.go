@@ -211,8 +211,8 @@ func startSentinel(t *testing.T, masterPort string, quorum int, extraConfig stri
 	return redisstate.Config{Addresses: []string{sentinel.Addr}, MasterName: "main"}
 }
 
-// Each Sentinel in this test runs without peers, so every successful check also warns that
-// there are too few Sentinels.
+// Each Sentinel in this test runs without peers, so every check that can count the
+// Sentinels warns that there are too few.
 func TestCheckSentinels(t *testing.T) {
 	t.Parallel()
 	_, masterPort, _ := strings.Cut(redistest.Start(t), ":")

@@ -80,7 +80,7 @@ func TestUnresponsiveServer(t *testing.T) {
 }
 
 // The server requires a client certificate and ACL credentials. A client must fail to
-// connect if it lacks one of them or does not trust the server's certificate.
+// connect if it lacks either or does not trust the server's certificate.
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	files := redistest.Certificates(t)
@@ -113,8 +113,8 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// When the server switches to a certificate from another CA, the client must reject it
-// until the CA file is updated, and then trust it without a restart.
+// When the server switches to a certificate from another CA, the client must reject that
+// certificate until the CA file is updated, and then trust it without a restart.
 func TestCARotation(t *testing.T) {
 	t.Parallel()
 	old, next := redistest.Certificates(t), redistest.Certificates(t) // from different CAs
@@ -201,7 +201,8 @@ func TestReconnectsImmediately(t *testing.T) {
 	}
 }
 
-// Everything go-redis logs about a failed dial must go through the logger given to LogTo.
+// Everything that go-redis logs about a failed dial must go through the logger passed to
+// LogTo.
 func TestLogTo(t *testing.T) {
 	var log logtest.Buffer
 	redisstate.LogTo(slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))

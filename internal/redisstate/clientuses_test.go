@@ -63,8 +63,8 @@ func TestClientUsesKeepLatest(t *testing.T) {
 	})
 }
 
-// Credential uses that are recorded during an outage must be flushed afterward, even if
-// they do not fit in one batch. A second use of a credential must not be flushed in the
+// A use of a credential during an outage must be flushed afterward, even if the pending
+// records do not fit in one batch. A second use of a credential must not be flushed in the
 // same minute as the first.
 func TestClientUsesThrottleWrites(t *testing.T) {
 	t.Parallel()
@@ -93,10 +93,10 @@ func TestClientUsesThrottleWrites(t *testing.T) {
 	uses.Record("new", "secret", "first")
 	polltest.Until(t, time.Minute, "the first use of another client is stored", func() bool { return lastUse(t, uses, "new").From != "" })
 	if from := lastUse(t, uses, "c0").From; from != "first" {
-		t.Errorf("the use from %q was flushed within the same minute", from)
+		t.Errorf("got source %q: the second use was flushed in the same minute as the first", from)
 	}
 	stop()
 	if err := <-stopped; err != nil || lastUse(t, uses, "c0").From != "again" {
-		t.Errorf("after shutdown: last use = %v, Run error = %v; want the repeated use and no error", lastUse(t, uses, "c0"), err)
+		t.Errorf("after shutdown: last use = %v, Run error = %v; want the second use and no error", lastUse(t, uses, "c0"), err)
 	}
 }

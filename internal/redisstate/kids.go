@@ -19,7 +19,7 @@ type KIDs struct{ namespace }
 
 const proofSuffix = ".proof"
 
-// key returns the Redis key of a hash that maps "VERSION" to the kid and "VERSION.proof" to
+// key returns the key of a Redis hash that maps "VERSION" to the kid and "VERSION.proof" to
 // the proof.
 func (k *KIDs) key(ring string) string { return k.prefix + "kids:" + ring }
 

@@ -66,8 +66,8 @@ func (w *ReplicatedWriter) runInPipeline(ctx context.Context, pipe redis.Pipelin
 }
 
 // runInCluster sends the pipeline directly to the slot's primary, because WAIT has no key
-// and a cluster pipeline would route it to an arbitrary node. It follows MOVED and ASK
-// redirects, which is safe because a node that redirects a command has not executed it.
+// and a cluster pipeline would route it to an arbitrary node. MOVED and ASK redirects are
+// followed, which is safe because a node that redirects a command has not executed it.
 func (w *ReplicatedWriter) runInCluster(ctx context.Context, cluster *redis.ClusterClient, script *redis.Script, keys []string, args []any) *redis.Cmd {
 	const maxAttempts = 4 // same limit as go-redis's cluster client
 	node, err := cluster.MasterForKey(ctx, keys[0])

@@ -30,8 +30,8 @@ type topology struct {
 	suspend, resume func()
 }
 
-// This test covers a standalone primary and a cluster. The tests in deploy/redis run the
-// same cases with Sentinel.
+// This test covers a standalone primary and a cluster. TestSentinel in deploy/redis covers
+// replicated writes with Sentinel.
 func TestReplicatedWriter(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(t *testing.T) topology{
@@ -41,11 +41,11 @@ func TestReplicatedWriter(t *testing.T) {
 			t.Parallel()
 			s := start(t)
 			for name, test := range map[string]func(*testing.T, topology){
-				"confirmed":     testConfirmed,
-				"unconfirmed":   testUnconfirmed,
-				"no replica":    testWithoutReplicas,
-				"script errors": testScriptErrors,
-				"canceled":      testCanceled,
+				"acknowledged":     testConfirmed,
+				"unacknowledged":   testUnconfirmed,
+				"waiting disabled": testWithoutReplicas,
+				"script errors":    testScriptErrors,
+				"canceled":         testCanceled,
 			} {
 				t.Run(name, func(t *testing.T) { test(t, s) })
 			}
@@ -103,7 +103,7 @@ func requireNotReplicated(t *testing.T, w *redisstate.ReplicatedWriter, key stri
 		err := w.Run(t.Context(), replaceScript, []string{key}, "after").Err()
 		switch {
 		case err == nil:
-			t.Fatal("write succeeded without a replica")
+			t.Fatal("the write succeeded although the replica is suspended")
 		case errors.Is(err, redisstate.ErrNotReplicated):
 			return
 		case time.Now().After(deadline):

@@ -267,7 +267,7 @@ func TestRemovedKeyMetricsAreDropped(t *testing.T) {
 			}
 			return n
 		}
-		const esSeries, hsSeries = 3, 2 // issued, introspected and fetched; a symmetric key is never fetched
+		const esSeries, hsSeries = 3, 2 // the three counters, except that a symmetric key has no fetch counter
 		f.Issued(esKey)
 		f.Issued(hsKey)
 		advance(interval)
@@ -275,7 +275,7 @@ func TestRemovedKeyMetricsAreDropped(t *testing.T) {
 			t.Fatalf("got %d series, want %d", series(), esSeries+hsSeries)
 		}
 
-		// If a key reappears within the hour, the timer restarts.
+		// If a key reappears within the hour, the one-hour timer restarts.
 		f.keys.remove(hsKey)
 		advance(50 * time.Minute)
 		if series() != esSeries+hsSeries {

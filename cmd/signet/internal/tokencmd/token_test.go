@@ -197,9 +197,9 @@ func TestTokenErrors(t *testing.T) {
 	}
 }
 
-// The default assertion file usually holds a token for the Kubernetes API server. The token
-// is sent only if Signet is its sole audience. Otherwise, the error explains how to mount a
-// projected token.
+// The default assertion file usually holds a token for the Kubernetes API server, so the
+// command sends that file only if Signet is the token's sole audience. Otherwise, the error
+// explains how to mount a projected token.
 func TestTokenDefaultAssertionAudience(t *testing.T) {
 	t.Parallel()
 	var received atomic.Int64
@@ -260,8 +260,8 @@ func TestTokenCustomCA(t *testing.T) {
 }
 
 // The fake endpoint fails requests 1, 3 and 4. The command must write token 2 to the file,
-// leave it there during the failures, and then write tokens 5 and 6. A signal stops the
-// command with exit code 0.
+// leave it there during the failures, and then write tokens 5 and 6. When its context is
+// canceled, the command exits with code 0.
 func TestTokenFile(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
