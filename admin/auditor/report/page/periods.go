@@ -135,8 +135,8 @@ func barSection(d *report.Dimension, id, title, lead, heading string) htmlpage.S
 	if d.Others != nil {
 		others = *d.Others
 	}
-	// Combine the remaining values into an "others" row, unless only one remains. Listing
-	// that value takes no more room than a row that reads "1 other".
+	// Combine the values after the first maxBars into an "others" row. A single extra value
+	// is listed instead, because it takes no more room than a row that reads "1 other".
 	if len(shown) > maxBars+1 {
 		for _, v := range shown[maxBars:] {
 			others.Values++

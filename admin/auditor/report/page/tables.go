@@ -195,7 +195,7 @@ func exportTable(k *report.Keys) htmlpage.Table {
 
 func changeSection(r *report.Report) htmlpage.Section {
 	s := htmlpage.Section{ID: "changes", Title: "Key rotations and other changes", Lead: "Vault's audit log records the identity behind each change. " +
-		"Operators and the keeper (the Signet component that rotates keys) create new key versions, then deactivate old ones (min encryption raised), retire them (min decryption raised) and delete them (trimmed). " +
+		"Operators and the keeper (the Signet component that rotates keys) create new key versions, then deactivate old ones (shown as \"min encryption raised\"), retire them (\"min decryption raised\") and delete them (\"trimmed\"). " +
 		"If a version is retired before its tokens have expired, those tokens become invalid, and the change is marked as an emergency."}
 	if r.Coverage.VaultLog == nil {
 		s.Lead = "Vault's audit log was not read, so key changes cannot be attributed. Provide it with --vault-log."

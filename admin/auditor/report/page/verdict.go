@@ -48,9 +48,9 @@ func comparisonClause(r *report.Report) clause {
 	return clause{"the issuance records were not compared with Vault's audit log", "warn"}
 }
 
-// describeAgreement says whether the two logs agree, given a comparison that has findings.
-// They may still agree, because many findings, such as a new root token, do not involve the
-// issuance records.
+// describeAgreement says whether the two logs agree when c has findings. The logs can agree
+// even then, because many findings, such as a new root token, do not involve the issuance
+// records.
 func describeAgreement(c *report.Comparison) string {
 	switch {
 	case logsDisagree(c):
@@ -96,7 +96,8 @@ func listConcerns(r *report.Report) (all []clause) {
 	count(s.Revocations-s.Logouts, "client-wide session revocation was recorded", "client-wide session revocations were recorded", "warn")
 	add(s.Keys == report.OverCryptoperiod, "a key exceeded its cryptoperiod", "bad")
 	add(s.Keys == report.OverRotationPeriod, "a key exceeded its rotation period", "warn")
-	// If the logs disagree, the comparison clause already implies that there are findings.
+	// If the logs disagree, the comparison clause already implies that there are findings,
+	// so mention them only if there is no other concern.
 	found := reconcile.Verdict(r.Comparison.Verdict) == reconcile.Found
 	add(found && (len(all) == 0 || !logsDisagree(&r.Comparison)), "reconciliation reported findings", "bad")
 	return all

@@ -54,7 +54,7 @@ func (s *auditSources) requireRecords(a config.Audit) error {
 	return nil
 }
 
-// findRecords defaults s.records to audit.file and its rotated files.
+// findRecords uses audit.file and its rotated files if --records was not given.
 func (s *auditSources) findRecords(a config.Audit) {
 	if len(s.records) == 0 && a.File != "" {
 		s.records = records.Files(a.File)
@@ -84,7 +84,7 @@ func expandGlobs(flag string, values []string) ([]string, error) {
 	var files []string
 	for _, value := range values {
 		_, statErr := os.Lstat(value)
-		isPattern := statErr != nil && strings.ContainsAny(value, "*?[") // an existing file name is taken literally
+		isPattern := statErr != nil && strings.ContainsAny(value, "*?[") // if a file has this exact name, it is not a pattern
 		if !isPattern {
 			files = append(files, value)
 			continue
@@ -156,7 +156,8 @@ func parseAge(text string) time.Duration {
 	return age
 }
 
-// logSource returns a source that reads paths. name labels its progress messages.
+// logSource returns a source that reads the given files. The name identifies the log in
+// progress messages.
 func logSource(cmd *cobra.Command, paths []string, name string, progress *cli.Progress) logscan.Source {
 	return logscan.Source{Paths: paths, Stdin: cmd.InOrStdin(), Progress: func(done, total int64) {
 		if total > 0 {

@@ -10,13 +10,13 @@ import (
 // Size limits for files that are read into memory.
 const (
 	maxJWKSSize   = 1 << 20
-	maxAcceptSize = 64 << 20 // fits several times as many finding IDs as the auditor keeps per kind
+	maxAcceptSize = 64 << 20 // room for several times as many finding IDs as the auditor keeps per kind
 )
 
 var errTooLarge = errors.New("file too large")
 
-// readFlagFile reads the file named by a flag, up to limit bytes. The file may be a pipe,
-// as with the shell's process substitution.
+// readFlagFile reads the file named by a flag and fails if it exceeds limit bytes. The file
+// may be a pipe, as with the shell's process substitution.
 func readFlagFile(flag, path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path) //nolint:gosec // G304: the operator names the file
 	if err != nil {

@@ -46,7 +46,7 @@ type comparisonOptions struct {
 	accept string   // file that lists the IDs of accepted findings
 	roles  []string // additional Vault roles that Signet uses
 
-	replicas []string // nil if unknown
+	replicas []string // names from --replicas, or nil if not given
 	seenLogs []string // API and gateway logs from --seen
 }
 
@@ -245,7 +245,7 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		Rules:      logmerge.Rules{Signet: cli.Version(cmd), Config: configFile(cfg), Accepted: acceptedFile},
 		Progress:   reconcileProgress(cmd.ErrOrStderr()),
 	}
-	if haveToken { // without a token, checks that need Vault are reported as not evaluated
+	if haveToken { // without a Vault token, checks that need Vault are reported as not evaluated
 		c.Vault = conn
 		c.Hasher = &audithash.Hasher{Vault: conn, Device: o.device}
 	}

@@ -25,7 +25,7 @@ type reportOptions struct {
 	out       string
 	reconcile bool
 
-	command string // the command line as the user typed it
+	command string // the command line, with its glob patterns unexpanded
 }
 
 func newReportCommand() *cobra.Command {

@@ -69,7 +69,7 @@ func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 }
 
 // compare reconciles the logs. If they cannot be compared, it returns a Comparison that
-// gives the reason, or an error if --reconcile is set.
+// gives the reason. With --reconcile, it returns an error instead.
 func (o *reportOptions) compare(cmd *cobra.Command, reconcileCfg *reconcile.Config) (report.Comparison, error) {
 	result, err := runComparison(cmd, reconcileCfg)
 	if err == nil {

@@ -199,7 +199,7 @@ func newTokenWriter(format string, out io.Writer) (add func(r *audit.Record, out
 			}
 			t.Cells(cli.FormatCells(tokenValues(r, outcome)...))
 			rows++
-			if rows%1000 == 0 { // flush to show rows early and bound memory use
+			if rows%1000 == 0 { // flush to show rows early and to limit memory use
 				_ = t.Flush()
 			}
 		}

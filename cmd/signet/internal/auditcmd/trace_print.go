@@ -70,7 +70,9 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	switch r.Verdict {
 	case trace.Signed:
 		if r.Coverage.Records.From.IsZero() {
-			revocation += "; no issuance records were checked" // append, because records written by CLI commands may still show a revocation
+			// Keep any revocation clause, which can come from the record of a CLI command
+			// even if there are no records from a replica.
+			revocation += "; no issuance records were checked"
 		}
 		return "SIGNED: Vault signed " + subject + revocation, nil
 	case trace.ClaimsMismatch:
@@ -129,7 +131,7 @@ func describeRequester(r *trace.Report) string {
 // session. The clause mentions such an event too, because no token should be issued for a
 // revoked session.
 func describeRevocation(r *trace.Report) string {
-	var issued time.Time // without a record, this stays zero and every event counts as after issuance
+	var issued time.Time // zero if there is no record, so no event precedes it
 	// If signing was retried, the token has several records. Use the last one.
 	for _, record := range r.Records {
 		issued = record.Time
