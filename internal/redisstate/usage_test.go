@@ -267,7 +267,7 @@ func TestRemovedKeyMetricsAreDropped(t *testing.T) {
 			}
 			return n
 		}
-		const esSeries, hsSeries = 3, 2 // the three counters, except that a symmetric key has no fetch counter
+		const esSeries, hsSeries = 3, 2 // issued, introspected and fetched; a symmetric key is never fetched
 		f.Issued(esKey)
 		f.Issued(hsKey)
 		advance(interval)
