@@ -57,7 +57,7 @@ func logSentinelFindings(ctx context.Context, c CheckConfig, logger *slog.Logger
 		return 0, nil
 	}
 	sentinels, err := c.Sentinels()
-	if err != nil { // a password file was removed after the client was opened
+	if err != nil { // for example, a password file was removed after startup
 		logger.WarnContext(ctx, "cannot check the Sentinels", "error", err)
 		return 1, nil
 	}

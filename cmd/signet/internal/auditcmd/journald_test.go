@@ -30,8 +30,8 @@ func formatJournal(t *testing.T, log, unit string) string {
 }
 
 // An attacker's batch of 100 signatures produces log lines so long that journalctl omits
-// them, so the result must be inconclusive. Omitted lines from other programs must not
-// affect the result.
+// them, so the result must be inconclusive. If journalctl omits another program's lines,
+// the result must not change.
 func TestJournalOmitsLongLines(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	benignJournal := formatJournal(t, f.vaultLog.String(), "vault.service") + formatJournal(t, strings.Repeat("x", 5000)+"\n", "backup.service")

@@ -45,7 +45,7 @@ type auditFixture struct {
 // These variables list the request parameters that Vault leaves unhashed in each kind of
 // log.
 var (
-	unhashedLog = []string{"input", "reference", "key_version"} // everything the commands need
+	unhashedLog = []string{"input", "reference", "key_version"} // all that the commands need
 	hashedLog   []string
 )
 
@@ -192,16 +192,16 @@ func TestAuditReconcile(t *testing.T) {
 
 	const byteOrderMark = "\ufeff" // some editors start a file with this
 	for _, reason := range []string{" # ours", ",ours", " , # ours"} {
-		f.writeFile("accepted", byteOrderMark+result.Findings[0].RequestID+reason+"\n# reviewed\n\n")
-		stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted")
+		f.writeFile("accepted.txt", byteOrderMark+result.Findings[0].RequestID+reason+"\n# reviewed\n\n")
+		stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted.txt")
 		clitest.WantContains(t, stdout,
 			"REASON  FINDING\n2026-03-01 12:00:50  2026-03-01 12:00:50  1      the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  ours    signed by Vault without an issuance record\n",
-			"accepted findings: 1\nevaluated with signet dev, signet.yaml with the SHA-256 "+f.hashOf("signet.yaml")+", accepted with the SHA-256 "+f.hashOf("accepted")+"\n",
+			"accepted findings: 1\nevaluated with signet dev, signet.yaml with the SHA-256 "+f.hashOf("signet.yaml")+", accepted.txt with the SHA-256 "+f.hashOf("accepted.txt")+"\n",
 			"no findings from ",
 		)
 	}
-	stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted", "-o", "json")
-	clitest.WantContains(t, stdout, `"reason": "ours"`, `"sha256": "`+f.hashOf("accepted"))
+	stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted.txt", "-o", "json")
+	clitest.WantContains(t, stdout, `"reason": "ours"`, `"sha256": "`+f.hashOf("accepted.txt"))
 
 	// The unrecorded signature is at 12:00:50.
 	f.reconcile(clitest.ExitOK, "--until", "2026-03-01T12:00:49Z")
@@ -266,14 +266,14 @@ func TestAcceptFile(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.signUnrecorded("x")
 	for byteOrder, content := range map[string]string{"little endian": "\xff\xfe0\x00", "big endian": "\xfe\xff\x000"} {
-		f.writeFile("accepted", content)
-		_, stderr := f.reconcile(clitest.ExitFailed, "--accept", "accepted")
-		if !strings.Contains(stderr, "accepted is UTF-16, which PowerShell writes by default: save it as UTF-8") {
+		f.writeFile("accepted.txt", content)
+		_, stderr := f.reconcile(clitest.ExitFailed, "--accept", "accepted.txt")
+		if !strings.Contains(stderr, "accepted.txt is UTF-16, which PowerShell writes by default: save it as UTF-8") {
 			t.Errorf("%s: %s", byteOrder, stderr)
 		}
 	}
-	f.writeFile("accepted", "undeclared_signature\n")
-	_, stderr := f.reconcile(clitest.ExitFound, "--accept", "accepted")
+	f.writeFile("accepted.txt", "undeclared_signature\n")
+	_, stderr := f.reconcile(clitest.ExitFound, "--accept", "accepted.txt")
 	clitest.WantContains(t, stderr, "note: no line in the --accept file matches a finding ID")
 }
 
@@ -300,8 +300,8 @@ func TestAuditFindsRecords(t *testing.T) {
 	}
 }
 
-// reportComparison runs `signet audit report`, checks the hashes of the three source files,
-// and returns the report's Comparison.
+// reportComparison runs `signet audit report`, checks the hashes that the report gives for
+// its three input files, and returns the report's Comparison.
 func (f *auditFixture) reportComparison(wantCode int) report.Comparison {
 	f.t.Helper()
 	stdout, _ := signet.Run(f.t, wantCode, "audit", "report", "--vault-log", "audit.log", "--format", "json")
@@ -366,9 +366,9 @@ func TestTimeline(t *testing.T) {
 	}
 }
 
-// If the log is hashed, the command must query Vault to find out whether a lone unrecorded
-// signature came from `signet vault check`. Each audit device has its own salt, so the
-// command must use the device that wrote the log.
+// If the log is hashed, the command must query Vault to find out whether a single
+// unrecorded signature came from `signet vault check`. Each audit device has its own salt,
+// so the command must request hashes from the device that wrote the log.
 func TestAuditReconcileHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	stdout, _ := f.reconcile(clitest.ExitOK)
@@ -388,8 +388,8 @@ func TestAuditReconcileHashedLog(t *testing.T) {
 }
 
 // startHashingVault starts a fake Vault that serves sys/audit-hash, and points VAULT_ADDR
-// at it. Only the device named by logDevice returns the same hashes as vaultlogtest. Requests for
-// the device "forbidden" are denied.
+// at it. Only logDevice returns the same hashes as vaultlogtest. Requests for the device
+// "forbidden" are denied.
 func startHashingVault(t *testing.T, logDevice string) {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -604,8 +604,9 @@ func TestTruncatedFindings(t *testing.T) {
 	clitest.WantContains(t, out.String(), "and 3 more export findings, counted but not listed")
 }
 
-// Each stage's rate is measured from the start of that stage. Hashing reaches 2100 values
-// after 12 seconds, so its rate is 175/s. A stage's first progress message has no rate.
+// Each stage's rate is measured from the start of that stage. The Hashing stage reaches
+// 2100 values after 12 seconds, so its rate is 175/s. A stage's first progress message has
+// no rate.
 func TestReconcileProgress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -75,7 +75,7 @@ func TestAuditReport(t *testing.T) {
 		t.Fatalf("parsing output: %v\n%s", err, stdout)
 	}
 	if r.V != report.Version || r.Period != report.Week || r.Summary.Tokens != 1 {
-		t.Errorf("got version %v, period %s and %d tokens, want the current version, week and 1", r.V, r.Period, r.Summary.Tokens)
+		t.Errorf("got version %v, period %s and %d tokens, want the current version, period week and 1 token", r.V, r.Period, r.Summary.Tokens)
 	}
 	if len(r.Keys.Versions) != 1 {
 		t.Fatalf("got %d key versions, want 1: %+v", len(r.Keys.Versions), r.Keys)

@@ -43,8 +43,8 @@ func newTraceCommand() *cobra.Command {
 		Short: "Trace a token to its signing request in Vault's audit log",
 		Long: `Find a token in Vault's audit log. The command shows when the token was signed, which
 request and key version produced the signature, and which Vault identity made the request.
-It also shows the token's issuance record. If the token belongs to a session, it shows the
-session's earlier tokens, back to the login.
+It also shows the token's issuance record. If the token belongs to a session, the output
+lists the session's earlier tokens, back to the login.
 
 Pass either the token or its jti. Because other users on this host can see command-line
 arguments, it is safer to pass "-" and write the token to stdin. The input can be any text
@@ -347,10 +347,10 @@ func (o *traceOptions) loadConfig(cmd *cobra.Command) (*config.Config, error) {
 		return &config.Config{Vault: config.Vault{TransitMount: config.DefaultTransitMount}}, nil
 	}
 	if err == nil && installed {
-		// Ignore audit.file in the installed configuration. The file that it names holds
-		// only this host's records, so another replica's token would appear to have been
-		// signed outside Signet. That would change the exit code for scripts that run
-		// without a configuration.
+		// Ignore audit.file in the installed configuration. That file holds only this
+		// host's records, so another replica's token would appear to have been signed
+		// outside Signet. Scripts that supply no configuration of their own would then get
+		// a different exit code.
 		cfg.Audit = config.Audit{}
 		cmd.PrintErrf("note: no %s in the current directory; using %s, but reading issuance records only from --records\n", cli.LocalConfig, cli.InstalledConfig)
 	}

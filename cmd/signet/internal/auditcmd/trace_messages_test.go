@@ -46,7 +46,7 @@ func TestTraceSuggestsJWKSOnlyIfUnset(t *testing.T) {
 	}{
 		{"--jwks", filetest.New(t, "junk", "junk"), false},
 		{"--jwks", filepath.Join(f.dir, "missing"), false},
-		{"--config", filetest.New(t, "signet.yaml", clitest.ValidConfig), true}, // no Vault token to read the keys with
+		{"--config", filetest.New(t, "signet.yaml", clitest.ValidConfig), true}, // reading the keys fails without a Vault token
 	} {
 		stdout, _ := f.trace(clitest.ExitOK, token, "-", "--vault-log", f.logPath, c.flag, c.file)
 		clitest.WantContains(t, stdout, "Its signature was not checked: ")

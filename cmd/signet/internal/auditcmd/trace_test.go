@@ -163,8 +163,9 @@ func TestAuditTrace(t *testing.T) {
 	}
 }
 
-// If the records of the issuing replica are missing, the verdict must not state that the
-// key was misused. The output must name the replicas whose records were provided.
+// If the records of the replica that issued the token are missing, the verdict must not
+// state that the key was misused. The output must name the replicas whose records were
+// provided.
 func TestTraceMissingReplicaRecords(t *testing.T) {
 	f := newTraceFixture(t, unhashedLog)
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) // signing time
@@ -315,7 +316,8 @@ func TestTraceSignedForOtherIdentity(t *testing.T) {
 	}
 }
 
-// The verdict names the first event that invalidated the token. Events are a minute apart.
+// The verdict names the first event that invalidated the token. The test's events are a
+// minute apart.
 func TestTraceVerdictNamesFirstRevocation(t *testing.T) {
 	at := func(minute, second int) time.Time { return time.Date(2026, 3, 1, 12, minute, second, 0, time.UTC) }
 	reuse := audit.Record{Event: audit.EventRefresh, Kind: "reuse", SID: "s"}

@@ -39,18 +39,18 @@ func newCreateCommand() *cobra.Command {
 		Long: `Generate a 256-bit client secret and an entry for the clients file.
 
 The secret is printed once and never stored; the entry holds only its hash. With
---file, the entry is added to that clients file, and every replica picks it up.
-Without --file, the entry is only printed. If the file does not exist, it is created
-and made readable by everyone who can list its directory.
+--file, the entry is added to that clients file, and every replica picks it up. If the
+file does not exist, it is created and made readable by everyone who can list its
+directory. Without --file, the entry is only printed.
 
 With --assertion or --certificate, the client authenticates with a workload JWT or a
 certificate, and no secret is generated. A relative ca_cert path is resolved against
 the directory of --file.
 
 If replicas would reject the entry, the command adds it anyway and prints a warning.
-To check the entry, it needs a signet.yaml that refers to the clients file. It looks in
-the clients file's directory, in that directory's parent, in the current directory, and at
-` + cli.InstalledConfig + `. If it finds no such file, it prints a warning.
+To check the entry, the command needs a signet.yaml that refers to the clients file. It
+looks in the clients file's directory, in that directory's parent, in the current directory,
+and at ` + cli.InstalledConfig + `. If it finds no such signet.yaml, it prints a warning.
 
 To rotate an existing client's secret, use "signet client secret".`,
 		Example: `  signet client new --file clients.yaml --id orders --grant client_credentials \

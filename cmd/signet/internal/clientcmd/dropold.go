@@ -34,8 +34,8 @@ type secretRemoval struct {
 }
 
 // run removes all of the client's secrets except the newest. Unless the command is
-// interactive, run queries Redis for usage data only after the removal, so that a Redis
-// outage cannot delay revoking a leaked secret.
+// interactive, usage data is read from Redis only after the removal, so that a Redis outage
+// cannot delay the revocation of a leaked secret.
 func (r *secretRemoval) run(cmd *cobra.Command) error {
 	var reviewedUses *secretUses
 	if r.isInteractive(cmd) {
@@ -73,7 +73,7 @@ func (r *secretRemoval) isInteractive(cmd *cobra.Command) bool {
 	return onTerminal && !r.Yes && !r.DryRun && r.format != cli.FormatJSON
 }
 
-// review prints when each secret was last used, and asks for confirmation if the client
+// review prints the time of each secret's last use, and asks for confirmation if the client
 // appears to depend on an old secret. It returns nil if the client has no old secrets. The
 // clients file is not locked during the prompt.
 func (r *secretRemoval) review(cmd *cobra.Command) (*secretUses, error) {
@@ -134,7 +134,7 @@ func (r *secretRemoval) printResult(cmd *cobra.Command, dropped []string) error 
 	return nil
 }
 
-// secretUses records when each of a client's secrets was last used.
+// secretUses describes the last use of each of a client's secrets.
 type secretUses struct {
 	hashes  []string           // oldest first
 	secrets []listedCredential // in the same order as hashes

@@ -16,7 +16,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// openTerminal returns both ends of a pseudoterminal.
+// openTerminal returns the user's end and the program's end of a pseudoterminal.
 func openTerminal(t *testing.T) (user, program *os.File) {
 	t.Helper()
 	user, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)

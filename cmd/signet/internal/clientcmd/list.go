@@ -94,7 +94,7 @@ func listClients(cmd *cobra.Command, cfg *config.Config, format cli.Format) erro
 	return nil
 }
 
-// readUses queries Redis and fills in when each credential was last used.
+// readUses queries Redis and fills in the last use of each credential.
 func (l *clientList) readUses(ctx context.Context, cfg *config.Config) error {
 	logger := slog.New(slog.DiscardHandler)
 	redis, err := connect.Redis(cfg.Redis, logger)

@@ -40,7 +40,7 @@ func newClientsFixture(t *testing.T, files map[string]string) clientsFixture {
 
 func (f clientsFixture) file(name string) string { return filepath.Join(f.dir, "clients", name) }
 
-// recordUse records that a credential was used two hours ago, in the format that replicas
+// recordUse stores a two-hour-old use of a credential in Redis, in the format that replicas
 // write.
 func (f clientsFixture) recordUse(t *testing.T, client, credential, from string) {
 	t.Helper()

@@ -12,8 +12,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestClientSecret rotates a secret through a symlink to the clients file. The file's mode and
-// its other contents must be preserved.
+// TestClientSecret rotates a secret with --file set to a symlink to the clients file. The
+// file's mode and its other contents must be preserved.
 func TestClientSecret(t *testing.T) {
 	t.Parallel()
 	const before = "# team clients\nclients:\n- id: orders # owner: Bob\n  secrets: [OLD]\n"

@@ -84,8 +84,8 @@ func (o *publishOptions) run(cmd *cobra.Command) error {
 }
 
 // fetch downloads the discovery document and the JWKS from the --from URL. It ignores the
-// document's jwks_uri, which might point to the published copy of the JWKS instead of the
-// replica.
+// document's jwks_uri, which might point to the published copy of the JWKS rather than to
+// the replica.
 func (o *publishOptions) fetch(ctx context.Context) (issuer string, set jose.JSONWebKeySet, err error) {
 	issuer, set, err = jwkscopy.Read(func(name string) ([]byte, error) {
 		// The documents are public, so no bearer token is needed.
