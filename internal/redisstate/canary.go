@@ -21,7 +21,7 @@ import (
 type Canary struct {
 	writer ReplicatedWriter
 	key    string
-	fault  atomic.Value // string; see Fault
+	fault  atomic.Value // holds the string that Fault returns
 }
 
 var canaryScript = redis.NewScript(`return redis.call('SET', KEYS[1], '1', 'PX', 1000)`)

@@ -41,8 +41,8 @@ type ClientUses struct {
 }
 
 // key returns the Redis key for the last use of c. The key's value has the form
-// "MILLISECONDS ADDRESS". The "seen:" prefix is allowed by deploy/redis/users.acl in every
-// release.
+// "MILLISECONDS ADDRESS". The key uses the "seen:" prefix, which every release of
+// deploy/redis/users.acl allows.
 func (u *ClientUses) key(c ClientCredential) string {
 	return u.prefix + "seen:client:" + c.Client + " " + c.Credential
 }
@@ -100,7 +100,7 @@ func (u *ClientUses) Run(ctx context.Context) error {
 		if newMinute {
 			stored = map[ClientCredential]bool{}
 		}
-		if newMinute || err != nil { // Redis may have lost its data
+		if newMinute || err != nil { // Redis may have lost the start time, so store it again
 			err = u.storeStartTime(ctx)
 		}
 		if err == nil {
@@ -139,7 +139,7 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 		u.mu.Lock()
 		for _, c := range batch {
 			stored[c] = true
-			if u.pending[c] == due[c] { // otherwise c was used again during the flush
+			if u.pending[c] == due[c] { // keep a newer use that was recorded during the flush
 				delete(u.pending, c)
 			}
 		}

@@ -14,7 +14,7 @@ import (
 type Denylist struct {
 	namespace
 
-	pipelined *redispipe.Client // for the hot paths, Denied and UseOnce
+	pipelined *redispipe.Client // for Denied and UseOnce, which are hot paths
 	durable   ReplicatedWriter  // for Deny
 	timeout   time.Duration     // per pipelined command
 }

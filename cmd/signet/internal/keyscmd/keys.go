@@ -34,11 +34,11 @@ signet-key-operator policy that "signet vault init" creates. VAULT_ADDR, VAULT_N
 and VAULT_CACERT override the configuration. The rings and the Redis settings always come
 from the configuration. The "publish" command does not need a Vault token or Redis.
 
-Commands that make changes print a plan that lists every write, and then ask for
-confirmation. Use --dry-run to print only the plan, or --yes to skip the prompt. One of
-these flags is required if stdin is not a terminal. If a keeper or another operator
-changes the ring and makes the plan out of date, the command stops. You can then run it
-again.
+Before changing a ring, each command prints a plan that lists every write, and then asks
+for confirmation. Use --dry-run to print only the plan, or --yes to skip the prompt. One
+of these flags is required if stdin is not a terminal. If the plan becomes out of date
+because a keeper or another operator changes the ring, the command stops. You can then
+run it again.
 
 Redis stores the usage counters, the times at which versions stopped signing or were
 retired, and the largest max_ttl that any replica uses. If Redis is unavailable, "list"
@@ -260,8 +260,8 @@ func blockedError(p *keyadmin.Plan) error {
 	return fmt.Errorf("%w: the plan failed a safety check, so no changes were made; %s", keyadmin.ErrRejected, remedy)
 }
 
-// retryHint returns a clause that tells the user when to run the command again, or "" if no
-// retry is needed.
+// retryHint returns a clause that tells the user when to run the command again, or "" if
+// the plan has no retry time.
 func retryHint(p *keyadmin.Plan) string {
 	if p.RetryAt.IsZero() {
 		return ""

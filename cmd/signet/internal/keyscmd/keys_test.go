@@ -172,7 +172,7 @@ func TestKeysRecordsDerivations(t *testing.T) {
 	f.addHS256Ring(t)
 	f.Vault.Rotate("hs")
 	if _, stderr := f.runKeys(t, clitest.ExitOK, []string{"list", "--ring", "hs"}); strings.Contains(stderr, "record") {
-		t.Errorf("without audit.file: %s", stderr)
+		t.Errorf("audit.file is not set, but the output mentions a record: %s", stderr)
 	}
 
 	serviceFile := filepath.Join(t.TempDir(), "issuance.jsonl")
@@ -184,7 +184,8 @@ func TestKeysRecordsDerivations(t *testing.T) {
 	}
 }
 
-// Without a terminal, commands that prompt must fail before reading from Vault.
+// Without a terminal, a command that needs confirmation must fail before reading from
+// Vault.
 func TestKeysPromptRequiresTerminal(t *testing.T) {
 	f := newKeysFixture(t)
 	for _, args := range [][]string{{"rotate"}, {"retire"}, {"trim"}, {"revoke", "--all"}} {
@@ -265,7 +266,7 @@ func TestKeysRevokeWithoutVault(t *testing.T) {
 	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"}, "sealed (run")
 }
 
-// wantRevoked checks whether kid is on the revocation list.
+// wantRevoked checks that kid is on the revocation list if and only if want is true.
 func (f *keysFixture) wantRevoked(t *testing.T, kid string, want bool) {
 	t.Helper()
 	if got := f.Redis.HGet("signet:revoked", kid) != ""; got != want {
@@ -352,11 +353,11 @@ func TestKeysRevokeRetry(t *testing.T) {
 		want   map[string][]int // revoked versions by ring
 		latest map[string]int   // expected latest version of each ring
 	}{
-		"all, Redis down": {
+		"--all, Redis down": {
 			args: []string{"--all"}, fail: redisDown,
 			want: map[string][]int{"es": {1, 2}, "hs": {1, 2}}, latest: map[string]int{"es": 3, "hs": 3},
 		},
-		"all with --rotate, Redis down": {
+		"--all with --rotate, Redis down": {
 			args: []string{"--all", "--rotate"}, fail: redisDown,
 			want: map[string][]int{"es": {1, 2}, "hs": {1, 2}}, latest: map[string]int{"es": 3, "hs": 3},
 		},
@@ -368,15 +369,15 @@ func TestKeysRevokeRetry(t *testing.T) {
 			args: []string{"--ring", "hs", "--version", "1"}, fail: redisDown,
 			want: map[string][]int{"hs": {1}}, latest: map[string]int{"es": 2, "hs": 3},
 		},
-		"all, trim denied": {
+		"--all, trim denied": {
 			args: []string{"--all"}, fail: func(f *keysFixture) { f.deny("transit/keys/es/trim") },
 			want: map[string][]int{"es": {1, 2}, "hs": {1, 2}}, latest: map[string]int{"es": 3, "hs": 3},
 		},
-		"all, Redis down and trim denied": {
+		"--all, Redis down and trim denied": {
 			args: []string{"--all"}, fail: func(f *keysFixture) { redisDown(f); f.deny("transit/keys/es/trim") },
 			want: map[string][]int{"es": {1, 2}, "hs": {1, 2}}, latest: map[string]int{"es": 3, "hs": 3},
 		},
-		"all, one ring unreadable": {
+		"--all, one ring unreadable": {
 			args: []string{"--all"}, fail: func(f *keysFixture) { f.deny("transit/keys/es") },
 			want: map[string][]int{"es": {1, 2}, "hs": {1, 2}}, latest: map[string]int{"es": 3, "hs": 3},
 		},

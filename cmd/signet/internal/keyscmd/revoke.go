@@ -119,7 +119,7 @@ func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, target keyadmin.RevokeOpt
 		return k.explain(err)
 	}
 	k.printRevocation(plan)
-	if !o.Yes || o.DryRun { // the user will review the plan
+	if !o.Yes || o.DryRun { // check only if the user will review the plan
 		k.noteMissingPermissions(ctx, plan)
 	}
 	if o.DryRun {
@@ -189,8 +189,8 @@ func (k *keysSession) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, 
 	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, retryCommands("", sites, result.Remaining, " --yes"))
 }
 
-// checkUnlisted returns an error if VAULT_ADDR overrides the configured Vault and a revoked
-// kid was not found at that address. The kid might belong to the signing key in the
+// checkUnlisted returns an error if VAULT_ADDR selects a Vault other than the configured
+// one, and that Vault lacks a revoked kid. The kid might belong to the signing key in the
 // configured Vault, where no replacement version was created.
 func (k *keysSession) checkUnlisted(plan *keyadmin.RevocationPlan, sites []string) error {
 	kids := plan.Unlisted

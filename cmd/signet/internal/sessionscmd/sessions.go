@@ -27,9 +27,9 @@ func New() *cobra.Command {
 		Short:   "Count, list and revoke sessions",
 		Long: `Count, list and revoke refresh token sessions.
 
-These commands need only Redis, so they work while Vault is sealed, and anyone with the
+These commands need only Redis, so they work while Vault is sealed. Anyone with the
 Redis password can revoke sessions. The commands show session records as stored,
-without verifying their MACs. Replicas verify the MAC each time a session is used.
+without verifying their MACs. Signet replicas verify the MAC each time a session is used.
 
 Tables and JSON go to stdout; notes and errors go to stderr. Times are in UTC.
 Exit codes: 0 success or nothing to do, 1 failure, 2 usage error. An unknown subject,

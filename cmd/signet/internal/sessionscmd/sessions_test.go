@@ -75,7 +75,7 @@ func (f *sessionsFixture) login(subject, clientID, label string) (token, sid str
 
 func (f *sessionsFixture) isActive(token string) bool {
 	f.t.Helper()
-	_, err := f.store.Inspect(f.t.Context(), token, "login") // all clients have the same session policy
+	_, err := f.store.Inspect(f.t.Context(), token, "login") // any client ID works: all clients share one session policy
 	return err == nil
 }
 
@@ -116,10 +116,10 @@ func TestSessionsList(t *testing.T) {
 		t.Fatalf("want the header and two clients:\n%s", stdout)
 	}
 	if cells := strings.Fields(lines[1]); cells[0] != "login" || cells[1] != "2" {
-		t.Errorf("want 2 sessions for client login: %s", lines[1])
+		t.Errorf("want 2 sessions for the login client: %s", lines[1])
 	}
 	if got := strings.Join(strings.Fields(lines[2]), " "); got != "orders 0 -" {
-		t.Errorf("want no sessions for client orders: %s", lines[2])
+		t.Errorf("want no sessions for the orders client: %s", lines[2])
 	}
 
 	stdout, _ = f.sessions(clitest.ExitOK, "list", "--subject", "user:alice")
@@ -234,21 +234,21 @@ func TestSessionsRevoke(t *testing.T) {
 
 	stdout, _ := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--dry-run")
 	clitest.WantContains(t, stdout, "for user:alice (2 active)")
-	wantActive(aliceAtLogin, true, "alice's session at client login")
+	wantActive(aliceAtLogin, true, "alice's session at the login client")
 
 	f.sessions(clitest.ExitOK, "revoke", "--sid", sid, "--yes")
 	f.sessions(clitest.ExitOK, "revoke", "--sid", sid, "--yes") // idempotent
-	wantActive(aliceAtLogin, false, "alice's session at client login")
-	wantActive(aliceAtOther, true, "alice's session at client other")
+	wantActive(aliceAtLogin, false, "alice's session at the login client")
+	wantActive(aliceAtOther, true, "alice's session at the other client")
 
 	stdout, _ = f.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--yes")
 	clitest.WantContains(t, stdout, "Sessions revoked: 1.")
-	wantActive(aliceAtOther, false, "alice's session at client other")
-	wantActive(bobAtLogin, true, "bob's session at client login")
+	wantActive(aliceAtOther, false, "alice's session at the other client")
+	wantActive(bobAtLogin, true, "bob's session at the login client")
 
 	stdout, _ = f.sessions(clitest.ExitOK, "revoke", "--client", "login", "--yes")
 	clitest.WantContains(t, stdout, "Sessions revoked: 1.")
-	wantActive(bobAtLogin, false, "bob's session at client login")
+	wantActive(bobAtLogin, false, "bob's session at the login client")
 
 	// Revoking all sessions of a user or client does not affect later logins.
 	laterLogin, _ := f.login("user:alice", "login", "")

@@ -61,7 +61,7 @@ by its owner; an existing file keeps its permissions. In a container, mount the 
 that contains the file, because a file that is mounted on its own cannot be replaced.
 
 With --jwt, the command requests a JWT for a third-party service, such as GitHub, instead
-of an access token. JWT profiles are defined under jwts in Signet's configuration.`,
+of an access token. The flag names a profile under jwts in Signet's configuration.`,
 		Example: `  signet token --issuer https://tokens.example.com --audience https://billing.example.com
 
   signet token --issuer https://tokens.example.com --client orders --client-secret-file secret --out /run/orders/token
