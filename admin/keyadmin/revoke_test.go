@@ -463,7 +463,7 @@ func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		retired     bool
-		suspects    keyadmin.RevokeOptions
+		options     keyadmin.RevokeOptions
 		want        state
 		wantSigning int
 	}{

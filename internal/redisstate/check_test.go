@@ -217,13 +217,13 @@ func TestCheckSentinels(t *testing.T) {
 	t.Parallel()
 	_, masterPort, _ := strings.Cut(redistest.Start(t), ":")
 
-	good := startSentinel(t, masterPort, 1, "")
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), good), "only 1 Sentinel;")
+	validConfig := startSentinel(t, masterPort, 1, "")
+	requireWarnings(t, redisstate.CheckSentinels(t.Context(), validConfig), "only 1 Sentinel;")
 
 	withoutQuorum := startSentinel(t, masterPort, 2, "")
 	requireWarnings(t, redisstate.CheckSentinels(t.Context(), withoutQuorum), "only 1 Sentinel;", "no quorum")
 
-	unknownMaster := good
+	unknownMaster := validConfig
 	unknownMaster.MasterName = "other"
 	requireWarnings(t, redisstate.CheckSentinels(t.Context(), unknownMaster), "cannot get the address of master other")
 
@@ -252,14 +252,14 @@ func TestCheckSentinels(t *testing.T) {
 // only the remaining slots.
 func TestCheckClusterState(t *testing.T) {
 	t.Parallel()
-	for coverage, c := range map[string]struct{ complete, incomplete []string }{
+	for coverage, c := range map[string]struct{ wantWithAllSlots, wantWithMissingSlots []string }{
 		"yes": {
-			complete:   []string{"full-coverage is yes"},
-			incomplete: []string{"full-coverage is yes", "cluster_state is fail"},
+			wantWithAllSlots:     []string{"full-coverage is yes"},
+			wantWithMissingSlots: []string{"full-coverage is yes", "cluster_state is fail"},
 		},
 		"no": {
-			complete:   nil,
-			incomplete: []string{"16283 of 16384 slots"},
+			wantWithAllSlots:     nil,
+			wantWithMissingSlots: []string{"16283 of 16384 slots"},
 		},
 	} {
 		addr := redistest.Start(t, "--port", "PORT", "--cluster-enabled", "yes", "--cluster-announce-ip", "127.0.0.1",
@@ -280,18 +280,18 @@ func TestCheckClusterState(t *testing.T) {
 		do("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
 		waitForInfo("cluster_state:ok")
 		cluster := open(t, redisstate.Config{Addresses: []string{addr}, Cluster: true})
-		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), c.complete...)
+		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), c.wantWithAllSlots...)
 
 		do("CLUSTER", "DELSLOTSRANGE", 0, 100) // leaves 16283 of 16384
 		if coverage == "yes" {
 			waitForInfo("cluster_state:fail")
 		}
 		waitForInfo("cluster_slots_ok:16283")
-		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), c.incomplete...)
+		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), c.wantWithMissingSlots...)
 
 		// When CLUSTER INFO is denied, the cluster's state is unknown, but the coverage
 		// setting can still be read through CONFIG.
 		do("ACL", "SETUSER", "default", "-cluster|info")
-		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), append(c.complete, "state of the cluster")...)
+		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), append(c.wantWithAllSlots, "state of the cluster")...)
 	}
 }

@@ -127,11 +127,11 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 	due := maps.Clone(u.pending)
 	u.mu.Unlock()
 	maps.DeleteFunc(due, func(c ClientCredential, _ ClientUse) bool { return stored[c] })
-	latest := time.Now().Add(maxUseSkew).UnixMilli()
+	maxTimestamp := time.Now().Add(maxUseSkew).UnixMilli()
 	for batch := range slices.Chunk(slices.Collect(maps.Keys(due)), useBatchSize) {
 		pipeline := u.client.Pipeline()
 		for _, c := range batch {
-			pipeline.Eval(ctx, storeUseScript, []string{u.key(c)}, due[c].At.UnixMilli(), due[c].From, latest, usageTTL.Milliseconds())
+			pipeline.Eval(ctx, storeUseScript, []string{u.key(c)}, due[c].At.UnixMilli(), due[c].From, maxTimestamp, usageTTL.Milliseconds())
 		}
 		if _, err := pipeline.Exec(ctx); err != nil {
 			return unavailable("storing client last-use times", err)
@@ -154,7 +154,7 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 // write access to Redis can change them.
 func (u *ClientUses) Read(ctx context.Context, credentials []ClientCredential) (uses map[ClientCredential]ClientUse, since time.Time, err error) {
 	const op = "reading client last-use times"
-	first, err := u.client.Get(ctx, u.sinceKey()).Result()
+	sinceValue, err := u.client.Get(ctx, u.sinceKey()).Result()
 	if err != nil && !errors.Is(err, redis.Nil) {
 		return nil, time.Time{}, unavailable(op, err)
 	}
@@ -175,7 +175,7 @@ func (u *ClientUses) Read(ctx context.Context, credentials []ClientCredential) (
 			}
 		}
 	}
-	since = parseUse(first).At
+	since = parseUse(sinceValue).At
 	if oldest := time.Now().Add(-usageTTL); !since.IsZero() && since.Before(oldest) { // earlier uses have expired
 		since = oldest
 	}

@@ -13,11 +13,11 @@ import (
 // A client's last use must be stored even when Redis is out of memory. The second iteration
 // overwrites the first iteration's entry, but must not change the time at which tracking
 // began.
-func TestClientUsesStoredWhenRedisIsFull(t *testing.T) {
+func TestClientUsesAreStoredWhenRedisIsFull(t *testing.T) {
 	t.Parallel()
 	address := redistest.Start(t, "--maxmemory", "1", "--maxmemory-policy", "noeviction")
 	client := open(t, redisstate.Config{Addresses: []string{address}, Timeout: time.Minute})
-	var first time.Time
+	var trackingStart time.Time
 	for _, from := range []string{"10.0.0.1", "10.0.0.2"} {
 		uses := stateOf(client).ClientUses
 		uses.Record("job", "secret", from)
@@ -30,11 +30,11 @@ func TestClientUsesStoredWhenRedisIsFull(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, since, err := uses.Read(t.Context(), nil)
-		if first.IsZero() {
-			first = since
+		if trackingStart.IsZero() {
+			trackingStart = since
 		}
-		if err != nil || since.IsZero() || !since.Equal(first) {
-			t.Errorf("tracking start = %v, %v; want the nonzero time %v", since, err, first)
+		if err != nil || since.IsZero() || !since.Equal(trackingStart) {
+			t.Errorf("tracking start = %v, %v; want the nonzero time %v", since, err, trackingStart)
 		}
 	}
 }

@@ -31,11 +31,11 @@ func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog
 		}
 		inconclusive := func(f finding.Finding) bool { return f.Severity == finding.Unknown }
 		if !slices.ContainsFunc(findings, inconclusive) {
-			sentinelFindings, err := logSentinelFindings(ctx, c, logger)
+			sentinelFindingCount, err := logSentinelFindings(ctx, c, logger)
 			if err != nil {
 				return err
 			}
-			logger.InfoContext(ctx, "Redis check done", "findings", len(findings)+sentinelFindings)
+			logger.InfoContext(ctx, "Redis check done", "findings", len(findings)+sentinelFindingCount)
 			return nil
 		}
 		if !wait.Sleep(ctx, retryInterval) {

@@ -41,9 +41,9 @@ func TestReplicatedWriter(t *testing.T) {
 			t.Parallel()
 			s := start(t)
 			for name, test := range map[string]func(*testing.T, topology){
-				"acknowledged":     testConfirmed,
-				"unacknowledged":   testUnconfirmed,
-				"waiting disabled": testWithoutReplicas,
+				"acknowledged":     testAcknowledged,
+				"unacknowledged":   testUnacknowledged,
+				"waiting disabled": testWaitingDisabled,
 				"script errors":    testScriptErrors,
 				"canceled":         testCanceled,
 			} {
@@ -53,9 +53,9 @@ func TestReplicatedWriter(t *testing.T) {
 	}
 }
 
-// testConfirmed checks that an acknowledged write is immediately visible on the replica. In
+// testAcknowledged checks that an acknowledged write is immediately visible on the replica. In
 // a cluster, the keys span both primaries.
-func testConfirmed(t *testing.T, s topology) {
+func testAcknowledged(t *testing.T, s topology) {
 	w := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
 	for i := range 5 {
 		key := fmt.Sprint("confirmed-", i)
@@ -69,18 +69,18 @@ func testConfirmed(t *testing.T, s topology) {
 	}
 }
 
-// testUnconfirmed checks that writes fail with ErrNotReplicated while the replicas are
+// testUnacknowledged checks that writes fail with ErrNotReplicated while the replicas are
 // suspended. This proves that WAIT is sent on the same connection as the write, since WAIT
 // would succeed on any other connection. The writes alternate between a shared client and a
 // fresh one.
-func testUnconfirmed(t *testing.T, s topology) {
+func testUnacknowledged(t *testing.T, s topology) {
 	const key = "unconfirmed"
 	replace(t, &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}, key, "before")
 	s.suspend()
 	defer s.resume()
-	shared := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
+	sharedWriter := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
 	for range 3 {
-		requireNotReplicated(t, shared, key)
+		requireNotReplicated(t, sharedWriter, key)
 		flushScripts(t, s.primary(key))
 		requireNotReplicated(t, &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}, key)
 	}
@@ -88,7 +88,7 @@ func testUnconfirmed(t *testing.T, s topology) {
 		t.Errorf("primary has %q, want \"after\"", got)
 	}
 	s.resume()
-	replace(t, shared, key, "after")
+	replace(t, sharedWriter, key, "after")
 	if got := s.replica(key).Get(t.Context(), key).Val(); got != "after" {
 		t.Errorf("the retried write was acknowledged, but the replica has %q", got)
 	}
@@ -112,8 +112,8 @@ func requireNotReplicated(t *testing.T, w *redisstate.ReplicatedWriter, key stri
 	}
 }
 
-// testWithoutReplicas checks that suspended replicas do not matter when Replicas is zero.
-func testWithoutReplicas(t *testing.T, s topology) {
+// testWaitingDisabled checks that suspended replicas do not matter when Replicas is zero.
+func testWaitingDisabled(t *testing.T, s topology) {
 	const key = "without-replicas"
 	s.suspend()
 	defer s.resume()
@@ -143,10 +143,10 @@ func testScriptErrors(t *testing.T, s topology) {
 // testCanceled checks that nothing is written once the context is done.
 func testCanceled(t *testing.T, s topology) {
 	const key = "canceled"
-	canceled, cancel := context.WithCancel(t.Context())
+	canceledCtx, cancel := context.WithCancel(t.Context())
 	cancel()
 	w := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
-	if err := w.Run(canceled, replaceScript, []string{key}, "1").Err(); !errors.Is(err, context.Canceled) {
+	if err := w.Run(canceledCtx, replaceScript, []string{key}, "1").Err(); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want context.Canceled", err)
 	}
 	if n := s.primary(key).Exists(t.Context(), key).Val(); n != 0 {

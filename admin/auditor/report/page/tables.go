@@ -130,14 +130,14 @@ func stateOf(v *report.VersionAge) string {
 // versionVerdict returns the field that shows v's age verdict. A revoked version is marked
 // as revoked and is never shown as OK.
 func versionVerdict(v *report.VersionAge) htmlpage.Field {
-	age := verdictLabels[v.Verdict]
+	label := verdictLabels[v.Verdict]
 	switch {
 	case !v.Revoked:
-		return htmlpage.Field{Text: age.text, Class: age.class}
+		return htmlpage.Field{Text: label.text, Class: label.class}
 	case v.Verdict == report.WithinLimits || v.Verdict == report.UnknownAge:
 		return htmlpage.Field{Text: "REVOKED", Class: "bad"}
 	}
-	return htmlpage.Field{Text: "REVOKED; " + age.text, Class: "bad"}
+	return htmlpage.Field{Text: "REVOKED; " + label.text, Class: "bad"}
 }
 
 // ageBar returns the bar that represents v in the age chart. The age of v must be known.

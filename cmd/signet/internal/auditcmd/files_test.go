@@ -11,7 +11,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-func TestReportOutProtectsConfigurationAndRecords(t *testing.T) {
+func TestReportDoesNotOverwriteConfigurationOrRecords(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.writeLogs()
 	if err := os.Mkdir("clients", 0o700); err != nil {

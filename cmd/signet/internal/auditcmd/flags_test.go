@@ -28,7 +28,7 @@ func TestRelativeTimes(t *testing.T) {
 	}
 }
 
-func TestTokensRejectsEmptyAudience(t *testing.T) {
+func TestTokensCommandRejectsEmptyAudience(t *testing.T) {
 	t.Parallel()
 	_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "tokens", "--records", "never-opened", "--audience=")
 	clitest.WantContains(t, stderr, "--audience is empty")

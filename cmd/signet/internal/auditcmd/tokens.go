@@ -179,9 +179,9 @@ func (o *tokensOptions) matches(r *records.Record) bool {
 }
 
 func (o *tokensOptions) matchesFully(r *audit.Record) bool {
-	hasSubject := o.subject == "" || r.Subject == o.subject
-	hasAudience := o.audience == "" || clients.HasAudience(r.Audience, o.audience)
-	return hasSubject && hasAudience
+	subjectMatches := o.subject == "" || r.Subject == o.subject
+	audienceMatches := o.audience == "" || clients.HasAudience(r.Audience, o.audience)
+	return subjectMatches && audienceMatches
 }
 
 // newTokenWriter returns two functions: add prints one token, and finish ends the output.

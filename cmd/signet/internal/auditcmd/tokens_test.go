@@ -10,7 +10,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-func TestTokensWithoutRecords(t *testing.T) {
+func TestTokensCommandGivenNoRecords(t *testing.T) {
 	f := newTraceFixture(t, unhashedLog)
 	chain := recordstest.Chain{Replica: "r1"}
 	chain.Add(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), audit.Record{Event: audit.EventStart})

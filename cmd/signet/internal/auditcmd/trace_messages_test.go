@@ -69,7 +69,7 @@ func TestTraceUnknownAuditDevice(t *testing.T) {
 	clitest.WantContains(t, stderr, `cannot search the hashed values in Vault's audit log: vault has no audit device "x"; set --audit-device`)
 }
 
-func TestBypassStartsWithTimeAndActor(t *testing.T) {
+func TestBypassDescriptionStartsWithTimeAndActor(t *testing.T) {
 	root := vaultlog.Principal{DisplayName: "root", RemoteAddress: "10.0.0.9"}
 	for _, c := range []struct {
 		bypass trace.Bypass

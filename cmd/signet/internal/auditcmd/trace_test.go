@@ -213,8 +213,8 @@ func TestTraceTamperedSignature(t *testing.T) {
 	stdout, _ := f.trace(clitest.ExitOK, genuineToken, args...)
 	clitest.WantContains(t, stdout, "SIGNED: Vault signed the token\nIts signature is valid, ")
 
-	tampered := signingInput + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(private, []byte("a different message")))
-	stdout, stderr := f.trace(clitest.ExitFound, tampered, args...)
+	tamperedToken := signingInput + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(private, []byte("a different message")))
+	stdout, stderr := f.trace(clitest.ExitFound, tamperedToken, args...)
 	clitest.WantContains(t, stdout, "NOT GENUINE: the token's signature is not valid, although Vault signed its header and claims\n")
 	clitest.WantContains(t, stderr, "the token's signature is not valid")
 
@@ -273,16 +273,16 @@ func TestAuditTraceUsageErrors(t *testing.T) {
 func TestTraceInstalledConfig(t *testing.T) {
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
 	f := newTraceFixture(t, []string{"input", "reference"})
-	installed := clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: issuance.jsonl}\n"})
+	configDir := clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: issuance.jsonl}\n"})
 	toOtherToken := strings.NewReplacer(`"jti":"-jti"`, `"jti":"other"`, `"input":"`, `"input":"b3Ro`)
-	records := filepath.Join(installed, "issuance.jsonl")
+	records := filepath.Join(configDir, "issuance.jsonl")
 	before := toOtherToken.Replace(string(filetest.Read(t, f.recordPath)))
 	after := strings.Replace(before, "12:00:00", "12:00:01", 1) // make the records span the signing time
 	filetest.Write(t, records, before+after)
 	f.trace(clitest.ExitFound, f.token, "-", "--vault-log", f.logPath, "--records", records)
 
 	const script = `mount -t tmpfs tmpfs /etc && cp -r "$1" /etc/signet && shift && exec "$@"`
-	cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "sh", "-ec", script, "sh", installed,
+	cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "sh", "-ec", script, "sh", configDir,
 		os.Args[0], "audit", "trace", "--vault-log", f.logPath, "--", f.token)
 	cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
 	out, err := cmd.CombinedOutput()

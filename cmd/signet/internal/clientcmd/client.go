@@ -228,13 +228,13 @@ func warnIfRejected(cmd *cobra.Command, cfg *config.Config, file, id string) {
 		errs = registry.Errors()
 	}
 	for _, err := range errs {
-		invalid, ok := errors.AsType[*clients.Error](err)
+		clientErr, ok := errors.AsType[*clients.Error](err)
 		if !ok {
 			continue
 		}
-		for _, v := range invalid.Violations {
+		for _, v := range clientErr.Violations {
 			if strings.HasPrefix(v.Where, "clients["+id+"].") {
-				cmd.PrintErrln("warning: replicas will reject the client: " + v.In(filepath.Base(invalid.Path)).Text())
+				cmd.PrintErrln("warning: replicas will reject the client: " + v.In(filepath.Base(clientErr.Path)).Text())
 			}
 		}
 	}

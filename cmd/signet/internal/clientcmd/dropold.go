@@ -103,15 +103,15 @@ func (r *secretRemoval) review(cmd *cobra.Command) (*secretUses, error) {
 // before the edit, oldest first. If reviewed is not nil, edit fails unless the file still
 // contains exactly the hashes that the user reviewed.
 func (r *secretRemoval) edit(dryRun bool, reviewed *secretUses) (before []string, err error) {
-	err = editClients(r.file, r.id, func(path, text string) (changed string, err error) {
-		changed, before, err = clients.DropOldSecrets(path, text, r.id)
+	err = editClients(r.file, r.id, func(path, text string) (newText string, err error) {
+		newText, before, err = clients.DropOldSecrets(path, text, r.id)
 		if err == nil && reviewed != nil && !slices.Equal(before, reviewed.hashes) {
 			return "", errors.New("the client's secrets were modified while this command was running, so none were removed; run the command again")
 		}
 		if dryRun {
 			return text, err
 		}
-		return changed, err
+		return newText, err
 	})
 	return before, err
 }

@@ -67,9 +67,9 @@ The command edits only the client's list of secrets. Every replica picks up the 
 func addSecret(cmd *cobra.Command, file, id string, format cli.Format) error {
 	secret, hash := clients.NewSecret()
 	oldSecretCount := 0
-	err := editClients(file, id, func(path, text string) (changed string, err error) {
-		changed, oldSecretCount, err = clients.AddSecret(path, text, id, hash)
-		return changed, err
+	err := editClients(file, id, func(path, text string) (newText string, err error) {
+		newText, oldSecretCount, err = clients.AddSecret(path, text, id, hash)
+		return newText, err
 	})
 	if err != nil {
 		return err

@@ -16,9 +16,9 @@ import (
 // file's mode and its other contents must be preserved.
 func TestClientSecret(t *testing.T) {
 	t.Parallel()
-	const before = "# team clients\nclients:\n- id: orders # owner: Bob\n  secrets: [OLD]\n"
+	const fileTemplate = "# team clients\nclients:\n- id: orders # owner: Bob\n  secrets: [OLD]\n"
 	oldHash := clients.Hash("old")
-	dir := clitest.NewDir(t, map[string]string{"clients.yaml": strings.Replace(before, "OLD", oldHash, 1)})
+	dir := clitest.NewDir(t, map[string]string{"clients.yaml": strings.Replace(fileTemplate, "OLD", oldHash, 1)})
 	file, link := filepath.Join(dir, "clients.yaml"), filepath.Join(dir, "link")
 	if err := os.Chmod(file, 0o640); err != nil {
 		t.Fatal(err)
@@ -36,7 +36,7 @@ func TestClientSecret(t *testing.T) {
 	}
 	wantSecrets := func(hashes ...string) {
 		t.Helper()
-		want := strings.Replace(before, "OLD", strings.Join(hashes, ", "), 1)
+		want := strings.Replace(fileTemplate, "OLD", strings.Join(hashes, ", "), 1)
 		if got := string(filetest.Read(t, file)); got != want {
 			t.Errorf("got file\n%s\nwant\n%s", got, want)
 		}

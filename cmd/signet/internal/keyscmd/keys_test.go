@@ -161,8 +161,8 @@ func TestKeysList(t *testing.T) {
 			t.Errorf("missing %s in %s", name, stdout)
 		}
 	}
-	withoutIndent := strings.Join(strings.Fields(stdout), " ")
-	clitest.WantContains(t, withoutIndent, `"reason": "there is no newer version to replace it"`) // the reason for retires_at
+	singleLine := strings.Join(strings.Fields(stdout), " ")
+	clitest.WantContains(t, singleLine, `"reason": "there is no newer version to replace it"`) // the reason for retires_at
 }
 
 // If audit.file is set, the command writes an audit record for each kid that Vault derives.
@@ -175,10 +175,10 @@ func TestKeysRecordsDerivations(t *testing.T) {
 		t.Errorf("audit.file is not set, but the output mentions a record: %s", stderr)
 	}
 
-	serviceFile := filepath.Join(t.TempDir(), "issuance.jsonl")
-	filetest.Write(t, f.Config, string(filetest.Read(t, f.Config))+"audit: {stdout: false, replica: host-1, file: "+serviceFile+"}\n")
+	auditFile := filepath.Join(t.TempDir(), "issuance.jsonl")
+	filetest.Write(t, f.Config, string(filetest.Read(t, f.Config))+"audit: {stdout: false, replica: host-1, file: "+auditFile+"}\n")
 	f.runKeys(t, clitest.ExitOK, []string{"list", "--ring", "hs"})
-	records := clitest.ReadCommandRecords(t, serviceFile+audit.CommandsSuffix, audit.EventDerived)
+	records := clitest.ReadCommandRecords(t, auditFile+audit.CommandsSuffix, audit.EventDerived)
 	if len(records) != 2 || records[0].Ring != "hs" || records[0].KeyVersion != 1 || records[1].KeyVersion != 2 {
 		t.Errorf("got %+v, want one record per version", records)
 	}

@@ -91,13 +91,13 @@ func (k *keysSession) printTable(l *keyadmin.Listing) {
 			versions = append(versions, append(cells, usageCells(v.Usage)...))
 		}
 	}
-	kept, dropped := cli.FitTable(versions, cli.TerminalWidth(cli.Stdout(k.cmd)))
+	rows, droppedColumns := cli.FitTable(versions, cli.TerminalWidth(cli.Stdout(k.cmd)))
 	t := cli.NewTable(k.cmd.OutOrStdout())
-	for _, cells := range kept {
+	for _, cells := range rows {
 		t.Cells(cells)
 	}
-	if len(dropped) > 0 {
-		t.Row(fmt.Sprintf("(Columns omitted: %s. Run `%s | less -S` to see them all.)", strings.Join(dropped, ", "), k.commandLine("list")))
+	if len(droppedColumns) > 0 {
+		t.Row(fmt.Sprintf("(Columns omitted: %s. Run `%s | less -S` to see them all.)", strings.Join(droppedColumns, ", "), k.commandLine("list")))
 	}
 	if len(l.Revoked) > 0 {
 		k.addRevokedRows(t, l)

@@ -144,9 +144,9 @@ func TestKeysPublishByRing(t *testing.T) {
 	es, rs := clitest.NewJWKs(t)
 	p := newPublishFixture(t)
 	p.set.Keys = []jose.JSONWebKey{es, rs}
-	withSecondRing := strings.Replace(clitest.ValidConfig, "ES256}]", "ES256}, {name: clouds, algorithm: RS256}]", 1)
+	twoRingConfig := strings.Replace(clitest.ValidConfig, "ES256}]", "ES256}, {name: clouds, algorithm: RS256}]", 1)
 	config := clitest.WriteConfig(t, map[string]string{
-		"signet.yaml":  withSecondRing,
+		"signet.yaml":  twoRingConfig,
 		"token":        "x",
 		"clients.yaml": "clients: []\n",
 	})
@@ -234,9 +234,9 @@ func TestPublishWithRestrictiveUmask(t *testing.T) {
 	p := newPublishFixture(t, es)
 	p.out = filepath.Join(p.out, "srv", "www") // the command must create both directories
 
-	const underUmask = `umask 077 && exec "$0" "$@"`
+	const umaskScript = `umask 077 && exec "$0" "$@"`
 	testBinary := os.Args[0]
-	cmd := exec.CommandContext(t.Context(), "sh", "-c", underUmask, testBinary, "keys", "publish", "--from", p.url+"/eu/", "--out", p.out)
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", umaskScript, testBinary, "keys", "publish", "--from", p.url+"/eu/", "--out", p.out)
 	cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

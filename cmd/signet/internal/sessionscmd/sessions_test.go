@@ -185,8 +185,8 @@ func TestRevokeWritesAuditRecords(t *testing.T) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	serviceFile := filepath.Join(dir, "issuance.jsonl")
-	filetest.Write(t, f.config, string(filetest.Read(t, f.config))+"audit: {stdout: false, replica: host-1, file: "+serviceFile+"}\n")
+	auditFile := filepath.Join(dir, "issuance.jsonl")
+	filetest.Write(t, f.config, string(filetest.Read(t, f.config))+"audit: {stdout: false, replica: host-1, file: "+auditFile+"}\n")
 	_, sid := f.login("user:alice", "login", "")
 	f.login("user:bob", "login", "")
 
@@ -196,7 +196,7 @@ func TestRevokeWritesAuditRecords(t *testing.T) {
 		t.Errorf("unexpected stderr: %s", stderr)
 	}
 
-	records := clitest.ReadCommandRecords(t, serviceFile+".commands", audit.EventCommand)
+	records := clitest.ReadCommandRecords(t, auditFile+".commands", audit.EventCommand)
 	if len(records) != 2 {
 		t.Fatalf("got %d command records, want 2: %+v", len(records), records)
 	}
