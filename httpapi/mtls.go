@@ -21,9 +21,9 @@ import (
 // tlsClientAuth is the registered name of the authentication method.
 const tlsClientAuth = "tls_client_auth"
 
-// Once a client certificate is within ReconnectMargin of its expiry, the server closes the
-// connection after each response. This makes the client reconnect with its renewed
-// certificate.
+// ReconnectMargin is the period before a client certificate expires during which the server
+// closes the connection after each response. This makes the client reconnect with its
+// renewed certificate.
 const ReconnectMargin = 20 * time.Second
 
 // An mtlsConn is the state of one connection to the mutual TLS listener.

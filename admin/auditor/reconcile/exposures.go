@@ -69,11 +69,11 @@ func (x *exposures) addCause(f *Finding) {
 
 func (x *exposures) evaluateEntry(e *vaultlog.Entry) {
 	if e.HasRawToken {
-		x.add(e, Finding{Kind: AuditDeviceChanged, RequestID: logRawID, Description: "the audit device that wrote " + e.File + " " + logsSecrets})
+		x.add(e, Finding{Kind: AuditDeviceChanged, RequestID: logRawID, Description: "the audit device that wrote " + e.File + " " + logRawProblem})
 	}
 }
 
-const logsSecrets = "is set to log secrets in plaintext (log_raw), including Vault tokens and the refresh token secret"
+const logRawProblem = "is set to log secrets in plaintext (log_raw), including Vault tokens and the refresh token secret"
 
 func (x *exposures) add(e *vaultlog.Entry, f Finding) {
 	if x.byID[f.RequestID] != nil || !x.cfg.inPeriod(e.Time) {
@@ -96,7 +96,7 @@ func (x *exposures) checkDevices(ctx context.Context) error {
 	}
 	for _, path := range slices.Sorted(maps.Keys(devices)) {
 		if logsRaw, _ := strconv.ParseBool(devices[path].Options["log_raw"]); logsRaw { // false if unset
-			x.byID[logRawID] = &Finding{Kind: AuditDeviceChanged, RequestID: logRawID, Description: "Vault reports that its audit device " + path + " " + logsSecrets}
+			x.byID[logRawID] = &Finding{Kind: AuditDeviceChanged, RequestID: logRawID, Description: "Vault reports that its audit device " + path + " " + logRawProblem}
 		}
 	}
 	return nil
