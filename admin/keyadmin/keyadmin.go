@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"signet/audit"
+	"signet/internal/errmark"
 	"signet/internal/redisstate"
 	"signet/internal/wait"
 	"signet/vaultkeys"
@@ -78,15 +79,9 @@ var (
 	ErrTimeout = errors.New("timed out")
 )
 
-// An argumentError matches [ErrInvalidArgument] without repeating that error's text.
-type argumentError struct{ message string }
-
-func (e *argumentError) Error() string { return e.message }
-
-func (e *argumentError) Unwrap() error { return ErrInvalidArgument }
-
+// invalidArgument returns an error that wraps [ErrInvalidArgument] but omits its text.
 func invalidArgument(format string, args ...any) error {
-	return &argumentError{fmt.Sprintf(format, args...)}
+	return errmark.With(fmt.Errorf(format, args...), ErrInvalidArgument)
 }
 
 // An Operator runs key ring commands. It is not safe for concurrent use.
