@@ -4,7 +4,7 @@
 #
 # This file does not require BuildKit. On a machine that cannot pull the golang image, use
 # `make images` instead.
-ARG GO_VERSION=1.26.11
+ARG GO_VERSION=1.27.3
 FROM golang:${GO_VERSION} AS build
 WORKDIR /src
 # Dependencies rarely change, so download them in a layer that stays cached.

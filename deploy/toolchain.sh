@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints the GOTOOLCHAIN value for release builds, which is the toolchain named in go.mod. If that
+# Prints the GOTOOLCHAIN value for the Makefile, which is the toolchain named in go.mod. If that
 # toolchain cannot be downloaded, the script warns and prints "local", which selects the installed Go.
 set -u
 GO=${GO:-go}
@@ -30,7 +30,7 @@ export GOTOOLCHAIN=local
 # Go waits forever for an unresponsive proxy, so probe it with a small request first.
 module=golang.org/toolchain@v0.0.1-$wanted.$($GO env GOHOSTOS)-$($GO env GOHOSTARCH)
 if problem=$(limit 10 $GO list -m "$module" 2>&1); then
-	echo "make: downloading $wanted for the release build ..." >&2
+	echo "make: downloading $wanted ..." >&2
 	if problem=$(GOTOOLCHAIN=$wanted limit 600 $GO version 2>&1); then
 		echo "$wanted"
 		exit
