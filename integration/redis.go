@@ -10,7 +10,7 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 	"github.com/testcontainers/testcontainers-go/wait"
 
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/testutil/realtest"
 	"signet/testutil/redistest"
 )

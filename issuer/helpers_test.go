@@ -18,8 +18,8 @@ import (
 
 	"signet/audit"
 	"signet/clients"
-	"signet/internal/redisstate"
 	"signet/issuer"
+	"signet/redisstate"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/signer"

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"signet/internal/redisstate"
 	"signet/internal/tlsutil"
 	"signet/internal/wait"
+	"signet/redisstate"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"

@@ -14,7 +14,7 @@ import (
 
 	"signet/config"
 	"signet/internal/background"
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/server/connect"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"signet/admin/keyadmin"
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/signer"
 	"signet/testutil/logtest"
 	"signet/vaultkeys"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"signet/admin/keyadmin"
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/signer"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"signet/admin/keyadmin"
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/signer"
 )
 

@@ -23,8 +23,8 @@ import (
 
 	"signet/audit"
 	"signet/internal/errmark"
-	"signet/internal/redisstate"
 	"signet/internal/wait"
+	"signet/redisstate"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/signer"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"signet/admin/keyadmin"
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/signer"
 	"signet/vaultkeys/lifecycle"
 )

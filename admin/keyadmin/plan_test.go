@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"signet/admin/keyadmin"
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/signer"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"

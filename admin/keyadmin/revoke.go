@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/signer"
 	"signet/vaultkeys"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"signet/admin/keyadmin"
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/signer"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/vaultapi"

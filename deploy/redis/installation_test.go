@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/testutil/filetest"
 	"signet/testutil/redistest"
 )

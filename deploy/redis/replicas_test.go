@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/refresh"
 	"signet/testutil/polltest"
 	"signet/testutil/redistest"

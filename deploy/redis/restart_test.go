@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/refresh"
 	"signet/testutil/filetest"
 	"signet/testutil/redistest"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/testutil/polltest"
 	"signet/testutil/redistest"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/integration"
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/testutil/filetest"

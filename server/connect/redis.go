@@ -8,7 +8,7 @@ import (
 
 	"signet/config"
 	"signet/internal/jws"
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/refresh"
 	"signet/vaultkeys"
 )

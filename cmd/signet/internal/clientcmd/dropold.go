@@ -12,8 +12,8 @@ import (
 
 	"signet/clients"
 	"signet/cmd/signet/internal/cli"
-	"signet/internal/redisstate"
 	"signet/internal/wait"
+	"signet/redisstate"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"signet/clients"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/server/connect"
 )
 

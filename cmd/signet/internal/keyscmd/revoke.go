@@ -15,9 +15,9 @@ import (
 	"signet/audit"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
-	"signet/internal/redisstate"
 	"signet/internal/shellword"
 	"signet/internal/strictyaml"
+	"signet/redisstate"
 	"signet/server/connect"
 	"signet/vaultkeys/vaultapi"
 )

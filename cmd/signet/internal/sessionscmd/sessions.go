@@ -13,8 +13,8 @@ import (
 
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
-	"signet/internal/redisstate"
 	"signet/issuer"
+	"signet/redisstate"
 	"signet/refresh"
 	"signet/server/connect"
 )

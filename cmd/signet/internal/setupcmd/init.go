@@ -20,8 +20,8 @@ import (
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/internal/deployment"
-	"signet/internal/redisstate"
 	"signet/internal/shellword"
+	"signet/redisstate"
 	"signet/server/connect"
 	"signet/signer"
 )

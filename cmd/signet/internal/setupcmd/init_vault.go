@@ -15,7 +15,7 @@ import (
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/internal/finding"
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/server/connect"
 	"signet/vaultkeys/transit"
 )

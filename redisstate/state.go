@@ -10,7 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/redispipe"
+	"signet/redispipe"
 )
 
 // DefaultPrefix is the default prefix for all Redis keys.

@@ -10,7 +10,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/testutil/polltest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/testutil/polltest"
 	"signet/testutil/redistest"
 )

@@ -14,8 +14,8 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/redispipe"
-	"signet/internal/redisstate"
+	"signet/redispipe"
+	"signet/redisstate"
 	"signet/testutil/polltest"
 	"signet/testutil/redistest"
 )

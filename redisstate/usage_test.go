@@ -16,7 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"pgregory.net/rapid"
 
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/signer"
 	"signet/testutil/logtest"
 	"signet/testutil/metrictest"

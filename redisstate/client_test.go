@@ -17,7 +17,7 @@ import (
 
 	"github.com/alicebob/miniredis/v2"
 
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/testutil/filetest"
 	"signet/testutil/logtest"
 	"signet/testutil/polltest"

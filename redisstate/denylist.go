@@ -6,7 +6,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/redispipe"
+	"signet/redispipe"
 )
 
 // A Denylist holds the IDs of individually revoked access tokens until the tokens would

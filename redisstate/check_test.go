@@ -13,7 +13,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"signet/internal/finding"
-	"signet/internal/redisstate"
+	"signet/redisstate"
 	"signet/testutil/polltest"
 	"signet/testutil/redistest"
 )
