@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"signet/clients"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -152,7 +152,7 @@ func TestCertificatesAfterEdit(t *testing.T) {
 			check("a", "401")
 			inFlight, _ := r.Lookup("a")
 			if path := filepath.Join(dir, c.file); c.text != "" {
-				filetest.Write(t, path, c.text)
+				testutil.WriteFile(t, path, c.text)
 			} else if err := os.Remove(path); err != nil {
 				t.Fatal(err)
 			}
@@ -223,7 +223,7 @@ func TestMalformedCABundle(t *testing.T) {
 func TestCertificateRulesWarnWithoutMutualTLS(t *testing.T) {
 	t.Parallel()
 	cfg := newConfig(t, "clients: [{id: a, certificates: ["+ordersRule+"]}]")
-	filetest.Write(t, filepath.Join(filepath.Dir(cfg.Path), "ca.pem"), pemtest.NewCA(t).PEM())
+	testutil.WriteFile(t, filepath.Join(filepath.Dir(cfg.Path), "ca.pem"), pemtest.NewCA(t).PEM())
 	for _, cfg.MutualTLS = range []bool{false, true} {
 		r, err := openStrict(cfg)
 		if err != nil {
@@ -238,7 +238,7 @@ func TestCertificateRulesWarnWithoutMutualTLS(t *testing.T) {
 // Replicas must have equal fingerprints exactly when they have the same certificate rules.
 func TestCertificateFingerprintAndCredentials(t *testing.T) {
 	t.Parallel()
-	caFile := filetest.New(t, "ca.pem", pemtest.NewCA(t).PEM())
+	caFile := testutil.TempFile(t, "ca.pem", pemtest.NewCA(t).PEM())
 	text := `clients: [{id: a, certificates: [{ca_cert: "` + caFile + `", dns: one}]}]`
 	first := fingerprint(t, text)
 	if fingerprint(t, text) != first || fingerprint(t, strings.Replace(text, "dns: one", "dns: two", 1)) == first {

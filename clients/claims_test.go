@@ -6,7 +6,7 @@ import (
 
 	"signet/clients"
 	"signet/internal/strictjson"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 func parseClaims(t *testing.T, object string) []strictjson.Member {
@@ -141,11 +141,11 @@ func TestClaimsAfterRejectedEdit(t *testing.T) {
 			t.Parallel()
 			valid := ciIssuer + "\nclients:\n  - id: a\n    assertions:\n      - issuer: ci\n        claims: " + c.claims + "\n"
 			for _, invalid := range []string{"    ttl: 1\n", "\tx\n"} { // an invalid entry, then invalid YAML
-				f := newFixture(t, filetest.New(t, "clients.yaml", valid))
+				f := newFixture(t, testutil.TempFile(t, "clients.yaml", valid))
 				if !authenticates(t, f.Registry, token) {
 					t.Fatal("the valid rule does not match")
 				}
-				filetest.Write(t, f.path, strings.Replace(valid, c.from, c.to, 1)+invalid)
+				testutil.WriteFile(t, f.path, strings.Replace(valid, c.from, c.to, 1)+invalid)
 				if err := f.Reload(); err == nil {
 					t.Fatal("file was accepted")
 				}
@@ -166,8 +166,8 @@ func TestKeyEditedAfterQuotedCommentCharacter(t *testing.T) {
 			return "clients:\n  - id: a\n    keys: " + strings.Replace(keys, "X", jwkX(seed), 1) + "\n"
 		}
 		for seed, want := range map[byte]string{1: "oldkey", 2: ""} {
-			f := newFixture(t, filetest.New(t, "clients.yaml", file(1)))
-			filetest.Write(t, f.path, file(seed)+"\tx\n")
+			f := newFixture(t, testutil.TempFile(t, "clients.yaml", file(1)))
+			testutil.WriteFile(t, f.path, file(seed)+"\tx\n")
 			if err := f.Reload(); err == nil {
 				t.Fatal("file was accepted")
 			}
@@ -180,7 +180,7 @@ func TestKeyEditedAfterQuotedCommentCharacter(t *testing.T) {
 
 func TestOverlapWarningWithNestedClaims(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, filetest.New(t, "clients.yaml", ciIssuer+`
+	f := newFixture(t, testutil.TempFile(t, "clients.yaml", ciIssuer+`
 clients:
   - {id: portal, grants: [token_exchange], audiences: [api], users: [{issuer: ci, claims: {realm_access: {roles: clerk}}}]}
   - {id: job, assertions: [{issuer: ci, claims: {realm_access: {roles: robot}}}]}`))

@@ -14,10 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"signet/clients"
-	"signet/testutil/filetest"
-	"signet/testutil/logtest"
-	"signet/testutil/metrictest"
-	"signet/testutil/polltest"
+	"signet/testutil"
 )
 
 // These clients files are used by many tests. invalidFile is rejected as a whole because of
@@ -34,14 +31,14 @@ type fixture struct {
 	t       *testing.T
 	path    string
 	metrics *prometheus.Registry
-	log     *logtest.Buffer
+	log     *testutil.LogBuffer
 }
 
 // newFixture opens a registry at path after applying opts to its Config. It does not call
 // Run.
 func newFixture(t *testing.T, path string, opts ...func(*clients.Config)) *fixture {
 	t.Helper()
-	f := &fixture{t: t, path: path, metrics: prometheus.NewRegistry(), log: &logtest.Buffer{}}
+	f := &fixture{t: t, path: path, metrics: prometheus.NewRegistry(), log: &testutil.LogBuffer{}}
 	c := clients.Config{
 		Path: path, Logger: slog.New(slog.NewTextHandler(f.log, nil)), Registerer: f.metrics,
 	}
@@ -88,7 +85,7 @@ func newRunningFixture(t *testing.T, path string) *fixture {
 // waitFor waits until condition is true. It fails the test after 20 seconds.
 func (f *fixture) waitFor(what string, condition func() bool) {
 	f.t.Helper()
-	polltest.Until(f.t, 20*time.Second, what, condition, f.log)
+	testutil.PollUntil(f.t, 20*time.Second, what, condition, f.log)
 }
 
 // hasClient returns a function that reports whether the given client is active.
@@ -99,12 +96,12 @@ func (f *fixture) hasClient(id string) func() bool {
 // hasReloadCount returns a function that reports whether exactly n reloads had the given
 // result.
 func (f *fixture) hasReloadCount(result string, n float64) func() bool {
-	return func() bool { return metrictest.Sum(f.t, f.metrics, "signet_clients_reloads_total", result) == n }
+	return func() bool { return testutil.MetricSum(f.t, f.metrics, "signet_clients_reloads_total", result) == n }
 }
 
 // isStale reports whether signet_clients_stale is 1.
 func (f *fixture) isStale() bool {
-	return metrictest.Sum(f.t, f.metrics, "signet_clients_stale") == 1
+	return testutil.MetricSum(f.t, f.metrics, "signet_clients_stale") == 1
 }
 
 // waitForRejection waits until n reloads have failed and an error containing text has been
@@ -131,7 +128,7 @@ func (f *fixture) waitForRejection(n float64, text string) {
 // do.
 func replaceFile(t testing.TB, path, text string) {
 	t.Helper()
-	filetest.Write(t, path+".new", text)
+	testutil.WriteFile(t, path+".new", text)
 	if err := os.Rename(path+".new", path); err != nil {
 		t.Fatal(err)
 	}
@@ -141,6 +138,6 @@ func replaceFile(t testing.TB, path, text string) {
 func newClientsFile(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "clients.yaml")
-	filetest.Write(t, path, validFileA)
+	testutil.WriteFile(t, path, validFileA)
 	return path
 }

@@ -10,7 +10,7 @@ import (
 
 	"signet/clients"
 	"signet/internal/finding"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 func open(t testing.TB, text string) (*clients.Registry, error) {
@@ -30,7 +30,7 @@ func openStrict(c clients.Config) (*clients.Registry, error) {
 func newConfig(t testing.TB, text string) clients.Config {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "clients.yaml")
-	filetest.Write(t, path, text)
+	testutil.WriteFile(t, path, text)
 	return clients.Config{
 		Path:        path,
 		MaxTTLs:     map[string]time.Duration{"main": 10 * time.Minute, "long": 24 * time.Hour},

@@ -9,7 +9,7 @@ import (
 
 	"signet/clients"
 	"signet/internal/jws"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // keyLayouts returns one render function for each way to write a list of keys in YAML. Each
@@ -82,8 +82,8 @@ func TestRejectedEditKeepsKeysIndividually(t *testing.T) {
 						return "issuers:\n  - name: ci\n    issuer: https://ci\n    jwks: " + render(seeds) + "\n" + typo +
 							"clients:\n  - id: a\n    keys: " + render(seeds) + "\n" + typo
 					}
-					f := newFixture(t, filetest.New(t, "clients.yaml", text(c.before, "")))
-					filetest.Write(t, f.path, text(c.after, typo))
+					f := newFixture(t, testutil.TempFile(t, "clients.yaml", text(c.before, "")))
+					testutil.WriteFile(t, f.path, text(c.after, typo))
 					if f.Reload() == nil {
 						t.Fatalf("%s, typo %q: file was accepted", layout, typo)
 					}

@@ -13,8 +13,7 @@ import (
 	"testing/synctest"
 
 	"signet/clients"
-	"signet/testutil/filetest"
-	"signet/testutil/metrictest"
+	"signet/testutil"
 )
 
 // files maps file names to contents.
@@ -25,7 +24,7 @@ func newDir(t *testing.T, contents files) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range contents {
-		filetest.Write(t, filepath.Join(dir, name), text)
+		testutil.WriteFile(t, filepath.Join(dir, name), text)
 	}
 	return dir
 }
@@ -138,7 +137,7 @@ func TestDirectoryMerge(t *testing.T) {
 					if text == removed {
 						removeFile(t, filepath.Join(dir, file))
 					} else {
-						filetest.Write(t, filepath.Join(dir, file), text)
+						testutil.WriteFile(t, filepath.Join(dir, file), text)
 					}
 				}
 				_ = f.Reload() // checkRejected checks the errors
@@ -160,7 +159,7 @@ func (f *fixture) checkRejected(step, want string) {
 		path, _, _ := strings.Cut(err.Error(), ":")
 		name := filepath.Base(path)
 		rejected = append(rejected, name)
-		if metrictest.Sum(f.t, f.metrics, "signet_clients_refused", name) != 1 {
+		if testutil.MetricSum(f.t, f.metrics, "signet_clients_refused", name) != 1 {
 			f.t.Errorf("%s: signet_clients_refused is not 1 for %s", step, name)
 		}
 	}
@@ -245,7 +244,7 @@ func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 			return renderFile(t, clients.Entry{ID: "orders", Secrets: []string{hash}}, clients.Entry{ID: "others"})
 		}
 		dir := newDir(t, files{original: withSecret(leakedHash)})
-		makeCopy := func() { filetest.Write(t, filepath.Join(dir, duplicate), withSecret(leakedHash)) }
+		makeCopy := func() { testutil.WriteFile(t, filepath.Join(dir, duplicate), withSecret(leakedHash)) }
 		if c.copyAtStart {
 			makeCopy()
 		}
@@ -258,7 +257,7 @@ func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 		}
 
 		// The edited entry wins, and the stale one is rejected.
-		filetest.Write(t, filepath.Join(dir, c.changed), withSecret(newHash))
+		testutil.WriteFile(t, filepath.Join(dir, c.changed), withSecret(newHash))
 		message := fmt.Sprint(f.Reload())
 		if !strings.HasPrefix(message, c.unchanged+":2: ") || !strings.Contains(message, "in "+c.changed) {
 			t.Errorf("%s: got %s, want an error saying that line 2 of %q conflicts with %q", name, message, c.unchanged, c.changed)
@@ -302,11 +301,11 @@ func TestSecretReplacedInRejectedEntry(t *testing.T) {
 		"one valid and one invalid hash": entry(newHash+`", "sha256:x`, ""),
 	} {
 		f := newFixture(t, newClientsFile(t))
-		filetest.Write(t, f.path, entry(leakedHash, ""))
+		testutil.WriteFile(t, f.path, entry(leakedHash, ""))
 		if err := f.Reload(); err != nil {
 			t.Fatal(err)
 		}
-		filetest.Write(t, f.path, text)
+		testutil.WriteFile(t, f.path, text)
 		if err := f.Reload(); err == nil {
 			t.Errorf("%s: entry was accepted", name)
 		}

@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"signet/clients"
-	"signet/testutil/filetest"
-	"signet/testutil/polltest"
+	"signet/testutil"
 )
 
 // newPausableFixture opens a registry whose client has a secret and an assertion rule. The
@@ -18,12 +17,12 @@ import (
 func newPausableFixture(t *testing.T) (f *fixture, pause func()) {
 	t.Helper()
 	var clockOffset atomic.Int64
-	path := filetest.New(t, "clients.yaml", expand(ciIssuer+"\nclients: [{id: a, secrets: [OLD], assertions: [OLDJOB]}]"))
+	path := testutil.TempFile(t, "clients.yaml", expand(ciIssuer+"\nclients: [{id: a, secrets: [OLD], assertions: [OLDJOB]}]"))
 	f = newFixture(t, path, func(c *clients.Config) {
 		c.Now = func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }
 	})
 	return f, func() {
-		filetest.Write(t, path, expand(ciIssuer+"\nclients: [{id: a, secrets: [NEW]}]"))
+		testutil.WriteFile(t, path, expand(ciIssuer+"\nclients: [{id: a, secrets: [NEW]}]"))
 		clockOffset.Add(int64(time.Minute))
 	}
 }
@@ -60,9 +59,9 @@ func TestConcurrentLookupsWaitForReloadAfterPause(t *testing.T) {
 	t.Parallel()
 	f, pause := newPausableFixture(t)
 	f.run()
-	text := string(filetest.Read(t, f.path))
-	filetest.Write(t, f.path, text+"\n# This comment triggers a reload, which shows that Run has started.")
-	polltest.Until(t, 20*time.Second, "the first reload", f.hasReloadCount("ok", 1), f.log)
+	text := string(testutil.ReadFile(t, f.path))
+	testutil.WriteFile(t, f.path, text+"\n# This comment triggers a reload, which shows that Run has started.")
+	testutil.PollUntil(t, 20*time.Second, "the first reload", f.hasReloadCount("ok", 1), f.log)
 	pause()
 	var callers sync.WaitGroup
 	for range 8 {

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"signet/clients"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // checkReloads checks that the registry picks up the changes made by write. It runs three
@@ -28,12 +28,12 @@ func TestReloadWriteMethods(t *testing.T) {
 	t.Parallel()
 	for name, write := range map[string]func(t testing.TB, path, text string){
 		"rename":             replaceFile,
-		"overwrite in place": filetest.Write[string],
+		"overwrite in place": testutil.WriteFile[string],
 		"remove and recreate": func(t testing.TB, path, text string) {
 			if err := os.Remove(path); err != nil {
 				t.Fatal(err)
 			}
-			filetest.Write(t, path, text)
+			testutil.WriteFile(t, path, text)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -66,7 +66,7 @@ func (m *configMap) write(text string) {
 	if err := os.Mkdir(filepath.Join(m.dir, newDir), 0o700); err != nil {
 		m.t.Fatal(err)
 	}
-	filetest.Write(m.t, filepath.Join(m.dir, newDir, "clients.yaml"), text)
+	testutil.WriteFile(m.t, filepath.Join(m.dir, newDir, "clients.yaml"), text)
 	if err := os.Symlink(newDir, filepath.Join(m.dir, "..data_tmp")); err != nil {
 		m.t.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func TestIsUnchanged(t *testing.T) {
 	t.Parallel()
 	_, hash := clients.NewSecret()
 	const key = `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`
-	keyFile := filetest.New(t, "key.json", key)
+	keyFile := testutil.TempFile(t, "key.json", key)
 	commonEntries := `issuers: [{name: ci, issuer: "https://ci.example.com"}]` + "\n" + renderFile(t, clients.Entry{ID: "same", Secrets: []string{hash}}) +
 		"  - {id: job, assertions: [{issuer: ci, subject: job}]}\n" +
 		"  - {id: key, keys: " + key + "}\n" +
@@ -196,8 +196,8 @@ func TestIsUnchanged(t *testing.T) {
 			}
 		}
 	}
-	filetest.Write(t, c.Path, commonEntries+"  - {id: edited, sessions: all}\n")
+	testutil.WriteFile(t, c.Path, commonEntries+"  - {id: edited, sessions: all}\n")
 	reloadAndCheck(map[string]bool{"same": true, "job": true, "key": true, "file": true, "edited": false, "removed": false})
-	filetest.Write(t, keyFile, key+"\n")
+	testutil.WriteFile(t, keyFile, key+"\n")
 	reloadAndCheck(map[string]bool{"same": true, "job": true, "key": true, "file": false})
 }

@@ -14,7 +14,7 @@ import (
 
 	"signet/clients"
 	"signet/internal/strictjson"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // baseFile is a valid clients file. Its clients have distinct permissions, so that the
@@ -196,7 +196,7 @@ type replica struct {
 
 func startReplica(t *testing.T, dir, text string) replica {
 	t.Helper()
-	filetest.Write(t, filepath.Join(dir, "a.yaml"), text)
+	testutil.WriteFile(t, filepath.Join(dir, "a.yaml"), text)
 	r, err := clients.Open(clients.Config{Path: dir, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -205,7 +205,7 @@ func startReplica(t *testing.T, dir, text string) replica {
 }
 
 func (r replica) saveAndCheckRejected(text string) bool {
-	filetest.Write(r.t, filepath.Join(r.dir, "a.yaml"), text)
+	testutil.WriteFile(r.t, filepath.Join(r.dir, "a.yaml"), text)
 	return r.Reload() != nil
 }
 

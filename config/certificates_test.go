@@ -13,9 +13,7 @@ import (
 
 	"signet/config"
 	"signet/internal/strictyaml"
-	"signet/testutil/filetest"
-	"signet/testutil/logtest"
-	"signet/testutil/metrictest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -32,7 +30,7 @@ listen: {tls: {cert: cert, key: key}}
 vault: {address: "https://vault.example.com", auth: {method: cert, cert: cert, key: key}}
 redis: {tls: {}}
 `} {
-		filetest.Write(t, filepath.Join(dir, file), content)
+		testutil.WriteFile(t, filepath.Join(dir, file), content)
 	}
 	c, err := config.Load(filepath.Join(dir, "signet.yaml"))
 	if err != nil {
@@ -74,12 +72,12 @@ func TestCertificateMonitor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		renew := func() { // the new certificate expires in an hour
 			cert, key := pemtest.Pair(t, "a")
-			filetest.Write(t, filepath.Join(dir, "cert"), cert)
-			filetest.Write(t, filepath.Join(dir, "key"), key)
+			testutil.WriteFile(t, filepath.Join(dir, "cert"), cert)
+			testutil.WriteFile(t, filepath.Join(dir, "key"), key)
 		}
 		renew()
 		path := filepath.Join(dir, "signet.yaml")
-		filetest.Write(t, path, `issuer: https://tokens.example.com
+		testutil.WriteFile(t, path, `issuer: https://tokens.example.com
 rings: [{name: a}]
 listen: {tls: {cert: cert, key: key}}
 vault: {address: "https://vault.example.com", auth: {method: token_file, token_file: token}}
@@ -89,7 +87,7 @@ redis: {tls: {}}
 		if err != nil {
 			t.Fatal(err)
 		}
-		var log logtest.Buffer
+		var log testutil.LogBuffer
 		metrics := prometheus.NewRegistry()
 		monitor := config.NewCertificateMonitor(cfg, slog.New(slog.NewTextHandler(&log, nil)), metrics)
 		if before, err := metrics.Gather(); err != nil || len(before) != 1 {
@@ -118,7 +116,7 @@ redis: {tls: {}}
 			}
 			time.Sleep(step.after)
 			synctest.Wait()
-			if got := metrictest.Sum(t, metrics, "signet_certificate_renewal_due"); got != step.due {
+			if got := testutil.MetricSum(t, metrics, "signet_certificate_renewal_due"); got != step.due {
 				t.Errorf("%s: gauge = %v, want %v", step.name, got, step.due)
 			}
 			if got := strings.Count(log.String(), "\n"); got != step.lines {

@@ -11,7 +11,7 @@ import (
 
 	"signet/config"
 	"signet/internal/strictyaml"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -55,7 +55,7 @@ redis: {tls: {}}
 			all := files{"signet.yaml": test.yaml, "token": "hvs.x"}
 			maps.Copy(all, test.files) // may replace the token
 			for file, content := range all {
-				filetest.Write(t, filepath.Join(dir, file), content)
+				testutil.WriteFile(t, filepath.Join(dir, file), content)
 			}
 			c, err := config.Load(filepath.Join(dir, "signet.yaml"))
 			if err != nil {

@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 
 	"signet/config"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // JWK members from RFC 7515 appendix A.3, RFC 7517 appendix A.1 and RFC 8037 appendix A.2.
@@ -74,7 +74,7 @@ func TestFormerKeys(t *testing.T) {
 		"HTML page":               {text: "<html>", wantErr: "is neither a JWKS nor"},
 		"empty file":              {text: "", wantErr: "is neither a JWKS nor"},
 	} {
-		former := config.Former{File: filetest.New(t, "former.json", test.text), Until: time.Now().Add(time.Hour)}
+		former := config.Former{File: testutil.TempFile(t, "former.json", test.text), Until: time.Now().Add(time.Hour)}
 		keys, err := former.Keys(time.Now())
 		if test.wantErr != "" {
 			if err == nil || !strings.Contains(err.Error(), test.wantErr) {
@@ -110,9 +110,9 @@ func TestFormerWarnings(t *testing.T) {
 		"missing file":   {remaining: day, violations: []string{"keys.former.file:5"}},
 	} {
 		dir := t.TempDir()
-		filetest.Write(t, filepath.Join(dir, "token"), "hvs.x")
+		testutil.WriteFile(t, filepath.Join(dir, "token"), "hvs.x")
 		if test.file != "" {
-			filetest.Write(t, filepath.Join(dir, "former.json"), test.file)
+			testutil.WriteFile(t, filepath.Join(dir, "former.json"), test.file)
 		}
 		c, err := config.Parse(filepath.Join(dir, "signet.yaml"), []byte(`issuer: https://tokens.example.com
 vault: {address: "https://vault.example.com", auth: {method: token_file, token_file: token}}

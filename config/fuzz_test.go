@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"signet/internal/strictyaml"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // FuzzParse checks that Parse never panics and that every violation states a problem and a
@@ -18,7 +18,7 @@ func FuzzParse(f *testing.F) {
 		f.Fatal("no seeds", err)
 	}
 	for _, file := range files {
-		data := filetest.Read(f, file)
+		data := testutil.ReadFile(f, file)
 		f.Add(data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -9,11 +9,13 @@ import (
 
 	"signet/config"
 	"signet/internal/strictyaml"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 func TestSecretRead(t *testing.T) {
-	file := func(content string) config.Secret { return config.Secret{File: filetest.New(t, "secret", content)} }
+	file := func(content string) config.Secret {
+		return config.Secret{File: testutil.TempFile(t, "secret", content)}
+	}
 	dir := t.TempDir()
 	t.Setenv("SIGNET_TEST_SECRET", "from env\n")
 	t.Setenv("SIGNET_TEST_EMPTY", " ")

@@ -7,7 +7,7 @@ import (
 
 	"signet/config"
 	"signet/internal/finding"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 const envConfig = `issuer: {env: T_ISSUER}
@@ -47,7 +47,7 @@ func setEnvironment(t *testing.T) {
 
 func TestSettingsFromEnvironment(t *testing.T) {
 	setEnvironment(t)
-	path := filetest.New(t, "signet.yaml", envConfig)
+	path := testutil.TempFile(t, "signet.yaml", envConfig)
 	c, err := config.Load(path)
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestSettingsFromEnvironment(t *testing.T) {
 }
 
 func TestEmptyVariableFailsOnlyWhereUsed(t *testing.T) {
-	path := filetest.New(t, "signet.yaml", envConfig)
+	path := testutil.TempFile(t, "signet.yaml", envConfig)
 	for name, setting := range testVariables {
 		t.Run(name, func(t *testing.T) {
 			setEnvironment(t)
@@ -105,7 +105,7 @@ func TestEmptyVariableFailsOnlyWhereUsed(t *testing.T) {
 
 func TestLoadForCheckNeedsNoVariables(t *testing.T) {
 	for _, vault := range []string{"vault:\n", "vault:\n  insecure: true\n"} {
-		c, err := config.LoadForCheck(filetest.New(t, "signet.yaml", strings.Replace(envConfig, "vault:\n", vault, 1)))
+		c, err := config.LoadForCheck(testutil.TempFile(t, "signet.yaml", strings.Replace(envConfig, "vault:\n", vault, 1)))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"signet/admin/auditor/reconcile"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // TestFindingsReference checks that audit.md lists exactly the findings that reconciliation
@@ -27,8 +27,8 @@ func TestFindingsReference(t *testing.T) {
 func TestTraceVerdictsReference(t *testing.T) {
 	t.Parallel()
 	rows := referenceRows(t, "audit.md", "Trace verdicts")
-	declarations := string(filetest.Read(t, "../admin/auditor/trace/report.go"))
-	printer := string(filetest.Read(t, "../cmd/signet/internal/auditcmd/trace_print.go"))
+	declarations := string(testutil.ReadFile(t, "../admin/auditor/trace/report.go"))
+	printer := string(testutil.ReadFile(t, "../cmd/signet/internal/auditcmd/trace_print.go"))
 	var want []string
 	for _, constant := range regexp.MustCompile(`(\w+) +Verdict = "(\w+)"`).FindAllStringSubmatch(declarations, -1) {
 		name, verdict := constant[1], constant[2]
@@ -47,7 +47,7 @@ func TestTraceVerdictsReference(t *testing.T) {
 // token events that the code declares.
 func TestSessionEventsReference(t *testing.T) {
 	t.Parallel()
-	declarations := string(filetest.Read(t, "../refresh/events.go"))
+	declarations := string(testutil.ReadFile(t, "../refresh/events.go"))
 	var want []string
 	for _, constant := range regexp.MustCompile(`EventKind = "(\w+)"`).FindAllStringSubmatch(declarations, -1) {
 		want = append(want, constant[1])
@@ -60,7 +60,7 @@ func TestSessionEventsReference(t *testing.T) {
 // of its row.
 func referenceRows(t *testing.T, page, title string) map[string]string {
 	t.Helper()
-	_, section, _ := strings.Cut(string(filetest.Read(t, page)), "# "+title+"\n")
+	_, section, _ := strings.Cut(string(testutil.ReadFile(t, page)), "# "+title+"\n")
 	section, _, _ = strings.Cut(section, "\n#")
 	rows := map[string]string{}
 	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (.*)$").FindAllStringSubmatch(section, -1) {

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // TestMetricsReference checks that metrics.md lists exactly the metrics that the code
@@ -22,7 +22,7 @@ func TestMetricsReference(t *testing.T) {
 	t.Parallel()
 	declared := declaredMetrics(t)
 	row := regexp.MustCompile("(?m)^\\| `(signet_\\w+)` \\| (\\w+) \\|([^|]*)\\| \\S")
-	for _, m := range row.FindAllStringSubmatch(string(filetest.Read(t, "metrics.md")), -1) {
+	for _, m := range row.FindAllStringSubmatch(string(testutil.ReadFile(t, "metrics.md")), -1) {
 		name, got := m[1], formatMetric(m[2], regexp.MustCompile(`\w+`).FindAllString(m[3], -1))
 		if want, ok := declared[name]; !ok {
 			t.Errorf("metrics.md lists %s twice, or the code does not declare it", name)
@@ -40,13 +40,13 @@ func TestMetricsReference(t *testing.T) {
 // the alert's severity. It also checks that every runbook belongs to an existing alert.
 func TestRunbooks(t *testing.T) {
 	t.Parallel()
-	alerts := string(filetest.Read(t, "../deploy/prometheus/alerts.yaml"))
+	alerts := string(testutil.ReadFile(t, "../deploy/prometheus/alerts.yaml"))
 	want := map[string][]string{}
 	for _, m := range regexp.MustCompile(`(?s)- alert: (\w+).*?labels: \{severity: (\w+)\}`).FindAllStringSubmatch(alerts, -1) {
 		want[m[2]] = append(want[m[2]], m[1])
 	}
 	for severity, title := range map[string]string{"page": "Paging alerts", "ticket": "Non-paging alerts"} {
-		_, section, _ := strings.Cut(string(filetest.Read(t, "operations.md")), "\n## "+title+"\n")
+		_, section, _ := strings.Cut(string(testutil.ReadFile(t, "operations.md")), "\n## "+title+"\n")
 		section, _, _ = strings.Cut(section, "\n## ")
 		var got []string
 		for _, m := range heading.FindAllStringSubmatch(section, -1) {
@@ -79,7 +79,7 @@ func declaredMetrics(t *testing.T) map[string]string {
 		case path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go"):
 			return nil
 		}
-		text := string(filetest.Read(t, "../"+name))
+		text := string(testutil.ReadFile(t, "../"+name))
 		if !strings.Contains(text, "client_golang/prometheus") {
 			return nil
 		}

@@ -6,15 +6,15 @@ import (
 	"strings"
 	"testing"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // TestStatusScreenshot checks that status.png was captured from the release named in the
 // VERSION file.
 func TestStatusScreenshot(t *testing.T) {
 	t.Parallel()
-	want := strings.TrimSpace(string(filetest.Read(t, "../VERSION")))
-	if got := pngText(filetest.Read(t, "status.png"), "Version"); got != want {
+	want := strings.TrimSpace(string(testutil.ReadFile(t, "../VERSION")))
+	if got := pngText(testutil.ReadFile(t, "status.png"), "Version"); got != want {
 		t.Errorf("status.png shows version %q, want %s; to update it, start `make run` and then run `. .devstack/env && go run ./docs/statuspicture`", got, want)
 	}
 }

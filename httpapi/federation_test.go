@@ -25,8 +25,7 @@ import (
 	"signet/clients"
 	"signet/clients/assertion"
 	"signet/httpapi"
-	"signet/testutil/filetest"
-	"signet/testutil/polltest"
+	"signet/testutil"
 )
 
 // These tests use real tokens from two identity providers, okta and partner. They exercise
@@ -140,7 +139,7 @@ clients:
 		s.secrets[id] = secret
 		text += "  - {id: " + id + `, secrets: ["` + hash + `"], audiences: [` + api + "], " + settings + "}\n"
 	}
-	s.clientsPath = filetest.New(t, "clients.yaml", text)
+	s.clientsPath = testutil.TempFile(t, "clients.yaml", text)
 	logger := slog.New(slog.DiscardHandler)
 	var err error
 	s.clients, err = clients.Open(clients.Config{Path: s.clientsPath, DefaultRing: "main", DefaultTTL: 5 * time.Minute, Logger: logger})
@@ -246,8 +245,8 @@ func TestFederationScenarios(t *testing.T) {
 		},
 		"compromised issuer is removed": func(s *federationServer) {
 			session, _ := s.logIn("portal", s.okta.idToken("alice", 0, nil))
-			text := string(filetest.Read(s.t, s.clientsPath))
-			filetest.Write(s.t, s.clientsPath, strings.Replace(text, "  - {name: okta,", "  - {name: former,", 1))
+			text := string(testutil.ReadFile(s.t, s.clientsPath))
+			testutil.WriteFile(s.t, s.clientsPath, strings.Replace(text, "  - {name: okta,", "  - {name: former,", 1))
 			if err := s.clients.Reload(); err == nil {
 				s.t.Error("Reload succeeded although clients refer to a removed issuer")
 			}
@@ -355,7 +354,7 @@ func TestFederationScenarios(t *testing.T) {
 			s.startRetries()
 			s.redis.SetError("")
 			s.logIn("portal", token) // the failed attempts did not consume the token
-			polltest.Until(s.t, 20*time.Second, "the queued logout is applied", func() bool {
+			testutil.PollUntil(s.t, 20*time.Second, "the queued logout is applied", func() bool {
 				return jsonBody(s.t, s.post("portal", "/oauth2/introspect", "token", session))["active"] == false
 			})
 		},

@@ -17,8 +17,7 @@ import (
 	"signet/clients/assertion"
 	"signet/httpapi"
 	"signet/issuer"
-	"signet/testutil/logtest"
-	"signet/testutil/polltest"
+	"signet/testutil"
 )
 
 // A logoutBackend fakes token verification and Redis for the logout queues. Its logout
@@ -89,12 +88,12 @@ type logoutFixture struct {
 
 	t      *testing.T
 	public http.Handler
-	log    *logtest.Buffer
+	log    *testutil.LogBuffer
 	stop   func()
 }
 
 func newLogoutFixture(t *testing.T) *logoutFixture {
-	f := &logoutFixture{t: t, log: &logtest.Buffer{}, logoutBackend: &logoutBackend{
+	f := &logoutFixture{t: t, log: &testutil.LogBuffer{}, logoutBackend: &logoutBackend{
 		keyKnownAt:    time.Now().Add(assertion.MinRefetchInterval),
 		verifications: map[string]int{}, applied: map[string]bool{}, confirmed: map[string]bool{},
 	}}
@@ -198,7 +197,7 @@ func TestLogoutSignedWithNewKey(t *testing.T) {
 	s.okta.rotateKey()
 	s.logout(s.okta.logoutToken(0))
 	s.startRetries()
-	polltest.Until(t, time.Minute, "the session is revoked", func() bool {
+	testutil.PollUntil(t, time.Minute, "the session is revoked", func() bool {
 		return jsonBody(t, s.post("portal", "/oauth2/introspect", "token", session))["active"] == false
 	})
 }

@@ -19,7 +19,7 @@ import (
 	"signet/audit/schematest"
 	"signet/httpapi"
 	"signet/internal/clocks"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -38,7 +38,7 @@ func newMTLSServer(t *testing.T, options ...func(*httpapi.Config)) *mtlsServer {
 	t.Helper()
 	options = append(options, func(c *httpapi.Config) { c.MutualTLSURL = mtlsURL })
 	s := &mtlsServer{testServer: newTestServer(t, options...), ca: pemtest.NewCA(t)}
-	caFile := filetest.New(t, "ca.pem", s.ca.PEM())
+	caFile := testutil.TempFile(t, "ca.pem", s.ca.PEM())
 	const exchangePolicy = "grants: [client_credentials, token_exchange], users: [{issuer: okta}], exchanges: [" + api + "]"
 	text := "clients:\n"
 	for id, policy := range map[string]string{
@@ -47,7 +47,7 @@ func newMTLSServer(t *testing.T, options ...func(*httpapi.Config)) *mtlsServer {
 	} {
 		text += fmt.Sprintf("  - {id: %s, certificates: [{ca_cert: %q, dns: %s}, {ca_cert: %q, dns: shared}], audiences: [%s], %s}\n", id, caFile, id, caFile, api, policy)
 	}
-	filetest.Write(t, s.clientsFile, strings.Replace(string(filetest.Read(t, s.clientsFile)), "clients:\n", text, 1))
+	testutil.WriteFile(t, s.clientsFile, strings.Replace(string(testutil.ReadFile(t, s.clientsFile)), "clients:\n", text, 1))
 	if err := s.config.Clients.Reload(); err != nil {
 		t.Fatal(err)
 	}

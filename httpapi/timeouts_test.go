@@ -15,7 +15,7 @@ import (
 	"signet/clients"
 	"signet/clients/assertion"
 	"signet/httpapi"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // dontWaitForBodies configures s to time out immediately unless the whole request body
@@ -242,8 +242,8 @@ func TestClientChangedDuringUpload(t *testing.T) {
 			s := newTestServer(t)
 			r := s.tokensRequest("login", c.body)
 			r.Body = io.NopCloser(&hookedBody{Reader: r.Body, onEOF: func() {
-				text := string(filetest.Read(t, s.clientsFile))
-				filetest.Write(t, s.clientsFile, strings.Replace(text, clients.Hash(s.secrets[c.clientID]), clients.Hash("another secret"), 1))
+				text := string(testutil.ReadFile(t, s.clientsFile))
+				testutil.WriteFile(t, s.clientsFile, strings.Replace(text, clients.Hash(s.secrets[c.clientID]), clients.Hash("another secret"), 1))
 				if err := s.config.Clients.Reload(); err != nil {
 					t.Error(err)
 				}

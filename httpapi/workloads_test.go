@@ -15,7 +15,7 @@ import (
 	"signet/audit"
 	"signet/clients"
 	"signet/httpapi"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 const (
@@ -34,7 +34,7 @@ func (s *federationServer) setClients(entries map[string]string) {
 		s.secrets[id] = secret
 		text += fmt.Sprintf("  - {id: %s, secrets: [%q], audiences: [%q], %s}\n", id, hash, api, settings)
 	}
-	filetest.Write(s.t, s.clientsPath, text)
+	testutil.WriteFile(s.t, s.clientsPath, text)
 	if err := s.clients.Reload(); err != nil {
 		s.t.Fatal(err)
 	}

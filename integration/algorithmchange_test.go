@@ -17,7 +17,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // TestLongAlgorithmMigration changes the signing algorithm on two replicas that are serving
@@ -153,20 +153,20 @@ var ringsSection = regexp.MustCompile(`(?m)^rings:\n((?:  - .*\n)+)`)
 // with the timing settings of the existing ring.
 func (m *algorithmMigration) ringLines(t *testing.T, ring string) (oldRing, newRing string) {
 	t.Helper()
-	manual := filetest.Read(t, filepath.Join(integration.Root(), "docs", "key-rotation.md"))
+	manual := testutil.ReadFile(t, filepath.Join(integration.Root(), "docs", "key-rotation.md"))
 	entry := regexp.MustCompile(`\{name: ` + ring + `, [^}]*`).Find(manual)
 	if entry == nil {
 		t.Fatalf("docs/key-rotation.md has no entry for %s", ring)
 	}
-	oldRing = string(ringsSection.FindSubmatch(filetest.Read(t, m.stack.Config(0)))[1])
+	oldRing = string(ringsSection.FindSubmatch(testutil.ReadFile(t, m.stack.Config(0)))[1])
 	return oldRing, applyReplacements(t, "rings", oldRing, []string{"{name: signet-es256, algorithm: ES256", string(entry)})
 }
 
 func (m *algorithmMigration) setRings(t *testing.T, lines string) {
 	t.Helper()
 	for i := range m.inService {
-		config := string(filetest.Read(t, m.stack.Config(i)))
-		filetest.Write(t, m.stack.Config(i), ringsSection.ReplaceAllLiteralString(config, "rings:\n"+lines))
+		config := string(testutil.ReadFile(t, m.stack.Config(i)))
+		testutil.WriteFile(t, m.stack.Config(i), ringsSection.ReplaceAllLiteralString(config, "rings:\n"+lines))
 	}
 }
 
@@ -176,7 +176,7 @@ func (m *algorithmMigration) setRings(t *testing.T, lines string) {
 func (m *algorithmMigration) moveOtherClient(t *testing.T, ring, oldKID string) {
 	t.Helper()
 	file := filepath.Join(filepath.Dir(m.stack.Config(0)), "clients.yaml")
-	filetest.Write(t, file+".new", applyReplacements(t, file, string(filetest.Read(t, file)), []string{"id: other\n", "id: other\n    ring: " + ring + "\n"}))
+	testutil.WriteFile(t, file+".new", applyReplacements(t, file, string(testutil.ReadFile(t, file)), []string{"id: other\n", "id: other\n    ring: " + ring + "\n"}))
 	if err := os.Rename(file+".new", file); err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -229,9 +229,9 @@ func verifyOpenSSL(t *testing.T, token, algorithm string, key jose.JSONWebKey) {
 	if public, ok := key.Key.(*ecdsa.PublicKey); ok {
 		signature = ecdsaSignatureToDER(t, signature, public)
 	}
-	publicFile := filetest.New(t, "public.pem", pemtest.Public(t, key.Key))
-	signatureFile := filetest.New(t, "signature", signature)
-	signedFile := filetest.New(t, "signed", header+"."+payload)
+	publicFile := testutil.TempFile(t, "public.pem", pemtest.Public(t, key.Key))
+	signatureFile := testutil.TempFile(t, "signature", signature)
+	signedFile := testutil.TempFile(t, "signed", header+"."+payload)
 
 	var args []string
 	switch family := algorithm[:2]; family {

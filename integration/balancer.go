@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // A Balancer is a running HAProxy that uses the configuration in deploy/haproxy.
@@ -27,7 +27,7 @@ func StartBalancer(t testing.TB, replicas ...*Signet) *Balancer {
 	t.Helper()
 	haproxy := NeedProgram(t, "haproxy", "haproxy")
 	address := FreeAddr(t)
-	config := string(filetest.Read(t, filepath.Join(Root(), "deploy/haproxy/haproxy.cfg")))
+	config := string(testutil.ReadFile(t, filepath.Join(Root(), "deploy/haproxy/haproxy.cfg")))
 	config = strings.Replace(config, "bind :8080", "bind "+address, 1)
 	for i, s := range replicas {
 		_, opsPort, _ := strings.Cut(strings.TrimPrefix(s.OpsURL, "http://"), ":")
@@ -38,6 +38,6 @@ func StartBalancer(t testing.TB, replicas ...*Signet) *Balancer {
 	// Remove the unused example servers, because HAProxy does not start if a server name
 	// fails to resolve.
 	config = exampleServer.ReplaceAllString(config, "")
-	child := StartChild(t, "haproxy", haproxy, "-f", filetest.New(t, "haproxy.cfg", config))
+	child := StartChild(t, "haproxy", haproxy, "-f", testutil.TempFile(t, "haproxy.cfg", config))
 	return &Balancer{Child: child, URL: "http://" + address}
 }

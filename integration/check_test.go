@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/vaultkeys"
 	"signet/vaultkeys/mackeys"
 )
@@ -232,7 +232,7 @@ func credentialFaults() []fault {
 			c.write(t, "auth/approle/role/signet-issuer", map[string]any{"secret_id_num_uses": 1})
 			resp := c.vault.Must(t, http.MethodPost, "auth/approle/role/signet-issuer/secret-id", nil)
 			secretID, _ := resp["secret_id"].(string)
-			filetest.Write(t, filepath.Join(c.dir, c.issuerDir, "secret_id"), secretID)
+			testutil.WriteFile(t, filepath.Join(c.dir, c.issuerDir, "secret_id"), secretID)
 		}, finding: "fail issuer: its credentials are single-use", repair: useNewCredentials},
 		// The keeper authenticates with a copy of the issuer's credentials.
 		{name: "SharedIdentity", inject: func(t *testing.T, c *checkFixture) {
@@ -325,7 +325,7 @@ func (c *checkFixture) appRoleAuth(dir string) string {
 func (c *checkFixture) tokenAuth(t *testing.T, token string) string {
 	t.Helper()
 	path := filepath.Join(c.dir, "token")
-	filetest.Write(t, path, token)
+	testutil.WriteFile(t, path, token)
 	return "{method: token, token: {file: " + path + "}}"
 }
 
@@ -342,7 +342,7 @@ rings:
 refresh: {mac_key: %s}
 redis: {addresses: ["127.0.0.1:6379"], insecure: true}
 `, c.vault.Addr, c.name, c.issuerAuth, c.keeperAuth, c.ring, c.hs256Ring, c.macKey)
-	filetest.Write(t, path, text)
+	testutil.WriteFile(t, path, text)
 	return path
 }
 

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // composeTimeout bounds the test, excluding cleanup.
@@ -155,7 +155,7 @@ func (c *compose) run(ctx context.Context, args ...string) (string, error) {
 // clients.yaml, as users do.
 func readDemoClient(t *testing.T) integration.Client {
 	t.Helper()
-	raw := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "compose", "clients.yaml"))
+	raw := testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy", "compose", "clients.yaml"))
 	match := regexp.MustCompile(`client secret +(sgc_\S+)`).FindSubmatch(raw)
 	if match == nil {
 		t.Fatal("deploy/compose/clients.yaml does not have the demo client's secret in a comment")

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // TestDevstackPersistsState restarts the devstack with the same --data directory. Signing
@@ -42,7 +42,7 @@ var exportLine = regexp.MustCompile(`(?m)^export (\w+)='([^']*)'$`)
 // checks that every variable is set.
 func readEnvFile(t *testing.T, d *integration.Devstack) (*integration.Signet, integration.Client) {
 	t.Helper()
-	raw := filetest.Read(t, filepath.Join(d.Dir, "env"))
+	raw := testutil.ReadFile(t, filepath.Join(d.Dir, "env"))
 	env := map[string]string{}
 	for _, match := range exportLine.FindAllStringSubmatch(string(raw), -1) {
 		name, value := match[1], match[2]

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // TestDockerRun follows "Run with Docker" in docs/kubernetes.md. It disables TLS because it
@@ -71,7 +71,7 @@ func TestDockerRun(t *testing.T) {
 		return strings.Contains(replica.Ops(t, "/metrics"), "\nsignet_keeper_lease_held 1\n")
 	})
 
-	composeLines := strings.Split(string(filetest.Read(t, filepath.Join(integration.Root(), "docker-compose.yml"))), "\n")
+	composeLines := strings.Split(string(testutil.ReadFile(t, filepath.Join(integration.Root(), "docker-compose.yml"))), "\n")
 	for line := range strings.SplitSeq(strings.TrimSpace(blocks[6]), "\n") {
 		if !slices.Contains(composeLines, "  "+line) {
 			t.Errorf("the documented health check has a line that docker-compose.yml lacks: %q", line)
@@ -83,7 +83,7 @@ func TestDockerRun(t *testing.T) {
 // their indentation and applying the given replacements.
 func dockerBlocks(t *testing.T, replacer *strings.Replacer) (blocks []string) {
 	t.Helper()
-	page := string(filetest.Read(t, filepath.Join(integration.Root(), "docs", "kubernetes.md")))
+	page := string(testutil.ReadFile(t, filepath.Join(integration.Root(), "docs", "kubernetes.md")))
 	_, section, _ := strings.Cut(page, "\n## Run with Docker\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, m := range regexp.MustCompile("(?ms)^( *)```\\w+(\n.*?)^ *```$").FindAllStringSubmatch(section, -1) {

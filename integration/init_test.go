@@ -16,7 +16,7 @@ import (
 
 	"signet/config"
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // changeLine matches the lines in which signet init reports a change.
@@ -61,7 +61,7 @@ func TestInit(t *testing.T) {
 		defer listener.Close() //nolint:errcheck // never accepts a connection
 	}
 	out := signetInit(flags...).Want(t, 0).Output()
-	written := filetest.Read(t, configFile)
+	written := testutil.ReadFile(t, configFile)
 
 	// The printed command must return a token that is signed by a published key.
 	integration.StartChild(t, "signet", integration.SignetBinary(t), "serve", "--config", configFile)
@@ -83,7 +83,7 @@ func TestInit(t *testing.T) {
 
 	// A second run changes nothing and reports that it ignored the new issuer.
 	out = signetInit("--issuer", "https://other.example.com").Want(t, 0, "Ignored: --issuer").Output()
-	if changeLine.MatchString(out) || !bytes.Equal(filetest.Read(t, configFile), written) {
+	if changeLine.MatchString(out) || !bytes.Equal(testutil.ReadFile(t, configFile), written) {
 		t.Errorf("the second run changed something:\n%s", out)
 	}
 

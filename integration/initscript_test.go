@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // ticketConfig is a configuration that uses everything that `signet vault init` provisions:
@@ -46,7 +46,7 @@ func TestInitWithTicket(t *testing.T) {
 	redis := integration.NewRedis(t)
 	dir := t.TempDir()
 	vault.EnableAudit(t)
-	filetest.Write(t, filepath.Join(dir, "signet.yaml"), fmt.Sprintf(ticketConfig, redis.Addr, vault.Addr))
+	testutil.WriteFile(t, filepath.Join(dir, "signet.yaml"), fmt.Sprintf(ticketConfig, redis.Addr, vault.Addr))
 	installVaultCommand(t, dir)
 	// run runs a program in dir with the additional environment variables in env, and
 	// returns its output. It fails the test on error.
@@ -101,7 +101,7 @@ func TestInitWithTicket(t *testing.T) {
 		if err := os.Mkdir(filepath.Join(dir, role), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		filetest.Write(t, filepath.Join(dir, role, "role_id"), roleID)
+		testutil.WriteFile(t, filepath.Join(dir, role, "role_id"), roleID)
 		run(nil, wrappingToken+"\n", signet, "vault", "secret-id", "unwrap", fmt.Sprintf("--keeper=%t", role == "keeper"))
 	}
 	wantCheckPassed()
@@ -116,9 +116,9 @@ func TestInitWithTicket(t *testing.T) {
 	// For the second host, `signet init` writes an archive that contains the configuration
 	// and clients.yaml. On stderr, it prints the command that the Vault team must run to
 	// create a SecretID.
-	filetest.Write(t, filepath.Join(dir, "clients.yaml"), "clients: [{id: a}]\n")
+	testutil.WriteFile(t, filepath.Join(dir, "clients.yaml"), "clients: [{id: a}]\n")
 	run(nil, "", "sh", "-ec", "mkdir app2; "+signet+" init --for replica --host app2 --ticket 2>request | tar -xmf - -C app2")
-	request := string(filetest.Read(t, filepath.Join(dir, "request")))
+	request := string(testutil.ReadFile(t, filepath.Join(dir, "request")))
 	command := regexp.MustCompile(`(?m)^  (vault write .*)$`).FindStringSubmatch(request)
 	if command == nil || !strings.Contains(command[1], " metadata=host=app2,issuer=") {
 		t.Fatalf("no command for the second host:\n%s", request)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -59,7 +59,7 @@ func newRequestStack(t *testing.T) *requestStack {
 	s := &requestStack{secrets: map[string]string{}, mtlsURL: "https://" + address}
 	cert, key := pemtest.Pair(t, "localhost")
 	listen := fmt.Sprintf("listen: {mtls: {address: %q, url: %q, cert: %q, key: %q}, ",
-		address, s.mtlsURL, filetest.New(t, "tls.pem", cert), filetest.New(t, "tls-key.pem", key))
+		address, s.mtlsURL, testutil.TempFile(t, "tls.pem", cert), testutil.TempFile(t, "tls-key.pem", key))
 	s.Stack = integration.New(t, &integration.Options{
 		RetryOn503: true,
 		Clients:    s.clientEntries(t),
@@ -198,7 +198,7 @@ func (s *requestStack) testAgent(t *testing.T) {
 	s.wantToken(t, token, `{"sub": "user:danielle", "aud": "https://agent.example.com", "authorization_details": `+details+"}")
 
 	exchange := blockWith(t, "docs/api.md", "subject_token@user.jwt",
-		"shop:SECRET", "agent:"+s.secrets["agent"], "user.jwt", filetest.New(t, "user.jwt", token), billingAudience, "https://vault.example.com")
+		"shop:SECRET", "agent:"+s.secrets["agent"], "user.jwt", testutil.TempFile(t, "user.jwt", token), billingAudience, "https://vault.example.com")
 	resp := s.curl(t, strings.TrimSpace(exchange)+" "+blockWith(t, "docs/api.md", "'authorization_details="))
 	s.wantToken(t, resp.String(t, "access_token"), blockWith(t, page, `"act"`, "[...]", details))
 	if resp.JSON["authorization_details"] == nil {

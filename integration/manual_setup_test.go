@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 const vaultPage = "docs/vault.md"
@@ -37,7 +37,7 @@ func newFreshInstall(t *testing.T) *freshInstall {
 
 func (f *freshInstall) read(t *testing.T, name string) string {
 	t.Helper()
-	return string(filetest.Read(t, filepath.Join(f.user.dir, name)))
+	return string(testutil.ReadFile(t, filepath.Join(f.user.dir, name)))
 }
 
 // wantCheckPassed requires "signet vault check" to pass with the signet.yaml in dir.
@@ -66,7 +66,7 @@ func (f *freshInstall) wantNewSecretID(t *testing.T, term terminal, dir, command
 func TestDocumentedSetup(t *testing.T) {
 	t.Parallel()
 	f := newFreshInstall(t)
-	policy := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
+	policy := testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
 	f.vault.Must(t, http.MethodPut, "sys/policies/acl/signet-operator", map[string]string{"policy": string(policy)})
 	operator := f.user.withVault(f.vault, f.vault.NewToken(t, "signet-operator"))
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 const availabilityPage = "docs/high-availability.md"
@@ -34,7 +34,7 @@ func TestDocumentedTwoSiteRevocation(t *testing.T) {
 	}
 	sites := []*site{{name: "berlin"}, {name: "paris"}}
 	for i, s := range sites {
-		filetest.Write(t, filepath.Join(term.dir, s.name+".yaml"), filetest.Read(t, stack.Config(i)))
+		testutil.WriteFile(t, filepath.Join(term.dir, s.name+".yaml"), testutil.ReadFile(t, stack.Config(i)))
 		s.signet = stack.Signet(i)
 		_, s.aliceRefresh = s.signet.StartSession(t, stack.Demo, "user:alice")
 		s.bobAccess, _ = s.signet.StartSession(t, stack.Demo, "user:bob")

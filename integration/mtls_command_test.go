@@ -6,8 +6,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
-	"signet/testutil/polltest"
+	"signet/testutil"
 )
 
 // TestMutualTLSCommands checks that `signet token` discovers the mutual TLS listener from
@@ -20,7 +19,7 @@ func TestMutualTLSCommands(t *testing.T) {
 		t.Helper()
 		certificate := s.ca.Issue(t, spiffeID(client))
 		result := integration.Command{}.Run(t, "token", "--issuer", s.Signet(0).URL, "--ca-cert", s.serverCert, "--client", "billing",
-			"--cert", filetest.New(t, "cert.pem", certificate.PEM()), "--key", filetest.New(t, "key.pem", certificate.KeyPEM(t))).Want(t, wantCode)
+			"--cert", testutil.TempFile(t, "cert.pem", certificate.PEM()), "--key", testutil.TempFile(t, "key.pem", certificate.KeyPEM(t))).Want(t, wantCode)
 		return result.Stdout, result.Stderr
 	}
 	if token, _ := request("billing", 0); strings.Count(token, ".") != 2 {
@@ -29,7 +28,7 @@ func TestMutualTLSCommands(t *testing.T) {
 	if _, stderr := request("orders", 1); !strings.Contains(stderr, "invalid_client") {
 		t.Errorf("with another client's certificate: got %q, want invalid_client", stderr)
 	}
-	polltest.Until(t, time.Minute, "client list shows the certificate's last use", func() bool {
+	testutil.PollUntil(t, time.Minute, "client list shows the certificate's last use", func() bool {
 		out := integration.Command{}.Run(t, "client", "list", "--config", s.Config(0)).Want(t, 0).Stdout
 		// The "20" is the start of the timestamp's year.
 		return strings.Contains(out, "certificate "+spiffeID("billing")+"  20")

@@ -25,7 +25,7 @@ import (
 
 	"signet/httpapi"
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -46,14 +46,14 @@ func spiffeID(client string) string { return "spiffe://example.com/shop/" + clie
 func newMTLSStack(t *testing.T) *mtlsStack {
 	t.Helper()
 	cert, key := pemtest.Pair(t, "localhost")
-	s := &mtlsStack{ca: pemtest.NewCA(t), address: integration.FreeAddr(t), serverCert: filetest.New(t, "tls.pem", cert)}
-	caFile := filetest.New(t, "ca.pem", s.ca.PEM())
+	s := &mtlsStack{ca: pemtest.NewCA(t), address: integration.FreeAddr(t), serverCert: testutil.TempFile(t, "tls.pem", cert)}
+	caFile := testutil.TempFile(t, "ca.pem", s.ca.PEM())
 	var entries strings.Builder
 	for _, id := range []string{"orders", "billing", "retired"} {
 		fmt.Fprintf(&entries, "  - {id: %s, certificates: [{ca_cert: %q, uri: %q}], certificate_bound: %t, grants: [client_credentials], audiences: [https://api.example.com]}\n",
 			id, caFile, spiffeID(id), id == "billing")
 	}
-	listen := fmt.Sprintf("listen: {mtls: {address: %q, url: %q, cert: %q, key: %q}, ", s.address, "https://"+s.address, s.serverCert, filetest.New(t, "tls-key.pem", key))
+	listen := fmt.Sprintf("listen: {mtls: {address: %q, url: %q, cert: %q, key: %q}, ", s.address, "https://"+s.address, s.serverCert, testutil.TempFile(t, "tls-key.pem", key))
 	s.Stack = integration.New(t, &integration.Options{
 		Clients:    entries.String(),
 		EditConfig: func(config string) string { return strings.Replace(config, "listen: {", listen, 1) },
@@ -72,7 +72,7 @@ type mtlsClient struct {
 func (s *mtlsStack) newClient(t *testing.T, id string, certificate *pemtest.Certificate, http2 bool) *mtlsClient {
 	t.Helper()
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(filetest.Read(t, s.serverCert))
+	roots.AppendCertsFromPEM(testutil.ReadFile(t, s.serverCert))
 	c := &mtlsClient{config: clientcredentials.Config{
 		ClientID: id, TokenURL: "https://" + s.address + "/oauth2/token", AuthStyle: oauth2.AuthStyleInParams, // an explicit style stops x/oauth2 from retrying
 	}}
@@ -137,7 +137,7 @@ func (s *mtlsStack) testCurl(t *testing.T) {
 	endpoint, _ := aliases["token_endpoint"].(string)
 	certificate := s.ca.Intermediate(t).Issue(t, spiffeID("billing"))
 	output, err := exec.CommandContext(t.Context(), "curl", "-sS", "--cacert", s.serverCert,
-		"--cert", filetest.New(t, "cert.pem", certificate.PEM()), "--key", filetest.New(t, "key.pem", certificate.KeyPEM(t)),
+		"--cert", testutil.TempFile(t, "cert.pem", certificate.PEM()), "--key", testutil.TempFile(t, "key.pem", certificate.KeyPEM(t)),
 		"-d", "grant_type=client_credentials", "-d", "client_id=billing", endpoint).CombinedOutput()
 	var token oauth2.Token
 	if err != nil || json.Unmarshal(output, &token) != nil || token.TokenType != "Bearer" {
@@ -161,7 +161,7 @@ func (s *mtlsStack) testCurl(t *testing.T) {
 
 	sum := sha256.Sum256(certificate.Chain[0].Raw)
 	digest := `"digest":"` + base64.RawURLEncoding.EncodeToString(sum[:]) + `"`
-	for record := range strings.Lines(string(filetest.Read(t, s.Records(0)))) {
+	for record := range strings.Lines(string(testutil.ReadFile(t, s.Records(0)))) {
 		if strings.Contains(record, digest) && strings.Contains(record, `"auth":"tls_client_auth","auth_subject":"`+spiffeID("billing")+`"`) {
 			return
 		}
@@ -214,7 +214,7 @@ func (s *mtlsStack) testRemovedRule(t *testing.T) {
 	c := s.newClient(t, "retired", s.ca.Issue(t, spiffeID("retired")), true)
 	c.mustToken(t)
 	path := filepath.Join(filepath.Dir(s.Config(0)), "clients.yaml")
-	filetest.Write(t, path, strings.Replace(string(filetest.Read(t, path)), spiffeID("retired"), spiffeID("successor"), 1))
+	testutil.WriteFile(t, path, strings.Replace(string(testutil.ReadFile(t, path)), spiffeID("retired"), spiffeID("successor"), 1))
 	var err error
 	integration.Eventually(t, 20*time.Second, "the certificate is rejected", func() bool {
 		_, err = c.token(t.Context())

@@ -14,7 +14,7 @@ import (
 	"signet/admin/auditor/trace"
 	"signet/clients"
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // TestLongDeploymentIsolation runs two differently named deployments that share Vault and
@@ -50,8 +50,8 @@ func TestLongDeploymentIsolation(t *testing.T) {
 
 	// "signet vault init" must reject a configuration that names the other deployment's key
 	// ring.
-	config := strings.Replace(string(filetest.Read(t, second.Config(0))), "name: shop-es256", "name: signet-es256", 1)
-	second.run(t, "vault", "init", "--config", filetest.New(t, "signet.yaml", config)).
+	config := strings.Replace(string(testutil.ReadFile(t, second.Config(0))), "name: shop-es256", "name: signet-es256", 1)
+	second.run(t, "vault", "init", "--config", testutil.TempFile(t, "signet.yaml", config)).
 		Want(t, 1, "belongs to the deployment signet, whose policy signet-issuer covers it")
 	checkAllCommandsRan(t, first, second)
 }

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/realtest"
 	"signet/testutil/redistest"
 )
@@ -49,7 +49,7 @@ func newHost(t *testing.T) *host {
 // packagePath returns the path of the .deb that "make package" built.
 func packagePath(t *testing.T) string {
 	t.Helper()
-	version := filetest.Read(t, filepath.Join(integration.Root(), "VERSION"))
+	version := testutil.ReadFile(t, filepath.Join(integration.Root(), "VERSION"))
 	deb := filepath.Join(integration.Root(), "dist", fmt.Sprintf("signet_%s_%s.deb", strings.TrimSpace(string(version)), runtime.GOARCH))
 	_, err := os.Stat(deb)
 	realtest.Need(t, err == nil, deb+" (make package)")
@@ -103,7 +103,7 @@ func (h *host) has(path string) bool {
 
 func (h *host) read(path string) string {
 	h.t.Helper()
-	return string(filetest.Read(h.t, h.path(path)))
+	return string(testutil.ReadFile(h.t, h.path(path)))
 }
 
 // runAsRoot runs a program on the host with exactly the given environment and returns its stdout.
@@ -136,7 +136,7 @@ func (h *host) serve(client string) {
 	address := integration.FreeAddr(h.t)
 	config := regexp.MustCompile(`(?m)^(listen|ops): .*\n`).ReplaceAllString(h.read("etc/signet/signet.yaml"), "")
 	config += fmt.Sprintf("listen: {address: %q}\nops: {address: %q}\n", address, integration.FreeAddr(h.t))
-	filetest.Write(h.t, h.path("etc/signet/signet.yaml"), config)
+	testutil.WriteFile(h.t, h.path("etc/signet/signet.yaml"), config)
 	command := append([]string{"-i", chroot, "--userspec=" + h.user, h.root}, strings.Fields(execStart[1])...)
 	integration.StartChild(h.t, "signet", "env", command...)
 	integration.Eventually(h.t, 20*time.Second, "the service issues a token", func() bool {
@@ -194,7 +194,7 @@ func TestPackage(t *testing.T) {
 		t.Error("the package ships signet-dev, whose keys are insecure")
 	}
 	files := redistest.Certificates(t)
-	filetest.Write(t, first.path("root/ca.pem"), filetest.Read(t, files.CA))
+	testutil.WriteFile(t, first.path("root/ca.pem"), testutil.ReadFile(t, files.CA))
 	vault := integration.NewVault(t)
 	vaultURL := newNamespaceProxy(t, vault, "team/tokens", files)
 	redis := startRedisWithUsers(t, files, "redis-password")
@@ -237,7 +237,7 @@ func TestPackage(t *testing.T) {
 // placeholders in the configuration.
 func startRedisWithUsers(t *testing.T, files redistest.PEMFiles, password string) *redistest.Process {
 	t.Helper()
-	users := string(filetest.Read(t, filepath.Join(integration.Root(), "deploy/redis/users.acl")))
+	users := string(testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy/redis/users.acl")))
 	hash := fmt.Sprintf("#%x", sha256.Sum256([]byte(password)))
 	users = regexp.MustCompile(`#HASH_\w+`).ReplaceAllString(users, hash)
 	return redistest.StartConfigured(t, fmt.Sprintf(`bind 127.0.0.1
@@ -263,7 +263,7 @@ func TestPackagedManual(t *testing.T) {
 		if err != nil || filepath.Ext(page) != ".md" || strings.HasPrefix(page, manual+"/licenses/") {
 			return err
 		}
-		for _, match := range link.FindAllStringSubmatch(string(filetest.Read(t, page)), -1) {
+		for _, match := range link.FindAllStringSubmatch(string(testutil.ReadFile(t, page)), -1) {
 			target := match[1]
 			if strings.Contains(target, ":") { // https: or mailto:
 				continue
@@ -310,7 +310,7 @@ func buildOlderPackage(t *testing.T) (deb string) {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		filetest.Write(t, path, text)
+		testutil.WriteFile(t, path, text)
 	}
 	deb = filepath.Join(t.TempDir(), "older.deb")
 	if out, err := exec.CommandContext(t.Context(), "dpkg-deb", "--build", "--root-owner-group", tree, deb).CombinedOutput(); err != nil {
@@ -345,7 +345,7 @@ func TestUnattendedUpgrade(t *testing.T) {
 				t.Fatal(err)
 			}
 			editedLogrotate := strings.Replace(originalLogrotate, "104", "520", 1)
-			filetest.Write(t, h.path(logrotate), editedLogrotate)
+			testutil.WriteFile(t, h.path(logrotate), editedLogrotate)
 			h.dpkg("--install", packagePath(t))
 			if h.has(example) {
 				t.Errorf("%s still exists", example)
@@ -378,7 +378,7 @@ func TestPurge(t *testing.T) {
 	h.dpkg("--install", packagePath(t))
 	keptFiles := []string{"etc/signet/signet.yaml", "var/log/signet/issuance.jsonl"}
 	for _, path := range keptFiles {
-		filetest.Write(t, h.path(path), "the operator's data")
+		testutil.WriteFile(t, h.path(path), "the operator's data")
 	}
 	// A removed package may be reinstalled, so the warning about Vault credentials is
 	// printed only on purge.

@@ -9,7 +9,7 @@ import (
 
 	"signet/integration"
 	"signet/integration/vaultinittest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -22,14 +22,14 @@ func TestOperatorPolicy(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // an external Vault is shared with tests that use the same default names
 	vault := integration.NewVault(t)
-	policy := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
+	policy := testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
 	vault.Must(t, http.MethodPut, "sys/policies/acl/operator", map[string]any{"policy": string(policy)})
 	token := vault.NewToken(t, "operator")
 
 	vault.EnableAudit(t)
 	dir := t.TempDir()
 	config := filepath.Join(dir, "signet.yaml")
-	filetest.Write(t, config, `issuer: https://tokens.example.com
+	testutil.WriteFile(t, config, `issuer: https://tokens.example.com
 rings: [{name: signet-es256}, {name: signet-hs256, algorithm: HS256}]
 redis: {insecure: true}
 vault:
@@ -75,7 +75,7 @@ func TestWorkloadIdentityRoles(t *testing.T) {
 	kubernetes := &cluster{key: key}
 	apiServer := httptest.NewServer(kubernetes)
 	defer apiServer.Close()
-	filetest.Write(t, filepath.Join(dir, "token"), kubernetes.issueToken(t, "one"))
+	testutil.WriteFile(t, filepath.Join(dir, "token"), kubernetes.issueToken(t, "one"))
 	for method, c := range map[string]struct {
 		config  map[string]any // auth method configuration
 		boundTo string         // value of --bound-to
@@ -88,7 +88,7 @@ func TestWorkloadIdentityRoles(t *testing.T) {
 			path := filepath.Join(dir, name+".yaml")
 			text := "name: " + name + "\nissuer: https://tokens.example.com\nrings: [{name: " + name + "-es256}]\nredis: {insecure: true}\nvault:\n  address: " + vault.Addr +
 				"\n  insecure: true\n  auth: {method: " + method + ", role: " + name + "-issuer, jwt_file: token}\n"
-			filetest.Write(t, path, text)
+			testutil.WriteFile(t, path, text)
 			operator := integration.Command{VaultToken: vault.RootToken}
 			vaultInit := func() integration.Result {
 				return operator.Run(t, "vault", "init", "--config", path, "--bound-to", c.boundTo, "--bound-audience", "vault")

@@ -9,15 +9,14 @@ import (
 	"testing"
 	"time"
 
-	"signet/testutil/logtest"
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/testutil/realtest"
 )
 
 // A Child is a process that is stopped when its test ends or the test binary is killed.
 type Child struct {
 	cmd  *exec.Cmd
-	log  *logtest.Buffer
+	log  *testutil.LogBuffer
 	done chan struct{} // closed when the process exits
 }
 
@@ -34,7 +33,7 @@ func StartChild(t testing.TB, name, path string, args ...string) *Child {
 // startProcess is like StartChild but stops the program with SIGTERM instead of killing it.
 func startProcess(t testing.TB, name string, env []string, path string, args ...string) *Child {
 	t.Helper()
-	c := &Child{log: &logtest.Buffer{}, done: make(chan struct{})}
+	c := &Child{log: &testutil.LogBuffer{}, done: make(chan struct{})}
 	c.cmd = exec.Command(path, args...) //nolint:noctx // terminated by Stop
 	c.cmd.Stdout, c.cmd.Stderr = c.log, c.log
 	c.cmd.Env = env
@@ -125,5 +124,5 @@ func tail(text string, n int) string {
 // The description identifies the condition in the failure message.
 func Eventually(t testing.TB, timeout time.Duration, description string, condition func() bool) {
 	t.Helper()
-	polltest.Until(t, timeout, description, condition)
+	testutil.PollUntil(t, timeout, description, condition)
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // shells lists the commands that start each interactive shell without the user's startup
@@ -55,7 +55,7 @@ func paste(t *testing.T, shell []string, text string) string {
 // pageCommands returns the concatenated sh code blocks of a Markdown page.
 func pageCommands(t *testing.T, page string) string {
 	t.Helper()
-	raw := filetest.Read(t, filepath.Join(integration.Root(), page))
+	raw := testutil.ReadFile(t, filepath.Join(integration.Root(), page))
 	var all strings.Builder
 	for _, block := range regexp.MustCompile("(?ms)^ *```sh\n(.*?)^ *```$").FindAllStringSubmatch(string(raw), -1) {
 		all.WriteString(block[1])

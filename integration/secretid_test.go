@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // customMounts is a test fixture: a Vault server with transit and AppRole mounted at
@@ -33,11 +33,11 @@ func newCustomMounts(t *testing.T) *customMounts {
 	m := &customMounts{vault: integration.NewVault(t), dir: t.TempDir()}
 	m.vault.EnableAudit(t) // otherwise "signet vault check" reports a finding
 	// Adapt operator.hcl to the custom paths.
-	policy := string(filetest.Read(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl")))
+	policy := string(testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl")))
 	policy = strings.NewReplacer("auth/approle", "auth/logins/signet", "sys/mounts/transit", "sys/mounts/signing", `"transit/`, `"signing/`).Replace(policy)
 	m.vault.Must(t, http.MethodPut, "sys/policies/acl/operator", map[string]any{"policy": policy})
 	m.token = m.vault.NewToken(t, "operator")
-	filetest.Write(t, filepath.Join(m.dir, "signet.yaml"), `issuer: https://tokens.example.com
+	testutil.WriteFile(t, filepath.Join(m.dir, "signet.yaml"), `issuer: https://tokens.example.com
 rings: [{name: signet-es256}]
 redis: {addresses: ["127.0.0.1:1"], insecure: true}
 vault:
@@ -78,7 +78,7 @@ func (m *customMounts) unwrap(t *testing.T, wrappingToken string) integration.Re
 // Vault rejects the credentials.
 func (m *customMounts) login(t *testing.T, secretID string) (token string) {
 	t.Helper()
-	roleID := strings.TrimSpace(string(filetest.Read(t, filepath.Join(m.dir, "credentials", "role_id"))))
+	roleID := strings.TrimSpace(string(testutil.ReadFile(t, filepath.Join(m.dir, "credentials", "role_id"))))
 	_, body := m.vault.Do(t, "", http.MethodPost, "auth/logins/signet/login", map[string]string{"role_id": roleID, "secret_id": secretID})
 	auth, _ := body["auth"].(map[string]any)
 	token, _ = auth["client_token"].(string)
@@ -99,7 +99,7 @@ func TestSecretIDs(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
 	file := filepath.Join(m.dir, "credentials", "secret_id")
-	readSecretID := func() string { t.Helper(); return strings.TrimSpace(string(filetest.Read(t, file))) }
+	readSecretID := func() string { t.Helper(); return strings.TrimSpace(string(testutil.ReadFile(t, file))) }
 
 	// `new` replaces the SecretID and preserves the file's mode.
 	if err := os.Chmod(file, 0o640); err != nil {
@@ -179,7 +179,7 @@ func TestTransitMountChange(t *testing.T) {
 	m := newCustomMounts(t)
 	before := m.vault.Must(t, http.MethodGet, "signing/keys/signet-es256", nil)
 	config := filepath.Join(m.dir, "signet.yaml")
-	filetest.Write(t, config, strings.Replace(string(filetest.Read(t, config)), "transit_mount: signing", "transit_mount: tokens", 1))
+	testutil.WriteFile(t, config, strings.Replace(string(testutil.ReadFile(t, config)), "transit_mount: signing", "transit_mount: tokens", 1))
 	m.token = m.vault.RootToken // operator.hcl does not allow moving mounts
 	// --narrow-policies allows init to drop the old paths from the policies, but not to
 	// create new keys.
@@ -235,20 +235,20 @@ func TestSecretIDWithWrongRoleID(t *testing.T) {
 	m := newCustomMounts(t)
 	roleIDFile := filepath.Join(m.dir, "credentials", "role_id")
 	secretIDFile := filepath.Join(m.dir, "credentials", "secret_id")
-	roleID := filetest.Read(t, roleIDFile)
-	secretID := filetest.Read(t, secretIDFile)
+	roleID := testutil.ReadFile(t, roleIDFile)
+	secretID := testutil.ReadFile(t, secretIDFile)
 	wrappingToken := m.secretID(t, "new", "--for", "app2").Want(t, 0).Stdout
 	countBefore := m.countSecretIDs(t)
 
 	m.vault.Must(t, http.MethodPost, "auth/logins/signet/role/own", map[string]string{"role_id": "own-role"})
-	filetest.Write(t, roleIDFile, "own-role")
+	testutil.WriteFile(t, roleIDFile, "own-role")
 	for command, stdin := range map[string]string{"new": "", "unwrap": wrappingToken} {
 		m.run(t, stdin, "vault", "secret-id", command).Want(t, 1, "rejected a login with the new SecretID and the RoleID")
-		if !bytes.Equal(filetest.Read(t, secretIDFile), secretID) {
+		if !bytes.Equal(testutil.ReadFile(t, secretIDFile), secretID) {
 			t.Errorf("%s replaced the SecretID", command)
 		}
 	}
-	filetest.Write(t, roleIDFile, roleID)
+	testutil.WriteFile(t, roleIDFile, roleID)
 	if got := m.countSecretIDs(t); got != countBefore {
 		t.Errorf("got %d SecretIDs, want %d: `new` did not revoke the one it created", got, countBefore)
 	}

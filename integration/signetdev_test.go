@@ -18,7 +18,7 @@ import (
 	"github.com/testcontainers/testcontainers-go/wait"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -64,7 +64,7 @@ func startSignet(t *testing.T) (issuer string) {
 func TestSignetDevInTestcontainers(t *testing.T) {
 	t.Parallel()
 	needSignetDev(t)
-	source := string(filetest.Read(t, "signetdev_test.go"))
+	source := string(testutil.ReadFile(t, "signetdev_test.go"))
 	snippet := readPage(t, "testing.md", "").code(t, "Testcontainers", 0, `"`+documentedSignetDev+`"`, "signetDev")
 	if _, function, _ := strings.Cut(snippet, "\n)\n\n"); function == "" || !strings.Contains(source, function) {
 		t.Errorf("the function in docs/testing.md differs from startSignet:\n%s", function)

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // fencedBlock matches a code block, including one that is indented in a list.
@@ -25,7 +25,7 @@ var fencedBlock = regexp.MustCompile("(?ms)^( *)```\\w*(\n.*?)^ *```$")
 func blockWith(t *testing.T, page, text string, replace ...string) string {
 	t.Helper()
 	var found []string
-	for _, match := range fencedBlock.FindAllStringSubmatch(string(filetest.Read(t, filepath.Join(integration.Root(), page))), -1) {
+	for _, match := range fencedBlock.FindAllStringSubmatch(string(testutil.ReadFile(t, filepath.Join(integration.Root(), page))), -1) {
 		if code := strings.ReplaceAll(match[2], "\n"+match[1], "\n"); strings.Contains(code, text) {
 			found = append(found, code[1:])
 		}

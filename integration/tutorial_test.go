@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // TestTutorialOutput checks that the commands in docs/tour.md print the sample output shown
@@ -22,7 +22,7 @@ func TestTutorialOutput(t *testing.T) {
 	).Replace(pageCommands(t, "docs/tour.md"))
 	remaining := runShell(t, t.TempDir(), commands)
 
-	tutorial := string(filetest.Read(t, filepath.Join(integration.Root(), "docs", "tour.md")))
+	tutorial := string(testutil.ReadFile(t, filepath.Join(integration.Root(), "docs", "tour.md")))
 	samples := regexp.MustCompile("(?ms)^```text\n(.*?)^```$").FindAllStringSubmatch(tutorial, -1)
 	if len(samples) == 0 {
 		t.Fatal("docs/tour.md has no sample output")

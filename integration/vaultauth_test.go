@@ -22,7 +22,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 	"signet/testutil/redistest"
 )
@@ -111,7 +111,7 @@ func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // that grants the signet-issuer policy.
 func enableAuthMethods(t *testing.T, vault *integration.Vault, c *cluster, apiServer, certificateFile string) {
 	t.Helper()
-	certificate := filetest.Read(t, certificateFile)
+	certificate := testutil.ReadFile(t, certificateFile)
 	for _, method := range []string{"kubernetes", "jwt", "cert"} {
 		vault.Must(t, http.MethodPost, "sys/auth/"+method, map[string]string{"type": method})
 	}
@@ -144,7 +144,7 @@ func TestVaultAuthMethods(t *testing.T) {
 	files := redistest.Certificates(t)
 	jwtFile := filepath.Join(t.TempDir(), "token")
 	firstJWT := kubernetes.issueToken(t, "first")
-	filetest.Write(t, jwtFile, firstJWT)
+	testutil.WriteFile(t, jwtFile, firstJWT)
 
 	// section is the "vault" section of the next replica's configuration. It starts out
 	// empty, which selects the harness's default section, because "signet vault init" needs
@@ -183,7 +183,7 @@ func TestVaultAuthMethods(t *testing.T) {
 	integration.Eventually(t, 20*time.Second, "the old JWT is rejected", func() bool {
 		return tryToken(t, stack, kubernetesReplica).Status == http.StatusServiceUnavailable
 	})
-	filetest.Write(t, jwtFile, secondJWT)
+	testutil.WriteFile(t, jwtFile, secondJWT)
 	integration.Eventually(t, 20*time.Second, "the replica uses the new JWT", func() bool {
 		return tryToken(t, stack, kubernetesReplica).Status == http.StatusOK
 	})
@@ -230,7 +230,7 @@ func checkCertAuthRole(t *testing.T, vault *integration.Vault, config string) {
 	for _, der := range [][]byte{issue(2, "signet"), sign(ca)} {
 		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
-	chainFile := filetest.New(t, "chain.pem", chain)
+	chainFile := testutil.TempFile(t, "chain.pem", chain)
 	integration.Command{VaultToken: vault.RootToken}.Run(t, "vault", "init", "--config", config, "--bound-to", chainFile).Want(t, 0)
 	for name, want := range map[string]int{"signet": http.StatusOK, "signet2": http.StatusBadRequest} {
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{

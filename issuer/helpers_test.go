@@ -24,8 +24,7 @@ import (
 	"signet/refresh/refreshtest"
 	"signet/signer"
 	"signet/signer/signertest"
-	"signet/testutil/filetest"
-	"signet/testutil/metrictest"
+	"signet/testutil"
 )
 
 const (
@@ -160,7 +159,7 @@ func (h *harness) writeClients() {
 		}
 		text.WriteString(item)
 	}
-	filetest.Write(h.t, h.clientsPath, text.String())
+	testutil.WriteFile(h.t, h.clientsPath, text.String())
 }
 
 func (h *harness) changePolicy(id string, change func(*clients.Entry)) {
@@ -303,12 +302,12 @@ func (h *harness) wantError(t *testing.T, err error, want issuer.Code) *issuer.E
 
 func (h *harness) issuedCount(grant, ring string) float64 {
 	h.t.Helper()
-	return metrictest.Sum(h.t, h.metrics, "signet_tokens_issued_total", grant, ring)
+	return testutil.MetricSum(h.t, h.metrics, "signet_tokens_issued_total", grant, ring)
 }
 
 func (h *harness) rejectedCount(operation string, code issuer.Code) float64 {
 	h.t.Helper()
-	return metrictest.Sum(h.t, h.metrics, "signet_requests_refused_total", operation, string(code))
+	return testutil.MetricSum(h.t, h.metrics, "signet_requests_refused_total", operation, string(code))
 }
 
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }

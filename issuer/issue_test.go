@@ -17,7 +17,7 @@ import (
 	"signet/issuer"
 	"signet/refresh"
 	"signet/signer"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 func TestClientCredentials(t *testing.T) {
@@ -519,7 +519,7 @@ func TestClientChangedInFlight(t *testing.T) {
 	}
 
 	vault.afterSign = func() {
-		filetest.Write(t, h.clientsPath, string(filetest.Read(t, h.clientsPath))+"  - {id: another}\n")
+		testutil.WriteFile(t, h.clientsPath, string(testutil.ReadFile(t, h.clientsPath))+"  - {id: another}\n")
 		if err := h.registry.Reload(); err != nil {
 			t.Fatal(err)
 		}

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"signet/clients"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 func TestCommaSeparatedScopes(t *testing.T) {
 	_, hash := clients.NewSecret()
-	path := filetest.New(t, "clients.yaml", `clients:
+	path := testutil.TempFile(t, "clients.yaml", `clients:
   - id: shop
     secrets: ["`+hash+`"]
     grants: [client_credentials]

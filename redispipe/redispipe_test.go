@@ -16,7 +16,7 @@ import (
 
 	"signet/redispipe"
 	"signet/redisstate"
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -269,7 +269,7 @@ func TestDNSFailover(t *testing.T) {
 	}
 
 	// Fail over.
-	polltest.Until(t, 30*time.Second, "the old primary has accepted 500 writes", func() bool { return oldPrimaryWrites.Load() >= 500 })
+	testutil.PollUntil(t, 30*time.Second, "the old primary has accepted 500 writes", func() bool { return oldPrimaryWrites.Load() >= 500 })
 	address.Store(&newPrimary.Addr)
 	admin := redis.NewClient(&redis.Options{Addr: oldPrimary.Addr})
 	defer func() { _ = admin.Close() }()

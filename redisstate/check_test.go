@@ -14,7 +14,7 @@ import (
 
 	"signet/internal/finding"
 	"signet/redisstate"
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -162,7 +162,7 @@ func TestCluster(t *testing.T) {
 	if err := standalone.Do(t.Context(), "CLUSTER", "ADDSLOTSRANGE", "0", "16383").Err(); err != nil {
 		t.Fatal(err)
 	}
-	polltest.Until(t, time.Minute, "the cluster is up", func() bool {
+	testutil.PollUntil(t, time.Minute, "the cluster is up", func() bool {
 		return strings.Contains(standalone.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
 	})
 	findings := redisstate.CheckServer(t.Context(), standalone, defaultCheck)
@@ -185,7 +185,7 @@ func TestCheckReplicas(t *testing.T) {
 	primary := redistest.Start(t, "--appendonly", "yes", "--repl-diskless-sync-delay", "0")
 	redistest.Start(t, "--replicaof", strings.Replace(primary, ":", " ", 1))
 	client := open(t, redisstate.Config{Addresses: []string{primary}})
-	polltest.Until(t, time.Minute, "the replica is connected", func() bool {
+	testutil.PollUntil(t, time.Minute, "the replica is connected", func() bool {
 		return strings.Contains(client.Info(t.Context(), "replication").Val(), "state=online")
 	})
 	for replicasAck, want := range map[int][]string{0: nil, 1: nil, 2: {"has 1 connected replica but"}} {
@@ -273,7 +273,7 @@ func TestCheckClusterState(t *testing.T) {
 		}
 		waitForInfo := func(text string) {
 			t.Helper()
-			polltest.Until(t, time.Minute, text, func() bool {
+			testutil.PollUntil(t, time.Minute, text, func() bool {
 				return strings.Contains(node.ClusterInfo(t.Context()).Val(), text)
 			})
 		}

@@ -18,9 +18,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"signet/redisstate"
-	"signet/testutil/filetest"
-	"signet/testutil/logtest"
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/testutil/realtest"
 	"signet/testutil/redistest"
 )
@@ -29,7 +27,7 @@ func TestOpenRejectsBadTLSFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	garbage := filepath.Join(dir, "garbage.pem")
-	filetest.Write(t, garbage, "no certificate")
+	testutil.WriteFile(t, garbage, "no certificate")
 	oneAddress := []string{"127.0.0.1:1"}
 	cases := map[string]struct {
 		config redisstate.Config
@@ -84,7 +82,7 @@ func TestUnresponsiveServer(t *testing.T) {
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	files := redistest.Certificates(t)
-	acl := filetest.New(t, "users.acl", "user default off\nuser signet on >secret ~signet:* +@all\n")
+	acl := testutil.TempFile(t, "users.acl", "user default off\nuser signet on >secret ~signet:* +@all\n")
 	addr := redistest.Start(t, "--port", "0", "--tls-port", "PORT", "--tls-ca-cert-file", files.CA, "--tls-cert-file", files.Cert,
 		"--tls-key-file", files.Key, "--tls-auth-clients", "yes", "--aclfile", acl)
 	validConfig := redisstate.Config{
@@ -119,7 +117,7 @@ func TestCARotation(t *testing.T) {
 	t.Parallel()
 	old, next := redistest.Certificates(t), redistest.Certificates(t) // from different CAs
 	file := filepath.Join(t.TempDir(), "ca.pem")
-	filetest.Write(t, file, filetest.Read(t, old.CA))
+	testutil.WriteFile(t, file, testutil.ReadFile(t, old.CA))
 	addr := redistest.Start(t, "--port", "0", "--tls-port", "PORT", "--tls-ca-cert-file", old.CA, "--tls-cert-file", old.Cert,
 		"--tls-key-file", old.Key, "--tls-auth-clients", "no")
 	client := open(t, redisstate.Config{Addresses: []string{addr}, TLS: &redisstate.TLS{CACert: file}})
@@ -127,11 +125,11 @@ func TestCARotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	closeConnections(t, client)
-	polltest.Until(t, time.Minute, "the new certificate is rejected", func() bool {
+	testutil.PollUntil(t, time.Minute, "the new certificate is rejected", func() bool {
 		return strings.Contains(fmt.Sprint(client.Ping(t.Context()).Err()), "x509")
 	})
-	filetest.Write(t, file, filetest.Read(t, next.CA))
-	polltest.Until(t, time.Minute, "the new certificate is trusted", func() bool { return client.Ping(t.Context()).Err() == nil })
+	testutil.WriteFile(t, file, testutil.ReadFile(t, next.CA))
+	testutil.PollUntil(t, time.Minute, "the new certificate is trusted", func() bool { return client.Ping(t.Context()).Err() == nil })
 }
 
 // closeConnections makes the server close every connection, which forces the client to
@@ -168,7 +166,7 @@ func TestPasswordRotation(t *testing.T) {
 		}
 		password.Store(step.file)
 		closeConnections(t, client)
-		polltest.Until(t, time.Minute, "a new connection succeeds with the password "+step.server, func() bool {
+		testutil.PollUntil(t, time.Minute, "a new connection succeeds with the password "+step.server, func() bool {
 			return client.Ping(t.Context()).Err() == nil
 		})
 	}
@@ -204,7 +202,7 @@ func TestReconnectsImmediately(t *testing.T) {
 // Everything that go-redis logs about a failed dial must go through the logger passed to
 // LogTo.
 func TestLogTo(t *testing.T) {
-	var log logtest.Buffer
+	var log testutil.LogBuffer
 	redisstate.LogTo(slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	client := redisstate.NewUnreachableClient(errors.New("injected dial failure"))
 	t.Cleanup(func() { _ = client.Close() })
@@ -226,7 +224,7 @@ func TestDeadIPv6(t *testing.T) {
 	if os.Getenv(childEnvVar) == "" {
 		_, err := exec.LookPath("ip")
 		realtest.Need(t, err == nil && os.Geteuid() == 0, "root and ip (Debian package iproute2)")
-		hosts := filetest.New(t, "hosts", "127.0.0.1 localhost redis.test\n2001:db8::1 redis.test\n")
+		hosts := testutil.TempFile(t, "hosts", "127.0.0.1 localhost redis.test\n2001:db8::1 redis.test\n")
 		cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--mount", "sh", "-ec", `mount --bind "$1" /etc/hosts
 ip link set lo up
 ip -6 addr add 2001:db8::2/128 dev lo nodad
@@ -243,7 +241,7 @@ exec "$2" -test.run='^TestDeadIPv6$'`, "sh", hosts, os.Args[0])
 		t.Fatal(err)
 	}
 	const timeout = 300 * time.Millisecond // the default command timeout
-	polltest.Until(t, time.Minute, "a new connection takes less than "+timeout.String(), func() bool {
+	testutil.PollUntil(t, time.Minute, "a new connection takes less than "+timeout.String(), func() bool {
 		client := open(t, redisstate.Config{Addresses: []string{"redis.test:" + port}})
 		start := time.Now()
 		err := client.Ping(t.Context()).Err()

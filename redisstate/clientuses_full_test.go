@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"signet/redisstate"
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -24,7 +24,7 @@ func TestClientUsesAreStoredWhenRedisIsFull(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- uses.Run(ctx) }()
-		polltest.Until(t, time.Minute, "the use is stored", func() bool { return lastUse(t, uses, "job").From == from })
+		testutil.PollUntil(t, time.Minute, "the use is stored", func() bool { return lastUse(t, uses, "job").From == from })
 		cancel()
 		if err := <-done; err != nil {
 			t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/redisstate"
-	"signet/testutil/polltest"
+	"signet/testutil"
 )
 
 // storeUses triggers the final flush that Run performs at shutdown.
@@ -49,7 +49,7 @@ func TestClientUsesKeepLatest(t *testing.T) {
 			}
 			a.Record(id, "secret", "10.0.0.1")
 			recorded := time.Now()
-			polltest.Until(t, time.Minute, "the clock has advanced", func() bool { return time.Since(recorded) > time.Millisecond })
+			testutil.PollUntil(t, time.Minute, "the clock has advanced", func() bool { return time.Since(recorded) > time.Millisecond })
 			b.Record(id, "secret", "10.0.0.2")
 			storeUses(t, b)
 			storeUses(t, a)
@@ -85,13 +85,13 @@ func TestClientUsesThrottleWrites(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	stopped := make(chan error)
 	go func() { stopped <- uses.Run(ctx) }()
-	polltest.Until(t, time.Minute, "all uses are stored", func() bool {
+	testutil.PollUntil(t, time.Minute, "all uses are stored", func() bool {
 		stored, since, err := uses.Read(t.Context(), all)
 		return err == nil && !since.IsZero() && len(stored) == len(all)
 	})
 	uses.Record("c0", "secret", "again")
 	uses.Record("new", "secret", "first")
-	polltest.Until(t, time.Minute, "the first use of another client is stored", func() bool { return lastUse(t, uses, "new").From != "" })
+	testutil.PollUntil(t, time.Minute, "the first use of another client is stored", func() bool { return lastUse(t, uses, "new").From != "" })
 	if from := lastUse(t, uses, "c0").From; from != "first" {
 		t.Errorf("got source %q: the second use was flushed in the same minute as the first", from)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/redisstate"
-	"signet/testutil/logtest"
+	"signet/testutil"
 )
 
 func TestKeeperLease(t *testing.T) {
@@ -302,7 +302,7 @@ func TestSuccessors(t *testing.T) {
 func TestRevocationsIgnoreMalformedKIDs(t *testing.T) {
 	t.Parallel()
 	client := open(t, redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}})
-	var log logtest.Buffer
+	var log testutil.LogBuffer
 	list := redisstate.New(redisstate.StateConfig{Redis: client, Logger: slog.New(slog.NewTextHandler(&log, nil))}).Revoked
 	kid := kidOf("x")
 	ctx := t.Context()

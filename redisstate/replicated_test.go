@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/redisstate"
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -189,7 +189,7 @@ func startPair(t *testing.T) topology {
 		return client
 	}
 	primaryClient, replicaClient := clientFor(primary), clientFor(replica.Addr)
-	polltest.Until(t, time.Minute, "the replica is in sync", func() bool {
+	testutil.PollUntil(t, time.Minute, "the replica is in sync", func() bool {
 		return strings.Contains(replicaClient.Info(t.Context(), "replication").Val(), "master_link_status:up")
 	})
 	return topology{

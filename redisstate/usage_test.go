@@ -12,14 +12,13 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/testutil"
+	promtest "github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/redis/go-redis/v9"
 	"pgregory.net/rapid"
 
 	"signet/redisstate"
 	"signet/signer"
-	"signet/testutil/logtest"
-	"signet/testutil/metrictest"
+	"signet/testutil"
 )
 
 const interval = 10 * time.Second
@@ -97,7 +96,7 @@ type fixture struct {
 	*redisstate.UseCounter
 	keys  *fakeKeys
 	store *fakeStore
-	log   *logtest.Buffer
+	log   *testutil.LogBuffer
 	reg   *prometheus.Registry
 	stop  func()
 }
@@ -109,7 +108,7 @@ func newFixture(t *testing.T) *fixture {
 	f := &fixture{
 		keys:  &fakeKeys{removed: map[string]bool{}},
 		store: &fakeStore{sums: map[string]redisstate.KIDUse{}},
-		log:   &logtest.Buffer{},
+		log:   &testutil.LogBuffer{},
 		reg:   prometheus.NewRegistry(),
 	}
 	f.UseCounter = redisstate.NewUseCounter(redisstate.UseCounterConfig{
@@ -172,7 +171,7 @@ signet_kid_jwks_fetches_total{kid="es-three",ring="es",version="3"} 1
 signet_kid_tokens_issued_total{kid="es-three",ring="es",version="3"} 2
 signet_kid_tokens_issued_total{kid="hs-one",ring="hs",version="1"} 0
 `
-		if err := testutil.GatherAndCompare(f.reg, strings.NewReader(want)); err != nil {
+		if err := promtest.GatherAndCompare(f.reg, strings.NewReader(want)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -261,7 +260,7 @@ func TestRemovedKeyMetricsAreDropped(t *testing.T) {
 		defer f.stop()
 		series := func() int {
 			t.Helper()
-			n, err := testutil.GatherAndCount(f.reg)
+			n, err := promtest.GatherAndCount(f.reg)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -361,7 +360,7 @@ func TestConcurrentFirstCounts(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if total := metrictest.Sum(t, reg, "signet_kid_tokens_issued_total"); total != callers*versions {
+	if total := testutil.MetricSum(t, reg, "signet_kid_tokens_issued_total"); total != callers*versions {
 		t.Errorf("counted %v uses, want %d", total, callers*versions)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"pgregory.net/rapid"
 
 	"signet/signer"
+	"signet/testutil"
 	"signet/testutil/clocktest"
-	"signet/testutil/metrictest"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"
@@ -145,7 +145,7 @@ func kidsOf(t rapid.TB, body []byte) []string {
 // alarmCount returns the value of the ring's alarm counter.
 func (f *fixture) alarmCount(t *testing.T, ring, kind string) float64 {
 	t.Helper()
-	return metrictest.Sum(t, f.reg, "signet_ring_alarms_total", ring, kind)
+	return testutil.MetricSum(t, f.reg, "signet_ring_alarms_total", ring, kind)
 }
 
 // alarmKinds returns the active alarm kinds, separated by spaces.

@@ -14,7 +14,7 @@ import (
 
 	"signet/admin/jwkscopy"
 	"signet/signer"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // The first key for each algorithm is the signing key, so sorting must keep it first.
@@ -72,13 +72,13 @@ func TestWriteReportsUnusableDiscoveryDocument(t *testing.T) {
 		{name: "directory is a file", subdir: "jwks.json", want: "not a directory"},
 	} {
 		dir := t.TempDir()
-		filetest.Write(t, filepath.Join(dir, "jwks.json"), "{}")
-		filetest.Write(t, filepath.Join(dir, "openid-configuration"), tt.discovery)
+		testutil.WriteFile(t, filepath.Join(dir, "jwks.json"), "{}")
+		testutil.WriteFile(t, filepath.Join(dir, "openid-configuration"), tt.discovery)
 		_, err := jwkscopy.Write(filepath.Join(dir, tt.subdir), "https://tokens.example.com", keys)
 		if err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: got %v, want an error that contains %q", tt.name, err, tt.want)
 		}
-		if got := string(filetest.Read(t, filepath.Join(dir, "jwks.json"))); got != "{}" {
+		if got := string(testutil.ReadFile(t, filepath.Join(dir, "jwks.json"))); got != "{}" {
 			t.Errorf("%s: the JWKS was replaced with %s", tt.name, got)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"signet/admin/keyadmin"
 	"signet/redisstate"
 	"signet/signer"
-	"signet/testutil/logtest"
+	"signet/testutil"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"
@@ -142,7 +142,7 @@ type fixture struct {
 	vault   *vaulttest.Fake
 	redis   *redis
 	retired vaulttest.Retirements
-	log     *logtest.Buffer
+	log     *testutil.LogBuffer
 	cfg     keyadmin.Config
 	steps   []keyadmin.Step // writes performed by the most recent plan
 }
@@ -160,7 +160,7 @@ func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 		rings = []vaultkeys.RingConfig{ringConfig("es", signer.ES256)}
 	}
 	f := &fixture{
-		t: t, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), log: &logtest.Buffer{},
+		t: t, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), log: &testutil.LogBuffer{},
 		redis: &redis{
 			revoked: map[string]redisstate.Revocation{}, kids: map[string]map[int]string{"es": {}, "hs": {}, "hs2": {}}, deactivations: map[string]lifecycle.Watermark{},
 			firstSeen: map[string]time.Time{}, largestTTL: maxTTL, uses: map[string]redisstate.KIDUse{},

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"signet/admin/setup"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // This test checks only the generated text. Parsing is covered by the tests in package
@@ -107,7 +107,7 @@ func TestConfigurationFromEnvironment(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	privateCA := filepath.Join(dir, "ca.pem")
-	filetest.Write(t, privateCA, "PEM")
+	testutil.WriteFile(t, privateCA, "PEM")
 	const readableCA = "/etc/passwd" // any world-readable file will do
 	options := setup.Options{
 		Dir: filepath.Join(dir, "signet"), Issuer: "https://t", Vault: "https://v", Redis: "signet@r:1", RedisCA: readableCA,

@@ -13,8 +13,7 @@ import (
 
 	"signet/admin/vaultcheck"
 	"signet/admin/vaultinit"
-	"signet/testutil/logtest"
-	"signet/testutil/metrictest"
+	"signet/testutil"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -50,7 +49,7 @@ func (d *deniedConn) Logins() uint64 {
 func TestPreflight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var log logtest.Buffer
+		var log testutil.LogBuffer
 		logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelInfo}))
 		metrics := prometheus.NewRegistry()
 		check := vaultcheck.Config{Setup: vaultinit.Config{Name: "signet", Mount: "transit", MACKey: macKey, ConfigPath: "signet.yaml"}}
@@ -62,7 +61,7 @@ func TestPreflight(t *testing.T) {
 			"warn":    0,
 			"unknown": 4, // the token itself, its capabilities, the mount, and the audit devices
 		} {
-			if got := metrictest.Sum(t, metrics, "signet_vault_check_findings", severity); got != want {
+			if got := testutil.MetricSum(t, metrics, "signet_vault_check_findings", severity); got != want {
 				t.Errorf("got %v findings of severity %s, want %v", got, severity, want)
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"signet/admin/vaultinit"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 )
@@ -40,7 +40,7 @@ func TestNeedsCredentials(t *testing.T) {
 		login := vaultinit.Login{RoleIDFile: filepath.Join(dir, "role_id"), SecretIDFile: filepath.Join(dir, "secret_id")}
 		for file, content := range map[string]string{login.RoleIDFile: c.roleID, login.SecretIDFile: c.secretID} {
 			if content != "-" {
-				filetest.Write(t, file, content)
+				testutil.WriteFile(t, file, content)
 			}
 		}
 		vault := newFakeVault()

@@ -16,7 +16,7 @@ import (
 
 	"signet/admin/vaultinit"
 	"signet/signer"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/vaultkeys"
 	"signet/vaultkeys/vaultapi"
 )
@@ -617,7 +617,7 @@ func credentialFiles(t *testing.T, dir string) map[string]string {
 		if info.Mode() != 0o600 {
 			t.Errorf("%s: got mode %v, want 0600", e.Name(), info.Mode())
 		}
-		raw := filetest.Read(t, filepath.Join(dir, e.Name()))
+		raw := testutil.ReadFile(t, filepath.Join(dir, e.Name()))
 		out[e.Name()] = strings.TrimSpace(string(raw))
 	}
 	for _, name := range []string{"role_id", "secret_id"} {

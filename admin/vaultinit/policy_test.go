@@ -10,7 +10,7 @@ import (
 
 	"signet/admin/vaultinit"
 	"signet/signer"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/vaultkeys"
 )
 
@@ -207,7 +207,7 @@ func checkReleasedPolicies(t *testing.T, cfg vaultinit.Config) {
 	for file, name := range map[string]string{
 		"issuer": "signet-issuer", "keeper": "signet-keeper", "auditor": "signet-auditor", "auditor.2": "signet-auditor",
 	} {
-		text := filetest.Read(t, "testdata/released/"+file+".hcl")
+		text := testutil.ReadFile(t, "testdata/released/"+file+".hcl")
 		if !slices.Contains(knownPolicies, vaultinit.Policy{Name: name, Text: string(text)}) {
 			t.Errorf("KnownPolicies lacks a version of %s from an earlier release", name)
 		}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"signet/admin/vaultinit"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // runScript runs script with a fake vault command. The fake prints each argument in angle
@@ -18,9 +18,9 @@ import (
 func runScript(t *testing.T, script string) (dir, out string, code int) {
 	t.Helper()
 	dir = t.TempDir()
-	filetest.Write(t, filepath.Join(dir, "script.sh"), script)
+	testutil.WriteFile(t, filepath.Join(dir, "script.sh"), script)
 	program := filepath.Join(dir, "vault")
-	filetest.Write(t, program, "#!/bin/sh\nif [ \"$2\" = read ] && [ -z \"$POLICIES\" ]; then exit 2; fi\nprintf '<%s>' \"$@\"; echo\nfor last; do :; done\nif [ \"$last\" = - ]; then cat; fi\n")
+	testutil.WriteFile(t, program, "#!/bin/sh\nif [ \"$2\" = read ] && [ -z \"$POLICIES\" ]; then exit 2; fi\nprintf '<%s>' \"$@\"; echo\nfor last; do :; done\nif [ \"$last\" = - ]; then cat; fi\n")
 	if err := os.Chmod(program, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestScriptSurvivesEmail(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, p := range append(policies, keyOperator) {
-		if got := string(filetest.Read(t, filepath.Join(dir, p.Name+".hcl"))); strings.TrimSpace(got) != strings.TrimSpace(p.Text) {
+		if got := string(testutil.ReadFile(t, filepath.Join(dir, p.Name+".hcl"))); strings.TrimSpace(got) != strings.TrimSpace(p.Text) {
 			t.Errorf("policy %s: got\n%s\nwant\n%s", p.Name, got, p.Text)
 		}
 	}

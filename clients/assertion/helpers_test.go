@@ -20,7 +20,7 @@ import (
 
 	"signet/clients"
 	"signet/clients/assertion"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 const (
@@ -167,7 +167,7 @@ func newVerifier(t testing.TB, clientsYAML string, edit func(*assertion.Config))
 // reloads the clients file.
 func newReloadableVerifier(t testing.TB, clientsYAML string, edit func(*assertion.Config)) (v *assertion.Verifier, reload func(clientsYAML string)) {
 	t.Helper()
-	path := filetest.New(t, "clients.yaml", clientsYAML)
+	path := testutil.TempFile(t, "clients.yaml", clientsYAML)
 	registry, err := clients.Open(clients.Config{Path: path, Issuer: signetURL, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -181,7 +181,7 @@ func newReloadableVerifier(t testing.TB, clientsYAML string, edit func(*assertio
 		edit(&cfg)
 	}
 	return assertion.New(cfg), func(clientsYAML string) {
-		filetest.Write(t, path, clientsYAML)
+		testutil.WriteFile(t, path, clientsYAML)
 		if err := registry.Reload(); err != nil {
 			t.Fatal(err)
 		}

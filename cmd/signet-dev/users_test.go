@@ -18,7 +18,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // These tests run the example from docs/users.md, in which the users of a web portal log in
@@ -47,7 +47,7 @@ func logIn(ctx context.Context, idToken string) (oauth2.TokenSource, error) {
 
 func usersPageBlock(t *testing.T, language string) string {
 	t.Helper()
-	page := string(filetest.Read(t, "../../docs/users.md"))
+	page := string(testutil.ReadFile(t, "../../docs/users.md"))
 	block := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(page)
 	if block == nil {
 		t.Fatalf("docs/users.md has no %s code block", language)
@@ -60,7 +60,7 @@ func usersPageBlock(t *testing.T, language string) string {
 func startPortal(t *testing.T) *instance {
 	t.Helper()
 	clients := usersPageBlock(t, "yaml")
-	return start(t, map[string]string{"SIGNET_DEV_CLIENTS": filetest.New(t, "clients.yaml", clients+"    ttl: 5s\n")})
+	return start(t, map[string]string{"SIGNET_DEV_CLIENTS": testutil.TempFile(t, "clients.yaml", clients+"    ttl: 5s\n")})
 }
 
 func (i *instance) idToken(issuer string) string {
@@ -85,7 +85,7 @@ func (r hostRewriter) RoundTrip(req *http.Request) (*http.Response, error) {
 
 func TestPortal(t *testing.T) {
 	i := startPortal(t)
-	code := string(filetest.Read(t, "users_test.go"))
+	code := string(testutil.ReadFile(t, "users_test.go"))
 	documentedCode := usersPageBlock(t, "go")
 	if _, function, _ := strings.Cut(documentedCode, "\n)\n\n"); function == "" || !strings.Contains(code, function) {
 		t.Errorf("the function in docs/users.md differs from logIn in this file:\n%s", function)

@@ -4,13 +4,13 @@ import (
 	"testing"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // The trailing ":4" is cobra's directive to suppress file name completion.
 func TestCompletion(t *testing.T) {
 	t.Parallel()
-	config := filetest.New(t, "signet.yaml", clitest.ValidConfig)
+	config := testutil.TempFile(t, "signet.yaml", clitest.ValidConfig)
 	for _, c := range []struct {
 		args []string
 		want string

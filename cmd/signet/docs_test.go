@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 var update = flag.Bool("update", false, "regenerate the table in docs/commands.md")
@@ -25,14 +25,14 @@ func TestCommandReference(t *testing.T) {
 		beginMarker = "-update -->\n"
 		endMarker   = "<!-- End of generated text -->"
 	)
-	before, rest, hasBegin := strings.Cut(string(filetest.Read(t, page)), beginMarker)
+	before, rest, hasBegin := strings.Cut(string(testutil.ReadFile(t, page)), beginMarker)
 	got, after, hasEnd := strings.Cut(rest, endMarker)
 	if !hasBegin || !hasEnd {
 		t.Fatalf("%s is missing the marker comments around the generated table", page)
 	}
 	want := "\n| Command | Purpose | Flags |\n|---|---|---|\n" + commandRows(newRootCommand()) + "\n"
 	if *update {
-		filetest.Write(t, page, before+beginMarker+want+endMarker+after)
+		testutil.WriteFile(t, page, before+beginMarker+want+endMarker+after)
 	} else if got != want {
 		t.Errorf("%s is out of date; run this test with -update to get:\n%s", page, want)
 	}
@@ -64,7 +64,7 @@ func commandRows(cmd *cobra.Command) string {
 // TestClientsPage runs the signet commands in docs/clients.md, which add a client and rotate
 // its secret.
 func TestClientsPage(t *testing.T) {
-	page := strings.ReplaceAll(string(filetest.Read(t, "../../docs/clients.md")), "\\\n", "")
+	page := strings.ReplaceAll(string(testutil.ReadFile(t, "../../docs/clients.md")), "\\\n", "")
 	redis := fmt.Sprintf("redis: {addresses: [%q], insecure: true}", miniredis.RunT(t).Addr())
 	t.Chdir(clitest.NewDir(t, map[string]string{
 		"signet.yaml":  strings.Replace(clitest.ValidConfig, "redis: {tls: {}}", redis, 1),
@@ -74,7 +74,7 @@ func TestClientsPage(t *testing.T) {
 	var hashCounts []string // number of hashes in clients.yaml after each command
 	for _, match := range regexp.MustCompile(`(?m)^[ $]*signet (.*)$`).FindAllStringSubmatch(page, -1) {
 		signet.Run(t, clitest.ExitOK, strings.Fields(match[1])...)
-		hashCounts = append(hashCounts, fmt.Sprint(strings.Count(string(filetest.Read(t, "clients.yaml")), "sha256:")))
+		hashCounts = append(hashCounts, fmt.Sprint(strings.Count(string(testutil.ReadFile(t, "clients.yaml")), "sha256:")))
 	}
 	if got, want := strings.Join(hashCounts, " "), "1 1 2 2 1 1"; got != want {
 		t.Errorf("secret counts after each command: got %s, want %s", got, want)
@@ -84,7 +84,7 @@ func TestClientsPage(t *testing.T) {
 // TestClientsPageViolation checks that the real validation error matches the one quoted in
 // the pull request example in docs/clients.md.
 func TestClientsPageViolation(t *testing.T) {
-	match := regexp.MustCompile(`(?m)^shop\.yaml:\d+(: .*)$`).FindSubmatch(filetest.Read(t, "../../docs/clients.md"))
+	match := regexp.MustCompile(`(?m)^shop\.yaml:\d+(: .*)$`).FindSubmatch(testutil.ReadFile(t, "../../docs/clients.md"))
 	if match == nil {
 		t.Fatal("docs/clients.md does not quote a validation error")
 	}

@@ -22,7 +22,7 @@ import (
 
 	"signet/clients"
 	"signet/config"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // TestChart renders the chart with each file in the values directory. References between
@@ -253,7 +253,7 @@ func loadConfig(t *testing.T, all objects, d *apps.Deployment) *config.Config {
 	t.Helper()
 	text := find[*core.ConfigMap](t, all, d.Name).Data["signet.yaml"]
 	path := filepath.Join(t.TempDir(), "signet.yaml")
-	filetest.Write(t, path, text)
+	testutil.WriteFile(t, path, text)
 	cfg, err := config.Load(path)
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", d.Name, err, text)
@@ -266,7 +266,7 @@ func openClients(t *testing.T, all objects, cfg *config.Config) *clients.Registr
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range find[*core.ConfigMap](t, all, "signet-clients").Data {
-		filetest.Write(t, filepath.Join(dir, name), text)
+		testutil.WriteFile(t, filepath.Join(dir, name), text)
 	}
 	registry, err := clients.Open(clients.Config{
 		Path: dir, MaxTTLs: cfg.MaxTTLs(), DefaultRing: cfg.Rings[0].Name, DefaultTTL: cfg.Tokens.TTL, Logger: slog.New(slog.DiscardHandler),

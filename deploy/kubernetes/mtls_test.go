@@ -10,7 +10,7 @@ import (
 	networking "k8s.io/api/networking/v1"
 
 	"signet/config"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // requiredConfig holds the settings that the chart requires under config. A test that
@@ -24,7 +24,7 @@ const requiredConfig = `config:
 
 // TestMutualTLSExample renders the example in docs/kubernetes.md.
 func TestMutualTLSExample(t *testing.T) {
-	_, section, _ := strings.Cut(string(filetest.Read(t, "../../docs/kubernetes.md")), "\n## Mutual TLS\n")
+	_, section, _ := strings.Cut(string(testutil.ReadFile(t, "../../docs/kubernetes.md")), "\n## Mutual TLS\n")
 	_, values, _ := strings.Cut(section, "```yaml\n")
 	values, _, _ = strings.Cut(values, "```")
 	all := renderObjects(t, "minimal", strings.Replace(values, "config:\n", requiredConfig, 1))

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"sigs.k8s.io/yaml"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // podPatch sets, replaces and deletes fields. It also adds list items and modifies existing
@@ -103,7 +103,7 @@ func sortLists(pod *core.PodSpec) {
 // server, so they need a token and the API server's CA certificate. The keeper must not
 // mount either of them.
 func TestServiceAccounts(t *testing.T) {
-	manual := string(filetest.Read(t, "../../docs/kubernetes.md"))
+	manual := string(testutil.ReadFile(t, "../../docs/kubernetes.md"))
 	_, clientsValue, _ := strings.Cut(manual, "```yaml\nclients:\n")
 	clientsValue, _, _ = strings.Cut(clientsValue, "```")
 	all := renderObjects(t, "minimal", "clients:\n"+clientsValue)
@@ -150,7 +150,7 @@ func apiServerFiles(t *testing.T, pod *core.PodSpec) []string {
 // valid, both containers must run as the same user, and the service account token must have
 // Signet as its audience.
 func TestSidecar(t *testing.T) {
-	manual := string(filetest.Read(t, "../../docs/kubernetes.md"))
+	manual := string(testutil.ReadFile(t, "../../docs/kubernetes.md"))
 	const firstLines = "apiVersion: v1\nkind: Pod\n"
 	_, text, _ := strings.Cut(manual, "```yaml\n"+firstLines)
 	text, _, _ = strings.Cut(text, "```")

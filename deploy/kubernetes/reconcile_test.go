@@ -12,7 +12,7 @@ import (
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // TestReconcile checks that the nightly CronJob runs the same command as the systemd unit,
@@ -30,7 +30,7 @@ func TestReconcile(t *testing.T) {
 	args := signet.Args[:len(signet.Args)-2]
 	command := "ExecStart=/usr/bin/signet " + strings.Join(args, " ") + " $FLAGS\n"
 	command = strings.Replace(command, "/etc/signet/config/", "/etc/signet/", 1)
-	if unit := filetest.Read(t, "../package/signet-audit-reconcile.service"); !strings.Contains(string(unit), command) {
+	if unit := testutil.ReadFile(t, "../package/signet-audit-reconcile.service"); !strings.Contains(string(unit), command) {
 		t.Errorf("job arguments %q do not match the systemd unit:\n%s", signet.Args, unit)
 	}
 

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"testing"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/realtest"
 )
 
@@ -43,7 +43,7 @@ func TestSigning(t *testing.T) {
 	// `make package` writes this file after compiling the tools that build.sh needs.
 	_, err = os.Stat(root + "/dist/SHA256SUMS")
 	realtest.Need(t, err == nil, "the tools compiled by `make package`")
-	manual := filetest.Read(t, root+"/docs/packaging.md")
+	manual := testutil.ReadFile(t, root+"/docs/packaging.md")
 	documentedCommands := regexp.MustCompile("(?s)```sh\n(gpg --import public.asc\n.*?)```").FindSubmatch(manual)
 	if documentedCommands == nil {
 		t.Fatal("docs/packaging.md has no package verification commands")

@@ -7,7 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/refresh"
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -78,7 +78,7 @@ func testSlotMigration(t *testing.T, c *redistest.Cluster, client redis.Universa
 	to := (from + 1) % len(c.Masters)
 	// The session moves to the new node, but clients still try the old node first.
 	c.BeginMigration(t, slot, c.Masters[from], c.Masters[to])
-	polltest.Until(t, time.Minute, "the session is found", func() bool {
+	testutil.PollUntil(t, time.Minute, "the session is found", func() bool {
 		_, err := store.Inspect(t.Context(), token, clientID)
 		return err == nil
 	})
@@ -87,7 +87,7 @@ func testSlotMigration(t *testing.T, c *redistest.Cluster, client redis.Universa
 		t.Error("session was found without +asking")
 	}
 	setRulesInCluster(t, c, rules)
-	polltest.Until(t, time.Minute, "the session is revoked on its new node", func() bool {
+	testutil.PollUntil(t, time.Minute, "the session is revoked on its new node", func() bool {
 		_, err := store.Revoke(t.Context(), session.SID, refresh.Owner{})
 		if redis.HasErrorPrefix(err, "ASK") {
 			t.Fatalf("client did not follow the redirect: %v", err)

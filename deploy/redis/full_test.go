@@ -11,7 +11,7 @@ import (
 
 	"signet/redisstate"
 	"signet/refresh"
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -130,7 +130,7 @@ func TestCanary(t *testing.T) {
 	go func() { _ = canary.Run(t.Context(), 10*time.Millisecond, slog.New(slog.DiscardHandler)) }()
 	awaitFault := func(want string) {
 		t.Helper()
-		polltest.Until(t, time.Minute, fmt.Sprintf("the fault is %q", want), func() bool { return canary.Fault() == want })
+		testutil.PollUntil(t, time.Minute, fmt.Sprintf("the fault is %q", want), func() bool { return canary.Fault() == want })
 	}
 	for setting, fault := range map[string]string{"maxmemory": "is out of memory", "min-replicas-to-write": "has too few replicas"} {
 		setConfig(setting, "1")

@@ -18,8 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/redisstate"
-	"signet/testutil/filetest"
-	"signet/testutil/polltest"
+	"signet/testutil"
 )
 
 // TestMain silences go-redis, which logs denied commands.
@@ -42,7 +41,7 @@ var (
 func readWithPasswords(t *testing.T, name string) string {
 	t.Helper()
 	sum := sha256.Sum256([]byte(password))
-	text := string(filetest.Read(t, name))
+	text := string(testutil.ReadFile(t, name))
 	text = hashPlaceholder.ReplaceAllString(text, "#"+hex.EncodeToString(sum[:]))
 	return passwordPlaceholder.ReplaceAllString(text, `"`+password+`"`)
 }
@@ -50,7 +49,7 @@ func readWithPasswords(t *testing.T, name string) string {
 // writeACL writes a copy of users.acl with the passwords filled in and returns its path.
 func writeACL(t *testing.T) string {
 	t.Helper()
-	return filetest.New(t, "users.acl", readWithPasswords(t, "users.acl"))
+	return testutil.TempFile(t, "users.acl", readWithPasswords(t, "users.acl"))
 }
 
 // userRules returns a user's ACL rules from the contents of users.acl or sentinel.conf.
@@ -167,7 +166,7 @@ func requireNoDenials(t *testing.T, try attempt) {
 // waitForReplica waits until a replica has finished its initial sync.
 func waitForReplica(t *testing.T, primary redis.UniversalClient) {
 	t.Helper()
-	polltest.Until(t, time.Minute, "the replica is in sync", func() bool {
+	testutil.PollUntil(t, time.Minute, "the replica is in sync", func() bool {
 		return strings.Contains(primary.Info(t.Context(), "replication").Val(), "state=online")
 	})
 }

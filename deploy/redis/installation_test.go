@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/redisstate"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -59,7 +59,7 @@ func (i *installation) openAdmin(t *testing.T, addr string) *redis.Client {
 		t.Fatal(err)
 	}
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(filetest.Read(t, i.certificates.CA))
+	roots.AppendCertsFromPEM(testutil.ReadFile(t, i.certificates.CA))
 	return redis.NewClient(&redis.Options{
 		Addr: addr, Username: "admin", Password: password,
 		TLSConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, Certificates: []tls.Certificate{pair}},

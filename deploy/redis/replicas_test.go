@@ -10,7 +10,7 @@ import (
 
 	"signet/redisstate"
 	"signet/refresh"
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -56,7 +56,7 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 		r.Resume(t)
 	}
 	for target, revoke := range revocations {
-		polltest.Until(t, time.Minute, "revoking "+target+" succeeds", func() bool { return revoke(t.Context()) == nil })
+		testutil.PollUntil(t, time.Minute, "revoking "+target+" succeeds", func() bool { return revoke(t.Context()) == nil })
 	}
 	if _, err := store.Check(t.Context(), firstToken, clientID, ""); !errors.Is(err, refresh.ErrInvalid) {
 		t.Errorf("checking a revoked session's token: got %v, want %v", err, refresh.ErrInvalid)
@@ -68,7 +68,7 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 // busy machine.
 func requireNotReplicated(t *testing.T, target string, revoke func(context.Context) error) {
 	t.Helper()
-	polltest.Until(t, 30*time.Second, "revoking "+target+" fails with ErrNotReplicated", func() bool {
+	testutil.PollUntil(t, 30*time.Second, "revoking "+target+" fails with ErrNotReplicated", func() bool {
 		err := revoke(t.Context())
 		if !errors.Is(err, refresh.ErrUnavailable) && !errors.Is(err, redisstate.ErrUnavailable) {
 			t.Fatalf("revoking %s without a replica: got %v, want ErrUnavailable", target, err)

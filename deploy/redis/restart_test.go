@@ -7,7 +7,7 @@ import (
 
 	"signet/redisstate"
 	"signet/refresh"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -16,7 +16,7 @@ import (
 func startRestartable(t *testing.T, acl string) (server *redistest.Process, open func(user string) *refresh.Store) {
 	t.Helper()
 	config := "port PORT\nbind 127.0.0.1\ndir DIR\nsave \"\"\nappendonly yes\n"
-	server = redistest.StartConfigured(t, config+"aclfile "+filetest.New(t, "users.acl", acl)+"\n")
+	server = redistest.StartConfigured(t, config+"aclfile "+testutil.TempFile(t, "users.acl", acl)+"\n")
 	return server, func(user string) *refresh.Store {
 		c := redisstate.Config{Addresses: []string{server.Addr}, Username: user, Password: password, Timeout: 10 * time.Second}
 		return newStore(redistest.Open(t, c), 0)

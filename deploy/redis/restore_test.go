@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"signet/refresh"
-	"signet/testutil/filetest"
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -27,11 +26,11 @@ func TestRestoreUnderSentinel(t *testing.T) {
 	store := newStore(redistest.Open(t, s.config), 1)
 	_, oldSession := mustLogin(t, store)
 	// SAVE fails while the primary is writing a snapshot for its replica.
-	polltest.Until(t, time.Minute, "the primary saves a snapshot", func() bool {
+	testutil.PollUntil(t, time.Minute, "the primary saves a snapshot", func() bool {
 		return primary.admin.Save(t.Context()).Err() == nil
 	})
 	dumpFile := filepath.Join(primary.Dir, "dump.rdb")
-	backup := filetest.Read(t, dumpFile)
+	backup := testutil.ReadFile(t, dumpFile)
 	_, newSession := mustLogin(t, store)
 
 	// Stop everything, then restart the primary without its append-only file so that it
@@ -43,9 +42,9 @@ func TestRestoreUnderSentinel(t *testing.T) {
 	if err := os.Rename(appendOnlyDir, appendOnlyDir+".before"); err != nil {
 		t.Fatal(err)
 	}
-	filetest.Write(t, dumpFile, backup)
+	testutil.WriteFile(t, dumpFile, backup)
 	primary.Restart(t, "--appendonly", "no")
-	polltest.Until(t, time.Minute, "the append-only file is enabled again", func() bool {
+	testutil.PollUntil(t, time.Minute, "the append-only file is enabled again", func() bool {
 		return primary.admin.ConfigSet(t.Context(), "appendonly", "yes").Err() == nil
 	})
 	replica.Restart(t)
@@ -57,7 +56,7 @@ func TestRestoreUnderSentinel(t *testing.T) {
 
 	// Promote the replica, and check that it has the restored sessions too.
 	promote(t, s, replica)
-	polltest.Until(t, time.Minute, "the sessions are listed", func() bool {
+	testutil.PollUntil(t, time.Minute, "the sessions are listed", func() bool {
 		sessions, _, err := store.List(t.Context(), refresh.ListRequest{Owner: refresh.Owner{Subject: subject}})
 		if err != nil {
 			return false

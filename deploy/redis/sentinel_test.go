@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/redisstate"
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -64,7 +64,7 @@ func startSentinels(t *testing.T) *sentinelSetup {
 
 func (s *sentinelSetup) waitUntilReady(t *testing.T) {
 	t.Helper()
-	polltest.Until(t, time.Minute, "the Sentinels discover each other and the replica", func() bool {
+	testutil.PollUntil(t, time.Minute, "the Sentinels discover each other and the replica", func() bool {
 		return len(redisstate.CheckSentinels(t.Context(), s.config)) == 0 && s.allSentinelsReport(t, "num-slaves", "1")
 	})
 }
@@ -89,17 +89,17 @@ func (s *sentinelSetup) allSentinelsReport(t *testing.T, field, value string) bo
 // promote fails over to replica and waits until the old primary replicates from it.
 func promote(t *testing.T, s *sentinelSetup, replica *redisServer) {
 	t.Helper()
-	polltest.Until(t, time.Minute, "a failover begins", func() bool {
+	testutil.PollUntil(t, time.Minute, "a failover begins", func() bool {
 		return s.sentinels[0].admin.Do(t.Context(), "SENTINEL", "FAILOVER", masterName).Err() == nil
 	})
-	polltest.Until(t, time.Minute, "every Sentinel reports the new primary", func() bool {
+	testutil.PollUntil(t, time.Minute, "every Sentinel reports the new primary", func() bool {
 		return s.allSentinelsReport(t, "port", replica.Port)
 	})
 	for _, other := range s.servers {
 		if other == replica {
 			continue
 		}
-		polltest.Until(t, time.Minute, "the old primary follows the new one", func() bool {
+		testutil.PollUntil(t, time.Minute, "the old primary follows the new one", func() bool {
 			return strings.Contains(other.admin.Info(t.Context(), "replication").Val(), "master_link_status:up")
 		})
 	}
@@ -166,7 +166,7 @@ func testClosedConnections(t *testing.T, client redis.UniversalClient, server *r
 	if !ok {
 		t.Fatalf("unexpected client type %T", client)
 	}
-	polltest.Until(t, time.Minute, "the pool is full", func() bool {
+	testutil.PollUntil(t, time.Minute, "the pool is full", func() bool {
 		openConnections(t, single, conns)
 		return single.PoolStats().IdleConns >= conns
 	})
@@ -206,7 +206,7 @@ func testSentinelACL(t *testing.T, s *sentinelSetup) {
 		client := redistest.Open(t, s.config)
 		// Ping and CheckSentinels both authenticate to the Sentinels. Their results are
 		// ignored, because only the ACL denials matter.
-		polltest.Until(t, time.Minute, "removing "+rule+" causes a denial", func() bool {
+		testutil.PollUntil(t, time.Minute, "removing "+rule+" causes a denial", func() bool {
 			_ = client.Ping(t.Context())
 			redisstate.CheckSentinels(t.Context(), s.config)
 			return slices.ContainsFunc(s.sentinels, func(sentinel *redisServer) bool { return len(readDenials(t, sentinel.admin, user)) > 0 })
@@ -227,7 +227,7 @@ func testFailover(t *testing.T, s *sentinelSetup, client redis.UniversalClient, 
 		resetACLLog(t, server.admin)
 	}
 	promote(t, s, replica)
-	polltest.Until(t, time.Minute, "sessions can be used", func() bool { return runSessionOperations(t.Context(), client, 1) == nil })
+	testutil.PollUntil(t, time.Minute, "sessions can be used", func() bool { return runSessionOperations(t.Context(), client, 1) == nil })
 	for _, server := range all {
 		for _, user := range []string{"signet", "signet-sentinel", "sentinel", "peer", "replica", "default"} {
 			if denied := readDenials(t, server.admin, user); len(denied) > 0 {

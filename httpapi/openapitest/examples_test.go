@@ -6,13 +6,13 @@ import (
 	"testing"
 
 	"signet/httpapi/openapitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // Every error code listed in docs/api.md must have an example in docs/openapi.yaml.
 func TestEveryCodeHasAnExample(t *testing.T) {
 	t.Parallel()
-	page := filetest.Read(t, "../../docs/api.md")
+	page := testutil.ReadFile(t, "../../docs/api.md")
 	doc, err := openapitest.Spec()
 	if err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // auditor runs `signet audit` commands with a Vault token that has only the signet-auditor policy.
@@ -147,6 +147,6 @@ func (a *auditor) copyLog(t *testing.T) string {
 // open for writing.
 func copyLines(t *testing.T, src, dst string) {
 	t.Helper()
-	text := filetest.Read(t, src)
-	filetest.Write(t, dst, text[:bytes.LastIndexByte(text, '\n')+1])
+	text := testutil.ReadFile(t, src)
+	testutil.WriteFile(t, dst, text[:bytes.LastIndexByte(text, '\n')+1])
 }

@@ -20,7 +20,7 @@ import (
 	"signet/audit"
 	"signet/audit/recordstest"
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // margin is the --margin value used in this file: the longest acceptable delay between an
@@ -75,9 +75,9 @@ func (a *auditor) reconcileWithMargin(t *testing.T, log string, records []string
 
 func reverseLines(t *testing.T, path string) {
 	t.Helper()
-	lines := strings.SplitAfter(string(filetest.Read(t, path)), "\n")
+	lines := strings.SplitAfter(string(testutil.ReadFile(t, path)), "\n")
 	slices.Reverse(lines)
-	filetest.Write(t, path, strings.Join(lines, ""))
+	testutil.WriteFile(t, path, strings.Join(lines, ""))
 }
 
 // runDisruptedLoad issues tokens during logouts, a Vault stall and a replica restart.
@@ -267,12 +267,12 @@ func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []stri
 func (a *auditor) wantDetectedDespiteForgedRecords(t *testing.T, log string, records []string, m *misuseInjector) {
 	t.Helper()
 	forged := audit.Record{V: audit.Version, Seq: 3131, Time: time.Now(), Replica: "signet-9", Event: audit.EventKeys, Prev: audit.Hash{1}.String()}
-	file := filetest.New(t, "signet-9.jsonl", append(forged.Append(nil), '\n'))
+	file := testutil.TempFile(t, "signet-9.jsonl", append(forged.Append(nil), '\n'))
 	coverUp := recordstest.Chain{Replica: "signet-8"}
 	coverUp.Add(m.restoredAt, audit.Record{Event: audit.EventStart})
 	coverUp.Add(m.restoredAt, audit.Record{Event: audit.EventRevoked, SID: m.restoredClaims.SID, ClientID: "demo"})
 	coverUp.Add(time.Now(), audit.Record{Event: audit.EventUndelivered, JTI: m.restoredClaims.JTI, SID: m.restoredClaims.SID})
-	got, _ := a.reconcileWithMargin(t, log, append([]string{file, filetest.New(t, "signet-8.jsonl", coverUp.Text())}, records...))
+	got, _ := a.reconcileWithMargin(t, log, append([]string{file, testutil.TempFile(t, "signet-8.jsonl", coverUp.Text())}, records...))
 	isAttackerSignature := func(f finding) bool { return f.Kind == "undeclared_signature" && f.Principal.Role == attackerRole }
 	isRestoredSession := func(f finding) bool { return f.Kind == "ended_session" }
 	if !slices.ContainsFunc(got.Findings, isAttackerSignature) || !slices.ContainsFunc(got.Findings, isRestoredSession) {
@@ -286,7 +286,7 @@ func (a *auditor) wantDetectedDespiteForgedRecords(t *testing.T, log string, rec
 func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
 	t.Helper()
 	records := a.copyRecords(t)
-	lines := strings.SplitAfter(string(filetest.Read(t, records[0])), "\n")
+	lines := strings.SplitAfter(string(testutil.ReadFile(t, records[0])), "\n")
 	hashOf := func(line string) string {
 		return audit.Hash(sha256.Sum256([]byte(strings.TrimSuffix(line, "\n")))).String()
 	}
@@ -302,7 +302,7 @@ func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
 		}
 		oldHash, newHash = hashOf(line), hashOf(lines[i])
 	}
-	filetest.Write(t, records[0], strings.Join(lines, ""))
+	testutil.WriteFile(t, records[0], strings.Join(lines, ""))
 	got, _ := a.reconcileWithMargin(t, log, records)
 	found := map[string]bool{}
 	for _, f := range got.Findings {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // statusCounter requests tokens from a replica and counts the responses by status.
@@ -56,7 +56,7 @@ func TestDiskFull(t *testing.T) {
 		t.Run(fsync, func(t *testing.T) {
 			dir := smallDisk(t, "512k")
 			ballast := filepath.Join(dir, "ballast") // takes up half the disk until it is removed
-			filetest.Write(t, ballast, make([]byte, 256<<10))
+			testutil.WriteFile(t, ballast, make([]byte, 256<<10))
 			stack := integration.New(t, &integration.Options{Audit: true, Records: dir, Fsync: fsync, Times: &shortKeyTimes, LogLevel: "error"})
 			statuses := &statusCounter{stack: stack}
 

@@ -22,7 +22,7 @@ import (
 	"signet/audit"
 	"signet/audit/recordstest"
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/vaultkeys/mackeys"
 )
 
@@ -670,5 +670,5 @@ func newChain(replica string) *recordstest.Chain {
 // write saves chain to a new records file.
 func (i *insider) write(t *testing.T, chain *recordstest.Chain) {
 	t.Helper()
-	i.records = append(i.records, filetest.New(t, chain.Replica+".jsonl", chain.Text()))
+	i.records = append(i.records, testutil.TempFile(t, chain.Replica+".jsonl", chain.Text()))
 }

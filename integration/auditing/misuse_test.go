@@ -18,7 +18,7 @@ import (
 
 	"signet/admin/auditor/logscan/logscantest"
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // The following constants name the misuses in TestLongInjectedMisuse, grouped by actor.
@@ -210,7 +210,7 @@ const truncatedRecords = 20
 // waitForRecords waits until the file at path has grown by n records.
 func waitForRecords(t *testing.T, path string, n int) {
 	t.Helper()
-	count := func() int { return bytes.Count(filetest.Read(t, path), []byte("\n")) }
+	count := func() int { return bytes.Count(testutil.ReadFile(t, path), []byte("\n")) }
 	want := count() + n
 	integration.Eventually(t, time.Minute, fmt.Sprint(n, " more records"), func() bool { return count() >= want })
 }
@@ -248,11 +248,11 @@ func inputLayouts(t *testing.T, logForm string, logs, records []string) map[stri
 // compressing the older one with gzip. It returns their paths.
 func rotateLog(t *testing.T, dir, path string) []string {
 	t.Helper()
-	lines := bytes.SplitAfter(filetest.Read(t, path), []byte("\n"))
+	lines := bytes.SplitAfter(testutil.ReadFile(t, path), []byte("\n"))
 	older := filepath.Join(dir, filepath.Base(path)+".1.gz")
 	newer := filepath.Join(dir, filepath.Base(path))
-	filetest.Write(t, older, logscantest.Gzip(bytes.Join(lines[:len(lines)/2], nil)))
-	filetest.Write(t, newer, bytes.Join(lines[len(lines)/3:], nil))
+	testutil.WriteFile(t, older, logscantest.Gzip(bytes.Join(lines[:len(lines)/2], nil)))
+	testutil.WriteFile(t, newer, bytes.Join(lines[len(lines)/3:], nil))
 	return []string{older, newer}
 }
 
@@ -310,7 +310,7 @@ func loginAsIssuer(t *testing.T, stack *integration.Stack) (token string) {
 
 func readCredential(t *testing.T, dir, name string) string {
 	t.Helper()
-	return strings.TrimSpace(string(filetest.Read(t, filepath.Join(dir, name))))
+	return strings.TrimSpace(string(testutil.ReadFile(t, filepath.Join(dir, name))))
 }
 
 // stealSignatures performs the attacker's misuses.
@@ -436,7 +436,7 @@ func (m *misuseInjector) forgeRecords(t *testing.T, files []string, issuedTokens
 			forged.WriteString(r.line)
 		}
 	}
-	filetest.Write(t, files[0], forged.String())
+	testutil.WriteFile(t, files[0], forged.String())
 
 	secondRecords := readRecords(t, files[1])
 	keepCount := len(secondRecords) - truncatedRecords
@@ -444,7 +444,7 @@ func (m *misuseInjector) forgeRecords(t *testing.T, files []string, issuedTokens
 	for _, r := range secondRecords[:keepCount] {
 		forged.WriteString(r.line)
 	}
-	filetest.Write(t, files[1], forged.String())
+	testutil.WriteFile(t, files[1], forged.String())
 	hasToken := false
 	for _, r := range secondRecords[keepCount:] {
 		if r.Event == "token" || r.Event == "canary" {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // In the next day's signet.yaml, importedRing takes the place of removedRing.
@@ -52,15 +52,15 @@ func (a *auditor) wantNextDayAttacksReported(t *testing.T, i *insider) {
 	acceptedID := i.sign(t, a.stack.Vault.RootToken, "accepted")
 	issueOnEachReplica(t, a.stack)
 
-	text := strings.Replace(string(filetest.Read(t, a.config)), removedRing+", algorithm: HS256", importedRing+", algorithm: ES256", 1)
+	text := strings.Replace(string(testutil.ReadFile(t, a.config)), removedRing+", algorithm: HS256", importedRing+", algorithm: ES256", 1)
 	nextDayAuditor := *a
 	// The configuration must be in the same directory as the credential files it
 	// references.
 	nextDayAuditor.config = filepath.Join(filepath.Dir(a.config), "next-day.yaml")
-	filetest.Write(t, nextDayAuditor.config, text)
+	testutil.WriteFile(t, nextDayAuditor.config, text)
 	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 	records := append(a.copyRecords(t), i.records...)
-	got, _ := nextDayAuditor.reconcile(t, log, records, "--since", midnight.Format(time.RFC3339Nano), "--accept", filetest.New(t, "accept", acceptedID))
+	got, _ := nextDayAuditor.reconcile(t, log, records, "--since", midnight.Format(time.RFC3339Nano), "--accept", testutil.TempFile(t, "accept", acceptedID))
 
 	wantAttacksReported(t, &got, nextDayAttacks, attackByRequest)
 	if len(got.Accepted) != 1 || got.Accepted[0].Principal.RemoteAddress != insiderAddress || got.Accepted[0].RequestID != acceptedID {

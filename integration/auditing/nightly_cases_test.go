@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -78,7 +78,7 @@ var benignCases = []nightlyCase{
 	}},
 	{name: "an auditor has accepted an imported key", before: importKey("accepted"), act: func(t *testing.T, n *nightlyRun) {
 		n.useKey(t, "accepted")
-		n.flags = []string{"--accept", filetest.New(t, "accept", "# accepted by Ada\nimport:accepted, migrated in 2025\n")}
+		n.flags = []string{"--accept", testutil.TempFile(t, "accept", "# accepted by Ada\nimport:accepted, migrated in 2025\n")}
 	}},
 	{
 		name: "the log includes an earlier night's stolen signature", wantText: "undeclared_signature by a root token from " + insiderAddress,
@@ -172,10 +172,10 @@ var misuseCases = []nightlyCase{
 var irreversibleCases = []nightlyCase{
 	{name: "the log of the active node is missing", wantKinds: []string{"not_judged"}, wantText: "another Vault node's log is missing", act: func(t *testing.T, n *nightlyRun) {
 		waitDuration(t, 2*time.Second)
-		before := len(filetest.Read(t, n.stack.Vault.AuditLog(t)))
+		before := len(testutil.ReadFile(t, n.stack.Vault.AuditLog(t)))
 		n.issue(t)
 		waitDuration(t, 62*time.Second)
-		after := len(filetest.Read(t, n.stack.Vault.AuditLog(t)))
+		after := len(testutil.ReadFile(t, n.stack.Vault.AuditLog(t)))
 		n.editLog = func(log string) string {
 			return log[:strings.LastIndexByte(log[:before], '\n')+1] + log[strings.LastIndexByte(log[:after], '\n')+1:]
 		}
@@ -185,10 +185,10 @@ var irreversibleCases = []nightlyCase{
 		n.postAsRoot(t, "sys/auth/jwt", map[string]any{"type": "jwt"})
 		n.postAsRoot(t, "auth/jwt/config", map[string]any{"jwt_validation_pubkeys": pemtest.Public(t, key.Public())})
 		claims := fmt.Sprintf(`{"sub":"signet","aud":"vault","iat":%d,"exp":%d}`, time.Now().Unix(), time.Now().Add(time.Hour).Unix())
-		jwtFile := filetest.New(t, "jwt", signES256(t, key, "cluster", claims))
+		jwtFile := testutil.TempFile(t, "jwt", signES256(t, key, "cluster", claims))
 		n.config = regexp.MustCompile(`auth: \{method: approle.*`).ReplaceAllString(n.config, "auth: {method: jwt, role: signet-issuer, jwt_file: "+jwtFile+"}")
 		n.run(t, "vault", "init", "--bound-to", "signet", "--bound-audience", "vault")
-		filetest.Write(t, n.stack.Config(0), n.config)
+		testutil.WriteFile(t, n.stack.Config(0), n.config)
 		n.stack.Restart(t, n.stack.Signet(0))
 	}},
 	{name: "a second JWT auth key is added", wantText: "can authenticate as Signet (auth/jwt/config)", act: func(t *testing.T, n *nightlyRun) {
@@ -239,7 +239,7 @@ func (n *nightlyRun) writeAPILog(t *testing.T, entries ...string) {
 	for _, entry := range entries {
 		fmt.Fprintf(&log, "%s GET /orders 200 %s\n", time.Now().Format(time.RFC3339Nano), entry)
 	}
-	n.flags = []string{"--seen", filetest.New(t, "api.log", log.String())}
+	n.flags = []string{"--seen", testutil.TempFile(t, "api.log", log.String())}
 	waitDuration(t, 100*time.Millisecond) // ensure that the file is older than the end of Vault's log
 }
 

@@ -11,7 +11,7 @@ import (
 	"signet/audit"
 	"signet/audit/recordstest"
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // A nightlyRun holds the inputs to one run of a nightly reconciliation job.
@@ -60,7 +60,7 @@ func TestLongNightlyReconciliation(t *testing.T) {
 
 func (a *auditor) runNightlyCase(t *testing.T, c *nightlyCase) {
 	t.Helper()
-	n := &nightlyRun{insider: newInsider(a.stack, insiderAddress), config: string(filetest.Read(t, a.config))}
+	n := &nightlyRun{insider: newInsider(a.stack, insiderAddress), config: string(testutil.ReadFile(t, a.config))}
 	if c.before != nil {
 		c.before(t, n)
 	}
@@ -71,7 +71,7 @@ func (a *auditor) runNightlyCase(t *testing.T, c *nightlyCase) {
 
 	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 	if n.editLog != nil {
-		filetest.Write(t, log, n.editLog(string(filetest.Read(t, log))))
+		testutil.WriteFile(t, log, n.editLog(string(testutil.ReadFile(t, log))))
 	}
 	if n.secondDevice != "" {
 		secondLog := filepath.Join(t.TempDir(), n.secondDevice+".log")
@@ -91,7 +91,7 @@ func (a *auditor) runNightlyCase(t *testing.T, c *nightlyCase) {
 func (n *nightlyRun) writeConfig(t *testing.T) (path string) {
 	t.Helper()
 	path = filepath.Join(filepath.Dir(n.stack.Config(0)), "nightly.yaml")
-	filetest.Write(t, path, n.config)
+	testutil.WriteFile(t, path, n.config)
 	return path
 }
 

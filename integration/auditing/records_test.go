@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // record holds the fields of an issuance record that the tests use.
@@ -23,7 +23,7 @@ type record struct {
 // readRecords reads a file of issuance records, skipping incomplete lines.
 func readRecords(t *testing.T, path string) (all []record) {
 	t.Helper()
-	for line := range bytes.Lines(filetest.Read(t, path)) {
+	for line := range bytes.Lines(testutil.ReadFile(t, path)) {
 		var r record
 		if err := json.Unmarshal(line, &r); err != nil {
 			continue // the line is still being written, or the replica was killed mid-write

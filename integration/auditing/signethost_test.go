@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // spy is a proxy that captures the replicas' Vault tokens, as an attacker with root on
@@ -68,6 +68,6 @@ func publishInsiderKey(t *testing.T, config string) string {
 	}
 	encode := base64.RawURLEncoding.EncodeToString
 	jwks := fmt.Sprintf(`{"keys":[{"kty":"EC","crv":"P-256","alg":"ES256","use":"sig","kid":"rogue","x":%q,"y":%q}]}`, encode(point[1:33]), encode(point[33:]))
-	former := fmt.Sprintf("keys: {former: {file: %s, until: %s}, ", filetest.New(t, "former.json", jwks), time.Now().Add(time.Hour).Format(time.RFC3339))
+	former := fmt.Sprintf("keys: {former: {file: %s, until: %s}, ", testutil.TempFile(t, "former.json", jwks), time.Now().Add(time.Hour).Format(time.RFC3339))
 	return strings.Replace(config, "keys: {", former, 1)
 }

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // generateRootPath is the unauthenticated endpoint that creates a root token from the
@@ -99,13 +99,13 @@ func TestLongSnapshotRestore(t *testing.T) {
 // unsealKey reads the unseal key from Vault's storage directory.
 func (i *insider) unsealKey(t *testing.T) []byte {
 	t.Helper()
-	commandLine := filetest.Read(t, fmt.Sprintf("/proc/%d/cmdline", findChildProcess(t, i.stack.Vault.Addr).Pid))
+	commandLine := testutil.ReadFile(t, fmt.Sprintf("/proc/%d/cmdline", findChildProcess(t, i.stack.Vault.Addr).Pid))
 	_, rest, _ := strings.Cut(string(commandLine), "-storage=")
 	storage, _, _ := strings.Cut(rest, "\x00")
 	var keys struct {
 		UnsealKey []byte `json:"unseal_key"`
 	}
-	if err := json.Unmarshal(filetest.Read(t, filepath.Join(storage, "keys.json")), &keys); err != nil {
+	if err := json.Unmarshal(testutil.ReadFile(t, filepath.Join(storage, "keys.json")), &keys); err != nil {
 		t.Fatal(err)
 	}
 	return keys.UnsealKey
@@ -150,7 +150,7 @@ func (i *insider) replaceEngine(t *testing.T, plugin, mount string, act func()) 
 		t.Fatal(err)
 	}
 	path = "sys/plugins/catalog/" + plugin
-	digest := sha256.Sum256(filetest.Read(t, program))
+	digest := sha256.Sum256(testutil.ReadFile(t, program))
 	i.postAsRoot(t, path, map[string]any{"command": filepath.Base(program), "args": []string{"plugin", filepath.Base(plugin)}, "sha256": hex.EncodeToString(digest[:])})
 	reload := func() { i.postAsRoot(t, "sys/plugins/reload/backend", map[string]any{"mounts": []string{mount}}) }
 	reload()

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // Invalid arguments are rejected before anything is started.
@@ -75,13 +75,13 @@ func TestQuick(t *testing.T) {
 // A failed run must not overwrite the results that an earlier run wrote to the -json file.
 func TestFailedRunKeepsResults(t *testing.T) {
 	t.Parallel()
-	path := filetest.New(t, "bench.json", "previous results")
+	path := testutil.TempFile(t, "bench.json", "previous results")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := run(ctx, []string{"-only", "audit", "-audit-mb", "1", "-json", path}, io.Discard, io.Discard); err == nil {
 		t.Error("run succeeded with a canceled context, want an error")
 	}
-	if got := filetest.Read(t, path); string(got) != "previous results" {
+	if got := testutil.ReadFile(t, path); string(got) != "previous results" {
 		t.Errorf("got %q, want the file unchanged", got)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // redisMigration migrates data between Redis servers with the commands in docs/redis.md.
@@ -25,7 +25,7 @@ func newRedisMigration(t *testing.T, from, to *node) *redisMigration {
 	t.Helper()
 	_, err := exec.LookPath("redis-cli")
 	integration.Need(t, err == nil, "redis-cli")
-	page := string(filetest.Read(t, filepath.Join(integration.Root(), "docs", "redis.md")))
+	page := string(testutil.ReadFile(t, filepath.Join(integration.Root(), "docs", "redis.md")))
 	_, section, _ := strings.Cut(page, "\n## Migrate to another server\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	addrReplacer := strings.NewReplacer(
@@ -125,7 +125,7 @@ func TestLongRedisMigration(t *testing.T) {
 	migration.runAll(t)
 	useNewRedis := func(i int) {
 		config := stack.Config(i)
-		filetest.Write(t, config, strings.ReplaceAll(string(filetest.Read(t, config)), from.addr(), to.addr()))
+		testutil.WriteFile(t, config, strings.ReplaceAll(string(testutil.ReadFile(t, config)), from.addr(), to.addr()))
 		stack.Restart(t, stack.Signet(i))
 	}
 	useNewRedis(0)

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -54,7 +54,7 @@ sentinel down-after-milliseconds %[3]s 1500
 sentinel failover-timeout %[3]s 10000
 sentinel parallel-syncs %[3]s 2
 `, port, dir, masterName, g.primary.port)
-	filetest.Write(t, config, text)
+	testutil.WriteFile(t, config, text)
 	child := integration.StartChild(t, fmt.Sprintf("sentinel-%d", i), redisServer(t), config, "--sentinel")
 	address := "127.0.0.1:" + port
 	client := redis.NewSentinelClient(testClientOptions(address))

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // triggerEvents triggers every event that shows up in issuance records, Redis or metrics,
@@ -64,10 +64,10 @@ func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 
 	// Trigger a failed and a successful reload of the clients file.
 	clientsFile := filepath.Join(filepath.Dir(stack.Config(0)), "clients.yaml")
-	validYAML := filetest.Read(t, clientsFile)
-	filetest.Write(t, clientsFile, "clients: none\n")
+	validYAML := testutil.ReadFile(t, clientsFile)
+	testutil.WriteFile(t, clientsFile, "clients: none\n")
 	waitMetric("signet_clients_reloads_total", `result="error"`, 1)
-	filetest.Write(t, clientsFile, validYAML)
+	testutil.WriteFile(t, clientsFile, validYAML)
 	waitMetric("signet_clients_reloads_total", `result="ok"`, 1)
 	return refreshedToken
 }

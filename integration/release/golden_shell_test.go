@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // A shell runs signet commands in a directory that contains several configuration files.
@@ -84,14 +84,14 @@ func (s *shell) read(t *testing.T, path string) string {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(s.dir, path)
 	}
-	text := filetest.Read(t, path)
+	text := testutil.ReadFile(t, path)
 	return string(text)
 }
 
 // write writes a file in the shell's directory.
 func (s *shell) write(t *testing.T, name string, text ...string) {
 	t.Helper()
-	filetest.Write(t, filepath.Join(s.dir, name), strings.Join(text, ""))
+	testutil.WriteFile(t, filepath.Join(s.dir, name), strings.Join(text, ""))
 }
 
 // copyLogs writes the inputs for the audit commands:

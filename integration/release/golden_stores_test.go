@@ -15,7 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 var labelName = regexp.MustCompile(`[{,](\w+)="`)
@@ -47,7 +47,7 @@ func compareMetrics(t *testing.T, text string) {
 // file. It ignores member order. A release is free to change the order, because the hash
 // chain covers each line as it was written.
 func compareRecords(t *testing.T, path string) {
-	text := filetest.Read(t, path)
+	text := testutil.ReadFile(t, path)
 	f := facts{}
 	for line := range strings.Lines(string(text)) {
 		var record struct{ Event, Build string }

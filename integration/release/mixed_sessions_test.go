@@ -19,7 +19,7 @@ import (
 	"signet/redisstate"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // TestMixedVersionSessions checks that a rolling upgrade does not affect sessions. A
@@ -205,7 +205,7 @@ func newOldScriptHook(t *testing.T, old string) *oldScriptHook {
 	}
 	old = redisstate.SetEvenIfFull + old // the prefix defines a function that scripts from 0.7.0 onward call
 	// This must match the script that the store sends, including its prefix.
-	head := redisstate.SetEvenIfFull + string(filetest.Read(t, "../../refresh/protocol.lua"))
+	head := redisstate.SetEvenIfFull + string(testutil.ReadFile(t, "../../refresh/protocol.lua"))
 	h.scripts = map[string]string{head: old, redis.NewScript(head).Hash(): redis.NewScript(old).Hash()}
 	return h
 }

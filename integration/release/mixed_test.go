@@ -16,7 +16,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // TestLongMixedVersions runs one replica of the first release ("release") and one of the
@@ -306,7 +306,7 @@ func (i *installation) checkUpgradeAndRollback(t *testing.T) {
 // have written to the release replica's records file.
 func (i *installation) checkRecords(t *testing.T) {
 	i.release.Stop(t)
-	text := filetest.Read(t, i.Records(0))
+	text := testutil.ReadFile(t, i.Records(0))
 	if n := strings.Count(string(text), `"event":"start"`); n != 3 {
 		t.Errorf("%d processes wrote to %s, want 3 (release, head, release)", n, i.Records(0))
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"signet/testutil/logtest"
+	"signet/testutil"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -21,7 +21,7 @@ type conn struct {
 // connect returns a Conn whose log is checked for secrets when the test ends.
 func (s *suite) connect(t *testing.T, creds vaultapi.Credentials) *conn {
 	t.Helper()
-	log := &logtest.Buffer{}
+	log := &testutil.LogBuffer{}
 	c, err := vaultapi.New(vaultapi.Config{
 		Address: s.vault.Addr, Credentials: creds, Registerer: prometheus.NewRegistry(),
 		Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})),

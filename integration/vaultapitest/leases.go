@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -112,7 +112,7 @@ func testRunDetectsRevokedToken(t *testing.T, s *suite) {
 	c.run(t)
 	c.wantLogins(t, 1)
 	s.revoke(t, c)
-	polltest.Until(t, 15*time.Second, "Run logs in again", func() bool { return c.Logins() == 2 })
+	testutil.PollUntil(t, 15*time.Second, "Run logs in again", func() bool { return c.Logins() == 2 })
 	c.wantLogins(t, 2)
 }
 

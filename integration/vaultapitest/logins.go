@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -55,7 +55,7 @@ func testTokenFileLogin(t *testing.T, s *suite) {
 		t.Fatal("the token from the file is not in use")
 	}
 	put(second)
-	polltest.Until(t, 10*time.Second, "the new token is in use", func() bool {
+	testutil.PollUntil(t, 10*time.Second, "the new token is in use", func() bool {
 		c.mustRead(t)
 		return c.Logins() == 2
 	})
@@ -110,7 +110,7 @@ func testCorrectedSecretID(t *testing.T, s *suite) {
 		s.wantNoSecret(t, "an error", err.Error())
 	}
 	secret.Store(validSecretID)
-	polltest.Until(t, 10*time.Second, "the corrected SecretID is used", func() bool { return c.read(t.Context()) == nil })
+	testutil.PollUntil(t, 10*time.Second, "the corrected SecretID is used", func() bool { return c.read(t.Context()) == nil })
 	c.wantLogins(t, 1)
 }
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/testutil/polltest"
+	"signet/testutil"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -161,6 +161,6 @@ func testSealed(t *testing.T, s *suite) {
 		t.Errorf("login while sealed: got %v, want ErrLogin and ErrSealed", err)
 	}
 	s.vault.Unseal(t)
-	polltest.Until(t, 10*time.Second, "Vault responds after unsealing", func() bool { return c.read(t.Context()) == nil })
+	testutil.PollUntil(t, 10*time.Second, "Vault responds after unsealing", func() bool { return c.read(t.Context()) == nil })
 	c.wantLogins(t, 1)
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"signet/internal/regularfile"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/realtest"
 )
 
@@ -20,7 +20,7 @@ func TestRead(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "file")
-	filetest.Write(t, path, "12345")
+	testutil.WriteFile(t, path, "12345")
 	link := filepath.Join(dir, "link")
 	if err := os.Symlink(path, link); err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestReplaceMounted(t *testing.T) {
 		return
 	}
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount a file")
-	path := filetest.New(t, "token", "old")
+	path := testutil.TempFile(t, "token", "old")
 	const mountAndTest = `mount --bind "$1" "$1" && exec "$2" -test.run='^TestReplaceMounted$'`
 	cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "sh", "-ec", mountAndTest, "sh", path, os.Args[0])
 	cmd.Env = append(os.Environ(), pathEnvVar+"="+path)

@@ -8,13 +8,13 @@ import (
 	"testing"
 
 	"signet/internal/regularfile"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 func TestRewrite(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "file")
-	filetest.Write(t, path, "old")
+	testutil.WriteFile(t, path, "old")
 	writeNew := func(out io.Writer) error {
 		_, err := out.Write([]byte("new"))
 		return err
@@ -27,13 +27,13 @@ func TestRewrite(t *testing.T) {
 	if err := regularfile.Rewrite(path, writeHalf); !errors.Is(err, errInterrupted) {
 		t.Errorf("got error %v, want %v", err, errInterrupted)
 	}
-	if got := string(filetest.Read(t, path)); got != "old" {
+	if got := string(testutil.ReadFile(t, path)); got != "old" {
 		t.Errorf("after a failed write: got contents %q, want \"old\"", got)
 	}
 	if err := regularfile.Rewrite(path, writeNew); err != nil {
 		t.Error(err)
 	}
-	if got := string(filetest.Read(t, path)); got != "new" {
+	if got := string(testutil.ReadFile(t, path)); got != "new" {
 		t.Errorf("got contents %q, want \"new\"", got)
 	}
 	entries, err := os.ReadDir(dir)

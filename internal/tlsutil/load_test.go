@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"signet/internal/tlsutil"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
@@ -25,12 +25,12 @@ func TestLoadCAs(t *testing.T) {
 	if _, err := tlsutil.LoadCAs(path); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("missing file: got %v, want %v", err, fs.ErrNotExist)
 	}
-	filetest.Write(t, path, "no PEM\n")
+	testutil.WriteFile(t, path, "no PEM\n")
 	if _, err := tlsutil.LoadCAs(path); err == nil || !strings.Contains(err.Error(), "no certificate in "+path) {
 		t.Errorf("file without certificates: got %v, want a \"no certificate\" error", err)
 	}
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	filetest.Write(t, path, "\ufeff"+string(certificate))
+	testutil.WriteFile(t, path, "\ufeff"+string(certificate))
 	pool, err := tlsutil.LoadCAs(path)
 	if err != nil {
 		t.Fatal(err)
@@ -58,7 +58,7 @@ func TestDialer(t *testing.T) {
 	if _, err := tlsutil.Dialer(&net.Dialer{}, &tls.Config{}, caFile); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("missing file: got %v, want %v", err, fs.ErrNotExist)
 	}
-	filetest.Write(t, caFile, filetest.Read(t, otherCerts.CA))
+	testutil.WriteFile(t, caFile, testutil.ReadFile(t, otherCerts.CA))
 	dial, err := tlsutil.Dialer(&net.Dialer{}, &tls.Config{}, caFile)
 	if err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestDialer(t *testing.T) {
 		{name: "key instead of a certificate", sourceFile: serverCerts.Key, succeeds: true},
 		{name: "wrong CA again", sourceFile: otherCerts.CA, succeeds: false},
 	} {
-		filetest.Write(t, caFile, filetest.Read(t, c.sourceFile))
+		testutil.WriteFile(t, caFile, testutil.ReadFile(t, c.sourceFile))
 		conn, err := dial(t.Context(), "tcp", server.Listener.Addr().String())
 		if succeeds := err == nil; succeeds != c.succeeds {
 			t.Errorf("%s: got error %v, want success = %v", c.name, err, c.succeeds)

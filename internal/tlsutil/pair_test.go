@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"signet/internal/tlsutil"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 func TestLoadPairSortsChain(t *testing.T) {
@@ -47,7 +47,7 @@ func TestLoadPairSortsChain(t *testing.T) {
 		for _, i := range c.file {
 			file.WriteString(encode("CERTIFICATE", i.certificate.Raw))
 		}
-		pair, err := tlsutil.LoadPair(filetest.New(t, "cert.pem", file.String()), filetest.New(t, "key.pem", leaf.keyPEM(t)))
+		pair, err := tlsutil.LoadPair(testutil.TempFile(t, "cert.pem", file.String()), testutil.TempFile(t, "key.pem", leaf.keyPEM(t)))
 		if err != nil {
 			t.Errorf("%s: %v", c.name, err)
 			continue
@@ -82,15 +82,15 @@ eA==
 		{"mismatched key", issue(t, template{name: "other"}, nil).keyPEM(t), "private key does not match"},
 		{"no key", parameters, "failed to find"},
 	} {
-		cert := filetest.New(t, "cert.pem", encode("CERTIFICATE", leaf.certificate.Raw))
-		_, err := tlsutil.LoadPair(cert, filetest.New(t, "key.pem", c.key))
+		cert := testutil.TempFile(t, "cert.pem", encode("CERTIFICATE", leaf.certificate.Raw))
+		_, err := tlsutil.LoadPair(cert, testutil.TempFile(t, "key.pem", c.key))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
 		}
 	}
 	twoKeys := leaf.keyPEM(t) + legacyKey // the first key is used
-	cert := filetest.New(t, "cert.pem", encode("CERTIFICATE", leaf.certificate.Raw))
-	if _, err := tlsutil.LoadPair(cert, filetest.New(t, "key.pem", twoKeys)); err != nil {
+	cert := testutil.TempFile(t, "cert.pem", encode("CERTIFICATE", leaf.certificate.Raw))
+	if _, err := tlsutil.LoadPair(cert, testutil.TempFile(t, "key.pem", twoKeys)); err != nil {
 		t.Errorf("valid key followed by an encrypted one: %v", err)
 	}
 }

@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"signet/internal/tlsutil"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 func TestLoadCAsRejectsOversizedFile(t *testing.T) {
-	path := filetest.New(t, "ca.pem", "")
+	path := testutil.TempFile(t, "ca.pem", "")
 	if err := os.Truncate(path, 8<<30); err != nil { // creates a sparse file
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -27,8 +27,8 @@ func TestCertificateReload(t *testing.T) {
 	}
 	cert1, key1 := pemtest.Pair(t, "one.example.com")
 	cert2, key2 := pemtest.Pair(t, "two.example.com")
-	filetest.Write(t, certFile, cert1)
-	filetest.Write(t, keyFile, key1)
+	testutil.WriteFile(t, certFile, cert1)
+	testutil.WriteFile(t, keyFile, key1)
 	c, err := newCertificate(certFile, keyFile, logger)
 	if err != nil {
 		t.Fatal(err)
@@ -53,17 +53,17 @@ func TestCertificateReload(t *testing.T) {
 	wantNameAfterReload("one.example.com")
 
 	// Partway through a renewal, the new certificate does not match the old key.
-	filetest.Write(t, certFile, cert2)
+	testutil.WriteFile(t, certFile, cert2)
 	wantName("one.example.com") // the files are not read at every handshake
 	wantNameAfterReload("one.example.com")
 	if !strings.Contains(log.String(), "level=ERROR") {
 		t.Errorf("mismatched pair was not logged: %s", &log)
 	}
-	filetest.Write(t, keyFile, key2)
+	testutil.WriteFile(t, keyFile, key2)
 	wantNameAfterReload("two.example.com")
 
 	// Corrupt the certificate, then remove it.
-	filetest.Write(t, certFile, "")
+	testutil.WriteFile(t, certFile, "")
 	wantNameAfterReload("two.example.com")
 	if err := os.Remove(certFile); err != nil {
 		t.Fatal(err)
@@ -76,13 +76,13 @@ func TestCertificateReload(t *testing.T) {
 	}
 
 	// Reloads succeed again once the files hold a valid pair.
-	filetest.Write(t, certFile, cert1)
-	filetest.Write(t, keyFile, key1)
+	testutil.WriteFile(t, certFile, cert1)
+	testutil.WriteFile(t, keyFile, key1)
 	wantNameAfterReload("one.example.com")
 
 	// Simulate a renewal soon after the clock was set back by an hour.
-	filetest.Write(t, certFile, cert2)
-	filetest.Write(t, keyFile, key2)
+	testutil.WriteFile(t, certFile, cert2)
+	testutil.WriteFile(t, keyFile, key2)
 	c.nextReload.Store(time.Now().Add(time.Hour).UnixNano())
 	wantName("two.example.com")
 	if strings.Contains(log.String(), "PRIVATE KEY") {

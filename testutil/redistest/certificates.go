@@ -3,7 +3,7 @@ package redistest
 import (
 	"testing"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -16,6 +16,6 @@ type PEMFiles struct{ CA, Cert, Key string }
 func Certificates(t testing.TB) PEMFiles {
 	t.Helper()
 	cert, key := pemtest.Pair(t, "redis.test")
-	certFile := filetest.New(t, "cert.pem", cert)
-	return PEMFiles{CA: certFile, Cert: certFile, Key: filetest.New(t, "key.pem", key)}
+	certFile := testutil.TempFile(t, "cert.pem", cert)
+	return PEMFiles{CA: certFile, Cert: certFile, Key: testutil.TempFile(t, "key.pem", key)}
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/testutil/polltest"
+	"signet/testutil"
 )
 
 const slots = 16384 // hash slots in a Redis Cluster
@@ -67,7 +67,7 @@ func StartCluster(t testing.TB, c ClusterConfig) *Cluster {
 		}
 		cluster.Replicas = append(cluster.Replicas, replicas)
 	}
-	polltest.Until(t, time.Minute, "the cluster has converged", func() bool {
+	testutil.PollUntil(t, time.Minute, "the cluster has converged", func() bool {
 		for _, n := range all {
 			if !n.isReady(t, c.Masters) {
 				return false
@@ -106,7 +106,7 @@ func join(t testing.TB, all []*Node) {
 		busPort := n.Admin.ConfigGet(t.Context(), "cluster-port").Val()["cluster-port"]
 		must(t, all[0].Admin.Do(t.Context(), "CLUSTER", "MEET", "127.0.0.1", n.Port, busPort).Err())
 	}
-	polltest.Until(t, time.Minute, "all nodes are connected", func() bool {
+	testutil.PollUntil(t, time.Minute, "all nodes are connected", func() bool {
 		for _, n := range all {
 			nodeList := n.Admin.ClusterNodes(t.Context()).Val()
 			if strings.Count(nodeList, " connected") != len(all) || strings.Contains(nodeList, "handshake") {

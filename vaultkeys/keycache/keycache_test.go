@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"signet/signer"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 )
@@ -53,7 +53,7 @@ func TestRoundTrip(t *testing.T) {
 	if !cached.readAt.Equal(readAt) {
 		t.Errorf("readAt = %s, want %s", cached.readAt, readAt)
 	}
-	if text := filetest.Read(t, path); !strings.HasPrefix(string(text), `{"keys":[{`) {
+	if text := testutil.ReadFile(t, path); !strings.HasPrefix(string(text), `{"keys":[{`) {
 		t.Errorf("the file does not begin with the keys: %s", text)
 	}
 }
@@ -97,7 +97,7 @@ func TestCache(t *testing.T) {
 		"JWK without key material":           {file: setOf(`{"kty":"EC","kid":"x"}`), wantCorrupt: true},
 		"mismatched kid":                     {file: setOf(strings.Replace(jwks[0], kids[0], kids[1], 1)), wantCorrupt: true},
 	} {
-		filetest.Write(t, path, c.file)
+		testutil.WriteFile(t, path, c.file)
 		rings := vaultkeys.NewRings(vaultkeys.RingsConfig{
 			RevokedKIDs:    c.revoked,
 			RequireRevoked: c.requireRevoked,

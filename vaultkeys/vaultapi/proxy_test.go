@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 	"signet/testutil/redistest"
 	"signet/vaultkeys/vaultapi"
@@ -56,7 +56,7 @@ const proxiedLocalHost = "0.0.0.0"
 // Errors never contain the proxy's password.
 func TestProxy(t *testing.T) {
 	cert, key := pemtest.Pair(t, proxiedLocalHost)
-	caCert := filetest.New(t, "ca.pem", cert)
+	caCert := testutil.TempFile(t, "ca.pem", cert)
 	pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"signet/testutil/metrictest"
+	"signet/testutil"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -136,7 +136,7 @@ func TestErrorResponses(t *testing.T) {
 			if n := vault.count(path); n != 1 {
 				t.Errorf("sent %d times, want once", n)
 			}
-			if n := metrictest.Sum(t, conn.reg, "signet_vault_requests_total", "other", c.wantResult); n != 1 {
+			if n := testutil.MetricSum(t, conn.reg, "signet_vault_requests_total", "other", c.wantResult); n != 1 {
 				t.Errorf("result %q was counted %v times, want once", c.wantResult, n)
 			}
 		})

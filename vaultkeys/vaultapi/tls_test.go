@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 	"signet/testutil/redistest"
 	"signet/vaultkeys/vaultapi"
@@ -32,7 +32,7 @@ func newMutualTLSVault(t *testing.T) *mutualTLSVault {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := &mutualTLSVault{caCert: filetest.New(t, "ca.pem", cert)}
+	v := &mutualTLSVault{caCert: testutil.TempFile(t, "ca.pem", cert)}
 	v.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		v.presented.Store(strings.TrimPrefix(r.URL.Path, "/v1/"), r.TLS.PeerCertificates[0].DNSNames[0])
 		w.Header().Set("Connection", "close")
@@ -66,8 +66,8 @@ func writePair(t *testing.T, dir, name string) vaultapi.TLSConfig {
 	t.Helper()
 	files := vaultapi.TLSConfig{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
 	cert, key := pemtest.Pair(t, name)
-	filetest.Write(t, files.Cert, cert)
-	filetest.Write(t, files.Key, key)
+	testutil.WriteFile(t, files.Cert, cert)
+	testutil.WriteFile(t, files.Key, key)
 	return files
 }
 
@@ -75,7 +75,7 @@ func TestClientCertificateIsReloaded(t *testing.T) {
 	vault, dir := newMutualTLSVault(t), t.TempDir()
 	files := writePair(t, dir, "first")
 	c := vault.dial(t, files)
-	filetest.Write(t, files.Key, "partially written")
+	testutil.WriteFile(t, files.Key, "partially written")
 	c.mustRead(t)
 	vault.wantPresented(t, allowedPath, "first")
 

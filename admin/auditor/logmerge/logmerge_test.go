@@ -12,7 +12,7 @@ import (
 	"signet/admin/auditor/vaultlog"
 	"signet/audit"
 	"signet/audit/recordstest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 type hookedReader struct {
@@ -34,12 +34,12 @@ func TestRecordsWrittenDuringOpenAreRead(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	chain := recordstest.Chain{Replica: "r1"}
 	chain.Add(now, audit.Record{Event: audit.EventStart})
-	path := filetest.New(t, "r1.jsonl", chain.Text())
+	path := testutil.TempFile(t, "r1.jsonl", chain.Text())
 	// The audit log comes from standard input, which Open reads immediately, so the hook
 	// runs during Open.
 	log := &hookedReader{Reader: strings.NewReader(""), onFirstRead: func() {
 		chain.Add(now.Add(time.Second), audit.Record{Event: audit.EventStop})
-		filetest.Write(t, path, chain.Text())
+		testutil.WriteFile(t, path, chain.Text())
 	}}
 	logs, err := logmerge.Open(logscan.Source{Paths: []string{path}}, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: log}, vaultlog.Filter{Mount: "transit"})
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/logscan/logscantest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 var noon = time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
@@ -50,7 +50,7 @@ func logOf(seconds ...int) []byte {
 
 func writeLog(t *testing.T, content []byte) string {
 	t.Helper()
-	return filetest.New(t, "log", content)
+	return testutil.TempFile(t, "log", content)
 }
 
 // format treats an object as a record if it has a member named "N". It also accepts a

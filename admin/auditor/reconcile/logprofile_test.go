@@ -11,7 +11,7 @@ import (
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/admin/vaultinit"
 	"signet/audit"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // The logs span three days, and the audit period is the second day. One attack occurs
@@ -104,9 +104,9 @@ func TestOtherVault(t *testing.T) {
 	} {
 		w := worldWith(unhashedLog, c.event)
 		cfg := w.config()
-		cfg.Log.Paths = []string{filetest.New(t, "ours.log", string(w.log())), filetest.New(t, "test.log", otherLog(len(otherVault.entries)))}
+		cfg.Log.Paths = []string{testutil.TempFile(t, "ours.log", string(w.log())), testutil.TempFile(t, "test.log", otherLog(len(otherVault.entries)))}
 		if c.sameFile {
-			cfg.Log.Paths = []string{filetest.New(t, "both.log", string(w.log())+otherLog(transitRequests))}
+			cfg.Log.Paths = []string{testutil.TempFile(t, "both.log", string(w.log())+otherLog(transitRequests))}
 		}
 		got := compare(t, cfg, t.TempDir())
 		got.wantKinds(t, name, c.want...)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"signet/admin/auditor/reconcile"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // seenKID is a key ID of realistic length.
@@ -24,7 +24,7 @@ func reconcileSeen(t *testing.T, logs ...string) *comparison {
 	}).config()
 	cfg.Issuer, cfg.MaxTTL = "https://signet.example.com", 10*time.Second
 	for _, log := range logs {
-		cfg.Seen.Paths = append(cfg.Seen.Paths, filetest.New(t, "api.log", log))
+		cfg.Seen.Paths = append(cfg.Seen.Paths, testutil.TempFile(t, "api.log", log))
 	}
 	return compare(t, cfg, t.TempDir())
 }

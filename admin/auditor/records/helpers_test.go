@@ -11,7 +11,7 @@ import (
 	"signet/admin/auditor/records"
 	"signet/audit"
 	"signet/audit/recordstest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // A chain builds the hash-chained records of one replica, with timestamps one second apart.
@@ -90,7 +90,7 @@ func readTexts(t *testing.T, contents ...string) result {
 	var paths []string
 	for i, content := range contents {
 		path := filepath.Join(dir, string(rune('a'+i)))
-		filetest.Write(t, path, content)
+		testutil.WriteFile(t, path, content)
 		paths = append(paths, path)
 	}
 	var out result

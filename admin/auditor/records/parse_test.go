@@ -10,7 +10,7 @@ import (
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/records"
 	"signet/audit"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 func fullRecord() audit.Record {
@@ -91,7 +91,7 @@ func BenchmarkRead(b *testing.B) {
 		c.add(audit.Record{Event: audit.EventBatch, Batch: batch, Items: 8, Outcome: audit.OutcomeIssued, RequestID: strings.Repeat("r", 36)})
 	}
 	content := joinLines(c.Lines...)
-	source := logscan.Source{Paths: []string{filetest.New(b, "records", content)}}
+	source := logscan.Source{Paths: []string{testutil.TempFile(b, "records", content)}}
 	b.SetBytes(int64(len(content)))
 	for b.Loop() {
 		s, err := records.Read(b.Context(), source, func(p records.Problem) { b.Error(p) }, func(*records.Record) error { return nil })

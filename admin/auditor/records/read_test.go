@@ -15,7 +15,7 @@ import (
 	"signet/admin/auditor/logscan/logscantest"
 	"signet/admin/auditor/records"
 	"signet/audit"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // Log rotation, crashes and copied files must not be reported as problems, and each record
@@ -353,7 +353,7 @@ func TestNonRecordLines(t *testing.T) {
 // Read stops when the callback returns an error or the context is canceled.
 func TestReadStopsOnError(t *testing.T) {
 	c := newChain("r").start().addTokens(3)
-	source := logscan.Source{Paths: []string{filetest.New(t, "records", joinLines(c.Lines...)+"junk\n"+c.Lines[0]+"\n")}}
+	source := logscan.Source{Paths: []string{testutil.TempFile(t, "records", joinLines(c.Lines...)+"junk\n"+c.Lines[0]+"\n")}}
 	if _, err := records.Read(t.Context(), source, nil, func(*records.Record) error { return io.ErrClosedPipe }); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("got %v, want the callback's error", err)
 	}
@@ -369,7 +369,7 @@ func TestReadStopsOnError(t *testing.T) {
 func TestTruncatedGzip(t *testing.T) {
 	c := newChain("r").start().addTokens(5000)
 	gzipped := logscantest.Gzip(joinLines(c.Lines...))
-	path := filetest.New(t, "cut.gz", gzipped[:len(gzipped)/2])
+	path := testutil.TempFile(t, "cut.gz", gzipped[:len(gzipped)/2])
 	numRead := 0
 	_, err := records.Read(t.Context(), logscan.Source{Paths: []string{path}}, nil, func(*records.Record) error {
 		numRead++
@@ -385,7 +385,7 @@ func TestFullRecordAndBatchOutcomes(t *testing.T) {
 	mixed := []audit.Outcome{audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeDiscarded}
 	c.add(audit.Record{Event: audit.EventBatch, Batch: 2, Items: len(mixed), Outcomes: mixed})
 	c.addTokens(1)
-	source := logscan.Source{Paths: []string{filetest.New(t, "records", joinLines(c.Lines...))}}
+	source := logscan.Source{Paths: []string{testutil.TempFile(t, "records", joinLines(c.Lines...))}}
 	var outcomes []string
 	var audiences []string
 	_, err := records.Read(t.Context(), source, nil, func(r *records.Record) error {
@@ -417,7 +417,7 @@ func TestChainAfterRestarts(t *testing.T) {
 		c.newProcess().start().addTokens(tokens)
 	}
 	missingIndex := len(c.Lines) - 8
-	source := logscan.Source{Paths: []string{filetest.New(t, "records", joinLines(slices.Delete(c.Lines, missingIndex, missingIndex+1)...))}}
+	source := logscan.Source{Paths: []string{testutil.TempFile(t, "records", joinLines(slices.Delete(c.Lines, missingIndex, missingIndex+1)...))}}
 	lastChain := 0
 	_, err := records.Read(t.Context(), source, nil, func(r *records.Record) error {
 		lastChain = r.Chain

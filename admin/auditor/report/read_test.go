@@ -17,7 +17,7 @@ import (
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/audit"
 	"signet/audit/recordstest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/vaultkeys/lifecycle"
 )
 
@@ -62,7 +62,7 @@ func reportFromRecords(t *testing.T, paths ...string) *report.Report {
 
 func readVaultLog(t *testing.T, c *report.Collector, path string, filter vaultlog.Filter) {
 	t.Helper()
-	noRecords := logscan.Source{Paths: []string{filetest.New(t, "none", "")}}
+	noRecords := logscan.Source{Paths: []string{testutil.TempFile(t, "none", "")}}
 	readLogs(t, c, noRecords, logscan.Source{Paths: []string{path}}, filter)
 }
 
@@ -94,8 +94,8 @@ func TestRecords(t *testing.T) {
 	rows := bytes.SplitAfter(all, []byte{'\n'})
 	older, newer := bytes.Join(rows[:4], nil), bytes.Join(rows[4:], nil)
 	for name, paths := range map[string][]string{
-		"one file":                {filetest.New(t, "a", all)},
-		"two files, newest first": {filetest.New(t, "b.gz", logscantest.Gzip(newer)), filetest.New(t, "a", older)},
+		"one file":                {testutil.TempFile(t, "a", all)},
+		"two files, newest first": {testutil.TempFile(t, "b.gz", logscantest.Gzip(newer)), testutil.TempFile(t, "a", older)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := reportFromRecords(t, paths...)
@@ -123,7 +123,7 @@ func TestBrokenRecords(t *testing.T) {
 		"record in a newer format version": {slices.Concat(bytes.Join(rows[:3], nil), []byte("{\"v\":2}\n"), bytes.Join(rows[3:], nil)), 4},
 	} {
 		t.Run(name, func(t *testing.T) {
-			path := filetest.New(t, "records.jsonl", c.content)
+			path := testutil.TempFile(t, "records.jsonl", c.content)
 			r := reportFromRecords(t, path)
 			if r.Summary.Chain != report.ChainBroken || r.Coverage.Breaks.Count != 1 {
 				t.Fatalf("got chain %s with breaks %+v, want one break", r.Summary.Chain, r.Coverage.Breaks)
@@ -139,11 +139,11 @@ func TestBrokenRecords(t *testing.T) {
 // batches that are therefore not counted.
 func TestMissingRecords(t *testing.T) {
 	rows := bytes.SplitAfter(encodeChain(sampleRecords()...), []byte{'\n'})
-	r := reportFromRecords(t, filetest.New(t, "first-record-missing", bytes.Join(rows[1:], nil)))
+	r := reportFromRecords(t, testutil.TempFile(t, "first-record-missing", bytes.Join(rows[1:], nil)))
 	if r.Summary.Chain != report.ChainIntact || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "before number 2") {
 		t.Errorf("got chain %s and notes %q, want an intact chain and a note about older records", r.Summary.Chain, r.Notes)
 	}
-	r = reportFromRecords(t, filetest.New(t, "rotated-mid-batch", bytes.Join(rows[4:], nil)))
+	r = reportFromRecords(t, testutil.TempFile(t, "rotated-mid-batch", bytes.Join(rows[4:], nil)))
 	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.HasPrefix(n, "The tokens of 1 batch were not counted") }) {
 		t.Errorf("got notes %q, want one about the uncounted batch", r.Notes)
 	}
@@ -223,14 +223,14 @@ func TestReadDuringChange(t *testing.T) {
 	log.Write(response)
 
 	c := report.New(report.Config{Now: logStart})
-	readVaultLog(t, c, filetest.New(t, "audit.log", log.Bytes()), vaultlog.Filter{})
+	readVaultLog(t, c, testutil.TempFile(t, "audit.log", log.Bytes()), vaultlog.Filter{})
 	if all := c.Report().Keys.Changes.Listed; len(all) != 1 || all[0].Kind != keychange.BothMinimumsRaised || !all[0].Emergency {
 		t.Errorf("got changes %+v, want one emergency that raises both minimums", all)
 	}
 }
 
 func TestVaultLogWithProblems(t *testing.T) {
-	path := filetest.New(t, "audit.log", append([]byte("not JSON\n"), filetest.Read(t, realLog)...))
+	path := testutil.TempFile(t, "audit.log", append([]byte("not JSON\n"), testutil.ReadFile(t, realLog)...))
 	c := report.New(report.Config{Now: logStart})
 	readVaultLog(t, c, path, vaultlog.Filter{})
 	notes := c.Report().Notes
@@ -242,10 +242,10 @@ func TestVaultLogWithProblems(t *testing.T) {
 // Vault does not hash creation times, so they are available even in a hashed audit log. The
 // test reads the real log only up to the first trim request.
 func TestCreationTimes(t *testing.T) {
-	untilTrim, _, _ := bytes.Cut(filetest.Read(t, realLog), []byte(`/trim"`))
+	untilTrim, _, _ := bytes.Cut(testutil.ReadFile(t, realLog), []byte(`/trim"`))
 	wholeLines := untilTrim[:bytes.LastIndexByte(untilTrim, '\n')+1]
 	c := report.New(report.Config{Now: logStart, Rings: []lifecycle.RingConfig{{Name: "signet-es256", Policy: lifecycle.Policy{RotationPeriod: time.Hour}}}})
-	readVaultLog(t, c, filetest.New(t, "audit.log", wholeLines), vaultlog.Filter{})
+	readVaultLog(t, c, testutil.TempFile(t, "audit.log", wholeLines), vaultlog.Filter{})
 	v := c.Report().Keys.Versions
 	if len(v) != 1 || v[0].Version != 2 || v[0].State != lifecycle.Active || v[0].CreatedAt.Format(time.RFC3339Nano) != "2026-11-27T22:39:55.65895Z" {
 		t.Errorf("got versions %+v, want only version 2, active, with its logged creation time", v)

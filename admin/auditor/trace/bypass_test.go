@@ -14,7 +14,7 @@ import (
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/trace"
 	"signet/admin/auditor/vaultlog/vaultlogtest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/vaultkeys"
 )
 
@@ -95,7 +95,7 @@ func TestSignatureCheck(t *testing.T) {
 	// Run requires an audit log, even though its contents do not matter here.
 	f := newFixture(t, true)
 	f.sign(noon, batchWith("b3RoZXI=", "jti-2"))
-	log := logscan.Source{Paths: []string{filetest.New(t, "audit.log", f.logText.Bytes())}}
+	log := logscan.Source{Paths: []string{testutil.TempFile(t, "audit.log", f.logText.Bytes())}}
 	for name, c := range map[string]struct {
 		keys []jose.JSONWebKey // nil means that there is no key source
 		want trace.CheckResult

@@ -24,7 +24,7 @@ import (
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/audit"
 	"signet/internal/deployment"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -137,18 +137,18 @@ func (f *fixture) run(text string, hasher vaultlog.Hasher) (*trace.Report, error
 	if hasher == nil {
 		hasher = failingHasher{errors.New("no Vault configured")}
 	}
-	cfg := trace.Config{Log: logscan.Source{Paths: []string{filetest.New(f.t, "audit.log", f.logText.Bytes())}}, Hasher: hasher}
+	cfg := trace.Config{Log: logscan.Source{Paths: []string{testutil.TempFile(f.t, "audit.log", f.logText.Bytes())}}, Hasher: hasher}
 	cfg.Filter.Name = f.deployment
 	if half := len(f.records) / 2; len(f.records) > 0 {
 		cfg.Records.Paths = []string{
-			filetest.New(f.t, "records.1.gz", logscantest.Gzip(encodeRecords(f.records[:half]))),
-			filetest.New(f.t, "records", encodeRecords(f.records[half:])),
+			testutil.TempFile(f.t, "records.1.gz", logscantest.Gzip(encodeRecords(f.records[:half]))),
+			testutil.TempFile(f.t, "records", encodeRecords(f.records[half:])),
 		}
 	}
 	if f.hasOtherReplica {
 		const seq = 3131 // greater than 1, which implies that older records exist
 		r := audit.Record{V: audit.Version, Seq: seq, Time: noon.Add(time.Minute), Replica: "signet-9", Event: audit.EventKeys, Prev: audit.Hash{1}.String()}
-		cfg.Records.Paths = append(cfg.Records.Paths, filetest.New(f.t, "other-replica", encodeRecords([]audit.Record{r})))
+		cfg.Records.Paths = append(cfg.Records.Paths, testutil.TempFile(f.t, "other-replica", encodeRecords([]audit.Record{r})))
 	}
 	return trace.Run(f.t.Context(), cfg, subject)
 }
@@ -849,7 +849,7 @@ func TestSignedBeforeFirstRecord(t *testing.T) {
 func TestBadRecordFiles(t *testing.T) {
 	f := newFixture(t, true)
 	f.sign(noon, batchWith("aW4=", "jti-1"))
-	log := filetest.New(t, "audit.log", f.logText.Bytes())
+	log := testutil.TempFile(t, "audit.log", f.logText.Bytes())
 	subject, err := trace.Parse("jti-1")
 	if err != nil {
 		t.Fatal(err)
@@ -870,7 +870,7 @@ func TestBadRecordFiles(t *testing.T) {
 		laterVersionLine  = `{"v":9,"jti":"jti-1"}`
 		invalidExpiryLine = `{"v":1,"seq":1,"time":"2026-03-01T12:00:00.000000Z","replica":"r","event":"token","batch":1,"jti":"jti-1","exp":"soon","prev":null}`
 	)
-	r, err := run(filetest.New(t, "records", strings.Join([]string{otherProgramLine, truncatedLine, laterVersionLine, invalidExpiryLine, "other\n"}, "\n")))
+	r, err := run(testutil.TempFile(t, "records", strings.Join([]string{otherProgramLine, truncatedLine, laterVersionLine, invalidExpiryLine, "other\n"}, "\n")))
 	if err != nil {
 		t.Fatal(err)
 	}

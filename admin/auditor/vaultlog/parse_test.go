@@ -12,7 +12,7 @@ import (
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/logscan/logscantest"
 	"signet/admin/auditor/vaultlog"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // realLines returns the lines of two logs that were captured from a real Vault 1.21.2. The
@@ -20,7 +20,7 @@ import (
 // rotations and policy changes.
 func realLines(tb testing.TB) [][]byte {
 	tb.Helper()
-	gzipped := filetest.Read(tb, "testdata/vault-1.21.2.log.gz")
+	gzipped := testutil.ReadFile(tb, "testdata/vault-1.21.2.log.gz")
 	gz, err := gzip.NewReader(bytes.NewReader(gzipped))
 	if err != nil {
 		tb.Fatal(err)
@@ -29,7 +29,7 @@ func realLines(tb testing.TB) [][]byte {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	all := append(filetest.Read(tb, realLog), operatorLog...)
+	all := append(testutil.ReadFile(tb, realLog), operatorLog...)
 	lines := bytes.Split(bytes.TrimSpace(all), []byte("\n"))
 	if len(lines) < 150 { // guards against truncated fixtures
 		tb.Fatalf("got %d lines, want at least 150", len(lines))

@@ -16,7 +16,7 @@ import (
 	"signet/admin/auditor/logscan/logscantest"
 	"signet/admin/auditor/vaultlog"
 	"signet/admin/auditor/vaultlog/vaultlogtest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -61,7 +61,7 @@ func scan(tb testing.TB, source logscan.Source, filter vaultlog.Filter) ([]entry
 
 func scanText(tb testing.TB, log []byte, filter vaultlog.Filter) ([]entry, vaultlog.Stats) {
 	tb.Helper()
-	return scan(tb, logscan.Source{Paths: []string{filetest.New(tb, "audit.log", log)}}, filter)
+	return scan(tb, logscan.Source{Paths: []string{testutil.TempFile(tb, "audit.log", log)}}, filter)
 }
 
 func check[T comparable](tb testing.TB, name string, got, want T) {
@@ -412,7 +412,7 @@ func TestMissingResponse(t *testing.T) {
 	}
 
 	middle := bytes.IndexByte(fullLog[len(fullLog)/2:], '\n') + len(fullLog)/2 + 1 // start of the first line in the second half
-	path, first, second := filetest.New(t, "all", fullLog), filetest.New(t, "first", fullLog[:middle]), filetest.New(t, "second", fullLog[middle:])
+	path, first, second := testutil.TempFile(t, "all", fullLog), testutil.TempFile(t, "first", fullLog[:middle]), testutil.TempFile(t, "second", fullLog[middle:])
 	for name, files := range map[string][]string{"one file": {path}, "two files": {first, second}, "two files, reversed": {second, first}} {
 		all, stats := scan(t, logscan.Source{Paths: files}, vaultlog.Filter{})
 		if len(all) != n || slices.IndexFunc(all, lacksResponse) != n-1 || stats.Overflow != 0 {
@@ -496,7 +496,7 @@ func TestProblems(t *testing.T) {
 		"too long, at the end": {log: slices.Concat(rows[0], rows[1], tooLong), entries: 1, line: 3, problem: "32 MiB", damaged: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			path := filetest.New(t, "audit.log", c.log)
+			path := testutil.TempFile(t, "audit.log", c.log)
 			all, stats := scan(t, logscan.Source{Paths: []string{path}}, vaultlog.Filter{})
 			check(t, "number of entries", len(all), c.entries)
 			if c.problem == "" {
@@ -684,14 +684,14 @@ func TestCorruptGzip(t *testing.T) {
 	corrupt := bytes.Clone(gzipped)
 	corrupt[len(corrupt)/2] ^= 0xff
 	const intactRequestNumber = 60
-	intactPath := filetest.New(t, "good", batchLog(t, vaultlogtest.Config{}, intactRequestNumber, 1))
+	intactPath := testutil.TempFile(t, "good", batchLog(t, vaultlogtest.Config{}, intactRequestNumber, 1))
 	for name, content := range map[string][]byte{
 		"truncated":     gzipped[:len(gzipped)-20],
 		"corrupt":       corrupt,
 		"bad checksum":  slices.Concat(gzipped[:len(gzipped)-8], make([]byte, 8)),
 		"trailing data": slices.Concat(gzipped, []byte("not gzip")),
 	} {
-		all, stats := scan(t, logscan.Source{Paths: []string{filetest.New(t, "damaged", content), intactPath}}, vaultlog.Filter{})
+		all, stats := scan(t, logscan.Source{Paths: []string{testutil.TempFile(t, "damaged", content), intactPath}}, vaultlog.Filter{})
 		if problems := fmt.Sprint(stats.FirstProblems); !strings.Contains(problems, "truncated or corrupt") {
 			t.Errorf("%s: the damage is not reported: %s", name, problems)
 		}
@@ -827,7 +827,7 @@ func TestWrappedResponse(t *testing.T) {
 
 func TestIndependentOfGOMAXPROCS(t *testing.T) {
 	const n = 400
-	path := filetest.New(t, "audit.log", batchLog(t, vaultlogtest.Config{}, 1, n))
+	path := testutil.TempFile(t, "audit.log", batchLog(t, vaultlogtest.Config{}, 1, n))
 	originalProcs := runtime.GOMAXPROCS(1)
 	defer runtime.GOMAXPROCS(originalProcs)
 	want, wantStats := scan(t, logscan.Source{Paths: []string{path}}, vaultlog.Filter{})
@@ -854,8 +854,8 @@ func TestIndependentOfGOMAXPROCS(t *testing.T) {
 func TestDuplicate(t *testing.T) {
 	log := batchLog(t, vaultlogtest.Config{}, 1, 5)
 	otherDevice := batchLog(t, vaultlogtest.Config{Unhashed: unhashedKeys}, 1, 5)
-	path := filetest.New(t, "a", log)
-	withSecondFile := func(content []byte) []string { return []string{path, filetest.New(t, "b", content)} }
+	path := testutil.TempFile(t, "a", log)
+	withSecondFile := func(content []byte) []string { return []string{path, testutil.TempFile(t, "b", content)} }
 	for name, files := range map[string][]string{
 		"same file twice":             {path, path},
 		"full copy":                   withSecondFile(log),
@@ -863,7 +863,7 @@ func TestDuplicate(t *testing.T) {
 		"copy of the first half":      withSecondFile(log[:len(log)/2]),
 		"copy without the first line": withSecondFile(log[bytes.IndexByte(log, '\n')+1:]),
 		"second audit device":         withSecondFile(otherDevice),
-		"concatenated":                {filetest.New(t, "b", slices.Concat(log, log))},
+		"concatenated":                {testutil.TempFile(t, "b", slices.Concat(log, log))},
 	} {
 		all, _ := scan(t, logscan.Source{Paths: files}, vaultlog.Filter{})
 		all = slices.DeleteFunc(all, func(e entry) bool { return e.Duplicate })
@@ -876,7 +876,7 @@ func TestDuplicate(t *testing.T) {
 // Scan stops on a callback error, cancellation or a read error.
 func TestScanStopsOnError(t *testing.T) {
 	const n = 400
-	source := logscan.Source{Paths: []string{filetest.New(t, "audit.log", batchLog(t, vaultlogtest.Config{}, 1, n))}}
+	source := logscan.Source{Paths: []string{testutil.TempFile(t, "audit.log", batchLog(t, vaultlogtest.Config{}, 1, n))}}
 	t.Run("callback error", func(t *testing.T) {
 		errStop := errors.New("stop")
 		calls := 0

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"signet/integration"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -48,10 +48,10 @@ func TestX509SVID(t *testing.T) {
 	ca := root.Intermediate(t)
 	server, address := issueSVID(t, ca, signetID), integration.FreeAddr(t)
 	listen := fmt.Sprintf("listen: {mtls: {address: %q, url: %q, cert: %q, key: %q}, ",
-		address, "https://"+address, filetest.New(t, "svid.pem", server.PEM()), filetest.New(t, "svid-key.pem", server.KeyPEM(t)))
+		address, "https://"+address, testutil.TempFile(t, "svid.pem", server.PEM()), testutil.TempFile(t, "svid-key.pem", server.KeyPEM(t)))
 	stack := integration.New(t, &integration.Options{
 		Clients: fmt.Sprintf("  - {id: orders, certificates: [{ca_cert: %q, uri: %q}], grants: [client_credentials], audiences: [https://api.example.com]}\n",
-			filetest.New(t, "bundle.pem", root.PEM()), ordersID),
+			testutil.TempFile(t, "bundle.pem", root.PEM()), ordersID),
 		EditConfig: func(config string) string { return strings.Replace(config, "listen: {", listen, 1) },
 	})
 	serverID := spiffeid.RequireFromString(signetID)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"signet/admin/auditor/vaultlog/vaultlogtest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // A recording is the contents of testdata/vault-1.21.2.json. That file holds requests that
@@ -58,8 +58,8 @@ type loggedLine struct {
 // The generated lines must be byte-for-byte identical to those that Vault wrote.
 func TestMatchesVault(t *testing.T) {
 	var rec recording
-	decode(t, filetest.Read(t, "testdata/vault-1.21.2.json"), &rec)
-	lines := bytes.SplitAfter(filetest.Read(t, "testdata/vault-1.21.2.log"), []byte("\n"))
+	decode(t, testutil.ReadFile(t, "testdata/vault-1.21.2.json"), &rec)
+	lines := bytes.SplitAfter(testutil.ReadFile(t, "testdata/vault-1.21.2.log"), []byte("\n"))
 	if len(rec.Cases) < 20 { // guards against a truncated fixture
 		t.Fatalf("got %d cases, want at least 20", len(rec.Cases))
 	}

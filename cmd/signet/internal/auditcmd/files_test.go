@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 func TestReportDoesNotOverwriteConfigurationOrRecords(t *testing.T) {
@@ -17,7 +17,7 @@ func TestReportDoesNotOverwriteConfigurationOrRecords(t *testing.T) {
 	if err := os.Mkdir("clients", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	config := strings.Replace(string(filetest.Read(t, "signet.yaml")), "env: UNSET", "file: vault-token", 1)
+	config := strings.Replace(string(testutil.ReadFile(t, "signet.yaml")), "env: UNSET", "file: vault-token", 1)
 	f.writeFile("signet.yaml", config+"clients: {file: clients}\naudit: {file: live.jsonl}\n")
 	for _, name := range []string{"vault-token", "clients/shop.yaml", "live.jsonl"} {
 		f.writeFile(name, "")
@@ -47,7 +47,7 @@ func TestReportDoesNotOverwriteConfigurationOrRecords(t *testing.T) {
 }
 
 func TestOversizedFlagFiles(t *testing.T) {
-	hugeFile := filetest.New(t, "huge", "")
+	hugeFile := testutil.TempFile(t, "huge", "")
 	if err := os.Truncate(hugeFile, 8<<30); err != nil { // creates a sparse file
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ import (
 	"signet/audit/recordstest"
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // auditFixture is a working directory that holds a configuration, one replica's issuance
@@ -120,13 +120,13 @@ func (f *auditFixture) signUnrecorded(reference string) {
 
 func (f *auditFixture) hashOf(name string) string {
 	f.t.Helper()
-	sum := sha256.Sum256(filetest.Read(f.t, filepath.Join(f.dir, name)))
+	sum := sha256.Sum256(testutil.ReadFile(f.t, filepath.Join(f.dir, name)))
 	return hex.EncodeToString(sum[:])
 }
 
 func (f *auditFixture) writeFile(name, content string) {
 	f.t.Helper()
-	filetest.Write(f.t, filepath.Join(f.dir, name), content)
+	testutil.WriteFile(f.t, filepath.Join(f.dir, name), content)
 }
 
 // writeLogs writes both logs, splitting the records across two files as rotation would.
@@ -282,7 +282,7 @@ func TestAcceptFile(t *testing.T) {
 func TestAuditFindsRecords(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.writeLogs()
-	f.writeFile("signet.yaml", string(filetest.Read(t, "signet.yaml"))+"audit: {stdout: false, file: records}\n")
+	f.writeFile("signet.yaml", string(testutil.ReadFile(t, "signet.yaml"))+"audit: {stdout: false, file: records}\n")
 	f.writeFile("records2", "another file")
 
 	stdout, _ := signet.Run(t, clitest.ExitOK, "audit", "reconcile", "--vault-log", "audit.log")
@@ -422,7 +422,7 @@ func startHashingVault(t *testing.T, logDevice string) {
 // The command must cover only March 2, and the result must be inconclusive if the logs end
 // before the end of that day. The fixture's tokens are from March 1.
 func TestNightlyReconcile(t *testing.T) {
-	unit := string(filetest.Read(t, "../../../../deploy/package/signet-audit-reconcile.service"))
+	unit := string(testutil.ReadFile(t, "../../../../deploy/package/signet-audit-reconcile.service"))
 	_, rest, _ := strings.Cut(unit, "ExecStart=/usr/bin/signet audit reconcile --config /etc/signet/signet.yaml ")
 	line, _, _ := strings.Cut(rest, "\n")
 	flags, ok := strings.CutSuffix(line, " $FLAGS")
@@ -456,7 +456,7 @@ func TestNightlyReconcile(t *testing.T) {
 // issuance record.
 func TestAuditThirdPartyJWTs(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
-	f.writeFile("signet.yaml", string(filetest.Read(t, "signet.yaml"))+
+	f.writeFile("signet.yaml", string(testutil.ReadFile(t, "signet.yaml"))+
 		"jwts: [{name: release-bot, key: github-app, imported: true, claims: {iss: Iv23liABC}}]\n")
 	err := f.log.Request(vaultlogtest.Request{Time: f.now, ID: "import", Operation: "update", Path: "transit/keys/github-app/import"})
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"signet/audit"
 	"signet/audit/recordstest"
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // newRecordsFile writes the records of a replica that started an hour ago, issued one token
@@ -35,7 +35,7 @@ func newRecordsFile(t *testing.T) (path string, records *recordstest.Chain) {
 		records.Add(at, r)
 		at = at.Add(time.Second)
 	}
-	return filetest.New(t, "records.jsonl", records.Text()), records
+	return testutil.TempFile(t, "records.jsonl", records.Text()), records
 }
 
 // vaultLog is the path of an audit log from a real Vault. It has no requests for the key
@@ -57,7 +57,7 @@ func TestAuditReport(t *testing.T) {
 	clitest.WantContains(t, stdout, out+": 1 token from 1 intent record, hash chain: intact, 0 events to review, key ages: OK")
 	// The page must escape the client ID, and must show the source of the key age as
 	// "Vault" followed by a date.
-	clitest.WantContains(t, string(filetest.Read(t, out)), "&lt;b&gt;orders", "Vault, 20")
+	clitest.WantContains(t, string(testutil.ReadFile(t, out)), "&lt;b&gt;orders", "Vault, 20")
 	info, err := os.Stat(out)
 	if err != nil {
 		t.Fatal(err)
@@ -114,12 +114,12 @@ func TestAuditReportBrokenChain(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	path, records := newRecordsFile(t)
 	records.Lines = slices.Delete(records.Lines, 2, 3) // remove the token's outcome record
-	filetest.Write(t, path, records.Text())
+	testutil.WriteFile(t, path, records.Text())
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout, stderr := signet.Run(t, clitest.ExitFound, "audit", "report", "--config", f.Config, "--records", path, "--out", out)
 	clitest.WantContains(t, stdout, "hash chain: broken")
 	clitest.WantContains(t, stderr, "broken in 1 place; run `signet audit reconcile`")
-	clitest.WantContains(t, string(filetest.Read(t, out)), `role="alert"`)
+	clitest.WantContains(t, string(testutil.ReadFile(t, out)), `role="alert"`)
 }
 
 // If the log is hashed and --reconcile is not set, the report begins by suggesting the
@@ -131,7 +131,7 @@ func TestAuditReportHashedLog(t *testing.T) {
 	clitest.WantContains(t, stdout, "reconciliation: not compared\n")
 	const command = "signet audit report --out='the report.html' --records='records*' --vault-log=audit.log --reconcile"
 	clitest.WantContains(t, stderr, "note: the logs were not reconciled, because Vault's log is hashed. To reconcile them, run:\n  "+command+"\n")
-	page := string(filetest.Read(t, "the report.html"))
+	page := string(testutil.ReadFile(t, "the report.html"))
 	clitest.WantContains(t, page, "The logs were not compared", html.EscapeString(command))
 	if strings.Index(page, "The logs were not compared") > strings.Index(page, ">Verdict<") {
 		t.Error("the warning appears after the verdict")
@@ -162,7 +162,7 @@ func TestAuditReportEmptyPeriod(t *testing.T) {
 func TestAuditReportErrors(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	recordsFile, _ := newRecordsFile(t)
-	empty := filetest.New(t, "empty", "")
+	empty := testutil.TempFile(t, "empty", "")
 	for line, c := range map[string]struct {
 		code      int
 		wantError string
@@ -199,7 +199,7 @@ func TestAuditReportErrors(t *testing.T) {
 func TestAuditReportProtectsInputs(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	recordsFile, _ := newRecordsFile(t)
-	input := filetest.New(t, "some.log", "# a line\n")
+	input := testutil.TempFile(t, "some.log", "# a line\n")
 	pattern := filepath.Join(filepath.Dir(input), "some*")
 	for _, c := range []struct{ flag, value, out string }{
 		{"--records", input, input},
@@ -211,11 +211,11 @@ func TestAuditReportProtectsInputs(t *testing.T) {
 		{"--accept", input, input},
 		{"--config", f.Config, f.Config},
 	} {
-		before := string(filetest.Read(t, c.out))
+		before := string(testutil.ReadFile(t, c.out))
 		_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "report", "--config", f.Config,
 			"--records", recordsFile, "--vault-log", vaultLog, c.flag, c.value, "--out", c.out)
 		clitest.WantContains(t, stderr, "is one of the input files")
-		if after := string(filetest.Read(t, c.out)); after != before {
+		if after := string(testutil.ReadFile(t, c.out)); after != before {
 			t.Fatalf("%s %s: the file was overwritten with %.40q", c.flag, c.value, after)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"signet/audit"
 	"signet/audit/recordstest"
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 func TestTokensCommandGivenNoRecords(t *testing.T) {
@@ -20,14 +20,14 @@ func TestTokensCommandGivenNoRecords(t *testing.T) {
 		wantCode int
 		want     string
 	}{
-		"Vault's log":       {string(filetest.Read(t, f.logPath)), clitest.ExitFailed, wrongFile},
+		"Vault's log":       {string(testutil.ReadFile(t, f.logPath)), clitest.ExitFailed, wrongFile},
 		"junk":              {"junk\n", clitest.ExitFailed, wrongFile},
 		"incomplete record": {`{"v":1,"se`, clitest.ExitFailed, wrongFile},
 		"empty":             {"", clitest.ExitOK, noRecords},
 		"junk and a record": {"junk\n" + chain.Text(), clitest.ExitOK, "0 tokens; issuance records: from "},
 	} {
 		t.Run(name, func(t *testing.T) {
-			stdout, stderr := signet.Run(t, c.wantCode, "audit", "tokens", "--records", filetest.New(t, "records", c.text), "-o", "json")
+			stdout, stderr := signet.Run(t, c.wantCode, "audit", "tokens", "--records", testutil.TempFile(t, "records", c.text), "-o", "json")
 			clitest.WantContains(t, stderr, c.want)
 			if c.wantCode != clitest.ExitOK && stdout != "" {
 				t.Errorf("got %q, want no token list", stdout)

@@ -14,15 +14,15 @@ import (
 	"signet/admin/auditor/trace"
 	"signet/admin/auditor/vaultlog"
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // If --vault-log names the wrong file, the verdict must not suggest a forged token.
 func TestTraceLogWithoutAuditEntries(t *testing.T) {
 	f := newTraceFixture(t, unhashedLog)
 	for name, log := range map[string]string{
-		"empty":            filetest.New(t, "empty", ""),
-		"junk":             filetest.New(t, "junk", "junk\n"),
+		"empty":            testutil.TempFile(t, "empty", ""),
+		"junk":             testutil.TempFile(t, "junk", "junk\n"),
 		"issuance records": f.recordPath,
 	} {
 		for _, subject := range []string{f.token, "another-jti"} {
@@ -44,9 +44,9 @@ func TestTraceSuggestsJWKSOnlyIfUnset(t *testing.T) {
 		flag, file string
 		wantAdvice bool
 	}{
-		{"--jwks", filetest.New(t, "junk", "junk"), false},
+		{"--jwks", testutil.TempFile(t, "junk", "junk"), false},
 		{"--jwks", filepath.Join(f.dir, "missing"), false},
-		{"--config", filetest.New(t, "signet.yaml", clitest.ValidConfig), true}, // reading the keys fails without a Vault token
+		{"--config", testutil.TempFile(t, "signet.yaml", clitest.ValidConfig), true}, // reading the keys fails without a Vault token
 	} {
 		stdout, _ := f.trace(clitest.ExitOK, token, "-", "--vault-log", f.logPath, c.flag, c.file)
 		clitest.WantContains(t, stdout, "Its signature was not checked: ")

@@ -24,7 +24,7 @@ import (
 	"signet/audit/recordstest"
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/realtest"
 )
 
@@ -69,8 +69,8 @@ func newTraceFixture(t *testing.T, unhashed []string) *traceFixture {
 		t:          t,
 		dir:        dir,
 		token:      signingInput + ".c2ln", // "sig" in base64
-		logPath:    filetest.New(t, "audit.log", log.Bytes()),
-		recordPath: filetest.New(t, "records.jsonl", append(record.Append(nil), '\n')),
+		logPath:    testutil.TempFile(t, "audit.log", log.Bytes()),
+		recordPath: testutil.TempFile(t, "records.jsonl", append(record.Append(nil), '\n')),
 	}
 }
 
@@ -153,7 +153,7 @@ func TestAuditTrace(t *testing.T) {
 	// stdin.
 	stdout, _ = f.trace(clitest.ExitOK, "", "--vault-log", f.logPath, "--", "-jti")
 	clitest.WantContains(t, stdout, "found by", "the token's jti only")
-	f.trace(clitest.ExitOK, string(filetest.Read(t, f.logPath)), "--vault-log", "-", "--", "-jti")
+	f.trace(clitest.ExitOK, string(testutil.ReadFile(t, f.logPath)), "--vault-log", "-", "--", "-jti")
 
 	// A jti that is not in the log.
 	stdout, stderr = f.trace(clitest.ExitFailed, "", "another-jti", "--vault-log", f.logPath)
@@ -173,7 +173,7 @@ func TestTraceMissingReplicaRecords(t *testing.T) {
 		chain := recordstest.Chain{Replica: replica}
 		chain.Add(at.Add(-time.Minute), audit.Record{Event: audit.EventStart})
 		chain.Add(at.Add(time.Minute), event)
-		return filetest.New(t, replica, chain.Text())
+		return testutil.TempFile(t, replica, chain.Text())
 	}
 
 	otherReplica := records("signet-2", audit.Record{Event: audit.EventStop})
@@ -208,7 +208,7 @@ func TestTraceTamperedSignature(t *testing.T) {
 	}
 	signingInput := f.token[:strings.LastIndexByte(f.token, '.')]
 	genuineToken := signingInput + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(private, []byte(signingInput)))
-	args := []string{"-", "--vault-log", f.logPath, "--records", f.recordPath, "--jwks", filetest.New(t, "keys.json", keys)}
+	args := []string{"-", "--vault-log", f.logPath, "--records", f.recordPath, "--jwks", testutil.TempFile(t, "keys.json", keys)}
 
 	stdout, _ := f.trace(clitest.ExitOK, genuineToken, args...)
 	clitest.WantContains(t, stdout, "SIGNED: Vault signed the token\nIts signature is valid, ")
@@ -236,9 +236,9 @@ func TestTraceBackToLogin(t *testing.T) {
 		Event: audit.EventToken, Batch: 2, JTI: "-jti", SID: "s", Grant: "refresh_token", ClientID: "portal", Subject: "okta:alice", Ring: "signet-eddsa",
 	})
 	chain.Add(at.Add(time.Minute), audit.Record{Event: audit.EventRevoked, Kind: "session", SID: "s", ClientID: "portal", FromIssuer: "okta", FromSubject: "alice"})
-	stdout, _ := f.trace(clitest.ExitOK, "", "--vault-log", f.logPath, "--records", filetest.New(t, "records", chain.Text()), "--", "-jti")
+	stdout, _ := f.trace(clitest.ExitOK, "", "--vault-log", f.logPath, "--records", testutil.TempFile(t, "records", chain.Text()), "--", "-jti")
 	clitest.WantContains(t, stdout, "token_exchange, login ID.7 at okta", "session  okta")
-	stdout, _ = f.trace(clitest.ExitFailed, "", "--vault-log", f.logPath, "--records", filetest.New(t, "records", chain.Text()), "--", "first")
+	stdout, _ = f.trace(clitest.ExitFailed, "", "--vault-log", f.logPath, "--records", testutil.TempFile(t, "records", chain.Text()), "--", "first")
 	clitest.WantContains(t, stdout, "okta as alice?[31m")
 }
 
@@ -276,9 +276,9 @@ func TestTraceInstalledConfig(t *testing.T) {
 	configDir := clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: issuance.jsonl}\n"})
 	toOtherToken := strings.NewReplacer(`"jti":"-jti"`, `"jti":"other"`, `"input":"`, `"input":"b3Ro`)
 	records := filepath.Join(configDir, "issuance.jsonl")
-	before := toOtherToken.Replace(string(filetest.Read(t, f.recordPath)))
+	before := toOtherToken.Replace(string(testutil.ReadFile(t, f.recordPath)))
 	after := strings.Replace(before, "12:00:00", "12:00:01", 1) // make the records span the signing time
-	filetest.Write(t, records, before+after)
+	testutil.WriteFile(t, records, before+after)
 	f.trace(clitest.ExitFound, f.token, "-", "--vault-log", f.logPath, "--records", records)
 
 	const script = `mount -t tmpfs tmpfs /etc && cp -r "$1" /etc/signet && shift && exec "$@"`

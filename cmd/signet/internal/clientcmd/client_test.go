@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -37,8 +37,8 @@ func TestNewFileModeDependsOnDirectoryMode(t *testing.T) {
 func (f clientsFixture) useUnsetIssuer(t *testing.T) {
 	t.Helper()
 	path := filepath.Join(f.dir, "signet.yaml")
-	text := regexp.MustCompile(`(?m)^issuer:.*\n`).ReplaceAllString(string(filetest.Read(t, path)), "")
-	filetest.Write(t, path, "issuer: {env: T_UNSET_ISSUER}\n"+text)
+	text := regexp.MustCompile(`(?m)^issuer:.*\n`).ReplaceAllString(string(testutil.ReadFile(t, path)), "")
+	testutil.WriteFile(t, path, "issuer: {env: T_UNSET_ISSUER}\n"+text)
 }
 
 func TestNewClientFindsConfigWithUnsetVariable(t *testing.T) {
@@ -71,7 +71,7 @@ func TestNewClientWithoutSecret(t *testing.T) {
 		t.Errorf("got %q, want it to start with \"Updated\", not with a secret", stdout)
 	}
 	clitest.WantContains(t, stderr, "until you set listen.mtls")
-	text := string(filetest.Read(t, f.file("shop.yaml")))
+	text := string(testutil.ReadFile(t, f.file("shop.yaml")))
 	clitest.WantContains(t, text, "assertions: [{issuer: ci, subject: deploy}]", `certificates: [{ca_cert: "ca.pem", uri: "`+san+`"}]`, "certificate_bound: true")
 	if strings.Contains(text, "secrets") {
 		t.Errorf("the file unexpectedly contains a secret:\n%s", text)
@@ -94,7 +94,7 @@ func TestNewClientWithoutSecret(t *testing.T) {
 
 func TestNewClientErrorsIncludeRemedy(t *testing.T) {
 	t.Parallel()
-	file := filetest.New(t, "clients.yaml", "clients:\n  - id: demo\n")
+	file := testutil.TempFile(t, "clients.yaml", "clients:\n  - id: demo\n")
 	for _, c := range []struct {
 		flags string
 		code  int

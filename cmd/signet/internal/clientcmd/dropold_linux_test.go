@@ -13,7 +13,7 @@ import (
 	"signet/clients"
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // openTerminal returns the user's end and the program's end of a pseudoterminal.
@@ -86,7 +86,7 @@ func TestDropOldPrompt(t *testing.T) {
 			screen, _ := io.ReadAll(user) // the read always ends with EIO
 
 			prompted := strings.Contains(string(screen), "Type yes to continue")
-			kept := strings.Contains(string(filetest.Read(t, f.file("shop.yaml"))), oldHash)
+			kept := strings.Contains(string(testutil.ReadFile(t, f.file("shop.yaml"))), oldHash)
 			if prompted != c.wantPrompt || kept != c.wantKept || (code == clitest.ExitOK) == kept {
 				t.Errorf("got prompt %t, old secret kept %t, exit code %d; want %t, %t:\n%s", prompted, kept, code, c.wantPrompt, c.wantKept, screen)
 			}
@@ -113,5 +113,5 @@ func TestDropOldRejectsUnreviewedSecrets(t *testing.T) {
 	if _, err := removal.edit(false, &secretUses{hashes: hashes[:2]}); err == nil {
 		t.Error("edit succeeded although the secrets had changed")
 	}
-	clitest.WantContains(t, string(filetest.Read(t, removal.file)), hashes[1:]...)
+	clitest.WantContains(t, string(testutil.ReadFile(t, removal.file)), hashes[1:]...)
 }

@@ -14,7 +14,7 @@ import (
 
 	"signet/clients"
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // clientsFixture provides a signet.yaml, a directory of clients files and a fake Redis
@@ -28,12 +28,12 @@ func newClientsFixture(t *testing.T, files map[string]string) clientsFixture {
 	t.Helper()
 	f := clientsFixture{dir: t.TempDir(), redis: miniredis.RunT(t)}
 	settings := fmt.Sprintf("redis: {addresses: [%q], insecure: true}\nclients: {file: clients}", f.redis.Addr())
-	filetest.Write(t, filepath.Join(f.dir, "signet.yaml"), strings.Replace(clitest.ValidConfig, "redis: {tls: {}}", settings, 1))
+	testutil.WriteFile(t, filepath.Join(f.dir, "signet.yaml"), strings.Replace(clitest.ValidConfig, "redis: {tls: {}}", settings, 1))
 	if err := os.Mkdir(f.file(""), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	for name, text := range files {
-		filetest.Write(t, f.file(name), text)
+		testutil.WriteFile(t, f.file(name), text)
 	}
 	return f
 }
@@ -109,12 +109,12 @@ func TestDropOldSecretInUse(t *testing.T) {
 	signet.Run(t, clitest.ExitUsage, append(secretArgs, "--dry-run")...)
 	_, stderr := signet.Run(t, clitest.ExitOK, append(secretArgs, "--drop-old", "--dry-run")...)
 	clitest.WantContains(t, stderr, wantUsageNotes...)
-	if got := string(filetest.Read(t, f.file("shop.yaml"))); got != before {
+	if got := string(testutil.ReadFile(t, f.file("shop.yaml"))); got != before {
 		t.Errorf("--dry-run changed the file:\n%s", got)
 	}
 	_, stderr = signet.Run(t, clitest.ExitOK, append(secretArgs, "--drop-old")...)
 	clitest.WantContains(t, stderr, append(wantUsageNotes, secretsLine)...)
-	if got := string(filetest.Read(t, f.file("shop.yaml"))); strings.Contains(got, oldHash) {
+	if got := string(testutil.ReadFile(t, f.file("shop.yaml"))); strings.Contains(got, oldHash) {
 		t.Errorf("the file still contains the old secret:\n%s", got)
 	}
 }
@@ -136,7 +136,7 @@ func TestClientNewWarns(t *testing.T) {
 		if !strings.Contains(stderr, c.want) || strings.Contains(stderr, "warning: ") != (c.want != "") {
 			t.Errorf("%s: got %q, want %q", c.id, stderr, c.want)
 		}
-		clitest.WantContains(t, string(filetest.Read(t, c.file)), "id: "+c.id)
+		clitest.WantContains(t, string(testutil.ReadFile(t, c.file)), "id: "+c.id)
 	}
 	_, stderr := signet.Run(t, clitest.ExitOK, "client", "new", "--file", f.file("lost.txt"), "--id", "lost")
 	clitest.WantContains(t, stderr, "replicas will not find the client")

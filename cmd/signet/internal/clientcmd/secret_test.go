@@ -9,7 +9,7 @@ import (
 
 	"signet/clients"
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // TestClientSecret rotates a secret with --file set to a symlink to the clients file. The
@@ -37,7 +37,7 @@ func TestClientSecret(t *testing.T) {
 	wantSecrets := func(hashes ...string) {
 		t.Helper()
 		want := strings.Replace(fileTemplate, "OLD", strings.Join(hashes, ", "), 1)
-		if got := string(filetest.Read(t, file)); got != want {
+		if got := string(testutil.ReadFile(t, file)); got != want {
 			t.Errorf("got file\n%s\nwant\n%s", got, want)
 		}
 		if info, err := os.Lstat(file); err != nil || info.Mode() != 0o640 {
@@ -100,7 +100,7 @@ func TestClientSecretErrors(t *testing.T) {
 			t.Errorf("%s: unexpected stdout: %s", line, stdout)
 		}
 	}
-	if got := string(filetest.Read(t, filepath.Join(dir, "clients.yaml"))); got != "clients: [{id: orders}]\n" {
+	if got := string(testutil.ReadFile(t, filepath.Join(dir, "clients.yaml"))); got != "clients: [{id: orders}]\n" {
 		t.Errorf("the file changed: %s", got)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"signet/admin/auditor/records"
 	"signet/audit"
 	"signet/audit/schematest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -72,7 +72,7 @@ func NewDeployment(t *testing.T) *Deployment {
 		t.Setenv(name, "")
 	}
 	t.Setenv("VAULT_TOKEN", "operator-token")
-	d.Config = filetest.New(t, "signet.yaml", `issuer: https://tokens.example.com
+	d.Config = testutil.TempFile(t, "signet.yaml", `issuer: https://tokens.example.com
 vault:
   address: `+address+`
   insecure: true
@@ -88,7 +88,7 @@ redis: {addresses: ["`+d.Redis.Addr()+`"], insecure: true}
 // that they form a single intact chain, and returns those with the given event type.
 func ReadCommandRecords(t *testing.T, path string, event audit.Event) (found []audit.Record) {
 	t.Helper()
-	schematest.Check(t, filetest.Read(t, path))
+	schematest.Check(t, testutil.ReadFile(t, path))
 	summary, err := records.Read(t.Context(), logscan.Source{Paths: []string{path}}, nil, func(r *records.Record) error {
 		full, err := r.Full()
 		if full.Event == event {

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // WantContains fails the test unless text contains all of the given substrings.
@@ -29,7 +29,7 @@ func NewDir(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range files {
-		filetest.Write(t, filepath.Join(dir, name), text)
+		testutil.WriteFile(t, filepath.Join(dir, name), text)
 	}
 	return dir
 }

@@ -14,7 +14,7 @@ import (
 	"signet/admin/keyadmin"
 	"signet/audit"
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaulttest"
@@ -47,7 +47,7 @@ func (f *keysFixture) addHS256Ring(t *testing.T) {
 	}
 	const rings = "rings:\n"
 	const entry = "  - {name: hs, algorithm: HS256}\n"
-	filetest.Write(t, f.Config, strings.Replace(string(text), rings, rings+entry, 1))
+	testutil.WriteFile(t, f.Config, strings.Replace(string(text), rings, rings+entry, 1))
 }
 
 // deny makes Vault deny all requests to path, as a policy would.
@@ -90,7 +90,7 @@ func (f *keysFixture) kids(t *testing.T) map[string]map[int]string {
 func TestKeysListIncludesConfigInSuggestedCommand(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
-	filetest.Write(t, f.Config, string(filetest.Read(t, f.Config))+"keys: {revoked_kids: ["+kid+"]}\n")
+	testutil.WriteFile(t, f.Config, string(testutil.ReadFile(t, f.Config))+"keys: {revoked_kids: ["+kid+"]}\n")
 	f.runKeys(t, clitest.ExitOK, []string{"list"}, "STILL IN RING es; run: signet keys revoke --kid "+kid+" --config "+f.Config+"\n")
 }
 
@@ -105,7 +105,7 @@ func TestKeysListRevoked(t *testing.T) {
 	if _, err := f.Vault.Write(t.Context(), "transit/keys/es/trim", map[string]string{"min_available_version": "2"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	filetest.Write(t, f.Config, string(filetest.Read(t, f.Config))+"keys: {revoked_kids: ["+kids[2]+", "+kids[3]+"]}\n")
+	testutil.WriteFile(t, f.Config, string(testutil.ReadFile(t, f.Config))+"keys: {revoked_kids: ["+kids[2]+", "+kids[3]+"]}\n")
 	f.Redis.HSet("signet:revoked", kids[1], `{"ring":"es","version":1,"at":"2020-01-01T01:00:00+01:00"}`)
 	f.Redis.HSet("signet:revoked", kids[2], `{"ring":"es","version":2,"at":"2020-01-02T00:00:00Z"}`)
 
@@ -176,7 +176,7 @@ func TestKeysRecordsDerivations(t *testing.T) {
 	}
 
 	auditFile := filepath.Join(t.TempDir(), "issuance.jsonl")
-	filetest.Write(t, f.Config, string(filetest.Read(t, f.Config))+"audit: {stdout: false, replica: host-1, file: "+auditFile+"}\n")
+	testutil.WriteFile(t, f.Config, string(testutil.ReadFile(t, f.Config))+"audit: {stdout: false, replica: host-1, file: "+auditFile+"}\n")
 	f.runKeys(t, clitest.ExitOK, []string{"list", "--ring", "hs"})
 	records := clitest.ReadCommandRecords(t, auditFile+audit.CommandsSuffix, audit.EventDerived)
 	if len(records) != 2 || records[0].Ring != "hs" || records[0].KeyVersion != 1 || records[1].KeyVersion != 2 {
@@ -302,7 +302,7 @@ func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
 	pathWithSpace := filepath.Join(t.TempDir(), "with space.yaml")
-	filetest.Write(t, pathWithSpace, string(filetest.Read(t, f.Config)))
+	testutil.WriteFile(t, pathWithSpace, string(testutil.ReadFile(t, f.Config)))
 	f.Config = pathWithSpace
 	f.deny("transit/keys/es/rotate")
 
@@ -430,7 +430,7 @@ func TestKeysRevokeRetryMultiSite(t *testing.T) {
 	}
 	firstRedis := miniredis.RunT(t)
 	firstRedis.HSet("signet:revoked", forgedKID, "{}")
-	firstConfig := filetest.New(t, "first.yaml", strings.ReplaceAll(string(text), f.Redis.Addr(), firstRedis.Addr()))
+	firstConfig := testutil.TempFile(t, "first.yaml", strings.ReplaceAll(string(text), f.Redis.Addr(), firstRedis.Addr()))
 
 	f.Redis.SetError("LOADING Redis is loading the dataset in memory")
 	var outputs []string

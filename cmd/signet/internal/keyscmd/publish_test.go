@@ -19,7 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // A publishFixture holds a fake replica and the directory to which its documents are
@@ -75,7 +75,7 @@ func (p *publishFixture) path(name string) string {
 
 func (p *publishFixture) read(t *testing.T, name string) string {
 	t.Helper()
-	return string(filetest.Read(t, p.path(name)))
+	return string(testutil.ReadFile(t, p.path(name)))
 }
 
 // Each run must report added and removed keys, and leave unchanged files alone.

@@ -14,7 +14,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/vaultkeys"
 )
 
@@ -62,13 +62,13 @@ func TestFormerIssuer(t *testing.T) {
 	}
 	wantRecord := fmt.Sprintf(`"event":"jwks","kids":[%q],"former":[%q]`, kids[0], thumbprint)
 	r.waitUntil("the published keys are recorded", func() bool {
-		return strings.Contains(string(filetest.Read(t, filepath.Join(dir, "records"))), wantRecord)
+		return strings.Contains(string(testutil.ReadFile(t, filepath.Join(dir, "records"))), wantRecord)
 	})
 	r.stop()
 	r.exitCode()
 
 	fake.Seal(true)
-	filetest.Write(t, filepath.Join(dir, "former.json"), mirroredJWKS)
+	testutil.WriteFile(t, filepath.Join(dir, "former.json"), mirroredJWKS)
 	r = startServe(t, path, secret)
 	if got, _ := mirrorJWKS(t, r); !slices.Equal(got, kids) {
 		t.Errorf("Vault sealed: got kids %q, want %q", got, kids)
@@ -83,7 +83,7 @@ func TestFormerIssuer(t *testing.T) {
 	r.stop()
 	r.exitCode()
 
-	filetest.Write(t, path, strings.Replace(files["signet.yaml"], "keys: {", "keys: {revoked_kids: ["+kids[0]+"], ", 1))
+	testutil.WriteFile(t, path, strings.Replace(files["signet.yaml"], "keys: {", "keys: {revoked_kids: ["+kids[0]+"], ", 1))
 	if remaining, _ := mirrorJWKS(t, startServe(t, path, secret)); !slices.Equal(remaining, kids[1:]) {
 		t.Errorf("after revoking Signet's key: got kids %q, want %q", remaining, kids[1:])
 	}
@@ -100,7 +100,7 @@ func mirrorJWKS(t *testing.T, r *runningReplica) (kids []string, text string) {
 	})
 	dir := t.TempDir()
 	signet.Run(t, clitest.ExitOK, "keys", "publish", "--from", "http://"+r.public, "--out", dir)
-	text = string(filetest.Read(t, filepath.Join(dir, ".well-known", "jwks.json")))
+	text = string(testutil.ReadFile(t, filepath.Join(dir, ".well-known", "jwks.json")))
 	var set jose.JSONWebKeySet
 	if err := json.Unmarshal([]byte(text), &set); err != nil {
 		t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 var health = clitest.New(NewHealth)
@@ -49,7 +49,7 @@ func TestHealth(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			port, _ := fakeOps(t, tt.status)
-			path := filetest.New(t, "signet.yaml", strings.ReplaceAll(tt.config, "PORT", port))
+			path := testutil.TempFile(t, "signet.yaml", strings.ReplaceAll(tt.config, "PORT", port))
 			stdout, stderr := health.Run(t, tt.wantCode, "health", "--config", path)
 			if got := stdout + stderr; !strings.Contains(got, tt.want) {
 				t.Errorf("got %q, want it to contain %q", got, tt.want)

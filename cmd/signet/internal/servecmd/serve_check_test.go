@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 	"signet/testutil/realtest"
 )
@@ -45,7 +45,7 @@ func TestCheckAsRoot(t *testing.T) {
 				"records.jsonl": "",
 			} {
 				path := filepath.Join(dir, file)
-				filetest.Write(t, path, text)
+				testutil.WriteFile(t, path, text)
 				if file == c.rootOwned {
 					continue
 				}
@@ -252,7 +252,7 @@ func TestCheckWritable(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
-	filetest.Write(t, file, "")
+	testutil.WriteFile(t, file, "")
 	for path, wantError := range map[string]bool{
 		"":                                      false, // no file is configured
 		file:                                    false,

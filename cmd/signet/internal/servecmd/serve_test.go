@@ -29,10 +29,8 @@ import (
 
 	"signet/clients"
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
-	"signet/testutil/logtest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
-	"signet/testutil/polltest"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -48,7 +46,7 @@ type runningReplica struct {
 	public, ops string // listen addresses, set by waitListening
 }
 
-type logBuffer struct{ logtest.Buffer }
+type logBuffer struct{ testutil.LogBuffer }
 
 // addresses returns the listen addresses once they have been logged.
 func (l *logBuffer) addresses() (public, ops string, ok bool) {
@@ -132,7 +130,7 @@ func (r *runningReplica) exitCode() int {
 
 func (r *runningReplica) waitUntil(desc string, cond func() bool) {
 	r.t.Helper()
-	polltest.Until(r.t, 20*time.Second, desc, cond, r.log)
+	testutil.PollUntil(r.t, 20*time.Second, desc, cond, r.log)
 }
 
 // probe returns the status code for a path on the ops listener, or 0 if the request fails.
@@ -296,7 +294,7 @@ func TestServeReloadsVaultCA(t *testing.T) {
 		return strings.Contains(r.log.String(), `"remedy":"add the server's CA to vault.ca_cert`)
 	})
 	newCA := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	filetest.Write(t, filepath.Join(filepath.Dir(path), "ca.pem"), newCA)
+	testutil.WriteFile(t, filepath.Join(filepath.Dir(path), "ca.pem"), newCA)
 	r.waitUntil("the replica is ready", func() bool { return r.probe("/readyz") == http.StatusOK })
 }
 
@@ -382,7 +380,7 @@ func TestServeFatalErrors(t *testing.T) {
 				t.Errorf("got exit code %d, want %d", code, clitest.ExitFailed)
 			}
 			clitest.WantContains(t, r.log.String(), c.wantError)
-			records := filetest.Read(t, filepath.Join(filepath.Dir(config), "records.jsonl"))
+			records := testutil.ReadFile(t, filepath.Join(filepath.Dir(config), "records.jsonl"))
 			lines := strings.Split(strings.TrimSpace(string(records)), "\n")
 			clitest.WantContains(t, lines[len(lines)-1], `"event":"stop"`)
 		})
@@ -516,7 +514,7 @@ func TestClientsFingerprint(t *testing.T) {
 	}
 	removeClients := func(i int) {
 		t.Helper()
-		filetest.Write(t, filepath.Join(filepath.Dir(paths[i]), "clients.yaml"), "clients: []\n")
+		testutil.WriteFile(t, filepath.Join(filepath.Dir(paths[i]), "clients.yaml"), "clients: []\n")
 	}
 	removeClients(0)
 	replicas[0].waitUntil("the fingerprints differ", func() bool { return !same() })

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 const configWithVariables = `issuer: {env: T_ISSUER}
@@ -30,9 +30,9 @@ func writeWithVariables(t *testing.T, config, client string) (path string) {
 	} {
 		t.Setenv(name, value)
 	}
-	path = filetest.New(t, "signet.yaml", config)
+	path = testutil.TempFile(t, "signet.yaml", config)
 	clients := "clients:\n  - {id: app, secrets: [\"sha256:" + strings.Repeat("A", 43) + "\"], grants: [client_credentials], " + client + "}\n"
-	filetest.Write(t, filepath.Join(filepath.Dir(path), "clients.yaml"), clients)
+	testutil.WriteFile(t, filepath.Join(filepath.Dir(path), "clients.yaml"), clients)
 	return path
 }
 

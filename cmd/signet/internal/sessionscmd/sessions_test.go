@@ -21,7 +21,7 @@ import (
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/server/connect"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // sessionsFixture provides a Redis server and a configuration that defines the clients
@@ -39,11 +39,11 @@ type sessionsFixture struct {
 func newSessionsFixture(t *testing.T) *sessionsFixture {
 	t.Helper()
 	f := &sessionsFixture{t: t, redis: miniredis.RunT(t)}
-	clientsFile := filetest.New(t, "clients.yaml", `clients:
+	clientsFile := testutil.TempFile(t, "clients.yaml", `clients:
   - {id: login, grants: [issue, refresh_token], audiences: [api], subjects: ["user:*"]}
   - {id: orders, grants: [client_credentials], audiences: [api]}
 `)
-	f.config = filetest.New(t, "signet.yaml", `issuer: https://tokens.example.com
+	f.config = testutil.TempFile(t, "signet.yaml", `issuer: https://tokens.example.com
 vault:
   address: https://`+clitest.ClosedAddr(t)+`
   auth: {method: token, token: {env: UNSET}}
@@ -169,7 +169,7 @@ func TestSessionsListCountsRejectedClients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	filetest.Write(t, cfg.Clients.File, strings.Replace(string(filetest.Read(t, cfg.Clients.File)), "refresh_token", "refresh_tokn", 1))
+	testutil.WriteFile(t, cfg.Clients.File, strings.Replace(string(testutil.ReadFile(t, cfg.Clients.File)), "refresh_token", "refresh_tokn", 1))
 
 	stdout, stderr := f.sessions(clitest.ExitOK, "list")
 	clitest.WantContains(t, strings.Join(strings.Fields(stdout), " "), "login 1 ", "orders 0 ")
@@ -186,7 +186,7 @@ func TestRevokeWritesAuditRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	auditFile := filepath.Join(dir, "issuance.jsonl")
-	filetest.Write(t, f.config, string(filetest.Read(t, f.config))+"audit: {stdout: false, replica: host-1, file: "+auditFile+"}\n")
+	testutil.WriteFile(t, f.config, string(testutil.ReadFile(t, f.config))+"audit: {stdout: false, replica: host-1, file: "+auditFile+"}\n")
 	_, sid := f.login("user:alice", "login", "")
 	f.login("user:bob", "login", "")
 

@@ -10,7 +10,7 @@ import (
 
 	"signet/admin/setup"
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // clearInitEnvironment unsets the environment variables that `signet init` reads.
@@ -132,7 +132,7 @@ func TestInitForOtherHostErrors(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			filetest.Write(t, filepath.Join(o.Dir, "signet.yaml"), c.config)
+			testutil.WriteFile(t, filepath.Join(o.Dir, "signet.yaml"), c.config)
 			stdout, stderr := signet.Run(t, clitest.ExitUsage, append([]string{"init", "--dir", o.Dir}, strings.Fields(c.flags)...)...)
 			clitest.WantContains(t, stderr, c.want...)
 			if stdout != "" {

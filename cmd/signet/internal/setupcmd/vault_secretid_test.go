@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // A dry run must name the hosts that would lose their last SecretID, and print a properly
@@ -39,7 +39,7 @@ func TestRevokeWarnsAboutLockedOutHosts(t *testing.T) {
 	t.Setenv("VAULT_TOKEN", "operator-token")
 	t.Setenv("VAULT_ADDR", "")
 	t.Setenv("VAULT_NAMESPACE", "")
-	path := filetest.New(t, "bob's.yaml", `issuer: https://tokens.example.com
+	path := testutil.TempFile(t, "bob's.yaml", `issuer: https://tokens.example.com
 vault:
   address: `+server.URL+`
   insecure: true

@@ -13,7 +13,7 @@ import (
 	"signet/config"
 	"signet/server/connect"
 	"signet/signer"
-	"signet/testutil/filetest"
+	"signet/testutil"
 )
 
 // A key that is shared by several JWT profiles must be listed only once, along with the
@@ -77,10 +77,10 @@ func vaultInitDryRun(t *testing.T, wantCode int, env vaultInitEnv, flags ...stri
 	t.Setenv("VAULT_CACERT", env.caCert)
 	t.Setenv("VAULT_TOKEN", env.token)
 	if env.tokenFile != "" {
-		filetest.Write(t, filepath.Join(home, ".vault-token"), env.tokenFile)
+		testutil.WriteFile(t, filepath.Join(home, ".vault-token"), env.tokenFile)
 	}
 	path := filepath.Join(home, "signet.yaml")
-	filetest.Write(t, path, `issuer: https://tokens.example.com
+	testutil.WriteFile(t, path, `issuer: https://tokens.example.com
 vault:
   address: `+env.configAddress+`
   namespace: team

@@ -16,9 +16,7 @@ import (
 	"time"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
-	"signet/testutil/logtest"
-	"signet/testutil/polltest"
+	"signet/testutil"
 )
 
 // podToken is a placeholder for a pod's service account token.
@@ -216,7 +214,7 @@ func TestTokenDefaultAssertionAudience(t *testing.T) {
 		`{"iss":"kubernetes/serviceaccount","sub":"` + issuer + `"}`:     false, // no audience, like tokens before Kubernetes 1.21
 	} {
 		jwt := encode([]byte(`{"alg":"RS256"}`)) + "." + encode([]byte(claims)) + "." + encode([]byte("signature"))
-		file := filetest.New(t, "token", jwt)
+		file := testutil.TempFile(t, "token", jwt)
 		before := received.Load()
 		request := tokenRequest{
 			issuer:           issuer,
@@ -280,7 +278,7 @@ func TestTokenFile(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var stdout bytes.Buffer
-	stderr := &logtest.Buffer{}
+	stderr := &testutil.LogBuffer{}
 	exited := make(chan int, 1)
 	go func() {
 		exited <- signet.Exec(ctx, []string{"token", "--issuer", issuer, "--assertion-file", dir + "/jwt", "--out", file}, &stdout, stderr)
@@ -318,9 +316,9 @@ func TestTokenFile(t *testing.T) {
 }
 
 // waitForToken waits until file contains want, and fails the test on a partial token.
-func waitForToken(t *testing.T, file, want string, stderr *logtest.Buffer) {
+func waitForToken(t *testing.T, file, want string, stderr *testutil.LogBuffer) {
 	t.Helper()
-	polltest.Until(t, 30*time.Second, "the file contains "+want, func() bool {
+	testutil.PollUntil(t, 30*time.Second, "the file contains "+want, func() bool {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			return false
@@ -372,7 +370,7 @@ func TestRenewalAndRetryDelays(t *testing.T) {
 // The sidecar's command line in docs/kubernetes.md must be valid and must include --out.
 func TestSidecar(t *testing.T) {
 	t.Parallel()
-	page := string(filetest.Read(t, "../../../../docs/kubernetes.md"))
+	page := string(testutil.ReadFile(t, "../../../../docs/kubernetes.md"))
 	_, rest, _ := strings.Cut(page, "args: [token, ")
 	line, _, _ := strings.Cut(rest, "]\n")
 	cmd := New()

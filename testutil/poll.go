@@ -1,6 +1,4 @@
-// Package polltest lets tests poll for a condition, which is faster and more reliable than
-// sleeping.
-package polltest
+package testutil
 
 import (
 	"fmt"
@@ -8,10 +6,10 @@ import (
 	"time"
 )
 
-// Until calls the done function repeatedly until it returns true. If the timeout expires
-// first, Until prints the given logs and fails the test. The condition argument describes
+// PollUntil calls the done function repeatedly until it returns true. If the timeout expires
+// first, PollUntil prints the given logs and fails the test. The condition argument describes
 // what the test was waiting for, and appears in the failure message.
-func Until(tb testing.TB, timeout time.Duration, condition string, done func() bool, logs ...fmt.Stringer) {
+func PollUntil(tb testing.TB, timeout time.Duration, condition string, done func() bool, logs ...fmt.Stringer) {
 	tb.Helper()
 	deadline := time.Now().Add(timeout)
 	tick := time.NewTicker(10 * time.Millisecond)

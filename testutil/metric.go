@@ -1,5 +1,4 @@
-// Package metrictest reads the values of metrics in tests.
-package metrictest
+package testutil
 
 import (
 	"slices"
@@ -8,9 +7,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Sum adds up the named counter or gauge over all series that have every one of the given
-// label values. Label names are ignored. Sum returns 0 if no series matches.
-func Sum(tb testing.TB, g prometheus.Gatherer, name string, values ...string) (sum float64) {
+// MetricSum adds up the named counter or gauge over all series that have every one of the given
+// label values. Label names are ignored. MetricSum returns 0 if no series matches.
+func MetricSum(tb testing.TB, g prometheus.Gatherer, name string, values ...string) (sum float64) {
 	tb.Helper()
 	families, err := g.Gather()
 	if err != nil {
