@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/vault/builtin/credential/approle"
 	"github.com/hashicorp/vault/builtin/credential/cert"
 	"github.com/hashicorp/vault/builtin/credential/userpass"
+	"github.com/hashicorp/vault/builtin/logical/pki"
 	"github.com/hashicorp/vault/builtin/logical/transit"
 	"github.com/hashicorp/vault/sdk/helper/consts"
 	"github.com/hashicorp/vault/sdk/logical"
@@ -25,7 +26,10 @@ type plugins struct {
 // newPlugins returns the plugins that Signet can use.
 func newPlugins() plugins {
 	return plugins{
-		secrets: map[string]logical.Factory{"transit": transit.Factory},
+		secrets: map[string]logical.Factory{
+			"pki":     pki.Factory, // issues certificates for mutual TLS
+			"transit": transit.Factory,
+		},
 		credentials: map[string]logical.Factory{
 			"approle":    approle.Factory,
 			"cert":       cert.Factory,
