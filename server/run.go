@@ -13,10 +13,10 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
-	"signet/admin/vaultcheck"
 	"signet/config"
 	"signet/server/connect"
 	"signet/vaultkeys/keeper"
+	"signet/vaultkeys/vaultcheck"
 )
 
 // gcPercent is Signet's default for GOGC. At Go's default of 100, garbage collection

@@ -15,6 +15,7 @@ import (
 	"signet/internal/regularfile"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 // NeedsCredentials reports whether l needs a new RoleID and SecretID. That is the case if
@@ -24,7 +25,7 @@ import (
 //
 // NeedsCredentials returns false if Vault is unreachable, since the credentials may be
 // valid. It also returns false if no SecretID file is configured.
-func (l Login) NeedsCredentials(ctx context.Context, policy string, connect func() (transit.ReadWriter, error)) bool {
+func NeedsCredentials(ctx context.Context, l vaultspec.Login, policy string, connect func() (transit.ReadWriter, error)) bool {
 	if l.SecretIDFile == "" {
 		return false
 	}
@@ -46,7 +47,7 @@ func (l Login) NeedsCredentials(ctx context.Context, policy string, connect func
 
 // hasCredentials reports whether both credential files are present. It does not check that
 // the credentials are valid.
-func (l *Login) hasCredentials() bool {
+func hasCredentials(l vaultspec.Login) bool {
 	configured := l.RoleIDFile != "" && l.SecretIDFile != ""
 	return configured && !missingOrEmpty(l.RoleIDFile) && !missingOrEmpty(l.SecretIDFile)
 }
@@ -74,23 +75,24 @@ func belongsToOtherDeployment(policies []string, policy string) bool {
 // them.
 func (c *Config) writeAllCredentials(ctx context.Context, r *report) error {
 	for _, id := range c.Identities() {
-		if id.dir == "" {
+		dir, _ := c.credentialsDir(id)
+		if dir == "" {
 			continue
 		}
 		if r.dryRun {
-			r.printItem("would write", "credential", filepath.Join(id.dir, "role_id"))
-			r.printItem("would write", "credential", filepath.Join(id.dir, "secret_id"))
+			r.printItem("would write", "credential", filepath.Join(dir, "role_id"))
+			r.printItem("would write", "credential", filepath.Join(dir, "secret_id"))
 			continue
 		}
-		if err := c.writeCredentials(ctx, r, id); err != nil {
+		if err := c.writeCredentials(ctx, r, id, dir); err != nil {
 			return fmt.Errorf("creating credentials for %s: %w", id.Policy, err)
 		}
 	}
 	return nil
 }
 
-func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) error {
-	if err := os.MkdirAll(id.dir, 0o700); err != nil {
+func (c *Config) writeCredentials(ctx context.Context, r *report, id vaultspec.Identity, dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("creating the directory: %w", err)
 	}
 	role := id.Login.Role(id.Policy)
@@ -108,7 +110,7 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) e
 		return err
 	}
 	for _, f := range []struct{ name, content string }{{"role_id", resp.RoleID}, {"secret_id", secret.ID}} {
-		path := filepath.Join(id.dir, f.name)
+		path := filepath.Join(dir, f.name)
 		err := regularfile.Replace(path, func(out *os.File) error {
 			_, err := out.WriteString(f.content + "\n")
 			return err
@@ -128,10 +130,32 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) e
 
 func (c *Config) owner() secretid.Owner { return secretid.Owner{Host: c.Host, Issuer: c.IssuerURL} }
 
-func (id *Identity) credentialPaths() (role, secret string) {
-	dir := id.defaultDir
-	absolute, err := filepath.Abs(id.dir)
-	if id.dir != "" && err == nil {
+// credentialsDir returns the directory to write id's credentials to, which is empty if none
+// was requested, and the directory to suggest if none is configured either.
+func (c *Config) credentialsDir(id vaultspec.Identity) (requested, suggested string) {
+	if id.Name == "keeper" {
+		return c.KeeperCredentialsDir, "/etc/signet/keeper"
+	}
+	return c.CredentialsDir, "/etc/signet/credentials"
+}
+
+func (c *Config) validateCredentialsDirs() error {
+	if c.CredentialsDir != "" && filepath.Clean(c.CredentialsDir) == filepath.Clean(c.KeeperCredentialsDir) {
+		return errors.New("the issuer and the keeper need separate credentials directories, because anyone who can read both sets of credentials can sign tokens as well as rotate keys")
+	}
+	var problems []error
+	for _, id := range c.Identities() {
+		if dir, _ := c.credentialsDir(id); dir != "" && id.Login.Method != "" && id.Login.Method != vaultspec.AppRole {
+			problems = append(problems, fmt.Errorf("%s authenticates with %s, which has no credentials to write: omit the credentials directory", id.Policy, id.Login.Method))
+		}
+	}
+	return errors.Join(problems...)
+}
+
+func (c *Config) credentialPaths(id vaultspec.Identity) (role, secret string) {
+	requested, dir := c.credentialsDir(id)
+	absolute, err := filepath.Abs(requested)
+	if requested != "" && err == nil {
 		dir = absolute
 	} else if id.Login.RoleIDFile != "" && id.Login.SecretIDFile != "" {
 		return id.Login.RoleIDFile, id.Login.SecretIDFile

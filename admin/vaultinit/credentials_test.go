@@ -9,6 +9,7 @@ import (
 	"signet/testutil"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 func TestNeedsCredentials(t *testing.T) {
@@ -37,7 +38,7 @@ func TestNeedsCredentials(t *testing.T) {
 		"custom policy":              {roleID: "r", secretID: "s", vault: withPolicies("signing")},
 	} {
 		dir := t.TempDir()
-		login := vaultinit.Login{RoleIDFile: filepath.Join(dir, "role_id"), SecretIDFile: filepath.Join(dir, "secret_id")}
+		login := vaultspec.Login{RoleIDFile: filepath.Join(dir, "role_id"), SecretIDFile: filepath.Join(dir, "secret_id")}
 		for file, content := range map[string]string{login.RoleIDFile: c.roleID, login.SecretIDFile: c.secretID} {
 			if content != "-" {
 				testutil.WriteFile(t, file, content)
@@ -48,12 +49,12 @@ func TestNeedsCredentials(t *testing.T) {
 			c.vault(vault)
 		}
 		connect := func() (transit.ReadWriter, error) { return vault, c.connectErr }
-		if got := login.NeedsCredentials(t.Context(), "signet-issuer", connect); got != c.want {
+		if got := vaultinit.NeedsCredentials(t.Context(), login, "signet-issuer", connect); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
-	withoutFiles := vaultinit.Login{}
-	if withoutFiles.NeedsCredentials(t.Context(), "signet-issuer", nil) {
+	withoutFiles := vaultspec.Login{}
+	if vaultinit.NeedsCredentials(t.Context(), withoutFiles, "signet-issuer", nil) {
 		t.Error("without configured files: got true, want false")
 	}
 }

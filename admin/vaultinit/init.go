@@ -1,7 +1,5 @@
-// Package vaultinit prepares Vault for Signet. It creates the transit engine and its keys,
-// the least-privilege policies in deploy/vault, and the roles that Signet authenticates
-// with. There are three identities: the issuer signs tokens, the keeper rotates and retires
-// keys, and human auditors review what was signed.
+// Package vaultinit prepares Vault for Signet. It creates the transit engine, and the keys,
+// policies and roles that package vaultspec defines.
 //
 // `signet vault init` calls [Run] with an operator's token. Run is idempotent, and never
 // rotates or deletes a key.
@@ -20,14 +18,10 @@ import (
 	"signet/admin/secretid"
 	"signet/internal/deployment"
 	"signet/internal/shellword"
-	"signet/internal/transitname"
-	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
-
-// DefaultMount is the transit engine's default mount path.
-const DefaultMount = "transit"
 
 // Config configures [Run].
 type Config struct {
@@ -37,21 +31,11 @@ type Config struct {
 	// Out receives the report. It is required.
 	Out io.Writer
 
-	// The following fields describe what Signet needs in Vault.
-
-	Name   deployment.Name        // prefix of policy and role names; defaults to signet
-	Mount  string                 // defaults to DefaultMount
-	Rings  []vaultkeys.RingConfig // at least one is required; only the name, algorithm and RSA size are used
-	JWTs   []JWTKey               // keys used by the profiles in the jwts section
-	MACKey string                 // refresh token MAC key; defaults to NAME-refresh
-	// Issuer and Keeper describe how each identity authenticates. If Keeper.Method is
-	// empty, the keeper inherits the issuer's method, provided that the issuer uses AppRole
-	// or Keeper.Bound is set. If neither condition holds, Run does not create a role for
-	// the keeper.
-	Issuer, Keeper Login
+	// Spec describes what Signet needs in Vault.
+	vaultspec.Spec
 	// DedicatedMount indicates that only Signet uses the transit engine. Run then
-	// configures the mount so that the fields in [UnhashedRequestKeys] appear in cleartext
-	// in Vault's audit log.
+	// configures the mount so that the fields in [vaultspec.UnhashedRequestKeys] appear in
+	// cleartext in Vault's audit log.
 	DedicatedMount bool
 
 	// The following fields control what Run is allowed to do to an existing deployment.
@@ -104,72 +88,15 @@ type Config struct {
 	vault transit.ReadWriter
 }
 
-func (c *Config) setDefaults() {
-	c.Name = cmp.Or(c.Name, deployment.Default)
-	c.Mount = cmp.Or(strings.Trim(c.Mount, "/"), DefaultMount)
-	c.MACKey = cmp.Or(strings.Trim(c.MACKey, "/"), c.Name.MACKey())
-	c.Issuer.setDefaults()
-	if c.Keeper.Method == "" && (c.Issuer.Method == AppRole || c.Keeper.Bound != "") {
-		c.Keeper.Method = c.Issuer.Method
-		c.Keeper.Mount = cmp.Or(c.Keeper.Mount, c.Issuer.Mount)
-	}
-	if c.Keeper.Method != "" {
-		c.Keeper.setDefaults()
-	}
-}
-
-// validate checks the configuration. In particular, names must not contain characters that
-// have a special meaning in a policy's HCL.
-func (c *Config) validate() error {
-	if c.CredentialsDir != "" && filepath.Clean(c.CredentialsDir) == filepath.Clean(c.KeeperCredentialsDir) {
-		return errors.New("the issuer and the keeper need separate credentials directories, because anyone who can read both sets of credentials can sign tokens as well as rotate keys")
-	}
-	var problems []error
-	addProblem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
-	if !transitname.ValidMount(c.Mount) {
-		addProblem("transit mount %q must be a path that consists of letters, digits, '_', '.' and '-'", c.Mount)
-	}
-	if !c.Name.Valid() {
-		addProblem("name %q may contain only lowercase letters, digits, '_' and '-'", c.Name)
-	}
-	for _, id := range c.Identities() {
-		if id.Login.Method == "" {
-			continue
-		}
-		if err := id.Login.validate(); err != nil {
-			addProblem("%s: %w", id.Policy, err)
-		}
-		if id.dir != "" && id.Login.Method != AppRole {
-			addProblem("%s authenticates with %s, which has no credentials to write: omit the credentials directory", id.Policy, id.Login.Method)
-		}
-	}
-	if len(c.Rings) == 0 {
-		addProblem("no key ring is configured: add at least one under rings")
-	}
-	if c.Issuer.Bound != "" && c.Issuer.Bound == c.Keeper.Bound && c.Issuer.Mount == c.Keeper.Mount {
-		addProblem("the issuer and the keeper are bound to the same workload, which would let that workload both sign tokens and rotate keys: bind the keeper to a different workload")
-	}
-	seen := map[string]bool{}
-	for _, k := range c.Keys() {
-		switch {
-		case !transitname.ValidKey(k.Name):
-			addProblem("key name %q may contain only letters, digits, '_' and '-'", k.Name)
-		case k.Params.KeyType == "":
-			addProblem("ring %s: unsupported signing algorithm %q", k.Name, k.Algorithm)
-		case seen[k.Name]:
-			addProblem("key name %s is used twice: each transit key must have a single purpose", k.Name)
-		}
-		seen[k.Name] = true
-	}
-	return errors.Join(problems...)
-}
-
 // Run prepares Vault. If it finds problems that only an operator can fix, such as an
 // exportable key, it returns them all in one error and does not write anything. If a write
 // fails, calling Run again performs the remaining steps.
 func Run(ctx context.Context, cfg Config) error {
-	cfg.setDefaults()
-	policies, err := Policies(cfg)
+	cfg.SetDefaults()
+	if err := errors.Join(cfg.Validate(), cfg.validateCredentialsDirs()); err != nil {
+		return fmt.Errorf("preparing Vault: %w", err)
+	}
+	policies, err := vaultspec.Policies(cfg.Spec)
 	if err != nil {
 		return err
 	}
@@ -202,13 +129,13 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 
-	if advice := cfg.Issuer.LockoutAdvice(ctx, cfg.vault); advice != "" {
+	if advice := LockoutAdvice(ctx, cfg.vault, cfg.Issuer); advice != "" {
 		r.line("\nNote: %s", advice)
 	}
 	if p.sharingWarning != "" {
 		r.line("\n%s", p.sharingWarning)
 	}
-	if !cfg.Brief && !cfg.Issuer.hasCredentials() {
+	if !cfg.Brief && !hasCredentials(cfg.Issuer) {
 		r.printAdvice(&cfg)
 	}
 	if r.err != nil {
@@ -321,9 +248,9 @@ func (r *report) printAdvice(c *Config) {
 	identities := c.Identities()
 	issuer := identities[0]
 	keeper := identities[1]
-	if issuer.Login.Method == AppRole {
-		role, secret := issuer.credentialPaths()
-		if issuer.dir == "" {
+	if issuer.Login.Method == vaultspec.AppRole {
+		role, secret := c.credentialPaths(issuer)
+		if c.CredentialsDir == "" {
 			path := issuer.Login.Role(issuer.Policy)
 			r.line("\nOn each Signet host that has no credentials yet, run this as the service user, with a token that can create credentials for the role:\n")
 			r.line("  umask 077; mkdir -p %s", shellword.Quote(filepath.Dir(secret)))
@@ -332,8 +259,8 @@ func (r *report) printAdvice(c *Config) {
 		}
 		r.printConfiguration(c, role, secret)
 	}
-	if keeper.Login.Method == AppRole {
-		role, secret := keeper.credentialPaths()
+	if keeper.Login.Method == vaultspec.AppRole {
+		role, secret := c.credentialPaths(keeper)
 		r.line("\nOn hosts that rotate and retire keys automatically (`signet keeper` or `signet serve`), add this to the configuration:\n")
 		r.line("keeper:\n  vault:")
 		r.printAuth("    ", keeper.Login.Mount, role, secret)
@@ -349,7 +276,7 @@ func (r *report) printAdvice(c *Config) {
 
 func (r *report) printAuth(indent, mount, role, secret string) {
 	r.line("%sauth:\n%s  method: approle", indent, indent)
-	if mount != AppRole {
+	if mount != vaultspec.AppRole {
 		r.line("%s  mount: %s", indent, mount)
 	}
 	r.line("%s  role_id: {file: %s}\n%s  secret_id: {file: %s}", indent, role, indent, secret)

@@ -19,6 +19,7 @@ import (
 	"signet/testutil"
 	"signet/vaultkeys"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 var twoRings = []vaultkeys.RingConfig{{Name: "web", Algorithm: signer.ES256}, {Name: "legacy", Algorithm: signer.HS256}}
@@ -27,7 +28,7 @@ var twoRings = []vaultkeys.RingConfig{{Name: "web", Algorithm: signer.ES256}, {N
 func run(t *testing.T, f *fakeVault, change func(*vaultinit.Config)) (string, error) {
 	t.Helper()
 	var out strings.Builder
-	cfg := vaultinit.Config{Conn: f, Rings: twoRings, Out: &out}
+	cfg := vaultinit.Config{Conn: f, Spec: vaultspec.Spec{Rings: twoRings}, Out: &out}
 	if change != nil {
 		change(&cfg)
 	}
@@ -192,7 +193,7 @@ func TestDryRunWritesNothing(t *testing.T) {
 	if n := strings.Count(out, "would create "); n != len(allResources) {
 		t.Errorf("got %d resources to create, want %d", n, len(allResources))
 	}
-	policies, err := vaultinit.Policies(vaultinit.Config{Rings: twoRings})
+	policies, err := vaultspec.Policies(vaultspec.Spec{Rings: twoRings})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,7 +217,7 @@ func TestUnfixableProblems(t *testing.T) {
 	for name, c := range map[string]struct {
 		path   string
 		stored map[string]any
-		keeper vaultinit.Login
+		keeper vaultspec.Login
 		want   []string
 	}{
 		"wrong key type": {
@@ -257,7 +258,7 @@ func TestUnfixableProblems(t *testing.T) {
 		},
 		"wrong auth method type for the keeper": {
 			path: "sys/auth", stored: map[string]any{"keepers/": map[string]any{"type": "jwt"}},
-			keeper: vaultinit.Login{Method: vaultinit.AppRole, Mount: "keepers"},
+			keeper: vaultspec.Login{Method: vaultspec.AppRole, Mount: "keepers"},
 			want:   []string{`the mount keepers/ has type "jwt", not "approle"`, "set keeper.vault.auth.mount"},
 		},
 	} {
@@ -512,7 +513,7 @@ func TestLaggingStandby(t *testing.T) {
 		mustRun(t, f, func(c *vaultinit.Config) {
 			c.Rings = c.Rings[:1]
 			c.CredentialsDir = dir
-			c.JWTs = []vaultinit.JWTKey{{
+			c.JWTs = []vaultspec.JWTKey{{
 				RingConfig: vaultkeys.RingConfig{Name: "imported", Algorithm: signer.RS256}, Imported: true, KIDs: map[int][]string{1: {""}},
 			}}
 		})
@@ -749,9 +750,9 @@ func TestRejectsPolicyInjection(t *testing.T) {
 				t.Errorf("got no error:\n%s", out)
 			}
 			wantWrites(t, f)
-			cfg := vaultinit.Config{Rings: twoRings}
+			cfg := vaultinit.Config{Spec: vaultspec.Spec{Rings: twoRings}}
 			change(&cfg)
-			if _, err := vaultinit.Policies(cfg); err == nil {
+			if _, err := vaultspec.Policies(cfg.Spec); err == nil {
 				t.Error("Policies returned no error")
 			}
 		})

@@ -10,55 +10,11 @@ import (
 	"slices"
 	"time"
 
-	"signet/signer"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
-
-// A JWTKey is a transit key used by one or more profiles in the jwts section of the
-// configuration. The key is not rotated automatically, because a third-party service holds
-// a copy of its public key.
-type JWTKey struct {
-	vaultkeys.RingConfig // only the name, algorithm and RSA size are used
-
-	// Imported indicates that an operator imports the key, so Run must not create it.
-	Imported bool
-	// KIDs maps each key version in use to the kids under which third parties have
-	// registered that version. The map is never empty. Profiles that share a version may
-	// use different kids, and an empty string means that a profile has no kid.
-	KIDs map[int][]string
-}
-
-// KeysOf returns the distinct keys that the given profiles use.
-func KeysOf(profiles []signer.Profile) (keys []JWTKey) {
-	for _, profile := range profiles {
-		i := slices.IndexFunc(keys, func(k JWTKey) bool { return k.Name == profile.Key })
-		if i < 0 {
-			i = len(keys)
-			keys = append(keys, JWTKey{
-				RingConfig: vaultkeys.RingConfig{Name: profile.Key, Algorithm: profile.Algorithm, RSABits: profile.RSABits},
-				Imported:   profile.Imported,
-				KIDs:       map[int][]string{},
-			})
-		}
-		kids := keys[i].KIDs
-		if !slices.Contains(kids[profile.Version], profile.KID) {
-			kids[profile.Version] = append(kids[profile.Version], profile.KID)
-		}
-	}
-	return keys
-}
-
-// SigningKeys returns the keys that the issuer signs with: those in c.Rings, followed by
-// those in c.JWTs.
-func (c *Config) SigningKeys() []vaultkeys.RingConfig {
-	all := slices.Clone(c.Rings)
-	for _, k := range c.JWTs {
-		all = append(all, k.RingConfig)
-	}
-	return all
-}
 
 // printPublicKeys prints the public keys of c.JWTs, so that they can be passed to the third
 // parties that need them. For a key that has not been imported yet, it prints the import
@@ -72,7 +28,7 @@ func (c *Config) printPublicKeys(ctx context.Context, r *report) error {
 			// A key that Run creates itself can be missing only in a dry run, and there is
 			// nothing to print for it.
 			if k.Imported {
-				r.line("\n%s", k.importCommands(paths))
+				r.line("\n%s", importCommands(k, paths))
 			}
 			continue
 		}
@@ -107,7 +63,7 @@ func (c *Config) printPublicKeys(ctx context.Context, r *report) error {
 // expects base64-encoded PKCS#8 DER, but some keys (such as GitHub's) are in PKCS#1 format,
 // so the commands first convert the key with openssl
 // (https://developer.hashicorp.com/vault/docs/commands/transit/import).
-func (k *JWTKey) importCommands(paths transit.Paths) string {
+func importCommands(k *vaultspec.JWTKey, paths transit.Paths) string {
 	return fmt.Sprintf("# Import the private key for %[1]s, and then destroy the file:\n"+
 		"openssl pkcs8 -topk8 -nocrypt -outform DER -in PRIVATE-KEY.pem | base64 | vault transit import %[1]s @/dev/stdin type=%[2]s",
 		paths.Key(k.Name), transit.ParamsOf(k.Algorithm, k.RSABits).KeyType)

@@ -12,6 +12,7 @@ import (
 	"signet/admin/vaultinit"
 	"signet/signer"
 	"signet/testutil/pemtest"
+	"signet/vaultkeys/vaultspec"
 )
 
 // Run creates the "okta" key and prints its public keys. For the "github" key, which must
@@ -33,7 +34,7 @@ func TestJWTProfileKeys(t *testing.T) {
 		}
 	}
 	withJWTs := func(c *vaultinit.Config) {
-		c.JWTs = vaultinit.KeysOf([]signer.Profile{
+		c.JWTs = vaultspec.KeysOf([]signer.Profile{
 			{Name: "b", Key: "okta", Version: 2, Algorithm: signer.ES256, KID: "b2"},
 			{Name: "github", Key: "github", Version: 1, Algorithm: signer.RS256, Imported: true},
 			{Name: "c", Key: "okta", Version: 2, Algorithm: signer.ES256, KID: "c2"},

@@ -16,6 +16,7 @@ import (
 	"signet/internal/deployment"
 	"signet/vaultkeys"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 // Two deployments share only the transit engine and the auth method.
@@ -104,7 +105,7 @@ func TestWorkloads(t *testing.T) {
 		// enabled, followed by the one that it suggests when the method is not configured.
 		setupCommands []string
 	}{
-		vaultinit.Kubernetes: {
+		vaultspec.Kubernetes: {
 			rolePrefix: "auth/kubernetes/role/signet-",
 			config:     map[string]any{"kubernetes_host": "https://kubernetes"},
 			role: map[string]any{
@@ -113,14 +114,14 @@ func TestWorkloads(t *testing.T) {
 			issuer: "prod/signet", keeper: "prod/keeper", tooBroad: "prod/*",
 			setupCommands: []string{"`vault auth enable -path=kubernetes kubernetes`", "`vault write auth/kubernetes/config kubernetes_host="},
 		},
-		vaultinit.JWT: {
+		vaultspec.JWT: {
 			rolePrefix: "auth/jwt/role/signet-",
 			config:     map[string]any{"jwks_url": "https://issuer/jwks"},
 			role:       map[string]any{"role_type": "jwt", "user_claim": "sub", "bound_subject": "repo:signet", "bound_audiences": []any{"vault"}},
 			issuer:     "repo:signet", keeper: "repo:keeper",
 			setupCommands: []string{"`vault auth enable -path=jwt jwt`", "`vault write auth/jwt/config jwks_url="},
 		},
-		vaultinit.Cert: {
+		vaultspec.Cert: {
 			rolePrefix:    "auth/cert/certs/signet-",
 			role:          map[string]any{"certificate": clientPEM},
 			issuer:        clientPEM,
@@ -130,8 +131,8 @@ func TestWorkloads(t *testing.T) {
 	} {
 		t.Run(method, func(t *testing.T) {
 			f := newFakeVault()
-			login := func(workload string) vaultinit.Login {
-				return vaultinit.Login{Method: method, Bound: workload, Audience: "vault"}
+			login := func(workload string) vaultspec.Login {
+				return vaultspec.Login{Method: method, Bound: workload, Audience: "vault"}
 			}
 			withIssuer := func(workload string) func(*vaultinit.Config) {
 				return func(c *vaultinit.Config) { c.Issuer = login(workload) }
@@ -266,7 +267,7 @@ func TestRenewedCertificates(t *testing.T) {
 				file = c.caPEM + client.text
 			}
 			mustRun(t, f, func(cfg *vaultinit.Config) {
-				cfg.Issuer = vaultinit.Login{Method: vaultinit.Cert, Bound: file, BoundInferred: c.inferred}
+				cfg.Issuer = vaultspec.Login{Method: vaultspec.Cert, Bound: file, BoundInferred: c.inferred}
 			})
 			for field, want := range c.want {
 				if got := fmt.Sprint(f.stored["auth/cert/certs/signet-issuer"][field]); got != want {

@@ -9,6 +9,7 @@ import (
 
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 // A step describes one resource that Signet needs in Vault, such as a key, policy or role.
@@ -40,7 +41,7 @@ type step struct {
 type planner struct {
 	cfg      *Config
 	paths    transit.Paths
-	policies []Policy
+	policies []vaultspec.Policy
 
 	// problems collects the errors that only an operator can fix. Planning continues after
 	// such an error, so that all of them are reported together.
@@ -137,7 +138,7 @@ func (p *planner) engineSteps(ctx context.Context) ([]step, error) {
 
 // transitEngineStep returns the step that mounts the transit engine. A new engine at a
 // non-default path is dedicated to Signet, so the step also tells Vault not to hash
-// [UnhashedRequestKeys] in its audit log.
+// [vaultspec.UnhashedRequestKeys] in its audit log.
 func (p *planner) transitEngineStep(ctx context.Context) (step, error) {
 	out := step{kind: "transit engine", name: p.cfg.Mount + "/"}
 	exists, err := p.isMounted(ctx, "sys/mounts", p.cfg.Mount, "transit", "vault.transit_mount")
@@ -145,35 +146,27 @@ func (p *planner) transitEngineStep(ctx context.Context) (step, error) {
 		return out, err
 	}
 	engine := map[string]any{"type": "transit", "description": "Signet"}
-	if p.cfg.Mount != DefaultMount {
-		out.note = "unhashed in Vault's audit log: " + strings.Join(UnhashedRequestKeys, ", ")
-		engine["config"] = map[string]any{"audit_non_hmac_request_keys": UnhashedRequestKeys}
+	if p.cfg.Mount != vaultspec.DefaultMount {
+		out.note = "unhashed in Vault's audit log: " + strings.Join(vaultspec.UnhashedRequestKeys, ", ")
+		engine["config"] = map[string]any{"audit_non_hmac_request_keys": vaultspec.UnhashedRequestKeys}
 	}
 	out.apply = func(ctx context.Context) error { return p.write(ctx, "sys/mounts/"+p.cfg.Mount, engine) }
 	return out, nil
 }
 
-// UnhashedRequestKeys lists the request fields that Vault logs unhashed on a dedicated
-// mount
-// (https://developer.hashicorp.com/vault/api-docs/system/mounts#tune-mount-configuration).
-// The "input" field holds a digest or, for Ed25519 and HMAC, the JWS signing input. The
-// "reference" field holds the token's jti. None of the fields contains a secret or a
-// signature.
-var UnhashedRequestKeys = []string{"input", "reference", "key_version"}
-
-// auditTuningStep returns the step that configures Vault to log [UnhashedRequestKeys]
-// unhashed. The setting affects every key in the engine, including other teams' keys, so
-// the step requires [Config.DedicatedMount].
+// auditTuningStep returns the step that configures Vault to log
+// [vaultspec.UnhashedRequestKeys] unhashed. The setting affects every key in the engine,
+// including other teams' keys, so the step requires [Config.DedicatedMount].
 func (p *planner) auditTuningStep(ctx context.Context) (step, error) {
 	path := "sys/mounts/" + p.cfg.Mount + "/tune"
-	out := step{kind: "audit log", name: path, note: "unhashed: " + strings.Join(UnhashedRequestKeys, ", ")}
+	out := step{kind: "audit log", name: path, note: "unhashed: " + strings.Join(vaultspec.UnhashedRequestKeys, ", ")}
 	var mounts map[string]mount
 	if err := p.read(ctx, "sys/mounts", &mounts); err != nil {
 		return out, err
 	}
 	unhashed := mounts[p.cfg.Mount+"/"].Config.RequestKeys
 	wanted := slices.Clone(unhashed)
-	for _, key := range UnhashedRequestKeys {
+	for _, key := range vaultspec.UnhashedRequestKeys {
 		if !slices.Contains(unhashed, key) {
 			wanted = append(wanted, key)
 		}

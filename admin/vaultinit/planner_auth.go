@@ -9,6 +9,7 @@ import (
 
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 // authSteps returns one step for each distinct auth method, followed by the role steps.
@@ -39,46 +40,46 @@ func (p *planner) authSteps(ctx context.Context) ([]step, error) {
 // exampleSettings lists the auth methods that must be configured before they can verify a
 // token. Each method maps to an example setting for use in error messages.
 var exampleSettings = map[string]string{
-	Kubernetes: "kubernetes_host=https://KUBERNETES:6443", // https://developer.hashicorp.com/vault/docs/auth/kubernetes#configuration
-	JWT:        "jwks_url=https://ISSUER/jwks",            // https://developer.hashicorp.com/vault/docs/auth/jwt#configuration
+	vaultspec.Kubernetes: "kubernetes_host=https://KUBERNETES:6443", // https://developer.hashicorp.com/vault/docs/auth/kubernetes#configuration
+	vaultspec.JWT:        "jwks_url=https://ISSUER/jwks",            // https://developer.hashicorp.com/vault/docs/auth/jwt#configuration
 }
 
 // authMethodStep returns the step that enables an auth method. [Run] enables only AppRole,
 // which needs no settings. For the other methods, an operator must decide which identities
 // Vault trusts, so a method that is missing or unconfigured is reported as a problem.
-func (p *planner) authMethodStep(ctx context.Context, id Identity) (step, error) {
+func (p *planner) authMethodStep(ctx context.Context, id vaultspec.Identity) (step, error) {
 	l := id.Login
 	out := step{kind: "auth method", name: l.Mount + "/"}
 	enabled, err := p.isMounted(ctx, "sys/auth", l.Mount, l.Method, id.Setting+".mount")
 	switch {
 	case err != nil:
 		return out, err
-	case !enabled && l.Method == AppRole:
+	case !enabled && l.Method == vaultspec.AppRole:
 		out.apply = func(ctx context.Context) error { return p.enableAppRole(ctx, l) }
 	case !enabled:
-		p.addProblem("the auth method %s is not enabled at %s/: run %s, then rerun this command", l.Method, l.Mount, l.enableCommands())
+		p.addProblem("the auth method %s is not enabled at %s/: run %s, then rerun this command", l.Method, l.Mount, enableCommands(l))
 	case exampleSettings[l.Method] != "":
 		configured, err := p.find(ctx, l.Path()+"/config", nil)
 		if err != nil {
 			return out, err
 		}
 		if !configured {
-			p.addProblem("the auth method %s/ is not configured, so every login would fail: run %s, then rerun this command", l.Mount, l.configureCommand())
+			p.addProblem("the auth method %s/ is not configured, so every login would fail: run %s, then rerun this command", l.Mount, configureCommand(l))
 		}
 	}
 	return out, nil
 }
 
 // enableCommands returns the commands that enable and configure a non-AppRole auth method.
-func (l Login) enableCommands() string {
+func enableCommands(l vaultspec.Login) string {
 	commands := fmt.Sprintf("`vault auth enable -path=%s %s`", l.Mount, l.Method)
 	if exampleSettings[l.Method] != "" {
-		commands += ", " + l.configureCommand()
+		commands += ", " + configureCommand(l)
 	}
 	return commands
 }
 
-func (l Login) configureCommand() string {
+func configureCommand(l vaultspec.Login) string {
 	return fmt.Sprintf("`vault write %s/config %s`", l.Path(), exampleSettings[l.Method])
 }
 
@@ -87,10 +88,10 @@ func (l Login) configureCommand() string {
 // is also unnecessary, because SecretIDs cannot be guessed.
 //
 // The operator policy that shipped with earlier releases denies the request to disable the
-// lockout. In that case the lockout stays enabled, and [Login.LockoutAdvice] explains how
+// lockout. In that case the lockout stays enabled, and [LockoutAdvice] explains how
 // to disable it.
-func (p *planner) enableAppRole(ctx context.Context, l Login) error {
-	if err := p.write(ctx, "sys/"+l.Path(), map[string]string{"type": AppRole, "description": "Signet"}); err != nil {
+func (p *planner) enableAppRole(ctx context.Context, l vaultspec.Login) error {
+	if err := p.write(ctx, "sys/"+l.Path(), map[string]string{"type": vaultspec.AppRole, "description": "Signet"}); err != nil {
 		return err
 	}
 	// A second request is needed because Vault ignores the lockout setting in the request
@@ -105,9 +106,9 @@ func (p *planner) enableAppRole(ctx context.Context, l Login) error {
 // LockoutAdvice returns a message that explains how to disable the user lockout of an
 // AppRole auth method. It returns "" if the lockout is already disabled or the setting
 // cannot be read.
-func (l Login) LockoutAdvice(ctx context.Context, conn transit.ReadWriter) string {
-	l.setDefaults()
-	if l.Method != AppRole {
+func LockoutAdvice(ctx context.Context, conn transit.ReadWriter, l vaultspec.Login) string {
+	l.SetDefaults()
+	if l.Method != vaultspec.AppRole {
 		return ""
 	}
 	var mounts map[string]mount
@@ -124,7 +125,7 @@ func (l Login) LockoutAdvice(ctx context.Context, conn transit.ReadWriter) strin
 
 // roleStep returns the step that creates the role for id. If the role exists but is more
 // permissive than docs/vault.md specifies, the step tightens it.
-func (p *planner) roleStep(ctx context.Context, id Identity) (step, error) {
+func (p *planner) roleStep(ctx context.Context, id vaultspec.Identity) (step, error) {
 	out := step{kind: id.Login.Kind(), name: id.Login.Role(id.Policy)}
 	if configured := id.Login.RoleName; configured != "" && configured != id.Policy {
 		p.addProblem("the configuration uses the role %s, but Signet attaches its policy to the role %s: set `role: %s`",
@@ -138,7 +139,7 @@ func (p *planner) roleStep(ctx context.Context, id Identity) (step, error) {
 	if exists && id.Login.BoundInferred {
 		id.Login.Bound = "" // the existing role keeps its certificate
 	}
-	role := id.role()
+	role := id.RoleBody()
 	needsWorkload := id.Login.Workload() != "" && id.Login.Bound == ""
 	switch {
 	case exists:
@@ -168,7 +169,7 @@ func mergeRole(role, stored map[string]any) (differs bool) {
 	role["token_ttl"] = min(ttl, maxTTL) // Vault rejects token_ttl > token_max_ttl
 
 	for field, value := range role {
-		if isUnset(value) {
+		if vaultspec.IsUnset(value) {
 			if stored[field] != nil {
 				role[field] = stored[field]
 			}

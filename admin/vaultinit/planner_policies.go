@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 func (p *planner) policySteps(ctx context.Context) ([]step, error) {
@@ -18,7 +19,7 @@ func (p *planner) policySteps(ctx context.Context) ([]step, error) {
 	if err != nil || mountChanged {
 		return nil, err
 	}
-	equivalent, err := render(*p.cfg, equivalentTemplates...)
+	equivalent, err := vaultspec.EquivalentPolicies(p.cfg.Spec)
 	if err != nil {
 		return nil, err
 	}
@@ -28,7 +29,7 @@ func (p *planner) policySteps(ctx context.Context) ([]step, error) {
 		if err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(equivalent, func(e Policy) bool { return e.Name == policy.Name && e.matches(stored) }) {
+		if slices.ContainsFunc(equivalent, func(e vaultspec.Policy) bool { return e.Name == policy.Name && e.Matches(stored) }) {
 			policy.Text = stored
 		}
 		steps = append(steps, p.policyStep(policy, stored))
@@ -87,9 +88,9 @@ func (p *planner) checkMountChange(ctx context.Context) (mountChanged bool, err 
 
 // policyStep returns the step that creates or updates a policy. The stored argument is the
 // policy's current text in Vault, or "" if the policy does not exist.
-func (p *planner) policyStep(policy Policy, stored string) step {
+func (p *planner) policyStep(policy vaultspec.Policy, stored string) step {
 	out := step{kind: "policy", name: policy.Name}
-	if policy.matches(stored) {
+	if policy.Matches(stored) {
 		return out
 	}
 	out.apply = func(ctx context.Context) error {
@@ -108,7 +109,7 @@ func (p *planner) policyStep(policy Policy, stored string) step {
 // exists, operators maintain it themselves, so the step never overwrites it. The step only
 // lists the rings that the policy does not cover.
 func (p *planner) keyOperatorStep(ctx context.Context) ([]step, error) {
-	policy, err := KeyOperatorPolicy(*p.cfg)
+	policy, err := vaultspec.KeyOperatorPolicy(p.cfg.Spec)
 	if err != nil {
 		return nil, err
 	}
@@ -145,11 +146,7 @@ func (p *planner) uncoveredRings(policy string) (uncovered []string) {
 		return !slices.ContainsFunc(granted, func(paths *regexp.Regexp) bool { return paths.MatchString(path) })
 	}
 	for _, ring := range p.cfg.Rings {
-		needed := []string{p.paths.Key(ring.Name), p.paths.Rotate(ring.Name)}
-		for _, r := range (policyData{Paths: p.paths}).KeyOperatorRules(ring) {
-			needed = append(needed, r.Path)
-		}
-		if slices.ContainsFunc(needed, uncoveredPath) {
+		if slices.ContainsFunc(vaultspec.KeyOperatorPaths(p.paths, ring), uncoveredPath) {
 			uncovered = append(uncovered, ring.Name)
 		}
 	}

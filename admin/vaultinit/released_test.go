@@ -29,7 +29,7 @@ func TestReleasedPoliciesAreUpdatedOnlyIfRulesDiffer(t *testing.T) {
 			mustRun(t, f, defaultRing)
 			path := "sys/policies/acl/" + name
 			current, _ := f.stored[path]["policy"].(string)
-			released := string(testutil.ReadFile(t, "testdata/released/"+file+".hcl"))
+			released := string(testutil.ReadFile(t, "../../vaultkeys/vaultspec/testdata/released/"+file+".hcl"))
 			f.stored[path]["policy"] = released
 
 			mustRun(t, f, defaultRing)

@@ -12,6 +12,7 @@ import (
 	"signet/admin/secretid"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 // printScript prints a shell script that prepares a Vault for first use. The script is
@@ -20,7 +21,7 @@ import (
 // real Vault.
 //
 // It modifies c, which is safe because Run has its own copy of the configuration.
-func (c *Config) printScript(ctx context.Context, policies []Policy) error {
+func (c *Config) printScript(ctx context.Context, policies []vaultspec.Policy) error {
 	// The recorder returns this map for reads of sys/auth.
 	authMethods := map[string]mount{}
 	vault := &commandRecorder{preservedPolicy: c.Name.KeyOperator(), stored: map[string]any{
@@ -42,12 +43,12 @@ func (c *Config) printScript(ctx context.Context, policies []Policy) error {
 		l := id.Login
 		// Skip AppRole, which the script enables itself, and any method that was already
 		// handled for the other identity (issuer or keeper).
-		if l.Method == "" || l.Method == AppRole || authMethods[l.Mount+"/"].Type != "" {
+		if l.Method == "" || l.Method == vaultspec.AppRole || authMethods[l.Mount+"/"].Type != "" {
 			continue
 		}
 		authMethods[l.Mount+"/"] = mount{Type: l.Method}
 		vault.stored[l.Path()+"/config"] = struct{}{}
-		r.script("\n# The auth method " + l.Mount + "/ must be enabled and configured first: " + l.enableCommands())
+		r.script("\n# The auth method " + l.Mount + "/ must be enabled and configured first: " + enableCommands(l))
 	}
 
 	c.vault = vault
@@ -70,14 +71,14 @@ func (c *Config) printScript(ctx context.Context, policies []Policy) error {
 	for i := range c.JWTs {
 		k := &c.JWTs[i]
 		if k.Imported {
-			r.script("\n" + k.importCommands(p.paths))
+			r.script("\n" + importCommands(k, p.paths))
 		} else {
 			r.script("\n# Print the public key, for the service that verifies JWTs signed with this key:\nvault read " + p.paths.Key(k.Name))
 		}
 	}
 	for _, id := range c.Identities() {
-		if id.Login.Method == AppRole {
-			r.credentialCommands(&id, c.owner())
+		if id.Login.Method == vaultspec.AppRole {
+			r.credentialCommands(c, id)
 		}
 	}
 	return r.err
@@ -86,16 +87,16 @@ func (c *Config) printScript(ctx context.Context, policies []Policy) error {
 // credentialCommands prints the commands that fetch a RoleID and a response-wrapped
 // SecretID. `signet vault secret-id unwrap` later unwraps the SecretID and saves it to a
 // file.
-func (r *report) credentialCommands(id *Identity, owner secretid.Owner) {
+func (r *report) credentialCommands(c *Config, id vaultspec.Identity) {
 	unwrap := "signet vault secret-id unwrap"
 	if id.Name == "keeper" {
 		unwrap += " --keeper"
 	}
-	roleIDFile, secretIDFile := id.credentialPaths()
+	roleIDFile, secretIDFile := c.credentialPaths(id)
 	role := id.Login.Role(id.Policy)
 	r.script(fmt.Sprintf("\n# The next two commands print the credentials of the %s role. Send them to the team that runs Signet. The role_id belongs in %q. "+
 		"The wrapping_token is valid for three days and can be used only once. To unwrap it and write the SecretID to %q, run `%s`.\n"+
-		"vault read %s/role-id\n%s", id.Name, roleIDFile, secretIDFile, unwrap, role, SecretIDRequest(role, owner)))
+		"vault read %s/role-id\n%s", id.Name, roleIDFile, secretIDFile, unwrap, role, SecretIDRequest(role, c.owner())))
 }
 
 func (r *report) script(text string) { r.line("%s", wrapScript(text)) }

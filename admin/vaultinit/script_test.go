@@ -10,6 +10,7 @@ import (
 
 	"signet/admin/vaultinit"
 	"signet/testutil"
+	"signet/vaultkeys/vaultspec"
 )
 
 // runScript runs script with a fake vault command. The fake prints each argument in angle
@@ -46,8 +47,8 @@ func TestScriptSurvivesEmail(t *testing.T) {
 		c.Conn = nil // print a script
 		c.DryRun = true
 		c.Host = "app1"
-		c.Issuer = vaultinit.Login{Method: vaultinit.JWT, Bound: subject, Audience: "vault"}
-		c.Keeper = vaultinit.Login{Method: vaultinit.AppRole, RoleIDFile: "/etc/signet/keeper/role_id", SecretIDFile: "/etc/signet/keeper/secret_id"}
+		c.Issuer = vaultspec.Login{Method: vaultspec.JWT, Bound: subject, Audience: "vault"}
+		c.Keeper = vaultspec.Login{Method: vaultspec.AppRole, RoleIDFile: "/etc/signet/keeper/role_id", SecretIDFile: "/etc/signet/keeper/secret_id"}
 	})
 	for line := range strings.Lines(script) {
 		if len(line) > 72+len("\n") { // 72 is scriptWidth
@@ -65,11 +66,11 @@ func TestScriptSurvivesEmail(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, "touched")); err == nil {
 		t.Error("the shell executed a command embedded in the subject")
 	}
-	policies, err := vaultinit.Policies(vaultinit.Config{Rings: twoRings})
+	policies, err := vaultspec.Policies(vaultspec.Spec{Rings: twoRings})
 	if err != nil {
 		t.Fatal(err)
 	}
-	keyOperator, err := vaultinit.KeyOperatorPolicy(vaultinit.Config{Rings: twoRings})
+	keyOperator, err := vaultspec.KeyOperatorPolicy(vaultspec.Spec{Rings: twoRings})
 	if err != nil {
 		t.Fatal(err)
 	}

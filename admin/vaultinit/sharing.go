@@ -10,6 +10,7 @@ import (
 
 	"signet/admin/secretid"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 // checkSharing prevents a new configuration from silently joining an existing deployment.
@@ -48,8 +49,8 @@ func (p *planner) checkSharing(ctx context.Context) error {
 // It omits the SecretID that this host already holds, so that a failed run can be retried
 // with a corrected issuer URL. It returns nil if the Vault token is not allowed to list
 // SecretIDs, as is the case with early versions of the operator policy.
-func (p *planner) secretIDsWithIssuer(ctx context.Context, id Identity) ([]secretid.Info, error) {
-	if id.Login.Method != AppRole {
+func (p *planner) secretIDsWithIssuer(ctx context.Context, id vaultspec.Identity) ([]secretid.Info, error) {
+	if id.Login.Method != vaultspec.AppRole {
 		return nil, nil
 	}
 	role := id.Login.Role(id.Policy)

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"signet/admin/auditor/vaultlog/vaultlogtest"
-	"signet/admin/vaultinit"
 	"signet/audit"
+	"signet/vaultkeys/vaultspec"
 )
 
 const (
@@ -50,7 +50,7 @@ redis: {insecure: true}
 	defer issuanceFile.Close() //nolint:errcheck // synced below
 	logBuffer := bufio.NewWriterSize(auditFile, 1<<20)
 	records := &recordWriter{out: bufio.NewWriterSize(issuanceFile, 1<<20)}
-	log := vaultlogtest.New(logBuffer, vaultlogtest.Config{Unhashed: vaultinit.UnhashedRequestKeys})
+	log := vaultlogtest.New(logBuffer, vaultlogtest.Config{Unhashed: vaultspec.UnhashedRequestKeys})
 
 	// Each iteration writes one batch: its audit log entries, its intent records and its
 	// outcome record.

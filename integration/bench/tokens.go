@@ -10,9 +10,9 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"signet/admin/vaultinit"
 	"signet/integration/bench/floor"
 	"signet/integration/bench/loadgen"
+	"signet/vaultkeys/vaultspec"
 )
 
 type tokenConfig struct {
@@ -133,7 +133,7 @@ func (b *tokenBench) run(ctx context.Context, groups []group) (*tokenResult, err
 // measureGroup runs the measurements in g, interleaving their rounds.
 func (b *tokenBench) measureGroup(ctx context.Context, g group) (err error) {
 	if g.unhashed {
-		if err := b.setUnhashedKeys(ctx, vaultinit.UnhashedRequestKeys); err != nil {
+		if err := b.setUnhashedKeys(ctx, vaultspec.UnhashedRequestKeys); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, b.setUnhashedKeys(ctx, []string{})) }()

@@ -17,6 +17,7 @@ import (
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 // A suite holds a Vault that vaultinit has initialized, and a token for each role.
@@ -74,7 +75,7 @@ func Run(t *testing.T, vault *integration.Vault) {
 func (s *suite) config(t *testing.T, out io.Writer) vaultinit.Config {
 	t.Helper()
 	return vaultinit.Config{
-		Conn: s.newConn(t, s.root), Rings: ringConfigs(), MACKey: macKey, Out: out,
+		Conn: s.newConn(t, s.root), Spec: vaultspec.Spec{Rings: ringConfigs(), MACKey: macKey}, Out: out,
 		CredentialsDir: filepath.Join(s.dir, "issuer"), KeeperCredentialsDir: filepath.Join(s.dir, "keeper"),
 	}
 }

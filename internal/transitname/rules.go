@@ -1,6 +1,6 @@
 // Package transitname validates transit key names and mount paths. It is stricter than
 // Vault, so that valid names need no escaping in a URL or policy. The rules are enforced by
-// package config, and also by package vaultinit, which writes the names into policies.
+// package config, and also by package vaultspec, which writes the names into policies.
 package transitname
 
 import (

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"signet/admin/vaultcheck"
-	"signet/admin/vaultinit"
 	"signet/config"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultcheck"
+	"signet/vaultkeys/vaultspec"
 )
 
 // Vault returns a connection to the Vault server described by v. The connection's
@@ -48,18 +48,20 @@ func Credentials(a config.Auth) vaultapi.Credentials {
 	}
 }
 
-// SetAuth copies the auth settings into l, which `signet vault init` uses to create a role.
-// With token auth, another program logs in to Vault on Signet's behalf by an unknown auth
-// method. In that case l is left unchanged, so the method defaults to AppRole.
-func SetAuth(l *vaultinit.Login, a config.Auth) {
+// VaultLogin describes the role that the given auth settings need. With token auth, another
+// program logs in to Vault on Signet's behalf by an unknown auth method. In that case the
+// result is the zero value, whose method defaults to AppRole.
+func VaultLogin(a config.Auth) vaultspec.Login {
 	if a.Method == config.AuthToken || a.Method == config.AuthTokenFile {
-		return
+		return vaultspec.Login{}
 	}
-	l.Method = a.Method
-	l.Mount = a.Mount
-	l.RoleName = a.Role
-	l.RoleIDFile = absPath(a.RoleID.File)
-	l.SecretIDFile = absPath(a.SecretID.File)
+	return vaultspec.Login{
+		Method:       a.Method,
+		Mount:        a.Mount,
+		RoleName:     a.Role,
+		RoleIDFile:   absPath(a.RoleID.File),
+		SecretIDFile: absPath(a.SecretID.File),
+	}
 }
 
 // absPath converts path to an absolute path, unless it is empty. This is necessary because
@@ -76,27 +78,25 @@ func absPath(path string) string {
 	return abs
 }
 
-// VaultInitConfig returns a copy of c, filled in from cfg with the auth methods and the
-// names of the keys, policies and roles.
-func VaultInitConfig(cfg *config.Config, c vaultinit.Config) vaultinit.Config {
-	c.ConfigPath = cfg.Path()
-	c.Address = cfg.Vault.Address
-	c.Mount = cfg.Vault.TransitMount
-	c.Name = cfg.Name
-	c.IssuerURL = cfg.Issuer
-	c.Rings = cfg.Rings
-	c.MACKey = cfg.Refresh.MACKey
-	c.JWTs = vaultinit.KeysOf(cfg.JWTs)
-	SetAuth(&c.Issuer, cfg.Vault.Auth)
-	if cfg.Keeper != nil {
-		SetAuth(&c.Keeper, cfg.Keeper.Auth)
+// VaultSpec returns the keys, policies and roles that cfg needs in Vault.
+func VaultSpec(cfg *config.Config) vaultspec.Spec {
+	spec := vaultspec.Spec{
+		Name:   cfg.Name,
+		Mount:  cfg.Vault.TransitMount,
+		Rings:  cfg.Rings,
+		JWTs:   vaultspec.KeysOf(cfg.JWTs),
+		MACKey: cfg.Refresh.MACKey,
+		Issuer: VaultLogin(cfg.Vault.Auth),
 	}
-	return c
+	if cfg.Keeper != nil {
+		spec.Keeper = VaultLogin(cfg.Keeper.Auth)
+	}
+	return spec
 }
 
 // VaultCheck returns the configuration for checking that Vault is set up as expected. The
 // caller supplies the connections, which differ between `signet vault check` and `signet
 // serve`.
 func VaultCheck(cfg *config.Config) vaultcheck.Config {
-	return vaultcheck.Config{Setup: VaultInitConfig(cfg, vaultinit.Config{}), ClockSkew: cfg.Keys.ClockSkew}
+	return vaultcheck.Config{Spec: VaultSpec(cfg), ConfigPath: cfg.Path(), ClockSkew: cfg.Keys.ClockSkew}
 }

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"signet/admin/auditor/vaultlog/vaultlogtest"
-	"signet/admin/vaultcheck"
-	"signet/admin/vaultinit"
 	"signet/audit"
 	"signet/vaultkeys"
 	"signet/vaultkeys/mackeys"
+	"signet/vaultkeys/vaultcheck"
+	"signet/vaultkeys/vaultspec"
 )
 
 // legitimateEvents lists events that occur in normal operation. They must not be
@@ -137,7 +137,7 @@ var legitimateEvents = map[string]func(w *world){
 		for _, p := range policies() {
 			w.requestWith("update", "sys/policies/acl/"+p.Name, map[string]any{"policy": p.Text})
 		}
-		for _, r := range vaultinit.Roles(vaultinit.Config{}) {
+		for _, r := range vaultspec.Roles(vaultspec.Spec{}) {
 			path := "auth/approle/role/" + r.Name
 			w.requestWith("update", path, r.Body)
 			w.request("read", path+"/role-id")

@@ -9,9 +9,9 @@ import (
 
 	"signet/admin/auditor/reconcile"
 	"signet/admin/auditor/vaultlog/vaultlogtest"
-	"signet/admin/vaultinit"
 	"signet/audit"
 	"signet/testutil"
+	"signet/vaultkeys/vaultspec"
 )
 
 // The logs span three days, and the audit period is the second day. One attack occurs
@@ -174,8 +174,8 @@ func TestLogWithoutResponses(t *testing.T) {
 // Signet migrates from AppRole to Kubernetes auth. A write to the new role is legitimate
 // until the role is first used to sign. Any later write is a finding.
 func TestAuthMethodMigration(t *testing.T) {
-	setup := vaultinit.Config{Issuer: vaultinit.Login{Method: vaultinit.Kubernetes}}
-	role := vaultinit.Roles(vaultinit.Config{Issuer: vaultinit.Login{Method: vaultinit.Kubernetes, Bound: "signet/signet", Audience: "vault"}})[0]
+	setup := vaultspec.Spec{Issuer: vaultspec.Login{Method: vaultspec.Kubernetes}}
+	role := vaultspec.Roles(vaultspec.Spec{Issuer: vaultspec.Login{Method: vaultspec.Kubernetes, Bound: "signet/signet", Audience: "vault"}})[0]
 	w := worldWith(hashedLog, func(w *world) { w.requestWith("update", role.Path, role.Body).sender = admin })
 	issueAsWorkload := func() {
 		b := w.recordIntents("r1", w.newToken(ring))
@@ -184,7 +184,7 @@ func TestAuthMethodMigration(t *testing.T) {
 	}
 	compareNow := func() *comparison {
 		cfg := w.config()
-		cfg.Roles, cfg.OtherRoles = vaultinit.Roles(setup), vaultinit.OtherRoles(setup)
+		cfg.Roles, cfg.OtherRoles = vaultspec.Roles(setup), vaultspec.OtherRoles(setup)
 		cfg.OwnRoles = []reconcile.OwnRole{{Name: "signet-issuer", Method: "kubernetes"}}
 		return compare(t, cfg, t.TempDir())
 	}

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"signet/admin/auditor/vaultlog"
-	"signet/admin/vaultinit"
 	"signet/config"
+	"signet/vaultkeys/vaultspec"
 )
 
 // An OwnRole is a Vault role that Signet authenticates with.
@@ -22,7 +22,7 @@ type OwnRole struct {
 // If cfg specifies only a Vault token, then another program, such as Vault Agent,
 // authenticates on Signet's behalf with an unknown role. In that case OwnRolesOf returns
 // nil unless extra roles are given.
-func OwnRolesOf(cfg *config.Config, initRoles []vaultinit.Role, extraRoles []string) (all []OwnRole) {
+func OwnRolesOf(cfg *config.Config, initRoles []vaultspec.Role, extraRoles []string) (all []OwnRole) {
 	readsToken := cfg.Vault.Auth.Method == config.AuthTokenFile || cfg.Vault.Auth.Method == config.AuthToken
 	if readsToken && len(extraRoles) == 0 {
 		return nil
@@ -56,15 +56,15 @@ func OwnRolesOf(cfg *config.Config, initRoles []vaultinit.Role, extraRoles []str
 }
 
 // methodOf returns the METHOD part of a role's path, auth/METHOD/role/NAME.
-func methodOf(role vaultinit.Role) string {
+func methodOf(role vaultspec.Role) string {
 	return strings.TrimPrefix(path.Dir(path.Dir(role.Path)), "auth/")
 }
 
 // otherRolesOf returns the [Config.OtherRoles] for the principal's auth method, or nil if
 // the principal's role is not among them.
-func (c *Config) otherRolesOf(principal *vaultlog.Principal) []vaultinit.Role {
-	roles := slices.DeleteFunc(slices.Clone(c.OtherRoles), func(role vaultinit.Role) bool { return !principal.MatchesAuthMethod(methodOf(role)) })
-	if !slices.ContainsFunc(roles, func(role vaultinit.Role) bool { return strings.EqualFold(role.Name, principal.Role) }) {
+func (c *Config) otherRolesOf(principal *vaultlog.Principal) []vaultspec.Role {
+	roles := slices.DeleteFunc(slices.Clone(c.OtherRoles), func(role vaultspec.Role) bool { return !principal.MatchesAuthMethod(methodOf(role)) })
+	if !slices.ContainsFunc(roles, func(role vaultspec.Role) bool { return strings.EqualFold(role.Name, principal.Role) }) {
 		return nil
 	}
 	return roles

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"signet/admin/auditor/reconcile"
-	"signet/admin/vaultinit"
 	"signet/config"
+	"signet/vaultkeys/vaultspec"
 )
 
 // OwnRolesOf returns each role's name in lowercase, along with its auth method.
 func TestOwnRoles(t *testing.T) {
-	initRoles := []vaultinit.Role{{Name: "signet-issuer", Path: "auth/kubernetes/role/Shop"}}
+	initRoles := []vaultspec.Role{{Name: "signet-issuer", Path: "auth/kubernetes/role/Shop"}}
 	for name, c := range map[string]struct {
 		auth       config.Auth
 		extraRoles []string

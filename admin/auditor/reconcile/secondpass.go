@@ -8,7 +8,7 @@ import (
 
 	"signet/admin/auditor/logmerge"
 	"signet/admin/auditor/vaultlog"
-	"signet/admin/vaultinit"
+	"signet/vaultkeys/vaultspec"
 )
 
 // secondPass holds facts that the first pass discovered and that change how earlier entries
@@ -22,7 +22,7 @@ type secondPass struct {
 
 	// formerRoles belong to the auth method that Signet used before the configured one. They
 	// remain valid after the switch, because replicas are updated one at a time.
-	formerRoles []vaultinit.Role
+	formerRoles []vaultspec.Role
 	switchTime  time.Time // time of the switch; zero if it has not happened
 }
 

@@ -21,10 +21,10 @@ import (
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/reconcile"
 	"signet/admin/auditor/vaultlog"
-	"signet/admin/vaultinit"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/server/connect"
+	"signet/vaultkeys/vaultspec"
 )
 
 type reconcileOptions struct {
@@ -215,8 +215,8 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 	if err != nil {
 		return nil, err
 	}
-	initCfg := connect.VaultInitConfig(cfg, vaultinit.Config{})
-	policies, err := vaultinit.KnownPolicies(initCfg)
+	spec := connect.VaultSpec(cfg)
+	policies, err := vaultspec.KnownPolicies(spec)
 	if err != nil {
 		return nil, err
 	}
@@ -225,7 +225,7 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 	if haveToken && err != nil {
 		return nil, err
 	}
-	roles := vaultinit.Roles(initCfg)
+	roles := vaultspec.Roles(spec)
 	c := &reconcile.Config{
 		Log:        logscan.Source{Paths: o.vaultLogs, Stdin: cmd.InOrStdin()},
 		Records:    logscan.Source{Paths: o.records, Stdin: cmd.InOrStdin()},
@@ -238,7 +238,7 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		Keys:       reconcile.KeysOf(cfg.Rings, cfg.Refresh.MACKey, cfg.JWTs),
 		Policies:   policies,
 		Roles:      roles,
-		OtherRoles: vaultinit.OtherRoles(initCfg),
+		OtherRoles: vaultspec.OtherRoles(spec),
 		OwnRoles:   reconcile.OwnRolesOf(cfg, roles, o.roles),
 		Replicas:   o.replicas,
 		Accepted:   accepted,

@@ -319,7 +319,9 @@ Send the script to the team that runs Vault. The script prints a role_id and a w
   signet serve --config %[1]s
 `, shellword.Quote(cfg.Path()))
 	// Without a Vault connection, Run prints a script.
-	return vaultinit.Run(cmd.Context(), connect.VaultInitConfig(cfg, vaultinit.Config{DryRun: true, Host: hostName(), Out: script}))
+	v := vaultinit.Config{DryRun: true, Out: script}
+	setDeployment(&v, cfg)
+	return vaultinit.Run(cmd.Context(), v)
 }
 
 // install writes the files, configures Vault, creates the first client and checks the result.

@@ -29,12 +29,12 @@ func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFi
 		DryRun: o.dryRun,
 		Brief:  true,            // printNextSteps tells the user what to do next
 		Fresh:  newFiles != nil, // a new configuration's keys should not exist yet
-		Host:   hostName(),
 		Confirm: func() error {
 			plan := cli.PlanOptions{Yes: o.terminal == nil}
 			return plan.Confirm(ctx, o.terminal, cmd.ErrOrStderr(), "Apply this plan to Vault?", "yes")
 		},
 	}
+	setDeployment(&v, cfg)
 	if needsCredentials(cmd, cfg.Vault, cfg.Vault.Auth, cfg.Name.Issuer()) {
 		v.CredentialsDir = filepath.Dir(cfg.Vault.Auth.SecretID.File)
 	}
@@ -56,11 +56,9 @@ func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFi
 // needsCredentials tries to log in with auth, and reports whether a new RoleID and SecretID are
 // needed to obtain a token that has the given policy.
 func needsCredentials(cmd *cobra.Command, v config.Vault, auth config.Auth, policy string) bool {
-	var login vaultinit.Login
-	connect.SetAuth(&login, auth)
 	open, cleanup := cli.ServiceLogins(cmd, v)
 	defer cleanup()
-	return login.NeedsCredentials(cmd.Context(), policy, func() (transit.ReadWriter, error) { return open(auth) })
+	return vaultinit.NeedsCredentials(cmd.Context(), connect.VaultLogin(auth), policy, func() (transit.ReadWriter, error) { return open(auth) })
 }
 
 // checkResult checks Vault and Redis and prints the findings. It returns [cli.ErrFound] if

@@ -17,6 +17,7 @@ import (
 	"signet/internal/strictyaml"
 	"signet/server/connect"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 // NewVault returns the `signet vault` command.
@@ -88,7 +89,7 @@ the configuration.`,
 			if err != nil {
 				return err
 			}
-			o.Host = hostName()
+			setDeployment(&o, cfg)
 			if err := workloads.apply(&o, cfg); err != nil {
 				return err
 			}
@@ -115,6 +116,15 @@ the configuration.`,
 	return cmd
 }
 
+// setDeployment fills in the fields of o that describe the deployment and this host.
+func setDeployment(o *vaultinit.Config, cfg *config.Config) {
+	o.Spec = connect.VaultSpec(cfg)
+	o.ConfigPath = cfg.Path()
+	o.Address = cfg.Vault.Address
+	o.IssuerURL = cfg.Issuer
+	o.Host = hostName()
+}
+
 // workloadFlags holds the flags that bind the issuer and keeper roles to workloads.
 type workloadFlags struct{ issuer, keeper, audience string }
 
@@ -138,7 +148,7 @@ func (f workloadFlags) apply(o *vaultinit.Config, cfg *config.Config) error {
 // For cert auth, boundTo is the path of a certificate. It defaults to the configured
 // certificate if that file exists on this host. The default applies only to a new role; an
 // existing role keeps its certificate.
-func setWorkload(l *vaultinit.Login, boundTo string, a *config.Auth) error {
+func setWorkload(l *vaultspec.Login, boundTo string, a *config.Auth) error {
 	if a.Method != config.AuthCert {
 		l.Bound = boundTo
 		return nil
@@ -161,7 +171,6 @@ func setWorkload(l *vaultinit.Login, boundTo string, a *config.Auth) error {
 func vaultInit(login *cli.OperatorLogin, o vaultinit.Config, wait time.Duration) error {
 	ctx := login.Cmd.Context()
 	o.Out = login.Cmd.OutOrStdout()
-	o = connect.VaultInitConfig(login.Config, o)
 	_, _, err := cli.OperatorToken()
 	needsVault := !o.DryRun || o.FailIfIncomplete // FailIfIncomplete is --exit-code
 	if errors.Is(err, cli.ErrNoOperatorToken) && !needsVault {

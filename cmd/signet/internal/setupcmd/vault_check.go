@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"signet/admin/vaultcheck"
 	"signet/admin/vaultinit"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
@@ -16,6 +15,7 @@ import (
 	"signet/server/connect"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultcheck"
 )
 
 func newVaultCheckCommand() *cobra.Command {
@@ -175,7 +175,7 @@ func checkVault(login *cli.OperatorLogin, mayLag standbyLag) (report vaultcheck.
 		report.Notes = append(report.Notes, "the server version is "+health.Version+"; Signet was tested with Vault 1.21.2 and OpenBao 2.6.2")
 	}
 	if check.Operator != nil {
-		if advice := check.Setup.Issuer.LockoutAdvice(ctx, check.Operator); advice != "" {
+		if advice := vaultinit.LockoutAdvice(ctx, check.Operator, check.Spec.Issuer); advice != "" {
 			report.Notes = append(report.Notes, advice)
 		}
 	}

@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"signet/admin/vaultcheck"
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
 	"signet/internal/finding"
+	"signet/vaultkeys/vaultcheck"
 )
 
 // configWithVault returns a valid configuration for the Vault at address.

@@ -12,13 +12,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"signet/admin/secretid"
-	"signet/admin/vaultinit"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/internal/regularfile"
 	"signet/internal/shellword"
 	"signet/server/connect"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 func newSecretIDCommand() *cobra.Command {
@@ -55,7 +55,7 @@ func (f *secretIDFlags) addFlags(cmd *cobra.Command) {
 type appRole struct {
 	cfg      *config.Config
 	auth     config.Auth
-	identity vaultinit.Identity
+	identity vaultspec.Identity
 	path     string             // such as auth/approle/role/signet-issuer
 	login    *cli.OperatorLogin // set by secretIDFlags.connect
 }
@@ -71,8 +71,8 @@ func (f *secretIDFlags) load() (*appRole, error) {
 // appRoleOf returns the keeper's or the issuer's AppRole. It fails if that identity is not
 // configured or uses another auth method.
 func appRoleOf(cfg *config.Config, keeper bool) (*appRole, error) {
-	setup := connect.VaultInitConfig(cfg, vaultinit.Config{})
-	identities := setup.Identities()
+	spec := connect.VaultSpec(cfg)
+	identities := spec.Identities()
 	r := &appRole{cfg: cfg, auth: cfg.Vault.Auth, identity: identities[0]}
 	if keeper {
 		if cfg.Keeper == nil {

@@ -26,7 +26,7 @@ func TestProfilesSharingKey(t *testing.T) {
 		{Name: "c", Key: "shared", Version: 1, KID: "kid-b"},
 		{Name: "d", Key: "shared", Version: 2, KID: ""},
 	}}
-	keys := connect.VaultInitConfig(cfg, vaultinit.Config{}).JWTs
+	keys := connect.VaultSpec(cfg).JWTs
 	if len(keys) != 1 {
 		t.Fatalf("got %d keys, want 1: %+v", len(keys), keys)
 	}

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"signet/admin/vaultcheck"
-	"signet/admin/vaultinit"
 	"signet/signer"
 	"signet/vaultkeys"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultcheck"
+	"signet/vaultkeys/vaultspec"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -165,7 +165,7 @@ func newFixture(t *testing.T) *fixture {
 	}
 	f.cfg = vaultcheck.Config{
 		Issuer: f.issuer, Keeper: f.keeper, Operator: f.operator, ClockSkew: 5 * time.Second,
-		Setup: vaultinit.Config{Name: "signet", Mount: "transit", MACKey: macKey, ConfigPath: "signet.yaml", Rings: []vaultkeys.RingConfig{
+		ConfigPath: "signet.yaml", Spec: vaultspec.Spec{Name: "signet", Mount: "transit", MACKey: macKey, Rings: []vaultkeys.RingConfig{
 			{Name: "es", Algorithm: signer.ES256}, {Name: "ed", Algorithm: signer.EdDSA}, {Name: "hs", Algorithm: signer.HS256},
 		}},
 		Now: func() time.Time { return f.now },

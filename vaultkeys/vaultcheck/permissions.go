@@ -39,8 +39,8 @@ var hashes = []string{
 
 func (c *checker) expand(paths []string) []string {
 	var all []string
-	for _, k := range c.cfg.Setup.Keys() {
-		names := strings.NewReplacer("<mount>", c.cfg.Setup.Mount, "<key>", k.Name)
+	for _, k := range c.cfg.Spec.Keys() {
+		names := strings.NewReplacer("<mount>", c.cfg.Spec.Mount, "<key>", k.Name)
 		for _, path := range paths {
 			if strings.Contains(path, "<key>") {
 				all = append(all, names.Replace(path))
@@ -49,7 +49,7 @@ func (c *checker) expand(paths []string) []string {
 	}
 	for _, path := range paths {
 		if !strings.Contains(path, "<key>") {
-			all = append(all, strings.ReplaceAll(path, "<mount>", c.cfg.Setup.Mount))
+			all = append(all, strings.ReplaceAll(path, "<mount>", c.cfg.Spec.Mount))
 		}
 	}
 	return all
@@ -74,13 +74,13 @@ func (c *checker) checkIssuerPermissions(ctx context.Context, id *identity) erro
 
 func (c *checker) bypassPaths() []string {
 	var all []string
-	for _, k := range c.cfg.Setup.Keys() {
+	for _, k := range c.cfg.Spec.Keys() {
 		all = append(all, withHashes(c.paths.Sign(k.Name))...)
 		all = append(all, withHashes(c.paths.HMAC(k.Name))...)
 		if k.Params.KeyType == "hmac" {
 			all = append(all, c.paths.Sign(k.Name))
 		} else {
-			all = append(all, c.paths.HMAC(k.Name), c.cfg.Setup.Mount+"/decrypt/"+k.Name, c.paths.Key(k.Name)+"/csr")
+			all = append(all, c.paths.HMAC(k.Name), c.cfg.Spec.Mount+"/decrypt/"+k.Name, c.paths.Key(k.Name)+"/csr")
 		}
 	}
 	return all
@@ -88,11 +88,11 @@ func (c *checker) bypassPaths() []string {
 
 func (c *checker) forbiddenPermissions(id *identity) []permission {
 	logins := []string{"auth/token/create", "auth/token/create-orphan"}
-	for _, account := range c.cfg.Setup.Identities() {
+	for _, account := range c.cfg.Spec.Identities() {
 		role := account.Login.Role(account.Policy)
 		logins = append(logins, role, role+"/secret-id", "sys/"+account.Login.Path())
 	}
-	names := append(id.self.policies(), c.cfg.Setup.Name.Issuer(), c.cfg.Setup.Name.Keeper())
+	names := append(id.self.policies(), c.cfg.Spec.Name.Issuer(), c.cfg.Spec.Name.Keeper())
 	slices.Sort(names)
 	var policies []string
 	for _, name := range slices.Compact(names) {

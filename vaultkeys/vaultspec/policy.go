@@ -1,4 +1,4 @@
-package vaultinit
+package vaultspec
 
 import (
 	"embed"
@@ -17,8 +17,8 @@ import (
 // A Policy is a Vault ACL policy in HCL.
 type Policy struct{ Name, Text string }
 
-// matches reports whether text equals p's text, ignoring surrounding whitespace.
-func (p Policy) matches(text string) bool {
+// Matches reports whether text equals p's text, ignoring surrounding whitespace.
+func (p Policy) Matches(text string) bool {
 	return strings.TrimSpace(text) == strings.TrimSpace(p.Text)
 }
 
@@ -30,84 +30,56 @@ var policyTemplates = template.Must(template.ParseFS(templates, "templates/*.tmp
 var (
 	currentTemplates = []string{"issuer.hcl.tmpl", "keeper.hcl.tmpl", "auditor.hcl.tmpl"}
 	// equivalentTemplates are templates from earlier releases that differ from the current
-	// ones only in their comments. Run does not update a policy that was rendered from one
-	// of them.
+	// ones only in their comments. `signet vault init` does not update a policy that was
+	// rendered from one of them.
 	equivalentTemplates = []string{"issuer.1.hcl.tmpl", "keeper.1.hcl.tmpl", "auditor.2.hcl.tmpl"}
 	// outdatedTemplates are templates from earlier releases whose rules differ from the
-	// current ones. Run updates any policy that was rendered from one of them.
+	// current ones. `signet vault init` updates any policy that was rendered from one of
+	// them.
 	outdatedTemplates = []string{"auditor.1.hcl.tmpl"}
 )
 
 // Policies returns the issuer, keeper and auditor policies, in that order. The files in
 // deploy/vault contain its output for one ES256 ring and the default settings.
-func Policies(cfg Config) ([]Policy, error) {
-	return render(cfg, currentTemplates...)
+func Policies(spec Spec) ([]Policy, error) {
+	return render(spec, currentTemplates...)
+}
+
+// EquivalentPolicies returns the policies of earlier releases that differ from those of
+// [Policies] only in their comments.
+func EquivalentPolicies(spec Spec) ([]Policy, error) {
+	return render(spec, equivalentTemplates...)
 }
 
 // KeyOperatorPolicy returns the policy for operators who run `signet keys`.
-func KeyOperatorPolicy(cfg Config) (Policy, error) {
-	policies, err := render(cfg, "key-operator.hcl.tmpl")
+func KeyOperatorPolicy(spec Spec) (Policy, error) {
+	policies, err := render(spec, "key-operator.hcl.tmpl")
 	if err != nil {
 		return Policy{}, err
 	}
 	return policies[0], nil
 }
 
-// KnownPolicies returns every policy that `signet vault init` may have written for this
-// deployment. `signet audit reconcile` compares them with every policy write in Vault's
-// audit log, which goes back to the initial setup. Earlier policies never allow more than
-// those that [Policies] returns, but they may differ in two ways:
-//
-//   - They may lack rings and JWT keys that were added later; see [earlierLists].
-//   - They may have the text of an earlier release. When you change a template, keep
-//     the old version in templates/released.
-//
-// The result excludes the [KeyOperatorPolicy], because operators maintain that policy
-// themselves once it has been created.
-func KnownPolicies(cfg Config) (all []Policy, err error) {
-	for _, rings := range earlierLists(cfg.Rings) {
-		for _, jwts := range append(earlierLists(cfg.JWTs), nil) {
-			earlier := cfg
-			earlier.Rings = rings
-			earlier.JWTs = jwts
-			policies, err := render(earlier, slices.Concat(currentTemplates, equivalentTemplates, outdatedTemplates)...)
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, policies...)
-		}
-	}
-	return all, nil
-}
-
-// earlierLists returns the given list together with the nonempty earlier versions that it
-// may have grown from. It assumes that operators added either any number of elements at one
-// end, or a single element in the middle. Trying all subsets would be too costly, because
-// the auditor needs one Vault request to hash each resulting policy.
-func earlierLists[T any](list []T) (all [][]T) {
-	if len(list) > 0 {
-		all = append(all, list)
-	}
-	for i := len(list) - 1; i > 0; i-- {
-		all = append(all, list[:i], list[i:])
-		if i < len(list)-1 {
-			all = append(all, slices.Concat(list[:i], list[i+1:]))
-		}
+// KeyOperatorPaths returns the paths that the [KeyOperatorPolicy] grants for a ring.
+func KeyOperatorPaths(paths transit.Paths, ring vaultkeys.RingConfig) []string {
+	all := []string{paths.Key(ring.Name), paths.Rotate(ring.Name)}
+	for _, r := range (policyData{Paths: paths}).KeyOperatorRules(ring) {
+		all = append(all, r.Path)
 	}
 	return all
 }
 
 // render executes the named template files. Each file name begins with the role that the
 // policy is for, such as "issuer".
-func render(cfg Config, files ...string) ([]Policy, error) {
-	cfg.setDefaults()
-	if err := cfg.validate(); err != nil {
+func render(spec Spec, files ...string) ([]Policy, error) {
+	spec.SetDefaults()
+	if err := spec.Validate(); err != nil {
 		return nil, fmt.Errorf("preparing Vault: %w", err)
 	}
 	all := make([]Policy, 0, len(files))
 	for _, file := range files {
 		role, _, _ := strings.Cut(file, ".")
-		data := policyData{Name: string(cfg.Name) + "-" + role, Config: &cfg, Paths: transit.Paths{Mount: cfg.Mount}}
+		data := policyData{Name: string(spec.Name) + "-" + role, Spec: &spec, Paths: transit.Paths{Mount: spec.Mount}}
 		var b strings.Builder
 		if err := policyTemplates.ExecuteTemplate(&b, file, data); err != nil {
 			return nil, fmt.Errorf("rendering policy %s: %w", data.Name, err)
@@ -118,8 +90,8 @@ func render(cfg Config, files ...string) ([]Policy, error) {
 }
 
 type policyData struct {
-	Name   string
-	Config *Config
+	Name string
+	Spec *Spec
 	transit.Paths
 }
 
@@ -191,7 +163,7 @@ func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
 // MACRule returns the rule for the refresh token MAC key. It allows only Signet's key
 // derivation label as input, because nothing else should be derived from that key.
 func (d policyData) MACRule() rule {
-	return rule{Path: d.HMAC(d.Config.MACKey), Params: []param{versionParam(), {name: "input", values: labelValues(mackeys.Label)}}}
+	return rule{Path: d.HMAC(d.Spec.MACKey), Params: []param{versionParam(), {name: "input", values: labelValues(mackeys.Label)}}}
 }
 
 // KeeperRules returns the keeper's rules for a ring, excluding the rule for rotation.

@@ -21,11 +21,11 @@ import (
 	"strings"
 	"time"
 
-	"signet/admin/vaultinit"
 	"signet/internal/finding"
 	"signet/internal/shellword"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 // A Report holds the findings of one call to [Run], in a deterministic order.
@@ -50,9 +50,10 @@ type Config struct {
 	// Operator is a connection that can read sys/audit; the deployment's auditor policy
 	// suffices. If Operator is nil, the audit devices are reported as unchecked.
 	Operator transit.ReadWriter
-	// Setup is the `signet vault init` configuration to check against. Name, Mount, MACKey
-	// and ConfigPath are required.
-	Setup vaultinit.Config
+	// Spec is what Vault is checked against. Name, Mount and MACKey are required.
+	Spec vaultspec.Spec
+	// ConfigPath is the configuration file that remedies refer to. It is required.
+	ConfigPath string
 	// WithoutSignatures makes Run test the permission to sign without actually creating a
 	// signature. `signet serve` sets this field, because every signature that a replica
 	// creates must have an issuance record.
@@ -65,8 +66,8 @@ type Config struct {
 }
 
 func (c *Config) setDefaults() {
-	if c.Setup.Keeper.Method == "" {
-		c.Setup.Keeper = c.Setup.Issuer
+	if c.Spec.Keeper.Method == "" {
+		c.Spec.Keeper = c.Spec.Issuer
 	}
 	if c.Now == nil {
 		c.Now = time.Now
@@ -76,14 +77,14 @@ func (c *Config) setDefaults() {
 // initCommand returns a `signet vault init` command line with the given flags, enclosed in
 // backticks for use in a remedy.
 func (c *Config) initCommand(flags string) string {
-	return strings.TrimRight("`signet vault init --config "+shellword.Quote(c.Setup.ConfigPath)+" "+flags, " ") + "`"
+	return strings.TrimRight("`signet vault init --config "+shellword.Quote(c.ConfigPath)+" "+flags, " ") + "`"
 }
 
 // Run performs all checks. If Vault is unavailable, it returns an error along with the
 // findings collected so far.
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	cfg.setDefaults()
-	c := &checker{cfg: &cfg, paths: transit.Paths{Mount: cfg.Setup.Mount}, keys: map[string]*transit.KeyData{}, typeOK: map[string]bool{}}
+	c := &checker{cfg: &cfg, paths: transit.Paths{Mount: cfg.Spec.Mount}, keys: map[string]*transit.KeyData{}, typeOK: map[string]bool{}}
 	for _, check := range []func(context.Context) error{c.checkIssuer, c.checkKeeper, c.checkMount, c.checkAuditDevices} {
 		if err := check(ctx); err != nil {
 			return c.report, err
@@ -127,7 +128,7 @@ func isFatal(err error) bool {
 // LoginRejected reports whether err indicates that Vault rejected a login.
 func LoginRejected(err error) bool { return errors.Is(err, vaultapi.ErrLoginRejected) }
 
-func (c *checker) loginRemedy(id vaultinit.Identity) string {
+func (c *checker) loginRemedy(id vaultspec.Identity) string {
 	if id.Login.Workload() != "" { // the role is bound to a workload, so there are no credentials to replace
 		return fmt.Sprintf("run %s to bind the workload to %s (add --bound-audience AUDIENCE if the workload's token has an audience), then configure that role under %s",
 			c.cfg.initCommand(id.Flag()), id.Login.Role(id.Policy), id.Setting)
@@ -136,7 +137,7 @@ func (c *checker) loginRemedy(id vaultinit.Identity) string {
 }
 
 type identity struct {
-	vaultinit.Identity
+	vaultspec.Identity
 	conn transit.ReadWriter
 	self tokenData // zero if the token cannot look itself up
 }
@@ -161,7 +162,7 @@ func (id *identity) isRoot() bool { return slices.Contains(id.self.Policies, "ro
 // login checks an identity's token. If connect is not nil, it also checks that the
 // identity's credentials can be used for a second login. It returns a nil identity if Vault
 // rejects the first login.
-func (c *checker) login(ctx context.Context, account vaultinit.Identity, conn transit.ReadWriter, connect func() (transit.ReadWriter, error)) (*identity, error) {
+func (c *checker) login(ctx context.Context, account vaultspec.Identity, conn transit.ReadWriter, connect func() (transit.ReadWriter, error)) (*identity, error) {
 	id := &identity{Identity: account, conn: conn}
 	_, err := conn.Read(ctx, "auth/token/lookup-self", &id.self)
 	switch {

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"signet/admin/vaultcheck"
 	"signet/signer"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultcheck"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -86,7 +86,7 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		"wrong key type": {
-			mutate: func(f *fixture) { f.cfg.Setup.Rings[0].Algorithm = signer.ES512 },
+			mutate: func(f *fixture) { f.cfg.Spec.Rings[0].Algorithm = signer.ES512 },
 			want:   []string{`fail transit/keys/es: has type "ecdsa-p256", but the configuration requires "ecdsa-p521"`},
 		},
 		"missing key": {

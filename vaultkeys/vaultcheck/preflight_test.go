@@ -11,10 +11,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"signet/admin/vaultcheck"
-	"signet/admin/vaultinit"
 	"signet/testutil"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultcheck"
+	"signet/vaultkeys/vaultspec"
 )
 
 // deniedConn simulates a Vault that is sealed for the first sealedRequests requests and
@@ -52,7 +52,7 @@ func TestPreflight(t *testing.T) {
 		var log testutil.LogBuffer
 		logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelInfo}))
 		metrics := prometheus.NewRegistry()
-		check := vaultcheck.Config{Setup: vaultinit.Config{Name: "signet", Mount: "transit", MACKey: macKey, ConfigPath: "signet.yaml"}}
+		check := vaultcheck.Config{ConfigPath: "signet.yaml", Spec: vaultspec.Spec{Name: "signet", Mount: "transit", MACKey: macKey}}
 		if err := vaultcheck.NewPreflight(check, &deniedConn{sealedRequests: 2}, logger, metrics).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -85,7 +85,7 @@ func TestPreflightCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stopService := context.WithTimeout(t.Context(), time.Hour)
 		defer stopService()
-		check := vaultcheck.Config{Setup: vaultinit.Config{Name: "signet", Mount: "transit", MACKey: macKey, ConfigPath: "signet.yaml"}}
+		check := vaultcheck.Config{ConfigPath: "signet.yaml", Spec: vaultspec.Spec{Name: "signet", Mount: "transit", MACKey: macKey}}
 		preflight := vaultcheck.NewPreflight(check, &deniedConn{sealedRequests: math.MaxInt}, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
 		if err := preflight.Run(ctx); err == nil {
 			t.Error("Run returned nil even though the check never completed")

@@ -1,4 +1,4 @@
-package vaultinit
+package vaultspec
 
 import (
 	"cmp"
@@ -6,14 +6,13 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"signet/internal/transitname"
 )
 
-// These are the auth methods for which [Run] can create roles.
+// These are the auth methods for which `signet vault init` can create roles.
 const (
 	AppRole    = "approle"
 	Kubernetes = "kubernetes"
@@ -24,12 +23,12 @@ const (
 // A Login describes how the issuer or the keeper authenticates to Vault.
 type Login struct {
 	// Method is the auth method's type. It defaults to AppRole; for the keeper, see
-	// [Config].
+	// [Spec].
 	Method string
 	// Mount is the auth method's path. It defaults to Method.
 	Mount string
 	// RoleName is the name of the configured role. It is empty if the identity uses the
-	// role that [Run] creates.
+	// role that `signet vault init` creates.
 	RoleName string
 	// Bound identifies the workload that is allowed to use the role: a Kubernetes service
 	// account (NAMESPACE/NAME), a JWT subject or a PEM client certificate. It is required
@@ -48,7 +47,8 @@ type Login struct {
 	RoleIDFile, SecretIDFile string
 }
 
-func (l *Login) setDefaults() {
+// SetDefaults fills in the method and the mount path.
+func (l *Login) SetDefaults() {
 	l.Method = cmp.Or(l.Method, AppRole)
 	l.Mount = cmp.Or(strings.Trim(l.Mount, "/"), l.Method)
 }
@@ -76,7 +76,7 @@ func (l Login) Role(name string) string {
 
 // Path returns the API path of the auth method.
 func (l Login) Path() string {
-	l.setDefaults()
+	l.SetDefaults()
 	return "auth/" + l.Mount
 }
 
@@ -167,132 +167,4 @@ func clientCertificate(text string) (client, ca *x509.Certificate, _ error) {
 
 func certificatePEM(c *x509.Certificate) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw}))
-}
-
-// An Identity describes the Vault identity of the issuer or the keeper. There is no
-// Identity for auditors, because they use their personal Vault logins.
-type Identity struct {
-	Name    string // "issuer" or "keeper"
-	Policy  string // name of both the policy and the role
-	Login   Login  // if Method is still empty after defaults are applied, no role is created
-	Setting string // the configuration section that Login comes from
-
-	dir        string // directory to write credentials to; empty to skip writing them
-	defaultDir string // directory to suggest if none is requested or configured
-	flagPrefix string // prefix of the identity's `signet vault init` flags
-}
-
-// Identities returns the issuer and the keeper, in that order.
-func (c *Config) Identities() []Identity {
-	return []Identity{
-		{
-			Name: "issuer", Policy: c.Name.Issuer(), Login: c.Issuer, Setting: "vault.auth",
-			dir: c.CredentialsDir, defaultDir: "/etc/signet/credentials", flagPrefix: "--",
-		},
-		{
-			Name: "keeper", Policy: c.Name.Keeper(), Login: c.Keeper, Setting: "keeper.vault.auth",
-			dir: c.KeeperCredentialsDir, defaultDir: "/etc/signet/keeper", flagPrefix: "--keeper-",
-		},
-	}
-}
-
-// Flag returns the `signet vault init` flag that sets the workload or, for AppRole, the
-// credentials directory.
-func (id *Identity) Flag() string {
-	if workload := id.Login.Workload(); workload != "" {
-		return id.flagPrefix + "bound-to " + workload
-	}
-	return id.flagPrefix + "credentials-dir DIR"
-}
-
-// role returns the request body that creates the identity's role. Lifetimes are in seconds.
-//
-//   - Vault's "default" policy is omitted. It is a template that Vault renders on every
-//     request, which halves signing throughput.
-//   - The role issues service tokens, because batch tokens cannot be renewed or revoked.
-//   - The number of uses is unlimited, because every signature counts as a use.
-//   - Tokens last at most a day, which limits the value of a stolen token. Signet renews its
-//     token, and logs in again before the token expires.
-//   - token_period is 0, because periodic tokens can be renewed forever.
-func (id *Identity) role() map[string]any {
-	body := map[string]any{
-		"token_policies": []string{id.Policy}, "token_no_default_policy": true, "token_type": "service",
-		"token_ttl": 3600, "token_max_ttl": 24 * 3600, "token_num_uses": 0, "token_period": 0,
-	}
-	bound, audience := id.Login.Bound, id.Login.Audience
-	switch id.Login.Method {
-	case Kubernetes: // https://developer.hashicorp.com/vault/api-docs/auth/kubernetes#create-update-role
-		namespace, account, _ := strings.Cut(bound, "/")
-		body["bound_service_account_namespaces"] = optionalList(namespace)
-		body["bound_service_account_names"] = optionalList(account)
-		body["audience"] = audience
-	case JWT: // https://developer.hashicorp.com/vault/api-docs/auth/jwt#create-update-role
-		body["role_type"] = "jwt"
-		body["user_claim"] = "sub"
-		body["bound_subject"] = bound
-		body["bound_audiences"] = optionalList(audience)
-	case Cert: // https://developer.hashicorp.com/vault/api-docs/auth/cert#create-ca-certificate-role
-		maps.Copy(body, certificateFields(bound))
-	default:
-		body["bind_secret_id"] = true
-	}
-	return body
-}
-
-func optionalList(value string) []string {
-	if value == "" {
-		return []string{}
-	}
-	return []string{value}
-}
-
-// isUnset reports whether a role field is empty. An existing role keeps its current value
-// for such a field.
-func isUnset(field any) bool {
-	names, isList := field.([]string)
-	return field == "" || isList && len(names) == 0
-}
-
-// A Role describes a Vault auth role as [Run] would create it.
-type Role struct {
-	Name, Path string
-	// Body holds the fields that Run writes. A nil value marks a field that the
-	// configuration does not specify, such as the workload. Such a field matches any value
-	// when roles are compared.
-	Body map[string]any
-}
-
-// Roles returns the issuer's and the keeper's roles. `signet audit` compares them with the
-// writes in Vault's audit log.
-func Roles(cfg Config) []Role {
-	cfg.setDefaults()
-	var all []Role
-	for _, id := range cfg.Identities() {
-		role := Role{Name: id.Policy}
-		if id.Login.Method != "" { // otherwise there is no role and Path stays empty
-			role.Path = id.Login.Role(id.Policy)
-			role.Body = id.role()
-		}
-		for field, value := range role.Body {
-			if isUnset(value) {
-				role.Body[field] = nil
-			}
-		}
-		all = append(all, role)
-	}
-	return all
-}
-
-// OtherRoles returns the roles that [Run] would create for each auth method other than the
-// one that the issuer uses. It assumes that those methods are mounted at their default
-// paths.
-func OtherRoles(cfg Config) (all []Role) {
-	cfg.setDefaults()
-	for _, method := range []string{AppRole, Kubernetes, JWT, Cert} {
-		if method != cfg.Issuer.Method {
-			login := Login{Method: method}
-			all = append(all, Roles(Config{Name: cfg.Name, Issuer: login, Keeper: login})...)
-		}
-	}
-	return all
 }

@@ -27,8 +27,8 @@ type mountData struct {
 // log. Any token that has a permission on the mount can read the mount's settings, so
 // checkMount tries the issuer's token first and falls back to the operator's.
 func (c *checker) checkMount(ctx context.Context) error {
-	path := "sys/internal/ui/mounts/" + c.cfg.Setup.Mount
-	where := "sys/mounts/" + c.cfg.Setup.Mount + "/tune"
+	path := "sys/internal/ui/mounts/" + c.cfg.Spec.Mount
+	where := "sys/mounts/" + c.cfg.Spec.Mount + "/tune"
 	var m mountData
 	_, err := c.cfg.Issuer.Read(ctx, path, &m)
 	tryOperator := err != nil && !errors.Is(err, vaultapi.ErrNotFound) // a different token would not help if the mount is missing
@@ -110,7 +110,7 @@ func (c *checker) checkAuditDevices(ctx context.Context) error {
 	}
 	if c.cfg.Operator == nil {
 		notChecked("no operator token is available",
-			"set VAULT_TOKEN to an operator's token and check again; the policy "+c.cfg.Setup.Name.Auditor()+" is sufficient")
+			"set VAULT_TOKEN to an operator's token and check again; the policy "+c.cfg.Spec.Name.Auditor()+" is sufficient")
 		return nil
 	}
 	var devices map[string]device
@@ -123,7 +123,7 @@ func (c *checker) checkAuditDevices(ctx context.Context) error {
 		return err
 	case err != nil:
 		notChecked(fmt.Sprintf("the operator's token cannot read this path (%v)", err),
-			"use a token with the policy "+c.cfg.Setup.Name.Auditor()+"; if vault.namespace is set, the token must be from the root namespace, where audit devices are managed")
+			"use a token with the policy "+c.cfg.Spec.Name.Auditor()+"; if vault.namespace is set, the token must be from the root namespace, where audit devices are managed")
 		return nil
 	}
 	c.expect(len(devices) > 0, finding.Warn, AuditDevices, "no audit device is enabled, so there is no record of what Vault signed",
