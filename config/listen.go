@@ -62,9 +62,18 @@ func address(m *strictyaml.Map, def string) string {
 	return address
 }
 
+// addressSeparators are the characters that separate an address from the options in a
+// connection string, such as Azure's HOST:6380,password=KEY. No host name contains them.
+const addressSeparators = ",;= \t\r\n"
+
+// hostPortProblem describes why address is not host:port, or returns "". The description
+// never includes the options of a connection string, which may hold a password.
 func hostPortProblem(address string) string {
 	if problem := strictyaml.CheckQuotes(address); problem != "" {
 		return problem
+	}
+	if end := strings.IndexAny(address, addressSeparators); end >= 0 {
+		return strictyaml.Quote(address[:end+1]+"...") + " is not a single host:port without options"
 	}
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -74,10 +83,10 @@ func hostPortProblem(address string) string {
 		return problem
 	}
 	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return strictyaml.Quote(port) + " is not a port from 1 to 65535"
+		return strictyaml.Quote(address) + " does not end in a port from 1 to 65535"
 	}
-	if strings.ContainsAny(host, " /\t") {
-		return strictyaml.Quote(host) + " is not a valid host"
+	if strings.ContainsAny(host, "/@") {
+		return strictyaml.Quote(address) + " does not start with a valid host"
 	}
 	return ""
 }

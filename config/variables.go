@@ -2,6 +2,7 @@ package config
 
 import (
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -81,14 +82,18 @@ func (v *variables) lookup(at strictyaml.Position, name, placeholder string) str
 	return placeholder
 }
 
-// explain annotates each violation with the environment variable, if any, that supplied the
-// invalid value. If the value contains ${NAME}, that is the likely cause, so explain reports
-// it in place of the original problem.
+// quotedValue matches the output of [strictyaml.Quote] and the space that follows it.
+var quotedValue = regexp.MustCompile(`"(?:[^"\\]|\\.)*" ?`)
+
+// explain rewrites each violation whose value came from an environment variable, so that it
+// names the variable instead of quoting the value. Any variable may hold a secret by mistake,
+// such as a connection string. If a literal value contains ${NAME}, that is the likely cause,
+// so explain reports it in place of the original problem.
 func (v *variables) explain(violations []finding.Finding) []finding.Finding {
 	for i := range violations {
 		violation := &violations[i]
 		if name, ok := v.names[violation.Where]; ok {
-			violation.Problem += " (from environment variable " + name + ")"
+			violation.Problem = quotedValue.ReplaceAllString(violation.Problem, "") + " (from environment variable " + name + ")"
 		}
 		for _, u := range v.unexpanded {
 			if u.Where == violation.Where {

@@ -158,3 +158,47 @@ func TestUnexpandedVariableIsKeptWithWarning(t *testing.T) {
 		t.Error("CheckUnexpanded() = nil, want an error")
 	}
 }
+
+// A variable may hold a secret by mistake, so no message may repeat any part of its value.
+func TestViolationsDoNotQuoteVariables(t *testing.T) {
+	path := testutil.TempFile(t, "signet.yaml", envConfig)
+	const secret = "hunter2"
+	for name := range testVariables {
+		if name == "T_NAMESPACE" || name == "T_REPLICA" { // these accept almost any text
+			continue
+		}
+		for _, value := range []string{
+			secret, "cache:" + secret, secret + "/:1", `"` + secret + `\`, "user:" + secret + "@cache:6380", "https://user:" + secret + "@cache",
+			"cache:6380,password=" + secret + "=,ssl=True", "password=" + secret + ",cache:6380", "cache:6380 " + secret,
+		} {
+			setEnvironment(t)
+			t.Setenv(name, value)
+			_, err := config.Load(path)
+			errs := []error{err}
+			if name == "T_OPS" {
+				_, err := config.LoadOpsAddress(path)
+				errs = append(errs, err)
+			}
+			for _, err := range errs {
+				if err == nil || strings.Contains(err.Error(), secret) || !strings.Contains(err.Error(), "environment variable "+name) {
+					t.Errorf("%s=%s: got %v, want an error that names the variable but not its value", name, value, err)
+				}
+			}
+		}
+	}
+}
+
+func TestLiteralAddressIsCutBeforeOptions(t *testing.T) {
+	setEnvironment(t)
+	for address, want := range map[string]string{
+		"cache:6380,password=hunter2,ssl=True": `"cache:6380,..."`,
+		"cache:6380 -a hunter2":                `"cache:6380 ..."`,
+		"cache;password=hunter2:6380":          `"cache;..."`,
+		"password=hunter2,cache:6380":          `"password=..."`,
+	} {
+		_, err := config.Parse("signet.yaml", []byte(strings.Replace(envConfig, "a.example.com:6379", address, 1)))
+		if err == nil || strings.Contains(err.Error(), "hunter2") || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want an error that quotes only %s", address, err, want)
+		}
+	}
+}

@@ -1,4 +1,4 @@
-#! 9 | listen.address | "http" is not a port | :8080
+#! 9 | listen.address | http" does not end in a port | :8080
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -31,11 +32,19 @@ type OperatorLogin struct {
 	Conn   *vaultapi.Conn // nil until Connect finds a token
 }
 
+var errVaultAddr = errors.New("VAULT_ADDR must have the form http(s)://host[:port], with no username, query string or fragment")
+
 // AsOperator returns an OperatorLogin for cmd. As in the Vault CLI, VAULT_ADDR,
 // VAULT_NAMESPACE and VAULT_CACERT override the configuration.
 func AsOperator(cmd *cobra.Command, cfg *config.Config) *OperatorLogin {
 	v := cfg.Vault
-	v.Address = cmp.Or(os.Getenv("VAULT_ADDR"), v.Address)
+	if address := os.Getenv("VAULT_ADDR"); address != "" {
+		v.Address = address
+		// Many messages show the address, so drop a value that may hold a password or a token.
+		if u, err := url.Parse(address); err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
+			v.Address, v.Unresolved = "an invalid address", errVaultAddr
+		}
+	}
 	v.Namespace = cmp.Or(os.Getenv("VAULT_NAMESPACE"), v.Namespace)
 	v.CACert = cmp.Or(os.Getenv("VAULT_CACERT"), v.CACert)
 	return AsOperatorAt(cmd, cfg, v)
@@ -56,7 +65,7 @@ func (l *OperatorLogin) AddressOverridden() bool {
 
 // WarnIfOverridden prints a note if the Vault address differs from the configured one.
 func (l *OperatorLogin) WarnIfOverridden() {
-	if l.AddressOverridden() {
+	if l.AddressOverridden() && l.Vault.Unresolved == nil { // otherwise Open fails and sends nothing
 		l.Cmd.PrintErrf("note: sending your Vault token to %s (VAULT_ADDR) instead of the configured %s\n", l.Vault.Address, l.Config.Vault.Address)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"signet/config"
+	"signet/testutil"
 )
 
 func TestConnectDiagnosesResponses(t *testing.T) {
@@ -39,5 +40,34 @@ func TestConnectDiagnosesResponses(t *testing.T) {
 				t.Errorf("got %v, want an error that contains %q", err, tt.want)
 			}
 		})
+	}
+}
+
+func TestOperatorMessagesDoNotQuoteSecretVariables(t *testing.T) {
+	const secret = "hunter2"
+	const pem = "-----BEGIN PRIVATE KEY-----\n" + secret + "\n-----END PRIVATE KEY-----\n"
+	file := testutil.TempFile(t, "my.pem", "")
+	for _, tt := range []struct{ name, value string }{
+		{"VAULT_ADDR", "https://user:" + secret + "@vault.invalid"},
+		{"VAULT_ADDR", "user:" + secret + "@vault.invalid"},
+		{"VAULT_ADDR", "https://vault.invalid?token=" + secret},
+		{"VAULT_ADDR", "hvs." + secret},
+		{"VAULT_CLIENT_CERT", pem},
+		{"VAULT_CLIENT_KEY", pem},
+	} {
+		t.Setenv("VAULT_TOKEN", "operator-token")
+		t.Setenv("VAULT_ADDR", "")
+		t.Setenv("VAULT_CLIENT_CERT", file)
+		t.Setenv("VAULT_CLIENT_KEY", file)
+		t.Setenv(tt.name, tt.value)
+		var stderr strings.Builder
+		cmd := &cobra.Command{}
+		cmd.SetErr(&stderr)
+		login := AsOperator(cmd, &config.Config{Vault: config.Vault{Address: "https://vault.invalid"}})
+		login.WarnIfOverridden()
+		_, err := login.Open(0)
+		if err == nil || !strings.Contains(err.Error(), tt.name) || strings.Contains(err.Error()+stderr.String()+login.Vault.Address, secret) {
+			t.Errorf("%s=%s: got %v and output %q, want an error that names the variable but not its value", tt.name, tt.value, err, &stderr)
+		}
 	}
 }

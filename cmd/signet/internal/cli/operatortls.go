@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"os"
 
 	"signet/config"
@@ -18,8 +19,15 @@ func operatorTLS(t config.VaultTLS) (config.VaultTLS, error) {
 	if (cert == "") != (key == "") {
 		return t, errors.New("set both VAULT_CLIENT_CERT and VAULT_CLIENT_KEY, or neither")
 	}
-	if cert != "" {
-		t.Cert, t.Key = cert, key
+	if cert == "" {
+		return t, nil
 	}
+	// Do not quote a value unless it names a file, because it may be the private key itself.
+	for _, name := range []string{"VAULT_CLIENT_CERT", "VAULT_CLIENT_KEY"} {
+		if _, err := os.Stat(os.Getenv(name)); err != nil { //nolint:gosec // G703: the operator names the file
+			return t, fmt.Errorf("%s must be the path of a PEM file: %w", name, errors.Unwrap(err))
+		}
+	}
+	t.Cert, t.Key = cert, key
 	return t, nil
 }

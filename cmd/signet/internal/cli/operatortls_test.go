@@ -4,9 +4,13 @@ import (
 	"testing"
 
 	"signet/config"
+	"signet/testutil"
 )
 
 func TestOperatorTLS(t *testing.T) {
+	t.Chdir(t.TempDir())
+	testutil.WriteFile(t, "my.pem", "")
+	testutil.WriteFile(t, "my.key", "")
 	configured := config.VaultTLS{Cert: "service.pem", Key: "service.key", ServerName: "vault"}
 	for _, tt := range []struct {
 		name, cert, key, serverName string
