@@ -1,5 +1,7 @@
 package httpapi
 
+import "time"
+
 // MaxUnverifiedLogouts is the capacity of the queue of logout tokens awaiting verification.
 const MaxUnverifiedLogouts = maxUnverifiedLogouts
 
@@ -24,3 +26,7 @@ func SanitizeDescription(text string) string { return sanitizeDescription(text) 
 type BatchLimiter = batchLimiter
 
 func (l *batchLimiter) Acquire(client string) (release func(), err error) { return l.acquire(client) }
+
+type WarningLimiter = warningLimiter
+
+func (l *warningLimiter) Allow(now time.Time) bool { return l.allow("orders", "scope", now) }

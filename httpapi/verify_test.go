@@ -66,9 +66,12 @@ func TestVerify(t *testing.T) {
 		// Envoy appends the original request's path and query to the configured URL. Unless
 		// that URL ends in &path=, the appended text becomes part of the audience
 		// parameter, which then no longer matches the token.
-		"Envoy":                      {request: verifyRequest("DELETE", audienceQuery+"&path=/orders/7", token), status: 200},
-		"Envoy, caller adds a scope": {request: verifyRequest("GET", audienceQuery+"&scope=admin&path=/?x&audience=billing&scope=mail", token), status: 403, challenge: bearer},
-		"Envoy without &path=":       {request: verifyRequest("GET", audienceQuery+"/orders/7", token), status: 401, challenge: bearer},
+		"Envoy":                         {request: verifyRequest("DELETE", audienceQuery+"&path=/orders/7", token), status: 200},
+		"Envoy, caller adds a scope":    {request: verifyRequest("GET", audienceQuery+"&scope=admin&path=/?x&audience=billing&scope=mail", token), status: 403, challenge: bearer},
+		"Envoy, scope after path":       {request: verifyRequest("GET", audienceQuery+"&path=&scope=admin/orders", token), status: 400},
+		"Envoy, anything after path":    {request: verifyRequest("GET", audienceQuery+"&path=&/orders", token), status: 400},
+		"Envoy, caller's path has an &": {request: verifyRequest("GET", audienceQuery+"&path=/&path=&scope=admin", token), status: 200},
+		"Envoy without &path=":          {request: verifyRequest("GET", audienceQuery+"/orders/7", token), status: 401, challenge: bearer},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := s.withT(t).send(c.request)

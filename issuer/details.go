@@ -17,13 +17,16 @@ const detailsClaim = "authorization_details"
 //
 // Elements are compared as whole JSON values, because only the API that defines an element
 // type can determine whether one element implies another (section 6.1).
-func (d *draft) narrowDetails(requested []string) error {
+func (d *draft) narrowDetails(r *TokenRequest) error {
 	claim, ok := d.claims.Custom[detailsClaim]
-	if !ok || len(requested) == 0 {
+	if ok && r.NestedDetails {
+		return Reject(InvalidDetails, "authorization_details must be one parameter that holds a JSON array, not parameters such as authorization_details[0][type]; in JavaScript, encode the array with JSON.stringify")
+	}
+	if !ok || len(r.Details) == 0 {
 		return nil
 	}
-	wanted := parseDetails([]byte(requested[0]))
-	if len(requested) > 1 || len(wanted) == 0 {
+	wanted := parseDetails([]byte(r.Details[0]))
+	if len(r.Details) > 1 || len(wanted) == 0 {
 		return Reject(InvalidDetails, "authorization_details must be a single non-empty JSON array; omit it to receive everything that was granted")
 	}
 	granted := map[string]json.RawMessage{}
