@@ -30,9 +30,7 @@ func keyCredentials(m *strictyaml.Map, setting, keySet string) []keyCredential {
 	keys := splitKeys(keySet)
 	var texts []string
 	if m.IsMap(setting) {
-		for _, source := range m.Map(setting).ItemSources("keys") {
-			texts = append(texts, credentialText(source))
-		}
+		texts = itemTexts(m.Map(setting), "keys")
 	} else {
 		source := withoutSpace(whole[0].text)
 		for _, key := range keys {

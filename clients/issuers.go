@@ -229,9 +229,9 @@ func (p *parser) assertions(m *strictyaml.Map, entry *fileEntry) []tokenRule {
 		claims := p.requiredClaims(a)
 		if name != "" {
 			all = append(all, tokenRule{name: name, at: a.At("issuer"), claims: claims})
-			entry.ruleTexts = append(entry.ruleTexts, credentialText(a.Source("")))
 		}
 	}
+	entry.ruleTexts = itemTexts(m, "assertions")
 	return all
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 
 	"signet/clients"
@@ -308,8 +309,29 @@ func isIntact(credential, text string) bool {
 	return strings.Contains(withoutSpace(withoutComments.String()), withoutSpace(credentialTexts[credential]))
 }
 
+// entryText returns the entry of the client with the given ID, or that of the issuer if the ID
+// is empty. It returns the whole text if that is not YAML or has no such entry.
+func entryText(text, id string) string {
+	file, err := parser.ParseBytes([]byte(text), 0, parser.AllowDuplicateMapKey())
+	if err != nil {
+		return text
+	}
+	want := "id:" + id
+	if id == "" {
+		want = "name:ci"
+	}
+	identifies := func(setting *ast.MappingValueNode) bool { return withoutSpace(setting.String()) == want }
+	for _, node := range ast.FilterFile(ast.MappingType, file) {
+		if entry, ok := node.(*ast.MappingNode); ok && slices.ContainsFunc(entry.Values, identifies) {
+			return entry.String()
+		}
+	}
+	return text
+}
+
 // After a typo causes a rejection, a running replica must keep every permission, unless a
-// valid entry changed that permission or the typo damaged the credential itself.
+// valid entry changed that permission or the typo damaged the credential itself or moved it
+// out of its entry.
 func TestTyposDoNotLockOutClients(t *testing.T) {
 	t.Parallel()
 	dir := newDir(t, files{"z.yaml": otherFile})
@@ -325,8 +347,7 @@ func TestTyposDoNotLockOutClients(t *testing.T) {
 		after, newReplica := collectAccess(runningReplica.Registry), startReplica(t, dir, text)
 		maps.DeleteFunc(lost, func(a access, _ bool) bool {
 			validIssuer := a.id == "" && len(newReplica.Issuers("https://ci")) > 0
-			damaged := !isIntact(a.credential, text)
-			return after[a] || damaged || validIssuer || slices.Contains(newReplica.IDs(), a.id)
+			return after[a] || validIssuer || slices.Contains(newReplica.IDs(), a.id) || !isIntact(a.credential, entryText(text, a.id))
 		})
 		if len(lost) > 0 {
 			if failures++; failures <= 3 {

@@ -13,15 +13,17 @@ const valueOverhead = 5
 //
 // followAliases returns false if the aliases expand to more than [MaxSize] bytes, which
 // happens quickly when they are nested.
-func followAliases(root ast.Node) (resolved ast.Node, ok bool) {
-	r := aliasResolver{anchors: map[string]anchorTarget{}}
-	resolved, _ = r.follow(root)
-	return resolved, r.expandedBytes <= MaxSize
+func (d *Document) followAliases(root ast.Node) (resolved ast.Node, ok bool) {
+	r := aliasResolver{anchors: map[string]anchorTarget{}, replaced: map[*ast.Node]*ast.AliasNode{}}
+	r.follow(&root)
+	d.aliases = r.replaced
+	return root, r.expandedBytes <= MaxSize
 }
 
 type aliasResolver struct {
-	anchors       map[string]anchorTarget // by name; the latest definition wins
-	expandedBytes int                     // total size of all expansions
+	anchors       map[string]anchorTarget      // by name; the latest definition wins
+	replaced      map[*ast.Node]*ast.AliasNode // see Document.aliases
+	expandedBytes int                          // total size of all expansions
 }
 
 // An anchorTarget is a list or string that has an anchor.
@@ -30,44 +32,47 @@ type anchorTarget struct {
 	size int // expanded size in bytes
 }
 
-func (r *aliasResolver) follow(n ast.Node) (resolved ast.Node, size int) {
-	switch node := n.(type) {
+// follow resolves *n in place and returns its expanded size.
+func (r *aliasResolver) follow(n *ast.Node) (size int) {
+	switch node := (*n).(type) {
 	case *ast.MappingNode:
 		for _, entry := range node.Values {
-			var valueSize int
-			entry.Value, valueSize = r.follow(entry.Value)
-			size += len(entry.Key.GetToken().Value) + valueSize + valueOverhead
+			size += len(entry.Key.GetToken().Value) + r.follow(&entry.Value) + valueOverhead
 		}
 	case *ast.SequenceNode:
-		for i, item := range node.Values {
-			var itemSize int
-			node.Values[i], itemSize = r.follow(item)
-			size += itemSize
+		for i := range node.Values {
+			size += r.follow(&node.Values[i])
 		}
 	case *ast.AnchorNode:
-		return r.followAnchor(node)
+		name := node.Name.GetToken().Value
+		delete(r.anchors, name) // prevents recursive aliases
+		*n = node.Value
+		size = r.follow(n)
+		switch (*n).(type) {
+		case *ast.SequenceNode, *ast.StringNode, *ast.LiteralNode:
+			r.anchors[name] = anchorTarget{node: *n, size: size}
+		}
+		return size
 	case *ast.AliasNode:
 		target, found := r.anchors[node.Value.GetToken().Value]
 		if !found || r.expandedBytes > MaxSize {
-			return n, valueOverhead
+			return valueOverhead
 		}
 		r.expandedBytes += target.size
-		return target.node, target.size
+		*n, r.replaced[n] = target.node, node
+		return target.size
 	case *ast.StringNode:
 		size = len(node.Value)
 	case *ast.LiteralNode:
 		size = len(node.Value.Value)
 	}
-	return n, size + valueOverhead
+	return size + valueOverhead
 }
 
-func (r *aliasResolver) followAnchor(n *ast.AnchorNode) (value ast.Node, size int) {
-	name := n.Name.GetToken().Value
-	delete(r.anchors, name) // prevents recursive aliases
-	value, size = r.follow(n.Value)
-	switch value.(type) {
-	case *ast.SequenceNode, *ast.StringNode, *ast.LiteralNode:
-		r.anchors[name] = anchorTarget{node: value, size: size}
+// asWritten returns *n, or the alias that was there before [Document.followAliases].
+func (d *Document) asWritten(n *ast.Node) ast.Node {
+	if alias, ok := d.aliases[n]; ok {
+		return alias
 	}
-	return value, size
+	return *n
 }
