@@ -18,6 +18,13 @@ const (
 	// rate-limits a request. The pause is long because each attempt to raise the limit may
 	// exhaust the quota again.
 	rateLimitPause = 10 * time.Minute
+	// blockThreshold is how long Vault must rate-limit every request before the replica
+	// counts as blocked. An exhausted quota normally admits requests again within a second,
+	// but a quota with block_interval rejects the client's address for that whole interval.
+	blockThreshold = 5 * time.Second
+	// blockPause replaces rateLimitPause once the replica has been blocked, because each
+	// attempt to raise the limit may then cause an outage rather than a delay.
+	blockPause = 24 * time.Hour
 )
 
 // isCheap reports whether Vault spends far less time on a signature with alg (about 65 µs)
@@ -43,8 +50,14 @@ type inFlightLimiter struct {
 	current        float64
 	fastest        time.Duration // zero until the first response
 	fastestPerItem time.Duration
-	pausedUntil    time.Time // see rateLimitPause
+	pausedUntil    time.Time // see rateLimitPause and blockPause
+	rateLimited    streak    // reset by a response or a timeout
 }
+
+// A streak holds the times of the first and the last of consecutive rate-limited requests.
+type streak struct{ first, last time.Time }
+
+func (s streak) blocked() bool { return s.last.Sub(s.first) >= blockThreshold }
 
 // newInFlightLimiter returns a limiter that is fixed at inFlight, or adaptive if inFlight
 // is zero.
@@ -65,6 +78,7 @@ func (l *inFlightLimiter) limit() int {
 func (l *inFlightLimiter) observe(items int, d time.Duration, constrained bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.rateLimited = streak{}
 	perItem := d / time.Duration(items)
 	l.fastest = min(d, cmp.Or(l.fastest, d))
 	l.fastestPerItem = min(perItem, cmp.Or(l.fastestPerItem, perItem))
@@ -85,10 +99,28 @@ func (l *inFlightLimiter) observe(items int, d time.Duration, constrained bool) 
 
 // observeRateLimit drops the limit to its minimum. This results in fewer, larger requests,
 // which helps because Vault's quotas count requests rather than signatures.
-func (l *inFlightLimiter) observeRateLimit() {
+//
+// It returns true once per block (see blockThreshold), unless the limit is fixed.
+func (l *inFlightLimiter) observeRateLimit() (newlyBlocked bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.current, l.pausedUntil = l.floor, time.Now().Add(rateLimitPause)
+	now := time.Now()
+	// Nothing is known about a long gap without requests, so it starts a new streak.
+	if now.Sub(l.rateLimited.last) >= blockThreshold {
+		l.rateLimited = streak{first: now, last: now}
+	}
+	wasBlocked := l.rateLimited.blocked()
+	l.rateLimited.last = now
+	pause := rateLimitPause
+	if l.rateLimited.blocked() {
+		pause = blockPause
+	}
+	if until := now.Add(pause); until.After(l.pausedUntil) {
+		l.pausedUntil = until
+	}
+	l.current = l.floor
+	adaptive := l.floor < l.ceiling
+	return adaptive && l.rateLimited.blocked() && !wasBlocked
 }
 
 // observeTimeout drops the limit to its minimum. This keeps few items in flight while the
@@ -98,4 +130,5 @@ func (l *inFlightLimiter) observeTimeout() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.current = l.floor
+	l.rateLimited = streak{}
 }

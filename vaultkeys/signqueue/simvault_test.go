@@ -52,6 +52,8 @@ type scenario struct {
 	callers   int
 	quota     int // requests per second; zero means no limit
 	inFlight  int // as in Config
+	// blockInterval is how long Vault rejects all requests after one has exceeded the quota.
+	blockInterval time.Duration
 }
 
 func (s scenario) String() string {
@@ -72,19 +74,24 @@ type simulatedVault struct {
 	scenario
 
 	busyCores chan struct{}
+	logger    *slog.Logger // for the queue
 
-	mu          sync.Mutex
-	rng         *rand.Rand
-	cpu         time.Duration
-	signed      int
-	quotaSecond int64 // Unix time of the current one-second quota interval
-	admitted    int   // requests admitted in that interval
-	inUse       int   // requests being served
-	maxInUse    int
+	mu           sync.Mutex
+	rng          *rand.Rand
+	cpu          time.Duration
+	signed       int
+	quotaSecond  int64 // Unix time of the current one-second quota interval
+	admitted     int   // requests admitted in that interval
+	blockedUntil time.Time
+	inUse        int // requests being served
+	maxInUse     int
 }
 
 func (s scenario) newVault() *simulatedVault {
-	return &simulatedVault{scenario: s, busyCores: make(chan struct{}, s.cores), rng: rand.New(rand.NewPCG(1, 2))}
+	return &simulatedVault{
+		scenario: s, busyCores: make(chan struct{}, s.cores), rng: rand.New(rand.NewPCG(1, 2)),
+		logger: slog.New(slog.DiscardHandler),
+	}
 }
 
 // signedMarker is a per-item error that the simulated Vault returns in place of a
@@ -134,7 +141,11 @@ func (v *simulatedVault) admit(items int, work time.Duration) bool {
 	if now := time.Now().Unix(); now != v.quotaSecond {
 		v.quotaSecond, v.admitted = now, 0
 	}
+	if time.Now().Before(v.blockedUntil) {
+		return false
+	}
 	if v.quota > 0 && v.admitted >= v.quota {
+		v.blockedUntil = time.Now().Add(v.blockInterval)
 		return false
 	}
 	v.admitted++
@@ -163,7 +174,7 @@ type signFunc func(ctx context.Context) bool
 // newQueue returns a signFunc that uses a new queue.
 func (v *simulatedVault) newQueue(t *testing.T) signFunc {
 	t.Helper()
-	q := New(Config{Vault: v, InFlight: v.inFlight, BatchMax: 128, QueueMax: 4096, Logger: slog.New(slog.DiscardHandler)})
+	q := New(Config{Vault: v, InFlight: v.inFlight, BatchMax: 128, QueueMax: 4096, Logger: v.logger})
 	t.Cleanup(func() { _ = q.Close(context.Background()) })
 	key := signer.Key{Ring: "ring", Version: 1, Algorithm: v.key.alg}
 	var ids atomic.Int64
@@ -259,30 +270,34 @@ const requestDeadline = 3 * time.Second
 // measureQueuedBetween runs the callers against a new queue and measures the rate in the
 // interval [from, to]. Unlike measureQueued, it measures over whole quota intervals and
 // gives each call a deadline.
-func (s scenario) measureQueuedBetween(t *testing.T, from, to time.Duration) measurement {
+func (s scenario) measureQueuedBetween(t *testing.T, from, to time.Duration) (m measurement) {
 	t.Helper()
-	var signed, failed atomic.Int64
 	synctest.Test(t, func(t *testing.T) {
 		v := s.newVault()
-		sign := v.newQueue(t)
-		start := time.Now()
-		var callers sync.WaitGroup
-		for range s.callers {
-			callers.Go(func() {
-				for time.Since(start) < to {
-					time.Sleep(v.jitter(maxThinkTime))
-					ctx, cancel := context.WithTimeout(t.Context(), requestDeadline)
-					ok := sign(ctx)
-					cancel()
-					if now := time.Since(start); !ok {
-						failed.Add(1)
-					} else if now >= from && now < to {
-						signed.Add(1)
-					}
-				}
-			})
-		}
-		callers.Wait()
+		m = v.measureBetween(t.Context(), from, to, v.newQueue(t))
 	})
+	return m
+}
+
+func (v *simulatedVault) measureBetween(ctx context.Context, from, to time.Duration, sign signFunc) measurement {
+	var signed, failed atomic.Int64
+	start := time.Now()
+	var callers sync.WaitGroup
+	for range v.callers {
+		callers.Go(func() {
+			for time.Since(start) < to {
+				time.Sleep(v.jitter(maxThinkTime))
+				ctx, cancel := context.WithTimeout(ctx, requestDeadline)
+				ok := sign(ctx)
+				cancel()
+				if now := time.Since(start); !ok {
+					failed.Add(1)
+				} else if now >= from && now < to {
+					signed.Add(1)
+				}
+			}
+		})
+	}
+	callers.Wait()
 	return measurement{rate: float64(signed.Load()) / (to - from).Seconds(), failed: int(failed.Load())}
 }
