@@ -10,8 +10,6 @@ import (
 
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
-	"signet/vaultkeys/transit"
-	"signet/vaultkeys/vaultapi"
 )
 
 // A RevocationPlan describes how to revoke the keys selected by [RevokeOptions], across all
@@ -34,6 +32,14 @@ type RevocationPlan struct {
 
 	suspectKIDs []string // includes kids that are already revoked
 	requested   RevokeOptions
+}
+
+// Steps returns the writes to Vault for all rings.
+func (p *RevocationPlan) Steps() (all []Step) {
+	for i := range p.Rings {
+		all = append(all, p.Rings[i].Steps...)
+	}
+	return all
 }
 
 // A RingRevocation is the part of a RevocationPlan that applies to one ring.
@@ -90,7 +96,7 @@ func (o *Operator) PlanRevoke(ctx context.Context, opts RevokeOptions) (*Revocat
 		if slices.Contains(p.suspectKIDs, kid) {
 			continue
 		}
-		if isDenied(err) && !opts.Force {
+		if IsDenied(err) && !opts.Force {
 			p.SkippedKIDs = append(p.SkippedKIDs, kid)
 			p.Incomplete = errors.Join(p.Incomplete, fmt.Errorf("kid %s was not revoked, because without access to Vault there is no way to tell whether it is its ring's only signing key; "+
 				"use --force to revoke it anyway, which may leave the ring unable to issue tokens until it has a new version", kid))
@@ -108,32 +114,6 @@ func (o *Operator) PlanRevoke(ctx context.Context, opts RevokeOptions) (*Revocat
 	}
 	p.AllKIDs = r.union(p.suspectKIDs)
 	return p, nil
-}
-
-// isDenied reports whether err indicates a missing or rejected Vault token. Such an error
-// does not imply that the replicas have lost access to Vault, because they have their own
-// credentials.
-func isDenied(err error) bool {
-	kinds := []error{ErrNoToken, vaultapi.ErrPermissionDenied, vaultapi.ErrTokenInvalid, vaultapi.ErrLoginRejected}
-	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
-}
-
-// MissingPermissions returns the paths in p's steps that the Vault token is not allowed to
-// write to. It returns an error if the token cannot query its capabilities.
-func (o *Operator) MissingPermissions(ctx context.Context, p *RevocationPlan) (paths []string, err error) {
-	for i := range p.Rings {
-		for _, step := range p.Rings[i].Steps {
-			paths = append(paths, step.Path)
-		}
-	}
-	capabilities, err := transit.Capabilities(ctx, o.cfg.Vault, paths)
-	if err != nil {
-		return nil, err
-	}
-	canWrite := func(path string) bool {
-		return slices.Contains(capabilities[path], "update") || slices.Contains(capabilities[path], "root")
-	}
-	return slices.DeleteFunc(paths, canWrite), nil
 }
 
 // planRing fills in the rest of a ring's plan once its suspect versions have been

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"signet/internal/errmark"
 	"signet/redisstate"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
@@ -100,6 +101,9 @@ func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedSet {
 // Redis the time at which it first sees each version and each raised minimum version.
 func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*ringState, error) {
 	read, err := vaultkeys.ReadRing(ctx, o.cfg.Vault, o.paths, ring, o.cfg.Now)
+	if errors.Is(err, vaultapi.ErrPermissionDenied) {
+		err = errmark.With(err, readDeniedError(ring.Name))
+	}
 	if err != nil {
 		return nil, fmt.Errorf("reading ring %q: %w", ring.Name, err)
 	}

@@ -146,7 +146,7 @@ func (p *planner) uncoveredRings(policy string) (uncovered []string) {
 		return !slices.ContainsFunc(granted, func(paths *regexp.Regexp) bool { return paths.MatchString(path) })
 	}
 	for _, ring := range p.cfg.Rings {
-		if slices.ContainsFunc(vaultspec.KeyOperatorPaths(p.paths, ring), uncoveredPath) {
+		if uncoveredPath(p.paths.Key(ring.Name)) || slices.ContainsFunc(vaultspec.KeyOperatorWrites(p.paths, ring), uncoveredPath) {
 			uncovered = append(uncovered, ring.Name)
 		}
 	}

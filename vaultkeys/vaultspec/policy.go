@@ -22,6 +22,19 @@ func (p Policy) Matches(text string) bool {
 	return strings.TrimSpace(text) == strings.TrimSpace(p.Text)
 }
 
+// Rule returns the block of p that applies to exactly the given path, or "" if there is
+// none. It relies on the layout of this package's templates.
+func (p Policy) Rule(path string) string {
+	start := "path " + strconv.Quote(path) + " {\n"
+	const end = "\n}\n"
+	_, rest, found := strings.Cut(p.Text, "\n"+start)
+	if !found {
+		return ""
+	}
+	body, _, _ := strings.Cut(rest, end)
+	return start + body + end
+}
+
 //go:embed templates/*.tmpl templates/released/*.tmpl
 var templates embed.FS
 
@@ -60,9 +73,10 @@ func KeyOperatorPolicy(spec Spec) (Policy, error) {
 	return policies[0], nil
 }
 
-// KeyOperatorPaths returns the paths that the [KeyOperatorPolicy] grants for a ring.
-func KeyOperatorPaths(paths transit.Paths, ring vaultkeys.RingConfig) []string {
-	all := []string{paths.Key(ring.Name), paths.Rotate(ring.Name)}
+// KeyOperatorWrites returns the paths of a ring that the [KeyOperatorPolicy] allows writing
+// to. The policy also allows reading the ring's key.
+func KeyOperatorWrites(paths transit.Paths, ring vaultkeys.RingConfig) []string {
+	all := []string{paths.Rotate(ring.Name)}
 	for _, r := range (policyData{Paths: paths}).KeyOperatorRules(ring) {
 		all = append(all, r.Path)
 	}

@@ -40,6 +40,9 @@ of these flags is required if stdin is not a terminal. If the plan becomes out o
 because a keeper or another operator changes the ring, the command stops. You can then
 run it again.
 
+With --dry-run, a command exits with code 1 if your token is known to lack a permission
+that the plan needs, and prints the missing policy rules.
+
 Redis stores the usage counters, the times at which versions stopped signing or were
 retired, and the largest max_ttl that any replica uses. If Redis is unavailable, "list"
 shows "-" for these values, and "retire" and "trim" require --force. Without Redis,
@@ -184,13 +187,6 @@ func (k *keysSession) explain(err error) error {
 	return err
 }
 
-// requiredPolicy describes the Vault policy that `signet keys` needs. The description
-// points out that the policy must cover every ring, because a handwritten policy might omit
-// one.
-func (k *keysSession) requiredPolicy() string {
-	return fmt.Sprintf("the %s policy, with rules for every ring (`signet vault init` creates this policy; see deploy/vault/key-operator.hcl)", k.cfg.Name.KeyOperator())
-}
-
 type planFunc func(context.Context, *keyadmin.Operator) (*keyadmin.Plan, error)
 
 // runChange prints a plan, asks for confirmation, applies the plan and prints the updated
@@ -207,13 +203,13 @@ func (o *keysOptions) runChange(cmd *cobra.Command, makePlan planFunc) error {
 	}
 	plan, err := makePlan(ctx, k.operator)
 	if err != nil {
-		return k.explain(err)
+		return k.planFailed(ctx, o.DryRun, err)
 	}
 	k.printPlan(plan)
 	if len(plan.Blockers) > 0 && !o.force {
 		if o.DryRun {
 			k.note("this plan requires --force%s", retryHint(plan))
-			return nil
+			return k.rehearse(ctx, plan.Steps, nil)
 		}
 		return blockedError(plan)
 	}
@@ -222,7 +218,7 @@ func (o *keysOptions) runChange(cmd *cobra.Command, makePlan planFunc) error {
 		return nil
 	}
 	if o.DryRun {
-		return nil
+		return k.rehearse(ctx, plan.Steps, nil)
 	}
 	confirmation := "yes"
 	if o.confirmByName {

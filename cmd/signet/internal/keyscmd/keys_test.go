@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,10 +51,10 @@ func (f *keysFixture) addHS256Ring(t *testing.T) {
 	testutil.WriteFile(t, f.Config, strings.Replace(string(text), rings, rings+entry, 1))
 }
 
-// deny makes Vault deny all requests to path, as a policy would.
-func (f *keysFixture) deny(path string) {
+// deny makes Vault deny all requests to the given paths, as a policy would.
+func (f *keysFixture) deny(paths ...string) {
 	f.Vault.Fail(func(_, requestPath string) error {
-		if requestPath == path {
+		if slices.Contains(paths, requestPath) {
 			return &vaultapi.Error{Status: http.StatusForbidden, Messages: []string{"permission denied"}}
 		}
 		return nil
@@ -285,7 +286,7 @@ func TestKeysRevokeWithoutToken(t *testing.T) {
 	} {
 		prepare()
 		f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid}, wantReason, "kid "+kid+" was not revoked", "--kid "+kid+" --force")
-		f.runKeys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--kid", kid}, wantReason)
+		f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--dry-run", "--kid", kid}, wantReason)
 		f.wantRevoked(t, kid, false)
 		f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid, "--force"}, wantReason, "cannot issue tokens")
 		f.wantRevoked(t, kid, true)
@@ -306,7 +307,7 @@ func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f.Config = pathWithSpace
 	f.deny("transit/keys/es/rotate")
 
-	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "1"}, "your token cannot write to transit/keys/es/rotate", "signet-key-operator")
+	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--dry-run", "--version", "1"}, "your token cannot write to transit/keys/es/rotate", "signet-key-operator")
 	forceCommand := "signet keys revoke --config '" + pathWithSpace + "' --ring es --version 1 --force\n"
 	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"},
 		`ring "es" was left unchanged, and its key still signs`, "signet-key-operator", "unable to issue tokens until it has a new version", forceCommand)

@@ -19,7 +19,6 @@ import (
 	"signet/internal/strictyaml"
 	"signet/redisstate"
 	"signet/server/connect"
-	"signet/vaultkeys/vaultapi"
 )
 
 func newRevokeCommand() *cobra.Command {
@@ -41,7 +40,8 @@ Raising the minimums also revokes all older versions; the plan lists them.
 
 If Vault denies step 1, the key is not revoked, because its ring would then be unable to
 issue tokens. The command exits with code 1 and names the required policy. Use --force to
-revoke the key anyway, or --dry-run to list the permissions that your token lacks.
+revoke the key anyway. If your token lacks a permission that the plan needs, --dry-run
+prints the missing policy rules and exits with code 1.
 
 If Redis is unavailable, the command still completes the steps in Vault, but exits with
 code 1.
@@ -116,14 +116,14 @@ func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, target keyadmin.RevokeOpt
 	}
 	plan, err := k.operator.PlanRevoke(ctx, target)
 	if err != nil {
-		return k.explain(err)
+		return k.planFailed(ctx, o.DryRun, err)
 	}
 	k.printRevocation(plan)
-	if !o.Yes || o.DryRun { // check only if the user will review the plan
-		k.noteMissingPermissions(ctx, plan)
-	}
 	if o.DryRun {
-		return nil
+		return k.rehearse(ctx, plan.Steps(), plan.Incomplete)
+	}
+	if !o.Yes { // check only if the user will review the plan
+		k.noteMissingPermissions(ctx, plan)
 	}
 	if nothingToDo := len(plan.KIDs)+len(plan.Rings) == 0; nothingToDo && len(plan.SkippedKIDs) > 0 {
 		return fmt.Errorf("%w:%s", k.explain(plan.Incomplete), retryCommands("", sites, []keyadmin.RevokeOptions{{KIDs: plan.SkippedKIDs, Force: true}}, ""))
@@ -133,25 +133,6 @@ func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, target keyadmin.RevokeOpt
 	}
 	k.cmd.Println()
 	return k.revoke(cmd, plan, &target, sites)
-}
-
-// noteMissingPermissions prints a note for each step of the plan that the operator's token
-// is not permitted to perform.
-func (k *keysSession) noteMissingPermissions(ctx context.Context, plan *keyadmin.RevocationPlan) {
-	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout) // do not delay an emergency revocation
-	defer cancel()
-	missing, err := k.operator.MissingPermissions(ctx, plan)
-	if err != nil {
-		k.note("cannot check your token's permissions: %v", err)
-		return
-	}
-	for _, path := range missing {
-		k.note("your token cannot write to %s", path)
-	}
-	readDenied := errors.Is(plan.Incomplete, vaultapi.ErrPermissionDenied)
-	if readDenied || len(missing) > 0 {
-		k.note("your token needs %s", k.requiredPolicy())
-	}
 }
 
 // revoke applies a revocation at all sites. It then prints the remaining manual steps or,
