@@ -2,19 +2,18 @@ package signer
 
 import (
 	"crypto"
-	"crypto/ed25519"
-	"crypto/rsa"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"signet/internal/jws"
 )
 
 // Algorithm is a JWS "alg" value (RFC 7518 section 3.1, RFC 8037). [ParseAlgorithm] accepts
-// only the constants below, so it never accepts "none".
+// only those in [Algorithms], so it never accepts "none".
 type Algorithm string
 
 // The algorithms for which Vault's transit engine produces valid JWS signatures.
@@ -34,28 +33,24 @@ const (
 
 // Algorithms returns all supported algorithms, starting with the default.
 func Algorithms() []Algorithm {
-	return []Algorithm{ES256, ES384, ES512, RS256, RS384, RS512, PS256, PS384, PS512, EdDSA, HS256}
+	var all []Algorithm
+	for _, name := range jws.Implemented() {
+		all = append(all, Algorithm(name))
+	}
+	return all
 }
 
 // ParseAlgorithm returns the algorithm named s. Names are case-sensitive (RFC 7515
 // section 4.1.1).
 func ParseAlgorithm(s string) (Algorithm, error) {
-	for _, a := range Algorithms() {
-		if string(a) == s {
-			return a, nil
-		}
+	if slices.Contains(jws.Implemented(), s) {
+		return Algorithm(s), nil
 	}
 	return "", fmt.Errorf("unknown algorithm %q: use one of %s", s, AlgorithmList())
 }
 
 // AlgorithmList returns a comma-separated list of algorithms for use in error messages.
-func AlgorithmList() string {
-	names := make([]string, 0, len(Algorithms()))
-	for _, a := range Algorithms() {
-		names = append(names, string(a))
-	}
-	return strings.Join(names, ", ")
-}
+func AlgorithmList() string { return strings.Join(jws.Implemented(), ", ") }
 
 // Hash returns the hash function whose digest the algorithm signs. It returns 0 for EdDSA,
 // which signs the message itself (RFC 8032).
@@ -66,12 +61,10 @@ func (a Algorithm) Digest(input []byte) []byte { return jws.Digest(string(a), in
 
 // Symmetric reports whether the algorithm is a MAC (RFC 7518 section 3.2). A MAC has no
 // public key, so third parties must use introspection to verify such tokens.
-func (a Algorithm) Symmetric() bool { return a == HS256 }
+func (a Algorithm) Symmetric() bool { return jws.KeyType(string(a)) == jws.KeyTypeSymmetric }
 
 // RSA reports whether the algorithm uses an RSA key (RFC 7518 sections 3.3 and 3.5).
-func (a Algorithm) RSA() bool {
-	return strings.HasPrefix(string(a), "RS") || strings.HasPrefix(string(a), "PS")
-}
+func (a Algorithm) RSA() bool { return jws.KeyType(string(a)) == jws.KeyTypeRSA }
 
 // kidLength is the length of a SHA-256 hash in unpadded base64url.
 const kidLength = 43
@@ -98,24 +91,9 @@ func CheckSignature(key Key, input, sig []byte) error {
 // sections 3.2 to 3.5, RFC 8032 section 5.1.6). It returns an error if the algorithm is
 // unknown, or if it is an RSA algorithm and key is not an RSA key.
 func SignatureSize(key Key) (int, error) {
-	switch key.Algorithm {
-	case ES256:
-		return 2 * 32, nil // r and s, each as long as the curve's order
-	case ES384:
-		return 2 * 48, nil
-	case ES512:
-		return 2 * 66, nil // 521 bits, rounded up to whole bytes
-	case EdDSA:
-		return ed25519.SignatureSize, nil
-	case HS256:
-		return sha256.Size, nil
-	case RS256, RS384, RS512, PS256, PS384, PS512:
-		public, ok := key.Public.(*rsa.PublicKey)
-		if !ok || public == nil || public.N == nil {
-			return 0, fmt.Errorf("%w: %s with a public key of type %T", errKeyType, key.Algorithm, key.Public)
-		}
-		return public.Size(), nil
-	default:
-		return 0, fmt.Errorf("%w: unknown algorithm %q", errKeyType, key.Algorithm)
+	size, err := jws.SignatureSize(string(key.Algorithm), key.Public)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %w", errKeyType, err)
 	}
+	return size, nil
 }

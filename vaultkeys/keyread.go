@@ -9,6 +9,7 @@ import (
 	"signet/signer"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -86,7 +87,7 @@ func (r *KeyRead) Lists(kid string) bool {
 	return slices.ContainsFunc(r.ListedVersions, func(v KeyVersion) bool { return v.KID == kid })
 }
 
-func keyType(c *RingConfig) string { return transit.ParamsOf(c.Algorithm, c.RSABits).KeyType }
+func keyType(c *RingConfig) string { return transitparams.Of(c.Algorithm, c.RSABits).KeyType }
 
 // typeMatches reports whether the key or any of its versions has the ring's key type.
 func (r *KeyRead) typeMatches() bool {

@@ -16,6 +16,7 @@ import (
 	"signet/signer"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 )
 
 // fakeKIDStore is an in-memory vaultkeys.KIDStore.
@@ -440,7 +441,7 @@ func TestKeyReplacedBeforeStartup(t *testing.T) {
 			oldKID := store.kids["k"][1]
 
 			// The first replica has stopped. Replace the key and start a second replica.
-			f.vault.CreateKey("k", transit.ParamsOf(alg, 0).KeyType)
+			f.vault.CreateKey("k", transitparams.Of(alg, 0).KeyType)
 			second := newReplica(f.Clock, f.vault, withKIDStore(store), rings)
 			recordKIDs := vaultkeys.KIDRecorder(second.rings)
 			for range 2 {

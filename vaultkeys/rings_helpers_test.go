@@ -18,6 +18,7 @@ import (
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaulttest"
 )
@@ -57,7 +58,7 @@ func newFixture(t *testing.T, edit func(*vaultkeys.RingsConfig), rings ...vaultk
 		rings = []vaultkeys.RingConfig{ring("es", signer.ES256)}
 	}
 	for _, r := range rings {
-		vault.CreateKey(r.Name, transit.ParamsOf(r.Algorithm, r.RSABits).KeyType)
+		vault.CreateKey(r.Name, transitparams.Of(r.Algorithm, r.RSABits).KeyType)
 	}
 	return newReplica(clock, vault, edit, rings)
 }

@@ -20,6 +20,7 @@ import (
 	"signet/testutil/pemtest"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -66,7 +67,7 @@ func TestThumbprintRejectsNonPublicKeys(t *testing.T) {
 func createPaddedKey(t *testing.T, f *fixture, alg signer.Algorithm, size int) {
 	t.Helper()
 	for range 400 { // at least one key in 128 has such a coordinate
-		f.vault.CreateKey("es", transit.ParamsOf(alg, 0).KeyType)
+		f.vault.CreateKey("es", transitparams.Of(alg, 0).KeyType)
 		pub, ok := f.vault.Public("es", 1).(*ecdsa.PublicKey)
 		if !ok {
 			t.Fatal("not an EC key")
@@ -138,7 +139,7 @@ func TestParsePublicRejectsMismatchedKeys(t *testing.T) {
 			continue
 		}
 		for typ, text := range encodedKeys {
-			matches := transit.ParamsOf(alg, 0).KeyType == typ // 0 selects the default RSA size
+			matches := transitparams.Of(alg, 0).KeyType == typ // 0 selects the default RSA size
 			if _, err := vaultkeys.ParsePublic(alg, 0, text); (err == nil) != matches {
 				t.Errorf("ParsePublic(%s) with a %s key: unexpected result, err = %v", alg, typ, err)
 			}

@@ -19,6 +19,7 @@ import (
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -173,7 +174,7 @@ func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 	})
 	f.vault.Strict = true
 	for _, r := range rings {
-		f.vault.CreateKey(r.Name, transit.ParamsOf(r.Algorithm, r.RSABits).KeyType)
+		f.vault.CreateKey(r.Name, transitparams.Of(r.Algorithm, r.RSABits).KeyType)
 	}
 	f.cfg = keyadmin.Config{
 		Vault: f.vault, Rings: rings, Revoked: f.redis, Uses: f.redis, Timeout: time.Hour,

@@ -12,6 +12,7 @@ import (
 
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultspec"
 )
@@ -66,5 +67,5 @@ func (c *Config) printPublicKeys(ctx context.Context, r *report) error {
 func importCommands(k *vaultspec.JWTKey, paths transit.Paths) string {
 	return fmt.Sprintf("# Import the private key for %[1]s, and then destroy the file:\n"+
 		"openssl pkcs8 -topk8 -nocrypt -outform DER -in PRIVATE-KEY.pem | base64 | vault transit import %[1]s @/dev/stdin type=%[2]s",
-		paths.Key(k.Name), transit.ParamsOf(k.Algorithm, k.RSABits).KeyType)
+		paths.Key(k.Name), transitparams.Of(k.Algorithm, k.RSABits).KeyType)
 }

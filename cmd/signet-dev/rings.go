@@ -9,7 +9,7 @@ import (
 	"signet/internal/deployment"
 	"signet/internal/transitname"
 	"signet/signer"
-	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 )
 
 // ring is a key ring: a transit key whose versions sign tokens.
@@ -20,7 +20,7 @@ type ring struct {
 }
 
 // keyType returns the ring's transit key type, or "" if the algorithm is unknown.
-func (r ring) keyType() string { return transit.ParamsOf(r.algorithm, r.rsaBits).KeyType }
+func (r ring) keyType() string { return transitparams.Of(r.algorithm, r.rsaBits).KeyType }
 
 // readRings returns the rings listed in the environment. If none are listed, it returns the ring
 // that `signet init` would create.

@@ -11,7 +11,7 @@ import (
 
 	"signet/integration/bench/loadgen"
 	"signet/signer"
-	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 )
 
 // Series names. A series is one kind of request sent to one server. The names are kept
@@ -212,7 +212,7 @@ func (s *stack) tokenSeries(ctx context.Context, name string) (series, error) {
 // Signet.
 // https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data
 func signBody(algorithm signer.Algorithm, n int) map[string]any {
-	p := transit.ParamsOf(algorithm, 0)
+	p := transitparams.Of(algorithm, 0)
 	body := map[string]any{"key_version": "1", "marshaling_algorithm": p.MarshalingAlgorithm}
 	for name, value := range map[string]string{"hash_algorithm": p.HashAlgorithm, "signature_algorithm": p.SignatureAlgorithm} {
 		if value != "" {

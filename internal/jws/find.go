@@ -92,22 +92,10 @@ func scanSignature(text, algorithm string) (signature string, length int) {
 	return signature, length
 }
 
-// signatureSizes lists signature lengths in bytes (RFC 7518 sections 3.2 to 3.5, RFC 8032
-// section 5.1.6). An RSA signature is as long as the modulus.
-var signatureSizes = map[string][]int{
-	"HS256": {32},
-	"ES256": {64}, "ES384": {96}, "ES512": {132},
-	"EdDSA": {64}, Ed25519: {64},
-	"RS256": rsaSizes, "RS384": rsaSizes, "RS512": rsaSizes,
-	"PS256": rsaSizes, "PS384": rsaSizes, "PS512": rsaSizes,
-}
-
-var rsaSizes = []int{256, 384, 512}
-
 // ValidSignatureLength reports whether a base64url signature has a length that the given
 // algorithm can produce.
 func ValidSignatureLength(signature, algorithm string) bool {
-	return slices.ContainsFunc(signatureSizes[algorithm], func(size int) bool {
+	return slices.ContainsFunc(lookup(algorithm).signatureSizes, func(size int) bool {
 		return base64.RawURLEncoding.EncodedLen(size) == len(signature)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"signet/signer"
+	"signet/vaultkeys/transitparams"
 )
 
 // A batchSizer adapts the batch size to Vault's latency. Signing speed varies widely: 128
@@ -38,15 +39,13 @@ func (s sample) scalesWithSize(prev sample) bool {
 	return prev == sample{} || larger.elapsed > smaller.elapsed*4/3
 }
 
-// initialRSABatchSize is small because signing with 4096-bit RSA keys is slow.
-const initialRSABatchSize = 8
+// initialSlowBatchSize is small enough for 4096-bit RSA keys.
+const initialSlowBatchSize = 8
 
 func newBatchSizer(alg signer.Algorithm, batchMax int) *batchSizer {
 	s := &batchSizer{max: batchMax, limit: batchMax}
-	switch alg {
-	case signer.RS256, signer.RS384, signer.RS512, signer.PS256, signer.PS384, signer.PS512:
-		s.limit = min(batchMax, initialRSABatchSize)
-	case signer.ES256, signer.ES384, signer.ES512, signer.EdDSA, signer.HS256:
+	if transitparams.Of(alg, 0).Cost == transitparams.Slow {
+		s.limit = min(batchMax, initialSlowBatchSize)
 	}
 	return s
 }

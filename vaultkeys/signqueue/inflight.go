@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"sync"
 	"time"
-
-	"signet/signer"
 )
 
 const (
@@ -26,14 +24,6 @@ const (
 	// attempt to raise the limit may then cause an outage rather than a delay.
 	blockPause = 24 * time.Hour
 )
-
-// isCheap reports whether Vault spends far less time on a signature with alg (about 65 µs)
-// than on the request that carries it (about 640 µs). Splitting a batch of such signatures
-// would multiply Vault's CPU time and audit log volume, so a [lane] with a cheap algorithm
-// exceeds minInFlight only when its batches are full.
-func isCheap(alg signer.Algorithm) bool {
-	return alg == signer.ES256 || alg == signer.EdDSA || alg == signer.HS256
-}
 
 // An inFlightLimiter adapts the number of concurrent requests to the number of idle Vault
 // cores.

@@ -19,7 +19,7 @@ import (
 	"signet/audit/schematest"
 	"signet/signer"
 	"signet/vaultkeys/signqueue"
-	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -174,7 +174,7 @@ func TestRateLimitedItemsAreRequeued(t *testing.T) {
 func TestIntentMatchesVaultRequest(t *testing.T) {
 	for _, alg := range signer.Algorithms() {
 		s := newSpy()
-		s.CreateKey(batchRing, transit.ParamsOf(alg, 2048).KeyType)
+		s.CreateKey(batchRing, transitparams.Of(alg, 2048).KeyType)
 		q, d := newQueueWithJournal(t, s, nil)
 		key := keyOf(s.Fake, batchRing, 1, alg)
 		if _, err := q.Sign(t.Context(), tokenRequest(key, "a")); err != nil {

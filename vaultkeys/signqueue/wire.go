@@ -8,6 +8,7 @@ import (
 
 	"signet/signer"
 	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -48,7 +49,7 @@ type batchResult struct {
 
 // newTemplate returns a request for alg with no version or inputs.
 func newTemplate(alg signer.Algorithm) batchRequest {
-	params := transit.ParamsOf(alg, 0)
+	params := transitparams.Of(alg, 0)
 	if alg.Symmetric() {
 		return batchRequest{Algorithm: params.HashAlgorithm} // transit/hmac's name for hash_algorithm
 	}

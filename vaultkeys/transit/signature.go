@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"signet/signer"
+	"signet/vaultkeys/transitparams"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -62,7 +63,7 @@ func SignatureEncoding(a signer.Algorithm) *base64.Encoding {
 	if a.Symmetric() {
 		return base64.StdEncoding // transit/hmac
 	}
-	return base64.RawURLEncoding // transit/sign with marshaling_algorithm=jws; see Params
+	return base64.RawURLEncoding // transit/sign with marshaling_algorithm=jws; see transitparams.Params
 }
 
 // parseHMAC parses the output of transit/hmac and checks that it was computed with the
@@ -97,7 +98,7 @@ func VerifyHMAC(ctx context.Context, v ReadWriter, path string, version int, inp
 	in := verifyRequest{
 		Input:         input,
 		HMAC:          "vault:v" + strconv.Itoa(version) + ":" + base64.StdEncoding.EncodeToString(mac),
-		HashAlgorithm: ParamsOf(signer.HS256, 0).HashAlgorithm,
+		HashAlgorithm: transitparams.Of(signer.HS256, 0).HashAlgorithm,
 	}
 	var out struct {
 		Valid *bool `json:"valid"`

@@ -6,6 +6,7 @@ import (
 	"signet/signer"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 )
 
 // A Key is a transit key that Signet needs.
@@ -14,7 +15,7 @@ type Key struct {
 	Use       string                // the key's purpose, shown in the report
 	Setting   string                // the configuration setting that holds the key's name
 	Algorithm signer.Algorithm      // empty for the refresh token MAC key
-	Params    transit.Params        // includes the key type
+	Params    transitparams.Params  // includes the key type
 	Ring      *vaultkeys.RingConfig // set only for a ring
 	JWT       *JWTKey               // set only for a JWT profile key
 }
@@ -25,17 +26,17 @@ func (s *Spec) Keys() []Key {
 	for _, r := range s.Rings {
 		all = append(all, Key{
 			Name: r.Name, Use: "key ring for " + string(r.Algorithm), Setting: "rings",
-			Algorithm: r.Algorithm, Params: transit.ParamsOf(r.Algorithm, r.RSABits), Ring: &r,
+			Algorithm: r.Algorithm, Params: transitparams.Of(r.Algorithm, r.RSABits), Ring: &r,
 		})
 	}
 	all = append(all, Key{
 		Name: s.MACKey, Use: "refresh token MAC key", Setting: "refresh.mac_key",
-		Params: transit.Params{KeyType: "hmac", KeySize: transit.HMACKeyBytes},
+		Params: transitparams.Params{KeyType: "hmac", KeySize: transitparams.HMACKeyBytes},
 	})
 	for _, k := range s.JWTs {
 		all = append(all, Key{
 			Name: k.Name, Use: "JWT profile key", Setting: "jwts",
-			Algorithm: k.Algorithm, Params: transit.ParamsOf(k.Algorithm, k.RSABits), JWT: &k,
+			Algorithm: k.Algorithm, Params: transitparams.Of(k.Algorithm, k.RSABits), JWT: &k,
 		})
 	}
 	return all

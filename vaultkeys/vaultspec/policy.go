@@ -12,6 +12,7 @@ import (
 	"signet/vaultkeys"
 	"signet/vaultkeys/mackeys"
 	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 )
 
 // A Policy is a Vault ACL policy in HCL.
@@ -141,7 +142,7 @@ func labelValues(text string) []string {
 // request forms. For HS256, the only "input" that transit/hmac may receive outside a batch
 // is [vaultkeys.KIDLabel], whose HMAC yields the kid of a key version.
 func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
-	p := transit.ParamsOf(r.Algorithm, r.RSABits)
+	p := transitparams.Of(r.Algorithm, r.RSABits)
 	batch := param{name: "batch_input", optional: true}
 	if r.Algorithm.Symmetric() {
 		return []rule{

@@ -8,7 +8,7 @@ import (
 	"signet/admin/auditor/logscan"
 	"signet/internal/jws"
 	"signet/signer"
-	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 )
 
 type header struct {
@@ -51,7 +51,7 @@ func (s *scanner) parse(signingInput []byte, dot int) (token Token, ok bool) {
 	if head.Algorithm == "" || !decode(signingInput[dot+1:], &claims) {
 		return Token{}, false
 	}
-	if transit.ParamsOf(head.Algorithm, 0).Prehashed {
+	if transitparams.Of(head.Algorithm, 0).Prehashed {
 		signingInput = jws.Digest(string(head.Algorithm), signingInput)
 	}
 	token = Token{JTI: claims.JTI, KID: []byte(head.KID), Issuer: claims.Issuer, Input: base64.StdEncoding.AppendEncode(nil, signingInput)}

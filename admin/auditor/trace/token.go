@@ -12,7 +12,7 @@ import (
 
 	"signet/internal/jws"
 	"signet/signer"
-	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
 )
 
 // A Subject is the token or jti to trace.
@@ -126,7 +126,7 @@ func parseToken(text string) (*Subject, error) {
 	if len(parts) != 3 || decode(parts[0], &header) != nil || decode(parts[1], &c) != nil {
 		return nil, errors.New("malformed token: expected three dot-separated base64url parts with a JSON header and payload; check whether the token was truncated")
 	}
-	params := transit.ParamsOf(header.Alg, 0)
+	params := transitparams.Of(header.Alg, 0)
 	if params.KeyType == "" {
 		return nil, fmt.Errorf("unsupported alg %.20q: Signet does not sign with this algorithm", string(header.Alg))
 	}

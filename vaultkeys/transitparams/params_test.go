@@ -1,0 +1,37 @@
+package transitparams_test
+
+import (
+	"strconv"
+	"testing"
+
+	"signet/signer"
+	"signet/vaultkeys/transitparams"
+)
+
+func TestEveryAlgorithmHasARow(t *testing.T) {
+	for _, a := range signer.Algorithms() {
+		for _, bits := range []int{0, 2048, 3072, 4096} {
+			p := transitparams.Of(a, bits)
+			if p.KeyType == "" || p.MaxVersions == 0 || p.Cost == 0 {
+				t.Errorf("%s with %d bits: incomplete row %+v", a, bits, p)
+			}
+			// Signet computes the digest or verifies the result, so both tables must name
+			// the same hash.
+			want := ""
+			if a.Hash() != 0 {
+				want = "sha2-" + strconv.Itoa(8*a.Hash().Size())
+			}
+			if p.HashAlgorithm != want {
+				t.Errorf("%s: got hash_algorithm %q, want %q", a, p.HashAlgorithm, want)
+			}
+		}
+	}
+}
+
+func TestMissingRowGetsNoLimits(t *testing.T) {
+	for a, bits := range map[signer.Algorithm]int{"": 0, "none": 0, "ES256K": 0, "RS1": 2048, signer.RS256: 1024, signer.PS256: 8192} {
+		if p := transitparams.Of(a, bits); p != (transitparams.Params{}) {
+			t.Errorf("%q with %d bits: got %+v, want the zero value", a, bits, p)
+		}
+	}
+}
