@@ -105,7 +105,7 @@ func Open(c Config) (Client, error) {
 		client := redis.NewClusterClient(cluster)
 		client.OnNewNode(func(node *redis.Client) {
 			node.AddHook(dialHook)
-			node.AddHook(clusterSlotsHook{})
+			node.AddHook(&clusterSlotsHook{})
 		})
 		return client, nil
 	}
