@@ -312,14 +312,9 @@ func CheckSentinels(ctx context.Context, c Config) []finding.Finding {
 // checkSentinel checks one Sentinel, using the connection options and Sentinel credentials
 // in o.
 func checkSentinel(ctx context.Context, address, master string, o *redis.UniversalOptions) (found findings) {
-	sentinel := redis.NewSentinelClient(&redis.Options{
-		Addr: address, Username: o.SentinelUsername, Password: o.SentinelPassword, Dialer: o.Dialer,
-		DialTimeout: o.DialTimeout, ReadTimeout: o.ReadTimeout, WriteTimeout: o.WriteTimeout, PoolTimeout: o.PoolTimeout,
-		ContextTimeoutEnabled: true, MaxRetries: o.MaxRetries, DialerRetries: o.DialerRetries, DisableIdentity: true, Protocol: o.Protocol,
-		MaintNotificationsConfig: o.MaintNotificationsConfig,
-	})
+	sentinel := newSentinelClient(address, o)
 	defer func() { _ = sentinel.Close() }()
-	if err := sentinel.GetMasterAddrByName(ctx, master).Err(); err != nil {
+	if _, err := primaryAddress(ctx, sentinel, master); err != nil {
 		// Sentinel addresses are always configured, never discovered.
 		remedy := cmp.Or(certificateRemedy(err, nil, remedyForConfigured), "check redis.addresses, redis.master_name, redis.sentinel_username and redis.sentinel_password")
 		found.warn(fmt.Sprintf("cannot get the address of master %s from the Sentinel: %v", master, err), remedy)

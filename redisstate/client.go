@@ -57,6 +57,10 @@ type Config struct {
 	// Timeout limits how long each command may take and how long to wait for a connection.
 	// It defaults to 300ms.
 	Timeout time.Duration
+	// Logger receives messages about Sentinel failovers. It defaults to slog.Default().
+	Logger *slog.Logger
+
+	sentinelPoll time.Duration // defaults to defaultSentinelPoll
 }
 
 const (
@@ -109,7 +113,11 @@ func Open(c Config) (Client, error) {
 		})
 		return client, nil
 	}
-	client := redis.NewUniversalClient(options)
+	server := options.Simple()
+	if c.MasterName != "" {
+		server.Dialer = newSentinelDialer(options, cmp.Or(c.sentinelPoll, defaultSentinelPoll), cmp.Or(c.Logger, slog.Default())).dial
+	}
+	client := redis.NewClient(server)
 	client.AddHook(redialHook{})
 	client.AddHook(dialHook)
 	return client, nil

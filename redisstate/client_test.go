@@ -1,6 +1,7 @@
 package redisstate_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -197,6 +198,19 @@ func TestReconnectsImmediately(t *testing.T) {
 			t.Errorf("after the server started: %v", err)
 		}
 	}
+}
+
+// A dial must outlive its caller, so that the next caller can use the connection.
+func TestDialOutlivesCaller(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	dial := redisstate.DetachDial((&net.Dialer{}).DialContext, time.Minute)
+	conn, err := dial(ctx, "tcp", miniredis.RunT(t).Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = conn.Close()
 }
 
 // Everything that go-redis logs about a failed dial must go through the logger passed to

@@ -11,8 +11,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// passthroughHook passes commands through unchanged. It is embedded in hooks that only
-// affect dialing.
+// passthroughHook passes commands through unchanged. Hooks embed it and override what they
+// need.
 type passthroughHook struct{}
 
 func (passthroughHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
@@ -39,11 +39,19 @@ func (d detachedDialHook) DialHook(next redis.DialHook) redis.DialHook {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.timeout)
 		defer cancel()
 		conn, err := next(ctx, network, addr)
-		if t, ok := conn.(*tls.Conn); ok && err == nil {
-			return tlsConn{t}, nil
+		if err != nil {
+			return nil, err
 		}
-		return conn, err
+		return exposeSocket(conn), nil
 	}
+}
+
+// exposeSocket wraps conn in a [tlsConn] if it is a TLS connection.
+func exposeSocket(conn net.Conn) net.Conn {
+	if t, ok := conn.(*tls.Conn); ok {
+		return tlsConn{t}
+	}
+	return conn
 }
 
 // tlsConn lets the pool detect that the server has closed a TLS connection. go-redis checks
@@ -56,8 +64,10 @@ type tlsConn struct{ *tls.Conn }
 // is closed or has data to read. When no command is outstanding, such data can only be the
 // TLS close_notify alert. The check works only with RESP2. With RESP3, go-redis would try
 // to read the data as a push message and might block forever.
-func (c tlsConn) SyscallConn() (syscall.RawConn, error) {
-	socket, ok := c.NetConn().(syscall.Conn)
+func (c tlsConn) SyscallConn() (syscall.RawConn, error) { return rawConn(c.NetConn()) }
+
+func rawConn(conn net.Conn) (syscall.RawConn, error) {
+	socket, ok := conn.(syscall.Conn)
 	if !ok {
 		return nil, errors.ErrUnsupported
 	}

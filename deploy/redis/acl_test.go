@@ -36,27 +36,26 @@ func TestACLIsSufficientAndMinimal(t *testing.T) {
 	}
 	admin := open("admin")
 	waitForReplica(t, admin)
+	// Check this before the first attempt clears the ACL log.
+	if denied := readDenials(t, admin, "replica"); len(denied) > 0 {
+		t.Errorf("replica user was denied %v", denied)
+	}
 	const replicas = 1
 	try := func() ([]string, error) {
 		client := open("signet")
+		defer func() { _ = client.Close() }()
 		resetDenials(t, admin)
 		err := runAllOperations(t.Context(), client, replicas)
 		return readDenials(t, admin, "signet"), err
 	}
 	requireNoDenials(t, try)
-	if denied := readDenials(t, admin, "replica"); len(denied) > 0 {
-		t.Errorf("replica user was denied %v", denied)
-	}
 	rules := userRules(t, readWithPasswords(t, "users.acl"), "signet")
 	for _, rule := range filterGrants(rules) {
-		needed := !slices.Contains(oldReleaseGrants, rule) && !slices.Contains(clusterGrants, rule)
 		setRules(t, admin, "signet", withoutRule(rules, rule))
-		denied, _ := try() // errors are expected when a required rule is missing
-		if needed && len(denied) == 0 {
-			t.Errorf("nothing was denied without %s", rule)
-		}
-		if !needed && len(denied) > 0 {
-			t.Errorf("unexpected denials without %s: %v", rule, denied)
+		if slices.Contains(oldReleaseGrants, rule) || slices.Contains(clusterGrants, rule) {
+			requireNoDenials(t, try)
+		} else {
+			requireDenial(t, rule, try)
 		}
 	}
 }

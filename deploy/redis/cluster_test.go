@@ -17,7 +17,7 @@ import (
 // while a slot is being migrated.
 func TestCluster(t *testing.T) {
 	t.Parallel()
-	install := newInstallation(t)
+	install := newInstallation(t, currentFiles)
 	c := redistest.StartCluster(t, redistest.ClusterConfig{
 		Masters: 3, Replicas: 1, Config: install.config(t, "redis.conf"),
 		Admin: func(addr string) *redis.Client { return install.openAdmin(t, addr) },
@@ -28,6 +28,7 @@ func TestCluster(t *testing.T) {
 	const replicas = 1
 	try := func() (denied []string, err error) {
 		client := redistest.Open(t, config)
+		defer func() { _ = client.Close() }()
 		for _, n := range c.Nodes() {
 			resetDenials(t, n.Admin)
 		}
@@ -46,9 +47,7 @@ func TestCluster(t *testing.T) {
 			continue
 		}
 		setRulesInCluster(t, c, withoutRule(rules, rule))
-		if denied, _ := try(); len(denied) == 0 {
-			t.Errorf("nothing was denied without %s", rule)
-		}
+		requireDenial(t, rule, try)
 	}
 	setRulesInCluster(t, c, rules)
 
@@ -83,9 +82,13 @@ func testSlotMigration(t *testing.T, c *redistest.Cluster, client redis.Universa
 		return err == nil
 	})
 	setRulesInCluster(t, c, withoutRule(rules, "+asking"))
-	if _, err := store.Inspect(t.Context(), token, clientID); err == nil {
-		t.Error("session was found without +asking")
-	}
+	requireDenial(t, "+asking", func() ([]string, error) {
+		_, err := store.Inspect(t.Context(), token, clientID)
+		if err == nil {
+			t.Error("session was found without +asking")
+		}
+		return readDenials(t, c.Masters[to].Admin, "signet"), err
+	})
 	setRulesInCluster(t, c, rules)
 	testutil.PollUntil(t, time.Minute, "the session is revoked on its new node", func() bool {
 		_, err := store.Revoke(t.Context(), session.SID, refresh.Owner{})

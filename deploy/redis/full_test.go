@@ -77,6 +77,9 @@ func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 			t.Fatal(err)
 		}
 		setConfig("maxmemory", "1")
+		if _, _, err := createSession(ctx, store); !redis.HasErrorPrefix(err, "OOM") {
+			t.Fatalf("creating a session: got %v, want an OOM error", err)
+		}
 		if err := revoke(&session, firstToken); err != nil {
 			t.Errorf("revoking a session %s: %v", method, err)
 		}

@@ -46,6 +46,14 @@ func readWithPasswords(t *testing.T, name string) string {
 	return passwordPlaceholder.ReplaceAllString(text, `"`+password+`"`)
 }
 
+// These are the directories that hold a users.acl and a sentinel.conf.
+const (
+	currentFiles = "."
+	// releasedFiles has the fewest permissions that any release has shipped. Existing
+	// installations still use them, so the files must not change.
+	releasedFiles = "testdata/released"
+)
+
 // writeACL writes a copy of users.acl with the passwords filled in and returns its path.
 func writeACL(t *testing.T) string {
 	t.Helper()
@@ -161,6 +169,27 @@ func requireNoDenials(t *testing.T, try attempt) {
 		lastErr = err
 	}
 	t.Fatal(lastErr)
+}
+
+// requireDenial calls try and fails the test unless it causes a denial of what rule grants.
+// If try fails for another reason, it may not have reached the command, so it is retried.
+func requireDenial(t *testing.T, rule string, try attempt) {
+	t.Helper()
+	testutil.PollUntil(t, time.Minute, "removing "+rule+" causes a denial", func() bool {
+		denied, err := try()
+		if err == nil && !deniesRule(denied, rule) {
+			t.Errorf("%s is not needed; denials without it: %v", rule, denied)
+		}
+		return err == nil || deniesRule(denied, rule)
+	})
+}
+
+// deniesRule reports whether any of the denials concerns the command, keys or channel that
+// rule grants.
+func deniesRule(denied []string, rule string) bool {
+	reason := map[byte]string{'+': "command", '~': "key", '&': "channel"}[rule[0]]
+	want, wildcard := strings.CutSuffix(reason+" "+rule[1:], "*")
+	return slices.ContainsFunc(denied, func(got string) bool { return got == want || wildcard && strings.HasPrefix(got, want) })
 }
 
 // waitForReplica waits until a replica has finished its initial sync.

@@ -3,8 +3,11 @@ package deployredis_test
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"log/slog"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -19,9 +22,11 @@ type installation struct {
 	aclFile      string
 }
 
-func newInstallation(t *testing.T) *installation {
+// newInstallation returns an installation that uses the users.acl in dir.
+func newInstallation(t *testing.T, dir string) *installation {
 	t.Helper()
-	return &installation{certificates: redistest.Certificates(t), aclFile: writeACL(t)}
+	acl := testutil.TempFile(t, "users.acl", readWithPasswords(t, filepath.Join(dir, "users.acl")))
+	return &installation{certificates: redistest.Certificates(t), aclFile: acl}
 }
 
 // config returns the named file (redis.conf or sentinel.conf), adapted to use the
@@ -43,10 +48,10 @@ func (i *installation) config(t *testing.T, name string) string {
 }
 
 // signetConfig returns the configuration that Signet uses to connect to the given
-// addresses.
+// addresses. Its timeout is long enough for a busy machine.
 func (i *installation) signetConfig(addresses ...string) redisstate.Config {
 	return redisstate.Config{
-		Addresses: addresses, Username: "signet", Password: password,
+		Addresses: addresses, Username: "signet", Password: password, Timeout: 10 * time.Second, Logger: slog.New(slog.DiscardHandler),
 		TLS: &redisstate.TLS{CACert: i.certificates.CA, Cert: i.certificates.Cert, Key: i.certificates.Key},
 	}
 }

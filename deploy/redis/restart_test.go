@@ -1,7 +1,6 @@
 package deployredis_test
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -40,20 +39,25 @@ func TestRestartKeepsIndexes(t *testing.T) {
 	}
 }
 
-// TestRestartKeepsRevocations checks that a revocation survives a Redis restart. It gives
-// the default user the ACL rules that shipped with Signet 0.6.0, because existing
-// installations still use them.
+// TestRestartKeepsRevocations checks that a revocation survives a Redis restart. It uses
+// the released ACL, in which the default user has no permissions.
 func TestRestartKeepsRevocations(t *testing.T) {
 	t.Parallel()
-	server, open := startRestartable(t, strings.Replace(readWithPasswords(t, "users.acl"), "default reset ~* +@all", "default reset", 1))
+	server, open := startRestartable(t, readWithPasswords(t, releasedFiles+"/users.acl"))
 	store := open("signet")
+	keptToken, _ := mustLogin(t, store)
 	_, session := mustLogin(t, store)
 	if _, err := store.Revoke(t.Context(), session.SID, refresh.Owner{}); err != nil {
 		t.Fatal(err)
 	}
 	server.Stop(t)
 	server.Restart(t)
-	denied, err := open("signet").Denied(t.Context(), refresh.AccessToken{SID: session.SID, Subject: subject, ClientID: clientID})
+	store = open("signet")
+	// A missing session is denied too, so make sure that Redis did not lose everything.
+	if !isActive(t, store, keptToken) {
+		t.Fatal("the session that was not revoked is lost")
+	}
+	denied, err := store.Denied(t.Context(), refresh.AccessToken{SID: session.SID, Subject: subject, ClientID: clientID})
 	if err != nil || !denied {
 		t.Errorf("Denied = %v, %v, want true", denied, err)
 	}

@@ -18,7 +18,7 @@ import (
 // the backup must be the only one left.
 func TestRestoreUnderSentinel(t *testing.T) {
 	t.Parallel()
-	s := startSentinels(t)
+	s := startSentinels(t, currentFiles)
 	promote(t, s, s.servers[1])
 	primary, replica := s.servers[1], s.servers[0]
 

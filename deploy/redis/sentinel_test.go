@@ -2,6 +2,7 @@ package deployredis_test
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -33,10 +34,26 @@ type redisServer struct {
 	admin *redis.Client // authenticated as the unrestricted admin user
 }
 
-// startSentinels starts the servers and waits until the Sentinels have discovered them.
-func startSentinels(t *testing.T) *sentinelSetup {
+// do runs a command that must succeed.
+func (s *redisServer) do(t *testing.T, args ...any) {
 	t.Helper()
-	install := newInstallation(t)
+	if err := s.admin.Do(t.Context(), args...).Err(); err != nil {
+		t.Fatalf("%v: %v", args, err)
+	}
+}
+
+func (s *redisServer) waitUntilReplicating(t *testing.T) {
+	t.Helper()
+	testutil.PollUntil(t, time.Minute, s.Addr+" follows the primary", func() bool {
+		return strings.Contains(s.admin.Info(t.Context(), "replication").Val(), "master_link_status:up")
+	})
+}
+
+// startSentinels starts the servers with the users.acl and sentinel.conf in dir, and waits
+// until the Sentinels have discovered them.
+func startSentinels(t *testing.T, dir string) *sentinelSetup {
+	t.Helper()
+	install := newInstallation(t, dir)
 	start := func(config string, args ...string) *redisServer {
 		process := redistest.StartConfigured(t, config, args...)
 		admin := install.openAdmin(t, process.Addr)
@@ -47,7 +64,7 @@ func startSentinels(t *testing.T) *sentinelSetup {
 	replica := start(install.config(t, "redis.conf"), "--replicaof", "127.0.0.1 "+primary.Port)
 	s := &sentinelSetup{servers: []*redisServer{primary, replica}}
 
-	sentinelConfig := strings.ReplaceAll(install.config(t, "sentinel.conf"), "192.0.2.1 6379", "127.0.0.1 "+primary.Port)
+	sentinelConfig := strings.ReplaceAll(install.config(t, filepath.Join(dir, "sentinel.conf")), "192.0.2.1 6379", "127.0.0.1 "+primary.Port)
 	var addresses []string
 	for range 3 {
 		sentinel := start(sentinelConfig, "--sentinel")
@@ -64,6 +81,12 @@ func startSentinels(t *testing.T) *sentinelSetup {
 
 func (s *sentinelSetup) waitUntilReady(t *testing.T) {
 	t.Helper()
+	// By default, Sentinel takes up to 18 seconds to demote an old primary. It waits for
+	// four publish periods, which must exceed the time that a failover takes to reach the
+	// other Sentinels.
+	for _, sentinel := range s.sentinels {
+		sentinel.do(t, "SENTINEL", "DEBUG", "INFO-PERIOD", 1000, "PUBLISH-PERIOD", 750)
+	}
 	testutil.PollUntil(t, time.Minute, "the Sentinels discover each other and the replica", func() bool {
 		return len(redisstate.CheckSentinels(t.Context(), s.config)) == 0 && s.allSentinelsReport(t, "num-slaves", "1")
 	})
@@ -86,22 +109,57 @@ func (s *sentinelSetup) allSentinelsReport(t *testing.T, field, value string) bo
 	return true
 }
 
+// waitForSubscriber waits until a Sentinel has accepted Signet's subscription.
+func (s *sentinelSetup) waitForSubscriber(t *testing.T) {
+	t.Helper()
+	testutil.PollUntil(t, time.Minute, "Signet subscribes to a Sentinel", func() bool {
+		s.requireNoDenials(t, "signet-sentinel")
+		return slices.ContainsFunc(s.sentinels, func(sentinel *redisServer) bool {
+			list, _ := sentinel.admin.Do(t.Context(), "CLIENT", "LIST", "TYPE", "pubsub").Text()
+			return strings.Contains(list, " user=signet-sentinel ")
+		})
+	})
+}
+
+// requireNoDenials fails the test if any server has logged an ACL denial for one of the users.
+func (s *sentinelSetup) requireNoDenials(t *testing.T, users ...string) {
+	t.Helper()
+	for _, server := range slices.Concat(s.sentinels, s.servers) {
+		for _, user := range users {
+			if denied := readDenials(t, server.admin, user); len(denied) > 0 {
+				t.Fatalf("server %s logged ACL denials for user %s: %v", server.Addr, user, denied)
+			}
+		}
+	}
+}
+
+// allUsers lists the users of the servers and the Sentinels, except for admin.
+var allUsers = []string{"signet", "signet-sentinel", "sentinel", "peer", "replica", "default"}
+
+// forceFailover runs SENTINEL FAILOVER and waits until every Sentinel names replica as the
+// primary.
+func forceFailover(t *testing.T, s *sentinelSetup, replica *redisServer) {
+	t.Helper()
+	leader := s.sentinels[0].admin
+	testutil.PollUntil(t, time.Minute, "every Sentinel reports the new primary", func() bool {
+		// Sentinel rejects or abandons a failover if the replica is slow to respond, so
+		// start one whenever none is in progress.
+		reply, _ := leader.Do(t.Context(), "SENTINEL", "MASTER", masterName).Val().(map[any]any)
+		if reply["flags"] == "master" && reply["port"] != replica.Port {
+			_ = leader.Do(t.Context(), "SENTINEL", "FAILOVER", masterName)
+		}
+		return s.allSentinelsReport(t, "port", replica.Port)
+	})
+}
+
 // promote fails over to replica and waits until the old primary replicates from it.
 func promote(t *testing.T, s *sentinelSetup, replica *redisServer) {
 	t.Helper()
-	testutil.PollUntil(t, time.Minute, "a failover begins", func() bool {
-		return s.sentinels[0].admin.Do(t.Context(), "SENTINEL", "FAILOVER", masterName).Err() == nil
-	})
-	testutil.PollUntil(t, time.Minute, "every Sentinel reports the new primary", func() bool {
-		return s.allSentinelsReport(t, "port", replica.Port)
-	})
+	forceFailover(t, s, replica)
 	for _, other := range s.servers {
-		if other == replica {
-			continue
+		if other != replica {
+			other.waitUntilReplicating(t)
 		}
-		testutil.PollUntil(t, time.Minute, "the old primary follows the new one", func() bool {
-			return strings.Contains(other.admin.Info(t.Context(), "replication").Val(), "master_link_status:up")
-		})
 	}
 }
 
@@ -110,7 +168,8 @@ func promote(t *testing.T, s *sentinelSetup, replica *redisServer) {
 // also tests concurrent callers and recovery from closed connections.
 func TestSentinel(t *testing.T) {
 	t.Parallel()
-	s := startSentinels(t)
+	s := startSentinels(t, currentFiles)
+	s.requireNoDenials(t, allUsers...) // some commands are sent only on connecting
 	primary, replica := s.servers[0], s.servers[1]
 	client := redistest.Open(t, s.config)
 	requireNoDenials(t, func() ([]string, error) {
@@ -118,6 +177,8 @@ func TestSentinel(t *testing.T) {
 		err := runAllOperations(t.Context(), client, 1)
 		return readDenials(t, primary.admin, "signet"), err
 	})
+	s.waitForSubscriber(t)
+	testEarlierSubscriptions(t, s)
 	testConcurrentCallers(t, s.config)
 	testClosedConnections(t, redistest.Open(t, s.config), primary.admin)
 	testSentinelACL(t, s)
@@ -133,9 +194,11 @@ func TestSentinel(t *testing.T) {
 // succeed. If the client abandoned the connections, every round would have failures.
 func testConcurrentCallers(t *testing.T, c redisstate.Config) {
 	t.Helper()
-	const callers, maxRounds = 40, 20
+	const callers = 40
+	c.Timeout = 0 // use the default
 	client := redistest.Open(t, c)
-	for round := 1; round <= maxRounds; round++ {
+	defer func() { _ = client.Close() }()
+	testutil.PollUntil(t, time.Minute, "a round has no failures", func() bool {
 		var failed atomic.Int32
 		var wg sync.WaitGroup
 		for range callers {
@@ -148,12 +211,8 @@ func testConcurrentCallers(t *testing.T, c redisstate.Config) {
 			})
 		}
 		wg.Wait()
-		t.Logf("round %d: %d of %d callers failed", round, failed.Load(), callers)
-		if failed.Load() == 0 {
-			return
-		}
-	}
-	t.Errorf("all %d rounds had failures", maxRounds)
+		return failed.Load() == 0
+	})
 }
 
 // testClosedConnections checks that calls succeed after the server has closed all pooled
@@ -193,13 +252,39 @@ func openConnections(t *testing.T, client *redis.Client, n int) {
 	}
 }
 
+// oldReleaseSentinelGrants lists the rules of Signet's Sentinel user that only earlier
+// releases need.
+var oldReleaseSentinelGrants = []string{"+ping", "&+replica-reconf-done", "&+slave-reconf-done"}
+
+// testEarlierSubscriptions checks that Signet's Sentinel user may subscribe the way that
+// earlier releases do. The second channel is +slave-reconf-done in 0.8.0, and
+// +replica-reconf-done before.
+func testEarlierSubscriptions(t *testing.T, s *sentinelSetup) {
+	t.Helper()
+	c := s.config
+	c.Addresses, c.MasterName, c.Username = c.Addresses[:1], "", c.SentinelUsername
+	sentinel := redistest.Open(t, c)
+	if err := sentinel.Ping(t.Context()).Err(); err != nil {
+		t.Error(err)
+	}
+	subscription := sentinel.Subscribe(t.Context(), "+switch-master", "+replica-reconf-done", "+slave-reconf-done")
+	defer func() { _ = subscription.Close() }()
+	if _, err := subscription.ReceiveTimeout(t.Context(), time.Minute); err != nil {
+		t.Errorf("subscribing: %v", err)
+	}
+}
+
 // testSentinelACL checks that removing any one ACL rule from Signet's Sentinel user causes
-// a command to be denied.
+// a denial of what that rule grants.
 func testSentinelACL(t *testing.T, s *sentinelSetup) {
 	t.Helper()
 	user := s.config.SentinelUsername
+	s.requireNoDenials(t, user)
 	rules := userRules(t, readWithPasswords(t, "sentinel.conf"), user)
 	for _, rule := range filterGrants(rules) {
+		if slices.Contains(oldReleaseSentinelGrants, rule) {
+			continue
+		}
 		for _, sentinel := range s.sentinels {
 			setRules(t, sentinel.admin, user, withoutRule(rules, rule))
 		}
@@ -209,8 +294,9 @@ func testSentinelACL(t *testing.T, s *sentinelSetup) {
 		testutil.PollUntil(t, time.Minute, "removing "+rule+" causes a denial", func() bool {
 			_ = client.Ping(t.Context())
 			redisstate.CheckSentinels(t.Context(), s.config)
-			return slices.ContainsFunc(s.sentinels, func(sentinel *redisServer) bool { return len(readDenials(t, sentinel.admin, user)) > 0 })
+			return slices.ContainsFunc(s.sentinels, func(sentinel *redisServer) bool { return deniesRule(readDenials(t, sentinel.admin, user), rule) })
 		})
+		_ = client.Close()
 		for _, sentinel := range s.sentinels {
 			setRules(t, sentinel.admin, user, rules)
 			resetACLLog(t, sentinel.admin)
@@ -222,17 +308,7 @@ func testSentinelACL(t *testing.T, s *sentinelSetup) {
 // ACL denials for any user.
 func testFailover(t *testing.T, s *sentinelSetup, client redis.UniversalClient, replica *redisServer) {
 	t.Helper()
-	all := slices.Concat(s.sentinels, s.servers)
-	for _, server := range all {
-		resetACLLog(t, server.admin)
-	}
 	promote(t, s, replica)
 	testutil.PollUntil(t, time.Minute, "sessions can be used", func() bool { return runSessionOperations(t.Context(), client, 1) == nil })
-	for _, server := range all {
-		for _, user := range []string{"signet", "signet-sentinel", "sentinel", "peer", "replica", "default"} {
-			if denied := readDenials(t, server.admin, user); len(denied) > 0 {
-				t.Errorf("server %s logged ACL denials for user %s: %v", server.Addr, user, denied)
-			}
-		}
-	}
+	s.requireNoDenials(t, allUsers...)
 }

@@ -225,7 +225,9 @@ func TestLongCluster(t *testing.T) {
 		o.restart()
 	}
 	redisCluster.waitReady(t)
-	t.Logf("moved %d slots with live sessions", moved)
+	if moved == 0 {
+		t.Error("no slot with a live session was moved")
+	}
 	l.finish(t)
 }
 

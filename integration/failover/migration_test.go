@@ -129,6 +129,7 @@ func TestLongRedisMigration(t *testing.T) {
 		stack.Restart(t, stack.Signet(i))
 	}
 	useNewRedis(0)
+	integration.Eventually(t, 30*time.Second, "the session is active on the Signet replica that uses the old Redis", func() bool { return second.Active(t, stack.Demo, access) })
 	first.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
 	integration.Eventually(t, 10*time.Second, "the logout takes effect on the Signet replica that uses the old Redis", func() bool { return !second.Active(t, stack.Demo, access) })
 	useNewRedis(1)
@@ -141,6 +142,9 @@ func TestLongRedisMigration(t *testing.T) {
 		l.refreshed.Load(), l.lostSessions.Load(), numCallers, l.longestWait.Round(time.Millisecond), len(revoked))
 	if l.lostSessions.Load() > 0 {
 		t.Errorf("%d sessions were lost", l.lostSessions.Load())
+	}
+	if len(revoked) == 0 {
+		t.Error("no logout was confirmed")
 	}
 	for _, session := range revoked {
 		if first.Active(t, stack.Demo, session.access) {

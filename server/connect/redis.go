@@ -21,6 +21,7 @@ func Redis(r config.Redis, logger *slog.Logger) (redisstate.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.Logger = logger
 	client, err := redisstate.Open(c)
 	if err != nil {
 		return nil, fmt.Errorf("configuring the Redis client: %w", err)
