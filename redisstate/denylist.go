@@ -11,15 +11,21 @@ import (
 
 // A Denylist holds the IDs of individually revoked access tokens until the tokens would
 // have expired. It also tracks single-use IDs, such as those of client assertions.
+//
+// The refresh package looks up revoked IDs, so that one round trip covers a token's ID and its
+// session.
 type Denylist struct {
 	namespace
 
-	pipelined *redispipe.Client // for Denied and UseOnce, which are hot paths
+	pipelined *redispipe.Client // for UseOnce, which is a hot path
 	durable   ReplicatedWriter  // for Deny
 	timeout   time.Duration     // per pipelined command
 }
 
-func (d *Denylist) key(jti string) string { return d.prefix + "jti:" + jti }
+// DenylistKey returns the Redis key that exists while jti is on the denylist.
+func DenylistKey(prefix, jti string) string { return prefix + "jti:" + jti }
+
+func (d *Denylist) key(jti string) string { return DenylistKey(d.prefix, jti) }
 
 // denyScript uses a relative TTL so that only the Redis clock determines when the entry
 // expires. It writes even if the entry is unchanged, because Redis replicas would otherwise
@@ -44,16 +50,6 @@ func (d *Denylist) Deny(ctx context.Context, jti string, ttl time.Duration) erro
 	// Round up so that the entry outlives the token.
 	ms := (ttl + time.Millisecond - 1).Milliseconds()
 	return unavailable("adding a token to the denylist", d.durable.Run(ctx, denyScript, []string{d.key(jti)}, ms).Err())
-}
-
-// Denied reports whether a token ID is on the denylist. If it returns an error, the caller
-// must not accept the token.
-func (d *Denylist) Denied(ctx context.Context, jti string) (bool, error) {
-	exists := redis.NewIntCmd(ctx, "exists", d.key(jti))
-	if err := d.send(ctx, exists); err != nil { // do not read the result: the pipeline may still be using the command
-		return false, unavailable("checking the denylist", err)
-	}
-	return exists.Val() > 0, nil
 }
 
 // send sends cmd through the pipelining client, which batches it with other callers'

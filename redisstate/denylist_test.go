@@ -11,8 +11,17 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/redisstate"
+	"signet/refresh"
+	"signet/refresh/refreshtest"
+	"signet/testutil"
 	"signet/testutil/redistest"
 )
+
+// isDenied looks up jti in the denylist with the given prefix, as token verification does.
+func isDenied(ctx context.Context, client redis.UniversalClient, prefix, jti string) (bool, error) {
+	store := refreshtest.New(refresh.Config{Redis: client, Prefix: prefix, Timeout: 10 * time.Second})
+	return store.Denied(ctx, refresh.AccessToken{ID: jti, Subject: "user:alice", ClientID: "login"})
+}
 
 func TestDenylist(t *testing.T) {
 	t.Parallel()
@@ -27,7 +36,7 @@ func TestDenylist(t *testing.T) {
 		}
 		requireDenied := func(id string, want bool) {
 			t.Helper()
-			if got, err := list.Denied(t.Context(), id); err != nil || got != want {
+			if got, err := isDenied(t.Context(), client, "", id); err != nil || got != want {
 				t.Fatalf("Denied = %t, %v; want %t", got, err, want)
 			}
 		}
@@ -92,11 +101,11 @@ func TestDenylistClockSkew(t *testing.T) {
 			t.Parallel()
 			server := miniredis.RunT(t)
 			server.SetTime(time.Now().Add(skew))
-			list := stateOf(open(t, redisstate.Config{Addresses: []string{server.Addr()}})).Denied
-			if err := list.Deny(t.Context(), "x", 5*time.Minute); err != nil {
+			client := open(t, redisstate.Config{Addresses: []string{server.Addr()}, Timeout: 10 * time.Second})
+			if err := stateOf(client).Denied.Deny(t.Context(), "x", 5*time.Minute); err != nil {
 				t.Fatal(err)
 			}
-			if denied, err := list.Denied(t.Context(), "x"); err != nil || !denied {
+			if denied, err := isDenied(t.Context(), client, "", "x"); err != nil || !denied {
 				t.Fatalf("Denied = %t, %v, want true", denied, err)
 			}
 			if left := server.TTL("signet:jti:x"); left != 5*time.Minute {
@@ -111,20 +120,22 @@ func TestDenylistClockSkew(t *testing.T) {
 func TestDenylistFailsClosed(t *testing.T) {
 	t.Parallel()
 	server := redistest.StartProcess(t)
-	list := stateOf(open(t, redisstate.Config{Addresses: []string{server.Addr}})).Denied
-	if denied, err := list.Denied(t.Context(), "jti"); err != nil || denied {
-		t.Fatalf("Denied = %t, %v, want false", denied, err)
-	}
+	store := refreshtest.New(refresh.Config{Redis: open(t, redisstate.Config{Addresses: []string{server.Addr}})})
+	token := refresh.AccessToken{ID: "jti", Subject: "user:alice", ClientID: "login"}
+	testutil.PollUntil(t, time.Minute, "the token is accepted", func() bool {
+		denied, err := store.Denied(t.Context(), token)
+		return err == nil && !denied
+	})
 	canceledCtx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if denied, err := list.Denied(canceledCtx, "jti"); !errors.Is(err, redisstate.ErrUnavailable) {
+	if denied, err := store.Denied(canceledCtx, token); !errors.Is(err, refresh.ErrUnavailable) {
 		t.Errorf("canceled context: Denied = %t, %v, want ErrUnavailable", denied, err)
 	}
 	server.Suspend(t)
 	var callers sync.WaitGroup
 	for range 20 { // enough callers that some share a round trip
 		callers.Go(func() {
-			if denied, err := list.Denied(t.Context(), "jti"); !errors.Is(err, redisstate.ErrUnavailable) {
+			if denied, err := store.Denied(t.Context(), token); !errors.Is(err, refresh.ErrUnavailable) {
 				t.Errorf("unresponsive server: Denied = %t, %v, want ErrUnavailable", denied, err)
 			}
 		})

@@ -69,7 +69,6 @@ func TestOutage(t *testing.T) {
 	s := stateOf(open(t, redisstate.Config{Addresses: []string{"127.0.0.1:" + redistest.FreePort(t)}}))
 	for name, call := range map[string]func(context.Context) error{
 		"Denied.Deny":           func(ctx context.Context) error { return s.Denied.Deny(ctx, "x", time.Hour) },
-		"Denied.Denied":         func(ctx context.Context) error { _, err := s.Denied.Denied(ctx, "x"); return err },
 		"Revoked.Revoke":        func(ctx context.Context) error { return s.Revoked.Revoke(ctx, "x", redisstate.Revocation{}) },
 		"Revoked.List":          func(ctx context.Context) error { _, err := s.Revoked.List(ctx); return err },
 		"Revoked.RevokedKIDs":   func(ctx context.Context) error { _, err := s.Revoked.RevokedKIDs(ctx); return err },
@@ -95,11 +94,10 @@ func TestOutage(t *testing.T) {
 	}
 }
 
-// readEverything returns a text dump of every kind of state except FirstSeen, which cannot
-// be read without also being written.
+// readEverything returns a text dump of every kind of state except the denylist, which
+// the refresh package reads, and FirstSeen, which cannot be read without also being written.
 func readEverything(ctx context.Context, s *redisstate.State) string {
 	return strings.Join([]string{
-		fmt.Sprint(s.Denied.Denied(ctx, "x")),
 		fmt.Sprint(s.Revoked.List(ctx)),
 		fmt.Sprint(s.Revoked.RevokedKIDs(ctx)),
 		fmt.Sprint(s.KIDs.Load(ctx, "x")),

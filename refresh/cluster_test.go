@@ -1,6 +1,7 @@
 package refresh_test
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -15,7 +16,7 @@ import (
 )
 
 // When a cluster node hangs, sessions that have no Redis keys on that node can still be
-// used, listed and revoked.
+// used, listed and revoked, and a token on another node's denylist is rejected without delay.
 func TestUnresponsiveNode(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, redistest.ClusterConfig{Masters: 3})
@@ -27,12 +28,28 @@ func TestUnresponsiveNode(t *testing.T) {
 	clientNode, _ := cluster.Owner(t, "signet:nc:"+hashTag("login"))
 	suspended := (clientNode + 1) % len(cluster.Masters)
 	session := createSessionAvoidingNode(t, cluster, store, suspended)
+	onSuspendedNode := func(key string) bool {
+		owner, _ := cluster.Owner(t, key)
+		return owner == suspended
+	}
+	valid := randomName(func(jti string) bool { return !onSuspendedNode("signet:jti:" + jti) })
+	revoked := randomName(func(jti string) bool { return !onSuspendedNode("signet:jti:" + jti) })
+	unreachableSubject := randomName(func(subject string) bool { return onSuspendedNode("signet:nu:" + hashTag(subject)) })
+	mustDeny(t, client, "", revoked)
 	cluster.Masters[suspended].Suspend(t)
+
+	// A read from the suspended node would outlast this context.
+	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Second)
+	defer cancel()
+	denied, err := store.Denied(ctx, refresh.AccessToken{ID: revoked, Subject: unreachableSubject, ClientID: session.ClientID})
+	if deadline, _ := ctx.Deadline(); err != nil || !denied || time.Now().After(deadline) {
+		t.Fatalf("Denied = %v, %v, want true without waiting for the suspended node", denied, err)
+	}
 
 	// The store must avoid keyless commands, which go-redis sends to a random node. Repeat
 	// the calls so that any such command is likely to reach the suspended node.
 	for range 2 * len(cluster.Masters) {
-		denied, err := store.Denied(t.Context(), refresh.AccessToken{SID: session.SID, Subject: session.Subject, ClientID: session.ClientID})
+		denied, err := store.Denied(t.Context(), refresh.AccessToken{ID: valid, SID: session.SID, Subject: session.Subject, ClientID: session.ClientID})
 		if err != nil || denied {
 			t.Fatalf("Denied = %v, %v, want false", denied, err)
 		}
@@ -43,6 +60,15 @@ func TestUnresponsiveNode(t *testing.T) {
 	}
 	if revoked, err := store.Revoke(t.Context(), session.SID, refresh.Owner{ClientID: session.ClientID}); err != nil || !revoked {
 		t.Fatalf("Revoke = %v, %v, want true", revoked, err)
+	}
+}
+
+// randomName returns a random string that ok accepts.
+func randomName(ok func(string) bool) string {
+	for {
+		if name := rand.Text(); ok(name) {
+			return name
+		}
 	}
 }
 

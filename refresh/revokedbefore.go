@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -51,11 +50,9 @@ func (s *Store) latestRevokedBefore(ctx context.Context, o Owner) (int64, error)
 // readRevokedBeforeTimes returns the time in ms that is stored at each key. Missing keys
 // map to 0.
 func (s *Store) readRevokedBeforeTimes(ctx context.Context, keys []string) (map[string]int64, error) {
-	ctx, cancel := s.withTimeout(ctx)
-	defer cancel()
 	pipe := s.cfg.Redis.Pipeline()
 	read := queueRevokedBeforeReads(ctx, pipe, keys)
-	if err := s.pipelined.Process(ctx, pipe.Cmds()...); err != nil {
+	if err := s.process(ctx, pipe.Cmds()); err != nil {
 		return nil, unavailable("reading a revoked-before time", err)
 	}
 	return read()
@@ -129,82 +126,4 @@ func (s *Store) filterRevoked(ctx context.Context, sessions []Session, change re
 
 func (s *Session) revokedBy(revokedBefore int64) bool {
 	return s.CreatedAt.UnixMilli() <= revokedBefore
-}
-
-// AccessToken holds the access token claims that Denied needs.
-type AccessToken struct {
-	SID      string // empty if the token has no session
-	Subject  string
-	ClientID string    // the token's client, which may differ from the session's
-	IssuedAt time.Time // ignored if ClientID is the session's client
-}
-
-// Denied reports whether an access token has been revoked. On error, the caller must not
-// accept the token.
-//
-// A token with a session is denied if the session's record is missing, corrupt, revoked or
-// expired, or if a revoked-before time covers the session. A token without a session is
-// denied if it was issued no later than its subject's or client's revoked-before time,
-// allowing for clock skew.
-//
-// A client can obtain a token for another client's session through token exchange (RFC
-// 8693). Such a token is also subject to the exchanging client's revoked-before time.
-// Revoking that client therefore invalidates the tokens it holds, but does not prevent it
-// from making new exchanges for the same session.
-func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err error) {
-	defer s.measure("denied", s.cfg.Now(), &err)
-	owner := Owner{Subject: t.Subject, ClientID: t.ClientID}
-	if t.SID == "" {
-		revokedBefore, err := s.latestRevokedBefore(ctx, owner)
-		if err != nil {
-			return false, err
-		}
-		return s.coversIssuedAt(revokedBefore, t.IssuedAt), nil
-	}
-	if !IsSID(t.SID) {
-		return true, nil
-	}
-	ctx, cancel := s.withTimeout(ctx)
-	defer cancel()
-	keys := s.keyspace.revokedBeforeKeys(owner)
-	pipe := s.cfg.Redis.Pipeline()
-	readTimes := queueRevokedBeforeReads(ctx, pipe, keys)
-	readRecords := s.queueRecords(ctx, pipe, []string{t.SID})
-	if err := s.pipelined.Process(ctx, pipe.Cmds()...); err != nil {
-		return false, unavailable("reading a session", err)
-	}
-	times, err := readTimes()
-	if err != nil {
-		return false, err
-	}
-	now, records, err := readRecords()
-	if err != nil {
-		return false, unavailable("reading a session", err)
-	}
-	active, err := s.activeSessions(ctx, now, []string{t.SID}, records)
-	if err != nil {
-		return false, err
-	}
-	if len(active) == 0 {
-		return true, nil
-	}
-	session := active[0]
-	if session.ClientID == t.ClientID {
-		return session.revokedBy(latestOf(times, keys)), nil
-	}
-	if s.coversIssuedAt(latestOf(times, s.keyspace.clientRevokedBeforeKeys(owner)), t.IssuedAt) {
-		return true, nil
-	}
-	revokedBefore, err := s.latestRevokedBefore(ctx, session.owner())
-	if err != nil {
-		return false, err
-	}
-	return session.revokedBy(revokedBefore), nil
-}
-
-// coversIssuedAt reports whether revokedBefore covers a token issued at the given time. It
-// allows for clock skew, because revokedBefore comes from the Redis clock and issuedAt does
-// not.
-func (s *Store) coversIssuedAt(revokedBefore int64, issuedAt time.Time) bool {
-	return revokedBefore != 0 && issuedAt.UnixMilli() <= revokedBefore+s.cfg.ClockSkew.Milliseconds()
 }

@@ -109,7 +109,7 @@ func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 	if err := state.Denied.Deny(ctx, "jti", time.Minute); err != nil {
 		t.Errorf("revoking a token: %v", err)
 	}
-	if denied, err := state.Denied.Denied(ctx, "jti"); err != nil || !denied {
+	if denied, err := newStore(client, 0).Denied(ctx, refresh.AccessToken{ID: "jti", Subject: subject, ClientID: clientID}); err != nil || !denied {
 		t.Errorf("Denied = %v, %v, want true", denied, err)
 	}
 	const kid = "PC4QlcUYcW5I5nWsWfnfFQcGwWfIkPFwQbs0nrRcLlE"
