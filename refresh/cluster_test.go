@@ -3,8 +3,6 @@ package refresh_test
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/base64"
 	"testing"
 	"time"
 
@@ -105,10 +103,4 @@ func createSessionAvoidingNode(t *testing.T, cluster *redistest.Cluster, store *
 			return session
 		}
 	}
-}
-
-// hashTag returns the part of a Redis key that identifies a subject or client.
-func hashTag(name string) string {
-	sum := sha256.Sum256([]byte(name))
-	return "{" + base64.RawURLEncoding.EncodeToString(sum[:])[:22] + "}"
 }

@@ -8,27 +8,48 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
-	"signet/refresh/refreshtest"
 	"signet/testutil/redistest"
 )
+
+// runConformance runs the conformance suite for refresh.Store, calling open for each test.
+// Each conformance_*_test.go file registers its tests in a map keyed by subtest name. To run
+// a single test:
+//
+//	go test -run TestMiniredis/GraceExpires ./refresh
+//
+// Real network faults are tested in linear_test.go and in integration/failover.
+func runConformance(t *testing.T, open func(t *testing.T) harness) {
+	t.Helper()
+	for _, group := range []map[string]func(*fixture){
+		basicTests, graceTests, lateTests, rollbackTests, concurrencyTests, expiryTests, keyTests, tamperTests, secrecyTests,
+		faultTests, revokeTests, indexTests, listTests, revokedBeforeTests, loginTests, modelTests,
+	} {
+		for name, test := range group {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				test(newFixture(t, open(t)))
+			})
+		}
+	}
+}
 
 // TestMiniredis runs the conformance suite against miniredis, so it does not need a Redis
 // server.
 func TestMiniredis(t *testing.T) {
 	t.Parallel()
-	refreshtest.Run(t, startMiniredis)
+	runConformance(t, startMiniredis)
 }
 
 // startMiniredis starts a miniredis server whose clock moves only when the harness's
 // Advance function is called.
-func startMiniredis(t *testing.T) refreshtest.Harness {
+func startMiniredis(t *testing.T) harness {
 	t.Helper()
 	server := miniredis.RunT(t)
 	var mu sync.Mutex
 	now := time.UnixMilli(1_800_000_000_123).UTC()
 	server.SetTime(now)
 	client := dial(t, server.Addr())
-	return refreshtest.Harness{
+	return harness{
 		Redis: client, TimeUnit: 30 * time.Second, HasFakeClock: true,
 		Now: func() time.Time {
 			mu.Lock()
@@ -67,15 +88,15 @@ func dial(t *testing.T, addr string) *redis.Client {
 func TestRedis(t *testing.T) {
 	t.Parallel()
 	addr := redistest.Server(t)
-	refreshtest.Run(t, func(t *testing.T) refreshtest.Harness { return newRedisHarness(t, addr) })
+	runConformance(t, func(t *testing.T) harness { return newRedisHarness(t, addr) })
 }
 
 // newRedisHarness returns a harness for a real Redis server. Its Advance function has to
 // wait in real time, so the grace period is short.
-func newRedisHarness(t *testing.T, addr string) refreshtest.Harness {
+func newRedisHarness(t *testing.T, addr string) harness {
 	t.Helper()
 	client := dial(t, addr)
-	return refreshtest.Harness{
+	return harness{
 		Redis: client, TimeUnit: 2 * time.Second, HasMemoryUsage: true,
 		Advance: func(d time.Duration) {
 			t.Helper()

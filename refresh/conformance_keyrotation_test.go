@@ -1,7 +1,8 @@
-package refreshtest
+package refresh_test
 
 import (
 	"signet/refresh"
+	"signet/refresh/refreshtest"
 )
 
 // keyTests cover rotating and retiring the MAC key, which authenticates both tokens and
@@ -79,7 +80,7 @@ func keyOutage(f *fixture) {
 // version 2 to version 1. When version 1 is retired, the token that this replica issued is
 // rejected, but the session stays active.
 func replicaWithOlderKey(f *fixture) {
-	version1 := NewKeys()
+	version1 := refreshtest.NewKeys()
 	f.keys.Rotate()
 	token, session := f.create() // with version 2
 	f.configure(func(c *refresh.Config) { c.Keys = laggingKeys{Keys: f.keys, current: version1} })
@@ -92,8 +93,8 @@ func replicaWithOlderKey(f *fixture) {
 // laggingKeys simulates a replica that has not yet seen a key rotation. It can verify
 // tokens of every version, but it issues new tokens with an older version.
 type laggingKeys struct {
-	*Keys
-	current *Keys
+	*refreshtest.Keys
+	current *refreshtest.Keys
 }
 
 func (k laggingKeys) Current() (int, []byte, error) { return k.current.Current() }

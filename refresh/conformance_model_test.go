@@ -1,4 +1,4 @@
-package refreshtest
+package refresh_test
 
 import (
 	"errors"
@@ -10,20 +10,20 @@ import (
 	"signet/refresh"
 )
 
-// The tests in modelTests apply random steps to both the store and a sessionModel, and
+// The tests in modelTests apply random steps to both the store and a sequentialModel, and
 // compare the results.
 var modelTests = map[string]func(*fixture){
 	"ModelWithGrace":     func(f *fixture) { checkAgainstModel(f, refresh.SessionPolicy{Grace: 30 * time.Second}) },
 	"ModelWithoutGrace":  func(f *fixture) { checkAgainstModel(f, refresh.SessionPolicy{}) },
-	"ModelWithLongGrace": func(f *fixture) { checkAgainstModel(f, refresh.SessionPolicy{Grace: forever}) },
+	"ModelWithLongGrace": func(f *fixture) { checkAgainstModel(f, refresh.SessionPolicy{Grace: longTime}) },
 	"ModelWithLateRetries": func(f *fixture) {
 		checkAgainstModel(f, refresh.SessionPolicy{Grace: time.Minute, LostAfter: 30 * time.Second})
 	},
 	"ModelWithLateRetriesAndLongGrace": func(f *fixture) {
-		checkAgainstModel(f, refresh.SessionPolicy{Grace: forever, LostAfter: 30 * time.Second})
+		checkAgainstModel(f, refresh.SessionPolicy{Grace: longTime, LostAfter: 30 * time.Second})
 	},
 	"ModelWithChangingPolicy": func(f *fixture) {
-		checkAgainstModel(f, refresh.SessionPolicy{Grace: 30 * time.Second}, refresh.SessionPolicy{Grace: forever, LostAfter: 30 * time.Second})
+		checkAgainstModel(f, refresh.SessionPolicy{Grace: 30 * time.Second}, refresh.SessionPolicy{Grace: longTime, LostAfter: 30 * time.Second})
 	},
 }
 
@@ -42,9 +42,9 @@ const (
 	maxSuperseded = 5 // how far a slow request's token may lag behind the last token used
 )
 
-// sessionModel is an independent model of a session. It shares no code with the store or
+// sequentialModel is an independent model of a session. It shares no code with the store or
 // its scripts. Times are in milliseconds.
-type sessionModel struct {
+type sequentialModel struct {
 	revoked bool
 	newest  uint32 // the newest generation
 	parent  uint32 // the generation that was exchanged for the newest
@@ -56,7 +56,7 @@ type sessionModel struct {
 	policy *refresh.SessionPolicy
 }
 
-func (m *sessionModel) present(generation uint32, byOtherClient bool, now int64) (next uint32, cause refresh.Cause) {
+func (m *sequentialModel) present(generation uint32, byOtherClient bool, now int64) (next uint32, cause refresh.Cause) {
 	switch {
 	case m.revoked:
 		return 0, refresh.CauseRevoked
@@ -78,7 +78,7 @@ func (m *sessionModel) present(generation uint32, byOtherClient bool, now int64)
 	}
 }
 
-func (m *sessionModel) presentUsed(generation uint32, now int64) (next uint32, cause refresh.Cause) {
+func (m *sequentialModel) presentUsed(generation uint32, now int64) (next uint32, cause refresh.Cause) {
 	if m.policy.LostAfter == 0 {
 		return m.retryWithoutLostAfter(generation, now)
 	}
@@ -88,7 +88,7 @@ func (m *sessionModel) presentUsed(generation uint32, now int64) (next uint32, c
 // retryWithoutLostAfter handles a used token when LostAfter is zero, which disables late
 // retries. Within the grace period, it reissues the newest token. That token may itself
 // have come from a late retry, if the client's policy has changed in the meantime.
-func (m *sessionModel) retryWithoutLostAfter(generation uint32, now int64) (next uint32, cause refresh.Cause) {
+func (m *sequentialModel) retryWithoutLostAfter(generation uint32, now int64) (next uint32, cause refresh.Cause) {
 	age := now - m.rotatedAt
 	if generation >= m.parent && age < m.policy.Grace.Milliseconds() {
 		return m.newest, ""
@@ -100,7 +100,7 @@ func (m *sessionModel) retryWithoutLostAfter(generation uint32, now int64) (next
 // retryWithLostAfter handles a used token when late retries are enabled. Until LostAfter
 // has passed, it reissues the newest token, because several browser tabs may refresh at the
 // same time. For the rest of the grace period, it issues a replacement token.
-func (m *sessionModel) retryWithLostAfter(generation uint32, now int64) (next uint32, cause refresh.Cause) {
+func (m *sequentialModel) retryWithLostAfter(generation uint32, now int64) (next uint32, cause refresh.Cause) {
 	age := now - m.rotatedAt
 	early := age < m.policy.LostAfter.Milliseconds()
 	switch {
@@ -117,29 +117,29 @@ func (m *sessionModel) retryWithLostAfter(generation uint32, now int64) (next ui
 	}
 }
 
-func (m *sessionModel) rotate(parent, next uint32, now int64) {
+func (m *sequentialModel) rotate(parent, next uint32, now int64) {
 	m.parent, m.newest = parent, next
 	m.rotatedAt = now
 	m.idleExpiry = min(now+modelIdle.Milliseconds(), m.absoluteExpiry)
 }
 
-func (m sessionModel) String() string {
+func (m sequentialModel) String() string {
 	return fmt.Sprintf("newest=%d parent=%d revoked=%v rotatedAt=%d idleExpiry=%d", m.newest, m.parent, m.revoked, m.rotatedAt, m.idleExpiry)
 }
 
-// A history is a random sequence of steps on one session.
-type history struct {
+// A modelRun is a random sequence of steps on one session.
+type modelRun struct {
 	fixture        *fixture
 	sid            string
-	model          sessionModel
+	model          sequentialModel
 	tokens         map[uint32]string // tokens received, by generation
 	newestReceived uint32            // newest generation in tokens; exceeds model.newest after a rollback
-	snapshots      []snapshot
+	snapshots      []modelSnapshot
 }
 
-type snapshot struct {
+type modelSnapshot struct {
 	record string
-	model  sessionModel
+	model  sequentialModel
 }
 
 // checkAgainstModel runs random histories, switching among the given policies if there are
@@ -156,7 +156,7 @@ func checkAgainstModel(f *fixture, choices ...refresh.SessionPolicy) {
 	})
 	rapid.Check(f.t, func(t *rapid.T) {
 		choosePolicy(t)
-		h := newHistory(f, t, &policy)
+		h := newModelRun(f, t, &policy)
 		steps := map[string]func(*rapid.T){
 			"refresh":                   h.refresh,
 			"refresh once more":         h.refresh, // listed twice to double its weight
@@ -177,11 +177,11 @@ func checkAgainstModel(f *fixture, choices ...refresh.SessionPolicy) {
 	})
 }
 
-func newHistory(f *fixture, t *rapid.T, policy *refresh.SessionPolicy) *history {
+func newModelRun(f *fixture, t *rapid.T, policy *refresh.SessionPolicy) *modelRun {
 	token, s := f.createAs(t, newSession())
-	return &history{
+	return &modelRun{
 		fixture: f, sid: s.SID, tokens: map[uint32]string{1: token}, newestReceived: 1,
-		model: sessionModel{
+		model: sequentialModel{
 			newest:    1,
 			rotatedAt: s.CreatedAt.UnixMilli(), idleExpiry: s.IdleExpiresAt.UnixMilli(), absoluteExpiry: s.ExpiresAt.UnixMilli(),
 			policy: policy,
@@ -189,7 +189,7 @@ func newHistory(f *fixture, t *rapid.T, policy *refresh.SessionPolicy) *history 
 	}
 }
 
-func (h *history) present(t *rapid.T, generation uint32, clientID string) {
+func (h *modelRun) present(t *rapid.T, generation uint32, clientID string) {
 	wantNext, wantCause := h.model.present(generation, clientID != client, h.now(t))
 	token, session, err := h.fixture.refreshAs(t.Context(), h.tokens[generation], clientID)
 	if cause := causeForModel(err); cause != wantCause {
@@ -232,7 +232,7 @@ func causeForModel(err error) refresh.Cause {
 	return cause
 }
 
-func (h *history) now(t *rapid.T) int64 {
+func (h *modelRun) now(t *rapid.T) int64 {
 	now, err := h.fixture.harness.Redis.Time(t.Context()).Result()
 	if err != nil {
 		t.Fatalf("reading the server time: %v", err)
@@ -240,23 +240,23 @@ func (h *history) now(t *rapid.T) int64 {
 	return now.UnixMilli()
 }
 
-func (h *history) refresh(t *rapid.T) { h.present(t, h.newestReceived, client) }
+func (h *modelRun) refresh(t *rapid.T) { h.present(t, h.newestReceived, client) }
 
-func (h *history) retry(t *rapid.T) { h.present(t, max(1, h.model.parent), client) }
+func (h *modelRun) retry(t *rapid.T) { h.present(t, max(1, h.model.parent), client) }
 
-func (h *history) refreshWithAnyToken(t *rapid.T) {
+func (h *modelRun) refreshWithAnyToken(t *rapid.T) {
 	if rapid.IntRange(0, 3).Draw(t, "skip") > 0 {
 		t.Skip("reuse revokes the session, so this step must be rare")
 	}
 	h.present(t, rapid.Uint32Range(1, h.newestReceived).Draw(t, "generation"), client)
 }
 
-func (h *history) refreshAsOtherClient(t *rapid.T) {
+func (h *modelRun) refreshAsOtherClient(t *rapid.T) {
 	h.present(t, rapid.Uint32Range(1, h.newestReceived).Draw(t, "generation"), "other")
 }
 
 // wait advances the clock, often to exactly a policy limit or one millisecond short of it.
-func (h *history) wait(t *rapid.T) {
+func (h *modelRun) wait(t *rapid.T) {
 	durations := []time.Duration{
 		time.Millisecond, time.Second,
 		30*time.Second - time.Millisecond, 30 * time.Second,
@@ -266,15 +266,15 @@ func (h *history) wait(t *rapid.T) {
 	h.fixture.harness.Advance(rapid.SampledFrom(durations).Draw(t, "duration"))
 }
 
-func (h *history) takeSnapshot(t *rapid.T) {
+func (h *modelRun) takeSnapshot(t *rapid.T) {
 	if h.now(t) >= h.model.idleExpiry && !h.model.revoked {
 		t.Skip("the session has expired, and Redis may have deleted its record")
 	}
-	h.snapshots = append(h.snapshots, snapshot{record: h.fixture.readRecord(t, h.sid), model: h.model})
+	h.snapshots = append(h.snapshots, modelSnapshot{record: h.fixture.readRecord(t, h.sid), model: h.model})
 }
 
 // restoreSnapshot simulates a lossy failover or a restore from backup.
-func (h *history) restoreSnapshot(t *rapid.T) {
+func (h *modelRun) restoreSnapshot(t *rapid.T) {
 	if len(h.snapshots) == 0 {
 		t.Skip("there is no snapshot")
 	}
@@ -283,7 +283,7 @@ func (h *history) restoreSnapshot(t *rapid.T) {
 	h.model = s.model
 }
 
-func (h *history) revoke(t *rapid.T) {
+func (h *modelRun) revoke(t *rapid.T) {
 	if rapid.IntRange(0, 9).Draw(t, "skip") > 0 {
 		t.Skip("revocation makes the session unusable, so this step must be rare")
 	}

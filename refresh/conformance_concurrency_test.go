@@ -1,4 +1,4 @@
-package refreshtest
+package refresh_test
 
 import (
 	"errors"
@@ -15,16 +15,16 @@ var concurrencyTests = map[string]func(*fixture){
 	"RefreshRacesWithRevoke":               refreshRacesWithRevoke,
 }
 
-// A result is the outcome of one refresh.
-type result struct {
+// A refreshResult is the outcome of one refresh.
+type refreshResult struct {
 	token string // the new token
 	err   error
 }
 
 // refreshConcurrently refreshes token from 64 goroutines simultaneously.
-func (f *fixture) refreshConcurrently(token string) []result {
+func (f *fixture) refreshConcurrently(token string) []refreshResult {
 	const callers = 64
-	results := make([]result, callers)
+	results := make([]refreshResult, callers)
 	start := make(chan struct{})
 	var wg sync.WaitGroup
 	for i := range results {

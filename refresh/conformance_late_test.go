@@ -1,4 +1,4 @@
-package refreshtest
+package refresh_test
 
 import (
 	"errors"
@@ -25,7 +25,7 @@ var lateTests = map[string]func(*fixture){
 }
 
 // useLatePolicy gives every client a 12-hour grace period, with LostAfter set to
-// [Harness.TimeUnit].
+// harness.TimeUnit.
 func (f *fixture) useLatePolicy() {
 	f.usePolicy(refresh.SessionPolicy{Idle: 24 * time.Hour, Grace: 12 * time.Hour, LostAfter: f.harness.TimeUnit})
 }

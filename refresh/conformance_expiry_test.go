@@ -1,4 +1,4 @@
-package refreshtest
+package refresh_test
 
 import (
 	"time"
@@ -18,7 +18,7 @@ var expiryTests = map[string]func(*fixture){
 	"ExpiresBetweenCheckAndCommit": expiresBeforeCommit,
 }
 
-// useShortLifetimes sets the idle timeout to two time units ([Harness.TimeUnit]) and the
+// useShortLifetimes sets the idle timeout to two time units (harness.TimeUnit) and the
 // absolute lifetime to three. The grace period and tombstone TTL are one unit each.
 func (f *fixture) useShortLifetimes() {
 	f.configure(func(c *refresh.Config) {

@@ -1,4 +1,4 @@
-package refreshtest
+package refresh_test
 
 import (
 	"context"
@@ -76,7 +76,7 @@ func tamperingBeforeEachStep(f *fixture) {
 				if cause == refresh.CauseAbsent {
 					f.harness.Redis.Del(ctx, recordKey(session.SID))
 				} else {
-					f.harness.Redis.Set(ctx, recordKey(session.SID), changed, forever)
+					f.harness.Redis.Set(ctx, recordKey(session.SID), changed, longTime)
 				}
 				return next(ctx, cmd)
 			})
@@ -116,7 +116,7 @@ func (f *fixture) invalidValueWriters() map[string]func(key string) error {
 	ctx := f.ctx()
 	r := f.harness.Redis
 	text := func(value string) func(string) error {
-		return func(key string) error { return r.Set(ctx, key, value, forever).Err() }
+		return func(key string) error { return r.Set(ctx, key, value, longTime).Err() }
 	}
 	const macAndBody = "0123456789abcdef0123456789abcdef{}"
 	return map[string]func(key string) error{

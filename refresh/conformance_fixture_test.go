@@ -1,7 +1,6 @@
-package refreshtest
+package refresh_test
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -14,12 +13,12 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/config"
 	"signet/refresh"
+	"signet/refresh/refreshtest"
 )
 
-// A Harness provides the Redis server and clock for one test.
-type Harness struct {
+// A harness provides the Redis server and clock for one test.
+type harness struct {
 	// Redis is the client for this test. Tests may share a server but not a client, because
 	// each test adds a hook to its client.
 	Redis redis.UniversalClient
@@ -38,26 +37,10 @@ type Harness struct {
 	HasMemoryUsage bool
 }
 
-// Run runs the suite, calling open for each test.
-func Run(t *testing.T, open func(t *testing.T) Harness) {
-	t.Helper()
-	for _, group := range []map[string]func(*fixture){
-		basicTests, graceTests, lateTests, rollbackTests, concurrencyTests, expiryTests, keyTests, tamperTests, secrecyTests,
-		faultTests, revokeTests, indexTests, listTests, revokedBeforeTests, loginTests, modelTests,
-	} {
-		for name, test := range group {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				test(newFixture(t, open(t)))
-			})
-		}
-	}
-}
-
 const (
-	client  = "login"
-	subject = "user:alice"
-	forever = time.Hour // longer than any test takes
+	client   = "login"
+	subject  = "user:alice"
+	longTime = time.Hour // longer than any test takes
 )
 
 // tb is the subset of testing.TB that rapid.T also implements.
@@ -69,8 +52,8 @@ type tb interface {
 
 type fixture struct {
 	t       *testing.T
-	harness Harness
-	keys    *Keys
+	harness harness
+	keys    *refreshtest.Keys
 	hooks   *hooks
 	store   *refresh.Store
 
@@ -78,21 +61,9 @@ type fixture struct {
 	events []refresh.Event // emitted since the last call to takeEvents
 }
 
-// New returns a store for tests. Required settings that are unset in c get the same
-// defaults as in signet.yaml.
-func New(c refresh.Config) *refresh.Store {
-	c.Idle = cmp.Or(c.Idle, config.DefaultIdle)
-	c.Absolute = cmp.Or(c.Absolute, config.DefaultAbsolute)
-	// A tombstone must outlive any access token, so use the maximum token lifetime plus
-	// three times the clock skew (see jws.RetentionAfterExpiry).
-	c.TombstoneTTL = cmp.Or(c.TombstoneTTL, config.MaxTTLCap+3*config.DefaultClockSkew)
-	c.Timeout = cmp.Or(c.Timeout, config.DefaultRedisTimeout)
-	return refresh.New(c)
-}
-
-func newFixture(t *testing.T, h Harness) *fixture {
+func newFixture(t *testing.T, h harness) *fixture {
 	t.Helper()
-	f := &fixture{t: t, harness: h, keys: NewKeys(), hooks: &hooks{}}
+	f := &fixture{t: t, harness: h, keys: refreshtest.NewKeys(), hooks: &hooks{}}
 	h.Redis.AddHook(f.hooks)
 	f.configure(func(*refresh.Config) {})
 	return f
@@ -100,7 +71,7 @@ func newFixture(t *testing.T, h Harness) *fixture {
 
 func (f *fixture) configure(change func(*refresh.Config)) {
 	c := refresh.Config{
-		Redis: f.harness.Redis, Keys: f.keys, Grace: forever, Idle: 24 * time.Hour, Absolute: 72 * time.Hour,
+		Redis: f.harness.Redis, Keys: f.keys, Grace: longTime, Idle: 24 * time.Hour, Absolute: 72 * time.Hour,
 		TombstoneTTL: time.Hour, Timeout: 10 * time.Second, Now: f.harness.Now,
 		Logger: slog.New(slog.DiscardHandler),
 		Events: func(e refresh.Event) {
@@ -284,7 +255,7 @@ func (f *fixture) readRecord(t tb, sid string) string {
 // writeRecord overwrites a record, to simulate a failover or tampering.
 func (f *fixture) writeRecord(t tb, sid, record string) {
 	t.Helper()
-	if err := f.harness.Redis.Set(t.Context(), recordKey(sid), record, forever).Err(); err != nil {
+	if err := f.harness.Redis.Set(t.Context(), recordKey(sid), record, longTime).Err(); err != nil {
 		t.Fatalf("writing the record: %v", err)
 	}
 }
@@ -332,17 +303,6 @@ func (h *hooks) failPipelines(shouldFail func(redis.Cmder) bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.shouldFail = shouldFail
-}
-
-// modeOf extracts the mode from "EVALSHA digest 1 key mode ...".
-func modeOf(cmd redis.Cmder) string {
-	const modeArg = 4
-	args := cmd.Args()
-	if len(args) <= modeArg {
-		return ""
-	}
-	mode, _ := args[modeArg].(string)
-	return mode
 }
 
 func (*hooks) DialHook(next redis.DialHook) redis.DialHook { return next }

@@ -1,4 +1,4 @@
-package refreshtest
+package refresh_test
 
 import (
 	"encoding/base64"
