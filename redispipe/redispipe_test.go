@@ -150,7 +150,7 @@ func TestAuthFailure(t *testing.T) {
 	t.Parallel()
 	mini := miniredis.RunT(t)
 	mini.RequireUserAuth("signet", "right")
-	server := redistest.Open(t, redisstate.Config{Addresses: []string{mini.Addr()}, Username: "signet", Password: "wrong"})
+	server := redistest.Open(t, redisstate.Config{Addresses: []string{mini.Addr()}, Username: "signet", Password: "wrong", Timeout: 10 * time.Second})
 	c := redispipe.New(server, slog.Default())
 	ctx := t.Context()
 	cmds := []redis.Cmder{redis.NewStringCmd(ctx, "get", "a"), redis.NewStatusCmd(ctx, "set", "b", "x"), redis.NewCmd(ctx, "incr", "c")}
@@ -186,8 +186,8 @@ func TestUnresponsiveNode(t *testing.T) {
 	}
 	cluster.Masters[suspendedNode].Suspend(t)
 
-	// Read all keys concurrently. Calls to the suspended node block until ctx is done.
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	// Read all keys concurrently. Calls to the suspended node block until it is killed.
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second)
 	defer cancel()
 	var blockedCallers, otherCallers sync.WaitGroup
 	for key, node := range nodeOfKey {
@@ -217,6 +217,7 @@ func TestUnresponsiveNode(t *testing.T) {
 		t.Error("the suspended node delayed callers whose keys are on other nodes")
 	}
 	cancel()
+	cluster.Masters[suspendedNode].Kill(t)
 	blockedCallers.Wait()
 }
 

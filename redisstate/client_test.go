@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
+	"github.com/redis/go-redis/v9"
 
 	"signet/redisstate"
 	"signet/testutil"
@@ -64,13 +65,13 @@ func TestUnresponsiveServer(t *testing.T) {
 			accepted <- conn
 		}
 	}()
-	client := open(t, redisstate.Config{Addresses: []string{listener.Addr().String()}})
-	start := time.Now()
-	if err := client.Get(t.Context(), "x").Err(); err == nil {
-		t.Fatal("got a response from an unresponsive server")
+	client := redistest.Open(t, redisstate.Config{Addresses: []string{listener.Addr().String()}})
+	if single, ok := client.(*redis.Client); !ok || single.Options().ReadTimeout != 300*time.Millisecond {
+		t.Fatal("the default timeout is not 300ms")
 	}
-	if took := time.Since(start); took > 2*time.Second {
-		t.Errorf("command took %v to time out", took)
+	err = client.Get(t.Context(), "x").Err()
+	if netErr, ok := errors.AsType[net.Error](err); !ok || !netErr.Timeout() {
+		t.Fatalf("got %v, want a timeout", err)
 	}
 	// With its default of three retries, go-redis would open four connections.
 	if n := len(accepted); n > 2 {
@@ -256,7 +257,7 @@ exec "$2" -test.run='^TestDeadIPv6$'`, "sh", hosts, os.Args[0])
 	}
 	const timeout = 300 * time.Millisecond // the default command timeout
 	testutil.PollUntil(t, time.Minute, "a new connection takes less than "+timeout.String(), func() bool {
-		client := open(t, redisstate.Config{Addresses: []string{"redis.test:" + port}})
+		client := redistest.Open(t, redisstate.Config{Addresses: []string{"redis.test:" + port}})
 		start := time.Now()
 		err := client.Ping(t.Context()).Err()
 		return err == nil && time.Since(start) < timeout

@@ -38,7 +38,7 @@ func lastUse(t *testing.T, uses *redisstate.ClientUses, client string) redisstat
 // flush. A flush must also overwrite an invalid stored value.
 func TestClientUsesKeepLatest(t *testing.T) {
 	t.Parallel()
-	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		for _, initial := range []string{"1000 10.0.0.9", "nonsense", "999999999999999999 10.0.0.9"} {
 			id := uniqueName(t)
 			key := "signet:seen:client:" + id + " secret"

@@ -26,7 +26,7 @@ func isDenied(ctx context.Context, client redis.UniversalClient, prefix, jti str
 func TestDenylist(t *testing.T) {
 	t.Parallel()
 	const noExpiry = -1 // PTTL of a key that never expires
-	eachServer(t, func(t *testing.T, client redis.UniversalClient, wait func(time.Duration)) {
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		list := stateOf(client).Denied
 		deny := func(id string, ttl time.Duration) {
 			t.Helper()
@@ -78,9 +78,9 @@ func TestDenylist(t *testing.T) {
 		}
 
 		shortLivedID := id + "-short"
-		deny(shortLivedID, 2*time.Second)
+		deny(shortLivedID, time.Minute)
 		requireDenied(shortLivedID, true)
-		wait(2*time.Second + 50*time.Millisecond)
+		age(t, client, "signet:jti:"+shortLivedID, time.Minute)
 		requireDenied(shortLivedID, false)
 
 		// Redis rejects a TTL of 0, so sub-millisecond TTLs are rounded up. The entry may
@@ -120,7 +120,7 @@ func TestDenylistClockSkew(t *testing.T) {
 func TestDenylistFailsClosed(t *testing.T) {
 	t.Parallel()
 	server := redistest.StartProcess(t)
-	store := refreshtest.New(refresh.Config{Redis: open(t, redisstate.Config{Addresses: []string{server.Addr}})})
+	store := refreshtest.New(refresh.Config{Redis: open(t, redisstate.Config{Addresses: []string{server.Addr}, Timeout: time.Second})})
 	token := refresh.AccessToken{ID: "jti", Subject: "user:alice", ClientID: "login"}
 	testutil.PollUntil(t, time.Minute, "the token is accepted", func() bool {
 		denied, err := store.Denied(t.Context(), token)
@@ -147,12 +147,12 @@ func TestDenylistFailsClosed(t *testing.T) {
 // marker expires or is released.
 func TestUseOnce(t *testing.T) {
 	t.Parallel()
-	eachServer(t, func(t *testing.T, client redis.UniversalClient, wait func(time.Duration)) {
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		list := stateOf(client).Denied
 		id := uniqueName(t)
 		checkUse := func(wantFirst bool) (release func()) {
 			t.Helper()
-			first, release, err := list.UseOnce(t.Context(), id, time.Second)
+			first, release, err := list.UseOnce(t.Context(), id, time.Minute)
 			if err != nil || first != wantFirst {
 				t.Errorf("UseOnce = %t, %v; want %t", first, err, wantFirst)
 			}
@@ -160,7 +160,7 @@ func TestUseOnce(t *testing.T) {
 		}
 		checkUse(true)
 		checkUse(false)
-		wait(2 * time.Second) // the marker lasts one second
+		age(t, client, "signet:jti:"+id, time.Minute)
 		release := checkUse(true)
 		release()
 		checkUse(true)

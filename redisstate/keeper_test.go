@@ -19,9 +19,10 @@ import (
 
 func TestKeeperLease(t *testing.T) {
 	t.Parallel()
-	eachServer(t, func(t *testing.T, client redis.UniversalClient, wait func(time.Duration)) {
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		client.Del(t.Context(), "signet:keeper") // tests may share the server
-		const ttl = 3 * time.Second
+		const ttl = 3 * time.Minute
+		wait := func(d time.Duration) { age(t, client, "signet:keeper", d) }
 		first, second := stateOf(client).KeeperLease(ttl), stateOf(client).KeeperLease(ttl)
 		checkHold := func(lease *redisstate.KeeperLease, want bool) {
 			t.Helper()
@@ -58,7 +59,7 @@ func TestKeeperLease(t *testing.T) {
 
 func TestFirstSeen(t *testing.T) {
 	t.Parallel()
-	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		seen := stateOf(client).FirstSeen
 		name := uniqueName(t)
 		first := time.UnixMilli(1_800_000_000_123)
@@ -92,7 +93,7 @@ func requireNoExpiry(t *testing.T, client redis.UniversalClient, key string) {
 
 func TestMaxTTLs(t *testing.T) {
 	t.Parallel()
-	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		const window = 12 * time.Hour
 		ttls := stateOf(client).MaxTTLs
 		ring := uniqueName(t)
@@ -165,7 +166,7 @@ func TestMaxTTLs(t *testing.T) {
 
 func TestDeactivations(t *testing.T) {
 	t.Parallel()
-	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		deactivations := stateOf(client).Deactivations
 		ring := uniqueName(t)
 		start := time.UnixMilli(1_800_000_000_000)
@@ -219,7 +220,7 @@ func TestDeactivations(t *testing.T) {
 
 func TestRetirements(t *testing.T) {
 	t.Parallel()
-	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		retirements := stateOf(client).Retirements
 		ring := uniqueName(t)
 		key := "signet:kids:" + ring + ":retired"
@@ -252,7 +253,7 @@ func TestRetirements(t *testing.T) {
 
 func TestRevocations(t *testing.T) {
 	t.Parallel()
-	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		const key = "signet:revoked"
 		list := stateOf(client).Revoked
 		name := uniqueName(t)
@@ -282,7 +283,7 @@ func TestRevocations(t *testing.T) {
 
 func TestSuccessors(t *testing.T) {
 	t.Parallel()
-	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		list := stateOf(client).Revoked
 		ring := uniqueName(t)
 		if err := list.MarkSuccessor(t.Context(), ring, 2); err != nil {
@@ -329,7 +330,7 @@ func TestRevocationsIgnoreMalformedKIDs(t *testing.T) {
 
 func TestKIDs(t *testing.T) {
 	t.Parallel()
-	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		kids := stateOf(client).KIDs
 		ring := uniqueName(t)
 		save := func(version int, kid string) {
@@ -360,7 +361,7 @@ func TestKIDs(t *testing.T) {
 // hash, so Load and LoadProofs must each return only their own fields.
 func TestKIDProofs(t *testing.T) {
 	t.Parallel()
-	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		kids := stateOf(client).KIDs
 		ring := uniqueName(t)
 		for _, proof := range []string{"a", "b"} { // the second replaces the first

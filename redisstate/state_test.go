@@ -1,6 +1,7 @@
 package redisstate_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
@@ -17,8 +18,10 @@ import (
 	"signet/testutil/redistest"
 )
 
+// open returns a client for c. Unless c sets a timeout, it is long enough for a busy machine.
 func open(t *testing.T, c redisstate.Config) redis.UniversalClient {
 	t.Helper()
+	c.Timeout = cmp.Or(c.Timeout, 10*time.Second)
 	client, err := redisstate.Open(c)
 	if err != nil {
 		t.Fatal(err)
@@ -31,25 +34,28 @@ func open(t *testing.T, c redisstate.Config) redis.UniversalClient {
 	return client
 }
 
-// eachServer runs test against both miniredis and a real Redis server. The wait function
-// that test receives blocks until the given duration has elapsed on the server's clock. On
-// miniredis, wait simply advances the clock.
-func eachServer(t *testing.T, test func(t *testing.T, client redis.UniversalClient, wait func(time.Duration))) {
+// eachServer runs test against both miniredis and a real Redis server.
+func eachServer(t *testing.T, test func(t *testing.T, client redis.UniversalClient)) {
 	t.Run("miniredis", func(t *testing.T) {
 		server := miniredis.RunT(t)
-		now := time.UnixMilli(1_800_000_000_000)
-		server.SetTime(now)
-		test(t, open(t, redisstate.Config{Addresses: []string{server.Addr()}}), func(d time.Duration) {
-			now = now.Add(d)
-			server.SetTime(now)
-			server.FastForward(d)
-		})
+		server.SetTime(time.UnixMilli(1_800_000_000_000))
+		test(t, open(t, redisstate.Config{Addresses: []string{server.Addr()}}))
 	})
 	addr := redistest.Server(t)
-	t.Run("redis", func(t *testing.T) {
-		client := open(t, redisstate.Config{Addresses: []string{addr}, Timeout: 10 * time.Second})
-		test(t, client, func(d time.Duration) { redistest.Wait(t, client, d) })
-	})
+	t.Run("redis", func(t *testing.T) { test(t, open(t, redisstate.Config{Addresses: []string{addr}})) })
+}
+
+// age simulates the passing of time for one key by subtracting d from its TTL. Redis deletes
+// the key if nothing is left.
+func age(t *testing.T, client redis.UniversalClient, key string, d time.Duration) {
+	t.Helper()
+	left, err := client.PTTL(t.Context(), key).Result()
+	if err != nil || left < 0 {
+		t.Fatalf("PTTL %s = %v, %v, want a TTL", key, left, err)
+	}
+	if err := client.PExpire(t.Context(), key, left-d).Err(); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // uniqueName returns a unique token ID, ring name or kid, since tests may share a server.

@@ -400,7 +400,7 @@ func BenchmarkFetched(b *testing.B) {
 
 func TestKIDUses(t *testing.T) {
 	t.Parallel()
-	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		counts := stateOf(client).Uses
 		kid := uniqueName(t)
 		early, late := time.UnixMilli(1_800_000_000_001), time.UnixMilli(1_800_000_000_002)

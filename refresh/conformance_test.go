@@ -1,6 +1,7 @@
 package refresh_test
 
 import (
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -20,14 +21,30 @@ import (
 // Real network faults are tested in linear_test.go and in integration/failover.
 func runConformance(t *testing.T, open func(t *testing.T) harness) {
 	t.Helper()
+	// With t.Parallel, a test would hold one of the few parallel slots while it waits for a
+	// real clock. Here it gives up its slot instead, so that all the waiting overlaps.
+	slots := make(chan struct{}, runtime.GOMAXPROCS(0))
+	var tests sync.WaitGroup
+	defer tests.Wait()
 	for _, group := range []map[string]func(*fixture){
 		basicTests, graceTests, lateTests, rollbackTests, concurrencyTests, expiryTests, keyTests, tamperTests, secrecyTests,
 		faultTests, revokeTests, indexTests, listTests, revokedBeforeTests, loginTests, modelTests,
 	} {
 		for name, test := range group {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				test(newFixture(t, open(t)))
+			slots <- struct{}{}
+			release := sync.OnceFunc(func() { <-slots })
+			tests.Go(func() {
+				defer release()
+				t.Run(name, func(t *testing.T) {
+					h := open(t)
+					if advance := h.Advance; !h.HasFakeClock {
+						h.Advance = func(d time.Duration) {
+							release()
+							advance(d)
+						}
+					}
+					test(newFixture(t, h))
+				})
 			})
 		}
 	}
@@ -92,12 +109,12 @@ func TestRedis(t *testing.T) {
 }
 
 // newRedisHarness returns a harness for a real Redis server. Its Advance function has to
-// wait in real time, so the grace period is short.
+// wait in real time, so the time unit is only as long as a busy machine requires.
 func newRedisHarness(t *testing.T, addr string) harness {
 	t.Helper()
 	client := dial(t, addr)
 	return harness{
-		Redis: client, TimeUnit: 2 * time.Second, HasMemoryUsage: true,
+		Redis: client, TimeUnit: 4 * time.Second, HasMemoryUsage: true,
 		Advance: func(d time.Duration) {
 			t.Helper()
 			redistest.Wait(t, client, d)

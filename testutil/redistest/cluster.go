@@ -52,14 +52,20 @@ func StartCluster(t testing.TB, c ClusterConfig) *Cluster {
 		c.Admin = func(addr string) *redis.Client { return redis.NewClient(&redis.Options{Addr: addr}) }
 	}
 	var all []*Node
-	for range c.Masters * (1 + c.Replicas) {
-		all = append(all, startNode(t, c))
+	for i := range c.Masters * (1 + c.Replicas) {
+		node := startNode(t, c)
+		// Epochs must be distinct, because the higher one wins when two nodes claim a slot.
+		must(t, node.Admin.Do(t.Context(), "CLUSTER", "SET-CONFIG-EPOCH", i+1).Err())
+		// Assign slots immediately. A master that has seen no slots two seconds after starting
+		// considers itself partitioned, and rejects commands for five more seconds.
+		if i < c.Masters {
+			must(t, node.Admin.ClusterAddSlotsRange(t.Context(), i*slots/c.Masters, (i+1)*slots/c.Masters-1).Err())
+		}
+		all = append(all, node)
 	}
 	join(t, all)
 	cluster := &Cluster{Masters: all[:c.Masters]}
 	for i, master := range cluster.Masters {
-		firstSlot, lastSlot := i*slots/c.Masters, (i+1)*slots/c.Masters-1
-		must(t, master.Admin.ClusterAddSlotsRange(t.Context(), firstSlot, lastSlot).Err())
 		firstReplica := c.Masters + i*c.Replicas // masters come first
 		replicas := all[firstReplica : firstReplica+c.Replicas]
 		for _, replica := range replicas {
@@ -101,10 +107,10 @@ func startNode(t testing.TB, c ClusterConfig) *Node {
 func join(t testing.TB, all []*Node) {
 	t.Helper()
 	for i, n := range all {
-		// Epochs must be distinct, because the higher one wins when two nodes claim a slot.
-		must(t, n.Admin.Do(t.Context(), "CLUSTER", "SET-CONFIG-EPOCH", i+1).Err())
 		busPort := n.Admin.ConfigGet(t.Context(), "cluster-port").Val()["cluster-port"]
-		must(t, all[0].Admin.Do(t.Context(), "CLUSTER", "MEET", "127.0.0.1", n.Port, busPort).Err())
+		for _, other := range all[:i] { // introducing every pair is faster than gossip
+			must(t, other.Admin.Do(t.Context(), "CLUSTER", "MEET", "127.0.0.1", n.Port, busPort).Err())
+		}
 	}
 	testutil.PollUntil(t, time.Minute, "all nodes are connected", func() bool {
 		for _, n := range all {

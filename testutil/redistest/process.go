@@ -68,6 +68,15 @@ func (p *Process) Stop(t testing.TB) {
 	_ = p.cmd.Wait() // a Sentinel exits with an error after SIGTERM
 }
 
+// Kill sends SIGKILL, which also ends a suspended server, and waits for the process to exit.
+func (p *Process) Kill(t testing.TB) {
+	t.Helper()
+	if err := p.cmd.Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	_ = p.cmd.Wait() // always an error, because the process was killed
+}
+
 // Restart restarts a stopped server that was created by StartConfigured. It reuses the
 // configuration file, including any changes that the server made to it. Sentinels, for
 // example, rewrite their configuration.

@@ -100,9 +100,7 @@ func Now(t testing.TB, client redis.UniversalClient) time.Time {
 func Wait(t testing.TB, client redis.UniversalClient, d time.Duration) {
 	t.Helper()
 	until := Now(t, client).Add(d)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for Now(t, client).Before(until) {
-		<-tick.C
+	for left := d; left > 0; left = until.Sub(Now(t, client)) {
+		time.Sleep(left)
 	}
 }
