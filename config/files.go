@@ -20,13 +20,16 @@ type fileCheck struct {
 
 // CheckFiles reads every secret and certificate that the configuration refers to, without
 // retaining them. If any are unusable, it returns a [*strictyaml.Error] that lists each
-// failure.
-func (c *Config) CheckFiles() error {
+// failure. If any settings or sections are given, it reports only their files.
+func (c *Config) CheckFiles(sections ...string) error {
 	var violations []finding.Finding
 	for _, f := range c.fileChecks {
 		if err := f.check(); err != nil {
 			violations = append(violations, f.at.Finding(finding.Fail, err.Error(), f.remedy))
 		}
+	}
+	if len(sections) > 0 {
+		violations = findingsIn(violations, sections...)
 	}
 	return strictyaml.NewError(c.path, violations)
 }

@@ -1,6 +1,7 @@
 package vaultcheck
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,12 +26,12 @@ type mountData struct {
 
 // checkMount checks that the transit mount does not write unhashed secrets to the audit
 // log. Any token that has a permission on the mount can read the mount's settings, so
-// checkMount tries the issuer's token first and falls back to the operator's.
+// checkMount tries Signet's own token first and falls back to the operator's.
 func (c *checker) checkMount(ctx context.Context) error {
 	path := "sys/internal/ui/mounts/" + c.cfg.Spec.Mount
 	where := "sys/mounts/" + c.cfg.Spec.Mount + "/tune"
 	var m mountData
-	_, err := c.cfg.Issuer.Read(ctx, path, &m)
+	_, err := cmp.Or(c.cfg.Issuer, c.cfg.Keeper).Read(ctx, path, &m)
 	tryOperator := err != nil && !errors.Is(err, vaultapi.ErrNotFound) // a different token would not help if the mount is missing
 	if tryOperator && c.cfg.Operator != nil {
 		_, err = c.cfg.Operator.Read(ctx, path, &m)

@@ -37,8 +37,8 @@ type Report struct {
 
 // Config configures [Run].
 type Config struct {
-	// Issuer is a connection that authenticates with the credentials of `signet serve`. It
-	// is required.
+	// Issuer is a connection that authenticates with the credentials of `signet serve`. If
+	// it is nil, Keeper is required, and only the keeper and the key rings are checked.
 	Issuer transit.ReadWriter
 	// Keeper is a connection that authenticates with the keeper's credentials. If it is
 	// nil, the keeper is not checked.

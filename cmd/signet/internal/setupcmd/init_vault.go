@@ -65,7 +65,7 @@ func needsCredentials(cmd *cobra.Command, v config.Vault, auth config.Auth, poli
 // any finding prevents Signet from working.
 func (o *initOptions) checkResult(cmd *cobra.Command, cfg *config.Config) error {
 	cmd.Println()
-	report, err := checkVault(cli.AsOperatorAt(cmd, cfg, cfg.Vault), standbyLag(true))
+	report, err := checkVault(cli.AsOperatorAt(cmd, cfg, cfg.Vault), checkOptions{standbyLag: true})
 	if err != nil {
 		return err
 	}

@@ -1,8 +1,10 @@
 package setupcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,6 +22,7 @@ import (
 
 func newVaultCheckCommand() *cobra.Command {
 	var path string
+	var keeperOnly bool
 	var format cli.Format
 	cmd := &cobra.Command{
 		Use:   "check --config FILE",
@@ -36,6 +39,9 @@ The command logs in to Vault with each role's configured credentials. It exercis
 permission that is harmless to try, for example by signing a string that is not a token.
 For the other permissions, it queries sys/capabilities-self. It does not change anything.
 
+On a host that has only the keeper's credentials, add --keeper. That is the default if
+SIGNET_COMPONENT is "keeper", as it is in the keeper's pod of the Helm chart.
+
 Each finding is printed on one line, with a suggested fix:
 
   fail     Signet cannot work, or a guarantee in docs/vault.md does not hold
@@ -49,9 +55,10 @@ Listing the audit devices requires your own Vault token (VAULT_TOKEN or ~/.vault
 which is sent to VAULT_ADDR if that is set. Without a token, the devices are reported as
 "unknown". In a CI pipeline, a token with the signet-auditor policy is enough.`,
 		Example: `  signet vault check --config signet.yaml
-  signet vault check --config signet.yaml -o json`,
+  signet vault check --config signet.yaml -o json
+  signet vault check --config signet.yaml --keeper`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			report, checkErr := vaultCheck(cmd, path)
+			report, checkErr := vaultCheck(cmd, path, keeperOnly)
 			// If the check failed midway, print the findings collected so far. If there are
 			// none, print nothing, because "0 checks passed" would suggest that the check
 			// had completed.
@@ -70,23 +77,31 @@ which is sent to VAULT_ADDR if that is set. Without a token, the devices are rep
 		},
 	}
 	cli.AddConfigFlag(cmd.Flags(), &path)
+	cmd.Flags().BoolVar(&keeperOnly, "keeper", os.Getenv("SIGNET_COMPONENT") == "keeper", "check only the keeper role and the key rings, without the issuer role's credentials")
 	format.AddFlags(cmd)
 	return cmd
 }
 
 // vaultCheck checks the configuration, then the files that it refers to, and then Vault. It
 // stops at the first stage that fails.
-func vaultCheck(cmd *cobra.Command, path string) (vaultcheck.Report, error) {
+func vaultCheck(cmd *cobra.Command, path string, keeperOnly bool) (vaultcheck.Report, error) {
 	cfg, err := config.Load(path)
 	if err != nil {
 		return reportViolations(err, "not checked, because the configuration is invalid", "fix the configuration and run the check again")
 	}
-	if err := cfg.CheckFiles(); err != nil {
+	var sections []string // empty for all sections
+	if keeperOnly {
+		if cfg.Keeper == nil {
+			return vaultcheck.Report{}, cli.Usagef("cannot check only the keeper, because %s has no keeper section: pass the keeper's configuration with --config", path)
+		}
+		sections = []string{"keeper", "redis", "vault.ca_cert", "vault.tls"}
+	}
+	if err := cfg.CheckFiles(sections...); err != nil {
 		return reportViolations(err, "not checked, because required files are unusable", "fix or create those files and run the check again")
 	}
 	login := cli.AsOperator(cmd, cfg)
 	login.WarnIfOverridden()
-	report, err := checkVault(login, standbyLag(false))
+	report, err := checkVault(login, checkOptions{keeperOnly: keeperOnly})
 	for _, note := range report.Notes {
 		cmd.PrintErrln("note: " + note)
 	}
@@ -106,13 +121,18 @@ func reportViolations(err error, problem, remedy string) (vaultcheck.Report, err
 	return vaultcheck.Report{Findings: append(invalid.Findings(), vaultSkipped)}, nil
 }
 
-// standbyLag indicates whether Vault's standby nodes may be lagging, which is the case when
-// this process has just configured Vault. The standbys may not have the new keys and
-// credentials yet, so the check retries when something is missing.
-type standbyLag bool
+// checkOptions configures checkVault.
+type checkOptions struct {
+	// keeperOnly skips the issuer role. The configuration must have a keeper section.
+	keeperOnly bool
+	// standbyLag indicates that Vault's standby nodes may be lagging, which is the case when
+	// this process has just configured Vault. The standbys may not have the new keys and
+	// credentials yet, so the check retries when something is missing.
+	standbyLag bool
+}
 
-func (p standbyLag) wrap(conn transit.ReadWriter) transit.ReadWriter {
-	if p {
+func (o checkOptions) wrap(conn transit.ReadWriter) transit.ReadWriter {
+	if o.standbyLag {
 		return vaultinit.NewReadAfterWriteClient(conn)
 	}
 	return conn
@@ -122,29 +142,31 @@ func (p standbyLag) wrap(conn transit.ReadWriter) transit.ReadWriter {
 // that it obtained. If the operator's own Vault token is available, checkVault also runs
 // the checks that require that token. The report's notes include Vault's version and advice
 // on Vault's user lockout feature, which should be disabled for AppRoles.
-func checkVault(login *cli.OperatorLogin, mayLag standbyLag) (report vaultcheck.Report, err error) {
+func checkVault(login *cli.OperatorLogin, o checkOptions) (report vaultcheck.Report, err error) {
 	ctx, cfg := login.Cmd.Context(), login.Config
 	open, cleanup := cli.ServiceLogins(login.Cmd, cfg.Vault)
 	defer cleanup()
 	check := connect.VaultCheck(cfg)
 	reopen := func(auth config.Auth) (transit.ReadWriter, error) {
 		conn, err := open(auth)
-		return mayLag.wrap(conn), err
+		return o.wrap(conn), err
 	}
-	check.ConnectIssuer = func() (transit.ReadWriter, error) { return reopen(cfg.Vault.Auth) }
-	issuer, err := open(cfg.Vault.Auth)
-	if err != nil {
-		return report, err
+	var issuer, keeper *vaultapi.Conn
+	if !o.keeperOnly {
+		check.ConnectIssuer = func() (transit.ReadWriter, error) { return reopen(cfg.Vault.Auth) }
+		issuer, err = open(cfg.Vault.Auth)
+		if err != nil {
+			return report, err
+		}
+		check.Issuer = o.wrap(issuer)
 	}
-	check.Issuer = mayLag.wrap(issuer)
-	var keeper *vaultapi.Conn
 	if cfg.Keeper != nil {
 		check.ConnectKeeper = func() (transit.ReadWriter, error) { return reopen(cfg.Keeper.Auth) }
 		keeper, err = open(cfg.Keeper.Auth)
 		if err != nil {
 			return report, err
 		}
-		check.Keeper = mayLag.wrap(keeper)
+		check.Keeper = o.wrap(keeper)
 	}
 	conn, err := login.Open(cli.CheckTimeout)
 	switch {
@@ -167,11 +189,15 @@ func checkVault(login *cli.OperatorLogin, mayLag standbyLag) (report vaultcheck.
 		return report, fmt.Errorf("cannot query Vault (%s): %w", addresses, withVaultRemedy(err))
 	}
 	now := time.Now()
-	report.Notes = append(report.Notes, secretIDExpiryNotes("vault.auth", "signet vault secret-id new", issuer.SecretIDExpiry(), now)...)
+	if o.keeperOnly {
+		report.Notes = append(report.Notes, "only the keeper role was checked; to check the issuer role, run this command where a replica runs")
+	} else {
+		report.Notes = append(report.Notes, secretIDExpiryNotes("vault.auth", "signet vault secret-id new", issuer.SecretIDExpiry(), now)...)
+	}
 	if keeper != nil {
 		report.Notes = append(report.Notes, secretIDExpiryNotes("keeper.vault.auth", "signet vault secret-id new --keeper", keeper.SecretIDExpiry(), now)...)
 	}
-	if health, err := check.Issuer.Read(ctx, "sys/health", nil); err == nil {
+	if health, err := cmp.Or(check.Issuer, check.Keeper).Read(ctx, "sys/health", nil); err == nil {
 		report.Notes = append(report.Notes, "the server version is "+health.Version+"; Signet was tested with Vault 1.21.2 and OpenBao 2.6.2")
 	}
 	if check.Operator != nil {

@@ -87,6 +87,32 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 	}
 }
 
+// The keeper's host has neither the issuer's credentials nor the replicas' other files.
+func TestVaultCheckOnKeeperHost(t *testing.T) {
+	clitest.ClearVaultToken(t)
+	vault, _ := clitest.FakeVault(t, 0) // rejects the token "x"
+	text := configWithVault(vault) + "keys: {former: {file: former.json, until: 2999-01-01T00:00:00Z}}\n" +
+		"keeper: {vault: {auth: {method: token, token: {file: keeper-token}}}}\n"
+	path := clitest.WriteConfig(t, map[string]string{"signet.yaml": text, "keeper-token": "x"})
+	for component, flags := range map[string][]string{"": {"--keeper"}, "keeper": nil} {
+		t.Setenv("SIGNET_COMPONENT", component)
+		stdout, stderr := signet.Run(t, clitest.ExitFound, append([]string{"vault", "check", "--config", path}, flags...)...)
+		clitest.WantContains(t, stdout, "keeper: Vault rejected the credentials under keeper.vault.auth")
+		clitest.WantContains(t, stderr, "only the keeper role was checked")
+		if strings.Contains(stdout, "issuer:") {
+			t.Errorf("the issuer was checked:\n%s", stdout)
+		}
+	}
+
+	path = clitest.WriteConfig(t, map[string]string{"signet.yaml": text})
+	stdout, _ := signet.Run(t, clitest.ExitFound, "vault", "check", "--config", path, "--keeper")
+	clitest.WantContains(t, stdout, "keeper.vault.auth.token", "required files are unusable")
+
+	path = clitest.WriteConfig(t, map[string]string{"signet.yaml": configWithVault(vault), "token": "x"})
+	_, stderr := signet.Run(t, clitest.ExitUsage, "vault", "check", "--config", path, "--keeper")
+	clitest.WantContains(t, stderr, "has no keeper section")
+}
+
 // The error must mention VAULT_ADDR only if the check sends requests to a different server
 // because of that variable.
 func TestVaultCheckMentionsVaultAddr(t *testing.T) {
