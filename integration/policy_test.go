@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"signet/integration"
@@ -89,7 +90,11 @@ func TestWorkloadIdentityRoles(t *testing.T) {
 			text := "name: " + name + "\nissuer: https://tokens.example.com\nrings: [{name: " + name + "-es256}]\nredis: {insecure: true}\nvault:\n  address: " + vault.Addr +
 				"\n  insecure: true\n  auth: {method: " + method + ", role: " + name + "-issuer, jwt_file: token}\n"
 			testutil.WriteFile(t, path, text)
-			operator := integration.Command{VaultToken: vault.RootToken}
+			// The policy covers the kubernetes method, and its comments say how to adapt it.
+			policy := string(testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl")))
+			policy = strings.NewReplacer("signet-", name+"-", "auth/kubernetes/", "auth/"+method+"/").Replace(policy)
+			vault.Must(t, http.MethodPut, "sys/policies/acl/"+name+"-operator", map[string]any{"policy": policy})
+			operator := integration.Command{VaultToken: vault.NewToken(t, name+"-operator")}
 			vaultInit := func() integration.Result {
 				return operator.Run(t, "vault", "init", "--config", path, "--bound-to", c.boundTo, "--bound-audience", "vault")
 			}

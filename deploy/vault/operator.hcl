@@ -1,6 +1,6 @@
 # The minimum policy for `signet vault init`, `check` and `secret-id`, for a pipeline that sets up
 # Vault without a root token. It assumes the default names. Adjust it if you use another mount,
-# AppRole path or key name, or if `name` in signet.yaml changes the prefix of policies and roles.
+# auth method path or key name, or if `name` in signet.yaml changes the prefix of policies and roles.
 
 # Enable the transit engine if it is missing.
 path "sys/mounts" {
@@ -58,7 +58,7 @@ path "sys/policies/acl/+" {
   capabilities = ["read"]
 }
 
-# Enable the auth method and tune its lockout, which requires sudo, and create the two roles.
+# Enable the AppRole auth method and tune its lockout, which requires sudo, and create the two roles.
 path "sys/auth" {
   capabilities = ["read"]
 }
@@ -75,14 +75,24 @@ path "auth/approle/role/signet-keeper" {
   capabilities = ["create", "read", "update"]
 }
 
+# For the Helm chart: check that the Kubernetes auth method is configured, and create the two roles.
+path "auth/kubernetes/config" {
+  capabilities = ["read"]
+}
+path "auth/kubernetes/role/signet-issuer" {
+  capabilities = ["create", "read", "update"]
+}
+path "auth/kubernetes/role/signet-keeper" {
+  capabilities = ["create", "read", "update"]
+}
+
+# For the jwt and cert auth methods, add the same rules for auth/jwt/config and auth/jwt/role/...,
+# or for auth/cert/certs/....
+
 # `signet vault check` looks for an audit device, which requires sudo.
 path "sys/audit" {
   capabilities = ["read", "sudo"]
 }
-
-# For the kubernetes, jwt and cert auth methods, replace the AppRole rules with read on
-# auth/METHOD/config, and create, read and update on auth/METHOD/role/signet-issuer
-# and signet-keeper (for cert: auth/cert/certs/...).
 
 # For --credentials-dir, --keeper-credentials-dir and `signet vault secret-id`.
 path "auth/approle/role/+/role-id" {
