@@ -95,7 +95,8 @@ func (s *service) loadRemedy(err error) string {
 	case redisstate.IsAccessDenied(err):
 		return redisstate.AccessDeniedRemedy
 	case errors.Is(err, vaultapi.ErrPermissionDenied):
-		return "the Vault policy does not cover one of the configured keys; run `signet vault init` to update it"
+		return "the Vault policy does not cover one of the configured keys; if you added the key, run `signet vault init` to update the policy; " +
+			"if the key rings changed by mistake, restore the previous configuration instead, for example with `helm rollback`"
 	case errors.Is(err, vaultapi.ErrSealed):
 		return "unseal Vault; startup will then continue automatically"
 	case errors.Is(err, vaultapi.ErrLoginRejected):
