@@ -3,7 +3,8 @@
 # The contents of signet.yaml. Any key in docs/configuration.md is allowed.
 #
 # Store secrets and certificates in your own Secrets, and refer to them as
-# /etc/signet/secrets/NAME/KEY. The chart mounts every Secret referenced this way.
+# /etc/signet/secrets/NAME/KEY. The chart mounts every Secret referenced this way. If a Secret is
+# referenced only by ca_cert settings, the chart mounts only those keys.
 config:
   # issuer: https://tokens.example.com
   vault: {}
@@ -49,6 +50,11 @@ resources:
 # Pod metadata and spec fields, merged into both Deployments as `kubectl patch` would. For example:
 # {containers: [{name: signet, env: [{name: HTTPS_PROXY, value: "http://proxy:3128"}]}]}
 pod: {}
+
+# Before `helm upgrade` changes anything, a job checks that the new image can load the new
+# configuration and client files. See docs/kubernetes.md#upgrade-checks.
+upgradeCheck:
+  enabled: true
 
 # The audience of the service account tokens. It must match the audience of the Vault roles.
 vaultAudience: vault

@@ -2,18 +2,10 @@ package main
 
 import (
 	"encoding/json"
-	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
-	"helm.sh/helm/v4/pkg/chart"
-	"helm.sh/helm/v4/pkg/chart/common"
-	"helm.sh/helm/v4/pkg/engine"
 	core "k8s.io/api/core/v1"
-	"k8s.io/client-go/rest"
 	"sigs.k8s.io/yaml"
 )
 
@@ -51,36 +43,39 @@ func TestBadAlgorithm(t *testing.T) {
 	}
 }
 
-// TestUpgradeCannotReplaceRing renders upgrades of a release that signs with a 2048-bit
-// RS256 key. The chart must reject any algorithm or key size that would replace the
-// existing key ring.
+// TestUpgradeCannotReplaceRing renders upgrades of a running release. The chart must reject
+// values that would replace or drop one of its key rings, unless they list the rings.
 func TestUpgradeCannotReplaceRing(t *testing.T) {
-	mux := http.NewServeMux()
-	for pattern, body := range map[string]string{
-		"GET /api/v1": `{"kind": "APIResourceList", "groupVersion": "v1", "resources": [{"name": "configmaps", "kind": "ConfigMap", "namespaced": true}]}`,
-		"GET /api/v1/namespaces/signet/configmaps/signet": `{"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": "signet"},
-			"data": {"signet.yaml": "rings: [{name: signet-rs256, algorithm: RS256}]"}}`,
+	const (
+		es256     = "{name: signet-es256}"
+		es384     = "{name: signet-es384, algorithm: ES384}"
+		rs256     = "{name: signet-rs256, algorithm: RS256}" // has 2048 bits
+		changeErr = "algorithm and rsaBits would replace the key ring "
+		omitErr   = "omitting algorithm and config.rings would replace the key ring "
+	)
+	for name, c := range map[string]struct{ running, values, wantErr string }{
+		"unchanged default":           {running: es256},
+		"unchanged name":              {running: "{name: shop-es256}", values: requiredConfig + "  name: shop"},
+		"unchanged RSA key":           {running: rs256, values: "{algorithm: RS256, rsaBits: 2048}"},
+		"start of a migration":        {running: es384, values: requiredConfig + "  rings: [" + es384 + ", " + rs256 + "]"},
+		"end of a migration":          {running: rs256 + ", " + es384, values: requiredConfig + "  rings: [" + rs256 + "]"},
+		"algorithm after a migration": {running: es384, values: "algorithm: ES384"},
+		"other algorithm":             {running: rs256, values: "algorithm: ES384", wantErr: changeErr + "signet-rs256"},
+		"omitted rsaBits":             {running: rs256, values: "algorithm: RS256", wantErr: changeErr + "signet-rs256"},
+		"omitted algorithm":           {running: es384, wantErr: omitErr + "signet-es384"},
+		"omitted second ring":         {running: es256 + ", " + es384, wantErr: omitErr + "signet-es384"},
+		"omitted name":                {running: "{name: shop-es256}", wantErr: omitErr + "shop-es256"},
+		"default name, other type":    {running: "{name: signet-es256, algorithm: EdDSA}", wantErr: omitErr + "signet-es256"},
 	} {
-		mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", "application/json")
-			_, _ = io.WriteString(w, body)
+		t.Run(name, func(t *testing.T) {
+			cluster := newFakeCluster(t, newConfigMap("signet", "rings: ["+c.running+"]"))
+			_, err := cluster.upgrade("signet", loadValues(t, "minimal", c.values))
+			wantError(t, err, c.wantErr)
+			if c.wantErr != "" {
+				wantError(t, err, "`helm rollback`")
+			}
+			_, err = cluster.upgrade("another", loadValues(t, "minimal", c.values))
+			wantError(t, err, "")
 		})
-	}
-	cluster := httptest.NewServer(mux)
-	t.Cleanup(cluster.Close)
-	renderWithCluster := func(signet chart.Charter, values common.Values) (map[string]string, error) {
-		return engine.RenderWithClient(signet, values, &rest.Config{Host: cluster.URL})
-	}
-	const replacementErr = "would replace the key ring signet-rs256"
-	for _, c := range []struct{ release, values, wantErr string }{
-		{release: "signet", values: "{algorithm: RS256, rsaBits: 2048}"},
-		{release: "signet", values: "algorithm: RS256", wantErr: replacementErr},
-		{release: "signet", values: "algorithm: ES384", wantErr: replacementErr},
-		{release: "another", values: "algorithm: ES384"},
-	} {
-		_, err := renderRelease(c.release, loadValues(t, "minimal", c.values), renderWithCluster)
-		if (err == nil) != (c.wantErr == "") || !strings.Contains(fmt.Sprint(err), c.wantErr) {
-			t.Errorf("%s with %s: got %v, want %q", c.release, c.values, err, c.wantErr)
-		}
 	}
 }

@@ -73,17 +73,17 @@ func readValues(path string) (map[string]any, error) {
 
 // render returns the output of `helm template signet`, keyed by template name.
 func render(values map[string]any) (map[string]string, error) {
-	return renderRelease("signet", values, engine.Render)
+	return renderRelease(common.ReleaseOptions{Name: "signet", IsInstall: true}, values, engine.Render)
 }
 
 // renderRelease returns a release's manifests, keyed by template name. The renderChart
 // argument is either engine.Render or a variant that can look up objects in a cluster.
-func renderRelease(release string, values map[string]any, renderChart func(chart.Charter, common.Values) (map[string]string, error)) (map[string]string, error) {
+func renderRelease(options common.ReleaseOptions, values map[string]any, renderChart func(chart.Charter, common.Values) (map[string]string, error)) (map[string]string, error) {
 	signet, err := loader.Load(chartDir)
 	if err != nil {
 		return nil, err
 	}
-	options := common.ReleaseOptions{Name: release, Namespace: "signet", IsInstall: true}
+	options.Namespace = "signet"
 	allValues, err := util.ToRenderValues(signet, values, options, nil)
 	if err != nil {
 		return nil, err

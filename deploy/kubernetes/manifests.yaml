@@ -127,6 +127,7 @@ spec:
         - name: signet
           image: signet:0.9.0
           args: [keeper, --config, /etc/signet/config/signet.yaml]
+          env: [{name: SIGNET_COMPONENT, value: keeper}] # this pod cannot check the replicas' Vault credentials
           ports:
             - {name: ops, containerPort: 9090}
           livenessProbe: {httpGet: {path: /livez, port: ops}}

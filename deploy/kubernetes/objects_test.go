@@ -44,6 +44,7 @@ func newObject(kind meta.TypeMeta) meta.Object {
 	return map[string]meta.Object{
 		"apps/v1 Deployment":                      new(apps.Deployment),
 		"batch/v1 CronJob":                        new(batch.CronJob),
+		"batch/v1 Job":                            new(batch.Job),
 		"monitoring.coreos.com/v1 PrometheusRule": new(monitoring.PrometheusRule),
 		"monitoring.coreos.com/v1 ServiceMonitor": new(monitoring.ServiceMonitor),
 		"networking.k8s.io/v1 Ingress":            new(networking.Ingress),

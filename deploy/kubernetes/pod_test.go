@@ -93,6 +93,7 @@ func sortLists(pod *core.PodSpec) {
 		return strings.Compare(a.TopologyKey, b.TopologyKey)
 	})
 	for _, container := range pod.Containers {
+		slices.SortFunc(container.Env, func(a, b core.EnvVar) int { return strings.Compare(a.Name, b.Name) })
 		slices.SortFunc(container.Ports, func(a, b core.ContainerPort) int { return int(a.ContainerPort - b.ContainerPort) })
 		slices.SortFunc(container.VolumeMounts, func(a, b core.VolumeMount) int { return strings.Compare(a.MountPath, b.MountPath) })
 	}

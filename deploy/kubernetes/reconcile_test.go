@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/engine"
 	apps "k8s.io/api/apps/v1"
 	batch "k8s.io/api/batch/v1"
@@ -83,7 +84,7 @@ func TestReconcileName(t *testing.T) {
 		"signet-production-eu-central-1-payments":   "signet-production-eu-centra-a17735d3-audit-reconcile",
 		"signet-production-eu-central-1-payments-2": "signet-production-eu-centra-06c86d48-audit-reconcile",
 	} {
-		files, err := renderRelease(release, loadValues(t, "all", ""), engine.Render)
+		files, err := renderRelease(common.ReleaseOptions{Name: release}, loadValues(t, "all", ""), engine.Render)
 		if err != nil {
 			t.Fatal(err)
 		}

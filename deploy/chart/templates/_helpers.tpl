@@ -69,7 +69,7 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
      matched by their merge key, and null deletes a field. $names holds the merge keys, which are
      needed only for lists that the chart itself renders. */}}
 {{- define "signet.merge" -}}
-{{- $names := dict "containers" "name" "volumes" "name" "ports" "containerPort" "volumeMounts" "mountPath" "topologySpreadConstraints" "topologyKey" }}
+{{- $names := dict "containers" "name" "env" "name" "volumes" "name" "ports" "containerPort" "volumeMounts" "mountPath" "topologySpreadConstraints" "topologyKey" }}
 {{- range $key, $new := .from }}
 {{- $old := get $.to $key }}
 {{- $name := get $names $key }}
@@ -102,13 +102,13 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- $pod }}
 {{- end }}
 
-{{- /* Renders a pod template that runs .command (serve, keeper or audit) with the configuration in
-     .config. The pod's service account and ConfigMap take their name from .name. The values in .files
-     are searched for file paths to determine which volumes to mount. */}}
+{{- /* Renders a pod template that runs .command (serve, keeper, audit or check) with the
+     configuration in .config. The pod's service account and ConfigMap take their name from .name. The
+     YAML text in .files is searched for file paths to determine which volumes to mount. */}}
 {{- define "signet.template" -}}
 {{- $serves := eq .command "serve" }}
-{{- $secrets := regexFindAll "/etc/signet/secrets/[^/\\s]+" (toYaml .files) -1 | uniq }}
-{{- $readsKeys := contains "/etc/signet/kubernetes/" (toYaml .files) }}
+{{- $secrets := regexFindAll "/etc/signet/secrets/[^/\\s]+" .files -1 | uniq }}
+{{- $readsKeys := contains "/etc/signet/kubernetes/" .files }}
 {{- $drain := toDate "2006Z07:00" "1970Z" | mustDateModify (dig "listen" "drain" "5s" .config) | unixEpoch -}}
 metadata:
   labels:
@@ -147,6 +147,9 @@ spec:
       imagePullPolicy: {{ . }}
       {{- end }}
       args: [{{ .command }}, --config, /etc/signet/config/signet.yaml]
+      {{- if eq .command "keeper" }}
+      env: [{name: SIGNET_COMPONENT, value: keeper}] # this pod cannot check the replicas' Vault credentials
+      {{- end }}
       ports:
         {{- if $serves }}
         - {name: http, containerPort: 8080}
@@ -185,7 +188,7 @@ spec:
         sources:
           - serviceAccountToken: {path: token, audience: {{ .root.Values.vaultAudience }}}
     {{- range $i, $path := $secrets }}
-    - {name: secret-{{ $i }}, secret: {secretName: {{ base $path }}}}
+    - {name: secret-{{ $i }}, secret: {{ include "signet.secretSource" (dict "root" $.root "path" $path "files" $.files) }}}
     {{- end }}
     {{- if $readsKeys }}
     - name: kubernetes # the API server's CA certificate, and a token for fetching its JWKS

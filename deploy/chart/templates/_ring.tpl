@@ -10,13 +10,14 @@
 {{- else if .Values.rsaBits }}
 {{- fail (printf "rsaBits does not apply to %s: remove it, or choose an RS or PS algorithm" $algorithm) }}
 {{- end }}
-{{- /* Refuse to replace the ring of a running release, because that would invalidate its tokens. */}}
-{{- if .Values.algorithm }}
+{{- /* Refuse to replace or drop a ring of a running release, because that would invalidate its
+     tokens. This also applies to the default ring, which an upgrade selects by omitting algorithm or
+     config.rings. The lookup returns nothing under `helm template`. */}}
 {{- $running := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name | dig "data" "signet.yaml" "" | fromYaml }}
 {{- range $running.rings }}
-{{- if or (ne .name $ring.name) (ne (.rsa_bits | default 2048 | int) ($ring.rsa_bits | default 2048)) }}
-{{- fail (printf "algorithm and rsaBits would replace the key ring %s and invalidate its tokens: use config.rings to migrate, as described in docs/key-rotation.md" .name) }}
-{{- end }}
+{{- if or (ne .name $ring.name) (ne (.algorithm | default "ES256") $algorithm) (ne (.rsa_bits | default 2048 | int) ($ring.rsa_bits | default 2048)) }}
+{{- $cause := ternary "algorithm and rsaBits" "omitting algorithm and config.rings" (not (empty $.Values.algorithm)) }}
+{{- fail (printf "%s would replace the key ring %s with %s and invalidate its tokens: pass the values that `helm get values %s --namespace %s` shows; if an earlier upgrade changed the ring by mistake, undo it with `helm rollback`; to change the ring on purpose, migrate with config.rings as described in docs/key-rotation.md" $cause .name $ring.name $.Release.Name $.Release.Namespace) }}
 {{- end }}
 {{- end }}
 {{- toYaml $ring }}

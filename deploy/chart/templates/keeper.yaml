@@ -1,6 +1,6 @@
 {{- $config := include "signet.config" . | fromYaml }}
 {{- /* Mount only the files that the keeper needs, not the replicas' Vault credentials or server certificate. */}}
-{{- $files := list $config.keeper $config.redis $config.vault.ca_cert $config.vault.tls }}
+{{- $files := toYaml (list $config.keeper $config.redis (pick $config.vault "ca_cert" "tls")) }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,7 +1,7 @@
 {{- if (.Values.reconcile | default dict).flags }}
 {{- $config := include "signet.config" . | fromYaml }}
 {{- $resources := dict "requests" (dict "cpu" "100m" "memory" "256Mi") "limits" (dict "memory" "256Mi") }}
-{{- $pod := include "signet.pod" (dict "root" . "name" (printf "%s-keeper" .Release.Name) "command" "audit" "config" $config "files" (list $config.vault.ca_cert $config.vault.tls) "resources" $resources) | fromYaml }}
+{{- $pod := include "signet.pod" (dict "root" . "name" (printf "%s-keeper" .Release.Name) "command" "audit" "config" $config "files" (toYaml (pick $config.vault "ca_cert" "tls")) "resources" $resources) | fromYaml }}
 {{- /* The job does not serve traffic. Of Signet's credentials, it receives only the TLS client certificate for Vault. */}}
 {{- $args := concat (list "audit" "reconcile" "--config" "/etc/signet/config/signet.yaml" "--since" "yesterday" "--until" "today") .Values.reconcile.flags }}
 {{- $container := dict "name" "signet" "args" $args "ports" nil "livenessProbe" nil "readinessProbe" nil }}

@@ -1,8 +1,8 @@
 {{- $config := omit (include "signet.config" . | fromYaml) "keeper" }}
 {{- /* Strip comments, so that a path mentioned in a comment does not cause a Secret to be mounted. */}}
-{{- $clientFiles := list }}
+{{- $files := list (toYaml $config) }}
 {{- range include "signet.clientFiles" . | fromYaml }}
-{{- $clientFiles = append $clientFiles (regexReplaceAll "(?m)(^|\\s)#.*$" . "") }}
+{{- $files = append $files (regexReplaceAll "(?m)(^\ufeff?|\\s)#.*$" . "") }}
 {{- end }}
 apiVersion: v1
 kind: ServiceAccount
@@ -31,7 +31,7 @@ spec:
       {{- include "signet.labels" . | nindent 6 }}
       app.kubernetes.io/component: serve
   template:
-    {{- include "signet.pod" (dict "root" . "name" .Release.Name "command" "serve" "config" $config "files" (list $config $clientFiles) "resources" .Values.resources) | nindent 4 }}
+    {{- include "signet.pod" (dict "root" . "name" .Release.Name "command" "serve" "config" $config "files" (join "\n" $files) "resources" .Values.resources) | nindent 4 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

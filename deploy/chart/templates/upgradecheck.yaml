@@ -1,0 +1,88 @@
+{{- /* Old and new pods mount the same ConfigMaps, so an upgrade that a pod cannot start with also
+     takes down every old pod that is replaced. These checks stop such an upgrade before Helm changes
+     anything. `helm template` and `helm rollback` skip them. The value is missing after
+     `--reuse-values` on an older release. */}}
+{{- if and .Release.IsUpgrade (.Values.upgradeCheck | default dict | dig "enabled" true) }}
+{{- $config := include "signet.config" . | fromYaml }}
+{{- $name := printf "%s-check" .Release.Name }}
+
+{{- /* Require only the Secret keys that are new to the configuration, so that an unchanged release
+     always passes. A path that the pod value mentions may be served by one of its volumes. */}}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-keeper" .Release.Name) | dig "data" "signet.yaml" "" }}
+{{- $pattern := "/etc/signet/secrets/[^/\\s]+/\\.?[-\\w][-.\\w]*" }}
+{{- $running := regexFindAll $pattern . -1 }}
+{{- range $path := regexFindAll $pattern (toYaml $config) -1 | uniq }}
+{{- if not (or (has $path $running) (contains (dir $path) (toYaml $.Values.pod))) }}
+{{- $secret := base (dir $path) }}
+{{- if not (hasKey (lookup "v1" "Secret" $.Release.Namespace $secret | dig "data" dict) (base $path)) }}
+{{- fail (printf "config refers to %s, but there is no Secret %s with the key %s: create it first, or set upgradeCheck.enabled=false if this upgrade creates it" $path $secret (base $path)) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* Helm stores the hooks with the release, in a Secret that holds 1 MiB at most. Another copy of
+     very large client files might not fit. */}}
+{{- $clientFiles := include "signet.clientFiles" . }}
+{{- if gt (len $clientFiles) 524288 }}
+{{- $clientFiles = toYaml (dict "clients.yaml" "clients: []") }}
+{{- end }}
+
+{{- /* Take from the pod value only what a pod needs to be admitted, scheduled and pulled. A sidecar
+     would keep the job from finishing, and a volume or port may be in use by a running pod. */}}
+{{- $resources := dict "requests" (dict "cpu" "10m" "memory" "256Mi") "limits" (dict "memory" "256Mi") }}
+{{- $pod := include "signet.pod" (dict "root" . "name" .Release.Name "command" "check" "config" $config "files" "" "resources" $resources) | fromYaml }}
+{{- $spec := pick $pod.spec "serviceAccountName" "enableServiceLinks" "securityContext" "hostUsers" "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" "runtimeClassName" "schedulerName" }}
+{{- with dig "affinity" "nodeAffinity" nil $pod.spec }}
+{{- $_ := set $spec "affinity" (dict "nodeAffinity" .) }}
+{{- end }}
+{{- $container := pick (first $pod.spec.containers) "name" "image" "imagePullPolicy" "env" "envFrom" "resources" "securityContext" }}
+{{- range $configMap, $data := dict $name (toYaml (dict "signet.yaml" (print (toYaml $config) "\n"))) (print $name "-clients") $clientFiles }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $configMap }}
+  labels:
+    {{- include "signet.objectLabels" $ | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+data:
+  {{- $data | nindent 2 }}
+---
+{{- end }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "signet.objectLabels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  ttlSecondsAfterFinished: 86400 # `helm uninstall` does not delete a failed hook
+  template:
+    metadata:
+      labels:
+        {{- merge (dict "sidecar.istio.io/inject" "false") $pod.metadata.labels | toYaml | nindent 8 }}
+      annotations: {linkerd.io/inject: disabled}
+    spec:
+      {{- toYaml $spec | nindent 6 }}
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      containers:
+        # This command loads both files as a starting replica does, and needs neither secrets nor
+        # servers. Unlike `serve --check`, it tolerates a rejected client entry, as a replica does.
+        - args: [client, list, --config, /etc/signet/config/signet.yaml]
+          {{- toYaml $container | nindent 10 }}
+          volumeMounts:
+            - {name: config, mountPath: /etc/signet/config}
+            - {name: clients, mountPath: /etc/signet/clients}
+      volumes:
+        - {name: config, configMap: {name: {{ $name }}}}
+        - {name: clients, configMap: {name: {{ $name }}-clients}}
+{{- end }}
