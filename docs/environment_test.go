@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"signet/testutil/doctest"
 )
 
 var (
@@ -26,11 +28,7 @@ var libraryVariables = []string{"GODEBUG", "GOMEMLIMIT", "HTTPS_PROXY", "HTTP_PR
 // signet and signet-dev read.
 func TestEnvironmentVariables(t *testing.T) {
 	t.Parallel()
-	page, err := fs.ReadFile(tree, "docs/configuration.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(page), "\n## Environment variables\n")
+	section := doctest.Read(t, "docs/configuration.md").Section(t, "Environment variables").Text
 	documented := envNamePattern.FindAllString(strings.Join(envRowPattern.FindAllString(section, -1), ""), -1)
 	used := slices.Concat(variablesInCode(t), libraryVariables)
 	for _, name := range used {

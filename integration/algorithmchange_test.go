@@ -18,6 +18,7 @@ import (
 
 	"signet/integration"
 	"signet/testutil"
+	"signet/testutil/doctest"
 )
 
 // TestLongAlgorithmMigration changes the signing algorithm on two replicas that are serving
@@ -153,13 +154,12 @@ var ringsSection = regexp.MustCompile(`(?m)^rings:\n((?:  - .*\n)+)`)
 // with the timing settings of the existing ring.
 func (m *algorithmMigration) ringLines(t *testing.T, ring string) (oldRing, newRing string) {
 	t.Helper()
-	manual := testutil.ReadFile(t, filepath.Join(integration.Root(), "docs", "key-rotation.md"))
-	entry := regexp.MustCompile(`\{name: ` + ring + `, [^}]*`).Find(manual)
-	if entry == nil {
+	entry := regexp.MustCompile(`\{name: ` + ring + `, [^}]*`).FindString(doctest.Read(t, "docs/key-rotation.md").Text)
+	if entry == "" {
 		t.Fatalf("docs/key-rotation.md has no entry for %s", ring)
 	}
 	oldRing = string(ringsSection.FindSubmatch(testutil.ReadFile(t, m.stack.Config(0)))[1])
-	return oldRing, applyReplacements(t, "rings", oldRing, []string{"{name: signet-es256, algorithm: ES256", string(entry)})
+	return oldRing, doctest.Replace(t, "rings", oldRing, "{name: signet-es256, algorithm: ES256", entry)
 }
 
 func (m *algorithmMigration) setRings(t *testing.T, lines string) {
@@ -176,17 +176,17 @@ func (m *algorithmMigration) setRings(t *testing.T, lines string) {
 func (m *algorithmMigration) moveOtherClient(t *testing.T, ring, oldKID string) {
 	t.Helper()
 	file := filepath.Join(filepath.Dir(m.stack.Config(0)), "clients.yaml")
-	testutil.WriteFile(t, file+".new", applyReplacements(t, file, string(testutil.ReadFile(t, file)), []string{"id: other\n", "id: other\n    ring: " + ring + "\n"}))
+	testutil.WriteFile(t, file+".new", doctest.Replace(t, file, string(testutil.ReadFile(t, file)), "id: other\n", "id: other\n    ring: "+ring+"\n"))
 	if err := os.Rename(file+".new", file); err != nil {
 		t.Fatal(err)
 	}
 	for i := range m.inService {
 		integration.Eventually(t, 20*time.Second, "the client moves to the new ring", func() bool {
 			resp := m.stack.Signet(i).PostJSON(t, "/v1/tokens", m.stack.Other, map[string]string{"subject": "user:bob"})
-			return resp.Status != http.StatusServiceUnavailable && kidOf(t, resp.Want(t, http.StatusOK).String(t, "access_token")) != oldKID
+			return resp.Status != http.StatusServiceUnavailable && integration.KID(t, resp.Want(t, http.StatusOK).String(t, "access_token")) != oldKID
 		})
 	}
-	if kidOf(t, m.refresh(t)) == oldKID {
+	if integration.KID(t, m.refresh(t)) == oldKID {
 		t.Error("the session did not follow its client to the new ring")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -37,6 +38,10 @@ func CurrentBackend(t testing.TB) Backend {
 	if realtest.Strict() && !raceEnabled {
 		t.Fatal("SIGNET_TEST_STRICT=1 requires go test -race (and a C compiler)")
 	}
+	test, _, _ := strings.Cut(t.Name(), "/")
+	if _, ok := processTests.Load(test); ok {
+		return Process
+	}
 	switch override := os.Getenv("SIGNET_TEST_BACKEND"); override {
 	case "":
 	case string(Docker), string(Process):
@@ -53,12 +58,26 @@ func CurrentBackend(t testing.TB) Backend {
 	return Process
 }
 
-// OnlyOn skips the test unless one of the given backends is in use. It skips the test even
-// in strict mode, because .ci/run runs the tests in strict mode twice: once with containers
-// and once with processes.
+// processTests holds the names of the top-level tests that OnlyOn has switched from
+// containers to processes.
+var processTests sync.Map
+
+// OnlyOn restricts a top-level test to the given backends. It must be called before the
+// test starts any server.
+//
+// If the run uses containers, a test that needs processes gets processes, so a run with
+// SIGNET_TEST_BACKEND=docker covers every test. With any other mismatch, the test is
+// skipped, even in strict mode.
 func OnlyOn(t testing.TB, backends ...Backend) {
 	t.Helper()
-	if current := CurrentBackend(t); !slices.Contains(backends, current) {
+	switch current := CurrentBackend(t); {
+	case slices.Contains(backends, current):
+	case current == Docker && slices.Contains(backends, Process):
+		if strings.Contains(t.Name(), "/") {
+			t.Fatal("call OnlyOn in the top-level test, because its subtests share one backend")
+		}
+		processTests.Store(t.Name(), true)
+	default:
 		t.Skipf("test requires one of the backends %v, but the current backend is %s", backends, current)
 	}
 }

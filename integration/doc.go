@@ -17,27 +17,17 @@
 // # Tests
 //
 // A test belongs here only if it needs real servers. Everything else is faster to test
-// with fakes. This directory covers:
+// with fakes. This directory covers Signet's own behavior: replicas during failures, key
+// rotation and revocation, least privilege for each Vault identity, `signet init`, and the
+// conformance of vaulttest.Fake to a real Vault. The subdirectories cover the rest:
 //
-//   - the manual's examples for obtaining and verifying tokens: getting_test.go,
-//     verifying_test.go, gateway_test.go, workloads_test.go, openapi_test.go,
-//     readme_test.go, algorithms_test.go
-//   - migration from another issuer and back, with no tokens rejected:
-//     migration_test.go
-//   - replica consistency and behavior during failures: replicas_test.go, outage_test.go,
-//     incidents_test.go, clock_test.go
-//   - large token batches: batch_test.go
-//   - reports of client usage, and errors in clients files: clients_test.go
-//   - key rotation and permanent revocation: rotation_test.go, keys_test.go,
-//     restore_test.go
-//   - least privilege for each Vault identity: policy_test.go, check_test.go,
-//     vaultauth_test.go, secretid_test.go, names_test.go
-//   - installation: init_test.go, initscript_test.go, package_test.go, compose_test.go,
-//     devstack_test.go
-//   - the signet-dev image: signetdev_test.go
-//   - conformance of vaulttest.Fake to a real Vault: conformance_test.go
-//
-// Subdirectories hold the audit, Redis failover, upgrade and cloud tests, and the benchmark.
+//   - auditing: the audit commands against Vault's real log
+//   - failover: Redis Sentinel and Redis Cluster
+//   - release: compatibility with released versions
+//   - manual: the commands in the README and the manual
+//   - packaging: the Debian package
+//   - interop: third-party libraries, gateways and cloud SDKs, in a separate module
+//   - bench: the benchmark
 //
 // # Servers
 //
@@ -45,7 +35,7 @@
 // SIGNET_TEST_REDIS_ADDR if they are set. Otherwise it starts containers if Docker has the
 // images. As a last resort it runs the servers as local processes, using bin/devstack for
 // Vault and redis-server or miniredis for Redis. Set SIGNET_TEST_BACKEND to "docker" or
-// "process" to force a backend.
+// "process" to force a backend. See [OnlyOn] for tests that need a particular one.
 //
 // With SIGNET_TEST_STRICT=1, a test fails if it would otherwise be skipped or run without
 // real servers. Running `go test -short` skips every test that needs a server. Set

@@ -224,6 +224,26 @@ func (s *Signet) ClientCredentials(t testing.TB, client Client) string {
 		Want(t, http.StatusOK).String(t, "access_token")
 }
 
+// JWTBearer is the client_assertion_type of a JWT (RFC 7523 section 2.2).
+const JWTBearer = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
+
+// PostAssertion requests an access token, authenticating with a client assertion. It returns
+// the response, whatever its status.
+func (s *Signet) PostAssertion(t testing.TB, assertion string) Response {
+	t.Helper()
+	form := url.Values{"grant_type": {"client_credentials"}, "client_assertion": {assertion}, "client_assertion_type": {JWTBearer}}
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.URL+"/oauth2/token", strings.NewReader(form.Encode()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	resp, err := s.Send(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp
+}
+
 // StartSession starts a session for subject and returns its access and refresh tokens.
 func (s *Signet) StartSession(t testing.TB, client Client, subject string) (access, refresh string) {
 	t.Helper()

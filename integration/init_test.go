@@ -77,7 +77,7 @@ func TestInit(t *testing.T) {
 		return err == nil && json.Unmarshal(text, &resp) == nil && resp.AccessToken != ""
 	})
 	signet := &integration.Signet{URL: issuer}
-	if kids := signet.KIDs(t); !slices.Contains(kids, kidOf(t, resp.AccessToken)) {
+	if kids := signet.KIDs(t); !slices.Contains(kids, integration.KID(t, resp.AccessToken)) {
 		t.Errorf("the token's kid is not among the JWKS keys %q", kids)
 	}
 

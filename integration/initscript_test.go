@@ -47,7 +47,7 @@ func TestInitWithTicket(t *testing.T) {
 	dir := t.TempDir()
 	vault.EnableAudit(t)
 	testutil.WriteFile(t, filepath.Join(dir, "signet.yaml"), fmt.Sprintf(ticketConfig, redis.Addr, vault.Addr))
-	installVaultCommand(t, dir)
+	integration.InstallVaultCommand(t, dir)
 	// run runs a program in dir with the additional environment variables in env, and
 	// returns its output. It fails the test on error.
 	run := func(env []string, stdin, name string, args ...string) string {

@@ -14,11 +14,11 @@ import (
 // last used.
 func TestMutualTLSCommands(t *testing.T) {
 	t.Parallel()
-	s := newMTLSStack(t)
+	s := integration.NewMTLSStack(t)
 	request := func(client string, wantCode int) (stdout, stderr string) {
 		t.Helper()
-		certificate := s.ca.Issue(t, spiffeID(client))
-		result := integration.Command{}.Run(t, "token", "--issuer", s.Signet(0).URL, "--ca-cert", s.serverCert, "--client", "billing",
+		certificate := s.CA.Issue(t, integration.SPIFFEID(client))
+		result := integration.Command{}.Run(t, "token", "--issuer", s.Signet(0).URL, "--ca-cert", s.ServerCert, "--client", "billing",
 			"--cert", testutil.TempFile(t, "cert.pem", certificate.PEM()), "--key", testutil.TempFile(t, "key.pem", certificate.KeyPEM(t))).Want(t, wantCode)
 		return result.Stdout, result.Stderr
 	}
@@ -31,6 +31,6 @@ func TestMutualTLSCommands(t *testing.T) {
 	testutil.PollUntil(t, time.Minute, "client list shows the certificate's last use", func() bool {
 		out := integration.Command{}.Run(t, "client", "list", "--config", s.Config(0)).Want(t, 0).Stdout
 		// The "20" is the start of the timestamp's year.
-		return strings.Contains(out, "certificate "+spiffeID("billing")+"  20")
+		return strings.Contains(out, "certificate "+integration.SPIFFEID("billing")+"  20")
 	})
 }

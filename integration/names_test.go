@@ -111,7 +111,7 @@ func newIsolationTest(t *testing.T, owner, neighbor *deployment) *isolationTest 
 		i.accessWithoutSession = i.ownerSignet.ClientCredentials(t, owner.Demo)
 		return i.ownerSignet.Active(t, owner.Demo, i.access) && i.ownerSignet.Active(t, owner.Demo, i.accessWithoutSession)
 	})
-	i.kid = kidOf(t, i.access)
+	i.kid = integration.KID(t, i.access)
 	return i
 }
 

@@ -72,7 +72,7 @@ func TestWorkloadIdentityRoles(t *testing.T) {
 	vault := integration.NewVault(t)
 	dir := t.TempDir()
 	vault.EnableAudit(t)
-	key, _ := newClusterKey(t)
+	key, _ := integration.NewClusterKey(t)
 	kubernetes := &cluster{key: key}
 	apiServer := httptest.NewServer(kubernetes)
 	defer apiServer.Close()

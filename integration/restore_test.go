@@ -29,7 +29,7 @@ func TestLongRevocationSurvivesRestore(t *testing.T) {
 	stack := integration.New(t, &integration.Options{Raft: true})
 	replicas := []*integration.Signet{stack.Signet(0)}
 	token := replicas[0].ClientCredentials(t, stack.Demo)
-	revokedKID := kidOf(t, token)
+	revokedKID := integration.KID(t, token)
 	snapshot := stack.Vault.Snapshot(t)
 	// A replica that starts after the restore cannot sign, so wait only for it to serve
 	// requests.
@@ -66,7 +66,7 @@ func TestLongRevocationSurvivesRestore(t *testing.T) {
 	for _, s := range replicas {
 		integration.Eventually(t, 20*time.Second, "the replica signs with a new key", func() bool {
 			r := tryToken(t, stack, s)
-			return r.Status == http.StatusOK && kidOf(t, r.String(t, "access_token")) == readKey(t, stack.Vault, ring).Keys["2"].kid(t)
+			return r.Status == http.StatusOK && integration.KID(t, r.String(t, "access_token")) == readKey(t, stack.Vault, ring).Keys["2"].kid(t)
 		})
 	}
 
@@ -95,7 +95,7 @@ func TestLongRevocationSurvivesRestore(t *testing.T) {
 // five alarms.
 func checkRevokedKeyIsUnused(t *testing.T, stack *integration.Stack, replicas []*integration.Signet, token string) {
 	t.Helper()
-	revokedKID := kidOf(t, token)
+	revokedKID := integration.KID(t, token)
 	for i, s := range replicas {
 		countAlarms := func() float64 { return s.Metric(t, "signet_ring_alarms_total", `kind="revoked_listed"`) }
 		before := countAlarms()
@@ -106,7 +106,7 @@ func checkRevokedKeyIsUnused(t *testing.T, stack *integration.Stack, replicas []
 			if r := s.Post(t, "/oauth2/introspect", stack.Demo, url.Values{"token": {token}}); r.JSON["active"] == true {
 				t.Fatalf("replica %d reports the revoked key's token as active", i)
 			}
-			if r := tryToken(t, stack, s); r.Status == http.StatusOK && kidOf(t, r.String(t, "access_token")) == revokedKID {
+			if r := tryToken(t, stack, s); r.Status == http.StatusOK && integration.KID(t, r.String(t, "access_token")) == revokedKID {
 				t.Fatalf("replica %d signs with the revoked key", i)
 			}
 			return countAlarms() >= before+5
@@ -168,7 +168,7 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 				integration.Eventually(t, 10*time.Second, "the next version is published", func() bool { return len(s.KIDs(t)) == 2 })
 			}
 		}
-		r := &revocation{kid: kidOf(t, token)}
+		r := &revocation{kid: integration.KID(t, token)}
 		current.Store(r)
 		waitDropped := r.watchJWKS(t, replicas)
 

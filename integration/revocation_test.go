@@ -48,7 +48,7 @@ func TestRevokeWithEachPolicy(t *testing.T) {
 	} {
 		token := replica.ClientCredentials(t, stack.Demo)
 		integration.Command{VaultToken: stack.Vault.NewToken(t, c.policy)}.
-			Run(t, "keys", "revoke", "--config", stack.Config(0), "--kid", kidOf(t, token), "--yes").Want(t, c.wantCode, c.want)
+			Run(t, "keys", "revoke", "--config", stack.Config(0), "--kid", integration.KID(t, token), "--yes").Want(t, c.wantCode, c.want)
 		if c.wantCode != 0 {
 			if !replica.Active(t, stack.Demo, token) {
 				t.Errorf("%s: the key was revoked although the command failed", c.policy)
@@ -94,7 +94,7 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 		result := make(chan integration.Result, 1)
 		go func() {
 			result <- integration.Command{VaultToken: stack.Vault.RootToken, Env: []string{"VAULT_ADDR=" + address}}.
-				Run(t, "keys", "revoke", "--config", stack.Config(0), "--kid", kidOf(t, token), "--yes")
+				Run(t, "keys", "revoke", "--config", stack.Config(0), "--kid", integration.KID(t, token), "--yes")
 		}()
 		<-sealed
 		if c.wantCode != 0 { // the command does not wait for Vault
@@ -187,7 +187,7 @@ func TestRevokeAtTwoSites(t *testing.T) {
 		}},
 	} {
 		token := sites[0].ClientCredentials(t, stack.Demo)
-		r := &revocation{kid: kidOf(t, token)}
+		r := &revocation{kid: integration.KID(t, token)}
 		current.Store(r)
 		c.revoke(r.kid)
 		for i, site := range sites {

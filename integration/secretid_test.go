@@ -186,7 +186,7 @@ func TestTransitMountChange(t *testing.T) {
 	const move = "vault secrets move signing/ tokens/"
 	m.run(t, "", "vault", "init", "--narrow-policies").Want(t, 1, "`"+move+"`")
 	binDir := t.TempDir()
-	installVaultCommand(t, binDir)
+	integration.InstallVaultCommand(t, binDir)
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", move)
 	cmd.Env = append(os.Environ(), "PATH="+binDir+":"+os.Getenv("PATH"), "VAULT_ADDR="+m.vault.Addr, "VAULT_TOKEN="+m.token)
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -19,8 +19,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-jose/go-jose/v4"
-
 	"signet/integration"
 	"signet/testutil"
 	"signet/testutil/pemtest"
@@ -40,49 +38,13 @@ const serviceAccountUID = "5f7a1c0e-6a41-4c52-9a8f-2b0d6f0f9a11"
 // issueToken returns a new service account token and invalidates all earlier ones.
 func (c *cluster) issueToken(t *testing.T, id string) string {
 	t.Helper()
-	token := signJWT(t, c.key, map[string]any{
+	token := integration.SignJWT(t, c.key, map[string]any{
 		"iss": "https://kubernetes.default.svc", "aud": []string{"vault"}, "sub": "system:serviceaccount:tokens:signet", "jti": id,
 		"iat": time.Now().Unix(), "exp": time.Now().Add(time.Hour).Unix(),
 		"kubernetes.io": map[string]any{"namespace": "tokens", "serviceaccount": map[string]string{"name": "signet", "uid": serviceAccountUID}},
 	})
 	c.validToken.Store(token)
 	return token
-}
-
-// newClusterKey returns a cluster signing key and its JWKS.
-func newClusterKey(t *testing.T) (key *ecdsa.PrivateKey, jwks string) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: key.Public(), KeyID: "cluster", Algorithm: "ES256", Use: "sig"}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return key, string(text)
-}
-
-// signJWT signs claims with ES256.
-func signJWT(t *testing.T, key *ecdsa.PrivateKey, claims map[string]any) string {
-	t.Helper()
-	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	payload, err := json.Marshal(claims)
-	if err != nil {
-		t.Fatal(err)
-	}
-	token, err := signer.Sign(payload)
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := token.CompactSerialize()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return text
 }
 
 // ServeHTTP handles TokenReview requests from Vault's kubernetes auth method.
@@ -137,7 +99,7 @@ var vaultSection = regexp.MustCompile(`(?m)^vault:\n(  .*\n)+`)
 func TestVaultAuthMethods(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
-	key, _ := newClusterKey(t)
+	key, _ := integration.NewClusterKey(t)
 	kubernetes := &cluster{key: key}
 	apiServer := httptest.NewServer(kubernetes)
 	defer apiServer.Close()

@@ -6,10 +6,31 @@ import (
 	"testing"
 )
 
+// packageDir is the directory of the package under test. It is read at startup, because a
+// test may change the working directory.
+var packageDir, _ = os.Getwd()
+
+// Root returns the root directory of the repository. It searches upward from the package's
+// directory, because -trimpath removes source paths from the binary.
+func Root() string {
+	for dir := packageDir; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "devstack", "go.mod")); err == nil {
+			return dir
+		}
+	}
+	return packageDir
+}
+
 // TempFile writes a file in a new temporary directory and returns its path.
 func TempFile[T ~string | ~[]byte](tb testing.TB, name string, content T) string {
 	tb.Helper()
-	path := filepath.Join(tb.TempDir(), name)
+	return WriteIn(tb, tb.TempDir(), name, content)
+}
+
+// WriteIn writes a file in dir and returns its path.
+func WriteIn[T ~string | ~[]byte](tb testing.TB, dir, name string, content T) string {
+	tb.Helper()
+	path := filepath.Join(dir, name)
 	WriteFile(tb, path, content)
 	return path
 }

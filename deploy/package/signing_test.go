@@ -5,10 +5,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"testing"
 
-	"signet/testutil"
+	"signet/testutil/doctest"
 	"signet/testutil/realtest"
 )
 
@@ -43,11 +42,7 @@ func TestSigning(t *testing.T) {
 	// `make package` writes this file after compiling the tools that build.sh needs.
 	_, err = os.Stat(root + "/dist/SHA256SUMS")
 	realtest.Need(t, err == nil, "the tools compiled by `make package`")
-	manual := testutil.ReadFile(t, root+"/docs/packaging.md")
-	documentedCommands := regexp.MustCompile("(?s)```sh\n(gpg --import public.asc\n.*?)```").FindSubmatch(manual)
-	if documentedCommands == nil {
-		t.Fatal("docs/packaging.md has no package verification commands")
-	}
+	documentedCommands := doctest.Read(t, "docs/packaging.md").BlockWith(t, "\ngpg --import public.asc\n")
 
 	dir := t.TempDir()
 	run := func(script string) error {
@@ -64,7 +59,7 @@ func TestSigning(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = run("gpgconf --kill all") })
 
-	checkFromDocs := "cd dist\n" + string(documentedCommands[1])
+	checkFromDocs := "cd dist\n" + documentedCommands
 	const (
 		checkRPM = `rpmkeys --dbpath "$PWD/rpm" --import dist/public.asc
 rpmkeys --dbpath "$PWD/rpm" --checksig --verbose dist/*.rpm | grep 'Signature.*: OK'`

@@ -1,0 +1,159 @@
+package interop
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"signet/testutil"
+	"signet/testutil/doctest"
+)
+
+// billingAudience is the API audience used in the manual's examples.
+const billingAudience = "https://billing.example.com"
+
+// An example is a running program or gateway built from code in the manual. The examples
+// from verifying.md verify tokens. The examples from getting-tokens.md obtain a token and
+// call an API with it.
+type example struct {
+	name string
+	// try passes one input to the example: either a token to verify or an API path to call.
+	// It returns nil on success, errRejected on rejection, and any other error if the
+	// example malfunctioned.
+	try func(input string) error
+	// tryTwoTokens is like try but sends two Authorization headers. It is set only for
+	// gateways.
+	tryTwoTokens func(first, second string) error
+	// ignoresType is set if the example accepts typ JWT as well as at+jwt.
+	ignoresType bool
+}
+
+var errRejected = errors.New("rejected")
+
+func runInParallel(examples []example, call func(example)) {
+	var wg sync.WaitGroup
+	for _, e := range examples {
+		wg.Go(func() { call(e) })
+	}
+	wg.Wait()
+}
+
+// startExample starts a program that responds to each line of input with either "yes" or
+// the reason for a rejection. The program must exit cleanly when its stdin is closed at the
+// end of the test.
+func startExample(t *testing.T, name string, argv ...string) example {
+	t.Helper()
+	// Ignore cancellation. t.Context is canceled before the cleanup functions run, and that
+	// would kill the program.
+	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), argv[0], argv[1:]...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // kill the program if the test binary dies
+	cmd.Stderr = os.Stderr
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	t.Cleanup(func() {
+		_ = in.Close()
+		timeout := time.AfterFunc(10*time.Second, func() { _ = cmd.Process.Kill() })
+		defer timeout.Stop()
+		if err := cmd.Wait(); err != nil {
+			t.Errorf("%s, after closing stdin: %v", name, err)
+		}
+	})
+	output := bufio.NewReader(out)
+	return example{name: name, try: func(input string) error {
+		if _, err := fmt.Fprintln(in, input); err != nil {
+			return err
+		}
+		line, err := output.ReadString('\n')
+		if err != nil {
+			return err
+		}
+		switch result := strings.TrimSpace(line); result {
+		case "yes":
+			return nil
+		case "":
+			return errors.New("got an empty line, want a result")
+		default:
+			return fmt.Errorf("%w: %s", errRejected, result)
+		}
+	}}
+}
+
+// A page is a page of the manual whose examples refer to a test's issuer.
+type page struct {
+	doctest.Page
+
+	issuer string
+}
+
+// readPage reads a page in docs/. An empty issuer leaves the examples unchanged.
+func readPage(t *testing.T, name, issuer string) page {
+	t.Helper()
+	issuer = cmp.Or(issuer, doctest.ExampleIssuer)
+	return page{Page: doctest.Read(t, "docs/"+name).WithIssuer(issuer), issuer: issuer}
+}
+
+// gatewayFile returns the contents of a file in docs/examples/gateways, after applying
+// [doctest.Replace].
+func (p page) gatewayFile(t *testing.T, name string, replace ...string) string {
+	t.Helper()
+	file := readPage(t, "examples/gateways/"+name, p.issuer)
+	return doctest.Replace(t, file.Name, file.Text, replace...)
+}
+
+// packageClause turns a Go snippet from the manual into a source file.
+const packageClause = "package main\n\n"
+
+// buildProgram compiles the given source files and returns the binary's path. The files
+// need this module's dependencies, so a build overlay (see "go help build") places them in
+// the virtual directory page.
+func buildProgram(t *testing.T, files ...string) (binary string) {
+	t.Helper()
+	dir := t.TempDir()
+	paths := map[string]string{}
+	for i, source := range files {
+		name := fmt.Sprintf("file%d.go", i)
+		paths[filepath.Join("page", name)] = testutil.WriteIn(t, dir, name, source)
+	}
+	overlay, err := json.Marshal(map[string]any{"Replace": paths})
+	if err != nil {
+		t.Fatal(err)
+	}
+	binary = filepath.Join(dir, "program")
+	runGo(t, "build", "-ldflags=-s -w", "-overlay", testutil.WriteIn(t, dir, "overlay.json", overlay), "-o", binary, "./page")
+	return binary
+}
+
+// runGo runs the go command in this module and returns its stdout. It disables cgo, so that
+// programs share the build cache with signet and also run in an empty container.
+func runGo(t *testing.T, args ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "go", args...)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("go %s: %v\n%s", args[0], err, &stderr)
+	}
+	return string(out)
+}

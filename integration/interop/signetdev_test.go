@@ -1,0 +1,37 @@
+package interop
+
+// TestSignetDevInCompose starts the docker-compose.yml from docs/testing.md, using a
+// production-format clients file. An API built from the code in docs/verifying.md must find
+// the JWKS at signet.localhost and verify a token that was requested from outside the
+// containers.
+func TestSignetDevInCompose(t *testing.T) {
+	t.Parallel()
+	manual.NeedImage(t, manual.SignetDevImage)
+	port := redistest.FreePort(t)
+	verifier := readPage(t, "verifying.md", "http://signet.localhost:"+port).Code(t, otherGoSection, 0) // go-oidc, which uses discovery
+	dir := t.TempDir()
+	if err := os.Link(buildVerifier(t, verifier), filepath.Join(dir, "api")); err != nil {
+		t.Fatal(err)
+	}
+	testutil.WriteIn(t, dir, "Dockerfile", "FROM scratch\nCOPY api /api\nENTRYPOINT [\"/api\"]\n")
+	clients := testutil.WriteIn(t, dir, "clients.yaml", fmt.Sprintf("clients: [{id: orders, grants: [client_credentials], audiences: [%q]}]\n", billingAudience))
+	if err := os.Chmod(clients, 0o644); err != nil { // readable by the container's user
+		t.Fatal(err)
+	}
+	file := testutil.WriteIn(t, dir, "docker-compose.yml", readPage(t, "testing.md", "").Code(t, "Docker Compose", 0, manual.DocumentedSignetDevImage, manual.SignetDevImage, "8080", port))
+
+	ctx, cancel := context.WithTimeout(t.Context(), manual.ComposeTimeout)
+	defer cancel()
+	c := manual.NewCompose(ctx, t, file)
+	c.Up(ctx, t)
+	signet := &integration.Signet{URL: "http://127.0.0.1:" + port}
+	validToken := signet.ClientCredentials(t, integration.Client{ID: "orders", Secret: "orders"})
+	wrongKeyToken := signet.PostJSON(t, "/dev/jwt", integration.Client{}, map[string]any{"wrong_key": true}).Want(t, http.StatusOK).String(t, "jwt")
+	cmd := exec.CommandContext(ctx, c.Command[0], slices.Concat(c.Command[1:], []string{"run", "--rm", "-T", "api"})...)
+	cmd.Stdin = strings.NewReader(validToken + "\n" + wrongKeyToken + "\n")
+	output, err := cmd.Output()
+	lines := strings.Split(string(output), "\n")
+	if err != nil || len(lines) < 2 || lines[0] != "yes" || !strings.Contains(lines[1], "failed to verify signature") {
+		t.Errorf("API output = %q (error %v), want the valid token accepted and the token signed with the wrong key rejected", output, err)
+	}
+}

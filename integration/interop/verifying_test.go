@@ -1,0 +1,440 @@
+package interop
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/integration"
+	"signet/integration/manual"
+	"signet/testutil"
+)
+
+// verifyingTimes sets publish_delay to 45 seconds, which is longer than the 30 seconds that
+// the jose library waits before refetching the JWKS for an unknown kid.
+var verifyingTimes = integration.KeyTimes{
+	PublishDelay: 45 * time.Second, MaxTTL: 10 * time.Minute, RotationPeriod: 24 * time.Hour, RetireMargin: 6 * time.Second,
+	RefreshInterval: 200 * time.Millisecond, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
+}
+
+// TestLongVerifiers runs the verifiers in docs/verifying.md and docs/recipes/gateways.md,
+// changing only the issuer, ports, directories and cache lifetimes. Each verifier must
+// accept valid tokens throughout a key rotation and must reject invalid tokens.
+func TestLongVerifiers(t *testing.T) {
+	t.Parallel()
+	oldStyleClient := integration.NewClient(t, "old-style")
+	stack := integration.New(t, &integration.Options{
+		Times:   &verifyingTimes,
+		Clients: fmt.Sprintf("  - {id: old-style, secrets: [%q], grants: [client_credentials], audiences: [%q], typ: JWT}\n", oldStyleClient.Hash, billingAudience),
+	})
+	page := readPage(t, "verifying.md", stack.Signet(0).URL)
+	gateways := readPage(t, "recipes/gateways.md", stack.Signet(0).URL)
+	haproxy, reloadHAProxy := gateways.startHAProxy(t)
+	goOIDC := page.startGo(t, "go-oidc", otherGoSection, 0)
+	// jwx refreshes the JWKS at a fixed interval, which must be shorter than publish_delay.
+	jwx := page.startGo(t, "jwx", otherGoSection, 1, "15*time.Minute", "15*time.Second")
+	goOIDC.ignoresType = true
+	jwx.ignoresType = true
+	v := &verifierTest{stack: stack, signet: stack.Signet(0), verifiers: []example{
+		page.startGo(t, "golang-jwt and keyfunc", "Go", 0), page.startGRPC(t), goOIDC, jwx,
+		page.startNode(t), page.startPython(t), page.startDjango(t), page.startRuby(t), haproxy, gateways.startApache(t), gateways.configureVault(t, stack.Vault),
+	}}
+
+	// Some verifiers cache the tokens that they accept. Present this token once while it is
+	// valid, so that checkBadTokens can catch a verifier that still accepts it after it
+	// expires.
+	shortLivedToken := v.issue(t, billingAudience, "1s")
+	runInParallel(v.verifiers, func(e example) { _ = e.try(shortLivedToken) })
+	v.checkRotation(t, reloadHAProxy)
+	v.checkBadTokens(t, shortLivedToken)
+	v.checkTwoTokens(t)
+	v.checkType(t, v.signet.ClientCredentials(t, oldStyleClient))
+
+	var rows []string
+	for _, e := range v.verifiers {
+		rows = append(rows, e.name)
+	}
+	t.Log(v.results.markdown(rows, v.columns))
+}
+
+type verifierTest struct {
+	stack     *integration.Stack
+	signet    *integration.Signet
+	verifiers []example
+
+	results table
+	columns []string // in display order
+}
+
+func (v *verifierTest) issue(t *testing.T, audience, ttl string) string {
+	t.Helper()
+	request := map[string]any{"subject": "user:alice", "audience": []string{audience}, "ttl": ttl}
+	return v.signet.PostJSON(t, "/v1/tokens", v.stack.Demo, request).Want(t, http.StatusOK).String(t, "access_token")
+}
+
+func (v *verifierTest) wantResults(t *testing.T, column, token string, isExpected func(example, error) bool) {
+	t.Helper()
+	if !slices.Contains(v.columns, column) {
+		v.columns = append(v.columns, column)
+	}
+	runInParallel(v.verifiers, func(e example) {
+		err := e.try(token)
+		result := "failed"
+		switch {
+		case err == nil:
+			result = "accepted"
+		case errors.Is(err, errRejected):
+			result = "rejected"
+		}
+		v.results.set(e.name, column, result)
+		if !isExpected(e, err) {
+			t.Errorf("%s: unexpected result for %s: err = %v", e.name, column, err)
+		}
+	})
+}
+
+func isAccepted(_ example, err error) bool { return err == nil }
+func isRejected(_ example, err error) bool { return errors.Is(err, errRejected) }
+
+func (v *verifierTest) checkRotation(t *testing.T, reloadHAProxy func()) {
+	t.Helper()
+	const wantNewKeyTokens = 3
+	oldToken := v.issue(t, billingAudience, "5m")
+	v.wantResults(t, "a token before the rotation", oldToken, isAccepted)
+
+	v.stack.Vault.Rotate(t, "signet-es256")
+	integration.Eventually(t, 10*time.Second, "the new key is published", func() bool { return len(v.signet.KIDs(t)) == 2 })
+	reloadHAProxy()
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	deadline := time.Now().Add(3 * verifyingTimes.PublishDelay)
+	for numNewKeyTokens := 0; numNewKeyTokens < wantNewKeyTokens; <-tick.C {
+		token := v.issue(t, billingAudience, "5m")
+		v.wantResults(t, fmt.Sprintf("one token per second, until the new key has signed %d tokens", wantNewKeyTokens), token, isAccepted)
+		if integration.KID(t, token) != integration.KID(t, oldToken) {
+			numNewKeyTokens++
+		}
+		if t.Failed() || time.Now().After(deadline) {
+			t.Fatalf("stopped after %d tokens signed by the new key", numNewKeyTokens)
+		}
+	}
+	v.wantResults(t, "the old key's token after the rotation", oldToken, isAccepted)
+}
+
+func (v *verifierTest) checkBadTokens(t *testing.T, expiredToken string) {
+	t.Helper()
+	header, payload, signature := integration.SplitToken(t, v.issue(t, billingAudience, "5m"))
+	v.wantResults(t, "a tampered token", header+"."+payload+"."+flip(signature[:4])+signature[4:], isRejected)
+	v.wantResults(t, "an unsigned token", header+"."+payload+".", isRejected)
+	v.wantResults(t, "an expired token", expiredToken, isRejected)
+	v.wantResults(t, "a token for another API", v.issue(t, "https://api.example.com", "5m"), isRejected)
+}
+
+// checkTwoTokens checks that the gateways reject a request with two Authorization headers,
+// no matter which header holds the valid token. Otherwise, a gateway could verify one
+// header while the API reads the other.
+func (v *verifierTest) checkTwoTokens(t *testing.T) {
+	t.Helper()
+	validToken := v.issue(t, billingAudience, "5m")
+	runInParallel(v.verifiers, func(e example) {
+		if e.tryTwoTokens == nil {
+			return
+		}
+		for _, tokens := range [][2]string{{validToken, "forged"}, {"forged", validToken}} {
+			if err := e.tryTwoTokens(tokens[0], tokens[1]); !errors.Is(err, errRejected) {
+				t.Errorf("%s, given a valid token and a forged token: got %v, want a rejection", e.name, err)
+			}
+		}
+	})
+}
+
+// checkType presents a token with typ JWT. Only the verifiers that have ignoresType
+// set should accept it.
+func (v *verifierTest) checkType(t *testing.T, token string) {
+	t.Helper()
+	v.wantResults(t, "a token with typ JWT", token, func(e example, err error) bool {
+		if e.ignoresType {
+			return isAccepted(e, err)
+		}
+		return isRejected(e, err)
+	})
+}
+
+// otherGoSection is the section of docs/verifying.md that covers go-oidc and jwx, in that order.
+const otherGoSection = "Other libraries for Go"
+
+// startGo builds and starts a Go verifier from the page.
+func (p page) startGo(t *testing.T, name, heading string, n int, replace ...string) example {
+	t.Helper()
+	return startExample(t, name, buildVerifier(t, p.Code(t, heading, n, replace...)))
+}
+
+// buildVerifier builds a program that passes each line of its input to the verifier that
+// snippet defines.
+func buildVerifier(t *testing.T, snippet string) (binary string) {
+	t.Helper()
+	const main = `package main
+
+import "context"
+
+func main() {
+	verify, err := newVerifier(context.Background())
+	if err != nil {
+		panic(err)
+	}
+	verifyLines(verify)
+}
+`
+	return buildProgram(t, main, string(testutil.ReadFile(t, "testdata/lines.go")), packageClause+snippet)
+}
+
+// startGRPC starts a program that runs a gRPC server with the page's interceptor and calls that
+// server with each token.
+func (p page) startGRPC(t *testing.T) example {
+	t.Helper()
+	const main = `package main
+
+import (
+	"context"
+	"net"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health"
+	"google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
+)
+
+func main() {
+	verify, err := newVerifier(context.Background())
+	if err != nil {
+		panic(err)
+	}
+	server := grpc.NewServer(grpc.UnaryInterceptor(onlyWithToken(verify)))
+	grpc_health_v1.RegisterHealthServer(server, health.NewServer())
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		panic(err)
+	}
+	go server.Serve(listener)
+	connection, err := grpc.NewClient(listener.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		panic(err)
+	}
+	client := grpc_health_v1.NewHealthClient(connection)
+	verifyLines(func(token string) (*grpc_health_v1.HealthCheckResponse, error) {
+		ctx := metadata.AppendToOutgoingContext(context.Background(), "authorization", "Bearer "+token)
+		return client.Check(ctx, &grpc_health_v1.HealthCheckRequest{})
+	})
+}
+`
+	return startExample(t, "grpc", buildProgram(t, main, string(testutil.ReadFile(t, "testdata/lines.go")),
+		packageClause+p.Code(t, "Go", 0), packageClause+p.Code(t, "Go", 1)))
+}
+
+func (p page) startNode(t *testing.T) example {
+	t.Helper()
+	integration.NeedProgram(t, "node-jose", "node", "-e", `require("/usr/share/nodejs/jose")`)
+	dir := t.TempDir()
+	if err := os.Symlink("/usr/share/nodejs", filepath.Join(dir, "node_modules")); err != nil {
+		t.Fatal(err)
+	}
+	testutil.WriteIn(t, dir, "page.mjs", p.Code(t, "Node.js", 0))
+	return startExample(t, "jose", "node", testutil.WriteIn(t, dir, "main.mjs", `
+import { createInterface } from "readline";
+import { verify } from "./page.mjs";
+for await (const line of createInterface({ input: process.stdin }))
+  console.log(await verify(line).then(() => "yes", String));
+`))
+}
+
+func (p page) startPython(t *testing.T) example {
+	t.Helper()
+	python := manual.NeedPyJWT(t)
+	return startExample(t, "PyJWT", python, "-u", "-c", p.Code(t, "Python", 0)+`
+import sys
+for line in sys.stdin:
+    try:
+        verify(line.strip())
+        print("yes")
+    except jwt.PyJWTError as e:
+        print(repr(e))
+`)
+}
+
+func (p page) startDjango(t *testing.T) example {
+	t.Helper()
+	python := integration.NeedProgram(t, "python3-djangorestframework-simplejwt", "/usr/bin/python3", "-c", "import rest_framework_simplejwt")
+	simplejwt := startExample(t, "simplejwt", python, "-u", "-c", p.Code(t, "Python", 1)+`
+import sys
+import django
+from django.conf import settings
+settings.configure(REST_FRAMEWORK=REST_FRAMEWORK, SIMPLE_JWT=SIMPLE_JWT, SECRET_KEY="x",
+                   INSTALLED_APPS=["django.contrib.auth", "django.contrib.contenttypes", "rest_framework"])
+django.setup()
+from rest_framework.exceptions import AuthenticationFailed
+from rest_framework.test import APIRequestFactory
+from rest_framework.views import APIView
+for line in sys.stdin:
+    request = APIView().initialize_request(APIRequestFactory().get("/", HTTP_AUTHORIZATION="Bearer " + line.strip()))
+    try:
+        print("yes" if request.user.id else "nobody")
+    except AuthenticationFailed as e:
+        print(repr(e))
+`)
+	simplejwt.ignoresType = true
+	return simplejwt
+}
+
+func (p page) startRuby(t *testing.T) example {
+	t.Helper()
+	integration.NeedProgram(t, "ruby-jwt", "ruby", "-e", `require "jwt"`)
+	return startExample(t, "ruby-jwt", "ruby", "-e", p.Code(t, "Ruby", 0)+`
+$stdout.sync = true
+while line = gets
+  begin
+    verify(line.strip)
+    puts "yes"
+  rescue JWT::DecodeError => e
+    puts e.inspect
+  end
+end
+`)
+}
+
+// newGatewayExample waits for the gateway at address to respond and returns an example that
+// sends requests to it. A token is considered accepted if the request reaches the API.
+func newGatewayExample(t *testing.T, name, address string) example {
+	t.Helper()
+	client := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	send := func(tokens ...string) (int, error) {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+"/", http.NoBody)
+		if err != nil {
+			return 0, err
+		}
+		for _, token := range tokens {
+			req.Header.Add("Authorization", "Bearer "+token)
+		}
+		resp, err := client.Do(req)
+		if err != nil {
+			return 0, err
+		}
+		_, err = io.Copy(io.Discard, resp.Body)
+		return resp.StatusCode, errors.Join(err, resp.Body.Close())
+	}
+	integration.Eventually(t, 30*time.Second, name+" responds", func() bool {
+		status, err := send("x")
+		return err == nil && status == http.StatusUnauthorized
+	})
+	try := func(tokens ...string) error {
+		status, err := send(tokens...)
+		if err != nil {
+			return err
+		}
+		switch status {
+		case http.StatusOK:
+			return nil
+		case http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden:
+			return fmt.Errorf("%w: status %d", errRejected, status)
+		}
+		return fmt.Errorf("status %d", status)
+	}
+	return example{
+		name:         name,
+		try:          func(token string) error { return try(token) },
+		tryTwoTokens: func(first, second string) error { return try(first, second) },
+	}
+}
+
+func startAPI(t *testing.T) string {
+	t.Helper()
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().String()
+}
+
+// startHAProxy starts HAProxy, which loads keys only at startup. The returned reload
+// function fetches the keys again and restarts HAProxy, as the page instructs operators to
+// do every hour.
+func (p page) startHAProxy(t *testing.T) (gateway example, reload func()) {
+	t.Helper()
+	haproxy := integration.NeedProgram(t, "haproxy", "haproxy")
+	dir := t.TempDir()
+	address := integration.FreeAddr(t)
+	config := "defaults\n    mode http\n    timeout connect 5s\n    timeout client 10s\n    timeout server 10s\n" +
+		p.gatewayFile(t, "haproxy-keys.cfg", "/etc/haproxy/signet", dir, ":8080", address) +
+		"backend billing\n    server billing " + startAPI(t) + "\n"
+	configFile := testutil.WriteIn(t, dir, "haproxy.cfg", config)
+	fetchScript := p.gatewayFile(t, "haproxy-keys.py", "/etc/haproxy/signet", dir)
+	start := func() (*integration.Child, example) {
+		t.Helper()
+		if out, err := exec.CommandContext(t.Context(), "/usr/bin/python3", "-c", fetchScript).CombinedOutput(); err != nil {
+			t.Fatalf("fetching keys for haproxy: %v\n%s", err, out)
+		}
+		child := integration.StartChild(t, "haproxy", haproxy, "-f", configFile)
+		return child, newGatewayExample(t, "haproxy", address)
+	}
+	running, gateway := start()
+	return gateway, func() {
+		t.Helper()
+		running.Stop(t)
+		running, _ = start()
+	}
+}
+
+func (p page) startApache(t *testing.T) example {
+	t.Helper()
+	const modules = "/usr/lib/apache2/modules/"
+	_, err := os.Stat(modules + "mod_oauth2.so")
+	integration.Need(t, err == nil, "Debian's libapache2-mod-oauth2")
+	dir := t.TempDir()
+	address := integration.FreeAddr(t)
+	var config strings.Builder
+	for _, module := range []string{"mpm_event", "authn_core", "authz_core", "proxy", "proxy_http", "lua", "oauth2"} {
+		fmt.Fprintf(&config, "LoadModule %s_module %smod_%s.so\n", module, modules, module)
+	}
+	config.WriteString("ServerName localhost\nErrorLog /dev/stderr\n")
+	fmt.Fprintf(&config, "ServerRoot %[1]s\nDefaultRuntimeDir %[1]s\nPidFile %[1]s/pid\n", dir)
+	fmt.Fprintf(&config, "Listen %s\nProxyPass / http://%s/\n", address, startAPI(t))
+	testutil.WriteIn(t, dir, "apache.lua", p.gatewayFile(t, "apache.lua"))
+	config.WriteString(p.gatewayFile(t, "apache-keys.conf", "/etc/apache2", dir))
+	integration.StartChild(t, "apache2", "/usr/sbin/apache2", "-X", "-f", testutil.WriteIn(t, dir, "apache2.conf", config.String()))
+	apache := newGatewayExample(t, "apache", address)
+	apache.ignoresType = true
+	return apache
+}
+
+// configureVault configures Vault's jwt auth method as a verifier. A token is considered
+// accepted if it can be used to log in.
+func (p page) configureVault(t *testing.T, vault *integration.Vault) example {
+	t.Helper()
+	if integration.CurrentBackend(t) != integration.Process {
+		vault = integration.NewRaftVault(t) // a containerized Vault cannot reach this Signet's JWKS
+	}
+	programs := t.TempDir()
+	integration.InstallVaultCommand(t, programs)
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", p.Code(t, "Vault", 0))
+	cmd.Env = append(os.Environ(), "PATH="+programs+":"+os.Getenv("PATH"), "VAULT_ADDR="+vault.Addr, "VAULT_TOKEN="+vault.RootToken)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("setting up the jwt method: %v\n%s", err, out)
+	}
+	return example{name: "vault", ignoresType: true, try: func(token string) error {
+		status, result := vault.Do(t, "", http.MethodPost, "auth/signet/login", map[string]string{"role": "billing", "jwt": token})
+		switch status {
+		case http.StatusOK:
+			return nil
+		case http.StatusBadRequest, http.StatusForbidden:
+			return fmt.Errorf("%w: %v", errRejected, result)
+		}
+		return fmt.Errorf("status %d: %v", status, result)
+	}}
+}

@@ -1,0 +1,116 @@
+package manual
+
+import (
+	"crypto/ecdsa"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/goccy/go-yaml"
+
+	"signet/integration"
+	"signet/testutil/doctest"
+)
+
+// TestGitHubActions runs the workflow step from docs/getting-tokens.md. A fake server
+// stands in for the runner's OIDC endpoint.
+func TestGitHubActions(t *testing.T) {
+	t.Parallel()
+	job := newCIJob(t, "GitHub Actions", "https://token.actions.githubusercontent.com")
+	runner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") != "Bearer request-token" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		token := job.idToken(t, map[string]any{
+			"aud": r.URL.Query().Get("audience"), "sub": "repo:acme/shop:environment:production",
+			"repository_id": "456789", "environment": job.value(t, "$.jobs.deploy.environment"),
+		})
+		_, _ = fmt.Fprintf(w, `{"value": %q}`, token)
+	}))
+	defer runner.Close()
+	job.run(t, "$.jobs.deploy.steps[0].run",
+		"ACTIONS_ID_TOKEN_REQUEST_URL="+runner.URL+"/idtoken?api-version=2.0", "ACTIONS_ID_TOKEN_REQUEST_TOKEN=request-token")
+}
+
+// TestGitLabCI runs the job script from docs/getting-tokens.md, giving it an ID token like
+// GitLab's.
+func TestGitLabCI(t *testing.T) {
+	t.Parallel()
+	job := newCIJob(t, "GitLab CI/CD", "https://gitlab.com")
+	job.run(t, "$.deploy.script[0]", "ID_TOKEN="+job.idToken(t, map[string]any{
+		"aud": job.value(t, "$.deploy.id_tokens.ID_TOKEN.aud"), "sub": "project_path:acme/shop:ref_type:branch:ref:main",
+		"project_id": "42", "ref_protected": "true",
+	}))
+}
+
+// A ciJob is a CI job from docs/getting-tokens.md, together with a Signet replica that
+// trusts the job's CI platform.
+type ciJob struct {
+	signet     *integration.Signet
+	definition string // the job's YAML
+	platform   string // iss claim of the platform's ID tokens
+	key        *ecdsa.PrivateKey
+}
+
+// newCIJob starts a stack with the clients.yaml example that appears under the given
+// heading in docs/getting-tokens.md. It adds a test key to the entry for the CI platform's
+// issuer.
+func newCIJob(t *testing.T, heading, platform string) ciJob {
+	t.Helper()
+	integration.NeedProgram(t, "curl", "curl")
+	integration.NeedProgram(t, "jq", "jq")
+	key, jwks := integration.NewClusterKey(t)
+	file := doctest.Read(t, "docs/getting-tokens.md").Code(t, heading, 0, platform+`"`, platform+`", jwks: `+jwks)
+	issuers, entries, _ := strings.Cut(file, "\nclients:\n")
+	signet := integration.New(t, &integration.Options{Clients: entries + issuers + "\n"}).Signet(0)
+	definition := doctest.Read(t, "docs/getting-tokens.md").WithIssuer(signet.URL).Code(t, heading, 1)
+	return ciJob{signet: signet, definition: definition, platform: platform, key: key}
+}
+
+// value returns the string at a YAML path in the job's definition.
+func (j ciJob) value(t *testing.T, path string) (value string) {
+	t.Helper()
+	parsed, err := yaml.PathString(path)
+	if err == nil {
+		err = parsed.Read(strings.NewReader(j.definition), &value)
+	}
+	if err != nil {
+		t.Errorf("reading %s: %v", path, err)
+	}
+	return value
+}
+
+// idToken returns a platform ID token that contains the given claims.
+func (j ciJob) idToken(t *testing.T, claims map[string]any) string {
+	t.Helper()
+	now := time.Now().Unix()
+	all := map[string]any{"iss": j.platform, "iat": now, "exp": now + 300}
+	maps.Copy(all, claims)
+	return integration.SignJWT(t, j.key, all)
+}
+
+// run runs the script at a YAML path in the job's definition, and checks that the script
+// calls the API with a token issued to the deploy client.
+func (j ciJob) run(t *testing.T, path string, env ...string) {
+	t.Helper()
+	const audience = "https://deploy.example.com"
+	tokens := make(chan string, 1)
+	api := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		tokens <- strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+	}))
+	defer api.Close()
+	RunShell(t, t.TempDir(), doctest.Replace(t, path, j.value(t, path), audience, api.URL), env...)
+	select {
+	case token := <-tokens:
+		if claims := integration.Claims(t, token); claims["iss"] != j.signet.URL || claims["sub"] != "deploy" || claims["aud"] != audience {
+			t.Errorf("got claims %v, want a token for client deploy with audience %s", claims, audience)
+		}
+	default:
+		t.Error("the job did not call the API")
+	}
+}

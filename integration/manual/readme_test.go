@@ -1,0 +1,79 @@
+package manual
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/integration"
+	"signet/testutil/doctest"
+)
+
+// TestREADME pastes commands into each shell and runs them against a devstack. The commands
+// come from README.md, docs/tour.md, docs/audit.md and the output of "make run".
+func TestREADME(t *testing.T) {
+	t.Parallel()
+	integration.NeedProgram(t, "curl", "curl")
+	integration.NeedProgram(t, "jq", "jq")
+	python := NeedPyJWT(t)
+	devstack := integration.StartDevstack(t)
+	signet := integration.SignetBinary(t)
+	forDevstack := strings.NewReplacer(
+		". .devstack/env", ". "+devstack.Dir+"/env", "bin/signet ", signet+" ", "python3 ", python+" ",
+		// The previous shell's commands have just rotated the key, so rotating it again
+		// requires --force.
+		" --yes", " --yes --force",
+	)
+	forAudit := strings.NewReplacer(
+		"signet audit", signet+" audit", " signet.yaml", " $SIGNET_CONFIG", " audit.log", " $SIGNET_VAULT_LOG",
+		" report.html", " "+devstack.Dir+"/report.html",
+	)
+	commands := forDevstack.Replace(doctest.Read(t, "README.md").Commands(t)+doctest.Read(t, "docs/tour.md").Commands(t)) + forAudit.Replace(doctest.Read(t, "docs/audit.md").Commands(t))
+	// The commands that `make run` prints are indented.
+	instructions := regexp.MustCompile(`(?s)In another terminal:\n(.*)`).FindString(devstack.Output())
+	printedCommands := strings.Join(regexp.MustCompile(`(?m)^  .*$`).FindAllString(instructions, -1), "\n")
+	ForEachShell(t, func(t *testing.T, shell []string) {
+		out := Paste(t, shell, commands)
+		for what, pattern := range map[string]string{
+			"a verified token":                  `\{'iss': 'http://.*'sub': 'demo'`,
+			"an active token before the replay": `"active":true`,
+			"inactive tokens after the replay":  `(?s)invalid_grant.*invalid_grant.*\{"active":false\}.*\{"active":false\}`,
+			"the revoked sessions":              `"label":"Firefox on Linux"`,
+			"that both logs agree":              `(?s)no findings.*no findings`,
+			"the trace of a token":              `SIGNED: Vault signed the token`,
+			"the audit report":                  `report\.html: \d+ tokens`,
+			"the ring's key versions":           `signet-es256 +\d +\S{43} +published`,
+		} {
+			if !regexp.MustCompile(pattern).MatchString(out) {
+				t.Errorf("the README's commands do not show %s (%s):\n%s", what, pattern, out)
+			}
+		}
+		out = Paste(t, shell, forDevstack.Replace(printedCommands))
+		if !strings.Contains(out, `"access_token"`) || strings.Contains(out, `"error"`) {
+			t.Errorf("the commands printed by `make run` failed:\n%s", out)
+		}
+	})
+}
+
+// TestDocs pastes the commands from docs/api.md and docs/vault.md into each shell and runs
+// them against a devstack. The commands must tolerate a trailing slash in VAULT_ADDR.
+func TestDocs(t *testing.T) {
+	t.Parallel()
+	integration.NeedProgram(t, "curl", "curl")
+	devstack := integration.StartDevstack(t)
+	binDir := t.TempDir()
+	integration.InstallVaultCommand(t, binDir)
+	commands := doctest.Read(t, "docs/api.md").Commands(t) + doctest.Read(t, "docs/vault.md").Commands(t)
+	environment := ". " + devstack.Dir + "/env\nVAULT_ADDR=$VAULT_ADDR/\nPATH=" + binDir + ":$PATH\n"
+	ForEachShell(t, func(t *testing.T, shell []string) {
+		forDevstack := strings.NewReplacer(
+			"@keeper/", "@"+devstack.Dir+"/keeper/", "https://tokens.example.com", "$SIGNET_URL",
+			// Audit device paths must be unique, so each shell uses a different path.
+			"audit enable file", "audit enable -path="+shell[0]+" file", "/var/log/vault/audit.log", devstack.Dir+"/logs/"+shell[0],
+		)
+		out := Paste(t, shell, environment+forDevstack.Replace(commands))
+		if strings.Contains(out, `"errors"`) || strings.Contains(out, "no changes were made") {
+			t.Errorf("the documented commands failed:\n%s", out)
+		}
+	})
+}

@@ -1,0 +1,205 @@
+package manual
+
+import (
+	"crypto/ecdsa"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/integration"
+	"signet/testutil"
+	"signet/testutil/doctest"
+	"signet/testutil/pemtest"
+)
+
+// exampleOkta is the identity provider in the manual's examples.
+const exampleOkta = "https://acme.okta.com"
+
+// A requestStack is a stack that has the clients needed for the example requests in the
+// manual.
+type requestStack struct {
+	*integration.Stack
+
+	term    terminal          // runs commands in the directory that holds clients.yaml
+	secrets map[string]string // by client ID
+	mtlsURL string
+	oktaKey *ecdsa.PrivateKey
+}
+
+// TestDocumentedRequests uses the manual's commands to create clients and request tokens.
+func TestDocumentedRequests(t *testing.T) {
+	t.Parallel()
+	s := newRequestStack(t)
+	for name, test := range map[string]func(*testing.T){
+		"client secret":     s.testClientSecret,
+		"mutual TLS":        s.testMutualTLS,
+		"login service":     s.testLoginService,
+		"identity provider": s.testIdentityProvider,
+		"token exchange":    s.testTokenExchange,
+		"agent":             s.testAgent,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t)
+		})
+	}
+}
+
+func newRequestStack(t *testing.T) *requestStack {
+	t.Helper()
+	address := integration.FreeAddr(t)
+	s := &requestStack{secrets: map[string]string{}, mtlsURL: "https://" + address}
+	cert, key := pemtest.Pair(t, "localhost")
+	listen := fmt.Sprintf("listen: {mtls: {address: %q, url: %q, cert: %q, key: %q}, ",
+		address, s.mtlsURL, testutil.TempFile(t, "tls.pem", cert), testutil.TempFile(t, "tls-key.pem", key))
+	s.Stack = integration.New(t, &integration.Options{
+		RetryOn503: true,
+		Clients:    s.clientEntries(t),
+		EditConfig: func(config string) string { return strings.Replace(config, "listen: {", listen, 1) },
+		BeforeServe: func(stack *integration.Stack) {
+			s.term = newTerminal(t, filepath.Dir(stack.CredentialsDir))
+			testutil.WriteIn(t, s.term.dir, "server-ca.pem", cert)
+			s.createClients(t)
+		},
+	})
+	return s
+}
+
+// clientEntries returns clients.yaml entries for the clients and issuers that the manual
+// shows as YAML or describes in prose.
+func (s *requestStack) clientEntries(t *testing.T) string {
+	t.Helper()
+	hash := func(id string) string {
+		client := integration.NewClient(t, id)
+		s.secrets[id] = client.Secret
+		return client.Hash
+	}
+	var oktaJWKS string
+	s.oktaKey, oktaJWKS = integration.NewClusterKey(t)
+	// To send claims with a refresh request, the client needs the issue grant and must list
+	// those claims by name.
+	users := doctest.Read(t, "docs/users.md").BlockWith(t, "- id: portal", exampleOkta+`"`, exampleOkta+`", jwks: `+oktaJWKS,
+		"grants: [", "grants: [issue, ", "claims: [", "claims: [amr, ")
+	issuers, portal, _ := strings.Cut(regexp.MustCompile(`sha256:[\w-]+`).ReplaceAllString(users, hash("portal")), "clients:\n")
+	return portal + doctest.Read(t, "docs/recipes/agents.md").BlockWith(t, "- id: agent", "sha256:...", hash("agent")) + fmt.Sprintf(`
+  - {id: shop, secrets: [%q], grants: [token_exchange], exchanges: [https://api.example.com], scopes: [profile], audiences: [https://shop.example.com, %q]}
+  - {id: agent-login, secrets: [%q], grants: [issue], subjects: ["user:*"], audiences: [https://agent.example.com], claims: [authorization_details]}
+  - {id: gateway, secrets: [%[4]q], introspect: true, audiences: [%[2]q, https://api.example.com, https://agent.example.com, https://vault.example.com]}
+`, hash("shop"), billingAudience, hash("agent-login"), hash("gateway")) + issuers
+}
+
+// createClients runs the manual's `signet client new` commands.
+func (s *requestStack) createClients(t *testing.T) {
+	t.Helper()
+	ca := pemtest.NewCA(t)
+	certificate := ca.Issue(t, integration.SPIFFEID("orders"))
+	testutil.WriteIn(t, s.term.dir, "pki-ca.pem", ca.PEM())
+	testutil.WriteIn(t, s.term.dir, "orders.pem", certificate.PEM())
+	testutil.WriteIn(t, s.term.dir, "orders-key.pem", certificate.KeyPEM(t))
+	s.term.run(t, doctest.Read(t, "docs/recipes/mtls.md").BlockWith(t, "signet client new"))
+	s.secrets["login"] = printedSecret(t, s.term.run(t, doctest.Read(t, "docs/login.md").BlockWith(t, "signet client new")))
+	// The mutual TLS recipe has already used the ID "orders".
+	command := doctest.Read(t, "docs/getting-tokens.md").BlockWith(t, "signet client new", "--id orders", "--id invoices")
+	s.secrets["invoices"] = printedSecret(t, s.term.run(t, command))
+}
+
+// curl runs a command against the replica and returns the JSON response.
+func (s *requestStack) curl(t *testing.T, command string) integration.Response {
+	t.Helper()
+	resp := integration.Response{Body: []byte(s.term.run(t, strings.ReplaceAll(command, doctest.ExampleIssuer, s.Signet(0).URL)))}
+	if err := json.Unmarshal(resp.Body, &resp.JSON); err != nil {
+		t.Fatalf("%s\n%v: %s", command, err, resp.Body)
+	}
+	return resp
+}
+
+// wantToken checks that a token is active and has the claims in want, a JSON object.
+func (s *requestStack) wantToken(t *testing.T, token, want string) {
+	t.Helper()
+	if !s.Signet(0).Active(t, integration.Client{ID: "gateway", Secret: s.secrets["gateway"]}, token) {
+		t.Error("the token is not active")
+	}
+	var wantClaims map[string]any
+	if err := json.Unmarshal([]byte(want), &wantClaims); err != nil {
+		t.Fatalf("%v: %s", err, want)
+	}
+	claims := integration.Claims(t, token)
+	for name, value := range wantClaims {
+		if !reflect.DeepEqual(claims[name], value) {
+			t.Errorf("claim %s: got %v, want %v", name, claims[name], value)
+		}
+	}
+}
+
+const ordersClaims = `{"sub": "orders", "aud": "https://billing.example.com"}`
+
+func (s *requestStack) testClientSecret(t *testing.T) {
+	token := s.Signet(0).ClientCredentials(t, integration.Client{ID: "invoices", Secret: s.secrets["invoices"]})
+	s.wantToken(t, token, `{"sub": "invoices", "aud": "https://billing.example.com"}`)
+}
+
+func (s *requestStack) testMutualTLS(t *testing.T) {
+	const page = "docs/recipes/mtls.md"
+	resp := s.curl(t, doctest.Read(t, page).BlockWith(t, "curl ", "https://mtls.tokens.example.com", s.mtlsURL, "curl ", "curl --cacert server-ca.pem "))
+	s.wantToken(t, resp.String(t, "access_token"), ordersClaims)
+	out := s.term.run(t, doctest.Read(t, page).BlockWith(t, "signet token ", doctest.ExampleIssuer, s.Signet(0).URL, "signet token ", "signet token --ca-cert server-ca.pem "))
+	s.wantToken(t, strings.TrimSpace(out), ordersClaims)
+}
+
+func (s *requestStack) testLoginService(t *testing.T) {
+	login := integration.Client{ID: "login", Secret: s.secrets["login"]}
+	_, refresh := s.Signet(0).StartSession(t, login, "user:alice")
+	replace := []string{"SECRET", login.Secret, "sgr_...", refresh}
+	if sub := s.curl(t, doctest.Read(t, "docs/login.md").BlockWith(t, "/oauth2/introspect", replace...)).String(t, "sub"); sub != "user:alice" {
+		t.Errorf("introspection: got sub %q, want user:alice", sub)
+	}
+	resp := s.curl(t, doctest.Read(t, "docs/login.md").BlockWith(t, "/v1/tokens", replace...))
+	s.wantToken(t, resp.String(t, "access_token"), `{"sub": "user:alice", "aud": "https://api.example.com", "tenant": "acme"}`)
+	s.Signet(0).Refresh(t, login, resp.String(t, "refresh_token")).Want(t, http.StatusOK)
+}
+
+func (s *requestStack) testIdentityProvider(t *testing.T) {
+	const page = "docs/users.md"
+	now := time.Now().Unix()
+	testutil.WriteIn(t, s.term.dir, "id.jwt", integration.SignJWT(t, s.oktaKey, map[string]any{
+		"iss": exampleOkta, "sub": "00u1", "aud": "0oa1portal", "groups": []string{"staff"}, "iat": now, "exp": now + 600,
+	}))
+	exchange := doctest.Read(t, page).BlockWith(t, "subject_token@id.jwt", "SECRET", s.secrets["portal"])
+	s.wantToken(t, s.curl(t, exchange).String(t, "access_token"), doctest.Read(t, page).BlockWith(t, `{"sub": "okta:00u1"`, ", ...", ""))
+
+	session := s.curl(t, strings.TrimSpace(exchange)+" --data requested_token_type=urn:ietf:params:oauth:token-type:refresh_token")
+	resp := s.curl(t, doctest.Read(t, page).BlockWith(t, "sgr_...", "SECRET", s.secrets["portal"], "sgr_...", session.String(t, "refresh_token")))
+	s.wantToken(t, resp.String(t, "access_token"), `{"sub": "okta:00u1", "amr": ["pwd", "otp"], "groups": ["staff"]}`)
+}
+
+func (s *requestStack) testTokenExchange(t *testing.T) {
+	access, _ := s.Signet(0).StartSession(t, s.Demo, "user:bob")
+	testutil.WriteIn(t, s.term.dir, "user.jwt", access)
+	resp := s.curl(t, doctest.Read(t, "docs/api.md").BlockWith(t, "subject_token@user.jwt", "SECRET", s.secrets["shop"]))
+	s.wantToken(t, resp.String(t, "access_token"), `{"sub": "user:bob", "aud": "https://billing.example.com", "act": {"sub": "shop"}}`)
+}
+
+// testAgent issues a token for the agent client, which then exchanges the token as
+// described in docs/api.md.
+func (s *requestStack) testAgent(t *testing.T) {
+	const (
+		page    = "docs/recipes/agents.md"
+		details = `[{"type": "vault:path_access", "path": "secret/data/shared/foo", "capabilities": ["read"]}]`
+	)
+	token := s.curl(t, doctest.Read(t, page).BlockWith(t, "curl ", "login:SECRET", "agent-login:"+s.secrets["agent-login"])).String(t, "access_token")
+	s.wantToken(t, token, `{"sub": "user:danielle", "aud": "https://agent.example.com", "authorization_details": `+details+"}")
+
+	exchange := doctest.Read(t, "docs/api.md").BlockWith(t, "subject_token@user.jwt",
+		"shop:SECRET", "agent:"+s.secrets["agent"], "user.jwt", testutil.TempFile(t, "user.jwt", token), billingAudience, "https://vault.example.com")
+	resp := s.curl(t, strings.TrimSpace(exchange)+" "+doctest.Read(t, "docs/api.md").BlockWith(t, "'authorization_details="))
+	s.wantToken(t, resp.String(t, "access_token"), doctest.Read(t, page).BlockWith(t, `"act"`, "[...]", details))
+	if resp.JSON["authorization_details"] == nil {
+		t.Error("the response does not include the requested authorization_details")
+	}
+}

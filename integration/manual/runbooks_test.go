@@ -1,0 +1,58 @@
+package manual
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/integration"
+	"signet/testutil/doctest"
+)
+
+// TestRunbooks pastes the commands from the key rotation, incident response and recovery
+// pages into a shell and runs them against a devstack. It uses only the first of the
+// supported shells, because the commands are destructive and cannot be repeated.
+func TestRunbooks(t *testing.T) {
+	t.Parallel()
+	integration.NeedProgram(t, "curl", "curl")
+	devstack := integration.StartDevstack(t)
+	programs := t.TempDir()
+	integration.InstallVaultCommand(t, programs)
+	if err := os.Symlink(integration.SignetForCommands(t), filepath.Join(programs, "signet")); err != nil {
+		t.Fatal(err)
+	}
+	setup := "cd " + devstack.Dir + "\n. ./env\nPATH=" + programs + ":$PATH\n" + `
+signet client new --file clients.yaml --id orders --grant client_credentials --audience https://api.example.com
+signet vault secret-id new --for app2
+signet vault secret-id new --for app2 --keeper
+curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -H 'Content-Type: application/json' \
+  -d '{"subject": "user:alice", "refresh": true, "label": "stolen laptop"}'
+`
+	commands := doctest.Read(t, "docs/key-rotation.md").Commands(t) + doctest.Read(t, "docs/incidents.md").Commands(t) + doctest.Read(t, "docs/recovery.md").Commands(t)
+	commands = strings.NewReplacer(
+		"--for HOST", "--for app2", "https://tokens.example.com", "$SIGNET_URL", "https://restored.example.com:8200", "$VAULT_ADDR",
+	).Replace(commands)
+	// The rotate and revoke commands need --yes because there is no terminal for a
+	// confirmation prompt.
+	commands = regexp.MustCompile(`(?m)^.*signet .* (rotate|revoke) .*$`).ReplaceAllStringFunc(commands, func(line string) string {
+		if strings.Contains(line, "--dry-run") {
+			return line
+		}
+		return line + " --yes"
+	})
+	out := Paste(t, Shells[0], setup+commands)
+	for what, pattern := range map[string]string{
+		"the new version":     `signet-es256 +2 +\S{43} +published`,
+		"the kids to revoke":  `revoked_kids`,
+		"the user's session":  `stolen laptop`,
+		"the revoked session": `Sessions revoked: 1\.`,
+		"the published kid":   `"kid":"\S{43}"`,
+		"the replacement key": `signet-es256 +3 +\S{43} +active`,
+	} {
+		if !regexp.MustCompile(pattern).MatchString(out) {
+			t.Errorf("the runbooks' commands do not show %s (%s):\n%s", what, pattern, out)
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package manual
+
+import (
+	"net/http"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/integration"
+	"signet/testutil"
+	"signet/testutil/doctest"
+)
+
+const vaultPage = "docs/vault.md"
+
+// A freshInstall holds an empty directory and new Vault and Redis servers, ready for a test
+// to run signet init.
+type freshInstall struct {
+	vault       *integration.Vault
+	signet      *integration.Signet
+	user, admin terminal // user has no Vault token; admin has the root token
+	servers     []string // replacement pairs (old, new) that point commands at the test's servers
+}
+
+func newFreshInstall(t *testing.T) *freshInstall {
+	t.Helper()
+	integration.OnlyOn(t, integration.Process, integration.Docker) // the default names would clash with other tests in a shared Vault
+	f := &freshInstall{vault: integration.NewVault(t), signet: &integration.Signet{URL: "http://" + integration.FreeAddr(t)}}
+	f.vault.EnableAudit(t)
+	f.user = newTerminal(t, t.TempDir())
+	f.admin = f.user.withVault(f.vault, f.vault.RootToken)
+	f.servers = []string{
+		doctest.ExampleIssuer, f.signet.URL, "https://vault.example.com:8200", f.vault.Addr, "redis.example.com:6379", integration.NewRedis(t).Addr,
+	}
+	return f
+}
+
+func (f *freshInstall) read(t *testing.T, name string) string {
+	t.Helper()
+	return string(testutil.ReadFile(t, filepath.Join(f.user.dir, name)))
+}
+
+// wantCheckPassed requires "signet vault check" to pass with the signet.yaml in dir.
+func (f *freshInstall) wantCheckPassed(t *testing.T, dir string) {
+	t.Helper()
+	if out := f.admin.run(t, "signet vault check --config "+dir+"/signet.yaml"); !strings.Contains(out, " checks passed\n") {
+		t.Errorf("signet vault check in %s:\n%s", dir, out)
+	}
+}
+
+// wantNewSecretID runs the given commands and checks that they replace the SecretID in dir
+// with a new, working SecretID.
+func (f *freshInstall) wantNewSecretID(t *testing.T, term terminal, dir, commands string) {
+	t.Helper()
+	file := filepath.Join(dir, "credentials", "secret_id")
+	old := f.read(t, file)
+	term.run(t, commands)
+	if f.read(t, file) == old {
+		t.Errorf("%s is unchanged after:\n%s", file, commands)
+	}
+	f.wantCheckPassed(t, dir)
+}
+
+// TestDocumentedSetup deploys Signet as the README describes. It then uses the commands in
+// docs/vault.md to rotate the SecretID and move the transit mount.
+func TestDocumentedSetup(t *testing.T) {
+	t.Parallel()
+	f := newFreshInstall(t)
+	policy := testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
+	f.vault.Must(t, http.MethodPut, "sys/policies/acl/signet-operator", map[string]string{"policy": string(policy)})
+	operator := f.user.withVault(f.vault, f.vault.NewToken(t, "signet-operator"))
+
+	initialize, serve, _ := strings.Cut(doctest.Read(t, "README.md").BlockWith(t, "signet init", append(f.servers, "bin/signet", "signet")...), "\n")
+	app := integration.Client{ID: "app", Secret: printedSecret(t, operator.run(t, initialize))}
+	// Switch to a different ops port, because a parallel test could take the port that
+	// signet init chose.
+	config := regexp.MustCompile(`(?m)^ops: .*\n`).ReplaceAllString(f.read(t, "signet.yaml"), "") +
+		`ops: {address: "` + integration.FreeAddr(t) + "\"}\n"
+	testutil.WriteIn(t, f.user.dir, "signet.yaml", config)
+	replica := f.user.start(t, serve)
+	kid := integration.KID(t, awaitToken(t, f.signet, app))
+
+	f.wantNewSecretID(t, operator, ".", doctest.Read(t, vaultPage).BlockWith(t, "secret-id new\n"))
+
+	testutil.WriteIn(t, f.user.dir, "signet.yaml", doctest.Replace(t, "signet.yaml", config, "\nvault:\n", "\nvault:\n  transit_mount: signing\n"))
+	f.admin.run(t, doctest.Read(t, vaultPage).BlockWith(t, "vault secrets move"))
+	replica.Kill() // Stop would wait for listen.drain
+	f.user.start(t, serve)
+	if got := integration.KID(t, awaitToken(t, f.signet, app)); got != kid {
+		t.Errorf("after moving the mount: got kid %s, want %s", got, kid)
+	}
+	f.wantCheckPassed(t, ".")
+}
+
+// TestDocumentedTicket follows the steps under "If another team runs Vault" in
+// docs/vault.md. It then adds a second host and rotates that host's SecretID.
+func TestDocumentedTicket(t *testing.T) {
+	t.Parallel()
+	f := newFreshInstall(t)
+	f.user.run(t, doctest.Read(t, vaultPage).BlockWith(t, "> ticket.sh", f.servers...))
+	reply := f.admin.run(t, "sh ticket.sh")
+	credentials := regexp.MustCompile(`role_id +(\S+)\n(?:.*\n)*?wrapping_token: +(\S+)`).FindAllStringSubmatch(reply, -1)
+	if len(credentials) != 2 {
+		t.Fatalf("got %d credentials, want the issuer's and the keeper's:\n%s", len(credentials), reply)
+	}
+	unwrap := strings.TrimSpace(doctest.Read(t, vaultPage).BlockWith(t, "\nsignet vault secret-id unwrap"))
+	for i, role := range []struct{ dir, flag string }{{"credentials", ""}, {"keeper", " --keeper"}} {
+		testutil.WriteIn(t, f.user.dir, role.dir+"/role_id", credentials[i][1])
+		f.user.run(t, "echo "+credentials[i][2]+" | "+unwrap+role.flag)
+	}
+	f.wantCheckPassed(t, ".")
+
+	addHost := doctest.Read(t, vaultPage).BlockWith(t, "--for replica", "/etc/signet", ".")
+	printed := f.user.run(t, "mkdir app2; exec 2>&1\n"+addHost)
+	request := regexp.MustCompile(`(?m)^ +vault write .*$`).FindString(printed)
+	if request == "" {
+		t.Fatalf("no command for the Vault team in:\n%s", printed)
+	}
+	f.admin.run(t, request+" | ssh app2 "+unwrap)
+	f.wantCheckPassed(t, "app2")
+
+	f.wantNewSecretID(t, f.admin, "app2", doctest.Read(t, vaultPage).BlockWith(t, "secret-id new --for"))
+}

@@ -1,0 +1,51 @@
+package manual
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/integration"
+	"signet/testutil"
+	"signet/testutil/doctest"
+	"signet/testutil/redistest"
+)
+
+// TestSignetDevWithDockerRun starts signet-dev with each `docker run` command in the
+// manual, and checks that the accompanying example requests succeed.
+func TestSignetDevWithDockerRun(t *testing.T) {
+	t.Parallel()
+	NeedImage(t, SignetDevImage)
+	for _, c := range []struct{ page, requests, want string }{
+		{page: "docs/testing.md", requests: "grant_type=client_credentials", want: `"access_token":"ey`},
+		{page: "docs/users.md", requests: "ID_TOKEN=$(", want: `"refresh_token":"sgr_`},
+	} {
+		t.Run(c.page, func(t *testing.T) {
+			port := redistest.FreePort(t)
+			name, url := "signet-dev-manual-"+port, "http://127.0.0.1:"+port
+			term := newTerminal(t, t.TempDir())
+			clients := testutil.WriteIn(t, term.dir, "clients.yaml", doctest.Read(t, "docs/users.md").Code(t, "1. Register the identity provider", 0))
+			if err := os.Chmod(clients, 0o644); err != nil { // readable by the container's user
+				t.Fatal(err)
+			}
+			t.Cleanup(func() {
+				// This fails only if the container never started.
+				_ = exec.CommandContext(context.WithoutCancel(t.Context()), "docker", "rm", "-f", name).Run()
+			})
+
+			run := doctest.Read(t, c.page).BlockWith(t, "docker run", "docker run", "docker run -d --name "+name, "127.0.0.1:8080:", "127.0.0.1:"+port+":")
+			// Skip `make images`, because NeedImage has already checked that the image
+			// exists.
+			term.run(t, strings.NewReplacer("make images\n", "", DocumentedSignetDevImage, SignetDevImage).Replace(run))
+			integration.Eventually(t, time.Minute, "signet-dev is ready", func() bool {
+				return strings.Contains(term.run(t, "docker logs "+name), "signet-dev is ready")
+			})
+			if out := term.run(t, doctest.Read(t, c.page).BlockWith(t, c.requests, "http://localhost:8080", url)); !strings.Contains(out, c.want) {
+				t.Errorf("got %s, want a response containing %s", out, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,38 @@
+package manual
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/integration"
+	"signet/testutil/doctest"
+)
+
+// TestTutorialOutput checks that the commands in docs/tour.md print the sample output shown
+// on that page, in order. In a sample, "..." matches any text within a line.
+func TestTutorialOutput(t *testing.T) {
+	t.Parallel()
+	integration.NeedProgram(t, "curl", "curl")
+	python := NeedPyJWT(t)
+	devstack := integration.StartDevstack(t)
+	commands := strings.NewReplacer(
+		". .devstack/env", ". "+devstack.Dir+"/env", "bin/signet ", integration.SignetBinary(t)+" ", "python3 ", python+" ",
+	).Replace(doctest.Read(t, "docs/tour.md").Commands(t))
+	remaining := RunShell(t, t.TempDir(), commands)
+
+	samples := doctest.Read(t, "docs/tour.md").Blocks("text")
+	if len(samples) == 0 {
+		t.Fatal("docs/tour.md has no sample output")
+	}
+	for _, sample := range samples {
+		for line := range strings.Lines(sample) {
+			pattern := strings.Join(strings.Fields(regexp.QuoteMeta(line)), " +")
+			match := regexp.MustCompile("(?m)^" + strings.ReplaceAll(pattern, `\.\.\.`, ".*") + " *$").FindStringIndex(remaining)
+			if match == nil {
+				t.Fatalf("no line matches %q in the remaining output:\n%s", line, remaining)
+			}
+			remaining = remaining[match[1]:]
+		}
+	}
+}

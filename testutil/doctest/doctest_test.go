@@ -1,0 +1,88 @@
+package doctest_test
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"signet/testutil/doctest"
+)
+
+var page = doctest.Page{Name: "page.md", Text: strings.ReplaceAll(`# Title
+
+## Install
+
+'''yaml
+# signet.yaml
+issuer: https://tokens.example.com
+'''
+
+### Start
+
+1. Run:
+
+   '''sh
+   signet serve \
+     --check
+   '''
+
+## Use
+
+'''sh
+curl signet serve
+'''
+`, "'", "`")}
+
+func TestExamples(t *testing.T) {
+	const serve = "signet serve \\\n  --check\n"
+	for name, c := range map[string]struct{ got, want string }{
+		"issuer":         {page.WithIssuer("http://x").Code(t, "Install", 0), "# signet.yaml\nissuer: http://x\n"},
+		"subsection":     {page.Code(t, "Install", 1), serve},
+		"end of section": {page.Section(t, "Install").Commands(t), serve},
+		"whole page":     {page.Commands(t), serve + "curl signet serve\n"},
+		"start of line":  {page.BlockWith(t, "\nsignet serve"), serve},
+		"replacements":   {page.BlockWith(t, "curl", "curl", "a", "a signet", "b"), "b serve\n"},
+		"prose":          {page.Section(t, "Start").Prose(), "\n\n1. Run:\n\n\n\n"},
+	} {
+		if c.got != c.want {
+			t.Errorf("%s: got %q, want %q", name, c.got, c.want)
+		}
+	}
+	if got, want := page.Headings(), []string{"Title", "Install", "Start", "Use"}; !slices.Equal(got, want) {
+		t.Errorf("got headings %q, want %q", got, want)
+	}
+}
+
+// A fatalRecorder sends the message of Fatalf to a channel.
+type fatalRecorder struct {
+	testing.TB
+
+	message chan string
+}
+
+func (r fatalRecorder) Fatalf(format string, args ...any) {
+	r.message <- fmt.Sprintf(format, args...)
+	runtime.Goexit()
+}
+
+func TestMissingExampleFails(t *testing.T) {
+	for want, read := range map[string]func(testing.TB){
+		`page.md has no heading "signet.yaml"`: func(tb testing.TB) { page.Section(tb, "signet.yaml") },
+		"page.md, Use has no code block 1":     func(tb testing.TB) { page.Code(tb, "Use", 1) },
+		"page.md: got 2 code blocks":           func(tb testing.TB) { page.BlockWith(tb, "signet serve") },
+		"page.md: got 0 code blocks":           func(tb testing.TB) { page.BlockWith(tb, "wget") },
+		"page.md, Use: wget not found":         func(tb testing.TB) { page.Code(tb, "Use", 0, "wget", "curl") },
+		"empty.md has no commands":             func(tb testing.TB) { doctest.Page{Name: "empty.md"}.Commands(tb) },
+	} {
+		recorder := fatalRecorder{TB: t, message: make(chan string, 1)}
+		go func() {
+			defer close(recorder.message)
+			read(recorder)
+		}()
+		if got := <-recorder.message; !strings.HasPrefix(got, want) {
+			t.Errorf("got failure %q, want %q", got, want)
+		}
+	}
+}
