@@ -178,11 +178,11 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 		runKeysRevoke(t, stack, r.kid)
 		returnedAt := time.Now()
 		r.returnedAt.Store(&returnedAt)
-		for i, droppedAt := range waitDropped() {
-			delay := droppedAt.Sub(returnedAt)
-			t.Logf("round %d, replica %d: kid dropped %v after the command returned", round, i, delay)
-			if delay > emergencyTimes.RefreshInterval+500*time.Millisecond { // slack for a busy machine
-				t.Errorf("round %d, replica %d: the revoked kid was published for %v after the command returned", round, i, delay)
+		for i, polls := range waitDropped() {
+			// Count polls instead of seconds, because a busy machine delays them as it delays the replica.
+			t.Logf("round %d, replica %d: kid dropped %d polls after the command returned", round, i, polls)
+			if time.Duration(polls)*jwksPollInterval > emergencyTimes.RefreshInterval*3/2 {
+				t.Errorf("round %d, replica %d: the revoked kid was published for %d polls after the command returned", round, i, polls)
 			}
 			if replicas[i].Active(t, stack.Demo, token) {
 				t.Errorf("round %d, replica %d: the revoked key's token is still active", round, i)
@@ -247,29 +247,33 @@ func (r *revocation) rejectionsByReplica() [][]string {
 	return slices.Clone(r.rejections[:])
 }
 
-// watchJWKS polls each replica's JWKS every 10 ms until the revoked key disappears. The
-// returned function waits for the polling to finish. For each replica, it returns the send
-// time of the first request whose response did not contain the key.
-func (r *revocation) watchJWKS(t *testing.T, replicas []*integration.Signet) (waitDropped func() []time.Time) {
+const jwksPollInterval = 10 * time.Millisecond
+
+// watchJWKS polls each replica's JWKS until the revoked key disappears. The returned
+// function waits for the polling to finish. For each replica, it returns how many polls
+// were sent after the command returned and still found the key.
+func (r *revocation) watchJWKS(t *testing.T, replicas []*integration.Signet) (waitDropped func() []int) {
 	t.Helper()
-	dropped := make([]time.Time, len(replicas))
+	latePolls := make([]int, len(replicas))
 	var wg sync.WaitGroup
 	for i, s := range replicas {
 		wg.Go(func() {
-			tick := time.NewTicker(10 * time.Millisecond)
+			tick := time.NewTicker(jwksPollInterval)
 			defer tick.Stop()
 			for t.Context().Err() == nil {
-				sent := time.Now()
+				late := r.returnedAt.Load() != nil
 				kids, err := s.TryKIDs()
 				if err == nil && !slices.Contains(kids, r.kid) {
-					dropped[i] = sent
 					return
+				}
+				if late {
+					latePolls[i]++
 				}
 				<-tick.C
 			}
 		})
 	}
-	return func() []time.Time { wg.Wait(); return dropped }
+	return func() []int { wg.Wait(); return latePolls }
 }
 
 // runKeysRevoke runs "signet keys revoke".

@@ -14,8 +14,13 @@ func PollUntil(tb testing.TB, timeout time.Duration, condition string, done func
 	deadline := time.Now().Add(timeout)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for !done() {
-		if time.Now().After(deadline) {
+	for {
+		// Read the clock first, so that a stall of the test itself leaves one more attempt.
+		expired := time.Now().After(deadline)
+		if done() {
+			return
+		}
+		if expired {
 			for _, log := range logs {
 				tb.Log(log)
 			}

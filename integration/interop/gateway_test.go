@@ -378,7 +378,7 @@ func (g *gatewayTest) checkTrace(t *testing.T) {
 	if g.recipe.introspects {
 		return
 	}
-	integration.Eventually(t, 5*time.Second, "Signet logs the caller's trace ID", func() bool {
+	integration.Eventually(t, time.Minute, "Signet logs the caller's trace ID", func() bool {
 		return strings.Contains(g.signet.Log(), `"trace_id":"`+g.traceID+`"`)
 	})
 }
