@@ -8,86 +8,29 @@ import (
 	"errors"
 	"maps"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"signet/signer"
 	"signet/vaultkeys"
+	"signet/vaultkeys/sharedtest"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/transitparams"
 )
 
-// fakeKIDStore is an in-memory vaultkeys.KIDStore.
-//
 // An HS256 version has both a kid and a proof. The proof is the base64 HMAC of
 // vaultkeys.KIDLabel, and the kid is that HMAC's SHA-256 hash. Vault can verify a proof
 // for a deactivated version but cannot compute one.
-type fakeKIDStore struct {
-	mu          sync.Mutex
-	kids        map[string]map[int]string // by ring and version
-	proofs      map[string]map[int]string // by ring and version
-	err         error                     // returned by every call
-	failingRing string                    // if set, Load fails for this ring
-	writes      int                       // number of successful Save calls
-}
-
-func newFakeKIDStore() *fakeKIDStore {
-	return &fakeKIDStore{kids: map[string]map[int]string{}, proofs: map[string]map[int]string{}}
-}
-
-func (s *fakeKIDStore) Save(_ context.Context, ring string, version int, kid string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.err != nil {
-		return s.err
-	}
-	s.writes++
-	setEntry(s.kids, ring, version, kid)
-	return nil
-}
-
-func (s *fakeKIDStore) SaveProof(_ context.Context, ring string, version int, proof string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.err == nil {
-		setEntry(s.proofs, ring, version, proof)
-	}
-	return s.err
-}
-
-// setEntry sets a version's entry in a fakeKIDStore's kids or proofs map.
-func setEntry(entries map[string]map[int]string, ring string, version int, value string) {
-	if entries[ring] == nil {
-		entries[ring] = map[int]string{}
-	}
-	entries[ring][version] = value
-}
-
-func (s *fakeKIDStore) Load(_ context.Context, ring string) (map[int]string, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if ring == s.failingRing {
-		return nil, errRedisDown
-	}
-	return maps.Clone(s.kids[ring]), s.err
-}
-
-func (s *fakeKIDStore) LoadProofs(_ context.Context, ring string) (map[int]string, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return maps.Clone(s.proofs[ring]), s.err
-}
 
 var errRedisDown = errors.New("connection refused")
 
 // newDeactivatedFixture returns a replica whose HS256 ring "hs" has two versions. Version 1
 // is deactivated, so replicas that start later cannot get its kid from Vault. The function
 // also returns that kid and the store in which the replica recorded it.
-func newDeactivatedFixture(t *testing.T) (f *fixture, store *fakeKIDStore, deactivatedKID string) {
+func newDeactivatedFixture(t *testing.T) (f *fixture, store *sharedtest.KIDs, deactivatedKID string) {
 	t.Helper()
-	store = newFakeKIDStore()
+	store = sharedtest.New(nil).KIDs
 	f = newFixture(t, withKIDStore(store), ring("es", signer.ES256), ring("hs", signer.HS256))
 	f.load(t)
 	f.recordKIDs(t)
@@ -165,15 +108,15 @@ signet_ring_versions{ring="hs",state="vanished"} 0
 
 	// Only version 2 of "hs" needs to be recorded. The kid of version 1 was recovered from
 	// the store, and the kid of "es" is already there.
-	writesBefore := store.writes
+	writesBefore := store.Saves()
 	lateReplica.recordKIDs(t)
-	if n := store.writes - writesBefore; n != 1 {
+	if n := store.Saves() - writesBefore; n != 1 {
 		t.Errorf("got %d writes, want 1", n)
 	}
 
 	// Once min_encryption_version is lowered, Vault can derive the kid again, so an invalid
 	// proof is harmless.
-	setEntry(store.proofs, "hs", 1, "bogus")
+	store.SetProof("hs", 1, "bogus")
 	f.vault.Deactivate("hs", 1)
 	lateReplica.load(t)
 	lateReplica.wantVersion1(t, deactivatedKID)
@@ -188,7 +131,7 @@ signet_ring_versions{ring="hs",state="vanished"} 0
 func TestKIDRecoveryIsRetried(t *testing.T) {
 	t.Parallel()
 	f, store, deactivatedKID := newDeactivatedFixture(t)
-	store.err = errRedisDown
+	store.Fail(errRedisDown)
 	lateReplica := newReplica(f.Clock, f.vault, withKIDStore(store), bothRings())
 	for range 3 {
 		lateReplica.load(t)
@@ -205,7 +148,7 @@ func TestKIDRecoveryIsRetried(t *testing.T) {
 		t.Errorf("got %d Vault requests, want 4", n)
 	}
 
-	store.err = nil
+	store.Fail(nil)
 	lateReplica.load(t)
 	lateReplica.wantVersion1(t, deactivatedKID)
 	if lateReplica.alarmKinds() != "" {
@@ -213,13 +156,13 @@ func TestKIDRecoveryIsRetried(t *testing.T) {
 	}
 
 	// A recovered kid survives a Redis outage.
-	store.err = errRedisDown
+	store.Fail(errRedisDown)
 	lateReplica.load(t)
 	lateReplica.wantVersion1(t, deactivatedKID)
 
 	// A new Vault login invalidates the cached kids, because the replica may now be
 	// connected to a different Vault.
-	store.err = nil
+	store.Fail(nil)
 	f.vault.Login()
 	lateReplica.load(t)
 	lateReplica.wantVersion1(t, deactivatedKID)
@@ -227,7 +170,7 @@ func TestKIDRecoveryIsRetried(t *testing.T) {
 
 // newRevokingReplica returns a replica whose configuration lists revokedKID as revoked. The
 // replica can learn the kid of version 1 of "hs" only from the store.
-func newRevokingReplica(f *fixture, store *fakeKIDStore, revokedKID string) *fixture {
+func newRevokingReplica(f *fixture, store *sharedtest.KIDs, revokedKID string) *fixture {
 	return newReplica(f.Clock, f.vault, func(c *vaultkeys.RingsConfig) {
 		c.KIDs = store
 		c.RevokedKIDs = []string{revokedKID}
@@ -240,7 +183,7 @@ func newRevokingReplica(f *fixture, store *fakeKIDStore, revokedKID string) *fix
 func TestRevokedVersionCannotBeAliased(t *testing.T) {
 	t.Parallel()
 	f, store, revokedKID := newDeactivatedFixture(t)
-	validProof := store.proofs["hs"][1]
+	validProof := store.Proofs("hs")[1]
 	f.vault.Deactivate("hs", 1) // reactivate version 1 briefly so that it can compute an HMAC
 	otherLabelHMAC := proofOf(t, f, 1, "alias")
 	f.vault.Deactivate("hs", 2)
@@ -262,8 +205,8 @@ func TestRevokedVersionCannotBeAliased(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			recordedKID := kidOfProof(c.proof)
-			setEntry(store.kids, "hs", 1, recordedKID)
-			setEntry(store.proofs, "hs", 1, c.proof)
+			store.Set("hs", 1, recordedKID)
+			store.SetProof("hs", 1, c.proof)
 			requestsBefore := f.vault.Calls("write", "transit/verify/hs")
 			lateReplica := newRevokingReplica(f, store, revokedKID)
 			for range 3 {
@@ -302,9 +245,9 @@ func TestInvalidProofIsRepaired(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, store, revokedKID := newDeactivatedFixture(t)
-			validProof := store.proofs["hs"][1]
-			setEntry(store.kids, "hs", 1, kidOfProof(proof))
-			setEntry(store.proofs, "hs", 1, proof)
+			validProof := store.Proofs("hs")[1]
+			store.Set("hs", 1, kidOfProof(proof))
+			store.SetProof("hs", 1, proof)
 			lateReplica := newRevokingReplica(f, store, revokedKID)
 			lateReplica.load(t)
 			if got := lateReplica.alarmKinds(); got != "kid_unknown" {
@@ -312,7 +255,7 @@ func TestInvalidProofIsRepaired(t *testing.T) {
 			}
 
 			f.recordKIDs(t)
-			if got := store.proofs["hs"][1]; got != validProof {
+			if got := store.Proofs("hs")[1]; got != validProof {
 				t.Errorf("recorded proof = %q, want %q", got, validProof)
 			}
 			lateReplica.load(t)
@@ -348,20 +291,32 @@ func proofOf(t *testing.T, f *fixture, version int, label string) string {
 	return base64.StdEncoding.EncodeToString(mac)
 }
 
+// An unreadableRing is a KIDStore that fails to load the kids of one ring.
+type unreadableRing struct {
+	vaultkeys.KIDStore
+	ring string
+}
+
+func (s unreadableRing) Load(ctx context.Context, ring string) (map[int]string, error) {
+	if ring == s.ring {
+		return nil, errRedisDown
+	}
+	return s.KIDStore.Load(ctx, ring)
+}
+
 // A failure to load one ring's kids must not prevent the other rings' kids from being
 // recorded.
 func TestKIDStoreFailureIsPerRing(t *testing.T) {
 	t.Parallel()
-	store := newFakeKIDStore()
-	store.failingRing = "hs"
-	f := newFixture(t, withKIDStore(store), bothRings()...)
+	store := sharedtest.New(nil).KIDs
+	f := newFixture(t, withKIDStore(unreadableRing{store, "hs"}), bothRings()...)
 	f.load(t)
 	f.recordKIDs(t)
-	if store.kids["es"][1] == "" {
-		t.Errorf("kid of ring es was not recorded: %v", store.kids)
+	if store.Get("es")[1] == "" {
+		t.Errorf("kid of ring es was not recorded: %v", store.Get("es"))
 	}
-	if store.proofs["hs"][1] == "" {
-		t.Errorf("proof of ring hs was not recorded: %v", store.proofs)
+	if store.Proofs("hs")[1] == "" {
+		t.Errorf("proof of ring hs was not recorded: %v", store.Proofs("hs"))
 	}
 	if n := strings.Count(f.log.String(), "failed to record kids"); n != 1 {
 		t.Errorf("got %d log lines about ring hs, want 1:\n%s", n, f.log)
@@ -372,22 +327,22 @@ func TestKIDStoreFailureIsPerRing(t *testing.T) {
 // entry is lost.
 func TestKIDsAreRecorded(t *testing.T) {
 	t.Parallel()
-	store := newFakeKIDStore()
+	store := sharedtest.New(nil).KIDs
 	f := newFixture(t, withKIDStore(store), bothRings()...)
 	recordKIDs := vaultkeys.KIDRecorder(f.rings)
 	recordKIDs(t.Context()) // nothing to record before the first read
 
 	// Redis is down.
 	f.load(t)
-	store.err = errRedisDown
+	store.Fail(errRedisDown)
 	recordKIDs(t.Context())
 	recordKIDs(t.Context())
-	if store.writes != 0 || strings.Count(f.log.String(), "failed to record kids") != 1 {
-		t.Fatalf("got %d writes, want none and one logged failure\n%s", store.writes, f.log)
+	if store.Saves() != 0 || strings.Count(f.log.String(), "failed to record kids") != 1 {
+		t.Fatalf("got %d writes, want none and one logged failure\n%s", store.Saves(), f.log)
 	}
 
 	// Redis recovers, and "es" is rotated.
-	store.err = nil
+	store.Fail(nil)
 	for range 3 {
 		f.load(t)
 		recordKIDs(t.Context())
@@ -395,31 +350,31 @@ func TestKIDsAreRecorded(t *testing.T) {
 	f.vault.Rotate("es")
 	f.load(t)
 	recordKIDs(t.Context())
-	if store.writes != 3 { // two versions of "es", one of "hs"
-		t.Fatalf("got %d writes, want 3: %v", store.writes, store.kids)
+	if store.Saves() != 3 { // two versions of "es", one of "hs"
+		t.Fatalf("got %d writes, want 3: %v", store.Saves(), store.Get("es"))
 	}
-	if store.kids["es"][2] != esKID(t, f, 2) || store.kids["hs"][1] != f.signingKey(t, "hs").KID {
-		t.Fatalf("unexpected recorded kids: %v", store.kids)
+	if store.Get("es")[2] != esKID(t, f, 2) || store.Get("hs")[1] != f.signingKey(t, "hs").KID {
+		t.Fatalf("unexpected recorded kids: %v and %v", store.Get("es"), store.Get("hs"))
 	}
 	if !strings.Contains(f.log.String(), "resumed recording kids for other replicas") || f.alarmKinds() != "" {
 		t.Fatalf("want a recovery message and no alarms; log:\n%s", f.log)
 	}
 
 	// After Redis is flushed, all three kids are recorded again.
-	before := maps.Clone(store.kids["es"])
-	store.kids = map[string]map[int]string{}
+	before := store.Get("es")
+	store.Clear()
 	recordKIDs(t.Context())
-	if store.writes != 6 || !maps.Equal(store.kids["es"], before) {
-		t.Fatalf("got %d writes, want 6: %v", store.writes, store.kids)
+	if store.Saves() != 6 || !maps.Equal(store.Get("es"), before) {
+		t.Fatalf("got %d writes, want 6: %v", store.Saves(), store.Get("es"))
 	}
 
 	// Another replica saw a newer key and overwrote an entry. This replica must not revert
 	// the entry or raise an alarm.
 	newerKID := kidOfProof("") // any valid kid
-	setEntry(store.kids, "es", 2, newerKID)
+	store.Set("es", 2, newerKID)
 	recordKIDs(t.Context())
-	if store.writes != 6 || f.alarmKinds() != "" {
-		t.Fatalf("got %d writes and alarms %q, want 6 and none", store.writes, f.alarmKinds())
+	if store.Saves() != 6 || f.alarmKinds() != "" {
+		t.Fatalf("got %d writes and alarms %q, want 6 and none", store.Saves(), f.alarmKinds())
 	}
 }
 
@@ -432,13 +387,13 @@ func TestKeyReplacedBeforeStartup(t *testing.T) {
 		t.Run(string(alg), func(t *testing.T) {
 			t.Parallel()
 			rings := []vaultkeys.RingConfig{ring("k", alg)}
-			store := newFakeKIDStore()
+			store := sharedtest.New(nil).KIDs
 			f := newFixture(t, withKIDStore(store), rings...)
 			f.vault.Rotate("k")
 			f.vault.Rotate("k")
 			f.load(t)
 			f.recordKIDs(t)
-			oldKID := store.kids["k"][1]
+			oldKID := store.Get("k")[1]
 
 			// The first replica has stopped. Replace the key and start a second replica.
 			f.vault.CreateKey("k", transitparams.Of(alg, 0).KeyType)
@@ -479,7 +434,7 @@ func TestKeyReplacedBeforeStartup(t *testing.T) {
 // the new kid must not raise the alarm a second time.
 func TestKeyReplacedAtRuntime(t *testing.T) {
 	t.Parallel()
-	store := newFakeKIDStore()
+	store := sharedtest.New(nil).KIDs
 	f := newFixture(t, withKIDStore(store), ring("es", signer.ES256))
 	recordKIDs := vaultkeys.KIDRecorder(f.rings)
 	f.load(t)
@@ -490,7 +445,7 @@ func TestKeyReplacedAtRuntime(t *testing.T) {
 	if n := f.alarmCount(t, "es", "key_changed"); n != 1 {
 		t.Errorf("got %v alarms, want 1:\n%s", n, f.log)
 	}
-	if got, want := store.kids["es"][1], esKID(t, f, 1); got != want {
+	if got, want := store.Get("es")[1], esKID(t, f, 1); got != want {
 		t.Errorf("recorded kid = %s, want %s", got, want)
 	}
 }

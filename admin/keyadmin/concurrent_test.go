@@ -114,7 +114,7 @@ func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 		"past the grace period":          {signer.ES256, func(f *fixture) { f.advance(10 * time.Second) }, revokeAll, 3},
 		"selected explicitly":            {signer.ES256, func(*fixture) {}, keyadmin.RevokeOptions{All: true, Version: 2}, 3},
 		"followed by a regular rotation": {signer.ES256, func(f *fixture) { f.vault.Rotate("hs") }, revokeAll, 4},
-		"not marked as a successor":      {signer.ES256, func(f *fixture) { f.redis.successors = nil }, revokeAll, 3},
+		"not marked as a successor":      {signer.ES256, func(f *fixture) { f.redis.Revoked.ClearSuccessors() }, revokeAll, 3},
 		"different Vault":                {signer.ES256, func(f *fixture) { f.cfg.OtherVault = true }, revokeAll, 3},
 		"HS256, no creation time":        {signer.HS256, func(*fixture) {}, revokeAll, 3},
 	} {
@@ -144,7 +144,9 @@ func TestRevokeAllWaitsForSuccessorMark(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.vault.Rotate("es")
-	f.cfg.Pause = func(ctx context.Context, _ time.Duration) bool { return f.redis.MarkSuccessor(ctx, "es", 2) == nil }
+	f.cfg.Pause = func(ctx context.Context, _ time.Duration) bool {
+		return f.redis.Revoked.MarkSuccessor(ctx, "es", 2) == nil
+	}
 	if _, _, err := f.revoke(keyadmin.RevokeOptions{All: true}); err != nil {
 		t.Fatal(err)
 	}

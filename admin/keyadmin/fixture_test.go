@@ -3,21 +3,18 @@ package keyadmin_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
 
 	"signet/admin/keyadmin"
-	"signet/redisstate"
 	"signet/signer"
 	"signet/testutil"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
+	"signet/vaultkeys/sharedtest"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/transitparams"
 	"signet/vaultkeys/vaulttest"
@@ -44,108 +41,17 @@ var policy = lifecycle.Policy{
 	RefreshInterval: interval, ClockSkew: skew,
 }
 
-// redis is an in-memory fake of all the Redis stores that an Operator uses.
-type redis struct {
-	vaultkeys.KIDStore // embedded but nil, since an Operator calls only the methods defined below
-
-	err           error
-	revoked       map[string]redisstate.Revocation
-	kids          map[string]map[int]string
-	deactivations map[string]lifecycle.Watermark
-	largestTTL    time.Duration
-	uses          map[string]redisstate.KIDUse
-	successors    []string // e.g. "es 2"
-
-	// firstSeen is keyed by strings such as "hs 1" for an HS256 version, or "es:retired 2"
-	// for a value of min_decryption_version.
-	firstSeen map[string]time.Time
-}
-
-func (r *redis) List(context.Context) (map[string]redisstate.Revocation, error) {
-	return maps.Clone(r.revoked), r.err
-}
-
-func (r *redis) Revoke(_ context.Context, kid string, entry redisstate.Revocation) error {
-	if _, ok := r.revoked[kid]; !ok && r.err == nil {
-		r.revoked[kid] = entry
-	}
-	return r.err
-}
-
-func (r *redis) MarkSuccessor(_ context.Context, ring string, version int) error {
-	if r.err == nil {
-		r.successors = append(r.successors, ring+" "+strconv.Itoa(version))
-	}
-	return r.err
-}
-
-func (r *redis) IsSuccessor(_ context.Context, ring string, version int) (bool, error) {
-	return slices.Contains(r.successors, ring+" "+strconv.Itoa(version)), r.err
-}
-
-func (r *redis) Load(_ context.Context, ring string) (map[int]string, error) {
-	return r.kids[ring], r.err
-}
-
-func (r *redis) Save(_ context.Context, ring string, version int, kid string) error {
-	if r.err == nil {
-		r.kids[ring][version] = kid
-	}
-	return r.err
-}
-
-func (r *redis) Observe(_ context.Context, ring string, minEncryption int, now time.Time) error {
-	if r.err == nil {
-		s := r.deactivations[ring]
-		s.Observe(minEncryption, now)
-		r.deactivations[ring] = s
-	}
-	return r.err
-}
-
-func (r *redis) Since(_ context.Context, ring string, version int) (time.Time, bool, error) {
-	s := r.deactivations[ring]
-	// Subtracting HeldFor from any reference time yields the time when the minimum was raised.
-	anyTime := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
-	held, ok := s.HeldFor(version, anyTime)
-	return anyTime.Add(-held), ok && r.err == nil, r.err
-}
-
-func (r *redis) FirstSeen(_ context.Context, name string, version int, now time.Time) (time.Time, error) {
-	id := name + " " + strconv.Itoa(version)
-	if r.err != nil {
-		return time.Time{}, r.err
-	}
-	if _, ok := r.firstSeen[id]; !ok {
-		r.firstSeen[id] = now
-	}
-	return r.firstSeen[id], nil
-}
-
-func (r *redis) Largest(context.Context, string) (time.Duration, error) { return r.largestTTL, r.err }
-
-func (r *redis) Read(_ context.Context, kids ...string) (map[string]redisstate.KIDUse, error) {
-	out := map[string]redisstate.KIDUse{}
-	for _, kid := range kids {
-		if use, ok := r.uses[kid]; ok {
-			out[kid] = use
-		}
-	}
-	return out, r.err
-}
-
 // A fixture holds a fake Vault and a fake Redis. The fake Vault accepts only string
 // parameters, as a real Vault does under Signet's policies.
 type fixture struct {
-	t       *testing.T
-	now     time.Time
-	mu      sync.Mutex // guards now, which the fake Vault reads in the background
-	vault   *vaulttest.Fake
-	redis   *redis
-	retired vaulttest.Retirements
-	log     *testutil.LogBuffer
-	cfg     keyadmin.Config
-	steps   []keyadmin.Step // writes performed by the most recent plan
+	t     *testing.T
+	now   time.Time
+	mu    sync.Mutex // guards now, which the fake Vault reads in the background
+	vault *vaulttest.Fake
+	redis *sharedtest.Fake
+	log   *testutil.LogBuffer
+	cfg   keyadmin.Config
+	steps []keyadmin.Step // writes performed by the most recent plan
 }
 
 func ringConfig(name string, alg signer.Algorithm) vaultkeys.RingConfig {
@@ -160,29 +66,25 @@ func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 	if len(rings) == 0 {
 		rings = []vaultkeys.RingConfig{ringConfig("es", signer.ES256)}
 	}
-	f := &fixture{
-		t: t, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), log: &testutil.LogBuffer{},
-		redis: &redis{
-			revoked: map[string]redisstate.Revocation{}, kids: map[string]map[int]string{"es": {}, "hs": {}, "hs2": {}}, deactivations: map[string]lifecycle.Watermark{},
-			firstSeen: map[string]time.Time{}, largestTTL: maxTTL, uses: map[string]redisstate.KIDUse{},
-		},
-	}
-	f.vault = vaulttest.New(func() time.Time {
+	f := &fixture{t: t, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), log: &testutil.LogBuffer{}}
+	clock := func() time.Time {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		return f.now
-	})
+	}
+	f.vault, f.redis = vaulttest.New(clock), sharedtest.New(clock)
 	f.vault.Strict = true
 	for _, r := range rings {
 		f.vault.CreateKey(r.Name, transitparams.Of(r.Algorithm, r.RSABits).KeyType)
+		f.redis.MaxTTLs.Set(r.Name, maxTTL)
 	}
 	f.cfg = keyadmin.Config{
-		Vault: f.vault, Rings: rings, Revoked: f.redis, Uses: f.redis, Timeout: time.Hour,
+		Vault: f.vault, Rings: rings, Revoked: f.redis.Revoked, Uses: f.redis.Uses, Timeout: time.Hour,
 		Pause: func(ctx context.Context, d time.Duration) bool {
 			f.advance(d)
 			return ctx.Err() == nil
 		},
-		Shared: vaultkeys.Shared{KIDs: f.redis, Deactivations: f.redis, FirstSeen: f.redis, MaxTTLs: f.redis, Retirements: &f.retired},
+		Shared: f.redis.Shared(),
 		Now:    func() time.Time { return f.now }, Logger: slog.New(slog.NewTextHandler(f.log, nil)),
 		OnWrite: func(s keyadmin.Step) { f.steps = append(f.steps, s) },
 	}
@@ -207,17 +109,15 @@ func (f *fixture) syncRedis() {
 }
 
 func (f *fixture) forgeDeactivation(ring string, version int, at time.Time) {
-	forged := lifecycle.Watermark{}
-	forged.Observe(version, at)
-	f.redis.deactivations[ring] = forged
+	f.redis.Deactivations.Set(ring, version, at)
 }
 
 func (f *fixture) forgeRetirement(ring string, version int, at time.Time) {
-	f.redis.firstSeen[fmt.Sprintf("%s:retired %d", ring, version)] = at
+	f.redis.FirstSeen.Set(ring+":retired", version, at)
 }
 
 func (f *fixture) forgeCreation(ring string, version int, at time.Time) {
-	f.redis.firstSeen[fmt.Sprintf("%s %d", ring, version)] = at
+	f.redis.FirstSeen.Set(ring, version, at)
 }
 
 type minimums = vaulttest.Minimums
@@ -275,7 +175,7 @@ func (f *fixture) firstHMACKID() string {
 
 func (f *fixture) wantRevokedKIDs(kids ...string) {
 	f.t.Helper()
-	got := slices.Sorted(maps.Keys(f.redis.revoked))
+	got := f.redis.Revoked.Get()
 	slices.Sort(kids)
 	if !slices.Equal(got, kids) {
 		f.t.Fatalf("got revocation list %q, want %q", got, kids)

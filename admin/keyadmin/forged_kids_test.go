@@ -27,28 +27,28 @@ func TestRevokeWithForgedKID(t *testing.T) {
 			ring: "es",
 			prepare: func(f *fixture) {
 				f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
-				f.redis.kids["es"][1] = f.kid("es", 2)
+				f.redis.KIDs.Set("es", 1, f.kid("es", 2))
 			},
 		},
 		"live version of another ring": {
 			ring: "es",
 			prepare: func(f *fixture) {
 				f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
-				f.redis.kids["es"][1] = f.kid("other", 1)
+				f.redis.KIDs.Set("es", 1, f.kid("other", 1))
 			},
 		},
 		"deactivated HS256 version": {
 			ring: "hs",
 			prepare: func(f *fixture) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
-				f.redis.kids["hs"][1] = f.kid("other", 1)
+				f.redis.KIDs.Set("hs", 1, f.kid("other", 1))
 			},
 		},
 		"all versions up to 1": {
 			ring: "hs",
 			prepare: func(f *fixture) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
-				f.redis.kids["hs"][1] = f.kid("other", 1)
+				f.redis.KIDs.Set("hs", 1, f.kid("other", 1))
 			},
 			options: func(*fixture) keyadmin.RevokeOptions {
 				return keyadmin.RevokeOptions{Ring: "hs", All: true, Version: 1}
@@ -58,7 +58,7 @@ func TestRevokeWithForgedKID(t *testing.T) {
 			ring: "other",
 			prepare: func(f *fixture) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
-				f.redis.kids["hs"][1] = f.kid("other", 1)
+				f.redis.KIDs.Set("hs", 1, f.kid("other", 1))
 			},
 			options: func(f *fixture) keyadmin.RevokeOptions {
 				return keyadmin.RevokeOptions{KIDs: []string{f.kid("other", 1)}}
@@ -108,11 +108,11 @@ func TestRevokeAllIgnoresOtherRings(t *testing.T) {
 		f.vault.Rotate(ring)
 		f.setMinimums(ring, minimums{MinDec: 1, MinEnc: 2})
 	}
-	uncompromisedKID := f.redis.kids["hs2"][1]
+	uncompromisedKID := f.redis.KIDs.Get("hs2")[1]
 	if uncompromisedKID == "" {
 		t.Fatal("no kid is recorded for ring hs2")
 	}
-	f.redis.kids["hs"][1] = uncompromisedKID
+	f.redis.KIDs.Set("hs", 1, uncompromisedKID)
 	if _, _, err := f.revoke(keyadmin.RevokeOptions{Ring: "hs", All: true, Version: 1}); err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestRevokeRecordedKIDWithUnreadableRing(t *testing.T) {
 	f.vault.Rotate("es")
 	f.advance(delay)
 	kid := f.kid("es", 1)
-	f.redis.kids["es"][1] = kid
+	f.redis.KIDs.Set("es", 1, kid)
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 	f.vault.DeleteKey("other")
 	if _, _, err := f.revoke(keyadmin.RevokeOptions{Ring: "es", Version: 1}); err == nil || !strings.Contains(err.Error(), `ring "other"`) {
@@ -150,8 +150,8 @@ func TestRevokeReusedVersionNumber(t *testing.T) {
 	t.Parallel()
 	f := newThreeVersionFixture(t)
 	kid := f.kid("es", 1)
-	f.redis.kids["es"][1] = kid
-	f.redis.revoked[unknownKID] = redisstate.Revocation{Ring: "es", Version: 1, At: f.now}
+	f.redis.KIDs.Set("es", 1, kid)
+	f.redis.Revoked.Set(unknownKID, redisstate.Revocation{Ring: "es", Version: 1, At: f.now})
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 	p, _, err := f.revoke(keyadmin.RevokeOptions{Version: 1})
 	if err != nil {

@@ -60,7 +60,7 @@ func TestTrimWithForgedRetirement(t *testing.T) {
 func TestRotateWithForgedRevocation(t *testing.T) {
 	t.Parallel()
 	f := newThreeVersionFixture(t)
-	f.redis.revoked[f.kid("es", 2)] = redisstate.Revocation{Ring: "es", Version: 2, At: f.now.Add(-24 * time.Hour)}
+	f.redis.Revoked.Set(f.kid("es", 2), redisstate.Revocation{Ring: "es", Version: 2, At: f.now.Add(-24 * time.Hour)})
 	_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 2, Rotate: true})
 	if err != nil {
 		t.Fatal(err)
@@ -74,9 +74,9 @@ func TestTimesOutOfRange(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringConfig("es", signer.ES256), ringConfig("hs", signer.HS256))
 	for _, at := range []time.Time{time.UnixMilli(0), time.UnixMilli(1 << 60), f.now.AddDate(2, 0, 0)} {
-		f.redis.revoked[unknownKID] = redisstate.Revocation{At: at}
+		f.redis.Revoked.Set(unknownKID, redisstate.Revocation{At: at})
 		f.forgeCreation("hs", 1, at)
-		f.redis.uses[f.kid("es", 1)] = redisstate.KIDUse{Issued: 1, LastIssued: at}
+		f.redis.Uses.Set(f.kid("es", 1), redisstate.KIDUse{Issued: 1, LastIssued: at})
 		listing := f.list()
 		listedTimes := map[string]time.Time{
 			"revocation":                 listing.Revoked[0].At.Time,

@@ -208,8 +208,8 @@ func TestListRevoked(t *testing.T) {
 	f := newThreeVersionFixture(t)
 	kid2, kid1 := f.kid("es", 2), f.kid("es", 1)
 	f.cfg.RevokedKIDs = []string{kid1, unknownKID}
-	f.redis.revoked[kid2] = redisstate.Revocation{Ring: "es", Version: 2, At: f.now}
-	f.redis.revoked[unknownKID] = redisstate.Revocation{Ring: "\x1b[31mfrom another program"} // not a configured ring
+	f.redis.Revoked.Set(kid2, redisstate.Revocation{Ring: "es", Version: 2, At: f.now})
+	f.redis.Revoked.Set(unknownKID, redisstate.Revocation{Ring: "\x1b[31mfrom another program"}) // not a configured ring
 	listing := f.list()
 	for number, want := range map[int]lifecycle.State{1: lifecycle.Revoked, 2: lifecycle.Revoked, 3: lifecycle.Active} {
 		if v := findVersion(t, listing, "es", number); v.State != want {
@@ -268,7 +268,7 @@ func TestListWithoutRedis(t *testing.T) {
 	f.vault.Rotate("es")
 	f.vault.Rotate("hs")
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
-	f.redis.err = errDown
+	f.redis.Fail(errDown)
 	listing := f.list()
 	if v := findVersion(t, listing, "es", 1); v.Usage != nil || !v.RetiresAt.At.IsZero() || v.RetiresAt.Reason == "" {
 		t.Errorf("got %+v, want no counters and a reason instead of a retirement time", v)
@@ -322,13 +322,13 @@ func TestListOtherVault(t *testing.T) {
 	f.cfg.OtherVault = true
 
 	// Clear what newFixture recorded, so that any new writes can be detected.
-	clear(f.redis.firstSeen)
-	clear(f.redis.deactivations)
-	clear(f.redis.kids["hs"])
+	f.redis.FirstSeen.Clear()
+	f.redis.Deactivations.Clear()
+	f.redis.KIDs.Clear()
 
 	f.list()
-	if len(f.redis.firstSeen) > 0 || len(f.redis.deactivations) > 0 || len(f.redis.kids["hs"]) > 0 {
-		t.Errorf("the listing wrote to Redis: %+v", f.redis)
+	if n := f.redis.FirstSeen.Len() + f.redis.Deactivations.Len() + f.redis.KIDs.Len(); n > 0 {
+		t.Errorf("the listing wrote %d entries to Redis", n)
 	}
 }
 
@@ -336,7 +336,7 @@ func TestListUsageCounters(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	use := redisstate.KIDUse{Issued: 1, Introspected: 2, Fetched: 3, LastIssued: f.now}
-	f.redis.uses[f.kid("es", 1)] = use
+	f.redis.Uses.Set(f.kid("es", 1), use)
 	f.vault.Rotate("es")
 	listing := f.list()
 	want := keyadmin.Usage{Issued: 1, Introspected: 2, Fetched: 3, LastIssued: keyadmin.Timestamp{Time: f.now}}

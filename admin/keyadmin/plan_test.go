@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"signet/admin/keyadmin"
-	"signet/redisstate"
 	"signet/signer"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
@@ -227,7 +226,7 @@ func TestRetirementIsRecorded(t *testing.T) {
 			prepare: func(f *fixture) { f.cfg.OtherVault = true }, wantLog: "public_key",
 		},
 		"Redis unavailable": {
-			prepare: func(f *fixture) { f.retired.Err = errDown }, wantLog: "cannot record the retirement in Redis",
+			prepare: func(f *fixture) { f.redis.Retirements.Fail(errDown) }, wantLog: "cannot record the retirement in Redis",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -238,7 +237,7 @@ func TestRetirementIsRecorded(t *testing.T) {
 				t.Fatal(err)
 			}
 			f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2})
-			version, kid, _ := f.retired.Load(t.Context(), "es")
+			version, kid, _ := f.redis.Retirements.Load(t.Context(), "es")
 			if version != c.wantRecorded {
 				t.Errorf("got recorded version %d, want %d\n%s", version, c.wantRecorded, f.log)
 			}
@@ -274,7 +273,7 @@ func TestRetireWaitsForReportedTTL(t *testing.T) {
 		time.Hour:   time.Hour,
 	} {
 		f := newTwoVersionFixture(t)
-		f.redis.largestTTL = reported
+		f.redis.MaxTTLs.Set("es", reported)
 		f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
 		f.syncRedis()
 		f.advance(wait + margin)
@@ -302,8 +301,8 @@ func TestRetireRejectsInvalidTargets(t *testing.T) {
 			t.Errorf("nonexistent version %d: got %v, want ErrInvalidArgument", to, err)
 		}
 	}
-	f.redis.revoked[f.kid("es", 1)] = redisstate.Revocation{}
-	f.redis.revoked[f.kid("es", 2)] = redisstate.Revocation{}
+	f.redis.Revoked.Add(f.kid("es", 1))
+	f.redis.Revoked.Add(f.kid("es", 2))
 	if err := planError(keyadmin.RetireOptions{}); !errors.Is(err, keyadmin.ErrRejected) {
 		t.Errorf("all versions revoked: got %v, want ErrRejected", err)
 	}
@@ -314,7 +313,7 @@ func TestRetireRejectsInvalidTargets(t *testing.T) {
 func TestRetireWithoutRedis(t *testing.T) {
 	t.Parallel()
 	f := newTwoVersionFixture(t)
-	f.redis.err = errDown
+	f.redis.Fail(errDown)
 	f.wantBlockers(f.planRetire(keyadmin.RetireOptions{}), "cannot be recorded without Redis")
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
 	p := f.planRetire(keyadmin.RetireOptions{})
@@ -351,7 +350,7 @@ func TestTrimWithoutRedis(t *testing.T) {
 	t.Parallel()
 	f := newTwoVersionFixture(t)
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
-	f.redis.err = errDown
+	f.redis.Fail(errDown)
 	p := f.planTrim()
 	f.wantBlockers(p, "the retirement time of version 1 is unknown")
 	f.applyWithForce(p)
@@ -364,7 +363,7 @@ func TestTrimSymmetric(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringConfig("hs", signer.HS256))
 	kid := f.firstHMACKID()
-	f.redis.kids["hs"][1] = kid
+	f.redis.KIDs.Set("hs", 1, kid)
 	f.vault.Rotate("hs")
 	f.setMinimums("hs", minimums{MinDec: 2, MinEnc: 2})
 	f.syncRedis()

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"signet/admin/keyadmin"
-	"signet/redisstate"
 	"signet/signer"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"
@@ -183,7 +182,7 @@ func newThreeVersionFixture(t *testing.T) *fixture {
 func TestRevokeNeverPromotesRevokedVersion(t *testing.T) {
 	t.Parallel()
 	for name, revokeKID := range map[string]func(f *fixture, kid string){
-		"revoked in Redis":             func(f *fixture, kid string) { f.redis.revoked[kid] = redisstate.Revocation{} },
+		"revoked in Redis":             func(f *fixture, kid string) { f.redis.Revoked.Add(kid) },
 		"revoked in the configuration": func(f *fixture, kid string) { f.cfg.RevokedKIDs = []string{kid} },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -259,7 +258,7 @@ func interruptAndRerun(t *testing.T, opts keyadmin.RevokeOptions, n int, respons
 		t.Fatal(err)
 	}
 	f.wantState("es", want)
-	if _, ok := f.redis.revoked[kid]; !ok {
+	if !slices.Contains(f.redis.Revoked.Get(), kid) {
 		t.Errorf("interrupted at request %d: the kid is not on the revocation list after the second run", n)
 	}
 	return true
@@ -418,7 +417,7 @@ func TestRevokeWithoutRedis(t *testing.T) {
 	t.Parallel()
 	f := newThreeVersionFixture(t)
 	kid := f.kid("es", 2)
-	f.redis.err = errDown
+	f.redis.Fail(errDown)
 	_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
 	if !errors.Is(err, keyadmin.ErrNotListed) {
 		t.Fatalf("got %v, want %v", err, keyadmin.ErrNotListed)
@@ -428,7 +427,7 @@ func TestRevokeWithoutRedis(t *testing.T) {
 	}
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 
-	f.redis.err = nil
+	f.redis.Fail(nil)
 	_, out, err = f.revoke(keyadmin.RevokeOptions{KIDs: []string{kid}})
 	if err != nil {
 		t.Fatal(err)
@@ -443,12 +442,12 @@ func TestRevokeWithoutRedis(t *testing.T) {
 func TestRevokeWhenRedisFailsAfterPlanning(t *testing.T) {
 	t.Parallel()
 	f := newThreeVersionFixture(t)
-	f.redis.revoked[f.kid("es", 3)] = redisstate.Revocation{}
+	f.redis.Revoked.Add(f.kid("es", 3))
 	p, err := f.operator().PlanRevoke(t.Context(), keyadmin.RevokeOptions{Version: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.redis.err = errDown
+	f.redis.Fail(errDown)
 	out, err := f.operator().Revoke(t.Context(), p)
 	if !errors.Is(err, keyadmin.ErrNotListed) {
 		t.Errorf("got %v, want %v", err, keyadmin.ErrNotListed)
@@ -482,7 +481,7 @@ func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 			if c.retired {
 				f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 			}
-			f.redis.err = errDown
+			f.redis.Fail(errDown)
 			p, out, err := f.revoke(c.options)
 			if !errors.Is(err, keyadmin.ErrNotListed) {
 				t.Errorf("got %v, want %v", err, keyadmin.ErrNotListed)
@@ -501,8 +500,8 @@ func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 func TestRevokeRetriesRevocationList(t *testing.T) {
 	t.Parallel()
 	f := newThreeVersionFixture(t)
-	f.redis.err = errDown
-	f.cfg.OnWrite = func(keyadmin.Step) { f.redis.err = nil }
+	f.redis.Fail(errDown)
+	f.cfg.OnWrite = func(keyadmin.Step) { f.redis.Fail(nil) }
 	kid := f.kid("es", 2)
 	_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
 	if err != nil {
@@ -545,21 +544,21 @@ func TestRevokeSymmetric(t *testing.T) {
 		"version deactivated, kid recorded in Redis": {
 			prepare: func(f *fixture, kid string) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
-				f.redis.kids["hs"][1] = kid
+				f.redis.KIDs.Set("hs", 1, kid)
 			},
 			kidKnown: true,
 		},
 		"derivation denied, kid recorded in Redis": {
 			prepare: func(f *fixture, kid string) {
 				f.deny("transit/hmac/hs")
-				f.redis.kids["hs"][1] = kid
+				f.redis.KIDs.Set("hs", 1, kid)
 			},
 			kidKnown: true,
 		},
 		"derivation denied, kid not recorded": {
 			prepare: func(f *fixture, _ string) {
 				f.deny("transit/hmac/hs")
-				clear(f.redis.kids["hs"])
+				f.redis.KIDs.Clear()
 			},
 		},
 	} {
@@ -725,7 +724,7 @@ func TestRevokeRetired(t *testing.T) {
 			if c.recorded {
 				kid = f.kid("es", 1)
 				revoked = []string{kid}
-				f.redis.kids["es"][1] = kid
+				f.redis.KIDs.Set("es", 1, kid)
 			}
 			f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 			if v := findVersion(t, f.list(), "es", 1); v.State != lifecycle.Retired || v.KID != kid {
@@ -751,12 +750,12 @@ func TestRevokeRetired(t *testing.T) {
 func TestReplacedKeyKeepsRecord(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringConfig("hs", signer.HS256))
-	f.redis.kids["hs"][1] = unknownKID
+	f.redis.KIDs.Set("hs", 1, unknownKID)
 	listing := f.list()
 	if v := findVersion(t, listing, "hs", 1); v.KID != f.firstHMACKID() {
 		t.Errorf("got kid %q, want %q", v.KID, f.firstHMACKID())
 	}
-	if recorded := f.redis.kids["hs"][1]; recorded != unknownKID {
+	if recorded := f.redis.KIDs.Get("hs")[1]; recorded != unknownKID {
 		t.Errorf("the record in Redis changed to %q", recorded)
 	}
 	if !strings.Contains(strings.Join(listing.Notes, "\n"), "its key was replaced") {
@@ -771,7 +770,7 @@ func TestRevokeSeveralKIDs(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringConfig("a", signer.ES256), ringConfig("b", signer.ES256))
 	kids := []string{f.kid("a", 1), f.kid("b", 1), unknownKID}
-	f.redis.err = errors.New("LOADING")
+	f.redis.Fail(errors.New("LOADING"))
 	_, out, err := f.revoke(keyadmin.RevokeOptions{KIDs: kids})
 	if !errors.Is(err, keyadmin.ErrNotListed) {
 		t.Fatalf("without Redis: got %v, want ErrNotListed", err)
@@ -779,7 +778,7 @@ func TestRevokeSeveralKIDs(t *testing.T) {
 	f.wantState("a", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 	f.wantState("b", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 
-	f.redis.err = nil
+	f.redis.Fail(nil)
 	for _, s := range out.Remaining {
 		if _, _, err := f.revoke(s); err != nil {
 			t.Fatalf("%+v: %v", s, err)

@@ -137,7 +137,7 @@ func TestRevokeAlwaysLeavesSigningVersion(t *testing.T) {
 	for name, disrupt := range map[string]func(f *fixture){
 		"Vault is sealed":            func(f *fixture) { f.vault.Seal(true) }, // for longer than Config.Timeout
 		"token expires":              func(f *fixture) { f.vault.Fail(func(string, string) error { return denied }) },
-		"Redis fails":                func(f *fixture) { f.redis.err = errDown },
+		"Redis fails":                func(f *fixture) { f.redis.Fail(errDown) },
 		"revocation of version 3":    func(f *fixture) { _ = f.tryRevoke(keyadmin.RevokeOptions{Version: 3}) },
 		"revocation of version 2":    func(f *fixture) { _ = f.tryRevoke(keyadmin.RevokeOptions{Version: 2}) },
 		"revocation of all versions": func(f *fixture) { _ = f.tryRevoke(keyadmin.RevokeOptions{All: true}) },
@@ -177,7 +177,7 @@ func TestRevokeAlwaysLeavesSigningVersion(t *testing.T) {
 func (f *fixture) wantSignable(when string) {
 	f.t.Helper()
 	for _, v := range f.vault.Signable("es") {
-		if _, isRevoked := f.redis.revoked[f.kid("es", v)]; !isRevoked {
+		if !slices.Contains(f.redis.Revoked.Get(), f.kid("es", v)) {
 			return
 		}
 	}

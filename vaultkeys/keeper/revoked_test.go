@@ -16,16 +16,13 @@ import (
 func TestReplacesRevokedVersions(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	list := &fakeRevocationList{}
+	list := f.redis.Revoked
+	list.Add(kidOf(t, f, "es", 1))
 	f.adjustConfig = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(list, nil) }
 	keepers := []*keeper.Keeper{f.newKeeper(f.vault), f.newKeeper(f.vault)}
 	f.Advance(20 * time.Minute)
 	creationTimes := []time.Time{f.Now().Add(-20 * time.Minute)}
 	for start := f.Now(); f.Now().Sub(start) < 49*time.Hour; f.Advance(interval) {
-		list.kids = nil
-		for n := range creationTimes {
-			list.kids = append(list.kids, kidOf(t, f, "es", n+1))
-		}
 		for _, k := range keepers {
 			_ = k.Round(t.Context()) // fails while rate limited
 		}
@@ -33,6 +30,7 @@ func TestReplacesRevokedVersions(t *testing.T) {
 		case len(creationTimes):
 		case len(creationTimes) + 1:
 			creationTimes = append(creationTimes, f.Now())
+			list.Add(kidOf(t, f, "es", len(creationTimes)))
 		default:
 			t.Fatalf("several versions were added in one round: %+v", f.state("es"))
 		}
