@@ -7,15 +7,9 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/integration/vaultapitest"
 	"signet/vaultkeys/transit/transittest"
 	"signet/vaultkeys/vaultapi"
 )
-
-func TestVaultConnectionConforms(t *testing.T) {
-	t.Parallel()
-	vaultapitest.Run(t, integration.NewVault(t))
-}
 
 // TestTransitConforms runs the fake Vault's conformance suite against a real Vault, to show
 // that the two behave alike. Package refresh has a similar test for Redis.

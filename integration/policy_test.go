@@ -9,15 +9,9 @@ import (
 	"testing"
 
 	"signet/integration"
-	"signet/integration/vaultinittest"
 	"signet/testutil"
 	"signet/testutil/pemtest"
 )
-
-func TestPolicies(t *testing.T) {
-	t.Parallel()
-	vaultinittest.Run(t, integration.NewVault(t))
-}
 
 func TestOperatorPolicy(t *testing.T) {
 	t.Parallel()

@@ -1,4 +1,4 @@
-package vaultapitest
+package integration_test
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-var leaseChecks = map[string]func(*testing.T, *suite){
+var leaseChecks = map[string]func(*testing.T, *connSuite){
 	"Renewal":                 testRenewal,
 	"SuppliedTokenRenewal":    testSuppliedTokenRenewal,
 	"LoginBeforeMaxTTL":       testLoginBeforeMaxTTL,
@@ -24,7 +24,7 @@ var leaseChecks = map[string]func(*testing.T, *suite){
 }
 
 // testRenewal checks that renewal keeps a token alive beyond its two-second lease.
-func testRenewal(t *testing.T, s *suite) {
+func testRenewal(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "2s", "token_max_ttl": "1h"})
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.run(t)
@@ -35,7 +35,7 @@ func testRenewal(t *testing.T, s *suite) {
 // testSuppliedTokenRenewal is like testRenewal, but supplies a token instead of AppRole
 // credentials. The lease is longer because it starts before the Conn exists, and creating a
 // Conn can be slow on a busy machine.
-func testSuppliedTokenRenewal(t *testing.T, s *suite) {
+func testSuppliedTokenRenewal(t *testing.T, s *connSuite) {
 	token, _ := s.newToken(t, map[string]any{"ttl": "5s"})
 	c := s.connect(t, vaultapi.Token(staticSource(token)))
 	c.run(t)
@@ -45,7 +45,7 @@ func testSuppliedTokenRenewal(t *testing.T, s *suite) {
 
 // testLoginBeforeMaxTTL checks that a token is replaced before it reaches its max TTL. Vault
 // silently caps the last renewals at that limit.
-func testLoginBeforeMaxTTL(t *testing.T, s *suite) {
+func testLoginBeforeMaxTTL(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "2s", "token_max_ttl": "3s"})
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.run(t)
@@ -59,7 +59,7 @@ func testLoginBeforeMaxTTL(t *testing.T, s *suite) {
 
 // testExplicitMaxTTL is like testLoginBeforeMaxTTL, but sets the limit with
 // token_explicit_max_ttl.
-func testExplicitMaxTTL(t *testing.T, s *suite) {
+func testExplicitMaxTTL(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "2s", "token_explicit_max_ttl": "3s"})
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.run(t)
@@ -72,7 +72,7 @@ func testExplicitMaxTTL(t *testing.T, s *suite) {
 // testBatchTokens checks that batch tokens, which cannot be renewed, are replaced before
 // they expire. A batch token can expire up to a second early, so a two-second lease would
 // be too short on a busy machine.
-func testBatchTokens(t *testing.T, s *suite) {
+func testBatchTokens(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, map[string]any{"token_type": "batch", "token_ttl": "4s"})
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.run(t)
@@ -84,7 +84,7 @@ func testBatchTokens(t *testing.T, s *suite) {
 }
 
 // testLimitedUseTokens checks that no request fails when tokens are limited to three uses.
-func testLimitedUseTokens(t *testing.T, s *suite) {
+func testLimitedUseTokens(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, map[string]any{"token_num_uses": 3})
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	for range 8 {
@@ -97,7 +97,7 @@ func testLimitedUseTokens(t *testing.T, s *suite) {
 
 // testLoginAfterRevocation checks that, after its token is revoked, the Conn logs in again
 // and its next request succeeds.
-func testLoginAfterRevocation(t *testing.T, s *suite) {
+func testLoginAfterRevocation(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, nil)
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.wantLogins(t, 1)
@@ -106,7 +106,7 @@ func testLoginAfterRevocation(t *testing.T, s *suite) {
 }
 
 // testRunDetectsRevokedToken checks that renewal detects a revoked token while the Conn is idle.
-func testRunDetectsRevokedToken(t *testing.T, s *suite) {
+func testRunDetectsRevokedToken(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "4s", "token_max_ttl": "1h"})
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.run(t)
@@ -117,7 +117,7 @@ func testRunDetectsRevokedToken(t *testing.T, s *suite) {
 }
 
 // tokenExists reports whether Vault still has the token with this accessor.
-func tokenExists(t *testing.T, s *suite, accessor string) bool {
+func tokenExists(t *testing.T, s *connSuite, accessor string) bool {
 	t.Helper()
 	return s.call(t, s.vault.RootToken, http.MethodPost, "auth/token/lookup-accessor", map[string]any{"accessor": accessor}).status == http.StatusOK
 }
@@ -125,7 +125,7 @@ func tokenExists(t *testing.T, s *suite, accessor string) bool {
 // testRevokeOnExit checks that, before returning, Run revokes the token that the Conn
 // obtained by logging in. Later requests, such as those from a queue that is still
 // draining, must trigger a new login and succeed.
-func testRevokeOnExit(t *testing.T, s *suite) {
+func testRevokeOnExit(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, nil)
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	stop := c.run(t)
@@ -145,7 +145,7 @@ func testRevokeOnExit(t *testing.T, s *suite) {
 
 // testSuppliedTokenNotRevoked checks that Run does not revoke a token that the caller
 // supplied.
-func testSuppliedTokenNotRevoked(t *testing.T, s *suite) {
+func testSuppliedTokenNotRevoked(t *testing.T, s *connSuite) {
 	token, accessor := s.newToken(t, nil)
 	c := s.connect(t, vaultapi.Token(staticSource(token)))
 	stop := c.run(t)

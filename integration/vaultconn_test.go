@@ -1,4 +1,4 @@
-package vaultapitest
+package integration_test
 
 import (
 	"bytes"
@@ -19,30 +19,33 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Run tests vaultapi.Conn against vault. Each check creates its own mounts and policies, so
-// other tests may share the server.
-func Run(t *testing.T, vault *integration.Vault) {
-	t.Helper()
+// TestVaultConnectionConforms tests how vaultapi.Conn handles logins, leases and errors with
+// a real Vault. The unit tests in vaultapi use a fake to cover hour-long leases, as well as
+// responses that a real Vault does not produce on demand. Each check creates its own mounts
+// and policies, so other tests may share the server.
+func TestVaultConnectionConforms(t *testing.T) {
+	t.Parallel()
+	vault := integration.NewVault(t)
 	// The parallel checks are grouped so that they finish before Vault is sealed.
 	t.Run("Unsealed", func(t *testing.T) {
-		for _, group := range []map[string]func(*testing.T, *suite){loginChecks, leaseChecks, requestChecks} {
+		for _, group := range []map[string]func(*testing.T, *connSuite){loginChecks, leaseChecks, requestChecks} {
 			for name, check := range group {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
-					check(t, newSuite(t, vault))
+					check(t, newConnSuite(t, vault))
 				})
 			}
 		}
 	})
 	// Never seal an external Vault, which may have other users.
 	if integration.CurrentBackend(t) != integration.External {
-		t.Run("Sealed", func(t *testing.T) { testSealed(t, newSuite(t, vault)) })
+		t.Run("Sealed", func(t *testing.T) { testSealed(t, newConnSuite(t, vault)) })
 	}
 }
 
-// A suite holds the Vault resources for one check: a KV engine, an AppRole auth method and
+// A connSuite holds the Vault resources for one check: a KV engine, an AppRole auth method and
 // a policy. All three have the same random name.
-type suite struct {
+type connSuite struct {
 	vault *integration.Vault
 	name  string
 
@@ -50,16 +53,16 @@ type suite struct {
 	secrets []string // see markSecret
 }
 
-func newSuite(t *testing.T, vault *integration.Vault) *suite {
+func newConnSuite(t *testing.T, vault *integration.Vault) *connSuite {
 	t.Helper()
 	suffix := make([]byte, 6)
 	if _, err := rand.Read(suffix); err != nil {
 		t.Fatal(err)
 	}
-	s := &suite{vault: vault, name: "vaultapi-" + hex.EncodeToString(suffix)}
+	s := &connSuite{vault: vault, name: "vaultapi-" + hex.EncodeToString(suffix)}
 	s.callAsRoot(t, http.MethodPost, "sys/mounts/"+s.name, map[string]any{"type": "kv", "options": map[string]string{"version": "1"}})
 	s.callAsRoot(t, http.MethodPost, "sys/auth/"+s.name, map[string]any{"type": "approle"})
-	s.callAsRoot(t, http.MethodPost, "sys/policies/acl/"+s.name, map[string]any{"policy": strings.ReplaceAll(policy, "NAME", s.name)})
+	s.callAsRoot(t, http.MethodPost, "sys/policies/acl/"+s.name, map[string]any{"policy": strings.ReplaceAll(connPolicy, "NAME", s.name)})
 	s.callAsRoot(t, http.MethodPost, s.allowedPath(), map[string]any{"value": "x"})
 	t.Cleanup(func() {
 		s.callAsRoot(t, http.MethodDelete, "sys/mounts/"+s.name, nil)
@@ -69,10 +72,10 @@ func newSuite(t *testing.T, vault *integration.Vault) *suite {
 	return s
 }
 
-// policy is attached to the tokens under test. NAME is replaced with the suite's name.
-// Without the rule for NAME-is-not-mounted, Vault would return 403 for that path instead of
-// 404.
-const policy = `
+// connPolicy is attached to the tokens under test. NAME is replaced with the suite's
+// name. Without the rule for NAME-is-not-mounted, Vault would return 403 for that path
+// instead of 404.
+const connPolicy = `
 path "NAME/*" { capabilities = ["create", "read", "update", "delete"] }
 path "NAME-transit/*" { capabilities = ["update", "delete"] }
 path "NAME/denied" { capabilities = ["deny"] }
@@ -83,9 +86,9 @@ path "auth/token/revoke-self" { capabilities = ["update"] }
 `
 
 // allowedPath returns an existing path that the policy allows.
-func (s *suite) allowedPath() string { return s.name + "/good" }
+func (s *connSuite) allowedPath() string { return s.name + "/good" }
 
-type response struct {
+type vaultResponse struct {
 	status int
 	Data   map[string]any `json:"data"`
 	Auth   struct {
@@ -99,7 +102,7 @@ type response struct {
 
 // call sends a request directly with net/http, so that test setup does not depend on the
 // package under test. The header arguments are name-value pairs.
-func (s *suite) call(t *testing.T, token, method, path string, body any, header ...string) response {
+func (s *connSuite) call(t *testing.T, token, method, path string, body any, header ...string) vaultResponse {
 	t.Helper()
 	var in io.Reader = http.NoBody
 	if body != nil {
@@ -126,7 +129,7 @@ func (s *suite) call(t *testing.T, token, method, path string, body any, header 
 		t.Fatal(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
-	out := response{status: resp.StatusCode}
+	out := vaultResponse{status: resp.StatusCode}
 	if err := json.NewDecoder(resp.Body).Decode(&out); err != nil && resp.StatusCode != http.StatusNoContent {
 		t.Fatalf("%s %s: %v", method, path, err)
 	}
@@ -134,7 +137,7 @@ func (s *suite) call(t *testing.T, token, method, path string, body any, header 
 }
 
 // callAsRoot sends a request with the root token. It fails the test if the request fails.
-func (s *suite) callAsRoot(t *testing.T, method, path string, body any) response {
+func (s *connSuite) callAsRoot(t *testing.T, method, path string, body any) vaultResponse {
 	t.Helper()
 	out := s.call(t, s.vault.RootToken, method, path, body)
 	if out.status/100 != 2 {
@@ -145,7 +148,7 @@ func (s *suite) callAsRoot(t *testing.T, method, path string, body any) response
 
 // newToken creates a token with the suite's policy. Any entries in fields are added to the
 // request.
-func (s *suite) newToken(t *testing.T, fields map[string]any) (token, accessor string) {
+func (s *connSuite) newToken(t *testing.T, fields map[string]any) (token, accessor string) {
 	t.Helper()
 	in := map[string]any{"policies": []string{s.name}, "no_default_policy": true, "ttl": "1h"}
 	maps.Copy(in, fields)
@@ -154,20 +157,20 @@ func (s *suite) newToken(t *testing.T, fields map[string]any) (token, accessor s
 }
 
 // callWrapped sends a request with response wrapping and returns the wrapping token.
-func (s *suite) callWrapped(t *testing.T, path string, body any) string {
+func (s *connSuite) callWrapped(t *testing.T, path string, body any) string {
 	t.Helper()
 	return s.markSecret(s.call(t, s.vault.RootToken, http.MethodPost, path, body, "X-Vault-Wrap-TTL", "5m").Wrap.Token)
 }
 
 // revoke revokes c's token.
-func (s *suite) revoke(t *testing.T, c *conn) {
+func (s *connSuite) revoke(t *testing.T, c *testConn) {
 	t.Helper()
 	s.callAsRoot(t, http.MethodPost, "auth/token/revoke-accessor", map[string]any{"accessor": c.accessor(t)})
 }
 
 // newRole creates an AppRole with the suite's policy and returns its credentials. Any
 // entries in fields are added to the request.
-func (s *suite) newRole(t *testing.T, fields map[string]any) (roleID, secretID string) {
+func (s *connSuite) newRole(t *testing.T, fields map[string]any) (roleID, secretID string) {
 	t.Helper()
 	in := map[string]any{"token_policies": []string{s.name}, "token_no_default_policy": true, "token_ttl": "1h"}
 	maps.Copy(in, fields)
@@ -178,12 +181,12 @@ func (s *suite) newRole(t *testing.T, fields map[string]any) (roleID, secretID s
 	return s.markSecret(roleID), s.markSecret(secretID)
 }
 
-func (s *suite) appRole(roleID string, secretID func() (string, error)) vaultapi.Credentials {
+func (s *connSuite) appRole(roleID string, secretID func() (string, error)) vaultapi.Credentials {
 	return vaultapi.AppRole(vaultapi.AppRoleConfig{Mount: s.name, RoleID: staticSource(roleID), SecretID: secretID})
 }
 
 // markSecret registers a string that must not appear in logs or errors, and returns it.
-func (s *suite) markSecret(secret string) string {
+func (s *connSuite) markSecret(secret string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.secrets = append(s.secrets, secret)
@@ -192,7 +195,7 @@ func (s *suite) markSecret(secret string) string {
 
 // wantNoSecret asserts that text does not contain any secret registered with markSecret.
 // The source argument describes the text in the failure message.
-func (s *suite) wantNoSecret(t *testing.T, source, text string) {
+func (s *connSuite) wantNoSecret(t *testing.T, source, text string) {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,4 +1,4 @@
-package vaultinittest
+package integration_test
 
 import (
 	"cmp"
@@ -26,7 +26,7 @@ type denialCase struct {
 	control     body
 }
 
-func (s *suite) testIssuerDenied(t *testing.T) {
+func (s *policySuite) testIssuerDenied(t *testing.T) {
 	t.Run("Requests", func(t *testing.T) {
 		for _, tc := range slices.Concat(signDenialCases(), macDenialCases(), symmetricDenialCases()) {
 			t.Run(tc.name, func(t *testing.T) {
@@ -150,7 +150,7 @@ func symmetricDenialCases() []denialCase {
 
 // testIssuerAdmin checks that the issuer role cannot administer Vault or its keys. Each
 // request is repeated as root to show that the path exists.
-func (s *suite) testIssuerAdmin(t *testing.T) {
+func (s *policySuite) testIssuerAdmin(t *testing.T) {
 	for _, tc := range []struct {
 		name, method, path string
 		body               body
@@ -190,7 +190,7 @@ func (s *suite) testIssuerAdmin(t *testing.T) {
 
 // wantRootAllowed asserts that a request sent as root reaches its handler. The operation
 // itself may fail, for example because the key is not deletable.
-func (s *suite) wantRootAllowed(t *testing.T, method, path string, body any) {
+func (s *policySuite) wantRootAllowed(t *testing.T, method, path string, body any) {
 	t.Helper()
 	switch status, out := s.vault.Do(t, s.root, method, path, body); status {
 	case http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed:
@@ -211,7 +211,7 @@ func orNil(b body) any {
 // commas or spaces. Some of these values get past the policy. An empty list, for example,
 // contains no value for the policy to deny. In those cases, the transit engine must reject
 // the request.
-func (s *suite) testUnexpectedTypes(t *testing.T) {
+func (s *policySuite) testUnexpectedTypes(t *testing.T) {
 	control := signBody(signer.ES256)
 	path := "transit/sign/" + ringName(signer.ES256)
 	for name, value := range map[string]any{"EmptyList": []any{}, "SingleElementList": []any{"1"}, "Commas": "1,1", "LeadingSpace": " 1"} {

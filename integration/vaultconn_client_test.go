@@ -1,4 +1,4 @@
-package vaultapitest
+package integration_test
 
 import (
 	"context"
@@ -12,14 +12,14 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// conn wraps the [vaultapi.Conn] under test.
-type conn struct {
+// testConn wraps the [vaultapi.Conn] under test.
+type testConn struct {
 	*vaultapi.Conn
-	suite *suite
+	suite *connSuite
 }
 
 // connect returns a Conn whose log is checked for secrets when the test ends.
-func (s *suite) connect(t *testing.T, creds vaultapi.Credentials) *conn {
+func (s *connSuite) connect(t *testing.T, creds vaultapi.Credentials) *testConn {
 	t.Helper()
 	log := &testutil.LogBuffer{}
 	c, err := vaultapi.New(vaultapi.Config{
@@ -30,12 +30,12 @@ func (s *suite) connect(t *testing.T, creds vaultapi.Credentials) *conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { s.wantNoSecret(t, "the log", log.String()) })
-	return &conn{Conn: c, suite: s}
+	return &testConn{Conn: c, suite: s}
 }
 
 // run calls Conn.Run in the background. The returned function cancels Run and waits for it
 // to return. It is also called automatically when the test ends.
-func (c *conn) run(t *testing.T) (stop func()) {
+func (c *testConn) run(t *testing.T) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
@@ -52,7 +52,7 @@ func (c *conn) run(t *testing.T) (stop func()) {
 }
 
 // read sends a read request that the suite's policy allows.
-func (c *conn) read(ctx context.Context) error {
+func (c *testConn) read(ctx context.Context) error {
 	var out struct {
 		Value string `json:"value"`
 	}
@@ -60,7 +60,7 @@ func (c *conn) read(ctx context.Context) error {
 	return err
 }
 
-func (c *conn) mustRead(t *testing.T) {
+func (c *testConn) mustRead(t *testing.T) {
 	t.Helper()
 	if err := c.read(t.Context()); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func (c *conn) mustRead(t *testing.T) {
 }
 
 // wantLogins sends a request that must succeed and then checks the login count.
-func (c *conn) wantLogins(t *testing.T, want uint64) {
+func (c *testConn) wantLogins(t *testing.T, want uint64) {
 	t.Helper()
 	c.mustRead(t)
 	if got := c.Logins(); got != want {
@@ -78,7 +78,7 @@ func (c *conn) wantLogins(t *testing.T, want uint64) {
 
 // accessor returns the accessor of the Conn's token, which lets tests look up and revoke the
 // token without knowing it.
-func (c *conn) accessor(t *testing.T) string {
+func (c *testConn) accessor(t *testing.T) string {
 	t.Helper()
 	var self struct {
 		Accessor string `json:"accessor"`
@@ -93,7 +93,7 @@ func (c *conn) accessor(t *testing.T) string {
 func staticSource(s string) func() (string, error) { return func() (string, error) { return s, nil } }
 
 // mustReadFor sends requests for the duration d and fails the test on the first error.
-func (c *conn) mustReadFor(t *testing.T, d time.Duration) {
+func (c *testConn) mustReadFor(t *testing.T, d time.Duration) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()

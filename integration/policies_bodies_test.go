@@ -1,4 +1,4 @@
-package vaultinittest
+package integration_test
 
 import (
 	"cmp"

@@ -1,4 +1,4 @@
-package vaultinittest
+package integration_test
 
 import (
 	"net/http"
@@ -11,7 +11,7 @@ import (
 
 // testKeeper checks that the keeper can add and retire key versions. It must not be able to
 // sign, to delete or export keys, or to enable deletion or export.
-func (s *suite) testKeeper(t *testing.T) {
+func (s *policySuite) testKeeper(t *testing.T) {
 	ring := ringName(signer.ES512) // the RotatesAndRetires subtest leaves this ring with only version 2
 	key := "transit/keys/" + ring
 	config := key + "/config"
@@ -79,7 +79,7 @@ func (s *suite) testKeeper(t *testing.T) {
 
 // testAuditor checks that the auditor can read keys, and can compute the hashes needed to
 // search the audit log. It must not be able to sign or to change anything.
-func (s *suite) testAuditor(t *testing.T) {
+func (s *policySuite) testAuditor(t *testing.T) {
 	ring := ringName(signer.ES256)
 	t.Run("Reads", func(t *testing.T) {
 		names := stringList(s.mustDo(t, s.auditor, list, "transit/keys", nil)["keys"])

@@ -1,4 +1,4 @@
-package vaultapitest
+package integration_test
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-var requestChecks = map[string]func(*testing.T, *suite){
+var requestChecks = map[string]func(*testing.T, *connSuite){
 	"PermissionDenied": testPermissionDenied,
 	"NotFound":         testNotFound,
 	"BadRequest":       testBadRequest,
@@ -22,7 +22,7 @@ var requestChecks = map[string]func(*testing.T, *suite){
 }
 
 // connectAndLogIn returns a Conn that has logged in with the suite's policy.
-func (s *suite) connectAndLogIn(t *testing.T) *conn {
+func (s *connSuite) connectAndLogIn(t *testing.T) *testConn {
 	t.Helper()
 	roleID, secretID := s.newRole(t, nil)
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
@@ -47,7 +47,7 @@ func wantError(t *testing.T, err, want error, status int, unwanted ...error) {
 
 // testPermissionDenied checks that a policy denial does not trigger a login, because a new token
 // would have the same policy.
-func testPermissionDenied(t *testing.T, s *suite) {
+func testPermissionDenied(t *testing.T, s *connSuite) {
 	c := s.connectAndLogIn(t)
 	for range 10 {
 		_, err := c.Read(t.Context(), s.name+"/denied", nil)
@@ -60,7 +60,7 @@ func testPermissionDenied(t *testing.T, s *suite) {
 
 // testNotFound checks that the Conn distinguishes Vault's 404 for a missing entry from its
 // 404 for a missing mount.
-func testNotFound(t *testing.T, s *suite) {
+func testNotFound(t *testing.T, s *connSuite) {
 	c := s.connectAndLogIn(t)
 	_, err := c.Read(t.Context(), s.name+"/absent", nil)
 	wantError(t, err, vaultapi.ErrNotFound, http.StatusNotFound, vaultapi.ErrNotMounted, vaultapi.ErrMalformed)
@@ -69,7 +69,7 @@ func testNotFound(t *testing.T, s *suite) {
 }
 
 // mountTransit mounts a transit engine with a key named "es" and returns the mount path.
-func (s *suite) mountTransit(t *testing.T) (path string) {
+func (s *connSuite) mountTransit(t *testing.T) (path string) {
 	t.Helper()
 	mount := s.name + "-transit"
 	s.callAsRoot(t, http.MethodPost, "sys/mounts/"+mount, map[string]any{"type": "transit"})
@@ -79,7 +79,7 @@ func (s *suite) mountTransit(t *testing.T) (path string) {
 }
 
 // testBadRequest sends an invalid parameter and an unsupported operation.
-func testBadRequest(t *testing.T, s *suite) {
+func testBadRequest(t *testing.T, s *connSuite) {
 	c := s.connectAndLogIn(t)
 	mount := s.mountTransit(t)
 	_, err := c.Write(t.Context(), mount+"/sign/es", map[string]string{"input": "not base64!"}, nil)
@@ -92,7 +92,7 @@ func testBadRequest(t *testing.T, s *suite) {
 
 // testVersionRejected signs with a nonexistent key version. Vault's 500 response must not be
 // mistaken for an outage.
-func testVersionRejected(t *testing.T, s *suite) {
+func testVersionRejected(t *testing.T, s *connSuite) {
 	c := s.connectAndLogIn(t)
 	mount := s.mountTransit(t)
 	_, err := c.Write(t.Context(), mount+"/sign/es", map[string]string{"input": "", "key_version": "7"}, nil)
@@ -101,7 +101,7 @@ func testVersionRejected(t *testing.T, s *suite) {
 	}
 }
 
-func testReadWriteDelete(t *testing.T, s *suite) {
+func testReadWriteDelete(t *testing.T, s *connSuite) {
 	c := s.connectAndLogIn(t)
 	path := s.name + "/some/thing"
 	if _, err := c.Write(t.Context(), path, map[string]string{"value": "y"}, nil); err != nil {
@@ -120,7 +120,7 @@ func testReadWriteDelete(t *testing.T, s *suite) {
 	wantError(t, err, vaultapi.ErrNotFound, http.StatusNotFound)
 }
 
-func testResponseMetadata(t *testing.T, s *suite) {
+func testResponseMetadata(t *testing.T, s *connSuite) {
 	c := s.connectAndLogIn(t)
 	meta, err := c.Read(t.Context(), s.allowedPath(), nil)
 	if err != nil {
@@ -132,7 +132,7 @@ func testResponseMetadata(t *testing.T, s *suite) {
 }
 
 // testCanceledContext checks that a canceled request does not make the Conn drop its token.
-func testCanceledContext(t *testing.T, s *suite) {
+func testCanceledContext(t *testing.T, s *connSuite) {
 	c := s.connectAndLogIn(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -145,7 +145,7 @@ func testCanceledContext(t *testing.T, s *suite) {
 // testSealed checks that requests to a sealed Vault fail with ErrSealed. If the Conn has
 // not logged in yet, the error must also match ErrLogin. Once Vault is unsealed, the
 // existing token must work again.
-func testSealed(t *testing.T, s *suite) {
+func testSealed(t *testing.T, s *connSuite) {
 	c := s.connectAndLogIn(t)
 	c.run(t)
 	s.vault.Seal(t)

@@ -1,4 +1,4 @@
-package vaultinittest
+package integration_test
 
 import (
 	"errors"
@@ -17,7 +17,7 @@ import (
 
 // testTokens checks that each role's token has only that role's policy. A token must be
 // able to look up, renew and revoke itself, but not to create or look up other tokens.
-func (s *suite) testTokens(t *testing.T) {
+func (s *policySuite) testTokens(t *testing.T) {
 	for role, token := range map[string]string{"signet-issuer": s.issuer, "signet-keeper": s.keeper, "signet-auditor": s.auditor} {
 		t.Run(role, func(t *testing.T) {
 			self := s.mustDo(t, token, http.MethodGet, "auth/token/lookup-self", nil)
@@ -57,7 +57,7 @@ func stringList(v any) []string {
 // testIssuerSigns runs Signet's signing code with every algorithm, using the issuer role's
 // token, and verifies the signatures. HS256 signatures are verified by Vault, because only
 // Vault has the key.
-func (s *suite) testIssuerSigns(t *testing.T) {
+func (s *policySuite) testIssuerSigns(t *testing.T) {
 	conn := s.newConn(t, s.issuer)
 	keyRings := vaultkeys.NewRings(vaultkeys.RingsConfig{Vault: conn, Rings: ringConfigs(), ClockSkew: 5 * time.Second})
 	if err := keyRings.Load(t.Context()); err != nil {
@@ -99,7 +99,7 @@ func (s *suite) testIssuerSigns(t *testing.T) {
 
 // testIssuerDerivesSecret checks that the issuer policy allows Signet to derive the refresh
 // token secret.
-func (s *suite) testIssuerDerivesSecret(t *testing.T) {
+func (s *policySuite) testIssuerDerivesSecret(t *testing.T) {
 	keys := mackeys.New(mackeys.Config{Vault: s.newConn(t, s.issuer), Key: macKey})
 	if err := keys.Load(t.Context()); err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-package vaultinittest
+package integration_test
 
 import (
 	"io"
@@ -20,8 +20,8 @@ import (
 	"signet/vaultkeys/vaultspec"
 )
 
-// A suite holds a Vault that vaultinit has initialized, and a token for each role.
-type suite struct {
+// A policySuite holds a Vault that vaultinit has initialized, and a token for each role.
+type policySuite struct {
 	vault *integration.Vault
 	dir   string // directory for the issuer and keeper credentials
 
@@ -52,10 +52,16 @@ func ringConfigs() []vaultkeys.RingConfig {
 	return out
 }
 
-// Run initializes vault with vaultinit and then tests each role's policy. Initialization
-// creates keys in that Vault.
-func Run(t *testing.T, vault *integration.Vault) {
-	s := &suite{vault: vault, root: vault.RootToken, dir: t.TempDir()}
+// TestPolicies initializes a Vault with vaultinit, and then checks that each role's policy
+// allows every request that Signet needs and denies the rest.
+//
+// A denial proves little if the request is also malformed. Each denied request is therefore
+// followed by a control request that must succeed. The control is the same request, either
+// with allowed parameters or with the root token.
+func TestPolicies(t *testing.T) {
+	t.Parallel()
+	vault := integration.NewVault(t)
+	s := &policySuite{vault: vault, root: vault.RootToken, dir: t.TempDir()}
 	s.initVault(t)
 	s.issuer = s.login(t, "issuer")
 	s.keeper = s.login(t, "keeper")
@@ -72,7 +78,7 @@ func Run(t *testing.T, vault *integration.Vault) {
 	t.Run("Auditor", s.testAuditor)
 }
 
-func (s *suite) config(t *testing.T, out io.Writer) vaultinit.Config {
+func (s *policySuite) config(t *testing.T, out io.Writer) vaultinit.Config {
 	t.Helper()
 	return vaultinit.Config{
 		Conn: s.newConn(t, s.root), Spec: vaultspec.Spec{Rings: ringConfigs(), MACKey: macKey}, Out: out,
@@ -81,7 +87,7 @@ func (s *suite) config(t *testing.T, out io.Writer) vaultinit.Config {
 }
 
 // initVault runs vaultinit and enables an audit device.
-func (s *suite) initVault(t *testing.T) {
+func (s *policySuite) initVault(t *testing.T) {
 	t.Helper()
 	var out strings.Builder
 	if err := vaultinit.Run(t.Context(), s.config(t, &out)); err != nil {
@@ -97,7 +103,7 @@ func (s *suite) initVault(t *testing.T) {
 }
 
 // newConn returns a vaultapi.Conn that uses token.
-func (s *suite) newConn(t *testing.T, token string) *vaultapi.Conn {
+func (s *policySuite) newConn(t *testing.T, token string) *vaultapi.Conn {
 	t.Helper()
 	c, err := vaultapi.New(vaultapi.Config{
 		Address: s.vault.Addr, Credentials: vaultapi.Token(func() (string, error) { return token, nil }),
@@ -111,7 +117,7 @@ func (s *suite) newConn(t *testing.T, token string) *vaultapi.Conn {
 
 // login logs in to Vault as Signet does, and returns the token. It reads the credentials
 // from the given subdirectory of s.dir.
-func (s *suite) login(t *testing.T, dir string) string {
+func (s *policySuite) login(t *testing.T, dir string) string {
 	t.Helper()
 	read := func(name string) string {
 		raw, err := os.ReadFile(filepath.Join(s.dir, dir, name))
@@ -125,7 +131,7 @@ func (s *suite) login(t *testing.T, dir string) string {
 
 // createToken returns a token that has only the given policy, like the token that an
 // operator would get by logging in.
-func (s *suite) createToken(t *testing.T, policy string) string {
+func (s *policySuite) createToken(t *testing.T, policy string) string {
 	t.Helper()
 	_, body := s.vault.Do(t, s.root, http.MethodPost, "auth/token/create", map[string]any{"policies": []string{policy}, "no_default_policy": true})
 	auth, _ := body["auth"].(map[string]any)
@@ -138,7 +144,7 @@ func (s *suite) createToken(t *testing.T, policy string) string {
 
 // testSecondRun checks that a second run of vaultinit reports every resource as present and
 // does not add any key versions.
-func (s *suite) testSecondRun(t *testing.T) {
+func (s *policySuite) testSecondRun(t *testing.T) {
 	before := s.latestVersions(t)
 	var out strings.Builder
 	cfg := s.config(t, &out)
@@ -166,7 +172,7 @@ func (s *suite) testSecondRun(t *testing.T) {
 }
 
 // latestVersions returns the latest version of each ring.
-func (s *suite) latestVersions(t *testing.T) []float64 {
+func (s *policySuite) latestVersions(t *testing.T) []float64 {
 	t.Helper()
 	var out []float64
 	for _, r := range ringConfigs() {
@@ -181,7 +187,7 @@ func (s *suite) latestVersions(t *testing.T) []float64 {
 }
 
 // mustDo sends a request that must succeed and returns the response's data, if any.
-func (s *suite) mustDo(t *testing.T, token, method, path string, body any) map[string]any {
+func (s *policySuite) mustDo(t *testing.T, token, method, path string, body any) map[string]any {
 	t.Helper()
 	status, out := s.vault.Do(t, token, method, path, body)
 	if status/100 != 2 {
@@ -193,7 +199,7 @@ func (s *suite) mustDo(t *testing.T, token, method, path string, body any) map[s
 
 // wantDenied asserts that a request is denied by the token's policy. A 403 caused by an
 // invalid token fails the assertion.
-func (s *suite) wantDenied(t *testing.T, token, method, path string, body any) {
+func (s *policySuite) wantDenied(t *testing.T, token, method, path string, body any) {
 	t.Helper()
 	status, out := s.vault.Do(t, token, method, path, body)
 	text := strings.Join(errorMessages(out), " ")

@@ -1,4 +1,4 @@
-package vaultapitest
+package integration_test
 
 import (
 	"errors"
@@ -15,7 +15,7 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-var loginChecks = map[string]func(*testing.T, *suite){
+var loginChecks = map[string]func(*testing.T, *connSuite){
 	"TokenLogin":        testTokenLogin,
 	"TokenFileLogin":    testTokenFileLogin,
 	"AppRoleLogin":      testAppRoleLogin,
@@ -26,7 +26,7 @@ var loginChecks = map[string]func(*testing.T, *suite){
 	"SingleUseSecretID": testSingleUseSecretID,
 }
 
-func testTokenLogin(t *testing.T, s *suite) {
+func testTokenLogin(t *testing.T, s *connSuite) {
 	token, _ := s.newToken(t, nil)
 	c := s.connect(t, vaultapi.Token(staticSource(token)))
 	c.wantLogins(t, 1)
@@ -34,7 +34,7 @@ func testTokenLogin(t *testing.T, s *suite) {
 
 // testTokenFileLogin atomically replaces the token file. The Conn must switch to the new token
 // even though the old one still works.
-func testTokenFileLogin(t *testing.T, s *suite) {
+func testTokenFileLogin(t *testing.T, s *connSuite) {
 	first, firstAccessor := s.newToken(t, nil)
 	second, secondAccessor := s.newToken(t, nil)
 	path := filepath.Join(t.TempDir(), "token")
@@ -64,7 +64,7 @@ func testTokenFileLogin(t *testing.T, s *suite) {
 	}
 }
 
-func testAppRoleLogin(t *testing.T, s *suite) {
+func testAppRoleLogin(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, nil)
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.wantLogins(t, 1)
@@ -72,7 +72,7 @@ func testAppRoleLogin(t *testing.T, s *suite) {
 
 // testSharedLogin checks that 64 concurrent requests share one login, both initially and after
 // the token is revoked.
-func testSharedLogin(t *testing.T, s *suite) {
+func testSharedLogin(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, nil)
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	for round := range 2 {
@@ -93,7 +93,7 @@ func testSharedLogin(t *testing.T, s *suite) {
 // testCorrectedSecretID starts with an incorrect SecretID, which the Conn must report to
 // callers as a Vault outage. It then checks that the Conn recovers once the SecretID is
 // corrected.
-func testCorrectedSecretID(t *testing.T, s *suite) {
+func testCorrectedSecretID(t *testing.T, s *connSuite) {
 	roleID, validSecretID := s.newRole(t, nil)
 	var secret atomic.Value
 	secret.Store(s.markSecret("00000000-0000-0000-0000-000000000000"))
@@ -115,7 +115,7 @@ func testCorrectedSecretID(t *testing.T, s *suite) {
 }
 
 // testRejectedToken checks the error for a supplied token that has been revoked.
-func testRejectedToken(t *testing.T, s *suite) {
+func testRejectedToken(t *testing.T, s *connSuite) {
 	token, accessor := s.newToken(t, nil)
 	s.callAsRoot(t, http.MethodPost, "auth/token/revoke-accessor", map[string]any{"accessor": accessor})
 	c := s.connect(t, vaultapi.Token(staticSource(token)))
@@ -128,7 +128,7 @@ func testRejectedToken(t *testing.T, s *suite) {
 
 // testWrappingToken checks the error for a response-wrapping token, such as one from
 // `vault write -wrap-ttl` or a Vault Agent file sink with wrap_ttl.
-func testWrappingToken(t *testing.T, s *suite) {
+func testWrappingToken(t *testing.T, s *connSuite) {
 	token := s.callWrapped(t, "auth/token/create", map[string]any{"policies": []string{s.name}})
 	c := s.connect(t, vaultapi.Token(staticSource(token)))
 	err := c.read(t.Context())
@@ -140,7 +140,7 @@ func testWrappingToken(t *testing.T, s *suite) {
 
 // testSingleUseSecretID checks the error for a second login with a single-use SecretID. Vault
 // responds as if the SecretID had never existed.
-func testSingleUseSecretID(t *testing.T, s *suite) {
+func testSingleUseSecretID(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, map[string]any{"secret_id_num_uses": 1})
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.wantLogins(t, 1)
