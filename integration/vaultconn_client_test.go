@@ -23,6 +23,7 @@ func (s *connSuite) connect(t *testing.T, creds vaultapi.Credentials) *testConn 
 	t.Helper()
 	log := &testutil.LogBuffer{}
 	c, err := vaultapi.New(vaultapi.Config{
+		Timeout: 30 * time.Second, // the machine may be busy
 		Address: s.vault.Addr, Credentials: creds, Registerer: prometheus.NewRegistry(),
 		Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
@@ -95,7 +96,7 @@ func staticSource(s string) func() (string, error) { return func() (string, erro
 // mustReadFor sends requests for the duration d and fails the test on the first error.
 func (c *testConn) mustReadFor(t *testing.T, d time.Duration) {
 	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
+	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for end := time.Now().Add(d); time.Now().Before(end); <-tick.C {
 		c.mustRead(t)

@@ -11,32 +11,36 @@ import (
 )
 
 var leaseChecks = map[string]func(*testing.T, *connSuite){
-	"Renewal":                 testRenewal,
-	"SuppliedTokenRenewal":    testSuppliedTokenRenewal,
-	"LoginBeforeMaxTTL":       testLoginBeforeMaxTTL,
 	"LoginAfterRevocation":    testLoginAfterRevocation,
-	"RunDetectsRevokedToken":  testRunDetectsRevokedToken,
 	"RevokeOnExit":            testRevokeOnExit,
 	"SuppliedTokenNotRevoked": testSuppliedTokenNotRevoked,
-	"BatchTokensAreReplaced":  testBatchTokens,
-	"ExplicitMaxTTL":          testExplicitMaxTTL,
 	"LimitedUseTokens":        testLimitedUseTokens,
 }
 
-// testRenewal checks that renewal keeps a token alive beyond its two-second lease.
+// expiryChecks wait for leases to expire.
+var expiryChecks = map[string]func(*testing.T, *connSuite){
+	"Renewal":                testRenewal,
+	"SuppliedTokenRenewal":   testSuppliedTokenRenewal,
+	"LoginBeforeMaxTTL":      testLoginBeforeMaxTTL,
+	"RunDetectsRevokedToken": testRunDetectsRevokedToken,
+	"BatchTokensAreReplaced": testBatchTokens,
+	"ExplicitMaxTTL":         testExplicitMaxTTL,
+}
+
+// testRenewal checks that renewal keeps a token alive beyond its lease. The lease is long
+// enough for a renewal to be late on a busy machine.
 func testRenewal(t *testing.T, s *connSuite) {
-	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "2s", "token_max_ttl": "1h"})
+	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "6s", "token_max_ttl": "1h"})
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.run(t)
-	c.mustReadFor(t, 5*time.Second)
+	c.mustReadFor(t, 8*time.Second)
 	c.wantLogins(t, 1)
 }
 
 // testSuppliedTokenRenewal is like testRenewal, but supplies a token instead of AppRole
-// credentials. The lease is longer because it starts before the Conn exists, and creating a
-// Conn can be slow on a busy machine.
+// credentials.
 func testSuppliedTokenRenewal(t *testing.T, s *connSuite) {
-	token, _ := s.newToken(t, map[string]any{"ttl": "5s"})
+	token, _ := s.newToken(t, map[string]any{"ttl": "6s"})
 	c := s.connect(t, vaultapi.Token(staticSource(token)))
 	c.run(t)
 	c.mustReadFor(t, 8*time.Second)

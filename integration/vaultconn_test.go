@@ -26,14 +26,17 @@ import (
 func TestVaultConnectionConforms(t *testing.T) {
 	t.Parallel()
 	vault := integration.NewVault(t)
-	// The parallel checks are grouped so that they finish before Vault is sealed.
 	t.Run("Unsealed", func(t *testing.T) {
+		// These checks spend nearly all their time waiting, so they run together instead of
+		// each occupying one of the -parallel slots.
+		var waiting sync.WaitGroup
+		for name, check := range expiryChecks {
+			waiting.Go(func() { t.Run(name, func(t *testing.T) { check(t, newConnSuite(t, vault)) }) })
+		}
+		defer waiting.Wait()
 		for _, group := range []map[string]func(*testing.T, *connSuite){loginChecks, leaseChecks, requestChecks} {
 			for name, check := range group {
-				t.Run(name, func(t *testing.T) {
-					t.Parallel()
-					check(t, newConnSuite(t, vault))
-				})
+				t.Run(name, func(t *testing.T) { check(t, newConnSuite(t, vault)) })
 			}
 		}
 	})
