@@ -489,7 +489,8 @@ func foreignKeys(f *forger, keysURL string) map[string]string {
 	foreign := signertest.New(allRings()...)
 	tokens := make(map[string]string)
 	for _, a := range signer.Algorithms() {
-		tokens[string(a)] = foreign.Compact(string(a), 1, f.header(string(a)), f.payload())
+		version := foreign.Publish(string(a)).Version // the fakes share their first RSA keys
+		tokens[string(a)] = foreign.Compact(string(a), version, f.header(string(a)), f.payload())
 	}
 	for name, member := range map[string]string{
 		"jwk": `"jwk":` + string(publicJWK(f, foreign, "ES256")),

@@ -2,6 +2,7 @@ package vaultkeys_test
 
 import (
 	"errors"
+	"log/slog"
 	"testing"
 	"time"
 
@@ -26,6 +27,8 @@ type simulation struct {
 	// replicas may disagree, depending on when each read the ring.
 	mustAgree bool
 	rings     map[string]*ringVersions // by name
+
+	jwksKIDs map[string][]string // caches kidsOf by JWKS, which most actions leave unchanged
 }
 
 // ringVersions tracks a ring's version numbers in Vault.
@@ -40,7 +43,7 @@ var ringNames = []string{"es", "ed"}
 // newSimulation returns a simulation with both replicas loaded. Version 2 of ring "es" is
 // revoked.
 func newSimulation(t *rapid.T) *simulation {
-	s := &simulation{Clock: newClock(), mustAgree: true, rings: map[string]*ringVersions{}}
+	s := &simulation{Clock: newClock(), mustAgree: true, rings: map[string]*ringVersions{}, jwksKIDs: map[string][]string{}}
 	s.vault = vaulttest.New(s.Now)
 	s.createKey("es")
 	s.createKey("ed")
@@ -53,7 +56,7 @@ func newSimulation(t *rapid.T) *simulation {
 	s.revoked = kid
 	for i := range s.replicas {
 		s.replicas[i] = vaultkeys.NewRings(vaultkeys.RingsConfig{
-			Vault: s.vault, Now: s.Now, RevokedKIDs: []string{kid},
+			Vault: s.vault, Now: s.Now, RevokedKIDs: []string{kid}, Logger: slog.New(slog.DiscardHandler),
 			Rings: []vaultkeys.RingConfig{ring("es", signer.ES256), ring("ed", signer.EdDSA)},
 		})
 		if err := s.replicas[i].Load(t.Context()); err != nil {
@@ -153,7 +156,12 @@ func (s *simulation) check(t *rapid.T) {
 // checkSigningKey checks that k is published exactly once, is available for verification
 // and is not revoked.
 func (s *simulation) checkSigningKey(t *rapid.T, r *vaultkeys.Rings, k signer.Key) {
-	kids := kidsOf(t, r.JWKS().Body)
+	body := r.JWKS().Body
+	kids, parsed := s.jwksKIDs[string(body)]
+	if !parsed {
+		kids = kidsOf(t, body)
+		s.jwksKIDs[string(body)] = kids
+	}
 	published := map[string]int{}
 	for _, kid := range kids {
 		published[kid]++

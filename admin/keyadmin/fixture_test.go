@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"signet/admin/keyadmin"
+	"signet/internal/wait"
 	"signet/signer"
 	"signet/testutil"
 	"signet/vaultkeys"
@@ -97,6 +98,16 @@ func (f *fixture) advance(d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.now = f.now.Add(d)
+}
+
+// allowTimeouts makes the operator's pauses count toward its timeouts, and shortens
+// Config.Timeout. It must be called in a synctest bubble, where the pauses take no real time.
+func (f *fixture) allowTimeouts() {
+	f.cfg.Timeout = 10 * time.Second
+	f.cfg.Pause = func(ctx context.Context, d time.Duration) bool {
+		f.advance(d)
+		return wait.Sleep(ctx, d)
+	}
 }
 
 func (f *fixture) operator() *keyadmin.Operator { return keyadmin.New(f.cfg) }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"signet/admin/keyadmin"
@@ -363,18 +364,20 @@ func TestRevokeWithConcurrentChanges(t *testing.T) {
 // versions. The revocation must time out and report the ring's last known state.
 func TestRevokeTimesOut(t *testing.T) {
 	t.Parallel()
-	f := newThreeVersionFixture(t)
-	f.cfg.Timeout = 50 * time.Millisecond // measured on the real clock
-	f.cfg.Vault = &failingVault{ReadWriter: f.vault, suffix: "transit/keys/es/trim", err: vaultapi.ErrBadRequest}
-	_, _, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
-	if !errors.Is(err, keyadmin.ErrTimeout) {
-		t.Fatalf("got %v, want %v", err, keyadmin.ErrTimeout)
-	}
-	for _, want := range []string{"min_available_version 0", `ring "es"`} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("the error does not contain %q: %v", want, err)
+	synctest.Test(t, func(t *testing.T) {
+		f := newThreeVersionFixture(t)
+		f.allowTimeouts()
+		f.cfg.Vault = &failingVault{ReadWriter: f.vault, suffix: "transit/keys/es/trim", err: vaultapi.ErrBadRequest}
+		_, _, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
+		if !errors.Is(err, keyadmin.ErrTimeout) {
+			t.Fatalf("got %v, want %v", err, keyadmin.ErrTimeout)
 		}
-	}
+		for _, want := range []string{"min_available_version 0", `ring "es"`} {
+			if !strings.Contains(err.Error(), want) {
+				t.Errorf("the error does not contain %q: %v", want, err)
+			}
+		}
+	})
 }
 
 // If the key was rotated to the wrong type, another rotation would also create an unusable

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"signet/admin/keyadmin"
 	"signet/signer"
@@ -40,51 +40,51 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := newFixture(t, ringConfig("a", signer.ES256), ringConfig("b", signer.ES256))
-			kidA, kidB := f.kid("a", 1), f.kid("b", 1)
-			f.failWrites("transit/keys/a/rotate", rejection)
-			var otherSiteKIDs []string
-			f.cfg.RevokeAtOtherSites = func(_ context.Context, kids []string) error {
-				otherSiteKIDs = kids
-				return nil
-			}
-
-			_, out, err := f.revoke(keyadmin.RevokeOptions{All: true})
-			if !errors.Is(err, rejection) || !strings.Contains(err.Error(), `ring "a" was left unchanged, and its key still signs`) {
-				t.Errorf("got %v, want an error that wraps Vault's rejection and names the skipped ring", err)
-			}
-			f.wantState("a", state{Latest: 1, MinDec: 1})
-			f.wantState("b", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
-			f.wantRevokedKIDs(kidB)
-			if !slices.Equal(otherSiteKIDs, []string{kidB}) {
-				t.Errorf("kids revoked at other sites: got %q, want %q", otherSiteKIDs, kidB)
-			}
-			if len(out.Skipped) != 1 || out.Skipped[0].Ring != "a" || !out.Skipped[0].Force {
-				t.Fatalf("got skipped %+v, want ring a with Force", out.Skipped)
-			}
-
-			timeout := f.cfg.Timeout
-			f.cfg.Timeout = 20 * time.Millisecond // real time; kept short because Vault keeps rejecting the rotation
-			if _, _, err := f.revoke(out.Skipped[0]); err == nil {
-				t.Error("Revoke with Force succeeded even though Vault rejected the rotation")
-			}
-			f.wantRevokedKIDs(kidA, kidB)
-			_, repeatResult, err := f.revoke(keyadmin.RevokeOptions{Ring: "a", Version: 1})
-			if err == nil || strings.Contains(err.Error(), "its key still signs") || len(repeatResult.Skipped) > 0 {
-				t.Errorf("got skipped %+v and error %v; an already revoked key must not be skipped", repeatResult.Skipped, err)
-			}
-			f.vault.Fail(nil)
-			f.cfg.Timeout = timeout
-			for _, s := range out.Remaining {
-				if _, _, err := f.revoke(s); err != nil {
-					t.Fatal(err)
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(t, ringConfig("a", signer.ES256), ringConfig("b", signer.ES256))
+				kidA, kidB := f.kid("a", 1), f.kid("b", 1)
+				f.failWrites("transit/keys/a/rotate", rejection)
+				var otherSiteKIDs []string
+				f.cfg.RevokeAtOtherSites = func(_ context.Context, kids []string) error {
+					otherSiteKIDs = kids
+					return nil
 				}
-			}
-			// A request that was still in flight when an earlier call timed out may have
-			// added a version, so only a lower bound can be checked.
-			if s := f.state("a"); s.Avail < 2 {
-				t.Errorf("ring a: got %+v, want version 1 trimmed", s)
-			}
+
+				_, out, err := f.revoke(keyadmin.RevokeOptions{All: true})
+				if !errors.Is(err, rejection) || !strings.Contains(err.Error(), `ring "a" was left unchanged, and its key still signs`) {
+					t.Errorf("got %v, want an error that wraps Vault's rejection and names the skipped ring", err)
+				}
+				f.wantState("a", state{Latest: 1, MinDec: 1})
+				f.wantState("b", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
+				f.wantRevokedKIDs(kidB)
+				if !slices.Equal(otherSiteKIDs, []string{kidB}) {
+					t.Errorf("kids revoked at other sites: got %q, want %q", otherSiteKIDs, kidB)
+				}
+				if len(out.Skipped) != 1 || out.Skipped[0].Ring != "a" || !out.Skipped[0].Force {
+					t.Fatalf("got skipped %+v, want ring a with Force", out.Skipped)
+				}
+
+				f.allowTimeouts() // Vault keeps rejecting the rotation
+				if _, _, err := f.revoke(out.Skipped[0]); err == nil {
+					t.Error("Revoke with Force succeeded even though Vault rejected the rotation")
+				}
+				f.wantRevokedKIDs(kidA, kidB)
+				_, repeatResult, err := f.revoke(keyadmin.RevokeOptions{Ring: "a", Version: 1})
+				if err == nil || strings.Contains(err.Error(), "its key still signs") || len(repeatResult.Skipped) > 0 {
+					t.Errorf("got skipped %+v and error %v; an already revoked key must not be skipped", repeatResult.Skipped, err)
+				}
+				f.vault.Fail(nil)
+				for _, s := range out.Remaining {
+					if _, _, err := f.revoke(s); err != nil {
+						t.Fatal(err)
+					}
+				}
+				// A request that was still in flight when an earlier call timed out may have
+				// added a version, so only a lower bound can be checked.
+				if s := f.state("a"); s.Avail < 2 {
+					t.Errorf("ring a: got %+v, want version 1 trimmed", s)
+				}
+			})
 		})
 	}
 }
@@ -100,13 +100,15 @@ func TestRevokeWhenVaultDoesNotRespond(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := newFixture(t)
-			f.failWrites("transit/keys/es/rotate", failure)
-			f.cfg.Timeout = 20 * time.Millisecond // real time
-			if _, _, err := f.revoke(keyadmin.RevokeOptions{Version: 1}); !errors.Is(err, keyadmin.ErrTimeout) {
-				t.Errorf("got %v, want %v", err, keyadmin.ErrTimeout)
-			}
-			f.wantRevokedKIDs(f.kid("es", 1))
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(t)
+				f.failWrites("transit/keys/es/rotate", failure)
+				f.allowTimeouts()
+				if _, _, err := f.revoke(keyadmin.RevokeOptions{Version: 1}); !errors.Is(err, keyadmin.ErrTimeout) {
+					t.Errorf("got %v, want %v", err, keyadmin.ErrTimeout)
+				}
+				f.wantRevokedKIDs(f.kid("es", 1))
+			})
 		})
 	}
 }
@@ -149,26 +151,28 @@ func TestRevokeAlwaysLeavesSigningVersion(t *testing.T) {
 		for _, s := range []keyadmin.RevokeOptions{{Version: 2}, {Version: 3}, {All: true}} {
 			t.Run(fmt.Sprintf("%s, %+v", name, s), func(t *testing.T) {
 				t.Parallel()
-				// Inject the disruption at the nth request to Vault. Every revocation makes
-				// fewer than 12 requests.
-				for n := 1; n <= 12; n++ {
-					f := newThreeVersionFixture(t)
-					f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2}) // deactivate version 1
-					if name == "Vault is sealed" {
-						f.cfg.Timeout = 500 * time.Millisecond // real time; longer than a scheduling stall
-					}
-					requests := 0
-					f.vault.Hook(func(_ context.Context, op, path string) {
-						f.wantSignable(fmt.Sprintf("disruption at request %d, before %s %s", n, op, path))
-						requests++
-						if requests == n {
-							disrupt(f)
+				synctest.Test(t, func(t *testing.T) {
+					// Inject the disruption at the nth request to Vault. Every revocation makes
+					// fewer than 12 requests.
+					for n := 1; n <= 12; n++ {
+						f := newThreeVersionFixture(t)
+						f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2}) // deactivate version 1
+						if name == "Vault is sealed" {
+							f.allowTimeouts()
 						}
-					})
-					_ = f.tryRevoke(s)
-					f.vault.Hook(nil)
-					f.wantSignable(fmt.Sprintf("disruption at request %d, after the revocation", n))
-				}
+						requests := 0
+						f.vault.Hook(func(_ context.Context, op, path string) {
+							f.wantSignable(fmt.Sprintf("disruption at request %d, before %s %s", n, op, path))
+							requests++
+							if requests == n {
+								disrupt(f)
+							}
+						})
+						_ = f.tryRevoke(s)
+						f.vault.Hook(nil)
+						f.wantSignable(fmt.Sprintf("disruption at request %d, after the revocation", n))
+					}
+				})
 			})
 		}
 	}

@@ -69,7 +69,7 @@ type version struct {
 }
 
 // New returns a Fake with the given rings, each of which starts with one version. It panics
-// on an unknown algorithm.
+// on an unknown algorithm. Fakes share the RSA key of a given ring name and version.
 func New(rings ...Ring) *Fake {
 	f := &Fake{rings: make(map[string]*ring)}
 	for _, r := range rings {
@@ -384,7 +384,7 @@ func newVersion(name string, a signer.Algorithm, number int) version {
 	case signer.ES512:
 		v.private = must(ecdsa.GenerateKey(elliptic.P521(), rand.Reader))
 	case signer.RS256, signer.RS384, signer.RS512, signer.PS256, signer.PS384, signer.PS512:
-		v.private = must(rsa.GenerateKey(rand.Reader, 2048))
+		v.private = rsaKey(name, number)
 	case signer.EdDSA:
 		_, private, err := ed25519.GenerateKey(rand.Reader)
 		v.private = must(private, err)

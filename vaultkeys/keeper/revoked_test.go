@@ -22,7 +22,18 @@ func TestReplacesRevokedVersions(t *testing.T) {
 	keepers := []*keeper.Keeper{f.newKeeper(f.vault), f.newKeeper(f.vault)}
 	f.Advance(20 * time.Minute)
 	creationTimes := []time.Time{f.Now().Add(-20 * time.Minute)}
-	for start := f.Now(); f.Now().Sub(start) < 49*time.Hour; f.Advance(interval) {
+	wantAges := []time.Duration{ // age of each version when its successor is created
+		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute, // four per day, including version 1
+		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute,
+	}
+	// Rounds are further apart until a minute before a version is due. A keeper that would
+	// act too early still does so in one of those rounds.
+	untilNextRound := func() time.Duration {
+		last := len(creationTimes) - 1
+		due := creationTimes[last].Add(wantAges[last%len(wantAges)])
+		return max(interval, min(5*time.Minute, due.Sub(f.Now())-time.Minute))
+	}
+	for start := f.Now(); f.Now().Sub(start) < 49*time.Hour; f.Advance(untilNextRound()) {
 		for _, k := range keepers {
 			_ = k.Round(t.Context()) // fails while rate limited
 		}
@@ -34,10 +45,6 @@ func TestReplacesRevokedVersions(t *testing.T) {
 		default:
 			t.Fatalf("several versions were added in one round: %+v", f.state("es"))
 		}
-	}
-	wantAges := []time.Duration{ // age of each version when its successor is created
-		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute, // four per day, including version 1
-		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute,
 	}
 	if len(creationTimes) <= len(wantAges) {
 		t.Fatalf("%d versions were created, want more than %d: %v\n%s", len(creationTimes), len(wantAges), creationTimes, f.log)

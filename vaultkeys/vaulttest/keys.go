@@ -36,9 +36,10 @@ type key struct {
 }
 
 type version struct {
-	private crypto.Signer // nil for hmac keys
-	secret  []byte        // for transit/hmac, which supports every key type
-	created time.Time
+	private   crypto.Signer // nil for hmac keys
+	secret    []byte        // for transit/hmac, which supports every key type
+	created   time.Time
+	publicKey string // as Vault lists it; encoded once, because simulations read a key very often
 }
 
 // KeyFlags holds the settings that allow a key to be exported or deleted. Signet rejects
@@ -230,6 +231,9 @@ func (f *Fake) generate(typ string) *version {
 	default:
 		panic(fmt.Sprintf("unknown key type %q", typ))
 	}
+	if v.private != nil {
+		v.publicKey = encodePublic(v.private.Public())
+	}
 	return v
 }
 
@@ -285,7 +289,7 @@ func (k *key) describe() map[string]any {
 		}
 		text, overridden := k.publicKeyOverrides[n]
 		if !overridden {
-			text = encodePublic(v.private.Public())
+			text = v.publicKey
 		}
 		versions[strconv.Itoa(n)] = map[string]any{
 			"name": k.typ, "public_key": text, "certificate_chain": "", "creation_time": v.created.Format(time.RFC3339Nano),

@@ -14,6 +14,7 @@ import (
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/internal/shellword"
+	"signet/internal/wait"
 	"signet/redisstate"
 	"signet/server/connect"
 	"signet/vaultkeys"
@@ -147,12 +148,16 @@ func openSession(cmd *cobra.Command, configPath string, otherSites ...string) (*
 		RevokeAtOtherSites: func(ctx context.Context, kids []string) error {
 			return k.revokeAtOtherSites(ctx, kids, otherSites)
 		},
+		Pause:   pause,
 		Logger:  logger,
 		OnWrite: func(s keyadmin.Step) { k.cmd.Printf("done: %s\n", s) },
 		Emit:    func(r audit.Record) { k.derivedRecords = append(k.derivedRecords, r) },
 	})
 	return k, nil
 }
+
+// pause waits between the steps of a command. Tests replace it.
+var pause = wait.Sleep
 
 // noVault is a [transit.ReadWriter] that fails every request with err.
 type noVault struct{ err error }

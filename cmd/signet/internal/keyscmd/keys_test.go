@@ -1,6 +1,7 @@
 package keyscmd
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"signet/admin/keyadmin"
 	"signet/audit"
 	"signet/cmd/signet/internal/clitest"
+	"signet/internal/wait"
 	"signet/testutil"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/vaultapi"
@@ -347,6 +349,9 @@ func runPrintedCommands(t *testing.T, stderr string) (commands, stdout string) {
 // Both rings start with versions 1 and 2. Version 1 of the "hs" ring is deactivated, so
 // its kid cannot be derived by Vault and is available only from Redis.
 func TestKeysRevokeRetry(t *testing.T) {
+	// No other operator is at work, so there is no need to wait for one.
+	pause = func(ctx context.Context, d time.Duration) bool { return wait.Sleep(ctx, d/100) }
+	t.Cleanup(func() { pause = wait.Sleep })
 	redisDown := func(f *keysFixture) { f.Redis.SetError("LOADING Redis is loading the dataset in memory") }
 	for name, c := range map[string]struct {
 		args   []string
