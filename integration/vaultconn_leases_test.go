@@ -10,21 +10,19 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-var leaseChecks = map[string]func(*testing.T, *connSuite){
-	"LoginAfterRevocation":    testLoginAfterRevocation,
-	"RevokeOnExit":            testRevokeOnExit,
-	"SuppliedTokenNotRevoked": testSuppliedTokenNotRevoked,
-	"LimitedUseTokens":        testLimitedUseTokens,
-}
-
-// expiryChecks wait for leases to expire.
-var expiryChecks = map[string]func(*testing.T, *connSuite){
+// waitingChecks wait for a lease to expire, or for the Conn to allow another login.
+var waitingChecks = map[string]func(*testing.T, *connSuite){
 	"Renewal":                testRenewal,
 	"SuppliedTokenRenewal":   testSuppliedTokenRenewal,
 	"LoginBeforeMaxTTL":      testLoginBeforeMaxTTL,
 	"RunDetectsRevokedToken": testRunDetectsRevokedToken,
 	"BatchTokensAreReplaced": testBatchTokens,
 	"ExplicitMaxTTL":         testExplicitMaxTTL,
+	"LoginAfterRevocation":   testLoginAfterRevocation,
+	"LimitedUseTokens":       testLimitedUseTokens,
+	"RevokeOnExit":           testRevokeOnExit,
+	"SharedLogin":            testSharedLogin,
+	"SingleUseSecretID":      testSingleUseSecretID,
 }
 
 // testRenewal checks that renewal keeps a token alive beyond its lease. The lease is long

@@ -16,14 +16,13 @@ import (
 )
 
 var loginChecks = map[string]func(*testing.T, *connSuite){
-	"TokenLogin":        testTokenLogin,
-	"TokenFileLogin":    testTokenFileLogin,
-	"AppRoleLogin":      testAppRoleLogin,
-	"SharedLogin":       testSharedLogin,
-	"CorrectedSecretID": testCorrectedSecretID,
-	"RejectedToken":     testRejectedToken,
-	"WrappingToken":     testWrappingToken,
-	"SingleUseSecretID": testSingleUseSecretID,
+	"TokenLogin":              testTokenLogin,
+	"TokenFileLogin":          testTokenFileLogin,
+	"AppRoleLogin":            testAppRoleLogin,
+	"CorrectedSecretID":       testCorrectedSecretID,
+	"RejectedToken":           testRejectedToken,
+	"WrappingToken":           testWrappingToken,
+	"SuppliedTokenNotRevoked": testSuppliedTokenNotRevoked,
 }
 
 func testTokenLogin(t *testing.T, s *connSuite) {

@@ -30,11 +30,11 @@ func TestVaultConnectionConforms(t *testing.T) {
 		// These checks spend nearly all their time waiting, so they run together instead of
 		// each occupying one of the -parallel slots.
 		var waiting sync.WaitGroup
-		for name, check := range expiryChecks {
+		for name, check := range waitingChecks {
 			waiting.Go(func() { t.Run(name, func(t *testing.T) { check(t, newConnSuite(t, vault)) }) })
 		}
 		defer waiting.Wait()
-		for _, group := range []map[string]func(*testing.T, *connSuite){loginChecks, leaseChecks, requestChecks} {
+		for _, group := range []map[string]func(*testing.T, *connSuite){loginChecks, requestChecks} {
 			for name, check := range group {
 				t.Run(name, func(t *testing.T) { check(t, newConnSuite(t, vault)) })
 			}
