@@ -2,11 +2,11 @@ package deployredis_test
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -189,30 +189,29 @@ func TestSentinel(t *testing.T) {
 // testConcurrentCallers uses a new client from 40 goroutines at once, so that every
 // connection must first ask a Sentinel for the primary's address.
 //
-// On a slow machine, some callers time out while connecting. The client must still finish
-// opening those connections for later use, so that eventually all 40 calls in a round
-// succeed. If the client abandoned the connections, every round would have failures.
+// The first callers give up while they are connecting, as they would on a slow machine. That
+// must not keep any later caller from succeeding.
 func testConcurrentCallers(t *testing.T, c redisstate.Config) {
 	t.Helper()
-	const callers = 40
-	c.Timeout = 0 // use the default
 	client := redistest.Open(t, c)
 	defer func() { _ = client.Close() }()
-	testutil.PollUntil(t, time.Minute, "a round has no failures", func() bool {
-		var failed atomic.Int32
-		var wg sync.WaitGroup
-		for range callers {
-			wg.Go(func() {
-				ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	round := func(timeout time.Duration) error {
+		errs := make([]error, 40)
+		var callers sync.WaitGroup
+		for i := range errs {
+			callers.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
 				defer cancel()
-				if client.Ping(ctx).Err() != nil {
-					failed.Add(1)
-				}
+				errs[i] = client.Ping(ctx).Err()
 			})
 		}
-		wg.Wait()
-		return failed.Load() == 0
-	})
+		callers.Wait()
+		return errors.Join(errs...)
+	}
+	_ = round(time.Millisecond)
+	if err := round(time.Minute); err != nil {
+		t.Error(err)
+	}
 }
 
 // testClosedConnections checks that calls succeed after the server has closed all pooled
