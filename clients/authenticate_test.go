@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 )
 
@@ -20,10 +21,10 @@ func TestAuthenticate(t *testing.T) {
 	second, secondHash := clients.NewSecret()
 	otherSecret, otherHash := clients.NewSecret()
 	r := mustOpen(t, renderFile(t,
-		clients.Entry{ID: "two", Secrets: []string{firstHash, secondHash}},
-		clients.Entry{ID: "other", Secrets: []string{otherHash}},
-		clients.Entry{ID: "none"},
-		clients.Entry{ID: "Two"},
+		clientsfile.Entry{ID: "two", Secrets: []string{firstHash, secondHash}},
+		clientsfile.Entry{ID: "other", Secrets: []string{otherHash}},
+		clientsfile.Entry{ID: "none"},
+		clientsfile.Entry{ID: "Two"},
 	))
 	type credentials struct{ id, secret string }
 	for name, creds := range map[string]credentials{
@@ -74,7 +75,7 @@ func TestAuthenticate(t *testing.T) {
 func TestEverySecretAuthenticates(t *testing.T) {
 	t.Parallel()
 	const maxSecrets = 8
-	e := clients.Entry{ID: "x"}
+	e := clientsfile.Entry{ID: "x"}
 	var secrets []string
 	for range maxSecrets {
 		secret, hash := clients.NewSecret()
@@ -94,7 +95,7 @@ func TestEverySecretAuthenticates(t *testing.T) {
 // wrong secret is 8 MiB long, so that hashing it dominates the measured time.
 func TestAuthenticateTimingIsUniform(t *testing.T) {
 	secret, hash := clients.NewSecret()
-	r := mustOpen(t, renderFile(t, clients.Entry{ID: "x", Secrets: []string{hash}}, clients.Entry{ID: "none"}))
+	r := mustOpen(t, renderFile(t, clientsfile.Entry{ID: "x", Secrets: []string{hash}}, clientsfile.Entry{ID: "none"}))
 	secret += strings.Repeat("A", 8<<20)
 	cost := func(id string) time.Duration {
 		start := time.Now()

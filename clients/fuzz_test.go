@@ -7,12 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 )
 
 func FuzzOpen(f *testing.F) {
 	secret, hash := clients.NewSecret()
-	entry := clients.Entry{
+	entry := clientsfile.Entry{
 		ID: "x", Secrets: []string{hash}, Grants: []string{"issue"}, Subjects: []string{"user:*"}, Audiences: []string{"api"},
 		Scopes: []string{"read"}, Claims: []string{"tenant"}, Ring: "long", TTL: time.Hour, Introspect: true,
 	}
@@ -51,40 +52,6 @@ func FuzzOpen(f *testing.F) {
 		}
 		if _, err := r.Authenticate("x", ""); err == nil {
 			t.Error("an empty secret was accepted")
-		}
-	})
-}
-
-// AddSecret must only insert text, so on success the input must be a subsequence of the
-// output.
-func FuzzAddSecret(f *testing.F) {
-	_, hash := clients.NewSecret()
-	old := clients.Hash("old")
-	for _, text := range []string{
-		"clients:\n  - id: x\n    secrets: [" + old + "]\n", "clients:\r\n- secrets:\r\n  - '" + old + "' # a\r\n  id: x",
-		"clients: [{id: x}]", "clients: [{secrets: [], id: x}]", "clients:\n  - id: x\n    secrets: [\n      \"" + old + "\",\n    ]\n",
-		"clients:\n  - id: >-\n      x\n", "clients:\n  - {id: x, secrets: [\n" + old + " # " + old + "\n]}\n",
-	} {
-		f.Add(text)
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		changed, _, err := clients.AddSecret("clients.yaml", text, "x", hash)
-		if err != nil {
-			return
-		}
-		unmatched := text
-		for _, b := range []byte(changed) {
-			if unmatched != "" && unmatched[0] == b {
-				unmatched = unmatched[1:]
-			}
-		}
-		if unmatched != "" {
-			t.Errorf("AddSecret lost %q; input:\n%s\noutput:\n%s", unmatched, text, changed)
-		}
-		cfg := newConfig(t, changed)
-		cfg.MaxTTLs = nil // allow any ring and ttl
-		if _, err := openStrict(cfg); err != nil {
-			t.Errorf("%v\n%s", err, changed)
 		}
 	})
 }

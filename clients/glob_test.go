@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 )
 
@@ -68,7 +69,7 @@ func TestGlobsMatchTheReference(t *testing.T) {
 	results := map[bool]int{}
 	rapid.Check(t, func(rt *rapid.T) {
 		list := patterns().Draw(rt, "patterns")
-		c := newClient(t, clients.Entry{Subjects: list, Scopes: list})
+		c := newClient(t, clientsfile.Entry{Subjects: list, Scopes: list})
 		for range 20 {
 			s := drawValue(rt, list)
 			want := matchesAny(list, s)
@@ -99,7 +100,7 @@ func FuzzSubject(f *testing.F) {
 	}
 	want := regexp.MustCompile(`\A(?:` + strings.Join(expressions, "|") + `)\z`)
 	controlChar := regexp.MustCompile(`\p{Cc}`)
-	c := newClient(f, clients.Entry{Subjects: list})
+	c := newClient(f, clientsfile.Entry{Subjects: list})
 	for _, s := range []string{"user:a", "user:a:b", "x/aabbcc", "zoë", "zoës", "exact", "user:*", "user:\n", "user:\xff"} {
 		f.Add(s)
 	}
@@ -119,7 +120,7 @@ func FuzzSubject(f *testing.F) {
 // almost matches.
 func TestGlobsTakeBoundedTime(t *testing.T) {
 	t.Parallel()
-	c := newClient(t, clients.Entry{Subjects: []string{strings.Repeat("a*", 100) + "b"}})
+	c := newClient(t, clientsfile.Entry{Subjects: []string{strings.Repeat("a*", 100) + "b"}})
 	start := time.Now()
 	if c.AllowsSubject(strings.Repeat("a", 255)) {
 		t.Error("got a match, want none")

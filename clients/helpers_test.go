@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 	"signet/internal/finding"
 	"signet/testutil"
@@ -49,7 +50,7 @@ func mustOpen(t testing.TB, text string) *clients.Registry {
 	return r
 }
 
-func renderFile(t testing.TB, entries ...clients.Entry) string {
+func renderFile(t testing.TB, entries ...clientsfile.Entry) string {
 	t.Helper()
 	var b strings.Builder
 	b.WriteString("clients:\n")
@@ -63,7 +64,7 @@ func renderFile(t testing.TB, entries ...clients.Entry) string {
 	return b.String()
 }
 
-func newClient(t testing.TB, e clients.Entry) *clients.Client {
+func newClient(t testing.TB, e clientsfile.Entry) *clients.Client {
 	t.Helper()
 	e.ID = "x"
 	c, ok := mustOpen(t, renderFile(t, e)).Lookup("x")

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 	"signet/testutil"
 )
@@ -35,7 +36,7 @@ func newDir(t *testing.T, contents files) string {
 func TestDirectoryMerge(t *testing.T) {
 	t.Parallel()
 	_, hash := clients.NewSecret()
-	withSecret := func(id string) string { return renderFile(t, clients.Entry{ID: id, Secrets: []string{hash}}) }
+	withSecret := func(id string) string { return renderFile(t, clientsfile.Entry{ID: id, Secrets: []string{hash}}) }
 	const removed = "" // file contents that mean "delete the file"
 	type step struct {
 		name         string
@@ -241,7 +242,7 @@ func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 		leakedSecret, leakedHash := clients.NewSecret()
 		newSecret, newHash := clients.NewSecret()
 		withSecret := func(hash string) string {
-			return renderFile(t, clients.Entry{ID: "orders", Secrets: []string{hash}}, clients.Entry{ID: "others"})
+			return renderFile(t, clientsfile.Entry{ID: "orders", Secrets: []string{hash}}, clientsfile.Entry{ID: "others"})
 		}
 		dir := newDir(t, files{original: withSecret(leakedHash)})
 		makeCopy := func() { testutil.WriteFile(t, filepath.Join(dir, duplicate), withSecret(leakedHash)) }
@@ -328,29 +329,4 @@ func TestRunDetectsAddedAndRemovedFiles(t *testing.T) {
 		removeFile(t, filepath.Join(dir, "a.yaml"))
 		f.waitFor("a is removed", func() bool { return !f.hasClient("a")() })
 	})
-}
-
-// Each case searches for client "a" in files other than new.yaml.
-func TestFindDuplicate(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		files files
-		want  string
-	}{
-		"ID in another file":          {files{"a.yaml": validFileA, "b.yml": validFileB, "bad.yaml": "{"}, "a.yaml"},
-		"ID not in any file":          {files{"b.yaml": validFileB}, ""},
-		"ID only in new.yaml":         {files{"new.yaml": validFileA}, ""},
-		"ID only in ignored files":    {files{"a.yaml.old": validFileA, ".a.yaml": validFileA}, ""},
-		"one file lists only issuers": {files{"a.yaml": validFileA, "ci.yaml": "issuers: [{name: ci, issuer: \"https://ci\"}]"}, "a.yaml"},
-		// A directory that contains signet.yaml is never loaded as a clients directory, so
-		// it is not searched.
-		"next to signet.yaml":           {files{"a.yaml": validFileA, "signet.yaml": "issuer: https://t"}, ""},
-		"signet.yaml sets clients.file": {files{"a.yaml": validFileA, "signet.yaml": "clients: {file: new.yaml}"}, ""},
-	} {
-		dir := newDir(t, c.files)
-		got, err := clients.FindDuplicate(filepath.Join(dir, "new.yaml"), "a")
-		if err != nil || strings.TrimPrefix(got, dir+string(filepath.Separator)) != c.want {
-			t.Errorf("%s: got %q, %v, want %q", name, got, err, c.want)
-		}
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 )
 
@@ -14,7 +15,7 @@ func TestAllows(t *testing.T) {
 	// token_exchange is omitted because it also requires `exchanges` to be set.
 	all := []clients.Grant{clients.GrantClientCredentials, clients.GrantRefreshToken, clients.GrantIssue}
 	for _, listedGrants := range [][]clients.Grant{nil, all[:1], all[1:2], all[2:], all[:2], all} {
-		e := clients.Entry{Audiences: []string{"api"}}
+		e := clientsfile.Entry{Audiences: []string{"api"}}
 		for _, g := range listedGrants {
 			e.Grants = append(e.Grants, string(g))
 		}
@@ -76,7 +77,7 @@ func TestAllowsSubject(t *testing.T) {
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			client := newClient(t, clients.Entry{Grants: []string{"issue"}, Audiences: []string{"api"}, Subjects: c.patterns})
+			client := newClient(t, clientsfile.Entry{Grants: []string{"issue"}, Audiences: []string{"api"}, Subjects: c.patterns})
 			if got := client.AllowsSubject(c.subject); got != c.want {
 				t.Fatalf("subject %q, patterns %q: got %t, want %t", c.subject, c.patterns, got, c.want)
 			}
@@ -86,7 +87,7 @@ func TestAllowsSubject(t *testing.T) {
 
 func TestAllowsClaim(t *testing.T) {
 	t.Parallel()
-	c := newClient(t, clients.Entry{Claims: []string{"tenant", "https://example.com/role"}})
+	c := newClient(t, clientsfile.Entry{Claims: []string{"tenant", "https://example.com/role"}})
 	for _, name := range []string{"tenant", "https://example.com/role"} {
 		if !c.AllowsClaim(name) {
 			t.Errorf("%s was rejected", name)
@@ -97,7 +98,7 @@ func TestAllowsClaim(t *testing.T) {
 			t.Errorf("%q was allowed", name)
 		}
 	}
-	if newClient(t, clients.Entry{}).AllowsClaim("tenant") {
+	if newClient(t, clientsfile.Entry{}).AllowsClaim("tenant") {
 		t.Error("a client with no allowed claims was able to set a claim")
 	}
 }
@@ -107,7 +108,7 @@ func TestRegisteredClaims(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "scope", "client_id", "typ", "alg", "kid", "active", "token_type"} {
 		for _, spelling := range []string{name, strings.ToUpper(name), strings.ToUpper(name[:1]) + name[1:]} {
-			_, err := clients.Entry{ID: "x", Claims: []string{spelling}}.YAML()
+			_, err := clientsfile.Entry{ID: "x", Claims: []string{spelling}}.YAML()
 			if err == nil || !strings.Contains(err.Error(), "is a registered claim") {
 				t.Errorf("%s: got %v, want a registered claim error", spelling, err)
 			}
@@ -117,7 +118,7 @@ func TestRegisteredClaims(t *testing.T) {
 
 func TestAudience(t *testing.T) {
 	t.Parallel()
-	c := newClient(t, clients.Entry{Audiences: []string{"https://a", "https://b", "https://c", "https://d/", "https://e", "https://e/", "https://f/api"}})
+	c := newClient(t, clientsfile.Entry{Audiences: []string{"https://a", "https://b", "https://c", "https://d/", "https://e", "https://e/", "https://f/api"}})
 	for name, audiences := range map[string]struct{ requested, want []string }{
 		"first is the default":     {nil, []string{"https://a"}},
 		"empty list":               {[]string{}, []string{"https://a"}},
@@ -160,14 +161,14 @@ func TestAudience(t *testing.T) {
 			checkDescription(t, err)
 		})
 	}
-	if got, err := newClient(t, clients.Entry{}).Audience(nil); got != nil || !errors.Is(err, clients.ErrTarget) {
+	if got, err := newClient(t, clientsfile.Entry{}).Audience(nil); got != nil || !errors.Is(err, clients.ErrTarget) {
 		t.Errorf("client without audiences: got %q, %v, want ErrTarget", got, err)
 	}
 }
 
 func TestAudienceReturnsCopy(t *testing.T) {
 	t.Parallel()
-	c := newClient(t, clients.Entry{Audiences: []string{"a", "b"}})
+	c := newClient(t, clientsfile.Entry{Audiences: []string{"a", "b"}})
 	for _, requested := range [][]string{nil, {"a", "b"}} {
 		got, err := c.Audience(requested)
 		if err != nil {

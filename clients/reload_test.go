@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 	"signet/testutil"
 )
@@ -169,7 +170,7 @@ func TestIsUnchanged(t *testing.T) {
 	_, hash := clients.NewSecret()
 	const key = `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`
 	keyFile := testutil.TempFile(t, "key.json", key)
-	commonEntries := `issuers: [{name: ci, issuer: "https://ci.example.com"}]` + "\n" + renderFile(t, clients.Entry{ID: "same", Secrets: []string{hash}}) +
+	commonEntries := `issuers: [{name: ci, issuer: "https://ci.example.com"}]` + "\n" + renderFile(t, clientsfile.Entry{ID: "same", Secrets: []string{hash}}) +
 		"  - {id: job, assertions: [{issuer: ci, subject: job}]}\n" +
 		"  - {id: key, keys: " + key + "}\n" +
 		"  - {id: file, keys: {file: " + keyFile + "}}\n"

@@ -3,6 +3,7 @@ package issuer_test
 import (
 	"testing"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 	"signet/issuer"
 )
@@ -13,8 +14,8 @@ func TestBoundTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	addServices(h)
-	h.changePolicy("login", func(e *clients.Entry) { e.DPoP = true })
-	h.changePolicy("shop", func(e *clients.Entry) { e.Introspect = true })
+	h.changePolicy("login", func(e *clientsfile.Entry) { e.DPoP = true })
+	h.changePolicy("shop", func(e *clientsfile.Entry) { e.Introspect = true })
 
 	caller := h.caller("login")
 	caller.BoundKey = "login-key-thumbprint"
@@ -33,7 +34,7 @@ func TestBoundTokens(t *testing.T) {
 		t.Error("token is active for a client without DPoP")
 	}
 
-	h.changePolicy("shop", func(e *clients.Entry) { e.DPoP = true })
+	h.changePolicy("shop", func(e *clientsfile.Entry) { e.DPoP = true })
 	found := h.introspect("shop", bound.AccessToken)
 	if found == nil || found.TokenType != "DPoP" || found.Claims.BoundKey != caller.BoundKey {
 		t.Errorf("introspection with DPoP = %+v, want an active bound token", found)

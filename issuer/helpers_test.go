@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/redis/go-redis/v9"
 
+	"signet/admin/clientsfile"
 	"signet/audit"
 	"signet/clients"
 	"signet/issuer"
@@ -56,7 +57,7 @@ type harness struct {
 	metrics  *prometheus.Registry
 	ready    bool // returned by Config.Ready
 
-	entries     map[string]clients.Entry // contents of the clients file, keyed by client ID
+	entries     map[string]clientsfile.Entry // contents of the clients file, keyed by client ID
 	clientsPath string
 
 	mu  sync.Mutex // guards now
@@ -114,8 +115,8 @@ func newHarness(t *testing.T, changes ...func(*issuer.Config)) *harness {
 	return h
 }
 
-func defaultClients() map[string]clients.Entry {
-	return map[string]clients.Entry{
+func defaultClients() map[string]clientsfile.Entry {
+	return map[string]clientsfile.Entry{
 		"orders": {
 			Grants: []string{"client_credentials"}, Audiences: []string{billing, api}, Scopes: []string{"billing:read", "billing:write", "orders:*"},
 		},
@@ -162,7 +163,7 @@ func (h *harness) writeClients() {
 	testutil.WriteFile(h.t, h.clientsPath, text.String())
 }
 
-func (h *harness) changePolicy(id string, change func(*clients.Entry)) {
+func (h *harness) changePolicy(id string, change func(*clientsfile.Entry)) {
 	h.t.Helper()
 	entry := h.entries[id]
 	change(&entry)

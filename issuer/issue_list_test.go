@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"signet/admin/clientsfile"
 	"signet/audit"
 	"signet/audit/schematest"
-	"signet/clients"
 	"signet/issuer"
 	"signet/refresh"
 	"signet/signer"
@@ -347,7 +347,7 @@ func TestIssueListClientChanged(t *testing.T) {
 	caller := h.caller("login")
 	h.backend.OnSign(func(context.Context, *signer.Request) error {
 		if h.backend.SignCalls() == 2 {
-			h.changePolicy("login", func(e *clients.Entry) { e.Subjects = []string{"nobody"} })
+			h.changePolicy("login", func(e *clientsfile.Entry) { e.Subjects = []string{"nobody"} })
 		}
 		return nil
 	})

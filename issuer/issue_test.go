@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"signet/admin/clientsfile"
 	"signet/audit"
 	"signet/clients"
 	"signet/issuer"
@@ -466,8 +467,8 @@ func TestSubjectRejectedOnceRegisteredAsClient(t *testing.T) {
 	if _, err := h.Issue(t.Context(), wide, issuer.IssueRequest{Subject: "alice"}); err != nil {
 		t.Fatal(err)
 	}
-	h.changePolicy("alice", func(e *clients.Entry) {
-		*e = clients.Entry{Grants: []string{"client_credentials"}, Audiences: []string{api}}
+	h.changePolicy("alice", func(e *clientsfile.Entry) {
+		*e = clientsfile.Entry{Grants: []string{"client_credentials"}, Audiences: []string{api}}
 	})
 	_, err := h.Issue(t.Context(), wide, issuer.IssueRequest{Subject: "alice"})
 	h.wantCode(t, err, issuer.AccessDenied)
@@ -498,7 +499,7 @@ func TestClientChangedInFlight(t *testing.T) {
 		vault.Signer, redis.Sessions = c.Signer, c.Sessions
 		c.Signer, c.Sessions = vault, redis
 	})
-	replaceSecret := func() { h.changePolicy("login", func(*clients.Entry) {}) } // rewriting the clients file generates new secrets
+	replaceSecret := func() { h.changePolicy("login", func(*clientsfile.Entry) {}) } // rewriting the clients file generates new secrets
 	issue := func(withSession bool) error {
 		_, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:bob", Refresh: withSession})
 		return err

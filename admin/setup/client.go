@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"os"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 )
 
 // FirstClient returns the entry for a deployment's initial client, which can obtain and
 // introspect tokens for the given audience. The entry does not have a secret yet.
-func FirstClient(id, audience string) clients.Entry {
-	return clients.Entry{
+func FirstClient(id, audience string) clientsfile.Entry {
+	return clientsfile.Entry{
 		ID:         id,
 		Grants:     []string{string(clients.GrantClientCredentials)},
 		Audiences:  []string{audience},
@@ -20,7 +21,7 @@ func FirstClient(id, audience string) clients.Entry {
 
 // WriteClients generates a secret for client, writes a clients file that contains only that
 // client, and returns the secret. The file stores only the hash of the secret.
-func WriteClients(file string, client clients.Entry) (secret string, err error) {
+func WriteClients(file string, client clientsfile.Entry) (secret string, err error) {
 	secret, hash := clients.NewSecret()
 	client.Secrets = []string{hash}
 	entry, err := client.YAML()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
@@ -30,7 +31,7 @@ func New() *cobra.Command {
 }
 
 func newCreateCommand() *cobra.Command {
-	var entry clients.Entry
+	var entry clientsfile.Entry
 	var format cli.Format
 	var file string
 	cmd := &cobra.Command{
@@ -113,7 +114,7 @@ To rotate an existing client's secret, use "signet client secret".`,
 // createClient prints the client's entry, along with a new secret unless the client uses
 // another type of credential. If a file is given, createClient adds the entry to it before
 // printing anything, so that no secret is printed if the write fails.
-func createClient(cmd *cobra.Command, entry clients.Entry, file string, format cli.Format) error {
+func createClient(cmd *cobra.Command, entry clientsfile.Entry, file string, format cli.Format) error {
 	var secret, hash, header string
 	if len(entry.Assertions)+len(entry.Certificates) == 0 {
 		secret, hash = clients.NewSecret()
@@ -128,14 +129,14 @@ func createClient(cmd *cobra.Command, entry clients.Entry, file string, format c
 	if file != "" {
 		footer = fmt.Sprintf("Updated %s: added client %s.\n", file, entry.ID)
 		err := editClients(file, entry.ID, func(path, text string) (string, error) {
-			otherFile, err := clients.FindDuplicate(path, entry.ID)
+			otherFile, err := clientsfile.FindDuplicate(path, entry.ID)
 			if err != nil {
 				return "", err
 			}
 			if otherFile != "" {
 				cmd.PrintErrf("note: %s also defines client %s; replicas will reject the duplicate if clients.file points to the directory that holds both files\n", otherFile, entry.ID)
 			}
-			if clients.Defines(path, text, entry.ID) {
+			if clients.ParseDocument(path, text).Defines(entry.ID) {
 				return "", fmt.Errorf("client %s already exists in %s; choose another --id, or use `signet client secret` to give the existing client a new secret", entry.ID, file)
 			}
 			text, err = entry.AddTo(path, text)
@@ -167,18 +168,18 @@ type secretOutput struct {
 	Entry  string `json:"entry,omitempty"` // YAML for the clients file; new clients only
 }
 
-// editClients edits or creates the clients file at path; see [clients.EditFile]. If path is
+// editClients edits or creates the clients file at path; see [clientsfile.Edit]. If path is
 // a directory, the returned error suggests a file name for the client with the given ID.
 func editClients(path, id string, edit func(path, text string) (string, error)) error {
 	path = regularfile.FollowLinks(path)
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		file := filepath.Join(path, id+".yaml")
-		if other, err := clients.FindDuplicate(file, id); err == nil && other != "" {
+		if other, err := clientsfile.FindDuplicate(file, id); err == nil && other != "" {
 			file = other // the client is already defined there
 		}
 		return cli.Usagef("--file %s is a directory: specify a file in it, such as %s", path, file)
 	}
-	return clients.EditFile(path, edit)
+	return clientsfile.Edit(path, edit)
 }
 
 // findConfigFor returns the configuration that refers to the given clients file, or nil if
@@ -203,7 +204,7 @@ func findConfigFor(file string) *config.Config {
 
 // warnIfUnusable prints a warning if replicas will not load the new entry, or will be
 // unable to authenticate the client.
-func warnIfUnusable(cmd *cobra.Command, file string, entry *clients.Entry) {
+func warnIfUnusable(cmd *cobra.Command, file string, entry *clientsfile.Entry) {
 	cfg := findConfigFor(file)
 	if cfg == nil {
 		cmd.PrintErrf("warning: could not find a %s that refers to %s; replicas will load the client only if clients.file points to this file or its directory\n", cli.LocalConfig, file)
@@ -242,7 +243,7 @@ func warnIfRejected(cmd *cobra.Command, cfg *config.Config, file, id string) {
 
 // lintEntry returns a note for each part of e that has no effect. These are not errors,
 // because the operator might complete the entry later.
-func lintEntry(e clients.Entry) (notes []string) {
+func lintEntry(e clientsfile.Entry) (notes []string) {
 	noSessions := e.Sessions == "" || e.Sessions == string(clients.SessionsNone)
 	if len(e.Grants) == 0 && len(e.JWTs) == 0 && !e.Introspect && noSessions {
 		notes = append(notes, "without --grant, --introspect, --sessions or --jwt, the client can only revoke tokens")

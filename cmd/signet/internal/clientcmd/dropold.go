@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 	"signet/cmd/signet/internal/cli"
 	"signet/internal/wait"
@@ -104,7 +105,7 @@ func (r *secretRemoval) review(cmd *cobra.Command) (*secretUses, error) {
 // contains exactly the hashes that the user reviewed.
 func (r *secretRemoval) edit(dryRun bool, reviewed *secretUses) (before []string, err error) {
 	err = editClients(r.file, r.id, func(path, text string) (newText string, err error) {
-		newText, before, err = clients.DropOldSecrets(path, text, r.id)
+		newText, before, err = clientsfile.DropOldSecrets(path, text, r.id)
 		if err == nil && reviewed != nil && !slices.Equal(before, reviewed.hashes) {
 			return "", errors.New("the client's secrets were modified while this command was running, so none were removed; run the command again")
 		}

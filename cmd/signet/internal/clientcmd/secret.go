@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 	"signet/cmd/signet/internal/cli"
 	"signet/internal/regularfile"
@@ -68,7 +69,7 @@ func addSecret(cmd *cobra.Command, file, id string, format cli.Format) error {
 	secret, hash := clients.NewSecret()
 	oldSecretCount := 0
 	err := editClients(file, id, func(path, text string) (newText string, err error) {
-		newText, oldSecretCount, err = clients.AddSecret(path, text, id, hash)
+		newText, oldSecretCount, err = clientsfile.AddSecret(path, text, id, hash)
 		return newText, err
 	})
 	if err != nil {

@@ -1,10 +1,11 @@
-package clients_test
+package clientsfile_test
 
 import (
 	"slices"
 	"strings"
 	"testing"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 )
 
@@ -12,7 +13,7 @@ import (
 // and NEW are placeholders for hashes.
 func TestEditSecrets(t *testing.T) {
 	t.Parallel()
-	const withUsersRule = "- {id: portal, grants: [token_exchange], audiences: [api], users: [{issuer: ci}]}\n" + ciIssuer
+	const withUsersRule = "- {id: portal, grants: [token_exchange], audiences: [api], users: [{issuer: ci}]}\nissuers: [{name: ci, issuer: \"https://ci\"}]"
 	for name, c := range map[string]struct {
 		before    []string // the initial secrets of client "x"
 		file      string
@@ -122,7 +123,7 @@ func TestEditSecrets(t *testing.T) {
 				before = append(before, hashes.Replace(name))
 			}
 
-			afterAdd, n, err := clients.AddSecret("clients.yaml", hashes.Replace(c.file), "x", hash)
+			afterAdd, n, err := clientsfile.AddSecret("clients.yaml", hashes.Replace(c.file), "x", hash)
 			if want := hashes.Replace(c.afterAdd); err != nil || afterAdd != want {
 				t.Fatalf("AddSecret: got %v\n%s\nwant\n%s", err, afterAdd, want)
 			}
@@ -133,7 +134,7 @@ func TestEditSecrets(t *testing.T) {
 				t.Errorf("the new secret was rejected: %v", err)
 			}
 
-			afterDrop, previous, err := clients.DropOldSecrets("clients.yaml", afterAdd, "x")
+			afterDrop, previous, err := clientsfile.DropOldSecrets("clients.yaml", afterAdd, "x")
 			if want := hashes.Replace(c.afterDrop); err != nil || afterDrop != want {
 				t.Fatalf("DropOldSecrets: got %v\n%s\nwant\n%s", err, afterDrop, want)
 			}
@@ -153,8 +154,9 @@ func TestEditSecrets(t *testing.T) {
 
 func TestDropOldSecretsWithAnotherEntryInvalid(t *testing.T) {
 	t.Parallel()
+	expand := strings.NewReplacer("OLD", clients.Hash("old"), "NEW", clients.Hash("new")).Replace
 	const other = "  - id: b\n    grant: issue\n"
-	changed, _, err := clients.DropOldSecrets("clients.yaml", expand("clients:\n  - id: x\n    secrets: [OLD, NEW]\n")+other, "x")
+	changed, _, err := clientsfile.DropOldSecrets("clients.yaml", expand("clients:\n  - id: x\n    secrets: [OLD, NEW]\n")+other, "x")
 	if want := expand("clients:\n  - id: x\n    secrets: [NEW]\n") + other; err != nil || changed != want {
 		t.Errorf("got %q, %v; want %q", changed, err, want)
 	}
@@ -176,12 +178,44 @@ func TestEditSecretsErrors(t *testing.T) {
 		"empty list over two lines": {"clients:\n  - id: x\n    secrets: [\n    ]\n", "or `secrets: []` if there are none"},
 		"empty file":                {"", "the file is empty"},
 	} {
-		changed, _, err := clients.AddSecret("clients.yaml", c.file, "x", hash)
+		changed, _, err := clientsfile.AddSecret("clients.yaml", c.file, "x", hash)
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q\n%s", name, err, c.want, changed)
 		}
 	}
-	if _, _, err := clients.DropOldSecrets("clients.yaml", "clients: [{id: x}]\n", "x"); err == nil || !strings.Contains(err.Error(), "client x has no secret") {
+	if _, _, err := clientsfile.DropOldSecrets("clients.yaml", "clients: [{id: x}]\n", "x"); err == nil || !strings.Contains(err.Error(), "client x has no secret") {
 		t.Errorf("DropOldSecrets: got %v, want an error saying that the client has no secret", err)
 	}
+}
+
+// AddSecret must only insert text, so on success the input must be a subsequence of the
+// output.
+func FuzzAddSecret(f *testing.F) {
+	_, hash := clients.NewSecret()
+	old := clients.Hash("old")
+	for _, text := range []string{
+		"clients:\n  - id: x\n    secrets: [" + old + "]\n", "clients:\r\n- secrets:\r\n  - '" + old + "' # a\r\n  id: x",
+		"clients: [{id: x}]", "clients: [{secrets: [], id: x}]", "clients:\n  - id: x\n    secrets: [\n      \"" + old + "\",\n    ]\n",
+		"clients:\n  - id: >-\n      x\n", "clients:\n  - {id: x, secrets: [\n" + old + " # " + old + "\n]}\n",
+	} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		changed, _, err := clientsfile.AddSecret("clients.yaml", text, "x", hash)
+		if err != nil {
+			return
+		}
+		unmatched := text
+		for _, b := range []byte(changed) {
+			if unmatched != "" && unmatched[0] == b {
+				unmatched = unmatched[1:]
+			}
+		}
+		if unmatched != "" {
+			t.Errorf("AddSecret lost %q; input:\n%s\noutput:\n%s", unmatched, text, changed)
+		}
+		if _, err := open(t, changed); err != nil {
+			t.Errorf("%v\n%s", err, changed)
+		}
+	})
 }

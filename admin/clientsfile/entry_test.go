@@ -1,4 +1,4 @@
-package clients_test
+package clientsfile_test
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"signet/admin/clientsfile"
 	"signet/clients"
 )
 
@@ -33,7 +34,7 @@ func TestEntryRoundTrips(t *testing.T) {
 	numDrawn := 0
 	numAccepted := 0
 	rapid.Check(t, func(rt *rapid.T) {
-		e := clients.Entry{ID: "x"}
+		e := clientsfile.Entry{ID: "x"}
 		var secrets []string
 		// Put arbitrary strings in at most one field, because otherwise nearly every entry
 		// would be invalid.
@@ -69,9 +70,7 @@ func TestEntryRoundTrips(t *testing.T) {
 			return
 		}
 		numAccepted++
-		cfg := newConfig(t, "# before\nclients:\n"+item+"  - id: other-client\n")
-		cfg.MaxTTLs = nil // allow any ring and ttl
-		r, err := openStrict(cfg)
+		r, err := open(t, "# before\nclients:\n"+item+"  - id: other-client\n")
 		if err != nil {
 			rt.Fatalf("%+v: %v\n%s", e, err, item)
 		}
@@ -91,7 +90,7 @@ func TestEntryRoundTrips(t *testing.T) {
 	}
 }
 
-func requireEqual(t *rapid.T, c *clients.Client, e clients.Entry) {
+func requireEqual(t *rapid.T, c *clients.Client, e clientsfile.Entry) {
 	type settings struct {
 		id, ring, tokenType string
 		ttl                 time.Duration
@@ -135,7 +134,7 @@ func requireEqual(t *rapid.T, c *clients.Client, e clients.Entry) {
 func TestEntryYAML(t *testing.T) {
 	t.Parallel()
 	secret, hash := clients.NewSecret()
-	e := clients.Entry{
+	e := clientsfile.Entry{
 		ID: "backend/login@example.com", Ring: "long", Secrets: []string{hash}, Grants: []string{"issue", "refresh_token"},
 		Subjects: []string{"user:*"}, Audiences: []string{"https://api.example.com"}, Scopes: []string{"read", "orders:*"},
 		Claims: []string{"tenant"}, TTL: 90 * time.Minute, Introspect: true,
@@ -172,7 +171,7 @@ func TestEntryYAML(t *testing.T) {
 // settings.
 func TestEntryWithMappings(t *testing.T) {
 	t.Parallel()
-	e := clients.Entry{
+	e := clientsfile.Entry{
 		ID: "portal", Grants: []string{"token_exchange", "client_credentials"}, Audiences: []string{"x"}, Absolute: 8 * time.Hour,
 		Users:     []string{"{issuer: okta, audience: 0oa1}", `{"issuer": "okta", subject: "okta:{uid}", claims: {hd: acme.com}}`},
 		OwnClaims: `{tenant: "007", level: 12345678901234567890, roles: [a, true]}`,
@@ -200,17 +199,17 @@ func TestEntryWithMappings(t *testing.T) {
 func TestEntryErrors(t *testing.T) {
 	t.Parallel()
 	cases := map[string]struct {
-		entry clients.Entry
+		entry clientsfile.Entry
 		want  string // a substring of the error
 	}{
-		"no id":               {clients.Entry{}, "clients[0].id: is missing"},
-		"id with a colon":     {clients.Entry{ID: "a:b"}, "no colon"},
-		"second client in id": {clients.Entry{ID: "a\n  - id: b"}, "is not a valid client ID"},
-		"registered claim":    {clients.Entry{ID: "a", Claims: []string{"exp"}}, "registered claim"},
-		"unknown grant":       {clients.Entry{ID: "a", Grants: []string{"password"}}, "is not a supported grant"},
-		"plaintext secret":    {clients.Entry{ID: "a", Secrets: []string{"hunter2"}}, "is not a valid secret hash"},
-		"short ttl":           {clients.Entry{ID: "a", TTL: time.Millisecond}, "1ms is out of range"},
-		"no audience":         {clients.Entry{ID: "a", Grants: []string{"issue"}}, "audiences: is missing"},
+		"no id":               {clientsfile.Entry{}, "clients[0].id: is missing"},
+		"id with a colon":     {clientsfile.Entry{ID: "a:b"}, "no colon"},
+		"second client in id": {clientsfile.Entry{ID: "a\n  - id: b"}, "is not a valid client ID"},
+		"registered claim":    {clientsfile.Entry{ID: "a", Claims: []string{"exp"}}, "registered claim"},
+		"unknown grant":       {clientsfile.Entry{ID: "a", Grants: []string{"password"}}, "is not a supported grant"},
+		"plaintext secret":    {clientsfile.Entry{ID: "a", Secrets: []string{"hunter2"}}, "is not a valid secret hash"},
+		"short ttl":           {clientsfile.Entry{ID: "a", TTL: time.Millisecond}, "1ms is out of range"},
+		"no audience":         {clientsfile.Entry{ID: "a", Grants: []string{"issue"}}, "audiences: is missing"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -225,10 +224,8 @@ func TestEntryErrors(t *testing.T) {
 
 func TestEntryCannotInjectSettings(t *testing.T) {
 	t.Parallel()
-	e := clients.Entry{ID: "a", Ring: "r\n    introspect: true"}
-	cfg := newConfig(t, renderFile(t, e))
-	cfg.MaxTTLs = nil // allow any ring
-	r, err := openStrict(cfg)
+	e := clientsfile.Entry{ID: "a", Ring: "r\n    introspect: true"}
+	r, err := open(t, renderFile(t, e))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -237,20 +234,9 @@ func TestEntryCannotInjectSettings(t *testing.T) {
 	}
 }
 
-// `signet client new` does not read signet.yaml, so it has no MaxTTLs and must accept any
-// ring and TTL.
-func TestRingIsNotValidatedWithoutMaxTTLs(t *testing.T) {
-	t.Parallel()
-	c := newConfig(t, "clients:\n  - id: a\n    ring: unknown\n    ttl: 9000h\n")
-	c.MaxTTLs = nil
-	if _, err := openStrict(c); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestAddTo(t *testing.T) {
 	t.Parallel()
-	entry := clients.Entry{ID: "new", Audiences: []string{"api"}, Introspect: true}
+	entry := clientsfile.Entry{ID: "new", Audiences: []string{"api"}, Introspect: true}
 	const added = `  - id: new
     audiences: [api]
     introspect: true
@@ -287,7 +273,7 @@ func TestAddTo(t *testing.T) {
 			t.Errorf("%s: got %v\n%s\nwant\n%s", name, err, got, c.want)
 			continue
 		}
-		registry, err := openStrict(newConfig(t, got))
+		registry, err := open(t, got)
 		if err != nil {
 			t.Errorf("%s: %v\n%s", name, err, got)
 			continue
@@ -304,7 +290,7 @@ func TestAddTo(t *testing.T) {
 
 func TestAddToErrors(t *testing.T) {
 	t.Parallel()
-	entry := clients.Entry{ID: "new"}
+	entry := clientsfile.Entry{ID: "new"}
 	for name, file := range map[string]string{
 		"duplicate ID":    "clients:\n  - id: new\n",
 		"flow-style list": "clients: [{id: old}]\n",
@@ -312,33 +298,6 @@ func TestAddToErrors(t *testing.T) {
 	} {
 		if got, err := entry.AddTo("clients.yaml", file); err == nil {
 			t.Errorf("%s: got no error:\n%s", name, got)
-		}
-	}
-}
-
-// An operator might append the entire output of `signet client new`, including the
-// plaintext secret, to the file. The error must give the line number but not the secret.
-func TestPlaintextSecretInFile(t *testing.T) {
-	t.Parallel()
-	secret, _ := clients.NewSecret()
-	for name, c := range map[string]struct {
-		before, after string
-		line          int
-	}{
-		"entire output":              {before: "clients:\n  - id: a\nClient secret (shown only once):\n\n  ", after: "\n\n  - id: b\n", line: 5},
-		"entire output, CRLF":        {before: "clients:\r\n  - id: a\r\nClient secret (shown only once):\r\n\r\n  ", after: "\r\n\r\n  - id: b\r\n", line: 5},
-		"on the first line":          {after: "\nclients: []\n", line: 1},
-		"before several empty lines": {before: "clients:\n  - id: a\n", after: "\n\n\n\n  - id: b\n", line: 3},
-		"after several empty lines":  {before: "clients:\n  - id: a\n\n\n\n", after: "\n  - id: b\n", line: 6},
-		"at the end of the file":     {before: "clients: []\n", after: "", line: 2},
-	} {
-		_, err := openStrict(newConfig(t, c.before+secret+c.after))
-		want := fmt.Sprintf(":%d: found a plaintext client secret", c.line)
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: got %v, want an error containing %q", name, err, want)
-		}
-		if strings.Contains(fmt.Sprint(err), secret) {
-			t.Errorf("%s: the error leaks the secret: %v", name, err)
 		}
 	}
 }

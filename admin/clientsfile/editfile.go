@@ -1,4 +1,4 @@
-package clients
+package clientsfile
 
 import (
 	"errors"
@@ -10,14 +10,15 @@ import (
 	"slices"
 	"syscall"
 
+	"signet/clients"
 	"signet/internal/regularfile"
 	"signet/internal/strictyaml"
 )
 
-// EditFile applies the edit function to the clients file at path. It replaces the file
+// Edit applies the edit function to the clients file at path. It replaces the file
 // atomically, and leaves it unchanged if the edit fails. If the file does not exist, it is
 // created with [regularfile.CreateReadable].
-func EditFile(path string, edit func(path, text string) (string, error)) error {
+func Edit(path string, edit func(path, text string) (string, error)) error {
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
 		return fmt.Errorf("writing the clients file: %w", err)
@@ -65,10 +66,10 @@ func FindDuplicate(path, id string) (string, error) {
 	found := ""
 	for _, e := range entries {
 		other := filepath.Join(dir, e.Name())
-		if !isClientsFile(e.Name()) || other == filepath.Clean(path) {
+		if !clients.IsFileName(e.Name()) || other == filepath.Clean(path) {
 			continue
 		}
-		data, err := read(other)
+		data, err := regularfile.Read(other, strictyaml.MaxSize)
 		if err != nil {
 			continue // the server reports this error when it loads the file
 		}

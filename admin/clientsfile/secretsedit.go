@@ -1,19 +1,15 @@
-package clients
+package clientsfile
 
 import (
 	"errors"
 	"fmt"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 
+	"signet/clients"
 	"signet/internal/strictyaml"
 )
-
-// The functions in this file edit a clients file as text, rather than as parsed YAML, in
-// order to preserve comments and layout. After each edit, checkEdit parses the result and
-// rejects the edit if anything other than the client's secrets has changed.
 
 // AddSecret appends a hash to a client's secrets in the given file text. It returns the
 // edited text and the number of secrets that the client had before the edit.
@@ -23,7 +19,7 @@ func AddSecret(path, text, id, hash string) (edited string, oldCount int, err er
 		return "", 0, err
 	}
 	oldCount = len(s.hashes)
-	if oldCount >= maxSecrets {
+	if oldCount >= clients.MaxSecrets {
 		return "", 0, fmt.Errorf("client %s already has the maximum of %d secrets; remove the old ones first", id, oldCount)
 	}
 	switch {
@@ -68,7 +64,7 @@ func DropOldSecrets(path, text, id string) (edited string, oldHashes []string, e
 // entries do not need to be valid.
 type clientSecrets struct {
 	text, id string
-	contents *fileContents
+	document *clients.Document
 	idLine   int
 	hasKey   bool // whether the entry has a secrets key; if so, it is on keyLine
 	keyLine  int
@@ -76,15 +72,15 @@ type clientSecrets struct {
 }
 
 func findSecrets(path, text, id string) (*clientSecrets, error) {
-	contents, violations := parse(path, []byte(text), Config{})
-	if entry := contents.clients[id]; contents.hasErrors && (entry == nil || entry.rejected) {
-		return nil, strictyaml.NewError(path, violations)
+	document := clients.ParseDocument(path, text)
+	if _, valid := document.Secrets(id); !valid && len(document.Violations) > 0 {
+		return nil, strictyaml.NewError(path, document.Violations)
 	}
 	root := strictyaml.Parse([]byte(text)).Root()
 	for m := range root.EachMap("clients") {
 		if m.String("id", "") == id {
 			return &clientSecrets{
-				text: text, id: id, contents: contents, idLine: m.At("id").Line,
+				text: text, id: id, document: document, idLine: m.At("id").Line,
 				hasKey: m.Has("secrets"), keyLine: m.At("secrets").Line, hashes: m.Strings("secrets"),
 			}, nil
 		}
@@ -161,40 +157,14 @@ func (s *clientSecrets) addKey(hash string) (string, error) {
 // itemStart matches the indentation and optional dash before the first key on a line.
 var itemStart = regexp.MustCompile(`^ *(- *)?$`)
 
+// checkEdit parses the edited text. It returns an error unless the client has exactly the
+// given hashes and nothing else has changed.
 func (s *clientSecrets) checkEdit(path, edited string, hashes []string) error {
-	before := s.contents
-	after, _ := parse(path, []byte(edited), Config{})
-	var want secrets
-	for _, hash := range hashes {
-		sum, _ := parseHash(hash) // cannot fail, because the hash comes from parse or NewSecret
-		want.add(sum)
-	}
-	entry := after.clients[s.id]
-	if entry == nil || entry.rejected || entry.client.secrets != want {
-		return errLayout
-	}
-	entry.client.secrets = before.clients[s.id].client.secrets
-	before.clearPositions()
-	after.clearPositions()
-	same := func(a, b *fileEntry) bool { return reflect.DeepEqual(a.client, b.client) && a.issuer == b.issuer }
-	if !slices.EqualFunc(before.entries, after.entries, same) {
+	after := clients.ParseDocument(path, edited)
+	if got, valid := after.Secrets(s.id); !valid || !slices.Equal(got, hashes) || !after.EqualExceptSecrets(s.document, s.id) {
 		return errLayout
 	}
 	return nil
-}
-
-func (c *fileContents) clearPositions() {
-	for _, entry := range c.entries {
-		if entry.client == nil {
-			continue
-		}
-		for i := range entry.client.assertions {
-			entry.client.assertions[i].at = strictyaml.Position{}
-		}
-		for i := range entry.client.users {
-			entry.client.users[i].token.at = strictyaml.Position{}
-		}
-	}
 }
 
 // A scalarSpan holds the file offsets of a YAML scalar (including its quotes) and of the

@@ -1,4 +1,4 @@
-package clients
+package clientsfile
 
 import (
 	"encoding/json"
@@ -10,15 +10,16 @@ import (
 	"strings"
 	"time"
 
+	"signet/clients"
 	"signet/internal/finding"
 	"signet/internal/strictyaml"
 )
 
-// An Entry holds the settings of a [Client] as they are written in a clients file. Empty
+// An Entry holds the settings of a [clients.Client] as they are written in a clients file. Empty
 // fields are omitted from the generated YAML.
 type Entry struct {
 	ID, Ring                    string
-	Secrets, Grants             []string // Secrets holds hashes; see [NewSecret]
+	Secrets, Grants             []string // Secrets holds hashes; see [clients.NewSecret]
 	Subjects, Audiences, Scopes []string
 	Claims, Exchanges, JWTs     []string
 	Users                       []string // YAML mappings, such as {issuer: okta, audience: 0oa1}
@@ -27,14 +28,14 @@ type Entry struct {
 	OwnClaims                   string // a YAML mapping
 	TTL, Absolute               time.Duration
 	Introspect                  bool
-	Sessions                    string // a [SessionPermission]
+	Sessions                    string // a [clients.SessionPermission]
 	Type                        string // the typ header; defaults to at+jwt
 	DPoP                        bool
 	DPoPURLs                    []string
 }
 
-// YAML renders e as an item of the clients list, or returns a *Error if e is invalid. It
-// does not check that the key ring exists, because that depends on the service's
+// YAML renders e as an item of the clients list, or returns a [*clients.Error] if e is
+// invalid. It does not check that the key ring exists, because that depends on the service's
 // configuration.
 func (e Entry) YAML() (string, error) { return e.YAMLFor("") }
 
@@ -90,8 +91,7 @@ func (e Entry) YAMLFor(path string) (string, error) {
 	writeSetting("certificate_bound", "true", e.CertificateBound)
 	writeSetting("introspect", "true", e.Introspect)
 	writeSetting("sessions", yamlString(e.Sessions), e.Sessions != "")
-	_, violations := parse(path, []byte("clients:\n"+b.String()), Config{})
-	if len(violations) > 0 {
+	if violations := clients.ParseDocument(path, "clients:\n"+b.String()).Violations; len(violations) > 0 {
 		return "", strictyaml.NewError(noPath, violations)
 	}
 	return b.String(), nil
@@ -110,7 +110,7 @@ var (
 
 // AddTo appends e to the clients list in text and returns the result, with everything else
 // unchanged. The path is used to resolve key and CA file paths, and appears in error
-// messages. AddTo returns a *Error if e or the resulting file is invalid.
+// messages. AddTo returns a [*clients.Error] if e or the resulting file is invalid.
 func (e Entry) AddTo(path, text string) (string, error) {
 	item, err := e.YAMLFor(path)
 	if err != nil {
@@ -143,15 +143,7 @@ func (e Entry) AddTo(path, text string) (string, error) {
 	}
 	item = strings.ReplaceAll(item, "\n", lineEnd)
 	text = text[:listEnd] + item + text[listEnd:]
-	_, violations := parse(path, []byte(text), Config{})
-	return text, strictyaml.NewError(path, violations)
-}
-
-// Defines reports whether text, the contents of the clients file at path, has an entry for
-// the client with the given ID. The entry need not be valid.
-func Defines(path, text, id string) bool {
-	contents, _ := parse(path, []byte(text), Config{})
-	return contents.clients[id] != nil
+	return text, strictyaml.NewError(path, clients.ParseDocument(path, text).Violations)
 }
 
 func indent(item, indentation string) string {

@@ -1,0 +1,63 @@
+package clients
+
+import (
+	"reflect"
+	"slices"
+
+	"signet/internal/finding"
+	"signet/internal/strictyaml"
+)
+
+// A Document is one clients file, validated without signet.yaml or any other clients file. It
+// lets a tool check an edit before it saves the file.
+type Document struct {
+	Violations []finding.Finding
+
+	contents *fileContents
+}
+
+// ParseDocument parses text as the clients file at path. The path is used only to resolve the
+// paths of key and CA files.
+func ParseDocument(path, text string) *Document {
+	contents, violations := parse(path, []byte(text), Config{})
+	return &Document{Violations: violations, contents: contents}
+}
+
+// Defines reports whether the file has an entry for the client, even an invalid one.
+func (d *Document) Defines(id string) bool { return d.contents.clients[id] != nil }
+
+// Secrets returns the hashes of a client's secrets, in file order. If the client's entry is
+// missing or invalid, ok is false.
+func (d *Document) Secrets(id string) (hashes []string, ok bool) {
+	entry := d.contents.clients[id]
+	if entry == nil || entry.rejected {
+		return nil, false
+	}
+	return entry.client.uniqueNames()[1:], true
+}
+
+// EqualExceptSecrets reports whether both files have the same entries in the same order,
+// apart from the secrets of the client with the given ID.
+func (d *Document) EqualExceptSecrets(other *Document, id string) bool {
+	settings := func(entry *fileEntry) *Client {
+		if entry.client == nil {
+			return nil
+		}
+		c := *entry.client
+		if c.ID == id {
+			c.secrets = secrets{}
+		}
+		// An edit can move the rules to other lines.
+		c.assertions, c.users = slices.Clone(c.assertions), slices.Clone(c.users)
+		for i := range c.assertions {
+			c.assertions[i].at = strictyaml.Position{}
+		}
+		for i := range c.users {
+			c.users[i].token.at = strictyaml.Position{}
+		}
+		return &c
+	}
+	return slices.EqualFunc(d.contents.entries, other.contents.entries, func(a, b *fileEntry) bool {
+		return a.issuer == b.issuer && reflect.DeepEqual(settings(a), settings(b))
+	})
+}
