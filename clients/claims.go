@@ -10,8 +10,7 @@ import (
 )
 
 // A claim is a name-value pair that a rule requires or that a token contains. The name of a
-// nested claim is its path, with the elements joined by pathSeparator. Do not add fields to
-// this struct, because its fields are part of the registry's fingerprint.
+// nested claim is its path, with the elements joined by pathSeparator.
 type claim struct{ name, value string }
 
 // pathSeparator separates the elements of a nested claim's path. It is invalid UTF-8 and

@@ -1,13 +1,12 @@
 package clients
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -21,15 +20,72 @@ func fingerprintOf(clients map[string]*Client) uint32 {
 	return binary.BigEndian.Uint32(sum.Sum(nil))
 }
 
-// describe returns the text form of c from which the fingerprint is computed; see [Client].
+// describe returns the text form of c from which the fingerprint is computed.
+//
+// The text must stay the same across releases, labels included, because SignetClientsDiffer
+// would otherwise fire during every upgrade. Write a new field only if it is set.
 func describe(c *Client) string {
-	var fields []string
-	for field, value := range reflect.ValueOf(*c).Fields() {
-		if field.Tag.Get("fingerprint") == "omitzero" && value.IsZero() {
-			continue
+	var b strings.Builder
+	write := func(set bool, format string, args ...any) {
+		if set {
+			fmt.Fprintf(&b, format, args...)
 		}
-		name := cmp.Or(field.Tag.Get("fingerprintName"), field.Name)
-		fields = append(fields, fmt.Sprintf("%s:%+v", name, value))
 	}
-	return "{" + strings.Join(fields, " ") + "}"
+	const always = true
+	write(always, "{ID:%s", c.ID)
+	write(c.Rejected, " Rejected:true")
+	write(always, " Ring:%s Type:%s TTL:%s", c.Ring, c.Type, c.TTL)
+	write(c.DPoP, " DPoP:true")
+	write(c.DPoPURLs != nil, " DPoPURLs:%s", c.DPoPURLs)
+	write(always, " Idle:%s", c.Idle)
+	write(c.Absolute != 0, " Absolute:%s", c.Absolute)
+	write(always, " Grace:%s HasGrace:%t Introspect:%t Sessions:%s", c.Grace, c.HasGrace, c.Introspect, c.Sessions)
+	write(always, " Audiences:%s Exchanges:%s JWTs:%s", c.Audiences, c.Exchanges, c.JWTs)
+	write(c.OwnClaims != nil, " OwnClaims:map%s", describeList(slices.Sorted(maps.Keys(c.OwnClaims)), func(name string) string {
+		return name + ":" + describeBytes(c.OwnClaims[name])
+	}))
+	write(always, " Keys:%s OnlyIssuer:%t", describeKeys(c.Keys), c.RequireIssuerAudience)
+	write(c.Certificates != nil, " Certificates:%s", describeList(c.Certificates, describeCertificateRule))
+	write(c.CertificateBound, " CertificateBound:true")
+	write(always, " grants:%s subjects:%s scopes:%s claims:%s", c.grants, c.subjects, c.scopes, c.claims)
+	write(always, " secrets:%s proofs:%s", describeSecrets(&c.secrets), describeList(c.assertions, describeTokenRule))
+	write(c.users != nil, " users:%s", describeList(c.users, describeUserRule))
+	return b.String() + "}"
+}
+
+func describeKeys(k KeySource) string {
+	return fmt.Sprintf("{File:%s URL:%s Discovery:%s CACert:%s TokenFile:%s Set:%s}", k.File, k.URL, k.Discovery, k.CACert, k.TokenFile, k.Set)
+}
+
+func describeCertificateRule(r CertificateRule) string {
+	return fmt.Sprintf("{CACert:%s SAN:{Type:%s Value:%s}}", r.CACert, r.SAN.Type, r.SAN.Value)
+}
+
+// describeSecrets includes the unused slots, of which the released format has up to eight.
+func describeSecrets(s *secrets) string {
+	sums := describeList(s.sums[:], func(sum [sha256.Size]byte) string { return describeBytes(sum[:]) })
+	return fmt.Sprintf("{sums:%s live:%d}", sums, s.live)
+}
+
+// describeTokenRule writes a constant for the rule's position, which is not a setting.
+func describeTokenRule(r tokenRule) string {
+	claims := describeList(r.claims, func(c claim) string { return "{name:" + c.name + " value:" + c.value + "}" })
+	return fmt.Sprintf("{name:%s at:{Line:0 Field:} issuer:{Name:%s URL:%s Audience:%s Keys:%s} claims:%s}",
+		r.name, r.issuer.Name, r.issuer.URL, r.issuer.Audience, describeKeys(r.issuer.Keys), claims)
+}
+
+func describeUserRule(u UserRule) string {
+	return fmt.Sprintf("{Audience:%s token:%s prefix:%s claim:%s}", u.Audience, describeTokenRule(u.token), u.prefix, u.claim)
+}
+
+func describeBytes(data []byte) string {
+	return describeList(data, func(b byte) string { return strconv.Itoa(int(b)) })
+}
+
+func describeList[T any](items []T, describeItem func(T) string) string {
+	texts := make([]string, len(items))
+	for i, item := range items {
+		texts[i] = describeItem(item)
+	}
+	return "[" + strings.Join(texts, " ") + "]"
 }
