@@ -1,0 +1,20 @@
+package clients
+
+import (
+	"runtime/debug"
+	"testing"
+)
+
+// This test does not run in parallel, because it changes GOGC.
+func TestConserveMemoryLowersAndRestoresGOGC(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	for usual, want := range map[int]int{200: parseGCPercent, 10: 10, -1: -1} {
+		debug.SetGCPercent(usual)
+		done := conserveMemory()
+		during := debug.SetGCPercent(want)
+		done()
+		if after := debug.SetGCPercent(usual); during != want || after != usual {
+			t.Errorf("GOGC=%d: got %d while parsing and %d afterward, want %d and %d", usual, during, after, want, usual)
+		}
+	}
+}
