@@ -90,34 +90,27 @@ func TestEverySecretAuthenticates(t *testing.T) {
 	}
 }
 
-// Rejecting an unknown ID or a client without secrets must take as long as rejecting a
-// known client's wrong secret. Otherwise, the timing would reveal which IDs exist. The
-// wrong secret is 8 MiB long, so that hashing it dominates the measured time.
+// Rejecting an unknown ID or a client without secrets must take as much work as rejecting a
+// known client's wrong secret. Otherwise, the timing would reveal which IDs exist. The test
+// counts allocations, which show whether a long secret is hashed, because hashing copies it.
 func TestAuthenticateTimingIsUniform(t *testing.T) {
 	secret, hash := clients.NewSecret()
 	r := mustOpen(t, renderFile(t, clientsfile.Entry{ID: "x", Secrets: []string{hash}}, clientsfile.Entry{ID: "none"}))
-	secret += strings.Repeat("A", 8<<20)
-	cost := func(id string) time.Duration {
-		start := time.Now()
-		if _, err := r.Authenticate(id, secret); err == nil {
-			t.Fatal("wrong secret was accepted")
-		}
-		return time.Since(start)
+	cost := func(id, secret string) float64 {
+		return testing.AllocsPerRun(20, func() {
+			if _, err := r.Authenticate(id, secret); err == nil {
+				t.Fatal("wrong secret was accepted")
+			}
+		})
+	}
+	long := secret + strings.Repeat("A", 1<<10)
+	want := cost("x", long)
+	if short := cost("x", "short"); short >= want {
+		t.Fatalf("got %.0f allocations for a short secret and %.0f for a long one, so they do not reveal the hashing", short, want)
 	}
 	for _, id := range []string{"unknown", "none"} {
-		// The machine may be busy, so interleave the two cases and take the fastest of 15
-		// runs of each. Retry if the timings still differ significantly.
-		knownCost, otherCost := time.Hour, time.Hour
-		muchFaster := true
-		for attempt := 0; muchFaster && attempt < 10; attempt++ {
-			for range 15 {
-				knownCost = min(knownCost, cost("x"))
-				otherCost = min(otherCost, cost(id))
-			}
-			muchFaster = otherCost < knownCost/4
-		}
-		if muchFaster {
-			t.Errorf("rejecting %s took %s, want about %s (the time to reject a known client's wrong secret)", id, otherCost, knownCost)
+		if got := cost(id, long); got != want {
+			t.Errorf("rejecting %s took %.0f allocations, want %.0f, as for a known client's wrong secret", id, got, want)
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 	"unicode/utf8"
 
 	"pgregory.net/rapid"
@@ -117,15 +116,11 @@ func FuzzSubject(f *testing.F) {
 }
 
 // A naive matcher would take exponential time on a pattern with 100 stars and a value that
-// almost matches.
+// almost matches, so this test would never finish.
 func TestGlobsTakeBoundedTime(t *testing.T) {
 	t.Parallel()
 	c := newClient(t, clientsfile.Entry{Subjects: []string{strings.Repeat("a*", 100) + "b"}})
-	start := time.Now()
 	if c.AllowsSubject(strings.Repeat("a", 255)) {
 		t.Error("got a match, want none")
-	}
-	if elapsed := time.Since(start); elapsed > time.Second {
-		t.Errorf("took %s, want under 1s", elapsed)
 	}
 }

@@ -19,7 +19,7 @@ func withoutSpace(text string) string { return strings.Join(strings.Fields(text)
 // Such a credential has no fallback, because its value can change while its text stays the
 // same.
 func credentialText(source string) string {
-	if commentPattern.MatchString(source) {
+	if commentStart(source) >= 0 {
 		return source
 	}
 	return compact(source)

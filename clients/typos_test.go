@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/goccy/go-yaml/ast"
@@ -67,15 +68,17 @@ var newEntry = expandCredentials(`  - id: newbie
 
 const secretCount, keyCount = 6, 6
 
-func expandCredentials(text string) string {
+// expandCredentials replaces placeholders such as SECRET0 and KEY0 with hashes and keys.
+var expandCredentials = func() func(string) string {
+	var pairs []string
 	for n := range secretCount {
-		text = strings.ReplaceAll(text, fmt.Sprint("SECRET", n), `"`+clients.Hash(fmt.Sprint("secret", n))+`"`)
+		pairs = append(pairs, fmt.Sprint("SECRET", n), `"`+clients.Hash(fmt.Sprint("secret", n))+`"`)
 	}
 	for n := range byte(keyCount) {
-		text = strings.ReplaceAll(text, fmt.Sprint("KEY", n), `{kty: OKP, crv: Ed25519, x: "`+jwkX(n)+`"}`)
+		pairs = append(pairs, fmt.Sprint("KEY", n), `{kty: OKP, crv: Ed25519, x: "`+jwkX(n)+`"}`)
 	}
-	return text
-}
+	return strings.NewReplacer(pairs...).Replace
+}()
 
 // randomEdit applies a random intentional change to text.
 func randomEdit(random *rand.Rand, text string) string {
@@ -230,7 +233,7 @@ func TestTyposDoNotGrantAccess(t *testing.T) {
 			rejections++
 			newReplica := startReplica(t, dir, text)
 			accessAtStartup := collectAccess(newReplica.Registry)
-			if !isYAML(text) && len(accessAtStartup) > 0 {
+			if len(accessAtStartup) > 0 && !isYAML(text) {
 				t.Fatalf("seed %d: invalid YAML granted access at startup:\n%s", seed, text)
 			}
 			gained := collectAccess(runningReplica.Registry)
@@ -281,10 +284,9 @@ func TestRemovedCredentialStopsWorking(t *testing.T) {
 		}
 		runningReplica := startReplica(t, dir, baseFile)
 		runningReplica.saveAndCheckRejected(text)
-		currentAccess := collectAccess(runningReplica.Registry)
-		accessAtStartup := collectAccess(startReplica(t, dir, text).Registry)
-		for a := range currentAccess {
-			if a.credential == removal.credential && !accessAtStartup[a] {
+		accessAtStartup := sync.OnceValue(func() map[access]bool { return collectAccess(startReplica(t, dir, text).Registry) })
+		for a := range collectAccess(runningReplica.Registry) {
+			if a.credential == removal.credential && !accessAtStartup()[a] {
 				t.Fatalf("seed %d: %v still works after the credential was removed from\n%s", seed, a, text)
 			}
 		}
@@ -335,19 +337,24 @@ func entryText(text, id string) string {
 func TestTyposDoNotLockOutClients(t *testing.T) {
 	t.Parallel()
 	dir := newDir(t, files{"z.yaml": otherFile})
+	before := collectAccess(startReplica(t, dir, baseFile).Registry)
 	rejections, failures := 0, 0
 	for seed := range uint64(numSeeds) {
 		runningReplica := startReplica(t, dir, baseFile)
-		lost := collectAccess(runningReplica.Registry)
 		text := randomTypo(rand.New(rand.NewPCG(seed, 1)), baseFile)
 		if !runningReplica.saveAndCheckRejected(text) || strings.TrimSpace(text) == "" {
 			continue
 		}
 		rejections++
-		after, newReplica := collectAccess(runningReplica.Registry), startReplica(t, dir, text)
+		after, lost := collectAccess(runningReplica.Registry), maps.Clone(before)
+		maps.DeleteFunc(lost, func(a access, _ bool) bool { return after[a] || !isIntact(a.credential, text) })
+		if len(lost) == 0 {
+			continue
+		}
+		newReplica := startReplica(t, dir, text)
 		maps.DeleteFunc(lost, func(a access, _ bool) bool {
 			validIssuer := a.id == "" && len(newReplica.Issuers("https://ci")) > 0
-			return after[a] || validIssuer || slices.Contains(newReplica.IDs(), a.id) || !isIntact(a.credential, entryText(text, a.id))
+			return validIssuer || slices.Contains(newReplica.IDs(), a.id) || !isIntact(a.credential, entryText(text, a.id))
 		})
 		if len(lost) > 0 {
 			if failures++; failures <= 3 {

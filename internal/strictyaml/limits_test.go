@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"signet/internal/strictyaml"
 )
@@ -40,8 +39,10 @@ func nestedAliases(n int) string {
 // parse. The ordinary files end in a control character so that the test need not parse
 // them. The limits are checked first, so a file that is rejected for that character must be
 // within the limits.
+//
+// This test does not run in parallel, because it counts the allocations of the whole process.
 func TestLimits(t *testing.T) {
-	t.Parallel()
+	const maxAllocated = 64 * strictyaml.MaxSize
 	longText := strings.Repeat("k", strictyaml.MaxSize/2)
 	for name, c := range map[string]struct{ text, problem string }{
 		"ordinary YAML":                    {fillToMaxSize("clients:\n", yamlClient, "\x00"), "control characters"},
@@ -65,10 +66,12 @@ func TestLimits(t *testing.T) {
 		"aliases of a long string":         {"a: &a " + longText[:1<<20] + "\nb: [*a, *a, *a, *a, *a]\n", "aliases expand to more than 4 MiB"},
 		"empty lines after a block scalar": {fillToMaxSize("name: |\n  "+longText+"\n", "\n", "mode: fast\n"), "too many consecutive empty lines"},
 	} {
-		start := time.Now()
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
 		doc := strictyaml.Parse([]byte(c.text))
-		if took := time.Since(start); took > 20*time.Second {
-			t.Errorf("%s: took %s", name, took)
+		runtime.ReadMemStats(&after)
+		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > maxAllocated {
+			t.Errorf("%s: allocated %d MiB, want at most %d", name, allocated>>20, maxAllocated>>20)
 		}
 		if err := fmt.Sprint(doc.Err("x")); doc.Parsed() || !strings.Contains(err, c.problem) {
 			t.Errorf("%s: got parsed = %t and error %.200s, want %q", name, doc.Parsed(), err, c.problem)
