@@ -35,7 +35,8 @@ func newProxy(address *url.URL, c Config, vaultTLS *tls.Config) (*proxy, error) 
 	if proxyURL == nil {
 		return nil, nil //nolint:nilnil // no proxy
 	}
-	p := &proxy{name: strings.ToUpper(address.Scheme) + "_PROXY=" + proxyURL.Redacted()}
+	// Leave out the username too, because some proxies take a token in its place.
+	p := &proxy{name: strings.ToUpper(address.Scheme) + "_PROXY=" + proxyURL.Scheme + "://" + proxyURL.Host}
 	if !c.UseProxy {
 		return p, nil
 	}

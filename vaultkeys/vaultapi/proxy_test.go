@@ -70,7 +70,7 @@ func TestProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	closedPort := redistest.FreePort(t) // nothing listens on this port, so a direct dial fails
-	const redactedProxy = "HTTPS_PROXY=http://user:xxxxx@127.0.0.1:"
+	const redactedProxy = "HTTPS_PROXY=http://127.0.0.1:"
 	for name, c := range map[string]struct {
 		port         string
 		useProxy     bool
