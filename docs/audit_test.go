@@ -6,7 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"signet/admin/auditor/reconcile"
+	"signet/admin/auditor/trace"
+	"signet/refresh"
 	"signet/testutil"
 )
 
@@ -27,30 +31,34 @@ func TestFindingsReference(t *testing.T) {
 func TestTraceVerdictsReference(t *testing.T) {
 	t.Parallel()
 	rows := referenceRows(t, "audit.md", "Trace verdicts")
-	declarations := string(testutil.ReadFile(t, "../admin/auditor/trace/report.go"))
-	printer := string(testutil.ReadFile(t, "../cmd/signet/internal/auditcmd/trace_print.go"))
 	var want []string
-	for _, constant := range regexp.MustCompile(`(\w+) +Verdict = "(\w+)"`).FindAllStringSubmatch(declarations, -1) {
-		name, verdict := constant[1], constant[2]
-		want = append(want, verdict)
-		headline := regexp.MustCompile(`(?s)case trace\.` + name + `:.*?return "([A-Z, ]+):`).FindStringSubmatch(printer)
-		if headline == nil {
-			t.Errorf("trace_print.go does not print a headline for verdict %s", name)
-		} else if cell := "`" + headline[1] + "` |"; !strings.HasPrefix(rows[verdict], cell) {
-			t.Errorf("verdict %s: got row %q, want prefix %q", verdict, rows[verdict], cell)
+	for verdict, headline := range trace.Headlines {
+		want = append(want, string(verdict))
+		if row, cell := rows[string(verdict)], "`"+headline+"` |"; !strings.HasPrefix(row, cell) {
+			t.Errorf("verdict %s: got row %q, want prefix %q", verdict, row, cell)
 		}
 	}
 	checkReference(t, rows, want)
 }
 
 // TestSessionEventsReference checks that sessions.md lists exactly the kinds of refresh
-// token events that the code declares.
+// token events that a session store counts.
 func TestSessionEventsReference(t *testing.T) {
 	t.Parallel()
-	declarations := string(testutil.ReadFile(t, "../refresh/events.go"))
+	registry := prometheus.NewRegistry()
+	refresh.New(refresh.Config{Registerer: registry})
+	families, err := registry.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
 	var want []string
-	for _, constant := range regexp.MustCompile(`EventKind = "(\w+)"`).FindAllStringSubmatch(declarations, -1) {
-		want = append(want, constant[1])
+	for _, family := range families {
+		if family.GetName() != "signet_refresh_events_total" {
+			continue
+		}
+		for _, series := range family.GetMetric() {
+			want = append(want, series.GetLabel()[0].GetValue())
+		}
 	}
 	checkReference(t, referenceRows(t, "sessions.md", "Session events"), want)
 }

@@ -82,6 +82,10 @@ func (fs *findings) noteOutOfPeriod() {
 // finding that is based only on a record cannot be accepted, because anyone who can write
 // records can choose its request ID.
 func (fs *findings) keep(f *Finding) {
+	if _, defined := kindDetails[f.Kind]; !defined {
+		// The finding would change the verdict without appearing in the output.
+		panic("reconcile: kind " + string(f.Kind) + " was not created with defineKind")
+	}
 	f.Time = f.Time.UTC()
 	// Requests without a response are read last, so hasResponses is final by now.
 	if f.noResponse && !fs.profile.hasResponses {
@@ -111,16 +115,11 @@ func (fs *findings) accept(f *Finding) {
 	}
 }
 
-// recordedKinds lists the kinds of finding in which a replica recorded the request, but
-// inaccurately. Because a record exists, these findings do not suggest that the replica's
-// credentials were stolen.
-var recordedKinds = []Kind{ExtraItem, WrongVersion, DeclaredLate, BrokenAnchor}
-
 // revokeCommand returns the command that revokes the SecretID used in the finding's
 // request. It returns "" if no revocation is needed or if the audit log does not show which
 // host the SecretID was created for.
 func (c *Config) revokeCommand(f *Finding) string {
-	implicated := f.Kind.IndicatesMisuse() && !slices.Contains(recordedKinds, f.Kind)
+	implicated := f.Kind.IndicatesMisuse() && !f.Kind.has(inaccurate)
 	if !implicated || f.Principal.Host == "" || !c.isOwn(&f.Principal) {
 		return ""
 	}

@@ -66,6 +66,18 @@ const (
 	NotFound       Verdict = "not_found"
 )
 
+// Headlines holds, for every verdict, the words with which `signet audit trace` begins its
+// output.
+var Headlines = map[Verdict]string{
+	Signed:         "SIGNED",
+	ClaimsMismatch: "SIGNED, NOT AS RECORDED",
+	Unrecorded:     "SIGNED, POSSIBLY OUTSIDE SIGNET",
+	NotGenuine:     "NOT GENUINE",
+	PossiblySigned: "POSSIBLY SIGNED",
+	AnotherToken:   "NOT SIGNED",
+	NotFound:       "NOT FOUND",
+}
+
 // A Claim pairs the value of one of the token's claims with the value in its issuance
 // record.
 type Claim struct {

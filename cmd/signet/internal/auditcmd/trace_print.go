@@ -66,6 +66,7 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	if !r.Subject.IsToken {
 		subject = "a token with this jti"
 	}
+	headline := trace.Headlines[r.Verdict] + ": "
 	revocation := describeRevocation(r)
 	switch r.Verdict {
 	case trace.Signed:
@@ -74,37 +75,37 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 			// even if there are no records from a replica.
 			revocation += "; no issuance records were checked"
 		}
-		return "SIGNED: Vault signed " + subject + revocation, nil
+		return headline + "Vault signed " + subject + revocation, nil
 	case trace.ClaimsMismatch:
 		for _, c := range r.Claims {
 			if c.Differs() {
 				reasons = append(reasons, fmt.Sprintf("The token has %s %s, but its record has %s", c.Name, c.Token, cli.OrNone(c.Record)))
 			}
 		}
-		return "SIGNED, NOT AS RECORDED: the token does not match its issuance record" + revocation, reasons
+		return headline + "the token does not match its issuance record" + revocation, reasons
 	case trace.Unrecorded:
 		if r.Caveat == "" {
-			return "SIGNED, POSSIBLY OUTSIDE SIGNET: no issuance record accounts for the signature of " + subject, []string{"Vault signed it" + describeRequester(r)}
+			return headline + "no issuance record accounts for the signature of " + subject, []string{"Vault signed it" + describeRequester(r)}
 		}
-		return "SIGNED, POSSIBLY OUTSIDE SIGNET: the provided records do not include " + subject,
+		return headline + "the provided records do not include " + subject,
 			[]string{"Vault signed it" + describeRequester(r), "Its record may be missing: " + r.Caveat}
 	case trace.NotGenuine:
 		action := "received a request to sign"
 		if len(r.OwnSignatures(trace.ResultSigned)) > 0 {
 			action = "signed"
 		}
-		return "NOT GENUINE: the token's signature is not valid, although Vault " + action + " its header and claims", nil
+		return headline + "the token's signature is not valid, although Vault " + action + " its header and claims", nil
 	case trace.PossiblySigned:
-		return "POSSIBLY SIGNED: Vault received a request to sign " + subject + ", but did not log a response" + revocation, nil
+		return headline + "Vault received a request to sign " + subject + ", but did not log a response" + revocation, nil
 	case trace.AnotherToken:
-		return "NOT SIGNED: Vault signed a different token with this jti", nil
+		return headline + "Vault signed a different token with this jti", nil
 	case trace.NotFound:
 	}
 	if r.Log.IsEmpty() {
-		return "NOT FOUND: the provided Vault log has no audit entries, so there was nothing to search",
+		return headline + "the provided Vault log has no audit entries, so there was nothing to search",
 			[]string{"This does not show whether Vault signed " + subject + ". Check that --vault-log names Vault's audit log."}
 	}
-	return "NOT FOUND: the provided Vault log has no signature for " + subject, nil
+	return headline + "the provided Vault log has no signature for " + subject, nil
 }
 
 // describeRequester returns a clause that gives the role and address of the signature's
