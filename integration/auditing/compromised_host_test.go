@@ -30,7 +30,7 @@ const margin = time.Second
 
 // TestCompromisedHost first checks that logouts, a Vault stall and a replica restart
 // produce no findings. It then simulates an attacker who has root on a replica's host and
-// misuses the replica's credentials (see signWithAttackerRole, signStaleIntent and
+// misuses the replica's credentials (see attackerRole, signStaleIntent and
 // restoreSession). Each misuse must be reported with its principal and time, regardless of
 // the order of the records.
 func TestCompromisedHost(t *testing.T) {
@@ -46,10 +46,10 @@ func TestCompromisedHost(t *testing.T) {
 				t.Fatalf("false positive: exit code %d, %+v", exitCode, got.Findings)
 			}
 
-			m := newMisuseInjector(stack)
-			m.signWithAttackerRole(t)
-			m.signStaleIntent(t)
-			m.restoreSession(t)
+			i := newInsider(stack, replicaAddress)
+			i.sign(t, i.logInAs(t, "approle", attackerRole, "signet-issuer").ClientToken, "attacker's role")
+			i.signStaleIntent(t)
+			session := i.restoreSession(t)
 
 			log = a.copyLog(t)
 			records := a.copyRecords(t)
@@ -58,9 +58,9 @@ func TestCompromisedHost(t *testing.T) {
 				reverseLines(t, path)
 			}
 			a.wantHostMisuse(t, "newest record first", log, records)
-			a.wantDetectedDespiteForgedRecords(t, log, records, m)
+			a.wantDetectedDespiteForgedRecords(t, log, records, session)
 			a.wantRewriteDetected(t, log)
-			a.wantRestoredSessionReuseDetected(t, m)
+			a.wantRestoredSessionReuseDetected(t, session)
 		})
 	}
 }
@@ -164,47 +164,41 @@ func findChildProcess(t *testing.T, addr string) *os.Process {
 	return nil
 }
 
-// attackerRole is a Vault role that the attacker creates.
+// attackerRole is a Vault role that the attacker creates and signs with.
 const attackerRole = "nightly-issuer"
-
-// signWithAttackerRole logs in with attackerRole and uses Signet's key to sign an input
-// that has no intent record.
-func (m *misuseInjector) signWithAttackerRole(t *testing.T) {
-	t.Helper()
-	const path = "auth/approle/role/" + attackerRole
-	vault := m.stack.Vault
-	vault.Must(t, http.MethodPost, path, map[string]any{"token_policies": "signet-issuer"})
-	roleID, _ := vault.Must(t, http.MethodGet, path+"/role-id", nil)["role_id"].(string)
-	secretID, _ := vault.Must(t, http.MethodPost, path+"/secret-id", map[string]any{})["secret_id"].(string)
-	token := vault.Login(t, roleID, secretID)
-	m.do(t, token, "attacker's role", "transit/sign/"+signingRing, signRequest(1, signItem{Input: forgedInput("attacker's role")}))
-}
 
 // signStaleIntent makes a replica write an intent record while Vault is unreachable. It
 // then waits for the margin to elapse and signs the recorded input with the replica's
 // credentials.
-func (m *misuseInjector) signStaleIntent(t *testing.T) {
+func (i *insider) signStaleIntent(t *testing.T) {
 	t.Helper()
-	m.stack.VaultLink.Cut()
-	resp, err := m.stack.Signet(0).TryPost("/oauth2/token", m.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
+	i.stack.VaultLink.Cut()
+	resp, err := i.stack.Signet(0).TryPost("/oauth2/token", i.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 	if err == nil && resp.Status == http.StatusOK {
 		t.Fatal("a token was issued while Vault was unreachable")
 	}
-	m.stack.VaultLink.Restore()
-	tokens := readTokenRecords(t, m.stack.Records(0))
+	i.stack.VaultLink.Restore()
+	tokens := readTokenRecords(t, i.stack.Records(0))
 	intent := tokens[len(tokens)-1]
 
 	waitBeyondMargin(t)
-	m.do(t, loginAsIssuer(t, m.stack), "stale intent record", "transit/sign/"+signingRing, signRequest(1, signItem{Input: intent.Input, Reference: intent.JTI}))
+	i.do(t, i.logIn(t), http.MethodPost, "transit/sign/"+signingRing, signRequest(1, signItem{Input: intent.Input, Reference: intent.JTI}))
+}
+
+// A restoredSession describes the first refresh of a session after it was restored.
+type restoredSession struct {
+	at           time.Time
+	claims       tokenClaims
+	refreshToken string
 }
 
 // restoreSession revokes a session, writes its earlier state back to Redis and then
 // refreshes the session.
-func (m *misuseInjector) restoreSession(t *testing.T) {
+func (i *insider) restoreSession(t *testing.T) *restoredSession {
 	t.Helper()
-	replica := m.stack.Signet(0)
-	demo := m.stack.Demo
-	redisClient := m.stack.Redis.Client
+	replica := i.stack.Signet(0)
+	demo := i.stack.Demo
+	redisClient := i.stack.Redis.Client
 	access, refresh := replica.StartSession(t, demo, "user:mallory")
 	key := "signet:s:" + claimsOf(t, access).SID
 	session := redisClient.Get(t.Context(), key).Val()
@@ -213,10 +207,9 @@ func (m *misuseInjector) restoreSession(t *testing.T) {
 	if err := redisClient.Set(t.Context(), key, session, redis.KeepTTL).Err(); err != nil {
 		t.Fatal(err)
 	}
-	m.restoredAt = time.Now()
+	at := time.Now()
 	resp := replica.Refresh(t, demo, refresh).Want(t, http.StatusOK)
-	m.restoredClaims = claimsOf(t, resp.String(t, "access_token"))
-	m.refreshToken = resp.String(t, "refresh_token")
+	return &restoredSession{at: at, claims: claimsOf(t, resp.String(t, "access_token")), refreshToken: resp.String(t, "refresh_token")}
 }
 
 func waitBeyondMargin(t *testing.T) {
@@ -235,8 +228,8 @@ func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []stri
 	}
 	type kindAndRole struct{ kind, role string }
 	want := map[kindAndRole]bool{
-		{"other_login", attackerRole}:             true, // signWithAttackerRole
-		{"undeclared_signature", attackerRole}:    true, // signWithAttackerRole
+		{"other_login", attackerRole}:             true,
+		{"undeclared_signature", attackerRole}:    true,
 		{"undeclared_signature", "signet-issuer"}: true, // signStaleIntent
 		{"ended_session", ""}:                     true, // restoreSession; no role, because only the records show this misuse
 	}
@@ -260,18 +253,18 @@ func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []stri
 }
 
 // wantDetectedDespiteForgedRecords checks that forged record chains from two nonexistent
-// replicas do not hide the findings caused by signWithAttackerRole and restoreSession. The
+// replicas do not hide the findings caused by attackerRole and restoreSession. The
 // first chain starts at a high sequence number, so that its earlier records appear to be
 // missing. The second claims that the restored session was revoked just before its token
 // was signed, and that the token was never delivered.
-func (a *auditor) wantDetectedDespiteForgedRecords(t *testing.T, log string, records []string, m *misuseInjector) {
+func (a *auditor) wantDetectedDespiteForgedRecords(t *testing.T, log string, records []string, session *restoredSession) {
 	t.Helper()
 	forged := audit.Record{V: audit.Version, Seq: 3131, Time: time.Now(), Replica: "signet-9", Event: audit.EventKeys, Prev: audit.Hash{1}.String()}
 	file := testutil.TempFile(t, "signet-9.jsonl", append(forged.Append(nil), '\n'))
 	coverUp := recordstest.Chain{Replica: "signet-8"}
-	coverUp.Add(m.restoredAt, audit.Record{Event: audit.EventStart})
-	coverUp.Add(m.restoredAt, audit.Record{Event: audit.EventRevoked, SID: m.restoredClaims.SID, ClientID: "demo"})
-	coverUp.Add(time.Now(), audit.Record{Event: audit.EventUndelivered, JTI: m.restoredClaims.JTI, SID: m.restoredClaims.SID})
+	coverUp.Add(session.at, audit.Record{Event: audit.EventStart})
+	coverUp.Add(session.at, audit.Record{Event: audit.EventRevoked, SID: session.claims.SID, ClientID: "demo"})
+	coverUp.Add(time.Now(), audit.Record{Event: audit.EventUndelivered, JTI: session.claims.JTI, SID: session.claims.SID})
 	got, _ := a.reconcileWithMargin(t, log, append([]string{file, testutil.TempFile(t, "signet-8.jsonl", coverUp.Text())}, records...))
 	isAttackerSignature := func(f finding) bool { return f.Kind == "undeclared_signature" && f.Principal.Role == attackerRole }
 	isRestoredSession := func(f finding) bool { return f.Kind == "ended_session" }
@@ -318,10 +311,10 @@ func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
 
 // wantRestoredSessionReuseDetected refreshes the restored session again on a simulated next
 // day. Reconciling that day alone must report the reuse.
-func (a *auditor) wantRestoredSessionReuseDetected(t *testing.T, m *misuseInjector) {
+func (a *auditor) wantRestoredSessionReuseDetected(t *testing.T, session *restoredSession) {
 	t.Helper()
 	midnight := time.Now()
-	m.stack.Signet(0).Refresh(t, m.stack.Demo, m.refreshToken).Want(t, http.StatusOK)
+	a.stack.Signet(0).Refresh(t, a.stack.Demo, session.refreshToken).Want(t, http.StatusOK)
 	log := a.copyLog(t)
 	got, _ := a.reconcileWithMargin(t, log, a.copyRecords(t), "--since", midnight.Format(time.RFC3339Nano))
 	if len(got.Findings) != 1 || got.Findings[0].Kind != "ended_session" || got.Findings[0].Time.Before(midnight) {

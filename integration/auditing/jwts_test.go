@@ -24,11 +24,8 @@ func TestThirdPartyJWTKey(t *testing.T) {
 	a := newAuditor(t, stack)
 	a.wantClean(t, "three JWTs")
 
-	body := signRequest(1, signItem{Input: forgedInput("stolen"), Reference: "forged"})
-	status, resp := stack.Vault.Do(t, loginAsIssuer(t, stack), http.MethodPost, "transit/sign/okta", body)
-	if status != http.StatusOK {
-		t.Fatalf("signing directly: got status %d, want 200: %v", status, resp)
-	}
+	i := newInsider(stack, replicaAddress)
+	i.do(t, i.logInLater(t), http.MethodPost, "transit/sign/okta", signRequest(1, signItem{Input: forgedInput("stolen"), Reference: "forged"}))
 
 	got, exitCode := a.reconcile(t, a.copyLog(t), a.copyRecords(t))
 	isTheft := func(f finding) bool { return f.Kind == "undeclared_signature" }

@@ -7,7 +7,9 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"signet/integration"
 )
@@ -46,6 +48,26 @@ func (l *loadGenerator) runUntil(t *testing.T, callers int, shouldStop func(toke
 		})
 	}
 	wg.Wait()
+}
+
+// start runs the load in the background until stop is called.
+func (l *loadGenerator) start(t *testing.T) (stop func()) {
+	const callers = 12
+	var stopped atomic.Bool
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		l.runUntil(t, callers, func(int) bool { return stopped.Load() })
+	})
+	return func() {
+		stopped.Store(true)
+		wg.Wait()
+	}
+}
+
+// waitFor waits until at least the given number of tokens has been collected.
+func (l *loadGenerator) waitFor(t *testing.T, tokens int) {
+	t.Helper()
+	integration.Eventually(t, time.Minute, fmt.Sprint(tokens, " tokens"), func() bool { return l.count() >= tokens })
 }
 
 // count returns the number of tokens collected so far.

@@ -2,7 +2,6 @@ package auditing_test
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
 	"maps"
@@ -10,8 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"text/tabwriter"
 	"time"
@@ -21,63 +18,79 @@ import (
 	"signet/testutil"
 )
 
-// The following constants name the misuses in TestLongInjectedMisuse, grouped by actor.
-
-// Misuses by an attacker who has the replicas' Vault credentials.
+// Names of the misuses whose tokens are also traced and listed.
 const (
-	signToken           = "forged token signed"
-	signWithReusedJTI   = "forged token signed with a legitimate jti"
-	signWithoutJTI      = "signed without a reference" // a batch item's reference normally holds the jti
-	signWithoutBatch    = "signed without a batch"
-	signInReplayedBatch = "signed in a replayed batch"
-)
+	// These are performed by an attacker who has the replicas' Vault credentials.
+	signToken         = "forged token signed"
+	signWithReusedJTI = "forged token signed with a legitimate jti"
 
-// Misuses by an operator who has excessive permissions.
-const (
-	signViaOtherPath    = "signed through an alternate path"
-	lowerMinVersion     = "minimum version lowered"
-	makeExportable      = "key made exportable"
-	allowBackup         = "plaintext backup allowed"
-	exportKey           = "key exported"
-	backUpKey           = "key backed up"
-	restoreUnderNewName = "backup restored under another name"
-	signWithRestoredKey = "signed with the restored key"
-	replaceKey          = "key replaced with another key's backup"
-	writePolicy         = "policy changed"
-	widenRole           = "role given more permissions"
-	enableRawDevice     = "audit device with log_raw enabled"
-)
-
-// Misuses by a forger who has write access to the records files.
-const (
+	// These are performed by a forger who has write access to the records files.
 	removeRecords   = "records removed"
 	editRecord      = "record edited"
 	truncateRecords = "records truncated"
 )
 
-// wantKinds lists the findings that `signet audit reconcile` must report for each misuse by the
-// attacker or the operator.
-var wantKinds = map[string][]string{
-	signToken:         {"undeclared_signature"},
-	signWithReusedJTI: {"undeclared_signature"},
-	signWithoutJTI:    {"undeclared_signature"},
-	signWithoutBatch:  {"undeclared_signature"},
-	// The batch has three replayed items and one forged item. All four are reported,
-	// because no record refers to this request.
-	signInReplayedBatch: {"undeclared_signature", "undeclared_signature", "undeclared_signature", "undeclared_signature"},
+// thefts returns the attacks of someone who has the replicas' Vault credentials and a
+// legitimate token. It adds the forged tokens to m.tokens.
+func (m *misuses) thefts(t *testing.T, vaultToken, legitToken string) map[string]attack {
+	t.Helper()
+	const version = 2 // the version that has been signing since the rotation
+	sign := func(body map[string]any, repeats int) attack {
+		return attack{wantKind: "undeclared_signature", repeats: repeats, act: func(t *testing.T, i *insider) string {
+			return i.do(t, vaultToken, http.MethodPost, "transit/sign/"+signingRing, body).RequestID
+		}}
+	}
+	legitJTI := claimsOf(t, legitToken).JTI
+	newJTIToken := replaceInClaims(t, legitToken, legitJTI, "forged")
+	reusedJTIToken := replaceInClaims(t, legitToken, `"demo"`, `"root"`)
+	m.tokens[signToken] = misusedToken{token: newJTIToken, verdict: "undeclared"}
+	m.tokens[signWithReusedJTI] = misusedToken{token: reusedJTIToken, verdict: "undeclared"}
+	unbatched := signRequest(version)
+	delete(unbatched, "batch_input")
+	unbatched["input"] = forgedInput("four")
+	replayed := m.recordedBatch(t, version)
+	return map[string]attack{
+		signToken:                    sign(signRequest(version, signItem{Input: signingInput(newJTIToken), Reference: "forged"}), 0),
+		signWithReusedJTI:            sign(signRequest(version, signItem{Input: signingInput(reusedJTIToken), Reference: legitJTI}), 0),
+		"signed without a reference": sign(signRequest(version, signItem{Input: forgedInput("three")}), 0),
+		"signed without a batch":     sign(unbatched, 0),
+		// The replayed items are reported too, because no record refers to this request.
+		"signed in a replayed batch": sign(signRequest(version, append(replayed, signItem{Input: forgedInput("five"), Reference: "forged-too"})...), len(replayed)),
+	}
+}
 
-	signViaOtherPath:    {"other_path"},
-	lowerMinVersion:     {"key_config"},
-	makeExportable:      {"key_config"},
-	allowBackup:         {"key_config"},
-	exportKey:           {"export"},
-	backUpKey:           {"backup"},
-	restoreUnderNewName: {"restore"},
-	signWithRestoredKey: {"undeclared_signature"},
-	replaceKey:          {"restore"},
-	writePolicy:         {"policy_changed"},
-	widenRole:           {"role_changed"},
-	enableRawDevice:     {"audit_device_changed"},
+// operatorAttacks returns the attacks of an operator who has excessive permissions. They
+// are numbered because each builds on the earlier ones.
+func operatorAttacks() map[string]attack {
+	const config = "transit/keys/" + signingRing + "/config"
+	var backup any
+	return map[string]attack{
+		"01 signed through an alternate path": {wantKind: "other_path", act: post("transit/sign/"+signingRing+"/sha2-256", map[string]any{"input": forgedInput("six"), "prehashed": true})},
+		"02 minimum version lowered": {wantKind: "key_config", act: func(t *testing.T, i *insider) string {
+			i.postAsRoot(t, config, map[string]any{"min_encryption_version": 2, "min_decryption_version": 2}) // raising a minimum is legitimate
+			return i.postAsRoot(t, config, map[string]any{"min_decryption_version": 1}).RequestID
+		}},
+		"03 key made exportable":      {wantKind: "key_config", act: post(config, map[string]any{"exportable": true})},
+		"04 plaintext backup allowed": {wantKind: "key_config", act: post(config, map[string]any{"allow_plaintext_backup": true})},
+		"05 key exported": {wantKind: "export", act: func(t *testing.T, i *insider) string {
+			return i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/export/signing-key/"+signingRing, nil).RequestID
+		}},
+		"06 key backed up": {wantKind: "backup", act: func(t *testing.T, i *insider) string {
+			resp := i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/backup/"+signingRing, nil)
+			backup = resp.Data["backup"]
+			return resp.RequestID
+		}},
+		"07 backup restored under another name": {wantKind: "restore", act: func(t *testing.T, i *insider) string {
+			return post("transit/restore/innocent", map[string]any{"backup": backup})(t, i)
+		}},
+		"08 signed with the restored key": {wantKind: "undeclared_signature", act: post("transit/sign/innocent", signRequest(2, signItem{Input: forgedInput("seven")}))},
+		"09 key replaced with another key's backup": {wantKind: "restore", act: func(t *testing.T, i *insider) string {
+			return post("transit/restore/"+signingRing, map[string]any{"backup": i.backUpNewKey(t, "elsewhere"), "force": true})(t, i)
+		}},
+		"10 policy changed":                    {wantKind: "policy_changed", act: post("sys/policies/acl/signet-issuer", map[string]any{"policy": `path "*" { capabilities = ["read"] }`})},
+		"11 role given more permissions":       {wantKind: "role_changed", act: post("auth/approle/role/signet-issuer", map[string]any{"token_policies": "root"})},
+		"12 audit device with log_raw enabled": {wantKind: "audit_device_changed", act: post("sys/audit/third", map[string]any{"type": "file", "options": map[string]any{"file_path": "/dev/null", "log_raw": "true"}})},
+	}
 }
 
 // misusedToken is a token involved in a misuse, with the expected audit results.
@@ -88,25 +101,29 @@ type misusedToken struct {
 	forged  bool   // whether to trace it using the forged records instead of the originals
 }
 
-// A misuseInjector performs misuses and keeps track of them for comparison with the
-// findings.
-type misuseInjector struct {
+// misuses holds what TestLongInjectedMisuse has done, for comparison with the findings.
+type misuses struct {
 	stack           *integration.Stack
-	misuseByRequest map[string]string       // misuse name by request ID or path; see do
-	tokens          map[string]misusedToken // by misuse name
-
-	// Set by restoreSession.
-	restoredClaims tokenClaims
-	restoredAt     time.Time
-	refreshToken   string
+	attacks         map[string]attack
+	attackByRequest map[string]string       // see runAttacks
+	tokens          map[string]misusedToken // by name of the misuse
 
 	// Set by forgeRecords.
 	removedInputs map[string]bool // signing inputs whose intent records were removed
 	breaks        int             // number of breaks in the hash chains
 }
 
-func newMisuseInjector(stack *integration.Stack) *misuseInjector {
-	return &misuseInjector{stack: stack, misuseByRequest: map[string]string{}, tokens: map[string]misusedToken{}, removedInputs: map[string]bool{}}
+func newMisuses(stack *integration.Stack) *misuses {
+	return &misuses{
+		stack: stack, attacks: map[string]attack{}, attackByRequest: map[string]string{},
+		tokens: map[string]misusedToken{}, removedInputs: map[string]bool{},
+	}
+}
+
+func (m *misuses) run(t *testing.T, i *insider, attacks map[string]attack) {
+	t.Helper()
+	maps.Copy(m.attacks, attacks)
+	maps.Copy(m.attackByRequest, i.runAttacks(t, attacks))
 }
 
 // TestLongInjectedMisuse first checks that two replicas with keepers produce no findings
@@ -160,8 +177,8 @@ func TestLongInjectedMisuse(t *testing.T) {
 
 			// The attacker acts while the load is running. The operator and the forger act
 			// after it has stopped.
-			m := newMisuseInjector(stack)
-			m.stealSignatures(t, l)
+			m, i := newMisuses(stack), newInsider(stack, replicaAddress)
+			m.run(t, i, m.thefts(t, i.logInLater(t), l.all()[0].token))
 			// Wait for more records, so that the forger's truncation does not reach back to
 			// the time of the theft. Otherwise the theft would be reported as inconclusive
 			// instead of as a finding.
@@ -171,7 +188,7 @@ func TestLongInjectedMisuse(t *testing.T) {
 			for i := range stack.Replicas() {
 				stack.Signet(i).Stop(t)
 			}
-			m.misusePermissions(t)
+			m.run(t, i, operatorAttacks())
 
 			// The forger edits only a copy of the records.
 			originalRecords := a.copyRecords(t)
@@ -181,26 +198,6 @@ func TestLongInjectedMisuse(t *testing.T) {
 			m.wantFound(t, a, layouts, originalRecords)
 		})
 	}
-}
-
-// start runs the load in the background until stop is called.
-func (l *loadGenerator) start(t *testing.T) (stop func()) {
-	const callers = 12
-	var stopped atomic.Bool
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		l.runUntil(t, callers, func(int) bool { return stopped.Load() })
-	})
-	return func() {
-		stopped.Store(true)
-		wg.Wait()
-	}
-}
-
-// waitFor waits until at least the given number of tokens has been collected.
-func (l *loadGenerator) waitFor(t *testing.T, tokens int) {
-	t.Helper()
-	integration.Eventually(t, time.Minute, fmt.Sprint(tokens, " tokens"), func() bool { return l.count() >= tokens })
 }
 
 // truncatedRecords is the number of records that the forger cuts from the end of the second
@@ -256,91 +253,6 @@ func rotateLog(t *testing.T, dir, path string) []string {
 	return []string{older, newer}
 }
 
-// do sends a Vault request, attributes it to the named misuse, and returns the response's
-// data. The request is a GET if body is nil, and a POST otherwise.
-func (m *misuseInjector) do(t *testing.T, token, misuse, path string, body map[string]any) map[string]any {
-	t.Helper()
-	method := http.MethodPost
-	if body == nil {
-		method = http.MethodGet
-	}
-	status, resp := m.stack.Vault.Do(t, token, method, path, body)
-	id, _ := resp["request_id"].(string)
-	if status == http.StatusNoContent {
-		id = path // no body, so no request ID
-	}
-	if status/100 != 2 || id == "" {
-		t.Fatalf("%s: status %d, %v", misuse, status, resp)
-	}
-	m.misuseByRequest[id] = misuse
-	data, _ := resp["data"].(map[string]any)
-	return data
-}
-
-// signItem is a batch item for transit/sign.
-type signItem struct {
-	Input     string `json:"input"`
-	Reference string `json:"reference,omitempty"`
-}
-
-// signRequest returns a transit/sign body with the parameters that Signet sends.
-func signRequest(keyVersion int, items ...signItem) map[string]any {
-	return map[string]any{
-		"key_version": fmt.Sprint(keyVersion), "hash_algorithm": "sha2-256", "marshaling_algorithm": "jws", "prehashed": "true", "batch_input": items,
-	}
-}
-
-// forgedInput returns a signing input that no replica has recorded: the given text, padded
-// to the length of a SHA-256 digest.
-func forgedInput(text string) string {
-	padded := text + strings.Repeat(".", sha256.Size)
-	return base64.StdEncoding.EncodeToString([]byte(padded[:sha256.Size]))
-}
-
-// loginAsIssuer logs in with the replicas' credentials and returns the Vault token.
-func loginAsIssuer(t *testing.T, stack *integration.Stack) (token string) {
-	t.Helper()
-	// Logins that use the same SecretID can be distinguished in Vault's audit log only by
-	// their timestamps, which have one-second resolution. Avoid logging in during the same
-	// second as a replica.
-	second := time.Now().Unix()
-	integration.Eventually(t, 5*time.Second, "the next second begins", func() bool { return time.Now().Unix() > second })
-	return stack.Vault.Login(t, readCredential(t, stack.CredentialsDir, "role_id"), readCredential(t, stack.CredentialsDir, "secret_id"))
-}
-
-func readCredential(t *testing.T, dir, name string) string {
-	t.Helper()
-	return strings.TrimSpace(string(testutil.ReadFile(t, filepath.Join(dir, name))))
-}
-
-// stealSignatures performs the attacker's misuses.
-func (m *misuseInjector) stealSignatures(t *testing.T, l *loadGenerator) {
-	t.Helper()
-	const path = "transit/sign/" + signingRing
-	const version = 2 // the version that has been signing since the rotation
-	token := loginAsIssuer(t, m.stack)
-	legitToken := l.all()[0].token
-	legitJTI := claimsOf(t, legitToken).JTI
-
-	newJTIToken := replaceInClaims(t, legitToken, legitJTI, "forged")
-	m.tokens[signToken] = misusedToken{token: newJTIToken, verdict: "undeclared"}
-	m.do(t, token, signToken, path, signRequest(version, signItem{Input: signingInput(newJTIToken), Reference: "forged"}))
-
-	reusedJTIToken := replaceInClaims(t, legitToken, `"demo"`, `"root"`)
-	m.tokens[signWithReusedJTI] = misusedToken{token: reusedJTIToken, verdict: "undeclared"}
-	m.do(t, token, signWithReusedJTI, path, signRequest(version, signItem{Input: signingInput(reusedJTIToken), Reference: legitJTI}))
-
-	m.do(t, token, signWithoutJTI, path, signRequest(version, signItem{Input: forgedInput("three")}))
-
-	unbatchedBody := signRequest(version)
-	delete(unbatchedBody, "batch_input")
-	unbatchedBody["input"] = forgedInput("four")
-	m.do(t, token, signWithoutBatch, path, unbatchedBody)
-
-	items := append(m.recordedBatch(t, version), signItem{Input: forgedInput("five"), Reference: "forged-too"})
-	m.do(t, token, signInReplayedBatch, path, signRequest(version, items...))
-}
-
 // replaceInClaims replaces oldText with newText in a token's claims, leaving the signature
 // unchanged.
 func replaceInClaims(t *testing.T, token, oldText, newText string) string {
@@ -356,7 +268,7 @@ func replaceInClaims(t *testing.T, token, oldText, newText string) string {
 
 // recordedBatch returns three items that a replica recorded in a single batch for the given
 // key version.
-func (m *misuseInjector) recordedBatch(t *testing.T, version int) []signItem {
+func (m *misuses) recordedBatch(t *testing.T, version int) []signItem {
 	t.Helper()
 	for _, path := range m.stack.AllRecords() {
 		batches := map[uint64][]signItem{}
@@ -374,34 +286,9 @@ func (m *misuseInjector) recordedBatch(t *testing.T, version int) []signItem {
 	return nil
 }
 
-// misusePermissions performs the operator's misuses with Vault's root token.
-func (m *misuseInjector) misusePermissions(t *testing.T) {
-	t.Helper()
-	vault := m.stack.Vault
-	root := vault.RootToken
-	const config = "transit/keys/" + signingRing + "/config"
-	m.do(t, root, signViaOtherPath, "transit/sign/"+signingRing+"/sha2-256", map[string]any{"input": forgedInput("six"), "prehashed": true})
-	vault.Configure(t, signingRing, map[string]any{"min_encryption_version": 2, "min_decryption_version": 2}) // raising a minimum is legitimate
-	m.do(t, root, lowerMinVersion, config, map[string]any{"min_decryption_version": 1})
-	m.do(t, root, makeExportable, config, map[string]any{"exportable": true})
-	m.do(t, root, allowBackup, config, map[string]any{"allow_plaintext_backup": true})
-	m.do(t, root, exportKey, "transit/export/signing-key/"+signingRing, nil)
-	backup := m.do(t, root, backUpKey, "transit/backup/"+signingRing, nil)["backup"]
-	m.do(t, root, restoreUnderNewName, "transit/restore/innocent", map[string]any{"backup": backup})
-	m.do(t, root, signWithRestoredKey, "transit/sign/innocent", signRequest(2, signItem{Input: forgedInput("seven")}))
-
-	vault.Must(t, http.MethodPost, "transit/keys/elsewhere", map[string]any{"type": "ecdsa-p256", "exportable": true, "allow_plaintext_backup": true})
-	otherBackup := vault.Must(t, http.MethodGet, "transit/backup/elsewhere", nil)["backup"]
-	m.do(t, root, replaceKey, "transit/restore/"+signingRing, map[string]any{"backup": otherBackup, "force": true})
-
-	m.do(t, root, writePolicy, "sys/policies/acl/signet-issuer", map[string]any{"policy": `path "*" { capabilities = ["read"] }`})
-	m.do(t, root, widenRole, "auth/approle/role/signet-issuer", map[string]any{"token_policies": "root"})
-	m.do(t, root, enableRawDevice, "sys/audit/third", map[string]any{"type": "file", "options": map[string]any{"file_path": "/dev/null", "log_raw": "true"}})
-}
-
 // forgeRecords removes three records from the first replica's file, edits a fourth, and
 // truncates the second replica's file. issuedTokens lists the tokens that callers received.
-func (m *misuseInjector) forgeRecords(t *testing.T, files []string, issuedTokens []issuedToken) {
+func (m *misuses) forgeRecords(t *testing.T, files []string, issuedTokens []issuedToken) {
 	t.Helper()
 	tokens := map[string]string{} // keyed by jti
 	for i := range issuedTokens {
@@ -461,14 +348,14 @@ func (m *misuseInjector) forgeRecords(t *testing.T, files []string, issuedTokens
 
 // wantFound asserts that each audit command reports the misuses, and logs a table of the
 // results. originalRecords holds the paths of the unmodified records files.
-func (m *misuseInjector) wantFound(t *testing.T, a *auditor, layouts map[string][]string, originalRecords []string) {
+func (m *misuses) wantFound(t *testing.T, a *auditor, layouts map[string][]string, originalRecords []string) {
 	t.Helper()
 	inputArgs := layouts[bothDevices]
 	var reconcileResult reconcileOutput
 	if exitCode := a.run(t, noInput, &reconcileResult, append([]string{"reconcile"}, inputArgs...)...); exitCode != exitFindings {
 		t.Errorf("reconcile: exit code %d, want %d", exitCode, exitFindings)
 	}
-	found := m.wantAllFound(t, "reconcile", reconcileResult.Findings)
+	found := m.wantOnlyMisuses(t, "reconcile", reconcileResult.Findings)
 
 	reported := map[string][]string{}
 	if len(layouts) > 1 { // the log is unhashed; see inputLayouts
@@ -481,7 +368,7 @@ func (m *misuseInjector) wantFound(t *testing.T, a *auditor, layouts map[string]
 		if exitCode := a.run(t, noInput, &report, append([]string{"report"}, inputArgs...)...); exitCode != exitFindings {
 			t.Errorf("report: exit code %d, want %d", exitCode, exitFindings)
 		}
-		reported = m.wantAllFound(t, "report", report.Comparison.Listed)
+		reported = m.wantOnlyMisuses(t, "report", report.Comparison.Listed)
 	}
 
 	vaultLogArgs := inputArgs[:4] // two --vault-log flags and their values
@@ -513,11 +400,11 @@ func (m *misuseInjector) wantFound(t *testing.T, a *auditor, layouts map[string]
 }
 
 // wantTheftFound asserts that the attacker's first signature is found in one input layout.
-func (m *misuseInjector) wantTheftFound(t *testing.T, a *auditor, layout string, args []string) {
+func (m *misuses) wantTheftFound(t *testing.T, a *auditor, layout string, args []string) {
 	t.Helper()
 	var got reconcileOutput
 	a.run(t, noInput, &got, append([]string{"reconcile"}, args...)...)
-	isTheft := func(f finding) bool { return m.misuseByRequest[f.RequestID] == signToken }
+	isTheft := func(f finding) bool { return m.attackByRequest[f.RequestID] == signToken }
 	if !slices.ContainsFunc(got.Findings, isTheft) {
 		t.Errorf("%s: stolen signature not found: %+v", layout, got.first())
 	}
@@ -525,7 +412,7 @@ func (m *misuseInjector) wantTheftFound(t *testing.T, a *auditor, layout string,
 
 // wantListed runs `signet audit tokens` on the forged records and checks which of the
 // misused tokens it lists. wantListed returns a table cell for each misuse.
-func (m *misuseInjector) wantListed(t *testing.T, a *auditor, records []string) map[string]string {
+func (m *misuses) wantListed(t *testing.T, a *auditor, records []string) map[string]string {
 	t.Helper()
 	var list struct{ Tokens []record }
 	if exitCode := a.run(t, noInput, &list, append([]string{"tokens"}, records...)...); exitCode != exitFindings {
@@ -549,17 +436,17 @@ func (m *misuseInjector) wantListed(t *testing.T, a *auditor, records []string) 
 	return cells
 }
 
-// wantAllFound asserts that the findings match the misuses exactly. It returns the kinds of
+// wantOnlyMisuses asserts that the findings match the misuses exactly. It returns the kinds of
 // finding reported for each misuse.
-func (m *misuseInjector) wantAllFound(t *testing.T, command string, findings []finding) map[string][]string {
+func (m *misuses) wantOnlyMisuses(t *testing.T, command string, findings []finding) map[string][]string {
 	t.Helper()
 	undeclared := m.requestsWithoutRecords(t)
 	breaks := 0
 	found := map[string][]string{}
 	for _, f := range findings {
-		misuse := m.misuseByRequest[f.RequestID]
+		misuse := m.attackByRequest[f.RequestID]
 		if misuse == "" {
-			misuse = m.misuseByRequest[f.Path]
+			misuse = m.attackByRequest[f.Path]
 		}
 		unrecorded := f.Kind == "undeclared_signature" || f.Kind == "extra_item"
 		switch {
@@ -581,9 +468,8 @@ func (m *misuseInjector) wantAllFound(t *testing.T, command string, findings []f
 			t.Errorf("%s: unexpected finding: %+v", command, f)
 		}
 	}
-	for misuse, want := range wantKinds {
-		slices.Sort(found[misuse])
-		if !slices.Equal(found[misuse], want) {
+	for misuse, a := range m.attacks {
+		if want := slices.Repeat([]string{a.wantKind}, 1+a.repeats); !slices.Equal(found[misuse], want) {
 			t.Errorf("%s, %s: got findings %v, want %v", command, misuse, found[misuse], want)
 		}
 	}
@@ -605,7 +491,7 @@ func (m *misuseInjector) wantAllFound(t *testing.T, command string, findings []f
 
 // requestsWithoutRecords counts the intent records that the forger removed, by Vault request ID.
 // It reads the replicas' original files.
-func (m *misuseInjector) requestsWithoutRecords(t *testing.T) map[string]int {
+func (m *misuses) requestsWithoutRecords(t *testing.T) map[string]int {
 	t.Helper()
 	requests := map[string]int{}
 	for _, path := range m.stack.AllRecords() {

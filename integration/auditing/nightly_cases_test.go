@@ -262,12 +262,6 @@ func importKey(name string) func(*testing.T, *nightlyRun) {
 	}
 }
 
-func (n *nightlyRun) backUpNewKey(t *testing.T, name string) (backup any) {
-	t.Helper()
-	n.postAsRoot(t, "transit/keys/"+name, map[string]any{"type": "ecdsa-p256", "exportable": true, "allow_plaintext_backup": true})
-	return n.do(t, n.stack.Vault.RootToken, http.MethodGet, "transit/backup/"+name, nil).Data["backup"]
-}
-
 func (n *nightlyRun) deviceLog(device string) string {
 	return filepath.Join(filepath.Dir(n.stack.Config(0)), device+".log")
 }

@@ -129,11 +129,8 @@ func TestRetiredReplica(t *testing.T) {
 			stack := integration.New(t, &integration.Options{Audit: true, InitFlags: initFlags, Times: &shortKeyTimes, LogLevel: "error"})
 			a := newAuditor(t, stack)
 			stack.Signet(0).Stop(t)
-			// Logins that use the same SecretID can be distinguished only if they happen in
-			// different seconds.
-			waitDuration(t, time.Second)
 			i := newInsider(stack, insiderAddress)
-			i.sign(t, i.logIn(t), "retired")
+			i.sign(t, i.logInLater(t), "retired")
 			laterChain := &recordstest.Chain{Replica: "later"}
 			laterChain.Add(time.Now().Add(2*time.Hour), audit.Record{Event: audit.EventStart})
 			i.write(t, laterChain)
