@@ -15,15 +15,6 @@ import (
 // the old version in templates/released.
 func TestReleasedPolicies(t *testing.T) {
 	cfg := vaultspec.Spec{Rings: []vaultkeys.RingConfig{{Name: "signet-es256", Algorithm: signer.ES256}}}
-	// KnownPolicies must include them even if a ring has since been added at either end of
-	// the ring list.
-	added := []vaultkeys.RingConfig{{Name: "added", Algorithm: signer.EdDSA}}
-	checkReleasedPolicies(t, vaultspec.Spec{Rings: slices.Concat(cfg.Rings, added)})
-	checkReleasedPolicies(t, vaultspec.Spec{Rings: slices.Concat(added, cfg.Rings)})
-}
-
-func checkReleasedPolicies(t *testing.T, cfg vaultspec.Spec) {
-	t.Helper()
 	knownPolicies, err := vaultspec.KnownPolicies(cfg)
 	if err != nil {
 		t.Fatal(err)

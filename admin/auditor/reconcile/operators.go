@@ -34,13 +34,17 @@ type operatorAction struct {
 // add records an operator's request. The description is a verb phrase, such as "imported
 // the key github-app".
 func (o *operatorActions) add(e *vaultlog.Entry, description string) {
-	action := operatorAction{principal: e.Principal, description: description, requestID: e.ID, at: e.Time, location: e.Location}
+	if !e.Duplicate {
+		o.addAction(&operatorAction{principal: e.Principal, description: description, requestID: e.ID, at: e.Time, location: e.Location})
+	}
+}
+
+func (o *operatorActions) addAction(action *operatorAction) {
 	switch {
-	case e.Duplicate:
-	case o.cfg.inPeriod(e.Time):
-		o.count(&action)
+	case o.cfg.inPeriod(action.at):
+		o.count(action)
 	case len(o.outOfPeriod) < maxFindings:
-		o.outOfPeriod = append(o.outOfPeriod, action)
+		o.outOfPeriod = append(o.outOfPeriod, *action)
 	}
 }
 

@@ -216,10 +216,6 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		return nil, err
 	}
 	spec := connect.VaultSpec(cfg)
-	policies, err := vaultspec.KnownPolicies(spec)
-	if err != nil {
-		return nil, err
-	}
 	conn, err := cli.AsOperator(cmd, cfg).Open(hashTimeout)
 	haveToken := !errors.Is(err, cli.ErrNoOperatorToken)
 	if haveToken && err != nil {
@@ -236,7 +232,7 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		MaxTTL:     cfg.LongestTTL(),
 		Filter:     vaultlog.Filter{Mount: cfg.Vault.TransitMount, Namespace: cfg.Vault.Namespace, Name: cfg.Name},
 		Keys:       reconcile.KeysOf(cfg.Rings, cfg.Refresh.MACKey, cfg.JWTs),
-		Policies:   policies,
+		Spec:       spec,
 		Roles:      roles,
 		OtherRoles: vaultspec.OtherRoles(spec),
 		OwnRoles:   reconcile.OwnRolesOf(cfg, roles, o.roles),

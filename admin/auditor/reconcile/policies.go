@@ -1,0 +1,239 @@
+package reconcile
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"signet/admin/auditor/vaultlog"
+	"signet/vaultkeys/transit"
+	"signet/vaultkeys/vaultspec"
+)
+
+// A policyWrite is a request that writes or deletes a policy that `signet vault init`
+// manages. It is legitimate if that command writes the same text for some list of keys, in
+// any order, and if the log shows that those were Signet's keys at the time:
+//
+//   - The policy may lack a configured key only until that key is first used.
+//   - The policy may name another key only if Signet signed with that key, and only until
+//     the first write that drops the key. That write must be in the log.
+type policyWrite struct {
+	*configWrite
+
+	policy string
+	texts  []string // the text as each audit device logged it, usually hashed
+	keys   []string // the signing keys that the text names; nil unless it was recognized
+}
+
+func (w *policyWrite) time() time.Time { return w.finding.Time }
+
+// evaluatePolicy collects a policy write. If `signet vault init` does not manage the policy
+// (signet-key-operator, for example), the write is reported in a note, because the policy's
+// text is hashed and could grant any access.
+func (v *vaultChanges) evaluatePolicy(e *vaultlog.Entry, requestPath string) {
+	name := strings.ToLower(path.Base(requestPath)) // Vault lowercases policy names
+	deployment := v.cfg.Filter.Name
+	if !slices.Contains([]string{deployment.Issuer(), deployment.Keeper(), deployment.Auditor()}, name) {
+		v.operators.add(e, "changed the policy "+name)
+		return
+	}
+	w := v.policyWrites[e.ID]
+	if w == nil {
+		const description = "one of Signet's policies was deleted, or differs from what `signet vault init` writes for this configuration"
+		w = &policyWrite{configWrite: v.writeFor(e, PolicyChanged, description), policy: name}
+		v.policyWrites[e.ID] = w
+	}
+	if e.Operation == "delete" {
+		return
+	}
+	v.addSalt(e, w.configWrite)
+	body, _ := parseJSON(e.RequestData).(map[string]any)
+	if text, ok := body["policy"].(string); ok && len(body) == 1 {
+		w.texts = append(w.texts, text)
+	}
+}
+
+// evaluatePolicies marks the legitimate policy writes as expected. It needs the whole log,
+// because later entries show which keys were removed.
+func (v *vaultChanges) evaluatePolicies(ctx context.Context) error {
+	if len(v.policyWrites) == 0 {
+		return nil
+	}
+	configured := arrangementOf(&v.cfg.Spec)
+	current, err := vaultspec.Policies(v.cfg.Spec)
+	if err != nil {
+		return err
+	}
+	writes := slices.SortedFunc(maps.Values(v.policyWrites), func(a, b *policyWrite) int { return a.time().Compare(b.time()) })
+	candidates, complete := configured.earlier(v.keyUses.removedKeys(ctx))
+	v.recognize(ctx, writes, candidates)
+	for _, policy := range current {
+		history := slices.DeleteFunc(slices.Clone(writes), func(w *policyWrite) bool { return w.policy != policy.Name })
+		v.evaluateHistory(history, v.keysIn(policy.Text, configured))
+	}
+	for _, w := range writes {
+		if w.keys == nil && w.texts != nil && !complete {
+			w.finding.Description += fmt.Sprintf(" (of the possible earlier lists of rings and JWT keys, only the %d most similar were compared)", maxArrangements)
+		}
+	}
+	return nil
+}
+
+// recognize sets the keys of each write whose text one of the candidates yields. It requests
+// hashes only for policies that still have an unrecognized write.
+func (v *vaultChanges) recognize(ctx context.Context, writes []*policyWrite, candidates []arrangement) {
+	byText := map[vaultspec.Policy][]*policyWrite{}
+	pending, hashed := map[string]int{}, map[string]bool{} // by policy name
+	for _, w := range writes {
+		for _, text := range w.texts {
+			logged := vaultspec.Policy{Name: w.policy, Text: text}
+			byText[logged] = append(byText[logged], w)
+			hashed[w.policy] = hashed[w.policy] || vaultlog.Hashed([]byte(text))
+		}
+		if w.texts != nil {
+			pending[w.policy]++
+		}
+	}
+	for _, candidate := range candidates {
+		if len(pending) == 0 {
+			return
+		}
+		policies, err := candidate.policies(v.cfg.Spec)
+		if err != nil {
+			continue // `signet vault init` rejects a removed key's name, so it wrote nothing
+		}
+		for _, policy := range policies {
+			if pending[policy.Name] == 0 {
+				continue
+			}
+			matching := byText[policy]
+			if hashed[policy.Name] {
+				if hash := v.hashes.hashOf(ctx, policy.Text); hash != "" {
+					matching = slices.Concat(matching, byText[vaultspec.Policy{Name: policy.Name, Text: hash}])
+				}
+			}
+			for _, w := range matching {
+				if w.keys == nil {
+					w.keys = v.keysIn(policy.Text, candidate)
+					pending[policy.Name]--
+				}
+			}
+			if pending[policy.Name] == 0 {
+				delete(pending, policy.Name)
+			}
+		}
+	}
+}
+
+// keysIn returns the names of those keys in a that a policy covers. The keeper's policy, for
+// example, omits JWT keys.
+func (v *vaultChanges) keysIn(policy string, a arrangement) (names []string) {
+	paths := transit.Paths{Mount: v.cfg.Filter.Mount}
+	for _, k := range a.keys() {
+		if strings.Contains(policy, `"`+paths.Key(k.name)+`"`) {
+			names = append(names, k.name)
+		}
+	}
+	return names
+}
+
+// A policyHistory holds what the writes of one policy show about each key.
+type policyHistory struct {
+	named map[string]bool // an earlier write named the key
+	// dropped holds the removed keys that an earlier write omitted after their first use. A
+	// write that was not recognized counts as omitting every key.
+	dropped map[string]bool
+	// lastDrop holds, for each removed key, the time of the last write that is known to have
+	// omitted it.
+	lastDrop map[string]time.Time
+}
+
+// evaluateHistory evaluates the writes of one policy, which are in chronological order. The
+// configured argument lists the keys that the policy names today.
+func (v *vaultChanges) evaluateHistory(writes []*policyWrite, configured []string) {
+	h := policyHistory{named: map[string]bool{}, dropped: map[string]bool{}, lastDrop: map[string]time.Time{}}
+	omitted := func(w *policyWrite) []string {
+		return slices.DeleteFunc(slices.Collect(maps.Keys(v.keyUses.byName)), func(key string) bool {
+			return v.keys[key] != nil || slices.Contains(w.keys, key)
+		})
+	}
+	for _, w := range writes {
+		if w.keys != nil && !w.finding.noResponse {
+			for _, key := range omitted(w) {
+				h.lastDrop[key] = w.time()
+			}
+		}
+	}
+	for _, w := range writes {
+		if w.keys != nil {
+			v.evaluateKeys(w, &h, configured)
+		}
+		for _, key := range omitted(w) {
+			h.dropped[key] = h.dropped[key] || v.usedBefore(w, &h, key)
+		}
+		for _, key := range w.keys {
+			h.named[key] = true
+		}
+	}
+}
+
+// usedBefore reports whether key had been added before w, as shown by an earlier write or by
+// a signature.
+func (v *vaultChanges) usedBefore(w *policyWrite, h *policyHistory, key string) bool {
+	use := v.keyUses.byName[key]
+	return h.named[key] || use != nil && use.From.Before(w.time())
+}
+
+// evaluateKeys evaluates a write whose text was recognized.
+func (v *vaultChanges) evaluateKeys(w *policyWrite, h *policyHistory, configured []string) {
+	if v.hashes.vaultErr == nil {
+		w.salts = nil // the text is known, so a finding is not inconclusive
+	}
+	missing := slices.DeleteFunc(slices.Clone(configured), func(key string) bool { return slices.Contains(w.keys, key) })
+	removed := slices.DeleteFunc(slices.Clone(w.keys), func(key string) bool { return slices.Contains(configured, key) })
+	if len(missing)+len(removed) > 0 && v.profile.isMisdated(w.finding.location, w.time()) {
+		return // the rules below depend on when the write happened
+	}
+	for _, key := range missing {
+		if v.usedBefore(w, h, key) {
+			w.finding.Description = "one of Signet's policies lost its rules for the key " + key + ", which is in signet.yaml"
+			return
+		}
+	}
+	recordsMissing := ""
+	for _, key := range removed {
+		names := "one of Signet's policies names the key " + key + ", which is not in signet.yaml"
+		use := v.keyUses.byName[key]
+		switch {
+		case h.dropped[key]:
+			w.finding.Description = names + ", although an earlier write had dropped or changed its rules"
+		case !h.lastDrop[key].After(w.time()):
+			w.finding.Description = names + ", and no later write drops it (if you removed the key, run `signet vault init --narrow-policies`)"
+		case v.replicas.otherRings[key]:
+			continue
+		case v.replicas.anyMissing(use.From, use.To):
+			recordsMissing = names + "; Signet's role signed with that key, but records from that time are missing; provide them"
+			continue
+		default:
+			// Otherwise an administrator could legitimize any key by signing with it once.
+			w.finding.Description = names + " and which no issuance record mentions"
+		}
+		return
+	}
+	if recordsMissing != "" {
+		w.finding.Kind, w.finding.Description = NotEvaluated, recordsMissing
+		return
+	}
+	w.expected = true
+	if len(removed) > 0 {
+		f := w.finding
+		v.operators.addAction(&operatorAction{
+			principal: f.Principal, requestID: f.RequestID, at: f.Time, location: f.location,
+			description: "wrote the policy " + w.policy + " with rules for " + joinNames(slices.Sorted(slices.Values(removed))) + " (since removed from signet.yaml and from the policy)",
+		})
+	}
+}
