@@ -33,6 +33,8 @@ type Config struct {
 	Rings []lifecycle.RingConfig // the rings for which to report version ages
 	Keys  []reconcile.Key        // the keys for which to report an [Origin]
 	Now   time.Time              // required
+	// RevokedKIDs is the keys.revoked_kids setting.
+	RevokedKIDs []string
 	// MaxListed is the number of values that the report lists for each dimension, starting
 	// with the most frequent. The default is 50.
 	MaxListed int
@@ -65,6 +67,7 @@ type Collector struct {
 	replicas      map[string]*Replica
 	breaks        Breaks
 	lastSigned    map[version]time.Time // when each version last signed a token that was issued
+	kidRevoked    map[version]bool      // whether the version's recorded kid is in Config.RevokedKIDs
 
 	// The following fields are derived from Vault and its audit log.
 	keys     map[string]*key
@@ -78,7 +81,7 @@ func New(cfg Config) *Collector {
 	cfg.MaxDistinct = cmp.Or(cfg.MaxDistinct, 100_000)
 	c := &Collector{
 		cfg: cfg, unit: cmp.Or(cfg.Unit, Hour), dimensions: map[string]*dimension{}, replicas: map[string]*Replica{},
-		keys: map[string]*key{}, lastSigned: map[version]time.Time{},
+		keys: map[string]*key{}, lastSigned: map[version]time.Time{}, kidRevoked: map[version]bool{},
 		revoked: revocations{inVaultLog: map[version]RevokedKey{}, versions: map[version]versionRecords{}},
 	}
 	if cfg.Unit == "" && !cfg.Since.IsZero() && !cfg.Until.IsZero() {

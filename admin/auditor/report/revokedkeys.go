@@ -60,6 +60,29 @@ func (rs *revocations) observe(r *audit.Record) {
 	rs.versions[v] = info
 }
 
+// addKID learns a version's kid from a record of any period. Vault does not list the kid of
+// an HS256 version, and an auditor may not derive it, so the records are the only source.
+func (c *Collector) addKID(r *audit.Record) {
+	v := version{r.Ring, r.KeyVersion}
+	wasRevoked, known := c.kidRevoked[v]
+	if r.KID == "" || r.KeyVersion == 0 || !known && len(c.kidRevoked) >= maxVersions {
+		return
+	}
+	// A re-created key reuses version numbers. An alarm may name the former key's kid, so
+	// only a signature shows that the version now has another kid.
+	signed := r.Event == audit.EventToken || r.Event == audit.EventCanary
+	c.kidRevoked[v] = slices.Contains(c.cfg.RevokedKIDs, r.KID) || wasRevoked && !signed
+}
+
+// hasRevokedKID reports whether the kid of v is in [Config.RevokedKIDs]. It prefers what
+// was read from Vault to the records. The known result is false if neither gives the kid.
+func (c *Collector) hasRevokedKID(v version) (revoked, known bool) {
+	if revoked, known = c.key(v.ring).revoked[v.number]; !known {
+		revoked, known = c.kidRevoked[v]
+	}
+	return revoked, known
+}
+
 // addEmergency adds the versions in the range [from, to), which the given change retired
 // before their tokens had expired.
 func (rs *revocations) addEmergency(change *Change, from, to int) {

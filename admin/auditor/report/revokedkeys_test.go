@@ -1,7 +1,9 @@
 package report_test
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -69,6 +71,45 @@ func TestRevokedKeys(t *testing.T) {
 				if want := v.Version == 1 && c.want != nil; v.Revoked != want {
 					t.Errorf("version %d: Revoked = %t, want %t", v.Version, v.Revoked, want)
 				}
+			}
+		})
+	}
+}
+
+// A version's kid comes from Vault if Vault shows it, and otherwise from the records.
+func TestRevokedKIDs(t *testing.T) {
+	signed := func(kid string) audit.Record {
+		return audit.Record{Event: audit.EventCanary, Ring: "es", KeyVersion: 1, KID: kid}
+	}
+	alarm := func(kid string) audit.Record {
+		return audit.Record{Event: audit.EventKeys, Kind: "key_changed", Ring: "es", KeyVersion: 1, KID: kid}
+	}
+	for name, c := range map[string]struct {
+		records        []audit.Record
+		inVault        map[int]bool
+		want, wantNote bool
+	}{
+		"signed with a revoked kid":         {records: []audit.Record{signed("revoked")}, want: true},
+		"named only in an alarm":            {records: []audit.Record{alarm("revoked")}, want: true},
+		"another kid":                       {records: []audit.Record{signed("valid")}},
+		"key re-created":                    {records: []audit.Record{signed("revoked"), alarm("revoked"), signed("valid")}},
+		"revoked key restored":              {records: []audit.Record{signed("valid"), alarm("revoked"), alarm("valid")}, want: true},
+		"Vault contradicts the records":     {records: []audit.Record{signed("revoked")}, inVault: map[int]bool{1: false}},
+		"neither Vault nor a record has it": {wantNote: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			// The records precede the reporting period.
+			j := newJournal(report.Config{Rings: []lifecycle.RingConfig{ring}, RevokedKIDs: []string{"revoked"}, Since: baseTime.Add(day)})
+			for _, r := range c.records {
+				j.add(baseTime, r)
+			}
+			j.AddKeyState("es", baseTime.Add(2*day), keyData(lifecycle.Ring{Latest: 1}, nil), c.inVault)
+			r := j.Report()
+			if len(r.Keys.Versions) != 1 || r.Keys.Versions[0].Revoked != c.want {
+				t.Errorf("got versions %+v, want one with Revoked = %t", r.Keys.Versions, c.want)
+			}
+			if got := strings.Contains(fmt.Sprint(r.Notes), "Versions [1] of ring es could not be compared"); got != c.wantNote {
+				t.Errorf("got notes %q, want a note about version 1: %t", r.Notes, c.wantNote)
 			}
 		})
 	}

@@ -46,6 +46,8 @@ func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 		Rings: cfg.Rings,
 		Keys:  reconcileCfg.Keys,
 		Now:   time.Now(),
+
+		RevokedKIDs: cfg.Keys.RevokedKIDs,
 	})
 	reconcileCfg.RequireUnhashed = !o.reconcile && len(o.seenLogs) == 0
 	reconcileCfg.Listener = collector // receives the entries of both logs
@@ -167,8 +169,10 @@ func readKeys(ctx context.Context, login *cli.OperatorLogin, otherKeys []reconci
 			continue
 		}
 		revoked := map[int]bool{}
-		for _, v := range keyRead.ListedVersions { // ReadRing leaves KID empty for HS256 versions
-			revoked[v.Version] = slices.Contains(cfg.Keys.RevokedKIDs, v.KID)
+		for _, v := range keyRead.ListedVersions {
+			if v.KID != "" { // ReadRing leaves KID empty for HS256 versions
+				revoked[v.Version] = slices.Contains(cfg.Keys.RevokedKIDs, v.KID)
+			}
 		}
 		collector.AddKeyState(ring.Name, keyRead.VaultTime(), &keyRead.Key, revoked)
 	}

@@ -85,6 +85,28 @@ func TestAuditReport(t *testing.T) {
 	}
 }
 
+// Vault does not list the kid of an HS256 version, so the report takes it from the records.
+func TestAuditReportRevokedHS256(t *testing.T) {
+	f := clitest.NewDeployment(t)
+	f.Vault.CreateKey("hs", "hmac")
+	kid := strings.Repeat("A", 43)
+	config := strings.Replace(string(testutil.ReadFile(t, f.Config)), "{name: es}", "{name: hs, algorithm: HS256}", 1)
+	testutil.WriteFile(t, f.Config, config+"keys: {revoked_kids: ["+kid+"]}\n")
+	records := &recordstest.Chain{Replica: "signet-0"}
+	records.Add(time.Now(), audit.Record{Event: audit.EventStart})
+	records.Add(time.Now(), audit.Record{Event: audit.EventCanary, Batch: 2, Ring: "hs", KeyVersion: 1, KID: kid})
+
+	path := testutil.TempFile(t, "records.jsonl", records.Text())
+	stdout, _ := signet.Run(t, clitest.ExitOK, "audit", "report", "--config", f.Config, "--records", path, "--format", "json")
+	var r report.Report
+	if err := json.Unmarshal([]byte(stdout), &r); err != nil {
+		t.Fatalf("parsing output: %v\n%s", err, stdout)
+	}
+	if len(r.Keys.Versions) != 1 || !r.Keys.Versions[0].Revoked {
+		t.Errorf("got versions %+v, want one that is revoked", r.Keys.Versions)
+	}
+}
+
 // If Vault cannot be read, the report must explain why key ages are missing.
 func TestAuditReportWithoutVault(t *testing.T) {
 	f := clitest.NewDeployment(t)
