@@ -1,0 +1,221 @@
+package auditing_test
+
+import (
+	"archive/tar"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/audit"
+	"signet/integration"
+	"signet/testutil"
+)
+
+// earlierRelease is the commit of Signet 0.8.0.
+const earlierRelease = "43c8bc3b"
+
+// TestLongManualProcedures follows the manual's procedures on one deployment, and then
+// reconciles its whole history. The only result may be the one that docs/audit.md tells
+// operators to expect.
+func TestLongManualProcedures(t *testing.T) {
+	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
+	t.Parallel()
+	o := &operator{credentials: "credentials/secret_id"}
+	o.stack = integration.New(t, &integration.Options{
+		Binary: integration.SignetAt(t, earlierRelease), Keeper: true, Audit: true, Times: &shortKeyTimes, LogLevel: "error",
+		EditConfig: func(config string) string { return strings.Replace(config, "credentials/secret_id", o.credentials, 1) },
+	})
+	a := newAuditor(t, o.stack)
+	for _, procedure := range []func(*testing.T){o.upgrade, o.addHost, o.rotateSecretIDs, o.revokeKey, o.recoverFromTheft, o.startMisconfigured} {
+		procedure(t)
+		o.waitForTokens(t)
+	}
+	o.wantFindings(t, a, "before the algorithm change", exitClean)
+
+	const issuerPolicy = "sys/policies/acl/signet-issuer"
+	oldRing := string(ringLine.Find(testutil.ReadFile(t, o.stack.Config(0))))
+	newRing := strings.Replace(oldRing, signingRing+", algorithm: ES256", "signet-es384, algorithm: ES384", 1)
+	o.setRings(t, oldRing+newRing)
+	o.run(t, 0, "vault", "init")
+	o.restart(t)
+	oldPolicy := o.stack.Vault.Must(t, http.MethodGet, issuerPolicy, nil)["policy"]
+	o.setRings(t, newRing+oldRing)
+	o.restart(t)
+	o.wantFindings(t, a, "with the new ring first", exitClean)
+
+	o.setRings(t, newRing)
+	o.restart(t)
+	o.wantFindings(t, a, "before narrowing", exitFindings, "policy_changed", "not_judged")
+	o.run(t, 0, "vault", "init", "--narrow-policies")
+	got := o.wantFindings(t, a, "after narrowing", exitInconclusive, "not_judged")
+	for _, f := range got.Findings {
+		if !strings.Contains(f.Message, "key rings that are not in signet.yaml, such as "+signingRing) {
+			t.Errorf("after narrowing: unexpected result: %+v", f)
+		}
+	}
+	if notes, want := fmt.Sprint(got.Summary["notes"]), "wrote the policy signet-issuer with rules for "+signingRing; !strings.Contains(notes, want) {
+		t.Errorf("after narrowing: no note contains %q: %s", want, notes)
+	}
+
+	// Narrowing the policy a second time does not excuse restoring it.
+	newInsider(o.stack, replicaAddress).postAsRoot(t, issuerPolicy, map[string]any{"policy": oldPolicy})
+	o.wantFindings(t, a, "old policy restored", exitFindings, "policy_changed", "not_judged")
+	o.run(t, 0, "vault", "init", "--narrow-policies")
+	o.wantFindings(t, a, "old policy restored and narrowed again", exitFindings, "policy_changed", "not_judged")
+}
+
+// An operator carries out the manual's procedures.
+type operator struct {
+	stack       *integration.Stack
+	credentials string // path of the SecretID in the configuration of the next new replica
+}
+
+// run runs a signet command with the configuration of the given replica.
+func (o *operator) run(t *testing.T, replica int, args ...string) integration.Result {
+	t.Helper()
+	return integration.Command{VaultToken: o.stack.Vault.RootToken}.Run(t, append(args, "--config", o.stack.Config(replica))...).Want(t, 0)
+}
+
+func (o *operator) restart(t *testing.T) {
+	t.Helper()
+	for i := range o.stack.Replicas() {
+		o.stack.Restart(t, o.stack.Signet(i))
+	}
+}
+
+// editConfigs replaces the matches of pattern in every replica's configuration.
+func (o *operator) editConfigs(t *testing.T, pattern *regexp.Regexp, replacement string) {
+	t.Helper()
+	for i := range o.stack.Replicas() {
+		config := string(testutil.ReadFile(t, o.stack.Config(i)))
+		if !pattern.MatchString(config) {
+			t.Fatalf("%s does not match:\n%s", pattern, config)
+		}
+		testutil.WriteFile(t, o.stack.Config(i), pattern.ReplaceAllLiteralString(config, replacement))
+	}
+}
+
+var ringLine = regexp.MustCompile(`(?m)(^  - \{name: .*\n)+`)
+
+func (o *operator) setRings(t *testing.T, lines string) {
+	t.Helper()
+	o.editConfigs(t, ringLine, lines)
+}
+
+// waitForTokens waits until each replica has issued a token.
+func (o *operator) waitForTokens(t *testing.T) {
+	t.Helper()
+	for i := range o.stack.Replicas() {
+		integration.Eventually(t, time.Minute, "the replica issues a token", func() bool {
+			resp, err := o.stack.Signet(i).TryPost("/oauth2/token", o.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
+			return err == nil && resp.Status == http.StatusOK
+		})
+	}
+}
+
+// wantFindings reconciles all logs, including the records of commands, and checks the exit
+// code and the kinds of the findings.
+func (o *operator) wantFindings(t *testing.T, a *auditor, label string, wantExit int, wantKinds ...string) reconcileOutput {
+	t.Helper()
+	o.waitForTokens(t)
+	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
+	got, exitCode := a.reconcile(t, log, append(a.copyRecords(t), o.stack.Records(0)+audit.CommandsSuffix))
+	var kinds []string
+	for _, f := range got.Findings {
+		kinds = append(kinds, f.Kind)
+	}
+	if exitCode != wantExit || !slices.Equal(slices.Compact(kinds), wantKinds) {
+		t.Errorf("%s: got exit code %d, want %d with %q: %+v", label, exitCode, wantExit, wantKinds, got.Findings)
+	}
+	return got
+}
+
+// upgrade follows docs/upgrading.md.
+func (o *operator) upgrade(t *testing.T) {
+	o.stack.Binary = integration.SignetBinary(t)
+	o.restart(t)
+	o.run(t, 0, "vault", "init")
+	o.run(t, 0, "vault", "check")
+}
+
+// addHost follows "Add more hosts" in docs/install.md. The new replica takes only its
+// SecretID from the archive, because it needs addresses of its own on this machine.
+func (o *operator) addHost(t *testing.T) {
+	dir := filepath.Dir(o.stack.Config(0))
+	testutil.WriteFile(t, filepath.Join(dir, "signet.yaml"), testutil.ReadFile(t, o.stack.Config(0)))
+	result := integration.Command{VaultToken: o.stack.Vault.RootToken}.Run(t, "init", "--dir", dir, "--for", "replica", "--host", "app2").Want(t, 0)
+	archive := tar.NewReader(strings.NewReader(result.Stdout))
+	for {
+		header, err := archive.Next()
+		if err != nil {
+			t.Fatalf("looking for the SecretID in the archive: %v", err)
+		}
+		if header.Name == o.credentials {
+			break
+		}
+	}
+	secretID, err := io.ReadAll(archive)
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.credentials = "credentials/secret_id_of_app2"
+	if err := os.WriteFile(filepath.Join(dir, o.credentials), secretID, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	o.stack.StartSignet(t).WaitReady(t)
+}
+
+// rotateSecretIDs follows "Rotate the AppRole SecretID" in docs/vault.md.
+func (o *operator) rotateSecretIDs(t *testing.T) {
+	for _, flags := range [][]string{nil, {"--keeper"}} {
+		output := o.run(t, 0, append([]string{"vault", "secret-id", "new"}, flags...)...).Output()
+		old := regexp.MustCompile(`--accessor (\S+)`).FindStringSubmatch(output)
+		if old == nil {
+			t.Fatalf("the output has no command to revoke the old SecretID:\n%s", output)
+		}
+		o.run(t, 0, append([]string{"vault", "secret-id", "revoke", "--accessor", old[1], "--yes"}, flags...)...)
+	}
+	wrappingToken := o.run(t, 0, "vault", "secret-id", "new", "--for", "app2").Stdout
+	integration.Command{Stdin: wrappingToken}.Run(t, "vault", "secret-id", "unwrap", "--config", o.stack.Config(1)).Want(t, 0)
+}
+
+// revokeKey follows "Signing key compromise" in docs/incidents.md, after a rehearsal and a
+// manual rotation.
+func (o *operator) revokeKey(t *testing.T) {
+	kid := o.stack.Signet(0).KIDs(t)[0]
+	o.run(t, 0, "keys", "revoke", "--all", "--dry-run")
+	o.run(t, 0, "keys", "rotate", "--ring", signingRing, "--yes")
+	o.run(t, 0, "keys", "list")
+	o.run(t, 0, "keys", "revoke", "--ring", signingRing, "--version", "1", "--yes")
+	o.editConfigs(t, regexp.MustCompile(`revoked_kids: \[\]`), `revoked_kids: ["`+kid+`"]`)
+	o.restart(t)
+}
+
+// recoverFromTheft follows steps 2 to 4 of "Stolen Vault credentials or compromised host" in
+// docs/incidents.md.
+func (o *operator) recoverFromTheft(t *testing.T) {
+	o.run(t, 0, "vault", "secret-id", "revoke", "--logins", "--yes")
+	o.stack.Vault.Rotate(t, macKey)
+	o.stack.Vault.Configure(t, macKey, map[string]any{"min_decryption_version": 2, "min_encryption_version": 2})
+	o.run(t, 0, "keys", "revoke", "--all", "--yes")
+}
+
+// startMisconfigured starts a replica whose ring does not match the key in Vault. The
+// replica exits while it is deriving the refresh token secret.
+func (o *operator) startMisconfigured(t *testing.T) {
+	o.stack.Signet(0).Stop(t)
+	wrong := filepath.Join(filepath.Dir(o.stack.Config(0)), "wrong.yaml")
+	testutil.WriteFile(t, wrong, strings.Replace(string(testutil.ReadFile(t, o.stack.Config(0))), "algorithm: ES256", "algorithm: ES512", 1))
+	if result := (integration.Command{}).Run(t, "serve", "--config", wrong); result.Code == 0 || !strings.Contains(result.Output(), "ecdsa-p521") {
+		t.Fatalf("got exit code %d, want an error about the key type:\n%s", result.Code, result.Output())
+	}
+	o.stack.Restart(t, o.stack.Signet(0))
+}
