@@ -58,6 +58,7 @@ func (s *service) reportMaxTTLs(ctx context.Context) {
 
 // runMACKeys loads the refresh token MAC keys and keeps reloading them until ctx is done.
 func (s *service) runMACKeys(ctx context.Context) error {
+	defer s.macKeys.Close() // the journal stays open until this task returns
 	if err := s.load(ctx, "refresh token key", s.macKeys.Load); err != nil {
 		return err
 	}
