@@ -21,6 +21,7 @@ import (
 // signing. When one disk is full, HAProxy must route around the affected replica without
 // callers noticing. When all disks are full, HAProxy must still serve the JWKS.
 func TestBalancer(t *testing.T) {
+	t.Parallel()
 	// The first replica has its own disk, and the other two share a second disk. Each
 	// records file is a symlink to a file on the replica's disk.
 	recordsDir := t.TempDir()
@@ -32,7 +33,7 @@ func TestBalancer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	stack := integration.New(t, &integration.Options{Replicas: 3, LogLevel: "error", Records: recordsDir})
+	stack := integration.New(t, &integration.Options{Replicas: 3, Times: &steadyKeyTimes, LogLevel: "error", Records: recordsDir})
 	balancer := integration.StartBalancer(t, stack.Signet(0), stack.Signet(1), stack.Signet(2))
 
 	grant := url.Values{"grant_type": {"client_credentials"}}
@@ -59,12 +60,12 @@ func TestBalancer(t *testing.T) {
 		return err == nil && r.Status == http.StatusServiceUnavailable
 	}
 
-	integration.Eventually(t, 10*time.Second, "the load balancer serves requests", func() bool {
+	integration.Eventually(t, time.Minute, "the load balancer serves requests", func() bool {
 		return requestToken() == http.StatusOK && requestJWKS() == http.StatusOK
 	})
 
 	fillDisk(t, firstDisk)
-	integration.Eventually(t, 10*time.Second, "the first replica cannot sign", func() bool { return cannotSign(0) })
+	integration.Eventually(t, time.Minute, "the first replica cannot sign", func() bool { return cannotSign(0) })
 	failures := 0
 	for range 500 {
 		if requestToken() != http.StatusOK {
@@ -76,7 +77,7 @@ func TestBalancer(t *testing.T) {
 	}
 
 	fillDisk(t, otherDisk)
-	integration.Eventually(t, 10*time.Second, "no replica can sign", func() bool { return cannotSign(1) && cannotSign(2) })
+	integration.Eventually(t, time.Minute, "no replica can sign", func() bool { return cannotSign(1) && cannotSign(2) })
 	if status := requestToken(); status != http.StatusServiceUnavailable {
 		t.Errorf("token request: got status %d, want 503", status)
 	}

@@ -34,10 +34,12 @@ const margin = time.Second
 // restoreSession). Each misuse must be reported with its principal and time, regardless of
 // the order of the records.
 func TestCompromisedHost(t *testing.T) {
+	t.Parallel()
 	integration.OnlyOn(t, integration.Process) // the test suspends Vault's process
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
-			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &shortKeyTimes, LogLevel: "error"})
+			t.Parallel()
+			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true})
 			a := newAuditor(t, stack)
 			runDisruptedLoad(t, stack)
 			log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
@@ -102,14 +104,26 @@ func runDisruptedLoad(t *testing.T, stack *integration.Stack) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = vault.Signal(syscall.SIGCONT) }) // a stopped process cannot exit
-	stoppedAt := time.Now()
-	l.runUntil(t, callers, func(int) bool { return time.Since(stoppedAt) > 3*margin })
+	stopLoad := l.start(t)
+	waitDuration(t, 3*margin)
+	// Let the requests in flight time out before Vault resumes, so that their responses are lost.
+	integration.Eventually(t, time.Minute, "a request fails", func() bool {
+		resp, err := withoutRetries(stack.Signet(0)).TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}})
+		return err == nil && resp.Status == http.StatusServiceUnavailable
+	})
 	if err := vault.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
+	stopLoad()
 
 	stack.Restart(t, stack.Signet(0))
-	l.runUntil(t, callers, func(tokens int) bool { return tokens >= 120 }) // 60 more tokens
+	want := l.count() + 60
+	l.runUntil(t, callers, func(tokens int) bool { return tokens >= want })
+}
+
+// withoutRetries returns a client of the replica that does not retry after a 503.
+func withoutRetries(replica *integration.Signet) *integration.Signet {
+	return &integration.Signet{URL: replica.URL}
 }
 
 // logOutWhileRefreshing creates a session, then races a refresh on one replica against a
@@ -173,7 +187,7 @@ const attackerRole = "nightly-issuer"
 func (i *insider) signStaleIntent(t *testing.T) {
 	t.Helper()
 	i.stack.VaultLink.Cut()
-	resp, err := i.stack.Signet(0).TryPost("/oauth2/token", i.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
+	resp, err := withoutRetries(i.stack.Signet(0)).TryPost("/oauth2/token", i.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 	if err == nil && resp.Status == http.StatusOK {
 		t.Fatal("a token was issued while Vault was unreachable")
 	}
@@ -214,8 +228,7 @@ func (i *insider) restoreSession(t *testing.T) *restoredSession {
 
 func waitBeyondMargin(t *testing.T) {
 	t.Helper()
-	start := time.Now()
-	integration.Eventually(t, time.Minute, "the margin has passed", func() bool { return time.Since(start) > 2*margin })
+	waitDuration(t, margin+margin/4)
 }
 
 // wantHostMisuse asserts that reconciling yields exactly the expected findings, each

@@ -13,8 +13,9 @@ import (
 // own salt, which changes when the device is re-enabled. Request IDs are never hashed, so
 // both logs must reconcile regardless of which device is passed to --audit-device.
 func TestDevices(t *testing.T) {
+	t.Parallel()
 	integration.OnlyOn(t, integration.Process) // the second device writes to the test's directory
-	stack := integration.New(t, &integration.Options{Audit: true, Times: &shortKeyTimes, LogLevel: "error"})
+	stack := integration.New(t, &integration.Options{Audit: true, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true})
 	a := newAuditor(t, stack)
 
 	// Log 20 signatures to both devices, then take snapshots of the logs. The live logs

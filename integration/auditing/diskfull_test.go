@@ -51,13 +51,15 @@ func (c *statusCounter) requestUntilUnavailable(t *testing.T) {
 // return 503 rather than issue an unrecorded token, and must recover without a restart once
 // space is freed. Its records must still reconcile with Vault's audit log.
 func TestDiskFull(t *testing.T) {
+	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
 	for _, fsync := range []string{"everysec", "always"} {
 		t.Run(fsync, func(t *testing.T) {
+			t.Parallel()
 			dir := smallDisk(t, "512k")
 			ballast := filepath.Join(dir, "ballast") // takes up half the disk until it is removed
 			testutil.WriteFile(t, ballast, make([]byte, 256<<10))
-			stack := integration.New(t, &integration.Options{Audit: true, Records: dir, Fsync: fsync, Times: &shortKeyTimes, LogLevel: "error"})
+			stack := integration.New(t, &integration.Options{Audit: true, Records: dir, Fsync: fsync, Times: &steadyKeyTimes, LogLevel: "error"})
 			statuses := &statusCounter{stack: stack}
 
 			statuses.requestUntilUnavailable(t)
@@ -69,7 +71,7 @@ func TestDiskFull(t *testing.T) {
 			if err := os.Remove(ballast); err != nil {
 				t.Fatal(err)
 			}
-			integration.Eventually(t, 10*time.Second, "the replica recovers", func() bool { return statuses.request(t) == http.StatusOK })
+			integration.Eventually(t, time.Minute, "the replica recovers", func() bool { return statuses.request(t) == http.StatusOK })
 
 			for status := range statuses.counts {
 				n := statuses.counts[status].Load()

@@ -27,6 +27,13 @@ var shortKeyTimes = integration.KeyTimes{
 	RefreshInterval: 200 * time.Millisecond, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
 }
 
+// steadyKeyTimes is for tests that do not wait for a new key version. Replicas read their
+// keys less often, which saves Vault's time and keeps its audit log short.
+var steadyKeyTimes = integration.KeyTimes{
+	PublishDelay: time.Minute, MaxTTL: 5 * time.Minute, RotationPeriod: 24 * time.Hour, RetireMargin: time.Minute, TTL: time.Minute,
+	RefreshInterval: time.Second, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
+}
+
 // logForms maps the two forms of Vault's audit log to the `signet vault init` flags that
 // produce them. Signing inputs are hashed unless Signet has a dedicated transit mount.
 var logForms = map[string][]string{hashedLog: nil, "unhashed": {"--dedicated-mount"}}

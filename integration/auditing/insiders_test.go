@@ -397,12 +397,14 @@ var insiderAttacks = map[string]attack{
 // appear in a note, or in a finding that has the insider's address. No finding may
 // implicate anyone else. The scenario continues on the following day in nextday_test.go.
 func TestInsiders(t *testing.T) {
+	t.Parallel()
 	integration.OnlyOn(t, integration.Process) // in a container, Vault would log a different address
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
+			t.Parallel()
 			spy := &spy{t: t}
 			stack := integration.New(t, &integration.Options{
-				Replicas: 2, Audit: true, InitFlags: initFlags, Times: &shortKeyTimes, LogLevel: "error",
+				Replicas: 2, Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true,
 				EditConfig: func(config string) string { return publishInsiderKey(t, spy.editConfig(config)) },
 				Rings:      []integration.Ring{{Name: signingRing, Algorithm: "ES256"}, {Name: removedRing, Algorithm: "HS256"}, {Name: spareRing, Algorithm: "ES256"}},
 				Raft:       true, // needed to take snapshots and to add nodes

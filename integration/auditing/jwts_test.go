@@ -12,9 +12,10 @@ import (
 // third-party service. Signing directly in Vault with the same key and the issuer's Vault
 // credentials must produce a finding.
 func TestThirdPartyJWTKey(t *testing.T) {
+	t.Parallel()
 	release := integration.NewClient(t, "release")
 	stack := integration.New(t, &integration.Options{
-		Audit: true, Times: &shortKeyTimes, LogLevel: "error",
+		Audit: true, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true,
 		Clients:    "  - {id: release, secrets: [\"" + release.Hash + "\"], jwts: [okta]}\n",
 		EditConfig: func(config string) string { return config + "jwts: [{name: okta, key: okta, claims: {iss: 0oa1}}]\n" },
 	})

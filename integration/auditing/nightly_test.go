@@ -42,13 +42,12 @@ const exitInconclusive = 1
 // deployment, so the log for each run also contains the events of all earlier runs. No
 // finding may implicate anyone but the insider.
 func TestLongNightlyReconciliation(t *testing.T) {
+	t.Parallel()
 	integration.OnlyOn(t, integration.Process) // in a container, Vault would log a different address
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
-			slowTimes := shortKeyTimes
-			slowTimes.RefreshInterval = time.Second // keep the log short, because every run rereads it
-			slowTimes.PublishDelay, slowTimes.RetireMargin = time.Minute, time.Minute
-			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &slowTimes, LogLevel: "error", Raft: true, RetryOn503: true})
+			t.Parallel()
+			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", Raft: true, RetryOn503: true})
 			a := newAuditor(t, stack)
 			a.wantClean(t, "initial run")
 			for _, c := range slices.Concat(benignCases, misuseCases, irreversibleCases) {
@@ -123,10 +122,12 @@ func (c *nightlyCase) check(t *testing.T, got *reconcileOutput, exitCode int) {
 // replica. Another replica has much later records, so the missing record cannot merely be
 // delayed, and the signature must be reported.
 func TestRetiredReplica(t *testing.T) {
+	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
-			stack := integration.New(t, &integration.Options{Audit: true, InitFlags: initFlags, Times: &shortKeyTimes, LogLevel: "error"})
+			t.Parallel()
+			stack := integration.New(t, &integration.Options{Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error"})
 			a := newAuditor(t, stack)
 			stack.Signet(0).Stop(t)
 			i := newInsider(stack, insiderAddress)

@@ -78,10 +78,12 @@ var vaultHostAttacks = map[string]attack{
 // TestLongSnapshotRestore checks that the auditor reports an insider who restores a
 // snapshot of Vault. The restore stalls Vault for a few seconds.
 func TestLongSnapshotRestore(t *testing.T) {
+	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
-			stack := integration.New(t, &integration.Options{Audit: true, InitFlags: initFlags, Times: &shortKeyTimes, LogLevel: "error", Raft: true})
+			t.Parallel()
+			stack := integration.New(t, &integration.Options{Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", Raft: true})
 			a := newAuditor(t, stack)
 			const path = "sys/storage/raft/snapshot-force"
 			newInsider(stack, insiderAddress).send(t, stack.Vault.RootToken, http.MethodPost, path, stack.Vault.Snapshot(t))
