@@ -19,7 +19,8 @@ import (
 // the binary, bin/signet-COMMIT. It uses the Go version of that commit; see findCompiler.
 func SignetAt(t testing.TB, commit string) string {
 	t.Helper()
-	archive := readHistory(t, "archive", "--format=zip", commit)
+	// The chart is left out because it has symbolic links, which CopyFS cannot read from a zip file.
+	archive := readHistory(t, "archive", "--format=zip", commit, ":!deploy/chart")
 	source, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
 	if err != nil {
 		t.Fatalf("reading the archive of commit %s: %v", commit, err)
