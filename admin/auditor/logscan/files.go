@@ -268,7 +268,7 @@ func (f *file) peekHead(format *Format) ([]byte, error) {
 		f.pipe = in          // keep the buffered data for the next reader
 		f.isDocument = false // already converted to lines
 	}
-	head, err := in.Peek(headLen)
+	head, err := in.Peek(min(headLen, in.Size()))
 	if len(head) == 0 && err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
@@ -292,10 +292,14 @@ func (f *file) checkFormat(head []byte) error {
 // bytes have been read.
 func (f *file) reader(bufferSize int, done *atomic.Int64, format *Format) (*bufio.Reader, error) {
 	raw := &countingReader{r: f.pipe, n: done}
+	rawSize := bufferSize
 	if f.pipe == nil {
 		raw.r = io.NewSectionReader(f.handle, 0, f.size)
+		// For a small file, allocating the whole buffer would cost more than reading. The
+		// extra byte lets the reader see the end of the file before the buffer is full.
+		rawSize = int(min(int64(bufferSize), f.size+1))
 	}
-	in := bufio.NewReaderSize(raw, bufferSize)
+	in := bufio.NewReaderSize(raw, rawSize)
 	magic, err := in.Peek(2)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err

@@ -42,14 +42,14 @@ func TestImplausibleTimestampDoesNotHideSignature(t *testing.T) {
 	// A log is sorted only if its first megabyte is out of order. The padding fills that
 	// megabyte, so that the test also covers logs that are read without sorting.
 	padding := strings.Repeat(strings.Repeat("#", 1023)+"\n", 1025)
+	cfg, log, records := w.config(), string(w.log()), w.records()
 	for _, at := range implausibleTimes {
 		for name, logs := range map[string][2]string{
-			"undeclared request": {redate(string(w.log()), undeclaredIDs[0], at), w.records()},
-			"recorded request":   {redate(string(w.log()), w.entries[0].requestID, at), w.records()},
-			"record":             {string(w.log()), redate(w.records(), `"jti-2"`, at)},
+			"undeclared request": {redate(log, undeclaredIDs[0], at), records},
+			"recorded request":   {redate(log, w.entries[0].requestID, at), records},
+			"record":             {log, redate(records, `"jti-2"`, at)},
 		} {
 			for _, prefix := range []string{"", padding} {
-				cfg := w.config()
 				cfg.Log.Stdin, cfg.Records.Stdin = strings.NewReader(prefix+logs[0]), strings.NewReader(prefix+logs[1])
 				got := compare(t, cfg, t.TempDir())
 				for _, id := range undeclaredIDs {
