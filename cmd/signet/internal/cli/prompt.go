@@ -70,16 +70,27 @@ func (o *PlanOptions) Confirm(ctx context.Context, in io.Reader, out io.Writer, 
 	return nil
 }
 
-// ReadLine reads a line and trims the surrounding whitespace. It returns errNotConfirmed as
-// soon as ctx is done. Reading from a terminal cannot be interrupted, so the read runs in a
-// goroutine that may outlive the call.
+// ReadLine is like [ReadAnswer], but treats the end of the input as an empty line.
 func ReadLine(ctx context.Context, in *bufio.Reader) (string, error) {
-	text, err := wait.Start(func() (string, error) { return in.ReadString('\n') }).Wait(ctx)
-	if ctx.Err() != nil { // never proceed after Ctrl-C, even if a line was read
-		return "", errNotConfirmed
+	text, err := ReadAnswer(ctx, in)
+	if errors.Is(err, io.EOF) {
+		return "", nil
 	}
-	if err != nil && !errors.Is(err, io.EOF) {
+	return text, err
+}
+
+// ReadAnswer reads a line and trims the surrounding whitespace. It returns [io.EOF] at the
+// end of the input, and errNotConfirmed as soon as ctx is done. Reading from a terminal
+// cannot be interrupted, so the read runs in a goroutine that may outlive the call.
+func ReadAnswer(ctx context.Context, in *bufio.Reader) (string, error) {
+	text, err := wait.Start(func() (string, error) { return in.ReadString('\n') }).Wait(ctx)
+	switch {
+	case ctx.Err() != nil: // never proceed after Ctrl-C, even if a line was read
+		return "", errNotConfirmed
+	case err != nil && !errors.Is(err, io.EOF):
 		return "", fmt.Errorf("reading input: %w", err)
+	case err != nil && text == "":
+		return "", io.EOF
 	}
 	return strings.TrimSpace(text), nil
 }

@@ -3,40 +3,15 @@ package clientcmd
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"signet/clients"
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
 )
-
-// openTerminal returns the user's end and the program's end of a pseudoterminal.
-func openTerminal(t *testing.T) (user, program *os.File) {
-	t.Helper()
-	user, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = user.Close() })
-	if err := unix.IoctlSetPointerInt(int(user.Fd()), unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
-	number, err := unix.IoctlGetUint32(int(user.Fd()), unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	program, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return user, program
-}
 
 func TestDropOldPrompt(t *testing.T) {
 	t.Parallel()
@@ -70,7 +45,7 @@ func TestDropOldPrompt(t *testing.T) {
 			if c.redisDown {
 				f.redis.SetError("LOADING Redis is loading the dataset in memory")
 			}
-			user, program := openTerminal(t)
+			user, program := clitest.OpenTerminal(t)
 			if _, err := fmt.Fprintln(user, c.input); err != nil {
 				t.Fatal(err)
 			}

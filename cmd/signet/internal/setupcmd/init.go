@@ -2,7 +2,6 @@ package setupcmd
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +40,7 @@ type initOptions struct {
 	// terminal reads the user's answers. It is set only if the user was prompted for a
 	// setting, in which case they must also confirm the Vault plan.
 	terminal *bufio.Reader
+	answered []initSetting // the settings that the user entered at a prompt
 }
 
 // NewInit returns the `signet init` command.
@@ -86,7 +86,7 @@ contain a SecretID. Instead, the Vault command that creates one is printed to st
   signet init --issuer https://tokens.example.com --vault https://vault.example.com:8200 --redis rediss://redis.example.com/0 --algorithm ES384
   signet init --dir /etc/signet --for replica --host app2
   signet init --name shop --dir shop --issuer https://shop.example.com --vault https://vault.example.com:8200 --redis rediss://redis.example.com:6379`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return runInit(cmd, &o) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.withRetryCommand(cmd, runInit(cmd, &o)) },
 	}
 	flags := cmd.Flags()
 	for _, s := range o.settings() {
@@ -97,9 +97,9 @@ contain a SecretID. Instead, the Vault command that creates one is printed to st
 	flags.StringVar(&o.client, "client", "app", "ID of the first client")
 	flags.StringVar(&o.audience, "audience", "api", "audience of the first client's tokens")
 	flags.StringVar(&o.Dir, "dir", ".", "output directory")
-	flags.StringVar(&o.otherHostRole, "for", "", "write another host's configuration archive to stdout; the value is that host's role: replica or keeper")
+	flags.StringVar(&o.otherHostRole, "for", "", "write the configuration archive for another host with this `ROLE`, replica or keeper, to stdout")
 	cli.Complete(cmd, "for", roleReplica, roleKeeper)
-	flags.StringVar(&o.otherHost, "host", "", "with --for, the host name to record with the SecretID")
+	flags.StringVar(&o.otherHost, "host", "", "with --for, the `HOST` name to record with the SecretID")
 	flags.BoolVar(&o.ticket, "ticket", false, "instead of configuring Vault, print a setup script for the team that operates Vault")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "print the files and the Vault plan without changing anything")
 	return cmd
@@ -126,6 +126,9 @@ func runInit(cmd *cobra.Command, o *initOptions) error {
 	if o.otherHostRole != "" {
 		return o.packOtherHost(cmd, path)
 	}
+	if _, err := setup.FirstClient(o.client, o.audience).YAML(); err != nil { // validate before prompting or writing anything
+		return cli.Usagef("invalid --client or --audience: %w", cli.WithoutLineNumbers(err))
+	}
 	cfg, newFiles, err := o.loadOrGenerate(cmd, path)
 	if err != nil {
 		return err
@@ -133,9 +136,6 @@ func runInit(cmd *cobra.Command, o *initOptions) error {
 	if o.ticket && newFiles == nil {
 		return cli.Usagef("--ticket is only for a new configuration, but %s already exists: to print the Vault setup script, run `signet vault init --config %s --dry-run` without a Vault token",
 			path, shellword.Quote(path))
-	}
-	if _, err := setup.FirstClient(o.client, o.audience).YAML(); err != nil { // validate before writing anything
-		return cli.Usagef("invalid --client or --audience: %w", cli.WithoutLineNumbers(err))
 	}
 	if note := cfg.PlainHTTPWarning(); note != "" {
 		cmd.PrintErrf("note: %s\n", note)
@@ -195,36 +195,6 @@ func (o *initOptions) ignoredSettings(cmd *cobra.Command, cfg *config.Config) (i
 	return ignored
 }
 
-// generateConfig builds a configuration from the flags and the environment. On a terminal,
-// it prompts for missing settings.
-func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.Config, setup.Files, error) {
-	o.Vault = cmp.Or(o.Vault, os.Getenv("VAULT_ADDR"))
-	if stdin := cmd.InOrStdin(); cli.IsTerminal(stdin) {
-		if err := o.prompt(cmd.Context(), bufio.NewReader(stdin), cmd.ErrOrStderr()); err != nil {
-			return nil, nil, err
-		}
-	}
-	if flags := o.missingFlags(); len(flags) > 0 {
-		return nil, nil, cli.Usagef("missing %s; see %s --help", strings.Join(flags, ", "), cmd.CommandPath())
-	}
-	o.RedisPassword = os.Getenv("REDIS_PASSWORD")
-	o.VaultCACert = os.Getenv("VAULT_CACERT")
-	o.VaultServerName = os.Getenv("VAULT_TLS_SERVER_NAME")
-	o.VaultNamespace = os.Getenv("VAULT_NAMESPACE")
-	newFiles, err := o.Configuration(cmd.Context())
-	if _, ok := errors.AsType[*setup.OptionError](err); ok {
-		return nil, nil, cli.Usagef("%w", err)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	cfg, err := config.Parse(path, newFiles["signet.yaml"])
-	if err != nil {
-		return nil, nil, cli.Usagef("%w", o.attributeToFlags(cmd, err))
-	}
-	return cfg, newFiles, nil
-}
-
 // checkRedisPassword returns an error if Redis rejects REDIS_PASSWORD. It runs before
 // signet.yaml is written, because otherwise a second attempt would keep that file and
 // ignore the corrected variable. checkResult reports any other Redis problems.
@@ -256,14 +226,24 @@ func (o *initOptions) checkRedisPassword(ctx context.Context, cfg *config.Config
 	return fmt.Errorf("redis at %s rejected REDIS_PASSWORD; nothing was written: correct the password, or set the user with --redis USER@HOST:PORT: %w", r.Addresses[0], err)
 }
 
+// operatorToken returns the operator's Vault token. With --ticket, which does not contact
+// Vault, the token may be empty.
+func (o *initOptions) operatorToken() (string, error) {
+	token, _, err := cli.OperatorToken()
+	switch {
+	case err == nil || o.ticket:
+		return token, nil
+	case errors.Is(err, cli.ErrNoOperatorToken):
+		return "", fmt.Errorf("%w. If another team runs Vault, add --ticket", err)
+	}
+	return "", err
+}
+
 // prepareProcess verifies that the operator has a Vault token. When running as root, it
 // then switches to the user who owns the output directory.
 func (o *initOptions) prepareProcess() error {
-	token, _, err := cli.OperatorToken()
-	if err != nil && !o.ticket { // --ticket does not contact Vault
-		if errors.Is(err, cli.ErrNoOperatorToken) {
-			return fmt.Errorf("%w. If another team runs Vault, add --ticket", err)
-		}
+	token, err := o.operatorToken()
+	if err != nil {
 		return err
 	}
 	// /etc/signet belongs to the service's user, who must be able to read the new files.

@@ -94,7 +94,7 @@ func (o *initOptions) otherHostConfig(path string) (cfg *config.Config, text []b
 	}
 	switch {
 	case o.otherHostRole != roleReplica && o.otherHostRole != roleKeeper:
-		return nil, nil, cli.Usagef("--for must be replica or keeper")
+		return nil, nil, cli.Usagef("--for must be replica or keeper; to name the host, use --host")
 	case o.otherHostRole == roleKeeper && cfg.Keeper == nil:
 		return nil, nil, cli.Usagef("--for keeper requires a keeper section, but %s has none: run the command on a host that rotates keys", path)
 	case o.otherHostRole == roleReplica && cfg.Keeper != nil: // WithoutKeeper did not recognize the section

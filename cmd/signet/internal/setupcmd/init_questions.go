@@ -2,15 +2,19 @@ package setupcmd
 
 import (
 	"bufio"
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"signet/admin/setup"
 	"signet/cmd/signet/internal/cli"
+	"signet/config"
 	"signet/internal/deployment"
 	"signet/internal/strictyaml"
 	"signet/signer"
@@ -23,7 +27,7 @@ import (
 //   - Render it in Options.Configuration in admin/setup/configuration.go, and add a case to
 //     TestConfiguration.
 //   - If package config can reject its value, add it to attributeToFlags.
-//   - If it has a question, update TestInitPrompts and TestInitPromptsOnlyForMissingSettings.
+//   - If it has a question, give it a placeholder and update TestInitPrompts.
 //
 // A setting that has a question is required, so `signet init` fails if the setting is missing
 // and there is no terminal. Add such a setting's flag to every command line that
@@ -38,6 +42,9 @@ type initSetting struct {
 	help     string
 	defValue string // flag default
 	question string // prompt text, without the colon; empty for an optional setting
+	// placeholder is a valid value for a required setting. It stands in for the answer, so
+	// that the other settings can be validated before the question is asked.
+	placeholder string
 }
 
 // settings returns the settings in prompt order.
@@ -50,22 +57,25 @@ func (o *initOptions) settings() []initSetting {
 			defValue: string(deployment.Default),
 		},
 		{
-			value:    &o.Issuer,
-			flag:     "issuer",
-			help:     "issuer URL for tokens; use http://127.0.0.1:PORT to try Signet locally",
-			question: "Issuer URL (http://127.0.0.1:8080 to try Signet locally)",
+			value:       &o.Issuer,
+			flag:        "issuer",
+			help:        "issuer URL for tokens; use http://127.0.0.1:PORT to try Signet locally",
+			question:    "Issuer URL (http://127.0.0.1:8080 to try Signet locally)",
+			placeholder: "https://tokens.example.com",
 		},
 		{
-			value:    &o.Vault,
-			flag:     "vault",
-			help:     "Vault URL (default: VAULT_ADDR)",
-			question: "Vault URL",
+			value:       &o.Vault,
+			flag:        "vault",
+			help:        "Vault URL (default: VAULT_ADDR)",
+			question:    "Vault URL",
+			placeholder: "http://127.0.0.1:8200", // without TLS, VAULT_CACERT is not read
 		},
 		{
-			value:    &o.Redis,
-			flag:     "redis",
-			help:     "Redis [USER@]HOST[:PORT] or URL; use rediss:// for TLS or redis:// for plaintext (default: TLS unless Redis is local)",
-			question: "Redis host:port",
+			value:       &o.Redis,
+			flag:        "redis",
+			help:        "Redis [USER@]HOST[:PORT] or URL; use rediss:// for TLS or redis:// for plaintext (default: TLS unless Redis is local)",
+			question:    "Redis host:port",
+			placeholder: "redis.example.com:6379",
 		},
 		{
 			value: &o.RedisCA,
@@ -86,21 +96,139 @@ func (o *initOptions) settings() []initSetting {
 	}
 }
 
-// prompt reads a value from the terminal for each required setting that is still empty.
-func (o *initOptions) prompt(ctx context.Context, terminal *bufio.Reader, out io.Writer) error {
+// generateConfig builds a configuration from the flags and the environment. On a terminal,
+// it prompts for missing settings.
+func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.Config, setup.Files, error) {
+	o.Vault = cmp.Or(o.Vault, os.Getenv("VAULT_ADDR"))
+	o.RedisPassword = os.Getenv("REDIS_PASSWORD")
+	o.VaultCACert = os.Getenv("VAULT_CACERT")
+	o.VaultServerName = os.Getenv("VAULT_TLS_SERVER_NAME")
+	o.VaultNamespace = os.Getenv("VAULT_NAMESPACE")
+	if stdin := cmd.InOrStdin(); cli.IsTerminal(stdin) && len(o.missingFlags()) > 0 {
+		if err := o.prompt(cmd, bufio.NewReader(stdin), path); err != nil {
+			return nil, nil, err
+		}
+	}
+	if flags := o.missingFlags(); len(flags) > 0 {
+		return nil, nil, cli.Usagef("missing %s; see %s --help", strings.Join(flags, ", "), cmd.CommandPath())
+	}
+	cfg, newFiles, err := o.render(cmd, path)
+	return cfg, newFiles, asUsageError(err)
+}
+
+// An invalidSettingError reports a value that the user must correct, as opposed to a
+// failure such as an unreadable file.
+type invalidSettingError struct{ error }
+
+func asUsageError(err error) error {
+	if _, ok := errors.AsType[invalidSettingError](err); ok {
+		return cli.Usagef("%w", err)
+	}
+	return err
+}
+
+// render generates and validates the signet.yaml that belongs at path. It writes no files.
+func (o *initOptions) render(cmd *cobra.Command, path string) (*config.Config, setup.Files, error) {
+	newFiles, err := o.Configuration(cmd.Context())
+	if _, ok := errors.AsType[*setup.OptionError](err); ok {
+		return nil, nil, invalidSettingError{err}
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	cfg, err := config.Parse(path, newFiles["signet.yaml"])
+	if err != nil {
+		return nil, nil, invalidSettingError{o.attributeToFlags(cmd, err)}
+	}
+	return cfg, newFiles, nil
+}
+
+// validateKnown validates the settings that already have a value, by the same rules as the
+// finished configuration.
+func (o *initOptions) validateKnown(cmd *cobra.Command, path string) error {
+	trial := initOptions{Options: o.Options}
+	for _, s := range trial.settings() {
+		*s.value = cmp.Or(*s.value, s.placeholder)
+	}
+	_, _, err := trial.render(cmd, path)
+	return err
+}
+
+// prompt reads a value from the terminal for each required setting that is still empty. It
+// first reports the errors that no answer could fix. If the input ends, the remaining
+// settings stay empty.
+func (o *initOptions) prompt(cmd *cobra.Command, terminal *bufio.Reader, path string) error {
+	if err := o.validateKnown(cmd, path); err != nil {
+		return asUsageError(err)
+	}
+	if !o.dryRun {
+		if _, err := o.operatorToken(); err != nil {
+			return err
+		}
+	}
+	o.terminal = terminal
 	for _, s := range o.settings() {
 		if s.question == "" || *s.value != "" {
 			continue
 		}
-		o.terminal = terminal
-		_, _ = fmt.Fprintf(out, "%s: ", s.question) // read the answer even if the prompt cannot be written
-		answer, err := cli.ReadLine(ctx, terminal)
+		err := o.ask(cmd, s, path)
+		if errors.Is(err, io.EOF) {
+			cmd.PrintErrln() // the terminal does not echo a newline for Ctrl-D
+			return nil
+		}
 		if err != nil {
 			return err
 		}
-		*s.value = answer
 	}
 	return nil
+}
+
+// ask repeats the question for s until the answer is valid.
+func (o *initOptions) ask(cmd *cobra.Command, s initSetting, path string) error {
+	for {
+		cmd.PrintErrf("%s: ", s.question)
+		answer, err := cli.ReadAnswer(cmd.Context(), o.terminal)
+		if err != nil {
+			return err
+		}
+		if answer == "" {
+			cmd.PrintErrln("  This setting is required. To quit, press Ctrl-C.")
+			continue
+		}
+		*s.value = answer
+		err = o.validateKnown(cmd, path)
+		if _, invalid := errors.AsType[invalidSettingError](err); !invalid {
+			o.answered = append(o.answered, s)
+			return err
+		}
+		*s.value = ""
+		// The message names the setting's flag, which the user did not type.
+		problem := strings.TrimLeft(strings.TrimPrefix(err.Error(), "--"+s.flag), ": ")
+		cmd.PrintErrf("  Invalid value: %s\n", cli.Sanitize(strings.ReplaceAll(problem, "\n", "; ")))
+	}
+}
+
+// withRetryCommand adds to err the command line that repeats the user's answers, so that
+// they need not be typed again.
+func (o *initOptions) withRetryCommand(cmd *cobra.Command, err error) error {
+	if err == nil || len(o.answered) == 0 {
+		return err
+	}
+	for _, s := range o.answered {
+		_ = cmd.Flags().Set(s.flag, *s.value) // cannot fail for a string flag
+	}
+	hint := "To try again with the same answers, run:\n\n  " + cli.CommandLine(cmd)
+	switch path := filepath.Join(o.Dir, "signet.yaml"); {
+	case exists(path):
+		hint += "\n\nThe answers are already saved in " + path + ". To change an answer, edit that file."
+	case !o.dryRun && !o.ticket && len(o.missingFlags()) == 0:
+		hint += "\n\nThat command changes Vault without asking for confirmation. To see the plan first, add --dry-run."
+	}
+	if errors.Is(err, cli.ErrFound) { // the findings have been printed
+		cmd.PrintErrf("\n%s\n", hint)
+		return err
+	}
+	return fmt.Errorf("%w\n\n%s", err, hint)
 }
 
 // missingFlags returns the flags of the required settings that are still empty.

@@ -1,7 +1,6 @@
 package setupcmd
 
 import (
-	"bufio"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -121,7 +120,7 @@ func TestInitForOtherHostErrors(t *testing.T) {
 			want: []string{wrongDirMessage, "set keeper.vault.auth.secret_id", "{file: keeper/secret_id}"},
 		},
 		"dry run":      {config: validConfig, flags: "--for replica --dry-run", want: []string{"--for does not support --dry-run\n"}},
-		"unknown role": {config: validConfig, flags: "--for foo", want: []string{"--for must be replica or keeper\n"}},
+		"unknown role": {config: validConfig, flags: "--for foo", want: []string{"--for must be replica or keeper; to name the host, use --host\n"}},
 		"no keeper section": {
 			config: string(setup.WithoutKeeper([]byte(validConfig))), flags: "--for keeper",
 			want: []string{"--for keeper requires a keeper section"},
@@ -164,67 +163,5 @@ func TestInitNamesInvalidFlag(t *testing.T) {
 				t.Errorf("the error cites a file that does not exist: %s", stderr)
 			}
 		})
-	}
-}
-
-// Every answer must end up in the new signet.yaml.
-func TestInitPrompts(t *testing.T) {
-	t.Parallel()
-	exchanges := []struct{ question, answer, wantYAML string }{
-		{
-			question: "Issuer URL (http://127.0.0.1:8080 to try Signet locally)",
-			answer:   "https://tokens.example.com",
-			wantYAML: `issuer: "https://tokens.example.com"`,
-		},
-		{
-			question: "Vault URL",
-			answer:   "https://vault.example.com:8200",
-			wantYAML: `address: "https://vault.example.com:8200"`,
-		},
-		{
-			question: "Redis host:port",
-			answer:   "redis.example.com:6379",
-			wantYAML: `addresses: ["redis.example.com:6379"]`,
-		},
-	}
-	questions, answers := "", ""
-	for _, c := range exchanges {
-		questions += c.question + ": "
-		answers += c.answer + "\n"
-	}
-
-	var o initOptions
-	var prompts strings.Builder
-	if err := o.prompt(t.Context(), bufio.NewReader(strings.NewReader(answers)), &prompts); err != nil {
-		t.Fatal(err)
-	}
-	if prompts.String() != questions {
-		t.Errorf("got prompts %q, want %q", &prompts, questions)
-	}
-	files, err := o.Configuration(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range exchanges {
-		if text := string(files["signet.yaml"]); !strings.Contains(text, c.wantYAML) {
-			t.Errorf("%s: %s: missing %s in\n%s", c.question, c.answer, c.wantYAML, text)
-		}
-	}
-}
-
-// init prompts only for missing settings. A setting is still missing if the user answers
-// with an empty line.
-func TestInitPromptsOnlyForMissingSettings(t *testing.T) {
-	t.Parallel()
-	o := initOptions{Options: setup.Options{Issuer: "https://t", Redis: "r:1"}}
-	var prompts strings.Builder
-	if err := o.prompt(t.Context(), bufio.NewReader(strings.NewReader("\n")), &prompts); err != nil {
-		t.Fatal(err)
-	}
-	if prompts.String() != "Vault URL: " {
-		t.Errorf("got prompts %q, want only the Vault URL", &prompts)
-	}
-	if got := strings.Join(o.missingFlags(), " "); got != "--vault" {
-		t.Errorf("missingFlags() = %s, want --vault", got)
 	}
 }

@@ -1,0 +1,73 @@
+package clitest
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"signet/cmd/signet/internal/cli"
+)
+
+// OpenTerminal returns the user's end and the program's end of a pseudoterminal.
+func OpenTerminal(t *testing.T) (user, program *os.File) {
+	t.Helper()
+	user, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = user.Close() })
+	if err := unix.IoctlSetPointerInt(int(user.Fd()), unix.TIOCSPTLCK, 0); err != nil {
+		t.Fatal(err)
+	}
+	number, err := unix.IoctlGetUint32(int(user.Fd()), unix.TIOCGPTN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	program, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return user, program
+}
+
+// RunOnTerminal runs a command line on a pseudoterminal with the given number of columns,
+// and types input. It returns stdout and stderr together, without the echo of the input. It
+// stops the test unless the exit code is wantCode.
+func (p Program) RunOnTerminal(t *testing.T, columns uint16, input string, wantCode int, args ...string) string {
+	t.Helper()
+	user, program := OpenTerminal(t)
+	fd := int(program.Fd())
+	modes, err := unix.IoctlGetTermios(fd, unix.TCGETS)
+	if err != nil {
+		t.Fatal(err)
+	}
+	modes.Lflag &^= unix.ECHO
+	if err := unix.IoctlSetTermios(fd, unix.TCSETS, modes); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}); err != nil {
+		t.Fatal(err)
+	}
+	const endOfInput = "\x04" // Ctrl-D, so that an unexpected prompt does not block
+	if _, err := user.WriteString(input + strings.Repeat(endOfInput, 5)); err != nil {
+		t.Fatal(err)
+	}
+	screen := make(chan string)
+	go func() {
+		text, _ := io.ReadAll(user) // fails with EIO once the program's end is closed
+		screen <- strings.ReplaceAll(string(text), "\r\n", "\n")
+	}()
+	root := p()
+	root.SetIn(program)
+	code := cli.Run(t.Context(), root, args, program, program)
+	_ = program.Close()
+	text := <-screen
+	if code != wantCode {
+		t.Fatalf("signet %q: got exit code %d, want %d\n%s", args, code, wantCode, text)
+	}
+	return text
+}
