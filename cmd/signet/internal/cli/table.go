@@ -13,10 +13,29 @@ import (
 )
 
 // A Table prints aligned columns. Write errors are returned by Flush.
-type Table struct{ *tabwriter.Writer }
+type Table struct{ tableWriter }
 
-// NewTable returns a table that writes to out.
-func NewTable(out io.Writer) Table { return Table{tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)} }
+// A tableWriter accepts lines of tab-separated cells and prints them when it is flushed.
+type tableWriter interface {
+	io.Writer
+	Flush() error
+}
+
+// columnGap is the number of spaces between columns.
+const columnGap = 2
+
+// NewTable returns a table that writes to out. If out is a terminal, the table is laid out
+// to fit its width.
+func NewTable(out io.Writer) Table {
+	if width := TerminalWidth(out); width > 0 {
+		return Table{&terminalTable{out: out, width: width}}
+	}
+	return Table{newAligner(out)}
+}
+
+func newAligner(out io.Writer) *tabwriter.Writer {
+	return tabwriter.NewWriter(out, 0, 0, columnGap, ' ', 0)
+}
 
 // Row formats and sanitizes the values, and adds them as a row.
 func (t Table) Row(values ...any) { t.Cells(FormatCells(values...)) }
@@ -40,6 +59,9 @@ func FormatCells(values ...any) (texts []string) {
 
 // TerminalWidth returns the width of out in columns, or 0 if that is unknown.
 func TerminalWidth(out io.Writer) int {
+	if checked, ok := out.(*checkedOutput); ok {
+		out = checked.Writer
+	}
 	file, ok := out.(*os.File)
 	if !ok {
 		return 0
@@ -51,23 +73,48 @@ func TerminalWidth(out io.Writer) int {
 	return int(size.Col)
 }
 
+func columnWidth(rows [][]string, column int) (widest int) {
+	for _, cells := range rows {
+		widest = max(widest, utf8.RuneCountInString(cells[column]))
+	}
+	return widest
+}
+
+// ShortenColumn abbreviates the cells of a column in place, as far as is needed for the table
+// to fit within the given width, but keeps at least keep characters of each. It reports
+// whether it changed a cell. A width of zero changes nothing.
+func ShortenColumn(rows [][]string, column, keep, width int) (shortened bool) {
+	const ellipsis = "..."
+	excess := -columnGap - width
+	for i := range rows[0] {
+		excess += columnWidth(rows, i) + columnGap
+	}
+	if width == 0 || excess <= 0 {
+		return false
+	}
+	keep = max(keep, columnWidth(rows, column)-excess-len(ellipsis))
+	for _, cells := range rows {
+		if text := []rune(cells[column]); len(text) > keep+len(ellipsis) {
+			cells[column] = string(text[:keep]) + ellipsis
+			shortened = true
+		}
+	}
+	return shortened
+}
+
 // FitTable drops columns from the right until the table fits within the given width, and
 // returns the narrowed rows and the headers of the dropped columns. The header is rows[0].
 // The first column is always kept, and a width of zero keeps all columns.
 func FitTable(rows [][]string, width int) (kept [][]string, dropped []string) {
-	const gap = 2 // padding used by NewTable
 	names := rows[0]
 	remaining := width
 	columns := 0
 	for column := range names {
-		widest := 0
-		for _, cells := range rows {
-			widest = max(widest, utf8.RuneCountInString(cells[column]))
-		}
+		widest := columnWidth(rows, column)
 		if width > 0 && column > 0 && widest > remaining {
 			break
 		}
-		remaining -= widest + gap
+		remaining -= widest + columnGap
 		columns++
 	}
 	for _, cells := range rows {

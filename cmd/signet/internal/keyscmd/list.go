@@ -21,7 +21,7 @@ func newListCommand() *cobra.Command {
 		Short: "List key versions and revoked kids",
 		Long: `List every version of every key ring, followed by the revoked kids.
 
-Columns for key versions (a column is omitted if it does not fit in the terminal):
+Columns for key versions (a narrow terminal shortens the kid, then omits columns):
 
   SIGNS FROM, UNTIL  the period in which the version signs new tokens
   RETIRES AT         when its last token expires and the version can be retired
@@ -81,8 +81,9 @@ version. A null value means that the field is unknown or not applicable.`,
 	return cmd
 }
 
-// printTable prints the versions, dropping columns that do not fit the terminal. The table of
-// revoked kids is never truncated, because its last column may hold a command to run.
+// printTable prints the versions. If they do not fit the terminal, it first shortens the kids
+// and then drops columns. The table of revoked kids is never truncated, because its last
+// column may hold a command to run.
 func (k *keysSession) printTable(l *keyadmin.Listing) {
 	versions := [][]string{{"RING", "VERSION", "KID", "STATE", "CREATED", "SIGNS FROM", "SIGNS UNTIL", "RETIRES AT", "AGE", "ISSUED", "INTROSPECTED", "JWKS FETCHES", "LAST ISSUED"}}
 	for _, r := range l.Rings {
@@ -91,13 +92,22 @@ func (k *keysSession) printTable(l *keyadmin.Listing) {
 			versions = append(versions, append(cells, usageCells(v.Usage)...))
 		}
 	}
-	rows, droppedColumns := cli.FitTable(versions, cli.TerminalWidth(cli.Stdout(k.cmd)))
+	const kidColumn, shortestKID = 2, 8
+	width := cli.TerminalWidth(k.cmd.OutOrStdout())
+	var omissions []string
+	if cli.ShortenColumn(versions, kidColumn, shortestKID, width) {
+		omissions = append(omissions, "KID is shortened.")
+	}
+	rows, droppedColumns := cli.FitTable(versions, width)
 	t := cli.NewTable(k.cmd.OutOrStdout())
 	for _, cells := range rows {
 		t.Cells(cells)
 	}
 	if len(droppedColumns) > 0 {
-		t.Row(fmt.Sprintf("(Columns omitted: %s. Run `%s | less -S` to see them all.)", strings.Join(droppedColumns, ", "), k.commandLine("list")))
+		omissions = append(omissions, "Columns omitted: "+strings.Join(droppedColumns, ", ")+".")
+	}
+	if len(omissions) > 0 {
+		t.Row(fmt.Sprintf("(%s Run `%s | less -S` to see everything.)", strings.Join(omissions, " "), k.commandLine("list")))
 	}
 	if len(l.Revoked) > 0 {
 		k.addRevokedRows(t, l)
