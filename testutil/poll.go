@@ -11,12 +11,10 @@ import (
 // what the test was waiting for, and appears in the failure message.
 func PollUntil(tb testing.TB, timeout time.Duration, condition string, done func() bool, logs ...fmt.Stringer) {
 	tb.Helper()
-	deadline := time.Now().Add(timeout)
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
+	start := time.Now()
 	for {
 		// Read the clock first, so that a stall of the test itself leaves one more attempt.
-		expired := time.Now().After(deadline)
+		expired := time.Since(start) > timeout
 		if done() {
 			return
 		}
@@ -26,6 +24,7 @@ func PollUntil(tb testing.TB, timeout time.Duration, condition string, done func
 			}
 			tb.Fatalf("condition not met within %s: %s", timeout, condition)
 		}
-		<-tick.C
+		// Poll less often as time passes, because many conditions cost a request or a process.
+		time.Sleep(min(max(time.Since(start)/10, 10*time.Millisecond), 100*time.Millisecond))
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/testutil"
+	"signet/testutil/realtest"
 )
 
 // TestMixedVersionSessions checks that a rolling upgrade does not affect sessions. A
@@ -35,8 +36,13 @@ func TestMixedVersionSessions(t *testing.T) {
 	const idle = 24 * time.Hour
 	shortGrace := refresh.SessionPolicy{Idle: idle, Grace: 30 * time.Second}
 	lateRetry := refresh.SessionPolicy{Idle: idle, Grace: idle, LostAfter: 30 * time.Second}
-	for _, commit := range []string{releaseCommit, "5320e2d", "f0a6354", "4740854d", "614d806a", "c3a786e8", "ecdaf238"} { // one commit per release
+	tested := map[string]bool{} // by script
+	for _, commit := range []string{releaseCommit, "5320e2d", "f0a6354", "4740854d", "614d806a", "c3a786e8", "ecdaf238", "43c8bc3b"} { // one commit per release
 		oldScript := integration.FileAt(t, commit, "refresh/protocol.lua")
+		if tested[oldScript] {
+			continue
+		}
+		tested[oldScript] = true
 		oldLateRetry := shortGrace
 		if supportsLateRetry(oldScript) {
 			oldLateRetry = lateRetry
@@ -50,8 +56,8 @@ func TestMixedVersionSessions(t *testing.T) {
 			t.Run(commit+", "+name, func(t *testing.T) {
 				t.Parallel()
 				r := newMixedReplicas(t, oldScript, policy.old, policy.head)
-				const seeds = 50 // each seed yields a random sequence of refreshes
-				for seed := range uint64(seeds) {
+				// Each seed yields a random sequence of refreshes.
+				for seed := range uint64(realtest.Cases(50)) {
 					if steps, err := r.compareSessions(t.Context(), seed); err != nil {
 						t.Fatalf("seed %d: %v\n%s", seed, err, strings.Join(steps, "\n"))
 					}

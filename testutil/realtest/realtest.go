@@ -16,6 +16,15 @@ func Strict() bool { return os.Getenv("SIGNET_TEST_STRICT") != "" }
 // Soak reports whether long tests should run at full length, as in `make soak`.
 func Soak() bool { return os.Getenv("SIGNET_SOAK") != "" }
 
+// Cases returns how many random cases an expensive property test should try. The result is
+// full in strict and soak runs, which include CI, and a tenth of that otherwise.
+func Cases(full int) int {
+	if Strict() || Soak() {
+		return full
+	}
+	return max(1, full/10)
+}
+
 // Use skips the test under -short, or fails it if SIGNET_TEST_STRICT is also set. Call it
 // before starting or connecting to a real server or program. The dependency argument names
 // that server or program in messages.

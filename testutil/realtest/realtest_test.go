@@ -101,3 +101,16 @@ func TestNeedProgram(t *testing.T) {
 		}
 	}
 }
+
+func TestCases(t *testing.T) {
+	for _, c := range []struct {
+		strict, soak string
+		full, want   int
+	}{{"1", "", 50, 50}, {"", "1", 50, 50}, {"", "", 50, 5}, {"", "", 3, 1}} {
+		t.Setenv("SIGNET_TEST_STRICT", c.strict)
+		t.Setenv("SIGNET_SOAK", c.soak)
+		if got := realtest.Cases(c.full); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}
