@@ -10,7 +10,7 @@ import (
 	networking "k8s.io/api/networking/v1"
 
 	"signet/config"
-	"signet/testutil"
+	"signet/testutil/doctest"
 )
 
 // requiredConfig holds the settings that the chart requires under config. A test that
@@ -24,9 +24,7 @@ const requiredConfig = `config:
 
 // TestMutualTLSExample renders the example in docs/kubernetes.md.
 func TestMutualTLSExample(t *testing.T) {
-	_, section, _ := strings.Cut(string(testutil.ReadFile(t, "../../docs/kubernetes.md")), "\n## Mutual TLS\n")
-	_, values, _ := strings.Cut(section, "```yaml\n")
-	values, _, _ = strings.Cut(values, "```")
+	values := doctest.Read(t, "docs/kubernetes.md").Code(t, "Mutual TLS", 0)
 	all := renderObjects(t, "minimal", strings.Replace(values, "config:\n", requiredConfig, 1))
 	replicas, keeper := find[*apps.Deployment](t, all, "signet"), find[*apps.Deployment](t, all, "signet-keeper")
 	checkPod(t, all, replicas, []string{"signet-mtls", "workload-ca"})

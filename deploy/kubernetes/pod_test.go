@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"sigs.k8s.io/yaml"
 
-	"signet/testutil"
+	"signet/testutil/doctest"
 )
 
 // podPatch sets, replaces and deletes fields. It also adds list items and modifies existing
@@ -104,10 +104,7 @@ func sortLists(pod *core.PodSpec) {
 // server, so they need a token and the API server's CA certificate. The keeper must not
 // mount either of them.
 func TestServiceAccounts(t *testing.T) {
-	manual := string(testutil.ReadFile(t, "../../docs/kubernetes.md"))
-	_, clientsValue, _ := strings.Cut(manual, "```yaml\nclients:\n")
-	clientsValue, _, _ = strings.Cut(clientsValue, "```")
-	all := renderObjects(t, "minimal", "clients:\n"+clientsValue)
+	all := renderObjects(t, "minimal", doctest.Read(t, "docs/kubernetes.md").BlockWith(t, "\nclients:\n  issuers:\n"))
 	replicas := find[*apps.Deployment](t, all, "signet")
 	keeper := find[*apps.Deployment](t, all, "signet-keeper")
 	checkPod(t, all, keeper, nil) // fails on any extra volume
@@ -151,12 +148,9 @@ func apiServerFiles(t *testing.T, pod *core.PodSpec) []string {
 // valid, both containers must run as the same user, and the service account token must have
 // Signet as its audience.
 func TestSidecar(t *testing.T) {
-	manual := string(testutil.ReadFile(t, "../../docs/kubernetes.md"))
-	const firstLines = "apiVersion: v1\nkind: Pod\n"
-	_, text, _ := strings.Cut(manual, "```yaml\n"+firstLines)
-	text, _, _ = strings.Cut(text, "```")
+	text := doctest.Read(t, "docs/kubernetes.md").BlockWith(t, "\nkind: Pod\n")
 	var pod core.Pod
-	if err := yaml.UnmarshalStrict([]byte(firstLines+text), &pod); err != nil {
+	if err := yaml.UnmarshalStrict([]byte(text), &pod); err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}
 	if len(pod.Spec.Containers) != 2 {

@@ -6,13 +6,12 @@ import (
 	"testing"
 
 	"signet/httpapi/openapitest"
-	"signet/testutil"
+	"signet/testutil/doctest"
 )
 
 // Every error code listed in docs/api.md must have an example in docs/openapi.yaml.
 func TestEveryCodeHasAnExample(t *testing.T) {
 	t.Parallel()
-	page := testutil.ReadFile(t, "../../docs/api.md")
 	doc, err := openapitest.Spec()
 	if err != nil {
 		t.Fatal(err)
@@ -26,8 +25,7 @@ func TestEveryCodeHasAnExample(t *testing.T) {
 		// The name of an error example ends with the error code.
 		hasExample[ex.Name[strings.LastIndex(ex.Name, " ")+1:]] = true
 	}
-	_, table, _ := strings.Cut(string(page), "\n## Errors\n")
-	table, _, _ = strings.Cut(table, "\n## ")
+	table := doctest.Read(t, "docs/api.md").Section(t, "Errors").Text
 	codes := 0
 	for _, row := range regexp.MustCompile("(?m)^\\|( `[a-z_]+`,?)+ \\|").FindAllString(table, -1) {
 		for _, code := range regexp.MustCompile("[a-z_]+").FindAllString(row, -1) {

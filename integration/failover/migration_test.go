@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"net/url"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -13,6 +12,7 @@ import (
 
 	"signet/integration"
 	"signet/testutil"
+	"signet/testutil/doctest"
 )
 
 // redisMigration migrates data between Redis servers with the commands in docs/redis.md.
@@ -25,16 +25,13 @@ func newRedisMigration(t *testing.T, from, to *node) *redisMigration {
 	t.Helper()
 	_, err := exec.LookPath("redis-cli")
 	integration.Need(t, err == nil, "redis-cli")
-	page := string(testutil.ReadFile(t, filepath.Join(integration.Root(), "docs", "redis.md")))
-	_, section, _ := strings.Cut(page, "\n## Migrate to another server\n")
-	section, _, _ = strings.Cut(section, "\n## ")
 	addrReplacer := strings.NewReplacer(
 		"redis-cli -h old.example.com", "redis-cli -p "+from.port, "old.example.com 6379", "127.0.0.1 "+from.port,
 		"redis-cli -h new.example.com", "redis-cli -p "+to.port, "new.example.com 6379", "127.0.0.1 "+to.port,
 	)
 	m := &redisMigration{from: from, to: to}
-	for _, block := range regexp.MustCompile("(?ms)^ *```sh\n(.*?)^ *```$").FindAllStringSubmatch(section, -1) {
-		m.commands = append(m.commands, addrReplacer.Replace(block[1]))
+	for _, block := range doctest.Read(t, "docs/redis.md").Section(t, "Migrate to another server").Blocks("sh") {
+		m.commands = append(m.commands, addrReplacer.Replace(block))
 	}
 	if len(m.commands) != 3 {
 		t.Fatalf("docs/redis.md has %d migration code blocks, want 3", len(m.commands))
