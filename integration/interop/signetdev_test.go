@@ -1,5 +1,75 @@
 package interop
 
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+	"github.com/testcontainers/testcontainers-go"
+	"github.com/testcontainers/testcontainers-go/wait"
+
+	"signet/integration"
+	"signet/integration/manual"
+	"signet/testutil"
+	"signet/testutil/doctest"
+	"signet/testutil/redistest"
+)
+
+// startSignet is a copy of the function in docs/testing.md. Only the image name differs.
+func startSignet(t *testing.T) (issuer string) {
+	t.Helper()
+	free, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, port, _ := net.SplitHostPort(free.Addr().String())
+	_ = free.Close()
+	issuer = "http://localhost:" + port
+	signet, err := testcontainers.Run(t.Context(), manual.SignetDevImage,
+		testcontainers.WithEnv(map[string]string{"SIGNET_DEV_ISSUER": issuer}),
+		testcontainers.WithExposedPorts(port),
+		testcontainers.WithHostConfigModifier(func(host *container.HostConfig) {
+			host.PortBindings = network.PortMap{network.MustParsePort(port): {{HostPort: port}}}
+		}),
+		testcontainers.WithWaitStrategy(wait.ForHTTP("/.well-known/jwks.json")))
+	testcontainers.CleanupContainer(t, signet)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return issuer
+}
+
+// TestSignetDevInTestcontainers starts signet-dev as shown in docs/testing.md and checks
+// that every command on that page returns a token in every shell.
+func TestSignetDevInTestcontainers(t *testing.T) {
+	t.Parallel()
+	manual.NeedImage(t, manual.SignetDevImage)
+	source := string(testutil.ReadFile(t, "signetdev_test.go"))
+	snippet := readPage(t, "testing.md", "").Code(t, "Testcontainers", 0, `"`+manual.DocumentedSignetDevImage+`"`, "manual.SignetDevImage")
+	if _, function, _ := strings.Cut(snippet, "\n)\n\n"); function == "" || !strings.Contains(source, function) {
+		t.Errorf("the function in docs/testing.md differs from startSignet:\n%s", function)
+	}
+
+	issuer := startSignet(t)
+	commands := doctest.Read(t, "docs/testing.md").Commands(t)
+	for _, shell := range manual.Shells {
+		out := manual.Paste(t, shell, strings.ReplaceAll(commands, "http://localhost:8080", issuer))
+		tokens := strings.Count(out, `{"access_token":"ey`) + strings.Count(out, `{"jwt":"ey`)
+		if want := strings.Count(commands, "curl "); tokens != want {
+			t.Errorf("%s: got %d tokens for %d commands:\n%s", shell[0], tokens, want, out)
+		}
+	}
+}
+
 // TestSignetDevInCompose starts the docker-compose.yml from docs/testing.md, using a
 // production-format clients file. An API built from the code in docs/verifying.md must find
 // the JWKS at signet.localhost and verify a token that was requested from outside the

@@ -36,7 +36,7 @@ func TestMixedVersionSessions(t *testing.T) {
 	const idle = 24 * time.Hour
 	shortGrace := refresh.SessionPolicy{Idle: idle, Grace: 30 * time.Second}
 	lateRetry := refresh.SessionPolicy{Idle: idle, Grace: idle, LostAfter: 30 * time.Second}
-	tested := map[string]bool{} // by script
+	tested := map[string]bool{}                                                                                                        // by script
 	for _, commit := range []string{releaseCommit, "5320e2d", "f0a6354", "4740854d", "614d806a", "c3a786e8", "ecdaf238", "43c8bc3b"} { // one commit per release
 		oldScript := integration.FileAt(t, commit, "refresh/protocol.lua")
 		if tested[oldScript] {
