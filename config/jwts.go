@@ -40,6 +40,9 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 	if p.Algorithm.Symmetric() {
 		m.Reject("algorithm", "HS256 would require sharing a secret with the third party", "use ES256 or RS256, and give the third party the public key")
 	}
+	if p.Algorithm.PostQuantum() {
+		m.Reject("algorithm", "ML-DSA is supported only for key rings", "use ES256 or RS256")
+	}
 	if p.Name != "" && !transitname.ValidKey(p.Name) {
 		// The name is the last segment of the profile's URL.
 		m.Reject("name", strictyaml.Quote(p.Name)+" is not a valid URL path segment", "use up to 128 letters, digits, _ and -, with no leading or trailing -")

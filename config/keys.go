@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"signet/internal/finding"
+	"signet/internal/jws"
 	"signet/internal/strictyaml"
 	"signet/internal/transitname"
 	"signet/signer"
@@ -54,9 +56,14 @@ func ring(m *strictyaml.Map) lifecycle.RingConfig {
 func algorithm(m *strictyaml.Map) (a signer.Algorithm, rsaBits int) {
 	const minBits, maxBits = 2048, 4096 // RFC 7518 sections 3.3 and 3.5 require at least 2048
 	bits := m.Int("rsa_bits", strictyaml.IntRange{Default: minBits, Min: minBits, Max: maxBits})
-	a, err := signer.ParseAlgorithm(m.String("algorithm", string(signer.ES256)))
+	name := m.String("algorithm", string(signer.ES256))
+	if err := jws.Unavailable(name); err != nil {
+		m.Reject("algorithm", name+" is unavailable, because "+err.Error(), "use a release binary, or choose another algorithm")
+		return "", 0
+	}
+	a, err := signer.ParseAlgorithm(name)
 	if err != nil {
-		m.Reject("algorithm", strictyaml.Quote(m.String("algorithm", ""))+" is not a supported signing algorithm", "use one of "+signer.AlgorithmList())
+		m.Reject("algorithm", strictyaml.Quote(name)+" is not a supported signing algorithm", "use one of "+signer.AlgorithmList())
 		return a, 0
 	}
 	if !a.RSA() {
@@ -88,6 +95,7 @@ func (l *loader) keys(m *strictyaml.Map, issuer string) Keys {
 		// Skew is measured against Vault's Date header, which has one-second resolution.
 		ClockSkew:          m.Duration("clock_skew", strictyaml.DurationRange{Default: DefaultClockSkew, Min: time.Second, Max: time.Minute}),
 		RequireRevokedList: m.Bool("require_revoked_list"),
+		PublishPostQuantum: m.Bool("publish_post_quantum"),
 		CacheFile:          l.path(m, "cache_file", ""),
 	}
 	checkWholeSeconds(m, "jwks_max_age", k.JWKSMaxAge)
@@ -96,6 +104,19 @@ func (l *loader) keys(m *strictyaml.Map, issuer string) Keys {
 	k.Mirrors = l.mirrors(m, issuer)
 	k.Former = l.former(m)
 	return k
+}
+
+// postQuantumWarnings reports a default ring whose keys are missing from the standard JWKS.
+func (c *Config) postQuantumWarnings() []finding.Finding {
+	if c.Keys.PublishPostQuantum || len(c.Rings) == 0 || !c.Rings[0].Algorithm.PostQuantum() {
+		return nil
+	}
+	return []finding.Finding{{
+		Severity: finding.Warn,
+		Where:    "keys.publish_post_quantum",
+		Problem:  "is false, so /.well-known/jwks.json lacks the keys of the default ring " + strictyaml.Quote(c.Rings[0].Name) + ", and verifiers that use it reject that ring's tokens",
+		Remedy:   "set it to true if every verifier accepts ML-DSA keys; otherwise list another ring first, or point the verifiers at /.well-known/jwks-all.json",
+	}}
 }
 
 // checkWholeSeconds rejects fractional seconds, which Cache-Control cannot express (RFC

@@ -71,7 +71,7 @@ func (s *policySuite) testIssuerSigns(t *testing.T) {
 		}
 	})
 	input := []byte("header.payload")
-	for _, alg := range signer.Algorithms() {
+	for _, alg := range communityAlgorithms() {
 		t.Run(string(alg), func(t *testing.T) {
 			key, err := keyRings.SigningKey(ringName(alg))
 			if err != nil {

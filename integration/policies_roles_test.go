@@ -28,7 +28,7 @@ func (s *policySuite) testKeeper(t *testing.T) {
 		}
 	})
 	t.Run("CannotSign", func(t *testing.T) {
-		for _, alg := range signer.Algorithms() {
+		for _, alg := range communityAlgorithms() {
 			path := "transit/sign/" + ringName(alg)
 			control := signBody(alg)
 			if alg.Symmetric() {

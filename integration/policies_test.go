@@ -38,6 +38,11 @@ const macKey = "policy-refresh"
 // ringName returns the name of the ring for alg.
 func ringName(alg signer.Algorithm) string { return "policy-" + strings.ToLower(string(alg)) }
 
+// communityAlgorithms returns the algorithms that Vault Community has.
+func communityAlgorithms() []signer.Algorithm {
+	return slices.DeleteFunc(signer.Algorithms(), signer.Algorithm.PostQuantum)
+}
+
 // ringConfigs returns the configurations of scratchRing and of one ring per algorithm.
 func ringConfigs() []vaultkeys.RingConfig {
 	// The lifecycle times are arbitrary, because a ring's first version signs immediately.
@@ -46,7 +51,7 @@ func ringConfigs() []vaultkeys.RingConfig {
 		RefreshInterval: 10 * time.Second, ClockSkew: 5 * time.Second,
 	}
 	out := []vaultkeys.RingConfig{{Name: scratchRing, Algorithm: signer.ES256, Policy: policy}}
-	for _, alg := range signer.Algorithms() {
+	for _, alg := range communityAlgorithms() {
 		out = append(out, vaultkeys.RingConfig{Name: ringName(alg), Algorithm: alg, Policy: policy})
 	}
 	return out

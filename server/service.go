@@ -252,6 +252,8 @@ func (s *service) connectVault() error {
 		OnReadFailure:   s.suspectRing,
 		Logger:          s.logger,
 		Registerer:      s.metrics,
+
+		PublishPostQuantum: cfg.Keys.PublishPostQuantum,
 	})
 	s.profiles = vaultkeys.NewProfileKeys(s.rings, cfg.JWTs)
 	s.cache = keycache.Open(keycache.Config{

@@ -12,8 +12,8 @@ import (
 	"signet/internal/jws"
 )
 
-// Algorithm is a JWS "alg" value (RFC 7518 section 3.1, RFC 8037). [ParseAlgorithm] accepts
-// only those in [Algorithms], so it never accepts "none".
+// Algorithm is a JWS "alg" value (RFC 7518 section 3.1, RFC 8037, RFC 9964).
+// [ParseAlgorithm] accepts only those in [Algorithms], so it never accepts "none".
 type Algorithm string
 
 // The algorithms for which Vault's transit engine produces valid JWS signatures.
@@ -29,13 +29,19 @@ const (
 	PS512 Algorithm = "PS512"
 	EdDSA Algorithm = "EdDSA"
 	HS256 Algorithm = "HS256"
+
+	MLDSA44 Algorithm = "ML-DSA-44"
+	MLDSA65 Algorithm = "ML-DSA-65"
+	MLDSA87 Algorithm = "ML-DSA-87"
 )
 
-// Algorithms returns all supported algorithms, starting with the default.
+// Algorithms returns the algorithms that this binary can use, starting with the default.
 func Algorithms() []Algorithm {
 	var all []Algorithm
 	for _, name := range jws.Implemented() {
-		all = append(all, Algorithm(name))
+		if jws.Unavailable(name) == nil {
+			all = append(all, Algorithm(name))
+		}
 	}
 	return all
 }
@@ -43,6 +49,9 @@ func Algorithms() []Algorithm {
 // ParseAlgorithm returns the algorithm named s. Names are case-sensitive (RFC 7515
 // section 4.1.1).
 func ParseAlgorithm(s string) (Algorithm, error) {
+	if err := jws.Unavailable(s); err != nil {
+		return "", fmt.Errorf("cannot use %s: %w", s, err)
+	}
 	if slices.Contains(jws.Implemented(), s) {
 		return Algorithm(s), nil
 	}
@@ -52,11 +61,11 @@ func ParseAlgorithm(s string) (Algorithm, error) {
 // AlgorithmList returns a comma-separated list of algorithms for use in error messages.
 func AlgorithmList() string { return strings.Join(jws.Implemented(), ", ") }
 
-// Hash returns the hash function whose digest the algorithm signs. It returns 0 for EdDSA,
-// which signs the message itself (RFC 8032).
+// Hash returns the hash function whose digest the algorithm signs. It returns 0 for EdDSA
+// and ML-DSA, which sign the message itself.
 func (a Algorithm) Hash() crypto.Hash { return jws.Hash(string(a)) }
 
-// Digest hashes input with [Algorithm.Hash]. It panics for EdDSA.
+// Digest hashes input with [Algorithm.Hash]. It panics if there is none.
 func (a Algorithm) Digest(input []byte) []byte { return jws.Digest(string(a), input) }
 
 // Symmetric reports whether the algorithm is a MAC (RFC 7518 section 3.2). A MAC has no
@@ -65,6 +74,10 @@ func (a Algorithm) Symmetric() bool { return jws.KeyType(string(a)) == jws.KeyTy
 
 // RSA reports whether the algorithm uses an RSA key (RFC 7518 sections 3.3 and 3.5).
 func (a Algorithm) RSA() bool { return jws.KeyType(string(a)) == jws.KeyTypeRSA }
+
+// PostQuantum reports whether the algorithm is ML-DSA (RFC 9964). Some verifiers reject a
+// whole JWKS that contains such a key.
+func (a Algorithm) PostQuantum() bool { return jws.KeyType(string(a)) == jws.KeyTypeAKP }
 
 // kidLength is the length of a SHA-256 hash in unpadded base64url.
 const kidLength = 43

@@ -43,7 +43,9 @@ func TestSignedTokensVerifyIndependently(t *testing.T) {
 				return // the other libraries need a public key
 			}
 			verifyWithGoJose(t, fake, token.Compact, a)
-			verifyWithGolangJWT(t, fake, token.Compact, a)
+			if !a.PostQuantum() { // golang-jwt has no ML-DSA
+				verifyWithGolangJWT(t, fake, token.Compact, a)
+			}
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
@@ -104,17 +105,23 @@ func (m *jwksMirror) read(ctx context.Context, now func() time.Time) error {
 	return nil
 }
 
-// covers reports whether the mirror should contain the ring's keys. If the mirror has keys
-// but none of them uses the ring's algorithm, the ring is assumed to have been left out on
-// purpose with `signet keys publish --ring`.
-func (m *jwksMirror) covers(ring *RingConfig) bool {
-	algorithms := slices.Collect(maps.Values(m.keys))
-	return len(algorithms) == 0 || slices.Contains(algorithms, ring.Algorithm)
+// covers reports whether the mirror should contain the ring's keys. A mirror of
+// [CompleteJWKS] covers every ring. If any other mirror has keys but none of them uses the
+// ring's algorithm, the ring is assumed to have been left out on purpose, for example with
+// `signet keys publish --ring`.
+func (mon *mirrorMonitor) covers(m *jwksMirror, ring *RingConfig) bool {
+	if path, _, _ := strings.Cut(m.url, "?"); strings.HasSuffix(path, "/"+CompleteJWKS) {
+		return true
+	}
+	if len(m.keys) == 0 {
+		return mon.rings.inStandardJWKS(ring.Algorithm)
+	}
+	return slices.Contains(slices.Collect(maps.Values(m.keys)), ring.Algorithm)
 }
 
 func (mon *mirrorMonitor) evaluate(m *jwksMirror, reader *ringReader) (alarms []RingEvent) {
 	ring, s := reader.cfg, reader.snapshot()
-	if s == nil || ring.Algorithm.Symmetric() || !m.covers(ring) {
+	if s == nil || ring.Algorithm.Symmetric() || !mon.covers(m, ring) {
 		return nil
 	}
 	now := mon.rings.cfg.Now()

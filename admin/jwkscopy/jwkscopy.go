@@ -1,5 +1,5 @@
 // Package jwkscopy writes a JWKS mirror for verifiers that cannot reach a replica. The mirror
-// holds an issuer's discovery document and JWKS as static files.
+// holds an issuer's discovery document and both JWKS documents as static files.
 package jwkscopy
 
 import (
@@ -22,13 +22,51 @@ import (
 	"signet/vaultkeys"
 )
 
-// Read loads a mirror's two files by calling the given function. It returns the issuer from
-// the discovery document and the keys from the JWKS. If only one of the files is readable,
-// Read returns the result from that file along with the error.
-func Read(readFile func(name string) ([]byte, error)) (issuer string, set jose.JSONWebKeySet, err error) {
+// Documents holds the contents of a mirror.
+type Documents struct {
+	Issuer string
+	// Standard and Complete are the keys in [vaultkeys.StandardJWKS] and
+	// [vaultkeys.CompleteJWKS]. They must come from [Keys].
+	Standard, Complete []signer.Key
+}
+
+// Read loads the documents by calling the given function. If that function returns
+// fs.ErrNotExist for the complete JWKS, the standard JWKS takes its place, because releases
+// before 0.9.0 have only that document and publish every key in it.
+func Read(readFile func(name string) ([]byte, error)) (Documents, error) {
 	issuer, discoveryErr := readIssuer(readFile)
-	setErr := decodeFile(readFile, "jwks.json", &set)
-	return issuer, set, errors.Join(discoveryErr, setErr)
+	standard, standardErr := readKeys(readFile, vaultkeys.StandardJWKS)
+	if err := errors.Join(discoveryErr, standardErr); err != nil {
+		return Documents{}, err
+	}
+	complete, err := readKeys(readFile, vaultkeys.CompleteJWKS)
+	if errors.Is(err, fs.ErrNotExist) {
+		complete, err = standard, nil
+	}
+	return Documents{Issuer: issuer, Standard: standard, Complete: complete}, err
+}
+
+func readKeys(readFile func(name string) ([]byte, error), name string) ([]signer.Key, error) {
+	var set struct{ Keys []jose.JSONWebKey } // an unreadable key must be an error
+	err := decodeFile(readFile, name, &set)
+	return Keys(set.Keys), err
+}
+
+// Reported returns the keys whose changes an operator needs to see: those in the standard
+// JWKS, followed by any ML-DSA keys that are only in the complete JWKS.
+func (d Documents) Reported() []signer.Key {
+	keys := slices.Clone(d.Standard)
+	for _, k := range d.Complete {
+		if k.Algorithm.PostQuantum() && !HasKID(keys, k.KID) {
+			keys = append(keys, k)
+		}
+	}
+	return keys
+}
+
+// HasKID reports whether one of the keys has the given kid.
+func HasKID(keys []signer.Key, kid string) bool {
+	return slices.ContainsFunc(keys, func(k signer.Key) bool { return k.KID == kid })
 }
 
 func readIssuer(readFile func(name string) ([]byte, error)) (string, error) {
@@ -48,21 +86,17 @@ func decodeFile(readFile func(name string) ([]byte, error), name string, documen
 	return nil
 }
 
-// Keys returns the keys in set. If alg is not empty, it returns only the keys for that
-// algorithm.
+// Keys converts the keys of a JWKS.
 //
 // The keys are sorted by algorithm, so that the output does not depend on the order of the
 // key rings. The sort is stable, because the first key for each algorithm is the signing
 // key and must stay first.
-func Keys(set jose.JSONWebKeySet, alg signer.Algorithm) (keys []signer.Key) {
-	for _, k := range set.Keys {
-		algorithm := signer.Algorithm(k.Algorithm)
-		if alg == "" || algorithm == alg {
-			keys = append(keys, signer.Key{
-				KID: k.KeyID, Algorithm: algorithm, Public: k.Key,
-				CertificateSHA1: k.CertificateThumbprintSHA1, CertificateSHA256: k.CertificateThumbprintSHA256,
-			})
-		}
+func Keys(jwks []jose.JSONWebKey) (keys []signer.Key) {
+	for _, k := range jwks {
+		keys = append(keys, signer.Key{
+			KID: k.KeyID, Algorithm: signer.Algorithm(k.Algorithm), Public: k.Key,
+			CertificateSHA1: k.CertificateThumbprintSHA1, CertificateSHA256: k.CertificateThumbprintSHA256,
+		})
 	}
 	slices.SortStableFunc(keys, func(a, b signer.Key) int { return cmp.Compare(a.Algorithm, b.Algorithm) })
 	return keys
@@ -81,37 +115,39 @@ func Directory(outDir, issuer string) (string, error) {
 // ErrOtherIssuer indicates that a directory holds another issuer's documents.
 var ErrOtherIssuer = errors.New("nothing was written")
 
-// Write writes the issuer's discovery document and JWKS to dir, and returns the JWKS that
-// was there before. The keys must come from [Keys]. Write completes all its checks before
-// it writes the first file.
-func Write(dir, issuer string, keys []signer.Key) (previous jose.JSONWebKeySet, err error) {
-	set, _, err := vaultkeys.MarshalJWKS(keys)
-	if err != nil {
-		return previous, err
-	}
-	discovery, err := discoveryDocument(issuer, keys)
-	if err != nil {
+// Write writes the documents to dir, and returns those that were there before. It completes
+// all its checks before it writes the first file.
+func Write(dir string, d Documents) (previous Documents, err error) {
+	standard, _, standardErr := vaultkeys.MarshalJWKS(d.Standard)
+	complete, _, completeErr := vaultkeys.MarshalJWKS(d.Complete)
+	discovery, err := discoveryDocument(d.Issuer, d.Standard)
+	if err := cmp.Or(standardErr, completeErr, err); err != nil {
 		return previous, err
 	}
 	readFile := func(name string) ([]byte, error) { return regularfile.Read(filepath.Join(dir, name), 1<<20) }
-	previousIssuer, discoveryErr := readIssuer(readFile)
-	// It does not matter if the existing JWKS is missing or corrupt, because it is about to
+	var discoveryErr, setErr error
+	previous.Issuer, discoveryErr = readIssuer(readFile)
+	// It does not matter if an existing JWKS is missing or corrupt, because it is about to
 	// be replaced.
-	setErr := decodeFile(readFile, "jwks.json", &previous)
-	isNew := previousIssuer == "" && errors.Is(errors.Join(discoveryErr, setErr), fs.ErrNotExist)
-	if previousIssuer == "" && !isNew {
+	previous.Standard, setErr = readKeys(readFile, vaultkeys.StandardJWKS)
+	previous.Complete, _ = readKeys(readFile, vaultkeys.CompleteJWKS)
+	isNew := previous.Issuer == "" && errors.Is(errors.Join(discoveryErr, setErr), fs.ErrNotExist)
+	if previous.Issuer == "" && !isNew {
 		cause := cmp.Or(discoveryErr, errors.New("openid-configuration has no issuer"))
 		return previous, fmt.Errorf("cannot check whether %s belongs to another issuer, so nothing was written: %w", dir, cause)
 	}
-	if previousIssuer != issuer && !isNew {
-		return previous, fmt.Errorf("%s contains documents for the issuer %q, not %q; %w", dir, previousIssuer, issuer, ErrOtherIssuer)
+	if previous.Issuer != d.Issuer && !isNew {
+		return previous, fmt.Errorf("%s contains documents for the issuer %q, not %q; %w", dir, previous.Issuer, d.Issuer, ErrOtherIssuer)
 	}
 	if err := mkdirPublic(dir); err != nil {
 		return previous, fmt.Errorf("creating the directory: %w", err)
 	}
 	// Write the JWKS first, so that the discovery document never advertises an algorithm
 	// for which there are no keys.
-	if err := replacePublic(dir+"/jwks.json", set); err != nil {
+	if err := replacePublic(filepath.Join(dir, vaultkeys.StandardJWKS), standard); err != nil {
+		return previous, err
+	}
+	if err := replacePublic(filepath.Join(dir, vaultkeys.CompleteJWKS), complete); err != nil {
 		return previous, err
 	}
 	return previous, replacePublic(dir+"/openid-configuration", discovery)
@@ -127,7 +163,7 @@ func discoveryDocument(issuer string, keys []signer.Key) ([]byte, error) {
 	}
 	return json.Marshal(map[string]any{
 		"issuer":                                issuer,
-		"jwks_uri":                              strings.TrimSuffix(issuer, "/") + "/.well-known/jwks.json",
+		"jwks_uri":                              strings.TrimSuffix(issuer, "/") + "/.well-known/" + vaultkeys.StandardJWKS,
 		"response_types_supported":              []string{"id_token"},
 		"subject_types_supported":               []string{"public"},
 		"id_token_signing_alg_values_supported": slices.Compact(algorithms),

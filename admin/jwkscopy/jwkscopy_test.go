@@ -20,21 +20,13 @@ import (
 // The first key for each algorithm is the signing key, so sorting must keep it first.
 func TestKeysOrder(t *testing.T) {
 	t.Parallel()
-	jwks := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{
-		{KeyID: "rs", Algorithm: "RS256"}, {KeyID: "z", Algorithm: "ES256"}, {KeyID: "a", Algorithm: "ES256"},
-	}}
-	for alg, want := range map[signer.Algorithm][]string{
-		"":           {"z", "a", "rs"},
-		signer.ES256: {"z", "a"},
-		signer.EdDSA: nil,
-	} {
-		var kids []string
-		for _, k := range jwkscopy.Keys(jwks, alg) {
-			kids = append(kids, k.KID)
-		}
-		if !slices.Equal(kids, want) {
-			t.Errorf("algorithm %q: got %v, want %v", alg, kids, want)
-		}
+	jwks := []jose.JSONWebKey{{KeyID: "rs", Algorithm: "RS256"}, {KeyID: "z", Algorithm: "ES256"}, {KeyID: "a", Algorithm: "ES256"}}
+	var kids []string
+	for _, k := range jwkscopy.Keys(jwks) {
+		kids = append(kids, k.KID)
+	}
+	if want := []string{"z", "a", "rs"}; !slices.Equal(kids, want) {
+		t.Errorf("got %v, want %v", kids, want)
 	}
 }
 
@@ -51,7 +43,7 @@ func TestCannotWriteJWKS(t *testing.T) {
 		t.Fatal(err)
 	}
 	keys := []signer.Key{{KID: "ed", Algorithm: signer.EdDSA, Public: public}}
-	if _, err := jwkscopy.Write(dir, "https://tokens.example.com", keys); err == nil {
+	if _, err := jwkscopy.Write(dir, jwkscopy.Documents{Issuer: "https://tokens.example.com", Standard: keys, Complete: keys}); err == nil {
 		t.Error("Write succeeded, want an error")
 	}
 	if _, err := os.Stat(filepath.Join(dir, "openid-configuration")); !errors.Is(err, fs.ErrNotExist) {
@@ -74,7 +66,7 @@ func TestWriteReportsUnusableDiscoveryDocument(t *testing.T) {
 		dir := t.TempDir()
 		testutil.WriteFile(t, filepath.Join(dir, "jwks.json"), "{}")
 		testutil.WriteFile(t, filepath.Join(dir, "openid-configuration"), tt.discovery)
-		_, err := jwkscopy.Write(filepath.Join(dir, tt.subdir), "https://tokens.example.com", keys)
+		_, err := jwkscopy.Write(filepath.Join(dir, tt.subdir), jwkscopy.Documents{Issuer: "https://tokens.example.com", Standard: keys, Complete: keys})
 		if err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: got %v, want an error that contains %q", tt.name, err, tt.want)
 		}

@@ -37,6 +37,9 @@ func TestEveryAlgorithm(t *testing.T) {
 		if ring := cfg.Rings[0]; ring.Name != wantName || ring.Algorithm != alg || ring.RSABits != wantBits {
 			t.Errorf("%s: got ring %+v, want %s with %d RSA bits", alg, ring, wantName, wantBits)
 		}
+		if got := cfg.Keys.PublishPostQuantum; got != alg.PostQuantum() {
+			t.Errorf("%s: got publish_post_quantum %v", alg, got)
+		}
 	}
 }
 

@@ -27,7 +27,7 @@ func validateKey(k vaultspec.Key, path string, d *transit.KeyData) error {
 
 func (p *planner) keySteps(ctx context.Context) ([]step, error) {
 	var steps []step
-	for _, k := range p.cfg.Keys() {
+	for _, k := range mldsaFirst(p.cfg.Keys()) {
 		next, err := p.keyStep(ctx, k)
 		if err != nil {
 			return nil, err
@@ -52,6 +52,9 @@ func (p *planner) keyStep(ctx context.Context, k vaultspec.Key) (step, error) {
 		out.missing = true
 		return out, nil
 	case !exists:
+		if k.Algorithm.PostQuantum() {
+			p.checkMLDSA(ctx, k)
+		}
 		out.apply = func(ctx context.Context) error { return p.createKey(ctx, k) }
 		return out, nil
 	}
@@ -94,6 +97,7 @@ func (p *planner) keyStep(ctx context.Context, k vaultspec.Key) (step, error) {
 // audit log.
 type createKeyRequest struct {
 	Type                 string `json:"type"`
+	ParameterSet         string `json:"parameter_set,omitempty"`
 	KeySize              int    `json:"key_size,omitempty"`
 	Exportable           bool   `json:"exportable"`
 	AllowPlaintextBackup bool   `json:"allow_plaintext_backup"`
@@ -104,7 +108,13 @@ type createKeyRequest struct {
 // reports success.
 func (p *planner) createKey(ctx context.Context, k vaultspec.Key) error {
 	path := p.paths.Key(k.Name)
-	if err := p.write(ctx, path, createKeyRequest{Type: k.Params.KeyType, KeySize: k.Params.KeySize}); err != nil {
+	var err error
+	if k.Algorithm.PostQuantum() {
+		err = p.createMLDSAKey(ctx, path, k)
+	} else {
+		err = p.write(ctx, path, createKeyRequest{Type: k.Params.KeyType, KeySize: k.Params.KeySize})
+	}
+	if err != nil {
 		return err
 	}
 	var d transit.KeyData

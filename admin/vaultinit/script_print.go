@@ -198,3 +198,16 @@ func (rec *commandRecorder) Write(_ context.Context, path string, in, _ any) (me
 	rec.commands = append(rec.commands, wrapScript(strings.Join(command, " ")))
 	return meta, nil
 }
+
+// writeEither records a command that tries two request bodies in turn, and ends the script
+// if both fail. The comment explains such a failure.
+func (rec *commandRecorder) writeEither(ctx context.Context, path string, first, second any, comment string) error {
+	both := commandRecorder{stored: rec.stored}
+	for _, in := range []any{first, second} {
+		if _, err := both.Write(ctx, path, in, nil); err != nil {
+			return err
+		}
+	}
+	rec.commands = append(rec.commands, wrapScript("# "+comment+".")+"\n"+strings.Join(append(both.commands, "exit 1"), " ||\n"))
+	return nil
+}

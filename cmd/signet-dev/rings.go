@@ -64,6 +64,9 @@ func parseRings(text string) (rings []ring, err error) {
 			return nil, fmt.Errorf("%s=%s: %q is not NAME=ALGORITHM with a valid ring name and a supported algorithm: for example, %[1]s=signet-es256=ES256,signet-rs256=RS256",
 				ringsVariable.name, text, item)
 		}
+		if _, err := signer.ParseAlgorithm(algorithm); err != nil { // the build may lack it
+			return nil, fmt.Errorf("%s: %w", ringsVariable.name, err)
+		}
 		rings = append(rings, r)
 	}
 	return rings, nil

@@ -48,6 +48,9 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 		}
 		fmt.Fprintf(&b, "  - {name: %q, algorithm: %q, %smax_ttl: 12h}\n", r.name, r.algorithm, size)
 	}
+	if s.rings[0].algorithm.PostQuantum() { // as `signet init` does
+		b.WriteString("keys: {publish_post_quantum: true}\n")
+	}
 	path := filepath.Join(dir, "signet.yaml")
 	if err := os.WriteFile(path, []byte(b.String()), 0o600); err != nil {
 		return nil, err

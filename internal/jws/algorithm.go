@@ -7,6 +7,7 @@ import (
 	"crypto/elliptic"
 	"crypto/rsa"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"math/big"
 	"slices"
@@ -28,19 +29,23 @@ type scheme struct {
 	// signature with such a key. Both are nil for a MAC.
 	suits  func(public crypto.PublicKey) bool
 	verify func(public crypto.PublicKey, input, signature []byte) bool
+	// unavailable returns the reason that this binary cannot use the algorithm, if any. It
+	// is nil for the algorithms that every build has.
+	unavailable func() error
 }
 
-// These are the key types of RFC 7518 section 6.1 and RFC 8037 section 2.
+// These are the key types of RFC 7518 section 6.1, RFC 8037 section 2 and RFC 9964 section 3.
 const (
 	KeyTypeEC        = "EC"
 	KeyTypeRSA       = "RSA"
 	KeyTypeOKP       = "OKP"
+	KeyTypeAKP       = "AKP"
 	KeyTypeSymmetric = "oct"
 )
 
-// schemes is the table of algorithms (RFC 7518 section 3, RFC 8037), starting with Signet's
-// default. Everything else is derived from it on use, so a file with a build constraint can
-// append rows in an init function.
+// schemes is the table of algorithms (RFC 7518 section 3, RFC 8037, RFC 9964), starting
+// with Signet's default. Everything else is derived from it on use, so a file with a build
+// constraint can complete rows in an init function.
 var schemes = []scheme{
 	ecdsaScheme("ES256", crypto.SHA256, elliptic.P256()),
 	ecdsaScheme("ES384", crypto.SHA384, elliptic.P384()),
@@ -53,6 +58,9 @@ var schemes = []scheme{
 	rsaScheme("PS512", crypto.SHA512, verifyPSS),
 	ed25519Scheme("EdDSA"),
 	{name: "HS256", keyType: KeyTypeSymmetric, hash: crypto.SHA256, signatureSizes: []int{sha256.Size}},
+	mldsaScheme("ML-DSA-44", 2420), // the sizes are from FIPS 204 table 2
+	mldsaScheme("ML-DSA-65", 3309),
+	mldsaScheme("ML-DSA-87", 4627),
 }
 
 func ecdsaScheme(name string, hash crypto.Hash, curve elliptic.Curve) scheme {
@@ -119,6 +127,18 @@ func ed25519Scheme(name string) scheme {
 	}
 }
 
+var errNoMLDSA = errors.New("this binary was built with Go 1.26, and ML-DSA requires Go 1.27 or later")
+
+// mldsaScheme returns a row that no key suits. With Go 1.27 or later, mldsa.go completes it.
+// An older build still needs the row to explain why it rejects the algorithm.
+func mldsaScheme(name string, signatureSize int) scheme {
+	return scheme{
+		name: name, keyType: KeyTypeAKP, signatureSizes: []int{signatureSize},
+		parseKey:    func([]byte) (crypto.PublicKey, error) { return nil, errNoMLDSA },
+		unavailable: func() error { return errNoMLDSA },
+	}
+}
+
 // lookup returns the named algorithm's row, or the zero scheme.
 func lookup(algorithm string) scheme {
 	if algorithm == Ed25519 {
@@ -133,7 +153,7 @@ func lookup(algorithm string) scheme {
 }
 
 // Implemented returns the algorithms that this package describes, starting with Signet's
-// default. For those that callers may use, see [Algorithms].
+// default. Some may be [Unavailable]. For those that callers may use, see [Algorithms].
 func Implemented() []string {
 	names := make([]string, len(schemes))
 	for i := range schemes {
@@ -142,12 +162,21 @@ func Implemented() []string {
 	return names
 }
 
+// Unavailable returns an error that says why this binary cannot use an implemented
+// algorithm, or nil if it can.
+func Unavailable(algorithm string) error {
+	if s := lookup(algorithm); s.unavailable != nil {
+		return s.unavailable()
+	}
+	return nil
+}
+
 // KeyType returns the kty of the algorithm's keys, or "" if the algorithm is unknown.
 func KeyType(algorithm string) string { return lookup(algorithm).keyType }
 
 // Hash returns the hash function that an algorithm applies before signing (RFC 7518
-// section 3.1). It returns 0 for EdDSA, which signs the message itself (RFC 8032), and for
-// an unknown algorithm.
+// section 3.1). It returns 0 for EdDSA and ML-DSA, which sign the message itself, and for an
+// unknown algorithm.
 func Hash(algorithm string) crypto.Hash { return lookup(algorithm).hash }
 
 // Digest hashes input with the algorithm's [Hash]. It panics if there is none.

@@ -27,6 +27,9 @@ type jwk struct {
 	Exponent   string     `json:"e,omitempty"`
 	X          string     `json:"x,omitempty"`
 	Y          string     `json:"y,omitempty"`
+	// Public is the "pub" member of an AKP key (RFC 9964 section 3). Other key types may use
+	// that name for anything.
+	Public json.RawMessage `json:"pub,omitempty"`
 
 	CertificateSHA1   string `json:"x5t,omitempty"`
 	CertificateSHA256 string `json:"x5t#S256,omitempty"`
@@ -49,7 +52,9 @@ func (l *stringList) UnmarshalJSON(value []byte) error {
 //
 // Many issuers and libraries deviate from RFC 7518 when encoding key parameters, so
 // ParseJWK normalizes the parameters before validating the key.
-func ParseJWK(text []byte) (jose.JSONWebKey, error) {
+func ParseJWK(text []byte) (jose.JSONWebKey, error) { return keyParser{}.parseJWK(text) }
+
+func (p keyParser) parseJWK(text []byte) (jose.JSONWebKey, error) {
 	if HasPrivateKey(text) {
 		return jose.JSONWebKey{}, errPrivate
 	}
@@ -70,12 +75,12 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 	certificateSHA256 := decodeThumbprint(members.CertificateSHA256, sha256.Size)
 	members.CertificateSHA1, members.CertificateSHA256 = "", "" // go-jose rejects the key if these are malformed
 	members.normalize()
-	normalized, _ := json.Marshal(members) // cannot fail: all members are strings
+	normalized, _ := json.Marshal(members) // cannot fail: all members came from JSON
 	var key jose.JSONWebKey
 	if key.UnmarshalJSON(normalized) != nil {
 		return jose.JSONWebKey{}, errMalformedJWK
 	}
-	if err := checkUsable(&key); err != nil {
+	if err := p.checkUsable(&key); err != nil {
 		return jose.JSONWebKey{}, err
 	}
 	if _, isEd25519 := key.Key.(ed25519.PublicKey); isEd25519 {
@@ -90,6 +95,9 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 var coordinateSizes = map[string]int{"P-256": 32, "P-384": 48, "P-521": 66}
 
 func (k *jwk) normalize() {
+	if k.Type != KeyTypeAKP {
+		k.Public = nil
+	}
 	for _, number := range []*string{&k.Modulus, &k.Exponent, &k.X, &k.Y} {
 		*number = toBase64URL(*number)
 	}

@@ -388,6 +388,8 @@ func newVersion(name string, a signer.Algorithm, number int) version {
 	case signer.EdDSA:
 		_, private, err := ed25519.GenerateKey(rand.Reader)
 		v.private = must(private, err)
+	case signer.MLDSA44, signer.MLDSA65, signer.MLDSA87:
+		v.private = GenerateMLDSA(a)
 	case signer.HS256:
 		v.secret = make([]byte, 64)
 		must(rand.Read(v.secret))
@@ -433,7 +435,7 @@ func SignAs(a signer.Algorithm, private crypto.Signer, input []byte) ([]byte, er
 		return private.Sign(rand.Reader, a.Digest(input), &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash, Hash: a.Hash()})
 	case signer.RS256, signer.RS384, signer.RS512:
 		return private.Sign(rand.Reader, a.Digest(input), a.Hash())
-	case signer.EdDSA:
+	case signer.EdDSA, signer.MLDSA44, signer.MLDSA65, signer.MLDSA87:
 		return private.Sign(rand.Reader, input, a.Hash())
 	case signer.HS256:
 		return nil, fmt.Errorf("%s has no private key", a)

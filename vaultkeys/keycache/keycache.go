@@ -154,20 +154,14 @@ func (c *Cache) KeySet() vaultkeys.KeySet {
 	if len(keys) == 0 { // an empty set would make verifiers reject every token
 		return vaultkeys.KeySet{}
 	}
-	keys = c.cfg.Rings.WithFormer(keys)
-	body, etag, err := vaultkeys.MarshalJWKS(keys)
+	set, err := c.cfg.Rings.Render(keys)
 	if err != nil { // unreachable: readKey rejects unpublishable keys
 		return vaultkeys.KeySet{}
 	}
-	return vaultkeys.KeySet{
-		Body:     body,
-		ETag:     etag,
-		Keys:     keys,
-		MaxAge:   min(vaultkeys.StaleMaxAge, c.cfg.MaxAge), // so that verifiers refresh soon
-		ReadAt:   c.initial.readAt,
-		Loaded:   true,
-		Outdated: c.outdated(),
-	}
+	set.MaxAge = min(vaultkeys.StaleMaxAge, c.cfg.MaxAge) // so that verifiers refresh soon
+	set.ReadAt = c.initial.readAt
+	set.Outdated = c.outdated()
+	return set
 }
 
 // Run keeps the file up to date until ctx is done. It rewrites the file whenever the keys

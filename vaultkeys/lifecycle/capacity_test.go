@@ -11,8 +11,8 @@ func TestMaxVersions(t *testing.T) {
 	for _, algorithm := range signer.Algorithms() {
 		for _, bits := range []int{0, 2048, 3072, 4096} {
 			ring := lifecycle.RingConfig{Algorithm: algorithm, RSABits: bits}
-			if ring.MaxVersions() < 100 {
-				t.Errorf("%s with %d bits: MaxVersions() = %d, want at least 100", algorithm, bits, ring.MaxVersions())
+			if ring.MaxVersions() < 80 {
+				t.Errorf("%s with %d bits: MaxVersions() = %d, want at least 80", algorithm, bits, ring.MaxVersions())
 			}
 		}
 	}

@@ -43,8 +43,12 @@ func (s sample) scalesWithSize(prev sample) bool {
 const initialSlowBatchSize = 8
 
 func newBatchSizer(alg signer.Algorithm, batchMax int) *batchSizer {
+	params := transitparams.Of(alg, 0)
+	if params.MaxBatch > 0 {
+		batchMax = min(batchMax, params.MaxBatch)
+	}
 	s := &batchSizer{max: batchMax, limit: batchMax}
-	if transitparams.Of(alg, 0).Cost == transitparams.Slow {
+	if params.Cost == transitparams.Slow {
 		s.limit = min(batchMax, initialSlowBatchSize)
 	}
 	return s

@@ -35,8 +35,9 @@ func ParseSignature(s string, encoding *base64.Encoding) (version int, sig []byt
 	if !ok {
 		return 0, nil, errFormat
 	}
-	// encoding/base64 skips line breaks even in strict mode.
-	if strings.ContainsAny(encoded, "\r\n") {
+	// encoding/base64 skips line breaks even in strict mode. Two searches are much faster
+	// than ContainsAny, which matters for the kilobytes of an ML-DSA signature.
+	if strings.Contains(encoded, "\r") || strings.Contains(encoded, "\n") {
 		return 0, nil, errFormat
 	}
 	sig, err = encoding.Strict().DecodeString(encoded)

@@ -6,6 +6,7 @@ package transitparams
 
 import (
 	"cmp"
+	"encoding/base64"
 
 	"signet/signer"
 )
@@ -19,8 +20,8 @@ const HMACKeyBytes = 64
 // encoding and SHA-256 regardless of the curve
 // (https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data).
 type Params struct {
-	KeyType            string // the "type" of the transit key
-	HashAlgorithm      string // "hash_algorithm"; empty for Ed25519, which has a built-in hash
+	KeyType            string // the "type" of the transit key; for ML-DSA, OpenBao's name
+	HashAlgorithm      string // "hash_algorithm"; empty for Ed25519 and ML-DSA, which have a built-in hash
 	SignatureAlgorithm string // "signature_algorithm", RSA only: pkcs1v15 or pss
 	SaltLength         string // "salt_length", PSS only: "hash" (RFC 7518 section 3.5)
 	// MarshalingAlgorithm is the "marshaling_algorithm" parameter. The value "jws" selects
@@ -31,14 +32,26 @@ type Params struct {
 	// This is cheaper for Vault and makes its audit log searchable by digest.
 	Prehashed bool
 	KeySize   int // "key_size" in bytes, only for creating hmac keys
+	// ParameterSet is set only for ML-DSA. Vault Enterprise has one key type for all of
+	// ML-DSA, [EnterpriseMLDSA], and takes this value as "parameter_set".
+	ParameterSet string
 
 	// MaxVersions is the number of versions that fit in a key, measured on Vault 1.21 and
 	// rounded down. Vault stores all of a key's untrimmed versions in one storage entry,
 	// which is limited to 1 MiB with Raft storage. Once the entry is full, rotation fails
 	// with HTTP 500 (https://github.com/hashicorp/vault/issues/26309).
+	// For ML-DSA, it is calculated instead.
 	MaxVersions int
-	Cost        Cost
+	// MaxBatch, if nonzero, limits the signatures in one request because of their size.
+	MaxBatch int
+	Cost     Cost
 }
+
+// EnterpriseMLDSA is the type of every ML-DSA key in Vault Enterprise.
+const EnterpriseMLDSA = "ml-dsa"
+
+// MLDSAKeyType returns the [Params.KeyType] of an ML-DSA parameter set, such as "65".
+func MLDSAKeyType(parameterSet string) string { return "mldsa-" + parameterSet }
 
 // A Cost classifies the CPU time that Vault spends on a signature, compared with the request
 // that carries it (about 640 µs). It determines how signatures are batched.
@@ -66,6 +79,32 @@ var table = map[signer.Algorithm]Params{
 	signer.PS512: rsa("sha2-512", "pss", "hash"),
 	signer.EdDSA: {KeyType: "ed25519", MarshalingAlgorithm: "jws", MaxVersions: 3600, Cost: Cheap},
 	signer.HS256: {KeyType: "hmac", HashAlgorithm: "sha2-256", KeySize: HMACKeyBytes, MaxVersions: 3800, Cost: Cheap},
+
+	signer.MLDSA44: mldsa("44", 2560, 1312, 2420),
+	signer.MLDSA65: mldsa("65", 4032, 1952, 3309),
+	signer.MLDSA87: mldsa("87", 4896, 2592, 4627),
+}
+
+// mldsa derives a row from the sizes in bytes of a private key, a public key and a
+// signature (FIPS 204 table 2).
+func mldsa(parameterSet string, private, public, signature int) Params {
+	const (
+		// A version is assumed to hold the expanded private key, although a server may
+		// store only its 32-byte seed. The other fields take less than a whole Ed25519
+		// version does. A fifth of the storage entry is left as a margin.
+		versionOverhead = 300
+		maxEntry        = (1 << 20) * 4 / 5
+		// At this size, the responses to the 64 requests that may be in flight total 32
+		// MiB. A result's reference, version and JSON syntax take about 90 bytes.
+		resultOverhead = 128
+		maxResponse    = 512 << 10
+	)
+	encoded := base64.StdEncoding.EncodedLen
+	return Params{
+		KeyType: MLDSAKeyType(parameterSet), ParameterSet: parameterSet, MarshalingAlgorithm: "jws", Cost: Moderate,
+		MaxVersions: maxEntry / (encoded(private) + encoded(public) + versionOverhead),
+		MaxBatch:    maxResponse / (encoded(signature) + resultOverhead),
+	}
 }
 
 func rsa(hash, padding, salt string) Params {

@@ -35,3 +35,12 @@ func TestMissingRowGetsNoLimits(t *testing.T) {
 		}
 	}
 }
+
+// The manual states these limits.
+func TestMLDSALimits(t *testing.T) {
+	for a, want := range map[signer.Algorithm][2]int{signer.MLDSA44: {153, 156}, signer.MLDSA65: {101, 115}, signer.MLDSA87: {81, 83}} {
+		if p := transitparams.Of(a, 0); [2]int{p.MaxVersions, p.MaxBatch} != want {
+			t.Errorf("%s: got %d versions and batches of %d, want %v", a, p.MaxVersions, p.MaxBatch, want)
+		}
+	}
+}

@@ -114,6 +114,8 @@ type policyData struct {
 type rule struct {
 	Path   string
 	Params []param
+	// Forbidden lists parameters that are denied even if another policy allows them.
+	Forbidden []string
 }
 
 type param struct {
@@ -172,7 +174,13 @@ func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
 	if p.Prehashed {
 		add("prehashed", strconv.FormatBool(true))
 	}
-	return []rule{{Path: d.Sign(r.Name), Params: append(params, batch, param{name: "input", optional: true})}}
+	sign := rule{Path: d.Sign(r.Name), Params: append(params, batch, param{name: "input", optional: true})}
+	if r.Algorithm.PostQuantum() {
+		// With these parameters, OpenBao signs a precomputed hash (external mu), so its
+		// audit log would not show what was signed.
+		sign.Forbidden = []string{"prehashed", "hash_algorithm"}
+	}
+	return []rule{sign}
 }
 
 // MACRule returns the rule for the refresh token MAC key. It allows only Signet's key
@@ -225,7 +233,15 @@ func (r rule) Allowed() string {
 // latest version, SHA-256, PSS or unhashed input.
 func (r rule) Denied() string {
 	fixed := slices.DeleteFunc(slices.Clone(r.Params), func(p param) bool { return len(p.values) == 0 })
-	return formatParams(fixed, func(param) []string { return []string{""} })
+	for _, name := range r.Forbidden {
+		fixed = append(fixed, param{name: name})
+	}
+	return formatParams(fixed, func(p param) []string {
+		if len(p.values) == 0 {
+			return nil // an empty list denies every value
+		}
+		return []string{""}
+	})
 }
 
 func formatParams(params []param, values func(param) []string) string {

@@ -121,3 +121,16 @@ func pathBlocks(t *testing.T, text string) map[string]string {
 	}
 	return out
 }
+
+func TestIssuerCannotPrehashMLDSA(t *testing.T) {
+	policies, err := vaultspec.Policies(vaultspec.Spec{Rings: []vaultkeys.RingConfig{{Name: "pq", Algorithm: signer.MLDSA65}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	allowed, denied, _ := strings.Cut(strings.Join(strings.Fields(policies[0].Rule("transit/sign/pq")), " "), "denied_parameters")
+	for _, name := range []string{"prehashed", "hash_algorithm"} {
+		if strings.Contains(allowed, name) || !strings.Contains(denied, `"`+name+`" = []`) {
+			t.Errorf("%s is not denied: %s denied_parameters %s", name, allowed, denied)
+		}
+	}
+}

@@ -25,8 +25,8 @@ const DefaultMount = "transit"
 // UnhashedRequestKeys lists the request fields that Vault logs unhashed on a dedicated
 // mount
 // (https://developer.hashicorp.com/vault/api-docs/system/mounts#tune-mount-configuration).
-// The "input" field holds a digest or, for Ed25519 and HMAC, the JWS signing input. The
-// "reference" field holds the token's jti. None of the fields contains a secret or a
+// The "input" field holds a digest or, for Ed25519, ML-DSA and HMAC, the JWS signing input.
+// The "reference" field holds the token's jti. None of the fields contains a secret or a
 // signature.
 var UnhashedRequestKeys = []string{"input", "reference", "key_version"}
 

@@ -17,6 +17,8 @@ import (
 	"strconv"
 	"strings"
 
+	"signet/signer"
+	"signet/signer/signertest"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -129,6 +131,9 @@ func (k *key) sign(p signParams, item map[string]any) (signature string, version
 func (v *version) sign(p signParams, input []byte) ([]byte, error) {
 	if private, ok := v.private.(ed25519.PrivateKey); ok {
 		return ed25519.Sign(private, input), nil // Ed25519 hashes the input itself
+	}
+	if v.mldsa != "" {
+		return signertest.SignAs(v.mldsa, v.private, input)
 	}
 	digest := p.digest(input)
 	switch private := v.private.(type) {
@@ -292,6 +297,9 @@ func (v *version) verify(p signParams, input, raw []byte) bool {
 	if private, ok := v.private.(ed25519.PrivateKey); ok {
 		pub, ok := private.Public().(ed25519.PublicKey)
 		return ok && ed25519.Verify(pub, input, raw)
+	}
+	if v.mldsa != "" {
+		return signer.CheckSignature(signer.Key{Algorithm: v.mldsa, Public: v.private.Public()}, input, raw) == nil
 	}
 	digest := p.digest(input)
 	switch private := v.private.(type) {

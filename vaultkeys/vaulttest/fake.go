@@ -18,6 +18,9 @@ type Fake struct {
 	// vaultapi.ErrPermissionDenied if it has a non-string parameter, or if it is a signing
 	// request that does not pin key_version. Set Strict before using the fake.
 	Strict bool
+	// Server selects how the fake creates and describes ML-DSA keys. Set it before using
+	// the fake.
+	Server Server
 
 	now func() time.Time
 
@@ -35,6 +38,19 @@ type Fake struct {
 	calls    map[string]int
 	requests int // total count, used for request IDs
 }
+
+// A Server is a product that has a transit engine.
+type Server int
+
+// The products differ in their support for ML-DSA. The formats are those of OpenBao 2.7.3
+// and of the source that Vault Enterprise shares with Vault 1.21.
+const (
+	// VaultCommunity rejects requests to create ML-DSA keys. [Fake.CreateKey] still creates
+	// them, in OpenBao's format.
+	VaultCommunity Server = iota
+	OpenBao
+	VaultEnterprise
+)
 
 // New returns an empty fake that uses now as Vault's clock. If now is nil, time.Now is
 // used.
@@ -226,7 +242,7 @@ func (f *Fake) handle(op, path string, params map[string]any) (any, *rejection) 
 			return nil, &rejection{vaultapi.ErrNotMounted, 404, "no handler for route"}
 		}
 		if k := f.keys[name]; k != nil {
-			return k.describe(), nil
+			return k.describe(f.Server), nil
 		}
 		return nil, &rejection{vaultapi.ErrNotFound, 404, ""}
 	}
@@ -249,7 +265,7 @@ func (f *Fake) handle(op, path string, params map[string]any) (any, *rejection) 
 		if rej := f.handleAdmin(name, action, params); rej != nil {
 			return nil, rej
 		}
-		return f.keys[name].describe(), nil
+		return f.keys[name].describe(f.Server), nil
 	default:
 		return nil, &rejection{vaultapi.ErrNotMounted, 404, "no handler for route"}
 	}

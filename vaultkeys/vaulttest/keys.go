@@ -17,6 +17,8 @@ import (
 	"sync"
 	"time"
 
+	"signet/signer"
+	"signet/signer/signertest"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -36,8 +38,9 @@ type key struct {
 }
 
 type version struct {
-	private   crypto.Signer // nil for hmac keys
-	secret    []byte        // for transit/hmac, which supports every key type
+	private   crypto.Signer    // nil for hmac keys
+	mldsa     signer.Algorithm // empty for other key types
+	secret    []byte           // for transit/hmac, which supports every key type
 	created   time.Time
 	publicKey string // as Vault lists it; encoded once, because simulations read a key very often
 }
@@ -51,8 +54,8 @@ type KeyFlags struct {
 }
 
 // CreateKey creates a key with one version, replacing any key of the same name. It panics
-// unless typ is ecdsa-p256, ecdsa-p384, ecdsa-p521, rsa-2048, rsa-3072, rsa-4096, ed25519 or
-// hmac.
+// unless typ is ecdsa-p256, ecdsa-p384, ecdsa-p521, rsa-2048, rsa-3072, rsa-4096, ed25519,
+// hmac, mldsa-44, mldsa-65 or mldsa-87.
 func (f *Fake) CreateKey(name, typ string) { f.withLock(func() { f.create(name, typ) }) }
 
 // create implements CreateKey. f.mu must be held.
@@ -227,6 +230,9 @@ func (f *Fake) generate(typ string) *version {
 			panic(err)
 		}
 		v.private = private
+	case "mldsa-44", "mldsa-65", "mldsa-87":
+		v.mldsa = mldsaAlgorithm(typ)
+		v.private = signertest.GenerateMLDSA(v.mldsa)
 	case "hmac":
 	default:
 		panic(fmt.Sprintf("unknown key type %q", typ))
@@ -271,7 +277,7 @@ func isKeyType(typ string) bool {
 
 // describe returns the response to a key read. Like Vault, it lists only the versions at or
 // above min_decryption_version, and it does not list versions for an hmac key.
-func (k *key) describe() map[string]any {
+func (k *key) describe(server Server) map[string]any {
 	data := map[string]any{
 		"name": k.name, "type": k.typ, "derived": false, "deletion_allowed": k.flags.DeletionAllowed,
 		"min_available_version": k.minAvailable, "min_decryption_version": k.minDec,
@@ -281,6 +287,11 @@ func (k *key) describe() map[string]any {
 	}
 	if k.typ == "hmac" {
 		return data
+	}
+	versionName := k.typ
+	if set, ok := mldsaParameterSet(k.typ); ok && server == VaultEnterprise {
+		data["type"], data["parameter_set"] = "ml-dsa", set
+		versionName = "ml-dsa-" + set
 	}
 	versions := map[string]any{}
 	for n, v := range k.versions {
@@ -292,7 +303,7 @@ func (k *key) describe() map[string]any {
 			text = v.publicKey
 		}
 		versions[strconv.Itoa(n)] = map[string]any{
-			"name": k.typ, "public_key": text, "certificate_chain": "", "creation_time": v.created.Format(time.RFC3339Nano),
+			"name": versionName, "public_key": text, "certificate_chain": "", "creation_time": v.created.Format(time.RFC3339Nano),
 		}
 	}
 	data["keys"] = versions
@@ -302,6 +313,9 @@ func (k *key) describe() map[string]any {
 func encodePublic(pub crypto.PublicKey) string {
 	if ed, ok := pub.(ed25519.PublicKey); ok {
 		return base64.StdEncoding.EncodeToString(ed)
+	}
+	if mldsa, ok := pub.(interface{ Bytes() []byte }); ok {
+		return base64.StdEncoding.EncodeToString(mldsa.Bytes())
 	}
 	der, err := x509.MarshalPKIXPublicKey(pub)
 	if err != nil {
@@ -388,7 +402,10 @@ func (f *Fake) adminCreate(name string, params map[string]any) *rejection {
 		return &rejection{vaultapi.ErrUnavailable, 500, "invalid key size for HMAC key, must be between 32 and 512 bytes"}
 	}
 	if !isKeyType(typ) {
-		return badRequest("unknown key type %s", typ)
+		var rej *rejection
+		if typ, rej = f.mldsaType(typ, stringParam(params, "parameter_set", "")); rej != nil {
+			return rej
+		}
 	}
 	f.create(name, typ)
 	return nil

@@ -39,6 +39,7 @@ keys:
   revoked_kids:
     - NzbLsXh8uDCcd-6MNwXF4W_7noWXFZAfHkxZsRGC9Xs
   require_revoked_list: true
+  publish_post_quantum: true
   cache_file: jwks.json
   former: {file: former.json, until: 2026-01-31T15:04:05Z}
   copies: ["https://bucket.example.com/.well-known/jwks.json", "http://127.0.0.1:8080/jwks.json"]

@@ -9,12 +9,12 @@ import (
 	"signet/internal/jws"
 )
 
-// parseKeyFile parses the --jwks file. In addition to the formats that [jws.ParseKeys]
+// parseKeyFile parses the --jwks file. In addition to the formats that [jws.ParseOwnKeys]
 // supports, it accepts the saved output of `signet keys revoke`, `retire` or `trim`. That
 // output has each JWK on a separate, possibly indented line. The caller prefixes errors
 // with the file's name.
 func parseKeyFile(text []byte) ([]jose.JSONWebKey, error) {
-	keys, fileErr := jws.ParseKeys(text)
+	keys, fileErr := jws.ParseOwnKeys(text)
 	if fileErr == nil {
 		return keys, nil
 	}
@@ -25,7 +25,7 @@ func parseKeyFile(text []byte) ([]jose.JSONWebKey, error) {
 		if json.Unmarshal(line, &jwk) != nil || jwk.Type == "" {
 			continue
 		}
-		parsed, err := jws.ParseKeys(line)
+		parsed, err := jws.ParseOwnKeys(line)
 		if err != nil {
 			return nil, err
 		}

@@ -1,14 +1,14 @@
 package keyscmd
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io/fs"
+	"net/http"
 	"slices"
 	"strings"
 
-	"github.com/go-jose/go-jose/v4"
 	"github.com/spf13/cobra"
 
 	"signet/admin/jwkscopy"
@@ -17,6 +17,7 @@ import (
 	"signet/config"
 	"signet/internal/tlsutil"
 	"signet/signer"
+	"signet/vaultkeys"
 )
 
 func newPublishCommand() *cobra.Command {
@@ -32,9 +33,10 @@ Run the command every hour. It does not need Vault credentials. Keys that the re
 stopped serving are removed, because they may have been revoked. Files are replaced
 atomically and only when they change. If any check fails, nothing is written.
 
-With --ring, the JWKS includes only keys with that ring's algorithm, as given in the
+With --ring, jwks.json includes only keys with that ring's algorithm, as given in the
 configuration. Because a JWK does not name its ring, keys from other rings with the same
-algorithm are included too.`,
+algorithm are included too. The other JWKS, jwks-all.json, always has every key, including
+ML-DSA keys.`,
 		Example: `  signet keys publish --from https://signet.internal --out public
   signet keys publish --from https://signet.internal --out google --ring signet-rs256`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
@@ -59,67 +61,74 @@ func (o *publishOptions) run(cmd *cobra.Command) error {
 	if o.out == "" { // an empty path would resolve to the root directory
 		return cli.Usagef("--out is empty: specify a directory, such as ./public")
 	}
-	issuer, servedKeys, err := o.fetch(cmd.Context())
+	documents, err := o.fetch(cmd)
 	if err != nil {
 		return fmt.Errorf("cannot fetch the discovery document and JWKS from %s; nothing was written: %w", o.from, err)
 	}
-	keys, err := o.selectKeys(servedKeys)
+	documents.Standard, err = o.selectKeys(documents.Standard)
 	if err != nil {
 		return err
 	}
-	dir, err := jwkscopy.Directory(o.out, issuer)
+	dir, err := jwkscopy.Directory(o.out, documents.Issuer)
 	if err != nil {
 		return err
 	}
-	previousKeys, err := jwkscopy.Write(dir, issuer, keys)
+	previous, err := jwkscopy.Write(dir, documents)
 	if errors.Is(err, jwkscopy.ErrOtherIssuer) {
 		return fmt.Errorf("%w: choose another directory with --out", err)
 	}
 	if err != nil {
 		return err
 	}
-	printKeyChanges(cmd, previousKeys, keys)
-	cmd.Printf("%s has %s for %s\n", dir, cli.Plural(len(keys), "key"), issuer)
+	keys := documents.Reported()
+	printKeyChanges(cmd, previous.Reported(), keys)
+	cmd.Printf("%s has %s for %s\n", dir, cli.Plural(len(keys), "key"), documents.Issuer)
 	return nil
 }
 
 // fetch downloads the discovery document and the JWKS from the --from URL. It ignores the
 // document's jwks_uri, which might point to the published copy of the JWKS rather than to
 // the replica.
-func (o *publishOptions) fetch(ctx context.Context) (issuer string, set jose.JSONWebKeySet, err error) {
-	issuer, set, err = jwkscopy.Read(func(name string) ([]byte, error) {
+func (o *publishOptions) fetch(cmd *cobra.Command) (jwkscopy.Documents, error) {
+	documents, err := jwkscopy.Read(func(name string) ([]byte, error) {
 		// The documents are public, so no bearer token is needed.
-		return tlsutil.Get(ctx, strings.TrimRight(o.from, "/")+"/.well-known/"+name, o.caCert, "")
+		text, err := tlsutil.Get(cmd.Context(), strings.TrimRight(o.from, "/")+"/.well-known/"+name, o.caCert, "")
+		// A proxy that allows only known paths may respond with 403 instead of 404.
+		response, ok := errors.AsType[*tlsutil.ResponseError](err)
+		if ok && name == vaultkeys.CompleteJWKS && (response.Status == http.StatusNotFound || response.Status == http.StatusForbidden) {
+			cmd.PrintErrf("note: %s: %v, so the file gets the keys of %s; this is correct only for a replica older than 0.9.0 or one without ML-DSA rings\n", name, err, vaultkeys.StandardJWKS)
+			return nil, fs.ErrNotExist
+		}
+		return text, err
 	})
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return "", set, fmt.Errorf("%w; %s", err, tlsutil.Remedy(err, "pass the PEM file of its CA with --ca-cert"))
+		return documents, fmt.Errorf("%w; %s", err, tlsutil.Remedy(err, "pass the PEM file of its CA with --ca-cert"))
 	}
 	if err != nil {
-		return "", set, err
+		return documents, err
 	}
-	if !clients.IsSecureURL(issuer) { // also catches a missing issuer
-		return "", set, errors.New("the discovery document has no valid issuer URL; --from must point to Signet")
+	if !clients.IsSecureURL(documents.Issuer) { // also catches a missing issuer
+		return documents, errors.New("the discovery document has no valid issuer URL; --from must point to Signet")
 	}
-	return issuer, set, nil
+	return documents, nil
 }
 
-func printKeyChanges(cmd *cobra.Command, previousKeys jose.JSONWebKeySet, keys []signer.Key) {
+func printKeyChanges(cmd *cobra.Command, previousKeys, keys []signer.Key) {
 	for _, k := range keys {
-		if len(previousKeys.Key(k.KID)) == 0 {
+		if !jwkscopy.HasKID(previousKeys, k.KID) {
 			cmd.Printf("new: %s, %s\n", k.KID, k.Algorithm)
 		}
 	}
-	for _, old := range previousKeys.Keys {
-		if !slices.ContainsFunc(keys, func(k signer.Key) bool { return k.KID == old.KeyID }) {
-			cmd.Printf("removed: %s, %s: the key may have been revoked, so upload the files immediately\n", old.KeyID, old.Algorithm)
+	for _, old := range previousKeys {
+		if !jwkscopy.HasKID(keys, old.KID) {
+			cmd.Printf("removed: %s, %s: the key may have been revoked, so upload the files immediately\n", old.KID, old.Algorithm)
 		}
 	}
 }
 
-// selectKeys returns the keys that the replica serves. If --ring is set, it returns only
-// the keys with that ring's algorithm.
-func (o *publishOptions) selectKeys(servedKeys jose.JSONWebKeySet) ([]signer.Key, error) {
-	algorithm := signer.Algorithm("") // empty matches any algorithm
+// selectKeys returns the keys to publish in the standard JWKS. If --ring is set, those are
+// only the keys with that ring's algorithm.
+func (o *publishOptions) selectKeys(keys []signer.Key) ([]signer.Key, error) {
 	if o.ring != "" {
 		cfg, err := config.Load(o.config)
 		if err != nil {
@@ -129,11 +138,10 @@ func (o *publishOptions) selectKeys(servedKeys jose.JSONWebKeySet) ([]signer.Key
 		if i < 0 {
 			return nil, cli.Usagef("%s has no ring %q", o.config, o.ring)
 		}
-		algorithm = cfg.Rings[i].Algorithm
+		keys = slices.DeleteFunc(slices.Clone(keys), func(k signer.Key) bool { return k.Algorithm != cfg.Rings[i].Algorithm })
 	}
-	keys := jwkscopy.Keys(servedKeys, algorithm)
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s serves no matching keys; nothing was written, because an empty JWKS would make cloud providers reject every token", o.from)
+		return nil, fmt.Errorf("%s serves no matching keys in jwks.json, which omits ML-DSA keys unless keys.publish_post_quantum is set; nothing was written, because an empty JWKS would make cloud providers reject every token", o.from)
 	}
 	return keys, nil
 }

@@ -1,6 +1,7 @@
 package keyscmd
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -30,6 +31,10 @@ type publishFixture struct {
 	status int    // status of the JWKS response
 	url    string // server URL without the issuer's /eu path
 	out    string // value of --out
+
+	// all is the replica's complete JWKS. It is served only if allStatus is nonzero.
+	all       jose.JSONWebKeySet
+	allStatus int
 }
 
 // newPublishFixture starts a server with the given keys. In-process tests may change p.set
@@ -49,6 +54,10 @@ func newPublishFixture(t *testing.T, keys ...jose.JSONWebKey) *publishFixture {
 	mux.HandleFunc("GET /eu/.well-known/jwks.json", func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(p.status)
 		_ = json.NewEncoder(w).Encode(p.set)
+	})
+	mux.HandleFunc("GET /eu/.well-known/jwks-all.json", func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(cmp.Or(p.allStatus, http.StatusNotFound))
+		_ = json.NewEncoder(w).Encode(p.all)
 	})
 	mux.HandleFunc("/copy", func(http.ResponseWriter, *http.Request) { t.Error("the command followed jwks_uri") })
 	server := httptest.NewUnstartedServer(mux)
@@ -154,6 +163,7 @@ func TestKeysPublishByRing(t *testing.T) {
 	if set := p.read(t, "jwks.json"); strings.Contains(set, "ES256") || !strings.Contains(set, `"kid":"rs"`) {
 		t.Errorf("got JWKS %s, want only the RS256 key", set)
 	}
+	clitest.WantContains(t, p.read(t, "jwks-all.json"), `"kid":"es"`, `"kid":"rs"`)
 
 	p.publish(t, clitest.ExitUsage, []string{"--out="}, "--out is empty")
 	p.publish(t, clitest.ExitUsage, []string{"--ring", "other", "--config", config}, `has no ring "other"`)
@@ -182,6 +192,11 @@ func TestKeysPublishErrors(t *testing.T) {
 			change:    func(p *publishFixture) { p.status = http.StatusServiceUnavailable },
 			code:      clitest.ExitFailed,
 			wantError: "jwks.json: the source returned 503",
+		},
+		"complete JWKS unavailable": {
+			change:    func(p *publishFixture) { p.allStatus = http.StatusServiceUnavailable },
+			code:      clitest.ExitFailed,
+			wantError: "jwks-all.json: the source returned 503",
 		},
 		"private key": {
 			change:    func(p *publishFixture) { p.set.Keys[0].Key = privateKey },

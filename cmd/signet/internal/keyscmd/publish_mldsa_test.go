@@ -1,0 +1,39 @@
+//go:build go1.27
+
+package keyscmd
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"signet/cmd/signet/internal/clitest"
+	"signet/signer"
+	"signet/signer/signertest"
+)
+
+func TestPublishWritesCompleteJWKS(t *testing.T) {
+	t.Parallel()
+	es, _ := clitest.NewJWKs(t)
+	pq := jose.JSONWebKey{Key: signertest.GenerateMLDSA(signer.MLDSA65).Public(), KeyID: "pq", Algorithm: "ML-DSA-65"}
+	p := newPublishFixture(t, es)
+	p.all.Keys = []jose.JSONWebKey{es, pq}
+	for _, missing := range []int{http.StatusNotFound, http.StatusForbidden} {
+		p.allStatus = http.StatusOK
+		p.publish(t, clitest.ExitOK, nil, "new: pq, ML-DSA-65", "has 2 keys")
+		clitest.WantContains(t, p.read(t, "jwks-all.json"), `"kid":"es"`, `"kty":"AKP"`)
+		if strings.Contains(p.read(t, "jwks.json")+p.read(t, "openid-configuration"), "ML-DSA") {
+			t.Error("the standard documents mention ML-DSA")
+		}
+
+		// An older replica lacks the document. The file is overwritten rather than removed,
+		// because most upload tools would leave the uploaded copy in place.
+		p.allStatus = missing
+		p.publish(t, clitest.ExitOK, nil, "removed: pq, ML-DSA-65", "older than 0.9.0")
+		if got, want := p.read(t, "jwks-all.json"), p.read(t, "jwks.json"); got != want {
+			t.Errorf("status %d: got jwks-all.json %.200s, want %s", missing, got, want)
+		}
+	}
+}
