@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/asn1"
@@ -8,12 +9,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
+	"strings"
+	"sync"
 	"time"
 )
 
-// ErrAmbiguousCertificate means that a certificate matches several clients and the request
-// does not specify a client ID.
+// ErrAmbiguousCertificate means that a certificate matches several clients, and that the
+// request does not specify the ID of one of them.
 var ErrAmbiguousCertificate = errors.New("the certificate matches more than one client")
 
 // Thumbprint returns the SHA-256 thumbprint (x5t#S256) of a DER-encoded certificate (RFC
@@ -30,9 +32,15 @@ type Certificate struct {
 	Thumbprint string
 	NotAfter   time.Time
 
-	chain    []*x509.Certificate // leaf first
-	sans     []SAN
-	verified atomic.Pointer[verification]
+	chain   []*x509.Certificate // leaf first
+	sans    []SAN               // in folded form
+	notSVID error               // why the certificate is not a valid X509-SVID, if it is not
+
+	// mu guards the fields below. It is held while a chain is verified, so that concurrent
+	// HTTP/2 streams do not repeat the work.
+	mu         sync.Mutex
+	generation uint64                  // of the snapshot that verified refers to
+	verified   map[string]verification // keyed by CA file
 }
 
 // maxChainLength limits the number of signature checks that an unauthenticated caller can
@@ -45,12 +53,24 @@ func NewCertificate(chain []*x509.Certificate) *Certificate {
 	leaf := chain[0]
 	return &Certificate{
 		Thumbprint: Thumbprint(leaf.Raw), NotAfter: leaf.NotAfter,
-		chain: chain[:min(len(chain), maxChainLength)], sans: sansOf(leaf),
+		chain: chain[:min(len(chain), maxChainLength)], sans: sansOf(leaf), notSVID: checkSVID(leaf),
 	}
 }
 
-// sansOf returns the URI and DNS subject alternative names of c, exactly as they are
-// encoded. It does not use c.URIs, because crypto/x509 normalizes URIs when it parses them.
+// checkSVID returns an error if a SPIFFE ID in leaf must not be used for authentication
+// (X509-SVID sections 2 and 5.2).
+func checkSVID(leaf *x509.Certificate) error {
+	switch {
+	case len(leaf.URIs) > 1:
+		return errors.New("an X509-SVID must have exactly one URI SAN")
+	case leaf.IsCA:
+		return errors.New("an X509-SVID must not be a CA certificate")
+	}
+	return nil
+}
+
+// sansOf returns the URI and DNS subject alternative names of c, in folded form. It does
+// not use c.URIs, because crypto/x509 normalizes URIs when it parses them.
 func sansOf(c *x509.Certificate) (sans []SAN) {
 	types := map[int]string{2: "dns", 6: "uri"} // by GeneralName tag (RFC 5280 section 4.2.1.6)
 	for _, extension := range c.Extensions {
@@ -63,7 +83,7 @@ func sansOf(c *x509.Certificate) (sans []SAN) {
 		}
 		for _, name := range names {
 			if name.Class == asn1.ClassContextSpecific && !name.IsCompound && types[name.Tag] != "" {
-				sans = append(sans, SAN{Type: types[name.Tag], Value: string(name.Bytes)})
+				sans = append(sans, SAN{Type: types[name.Tag], Value: string(name.Bytes)}.folded())
 			}
 		}
 	}
@@ -113,73 +133,85 @@ type CertificateMatch struct {
 	Credential string // Rule.Name(), precomputed for the hot path
 }
 
-// A verification is the cached result of matching a certificate against the rules in one
-// snapshot of the registry.
+// A verification is the cached result of verifying a chain against one CA file.
 type verification struct {
-	generation  uint64
-	from, until time.Time // the period during which this result may be reused
-	matches     []CertificateMatch
-	failure     error // error from the last rule that matched a SAN but failed verification
+	from, until time.Time // the period during which the result may be reused
+	err         error
 }
 
-func (x *certificateIndex) match(c *Certificate, now time.Time) *verification {
-	if v := c.verified.Load(); v != nil && v.generation == x.generation && !now.Before(v.from) && !now.After(v.until) {
-		return v
+// check returns an error unless c satisfies a rule whose SAN it contains.
+func (x *certificateIndex) check(c *Certificate, rule CertificateRule, now time.Time) error {
+	if c.notSVID != nil && isSPIFFEID(rule.SAN.Value) {
+		return c.notSVID
 	}
-	v := &verification{generation: x.generation, from: now, until: c.NotAfter}
-	results := map[string]error{} // verification results, keyed by CA file
-	for _, san := range c.sans {
-		for _, m := range x.rules[san] {
-			err, done := results[m.Rule.CACert]
-			if !done {
-				var until time.Time
-				if until, err = c.verify(x.bundles[m.Rule.CACert].pool, now); err == nil && until.Before(v.until) {
-					v.until = until
-				}
-				results[m.Rule.CACert] = err
-			}
-			if err != nil {
-				v.failure = fmt.Errorf("verifying %s for client %s against %s: %w", san.Value, m.Client.ID, m.Rule.CACert, err)
-			} else {
-				v.matches = append(v.matches, m)
-			}
+	bundle := x.bundles[rule.CACert]
+	if bundle.pool == nil { // a nil pool would select the system roots
+		return cmp.Or(bundle.err, errors.New("the CA file is not loaded"))
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.verified == nil || c.generation != x.generation {
+		c.generation, c.verified = x.generation, map[string]verification{}
+	}
+	// Concurrent requests may have read the clock in a different order than they arrive here.
+	const reordering = time.Second
+	v, ok := c.verified[rule.CACert]
+	if !ok || now.Before(v.from.Add(-reordering)) || now.After(v.until) {
+		v.from = now
+		if v.until, v.err = c.verify(bundle.pool, now); v.err != nil {
+			v.until = now.Add(time.Second) // the chain may not be valid yet
 		}
+		c.verified[rule.CACert] = v
 	}
-	c.verified.Store(v)
-	return v
+	return v.err
 }
+
+// selectedBy reports whether a request with the given client_id may use m.
+func (m *CertificateMatch) selectedBy(id string) bool {
+	return id == "" || id == m.Client.ID || id == m.Rule.SAN.Value && isSPIFFEID(id)
+}
+
+// maxLogged limits how many SANs or failed rules an error lists.
+const maxLogged = 4
 
 // AuthenticateCertificate returns the client that c identifies under the current rules, at
-// the given time. If id is empty, c must match exactly one client. If no rule matches, but
-// one of the certificate's SANs appears in a client entry or file that was rejected as
-// invalid, the result is a placeholder client with Rejected set, as in
-// [Registry.Authenticate].
+// the given time. The id argument is a client ID, the SPIFFE ID of the rule to match, or
+// empty. In the last two cases, exactly one client must match. If no rule matches, but one of
+// the certificate's SANs appears in a client entry or file that was rejected as invalid, the
+// result is a placeholder client with Rejected set, as in [Registry.Authenticate].
 //
 // The only errors are ErrAmbiguousCertificate and errors that wrap ErrAuthentication. An
 // error that wraps ErrAuthentication reveals details of the rules, so it may be logged but
 // must not be sent to the caller.
 func (r *Registry) AuthenticateCertificate(id string, c *Certificate, now time.Time) (CertificateMatch, error) {
 	current := r.freshSnapshot()
-	v := current.certificates.match(c, now)
 	var found CertificateMatch
-	for _, m := range v.matches {
-		switch {
-		case id != "" && m.Client.ID != id:
-		case found.Client == nil:
-			found = m
-		case found.Client != m.Client:
-			return CertificateMatch{}, ErrAmbiguousCertificate
+	var failures []string
+	for _, san := range c.sans {
+		for _, m := range current.certificates.rules[san] {
+			if !m.selectedBy(id) || m.Client == found.Client {
+				continue
+			}
+			switch err := current.certificates.check(c, m.Rule, now); {
+			case err == nil && found.Client != nil:
+				return CertificateMatch{}, ErrAmbiguousCertificate
+			case err == nil:
+				found = m
+			case len(failures) < maxLogged:
+				failures = append(failures, fmt.Sprintf("verifying %s for client %s against %s: %v", m.Rule.SAN.Value, m.Client.ID, m.Rule.CACert, err))
+			}
 		}
 	}
 	switch {
 	case found.Client != nil:
 		return found, nil
-	case slices.ContainsFunc(c.sans, func(san SAN) bool { return san.Value != "" && current.rejectedWords[san.Value] }):
+	case slices.ContainsFunc(c.sans, current.mentionsSAN):
 		return CertificateMatch{Client: &Client{ID: id, Rejected: true}}, nil
-	case v.failure != nil:
-		return CertificateMatch{}, fmt.Errorf("%w: %w", ErrAuthentication, v.failure)
+	case len(failures) > 0:
+		return CertificateMatch{}, fmt.Errorf("%w: %s", ErrAuthentication, strings.Join(failures, "; "))
+	case len(c.sans) == 0:
+		return CertificateMatch{}, fmt.Errorf("%w: the certificate has no URI or DNS SAN, and its subject is never matched", ErrAuthentication)
 	}
-	const maxLogged = 4
 	var names []string
 	for _, san := range c.sans[:min(len(c.sans), maxLogged)] {
 		names = append(names, san.Value)

@@ -3,6 +3,7 @@ package clients_test
 import (
 	"crypto/x509"
 	"errors"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -45,10 +46,16 @@ func TestAuthenticateCertificate(t *testing.T) {
   - {id: partner, certificates: [{ca_cert: other.pem, uri: "spiffe://partner.example/x"}]}
   - {id: twin1, certificates: [{ca_cert: ca.pem, dns: twin}]}
   - {id: twin2, certificates: [{ca_cert: ca.pem, dns: twin}]}
+  - {id: mixed, certificates: [{ca_cert: ca.pem, dns: Mixed.Example.com}, {ca_cert: ca.pem, uri: "urn:mixed"}]}
+  - {id: east, certificates: [{ca_cert: ca.pem, uri: "spiffe://cluster/a"}, {ca_cert: ca.pem, uri: "spiffe://cluster/b"}]}
+  - {id: west, certificates: [{ca_cert: other.pem, uri: "spiffe://cluster/a"}, {ca_cert: ca.pem, uri: "spiffe://cluster/b"}]}
+  - {id: invalid, certificates: [{ca_cert: none.pem, dns: Invalid.example.com}]}
 `})).Registry
 	usage := func(usages ...x509.ExtKeyUsage) func(*x509.Certificate) {
 		return func(c *x509.Certificate) { c.ExtKeyUsage = usages }
 	}
+	secondURI := func(c *x509.Certificate) { c.URIs = append(c.URIs, &url.URL{Scheme: "urn", Opaque: "other"}) }
+	asCA := func(c *x509.Certificate) { c.IsCA, c.BasicConstraintsValid = true, true }
 	withoutIntermediate := ca.Intermediate(t).Issue(t, ordersURI)
 	withoutIntermediate.Chain = withoutIntermediate.Chain[:1]
 	withUntrustedRoot := otherCA.Issue(t, ordersURI)
@@ -83,10 +90,105 @@ func TestAuthenticateCertificate(t *testing.T) {
 		"wildcard":                  {"orders", ca.Issue(t, "*.example.com"), "401"},
 		"name only in the subject":  {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.Subject.CommonName = "orders.example.com" }), "401"},
 		"URI in a DNS SAN":          {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.DNSNames = []string{ordersURI} }), "401"},
+
+		"uppercase DNS name":          {"orders", ca.Issue(t, "ORDERS.example.com"), "orders"},
+		"uppercase rule":              {"mixed", ca.Issue(t, "mixed.example.COM"), "mixed"},
+		"uppercase rejected rule":     {"invalid", ca.Issue(t, "invalid.example.COM"), "503"},
+		"uppercase URI":               {"orders", ca.Issue(t, "spiffe://example.com/ORDERS"), "401"},
+		"SPIFFE ID":                   {ordersURI, ca.Issue(t, ordersURI), "orders"},
+		"SPIFFE ID, CA decides":       {"spiffe://cluster/a", otherCA.Issue(t, "spiffe://cluster/a"), "west"},
+		"SPIFFE ID of two clients":    {"spiffe://cluster/b", ca.Issue(t, "spiffe://cluster/b"), "ambiguous"},
+		"another SPIFFE ID":           {"spiffe://cluster/a", ca.Issue(t, ordersURI), "401"},
+		"SPIFFE ID, only DNS match":   {ordersURI, ca.Issue(t, "orders.example.com"), "401"},
+		"other URI as the ID":         {"urn:mixed", ca.Issue(t, "urn:mixed"), "401"},
+		"SVID with two URIs":          {"orders", ca.Issue(t, ordersURI, secondURI), "401"},
+		"SVID that is a CA":           {"orders", ca.Issue(t, ordersURI, asCA), "401"},
+		"two URIs, not a SPIFFE rule": {"mixed", ca.Issue(t, "urn:mixed", secondURI), "mixed"},
 	} {
 		if got := certificateResult(r, c.id, clients.NewCertificate(c.certificate.Chain), time.Now()); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
+	}
+}
+
+func TestCertificateFailureNamesTheCause(t *testing.T) {
+	t.Parallel()
+	east, west := pemtest.NewCA(t), pemtest.NewCA(t)
+	r := newFixture(t, newDir(t, files{"east.pem": east.PEM(), "west.pem": west.PEM(), "a.yaml": `clients:
+  - {id: east, certificates: [{ca_cert: east.pem, dns: Shared}]}
+  - {id: west, certificates: [{ca_cert: west.pem, dns: Shared}]}
+`}))
+	serverOnly := func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }
+	for _, c := range []struct {
+		id          string
+		certificate *pemtest.Certificate
+		want        string
+	}{
+		{"east", east.Issue(t, "shared", serverOnly), "east.pem: x509: certificate specifies an incompatible key usage"},
+		{"west", west.Issue(t, "shared", serverOnly), "west.pem: x509: certificate specifies an incompatible key usage"},
+		{"north", west.Issue(t, "shared", serverOnly), "has no rule that matches"},
+		{"east", east.Issue(t, "shared", func(c *x509.Certificate) { c.DNSNames = nil }), "has no URI or DNS SAN"},
+	} {
+		_, err := r.AuthenticateCertificate(c.id, clients.NewCertificate(c.certificate.Chain), time.Now())
+		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "unknown authority") {
+			t.Errorf("%s: got %v, want only %q", c.id, err, c.want)
+		}
+	}
+	match, err := r.AuthenticateCertificate("east", clients.NewCertificate(east.Issue(t, "SHARED").Chain), time.Now())
+	if err != nil || match.Credential != "certificate Shared" || match.Rule.SAN.Value != "Shared" {
+		t.Errorf("got %+v, %v; want the rule's spelling", match, err)
+	}
+}
+
+func TestCAFileReplacedWithSameSizeAndTime(t *testing.T) {
+	t.Parallel()
+	old, next := pemtest.NewCA(t), pemtest.NewCA(t)
+	dir := newDir(t, files{"ca.pem": old.PEM(), "a.yaml": "clients: [{id: a, certificates: [" + ordersRule + "]}]"})
+	r, path := newFixture(t, dir), filepath.Join(dir, "ca.pem")
+	conn := clients.NewCertificate(old.Issue(t, ordersURI).Chain)
+	for _, step := range []struct{ text, want string }{{old.PEM(), "a"}, {next.PEM(), "401"}, {"garbage", "503"}, {old.PEM(), "a"}} {
+		testutil.WriteFile(t, path, step.text+strings.Repeat("\n", 2000-len(step.text)))
+		if err := os.Chtimes(path, time.Time{}, time.Unix(1, 0)); err != nil {
+			t.Fatal(err)
+		}
+		_ = r.Reload() // one step is deliberately invalid
+		if got := certificateResult(r.Registry, "a", conn, time.Now()); got != step.want {
+			t.Errorf("got %s, want %s", got, step.want)
+		}
+	}
+	if !strings.Contains(r.log.String(), "no certificate in "+path) {
+		t.Errorf("the log does not name the invalid file:\n%s", r.log)
+	}
+}
+
+func TestRemovingACAFailsOnlyItsRequestsInFlight(t *testing.T) {
+	t.Parallel()
+	old, next := pemtest.NewCA(t), pemtest.NewCA(t)
+	dir := newDir(t, files{"ca.pem": old.PEM() + next.PEM(), "a.yaml": "clients: [{id: a, certificates: [" + ordersRule + "]}]"})
+	r := newFixture(t, dir)
+	inFlight, _ := r.Lookup("a")
+	testutil.WriteIn(t, dir, "ca.pem", next.PEM())
+	if err := r.Reload(); err != nil {
+		t.Fatal(err)
+	}
+	for ca, want := range map[*pemtest.Certificate]bool{old: false, next: true} {
+		if got := r.IsUnchanged(inFlight, clients.NewCertificate(ca.Issue(t, ordersURI).Chain)); got != want {
+			t.Errorf("IsUnchanged = %t, want %t", got, want)
+		}
+	}
+}
+
+func TestCAFiles(t *testing.T) {
+	t.Parallel()
+	dir := newDir(t, files{"ca.pem": pemtest.NewCA(t).PEM(), "a.yaml": `
+issuers: [{name: cluster, issuer: "https://cluster.example.com", jwks: {ca_cert: cluster.pem}}]
+clients:
+  - {id: a, certificates: [` + ordersRule + `], keys: {url: "https://a.example.com/jwks", ca_cert: a.pem}}
+  - {id: b, certificates: [{ca_cert: ca.pem, dns: b}]}
+`})
+	want := []string{filepath.Join(dir, "a.pem"), filepath.Join(dir, "ca.pem"), filepath.Join(dir, "cluster.pem")}
+	if got := newFixture(t, dir).CAFiles(); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -158,7 +260,7 @@ func TestCertificatesAfterEdit(t *testing.T) {
 			}
 			_ = r.Reload() // many of the edits are deliberately invalid
 			check(c.wantOld, c.wantNew)
-			if gotFailure := !r.IsUnchanged(inFlight); gotFailure != c.wantInFlightFailure {
+			if gotFailure := !r.IsUnchanged(inFlight, oldConn); gotFailure != c.wantInFlightFailure {
 				t.Errorf("in-flight request failed = %t, want %t", gotFailure, c.wantInFlightFailure)
 			}
 		})
@@ -209,9 +311,9 @@ func TestMalformedCABundle(t *testing.T) {
 	for name, c := range map[string]struct{ bundle, want string }{ // want is an error substring, or empty for no error
 		"CRLF":            {strings.ReplaceAll(a+b, "\n", "\r\n"), ""},
 		"commented out":   {a + "# " + strings.ReplaceAll(b, "\n", "\n# "), ""},
-		"missing newline": {strings.TrimSpace(a) + b + a, "cannot decode 2 of 3 certificates"},
-		"truncated":       {a + b[:len(b)/2], "cannot decode 1 of 2 certificates"},
-		"indented":        {a + " " + strings.ReplaceAll(b, "\n", "\n "), "cannot decode 1 of 2 certificates"},
+		"missing newline": {strings.TrimSpace(a) + b + a, ""},
+		"unusable CA":     {pemtest.Unusable(t) + a, ""},
+		"truncated":       {a + b[:len(b)/2], "the certificate is truncated"},
 	} {
 		r := newFixture(t, newDir(t, files{"ca.pem": c.bundle, "a.yaml": "clients: [{id: a, certificates: [" + ordersRule + "]}]"}))
 		if err := errors.Join(r.Errors()...); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {

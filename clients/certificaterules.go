@@ -1,13 +1,8 @@
 package clients
 
 import (
-	"bytes"
-	"crypto/x509"
-	"encoding/pem"
-	"fmt"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 
 	"signet/internal/regularfile"
@@ -18,6 +13,31 @@ import (
 type SAN struct {
 	Type  string // "uri" or "dns", as in the clients file
 	Value string
+}
+
+// folded returns s in the form in which SANs are compared. DNS names are compared without
+// regard to ASCII case (RFC 5280 section 7.2), and URIs byte for byte.
+func (s SAN) folded() SAN {
+	if s.Type == "dns" {
+		s.Value = lowerASCII(s.Value)
+	}
+	return s
+}
+
+func lowerASCII(text string) string {
+	return strings.Map(func(r rune) rune {
+		if 'A' <= r && r <= 'Z' {
+			return r - 'A' + 'a'
+		}
+		return r
+	}, text)
+}
+
+// isSPIFFEID reports whether a URI or a client_id parameter has the spiffe scheme. No client
+// ID does, because client IDs cannot contain a colon.
+func isSPIFFEID(text string) bool {
+	const prefix = "spiffe://"
+	return len(text) >= len(prefix) && strings.EqualFold(text[:len(prefix)], prefix)
 }
 
 // A CertificateRule is one item in a client's `certificates` setting. It matches any
@@ -44,7 +64,6 @@ func (p *parser) certificates(m *strictyaml.Map, entry *fileEntry) (rules []Cert
 }
 
 // caCert returns the path of a rule's CA bundle, after checking that the bundle is valid.
-// It reads each bundle only once, because thousands of clients may share it.
 func (p *parser) caCert(item *strictyaml.Map) string {
 	path := regularfile.Resolve(p.path, item.Required("ca_cert", "pki-ca.pem"))
 	if path == "" {
@@ -55,13 +74,11 @@ func (p *parser) caCert(item *strictyaml.Map) string {
 		item.Reject("ca_cert", "must be a file path, but has several lines", "put the CA certificates in a file")
 		return ""
 	}
-	err, seen := p.caErrors[path]
-	if !seen {
-		_, err = readCAs(path)
-		p.caErrors[path] = err
+	if !p.caFiles[path] {
+		p.caFiles[path] = true
 		p.contents.keyFiles = append(p.contents.keyFiles, path)
 	}
-	if err != nil {
+	if err := p.cas.bundle(path).err; err != nil {
 		item.Reject("ca_cert", err.Error(), "use a readable file of PEM CA certificates")
 	}
 	return path
@@ -113,76 +130,12 @@ func (p *parser) checkCertificateBound(m *strictyaml.Map, c *Client) {
 	}
 }
 
-// readCAs reads a PEM CA bundle. Unlike x509.CertPool, it reports invalid certificates.
-func readCAs(path string) (cas []*x509.Certificate, err error) {
-	text, err := regularfile.Read(path, strictyaml.MaxSize)
-	if err != nil {
-		return nil, err
-	}
-	for block, rest := pem.Decode(bytes.TrimPrefix(text, []byte("\ufeff"))); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type != "CERTIFICATE" {
-			continue
-		}
-		ca, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
-		cas = append(cas, ca)
-	}
-	// pem.Decode silently skips malformed blocks, so detect them by counting the BEGIN
-	// lines. Blocks that are commented out are not counted.
-	if blocks := strings.Count(withoutComments(string(text)), "-----BEGIN CERTIFICATE-----"); len(cas) < blocks {
-		return nil, fmt.Errorf("%s: cannot decode %d of %d certificates (each must be complete, with its BEGIN and END markers on separate, unindented lines)", path, blocks-len(cas), blocks)
-	}
-	if len(cas) == 0 {
-		return nil, fmt.Errorf("no certificate in %s", path)
-	}
-	return cas, nil
-}
-
 // A certificateIndex holds the certificate rules in a snapshot of the registry, along with
 // the CAs that those rules trust.
 type certificateIndex struct {
-	generation uint64 // increases with each snapshot
-	rules      map[SAN][]CertificateMatch
-	bundles    map[string]caBundle // keyed by path
-}
-
-// A caBundle is the contents of a ca_cert file. If the file is unreadable, the bundle is
-// empty and trusts nothing.
-type caBundle struct {
-	cas  []*x509.Certificate
-	pool *x509.CertPool // never nil, because a nil pool selects the system roots
-}
-
-// loadBundles reads the CA files of all clients. This includes clients whose current entry
-// is invalid and whose last valid entry is still in use.
-func loadBundles(clients map[string]*Client) map[string]caBundle {
-	bundles := map[string]caBundle{}
-	for _, c := range clients {
-		for _, rule := range c.Certificates {
-			if _, loaded := bundles[rule.CACert]; loaded {
-				continue
-			}
-			cas, _ := readCAs(rule.CACert) // the parser reports the error
-			pool := x509.NewCertPool()
-			for _, ca := range cas {
-				pool.AddCert(ca)
-			}
-			bundles[rule.CACert] = caBundle{cas: cas, pool: pool}
-		}
-	}
-	return bundles
-}
-
-// lostCA reports whether a CA that the client trusted in the previous index is missing from
-// x. It returns false if a bundle was merely rewritten or gained a CA, so that such edits
-// do not cause in-flight requests to fail.
-func (x *certificateIndex) lostCA(prev *certificateIndex, c *Client) bool {
-	return slices.ContainsFunc(c.Certificates, func(rule CertificateRule) bool {
-		wasRemoved := func(ca *x509.Certificate) bool { return !slices.ContainsFunc(x.bundles[rule.CACert].cas, ca.Equal) }
-		return slices.ContainsFunc(prev.bundles[rule.CACert].cas, wasRemoved)
-	})
+	generation uint64                     // increases with each snapshot
+	rules      map[SAN][]CertificateMatch // keyed by [SAN.folded]
+	bundles    map[string]caBundle        // keyed by path
 }
 
 // indexCertificateRules indexes the rules by SAN. Each client's rules stay in file order.
@@ -190,7 +143,8 @@ func indexCertificateRules(clients map[string]*Client) map[SAN][]CertificateMatc
 	rules := map[SAN][]CertificateMatch{}
 	for _, c := range clients {
 		for _, rule := range c.Certificates {
-			rules[rule.SAN] = append(rules[rule.SAN], CertificateMatch{Client: c, Rule: rule, Credential: rule.Name()})
+			san := rule.SAN.folded()
+			rules[san] = append(rules[san], CertificateMatch{Client: c, Rule: rule, Credential: rule.Name()})
 		}
 	}
 	return rules

@@ -19,7 +19,7 @@ type Document struct {
 // ParseDocument parses text as the clients file at path. The path is used only to resolve the
 // paths of key and CA files.
 func ParseDocument(path, text string) *Document {
-	contents, violations := parse(path, []byte(text), Config{})
+	contents, violations := parse(path, []byte(text), Config{}, caReader{})
 	return &Document{Violations: violations, contents: contents}
 }
 

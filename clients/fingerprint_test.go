@@ -1,8 +1,6 @@
 package clients
 
 import (
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"log/slog"
 	"reflect"
@@ -19,16 +17,9 @@ func TestFingerprintOfEveryFieldIsStable(t *testing.T) {
 	text := testutil.ReadFile(t, "testdata/every_field.yaml")
 	t.Chdir(t.TempDir())
 	testutil.WriteFile(t, "clients.yaml", text)
-	testutil.WriteFile(t, "ca.pem", pemtest.NewCA(t).PEM())
-	cas, err := readCAs("ca.pem")
-	if err != nil {
-		t.Fatal(err)
-	}
-	key, err := x509.MarshalPKIXPublicKey(cas[0].PublicKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	testutil.WriteFile(t, "keys.pem", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: key}))
+	ca := pemtest.NewCA(t)
+	testutil.WriteFile(t, "ca.pem", ca.PEM())
+	testutil.WriteFile(t, "keys.pem", pemtest.Public(t, ca.Chain[0].PublicKey))
 	r, err := Open(Config{Path: "clients.yaml", Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

@@ -32,7 +32,7 @@ func TestReloadAfterPause(t *testing.T) {
 	for name, accepts := range map[string]func(*fixture, *clients.Client) bool{
 		"secret":            func(f *fixture, _ *clients.Client) bool { return authStatus(f.Registry, "a", "old") == 200 },
 		"assertion":         func(f *fixture, _ *clients.Client) bool { return clientForSubject(f.Registry, "old") != nil },
-		"request in flight": func(f *fixture, c *clients.Client) bool { return f.IsUnchanged(c) },
+		"request in flight": func(f *fixture, c *clients.Client) bool { return f.IsUnchanged(c, nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

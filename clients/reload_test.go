@@ -182,7 +182,7 @@ func TestIsUnchanged(t *testing.T) {
 	before := map[string]*clients.Client{}
 	for _, id := range r.IDs() {
 		before[id], _ = r.Lookup(id)
-		if !r.IsUnchanged(before[id]) {
+		if !r.IsUnchanged(before[id], nil) {
 			t.Errorf("IsUnchanged(%s) = false before the edit", id)
 		}
 	}
@@ -192,7 +192,7 @@ func TestIsUnchanged(t *testing.T) {
 			t.Fatal(err)
 		}
 		for id, want := range wantUnchanged {
-			if got := r.IsUnchanged(before[id]); got != want {
+			if got := r.IsUnchanged(before[id], nil); got != want {
 				t.Errorf("IsUnchanged(%s) = %t, want %t", id, got, want)
 			}
 		}

@@ -2,7 +2,7 @@ package config
 
 import (
 	"context"
-	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -16,24 +16,73 @@ import (
 	"signet/internal/wait"
 )
 
-// certificateFiles holds the file paths of a certificate that Signet presents to its peers,
-// along with the position of that setting in the configuration.
+// certificateFiles holds the paths of a certificate and its key, or of a CA bundle, along
+// with the position of that setting in the configuration.
 type certificateFiles struct {
 	pos       strictyaml.Position
-	cert, key string
+	cert, key string // key is empty for a CA bundle
 }
 
-// CertificatesToRenew returns a warning for each of Signet's certificates that, at the
-// given time, is invalid or about to expire. It skips unreadable files, because
-// [Config.CheckFiles] reports those.
-func (c *Config) CertificatesToRenew(now time.Time) (findings []finding.Finding) {
+// A Certificate describes the current contents of a certificate file.
+type Certificate struct {
+	// Setting is the setting that names the file. It is clients.file for a CA bundle that a
+	// clients file names.
+	Setting strictyaml.Position
+	Path    string
+	// Bundle is true for a CA bundle, and false for a certificate that Signet presents.
+	Bundle bool
+	// NotBefore and NotAfter are the validity period. For a bundle, they are those of the CA
+	// that expires last. They are zero if Err is not nil.
+	NotBefore, NotAfter time.Time
+	// Warnings describes the parts of the file that are skipped.
+	Warnings []string
+	// Err is non-nil if the file cannot be used at all.
+	Err error
+}
+
+// Certificates describes a process's certificate files.
+type Certificates []Certificate
+
+// Certificates reads the certificates and CA bundles that the configuration names, followed
+// by the given CA bundles from the clients files.
+func (c *Config) Certificates(clientCAs ...string) (all Certificates) {
 	for _, files := range c.certificates {
-		pair, err := tlsutil.LoadPair(files.cert, files.key)
+		all = append(all, files.inspect())
+	}
+	for _, path := range clientCAs {
+		all = append(all, certificateFiles{pos: strictyaml.Position{Field: "clients.file"}, cert: path}.inspect())
+	}
+	return all
+}
+
+func (f certificateFiles) inspect() Certificate {
+	c := Certificate{Setting: f.pos, Path: f.cert, Bundle: f.key == ""}
+	bundle, err := tlsutil.ReadBundle(f.cert)
+	if err != nil {
+		c.Err = err
+		return c
+	}
+	c.Warnings = bundle.Warnings
+	relevant := bundle.LastToExpire()
+	if !c.Bundle {
+		pair, err := tlsutil.LoadPair(f.cert, f.key)
 		if err != nil {
-			continue
+			c.Err = err
+			return c
 		}
-		if problem, remedy := validityProblem(pair.Leaf, now); problem != "" {
-			findings = append(findings, files.pos.Finding(finding.Warn, files.cert+" "+problem, remedy))
+		relevant = pair.Leaf
+	}
+	c.NotBefore, c.NotAfter = relevant.NotBefore, relevant.NotAfter
+	return c
+}
+
+// ToRenew returns a warning for each certificate that, at the given time, is invalid or about
+// to expire, and for each bundle whose last CA has expired or is about to. It skips unusable
+// files, which [Certificates.Problems] reports.
+func (all Certificates) ToRenew(now time.Time) (findings []finding.Finding) {
+	for _, c := range all {
+		if problem, remedy := c.validityProblem(now); problem != "" {
+			findings = append(findings, c.Setting.Finding(finding.Warn, problem, remedy))
 		}
 	}
 	return findings
@@ -41,56 +90,89 @@ func (c *Config) CertificatesToRenew(now time.Time) (findings []finding.Finding)
 
 // validityProblem returns a problem and a remedy if c is invalid or due for renewal. Renewal
 // is due one week before expiry or when a tenth of the certificate's lifetime remains,
-// whichever is later. ACME clients normally renew much earlier.
-func validityProblem(c *x509.Certificate, now time.Time) (problem, remedy string) {
-	const renew = "renew the certificate; no restart is needed"
+// whichever is later. ACME clients and SPIRE normally renew much earlier.
+func (c Certificate) validityProblem(now time.Time) (problem, remedy string) {
+	name, renew := c.Path, "renew the certificate; no restart is needed"
+	if c.Bundle {
+		name, renew = "the last CA in "+c.Path, "add the next CA to the file; no restart is needed"
+	}
 	tenthOfLifetime := c.NotAfter.Sub(c.NotBefore) / 10
 	switch {
-	case now.Before(c.NotBefore):
-		return "is not valid before " + c.NotBefore.UTC().Format(time.RFC3339), "check this host's clock, or install a certificate that is already valid"
+	case c.Err != nil:
+	case now.Before(c.NotBefore) && !c.Bundle: // a bundle may hold its next CA in advance
+		return name + " is not valid before " + c.NotBefore.UTC().Format(time.RFC3339), "check this host's clock, or install a certificate that is already valid"
 	case now.After(c.NotAfter):
-		return "expired at " + c.NotAfter.UTC().Format(time.RFC3339), renew
+		return name + " expired at " + c.NotAfter.UTC().Format(time.RFC3339), renew
 	case c.NotAfter.Sub(now) < min(tenthOfLifetime, 7*24*time.Hour):
-		return "expires at " + c.NotAfter.UTC().Format(time.RFC3339), renew
+		return name + " expires at " + c.NotAfter.UTC().Format(time.RFC3339), renew
 	}
 	return "", ""
 }
 
-// A CertificateMonitor reports certificates that are due for renewal. It logs them and sets
-// a metric, which is also shown on the /status page.
+// Problems returns a warning for each unusable file, and for each part of a file that is
+// skipped.
+func (all Certificates) Problems() (findings []finding.Finding) {
+	for _, c := range all {
+		if c.Err != nil {
+			findings = append(findings, c.Setting.Finding(finding.Warn, c.Err.Error(), pemRemedy))
+		}
+		for _, warning := range c.Warnings {
+			findings = append(findings, c.Setting.Finding(finding.Warn, warning, "the rest of the file is used, so replace or remove this part"))
+		}
+	}
+	return findings
+}
+
+// A CertificateMonitor logs problems with certificate files. For certificates that are due
+// for renewal, it also sets a metric, which is shown on the /status page.
 type CertificateMonitor struct {
-	cfg    *Config
+	read   func() Certificates
 	logger *slog.Logger
 	due    prometheus.Gauge
 }
 
-// NewCertificateMonitor returns a monitor for the certificates in c. Call Run to start it.
-func NewCertificateMonitor(c *Config, logger *slog.Logger, metrics prometheus.Registerer) *CertificateMonitor {
-	return &CertificateMonitor{cfg: c, logger: logger, due: promauto.With(metrics).NewGauge(prometheus.GaugeOpts{
+// NewCertificateMonitor returns a monitor for the certificates that read returns. Call Run to
+// start it.
+func NewCertificateMonitor(read func() Certificates, logger *slog.Logger, metrics prometheus.Registerer) *CertificateMonitor {
+	return &CertificateMonitor{read: read, logger: logger, due: promauto.With(metrics).NewGauge(prometheus.GaugeOpts{
 		Name: "signet_certificate_renewal_due",
-		Help: "1 if one of this process's certificates is not yet valid, has expired, or will expire within a week or a tenth of its lifetime, whichever is shorter. The log names the certificate.",
+		Help: "1 if one of this process's certificates is not yet valid, or if a certificate or the last CA of a bundle has expired or will expire within a week or a tenth of its lifetime, whichever is shorter. The log names the file.",
 	})}
 }
 
-// Run checks the certificates every minute until ctx is done.
+// monitorInterval is how often a CertificateMonitor reads the files.
+const monitorInterval = 10 * time.Second
+
+// Run checks the certificates until ctx is done.
 func (m *CertificateMonitor) Run(ctx context.Context) error {
-	outage := wait.Outage{
+	renewal := wait.Outage{
 		FailureMessage:  "a certificate is about to expire, has expired or is not yet valid",
 		RecoveryMessage: "all certificates are valid, and none is about to expire",
 		Severe:          true,
 	}
+	files := wait.Outage{
+		FailureMessage:  "a certificate file is wholly or partly unusable",
+		RecoveryMessage: "all certificate files are usable",
+	}
 	for {
-		err := strictyaml.NewError(m.cfg.path, m.cfg.CertificatesToRenew(time.Now()))
-		due := 0.0
-		if err != nil {
-			due = 1
-		}
-		m.due.Set(due)
-		// The error text changes when a certificate expires, which makes LogCause log the
-		// problem again.
-		outage.LogCause(m.logger, err, fmt.Sprint(err))
-		if !wait.Sleep(ctx, time.Minute) {
+		all := m.read()
+		toRenew := all.ToRenew(time.Now())
+		m.due.Set(float64(min(len(toRenew), 1)))
+		m.log(&renewal, toRenew)
+		m.log(&files, all.Problems())
+		if !wait.Sleep(ctx, monitorInterval) {
 			return nil
 		}
 	}
+}
+
+// log logs the findings if they differ from the previous ones, as they do when a certificate
+// that was due expires.
+func (m *CertificateMonitor) log(outage *wait.Outage, findings []finding.Finding) {
+	var errs []error
+	for _, f := range findings {
+		errs = append(errs, errors.New(f.Text()))
+	}
+	err := errors.Join(errs...)
+	outage.LogCause(m.logger, err, fmt.Sprint(err))
 }

@@ -46,7 +46,7 @@ redis: {tls: {}}
 		"10 minutes left":       {after: 50 * time.Minute, want: "expires at"},
 		"expired":               {after: 2 * time.Hour, want: "expired at"},
 	} {
-		found := c.CertificatesToRenew(created.Add(test.after))
+		found := c.Certificates().ToRenew(created.Add(test.after))
 		if test.want == "" {
 			if len(found) > 0 {
 				t.Errorf("%s: unexpected warnings: %v", name, found)
@@ -89,7 +89,7 @@ redis: {tls: {}}
 		}
 		var log testutil.LogBuffer
 		metrics := prometheus.NewRegistry()
-		monitor := config.NewCertificateMonitor(cfg, slog.New(slog.NewTextHandler(&log, nil)), metrics)
+		monitor := config.NewCertificateMonitor(func() config.Certificates { return cfg.Certificates() }, slog.New(slog.NewTextHandler(&log, nil)), metrics)
 		if before, err := metrics.Gather(); err != nil || len(before) != 1 {
 			t.Errorf("before Run: got %d metrics, %v; want the gauge to be present in the first scrape", len(before), err)
 		}
@@ -121,6 +121,53 @@ redis: {tls: {}}
 			}
 			if got := strings.Count(log.String(), "\n"); got != step.lines {
 				t.Errorf("%s: got %d log lines, want %d:\n%s", step.name, got, step.lines, &log)
+			}
+		}
+	})
+}
+
+// A bundle is due only when its last CA is, and a problem with its file is logged once.
+func TestCABundleMonitoring(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		expired, expiring := pemtest.NewCA(t, pemtest.ExpiresIn(-time.Minute)).PEM(), pemtest.NewCA(t, pemtest.ExpiresIn(5*time.Minute)).PEM()
+		valid := pemtest.NewCA(t).PEM()
+		vaultCA, clientCA := testutil.WriteIn(t, dir, "vault.pem", valid), testutil.WriteIn(t, dir, "clients.pem", valid)
+		cfg, err := config.Load(testutil.WriteIn(t, dir, "signet.yaml", `issuer: https://tokens.example.com
+rings: [{name: a}]
+vault: {address: "https://vault.example.com", ca_cert: vault.pem, auth: {method: token_file, token_file: token}}
+redis: {tls: {}}
+`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var log testutil.LogBuffer
+		metrics := prometheus.NewRegistry()
+		monitor := config.NewCertificateMonitor(func() config.Certificates { return cfg.Certificates(clientCA) }, slog.New(slog.NewTextHandler(&log, nil)), metrics)
+		go func() { _ = monitor.Run(t.Context()) }()
+		for _, step := range []struct {
+			path, text string
+			due        float64
+			want       string // the only new log line, if any
+		}{
+			{vaultCA, expired + valid + expiring, 0, ""},
+			{vaultCA, expiring + expired, 1, "vault.ca_cert: the last CA in " + vaultCA + " expires at"},
+			{vaultCA, valid, 0, "all certificates are valid"},
+			{clientCA, expired, 1, "clients.file: the last CA in " + clientCA + " expired at"},
+			{clientCA, valid, 0, "all certificates are valid"},
+			{clientCA, pemtest.Unusable(t) + valid, 0, "negative serial number"},
+			{vaultCA, valid + valid[:100], 0, "the certificate is truncated"},
+			{vaultCA, "", 0, "no certificate in " + vaultCA},
+		} {
+			synctest.Wait()
+			log.Reset()
+			testutil.WriteFile(t, step.path, step.text)
+			time.Sleep(25 * time.Second)
+			synctest.Wait()
+			due, got := testutil.MetricSum(t, metrics, "signet_certificate_renewal_due"), log.String()
+			if due != step.due || strings.Count(got, "\n") != min(len(step.want), 1) || !strings.Contains(got, step.want) {
+				t.Errorf("got gauge %v and log %q, want %v and %q", due, got, step.due, step.want)
 			}
 		}
 	})

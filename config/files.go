@@ -89,6 +89,7 @@ func (l *loader) caCert(m *strictyaml.Map) string {
 		return nil
 	}
 	l.cfg.fileChecks = append(l.cfg.fileChecks, fileCheck{at: m.At("ca_cert"), remedy: pemRemedy, check: check})
+	l.cfg.certificates = append(l.cfg.certificates, certificateFiles{pos: m.At("ca_cert"), cert: path})
 	return path
 }
 

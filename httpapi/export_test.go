@@ -1,6 +1,9 @@
 package httpapi
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // MaxUnverifiedLogouts is the capacity of the queue of logout tokens awaiting verification.
 const MaxUnverifiedLogouts = maxUnverifiedLogouts
@@ -30,3 +33,9 @@ func (l *batchLimiter) Acquire(client string) (release func(), err error) { retu
 type WarningLimiter = warningLimiter
 
 func (l *warningLimiter) Allow(now time.Time) bool { return l.allow("orders", "scope", now) }
+
+// AgeMutualTLSConn makes the connection of ctx, which comes from MutualTLSContext, older by d.
+func AgeMutualTLSConn(ctx context.Context, d time.Duration) {
+	conn, _ := ctx.Value(mtlsConnKey{}).(*mtlsConn)
+	conn.opened = conn.opened.Add(-d)
+}

@@ -26,8 +26,14 @@ const tlsClientAuth = "tls_client_auth"
 // renewed certificate.
 const ReconnectMargin = 20 * time.Second
 
+// maxMutualTLSAge is the age from which a connection to the mutual TLS listener is closed
+// after a response. Only a handshake can present a renewed certificate, and until then the
+// client's tokens would be bound to a certificate that it no longer shows to APIs.
+const maxMutualTLSAge = time.Minute
+
 // An mtlsConn is the state of one connection to the mutual TLS listener.
 type mtlsConn struct {
+	opened      time.Time
 	once        sync.Once
 	certificate *clients.Certificate // nil if the peer sent none
 }
@@ -38,28 +44,28 @@ type mtlsConnKey struct{}
 // whose handler is [Server.Public]. Client certificates are accepted only on connections
 // whose context comes from this function.
 func MutualTLSContext(ctx context.Context, _ net.Conn) context.Context {
-	return context.WithValue(ctx, mtlsConnKey{}, &mtlsConn{})
+	return context.WithValue(ctx, mtlsConnKey{}, &mtlsConn{opened: time.Now()})
 }
 
-// peerCertificate returns the client certificate of r's connection, if any, and reports
-// whether r arrived on the mutual TLS listener.
-func peerCertificate(r *http.Request) (certificate *clients.Certificate, mutualTLS bool) {
+// mutualTLSConn returns the state of r's connection, or nil if r did not arrive on the mutual
+// TLS listener.
+func mutualTLSConn(r *http.Request) *mtlsConn {
 	conn, ok := r.Context().Value(mtlsConnKey{}).(*mtlsConn)
 	if !ok {
-		return nil, false
+		return nil
 	}
 	conn.once.Do(func() {
 		if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 			conn.certificate = clients.NewCertificate(r.TLS.PeerCertificates)
 		}
 	})
-	return conn.certificate, true
+	return conn
 }
 
-// certificateExpiresSoon reports whether the client certificate expires within
-// ReconnectMargin, in which case the connection should be closed after the response.
-func (c *call) certificateExpiresSoon() bool {
-	return c.certificate != nil && c.certificate.NotAfter.Sub(c.received) < ReconnectMargin
+// shouldReconnect reports whether the connection should be closed after the response, so
+// that the client presents its current certificate.
+func (c *mtlsConn) shouldReconnect(now time.Time) bool {
+	return now.Sub(c.opened) >= maxMutualTLSAge || c.certificate != nil && c.certificate.NotAfter.Sub(now) < ReconnectMargin
 }
 
 // credentials is like findCredentials, but falls back to the connection's certificate if
@@ -82,8 +88,8 @@ func (c *call) credentials(form url.Values) (credentials, error) {
 	return credentials{id: creds.id, method: tlsClientAuth}, nil
 }
 
-// verifyCertificate authenticates a client by the call's certificate. If id is empty, the
-// certificate must match exactly one client. A connection can outlive both its certificate
+// verifyCertificate authenticates a client by the call's certificate. If id is empty or a
+// SPIFFE ID, exactly one client must match. A connection can outlive both its certificate
 // and the rule that matched the certificate, so both are checked on every request.
 func (s *Server) verifyCertificate(c *call, id string) (assertion.AuthResult, error) {
 	now := time.Now()
@@ -95,6 +101,9 @@ func (s *Server) verifyCertificate(c *call, id string) (assertion.AuthResult, er
 		return assertion.AuthResult{}, issuer.Reject(invalidClient, "client authentication failed: %v", err)
 	}
 	match, err := s.cfg.Clients.AuthenticateCertificate(id, c.certificate, now)
+	if errors.Is(err, clients.ErrAmbiguousCertificate) && id != "" {
+		return assertion.AuthResult{}, issuer.Reject(invalidClient, "client authentication failed: %v; send the client's ID as client_id instead of the SPIFFE ID", err)
+	}
 	if errors.Is(err, clients.ErrAmbiguousCertificate) {
 		return assertion.AuthResult{}, issuer.Reject(invalidClient, "client authentication failed: %v; /v1 endpoints identify the client by its certificate alone, so give each client its own SAN", err)
 	}

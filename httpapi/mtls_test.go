@@ -111,6 +111,10 @@ func TestCertificateAuthentication(t *testing.T) {
 	plain, expired := s.ca.Issue(t, "plain"), s.ca.Issue(t, "plain", pemtest.ExpiresIn(-time.Minute))
 	const grant, plainForm = "grant_type=client_credentials", "grant_type=client_credentials&client_id=plain"
 	sessions := func() *http.Request { return request(http.MethodGet, "/v1/sessions?subject=x", "") }
+	aged := func(d time.Duration, r *http.Request) *http.Request {
+		httpapi.AgeMutualTLSConn(r.Context(), d)
+		return r
+	}
 	publicRequest := tokenFormRequest(plainForm)
 	publicRequest.TLS = &tls.ConnectionState{PeerCertificates: plain.Chain}
 
@@ -124,6 +128,8 @@ func TestCertificateAuthentication(t *testing.T) {
 		"/v1 endpoint":                         {overMTLS(plain, sessions()), 200, false},
 		"secret takes precedence":              {overMTLS(plain, s.as("orders", tokenFormRequest(grant))), 200, false},
 		"certificate about to expire":          {overMTLS(s.ca.Issue(t, "plain", pemtest.ExpiresIn(httpapi.ReconnectMargin)), tokenFormRequest(plainForm)), 200, true},
+		"connection 10 seconds old":            {aged(10*time.Second, overMTLS(plain, tokenFormRequest(plainForm))), 200, false},
+		"connection a minute old":              {aged(time.Minute, overMTLS(plain, tokenFormRequest(plainForm))), 200, true},
 		"rejected scope":                       {overMTLS(plain, tokenFormRequest(plainForm+"&scope=root")), 400, false},
 		"conflicting client IDs":               {overMTLS(plain, setHeader(tokenFormRequest(grant+"&client_id=bound"), "Authorization", basicAuth("plain", ""))), 400, false},
 		"no client_id":                         {overMTLS(plain, tokenFormRequest(grant)), 401, true},

@@ -41,7 +41,7 @@ func (i *Issuer) jwt(ctx context.Context, caller *Caller, name string) (*JWTResp
 	}
 	// The client's credentials may have been removed while the JWT was being signed; see
 	// [Issuer.sign].
-	if !i.cfg.Clients.IsUnchanged(caller.Client) {
+	if !i.cfg.Clients.IsUnchanged(caller.Client, caller.Certificate) {
 		i.recordUndelivered(caller, signer.Token{Claims: signer.Claims{ID: id, Subject: caller.ID}}, ErrClientChanged)
 		return nil, ErrClientChanged
 	}

@@ -41,7 +41,7 @@ func RunKeeper(ctx context.Context, cfg *config.Config, version string, logger *
 	taskCtx, stopTasks := context.WithCancel(ctx)
 	defer stopTasks()
 	p.tasks.Spawn(taskCtx, "ops listener", ops.serve)
-	p.spawnMonitors(taskCtx)
+	p.spawnMonitors(taskCtx, func() config.Certificates { return cfg.Certificates() })
 	k.spawn(taskCtx, p.tasks)
 	logger.InfoContext(ctx, "listening", "ops", ops.listener.Addr().String())
 	select {

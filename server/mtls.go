@@ -25,12 +25,15 @@ func (s *service) listenMTLS(ctx context.Context, public *server, slots connecti
 	tlsConfig.ClientAuth = tls.RequestClientCert
 	// A resumed TLS session would keep using the client's old certificate after a renewal.
 	tlsConfig.SessionTicketsDisabled = true
+	// This listener often closes a connection after a response. With HTTP/2, net/http sends
+	// its GOAWAY frame first, and Java's HttpClient before 17.0.17 then discards the response.
+	tlsConfig.NextProtos = []string{"http/1.1", "h2"}
 
 	mtls := newServer(public.Handler, s.logger)
 	mtls.TLSConfig = tlsConfig
 	mtls.IdleTimeout = public.IdleTimeout
 	mtls.ConnContext = httpapi.MutualTLSContext
-	mtls.ConnState = public.ConnState
+	mtls.ConnState = newHandshakeMonitor("mtls", s.logger, s.metrics).watch(ctx, public.trackState)
 	if err := mtls.listen(ctx, settings.Address, "listen.mtls.address"); err != nil {
 		return nil, err
 	}

@@ -65,9 +65,9 @@ func (p *process) connectRedis() error {
 }
 
 // spawnMonitors starts the checks that detect expiring certificates and a misconfigured
-// Redis.
-func (p *process) spawnMonitors(ctx context.Context) {
-	p.tasks.Spawn(ctx, "certificate monitor", config.NewCertificateMonitor(p.cfg, p.logger, p.metrics).Run)
+// Redis. The certificates function returns the current state of the certificate files.
+func (p *process) spawnMonitors(ctx context.Context, certificates func() config.Certificates) {
+	p.tasks.Spawn(ctx, "certificate monitor", config.NewCertificateMonitor(certificates, p.logger, p.metrics).Run)
 	p.tasks.Spawn(ctx, "redis check", func(ctx context.Context) error {
 		return redisstate.LogFindings(ctx, p.redis, connect.RedisCheck(p.cfg), p.logger)
 	})

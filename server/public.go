@@ -52,6 +52,7 @@ func (s *service) listenPublic(ctx context.Context, slots connectionSlots) (*ser
 	settings := s.cfg.Listen
 	public := newServer(s.api.Public(), s.logger)
 	public.IdleTimeout = settings.IdleTimeout
+	public.ConnState = newHandshakeMonitor("public", s.logger, s.metrics).watch(ctx, public.trackState)
 	if settings.TLS.Cert != "" {
 		tlsConfig, err := tlsutil.ServerConfig(settings.TLS.Cert, settings.TLS.Key, s.logger)
 		if err != nil {

@@ -113,7 +113,7 @@ func (s *service) assemble() error {
 		CanaryResults:       s.canary.Status,
 		RedisFault:          s.redisCanary.Fault,
 		ClientErrors:        clientErrors.findings,
-		CertificatesToRenew: cfg.CertificatesToRenew,
+		CertificatesToRenew: s.certificatesToRenew,
 		FormerUntil:         cfg.Keys.Former.Until,
 		Gatherer:            s.metrics,
 	})

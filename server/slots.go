@@ -3,6 +3,7 @@ package server
 import (
 	"net"
 	"sync"
+	"sync/atomic"
 )
 
 // connectionSlots is a semaphore that limits the total number of open connections across
@@ -47,7 +48,16 @@ func (l *limitedListener) Close() error {
 type limitedConn struct {
 	net.Conn
 
-	release func()
+	release  func()
+	received atomic.Bool // whether the peer has sent any data, which a TCP health check does not
+}
+
+func (c *limitedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 && !c.received.Load() {
+		c.received.Store(true)
+	}
+	return n, err
 }
 
 func (c *limitedConn) Close() error {

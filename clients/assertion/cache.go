@@ -47,7 +47,7 @@ func (v *Verifier) lookupCache(ctx context.Context, hash tokenHash) (AuthResult,
 // isCurrent reports whether token is unexpired and its client and keys are unchanged. A
 // client also counts as changed if the settings of one of its issuers change.
 func (v *Verifier) isCurrent(ctx context.Context, token cachedToken) bool {
-	if !v.cfg.Clients.IsUnchanged(token.result.Client) {
+	if !v.cfg.Clients.IsUnchanged(token.result.Client, nil) {
 		return false
 	}
 	if token.set.latest(ctx) != token.keys {

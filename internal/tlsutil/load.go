@@ -6,7 +6,6 @@
 package tlsutil
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -21,35 +20,33 @@ import (
 	"time"
 )
 
-// ReadPEM reads a PEM file and strips a leading byte order mark, which would hide the
-// first block from encoding/pem.
-func ReadPEM(path string) ([]byte, error) {
+// readFile reads a certificate or key file. The file may be a pipe, as in the shell's
+// process substitution.
+func readFile(path string) ([]byte, error) {
 	f, err := os.Open(path) //nolint:gosec // G304: the operator names the file
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // read-only
-	pem, err := io.ReadAll(io.LimitReader(f, maxPEMSize+1))
-	if len(pem) > maxPEMSize {
-		return nil, fmt.Errorf("%s is larger than %d MiB; check that it is a PEM file", path, maxPEMSize>>20)
+	data, err := io.ReadAll(io.LimitReader(f, MaxFileSize+1))
+	if len(data) > MaxFileSize {
+		return nil, errTooLarge(path)
 	}
-	return bytes.TrimPrefix(pem, []byte("\ufeff")), err
+	return data, err
 }
-
-const maxPEMSize = 16 << 20
 
 // LoadCAs reads a PEM CA bundle. A file without certificates is an error, because an
 // empty pool rejects every connection.
 func LoadCAs(path string) (*x509.CertPool, error) {
-	pem, err := ReadPEM(path)
+	data, err := readFile(path)
 	if err != nil {
 		return nil, err
 	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("no certificate in %s", path)
+	bundle, err := ParseBundle(path, data)
+	if err != nil {
+		return nil, err
 	}
-	return pool, nil
+	return bundle.Pool(), nil
 }
 
 // Dialer returns a TLS dial function for http.Transport and go-redis. The function rereads

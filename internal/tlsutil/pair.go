@@ -1,7 +1,7 @@
 package tlsutil
 
 import (
-	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -14,56 +14,71 @@ import (
 // LoadPair reads a certificate and its private key from PEM files. certFile may also
 // contain the chain and older certificates for the same key, in any order.
 func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
-	certPEM, err := ReadPEM(certFile)
+	certData, err := readFile(certFile)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	keyPEM, err := ReadPEM(keyFile)
+	keyData, err := readFile(keyFile)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	if hasPassphrase(keyPEM) {
-		return tls.Certificate{}, fmt.Errorf("the private key in %s has a passphrase; remove the passphrase with `openssl pkey -in OLD -out NEW`", keyFile)
+	bundle, err := ParseBundle(certFile, certData)
+	if err != nil {
+		return tls.Certificate{}, err
 	}
-	return sortedPair(certPEM, keyPEM)
+	keyPEM, err := firstKey(keyFile, keyData)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return sortedPair(bundle, keyPEM)
 }
 
-// hasPassphrase reports whether the first private key in keyPEM is encrypted. Later keys do
-// not matter, because crypto/tls uses only the first.
-func hasPassphrase(keyPEM []byte) bool {
-	for block, rest := pem.Decode(keyPEM); block != nil; block, rest = pem.Decode(rest) {
-		if strings.HasSuffix(block.Type, "PRIVATE KEY") {
-			pkcs8 := block.Type == "ENCRYPTED PRIVATE KEY"                        // RFC 7468 section 11
-			legacy := strings.HasSuffix(block.Headers["Proc-Type"], ",ENCRYPTED") // RFC 1421 section 4.6.1.1
-			return pkcs8 || legacy
+// firstKey returns the first private key in a file, as PEM that crypto/tls can read.
+func firstKey(name string, data []byte) ([]byte, error) {
+	for _, b := range findBlocks(data) {
+		if b.decoded == nil || !strings.HasSuffix(b.label, "PRIVATE KEY") {
+			continue
 		}
+		pkcs8 := b.label == "ENCRYPTED PRIVATE KEY"                               // RFC 7468 section 11
+		legacy := strings.HasSuffix(b.decoded.Headers["Proc-Type"], ",ENCRYPTED") // RFC 1421 section 4.6.1.1
+		if pkcs8 || legacy {
+			return nil, fmt.Errorf("the private key in %s has a passphrase; remove the passphrase with `openssl pkey -in OLD -out NEW`", name)
+		}
+		return pem.EncodeToMemory(&pem.Block{Type: b.label, Bytes: b.decoded.Bytes}), nil
 	}
-	return false
+	hint := ""
+	switch f, _ := detectFormat(data); f {
+	case formatPKCS12:
+		hint = ": the file is " + formatPKCS12Key.advice()
+	case formatDERKey:
+		hint = ": the file is " + f.advice()
+	}
+	return nil, fmt.Errorf("failed to find a complete PEM private key in %s%s", name, hint)
 }
 
 // sortedPair returns the certificate that matches the private key, together with its chain.
 // The chain is sorted so that each certificate is followed by its issuer, as some clients
 // require (RFC 5246 section 7.4.2).
-func sortedPair(certPEM, keyPEM []byte) (tls.Certificate, error) {
-	var all [][]byte
+func sortedPair(bundle *Bundle, keyPEM []byte) (tls.Certificate, error) {
 	var best tls.Certificate
-	for block, rest := pem.Decode(certPEM); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type != "CERTIFICATE" {
+	var firstErr error
+	for _, certificate := range bundle.Certificates {
+		pair, err := tls.X509KeyPair(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Raw}), keyPEM)
+		if err != nil { // usually, the certificate is for a different key
+			firstErr = cmp.Or(firstErr, err)
 			continue
-		}
-		all = append(all, block.Bytes)
-		pair, err := tls.X509KeyPair(pem.EncodeToMemory(block), keyPEM)
-		if err != nil {
-			continue // the certificate is for a different key
 		}
 		if best.Leaf == nil || preferLeaf(pair.Leaf, best.Leaf) {
 			best = pair
 		}
 	}
 	if best.Leaf == nil {
-		return tls.X509KeyPair(certPEM, keyPEM) // let crypto/tls describe the problem
+		if len(bundle.Warnings) > 0 { // the matching certificate may be one that was skipped
+			firstErr = fmt.Errorf("%w (%s)", firstErr, bundle.Warnings[0])
+		}
+		return tls.Certificate{}, firstErr
 	}
-	best.Certificate = sortedChain(best.Leaf, all)
+	best.Certificate = append(sortedChain(best.Leaf, bundle.Certificates), bundle.unparsed...)
 	return best, nil
 }
 
@@ -86,19 +101,20 @@ func preferLeaf(a, b *x509.Certificate) bool {
 // sortedChain returns leaf followed by its issuers in breadth-first order. Any remaining
 // certificates are appended rather than dropped. They may still belong to the chain,
 // because Go cannot verify every kind of signature (SHA-1, for example).
-func sortedChain(leaf *x509.Certificate, certificates [][]byte) [][]byte {
-	chain := [][]byte{leaf.Raw}
-	others := slices.DeleteFunc(slices.Clone(certificates), func(der []byte) bool { return bytes.Equal(der, leaf.Raw) })
-	for queue := []*x509.Certificate{leaf}; len(queue) > 0; queue = queue[1:] {
-		others = slices.DeleteFunc(others, func(der []byte) bool {
-			issuer, err := x509.ParseCertificate(der)
-			if err != nil || queue[0].CheckSignatureFrom(issuer) != nil {
+func sortedChain(leaf *x509.Certificate, certificates []*x509.Certificate) (chain [][]byte) {
+	sorted := []*x509.Certificate{leaf}
+	others := slices.DeleteFunc(slices.Clone(certificates), leaf.Equal)
+	for i := 0; i < len(sorted); i++ { // sorted grows
+		others = slices.DeleteFunc(others, func(issuer *x509.Certificate) bool {
+			if sorted[i].CheckSignatureFrom(issuer) != nil {
 				return false
 			}
-			chain = append(chain, der)
-			queue = append(queue, issuer)
+			sorted = append(sorted, issuer)
 			return true
 		})
 	}
-	return append(chain, others...)
+	for _, certificate := range slices.Concat(sorted, others) {
+		chain = append(chain, certificate.Raw)
+	}
+	return chain
 }

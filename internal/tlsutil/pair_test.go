@@ -1,6 +1,7 @@
 package tlsutil_test
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -27,6 +28,8 @@ func TestLoadPairSortsChain(t *testing.T) {
 	rootWithLeafKey := issue(t, template{name: "root with the leaf's key", key: leaf.key, isCA: true, notAfter: 5 * time.Hour}, nil)
 	unrelatedCA := issue(t, template{name: "other", isCA: true}, nil)
 	unparsableCert := &testCertificate{certificate: &x509.Certificate{Raw: []byte("x")}}
+	negativeSerial := bytes.Replace(intermediate.certificate.Raw, []byte("\x02\x02\x01\x01"), []byte("\x02\x02\x01\xff"), 1)
+	unusableCert := &testCertificate{certificate: &x509.Certificate{Raw: negativeSerial}}
 	for _, c := range []struct {
 		name       string
 		file, want []*testCertificate
@@ -36,7 +39,8 @@ func TestLoadPairSortsChain(t *testing.T) {
 		{"leaf in the middle", []*testCertificate{intermediate, leaf, root}, []*testCertificate{leaf, intermediate, root}},
 		{"leaf only", []*testCertificate{leaf}, []*testCertificate{leaf}},
 		{"unrelated CA", []*testCertificate{unrelatedCA, leaf, intermediate}, []*testCertificate{leaf, intermediate, unrelatedCA}},
-		{"unparsable certificate", []*testCertificate{leaf, unparsableCert, intermediate}, []*testCertificate{leaf, intermediate, unparsableCert}},
+		{"corrupt certificate", []*testCertificate{leaf, unparsableCert, intermediate}, []*testCertificate{leaf, intermediate}},
+		{"intermediate that Go cannot parse", []*testCertificate{unusableCert, leaf}, []*testCertificate{leaf, unusableCert}},
 		{"duplicate", []*testCertificate{leaf, leaf, intermediate}, []*testCertificate{leaf, intermediate}},
 		{"renewed with the same key", []*testCertificate{leaf, intermediate, renewedLeaf}, []*testCertificate{renewedLeaf, intermediate, leaf}},
 		{"renewal not yet valid", []*testCertificate{leaf, futureLeaf, intermediate}, []*testCertificate{leaf, intermediate, futureLeaf}},
@@ -81,6 +85,8 @@ eA==
 		{"legacy encryption", parameters + legacyKey, "has a passphrase"},
 		{"mismatched key", issue(t, template{name: "other"}, nil).keyPEM(t), "private key does not match"},
 		{"no key", parameters, "failed to find"},
+		{"PKCS#12", pkcs12Start, "openssl pkcs12 -nocerts"},
+		{"DER", "\x30\x81\x87\x02\x01\x00\x30\x13", "openssl pkey -inform DER"},
 	} {
 		cert := testutil.TempFile(t, "cert.pem", encode("CERTIFICATE", leaf.certificate.Raw))
 		_, err := tlsutil.LoadPair(cert, testutil.TempFile(t, "key.pem", c.key))

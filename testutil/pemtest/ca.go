@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"math/big"
 	"net/url"
 	"strings"
 	"testing"
@@ -23,10 +24,19 @@ type Certificate struct {
 }
 
 // NewCA returns a root CA. All root CAs have the same subject name, so they differ only in
-// their keys.
-func NewCA(tb testing.TB) *Certificate {
+// their keys. The optional changes are applied to the certificate template before it is signed.
+func NewCA(tb testing.TB, changes ...func(*x509.Certificate)) *Certificate {
 	tb.Helper()
-	return create(tb, nil, caTemplate("root"))
+	return create(tb, nil, caTemplate("root"), changes...)
+}
+
+// Unusable returns a PEM-encoded root CA that is well formed, but that crypto/x509 rejects
+// because its serial number is negative.
+func Unusable(tb testing.TB) string {
+	tb.Helper()
+	const beforeSerial = "\xa0\x03\x02\x01\x02\x02\x01" // the version, and the serial number's tag and length
+	ca := NewCA(tb, func(c *x509.Certificate) { c.SerialNumber = big.NewInt(1) })
+	return encode("CERTIFICATE", []byte(strings.Replace(string(ca.Chain[0].Raw), beforeSerial+"\x01", beforeSerial+"\xff", 1)))
 }
 
 // Intermediate returns an intermediate CA signed by c. The optional changes are applied to

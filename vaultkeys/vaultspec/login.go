@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"signet/internal/tlsutil"
 	"signet/internal/transitname"
 )
 
@@ -141,16 +142,11 @@ func certificateFields(text string) map[string]any {
 // its CA if that is present. It is an error for text to contain only a CA certificate,
 // because the role would then accept every client certificate that the CA issues.
 func clientCertificate(text string) (client, ca *x509.Certificate, _ error) {
-	var all []*x509.Certificate
-	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
-		certificate, err := x509.ParseCertificate(block.Bytes)
-		if err == nil { // skip private keys, and CA certificates that Go cannot parse
-			all = append(all, certificate)
-		}
+	bundle, err := tlsutil.ParseBundle("the file", []byte(text))
+	if err != nil {
+		return nil, nil, err
 	}
-	if len(all) == 0 {
-		return nil, nil, errors.New("the file contains no PEM client certificate")
-	}
+	all := bundle.Certificates
 	i := slices.IndexFunc(all, func(c *x509.Certificate) bool { return !c.IsCA })
 	if i < 0 {
 		return nil, nil, fmt.Errorf("the certificate of %s is a CA certificate, so any client with a certificate from that CA could log in: provide the client's own certificate, which must have basicConstraints=CA:FALSE",

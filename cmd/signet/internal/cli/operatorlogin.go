@@ -81,6 +81,7 @@ func (l *OperatorLogin) Open(timeout time.Duration) (*vaultapi.Conn, error) {
 	if vault.TLS, err = operatorTLS(vault.TLS); err != nil {
 		return nil, err
 	}
+	WarnAboutCertificates(l.Cmd, vault.CACert, vault.TLS.Cert)
 	return connect.Vault(vault, Version(l.Cmd), vaultapi.Config{
 		Credentials: vaultapi.Token(func() (string, error) { return token, nil }),
 		Timeout:     timeout,

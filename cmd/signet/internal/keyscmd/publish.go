@@ -61,6 +61,7 @@ func (o *publishOptions) run(cmd *cobra.Command) error {
 	if o.out == "" { // an empty path would resolve to the root directory
 		return cli.Usagef("--out is empty: specify a directory, such as ./public")
 	}
+	cli.WarnAboutCertificates(cmd, o.caCert)
 	documents, err := o.fetch(cmd)
 	if err != nil {
 		return fmt.Errorf("cannot fetch the discovery document and JWKS from %s; nothing was written: %w", o.from, err)

@@ -1,6 +1,7 @@
 package tokencmd
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -8,10 +9,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"time"
 
 	"signet/cmd/signet/internal/cli"
 	"signet/internal/tlsutil"
+	"signet/internal/wait"
 )
 
 func (r *tokenRequest) validateCertificate() error {
@@ -27,18 +31,51 @@ func (r *tokenRequest) validateCertificate() error {
 	return nil
 }
 
-// presentCertificate configures the HTTP client to authenticate with the current contents
-// of the --cert and --key files. The client must have been created by [tlsutil.NewClient].
-func (r *tokenRequest) presentCertificate(client *http.Client) error {
-	pair, err := tlsutil.LoadPair(r.certFile, cmp.Or(r.keyFile, r.certFile))
-	if err != nil {
-		return fmt.Errorf("loading --cert and --key: %w", err)
+func (r *tokenRequest) loadCertificate() (tls.Certificate, error) {
+	return tlsutil.LoadPair(r.certFile, cmp.Or(r.keyFile, r.certFile))
+}
+
+// certificateCheckInterval is how often --out looks for a renewed certificate.
+const certificateCheckInterval = time.Second
+
+// awaitRenewal waits for the given delay, or until the --cert file has changed, because a
+// token that is bound to the previous certificate does not work with the new one. It returns
+// false as soon as ctx is done.
+func (r *tokenRequest) awaitRenewal(ctx context.Context, delay time.Duration) bool {
+	if r.certFile == "" {
+		return wait.Sleep(ctx, delay)
 	}
+	start := time.Now()
+	for remaining := delay; remaining > 0; remaining = delay - wait.Elapsed(start, time.Now()) {
+		if !wait.Sleep(ctx, min(remaining, certificateCheckInterval)) {
+			return false
+		}
+		// Loading fails while only one of the certificate and the key has been replaced.
+		pair, err := r.loadCertificate()
+		if err == nil && !slices.EqualFunc(pair.Certificate, r.certificate.Certificate, bytes.Equal) {
+			break
+		}
+	}
+	return true
+}
+
+// trustAdvice explains how to trust the CA of one of Signet's listeners.
+func (r *tokenRequest) trustAdvice() string {
+	const advice = "pass the PEM file of its CA with --ca-cert"
+	if r.certFile == "" {
+		return advice
+	}
+	return advice + "; that file replaces the system roots, so if the issuer and the mutual TLS listener have different CAs, put both in the file"
+}
+
+// presentCertificate configures the HTTP client to authenticate with r.certificate. The
+// client must have been created by [tlsutil.NewClient].
+func (r *tokenRequest) presentCertificate(client *http.Client) error {
 	transport, ok := client.Transport.(*http.Transport)
 	if !ok {
 		return errors.New("the HTTP client does not support certificates")
 	}
-	transport.TLSClientConfig.Certificates = []tls.Certificate{pair}
+	transport.TLSClientConfig.Certificates = []tls.Certificate{r.certificate}
 	return nil
 }
 
@@ -50,7 +87,7 @@ func (r *tokenRequest) mutualTLSBase(ctx context.Context, client *http.Client) (
 	if err != nil {
 		return "", err
 	}
-	status, body, err := send(client, req)
+	status, body, err := r.send(client, req)
 	if err != nil {
 		return "", err
 	}

@@ -9,9 +9,12 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -35,6 +38,7 @@ func TestTokenWithCertificate(t *testing.T) {
 	certificate := pemtest.NewCA(t).Issue(t, "orders.example.com")
 	dir := clitest.NewDir(t, map[string]string{
 		"cert": certificate.PEM(), "key": certificate.KeyPEM(t), "both": certificate.PEM() + certificate.KeyPEM(t),
+		"other-ca": pemtest.NewCA(t).PEM(), "truncated": certificate.PEM() + certificate.KeyPEM(t) + certificate.PEM()[:100],
 		"ca": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: listener.Certificate().Raw})),
 	})
 	metadataFor := func(base string) string {
@@ -49,6 +53,8 @@ func TestTokenWithCertificate(t *testing.T) {
 		{validMetadata, "--client orders --cert DIR/cert --key DIR/key", clitest.ExitOK, "/oauth2/token client_id=orders&grant_type=client_credentials&scope= orders.example.com\n"},
 		{validMetadata, "--jwt bot --cert DIR/both", clitest.ExitOK, "/v1/jwts/bot  orders.example.com\n"},
 		{validMetadata, "--client orders --cert DIR/cert", clitest.ExitFailed, "loading --cert and --key: "},
+		{validMetadata, "--client orders --cert DIR/both --ca-cert DIR/other-ca", clitest.ExitFailed, "put both in the file"},
+		{validMetadata, "--client orders --cert DIR/truncated", clitest.ExitOK, "the certificate is truncated"},
 		{"{}", "--client orders --cert DIR/both", clitest.ExitFailed, "requires listen.mtls"},
 		{metadataFor(strings.Replace(listener.URL, "https", "http", 1)), "--client orders --cert DIR/both", clitest.ExitFailed, "no https token endpoint"},
 		{"<html>", "--client orders --cert DIR/both", clitest.ExitFailed, "without valid metadata"},
@@ -64,6 +70,32 @@ func TestTokenWithCertificate(t *testing.T) {
 		stdout, stderr := signet.Run(t, c.code, args...)
 		clitest.WantContains(t, stdout+stderr, c.want)
 	}
+}
+
+// With --out, a renewal is due as soon as the certificate and its key have both been replaced.
+func TestAwaitRenewalNoticesNewCertificate(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		ca := pemtest.NewCA(t)
+		old, renewed := ca.Issue(t, "orders"), ca.Issue(t, "orders")
+		r := &tokenRequest{certificate: *old.TLS()}
+		const delay = 10 * time.Second
+		for name, c := range map[string]struct {
+			cert, key *pemtest.Certificate
+			want      time.Duration
+		}{
+			"rewritten":            {old, old, delay},
+			"only the certificate": {renewed, old, delay},
+			"both":                 {renewed, renewed, certificateCheckInterval},
+		} {
+			r.certFile, r.keyFile = testutil.WriteIn(t, dir, "cert", c.cert.PEM()), testutil.WriteIn(t, dir, "key", c.key.KeyPEM(t))
+			start := time.Now()
+			if !r.awaitRenewal(t.Context(), delay) || time.Since(start) != c.want {
+				t.Errorf("%s: waited %v, want %v", name, time.Since(start), c.want)
+			}
+		}
+	})
 }
 
 func TestTokenReadsAssertionFromStdin(t *testing.T) {

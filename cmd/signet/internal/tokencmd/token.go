@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"slices"
@@ -22,9 +21,7 @@ import (
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/internal/jws"
-	"signet/internal/regularfile"
 	"signet/internal/tlsutil"
-	"signet/internal/wait"
 )
 
 // podVolume is the pod spec fragment that projects a service account token for Signet. The
@@ -55,10 +52,11 @@ not sent to Signet. Mount a projected token for Signet as shown below, and pass
 ` + fmt.Sprintf(podVolume, "https://tokens.example.com") + `
 
 With --out, the command writes the token to a file and keeps running until it receives a
-signal. It renews the token after about half of its lifetime. The file is replaced
-atomically, and is left unchanged while Signet is unreachable. A new file is readable only
-by its owner; an existing file keeps its permissions. In a container, mount the directory
-that contains the file, because a file that is mounted on its own cannot be replaced.
+signal. It renews the token after about half of its lifetime, and when the --cert file
+changes. The token file is replaced atomically, and is left unchanged while Signet is
+unreachable. A new file is readable only by its owner; an existing file keeps its
+permissions. In a container, mount the directory that contains the file, because a file
+that is mounted on its own cannot be replaced.
 
 With --jwt, the command requests a JWT for a third-party service, such as GitHub, instead
 of an access token. The flag names a profile under jwts in Signet's configuration.`,
@@ -83,6 +81,7 @@ of an access token. The flag names a profile under jwts in Signet's configuratio
 			if err := r.validate(); err != nil {
 				return err
 			}
+			cli.WarnAboutCertificates(cmd, r.caCert, r.certFile)
 			if out != "" {
 				if err := r.validateOut(out); err != nil {
 					return err
@@ -107,76 +106,10 @@ of an access token. The flag names a profile under jwts in Signet's configuratio
 	flags.StringVar(&r.secretFile, "client-secret-file", "", "file with the client secret, used instead of an assertion and reread for each request")
 	flags.StringVar(&r.certFile, "cert", "", "PEM file with the client certificate and its intermediates, used instead of an assertion and reread for each request")
 	flags.StringVar(&r.keyFile, "key", "", "PEM file with the certificate's private key (default: the --cert file)")
-	flags.StringVar(&r.caCert, "ca-cert", "", "PEM file of CAs to trust for Signet (default: the system roots)")
+	flags.StringVar(&r.caCert, "ca-cert", "", "PEM file of CAs to trust for the issuer and its mutual TLS listener, instead of the system roots")
 	flags.StringVar(&out, "out", "", "write the token to this file and keep renewing it")
 	cli.RequireFlags(cmd, "issuer")
 	return cmd
-}
-
-// keepFresh writes a token to the file named by out and keeps renewing the token before it
-// expires, until the command is stopped.
-//
-// Until the first token has been written, only transient errors are retried, because any
-// other error may mean that the command line is wrong. After that, every error is retried,
-// because an operator may fix the cause.
-func keepFresh(cmd *cobra.Command, r *tokenRequest, out string) error {
-	ctx := cmd.Context()
-	written := false
-	failures := 0 // consecutive failures
-	for {
-		ttl, err := writeToken(ctx, r, out)
-		if ctx.Err() != nil {
-			return nil //nolint:nilerr // a signal is the normal way to stop
-		}
-		if err != nil && !written && !errors.Is(err, errUnavailable) {
-			return err
-		}
-		var delay time.Duration
-		if err != nil {
-			delay = retryAfter(failures)
-			failures++
-			cmd.PrintErrf("signet: %v; %s is unchanged, retrying in %v\n", err, out, delay.Round(time.Millisecond))
-		} else {
-			delay = renewAfter(ttl)
-			if !written || failures > 0 {
-				cmd.PrintErrf("signet: wrote a fresh token to %s\n", out)
-			}
-			written = true
-			failures = 0
-		}
-		if !wait.Sleep(ctx, delay) {
-			return nil
-		}
-	}
-}
-
-// writeToken requests a token and writes it to the file named by out. It does not add a
-// trailing newline, because some programs would treat the newline as part of the token.
-func writeToken(ctx context.Context, r *tokenRequest, out string) (ttl time.Duration, err error) {
-	token, ttl, err := r.get(ctx)
-	if err != nil {
-		return 0, err
-	}
-	return ttl, regularfile.Rewrite(out, func(w io.Writer) error {
-		_, err := io.WriteString(w, token)
-		return err
-	})
-}
-
-// renewAfter returns how long to wait before renewing a token. The delay is between one
-// half and two thirds of the token's lifetime, which leaves time to ride out an outage. The
-// jitter spreads out requests from workloads that started together.
-func renewAfter(ttl time.Duration) time.Duration {
-	return ttl/2 + rand.N(ttl/6+1) //nolint:gosec // G404: jitter
-}
-
-// retryAfter returns how long to wait before retrying, given the number of previous
-// consecutive failures. The delay starts at one second and doubles up to a minute. Jitter
-// then shortens it by up to 50%.
-func retryAfter(failures int) time.Duration {
-	doublings := min(failures, 6) // 2^6 seconds already exceeds the cap
-	backoff := min(time.Second<<doublings, time.Minute)
-	return backoff - rand.N(backoff/2) //nolint:gosec // G404: jitter
 }
 
 // A tokenRequest describes the token to request. The workload authenticates with a client
@@ -193,6 +126,8 @@ type tokenRequest struct {
 	secretFile        string
 	certFile, keyFile string
 	stdin             io.Reader
+
+	certificate tls.Certificate // from certFile and keyFile, as of the latest request
 }
 
 // errUnavailable marks transient failures.
@@ -250,6 +185,13 @@ func (r *tokenRequest) get(ctx context.Context) (token string, ttl time.Duration
 	if err != nil {
 		return "", 0, err
 	}
+	if r.certFile != "" {
+		pair, err := r.loadCertificate()
+		if err != nil {
+			return "", 0, fmt.Errorf("loading --cert and --key: %w", err)
+		}
+		r.certificate = pair
+	}
 	client, err := tlsutil.NewClient(r.caCert)
 	if err != nil {
 		return "", 0, fmt.Errorf("--ca-cert: %w", err)
@@ -271,7 +213,7 @@ func (r *tokenRequest) get(ctx context.Context) (token string, ttl time.Duration
 	if err != nil {
 		return "", 0, err
 	}
-	status, body, err := send(client, req)
+	status, body, err := r.send(client, req)
 	if err != nil {
 		return "", 0, err
 	}
@@ -279,10 +221,10 @@ func (r *tokenRequest) get(ctx context.Context) (token string, ttl time.Duration
 }
 
 // send sends req and reads the response. Network errors wrap errUnavailable.
-func send(client *http.Client, req *http.Request) (status int, body []byte, err error) {
+func (r *tokenRequest) send(client *http.Client, req *http.Request) (status int, body []byte, err error) {
 	resp, err := client.Do(req)
 	if certErr, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return 0, nil, fmt.Errorf("the certificate of https://%s is not trusted: %w; %s", req.URL.Host, certErr.Err, tlsutil.Remedy(certErr, "pass the PEM file of its CA with --ca-cert"))
+		return 0, nil, fmt.Errorf("the certificate of https://%s is not trusted: %w; %s", req.URL.Host, certErr.Err, tlsutil.Remedy(certErr, r.trustAdvice()))
 	}
 	if err != nil {
 		return 0, nil, fmt.Errorf("%w: %w; check that --issuer is correct and reachable", errUnavailable, err)

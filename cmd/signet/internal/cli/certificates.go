@@ -1,0 +1,19 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"signet/internal/tlsutil"
+)
+
+// WarnAboutCertificates prints a warning for each part of the given certificate files that is
+// skipped. It ignores empty paths and unusable files, which fail when they are loaded.
+func WarnAboutCertificates(cmd *cobra.Command, paths ...string) {
+	for _, path := range paths {
+		if bundle, err := tlsutil.ReadBundle(path); err == nil {
+			for _, warning := range bundle.Warnings {
+				cmd.PrintErrf("warning: %s\n", warning)
+			}
+		}
+	}
+}

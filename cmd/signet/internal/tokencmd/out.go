@@ -1,0 +1,79 @@
+package tokencmd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"signet/internal/regularfile"
+)
+
+// keepFresh writes a token to the file named by out and keeps renewing the token before it
+// expires, until the command is stopped.
+//
+// Until the first token has been written, only transient errors are retried, because any
+// other error may mean that the command line is wrong. After that, every error is retried,
+// because an operator may fix the cause.
+func keepFresh(cmd *cobra.Command, r *tokenRequest, out string) error {
+	ctx := cmd.Context()
+	written := false
+	failures := 0 // consecutive failures
+	for {
+		ttl, err := writeToken(ctx, r, out)
+		if ctx.Err() != nil {
+			return nil //nolint:nilerr // a signal is the normal way to stop
+		}
+		if err != nil && !written && !errors.Is(err, errUnavailable) {
+			return err
+		}
+		var delay time.Duration
+		if err != nil {
+			delay = retryAfter(failures)
+			failures++
+			cmd.PrintErrf("signet: %v; %s is unchanged, retrying in %v\n", err, out, delay.Round(time.Millisecond))
+		} else {
+			delay = renewAfter(ttl)
+			if !written || failures > 0 {
+				cmd.PrintErrf("signet: wrote a fresh token to %s\n", out)
+			}
+			written = true
+			failures = 0
+		}
+		if !r.awaitRenewal(ctx, delay) {
+			return nil
+		}
+	}
+}
+
+// writeToken requests a token and writes it to the file named by out. It does not add a
+// trailing newline, because some programs would treat the newline as part of the token.
+func writeToken(ctx context.Context, r *tokenRequest, out string) (ttl time.Duration, err error) {
+	token, ttl, err := r.get(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return ttl, regularfile.Rewrite(out, func(w io.Writer) error {
+		_, err := io.WriteString(w, token)
+		return err
+	})
+}
+
+// renewAfter returns how long to wait before renewing a token. The delay is between one
+// half and two thirds of the token's lifetime, which leaves time to ride out an outage. The
+// jitter spreads out requests from workloads that started together.
+func renewAfter(ttl time.Duration) time.Duration {
+	return ttl/2 + rand.N(ttl/6+1) //nolint:gosec // G404: jitter
+}
+
+// retryAfter returns how long to wait before retrying, given the number of previous
+// consecutive failures. The delay starts at one second and doubles up to a minute. Jitter
+// then shortens it by up to 50%.
+func retryAfter(failures int) time.Duration {
+	doublings := min(failures, 6) // 2^6 seconds already exceeds the cap
+	backoff := min(time.Second<<doublings, time.Minute)
+	return backoff - rand.N(backoff/2) //nolint:gosec // G404: jitter
+}

@@ -1,0 +1,142 @@
+package tlsutil_test
+
+import (
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"signet/internal/tlsutil"
+	"signet/testutil"
+	"signet/testutil/pemtest"
+)
+
+// utf16 encodes ASCII text as Windows PowerShell writes it.
+func utf16(text string) string {
+	return "\xff\xfe" + strings.Join(strings.Split(strings.ReplaceAll(text, "\n", "\r\n"), ""), "\x00") + "\x00"
+}
+
+func prefixLines(prefix, text string) string {
+	return prefix + strings.NewReplacer("\n", "\n"+prefix, "\r", "\r"+prefix).Replace(text) + "\n"
+}
+
+func TestParseBundle(t *testing.T) {
+	t.Parallel()
+	first, second := pemtest.NewCA(t), pemtest.NewCA(t)
+	a, b := first.PEM(), second.PEM()
+	bare := strings.TrimSpace // as Vault returns certificates
+	asJSON, err := json.Marshal([]string{bare(a), bare(b)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	afterA := fmt.Sprintf("ca.pem: line %d: ", strings.Count(a, "\n")+1)
+	for name, c := range map[string]struct {
+		text    string
+		count   int // 1 for the first CA only, 2 for both
+		warning string
+		damaged bool
+	}{
+		"plain":                  {text: a + b, count: 2},
+		"joined markers":         {text: bare(a) + bare(b), count: 2},
+		"byte order marks":       {text: "\ufeff" + a + "\ufeff" + b, count: 2},
+		"CRLF":                   {text: strings.ReplaceAll(a+b, "\n", "\r\n"), count: 2},
+		"CR":                     {text: strings.ReplaceAll("# CAs\n"+a+b, "\n", "\r"), count: 2},
+		"appended UTF-16":        {text: bare(a) + utf16(b), count: 2},
+		"ca_chain in a template": {text: fmt.Sprint([]string{bare(a), bare(b)}), count: 2},
+		"ca_chain as JSON":       {text: string(asJSON), count: 2},
+		"indented":               {text: a + prefixLines(" \t\u00a0", b), count: 2},
+		"on one line":            {text: strings.ReplaceAll(a+b, "\n", " "), count: 2},
+		"text and a key":         {text: "subject=CN = a\n" + a + first.KeyPEM(t) + "# b\n" + b, count: 2},
+		"comment after a marker": {text: bare(a) + "# b\n" + b, count: 2},
+
+		"commented out":           {text: a + prefixLines("# ", b), count: 1},
+		"commented out in UTF-16": {text: utf16(a + prefixLines("#", b)), count: 1},
+		"BEGIN commented out":     {text: bare(a) + "#" + b, count: 1, warning: "has no BEGIN marker"},
+		"END commented out":       {text: a + strings.Replace(b, "-----END", "#-----END", 1), count: 1, warning: "truncated", damaged: true},
+		"negative serial number":  {text: a + pemtest.Unusable(t) + b, count: 2, warning: afterA + `the certificate of "CN=root" cannot be used: x509: negative serial number`},
+		"truncated at the end":    {text: a + b[:len(b)/2], count: 1, warning: afterA + "the certificate is truncated", damaged: true},
+		"truncated in the middle": {text: a + a[:len(a)/2] + b, count: 2, warning: afterA + "the certificate is truncated", damaged: true},
+		"bytes missing":           {text: a + encode("CERTIFICATE", second.Chain[0].Raw[:99]), count: 1, warning: "truncated", damaged: true},
+		"appended DER":            {text: a + string(second.Chain[0].Raw), count: 1, warning: "openssl x509 -inform DER"},
+		"appended PKCS#7":         {text: a + encode("PKCS7", []byte("x")), count: 1, warning: "openssl pkcs7"},
+		"many problems":           {text: a + strings.Repeat(b[:40], 1000), count: 1, warning: "990 more blocks", damaged: true},
+	} {
+		bundle, err := tlsutil.ParseBundle("ca.pem", []byte(c.text))
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+			continue
+		}
+		if want := slices.Concat(first.Chain, second.Chain)[:c.count]; !slices.EqualFunc(bundle.Certificates, want, (*x509.Certificate).Equal) {
+			t.Errorf("%s: got %d certificates, want the first %d", name, len(bundle.Certificates), c.count)
+		}
+		if got := strings.Join(bundle.Warnings, "\n"); (got == "") != (c.warning == "") || !strings.Contains(got, c.warning) {
+			t.Errorf("%s: got warnings %q, want %q", name, got, c.warning)
+		}
+		if (bundle.Damage != nil) != c.damaged {
+			t.Errorf("%s: got damage %v, want damaged = %t", name, bundle.Damage, c.damaged)
+		}
+	}
+}
+
+// These are the first bytes of files that OpenSSL and Windows write.
+const (
+	pkcs7Start     = "\x30\x82\x01\xb1\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02\xa0"
+	pkcs12Start    = "\x30\x82\x04\x1a\x02\x01\x03\x30\x82"
+	pkcs12BERStart = "\x30\x80\x02\x01\x03\x30\x80"
+)
+
+func TestParseBundleNamesOtherFormats(t *testing.T) {
+	t.Parallel()
+	der := pemtest.NewCA(t).Chain[0].Raw
+	for text, want := range map[string]string{
+		string(der):                         "DER certificate; convert it with `openssl x509 -inform DER -in OLD",
+		pkcs7Start:                          "PKCS#7 bundle; convert it with `openssl pkcs7 -print_certs -inform DER -in OLD",
+		encode("PKCS7", []byte(pkcs7Start)): "PKCS#7 bundle; convert it with `openssl pkcs7 -print_certs -in OLD",
+		encode("CERTIFICATE", []byte(pkcs7Start)): "PKCS#7 bundle; convert it with `openssl pkcs7 -print_certs -in OLD",
+		pkcs12Start:                        "PKCS#12 archive; convert it with `openssl pkcs12 -nokeys",
+		pkcs12BERStart:                     "PKCS#12 archive",
+		encode("TRUSTED CERTIFICATE", der): "convert it with `openssl x509 -in OLD",
+		`{"keys": [{"use": "x509-svid"}]}`: "SPIFFE JSON bundle; convert it with `jq",
+		pemtest.Unusable(t):                "negative serial number",
+		"0\xff":                            "no certificate in ca.pem",
+	} {
+		if _, err := tlsutil.ParseBundle("ca.pem", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.30q: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+// Vault omits the final newline of each field, so a file with several fields has joined
+// markers. A root that Go cannot parse is not sent, because Go peers would fail the handshake.
+func TestLoadPairFromOneFile(t *testing.T) {
+	t.Parallel()
+	leaf := pemtest.NewCA(t).Intermediate(t).Issue(t, "a")
+	path := testutil.TempFile(t, "both.pem", strings.ReplaceAll(leaf.PEM()+pemtest.Unusable(t)+leaf.KeyPEM(t), "-----\n-----", "----------"))
+	pair, err := tlsutil.LoadPair(path, path)
+	if err != nil || !slices.EqualFunc(pair.Certificate, leaf.TLS().Certificate, slices.Equal) {
+		t.Errorf("got chain %v, %v; want the leaf and its intermediate", commonNames(pair.Certificate), err)
+	}
+}
+
+// Whatever precedes a certificate cannot hide it, and nothing that is commented out is trusted.
+func FuzzParseBundle(f *testing.F) {
+	ca := pemtest.NewCA(f)
+	text := ca.PEM()
+	for _, seed := range []string{text, text[:100], strings.TrimSpace(text) + text, utf16(text), "#" + text, pemtest.Unusable(f), pkcs7Start, pkcs12Start, string(ca.Chain[0].Raw)} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, input string) {
+		if bundle, err := tlsutil.ParseBundle("f", []byte(input)); err == nil && (len(bundle.Certificates) == 0 || bundle.Damage != nil && len(bundle.Warnings) == 0) {
+			t.Errorf("got inconsistent bundle %+v", bundle)
+		}
+		bundle, err := tlsutil.ParseBundle("f", []byte(input+"\n"+text))
+		if err != nil || !bundle.Certificates[len(bundle.Certificates)-1].Equal(ca.Chain[0]) {
+			t.Errorf("an appended certificate was lost: %v", err)
+		}
+		if _, err := tlsutil.ParseBundle("f", []byte(prefixLines("#", input))); err == nil {
+			t.Error("a comment was parsed as a certificate")
+		}
+	})
+}

@@ -1,0 +1,70 @@
+package tlsutil
+
+import (
+	"encoding/pem"
+	"regexp"
+	"strings"
+)
+
+// A block is a PEM block, or what remains of one.
+type block struct {
+	label   string     // such as "CERTIFICATE"
+	line    int        // the line of the first marker
+	decoded *pem.Block // nil if the block is truncated or is not valid base64
+	orphan  bool       // an END marker without a BEGIN marker
+}
+
+var markerPattern = regexp.MustCompile(`-----(BEGIN|END) ([A-Z0-9 ]+)-----`)
+
+// textNormalizer converts line endings. It also removes NUL bytes, which turns UTF-16 into
+// ASCII even if PowerShell has appended it to a file in another encoding.
+var textNormalizer = strings.NewReplacer("\x00", "", "\r\x00\n", "\n", "\r\n", "\n", "\r", "\n")
+
+// findBlocks returns the PEM blocks in data. Unlike encoding/pem, it finds markers anywhere
+// on a line, and it returns damaged blocks too. A marker that follows a # on its line is a
+// comment.
+func findBlocks(data []byte) (blocks []block) {
+	text := textNormalizer.Replace(string(data))
+	var (
+		number, offset int
+		bodyStart      = -1 // the offset in text of the last block's body, while that block is open
+	)
+	for line := range strings.Lines(text) {
+		number++
+		lineStart := offset
+		offset += len(line)
+		line, _, _ = strings.Cut(line, "#")
+		if !strings.Contains(line, "-----") {
+			continue
+		}
+		for _, m := range markerPattern.FindAllStringSubmatchIndex(line, -1) {
+			begin, label := line[m[2]:m[3]] == "BEGIN", line[m[4]:m[5]]
+			if begin {
+				blocks = append(blocks, block{label: label, line: number})
+				bodyStart = lineStart + m[1]
+				continue
+			}
+			if bodyStart >= 0 && blocks[len(blocks)-1].label == label {
+				blocks[len(blocks)-1].decoded = decodeBody(label, text[bodyStart:lineStart+m[0]])
+			} else {
+				blocks = append(blocks, block{label: label, line: number, orphan: true})
+			}
+			bodyStart = -1
+		}
+	}
+	return blocks
+}
+
+// bodyNormalizer undoes the escaping of line breaks in JSON, and the no-break spaces that
+// indent text copied from a web page. Neither can be mistaken for base64.
+var bodyNormalizer = strings.NewReplacer(`\n`, "\n", `\r`, "", "\u00a0", "")
+
+// decodeBody decodes the text between two markers. It returns nil if the text is invalid.
+func decodeBody(label, body string) *pem.Block {
+	body = strings.TrimSpace(bodyNormalizer.Replace(body))
+	if strings.Contains(body, "\n-----") { // encoding/pem would take it for a marker
+		return nil
+	}
+	decoded, _ := pem.Decode([]byte("-----BEGIN " + label + "-----\n" + body + "\n-----END " + label + "-----\n"))
+	return decoded
+}
