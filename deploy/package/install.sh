@@ -39,16 +39,5 @@ find -L docs deploy/chart deploy/grafana deploy/haproxy deploy/kubernetes/manife
 	done
 put $files/signet.yaml.example "$doc/$files/signet.yaml.example"
 
-# Copy the licenses of Go and of every linked module, including license files in subdirectories.
-mkdir -p "$doc/licenses/go"
-cp "$($GO env GOROOT)/LICENSE" "$doc/licenses/go"
-$GO list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/signet | sort -u |
-	while read -r module dir; do
-		(cd "$dir" && find . -type f \( -iname 'licen[sc]e*' -o -iname 'copying*' -o -iname 'notice*' -o -iname 'patents*' \) ! -name '*.go') |
-			while read -r license; do
-				mkdir -p "$doc/licenses/$module/$(dirname "$license")"
-				cat "$dir/$license" >"$doc/licenses/$module/$license" # cp would keep the read-only mode from the module cache
-			done
-		[ -d "$doc/licenses/$module" ] || { echo "make install: $module has no license file" >&2; exit 1; }
-	done
+$files/licenses.sh "$doc/licenses" ./cmd/signet
 chmod -R a+rX "$doc" # regardless of the checkout's umask

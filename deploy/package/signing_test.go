@@ -15,10 +15,12 @@ import (
 // directory tree, using gofmt as a placeholder for the signet binary. The gpgconf command
 // stops the agent that gpg starts.
 const buildScript = `mkdir -m 700 user releases
-mkdir -p deploy dist/root/usr/bin dist/root/etc/logrotate.d
+mkdir -p deploy dist/root/usr/bin dist/root/etc/logrotate.d dist/dev/licenses
 cp -r "$ROOT/deploy/package" deploy/
 cp "$ROOT/LICENSE" .
 cp "$(go env GOROOT)/bin/gofmt" dist/root/usr/bin/signet
+cp dist/root/usr/bin/signet dist/dev/signet-dev
+touch dist/dev/signet dist/dev/LICENSE
 
 export GNUPGHOME=$PWD/releases
 gpg --batch --pinentry-mode loopback --passphrase "$SIGNING_PASSPHRASE" --quick-generate-key releases@example.com rsa3072
@@ -62,9 +64,9 @@ func TestSigning(t *testing.T) {
 	checkFromDocs := "cd dist\n" + documentedCommands
 	const (
 		checkRPM = `rpmkeys --dbpath "$PWD/rpm" --import dist/public.asc
-rpmkeys --dbpath "$PWD/rpm" --checksig --verbose dist/*.rpm | grep 'Signature.*: OK'`
-		unpackDeb = `cd dist && ar x *.deb`
-		checkDeb  = `cd dist && cat debian-binary control.tar.* data.tar.* | gpg --verify _gpgorigin -`
+for file in dist/*.rpm; do rpmkeys --dbpath "$PWD/rpm" --checksig --verbose "$file" | grep 'Signature.*: OK'; done`
+		unpackDeb = `for file in dist/*.deb; do mkdir "$file.d"; ar x --output "$file.d" "$file"; done`
+		checkDeb  = `for dir in dist/*.deb.d; do cat "$dir"/{debian-binary,control.tar.*,data.tar.*} | gpg --verify "$dir/_gpgorigin" -; done`
 	)
 	for _, script := range []string{checkFromDocs, checkRPM, unpackDeb, checkDeb} {
 		if err := run(script); err != nil {
@@ -73,7 +75,7 @@ rpmkeys --dbpath "$PWD/rpm" --checksig --verbose dist/*.rpm | grep 'Signature.*:
 	}
 
 	// Tamper with the packages.
-	if err := run("for file in dist/*.rpm dist/data.tar.* dist/*.tar.gz; do echo x >>$file; done"); err != nil {
+	if err := run("for file in dist/*.rpm dist/*.deb.d/data.tar.* dist/*.tar.gz; do echo x >>$file; done"); err != nil {
 		t.Fatal(err)
 	}
 	for _, script := range []string{checkFromDocs, checkRPM, checkDeb} {

@@ -1,3 +1,4 @@
-// Package packaging installs, upgrades and removes the Debian package that `make package`
-// builds. Its tests need root.
+// Package packaging installs and runs what `make package` builds: the Debian and RPM
+// packages, signet-dev's packages and archive, and the binary for arm64. Its tests need
+// root.
 package packaging

@@ -37,23 +37,39 @@ type host struct {
 func newHost(t *testing.T) *host {
 	t.Helper()
 	h := newEmptyHost(t)
-	h.dpkg("--install", packagePath(t))
-	user := regexp.MustCompile(`(?m)^signet:x:(\d+:\d+):`).FindStringSubmatch(h.read("etc/passwd"))
-	if user == nil {
-		t.Fatal("the package did not create the signet user")
-	}
-	h.user = user[1]
+	h.dpkg("--install", debPath(t, "signet"))
+	h.findServiceUser()
 	return h
 }
 
-// packagePath returns the path of the .deb that "make package" built.
-func packagePath(t *testing.T) string {
+// findServiceUser sets h.user to the user that the package created.
+func (h *host) findServiceUser() {
+	h.t.Helper()
+	user := regexp.MustCompile(`(?m)^signet:x:(\d+:\d+):`).FindStringSubmatch(h.read("etc/passwd"))
+	if user == nil {
+		h.t.Fatal("the package did not create the signet user")
+	}
+	h.user = user[1]
+}
+
+func version(t *testing.T) string {
 	t.Helper()
-	version := testutil.ReadFile(t, filepath.Join(integration.Root(), "VERSION"))
-	deb := filepath.Join(integration.Root(), "dist", fmt.Sprintf("signet_%s_%s.deb", strings.TrimSpace(string(version)), runtime.GOARCH))
-	_, err := os.Stat(deb)
-	realtest.Need(t, err == nil, deb+" (make package)")
-	return deb
+	return strings.TrimSpace(string(testutil.ReadFile(t, filepath.Join(integration.Root(), "VERSION"))))
+}
+
+// distFile returns the path of a file that "make package" built.
+func distFile(t *testing.T, name string) string {
+	t.Helper()
+	path := filepath.Join(integration.Root(), "dist", name)
+	_, err := os.Stat(path)
+	realtest.Need(t, err == nil, path+" (make package)")
+	return path
+}
+
+// debPath returns the path of a .deb that "make package" built.
+func debPath(t *testing.T, name string) string {
+	t.Helper()
+	return distFile(t, fmt.Sprintf("%s_%s_%s.deb", name, version(t), runtime.GOARCH))
 }
 
 // newEmptyHost returns a host with no packages installed.
@@ -346,7 +362,7 @@ func TestUnattendedUpgrade(t *testing.T) {
 			}
 			editedLogrotate := strings.Replace(originalLogrotate, "104", "520", 1)
 			testutil.WriteFile(t, h.path(logrotate), editedLogrotate)
-			h.dpkg("--install", packagePath(t))
+			h.dpkg("--install", debPath(t, "signet"))
 			if h.has(example) {
 				t.Errorf("%s still exists", example)
 			}
@@ -375,7 +391,7 @@ func TestPurge(t *testing.T) {
 		}
 	}
 
-	h.dpkg("--install", packagePath(t))
+	h.dpkg("--install", debPath(t, "signet"))
 	keptFiles := []string{"etc/signet/signet.yaml", "var/log/signet/issuance.jsonl"}
 	for _, path := range keptFiles {
 		testutil.WriteFile(t, h.path(path), "the operator's data")
