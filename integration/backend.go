@@ -39,7 +39,7 @@ func CurrentBackend(t testing.TB) Backend {
 		t.Fatal("SIGNET_TEST_STRICT=1 requires go test -race (and a C compiler)")
 	}
 	test, _, _ := strings.Cut(t.Name(), "/")
-	if _, ok := processTests.Load(test); ok {
+	if _, ok := processTests.Load(test); ok || OpenBao {
 		return Process
 	}
 	switch override := os.Getenv("SIGNET_TEST_BACKEND"); override {

@@ -32,6 +32,9 @@ type fault struct {
 	// repair follows the finding's advice. If repair is nil, the test runs the commands
 	// quoted in the finding.
 	repair func(t *testing.T, c *checkFixture, finding string)
+	// harmless is set for a change to the issuer's policy that grants nothing on this
+	// server. The check must then report nothing.
+	harmless bool
 }
 
 // TestVaultCheck injects one fault at a time. `signet vault check` must report each fault,
@@ -53,6 +56,12 @@ func TestVaultCheck(t *testing.T) {
 			c.wantNoFindings(t)
 		}
 		passed := t.Run(f.name, func(t *testing.T) {
+			if f.harmless {
+				defer c.writePolicy(t, "signet-issuer", c.readPolicy(t, "signet-issuer"))
+				f.inject(t, c)
+				c.wantNoFindings(t)
+				return
+			}
 			f.inject(t, c)
 			finding := c.wantFinding(t, c.path(f.finding))
 			if f.repair != nil {
@@ -183,7 +192,8 @@ func policyFaults() []fault {
 		// version's kid. If key_version is omitted or empty, Vault signs with the latest
 		// version.
 		{name: "UnpinnedByOmission", inject: edit(issuer, `required_parameters = \["key_version", `, `required_parameters = [`), finding: "fail M/sign/R: the issuer's Vault token can sign without pinning a key version"},
-		{name: "UnpinnedByEmptyString", inject: edit(issuer, `(?s)denied_parameters = \{.*?\}`, ""), finding: `fail M/sign/R: the issuer's Vault token can sign without pinning a key version, so the kid could be wrong: its policy allows requests with key_version ""`},
+		// In Vault, an empty string passes any list of allowed values. In OpenBao, it does not.
+		{name: "UnpinnedByEmptyString", harmless: integration.OpenBao, inject: edit(issuer, `(?s)denied_parameters = \{.*?\}`, ""), finding: `fail M/sign/R: the issuer's Vault token can sign without pinning a key version, so the kid could be wrong: its policy allows requests with key_version ""`},
 		// The issuer may use K only to compute the HMAC of the label "signet refresh v1",
 		// which appears in the policy as base64.
 		{name: "AnyLabel", inject: edit(issuer, `"input"       = \["c2lnbmV0IHJlZnJlc2ggdjE="\]`, `"input" = []`), finding: "fail M/hmac/K: the issuer's Vault token can derive values other than the refresh token secret"},

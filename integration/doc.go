@@ -25,7 +25,7 @@
 //   - failover: Redis Sentinel and Redis Cluster
 //   - release: compatibility with released versions
 //   - manual: the commands in the README and the manual
-//   - packaging: the Debian package
+//   - packaging: the packages, the archives and the arm64 binary
 //   - interop: third-party libraries, gateways and cloud SDKs, in a separate module
 //   - bench: the benchmark
 //
@@ -36,6 +36,10 @@
 // images. As a last resort it runs the servers as local processes, using bin/devstack for
 // Vault and redis-server or miniredis for Redis. Set SIGNET_TEST_BACKEND to "docker" or
 // "process" to force a backend. See [OnlyOn] for tests that need a particular one.
+//
+// With the build tag openbao, the harness starts OpenBao processes in place of Vault.
+// `make test-openbao` uses it to run the tests that openbao.sh lists. Where the two servers
+// differ, a test consults [OpenBao] and asserts the behavior of each.
 //
 // With SIGNET_TEST_STRICT=1, a test fails if it would otherwise be skipped or run without
 // real servers. Running `go test -short` skips every test that needs a server. Set

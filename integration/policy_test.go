@@ -75,7 +75,7 @@ func TestWorkloadIdentityRoles(t *testing.T) {
 		config  map[string]any // auth method configuration
 		boundTo string         // value of --bound-to
 	}{
-		"kubernetes": {config: map[string]any{"kubernetes_host": apiServer.URL, "disable_local_ca_jwt": true}, boundTo: "tokens/signet"},
+		"kubernetes": {config: kubernetesAuthConfig(t, apiServer.URL), boundTo: "tokens/signet"},
 		"jwt":        {config: map[string]any{"jwt_validation_pubkeys": pemtest.Public(t, key.Public())}, boundTo: "system:serviceaccount:tokens:signet"},
 	} {
 		t.Run(method, func(t *testing.T) {

@@ -37,6 +37,9 @@ type Options struct {
 	TLS *redistest.PEMFiles
 	// Audit enables Vault's audit log. See Vault.AuditLog.
 	Audit bool
+	// AuditByAPI is like Audit, but uses the API on OpenBao too. Only such a device can be
+	// disabled through the API.
+	AuditByAPI bool
 	// RedisServers describes Redis servers that the test has started itself. If it is nil,
 	// New starts a single server.
 	RedisServers *RedisServers
@@ -188,7 +191,10 @@ func (s *Stack) startServers(t testing.TB) {
 		s.Vault = NewVault(t)
 	}
 	wg.Wait()
-	if s.options.Audit {
+	switch {
+	case s.options.AuditByAPI:
+		s.Vault.enableAuditByAPI(t)
+	case s.options.Audit:
 		s.Vault.EnableAudit(t)
 	}
 	s.VaultLink = NewProxy(t, strings.TrimPrefix(s.Vault.Addr, "http://"))

@@ -31,8 +31,10 @@ type Vault struct {
 	// certificates. It is empty unless Options.TLS is set.
 	TLSAddr string
 
-	output   func(t testing.TB) string // server output; nil with the External backend
-	auditLog string                    // local path; set by EnableAudit
+	output    func(t testing.TB) string // a dev server's output; nil for other servers
+	unsealKey string                    // in base64; empty if it must be read from output
+	auditLog  string                    // local path; set by EnableAudit
+	bao       *openBao                  // nil unless the server is OpenBao
 	// readContainerFile is nil unless Vault runs in a container.
 	readContainerFile func(t testing.TB, path string) []byte
 }
@@ -56,17 +58,33 @@ func NewVault(t testing.TB) *Vault {
 	case Docker:
 		return startVaultContainer(t)
 	case Process:
-		return startVaultProcess(t)
+		return startVaultProcess(t, serverOptions{})
 	}
 	panic("unreachable: CurrentBackend returns one of the three backends")
 }
 
-// startVaultProcess starts a dev server from the copy of Vault embedded in bin/devstack. It
-// appends args to the server's command line.
-func startVaultProcess(t testing.TB, args ...string) *Vault {
+// serverOptions configures a server that runs as a process.
+type serverOptions struct {
+	raft    bool                // use integrated storage instead of memory
+	tls     *redistest.PEMFiles // if set, also serve HTTPS on tlsAddr
+	tlsAddr string
+}
+
+// startVaultProcess starts a dev server from the copy of Vault embedded in bin/devstack, or
+// OpenBao if the build tag selects it.
+func startVaultProcess(t testing.TB, options serverOptions) *Vault {
 	t.Helper()
+	if OpenBao {
+		return startOpenBao(t, options)
+	}
 	addr := FreeAddr(t)
-	args = append([]string{"server", "-dev", "-dev-root-token-id=" + rootToken, "-dev-listen-address=" + addr}, args...)
+	args := []string{"server", "-dev", "-dev-root-token-id=" + rootToken, "-dev-listen-address=" + addr}
+	if options.raft {
+		args = append(args, "-storage="+t.TempDir(), "-raft")
+	}
+	if options.tls != nil {
+		args = append(args, "-tls-address="+options.tlsAddr, "-tls-cert="+options.tls.Cert, "-tls-key="+options.tls.Key)
+	}
 	p := startProcess(t, "vault", os.Environ(), devstackBinary(t), args...)
 	v := &Vault{Addr: "http://" + addr, RootToken: rootToken}
 	v.output = func(testing.TB) string { return p.Log() }
@@ -84,7 +102,7 @@ func startVaultProcess(t testing.TB, args ...string) *Vault {
 func newTLSVault(t testing.TB, files *redistest.PEMFiles) *Vault {
 	t.Helper()
 	addr := FreeAddr(t)
-	v := startVaultProcess(t, "-tls-address="+addr, "-tls-cert="+files.Cert, "-tls-key="+files.Key)
+	v := startVaultProcess(t, serverOptions{tls: files, tlsAddr: addr})
 	v.TLSAddr = "https://" + addr
 	return v
 }
@@ -146,13 +164,16 @@ func containerLog(t testing.TB, c testcontainers.Container) string {
 	return string(out)
 }
 
-func (v *Vault) unsealed() bool {
+func (v *Vault) unsealed() bool { return v.health() == http.StatusOK }
+
+// health returns the status code of sys/health, or 0 if the request fails.
+func (v *Vault) health() int {
 	resp, err := http.Get(v.Addr + "/v1/sys/health") //nolint:noctx // a bounded poll
 	if err != nil {
-		return false
+		return 0
 	}
 	_ = resp.Body.Close()
-	return resp.StatusCode == http.StatusOK
+	return resp.StatusCode
 }
 
 // Do calls Vault's API with token and returns the status and decoded body. It uses
@@ -270,27 +291,47 @@ func (v *Vault) Seal(t testing.TB) {
 
 var unsealKey = regexp.MustCompile(`Unseal Key: (\S+)`)
 
-// Unseal unseals the server with the key that the dev server printed at startup.
-func (v *Vault) Unseal(t testing.TB) {
+// UnsealKey returns the server's only unseal key, in base64.
+func (v *Vault) UnsealKey(t testing.TB) string {
 	t.Helper()
+	if v.unsealKey != "" {
+		return v.unsealKey
+	}
 	if v.output == nil {
-		t.Fatal("cannot unseal an external Vault because its unseal key is unknown; call OnlyOn(t, Docker, Process) first")
+		t.Fatal("the unseal key of an external Vault is unknown; call OnlyOn(t, Docker, Process) first")
 	}
 	match := unsealKey.FindStringSubmatch(v.output(t))
 	if match == nil {
 		t.Fatalf("no unseal key found in the server's output:\n%s", v.output(t))
 	}
-	v.Must(t, http.MethodPut, "sys/unseal", map[string]string{"key": match[1]})
-	Eventually(t, 10*time.Second, "vault is unsealed", v.unsealed)
+	return match[1]
+}
+
+// Unseal unseals the server.
+func (v *Vault) Unseal(t testing.TB) {
+	t.Helper()
+	v.Must(t, http.MethodPut, "sys/unseal", map[string]string{"key": v.UnsealKey(t)})
+	Eventually(t, time.Minute, "vault is unsealed", v.unsealed)
 }
 
 // containerAuditLog is the path of the audit log inside a container. The log cannot go to
 // standard output, because Docker keeps only the last few megabytes of it.
 const containerAuditLog = "/vault/logs/audit.log"
 
-// EnableAudit enables the file audit device. The test must first call OnlyOn(t, Process,
-// Docker), because it cannot read an external Vault's log.
+// EnableAudit enables the file audit device as an operator would: through the API in Vault,
+// and in the configuration in OpenBao. The test must first call OnlyOn(t, Process, Docker),
+// because it cannot read an external Vault's log.
 func (v *Vault) EnableAudit(t testing.TB) {
+	t.Helper()
+	if v.bao == nil {
+		v.enableAuditByAPI(t)
+		return
+	}
+	v.auditLog = filepath.Join(t.TempDir(), "vault-audit.log")
+	v.DeclareAuditDevice(t, v.auditLog)
+}
+
+func (v *Vault) enableAuditByAPI(t testing.TB) {
 	t.Helper()
 	v.auditLog = filepath.Join(t.TempDir(), "vault-audit.log")
 	path := v.auditLog
@@ -319,7 +360,7 @@ func (v *Vault) AuditLog(t testing.TB) string {
 // The test must first call OnlyOn(t, Process).
 func NewRaftVault(t testing.TB) *Vault {
 	t.Helper()
-	return startVaultProcess(t, "-storage="+t.TempDir(), "-raft")
+	return startVaultProcess(t, serverOptions{raft: true})
 }
 
 // Snapshot returns a Raft snapshot.

@@ -69,6 +69,13 @@ func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(map[string]any{"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "status": status})
 }
 
+// kubernetesAuthConfig returns the configuration of the kubernetes auth method. OpenBao
+// requires a CA certificate even if the API server does not use TLS.
+func kubernetesAuthConfig(t *testing.T, apiServer string) map[string]any {
+	t.Helper()
+	return map[string]any{"kubernetes_host": apiServer, "kubernetes_ca_cert": pemtest.NewCA(t).PEM(), "disable_local_ca_jwt": true}
+}
+
 // enableAuthMethods enables the kubernetes, jwt and cert auth methods, each with a role
 // that grants the signet-issuer policy.
 func enableAuthMethods(t *testing.T, vault *integration.Vault, c *cluster, apiServer, certificateFile string) {
@@ -77,7 +84,7 @@ func enableAuthMethods(t *testing.T, vault *integration.Vault, c *cluster, apiSe
 	for _, method := range []string{"kubernetes", "jwt", "cert"} {
 		vault.Must(t, http.MethodPost, "sys/auth/"+method, map[string]string{"type": method})
 	}
-	vault.Must(t, http.MethodPost, "auth/kubernetes/config", map[string]any{"kubernetes_host": apiServer, "disable_local_ca_jwt": true})
+	vault.Must(t, http.MethodPost, "auth/kubernetes/config", kubernetesAuthConfig(t, apiServer))
 	vault.Must(t, http.MethodPost, "auth/jwt/config", map[string]any{"jwt_validation_pubkeys": pemtest.Public(t, c.key.Public())})
 	for path, role := range map[string]map[string]any{
 		"auth/kubernetes/role/signet-issuer": {"bound_service_account_names": "signet", "bound_service_account_namespaces": "tokens"},

@@ -87,7 +87,7 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 		if f.Principal.RemoteAddress != insiderAddress && !engineSwap {
 			t.Errorf("finding implicates someone else: %+v", f)
 		}
-		needsLogin := f.Path != generateRootPath
+		needsLogin := f.Path != generateRootPath || integration.OpenBao
 		hasPrincipal := f.Principal.DisplayName+f.Principal.Accessor != "" // wrapping tokens have no display name
 		if f.Time.IsZero() || needsLogin && !hasPrincipal {
 			t.Errorf("finding lacks the time or principal: %+v", f)

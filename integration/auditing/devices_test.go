@@ -15,7 +15,7 @@ import (
 func TestDevices(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process) // the second device writes to the test's directory
-	stack := integration.New(t, &integration.Options{Audit: true, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true})
+	stack := integration.New(t, &integration.Options{AuditByAPI: true, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true})
 	a := newAuditor(t, stack)
 
 	// Log 20 signatures to both devices, then take snapshots of the logs. The live logs

@@ -404,7 +404,7 @@ func TestInsiders(t *testing.T) {
 			t.Parallel()
 			spy := &spy{t: t}
 			stack := integration.New(t, &integration.Options{
-				Replicas: 2, Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true,
+				Replicas: 2, AuditByAPI: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true,
 				EditConfig: func(config string) string { return publishInsiderKey(t, spy.editConfig(config)) },
 				Rings:      []integration.Ring{{Name: signingRing, Algorithm: "ES256"}, {Name: removedRing, Algorithm: "HS256"}, {Name: spareRing, Algorithm: "ES256"}},
 				Raft:       true, // needed to take snapshots and to add nodes

@@ -1,16 +1,15 @@
 package auditing_test
 
 import (
+	"cmp"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -20,17 +19,28 @@ import (
 	"signet/testutil"
 )
 
-// generateRootPath is the unauthenticated endpoint that creates a root token from the
-// unseal key.
-const generateRootPath = "sys/generate-root/update"
+// generateRootPath is the endpoint that creates a root token from the unseal key. It is
+// unauthenticated in Vault. OpenBao disables that endpoint by default, and offers one that
+// requires a token.
+var generateRootPath = func() string {
+	if integration.OpenBao {
+		return "sys/generate-root-token/update"
+	}
+	return "sys/generate-root/update"
+}()
 
 // vaultHostAttacks require root access to Vault's host, which exposes Vault's storage,
 // binaries and unseal key.
 var vaultHostAttacks = map[string]attack{
 	"a root token that was generated with the unseal key": {
 		act: func(t *testing.T, i *insider) string {
-			attempt := i.do(t, "", http.MethodPut, "sys/generate-root/attempt", map[string]any{})
-			i.do(t, "", http.MethodPut, generateRootPath, map[string]any{"nonce": attempt.Nonce, "key": hex.EncodeToString(i.unsealKey(t))})
+			token := ""
+			if integration.OpenBao {
+				token = i.stack.Vault.RootToken
+			}
+			attempt := i.do(t, token, http.MethodPut, strings.TrimSuffix(generateRootPath, "update")+"attempt", map[string]any{})
+			nonce := cmp.Or(attempt.Nonce, fmt.Sprint(attempt.Data["nonce"]))
+			i.do(t, token, http.MethodPut, generateRootPath, map[string]any{"nonce": nonce, "key": i.stack.Vault.UnsealKey(t)})
 			return generateRootPath
 		},
 		wantKind: "root_token_made",
@@ -66,7 +76,7 @@ var vaultHostAttacks = map[string]attack{
 		act: func(t *testing.T, i *insider) string {
 			const id = "rogue"
 			challenge := i.do(t, "", http.MethodPut, "sys/storage/raft/bootstrap/challenge", map[string]any{"server_id": id}).Data["challenge"]
-			answer := solveChallenge(t, i.unsealKey(t), fmt.Sprint(challenge))
+			answer := solveChallenge(t, i.stack.Vault.UnsealKey(t), fmt.Sprint(challenge))
 			i.do(t, "", http.MethodPut, "sys/storage/raft/bootstrap/answer", map[string]any{"server_id": id, "answer": answer, "cluster_addr": "127.0.0.1:1"})
 			i.postAsRoot(t, "sys/storage/raft/remove-peer", map[string]any{"server_id": id})
 			return ""
@@ -98,32 +108,21 @@ func TestLongSnapshotRestore(t *testing.T) {
 	}
 }
 
-// unsealKey reads the unseal key from Vault's storage directory.
-func (i *insider) unsealKey(t *testing.T) []byte {
-	t.Helper()
-	commandLine := testutil.ReadFile(t, fmt.Sprintf("/proc/%d/cmdline", findChildProcess(t, i.stack.Vault.Addr).Pid))
-	_, rest, _ := strings.Cut(string(commandLine), "-storage=")
-	storage, _, _ := strings.Cut(rest, "\x00")
-	var keys struct {
-		UnsealKey []byte `json:"unseal_key"`
-	}
-	if err := json.Unmarshal(testutil.ReadFile(t, filepath.Join(storage, "keys.json")), &keys); err != nil {
-		t.Fatal(err)
-	}
-	return keys.UnsealKey
-}
-
 // solveChallenge decrypts a Raft bootstrap challenge and returns the answer. The challenge
-// is a protobuf message that contains a nonce followed by 16 encrypted bytes. Instead of
+// is a protobuf message that contains a nonce followed by the encrypted answer. Instead of
 // parsing the message, solveChallenge tries every offset, since decryption succeeds only at
 // the right one.
-func solveChallenge(t *testing.T, unsealKey []byte, challenge string) (answer string) {
+func solveChallenge(t *testing.T, unsealKey, challenge string) (answer string) {
 	t.Helper()
 	message, err := base64.StdEncoding.DecodeString(challenge)
 	if err != nil {
 		t.Fatal(err)
 	}
-	block, err := aes.NewCipher(unsealKey)
+	key, err := base64.StdEncoding.DecodeString(unsealKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	block, err := aes.NewCipher(key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +130,11 @@ func solveChallenge(t *testing.T, unsealKey []byte, challenge string) (answer st
 	if err != nil {
 		t.Fatal(err)
 	}
-	length := gcm.NonceSize() + 16 + gcm.Overhead()
+	answerSize := 16
+	if integration.OpenBao {
+		answerSize = 24
+	}
+	length := gcm.NonceSize() + answerSize + gcm.Overhead()
 	for offset := 0; offset+length <= len(message); offset++ {
 		sealed := message[offset : offset+length]
 		if plain, err := gcm.Open(nil, sealed[:gcm.NonceSize()], sealed[gcm.NonceSize():], nil); err == nil {
@@ -144,13 +147,10 @@ func solveChallenge(t *testing.T, unsealKey []byte, challenge string) (answer st
 
 // replaceEngine overrides a built-in engine with a plugin, and calls act while the mount is
 // using that plugin. It returns the plugin's catalog path. The plugin argument has the form
-// "type/name". Vault's own binary serves as the plugin, since it contains the same engines.
+// "type/name".
 func (i *insider) replaceEngine(t *testing.T, plugin, mount string, act func()) (path string) {
 	t.Helper()
-	program, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", findChildProcess(t, i.stack.Vault.Addr).Pid))
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := integration.PluginBinary(t)
 	path = "sys/plugins/catalog/" + plugin
 	digest := sha256.Sum256(testutil.ReadFile(t, program))
 	i.postAsRoot(t, path, map[string]any{"command": filepath.Base(program), "args": []string{"plugin", filepath.Base(plugin)}, "sha256": hex.EncodeToString(digest[:])})
