@@ -132,7 +132,7 @@ func (c *checker) checkAuditDevices(ctx context.Context) error {
 	for _, path := range slices.Sorted(maps.Keys(devices)) {
 		logsRaw, _ := strconv.ParseBool(devices[path].Options["log_raw"]) // false if unset
 		c.expect(!logsRaw, finding.Fail, AuditDevices+"/"+path, "log_raw is set, so Vault's audit log contains tokens and the refresh token secret",
-			fmt.Sprintf("enable a device without log_raw, run `vault audit disable %s`, then log out all users, because the log has exposed the refresh token secret (docs/vault.md)",
+			fmt.Sprintf("enable a device without log_raw, run `vault audit disable %s` (on OpenBao, remove the device from the server configuration), then log out all users, because the log has exposed the refresh token secret (docs/vault.md)",
 				path))
 	}
 	return nil
