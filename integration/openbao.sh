@@ -45,7 +45,7 @@ SIGNET_TEST_STRICT='' $GO test -tags openbao -vet=off -count=1 -parallel 4 -time
 	-run "^($(IFS='|' && echo "${tests[*]}"))\$" "$@" ./integration ./integration/auditing | tee "$log" || status=$?
 
 echo
-grep -E '^testing with |ML-DSA' "$log" | uniq || true
+grep -E '^testing with |has no ML-DSA|^ *--- .*TestMLDSAOnServer(/conformance)? ' "$log" | uniq || true
 # `go test` succeeds even if a test was renamed, moved or skipped.
 missing=()
 for test in "${tests[@]}"; do

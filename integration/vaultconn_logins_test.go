@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"signet/integration"
 	"signet/testutil"
 	"signet/vaultkeys/vaultapi"
 )
@@ -119,8 +120,14 @@ func testRejectedToken(t *testing.T, s *connSuite) {
 	s.callAsRoot(t, http.MethodPost, "auth/token/revoke-accessor", map[string]any{"accessor": accessor})
 	c := s.connect(t, vaultapi.Token(staticSource(token)))
 	err := c.read(t.Context())
-	if !errors.Is(err, vaultapi.ErrLogin) || c.Logins() != 0 {
-		t.Fatalf("with a revoked token: got %v, want ErrLogin and no logins", err)
+	want, wantLogins := vaultapi.ErrLogin, uint64(0)
+	if integration.OpenBao {
+		// OpenBao responds as it does to a valid token that may not look itself up, so the
+		// Conn adopts the token with a warning, and the request itself is denied.
+		want, wantLogins = vaultapi.ErrPermissionDenied, 1
+	}
+	if !errors.Is(err, want) || c.Logins() != wantLogins {
+		t.Fatalf("with a revoked token: got %v and %d logins, want %v and %d", err, c.Logins(), want, wantLogins)
 	}
 	s.wantNoSecret(t, "an error", err.Error())
 }
