@@ -106,7 +106,11 @@ func (d *sentinelDialer) locate(ctx context.Context) (address string, err error)
 		return "", fmt.Errorf("waiting for a Sentinel: %w", ctx.Err())
 	}
 	if d.sentinel != nil {
-		if address, err = primaryAddress(ctx, d.sentinel, d.options.MasterName); err != nil {
+		address, err = primaryAddress(ctx, d.sentinel, d.options.MasterName)
+		if err != nil && ctx.Err() != nil { // not the Sentinel's fault
+			return "", err
+		}
+		if err != nil {
 			d.deselect()
 		}
 	}
@@ -137,22 +141,51 @@ func (d *sentinelDialer) setPrimary(address string) {
 	}
 }
 
-// selectSentinel queries all known Sentinels concurrently, selects the first to respond and
-// returns the address that it reports. d.turn must be held.
+// A sentinelResponse is the result of asking one Sentinel for the primary's address.
+type sentinelResponse struct {
+	from     string // the Sentinel's address
+	sentinel *redis.SentinelClient
+	primary  string
+	err      error
+}
+
+// selectSentinel selects a Sentinel that agrees with most of the others, and returns the
+// address that it reports. The fastest Sentinel would not do, because one that is cut off
+// from its peers keeps naming a former primary. d.turn must be held.
 func (d *sentinelDialer) selectSentinel(ctx context.Context) (string, error) {
-	type response struct {
-		index    int
-		sentinel *redis.SentinelClient
-		address  string
-		err      error
+	responses, err := d.queryAll(ctx)
+	if err != nil {
+		return "", err
 	}
+	votes := map[string]int{}
+	for _, r := range responses {
+		votes[r.primary] += 2
+	}
+	d.mu.Lock()
+	votes[d.primary]++ // a tie is no reason to leave the current primary
+	d.mu.Unlock()
+	best := slices.MaxFunc(responses, func(a, b sentinelResponse) int { return votes[a.primary] - votes[b.primary] })
+	for _, r := range responses {
+		if r.sentinel != best.sentinel {
+			_ = r.sentinel.Close()
+		}
+	}
+	d.use(ctx, best.sentinel, best.from)
+	return best.primary, nil
+}
+
+// queryAll queries all known Sentinels concurrently, and returns the successful responses in
+// the order of their arrival. After the first success it waits only for a fraction of the
+// timeout, so that a Sentinel that hangs does not fail the command that is waiting. The caller
+// must close the returned clients. d.turn must be held.
+func (d *sentinelDialer) queryAll(ctx context.Context) (succeeded []sentinelResponse, _ error) {
 	candidates := slices.Compact(slices.Sorted(slices.Values(slices.Concat(d.options.Addrs, d.peers))))
-	responses, done := make(chan response), make(chan struct{})
+	responses, done := make(chan sentinelResponse), make(chan struct{})
 	defer close(done)
-	for i, candidate := range candidates {
+	for _, candidate := range candidates {
 		go func() {
-			r := response{index: i, sentinel: newSentinelClient(candidate, d.options)}
-			r.address, r.err = primaryAddress(ctx, r.sentinel, d.options.MasterName)
+			r := sentinelResponse{from: candidate, sentinel: newSentinelClient(candidate, d.options)}
+			r.primary, r.err = primaryAddress(ctx, r.sentinel, d.options.MasterName)
 			select {
 			case responses <- r:
 			case <-done:
@@ -161,16 +194,27 @@ func (d *sentinelDialer) selectSentinel(ctx context.Context) (string, error) {
 		}()
 	}
 	errs := make([]error, len(candidates)) // in a fixed order, so that the message is stable
+	var enough <-chan time.Time
 	for range candidates {
-		r := <-responses
-		if r.err == nil {
-			d.use(ctx, r.sentinel, candidates[r.index])
-			return r.address, nil
+		select {
+		case <-enough:
+			return succeeded, nil
+		case r := <-responses:
+			if r.err != nil {
+				_ = r.sentinel.Close()
+				errs[slices.Index(candidates, r.from)] = fmt.Errorf("%s: %w", r.from, r.err)
+				continue
+			}
+			if succeeded == nil {
+				enough = time.After(d.options.ReadTimeout / 4)
+			}
+			succeeded = append(succeeded, r)
 		}
-		_ = r.sentinel.Close()
-		errs[r.index] = fmt.Errorf("%s: %w", candidates[r.index], r.err)
 	}
-	return "", fmt.Errorf("no Sentinel reported the primary's address: %w", errors.Join(errs...))
+	if succeeded == nil {
+		return nil, fmt.Errorf("no Sentinel reported the primary's address: %w", errors.Join(errs...))
+	}
+	return succeeded, nil
 }
 
 // use selects sentinel, subscribes to its announcements and records its peers. d.turn must

@@ -150,6 +150,22 @@ func TestUnresponsiveSentinel(t *testing.T) {
 	waitForPrimary(t, client, next)
 }
 
+// A Sentinel that missed a failover must be outvoted, however quickly it responds.
+func TestStaleSentinelIsOutvoted(t *testing.T) {
+	t.Parallel()
+	old, next := startPrimaries(t)
+	config := newTestSentinel(t, old, maySubscribe).config(&testutil.LogBuffer{})
+	for range 2 {
+		config.Addresses = append(config.Addresses, newTestSentinel(t, next, maySubscribe).Addr)
+	}
+	for range 30 { // the order of the responses varies
+		info, err := open(t, config).Info(t.Context(), "server").Result()
+		if err != nil || !strings.Contains(info, "tcp_port:"+next.Port) {
+			t.Fatalf("the client did not connect to %s: got error %v and INFO\n%s", next.Addr, err, info)
+		}
+	}
+}
+
 func TestCloseDisconnectsFromSentinel(t *testing.T) {
 	t.Parallel()
 	primary := redistest.StartProcess(t)
