@@ -3,6 +3,7 @@ package signqueue
 import (
 	"cmp"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -35,13 +36,23 @@ const (
 // waited for a core.
 type inFlightLimiter struct {
 	floor, ceiling float64
+	block          *replicaBlock
 
 	mu             sync.Mutex
 	current        float64
 	fastest        time.Duration // zero until the first response
 	fastestPerItem time.Duration
-	pausedUntil    time.Time // see rateLimitPause and blockPause
+	pausedUntil    time.Time // see rateLimitPause
 	rateLimited    streak    // reset by a response or a timeout
+}
+
+// A replicaBlock records the pause that follows a block (see blockPause). The limiters of all
+// rings share it, because Vault blocks the replica's address rather than one key.
+type replicaBlock struct{ pausedUntil atomic.Pointer[time.Time] }
+
+func (b *replicaBlock) paused() bool {
+	until := b.pausedUntil.Load()
+	return until != nil && time.Now().Before(*until)
 }
 
 // A streak holds the times of the first and the last of consecutive rate-limited requests.
@@ -51,9 +62,9 @@ func (s streak) blocked() bool { return s.last.Sub(s.first) >= blockThreshold }
 
 // newInFlightLimiter returns a limiter that is fixed at inFlight, or adaptive if inFlight
 // is zero.
-func newInFlightLimiter(inFlight int) *inFlightLimiter {
+func newInFlightLimiter(inFlight int, block *replicaBlock) *inFlightLimiter {
 	floor := float64(cmp.Or(inFlight, minInFlight))
-	return &inFlightLimiter{floor: floor, ceiling: float64(cmp.Or(inFlight, maxInFlight)), current: floor}
+	return &inFlightLimiter{floor: floor, ceiling: float64(cmp.Or(inFlight, maxInFlight)), block: block, current: floor}
 }
 
 func (l *inFlightLimiter) limit() int {
@@ -75,6 +86,8 @@ func (l *inFlightLimiter) observe(items int, d time.Duration, constrained bool) 
 	expected := l.fastest + time.Duration(items-1)*l.fastestPerItem
 	const step = 0.25 // per response, so a full round of responses changes the limit by 25%
 	switch {
+	case l.block.paused():
+		l.current = l.floor
 	case d <= expected*3/2:
 		if constrained && !time.Now().Before(l.pausedUntil) {
 			l.current = min(l.ceiling, l.current+step)
@@ -101,14 +114,11 @@ func (l *inFlightLimiter) observeRateLimit() (newlyBlocked bool) {
 	}
 	wasBlocked := l.rateLimited.blocked()
 	l.rateLimited.last = now
-	pause := rateLimitPause
 	if l.rateLimited.blocked() {
-		pause = blockPause
+		until := now.Add(blockPause)
+		l.block.pausedUntil.Store(&until)
 	}
-	if until := now.Add(pause); until.After(l.pausedUntil) {
-		l.pausedUntil = until
-	}
-	l.current = l.floor
+	l.current, l.pausedUntil = l.floor, now.Add(rateLimitPause)
 	adaptive := l.floor < l.ceiling
 	return adaptive && l.rateLimited.blocked() && !wasBlocked
 }

@@ -13,7 +13,7 @@ import (
 func TestInFlightLimiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const configured = 8
-		adaptive, fixed := newInFlightLimiter(0), newInFlightLimiter(configured)
+		adaptive, fixed := newInFlightLimiter(0, &replicaBlock{}), newInFlightLimiter(configured, &replicaBlock{})
 		respond := func(responses, items int, d time.Duration) func(*inFlightLimiter) {
 			return func(l *inFlightLimiter) {
 				for range responses {
@@ -88,7 +88,7 @@ func TestBlockDetection(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l, got := newInFlightLimiter(c.inFlight), 0
+				l, got := newInFlightLimiter(c.inFlight, &replicaBlock{}), 0
 				for _, event := range c.events {
 					switch event {
 					case 'x':
@@ -108,6 +108,26 @@ func TestBlockDetection(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Vault blocks the replica's address, so a ring that was idle during a block must not probe.
+func TestBlockPausesEveryRing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var block replicaBlock
+		busy, idle := newInFlightLimiter(0, &block), newInFlightLimiter(0, &block)
+		for !busy.observeRateLimit() {
+			time.Sleep(time.Second)
+		}
+		for _, wantProbe := range []bool{false, true} {
+			time.Sleep(blockPause * 2 / 3)
+			for range 100 {
+				idle.observe(4, time.Millisecond, true)
+			}
+			if got := idle.limit(); (got > minInFlight) != wantProbe {
+				t.Errorf("got a limit of %d, want a limit above %d: %t", got, minInFlight, wantProbe)
+			}
+		}
+	})
 }
 
 // Two requests in flight stay within the quota, and more exceed it. The first probe for a
