@@ -65,7 +65,11 @@ func (s *MTLSStack) NewClient(t testing.TB, id string, certificate *pemtest.Cert
 	roots.AppendCertsFromPEM(testutil.ReadFile(t, s.ServerCert))
 	c := &MTLSClient{ID: id, TokenURL: "https://" + s.Address + "/oauth2/token"}
 	c.Certificate.Store(certificate.TLS())
-	c.Transport = &http.Transport{ForceAttemptHTTP2: http2, TLSClientConfig: &tls.Config{
+	// The listener prefers HTTP/1.1, so a client gets HTTP/2 only if it offers nothing else.
+	protocols := new(http.Protocols)
+	protocols.SetHTTP1(!http2)
+	protocols.SetHTTP2(http2)
+	c.Transport = &http.Transport{Protocols: protocols, TLSClientConfig: &tls.Config{
 		RootCAs: roots, MinVersion: tls.VersionTLS12, ClientSessionCache: tls.NewLRUClientSessionCache(1),
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			c.Handshakes.Add(1)

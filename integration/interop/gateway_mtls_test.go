@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
+	"encoding/hex"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"signet/integration"
+	"signet/integration/manual"
 	"signet/testutil"
 	"signet/testutil/pemtest"
 )
@@ -50,6 +52,11 @@ func TestGatewaysCheckCertificateBinding(t *testing.T) {
 	boundCert, otherCert := s.CA.Intermediate(t).Issue(t, integration.SPIFFEID("billing")), s.CA.Issue(t, integration.SPIFFEID("billing"))
 	boundToken := s.NewClient(t, "billing", boundCert, false).Token(t)
 	unboundToken := s.NewClient(t, "orders", s.CA.Issue(t, integration.SPIFFEID("orders")), false).Token(t)
+	foreignCA := pemtest.NewCA(t)
+	serverOnly := func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }
+	serverCert := foreignCA.Intermediate(t).Issue(t, "a.example.com", serverOnly)
+	expiredCert := s.CA.Issue(t, "a.example.com", pemtest.ExpiresIn(-time.Minute))
+	foreignCert := foreignCA.Issue(t, integration.SPIFFEID("billing"))
 	leaf := &pemtest.Certificate{Chain: boundCert.Chain[:1]}
 	rfc9440 := ":" + base64.StdEncoding.EncodeToString(boundCert.Chain[0].Raw) + ":"
 	escapedPEM := url.PathEscape(leaf.PEM())
@@ -71,6 +78,10 @@ func TestGatewaysCheckCertificateBinding(t *testing.T) {
 		{"bound certificate and a stray header", boundToken, boundCert, ":AAAA:", http.StatusAccepted},
 		{"unbound token", unboundToken, nil, "", http.StatusAccepted},
 		{"unbound token with a certificate", unboundToken, otherCert, "", http.StatusAccepted},
+		{"certificate of another CA", boundToken, foreignCert, rfc9440, http.StatusUnauthorized},
+		{"unbound token with another CA", unboundToken, foreignCert, "", http.StatusAccepted},
+		{"unbound token with a server certificate", unboundToken, serverCert, "", http.StatusAccepted},
+		{"unbound token with an expired certificate", unboundToken, expiredCert, "", http.StatusAccepted},
 	}
 	for name, start := range map[string]func(*tlsGateway, *testing.T) *integration.Child{
 		"nginx":                         (*tlsGateway).startNginx,
@@ -90,16 +101,43 @@ func TestGatewaysCheckCertificateBinding(t *testing.T) {
 			})
 			api.takeRequests()
 			for _, r := range requests {
+				if name == "Apache" && (r.certificate == serverCert || r.certificate == expiredCert) {
+					r.want = 0 // the handshake fails, as the manual says
+				}
 				config := clientTLS(roots, r.certificate)
 				for _, session := range []string{"first", "resumable"} {
 					status, err := g.send(t, config, r.token, r.forgedHeader)
-					reached := len(api.takeRequests()) > 0
+					received := api.takeRequests()
+					reached := len(received) > 0
+					if reached && received[0].Get("Client-Cert")+received[0].Get("Client_Cert") != "" {
+						t.Errorf("%s: the API received an unverified certificate: %v", r.name, received[0])
+					}
 					if status != r.want || reached != (r.want == http.StatusAccepted) {
 						t.Errorf("%s, %s connection: got %d (%v), want %d; reached the API: %t\n%s", r.name, session, status, err, r.want, reached, gateway.Log())
 					}
 				}
 			}
 		})
+	}
+}
+
+func TestPythonExampleChecksCertificateBinding(t *testing.T) {
+	t.Parallel()
+	python := manual.NeedPyJWT(t)
+	s := integration.NewMTLSStack(t)
+	bound, other := s.CA.Issue(t, integration.SPIFFEID("billing")), s.CA.Issue(t, integration.SPIFFEID("billing"))
+	program := readPage(t, "verifying.md", s.Signet(0).URL).Code(t, "Python", 0, billingAudience, "https://api.example.com") + `
+import sys
+for certificate in bytes.fromhex(sys.argv[2]), bytes.fromhex(sys.argv[3]), None:
+    try:
+        print(verify(sys.argv[1], certificate)["sub"])
+    except jwt.InvalidTokenError:
+        print("rejected")
+`
+	token := s.NewClient(t, "billing", bound, false).Token(t)
+	out, err := exec.CommandContext(t.Context(), python, "-c", program, token, hex.EncodeToString(bound.Chain[0].Raw), hex.EncodeToString(other.Chain[0].Raw)).CombinedOutput()
+	if want := "billing\nrejected\nrejected\n"; err != nil || string(out) != want {
+		t.Errorf("got %q, %v; want %q", out, err, want)
 	}
 }
 
@@ -126,7 +164,8 @@ func newTLSGateway(t *testing.T, s *integration.MTLSStack, api *recordingAPI) (*
 func clientTLS(roots *x509.CertPool, certificate *pemtest.Certificate) *tls.Config {
 	config := &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
 	if certificate != nil {
-		config.Certificates = []tls.Certificate{*certificate.TLS()}
+		// With Certificates, crypto/tls would withhold a certificate whose CA the server does not list.
+		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return certificate.TLS(), nil }
 	}
 	return config
 }

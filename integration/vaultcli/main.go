@@ -80,6 +80,9 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 		_, path, _ := strings.Cut(words[1], "file_path=")
 		return nil, client.Sys().EnableAuditWithOptions(flags["path"], &hashicorp.EnableAuditOptions{Type: words[0], Options: map[string]string{"file_path": path}})
 	},
+	"secrets enable": func(client *hashicorp.Client, flags map[string]string, words []string) (*hashicorp.Secret, error) {
+		return nil, client.Sys().Mount(words[0], &hashicorp.MountInput{Type: words[0], Config: hashicorp.MountConfigInput{MaxLeaseTTL: flags["max-lease-ttl"]}})
+	},
 	"secrets move": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		return nil, client.Sys().Remount(words[0], words[1])
 	},

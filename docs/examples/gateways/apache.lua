@@ -1,7 +1,7 @@
 -- Used by apache-introspection.conf and apache-keys.conf. Strips identity headers from incoming requests, so that
 -- callers cannot impersonate a user. The patterns also match variant spellings, because many frameworks treat
 -- OIDC-CLAIM-sub as OIDC_CLAIM_sub, and PHP does the same for OIDC.CLAIM.sub.
-local IDENTITY = { "^signet", "^oidc%Wclaim", "^oauth2%Wclaim" }
+local IDENTITY = { "^signet", "^oidc%Wclaim", "^oauth2%Wclaim", "^client%Wcert$" }
 
 function drop_identity(r)
     if not r.is_initial_req then -- after an internal redirect, the headers were set by Apache
