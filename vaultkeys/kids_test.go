@@ -190,7 +190,7 @@ func TestRevokedVersionCannotBeAliased(t *testing.T) {
 
 	for name, c := range map[string]struct {
 		proof    string // the recorded proof, if any
-		warnings int    // expected number of "invalid kid proof" log lines
+		warnings int    // expected number of "unauthenticated kid" log lines
 		alarm    string
 	}{
 		"no proof": {proof: "", warnings: 0, alarm: "kid_unknown"},
@@ -220,7 +220,7 @@ func TestRevokedVersionCannotBeAliased(t *testing.T) {
 					t.Errorf("kid %q resolves to %+v", kid, k)
 				}
 			}
-			if n := strings.Count(lateReplica.log.String(), "ignoring invalid kid proof"); n != c.warnings {
+			if n := strings.Count(lateReplica.log.String(), "ignoring an unauthenticated kid"); n != c.warnings {
 				t.Errorf("got %d warnings, want %d:\n%s", n, c.warnings, lateReplica.log)
 			}
 			if got := lateReplica.alarmKinds(); got != c.alarm {

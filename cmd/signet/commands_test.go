@@ -58,3 +58,15 @@ func TestHelpHasNoTabs(t *testing.T) {
 		queue = append(queue, cmd.Commands()...)
 	}
 }
+
+// Every --config flag has a default, so no usage line may present it as required.
+func TestUsageLinesOmitConfig(t *testing.T) {
+	t.Parallel()
+	commands := newRootCommand().Commands()
+	for i := 0; i < len(commands); i++ {
+		commands = append(commands, commands[i].Commands()...)
+		if line := commands[i].UseLine(); strings.Contains(line, " --config") {
+			t.Errorf("usage line shows --config as required: %s", line)
+		}
+	}
+}

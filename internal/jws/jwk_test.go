@@ -213,9 +213,9 @@ func TestUnusableKeyErrorNamesTheCause(t *testing.T) {
 	t.Parallel()
 	m := membersOf(t, newECKey(t, elliptic.P256()))
 	for want, change := range map[string]members{
-		"its use must":         {"use": "enc"},
-		"its key_ops must":     {"key_ops": []string{"sign"}},
-		"its alg must":         {"alg": "RS256"},
+		`its "use" must`:       {"use": "enc"},
+		`its "key_ops" must`:   {"key_ops": []string{"sign"}},
+		`its "alg" must`:       {"alg": "RS256"},
 		"the JWK is malformed": {"x": nil},
 	} {
 		if _, err := jws.ParseJWK([]byte(m.marshalWith(t, change))); err == nil || !strings.Contains(err.Error(), want) {

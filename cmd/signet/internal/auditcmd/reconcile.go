@@ -85,7 +85,7 @@ func newReconcileCommand() *cobra.Command {
 	var o reconcileOptions
 	var format cli.Format
 	cmd := &cobra.Command{
-		Use:   "reconcile --config FILE --vault-log FILE [--records FILE]",
+		Use:   "reconcile --vault-log FILE [--records FILE]",
 		Short: "Reconcile the issuance records with Vault's audit log",
 		Long: `Reconcile the issuance records of all replicas with Vault's audit log. Every Vault
 request that involves Signet's keys or permissions must match a record. A request that

@@ -31,7 +31,7 @@ type reportOptions struct {
 func newReportCommand() *cobra.Command {
 	var o reportOptions
 	cmd := &cobra.Command{
-		Use:   "report --config FILE [--records FILE...] [--vault-log FILE...] --out FILE",
+		Use:   "report [--records FILE...] [--vault-log FILE...] --out FILE",
 		Short: "Write an audit report on tokens, revocations and keys",
 		Long: `Write an audit report from the issuance records and Vault's audit log. The report contains:
 

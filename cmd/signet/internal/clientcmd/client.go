@@ -87,7 +87,7 @@ To rotate an existing client's secret, use "signet client secret".`,
 	flags.StringArrayVar(&entry.Assertions, "assertion", nil, "rule matching the workload JWTs that the client may present instead of a secret, such as '{issuer: ci, subject: deploy}' (repeatable)")
 	flags.StringArrayVar(&entry.Certificates, "certificate", nil, "rule matching the certificates that the client may present instead of a secret, such as '{ca_cert: ca.pem, dns: orders.example.com}' (repeatable)")
 	flags.BoolVar(&entry.CertificateBound, "certificate-bound", false, "bind the client's tokens to its certificate")
-	flags.StringArrayVar(&entry.Grants, "grant", nil, fmt.Sprintf("allowed grant, one of %s (repeatable)", clients.GrantNames()))
+	flags.StringArrayVar(&entry.Grants, "grant", nil, "allowed grant (repeatable): "+strings.Join(clients.GrantNames(), ", "))
 	cli.Complete(cmd, "grant", clients.GrantNames()...)
 	flags.StringArrayVar(&entry.Audiences, "audience", nil, "audience that the client may request; the first is the default (repeatable)")
 	flags.StringArrayVar(&entry.Scopes, "scope", nil, "scope that the client may request, such as profile or 'orders:*'; 'read:\\*' matches a literal * (repeatable)")

@@ -311,7 +311,7 @@ func (k *keysSession) printRing(ctx context.Context, ring string) error {
 func newRotateCommand() *cobra.Command {
 	var o keysOptions
 	cmd := &cobra.Command{
-		Use:         "rotate --config FILE [--ring RING]",
+		Use:         "rotate [--ring RING]",
 		Annotations: cli.MutatingAnnotations,
 		Short:       "Add a new version to a key ring",
 		Long: `Add a new version to a key ring. The version is published immediately and starts
@@ -336,7 +336,7 @@ func newRetireCommand() *cobra.Command {
 	var o keysOptions
 	var to int
 	cmd := &cobra.Command{
-		Use:         "retire --config FILE [--ring RING] [--to VERSION]",
+		Use:         "retire [--ring RING] [--to VERSION]",
 		Annotations: cli.MutatingAnnotations,
 		Short:       "Retire old key versions",
 		Long: `Retire old key versions by raising min_decryption_version. Retired versions are removed
@@ -372,7 +372,7 @@ will need them to verify old tokens, for example in an audit.`,
 func newTrimCommand() *cobra.Command {
 	o := keysOptions{confirmByName: true}
 	cmd := &cobra.Command{
-		Use:         "trim --config FILE [--ring RING]",
+		Use:         "trim [--ring RING]",
 		Annotations: cli.MutatingAnnotations,
 		Short:       "Permanently delete retired key versions",
 		Long: `Permanently delete every version below min_decryption_version. Only a Vault backup

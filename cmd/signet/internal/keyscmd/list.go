@@ -17,7 +17,7 @@ func newListCommand() *cobra.Command {
 	var o keysOptions
 	var format cli.Format
 	cmd := &cobra.Command{
-		Use:   "list --config FILE",
+		Use:   "list",
 		Short: "List key versions and revoked kids",
 		Long: `List every version of every key ring, followed by the revoked kids.
 

@@ -26,7 +26,7 @@ func newRevokeCommand() *cobra.Command {
 	var target keyadmin.RevokeOptions
 	var sites []string
 	cmd := &cobra.Command{
-		Use:         "revoke --config FILE (--ring RING --version N | --kid KID[,KID] | --all)",
+		Use:         "revoke (--ring RING --version N | --kid KID[,KID] | --all)",
 		Annotations: cli.MutatingAnnotations,
 		Short:       "Revoke a compromised key and all its tokens",
 		Long: `Revoke a key immediately. The command takes these steps in order:
@@ -36,41 +36,17 @@ func newRevokeCommand() *cobra.Command {
   3. Raise min_encryption_version and min_decryption_version above the compromised version.
   4. Trim the version, retrying until Vault confirms that it is gone.
 
-Raising the minimums also revokes all older versions; the plan lists them.
+This also revokes all older versions; the plan lists them. At the end, the command prints
+the remaining manual steps. After a failure, it exits with code 1 and prints the commands
+that finish the revocation. Run those, because repeating the original may not be enough.
 
-If Vault denies step 1, the key is not revoked, because its ring would then be unable to
-issue tokens. The command exits with code 1 and names the required policy. Use --force to
-revoke the key anyway. If your token lacks a permission that the plan needs, --dry-run
-prints the missing policy rules and exits with code 1.
+If Vault denies step 1, nothing is revoked unless you add --force. If Vault is unavailable,
+use --kid. Either way, the ring may be unable to issue tokens until it is rotated.
 
-If Redis is unavailable, the command still completes the steps in Vault, but exits with
-code 1.
+Use --all if you do not know which keys were compromised. With --ring and --version, it
+revokes only that version and older ones.
 
-If Vault is unavailable, use --kid, which adds the kid to the revocation list without
-Vault. If step 1 takes more than 5 seconds, the command stops waiting and revokes the kid
-anyway. In either case, a ring with no other signing version cannot issue tokens until it
-has a new version.
-
-After a failure, finish the revocation with the commands printed at the end. Repeating
-the original command may not be enough. Once Vault has deleted a version, --kid is the only
-reliable way to add that version's kid to the revocation list.
-
---all revokes every existing version. Use it if keys may have been copied or misused and
-you do not know which ones. If an operator has left the team and there is no sign of
-misuse, "signet keys rotate" is enough. With --ring and --version, --all revokes only that
-version and older ones, so you can repeat a revocation without affecting newer versions.
-
-Several operators can run the command with --all at the same time, because it skips any
-version that another revocation created in the last 10 seconds. This requires Redis. Vault
-does not report when HS256 versions were created, so for an HS256 ring, each command instead
-waits 2 seconds before making changes, and all the commands must start within that time.
-
-Sites that share a Vault may each have their own Redis and revocation list. Pass --config
-once per site to update every list. A site with its own Vault has its own keys, so run
-the command separately for that site.
-
-When it finishes, the command prints the remaining manual steps: set revoked_kids in the
-configuration, and deal with verifiers that have cached the key.`,
+For the whole procedure, see docs/incidents.md#signing-key-compromise.`,
 		Example: `  signet keys revoke --config signet.yaml --ring signet-es256 --version 3 --dry-run
   signet keys revoke --config signet.yaml --kid PC4QlcUYcW5I5nWsWfnfFQcGwWfIkPFwQbs0nrRcLlE
   signet keys revoke --config signet.yaml --all

@@ -37,7 +37,7 @@ func newVaultInitCommand() *cobra.Command {
 	var o vaultinit.Config
 	var workloads workloadFlags
 	cmd := &cobra.Command{
-		Use:         "init --config FILE",
+		Use:         "init",
 		Annotations: cli.MutatingAnnotations,
 		Short:       "Create the transit keys, policies and roles that Signet needs",
 		Long: `Create what Signet needs in Vault:

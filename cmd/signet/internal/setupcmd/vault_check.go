@@ -25,7 +25,7 @@ func newVaultCheckCommand() *cobra.Command {
 	var keeperOnly bool
 	var format cli.Format
 	cmd := &cobra.Command{
-		Use:   "check --config FILE",
+		Use:   "check",
 		Short: "Verify that Vault is configured correctly for Signet",
 		Long: `Verify that Vault is configured correctly for Signet:
 

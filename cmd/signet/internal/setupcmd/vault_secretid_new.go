@@ -58,7 +58,7 @@ SecretID expires.`,
 		},
 	}
 	f.addFlags(cmd)
-	cmd.Flags().StringVar(&host, "for", "", "create the SecretID for the named host and print a wrapping token")
+	cmd.Flags().StringVar(&host, "for", "", "create the SecretID for the named `HOST` and print a wrapping token")
 	return cmd
 }
 

@@ -55,7 +55,7 @@ Finding the tokens requires scanning all tokens in Vault, at about 1,000 per sec
 	o.addFlags(cmd)
 	o.AddFlags(cmd)
 	cmd.Flags().StringSliceVar(&o.accessors, "accessor", nil, "revoke the SecretID with this accessor (repeatable)")
-	cmd.Flags().StringVar(&o.host, "for", "", "revoke all SecretIDs created for the named host")
+	cmd.Flags().StringVar(&o.host, "for", "", "revoke all SecretIDs created for the named `HOST`")
 	cmd.Flags().BoolVar(&o.allLogins, "logins", false, "revoke all of the role's Vault tokens, whichever SecretID they came from")
 	return cmd
 }

@@ -45,11 +45,13 @@ The workload authenticates with a JWT from its platform (an assertion), a client
 or a certificate. With --cert, the request goes to the mutual TLS listener that Signet's
 metadata advertises. "--assertion-file -" reads the assertion from standard input.
 
-A pod's default service account token is meant for the Kubernetes API server, so it is
-not sent to Signet. Mount a projected token for Signet as shown below, and pass
---assertion-file /var/run/secrets/signet/token:
+In Kubernetes, the pod needs a service account token whose audience is Signet's issuer
+URL. The first example reads the token that this pod spec projects:
 
 ` + fmt.Sprintf(podVolume, "https://tokens.example.com") + `
+
+Without a credential flag, the command tries the pod's default token, but sends it only if
+its audience is Signet's issuer URL. In an ordinary pod, it is meant for the API server.
 
 With --out, the command writes the token to a file and keeps running until it receives a
 signal. It renews the token after about half of its lifetime, and when the --cert file
@@ -60,7 +62,7 @@ that is mounted on its own cannot be replaced.
 
 With --jwt, the command requests a JWT for a third-party service, such as GitHub, instead
 of an access token. The flag names a profile under jwts in Signet's configuration.`,
-		Example: `  signet token --issuer https://tokens.example.com --audience https://billing.example.com
+		Example: `  signet token --issuer https://tokens.example.com --assertion-file /var/run/secrets/signet/token --audience https://billing.example.com
 
   signet token --issuer https://tokens.example.com --client orders --client-secret-file secret --out /run/orders/token
 
