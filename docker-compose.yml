@@ -11,14 +11,22 @@
 #   curl -u demo:sgc_DEMO-ONLY-public-secret-change-before-using \
 #     http://127.0.0.1:8080/oauth2/token -d grant_type=client_credentials
 #
+# To use other ports, set SIGNET_1_PORT, SIGNET_2_PORT, SIGNET_1_OPS_PORT, SIGNET_2_OPS_PORT
+# and VAULT_PORT.
+#
 # The services can start in any order: `init` waits for Vault, and a replica stays
 # unready until it has credentials and can reach Vault and Redis.
 version: "3.8"
+
+# Both replicas use the first replica's published address as their issuer.
+x-issuer: &issuer http://127.0.0.1:${SIGNET_1_PORT:-8080}
 
 x-signet: &signet
   image: ${SIGNET_IMAGE:-signet:dev}
   build: .
   command: serve --config /etc/signet/signet.yaml
+  environment:
+    SIGNET_ISSUER: *issuer
   healthcheck:
     # The exec form is required, because the image has no shell.
     test: ["CMD", "/signet", "health", "--config", "/etc/signet/signet.yaml"]
@@ -55,6 +63,7 @@ services:
     build: .
     command: vault init --wait 60s --config /etc/signet/signet.yaml --credentials-dir /credentials --keeper-credentials-dir /credentials/keeper
     environment:
+      SIGNET_ISSUER: *issuer
       VAULT_ADDR: http://vault:8200
       VAULT_TOKEN: ${VAULT_DEV_ROOT_TOKEN_ID:-root}
     depends_on: [vault]

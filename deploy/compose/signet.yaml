@@ -1,5 +1,5 @@
 # Configuration for docker-compose.yml, shared by both replicas and `signet vault init`.
-issuer: http://127.0.0.1:8080 # the same for both replicas
+issuer: {env: SIGNET_ISSUER} # follows the port that docker-compose.yml publishes
 listen: {address: "0.0.0.0:8080"}
 ops: {address: "0.0.0.0:9090"} # docker-compose.yml publishes it on 127.0.0.1 only
 vault:

@@ -52,6 +52,9 @@ func TestCompose(t *testing.T) {
 		if !strings.Contains(replica.Ops(t, "/metrics"), memoryLimit) {
 			t.Errorf("replica %d: memory limit is not 80%% of the container's 256 MiB", i+1)
 		}
+		if iss := integration.Claims(t, tokens[i])["iss"]; iss != compose.urls[0] {
+			t.Errorf("replica %d: got iss %v, want the first replica's published URL, %s", i+1, iss, compose.urls[0])
+		}
 		if !replica.Active(t, client, tokens[1-i]) {
 			t.Errorf("a token from replica %d is not active at replica %d", 2-i, i+1)
 		}
