@@ -1,6 +1,7 @@
 package redisstate
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/redis/go-redis/v9"
 
+	"signet/internal/netfault"
 	"signet/internal/wait"
 )
 
@@ -44,7 +46,7 @@ func (s *State) Canary(metrics prometheus.Registerer) *Canary {
 }
 
 // Run writes to Redis once per interval until ctx is done. It logs a message whenever the
-// result of [Canary.Fault] changes. It always returns nil.
+// cause of a failure changes. It always returns nil.
 func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.Logger) error {
 	outage := wait.Outage{FailureMessage: "Redis test write failed", RecoveryMessage: "Redis is accepting writes again"}
 	for {
@@ -53,8 +55,13 @@ func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.L
 			return nil //nolint:nilerr // shutting down
 		}
 		fault := describeFault(err)
-		c.fault.Store(fault)
+		// Network errors vary from one attempt to the next, so they count as one cause in
+		// the log.
 		outage.LogCause(logger, err, fault)
+		if fault == netfault.NotResponding {
+			fault = cmp.Or(netfault.Describe(err.Error()), fault)
+		}
+		c.fault.Store(fault)
 		if !wait.Sleep(ctx, wait.Jitter(interval)) {
 			return nil
 		}
@@ -75,12 +82,22 @@ func describeFault(err error) string {
 		return ""
 	case isFull(err):
 		return "is out of memory"
+	case IsAuthError(err):
+		return "is rejecting Signet's user name or password"
 	case IsAccessDenied(err):
 		return "is denying access to Signet's ACL user"
 	case errors.Is(err, ErrNotReplicated), hasErrorPrefix(err, "NOREPLICAS"):
 		return "has too few replicas"
-	case hasErrorPrefix(err, "READONLY", "MISCONF"):
-		return "is rejecting writes"
+	case hasErrorPrefix(err, "READONLY"):
+		return "is a read-only replica"
+	case hasErrorPrefix(err, "MISCONF"):
+		return "is rejecting writes because it cannot save its data"
+	case hasErrorPrefix(err, "LOADING"):
+		return "is still loading its data"
+	case hasErrorPrefix(err, "CLUSTERDOWN"):
+		return "reports that its cluster is down"
+	case hasErrorPrefix(err, "MOVED"):
+		return "is a cluster node, but redis.cluster is not set"
 	}
-	return "is not responding"
+	return netfault.NotResponding
 }

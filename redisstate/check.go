@@ -23,6 +23,8 @@ import (
 // findings collects the findings for one server.
 type findings []finding.Finding
 
+// warn adds a warning. The text of an error must follow ": " in problem, where [summarize]
+// removes it.
 func (f *findings) warn(problem, remedy string) {
 	*f = append(*f, finding.Finding{Severity: finding.Warn, Where: "redis", Problem: problem, Remedy: remedy})
 }
@@ -49,6 +51,9 @@ type CheckConfig struct {
 	// Sentinels, if set, returns the configuration for connecting to the Sentinels.
 	// [LogFindings] checks the Sentinels after it has checked the server.
 	Sentinels func() (Config, error)
+	// OnWarnings, if set, receives the warnings of [LogFindings] once the check is
+	// conclusive. They contain no addresses and no error texts.
+	OnWarnings func([]finding.Finding)
 }
 
 // CheckServer warns about server settings that put sessions at risk or that it cannot read.

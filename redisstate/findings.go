@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"signet/internal/finding"
@@ -31,11 +32,15 @@ func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog
 		}
 		inconclusive := func(f finding.Finding) bool { return f.Severity == finding.Unknown }
 		if !slices.ContainsFunc(findings, inconclusive) {
-			sentinelFindingCount, err := logSentinelFindings(ctx, c, logger)
+			sentinelFindings, err := logSentinelFindings(ctx, c, logger)
 			if err != nil {
 				return err
 			}
-			logger.InfoContext(ctx, "Redis check done", "findings", len(findings)+sentinelFindingCount)
+			findings = append(findings, sentinelFindings...)
+			if c.OnWarnings != nil {
+				c.OnWarnings(summarize(findings))
+			}
+			logger.InfoContext(ctx, "Redis check done", "findings", len(findings))
 			return nil
 		}
 		if !wait.Sleep(ctx, retryInterval) {
@@ -44,27 +49,42 @@ func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog
 	}
 }
 
+// summarize returns the distinct findings without addresses and error texts. An error from
+// Redis can quote the arguments of a command, including a password.
+func summarize(all []finding.Finding) (distinct []finding.Finding) {
+	for _, f := range all {
+		f.Where = "redis"
+		f.Problem, _, _ = strings.Cut(f.Problem, ": ")
+		if !slices.Contains(distinct, f) {
+			distinct = append(distinct, f)
+		}
+	}
+	return distinct
+}
+
 func logFindings(ctx context.Context, logger *slog.Logger, findings []finding.Finding) {
 	for _, f := range findings {
 		logger.WarnContext(ctx, "redis: "+f.Problem, "check", "redis", "where", f.Where, "remedy", f.Remedy)
 	}
 }
 
-// logSentinelFindings checks the Sentinels, if any, then logs the findings and returns
-// their count. It returns an error only if ctx is done.
-func logSentinelFindings(ctx context.Context, c CheckConfig, logger *slog.Logger) (int, error) {
+// logSentinelFindings checks the Sentinels, if any, then logs and returns the findings. It
+// returns an error only if ctx is done.
+func logSentinelFindings(ctx context.Context, c CheckConfig, logger *slog.Logger) ([]finding.Finding, error) {
 	if c.Sentinels == nil {
-		return 0, nil
+		return nil, nil
 	}
 	sentinels, err := c.Sentinels()
 	if err != nil { // for example, a password file was removed after startup
 		logger.WarnContext(ctx, "cannot check the Sentinels", "error", err)
-		return 1, nil
+		var found findings
+		found.warn("cannot check the Sentinels", "make sure that the password files in the redis section are readable")
+		return found, nil
 	}
 	findings := CheckSentinels(ctx, sentinels)
 	if ctx.Err() != nil {
-		return 0, ctx.Err()
+		return nil, ctx.Err()
 	}
 	logFindings(ctx, logger, findings)
-	return len(findings), nil
+	return findings, nil
 }

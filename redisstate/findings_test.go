@@ -12,6 +12,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
+	"signet/internal/finding"
 	"signet/redisstate"
 )
 
@@ -106,5 +107,33 @@ func TestLogFindingsInterrupted(t *testing.T) {
 				t.Errorf("the interruption was logged as a server problem:\n%s", &log)
 			}
 		})
+	}
+}
+
+// The warnings appear on the status page, so they must not reveal a Sentinel's address.
+func TestLogFindingsReportsWarnings(t *testing.T) {
+	t.Parallel()
+	client := open(t, redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second})
+	// These servers are not Sentinels, so their errors quote the command.
+	addresses := []string{miniredis.RunT(t).Addr(), miniredis.RunT(t).Addr()}
+	var got string
+	check := redisstate.CheckConfig{
+		ClockSkew: time.Hour,
+		Sentinels: func() (redisstate.Config, error) {
+			return redisstate.Config{Addresses: addresses, MasterName: "main", Timeout: 10 * time.Second}, nil
+		},
+		OnWarnings: func(warnings []finding.Finding) {
+			for _, w := range warnings {
+				got += w.Where + ": " + w.Problem + "\n"
+			}
+		},
+	}
+	if err := redisstate.LogFindings(t.Context(), client, check, slog.New(slog.DiscardHandler)); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"redis: Redis does not report its maxmemory-policy\n", "redis: cannot get the address of master main from the Sentinel\n"} {
+		if strings.Count(got, want) != 1 {
+			t.Errorf("want %q exactly once in:\n%s", want, got)
+		}
 	}
 }

@@ -8,12 +8,14 @@ import (
 	"log/slog"
 	"runtime"
 	"strings"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"signet/config"
 	"signet/internal/background"
+	"signet/internal/finding"
 	"signet/redisstate"
 	"signet/server/connect"
 )
@@ -29,6 +31,8 @@ type process struct {
 	// Set by connectRedis.
 	redis  redisstate.Client
 	shared *redisstate.State // everything in Redis except sessions
+
+	redisWarnings atomic.Pointer[[]finding.Finding] // nil until the Redis check has finished
 }
 
 func newProcess(cfg *config.Config, version string, logger *slog.Logger) *process {
@@ -69,6 +73,16 @@ func (p *process) connectRedis() error {
 func (p *process) spawnMonitors(ctx context.Context, certificates func() config.Certificates) {
 	p.tasks.Spawn(ctx, "certificate monitor", config.NewCertificateMonitor(certificates, p.logger, p.metrics).Run)
 	p.tasks.Spawn(ctx, "redis check", func(ctx context.Context) error {
-		return redisstate.LogFindings(ctx, p.redis, connect.RedisCheck(p.cfg), p.logger)
+		check := connect.RedisCheck(p.cfg)
+		check.OnWarnings = func(warnings []finding.Finding) { p.redisWarnings.Store(&warnings) }
+		return redisstate.LogFindings(ctx, p.redis, check, p.logger)
 	})
+}
+
+// lastRedisWarnings returns the warnings of the Redis check at startup.
+func (p *process) lastRedisWarnings() []finding.Finding {
+	if warnings := p.redisWarnings.Load(); warnings != nil {
+		return *warnings
+	}
+	return nil
 }

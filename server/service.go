@@ -112,6 +112,8 @@ func (s *service) assemble() error {
 		Alarms:              s.alarms,
 		CanaryResults:       s.canary.Status,
 		RedisFault:          s.redisCanary.Fault,
+		RedisWarnings:       s.lastRedisWarnings,
+		DefaultRing:         cfg.Rings[0].Name,
 		ClientErrors:        clientErrors.findings,
 		CertificatesToRenew: s.certificatesToRenew,
 		FormerUntil:         cfg.Keys.Former.Until,

@@ -71,6 +71,17 @@ type Section struct {
 	Small     []Table // shown side by side at the end
 }
 
+// RowLength returns the number of cards in the row of card i, if a row holds at most limit
+// cards. The rows are as even as possible, so that no card stands alone.
+func (s Section) RowLength(i, limit int) int {
+	rows := (len(s.Cards) + limit - 1) / limit
+	length, longerRows := len(s.Cards)/rows, len(s.Cards)%rows
+	if i < longerRows*(length+1) {
+		return length + 1
+	}
+	return length
+}
+
 // A Card shows one value in a summary. Class selects its color: good, warn, bad or "".
 type Card struct {
 	Name, Value, Class string

@@ -55,10 +55,19 @@ func (t *Timeline) Plot() *Plot {
 	)
 	p := &Plot{ID: t.ID, Title: t.Title, Desc: t.Desc}
 	scale := t.scale()
+	nowX := scale.position(t.Now)
+	now := percent(nowX)
+	toPixels := func(x float64) float64 { return x / 100 * float64(t.Width) }
+	var nowLines []Line // segments of the "now" line, which is drawn over the grid
+	nowTop := top       // where the next segment starts
 	for i, r := range t.Rows {
 		rowTop := top + i*rowHeight
 		barTop := rowTop + nameHeight
 		p.Texts = append(p.Texts, Text{X: percent(margin), Y: barTop - 5, Anchor: "start", Class: "name title", Text: r.Name})
+		if toPixels(nowX-margin) < float64(charWidth*(len(r.Name)+1)) { // interrupt the line for the name
+			nowLines = append(nowLines, Line{X1: now, X2: now, Y1: nowTop, Y2: rowTop, Class: "now"})
+			nowTop = barTop
+		}
 		for _, b := range r.Bars {
 			from, to := scale.position(b.From), scale.position(b.To)
 			width := to - from
@@ -68,16 +77,21 @@ func (t *Timeline) Plot() *Plot {
 			p.Rects = append(p.Rects, Rect{
 				X: percent(from), W: percent(width), Y: strconv.Itoa(barTop), H: strconv.Itoa(barHeight), Class: "mark " + b.Class, Tip: b.Tip,
 			})
-			widthInPixels := width / 100 * float64(t.Width)
-			if b.Text != "" && widthInPixels > float64(charWidth*len(b.Text)) {
+			// If the "now" line divides the bar, the label goes into the larger part.
+			switch middle := (from + to) / 2; {
+			case from < nowX && nowX <= middle:
+				from = nowX
+			case middle < nowX && nowX < to:
+				to = nowX
+			}
+			if b.Text != "" && toPixels(to-from) > float64(charWidth*len(b.Text)) {
 				p.Texts = append(p.Texts, Text{X: percent((from + to) / 2), Y: barTop + barHeight/2 + 4, Anchor: "middle", Text: b.Text})
 			}
 		}
 	}
 	bottom := top + len(t.Rows)*rowHeight
 	p.Height = bottom + 16 // includes the "now" label
-	now := percent(scale.position(t.Now))
-	p.Lines = append(p.Lines, Line{X1: now, X2: now, Y1: linesTop, Y2: bottom, Class: "now"})
+	nowLines = append(nowLines, Line{X1: now, X2: now, Y1: nowTop, Y2: bottom, Class: "now"})
 	p.Texts = append(p.Texts, Text{X: now, Y: bottom + 12, Anchor: "middle", Class: "now", Text: "now"})
 	for _, e := range t.Events {
 		x := percent(scale.position(e.At))
@@ -85,6 +99,7 @@ func (t *Timeline) Plot() *Plot {
 		p.Dots = append(p.Dots, Dot{X: x, Y: linesTop - dotRadius, R: dotRadius, Class: "dot"})
 		p.Texts = append(p.Texts, Text{X: x, Y: top - dotRadius, Anchor: "middle", Class: "dot", Text: strconv.Itoa(e.Number)})
 	}
+	p.Lines = append(p.Lines, nowLines...)
 	return p
 }
 

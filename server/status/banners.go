@@ -8,7 +8,6 @@ import (
 	"signet/internal/finding"
 	"signet/internal/htmlpage"
 	"signet/vaultkeys"
-	"signet/vaultkeys/vaultapi"
 )
 
 // A banner reports a problem at the top of the page.
@@ -48,20 +47,13 @@ func (c *content) signingBanners() (out []banner) {
 	if dependency := c.PendingDependency(); dependency != "" {
 		out = append(out, banner{
 			title:   "Not ready",
-			text:    fmt.Sprintf("The keys are not loaded yet. This replica is waiting for %s%s.", dependency, causeSuffix(c.LoadError())),
+			text:    withCause("The keys are not loaded yet. This replica is waiting for "+dependency, c.loadCause(dependency)),
 			runbook: runbooks[dependency],
 		})
 	}
-	canaries := c.CanaryResults()
+	out = append(out, c.canaryBanners()...)
 	for i := range c.rings {
 		r := &c.rings[i]
-		if err := canaries[r.Name]; err != nil {
-			out = append(out, banner{
-				title:   "Cannot sign with " + displayName(r),
-				text:    fmt.Sprintf("The last test signature failed%s.", causeSuffix(err)),
-				runbook: runbooks["Vault"],
-			})
-		}
 		if _, overdueSince := r.NextRotation(); !overdueSince.IsZero() {
 			out = append(out, banner{
 				title: "Rotation overdue for " + displayName(r),
@@ -76,13 +68,31 @@ func (c *content) signingBanners() (out []banner) {
 
 var runbooks = map[string]string{"Vault": "docs/operations.md#signetcannotsign", "Redis": "docs/operations.md#signetredisaway"}
 
-// causeSuffix returns text to append to a sentence about a failure. It summarizes the cause
-// of err but omits the error message, which may contain addresses.
-func causeSuffix(err error) string {
-	if cause := vaultapi.Cause(err); cause != "" {
-		return ": " + cause + ". See the log for details"
+// canaryBanners returns one banner for each reason that rings cannot sign, because an outage
+// affects all rings alike.
+func (c *content) canaryBanners() (out []banner) {
+	canaries := c.CanaryResults()
+	for i := range c.rings {
+		r := &c.rings[i]
+		if canaries[r.Name] == nil {
+			continue
+		}
+		text := withCause("The last test signature failed", signingCause(canaries[r.Name]))
+		if same := slices.IndexFunc(out, func(b banner) bool { return b.text == text }); same >= 0 {
+			out[same].title += ", " + displayName(r)
+			continue
+		}
+		out = append(out, banner{title: "Cannot sign with " + displayName(r), text: text, runbook: runbooks["Vault"]})
 	}
-	return ". See the log for details"
+	return out
+}
+
+// withCause completes a sentence about a failure.
+func withCause(failure, cause string) string {
+	if cause == "" {
+		return failure + ". The log has the details."
+	}
+	return failure + " because " + cause + "."
 }
 
 func (c *content) replicaBanners() (out []banner) {
@@ -115,12 +125,12 @@ func (c *content) replicaBanners() (out []banner) {
 			findings: c.ClientErrors(),
 		})
 	}
-	if c.sample.gauges["signet_certificate_renewal_due"] == 1 {
+	if len(c.certificates) > 0 {
 		out = append(out, banner{
 			title:    "A certificate is about to expire, has expired or is not yet valid",
 			text:     "Peers reject a certificate outside its validity period.",
 			runbook:  "docs/operations.md#signetcertificatedue",
-			findings: c.CertificatesToRenew(c.now),
+			findings: c.certificates,
 		})
 	}
 	return out

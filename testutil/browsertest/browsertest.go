@@ -173,7 +173,8 @@ type plotBox struct {
 	ID     string
 	Box    box
 	Labels []labelBox
-	Marks  int // number of visible bars
+	Now    []box // segments of the line that marks the current time
+	Marks  int   // number of visible bars
 }
 
 type labelBox struct {
@@ -186,12 +187,17 @@ const plotBoxesScript = `(() => {
   const box = e => { const b = e.getBoundingClientRect(); return {Left: b.left + scrollX, Top: b.top + scrollY, Right: b.right + scrollX, Bottom: b.bottom + scrollY}; };
   return [...document.querySelectorAll("svg")].map(s => ({
     ID: s.id, Box: box(s), Marks: [...s.querySelectorAll("rect")].filter(r => r.getBoundingClientRect().width > 0 && r.getBoundingClientRect().height > 0).length,
+    Now: [...s.querySelectorAll("line.now")].map(box),
     Labels: [...s.querySelectorAll("text")].map(t => ({Text: t.textContent, Box: box(t)})),
   }));
 })()`
 
 // clippedTablesScript returns the captions of tables that are wider than their container.
 const clippedTablesScript = `[...document.querySelectorAll("table")].filter(t => t.offsetWidth > t.parentElement.clientWidth + 1).map(t => t.caption.textContent)`
+
+// loneCardsScript returns the names of cards that are alone in a row although they have siblings.
+const loneCardsScript = `[...document.querySelectorAll(".cards > :not(:only-child)")].filter(c =>
+  [...c.parentElement.children].filter(o => o.offsetTop == c.offsetTop).length == 1).map(c => c.firstChild.textContent)`
 
 // checkLayout checks that the page fits the width of the view, has exactly one h1 element,
 // and contains the expected number of plots. At desktop width, it also checks that no table
@@ -218,6 +224,9 @@ func (b *browser) checkLayout(p *Page, v view) {
 	}
 	if clipped := run(b, chromedp.Evaluate[[]string](clippedTablesScript)); v.width == desktopWidth && len(clipped) > 0 {
 		b.Errorf("%s: these tables are cut off: %q", name, clipped)
+	}
+	if lone := run(b, chromedp.Evaluate[[]string](loneCardsScript)); v.width != phoneWidth && len(lone) > 0 { // a phone has one column
+		b.Errorf("%s: these cards stand alone in a row: %q", name, lone)
 	}
 	if headings != 1 {
 		b.Errorf("%s: got %d h1 elements, want 1", name, headings)
@@ -256,6 +265,11 @@ func (b *browser) checkPlot(name string, p *plotBox, pageWidth float64) {
 		label := &p.Labels[i]
 		if label.Box.overflows(&p.Box) {
 			b.Errorf("%s: plot %s: %q at %+v overflows %+v", name, p.ID, label.Text, label.Box, p.Box)
+		}
+		for j := range p.Now {
+			if label.Box.overlaps(&p.Now[j]) {
+				b.Errorf("%s: plot %s: the line for the current time crosses %q", name, p.ID, label.Text)
+			}
 		}
 		for j := range i {
 			if other := &p.Labels[j]; label.Box.overlaps(&other.Box) {

@@ -425,16 +425,3 @@ func FuzzResponse(f *testing.F) {
 		}
 	})
 }
-
-// Cause omits the text of any wrapping errors, because that text may contain an address.
-func TestCause(t *testing.T) {
-	for want, err := range map[string]error{
-		"vault is sealed":                     errors.Join(vaultapi.ErrLogin, vaultapi.ErrSealed), // login while sealed
-		"permission denied by vault's policy": vaultapi.ErrPermissionDenied,
-		"":                                    errors.New("unrelated error"),
-	} {
-		if got := vaultapi.Cause(fmt.Errorf("writing to https://10.0.0.7: %w", err)); got != want {
-			t.Errorf("%v: got %q, want %q", err, got, want)
-		}
-	}
-}
