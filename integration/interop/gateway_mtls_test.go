@@ -91,7 +91,7 @@ func TestGatewaysCheckCertificateBinding(t *testing.T) {
 		"Apache":                        (*tlsGateway).startApache,
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			// Not parallel, because the tokens could expire while the subtest waits for its turn.
 			api := newRecordingAPI(t)
 			g, roots := newTLSGateway(t, s, api)
 			gateway := start(g, t)
