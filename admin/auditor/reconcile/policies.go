@@ -1,10 +1,10 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +21,7 @@ import (
 //   - The policy may lack a configured key only until that key is first used.
 //   - The policy may name another key only if Signet signed with that key, and only until
 //     the first write that drops the key. That write must be in the log.
+//   - The keeper's policy may name such a key only if it was a ring.
 type policyWrite struct {
 	*configWrite
 
@@ -34,11 +35,11 @@ func (w *policyWrite) time() time.Time { return w.finding.Time }
 // evaluatePolicy collects a policy write. If `signet vault init` does not manage the policy
 // (signet-key-operator, for example), the write is reported in a note, because the policy's
 // text is hashed and could grant any access.
-func (v *vaultChanges) evaluatePolicy(e *vaultlog.Entry, requestPath string) {
-	name := strings.ToLower(path.Base(requestPath)) // Vault lowercases policy names
+func (v *vaultChanges) evaluatePolicy(e *vaultlog.Entry) {
+	name, stored := vaultlog.PolicyName(e.NonTransitPath)
 	deployment := v.cfg.Filter.Name
 	if !slices.Contains([]string{deployment.Issuer(), deployment.Keeper(), deployment.Auditor()}, name) {
-		v.operators.add(e, "changed the policy "+name)
+		v.operators.add(e, "changed the policy "+cmp.Or(name, e.NonTransitPath))
 		return
 	}
 	w := v.policyWrites[e.ID]
@@ -47,7 +48,8 @@ func (v *vaultChanges) evaluatePolicy(e *vaultlog.Entry, requestPath string) {
 		w = &policyWrite{configWrite: v.writeFor(e, PolicyChanged, description), policy: name}
 		v.policyWrites[e.ID] = w
 	}
-	if e.Operation == "delete" {
+	// A write that reaches only Vault's cache must not count as one that drops a key.
+	if e.Operation == "delete" || !stored {
 		return
 	}
 	v.addSalt(e, w.configWrite)
@@ -208,12 +210,15 @@ func (v *vaultChanges) evaluateKeys(w *policyWrite, h *policyHistory, configured
 	for _, key := range removed {
 		names := "one of Signet's policies names the key " + key + ", which is not in signet.yaml"
 		use := v.keyUses.byName[key]
+		wasRing, recorded := v.replicas.removedKeys[key]
 		switch {
+		case recorded && !wasRing && w.policy == v.cfg.Filter.Name.Keeper():
+			w.finding.Description = names + " and which was a JWT key, not a ring"
 		case h.dropped[key]:
 			w.finding.Description = names + ", although an earlier write had dropped or changed its rules"
 		case !h.lastDrop[key].After(w.time()):
 			w.finding.Description = names + ", and no later write drops it (if you removed the key, run `signet vault init --narrow-policies`)"
-		case v.replicas.otherRings[key]:
+		case recorded:
 			continue
 		case v.replicas.anyMissing(use.From, use.To):
 			recordsMissing = names + "; Signet's role signed with that key, but records from that time are missing; provide them"

@@ -57,8 +57,13 @@ func (w *world) signWith(r vaultkeys.RingConfig) *entry {
 }
 
 // issueWith has r1 issue a token with a ring that is not in the configuration.
-func (w *world) issueWith(r vaultkeys.RingConfig) *entry {
-	b := w.recordIntents("r1", w.newToken(r.Name))
+func (w *world) issueWith(r vaultkeys.RingConfig) *entry { return w.issueForProfile(r, "") }
+
+// issueForProfile is like issueWith, but r is the key of a JWT profile unless profile is empty.
+func (w *world) issueForProfile(r vaultkeys.RingConfig, profile string) *entry {
+	token := w.newToken(r.Name)
+	token.Profile = profile
+	b := w.recordIntents("r1", token)
 	e := w.signWith(r)
 	b.requestID, e.items = e.requestID, []item{itemOf(&b.items[0])}
 	w.recordOutcome(b, audit.OutcomeIssued)
@@ -152,10 +157,52 @@ func TestPolicyHistory(t *testing.T) {
 		"JWT key removed": {note: removedNote, misuse: misuse{
 			event: func(w *world) {
 				w.writePolicies(vaultspec.Spec{Rings: rings, JWTs: []vaultspec.JWTKey{{RingConfig: old}}})
-				w.issueWith(old)
+				w.issueForProfile(old, "partner")
 				w.initVault(es, hs)
 			},
 			want: kinds{unchecked},
+		}},
+		"removed JWT key given to the keeper": {misuse: misuse{
+			event: func(w *world) {
+				w.writePolicies(vaultspec.Spec{Rings: rings, JWTs: []vaultspec.JWTKey{{RingConfig: old}}})
+				w.issueForProfile(old, "partner")
+				w.initVault(es, hs)
+				asRing, _ := vaultspec.Policies(vaultspec.Spec{Rings: []vaultkeys.RingConfig{es, hs, old}})
+				w.advance(time.Second)
+				w.requestWith("update", "sys/policies/acl/signet-keeper", map[string]any{"policy": asRing[1].Text})
+				w.initVault(es, hs)
+			},
+			want: policyFindings(1, unchecked), message: "was a JWT key, not a ring",
+		}},
+		"removed JWT key given to the keeper before it signed": {misuse: misuse{
+			event: func(w *world) {
+				w.initVault(es, hs, old)
+				w.issueForProfile(old, "partner")
+				w.initVault(es, hs)
+			},
+			want: policyFindings(1, unchecked), message: "was a JWT key, not a ring",
+		}},
+		"ring replaced, in a log that starts after the setup": {note: removedNote, misuse: misuse{
+			event: func(w *world) {
+				w.issueWith(old)
+				w.initVault(old, es, hs)
+				w.initVault(es, hs)
+			},
+			want: kinds{unchecked},
+		}},
+		"narrowed text written to another policy": {note: "changed the policy signet-x/signet-issuer", misuse: misuse{
+			event: func(w *world) {
+				w.replaceRing(old)
+				w.initVault(es, hs)[0].path = "sys/policies/acl/signet-x/signet-issuer"
+			},
+			want: policyFindings(2, unchecked), message: "no later write drops it",
+		}},
+		"narrowed text written only to Vault's cache": {misuse: misuse{
+			event: func(w *world) {
+				w.replaceRing(old)
+				w.initVault(es, hs)[0].path = "sys/policies/acl/signet-issuer/ "
+			},
+			want: policyFindings(3, unchecked), message: "no later write drops it",
 		}},
 		"policies not narrowed yet": {misuse: misuse{
 			event: func(w *world) { w.replaceRing(old) },

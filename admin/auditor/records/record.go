@@ -26,6 +26,7 @@ type Record struct {
 	ClientID   logscan.Text  `json:"client_id"`
 	Subject    logscan.Text  `json:"sub"`
 	FromIssuer logscan.Text  `json:"from_issuer"`
+	Profile    logscan.Text  `json:"profile"`
 	Owner      logscan.Text  `json:"owner"`
 	Kind       logscan.Text  `json:"kind"`
 	Reason     logscan.Text  `json:"reason"`

@@ -2,6 +2,7 @@ package vaultlog
 
 import (
 	"cmp"
+	"path"
 	"slices"
 	"strings"
 
@@ -36,9 +37,9 @@ var keyPosition = map[string]int{
 	"datakey": 1, "export": 1,
 }
 
-// systemPaths lists the path prefixes of the non-transit requests that can affect keys, key
-// permissions or audit logging. It omits sys/audit-hash, which is read-only and which
-// auditors call once for every hashed value.
+// systemPaths lists the path prefixes of the non-transit requests, other than those for
+// policies and roles, that can affect keys, key permissions or audit logging. It omits
+// sys/audit-hash, which is read-only and which auditors call once for every hashed value.
 var systemPaths = []string{
 	"sys/audit/", "sys/mounts", "sys/auth/", "sys/remount", "sys/plugins/catalog/", "sys/storage/raft/snapshot",
 	"sys/storage/raft/bootstrap/answer", "sys/replication/", "sys/raw", "sys/config/auditing", "sys/generate-root/update",
@@ -50,7 +51,7 @@ const rootPolicy = "root"
 // A matcher is a normalized Filter.
 type matcher struct {
 	Filter                           // Mount ends in a slash; Namespace has its slashes trimmed
-	systemPaths    []string          // the package-level systemPaths plus the deployment's policy paths
+	policyPrefix   string            // prefix of the deployment's policy names
 	rolePaths      []string          // substrings of the deployment's role paths
 	signetPolicies []string          // policies that grant use of Signet's keys
 	roleTitles     map[string]string // maps a role to a title such as "the issuer"
@@ -63,7 +64,7 @@ func newMatcher(filter Filter) *matcher {
 	prefix := string(name) + "-"
 	return &matcher{
 		Filter:         filter,
-		systemPaths:    append([]string{"sys/policies/acl/" + prefix, "sys/policy/" + prefix}, systemPaths...),
+		policyPrefix:   prefix,
 		rolePaths:      []string{"/role/" + prefix, "/certs/" + prefix},
 		signetPolicies: []string{name.Issuer(), name.Keeper()},
 		roleTitles:     map[string]string{name.Issuer(): "the issuer", name.Keeper(): "the keeper", name.Auditor(): "an auditor"},
@@ -146,16 +147,32 @@ func trimDir(path, dir string) string {
 }
 
 func (m *matcher) matchSystemPath(path string) bool {
-	isAuth := strings.HasPrefix(path, "auth/")
-	isPolicy := strings.HasPrefix(path, "sys/polic") // sys/policy and sys/policies
-	if isAuth || isPolicy {
-		path = strings.ToLower(path) // role and policy names are case-insensitive
+	if name, _ := PolicyName(path); name != "" {
+		return strings.HasPrefix(name, m.policyPrefix)
 	}
-	if isAuth {
+	if strings.HasPrefix(path, "auth/") {
+		path = strings.ToLower(path)                    // role names are case-insensitive
 		setsTrust := strings.HasSuffix(path, "/config") // configures which credentials the auth method trusts
 		return setsTrust || slices.ContainsFunc(m.rolePaths, func(part string) bool { return strings.Contains(path, part) })
 	}
-	return path == "sys/audit" || slices.ContainsFunc(m.systemPaths, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
+	return path == "sys/audit" || slices.ContainsFunc(systemPaths, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
+}
+
+// PolicyName returns the name of the ACL policy that a request for requestPath affects, or
+// "" if there is none. Like Vault (vault/policy_store.go), it trims and lowercases the name.
+//
+// Vault also cleans the name as a path, but only for its policy cache. A write to
+// "./NAME" therefore replaces the policy NAME until the cache entry is evicted, and leaves
+// the stored policy unchanged. The stored result is false for such a name.
+func PolicyName(requestPath string) (name string, stored bool) {
+	for _, prefix := range []string{"sys/policies/acl/", "sys/policy/"} {
+		if rest, ok := strings.CutPrefix(requestPath, prefix); ok {
+			sanitized := strings.ToLower(strings.TrimSpace(rest))
+			name = path.Clean("/" + sanitized)[1:]
+			return name, name == sanitized
+		}
+	}
+	return "", false
 }
 
 // splitPath splits a path that is relative to a transit mount into the verb, the key name

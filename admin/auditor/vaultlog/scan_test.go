@@ -281,6 +281,9 @@ func TestFilter(t *testing.T) {
 		{"auth/approle/role/signet-issuer", all},
 		{"sys/policies/acl/Signet-Issuer", all},
 		{"sys/policy/SIGNET-\u212aeeper", all},
+		{"sys/policies/acl/ signet-issuer", all},
+		{"sys/policy/\u00a0signet-issuer\t", all},
+		{"sys/policies/acl/ /signet-issuer", all},
 		{"auth/approle/role/SIGNET-issuer/policies", all},
 		{"auth/approle/role/signet-issuer/secret-id", all},
 		{"auth/a/b/role/signet-x", all},
@@ -300,6 +303,7 @@ func TestFilter(t *testing.T) {
 		// Irrelevant requests.
 		{"sys/audit-hash/file", none},
 		{"sys/policies/acl/other", none},
+		{"sys/policies/acl/other/signet-issuer", none},
 		{"auth/approle/role/other", none},
 		{"auth/approle/login", none},
 		{"sys/generate-root/attempt", none},
