@@ -27,6 +27,7 @@
 //   - manual: the commands in the README and the manual
 //   - packaging: the packages, the archives and the arm64 binary
 //   - interop: third-party libraries, gateways and cloud SDKs, in a separate module
+//   - cluster: the Kubernetes guide on a real cluster, run only by `make test-cluster`
 //   - bench: the benchmark
 //
 // # Servers

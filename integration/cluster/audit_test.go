@@ -1,0 +1,104 @@
+//go:build cluster
+
+package cluster
+
+import (
+	"regexp"
+	"strings"
+	"time"
+
+	"signet/testutil"
+	"signet/testutil/doctest"
+)
+
+// followReplicas plays the log shipper for the replicas that have started since the last call.
+func (u *upgradeTest) followReplicas() {
+	u.t.Helper()
+	for pod := range strings.FieldsSeq(u.run("kubectl -n signet get pods" + replicas + "-o 'jsonpath={.items[*].metadata.name}'")) {
+		if u.podLogs[pod] == nil {
+			u.podLogs[pod] = &testutil.LogBuffer{}
+			u.start("kubectl -n signet logs --follow "+pod, u.podLogs[pod])
+		}
+	}
+}
+
+// logWarnings logs the warnings and errors of every replica, including those that are gone.
+func (u *upgradeTest) logWarnings() {
+	warning := regexp.MustCompile(`(?m)^.*"level":"(WARN|ERROR)".*$`)
+	for pod, log := range u.podLogs {
+		u.t.Logf("%s:\n%s", pod, strings.Join(warning.FindAllString(log.String(), -1), "\n"))
+	}
+}
+
+// enableAudit adds the values from docs/audit.md. A test cluster may have no shared storage, so an
+// init container receives the logs on its standard input.
+func (u *upgradeTest) enableAudit() {
+	u.t.Helper()
+	u.run("kubectl -n signet create secret generic auditor --from-literal=VAULT_TOKEN=" + u.vaultToken("signet-auditor"))
+	u.setValues(doctest.Read(u.t, "docs/audit.md").BlockWith(u.t, "\nreconcile:",
+		"persistentVolumeClaim: {claimName: audit-logs}", "emptyDir: {}",
+		"{name: signet, ", "{name: signet, envFrom: [{secretRef: {name: auditor}}], ",
+		"flags: [", "flags: [--all, --accept=/logs/accepted, "))
+	u.setValues(`
+reconcile:
+  pod:
+    initContainers:
+      - name: logs
+        image: registry.example.com/orders:1.0.0
+        args: [untar, /logs]
+        stdin: true
+        stdinOnce: true
+        securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+        volumeMounts: [{name: logs, mountPath: /logs}]`)
+	u.run("mkdir -p logs/vault logs/signet; touch logs/accepted")
+}
+
+// audit runs the nightly Job under the given name, for the time since the installation. It returns
+// the Job's exit code and output.
+func (u *upgradeTest) audit(job string) (exitCode, output string) {
+	u.t.Helper()
+	manifest := u.run("kubectl -n signet create job " + job + " --from=cronjob/signet-audit-reconcile --dry-run=client -o json")
+	u.write("job.json", doctest.Replace(u.t, "the Job", manifest,
+		"yesterday", u.auditStart.UTC().Format(time.RFC3339), "today", time.Now().UTC().Format(time.RFC3339)))
+	u.run("kubectl -n signet create -f job.json")
+	pod := "kubectl -n signet get pods -l job-name=" + job
+	u.await(pod+" -o 'jsonpath={..initContainerStatuses[0].state}'", "running")
+
+	// A log's last line may still be incomplete.
+	completeLines := func(text string) string { return text[:strings.LastIndexByte(text, '\n')+1] }
+	testutil.WriteIn(u.t, u.dir, "logs/vault/audit.log", completeLines(u.run("kubectl -n servers exec vault -c logs -- /workload cat /vault/logs/audit.log")))
+	for name, log := range u.podLogs {
+		testutil.WriteIn(u.t, u.dir, "logs/signet/"+name, completeLines(log.String()))
+	}
+	u.run("tar -C logs -cf logs.tar .; kubectl -n signet attach -i job/" + job + " -c logs <logs.tar")
+	exitCode = u.await(pod+" -o 'jsonpath={..containerStatuses[0].state.terminated.exitCode}'", `^\d+$`)
+	return exitCode, u.run("kubectl -n signet logs job/" + job)
+}
+
+func (u *upgradeTest) auditClean() {
+	if code, output := u.audit("clean"); code != "0" {
+		u.t.Fatalf("got exit code %s, want 0:\n%s", code, output)
+	}
+}
+
+// auditStalledRollout adds a ring that Vault lacks, which the upgrade checks cannot detect. It then
+// follows the runbook of SignetReconcileFailed.
+func (u *upgradeTest) auditStalledRollout() {
+	revision := u.run(`helm status signet --namespace signet | sed -n 's/^REVISION: //p'`)
+	u.run(u.upgradeCommand("--set 'config.rings[1].name=missing'"))
+	u.await("kubectl -n signet logs"+replicas+"--tail=30", "helm rollback")
+	u.followReplicas()
+	u.rollBackTo(revision)
+	u.awaitVersion(currentVersion(u.t))
+
+	code, output := u.audit("stalled")
+	ids := regexp.MustCompile(`IDs: (.+)`).FindStringSubmatch(output)
+	if code != "1" || !strings.Contains(output, "which never signed a token") || ids == nil {
+		u.t.Fatalf("got exit code %s, want 1 and a finding about the stalled pod:\n%s", code, output)
+	}
+	u.run(doctest.Read(u.t, "docs/operations.md").Code(u.t, "SignetReconcileFailed", 0, "JOB", "stalled"))
+	u.write("logs/accepted", strings.Join(strings.Fields(ids[1]), "\n"))
+	if code, output := u.audit("accepted"); code != "0" {
+		u.t.Fatalf("after accepting the finding: got exit code %s, want 0:\n%s", code, output)
+	}
+}

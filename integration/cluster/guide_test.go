@@ -1,0 +1,93 @@
+//go:build cluster
+
+package cluster
+
+import (
+	"encoding/base64"
+	"regexp"
+	"strings"
+)
+
+// testGuide follows docs/kubernetes.md from the installation to a pod with a token.
+func testGuide(s *site) {
+	s.install()
+	s.requestFirstToken()
+	s.checkVaultInPods()
+	s.runSidecar()
+	s.upgradeAfterManualChanges()
+	s.step("done")
+}
+
+// vaultChecks returns the commands that check Vault in a replica's pod and in the keeper's pod.
+func (s *site) vaultChecks() (replica, keeper string) {
+	replica, keeper, _ = strings.Cut(s.guide.Code(s.t, "Troubleshoot an unready pod", 0), "\n")
+	return replica, keeper
+}
+
+func (s *site) install() {
+	s.step("install under the restricted Pod Security level")
+	s.run("kubectl -n signet create configmap trust-bundle --from-file=bundle.pem=tls.crt")
+	s.setValues(s.guide.Code(s.t, "CA bundles in a ConfigMap", 0))
+	s.run(s.guide.BlockWith(s.t, "helm install"))
+	s.wantFailure("kubectl -n signet run unrestricted --image=registry.example.com/orders:1.0.0 --dry-run=server", "violates PodSecurity")
+
+	s.await("kubectl -n signet logs deploy/signet", "run `signet vault check`")
+	replica, _ := s.vaultChecks()
+	s.wantFailure(replica, "issuer: Vault rejected the credentials")
+
+	s.step("prepare Vault with the operator token")
+	s.prepareVault("signet")
+	s.awaitRollout()
+}
+
+func (s *site) requestFirstToken() {
+	s.step("add a client and request a token")
+	entry, credentials := s.newClient("orders")
+	s.setValues("clients:\n" + entry)
+	s.run(s.upgradeCommand(""))
+	s.syncClients()
+	forward, curl, _ := strings.Cut(s.guide.BlockWith(s.t, "port-forward", "signet 8080", "signet :8080", "orders:SECRET", credentials), "\n")
+	s.await(strings.Replace(curl, "127.0.0.1:8080", s.forward(forward), 1), `"access_token"`)
+}
+
+func (s *site) checkVaultInPods() {
+	s.step("check Vault in each pod")
+	replica, keeper := s.vaultChecks()
+	for _, command := range []string{replica, keeper} {
+		s.wantFailure(command, "unknown  sys/audit", " checks passed, 1 finding\n", "exit code 3")
+	}
+}
+
+func (s *site) runSidecar() {
+	const section = "Give a pod a token with a sidecar"
+	t := s.t
+	s.step("give a pod a token")
+	s.setValues(s.guide.Code(t, section, 2))
+	s.run(s.upgradeCommand(""))
+	s.startWorkload("ingress", `[proxy, "`+s.serviceURL()+`"]`)
+	s.awaitRollout()
+
+	s.run(s.guide.Code(t, section, 0))
+	s.run("kubectl -n shop create configmap ca --from-file=tls.crt")
+	// The example assumes public DNS and a public certificate for the issuer.
+	s.write("pod.yaml", s.guide.Code(t, section, 1,
+		"--out=", "--ca-cert=/run/ca/tls.crt, --out=",
+		"{name: identity, mountPath:", "{name: ca, mountPath: /run/ca}, {name: identity, mountPath:",
+		"  volumes:\n", `  hostAliases: [{ip: "`+s.serviceIP("servers", "ingress")+`", hostnames: [tokens.example.com]}]`+
+			"\n  volumes:\n    - {name: ca, configMap: {name: ca}}\n"))
+	s.run("kubectl create -f pod.yaml")
+	token := s.await("kubectl -n shop exec orders -c orders -- /workload cat /run/orders/token", `^[-\w]+\.[-\w]+\.[-\w]+\s*$`)
+	claims, err := base64.RawURLEncoding.DecodeString(strings.Split(token, ".")[1])
+	if err != nil || !regexp.MustCompile(`"client_id": ?"orders"`).Match(claims) {
+		t.Errorf("got claims %s (%v), want a token for the client orders", claims, err)
+	}
+}
+
+func (s *site) upgradeAfterManualChanges() {
+	s.step("upgrade after kubectl scale and kubectl patch")
+	s.run(`kubectl -n signet scale deploy/signet --replicas=1
+		kubectl -n signet patch configmap signet-clients --patch '{"data": {"clients.yaml": "clients: []"}}'`)
+	s.wantFailure(s.upgradeCommand("--set upgradeCheck.enabled=false"), "conflict", ".spec.replicas", ".data.clients.yaml")
+	s.run(s.upgradeCommand("--force-conflicts"))
+	s.awaitRollout()
+}
