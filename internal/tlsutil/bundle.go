@@ -6,6 +6,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -68,6 +69,9 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 	if containsDER(data) {
 		skipped = append(skipped, "part of the file is "+formatDER.advice())
 	}
+	if endsInBeginMarker(data) {
+		skipped = append(skipped, "the file ends in the middle of a BEGIN marker, so it may be truncated")
+	}
 	for _, problem := range skipped {
 		b.Warnings = append(b.Warnings, name+": "+problem)
 	}
@@ -128,6 +132,10 @@ type certificateOutline struct {
 // ReadBundle reads and parses a certificate file, which must be a regular file. It is meant
 // for checks, which must neither block on a pipe nor consume its contents.
 func ReadBundle(path string) (*Bundle, error) {
+	// Even opening a named pipe would release its writer, whose data would then be lost.
+	if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
+		return nil, fmt.Errorf("%s is a named pipe, not a regular file", path)
+	}
 	data, err := regularfile.Read(path, MaxFileSize)
 	if err != nil {
 		return nil, err

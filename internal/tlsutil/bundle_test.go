@@ -4,8 +4,12 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"signet/internal/tlsutil"
@@ -58,6 +62,7 @@ func TestParseBundle(t *testing.T) {
 		"negative serial number":  {text: a + pemtest.Unusable(t) + b, count: 2, warning: afterA + `the certificate of "CN=root" cannot be used: x509: negative serial number`},
 		"truncated at the end":    {text: a + b[:len(b)/2], count: 1, warning: afterA + "the certificate is truncated", damaged: true},
 		"truncated in the middle": {text: a + a[:len(a)/2] + b, count: 2, warning: afterA + "the certificate is truncated", damaged: true},
+		"truncated in a marker":   {text: a + b[:15], count: 1, warning: "may be truncated"},
 		"bytes missing":           {text: a + encode("CERTIFICATE", second.Chain[0].Raw[:99]), count: 1, warning: "truncated", damaged: true},
 		"appended DER":            {text: a + string(second.Chain[0].Raw), count: 1, warning: "openssl x509 -inform DER"},
 		"appended PKCS#7":         {text: a + encode("PKCS7", []byte("x")), count: 1, warning: "openssl pkcs7"},
@@ -77,6 +82,26 @@ func TestParseBundle(t *testing.T) {
 		if (bundle.Damage != nil) != c.damaged {
 			t.Errorf("%s: got damage %v, want damaged = %t", name, bundle.Damage, c.damaged)
 		}
+	}
+}
+
+// A check that opened a named pipe would release its writer before the real load.
+func TestReadBundleLeavesPipeUnopened(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "ca.pem")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	written := make(chan error, 1)
+	go func() { written <- os.WriteFile(path, []byte("contents"), 0o600) }()
+	for range 1000 {
+		if _, err := tlsutil.ReadBundle(path); err == nil || len(written) > 0 {
+			t.Fatalf("got error %v and %d finished writers, want an error and none", err, len(written))
+		}
+		runtime.Gosched()
+	}
+	if got := string(testutil.ReadFile(t, path)); got != "contents" {
+		t.Errorf("got %q from the pipe, want its contents", got)
 	}
 }
 

@@ -1,6 +1,7 @@
 package tlsutil
 
 import (
+	"bytes"
 	"encoding/pem"
 	"regexp"
 	"strings"
@@ -53,6 +54,18 @@ func findBlocks(data []byte) (blocks []block) {
 		}
 	}
 	return blocks
+}
+
+// endsInBeginMarker reports whether data ends in an incomplete BEGIN marker, which findBlocks
+// takes for text.
+func endsInBeginMarker(data []byte) bool {
+	const marker = "-----BEGIN CERTIFICATE-----"
+	for n := len("-----B"); n < len(marker); n++ {
+		if bytes.HasSuffix(data, []byte(marker[:n])) {
+			return true
+		}
+	}
+	return false
 }
 
 // bodyNormalizer undoes the escaping of line breaks in JSON, and the no-break spaces that
