@@ -79,3 +79,27 @@ func TestUpgradeCannotReplaceRing(t *testing.T) {
 		})
 	}
 }
+
+// The algorithm value publishes ML-DSA keys in the standard JWKS. Moving to config.rings
+// must not undo that silently.
+func TestPublishPostQuantum(t *testing.T) {
+	const rings = requiredConfig + "  rings: [{name: es}, {name: pq, algorithm: ML-DSA-65}]\n"
+	const disabled = "  keys: {publish_post_quantum: false}\n"
+	for values, want := range map[string]string{
+		"algorithm: ES384":     "",
+		"algorithm: ML-DSA-65": `{"publish_post_quantum":true}`,
+		requiredConfig + disabled + "algorithm: ML-DSA-44": `{"publish_post_quantum":false}`,
+		rings + disabled: `{"publish_post_quantum":false}`,
+		requiredConfig + "  keys: {clock_skew: 2s}\nalgorithm: ML-DSA-87": `{"clock_skew":"2s","publish_post_quantum":true}`,
+	} {
+		var config struct{ Keys json.RawMessage }
+		if err := yaml.Unmarshal([]byte(find[*core.ConfigMap](t, renderObjects(t, "minimal", values), "signet").Data["signet.yaml"]), &config); err != nil {
+			t.Fatal(err)
+		}
+		if string(config.Keys) != want {
+			t.Errorf("%q: got keys %s, want %s", values, config.Keys, want)
+		}
+	}
+	_, err := render(loadValues(t, "minimal", rings))
+	wantError(t, err, "set config.keys.publish_post_quantum")
+}

@@ -26,6 +26,17 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- if not $config.keeper.vault }}
 {{- $_ := set $config.keeper "vault" (dict "auth" (dict "method" "kubernetes" "role" (print $name "-keeper"))) }}
 {{- end }}
+{{- $keys := get $config "keys" | default dict }}
+{{- if not (kindIs "bool" $keys.publish_post_quantum) }}
+{{- range $config.rings }}
+{{- if hasPrefix "ML-DSA" (.algorithm | default "" | toString) }}
+{{- fail "config.rings has an ML-DSA ring, so set config.keys.publish_post_quantum to true if /.well-known/jwks.json should have its keys, as it does with the algorithm value, or to false if some verifiers reject ML-DSA keys; see docs/recipes/post-quantum.md" }}
+{{- end }}
+{{- end }}
+{{- if hasPrefix "ML-DSA" (.Values.algorithm | default "") }}
+{{- $_ := set $config "keys" (set $keys "publish_post_quantum" true) }}
+{{- end }}
+{{- end }}
 {{- if not $config.rings }}
 {{- $_ := set $config "rings" (list (include "signet.ring" . | fromYaml)) }}
 {{- else if or .Values.algorithm .Values.rsaBits }}
