@@ -49,7 +49,7 @@ revokes only that version and older ones.
 For the whole procedure, see docs/incidents.md#signing-key-compromise.`,
 		Example: `  signet keys revoke --config signet.yaml --ring signet-es256 --version 3 --dry-run
   signet keys revoke --config signet.yaml --kid PC4QlcUYcW5I5nWsWfnfFQcGwWfIkPFwQbs0nrRcLlE
-  signet keys revoke --config signet.yaml --all
+  signet keys revoke --config signet.yaml --all --reason "host compromised, INC-1042"
   signet keys revoke --config signet.yaml --ring signet-es256 --version 3 --force
   signet keys revoke --config berlin.yaml --config paris.yaml --all`,
 		PersistentPreRunE: cli.CheckFlagsWith(func() error {
@@ -72,6 +72,7 @@ For the whole procedure, see docs/incidents.md#signing-key-compromise.`,
 	flags.BoolVar(&target.Rotate, "rotate", false, "create a new signing version even if an uncompromised one is already published")
 	flags.BoolVar(&target.Force, "force", false, "revoke even if Vault denies the rotation, leaving the ring unable to issue tokens until it is rotated")
 	flags.IntVar(&target.Above, "above", 0, "with --rotate, skip the rotation if the ring already has a usable version newer than `N`; used by the retry commands that are printed after a failure (default: the latest version)")
+	flags.Var(new(audit.StatedReason), audit.ReasonFlag, audit.ReasonUsage)
 	return cmd
 }
 
@@ -102,7 +103,7 @@ func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, target keyadmin.RevokeOpt
 		k.noteMissingPermissions(ctx, plan)
 	}
 	if nothingToDo := len(plan.KIDs)+len(plan.Rings) == 0; nothingToDo && len(plan.SkippedKIDs) > 0 {
-		return fmt.Errorf("%w:%s", k.explain(plan.Incomplete), retryCommands("", sites, []keyadmin.RevokeOptions{{KIDs: plan.SkippedKIDs, Force: true}}, ""))
+		return fmt.Errorf("%w:%s", k.explain(plan.Incomplete), retryCommands("", sites, []keyadmin.RevokeOptions{{KIDs: plan.SkippedKIDs, Force: true}}, k.reasonFlag()))
 	}
 	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "This cannot be undone.", "revoke"); err != nil {
 		return err
@@ -141,9 +142,9 @@ func (k *keysSession) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, 
 	if len(result.Skipped) > 0 {
 		// Omit --yes, so that each command asks for confirmation even if the user pastes
 		// the whole output into a shell.
-		failure = fmt.Errorf("%w\nto revoke the key anyway, leaving its ring unable to issue tokens until it has a new version:%s", failure, retryCommands("", sites, result.Skipped, ""))
+		failure = fmt.Errorf("%w\nto revoke the key anyway, leaving its ring unable to issue tokens until it has a new version:%s", failure, retryCommands("", sites, result.Skipped, k.reasonFlag()))
 	}
-	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, retryCommands("", sites, result.Remaining, " --yes"))
+	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, retryCommands("", sites, result.Remaining, k.reasonFlag()+" --yes"))
 }
 
 // checkUnlisted returns an error if VAULT_ADDR selects a Vault other than the configured
@@ -156,7 +157,7 @@ func (k *keysSession) checkUnlisted(plan *keyadmin.RevocationPlan, sites []strin
 	}
 	return fmt.Errorf("the Vault at %s (VAULT_ADDR) does not have kid %s, which is now on the revocation list. If that key is in the configured Vault, its ring may be unable to issue tokens until you run:%s",
 		k.login.Vault.Address, strings.Join(kids, ", "),
-		retryCommands("VAULT_ADDR= ", sites, []keyadmin.RevokeOptions{{KIDs: kids}}, " --yes"))
+		retryCommands("VAULT_ADDR= ", sites, []keyadmin.RevokeOptions{{KIDs: kids}}, k.reasonFlag()+" --yes"))
 }
 
 // revokeAtOtherSites adds kids to the other sites' revocation lists.
@@ -261,16 +262,25 @@ func revokedKIDsYAML(kids []string) string {
 // Pass " --yes" as yesFlag if the user has already confirmed the revocation. Without that
 // flag, if the user pasted several commands at once, the first would prompt and read the
 // second as its answer.
-func retryCommands(env string, sites []string, remaining []keyadmin.RevokeOptions, yesFlag string) string {
+func retryCommands(env string, sites []string, remaining []keyadmin.RevokeOptions, moreFlags string) string {
 	var configs strings.Builder
 	for _, site := range sites {
 		configs.WriteString(" --config " + shellword.Quote(site))
 	}
 	lines := make([]string, 0, len(remaining))
 	for _, target := range remaining {
-		lines = append(lines, fmt.Sprintf("\n  %ssignet keys revoke%s%s%s", env, configs.String(), selectorFlags(&target), yesFlag))
+		lines = append(lines, fmt.Sprintf("\n  %ssignet keys revoke%s%s%s", env, configs.String(), selectorFlags(&target), moreFlags))
 	}
 	return strings.Join(slices.Compact(lines), "") // the entries for a ring and for one of its versions can yield the same command
+}
+
+// reasonFlag returns the --reason flag that a retry command needs in order to record the same
+// reason as this command.
+func (k *keysSession) reasonFlag() string {
+	if f := k.cmd.Flags().Lookup(audit.ReasonFlag); f != nil && f.Changed {
+		return " --" + f.Name + "=" + shellword.Quote(f.Value.String())
+	}
+	return ""
 }
 
 // selectorFlags returns the `signet keys revoke` flags that select target.

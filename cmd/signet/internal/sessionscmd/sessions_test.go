@@ -192,7 +192,10 @@ func TestRevokeWritesAuditRecords(t *testing.T) {
 
 	f.sessions(clitest.ExitOK, "revoke", "--sid", sid, "--yes")
 	f.sessions(clitest.ExitOK, "revoke", "--subject", "user:bob", "--dry-run")
-	if _, stderr := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:bob", "--yes"); stderr != "" {
+	if _, stderr := f.sessions(clitest.ExitUsage, "revoke", "--subject", "user:bob", "--yes", "--reason", strings.Repeat("x", 201)); !strings.Contains(stderr, "at most 200") {
+		t.Errorf("got %q, want an error that states the limit for --reason", stderr)
+	}
+	if _, stderr := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:bob", "--yes", "--reason", "lost laptop, ticket=7"); stderr != "" {
 		t.Errorf("unexpected stderr: %s", stderr)
 	}
 
@@ -203,8 +206,8 @@ func TestRevokeWritesAuditRecords(t *testing.T) {
 	if r := records[0]; r.Kind != "sessions revoke" || r.SID != sid || r.User == "" || !slices.Contains(r.Flags, "--sid="+sid) {
 		t.Errorf("got %+v, want a record of the command with its user and sid %s", r, sid)
 	}
-	if r := records[1]; r.Subject != "user:bob" || r.Count != 1 || r.Reason != "" {
-		t.Errorf("got %+v, want one session for user:bob and no error", r)
+	if r := records[1]; r.Subject != "user:bob" || r.Count != 1 || r.Reason != "" || r.StatedReason() != "lost laptop, ticket=7" {
+		t.Errorf("got %+v, want one session for user:bob, the stated reason and no error", r)
 	}
 
 	// Make the file unwritable.
