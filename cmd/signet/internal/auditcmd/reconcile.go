@@ -87,61 +87,21 @@ func newReconcileCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reconcile --vault-log FILE [--records FILE]",
 		Short: "Reconcile the issuance records with Vault's audit log",
-		Long: `Reconcile the issuance records of all replicas with Vault's audit log. Every Vault
-request that involves Signet's keys or permissions must match a record. A request that
-does not match is reported as a finding, along with who made it, from which address, when
-and how often.
+		Long: `Reconcile the issuance records of all replicas with Vault's audit log. A signature
+without a record is a finding, and so is an unexpected change to Signet's keys or
+permissions. To detect tokens that were signed outside Vault, add API logs with --seen.
 
-Findings include:
+Pass the logs of all Vault nodes and replicas, including rotated files, plain or gzipped
+and in any order. Use a quoted glob pattern for several files, or - for stdin.
 
-  - signatures that no replica requested
-  - exports, backups and other uses of a key
-  - changes that weaken a key's settings
-  - Vault tokens that were given Signet's permissions
-  - policies, roles, mounts and audit devices that differ from those that
-    "signet vault init" creates (if Signet uses a custom Vault role, pass it with --role)
+To check the hashed values in Vault's log, the command uses your own Vault token
+(VAULT_TOKEN or ~/.vault-token), which needs only the signet-auditor policy.
 
-Tokens that were signed outside Vault do not appear in Vault's log. To find them, pass
-your API and gateway logs with --seen. The command then reports any token in those logs
-that has no issuance record. It recognizes:
+To approve an expected finding, add a line "ID, REASON" to the --accept file, below a line
+"# accepted by NAME". Use --all to see the IDs.
 
-  - complete tokens
-  - jti and kid fields in text (jti=ID) or JSON
-  - CSV columns named jti and kid
-  - files with one jti per line
-
-A token is skipped if its kid belongs to another issuer, or if it has no kid and its iss
-claim names another issuer. If a file is not empty but contains no recognizable token,
-the result is inconclusive.
-
-Files can be plain or gzipped, and their entries can be ordered oldest first or newest
-first. Lines may include the framing added by a container runtime, syslog or a terminal.
-Pass the logs of all Vault nodes, including rotated files, in any order. Use - to read
-from stdin, or a quoted glob pattern to read several files.
-
-Memory use does not depend on the size of the files, except that --seen needs 16 bytes per
-issued token. Files that are not in chronological order are sorted using temporary files.
-
-Matching signatures to records does not require access to Vault. However, the data written
-to policies, roles and mounts appears in Vault's log only as HMACs. The hash in a canary
-might also be logged as an HMAC. (A canary is a replica's test signature. It carries the
-hash of the preceding issuance record, so that altered records can be detected.)
-
-To check these HMACs, the command calls sys/audit-hash with your own Vault token
-(VAULT_TOKEN or ~/.vault-token), which needs only the signet-auditor policy. If VAULT_ADDR
-is set, it overrides the configured address. Each audit device has its own salt, so
---audit-device must name the device that wrote the log.
-
-To approve an expected finding, add its ID to the --accept file. Put each ID on its own
-line, followed by a comma, semicolon, tab or # and then the reason. A CSV file saved from
-a spreadsheet also works. A line of the form "# accepted by NAME" records who approved the
-IDs below it, and the output shows both the reason and the name. Use --all or -o json to
-see the IDs. An ID is usually a Vault request ID, but a finding that recurs on every run
-has a stable ID, such as import:signet-es256.
-
-The exit code is 0 if there are no findings and 3 if there are findings. It is 1 if the
-result is inconclusive or nothing could be compared, in which case the output explains
-what is missing.`,
+The exit code is 0 if there are no findings, 3 if there are findings, and 1 if the result
+is inconclusive. docs/audit.md explains each finding and the accepted log formats.`,
 		Example: `  signet audit reconcile --config signet.yaml --vault-log /var/log/vault/audit.log
   signet audit reconcile --config signet.yaml --records 'records/*.gz' --vault-log 'vault/audit*' --since 2026-11-01T00:00:00Z -o json
   signet audit reconcile --config signet.yaml --vault-log audit.log --role billing-signet --accept accepted.txt
@@ -150,8 +110,8 @@ what is missing.`,
 	}
 	flags := cmd.Flags()
 	o.addFlags(flags)
-	flags.StringVar(&o.since, "since", "", "ignore activity before this time: "+timeHelp)
-	flags.StringVar(&o.until, "until", "", "ignore activity after this time: "+timeHelp)
+	flags.StringVar(&o.since, "since", "", "start of the audit period; earlier findings become notes: "+timeHelp)
+	flags.StringVar(&o.until, "until", "", "end of the audit period; later findings become notes: "+timeHelp)
 	flags.DurationVar(&o.margin, "margin", 10*time.Second, "tolerance for clock skew and for the delay between an issuance record and its Vault request")
 	flags.StringVar(&o.tempDir, "temp-dir", "", "directory for sorting out-of-order files; if set, piped input is also copied there (default: the system's temporary directory)")
 	flags.BoolVar(&o.all, "all", false, "show all timeline rows and list every finding with its IDs")
