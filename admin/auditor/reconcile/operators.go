@@ -11,8 +11,27 @@ import (
 	"signet/admin/auditor/vaultlog"
 )
 
+// An Action is one legitimate request that changed Signet's keys or permissions.
+type Action struct {
+	Time        time.Time          `json:"time"`
+	Principal   vaultlog.Principal `json:"who"`
+	Description string             `json:"what"` // a verb phrase
+	RequestID   string             `json:"request_id"`
+}
+
+// Actions lists the actions in the audit period.
+type Actions struct {
+	Listed  []Action `json:"listed"`   // in chronological order
+	Omitted int      `json:"left_out"` // number of actions beyond maxActions
+	// Notes holds those of [Summary.Notes] that summarize the actions, including the omitted
+	// ones.
+	Notes []string `json:"-"`
+}
+
+const maxActions = 1000
+
 // operatorActions collects legitimate changes to Signet's keys and permissions, which are
-// reported as notes.
+// reported individually in [Summary.Actions] and summarized in notes.
 type operatorActions struct {
 	*sharedState
 
@@ -49,6 +68,11 @@ func (o *operatorActions) addAction(action *operatorAction) {
 }
 
 func (o *operatorActions) count(action *operatorAction) {
+	if all := &o.summary.Actions; len(all.Listed) < maxActions {
+		all.Listed = append(all.Listed, Action{Time: action.at.UTC(), Principal: action.principal, Description: action.description, RequestID: action.requestID})
+	} else {
+		all.Omitted++
+	}
 	i := slices.IndexFunc(o.actions, func(other operatorAction) bool {
 		return other.principal.Name() == action.principal.Name() && other.principal.RemoteAddress == action.principal.RemoteAddress && other.description == action.description
 	})
@@ -65,6 +89,11 @@ func (o *operatorActions) finish() {
 			o.count(action)
 		}
 	}
+	all := &o.summary.Actions
+	slices.SortStableFunc(all.Listed, func(a, b Action) int { return a.Time.Compare(b.Time) })
+	for i := range all.Listed {
+		o.replicas.dropSpoofedHost(&all.Listed[i].Principal)
+	}
 	for i := range o.actions {
 		action := &o.actions[i]
 		o.replicas.dropSpoofedHost(&action.principal)
@@ -73,6 +102,8 @@ func (o *operatorActions) finish() {
 		if action.count > 1 {
 			times = fmt.Sprintf(" %d times, first", action.count)
 		}
-		o.notes.add(fmt.Sprintf("%s %s%s at %s from %s (request %s)", identity, action.description, times, logmerge.FormatTime(action.at), address, action.requestID))
+		note := fmt.Sprintf("%s %s%s at %s from %s (request %s)", identity, action.description, times, logmerge.FormatTime(action.at), address, action.requestID)
+		o.notes.add(note)
+		all.Notes = append(all.Notes, note)
 	}
 }

@@ -21,10 +21,21 @@ type Row struct {
 	Command     string    `json:"command,omitempty"` // command that revokes the credentials
 	Reason      string    `json:"reason,omitempty"`  // why the finding was accepted
 	AcceptedBy  string    `json:"accepted_by,omitempty"`
+
+	// Actor describes the identity in detail, and RequestID identifies the first request.
+	// Only [TimelineByActor] sets them.
+	Actor     string `json:"-"`
+	RequestID string `json:"-"`
 }
 
 // Timeline aggregates findings into rows, ordered by first occurrence.
-func Timeline(all []Finding) []Row {
+func Timeline(all []Finding) []Row { return timeline(all, false) }
+
+// TimelineByActor is like [Timeline], but operators who share an identity, such as "a token
+// made by hand", get separate rows.
+func TimelineByActor(all []Finding) []Row { return timeline(all, true) }
+
+func timeline(all []Finding, byActor bool) []Row {
 	rows := []Row{}
 	indexes := map[Row]int{}
 	for i := range all {
@@ -34,6 +45,9 @@ func Timeline(all []Finding) []Row {
 			key.Identity = f.Principal.Name()
 			key.Address = f.Principal.RemoteAddress
 			key.Request = strings.TrimSpace(f.Operation + " " + f.Path)
+			if byActor {
+				key.Actor = f.Principal.Describe()
+			}
 		}
 		index, ok := indexes[key]
 		if !ok {
@@ -41,7 +55,11 @@ func Timeline(all []Finding) []Row {
 			indexes[key] = index
 			rows = append(rows, key)
 		}
-		rows[index].add(f)
+		row := &rows[index]
+		if byActor && key.Request != "" && (!ok || f.Time.Before(row.First)) {
+			row.RequestID = f.RequestID
+		}
+		row.add(f)
 	}
 	slices.SortStableFunc(rows, func(a, b Row) int {
 		return cmp.Or(a.First.Compare(b.First), strings.Compare(a.Description, b.Description))

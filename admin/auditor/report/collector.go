@@ -60,6 +60,7 @@ type Collector struct {
 	events     Events       // excluding logouts
 	logouts    Events
 	revoked    revocations
+	clients    clientsHistory
 
 	// The following fields are derived from the issuance records.
 	open          records.Batches[[]audit.Record] // intent records awaiting an outcome
@@ -83,6 +84,7 @@ func New(cfg Config) *Collector {
 		cfg: cfg, unit: cmp.Or(cfg.Unit, Hour), dimensions: map[string]*dimension{}, replicas: map[string]*Replica{},
 		keys: map[string]*key{}, lastSigned: map[version]time.Time{}, kidRevoked: map[version]bool{},
 		revoked: revocations{inVaultLog: map[version]RevokedKey{}, versions: map[version]versionRecords{}},
+		clients: clientsHistory{replicas: map[string]*replicaClients{}},
 	}
 	if cfg.Unit == "" && !cfg.Since.IsZero() && !cfg.Until.IsZero() {
 		c.unit = unitFor(cfg.Until.Sub(cfg.Since))

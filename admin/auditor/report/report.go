@@ -50,6 +50,8 @@ type Report struct {
 	Dimensions []Dimension    `json:"dimensions"`
 	Keys       Keys           `json:"keys"`
 	Events     Events         `json:"events"`
+
+	ClientsChanges ClientsChanges `json:"clients_changes"`
 }
 
 // Summary holds the headline figures.
@@ -185,6 +187,12 @@ type Comparison struct {
 	Notes    []string            `json:"notes,omitempty"`
 	From     time.Time           `json:"from,omitzero"` // start of the period that the verdict covers
 	To       time.Time           `json:"to,omitzero"`
+	// Actions lists the legitimate changes in Vault, which Notes only summarizes.
+	Actions reconcile.Actions `json:"actions,omitzero"`
+	// TimelineByActor and AcceptedByActor are like Timeline and Accepted, but tell operators
+	// apart; see [reconcile.TimelineByActor].
+	TimelineByActor []reconcile.Row `json:"-"`
+	AcceptedByActor []reconcile.Row `json:"-"`
 	// Reason explains why the comparison was skipped or is incomplete.
 	Reason string `json:"why,omitempty"`
 	// Command is a command line that would compare the logs. It is set only if the
@@ -222,6 +230,11 @@ type Event struct {
 	JTI      string    `json:"jti,omitempty"`
 	Reason   string    `json:"reason,omitempty"`
 	Count    int       `json:"count,omitempty"`
+
+	// For a command, Reason is the error that it failed with, StatedReason is the value of
+	// --reason, and DisplayName is that of the operator's Vault token.
+	StatedReason string `json:"stated_reason,omitempty"`
+	DisplayName  string `json:"display_name,omitempty"`
 }
 
 // logoutTargets holds the values of the [Revoked] dimension that represent a routine
@@ -235,12 +248,19 @@ func (e *Event) Logout() bool {
 	return e.Reason == "" && ok && slices.Contains(logoutTargets, target)
 }
 
+// commandPrefix starts the Kind of an event that records a CLI command.
+const commandPrefix = "signet "
+
+// Command reports whether the event records a CLI command.
+func (e *Event) Command() bool { return strings.HasPrefix(e.Kind, commandPrefix) }
+
 const maxEvents = 200
 
 func (c *Collector) addEvent(r *audit.Record, kind string) {
 	e := Event{
 		Time: r.Time.UTC(), Kind: truncate(kind), Replica: truncate(r.Replica), Seq: r.Seq, ClientID: truncate(r.ClientID), User: truncate(r.User), Subject: truncate(r.Subject),
 		Owner: truncate(r.Owner), SID: truncate(r.SID), JTI: truncate(r.JTI), Reason: truncate(r.Reason), Count: r.Count,
+		StatedReason: truncate(r.StatedReason()), DisplayName: truncate(r.DisplayName),
 	}
 	if e.Logout() {
 		c.logouts.add(e, maxEvents)
@@ -285,6 +305,7 @@ func (c *Collector) Report() *Report {
 	out := &Report{
 		V: Version, Created: c.cfg.Now.UTC(), From: cmp.Or(c.cfg.Since, c.span.From).UTC(), To: cmp.Or(c.cfg.Until, c.span.To).UTC(), Period: c.unit,
 		Notes: append([]string{}, c.notes...), Coverage: c.coverage(), Dimensions: []Dimension{}, Keys: c.keyAges(), Events: c.allEvents(),
+		ClientsChanges: c.clients.changes(),
 	}
 	for _, name := range dimensionOrder {
 		if d := c.dimensions[name]; d != nil {

@@ -24,6 +24,9 @@ type RevokedKey struct {
 	// Identity is the Vault identity that retired the version. It is set only if Vault's
 	// audit log shows that the version's tokens may still have been valid at the time.
 	Identity string `json:"identity,omitempty"`
+	Actor    string `json:"actor,omitempty"` // Identity in detail
+	// StatedReason is the value of the command's --reason flag.
+	StatedReason string `json:"stated_reason,omitempty"`
 }
 
 // revocations collects evidence of revoked keys from both Vault's audit log and the
@@ -87,7 +90,7 @@ func (c *Collector) hasRevokedKID(v version) (revoked, known bool) {
 // before their tokens had expired.
 func (rs *revocations) addEmergency(change *Change, from, to int) {
 	for n := from; n < to && len(rs.inVaultLog) < maxVersions; n++ {
-		rs.inVaultLog[version{change.Key, n}] = RevokedKey{Time: change.Time, Identity: change.Name()}
+		rs.inVaultLog[version{change.Key, n}] = RevokedKey{Time: change.Time, Identity: change.Name(), Actor: change.Describe()}
 	}
 }
 
@@ -101,6 +104,7 @@ func (rs *revocations) keys() (out []RevokedKey) {
 		}
 		key, command := all[v], &rs.commands[i]
 		key.Time, key.User = cmp.Or(key.Time, command.Time.UTC()), truncate(command.User)
+		key.StatedReason = truncate(command.StatedReason())
 		all[v] = key
 	}
 	for v, key := range all {

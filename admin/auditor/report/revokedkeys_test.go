@@ -32,20 +32,24 @@ func TestRevokedKeys(t *testing.T) {
 	}{
 		"by version": {func(j *journal) { revoke(j, "es", "", "--version=1") }, revokedByCommand},
 		"by kid":     {func(j *journal) { revoke(j, "", "", "--kid=kid-1") }, revokedByCommand},
+		"with a reason": {
+			func(j *journal) { revoke(j, "es", "", "--reason=INC-7", "--version=1") },
+			[]report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at.Add(time.Second), User: "ada", StatedReason: "INC-7"}},
+		},
 		"all versions": {func(j *journal) {
 			revoke(j, "", "", "--all=true")
 			retire(j, at.Add(10*time.Second))
 		}, revokedByCommand},
 		"Vault's audit log only": {
 			func(j *journal) { emergencyRotate(j, at) },
-			[]report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at, Identity: "approle"}},
+			[]report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at, Identity: "approle", Actor: "approle (entity e-1)"}},
 		},
 		"both logs": {
 			func(j *journal) {
 				emergencyRotate(j, at)
 				revoke(j, "es", "", "--version=1")
 			},
-			[]report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at, User: "ada", Identity: "approle"}},
+			[]report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at, User: "ada", Identity: "approle", Actor: "approle (entity e-1)"}},
 		},
 		"failed command":                     {setup: func(j *journal) { revoke(j, "es", "permission denied", "--version=1") }},
 		"command for another ring":           {setup: func(j *journal) { revoke(j, "rs", "", "--version=1") }},

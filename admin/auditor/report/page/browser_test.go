@@ -45,8 +45,18 @@ func reportWithFindings(t *testing.T) *report.Report {
 	}
 	r.Comparison = report.Comparison{
 		Verdict: string(reconcile.Found), Unrecorded: 1, Findings: map[reconcile.Kind]int{"backup": 1, "undeclared_signature": 9}, From: startTime, To: startTime.Add(hour),
-		Timeline: reconcile.Timeline(findings), Listed: findings,
+		Timeline: reconcile.Timeline(findings), TimelineByActor: reconcile.TimelineByActor(findings), Listed: findings,
+		Notes: []string{"summary of the actions"},
+		Actions: reconcile.Actions{Notes: []string{"summary of the actions"}, Listed: []reconcile.Action{
+			{Time: startTime, Principal: vaultlog.Principal{DisplayName: "token", Accessor: "hmac-sha256:017d62543c6d", RemoteAddress: "10.0.0.9"}, Description: "created a SecretID for signet-issuer", RequestID: requestID},
+			{Time: startTime, Principal: mallory, Description: "changed the policy " + hostileNames[1], RequestID: requestID},
+		}},
 	}
+	r.ClientsChanges.Listed = []report.ClientsChange{
+		{Time: startTime, Last: startTime.Add(hour), Replicas: []string{"signet-0", hostileNames[1]}, From: new(uint32(3141592653)), To: 2718281828, Loaded: []string{strings.Repeat("a1", 32)}, Clients: 3},
+		{Time: startTime, Last: startTime, Replicas: []string{"signet-2"}, To: 2718281828, Rejected: []string{strings.Repeat("b2", 32)}, Clients: 3},
+	}
+	r.Events.Listed = append(r.Events.Listed, report.Event{Time: startTime, Kind: "signet sessions revoke", User: "ada", Reason: "no Redis", StatedReason: "<INC-7>"})
 	return r
 }
 
@@ -54,6 +64,7 @@ func TestPageShowsRulesAndAcceptedFindings(t *testing.T) {
 	r := reportWithFindings(t)
 	r.Rules = logmerge.Rules{Signet: "0.6.0", Config: &logmerge.File{File: "signet.yaml", SHA256: "00fe"}, Accepted: &logmerge.File{File: "accepted.txt", SHA256: "00fd"}}
 	r.Comparison.Accepted = []reconcile.Row{{Kind: reconcile.Restore, First: startTime, Last: startTime, Count: 1, Identity: "root", Description: "a key was restored", Reason: "<planned migration>", AcceptedBy: "Ada"}}
+	r.Comparison.AcceptedByActor = r.Comparison.Accepted
 	r.Sources.Command = "signet audit report --since=yesterday"
 	r.Comparison.Notes = []string{"only records from app1 were read"}
 	page := string(render(t, r))
@@ -66,12 +77,28 @@ func TestPageShowsRulesAndAcceptedFindings(t *testing.T) {
 
 func TestFindingsOrder(t *testing.T) {
 	page := string(render(t, reportWithFindings(t)))
-	for _, want := range []string{"Key exported from Vault", "DISAGREE", "Limitations of this report", "signet-issuer", "revoke the Vault credentials"} {
+	for _, want := range []string{
+		"Key exported from Vault", ">Findings<", "userpass-mallory", "signet-issuer", "revoke the Vault credentials",
+		"signet sessions revoke failed: no Redis", ">&lt;INC-7&gt;<", "DISAGREE", "Limitations of this report",
+		"a token made by hand (accessor 017d6254) from 10.0.0.9", "created a SecretID", "8d5b3a52-", `changed the policy pay\u202e`,
+		`signet-0, pay\u202e`, ">3141592653<", ">2718281828<", "a1a1", "no earlier record", "rejected: b2b2",
+	} {
 		index := strings.Index(page, want)
 		if index < 0 {
 			t.Fatalf("%q is missing or out of order", want)
 		}
 		page = page[index:]
+	}
+}
+
+// The table of actions replaces their notes, unless it is incomplete.
+func TestActionNotes(t *testing.T) {
+	for omitted, want := range []bool{false, true} {
+		r := reportWithFindings(t)
+		r.Comparison.Actions.Omitted = omitted
+		if got := bytes.Contains(render(t, r), []byte("summary of the actions")); got != want {
+			t.Errorf("%d omitted: note shown = %t, want %t", omitted, got, want)
+		}
 	}
 }
 

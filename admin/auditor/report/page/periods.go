@@ -217,7 +217,6 @@ func countTables(r *report.Report) (out []htmlpage.Table) {
 		{report.SessionsRevoked, "Sessions revoked", "Revocation target"},
 		{report.Undelivered, "Tokens signed but not delivered", "Reason"},
 		{report.LostRecords, "Lost records", "Replica"},
-		{report.ClientsFile, "Client configuration loads", "Result"},
 		{report.Commands, "Administrative commands that made changes", "Command"},
 		{report.RingsSeen, "Key ring changes observed by replicas", "Change"},
 	} {

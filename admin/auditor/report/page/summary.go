@@ -23,8 +23,8 @@ func summarySections(r *report.Report) []htmlpage.Section {
 		Cards:  []htmlpage.Card{comparisonCard(&r.Comparison), periodCard(r), signatureCard(&r.Comparison), exposureCard(r), apiLogCard(&r.Comparison), acceptedCard(&r.Comparison)},
 		Tables: []htmlpage.Table{originTable(r.Keys.Origins)},
 	}
-	if len(r.Comparison.Accepted) > 0 {
-		s.Tables = slices.Insert(s.Tables, 0, acceptedTable(r.Comparison.Accepted))
+	if accepted := r.Comparison.AcceptedByActor; len(accepted) > 0 {
+		s.Tables = slices.Insert(s.Tables, 0, acceptedTable(accepted))
 	}
 	limits := htmlpage.Section{ID: "limits", Title: "Limitations of this report", Notes: []string{
 		"An attacker who steals a copy of Vault's storage may be able to sign tokens outside Vault. Such a token appears only in the log of an API that accepted it.",
@@ -164,12 +164,12 @@ func acceptedTable(accepted []reconcile.Row) htmlpage.Table {
 	}
 	for i := range accepted {
 		r := &accepted[i]
-		actor := r.Identity
+		actor := actorField(r.Actor, r.Address)
 		if r.Address != "" {
-			actor += " from " + r.Address + ": " + r.Request
+			actor.Text += ": " + htmlpage.Display(r.Request, 120)
 		}
 		t.Rows = append(t.Rows, newRow(
-			r.First, r.Count, untrustedField(r.Description, 300), untrustedField(actor, 260), untrustedField(cmp.Or(r.AcceptedBy, "not specified"), 80), untrustedField(cmp.Or(r.Reason, "no reason given"), 300),
+			r.First, r.Count, untrustedField(r.Description, 300), actor, untrustedField(cmp.Or(r.AcceptedBy, "not specified"), 80), untrustedField(cmp.Or(r.Reason, "no reason given"), 300),
 		))
 	}
 	return t

@@ -155,39 +155,46 @@ func ageBar(v *report.VersionAge) htmlpage.AgeItem {
 
 func findingSection(c *report.Comparison) htmlpage.Section {
 	timeline := htmlpage.Table{
-		Caption: "Findings by identity, address and action",
-		Head:    slices.Concat(htmlpage.TextColumns("First (UTC)", "Last (UTC)"), htmlpage.NumberColumns("Count"), htmlpage.TextColumns("Finding", "Description", "Identity", "Address", "Request or replica")),
+		Caption: "Findings by actor and action",
+		Head: slices.Concat(htmlpage.TextColumns("Finding", "First (UTC)", "Last (UTC)"), htmlpage.NumberColumns("Count"),
+			htmlpage.TextColumns("Description", "Actor", "Request or replica", "First request ID")),
+		Note: "With --format json, the report lists the first 500 findings individually, along with the IDs that you can use with --accept.",
 	}
 	advice := htmlpage.Table{Caption: "Recommended actions", Head: htmlpage.TextColumns("Finding", "Action")}
-	for i := range c.Timeline {
-		r := &c.Timeline[i]
+	for i := range c.TimelineByActor {
+		r := &c.TimelineByActor[i]
+		kind := htmlpage.Field{Text: kindLabel(r.Kind), Class: "warn"}
+		if r.Kind.IndicatesMisuse() {
+			kind.Class = "bad"
+		}
 		timeline.Rows = append(timeline.Rows, newRow(
-			r.First, r.Last, r.Count, kindLabel(r.Kind), untrustedField(r.Description, 300), untrustedField(r.Identity, 80), untrustedField(r.Address, 60), untrustedField(cmp.Or(r.Request, r.Replica), 120),
+			kind, htmlpage.Timestamp(r.First), lastTime(r.First, r.Last), r.Count, untrustedField(r.Description, 300), actorField(r.Actor, r.Address),
+			untrustedField(cmp.Or(r.Request, r.Replica), 120), htmlpage.Code(r.RequestID),
 		))
 	}
 	for _, kind := range reconcile.Kinds {
 		if c.Findings[kind] > 0 {
 			advice.Rows = append(advice.Rows, newRow(kindLabel(kind), kind.Advice()))
 		}
-		for _, command := range reconcile.RevokeCommands(c.Timeline, kind) {
+		for _, command := range reconcile.RevokeCommands(c.TimelineByActor, kind) {
 			advice.Rows = append(advice.Rows, newRow(kindLabel(kind), untrustedField(command, 300)))
 		}
 	}
 	return htmlpage.Section{
 		ID: "findings", Title: "Findings", Wide: true, Tables: []htmlpage.Table{timeline, advice},
-		Lead: "This section lists Vault requests and tokens that have no matching issuance record, records that have no matching request, unexpected changes in Vault, and other problems in the logs. With --format json, the report lists the first 500 findings individually, along with the IDs that you can use with --accept.",
+		Lead: "A finding is an event in the logs that normal operation does not explain, or a part of the logs that could not be evaluated.",
 	}
 }
 
 func kindLabel(kind reconcile.Kind) string { return strings.ReplaceAll(string(kind), "_", " ") }
 
 func exportTable(k *report.Keys) htmlpage.Table {
-	t := htmlpage.Table{Caption: "Keys exported from Vault", Head: htmlpage.TextColumns("Time (UTC)", "Key", "Method", "Identity", "Vault request")}
+	t := htmlpage.Table{Caption: "Keys exported from Vault", Head: htmlpage.TextColumns("Time (UTC)", "Key", "Method", "Actor", "Request ID")}
 	for i := range k.Changes.Listed {
 		c := &k.Changes.Listed[i]
 		if c.Kind == keychange.Exported || c.Kind == keychange.BackedUp {
 			method := strings.ReplaceAll(string(c.Kind), "_", " ")
-			t.Rows = append(t.Rows, newRow(c.Time, untrustedField(c.Key, 60), method, untrustedField(c.Name(), 80), untrustedField(c.RequestID, 60)))
+			t.Rows = append(t.Rows, newRow(c.Time, untrustedField(c.Key, 60), method, actorField(c.Describe(), c.RemoteAddress), htmlpage.Code(c.RequestID)))
 		}
 	}
 	return t
@@ -203,7 +210,7 @@ func changeSection(r *report.Report) htmlpage.Section {
 	}
 	changes := htmlpage.Table{
 		Caption: "Key changes", Note: omittedNote(r.Keys.Changes.Omitted),
-		Head: htmlpage.TextColumns("Time (UTC)", "Key", "Change", "Detail", "Identity", "Entity", "Address", "Vault request"),
+		Head: htmlpage.TextColumns("Time (UTC)", "Key", "Change", "Detail", "Actor", "Request ID"),
 	}
 	for _, c := range r.Keys.Changes.Listed {
 		kind := htmlpage.Field{Text: strings.ReplaceAll(string(c.Kind), "_", " ")}
@@ -217,22 +224,11 @@ func changeSection(r *report.Report) htmlpage.Section {
 			kind.Text += " (requested; no response logged)"
 		}
 		changes.Rows = append(changes.Rows, newRow(
-			c.Time, untrustedField(c.Key, 60), kind, untrustedField(c.Detail, 120), untrustedField(c.Name(), 80), entityField(c.EntityID),
-			untrustedField(c.RemoteAddress, 60), untrustedField(c.RequestID, 60),
+			c.Time, untrustedField(c.Key, 60), kind, untrustedField(c.Detail, 120), actorField(c.Describe(), c.RemoteAddress), htmlpage.Code(c.RequestID),
 		))
 	}
 	s.Tables = []htmlpage.Table{countTable(r.Dimension(report.Rotations), 160, "Rotations by identity", "Identity", "Rotations"), changes}
 	return s
-}
-
-// entityField returns a non-wrapping field that shows a Vault entity ID. If the ID is
-// hashed, the field shows only the beginning of the hash.
-func entityField(text string) htmlpage.Field {
-	const prefixLen = len("hmac-sha256:") + 8
-	if strings.HasPrefix(text, "hmac-sha256:") && len(text) > prefixLen {
-		return htmlpage.Field{Text: text[:prefixLen] + "…", Class: "whole"}
-	}
-	return htmlpage.Field{Text: htmlpage.Display(text, 60), Class: "whole"}
 }
 
 func eventTable(e *report.Events) htmlpage.Table {
@@ -244,9 +240,19 @@ func eventTable(e *report.Events) htmlpage.Table {
 		if event.Logout() {
 			continue
 		}
+		kind, actor, reason := untrustedField(event.Kind, 60), htmlpage.Display(cmp.Or(event.ClientID, event.User), 60), event.Reason
+		if event.Command() {
+			reason = event.StatedReason
+			if event.Reason != "" {
+				kind = htmlpage.Field{Text: kind.Text + " failed: " + htmlpage.Display(event.Reason, 120), Class: "warn"}
+			}
+		}
+		if event.DisplayName != "" {
+			actor += ", in Vault as " + htmlpage.Display(event.DisplayName, 60)
+		}
 		t.Rows = append(t.Rows, newRow(
-			event.Time, untrustedField(event.Kind, 60), untrustedField(cmp.Or(event.ClientID, event.User), 60), untrustedField(cmp.Or(event.Subject, event.Owner), 60),
-			untrustedField(cmp.Or(event.SID, event.JTI), 60), untrustedField(event.Reason, 80), fmt.Sprintf("%s, seq %d", htmlpage.Display(event.Replica, 40), event.Seq),
+			event.Time, kind, actor, untrustedField(cmp.Or(event.Subject, event.Owner), 60),
+			untrustedField(cmp.Or(event.SID, event.JTI), 60), untrustedField(reason, 300), fmt.Sprintf("%s, seq %d", htmlpage.Display(event.Replica, 40), event.Seq),
 		))
 	}
 	return t

@@ -136,13 +136,13 @@ func eventSection(r *report.Report) htmlpage.Section {
 
 func revokedTable(keys []report.RevokedKey) htmlpage.Table {
 	t := htmlpage.Table{
-		Caption: "Revoked keys", Head: htmlpage.TextColumns("Key version", "kid", "Revoked (UTC)", "OS user", "Vault identity"),
+		Caption: "Revoked keys", Head: htmlpage.TextColumns("Key version", "kid", "Revoked (UTC)", "OS user", "Vault identity", "Reason"),
 		Note: "Signet rejects all tokens signed with these keys. An API may accept them until it refreshes the JWKS.",
 	}
 	for _, k := range keys {
-		orUnknown := func(text string) htmlpage.Field { return untrustedField(cmp.Or(text, "unknown"), 80) }
+		orUnknown := func(text string) htmlpage.Field { return untrustedField(cmp.Or(text, "unknown"), maxActorLen) }
 		name := htmlpage.Field{Text: versionName(k.Ring, k.Version), Class: "bad"}
-		t.Rows = append(t.Rows, newRow(name, htmlpage.Code(cmp.Or(k.KID, "unknown")), k.Time, orUnknown(k.User), orUnknown(k.Identity)))
+		t.Rows = append(t.Rows, newRow(name, htmlpage.Code(cmp.Or(k.KID, "unknown")), k.Time, orUnknown(k.User), orUnknown(k.Actor), untrustedField(cmp.Or(k.StatedReason, "none given"), 300)))
 	}
 	return t
 }

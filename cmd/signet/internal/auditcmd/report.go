@@ -35,8 +35,9 @@ func newReportCommand() *cobra.Command {
 		Short: "Write an audit report on tokens, revocations and keys",
 		Long: `Write an audit report from the issuance records and Vault's audit log. The report contains:
 
-  - a sign-off page with the verdict, revoked keys, accepted findings, the origin of each
-    key, and the limits of what the logs can show
+  - a sign-off page with the verdict, findings, revoked keys, accepted findings, the origin
+    of each key, and the limits of what the logs can show
+  - operator actions in Vault, and changes to the client configuration
   - tokens by client, audience, ring, key version and grant
   - revocations, rejected requests and failed authentications
   - refresh token reuse and other security events

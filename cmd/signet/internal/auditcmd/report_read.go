@@ -107,6 +107,10 @@ func comparisonForReport(result *reconcile.Result) report.Comparison {
 		Notes:         s.Notes,
 		From:          s.From,
 		To:            s.To,
+
+		Actions:         s.Actions,
+		TimelineByActor: reconcile.TimelineByActor(result.Findings),
+		AcceptedByActor: reconcile.TimelineByActor(result.Accepted),
 	}
 	if s.Verdict == reconcile.Inconclusive {
 		// In an inconclusive result, every finding describes something that could not be

@@ -1,0 +1,63 @@
+package auditing_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"signet/audit"
+	"signet/integration"
+	"signet/testutil"
+)
+
+// TestLongRevocationWithReason revokes a session with --reason, restores it in Redis and
+// refreshes it. The auditor of 0.8.0 does not know the flag, but must still report the token.
+func TestLongRevocationWithReason(t *testing.T) {
+	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
+	t.Parallel()
+	const sessionReason, keyReason = "lost laptop, INC-1042", "rehearsal <7>"
+	auditors := map[string]string{"0.8.0": integration.SignetAt(t, earlierRelease), "current": integration.SignetBinary(t)}
+	stack := integration.New(t, &integration.Options{Audit: true, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true})
+	a, o, replica := newAuditor(t, stack), &operator{stack: stack}, stack.Signet(0)
+
+	access, refresh := replica.StartSession(t, stack.Demo, "user:mallory")
+	sid := claimsOf(t, access).SID
+	key := "signet:s:" + sid
+	session := stack.Redis.Client.Get(t.Context(), key).Val()
+	o.run(t, 0, "sessions", "revoke", "--sid="+sid, "--reason", sessionReason, "--yes")
+	waitBeyondMargin(t)
+	if err := stack.Redis.Client.Set(t.Context(), key, session, redis.KeepTTL).Err(); err != nil {
+		t.Fatal(err)
+	}
+	replica.Refresh(t, stack.Demo, refresh).Want(t, http.StatusOK)
+	o.run(t, 0, "keys", "revoke", "--all", "--reason", keyReason, "--yes")
+
+	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
+	records := append(a.copyRecords(t), stack.Records(0)+audit.CommandsSuffix)
+	inputs := slices.Concat([]string{"--config", a.config, "--vault-log", log}, repeatFlag("--records", records))
+	for release, program := range auditors {
+		args := append([]string{"audit", "reconcile", "--margin", margin.String(), "-o", "json"}, inputs...)
+		result := integration.Command{VaultToken: a.token, Program: program}.Run(t, args...).Want(t, exitFindings)
+		var got reconcileOutput
+		if err := json.Unmarshal([]byte(result.Stdout), &got); err != nil {
+			t.Fatalf("%s: %v\n%s", release, err, result.Output())
+		}
+		if !slices.ContainsFunc(got.Findings, func(f finding) bool { return f.Kind == "ended_session" }) {
+			t.Errorf("%s: got %+v, want an ended_session finding", release, got.Findings)
+		}
+	}
+
+	out := filepath.Join(t.TempDir(), "report.html")
+	result := integration.Command{VaultToken: a.token}.Run(t, append([]string{"audit", "report", "--out", out}, inputs...)...)
+	page := string(testutil.ReadFile(t, out))
+	for _, want := range []string{sessionReason, "rehearsal &lt;7&gt;"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the report does not contain %q:\n%s", want, result.Output())
+		}
+	}
+}
