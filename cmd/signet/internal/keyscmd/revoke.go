@@ -49,7 +49,7 @@ revokes only that version and older ones.
 For the whole procedure, see docs/incidents.md#signing-key-compromise.`,
 		Example: `  signet keys revoke --config signet.yaml --ring signet-es256 --version 3 --dry-run
   signet keys revoke --config signet.yaml --kid PC4QlcUYcW5I5nWsWfnfFQcGwWfIkPFwQbs0nrRcLlE
-  signet keys revoke --config signet.yaml --all --reason "host compromised, INC-1042"
+  signet keys revoke --config signet.yaml --all --reason INC-1042
   signet keys revoke --config signet.yaml --ring signet-es256 --version 3 --force
   signet keys revoke --config berlin.yaml --config paris.yaml --all`,
 		PersistentPreRunE: cli.CheckFlagsWith(func() error {

@@ -56,7 +56,7 @@ refresh.replicas_ack requires. In both cases, it is safe to run the command agai
 
 Sites with their own Redis do not share sessions, so pass --config once per site. If one
 site is unreachable, the sessions at the other sites are still revoked.`,
-		Example: `  signet sessions revoke --config signet.yaml --subject user:alice --reason "lost laptop, INC-1042"
+		Example: `  signet sessions revoke --config signet.yaml --subject user:alice --reason INC-1042
   signet sessions revoke --config signet.yaml --client orders --yes
   signet sessions revoke --config berlin.yaml --config paris.yaml --subject user:alice --yes
   signet sessions revoke --config signet.yaml --sid 47DEQpj8HBSa-_TImW-5JA`,
