@@ -247,7 +247,7 @@ func eventTable(e *report.Events) htmlpage.Table {
 				kind = htmlpage.Field{Text: kind.Text + " failed: " + htmlpage.Display(event.Reason, 120), Class: "warn"}
 			}
 		}
-		if event.DisplayName != "" {
+		if event.DisplayName != "" && event.DisplayName != "token" { // "token" is the default, which names no one
 			actor += ", in Vault as " + htmlpage.Display(event.DisplayName, 60)
 		}
 		t.Rows = append(t.Rows, newRow(

@@ -127,8 +127,8 @@ func eventSection(r *report.Report) htmlpage.Section {
 	if r.Summary.Alarms+r.Summary.Emergencies > 0 && r.Coverage.VaultLog != nil {
 		lead = append(lead, `Changes made in Vault are listed under "Key rotations and other changes".`)
 	}
-	if n := r.Summary.Logouts; n > 0 {
-		lead = append(lead, grouped.Plural(n, "routine logout is", "routine logouts are")+" not listed.")
+	if r.Summary.Logouts > 0 {
+		lead = append(lead, "Routine logouts that clients requested are not listed.")
 	}
 	s.Lead = strings.Join(lead, " ")
 	return s
