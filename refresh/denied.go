@@ -32,6 +32,9 @@ type AccessToken struct {
 // Revoking that client therefore invalidates the tokens it holds, but does not prevent it
 // from making new exchanges for the same session.
 func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err error) {
+	if t.SID != "" && !IsSID(t.SID) {
+		return true, nil
+	}
 	start := s.cfg.Now()
 	pipe := s.cfg.Redis.Pipeline()
 	listed := pipe.Exists(ctx, redisstate.DenylistKey(s.cfg.Prefix, t.ID))
@@ -55,11 +58,11 @@ func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err err
 	}
 
 	// The metric covers session operations, which a denylist lookup alone is not.
-	if len(second) > 0 {
+	if second != nil {
 		start = s.cfg.Now()
 	}
 	defer s.measure("denied", start, &err)
-	if len(second) > 0 {
+	if second != nil {
 		if err := s.process(ctx, second); err != nil {
 			return false, unavailable("reading a token's status", err)
 		}
@@ -70,9 +73,6 @@ func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err err
 // queueStatusReads adds to pipe the commands that read t's revoked-before times and session.
 // Call the returned function after executing pipe, to learn whether they deny t.
 func (s *Store) queueStatusReads(ctx context.Context, pipe redis.Pipeliner, t AccessToken) func() (denied bool, err error) {
-	if t.SID != "" && !IsSID(t.SID) {
-		return func() (bool, error) { return true, nil }
-	}
 	owner := Owner{Subject: t.Subject, ClientID: t.ClientID}
 	keys := s.keyspace.revokedBeforeKeys(owner)
 	readTimes := queueRevokedBeforeReads(ctx, pipe, keys)
