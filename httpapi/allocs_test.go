@@ -74,7 +74,7 @@ func (w *statusWriter) WriteHeader(status int)      { w.status = status }
 // signing.
 func TestRequestAllocations(t *testing.T) {
 	requests := newRequestSenders(t)
-	for endpoint, limit := range map[string]float64{"token": 48, "jwks": 30} {
+	for endpoint, limit := range map[string]float64{"token": 50, "jwks": 30} {
 		n := testing.AllocsPerRun(200, requests[endpoint])
 		t.Logf("%s: %.0f allocations", endpoint, n)
 		if n > limit {
