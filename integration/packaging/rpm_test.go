@@ -73,6 +73,10 @@ func TestRPM(t *testing.T) {
 		t.Errorf("the logrotate file is not marked as configuration:\n%s", flags)
 	}
 
+	// Containers are reached at "localhost", which an empty root cannot resolve.
+	if err := os.WriteFile(h.path("etc/hosts"), []byte("127.0.0.1 localhost\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
 	vault, redis := integration.NewVault(t), integration.NewRedis(t)
 	out := h.runAsRoot([]string{"VAULT_TOKEN=" + vault.RootToken}, "/usr/bin/signet", "init", "--dir", "/etc/signet",
 		"--issuer", "https://tokens.example.com", "--vault", vault.Addr, "--redis", redis.Addr)
