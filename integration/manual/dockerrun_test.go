@@ -34,9 +34,10 @@ func TestDockerRun(t *testing.T) {
 		_ = exec.CommandContext(context.WithoutCancel(ctx), "docker", "volume", "rm", project).Run()
 	})
 
+	version := strings.TrimSpace(string(testutil.ReadFile(t, filepath.Join(integration.Root(), "VERSION"))))
 	blocks := dockerBlocks(t, strings.NewReplacer(
-		"registry.example.com/signet:0.8.0", signetImage(),
-		"docker run ", "docker run --network "+project+"_default ",
+		"registry.example.com/signet:"+version, signetImage(),
+		"docker run ", "docker run --pull never --network "+project+"_default ",
 		"--name signet", "--name "+project, "exec signet", "exec "+project, "signet-credentials", project,
 		"vault init ", "vault init --wait 60s ",
 		"127.0.0.1:8080", strings.TrimPrefix(compose.urls[0], "http://"),
