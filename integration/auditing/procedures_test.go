@@ -44,7 +44,7 @@ func TestLongManualProcedures(t *testing.T) {
 	oldRing := string(ringLine.Find(testutil.ReadFile(t, o.stack.Config(0))))
 	newRing := strings.Replace(oldRing, signingRing+", algorithm: ES256", "signet-es384, algorithm: ES384", 1)
 	o.setRings(t, oldRing+newRing)
-	o.run(t, 0, "vault", "init")
+	o.run(t, "vault", "init")
 	o.restart(t)
 	oldPolicy := o.stack.Vault.Must(t, http.MethodGet, issuerPolicy, nil)["policy"]
 	o.setRings(t, newRing+oldRing)
@@ -54,7 +54,7 @@ func TestLongManualProcedures(t *testing.T) {
 	o.setRings(t, newRing)
 	o.restart(t)
 	o.wantFindings(t, a, "before narrowing", exitFindings, "policy_changed", "not_judged")
-	o.run(t, 0, "vault", "init", "--narrow-policies")
+	o.run(t, "vault", "init", "--narrow-policies")
 	got := o.wantFindings(t, a, "after narrowing", exitInconclusive, "not_judged")
 	for _, f := range got.Findings {
 		if !strings.Contains(f.Message, "key rings that are not in signet.yaml, such as "+signingRing) {
@@ -68,7 +68,7 @@ func TestLongManualProcedures(t *testing.T) {
 	// Narrowing the policy a second time does not excuse restoring it.
 	newInsider(o.stack, replicaAddress).postAsRoot(t, issuerPolicy, map[string]any{"policy": oldPolicy})
 	o.wantFindings(t, a, "old policy restored", exitFindings, "policy_changed", "not_judged")
-	o.run(t, 0, "vault", "init", "--narrow-policies")
+	o.run(t, "vault", "init", "--narrow-policies")
 	o.wantFindings(t, a, "old policy restored and narrowed again", exitFindings, "policy_changed", "not_judged")
 }
 
@@ -78,10 +78,10 @@ type operator struct {
 	credentials string // path of the SecretID in the configuration of the next new replica
 }
 
-// run runs a signet command with the configuration of the given replica.
-func (o *operator) run(t *testing.T, replica int, args ...string) integration.Result {
+// run runs a signet command with the configuration of the first replica.
+func (o *operator) run(t *testing.T, args ...string) integration.Result {
 	t.Helper()
-	return integration.Command{VaultToken: o.stack.Vault.RootToken}.Run(t, append(args, "--config", o.stack.Config(replica))...).Want(t, 0)
+	return integration.Command{VaultToken: o.stack.Vault.RootToken}.Run(t, append(args, "--config", o.stack.Config(0))...).Want(t, 0)
 }
 
 func (o *operator) restart(t *testing.T) {
@@ -142,8 +142,8 @@ func (o *operator) wantFindings(t *testing.T, a *auditor, label string, wantExit
 func (o *operator) upgrade(t *testing.T) {
 	o.stack.Binary = integration.SignetBinary(t)
 	o.restart(t)
-	o.run(t, 0, "vault", "init")
-	o.run(t, 0, "vault", "check")
+	o.run(t, "vault", "init")
+	o.run(t, "vault", "check")
 }
 
 // addHost follows "Add more hosts" in docs/install.md. The new replica takes only its
@@ -176,14 +176,14 @@ func (o *operator) addHost(t *testing.T) {
 // rotateSecretIDs follows "Rotate the AppRole SecretID" in docs/vault.md.
 func (o *operator) rotateSecretIDs(t *testing.T) {
 	for _, flags := range [][]string{nil, {"--keeper"}} {
-		output := o.run(t, 0, append([]string{"vault", "secret-id", "new"}, flags...)...).Output()
+		output := o.run(t, append([]string{"vault", "secret-id", "new"}, flags...)...).Output()
 		old := regexp.MustCompile(`--accessor (\S+)`).FindStringSubmatch(output)
 		if old == nil {
 			t.Fatalf("the output has no command to revoke the old SecretID:\n%s", output)
 		}
-		o.run(t, 0, append([]string{"vault", "secret-id", "revoke", "--accessor", old[1], "--yes"}, flags...)...)
+		o.run(t, append([]string{"vault", "secret-id", "revoke", "--accessor", old[1], "--yes"}, flags...)...)
 	}
-	wrappingToken := o.run(t, 0, "vault", "secret-id", "new", "--for", "app2").Stdout
+	wrappingToken := o.run(t, "vault", "secret-id", "new", "--for", "app2").Stdout
 	integration.Command{Stdin: wrappingToken}.Run(t, "vault", "secret-id", "unwrap", "--config", o.stack.Config(1)).Want(t, 0)
 }
 
@@ -191,10 +191,10 @@ func (o *operator) rotateSecretIDs(t *testing.T) {
 // manual rotation.
 func (o *operator) revokeKey(t *testing.T) {
 	kid := o.stack.Signet(0).KIDs(t)[0]
-	o.run(t, 0, "keys", "revoke", "--all", "--dry-run")
-	o.run(t, 0, "keys", "rotate", "--ring", signingRing, "--yes")
-	o.run(t, 0, "keys", "list")
-	o.run(t, 0, "keys", "revoke", "--ring", signingRing, "--version", "1", "--yes")
+	o.run(t, "keys", "revoke", "--all", "--dry-run")
+	o.run(t, "keys", "rotate", "--ring", signingRing, "--yes")
+	o.run(t, "keys", "list")
+	o.run(t, "keys", "revoke", "--ring", signingRing, "--version", "1", "--yes")
 	o.editConfigs(t, regexp.MustCompile(`revoked_kids: \[\]`), `revoked_kids: ["`+kid+`"]`)
 	o.restart(t)
 }
@@ -202,10 +202,10 @@ func (o *operator) revokeKey(t *testing.T) {
 // recoverFromTheft follows steps 2 to 4 of "Stolen Vault credentials or compromised host" in
 // docs/incidents.md.
 func (o *operator) recoverFromTheft(t *testing.T) {
-	o.run(t, 0, "vault", "secret-id", "revoke", "--logins", "--yes")
+	o.run(t, "vault", "secret-id", "revoke", "--logins", "--yes")
 	o.stack.Vault.Rotate(t, macKey)
 	o.stack.Vault.Configure(t, macKey, map[string]any{"min_decryption_version": 2, "min_encryption_version": 2})
-	o.run(t, 0, "keys", "revoke", "--all", "--yes")
+	o.run(t, "keys", "revoke", "--all", "--yes")
 }
 
 // startMisconfigured starts a replica whose ring does not match the key in Vault. The

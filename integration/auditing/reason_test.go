@@ -29,13 +29,13 @@ func TestLongRevocationWithReason(t *testing.T) {
 	sid := claimsOf(t, access).SID
 	key := "signet:s:" + sid
 	session := stack.Redis.Client.Get(t.Context(), key).Val()
-	o.run(t, 0, "sessions", "revoke", "--sid="+sid, "--reason", sessionReason, "--yes")
+	o.run(t, "sessions", "revoke", "--sid="+sid, "--reason", sessionReason, "--yes")
 	waitBeyondMargin(t)
 	if err := stack.Redis.Client.Set(t.Context(), key, session, redis.KeepTTL).Err(); err != nil {
 		t.Fatal(err)
 	}
 	replica.Refresh(t, stack.Demo, refresh).Want(t, http.StatusOK)
-	o.run(t, 0, "keys", "revoke", "--all", "--reason", keyReason, "--yes")
+	o.run(t, "keys", "revoke", "--all", "--reason", keyReason, "--yes")
 
 	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 	records := append(a.copyRecords(t), stack.Records(0)+audit.CommandsSuffix)

@@ -46,7 +46,7 @@ func TestARM64(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, token := range []string{replica.ClientCredentials(t, stack.Demo), sessionToken} {
-		signed, err := jose.ParseSigned(token, []jose.SignatureAlgorithm{jose.ES256})
+		signed, err := jose.ParseSignedCompact(token, []jose.SignatureAlgorithm{jose.ES256})
 		if err != nil {
 			t.Fatal(err)
 		}
