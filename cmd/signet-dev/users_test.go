@@ -11,14 +11,14 @@ import (
 	"signet/testutil/doctest"
 )
 
-// TestDocumentedUserCommands runs the example from docs/users.md, in which the users of a web
-// portal log in with Okta.
+// TestDocumentedUserCommands runs the example from docs/testing.md, in which the users of the
+// web portal in docs/users.md log in with Okta.
 func TestDocumentedUserCommands(t *testing.T) {
 	t.Parallel()
 	integration.NeedProgram(t, "curl", "curl")
 	page := doctest.Read(t, "docs/users.md")
 	i := start(t, map[string]string{"SIGNET_DEV_CLIENTS": testutil.TempFile(t, "clients.yaml", page.BlockWith(t, "- id: portal"))})
-	commands := page.Commands(t)
+	commands := doctest.Read(t, "docs/testing.md").BlockWith(t, "ID_TOKEN=$(")
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", strings.ReplaceAll(commands, "http://localhost:8080", i.issuer))
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

@@ -19,11 +19,12 @@ import (
 func TestSignetDevWithDockerRun(t *testing.T) {
 	t.Parallel()
 	NeedImage(t, SignetDevImage)
-	for _, c := range []struct{ page, requests, want string }{
-		{page: "docs/testing.md", requests: "grant_type=client_credentials", want: `"access_token":"ey`},
-		{page: "docs/users.md", requests: "ID_TOKEN=$(", want: `"refresh_token":"sgr_`},
+	page := doctest.Read(t, "docs/testing.md")
+	for _, c := range []struct{ section, requests, want string }{
+		{section: "Run the container image", requests: "grant_type=client_credentials", want: `"access_token":"ey`},
+		{section: "Imitate an identity provider", requests: "ID_TOKEN=$(", want: `"refresh_token":"sgr_`},
 	} {
-		t.Run(c.page, func(t *testing.T) {
+		t.Run(c.section, func(t *testing.T) {
 			port := redistest.FreePort(t)
 			name, url := "signet-dev-manual-"+port, "http://127.0.0.1:"+port
 			term := newTerminal(t, t.TempDir())
@@ -36,14 +37,12 @@ func TestSignetDevWithDockerRun(t *testing.T) {
 				_ = exec.CommandContext(context.WithoutCancel(t.Context()), "docker", "rm", "-f", name).Run()
 			})
 
-			run := doctest.Read(t, c.page).BlockWith(t, "docker run", "docker run", "docker run -d --name "+name, "127.0.0.1:8080:", "127.0.0.1:"+port+":")
-			// Skip `make images`, because NeedImage has already checked that the image
-			// exists.
-			term.run(t, strings.NewReplacer("make images\n", "", DocumentedSignetDevImage, SignetDevImage).Replace(run))
+			run := page.Section(t, c.section).BlockWith(t, "docker run", "docker run", "docker run -d --name "+name, "127.0.0.1:8080:", "127.0.0.1:"+port+":")
+			term.run(t, strings.ReplaceAll(run, DocumentedSignetDevImage, SignetDevImage))
 			integration.Eventually(t, time.Minute, "signet-dev is ready", func() bool {
 				return strings.Contains(term.run(t, "docker logs "+name), "signet-dev is ready")
 			})
-			if out := term.run(t, doctest.Read(t, c.page).BlockWith(t, c.requests, "http://localhost:8080", url)); !strings.Contains(out, c.want) {
+			if out := term.run(t, page.BlockWith(t, c.requests, "http://localhost:8080", url)); !strings.Contains(out, c.want) {
 				t.Errorf("got %s, want a response containing %s", out, c.want)
 			}
 		})
