@@ -14,6 +14,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -44,6 +45,7 @@ func (q fixedInput) Sign(ctx context.Context, req *signer.Request) ([]byte, erro
 // cannedVault responds to each item of a batch with the same signature, and counts batches.
 func cannedVault(signature []byte, batches *atomic.Int64) http.HandlerFunc {
 	result := []byte(`","key_version":1,"signature":"vault:v1:` + base64.RawURLEncoding.EncodeToString(signature) + `"}`)
+	buffers := sync.Pool{New: func() any { return new(bytes.Buffer) }}
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet { // auth/token/lookup-self
 			_, _ = io.WriteString(w, `{"data":{"ttl":0}}`)
@@ -52,14 +54,18 @@ func cannedVault(signature []byte, batches *atomic.Int64) http.HandlerFunc {
 		batches.Add(1)
 		body := make([]byte, r.ContentLength)
 		_, _ = io.ReadFull(r.Body, body)
+		response, _ := buffers.Get().(*bytes.Buffer)
+		defer buffers.Put(response)
+		response.Reset()
 		prefix := `{"data":{"batch_results":[{"reference":"`
 		for _, item := range bytes.Split(body, []byte(`"reference":"`))[1:] {
-			_, _ = io.WriteString(w, prefix)
-			_, _ = w.Write(item[:bytes.IndexByte(item, '"')])
-			_, _ = w.Write(result)
+			response.WriteString(prefix)
+			response.Write(item[:bytes.IndexByte(item, '"')])
+			response.Write(result)
 			prefix = `,{"reference":"`
 		}
-		_, _ = io.WriteString(w, "]}}")
+		response.WriteString("]}}")
+		_, _ = w.Write(response.Bytes()) // in one piece, as Vault does
 	}
 }
 

@@ -48,7 +48,7 @@ func (s *Signer) SignProfile(ctx context.Context, p Profile, now time.Time, reco
 	payload := fmt.Appendf(nil, `%s,"iat":%d,"exp":%d,"jti":%q}`, p.Claims[:len(p.Claims)-1], record.IssuedAt, record.Expiry, record.JTI)
 	// Insert alg after the opening brace of p.Header.
 	input := func(key Key) []byte {
-		return signingInput(key, fmt.Appendf(nil, `{"alg":"%s",%s`, key.Algorithm, p.Header[1:]), payload)
+		return signingInput(fmt.Appendf(nil, `{"alg":"%s",%s`, key.Algorithm, p.Header[1:]), payload)
 	}
 
 	_, keyErr := s.cfg.ProfileKeys.SigningKey(p.Name)
