@@ -67,6 +67,17 @@ func TestReconcile(t *testing.T) {
 	}
 }
 
+// The replicas' variables may hold their credentials, so reconcile.pod must be able to drop them.
+func TestReconcileEnvReplacesPodEnv(t *testing.T) {
+	all := renderObjects(t, "minimal", `
+pod: {containers: [{name: signet, env: [{name: REDIS_PASSWORD, value: a}]}]}
+reconcile: {flags: [--all], pod: {containers: [{name: signet, env: [{name: VAULT_TOKEN, value: b}]}]}}`)
+	got := find[*batch.CronJob](t, all, "signet-audit-reconcile").Spec.JobTemplate.Spec.Template.Spec.Containers[0].Env
+	if want := []core.EnvVar{{Name: "VAULT_TOKEN", Value: "b"}}; !slices.Equal(got, want) {
+		t.Errorf("got variables %v, want %v", got, want)
+	}
+}
+
 func TestReconcileDisabledWithoutFlags(t *testing.T) {
 	if jobs := findAll[*batch.CronJob](renderObjects(t, "minimal", "reconcile: {schedule: 0 4 * * *}")); len(jobs) > 0 {
 		t.Errorf("CronJob %s was rendered without reconcile.flags", jobs[0].Name)

@@ -111,13 +111,14 @@ func TestUpgradeRequiresNewSecrets(t *testing.T) {
 		&core.Secret{ObjectMeta: meta.ObjectMeta{Name: "redis"}, Data: map[string][]byte{"password": []byte("x")}},
 	)
 	for name, c := range map[string]struct{ file, values, wantErr string }{
-		"existing key":        {file: "redis/password"},
-		"unchanged reference": {file: "deleted/password"},
-		"missing key":         {file: "redis/pasword", wantErr: "no Secret redis with the key pasword"},
-		"missing Secret":      {file: "reddis/password", wantErr: "no Secret reddis with the key password"},
-		"checks disabled":     {file: "reddis/password", values: "upgradeCheck: {enabled: false}"},
-		"own volume":          {file: "csi/password", values: "pod: {containers: [{name: signet, volumeMounts: [{name: csi, mountPath: " + dir + "csi}]}]}"},
-		"client's CA":         {file: "redis/password", values: "clients: [{id: a, certificates: [{ca_cert: " + dir + "missing/ca.crt}]}]"},
+		"existing key":              {file: "redis/password"},
+		"unchanged reference":       {file: "deleted/password"},
+		"missing key":               {file: "redis/pasword", wantErr: "no Secret redis with the key pasword"},
+		"missing Secret":            {file: "reddis/password", wantErr: "no Secret reddis with the key password"},
+		"checks disabled":           {file: "reddis/password", values: "upgradeCheck: {enabled: false}"},
+		"own volume":                {file: "csi/password", values: "pod: {containers: [{name: signet, volumeMounts: [{name: csi, mountPath: " + dir + "csi}]}]}"},
+		"volume with a longer name": {file: "csi/password", values: "pod: {containers: [{name: signet, volumeMounts: [{name: ca, mountPath: " + dir + "csi-ca}]}]}", wantErr: "no Secret csi "},
+		"client's CA":               {file: "redis/password", values: "clients: [{id: a, certificates: [{ca_cert: " + dir + "missing/ca.crt}]}]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			config := strings.Replace(requiredConfig, "redis: {", "redis: {password: {file: "+dir+c.file+"}, ", 1)

@@ -80,7 +80,7 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
      matched by their merge key, and null deletes a field. $names holds the merge keys, which are
      needed only for lists that the chart itself renders. */}}
 {{- define "signet.merge" -}}
-{{- $names := dict "containers" "name" "env" "name" "volumes" "name" "ports" "containerPort" "volumeMounts" "mountPath" "topologySpreadConstraints" "topologyKey" }}
+{{- $names := dict "containers" "name" "volumes" "name" "ports" "containerPort" "volumeMounts" "mountPath" "topologySpreadConstraints" "topologyKey" }}
 {{- range $key, $new := .from }}
 {{- $old := get $.to $key }}
 {{- $name := get $names $key }}
@@ -107,7 +107,13 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- $pod := include "signet.template" . }}
 {{- with .root.Values.pod }}
 {{- $merged := fromYaml $pod }}
+{{- $container := first $merged.spec.containers }}
+{{- $env := $container.env }}
 {{- include "signet.merge" (dict "to" $merged "from" (dict "metadata" (.metadata | default dict) "spec" (omit . "metadata"))) }}
+{{- /* env has no merge key, so that reconcile.pod can drop the replicas' variables. Restore the chart's own. */}}
+{{- if $env }}
+{{- $_ := set $container "env" (concat $env ($container.env | default list) | uniq) }}
+{{- end }}
 {{- $pod = toYaml $merged }}
 {{- end }}
 {{- $pod }}

@@ -17,7 +17,14 @@
 {{- range $running.rings }}
 {{- if or (ne .name $ring.name) (ne (.algorithm | default "ES256") $algorithm) (ne (.rsa_bits | default 2048 | int) ($ring.rsa_bits | default 2048)) }}
 {{- $cause := ternary "algorithm and rsaBits" "omitting algorithm and config.rings" (not (empty $.Values.algorithm)) }}
-{{- fail (printf "%s would replace the key ring %s with %s and invalidate its tokens: pass the values that `helm get values %s --namespace %s` shows; if an earlier upgrade changed the ring by mistake, undo it with `helm rollback`; to change the ring on purpose, migrate with config.rings as described in docs/key-rotation.md" $cause .name $ring.name $.Release.Name $.Release.Namespace) }}
+{{- $old := printf "%s%s" .name (ternary (printf " (%d bits)" (.rsa_bits | default 2048 | int)) "" (regexMatch "^(RS|PS)" (.algorithm | default ""))) }}
+{{- $new := printf "%s%s" $ring.name (ternary (printf " (%d bits)" ($ring.rsa_bits | int)) "" (hasKey $ring "rsa_bits")) }}
+{{- fail (printf "%s would replace the key ring %s with %s and invalidate its tokens: pass the values that `helm get values %s --namespace %s` shows; if an earlier upgrade changed the ring by mistake, undo it with `helm rollback`; to change the ring on purpose, migrate with config.rings as described in docs/key-rotation.md" $cause $old $new $.Release.Name $.Release.Namespace) }}
+{{- end }}
+{{- /* A shorter max_ttl, for example, would lock out the clients whose ttl exceeds it. */}}
+{{- $settings := omit . "name" "algorithm" "rsa_bits" | keys | sortAlpha | join ", " }}
+{{- if $settings }}
+{{- fail (printf "omitting config.rings would reset %s of the key ring %s: pass the values that `helm get values %s --namespace %s` shows; if an earlier upgrade changed the ring by mistake, undo it with `helm rollback`; to reset the settings on purpose, list the ring in config.rings without them" $settings .name $.Release.Name $.Release.Namespace) }}
 {{- end }}
 {{- end }}
 {{- toYaml $ring }}

@@ -12,7 +12,7 @@
 {{- $pattern := "/etc/signet/secrets/[^/\\s]+/\\.?[-\\w][-.\\w]*" }}
 {{- $running := regexFindAll $pattern . -1 }}
 {{- range $path := regexFindAll $pattern (toYaml $config) -1 | uniq }}
-{{- if not (or (has $path $running) (contains (dir $path) (toYaml $.Values.pod))) }}
+{{- if not (or (has $path $running) (regexMatch (printf `%s(?:[^-.\w]|$)` (regexQuoteMeta (dir $path))) (toYaml $.Values.pod))) }}
 {{- $secret := base (dir $path) }}
 {{- if not (hasKey (lookup "v1" "Secret" $.Release.Namespace $secret | dig "data" dict) (base $path)) }}
 {{- fail (printf "config refers to %s, but there is no Secret %s with the key %s: create it first, or set upgradeCheck.enabled=false if this upgrade creates it" $path $secret (base $path)) }}
