@@ -147,10 +147,12 @@ func (fs *findings) aggregate(kind Kind, e *vaultlog.Entry, n int, description s
 	if f == nil {
 		f = newFinding(kind, e, description)
 		f.Key = e.Key
+		f.shares = map[string]*share{}
 		fs.aggregates[id] = f
 		fs.add(f)
 	}
 	f.addRequest(e, n)
+	f.addShare(e, n)
 }
 
 func newSignatureFinding(r *signRequest, item int, kind Kind, description string) *Finding {
@@ -204,6 +206,9 @@ func (fs *findings) all() []Finding {
 		})
 		for _, f := range kept {
 			fs.replicas.dropSpoofedHost(&f.Principal)
+			for _, s := range f.shares {
+				fs.replicas.dropSpoofedHost(&s.principal)
+			}
 			f.Message = f.Description
 			if kind != NotEvaluated { // for NotEvaluated, the remedy depends on the cause given in the description
 				f.Message += ": " + kind.Advice()

@@ -45,3 +45,22 @@ func TestTimelineByActor(t *testing.T) {
 		t.Errorf("TimelineByActor: got %+v, want a row for each of %q", rows, ids)
 	}
 }
+
+// An aggregate finding covers every token with the same name and address.
+func TestTimelineByActorSplitsAggregates(t *testing.T) {
+	got := policyWorld(hashedLog, func(w *world) {
+		for _, accessor := range []string{"ada", "bob", "ada"} {
+			w.advance(time.Second)
+			token := manualToken
+			token.Accessor = accessor
+			w.sendAs("auth/token/lookup-self", token)
+		}
+	}).compare(t)
+	if len(got.findings) != 1 || got.findings[0].Count != 3 {
+		t.Fatalf("got %+v, want one finding for three requests", got.findings)
+	}
+	rows, ids := reconcile.TimelineByActor(got.findings), got.findings[0].Requests
+	if len(rows) != 2 || rows[0].Count != 2 || rows[0].RequestID != ids[0] || rows[1].Count != 1 || rows[1].RequestID != ids[1] {
+		t.Errorf("got %+v, want a row for the first and third of %q, and a row for the second", rows, ids)
+	}
+}

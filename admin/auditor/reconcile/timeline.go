@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -33,7 +34,24 @@ func Timeline(all []Finding) []Row { return timeline(all, false) }
 
 // TimelineByActor is like [Timeline], but operators who share an identity, such as "a token
 // made by hand", get separate rows.
-func TimelineByActor(all []Finding) []Row { return timeline(all, true) }
+func TimelineByActor(all []Finding) []Row {
+	var split []Finding
+	for _, f := range all {
+		if len(f.shares) < 2 {
+			split = append(split, f)
+			continue
+		}
+		for _, actor := range slices.Sorted(maps.Keys(f.shares)) {
+			s, part := f.shares[actor], f
+			part.Principal, part.RequestID, part.Time, part.Last, part.Count = s.principal, s.requestID, s.first, s.last, s.count
+			if actor == "" {
+				part.Description += " (by this actor and further ones)"
+			}
+			split = append(split, part)
+		}
+	}
+	return timeline(split, true)
+}
 
 func timeline(all []Finding, byActor bool) []Row {
 	rows := []Row{}

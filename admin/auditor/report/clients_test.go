@@ -38,6 +38,10 @@ func TestClientsChanges(t *testing.T) {
 			[]string{"20 a start", "20 a loaded A 1", "20 a loaded B 1", "30 b start", "30 b loaded A 1", "30 b loaded B 1"},
 			[]string{"20-30 [a b] >1 [41 42] []"},
 		},
+		"rejected, undone and rejected again": {
+			[]string{"0 a loaded A 1", "20 a refused B 1", "21 a loaded A 1", "22 a refused B 1"},
+			[]string{"20-20 [a] 1>1 [] [42]", "21-21 [a] 1>1 [41] []", "22-22 [a] 1>1 [] [42]"},
+		},
 		"rejected repeatedly": {
 			[]string{"0 a loaded A 1", "20 a refused B 1", "25 a refused B 1"},
 			[]string{"20-20 [a] 1>1 [] [42]"},

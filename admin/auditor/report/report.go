@@ -9,15 +9,10 @@ package report
 
 import (
 	"cmp"
-	"encoding/csv"
-	"fmt"
-	"io"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"signet/admin/auditor/keychange"
 	"signet/admin/auditor/logmerge"
@@ -213,88 +208,6 @@ func (r *Report) SetComparison(c Comparison) {
 // NotCompared is the value of [Comparison.Verdict] when the logs were not compared.
 const NotCompared = "not_compared"
 
-// Events lists the most recent security events and revocations.
-type Events = Latest[Event]
-
-// An Event is a record that may need an auditor's review.
-type Event struct {
-	Time     time.Time `json:"time"`
-	Kind     string    `json:"kind"`
-	Replica  string    `json:"replica"`
-	Seq      uint64    `json:"seq"`
-	ClientID string    `json:"client_id,omitempty"`
-	User     string    `json:"user,omitempty"` // OS user who ran a command
-	Subject  string    `json:"sub,omitempty"`
-	Owner    string    `json:"owner,omitempty"` // client whose sessions were revoked
-	SID      string    `json:"sid,omitempty"`
-	JTI      string    `json:"jti,omitempty"`
-	Reason   string    `json:"reason,omitempty"`
-	Count    int       `json:"count,omitempty"`
-
-	// For a command, Reason is the error that it failed with, StatedReason is the value of
-	// --reason, and DisplayName is that of the operator's Vault token.
-	StatedReason string `json:"stated_reason,omitempty"`
-	DisplayName  string `json:"display_name,omitempty"`
-}
-
-// logoutTargets holds the values of the [Revoked] dimension that represent a routine
-// logout.
-var logoutTargets = []string{revokedToken, revokedSession, revokedSubject}
-
-// Logout reports whether the event is a routine logout, in which a client revoked a token,
-// a session, or all of a user's sessions.
-func (e *Event) Logout() bool {
-	target, ok := strings.CutPrefix(e.Kind, "revoked ")
-	return e.Reason == "" && ok && slices.Contains(logoutTargets, target)
-}
-
-// commandPrefix starts the Kind of an event that records a CLI command.
-const commandPrefix = "signet "
-
-// Command reports whether the event records a CLI command.
-func (e *Event) Command() bool { return strings.HasPrefix(e.Kind, commandPrefix) }
-
-const maxEvents = 200
-
-func (c *Collector) addEvent(r *audit.Record, kind string) {
-	e := Event{
-		Time: r.Time.UTC(), Kind: truncate(kind), Replica: truncate(r.Replica), Seq: r.Seq, ClientID: truncate(r.ClientID), User: truncate(r.User), Subject: truncate(r.Subject),
-		Owner: truncate(r.Owner), SID: truncate(r.SID), JTI: truncate(r.JTI), Reason: truncate(r.Reason), Count: r.Count,
-		StatedReason: truncate(r.StatedReason()), DisplayName: truncate(r.DisplayName),
-	}
-	if e.Logout() {
-		c.logouts.add(e, maxEvents)
-		return
-	}
-	c.events.add(e, maxEvents)
-}
-
-func (e Event) at() time.Time { return e.Time }
-
-// Latest holds the most recent items, in chronological order.
-type Latest[T interface{ at() time.Time }] struct {
-	Listed  []T `json:"listed"`
-	Omitted int `json:"left_out"` // number of earlier items that are not listed
-}
-
-// add appends an item. To amortize the cost of sorting, it lets the list grow to twice the limit
-// before trimming it.
-func (l *Latest[T]) add(item T, limit int) {
-	l.Listed = append(l.Listed, item)
-	if len(l.Listed) > 2*limit {
-		l.trim(limit)
-	}
-}
-
-// trim sorts the items and keeps only the latest ones, up to the limit. It copies those to
-// a new slice so that the discarded items can be garbage collected.
-func (l *Latest[T]) trim(limit int) {
-	slices.SortStableFunc(l.Listed, func(a, b T) int { return a.at().Compare(b.at()) })
-	removed := max(0, len(l.Listed)-limit)
-	l.Listed = append([]T{}, l.Listed[removed:]...)
-	l.Omitted += removed
-}
-
 // Report returns the report. Nothing may be added to the Collector afterward.
 func (c *Collector) Report() *Report {
 	c.expire(records.Forever)
@@ -400,53 +313,4 @@ func (r *Report) summary() Summary {
 		s.Chain = ChainNone
 	}
 	return s
-}
-
-// OthersValue appears in the CSV value column on rows that aggregate the unlisted values.
-const OthersValue = "(others)"
-
-// WriteCSV writes all counts as CSV, with one row for each combination of period, dimension
-// and value. Each period is identified by its start time. Values are escaped with
-// [Sanitize].
-func (r *Report) WriteCSV(out io.Writer) error {
-	rows := [][]string{{"period", "dimension", "value", "count"}}
-	add := func(dimension, value string, counts []Count) {
-		for _, c := range counts {
-			rows = append(rows, []string{c.Start.Format(time.RFC3339), dimension, value, strconv.FormatUint(c.Count, 10)})
-		}
-	}
-	for _, rule := range r.Rules.Strings() {
-		add("rules", Sanitize(rule), []Count{{Start: r.Created, Count: 1}})
-	}
-	for _, d := range r.Dimensions {
-		for _, v := range d.Values {
-			add(d.Name, Sanitize(v.Value), v.Periods)
-		}
-		if d.Others != nil {
-			add(d.Name, OthersValue, d.Others.Periods)
-		}
-	}
-	if err := csv.NewWriter(out).WriteAll(rows); err != nil {
-		return fmt.Errorf("writing CSV: %w", err)
-	}
-	return nil
-}
-
-// Sanitize makes a value safe to display in spreadsheets and terminals. It prefixes an
-// apostrophe to any value that a spreadsheet could interpret as a formula
-// (https://owasp.org/www-community/attacks/CSV_Injection), and replaces unprintable
-// characters with \u escapes.
-func Sanitize(value string) string {
-	var b strings.Builder
-	if value != "" && strings.ContainsRune("=+-@", rune(value[0])) {
-		b.WriteByte('\'')
-	}
-	for _, r := range value {
-		if r != ' ' && !unicode.IsPrint(r) {
-			fmt.Fprintf(&b, "\\u%04x", r)
-			continue
-		}
-		b.WriteRune(r)
-	}
-	return b.String()
 }

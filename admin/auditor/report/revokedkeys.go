@@ -98,11 +98,11 @@ func (rs *revocations) addEmergency(change *Change, from, to int) {
 func (rs *revocations) keys() (out []RevokedKey) {
 	all := maps.Clone(rs.inVaultLog)
 	for v, info := range rs.versions {
-		i := slices.IndexFunc(rs.commands, func(command audit.Record) bool { return revokes(&command, v, info) })
-		if i < 0 {
+		command := rs.commandFor(v, info)
+		if command == nil {
 			continue
 		}
-		key, command := all[v], &rs.commands[i]
+		key := all[v]
 		key.Time, key.User = cmp.Or(key.Time, command.Time.UTC()), truncate(command.User)
 		key.StatedReason = truncate(command.StatedReason())
 		all[v] = key
@@ -117,17 +117,35 @@ func (rs *revocations) keys() (out []RevokedKey) {
 	return out
 }
 
-// revokes reports whether the given `signet keys revoke` command revoked version v. The
-// command's record contains only the flags. These identify neither the versions that --all
-// selected nor the older versions that were deleted along with the target. Such a version
-// is considered revoked if a replica observed its retirement within a minute of the
-// command.
-func revokes(command *audit.Record, v version, info versionRecords) bool {
-	if command.Ring != "" && command.Ring != v.ring {
-		return false
+// commandFor returns the `signet keys revoke` command that revoked version v, or nil.
+//
+// A command's record contains only the flags, which identify neither the versions that --all
+// selected nor the older versions that were deleted along with the target. If no successful
+// command names v, commandFor therefore chooses among the commands that ran within a minute
+// of when a replica observed v's retirement. It prefers a successful one, then the nearest.
+func (rs *revocations) commandFor(v version, info versionRecords) (best *audit.Record) {
+	var bestRank time.Duration
+	for i := range rs.commands {
+		command := &rs.commands[i]
+		if command.Ring != "" && command.Ring != v.ring {
+			continue
+		}
+		named := slices.Contains(command.Flags, "--kid="+info.kid) ||
+			command.Ring != "" && slices.Contains(command.Flags, "--version="+strconv.Itoa(v.number))
+		succeeded := command.Reason == ""
+		if named && succeeded {
+			return command
+		}
+		rank := info.retiredAt.Sub(command.Time).Abs()
+		if info.retiredAt.IsZero() || rank > time.Minute {
+			continue
+		}
+		if !succeeded {
+			rank += time.Hour
+		}
+		if best == nil || rank < bestRank {
+			best, bestRank = command, rank
+		}
 	}
-	inFlags := slices.Contains(command.Flags, "--kid="+info.kid) ||
-		command.Ring != "" && slices.Contains(command.Flags, "--version="+strconv.Itoa(v.number))
-	succeeded := command.Reason == ""
-	return inFlags && succeeded || !info.retiredAt.IsZero() && info.retiredAt.Sub(command.Time).Abs() <= time.Minute
+	return best
 }

@@ -40,6 +40,21 @@ func TestRevokedKeys(t *testing.T) {
 			revoke(j, "", "", "--all=true")
 			retire(j, at.Add(10*time.Second))
 		}, revokedByCommand},
+		"after a failed command": {func(j *journal) {
+			j.add(at, audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "bob", Flags: []string{"--all=true"}, Reason: "permission denied"})
+			revoke(j, "", "", "--all=true")
+			retire(j, at.Add(time.Second))
+		}, revokedByCommand},
+		"after a command for another version": {func(j *journal) {
+			j.add(at, audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "bob", Ring: "es", Flags: []string{"--reason=INC-1", "--version=7"}})
+			retire(j, at)
+			revoke(j, "es", "", "--version=1")
+		}, revokedByCommand},
+		"nearest of two commands": {func(j *journal) {
+			j.add(at.Add(-30*time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "bob", Flags: []string{"--all=true"}})
+			revoke(j, "", "", "--all=true")
+			retire(j, at.Add(time.Second))
+		}, revokedByCommand},
 		"Vault's audit log only": {
 			func(j *journal) { emergencyRotate(j, at) },
 			[]report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at, Identity: "approle", Actor: "approle (entity e-1)"}},

@@ -142,7 +142,11 @@ func revokedTable(keys []report.RevokedKey) htmlpage.Table {
 	for _, k := range keys {
 		orUnknown := func(text string) htmlpage.Field { return untrustedField(cmp.Or(text, "unknown"), maxActorLen) }
 		name := htmlpage.Field{Text: versionName(k.Ring, k.Version), Class: "bad"}
-		t.Rows = append(t.Rows, newRow(name, htmlpage.Code(cmp.Or(k.KID, "unknown")), k.Time, orUnknown(k.User), orUnknown(k.Actor), untrustedField(cmp.Or(k.StatedReason, "none given"), 300)))
+		reason := cmp.Or(k.StatedReason, "unknown")
+		if k.User != "" { // the command's record was among the inputs
+			reason = cmp.Or(k.StatedReason, "none given")
+		}
+		t.Rows = append(t.Rows, newRow(name, htmlpage.Code(cmp.Or(k.KID, "unknown")), k.Time, orUnknown(k.User), orUnknown(k.Actor), untrustedField(reason, 300)))
 	}
 	return t
 }

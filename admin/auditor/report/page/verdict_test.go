@@ -129,3 +129,14 @@ func TestRevocationComesFirst(t *testing.T) {
 		t.Errorf("got row %s, want it marked as revoked", row)
 	}
 }
+
+// Without the command's record, the report cannot tell whether the operator gave a reason.
+func TestReasonIsUnknownWithoutCommand(t *testing.T) {
+	r := revocationReport()
+	const noReason = "none given"
+	before := strings.Count(string(render(t, r)), noReason)
+	r.Keys.Revoked[0].User = ""
+	if after := strings.Count(string(render(t, r)), noReason); after != before-1 {
+		t.Errorf("the page says %q %d times with the command's record and %d times without it", noReason, before, after)
+	}
+}
