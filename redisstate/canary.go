@@ -88,7 +88,7 @@ func describeFault(err error) string {
 		return "is denying access to Signet's ACL user"
 	case errors.Is(err, ErrNotReplicated), hasErrorPrefix(err, "NOREPLICAS"):
 		return "has too few replicas"
-	case hasErrorPrefix(err, "READONLY"):
+	case redis.IsReadOnlyError(err):
 		return "is a read-only replica"
 	case hasErrorPrefix(err, "MISCONF"):
 		return "is rejecting writes because it cannot save its data"
@@ -98,6 +98,14 @@ func describeFault(err error) string {
 		return "reports that its cluster is down"
 	case hasErrorPrefix(err, "MOVED"):
 		return "is a cluster node, but redis.cluster is not set"
+	case hasErrorPrefix(err, "This instance has cluster support disabled"):
+		return "is not a cluster, but redis.cluster is set"
+	case redis.IsMaxClientsError(err):
+		return "has reached its limit on connections"
+	case errors.Is(err, errUnknownPrimary):
+		return "has no primary with the name in redis.master_name"
+	case hasErrorPrefix(err, ""): // any other error reply
+		return "is rejecting Signet's test write"
 	}
 	return netfault.NotResponding
 }

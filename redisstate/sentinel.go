@@ -350,13 +350,15 @@ func newSentinelClient(address string, o *redis.UniversalOptions) *redis.Sentine
 	})
 }
 
+var errUnknownPrimary = errors.New("the Sentinel does not monitor a primary")
+
 // primaryAddress asks sentinel for the address of the named primary. Its error never wraps
 // redis.Nil, which the caller of a failed GET command would mistake for a missing key.
 func primaryAddress(ctx context.Context, sentinel *redis.SentinelClient, master string) (string, error) {
 	hostPort, err := sentinel.GetMasterAddrByName(ctx, master).Result()
 	switch {
 	case errors.Is(err, redis.Nil):
-		return "", fmt.Errorf("the Sentinel does not monitor a primary named %q", master)
+		return "", fmt.Errorf("%w named %q", errUnknownPrimary, master)
 	case err != nil:
 		return "", err
 	case len(hostPort) != 2:
