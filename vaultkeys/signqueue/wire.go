@@ -1,6 +1,7 @@
 package signqueue
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -40,11 +41,34 @@ type batchResponse struct {
 
 // A batchResult is Vault's result for one batchInput.
 type batchResult struct {
-	Signature  string `json:"signature"`   // from transit/sign
-	KeyVersion int    `json:"key_version"` // from transit/sign
-	HMAC       string `json:"hmac"`        // from transit/hmac; the key version appears only in the "vault:v1:" prefix
-	Error      string `json:"error"`
-	Reference  string `json:"reference"`
+	Signature  signOutput `json:"signature"`   // from transit/sign
+	KeyVersion int        `json:"key_version"` // from transit/sign
+	HMAC       hmacOutput `json:"hmac"`        // from transit/hmac; the key version appears only in the "vault:v1:" prefix
+	Error      string     `json:"error"`
+	Reference  string     `json:"reference"`
+}
+
+// An output is a "vault:vN:BASE64" string, or the zero value if the field is missing. It is
+// parsed during decoding, which avoids a copy of the kilobytes of an ML-DSA signature.
+type output struct {
+	version int
+	raw     []byte
+	err     error // kept for later, so that the response counts as invalid and is retried
+}
+
+type (
+	signOutput output // with marshaling_algorithm=jws; see transitparams.Params
+	hmacOutput output
+)
+
+func (o *signOutput) UnmarshalText(text []byte) error {
+	o.version, o.raw, o.err = transit.ParseSignature(text, base64.RawURLEncoding)
+	return nil
+}
+
+func (o *hmacOutput) UnmarshalText(text []byte) error {
+	o.version, o.raw, o.err = transit.ParseSignature(text, base64.StdEncoding)
+	return nil
 }
 
 // newTemplate returns a request for alg with no version or inputs.
@@ -108,27 +132,26 @@ func (r *batchResponse) results(items []*item) ([]result, error) {
 // signature returns the raw signature or HMAC, after checking that its version and length
 // match the key.
 func (r *batchResult) signature(key signer.Key) ([]byte, error) {
-	encoded := r.Signature
+	out := output(r.Signature)
 	if key.Algorithm.Symmetric() {
-		encoded = r.HMAC
+		out = output(r.HMAC)
 	} else if r.KeyVersion != key.Version {
 		return nil, fmt.Errorf("got key_version %d, want %d", r.KeyVersion, key.Version)
 	}
-	version, sig, err := transit.ParseSignature(encoded, transit.SignatureEncoding(key.Algorithm))
-	if err != nil {
-		return nil, err
+	if out.err != nil {
+		return nil, out.err
 	}
-	if version != key.Version {
-		return nil, fmt.Errorf("signature prefix has version %d, want %d", version, key.Version)
+	if out.version != key.Version {
+		return nil, fmt.Errorf("signature prefix has version %d, want %d", out.version, key.Version)
 	}
 	want, err := signer.SignatureSize(key)
 	if err != nil {
 		return nil, err
 	}
-	if len(sig) != want {
-		return nil, fmt.Errorf("signature is %d bytes, want %d", len(sig), want)
+	if len(out.raw) != want {
+		return nil, fmt.Errorf("signature is %d bytes, want %d", len(out.raw), want)
 	}
-	return sig, nil
+	return out.raw, nil
 }
 
 // verify checks one randomly chosen signature, or every signature if the all argument is

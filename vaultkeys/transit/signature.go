@@ -1,6 +1,7 @@
 package transit
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
@@ -8,7 +9,6 @@ import (
 	"fmt"
 	"math"
 	"strconv"
-	"strings"
 
 	"signet/signer"
 	"signet/vaultkeys/transitparams"
@@ -19,28 +19,27 @@ import (
 // secret HMAC.
 var errFormat = errors.New(`not of the form "vault:vN:BASE64"`)
 
-// ParseSignature parses the "vault:vN:BASE64" output of transit/sign or transit/hmac, using
-// the encoding from [SignatureEncoding]. Only Vault's canonical form is accepted, so each
-// signature has exactly one representation.
-func ParseSignature(s string, encoding *base64.Encoding) (version int, sig []byte, err error) {
-	rest, ok := strings.CutPrefix(s, "vault:v")
+// ParseSignature parses the "vault:vN:BASE64" output of transit/sign or transit/hmac. Only
+// Vault's canonical form is accepted, so each signature has exactly one representation.
+func ParseSignature(text []byte, encoding *base64.Encoding) (version int, sig []byte, err error) {
+	rest, ok := bytes.CutPrefix(text, []byte("vault:v"))
 	if !ok {
 		return 0, nil, errFormat
 	}
-	digits, encoded, ok := strings.Cut(rest, ":")
-	if !ok || encoded == "" {
+	digits, encoded, ok := bytes.Cut(rest, []byte(":"))
+	if !ok || len(encoded) == 0 {
 		return 0, nil, errFormat
 	}
-	version, ok = ParseVersion(digits)
+	version, ok = ParseVersion(string(digits))
 	if !ok {
 		return 0, nil, errFormat
 	}
 	// encoding/base64 skips line breaks even in strict mode. Two searches are much faster
 	// than ContainsAny, which matters for the kilobytes of an ML-DSA signature.
-	if strings.Contains(encoded, "\r") || strings.Contains(encoded, "\n") {
+	if bytes.IndexByte(encoded, '\r') >= 0 || bytes.IndexByte(encoded, '\n') >= 0 {
 		return 0, nil, errFormat
 	}
-	sig, err = encoding.Strict().DecodeString(encoded)
+	sig, err = encoding.Strict().AppendDecode(nil, encoded)
 	if err != nil {
 		return 0, nil, errFormat
 	}
@@ -58,20 +57,11 @@ func ParseVersion(digits string) (version int, ok bool) {
 	return version, canonical
 }
 
-// SignatureEncoding returns the encoding that Vault uses for the given algorithm's
-// signatures.
-func SignatureEncoding(a signer.Algorithm) *base64.Encoding {
-	if a.Symmetric() {
-		return base64.StdEncoding // transit/hmac
-	}
-	return base64.RawURLEncoding // transit/sign with marshaling_algorithm=jws; see transitparams.Params
-}
-
 // parseHMAC parses the output of transit/hmac and checks that it was computed with the
 // given key version. Errors do not quote the output, because it may be a refresh token
 // secret.
 func parseHMAC(text string, version int) ([]byte, error) {
-	usedVersion, mac, err := ParseSignature(text, base64.StdEncoding)
+	usedVersion, mac, err := ParseSignature([]byte(text), base64.StdEncoding)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("parsing HMAC: %w", err)

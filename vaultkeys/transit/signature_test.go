@@ -29,7 +29,7 @@ func FuzzParseSignature(f *testing.F) {
 		if std {
 			encoding = encodings[1]
 		}
-		version, sig, err := transit.ParseSignature(text, encoding)
+		version, sig, err := transit.ParseSignature([]byte(text), encoding)
 		if err != nil {
 			if version != 0 || sig != nil {
 				t.Errorf("got version %d and %d bytes along with an error", version, len(sig))
@@ -52,7 +52,7 @@ func TestParseSignatureRoundTrip(t *testing.T) {
 		want := rapid.SliceOfN(rapid.Byte(), 1, 600).Draw(t, "signature")
 		encoding := rapid.SampledFrom(encodings).Draw(t, "encoding")
 		text := "vault:v" + strconv.Itoa(version) + ":" + encoding.EncodeToString(want)
-		gotVersion, got, err := transit.ParseSignature(text, encoding)
+		gotVersion, got, err := transit.ParseSignature([]byte(text), encoding)
 		if err != nil || gotVersion != version || !bytes.Equal(got, want) {
 			t.Errorf("ParseSignature(%s) = %d, %x, %v; want the original version and signature", text, gotVersion, got, err)
 		}

@@ -76,7 +76,7 @@ func testMLDSA(t *testing.T, s *suite, alg signer.Algorithm) {
 		t.Fatalf("got %d results, want %d", len(results), len(items))
 	}
 	for i, r := range results {
-		version, signature, err := transit.ParseSignature(r.Signature, base64.RawURLEncoding)
+		version, signature, err := transit.ParseSignature([]byte(r.Signature), base64.RawURLEncoding)
 		if err != nil || version != 1 || r.KeyVersion != 1 || r.Reference != strconv.Itoa(i) {
 			t.Fatalf("item %d: got version %d, key_version %d, reference %q and error %v", i, version, r.KeyVersion, r.Reference, err)
 		}
