@@ -2,6 +2,7 @@ package vaultkeys
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -105,6 +106,10 @@ func (r *KeyRead) Validate() error {
 
 // ClockOffset returns how far the caller's clock is ahead of Vault's; see [ClockOffset].
 func (r *KeyRead) ClockOffset() time.Duration { return ClockOffset(r.SentAt, r.ReceivedAt, r.Date) }
+
+// ErrClockSkew means that the local clock differs from Vault's by more than the configured
+// limit, so tokens would have incorrect timestamps.
+var ErrClockSkew = errors.New("the local clock differs from Vault's")
 
 // ClockOffset returns a conservative estimate of how far the local clock is ahead of
 // Vault's clock. The result is negative if the local clock is behind, and zero if the

@@ -10,6 +10,7 @@ import (
 	"signet/audit/journal"
 	"signet/internal/netfault"
 	"signet/signer"
+	"signet/vaultkeys"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -42,7 +43,7 @@ func signingCause(err error) string {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return "Vault " + netfault.NotResponding
-	case strings.Contains(err.Error(), "local clock"):
+	case errors.Is(err, vaultkeys.ErrClockSkew):
 		return "this host's clock differs from Vault's"
 	case errors.Is(err, signer.ErrNoVersion):
 		return "the ring has no usable key version"
