@@ -14,6 +14,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	"signet/config"
+	"signet/internal/envvar"
 	"signet/server/connect"
 	"signet/vaultkeys/keeper"
 	"signet/vaultkeys/vaultcheck"
@@ -28,7 +29,7 @@ const gcPercent = 200
 // Serve runs a replica until ctx is done. If audit.stdout is set, issuance records are
 // written to stdout.
 func Serve(ctx context.Context, cfg *config.Config, version string, stdout io.Writer, logger *slog.Logger) error {
-	if os.Getenv("GOGC") == "" {
+	if envvar.GOGC.Get() == "" {
 		debug.SetGCPercent(gcPercent)
 	}
 	// Limit the heap to 80% of the container's memory, leaving the rest for goroutine stacks

@@ -27,9 +27,12 @@ func (r ring) keyType() string { return transitparams.Of(r.algorithm, r.rsaBits)
 func readRings(getenv func(string) string) ([]ring, error) {
 	list, algorithm, rsaBits := getenv(ringsVariable.name), getenv(algorithmVariable.name), getenv(rsaBitsVariable.name)
 	if list == "" {
+		if _, err := signer.ParseAlgorithm(algorithm); algorithm != "" && err != nil {
+			return nil, fmt.Errorf("--algorithm or %s: %w", algorithmVariable.name, err)
+		}
 		choice, err := config.ChooseRing(deployment.Default, algorithm, rsaBits)
 		if err != nil {
-			return nil, fmt.Errorf("%s, %s: %w", algorithmVariable.name, rsaBitsVariable.name, err)
+			return nil, fmt.Errorf("%s: %w", rsaBitsVariable.name, err)
 		}
 		return []ring{{name: choice.Name, algorithm: choice.Algorithm, rsaBits: choice.RSABits}}, nil
 	}

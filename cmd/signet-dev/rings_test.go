@@ -21,7 +21,7 @@ func TestReadRings(t *testing.T) {
 		{algorithm: "PS256", rsaBits: "4096", want: "signet-ps256:rsa-4096"},
 		{rings: "a=ES256,b=RS256", want: "a:ecdsa-p256 b:rsa-2048"},
 		{rings: "a=ES256,b=RS256", rsaBits: "3072", want: "a:ecdsa-p256 b:rsa-3072"},
-		{algorithm: "ES257", wantErr: "unknown algorithm"},
+		{algorithm: "ES257", wantErr: "--algorithm or SIGNET_DEV_ALGORITHM: unknown algorithm"},
 		{rsaBits: "3072", wantErr: "does not apply to ES256"},
 		{rings: "a=ES256", algorithm: "ES384", wantErr: "not both"},
 		{rings: "a=ES256", rsaBits: "3072", wantErr: "no RS or PS algorithm"},

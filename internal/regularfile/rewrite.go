@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"signet/internal/envvar"
 )
 
 // Rewrite is like [Replace] but preserves an existing file's owner and mode. If path is a
@@ -63,7 +65,7 @@ func WithReadOnlyHint(path string, err error) error {
 		return err
 	}
 	// systemd sets INVOCATION_ID for every service, and containers do not inherit it.
-	if os.Getenv("INVOCATION_ID") == "" {
+	if envvar.InvocationID.Get() == "" {
 		return fmt.Errorf("%w; choose a writable path, or mount a writable volume at %s", err, filepath.Dir(path))
 	}
 	return fmt.Errorf("%w; under systemd, create %[2]s for the service's user, then run `systemctl edit signet` and add ReadWritePaths=%[2]s under [Service]",

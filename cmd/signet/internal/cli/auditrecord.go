@@ -15,6 +15,7 @@ import (
 	"signet/audit"
 	"signet/audit/journal"
 	"signet/config"
+	"signet/internal/envvar"
 	"signet/internal/regularfile"
 )
 
@@ -97,7 +98,7 @@ func osUser() string {
 	if u, err := user.Current(); err == nil {
 		name = cmp.Or(u.Username, name)
 	}
-	if sudoUser := os.Getenv("SUDO_USER"); sudoUser != "" {
+	if sudoUser := envvar.SudoUser.Get(); sudoUser != "" {
 		name += " (sudo by " + sudoUser + ")" // stored in records, so do not reword
 	}
 	return name

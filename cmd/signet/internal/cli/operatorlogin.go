@@ -18,6 +18,7 @@ import (
 	"signet/audit"
 	"signet/config"
 	"signet/internal/deployment"
+	"signet/internal/envvar"
 	"signet/internal/tlsutil"
 	"signet/internal/wait"
 	"signet/server/connect"
@@ -38,15 +39,15 @@ var errVaultAddr = errors.New("VAULT_ADDR must have the form http(s)://host[:por
 // VAULT_NAMESPACE and VAULT_CACERT override the configuration.
 func AsOperator(cmd *cobra.Command, cfg *config.Config) *OperatorLogin {
 	v := cfg.Vault
-	if address := os.Getenv("VAULT_ADDR"); address != "" {
+	if address := envvar.VaultAddr.Get(); address != "" {
 		v.Address = address
 		// Many messages show the address, so drop a value that may hold a password or a token.
 		if u, err := url.Parse(address); err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
 			v.Address, v.Unresolved = "an invalid address", errVaultAddr
 		}
 	}
-	v.Namespace = cmp.Or(os.Getenv("VAULT_NAMESPACE"), v.Namespace)
-	v.CACert = cmp.Or(os.Getenv("VAULT_CACERT"), v.CACert)
+	v.Namespace = cmp.Or(envvar.VaultNamespace.Get(), v.Namespace)
+	v.CACert = cmp.Or(envvar.VaultCACert.Get(), v.CACert)
 	return AsOperatorAt(cmd, cfg, v)
 }
 
@@ -186,7 +187,7 @@ func diagnose(err error, address string) string {
 // OperatorToken returns the operator's token and its source. Like the Vault CLI, it checks
 // VAULT_TOKEN and then ~/.vault-token. It never uses Signet's own configured credentials.
 func OperatorToken() (token, source string, err error) {
-	if token = strings.TrimSpace(os.Getenv("VAULT_TOKEN")); token != "" {
+	if token = strings.TrimSpace(envvar.VaultToken.Get()); token != "" {
 		return token, "VAULT_TOKEN", nil
 	}
 	home, err := os.UserHomeDir()

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"signet/config"
+	"signet/internal/envvar"
 )
 
 // operatorTLS overrides the configured TLS settings with the Vault CLI's environment
@@ -14,8 +15,8 @@ import (
 // Otherwise, a check of Signet's own credentials could succeed because of the
 // operator's certificate.
 func operatorTLS(t config.VaultTLS) (config.VaultTLS, error) {
-	t.ServerName = cmp.Or(os.Getenv("VAULT_TLS_SERVER_NAME"), t.ServerName)
-	cert, key := os.Getenv("VAULT_CLIENT_CERT"), os.Getenv("VAULT_CLIENT_KEY")
+	t.ServerName = cmp.Or(envvar.VaultTLSServerName.Get(), t.ServerName)
+	cert, key := envvar.VaultClientCert.Get(), envvar.VaultClientKey.Get()
 	if (cert == "") != (key == "") {
 		return t, errors.New("set both VAULT_CLIENT_CERT and VAULT_CLIENT_KEY, or neither")
 	}
@@ -23,8 +24,8 @@ func operatorTLS(t config.VaultTLS) (config.VaultTLS, error) {
 		return t, nil
 	}
 	// Do not quote a value unless it names a file, because it may be the private key itself.
-	for _, name := range []string{"VAULT_CLIENT_CERT", "VAULT_CLIENT_KEY"} {
-		if _, err := os.Stat(os.Getenv(name)); err != nil { //nolint:gosec // G703: the operator names the file
+	for _, name := range []envvar.Name{envvar.VaultClientCert, envvar.VaultClientKey} {
+		if _, err := os.Stat(name.Get()); err != nil {
 			return t, fmt.Errorf("%s must be the path of a PEM file: %w", name, errors.Unwrap(err))
 		}
 	}

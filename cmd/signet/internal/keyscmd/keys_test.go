@@ -300,7 +300,7 @@ func TestKeysRevokeWithoutToken(t *testing.T) {
 // The ring has only one version. Like the token used for `signet init`, the operator's
 // token lacks permission to rotate the key. A dry run must name the missing permission, a
 // real run must not change anything, and the suggested --force command must quote the
-// configuration path. A later run with full permissions completes the revocation.
+// configuration path and the reason. A later run with full permissions completes the revocation.
 func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
@@ -310,8 +310,8 @@ func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f.deny("transit/keys/es/rotate")
 
 	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--dry-run", "--version", "1"}, "your token cannot write to transit/keys/es/rotate", "signet-key-operator")
-	forceCommand := "signet keys revoke --config '" + pathWithSpace + "' --ring es --version 1 --force\n"
-	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"},
+	forceCommand := "signet keys revoke --config '" + pathWithSpace + "' --ring es --version 1 --force --reason='INC 7; leak'\n"
+	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1", "--reason", "INC 7; leak"},
 		`ring "es" was left unchanged, and its key still signs`, "signet-key-operator", "unable to issue tokens until it has a new version", forceCommand)
 	f.wantRevoked(t, kid, false)
 

@@ -19,6 +19,7 @@ import (
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/internal/deployment"
+	"signet/internal/envvar"
 	"signet/internal/shellword"
 	"signet/redisstate"
 	"signet/server/connect"
@@ -186,7 +187,7 @@ func (o *initOptions) ignoredSettings(cmd *cobra.Command, cfg *config.Config) (i
 			ignored = append(ignored, "--"+s.flag)
 		}
 	}
-	if password := os.Getenv("REDIS_PASSWORD"); password != "" {
+	if password := envvar.RedisPassword.Get(); password != "" {
 		configured, err := cfg.Redis.Password.Read()
 		if err != nil || configured != password {
 			ignored = append(ignored, fmt.Sprintf("REDIS_PASSWORD (signet.yaml uses %s)", cfg.Redis.Password))

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/internal/deployment"
+	"signet/internal/envvar"
 	"signet/internal/strictyaml"
 	"signet/signer"
 )
@@ -99,11 +99,11 @@ func (o *initOptions) settings() []initSetting {
 // generateConfig builds a configuration from the flags and the environment. On a terminal,
 // it prompts for missing settings.
 func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.Config, setup.Files, error) {
-	o.Vault = cmp.Or(o.Vault, os.Getenv("VAULT_ADDR"))
-	o.RedisPassword = os.Getenv("REDIS_PASSWORD")
-	o.VaultCACert = os.Getenv("VAULT_CACERT")
-	o.VaultServerName = os.Getenv("VAULT_TLS_SERVER_NAME")
-	o.VaultNamespace = os.Getenv("VAULT_NAMESPACE")
+	o.Vault = cmp.Or(o.Vault, envvar.VaultAddr.Get())
+	o.RedisPassword = envvar.RedisPassword.Get()
+	o.VaultCACert = envvar.VaultCACert.Get()
+	o.VaultServerName = envvar.VaultTLSServerName.Get()
+	o.VaultNamespace = envvar.VaultNamespace.Get()
 	if stdin := cmd.InOrStdin(); cli.IsTerminal(stdin) && len(o.missingFlags()) > 0 {
 		if err := o.prompt(cmd, bufio.NewReader(stdin), path); err != nil {
 			return nil, nil, err
@@ -257,7 +257,7 @@ func (o *initOptions) attributeToFlags(cmd *cobra.Command, err error) error {
 		"redis.addresses":       "--redis",
 		"redis.addresses[0]":    "--redis",
 	}
-	if !cmd.Flags().Changed("vault") && os.Getenv("VAULT_ADDR") != "" {
+	if !cmd.Flags().Changed("vault") && envvar.VaultAddr.Get() != "" {
 		sources["vault.address"] = "VAULT_ADDR"
 	}
 	// Other settings, such as the ring's name, are derived from these values. Violations in

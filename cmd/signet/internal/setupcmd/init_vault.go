@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -14,6 +13,7 @@ import (
 	"signet/admin/vaultinit"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
+	"signet/internal/envvar"
 	"signet/internal/finding"
 	"signet/redisstate"
 	"signet/server/connect"
@@ -48,7 +48,7 @@ func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFi
 	if o.dryRun {
 		// The new signet.yaml may refer to a copy of the CA file, but a dry run does not
 		// create that copy.
-		vault.CACert = cmp.Or(os.Getenv("VAULT_CACERT"), vault.CACert)
+		vault.CACert = cmp.Or(envvar.VaultCACert.Get(), vault.CACert)
 	}
 	return vaultInit(cli.AsOperatorAt(cmd, cfg, vault), v, 0)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +11,7 @@ import (
 	"signet/admin/vaultinit"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
+	"signet/internal/envvar"
 	"signet/internal/finding"
 	"signet/internal/strictyaml"
 	"signet/server/connect"
@@ -77,7 +77,7 @@ which is sent to VAULT_ADDR if that is set. Without a token, the devices are rep
 		},
 	}
 	cli.AddConfigFlag(cmd.Flags(), &path)
-	cmd.Flags().BoolVar(&keeperOnly, "keeper", os.Getenv("SIGNET_COMPONENT") == "keeper", "check only the keeper role and the key rings, without the issuer role's credentials")
+	cmd.Flags().BoolVar(&keeperOnly, "keeper", envvar.Component.Get() == "keeper", "check only the keeper role and the key rings, without the issuer role's credentials")
 	format.AddFlags(cmd)
 	return cmd
 }
