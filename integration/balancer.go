@@ -27,7 +27,7 @@ func StartBalancer(t testing.TB, replicas ...*Signet) *Balancer {
 	t.Helper()
 	haproxy := NeedProgram(t, "haproxy", "haproxy")
 	address := FreeAddr(t)
-	config := string(testutil.ReadFile(t, filepath.Join(Root(), "deploy/haproxy/haproxy.cfg")))
+	config := string(testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy/haproxy/haproxy.cfg")))
 	config = strings.Replace(config, "bind :8080", "bind "+address, 1)
 	for i, s := range replicas {
 		_, opsPort, _ := strings.Cut(strings.TrimPrefix(s.OpsURL, "http://"), ":")

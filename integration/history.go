@@ -13,6 +13,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"signet/testutil"
 )
 
 // SignetAt builds signet at the given commit, typically a release, and returns the path of
@@ -82,7 +84,7 @@ func FileAt(t testing.TB, commit, path string) string {
 // readHistory calls runGit on this repository and fails the test on error.
 func readHistory(t testing.TB, args ...string) []byte {
 	t.Helper()
-	out, err := runGit(Root(), args...)
+	out, err := runGit(testutil.Root(), args...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -114,7 +114,7 @@ var openBaoBinary = sync.OnceValues(func() (string, error) {
 		return "", errors.New("neither SIGNET_OPENBAO_BIN nor OPENBAO_IMAGE is set: run `make test-openbao`")
 	}
 	if program == "" {
-		program = filepath.Join(Root(), "bin", "bao")
+		program = filepath.Join(testutil.Root(), "bin", "bao")
 		if err := extractOpenBao(ctx, image, program); err != nil {
 			return "", fmt.Errorf("copying OpenBao from the image %s: %w; set SIGNET_OPENBAO_BIN to a bao binary instead", image, err)
 		}

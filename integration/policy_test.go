@@ -17,7 +17,7 @@ func TestOperatorPolicy(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // an external Vault is shared with tests that use the same default names
 	vault := integration.NewVault(t)
-	policy := testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
+	policy := testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy", "vault", "operator.hcl"))
 	vault.Must(t, http.MethodPut, "sys/policies/acl/operator", map[string]any{"policy": string(policy)})
 	token := vault.NewToken(t, "operator")
 
@@ -85,7 +85,7 @@ func TestWorkloadIdentityRoles(t *testing.T) {
 				"\n  insecure: true\n  auth: {method: " + method + ", role: " + name + "-issuer, jwt_file: token}\n"
 			testutil.WriteFile(t, path, text)
 			// The policy covers the kubernetes method, and its comments say how to adapt it.
-			policy := string(testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl")))
+			policy := string(testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy", "vault", "operator.hcl")))
 			policy = strings.NewReplacer("signet-", name+"-", "auth/kubernetes/", "auth/"+method+"/").Replace(policy)
 			vault.Must(t, http.MethodPut, "sys/policies/acl/"+name+"-operator", map[string]any{"policy": policy})
 			operator := integration.Command{VaultToken: vault.NewToken(t, name+"-operator")}

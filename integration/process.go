@@ -97,7 +97,7 @@ func (c *Child) Exited() bool {
 // error.
 func writeLogFile(t testing.TB, name, log string) string {
 	t.Helper()
-	dir := filepath.Join(Root(), "bin", "logs", strings.ReplaceAll(t.Name(), "/", "_"))
+	dir := filepath.Join(testutil.Root(), "bin", "logs", strings.ReplaceAll(t.Name(), "/", "_"))
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err.Error()
 	}

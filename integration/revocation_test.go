@@ -24,7 +24,7 @@ func TestRevokeWithEachPolicy(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // in a shared Vault, other tests use the same key and policy names
 	stack := integration.New(t, nil)
-	installerPolicy := testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
+	installerPolicy := testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy", "vault", "operator.hcl"))
 	stack.Vault.Must(t, http.MethodPut, "sys/policies/acl/signet-operator", map[string]any{"policy": string(installerPolicy)})
 	replica := stack.Signet(0)
 	rev := &revocation{}

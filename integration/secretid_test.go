@@ -33,7 +33,7 @@ func newCustomMounts(t *testing.T) *customMounts {
 	m := &customMounts{vault: integration.NewVault(t), dir: t.TempDir()}
 	m.vault.EnableAudit(t) // otherwise "signet vault check" reports a finding
 	// Adapt operator.hcl to the custom paths.
-	policy := string(testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl")))
+	policy := string(testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy", "vault", "operator.hcl")))
 	policy = strings.NewReplacer("auth/approle", "auth/logins/signet", "sys/mounts/transit", "sys/mounts/signing", `"transit/`, `"signing/`).Replace(policy)
 	m.vault.Must(t, http.MethodPut, "sys/policies/acl/operator", map[string]any{"policy": policy})
 	m.token = m.vault.NewToken(t, "operator")

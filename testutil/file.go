@@ -3,6 +3,7 @@ package testutil
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -51,4 +52,10 @@ func ReadFile(tb testing.TB, path string) []byte {
 		tb.Fatal(err)
 	}
 	return content
+}
+
+// Version returns the version of Signet that the repository builds.
+func Version(tb testing.TB) string {
+	tb.Helper()
+	return strings.TrimSpace(string(ReadFile(tb, filepath.Join(Root(), "VERSION"))))
 }

@@ -89,7 +89,7 @@ func (u *upgradeTest) auditStalledRollout() {
 	u.await("kubectl -n signet logs"+replicas+"--tail=30", "helm rollback")
 	u.followReplicas()
 	u.rollBackTo(revision)
-	u.awaitVersion(currentVersion(u.t))
+	u.awaitVersion(testutil.Version(u.t))
 
 	code, output := u.audit("stalled")
 	ids := regexp.MustCompile(`IDs: (.+)`).FindStringSubmatch(output)

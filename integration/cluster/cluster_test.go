@@ -33,14 +33,10 @@ func TestCluster(t *testing.T) {
 	previousBinary := integration.SignetAt(t, previousCommit)
 	loadImages(t, previousBinary)
 
-	t.Run("guide", func(t *testing.T) {
-		t.Parallel()
-		testGuide(newSite(t, host.env))
-	})
-	t.Run("upgrade", func(t *testing.T) {
-		t.Parallel()
-		testUpgrade(newSite(t, host.env), previousBinary)
-	})
+	// The subtests take turns. On a small cluster, the guide's starting pods would compete
+	// for CPU with the traffic, of which no request may fail.
+	t.Run("guide", func(t *testing.T) { testGuide(newSite(t, host.env)) })
+	t.Run("upgrade", func(t *testing.T) { testUpgrade(newSite(t, host.env), previousBinary) })
 }
 
 // clusterEnv returns an environment in which helm and kubectl can reach only the cluster in
@@ -77,11 +73,11 @@ func loadImages(t *testing.T, previousBinary string) {
 	current := cmp.Or(os.Getenv("SIGNET_IMAGE"), "signet:dev")
 	var images []string
 	for name, dockerfile := range map[string]string{
-		"signet:" + currentVersion(t): "FROM " + current,
-		"signet:" + previousVersion:   "FROM " + current + "\nCOPY signet /signet",
-		"vault:test":                  "FROM " + cmp.Or(os.Getenv("VAULT_IMAGE"), "signet-vault:dev"),
-		"redis:test":                  "FROM " + cmp.Or(os.Getenv("REDIS_IMAGE"), "signet-redis:dev"),
-		"orders:1.0.0":                "FROM scratch\nCOPY workload /\nUSER 65532:65532\nENTRYPOINT [\"/workload\"]",
+		"signet:" + testutil.Version(t): "FROM " + current,
+		"signet:" + previousVersion:     "FROM " + current + "\nCOPY signet /signet",
+		"vault:test":                    "FROM " + cmp.Or(os.Getenv("VAULT_IMAGE"), "signet-vault:dev"),
+		"redis:test":                    "FROM " + cmp.Or(os.Getenv("REDIS_IMAGE"), "signet-redis:dev"),
+		"orders:1.0.0":                  "FROM scratch\nCOPY workload /\nUSER 65532:65532\nENTRYPOINT [\"/workload\"]",
 	} {
 		image := "registry.example.com/" + name
 		host.write("Dockerfile", dockerfile)
@@ -91,9 +87,4 @@ func loadImages(t *testing.T, previousBinary string) {
 	}
 	slices.Sort(images)
 	host.run(os.Getenv("SIGNET_TEST_LOAD_IMAGES") + " " + strings.Join(images, " "))
-}
-
-func currentVersion(t *testing.T) string {
-	t.Helper()
-	return strings.TrimSpace(string(testutil.ReadFile(t, filepath.Join(testutil.Root(), "VERSION"))))
 }

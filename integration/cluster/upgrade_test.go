@@ -3,7 +3,6 @@
 package cluster
 
 import (
-	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -111,7 +110,7 @@ func (u *upgradeTest) upgrade() {
 		u.t.Error("the CA's private key was not found under the chart that mounts whole Secrets")
 	}
 	u.run(doctest.Read(u.t, "docs/upgrading.md").BlockWith(u.t, "helm upgrade"))
-	u.awaitVersion(currentVersion(u.t))
+	u.awaitVersion(testutil.Version(u.t))
 	if u.caKeyMounted() {
 		u.t.Error("the replicas can read the CA's private key")
 	}
@@ -139,7 +138,7 @@ func (u *upgradeTest) rejectBadUpgrades() {
 
 	u.run(`kubectl -n signet delete --wait=false $(kubectl -n signet get pods -o name` + replicas + `| head -1) \
 		$(kubectl -n signet get pods -o name -l app.kubernetes.io/component=keeper)`)
-	u.awaitVersion(currentVersion(u.t))
+	u.awaitVersion(testutil.Version(u.t))
 }
 
 func (u *upgradeTest) rollBackTo(revision string) {
@@ -158,7 +157,7 @@ func (u *upgradeTest) upgradeToRings() {
 	u.setValues("algorithm: ''\nconfig: {rings: [" + ring + "]}")
 	u.enableAudit()
 	u.run(u.upgradeCommand("--reuse-values"))
-	u.awaitVersion(currentVersion(u.t))
+	u.awaitVersion(testutil.Version(u.t))
 	u.wantRejected("--set-json 'config.rings=[]'", "omitting algorithm and config.rings would replace the key ring signet-es384")
 }
 

@@ -665,7 +665,7 @@ func startNginxWithCache(t *testing.T, addresses gatewayAddresses) *integration.
 func runNginx(t *testing.T, addresses gatewayAddresses, httpSettings, locationSettings string, edits ...string) *integration.Child {
 	t.Helper()
 	nginx := integration.NeedProgram(t, "nginx-light", "nginx")
-	text := string(testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy", "nginx", "gateway.conf")))
+	text := string(testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy", "nginx", "gateway.conf")))
 	server := text[strings.Index(text, "\nserver {"):]
 	serverForWriters := strings.NewReplacer("listen 8080", "listen "+addresses.writers, "orders%3Aread", "orders%3Awrite").Replace(server)
 	config := strings.NewReplacer(append([]string{

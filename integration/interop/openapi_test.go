@@ -19,7 +19,7 @@ func TestGeneratedClient(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, nil)
 	s := stack.Signet(0)
-	client := runGo(t, "tool", "oapi-codegen", "-generate", "types,client", "-package", "main", filepath.Join(integration.Root(), "docs", "openapi.yaml"))
+	client := runGo(t, "tool", "oapi-codegen", "-generate", "types,client", "-package", "main", filepath.Join(testutil.Root(), "docs", "openapi.yaml"))
 	program := buildProgram(t, string(testutil.ReadFile(t, "testdata/generatedclient.go")), client)
 
 	tokenWithTenant := s.PostJSON(t, "/v1/tokens", stack.Demo, map[string]any{"subject": "user:alice", "claims": map[string]string{"tenant": "acme"}}).

@@ -80,7 +80,7 @@ type composeStack struct {
 // newComposeStack returns a project that uses free ports.
 func newComposeStack(ctx context.Context, t *testing.T) *composeStack {
 	t.Helper()
-	c := &composeStack{Compose: NewCompose(ctx, t, filepath.Join(integration.Root(), "docker-compose.yml"))}
+	c := &composeStack{Compose: NewCompose(ctx, t, filepath.Join(testutil.Root(), "docker-compose.yml"))}
 	// Every published port must be free, including Vault's, which the test does not use.
 	for _, name := range []string{"SIGNET_1_PORT", "SIGNET_2_PORT", "SIGNET_1_OPS_PORT", "SIGNET_2_OPS_PORT", "VAULT_PORT"} {
 		addr := integration.FreeAddr(t)
@@ -103,7 +103,7 @@ func newComposeStack(ctx context.Context, t *testing.T) *composeStack {
 // clients.yaml, as users do.
 func readDemoClient(t *testing.T) integration.Client {
 	t.Helper()
-	raw := testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy", "compose", "clients.yaml"))
+	raw := testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy", "compose", "clients.yaml"))
 	match := regexp.MustCompile(`client secret +(sgc_\S+)`).FindSubmatch(raw)
 	if match == nil {
 		t.Fatal("deploy/compose/clients.yaml does not have the demo client's secret in a comment")

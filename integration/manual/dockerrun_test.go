@@ -34,9 +34,8 @@ func TestDockerRun(t *testing.T) {
 		_ = exec.CommandContext(context.WithoutCancel(ctx), "docker", "volume", "rm", project).Run()
 	})
 
-	version := strings.TrimSpace(string(testutil.ReadFile(t, filepath.Join(integration.Root(), "VERSION"))))
 	blocks := dockerBlocks(t, strings.NewReplacer(
-		"registry.example.com/signet:"+version, signetImage(),
+		"registry.example.com/signet:"+testutil.Version(t), signetImage(),
 		"docker run ", "docker run --pull never --network "+project+"_default ",
 		"--name signet", "--name "+project, "exec signet", "exec "+project, "signet-credentials", project,
 		"vault init ", "vault init --wait 60s ",
@@ -73,7 +72,7 @@ func TestDockerRun(t *testing.T) {
 		return strings.Contains(replica.Ops(t, "/metrics"), "\nsignet_keeper_lease_held 1\n")
 	})
 
-	composeLines := strings.Split(string(testutil.ReadFile(t, filepath.Join(integration.Root(), "docker-compose.yml"))), "\n")
+	composeLines := strings.Split(string(testutil.ReadFile(t, filepath.Join(testutil.Root(), "docker-compose.yml"))), "\n")
 	for line := range strings.SplitSeq(strings.TrimSpace(blocks[6]), "\n") {
 		if !slices.Contains(composeLines, "  "+line) {
 			t.Errorf("the documented health check has a line that docker-compose.yml lacks: %q", line)

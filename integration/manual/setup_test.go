@@ -67,7 +67,7 @@ func (f *freshInstall) wantNewSecretID(t *testing.T, term terminal, dir, command
 func TestDocumentedSetup(t *testing.T) {
 	t.Parallel()
 	f := newFreshInstall(t)
-	policy := testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
+	policy := testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy", "vault", "operator.hcl"))
 	f.vault.Must(t, http.MethodPut, "sys/policies/acl/signet-operator", map[string]string{"policy": string(policy)})
 	operator := f.user.withVault(f.vault, f.vault.NewToken(t, "signet-operator"))
 

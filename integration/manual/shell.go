@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"signet/integration"
+	"signet/testutil"
 )
 
 // Shells lists the commands that start each interactive shell without the user's startup
@@ -35,7 +36,7 @@ func Paste(t *testing.T, shell []string, text string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, shell[0], shell[1:]...)
-	cmd.Dir = integration.Root()
+	cmd.Dir = testutil.Root()
 	cmd.Env = append(os.Environ(), "ENV=", "HISTFILE=", "PS1=", "PS2=")
 	cmd.Stdin = strings.NewReader("set -eu\n" + text + "\necho end of commands\n")
 	raw, err := cmd.CombinedOutput()

@@ -13,6 +13,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/integration"
+	"signet/testutil"
 	"signet/testutil/realtest"
 )
 
@@ -24,7 +25,7 @@ func TestARM64(t *testing.T) {
 	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
 	qemu := realtest.NeedProgram(t, "qemu-user-static", "qemu-aarch64-static")
 	root := t.TempDir()
-	install := exec.CommandContext(t.Context(), realtest.NeedProgram(t, "make", "make"), "-C", integration.Root(), "install", "ARCH=arm64", "PREFIX=/usr", "DESTDIR="+root)
+	install := exec.CommandContext(t.Context(), realtest.NeedProgram(t, "make", "make"), "-C", testutil.Root(), "install", "ARCH=arm64", "PREFIX=/usr", "DESTDIR="+root)
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("make install: %v\n%s", err, out)
 	}

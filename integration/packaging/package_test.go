@@ -52,15 +52,10 @@ func (h *host) findServiceUser() {
 	h.user = user[1]
 }
 
-func version(t *testing.T) string {
-	t.Helper()
-	return strings.TrimSpace(string(testutil.ReadFile(t, filepath.Join(integration.Root(), "VERSION"))))
-}
-
 // distFile returns the path of a file that "make package" built.
 func distFile(t *testing.T, name string) string {
 	t.Helper()
-	path := filepath.Join(integration.Root(), "dist", name)
+	path := filepath.Join(testutil.Root(), "dist", name)
 	_, err := os.Stat(path)
 	realtest.Need(t, err == nil, path+" (make package)")
 	return path
@@ -69,7 +64,7 @@ func distFile(t *testing.T, name string) string {
 // debPath returns the path of a .deb that "make package" built.
 func debPath(t *testing.T, name string) string {
 	t.Helper()
-	return distFile(t, fmt.Sprintf("%s_%s_%s.deb", name, version(t), runtime.GOARCH))
+	return distFile(t, fmt.Sprintf("%s_%s_%s.deb", name, testutil.Version(t), runtime.GOARCH))
 }
 
 // newEmptyHost returns a host with no packages installed.
@@ -253,7 +248,7 @@ func TestPackage(t *testing.T) {
 // placeholders in the configuration.
 func startRedisWithUsers(t *testing.T, files redistest.PEMFiles, password string) *redistest.Process {
 	t.Helper()
-	users := string(testutil.ReadFile(t, filepath.Join(integration.Root(), "deploy/redis/users.acl")))
+	users := string(testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy/redis/users.acl")))
 	hash := fmt.Sprintf("#%x", sha256.Sum256([]byte(password)))
 	users = regexp.MustCompile(`#HASH_\w+`).ReplaceAllString(users, hash)
 	return redistest.StartConfigured(t, fmt.Sprintf(`bind 127.0.0.1

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"signet/integration"
+	"signet/testutil"
 	"signet/testutil/realtest"
 )
 
@@ -18,7 +19,7 @@ import (
 func rpmPath(t *testing.T, name string) string {
 	t.Helper()
 	arch := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[runtime.GOARCH]
-	return distFile(t, fmt.Sprintf("%s-%s-1.%s.rpm", name, version(t), arch))
+	return distFile(t, fmt.Sprintf("%s-%s-1.%s.rpm", name, testutil.Version(t), arch))
 }
 
 // rpm runs rpm on the host and returns its standard output.
