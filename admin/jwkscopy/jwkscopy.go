@@ -157,7 +157,7 @@ func Write(dir string, d Documents) (previous Documents, err error) {
 // section 3 requires. It omits the endpoints, because cloud providers do not need them. The
 // keys must be sorted by algorithm.
 func discoveryDocument(issuer string, keys []signer.Key) ([]byte, error) {
-	var algorithms []signer.Algorithm
+	algorithms := []signer.Algorithm{} // encodes as [], not null
 	for _, k := range keys {
 		algorithms = append(algorithms, k.Algorithm)
 	}

@@ -66,7 +66,7 @@ func (o *publishOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return fmt.Errorf("cannot fetch the discovery document and JWKS from %s; nothing was written: %w", o.from, err)
 	}
-	documents.Standard, err = o.selectKeys(documents.Standard)
+	documents.Standard, err = o.selectKeys(documents)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,11 @@ func printKeyChanges(cmd *cobra.Command, previousKeys, keys []signer.Key) {
 
 // selectKeys returns the keys to publish in the standard JWKS. If --ring is set, those are
 // only the keys with that ring's algorithm.
-func (o *publishOptions) selectKeys(keys []signer.Key) ([]signer.Key, error) {
+func (o *publishOptions) selectKeys(documents jwkscopy.Documents) ([]signer.Key, error) {
+	keys := documents.Standard
+	if o.ring == "" && len(documents.Reported()) > 0 {
+		return keys, nil // empty if every ring uses ML-DSA, and the complete JWKS must still be updated
+	}
 	if o.ring != "" {
 		cfg, err := config.Load(o.config)
 		if err != nil {

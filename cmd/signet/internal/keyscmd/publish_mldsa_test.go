@@ -37,3 +37,16 @@ func TestPublishWritesCompleteJWKS(t *testing.T) {
 		}
 	}
 }
+
+// Without keys.publish_post_quantum, a deployment that has only ML-DSA rings serves an empty
+// standard JWKS.
+func TestPublishWithOnlyMLDSA(t *testing.T) {
+	t.Parallel()
+	p := newPublishFixture(t)
+	p.allStatus = http.StatusOK
+	p.all.Keys = []jose.JSONWebKey{{Key: signertest.GenerateMLDSA(signer.MLDSA65).Public(), KeyID: "pq", Algorithm: "ML-DSA-65"}}
+	p.publish(t, clitest.ExitOK, nil, "new: pq, ML-DSA-65")
+	clitest.WantContains(t, p.read(t, "jwks-all.json"), `"kid":"pq"`)
+	clitest.WantContains(t, p.read(t, "jwks.json"), `"keys":[]`)
+	clitest.WantContains(t, p.read(t, "openid-configuration"), `"id_token_signing_alg_values_supported":[]`)
+}
