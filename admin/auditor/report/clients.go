@@ -111,9 +111,9 @@ func (h *clientsHistory) observe(r *audit.Record, inPeriod bool) {
 func (rep *replicaClients) load(file fileVersion, at time.Time) (isNew bool) {
 	repeated := file.rejected && rep.files[file] || rep.beforeStart[file] && at.Sub(rep.started) <= startupWindow
 	delete(rep.beforeStart, file)
-	if !repeated && !file.rejected {
-		// The records do not name the files, so this version may have replaced any rejected
-		// one. If that version is rejected again, it may have been deployed again.
+	if !repeated && !file.rejected && at.Sub(rep.started) > startupWindow {
+		// The records do not name the files, so this edit may have replaced any rejected
+		// version. If that version is rejected again, it may have been deployed again.
 		maps.DeleteFunc(rep.files, func(f fileVersion, _ bool) bool { return f.rejected })
 	}
 	if len(rep.files) < maxClientsFiles {

@@ -42,6 +42,10 @@ func TestClientsChanges(t *testing.T) {
 			[]string{"0 a loaded A 1", "20 a refused B 1", "21 a loaded A 1", "22 a refused B 1"},
 			[]string{"20-20 [a] 1>1 [] [42]", "21-21 [a] 1>1 [41] []", "22-22 [a] 1>1 [] [42]"},
 		},
+		"one of two files rejected since the start": {
+			[]string{"20 a start", "20 a refused A 1", "20 a loaded B 1", "21 a refused A 1"},
+			[]string{"20-20 [a] >1 [42] [41]"},
+		},
 		"rejected repeatedly": {
 			[]string{"0 a loaded A 1", "20 a refused B 1", "25 a refused B 1"},
 			[]string{"20-20 [a] 1>1 [] [42]"},

@@ -117,12 +117,17 @@ func (rs *revocations) keys() (out []RevokedKey) {
 	return out
 }
 
+// commandTail is how long a command usually continues after it has retired a version. Its
+// record is written when it ends.
+const commandTail = 2 * time.Second
+
 // commandFor returns the `signet keys revoke` command that revoked version v, or nil.
 //
 // A command's record contains only the flags, which identify neither the versions that --all
 // selected nor the older versions that were deleted along with the target. If no successful
 // command names v, commandFor therefore chooses among the commands that ran within a minute
-// of when a replica observed v's retirement. It prefers a successful one, then the nearest.
+// of when a replica observed v's retirement. It prefers a successful one, then one that had
+// ended by that time, then the nearest.
 func (rs *revocations) commandFor(v version, info versionRecords) (best *audit.Record) {
 	var bestRank time.Duration
 	for i := range rs.commands {
@@ -139,6 +144,9 @@ func (rs *revocations) commandFor(v version, info versionRecords) (best *audit.R
 		rank := info.retiredAt.Sub(command.Time).Abs()
 		if info.retiredAt.IsZero() || rank > time.Minute {
 			continue
+		}
+		if command.Time.Sub(info.retiredAt) > commandTail {
+			rank += time.Minute
 		}
 		if !succeeded {
 			rank += time.Hour

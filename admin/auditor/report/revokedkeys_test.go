@@ -50,6 +50,11 @@ func TestRevokedKeys(t *testing.T) {
 			retire(j, at)
 			revoke(j, "es", "", "--version=1")
 		}, revokedByCommand},
+		"before a later command": {func(j *journal) {
+			revoke(j, "", "", "--all=true")
+			retire(j, at.Add(9*time.Second))
+			j.add(at.Add(13*time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "bob", Flags: []string{"--all=true"}})
+		}, revokedByCommand},
 		"nearest of two commands": {func(j *journal) {
 			j.add(at.Add(-30*time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "bob", Flags: []string{"--all=true"}})
 			revoke(j, "", "", "--all=true")
