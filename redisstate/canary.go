@@ -100,8 +100,6 @@ func describeFault(err error) string {
 		return "is a cluster node, but redis.cluster is not set"
 	case hasErrorPrefix(err, "This instance has cluster support disabled"):
 		return "is not a cluster, but redis.cluster is set"
-	case redis.IsMaxClientsError(err):
-		return "has reached its limit on connections"
 	case errors.Is(err, errUnknownPrimary):
 		return "has no primary with the name in redis.master_name"
 	case hasErrorPrefix(err, ""): // any other error reply

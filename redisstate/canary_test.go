@@ -36,7 +36,6 @@ func TestCanaryNamesErrorReply(t *testing.T) {
 		"LOADING Redis is loading the dataset":           "is still loading its data",
 		"CLUSTERDOWN The cluster is down":                "reports that its cluster is down",
 		"MOVED 1 127.0.0.1:1":                            "is a cluster node, but redis.cluster is not set",
-		"ERR max number of clients reached":              "has reached its limit on connections",
 		"ERR This instance has cluster support disabled": "is not a cluster, but redis.cluster is set",
 		"ERR unknown command 'evalsha'":                  "is rejecting Signet's test write",
 	} {
