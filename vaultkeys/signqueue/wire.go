@@ -141,6 +141,9 @@ func (r *batchResult) signature(key signer.Key) ([]byte, error) {
 	if out.err != nil {
 		return nil, out.err
 	}
+	if out.raw == nil {
+		return nil, errors.New("the signature is missing")
+	}
 	if out.version != key.Version {
 		return nil, fmt.Errorf("signature prefix has version %d, want %d", out.version, key.Version)
 	}
