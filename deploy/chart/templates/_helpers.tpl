@@ -111,8 +111,10 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- $env := $container.env }}
 {{- include "signet.merge" (dict "to" $merged "from" (dict "metadata" (.metadata | default dict) "spec" (omit . "metadata"))) }}
 {{- /* env has no merge key, so that reconcile.pod can drop the replicas' variables. Restore the chart's own. */}}
-{{- if $env }}
-{{- $_ := set $container "env" (concat $env ($container.env | default list) | uniq) }}
+{{- $set := dict }}
+{{- range $container.env }}{{ $_ := set $set .name true }}{{ end }}
+{{- range $env }}
+{{- if not (hasKey $set .name) }}{{ $_ := set $container "env" (prepend ($container.env | default list) .) }}{{ end }}
 {{- end }}
 {{- $pod = toYaml $merged }}
 {{- end }}
