@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"net"
 	"path/filepath"
 	"slices"
 	"strings"
