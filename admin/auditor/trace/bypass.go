@@ -31,12 +31,13 @@ const maxBypasses = 10_000
 // mayBeBypass reports whether a raw log line contains a request path that could belong to a
 // [Bypass]. It is cheap because it does not parse the line.
 func mayBeBypass(line []byte) bool {
+	const member = `"path":`
 	for {
-		_, rest, found := bytes.Cut(line, []byte(`"path":`))
-		if !found {
+		i := index(line, []byte(member))
+		if i < 0 {
 			return false
 		}
-		path, after, _ := bytes.Cut(bytes.TrimLeft(rest, ` "`), []byte{'"'})
+		path, after, _ := bytes.Cut(bytes.TrimLeft(line[i+len(member):], ` "`), []byte{'"'})
 		if reconcile.MayBypassLog(string(path)) {
 			return true
 		}

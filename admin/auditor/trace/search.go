@@ -70,7 +70,26 @@ func (s *logSearch) prefilter(line []byte) bool {
 }
 
 func containsAny(line []byte, substrings [][]byte) bool {
-	return slices.ContainsFunc(substrings, func(text []byte) bool { return bytes.Contains(line, text) })
+	return slices.ContainsFunc(substrings, func(text []byte) bool { return index(line, text) >= 0 })
+}
+
+// index is like [bytes.Index], but is faster if line is JSON and text begins with a quote.
+// bytes.Index switches to a slow loop once text's first byte has occurred too often, so
+// index searches for the rest of text.
+func index(line, text []byte) int {
+	if len(text) < 2 || text[0] != '"' {
+		return bytes.Index(line, text)
+	}
+	for start := 0; start < len(line); start++ {
+		i := bytes.Index(line[start+1:], text[1:])
+		if i < 0 {
+			break
+		}
+		if start += i; line[start] == '"' {
+			return start
+		}
+	}
+	return -1
 }
 
 // Prefixes of a hashed input and a hashed reference, both as Vault writes them and as log
@@ -83,7 +102,10 @@ var (
 // hasHashedValue reports whether line has a hashed input or reference. It ignores
 // references in the response, because Vault always hashes them.
 func hasHashedValue(line []byte) bool {
-	request, _, _ := bytes.Cut(line, []byte(`"response":`))
+	request := line
+	if i := index(line, []byte(`"response":`)); i >= 0 {
+		request = line[:i]
+	}
 	return containsAny(line, hashedInput) || containsAny(request, hashedReference)
 }
 
