@@ -96,7 +96,29 @@ func (s *Server) issueBatch(c *call, batch []json.RawMessage) error {
 		items[n] = map[string]batchProblem{"error": batchProblemOf(response)}
 	}
 	c.batch = stats
-	return writeJSON(c, http.StatusOK, jsonType, map[string][]any{"tokens": items})
+	return writeBatch(c, items)
+}
+
+// writeBatch writes {"tokens": items}. It encodes the items one at a time, because
+// encoding/json would copy a large response many times while growing its buffer.
+func writeBatch(c *call, items []any) error {
+	text := bytes.NewBufferString(`{"tokens":[`)
+	encoder := json.NewEncoder(text)
+	encoder.SetEscapeHTML(false)
+	for n, item := range items {
+		if n == 1 { // the items usually have about the same size
+			text.Grow(min(text.Len()*len(items), maxBatchBody))
+		}
+		if n > 0 {
+			text.WriteByte(',')
+		}
+		if err := encoder.Encode(item); err != nil {
+			return err
+		}
+		text.Truncate(text.Len() - len("\n"))
+	}
+	text.WriteString("]}\n")
+	return c.writeBody(http.StatusOK, jsonType, text.Bytes())
 }
 
 func batchProblemOf(response errorResponse) batchProblem {
