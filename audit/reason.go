@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 )
@@ -24,6 +25,10 @@ const maxStatedReason = 200
 func (s *StatedReason) Set(text string) error {
 	if len(text) > maxStatedReason {
 		return fmt.Errorf("got %d bytes, want at most %d; refer to a ticket for the details", len(text), maxStatedReason)
+	}
+	// With an empty variable, `--reason $TICKET --dry-run` would otherwise revoke for real.
+	if strings.HasPrefix(text, "-") {
+		return errors.New("a reason must not start with a hyphen; if this is another flag, the reason is missing")
 	}
 	*s = StatedReason(text)
 	return nil
