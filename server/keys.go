@@ -97,7 +97,7 @@ func (s *service) loadRemedy(err error) string {
 		return redisstate.AccessDeniedRemedy
 	case errors.Is(err, vaultapi.ErrPermissionDenied):
 		return "the Vault policy does not cover one of the configured keys; if you added the key, run `signet vault init` to update the policy; " +
-			"if the key rings changed by mistake, restore the previous configuration instead, for example with `helm rollback`"
+			"if the key rings changed by mistake, restore the previous configuration instead, for example with `helm rollback RELEASE REVISION`, naming the last revision that worked"
 	case errors.Is(err, vaultapi.ErrSealed):
 		return "unseal Vault; startup will then continue automatically"
 	case errors.Is(err, vaultapi.ErrLoginRejected):

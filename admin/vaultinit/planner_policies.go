@@ -43,7 +43,7 @@ func (p *planner) policySteps(ctx context.Context) ([]step, error) {
 			return nil, nil // report the conflict once, not for each policy
 		}
 		p.addProblem("policy %s would lose its rules for %s, which another configuration or a running replica may need: "+
-			"add the missing rings or `jwts` to this configuration, or undo the upgrade that removed them with `helm rollback`; if this is a separate deployment, give it a different name (`signet init --name`, or `name` in signet.yaml); only if the paths are no longer used, run `signet vault init --narrow-policies`, which invalidates any token that those keys signed",
+			"add the missing rings or `jwts` to this configuration, or undo the upgrade that removed them with `helm rollback RELEASE REVISION`, naming the last revision that worked; if this is a separate deployment, give it a different name (`signet init --name`, or `name` in signet.yaml); only if the paths are no longer used, run `signet vault init --narrow-policies`, which invalidates any token that those keys signed",
 			policy.Name, strings.Join(lost, ", "))
 	}
 	return steps, nil

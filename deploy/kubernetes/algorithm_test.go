@@ -63,6 +63,7 @@ func TestUpgradeCannotReplaceRing(t *testing.T) {
 		"other algorithm":             {running: rs256, values: "algorithm: ES384", wantErr: changeErr + "signet-rs256"},
 		"omitted rsaBits":             {running: rs256, values: "algorithm: RS256", wantErr: changeErr + "signet-rs256 (2048 bits) with signet-rs256 (3072 bits)"},
 		"omitted ring settings":       {running: "{name: signet-es256, max_ttl: 8h}", wantErr: "omitting config.rings would reset max_ttl of the key ring signet-es256"},
+		"other name":                  {running: es256, values: requiredConfig + "  name: shop", wantErr: "config.name would replace the key ring signet-es256"},
 		"omitted algorithm":           {running: es384, wantErr: omitErr + "signet-es384"},
 		"omitted second ring":         {running: es256 + ", " + es384, wantErr: omitErr + "signet-es384"},
 		"omitted name":                {running: "{name: shop-es256}", wantErr: omitErr + "shop-es256"},
@@ -73,10 +74,28 @@ func TestUpgradeCannotReplaceRing(t *testing.T) {
 			_, err := cluster.upgrade("signet", loadValues(t, "minimal", c.values))
 			wantError(t, err, c.wantErr)
 			if c.wantErr != "" {
-				wantError(t, err, "`helm rollback`")
+				wantError(t, err, "`helm rollback signet REVISION")
 			}
 			_, err = cluster.upgrade("another", loadValues(t, "minimal", c.values))
 			wantError(t, err, "")
+		})
+	}
+}
+
+func TestUpgradeCannotOmitKeyLocation(t *testing.T) {
+	const rings = requiredConfig + "  rings: [{name: es}]\n"
+	inVault := func(setting string) string { return strings.Replace(rings, "vault: {", "vault: {"+setting+", ", 1) }
+	for _, c := range []struct{ running, values, wantErr string }{
+		{running: "name: shop", values: rings, wantErr: "omitting config.name "},
+		{running: "vault: {transit_mount: keys}", values: rings, wantErr: "omitting config.vault.transit_mount "},
+		{running: "vault: {namespace: shop}", values: rings, wantErr: "omitting config.vault.namespace "},
+		{running: "{name: signet, vault: {transit_mount: transit}}", values: rings},
+		{running: "vault: {transit_mount: keys}", values: inVault("transit_mount: keys")},
+		{running: "vault: {namespace: shop}", values: inVault("namespace: ''")},
+	} {
+		t.Run(c.running, func(t *testing.T) {
+			_, err := newFakeCluster(t, newConfigMap("signet", c.running)).upgrade("signet", loadValues(t, "minimal", c.values))
+			wantError(t, err, c.wantErr)
 		})
 	}
 }

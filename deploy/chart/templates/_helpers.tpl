@@ -37,6 +37,7 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- $_ := set $config "keys" (set $keys "publish_post_quantum" true) }}
 {{- end }}
 {{- end }}
+{{- include "signet.checkKeyLocation" . }}
 {{- if not $config.rings }}
 {{- $_ := set $config "rings" (list (include "signet.ring" . | fromYaml)) }}
 {{- else if or .Values.algorithm .Values.rsaBits }}

@@ -17,15 +17,35 @@
 {{- range $running.rings }}
 {{- if or (ne .name $ring.name) (ne (.algorithm | default "ES256") $algorithm) (ne (.rsa_bits | default 2048 | int) ($ring.rsa_bits | default 2048)) }}
 {{- $cause := ternary "algorithm and rsaBits" "omitting algorithm and config.rings" (not (empty $.Values.algorithm)) }}
+{{- if and $.Values.config.name (ne $.Values.config.name ($running.name | default "signet")) }}{{ $cause = "config.name" }}{{ end }}
 {{- $old := printf "%s%s" .name (ternary (printf " (%d bits)" (.rsa_bits | default 2048 | int)) "" (regexMatch "^(RS|PS)" (.algorithm | default ""))) }}
 {{- $new := printf "%s%s" $ring.name (ternary (printf " (%d bits)" ($ring.rsa_bits | int)) "" (hasKey $ring "rsa_bits")) }}
-{{- fail (printf "%s would replace the key ring %s with %s and invalidate its tokens: pass the values that `helm get values %s --namespace %s` shows; if an earlier upgrade changed the ring by mistake, undo it with `helm rollback`; to change the ring on purpose, migrate with config.rings as described in docs/key-rotation.md" $cause $old $new $.Release.Name $.Release.Namespace) }}
+{{- fail (printf "%s would replace the key ring %s with %s and invalidate its tokens: %s; to change the ring on purpose, migrate with config.rings as described in docs/key-rotation.md" $cause $old $new (include "signet.restoreValues" $)) }}
 {{- end }}
 {{- /* A shorter max_ttl, for example, would lock out the clients whose ttl exceeds it. */}}
 {{- $settings := omit . "name" "algorithm" "rsa_bits" | keys | sortAlpha | join ", " }}
 {{- if $settings }}
-{{- fail (printf "omitting config.rings would reset %s of the key ring %s: pass the values that `helm get values %s --namespace %s` shows; if an earlier upgrade changed the ring by mistake, undo it with `helm rollback`; to reset the settings on purpose, list the ring in config.rings without them" $settings .name $.Release.Name $.Release.Namespace) }}
+{{- fail (printf "omitting config.rings would reset %s of the key ring %s: %s; to reset the settings on purpose, list the ring in config.rings without them" $settings .name (include "signet.restoreValues" $)) }}
 {{- end }}
 {{- end }}
 {{- toYaml $ring }}
+{{- end }}
+
+{{- /* Refuses to omit a setting that says where a running release's keys are in Vault. */}}
+{{- define "signet.checkKeyLocation" -}}
+{{- $running := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name | dig "data" "signet.yaml" "" | fromYaml }}
+{{- range $path, $default := dict "name" "signet" "vault.namespace" "" "vault.transit_mount" "transit" }}
+{{- $key := trimPrefix "vault." $path }}
+{{- $old := ternary $running ($running.vault | default dict) (eq $key $path) }}
+{{- $new := ternary $.Values.config $.Values.config.vault (eq $key $path) }}
+{{- if and (ne (get $old $key | default $default | toString) $default) (not (hasKey $new $key)) }}
+{{- fail (printf "omitting config.%s would select other keys in Vault and invalidate all tokens: %s; to reset the setting on purpose, set it to %q" $path (include "signet.restoreValues" $) $default) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* Without a revision, both commands would use one that may have failed. */}}
+{{- define "signet.restoreValues" -}}
+{{- $namespace := print "--namespace " .Release.Namespace -}}
+find the last REVISION that worked with `helm history {{ .Release.Name }} {{ $namespace }}`, and pass the values that `helm get values {{ .Release.Name }} --revision REVISION -o yaml {{ $namespace }}` shows; if an earlier upgrade changed the ring by mistake, undo it with `helm rollback {{ .Release.Name }} REVISION {{ $namespace }}`
 {{- end }}
