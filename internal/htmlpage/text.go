@@ -98,16 +98,32 @@ func Age(d time.Duration) string {
 	}
 }
 
+// Until is like [Age], but rounds to the nearest unit, so that an event in 3 hours and 59
+// minutes is not announced for "3 hours".
+func Until(d time.Duration) string {
+	switch {
+	case d >= 48*time.Hour:
+		return Age(d.Round(24 * time.Hour))
+	case d >= 2*time.Hour:
+		return Age(d.Round(time.Hour))
+	case d >= 2*time.Minute:
+		return Age(d.Round(time.Minute))
+	}
+	return Age(d)
+}
+
 // A Table is a captioned HTML table.
 type Table struct {
 	Caption string
 	Head    []Column
 	Rows    [][]Field // the first field of a row is its heading
 	Note    string    // shown below the table
+
+	Unscrolled bool // show every row, because each needs review
 }
 
 // Scrolls reports whether t has so many rows that it is shown in a scrolling box.
-func (t Table) Scrolls() bool { return len(t.Rows) > 20 }
+func (t Table) Scrolls() bool { return len(t.Rows) > 20 && !t.Unscrolled }
 
 // Stacks reports whether each row of t is shown as a list of labeled values on narrow
 // screens. Tables with few columns, or few text columns, keep their normal layout.

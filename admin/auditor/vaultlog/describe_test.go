@@ -17,8 +17,8 @@ func TestDescribe(t *testing.T) {
 		want     string
 	}{
 		{vaultlogtest.Identity{Host: "app1"}, `the issuer \(signet-issuer\) of app1`},
-		{vaultlogtest.Identity{DisplayName: "token", Accessor: "a", Policies: operator}, `a token made by hand \(` + ids + `, policies default signet-key-operator\)`},
-		{vaultlogtest.Identity{DisplayName: "token", Accessor: "b", Policies: operator}, `a token made by hand \(` + ids + `, policies default signet-key-operator\)`},
+		{vaultlogtest.Identity{DisplayName: "token", Accessor: "a", Policies: operator}, `a token made by hand \(` + ids + `, policies default and signet-key-operator\)`},
+		{vaultlogtest.Identity{DisplayName: "token", Accessor: "b", Policies: operator}, `a token made by hand \(` + ids + `, policies default and signet-key-operator\)`},
 		{vaultlogtest.Identity{DisplayName: "token-ada", Policies: []string{"root"}}, `a root token \(` + ids + `, display name "token-ada"\)`},
 		{vaultlogtest.Identity{DisplayName: "oidc-ada", Role: "admins", Policies: operator}, `admins \(entity \S{8}, display name "oidc-ada"\)`},
 	} {

@@ -174,7 +174,7 @@ func findingSection(c *report.Comparison) htmlpage.Section {
 	}
 	for _, kind := range reconcile.Kinds {
 		if c.Findings[kind] > 0 {
-			advice.Rows = append(advice.Rows, newRow(kindLabel(kind), kind.Advice()))
+			advice.Rows = append(advice.Rows, newRow(kindLabel(kind), strings.ReplaceAll(kind.Advice(), "`", `"`)))
 		}
 		for _, command := range reconcile.RevokeCommands(c.TimelineByActor, kind) {
 			advice.Rows = append(advice.Rows, newRow(kindLabel(kind), untrustedField(command, 300)))
@@ -233,7 +233,7 @@ func changeSection(r *report.Report) htmlpage.Section {
 
 func eventTable(e *report.Events) htmlpage.Table {
 	t := htmlpage.Table{
-		Caption: "Security events and administrative commands", Note: omittedNote(e.Omitted),
+		Caption: "Security events and administrative commands", Note: omittedNote(e.Omitted), Unscrolled: true,
 		Head: htmlpage.TextColumns("Time (UTC)", "Event", "Actor", "Subject", "Session or token", "Reason", "Record"),
 	}
 	for _, event := range e.Listed {
@@ -241,6 +241,13 @@ func eventTable(e *report.Events) htmlpage.Table {
 			continue
 		}
 		kind, actor, reason := untrustedField(event.Kind, 60), htmlpage.Display(cmp.Or(event.ClientID, event.User), 60), event.Reason
+		subject := event.Subject
+		if subject == "" && event.Owner != "" {
+			subject = "client " + event.Owner
+		}
+		if event.ClientID == "" && event.User != "" { // "root" alone would suggest Vault's root token
+			actor = "OS user " + actor
+		}
 		if event.Command() {
 			reason = event.StatedReason
 			if event.Reason != "" {
@@ -251,7 +258,7 @@ func eventTable(e *report.Events) htmlpage.Table {
 			actor += ", in Vault as " + htmlpage.Display(event.DisplayName, 60)
 		}
 		t.Rows = append(t.Rows, newRow(
-			event.Time, kind, actor, untrustedField(cmp.Or(event.Subject, event.Owner), 60),
+			event.Time, kind, actor, untrustedField(subject, 60),
 			untrustedField(cmp.Or(event.SID, event.JTI), 60), untrustedField(reason, 300), fmt.Sprintf("%s, seq %d", htmlpage.Display(event.Replica, 40), event.Seq),
 		))
 	}

@@ -128,7 +128,7 @@ func eventSection(r *report.Report) htmlpage.Section {
 		lead = append(lead, `Changes made in Vault are listed under "Key rotations and other changes".`)
 	}
 	if r.Summary.Logouts > 0 {
-		lead = append(lead, "Routine logouts that clients requested are not listed.")
+		lead = append(lead, "Logouts that clients requested are not listed.")
 	}
 	s.Lead = strings.Join(lead, " ")
 	return s
