@@ -204,6 +204,7 @@ func (o *initOptions) ask(cmd *cobra.Command, s initSetting, path string) error 
 		*s.value = ""
 		// The message names the setting's flag, which the user did not type.
 		problem := strings.TrimLeft(strings.TrimPrefix(err.Error(), "--"+s.flag), ": ")
+		problem = strings.TrimPrefix(problem, "is ")
 		cmd.PrintErrf("  Invalid value: %s\n", cli.Sanitize(strings.ReplaceAll(problem, "\n", "; ")))
 	}
 }
