@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"signet/integration"
+	"signet/testutil"
 	"signet/testutil/doctest"
 )
 
@@ -29,7 +30,7 @@ func TestSignetDev(t *testing.T) {
 			return "usr/bin/signet-dev", "usr/share/doc/signet-dev/licenses"
 		},
 		"archive": func(h *host) (string, string) {
-			name := fmt.Sprintf("signet-dev-%s-linux-%s", version(h.t), runtime.GOARCH)
+			name := fmt.Sprintf("signet-dev-%s-linux-%s", testutil.Version(h.t), runtime.GOARCH)
 			commands := strings.ReplaceAll(page.BlockWith(h.t, "tar -x"), "amd64", runtime.GOARCH)
 			if want := "tar -xzf " + name + ".tar.gz\n" + name + "/signet-dev\n"; commands != want {
 				h.t.Errorf("the manual has the commands\n%swant\n%s", commands, want)
