@@ -98,8 +98,12 @@ func (v *Vault) DeclareAuditDevice(t testing.TB, path string) {
 		t.Fatal(err)
 	}
 	Eventually(t, 30*time.Second, "OpenBao reloads its audit devices", func() bool {
-		_, enabled := v.Must(t, http.MethodGet, "sys/audit", nil)["file/"]
-		return enabled == (path != "")
+		// A request that arrives while the device is being enabled may fail with a 500,
+		// because no device has logged it.
+		status, out := v.Do(t, v.RootToken, http.MethodGet, "sys/audit", nil)
+		devices, _ := out["data"].(map[string]any)
+		_, enabled := devices["file/"]
+		return status == http.StatusOK && enabled == (path != "")
 	})
 }
 
