@@ -103,8 +103,7 @@ func (s *Server) issueBatch(c *call, batch []json.RawMessage) error {
 // encoding/json would copy a large response many times while growing its buffer.
 func writeBatch(c *call, items []any) error {
 	text := bytes.NewBufferString(`{"tokens":[`)
-	encoder := json.NewEncoder(text)
-	encoder.SetEscapeHTML(false)
+	encoder := newEncoder(text)
 	for n, item := range items {
 		if n == 1 { // the items usually have about the same size
 			text.Grow(min(text.Len()*len(items), maxBatchBody))

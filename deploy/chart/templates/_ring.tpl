@@ -1,3 +1,8 @@
+{{- /* Renders the running release's signet.yaml. The lookup returns nothing under `helm template`. */}}
+{{- define "signet.runningConfig" -}}
+{{- lookup "v1" "ConfigMap" .Release.Namespace .Release.Name | dig "data" "signet.yaml" "" }}
+{{- end }}
+
 {{- /* Renders the key ring that `signet init` would write for .Values.algorithm and .Values.rsaBits. */}}
 {{- define "signet.ring" -}}
 {{- $algorithm := .Values.algorithm | default "ES256" }}
@@ -12,8 +17,8 @@
 {{- end }}
 {{- /* Refuse to replace or drop a ring of a running release, because that would invalidate its
      tokens. This also applies to the default ring, which an upgrade selects by omitting algorithm or
-     config.rings. The lookup returns nothing under `helm template`. */}}
-{{- $running := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name | dig "data" "signet.yaml" "" | fromYaml }}
+     config.rings. */}}
+{{- $running := include "signet.runningConfig" . | fromYaml }}
 {{- range $running.rings }}
 {{- if or (ne .name $ring.name) (ne (.algorithm | default "ES256") $algorithm) (ne (.rsa_bits | default 2048 | int) ($ring.rsa_bits | default 2048)) }}
 {{- $cause := ternary "algorithm and rsaBits" "omitting algorithm and config.rings" (not (empty $.Values.algorithm)) }}
@@ -33,7 +38,7 @@
 
 {{- /* Refuses to omit a setting that says where a running release's keys are in Vault. */}}
 {{- define "signet.checkKeyLocation" -}}
-{{- $running := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name | dig "data" "signet.yaml" "" | fromYaml }}
+{{- $running := include "signet.runningConfig" . | fromYaml }}
 {{- range $path, $default := dict "name" "signet" "vault.namespace" "" "vault.transit_mount" "transit" }}
 {{- $key := trimPrefix "vault." $path }}
 {{- $old := ternary $running ($running.vault | default dict) (eq $key $path) }}
