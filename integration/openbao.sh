@@ -21,7 +21,7 @@ tests=(
 	TestDevices TestCompromisedHost TestInsiders TestThirdPartyJWTKey
 	TestLongEveryTokenIsTraced TestLongSnapshotRestore
 	# Features that only OpenBao has
-	TestOpenBaoNamespace TestOpenBaoDeclaredAuditDevice
+	TestOpenBaoNamespace TestOpenBaoDeclaredAuditDevice TestOpenBaoWriteConflicts
 )
 
 fail() {

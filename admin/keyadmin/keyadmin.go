@@ -17,8 +17,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
-	"strings"
 	"time"
 
 	"signet/audit"
@@ -26,7 +24,6 @@ import (
 	"signet/internal/wait"
 	"signet/redisstate"
 	"signet/vaultkeys"
-	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 )
@@ -171,39 +168,6 @@ type RevocationList interface {
 type KIDUsageReader interface {
 	// Read returns the counters, keyed by kid. It omits kids that have no recorded usage.
 	Read(ctx context.Context, kids ...string) (map[string]redisstate.KIDUse, error)
-}
-
-// A Step describes one write of a plan.
-type Step struct {
-	Path   string // Vault path, or "revocation list" for a write to Redis
-	Data   string // what is written; may be empty
-	Effect string // how the write affects versions and live tokens
-
-	parameters map[string]string
-	action     lifecycle.Action // set only for the steps of a [Plan]
-}
-
-func vaultStep(path string, parameters map[string]string, effect string) Step {
-	return Step{Path: path, Data: parameterText(parameters), Effect: effect, parameters: parameters}
-}
-
-func (s Step) String() string { return strings.TrimSpace(s.Path + "  " + s.Data) }
-
-func (o *Operator) write(ctx context.Context, s Step) error {
-	if _, err := o.cfg.Vault.Write(ctx, s.Path, s.parameters, nil); err != nil {
-		return err
-	}
-	o.cfg.OnWrite(s)
-	return nil
-}
-
-func parameterText(parameters map[string]string) string {
-	pairs := make([]string, 0, len(parameters))
-	for name, value := range parameters {
-		pairs = append(pairs, name+"="+value)
-	}
-	slices.Sort(pairs)
-	return strings.Join(pairs, " ")
 }
 
 // logPublicKeys logs the public keys of the given versions, so that old signatures can

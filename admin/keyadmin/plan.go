@@ -93,6 +93,9 @@ func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, st
 	ctx, cancel := context.WithTimeout(ctx, o.cfg.Timeout)
 	defer cancel()
 	writeErr := o.write(ctx, step)
+	if errors.Is(writeErr, vaultapi.ErrConflict) { // a read could show a change that was not saved
+		return fmt.Errorf("%w: %w", writeErr, ErrChanged)
+	}
 	if writeErr != nil && !errors.Is(writeErr, vaultapi.ErrUnavailable) {
 		return writeErr
 	}

@@ -72,6 +72,10 @@ func (r *ringRevoker) awaitSuccessor(ctx context.Context, err error) error {
 		return nil
 	}
 	if isRejection(err) {
+		// A concurrent revocation can make OpenBao reject the rotation, but it also adds a version.
+		if state, readErr := r.read(ctx); readErr == nil && !r.plan.needsVersion(state, r.revokedKIDs) {
+			return nil
+		}
 		return fmt.Errorf("%w: %w", errNoSuccessor, err)
 	}
 	r.o.cfg.Logger.Warn("keys: Vault is not responding; revoking the ring's only key anyway, so replicas cannot issue tokens from this ring until it has a new version",
@@ -210,7 +214,7 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 // with 204 No Content, as releases before 1.14 do.
 func (o *Operator) rotate(ctx context.Context, s Step) (int, error) {
 	var key lifecycle.Ring
-	_, err := o.cfg.Vault.Write(ctx, s.Path, s.parameters, &key)
+	err := o.send(ctx, s, &key)
 	apiErr, ok := errors.AsType[*vaultapi.Error](err)
 	noContent := ok && apiErr.Status == http.StatusNoContent
 	if err != nil && !noContent {
@@ -233,16 +237,16 @@ func (r *ringRevoker) awaitVersion(ctx context.Context) error {
 	r.o.cfg.OnWrite(r.rotation)
 	r.addedVersion = number
 	r.o.markSuccessor(ctx, r.plan.Ring, number)
-	// From here on, the only versions allowed to sign are the new version and any successor
-	// that a concurrent revocation added. Older versions are excluded for two reasons.
-	// First, an older version may have been revoked since planning, and a Redis failure
-	// would hide that from the next round. Second, a lagging standby may have failed to
-	// report other versions that are just as suspect.
-	older := number - 1
-	for older > r.latest && r.o.isSuccessor(ctx, r.plan.Ring, older) {
-		older--
-	}
-	r.plan.Above = max(r.plan.Above, older)
+	// From here on, no version may sign that is older than both the new version and every
+	// successor that a concurrent revocation added. Older versions are excluded for two
+	// reasons. First, an older version may have been revoked since planning, and a Redis
+	// failure would hide that from the next round. Second, a lagging standby may have failed
+	// to report other versions that are just as suspect.
+	//
+	// A version after such a successor need not be marked as one, since a rotation that
+	// conflicts adds a version without reporting its number.
+	oldest := r.o.oldestSuccessor(ctx, r.plan.Ring, r.latest+1, number)
+	r.plan.Above = max(r.plan.Above, oldest-1)
 	return nil
 }
 

@@ -20,7 +20,7 @@ var kindNames = map[error]string{
 	vaultapi.ErrUnavailable: "unavailable", vaultapi.ErrPermissionDenied: "denied", vaultapi.ErrTokenInvalid: "token",
 	vaultapi.ErrNotFound: "not found", vaultapi.ErrVersionRejected: "version", vaultapi.ErrBadRequest: "bad request",
 	vaultapi.ErrSealed: "sealed", vaultapi.ErrLogin: "login", vaultapi.ErrRateLimited: "rate limited",
-	vaultapi.ErrMalformed: "malformed", vaultapi.ErrNotMounted: "not mounted",
+	vaultapi.ErrMalformed: "malformed", vaultapi.ErrNotMounted: "not mounted", vaultapi.ErrConflict: "conflict",
 }
 
 // kinds returns the sorted names of the errors in kindNames that err matches.
@@ -104,6 +104,14 @@ func TestErrorResponses(t *testing.T) {
 			status: 500, body: errorBody(multiError("requested version for signing is less than the minimum encryption key version")),
 			want: []string{"version"}, wantResult: "version_refused",
 		},
+		"OpenBao conflict in Raft": {
+			status: 500, body: errorBody(multiError("transaction commit failed")),
+			want: []string{"conflict", "unavailable"}, wantResult: "unavailable",
+		},
+		"OpenBao conflict in PostgreSQL": {
+			status: 500, body: errorBody(multiError("ERROR: could not serialize access due to concurrent update (SQLSTATE 40001)")),
+			want: []string{"conflict", "unavailable"}, wantResult: "unavailable",
+		},
 		"sign above the latest version": {
 			status: 500, body: errorBody(multiError("requested version for signing is higher than the latest key version")),
 			want: []string{"version"}, wantResult: "version_refused",
@@ -140,6 +148,19 @@ func TestErrorResponses(t *testing.T) {
 				t.Errorf("result %q was counted %v times, want once", c.wantResult, n)
 			}
 		})
+	}
+}
+
+// OpenBao's in-memory storage quotes both entries of a conflict.
+func TestConflictOmitsStorageEntries(t *testing.T) {
+	vault := newFakeVault()
+	vault.intercept("engine/thing", func(*http.Request) *http.Response {
+		return errorResponse(http.StatusInternalServerError,
+			"[0] gets had different structure: Key: a. SealWrap: false. Value: c0ffee01 vs Key: a. SealWrap: false. Value: c0ffee02: transaction commit failed")
+	})
+	_, err := connect(t, vault, appRole(), nil).Write(t.Context(), "engine/thing", nil, nil)
+	if !errors.Is(err, vaultapi.ErrConflict) || strings.Contains(err.Error(), "c0ffee") {
+		t.Errorf("got %v, want a conflict without the storage entries", err)
 	}
 }
 
