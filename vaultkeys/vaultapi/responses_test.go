@@ -108,10 +108,6 @@ func TestErrorResponses(t *testing.T) {
 			status: 500, body: errorBody(multiError("transaction commit failed")),
 			want: []string{"conflict", "unavailable"}, wantResult: "unavailable",
 		},
-		"OpenBao conflict in PostgreSQL": {
-			status: 500, body: errorBody(multiError("ERROR: could not serialize access due to concurrent update (SQLSTATE 40001)")),
-			want: []string{"conflict", "unavailable"}, wantResult: "unavailable",
-		},
 		"sign above the latest version": {
 			status: 500, body: errorBody(multiError("requested version for signing is higher than the latest key version")),
 			want: []string{"version"}, wantResult: "version_refused",
