@@ -21,7 +21,8 @@ tests=(
 	TestDevices TestCompromisedHost TestInsiders TestThirdPartyJWTKey
 	TestLongEveryTokenIsTraced TestLongSnapshotRestore
 	# Features that only OpenBao has
-	TestOpenBaoNamespace TestOpenBaoDeclaredAuditDevice TestOpenBaoWriteConflicts
+	TestOpenBaoNamespace TestOpenBaoDeclaredAuditDevice
+	TestOpenBaoConcurrentRevocations TestOpenBaoWriteConflict
 )
 
 fail() {

@@ -8,6 +8,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,15 +17,34 @@ import (
 	"signet/integration"
 )
 
-// TestOpenBaoWriteConflicts lets several revocations rotate a key at the same instant, so
-// that their storage transactions conflict. OpenBao keeps a rotation or trim that failed in
-// its cache, so the test also checks that the ring is the same after the cache is dropped.
-func TestOpenBaoWriteConflicts(t *testing.T) {
+const revocationDone = "the revoked versions have been deleted from Vault. Version 2 is now the signing version."
+
+// TestOpenBaoConcurrentRevocations gives several revocations every chance to rotate a key at
+// the same instant, which would make their storage transactions conflict.
+func TestOpenBaoConcurrentRevocations(t *testing.T) {
 	t.Parallel()
 	const operators = 3
-	vault := integration.NewRaftVault(t)
-	proxy, failures := alignRotations(t, vault, operators)
-	o := newOperatorAt(t, vault, proxy)
+	// The proxy holds the first rotation until a second one arrives, or until the other
+	// commands have read the key so often that they must be waiting.
+	const manyReads = 4 * operators
+	var rotations, reads atomic.Int32
+	released := make(chan struct{})
+	release := sync.OnceFunc(func() { close(released) })
+	o := newProxiedOperator(t, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		switch {
+		case strings.HasSuffix(r.URL.Path, "/rotate"):
+			if rotations.Add(1) > 1 {
+				release()
+			}
+			select {
+			case <-released:
+			case <-t.Context().Done():
+			}
+		case strings.HasSuffix(r.URL.Path, esRing) && reads.Add(1) == manyReads:
+			release()
+		}
+		server.ServeHTTP(w, r)
+	})
 
 	var wg sync.WaitGroup
 	var results [operators]integration.Result
@@ -32,50 +52,83 @@ func TestOpenBaoWriteConflicts(t *testing.T) {
 		wg.Go(func() { results[i] = o.keys(t, "revoke", "--ring", esRing, "--all", "--yes") })
 	}
 	wg.Wait()
-	t.Logf("OpenBao failed %d requests", failures.Load())
 	for _, result := range results {
-		result.Want(t, 0, "the revoked versions have been deleted from Vault. Version 2 is now the signing version.")
+		result.Want(t, 0, revocationDone)
 	}
-
-	cached := vault.Must(t, http.MethodGet, "transit/keys/"+esRing, nil)
-	vault.Seal(t)
-	vault.Unseal(t)
-	stored := vault.Must(t, http.MethodGet, "transit/keys/"+esRing, nil)
-	if !reflect.DeepEqual(stored, cached) {
-		t.Errorf("the ring changed when OpenBao reloaded it from storage:\n got %v\nwant %v", stored, cached)
-	}
+	wantKeySaved(t, o.vault)
 }
 
-// alignRotations starts a proxy to vault that holds the first n rotations until all of them
-// have arrived. It returns the proxy's address and a count of the responses with status 500.
-func alignRotations(t *testing.T, vault *integration.Vault, n int32) (addr string, failures *atomic.Int32) {
+// TestOpenBaoWriteConflict lets a revocation lose to writes that do not take the ring's lock,
+// and follows the advice in its error.
+func TestOpenBaoWriteConflict(t *testing.T) {
+	t.Parallel()
+	var conflicted atomic.Bool
+	o := newProxiedOperator(t, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		if !strings.HasSuffix(r.URL.Path, "/rotate") || conflicted.Swap(true) {
+			server.ServeHTTP(w, r)
+			return
+		}
+		response := worstOfSeveral(r, server)
+		w.WriteHeader(response.Code)
+		_, _ = response.Body.WriteTo(w) // the command reports a failure
+	})
+	revoke := []string{"revoke", "--ring", esRing, "--version", "1", "--yes"}
+
+	o.keys(t, revoke...).Want(t, 1, "transaction commit failed", "`bao plugin reload -mounts=transit/`", "to finish the revocation, run")
+	if revoked := o.list(t).Revoked; len(revoked) != 1 {
+		t.Errorf("got revocation list %v, want the kid of version 1", revoked)
+	}
+	o.vault.Must(t, http.MethodPut, "sys/plugins/reload/backend", map[string]any{"mounts": []string{"transit/"}})
+	o.keys(t, revoke...).Want(t, 0, revocationDone)
+	wantKeySaved(t, o.vault)
+}
+
+// worstOfSeveral sends copies of r, without its body, at the same time. It returns the
+// response with the highest status.
+func worstOfSeveral(r *http.Request, server http.Handler) *httptest.ResponseRecorder {
+	var wg sync.WaitGroup
+	var responses [8]*httptest.ResponseRecorder
+	for i := range responses {
+		request := r.Clone(r.Context())
+		request.Body, request.ContentLength = http.NoBody, 0
+		responses[i] = httptest.NewRecorder()
+		wg.Go(func() { server.ServeHTTP(responses[i], request) })
+	}
+	wg.Wait()
+	return slices.MaxFunc(responses[:], func(a, b *httptest.ResponseRecorder) int { return a.Code - b.Code })
+}
+
+// newProxiedOperator returns an operator whose requests pass through the given proxy to an
+// OpenBao with Raft storage.
+func newProxiedOperator(t *testing.T, proxy func(w http.ResponseWriter, r *http.Request, server http.Handler)) *operator {
 	t.Helper()
+	vault := integration.NewRaftVault(t)
 	target, err := url.Parse(vault.Addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	failures = new(atomic.Int32)
-	proxy := httputil.NewSingleHostReverseProxy(target)
-	proxy.ModifyResponse = func(resp *http.Response) error {
-		if resp.StatusCode == http.StatusInternalServerError {
-			failures.Add(1)
+	server := httputil.NewSingleHostReverseProxy(target)
+	var ready atomic.Bool
+	listener := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !ready.Load() { // `signet vault init` is running
+			server.ServeHTTP(w, r)
+			return
 		}
-		return nil
-	}
-	var rotations atomic.Int32
-	allArrived := make(chan struct{})
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, "/rotate") {
-			if rotations.Add(1) == n {
-				close(allArrived)
-			}
-			select {
-			case <-allArrived:
-			case <-t.Context().Done():
-			}
-		}
-		proxy.ServeHTTP(w, r)
+		proxy(w, r, server)
 	}))
-	t.Cleanup(server.Close)
-	return server.URL, failures
+	t.Cleanup(listener.Close)
+	o := newOperatorAt(t, vault, listener.URL)
+	ready.Store(true)
+	return o
+}
+
+// wantKeySaved checks that OpenBao's cached copy of the key equals the one in its storage.
+func wantKeySaved(t *testing.T, vault *integration.Vault) {
+	t.Helper()
+	cached := vault.Must(t, http.MethodGet, "transit/keys/"+esRing, nil)
+	vault.Seal(t)
+	vault.Unseal(t)
+	if stored := vault.Must(t, http.MethodGet, "transit/keys/"+esRing, nil); !reflect.DeepEqual(stored, cached) {
+		t.Errorf("the key changed when OpenBao reloaded it from storage:\n got %v\nwant %v", stored, cached)
+	}
 }

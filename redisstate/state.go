@@ -39,6 +39,7 @@ type State struct {
 	FirstSeen     *FirstSeen
 	Deactivations *Deactivations
 	Retirements   *Retirements
+	RingLocks     *RingLocks
 
 	namespace
 }
@@ -66,6 +67,7 @@ func New(c StateConfig) *State {
 		FirstSeen:     &FirstSeen{n},
 		Deactivations: &Deactivations{n},
 		Retirements:   &Retirements{n},
+		RingLocks:     &RingLocks{n},
 		namespace:     n,
 	}
 }

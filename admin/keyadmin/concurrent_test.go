@@ -50,6 +50,7 @@ func TestConcurrentRevokeAll(t *testing.T) {
 				leakedKID := f.kid("es", 1)
 				vault := &interruptedVault{ReadWriter: f.vault, n: n, interrupt: func() {
 					f.cfg.Vault = f.vault
+					f.redis.RingLocks.Clear() // the other runs would wait for the interrupted one
 					for range 2 {
 						if _, _, err := f.revoke(opts); err != nil {
 							t.Error(err)

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"testing"
+	"time"
 
 	"signet/admin/keyadmin"
+	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 )
@@ -19,128 +22,180 @@ const (
 
 var errConflict = vaultError(vaultapi.ErrConflict, http.StatusInternalServerError, "transaction commit failed")
 
-// A conflictingVault fails the first writes to a path as OpenBao 2.6 does when it cannot
-// commit them: a rotation or trim shows in later reads, but a configuration change does not.
-type conflictingVault struct {
-	transit.ReadWriter
-	path      string
-	conflicts int    // how many more writes fail
-	rival     func() // if set, runs once, just before the first write to path
-	unsaved   bool   // whether reads show a change that a restart would lose
+// keyCommands holds a function for each command. Each function succeeds with a fixture from
+// newPlannableFixture.
+var keyCommands = map[string]func(f *fixture) error{
+	"rotate": func(f *fixture) error { return f.operator().Apply(f.t.Context(), f.planRotate(), withoutForce) },
+	"retire": func(f *fixture) error {
+		return f.operator().Apply(f.t.Context(), f.planRetire(keyadmin.RetireOptions{}), withoutForce)
+	},
+	"trim":   func(f *fixture) error { return f.operator().Apply(f.t.Context(), f.planTrim(), withoutForce) },
+	"revoke": func(f *fixture) error { return f.tryRevoke(keyadmin.RevokeOptions{All: true}) },
 }
 
-func (v *conflictingVault) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
-	if rival := v.rival; path == v.path && rival != nil {
-		v.rival = nil
-		rival()
-	}
-	conflicts := path == v.path && v.conflicts > 0
-	if conflicts {
-		v.conflicts--
-	}
-	if conflicts && path == configPath {
-		return vaultapi.Meta{}, errConflict
-	}
-	meta, err := v.ReadWriter.Write(ctx, path, in, out)
-	if err != nil {
-		return meta, err
-	}
-	v.unsaved = conflicts
-	if conflicts {
-		return meta, errConflict
-	}
-	return meta, nil
+func (f *fixture) locked(ctx context.Context) bool {
+	unlock, busy, _ := f.redis.RingLocks.TryLock(ctx, "es", time.Minute)
+	unlock()
+	return busy
 }
 
-func TestRevokeAfterConflict(t *testing.T) {
+func TestWritesHoldRingLock(t *testing.T) {
 	t.Parallel()
-	for path, want := range map[string]state{
-		rotatePath: {Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3},
-		configPath: {Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2},
-		trimPath:   {Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2},
-	} {
-		t.Run(path, func(t *testing.T) {
-			t.Parallel()
-			f := newFixture(t)
-			leakedKID := f.kid("es", 1)
-			vault := &conflictingVault{ReadWriter: f.vault, path: path, conflicts: 1}
-			f.cfg.Vault = vault
-			if _, _, err := f.revoke(keyadmin.RevokeOptions{All: true}); err != nil {
-				t.Fatal(err)
-			}
-			f.wantState("es", want)
-			f.wantRevokedKIDs(leakedKID)
-			if vault.unsaved {
-				t.Error("the last write was not committed")
-			}
-		})
-	}
-}
-
-// A concurrent revocation adds version 2 just before the revocation under test rotates the
-// ring. Whatever happens to that rotation, version 2 must remain the signing version.
-func TestRevokeKeepsRivalSuccessor(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		conflicts  int
-		rejection  error
-		wantLatest int
-	}{
-		"conflict":           {conflicts: 1, wantLatest: 4},
-		"repeated conflicts": {conflicts: 100, wantLatest: 7},
-		"rejection": {
-			rejection:  vaultError(vaultapi.ErrUnavailable, http.StatusInternalServerError, "need to move keys from archive but archive version not up-to-date"),
-			wantLatest: 2,
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			f := newFixture(t)
-			f.cfg.Vault = &conflictingVault{ReadWriter: f.vault, path: rotatePath, conflicts: c.conflicts, rival: func() {
-				f.vault.Rotate("es")
-				f.failWrites(rotatePath, c.rejection)
-				if err := f.redis.Revoked.MarkSuccessor(t.Context(), "es", 2); err != nil {
-					t.Error(err)
-				}
-			}}
-			_, out, err := f.revoke(keyadmin.RevokeOptions{All: true})
-			if err != nil {
-				t.Fatal(err)
-			}
-			f.wantState("es", state{Latest: c.wantLatest, MinDec: 2, MinEnc: 2, Avail: 2})
-			wantSigningVersion(t, out, "es", 2)
-		})
-	}
-}
-
-// Apply must succeed only if its write was committed.
-func TestApplyAfterConflict(t *testing.T) {
-	t.Parallel()
-	planRetire := func(f *fixture) *keyadmin.Plan { return f.planRetire(keyadmin.RetireOptions{}) }
-	for name, c := range map[string]struct {
-		plan      func(*fixture) *keyadmin.Plan
-		path      string
-		conflicts int
-		want      error
-	}{
-		"rotate":                   {(*fixture).planRotate, rotatePath, 1, nil},
-		"trim":                     {(*fixture).planTrim, trimPath, 1, nil},
-		"trim, always conflicting": {(*fixture).planTrim, trimPath, 100, vaultapi.ErrConflict},
-		"retire":                   {planRetire, configPath, 1, keyadmin.ErrChanged},
-	} {
+	for name, command := range keyCommands {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := newPlannableFixture(t)
-			p := c.plan(f)
-			vault := &conflictingVault{ReadWriter: f.vault, path: c.path, conflicts: c.conflicts}
-			f.cfg.Vault = vault
-			err := f.operator().Apply(t.Context(), p, withoutForce)
-			if !errors.Is(err, c.want) {
-				t.Errorf("got %v, want %v", err, c.want)
+			f.vault.Hook(func(ctx context.Context, op, path string) {
+				if op == "write" && strings.HasPrefix(path, "transit/keys/") && !f.locked(ctx) {
+					t.Errorf("wrote to %s without the lock", path)
+				}
+			})
+			if err := command(f); err != nil || len(f.steps) == 0 {
+				t.Errorf("got writes %v and error %v, want only writes", f.steps, err)
 			}
-			if err == nil && vault.unsaved {
-				t.Error("Apply succeeded, but its last write was not committed")
+			if f.locked(t.Context()) {
+				t.Error("the ring is still locked")
 			}
 		})
+	}
+}
+
+func TestCommandsWaitForRingLock(t *testing.T) {
+	t.Parallel()
+	for name, command := range keyCommands {
+		for lock, c := range map[string]struct {
+			ttl, wantWait time.Duration
+			failure       error
+		}{
+			"released": {ttl: 2 * time.Second, wantWait: 2 * time.Second},
+			"forged":   {ttl: time.Hour, wantWait: vaultkeys.RingLockTTL},
+			"outage":   {ttl: time.Hour, failure: errDown},
+		} {
+			t.Run(name+", "+lock, func(t *testing.T) {
+				t.Parallel()
+				f := newPlannableFixture(t)
+				f.redis.RingLocks.Set("es", c.ttl)
+				f.redis.RingLocks.Fail(c.failure)
+				start := f.now
+				if err := command(f); err != nil || len(f.steps) == 0 {
+					t.Errorf("got writes %v and error %v, want only writes", f.steps, err)
+				}
+				if got := f.now.Sub(start); got != c.wantWait {
+					t.Errorf("waited %v, want %v", got, c.wantWait)
+				}
+			})
+		}
+	}
+}
+
+// Between Apply's last read and its write, no revocation may raise the minimum versions.
+func TestApplyPlansUnderRingLock(t *testing.T) {
+	t.Parallel()
+	f := newPlannableFixture(t)
+	p := f.planRetire(keyadmin.RetireOptions{})
+	f.vault.Hook(func(ctx context.Context, op, path string) {
+		if !f.locked(ctx) {
+			t.Errorf("%s %s without the lock", op, path)
+		}
+	})
+	f.apply(p)
+}
+
+// A command that had to wait must not repeat what the holder of the lock has done.
+func TestRingIsRereadAfterWaiting(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]error{"rotate": keyadmin.ErrChanged, "revoke": nil} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newPlannableFixture(t)
+			f.redis.RingLocks.Set("es", time.Hour)
+			f.cfg.Pause = func(context.Context, time.Duration) bool {
+				f.vault.Rotate("es")
+				f.redis.RingLocks.Clear()
+				return true
+			}
+			if err := keyCommands[name](f); !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+			if n := f.vault.Calls("write", rotatePath); n > 0 {
+				t.Errorf("sent %d rotations, want none", n)
+			}
+		})
+	}
+}
+
+// A conflictingVault fails a write to path as OpenBao 2.6 does when it cannot commit: later
+// reads show a rotation or trim, but not a change of the minimum versions.
+type conflictingVault struct {
+	transit.ReadWriter
+	t      *testing.T
+	path   string
+	failed bool
+}
+
+func (v *conflictingVault) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
+	if v.failed && strings.HasPrefix(path, "transit/keys/") {
+		v.t.Errorf("wrote to %s after the conflict", path)
+	}
+	if path != v.path {
+		return v.ReadWriter.Write(ctx, path, in, out)
+	}
+	v.failed = true
+	if path == configPath {
+		return vaultapi.Meta{}, errConflict
+	}
+	meta, err := v.ReadWriter.Write(ctx, path, in, out)
+	return meta, errors.Join(err, errConflict)
+}
+
+func wantConflict(t *testing.T, err error) {
+	t.Helper()
+	if !errors.Is(err, vaultapi.ErrConflict) || !strings.Contains(err.Error(), "bao plugin reload -mounts=transit/") {
+		t.Errorf("got %v, want a conflict and its remedy", err)
+	}
+}
+
+func TestApplyStopsAtConflict(t *testing.T) {
+	t.Parallel()
+	for name, path := range map[string]string{"rotate": rotatePath, "retire": configPath, "trim": trimPath} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newPlannableFixture(t)
+			f.cfg.Vault = &conflictingVault{ReadWriter: f.vault, t: t, path: path}
+			wantConflict(t, keyCommands[name](f))
+		})
+	}
+}
+
+// After a conflict, the kids must be revoked, and the rest must be left to another run.
+func TestRevokeStopsAtConflict(t *testing.T) {
+	t.Parallel()
+	for _, path := range []string{rotatePath, configPath, trimPath} {
+		t.Run(path, func(t *testing.T) {
+			t.Parallel()
+			f := newPlannableFixture(t) // has a retired version, which a full storage would have trimmed
+			kid := f.kid("es", 3)
+			f.cfg.Vault = &conflictingVault{ReadWriter: f.vault, t: t, path: path}
+			_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 3})
+			wantConflict(t, err)
+			f.wantRevokedKIDs(kid)
+			if len(out.Remaining) == 0 || len(out.Skipped) > 0 {
+				t.Errorf("got remaining runs %+v and skipped rings %+v, want only remaining runs", out.Remaining, out.Skipped)
+			}
+		})
+	}
+}
+
+func TestNoTrimWhileLowestVersionIsUnlisted(t *testing.T) {
+	t.Parallel()
+	f := newPlannableFixture(t)
+	f.vault.Hide("es", 2, true)
+	_, err := f.operator().PlanTrim(t.Context(), "")
+	wantConflict(t, err)
+
+	f.failWrites(rotatePath, vaultError(vaultapi.ErrUnavailable, http.StatusInternalServerError, "put failed due to value being too large"))
+	err = f.tryRevoke(keyadmin.RevokeOptions{All: true})
+	if n := f.vault.Calls("write", trimPath); err == nil || n > 0 {
+		t.Errorf("got %d trims and error %v, want only an error", n, err)
 	}
 }

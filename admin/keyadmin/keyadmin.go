@@ -2,11 +2,11 @@
 // and emergency revocation. Each command that changes a ring first builds a plan, which can
 // be displayed, and then applies it.
 //
-// Rings are not locked, so keepers, other operators and Vault's auto-rotation may change a
-// ring between any two requests. A ring is therefore reread before each write, and polled
-// afterward until the write is visible. A write only ever adds a version or raises one of
-// the key's minimum versions, so an interrupted command can be rerun to perform the
-// remaining steps.
+// A ring is locked for one step at most, so keepers, other operators and Vault's
+// auto-rotation may change it between any two requests. A ring is therefore reread before
+// each write, and polled afterward until the write is visible. A write only ever adds a
+// version or raises one of the key's minimum versions, so an interrupted command can be
+// rerun to perform the remaining steps.
 //
 // Unlike a keeper, an Operator never initiates a change or waits for a step to become due.
 package keyadmin
@@ -86,6 +86,8 @@ type Operator struct {
 	cfg     Config
 	paths   transit.Paths
 	deriver transit.Deriver
+
+	busySince map[string]time.Time // by ring name; see tryLock
 }
 
 // New returns an Operator. It does not send any requests.
@@ -102,7 +104,8 @@ func New(cfg Config) *Operator {
 		cfg.Shared.FirstSeen = otherVault{}
 	}
 	paths := transit.Paths{Mount: cfg.Mount}
-	return &Operator{cfg: cfg, paths: paths, deriver: transit.Deriver{Vault: cfg.Vault, Paths: paths, Emit: cfg.Emit}}
+	deriver := transit.Deriver{Vault: cfg.Vault, Paths: paths, Emit: cfg.Emit}
+	return &Operator{cfg: cfg, paths: paths, deriver: deriver, busySince: map[string]time.Time{}}
 }
 
 const pollInterval = 500 * time.Millisecond
@@ -180,8 +183,11 @@ func (o *Operator) logPublicKeys(ring string, versions []vaultkeys.KeyVersion) {
 
 // isRetryable reports whether a failed request may succeed on retry. That is the case if
 // Vault was unavailable, or if it returned 400 because a keeper or another operator had
-// just changed the ring.
+// just changed the ring. After a conflict, a retry could damage the key.
 func isRetryable(err error) bool {
+	if errors.Is(err, vaultapi.ErrConflict) {
+		return false
+	}
 	return errors.Is(err, vaultapi.ErrUnavailable) || errors.Is(err, vaultapi.ErrBadRequest)
 }
 

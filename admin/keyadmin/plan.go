@@ -67,22 +67,41 @@ func (o *Operator) Apply(ctx context.Context, p *Plan, force bool) error {
 	if len(p.Blockers) > 0 && !force {
 		return fmt.Errorf("%w: %s", ErrRejected, strings.Join(p.Blockers, "; "))
 	}
-	sameAction := func(a, b Step) bool { return a.action == b.action }
-	for i, step := range p.Steps {
-		current, err := p.replan(ctx)
-		if err != nil {
+	for i := range p.Steps {
+		if err := o.applyNext(ctx, p, p.Steps[i:], force); err != nil {
 			return err
 		}
-		blocked := len(current.Blockers) > 0 && !force
-		if blocked || !slices.EqualFunc(current.Steps, p.Steps[i:], sameAction) {
-			return fmt.Errorf("ring %q: %w", p.Ring, ErrChanged)
-		}
-		if step.action.Kind == lifecycle.Retire {
-			o.logPublicKeys(p.Ring, current.Removed)
-		}
-		if err := o.applyStep(ctx, p.ring, step); err != nil {
-			return fmt.Errorf("%s of ring %q: %w", step.action.Kind, p.Ring, err)
-		}
+	}
+	return nil
+}
+
+// applyNext applies the first of p's remaining steps, if a new plan has the same steps. It
+// locks the ring before planning, so that the step cannot lower a minimum version that a
+// revocation has just raised.
+func (o *Operator) applyNext(ctx context.Context, p *Plan, remaining []Step, force bool) error {
+	unlock, err := o.tryLock(ctx, p.Ring)
+	for err != nil && o.wait(ctx) == nil {
+		unlock, err = o.tryLock(ctx, p.Ring)
+	}
+	if err != nil {
+		return fmt.Errorf("ring %q: %w", p.Ring, err)
+	}
+	defer unlock()
+	current, err := p.replan(ctx)
+	if err != nil {
+		return err
+	}
+	blocked := len(current.Blockers) > 0 && !force
+	sameAction := func(a, b Step) bool { return a.action == b.action }
+	if blocked || !slices.EqualFunc(current.Steps, remaining, sameAction) {
+		return fmt.Errorf("ring %q: %w", p.Ring, ErrChanged)
+	}
+	step := remaining[0]
+	if step.action.Kind == lifecycle.Retire {
+		o.logPublicKeys(p.Ring, current.Removed)
+	}
+	if err := o.applyStep(ctx, p.ring, step); err != nil {
+		return fmt.Errorf("%s of ring %q: %w", step.action.Kind, p.Ring, err)
 	}
 	return nil
 }
@@ -93,10 +112,9 @@ func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, st
 	ctx, cancel := context.WithTimeout(ctx, o.cfg.Timeout)
 	defer cancel()
 	writeErr := o.write(ctx, step)
-	if errors.Is(writeErr, vaultapi.ErrConflict) { // a read could show a change that was not saved
-		return fmt.Errorf("%w: %w", writeErr, ErrChanged)
-	}
-	if writeErr != nil && !errors.Is(writeErr, vaultapi.ErrUnavailable) {
+	// After a conflict, a read could show a change that was not saved.
+	mayHaveApplied := errors.Is(writeErr, vaultapi.ErrUnavailable) && !errors.Is(writeErr, vaultapi.ErrConflict)
+	if writeErr != nil && !mayHaveApplied {
 		return writeErr
 	}
 	// Keep polling if a read fails or a Vault node is lagging.
@@ -264,6 +282,9 @@ func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 		if !state.Key.HasRetired() {
 			state.notes.add("ring %s: there are no retired versions to trim", p.Ring)
 			return nil
+		}
+		if err := state.Key.CheckTrimmable(); err != nil {
+			return fmt.Errorf("ring %q: %w", p.Ring, o.paths.ExplainConflict(err))
 		}
 		minStored, minLive := state.Key.MinStored(), state.Key.MinLive()
 		retiredVersions := versionRange(minStored, minLive-1)

@@ -33,6 +33,7 @@ type ringRevoker struct {
 	rotating     *wait.Future[int] // in-flight rotation, if any; yields the new version
 	addedVersion int               // version added by this run, if any
 	freedStorage bool              // whether this run trimmed retired versions to free storage
+	conflict     error             // if set, this run must not write to the ring again
 
 	lastSeen       string                 // most recently read ring state, for error messages
 	removed        []vaultkeys.KeyVersion // versions that this run deletes
@@ -67,15 +68,19 @@ func (r *ringRevoker) awaitSuccessor(ctx context.Context, err error) error {
 		}
 		err = r.addSuccessor(ctx)
 	}
+	if errors.Is(err, vaultapi.ErrConflict) {
+		r.conflict = err
+		// OpenBao usually signs with the version that it failed to save, so the kids can
+		// still be revoked.
+		if state, readErr := r.read(ctx); readErr == nil {
+			r.plan.NeedsVersion = r.plan.needsVersion(state, r.revokedKIDs)
+		}
+	}
 	hasOtherVersion := !r.plan.NeedsVersion || r.addedVersion > 0
 	if err == nil || hasOtherVersion {
 		return nil
 	}
 	if isRejection(err) {
-		// A concurrent revocation can make OpenBao reject the rotation, but it also adds a version.
-		if state, readErr := r.read(ctx); readErr == nil && !r.plan.needsVersion(state, r.revokedKIDs) {
-			return nil
-		}
 		return fmt.Errorf("%w: %w", errNoSuccessor, err)
 	}
 	r.o.cfg.Logger.Warn("keys: Vault is not responding; revoking the ring's only key anyway, so replicas cannot issue tokens from this ring until it has a new version",
@@ -124,6 +129,9 @@ func (r *ringRevoker) revoke(ctx context.Context, out *Outcome) error {
 // run calls round repeatedly until the revocation is complete. Each round rereads the ring,
 // so run tolerates concurrent changes and earlier revocations that were interrupted.
 func (r *ringRevoker) run(ctx context.Context) error {
+	if r.conflict != nil {
+		return r.conflict
+	}
 	for {
 		done, err := r.round(ctx)
 		if done {
@@ -158,7 +166,7 @@ func (r *ringRevoker) round(ctx context.Context) (done bool, err error) {
 		return false, r.addVersion(ctx, state)
 	}
 	r.addRemoved(state.versionsBelow(minimum))
-	if err := r.o.write(ctx, r.o.revocationSteps(state, minimum)[0]); err != nil {
+	if err := r.o.tryWrite(ctx, r.plan.Ring, r.o.revocationSteps(state, minimum)[0]); err != nil {
 		return false, err
 	}
 	r.minLive = max(r.minLive, minimum)
@@ -197,6 +205,10 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 	if reason := state.Unusable[latest]; reason != nil {
 		return fmt.Errorf("%w: in Vault, rotate the key back to its previous type, then run this command again: %w", errWrongType, reason)
 	}
+	unlock, err := r.o.tryLock(ctx, r.plan.Ring)
+	if err != nil {
+		return err
+	}
 	r.latest = latest
 	r.rotation = r.o.revocationSteps(state, latest+1)[0]
 	// Let the request continue even if the caller stops waiting: canceling it could make Vault
@@ -204,6 +216,7 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 	rotateCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.o.cfg.Timeout)
 	r.rotating = wait.Start(func() (int, error) {
 		defer cancel()
+		defer unlock()
 		number, err := r.o.rotate(rotateCtx, r.rotation)
 		return max(number, latest+1), err
 	})
@@ -214,11 +227,11 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 // with 204 No Content, as releases before 1.14 do.
 func (o *Operator) rotate(ctx context.Context, s Step) (int, error) {
 	var key lifecycle.Ring
-	err := o.send(ctx, s, &key)
+	_, err := o.cfg.Vault.Write(ctx, s.Path, s.parameters, &key)
 	apiErr, ok := errors.AsType[*vaultapi.Error](err)
 	noContent := ok && apiErr.Status == http.StatusNoContent
 	if err != nil && !noContent {
-		return 0, err
+		return 0, o.paths.ExplainConflict(err)
 	}
 	return key.Latest, nil
 }
@@ -237,16 +250,16 @@ func (r *ringRevoker) awaitVersion(ctx context.Context) error {
 	r.o.cfg.OnWrite(r.rotation)
 	r.addedVersion = number
 	r.o.markSuccessor(ctx, r.plan.Ring, number)
-	// From here on, no version may sign that is older than both the new version and every
-	// successor that a concurrent revocation added. Older versions are excluded for two
-	// reasons. First, an older version may have been revoked since planning, and a Redis
-	// failure would hide that from the next round. Second, a lagging standby may have failed
-	// to report other versions that are just as suspect.
-	//
-	// A version after such a successor need not be marked as one, since a rotation that
-	// conflicts adds a version without reporting its number.
-	oldest := r.o.oldestSuccessor(ctx, r.plan.Ring, r.latest+1, number)
-	r.plan.Above = max(r.plan.Above, oldest-1)
+	// From here on, the only versions allowed to sign are the new version and any successor
+	// that a concurrent revocation added. Older versions are excluded for two reasons.
+	// First, an older version may have been revoked since planning, and a Redis failure
+	// would hide that from the next round. Second, a lagging standby may have failed to
+	// report other versions that are just as suspect.
+	older := number - 1
+	for older > r.latest && r.o.isSuccessor(ctx, r.plan.Ring, older) {
+		older--
+	}
+	r.plan.Above = max(r.plan.Above, older)
 	return nil
 }
 
@@ -256,7 +269,7 @@ func (r *ringRevoker) awaitVersion(ctx context.Context) error {
 // (https://developer.hashicorp.com/vault/docs/internals/limits).
 func (r *ringRevoker) freeStorage(ctx context.Context, rotationErr error) error {
 	apiErr, ok := errors.AsType[*vaultapi.Error](rotationErr)
-	mayBeFull := ok && apiErr.Status == http.StatusInternalServerError
+	mayBeFull := ok && apiErr.Status == http.StatusInternalServerError && !errors.Is(rotationErr, vaultapi.ErrConflict)
 	if !mayBeFull || r.freedStorage {
 		return rotationErr
 	}
@@ -264,11 +277,15 @@ func (r *ringRevoker) freeStorage(ctx context.Context, rotationErr error) error 
 	if err != nil {
 		return errors.Join(rotationErr, err)
 	}
-	if !state.Key.HasRetired() {
+	if !state.Key.HasRetired() || state.Key.CheckTrimmable() != nil {
 		return rotationErr
 	}
 	for _, step := range r.o.revocationSteps(state, state.Key.MinLive()) {
-		if err := r.o.write(ctx, step); err != nil {
+		err := r.o.tryWrite(ctx, r.plan.Ring, step)
+		if errors.Is(err, errBusy) { // not a rejection, so the caller tries again
+			return err
+		}
+		if err != nil {
 			return errors.Join(rotationErr, err)
 		}
 	}

@@ -1,11 +1,14 @@
 package keyadmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
 
+	"signet/internal/errmark"
+	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/vaultapi"
 )
@@ -27,31 +30,39 @@ func vaultStep(path string, parameters map[string]string, effect string) Step {
 func (s Step) String() string { return strings.TrimSpace(s.Path + "  " + s.Data) }
 
 func (o *Operator) write(ctx context.Context, s Step) error {
-	if err := o.send(ctx, s, nil); err != nil {
-		return err
+	if _, err := o.cfg.Vault.Write(ctx, s.Path, s.parameters, nil); err != nil {
+		return o.paths.ExplainConflict(err)
 	}
 	o.cfg.OnWrite(s)
 	return nil
 }
 
-// maxSends limits how often a write that conflicts is sent, because each attempt at a
-// rotation adds a version.
-const maxSends = 5
-
-// send sends the step's request and decodes the response's data into out, which may be nil.
-//
-// If a rotation or trim fails with [vaultapi.ErrConflict], send repeats it. Rereading the
-// ring would not help, because OpenBao 2.6 reports such a change as done and loses it at the
-// next restart, unless a later write saves the key. A change of the minimum versions is not
-// repeated: OpenBao undoes it, and the concurrent write may have raised them further.
-func (o *Operator) send(ctx context.Context, s Step, out any) error {
-	setsMinimums := strings.HasSuffix(s.Path, "/config")
-	for sends := 1; ; sends++ {
-		_, err := o.cfg.Vault.Write(ctx, s.Path, s.parameters, out)
-		if !errors.Is(err, vaultapi.ErrConflict) || setsMinimums || sends == maxSends || o.wait(ctx) != nil {
-			return err
-		}
+// tryWrite performs s while it holds the ring's lock, or returns [errBusy].
+func (o *Operator) tryWrite(ctx context.Context, ring string, s Step) error {
+	unlock, err := o.tryLock(ctx, ring)
+	if err != nil {
+		return err
 	}
+	defer unlock()
+	return o.write(ctx, s)
+}
+
+var errBusy = errmark.With(errors.New("a keeper or another command is changing the ring"), vaultapi.ErrUnavailable)
+
+// tryLock takes the ring's lock or returns [errBusy]. It succeeds without the lock if Redis
+// fails, or if the ring has been busy for longer than a legitimate lock lasts.
+func (o *Operator) tryLock(ctx context.Context, ring string) (unlock func(), err error) {
+	unlock, busy, _ := o.cfg.Shared.RingLocks.TryLock(ctx, ring, vaultkeys.RingLockTTL) // reading the ring reports an outage
+	if !busy {
+		delete(o.busySince, ring)
+		return unlock, nil
+	}
+	now := o.cfg.Now()
+	o.busySince[ring] = cmp.Or(o.busySince[ring], now)
+	if now.Sub(o.busySince[ring]) < vaultkeys.RingLockTTL {
+		return nil, errBusy
+	}
+	return unlock, nil
 }
 
 func parameterText(parameters map[string]string) string {

@@ -27,32 +27,21 @@ func (o *Operator) markSuccessor(ctx context.Context, ring string, version int) 
 	}
 }
 
-// oldestSuccessor returns the lowest version in [from, to) that is marked as a successor. If
-// there is none, it returns to. A version can be visible in Vault before it is marked, so
-// oldestSuccessor polls for up to a second.
-func (o *Operator) oldestSuccessor(ctx context.Context, ring string, from, to int) int {
-	oldest := to
+// isSuccessor reports whether the given version is marked as a successor. A version can be
+// visible in Vault before it is marked, so isSuccessor polls for up to a second.
+func (o *Operator) isSuccessor(ctx context.Context, ring string, version int) bool {
 	if o.cfg.OtherVault {
-		return oldest
+		return false
 	}
 	for pausesLeft := 2; ; pausesLeft-- {
-		for version := from; version < oldest; version++ {
-			marked, err := o.cfg.Revoked.IsSuccessor(ctx, ring, version)
-			if err != nil {
-				return oldest
-			}
-			if marked {
-				oldest = version
-			}
+		marked, err := o.cfg.Revoked.IsSuccessor(ctx, ring, version)
+		if err != nil {
+			return false
 		}
-		if oldest == from || pausesLeft == 0 || o.wait(ctx) != nil {
-			return oldest
+		if marked || pausesLeft == 0 || o.wait(ctx) != nil {
+			return marked
 		}
 	}
-}
-
-func (o *Operator) isSuccessor(ctx context.Context, ring string, version int) bool {
-	return o.oldestSuccessor(ctx, ring, version, version+1) == version
 }
 
 // newestSuspect returns the ring's latest version, excluding recent successors.

@@ -116,6 +116,13 @@ func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 	if err := state.Revoked.Revoke(ctx, kid, redisstate.Revocation{Ring: ring}); err != nil {
 		t.Errorf("revoking a key: %v", err)
 	}
+	for range 2 {
+		unlock, busy, err := state.RingLocks.TryLock(ctx, ring, time.Minute)
+		if busy || err != nil {
+			t.Errorf("locking the ring: got busy %v, %v", busy, err)
+		}
+		unlock()
+	}
 	if err := state.Revoked.MarkSuccessor(ctx, ring, 2); err != nil {
 		t.Errorf("recording the successor version: %v", err)
 	}

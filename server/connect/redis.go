@@ -46,6 +46,7 @@ func KeyRingState(s *redisstate.State) vaultkeys.Shared {
 		FirstSeen:     s.FirstSeen,     // fallback for creation times that Vault omits (e.g., for HS256)
 		MaxTTLs:       s.MaxTTLs,       // maximum token lifetime of each replica
 		Retirements:   s.Retirements,   // highest min_decryption_version of each ring
+		RingLocks:     s.RingLocks,
 	}
 }
 

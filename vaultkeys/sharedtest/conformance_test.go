@@ -61,7 +61,7 @@ func newReal(t *testing.T, address string) *stores {
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	return &stores{
-		Shared:  vaultkeys.Shared{KIDs: s.KIDs, Deactivations: s.Deactivations, FirstSeen: s.FirstSeen, MaxTTLs: s.MaxTTLs, Retirements: s.Retirements},
+		Shared:  vaultkeys.Shared{KIDs: s.KIDs, Deactivations: s.Deactivations, FirstSeen: s.FirstSeen, MaxTTLs: s.MaxTTLs, Retirements: s.Retirements, RingLocks: s.RingLocks},
 		revoked: s.Revoked, report: s.MaxTTLs.Report, addUse: s.Uses.Add, readUses: s.Uses.Read,
 	}
 }
@@ -85,6 +85,7 @@ func TestConformance(t *testing.T) {
 	checks := map[string]func(*testing.T, *stores){
 		"KIDs": checkKIDs, "FirstSeen": checkFirstSeen, "Deactivations": checkDeactivations, "Retirements": checkRetirements,
 		"MaxTTLs": checkMaxTTLs, "Revocations": checkRevocations, "Successors": checkSuccessors, "Uses": checkUses,
+		"RingLocks": checkRingLocks,
 	}
 	run := func(t *testing.T, open func(*testing.T) *stores) {
 		for name, check := range checks {
@@ -205,6 +206,27 @@ func checkRetirements(t *testing.T, s *stores) {
 	want(0, "")
 }
 
+// tryLock tries to lock a ring for a minute, and returns the unlock function.
+func (s *stores) tryLock(t *testing.T, ring string, wantBusy bool) func() {
+	t.Helper()
+	unlock, busy, err := s.RingLocks.TryLock(t.Context(), ring, time.Minute)
+	if err != nil || busy != wantBusy {
+		t.Errorf("TryLock(%s): got busy %v, %v; want %v", ring, busy, err, wantBusy)
+	}
+	return unlock
+}
+
+func checkRingLocks(t *testing.T, s *stores) {
+	unlock := s.tryLock(t, "a", false)
+	s.tryLock(t, "b", false)
+	s.tryLock(t, "a", true)() // does not release the first call's lock
+	s.tryLock(t, "a", true)
+	unlock()
+	s.tryLock(t, "a", false)
+	unlock() // does not release the new lock
+	s.tryLock(t, "a", true)
+}
+
 func (s *stores) wantLargest(t *testing.T, want time.Duration) {
 	t.Helper()
 	if got, err := s.MaxTTLs.Largest(t.Context(), "a"); err != nil || got != want {
@@ -271,10 +293,13 @@ func checkUses(t *testing.T, s *stores) {
 func checkExpiry(t *testing.T, s *stores) {
 	ctx := t.Context()
 	must(t, s.revoked.MarkSuccessor(ctx, "a", 2), s.report(ctx, "a", time.Hour), s.report(ctx, "a", time.Minute))
+	s.tryLock(t, "a", false)
 	s.advance(time.Minute - time.Second)
 	s.wantSuccessor(t, "a", 2, true)
+	s.tryLock(t, "a", true)
 	s.advance(2 * time.Second)
 	s.wantSuccessor(t, "a", 2, false)
+	s.tryLock(t, "a", false)
 
 	must(t, s.report(ctx, "a", time.Minute)) // restarts that value's 12 hours
 	s.advance(12*time.Hour - time.Minute - time.Second)
@@ -293,7 +318,13 @@ func checkOutage(t *testing.T, s *stores) {
 	s.fail()
 	_, _, sinceErr := s.Deactivations.Since(ctx, "a", 1)
 	_, _, loadErr := s.Retirements.Load(ctx, "a")
+	unlock, busy, lockErr := s.RingLocks.TryLock(ctx, "a", time.Minute)
+	unlock()
+	if busy {
+		t.Error("the ring is busy during an outage")
+	}
 	for name, err := range map[string]error{
+		"TryLock":               lockErr,
 		"KIDs.Save":             s.KIDs.Save(ctx, "a", 1, kid),
 		"KIDs.SaveProof":        s.KIDs.SaveProof(ctx, "a", 1, "p"),
 		"KIDs.Load":             errOf(s.KIDs.Load(ctx, "a")),

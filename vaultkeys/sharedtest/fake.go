@@ -23,6 +23,7 @@ type Fake struct {
 	FirstSeen     *FirstSeen
 	MaxTTLs       *MaxTTLs
 	Retirements   *Retirements
+	RingLocks     *RingLocks
 	Revoked       *Revocations
 	Uses          *KIDUses
 }
@@ -35,18 +36,18 @@ func New(now func() time.Time) *Fake {
 	}
 	return &Fake{
 		KIDs: &KIDs{}, Deactivations: &Deactivations{}, FirstSeen: &FirstSeen{}, MaxTTLs: &MaxTTLs{now: now},
-		Retirements: &Retirements{}, Revoked: &Revocations{now: now}, Uses: &KIDUses{},
+		Retirements: &Retirements{}, RingLocks: &RingLocks{now: now}, Revoked: &Revocations{now: now}, Uses: &KIDUses{},
 	}
 }
 
 // Shared returns the stores in the form that keepers and operator commands use.
 func (f *Fake) Shared() vaultkeys.Shared {
-	return vaultkeys.Shared{KIDs: f.KIDs, Deactivations: f.Deactivations, FirstSeen: f.FirstSeen, MaxTTLs: f.MaxTTLs, Retirements: f.Retirements}
+	return vaultkeys.Shared{KIDs: f.KIDs, Deactivations: f.Deactivations, FirstSeen: f.FirstSeen, MaxTTLs: f.MaxTTLs, Retirements: f.Retirements, RingLocks: f.RingLocks}
 }
 
 // Fail makes every request to any store fail with err. A nil err ends the outage.
 func (f *Fake) Fail(err error) {
-	for _, s := range []interface{ Fail(error) }{f.KIDs, f.Deactivations, f.FirstSeen, f.MaxTTLs, f.Retirements, f.Revoked, f.Uses} {
+	for _, s := range []interface{ Fail(error) }{f.KIDs, f.Deactivations, f.FirstSeen, f.MaxTTLs, f.Retirements, f.RingLocks, f.Revoked, f.Uses} {
 		s.Fail(err)
 	}
 }

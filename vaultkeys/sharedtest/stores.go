@@ -166,6 +166,37 @@ func (r *Retirements) Load(_ context.Context, ring string) (version int, kid str
 	return version, kid, err
 }
 
+// RingLocks is a fake [redisstate.RingLocks].
+type RingLocks struct {
+	store[string, *time.Time] // when each lock expires; the pointer identifies its owner
+	now                       func() time.Time
+}
+
+// TryLock locks a ring for at most ttl, unless it is busy.
+func (l *RingLocks) TryLock(_ context.Context, ring string, ttl time.Duration) (unlock func(), busy bool, err error) {
+	now := l.now()
+	own := new(now.Add(ttl))
+	err = l.write(func() {
+		expiry := l.entries[ring]
+		if busy = expiry != nil && now.Before(*expiry); !busy {
+			l.entries[ring] = own
+		}
+	})
+	return func() {
+		_ = l.write(func() { // during a failure, the lock expires instead
+			if l.entries[ring] == own {
+				delete(l.entries, ring)
+			}
+		})
+	}, busy, err
+}
+
+// Set directly locks a ring for ttl.
+func (l *RingLocks) Set(ring string, ttl time.Duration) {
+	expiry := l.now().Add(ttl)
+	l.direct(func() { l.entries[ring] = &expiry })
+}
+
 // MaxTTLs is a fake [redisstate.MaxTTLs].
 type MaxTTLs struct {
 	store[ttlReport, time.Time] // the time of the last report, or zero if it never expires

@@ -108,6 +108,10 @@ func TestErrorResponses(t *testing.T) {
 			status: 500, body: errorBody(multiError("transaction commit failed")),
 			want: []string{"conflict", "unavailable"}, wantResult: "unavailable",
 		},
+		"OpenBao rotation after a conflict": {
+			status: 500, body: errorBody(multiError("need to move keys from archive but archive version not up-to-date")),
+			want: []string{"conflict", "unavailable"}, wantResult: "unavailable",
+		},
 		"sign above the latest version": {
 			status: 500, body: errorBody(multiError("requested version for signing is higher than the latest key version")),
 			want: []string{"version"}, wantResult: "version_refused",
