@@ -83,6 +83,9 @@ func (r *ringRevoker) awaitSuccessor(ctx context.Context, err error) error {
 	if isRejection(err) {
 		return fmt.Errorf("%w: %w", errNoSuccessor, err)
 	}
+	if errors.Is(ctx.Err(), context.Canceled) { // the next steps fail too, and report it
+		return nil
+	}
 	r.o.cfg.Logger.Warn("keys: Vault is not responding; revoking the ring's only key anyway, so replicas cannot issue tokens from this ring until it has a new version",
 		"ring", r.plan.Ring, "error", err)
 	return nil

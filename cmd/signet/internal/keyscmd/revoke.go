@@ -131,10 +131,12 @@ func (k *keysSession) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, 
 		printErr := k.printNextSteps(ctx, plan)
 		return errors.Join(printErr, k.checkUnlisted(plan, sites))
 	}
-	if len(result.Missing) > 0 { // without Redis, only the configuration can revoke these kids
+	failure := k.explain(err)
+	if ctx.Err() != nil { // every later request failed, which err would present as outages
+		failure = errors.New("interrupted; the revocation is incomplete, so the keys may still be in use")
+	} else if len(result.Missing) > 0 { // without Redis, only the configuration can revoke these kids
 		k.cmd.PrintErrf("\n*** NOT ON THE REVOCATION LIST: cannot write to Redis. Add this to every replica's configuration NOW and restart the replicas:\n%s\n", revokedKIDsYAML(result.Missing))
 	}
-	failure := k.explain(err)
 	inUnreadRing := plan.Incomplete != nil && len(plan.Unlisted) > 0 // the kids may belong to a ring that could not be read
 	if inUnreadRing || len(result.SigningVersions)+len(result.Skipped) < len(plan.Rings) {
 		failure = fmt.Errorf("%w\nuntil the revocation is complete in Vault, a ring with no other signing version cannot issue tokens", failure)
