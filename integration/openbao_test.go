@@ -19,29 +19,22 @@ import (
 
 const revocationDone = "the revoked versions have been deleted from Vault. Version 2 is now the signing version."
 
-// TestOpenBaoConcurrentRevocations gives several revocations every chance to rotate a key at
-// the same instant, which would make their storage transactions conflict.
+// TestOpenBaoConcurrentRevocations runs several revocations in lockstep. Without the ring's
+// lock, their storage transactions would conflict.
 func TestOpenBaoConcurrentRevocations(t *testing.T) {
 	t.Parallel()
-	const operators = 3
-	// The proxy holds the first rotation until a second one arrives, or until the other
-	// commands have read the key so often that they must be waiting.
-	const manyReads = 4 * operators
-	var rotations, reads atomic.Int32
-	released := make(chan struct{})
-	release := sync.OnceFunc(func() { close(released) })
+	const operators = 4
+	var reads atomic.Int32
+	allStarted := make(chan struct{})
 	o := newProxiedOperator(t, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
-		switch {
-		case strings.HasSuffix(r.URL.Path, "/rotate"):
-			if rotations.Add(1) > 1 {
-				release()
+		if strings.HasSuffix(r.URL.Path, esRing) { // hold each command at its first read of the key
+			if reads.Add(1) == operators {
+				close(allStarted)
 			}
 			select {
-			case <-released:
+			case <-allStarted:
 			case <-t.Context().Done():
 			}
-		case strings.HasSuffix(r.URL.Path, esRing) && reads.Add(1) == manyReads:
-			release()
 		}
 		server.ServeHTTP(w, r)
 	})

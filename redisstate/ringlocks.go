@@ -2,7 +2,6 @@ package redisstate
 
 import (
 	"context"
-	"crypto/rand"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -16,8 +15,7 @@ type RingLocks struct{ namespace }
 // of deploy/redis/users.acl allows.
 func (l *RingLocks) key(ring string) string { return l.prefix + "seen:" + ring + ":lock" }
 
-// lockScript works even when Redis is out of memory, as revocation does. It accepts its own
-// owner, because the client repeats a request whose response was lost.
+// lockScript works even when Redis is out of memory, as revocation does.
 var lockScript = redis.NewScript(SetEvenIfFull + `
 -- KEYS[1]: the lock. ARGV: owner, TTL in ms.
 local owner = redis.call('GET', KEYS[1])
@@ -31,11 +29,11 @@ var unlockScript = redis.NewScript(`
 if redis.call('GET', KEYS[1]) == ARGV[1] then redis.call('PEXPIRE', KEYS[1], 0) end
 return 1`)
 
-// TryLock locks the ring for at most ttl, unless it is busy because someone else has locked
-// it. The unlock function is never nil, and releases only this call's lock. If unlock cannot
-// reach Redis, the lock expires instead.
-func (l *RingLocks) TryLock(ctx context.Context, ring string, ttl time.Duration) (unlock func(), busy bool, err error) {
-	keys, owner := []string{l.key(ring)}, rand.Text()
+// TryLock locks the ring for at most ttl, unless it is busy because another owner has locked
+// it. An owner can retake its own lock, which may be left over from a request that timed
+// out. The unlock function is never nil. If it cannot reach Redis, the lock expires instead.
+func (l *RingLocks) TryLock(ctx context.Context, ring, owner string, ttl time.Duration) (unlock func(), busy bool, err error) {
+	keys := []string{l.key(ring)}
 	n, err := lockScript.Run(ctx, l.client, keys, owner, ttl.Milliseconds()).Int()
 	if n != 1 {
 		return func() {}, err == nil, unavailable("locking a key ring", err)

@@ -6,9 +6,11 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"signet/admin/keyadmin"
+	"signet/signer"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
@@ -34,7 +36,7 @@ var keyCommands = map[string]func(f *fixture) error{
 }
 
 func (f *fixture) locked(ctx context.Context) bool {
-	unlock, busy, _ := f.redis.RingLocks.TryLock(ctx, "es", time.Minute)
+	unlock, busy, _ := f.redis.RingLocks.TryLock(ctx, "es", "test", time.Minute)
 	unlock()
 	return busy
 }
@@ -45,9 +47,12 @@ func TestWritesHoldRingLock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := newPlannableFixture(t)
+			readLocked := false
 			f.vault.Hook(func(ctx context.Context, op, path string) {
-				if op == "write" && strings.HasPrefix(path, "transit/keys/") && !f.locked(ctx) {
-					t.Errorf("wrote to %s without the lock", path)
+				if op == "read" {
+					readLocked = f.locked(ctx)
+				} else if strings.HasPrefix(path, "transit/keys/") && (!readLocked || !f.locked(ctx)) {
+					t.Errorf("wrote to %s without holding the lock since the last read", path)
 				}
 			})
 			if err := command(f); err != nil || len(f.steps) == 0 {
@@ -80,25 +85,41 @@ func TestCommandsWaitForRingLock(t *testing.T) {
 				if err := command(f); err != nil || len(f.steps) == 0 {
 					t.Errorf("got writes %v and error %v, want only writes", f.steps, err)
 				}
-				if got := f.now.Sub(start); got != c.wantWait {
-					t.Errorf("waited %v, want %v", got, c.wantWait)
+				want := c.wantWait
+				if name == "revoke" && lock == "forged" {
+					want += 2 * time.Second // before the rotation
+				}
+				if got := f.now.Sub(start); got != want {
+					t.Errorf("waited %v, want %v", got, want)
 				}
 			})
 		}
 	}
 }
 
-// Between Apply's last read and its write, no revocation may raise the minimum versions.
-func TestApplyPlansUnderRingLock(t *testing.T) {
+// Locks that are never released must not add up across rings, and must not keep a revocation
+// from learning that Vault denies the rotation.
+func TestRevokeWithStuckLocks(t *testing.T) {
 	t.Parallel()
-	f := newPlannableFixture(t)
-	p := f.planRetire(keyadmin.RetireOptions{})
-	f.vault.Hook(func(ctx context.Context, op, path string) {
-		if !f.locked(ctx) {
-			t.Errorf("%s %s without the lock", op, path)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, ringConfig("a", signer.ES256), ringConfig("b", signer.ES256), ringConfig("c", signer.ES256))
+		f.allowTimeouts()
+		f.cfg.Timeout = time.Minute
+		kidA, kidB := f.kid("a", 1), f.kid("b", 1)
+		for _, ring := range f.cfg.Rings {
+			f.redis.RingLocks.Set(ring.Name, time.Hour)
+		}
+		f.deny("transit/keys/c/rotate")
+		start := time.Now()
+		_, out, err := f.revoke(keyadmin.RevokeOptions{All: true})
+		if !errors.Is(err, vaultapi.ErrPermissionDenied) || len(out.Skipped) != 1 || len(out.SigningVersions) != 2 {
+			t.Errorf("got %+v and error %v, want only ring c to be skipped", out, err)
+		}
+		f.wantRevokedKIDs(kidA, kidB)
+		if got, want := time.Since(start), 2*time.Second+vaultkeys.RingLockTTL; got != want {
+			t.Errorf("took %v, want %v", got, want)
 		}
 	})
-	f.apply(p)
 }
 
 // A command that had to wait must not repeat what the holder of the lock has done.

@@ -14,6 +14,7 @@ package keyadmin
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -87,7 +88,7 @@ type Operator struct {
 	paths   transit.Paths
 	deriver transit.Deriver
 
-	busySince map[string]time.Time // by ring name; see tryLock
+	lockOwner string // identifies this operator in Shared.RingLocks
 }
 
 // New returns an Operator. It does not send any requests.
@@ -105,7 +106,7 @@ func New(cfg Config) *Operator {
 	}
 	paths := transit.Paths{Mount: cfg.Mount}
 	deriver := transit.Deriver{Vault: cfg.Vault, Paths: paths, Emit: cfg.Emit}
-	return &Operator{cfg: cfg, paths: paths, deriver: deriver, busySince: map[string]time.Time{}}
+	return &Operator{cfg: cfg, paths: paths, deriver: deriver, lockOwner: rand.Text()}
 }
 
 const pollInterval = 500 * time.Millisecond

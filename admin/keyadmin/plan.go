@@ -79,13 +79,7 @@ func (o *Operator) Apply(ctx context.Context, p *Plan, force bool) error {
 // locks the ring before planning, so that the step cannot lower a minimum version that a
 // revocation has just raised.
 func (o *Operator) applyNext(ctx context.Context, p *Plan, remaining []Step, force bool) error {
-	unlock, err := o.tryLock(ctx, p.Ring)
-	for err != nil && o.wait(ctx) == nil {
-		unlock, err = o.tryLock(ctx, p.Ring)
-	}
-	if err != nil {
-		return fmt.Errorf("ring %q: %w", p.Ring, err)
-	}
+	unlock := o.lock(ctx, p.Ring, o.cfg.Now().Add(vaultkeys.RingLockTTL))
 	defer unlock()
 	current, err := p.replan(ctx)
 	if err != nil {

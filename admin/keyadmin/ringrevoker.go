@@ -20,6 +20,10 @@ import (
 // suspect (possibly compromised) kids are not revoked until the wait ends.
 const successorTimeout = 5 * time.Second
 
+// successorLockWait is how much of successorTimeout all rings together may spend waiting for
+// their locks. The rest is needed to learn whether Vault rejects the rotation.
+const successorLockWait = 2 * time.Second
+
 var errNoSuccessor = errors.New("no other version can sign, and none could be added")
 
 // A ringRevoker carries out the Vault steps of a revocation for one ring.
@@ -34,6 +38,9 @@ type ringRevoker struct {
 	addedVersion int               // version added by this run, if any
 	freedStorage bool              // whether this run trimmed retired versions to free storage
 	conflict     error             // if set, this run must not write to the ring again
+
+	lockDeadline time.Time // when to stop waiting for the ring's lock
+	unlock       func()    // set while the lock is held, unless a rotation has taken it over
 
 	lastSeen       string                 // most recently read ring state, for error messages
 	removed        []vaultkeys.KeyVersion // versions that this run deletes
@@ -50,7 +57,9 @@ func (o *Operator) ensureSuccessors(ctx context.Context, rings []*ringRevoker) [
 	ctx, cancel := context.WithTimeout(ctx, min(successorTimeout, o.cfg.Timeout))
 	defer cancel()
 	errs := make([]error, len(rings))
+	lockDeadline := o.cfg.Now().Add(successorLockWait)
 	for i, r := range rings {
+		r.lockDeadline = lockDeadline
 		errs[i] = r.addSuccessor(ctx)
 	}
 	for i, r := range rings {
@@ -98,6 +107,10 @@ func (r *ringRevoker) addSuccessor(ctx context.Context) error {
 	if r.rotating != nil {
 		return r.awaitVersion(ctx)
 	}
+	defer r.release()
+	if r.plan.NeedsVersion { // otherwise, waiting would only delay the revocation of the kids
+		r.lock(ctx)
+	}
 	state, err := r.read(ctx)
 	if err != nil {
 		return err
@@ -121,6 +134,9 @@ func (r *ringRevoker) revoke(ctx context.Context, out *Outcome) error {
 	ctx, cancel := context.WithTimeout(ctx, r.o.cfg.Timeout)
 	defer cancel()
 	err := r.run(ctx)
+	if r.rotating != nil && errors.Is(ctx.Err(), context.Canceled) {
+		_, _ = r.rotating.Wait(context.WithoutCancel(ctx)) // exiting would cancel the request
+	}
 	if err == nil {
 		out.SigningVersions[r.plan.Ring] = r.signingVersion
 	}
@@ -156,6 +172,8 @@ func (r *ringRevoker) round(ctx context.Context) (done bool, err error) {
 	if r.rotating != nil {
 		return false, r.awaitVersion(ctx)
 	}
+	r.lock(ctx)
+	defer r.release()
 	state, err := r.read(ctx)
 	if err != nil {
 		return false, err
@@ -169,11 +187,26 @@ func (r *ringRevoker) round(ctx context.Context) (done bool, err error) {
 		return false, r.addVersion(ctx, state)
 	}
 	r.addRemoved(state.versionsBelow(minimum))
-	if err := r.o.tryWrite(ctx, r.plan.Ring, r.o.revocationSteps(state, minimum)[0]); err != nil {
+	if err := r.o.write(ctx, r.o.revocationSteps(state, minimum)[0]); err != nil {
 		return false, err
 	}
 	r.minLive = max(r.minLive, minimum)
 	return false, nil
+}
+
+// lock takes the ring's lock, unless r already holds it.
+func (r *ringRevoker) lock(ctx context.Context) {
+	if r.unlock == nil {
+		r.unlock = r.o.lock(ctx, r.plan.Ring, r.lockDeadline)
+	}
+}
+
+// release releases the ring's lock, if r holds it.
+func (r *ringRevoker) release() {
+	if r.unlock != nil {
+		r.unlock()
+		r.unlock = nil
+	}
 }
 
 func (r *ringRevoker) read(ctx context.Context) (*ringState, error) {
@@ -208,10 +241,9 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 	if reason := state.Unusable[latest]; reason != nil {
 		return fmt.Errorf("%w: in Vault, rotate the key back to its previous type, then run this command again: %w", errWrongType, reason)
 	}
-	unlock, err := r.o.tryLock(ctx, r.plan.Ring)
-	if err != nil {
-		return err
-	}
+	r.lock(ctx)
+	unlock := r.unlock
+	r.unlock = nil
 	r.latest = latest
 	r.rotation = r.o.revocationSteps(state, latest+1)[0]
 	// Let the request continue even if the caller stops waiting: canceling it could make Vault
@@ -230,7 +262,7 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 // with 204 No Content, as releases before 1.14 do.
 func (o *Operator) rotate(ctx context.Context, s Step) (int, error) {
 	var key lifecycle.Ring
-	_, err := o.cfg.Vault.Write(ctx, s.Path, s.parameters, &key)
+	_, err := o.cfg.Vault.Write(vaultapi.WithoutInterruption(ctx), s.Path, s.parameters, &key)
 	apiErr, ok := errors.AsType[*vaultapi.Error](err)
 	noContent := ok && apiErr.Status == http.StatusNoContent
 	if err != nil && !noContent {
@@ -276,6 +308,8 @@ func (r *ringRevoker) freeStorage(ctx context.Context, rotationErr error) error 
 	if !mayBeFull || r.freedStorage {
 		return rotationErr
 	}
+	r.lock(ctx)
+	defer r.release()
 	state, err := r.read(ctx)
 	if err != nil {
 		return errors.Join(rotationErr, err)
@@ -284,11 +318,7 @@ func (r *ringRevoker) freeStorage(ctx context.Context, rotationErr error) error 
 		return rotationErr
 	}
 	for _, step := range r.o.revocationSteps(state, state.Key.MinLive()) {
-		err := r.o.tryWrite(ctx, r.plan.Ring, step)
-		if errors.Is(err, errBusy) { // not a rejection, so the caller tries again
-			return err
-		}
-		if err != nil {
+		if err := r.o.write(ctx, step); err != nil {
 			return errors.Join(rotationErr, err)
 		}
 	}

@@ -1,13 +1,11 @@
 package keyadmin
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
+	"time"
 
-	"signet/internal/errmark"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/vaultapi"
@@ -30,39 +28,28 @@ func vaultStep(path string, parameters map[string]string, effect string) Step {
 func (s Step) String() string { return strings.TrimSpace(s.Path + "  " + s.Data) }
 
 func (o *Operator) write(ctx context.Context, s Step) error {
-	if _, err := o.cfg.Vault.Write(ctx, s.Path, s.parameters, nil); err != nil {
+	if _, err := o.cfg.Vault.Write(vaultapi.WithoutInterruption(ctx), s.Path, s.parameters, nil); err != nil {
 		return o.paths.ExplainConflict(err)
 	}
 	o.cfg.OnWrite(s)
 	return nil
 }
 
-// tryWrite performs s while it holds the ring's lock, or returns [errBusy].
-func (o *Operator) tryWrite(ctx context.Context, ring string, s Step) error {
-	unlock, err := o.tryLock(ctx, ring)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	return o.write(ctx, s)
-}
+const lockPollInterval = 100 * time.Millisecond
 
-var errBusy = errmark.With(errors.New("a keeper or another command is changing the ring"), vaultapi.ErrUnavailable)
-
-// tryLock takes the ring's lock or returns [errBusy]. It succeeds without the lock if Redis
-// fails, or if the ring has been busy for longer than a legitimate lock lasts.
-func (o *Operator) tryLock(ctx context.Context, ring string) (unlock func(), err error) {
-	unlock, busy, _ := o.cfg.Shared.RingLocks.TryLock(ctx, ring, vaultkeys.RingLockTTL) // reading the ring reports an outage
-	if !busy {
-		delete(o.busySince, ring)
-		return unlock, nil
+// lock takes the ring's lock. It returns without the lock if Redis fails, if ctx is done, or
+// if the ring is still busy at the deadline.
+func (o *Operator) lock(ctx context.Context, ring string, deadline time.Time) (unlock func()) {
+	for {
+		unlock, busy, _ := o.cfg.Shared.RingLocks.TryLock(ctx, ring, o.lockOwner, vaultkeys.RingLockTTL) // reading the ring reports an outage
+		if busy && !o.cfg.Now().Before(deadline) {
+			o.cfg.Logger.Warn("keys: the ring's lock in Redis was not released; continuing without it", "ring", ring)
+			return unlock
+		}
+		if !busy || !o.cfg.Pause(ctx, lockPollInterval) {
+			return unlock
+		}
 	}
-	now := o.cfg.Now()
-	o.busySince[ring] = cmp.Or(o.busySince[ring], now)
-	if now.Sub(o.busySince[ring]) < vaultkeys.RingLockTTL {
-		return nil, errBusy
-	}
-	return unlock, nil
 }
 
 func parameterText(parameters map[string]string) string {

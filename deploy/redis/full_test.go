@@ -116,8 +116,8 @@ func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 	if err := state.Revoked.Revoke(ctx, kid, redisstate.Revocation{Ring: ring}); err != nil {
 		t.Errorf("revoking a key: %v", err)
 	}
-	for range 2 {
-		unlock, busy, err := state.RingLocks.TryLock(ctx, ring, time.Minute)
+	for _, owner := range []string{"a", "b"} {
+		unlock, busy, err := state.RingLocks.TryLock(ctx, ring, owner, time.Minute)
 		if busy || err != nil {
 			t.Errorf("locking the ring: got busy %v, %v", busy, err)
 		}

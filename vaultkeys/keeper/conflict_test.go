@@ -2,6 +2,8 @@ package keeper_test
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -37,16 +39,20 @@ func TestRingLock(t *testing.T) {
 func TestWriteHoldsRingLock(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.vault.Hook(func(ctx context.Context, op, path string) {
-		unlock, busy, _ := f.redis.RingLocks.TryLock(ctx, "es", time.Minute)
+	var requests []string
+	record := func(ctx context.Context, op, _ string) {
+		unlock, busy, _ := f.redis.RingLocks.TryLock(ctx, "es", "test", time.Minute)
 		unlock()
-		if busy != (op == "write") {
-			t.Errorf("%s %s: the ring is locked: %v", op, path, busy)
-		}
-	})
+		requests = append(requests, fmt.Sprint(op, " ", busy))
+	}
+	f.vault.Hook(record)
 	f.Advance(period)
 	f.runRound(f.newKeeper(f.vault))
-	f.wantState("es", state{Latest: 2, MinDec: 1})
+	record(t.Context(), "end", "")
+	// The read that confirms the step must be under the lock too.
+	if want := []string{"read false", "read true", "write true", "read true", "end false"}; !slices.Equal(requests, want) {
+		t.Errorf("got requests and lock states %q, want %q", requests, want)
+	}
 }
 
 func TestConflictEndsRound(t *testing.T) {

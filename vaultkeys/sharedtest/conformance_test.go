@@ -207,24 +207,25 @@ func checkRetirements(t *testing.T, s *stores) {
 }
 
 // tryLock tries to lock a ring for a minute, and returns the unlock function.
-func (s *stores) tryLock(t *testing.T, ring string, wantBusy bool) func() {
+func (s *stores) tryLock(t *testing.T, ring, owner string, wantBusy bool) func() {
 	t.Helper()
-	unlock, busy, err := s.RingLocks.TryLock(t.Context(), ring, time.Minute)
+	unlock, busy, err := s.RingLocks.TryLock(t.Context(), ring, owner, time.Minute)
 	if err != nil || busy != wantBusy {
-		t.Errorf("TryLock(%s): got busy %v, %v; want %v", ring, busy, err, wantBusy)
+		t.Errorf("TryLock(%s, %s): got busy %v, %v; want %v", ring, owner, busy, err, wantBusy)
 	}
 	return unlock
 }
 
 func checkRingLocks(t *testing.T, s *stores) {
-	unlock := s.tryLock(t, "a", false)
-	s.tryLock(t, "b", false)
-	s.tryLock(t, "a", true)() // does not release the first call's lock
-	s.tryLock(t, "a", true)
+	s.tryLock(t, "a", "x", false)
+	unlock := s.tryLock(t, "a", "x", false)
+	s.tryLock(t, "b", "y", false)
+	s.tryLock(t, "a", "y", true)() // does not release x's lock
+	s.tryLock(t, "a", "y", true)
 	unlock()
-	s.tryLock(t, "a", false)
-	unlock() // does not release the new lock
-	s.tryLock(t, "a", true)
+	s.tryLock(t, "a", "y", false)
+	unlock() // does not release y's lock
+	s.tryLock(t, "a", "x", true)
 }
 
 func (s *stores) wantLargest(t *testing.T, want time.Duration) {
@@ -293,13 +294,13 @@ func checkUses(t *testing.T, s *stores) {
 func checkExpiry(t *testing.T, s *stores) {
 	ctx := t.Context()
 	must(t, s.revoked.MarkSuccessor(ctx, "a", 2), s.report(ctx, "a", time.Hour), s.report(ctx, "a", time.Minute))
-	s.tryLock(t, "a", false)
+	s.tryLock(t, "a", "x", false)
 	s.advance(time.Minute - time.Second)
 	s.wantSuccessor(t, "a", 2, true)
-	s.tryLock(t, "a", true)
+	s.tryLock(t, "a", "y", true)
 	s.advance(2 * time.Second)
 	s.wantSuccessor(t, "a", 2, false)
-	s.tryLock(t, "a", false)
+	s.tryLock(t, "a", "y", false)
 
 	must(t, s.report(ctx, "a", time.Minute)) // restarts that value's 12 hours
 	s.advance(12*time.Hour - time.Minute - time.Second)
@@ -318,7 +319,7 @@ func checkOutage(t *testing.T, s *stores) {
 	s.fail()
 	_, _, sinceErr := s.Deactivations.Since(ctx, "a", 1)
 	_, _, loadErr := s.Retirements.Load(ctx, "a")
-	unlock, busy, lockErr := s.RingLocks.TryLock(ctx, "a", time.Minute)
+	unlock, busy, lockErr := s.RingLocks.TryLock(ctx, "a", "x", time.Minute)
 	unlock()
 	if busy {
 		t.Error("the ring is busy during an outage")

@@ -168,33 +168,37 @@ func (r *Retirements) Load(_ context.Context, ring string) (version int, kid str
 
 // RingLocks is a fake [redisstate.RingLocks].
 type RingLocks struct {
-	store[string, *time.Time] // when each lock expires; the pointer identifies its owner
-	now                       func() time.Time
+	store[string, ringLock]
+	now func() time.Time
 }
 
-// TryLock locks a ring for at most ttl, unless it is busy.
-func (l *RingLocks) TryLock(_ context.Context, ring string, ttl time.Duration) (unlock func(), busy bool, err error) {
+type ringLock struct {
+	owner  string
+	expiry time.Time
+}
+
+// TryLock locks a ring for at most ttl, unless another owner has locked it.
+func (l *RingLocks) TryLock(_ context.Context, ring, owner string, ttl time.Duration) (unlock func(), busy bool, err error) {
 	now := l.now()
-	own := new(now.Add(ttl))
 	err = l.write(func() {
-		expiry := l.entries[ring]
-		if busy = expiry != nil && now.Before(*expiry); !busy {
-			l.entries[ring] = own
+		lock := l.entries[ring]
+		if busy = lock.owner != owner && now.Before(lock.expiry); !busy {
+			l.entries[ring] = ringLock{owner, now.Add(ttl)}
 		}
 	})
 	return func() {
 		_ = l.write(func() { // during a failure, the lock expires instead
-			if l.entries[ring] == own {
+			if l.entries[ring].owner == owner {
 				delete(l.entries, ring)
 			}
 		})
 	}, busy, err
 }
 
-// Set directly locks a ring for ttl.
+// Set directly locks a ring for ttl, on behalf of no owner.
 func (l *RingLocks) Set(ring string, ttl time.Duration) {
 	expiry := l.now().Add(ttl)
-	l.direct(func() { l.entries[ring] = &expiry })
+	l.direct(func() { l.entries[ring] = ringLock{expiry: expiry} })
 }
 
 // MaxTTLs is a fake [redisstate.MaxTTLs].

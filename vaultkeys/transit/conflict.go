@@ -12,7 +12,7 @@ import (
 // concurrent writes to the key fails to commit. The failed write stays in OpenBao's cache, in
 // whole or in part, and the next write saves it in a form that no longer matches the key's
 // archive. Repeating the write therefore does not help. Signet avoids such conflicts with a
-// lock in Redis, and stops writing if one occurs anyway.
+// lock in Redis. If one occurs anyway, a command fails and a keeper ends its round.
 
 // ExplainConflict adds the remedy to an error that is a [vaultapi.ErrConflict]. It returns
 // other errors unchanged.

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"signet/internal/wait"
 	"signet/testutil"
 	"signet/vaultkeys/vaultapi"
 )
@@ -162,6 +163,30 @@ func TestConflictOmitsStorageEntries(t *testing.T) {
 	if !errors.Is(err, vaultapi.ErrConflict) || strings.Contains(err.Error(), "c0ffee") {
 		t.Errorf("got %v, want a conflict without the storage entries", err)
 	}
+}
+
+// A write outlasts both its context and the request timeout, but none starts after the
+// context is done.
+func TestWithoutInterruption(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(vaultapi.WithoutInterruption(t.Context()))
+		defer cancel()
+		vault := newFakeVault()
+		vault.intercept("engine/thing", func(r *http.Request) *http.Response {
+			cancel()
+			if !wait.Sleep(r.Context(), 20*time.Second) {
+				return errorResponse(http.StatusInternalServerError, "context canceled")
+			}
+			return newResponse(http.StatusNoContent, "")
+		})
+		c := connect(t, vault, appRole(), nil)
+		if _, err := c.Write(ctx, "engine/thing", nil, nil); err != nil {
+			t.Errorf("the write in flight failed: %v", err)
+		}
+		if _, err := c.Write(ctx, "engine/thing", nil, nil); err == nil {
+			t.Error("a write succeeded after the context was done")
+		}
+	})
 }
 
 // Standby nodes return 429 or 473 from sys/health. These statuses are not errors, since a

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -20,7 +19,6 @@ import (
 	"signet/cmd/signet/internal/clitest"
 	"signet/internal/wait"
 	"signet/testutil"
-	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaulttest"
@@ -345,30 +343,29 @@ func runPrintedCommands(t *testing.T, stderr string) (commands, stdout string) {
 	return commands, stdout
 }
 
-// An interrupted revocation must not report that Redis or Vault is down.
+// An interrupted revocation must let its rotation finish, and must not report that Redis or
+// Vault is down.
 func TestKeysRevokeInterrupted(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
-	var finished sync.WaitGroup
-	finished.Add(1)
 	f.Vault.Hook(func(_ context.Context, _, path string) {
 		if path == "transit/keys/es/rotate" {
 			interrupt()
-			finished.Wait()
 		}
 	})
 	var stderr testutil.LogBuffer
 	code := signet.Exec(ctx, []string{"keys", "revoke", "--yes", "--ring", "es", "--version", "1", "--config", f.Config}, io.Discard, &stderr)
-	finished.Done()
 	text := stderr.String()
 	_, message, _ := strings.Cut(text, "signet: ")
 	if code != clitest.ExitFailed || !strings.HasPrefix(message, "interrupted") ||
 		strings.Contains(text, "not responding") || strings.Contains(text, "cannot write to Redis") {
 		t.Errorf("got exit code %d, want a failure that reports only the interruption:\n%s", code, text)
 	}
-	f.Redis.FastForward(vaultkeys.RingLockTTL) // the abandoned rotation still holds the lock
+	if f.Redis.Exists("signet:seen:es:lock") {
+		t.Error("the ring is still locked")
+	}
 	runPrintedCommands(t, text)
 	f.wantRevoked(t, kid, true)
 }
