@@ -122,6 +122,34 @@ func TestRevokeWithStuckLocks(t *testing.T) {
 	})
 }
 
+// The process exits when Revoke returns, which would cancel a rotation in flight.
+func TestInterruptedRevokeFinishesRotation(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		o := f.operator()
+		p, err := o.PlanRevoke(t.Context(), keyadmin.RevokeOptions{Version: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		f.vault.Hook(func(_ context.Context, _, path string) {
+			if path == rotatePath {
+				interrupt()
+				time.Sleep(time.Second) // generating the key
+			}
+		})
+		if _, err := o.Revoke(ctx, p); !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v, want %v", err, context.Canceled)
+		}
+		f.wantState("es", state{Latest: 2, MinDec: 1})
+		if f.locked(t.Context()) {
+			t.Error("the ring is still locked")
+		}
+	})
+}
+
 // A command that had to wait must not repeat what the holder of the lock has done.
 func TestRingIsRereadAfterWaiting(t *testing.T) {
 	t.Parallel()

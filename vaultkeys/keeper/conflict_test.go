@@ -59,7 +59,11 @@ func TestConflictEndsRound(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.vault.Rotate("es")
-	f.Advance(period) // both a deactivation and a rotation are due
+	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
+	f.adjustConfig = func(c *keeper.Config) { c.TrimAfter = time.Minute }
+	k := f.newKeeper(f.vault)
+	f.runRound(k)
+	f.Advance(2 * period) // both a trim and a rotation are due
 	writes := 0
 	f.vault.Fail(func(op, _ string) error {
 		if op != "write" {
@@ -68,7 +72,7 @@ func TestConflictEndsRound(t *testing.T) {
 		writes++
 		return vaultapi.ErrConflict
 	})
-	f.wantRoundError(f.newKeeper(f.vault), vaultapi.ErrConflict)
+	f.wantRoundError(k, vaultapi.ErrConflict)
 	if writes != 1 || !strings.Contains(f.log.String(), "bao plugin reload") {
 		t.Errorf("got %d writes, want one, and the remedy in the log:\n%s", writes, f.log)
 	}
