@@ -76,7 +76,8 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 		errs = append(errs, o.cfg.RevokeAtOtherSites(ctx, slices.DeleteFunc(slices.Clone(p.AllKIDs), isSkipped)))
 	}
 	kids := slices.DeleteFunc(slices.Clone(p.KIDs), func(k RevokedKID) bool { return isSkipped(k.KID) })
-	missing, _ := o.addToRevocationList(ctx, kids)         // failures are retried and reported below
+	missing, _ := o.addToRevocationList(ctx, kids) // failures are retried and reported below
+
 	lockDeadline := o.cfg.Now().Add(vaultkeys.RingLockTTL) // for all rings together
 	for _, r := range rings {
 		r.lockDeadline = lockDeadline

@@ -194,21 +194,6 @@ func (r *ringRevoker) round(ctx context.Context) (done bool, err error) {
 	return false, nil
 }
 
-// lock takes the ring's lock, unless r already holds it.
-func (r *ringRevoker) lock(ctx context.Context) {
-	if r.unlock == nil {
-		r.unlock = r.o.lock(ctx, r.plan.Ring, r.lockDeadline)
-	}
-}
-
-// release releases the ring's lock, if r holds it.
-func (r *ringRevoker) release() {
-	if r.unlock != nil {
-		r.unlock()
-		r.unlock = nil
-	}
-}
-
 func (r *ringRevoker) read(ctx context.Context) (*ringState, error) {
 	state, err := r.o.readRing(ctx, r.plan.state.Config)
 	if err != nil {

@@ -4,9 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
-	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/vaultapi"
 )
@@ -33,23 +31,6 @@ func (o *Operator) write(ctx context.Context, s Step) error {
 	}
 	o.cfg.OnWrite(s)
 	return nil
-}
-
-const lockPollInterval = 100 * time.Millisecond
-
-// lock takes the ring's lock. It returns without the lock if Redis fails, if ctx is done, or
-// if the ring is still busy at the deadline.
-func (o *Operator) lock(ctx context.Context, ring string, deadline time.Time) (unlock func()) {
-	for {
-		unlock, busy, _ := o.cfg.Shared.RingLocks.TryLock(ctx, ring, o.lockOwner, vaultkeys.RingLockTTL) // reading the ring reports an outage
-		if busy && !o.cfg.Now().Before(deadline) {
-			o.cfg.Logger.Warn("keys: the ring's lock in Redis was not released; continuing without it", "ring", ring)
-			return unlock
-		}
-		if !busy || !o.cfg.Pause(ctx, lockPollInterval) {
-			return unlock
-		}
-	}
 }
 
 func parameterText(parameters map[string]string) string {
