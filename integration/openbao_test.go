@@ -5,8 +5,6 @@ package integration_test
 import (
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"reflect"
 	"slices"
 	"strings"
@@ -96,21 +94,15 @@ func worstOfSeveral(r *http.Request, server http.Handler) *httptest.ResponseReco
 func newProxiedOperator(t *testing.T, proxy func(w http.ResponseWriter, r *http.Request, server http.Handler)) *operator {
 	t.Helper()
 	vault := integration.NewRaftVault(t)
-	target, err := url.Parse(vault.Addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := httputil.NewSingleHostReverseProxy(target)
 	var ready atomic.Bool
-	listener := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	addr := newVaultProxy(t, vault, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		if !ready.Load() { // `signet vault init` is running
 			server.ServeHTTP(w, r)
 			return
 		}
 		proxy(w, r, server)
-	}))
-	t.Cleanup(listener.Close)
-	o := newOperatorAt(t, vault, listener.URL)
+	})
+	o := newOperatorAt(t, vault, addr)
 	ready.Store(true)
 	return o
 }

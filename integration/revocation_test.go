@@ -119,13 +119,8 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 // forwards the request.
 func newSealingProxy(t *testing.T, vault *integration.Vault, suffix string, sealed chan struct{}) string {
 	t.Helper()
-	target, err := url.Parse(vault.Addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	forward := httputil.NewSingleHostReverseProxy(target)
 	var once sync.Once
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return newVaultProxy(t, vault, func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
 		if strings.HasSuffix(r.URL.Path, suffix) {
 			once.Do(func() {
 				vault.Seal(t)
@@ -133,7 +128,19 @@ func newSealingProxy(t *testing.T, vault *integration.Vault, suffix string, seal
 			})
 		}
 		forward.ServeHTTP(w, r)
-	}))
+	})
+}
+
+// newVaultProxy starts a proxy to Vault and returns its URL. The proxy passes each request to
+// handle, along with a handler that forwards requests to Vault.
+func newVaultProxy(t *testing.T, vault *integration.Vault, handle func(w http.ResponseWriter, r *http.Request, forward http.Handler)) string {
+	t.Helper()
+	target, err := url.Parse(vault.Addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	forward := httputil.NewSingleHostReverseProxy(target)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handle(w, r, forward) }))
 	t.Cleanup(server.Close)
 	return server.URL
 }

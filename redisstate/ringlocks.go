@@ -35,8 +35,11 @@ return 1`)
 func (l *RingLocks) TryLock(ctx context.Context, ring, owner string, ttl time.Duration) (unlock func(), busy bool, err error) {
 	keys := []string{l.key(ring)}
 	n, err := lockScript.Run(ctx, l.client, keys, owner, ttl.Milliseconds()).Int()
+	if err != nil {
+		return func() {}, false, unavailable("locking a key ring", err)
+	}
 	if n != 1 {
-		return func() {}, err == nil, unavailable("locking a key ring", err)
+		return func() {}, true, nil
 	}
 	return func() { unlockScript.Run(context.WithoutCancel(ctx), l.client, keys, owner) }, false, nil
 }

@@ -277,8 +277,8 @@ func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 			state.notes.add("ring %s: there are no retired versions to trim", p.Ring)
 			return nil
 		}
-		if err := state.Key.CheckTrimmable(); err != nil {
-			return fmt.Errorf("ring %q: %w", p.Ring, o.paths.ExplainConflict(err))
+		if err := o.paths.CheckTrimmable(&state.Key); err != nil {
+			return fmt.Errorf("ring %q: %w", p.Ring, err)
 		}
 		minStored, minLive := state.Key.MinStored(), state.Key.MinLive()
 		retiredVersions := versionRange(minStored, minLive-1)

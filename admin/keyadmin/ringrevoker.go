@@ -247,11 +247,11 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 // with 204 No Content, as releases before 1.14 do.
 func (o *Operator) rotate(ctx context.Context, s Step) (int, error) {
 	var key lifecycle.Ring
-	_, err := o.cfg.Vault.Write(vaultapi.WithoutInterruption(ctx), s.Path, s.parameters, &key)
+	err := o.paths.ChangeKey(ctx, o.cfg.Vault, s.Path, s.parameters, &key)
 	apiErr, ok := errors.AsType[*vaultapi.Error](err)
 	noContent := ok && apiErr.Status == http.StatusNoContent
 	if err != nil && !noContent {
-		return 0, o.paths.ExplainConflict(err)
+		return 0, err
 	}
 	return key.Latest, nil
 }
@@ -299,7 +299,7 @@ func (r *ringRevoker) freeStorage(ctx context.Context, rotationErr error) error 
 	if err != nil {
 		return errors.Join(rotationErr, err)
 	}
-	if !state.Key.HasRetired() || state.Key.CheckTrimmable() != nil {
+	if !state.Key.HasRetired() || r.o.paths.CheckTrimmable(&state.Key) != nil {
 		return rotationErr
 	}
 	for _, step := range r.o.revocationSteps(state, state.Key.MinLive()) {

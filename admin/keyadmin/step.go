@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"signet/vaultkeys/lifecycle"
-	"signet/vaultkeys/vaultapi"
 )
 
 // A Step describes one write of a plan.
@@ -26,8 +25,8 @@ func vaultStep(path string, parameters map[string]string, effect string) Step {
 func (s Step) String() string { return strings.TrimSpace(s.Path + "  " + s.Data) }
 
 func (o *Operator) write(ctx context.Context, s Step) error {
-	if _, err := o.cfg.Vault.Write(vaultapi.WithoutInterruption(ctx), s.Path, s.parameters, nil); err != nil {
-		return o.paths.ExplainConflict(err)
+	if err := o.paths.ChangeKey(ctx, o.cfg.Vault, s.Path, s.parameters, nil); err != nil {
+		return err
 	}
 	o.cfg.OnWrite(s)
 	return nil

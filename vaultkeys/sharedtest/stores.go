@@ -182,7 +182,8 @@ func (l *RingLocks) TryLock(_ context.Context, ring, owner string, ttl time.Dura
 	now := l.now()
 	err = l.write(func() {
 		lock := l.entries[ring]
-		if busy = lock.owner != owner && now.Before(lock.expiry); !busy {
+		busy = lock.owner != owner && now.Before(lock.expiry)
+		if !busy {
 			l.entries[ring] = ringLock{owner, now.Add(ttl)}
 		}
 	})
