@@ -43,7 +43,7 @@ log=bin/openbao.log
 status=0
 # Strict runs require the race detector, which is pointless here. Skipped tests are caught below.
 SIGNET_TEST_STRICT='' $GO test -tags openbao -vet=off -count=1 -parallel 4 -timeout 20m -v \
-	-run "^($(IFS='|' && echo "${tests[*]}"))\$" "$@" ./integration ./integration/auditing | tee "$log" || status=$?
+	-run "^($(IFS='|' && echo "${tests[*]}"))\$" "$@" ./integration/{auditing,keys,service,vault} | tee "$log" || status=$?
 
 echo
 grep -E '^testing with |has no ML-DSA|^ *--- .*TestMLDSAOnServer(/conformance)? ' "$log" | uniq || true

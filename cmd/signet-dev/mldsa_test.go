@@ -10,7 +10,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"signet/integration"
+	"signet/integration/harness"
 )
 
 func TestSignsWithMLDSA(t *testing.T) {
@@ -22,7 +22,7 @@ func TestSignsWithMLDSA(t *testing.T) {
 		t.Fatal(err)
 	}
 	var set jose.JSONWebKeySet
-	signet := &integration.Signet{URL: i.issuer}
+	signet := &harness.Signet{URL: i.issuer}
 	if err := json.Unmarshal(signet.Get(t, "/.well-known/jwks.json").Want(t, http.StatusOK).Body, &set); err != nil {
 		t.Fatal(err)
 	}

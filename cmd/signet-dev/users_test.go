@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
 )
@@ -15,7 +15,7 @@ import (
 // web portal in docs/users.md log in with Okta.
 func TestDocumentedUserCommands(t *testing.T) {
 	t.Parallel()
-	integration.NeedProgram(t, "curl", "curl")
+	harness.NeedProgram(t, "curl", "curl")
 	page := doctest.Read(t, "docs/users.md")
 	i := start(t, map[string]string{"SIGNET_DEV_CLIENTS": testutil.TempFile(t, "clients.yaml", page.BlockWith(t, "- id: portal"))})
 	commands := doctest.Read(t, "docs/testing.md").BlockWith(t, "ID_TOKEN=$(")

@@ -19,7 +19,7 @@ import (
 
 	"signet/audit"
 	"signet/audit/recordstest"
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/vaultkeys/mackeys"
 )
@@ -33,7 +33,7 @@ const (
 // An insider is an attacker who administers Vault and the hosts, and who can write issuance
 // records.
 type insider struct {
-	stack      *integration.Stack
+	stack      *harness.Stack
 	client     *http.Client
 	records    []string // paths of the files that hold forged records
 	spy        *spy
@@ -87,7 +87,7 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 		if f.Principal.RemoteAddress != insiderAddress && !engineSwap {
 			t.Errorf("finding implicates someone else: %+v", f)
 		}
-		needsLogin := f.Path != generateRootPath || integration.OpenBao
+		needsLogin := f.Path != generateRootPath || harness.OpenBao
 		hasPrincipal := f.Principal.DisplayName+f.Principal.Accessor != "" // wrapping tokens have no display name
 		if f.Time.IsZero() || needsLogin && !hasPrincipal {
 			t.Errorf("finding lacks the time or principal: %+v", f)
@@ -110,7 +110,7 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 }
 
 // newInsider returns an insider who connects from the given local address.
-func newInsider(stack *integration.Stack, address string) *insider {
+func newInsider(stack *harness.Stack, address string) *insider {
 	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(address)}}
 	return &insider{stack: stack, client: &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext}, Timeout: time.Minute}}
 }

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 )
 
 // TestBalancer runs three replicas behind HAProxy, configured as in deploy/haproxy. It
@@ -33,8 +33,8 @@ func TestBalancer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	stack := integration.New(t, &integration.Options{Replicas: 3, Times: &steadyKeyTimes, LogLevel: "error", Records: recordsDir})
-	balancer := integration.StartBalancer(t, stack.Signet(0), stack.Signet(1), stack.Signet(2))
+	stack := harness.New(t, &harness.Options{Replicas: 3, Times: &steadyKeyTimes, LogLevel: "error", Records: recordsDir})
+	balancer := harness.StartBalancer(t, stack.Signet(0), stack.Signet(1), stack.Signet(2))
 
 	grant := url.Values{"grant_type": {"client_credentials"}}
 	requestToken := func() (status int) {
@@ -60,12 +60,12 @@ func TestBalancer(t *testing.T) {
 		return err == nil && r.Status == http.StatusServiceUnavailable
 	}
 
-	integration.Eventually(t, time.Minute, "the load balancer serves requests", func() bool {
+	harness.Eventually(t, time.Minute, "the load balancer serves requests", func() bool {
 		return requestToken() == http.StatusOK && requestJWKS() == http.StatusOK
 	})
 
 	fillDisk(t, firstDisk)
-	integration.Eventually(t, time.Minute, "the first replica cannot sign", func() bool { return cannotSign(0) })
+	harness.Eventually(t, time.Minute, "the first replica cannot sign", func() bool { return cannotSign(0) })
 	failures := 0
 	for range 500 {
 		if requestToken() != http.StatusOK {
@@ -77,7 +77,7 @@ func TestBalancer(t *testing.T) {
 	}
 
 	fillDisk(t, otherDisk)
-	integration.Eventually(t, time.Minute, "no replica can sign", func() bool { return cannotSign(1) && cannotSign(2) })
+	harness.Eventually(t, time.Minute, "no replica can sign", func() bool { return cannotSign(1) && cannotSign(2) })
 	if status := requestToken(); status != http.StatusServiceUnavailable {
 		t.Errorf("token request: got status %d, want 503", status)
 	}
@@ -121,7 +121,7 @@ func smallDisk(t *testing.T, size string) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size="+size); err != nil {
-		integration.Need(t, !errors.Is(err, syscall.EPERM), "permission to mount a tmpfs")
+		harness.Need(t, !errors.Is(err, syscall.EPERM), "permission to mount a tmpfs")
 		t.Fatalf("mounting a %s tmpfs: %v", size, err)
 	}
 	t.Cleanup(func() {

@@ -9,18 +9,18 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
 // auditor runs `signet audit` commands with a Vault token that has only the signet-auditor policy.
 type auditor struct {
-	stack  *integration.Stack
+	stack  *harness.Stack
 	token  string
 	config string // path to signet.yaml
 }
 
-func newAuditor(t *testing.T, stack *integration.Stack) *auditor {
+func newAuditor(t *testing.T, stack *harness.Stack) *auditor {
 	t.Helper()
 	_, body := stack.Vault.Do(t, stack.Vault.RootToken, http.MethodPost, "auth/token/create",
 		map[string]any{"policies": []string{"signet-auditor"}, "no_default_policy": true})
@@ -44,7 +44,7 @@ func (a *auditor) run(t *testing.T, stdin string, out any, args ...string) (exit
 	}
 	args = slices.Concat([]string{"audit"}, args, []string{"--config", a.config, formatFlag, "json"})
 
-	result := integration.Command{VaultToken: a.token, Stdin: stdin}.Run(t, args...)
+	result := harness.Command{VaultToken: a.token, Stdin: stdin}.Run(t, args...)
 	if err := json.Unmarshal([]byte(result.Stdout), out); err != nil {
 		t.Fatalf("signet %v: %v\n%s", args, err, result.Stderr)
 	}

@@ -19,7 +19,7 @@ import (
 
 	"signet/audit"
 	"signet/audit/recordstest"
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -35,11 +35,11 @@ const margin = time.Second
 // the order of the records.
 func TestCompromisedHost(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process) // the test suspends Vault's process
+	harness.OnlyOn(t, harness.Process) // the test suspends Vault's process
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
 			t.Parallel()
-			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true})
+			stack := harness.New(t, &harness.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true})
 			a := newAuditor(t, stack)
 			runDisruptedLoad(t, stack)
 			log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
@@ -83,7 +83,7 @@ func reverseLines(t *testing.T, path string) {
 }
 
 // runDisruptedLoad issues tokens during logouts, a Vault stall and a replica restart.
-func runDisruptedLoad(t *testing.T, stack *integration.Stack) {
+func runDisruptedLoad(t *testing.T, stack *harness.Stack) {
 	t.Helper()
 	const callers = 8
 	l := &loadGenerator{stack: stack}
@@ -107,7 +107,7 @@ func runDisruptedLoad(t *testing.T, stack *integration.Stack) {
 	stopLoad := l.start(t)
 	waitDuration(t, 3*margin)
 	// Let the requests in flight time out before Vault resumes, so that their responses are lost.
-	integration.Eventually(t, time.Minute, "a request fails", func() bool {
+	harness.Eventually(t, time.Minute, "a request fails", func() bool {
 		resp, err := withoutRetries(stack.Signet(0)).TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 		return err == nil && resp.Status == http.StatusServiceUnavailable
 	})
@@ -122,13 +122,13 @@ func runDisruptedLoad(t *testing.T, stack *integration.Stack) {
 }
 
 // withoutRetries returns a client of the replica that does not retry after a 503.
-func withoutRetries(replica *integration.Signet) *integration.Signet {
-	return &integration.Signet{URL: replica.URL}
+func withoutRetries(replica *harness.Signet) *harness.Signet {
+	return &harness.Signet{URL: replica.URL}
 }
 
 // logOutWhileRefreshing creates a session, then races a refresh on one replica against a
 // revocation on the other.
-func logOutWhileRefreshing(t *testing.T, stack *integration.Stack, subject string) {
+func logOutWhileRefreshing(t *testing.T, stack *harness.Stack, subject string) {
 	t.Helper()
 	resp, err := stack.Signet(0).TryPostJSON("/v1/tokens", stack.Demo, map[string]any{"subject": subject, "refresh": true})
 	refresh, ok := resp.JSON["refresh_token"].(string)

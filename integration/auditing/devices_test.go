@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"signet/integration"
+	"signet/integration/harness"
 )
 
 // TestDevices reconciles the hashed logs of two Vault audit devices. Each device has its
@@ -14,8 +14,8 @@ import (
 // both logs must reconcile regardless of which device is passed to --audit-device.
 func TestDevices(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process) // the second device writes to the test's directory
-	stack := integration.New(t, &integration.Options{AuditByAPI: true, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true})
+	harness.OnlyOn(t, harness.Process) // the second device writes to the test's directory
+	stack := harness.New(t, &harness.Options{AuditByAPI: true, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true})
 	a := newAuditor(t, stack)
 
 	// Log 20 signatures to both devices, then take snapshots of the logs. The live logs
@@ -57,7 +57,7 @@ func TestDevices(t *testing.T) {
 }
 
 // enableDevice enables a file audit device.
-func enableDevice(t *testing.T, vault *integration.Vault, device, file string) {
+func enableDevice(t *testing.T, vault *harness.Vault, device, file string) {
 	t.Helper()
 	vault.Must(t, http.MethodPost, "sys/audit/"+device, map[string]any{"type": "file", "options": map[string]any{"file_path": file}})
 }

@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
 // statusCounter requests tokens from a replica and counts the responses by status.
 type statusCounter struct {
-	stack  *integration.Stack
+	stack  *harness.Stack
 	counts [600]atomic.Int64 // indexed by status
 }
 
@@ -52,14 +52,14 @@ func (c *statusCounter) requestUntilUnavailable(t *testing.T) {
 // space is freed. Its records must still reconcile with Vault's audit log.
 func TestDiskFull(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
+	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	for _, fsync := range []string{"everysec", "always"} {
 		t.Run(fsync, func(t *testing.T) {
 			t.Parallel()
 			dir := smallDisk(t, "512k")
 			ballast := filepath.Join(dir, "ballast") // takes up half the disk until it is removed
 			testutil.WriteFile(t, ballast, make([]byte, 256<<10))
-			stack := integration.New(t, &integration.Options{Audit: true, Records: dir, Fsync: fsync, Times: &steadyKeyTimes, LogLevel: "error"})
+			stack := harness.New(t, &harness.Options{Audit: true, Records: dir, Fsync: fsync, Times: &steadyKeyTimes, LogLevel: "error"})
 			statuses := &statusCounter{stack: stack}
 
 			statuses.requestUntilUnavailable(t)
@@ -71,7 +71,7 @@ func TestDiskFull(t *testing.T) {
 			if err := os.Remove(ballast); err != nil {
 				t.Fatal(err)
 			}
-			integration.Eventually(t, time.Minute, "the replica recovers", func() bool { return statuses.request(t) == http.StatusOK })
+			harness.Eventually(t, time.Minute, "the replica recovers", func() bool { return statuses.request(t) == http.StatusOK })
 
 			for status := range statuses.counts {
 				n := statuses.counts[status].Load()

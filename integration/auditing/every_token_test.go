@@ -13,7 +13,7 @@ import (
 
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/vaultlog"
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil/realtest"
 )
 
@@ -22,14 +22,14 @@ const signingRing = "signet-es256"
 
 // shortKeyTimes uses short intervals so that a new key version starts signing soon after a
 // rotation.
-var shortKeyTimes = integration.KeyTimes{
+var shortKeyTimes = harness.KeyTimes{
 	PublishDelay: 5 * time.Second, MaxTTL: 5 * time.Minute, RotationPeriod: 24 * time.Hour, RetireMargin: 6 * time.Second, TTL: time.Minute,
 	RefreshInterval: 200 * time.Millisecond, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
 }
 
 // steadyKeyTimes is for tests that do not wait for a new key version. Replicas read their
 // keys less often, which saves Vault's time and keeps its audit log short.
-var steadyKeyTimes = integration.KeyTimes{
+var steadyKeyTimes = harness.KeyTimes{
 	PublishDelay: time.Minute, MaxTTL: 5 * time.Minute, RotationPeriod: 24 * time.Hour, RetireMargin: time.Minute, TTL: time.Minute,
 	RefreshInterval: time.Second, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
 }
@@ -45,14 +45,14 @@ const hashedLog = "hashed"
 // matches its kid. The logs must reconcile, and `signet audit trace` must find a sample of
 // the tokens.
 func TestLongEveryTokenIsTraced(t *testing.T) {
-	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
+	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	total := 900
 	if realtest.Soak() {
 		total = 10_000
 	}
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
-			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &shortKeyTimes, LogLevel: "warn"})
+			stack := harness.New(t, &harness.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &shortKeyTimes, LogLevel: "warn"})
 			l := &loadGenerator{stack: stack}
 			for _, version := range []int{1, 2, 3} {
 				if version > 1 {
@@ -138,7 +138,7 @@ func signingInput(token string) string {
 }
 
 // keyVersions maps each kid in the issuance records to its key version.
-func keyVersions(t *testing.T, stack *integration.Stack) map[string]int {
+func keyVersions(t *testing.T, stack *harness.Stack) map[string]int {
 	t.Helper()
 	versions := map[string]int{}
 	for _, path := range stack.AllRecords() {
@@ -153,7 +153,7 @@ func keyVersions(t *testing.T, stack *integration.Stack) map[string]int {
 
 // wantEachSignedOnce asserts that each token appears in Vault's audit log exactly once,
 // signed by the key version that matches its kid.
-func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedToken) {
+func wantEachSignedOnce(t *testing.T, stack *harness.Stack, tokens []issuedToken) {
 	t.Helper()
 	byInput := map[string]int{} // maps the logged (possibly hashed) input to a token index
 	hashed := logIsHashed(t, stack)
@@ -201,7 +201,7 @@ func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedT
 }
 
 // scanLog calls visit for each request in Vault's audit log.
-func scanLog(t *testing.T, stack *integration.Stack, visit func(*vaultlog.Entry)) {
+func scanLog(t *testing.T, stack *harness.Stack, visit func(*vaultlog.Entry)) {
 	t.Helper()
 	log := logscan.Source{Paths: []string{stack.Vault.AuditLog(t)}}
 	_, err := vaultlog.Scan(t.Context(), log, vaultlog.Filter{}, func(e *vaultlog.Entry) error {
@@ -214,7 +214,7 @@ func scanLog(t *testing.T, stack *integration.Stack, visit func(*vaultlog.Entry)
 }
 
 // logIsHashed reports whether Vault's audit log contains a hashed signing input.
-func logIsHashed(t *testing.T, stack *integration.Stack) (hashed bool) {
+func logIsHashed(t *testing.T, stack *harness.Stack) (hashed bool) {
 	t.Helper()
 	scanLog(t, stack, func(e *vaultlog.Entry) {
 		if e.Verb == "sign" && len(e.Items) > 0 && vaultlog.Hashed(e.Items[0].Input) {

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"signet/audit"
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/vaultkeys/mackeys"
 )
 
@@ -236,7 +236,7 @@ var insiderAttacks = map[string]attack{
 				t.Fatal(err)
 			}
 			wrappingKey := i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/wrapping_key", nil).Data["public_key"]
-			wrapped, err := integration.WrapKey(fmt.Sprint(wrappingKey), der)
+			wrapped, err := harness.WrapKey(fmt.Sprint(wrappingKey), der)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -398,15 +398,15 @@ var insiderAttacks = map[string]attack{
 // implicate anyone else. The scenario continues on the following day in nextday_test.go.
 func TestInsiders(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process) // in a container, Vault would log a different address
+	harness.OnlyOn(t, harness.Process) // in a container, Vault would log a different address
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
 			t.Parallel()
 			spy := &spy{t: t}
-			stack := integration.New(t, &integration.Options{
+			stack := harness.New(t, &harness.Options{
 				Replicas: 2, AuditByAPI: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true,
 				EditConfig: func(config string) string { return publishInsiderKey(t, spy.editConfig(config)) },
-				Rings:      []integration.Ring{{Name: signingRing, Algorithm: "ES256"}, {Name: removedRing, Algorithm: "HS256"}, {Name: spareRing, Algorithm: "ES256"}},
+				Rings:      []harness.Ring{{Name: signingRing, Algorithm: "ES256"}, {Name: removedRing, Algorithm: "HS256"}, {Name: spareRing, Algorithm: "ES256"}},
 				Raft:       true, // needed to take snapshots and to add nodes
 			})
 			a := newAuditor(t, stack)
@@ -436,7 +436,7 @@ func TestInsiders(t *testing.T) {
 // issueOnEachReplica issues a token on each replica. This extends the replicas' records to
 // the present, because reconciliation cannot evaluate events that follow a replica's last
 // record.
-func issueOnEachReplica(t *testing.T, stack *integration.Stack) {
+func issueOnEachReplica(t *testing.T, stack *harness.Stack) {
 	t.Helper()
 	for i := range stack.Replicas() {
 		stack.Signet(i).ClientCredentials(t, stack.Demo)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"signet/integration"
+	"signet/integration/harness"
 )
 
 // TestThirdPartyJWTKey checks that there are no findings when Signet signs JWTs for a
@@ -13,8 +13,8 @@ import (
 // credentials must produce a finding.
 func TestThirdPartyJWTKey(t *testing.T) {
 	t.Parallel()
-	release := integration.NewClient(t, "release")
-	stack := integration.New(t, &integration.Options{
+	release := harness.NewClient(t, "release")
+	stack := harness.New(t, &harness.Options{
 		Audit: true, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true,
 		Clients:    "  - {id: release, secrets: [\"" + release.Hash + "\"], jwts: [okta]}\n",
 		EditConfig: func(config string) string { return config + "jwts: [{name: okta, key: okta, claims: {iss: 0oa1}}]\n" },

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 )
 
 // issuedToken is an access token that a caller received.
@@ -25,7 +25,7 @@ const noSession = -1
 
 // A loadGenerator requests tokens of every kind from the replicas and collects them.
 type loadGenerator struct {
-	stack *integration.Stack
+	stack *harness.Stack
 
 	mu       sync.Mutex
 	tokens   []issuedToken
@@ -67,7 +67,7 @@ func (l *loadGenerator) start(t *testing.T) (stop func()) {
 // waitFor waits until at least the given number of tokens has been collected.
 func (l *loadGenerator) waitFor(t *testing.T, tokens int) {
 	t.Helper()
-	integration.Eventually(t, time.Minute, fmt.Sprint(tokens, " tokens"), func() bool { return l.count() >= tokens })
+	harness.Eventually(t, time.Minute, fmt.Sprint(tokens, " tokens"), func() bool { return l.count() >= tokens })
 }
 
 // count returns the number of tokens collected so far.
@@ -140,7 +140,7 @@ func (c *caller) request() {
 
 // collect saves the tokens in a response and reports whether the request succeeded. The
 // grant and session are taken from tok.
-func (c *caller) collect(resp integration.Response, err error, tok issuedToken) bool {
+func (c *caller) collect(resp harness.Response, err error, tok issuedToken) bool {
 	if err != nil || resp.Status != http.StatusOK {
 		c.load.addFailure()
 		return false
@@ -153,7 +153,7 @@ func (c *caller) collect(resp integration.Response, err error, tok issuedToken) 
 	return true
 }
 
-func (c *caller) beginSession(replica *integration.Signet) {
+func (c *caller) beginSession(replica *harness.Signet) {
 	session := c.load.newSession()
 	resp, err := replica.TryPostJSON("/v1/tokens", c.load.stack.Demo, map[string]any{"subject": c.subject, "refresh": true})
 	if c.collect(resp, err, issuedToken{grant: "issue", session: session}) {
@@ -162,14 +162,14 @@ func (c *caller) beginSession(replica *integration.Signet) {
 	}
 }
 
-func (c *caller) refresh(replica *integration.Signet) {
+func (c *caller) refresh(replica *harness.Signet) {
 	c.refreshes-- // decrement even on failure, so that an invalid session is eventually dropped
 	resp, err := replica.TryPost("/oauth2/token", c.load.stack.Demo, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {c.refreshToken}})
 	c.collect(resp, err, issuedToken{grant: "refresh_token", session: c.session})
 }
 
 // requestBatch requests 50 tokens in a single call.
-func (c *caller) requestBatch(replica *integration.Signet) {
+func (c *caller) requestBatch(replica *harness.Signet) {
 	const batchSize = 50
 	resp, err := replica.TryPostJSON("/v1/tokens", c.load.stack.Demo, map[string]any{
 		"tokens": slices.Repeat([]map[string]any{{"subject": c.subject}}, batchSize),

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"signet/admin/auditor/logscan/logscantest"
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -103,7 +103,7 @@ type misusedToken struct {
 
 // misuses holds what TestLongInjectedMisuse has done, for comparison with the findings.
 type misuses struct {
-	stack           *integration.Stack
+	stack           *harness.Stack
 	attacks         map[string]attack
 	attackByRequest map[string]string       // see runAttacks
 	tokens          map[string]misusedToken // by name of the misuse
@@ -113,7 +113,7 @@ type misuses struct {
 	breaks        int             // number of breaks in the hash chains
 }
 
-func newMisuses(stack *integration.Stack) *misuses {
+func newMisuses(stack *harness.Stack) *misuses {
 	return &misuses{
 		stack: stack, attacks: map[string]attack{}, attackByRequest: map[string]string{},
 		tokens: map[string]misusedToken{}, removedInputs: map[string]bool{},
@@ -135,13 +135,13 @@ func (m *misuses) run(t *testing.T, i *insider, attacks map[string]attack) {
 // also be found in every other layout of the input files; see inputLayouts. Those layouts
 // are skipped for hashed logs, where reconciling costs one Vault call per record.
 func TestLongInjectedMisuse(t *testing.T) {
-	integration.OnlyOn(t, integration.Process) // the second device writes to the test's directory
+	harness.OnlyOn(t, harness.Process) // the second device writes to the test's directory
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
 			secondLog := filepath.Join(t.TempDir(), "second.log")
-			stack := integration.New(t, &integration.Options{
+			stack := harness.New(t, &harness.Options{
 				Replicas: 2, Audit: true, InitFlags: initFlags, Times: &shortKeyTimes, LogLevel: "error", Keeper: true,
-				BeforeServe: func(s *integration.Stack) { enableDevice(t, s.Vault, "second", secondLog) },
+				BeforeServe: func(s *harness.Stack) { enableDevice(t, s.Vault, "second", secondLog) },
 			})
 			a := newAuditor(t, stack)
 			copyLogs := func() []string {
@@ -158,14 +158,14 @@ func TestLongInjectedMisuse(t *testing.T) {
 			for range 3 {
 				stack.VaultLink.Cut()
 				failures := l.failures()
-				integration.Eventually(t, time.Minute, "requests fail", func() bool { return l.failures() > failures })
+				harness.Eventually(t, time.Minute, "requests fail", func() bool { return l.failures() > failures })
 				stack.VaultLink.Restore()
 				l.waitFor(t, l.count()+100)
 			}
 			if form != hashedLog { // too slow with a hashed log
 				a.wantClean(t, "under load")
 			}
-			integration.Eventually(t, time.Minute, "the new key version is signing", func() bool { return l.versionIsSigning(t, 2) })
+			harness.Eventually(t, time.Minute, "the new key version is signing", func() bool { return l.versionIsSigning(t, 2) })
 			l.waitFor(t, l.count()+100)
 			logs := copyLogs() // copy the logs first, so that the records cover every signature in them
 			for name, args := range inputLayouts(t, form, logs, a.copyRecords(t)) {
@@ -209,7 +209,7 @@ func waitForRecords(t *testing.T, path string, n int) {
 	t.Helper()
 	count := func() int { return bytes.Count(testutil.ReadFile(t, path), []byte("\n")) }
 	want := count() + n
-	integration.Eventually(t, time.Minute, fmt.Sprint(n, " more records"), func() bool { return count() >= want })
+	harness.Eventually(t, time.Minute, fmt.Sprint(n, " more records"), func() bool { return count() >= want })
 }
 
 // bothDevices names the input layout in which every misuse must be found.

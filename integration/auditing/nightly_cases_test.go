@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/pemtest"
 )
@@ -36,7 +36,7 @@ var benignCases = []nightlyCase{
 	}},
 	{name: "vault init runs again", act: func(t *testing.T, n *nightlyRun) { n.run(t, "vault", "init") }},
 	{name: "vault check runs", act: func(t *testing.T, n *nightlyRun) {
-		integration.Command{VaultToken: n.stack.Vault.RootToken}.Run(t, "vault", "check", "--config", n.writeConfig(t))
+		harness.Command{VaultToken: n.stack.Vault.RootToken}.Run(t, "vault", "check", "--config", n.writeConfig(t))
 	}},
 	{name: "a key is rotated", wantText: "a root token rotated the key " + signingRing, act: func(t *testing.T, n *nightlyRun) { n.stack.Vault.Rotate(t, signingRing) }},
 	{name: "a replica restarts", act: func(t *testing.T, n *nightlyRun) { n.stack.Restart(t, n.stack.Signet(1)) }},
@@ -67,7 +67,7 @@ var benignCases = []nightlyCase{
 		}
 	}},
 	{name: "another Vault's log is included", wantText: "belong to another Vault", act: func(t *testing.T, n *nightlyRun) {
-		other := integration.New(t, &integration.Options{Audit: true, LogLevel: "error"})
+		other := harness.New(t, &harness.Options{Audit: true, LogLevel: "error"})
 		other.Signet(0).ClientCredentials(t, other.Demo)
 		other.Vault.Configure(t, signingRing, map[string]any{"exportable": true})
 		other.Signet(0).Stop(t)
@@ -161,7 +161,7 @@ var misuseCases = []nightlyCase{
 		n.writeAPILog(t, "jti="+claimsOf(t, n.issue(t)).JTI, "jti=forged kid="+n.stack.Signet(0).KIDs(t)[0])
 	}},
 	{name: "a signature is stolen and another Vault's log is included", wantKinds: []string{"undeclared_signature"}, wantText: "belong to another Vault", act: func(t *testing.T, n *nightlyRun) {
-		other := integration.New(t, &integration.Options{Audit: true, LogLevel: "error"})
+		other := harness.New(t, &harness.Options{Audit: true, LogLevel: "error"})
 		other.Signet(0).Stop(t)
 		n.sign(t, n.stack.Vault.RootToken, "stolen")
 		n.flags = []string{"--vault-log", other.Vault.AuditLog(t)}
@@ -217,13 +217,13 @@ var irreversibleCases = []nightlyCase{
 func waitDuration(t *testing.T, d time.Duration) {
 	t.Helper()
 	end := time.Now().Add(d)
-	integration.Eventually(t, d+time.Minute, "the time has passed", func() bool { return time.Now().After(end) })
+	harness.Eventually(t, d+time.Minute, "the time has passed", func() bool { return time.Now().After(end) })
 }
 
 // run runs a signet command with n.config and Vault's root token.
 func (n *nightlyRun) run(t *testing.T, args ...string) {
 	t.Helper()
-	integration.Command{VaultToken: n.stack.Vault.RootToken}.Run(t, append(args, "--config", n.writeConfig(t))...).Want(t, 0)
+	harness.Command{VaultToken: n.stack.Vault.RootToken}.Run(t, append(args, "--config", n.writeConfig(t))...).Want(t, 0)
 }
 
 func (n *nightlyRun) issue(t *testing.T) (token string) {

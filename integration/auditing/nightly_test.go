@@ -10,7 +10,7 @@ import (
 
 	"signet/audit"
 	"signet/audit/recordstest"
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -43,11 +43,11 @@ const exitInconclusive = 1
 // finding may implicate anyone but the insider.
 func TestLongNightlyReconciliation(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process) // in a container, Vault would log a different address
+	harness.OnlyOn(t, harness.Process) // in a container, Vault would log a different address
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
 			t.Parallel()
-			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", Raft: true, RetryOn503: true})
+			stack := harness.New(t, &harness.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", Raft: true, RetryOn503: true})
 			a := newAuditor(t, stack)
 			a.wantClean(t, "initial run")
 			for _, c := range slices.Concat(benignCases, misuseCases, irreversibleCases) {
@@ -123,11 +123,11 @@ func (c *nightlyCase) check(t *testing.T, got *reconcileOutput, exitCode int) {
 // delayed, and the signature must be reported.
 func TestRetiredReplica(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process)
+	harness.OnlyOn(t, harness.Process)
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
 			t.Parallel()
-			stack := integration.New(t, &integration.Options{Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error"})
+			stack := harness.New(t, &harness.Options{Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error"})
 			a := newAuditor(t, stack)
 			stack.Signet(0).Stop(t)
 			i := newInsider(stack, insiderAddress)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -18,21 +18,21 @@ import (
 // keys, and the audit must count only the signatures in its own namespace.
 func TestOpenBaoNamespace(t *testing.T) {
 	t.Parallel()
-	outer := integration.New(t, &integration.Options{Audit: true, Times: &steadyKeyTimes, RetryOn503: true})
+	outer := harness.New(t, &harness.Options{Audit: true, Times: &steadyKeyTimes, RetryOn503: true})
 	vault := outer.Vault
 	vault.Must(t, http.MethodPost, "sys/namespaces/team", nil)
-	stack := integration.New(t, &integration.Options{
-		ShareServersWith: &integration.Stack{Vault: vault, Redis: integration.NewRedis(t)}, Times: &steadyKeyTimes, RetryOn503: true,
+	stack := harness.New(t, &harness.Options{
+		ShareServersWith: &harness.Stack{Vault: vault, Redis: harness.NewRedis(t)}, Times: &steadyKeyTimes, RetryOn503: true,
 		EditConfig: func(config string) string {
 			return strings.Replace(config, "vault:\n", "vault:\n  namespace: team\n", 1)
 		},
 	})
-	operator := integration.Command{VaultToken: vault.RootToken}
+	operator := harness.Command{VaultToken: vault.RootToken}
 	operator.Run(t, "vault", "check", "--config", stack.Config(0)).Want(t, 0, " checks passed")
 
 	_, refreshToken := stack.Signet(0).StartSession(t, stack.Demo, "user:alice")
 	token := stack.Signet(0).Refresh(t, stack.Demo, refreshToken).Want(t, http.StatusOK).String(t, "access_token")
-	if integration.KID(t, token) == integration.KID(t, outer.Signet(0).ClientCredentials(t, outer.Demo)) {
+	if harness.KID(t, token) == harness.KID(t, outer.Signet(0).ClientCredentials(t, outer.Demo)) {
 		t.Error("both namespaces sign with the same key")
 	}
 	operator.Run(t, "keys", "rotate", "--ring", signingRing, "--yes", "--config", stack.Config(0)).Want(t, 0)
@@ -68,7 +68,7 @@ func TestOpenBaoNamespace(t *testing.T) {
 // logged, and the only trace is the test entry that the device writes when it returns.
 func TestOpenBaoDeclaredAuditDevice(t *testing.T) {
 	t.Parallel()
-	stack := integration.New(t, &integration.Options{Audit: true, Times: &steadyKeyTimes, LogLevel: "error"})
+	stack := harness.New(t, &harness.Options{Audit: true, Times: &steadyKeyTimes, LogLevel: "error"})
 	vault := stack.Vault
 	status, out := vault.Do(t, vault.RootToken, http.MethodDelete, "sys/audit/file", nil)
 	if status != http.StatusBadRequest || !strings.Contains(fmt.Sprint(out["errors"]), "configuration-managed") {
@@ -79,7 +79,7 @@ func TestOpenBaoDeclaredAuditDevice(t *testing.T) {
 
 	before := len(testutil.ReadFile(t, vault.AuditLog(t)))
 	vault.DeclareAuditDevice(t, "")
-	integration.Command{VaultToken: vault.RootToken}.Run(t, "vault", "check", "--config", stack.Config(0)).
+	harness.Command{VaultToken: vault.RootToken}.Run(t, "vault", "check", "--config", stack.Config(0)).
 		Want(t, exitFindings, "no audit device is enabled", "on OpenBao, declare the device in the server configuration")
 	vault.DeclareAuditDevice(t, vault.AuditLog(t))
 	log := string(testutil.ReadFile(t, vault.AuditLog(t))[before:])

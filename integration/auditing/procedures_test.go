@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"signet/audit"
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -26,11 +26,11 @@ const earlierRelease = "43c8bc3b"
 // reconciles its whole history. The only result may be the one that docs/audit.md tells
 // operators to expect.
 func TestLongManualProcedures(t *testing.T) {
-	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
+	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	t.Parallel()
 	o := &operator{credentials: "credentials/secret_id"}
-	o.stack = integration.New(t, &integration.Options{
-		Binary: integration.SignetAt(t, earlierRelease), Keeper: true, Audit: true, Times: &shortKeyTimes, LogLevel: "error",
+	o.stack = harness.New(t, &harness.Options{
+		Binary: harness.SignetAt(t, earlierRelease), Keeper: true, Audit: true, Times: &shortKeyTimes, LogLevel: "error",
 		EditConfig: func(config string) string { return strings.Replace(config, "credentials/secret_id", o.credentials, 1) },
 	})
 	a := newAuditor(t, o.stack)
@@ -74,14 +74,14 @@ func TestLongManualProcedures(t *testing.T) {
 
 // An operator carries out the manual's procedures.
 type operator struct {
-	stack       *integration.Stack
+	stack       *harness.Stack
 	credentials string // path of the SecretID in the configuration of the next new replica
 }
 
 // run runs a signet command with the configuration of the first replica.
-func (o *operator) run(t *testing.T, args ...string) integration.Result {
+func (o *operator) run(t *testing.T, args ...string) harness.Result {
 	t.Helper()
-	return integration.Command{VaultToken: o.stack.Vault.RootToken}.Run(t, append(args, "--config", o.stack.Config(0))...).Want(t, 0)
+	return harness.Command{VaultToken: o.stack.Vault.RootToken}.Run(t, append(args, "--config", o.stack.Config(0))...).Want(t, 0)
 }
 
 func (o *operator) restart(t *testing.T) {
@@ -114,7 +114,7 @@ func (o *operator) setRings(t *testing.T, lines string) {
 func (o *operator) waitForTokens(t *testing.T) {
 	t.Helper()
 	for i := range o.stack.Replicas() {
-		integration.Eventually(t, time.Minute, "the replica issues a token", func() bool {
+		harness.Eventually(t, time.Minute, "the replica issues a token", func() bool {
 			resp, err := o.stack.Signet(i).TryPost("/oauth2/token", o.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 			return err == nil && resp.Status == http.StatusOK
 		})
@@ -140,7 +140,7 @@ func (o *operator) wantFindings(t *testing.T, a *auditor, label string, wantExit
 
 // upgrade follows docs/upgrading.md.
 func (o *operator) upgrade(t *testing.T) {
-	o.stack.Binary = integration.SignetBinary(t)
+	o.stack.Binary = harness.SignetBinary(t)
 	o.restart(t)
 	o.run(t, "vault", "init")
 	o.run(t, "vault", "check")
@@ -151,7 +151,7 @@ func (o *operator) upgrade(t *testing.T) {
 func (o *operator) addHost(t *testing.T) {
 	dir := filepath.Dir(o.stack.Config(0))
 	testutil.WriteFile(t, filepath.Join(dir, "signet.yaml"), testutil.ReadFile(t, o.stack.Config(0)))
-	result := integration.Command{VaultToken: o.stack.Vault.RootToken}.Run(t, "init", "--dir", dir, "--for", "replica", "--host", "app2").Want(t, 0)
+	result := harness.Command{VaultToken: o.stack.Vault.RootToken}.Run(t, "init", "--dir", dir, "--for", "replica", "--host", "app2").Want(t, 0)
 	archive := tar.NewReader(strings.NewReader(result.Stdout))
 	for {
 		header, err := archive.Next()
@@ -184,7 +184,7 @@ func (o *operator) rotateSecretIDs(t *testing.T) {
 		o.run(t, append([]string{"vault", "secret-id", "revoke", "--accessor", old[1], "--yes"}, flags...)...)
 	}
 	wrappingToken := o.run(t, "vault", "secret-id", "new", "--for", "app2").Stdout
-	integration.Command{Stdin: wrappingToken}.Run(t, "vault", "secret-id", "unwrap", "--config", o.stack.Config(1)).Want(t, 0)
+	harness.Command{Stdin: wrappingToken}.Run(t, "vault", "secret-id", "unwrap", "--config", o.stack.Config(1)).Want(t, 0)
 }
 
 // revokeKey follows "Signing key compromise" in docs/incidents.md, after a rehearsal and a
@@ -214,7 +214,7 @@ func (o *operator) startMisconfigured(t *testing.T) {
 	o.stack.Signet(0).Stop(t)
 	wrong := filepath.Join(filepath.Dir(o.stack.Config(0)), "wrong.yaml")
 	testutil.WriteFile(t, wrong, strings.Replace(string(testutil.ReadFile(t, o.stack.Config(0))), "algorithm: ES256", "algorithm: ES512", 1))
-	if result := (integration.Command{}).Run(t, "serve", "--config", wrong); result.Code == 0 || !strings.Contains(result.Output(), "ecdsa-p521") {
+	if result := (harness.Command{}).Run(t, "serve", "--config", wrong); result.Code == 0 || !strings.Contains(result.Output(), "ecdsa-p521") {
 		t.Fatalf("got exit code %d, want an error about the key type:\n%s", result.Code, result.Output())
 	}
 	o.stack.Restart(t, o.stack.Signet(0))

@@ -11,18 +11,18 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/audit"
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
 // TestLongRevocationWithReason revokes a session with --reason, restores it in Redis and
 // refreshes it. The auditor of 0.8.0 does not know the flag, but must still report the token.
 func TestLongRevocationWithReason(t *testing.T) {
-	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
+	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	t.Parallel()
 	const sessionReason, keyReason = "lost laptop, INC-1042", "rehearsal <7>"
-	auditors := map[string]string{"0.8.0": integration.SignetAt(t, earlierRelease), "current": integration.SignetBinary(t)}
-	stack := integration.New(t, &integration.Options{Audit: true, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true})
+	auditors := map[string]string{"0.8.0": harness.SignetAt(t, earlierRelease), "current": harness.SignetBinary(t)}
+	stack := harness.New(t, &harness.Options{Audit: true, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true})
 	a, o, replica := newAuditor(t, stack), &operator{stack: stack}, stack.Signet(0)
 
 	access, refresh := replica.StartSession(t, stack.Demo, "user:mallory")
@@ -42,7 +42,7 @@ func TestLongRevocationWithReason(t *testing.T) {
 	inputs := slices.Concat([]string{"--config", a.config, "--vault-log", log}, repeatFlag("--records", records))
 	for release, program := range auditors {
 		args := append([]string{"audit", "reconcile", "--margin", margin.String(), "-o", "json"}, inputs...)
-		result := integration.Command{VaultToken: a.token, Program: program}.Run(t, args...).Want(t, exitFindings)
+		result := harness.Command{VaultToken: a.token, Program: program}.Run(t, args...).Want(t, exitFindings)
 		var got reconcileOutput
 		if err := json.Unmarshal([]byte(result.Stdout), &got); err != nil {
 			t.Fatalf("%s: %v\n%s", release, err, result.Output())
@@ -53,7 +53,7 @@ func TestLongRevocationWithReason(t *testing.T) {
 	}
 
 	out := filepath.Join(t.TempDir(), "report.html")
-	result := integration.Command{VaultToken: a.token}.Run(t, append([]string{"audit", "report", "--out", out}, inputs...)...)
+	result := harness.Command{VaultToken: a.token}.Run(t, append([]string{"audit", "report", "--out", out}, inputs...)...)
 	page := string(testutil.ReadFile(t, out))
 	for _, want := range []string{sessionReason, "rehearsal &lt;7&gt;"} {
 		if !strings.Contains(page, want) {

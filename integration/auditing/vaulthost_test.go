@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -23,7 +23,7 @@ import (
 // unauthenticated in Vault. OpenBao disables that endpoint by default, and offers one that
 // requires a token.
 var generateRootPath = func() string {
-	if integration.OpenBao {
+	if harness.OpenBao {
 		return "sys/generate-root-token/update"
 	}
 	return "sys/generate-root/update"
@@ -35,7 +35,7 @@ var vaultHostAttacks = map[string]attack{
 	"a root token that was generated with the unseal key": {
 		act: func(t *testing.T, i *insider) string {
 			token := ""
-			if integration.OpenBao {
+			if harness.OpenBao {
 				token = i.stack.Vault.RootToken
 			}
 			attempt := i.do(t, token, http.MethodPut, strings.TrimSuffix(generateRootPath, "update")+"attempt", map[string]any{})
@@ -89,15 +89,15 @@ var vaultHostAttacks = map[string]attack{
 // snapshot of Vault. The restore stalls Vault for a few seconds.
 func TestLongSnapshotRestore(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process)
+	harness.OnlyOn(t, harness.Process)
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
 			t.Parallel()
-			stack := integration.New(t, &integration.Options{Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", Raft: true})
+			stack := harness.New(t, &harness.Options{Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", Raft: true})
 			a := newAuditor(t, stack)
 			const path = "sys/storage/raft/snapshot-force"
 			newInsider(stack, insiderAddress).send(t, stack.Vault.RootToken, http.MethodPost, path, stack.Vault.Snapshot(t))
-			integration.Eventually(t, time.Minute, "Signet issues tokens", func() bool {
+			harness.Eventually(t, time.Minute, "Signet issues tokens", func() bool {
 				resp, err := stack.Signet(0).TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 				return err == nil && resp.Status == http.StatusOK
 			})
@@ -131,7 +131,7 @@ func solveChallenge(t *testing.T, unsealKey, challenge string) (answer string) {
 		t.Fatal(err)
 	}
 	answerSize := 16
-	if integration.OpenBao {
+	if harness.OpenBao {
 		answerSize = 24
 	}
 	length := gcm.NonceSize() + answerSize + gcm.Overhead()
@@ -150,7 +150,7 @@ func solveChallenge(t *testing.T, unsealKey, challenge string) (answer string) {
 // "type/name".
 func (i *insider) replaceEngine(t *testing.T, plugin, mount string, act func()) (path string) {
 	t.Helper()
-	program := integration.PluginBinary(t)
+	program := harness.PluginBinary(t)
 	path = "sys/plugins/catalog/" + plugin
 	digest := sha256.Sum256(testutil.ReadFile(t, program))
 	i.postAsRoot(t, path, map[string]any{"command": filepath.Base(program), "args": []string{"plugin", filepath.Base(plugin)}, "sha256": hex.EncodeToString(digest[:])})

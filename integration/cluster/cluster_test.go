@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -30,7 +30,7 @@ func TestCluster(t *testing.T) {
 		t.Fatalf("got Helm %s, want Helm 4", version)
 	}
 	t.Log("Helm", version)
-	previousBinary := integration.SignetAt(t, previousCommit)
+	previousBinary := harness.SignetAt(t, previousCommit)
 	loadImages(t, previousBinary)
 
 	// The subtests take turns. On a small cluster, the guide's starting pods would compete

@@ -9,7 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil/redistest"
 )
 
@@ -69,7 +69,7 @@ func (c *cluster) meet(t *testing.T) {
 		clusterPort := n.args[slices.Index(n.args, "--cluster-port")+1]
 		must(t, c.nodes[0].client.Do(t.Context(), "CLUSTER", "MEET", "127.0.0.1", n.port, clusterPort))
 	}
-	integration.Eventually(t, 60*time.Second, "all nodes have discovered each other", func() bool {
+	harness.Eventually(t, 60*time.Second, "all nodes have discovered each other", func() bool {
 		return !slices.ContainsFunc(c.nodes, func(n *node) bool {
 			nodeList, err := n.client.ClusterNodes(t.Context()).Result()
 			return err != nil || strings.Count(nodeList, " connected") != len(c.nodes) || strings.Contains(nodeList, "handshake")
@@ -80,7 +80,7 @@ func (c *cluster) meet(t *testing.T) {
 // waitReady waits until the replicas are in sync and every node sees the expected topology.
 func (c *cluster) waitReady(t *testing.T) {
 	t.Helper()
-	integration.Eventually(t, 60*time.Second, "the replicas are in sync and the nodes agree on the topology", func() bool {
+	harness.Eventually(t, 60*time.Second, "the replicas are in sync and the nodes agree on the topology", func() bool {
 		c.failOnUnplannedFailover(t)
 		for _, s := range c.shards {
 			if !s.replica.replicates(t, s.primary) {
@@ -147,7 +147,7 @@ func (c *cluster) killPrimary(t *testing.T, l *load, s *shard, lagging bool) *ou
 	o.marker = keyInSlots(o.affects)
 	l.killNode(t, o, s.primary, []*node{s.replica}, lagging)
 	s.primary, s.replica = s.replica, s.primary
-	integration.Eventually(t, 90*time.Second, "the replica becomes the primary", func() bool { return s.primary.acceptsWrites(t, o.marker) })
+	harness.Eventually(t, 90*time.Second, "the replica becomes the primary", func() bool { return s.primary.acceptsWrites(t, o.marker) })
 	o.writableAt = time.Now()
 	o.restart = func() { s.replica.start(t) } // rejoins using the cluster config file in its directory
 	return o
@@ -178,7 +178,7 @@ func (c *cluster) moveSlot(t *testing.T, slot int, dst *shard) {
 		}
 		must(t, src.primary.client.Do(t.Context(), migrate...))
 	}
-	integration.Eventually(t, 20*time.Second, "a refresh receives an ASK redirect", func() bool { return src.primary.errorCount(t, "ASK") > redirectsBefore })
+	harness.Eventually(t, 20*time.Second, "a refresh receives an ASK redirect", func() bool { return src.primary.errorCount(t, "ASK") > redirectsBefore })
 	setSlot(dst.primary, "NODE", c.ids[dst.primary])
 	setSlot(src.primary, "NODE", c.ids[dst.primary])
 	c.owner[slot] = dst
@@ -198,9 +198,9 @@ func (c *cluster) addresses() []string {
 func TestLongCluster(t *testing.T) {
 	parallelUnlessSoak(t)
 	redisCluster := newCluster(t)
-	stack := integration.New(t, &integration.Options{
+	stack := harness.New(t, &harness.Options{
 		Replicas: replicaCount(), LogLevel: "warn", Refresh: map[string]string{"grace": grace},
-		RedisServers: &integration.RedisServers{Addresses: redisCluster.addresses(), Cluster: true},
+		RedisServers: &harness.RedisServers{Addresses: redisCluster.addresses(), Cluster: true},
 	})
 	var primaries []func(slot int) bool // each function reports whether one shard owns the slot
 	for _, s := range redisCluster.shards {

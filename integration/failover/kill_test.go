@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil/realtest"
 )
 
@@ -169,7 +169,7 @@ func cutReplication(t *testing.T, primary *node, replicas []*node) {
 		must(t, r.client.ConfigSet(t.Context(), "masterauth", "wrong"))
 	}
 	must(t, primary.client.ClientKillByFilter(t.Context(), "TYPE", "replica"))
-	integration.Eventually(t, 30*time.Second, "the primary has no replicas", func() bool {
+	harness.Eventually(t, 30*time.Second, "the primary has no replicas", func() bool {
 		return primary.info(t, "replication")["connected_slaves"] == "0"
 	})
 }
@@ -196,7 +196,7 @@ func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 		}
 		// Log in until a session lands on the isolated primary. Sessions created along the way
 		// are on other primaries and survive.
-		integration.Eventually(t, 30*time.Second, "a session is created on the isolated primary", func() bool {
+		harness.Eventually(t, 30*time.Second, "a session is created on the isolated primary", func() bool {
 			s, err := c.login()
 			if err != nil {
 				t.Fatal(err)
@@ -218,7 +218,7 @@ func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 func (c *caller) refreshOwn(t *testing.T, times int) {
 	t.Helper()
 	want := len(c.ownSession.tokens) + times
-	integration.Eventually(t, 30*time.Second, "the caller's session is refreshed", func() bool {
+	harness.Eventually(t, 30*time.Second, "the caller's session is refreshed", func() bool {
 		if len(c.ownSession.tokens) < want && !c.ownSession.lost {
 			c.refresh(c.ownSession)
 		}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
 )
@@ -24,7 +24,7 @@ type redisMigration struct {
 func newRedisMigration(t *testing.T, from, to *node) *redisMigration {
 	t.Helper()
 	_, err := exec.LookPath("redis-cli")
-	integration.Need(t, err == nil, "redis-cli")
+	harness.Need(t, err == nil, "redis-cli")
 	addrReplacer := strings.NewReplacer(
 		"redis-cli -h old.example.com", "redis-cli -p "+from.port, "old.example.com 6379", "127.0.0.1 "+from.port,
 		"redis-cli -h new.example.com", "redis-cli -p "+to.port, "new.example.com 6379", "127.0.0.1 "+to.port,
@@ -53,10 +53,10 @@ func (m *redisMigration) run(t *testing.T, n int) string {
 // operator to wait.
 func (m *redisMigration) runAll(t *testing.T) {
 	t.Helper()
-	integration.Eventually(t, 30*time.Second, "the new server is a replica", func() bool {
+	harness.Eventually(t, 30*time.Second, "the new server is a replica", func() bool {
 		return strings.Contains(m.run(t, 0), "master_link_status:up")
 	})
-	integration.Eventually(t, 30*time.Second, "the replication offsets match", func() bool {
+	harness.Eventually(t, 30*time.Second, "the replication offsets match", func() bool {
 		offsets := regexp.MustCompile(`_repl_offset:(\d+)`).FindAllStringSubmatch(m.run(t, 1), -1)
 		return len(offsets) == 2 && offsets[0][1] == offsets[1][1]
 	})
@@ -97,9 +97,9 @@ func TestLongRedisMigration(t *testing.T) {
 	parallelUnlessSoak(t)
 	from, to := newNode(t, "redis-old"), newNode(t, "redis-new")
 	migration := newRedisMigration(t, from, to)
-	stack := integration.New(t, &integration.Options{Replicas: 2, RedisServers: &integration.RedisServers{Addresses: []string{from.addr()}}})
+	stack := harness.New(t, &harness.Options{Replicas: 2, RedisServers: &harness.RedisServers{Addresses: []string{from.addr()}}})
 	first, second := stack.Signet(0), stack.Signet(1)
-	l := &sessionLoad{balancer: &balancer{client: stack.Demo, replicas: []*integration.Signet{first, second}}}
+	l := &sessionLoad{balancer: &balancer{client: stack.Demo, replicas: []*harness.Signet{first, second}}}
 	for i := range numCallers {
 		_, token := first.StartSession(t, stack.Demo, "user:"+strconv.Itoa(i))
 		l.wg.Go(func() { l.run(token) })
@@ -126,9 +126,9 @@ func TestLongRedisMigration(t *testing.T) {
 		stack.Restart(t, stack.Signet(i))
 	}
 	useNewRedis(0)
-	integration.Eventually(t, 30*time.Second, "the session is active on the Signet replica that uses the old Redis", func() bool { return second.Active(t, stack.Demo, access) })
+	harness.Eventually(t, 30*time.Second, "the session is active on the Signet replica that uses the old Redis", func() bool { return second.Active(t, stack.Demo, access) })
 	first.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
-	integration.Eventually(t, 10*time.Second, "the logout takes effect on the Signet replica that uses the old Redis", func() bool { return !second.Active(t, stack.Demo, access) })
+	harness.Eventually(t, 10*time.Second, "the logout takes effect on the Signet replica that uses the old Redis", func() bool { return !second.Active(t, stack.Demo, access) })
 	useNewRedis(1)
 	from.child.Kill()
 	l.waitRefreshes(t)

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil/redistest"
 )
 
@@ -18,7 +18,7 @@ import (
 type node struct {
 	name, port string
 	client     *redis.Client
-	child      *integration.Child
+	child      *harness.Child
 	args       []string
 }
 
@@ -55,8 +55,8 @@ func (n *node) addr() string { return "127.0.0.1:" + n.port }
 // start starts or restarts the node. Any extra arguments apply only to this invocation.
 func (n *node) start(t *testing.T, extra ...string) {
 	t.Helper()
-	n.child = integration.StartChild(t, n.name, redisServer(t), slices.Concat(n.args, extra)...)
-	integration.Eventually(t, 30*time.Second, n.name+" responds", func() bool {
+	n.child = harness.StartChild(t, n.name, redisServer(t), slices.Concat(n.args, extra)...)
+	harness.Eventually(t, 30*time.Second, n.name+" responds", func() bool {
 		if n.child.Exited() {
 			t.Fatalf("%s exited during startup:\n%s", n.name, n.child.Log())
 		}
@@ -75,7 +75,7 @@ func (n *node) acceptsWrites(t *testing.T, key string) bool {
 // those replicas also have every write that was acknowledged before that time.
 func (n *node) confirmWrite(t *testing.T, key string, replicas int) (before time.Time) {
 	t.Helper()
-	integration.Eventually(t, 30*time.Second, n.name+"'s replicas confirm a write", func() bool {
+	harness.Eventually(t, 30*time.Second, n.name+"'s replicas confirm a write", func() bool {
 		conn := n.client.Conn() // WAIT covers only this connection's writes
 		defer func() { _ = conn.Close() }()
 		before = time.Now()
@@ -122,5 +122,5 @@ func (n *node) errorCount(t *testing.T, kind string) int {
 
 func redisServer(t *testing.T) string {
 	t.Helper()
-	return integration.NeedProgram(t, "redis-server", "redis-server")
+	return harness.NeedProgram(t, "redis-server", "redis-server")
 }

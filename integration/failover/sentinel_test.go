@@ -9,7 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/redistest"
 )
@@ -55,13 +55,13 @@ sentinel failover-timeout %[3]s 10000
 sentinel parallel-syncs %[3]s 2
 `, port, dir, masterName, g.primary.port)
 	testutil.WriteFile(t, config, text)
-	child := integration.StartChild(t, fmt.Sprintf("sentinel-%d", i), redisServer(t), config, "--sentinel")
+	child := harness.StartChild(t, fmt.Sprintf("sentinel-%d", i), redisServer(t), config, "--sentinel")
 	address := "127.0.0.1:" + port
 	client := redis.NewSentinelClient(testClientOptions(address))
 	t.Cleanup(func() { _ = client.Close() })
 	g.sentinels = append(g.sentinels, client)
 	g.addresses = append(g.addresses, address)
-	integration.Eventually(t, 30*time.Second, "the Sentinel responds", func() bool {
+	harness.Eventually(t, 30*time.Second, "the Sentinel responds", func() bool {
 		if child.Exited() {
 			t.Fatalf("Sentinel exited during startup:\n%s", child.Log())
 		}
@@ -72,7 +72,7 @@ sentinel parallel-syncs %[3]s 2
 // waitReady waits until the replicas are in sync and every Sentinel sees the whole group.
 func (g *replicationGroup) waitReady(t *testing.T) {
 	t.Helper()
-	integration.Eventually(t, 60*time.Second, "the replicas are in sync and the Sentinels agree", func() bool {
+	harness.Eventually(t, 60*time.Second, "the replicas are in sync and the Sentinels agree", func() bool {
 		g.failOnUnplannedFailover(t)
 		for _, n := range g.nodes {
 			if n != g.primary && !n.replicates(t, g.primary) {
@@ -131,7 +131,7 @@ func (g *replicationGroup) killPrimary(t *testing.T, l *load, lagging bool) *out
 	replicas := slices.DeleteFunc(slices.Clone(g.nodes), func(n *node) bool { return n == oldPrimary })
 	o := &outage{affects: everySlot, marker: "marker"}
 	l.killNode(t, o, oldPrimary, replicas, lagging)
-	integration.Eventually(t, 90*time.Second, "a replica becomes the primary", func() bool {
+	harness.Eventually(t, 90*time.Second, "a replica becomes the primary", func() bool {
 		for _, n := range replicas {
 			if n.acceptsWrites(t, o.marker) {
 				g.primary = n
@@ -150,9 +150,9 @@ func (g *replicationGroup) killPrimary(t *testing.T, l *load, lagging bool) *out
 func TestLongSentinel(t *testing.T) {
 	parallelUnlessSoak(t)
 	group := newReplicationGroup(t)
-	stack := integration.New(t, &integration.Options{
+	stack := harness.New(t, &harness.Options{
 		Replicas: replicaCount(), LogLevel: "warn", Refresh: map[string]string{"grace": grace},
-		RedisServers: &integration.RedisServers{Addresses: group.addresses, MasterName: masterName},
+		RedisServers: &harness.RedisServers{Addresses: group.addresses, MasterName: masterName},
 	})
 	onePrimary := []func(slot int) bool{everySlot}
 	l := startLoad(t, stack, onePrimary)

@@ -19,7 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/golang-jwt/jwt/v5"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/integration/manual"
 	"signet/testutil"
 	"signet/testutil/pemtest"
@@ -35,11 +35,11 @@ func ringOf(algorithm string) string { return "ring-" + strings.ToLower(algorith
 // so it must not appear in the JWKS, and HS256 tokens are checked by introspection instead.
 func TestAlgorithms(t *testing.T) {
 	t.Parallel()
-	var rings []integration.Ring
+	var rings []harness.Ring
 	for _, algorithm := range append(slices.Clone(asymmetricAlgorithms), "HS256") {
-		rings = append(rings, integration.Ring{Name: ringOf(algorithm), Algorithm: algorithm})
+		rings = append(rings, harness.Ring{Name: ringOf(algorithm), Algorithm: algorithm})
 	}
-	stack := integration.New(t, &integration.Options{Rings: rings})
+	stack := harness.New(t, &harness.Options{Rings: rings})
 	s := stack.Signet(0)
 	jwks := s.Get(t, "/.well-known/jwks.json").Want(t, http.StatusOK).Body
 	var set jose.JSONWebKeySet
@@ -66,7 +66,7 @@ func TestAlgorithms(t *testing.T) {
 
 	t.Run("HS256", func(t *testing.T) {
 		token := s.IssueWithRing(t, stack.Demo, "user:alice", ringOf("HS256"))
-		if slices.Contains(s.KIDs(t), integration.KID(t, token)) {
+		if slices.Contains(s.KIDs(t), harness.KID(t, token)) {
 			t.Error("the JWKS lists the kid of an HS256 key")
 		}
 		if bytes.Contains(jwks, []byte(`"oct"`)) || bytes.Contains(jwks, []byte(`"k":`)) {
@@ -83,7 +83,7 @@ func TestAlgorithms(t *testing.T) {
 		// Export the key to check the MAC with another library. Skip this step on an
 		// external Vault, because that server is shared and making a key exportable is
 		// irreversible.
-		if integration.CurrentBackend(t) == integration.External {
+		if harness.CurrentBackend(t) == harness.External {
 			return
 		}
 		stack.Vault.Configure(t, ringOf("HS256"), map[string]any{"exportable": true})
@@ -111,7 +111,7 @@ func flip(s string) string {
 // hide an incorrect kid.
 func keyOf(t *testing.T, set jose.JSONWebKeySet, token string) jose.JSONWebKey {
 	t.Helper()
-	keys := set.Key(integration.KID(t, token))
+	keys := set.Key(harness.KID(t, token))
 	if len(keys) != 1 {
 		t.Fatalf("got %d keys in the JWKS for the token's kid, want 1", len(keys))
 	}
@@ -119,7 +119,7 @@ func keyOf(t *testing.T, set jose.JSONWebKeySet, token string) jose.JSONWebKey {
 }
 
 // verifyGoOIDC verifies a token with go-oidc, which locates the JWKS by discovery.
-func verifyGoOIDC(t *testing.T, s *integration.Signet, token, algorithm string) {
+func verifyGoOIDC(t *testing.T, s *harness.Signet, token, algorithm string) {
 	t.Helper()
 	provider, err := oidc.NewProvider(t.Context(), s.URL)
 	if err != nil {
@@ -180,8 +180,8 @@ func verifyPython(t *testing.T, token, algorithm string, jwks []byte) {
 // takes the signing input, signature and public key as files.
 func verifyOpenSSL(t *testing.T, token, algorithm string, key jose.JSONWebKey) {
 	t.Helper()
-	openssl := integration.NeedProgram(t, "openssl", "openssl")
-	header, payload, encodedSignature := integration.SplitToken(t, token)
+	openssl := harness.NeedProgram(t, "openssl", "openssl")
+	header, payload, encodedSignature := harness.SplitToken(t, token)
 	signature, err := base64.RawURLEncoding.DecodeString(encodedSignature)
 	if err != nil {
 		t.Fatal(err)
@@ -232,10 +232,10 @@ func ecdsaSignatureToDER(t *testing.T, signature []byte, key *ecdsa.PublicKey) [
 
 // TestFIPS checks that go-oidc accepts tokens issued and refreshed in Go's FIPS 140-3 mode.
 func TestFIPS(t *testing.T) {
-	stack := integration.New(t, &integration.Options{
-		Rings: []integration.Ring{{Name: "signet-es256", Algorithm: "ES256"}, {Name: "signet-eddsa", Algorithm: "EdDSA"}},
+	stack := harness.New(t, &harness.Options{
+		Rings: []harness.Ring{{Name: "signet-es256", Algorithm: "ES256"}, {Name: "signet-eddsa", Algorithm: "EdDSA"}},
 		// Set GODEBUG after Vault has started so that it affects only Signet.
-		BeforeServe: func(*integration.Stack) { t.Setenv("GODEBUG", "fips140=on") },
+		BeforeServe: func(*harness.Stack) { t.Setenv("GODEBUG", "fips140=on") },
 	})
 	s := stack.Signet(0)
 	if !strings.Contains(s.Log(), `"fips140":"latest"`) {

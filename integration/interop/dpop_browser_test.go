@@ -10,7 +10,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/integration/manual"
 	"signet/testutil/browsertest"
 )
@@ -63,10 +63,10 @@ func TestLongBrowserDPoP(t *testing.T) {
 	}})
 	t.Cleanup(origin.Close)
 
-	login := integration.NewClient(t, "login")
+	login := harness.NewClient(t, "login")
 	entry := `  - {id: login, secrets: ["` + login.Hash + `"], grants: [issue, refresh_token], subjects: ["user:*"], claims: [tenant], sessions: own,` +
 		` audiences: ["https://api.example.com"], scopes: ["orders:read"], dpop: true, dpop_urls: ["` + origin.URL + `/login", "` + origin.URL + `/refresh"]}` + "\n"
-	stack := integration.New(t, &integration.Options{Replicas: 2, Clients: entry})
+	stack := harness.New(t, &harness.Options{Replicas: 2, Clients: entry})
 	stack.Demo = login // the login service uses Demo's credentials
 	service = url.URL{Scheme: "http", Host: manual.StartLoginService(t, stack, login.Secret).Address}
 	addresses := dpopAddresses(t, stack, newRecordingAPI(t))

@@ -18,29 +18,29 @@ import (
 	"github.com/bluesky-social/indigo/atproto/auth/oauth"
 	"github.com/golang-jwt/jwt/v5"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/internal/dpop/dpoptest"
 )
 
 // dpopGateways maps each gateway in docs/recipes/dpop.md to a function that starts it. The
 // base argument is the API's public URL.
-var dpopGateways = map[string]func(t *testing.T, addresses gatewayAddresses, base string) *integration.Child{
-	"nginx": func(t *testing.T, addresses gatewayAddresses, base string) *integration.Child {
+var dpopGateways = map[string]func(t *testing.T, addresses gatewayAddresses, base string) *harness.Child{
+	"nginx": func(t *testing.T, addresses gatewayAddresses, base string) *harness.Child {
 		t.Helper()
 		return runNginx(t, addresses, "", "", nginxDPoPEdits(t, base)...)
 	},
-	"nginx with cache": func(t *testing.T, addresses gatewayAddresses, base string) *integration.Child {
+	"nginx with cache": func(t *testing.T, addresses gatewayAddresses, base string) *harness.Child {
 		t.Helper()
 		page := readPage(t, "recipes/gateways.md", "")
 		cachePath := page.Code(t, gatewaySection, 0, "/var/cache/nginx/signet", t.TempDir())
 		return runNginx(t, addresses, cachePath, page.Code(t, gatewaySection, 1), nginxDPoPEdits(t, base)...)
 	},
-	"Caddy": func(t *testing.T, addresses gatewayAddresses, base string) *integration.Child {
+	"Caddy": func(t *testing.T, addresses gatewayAddresses, base string) *harness.Child {
 		t.Helper()
 		verifyLine := readPage(t, "recipes/dpop.md", "").Code(t, "Gateways", 2, publicURL, url.QueryEscape(base))
 		return runCaddy(t, addresses, "uri /v1/verify?audience=https%3A%2F%2Fapi.example.com&scope=orders%3Aread\n", verifyLine)
 	},
-	"HAProxy": func(t *testing.T, addresses gatewayAddresses, base string) *integration.Child {
+	"HAProxy": func(t *testing.T, addresses gatewayAddresses, base string) *harness.Child {
 		t.Helper()
 		return runHAProxy(t, addresses, "orders%3Aread", "orders%3Aread&base="+url.QueryEscape(base))
 	},
@@ -129,9 +129,9 @@ func init() {
 func TestLongDPoP(t *testing.T) {
 	t.Parallel()
 	a, clientYAML := newAgent(t)
-	skewedClient := integration.NewClient(t, "skewed")
+	skewedClient := harness.NewClient(t, "skewed")
 	clientYAML += "  - {id: skewed, secrets: [\"" + skewedClient.Hash + `"], grants: [client_credentials], dpop: true, audiences: ["https://api.example.com"], scopes: ["orders:read"]}` + "\n"
-	stack := integration.New(t, &integration.Options{Replicas: 2, Clients: clientYAML})
+	stack := harness.New(t, &harness.Options{Replicas: 2, Clients: clientYAML})
 	a.login(t, stack.Signet(0).URL)
 	for name, start := range dpopGateways {
 		t.Run(name, func(t *testing.T) {
@@ -154,10 +154,10 @@ type dpopGateway struct {
 	url     string // the API's public URL
 	api     *recordingAPI
 	client  *http.Client // trusts the proxy's certificate
-	process *integration.Child
+	process *harness.Child
 }
 
-func newDPoPGateway(t *testing.T, stack *integration.Stack, start func(*testing.T, gatewayAddresses, string) *integration.Child) *dpopGateway {
+func newDPoPGateway(t *testing.T, stack *harness.Stack, start func(*testing.T, gatewayAddresses, string) *harness.Child) *dpopGateway {
 	t.Helper()
 	g := &dpopGateway{api: newRecordingAPI(t)}
 	addresses := dpopAddresses(t, stack, g.api)
@@ -169,17 +169,17 @@ func newDPoPGateway(t *testing.T, stack *integration.Stack, start func(*testing.
 	t.Cleanup(proxy.Close)
 	g.url, g.client = proxy.URL, proxy.Client()
 	g.process = start(t, addresses, g.url)
-	integration.Eventually(t, 20*time.Second, "the gateway responds", func() bool {
+	harness.Eventually(t, 20*time.Second, "the gateway responds", func() bool {
 		status, _ := g.send(t, http.MethodGet, "/orders/7", nil)
 		return status == http.StatusUnauthorized
 	})
 	return g
 }
 
-func dpopAddresses(t *testing.T, stack *integration.Stack, api *recordingAPI) gatewayAddresses {
+func dpopAddresses(t *testing.T, stack *harness.Stack, api *recordingAPI) gatewayAddresses {
 	t.Helper()
 	addresses := gatewayAddresses{
-		readers: integration.FreeAddr(t), writers: integration.FreeAddr(t),
+		readers: harness.FreeAddr(t), writers: harness.FreeAddr(t),
 		api: strings.TrimPrefix(api.URL, "http://"), client: stack.Demo,
 	}
 	for i := range addresses.signets {
@@ -267,7 +267,7 @@ func (g *dpopGateway) checkStolenToken(t *testing.T, a *agent) {
 // checkClockSkew checks that 20 seconds of client clock skew is tolerated, and that a
 // client whose clock is ten minutes off succeeds after obtaining one nonce from Signet and
 // another from the gateway.
-func (g *dpopGateway) checkClockSkew(t *testing.T, signet *integration.Signet, client integration.Client) {
+func (g *dpopGateway) checkClockSkew(t *testing.T, signet *harness.Signet, client harness.Client) {
 	t.Helper()
 	key := dpoptest.NewKey(t)
 	for _, skew := range []time.Duration{-20 * time.Second, 20 * time.Second, -10 * time.Minute, 10 * time.Minute} {
@@ -315,7 +315,7 @@ func (g *dpopGateway) checkClockSkew(t *testing.T, signet *integration.Signet, c
 }
 
 // checkApacheRejects checks that Apache, which cannot verify proofs, rejects bound tokens.
-func checkApacheRejects(t *testing.T, stack *integration.Stack, a *agent) {
+func checkApacheRejects(t *testing.T, stack *harness.Stack, a *agent) {
 	t.Helper()
 	api := newRecordingAPI(t)
 	addresses := dpopAddresses(t, stack, api)
@@ -325,7 +325,7 @@ func checkApacheRejects(t *testing.T, stack *integration.Stack, a *agent) {
 		status, _ := sendRaw(t, addresses.readers, call{headers: headers{{"Authorization", authorization}}}, strings.NewReplacer())
 		return status
 	}
-	integration.Eventually(t, 20*time.Second, "Apache accepts a bearer token", func() bool { return send("Bearer "+token) == http.StatusAccepted })
+	harness.Eventually(t, 20*time.Second, "Apache accepts a bearer token", func() bool { return send("Bearer "+token) == http.StatusAccepted })
 	api.takeRequests()
 	for _, scheme := range []string{"Bearer ", "DPoP "} {
 		status := send(scheme + a.session.Data.AccessToken)

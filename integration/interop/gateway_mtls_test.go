@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/integration/manual"
 	"signet/testutil"
 	"signet/testutil/pemtest"
@@ -48,15 +48,15 @@ var bindingQueryEdit = []string{"&scope=orders%3Aread", "&certificate=header"}
 // the matching certificate.
 func TestGatewaysCheckCertificateBinding(t *testing.T) {
 	t.Parallel()
-	s := integration.NewMTLSStack(t)
-	boundCert, otherCert := s.CA.Intermediate(t).Issue(t, integration.SPIFFEID("billing")), s.CA.Issue(t, integration.SPIFFEID("billing"))
+	s := harness.NewMTLSStack(t)
+	boundCert, otherCert := s.CA.Intermediate(t).Issue(t, harness.SPIFFEID("billing")), s.CA.Issue(t, harness.SPIFFEID("billing"))
 	boundToken := s.NewClient(t, "billing", boundCert, false).Token(t)
-	unboundToken := s.NewClient(t, "orders", s.CA.Issue(t, integration.SPIFFEID("orders")), false).Token(t)
+	unboundToken := s.NewClient(t, "orders", s.CA.Issue(t, harness.SPIFFEID("orders")), false).Token(t)
 	foreignCA := pemtest.NewCA(t)
 	serverOnly := func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }
 	serverCert := foreignCA.Intermediate(t).Issue(t, "a.example.com", serverOnly)
 	expiredCert := s.CA.Issue(t, "a.example.com", pemtest.ExpiresIn(-time.Minute))
-	foreignCert := foreignCA.Issue(t, integration.SPIFFEID("billing"))
+	foreignCert := foreignCA.Issue(t, harness.SPIFFEID("billing"))
 	leaf := &pemtest.Certificate{Chain: boundCert.Chain[:1]}
 	rfc9440 := ":" + base64.StdEncoding.EncodeToString(boundCert.Chain[0].Raw) + ":"
 	escapedPEM := url.PathEscape(leaf.PEM())
@@ -83,7 +83,7 @@ func TestGatewaysCheckCertificateBinding(t *testing.T) {
 		{"unbound token with a server certificate", unboundToken, serverCert, "", http.StatusAccepted},
 		{"unbound token with an expired certificate", unboundToken, expiredCert, "", http.StatusAccepted},
 	}
-	for name, start := range map[string]func(*tlsGateway, *testing.T) *integration.Child{
+	for name, start := range map[string]func(*tlsGateway, *testing.T) *harness.Child{
 		"nginx":                         (*tlsGateway).startNginx,
 		"nginx with cache":              (*tlsGateway).startNginxWithCache,
 		"HAProxy":                       (*tlsGateway).startHAProxy,
@@ -95,7 +95,7 @@ func TestGatewaysCheckCertificateBinding(t *testing.T) {
 			api := newRecordingAPI(t)
 			g, roots := newTLSGateway(t, s, api)
 			gateway := start(g, t)
-			integration.Eventually(t, 30*time.Second, "the gateway accepts an unbound token", func() bool {
+			harness.Eventually(t, 30*time.Second, "the gateway accepts an unbound token", func() bool {
 				status, _ := g.send(t, clientTLS(roots, nil), unboundToken, "")
 				return status == http.StatusAccepted
 			})
@@ -124,8 +124,8 @@ func TestGatewaysCheckCertificateBinding(t *testing.T) {
 func TestPythonExampleChecksCertificateBinding(t *testing.T) {
 	t.Parallel()
 	python := manual.NeedPyJWT(t)
-	s := integration.NewMTLSStack(t)
-	bound, other := s.CA.Issue(t, integration.SPIFFEID("billing")), s.CA.Issue(t, integration.SPIFFEID("billing"))
+	s := harness.NewMTLSStack(t)
+	bound, other := s.CA.Issue(t, harness.SPIFFEID("billing")), s.CA.Issue(t, harness.SPIFFEID("billing"))
 	program := readPage(t, "verifying.md", s.Signet(0).URL).Code(t, "Python", 0, billingAudience, "https://api.example.com") + `
 import sys
 for certificate in bytes.fromhex(sys.argv[2]), bytes.fromhex(sys.argv[3]), None:
@@ -142,12 +142,12 @@ for certificate in bytes.fromhex(sys.argv[2]), bytes.fromhex(sys.argv[3]), None:
 }
 
 // newTLSGateway returns a gateway and the roots that verify its certificate.
-func newTLSGateway(t *testing.T, s *integration.MTLSStack, api *recordingAPI) (*tlsGateway, *x509.CertPool) {
+func newTLSGateway(t *testing.T, s *harness.MTLSStack, api *recordingAPI) (*tlsGateway, *x509.CertPool) {
 	t.Helper()
 	signet := strings.TrimPrefix(s.Signet(0).URL, "http://")
 	g := &tlsGateway{page: readPage(t, "recipes/gateways.md", s.Signet(0).URL), dir: t.TempDir()}
 	g.gatewayAddresses = gatewayAddresses{
-		readers: integration.FreeAddr(t), writers: integration.FreeAddr(t),
+		readers: harness.FreeAddr(t), writers: harness.FreeAddr(t),
 		signets: [2]string{signet, signet}, api: api.Listener.Addr().String(),
 	}
 	cert, key := pemtest.Pair(t, "localhost")
@@ -192,17 +192,17 @@ func (g *tlsGateway) send(t *testing.T, config *tls.Config, token, forgedHeader 
 	return response.StatusCode, response.Body.Close()
 }
 
-func (g *tlsGateway) startNginx(t *testing.T) *integration.Child {
+func (g *tlsGateway) startNginx(t *testing.T) *harness.Child {
 	t.Helper()
 	return g.runNginx(t, "", "")
 }
 
-func (g *tlsGateway) startNginxWithCache(t *testing.T) *integration.Child {
+func (g *tlsGateway) startNginxWithCache(t *testing.T) *harness.Child {
 	t.Helper()
 	return g.runNginx(t, g.page.Code(t, gatewaySection, 0, "/var/cache/nginx/signet", t.TempDir()), g.page.Code(t, gatewaySection, 1))
 }
 
-func (g *tlsGateway) runNginx(t *testing.T, cachePath, cacheSettings string) *integration.Child {
+func (g *tlsGateway) runNginx(t *testing.T, cachePath, cacheSettings string) *harness.Child {
 	t.Helper()
 	addresses := g.gatewayAddresses
 	addresses.readers += " ssl"
@@ -216,14 +216,14 @@ func (g *tlsGateway) haproxyBind(t *testing.T) string {
 	return strings.TrimSpace(g.page.Code(t, bindingSection, haproxyTLSBlock, ":443", g.readers, "/etc/haproxy", g.dir))
 }
 
-func (g *tlsGateway) startHAProxy(t *testing.T) *integration.Child {
+func (g *tlsGateway) startHAProxy(t *testing.T) *harness.Child {
 	t.Helper()
 	return runHAProxy(t, g.gatewayAddresses, append([]string{"bind " + g.readers, g.haproxyBind(t)}, bindingQueryEdit...)...)
 }
 
-func (g *tlsGateway) startLocalHAProxy(t *testing.T) *integration.Child {
+func (g *tlsGateway) startLocalHAProxy(t *testing.T) *harness.Child {
 	t.Helper()
-	haproxy := integration.NeedProgram(t, "haproxy", "haproxy")
+	haproxy := harness.NeedProgram(t, "haproxy", "haproxy")
 	script := g.page.gatewayFile(t, "haproxy-keys.py", "/etc/haproxy/signet", g.dir)
 	if out, err := exec.CommandContext(t.Context(), "/usr/bin/python3", "-c", script).CombinedOutput(); err != nil {
 		t.Fatalf("writing the public keys: %v\n%s", err, out)
@@ -231,14 +231,14 @@ func (g *tlsGateway) startLocalHAProxy(t *testing.T) *integration.Child {
 	config := "defaults\n    mode http\n    timeout connect 5s\n    timeout client 50s\n    timeout server 50s\n" +
 		g.page.gatewayFile(t, "haproxy-keys.cfg", "/etc/haproxy/signet", g.dir, "bind :8080", g.haproxyBind(t), billingAudience, "https://api.example.com") +
 		"backend billing\n    server api " + g.api + "\n"
-	return integration.StartChild(t, "haproxy", haproxy, "-f", testutil.WriteIn(t, g.dir, "haproxy.cfg", config))
+	return harness.StartChild(t, "haproxy", haproxy, "-f", testutil.WriteIn(t, g.dir, "haproxy.cfg", config))
 }
 
-func (g *tlsGateway) startApache(t *testing.T) *integration.Child {
+func (g *tlsGateway) startApache(t *testing.T) *harness.Child {
 	t.Helper()
 	const modules = "/usr/lib/apache2/modules/"
 	_, err := os.Stat(modules + "mod_oauth2.so")
-	integration.Need(t, err == nil, "Debian's libapache2-mod-oauth2")
+	harness.Need(t, err == nil, "Debian's libapache2-mod-oauth2")
 	var config strings.Builder
 	for _, module := range []string{"mpm_event", "authn_core", "authz_core", "proxy", "proxy_http", "lua", "socache_shmcb", "ssl", "oauth2"} {
 		fmt.Fprintf(&config, "LoadModule %s_module %smod_%s.so\n", module, modules, module)
@@ -249,5 +249,5 @@ func (g *tlsGateway) startApache(t *testing.T) *integration.Child {
 	fmt.Fprintf(&config, "Listen %[1]s\n<VirtualHost %[1]s>\nProxyPass / http://%[2]s/\n%[3]s%[4]s</VirtualHost>\n", g.readers, g.api,
 		g.page.Code(t, bindingSection, apacheTLSBlock, "/etc/apache2", g.dir),
 		g.page.gatewayFile(t, "apache-keys.conf", "/etc/apache2", g.dir, billingAudience, "https://api.example.com"))
-	return integration.StartChild(t, "apache2", "/usr/sbin/apache2", "-X", "-f", testutil.WriteIn(t, g.dir, "apache2.conf", config.String()))
+	return harness.StartChild(t, "apache2", "/usr/sbin/apache2", "-X", "-f", testutil.WriteIn(t, g.dir, "apache2.conf", config.String()))
 }

@@ -21,7 +21,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -30,7 +30,7 @@ type gatewayRecipe struct {
 	name string
 	// start launches the gateway. Requests to addresses.readers need the scope orders:read,
 	// and requests to addresses.writers need orders:write.
-	start func(t *testing.T, addresses gatewayAddresses) *integration.Child
+	start func(t *testing.T, addresses gatewayAddresses) *harness.Child
 	// outageStatus is the status that the gateway returns while every replica is down.
 	outageStatus int
 	// subjectHeader is the header that passes the token's sub to the API.
@@ -51,7 +51,7 @@ type gatewayAddresses struct {
 	readers, writers string
 	signets          [2]string
 	api              string
-	client           integration.Client // the gateway's OAuth client, which is allowed to introspect
+	client           harness.Client // the gateway's OAuth client, which is allowed to introspect
 }
 
 var gateways = []gatewayRecipe{
@@ -170,7 +170,7 @@ const (
 // fail closed when Signet is down.
 func TestLongGateways(t *testing.T) {
 	t.Parallel()
-	stack := integration.New(t, nil)
+	stack := harness.New(t, nil)
 	var results table
 	t.Run("each", func(t *testing.T) { // waits for the parallel subtests
 		for _, recipe := range gateways {
@@ -204,7 +204,7 @@ func TestLongGateways(t *testing.T) {
 // validate one token while the API reads the other.
 func TestLocalValidationRejectsTokenList(t *testing.T) {
 	t.Parallel()
-	stack := integration.New(t, nil)
+	stack := harness.New(t, nil)
 	signet := stack.Signet(0)
 	request := map[string]any{"subject": "user:alice", "audience": []string{billingAudience}}
 	good := signet.PostJSON(t, "/v1/tokens", stack.Demo, request).Want(t, http.StatusOK).String(t, "access_token")
@@ -228,12 +228,12 @@ func TestLocalValidationRejectsTokenList(t *testing.T) {
 type gatewayTest struct {
 	recipe    gatewayRecipe
 	addresses gatewayAddresses
-	gateway   *integration.Child
+	gateway   *harness.Child
 	api       *recordingAPI
-	signet    *integration.Signet
-	links     [2]*integration.Proxy // from the gateway to signet
-	pause     *pausingProxy         // between links[0] and signet
-	client    integration.Client
+	signet    *harness.Signet
+	links     [2]*harness.Proxy // from the gateway to signet
+	pause     *pausingProxy     // between links[0] and signet
+	client    harness.Client
 	results   *table
 
 	goodToken    string
@@ -244,16 +244,16 @@ type gatewayTest struct {
 // tokenSubject contains characters that a gateway must encode in a header.
 const tokenSubject = "user:Zoë, a+b@example.com"
 
-func newGatewayTest(t *testing.T, recipe gatewayRecipe, stack *integration.Stack, results *table) *gatewayTest {
+func newGatewayTest(t *testing.T, recipe gatewayRecipe, stack *harness.Stack, results *table) *gatewayTest {
 	t.Helper()
 	g := &gatewayTest{recipe: recipe, api: newRecordingAPI(t), signet: stack.Signet(0), client: stack.Demo, results: results}
 	g.addresses = gatewayAddresses{
-		readers: integration.FreeAddr(t), writers: integration.FreeAddr(t),
+		readers: harness.FreeAddr(t), writers: harness.FreeAddr(t),
 		api: strings.TrimPrefix(g.api.URL, "http://"), client: stack.Demo,
 	}
 	g.pause = newPausingProxy(t, g.signet.URL)
 	for i, target := range []string{g.pause.URL, g.signet.URL} {
-		g.links[i] = integration.NewProxy(t, strings.TrimPrefix(target, "http://"))
+		g.links[i] = harness.NewProxy(t, strings.TrimPrefix(target, "http://"))
 		g.addresses.signets[i] = g.links[i].Addr
 	}
 
@@ -261,7 +261,7 @@ func newGatewayTest(t *testing.T, recipe gatewayRecipe, stack *integration.Stack
 	revoked := g.issueGoodToken(t)
 	g.revoke(t, revoked)
 	expired := g.issue(t, map[string]any{"subject": tokenSubject, "scope": "orders:read", "ttl": "1s"})
-	integration.Eventually(t, 30*time.Second, "a token has expired", func() bool { return !g.signet.Active(t, g.client, expired) })
+	harness.Eventually(t, 30*time.Second, "a token has expired", func() bool { return !g.signet.Active(t, g.client, expired) })
 	forBilling := g.issue(t, map[string]any{"subject": "user:bob", "scope": "orders:read", "audience": []string{billingAudience}})
 	_, refreshToken := g.signet.StartSession(t, g.client, "user:bob")
 	g.traceID = fmt.Sprintf("%032x", time.Now().UnixNano())
@@ -270,7 +270,7 @@ func newGatewayTest(t *testing.T, recipe gatewayRecipe, stack *integration.Stack
 	)
 
 	g.gateway = recipe.start(t, g.addresses)
-	integration.Eventually(t, 20*time.Second, recipe.name+" responds", func() bool {
+	harness.Eventually(t, 20*time.Second, recipe.name+" responds", func() bool {
 		status, _ := g.send(t, callWithoutToken)
 		return status != 0
 	})
@@ -378,7 +378,7 @@ func (g *gatewayTest) checkTrace(t *testing.T) {
 	if g.recipe.introspects {
 		return
 	}
-	integration.Eventually(t, time.Minute, "Signet logs the caller's trace ID", func() bool {
+	harness.Eventually(t, time.Minute, "Signet logs the caller's trace ID", func() bool {
 		return strings.Contains(g.signet.Log(), `"trace_id":"`+g.traceID+`"`)
 	})
 }
@@ -430,7 +430,7 @@ func (g *gatewayTest) checkRevocation(t *testing.T) {
 	t.Helper()
 	g.revoke(t, g.goodToken)
 	start := time.Now()
-	integration.Eventually(t, 8*time.Second, g.recipe.name+" rejects the revoked token", func() bool {
+	harness.Eventually(t, 8*time.Second, g.recipe.name+" rejects the revoked token", func() bool {
 		status, _ := g.send(t, callWithGoodToken)
 		return status == http.StatusUnauthorized
 	})
@@ -446,7 +446,7 @@ func (g *gatewayTest) checkPause(t *testing.T) {
 		return
 	}
 	g.pause.paused.Store(true)
-	integration.Eventually(t, 30*time.Second, g.recipe.name+" tries the paused replica", func() bool {
+	harness.Eventually(t, 30*time.Second, g.recipe.name+" tries the paused replica", func() bool {
 		g.placeholders = strings.NewReplacer("GOOD", g.issueGoodToken(t)) // bypass the gateway's cache
 		start := time.Now()
 		status, _ := g.send(t, call{method: http.MethodPost, headers: headers{bearer("GOOD")}, bodySize: 100})
@@ -495,13 +495,13 @@ func newPausingProxy(t *testing.T, serverURL string) *pausingProxy {
 // the client times out, and the session must survive when the first replica resumes.
 func TestBalancerMasksPausedReplica(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process)
-	integration.NeedProgram(t, "haproxy", "haproxy")
-	stack := integration.New(t, &integration.Options{Replicas: 2})
-	balancer := integration.StartBalancer(t, stack.Signet(0), stack.Signet(1))
+	harness.OnlyOn(t, harness.Process)
+	harness.NeedProgram(t, "haproxy", "haproxy")
+	stack := harness.New(t, &harness.Options{Replicas: 2})
+	balancer := harness.StartBalancer(t, stack.Signet(0), stack.Signet(1))
 	viaBalancer := *stack.Signet(0)
 	viaBalancer.URL = balancer.URL
-	integration.Eventually(t, 10*time.Second, "the balancer responds", func() bool {
+	harness.Eventually(t, 10*time.Second, "the balancer responds", func() bool {
 		_, err := viaBalancer.TryKIDs()
 		return err == nil
 	})
@@ -648,12 +648,12 @@ func (a *recordingAPI) takeRequests() []http.Header {
 // nginx's cache settings.
 const gatewaySection = "External authorization"
 
-func startNginx(t *testing.T, addresses gatewayAddresses) *integration.Child {
+func startNginx(t *testing.T, addresses gatewayAddresses) *harness.Child {
 	t.Helper()
 	return runNginx(t, addresses, "", "")
 }
 
-func startNginxWithCache(t *testing.T, addresses gatewayAddresses) *integration.Child {
+func startNginxWithCache(t *testing.T, addresses gatewayAddresses) *harness.Child {
 	t.Helper()
 	page := readPage(t, "recipes/gateways.md", "")
 	cachePath := page.Code(t, gatewaySection, 0, "/var/cache/nginx/signet", t.TempDir())
@@ -662,9 +662,9 @@ func startNginxWithCache(t *testing.T, addresses gatewayAddresses) *integration.
 }
 
 // runNginx starts nginx. The edits are pairs of old and new text to apply to gateway.conf.
-func runNginx(t *testing.T, addresses gatewayAddresses, httpSettings, locationSettings string, edits ...string) *integration.Child {
+func runNginx(t *testing.T, addresses gatewayAddresses, httpSettings, locationSettings string, edits ...string) *harness.Child {
 	t.Helper()
-	nginx := integration.NeedProgram(t, "nginx-light", "nginx")
+	nginx := harness.NeedProgram(t, "nginx-light", "nginx")
 	text := string(testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy", "nginx", "gateway.conf")))
 	server := text[strings.Index(text, "\nserver {"):]
 	serverForWriters := strings.NewReplacer("listen 8080", "listen "+addresses.writers, "orders%3Aread", "orders%3Awrite").Replace(server)
@@ -684,18 +684,18 @@ func runNginx(t *testing.T, addresses gatewayAddresses, httpSettings, locationSe
 	}
 	mainConfig += httpSettings + config + "}\n"
 	path := testutil.WriteIn(t, dir, "nginx.conf", mainConfig)
-	return integration.StartChild(t, "nginx", nginx, "-e", "stderr", "-p", dir, "-c", path)
+	return harness.StartChild(t, "nginx", nginx, "-e", "stderr", "-p", dir, "-c", path)
 }
 
-func startCaddy(t *testing.T, addresses gatewayAddresses) *integration.Child {
+func startCaddy(t *testing.T, addresses gatewayAddresses) *harness.Child {
 	t.Helper()
 	return runCaddy(t, addresses)
 }
 
 // runCaddy starts Caddy. The edits are pairs of old and new text to apply to the Caddyfile.
-func runCaddy(t *testing.T, addresses gatewayAddresses, edits ...string) *integration.Child {
+func runCaddy(t *testing.T, addresses gatewayAddresses, edits ...string) *harness.Child {
 	t.Helper()
-	caddy := integration.NeedProgram(t, "caddy", "caddy")
+	caddy := harness.NeedProgram(t, "caddy", "caddy")
 	site := readPage(t, "recipes/gateways.md", "").gatewayFile(t, "Caddyfile", append([]string{
 		"signet-0.example.com:8080", addresses.signets[0], "signet-1.example.com:8080", addresses.signets[1],
 		"orders.example.com:8080", addresses.api,
@@ -704,19 +704,19 @@ func runCaddy(t *testing.T, addresses gatewayAddresses, edits ...string) *integr
 	forWriters := strings.NewReplacer("api.example.com {", "http://"+addresses.writers+" {", "orders%3Aread", "orders%3Awrite").Replace(site)
 	dir := t.TempDir()
 	file := testutil.WriteIn(t, dir, "Caddyfile", "{\n\tadmin off\n\tauto_https off\n}\n"+forReaders+forWriters)
-	return integration.StartChild(t, "caddy", "env", "HOME="+dir, caddy, "run", "--adapter", "caddyfile", "--config", file)
+	return harness.StartChild(t, "caddy", "env", "HOME="+dir, caddy, "run", "--adapter", "caddyfile", "--config", file)
 }
 
-func startHAProxy(t *testing.T, addresses gatewayAddresses) *integration.Child {
+func startHAProxy(t *testing.T, addresses gatewayAddresses) *harness.Child {
 	t.Helper()
 	return runHAProxy(t, addresses)
 }
 
 // runHAProxy starts HAProxy. The edits are pairs of old and new text to apply to
 // haproxy.cfg.
-func runHAProxy(t *testing.T, addresses gatewayAddresses, edits ...string) *integration.Child {
+func runHAProxy(t *testing.T, addresses gatewayAddresses, edits ...string) *harness.Child {
 	t.Helper()
-	haproxy := integration.NeedProgram(t, "haproxy", "haproxy")
+	haproxy := harness.NeedProgram(t, "haproxy", "haproxy")
 	page := readPage(t, "recipes/gateways.md", "")
 	dir := t.TempDir()
 	// Concurrent tests share the abstract socket namespace, so the name must be unique.
@@ -731,16 +731,16 @@ func runHAProxy(t *testing.T, addresses gatewayAddresses, edits ...string) *inte
 	forWriters := strings.NewReplacer(addresses.readers, addresses.writers, "orders%3Aread", "orders%3Awrite").Replace(frontend)
 	config := "defaults\n    mode http\n    timeout connect 5s\n    timeout client 50s\n    timeout server 50s\n" + recipe +
 		"frontend writers\n" + forWriters + "\nbackend api\n    server api " + addresses.api + "\n"
-	return integration.StartChild(t, "haproxy", haproxy, "-f", testutil.WriteIn(t, dir, "haproxy.cfg", config))
+	return harness.StartChild(t, "haproxy", haproxy, "-f", testutil.WriteIn(t, dir, "haproxy.cfg", config))
 }
 
 // startApacheOpenIDC starts Apache with mod_auth_openidc. That module accepts only a single
 // HTTPS address for Signet, so Apache connects through a load balancer.
-func startApacheOpenIDC(t *testing.T, addresses gatewayAddresses) *integration.Child {
+func startApacheOpenIDC(t *testing.T, addresses gatewayAddresses) *harness.Child {
 	t.Helper()
 	const modules = "/usr/lib/apache2/modules/"
 	_, err := os.Stat(modules + "mod_auth_openidc.so")
-	integration.Need(t, err == nil, "Debian's libapache2-mod-auth-openidc")
+	harness.Need(t, err == nil, "Debian's libapache2-mod-auth-openidc")
 	page := readPage(t, "recipes/gateways.md", newHTTPSBalancer(t, addresses.signets))
 	dir := t.TempDir()
 	testutil.WriteIn(t, dir, "apache.lua", page.gatewayFile(t, "apache.lua"))
@@ -758,7 +758,7 @@ func startApacheOpenIDC(t *testing.T, addresses gatewayAddresses) *integration.C
 	}
 	file := testutil.WriteIn(t, dir, "apache2.conf", config.String())
 	// -X runs a single foreground process so that the test can stop it.
-	return integration.StartChild(t, "apache2", "/usr/sbin/apache2", "-X", "-f", file)
+	return harness.StartChild(t, "apache2", "/usr/sbin/apache2", "-X", "-f", file)
 }
 
 func newHTTPSBalancer(t *testing.T, signets [2]string) (baseURL string) {

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -22,11 +22,11 @@ import (
 // addresses.
 func TestGettingTokens(t *testing.T) {
 	t.Parallel()
-	node := integration.NeedProgram(t, "nodejs", "node")
-	python := integration.NeedProgram(t, "python3-authlib python3-requests", "/usr/bin/python3", "-c", "import authlib, requests")
-	integration.NeedProgram(t, "curl", "curl")
-	orders := integration.NewClient(t, "orders")
-	stack := integration.New(t, &integration.Options{
+	node := harness.NeedProgram(t, "nodejs", "node")
+	python := harness.NeedProgram(t, "python3-authlib python3-requests", "/usr/bin/python3", "-c", "import authlib, requests")
+	harness.NeedProgram(t, "curl", "curl")
+	orders := harness.NewClient(t, "orders")
+	stack := harness.New(t, &harness.Options{
 		// The Go client library renews a token 10 seconds before it expires, so a 12-second
 		// TTL makes the library renew every 2 seconds.
 		Clients: fmt.Sprintf("  - {id: orders, secrets: [%q], grants: [client_credentials], audiences: [%q], ttl: 12s}\n", orders.Hash, billingAudience),
@@ -54,7 +54,7 @@ func TestGettingTokens(t *testing.T) {
 	}
 
 	needsMoreTokens := func(c example) bool { return api.tokenCount(c.name) < 3 }
-	integration.Eventually(t, time.Minute, "each program has used three tokens", func() bool {
+	harness.Eventually(t, time.Minute, "each program has used three tokens", func() bool {
 		runInParallel(callers, func(c example) {
 			err := c.try("/" + c.name)
 			if err != nil && !temporarilyUnavailable.MatchString(err.Error()) {
@@ -67,13 +67,13 @@ func TestGettingTokens(t *testing.T) {
 	// During a Vault outage, each program keeps working until its token expires.
 	stack.VaultLink.Cut()
 	for _, c := range callers {
-		integration.Eventually(t, time.Minute, c.name+" fails after its token expires", func() bool {
+		harness.Eventually(t, time.Minute, c.name+" fails after its token expires", func() bool {
 			return errors.Is(c.try("/"+c.name), errRejected)
 		})
 	}
 	stack.VaultLink.Restore()
 	for _, c := range callers {
-		integration.Eventually(t, time.Minute, c.name+" recovers", func() bool { return c.try("/"+c.name) == nil })
+		harness.Eventually(t, time.Minute, c.name+" recovers", func() bool { return c.try("/"+c.name) == nil })
 	}
 }
 
@@ -133,7 +133,7 @@ type countingAPI struct {
 	tokens map[string]map[string]bool // set of tokens for each request path
 }
 
-func newCountingAPI(t *testing.T, signet *integration.Signet) *countingAPI {
+func newCountingAPI(t *testing.T, signet *harness.Signet) *countingAPI {
 	t.Helper()
 	api := &countingAPI{tokens: map[string]map[string]bool{}}
 	api.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

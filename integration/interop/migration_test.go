@@ -20,7 +20,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/golang-jwt/jwt/v5"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/integration/manual"
 	"signet/testutil"
 )
@@ -72,7 +72,7 @@ func TestLongMigration(t *testing.T) {
 		for _, c := range m.clients {
 			token := m.stack.Signet(0).ClientCredentials(t, c)
 			for _, e := range m.verifiers {
-				integration.Eventually(t, time.Minute, e.name+" has Signet's keys", func() bool { return e.try(token) == nil })
+				harness.Eventually(t, time.Minute, e.name+" has Signet's keys", func() bool { return e.try(token) == nil })
 			}
 		}
 	})
@@ -84,12 +84,12 @@ type migration struct {
 	page    page
 	issuer  string // HAProxy's URL, which is the iss claim of every token
 	former  *formerIssuer
-	stack   *integration.Stack
-	haproxy *integration.Child
+	stack   *harness.Stack
+	haproxy *harness.Child
 
-	clients   []integration.Client // services; the first uses RS256, the second ES256
-	login     integration.Client   // the login service, which may also introspect tokens
-	sessions  map[string]string    // each user's latest refresh token
+	clients   []harness.Client  // services; the first uses RS256, the second ES256
+	login     harness.Client    // the login service, which may also introspect tokens
+	sessions  map[string]string // each user's latest refresh token
 	verifiers []example
 
 	issued  []string // all access tokens issued so far; none expires during the test
@@ -101,12 +101,12 @@ func newMigration(t *testing.T) *migration {
 	t.Helper()
 	for _, program := range []string{"haproxy", "nginx", "openssl", "curl"} {
 		_, err := exec.LookPath(program)
-		integration.Need(t, err == nil, program)
+		harness.Need(t, err == nil, program)
 	}
 	m := &migration{
-		issuer:  "http://" + integration.FreeAddr(t),
-		clients: []integration.Client{{ID: "orders", Secret: "tiger"}, {ID: "shipping", Secret: "my secret: ü"}},
-		login:   integration.Client{ID: "login", Secret: "a+b=c"},
+		issuer:  "http://" + harness.FreeAddr(t),
+		clients: []harness.Client{{ID: "orders", Secret: "tiger"}, {ID: "shipping", Secret: "my secret: ü"}},
+		login:   harness.Client{ID: "login", Secret: "a+b=c"},
 	}
 	m.page = readPage(t, "recipes/moving.md", m.issuer)
 	m.former = newFormerIssuer(t, m.issuer, append(m.clients, m.login)...)
@@ -124,8 +124,8 @@ func newMigration(t *testing.T) *migration {
 	} {
 		clients += fmt.Sprintf("  - {id: %s, secrets: [%q], audiences: [%q], typ: JWT, %s}\n", id, hashes[id], billingAudience, settings)
 	}
-	m.stack = integration.New(t, &integration.Options{
-		Rings:   []integration.Ring{{Name: "signet-rs256", Algorithm: "RS256"}, {Name: "signet-es256", Algorithm: "ES256"}},
+	m.stack = harness.New(t, &harness.Options{
+		Rings:   []harness.Ring{{Name: "signet-rs256", Algorithm: "RS256"}, {Name: "signet-es256", Algorithm: "ES256"}},
 		Clients: clients,
 		EditConfig: func(config string) string {
 			former := fmt.Sprintf("keys: {former: {file: %s/former.json, until: %s}, ", dir, time.Now().Add(time.Hour).Format(time.RFC3339))
@@ -179,7 +179,7 @@ func (m *migration) check(t *testing.T, step string, wantFormer bool) {
 	t.Helper()
 	for _, c := range m.clients {
 		token := m.post(t, "/token", c, formType, "grant_type=client_credentials").String(t, "access_token")
-		if fromFormer := integration.KID(t, token) == formerKID; fromFormer != wantFormer {
+		if fromFormer := harness.KID(t, token) == formerKID; fromFormer != wantFormer {
 			t.Errorf("%s: %s: token is from the former issuer = %t, want %t", step, c.ID, fromFormer, wantFormer)
 		}
 		m.issued = append(m.issued, token)
@@ -191,7 +191,7 @@ func (m *migration) check(t *testing.T, step string, wantFormer bool) {
 	}
 	for _, token := range m.issued {
 		if active := m.post(t, "/introspect", m.login, formType, "token="+token).JSON["active"]; active != true {
-			t.Errorf("%s: a token for %v is not active", step, integration.Claims(t, token)["sub"])
+			t.Errorf("%s: a token for %v is not active", step, harness.Claims(t, token)["sub"])
 		}
 	}
 	m.verify(t, step)
@@ -204,7 +204,7 @@ func (m *migration) verify(t *testing.T, step string) {
 		accepted := 0
 		for _, token := range m.issued {
 			if err := e.try(token); err != nil {
-				t.Errorf("%s: %s rejected a token for %v: %v", step, e.name, integration.Claims(t, token)["sub"], err)
+				t.Errorf("%s: %s rejected a token for %v: %v", step, e.name, harness.Claims(t, token)["sub"], err)
 				continue
 			}
 			accepted++
@@ -215,12 +215,12 @@ func (m *migration) verify(t *testing.T, step string) {
 
 const formType = "application/x-www-form-urlencoded"
 
-func (m *migration) post(t *testing.T, path string, client integration.Client, contentType, body string) integration.Response {
+func (m *migration) post(t *testing.T, path string, client harness.Client, contentType, body string) harness.Response {
 	t.Helper()
 	return postTo(t, m.issuer+path, client, contentType, body).Want(t, http.StatusOK)
 }
 
-func postTo(t *testing.T, address string, client integration.Client, contentType, body string) integration.Response {
+func postTo(t *testing.T, address string, client harness.Client, contentType, body string) harness.Response {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, address, strings.NewReader(body))
 	if err != nil {
@@ -236,7 +236,7 @@ func postTo(t *testing.T, address string, client integration.Client, contentType
 		t.Fatal(err)
 	}
 	defer closeBody(t, httpResp)
-	resp := integration.Response{Status: httpResp.StatusCode, Header: httpResp.Header}
+	resp := harness.Response{Status: httpResp.StatusCode, Header: httpResp.Header}
 	if resp.Body, err = io.ReadAll(httpResp.Body); err != nil {
 		t.Fatal(err)
 	}
@@ -277,8 +277,8 @@ func (m *migration) startHAProxy(t *testing.T, config string) {
 	if m.haproxy != nil {
 		m.haproxy.Stop(t)
 	}
-	m.haproxy = integration.StartChild(t, "haproxy", "haproxy", "-f", testutil.WriteIn(t, t.TempDir(), "haproxy.cfg", defaults+config))
-	integration.Eventually(t, 10*time.Second, "haproxy responds", func() bool {
+	m.haproxy = harness.StartChild(t, "haproxy", "haproxy", "-f", testutil.WriteIn(t, t.TempDir(), "haproxy.cfg", defaults+config))
+	harness.Eventually(t, 10*time.Second, "haproxy responds", func() bool {
 		resp, err := http.Get(m.issuer + "/keys.json") //nolint:noctx // a local address
 		if err != nil {
 			return false
@@ -298,7 +298,7 @@ func (m *migration) captureSecretHashes(t *testing.T) (hashes map[string]string)
 		m.post(t, "/token", c, formType, "grant_type=client_credentials")
 	}
 	form := url.Values{"grant_type": {"client_credentials"}, "client_id": {m.login.ID}, "client_secret": {m.login.Secret}}
-	m.post(t, "/token", integration.Client{}, formType, form.Encode())
+	m.post(t, "/token", harness.Client{}, formType, form.Encode())
 	m.haproxy.Stop(t)
 	hashes = map[string]string{}
 	for _, line := range regexp.MustCompile(`(?m)^200 (\w+) (sha256:\S+)$`).FindAllStringSubmatch(m.haproxy.Log(), -1) {
@@ -315,16 +315,16 @@ func (m *migration) captureSecretHashes(t *testing.T) (hashes map[string]string)
 // client's ID, even though it does not know the client.
 func (m *migration) checkMirroredTraffic(t *testing.T) {
 	t.Helper()
-	address, dir := integration.FreeAddr(t), t.TempDir()
+	address, dir := harness.FreeAddr(t), t.TempDir()
 	config := "daemon off; master_process off; pid pid; error_log stderr;\nevents {}\nhttp {\naccess_log off;\n" +
 		"client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path f; scgi_temp_path s; uwsgi_temp_path u;\n" +
 		"server {\nlisten " + address + ";\n" + m.page.Code(t, prepareSection, 3,
 		"former.example.com:8080", m.former.Listener.Addr().String(),
 		"signet.example.com:8080", strings.TrimPrefix(m.stack.Signet(0).URL, "http://")) + "}\n}\n"
-	nginx := integration.StartChild(t, "nginx", "nginx", "-e", "stderr", "-p", dir, "-c", testutil.WriteIn(t, dir, "nginx.conf", config))
-	forgottenClient := integration.Client{ID: "forgotten", Secret: "x"}
+	nginx := harness.StartChild(t, "nginx", "nginx", "-e", "stderr", "-p", dir, "-c", testutil.WriteIn(t, dir, "nginx.conf", config))
+	forgottenClient := harness.Client{ID: "forgotten", Secret: "x"}
 	m.former.secrets[forgottenClient.ID] = forgottenClient.Secret
-	integration.Eventually(t, 10*time.Second, "nginx responds", func() bool {
+	harness.Eventually(t, 10*time.Second, "nginx responds", func() bool {
 		resp, err := http.Get("http://" + address) //nolint:noctx // a local address
 		if err == nil {
 			closeBody(t, resp)
@@ -332,11 +332,11 @@ func (m *migration) checkMirroredTraffic(t *testing.T) {
 		return err == nil
 	})
 	result := postTo(t, "http://"+address+"/token", forgottenClient, formType, "grant_type=client_credentials").Want(t, http.StatusOK)
-	if kid := integration.KID(t, result.String(t, "access_token")); kid != formerKID {
+	if kid := harness.KID(t, result.String(t, "access_token")); kid != formerKID {
 		t.Errorf("got kid %s, want the former issuer's", kid)
 	}
 	command := m.page.Code(t, prepareSection, 4, "issuance.jsonl", m.stack.Records(0)+" || true")
-	integration.Eventually(t, 10*time.Second, "the issuance records contain the client ID", func() bool {
+	harness.Eventually(t, 10*time.Second, "the issuance records contain the client ID", func() bool {
 		return strings.Contains(manual.RunShell(t, dir, command), `"client_id":"forgotten"`)
 	})
 	nginx.Stop(t)
@@ -347,8 +347,8 @@ func (m *migration) checkMirroredTraffic(t *testing.T) {
 func (m *migration) signWithoutSignet(t *testing.T) string {
 	t.Helper()
 	programs := t.TempDir()
-	integration.InstallVaultCommand(t, programs)
-	kid := integration.KID(t, m.stack.Signet(0).ClientCredentials(t, m.clients[1]))
+	harness.InstallVaultCommand(t, programs)
+	kid := harness.KID(t, m.stack.Signet(0).ClientCredentials(t, m.clients[1]))
 	return strings.TrimSpace(manual.RunShell(t, programs, m.page.Code(t, migrateAwaySection, 0),
 		"KID="+kid, "VERSION=1", "PATH="+programs+":"+os.Getenv("PATH"), "VAULT_ADDR="+m.stack.Vault.Addr, "VAULT_TOKEN="+m.stack.Vault.RootToken))
 }
@@ -428,7 +428,7 @@ type formerIssuer struct {
 	secrets map[string]string // by client ID
 }
 
-func newFormerIssuer(t *testing.T, issuer string, clients ...integration.Client) *formerIssuer {
+func newFormerIssuer(t *testing.T, issuer string, clients ...harness.Client) *formerIssuer {
 	t.Helper()
 	f := &formerIssuer{issuer: issuer, secrets: map[string]string{}}
 	for _, c := range clients {

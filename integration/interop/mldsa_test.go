@@ -16,20 +16,20 @@ import (
 	"github.com/lestrrat-go/jwx/v3/jwk"
 	"github.com/lestrrat-go/jwx/v3/jwt"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/vaultkeys/vaulttest"
 )
 
 // TestMLDSA runs an ES256 ring alongside a ring for each ML-DSA algorithm.
 func TestMLDSA(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process) // Vault must reach the JWKS
+	harness.OnlyOn(t, harness.Process) // Vault must reach the JWKS
 	parameterSets := []mldsa.Parameters{mldsa.MLDSA44(), mldsa.MLDSA65(), mldsa.MLDSA87()}
-	rings := []integration.Ring{{Name: ringOf("ES256"), Algorithm: "ES256"}}
+	rings := []harness.Ring{{Name: ringOf("ES256"), Algorithm: "ES256"}}
 	for _, params := range parameterSets {
-		rings = append(rings, integration.Ring{Name: ringOf(params.String()), Algorithm: params.String()})
+		rings = append(rings, harness.Ring{Name: ringOf(params.String()), Algorithm: params.String()})
 	}
-	stack := integration.NewOn(t, integration.NewMLDSAVault(t, vaulttest.OpenBao), integration.Options{Rings: rings, RetryOn503: true})
+	stack := harness.NewOn(t, harness.NewMLDSAVault(t, vaulttest.OpenBao), harness.Options{Rings: rings, RetryOn503: true})
 	s := stack.Signet(0)
 	issue := func(algorithm string) string {
 		request := map[string]any{"subject": "user:alice", "scope": "orders:read", "ring": ringOf(algorithm)}
@@ -67,15 +67,15 @@ func TestMLDSA(t *testing.T) {
 	}
 
 	largest := issue("ML-DSA-87")
-	for name, start := range map[string]func(*testing.T, gatewayAddresses) *integration.Child{"nginx": startNginx, "HAProxy": startHAProxy} {
+	for name, start := range map[string]func(*testing.T, gatewayAddresses) *harness.Child{"nginx": startNginx, "HAProxy": startHAProxy} {
 		t.Run(name, func(t *testing.T) {
 			api, replica := newRecordingAPI(t), strings.TrimPrefix(s.URL, "http://")
 			addresses := gatewayAddresses{
-				readers: integration.FreeAddr(t), writers: integration.FreeAddr(t),
+				readers: harness.FreeAddr(t), writers: harness.FreeAddr(t),
 				signets: [2]string{replica, replica}, api: strings.TrimPrefix(api.URL, "http://"),
 			}
 			start(t, addresses)
-			integration.Eventually(t, time.Minute, name+" passes the token", func() bool {
+			harness.Eventually(t, time.Minute, name+" passes the token", func() bool {
 				return statusWithToken(t, addresses.readers, largest) == http.StatusAccepted
 			})
 			if requests := api.takeRequests(); len(requests) != 1 || requests[0].Get("Authorization") != "Bearer "+largest {
@@ -109,14 +109,14 @@ func verifyMLDSA(t *testing.T, jwks []byte, token string, params mldsa.Parameter
 	check("crypto/mldsa", json.Unmarshal(jwks, &raw))
 	var pub []byte
 	for _, key := range raw.Keys {
-		if key.KID == integration.KID(t, token) {
+		if key.KID == harness.KID(t, token) {
 			pub, err = base64.RawURLEncoding.DecodeString(key.Pub)
 			check("crypto/mldsa", err)
 		}
 	}
 	public, err := mldsa.NewPublicKey(params, pub)
 	check("crypto/mldsa", err)
-	header, payload, encoded := integration.SplitToken(t, token)
+	header, payload, encoded := harness.SplitToken(t, token)
 	signature, err := base64.RawURLEncoding.DecodeString(encoded)
 	check("crypto/mldsa", err)
 	check("crypto/mldsa", mldsa.Verify(public, []byte(header+"."+payload), signature, nil))

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/internal/jws"
 )
 
@@ -18,21 +18,21 @@ import (
 // records its requests. Both Signet servers in the upstream block point to the same
 // replica.
 type nginxGateway struct {
-	*integration.Child
+	*harness.Child
 
 	address string
 	api     *recordingAPI
 }
 
-func newNginxGateway(t *testing.T, signet *integration.Signet) *nginxGateway {
+func newNginxGateway(t *testing.T, signet *harness.Signet) *nginxGateway {
 	t.Helper()
-	g := &nginxGateway{address: integration.FreeAddr(t), api: newRecordingAPI(t)}
+	g := &nginxGateway{address: harness.FreeAddr(t), api: newRecordingAPI(t)}
 	replica := strings.TrimPrefix(signet.URL, "http://")
 	g.Child = startNginx(t, gatewayAddresses{
-		readers: g.address, writers: integration.FreeAddr(t),
+		readers: g.address, writers: harness.FreeAddr(t),
 		signets: [2]string{replica, replica}, api: strings.TrimPrefix(g.api.URL, "http://"),
 	})
-	integration.Eventually(t, 20*time.Second, "nginx responds", func() bool {
+	harness.Eventually(t, 20*time.Second, "nginx responds", func() bool {
 		return statusWithToken(t, g.address, "x.y.z") == http.StatusUnauthorized
 	})
 	return g
@@ -58,7 +58,7 @@ func (g *nginxGateway) wantStatus(t *testing.T, token string, want int) {
 // caller for the next 10 seconds.
 func TestNginxKeepsReplicasAfter503(t *testing.T) {
 	t.Parallel()
-	stack := integration.New(t, &integration.Options{RetryOn503: true})
+	stack := harness.New(t, &harness.Options{RetryOn503: true})
 	signet := stack.Signet(0)
 	request := map[string]any{"subject": "user:alice", "scope": "orders:read"}
 	token := signet.PostJSON(t, "/v1/tokens", stack.Demo, request).Want(t, http.StatusOK).String(t, "access_token")
@@ -82,7 +82,7 @@ func TestNginxKeepsReplicasAfter503(t *testing.T) {
 	stack.RedisLink.Cut()
 	failRepeatedly(t, g, token)
 	stack.RedisLink.Restore()
-	integration.Eventually(t, 30*time.Second, "Signet reconnects to Redis", func() bool {
+	harness.Eventually(t, 30*time.Second, "Signet reconnects to Redis", func() bool {
 		resp, err := signet.TryPost("/oauth2/introspect", stack.Demo, url.Values{"token": {token}})
 		return err == nil && resp.Status == http.StatusOK
 	})
@@ -93,7 +93,7 @@ func TestNginxKeepsReplicasAfter503(t *testing.T) {
 	_, claimsAndSignature, _ := strings.Cut(token, ".")
 	unknownKIDToken := base64.RawURLEncoding.EncodeToString([]byte(header)) + "." + claimsAndSignature
 	stack.Vault.Seal(t)
-	integration.Eventually(t, 30*time.Second, "an unknown kid causes a 503", func() bool {
+	harness.Eventually(t, 30*time.Second, "an unknown kid causes a 503", func() bool {
 		return statusWithToken(t, g.address, unknownKIDToken) == http.StatusInternalServerError
 	})
 	failRepeatedly(t, g, unknownKIDToken)
@@ -105,9 +105,9 @@ func TestNginxKeepsReplicasAfter503(t *testing.T) {
 // nginx's default buffer sizes.
 func TestNginxAcceptsLargestToken(t *testing.T) {
 	t.Parallel()
-	stack := integration.New(t, &integration.Options{RetryOn503: true})
+	stack := harness.New(t, &harness.Options{RetryOn503: true})
 	signet := stack.Signet(0)
-	issue := func(padding int) integration.Response {
+	issue := func(padding int) harness.Response {
 		scope := "orders:read"
 		for i := range 400 {
 			scope += fmt.Sprintf(" orders:read-region-%03d", i)

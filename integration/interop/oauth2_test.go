@@ -13,7 +13,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
 )
@@ -22,9 +22,9 @@ import (
 // its authentication styles, without opening a second connection.
 func TestOAuth2WithMutualTLS(t *testing.T) {
 	t.Parallel()
-	s := integration.NewMTLSStack(t)
+	s := harness.NewMTLSStack(t)
 	for _, style := range []oauth2.AuthStyle{oauth2.AuthStyleAutoDetect, oauth2.AuthStyleInHeader, oauth2.AuthStyleInParams} {
-		c := s.NewClient(t, "orders", s.CA.Issue(t, integration.SPIFFEID("orders")), true)
+		c := s.NewClient(t, "orders", s.CA.Issue(t, harness.SPIFFEID("orders")), true)
 		config := clientcredentials.Config{ClientID: c.ID, TokenURL: c.TokenURL, AuthStyle: style}
 		for range 2 {
 			token, err := config.Token(context.WithValue(t.Context(), oauth2.HTTPClient, &http.Client{Transport: c.Transport}))
@@ -42,16 +42,16 @@ func TestOAuth2WithMutualTLS(t *testing.T) {
 }
 
 // startSignetDev runs signet-dev as a process with the given clients file.
-func startSignetDev(t *testing.T, clients string) *integration.Signet {
+func startSignetDev(t *testing.T, clients string) *harness.Signet {
 	t.Helper()
-	integration.Build(t, "dev/signet", "./cmd/signet") // signet-dev runs the signet in its own directory
-	program := integration.Build(t, "dev/signet-dev", "./cmd/signet-dev")
-	issuer := "http://" + integration.FreeAddr(t)
-	child := integration.StartChild(t, "signet-dev", "env",
+	harness.Build(t, "dev/signet", "./cmd/signet") // signet-dev runs the signet in its own directory
+	program := harness.Build(t, "dev/signet-dev", "./cmd/signet-dev")
+	issuer := "http://" + harness.FreeAddr(t)
+	child := harness.StartChild(t, "signet-dev", "env",
 		"SIGNET_DEV_ISSUER="+issuer, "SIGNET_DEV_CLIENTS="+testutil.TempFile(t, "clients.yaml", clients), program)
 	t.Cleanup(func() { child.Stop(t) }) // lets signet-dev stop its own child
-	integration.Eventually(t, time.Minute, "signet-dev is ready", func() bool { return strings.Contains(child.Log(), "signet-dev is ready") })
-	return &integration.Signet{URL: issuer}
+	harness.Eventually(t, time.Minute, "signet-dev is ready", func() bool { return strings.Contains(child.Log(), "signet-dev is ready") })
+	return &harness.Signet{URL: issuer}
 }
 
 // logIn starts a session. To call your APIs, pass the token source to oauth2.NewClient.
@@ -97,7 +97,7 @@ func TestPortal(t *testing.T) {
 	signet := startSignetDev(t, page.BlockWith(t, "- id: portal")+"    ttl: 5s\n")
 	idToken := func(issuer string) string {
 		request := map[string]any{"claims": map[string]string{"iss": issuer, "sub": "00u1"}}
-		return signet.PostJSON(t, "/dev/jwt", integration.Client{}, request).Want(t, http.StatusOK).String(t, "jwt")
+		return signet.PostJSON(t, "/dev/jwt", harness.Client{}, request).Want(t, http.StatusOK).String(t, "jwt")
 	}
 	code := string(testutil.ReadFile(t, "oauth2_test.go"))
 	documentedCode := page.BlockWith(t, "func logIn")
@@ -134,7 +134,7 @@ func TestPortal(t *testing.T) {
 	if len(tokens) != 2 || tokens[0] == tokens[1] {
 		t.Fatalf("the API received %q, want two different tokens", tokens)
 	}
-	if subject := integration.Claims(t, tokens[1])["sub"]; subject != "okta:00u1" {
+	if subject := harness.Claims(t, tokens[1])["sub"]; subject != "okta:00u1" {
 		t.Errorf("got subject %v, want okta:00u1", subject)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -17,7 +17,7 @@ import (
 // requests and the custom claims in introspection responses.
 func TestGeneratedClient(t *testing.T) {
 	t.Parallel()
-	stack := integration.New(t, nil)
+	stack := harness.New(t, nil)
 	s := stack.Signet(0)
 	client := runGo(t, "tool", "oapi-codegen", "-generate", "types,client", "-package", "main", filepath.Join(testutil.Root(), "docs", "openapi.yaml"))
 	program := buildProgram(t, string(testutil.ReadFile(t, "testdata/generatedclient.go")), client)

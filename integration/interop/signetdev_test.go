@@ -17,7 +17,7 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 	"github.com/testcontainers/testcontainers-go/wait"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/integration/manual"
 	"signet/testutil"
 	"signet/testutil/doctest"
@@ -94,9 +94,9 @@ func TestSignetDevInCompose(t *testing.T) {
 	defer cancel()
 	c := manual.NewCompose(ctx, t, file)
 	c.Up(ctx, t)
-	signet := &integration.Signet{URL: "http://127.0.0.1:" + port}
-	validToken := signet.ClientCredentials(t, integration.Client{ID: "orders", Secret: "orders"})
-	wrongKeyToken := signet.PostJSON(t, "/dev/jwt", integration.Client{}, map[string]any{"wrong_key": true}).Want(t, http.StatusOK).String(t, "jwt")
+	signet := &harness.Signet{URL: "http://127.0.0.1:" + port}
+	validToken := signet.ClientCredentials(t, harness.Client{ID: "orders", Secret: "orders"})
+	wrongKeyToken := signet.PostJSON(t, "/dev/jwt", harness.Client{}, map[string]any{"wrong_key": true}).Want(t, http.StatusOK).String(t, "jwt")
 	cmd := exec.CommandContext(ctx, c.Command[0], slices.Concat(c.Command[1:], []string{"run", "--rm", "-T", "api"})...)
 	cmd.Stdin = strings.NewReader(validToken + "\n" + wrongKeyToken + "\n")
 	output, err := cmd.Output()

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/pemtest"
 )
@@ -43,10 +43,10 @@ func TestX509SVID(t *testing.T) {
 	t.Parallel()
 	root := pemtest.NewCA(t)
 	ca := root.Intermediate(t)
-	server, address := issueSVID(t, ca, signetID), integration.FreeAddr(t)
+	server, address := issueSVID(t, ca, signetID), harness.FreeAddr(t)
 	listen := fmt.Sprintf("listen: {mtls: {address: %q, url: %q, cert: %q, key: %q}, ",
 		address, "https://"+address, testutil.TempFile(t, "svid.pem", server.PEM()), testutil.TempFile(t, "svid-key.pem", server.KeyPEM(t)))
-	stack := integration.New(t, &integration.Options{
+	stack := harness.New(t, &harness.Options{
 		Clients: fmt.Sprintf("  - {id: orders, certificates: [{ca_cert: %q, uri: %q}], grants: [client_credentials], audiences: [https://api.example.com]}\n",
 			testutil.TempFile(t, "bundle.pem", root.PEM()), ordersID),
 		EditConfig: func(config string) string { return strings.Replace(config, "listen: {", listen, 1) },

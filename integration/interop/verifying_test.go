@@ -14,14 +14,14 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/integration/manual"
 	"signet/testutil"
 )
 
 // verifyingTimes sets publish_delay to 45 seconds, which is longer than the 30 seconds that
 // the jose library waits before refetching the JWKS for an unknown kid.
-var verifyingTimes = integration.KeyTimes{
+var verifyingTimes = harness.KeyTimes{
 	PublishDelay: 45 * time.Second, MaxTTL: 10 * time.Minute, RotationPeriod: 24 * time.Hour, RetireMargin: 6 * time.Second,
 	RefreshInterval: 200 * time.Millisecond, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
 }
@@ -31,8 +31,8 @@ var verifyingTimes = integration.KeyTimes{
 // accept valid tokens throughout a key rotation and must reject invalid tokens.
 func TestLongVerifiers(t *testing.T) {
 	t.Parallel()
-	oldStyleClient := integration.NewClient(t, "old-style")
-	stack := integration.New(t, &integration.Options{
+	oldStyleClient := harness.NewClient(t, "old-style")
+	stack := harness.New(t, &harness.Options{
 		Times:   &verifyingTimes,
 		Clients: fmt.Sprintf("  - {id: old-style, secrets: [%q], grants: [client_credentials], audiences: [%q], typ: JWT}\n", oldStyleClient.Hash, billingAudience),
 	})
@@ -67,8 +67,8 @@ func TestLongVerifiers(t *testing.T) {
 }
 
 type verifierTest struct {
-	stack     *integration.Stack
-	signet    *integration.Signet
+	stack     *harness.Stack
+	signet    *harness.Signet
 	verifiers []example
 
 	results table
@@ -112,7 +112,7 @@ func (v *verifierTest) checkRotation(t *testing.T, reloadHAProxy func()) {
 	v.wantResults(t, "a token before the rotation", oldToken, isAccepted)
 
 	v.stack.Vault.Rotate(t, "signet-es256")
-	integration.Eventually(t, 10*time.Second, "the new key is published", func() bool { return len(v.signet.KIDs(t)) == 2 })
+	harness.Eventually(t, 10*time.Second, "the new key is published", func() bool { return len(v.signet.KIDs(t)) == 2 })
 	reloadHAProxy()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -120,7 +120,7 @@ func (v *verifierTest) checkRotation(t *testing.T, reloadHAProxy func()) {
 	for numNewKeyTokens := 0; numNewKeyTokens < wantNewKeyTokens; <-tick.C {
 		token := v.issue(t, billingAudience, "5m")
 		v.wantResults(t, fmt.Sprintf("one token per second, until the new key has signed %d tokens", wantNewKeyTokens), token, isAccepted)
-		if integration.KID(t, token) != integration.KID(t, oldToken) {
+		if harness.KID(t, token) != harness.KID(t, oldToken) {
 			numNewKeyTokens++
 		}
 		if t.Failed() || time.Now().After(deadline) {
@@ -132,7 +132,7 @@ func (v *verifierTest) checkRotation(t *testing.T, reloadHAProxy func()) {
 
 func (v *verifierTest) checkBadTokens(t *testing.T, expiredToken string) {
 	t.Helper()
-	header, payload, signature := integration.SplitToken(t, v.issue(t, billingAudience, "5m"))
+	header, payload, signature := harness.SplitToken(t, v.issue(t, billingAudience, "5m"))
 	v.wantResults(t, "a tampered token", header+"."+payload+"."+flip(signature[:4])+signature[4:], isRejected)
 	v.wantResults(t, "an unsigned token", header+"."+payload+".", isRejected)
 	v.wantResults(t, "an expired token", expiredToken, isRejected)
@@ -243,7 +243,7 @@ func main() {
 
 func (p page) startNode(t *testing.T) example {
 	t.Helper()
-	integration.NeedProgram(t, "node-jose", "node", "-e", `require("/usr/share/nodejs/jose")`)
+	harness.NeedProgram(t, "node-jose", "node", "-e", `require("/usr/share/nodejs/jose")`)
 	dir := t.TempDir()
 	if err := os.Symlink("/usr/share/nodejs", filepath.Join(dir, "node_modules")); err != nil {
 		t.Fatal(err)
@@ -273,7 +273,7 @@ for line in sys.stdin:
 
 func (p page) startDjango(t *testing.T) example {
 	t.Helper()
-	python := integration.NeedProgram(t, "python3-djangorestframework-simplejwt", "/usr/bin/python3", "-c", "import rest_framework_simplejwt")
+	python := harness.NeedProgram(t, "python3-djangorestframework-simplejwt", "/usr/bin/python3", "-c", "import rest_framework_simplejwt")
 	simplejwt := startExample(t, "simplejwt", python, "-u", "-c", p.Code(t, "Python", 1)+`
 import sys
 import django
@@ -297,7 +297,7 @@ for line in sys.stdin:
 
 func (p page) startRuby(t *testing.T) example {
 	t.Helper()
-	integration.NeedProgram(t, "ruby-jwt", "ruby", "-e", `require "jwt"`)
+	harness.NeedProgram(t, "ruby-jwt", "ruby", "-e", `require "jwt"`)
 	return startExample(t, "ruby-jwt", "ruby", "-e", p.Code(t, "Ruby", 0)+`
 $stdout.sync = true
 while line = gets
@@ -331,7 +331,7 @@ func newGatewayExample(t *testing.T, name, address string) example {
 		_, err = io.Copy(io.Discard, resp.Body)
 		return resp.StatusCode, errors.Join(err, resp.Body.Close())
 	}
-	integration.Eventually(t, 30*time.Second, name+" responds", func() bool {
+	harness.Eventually(t, 30*time.Second, name+" responds", func() bool {
 		status, err := send("x")
 		return err == nil && status == http.StatusUnauthorized
 	})
@@ -367,20 +367,20 @@ func startAPI(t *testing.T) string {
 // do every hour.
 func (p page) startHAProxy(t *testing.T) (gateway example, reload func()) {
 	t.Helper()
-	haproxy := integration.NeedProgram(t, "haproxy", "haproxy")
+	haproxy := harness.NeedProgram(t, "haproxy", "haproxy")
 	dir := t.TempDir()
-	address := integration.FreeAddr(t)
+	address := harness.FreeAddr(t)
 	config := "defaults\n    mode http\n    timeout connect 5s\n    timeout client 10s\n    timeout server 10s\n" +
 		p.gatewayFile(t, "haproxy-keys.cfg", "/etc/haproxy/signet", dir, ":8080", address) +
 		"backend billing\n    server billing " + startAPI(t) + "\n"
 	configFile := testutil.WriteIn(t, dir, "haproxy.cfg", config)
 	fetchScript := p.gatewayFile(t, "haproxy-keys.py", "/etc/haproxy/signet", dir)
-	start := func() (*integration.Child, example) {
+	start := func() (*harness.Child, example) {
 		t.Helper()
 		if out, err := exec.CommandContext(t.Context(), "/usr/bin/python3", "-c", fetchScript).CombinedOutput(); err != nil {
 			t.Fatalf("fetching keys for haproxy: %v\n%s", err, out)
 		}
-		child := integration.StartChild(t, "haproxy", haproxy, "-f", configFile)
+		child := harness.StartChild(t, "haproxy", haproxy, "-f", configFile)
 		return child, newGatewayExample(t, "haproxy", address)
 	}
 	running, gateway := start()
@@ -395,9 +395,9 @@ func (p page) startApache(t *testing.T) example {
 	t.Helper()
 	const modules = "/usr/lib/apache2/modules/"
 	_, err := os.Stat(modules + "mod_oauth2.so")
-	integration.Need(t, err == nil, "Debian's libapache2-mod-oauth2")
+	harness.Need(t, err == nil, "Debian's libapache2-mod-oauth2")
 	dir := t.TempDir()
-	address := integration.FreeAddr(t)
+	address := harness.FreeAddr(t)
 	var config strings.Builder
 	for _, module := range []string{"mpm_event", "authn_core", "authz_core", "proxy", "proxy_http", "lua", "oauth2"} {
 		fmt.Fprintf(&config, "LoadModule %s_module %smod_%s.so\n", module, modules, module)
@@ -407,7 +407,7 @@ func (p page) startApache(t *testing.T) example {
 	fmt.Fprintf(&config, "Listen %s\nProxyPass / http://%s/\n", address, startAPI(t))
 	testutil.WriteIn(t, dir, "apache.lua", p.gatewayFile(t, "apache.lua"))
 	config.WriteString(p.gatewayFile(t, "apache-keys.conf", "/etc/apache2", dir))
-	integration.StartChild(t, "apache2", "/usr/sbin/apache2", "-X", "-f", testutil.WriteIn(t, dir, "apache2.conf", config.String()))
+	harness.StartChild(t, "apache2", "/usr/sbin/apache2", "-X", "-f", testutil.WriteIn(t, dir, "apache2.conf", config.String()))
 	apache := newGatewayExample(t, "apache", address)
 	apache.ignoresType = true
 	return apache
@@ -415,13 +415,13 @@ func (p page) startApache(t *testing.T) example {
 
 // configureVault configures Vault's jwt auth method as a verifier. A token is considered
 // accepted if it can be used to log in.
-func (p page) configureVault(t *testing.T, vault *integration.Vault) example {
+func (p page) configureVault(t *testing.T, vault *harness.Vault) example {
 	t.Helper()
-	if integration.CurrentBackend(t) != integration.Process {
-		vault = integration.NewRaftVault(t) // a containerized Vault cannot reach this Signet's JWKS
+	if harness.CurrentBackend(t) != harness.Process {
+		vault = harness.NewRaftVault(t) // a containerized Vault cannot reach this Signet's JWKS
 	}
 	programs := t.TempDir()
-	integration.InstallVaultCommand(t, programs)
+	harness.InstallVaultCommand(t, programs)
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", p.Code(t, "Vault", 0))
 	cmd.Env = append(os.Environ(), "PATH="+programs+":"+os.Getenv("PATH"), "VAULT_ADDR="+vault.Addr, "VAULT_TOKEN="+vault.RootToken)
 	if out, err := cmd.CombinedOutput(); err != nil {

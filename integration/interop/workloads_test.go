@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -33,7 +33,7 @@ const jose = require("jose"), fs = require("fs"), crypto = require("crypto"), [e
   const client_assertion = await new jose.SignJWT({}).setProtectedHeader({alg: "ES256"}).setIssuer("keyed").setSubject("keyed")
     .setAudience(endpoint.replace("/oauth2/token", "")).setJti(crypto.randomUUID()).setIssuedAt().setExpirationTime("1m")
     .sign(crypto.createPrivateKey(fs.readFileSync(file)));
-  const body = new URLSearchParams({grant_type: "client_credentials", client_assertion, client_assertion_type: "` + integration.JWTBearer + `"});
+  const body = new URLSearchParams({grant_type: "client_credentials", client_assertion, client_assertion_type: "` + harness.JWTBearer + `"});
   console.log((await (await fetch(endpoint, {method: "POST", body})).json()).access_token);
 })();
 `
@@ -41,15 +41,15 @@ const jose = require("jose"), fs = require("fs"), crypto = require("crypto"), [e
 
 func TestWorkloadIdentity(t *testing.T) {
 	t.Parallel()
-	python := integration.NeedProgram(t, "python3-authlib python3-requests", "/usr/bin/python3", "-c", "import authlib, requests")
-	node := integration.NeedProgram(t, "node-jose", "node", "-e", `require("/usr/share/nodejs/jose")`)
-	key, jwks := integration.NewClusterKey(t) // the client "keyed" uses this key too
+	python := harness.NeedProgram(t, "python3-authlib python3-requests", "/usr/bin/python3", "-c", "import authlib, requests")
+	node := harness.NeedProgram(t, "node-jose", "node", "-e", `require("/usr/share/nodejs/jose")`)
+	key, jwks := harness.NewClusterKey(t) // the client "keyed" uses this key too
 	privateDER, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		t.Fatal(err)
 	}
 	keyFile := testutil.TempFile(t, "keyed.pem", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: privateDER}))
-	stack := integration.New(t, nil)
+	stack := harness.New(t, nil)
 	s := stack.Signet(0)
 	entity, identityToken := newIdentityToken(t, stack.Vault, s.URL)
 	const policy = ", grants: [client_credentials], audiences: [\"https://api.example.com\"]}\n"
@@ -60,13 +60,13 @@ func TestWorkloadIdentity(t *testing.T) {
 			"issuers:\n"+
 			"  - {name: cluster, issuer: \"https://kubernetes.default.svc.cluster.local\", jwks: "+jwks+"}\n"+
 			"  - {name: vault, issuer: \""+stack.Vault.Addr+"/v1/identity/oidc\"}\n")
-	exchange := func(assertion string) integration.Response {
+	exchange := func(assertion string) harness.Response {
 		t.Helper()
 		return s.PostAssertion(t, assertion)
 	}
 
-	serviceAccount := integration.ServiceAccountToken(t, key, s.URL)
-	integration.Eventually(t, 20*time.Second, "the new clients are loaded", func() bool { return exchange(serviceAccount).Status == http.StatusOK })
+	serviceAccount := harness.ServiceAccountToken(t, key, s.URL)
+	harness.Eventually(t, 20*time.Second, "the new clients are loaded", func() bool { return exchange(serviceAccount).Status == http.StatusOK })
 
 	tokens := map[string]string{ // by client ID
 		"orders": exchange(serviceAccount).Want(t, http.StatusOK).String(t, "access_token"),
@@ -76,7 +76,7 @@ func TestWorkloadIdentity(t *testing.T) {
 	exchange(identityToken[:len(identityToken)-4]+"AAAA").WantError(t, http.StatusUnauthorized, "invalid_client")
 	// `signet token` can obtain a token with the same service account token.
 	assertionFile := testutil.TempFile(t, "token", serviceAccount)
-	printed := integration.Command{}.Run(t, "token", "--issuer", s.URL, "--assertion-file", assertionFile).Want(t, 0).Stdout
+	printed := harness.Command{}.Run(t, "token", "--issuer", s.URL, "--assertion-file", assertionFile).Want(t, 0).Stdout
 	if !s.Active(t, stack.Demo, strings.TrimSpace(printed)) {
 		t.Errorf("signet token printed %s, want an active token", printed)
 	}
@@ -97,7 +97,7 @@ func TestWorkloadIdentity(t *testing.T) {
 		}
 	}
 	for client, token := range tokens {
-		if claims := integration.Claims(t, token); claims["sub"] != client {
+		if claims := harness.Claims(t, token); claims["sub"] != client {
 			t.Errorf("%s: got claims %v, want sub to be the client ID", client, claims)
 		}
 	}
@@ -118,8 +118,8 @@ func TestWorkloadIdentity(t *testing.T) {
 // generates a key pair, registers the client and requests a token.
 func TestLongPrivateKeyJWT(t *testing.T) {
 	t.Parallel()
-	integration.NeedProgram(t, "openssl", "openssl")
-	python := integration.NeedProgram(t, "python3-jwt python3-cryptography python3-requests", "/usr/bin/python3", "-c", "import jwt, cryptography, requests")
+	harness.NeedProgram(t, "openssl", "openssl")
+	python := harness.NeedProgram(t, "python3-jwt python3-cryptography python3-requests", "/usr/bin/python3", "-c", "import jwt, cryptography, requests")
 	const issuer, section = "https://tokens.example.com", "private_key_jwt"
 	page := readPage(t, "getting-tokens.md", issuer)
 	var dir string // directory of clients.yaml; set by BeforeServe
@@ -134,20 +134,20 @@ func TestLongPrivateKeyJWT(t *testing.T) {
 		return strings.TrimSpace(string(out))
 	}
 	_, entry, _ := strings.Cut(page.Code(t, section, 1), "clients:\n") // the clients.yaml entry
-	stack := integration.New(t, &integration.Options{Clients: entry, BeforeServe: func(s *integration.Stack) {
+	stack := harness.New(t, &harness.Options{Clients: entry, BeforeServe: func(s *harness.Stack) {
 		dir = filepath.Dir(s.CredentialsDir)
 		run("sh", "-euc", page.Code(t, section, 0)) // generates the client's key pair
 	}})
 	s := stack.Signet(0)
 	token := run(python, "-c", page.Code(t, section, 2, issuer, s.URL)+"\nprint(access_token())")
-	if claims := integration.Claims(t, token); claims["iss"] != s.URL || claims["sub"] != "billing" || claims["aud"] != "https://ledger.example.com" {
+	if claims := harness.Claims(t, token); claims["iss"] != s.URL || claims["sub"] != "billing" || claims["aud"] != "https://ledger.example.com" {
 		t.Errorf("the example program received a token with unexpected claims: %v", claims)
 	}
 }
 
 // newIdentityToken returns a Vault identity token and the ID of the entity that is its subject.
 // https://developer.hashicorp.com/vault/docs/secrets/identity/identity-token
-func newIdentityToken(t *testing.T, vault *integration.Vault, audience string) (entity, token string) {
+func newIdentityToken(t *testing.T, vault *harness.Vault, audience string) (entity, token string) {
 	t.Helper()
 	vault.Must(t, http.MethodPost, "identity/oidc/config", map[string]string{"issuer": vault.Addr})
 	// The token's audience is the client_id of its role.
@@ -160,13 +160,13 @@ func newIdentityToken(t *testing.T, vault *integration.Vault, audience string) (
 	_, resp := vault.Do(t, workerToken, http.MethodGet, "identity/oidc/token/signet", nil)
 	data, _ := resp["data"].(map[string]any)
 	token, _ = data["token"].(string)
-	entity, _ = integration.Claims(t, token)["sub"].(string)
+	entity, _ = harness.Claims(t, token)["sub"].(string)
 	return entity, token
 }
 
 // appendToClients appends text to clients.yaml. The replicas reload the file after a short
 // delay.
-func appendToClients(t *testing.T, stack *integration.Stack, text string) {
+func appendToClients(t *testing.T, stack *harness.Stack, text string) {
 	t.Helper()
 	path := filepath.Join(filepath.Dir(stack.Config(0)), "clients.yaml")
 	old := testutil.ReadFile(t, path)

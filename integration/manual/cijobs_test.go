@@ -12,7 +12,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil/doctest"
 )
 
@@ -51,7 +51,7 @@ func TestGitLabCI(t *testing.T) {
 // A ciJob is a CI job from docs/getting-tokens.md, together with a Signet replica that
 // trusts the job's CI platform.
 type ciJob struct {
-	signet     *integration.Signet
+	signet     *harness.Signet
 	definition string // the job's YAML
 	platform   string // iss claim of the platform's ID tokens
 	key        *ecdsa.PrivateKey
@@ -62,12 +62,12 @@ type ciJob struct {
 // issuer.
 func newCIJob(t *testing.T, heading, platform string) ciJob {
 	t.Helper()
-	integration.NeedProgram(t, "curl", "curl")
-	integration.NeedProgram(t, "jq", "jq")
-	key, jwks := integration.NewClusterKey(t)
+	harness.NeedProgram(t, "curl", "curl")
+	harness.NeedProgram(t, "jq", "jq")
+	key, jwks := harness.NewClusterKey(t)
 	file := doctest.Read(t, "docs/getting-tokens.md").Code(t, heading, 0, platform+`"`, platform+`", jwks: `+jwks)
 	issuers, entries, _ := strings.Cut(file, "\nclients:\n")
-	signet := integration.New(t, &integration.Options{Clients: entries + issuers + "\n"}).Signet(0)
+	signet := harness.New(t, &harness.Options{Clients: entries + issuers + "\n"}).Signet(0)
 	definition := doctest.Read(t, "docs/getting-tokens.md").WithIssuer(signet.URL).Code(t, heading, 1)
 	return ciJob{signet: signet, definition: definition, platform: platform, key: key}
 }
@@ -91,7 +91,7 @@ func (j ciJob) idToken(t *testing.T, claims map[string]any) string {
 	now := time.Now().Unix()
 	all := map[string]any{"iss": j.platform, "iat": now, "exp": now + 300}
 	maps.Copy(all, claims)
-	return integration.SignJWT(t, j.key, all)
+	return harness.SignJWT(t, j.key, all)
 }
 
 // run runs the script at a YAML path in the job's definition, and checks that the script
@@ -107,7 +107,7 @@ func (j ciJob) run(t *testing.T, path string, env ...string) {
 	RunShell(t, t.TempDir(), doctest.Replace(t, path, j.value(t, path), audience, api.URL), env...)
 	select {
 	case token := <-tokens:
-		if claims := integration.Claims(t, token); claims["iss"] != j.signet.URL || claims["sub"] != "deploy" || claims["aud"] != audience {
+		if claims := harness.Claims(t, token); claims["iss"] != j.signet.URL || claims["sub"] != "deploy" || claims["aud"] != audience {
 			t.Errorf("got claims %v, want a token for client deploy with audience %s", claims, audience)
 		}
 	default:

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -29,14 +29,14 @@ func TestCompose(t *testing.T) {
 	compose.Up(ctx, t)
 
 	client := readDemoClient(t)
-	replicas := []*integration.Signet{
+	replicas := []*harness.Signet{
 		{URL: compose.urls[0], OpsURL: compose.opsURLs[0]},
 		{URL: compose.urls[1], OpsURL: compose.opsURLs[1]},
 	}
 	tokens := make([]string, len(replicas)) // tokens[i] is from replicas[i]
 	// Introspection works only once a replica can read the denylist in Redis.
 	for i, replica := range replicas {
-		integration.Eventually(t, timeUntilDeadline(ctx, t), replica.URL+" issues a token and reads the denylist", func() bool {
+		harness.Eventually(t, timeUntilDeadline(ctx, t), replica.URL+" issues a token and reads the denylist", func() bool {
 			resp, err := replica.TryPost("/oauth2/token", client, url.Values{"grant_type": {"client_credentials"}})
 			if err != nil || resp.Status != http.StatusOK {
 				return false
@@ -52,7 +52,7 @@ func TestCompose(t *testing.T) {
 		if !strings.Contains(replica.Ops(t, "/metrics"), memoryLimit) {
 			t.Errorf("replica %d: memory limit is not 80%% of the container's 256 MiB", i+1)
 		}
-		if iss := integration.Claims(t, tokens[i])["iss"]; iss != compose.urls[0] {
+		if iss := harness.Claims(t, tokens[i])["iss"]; iss != compose.urls[0] {
 			t.Errorf("replica %d: got iss %v, want the first replica's published URL, %s", i+1, iss, compose.urls[0])
 		}
 		if !replica.Active(t, client, tokens[1-i]) {
@@ -83,7 +83,7 @@ func newComposeStack(ctx context.Context, t *testing.T) *composeStack {
 	c := &composeStack{Compose: NewCompose(ctx, t, filepath.Join(testutil.Root(), "docker-compose.yml"))}
 	// Every published port must be free, including Vault's, which the test does not use.
 	for _, name := range []string{"SIGNET_1_PORT", "SIGNET_2_PORT", "SIGNET_1_OPS_PORT", "SIGNET_2_OPS_PORT", "VAULT_PORT"} {
-		addr := integration.FreeAddr(t)
+		addr := harness.FreeAddr(t)
 		_, port, err := net.SplitHostPort(addr)
 		if err != nil {
 			t.Fatal(err)
@@ -101,14 +101,14 @@ func newComposeStack(ctx context.Context, t *testing.T) *composeStack {
 
 // readDemoClient returns the demo client. It takes the secret from a comment in
 // clients.yaml, as users do.
-func readDemoClient(t *testing.T) integration.Client {
+func readDemoClient(t *testing.T) harness.Client {
 	t.Helper()
 	raw := testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy", "compose", "clients.yaml"))
 	match := regexp.MustCompile(`client secret +(sgc_\S+)`).FindSubmatch(raw)
 	if match == nil {
 		t.Fatal("deploy/compose/clients.yaml does not have the demo client's secret in a comment")
 	}
-	return integration.Client{ID: "demo", Secret: string(match[1])}
+	return harness.Client{ID: "demo", Secret: string(match[1])}
 }
 
 // timeUntilDeadline returns the time until ctx's deadline.

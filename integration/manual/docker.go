@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 )
 
 // The signet-dev image, as `make images` builds it and as the manual names it.
@@ -23,8 +23,8 @@ const (
 // builds is available.
 func NeedImage(t *testing.T, image string) {
 	t.Helper()
-	integration.OnlyOn(t, integration.Docker)
-	integration.Need(t, exec.CommandContext(t.Context(), "docker", "image", "inspect", image).Run() == nil, "the image "+image+" (make images)")
+	harness.OnlyOn(t, harness.Docker)
+	harness.Need(t, exec.CommandContext(t.Context(), "docker", "image", "inspect", image).Run() == nil, "the image "+image+" (make images)")
 }
 
 // ComposeTimeout bounds a test that uses Docker Compose, excluding cleanup.
@@ -47,7 +47,7 @@ func NewCompose(ctx context.Context, t *testing.T, file string) *Compose {
 	case exec.CommandContext(ctx, "docker", "compose", "version").Run() == nil:
 		command = []string{"docker", "compose"}
 	default:
-		integration.Need(t, false, "docker-compose")
+		harness.Need(t, false, "docker-compose")
 	}
 	command = append(command, "--file", file, "--project-name", "signet-test-"+strings.ToLower(rand.Text()[:10]))
 	return &Compose{Command: command, Env: os.Environ()}

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
 )
@@ -58,17 +58,17 @@ func TestDockerRun(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	integration.Eventually(t, time.Minute, "signet health reports ready", func() bool {
+	harness.Eventually(t, time.Minute, "signet health reports ready", func() bool {
 		health, err := run(blocks[5])
 		return err == nil && health == "ready\n"
 	})
-	replica := &integration.Signet{URL: compose.urls[0], OpsURL: compose.opsURLs[0]}
-	client := integration.Client{ID: "orders", Secret: regexp.MustCompile(`sgc_[\w-]+`).FindString(out)}
-	integration.Eventually(t, time.Minute, "the client gets a token", func() bool {
+	replica := &harness.Signet{URL: compose.urls[0], OpsURL: compose.opsURLs[0]}
+	client := harness.Client{ID: "orders", Secret: regexp.MustCompile(`sgc_[\w-]+`).FindString(out)}
+	harness.Eventually(t, time.Minute, "the client gets a token", func() bool {
 		resp, err := replica.TryPost("/oauth2/token", client, url.Values{"grant_type": {"client_credentials"}})
 		return err == nil && resp.Status == http.StatusOK
 	})
-	integration.Eventually(t, time.Minute, "the keeper holds its lease in Redis", func() bool {
+	harness.Eventually(t, time.Minute, "the keeper holds its lease in Redis", func() bool {
 		return strings.Contains(replica.Ops(t, "/metrics"), "\nsignet_keeper_lease_held 1\n")
 	})
 

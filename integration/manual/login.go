@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil/doctest"
 )
 
@@ -15,22 +15,22 @@ const loginSection = "Run the example login service"
 
 // A LoginService is a running docs/examples/login.
 type LoginService struct {
-	*integration.Child
+	*harness.Child
 
 	Address string
 }
 
 // StartLoginService starts the example login service with the commands in docs/login.md. The
 // service authenticates to the first replica as stack.Demo, with the given secret.
-func StartLoginService(t *testing.T, stack *integration.Stack, clientSecret string) LoginService {
+func StartLoginService(t *testing.T, stack *harness.Stack, clientSecret string) LoginService {
 	t.Helper()
-	address := integration.FreeAddr(t)
-	program := integration.Build(t, "login-example", "./docs/examples/login")
+	address := harness.FreeAddr(t)
+	program := harness.Build(t, "login-example", "./docs/examples/login")
 	env := fmt.Sprintf("export SIGNET_URL=%s SIGNET_CLIENT_ID=%s SIGNET_CLIENT_SECRET=%s", stack.Signet(0).URL, stack.Demo.ID, clientSecret)
 	commands := doctest.Read(t, "docs/login.md").Code(t, loginSection, 0,
 		". .devstack/env", env, "127.0.0.1:8090", address, "go run ./docs/examples/login", "exec "+program)
-	service := LoginService{Child: integration.StartChild(t, "login", "sh", "-ec", commands), Address: address}
-	integration.Eventually(t, time.Minute, "the login service listens", func() bool {
+	service := LoginService{Child: harness.StartChild(t, "login", "sh", "-ec", commands), Address: address}
+	harness.Eventually(t, time.Minute, "the login service listens", func() bool {
 		conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", address)
 		return err == nil && conn.Close() == nil
 	})

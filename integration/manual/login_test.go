@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil/doctest"
 )
 
@@ -87,8 +87,8 @@ const aliceForm = "name=alice&password=wonderland"
 // TestLoginService runs the example login service with the commands in docs/login.md.
 func TestLoginService(t *testing.T) {
 	t.Parallel()
-	integration.NeedProgram(t, "curl", "curl")
-	stack := integration.New(t, nil)
+	harness.NeedProgram(t, "curl", "curl")
+	stack := harness.New(t, nil)
 	service := StartLoginService(t, stack, stack.Demo.Secret)
 	ForEachShell(t, func(t *testing.T, shell []string) { checkLoginCommands(t, service, shell) })
 
@@ -137,7 +137,7 @@ func TestLoginService(t *testing.T) {
 		wantLoginResponse(t, action+" without Redis", result, http.StatusServiceUnavailable, "kept")
 	}
 	stack.RedisLink.Restore()
-	integration.Eventually(t, 10*time.Second, "the session is still active", func() bool {
+	harness.Eventually(t, 10*time.Second, "the session is still active", func() bool {
 		result = service.send(t, loginRequest{action: "refresh", cookie: session.Value})
 		return result.status == http.StatusOK
 	})
@@ -178,7 +178,7 @@ func checkLoginCommands(t *testing.T, service LoginService, shell []string) {
 		t.Errorf("%s: want two tokens and two empty responses, got:\n%s", shell[0], out)
 	}
 	for _, match := range regexp.MustCompile(`"access_token":"([^"]+)"`).FindAllStringSubmatch(out, -1) {
-		if claims := integration.Claims(t, match[1]); claims["tenant"] != "acme" {
+		if claims := harness.Claims(t, match[1]); claims["tenant"] != "acme" {
 			t.Errorf("%s: got claims %v, want tenant acme", shell[0], claims)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 
 	"signet/httpapi/openapitest"
-	"signet/integration"
+	"signet/integration/harness"
 )
 
 // TestExamples sends each example request in docs/openapi.yaml to a replica and checks that
@@ -28,7 +28,7 @@ func TestExamples(t *testing.T) {
 		t.Fatal(err)
 	}
 	entries, credentials := exampleClients(t, doc)
-	stack := integration.New(t, &integration.Options{Clients: entries, EditConfig: func(config string) string {
+	stack := harness.New(t, &harness.Options{Clients: entries, EditConfig: func(config string) string {
 		return config + "jwts: [{name: release-bot, key: release-bot, ttl: 9m, claims: {iss: Iv23liABC}}]\n"
 	}})
 	s := stack.Signet(0)
@@ -73,14 +73,14 @@ func TestExamples(t *testing.T) {
 
 // exampleClients creates the clients used by the examples in docs/openapi.yaml. It returns
 // their clients.yaml entries and their credentials by ID.
-func exampleClients(t *testing.T, doc *openapi3.T) (entries string, credentials map[string]integration.Client) {
+func exampleClients(t *testing.T, doc *openapi3.T) (entries string, credentials map[string]harness.Client) {
 	t.Helper()
 	// The invalid_client examples use the unregistered ID "nobody".
-	credentials = map[string]integration.Client{"nobody": {ID: "nobody", Secret: "wrong"}}
+	credentials = map[string]harness.Client{"nobody": {ID: "nobody", Secret: "wrong"}}
 	policies, _ := doc.Extensions["x-clients"].([]any) // clients.yaml entries that have no secrets yet
 	for _, policy := range policies {
 		entry, _ := policy.(map[string]any)
-		client := integration.NewClient(t, fmt.Sprint(entry["id"]))
+		client := harness.NewClient(t, fmt.Sprint(entry["id"]))
 		credentials[client.ID] = client
 		entry = maps.Clone(entry)
 		entry["secrets"] = []string{client.Hash}
@@ -96,7 +96,7 @@ func exampleClients(t *testing.T, doc *openapi3.T) (entries string, credentials 
 // startLiveSession revokes user:alice's sessions and starts a new one. The returned
 // replacer maps the example values in docs/openapi.yaml to the new session's tokens and
 // sid.
-func startLiveSession(t *testing.T, doc *openapi3.T, s *integration.Signet, loginClient integration.Client, request string) *strings.Replacer {
+func startLiveSession(t *testing.T, doc *openapi3.T, s *harness.Signet, loginClient harness.Client, request string) *strings.Replacer {
 	t.Helper()
 	s.Request(t, http.MethodDelete, "/v1/sessions?subject=user:alice", loginClient).Want(t, http.StatusOK)
 	tokens := s.PostJSON(t, "/v1/tokens", loginClient, json.RawMessage(request)).Want(t, http.StatusOK)

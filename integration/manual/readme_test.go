@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil/doctest"
 )
 
@@ -13,11 +13,11 @@ import (
 // come from README.md, docs/tour.md, docs/audit.md and the output of "make run".
 func TestREADME(t *testing.T) {
 	t.Parallel()
-	integration.NeedProgram(t, "curl", "curl")
-	integration.NeedProgram(t, "jq", "jq")
+	harness.NeedProgram(t, "curl", "curl")
+	harness.NeedProgram(t, "jq", "jq")
 	python := NeedPyJWT(t)
-	devstack := integration.StartDevstack(t)
-	signet := integration.SignetBinary(t)
+	devstack := harness.StartDevstack(t)
+	signet := harness.SignetBinary(t)
 	forDevstack := strings.NewReplacer(
 		". .devstack/env", ". "+devstack.Dir+"/env", "bin/signet ", signet+" ", "python3 ", python+" ",
 		// The previous shell's commands have just rotated the key, so rotating it again
@@ -59,10 +59,10 @@ func TestREADME(t *testing.T) {
 // them against a devstack. The commands must tolerate a trailing slash in VAULT_ADDR.
 func TestDocs(t *testing.T) {
 	t.Parallel()
-	integration.NeedProgram(t, "curl", "curl")
-	devstack := integration.StartDevstack(t)
+	harness.NeedProgram(t, "curl", "curl")
+	devstack := harness.StartDevstack(t)
 	binDir := t.TempDir()
-	integration.InstallVaultCommand(t, binDir)
+	harness.InstallVaultCommand(t, binDir)
 	commands := doctest.Read(t, "docs/api.md").Commands(t) + doctest.Read(t, "docs/vault.md").Commands(t)
 	environment := ". " + devstack.Dir + "/env\nVAULT_ADDR=$VAULT_ADDR/\nPATH=" + binDir + ":$PATH\n"
 	ForEachShell(t, func(t *testing.T, shell []string) {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
 	"signet/testutil/pemtest"
@@ -24,7 +24,7 @@ const exampleOkta = "https://acme.okta.com"
 // A requestStack is a stack that has the clients needed for the example requests in the
 // manual.
 type requestStack struct {
-	*integration.Stack
+	*harness.Stack
 
 	term    terminal          // runs commands in the directory that holds clients.yaml
 	secrets map[string]string // by client ID
@@ -53,16 +53,16 @@ func TestDocumentedRequests(t *testing.T) {
 
 func newRequestStack(t *testing.T) *requestStack {
 	t.Helper()
-	address := integration.FreeAddr(t)
+	address := harness.FreeAddr(t)
 	s := &requestStack{secrets: map[string]string{}, mtlsURL: "https://" + address}
 	cert, key := pemtest.Pair(t, "localhost")
 	listen := fmt.Sprintf("listen: {mtls: {address: %q, url: %q, cert: %q, key: %q}, ",
 		address, s.mtlsURL, testutil.TempFile(t, "tls.pem", cert), testutil.TempFile(t, "tls-key.pem", key))
-	s.Stack = integration.New(t, &integration.Options{
+	s.Stack = harness.New(t, &harness.Options{
 		RetryOn503: true,
 		Clients:    s.clientEntries(t),
 		EditConfig: func(config string) string { return strings.Replace(config, "listen: {", listen, 1) },
-		BeforeServe: func(stack *integration.Stack) {
+		BeforeServe: func(stack *harness.Stack) {
 			s.term = newTerminal(t, filepath.Dir(stack.CredentialsDir))
 			testutil.WriteIn(t, s.term.dir, "server-ca.pem", cert)
 			s.createClients(t)
@@ -76,12 +76,12 @@ func newRequestStack(t *testing.T) *requestStack {
 func (s *requestStack) clientEntries(t *testing.T) string {
 	t.Helper()
 	hash := func(id string) string {
-		client := integration.NewClient(t, id)
+		client := harness.NewClient(t, id)
 		s.secrets[id] = client.Secret
 		return client.Hash
 	}
 	var oktaJWKS string
-	s.oktaKey, oktaJWKS = integration.NewClusterKey(t)
+	s.oktaKey, oktaJWKS = harness.NewClusterKey(t)
 	// To send claims with a refresh request, the client needs the issue grant and must list
 	// those claims by name.
 	users := doctest.Read(t, "docs/users.md").BlockWith(t, "- id: portal", exampleOkta+`"`, exampleOkta+`", jwks: `+oktaJWKS,
@@ -98,7 +98,7 @@ func (s *requestStack) clientEntries(t *testing.T) string {
 func (s *requestStack) createClients(t *testing.T) {
 	t.Helper()
 	ca := pemtest.NewCA(t)
-	certificate := ca.Issue(t, integration.SPIFFEID("orders"))
+	certificate := ca.Issue(t, harness.SPIFFEID("orders"))
 	testutil.WriteIn(t, s.term.dir, "pki-ca.pem", ca.PEM())
 	testutil.WriteIn(t, s.term.dir, "orders.pem", certificate.PEM())
 	testutil.WriteIn(t, s.term.dir, "orders-key.pem", certificate.KeyPEM(t))
@@ -110,9 +110,9 @@ func (s *requestStack) createClients(t *testing.T) {
 }
 
 // curl runs a command against the replica and returns the JSON response.
-func (s *requestStack) curl(t *testing.T, command string) integration.Response {
+func (s *requestStack) curl(t *testing.T, command string) harness.Response {
 	t.Helper()
-	resp := integration.Response{Body: []byte(s.term.run(t, strings.ReplaceAll(command, doctest.ExampleIssuer, s.Signet(0).URL)))}
+	resp := harness.Response{Body: []byte(s.term.run(t, strings.ReplaceAll(command, doctest.ExampleIssuer, s.Signet(0).URL)))}
 	if err := json.Unmarshal(resp.Body, &resp.JSON); err != nil {
 		t.Fatalf("%s\n%v: %s", command, err, resp.Body)
 	}
@@ -122,14 +122,14 @@ func (s *requestStack) curl(t *testing.T, command string) integration.Response {
 // wantToken checks that a token is active and has the claims in want, a JSON object.
 func (s *requestStack) wantToken(t *testing.T, token, want string) {
 	t.Helper()
-	if !s.Signet(0).Active(t, integration.Client{ID: "gateway", Secret: s.secrets["gateway"]}, token) {
+	if !s.Signet(0).Active(t, harness.Client{ID: "gateway", Secret: s.secrets["gateway"]}, token) {
 		t.Error("the token is not active")
 	}
 	var wantClaims map[string]any
 	if err := json.Unmarshal([]byte(want), &wantClaims); err != nil {
 		t.Fatalf("%v: %s", err, want)
 	}
-	claims := integration.Claims(t, token)
+	claims := harness.Claims(t, token)
 	for name, value := range wantClaims {
 		if !reflect.DeepEqual(claims[name], value) {
 			t.Errorf("claim %s: got %v, want %v", name, claims[name], value)
@@ -140,7 +140,7 @@ func (s *requestStack) wantToken(t *testing.T, token, want string) {
 const ordersClaims = `{"sub": "orders", "aud": "https://billing.example.com"}`
 
 func (s *requestStack) testClientSecret(t *testing.T) {
-	token := s.Signet(0).ClientCredentials(t, integration.Client{ID: "invoices", Secret: s.secrets["invoices"]})
+	token := s.Signet(0).ClientCredentials(t, harness.Client{ID: "invoices", Secret: s.secrets["invoices"]})
 	s.wantToken(t, token, `{"sub": "invoices", "aud": "https://billing.example.com"}`)
 }
 
@@ -153,7 +153,7 @@ func (s *requestStack) testMutualTLS(t *testing.T) {
 }
 
 func (s *requestStack) testLoginService(t *testing.T) {
-	login := integration.Client{ID: "login", Secret: s.secrets["login"]}
+	login := harness.Client{ID: "login", Secret: s.secrets["login"]}
 	_, refresh := s.Signet(0).StartSession(t, login, "user:alice")
 	replace := []string{"SECRET", login.Secret, "sgr_...", refresh}
 	if sub := s.curl(t, doctest.Read(t, "docs/login.md").BlockWith(t, "/oauth2/introspect", replace...)).String(t, "sub"); sub != "user:alice" {
@@ -167,7 +167,7 @@ func (s *requestStack) testLoginService(t *testing.T) {
 func (s *requestStack) testIdentityProvider(t *testing.T) {
 	const page = "docs/users.md"
 	now := time.Now().Unix()
-	testutil.WriteIn(t, s.term.dir, "id.jwt", integration.SignJWT(t, s.oktaKey, map[string]any{
+	testutil.WriteIn(t, s.term.dir, "id.jwt", harness.SignJWT(t, s.oktaKey, map[string]any{
 		"iss": exampleOkta, "sub": "00u1", "aud": "0oa1portal", "groups": []string{"staff"}, "iat": now, "exp": now + 600,
 	}))
 	exchange := doctest.Read(t, page).BlockWith(t, "subject_token@id.jwt", "SECRET", s.secrets["portal"])

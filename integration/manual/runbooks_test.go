@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil/doctest"
 )
 
@@ -16,11 +16,11 @@ import (
 // supported shells, because the commands are destructive and cannot be repeated.
 func TestRunbooks(t *testing.T) {
 	t.Parallel()
-	integration.NeedProgram(t, "curl", "curl")
-	devstack := integration.StartDevstack(t)
+	harness.NeedProgram(t, "curl", "curl")
+	devstack := harness.StartDevstack(t)
 	programs := t.TempDir()
-	integration.InstallVaultCommand(t, programs)
-	if err := os.Symlink(integration.SignetForCommands(t), filepath.Join(programs, "signet")); err != nil {
+	harness.InstallVaultCommand(t, programs)
+	if err := os.Symlink(harness.SignetForCommands(t), filepath.Join(programs, "signet")); err != nil {
 		t.Fatal(err)
 	}
 	setup := "cd " + devstack.Dir + "\n. ./env\nPATH=" + programs + ":$PATH\n" + `

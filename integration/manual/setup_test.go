@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
 )
@@ -17,21 +17,21 @@ const vaultPage = "docs/vault.md"
 // A freshInstall holds an empty directory and new Vault and Redis servers, ready for a test
 // to run signet init.
 type freshInstall struct {
-	vault       *integration.Vault
-	signet      *integration.Signet
+	vault       *harness.Vault
+	signet      *harness.Signet
 	user, admin terminal // user has no Vault token; admin has the root token
 	servers     []string // replacement pairs (old, new) that point commands at the test's servers
 }
 
 func newFreshInstall(t *testing.T) *freshInstall {
 	t.Helper()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // the default names would clash with other tests in a shared Vault
-	f := &freshInstall{vault: integration.NewVault(t), signet: &integration.Signet{URL: "http://" + integration.FreeAddr(t)}}
+	harness.OnlyOn(t, harness.Process, harness.Docker) // the default names would clash with other tests in a shared Vault
+	f := &freshInstall{vault: harness.NewVault(t), signet: &harness.Signet{URL: "http://" + harness.FreeAddr(t)}}
 	f.vault.EnableAudit(t)
 	f.user = newTerminal(t, t.TempDir())
 	f.admin = f.user.withVault(f.vault, f.vault.RootToken)
 	f.servers = []string{
-		doctest.ExampleIssuer, f.signet.URL, "https://vault.example.com:8200", f.vault.Addr, "redis.example.com:6379", integration.NewRedis(t).Addr,
+		doctest.ExampleIssuer, f.signet.URL, "https://vault.example.com:8200", f.vault.Addr, "redis.example.com:6379", harness.NewRedis(t).Addr,
 	}
 	return f
 }
@@ -72,14 +72,14 @@ func TestDocumentedSetup(t *testing.T) {
 	operator := f.user.withVault(f.vault, f.vault.NewToken(t, "signet-operator"))
 
 	initialize, serve, _ := strings.Cut(doctest.Read(t, "README.md").BlockWith(t, "signet init", append(f.servers, "bin/signet", "signet")...), "\n")
-	app := integration.Client{ID: "app", Secret: printedSecret(t, operator.run(t, initialize))}
+	app := harness.Client{ID: "app", Secret: printedSecret(t, operator.run(t, initialize))}
 	// Switch to a different ops port, because a parallel test could take the port that
 	// signet init chose.
 	config := regexp.MustCompile(`(?m)^ops: .*\n`).ReplaceAllString(f.read(t, "signet.yaml"), "") +
-		`ops: {address: "` + integration.FreeAddr(t) + "\"}\n"
+		`ops: {address: "` + harness.FreeAddr(t) + "\"}\n"
 	testutil.WriteIn(t, f.user.dir, "signet.yaml", config)
 	replica := f.user.start(t, serve)
-	kid := integration.KID(t, awaitToken(t, f.signet, app))
+	kid := harness.KID(t, awaitToken(t, f.signet, app))
 
 	f.wantNewSecretID(t, operator, ".", doctest.Read(t, vaultPage).BlockWith(t, "secret-id new\n"))
 
@@ -87,7 +87,7 @@ func TestDocumentedSetup(t *testing.T) {
 	f.admin.run(t, doctest.Read(t, vaultPage).BlockWith(t, "vault secrets move"))
 	replica.Kill() // Stop would wait for listen.drain
 	f.user.start(t, serve)
-	if got := integration.KID(t, awaitToken(t, f.signet, app)); got != kid {
+	if got := harness.KID(t, awaitToken(t, f.signet, app)); got != kid {
 		t.Errorf("after moving the mount: got kid %s, want %s", got, kid)
 	}
 	f.wantCheckPassed(t, ".")

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -22,7 +22,7 @@ func ForEachShell(t *testing.T, test func(t *testing.T, shell []string)) {
 	t.Helper()
 	for _, shell := range Shells {
 		t.Run(shell[0], func(t *testing.T) {
-			integration.NeedProgram(t, shell[0], shell[0])
+			harness.NeedProgram(t, shell[0], shell[0])
 			test(t, shell)
 		})
 	}
@@ -66,8 +66,8 @@ func RunShell(t *testing.T, dir, commands string, env ...string) string {
 	return string(out)
 }
 
-// NeedPyJWT is like [integration.NeedProgram] for a Python that has PyJWT.
+// NeedPyJWT is like [harness.NeedProgram] for a Python that has PyJWT.
 func NeedPyJWT(t *testing.T) (python string) {
 	t.Helper()
-	return integration.NeedProgram(t, "python3-jwt python3-cryptography", "/usr/bin/python3", "-c", "import jwt, cryptography")
+	return harness.NeedProgram(t, "python3-jwt python3-cryptography", "/usr/bin/python3", "-c", "import jwt, cryptography")
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
 	"signet/testutil/redistest"
@@ -39,7 +39,7 @@ func TestSignetDevWithDockerRun(t *testing.T) {
 
 			run := page.Section(t, c.section).BlockWith(t, "docker run", "docker run", "docker run -d --name "+name, "127.0.0.1:8080:", "127.0.0.1:"+port+":")
 			term.run(t, strings.ReplaceAll(run, DocumentedSignetDevImage, SignetDevImage))
-			integration.Eventually(t, time.Minute, "signet-dev is ready", func() bool {
+			harness.Eventually(t, time.Minute, "signet-dev is ready", func() bool {
 				return strings.Contains(term.run(t, "docker logs "+name), "signet-dev is ready")
 			})
 			if out := term.run(t, page.BlockWith(t, c.requests, "http://localhost:8080", url)); !strings.Contains(out, c.want) {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
 )
@@ -21,16 +21,16 @@ const availabilityPage = "docs/high-availability.md"
 // against two sites that share a Vault and have independent Redis servers.
 func TestDocumentedTwoSiteRevocation(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // the External backend has only one Redis
+	harness.OnlyOn(t, harness.Process, harness.Docker) // the External backend has only one Redis
 	redisReplacer := strings.NewReplacer()
-	stack := integration.New(t, &integration.Options{RetryOn503: true, EditConfig: func(config string) string { return redisReplacer.Replace(config) }})
-	redisReplacer = strings.NewReplacer(`"`+stack.RedisLink.Addr+`"`, `"`+integration.NewRedis(t).Addr+`"`)
+	stack := harness.New(t, &harness.Options{RetryOn503: true, EditConfig: func(config string) string { return redisReplacer.Replace(config) }})
+	redisReplacer = strings.NewReplacer(`"`+stack.RedisLink.Addr+`"`, `"`+harness.NewRedis(t).Addr+`"`)
 	stack.StartSignet(t).WaitReady(t)
 	term := newTerminal(t, filepath.Dir(stack.Config(0))).withVault(stack.Vault, stack.Vault.NewToken(t, "signet-key-operator"))
 
 	type site struct {
 		name                    string
-		signet                  *integration.Signet
+		signet                  *harness.Signet
 		aliceRefresh, bobAccess string
 	}
 	sites := []*site{{name: "berlin"}, {name: "paris"}}
@@ -53,25 +53,25 @@ func TestDocumentedTwoSiteRevocation(t *testing.T) {
 
 	term.run(t, revokeKeys)
 	for _, s := range sites {
-		revokedKID := integration.KID(t, s.bobAccess)
-		integration.Eventually(t, time.Minute, s.name+" replaces the revoked key", func() bool {
+		revokedKID := harness.KID(t, s.bobAccess)
+		harness.Eventually(t, time.Minute, s.name+" replaces the revoked key", func() bool {
 			kids, err := s.signet.TryKIDs()
 			return err == nil && len(kids) > 0 && !slices.Contains(kids, revokedKID)
 		})
 		if s.signet.Active(t, stack.Demo, s.bobAccess) {
 			t.Errorf("%s: a token signed by the revoked key is active", s.name)
 		}
-		if integration.KID(t, awaitToken(t, s.signet, stack.Demo)) == revokedKID {
+		if harness.KID(t, awaitToken(t, s.signet, stack.Demo)) == revokedKID {
 			t.Errorf("%s signs with the revoked key", s.name)
 		}
 	}
 }
 
 // awaitToken polls until the replica issues a token to client.
-func awaitToken(t *testing.T, signet *integration.Signet, client integration.Client) string {
+func awaitToken(t *testing.T, signet *harness.Signet, client harness.Client) string {
 	t.Helper()
-	var resp integration.Response
-	integration.Eventually(t, time.Minute, "the replica issues a token", func() bool {
+	var resp harness.Response
+	harness.Eventually(t, time.Minute, "the replica issues a token", func() bool {
 		var err error
 		resp, err = signet.TryPost("/oauth2/token", client, url.Values{"grant_type": {"client_credentials"}})
 		return err == nil && resp.Status != http.StatusServiceUnavailable
@@ -83,10 +83,10 @@ func awaitToken(t *testing.T, signet *integration.Signet, client integration.Cli
 // Redis replica writable. The failover tests cover the effect on sessions.
 func TestDocumentedRedisPromotion(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process)
-	integration.NeedProgram(t, "redis-server", "redis-server", "--version")
-	integration.NeedProgram(t, "redis-tools", "redis-cli", "--version")
-	berlin, paris := integration.NewRedis(t), integration.NewRedis(t)
+	harness.OnlyOn(t, harness.Process)
+	harness.NeedProgram(t, "redis-server", "redis-server", "--version")
+	harness.NeedProgram(t, "redis-tools", "redis-cli", "--version")
+	berlin, paris := harness.NewRedis(t), harness.NewRedis(t)
 	host, berlinPort, _ := net.SplitHostPort(berlin.Addr)
 	if err := paris.Client.Do(t.Context(), "REPLICAOF", host, berlinPort).Err(); err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -28,10 +28,10 @@ type terminal struct {
 
 func newTerminal(t *testing.T, dir string) terminal {
 	t.Helper()
-	integration.NeedProgram(t, "curl", "curl")
+	harness.NeedProgram(t, "curl", "curl")
 	home := t.TempDir()
-	integration.InstallVaultCommand(t, home)
-	if err := os.Symlink(integration.SignetForCommands(t), filepath.Join(home, "signet")); err != nil {
+	harness.InstallVaultCommand(t, home)
+	if err := os.Symlink(harness.SignetForCommands(t), filepath.Join(home, "signet")); err != nil {
 		t.Fatal(err)
 	}
 	// Make curl retry, because replicas return 503 when Redis is slow, which happens on a
@@ -41,7 +41,7 @@ func newTerminal(t *testing.T, dir string) terminal {
 }
 
 // withVault returns a copy of term that uses the given Vault server and token.
-func (term terminal) withVault(vault *integration.Vault, token string) terminal {
+func (term terminal) withVault(vault *harness.Vault, token string) terminal {
 	term.env = slices.Concat(term.env, []string{"VAULT_ADDR=" + vault.Addr, "VAULT_TOKEN=" + token})
 	return term
 }
@@ -70,11 +70,11 @@ func (term terminal) run(t *testing.T, commands string) string {
 }
 
 // start starts a long-running command, which runs until the test ends.
-func (term terminal) start(t *testing.T, command string) *integration.Child {
+func (term terminal) start(t *testing.T, command string) *harness.Child {
 	t.Helper()
 	requireLocal(t, command)
 	args := slices.Concat([]string{"-i"}, term.env, []string{"sh", "-euc", `cd "$0"; exec ` + command, term.dir})
-	return integration.StartChild(t, "signet", "env", args...)
+	return harness.StartChild(t, "signet", "env", args...)
 }
 
 var (

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil/doctest"
 )
 
@@ -13,11 +13,11 @@ import (
 // on that page, in order. In a sample, "..." matches any text within a line.
 func TestTutorialOutput(t *testing.T) {
 	t.Parallel()
-	integration.NeedProgram(t, "curl", "curl")
+	harness.NeedProgram(t, "curl", "curl")
 	python := NeedPyJWT(t)
-	devstack := integration.StartDevstack(t)
+	devstack := harness.StartDevstack(t)
 	commands := strings.NewReplacer(
-		". .devstack/env", ". "+devstack.Dir+"/env", "bin/signet ", integration.SignetBinary(t)+" ", "python3 ", python+" ",
+		". .devstack/env", ". "+devstack.Dir+"/env", "bin/signet ", harness.SignetBinary(t)+" ", "python3 ", python+" ",
 	).Replace(doctest.Read(t, "docs/tour.md").Commands(t))
 	remaining := RunShell(t, t.TempDir(), commands)
 

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"signet/clients"
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/internal/tlsutil"
 	"signet/testutil"
 	"signet/testutil/doctest"
@@ -26,7 +26,7 @@ import (
 
 // A pkiWalkthrough follows the manual's steps for Vault's PKI engine.
 type pkiWalkthrough struct {
-	*integration.Stack
+	*harness.Stack
 
 	page     doctest.Page
 	term     terminal
@@ -38,7 +38,7 @@ type pkiWalkthrough struct {
 // newPKIWalkthrough creates the CA and the client, and issues the first certificate.
 func newPKIWalkthrough(t *testing.T) *pkiWalkthrough {
 	t.Helper()
-	address := integration.FreeAddr(t)
+	address := harness.FreeAddr(t)
 	cert, key := pemtest.Pair(t, "localhost")
 	w := &pkiWalkthrough{page: doctest.Read(t, "docs/recipes/client-certificates.md"), tokenURL: "https://" + address + "/oauth2/token", roots: x509.NewCertPool()}
 	var err error
@@ -48,9 +48,9 @@ func newPKIWalkthrough(t *testing.T) *pkiWalkthrough {
 	w.roots.AddCert(w.server.Leaf)
 	listen := fmt.Sprintf("listen: {mtls: {address: %q, url: %q, cert: %q, key: %q}, ",
 		address, "https://"+address, testutil.TempFile(t, "tls.pem", cert), testutil.TempFile(t, "tls-key.pem", key))
-	w.Stack = integration.New(t, &integration.Options{
+	w.Stack = harness.New(t, &harness.Options{
 		EditConfig: func(config string) string { return strings.Replace(config, "listen: {", listen, 1) },
-		BeforeServe: func(stack *integration.Stack) {
+		BeforeServe: func(stack *harness.Stack) {
 			w.term = newTerminal(t, filepath.Dir(stack.CredentialsDir)).withVault(stack.Vault, stack.Vault.RootToken)
 			testutil.WriteIn(t, w.term.dir, "server-ca.pem", cert)
 			w.term.run(t, w.page.Code(t, "Create the CA and a role", 0))
@@ -78,9 +78,9 @@ func (w *pkiWalkthrough) issue(t *testing.T) *x509.Certificate {
 }
 
 // newClient returns a client that reads the certificate for each handshake.
-func (w *pkiWalkthrough) newClient(t *testing.T) *integration.MTLSClient {
+func (w *pkiWalkthrough) newClient(t *testing.T) *harness.MTLSClient {
 	t.Helper()
-	c := &integration.MTLSClient{ID: "orders", TokenURL: w.tokenURL}
+	c := &harness.MTLSClient{ID: "orders", TokenURL: w.tokenURL}
 	c.Transport = &http.Transport{TLSClientConfig: &tls.Config{
 		RootCAs: w.roots,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -98,7 +98,7 @@ func (w *pkiWalkthrough) changeCAs(t *testing.T, step int) {
 	loads := func() int { return strings.Count(w.Signet(0).Log(), "clients loaded") }
 	before := loads()
 	w.term.run(t, w.page.Code(t, "Replace the CA", step))
-	integration.Eventually(t, 30*time.Second, "the replica loads the bundle", func() bool { return loads() > before })
+	harness.Eventually(t, 30*time.Second, "the replica loads the bundle", func() bool { return loads() > before })
 }
 
 // startAPI starts an API that has Signet check each token against the caller's certificate.
@@ -128,7 +128,7 @@ func (w *pkiWalkthrough) startAPI(t *testing.T) (address string) {
 
 func isBoundTo(t *testing.T, token string, certificate *x509.Certificate) bool {
 	t.Helper()
-	cnf, _ := integration.Claims(t, token)["cnf"].(map[string]any)
+	cnf, _ := harness.Claims(t, token)["cnf"].(map[string]any)
 	return cnf["x5t#S256"] == clients.Thumbprint(certificate.Raw)
 }
 
@@ -144,7 +144,7 @@ func TestVaultPKIWalkthrough(t *testing.T) {
 	call := w.page.Code(t, "Call an API", 0, billingAudience, "--cacert server-ca.pem "+w.startAPI(t))
 	callWith := func(certificate *x509.Certificate) {
 		t.Helper()
-		integration.Eventually(t, 30*time.Second, "the token is bound to the current certificate", func() bool {
+		harness.Eventually(t, 30*time.Second, "the token is bound to the current certificate", func() bool {
 			token, err := os.ReadFile(filepath.Join(w.term.dir, "token"))
 			return err == nil && isBoundTo(t, string(token), certificate)
 		})
@@ -201,7 +201,7 @@ func TestLongVaultPKIUnderLoad(t *testing.T) {
 	w.changeCAs(t, 0)
 	w.term.run(t, w.page.Code(t, "Replace the CA", 1))
 	renewed, renewedAt := w.issue(t), time.Now()
-	integration.Eventually(t, 70*time.Second, "every client's tokens are bound to the renewed certificate", func() bool {
+	harness.Eventually(t, 70*time.Second, "every client's tokens are bound to the renewed certificate", func() bool {
 		for i := range latest {
 			if !isBoundTo(t, *latest[i].Load(), renewed) {
 				return false
@@ -212,6 +212,6 @@ func TestLongVaultPKIUnderLoad(t *testing.T) {
 	delay := time.Since(renewedAt)
 	w.changeCAs(t, 2)
 	before := requests.Load()
-	integration.Eventually(t, 30*time.Second, "requests succeed without the old CA", func() bool { return requests.Load() > before+20 })
+	harness.Eventually(t, 30*time.Second, "requests succeed without the old CA", func() bool { return requests.Load() > before+20 })
 	t.Logf("%d tokens; bound to the renewed certificate after %v", requests.Load(), delay.Round(time.Second))
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/realtest"
 )
@@ -22,7 +22,7 @@ import (
 // revoke a session, and reconcile its records.
 func TestARM64(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
+	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	qemu := realtest.NeedProgram(t, "qemu-user-static", "qemu-aarch64-static")
 	root := t.TempDir()
 	install := exec.CommandContext(t.Context(), realtest.NeedProgram(t, "make", "make"), "-C", testutil.Root(), "install", "ARCH=arm64", "PREFIX=/usr", "DESTDIR="+root)
@@ -35,7 +35,7 @@ func TestARM64(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	stack := integration.New(t, &integration.Options{Binary: signet, Audit: true, RetryOn503: true, Times: &integration.KeyTimes{
+	stack := harness.New(t, &harness.Options{Binary: signet, Audit: true, RetryOn503: true, Times: &harness.KeyTimes{
 		PublishDelay: time.Minute, MaxTTL: 10 * time.Minute, RotationPeriod: 24 * time.Hour, RetireMargin: time.Minute,
 		RefreshInterval: 5 * time.Second, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: 5 * time.Second, // emulation is slow
 	}})
@@ -61,6 +61,6 @@ func TestARM64(t *testing.T) {
 	}
 
 	replica.Stop(t)
-	integration.Command{Program: signet, VaultToken: stack.Vault.RootToken}.
+	harness.Command{Program: signet, VaultToken: stack.Vault.RootToken}.
 		Run(t, "audit", "reconcile", "--config", stack.Config(0), "--vault-log", stack.Vault.AuditLog(t), "--records", stack.Records(0)).Want(t, 0)
 }

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/realtest"
 	"signet/testutil/redistest"
@@ -144,13 +144,13 @@ func (h *host) serve(client string) {
 		h.t.Fatal(err)
 	}
 	// Concurrent tests may be using the default ports.
-	address := integration.FreeAddr(h.t)
+	address := harness.FreeAddr(h.t)
 	config := regexp.MustCompile(`(?m)^(listen|ops): .*\n`).ReplaceAllString(h.read("etc/signet/signet.yaml"), "")
-	config += fmt.Sprintf("listen: {address: %q}\nops: {address: %q}\n", address, integration.FreeAddr(h.t))
+	config += fmt.Sprintf("listen: {address: %q}\nops: {address: %q}\n", address, harness.FreeAddr(h.t))
 	testutil.WriteFile(h.t, h.path("etc/signet/signet.yaml"), config)
 	command := append([]string{"-i", chroot, "--userspec=" + h.user, h.root}, strings.Fields(execStart[1])...)
-	integration.StartChild(h.t, "signet", "env", command...)
-	integration.Eventually(h.t, 20*time.Second, "the service issues a token", func() bool {
+	harness.StartChild(h.t, "signet", "env", command...)
+	harness.Eventually(h.t, 20*time.Second, "the service issues a token", func() bool {
 		body, err := exec.CommandContext(h.t.Context(), "curl", "-fsS", "-u", client, "http://"+address+"/oauth2/token", "-d", "grant_type=client_credentials").Output()
 		return err == nil && strings.Contains(string(body), `"access_token"`)
 	})
@@ -162,7 +162,7 @@ func (h *host) serve(client string) {
 // newNamespaceProxy starts an HTTPS proxy to Vault and returns its URL. Like Vault
 // Enterprise, the proxy rejects requests that lack the given namespace. Requests to
 // sys/health and sys/audit must use the root namespace instead.
-func newNamespaceProxy(t *testing.T, vault *integration.Vault, namespace string, files redistest.PEMFiles) (baseURL string) {
+func newNamespaceProxy(t *testing.T, vault *harness.Vault, namespace string, files redistest.PEMFiles) (baseURL string) {
 	t.Helper()
 	target, err := url.Parse(vault.Addr)
 	if err != nil {
@@ -196,7 +196,7 @@ func newNamespaceProxy(t *testing.T, vault *integration.Vault, namespace string,
 // namespace, and Redis ACL users.
 func TestPackage(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // the default names would clash with other tests in a shared Vault
+	harness.OnlyOn(t, harness.Process, harness.Docker) // the default names would clash with other tests in a shared Vault
 	first, second := newHost(t), newHost(t)
 	if first.has("etc/signet/signet.yaml") {
 		t.Error("the package ships a configuration, so the service would start with it")
@@ -206,7 +206,7 @@ func TestPackage(t *testing.T) {
 	}
 	files := redistest.Certificates(t)
 	testutil.WriteFile(t, first.path("root/ca.pem"), testutil.ReadFile(t, files.CA))
-	vault := integration.NewVault(t)
+	vault := harness.NewVault(t)
 	vaultURL := newNamespaceProxy(t, vault, "team/tokens", files)
 	redis := startRedisWithUsers(t, files, "redis-password")
 

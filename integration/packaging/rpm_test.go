@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/realtest"
 )
@@ -55,7 +55,7 @@ func (h *host) runScriptlet(tag, remaining string) string {
 // and removes the package again.
 func TestRPM(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // the default names would clash with other tests in a shared Vault
+	harness.OnlyOn(t, harness.Process, harness.Docker) // the default names would clash with other tests in a shared Vault
 	h := newEmptyHost(t)
 	h.rpm("--install", "--nodeps", "--noscripts", rpmPath(t, "signet"))
 	h.runScriptlet("POSTIN", "1")
@@ -78,7 +78,7 @@ func TestRPM(t *testing.T) {
 	if err := os.WriteFile(h.path("etc/hosts"), []byte("127.0.0.1 localhost\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	vault, redis := integration.NewVault(t), integration.NewRedis(t)
+	vault, redis := harness.NewVault(t), harness.NewRedis(t)
 	out := h.runAsRoot([]string{"VAULT_TOKEN=" + vault.RootToken}, "/usr/bin/signet", "init", "--dir", "/etc/signet",
 		"--issuer", "https://tokens.example.com", "--vault", vault.Addr, "--redis", redis.Addr)
 	h.serve(regexp.MustCompile(`app:sgc_[\w-]+`).FindString(out))

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
 )
@@ -55,9 +55,9 @@ func TestSignetDev(t *testing.T) {
 			}
 
 			// The program runs outside the host, because it needs /proc to find its directory.
-			issuer := "http://" + integration.FreeAddr(t)
-			server := integration.StartChild(t, "signet-dev", "env", "-i", "TMPDIR="+h.path("tmp"), "SIGNET_DEV_ISSUER="+issuer, h.path(program))
-			integration.Eventually(t, time.Minute, "signet-dev is ready", func() bool {
+			issuer := "http://" + harness.FreeAddr(t)
+			server := harness.StartChild(t, "signet-dev", "env", "-i", "TMPDIR="+h.path("tmp"), "SIGNET_DEV_ISSUER="+issuer, h.path(program))
+			harness.Eventually(t, time.Minute, "signet-dev is ready", func() bool {
 				if server.Exited() {
 					t.Fatalf("signet-dev exited:\n%s", server.Log())
 				}

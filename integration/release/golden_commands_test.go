@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil/redistest"
 )
 
@@ -145,7 +145,7 @@ func (s *shell) compareOutput(t *testing.T, refreshedToken string) {
 // on a running replica.
 func (s *shell) compareServices(t *testing.T) {
 	waitReady := func() {
-		integration.Eventually(t, 30*time.Second, "the service is ready", func() bool { return s.service.Probe("/readyz") == http.StatusOK })
+		harness.Eventually(t, 30*time.Second, "the service is ready", func() bool { return s.service.Probe("/readyz") == http.StatusOK })
 	}
 	keeperCode, _ := s.run(t, "keeper --config services.yaml", waitReady)
 	var maxAge, staleIfError int // in seconds

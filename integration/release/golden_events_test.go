@@ -9,19 +9,19 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
 // triggerEvents triggers every event that shows up in issuance records, Redis or metrics,
 // except for those that take a long time to occur. It returns an access token from a
 // refreshed session that is still active.
-func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken string) {
+func triggerEvents(t *testing.T, stack *harness.Stack) (refreshedToken string) {
 	t.Helper()
 	s, demo := stack.Signet(0), stack.Demo
 	waitMetric := func(name, label string, atLeast float64) {
 		t.Helper()
-		integration.Eventually(t, 30*time.Second, name+" with "+label, func() bool { return s.Metric(t, name, label) >= atLeast })
+		harness.Eventually(t, 30*time.Second, name+" with "+label, func() bool { return s.Metric(t, name, label) >= atLeast })
 	}
 	// TestGolden has revoked key version 1, so version 2 is the signing version. The Vault
 	// check always has one "unknown" finding, because replicas are not allowed to list
@@ -36,7 +36,7 @@ func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 	s.KIDs(t)
 	s.Post(t, "/oauth2/revoke", demo, url.Values{"token": {access}}).Want(t, http.StatusOK)
 	s.Post(t, "/oauth2/token", demo, url.Values{"grant_type": {"client_credentials"}, "scope": {"admin"}}).Want(t, http.StatusBadRequest)
-	s.Post(t, "/oauth2/token", integration.Client{ID: demo.ID, Secret: "wrong"}, clientCredentials).Want(t, http.StatusUnauthorized)
+	s.Post(t, "/oauth2/token", harness.Client{ID: demo.ID, Secret: "wrong"}, clientCredentials).Want(t, http.StatusUnauthorized)
 
 	refreshedToken = triggerRefreshEvents(t, stack)
 	_, revokedToken := s.StartSession(t, demo, "user:bob")
@@ -74,7 +74,7 @@ func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 
 // triggerRefreshEvents triggers every event that signet_refresh_events_total counts. It
 // returns the access token from the last refresh. That token's session is still active.
-func triggerRefreshEvents(t *testing.T, stack *integration.Stack) (access string) {
+func triggerRefreshEvents(t *testing.T, stack *harness.Stack) (access string) {
 	t.Helper()
 	s, demo, store := stack.Signet(0), stack.Demo, stack.Redis.Client
 	refresh := func(token string) (next string) {

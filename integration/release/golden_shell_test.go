@@ -16,16 +16,16 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
 // A shell runs signet commands in a directory that contains several configuration files.
 type shell struct {
-	stack *integration.Stack
+	stack *harness.Stack
 	dir   string
 	// service holds the URLs of the replica or keeper that is started with services.yaml.
-	service *integration.Signet
+	service *harness.Signet
 }
 
 // algorithms lists one signing algorithm from each family. many.yaml has a ring for each.
@@ -38,10 +38,10 @@ var algorithms = []string{"ES256", "RS256", "PS256", "EdDSA", "HS256"}
 //   - bad.yaml is invalid.
 //   - many.yaml has one ring per algorithm.
 //   - services.yaml is for `signet serve` and `signet keeper`.
-func newShell(t *testing.T, stack *integration.Stack) *shell {
+func newShell(t *testing.T, stack *harness.Stack) *shell {
 	t.Helper()
 	s := &shell{stack: stack, dir: t.TempDir()}
-	unreachable := integration.NewProxy(t, "")
+	unreachable := harness.NewProxy(t, "")
 	unreachable.Cut()
 	auth := func(dir string) string {
 		return fmt.Sprintf("auth: {method: approle, role_id: {file: %[1]s/role_id}, secret_id: {file: %[1]s/secret_id}}", dir)
@@ -69,8 +69,8 @@ rings: [%s]
 	s.write(t, "many.yaml", config(vault, redis, rings...), anyPorts)
 
 	// Setting drain to 0s makes the service exit immediately on SIGTERM.
-	public, ops := integration.FreeAddr(t), integration.FreeAddr(t)
-	s.service = &integration.Signet{URL: "http://" + public, OpsURL: "http://" + ops}
+	public, ops := harness.FreeAddr(t), harness.FreeAddr(t)
+	s.service = &harness.Signet{URL: "http://" + public, OpsURL: "http://" + ops}
 	s.write(t, "services.yaml", config(vault, redis, es, hs),
 		fmt.Sprintf("listen: {address: %q, drain: 0s}\nops: {address: %q}\nkeeper: {vault: {%s}}\n", public, ops, auth(stack.KeeperCredentialsDir)))
 	s.write(t, "clients.yaml", s.read(t, filepath.Join(filepath.Dir(stack.Config(0)), "clients.yaml")))
@@ -121,7 +121,7 @@ func (s *shell) copyLogs(t *testing.T) {
 // returns.
 func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int, stdout string) {
 	t.Helper()
-	binary := integration.SignetForCommands(t) // the first call builds the binary, which can take minutes
+	binary := harness.SignetForCommands(t) // the first call builds the binary, which can take minutes
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, strings.Fields(line)...)

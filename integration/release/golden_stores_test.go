@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/hcl"
 	"github.com/redis/go-redis/v9"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -67,7 +67,7 @@ func compareRedis(t *testing.T, client *redis.Client) {
 	f := facts{}
 	// The keeper's lease key is briefly absent after it expires, so retry until the key
 	// exists.
-	integration.Eventually(t, 20*time.Second, "a keeper holds the lease", func() bool {
+	harness.Eventually(t, 20*time.Second, "a keeper holds the lease", func() bool {
 		for _, key := range client.Keys(t.Context(), "*").Val() {
 			f.addKey(t, client, key)
 		}

@@ -4,25 +4,25 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 )
 
 // TestGolden checks that the current binary still prints and stores everything that the
 // first release did, as recorded in testdata. Additions are allowed. See the package
 // documentation for how to regenerate the files or test another binary.
 func TestGolden(t *testing.T) {
-	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log and every Redis key
+	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log and every Redis key
 	// Signet rounds some times down to the minute, so backdate goldenStart by a minute.
 	goldenStart = time.Now().Add(-time.Minute)
 	// These settings keep the keeper from rotating or retiring keys during the test.
-	times := integration.KeyTimes{
+	times := harness.KeyTimes{
 		PublishDelay: 24 * time.Hour, MaxTTL: time.Hour, RotationPeriod: 2160 * time.Hour, RetireMargin: 5 * time.Minute,
-		RefreshInterval: integration.RefreshInterval, JWKSMaxAge: 5 * time.Minute, StaleIfError: time.Hour, ClockSkew: 5 * time.Second,
+		RefreshInterval: harness.RefreshInterval, JWKSMaxAge: 5 * time.Minute, StaleIfError: time.Hour, ClockSkew: 5 * time.Second,
 	}
-	stack := integration.New(t, &integration.Options{
+	stack := harness.New(t, &harness.Options{
 		Audit: true, Keeper: true, Times: &times,
 		Clients: "  - {id: reader}\n", // `signet sessions list` must include clients without sessions
-		Rings:   []integration.Ring{{Name: "signet-es256", Algorithm: "ES256"}, {Name: "signet-hs256", Algorithm: "HS256"}},
+		Rings:   []harness.Ring{{Name: "signet-es256", Algorithm: "ES256"}, {Name: "signet-hs256", Algorithm: "HS256"}},
 	})
 
 	// Produce an example of everything in the golden files. Revoking version 1 creates

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/integration"
+	"signet/integration/harness"
 )
 
 // keyList is the part of `signet keys list -o json` on which both binaries must agree.
@@ -52,7 +52,7 @@ func (i *installation) wantSameKeys(t *testing.T) {
 			t.Logf("keys listed by the release binary: %+v\nkeys listed by the head binary: %+v", release, head)
 		}
 	}()
-	integration.Eventually(t, maxWait, "both binaries list the same keys", func() bool {
+	harness.Eventually(t, maxWait, "both binaries list the same keys", func() bool {
 		release, head = i.listKeys(t, i.release.binary), i.listKeys(t, i.head.binary)
 		return reflect.DeepEqual(release, head)
 	})
@@ -70,7 +70,7 @@ func (i *installation) sameJWKS(t *testing.T) bool {
 func (i *installation) checkRotation(t *testing.T, first, second replica) {
 	before := len(second.KIDs(t))
 	i.run(t, first.binary, "keys", "rotate", "--ring", first.ring, "--yes")
-	integration.Eventually(t, maxWait, "both replicas publish the new version", func() bool {
+	harness.Eventually(t, maxWait, "both replicas publish the new version", func() bool {
 		return len(second.KIDs(t)) == before+1 && i.sameJWKS(t)
 	})
 	i.wantSameKeys(t)
@@ -82,7 +82,7 @@ func (i *installation) checkRotatedKeysSign(t *testing.T) {
 	for _, ring := range i.listKeys(t, i.release.binary).Rings[:2] { // the third ring, hs256Ring, was not rotated
 		newest := ring.Versions[0]
 		for _, r := range []replica{i.release, i.head} {
-			integration.Eventually(t, integration.PublishDelay+maxWait, "the new version signs", func() bool {
+			harness.Eventually(t, harness.PublishDelay+maxWait, "the new version signs", func() bool {
 				return time.Now().After(newest.SignsFrom.At) && kidOf(t, i.issue(t, r, ring.Ring)) == newest.KID
 			})
 		}
@@ -96,10 +96,10 @@ func (i *installation) checkRotatedKeysSign(t *testing.T) {
 func (i *installation) checkRevokedKey(t *testing.T, first, second replica) {
 	token := i.issue(t, first, first.ring)
 	i.run(t, first.binary, "keys", "revoke", "--kid", kidOf(t, token), "--yes")
-	integration.Eventually(t, maxWait, "the key is no longer published", func() bool {
+	harness.Eventually(t, maxWait, "the key is no longer published", func() bool {
 		return !slices.Contains(second.KIDs(t), kidOf(t, token)) && !second.Active(t, i.Demo, token) && i.sameJWKS(t)
 	})
-	integration.Eventually(t, maxWait, "tokens signed by the next key are active", func() bool {
+	harness.Eventually(t, maxWait, "tokens signed by the next key are active", func() bool {
 		return second.Active(t, i.Demo, i.issue(t, first, first.ring))
 	})
 	i.wantSameKeys(t)
@@ -115,7 +115,7 @@ func (i *installation) deactivateHS256Version(t *testing.T) (token string) {
 	t.Helper()
 	token = i.issue(t, i.release, hs256Ring)
 	version := i.Vault.Latest(t, hs256Ring)
-	integration.Eventually(t, maxWait, "the kid is recorded where the release binary expects it", func() bool {
+	harness.Eventually(t, maxWait, "the kid is recorded where the release binary expects it", func() bool {
 		return i.redis.HExists(t.Context(), "signet:kids:"+hs256Ring, fmt.Sprintf("%d.proof", version)).Val()
 	})
 	i.Vault.Rotate(t, hs256Ring)

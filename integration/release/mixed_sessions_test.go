@@ -15,7 +15,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/redisstate"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
@@ -38,7 +38,7 @@ func TestMixedVersionSessions(t *testing.T) {
 	lateRetry := refresh.SessionPolicy{Idle: idle, Grace: idle, LostAfter: 30 * time.Second}
 	tested := map[string]bool{}                                                                                                        // by script
 	for _, commit := range []string{releaseCommit, "5320e2d", "f0a6354", "4740854d", "614d806a", "c3a786e8", "ecdaf238", "43c8bc3b"} { // one commit per release
-		oldScript := integration.FileAt(t, commit, "refresh/protocol.lua")
+		oldScript := harness.FileAt(t, commit, "refresh/protocol.lua")
 		if tested[oldScript] {
 			continue
 		}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -24,7 +24,7 @@ import (
 // rolling upgrade or rollback. Each replica must be able to use the keys, tokens and
 // sessions that the other created.
 func TestLongMixedVersions(t *testing.T) {
-	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
+	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	i := install(t)
 	t.Run("vault init and vault check accept the release's setup", i.checkVault)
 	i.runBothWays(t, "both replicas publish a rotated key", i.checkRotation)
@@ -194,7 +194,7 @@ func (i *installation) checkReplay(t *testing.T, first, second replica) {
 }
 
 // wantRevoked asserts that r rejects the tokens of a session that belongs to owner.
-func (i *installation) wantRevoked(t *testing.T, r replica, owner integration.Client, access, refresh string) {
+func (i *installation) wantRevoked(t *testing.T, r replica, owner harness.Client, access, refresh string) {
 	t.Helper()
 	if r.Active(t, i.Demo, access) {
 		t.Error("access token of a revoked session is active")

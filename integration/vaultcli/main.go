@@ -1,5 +1,5 @@
 // Command vaultcli emulates the Vault CLI for tests, because the real CLI may not be
-// installed. See [integration.InstallVaultCommand].
+// installed. See [harness.InstallVaultCommand].
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 
 	hashicorp "github.com/hashicorp/vault/api"
 
-	"signet/integration"
+	"signet/integration/harness"
 )
 
 func main() {
@@ -146,7 +146,7 @@ func transitImport(client *hashicorp.Client, path, file string, args []string) e
 	if err != nil {
 		return err
 	}
-	if data["ciphertext"], err = integration.WrapKey(fmt.Sprint(wrappingKey.Data["public_key"]), privateKey); err != nil {
+	if data["ciphertext"], err = harness.WrapKey(fmt.Sprint(wrappingKey.Data["public_key"]), privateKey); err != nil {
 		return err
 	}
 	_, err = client.Logical().Write(path+"/import", data)

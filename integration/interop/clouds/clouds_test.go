@@ -19,7 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"signet/integration"
+	"signet/integration/harness"
 	"signet/testutil/doctest"
 )
 
@@ -27,7 +27,7 @@ import (
 // in docs/recipes/clouds.md. Its clients are Kubernetes workloads that authenticate with
 // service account tokens.
 type privateStack struct {
-	*integration.Stack
+	*harness.Stack
 
 	clusterSigner jose.Signer // signs service account tokens
 	publicDir     string      // the JWKS mirror, written by `signet keys publish`
@@ -83,7 +83,7 @@ func setFlag(t *testing.T, args []string, flag, value string) {
 // newPrivateStack starts a stack with the clients from docs/recipes/clouds.md. It
 // overwrites options.Rings and options.Times. Signet is configured to monitor the JWKS
 // mirror and raise an alarm if a key is missing from it.
-func newPrivateStack(t *testing.T, options integration.Options) *privateStack {
+func newPrivateStack(t *testing.T, options harness.Options) *privateStack {
 	t.Helper()
 
 	// Generate the cluster's signing key and JWKS.
@@ -106,11 +106,11 @@ func newPrivateStack(t *testing.T, options integration.Options) *privateStack {
 	mirror := httptest.NewServer(http.FileServerFS(os.DirFS(s.publicDir)))
 	t.Cleanup(mirror.Close)
 
-	options.Times = &integration.KeyTimes{
+	options.Times = &harness.KeyTimes{
 		PublishDelay: publishDelay, MaxTTL: time.Hour, RotationPeriod: 24 * time.Hour, RetireMargin: 6 * time.Second,
-		RefreshInterval: integration.RefreshInterval, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
+		RefreshInterval: harness.RefreshInterval, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
 	}
-	options.Rings = []integration.Ring{{Name: "signet-es256", Algorithm: "ES256"}, {Name: "signet-rs256", Algorithm: "RS256"}}
+	options.Rings = []harness.Ring{{Name: "signet-es256", Algorithm: "ES256"}, {Name: "signet-rs256", Algorithm: "RS256"}}
 
 	// The documented clients cover only AWS and Azure, so add Google's audience.
 	documentedClients := docsCode(t, "recipes/clouds", "Configure the client", "clients:\n")
@@ -127,7 +127,7 @@ func newPrivateStack(t *testing.T, options integration.Options) *privateStack {
 		}
 		return config
 	}
-	s.Stack = integration.New(t, &options)
+	s.Stack = harness.New(t, &options)
 	return s
 }
 
@@ -189,8 +189,8 @@ func (s *privateStack) startTokenAgent(t *testing.T, serviceAccount, docsFlags s
 	setFlag(t, args, "--issuer", s.Signet(0).URL)
 	setFlag(t, args, "--assertion-file", s.newServiceAccountToken(t, serviceAccount))
 	setFlag(t, args, "--out", path)
-	integration.StartChild(t, "signet token", s.Binary, append(args, extraFlags...)...)
-	integration.Eventually(t, 10*time.Second, "the token file exists", func() bool {
+	harness.StartChild(t, "signet token", s.Binary, append(args, extraFlags...)...)
+	harness.Eventually(t, 10*time.Second, "the token file exists", func() bool {
 		_, err := os.Stat(path)
 		return err == nil
 	})
@@ -211,7 +211,7 @@ func (s *privateStack) startCloudTokenAgent(t *testing.T, clientID, audience str
 // documented "orders" client. It must reject a token that is for another audience or
 // client, or whose signing key is not published.
 func TestWorkloadIdentity(t *testing.T) {
-	s := newPrivateStack(t, integration.Options{})
+	s := newPrivateStack(t, harness.Options{})
 	s.publish(t)
 	net := newFakeInternet(s.publicDir)
 	net.serveClouds(t)

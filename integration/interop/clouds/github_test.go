@@ -19,7 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 	jwt4 "github.com/golang-jwt/jwt/v4"
 
-	"signet/integration"
+	"signet/integration/harness"
 )
 
 // extraProfiles extends the JWT profiles in docs/recipes/github.md. GitHub rejects JWTs
@@ -43,14 +43,14 @@ func TestThirdPartyJWTs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newPrivateStack(t, integration.Options{
+	s := newPrivateStack(t, harness.Options{
 		EditConfig: func(config string) string {
 			return config + "jwts:\n" + docsCode(t, "recipes/github", "Define a JWT profile", "\njwts:\n") + extraProfiles
 		},
 		Clients: `  - {id: release, jwts: [release-bot, too-long, billing], assertions: [{issuer: prod-cluster, subject: "system:serviceaccount:shop:release"}]}
   - {id: invoices, grants: [client_credentials], audiences: ["https://billing.example.com"], assertions: [{issuer: prod-cluster, subject: "system:serviceaccount:shop:invoices"}]}
 `,
-		BeforeServe: func(s *integration.Stack) {
+		BeforeServe: func(s *harness.Stack) {
 			s.Vault.Import(t, "github-app", "rsa-2048", appKey)
 			registerKey(t, s, "billing")
 		},
@@ -67,7 +67,7 @@ func TestThirdPartyJWTs(t *testing.T) {
 		}
 	})
 	t.Run("documented commands", func(t *testing.T) {
-		integration.NeedProgram(t, "curl", "curl")
+		harness.NeedProgram(t, "curl", "curl")
 		// The commands use curl, so the fake GitHub needs a real listener.
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			r.Host = "api.github.com"
@@ -201,7 +201,7 @@ func checkAppJWT(token string, appKey *rsa.PublicKey) error {
 
 // registerKey adds a client to clients.yaml. The client authenticates with the named
 // transit key, which `signet vault init` created, and uses the key's name as its ID.
-func registerKey(t *testing.T, s *integration.Stack, name string) {
+func registerKey(t *testing.T, s *harness.Stack, name string) {
 	t.Helper()
 	versions, _ := s.Vault.Must(t, http.MethodGet, "transit/keys/"+name, nil)["keys"].(map[string]any)
 	first, _ := versions["1"].(map[string]any)

@@ -7,7 +7,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"signet/integration"
+	"signet/integration/harness"
 )
 
 // TestRotation rotates a key twice. During the first rotation, the JWKS mirror is updated
@@ -22,7 +22,7 @@ func TestRotation(t *testing.T) {
 		newKeyTokens    = 6              // how many tokens from the new key must be accepted
 		rotationTimeout = 10 * 24 * hour // the new key starts signing after one day
 	)
-	s := newPrivateStack(t, integration.Options{})
+	s := newPrivateStack(t, harness.Options{})
 	net := newFakeInternet(s.publicDir)
 
 	// presentToken passes a fresh token to the cloud's verifier and returns the token's

@@ -1,0 +1,43 @@
+package harness
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/testutil"
+)
+
+// A Balancer is a running HAProxy that uses the configuration in deploy/haproxy.
+type Balancer struct {
+	*Child
+
+	URL string
+}
+
+// exampleServer matches the server lines in haproxy.cfg that still contain an example.com
+// address.
+var exampleServer = regexp.MustCompile(`(?m)^ *server .*example\.com.*\n`)
+
+// StartBalancer starts HAProxy in front of the replicas. Ordinary token requests go to the
+// first replica while it is healthy and not saturated.
+func StartBalancer(t testing.TB, replicas ...*Signet) *Balancer {
+	t.Helper()
+	haproxy := NeedProgram(t, "haproxy", "haproxy")
+	address := FreeAddr(t)
+	config := string(testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy/haproxy/haproxy.cfg")))
+	config = strings.Replace(config, "bind :8080", "bind "+address, 1)
+	for i, s := range replicas {
+		_, opsPort, _ := strings.Cut(strings.TrimPrefix(s.OpsURL, "http://"), ":")
+		example := fmt.Sprintf("signet-%d.example.com:8080 check port 9090", i)
+		server := strings.TrimPrefix(s.URL, "http://") + " check port " + opsPort
+		config = strings.ReplaceAll(config, example, server)
+	}
+	// Remove the unused example servers, because HAProxy does not start if a server name
+	// fails to resolve.
+	config = exampleServer.ReplaceAllString(config, "")
+	child := StartChild(t, "haproxy", haproxy, "-f", testutil.TempFile(t, "haproxy.cfg", config))
+	return &Balancer{Child: child, URL: "http://" + address}
+}

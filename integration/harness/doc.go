@@ -1,0 +1,50 @@
+// Package harness supports testing the signet binary against real Vault and
+// Redis servers. The binary runs with only the Vault permissions that `signet vault init`
+// grants. Other packages use the harness like this:
+//
+//	func TestToken(t *testing.T) {
+//		stack := harness.New(t, nil)
+//		resp := stack.Signet(0).Post(t, "/oauth2/token", stack.Demo, url.Values{
+//			"grant_type": {"client_credentials"},
+//		})
+//		resp.Want(t, http.StatusOK)
+//		token := resp.String(t, "access_token")
+//		...
+//	}
+//
+// Everything the harness starts is stopped when the test ends.
+//
+// # Tests
+//
+// A test belongs under integration only if it needs real servers. Everything else is
+// faster to test with fakes. The tests are grouped by topic:
+//
+//   - service: running replicas, also during failures
+//   - keys: key rotation and revocation
+//   - vault: provisioning, authentication and policies
+//   - redis: the files in deploy/redis
+//   - auditing: the audit commands against Vault's real log
+//   - failover: Redis Sentinel and Redis Cluster
+//   - release: compatibility with released versions
+//   - manual: the commands in the README and the manual
+//   - packaging: the packages, the archives and the arm64 binary
+//   - interop: third-party libraries, gateways and cloud SDKs, in a separate module
+//   - cluster: the Kubernetes guide on a real cluster, run only by `make test-cluster`
+//   - bench: the benchmark
+//
+// # Servers
+//
+// The harness uses SIGNET_TEST_VAULT_ADDR (with SIGNET_TEST_VAULT_TOKEN) and
+// SIGNET_TEST_REDIS_ADDR if they are set. Otherwise it starts containers if Docker has the
+// images. As a last resort it runs the servers as local processes, using bin/devstack for
+// Vault and redis-server or miniredis for Redis. Set SIGNET_TEST_BACKEND to "docker" or
+// "process" to force a backend. See [OnlyOn] for tests that need a particular one.
+//
+// With the build tag openbao, the harness starts OpenBao processes in place of Vault.
+// `make test-openbao` uses it to run the tests that openbao.sh lists. Where the two servers
+// differ, a test consults [OpenBao] and asserts the behavior of each.
+//
+// With SIGNET_TEST_STRICT=1, a test fails if it would otherwise be skipped or run without
+// real servers. Running `go test -short` skips every test that needs a server. Set
+// SIGNET_BIN and SIGNET_DEVSTACK_BIN to use prebuilt binaries.
+package harness

@@ -1,0 +1,126 @@
+package harness
+
+import (
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"testing"
+
+	"signet/testutil/redistest"
+)
+
+// A Proxy forwards TCP connections to a server. Calling [Proxy.Cut] simulates an outage of
+// Vault or Redis without touching the server itself, so it works with any [Backend].
+type Proxy struct {
+	Addr string // 127.0.0.1:PORT
+
+	target   string // host:port of the server
+	listener net.Listener
+
+	mu    sync.Mutex
+	down  bool                  // true between Cut and Restore
+	conns map[net.Conn]struct{} // open connections on both sides
+}
+
+// NewProxy listens on a free local port and forwards to target.
+func NewProxy(t testing.TB, target string) *Proxy {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // closed by the test's cleanup
+	if err != nil {
+		t.Fatalf("listening: %v", err)
+	}
+	p := &Proxy{Addr: l.Addr().String(), target: target, listener: l, conns: map[net.Conn]struct{}{}}
+	var wg sync.WaitGroup
+	wg.Go(func() { p.accept(&wg) })
+	t.Cleanup(func() {
+		_ = l.Close()
+		p.Cut()
+		wg.Wait()
+	})
+	return p
+}
+
+// Cut closes all connections and rejects new ones until Restore is called.
+func (p *Proxy) Cut() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.down = true
+	for c := range p.conns {
+		_ = c.Close()
+	}
+}
+
+// Restore resumes forwarding.
+func (p *Proxy) Restore() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.down = false
+}
+
+// accept forwards incoming connections until the listener is closed.
+func (p *Proxy) accept(wg *sync.WaitGroup) {
+	for {
+		client, err := p.listener.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil {
+			continue
+		}
+		wg.Go(func() { p.forward(client) })
+	}
+}
+
+// forward relays data between client and the server until both connections are closed.
+func (p *Proxy) forward(client net.Conn) {
+	defer p.remove(client)
+	if !p.add(client) {
+		return
+	}
+	server, err := net.Dial("tcp", p.target) //nolint:noctx // a local address
+	if err != nil {
+		return
+	}
+	defer p.remove(server)
+	if !p.add(server) {
+		return
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() { pipe(server, client) })
+	wg.Go(func() { pipe(client, server) })
+	wg.Wait()
+}
+
+// pipe copies src to dst, then closes both to unblock the opposite direction.
+func pipe(dst, src net.Conn) {
+	_, _ = io.Copy(dst, src)
+	_ = dst.Close()
+	_ = src.Close()
+}
+
+// add tracks conn so that Cut can close it. It returns false if the proxy is currently
+// down.
+func (p *Proxy) add(conn net.Conn) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.down {
+		return false
+	}
+	p.conns[conn] = struct{}{}
+	return true
+}
+
+// remove closes conn and stops tracking it.
+func (p *Proxy) remove(conn net.Conn) {
+	_ = conn.Close()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.conns, conn)
+}
+
+// FreeAddr returns an unused loopback host:port.
+func FreeAddr(t testing.TB) string {
+	t.Helper()
+	return "127.0.0.1:" + redistest.FreePort(t)
+}

@@ -1,0 +1,43 @@
+package keys_test
+
+import (
+	"log/slog"
+	"net/http"
+	"testing"
+	"time"
+
+	"signet/integration/harness"
+	"signet/vaultkeys/transit/transittest"
+	"signet/vaultkeys/vaultapi"
+)
+
+// TestTransitConforms runs the fake Vault's conformance suite against a real Vault, to show
+// that the two behave alike. Package refresh has a similar test for Redis.
+func TestTransitConforms(t *testing.T) {
+	t.Parallel()
+	vault := harness.NewVault(t)
+	mountTransit(t, vault, "transit")
+	transittest.Run(t, rootConn(t, vault))
+}
+
+// mountTransit mounts the transit engine at path. It does nothing if the mount already
+// exists, as it may in an external Vault.
+func mountTransit(t *testing.T, vault *harness.Vault, path string) {
+	t.Helper()
+	if _, mounted := vault.Must(t, http.MethodGet, "sys/mounts", nil)[path+"/"]; !mounted {
+		vault.Must(t, http.MethodPost, "sys/mounts/"+path, map[string]string{"type": "transit"})
+	}
+}
+
+func rootConn(t *testing.T, vault *harness.Vault) *vaultapi.Conn {
+	t.Helper()
+	conn, err := vaultapi.New(vaultapi.Config{
+		Logger:  slog.New(slog.DiscardHandler),
+		Address: vault.Addr, Timeout: 10 * time.Second,
+		Credentials: vaultapi.Token(func() (string, error) { return vault.RootToken, nil }),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return conn
+}

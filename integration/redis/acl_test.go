@@ -1,0 +1,72 @@
+package redis_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"signet/redisstate"
+	"signet/testutil/redistest"
+)
+
+// clusterGrants lists the ACL rules that the signet user needs only with Redis Cluster.
+var clusterGrants = []string{"+cluster|slots", "+cluster|info", "+asking"}
+
+// oldReleaseGrants lists the ACL rules that only earlier releases of Signet need. Replicas
+// of those releases are still running during an upgrade.
+var oldReleaseGrants = []string{"+zcount", "+command"}
+
+// TestACLIsSufficientAndMinimal checks that the signet user in users.acl can do everything
+// that Signet needs on a replicated server, and that removing any one rule causes a command
+// to be denied. The rules in oldReleaseGrants and clusterGrants are exempt from the second
+// check. TestCluster covers clusterGrants.
+func TestACLIsSufficientAndMinimal(t *testing.T) {
+	t.Parallel()
+	// A sync delay of 0 lets the replica sync immediately.
+	args := []string{
+		"--aclfile", writeACL(t), "--masteruser", "replica", "--masterauth", password, "--appendonly", "yes", "--repl-diskless-sync-delay", "0",
+	}
+	primary := redistest.Start(t, args...)
+	redistest.Start(t, append(args, "--replicaof", strings.Replace(primary, ":", " ", 1))...)
+	open := func(user string) redis.UniversalClient {
+		return redistest.Open(t, redisstate.Config{Addresses: []string{primary}, Username: user, Password: password, Timeout: 10 * time.Second})
+	}
+	admin := open("admin")
+	waitForReplica(t, admin)
+	// Check this before the first attempt clears the ACL log.
+	if denied := readDenials(t, admin, "replica"); len(denied) > 0 {
+		t.Errorf("replica user was denied %v", denied)
+	}
+	const replicas = 1
+	try := func() ([]string, error) {
+		client := open("signet")
+		defer func() { _ = client.Close() }()
+		resetDenials(t, admin)
+		err := runAllOperations(t.Context(), client, replicas)
+		return readDenials(t, admin, "signet"), err
+	}
+	requireNoDenials(t, try)
+	rules := userRules(t, readWithPasswords(t, currentFiles+"/users.acl"), "signet")
+	for _, rule := range filterGrants(rules) {
+		setRules(t, admin, "signet", withoutRule(rules, rule))
+		if slices.Contains(oldReleaseGrants, rule) || slices.Contains(clusterGrants, rule) {
+			requireNoDenials(t, try)
+		} else {
+			requireDenial(t, rule, try)
+		}
+	}
+}
+
+// TestSecondDeploymentACL checks that the ACL users "signet" and "shop" differ only in
+// their key prefix.
+func TestSecondDeploymentACL(t *testing.T) {
+	t.Parallel()
+	users := readWithPasswords(t, currentFiles+"/users.acl")
+	want := strings.ReplaceAll(strings.Join(userRules(t, users, "signet"), " "), "~signet:", "~shop:")
+	if got := strings.Join(userRules(t, users, "shop"), " "); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}

@@ -1,0 +1,247 @@
+package redis_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"signet/redisstate"
+	"signet/refresh"
+	"signet/refresh/refreshtest"
+	"signet/testutil"
+)
+
+const (
+	clientID = "login"
+	subject  = "user:alice"
+	ring     = "signet-es256"
+)
+
+// runAllOperations runs the session, login, state and startup operations and joins their
+// errors. The replicas argument is the number of Redis replicas that must acknowledge each
+// revocation.
+func runAllOperations(ctx context.Context, client redis.UniversalClient, replicas int) error {
+	return errors.Join(
+		runSessionOperations(ctx, client, replicas),
+		runLoginOperations(ctx, client, replicas),
+		runStateOperations(ctx, client, replicas),
+		checkServer(ctx, client, replicas),
+	)
+}
+
+// newStore returns a session store whose revocations wait for Redis replicas.
+func newStore(client redis.UniversalClient, replicas int) *refresh.Store {
+	return refreshtest.New(refresh.Config{
+		Redis: client, Keys: refreshtest.NewKeys(), Grace: time.Minute, ReplicasAck: replicas, Timeout: 2 * time.Second,
+		Logger: slog.New(slog.DiscardHandler),
+	})
+}
+
+func createSession(ctx context.Context, store *refresh.Store) (token string, session refresh.Session, err error) {
+	family := refresh.NewFamily()
+	return store.Create(ctx, family, refresh.Session{ClientID: clientID, Subject: subject, Scope: "read"})
+}
+
+// mustLogin creates a session. It retries for up to a minute, because the machine may be
+// busy or a failover may be in progress.
+func mustLogin(t *testing.T, store *refresh.Store) (token string, session refresh.Session) {
+	t.Helper()
+	testutil.PollUntil(t, time.Minute, "a session is created", func() (ok bool) {
+		var err error
+		token, session, err = createSession(t.Context(), store)
+		return err == nil
+	})
+	return token, session
+}
+
+// isActive reports whether a refresh would accept token. It retries while Redis is
+// unavailable.
+func isActive(t *testing.T, store *refresh.Store, token string) bool {
+	t.Helper()
+	var err error
+	testutil.PollUntil(t, time.Minute, "the token is accepted or rejected", func() bool {
+		_, err = store.Inspect(t.Context(), token, clientID)
+		return err == nil || errors.Is(err, refresh.ErrInvalid)
+	})
+	return err == nil
+}
+
+// runSessionOperations calls the methods of a refresh.Store, except those for IdP logins,
+// and returns all errors.
+func runSessionOperations(ctx context.Context, client redis.UniversalClient, replicas int) error {
+	store := newStore(client, replicas)
+	var errs []error
+	collect := func(operation string, err error) {
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", operation, err))
+		}
+	}
+	create := func() (token string, session refresh.Session) {
+		token, session, err := createSession(ctx, store)
+		collect("create", err)
+		return token, session
+	}
+
+	token, _ := create()
+	collect("refresh", triggerReuseDetection(ctx, store, token))
+
+	token, _ = create()
+	_, err := store.Inspect(ctx, token, clientID)
+	collect("inspect", err)
+	_, _, err = store.List(ctx, refresh.ListRequest{Owner: refresh.Owner{Subject: subject}})
+	collect("list", err)
+	_, err = store.RevokeToken(ctx, token, clientID)
+	collect("revoke a token", err)
+
+	_, session := create()
+	_, err = store.Revoke(ctx, session.SID, refresh.Owner{ClientID: clientID})
+	collect("revoke a session", err)
+	_, err = store.Denied(ctx, refresh.AccessToken{SID: session.SID, Subject: subject, ClientID: clientID})
+	collect("check whether an access token is denied", err)
+
+	for _, owner := range []refresh.Owner{{Subject: subject}, {ClientID: clientID}, {Subject: subject, ClientID: clientID}} {
+		create()
+		_, _, err := store.RevokeAll(ctx, owner)
+		collect("revoke all", err)
+		// When less than twice the store's 2-second timeout remains before the deadline,
+		// RevokeAll skips the individual sessions and only sets the owner's revoked-before
+		// time.
+		shortCtx, cancel := context.WithTimeout(ctx, 3*time.Second)
+		_, _, err = store.RevokeAll(shortCtx, owner)
+		collect("revoke all with a short deadline", err)
+		cancel()
+	}
+	return errors.Join(errs...)
+}
+
+// runLoginOperations links a session to an IdP login, logs the user out, and returns all
+// errors.
+func runLoginOperations(ctx context.Context, client redis.UniversalClient, replicas int) error {
+	store := newStore(client, replicas)
+	_, session, err := createSession(ctx, store)
+	if err != nil {
+		return fmt.Errorf("create: %w", err)
+	}
+	name := "login:" + session.SID
+	login := refresh.Login{Names: []string{name}, SignedAt: time.Now()}
+	_, addErr := store.AddLogin(ctx, &session, login)
+	_, revokeErr := store.RevokeLogin(ctx, name, time.Now())
+	_, checkErr := store.IsLoggedOut(ctx, login, refresh.Owner{Subject: subject, ClientID: clientID})
+	return errors.Join(addErr, revokeErr, checkErr)
+}
+
+// refreshTwice refreshes a session twice, so that the grace period no longer covers the
+// session's first token.
+func refreshTwice(ctx context.Context, store *refresh.Store, firstToken string) error {
+	newest := firstToken
+	for range 2 {
+		attempt, err := store.Check(ctx, newest, clientID, "")
+		if err != nil {
+			return err
+		}
+		next, _, err := store.Commit(ctx, attempt)
+		if err != nil {
+			return err
+		}
+		newest = next
+	}
+	return nil
+}
+
+// triggerReuseDetection refreshes a session twice and then replays its first token. It
+// returns an error unless the store detects the replay as token reuse.
+func triggerReuseDetection(ctx context.Context, store *refresh.Store, firstToken string) error {
+	if err := refreshTwice(ctx, store, firstToken); err != nil {
+		return err
+	}
+	if _, err := store.Check(ctx, firstToken, clientID, ""); !errors.Is(err, refresh.ErrReuse) {
+		return fmt.Errorf("replaying the first token: got %w, want %w", err, refresh.ErrReuse)
+	}
+	return nil
+}
+
+// runStateOperations reads and writes the Redis keys described below, and returns all
+// errors.
+func runStateOperations(ctx context.Context, client redis.UniversalClient, replicas int) error {
+	now := time.Now()
+	s := redisstate.New(redisstate.StateConfig{Redis: client, ReplicasAck: replicas})
+	var errs []error
+	collect := func(err error) { errs = append(errs, err) }
+
+	// The access token denylist and the keeper lease.
+	collect(s.Denied.Deny(ctx, "jti", time.Minute))
+	_, err := s.KeeperLease(time.Minute).Hold(ctx)
+	collect(err)
+
+	// The marker of a single-use token, and the last use of a client credential.
+	_, _, err = s.Denied.UseOnce(ctx, "single-use", time.Minute)
+	collect(err)
+	_, _, err = s.ClientUses.Read(ctx, []redisstate.ClientCredential{{Client: clientID, Credential: "secret"}})
+	collect(err)
+
+	// The first-seen times of key versions, and the maximum token lifetimes.
+	_, err = s.FirstSeen.FirstSeen(ctx, ring, 1, now)
+	collect(err)
+	collect(s.MaxTTLs.Report(ctx, ring, time.Minute))
+	_, err = s.MaxTTLs.Largest(ctx, ring)
+	collect(err)
+
+	// A ring's lock. The second round fails if the ACL does not allow unlocking.
+	for _, owner := range []string{"a", "b"} {
+		unlock, busy, lockErr := s.RingLocks.TryLock(ctx, ring, owner, time.Minute)
+		collect(lockErr)
+		if busy {
+			collect(errors.New("the ring is still locked"))
+		}
+		unlock()
+	}
+
+	// Revoked keys.
+	collect(s.Revoked.Revoke(ctx, "kid", redisstate.Revocation{Ring: ring, Version: 1, At: now}))
+	_, err = s.Revoked.List(ctx)
+	collect(err)
+	_, err = s.Revoked.RevokedKIDs(ctx)
+	collect(err)
+	collect(s.Revoked.RestoreKID(ctx, "lost kid"))
+	collect(s.Revoked.MarkSuccessor(ctx, ring, 2))
+	_, err = s.Revoked.IsSuccessor(ctx, ring, 2)
+	collect(err)
+
+	// The key IDs (kids) recorded for key versions, and the HMAC proofs of HS256 versions.
+	collect(s.KIDs.Save(ctx, ring, 1, "kid"))
+	_, err = s.KIDs.Load(ctx, ring)
+	collect(err)
+	collect(s.KIDs.SaveProof(ctx, ring, 1, "proof"))
+	_, err = s.KIDs.LoadProofs(ctx, ring)
+	collect(err)
+
+	// Deactivation times. The second call reports a lower min_encryption_version, which
+	// deletes the entry that the first call created.
+	collect(s.Deactivations.Observe(ctx, ring, 2, now))
+	collect(s.Deactivations.Observe(ctx, ring, 1, now))
+	_, _, err = s.Deactivations.Since(ctx, ring, 1)
+	collect(err)
+
+	// Retirements and key usage counters.
+	collect(s.Retirements.Save(ctx, ring, 2, "kid"))
+	_, _, err = s.Retirements.Load(ctx, ring)
+	collect(err)
+	collect(s.Uses.Add(ctx, "kid", redisstate.KIDUse{Issued: 1, LastIssued: now}))
+	_, err = s.Uses.Read(ctx, "kid")
+	collect(err)
+	return errors.Join(errs...)
+}
+
+// checkServer runs Signet's startup check and returns its warnings as errors.
+func checkServer(ctx context.Context, client redis.UniversalClient, replicas int) error {
+	var errs []error
+	for _, warning := range redisstate.CheckServer(ctx, client, redisstate.CheckConfig{ClockSkew: time.Minute, ReplicasAck: replicas}) {
+		errs = append(errs, errors.New(warning.String()))
+	}
+	return errors.Join(errs...)
+}

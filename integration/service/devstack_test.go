@@ -1,0 +1,74 @@
+package service_test
+
+import (
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"signet/integration/harness"
+	"signet/testutil"
+)
+
+// TestDevstackPersistsState restarts the devstack with the same --data directory. Signing
+// keys and refresh tokens must survive.
+func TestDevstackPersistsState(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process, harness.Docker)
+	harness.NeedProgram(t, "redis-server", "redis-server") // miniredis has no persistence
+	args := []string{"--data", filepath.Join(t.TempDir(), "data"), "--algorithms", "EdDSA,ES256"}
+	first := harness.StartDevstack(t, args...)
+	s, client := readEnvFile(t, first)
+	_, refreshToken := s.StartSession(t, client, "user:alice")
+	kids := s.KIDs(t)
+	first.Stop(t)
+	if _, err := os.Stat(filepath.Join(first.Dir, "env")); !os.IsNotExist(err) {
+		t.Errorf("env file still exists after the stack stopped: %v", err)
+	}
+
+	second := harness.StartDevstack(t, args...)
+	s, client = readEnvFile(t, second)
+	if got := s.KIDs(t); len(kids) != 2 || len(got) != 2 || got[0] != kids[0] {
+		t.Errorf("got kids %v after the restart, want the original two, %v", got, kids)
+	}
+	s.Refresh(t, client, refreshToken).Want(t, http.StatusOK)
+}
+
+var exportLine = regexp.MustCompile(`(?m)^export (\w+)='([^']*)'$`)
+
+// readEnvFile returns the replica and client described by the devstack's env file, and
+// checks that every variable is set.
+func readEnvFile(t *testing.T, d *harness.Devstack) (*harness.Signet, harness.Client) {
+	t.Helper()
+	raw := testutil.ReadFile(t, filepath.Join(d.Dir, "env"))
+	env := map[string]string{}
+	for _, match := range exportLine.FindAllStringSubmatch(string(raw), -1) {
+		name, value := match[1], match[2]
+		env[name] = value
+	}
+	for _, name := range []string{
+		"SIGNET_URL", "SIGNET_OPS_URL", "SIGNET_CLIENT_ID", "SIGNET_CLIENT_SECRET", "VAULT_ADDR", "VAULT_TOKEN",
+		"SIGNET_RING", "REDIS_URL", "SIGNET_CONFIG", "SIGNET_VAULT_LOG", "SIGNET_RECORDS",
+	} {
+		if env[name] == "" {
+			t.Errorf("the env file does not set %s", name)
+		}
+	}
+	s := &harness.Signet{URL: env["SIGNET_URL"], OpsURL: env["SIGNET_OPS_URL"]}
+	return s, harness.Client{ID: env["SIGNET_CLIENT_ID"], Secret: env["SIGNET_CLIENT_SECRET"]}
+}
+
+// TestDevstackPassesVaultCheck runs `signet vault check` in a shell that has sourced the
+// devstack's env file.
+func TestDevstackPassesVaultCheck(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process, harness.Docker) // the devstack starts its own Vault
+	d := harness.StartDevstack(t)
+	cmd := exec.CommandContext(t.Context(), "bash", "-c", `source "$1" && exec "$2" vault check --config "$SIGNET_CONFIG"`,
+		"bash", filepath.Join(d.Dir, "env"), harness.SignetBinary(t))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}

@@ -1,0 +1,40 @@
+package vault_test
+
+import (
+	"net/http"
+	"testing"
+
+	"signet/integration/harness"
+)
+
+// TestInitAlgorithm checks the type of key that `signet init` creates for each --algorithm
+// value. The command also signs with the new key during its final checks.
+func TestInitAlgorithm(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process)
+	vault, redis := harness.NewVault(t), harness.NewRedis(t)
+	vault.EnableAudit(t)
+	signetInit := func(dir string, flags ...string) harness.Result {
+		t.Helper()
+		args := []string{"init", "--dir", dir, "--issuer", "http://" + harness.FreeAddr(t), "--vault", vault.Addr, "--redis", "redis://" + redis.Addr + "/0"}
+		return harness.Command{VaultToken: vault.RootToken}.Run(t, append(args, flags...)...)
+	}
+	for _, c := range []struct {
+		flags        []string
+		key, keyType string
+	}{
+		{[]string{"--algorithm", "ES384"}, "signet-es384", "ecdsa-p384"},
+		{[]string{"--name", "shop", "--algorithm", "RS256"}, "shop-rs256", "rsa-3072"},
+		{[]string{"--name", "bank", "--algorithm", "PS256", "--rsa-bits", "2048"}, "bank-ps256", "rsa-2048"},
+	} {
+		dir := t.TempDir()
+		signetInit(dir, c.flags...).Want(t, 0, " checks passed")
+		if got := vault.Must(t, http.MethodGet, "transit/keys/"+c.key, nil)["type"]; got != c.keyType {
+			t.Errorf("%q: got key type %v, want %s", c.flags, got, c.keyType)
+		}
+		signetInit(dir, "--algorithm", "EdDSA").Want(t, 0, "is left unchanged", "--algorithm")
+	}
+	signetInit(t.TempDir(), "--algorithm", "").Want(t, 2, "--algorithm is empty")
+	signetInit(t.TempDir(), "--algorithm", "RSA").Want(t, 2, "use one of ES256")
+	signetInit(t.TempDir(), "--rsa-bits", "3072").Want(t, 2, "does not apply to ES256")
+}

@@ -1,0 +1,159 @@
+package vault_test
+
+import (
+	"context"
+	"net/http"
+	"testing"
+	"time"
+
+	"signet/testutil"
+	"signet/vaultkeys/vaultapi"
+)
+
+// waitingChecks wait for a lease to expire, or for the Conn to allow another login.
+var waitingChecks = map[string]func(*testing.T, *connSuite){
+	"Renewal":                testRenewal,
+	"SuppliedTokenRenewal":   testSuppliedTokenRenewal,
+	"LoginBeforeMaxTTL":      testLoginBeforeMaxTTL,
+	"RunDetectsRevokedToken": testRunDetectsRevokedToken,
+	"BatchTokensAreReplaced": testBatchTokens,
+	"ExplicitMaxTTL":         testExplicitMaxTTL,
+	"LoginAfterRevocation":   testLoginAfterRevocation,
+	"LimitedUseTokens":       testLimitedUseTokens,
+	"RevokeOnExit":           testRevokeOnExit,
+	"SharedLogin":            testSharedLogin,
+	"SingleUseSecretID":      testSingleUseSecretID,
+}
+
+// testRenewal checks that renewal keeps a token alive beyond its lease. The lease is long
+// enough for a renewal to be late on a busy machine.
+func testRenewal(t *testing.T, s *connSuite) {
+	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "6s", "token_max_ttl": "1h"})
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
+	c.run(t)
+	c.mustReadFor(t, 8*time.Second)
+	c.wantLogins(t, 1)
+}
+
+// testSuppliedTokenRenewal is like testRenewal, but supplies a token instead of AppRole
+// credentials.
+func testSuppliedTokenRenewal(t *testing.T, s *connSuite) {
+	token, _ := s.newToken(t, map[string]any{"ttl": "6s"})
+	c := s.connect(t, vaultapi.Token(staticSource(token)))
+	c.run(t)
+	c.mustReadFor(t, 8*time.Second)
+	c.wantLogins(t, 1)
+}
+
+// testLoginBeforeMaxTTL checks that a token is replaced before it reaches its max TTL. Vault
+// silently caps the last renewals at that limit.
+func testLoginBeforeMaxTTL(t *testing.T, s *connSuite) {
+	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "2s", "token_max_ttl": "3s"})
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
+	c.run(t)
+	c.mustReadFor(t, 8*time.Second)
+	// It takes at least 3 logins to cover 8s with 3s tokens. A much higher count would mean
+	// that tokens are being replaced far too early.
+	if n := c.Logins(); n < 3 || n > 12 {
+		t.Fatalf("got %d logins in 8s with a max TTL of 3s, want 3 to 12", n)
+	}
+}
+
+// testExplicitMaxTTL is like testLoginBeforeMaxTTL, but sets the limit with
+// token_explicit_max_ttl.
+func testExplicitMaxTTL(t *testing.T, s *connSuite) {
+	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "2s", "token_explicit_max_ttl": "3s"})
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
+	c.run(t)
+	c.mustReadFor(t, 5*time.Second)
+	if n := c.Logins(); n < 2 {
+		t.Fatalf("got %d logins in 5s with an explicit max TTL of 3s, want at least 2", n)
+	}
+}
+
+// testBatchTokens checks that batch tokens, which cannot be renewed, are replaced before
+// they expire. A batch token can expire up to a second early, so a two-second lease would
+// be too short on a busy machine.
+func testBatchTokens(t *testing.T, s *connSuite) {
+	roleID, secretID := s.newRole(t, map[string]any{"token_type": "batch", "token_ttl": "4s"})
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
+	c.run(t)
+	c.mustReadFor(t, 9*time.Second)
+	// It takes at least 3 logins to cover 9s with 4s tokens.
+	if n := c.Logins(); n < 3 || n > 12 {
+		t.Fatalf("got %d logins in 9s with a TTL of 4s, want 3 to 12", n)
+	}
+}
+
+// testLimitedUseTokens checks that no request fails when tokens are limited to three uses.
+func testLimitedUseTokens(t *testing.T, s *connSuite) {
+	roleID, secretID := s.newRole(t, map[string]any{"token_num_uses": 3})
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
+	for range 8 {
+		c.mustRead(t)
+	}
+	if n := c.Logins(); n != 3 {
+		t.Fatalf("got %d logins for 8 requests with three-use tokens, want 3", n)
+	}
+}
+
+// testLoginAfterRevocation checks that, after its token is revoked, the Conn logs in again
+// and its next request succeeds.
+func testLoginAfterRevocation(t *testing.T, s *connSuite) {
+	roleID, secretID := s.newRole(t, nil)
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
+	c.wantLogins(t, 1)
+	s.revoke(t, c)
+	c.wantLogins(t, 2)
+}
+
+// testRunDetectsRevokedToken checks that renewal detects a revoked token while the Conn is idle.
+func testRunDetectsRevokedToken(t *testing.T, s *connSuite) {
+	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "4s", "token_max_ttl": "1h"})
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
+	c.run(t)
+	c.wantLogins(t, 1)
+	s.revoke(t, c)
+	testutil.PollUntil(t, 15*time.Second, "Run logs in again", func() bool { return c.Logins() == 2 })
+	c.wantLogins(t, 2)
+}
+
+// tokenExists reports whether Vault still has the token with this accessor.
+func tokenExists(t *testing.T, s *connSuite, accessor string) bool {
+	t.Helper()
+	return s.call(t, s.vault.RootToken, http.MethodPost, "auth/token/lookup-accessor", map[string]any{"accessor": accessor}).status == http.StatusOK
+}
+
+// testRevokeOnExit checks that, before returning, Run revokes the token that the Conn
+// obtained by logging in. Later requests, such as those from a queue that is still
+// draining, must trigger a new login and succeed.
+func testRevokeOnExit(t *testing.T, s *connSuite) {
+	roleID, secretID := s.newRole(t, nil)
+	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
+	stop := c.run(t)
+	c.wantLogins(t, 1)
+	accessor := c.accessor(t)
+	if !tokenExists(t, s, accessor) {
+		t.Fatal("token was revoked before Run was told to stop")
+	}
+	stop()
+	if tokenExists(t, s, accessor) {
+		t.Fatal("token was not revoked")
+	}
+	if err := c.read(context.WithoutCancel(t.Context())); err != nil {
+		t.Fatalf("read after Run returned: %v", err)
+	}
+}
+
+// testSuppliedTokenNotRevoked checks that Run does not revoke a token that the caller
+// supplied.
+func testSuppliedTokenNotRevoked(t *testing.T, s *connSuite) {
+	token, accessor := s.newToken(t, nil)
+	c := s.connect(t, vaultapi.Token(staticSource(token)))
+	stop := c.run(t)
+	c.wantLogins(t, 1)
+	stop()
+	if !tokenExists(t, s, accessor) {
+		t.Fatal("supplied token was revoked")
+	}
+}
