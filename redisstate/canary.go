@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -15,13 +14,14 @@ import (
 
 	"signet/internal/netfault"
 	"signet/internal/wait"
+	"signet/redisconn"
 )
 
 // A Canary writes to Redis periodically so that operators detect an outage before users do.
 // Reads would not be enough, because a Redis server that is out of memory or has been
 // demoted to a replica still serves reads while logins fail.
 type Canary struct {
-	writer ReplicatedWriter
+	writer redisconn.ReplicatedWriter
 	key    string
 	fault  atomic.Value // holds the string that Fault returns
 }
@@ -54,7 +54,7 @@ func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.L
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // shutting down
 		}
-		fault := describeFault(err)
+		fault := redisconn.DescribeFault(err)
 		// Network errors vary from one attempt to the next, so they count as one cause in
 		// the log.
 		outage.LogCause(logger, err, fault)
@@ -74,36 +74,4 @@ func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.L
 func (c *Canary) Fault() string {
 	fault, _ := c.fault.Load().(string)
 	return fault
-}
-
-func describeFault(err error) string {
-	switch {
-	case err == nil:
-		return ""
-	case isFull(err):
-		return "is out of memory"
-	case IsAuthError(err):
-		return "is rejecting Signet's user name or password"
-	case IsAccessDenied(err):
-		return "is denying access to Signet's ACL user"
-	case errors.Is(err, ErrNotReplicated), hasErrorPrefix(err, "NOREPLICAS"):
-		return "has too few replicas"
-	case redis.IsReadOnlyError(err):
-		return "is a read-only replica"
-	case hasErrorPrefix(err, "MISCONF"):
-		return "is rejecting writes because it cannot save its data"
-	case hasErrorPrefix(err, "LOADING"):
-		return "is still loading its data"
-	case hasErrorPrefix(err, "CLUSTERDOWN"):
-		return "reports that its cluster is down"
-	case hasErrorPrefix(err, "MOVED"):
-		return "is a cluster node, but redis.cluster is not set"
-	case hasErrorPrefix(err, "This instance has cluster support disabled"):
-		return "is not a cluster, but redis.cluster is set"
-	case errors.Is(err, errUnknownPrimary):
-		return "has no primary with the name in redis.master_name"
-	case hasErrorPrefix(err, ""): // any other error reply
-		return "is rejecting Signet's test write"
-	}
-	return netfault.NotResponding
 }

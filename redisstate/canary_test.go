@@ -9,6 +9,7 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 
+	"signet/redisconn"
 	"signet/redisstate"
 	"signet/testutil"
 )
@@ -59,7 +60,7 @@ func TestCanaryNamesUnknownPrimary(t *testing.T) {
 	if err := sentinel.Server().Register("SENTINEL", func(peer *server.Peer, _ string, _ []string) { peer.WriteLen(-1) }); err != nil {
 		t.Fatal(err)
 	}
-	client, err := redisstate.Open(redisstate.Config{Addresses: []string{sentinel.Addr()}, MasterName: "typo", Timeout: time.Minute})
+	client, err := redisconn.Open(redisconn.Config{Addresses: []string{sentinel.Addr()}, MasterName: "typo", Timeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/testutil"
 	"signet/testutil/redistest"
 )
@@ -16,7 +16,7 @@ import (
 func TestClientUsesAreStoredWhenRedisIsFull(t *testing.T) {
 	t.Parallel()
 	address := redistest.Start(t, "--maxmemory", "1", "--maxmemory-policy", "noeviction")
-	client := open(t, redisstate.Config{Addresses: []string{address}, Timeout: time.Minute})
+	client := open(t, redisconn.Config{Addresses: []string{address}, Timeout: time.Minute})
 	var trackingStart time.Time
 	for _, from := range []string{"10.0.0.1", "10.0.0.2"} {
 		uses := stateOf(client).ClientUses
@@ -41,7 +41,7 @@ func TestClientUsesAreStoredWhenRedisIsFull(t *testing.T) {
 
 func TestClientUsesTrackingPeriodIsCappedByTTL(t *testing.T) {
 	t.Parallel()
-	client := open(t, redisstate.Config{Addresses: []string{redistest.Start(t)}, Timeout: time.Minute})
+	client := open(t, redisconn.Config{Addresses: []string{redistest.Start(t)}, Timeout: time.Minute})
 	client.Set(t.Context(), "signet:seen:clients-since", time.Now().AddDate(-5, 0, 0).UnixMilli(), 0)
 	_, since, err := stateOf(client).ClientUses.Read(t.Context(), nil)
 	if err != nil || since.Before(time.Now().AddDate(-3, 0, 0)) || since.After(time.Now().AddDate(-2, 0, 0)) {

@@ -10,6 +10,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
+	"signet/redisconn"
 	"signet/redisstate"
 	"signet/testutil"
 )
@@ -69,7 +70,7 @@ func TestClientUsesKeepLatest(t *testing.T) {
 func TestClientUsesThrottleWrites(t *testing.T) {
 	t.Parallel()
 	server := miniredis.RunT(t)
-	uses := stateOf(open(t, redisstate.Config{Addresses: []string{server.Addr()}, Timeout: time.Minute})).ClientUses
+	uses := stateOf(open(t, redisconn.Config{Addresses: []string{server.Addr()}, Timeout: time.Minute})).ClientUses
 	var all []redisstate.ClientCredential
 	for n := range 501 {
 		all = append(all, redisstate.ClientCredential{Client: fmt.Sprint("c", n), Credential: "secret"})

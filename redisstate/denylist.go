@@ -6,7 +6,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redispipe"
+	"signet/redisconn"
+	"signet/redisconn/redispipe"
 )
 
 // A Denylist holds the IDs of individually revoked access tokens until the tokens would
@@ -17,9 +18,9 @@ import (
 type Denylist struct {
 	namespace
 
-	pipelined *redispipe.Client // for UseOnce, which is a hot path
-	durable   ReplicatedWriter  // for Deny
-	timeout   time.Duration     // per pipelined command
+	pipelined *redispipe.Client          // for UseOnce, which is a hot path
+	durable   redisconn.ReplicatedWriter // for Deny
+	timeout   time.Duration              // per pipelined command
 }
 
 // DenylistKey returns the Redis key that exists while jti is on the denylist.
@@ -96,7 +97,7 @@ func (d *Denylist) UseOnce(ctx context.Context, id string, ttl time.Duration) (f
 func (d *Denylist) mark(ctx context.Context, key string, ms int64) (first bool, err error) {
 	set := redis.NewBoolCmd(ctx, "set", key, "1", "px", ms, "nx")
 	err = d.send(ctx, set)
-	if isFull(err) {
+	if redisconn.IsFull(err) {
 		// Redis is out of memory, but clients that authenticate with an assertion must
 		// still be able to revoke tokens, so write the marker anyway. Markers expire as
 		// fast as they are added, so memory use does not grow.

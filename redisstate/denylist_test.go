@@ -10,7 +10,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/testutil"
@@ -101,7 +101,7 @@ func TestDenylistClockSkew(t *testing.T) {
 			t.Parallel()
 			server := miniredis.RunT(t)
 			server.SetTime(time.Now().Add(skew))
-			client := open(t, redisstate.Config{Addresses: []string{server.Addr()}, Timeout: 10 * time.Second})
+			client := open(t, redisconn.Config{Addresses: []string{server.Addr()}, Timeout: 10 * time.Second})
 			if err := stateOf(client).Denied.Deny(t.Context(), "x", 5*time.Minute); err != nil {
 				t.Fatal(err)
 			}
@@ -120,7 +120,7 @@ func TestDenylistClockSkew(t *testing.T) {
 func TestDenylistFailsClosed(t *testing.T) {
 	t.Parallel()
 	server := redistest.StartProcess(t)
-	store := refreshtest.New(refresh.Config{Redis: open(t, redisstate.Config{Addresses: []string{server.Addr}, Timeout: time.Second})})
+	store := refreshtest.New(refresh.Config{Redis: open(t, redisconn.Config{Addresses: []string{server.Addr}, Timeout: time.Second})})
 	token := refresh.AccessToken{ID: "jti", Subject: "user:alice", ClientID: "login"}
 	testutil.PollUntil(t, time.Minute, "the token is accepted", func() bool {
 		denied, err := store.Denied(t.Context(), token)

@@ -13,6 +13,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
+	"signet/redisconn"
 	"signet/redisstate"
 	"signet/testutil"
 )
@@ -302,7 +303,7 @@ func TestSuccessors(t *testing.T) {
 
 func TestRevocationsIgnoreMalformedKIDs(t *testing.T) {
 	t.Parallel()
-	client := open(t, redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}})
+	client := open(t, redisconn.Config{Addresses: []string{miniredis.RunT(t).Addr()}})
 	var log testutil.LogBuffer
 	list := redisstate.New(redisstate.StateConfig{Redis: client, Logger: slog.New(slog.NewTextHandler(&log, nil))}).Revoked
 	kid := kidOf("x")

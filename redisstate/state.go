@@ -5,16 +5,29 @@ package redisstate
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redispipe"
+	"signet/redisconn"
+	"signet/redisconn/redispipe"
 )
 
 // DefaultPrefix is the default prefix for all Redis keys.
 const DefaultPrefix = "signet:"
+
+// ErrUnavailable indicates that Redis did not respond or returned an error.
+var ErrUnavailable = errors.New("redis is unavailable")
+
+func unavailable(op string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %s: %w", ErrUnavailable, op, err)
+}
 
 // StateConfig configures [New].
 type StateConfig struct {
@@ -55,9 +68,9 @@ func New(c StateConfig) *State {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	return &State{
 		Denied: &Denylist{
-			namespace: n, timeout: timeoutOf(c.Redis),
+			namespace: n, timeout: redisconn.Timeout(c.Redis),
 			pipelined: redispipe.New(c.Redis, c.Logger),
-			durable:   ReplicatedWriter{Redis: c.Redis, Replicas: c.ReplicasAck},
+			durable:   redisconn.ReplicatedWriter{Redis: c.Redis, Replicas: c.ReplicasAck},
 		},
 		Revoked:       &Revocations{namespace: n, logger: c.Logger},
 		KIDs:          &KIDs{n},

@@ -14,15 +14,16 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
+	"signet/redisconn"
 	"signet/redisstate"
 	"signet/testutil/redistest"
 )
 
 // open returns a client for c. Unless c sets a timeout, it is long enough for a busy machine.
-func open(t *testing.T, c redisstate.Config) redis.UniversalClient {
+func open(t *testing.T, c redisconn.Config) redis.UniversalClient {
 	t.Helper()
 	c.Timeout = cmp.Or(c.Timeout, 10*time.Second)
-	client, err := redisstate.Open(c)
+	client, err := redisconn.Open(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,10 +40,10 @@ func eachServer(t *testing.T, test func(t *testing.T, client redis.UniversalClie
 	t.Run("miniredis", func(t *testing.T) {
 		server := miniredis.RunT(t)
 		server.SetTime(time.UnixMilli(1_800_000_000_000))
-		test(t, open(t, redisstate.Config{Addresses: []string{server.Addr()}}))
+		test(t, open(t, redisconn.Config{Addresses: []string{server.Addr()}}))
 	})
 	addr := redistest.Server(t)
-	t.Run("redis", func(t *testing.T) { test(t, open(t, redisstate.Config{Addresses: []string{addr}})) })
+	t.Run("redis", func(t *testing.T) { test(t, open(t, redisconn.Config{Addresses: []string{addr}})) })
 }
 
 // age simulates the passing of time for one key by subtracting d from its TTL. Redis deletes
@@ -72,7 +73,7 @@ func stateOf(client redis.UniversalClient) *redisstate.State {
 
 func TestOutage(t *testing.T) {
 	t.Parallel()
-	s := stateOf(open(t, redisstate.Config{Addresses: []string{"127.0.0.1:" + redistest.FreePort(t)}}))
+	s := stateOf(open(t, redisconn.Config{Addresses: []string{"127.0.0.1:" + redistest.FreePort(t)}}))
 	for name, call := range map[string]func(context.Context) error{
 		"Denied.Deny":           func(ctx context.Context) error { return s.Denied.Deny(ctx, "x", time.Hour) },
 		"Revoked.Revoke":        func(ctx context.Context) error { return s.Revoked.Revoke(ctx, "x", redisstate.Revocation{}) },
@@ -147,7 +148,7 @@ func writeEverything(t *testing.T, s *redisstate.State, at time.Time) {
 // Deployments that share a server must not see or modify each other's state.
 func TestPrefixes(t *testing.T) {
 	t.Parallel()
-	client := open(t, redisstate.Config{Addresses: []string{redistest.Start(t)}, Timeout: 10 * time.Second})
+	client := open(t, redisconn.Config{Addresses: []string{redistest.Start(t)}, Timeout: 10 * time.Second})
 	first := stateOf(client)
 	second := redisstate.New(redisstate.StateConfig{Redis: client, Prefix: "other:"})
 	ctx := t.Context()

@@ -8,7 +8,7 @@ import (
 
 	"signet/internal/tlsutil"
 	"signet/internal/wait"
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
@@ -93,8 +93,8 @@ func (s *service) loadRemedy(err error) string {
 	switch {
 	case strings.Contains(err.Error(), "failed to verify certificate"): // match crypto/tls's message, because the error type is lost
 		return tlsutil.Remedy(err, "add the server's CA to vault.ca_cert or redis.tls.ca_cert; changes to those files take effect without a restart")
-	case redisstate.IsAccessDenied(err):
-		return redisstate.AccessDeniedRemedy
+	case redisconn.IsAccessDenied(err):
+		return redisconn.AccessDeniedRemedy
 	case errors.Is(err, vaultapi.ErrPermissionDenied):
 		return "the Vault policy does not cover one of the configured keys; if you added the key, run `signet vault init` to update the policy; " +
 			"if the key rings changed by mistake, restore the previous configuration instead, for example with `helm rollback RELEASE REVISION`, naming the last revision that worked"

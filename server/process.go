@@ -16,6 +16,7 @@ import (
 	"signet/config"
 	"signet/internal/background"
 	"signet/internal/finding"
+	"signet/redisconn"
 	"signet/redisstate"
 	"signet/server/connect"
 )
@@ -29,7 +30,7 @@ type process struct {
 	tasks   *background.Group
 
 	// Set by connectRedis.
-	redis  redisstate.Client
+	redis  redisconn.Client
 	shared *redisstate.State // everything in Redis except sessions
 
 	redisWarnings atomic.Pointer[[]finding.Finding] // nil until the Redis check has finished
@@ -75,7 +76,7 @@ func (p *process) spawnMonitors(ctx context.Context, certificates func() config.
 	p.tasks.Spawn(ctx, "redis check", func(ctx context.Context) error {
 		check := connect.RedisCheck(p.cfg)
 		check.OnWarnings = func(warnings []finding.Finding) { p.redisWarnings.Store(&warnings) }
-		return redisstate.LogFindings(ctx, p.redis, check, p.logger)
+		return redisconn.LogFindings(ctx, p.redis, check, p.logger)
 	})
 }
 

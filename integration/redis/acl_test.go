@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/testutil/redistest"
 )
 
@@ -32,7 +32,7 @@ func TestACLIsSufficientAndMinimal(t *testing.T) {
 	primary := redistest.Start(t, args...)
 	redistest.Start(t, append(args, "--replicaof", strings.Replace(primary, ":", " ", 1))...)
 	open := func(user string) redis.UniversalClient {
-		return redistest.Open(t, redisstate.Config{Addresses: []string{primary}, Username: user, Password: password, Timeout: 10 * time.Second})
+		return redistest.Open(t, redisconn.Config{Addresses: []string{primary}, Username: user, Password: password, Timeout: 10 * time.Second})
 	}
 	admin := open("admin")
 	waitForReplica(t, admin)

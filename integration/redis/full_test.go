@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"signet/redisconn"
 	"signet/redisstate"
 	"signet/refresh"
 	"signet/testutil"
@@ -21,7 +22,7 @@ func startWithACL(t *testing.T) (signet redis.UniversalClient, setConfig func(na
 	t.Helper()
 	address := redistest.Start(t, "--aclfile", writeACL(t))
 	open := func(user string) redis.UniversalClient {
-		return redistest.Open(t, redisstate.Config{Addresses: []string{address}, Username: user, Password: password, Timeout: 10 * time.Second})
+		return redistest.Open(t, redisconn.Config{Addresses: []string{address}, Username: user, Password: password, Timeout: 10 * time.Second})
 	}
 	admin := open("admin")
 	return open("signet"), func(name, value string) {

@@ -14,13 +14,13 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/testutil"
 )
 
 // TestMain silences go-redis, which logs denied commands.
 func TestMain(m *testing.M) {
-	redisstate.LogTo(slog.New(slog.DiscardHandler))
+	redisconn.LogTo(slog.New(slog.DiscardHandler))
 	os.Exit(m.Run())
 }
 

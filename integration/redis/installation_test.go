@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/testutil"
 	"signet/testutil/redistest"
 )
@@ -49,10 +49,10 @@ func (i *installation) config(t *testing.T, name string) string {
 
 // signetConfig returns the configuration that Signet uses to connect to the given
 // addresses. Its timeout is long enough for a busy machine.
-func (i *installation) signetConfig(addresses ...string) redisstate.Config {
-	return redisstate.Config{
+func (i *installation) signetConfig(addresses ...string) redisconn.Config {
+	return redisconn.Config{
 		Addresses: addresses, Username: "signet", Password: password, Timeout: 10 * time.Second, Logger: slog.New(slog.DiscardHandler),
-		TLS: &redisstate.TLS{CACert: i.certificates.CA, Cert: i.certificates.Cert, Key: i.certificates.Key},
+		TLS: &redisconn.TLS{CACert: i.certificates.CA, Cert: i.certificates.Cert, Key: i.certificates.Key},
 	}
 }
 

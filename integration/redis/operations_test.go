@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"signet/redisconn"
 	"signet/redisstate"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
@@ -240,7 +241,7 @@ func runStateOperations(ctx context.Context, client redis.UniversalClient, repli
 // checkServer runs Signet's startup check and returns its warnings as errors.
 func checkServer(ctx context.Context, client redis.UniversalClient, replicas int) error {
 	var errs []error
-	for _, warning := range redisstate.CheckServer(ctx, client, redisstate.CheckConfig{ClockSkew: time.Minute, ReplicasAck: replicas}) {
+	for _, warning := range redisconn.CheckServer(ctx, client, redisconn.CheckConfig{ClockSkew: time.Minute, ReplicasAck: replicas}) {
 		errs = append(errs, errors.New(warning.String()))
 	}
 	return errors.Join(errs...)

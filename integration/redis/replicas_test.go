@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"signet/redisconn"
 	"signet/redisstate"
 	"signet/refresh"
 	"signet/testutil"
@@ -73,6 +74,6 @@ func requireNotReplicated(t *testing.T, target string, revoke func(context.Conte
 		if !errors.Is(err, refresh.ErrUnavailable) && !errors.Is(err, redisstate.ErrUnavailable) {
 			t.Fatalf("revoking %s without a replica: got %v, want ErrUnavailable", target, err)
 		}
-		return errors.Is(err, redisstate.ErrNotReplicated)
+		return errors.Is(err, redisconn.ErrNotReplicated)
 	})
 }

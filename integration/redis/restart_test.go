@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/refresh"
 	"signet/testutil"
 	"signet/testutil/redistest"
@@ -17,7 +17,7 @@ func startRestartable(t *testing.T, acl string) (server *redistest.Process, open
 	config := "port PORT\nbind 127.0.0.1\ndir DIR\nsave \"\"\nappendonly yes\n"
 	server = redistest.StartConfigured(t, config+"aclfile "+testutil.TempFile(t, "users.acl", acl)+"\n")
 	return server, func(user string) *refresh.Store {
-		c := redisstate.Config{Addresses: []string{server.Addr}, Username: user, Password: password, Timeout: 10 * time.Second}
+		c := redisconn.Config{Addresses: []string{server.Addr}, Username: user, Password: password, Timeout: 10 * time.Second}
 		return newStore(redistest.Open(t, c), 0)
 	}
 }

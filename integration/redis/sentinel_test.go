@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/testutil"
 	"signet/testutil/redistest"
 )
@@ -24,7 +24,7 @@ const masterName = "mymaster" // as in sentinel.conf
 type sentinelSetup struct {
 	servers   []*redisServer // the initial primary, then its replica
 	sentinels []*redisServer
-	config    redisstate.Config // Signet's client configuration
+	config    redisconn.Config // Signet's client configuration
 }
 
 // A redisServer is a Redis server or a Sentinel.
@@ -88,7 +88,7 @@ func (s *sentinelSetup) waitUntilReady(t *testing.T) {
 		sentinel.do(t, "SENTINEL", "DEBUG", "INFO-PERIOD", 1000, "PUBLISH-PERIOD", 750)
 	}
 	testutil.PollUntil(t, time.Minute, "the Sentinels discover each other and the replica", func() bool {
-		return len(redisstate.CheckSentinels(t.Context(), s.config)) == 0 && s.allSentinelsReport(t, "num-slaves", "1")
+		return len(redisconn.CheckSentinels(t.Context(), s.config)) == 0 && s.allSentinelsReport(t, "num-slaves", "1")
 	})
 }
 
@@ -191,7 +191,7 @@ func TestSentinel(t *testing.T) {
 //
 // The first callers give up while they are connecting, as they would on a slow machine. That
 // must not keep any later caller from succeeding.
-func testConcurrentCallers(t *testing.T, c redisstate.Config) {
+func testConcurrentCallers(t *testing.T, c redisconn.Config) {
 	t.Helper()
 	client := redistest.Open(t, c)
 	defer func() { _ = client.Close() }()
@@ -292,7 +292,7 @@ func testSentinelACL(t *testing.T, s *sentinelSetup) {
 		// ignored, because only the ACL denials matter.
 		testutil.PollUntil(t, time.Minute, "removing "+rule+" causes a denial", func() bool {
 			_ = client.Ping(t.Context())
-			redisstate.CheckSentinels(t.Context(), s.config)
+			redisconn.CheckSentinels(t.Context(), s.config)
 			return slices.ContainsFunc(s.sentinels, func(sentinel *redisServer) bool { return deniesRule(readDenials(t, sentinel.admin, user), rule) })
 		})
 		_ = client.Close()

@@ -8,6 +8,7 @@ import (
 
 	"signet/config"
 	"signet/internal/jws"
+	"signet/redisconn"
 	"signet/redisstate"
 	"signet/refresh"
 	"signet/vaultkeys"
@@ -15,14 +16,14 @@ import (
 
 // Redis returns a Redis client that has not connected yet. It also redirects the client
 // library's process-wide log to logger.
-func Redis(r config.Redis, logger *slog.Logger) (redisstate.Client, error) {
-	redisstate.LogTo(logger)
+func Redis(r config.Redis, logger *slog.Logger) (redisconn.Client, error) {
+	redisconn.LogTo(logger)
 	c, err := redisConfig(r)
 	if err != nil {
 		return nil, err
 	}
 	c.Logger = logger
-	client, err := redisstate.Open(c)
+	client, err := redisconn.Open(c)
 	if err != nil {
 		return nil, fmt.Errorf("configuring the Redis client: %w", err)
 	}
@@ -31,7 +32,7 @@ func Redis(r config.Redis, logger *slog.Logger) (redisstate.Client, error) {
 
 // SharedState returns the state that the deployment shares through Redis, such as revoked
 // key IDs, counters and reports. It does not include sessions.
-func SharedState(cfg *config.Config, client redisstate.Client, logger *slog.Logger) *redisstate.State {
+func SharedState(cfg *config.Config, client redisconn.Client, logger *slog.Logger) *redisstate.State {
 	return redisstate.New(redisstate.StateConfig{
 		Redis: client, Prefix: cfg.Name.RedisPrefix(), ReplicasAck: cfg.Refresh.ReplicasAck, Logger: logger,
 	})
@@ -52,18 +53,18 @@ func KeyRingState(s *redisstate.State) vaultkeys.Shared {
 
 // redisConfig converts r to a connection configuration and reads the passwords that r
 // refers to.
-func redisConfig(r config.Redis) (c redisstate.Config, err error) {
+func redisConfig(r config.Redis) (c redisconn.Config, err error) {
 	if r.Unresolved != nil {
 		return c, r.Unresolved
 	}
-	c = redisstate.Config{
+	c = redisconn.Config{
 		Addresses:        r.Addresses,
 		MasterName:       r.MasterName,
 		Cluster:          r.Cluster,
 		Username:         r.Username,
 		SentinelUsername: r.SentinelUsername,
 		Timeout:          r.Timeout,
-		TLS:              (*redisstate.TLS)(r.TLS),
+		TLS:              (*redisconn.TLS)(r.TLS),
 	}
 	if !r.Password.IsZero() {
 		c.Password, err = r.Password.Read()
@@ -83,10 +84,10 @@ func redisConfig(r config.Redis) (c redisstate.Config, err error) {
 
 // RedisCheck returns the configuration for checking that Redis meets the deployment's
 // requirements.
-func RedisCheck(cfg *config.Config) redisstate.CheckConfig {
-	c := redisstate.CheckConfig{ClockSkew: cfg.Keys.ClockSkew, ReplicasAck: cfg.Refresh.ReplicasAck, Addresses: cfg.Redis.Addresses}
+func RedisCheck(cfg *config.Config) redisconn.CheckConfig {
+	c := redisconn.CheckConfig{ClockSkew: cfg.Keys.ClockSkew, ReplicasAck: cfg.Refresh.ReplicasAck, Addresses: cfg.Redis.Addresses}
 	if cfg.Redis.MasterName != "" {
-		c.Sentinels = func() (redisstate.Config, error) { return redisConfig(cfg.Redis) }
+		c.Sentinels = func() (redisconn.Config, error) { return redisConfig(cfg.Redis) }
 	}
 	return c
 }
@@ -96,7 +97,7 @@ func RedisCheck(cfg *config.Config) redisstate.CheckConfig {
 //
 // TombstoneTTL is chosen so that a revoked session's tombstone lasts for as long as any
 // replica might accept the session's access tokens.
-func SessionsConfig(cfg *config.Config, client redisstate.Client, logger *slog.Logger) refresh.Config {
+func SessionsConfig(cfg *config.Config, client redisconn.Client, logger *slog.Logger) refresh.Config {
 	return refresh.Config{
 		Redis:               client,
 		Prefix:              cfg.Name.RedisPrefix(),

@@ -17,7 +17,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/testutil/realtest"
 )
 
@@ -76,9 +76,9 @@ func FreePort(t testing.TB) string {
 
 // Open returns a client that is configured the same way as in production. The client is
 // closed when the test ends.
-func Open(t testing.TB, c redisstate.Config) redis.UniversalClient {
+func Open(t testing.TB, c redisconn.Config) redis.UniversalClient {
 	t.Helper()
-	client, err := redisstate.Open(c)
+	client, err := redisconn.Open(c)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/alicebob/miniredis/v2"
 
+	"signet/redisconn"
 	"signet/redisstate"
 	"signet/testutil/redistest"
 	"signet/vaultkeys"
@@ -56,7 +57,7 @@ func newFake(*testing.T) *stores {
 func newReal(t *testing.T, address string) *stores {
 	t.Helper()
 	s := redisstate.New(redisstate.StateConfig{
-		Redis:  redistest.Open(t, redisstate.Config{Addresses: []string{address}, Timeout: time.Minute}),
+		Redis:  redistest.Open(t, redisconn.Config{Addresses: []string{address}, Timeout: time.Minute}),
 		Prefix: rand.Text() + ":", // tests may share the server
 		Logger: slog.New(slog.DiscardHandler),
 	})

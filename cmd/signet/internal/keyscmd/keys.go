@@ -15,7 +15,7 @@ import (
 	"signet/config"
 	"signet/internal/shellword"
 	"signet/internal/wait"
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/server/connect"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
@@ -92,7 +92,7 @@ type keysSession struct {
 	vaultErr       error // set if Vault is unusable
 	operator       *keyadmin.Operator
 	derivedRecords []audit.Record // audit records for the HS256 kids that this command derived
-	redis          redisstate.Client
+	redis          redisconn.Client
 }
 
 // commandLine returns a `signet keys` command line for the current configuration.
@@ -132,7 +132,7 @@ func openSession(cmd *cobra.Command, configPath string, otherSites ...string) (*
 	client, err := connect.Redis(cfg.Redis, logger)
 	if err != nil { // not fatal: a key can be revoked in Vault without Redis
 		k.note("continuing without Redis: %v", err)
-		client = redisstate.NewUnreachableClient(errors.New("the command is running without Redis"))
+		client = redisconn.NewUnreachableClient(errors.New("the command is running without Redis"))
 	}
 	k.redis = client
 	shared := connect.SharedState(cfg, client, logger)

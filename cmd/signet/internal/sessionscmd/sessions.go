@@ -14,7 +14,7 @@ import (
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/issuer"
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/refresh"
 	"signet/server/connect"
 )
@@ -52,7 +52,7 @@ func addOwnerFlags(cmd *cobra.Command, owner *refresh.Owner) {
 type sessionManager struct {
 	cmd   *cobra.Command
 	cfg   *config.Config
-	redis redisstate.Client
+	redis redisconn.Client
 	store *refresh.Store
 }
 
@@ -100,8 +100,8 @@ func describeOwner(o refresh.Owner) string {
 
 func (s *sessionManager) wrapRedisError(err error) error {
 	err = fmt.Errorf("redis at %s: %w", strings.Join(s.cfg.Redis.Addresses, ", "), err)
-	if redisstate.IsAccessDenied(err) {
-		return fmt.Errorf("%w; %s", err, redisstate.AccessDeniedRemedy)
+	if redisconn.IsAccessDenied(err) {
+		return fmt.Errorf("%w; %s", err, redisconn.AccessDeniedRemedy)
 	}
 	if errors.Is(err, refresh.ErrUnavailable) {
 		return fmt.Errorf("%w; check that Redis is running and that redis.addresses is correct", err)

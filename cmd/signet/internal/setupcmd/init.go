@@ -21,7 +21,7 @@ import (
 	"signet/internal/deployment"
 	"signet/internal/envvar"
 	"signet/internal/shellword"
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/server/connect"
 	"signet/signer"
 )
@@ -219,7 +219,7 @@ func (o *initOptions) checkRedisPassword(ctx context.Context, cfg *config.Config
 	defer cancel()
 	err = client.Ping(ctx).Err()
 	switch {
-	case !redisstate.IsAuthError(err):
+	case !redisconn.IsAuthError(err):
 		return nil
 	case o.RedisPassword == "":
 		return fmt.Errorf("redis at %s requires a password; nothing was written: set REDIS_PASSWORD and try again (`sudo -E` preserves the variable)", r.Addresses[0])

@@ -15,7 +15,7 @@ import (
 	"signet/config"
 	"signet/internal/envvar"
 	"signet/internal/finding"
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/server/connect"
 	"signet/vaultkeys/transit"
 )
@@ -87,5 +87,5 @@ func redisFindings(ctx context.Context, cfg *config.Config) []finding.Finding {
 		return []finding.Finding{{Severity: finding.Unknown, Where: "redis", Problem: err.Error(), Remedy: "fix the redis section of " + cfg.Path()}}
 	}
 	defer client.Close() //nolint:errcheck // nothing was written
-	return redisstate.CheckServer(ctx, client, connect.RedisCheck(cfg))
+	return redisconn.CheckServer(ctx, client, connect.RedisCheck(cfg))
 }

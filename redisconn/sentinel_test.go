@@ -1,4 +1,4 @@
-package redisstate_test
+package redisconn_test
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/testutil"
 	"signet/testutil/redistest"
 )
@@ -30,13 +30,13 @@ func newTestSentinel(t *testing.T, primary *redistest.Process, rules string) *te
 	text := fmt.Sprintf("bind 127.0.0.1\nport PORT\ndir DIR\nsentinel monitor main 127.0.0.1 %s 9\n"+
 		"user signet on >secret resetchannels -@all +sentinel|get-master-addr-by-name +sentinel|sentinels %s\n", primary.Port, rules)
 	p := redistest.StartConfigured(t, text, "--sentinel")
-	return &testSentinel{Process: p, admin: open(t, redisstate.Config{Addresses: []string{p.Addr}, Timeout: time.Minute})}
+	return &testSentinel{Process: p, admin: open(t, redisconn.Config{Addresses: []string{p.Addr}, Timeout: time.Minute})}
 }
 
 const maySubscribe = "+subscribe &+switch-master"
 
-func (s *testSentinel) config(log *testutil.LogBuffer) redisstate.Config {
-	return redisstate.Config{
+func (s *testSentinel) config(log *testutil.LogBuffer) redisconn.Config {
+	return redisconn.Config{
 		Addresses: []string{s.Addr}, MasterName: "main", SentinelUsername: "signet", SentinelPassword: "secret",
 		Timeout: time.Minute, Logger: slog.New(slog.NewTextHandler(log, nil)),
 	}
@@ -185,10 +185,10 @@ func TestCloseDisconnectsFromSentinel(t *testing.T) {
 func TestSentinelErrors(t *testing.T) {
 	t.Parallel()
 	sentinel := newTestSentinel(t, redistest.StartProcess(t), maySubscribe)
-	for want, misconfigure := range map[string]func(*redisstate.Config){
-		`does not monitor a primary named "other"`: func(c *redisstate.Config) { c.MasterName = "other" },
-		"WRONGPASS":          func(c *redisstate.Config) { c.SentinelPassword = "guess" },
-		"connection refused": func(c *redisstate.Config) { c.Addresses = []string{"127.0.0.1:" + redistest.FreePort(t)} },
+	for want, misconfigure := range map[string]func(*redisconn.Config){
+		`does not monitor a primary named "other"`: func(c *redisconn.Config) { c.MasterName = "other" },
+		"WRONGPASS":          func(c *redisconn.Config) { c.SentinelPassword = "guess" },
+		"connection refused": func(c *redisconn.Config) { c.Addresses = []string{"127.0.0.1:" + redistest.FreePort(t)} },
 	} {
 		config := sentinel.config(&testutil.LogBuffer{})
 		misconfigure(&config)

@@ -1,14 +1,15 @@
-package redisstate
+// Package redisconn connects to a single Redis server, to the primary that Sentinels name, or
+// to a Redis Cluster, and checks the servers' settings. The redisstate and refresh packages
+// define what is stored.
+package redisconn
 
 import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
-	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -16,16 +17,6 @@ import (
 
 	"signet/internal/tlsutil"
 )
-
-// ErrUnavailable indicates that Redis did not respond or returned an error.
-var ErrUnavailable = errors.New("redis is unavailable")
-
-func unavailable(op string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%w: %s: %w", ErrUnavailable, op, err)
-}
 
 // TLS configures TLS connections to Redis. The files are reloaded for each connection, so
 // renewing a certificate does not require a restart.
@@ -123,7 +114,8 @@ func Open(c Config) (Client, error) {
 	return client, nil
 }
 
-func timeoutOf(client Client) time.Duration {
+// Timeout returns how long each of client's commands may take.
+func Timeout(client Client) time.Duration {
 	switch c := client.(type) {
 	case *redis.Client:
 		return c.Options().ReadTimeout
@@ -209,42 +201,6 @@ func (t *TLS) config() (*tls.Config, error) {
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return load() }
 	return c, nil
 }
-
-// IsAccessDenied reports whether the server rejected the credentials or denied the
-// command. Retrying does not help.
-func IsAccessDenied(err error) bool {
-	return hasErrorPrefix(err, "WRONGPASS", "NOAUTH", "NOPERM")
-}
-
-// IsAuthError reports whether the password was missing or wrong.
-func IsAuthError(err error) bool { return hasErrorPrefix(err, "WRONGPASS", "NOAUTH") }
-
-// SetEvenIfFull is the source of setevenfull, a Lua function that lets revocation scripts
-// run SET on KEYS[1] even when Redis is out of memory. Redis checks the memory limit only
-// on a script's first write, so if the SET fails, the function performs a no-op write and
-// tries again.
-//
-// Because the no-op changes nothing, the SET is persisted as a single command. Two commands
-// would be persisted as a transaction, and Redis 7 drops a transaction on restart if the
-// default user is not allowed to run it.
-const SetEvenIfFull = `local function setevenfull(...)
-  local reply = redis.pcall('SET', KEYS[1], ...)
-  if type(reply) == 'table' and reply.err then
-    redis.pcall('ZREM', KEYS[1], '')
-    redis.call('SET', KEYS[1], ...)
-  end
-end
-`
-
-func isFull(err error) bool { return hasErrorPrefix(err, "OOM") }
-
-func hasErrorPrefix(err error, prefixes ...string) bool {
-	reply, ok := errors.AsType[redis.Error](err)
-	return ok && slices.ContainsFunc(prefixes, func(prefix string) bool { return redis.HasErrorPrefix(reply, prefix) })
-}
-
-// AccessDeniedRemedy is the advice to give an operator when [IsAccessDenied] is true.
-const AccessDeniedRemedy = "check redis.username and redis.password, and compare the user's permissions with deploy/redis/users.acl; ACL LOG shows what was denied"
 
 // LogTo redirects go-redis's process-wide log from stderr to logger.
 func LogTo(logger *slog.Logger) { redis.SetLogger(clientLogger{logger}) }

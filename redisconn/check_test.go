@@ -1,4 +1,4 @@
-package redisstate_test
+package redisconn_test
 
 import (
 	"crypto/tls"
@@ -13,13 +13,13 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"signet/internal/finding"
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
 // defaultCheck allows enough clock skew for the tests to pass on a busy machine.
-var defaultCheck = redisstate.CheckConfig{ClockSkew: 5 * time.Second}
+var defaultCheck = redisconn.CheckConfig{ClockSkew: 5 * time.Second}
 
 // requireWarnings fails the test unless got has exactly one finding for each substring in
 // problems.
@@ -63,8 +63,8 @@ func TestCheckServer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			addr := redistest.Start(t, c.args...)
-			client := open(t, redisstate.Config{Addresses: []string{addr}})
-			requireWarnings(t, redisstate.CheckServer(t.Context(), client, defaultCheck), c.want...)
+			client := open(t, redisconn.Config{Addresses: []string{addr}})
+			requireWarnings(t, redisconn.CheckServer(t.Context(), client, defaultCheck), c.want...)
 		})
 	}
 }
@@ -76,7 +76,7 @@ func TestCheckServerClock(t *testing.T) {
 	serverTime := time.UnixMilli(1_800_000_000_000)
 	server := miniredis.RunT(t)
 	server.SetTime(serverTime)
-	client := open(t, redisstate.Config{Addresses: []string{server.Addr()}})
+	client := open(t, redisconn.Config{Addresses: []string{server.Addr()}})
 	for name, c := range map[string]struct {
 		ahead time.Duration // negative if the server's clock is behind
 		want  string        // empty for no warning
@@ -90,20 +90,20 @@ func TestCheckServerClock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			localClock := func() time.Time { return serverTime.Add(-c.ahead) }
-			check := redisstate.CheckConfig{ClockSkew: 5 * time.Second, Now: localClock}
+			check := redisconn.CheckConfig{ClockSkew: 5 * time.Second, Now: localClock}
 			want := []string{"maxmemory-policy", "append-only file", "role", "version"} // miniredis does not report these
 			if c.want != "" {
 				want = append(want, c.want)
 			}
-			requireWarnings(t, redisstate.CheckServer(t.Context(), client, check), want...)
+			requireWarnings(t, redisconn.CheckServer(t.Context(), client, check), want...)
 		})
 	}
 }
 
 func TestCheckServerUnreachable(t *testing.T) {
 	t.Parallel()
-	client := open(t, redisstate.Config{Addresses: []string{"127.0.0.1:" + redistest.FreePort(t)}})
-	requireWarnings(t, redisstate.CheckServer(t.Context(), client, defaultCheck), "is unreachable")
+	client := open(t, redisconn.Config{Addresses: []string{"127.0.0.1:" + redistest.FreePort(t)}})
+	requireWarnings(t, redisconn.CheckServer(t.Context(), client, defaultCheck), "is unreachable")
 }
 
 // When the server's certificate fails verification, the suggested remedy must name the
@@ -129,21 +129,21 @@ func TestCertificateRemedy(t *testing.T) {
 	t.Cleanup(server.Close)
 	addr := server.Listener.Addr().String()
 	for name, c := range map[string]struct {
-		tls        redisstate.TLS
+		tls        redisconn.TLS
 		configured string // from redis.addresses
 		want       string // substring of the remedy
 	}{
-		"configured address":      {redisstate.TLS{CACert: files.CA}, addr, "redis.addresses"},
-		"configured server name":  {redisstate.TLS{CACert: files.CA, ServerName: "other.test"}, addr, "redis.tls.server_name"},
-		"address from a Sentinel": {redisstate.TLS{CACert: files.CA}, "sentinel.test:26379", "sentinel announce-hostnames yes"},
-		"unknown CA":              {redisstate.TLS{CACert: redistest.Certificates(t).CA, ServerName: "redis.test"}, addr, "redis.tls.ca_cert"},
+		"configured address":      {redisconn.TLS{CACert: files.CA}, addr, "redis.addresses"},
+		"configured server name":  {redisconn.TLS{CACert: files.CA, ServerName: "other.test"}, addr, "redis.tls.server_name"},
+		"address from a Sentinel": {redisconn.TLS{CACert: files.CA}, "sentinel.test:26379", "sentinel announce-hostnames yes"},
+		"unknown CA":              {redisconn.TLS{CACert: redistest.Certificates(t).CA, ServerName: "redis.test"}, addr, "redis.tls.ca_cert"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			client := open(t, redisstate.Config{Addresses: []string{addr}, TLS: &c.tls, Timeout: time.Minute})
+			client := open(t, redisconn.Config{Addresses: []string{addr}, TLS: &c.tls, Timeout: time.Minute})
 			check := defaultCheck
 			check.Addresses = []string{c.configured}
-			findings := redisstate.CheckServer(t.Context(), client, check)
+			findings := redisconn.CheckServer(t.Context(), client, check)
 			requireWarnings(t, findings, "is unreachable")
 			if !strings.Contains(findings[0].Remedy, c.want) {
 				t.Errorf("got %s, want a remedy containing %q", findings[0], c.want)
@@ -158,20 +158,20 @@ func TestCluster(t *testing.T) {
 	t.Parallel()
 	addr := redistest.Start(t, "--port", "PORT", "--cluster-enabled", "yes", "--cluster-announce-ip", "127.0.0.1",
 		"--cluster-port", redistest.FreePort(t), "--cluster-require-full-coverage", "no", "--maxmemory-policy", "volatile-ttl", "--appendonly", "yes")
-	standalone := open(t, redisstate.Config{Addresses: []string{addr}})
+	standalone := open(t, redisconn.Config{Addresses: []string{addr}})
 	if err := standalone.Do(t.Context(), "CLUSTER", "ADDSLOTSRANGE", "0", "16383").Err(); err != nil {
 		t.Fatal(err)
 	}
 	testutil.PollUntil(t, time.Minute, "the cluster is up", func() bool {
 		return strings.Contains(standalone.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
 	})
-	findings := redisstate.CheckServer(t.Context(), standalone, defaultCheck)
+	findings := redisconn.CheckServer(t.Context(), standalone, defaultCheck)
 	requireWarnings(t, findings, "maxmemory-policy is volatile-ttl", "is a cluster node")
 	if remedy := findings[len(findings)-1].Remedy; remedy != "set redis.cluster: true" {
 		t.Errorf("unexpected remedy %q", remedy)
 	}
-	cluster := open(t, redisstate.Config{Addresses: []string{addr}, Cluster: true})
-	findings = redisstate.CheckServer(t.Context(), cluster, defaultCheck)
+	cluster := open(t, redisconn.Config{Addresses: []string{addr}, Cluster: true})
+	findings = redisconn.CheckServer(t.Context(), cluster, defaultCheck)
 	requireWarnings(t, findings, "maxmemory-policy is volatile-ttl")
 	if findings[0].Where != "redis "+addr {
 		t.Errorf("got a warning about %q, want redis %s", findings[0].Where, addr)
@@ -184,31 +184,31 @@ func TestCheckReplicas(t *testing.T) {
 	t.Parallel()
 	primary := redistest.Start(t, "--appendonly", "yes", "--repl-diskless-sync-delay", "0")
 	redistest.Start(t, "--replicaof", strings.Replace(primary, ":", " ", 1))
-	client := open(t, redisstate.Config{Addresses: []string{primary}})
+	client := open(t, redisconn.Config{Addresses: []string{primary}})
 	testutil.PollUntil(t, time.Minute, "the replica is connected", func() bool {
 		return strings.Contains(client.Info(t.Context(), "replication").Val(), "state=online")
 	})
 	for replicasAck, want := range map[int][]string{0: nil, 1: nil, 2: {"has 1 connected replica but"}} {
 		c := defaultCheck
 		c.ReplicasAck = replicasAck
-		requireWarnings(t, redisstate.CheckServer(t.Context(), client, c), want...)
+		requireWarnings(t, redisconn.CheckServer(t.Context(), client, c), want...)
 	}
 
 	// With INFO disabled, the replica count is unknown.
 	withoutInfo := redistest.Start(t, "--appendonly", "yes", "--rename-command", "INFO", "")
 	c := defaultCheck
 	c.ReplicasAck = 1
-	findings := redisstate.CheckServer(t.Context(), open(t, redisstate.Config{Addresses: []string{withoutInfo}}), c)
+	findings := redisconn.CheckServer(t.Context(), open(t, redisconn.Config{Addresses: []string{withoutInfo}}), c)
 	requireWarnings(t, findings, "append-only file", "role", "version", "how many replicas")
 }
 
 // startSentinel starts a Sentinel that monitors a master named "main". The text in
 // extraConfig is appended to the Sentinel's configuration file.
-func startSentinel(t *testing.T, masterPort string, quorum int, extraConfig string) redisstate.Config {
+func startSentinel(t *testing.T, masterPort string, quorum int, extraConfig string) redisconn.Config {
 	t.Helper()
 	text := fmt.Sprintf("bind 127.0.0.1\nport PORT\ndir DIR\nsentinel monitor main 127.0.0.1 %s %d\n%s", masterPort, quorum, extraConfig)
 	sentinel := redistest.StartConfigured(t, text, "--sentinel")
-	return redisstate.Config{Addresses: []string{sentinel.Addr}, MasterName: "main"}
+	return redisconn.Config{Addresses: []string{sentinel.Addr}, MasterName: "main"}
 }
 
 // Each Sentinel in this test runs without peers, so every check that can count the
@@ -218,33 +218,33 @@ func TestCheckSentinels(t *testing.T) {
 	_, masterPort, _ := strings.Cut(redistest.Start(t), ":")
 
 	validConfig := startSentinel(t, masterPort, 1, "")
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), validConfig), "only 1 Sentinel;")
+	requireWarnings(t, redisconn.CheckSentinels(t.Context(), validConfig), "only 1 Sentinel;")
 
 	withoutQuorum := startSentinel(t, masterPort, 2, "")
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), withoutQuorum), "only 1 Sentinel;", "no quorum")
+	requireWarnings(t, redisconn.CheckSentinels(t.Context(), withoutQuorum), "only 1 Sentinel;", "no quorum")
 
 	unknownMaster := validConfig
 	unknownMaster.MasterName = "other"
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), unknownMaster), "cannot get the address of master other")
+	requireWarnings(t, redisconn.CheckSentinels(t.Context(), unknownMaster), "cannot get the address of master other")
 
 	const restrictedUser = "user signet-sentinel on >secret allchannels +@all -sentinel|sentinels -sentinel|ckquorum\n"
 	restricted := startSentinel(t, masterPort, 1, restrictedUser)
 	restricted.SentinelUsername = "signet-sentinel"
 	restricted.SentinelPassword = "secret"
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), restricted), "its peers", "whether there is a quorum")
+	requireWarnings(t, redisconn.CheckSentinels(t.Context(), restricted), "its peers", "whether there is a quorum")
 	restricted.SentinelPassword = "guess"
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), restricted), "cannot get the address of master main")
+	requireWarnings(t, redisconn.CheckSentinels(t.Context(), restricted), "cannot get the address of master main")
 
-	down := redisstate.Config{Addresses: []string{"127.0.0.1:" + redistest.FreePort(t)}, MasterName: "main"}
-	findings := redisstate.CheckSentinels(t.Context(), down)
+	down := redisconn.Config{Addresses: []string{"127.0.0.1:" + redistest.FreePort(t)}, MasterName: "main"}
+	findings := redisconn.CheckSentinels(t.Context(), down)
 	requireWarnings(t, findings, "cannot get the address of master main")
 	if findings[0].Where != "redis "+down.Addresses[0] {
 		t.Errorf("got a warning about %q, want redis %s", findings[0].Where, down.Addresses[0])
 	}
 
 	missingCA := down
-	missingCA.TLS = &redisstate.TLS{CACert: "/nowhere"}
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), missingCA), "nowhere")
+	missingCA.TLS = &redisconn.TLS{CACert: "/nowhere"}
+	requireWarnings(t, redisconn.CheckSentinels(t.Context(), missingCA), "nowhere")
 }
 
 // The test removes 101 slots from a one-node cluster. Depending on
@@ -264,7 +264,7 @@ func TestCheckClusterState(t *testing.T) {
 	} {
 		addr := redistest.Start(t, "--port", "PORT", "--cluster-enabled", "yes", "--cluster-announce-ip", "127.0.0.1",
 			"--cluster-port", redistest.FreePort(t), "--cluster-require-full-coverage", coverage, "--appendonly", "yes")
-		node := open(t, redisstate.Config{Addresses: []string{addr}})
+		node := open(t, redisconn.Config{Addresses: []string{addr}})
 		do := func(args ...any) {
 			t.Helper()
 			if err := node.Do(t.Context(), args...).Err(); err != nil {
@@ -279,19 +279,19 @@ func TestCheckClusterState(t *testing.T) {
 		}
 		do("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
 		waitForInfo("cluster_state:ok")
-		cluster := open(t, redisstate.Config{Addresses: []string{addr}, Cluster: true})
-		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), c.wantWithAllSlots...)
+		cluster := open(t, redisconn.Config{Addresses: []string{addr}, Cluster: true})
+		requireWarnings(t, redisconn.CheckServer(t.Context(), cluster, defaultCheck), c.wantWithAllSlots...)
 
 		do("CLUSTER", "DELSLOTSRANGE", 0, 100) // leaves 16283 of 16384
 		if coverage == "yes" {
 			waitForInfo("cluster_state:fail")
 		}
 		waitForInfo("cluster_slots_ok:16283")
-		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), c.wantWithMissingSlots...)
+		requireWarnings(t, redisconn.CheckServer(t.Context(), cluster, defaultCheck), c.wantWithMissingSlots...)
 
 		// When CLUSTER INFO is denied, the cluster's state is unknown, but the coverage
 		// setting can still be read through CONFIG.
 		do("ACL", "SETUSER", "default", "-cluster|info")
-		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), append(c.wantWithAllSlots, "state of the cluster")...)
+		requireWarnings(t, redisconn.CheckServer(t.Context(), cluster, defaultCheck), append(c.wantWithAllSlots, "state of the cluster")...)
 	}
 }

@@ -1,4 +1,4 @@
-package redisstate_test
+package redisconn_test
 
 import (
 	"context"
@@ -13,11 +13,11 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/internal/finding"
-	"signet/redisstate"
+	"signet/redisconn"
 )
 
 // unreachableClient simulates an unreachable Redis server.
-type unreachableClient struct{ redisstate.Client }
+type unreachableClient struct{ redisconn.Client }
 
 var errDown = errors.New("unavailable")
 
@@ -40,7 +40,7 @@ func TestLogFindings(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		var log strings.Builder
-		if err := redisstate.LogFindings(ctx, unreachableClient{}, redisstate.CheckConfig{}, slog.New(slog.NewTextHandler(&log, nil))); err == nil {
+		if err := redisconn.LogFindings(ctx, unreachableClient{}, redisconn.CheckConfig{}, slog.New(slog.NewTextHandler(&log, nil))); err == nil {
 			t.Error("LogFindings succeeded although Redis never responded")
 		}
 		if n := strings.Count(log.String(), "Redis is unreachable"); n != 1 {
@@ -52,13 +52,13 @@ func TestLogFindings(t *testing.T) {
 // A failure to check the Sentinels must be logged and counted as a finding.
 func TestLogFindingsSentinelError(t *testing.T) {
 	t.Parallel()
-	client := open(t, redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second})
-	check := redisstate.CheckConfig{
+	client := open(t, redisconn.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second})
+	check := redisconn.CheckConfig{
 		ClockSkew: time.Hour,
-		Sentinels: func() (redisstate.Config, error) { return redisstate.Config{}, errors.New("no password") },
+		Sentinels: func() (redisconn.Config, error) { return redisconn.Config{}, errors.New("no password") },
 	}
 	var log strings.Builder
-	if err := redisstate.LogFindings(t.Context(), client, check, slog.New(slog.NewTextHandler(&log, nil))); err != nil {
+	if err := redisconn.LogFindings(t.Context(), client, check, slog.New(slog.NewTextHandler(&log, nil))); err != nil {
 		t.Fatal(err)
 	}
 	for _, text := range []string{
@@ -75,20 +75,20 @@ func TestLogFindingsSentinelError(t *testing.T) {
 // If shutdown interrupts a check, the interruption must not be logged as a server problem.
 func TestLogFindingsInterrupted(t *testing.T) {
 	t.Parallel()
-	servers := redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second}
+	servers := redisconn.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second}
 	client := open(t, servers)
 	for name, c := range map[string]struct {
-		newConfig   func(stop func()) redisstate.CheckConfig
+		newConfig   func(stop func()) redisconn.CheckConfig
 		unwantedLog string
 	}{
-		"during the Redis check": {func(stop func()) redisstate.CheckConfig {
-			return redisstate.CheckConfig{Now: func() time.Time {
+		"during the Redis check": {func(stop func()) redisconn.CheckConfig {
+			return redisconn.CheckConfig{Now: func() time.Time {
 				stop()
 				return time.Now()
 			}}
 		}, "Redis does not report its time"},
-		"during the Sentinel check": {func(stop func()) redisstate.CheckConfig {
-			return redisstate.CheckConfig{ClockSkew: time.Hour, Sentinels: func() (redisstate.Config, error) {
+		"during the Sentinel check": {func(stop func()) redisconn.CheckConfig {
+			return redisconn.CheckConfig{ClockSkew: time.Hour, Sentinels: func() (redisconn.Config, error) {
 				stop()
 				return servers, nil
 			}}
@@ -99,7 +99,7 @@ func TestLogFindingsInterrupted(t *testing.T) {
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
 			var log strings.Builder
-			err := redisstate.LogFindings(ctx, client, c.newConfig(stop), slog.New(slog.NewTextHandler(&log, nil)))
+			err := redisconn.LogFindings(ctx, client, c.newConfig(stop), slog.New(slog.NewTextHandler(&log, nil)))
 			if !errors.Is(err, context.Canceled) {
 				t.Errorf("got error %v, want %v", err, context.Canceled)
 			}
@@ -113,14 +113,14 @@ func TestLogFindingsInterrupted(t *testing.T) {
 // The warnings appear on the status page, so they must not reveal a Sentinel's address.
 func TestLogFindingsReportsWarnings(t *testing.T) {
 	t.Parallel()
-	client := open(t, redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second})
+	client := open(t, redisconn.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second})
 	// These servers are not Sentinels, so their errors quote the command.
 	addresses := []string{miniredis.RunT(t).Addr(), miniredis.RunT(t).Addr()}
 	var got string
-	check := redisstate.CheckConfig{
+	check := redisconn.CheckConfig{
 		ClockSkew: time.Hour,
-		Sentinels: func() (redisstate.Config, error) {
-			return redisstate.Config{Addresses: addresses, MasterName: "main", Timeout: 10 * time.Second}, nil
+		Sentinels: func() (redisconn.Config, error) {
+			return redisconn.Config{Addresses: addresses, MasterName: "main", Timeout: 10 * time.Second}, nil
 		},
 		OnWarnings: func(warnings []finding.Finding) {
 			for _, w := range warnings {
@@ -128,7 +128,7 @@ func TestLogFindingsReportsWarnings(t *testing.T) {
 			}
 		},
 	}
-	if err := redisstate.LogFindings(t.Context(), client, check, slog.New(slog.DiscardHandler)); err != nil {
+	if err := redisconn.LogFindings(t.Context(), client, check, slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"redis: Redis does not report its maxmemory-policy\n", "redis: cannot get the address of master main from the Sentinel\n"} {

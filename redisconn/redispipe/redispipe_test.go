@@ -14,16 +14,16 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
-	"signet/redispipe"
-	"signet/redisstate"
+	"signet/redisconn"
+	"signet/redisconn/redispipe"
 	"signet/testutil"
 	"signet/testutil/redistest"
 )
 
 // configFor returns a configuration for addr with a timeout that is long enough for a busy
 // machine.
-func configFor(addr string) redisstate.Config {
-	return redisstate.Config{Addresses: []string{addr}, Timeout: 10 * time.Second}
+func configFor(addr string) redisconn.Config {
+	return redisconn.Config{Addresses: []string{addr}, Timeout: 10 * time.Second}
 }
 
 // Concurrent callers must each receive their own responses. They must also share round
@@ -150,7 +150,7 @@ func TestAuthFailure(t *testing.T) {
 	t.Parallel()
 	mini := miniredis.RunT(t)
 	mini.RequireUserAuth("signet", "right")
-	server := redistest.Open(t, redisstate.Config{Addresses: []string{mini.Addr()}, Username: "signet", Password: "wrong", Timeout: 10 * time.Second})
+	server := redistest.Open(t, redisconn.Config{Addresses: []string{mini.Addr()}, Username: "signet", Password: "wrong", Timeout: 10 * time.Second})
 	c := redispipe.New(server, slog.Default())
 	ctx := t.Context()
 	cmds := []redis.Cmder{redis.NewStringCmd(ctx, "get", "a"), redis.NewStatusCmd(ctx, "set", "b", "x"), redis.NewCmd(ctx, "incr", "c")}

@@ -1,6 +1,7 @@
-package redisstate_test
+package redisconn_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +20,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/testutil"
 	"signet/testutil/realtest"
 	"signet/testutil/redistest"
@@ -32,15 +33,15 @@ func TestOpenRejectsBadTLSFiles(t *testing.T) {
 	testutil.WriteFile(t, garbage, "no certificate")
 	oneAddress := []string{"127.0.0.1:1"}
 	cases := map[string]struct {
-		config redisstate.Config
+		config redisconn.Config
 		want   string
 	}{
-		"missing CA file":    {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{CACert: filepath.Join(dir, "none")}}, "CA certificates"},
-		"CA file is not PEM": {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{CACert: garbage}}, "no certificate"},
-		"cert is not PEM":    {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{Cert: garbage, Key: garbage}}, "client certificate"},
+		"missing CA file":    {redisconn.Config{Addresses: oneAddress, TLS: &redisconn.TLS{CACert: filepath.Join(dir, "none")}}, "CA certificates"},
+		"CA file is not PEM": {redisconn.Config{Addresses: oneAddress, TLS: &redisconn.TLS{CACert: garbage}}, "no certificate"},
+		"cert is not PEM":    {redisconn.Config{Addresses: oneAddress, TLS: &redisconn.TLS{Cert: garbage, Key: garbage}}, "client certificate"},
 	}
 	for name, c := range cases {
-		if _, err := redisstate.Open(c.config); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := redisconn.Open(c.config); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want an error about %q", name, err, c.want)
 		}
 	}
@@ -65,7 +66,7 @@ func TestUnresponsiveServer(t *testing.T) {
 			accepted <- conn
 		}
 	}()
-	client := redistest.Open(t, redisstate.Config{Addresses: []string{listener.Addr().String()}})
+	client := redistest.Open(t, redisconn.Config{Addresses: []string{listener.Addr().String()}})
 	if single, ok := client.(*redis.Client); !ok || single.Options().ReadTimeout != 300*time.Millisecond {
 		t.Fatal("the default timeout is not 300ms")
 	}
@@ -87,20 +88,20 @@ func TestTLS(t *testing.T) {
 	acl := testutil.TempFile(t, "users.acl", "user default off\nuser signet on >secret ~signet:* +@all\n")
 	addr := redistest.Start(t, "--port", "0", "--tls-port", "PORT", "--tls-ca-cert-file", files.CA, "--tls-cert-file", files.Cert,
 		"--tls-key-file", files.Key, "--tls-auth-clients", "yes", "--aclfile", acl)
-	validConfig := redisstate.Config{
+	validConfig := redisconn.Config{
 		Addresses: []string{addr}, Username: "signet", Password: "secret",
-		TLS: &redisstate.TLS{CACert: files.CA, Cert: files.Cert, Key: files.Key, ServerName: "redis.test"},
+		TLS: &redisconn.TLS{CACert: files.CA, Cert: files.Cert, Key: files.Key, ServerName: "redis.test"},
 	}
 	if err := open(t, validConfig).Ping(t.Context()).Err(); err != nil {
 		t.Fatalf("Ping over TLS failed: %v", err)
 	}
-	misconfigurations := map[string]func(c *redisstate.Config){
-		"plain TCP":             func(c *redisstate.Config) { c.TLS = nil },
-		"system roots":          func(c *redisstate.Config) { c.TLS.CACert = "" },
-		"no client certificate": func(c *redisstate.Config) { c.TLS.Cert, c.TLS.Key = "", "" },
-		"wrong server name":     func(c *redisstate.Config) { c.TLS.ServerName = "other.test" },
-		"wrong password":        func(c *redisstate.Config) { c.Password = "guess" },
-		"no user":               func(c *redisstate.Config) { c.Username, c.Password = "", "" },
+	misconfigurations := map[string]func(c *redisconn.Config){
+		"plain TCP":             func(c *redisconn.Config) { c.TLS = nil },
+		"system roots":          func(c *redisconn.Config) { c.TLS.CACert = "" },
+		"no client certificate": func(c *redisconn.Config) { c.TLS.Cert, c.TLS.Key = "", "" },
+		"wrong server name":     func(c *redisconn.Config) { c.TLS.ServerName = "other.test" },
+		"wrong password":        func(c *redisconn.Config) { c.Password = "guess" },
+		"no user":               func(c *redisconn.Config) { c.Username, c.Password = "", "" },
 	}
 	for name, mutate := range misconfigurations {
 		c := validConfig
@@ -122,7 +123,7 @@ func TestCARotation(t *testing.T) {
 	testutil.WriteFile(t, file, testutil.ReadFile(t, old.CA))
 	addr := redistest.Start(t, "--port", "0", "--tls-port", "PORT", "--tls-ca-cert-file", old.CA, "--tls-cert-file", old.Cert,
 		"--tls-key-file", old.Key, "--tls-auth-clients", "no")
-	client := open(t, redisstate.Config{Addresses: []string{addr}, TLS: &redisstate.TLS{CACert: file}})
+	client := open(t, redisconn.Config{Addresses: []string{addr}, TLS: &redisconn.TLS{CACert: file}})
 	if err := client.Do(t.Context(), "CONFIG", "SET", "tls-cert-file", next.Cert, "tls-key-file", next.Key).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +137,7 @@ func TestCARotation(t *testing.T) {
 
 // closeConnections makes the server close every connection, which forces the client to
 // redial.
-func closeConnections(t *testing.T, client redisstate.Client) {
+func closeConnections(t *testing.T, client redisconn.Client) {
 	t.Helper()
 	_ = client.Do(t.Context(), "CLIENT", "KILL", "SKIPME", "no").Err() // fails because it kills its own connection
 }
@@ -157,7 +158,7 @@ func TestPasswordRotation(t *testing.T) {
 		return text, nil
 	}
 	addr := redistest.Start(t, "--requirepass", configuredPassword)
-	client := open(t, redisstate.Config{Addresses: []string{addr}, Password: configuredPassword, ReadPassword: readPassword})
+	client := open(t, redisconn.Config{Addresses: []string{addr}, Password: configuredPassword, ReadPassword: readPassword})
 	for _, step := range []struct{ server, file string }{
 		{server: "two", file: "two"},
 		{server: configuredPassword, file: configuredPassword},
@@ -179,7 +180,7 @@ func TestPasswordRotation(t *testing.T) {
 func TestReconnectsImmediately(t *testing.T) {
 	t.Parallel()
 	port := redistest.FreePort(t)
-	client := open(t, redisstate.Config{Addresses: []string{"127.0.0.1:" + port}})
+	client := open(t, redisconn.Config{Addresses: []string{"127.0.0.1:" + port}})
 	var callers sync.WaitGroup
 	// Run 200 commands that fail. After 64 failed dials (the pool size), go-redis would
 	// normally redial only once per second.
@@ -206,7 +207,7 @@ func TestDialOutlivesCaller(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	dial := redisstate.DetachDial((&net.Dialer{}).DialContext, time.Minute)
+	dial := redisconn.DetachDial((&net.Dialer{}).DialContext, time.Minute)
 	conn, err := dial(ctx, "tcp", miniredis.RunT(t).Addr())
 	if err != nil {
 		t.Fatal(err)
@@ -218,8 +219,8 @@ func TestDialOutlivesCaller(t *testing.T) {
 // LogTo.
 func TestLogTo(t *testing.T) {
 	var log testutil.LogBuffer
-	redisstate.LogTo(slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))
-	client := redisstate.NewUnreachableClient(errors.New("injected dial failure"))
+	redisconn.LogTo(slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	client := redisconn.NewUnreachableClient(errors.New("injected dial failure"))
 	t.Cleanup(func() { _ = client.Close() })
 	if err := client.Ping(t.Context()).Err(); err == nil {
 		t.Fatal("Ping succeeded without a connection")
@@ -257,9 +258,25 @@ exec "$2" -test.run='^TestDeadIPv6$'`, "sh", hosts, os.Args[0])
 	}
 	const timeout = 300 * time.Millisecond // the default command timeout
 	testutil.PollUntil(t, time.Minute, "a new connection takes less than "+timeout.String(), func() bool {
-		client := redistest.Open(t, redisstate.Config{Addresses: []string{"redis.test:" + port}})
+		client := redistest.Open(t, redisconn.Config{Addresses: []string{"redis.test:" + port}})
 		start := time.Now()
 		err := client.Ping(t.Context()).Err()
 		return err == nil && time.Since(start) < timeout
 	})
+}
+
+// open returns a client for c. Unless c sets a timeout, it is long enough for a busy machine.
+func open(t *testing.T, c redisconn.Config) redis.UniversalClient {
+	t.Helper()
+	c.Timeout = cmp.Or(c.Timeout, 10*time.Second)
+	client, err := redisconn.Open(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := client.Close(); err != nil {
+			t.Errorf("closing the client: %v", err)
+		}
+	})
+	return client
 }

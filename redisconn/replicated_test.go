@@ -1,4 +1,4 @@
-package redisstate_test
+package redisconn_test
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/testutil"
 	"signet/testutil/redistest"
 )
@@ -56,7 +56,7 @@ func TestReplicatedWriter(t *testing.T) {
 // testAcknowledged checks that an acknowledged write is immediately visible on the replica. In
 // a cluster, the keys span both primaries.
 func testAcknowledged(t *testing.T, s topology) {
-	w := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
+	w := &redisconn.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
 	for i := range 5 {
 		key := fmt.Sprint("confirmed-", i)
 		for _, value := range []string{"1", "2"} {
@@ -75,14 +75,14 @@ func testAcknowledged(t *testing.T, s topology) {
 // fresh one.
 func testUnacknowledged(t *testing.T, s topology) {
 	const key = "unconfirmed"
-	replace(t, &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}, key, "before")
+	replace(t, &redisconn.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}, key, "before")
 	s.suspend()
 	defer s.resume()
-	sharedWriter := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
+	sharedWriter := &redisconn.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
 	for range 3 {
 		requireNotReplicated(t, sharedWriter, key)
 		flushScripts(t, s.primary(key))
-		requireNotReplicated(t, &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}, key)
+		requireNotReplicated(t, &redisconn.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}, key)
 	}
 	if got := s.primary(key).Get(t.Context(), key).Val(); got != "after" {
 		t.Errorf("primary has %q, want \"after\"", got)
@@ -96,7 +96,7 @@ func testUnacknowledged(t *testing.T, s topology) {
 
 // requireNotReplicated writes "after" to key and expects ErrNotReplicated. It retries on
 // other errors, since the client may time out on a busy machine.
-func requireNotReplicated(t *testing.T, w *redisstate.ReplicatedWriter, key string) {
+func requireNotReplicated(t *testing.T, w *redisconn.ReplicatedWriter, key string) {
 	t.Helper()
 	deadline := time.Now().Add(30 * time.Second)
 	for {
@@ -104,7 +104,7 @@ func requireNotReplicated(t *testing.T, w *redisstate.ReplicatedWriter, key stri
 		switch {
 		case err == nil:
 			t.Fatal("the write succeeded although the replica is suspended")
-		case errors.Is(err, redisstate.ErrNotReplicated):
+		case errors.Is(err, redisconn.ErrNotReplicated):
 			return
 		case time.Now().After(deadline):
 			t.Fatalf("got %v, want ErrNotReplicated", err)
@@ -117,7 +117,7 @@ func testWaitingDisabled(t *testing.T, s topology) {
 	const key = "without-replicas"
 	s.suspend()
 	defer s.resume()
-	w := &redisstate.ReplicatedWriter{Redis: s.newClient()}
+	w := &redisconn.ReplicatedWriter{Redis: s.newClient()}
 	replace(t, w, key, "1")
 	flushScripts(t, s.primary(key))
 	if before := replace(t, w, key, "2"); before != "1" {
@@ -132,9 +132,9 @@ func testScriptErrors(t *testing.T, s topology) {
 		t.Fatal(err)
 	}
 	for _, replicas := range []int{0, 1} {
-		w := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: replicas}
+		w := &redisconn.ReplicatedWriter{Redis: s.newClient(), Replicas: replicas}
 		err := w.Run(t.Context(), replaceScript, []string{key}, "1").Err()
-		if err == nil || errors.Is(err, redisstate.ErrNotReplicated) || !strings.Contains(err.Error(), "WRONGTYPE") {
+		if err == nil || errors.Is(err, redisconn.ErrNotReplicated) || !strings.Contains(err.Error(), "WRONGTYPE") {
 			t.Errorf("%d replicas: got %v, want WRONGTYPE", replicas, err)
 		}
 	}
@@ -145,7 +145,7 @@ func testCanceled(t *testing.T, s topology) {
 	const key = "canceled"
 	canceledCtx, cancel := context.WithCancel(t.Context())
 	cancel()
-	w := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
+	w := &redisconn.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
 	if err := w.Run(canceledCtx, replaceScript, []string{key}, "1").Err(); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want context.Canceled", err)
 	}
@@ -157,7 +157,7 @@ func testCanceled(t *testing.T, s topology) {
 // replace sets key to value and returns the previous value. It retries on errors, since the
 // client may time out on a busy machine. A cluster redirect fails the test, because the
 // writer must follow redirects itself.
-func replace(t *testing.T, w *redisstate.ReplicatedWriter, key, value string) (before string) {
+func replace(t *testing.T, w *redisconn.ReplicatedWriter, key, value string) (before string) {
 	t.Helper()
 	deadline := time.Now().Add(30 * time.Second)
 	for {
@@ -193,7 +193,7 @@ func startPair(t *testing.T) topology {
 		return strings.Contains(replicaClient.Info(t.Context(), "replication").Val(), "master_link_status:up")
 	})
 	return topology{
-		newClient: func() redis.UniversalClient { return open(t, redisstate.Config{Addresses: []string{primary}}) },
+		newClient: func() redis.UniversalClient { return open(t, redisconn.Config{Addresses: []string{primary}}) },
 		primary:   func(string) *redis.Client { return primaryClient },
 		replica:   func(string) *redis.Client { return replicaClient },
 		suspend:   func() { replica.Suspend(t) },
@@ -213,7 +213,7 @@ func clusterTopology(t *testing.T, c *redistest.Cluster) topology {
 	}
 	return topology{
 		newClient: func() redis.UniversalClient {
-			return open(t, redisstate.Config{Addresses: []string{c.Masters[0].Addr, c.Masters[1].Addr}, Cluster: true})
+			return open(t, redisconn.Config{Addresses: []string{c.Masters[0].Addr, c.Masters[1].Addr}, Cluster: true})
 		},
 		primary: func(key string) *redis.Client {
 			owner, _ := c.Owner(t, key)
@@ -236,7 +236,7 @@ func TestReplicatedWriterFindsMovedSlot(t *testing.T) {
 	t.Parallel()
 	c := redistest.StartCluster(t, redistest.ClusterConfig{Masters: 2, Replicas: 1})
 	const key = "moved"
-	w := &redisstate.ReplicatedWriter{Redis: clusterTopology(t, c).newClient(), Replicas: 1}
+	w := &redisconn.ReplicatedWriter{Redis: clusterTopology(t, c).newClient(), Replicas: 1}
 	replace(t, w, key, "before")
 	owner, slot := c.Owner(t, key)
 	oldPrimary, newPrimary := c.Masters[owner], c.Masters[1-owner]

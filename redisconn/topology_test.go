@@ -1,4 +1,4 @@
-package redisstate_test
+package redisconn_test
 
 import (
 	"fmt"
@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/redisstate"
+	"signet/redisconn"
 	"signet/testutil/redistest"
 )
 
@@ -23,12 +23,12 @@ func TestClusterDiscoveryErrors(t *testing.T) {
 		"server is down":       {"127.0.0.1:" + redistest.FreePort(t), "", "", "connection refused"},
 		"server is standalone": {redistest.Start(t), "", "", "cluster support disabled"},
 	} {
-		client := open(t, redisstate.Config{
+		client := open(t, redisconn.Config{
 			Addresses: []string{c.address}, Cluster: true, Username: c.username, Password: c.password, Timeout: 10 * time.Second,
 		})
 		if err := client.Get(t.Context(), "x").Err(); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: got %v, want an error about %q", name, err, c.want)
 		}
-		requireWarnings(t, redisstate.CheckServer(t.Context(), client, defaultCheck), c.want)
+		requireWarnings(t, redisconn.CheckServer(t.Context(), client, defaultCheck), c.want)
 	}
 }

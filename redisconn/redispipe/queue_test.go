@@ -15,7 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redispipe"
+	"signet/redisconn/redispipe"
 )
 
 // These tests use a fake network that holds each round trip until the test completes it, so
