@@ -1,0 +1,86 @@
+package issuer
+
+import (
+	"slices"
+	"strings"
+
+	"signet/clients"
+)
+
+// errGrantNoLongerAllowed indicates that the client's policy no longer allows any of the
+// granted scopes, or any of the granted audiences. A refresh returns this error as is. A
+// token exchange substitutes a different error, because it involves no refresh token.
+var errGrantNoLongerAllowed = invalidRefreshTokenError(nil)
+
+func exceedsGrantError(parameter, value string, allowed []string) *Error {
+	code := InvalidScope
+	if parameter == "audience" {
+		code = InvalidTarget
+	}
+	e := Reject(code, "the requested %s exceeds the original grant; narrow it or omit it", parameter)
+	e.ClientDescription = describeRejectedValue(parameter, value, "exceeds the original grant", allowed)
+	return e
+}
+
+// narrowScope applies [narrow] to the granted and requested scopes (RFC 6749 section 6). If
+// no scope was granted and none is requested, the result is empty.
+func narrowScope(client *clients.Client, granted, requested string) (string, error) {
+	grantedNames, err := clients.ParseScope(granted)
+	if err != nil {
+		return "", err
+	}
+	requestedNames, err := client.RequestedScope(requested)
+	if err != nil {
+		return "", err
+	}
+	if len(grantedNames) == 0 && len(requestedNames) == 0 {
+		return "", nil
+	}
+	for _, name := range requestedNames {
+		if !slices.Contains(grantedNames, name) && isCommaList(client, name) {
+			return "", errCommaList
+		}
+	}
+	allowed := func(name string) bool {
+		_, err := client.Scope(name)
+		return err == nil
+	}
+	scope, err := narrow(grantedNames, requestedNames, allowed, "scope")
+	return strings.Join(scope, " "), err
+}
+
+func narrowAudience(client *clients.Client, granted, requested []string) ([]string, error) {
+	allowed := func(name string) bool { return slices.Contains(client.Audiences, name) }
+	return narrow(client.CanonicalAudiences(granted), client.CanonicalAudiences(requested), allowed, "audience")
+}
+
+// narrow returns the requested scope or audience names, or all the granted names if the
+// request lists none. Names that the policy no longer allows are dropped rather than
+// rejected, because many clients resend their original request on every refresh.
+//
+// It returns an error instead of an empty list, because many resource servers treat a token
+// with no scope as unrestricted.
+func narrow(granted, requested []string, allowed func(string) bool, parameter string) ([]string, error) {
+	forbidden := func(name string) bool { return !allowed(name) }
+	available := func() []string { return slices.DeleteFunc(slices.Clone(granted), forbidden) }
+	notGranted := func(name string) bool { return !slices.Contains(granted, name) }
+	if i := slices.IndexFunc(requested, notGranted); i >= 0 {
+		return nil, exceedsGrantError(parameter, requested[i], available())
+	}
+	if len(requested) == 0 {
+		requested = granted
+	}
+	var kept []string
+	for _, name := range requested {
+		if allowed(name) && !slices.Contains(kept, name) {
+			kept = append(kept, name)
+		}
+	}
+	if len(kept) > 0 {
+		return kept, nil
+	}
+	if others := available(); len(others) > 0 {
+		return nil, exceedsGrantError(parameter, requested[0], others)
+	}
+	return nil, errGrantNoLongerAllowed
+}

@@ -1,0 +1,103 @@
+package issuer
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"signet/clients"
+	"signet/refresh"
+	"signet/signer"
+)
+
+// Refresh is like the refresh_token grant but adds custom claims to the access token.
+// Claims are not stored in the session, so the client must send them on every refresh. If
+// the client stops sending a role, for example, the user loses that role when the last
+// access token that carries it expires.
+func (i *Issuer) Refresh(ctx context.Context, caller *Caller, r TokenRequest, claims map[string]json.RawMessage) (*Response, error) {
+	response, err := i.refreshWithClaims(ctx, caller, r, claims)
+	return i.observe(clients.GrantRefreshToken, response, err)
+}
+
+func (i *Issuer) refreshWithClaims(ctx context.Context, caller *Caller, r TokenRequest, claims map[string]json.RawMessage) (*Response, error) {
+	for _, grant := range []clients.Grant{clients.GrantIssue, clients.GrantRefreshToken} {
+		if err := checkGrant(caller.Client, grant); err != nil {
+			return nil, err
+		}
+	}
+	if err := checkCustomClaims(caller.Client, claims); err != nil {
+		return nil, err
+	}
+	return i.refresh(ctx, caller, r, claims)
+}
+
+// refresh issues a new access token and rotates the session's refresh token (RFC 6749
+// section 6).
+//
+// The refresh token is consumed only after the access token is signed, so it stays valid if
+// signing fails. Sessions.Commit repeats the checks in Sessions.Check, because the session
+// may have expired or been revoked during signing. Commit also enforces any revoked-before
+// times that were fetched in the meantime. No step after Commit may fail, because the
+// refresh token has been consumed by then.
+func (i *Issuer) refresh(ctx context.Context, caller *Caller, r TokenRequest, custom map[string]json.RawMessage) (*Response, error) {
+	attempt, err := i.cfg.Sessions.Check(ctx, r.Token, caller.ID, caller.BoundKey)
+	if err != nil {
+		return nil, err
+	}
+	claims, err := i.sessionClaims(caller.Client, attempt.Session, r)
+	if err != nil {
+		return nil, err
+	}
+	claims.Custom = custom
+	d := i.newDraft(caller, clients.GrantRefreshToken, claims)
+	d.record.Generation = attempt.Presented()
+	d.setIssuedAt(i.cfg.Now())
+	d.capExpiry(attempt.Session.ExpiresAt)
+	if d.expiresImmediately() {
+		return nil, invalidRefreshTokenError(nil)
+	}
+	response, err := i.sign(ctx, &d)
+	if err != nil {
+		return nil, err
+	}
+	commit := func() (string, refresh.Session, error) { return i.cfg.Sessions.Commit(ctx, attempt) }
+	return i.withRefreshToken(caller, response, commit)
+}
+
+// errIssuerRejected is returned when the clients file has an invalid entry for the user's
+// identity provider. It maps to HTTP 503, because invalid_grant would log the user out over
+// what may be just a typo.
+var errIssuerRejected = &Error{
+	Code:        Unavailable,
+	Description: "this replica rejected the entry for the user's identity provider in the clients file; retry, because another replica may have a valid entry",
+	RetryAfter:  time.Second,
+}
+
+// sessionClaims returns the claims for a refresh under the client's current policy, which
+// may have changed since the session began. It drops scopes and audiences that are no
+// longer allowed. It rejects the refresh token if no scope or no audience remains, or if
+// the client may no longer issue tokens for the subject.
+func (i *Issuer) sessionClaims(client *clients.Client, session refresh.Session, r TokenRequest) (signer.Claims, error) {
+	err := i.checkSubject(session.Subject)
+	if err == nil && !client.IsFederatedSubject(session.Subject) {
+		err = checkSubjectAllowed(client, session.Subject)
+	}
+	if err != nil && client.HasRejectedIssuer(session.Subject) {
+		return signer.Claims{}, errIssuerRejected
+	}
+	if err != nil {
+		return signer.Claims{}, invalidRefreshTokenError(err)
+	}
+	scope, err := narrowScope(client, session.Scope, r.Scope)
+	if err != nil {
+		return signer.Claims{}, err
+	}
+	audience, err := narrowAudience(client, session.Audience, r.Audience)
+	if err != nil {
+		return signer.Claims{}, err
+	}
+	return signer.Claims{
+		Type: client.Type, Subject: session.Subject, ClientID: client.ID, Audience: audience, Scope: scope,
+		SessionID: session.SID, AuthTime: session.AuthTime,
+	}, nil
+}
