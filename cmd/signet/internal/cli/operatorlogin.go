@@ -58,19 +58,6 @@ func AsOperatorAt(cmd *cobra.Command, cfg *config.Config, vault config.Vault) *O
 	return &OperatorLogin{Cmd: cmd, Config: cfg, Vault: vault}
 }
 
-// AddressOverridden reports whether the Vault address differs from the configured one,
-// which can happen when VAULT_ADDR is still set from an unrelated task.
-func (l *OperatorLogin) AddressOverridden() bool {
-	return strings.TrimRight(l.Vault.Address, "/") != strings.TrimRight(l.Config.Vault.Address, "/")
-}
-
-// WarnIfOverridden prints a note if the Vault address differs from the configured one.
-func (l *OperatorLogin) WarnIfOverridden() {
-	if l.AddressOverridden() && l.Vault.Unresolved == nil { // otherwise Open fails and sends nothing
-		l.Cmd.PrintErrf("note: sending your Vault token to %s (VAULT_ADDR) instead of the configured %s\n", l.Vault.Address, l.Config.Vault.Address)
-	}
-}
-
 // Open returns a connection with the given request timeout. It does not contact Vault.
 // VAULT_CLIENT_CERT, VAULT_CLIENT_KEY and VAULT_TLS_SERVER_NAME override vault.tls.
 func (l *OperatorLogin) Open(timeout time.Duration) (*vaultapi.Conn, error) {
@@ -109,7 +96,7 @@ func (l *OperatorLogin) Connect(ctx context.Context, timeout time.Duration) erro
 		if err == nil {
 			return nil
 		}
-		if ctx.Err() != nil {
+		if errors.Is(ctx.Err(), context.Canceled) {
 			return fmt.Errorf("interrupted: %w", ctx.Err())
 		}
 		reason := diagnose(err, l.Vault.Address)
@@ -133,10 +120,11 @@ func (l *OperatorLogin) Hint(err error) error {
 	if !errors.Is(err, vaultapi.ErrPermissionDenied) {
 		return err
 	}
+	err = fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl; use a dedicated token, because that policy's rules can override an administrator's broader ones", err)
 	if l.Config.Name == deployment.Default {
-		return fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl", err)
+		return err
 	}
-	return fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl; adapt the names in that file to this deployment with `sed s/%s-/%s-/g`", err, deployment.Default, l.Config.Name)
+	return fmt.Errorf("%w; adapt the names in that file to this deployment with `sed s/%s-/%s-/g`", err, deployment.Default, l.Config.Name)
 }
 
 // Record adds the token's display name to r and passes r to [WriteAuditRecord]. It looks up

@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"strconv"
+	"strings"
+
+	"signet/config"
+	"signet/internal/envvar"
+)
+
+// SameVault reports whether a and b have the same address and namespace.
+func SameVault(a, b config.Vault) bool { return sameAddress(a, b) && sameNamespace(a, b) }
+
+func sameAddress(a, b config.Vault) bool {
+	return strings.TrimRight(a.Address, "/") == strings.TrimRight(b.Address, "/")
+}
+
+func sameNamespace(a, b config.Vault) bool {
+	return strings.Trim(a.Namespace, "/") == strings.Trim(b.Namespace, "/")
+}
+
+// DescribeNamespace returns `namespace "NAME"` or `root namespace`.
+func DescribeNamespace(v config.Vault) string {
+	if name := strings.Trim(v.Namespace, "/"); name != "" {
+		return "namespace " + strconv.Quote(name)
+	}
+	return "root namespace"
+}
+
+// Overridden reports whether the Vault address or namespace differs from the configured one,
+// which can happen when a variable is still set from an unrelated task.
+func (l *OperatorLogin) Overridden() bool { return !SameVault(l.Vault, l.Config.Vault) }
+
+// AddressOverridden reports whether the Vault address differs from the configured one.
+func (l *OperatorLogin) AddressOverridden() bool { return !sameAddress(l.Vault, l.Config.Vault) }
+
+// NamespaceOverridden reports whether the namespace differs from the configured one.
+func (l *OperatorLogin) NamespaceOverridden() bool { return !sameNamespace(l.Vault, l.Config.Vault) }
+
+// OverridingVariables returns the variables to unset in order to use the configured Vault.
+func (l *OperatorLogin) OverridingVariables() (names []string) {
+	if l.AddressOverridden() {
+		names = append(names, string(envvar.VaultAddr))
+	}
+	if l.NamespaceOverridden() {
+		names = append(names, string(envvar.VaultNamespace))
+	}
+	return names
+}
+
+// Target returns the Vault address, to follow "the Vault at" in a message. For an overridden
+// address or namespace, it names both the value in use and the configured one.
+func (l *OperatorLogin) Target() string {
+	target := l.Vault.Address
+	if l.AddressOverridden() {
+		target += " (VAULT_ADDR) instead of the configured " + l.Config.Vault.Address
+	}
+	if l.NamespaceOverridden() {
+		target += ", in the " + DescribeNamespace(l.Vault) + " (VAULT_NAMESPACE) instead of the configured " + DescribeNamespace(l.Config.Vault)
+	}
+	return target
+}
+
+// WarnIfOverridden prints a note if the address or namespace is overridden.
+func (l *OperatorLogin) WarnIfOverridden() {
+	if l.Overridden() && l.Vault.Unresolved == nil { // otherwise Open fails and sends nothing
+		l.Cmd.PrintErrf("note: sending your Vault token to %s\n", l.Target())
+	}
+}
+
+// Scope returns a line that names an overridden address or namespace, or "" if there is no
+// override. A command that changes Vault adds the line to its plan, its confirmation prompt
+// and its result, because each may be all that the operator reads.
+func (l *OperatorLogin) Scope() string {
+	if !l.Overridden() {
+		return ""
+	}
+	return "This applies to the Vault at " + l.Target() + ".\n"
+}
