@@ -5,6 +5,7 @@ package connect
 import (
 	"fmt"
 	"log/slog"
+	"time"
 
 	"signet/config"
 	"signet/internal/jws"
@@ -28,6 +29,17 @@ func Redis(r config.Redis, logger *slog.Logger) (redisconn.Client, error) {
 		return nil, fmt.Errorf("configuring the Redis client: %w", err)
 	}
 	return client, nil
+}
+
+// CommandTimeout is the least time that a command allows for each Redis request.
+// redis.timeout is meant for replicas, which are close to Redis and have a client waiting,
+// whereas an operator may be on a slow link.
+const CommandTimeout = 10 * time.Second
+
+// CommandRedis is like [Redis], but for a command. See [CommandTimeout].
+func CommandRedis(r config.Redis, logger *slog.Logger) (redisconn.Client, error) {
+	r.Timeout = max(r.Timeout, CommandTimeout)
+	return Redis(r, logger)
 }
 
 // SharedState returns the state that the deployment shares through Redis, such as revoked
@@ -101,7 +113,7 @@ func SessionsConfig(cfg *config.Config, client redisconn.Client, logger *slog.Lo
 	return refresh.Config{
 		Redis:               client,
 		Prefix:              cfg.Name.RedisPrefix(),
-		Timeout:             cfg.Redis.Timeout,
+		Timeout:             redisconn.Timeout(client),
 		Grace:               cfg.Refresh.Grace,
 		Idle:                cfg.Refresh.Idle,
 		Absolute:            cfg.Refresh.Absolute,

@@ -97,7 +97,7 @@ func listClients(cmd *cobra.Command, cfg *config.Config, format cli.Format) erro
 // readUses queries Redis and fills in the last use of each credential.
 func (l *clientList) readUses(ctx context.Context, cfg *config.Config) error {
 	logger := slog.New(slog.DiscardHandler)
-	redis, err := connect.Redis(cfg.Redis, logger)
+	redis, err := connect.CommandRedis(cfg.Redis, logger)
 	if err != nil {
 		return err
 	}

@@ -129,7 +129,7 @@ func openSession(cmd *cobra.Command, configPath string, otherSites ...string) (*
 			"if both addresses refer to the same Vault, unset VAULT_ADDR", k.login.Vault.Address, cfg.Vault.Address)
 	}
 	logger := cli.NewLogger(cmd.ErrOrStderr(), slog.LevelInfo)
-	client, err := connect.Redis(cfg.Redis, logger)
+	client, err := connect.CommandRedis(cfg.Redis, logger)
 	if err != nil { // not fatal: a key can be revoked in Vault without Redis
 		k.note("continuing without Redis: %v", err)
 		client = redisconn.NewUnreachableClient(errors.New("the command is running without Redis"))

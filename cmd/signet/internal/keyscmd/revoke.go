@@ -169,7 +169,7 @@ func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []st
 		if err != nil {
 			return err
 		}
-		client, err := connect.Redis(cfg.Redis, slog.New(slog.DiscardHandler))
+		client, err := connect.CommandRedis(cfg.Redis, slog.New(slog.DiscardHandler))
 		if err != nil {
 			return err
 		}

@@ -62,10 +62,7 @@ func openSessions(configPath string, cmd *cobra.Command) (*sessionManager, error
 		return nil, err
 	}
 	logger := cli.NewLogger(cmd.ErrOrStderr(), slog.LevelWarn)
-	// Reading a million sessions can take a thousand requests. Raise the timeout so that
-	// one slow response does not abort the whole command.
-	cfg.Redis.Timeout = max(cfg.Redis.Timeout, 10*time.Second)
-	client, err := connect.Redis(cfg.Redis, logger)
+	client, err := connect.CommandRedis(cfg.Redis, logger)
 	if err != nil {
 		return nil, err
 	}

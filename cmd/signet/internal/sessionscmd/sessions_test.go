@@ -52,7 +52,7 @@ rings:
 redis: {addresses: ["`+f.redis.Addr()+`"], insecure: true}
 clients: {file: `+clientsFile+`}
 `)
-	client, err := connect.Redis(config.Redis{Addresses: []string{f.redis.Addr()}}, slog.New(slog.DiscardHandler))
+	client, err := connect.CommandRedis(config.Redis{Addresses: []string{f.redis.Addr()}}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

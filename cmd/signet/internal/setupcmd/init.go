@@ -210,7 +210,7 @@ func (o *initOptions) checkRedisPassword(ctx context.Context, cfg *config.Config
 		withCA.CACert = o.RedisCA
 		r.TLS = &withCA
 	}
-	client, err := connect.Redis(r, slog.New(slog.DiscardHandler))
+	client, err := connect.CommandRedis(r, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil // checkResult reports this error
 	}

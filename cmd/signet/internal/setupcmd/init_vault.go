@@ -82,7 +82,7 @@ func (o *initOptions) checkResult(cmd *cobra.Command, cfg *config.Config) error 
 // redisFindings returns findings if Redis is unreachable or has settings that put sessions
 // at risk.
 func redisFindings(ctx context.Context, cfg *config.Config) []finding.Finding {
-	client, err := connect.Redis(cfg.Redis, slog.New(slog.DiscardHandler))
+	client, err := connect.CommandRedis(cfg.Redis, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return []finding.Finding{{Severity: finding.Unknown, Where: "redis", Problem: err.Error(), Remedy: "fix the redis section of " + cfg.Path()}}
 	}
