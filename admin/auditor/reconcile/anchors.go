@@ -12,7 +12,9 @@ import (
 // Checking anchors detects edited records even if the rest of the hash chain was
 // recomputed.
 type anchors struct {
-	*sharedState
+	cfg      *Config
+	hashes   *hashCache
+	findings *findings
 
 	// hashed holds the requests whose references were logged as hashes, keyed by
 	// signRequest.id. Checking them requires a call to Vault.

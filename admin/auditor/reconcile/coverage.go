@@ -14,7 +14,7 @@ import (
 // checkNotEmpty returns an error if either input has no entries, so that a run on the wrong
 // files does not appear to be clean.
 func (r *run) checkNotEmpty() error {
-	if r.recordStats.Records == 0 && len(r.summary.Findings) == 0 {
+	if r.recordStats.Records == 0 && len(r.findings.counts) == 0 {
 		return emptyInputError("issuance record", r.cfg.Records.Paths, nil)
 	}
 	if len(r.cfg.Log.Paths) > 0 && r.logStats.From.IsZero() {
@@ -38,7 +38,7 @@ func (r *run) checkCoverage() error {
 		return fmt.Errorf("%w: Vault's audit log was not provided", ErrNotCompared)
 	}
 	period := logscan.Span{From: r.cfg.Since, To: r.cfg.Until}
-	for _, missing := range r.summary.Coverage.Missing(period, max(logscan.MaxSilence, r.cfg.Margin)) {
+	for _, missing := range r.coverage.Missing(period, max(logscan.MaxSilence, r.cfg.Margin)) {
 		r.findings.add(&Finding{Kind: NotEvaluated, Description: missing})
 	}
 	r.addDamage(log.Gaps.Overlapping(period))
@@ -67,7 +67,7 @@ func (r *run) addDamage(gaps vaultlog.Gaps) {
 // recordedPeriod returns the period for which the records are complete, as far as the audit
 // log shows. The period has a zero From if the records go back to Signet's first signature.
 func (r *run) recordedPeriod() logscan.Span {
-	span := logscan.Span{From: r.summary.Coverage.Records.From, To: records.Forever}
+	span := logscan.Span{From: r.coverage.Records.From, To: records.Forever}
 	coversFirstSignature := r.logStats.From.Before(span.From) && !r.firstSignatureTime().Before(span.From) && r.replicas.describeMissingOlder() == ""
 	if coversFirstSignature {
 		span.From = time.Time{}

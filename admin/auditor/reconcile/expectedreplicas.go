@@ -9,7 +9,7 @@ import (
 // overlap during a restart, but they never nest. A nested chain is reported only if its
 // records account for requests or tokens. Records written by CLI commands are exempt,
 // because commands can run concurrently.
-func (rs *replicas) evaluateChains() {
+func (rs *replicas) evaluateChains(results *findings) {
 	for _, rep := range rs.byName {
 		if rep.isCommand() {
 			continue
@@ -24,7 +24,7 @@ func (rs *replicas) evaluateChains() {
 			if c.intents == 0 {
 				verb = "accounted for requests or tokens"
 			}
-			rs.findings.add(&Finding{
+			results.add(&Finding{
 				Kind: BrokenChain, Time: c.explained.From, Last: c.explained.To, Count: c.intents, Record: c.location.String(), Replica: rep.name, Seq: c.seq,
 				Description: "a second chain of records " + verb + " in the name of " + rep.name + " while that replica's own chain was still active; either the second chain is forged or two replicas share a name",
 			})
@@ -34,21 +34,21 @@ func (rs *replicas) evaluateChains() {
 
 // evaluateNames compares [Config.Replicas] with the replicas that wrote records. A mismatch
 // does not prove misuse, because a replica may be new or may not have run.
-func (rs *replicas) evaluateNames() {
+func (rs *replicas) evaluateNames(results *findings, notes *notes) {
 	active := rs.activeNames()
 	if rs.cfg.Replicas == nil {
-		rs.notes.addList("the records come from %s; list all replicas with --replicas to check that none is missing", active)
+		notes.addList("the records come from %s; list all replicas with --replicas to check that none is missing", active)
 		return
 	}
 	for _, name := range rs.namesWithoutRecords() {
-		rs.findings.add(&Finding{
+		results.add(&Finding{
 			Kind: NotEvaluated, Replica: name,
 			Description: "--replicas lists " + name + ", which has no records in the audit period; provide its records, or remove it from the list if it did not run",
 		})
 	}
 	for _, name := range active {
 		if !slices.Contains(rs.cfg.Replicas, name) {
-			rs.findings.add(&Finding{
+			results.add(&Finding{
 				Kind: NotEvaluated, Replica: name,
 				Description: "found records from " + name + ", which --replicas does not list; if the replica is yours, add it to the list; if not, the records are forged",
 			})
@@ -77,7 +77,7 @@ func (rs *replicas) namesWithoutRecords() []string {
 // configuration. If the replica that wrote them also signed with Signet's keys, those rings
 // were evidently removed from the configuration. Otherwise the replica may belong to
 // another deployment.
-func (rs *replicas) evaluateOtherRings() {
+func (rs *replicas) evaluateOtherRings(results *findings, notes *notes) {
 	foreignIntents := 0
 	for _, rep := range rs.sorted() {
 		switch {
@@ -85,11 +85,11 @@ func (rs *replicas) evaluateOtherRings() {
 		case len(rep.origins) == 0:
 			foreignIntents += rep.otherRingIntents
 		default:
-			rs.findings.add(&Finding{
+			results.add(&Finding{
 				Kind: NotEvaluated, Count: rep.otherRingIntents, Replica: rep.name,
 				Description: "the records refer to key rings that are not in signet.yaml, such as " + rep.otherRing + "; reconcile this period with the signet.yaml that was in effect at the time",
 			})
 		}
 	}
-	rs.notes.addCount("skipped %s for rings that are not in this configuration", foreignIntents, "intent record", "intent records")
+	notes.addCount("skipped %s for rings that are not in this configuration", foreignIntents, "intent record", "intent records")
 }

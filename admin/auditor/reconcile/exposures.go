@@ -41,7 +41,8 @@ func (k *Key) Exposures(state *transit.KeyData) (all []Exposure) {
 // import:signet-es256, until an auditor accepts them. The findings do not name an identity,
 // because the requests that reveal the conditions are only reads.
 type exposures struct {
-	*sharedState
+	cfg      *Config
+	findings *findings
 
 	byID map[string]*Finding
 	// alreadyReported holds the IDs of exposures that need no separate finding, because
@@ -102,10 +103,10 @@ func (x *exposures) checkDevices(ctx context.Context) error {
 	return nil
 }
 
-func (x *exposures) finish(ctx context.Context) {
+func (x *exposures) finish(ctx context.Context, notes *notes) {
 	if x.cfg.Vault != nil && x.byID[logRawID] == nil {
 		if err := x.checkDevices(ctx); err != nil {
-			x.notes.add("could not check Vault for other audit devices that log secrets in plaintext: " + err.Error())
+			notes.add("could not check Vault for other audit devices that log secrets in plaintext: " + err.Error())
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(x.byID)) {

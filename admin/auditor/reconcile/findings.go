@@ -18,13 +18,21 @@ import (
 // limit is counted but not listed.
 const maxFindings = 100_000
 
+// findings collects what the checks report, and applies the audit period and
+// [Config.Accepted].
 type findings struct {
-	*sharedState
+	cfg      *Config
+	profile  *logProfile
+	replicas *replicas
 
 	kept        map[Kind][]*Finding
 	aggregates  map[aggregateKey]*Finding
 	accepted    []*Finding
 	outOfPeriod []Finding
+
+	// These totals include the findings beyond maxFindings.
+	counts                     map[Kind]int
+	numAccepted, numUndeclared int
 }
 
 // aggregateKey identifies the requests that are combined into one finding.
@@ -49,7 +57,7 @@ func (fs *findings) add(f *Finding) {
 }
 
 // recheckOutOfPeriod reevaluates the deferred findings against the complete log.
-func (fs *findings) recheckOutOfPeriod() {
+func (fs *findings) recheckOutOfPeriod(notes *notes) {
 	deferred := fs.outOfPeriod
 	fs.outOfPeriod = nil
 	for i := range deferred {
@@ -57,12 +65,12 @@ func (fs *findings) recheckOutOfPeriod() {
 			fs.add(&deferred[i])
 		}
 	}
-	fs.noteOutOfPeriod()
+	fs.noteOutOfPeriod(notes)
 }
 
 // noteOutOfPeriod reports findings outside the audit period as notes. Log files span
 // several days, and a single old incident must not cause every run to fail.
-func (fs *findings) noteOutOfPeriod() {
+func (fs *findings) noteOutOfPeriod(notes *notes) {
 	for i := range fs.outOfPeriod {
 		fs.replicas.dropSpoofedHost(&fs.outOfPeriod[i].Principal)
 	}
@@ -73,9 +81,9 @@ func (fs *findings) noteOutOfPeriod() {
 		if r.Address != "" {
 			sender = " by " + cmp.Or(r.Identity, "an unknown identity") + " from " + r.Address
 		}
-		fs.notes.add(fmt.Sprintf("outside the audit period, first at %s: %s of type %s%s: %s", logmerge.FormatTime(r.First), grouped.Plural(r.Count, "event", "events"), r.Kind, sender, r.Description))
+		notes.add(fmt.Sprintf("outside the audit period, first at %s: %s of type %s%s: %s", logmerge.FormatTime(r.First), grouped.Plural(r.Count, "event", "events"), r.Kind, sender, r.Description))
 	}
-	fs.notes.addCount("%s outside the audit period; omit --since and --until to see all events", len(rows)-maxListed, "more event is", "more events are")
+	notes.addCount("%s outside the audit period; omit --since and --until to see all events", len(rows)-maxListed, "more event is", "more events are")
 }
 
 // keep adds a finding to the result, listing it separately if an auditor accepted it. A
@@ -97,16 +105,16 @@ func (fs *findings) keep(f *Finding) {
 		return
 	}
 	if f.isUndeclared() {
-		fs.summary.Undeclared++
+		fs.numUndeclared++
 	}
-	fs.summary.Findings[f.Kind]++
+	fs.counts[f.Kind]++
 	if len(fs.kept[f.Kind]) < maxFindings {
 		fs.kept[f.Kind] = append(fs.kept[f.Kind], f)
 	}
 }
 
 func (fs *findings) accept(f *Finding) {
-	fs.summary.Accepted++
+	fs.numAccepted++
 	if len(fs.accepted) < maxFindings {
 		f.Message = f.Description
 		f.Reason = fs.cfg.Accepted[f.RequestID].Reason

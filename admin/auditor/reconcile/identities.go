@@ -14,7 +14,9 @@ import (
 // authenticate from any address, because every signature that they request must still have
 // an issuance record.
 type identities struct {
-	*sharedState
+	cfg      *Config
+	replicas *replicas
+	findings *findings
 
 	// issuerLogins holds the first login that received Signet's issuer policy, for each
 	// combination of address and identity. It is used only for notes.
@@ -61,7 +63,7 @@ func (ids *identities) evaluateHolder(e *vaultlog.Entry, n int, description stri
 }
 
 // finish adds a note about the issuerLogins whose address no replica used for signing.
-func (ids *identities) finish() {
+func (ids *identities) finish(notes *notes) {
 	var unexpectedLogins []string
 	for from, login := range ids.issuerLogins {
 		if !slices.ContainsFunc(ids.replicas.sorted(), func(rep *replica) bool { return rep.isAt(from.address) }) {
@@ -70,5 +72,5 @@ func (ids *identities) finish() {
 		}
 	}
 	slices.Sort(unexpectedLogins)
-	ids.notes.addList("Signet's Vault role was used from an address with no known replica: %s; the cause may be `signet vault check`, a replica whose records are missing, or a stolen SecretID", unexpectedLogins)
+	notes.addList("Signet's Vault role was used from an address with no known replica: %s; the cause may be `signet vault check`, a replica whose records are missing, or a stolen SecretID", unexpectedLogins)
 }

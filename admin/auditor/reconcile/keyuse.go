@@ -21,7 +21,9 @@ const (
 // keyUses tracks the keys with which Signet's issuer role signed, according to Vault's
 // audit log. That is the evidence that a key was in signet.yaml at the time.
 type keyUses struct {
-	*sharedState
+	cfg    *Config
+	keys   map[string]*Key
+	hashes *hashCache
 
 	byName  map[string]*keyUse
 	removed int // number of keys in byName that are not in the configuration

@@ -33,8 +33,11 @@ const maxActions = 1000
 // operatorActions collects legitimate changes to Signet's keys and permissions, which are
 // reported individually in [Summary.Actions] and summarized in notes.
 type operatorActions struct {
-	*sharedState
+	cfg      *Config
+	profile  *logProfile
+	replicas *replicas
 
+	result      Actions // complete after finish
 	actions     []operatorAction
 	outOfPeriod []operatorAction // kept because later log entries may show that these actions are misdated
 }
@@ -68,7 +71,7 @@ func (o *operatorActions) addAction(action *operatorAction) {
 }
 
 func (o *operatorActions) count(action *operatorAction) {
-	if all := &o.summary.Actions; len(all.Listed) < maxActions {
+	if all := &o.result; len(all.Listed) < maxActions {
 		all.Listed = append(all.Listed, Action{Time: action.at.UTC(), Principal: action.principal, Description: action.description, RequestID: action.requestID})
 	} else {
 		all.Omitted++
@@ -83,13 +86,13 @@ func (o *operatorActions) count(action *operatorAction) {
 	o.actions[i].count++
 }
 
-func (o *operatorActions) finish() {
+func (o *operatorActions) finish(notes *notes) {
 	for i := range o.outOfPeriod {
 		if action := &o.outOfPeriod[i]; o.profile.isMisdated(action.location, action.at) {
 			o.count(action)
 		}
 	}
-	all := &o.summary.Actions
+	all := &o.result
 	slices.SortStableFunc(all.Listed, func(a, b Action) int { return a.Time.Compare(b.Time) })
 	for i := range all.Listed {
 		o.replicas.dropSpoofedHost(&all.Listed[i].Principal)
@@ -103,7 +106,7 @@ func (o *operatorActions) finish() {
 			times = fmt.Sprintf(" %d times, first", action.count)
 		}
 		note := fmt.Sprintf("%s %s%s at %s from %s (request %s)", identity, action.description, times, logmerge.FormatTime(action.at), address, action.requestID)
-		o.notes.add(note)
+		notes.add(note)
 		all.Notes = append(all.Notes, note)
 	}
 }

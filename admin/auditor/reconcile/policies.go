@@ -1,7 +1,6 @@
 package reconcile
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -32,50 +31,36 @@ type policyWrite struct {
 
 func (w *policyWrite) time() time.Time { return w.finding.Time }
 
-// evaluatePolicy collects a policy write. If `signet vault init` does not manage the policy
-// (signet-key-operator, for example), the write is reported in a note, because the policy's
-// text is hashed and could grant any access.
-func (v *vaultChanges) evaluatePolicy(e *vaultlog.Entry) {
-	name, stored := vaultlog.PolicyName(e.NonTransitPath)
-	deployment := v.cfg.Filter.Name
-	if !slices.Contains([]string{deployment.Issuer(), deployment.Keeper(), deployment.Auditor()}, name) {
-		v.operators.add(e, "changed the policy "+cmp.Or(name, e.NonTransitPath))
-		return
-	}
-	w := v.policyWrites[e.ID]
-	if w == nil {
-		const description = "one of Signet's policies was deleted, or differs from what `signet vault init` writes for this configuration"
-		w = &policyWrite{configWrite: v.writeFor(e, PolicyChanged, description), policy: name}
-		v.policyWrites[e.ID] = w
-	}
-	// A write that reaches only Vault's cache must not count as one that drops a key.
-	if e.Operation == "delete" || !stored {
-		return
-	}
-	v.addSalt(e, w.configWrite)
-	body, _ := parseJSON(e.RequestData).(map[string]any)
-	if text, ok := body["policy"].(string); ok && len(body) == 1 {
-		w.texts = append(w.texts, text)
-	}
+// policyWrites evaluates each [policyWrite] against the keys that Signet had at the time.
+type policyWrites struct {
+	cfg       *Config
+	keys      map[string]*Key
+	hashes    *hashCache
+	profile   *logProfile
+	replicas  *replicas
+	keyUses   *keyUses
+	operators *operatorActions
+
+	byID map[string]*policyWrite // by request ID
 }
 
-// evaluatePolicies marks the legitimate policy writes as expected. It needs the whole log,
+// evaluate marks the legitimate policy writes as expected. It needs the whole log,
 // because later entries show which keys were removed.
-func (v *vaultChanges) evaluatePolicies(ctx context.Context) error {
-	if len(v.policyWrites) == 0 {
+func (p *policyWrites) evaluate(ctx context.Context) error {
+	if len(p.byID) == 0 {
 		return nil
 	}
-	configured := arrangementOf(&v.cfg.Spec)
-	current, err := vaultspec.Policies(v.cfg.Spec)
+	configured := arrangementOf(&p.cfg.Spec)
+	current, err := vaultspec.Policies(p.cfg.Spec)
 	if err != nil {
 		return err
 	}
-	writes := slices.SortedFunc(maps.Values(v.policyWrites), func(a, b *policyWrite) int { return a.time().Compare(b.time()) })
-	candidates, complete := configured.earlier(v.keyUses.removedKeys(ctx))
-	v.recognize(ctx, writes, candidates)
+	writes := slices.SortedFunc(maps.Values(p.byID), func(a, b *policyWrite) int { return a.time().Compare(b.time()) })
+	candidates, complete := configured.earlier(p.keyUses.removedKeys(ctx))
+	p.recognize(ctx, writes, candidates)
 	for _, policy := range current {
 		history := slices.DeleteFunc(slices.Clone(writes), func(w *policyWrite) bool { return w.policy != policy.Name })
-		v.evaluateHistory(history, v.keysIn(policy.Text, configured))
+		p.evaluateHistory(history, p.keysIn(policy.Text, configured))
 	}
 	for _, w := range writes {
 		if w.keys == nil && w.texts != nil && !complete {
@@ -87,7 +72,7 @@ func (v *vaultChanges) evaluatePolicies(ctx context.Context) error {
 
 // recognize sets the keys of each write whose text one of the candidates yields. It requests
 // hashes only for policies that still have an unrecognized write.
-func (v *vaultChanges) recognize(ctx context.Context, writes []*policyWrite, candidates []arrangement) {
+func (p *policyWrites) recognize(ctx context.Context, writes []*policyWrite, candidates []arrangement) {
 	byText := map[vaultspec.Policy][]*policyWrite{}
 	pending, hashed := map[string]int{}, map[string]bool{} // by policy name
 	for _, w := range writes {
@@ -104,7 +89,7 @@ func (v *vaultChanges) recognize(ctx context.Context, writes []*policyWrite, can
 		if len(pending) == 0 {
 			return
 		}
-		policies, err := candidate.policies(v.cfg.Spec)
+		policies, err := candidate.policies(p.cfg.Spec)
 		if err != nil {
 			continue // `signet vault init` rejects a removed key's name, so it wrote nothing
 		}
@@ -114,13 +99,13 @@ func (v *vaultChanges) recognize(ctx context.Context, writes []*policyWrite, can
 			}
 			matching := byText[policy]
 			if hashed[policy.Name] {
-				if hash := v.hashes.hashOf(ctx, policy.Text); hash != "" {
+				if hash := p.hashes.hashOf(ctx, policy.Text); hash != "" {
 					matching = slices.Concat(matching, byText[vaultspec.Policy{Name: policy.Name, Text: hash}])
 				}
 			}
 			for _, w := range matching {
 				if w.keys == nil {
-					w.keys = v.keysIn(policy.Text, candidate)
+					w.keys = p.keysIn(policy.Text, candidate)
 					pending[policy.Name]--
 				}
 			}
@@ -133,8 +118,8 @@ func (v *vaultChanges) recognize(ctx context.Context, writes []*policyWrite, can
 
 // keysIn returns the names of those keys in a that a policy covers. The keeper's policy, for
 // example, omits JWT keys.
-func (v *vaultChanges) keysIn(policy string, a arrangement) (names []string) {
-	paths := transit.Paths{Mount: v.cfg.Filter.Mount}
+func (p *policyWrites) keysIn(policy string, a arrangement) (names []string) {
+	paths := transit.Paths{Mount: p.cfg.Filter.Mount}
 	for _, k := range a.keys() {
 		if strings.Contains(policy, `"`+paths.Key(k.name)+`"`) {
 			names = append(names, k.name)
@@ -156,11 +141,11 @@ type policyHistory struct {
 
 // evaluateHistory evaluates the writes of one policy, which are in chronological order. The
 // configured argument lists the keys that the policy names today.
-func (v *vaultChanges) evaluateHistory(writes []*policyWrite, configured []string) {
+func (p *policyWrites) evaluateHistory(writes []*policyWrite, configured []string) {
 	h := policyHistory{named: map[string]bool{}, dropped: map[string]bool{}, lastDrop: map[string]time.Time{}}
 	omitted := func(w *policyWrite) []string {
-		return slices.DeleteFunc(slices.Collect(maps.Keys(v.keyUses.byName)), func(key string) bool {
-			return v.keys[key] != nil || slices.Contains(w.keys, key)
+		return slices.DeleteFunc(slices.Collect(maps.Keys(p.keyUses.byName)), func(key string) bool {
+			return p.keys[key] != nil || slices.Contains(w.keys, key)
 		})
 	}
 	for _, w := range writes {
@@ -172,10 +157,10 @@ func (v *vaultChanges) evaluateHistory(writes []*policyWrite, configured []strin
 	}
 	for _, w := range writes {
 		if w.keys != nil {
-			v.evaluateKeys(w, &h, configured)
+			p.evaluateKeys(w, &h, configured)
 		}
 		for _, key := range omitted(w) {
-			h.dropped[key] = h.dropped[key] || v.usedBefore(w, &h, key)
+			h.dropped[key] = h.dropped[key] || p.usedBefore(w, &h, key)
 		}
 		for _, key := range w.keys {
 			h.named[key] = true
@@ -185,23 +170,23 @@ func (v *vaultChanges) evaluateHistory(writes []*policyWrite, configured []strin
 
 // usedBefore reports whether key had been added before w, as shown by an earlier write or by
 // a signature.
-func (v *vaultChanges) usedBefore(w *policyWrite, h *policyHistory, key string) bool {
-	use := v.keyUses.byName[key]
+func (p *policyWrites) usedBefore(w *policyWrite, h *policyHistory, key string) bool {
+	use := p.keyUses.byName[key]
 	return h.named[key] || use != nil && use.From.Before(w.time())
 }
 
 // evaluateKeys evaluates a write whose text was recognized.
-func (v *vaultChanges) evaluateKeys(w *policyWrite, h *policyHistory, configured []string) {
-	if v.hashes.vaultErr == nil {
+func (p *policyWrites) evaluateKeys(w *policyWrite, h *policyHistory, configured []string) {
+	if p.hashes.vaultErr == nil {
 		w.salts = nil // the text is known, so a finding is not inconclusive
 	}
 	missing := slices.DeleteFunc(slices.Clone(configured), func(key string) bool { return slices.Contains(w.keys, key) })
 	removed := slices.DeleteFunc(slices.Clone(w.keys), func(key string) bool { return slices.Contains(configured, key) })
-	if len(missing)+len(removed) > 0 && v.profile.isMisdated(w.finding.location, w.time()) {
+	if len(missing)+len(removed) > 0 && p.profile.isMisdated(w.finding.location, w.time()) {
 		return // the rules below depend on when the write happened
 	}
 	for _, key := range missing {
-		if v.usedBefore(w, h, key) {
+		if p.usedBefore(w, h, key) {
 			w.finding.Description = "one of Signet's policies lost its rules for the key " + key + ", which is in signet.yaml"
 			return
 		}
@@ -209,10 +194,10 @@ func (v *vaultChanges) evaluateKeys(w *policyWrite, h *policyHistory, configured
 	recordsMissing := ""
 	for _, key := range removed {
 		names := "one of Signet's policies names the key " + key + ", which is not in signet.yaml"
-		use := v.keyUses.byName[key]
-		wasRing, recorded := v.replicas.removedKeys[key]
+		use := p.keyUses.byName[key]
+		wasRing, recorded := p.replicas.removedKeys[key]
 		switch {
-		case recorded && !wasRing && w.policy == v.cfg.Filter.Name.Keeper():
+		case recorded && !wasRing && w.policy == p.cfg.Filter.Name.Keeper():
 			w.finding.Description = names + " and which was a JWT key, not a ring"
 		case h.dropped[key]:
 			w.finding.Description = names + ", although an earlier write had dropped or changed its rules"
@@ -220,7 +205,7 @@ func (v *vaultChanges) evaluateKeys(w *policyWrite, h *policyHistory, configured
 			w.finding.Description = names + ", and no later write drops it (if you removed the key, run `signet vault init --narrow-policies`)"
 		case recorded:
 			continue
-		case v.replicas.anyMissing(use.From, use.To):
+		case p.replicas.anyMissing(use.From, use.To):
 			recordsMissing = names + "; Signet's role signed with that key, but records from that time are missing; provide them"
 			continue
 		default:
@@ -236,7 +221,7 @@ func (v *vaultChanges) evaluateKeys(w *policyWrite, h *policyHistory, configured
 	w.expected = true
 	if len(removed) > 0 {
 		f := w.finding
-		v.operators.addAction(&operatorAction{
+		p.operators.addAction(&operatorAction{
 			principal: f.Principal, requestID: f.RequestID, at: f.Time, location: f.location,
 			description: "wrote the policy " + w.policy + " with rules for " + joinNames(slices.Sorted(slices.Values(removed))) + " (since removed from signet.yaml and from the policy)",
 		})

@@ -14,7 +14,8 @@ import (
 // until the replica's next JWKS record or, if there is none, until its last record of any
 // kind.
 type publishedKeys struct {
-	*sharedState
+	cfg      *Config
+	replicas *replicas
 
 	current map[string]audit.Record // latest JWKS record of each replica
 	kids    map[string]bool
@@ -41,10 +42,10 @@ func (p *publishedKeys) end(replica string, at time.Time) {
 
 // finish adds notes that list the published keys. It must be called after the last record
 // has been read.
-func (p *publishedKeys) finish() {
+func (p *publishedKeys) finish(notes *notes) {
 	for replica := range p.current {
 		p.end(replica, p.replicas.byName[replica].last)
 	}
-	p.notes.addList("the JWKS listed the keys %s", slices.Sorted(maps.Keys(p.kids)))
-	p.notes.addList("the JWKS also listed keys from keys.former, whose holders can sign without Vault; thumbprints (RFC 7638): %s", slices.Sorted(maps.Keys(p.former)))
+	notes.addList("the JWKS listed the keys %s", slices.Sorted(maps.Keys(p.kids)))
+	notes.addList("the JWKS also listed keys from keys.former, whose holders can sign without Vault; thumbprints (RFC 7638): %s", slices.Sorted(maps.Keys(p.former)))
 }

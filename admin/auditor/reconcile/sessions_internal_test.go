@@ -25,7 +25,7 @@ func TestSkippedRevocationsAreInconclusive(t *testing.T) {
 		revocation.SID = []byte(step.sid)
 		r.sessions.addEvent(&revocation)
 		r.sessions.finish()
-		if got := r.summary.verdict(); got != step.want {
+		if got := (&Summary{Findings: r.findings.counts}).verdict(); got != step.want {
 			t.Errorf("%s: got verdict %s, want %s", step.sid, got, step.want)
 		}
 	}
