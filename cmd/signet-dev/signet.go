@@ -9,12 +9,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"syscall"
 	"time"
 
 	"signet/config"
+	"signet/internal/subprocess"
 )
 
 // vaultAuthVariable names the environment variable that holds signet's Vault token. The fake
@@ -74,12 +74,10 @@ func (p program) runSignet(ctx context.Context, configPath, logLevel string) err
 	cmd.Stderr = &signetLog{out: p.stderr}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second
-	// Kill signet if this process dies. Pdeathsig also fires when the thread that started
-	// the child exits (see prctl(2)), so stay locked to that thread while signet runs.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	err := cmd.Run()
+	wait, err := subprocess.Start(cmd)
+	if err == nil {
+		err = wait()
+	}
 	if ctx.Err() != nil {
 		return nil
 	}

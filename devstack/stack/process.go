@@ -7,10 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 	"time"
+
+	"signet/devstack/subprocess"
 )
 
 // stopTimeout is the grace period between SIGTERM and SIGKILL.
@@ -25,7 +26,7 @@ type program struct {
 	Log  string   // path of the output file
 }
 
-// A child is the process started for a program. The kernel kills the child if the current
+// A child is the process started for a program. The child is killed if the current
 // process exits first.
 type child struct {
 	name, log string
@@ -39,37 +40,26 @@ func (p program) start() (*child, error) {
 	if err != nil {
 		return nil, fmt.Errorf("opening the log of %s: %w", p.Name, err)
 	}
+	// The child gets its own descriptor.
+	defer func() { _ = log.Close() }()
 	cmd := exec.Command(p.Path, p.Args...) //nolint:gosec,noctx // the user's own programs; stop sends SIGTERM first
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = p.Env
 	if cmd.Env == nil {
 		cmd.Env = cleanEnv()
 	}
-	cmd.SysProcAttr = &syscall.SysProcAttr{
-		// A separate process group shields the child from Ctrl-C, so that the parent can
-		// stop its children in the right order.
-		Setpgid:   true,
-		Pdeathsig: syscall.SIGKILL,
-	}
-	c := &child{name: p.Name, log: p.Log, done: make(chan struct{})}
-	started := make(chan error)
-	go func() {
-		defer func() { _ = log.Close() }()
-		// Pdeathsig is sent when the parent thread exits, not when the parent process does
-		// (see prctl(2)), so this thread must outlive the child.
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		err := cmd.Start()
-		c.process = cmd.Process
-		started <- err
-		if err == nil {
-			c.err = cmd.Wait()
-			close(c.done)
-		}
-	}()
-	if err := <-started; err != nil {
+	// A separate process group shields the child from Ctrl-C, so that the parent can stop its
+	// children in the right order.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	wait, err := subprocess.Start(cmd)
+	if err != nil {
 		return nil, fmt.Errorf("starting %s: %w", p.Name, err)
 	}
+	c := &child{name: p.Name, log: p.Log, process: cmd.Process, done: make(chan struct{})}
+	go func() {
+		c.err = wait()
+		close(c.done)
+	}()
 	return c, nil
 }
 

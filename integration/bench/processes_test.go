@@ -5,12 +5,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"signet/testutil/realtest"
 )
 
 // In this test, the test process acts as the devstack and starts a child process named
 // signet.
 func TestProcesses(t *testing.T) {
 	t.Parallel()
+	realtest.NeedLinux(t, "/proc")
 	sleep, err := exec.LookPath("sleep")
 	if err != nil {
 		t.Fatal(err)

@@ -10,11 +10,14 @@ import (
 	"regexp"
 	"strings"
 	"syscall"
+
+	"signet/internal/subprocess"
 )
 
 // A replica is an additional Signet process that shares the devstack's Vault and Redis.
 type replica struct {
 	cmd         *exec.Cmd
+	wait        func() error
 	public, ops string // host:port
 }
 
@@ -43,8 +46,7 @@ func (s *stack) startReplica(ctx context.Context, name string, edits ...string) 
 		return nil, fmt.Errorf("writing the replica's configuration: %w", err)
 	}
 	r.cmd = exec.Command("bin/signet", "serve", "--config", path) //nolint:noctx // terminated by stop
-	r.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
-	if err := r.cmd.Start(); err != nil {
+	if r.wait, err = subprocess.Start(r.cmd); err != nil {
 		return nil, fmt.Errorf("starting the %s replica: %w", name, err)
 	}
 	if err := awaitOK(ctx, r.ops, rawRequest("GET /readyz/sign", r.ops, "Accept: */*", "")); err != nil {
@@ -56,7 +58,7 @@ func (s *stack) startReplica(ctx context.Context, name string, edits ...string) 
 
 func (r *replica) stop() {
 	_ = r.cmd.Process.Signal(syscall.SIGTERM)
-	_ = r.cmd.Wait() // the results do not depend on its exit status
+	_ = r.wait() // the results do not depend on its exit status
 }
 
 // withReplica returns a copy of p that measures pid as the Signet process. If pid is zero,

@@ -18,6 +18,10 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"signet/internal/subprocess"
 )
 
 // A stack is a running instance of bin/devstack, which provides Vault, Redis and Signet.
@@ -46,17 +50,14 @@ func startStack(ctx context.Context, progress io.Writer) (*stack, error) {
 	s.cmd.Env = append(os.Environ(), "SIGNET_DEVSTACK_DIR="+dir, "SIGNET_PORT="+publicPort, "SIGNET_OPS_PORT="+opsPort)
 	var output bytes.Buffer
 	s.cmd.Stdout, s.cmd.Stderr = &output, &output
-	// Terminate the devstack if this program is killed. Pdeathsig fires when the thread
-	// that started the child exits (see prctl(2)). That cannot happen early here, because
-	// Go terminates only threads that are locked to a goroutine.
-	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	_, _ = fmt.Fprintln(progress, "starting Vault, Redis and Signet ...")
-	if err := s.cmd.Start(); err != nil {
+	wait, err := subprocess.Start(s.cmd)
+	if err != nil {
 		_ = os.RemoveAll(dir)
 		return nil, fmt.Errorf("starting bin/devstack (run `make bench`, which builds it): %w", err)
 	}
 	go func() {
-		_ = s.cmd.Wait() // the devstack's output is more useful than this error
+		_ = wait() // the devstack's output is more useful than this error
 		close(s.done)
 	}()
 	if err := s.connect(ctx); err != nil {
@@ -71,11 +72,16 @@ func (s *stack) connect(ctx context.Context) error {
 	if err := s.awaitEnv(ctx); err != nil {
 		return err
 	}
+	// The targets are for a Redis without an append-only file, whose rewrites would disturb
+	// the measurements. The embedded Redis has no such file and rejects the command.
+	client := redis.NewClient(&redis.Options{Addr: strings.TrimPrefix(s.env["REDIS_URL"], "redis://")})
+	_ = client.ConfigSet(ctx, "appendonly", "no").Err()
+	_ = client.Close()
 	return s.login(ctx)
 }
 
 // awaitEnv waits for the env file, which the devstack writes once it is ready, and parses
-// it into s.env. Each line has the form export NAME='VALUE'.
+// it into s.env. The lines that matter have the form export NAME='VALUE'.
 func (s *stack) awaitEnv(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, 2*time.Minute, errors.New("the devstack was not ready within two minutes"))
 	defer cancel()

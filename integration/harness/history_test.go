@@ -11,6 +11,7 @@ import (
 // TestRunGitWithoutHistory checks that the error for a missing commit names the commit and
 // the directory, and explains how to fetch the history.
 func TestRunGitWithoutHistory(t *testing.T) {
+	NeedProgram(t, "git", "git")
 	const commit = "dfa4a0e"
 	clone := t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), "git", "init", "-q", clone).CombinedOutput(); err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"signet/internal/subprocess"
 	"signet/testutil"
 	"signet/testutil/realtest"
 )
@@ -37,13 +38,12 @@ func startProcess(t testing.TB, name string, env []string, path string, args ...
 	c.cmd = exec.Command(path, args...) //nolint:noctx // terminated by Stop
 	c.cmd.Stdout, c.cmd.Stderr = c.log, c.log
 	c.cmd.Env = env
-	// Pdeathsig kills the child if the test binary dies.
-	c.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := c.cmd.Start(); err != nil {
+	wait, err := subprocess.Start(c.cmd)
+	if err != nil {
 		t.Fatalf("starting %s: %v", name, err)
 	}
 	go func() {
-		_ = c.cmd.Wait() // the output is more informative than this error
+		_ = wait() // the output is more informative than this error
 		close(c.done)
 	}()
 	t.Cleanup(func() {

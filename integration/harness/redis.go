@@ -2,7 +2,6 @@ package harness
 
 import (
 	"os"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -55,10 +54,10 @@ func startRedisProcess(t testing.TB) (addr string) {
 	t.Helper()
 	port := redistest.FreePort(t)
 	addr = "127.0.0.1:" + port
-	path, err := exec.LookPath("redis-server")
-	if err != nil {
+	path := redistest.Installed()
+	if path == "" {
 		if realtest.Strict() {
-			t.Fatal("SIGNET_TEST_STRICT=1 requires a real Redis: install redis-server")
+			t.Fatal("SIGNET_TEST_STRICT=1 requires a real Redis: install redis-server 7.0 or later")
 		}
 		startProcess(t, "miniredis", os.Environ(), devstackBinary(t), "redis", "-addr", addr)
 		return addr

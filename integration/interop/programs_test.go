@@ -12,10 +12,10 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
+	"signet/internal/subprocess"
 	"signet/testutil"
 	"signet/testutil/doctest"
 )
@@ -57,7 +57,6 @@ func startExample(t *testing.T, name string, argv ...string) example {
 	// Ignore cancellation. t.Context is canceled before the cleanup functions run, and that
 	// would kill the program.
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), argv[0], argv[1:]...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // kill the program if the test binary dies
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	if err != nil {
@@ -67,14 +66,15 @@ func startExample(t *testing.T, name string, argv ...string) example {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := cmd.Start(); err != nil {
+	wait, err := subprocess.Start(cmd)
+	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
 	t.Cleanup(func() {
 		_ = in.Close()
 		timeout := time.AfterFunc(10*time.Second, func() { _ = cmd.Process.Kill() })
 		defer timeout.Stop()
-		if err := cmd.Wait(); err != nil {
+		if err := wait(); err != nil {
 			t.Errorf("%s, after closing stdin: %v", name, err)
 		}
 	})

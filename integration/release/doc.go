@@ -14,6 +14,6 @@
 //
 // TestLongMixedVersions runs both binaries side by side against one Vault and one Redis.
 //
-// After a new release, set the constant releaseCommit to the commit of that release, and
-// add any new behavior to the golden files.
+// After a new release, add its commit to package upgrade, and add any new behavior to the
+// golden files.
 package release

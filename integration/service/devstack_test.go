@@ -10,6 +10,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/redistest"
 )
 
 // TestDevstackPersistsState restarts the devstack with the same --data directory. Signing
@@ -17,7 +18,7 @@ import (
 func TestDevstackPersistsState(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process, harness.Docker)
-	harness.NeedProgram(t, "redis-server", "redis-server") // miniredis has no persistence
+	redistest.Program(t) // miniredis has no persistence
 	args := []string{"--data", filepath.Join(t.TempDir(), "data"), "--algorithms", "EdDSA,ES256"}
 	first := harness.StartDevstack(t, args...)
 	s, client := readEnvFile(t, first)
@@ -66,8 +67,8 @@ func TestDevstackPassesVaultCheck(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process, harness.Docker) // the devstack starts its own Vault
 	d := harness.StartDevstack(t)
-	cmd := exec.CommandContext(t.Context(), "bash", "-c", `source "$1" && exec "$2" vault check --config "$SIGNET_CONFIG"`,
-		"bash", filepath.Join(d.Dir, "env"), harness.SignetBinary(t))
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", `. "$1" && exec "$2" vault check --config "$SIGNET_CONFIG"`,
+		"sh", filepath.Join(d.Dir, "env"), harness.SignetBinary(t))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

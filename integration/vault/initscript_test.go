@@ -1,6 +1,10 @@
 package vault_test
 
 import (
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"os"
 	"os/exec"
@@ -41,7 +45,8 @@ keeper:
 func TestInitWithTicket(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process)
-	openssl := harness.NeedProgram(t, "openssl", "openssl")
+	harness.NeedProgram(t, "openssl", "openssl")
+	harness.NeedProgram(t, "tar", "tar")
 	vault := harness.NewVault(t)
 	redis := harness.NewRedis(t)
 	dir := t.TempDir()
@@ -83,7 +88,11 @@ func TestInitWithTicket(t *testing.T) {
 
 	// The script imports this key for release-bot. The key is in PKCS #1 format, like the
 	// keys that GitHub generates.
-	run(nil, "", openssl, "genrsa", "-traditional", "-out", "PRIVATE-KEY.pem", "2048")
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		t.Fatal(err)
+	}
+	testutil.WriteIn(t, dir, "PRIVATE-KEY.pem", pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)}))
 	// The operator might not have access to Vault, so point VAULT_ADDR at a proxy that
 	// drops every connection.
 	unreachableVault := harness.NewProxy(t, strings.TrimPrefix(vault.Addr, "http://"))
@@ -117,7 +126,7 @@ func TestInitWithTicket(t *testing.T) {
 	// and clients.yaml. On stderr, it prints the command that the Vault team must run to
 	// create a SecretID.
 	testutil.WriteFile(t, filepath.Join(dir, "clients.yaml"), "clients: [{id: a}]\n")
-	run(nil, "", "sh", "-ec", "mkdir app2; "+signet+" init --for replica --host app2 --ticket 2>request | tar -xmf - -C app2")
+	run(nil, "", "sh", "-ec", `mkdir app2; "$0" init --for replica --host app2 --ticket 2>request | tar -xmf - -C app2`, signet)
 	request := string(testutil.ReadFile(t, filepath.Join(dir, "request")))
 	command := regexp.MustCompile(`(?m)^  (vault write .*)$`).FindStringSubmatch(request)
 	if command == nil || !strings.Contains(command[1], " metadata=host=app2,issuer=") {

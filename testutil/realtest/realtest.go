@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"testing"
 )
 
@@ -49,6 +50,15 @@ func Need(t testing.TB, found bool, dependency string) {
 		t.Fatalf("SIGNET_TEST_STRICT=1 requires %s", dependency)
 	default:
 		t.Skipf("needs %s", dependency)
+	}
+}
+
+// NeedLinux skips the test on other systems, even in strict runs. The feature argument names
+// what those systems lack.
+func NeedLinux(t testing.TB, feature string) {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		t.Skipf("needs Linux for %s", feature)
 	}
 }
 

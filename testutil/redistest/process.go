@@ -7,12 +7,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"signet/internal/subprocess"
 	"signet/testutil/realtest"
 )
 
@@ -22,13 +25,14 @@ type Process struct {
 	Port string
 	Dir  string // data and configuration directory; not set by StartProcess
 
-	cmd *exec.Cmd
+	cmd  *exec.Cmd
+	wait func() error
 }
 
 // StartProcess is like Start but returns a Process that the test can control.
 func StartProcess(t testing.TB, args ...string) *Process {
 	t.Helper()
-	path := redisServer(t)
+	path := Program(t)
 	port := FreePort(t)
 	if !slices.Contains(args, "PORT") {
 		args = append([]string{"--port", "PORT"}, args...)
@@ -45,7 +49,7 @@ func StartProcess(t testing.TB, args ...string) *Process {
 // config are replaced with the server's port and a temporary directory.
 func StartConfigured(t testing.TB, config string, args ...string) *Process {
 	t.Helper()
-	path := redisServer(t)
+	path := Program(t)
 	port := FreePort(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, configFile)
@@ -65,7 +69,7 @@ func (p *Process) Stop(t testing.TB) {
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	_ = p.cmd.Wait() // a Sentinel exits with an error after SIGTERM
+	_ = p.wait() // a Sentinel exits with an error after SIGTERM
 }
 
 // Kill sends SIGKILL, which also ends a suspended server, and waits for the process to exit.
@@ -74,7 +78,7 @@ func (p *Process) Kill(t testing.TB) {
 	if err := p.cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	_ = p.cmd.Wait() // always an error, because the process was killed
+	_ = p.wait() // always an error, because the process was killed
 }
 
 // Restart restarts a stopped server that was created by StartConfigured. It reuses the
@@ -84,16 +88,27 @@ func (p *Process) Restart(t testing.TB, args ...string) {
 	t.Helper()
 	file := filepath.Join(p.Dir, configFile)
 	restarted := launch(t, p.Port, p.cmd.Path, append([]string{file}, args...)...)
-	p.cmd = restarted.cmd
+	p.cmd, p.wait = restarted.cmd, restarted.wait
 }
 
 const configFile = "redis.conf"
 
-// redisServer returns the path of redis-server, skipping or failing the test if it is
-// missing.
-func redisServer(t testing.TB) string {
+// Installed returns the path of redis-server, or "" if it is missing or older than 7.0, whose
+// ACL rules the tests use.
+var Installed = sync.OnceValue(func() string {
+	cmd := exec.Command("redis-server", "--version") //nolint:noctx // exits immediately
+	out, err := cmd.Output()
+	if err != nil || regexp.MustCompile(` v=[0-6]\.`).Match(out) {
+		return ""
+	}
+	return cmd.Path
+})
+
+// Program is like [Installed], but skips or fails the test if there is no usable server.
+func Program(t testing.TB) string {
 	t.Helper()
-	return realtest.NeedProgram(t, "redis-server", "redis-server")
+	realtest.Need(t, Installed() != "", "redis-server 7.0 or later (apt-get install redis-server)")
+	return Installed()
 }
 
 // launch starts redis-server and waits for it to log that it is ready.
@@ -105,12 +120,14 @@ func launch(t testing.TB, port, path string, args ...string) *Process {
 		t.Fatal(err)
 	}
 	p.cmd.Stderr = p.cmd.Stdout // configuration errors go to stderr
-	if err := p.cmd.Start(); err != nil {
+	wait, err := subprocess.Start(p.cmd)
+	if err != nil {
 		t.Fatalf("starting redis-server: %v", err)
 	}
+	p.wait = sync.OnceValue(wait)
 	t.Cleanup(func() {
 		_ = p.cmd.Process.Kill()
-		_ = p.cmd.Wait() // always an error, because the process was killed
+		_ = p.wait() // always an error, because the process was killed
 	})
 	var log strings.Builder
 	lines := bufio.NewScanner(out)

@@ -1,12 +1,13 @@
 // Package redistest starts real Redis servers for tests. Tests that use it are skipped
 // under -short or if redis-server is not installed. If SIGNET_TEST_STRICT is set, they fail
-// instead.
+// instead. Importing the package silences go-redis's own log.
 //
 // For shared servers, containers, and a fallback for machines without redis-server, see
 // package integration.
 package redistest
 
 import (
+	"log/slog"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -20,6 +21,9 @@ import (
 	"signet/redisconn"
 	"signet/testutil/realtest"
 )
+
+// Tests stop servers on purpose, and go-redis's "failed to dial" lines would bury real failures.
+func init() { redisconn.LogTo(slog.New(slog.DiscardHandler)) }
 
 // Server returns the address of a Redis server that may be shared with other tests. It uses
 // SIGNET_TEST_REDIS_ADDR if that variable is set, and calls Start otherwise. Tests that

@@ -1,4 +1,4 @@
-package release_test
+package upgrade_test
 
 import (
 	"context"
@@ -23,6 +23,9 @@ import (
 	"signet/testutil/realtest"
 )
 
+// releases holds the commit of each release, from 0.1.0 to 0.9.0.
+var releases = []string{"dfa4a0e", "5320e2d", "f0a6354", "4740854d", "614d806a", "c3a786e8", "ecdaf238", "43c8bc3b", "43d51aa1"}
+
 // TestMixedVersionSessions checks that a rolling upgrade does not affect sessions. A
 // reference session is always refreshed at an old replica, while a second session switches
 // at random between an old and a new replica. Both sessions must get the same responses for
@@ -36,8 +39,8 @@ func TestMixedVersionSessions(t *testing.T) {
 	const idle = 24 * time.Hour
 	shortGrace := refresh.SessionPolicy{Idle: idle, Grace: 30 * time.Second}
 	lateRetry := refresh.SessionPolicy{Idle: idle, Grace: idle, LostAfter: 30 * time.Second}
-	tested := map[string]bool{}                                                                                                        // by script
-	for _, commit := range []string{releaseCommit, "5320e2d", "f0a6354", "4740854d", "614d806a", "c3a786e8", "ecdaf238", "43c8bc3b"} { // one commit per release
+	tested := map[string]bool{} // by script
+	for _, commit := range releases {
 		oldScript := harness.FileAt(t, commit, "refresh/protocol.lua")
 		if tested[oldScript] {
 			continue
