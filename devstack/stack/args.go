@@ -21,12 +21,13 @@ func usesRSA(algorithm string) bool {
 // must set StartVault.
 func FromArgs(args []string, stdout, stderr io.Writer) (Config, error) {
 	cfg := Config{
-		Dir:        cmp.Or(os.Getenv("SIGNET_DEVSTACK_DIR"), ".devstack"),
-		PublicPort: cmp.Or(os.Getenv("SIGNET_PORT"), "8080"),
-		OpsPort:    cmp.Or(os.Getenv("SIGNET_OPS_PORT"), "9090"),
-		VaultPort:  os.Getenv("SIGNET_VAULT_PORT"),
-		RedisPort:  os.Getenv("SIGNET_REDIS_PORT"),
-		Out:        stdout,
+		Dir:          cmp.Or(os.Getenv("SIGNET_DEVSTACK_DIR"), ".devstack"),
+		PublicPort:   cmp.Or(os.Getenv("SIGNET_PORT"), "8080"),
+		OpsPort:      cmp.Or(os.Getenv("SIGNET_OPS_PORT"), "9090"),
+		VaultPort:    os.Getenv("SIGNET_VAULT_PORT"),
+		RedisPort:    os.Getenv("SIGNET_REDIS_PORT"),
+		RedisServers: []string{"redis-server", "valkey-server"},
+		Out:          stdout,
 	}
 	flags := flag.NewFlagSet("run", flag.ContinueOnError)
 	flags.SetOutput(stderr)

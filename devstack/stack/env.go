@@ -6,9 +6,20 @@ import "strings"
 // stack.
 type envVar struct{ name, value string }
 
+// envPreamble undoes settings of the user's shell that would misdirect requests to the stack.
+const envPreamble = `unset VAULT_NAMESPACE
+# curl sends even local requests to http_proxy. It prefers no_proxy to NO_PROXY.
+export no_proxy="${no_proxy:-${NO_PROXY:-}}"
+case $no_proxy in
+'*' | 127.0.0.1,localhost*) ;;
+*) no_proxy="127.0.0.1,localhost${no_proxy:+,$no_proxy}" ;;
+esac
+`
+
 // envFile returns a shell script that exports the given variables.
 func envFile(variables []envVar) string {
 	var b strings.Builder
+	b.WriteString(envPreamble)
 	for _, v := range variables {
 		b.WriteString("export " + v.name + "=" + quote(v.value) + "\n")
 	}

@@ -1,8 +1,12 @@
 package stack
 
 import (
+	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -12,7 +16,7 @@ func TestEnvFileQuotesValues(t *testing.T) {
 		{name: "A", value: "plain"},
 		{name: "B", value: `it's $HOME "x" \`},
 	})
-	want := "export A='plain'\nexport B='it'\\''s $HOME \"x\" \\'\n"
+	want := envPreamble + "export A='plain'\nexport B='it'\\''s $HOME \"x\" \\'\n"
 	if got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -58,6 +62,73 @@ func TestMiniredisExpiresInRealTime(t *testing.T) {
 		}
 		if err := pingRedis(t.Context(), m.Addr()); err != nil {
 			t.Fatal(err)
+		}
+	}
+}
+
+func TestEnvFileOverridesShellSettings(t *testing.T) {
+	for variable, want := range map[string]string{
+		"VAULT_NAMESPACE=prod": "127.0.0.1,localhost",
+		"no_proxy=a.test":      "127.0.0.1,localhost,a.test",
+		"NO_PROXY=b.test":      "127.0.0.1,localhost,b.test",
+		"no_proxy=*":           "*", // curl accepts the wildcard only on its own
+	} {
+		// Sourcing the file a second time must change nothing.
+		script := strings.Repeat(envFile(nil), 2) + `/bin/sh -c 'printf %s "$VAULT_NAMESPACE$no_proxy"'`
+		cmd := exec.CommandContext(t.Context(), "sh", "-euc", script)
+		cmd.Env = []string{variable}
+		if got, err := cmd.CombinedOutput(); err != nil || string(got) != want {
+			t.Errorf("%s: got %q, %v, want %q", variable, got, err, want)
+		}
+	}
+}
+
+func TestFindRedis(t *testing.T) {
+	install := func(version string) string {
+		path := filepath.Join(t.TempDir(), "server")
+		if err := os.WriteFile(path, []byte("#!/bin/sh\necho "+version+" sha=00000000:0\n"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	valkey := install("Valkey server v=8.0.1")
+	for version, wantErr := range map[string]string{
+		"Redis server v=5.9.0":  "is version 5.9",
+		"Redis server v=6.0.16": "is version 6.0",
+		"Redis server v=6.2.0":  "",
+		"Redis server v=10.0.0": "",
+		"unknown option":        "does not report its version",
+	} {
+		want := install(version)
+		programs := []string{"not-installed", want, valkey}
+		if wantErr != "" {
+			want = valkey
+			if _, err := findRedis(t.Context(), programs[:2]); err == nil || !strings.Contains(err.Error(), wantErr) {
+				t.Errorf("%s: got error %v, want %q", version, err, wantErr)
+			}
+		}
+		if got, err := findRedis(t.Context(), programs); got != want {
+			t.Errorf("%s: got %q, %v, want %s", version, got, err, want)
+		}
+	}
+}
+
+func TestRedisDataSurvivesOnlyInDataDirectory(t *testing.T) {
+	for _, data := range []string{"", t.TempDir()} {
+		cfg := Config{Dir: t.TempDir(), Data: data}
+		first, err := redisProgram("redis-server", "127.0.0.1:0", cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		saved := filepath.Join(first.Args[slices.Index(first.Args, "--dir")+1], "appendonlydir")
+		if err := os.Mkdir(saved, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := redisProgram("redis-server", "127.0.0.1:0", cfg); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := os.Stat(saved); errors.Is(err, os.ErrNotExist) != (data == "") {
+			t.Errorf("data directory %q: got %v for the files of the first run", data, err)
 		}
 	}
 }

@@ -8,6 +8,16 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 )
 
+// infoSections holds the sections of INFO that Signet checks at startup and miniredis lacks.
+// They spare the user warnings that no setting could fix. There is no append-only file, but
+// the embedded Redis is used only with a Vault that also forgets everything when it stops.
+var infoSections = map[string]string{
+	"server":      "# Server\r\nredis_version:7.0.0",
+	"memory":      "# Memory\r\nmaxmemory_policy:noeviction",
+	"persistence": "# Persistence\r\naof_enabled:1",
+	"replication": "# Replication\r\nrole:master",
+}
+
 // StartMiniredis starts an embedded Redis on addr. Miniredis expires keys only when its
 // FastForward method is called, so StartMiniredis installs a hook that calls FastForward
 // before commands run. This makes keys expire in real time.
@@ -17,8 +27,12 @@ func StartMiniredis(addr string) (*miniredis.Miniredis, error) {
 		return nil, err
 	}
 	c := clock{redis: m, lastAdvance: time.Now()}
-	m.Server().SetPreHook(func(*server.Peer, string, ...string) bool {
+	m.Server().SetPreHook(func(peer *server.Peer, command string, args ...string) bool {
 		c.advance()
+		if command == "INFO" && len(args) == 1 && infoSections[args[0]] != "" {
+			peer.WriteBulk(infoSections[args[0]] + "\r\n")
+			return true
+		}
 		return false // run the command as usual
 	})
 	return m, nil

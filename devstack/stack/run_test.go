@@ -23,7 +23,7 @@ func TestReady(t *testing.T) {
 	names := slices.Sorted(maps.Keys(env))
 	wantNames := []string{
 		"REDIS_URL", "SIGNET_CLIENT_ID", "SIGNET_CLIENT_SECRET", "SIGNET_CONFIG", "SIGNET_OPS_URL",
-		"SIGNET_RECORDS", "SIGNET_RING", "SIGNET_URL", "SIGNET_VAULT_LOG", "VAULT_ADDR", "VAULT_TOKEN",
+		"SIGNET_RECORDS", "SIGNET_RING", "SIGNET_URL", "SIGNET_VAULT_LOG", "VAULT_ADDR", "VAULT_TOKEN", "no_proxy",
 	}
 	if !slices.Equal(names, wantNames) {
 		t.Errorf("got variables %v, want %v", names, wantNames)

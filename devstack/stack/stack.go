@@ -24,8 +24,9 @@ type Config struct {
 	Algorithms []string
 	// RSABits is the size of the RSA keys. Zero selects Signet's default.
 	RSABits int
-	// RedisServer is the name or path of the Redis binary. It defaults to redis-server.
-	RedisServer string
+	// RedisServers lists the names or paths of Redis programs, in order of preference. If
+	// none is usable, the stack uses the embedded Redis.
+	RedisServers []string
 	// PublicPort and OpsPort are the ports of Signet's API and operations listeners.
 	PublicPort, OpsPort  string
 	VaultPort, RedisPort string
@@ -95,9 +96,6 @@ func Run(ctx context.Context, cfg Config) error {
 // newStack validates cfg's paths, makes them absolute, and returns an unstarted stack.
 func newStack(cfg Config) (*stack, error) {
 	s := &stack{Config: cfg, progress: &progress{out: cfg.Out}}
-	if s.RedisServer == "" {
-		s.RedisServer = "redis-server"
-	}
 	var err error
 	if s.Dir, err = filepath.Abs(cfg.Dir); err != nil {
 		return nil, fmt.Errorf("resolving %s: %w", cfg.Dir, err)

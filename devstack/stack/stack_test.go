@@ -191,14 +191,13 @@ func newTestStack(t *testing.T) *testStack {
 	t.Helper()
 	ts := &testStack{vault: &fakeVault{}, out: &syncBuffer{}, done: make(chan error, 1)}
 	ts.Config = stack.Config{
-		Dir:         filepath.Join(t.TempDir(), "devstack"),
-		Signet:      linkFakeSignet(t, succeeds),
-		Algorithms:  []string{"ES256"},
-		RedisServer: "no-such-redis-server", // forces the embedded Redis
-		PublicPort:  "0",
-		OpsPort:     "0",
-		StartVault:  ts.vault.start,
-		Out:         ts.out,
+		Dir:        filepath.Join(t.TempDir(), "devstack"),
+		Signet:     linkFakeSignet(t, succeeds),
+		Algorithms: []string{"ES256"},
+		PublicPort: "0",
+		OpsPort:    "0",
+		StartVault: ts.vault.start,
+		Out:        ts.out,
 	}
 	return ts
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"signet/integration/harness"
-	"signet/testutil/realtest"
+	"signet/testutil/redistest"
 )
 
 // signal sends sig to a replica, using the PID from its log.
@@ -91,7 +91,7 @@ func TestFirstRequestSucceeds(t *testing.T) {
 func TestRedisOutOfMemory(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Docker, harness.Process)
-	realtest.NeedProgram(t, "redis-server", "redis-server") // miniredis has no memory limit
+	redistest.Program(t) // miniredis has no memory limit
 	stack := harness.New(t, &harness.Options{
 		Rings: []harness.Ring{{Name: esRing, Algorithm: "ES256"}, {Name: hsRing, Algorithm: "HS256"}},
 	})

@@ -6,7 +6,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
+	"time"
 
 	"signet/integration/harness"
 	"signet/testutil"
@@ -61,9 +63,9 @@ func readEnvFile(t *testing.T, d *harness.Devstack) (*harness.Signet, harness.Cl
 	return s, harness.Client{ID: env["SIGNET_CLIENT_ID"], Secret: env["SIGNET_CLIENT_SECRET"]}
 }
 
-// TestDevstackPassesVaultCheck runs `signet vault check` in a shell that has sourced the
-// devstack's env file.
-func TestDevstackPassesVaultCheck(t *testing.T) {
+// TestDevstackHasNoWarnings runs `signet vault check` in a shell that has sourced the
+// devstack's env file, and reads the status page.
+func TestDevstackHasNoWarnings(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process, harness.Docker) // the devstack starts its own Vault
 	d := harness.StartDevstack(t)
@@ -72,4 +74,10 @@ func TestDevstackPassesVaultCheck(t *testing.T) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
+	s, _ := readEnvFile(t, d)
+	warning := regexp.MustCompile(`class="card (warn|bad)"|id="alarm-`)
+	harness.Eventually(t, 30*time.Second, "Redis is checked and the status page has no warning", func() bool {
+		log := string(testutil.ReadFile(t, filepath.Join(d.Dir, "signet.log")))
+		return strings.Contains(log, "Redis check done") && !warning.MatchString(s.Ops(t, "/status"))
+	})
 }
