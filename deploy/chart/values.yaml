@@ -55,6 +55,10 @@ pod: {}
 # configuration and client files. See docs/kubernetes.md#upgrade-checks.
 upgradeCheck:
   enabled: true
+  # Metadata for the job's pod. Use it to opt out of a service mesh other than Istio or Linkerd,
+  # because a sidecar keeps the job from finishing.
+  podAnnotations: {}
+  podLabels: {}
 
 # The audience of the service account tokens. It must match the audience of the Vault roles.
 vaultAudience: vault

@@ -95,6 +95,37 @@ func TestUpgradeCheckPod(t *testing.T) {
 	}
 }
 
+// Flux gives Helm no writer for hook logs, so Helm would panic when the hook fails.
+func TestHooksDoNotRequestLogs(t *testing.T) {
+	for key, o := range renderUpgrade(t, loadValues(t, "all", "")) {
+		if policy, ok := o.GetAnnotations()["helm.sh/hook-output-log-policy"]; ok {
+			t.Errorf("%s has the log policy %s", key, policy)
+		}
+	}
+}
+
+func TestUpgradeCheckPodMetadata(t *testing.T) {
+	const pod = "pod: {metadata: {labels: {mesh: enabled}, annotations: {inject: always}}}\n"
+	for check, want := range map[string]struct{ mesh, annotations string }{
+		"null": {"enabled", "linkerd.io/inject=disabled"},
+		"{podLabels: null, podAnnotations: null}":                       {"enabled", "linkerd.io/inject=disabled"},
+		"{podAnnotations: {inject: 'false'}}":                           {"enabled", "inject=false,linkerd.io/inject=disabled"},
+		"{podAnnotations: {linkerd.io/inject: enabled}}":                {"enabled", "linkerd.io/inject=enabled"},
+		"{podLabels: {mesh: none, app.kubernetes.io/component: serve}}": {"none", "linkerd.io/inject=disabled"},
+	} {
+		got := find[*batch.Job](t, renderUpgrade(t, loadValues(t, "minimal", pod+"upgradeCheck: "+check)), "signet-check").Spec.Template
+		wantLabels := labels.Set{"mesh": want.mesh, "sidecar.istio.io/inject": "false", "app.kubernetes.io/component": "check"}
+		if !wantLabels.AsSelector().Matches(labels.Set(got.Labels)) || labels.Set(got.Annotations).String() != want.annotations {
+			t.Errorf("%s: got labels %v and annotations %v, want %v and %s", check, got.Labels, got.Annotations, wantLabels, want.annotations)
+		}
+	}
+	// Kubernetes accepts only strings.
+	for _, name := range []string{"podLabels", "podAnnotations"} {
+		_, err := newFakeCluster(t).upgrade("signet", loadValues(t, "minimal", "upgradeCheck: {"+name+": {inject: false}}"))
+		wantError(t, err, name)
+	}
+}
+
 func TestUpgradeCheckOmitsLargeClientFiles(t *testing.T) {
 	values := loadValues(t, "minimal", "")
 	values["clientFiles"] = map[string]any{"shop": strings.Repeat("# a comment\n", 50_000)}

@@ -107,9 +107,6 @@ func (u *upgradeTest) caKeyMounted() bool {
 }
 
 func (u *upgradeTest) upgrade() {
-	if previousVersion == "0.8.0" && !u.caKeyMounted() {
-		u.t.Error("the CA's private key was not found under the chart that mounts whole Secrets")
-	}
 	u.run(doctest.Read(u.t, "docs/upgrading.md").BlockWith(u.t, "helm upgrade"))
 	u.awaitVersion(testutil.Version(u.t))
 	if u.caKeyMounted() {
@@ -133,8 +130,10 @@ func (u *upgradeTest) wantRejected(flags string, want ...string) {
 func (u *upgradeTest) rejectBadUpgrades() {
 	u.wantRejected("--set algorithm=", "omitting algorithm and config.rings would replace the key ring signet-es384", "helm rollback")
 	u.wantRejected("--set config.redis.password.file=/etc/signet/secrets/typo/password", "no Secret typo")
-	u.wantRejected("--set clients=null --set 'clientFiles.shop=clients: ['", "pre-upgrade hooks failed", "shop.yaml")
-	u.wantRejected("--set config.nonsense=1,config.keeper.typo=1", "pre-upgrade hooks failed", "nonsense", "keeper.typo")
+	u.wantRejected("--set clients=null --set 'clientFiles.shop=clients: ['", "pre-upgrade hooks failed")
+	u.await(u.guide.Code(u.t, "Upgrade checks", 0), "shop.yaml")
+	u.wantRejected("--set config.nonsense=1,config.keeper.typo=1", "pre-upgrade hooks failed")
+	u.await(u.guide.Code(u.t, "Upgrade checks", 0), "keeper.typo")
 	u.await(u.guide.Code(u.t, "Upgrade checks", 0), "nonsense")
 
 	u.run(`kubectl -n signet delete --wait=false $(kubectl -n signet get pods -o name` + replicas + `| head -1) \

@@ -2,7 +2,8 @@
      takes down every old pod that is replaced. These checks stop such an upgrade before Helm changes
      anything. `helm template` and `helm rollback` skip them. The value is missing after
      `--reuse-values` on an older release. */}}
-{{- if and .Release.IsUpgrade (.Values.upgradeCheck | default dict | dig "enabled" true) }}
+{{- $check := .Values.upgradeCheck | default dict }}
+{{- if and .Release.IsUpgrade (dig "enabled" true $check) }}
 {{- $config := include "signet.config" . | fromYaml }}
 {{- $name := printf "%s-check" .Release.Name }}
 
@@ -52,6 +53,7 @@ data:
   {{- $data | nindent 2 }}
 ---
 {{- end }}
+{{- /* Do not have Helm print the log of a failed hook, because Helm then panics under Flux. */}}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -61,15 +63,17 @@ metadata:
   annotations:
     helm.sh/hook: pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 0
   ttlSecondsAfterFinished: 86400 # `helm uninstall` does not delete a failed hook
   template:
     metadata:
       labels:
-        {{- merge (dict "sidecar.istio.io/inject" "false") $pod.metadata.labels | toYaml | nindent 8 }}
-      annotations: {linkerd.io/inject: disabled}
+        {{- /* podLabels cannot change the labels by which Services and policies select pods. */}}
+        {{- $selectors := pick $pod.metadata.labels "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component" }}
+        {{- mergeOverwrite $pod.metadata.labels (dict "sidecar.istio.io/inject" "false") ($check.podLabels | default dict) $selectors | toYaml | nindent 8 }}
+      annotations:
+        {{- mergeOverwrite (dict "linkerd.io/inject" "disabled") ($check.podAnnotations | default dict) | toYaml | nindent 8 }}
     spec:
       {{- toYaml $spec | nindent 6 }}
       restartPolicy: Never
