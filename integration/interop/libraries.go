@@ -2,9 +2,9 @@
 
 package interop
 
-// These imports keep the dependencies of the programs that the tests build in go.mod. The
-// file is never compiled.
 import (
+	// These imports keep the dependencies of the programs that the tests build in go.mod.
+	// Only the linter compiles this file.
 	_ "github.com/MicahParks/keyfunc/v3"
 	_ "github.com/lestrrat-go/httprc/v3"
 	_ "github.com/lestrrat-go/jwx/v3/jwk"
