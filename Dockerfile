@@ -2,10 +2,13 @@
 #
 #   docker build -t signet --build-arg COMMIT=$(git rev-parse --short=12 HEAD) .
 #
+# With `--target signet-dev`, it builds the image that docs/testing.md describes instead.
+#
 # This file does not require BuildKit. On a machine that cannot pull the golang image, use
 # `make images` instead.
 ARG GO_VERSION=1.27.3
-FROM golang:${GO_VERSION} AS build
+ARG GO_IMAGE=golang:${GO_VERSION}
+FROM ${GO_IMAGE} AS build
 WORKDIR /src
 # Dependencies rarely change, so download them in a layer that stays cached.
 COPY go.mod go.sum ./
@@ -15,12 +18,26 @@ ARG COMMIT
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$(cat VERSION)${COMMIT:++$COMMIT}" -o /out/signet ./cmd/signet \
  && mkdir -p /out/root/tmp /out/user/credentials && chmod 1777 /out/root/tmp && chmod 0700 /out/user/credentials
 
-FROM scratch
+FROM build AS build-dev
+RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w" -o /out/signet-dev ./cmd/signet-dev
+
+# Signet with a fake Vault and throwaway keys, for tests only.
+FROM scratch AS signet-dev
+COPY --from=build /out/root /
+COPY --from=build-dev /out/signet /out/signet-dev /
+ENV SIGNET_DEV_HOST=0.0.0.0
+USER 65532:65532
+EXPOSE 8080
+HEALTHCHECK --interval=1s --start-period=10s CMD ["/signet-dev", "ready"]
+ENTRYPOINT ["/signet-dev"]
+
+# The last stage is the default target.
+FROM scratch AS signet
 ARG COMMIT
 LABEL org.opencontainers.image.title=signet \
       org.opencontainers.image.description="Signs JWTs with keys that never leave HashiCorp Vault" \
       org.opencontainers.image.licenses=Apache-2.0 \
-      org.opencontainers.image.version=0.9.0 \
+      org.opencontainers.image.version=0.10.0 \
       org.opencontainers.image.revision=$COMMIT
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 # Copy the parent directory, because COPY preserves modes only for the contents of its source.

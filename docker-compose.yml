@@ -23,7 +23,8 @@ x-issuer: &issuer http://127.0.0.1:${SIGNET_1_PORT:-8080}
 
 x-signet: &signet
   image: ${SIGNET_IMAGE:-signet:dev}
-  build: .
+  # Only `init` builds the image, because Compose can fail if several services build one tag.
+  pull_policy: never
   command: serve --config /etc/signet/signet.yaml
   environment:
     SIGNET_ISSUER: *issuer

@@ -32,5 +32,5 @@ cat <<END
 
 Signet is running. \`$COMPOSE logs\` shows the logs, and \`make down\` stops it. To get a token:
 
-  curl -u demo:$secret http://$($COMPOSE port signet-1 8080)/oauth2/token -d grant_type=client_credentials
+  curl --noproxy 127.0.0.1 -u demo:$secret http://$($COMPOSE port signet-1 8080)/oauth2/token -d grant_type=client_credentials
 END

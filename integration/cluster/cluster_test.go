@@ -16,8 +16,8 @@ import (
 
 // These constants identify the release that the upgrade test starts from.
 const (
-	previousVersion = "0.8.0"
-	previousCommit  = "43c8bc3b"
+	previousVersion = "0.9.0"
+	previousCommit  = "43d51aa1"
 )
 
 const instructions = "see integration/cluster/doc.go for an example with kind"
