@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"os/exec"
@@ -18,7 +19,8 @@ import (
 // manual, and checks that the accompanying example requests succeed.
 func TestSignetDevWithDockerRun(t *testing.T) {
 	t.Parallel()
-	NeedImage(t, SignetDevImage)
+	image := cmp.Or(os.Getenv("SIGNET_TEST_DEV_IMAGE"), SignetDevImage)
+	NeedImage(t, image)
 	page := doctest.Read(t, "docs/testing.md")
 	for _, c := range []struct{ section, requests, want string }{
 		{section: "Run the container image", requests: "grant_type=client_credentials", want: `"access_token":"ey`},
@@ -38,7 +40,7 @@ func TestSignetDevWithDockerRun(t *testing.T) {
 			})
 
 			run := page.Section(t, c.section).BlockWith(t, "docker run", "docker run", "docker run -d --name "+name, "127.0.0.1:8080:", "127.0.0.1:"+port+":")
-			term.run(t, strings.ReplaceAll(run, DocumentedSignetDevImage, SignetDevImage))
+			term.run(t, strings.ReplaceAll(run, DocumentedSignetDevImage, image))
 			harness.Eventually(t, time.Minute, "signet-dev is ready", func() bool {
 				return strings.Contains(term.run(t, "docker logs "+name), "signet-dev is ready")
 			})

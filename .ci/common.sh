@@ -1,0 +1,15 @@
+# Sourced by the other scripts in this directory.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+# Use the Makefile's toolchain and flags, so that nothing is compiled twice.
+export GOWORK=off
+GOFLAGS="$(GOTOOLCHAIN=local go env GOFLAGS) -trimpath"
+GOTOOLCHAIN=$(sed -n 's/^toolchain //p' go.mod)
+export GOFLAGS GOTOOLCHAIN
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+# link_tree SOURCE TARGET: copies a directory, with hard links if both are on one file system.
+link_tree() { cp -al "$1/." "$2" 2>/dev/null || { rm -rf "$2" && cp -a "$1/." "$2"; }; }
