@@ -20,6 +20,7 @@ type Denylist struct {
 
 	pipelined *redispipe.Client          // for UseOnce, which is a hot path
 	durable   redisconn.ReplicatedWriter // for Deny
+	denials   *RevocationMemory          // set by State.Restorer
 	timeout   time.Duration              // per pipelined command
 }
 
@@ -50,7 +51,11 @@ func (d *Denylist) Deny(ctx context.Context, jti string, ttl time.Duration) erro
 	}
 	// Round up so that the entry outlives the token.
 	ms := (ttl + time.Millisecond - 1).Milliseconds()
-	return unavailable("adding a token to the denylist", d.durable.Run(ctx, denyScript, []string{d.key(jti)}, ms).Err())
+	cmd := d.durable.Run(ctx, denyScript, []string{d.key(jti)}, ms)
+	if cmd.Val() != nil { // the primary has the entry, even if its replicas do not
+		d.denials.Remember(d.key(jti), 0, ttl)
+	}
+	return unavailable("adding a token to the denylist", cmd.Err())
 }
 
 // send sends cmd through the pipelining client, which batches it with other callers'
@@ -65,7 +70,8 @@ func (d *Denylist) send(ctx context.Context, cmd redis.Cmder) error {
 }
 
 // markScript is the equivalent of SET NX PX, except that it works even when Redis is out of
-// memory. It is used for short-lived markers that revocation depends on.
+// memory. It is used for short-lived markers that revocation depends on, and to restore
+// denylist entries.
 var markScript = redis.NewScript(SetEvenIfFull + `
 -- KEYS[1]: the marker. ARGV[1]: TTL in ms.
 if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end

@@ -214,8 +214,10 @@ func (k keyspace) index(o Owner) string {
 	if o.Subject == "" {
 		return string(k) + "c:" + hashTag(o.ClientID)
 	}
-	return string(k) + "u:" + hashTag(o.Subject)
+	return k.subjectIndex(hashTag(o.Subject))
 }
+
+func (k keyspace) subjectIndex(tag string) string { return string(k) + "u:" + tag }
 
 func (k keyspace) revokedBefore(o Owner) string {
 	switch {

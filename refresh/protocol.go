@@ -34,7 +34,7 @@ const (
 	outcomeBad        outcome = "bad"    // the record is not what Signet wrote
 )
 
-// A verdict is a result from protocol.lua.
+// A verdict is a result from protocol.lua or revoke.lua.
 type verdict struct {
 	outcome outcome
 	now     int64   // Redis time in ms
@@ -51,7 +51,11 @@ func (s *Store) evaluate(ctx context.Context, a *Attempt, mode string, extra ...
 	args := append([]any{
 		mode, a.token.generation, a.policy.Grace.Milliseconds(), a.policy.LostAfter.Milliseconds(), rollbackUntil,
 	}, extra...)
-	reply, err := s.run(ctx, protocolScript, []string{s.keyspace.session(a.sid)}, args...).StringSlice()
+	return parseVerdict(s.run(ctx, protocolScript, []string{s.keyspace.session(a.sid)}, args...))
+}
+
+func parseVerdict(cmd *redis.Cmd) (verdict, error) {
+	reply, err := cmd.StringSlice()
 	if err != nil {
 		return verdict{}, err
 	}

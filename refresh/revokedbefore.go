@@ -1,11 +1,13 @@
 package refresh
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -23,20 +25,23 @@ type revokedBeforeChange struct {
 	oldTime int64 // in ms, or 0 if there was none
 }
 
+// revokedBeforeTTL returns how long to keep a revoked-before time. It must outlive every
+// session, access token and identity provider token (see [Login]) that was issued before the
+// revocation. TombstoneTTL already exceeds the validity period of any access token.
+func (s *Store) revokedBeforeTTL() time.Duration {
+	return max(s.cfg.Absolute, s.cfg.TombstoneTTL, MaxLoginAge+s.cfg.ClockSkew) + s.cfg.ClockSkew
+}
+
 func (s *Store) setRevokedBefore(ctx context.Context, o Owner) (revokedBeforeChange, error) {
-	// The Redis key must outlive every session, access token and identity provider token
-	// (see [Login]) that was issued before the revocation. TombstoneTTL already exceeds the
-	// validity period of any access token.
-	ttl := max(s.cfg.Absolute, s.cfg.TombstoneTTL, MaxLoginAge+s.cfg.ClockSkew) + s.cfg.ClockSkew
+	const op = "setting a revoked-before time"
 	key := s.keyspace.revokedBefore(o)
-	reply, err := s.runDurably(ctx, revokedBeforeScript, []string{key, s.keyspace.index(o)}, ttl.Milliseconds()).Int64Slice()
-	if err != nil {
-		return revokedBeforeChange{}, unavailable("setting a revoked-before time", err)
+	cmd := s.runDurably(ctx, revokedBeforeScript, []string{key, s.keyspace.index(o)}, s.revokedBeforeTTL().Milliseconds())
+	reply, _ := applied(cmd).Int64Slice()
+	if len(reply) != 3 {
+		return revokedBeforeChange{}, unavailable(op, cmp.Or(cmd.Err(), errMalformedResult))
 	}
-	if len(reply) != 2 {
-		return revokedBeforeChange{}, unavailable("setting a revoked-before time", errMalformedResult)
-	}
-	return revokedBeforeChange{key: key, newTime: reply[0], oldTime: reply[1]}, nil
+	s.memories.owners.Remember(key, reply[0], millis(reply[2]))
+	return revokedBeforeChange{key: key, newTime: reply[0], oldTime: reply[1]}, unavailable(op, cmd.Err())
 }
 
 // latestRevokedBefore returns the latest revoked-before time that applies to o, in ms, or 0

@@ -2,7 +2,7 @@
 -- time. The new value is the current time or the start of the newest session in the index,
 -- whichever is later.
 -- KEYS[1]: the revoked-before key. KEYS[2]: the owner's index. ARGV[1]: minimum TTL in ms.
--- Returns the new value and the previous value, which is 0 if there was none.
+-- Returns the new value, the previous value (0 if there was none) and the TTL.
 local clock = redis.call('TIME')
 local now = tonumber(clock[1]) * 1000 + math.floor(tonumber(clock[2]) / 1000)
 local at, stored = now, redis.pcall('GET', KEYS[1])
@@ -21,4 +21,4 @@ at = math.max(at, math.ceil(tonumber(newest[2]) or 0))
 -- rejects values that are too large.
 local ttl = math.min(math.max(tonumber(ARGV[1]), redis.call('PTTL', KEYS[2])), 9999999999999)
 setevenfull(string.format('%.0f', at), 'PX', string.format('%.0f', ttl))
-return {string.format('%.0f', at), string.format('%.0f', old)}
+return {string.format('%.0f', at), string.format('%.0f', old), string.format('%.0f', ttl)}

@@ -53,6 +53,7 @@ type service struct {
 	usage       *redisstate.UseCounter // counts how often each key ID is used
 	canary      *signer.Canary         // checks that each ring can sign
 	redisCanary *redisstate.Canary     // checks that Redis accepts the writes needed for a login
+	restorer    *redisstate.Restorer   // repeats the revocations that Redis loses
 	pauses      *clocks.PauseDetector
 	status      *status.Page
 	api         *httpapi.Server
@@ -94,6 +95,7 @@ func (s *service) assemble() error {
 		Registerer:  s.metrics,
 	})
 	s.redisCanary = s.shared.Canary(s.metrics)
+	s.restorer = s.shared.Restorer(redisstate.RestorerConfig{Logger: s.logger, Registerer: s.metrics})
 	s.pauses = clocks.NewPauseDetector(time.Now)
 	s.pauses.OnResume = func() {
 		s.logger.Warn("process pause detected; briefly returning 503 so that stale requests cannot revoke sessions",
@@ -184,6 +186,7 @@ func (s *service) newIssuer(clockCheck clocks.Check) *issuer.Issuer {
 	cfg := s.cfg
 	sessions := connect.SessionsConfig(cfg, s.redis, s.logger)
 	sessions.Keys = s.macKeys
+	sessions.Restorer = s.restorer
 	sessions.PolicyFor = issuer.SessionPolicies(refresh.SessionPolicy{Idle: cfg.Refresh.Idle, Grace: cfg.Refresh.Grace}, s.registry)
 	sessions.RecentlyResumed = s.pauses.RecentlyResumed
 	sessions.Events = s.recordRefreshEvent
