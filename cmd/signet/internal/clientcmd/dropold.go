@@ -20,6 +20,9 @@ import (
 const (
 	// recentUseWindow is how long a secret is considered active after it was last used.
 	recentUseWindow = 7 * 24 * time.Hour
+	// rolloutWindow replaces recentUseWindow for the old secrets once the newest is active too,
+	// because the newest may not have reached every instance of the client.
+	rolloutWindow = 24 * time.Hour
 	// promptLookupTimeout limits the Redis lookup that precedes the prompt, so that a slow
 	// Redis cannot hold up the removal of a leaked secret for long.
 	promptLookupTimeout = 3 * time.Second
@@ -90,8 +93,8 @@ func (r *secretRemoval) review(cmd *cobra.Command) (*secretUses, error) {
 		return nil, fmt.Errorf("interrupted; %s was not changed: %w", r.file, err)
 	}
 	uses.print(cmd)
-	if uses.onlyOldInUse(time.Now()) {
-		question := fmt.Sprintf("Client %s still appears to be using an old secret and will be locked out if you remove that secret.", r.id)
+	if uses.oldInUse(time.Now()) {
+		question := fmt.Sprintf("Client %s still appears to be using an old secret. Any instance without the new secret will be locked out.", r.id)
 		if err := r.Confirm(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout(), question, "yes"); err != nil {
 			return nil, err
 		}
@@ -159,11 +162,14 @@ func (r *secretRemoval) readUses(ctx context.Context, hashes []string) *secretUs
 	return &secretUses{hashes: hashes, secrets: list.Clients[0].Credentials, tracked: !list.UsesSince.IsZero(), caveat: list.usageCaveat(err)}
 }
 
-// onlyOldInUse reports whether an old secret was used recently and the newest was not.
-func (u *secretUses) onlyOldInUse(now time.Time) bool {
-	inUse := func(c listedCredential) bool { return c.LastUsedAt.After(now.Add(-recentUseWindow)) }
+// oldInUse reports whether some instance of the client may still depend on an old secret.
+func (u *secretUses) oldInUse(now time.Time) bool {
 	newest := len(u.secrets) - 1
-	return slices.ContainsFunc(u.secrets[:newest], inUse) && !inUse(u.secrets[newest])
+	window := recentUseWindow
+	if u.secrets[newest].LastUsedAt.After(now.Add(-window)) {
+		window = rolloutWindow
+	}
+	return slices.ContainsFunc(u.secrets[:newest], func(c listedCredential) bool { return c.LastUsedAt.After(now.Add(-window)) })
 }
 
 func (u *secretUses) print(cmd *cobra.Command) {

@@ -28,7 +28,7 @@ func TestDropOldPrompt(t *testing.T) {
 		"JSON":              {flags: "-o json"},
 		"redirected":        {redirected: true},
 		"Redis unreachable": {redisDown: true},
-		"new secret in use": {newUsed: true},
+		"both in use":       {newUsed: true, input: "no", wantPrompt: true, wantKept: true},
 		"issuer unset":      {issuerUnset: true, input: "no", wantPrompt: true, wantKept: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -72,9 +72,26 @@ func TestDropOldPrompt(t *testing.T) {
 func TestRecentUseWindow(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	uses := secretUses{secrets: []listedCredential{{LastUsedAt: now}, {}}}
-	if !uses.onlyOldInUse(now.Add(recentUseWindow-time.Minute)) || uses.onlyOldInUse(now.Add(recentUseWindow)) {
-		t.Errorf("a secret should count as in use for exactly %v after its last use", recentUseWindow)
+	const day, never = 24 * time.Hour, 1000 * time.Hour
+	for _, c := range []struct {
+		ages []time.Duration // since each secret's last use, oldest secret first
+		want bool
+	}{
+		{[]time.Duration{7*day - time.Minute, never}, true},
+		{[]time.Duration{7 * day, never}, false},
+		{[]time.Duration{day - time.Minute, 0}, true},
+		{[]time.Duration{day, 0}, false},
+		{[]time.Duration{2 * day, 6 * day}, false},
+		{[]time.Duration{2 * day, 7 * day}, true},
+		{[]time.Duration{never, time.Hour, 0}, true},
+	} {
+		var uses secretUses
+		for _, age := range c.ages {
+			uses.secrets = append(uses.secrets, listedCredential{LastUsedAt: now.Add(-age)})
+		}
+		if got := uses.oldInUse(now); got != c.want {
+			t.Errorf("last used %v ago: got %t, want %t", c.ages, got, c.want)
+		}
 	}
 }
 

@@ -30,8 +30,9 @@ where each secret was last used, and prints a line that you can use to restore t
 removed hashes. Use --dry-run to preview the change.
 
 On a terminal, --drop-old prompts for confirmation if an old secret was used in the
-last 7 days and the newest was not. There is no prompt if you pass --yes or -o json,
-if input or output is redirected, or if Redis is unreachable.
+last day, or if one was used in the last 7 days and the newest was not. There is no
+prompt if you pass --yes or -o json, if input or output is redirected, or if Redis is
+unreachable.
 
 The command edits only the client's list of secrets. Every replica picks up the change.`,
 		Example: `  signet client secret --file clients.yaml --id orders
