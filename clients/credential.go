@@ -55,8 +55,8 @@ func (s KeySource) KeyName(key jose.JSONWebKey) string {
 	return "key " + base64.RawURLEncoding.EncodeToString(thumbprint[:6])
 }
 
-// read returns the source's keys, which must be inline or in a file.
-func (s KeySource) read() ([]jose.JSONWebKey, error) {
+// Read returns the source's keys, which must be inline or in a file.
+func (s KeySource) Read() ([]jose.JSONWebKey, error) {
 	if s.File == "" {
 		return jws.ParseKeys([]byte(s.Set))
 	}
@@ -73,7 +73,7 @@ func (s KeySource) credentials() (all []Credential) {
 	if s.URL != "" {
 		return []Credential{{Name: keysAtURL}}
 	}
-	keys, _ := s.read()
+	keys, _ := s.Read()
 	for _, key := range keys {
 		all = append(all, Credential{Name: s.KeyName(key), KID: key.KeyID})
 	}

@@ -33,7 +33,15 @@ func (d *Document) Secrets(id string) (hashes []string, ok bool) {
 	if entry == nil || entry.rejected {
 		return nil, false
 	}
-	return entry.client.uniqueNames()[1:], true
+	return entry.client.SecretHashes(), true
+}
+
+// Assertions returns a client's `assertions` rules, whose issuers are not resolved.
+func (d *Document) Assertions(id string) []Rule {
+	if !d.Defines(id) {
+		return nil
+	}
+	return d.contents.clients[id].client.Assertions()
 }
 
 // EqualExceptSecrets reports whether both files have the same entries in the same order,

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"net/url"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -57,6 +58,9 @@ func (r *Registry) Issuers(iss string) []Issuer { return r.freshSnapshot().issue
 // slash and the OpenID Connect discovery path, both of which operators often add. It also
 // ignores the https:// prefix, which Google sometimes omits.
 func IsSameIssuer(a, b string) bool { return issuerKey(a) == issuerKey(b) }
+
+// Key returns a string that is equal for the issuers whose URLs satisfy [IsSameIssuer].
+func (i Issuer) Key() string { return issuerKey(i.URL) }
 
 func issuerKey(iss string) string {
 	return strings.TrimPrefix(DiscoveryURL(iss), "https://")
@@ -182,8 +186,8 @@ func (p *parser) keySource(m *strictyaml.Map, key, discovery string) KeySource {
 	s := KeySource{
 		File:      regularfile.Resolve(p.path, source.String("file", "")),
 		URL:       source.String("url", ""),
-		CACert:    regularfile.Resolve(p.path, source.String("ca_cert", "")),
-		TokenFile: regularfile.Resolve(p.path, source.String("token_file", "")),
+		CACert:    p.fetchFile(source.String("ca_cert", "")),
+		TokenFile: p.fetchFile(source.String("token_file", "")),
 	}
 	if s.File == "" && s.URL == "" {
 		onlyCA := s.CACert != "" && s.TokenFile == ""
@@ -206,13 +210,22 @@ func (p *parser) keySource(m *strictyaml.Map, key, discovery string) KeySource {
 		m.Reject(key, "has both a file and a url", "remove one of them")
 	case s.File != "":
 		p.contents.keyFiles = append(p.contents.keyFiles, s.File)
-		if _, err := s.read(); err != nil {
+		if _, err := s.Read(); err != nil {
 			source.Reject("file", err.Error(), "use a file that contains either a JWKS or PEM public keys")
 		}
 	case !IsSecureURL(s.URL):
 		source.Reject("url", strictyaml.Quote(s.URL)+" is not an https URL", "use the https URL of a JWKS")
 	}
 	return s
+}
+
+// fetchFile resolves the path of a file that is used to fetch keys; see [Registry.FetchFiles].
+func (p *parser) fetchFile(written string) string {
+	path := regularfile.Resolve(p.path, written)
+	if path != "" {
+		p.contents.fetchFiles[path] = filepath.Clean(written)
+	}
+	return path
 }
 
 func inlineKeySource(m *strictyaml.Map, key, set string) KeySource {

@@ -15,12 +15,19 @@ import (
 // as the client with the `assertions` rule. Requiring different claim values does not
 // prevent this, because a claim may be an array that satisfies both rules.
 func (r *Registry) overlapWarnings(clients map[string]*Client) map[*file][]finding.Finding {
-	type userRule struct{ clientID, audience string }
-	byIssuer := map[string][]userRule{}
+	type target struct{ issuer, audience string }
+	targetOf := func(issuer Issuer, audience string) target {
+		if audience = cmp.Or(audience, r.cfg.Issuer); isBareOrigin(audience) {
+			audience += "/" // see isSameAudience
+		}
+		return target{issuer.Key(), audience}
+	}
+	userClients := map[target]string{} // the first client with such a users rule
 	for _, id := range slices.Sorted(maps.Keys(clients)) {
 		for _, u := range clients[id].users {
-			if url := u.Issuer().URL; url != "" {
-				byIssuer[issuerKey(url)] = append(byIssuer[issuerKey(url)], userRule{id, cmp.Or(u.Audience, r.cfg.Issuer)})
+			if u.Issuer().URL != "" {
+				t := targetOf(u.Issuer(), u.Audience)
+				userClients[t] = cmp.Or(userClients[t], id)
 			}
 		}
 	}
@@ -28,15 +35,14 @@ func (r *Registry) overlapWarnings(clients map[string]*Client) map[*file][]findi
 	for _, f := range r.files {
 		for _, id := range slices.Sorted(maps.Keys(f.validClients)) {
 			for _, rule := range clients[id].assertions {
-				rules, audience := byIssuer[issuerKey(rule.issuer.URL)], cmp.Or(rule.issuer.Audience, r.cfg.Issuer)
-				n := slices.IndexFunc(rules, func(u userRule) bool { return isSameAudience(u.audience, audience) })
-				if n < 0 {
+				other := userClients[targetOf(rule.issuer, rule.issuer.Audience)]
+				if other == "" {
 					continue
 				}
 				entry := cmp.Or(f.contents.clients[id], f.validClients[id])
 				at := strictyaml.Position{Line: entry.line, Field: entry.field + ".assertions"}
 				warnings[f] = append(warnings[f], at.Finding(finding.Warn,
-					fmt.Sprintf("has the same issuer (%s) and audience as a users rule of client %s, so a user's token could authenticate as %s", rule.name, rules[n].clientID, id),
+					fmt.Sprintf("has the same issuer (%s) and audience as a users rule of client %s, so a user's token could authenticate as %s", rule.name, other, id),
 					"set a different `audience` in the users rule, such as the application's client ID at the issuer"))
 				break
 			}

@@ -1,0 +1,81 @@
+package clients
+
+// This file lets tools read a client's policy. The service asks questions instead, such as
+// [Client.AllowsSubject]. The returned slices must not be modified.
+
+import (
+	"maps"
+	"strings"
+)
+
+// Grants returns the names of the client's grants.
+func (c *Client) Grants() []string { return c.grants }
+
+// Subjects returns the patterns of the subjects that the client may choose.
+func (c *Client) Subjects() []string { return c.subjects }
+
+// Scopes returns the patterns of the scopes that the client may request.
+func (c *Client) Scopes() []string { return c.scopes }
+
+// Claims returns the names of the custom claims that the client may set.
+func (c *Client) Claims() []string { return c.claims }
+
+// SecretHashes returns the hashes of the client's secrets. Print only their [SecretName].
+func (c *Client) SecretHashes() []string { return c.uniqueNames()[1:] }
+
+// A Rule describes the external tokens that an item of `assertions` or `users` accepts.
+type Rule struct {
+	// Issuer has no URL if its entry is rejected, or if the client comes from a [Document].
+	// Its Audience is the audience that this rule requires.
+	Issuer Issuer
+	// Claims lists the required claims, including sub, sorted by path.
+	Claims []RequiredClaim
+	// Subject is the subject template of a `users` rule, such as okta:{sub}.
+	Subject string
+}
+
+// A RequiredClaim is a value that a token must have. The path of a nested claim has several
+// elements.
+type RequiredClaim struct {
+	Path  []string
+	Value string
+}
+
+// Assertions returns the client's `assertions` rules in file order.
+func (c *Client) Assertions() (rules []Rule) {
+	for _, rule := range c.assertions {
+		rules = append(rules, rule.export())
+	}
+	return rules
+}
+
+// Users returns the client's `users` rules in file order.
+func (c *Client) Users() (rules []Rule) {
+	for _, u := range c.users {
+		rule := u.token.export()
+		rule.Issuer.Audience, rule.Subject = u.Audience, u.prefix+"{"+u.claim+"}"
+		rules = append(rules, rule)
+	}
+	return rules
+}
+
+func (r tokenRule) export() Rule {
+	rule := Rule{Issuer: r.issuer}
+	rule.Issuer.Name = r.name
+	for _, c := range r.claims {
+		rule.Claims = append(rule.Claims, RequiredClaim{Path: strings.Split(c.name, pathSeparator), Value: c.value})
+	}
+	return rule
+}
+
+// FetchFiles maps the CACert and TokenFile of each [KeySource] to the path that the clients
+// file gives, which does not depend on where the clients files are stored.
+func (r *Registry) FetchFiles() map[string]string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	paths := map[string]string{}
+	for _, f := range r.files {
+		maps.Copy(paths, f.contents.fetchFiles)
+	}
+	return paths
+}

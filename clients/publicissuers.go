@@ -1,0 +1,97 @@
+package clients
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"signet/internal/finding"
+	"signet/internal/strictyaml"
+)
+
+// A publicIssuer signs the tokens of all its customers, and lets each job choose its audience.
+// Only a rule's claims can therefore keep other customers out.
+type publicIssuer struct {
+	product string
+	keyword string // what operators usually put in the issuer's name
+	urls    []string
+	// owners lists the claims, and the keys within sub, whose values no other customer can
+	// have. Warnings recommend the first two.
+	owners []string
+}
+
+var publicIssuers = []publicIssuer{
+	{
+		product: "GitHub Actions", keyword: "github", urls: []string{"https://token.actions.githubusercontent.com"},
+		// job_workflow_ref is absent because anyone can call a public reusable workflow, and
+		// actor because a user can trigger a workflow in a stranger's repository.
+		owners: []string{"repository_id", "repository_owner_id", "repository", "repository_owner", "repo", "enterprise", "enterprise_id", "workflow_ref"},
+	},
+	{
+		product: "GitLab.com", keyword: "gitlab", urls: []string{"https://gitlab.com"},
+		owners: []string{
+			"project_id", "namespace_id", "project_path", "namespace_path",
+			"job_project_id", "job_namespace_id", "job_project_path", "job_namespace_path",
+			"source_project_id", "source_namespace_id", "source_project_path", "source_namespace_path",
+		},
+	},
+	{
+		product: "HCP Terraform", keyword: "terraform", urls: []string{"https://app.terraform.io", "https://app.eu.terraform.io"},
+		// The names of projects and workspaces are unique only within an organization.
+		owners: []string{"terraform_workspace_id", "terraform_organization_id", "terraform_project_id", "terraform_organization_name", "terraform_full_workspace", "organization"},
+	},
+}
+
+// is reports whether issuer is p. It goes by the name if the URL is unknown.
+func (p publicIssuer) is(issuer Issuer) bool {
+	if issuer.URL == "" {
+		return strings.Contains(strings.ToLower(issuer.Name), p.keyword)
+	}
+	return slices.ContainsFunc(p.urls, func(url string) bool { return IsSameIssuer(url, issuer.URL) })
+}
+
+// namesOwner reports whether only one customer's tokens can have the claim. Requiring a sub is
+// not enough, because GitHub's customers choose the KEY:VALUE pairs that it consists of.
+func (p publicIssuer) namesOwner(c RequiredClaim) bool {
+	if c.Path[0] != "sub" {
+		return slices.Contains(p.owners, c.Path[0])
+	}
+	for pair := range slices.Chunk(strings.Split(c.Value, ":"), 2) {
+		if slices.Contains(p.owners, pair[0]) {
+			return true
+		}
+	}
+	return false
+}
+
+// CheckOwner describes the problem with an `assertions` rule that any customer of a well-known
+// public issuer can satisfy. Both results are empty for other rules.
+func (r Rule) CheckOwner() (problem, remedy string) {
+	for _, p := range publicIssuers {
+		if !p.is(r.Issuer) || slices.ContainsFunc(r.Claims, p.namesOwner) {
+			continue
+		}
+		problem = "names no owner, project or repository, so any " + p.product + " customer can authenticate as this client"
+		if r.Issuer.URL == "" {
+			problem += " if issuer " + strictyaml.Quote(r.Issuer.Name) + " is that service"
+		}
+		return problem, "add " + p.owners[0] + " or " + p.owners[1] + " to the rule's `claims`"
+	}
+	return "", ""
+}
+
+// ownerWarnings applies [Rule.CheckOwner] to the file's active clients.
+func (f *file) ownerWarnings(clients map[string]*Client) (warnings []finding.Finding) {
+	for _, id := range slices.Sorted(maps.Keys(f.validClients)) {
+		for n, rule := range clients[id].Assertions() {
+			if problem, remedy := rule.CheckOwner(); problem != "" {
+				entry := cmp.Or(f.contents.clients[id], f.validClients[id])
+				at := strictyaml.Position{Line: entry.line, Field: fmt.Sprintf("%s.assertions[%d]", entry.field, n)}
+				warnings = append(warnings, at.Finding(finding.Warn, problem, remedy))
+			}
+		}
+	}
+	return warnings
+}
