@@ -1,11 +1,9 @@
 package clientcmd
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -26,7 +24,7 @@ func New() *cobra.Command {
 		Short:   "Manage clients and their secrets",
 		Example: "  signet client new --id orders --grant client_credentials --audience https://billing.example.com",
 	}
-	cmd.AddCommand(newListCommand(), newCreateCommand(), newSecretCommand())
+	cmd.AddCommand(newListCommand(), newAccessCommand(), newDiffCommand(), newCreateCommand(), newSecretCommand())
 	return cmd
 }
 
@@ -72,12 +70,7 @@ To rotate an existing client's secret, use "signet client secret".`,
 			if err := createClient(cmd, entry, file, format); err != nil {
 				return err
 			}
-			if file != "" {
-				warnIfUnusable(cmd, file, &entry)
-			}
-			for _, note := range lintEntry(entry) {
-				cmd.PrintErrln("note: " + note)
-			}
+			warnAboutEntry(cmd, file, &entry)
 			return nil
 		},
 	}
@@ -200,62 +193,4 @@ func findConfigFor(file string) *config.Config {
 		}
 	}
 	return nil
-}
-
-// warnIfUnusable prints a warning if replicas will not load the new entry, or will be
-// unable to authenticate the client.
-func warnIfUnusable(cmd *cobra.Command, file string, entry *clientsfile.Entry) {
-	cfg := findConfigFor(file)
-	if cfg == nil {
-		cmd.PrintErrf("warning: could not find a %s that refers to %s; replicas will load the client only if clients.file points to this file or its directory\n", cli.LocalConfig, file)
-		return
-	}
-	warnIfRejected(cmd, cfg, file, entry.ID)
-	if len(entry.Certificates) > 0 && cfg.Listen.MTLS.Address == "" {
-		cmd.PrintErrf("warning: the client cannot present a certificate until you set listen.mtls in %s\n", cfg.Path())
-	}
-}
-
-// warnIfRejected prints the errors that replicas will log for a client. It reports them as
-// warnings instead of failing, because a script might be about to add something that the
-// entry depends on, such as an issuer.
-func warnIfRejected(cmd *cobra.Command, cfg *config.Config, file, id string) {
-	registry, err := cli.ReadClients(cfg)
-	errs := []error{err}
-	if err == nil {
-		if _, ok := registry.Lookup(id); !ok {
-			cmd.PrintErrf("warning: replicas will not find the client in %s because they only read .yaml and .yml files\n", file)
-		}
-		errs = registry.Errors()
-	}
-	for _, err := range errs {
-		clientErr, ok := errors.AsType[*clients.Error](err)
-		if !ok {
-			continue
-		}
-		for _, v := range clientErr.Violations {
-			if strings.HasPrefix(v.Where, "clients["+id+"].") {
-				cmd.PrintErrln("warning: replicas will reject the client: " + v.In(filepath.Base(clientErr.Path)).Text())
-			}
-		}
-	}
-}
-
-// lintEntry returns a note for each part of e that has no effect. These are not errors,
-// because the operator might complete the entry later.
-func lintEntry(e clientsfile.Entry) (notes []string) {
-	noSessions := e.Sessions == "" || e.Sessions == string(clients.SessionsNone)
-	if len(e.Grants) == 0 && len(e.JWTs) == 0 && !e.Introspect && noSessions {
-		notes = append(notes, "without --grant, --introspect, --sessions or --jwt, the client can only revoke tokens")
-	}
-	if slices.Contains(e.Grants, string(clients.GrantIssue)) && len(e.Subjects) == 0 {
-		notes = append(notes, "without --subject, the client cannot use the issue grant for subjects of its own choosing")
-	}
-	if len(e.Audiences) == 0 && (len(e.Grants) > 0 || e.Introspect) {
-		notes = append(notes, "without --audience, the client cannot obtain tokens or introspect other clients' tokens")
-	}
-	if len(e.DPoPURLs) > 0 && !e.DPoP {
-		notes = append(notes, "--dpop-url has no effect without --dpop")
-	}
-	return notes
 }

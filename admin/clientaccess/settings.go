@@ -1,0 +1,190 @@
+package clientaccess
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"signet/clients"
+	"signet/config"
+	"signet/internal/strictyaml"
+	"signet/signer"
+)
+
+// A resolver replaces defaults, names and paths with what they stand for.
+type resolver struct {
+	cfg        *config.Config
+	issuer     string
+	profiles   map[string]signer.Profile
+	fetchFiles map[string]string // see [clients.Registry.FetchFiles]
+
+	// Thousands of clients may share an issuer or a CA file.
+	keyCache map[clients.KeySource][]Value
+	caCache  map[string][]Value
+	files    []string // the files that were read
+}
+
+func newResolver(cfg *config.Config, registry *clients.Registry) *resolver {
+	r := &resolver{
+		cfg: cfg, issuer: cfg.Issuer, profiles: map[string]signer.Profile{}, fetchFiles: registry.FetchFiles(),
+		keyCache: map[clients.KeySource][]Value{}, caCache: map[string][]Value{},
+	}
+	if unset, ok := errors.AsType[*strictyaml.Error](cfg.RequireVariables("issuer")); ok {
+		r.issuer = "Signet's issuer URL (" + unset.Violations[0].Problem + ")"
+	}
+	for _, p := range cfg.JWTs {
+		r.profiles[p.Name] = p
+	}
+	return r
+}
+
+func (r *resolver) serviceSettings() Settings {
+	return Settings{textSetting("issuer", r.issuer), newSetting("keys.former", r.formerKeys())}
+}
+
+// clientSettings gives each restriction a value even if it is off, so that a comparison shows
+// what a client gains when the restriction is removed.
+func (r *resolver) clientSettings(c *clients.Client, tokens []Token) Settings {
+	var subjects, ownClaims, profiles []string
+	for _, t := range tokens {
+		subjects = append(subjects, t.Subject+" ("+t.Grant+")")
+	}
+	for name, value := range c.OwnClaims {
+		ownClaims = append(ownClaims, quoteName(name)+"="+string(value))
+	}
+	for _, name := range c.JWTs {
+		p := r.profiles[name]
+		profiles = append(profiles, fmt.Sprintf("%s: claims %s, header %s, ttl %s, signed with version %d of %s (%s)",
+			name, p.Claims, p.Header, strictyaml.FormatDuration(p.TTL), p.Version, p.Key, p.Algorithm))
+	}
+	return slices.Concat(
+		Settings{
+			textSetting("tokens_for", subjects...),
+			textSetting("audiences", c.Audiences...),
+			textSetting("scopes", c.Scopes()...),
+		},
+		r.credentialSettings(c),
+		Settings{
+			textSetting("grants", c.Grants()...),
+			textSetting("default_audience", c.Audiences[:min(1, len(c.Audiences))]...),
+			textSetting("subjects", c.Subjects()...),
+			textSetting("exchanges", c.Exchanges...),
+			newSetting("users", r.users(c)),
+			textSetting("claims", c.Claims()...),
+			textSetting("own_claims", ownClaims...),
+			textSetting("jwts", profiles...),
+			textSetting("binding", bindings(c)...),
+			textSetting("dpop_urls", c.DPoPURLs...),
+		},
+		onlyIf(len(c.Grants()) > 0, r.signingSettings(c)...),
+		onlyIf(c.Allows(clients.GrantRefreshToken), r.sessionSettings(c)...),
+		Settings{
+			textSetting("sessions", string(c.Sessions)),
+			textSetting("introspect", strconv.FormatBool(c.Introspect)),
+		},
+	)
+}
+
+func bindings(c *clients.Client) (kinds []string) {
+	if c.DPoP {
+		kinds = append(kinds, "DPoP")
+	}
+	if c.CertificateBound {
+		kinds = append(kinds, "certificate")
+	}
+	if kinds == nil {
+		return []string{"none (bearer tokens)"}
+	}
+	return kinds
+}
+
+func (r *resolver) signingSettings(c *clients.Client) Settings {
+	var rings, ttls []string
+	for _, ring := range r.cfg.Rings {
+		name := fmt.Sprintf("%s (%s)", ring.Name, ring.Algorithm)
+		ttl := func(fallback time.Duration) string {
+			return strictyaml.FormatDuration(min(cmp.Or(c.TTL, fallback), ring.Policy.MaxTTL))
+		}
+		// With the issue grant, a client chooses the ring and the lifetime unless its entry
+		// sets them.
+		chooses := c.Allows(clients.GrantIssue)
+		usual, longest := ttl(r.cfg.Tokens.TTL), ttl(ring.Policy.MaxTTL)
+		switch {
+		case ring.Name == cmp.Or(c.Ring, r.cfg.Rings[0].Name):
+			rings, ttls = append(rings, name), append(ttls, usual)
+			if chooses && longest != usual {
+				ttls = append(ttls, "up to "+longest+" on request")
+			}
+		case chooses && c.Ring == "":
+			rings, ttls = append(rings, name+" on request"), append(ttls, "up to "+longest+" on request with ring "+ring.Name)
+		}
+	}
+	return Settings{textSetting("ttl", ttls...), textSetting("ring", rings...), textSetting("typ", c.Type)}
+}
+
+func (r *resolver) sessionSettings(c *clients.Client) Settings {
+	defaults := r.cfg.Refresh
+	lifetime := func(fallback time.Duration) string {
+		return strictyaml.FormatDuration(min(cmp.Or(c.Absolute, fallback), defaults.Absolute))
+	}
+	var absolute []string
+	if len(c.Subjects()) > 0 {
+		absolute = append(absolute, lifetime(defaults.Absolute))
+	}
+	if c.HasUsers() {
+		absolute = append(absolute, lifetime(clients.DefaultUserSessionTTL)+" for federated users")
+	}
+	grace := strictyaml.FormatDuration(defaults.Grace)
+	if c.HasGrace {
+		grace = strictyaml.FormatDuration(c.Grace)
+	}
+	if after := c.LostAfter(); after > 0 {
+		grace += ", with a new refresh token for a retry after " + strictyaml.FormatDuration(after)
+	}
+	return Settings{
+		textSetting("absolute", absolute...),
+		textSetting("idle", strictyaml.FormatDuration(cmp.Or(c.Idle, defaults.Idle))),
+		textSetting("grace", grace),
+	}
+}
+
+// onlyIf empties settings that do not apply, so that a changed default shows only for the
+// clients that it affects.
+func onlyIf(applies bool, settings ...Setting) Settings {
+	if !applies {
+		for i := range settings {
+			settings[i].Values = nil
+		}
+	}
+	return settings
+}
+
+func newSetting(name string, values []Value) Setting {
+	return Setting{Name: name, Values: slices.Compact(slices.SortedFunc(slices.Values(values), compareValues))}
+}
+
+func textSetting(name string, texts ...string) Setting {
+	values := make([]Value, len(texts))
+	for i, text := range texts {
+		values[i].Text = text
+	}
+	return newSetting(name, values)
+}
+
+func compareValues(a, b Value) int {
+	return cmp.Or(strings.Compare(a.Text, b.Text), strings.Compare(a.hashes, b.hashes))
+}
+
+// quoteName quotes a name that could be mistaken for the text around it. Otherwise, two
+// different rules could have the same description.
+func quoteName(name string) string {
+	special := func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`"=,;`, r) }
+	if name == "" || strings.ContainsFunc(name, special) {
+		return strconv.Quote(name)
+	}
+	return name
+}

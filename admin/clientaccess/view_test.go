@@ -1,0 +1,106 @@
+package clientaccess
+
+import (
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"testing"
+
+	"signet/clients"
+	"signet/config"
+	"signet/testutil"
+	"signet/testutil/pemtest"
+)
+
+// The test changes the fields of some clients one by one, including the nested ones, so it fails
+// for a new field until a comparison shows that field.
+func TestViewCoversEveryField(t *testing.T) {
+	t.Parallel()
+	dir, ca := t.TempDir(), pemtest.NewCA(t)
+	testutil.WriteIn(t, dir, "ca.pem", ca.PEM())
+	testutil.WriteIn(t, dir, "keys.pem", pemtest.Public(t, ca.Chain[0].PublicKey))
+	testutil.WriteIn(t, dir, "every.yaml", testutil.ReadFile(t, "../../clients/testdata/every_field.yaml"))
+	testutil.WriteIn(t, dir, "users.yaml", "clients: [{id: kiosk, grants: [token_exchange], audiences: [api], users: [{issuer: file}, {issuer: inline}]}]")
+	cfg, err := config.Parse(filepath.Join(dir, "signet.yaml"), []byte(`issuer: https://tokens.example.com
+vault: {address: "https://vault.example.com", auth: {method: token, token: {file: token}}}
+rings: [{name: long, algorithm: ES256}]
+redis: {tls: {}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	registry, err := clients.Open(clients.Config{Path: dir, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil || registry.Errors() != nil {
+		t.Fatal(err, registry.Errors())
+	}
+	shown := map[string]bool{
+		// These only locate the issuer, which the view resolves.
+		".assertions.at": true, ".assertions.issuer.Name": true, ".users.token.at": true, ".users.token.issuer.Name": true,
+		// The registry copies this into the rule's Audience.
+		".users.token.issuer.Audience": true,
+	}
+	var visit func(path string, v reflect.Value)
+	visit = func(path string, v reflect.Value) {
+		if shown[path] {
+			return
+		}
+		saved := reflect.New(v.Type()).Elem()
+		saved.Set(v)
+		defer v.Set(saved)
+		switch kind := v.Kind(); {
+		case kind == reflect.Struct:
+			for field, value := range v.Fields() {
+				// NewAt makes an unexported field settable.
+				visit(path+"."+field.Name, reflect.NewAt(field.Type, value.Addr().UnsafePointer()).Elem())
+			}
+		case kind == reflect.Slice && v.Len() == 0:
+			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+			fallthrough
+		case kind == reflect.Slice || kind == reflect.Array:
+			for i := range v.Len() {
+				visit(path, v.Index(i))
+			}
+		default:
+			before := New(cfg, registry)
+			change(t, v)
+			shown[path] = !Compare(before, New(cfg, registry)).Empty()
+		}
+	}
+	for _, entry := range registry.List() {
+		visit("", reflect.ValueOf(entry.Client).Elem())
+	}
+	for _, path := range slices.Sorted(maps.Keys(shown)) {
+		if !shown[path] {
+			t.Errorf("Client%s does not affect the view; add it to clientSettings", path)
+		}
+	}
+}
+
+func change(t *testing.T, v reflect.Value) {
+	t.Helper()
+	switch kind := v.Kind(); {
+	case kind == reflect.Map:
+		v.Set(reflect.MakeMap(v.Type()))
+		v.SetMapIndex(reflect.Zero(v.Type().Key()), reflect.Zero(v.Type().Elem()))
+	case kind == reflect.String:
+		v.SetString("x" + v.String())
+	case kind == reflect.Bool:
+		v.SetBool(!v.Bool())
+	case v.CanInt():
+		v.SetInt(v.Int() + 1)
+	case v.CanUint():
+		v.SetUint(v.Uint() ^ 1)
+	default:
+		t.Fatalf("teach this test to change a %s", kind)
+	}
+}
+
+func TestQuoteName(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{"kubernetes.io": "kubernetes.io", "": `""`, "a > b": `"a > b"`, "a=b": `"a=b"`, "a\u200b": `"a\u200b"`} {
+		if got := quoteName(name); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

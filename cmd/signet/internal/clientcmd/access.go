@@ -1,0 +1,123 @@
+package clientcmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"signet/admin/clientaccess"
+	"signet/clients"
+	"signet/cmd/signet/internal/cli"
+)
+
+type accessOptions struct {
+	config, client, audience string
+	format                   cli.Format
+}
+
+func newAccessCommand() *cobra.Command {
+	var o accessOptions
+	cmd := &cobra.Command{
+		Use:   "access",
+		Short: "Show who may obtain which tokens",
+		Long: `Show how each client authenticates, for whom it can obtain tokens, and with which
+audiences and scopes. Each of a client's scopes applies at all of its audiences.
+
+--audience lists only the clients that can obtain a token for that API. --client shows
+everything that grants or limits one client's access, with defaults and issuers
+resolved. The JSON output always has these details.
+
+The command needs no secrets, Vault, Redis or network. It marks URLs, and files that
+exist only on the service's host, as "not read".
+
+If an entry is rejected, the command exits with code 3, because a running replica
+keeps that entry's last valid version, which the files no longer show.`,
+		Example: `  signet client access
+  signet client access --audience https://payments.example.com
+  signet client access --client orders`,
+		PersistentPreRunE: rejectEmpty("client", "audience"),
+		RunE:              func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
+	}
+	cli.AddConfigFlag(cmd.Flags(), &o.config)
+	cmd.Flags().StringVar(&o.client, "client", "", "show the details of the client with this ID")
+	cmd.Flags().StringVar(&o.audience, "audience", "", "list only the clients that can obtain a token for this audience")
+	o.format.AddFlags(cmd)
+	return cmd
+}
+
+func (o *accessOptions) run(cmd *cobra.Command) error {
+	v, err := loadView(o.config, "")
+	if err != nil {
+		return err
+	}
+	fill := v.fillSummary
+	if o.client != "" {
+		fill = v.fillDetails
+		v.Clients = slices.DeleteFunc(v.Clients, func(c clientaccess.Client) bool { return c.ID != o.client })
+		if len(v.Clients) == 0 && len(v.Errors) == 0 {
+			return fmt.Errorf("%s has no client %q; omit --client to list the clients", v.clientsPath, o.client)
+		}
+	}
+	if o.audience != "" {
+		v.KeepAudience(o.audience)
+	}
+	if err := o.format.Show(cmd, v.View, fill); err != nil {
+		return err
+	}
+	if len(v.Clients) == 0 && len(v.Errors) == 0 {
+		cmd.PrintErrln("note: " + o.emptyReason())
+	}
+	printLines(cmd, "note: keys.former: ", v.Service.Get("keys.former").Texts())
+	return v.reportProblems(cmd)
+}
+
+func (o *accessOptions) emptyReason() string {
+	const advice = "; omit --audience to see how the audiences are spelled"
+	switch {
+	case o.audience == "":
+		return "there are no clients; create one with `signet client new`"
+	case o.client != "":
+		return fmt.Sprintf("client %s cannot obtain a token for %q%s", o.client, o.audience, advice)
+	}
+	return fmt.Sprintf("no client can obtain a token for %q%s", o.audience, advice)
+}
+
+func (v loadedView) fillSummary(t cli.Table) {
+	t.Row("CLIENT", "CREDENTIALS", "TOKENS FOR", "AUDIENCES", "SCOPES", "OTHER")
+	for _, c := range v.Clients {
+		if c.Rejected {
+			t.Row(c.ID+" (rejected)", "unknown", "unknown", "unknown", "unknown", "unknown")
+			continue
+		}
+		var subjects, other []string
+		for _, token := range c.Tokens {
+			subjects = append(subjects, token.Subject)
+		}
+		setting := func(name string) string { return strings.Join(c.Settings.Get(name).Texts(), " ") }
+		if setting("introspect") == "true" {
+			other = append(other, "introspect")
+		}
+		if sessions := setting("sessions"); sessions != string(clients.SessionsNone) {
+			other = append(other, sessions+" sessions")
+		}
+		t.Row(c.ID, strings.Join(c.Credentials, ", "), strings.Join(subjects, ", "), setting("audiences"), setting("scopes"), strings.Join(other, ", "))
+	}
+}
+
+func (v loadedView) fillDetails(t cli.Table) {
+	for _, c := range v.Clients {
+		location := fmt.Sprintf("%s:%d", c.File, c.Line)
+		if c.Rejected {
+			location += " (rejected)"
+		}
+		t.Row("client", c.ID)
+		t.Row("file", location)
+		for _, s := range c.Settings {
+			for _, text := range s.Texts() {
+				t.Row(s.Name, text)
+			}
+		}
+	}
+}

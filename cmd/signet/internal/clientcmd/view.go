@@ -1,0 +1,75 @@
+package clientcmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"signet/admin/clientaccess"
+	"signet/clients"
+	"signet/cmd/signet/internal/cli"
+	"signet/config"
+)
+
+// A loadedView is a view and the clients path from which it was loaded.
+type loadedView struct {
+	*clientaccess.View
+
+	clientsPath string
+}
+
+// errNoClients marks a failure to read the clients, as opposed to signet.yaml.
+var errNoClients = errors.New("cannot read the clients")
+
+// loadView loads a configuration as `signet serve --check --without-secrets` does. Violations
+// become part of the view. A nonempty clientsPath overrides clients.file.
+func loadView(configPath, clientsPath string) (loadedView, error) {
+	cfg, err := config.LoadForCheck(configPath)
+	if err != nil {
+		return rejectedView(err, clientsPath)
+	}
+	cfg.Clients.File = cmp.Or(clientsPath, cfg.Clients.File)
+	registry, err := cli.ReadClients(cfg)
+	if err != nil {
+		return rejectedView(fmt.Errorf("%w: %w", errNoClients, err), cfg.Clients.File)
+	}
+	return loadedView{clientaccess.New(cfg, registry), cfg.Clients.File}, nil
+}
+
+func rejectedView(err error, clientsPath string) (loadedView, error) {
+	if violations, ok := errors.AsType[*clients.Error](err); ok {
+		return loadedView{clientaccess.Rejected(violations), clientsPath}, nil
+	}
+	return loadedView{}, err
+}
+
+// reportProblems prints the view's warnings and errors, and fails if there are errors.
+func (v loadedView) reportProblems(cmd *cobra.Command) error {
+	printLines(cmd, "warning: ", v.Warnings)
+	printLines(cmd, "rejected: ", v.Errors)
+	if len(v.Errors) > 0 {
+		return fmt.Errorf("%w: running replicas keep the last valid version of what is rejected, so they may allow more than is shown; fix the errors above", cli.ErrFound)
+	}
+	return nil
+}
+
+func printLines(cmd *cobra.Command, prefix string, lines []string) {
+	for _, line := range lines {
+		cmd.PrintErrln(prefix + cli.Sanitize(line))
+	}
+}
+
+// rejectEmpty returns a check that none of the flags is set to an empty value, such as an unset
+// shell variable.
+func rejectEmpty(names ...string) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, _ []string) error {
+		for _, name := range names {
+			if f := cmd.Flags().Lookup(name); f.Changed && f.Value.String() == "" {
+				return cli.Usagef("--%s is empty: give it a value or omit it", name)
+			}
+		}
+		return nil
+	}
+}

@@ -1,0 +1,120 @@
+package clientcmd
+
+import (
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"signet/admin/clientsfile"
+	"signet/clients"
+	"signet/cmd/signet/internal/cli"
+	"signet/config"
+	"signet/internal/regularfile"
+)
+
+// joinedURLs matches a list that contains a URL after a comma. Other commas are legitimate, as
+// in a distinguished name.
+var joinedURLs = regexp.MustCompile(`(?i),([a-z][a-z0-9+.-]*://|urn:)`)
+
+// warnAboutEntry prints what is probably unintended in a new entry. The file is empty if the
+// entry was only printed.
+func warnAboutEntry(cmd *cobra.Command, file string, entry *clientsfile.Entry) {
+	clientsPath := file
+	if file != "" {
+		cfg := findConfigFor(file)
+		warnIfUnusable(cmd, cfg, file, entry)
+		if cfg != nil {
+			clientsPath = cfg.Clients.File
+		}
+	}
+	for n, rule := range assertionsOf(entry, file, clientsPath) {
+		if problem, remedy := rule.CheckOwner(); problem != "" {
+			cmd.PrintErrf("warning: clients[%s].assertions[%d]: %s; %s\n", entry.ID, n, problem, remedy)
+		}
+	}
+	for _, audience := range entry.Audiences {
+		if joinedURLs.MatchString(audience) {
+			cmd.PrintErrf("warning: %q is a single audience, because --audience is not split at commas; list each URL separately in the entry's `audiences`, or repeat --audience\n", audience)
+		}
+	}
+	for _, note := range lintEntry(*entry) {
+		cmd.PrintErrln("note: " + note)
+	}
+}
+
+// assertionsOf returns the entry's assertion rules. Their issuers are resolved if the client is
+// active in the clients at clientsPath.
+func assertionsOf(entry *clientsfile.Entry, file, clientsPath string) []clients.Rule {
+	if len(entry.Assertions) == 0 {
+		return nil
+	}
+	if registry, err := clients.Open(clients.Config{Path: clientsPath, Logger: slog.New(slog.DiscardHandler)}); err == nil {
+		if c, ok := registry.Lookup(entry.ID); ok && !c.Rejected {
+			return c.Assertions()
+		}
+	}
+	text, _ := entry.YAMLFor(regularfile.FollowLinks(file)) // createClient has reported any error
+	return clients.ParseDocument(file, "clients:\n"+text).Assertions(entry.ID)
+}
+
+// warnIfUnusable prints a warning if replicas will not load the new entry, or will be
+// unable to authenticate the client. cfg is the result of findConfigFor.
+func warnIfUnusable(cmd *cobra.Command, cfg *config.Config, file string, entry *clientsfile.Entry) {
+	if cfg == nil {
+		cmd.PrintErrf("warning: could not find a %s that refers to %s; replicas will load the client only if clients.file points to this file or its directory\n", cli.LocalConfig, file)
+		return
+	}
+	warnIfRejected(cmd, cfg, file, entry.ID)
+	if len(entry.Certificates) > 0 && cfg.Listen.MTLS.Address == "" {
+		cmd.PrintErrf("warning: the client cannot present a certificate until you set listen.mtls in %s\n", cfg.Path())
+	}
+}
+
+// warnIfRejected prints the errors that replicas will log for a client. It reports them as
+// warnings instead of failing, because a script might be about to add something that the
+// entry depends on, such as an issuer.
+func warnIfRejected(cmd *cobra.Command, cfg *config.Config, file, id string) {
+	registry, err := cli.ReadClients(cfg)
+	errs := []error{err}
+	if err == nil {
+		if _, ok := registry.Lookup(id); !ok {
+			cmd.PrintErrf("warning: replicas will not find the client in %s because they only read .yaml and .yml files\n", file)
+		}
+		errs = registry.Errors()
+	}
+	for _, err := range errs {
+		clientErr, ok := errors.AsType[*clients.Error](err)
+		if !ok {
+			continue
+		}
+		for _, v := range clientErr.Violations {
+			if strings.HasPrefix(v.Where, "clients["+id+"].") {
+				cmd.PrintErrln("warning: replicas will reject the client: " + v.In(filepath.Base(clientErr.Path)).Text())
+			}
+		}
+	}
+}
+
+// lintEntry returns a note for each part of e that has no effect. These are not errors,
+// because the operator might complete the entry later.
+func lintEntry(e clientsfile.Entry) (notes []string) {
+	noSessions := e.Sessions == "" || e.Sessions == string(clients.SessionsNone)
+	if len(e.Grants) == 0 && len(e.JWTs) == 0 && !e.Introspect && noSessions {
+		notes = append(notes, "without --grant, --introspect, --sessions or --jwt, the client can only revoke tokens")
+	}
+	if slices.Contains(e.Grants, string(clients.GrantIssue)) && len(e.Subjects) == 0 {
+		notes = append(notes, "without --subject, the client cannot use the issue grant for subjects of its own choosing")
+	}
+	if len(e.Audiences) == 0 && (len(e.Grants) > 0 || e.Introspect) {
+		notes = append(notes, "without --audience, the client cannot obtain tokens or introspect other clients' tokens")
+	}
+	if len(e.DPoPURLs) > 0 && !e.DPoP {
+		notes = append(notes, "--dpop-url has no effect without --dpop")
+	}
+	return notes
+}

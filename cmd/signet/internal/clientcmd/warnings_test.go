@@ -1,0 +1,41 @@
+package clientcmd
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
+)
+
+func TestNewClientWarnsAboutJoinedAudiences(t *testing.T) {
+	t.Parallel()
+	for audience, want := range map[string]bool{
+		"https://a.example.com,https://b.example.com": true,
+		"urn:a,urn:b":               true,
+		"https://a.example.com/x,y": false,
+		"CN=api,O=acme":             false,
+	} {
+		if got := runClient(t, clitest.ExitOK, "new", "--id", "x", "--audience", audience); strings.Contains(got, "is a single audience") != want {
+			t.Errorf("%s: want a warning = %t:\n%s", audience, want, got)
+		}
+	}
+}
+
+func TestNewClientWarnsAboutRuleWithoutOwner(t *testing.T) {
+	t.Parallel()
+	create := func(rule string, flags ...string) string {
+		return runClient(t, clitest.ExitOK, append([]string{"new", "--id", "x", "--assertion", rule}, flags...)...)
+	}
+	inDirectory := func() string { return filepath.Join(filepath.Dir(newTree(t).write(t)), "clients", "new.yaml") }
+	alone := testutil.TempFile(t, "clients.yaml", "issuers: [{name: ci, issuer: 'https://gitlab.com'}]\nclients: []\n")
+	for _, file := range []string{inDirectory(), alone} {
+		clitest.WantContains(t, create("{issuer: ci, claims: {ref: main}}", "--file", file), "any GitLab.com customer can authenticate as this client; add project_id")
+	}
+	// Only the name is known without a file, or before the issuer is defined.
+	for _, flags := range [][]string{nil, {"--file", inDirectory()}} {
+		clitest.WantContains(t, create("{issuer: GitHub, claims: {environment: production}}", flags...), `if issuer "GitHub" is that service`)
+	}
+	wantAbsent(t, create("{issuer: ci, claims: {project_id: '1'}}", "--file", inDirectory())+create("{issuer: cluster, subject: job}"), "warning")
+}

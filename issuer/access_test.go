@@ -1,0 +1,159 @@
+package issuer_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"signet/admin/clientaccess"
+	"signet/clients"
+	"signet/config"
+	"signet/issuer"
+	"signet/testutil"
+	"signet/testutil/realtest"
+)
+
+// TestAccessViewMatchesIssuer requests every combination of client, grant, audience and scope.
+// Exactly those that `signet client access` lists must succeed.
+func TestAccessViewMatchesIssuer(t *testing.T) {
+	t.Parallel()
+	audiences := []string{api, api + "/", billing, api + "/v2", api + "/v2/"}
+	scopes := []string{"", "profile", "orders:read", "orders:read:all", "files:*"}
+	cfg, err := config.Parse("signet.yaml", []byte(`issuer: `+issuerURL+`
+vault: {address: "https://vault.example.com", auth: {method: token, token: {file: token}}}
+rings: [{name: main, algorithm: ES256}]
+redis: {tls: {}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	outcomes := map[string]int{}
+	for range realtest.Cases(300) {
+		h := newHarness(t)
+		// Sessions and subject tokens date from a time when the client was allowed everything.
+		h.setOnlyClient(map[string]any{
+			"grants": []string{"issue", "refresh_token"}, "subjects": []string{"user:*", "okta:*"},
+			"audiences": audiences, "scopes": []string{"*", "orders:*", "orders:*:*", `files:\*`},
+		})
+		var sessions []*issuer.Response
+		for _, subject := range []string{"user:alice", "okta:00u1"} {
+			for _, scope := range []string{"", strings.Join(scopes, " ")} {
+				sessions = append(sessions, h.openSession("app", issuer.IssueRequest{Subject: subject, Scope: scope, Audience: audiences}))
+			}
+		}
+		entry := randomClient(random)
+		h.setOnlyClient(entry)
+		for _, audience := range audiences {
+			view := clientaccess.New(cfg, h.registry)
+			view.KeepAudience(audience)
+			for _, grant := range clients.GrantNames() {
+				for _, scope := range scopes {
+					got := h.obtain(clients.Grant(grant), audience, scope, sessions)
+					if listed := listedFor(view, grant, scope); got != listed {
+						t.Fatalf("%s, audience %s, scope %q: got a token for %q, but the view says %q\n%v", grant, audience, scope, got, listed, entry)
+					}
+					outcomes[fmt.Sprint(grant, " ", got != "")]++
+				}
+			}
+		}
+		h.redis.Close()
+	}
+	if len(outcomes) != 2*len(clients.GrantNames()) {
+		t.Errorf("got outcomes %v, want successes and rejections for every grant", outcomes)
+	}
+}
+
+// randomClient returns a valid entry.
+func randomClient(random *rand.Rand) map[string]any {
+	some := func(all ...string) []string {
+		return slices.DeleteFunc(all, func(string) bool { return random.IntN(2) == 0 })
+	}
+	grants, audiences := some(clients.GrantNames()...), some(api, billing+"/", api+"/v2")
+	if len(audiences) == 0 {
+		grants = some("refresh_token")
+	}
+	entry := map[string]any{
+		"grants": grants, "audiences": audiences, "subjects": some("user:*"),
+		"scopes": some("profile", "orders:*", "orders:read:all", "files:*", `files:\*`),
+	}
+	if slices.Contains(grants, "token_exchange") {
+		sources := random.IntN(3)
+		if sources != 0 {
+			entry["exchanges"] = []string{billing}
+		}
+		if sources != 1 {
+			entry["users"] = []any{map[string]string{"issuer": "okta"}}
+		}
+	}
+	return entry
+}
+
+// setOnlyClient replaces all clients with one named "app".
+func (h *harness) setOnlyClient(entry map[string]any) {
+	h.t.Helper()
+	entry["id"] = "app"
+	text, err := json.Marshal(entry)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	testutil.WriteFile(h.t, h.clientsPath, "issuers: [{name: okta, issuer: 'https://acme.okta.com'}]\nclients: ["+string(text)+"]")
+	if err := h.registry.Reload(); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+// obtain tries every way in which "app" can use a grant. It returns for whom it got a token, or
+// "" if it got none.
+func (h *harness) obtain(grant clients.Grant, audience, scope string, sessions []*issuer.Response) (forWhom string) {
+	h.t.Helper()
+	ctx, caller := h.t.Context(), h.caller("app")
+	check := func(response *issuer.Response, err error) {
+		if err != nil {
+			return
+		}
+		forWhom = clientaccess.ForUsers
+		if h.claims(response.AccessToken).Subject == caller.ID {
+			forWhom = clientaccess.ForItself
+		}
+	}
+	r := issuer.TokenRequest{Audience: []string{audience}, Scope: scope}
+	switch grant {
+	case clients.GrantClientCredentials:
+		check(h.Token(ctx, caller, grant, r))
+	case clients.GrantIssue:
+		check(h.Issue(ctx, caller, issuer.IssueRequest{Subject: "user:alice", Audience: r.Audience, Scope: scope}))
+	case clients.GrantRefreshToken:
+		for _, session := range sessions {
+			r.Token = session.RefreshToken // reusable, because the clock stays within the grace period
+			check(h.Token(ctx, caller, grant, r))
+		}
+	case clients.GrantTokenExchange:
+		for _, session := range sessions {
+			r.Token = session.AccessToken
+			check(h.Token(ctx, caller, grant, r))
+		}
+		r.Token, r.User = "", h.alice()
+		check(h.Token(ctx, caller, grant, r))
+	}
+	return forWhom
+}
+
+// listedFor reads scope patterns as the manual explains them, without the service's matcher.
+func listedFor(view *clientaccess.View, grant, scope string) (forWhom string) {
+	matches := func(pattern string) bool {
+		expression := strings.NewReplacer(`\*`, `\*`, "*", "[^:/*]+").Replace(pattern)
+		return regexp.MustCompile("^" + expression + "$").MatchString(scope)
+	}
+	for _, c := range view.Clients {
+		for _, token := range c.Tokens {
+			if token.Grant == grant && (scope == "" || slices.ContainsFunc(token.Scopes, matches)) {
+				return token.For
+			}
+		}
+	}
+	return ""
+}
