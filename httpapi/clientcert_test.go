@@ -29,3 +29,21 @@ func FuzzParseClientCert(f *testing.F) {
 		}
 	})
 }
+
+func TestParseClientCertRejects(t *testing.T) {
+	t.Parallel()
+	const begin, end = "-----BEGIN CERTIFICATE-----\n", "-----END CERTIFICATE-----\n"
+	const block = begin + "YQ==\n" + end
+	for name, value := range map[string]string{
+		"unclosed sequence":   ":YQ==",
+		"invalid base64":      ":YWJj!:",
+		"text before":         "text\n" + block,
+		"text after":          block + "text",
+		"damaged first block": begin + "!\n" + end + block,
+		"truncated block":     begin,
+	} {
+		if got := parseClientCert(value); got != nil {
+			t.Errorf("%s: got %q, want nil", name, got)
+		}
+	}
+}

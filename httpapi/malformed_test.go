@@ -431,3 +431,52 @@ func (s *testServer) badPaths() (all []badRequest) {
 	}
 	return all
 }
+
+// A later check would reject many of these requests too, but for a misleading reason.
+func TestErrorNamesTheFault(t *testing.T) {
+	t.Parallel()
+	s := newTestServer(t)
+	sessions := func(method, target string) *http.Request {
+		return s.as("login", request(method, "/v1/sessions"+target, ""))
+	}
+	resource := func(uri string) *http.Request {
+		return s.as("orders", tokenFormRequest(encodeForm("grant_type", "client_credentials", "resource", uri)))
+	}
+	exchange := func(token, more string) *http.Request {
+		return s.as("gateway", tokenFormRequest(exchangeFormFor("gateway", token)+more))
+	}
+	forwarded := func(name string, values ...string) *http.Request {
+		return setHeader(gatewayRequest("DPoP a", "b"), name, values...)
+	}
+	issue := func(body string) *http.Request { return s.tokensRequest("login", body) }
+	foreign := signedBy(t, s.vault, map[string]any{"iss": "https://other.example.com"})
+	for want, requests := range map[string][]*http.Request{
+		"limit must be":                  {sessions("GET", "?subject=a&limit=0"), sessions("GET", "?subject=a&limit=1001")},
+		"empty or not valid UTF-8":       {sessions("DELETE", "?subject=&client=login"), sessions("DELETE", "?subject=%FF")},
+		"such as ?subject=":              {sessions("DELETE", "")},
+		"no endpoint has this path":      {sessions("DELETE", "/a%2Fb"), sessions("DELETE", "/%25zz")},
+		"must be an absolute URI":        {resource("%zz"), resource("billing"), resource("urn:x#y")},
+		"subject_token is missing":       {exchange("", "")},
+		"must be sent together":          {exchange("a", "&actor_token=b"), exchange("a", "&actor_token=b&actor_token_type=c")},
+		"subject token is not active":    {exchange("a", ""), exchange(withWrongSignature(signedBy(t, s.vault, nil)), "")},
+		"may not use the token_exchange": {s.as("orders", tokenFormRequest(exchangeFormFor("orders", foreign)))},
+		"must be a list of requests":     {issue(`{"tokens":{}}`)},
+		"list must not be empty":         {issue(`{"tokens":[]}`)},
+		"ttl":                            {issue(`{"subject":"user:a","ttl":"0s"}`)},
+		"application/json":               {setHeader(issue(`{"subject":"user:a"}`), "Content-Type", "application/json; charset")},
+		"has no client credentials": {
+			tokenFormRequest(exchangeFormFor("orders", "workload-token:orders") + "&actor_token=b"),
+			setHeader(tokenFormRequest(exchangeFormFor("orders", "workload-token:orders")), "Authorization", "Digest x"),
+		},
+		"exactly once each": {
+			forwarded("X-Forwarded-Method"), forwarded("X-Forwarded-Method", "GET", "PUT"),
+			forwarded("X-Forwarded-Uri"), forwarded("X-Forwarded-Uri", "/a", "/b"),
+		},
+	} {
+		for n, r := range requests {
+			if w := s.send(r); w.Code/100 != 4 || !strings.Contains(w.Body.String(), want) {
+				t.Errorf("request %d for %q: got status %d: %s", n, want, w.Code, w.Body)
+			}
+		}
+	}
+}

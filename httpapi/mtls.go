@@ -6,12 +6,15 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync"
 	"time"
 
 	"signet/clients"
 	"signet/clients/assertion"
+	"signet/internal/cause"
 	"signet/internal/clocks"
+	"signet/internal/errmark"
 	"signet/issuer"
 )
 
@@ -98,20 +101,30 @@ func (s *Server) verifyCertificate(c *call, id string) (assertion.AuthResult, er
 			Code: issuer.Unavailable, Description: "certificate verification is temporarily unavailable", RetryAfter: time.Second, Cause: err,
 		}
 	} else if err != nil {
-		return assertion.AuthResult{}, issuer.Reject(invalidClient, "client authentication failed: %v", err)
+		kind := cause.NotYetValid
+		if now.After(c.certificate.NotAfter) {
+			kind = cause.Expired
+		}
+		return assertion.AuthResult{}, issuer.Reject(invalidClient, "client authentication failed: %v", err).Because(&cause.Error{Kind: kind})
 	}
 	match, err := s.cfg.Clients.AuthenticateCertificate(id, c.certificate, now)
 	if errors.Is(err, clients.ErrAmbiguousCertificate) && id != "" {
-		return assertion.AuthResult{}, issuer.Reject(invalidClient, "client authentication failed: %v; send the client's ID as client_id instead of the SPIFFE ID", err)
+		return assertion.AuthResult{}, issuer.Reject(invalidClient, "client authentication failed: %v; send the client's ID as client_id instead of the SPIFFE ID", err).
+			Because(&cause.Error{Kind: cause.AmbiguousClient})
 	}
 	if errors.Is(err, clients.ErrAmbiguousCertificate) {
-		return assertion.AuthResult{}, issuer.Reject(invalidClient, "client authentication failed: %v; /v1 endpoints identify the client by its certificate alone, so give each client its own SAN", err)
+		return assertion.AuthResult{}, issuer.Reject(invalidClient, "client authentication failed: %v; /v1 endpoints identify the client by its certificate alone, so give each client its own SAN", err).
+			Because(&cause.Error{Kind: cause.AmbiguousClient})
 	}
 	if err != nil {
+		why := &cause.Error{Kind: cause.WrongCertificate}
+		if id != "" && !strings.HasPrefix(id, "spiffe://") {
+			why = s.credentialCause(id, cause.WrongCertificate)
+		}
 		return assertion.AuthResult{}, &issuer.Error{
 			Code:        invalidClient,
 			Description: "client authentication failed: unknown client ID, or the certificate matches none of the client's rules; check the certificate's SAN, CA and intermediates, and make sure that it is valid for client authentication",
-			Cause:       err,
+			Cause:       errmark.With(err, why),
 		}
 	}
 	return assertion.AuthResult{Client: match.Client, Method: tlsClientAuth, Subject: match.Rule.SAN.Value, Credential: match.Credential}, nil

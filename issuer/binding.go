@@ -10,6 +10,9 @@ import (
 
 // bind binds d to its caller's key or certificate, as the client's policy requires.
 func (d *draft) bind() error {
+	if d.caller.DPoP && d.caller.BoundKey == "" {
+		return Reject(InvalidProof, "this client must send a DPoP proof because its tokens are bound to a key")
+	}
 	d.claims.BoundKey = d.caller.BoundKey
 	if !d.caller.CertificateBound {
 		return nil
@@ -28,14 +31,11 @@ func (d *draft) bind() error {
 
 func isBound(c *signer.Claims) bool { return c.BoundKey != "" || c.BoundCertificate != "" }
 
-// checkExchangeBinding rejects an attempt to exchange a bound token for a bearer token,
-// because such an exchange would let an attacker use a stolen token without its key.
-func checkExchangeBinding(client *clients.Client, subjectBound bool) error {
-	if subjectBound && !client.DPoP && !client.CertificateBound {
-		return Reject(InvalidRequest, "the subject token is bound to a key or a certificate, so only a client with dpop: true or certificate_bound: true may exchange it")
-	}
-	return nil
-}
+func bindsTokens(client *clients.Client) bool { return client.DPoP || client.CertificateBound }
+
+// errBindingLost rejects an attempt to exchange a bound token for a bearer token, because
+// such an exchange would let an attacker use a stolen token without its key.
+var errBindingLost = Reject(InvalidRequest, "the subject token is bound to a key or a certificate, so only a client with dpop: true or certificate_bound: true may exchange it")
 
 // understandsBinding reports whether the client is known to enforce the kind of binding
 // that the token has. It always returns true for an unbound token.

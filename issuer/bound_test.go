@@ -49,3 +49,27 @@ func TestBoundTokens(t *testing.T) {
 		t.Errorf("exchanged token is bound to %q, want the key of client shop", key)
 	}
 }
+
+// The issuer does not rely on its callers to demand a proof or a certificate.
+func TestBoundClientGetsNoBearerToken(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	session := h.login()
+	h.changePolicy("login", func(e *clientsfile.Entry) { e.DPoP = true })
+	_, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:alice"})
+	h.wantDescription(t, err, issuer.InvalidProof, "must send a DPoP proof")
+	_, err = h.refresh("login", session.RefreshToken)
+	h.wantDescription(t, err, issuer.InvalidProof, "must send a DPoP proof")
+
+	client := *h.caller("orders").Client
+	client.CertificateBound = true
+	for text, certificate := range map[string]*clients.Certificate{
+		"must authenticate with mutual TLS": nil, "certificate expires in less than a second": {NotAfter: h.clock()},
+	} {
+		_, err = h.Token(t.Context(), &issuer.Caller{Client: &client, Certificate: certificate}, clients.GrantClientCredentials, issuer.TokenRequest{})
+		h.wantDescription(t, err, issuer.InvalidRequest, text)
+	}
+	if got := h.backend.SignCalls(); got != 1 {
+		t.Errorf("got %d signatures, want only that of the first login", got)
+	}
+}

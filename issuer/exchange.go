@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"signet/clients"
+	"signet/internal/cause"
 	"signet/signer"
 )
 
@@ -37,17 +38,17 @@ func (i *Issuer) exchange(ctx context.Context, caller *Caller, r TokenRequest) (
 		return slices.ContainsFunc(c.Audience, func(a string) bool { return clients.HasAudience(caller.Exchanges, a) })
 	}
 	subject, err := i.activeClaims(ctx, r.Token, signer.VerifyOptions{Client: caller.ID, Accept: exchangeable})
+	if errors.Is(err, ErrInactive) { // RFC 8693 section 2.2.2 requires this error code
+		return nil, Reject(InvalidRequest, "the subject token is not active, or this client may not exchange tokens for its audience").Because(err)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if subject == nil { // RFC 8693 section 2.2.2 requires this error code
-		return nil, Reject(InvalidRequest, "the subject token is not active, or this client may not exchange tokens for its audience")
-	}
-	if err := checkExchangeBinding(caller.Client, isBound(subject)); err != nil {
-		return nil, err
+	if isBound(subject) && !bindsTokens(caller.Client) {
+		return nil, errBindingLost.Because(tokenCause(cause.Binding, subject))
 	}
 	if i.isClientToken(subject) {
-		return nil, Reject(InvalidRequest, "the subject token belongs to a service; only user tokens can be exchanged")
+		return nil, Reject(InvalidRequest, "the subject token belongs to a service; only user tokens can be exchanged").Because(tokenCause(cause.WrongSubject, subject))
 	}
 	claims, err := exchangedClaims(caller.Client, subject, r)
 	if err != nil {
@@ -61,7 +62,7 @@ func (i *Issuer) exchange(ctx context.Context, caller *Caller, r TokenRequest) (
 	d.setIssuedAt(now)
 	d.capExpiry(subject.Expiry)
 	if d.expiresImmediately() {
-		return nil, Reject(InvalidRequest, "the subject token expires in less than a second")
+		return nil, Reject(InvalidRequest, "the subject token expires in less than a second").Because(tokenCause(cause.Expired, subject))
 	}
 	return i.sign(ctx, &d)
 }
@@ -73,14 +74,14 @@ func (i *Issuer) checkActor(ctx context.Context, caller *Caller, token string) e
 		return nil
 	}
 	ownedByCaller := func(c signer.Claims) bool { return c.Subject == caller.ID && c.ClientID == caller.ID }
-	actorClaims, err := i.activeClaims(ctx, token, signer.VerifyOptions{Client: caller.ID, Accept: ownedByCaller})
-	if err != nil {
+	_, err := i.activeClaims(ctx, token, signer.VerifyOptions{Client: caller.ID, Accept: ownedByCaller})
+	if !errors.Is(err, ErrInactive) {
 		return err
 	}
-	if actorClaims == nil {
-		return Reject(InvalidRequest, "the actor must be the client itself; omit actor_token or send an active token that the client obtained with client_credentials")
+	if why, ok := errors.AsType[*cause.Error](err); ok && why.Kind == cause.OtherAudience {
+		why.Kind = cause.WrongSubject // ownedByCaller ignores the audience
 	}
-	return nil
+	return Reject(InvalidRequest, "the actor must be the client itself; omit actor_token or send an active token that the client obtained with client_credentials").Because(err)
 }
 
 // isClientToken reports whether c's subject is a client rather than a user. Comparing the
@@ -93,7 +94,7 @@ func (i *Issuer) isClientToken(c *signer.Claims) bool {
 func exchangedClaims(client *clients.Client, subject *signer.Claims, r TokenRequest) (signer.Claims, error) {
 	scope, err := narrowScope(client, subject.Scope, r.Scope)
 	if errors.Is(err, errGrantNoLongerAllowed) {
-		return signer.Claims{}, Reject(InvalidScope, "this client's policy allows none of the subject token's scopes")
+		return signer.Claims{}, Reject(InvalidScope, "this client's policy allows none of the subject token's scopes").Because(tokenCause(cause.MissingScope, subject))
 	}
 	if err != nil {
 		return signer.Claims{}, err

@@ -87,6 +87,7 @@ func newHarness(t *testing.T, changes ...func(*issuer.Config)) *harness {
 	var err error
 	h.registry, err = clients.Open(clients.Config{
 		Path: h.clientsPath, MaxTTLs: maxTTLs, DefaultRing: "main", DefaultTTL: defaultTTL, MaxAbsolute: absolute,
+		JWTs:   []string{"bot", "undefined"},
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
@@ -251,7 +252,7 @@ func (h *harness) claims(token string) signer.Claims {
 func (h *harness) introspect(clientID, token string) *issuer.Introspection {
 	h.t.Helper()
 	found, err := h.Introspect(h.t.Context(), h.caller(clientID), token)
-	if err != nil {
+	if err != nil && !errors.Is(err, issuer.ErrInactive) {
 		h.t.Fatal(err)
 	}
 	return found
@@ -276,6 +277,14 @@ func (h *harness) lastSignature() signer.Request {
 func (h *harness) wantCode(t *testing.T, err error, want issuer.Code) {
 	t.Helper()
 	_ = h.wantError(t, err, want)
+}
+
+// wantDescription is like wantCode, and also checks that the description contains text.
+func (h *harness) wantDescription(t *testing.T, err error, want issuer.Code, text string) {
+	t.Helper()
+	if got := h.wantError(t, err, want).Description; !strings.Contains(got, text) {
+		t.Errorf("got description %q, want it to contain %q", got, text)
+	}
 }
 
 // wantError checks the code of err and returns err as an *issuer.Error. It also checks two

@@ -528,3 +528,10 @@ func TestClientChangedInFlight(t *testing.T) {
 	h.advance(time.Minute) // past the grace period
 	h.mustRefresh(refreshToken)
 }
+
+func TestSubjectErrorExplainsWildcards(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	_, err := h.Issue(t.Context(), h.caller("wide"), issuer.IssueRequest{Subject: "user:alice"})
+	h.wantDescription(t, err, issuer.AccessDenied, "* stops at ':' and '/'")
+}

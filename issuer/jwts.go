@@ -22,6 +22,7 @@ func (i *Issuer) JWT(ctx context.Context, caller *Caller, profile string) (*JWTR
 	if err != nil {
 		return nil, i.metrics.reject("jwt", err)
 	}
+	i.metrics.byClient.count(caller.ID)
 	return response, nil
 }
 

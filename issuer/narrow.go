@@ -12,10 +12,15 @@ import (
 // token exchange substitutes a different error, because it involves no refresh token.
 var errGrantNoLongerAllowed = invalidRefreshTokenError(nil)
 
-func exceedsGrantError(parameter, value string, allowed []string) *Error {
+// exceedsGrantError rejects a requested value. The allowed argument lists those of the
+// granted values that the client's policy allows.
+func exceedsGrantError(parameter, value string, granted, allowed []string) *Error {
 	code := InvalidScope
 	if parameter == "audience" {
 		code = InvalidTarget
+	}
+	if len(granted) > 0 && len(allowed) == 0 { // omitting the parameter would fail too
+		return Reject(code, "the requested %[1]s exceeds the original grant, which has no %[1]s that this client's policy allows; the user's token must already have the %[1]s, so request it when the user logs in", parameter)
 	}
 	e := Reject(code, "the requested %s exceeds the original grant; narrow it or omit it", parameter)
 	e.ClientDescription = describeRejectedValue(parameter, value, "exceeds the original grant", allowed)
@@ -65,7 +70,7 @@ func narrow(granted, requested []string, allowed func(string) bool, parameter st
 	available := func() []string { return slices.DeleteFunc(slices.Clone(granted), forbidden) }
 	notGranted := func(name string) bool { return !slices.Contains(granted, name) }
 	if i := slices.IndexFunc(requested, notGranted); i >= 0 {
-		return nil, exceedsGrantError(parameter, requested[i], available())
+		return nil, exceedsGrantError(parameter, requested[i], granted, available())
 	}
 	if len(requested) == 0 {
 		requested = granted
@@ -80,7 +85,7 @@ func narrow(granted, requested []string, allowed func(string) bool, parameter st
 		return kept, nil
 	}
 	if others := available(); len(others) > 0 {
-		return nil, exceedsGrantError(parameter, requested[0], others)
+		return nil, exceedsGrantError(parameter, requested[0], granted, others)
 	}
 	return nil, errGrantNoLongerAllowed
 }

@@ -128,7 +128,7 @@ func describeMetrics(t *testing.T, registry *prometheus.Registry) map[string]str
 func vectorType(registry *prometheus.Registry, desc *prometheus.Desc) string {
 	duplicate, _ := errors.AsType[prometheus.AlreadyRegisteredError](registry.Register(descCollector{desc}))
 	switch duplicate.ExistingCollector.(type) {
-	case *prometheus.CounterVec:
+	case counterVec:
 		return "counter"
 	case *prometheus.HistogramVec:
 		return "histogram"
@@ -136,6 +136,11 @@ func vectorType(registry *prometheus.Registry, desc *prometheus.Desc) string {
 		return "summary"
 	}
 	return "gauge" // a GaugeVec, or one of Signet's own collectors, which export only gauges
+}
+
+// A counterVec is a prometheus.CounterVec, or a collector that embeds one.
+type counterVec interface {
+	WithLabelValues(values ...string) prometheus.Counter
 }
 
 // A descCollector describes a metric but collects nothing.

@@ -417,3 +417,46 @@ func (instantBackend) Sign(context.Context, *signer.Request) ([]byte, error) {
 func (instantBackend) VerifyMAC(context.Context, *signer.Request, []byte) (bool, error) {
 	return false, nil
 }
+
+func TestSignStopsRetryingRejectedVersions(t *testing.T) {
+	t.Parallel()
+	fake := signertest.New(signertest.Ring{Name: "main"})
+	fake.OnSign(func(context.Context, *signer.Request) error {
+		if fake.SignCalls() < 50 {
+			fake.RotateAndRejectOlder("main")
+		}
+		return nil
+	})
+	_, err := newSigner(fake).Sign(t.Context(), "main", testClaims(), audit.Record{})
+	if !errors.Is(err, signer.ErrUnavailable) || !errors.Is(err, signer.ErrVersionRejected) || fake.SignCalls() != 9 {
+		t.Errorf("got %v after %d attempts, want a rejected version after 9", err, fake.SignCalls())
+	}
+}
+
+func TestSignNamesTheInvalidClaim(t *testing.T) {
+	t.Parallel()
+	s := newSigner(signertest.New(signertest.Ring{Name: "main"}))
+	for n, test := range []struct {
+		change func(*signer.Claims)
+		want   string
+	}{
+		{func(c *signer.Claims) { c.Audience = nil }, "aud is"},
+		{func(c *signer.Claims) { c.Audience = []string{"\xff"} }, "aud is"},
+		{func(c *signer.Claims) { c.Scope = "\xff" }, "scope or sid"},
+		{func(c *signer.Claims) { c.SessionID = "\xff" }, "scope or sid"},
+		{func(c *signer.Claims) { c.BoundKey, c.BoundCertificate = "a", "b" }, "two confirmation methods"},
+		{func(c *signer.Claims) { c.IssuedAt, c.Expiry = time.Unix(-1, 0), time.Unix(1, 0) }, "out of range"},
+		{func(c *signer.Claims) { c.Expiry = c.IssuedAt }, "out of range"},
+		{func(c *signer.Claims) {
+			c.IssuedAt, c.Expiry = c.IssuedAt.AddDate(8000, 0, 0), c.Expiry.AddDate(8000, 0, 0)
+		}, "out of range"},
+		{func(c *signer.Claims) { c.Custom = map[string]json.RawMessage{"": []byte("1")} }, "a claim name"},
+		{func(c *signer.Claims) { c.Custom = map[string]json.RawMessage{"\xff": []byte("1")} }, "a claim name"},
+	} {
+		claims := testClaims()
+		test.change(&claims)
+		if _, err := s.Sign(t.Context(), "main", claims, audit.Record{}); !errors.Is(err, signer.ErrInvalidClaims) || !strings.Contains(err.Error(), test.want) {
+			t.Errorf("case %d: got %v, want %q", n, err, test.want)
+		}
+	}
+}

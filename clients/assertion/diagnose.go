@@ -3,6 +3,7 @@ package assertion
 import (
 	"errors"
 
+	"signet/internal/cause"
 	"signet/internal/logsafe"
 )
 
@@ -16,15 +17,31 @@ func withDetail(err error, detail string) error {
 	if validationErr.Detail != "" {
 		detail += "; " + validationErr.Detail
 	}
-	return &ValidationError{Reason: validationErr.Reason, Detail: detail}
+	return &ValidationError{Reason: validationErr.Reason, Detail: detail, Cause: validationErr.Cause}
+}
+
+// afterSignature returns a copy of err that says that the signature of the token with the
+// claims c was verified. It returns err itself unless err is a ValidationError.
+func afterSignature(err error, c *claims) error {
+	validationErr, ok := errors.AsType[*ValidationError](err)
+	if !ok {
+		return err
+	}
+	verified := *validationErr
+	verified.Cause = *cause.VerifiedToken(verified.Cause.Kind, "", c.id)
+	return &verified
 }
 
 // unknownIssuerError returns the error for an iss claim that matches no configured issuer
 // exactly. If an issuer's URL is a near match (see [clients.IsSameIssuer]), the error's
 // Detail names that issuer.
-func (v *Verifier) unknownIssuerError(iss string) error {
-	err := reject("iss is neither a configured issuer nor the ID of a client that has public keys")
-	if similar := v.cfg.Clients.Issuers(iss); len(similar) > 0 {
+func (v *Verifier) unknownIssuerError(c *claims) error {
+	kind := cause.OtherIssuer
+	if _, known := v.cfg.Clients.Lookup(c.issuer); !known && c.issuer == c.subject { // a private_key_jwt
+		kind = cause.UnknownClient
+	}
+	err := reject(kind, "iss is neither a configured issuer nor the ID of a client that has public keys")
+	if similar := v.cfg.Clients.Issuers(c.issuer); len(similar) > 0 {
 		return withDetail(err, "issuer "+similar[0].Name+" is configured as "+logsafe.Quote(similar[0].URL)+", and iss must match that exactly")
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"signet/internal/cause"
 	"signet/internal/jws"
 	"signet/internal/strictjson"
 )
@@ -16,10 +17,10 @@ import (
 func parseExternal(rawToken string) (*jws.Token, error) {
 	token, err := jws.Parse(rawToken)
 	if err != nil {
-		return nil, reject("not a JWT of at most %d bytes: if the issuer uses opaque access tokens, as Google does, send the ID token instead", jws.MaxSize)
+		return nil, reject(cause.Malformed, "not a JWT of at most %d bytes: if the issuer uses opaque access tokens, as Google does, send the ID token instead", jws.MaxSize)
 	}
 	if !jws.Accepts(token.Algorithm) {
-		return nil, reject("alg must be one of %s", strings.Join(jws.Algorithms, ", "))
+		return nil, reject(cause.Malformed, "alg must be one of %s", strings.Join(jws.Algorithms, ", "))
 	}
 	token.Claims = normalizeClaims(token.Claims)
 	return token, nil

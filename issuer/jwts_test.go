@@ -1,0 +1,54 @@
+package issuer_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"signet/admin/clientsfile"
+	"signet/audit"
+	"signet/issuer"
+	"signet/signer"
+)
+
+// A profileSigner signs JWTs for third parties by calling a function.
+type profileSigner struct {
+	issuer.Signer
+
+	onSign func()
+}
+
+func (s *profileSigner) SignProfile(context.Context, signer.Profile, time.Time, audit.Record) (string, error) {
+	s.onSign()
+	return "jwt", nil
+}
+
+func TestJWTPermissions(t *testing.T) {
+	t.Parallel()
+	fake := &profileSigner{onSign: func() {}}
+	var records []audit.Record
+	h := newHarness(t, func(c *issuer.Config) {
+		c.Signer, c.Profiles = fake, []signer.Profile{{Name: "bot", TTL: time.Minute}}
+		c.Emit = func(r audit.Record) { records = append(records, r) }
+	})
+	h.changePolicy("orders", func(e *clientsfile.Entry) { e.JWTs = []string{"bot", "undefined"} })
+	if _, err := h.JWT(t.Context(), h.caller("orders"), "bot"); err != nil {
+		t.Fatal(err)
+	}
+	for client, profile := range map[string]string{"login": "bot", "orders": "undefined"} {
+		_, err := h.JWT(t.Context(), h.caller(client), profile)
+		h.wantDescription(t, err, issuer.AccessDenied, "does not exist or this client may not use it")
+	}
+
+	fake.onSign = func() { h.changePolicy("orders", func(*clientsfile.Entry) {}) } // replaces the secret
+	if response, err := h.JWT(t.Context(), h.caller("orders"), "bot"); response != nil || !errors.Is(err, issuer.ErrClientChanged) {
+		t.Errorf("secret removed during signing: got %v, %v; want ErrClientChanged", response, err)
+	}
+	if len(records) != 1 || records[0].Event != audit.EventUndelivered {
+		t.Errorf("got records %+v, want one of an undelivered JWT", records)
+	}
+	if got := h.clientSeries()["orders"]; got != 1 {
+		t.Errorf("counted %v JWTs, want only the delivered JWT", got)
+	}
+}
