@@ -3,6 +3,7 @@ package redisconn
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -90,7 +91,7 @@ func checkCluster(ctx context.Context, cluster *redis.ClusterClient, c CheckConf
 	})
 	switch {
 	case err != nil:
-		all = append(all, unreachableFinding(err, certificateRemedy(err, c.Addresses, remedyForCluster)))
+		all = append(all, unreachableFinding(err, tlsRemedy(err, c.Addresses, remedyForCluster)))
 	case masters == 0:
 		all = append(all, finding.Finding{
 			Severity: finding.Unknown, Where: "redis",
@@ -121,10 +122,13 @@ func unreachableFinding(err error, remedy string) finding.Finding {
 	}
 }
 
-// certificateRemedy returns the remedy for a server certificate error, or "" for any other
+// tlsRemedy returns the remedy for a failed TLS handshake, or "" for any other
 // error. If verification failed for an IP address that was not configured, that address must
 // have come from a Sentinel or cluster node, and the result is remedyForDiscovered.
-func certificateRemedy(err error, addresses []string, remedyForDiscovered string) string {
+func tlsRemedy(err error, addresses []string, remedyForDiscovered string) string {
+	if _, notTLS := errors.AsType[tls.RecordHeaderError](err); notTLS || errors.Is(err, errNoHandshake) {
+		return "connect to the server's tls-port, or remove redis.tls if the server does not use TLS"
+	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return "add the CA that issued the server's certificate to redis.tls.ca_cert; the file is reloaded for each connection"
 	}
@@ -143,10 +147,10 @@ func certificateRemedy(err error, addresses []string, remedyForDiscovered string
 	return remedyForDiscovered
 }
 
-// checkNode checks one server. See [certificateRemedy] for remedyForDiscovered.
+// checkNode checks one server. See [tlsRemedy] for remedyForDiscovered.
 func checkNode(ctx context.Context, client redis.Cmdable, c CheckConfig, remedyForDiscovered string) findings {
 	if err := client.Ping(ctx).Err(); err != nil {
-		return findings{unreachableFinding(err, certificateRemedy(err, c.Addresses, remedyForDiscovered))}
+		return findings{unreachableFinding(err, tlsRemedy(err, c.Addresses, remedyForDiscovered))}
 	}
 	var found findings
 	info := readInfo(ctx, client)
@@ -197,7 +201,7 @@ func (f *findings) checkServer(info map[string]string) {
 	_, err := fmt.Sscanf(version, "%d.%d", &major, &minor)
 	tooOld := major < 6 || (major == 6 && minor < 2) // the scripts need SET with PXAT
 	if err == nil && tooOld {
-		f.warn("unsupported Redis version "+version, "upgrade to 6.2 or later")
+		f.warn("unsupported Redis version "+version+", on which sessions will fail", "upgrade to 6.2 or later")
 	}
 }
 
@@ -317,11 +321,11 @@ func CheckSentinels(ctx context.Context, c Config) []finding.Finding {
 // checkSentinel checks one Sentinel, using the connection options and Sentinel credentials
 // in o.
 func checkSentinel(ctx context.Context, address, master string, o *redis.UniversalOptions) (found findings) {
-	sentinel := newSentinelClient(address, o)
+	sentinel := redis.NewSentinelClient(sentinelOptions(address, o))
 	defer func() { _ = sentinel.Close() }()
-	if _, err := primaryAddress(ctx, sentinel, master); err != nil {
+	if _, err := primaryAddress(sentinel.GetMasterAddrByName(ctx, master), master); err != nil {
 		// Sentinel addresses are always configured, never discovered.
-		remedy := cmp.Or(certificateRemedy(err, nil, remedyForConfigured), "check redis.addresses, redis.master_name, redis.sentinel_username and redis.sentinel_password")
+		remedy := cmp.Or(tlsRemedy(err, nil, remedyForConfigured), "check redis.addresses, redis.master_name, redis.sentinel_username and redis.sentinel_password")
 		found.warn(fmt.Sprintf("cannot get the address of master %s from the Sentinel: %v", master, err), remedy)
 		return found
 	}

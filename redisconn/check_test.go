@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
+	"github.com/alicebob/miniredis/v2/server"
 
 	"signet/internal/finding"
 	"signet/redisconn"
@@ -293,5 +294,28 @@ func TestCheckClusterState(t *testing.T) {
 		// setting can still be read through CONFIG.
 		do("ACL", "SETUSER", "default", "-cluster|info")
 		requireWarnings(t, redisconn.CheckServer(t.Context(), cluster, defaultCheck), append(c.wantWithAllSlots, "state of the cluster")...)
+	}
+}
+
+func TestTLSToPlaintextServer(t *testing.T) {
+	t.Parallel()
+	client := open(t, redisconn.Config{Addresses: []string{redistest.StartProcess(t).Addr}, TLS: &redisconn.TLS{}, Timeout: 300 * time.Millisecond})
+	testutil.PollUntil(t, 30*time.Second, "the check and the status name TLS as the cause", func() bool {
+		found := redisconn.CheckServer(t.Context(), client, redisconn.CheckConfig{})
+		return strings.Contains(found[0].Remedy, "remove redis.tls") && strings.Contains(redisconn.DescribeFault(client.Ping(t.Context()).Err()), "may not use TLS")
+	})
+}
+
+func TestCheckServerVersion(t *testing.T) {
+	t.Parallel()
+	for version, want := range map[string][]string{"5.9.0": {"sessions will fail"}, "6.0.14": {"sessions will fail"}, "6.2.0": nil, "10.0.0": nil} {
+		fake := miniredis.RunT(t)
+		fake.Server().SetPreHook(func(c *server.Peer, command string, _ ...string) bool {
+			if command == "INFO" {
+				c.WriteBulk("role:master\naof_enabled:1\nmaxmemory_policy:noeviction\nredis_version:" + version)
+			}
+			return command == "INFO"
+		})
+		requireWarnings(t, redisconn.CheckServer(t.Context(), open(t, redisconn.Config{Addresses: []string{fake.Addr()}}), defaultCheck), want...)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -51,7 +52,8 @@ type Config struct {
 	// Logger receives messages about Sentinel failovers. It defaults to slog.Default().
 	Logger *slog.Logger
 
-	sentinelPoll time.Duration // defaults to defaultSentinelPoll
+	pollInterval time.Duration  // defaults to defaultSentinelPoll or defaultHostnamePoll
+	dial         redis.DialHook // replaces the TCP dialer in tests
 }
 
 const (
@@ -106,11 +108,14 @@ func Open(c Config) (Client, error) {
 	}
 	server := options.Simple()
 	if c.MasterName != "" {
-		server.Dialer = newSentinelDialer(options, cmp.Or(c.sentinelPoll, defaultSentinelPoll), cmp.Or(c.Logger, slog.Default())).dial
+		server.Dialer = newSentinelDialer(options, cmp.Or(c.pollInterval, defaultSentinelPoll), cmp.Or(c.Logger, slog.Default())).dial
+	} else if _, err := netip.ParseAddrPort(server.Addr); err != nil {
+		server.Dialer = (&hostnameDialer{options: options, pollInterval: cmp.Or(c.pollInterval, defaultHostnamePoll)}).dial
 	}
 	client := redis.NewClient(server)
 	client.AddHook(redialHook{})
 	client.AddHook(dialHook)
+	client.AddHook(&readOnlyHook{})
 	return client, nil
 }
 
@@ -168,6 +173,9 @@ func (c *Config) options() (*redis.UniversalOptions, error) {
 	}
 	dialer := &net.Dialer{Timeout: options.DialTimeout, FallbackDelay: fallbackDelay}
 	options.Dialer = dialer.DialContext
+	if c.dial != nil {
+		options.Dialer = c.dial
+	}
 	if c.TLS != nil {
 		t, err := c.TLS.config()
 		if err != nil {
@@ -177,6 +185,7 @@ func (c *Config) options() (*redis.UniversalOptions, error) {
 		if err != nil {
 			return nil, fmt.Errorf("reading the CA certificates: %w", err)
 		}
+		options.Dialer = explainHandshake(options.Dialer)
 	}
 	return options, nil
 }

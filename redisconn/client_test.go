@@ -181,6 +181,8 @@ func TestReconnectsImmediately(t *testing.T) {
 	t.Parallel()
 	port := redistest.FreePort(t)
 	client := open(t, redisconn.Config{Addresses: []string{"127.0.0.1:" + port}})
+	// A process that another test is starting may briefly inherit FreePort's listener.
+	testutil.PollUntil(t, time.Minute, "the port is closed", func() bool { return errors.Is(client.Ping(t.Context()).Err(), syscall.ECONNREFUSED) })
 	var callers sync.WaitGroup
 	// Run 200 commands that fail. After 64 failed dials (the pool size), go-redis would
 	// normally redial only once per second.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -106,3 +108,38 @@ func (refusedConn) RemoteAddr() net.Addr                    { return &net.TCPAdd
 func (refusedConn) SetDeadline(time.Time) error             { return nil }
 func (refusedConn) SetReadDeadline(time.Time) error         { return nil }
 func (refusedConn) SetWriteDeadline(time.Time) error        { return nil }
+
+// recordRemote wraps o.Dialer, and returns a function that reports the IP address and port of
+// the latest connection.
+func recordRemote(o *redis.Options) (remote func() string) {
+	var latest atomic.Value
+	dial := o.Dialer
+	o.Dialer = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err == nil {
+			latest.Store(conn.RemoteAddr().String())
+		}
+		return conn, err
+	}
+	return func() string {
+		address, _ := latest.Load().(string)
+		return address
+	}
+}
+
+var errNoHandshake = errors.New("the server accepted the connection but did not respond to the TLS handshake, so it may not use TLS on this port")
+
+// explainHandshake wraps a TLS dialer so that it reports errNoHandshake. A Redis server without
+// TLS takes the handshake for the start of a command and waits for the rest, which would
+// otherwise look like a network fault.
+func explainHandshake(dial redis.DialHook) redis.DialHook {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		op, ok := errors.AsType[*net.OpError](err)
+		connected := !ok || op.Op != "dial"
+		if connected && errors.Is(err, context.DeadlineExceeded) {
+			return nil, fmt.Errorf("%w: %w", errNoHandshake, err)
+		}
+		return conn, err
+	}
+}

@@ -57,6 +57,10 @@ func DescribeFault(err error) string {
 		return "is not a cluster, but redis.cluster is set"
 	case errors.Is(err, errUnknownPrimary):
 		return "has no primary with the name in redis.master_name"
+	case errors.Is(err, errNoMajority):
+		return "has Sentinels that disagree about the primary"
+	case errors.Is(err, errNoHandshake):
+		return "is not responding to the TLS handshake, and may not use TLS on the configured port"
 	case hasErrorPrefix(err, ""): // any other error reply
 		return "is rejecting Signet's test write"
 	}

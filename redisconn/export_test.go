@@ -6,8 +6,11 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// SetSentinelPoll sets how often the client asks the Sentinel for the primary's address.
-func (c *Config) SetSentinelPoll(interval time.Duration) { c.sentinelPoll = interval }
+// SetPollInterval sets how often the client looks for the primary's address.
+func (c *Config) SetPollInterval(interval time.Duration) { c.pollInterval = interval }
+
+// SetDialer replaces the TCP dialer, and with it the resolution of host names.
+func (c *Config) SetDialer(dial redis.DialHook) { c.dial = dial }
 
 // DetachDial wraps dial in the hook that every client uses.
 func DetachDial(dial redis.DialHook, timeout time.Duration) redis.DialHook {

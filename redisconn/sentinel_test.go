@@ -92,7 +92,7 @@ func TestFailoverIsAnnounced(t *testing.T) {
 	sentinel := newTestSentinel(t, old, maySubscribe)
 	var log testutil.LogBuffer
 	config := sentinel.config(&log)
-	config.SetSentinelPoll(time.Hour)
+	config.SetPollInterval(time.Hour)
 	client := open(t, config)
 	waitForPrimary(t, client, old)
 	sentinel.waitForClient(t, " sub=1 ", true)
@@ -113,7 +113,7 @@ func TestDeniedSubscription(t *testing.T) {
 			sentinel := newTestSentinel(t, old, rules)
 			var log testutil.LogBuffer
 			config := sentinel.config(&log)
-			config.SetSentinelPoll(20 * time.Millisecond)
+			config.SetPollInterval(20 * time.Millisecond)
 			client := open(t, config)
 			waitForPrimary(t, client, old)
 			const warning = `level=WARN msg="Sentinel denied the subscription`
@@ -139,7 +139,7 @@ func TestUnresponsiveSentinel(t *testing.T) {
 	})
 	config := first.config(&testutil.LogBuffer{})
 	config.Timeout = 2 * time.Second
-	config.SetSentinelPoll(20 * time.Millisecond)
+	config.SetPollInterval(20 * time.Millisecond)
 	client := open(t, config)
 	waitForPrimary(t, client, old)
 	first.Suspend(t)
@@ -171,7 +171,7 @@ func TestCloseDisconnectsFromSentinel(t *testing.T) {
 	primary := redistest.StartProcess(t)
 	sentinel := newTestSentinel(t, primary, maySubscribe)
 	config := sentinel.config(&testutil.LogBuffer{})
-	config.SetSentinelPoll(20 * time.Millisecond)
+	config.SetPollInterval(20 * time.Millisecond)
 	client := redistest.Open(t, config)
 	waitForPrimary(t, client, primary)
 	sentinel.waitForClient(t, " sub=1 ", true)

@@ -1,0 +1,98 @@
+package redisconn_test
+
+import (
+	"log/slog"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2/server"
+
+	"signet/redisconn"
+	"signet/testutil"
+)
+
+// A cutOffSentinel names whichever primary a test chooses. Real Sentinels would agree within
+// seconds, because they share their views through the servers that they monitor.
+type cutOffSentinel struct {
+	addr    string
+	primary atomic.Value // an address, or "" to fail
+	queries atomic.Int64
+	peers   atomic.Pointer[[]*cutOffSentinel]
+}
+
+// listen returns a new address of s.
+func (s *cutOffSentinel) listen(t *testing.T) string {
+	t.Helper()
+	srv, err := server.NewServer("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(srv.Close)
+	err = srv.Register("SENTINEL", func(c *server.Peer, _ string, args []string) {
+		if args[0] == "sentinels" {
+			peers := *s.peers.Load()
+			c.WriteLen(len(peers))
+			for _, peer := range peers {
+				host, port, _ := net.SplitHostPort(peer.addr)
+				c.WriteStrings([]string{"ip", host, "port", port, "runid", "id" + port})
+			}
+			return
+		}
+		s.queries.Add(1)
+		primary, _ := s.primary.Load().(string)
+		c.WriteStrings(strings.Split(primary, ":"))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return srv.Addr().String()
+}
+
+func (s *cutOffSentinel) waitForPolls(t *testing.T) {
+	t.Helper()
+	want := s.queries.Load() + 10
+	testutil.PollUntil(t, time.Minute, "the Sentinel is polled", func() bool { return s.queries.Load() >= want })
+}
+
+func TestFollowsSentinelMajority(t *testing.T) {
+	t.Parallel()
+	old, next := startNamed(t, "old"), startNamed(t, "next")
+	var a, b, c cutOffSentinel
+	a.addr, b.addr, c.addr = a.listen(t), b.listen(t), c.listen(t)
+	a.peers.Store(&[]*cutOffSentinel{&b, &c})
+	b.peers.Store(&[]*cutOffSentinel{&a, &c})
+	c.peers.Store(&[]*cutOffSentinel{&a, &b})
+	// Only the stale Sentinel is configured, and at three addresses.
+	a.primary.Store(old.Addr())
+	config := redisconn.Config{Addresses: []string{a.addr, a.listen(t), a.listen(t)}, MasterName: "main", Timeout: time.Minute, Logger: slog.New(slog.DiscardHandler)}
+	config.SetPollInterval(5 * time.Millisecond)
+	client := open(t, config)
+	for i, step := range []struct{ name, b, c, want string }{
+		{"the peers outvote it at startup", next.Addr(), next.Addr(), "next"},
+		{"all agree", old.Addr(), old.Addr(), "old"},
+		{"the peers fail over", next.Addr(), next.Addr(), "next"},
+		{"tie", next.Addr(), "", "next"},
+		{"only the stale Sentinel responds", "", "", "next"},
+		{"a majority of all returns", old.Addr(), "", "old"},
+	} {
+		b.primary.Store(step.b)
+		c.primary.Store(step.c)
+		if i > 0 {
+			// A change closes all connections, and an idle client stops polling.
+			polls := b.queries.Load() + 20
+			testutil.PollUntil(t, time.Minute, step.name, func() bool { return serverName(t, client) == step.want && b.queries.Load() >= polls })
+		}
+		if got := serverName(t, client); got != step.want {
+			t.Fatalf("%s: the client uses %q, want %q", step.name, got, step.want)
+		}
+	}
+	a.primary.Store("")
+	b.primary.Store("")
+	a.waitForPolls(t)
+	if got := serverName(t, client); got != "old" {
+		t.Errorf("while no Sentinel responds, the client uses %q, want old", got)
+	}
+}
