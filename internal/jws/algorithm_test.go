@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/rsa"
 	"math/big"
 	"slices"
@@ -57,6 +58,36 @@ func TestIsPublicKey(t *testing.T) {
 	} {
 		if got := jws.IsPublicKey(c.key); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestECDSASignatureLength(t *testing.T) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	input := []byte("input")
+	r, s, err := ecdsa.Sign(rand.Reader, key, jws.Digest("ES256", input))
+	if err != nil {
+		t.Fatal(err)
+	}
+	valid := slices.Concat(r.FillBytes(make([]byte, 32)), s.FillBytes(make([]byte, 32)))
+	if err := jws.CheckSignature("ES256", key.Public(), input, valid); err != nil {
+		t.Fatal(err)
+	}
+	padded := slices.Concat(valid[:32], []byte{0}, valid[32:]) // the same r and s
+	for _, signature := range [][]byte{padded, valid[:31], nil} {
+		if err := jws.CheckSignature("ES256", key.Public(), input, signature); err == nil || err.Error() != "invalid signature" {
+			t.Errorf("%d bytes: got %v, want an invalid signature", len(signature), err)
+		}
+	}
+}
+
+func TestRawEd25519KeyLength(t *testing.T) {
+	for size, want := range map[int]bool{31: false, 32: true, 33: false} {
+		if _, err := jws.RawKeyParser("EdDSA")(make([]byte, size)); (err == nil) != want {
+			t.Errorf("%d bytes: got %v, want accepted = %t", size, err, want)
 		}
 	}
 }

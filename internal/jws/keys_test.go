@@ -91,3 +91,26 @@ func TestEd25519(t *testing.T) {
 		}
 	}
 }
+
+func TestParseKeysLimitsAndFormats(t *testing.T) {
+	t.Parallel()
+	public, _, err := ed25519.GenerateKey(rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pem := pemtest.Public(t, public)
+	jwk := `{"kty":"OKP","crv":"Ed25519","x":"` + encode(string(public)) + `"}`
+	for name, c := range map[string]struct{ text, wantError string }{
+		"100 PEM keys":          {strings.Repeat(pem, 100), ""},
+		"101 PEM keys":          {strings.Repeat(pem, 101), "more than 100 keys"},
+		"100 JWKs, one usable":  {`{"keys":[` + strings.Repeat("{},", 99) + jwk + "]}", ""},
+		"101 JWKs, one usable":  {`{"keys":[` + strings.Repeat("{},", 100) + jwk + "]}", "more than 100 keys"},
+		"kty of the wrong type": {`{"kty":1,"keys":[` + jwk + "]}", "neither a JWKS nor"},
+		"SSH ECDSA key":         {"ecdsa-sha2-nistp256 AAAA", "SSH public key"},
+	} {
+		_, err := jws.ParseKeys([]byte(c.text))
+		if (err == nil) != (c.wantError == "") || err != nil && !strings.Contains(err.Error(), c.wantError) {
+			t.Errorf("%s: got error %v, want %q", name, err, c.wantError)
+		}
+	}
+}
