@@ -110,14 +110,14 @@ func (c Certificate) validityProblem(now time.Time) (problem, remedy string) {
 }
 
 // Problems returns a warning for each unusable file, and for each part of a file that is
-// skipped.
+// skipped or only looks disabled.
 func (all Certificates) Problems() (findings []finding.Finding) {
 	for _, c := range all {
 		if c.Err != nil {
 			findings = append(findings, c.Setting.Finding(finding.Warn, c.Err.Error(), pemRemedy))
 		}
 		for _, warning := range c.Warnings {
-			findings = append(findings, c.Setting.Finding(finding.Warn, warning, "the rest of the file is used, so replace or remove this part"))
+			findings = append(findings, c.Setting.Finding(finding.Warn, warning, "the rest of the file is used, so correct or remove this part"))
 		}
 	}
 	return findings

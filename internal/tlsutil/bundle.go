@@ -20,7 +20,8 @@ const MaxFileSize = 16 << 20
 type Bundle struct {
 	// Certificates holds the usable certificates in file order. It is never empty.
 	Certificates []*x509.Certificate
-	// Warnings describes what was skipped. Each warning names the file.
+	// Warnings describes what was skipped, and what was loaded although it looks disabled.
+	// Each warning names the file.
 	Warnings []string
 	// Damage is non-nil if a certificate is truncated or corrupt, which may mean that the
 	// file is still being written. That certificate also appears in Warnings.
@@ -40,11 +41,14 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 	}
 	const maxWarnings = 10
 	b := &Bundle{}
-	var skipped []string
+	var skipped, trusted []string
 	count := 0
 	for _, block := range findBlocks(data) {
 		problem, damaged := b.add(block)
 		if problem == "" {
+			if block.prefixed && block.label == "CERTIFICATE" && len(trusted) < maxWarnings {
+				trusted = append(trusted, fmt.Sprintf("line %d: the certificate is trusted despite the text before its BEGIN marker; to disable it, start the line with #", block.line))
+			}
 			continue
 		}
 		if damaged && b.Damage == nil {
@@ -72,7 +76,7 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 	if endsInBeginMarker(data) {
 		skipped = append(skipped, "the file ends in the middle of a BEGIN marker, so it may be truncated")
 	}
-	for _, problem := range skipped {
+	for _, problem := range slices.Concat(skipped, trusted) {
 		b.Warnings = append(b.Warnings, name+": "+problem)
 	}
 	return b, nil

@@ -55,18 +55,22 @@ func TestParseBundle(t *testing.T) {
 		"text and a key":         {text: "subject=CN = a\n" + a + first.KeyPEM(t) + "# b\n" + b, count: 2},
 		"comment after a marker": {text: bare(a) + "# b\n" + b, count: 2},
 
-		"commented out":           {text: a + prefixLines("# ", b), count: 1},
-		"commented out in UTF-16": {text: utf16(a + prefixLines("#", b)), count: 1},
-		"BEGIN commented out":     {text: bare(a) + "#" + b, count: 1, warning: "has no BEGIN marker"},
-		"END commented out":       {text: a + strings.Replace(b, "-----END", "#-----END", 1), count: 1, warning: "truncated", damaged: true},
-		"negative serial number":  {text: a + pemtest.Unusable(t) + b, count: 2, warning: afterA + `the certificate of "CN=root" cannot be used: x509: negative serial number`},
-		"truncated at the end":    {text: a + b[:len(b)/2], count: 1, warning: afterA + "the certificate is truncated", damaged: true},
-		"truncated in the middle": {text: a + a[:len(a)/2] + b, count: 2, warning: afterA + "the certificate is truncated", damaged: true},
-		"truncated in a marker":   {text: a + b[:15], count: 1, warning: "may be truncated"},
-		"bytes missing":           {text: a + encode("CERTIFICATE", second.Chain[0].Raw[:99]), count: 1, warning: "truncated", damaged: true},
-		"appended DER":            {text: a + string(second.Chain[0].Raw), count: 1, warning: "openssl x509 -inform DER"},
-		"appended PKCS#7":         {text: a + encode("PKCS7", []byte("x")), count: 1, warning: "openssl pkcs7"},
-		"many problems":           {text: a + strings.Repeat(b[:40], 1000), count: 1, warning: "990 more blocks", damaged: true},
+		"commented out":            {text: a + prefixLines("# ", b), count: 1},
+		"commented out in UTF-16":  {text: utf16(a + prefixLines("#", b)), count: 1},
+		"BEGIN commented out":      {text: bare(a) + "#" + b, count: 1, warning: "has no BEGIN marker"},
+		"END commented out":        {text: a + strings.Replace(b, "-----END", "#-----END", 1), count: 1, warning: "truncated", damaged: true},
+		"negative serial number":   {text: a + pemtest.Unusable(t) + b, count: 2, warning: afterA + `the certificate of "CN=root" cannot be used: x509: negative serial number`},
+		"truncated at the end":     {text: a + b[:len(b)/2], count: 1, warning: afterA + "the certificate is truncated", damaged: true},
+		"truncated in the middle":  {text: a + a[:len(a)/2] + b, count: 2, warning: afterA + "the certificate is truncated", damaged: true},
+		"truncated in a marker":    {text: a + b[:15], count: 1, warning: "may be truncated"},
+		"bytes missing":            {text: a + encode("CERTIFICATE", second.Chain[0].Raw[:99]), count: 1, warning: "truncated", damaged: true},
+		"appended DER":             {text: a + string(second.Chain[0].Raw), count: 1, warning: "openssl x509 -inform DER"},
+		"appended PKCS#7":          {text: a + encode("PKCS7", []byte("x")), count: 1, warning: "openssl pkcs7"},
+		"words before BEGIN":       {text: a + "DISABLED " + b, count: 2, warning: afterA + "the certificate is trusted"},
+		"unknown comment sign":     {text: a + "% " + b, count: 2, warning: afterA + "the certificate is trusted"},
+		"comment sign after words": {text: a + "old // " + b, count: 2, warning: "is trusted"},
+		"words before a key":       {text: a + "key " + first.KeyPEM(t), count: 1},
+		"many problems":            {text: a + strings.Repeat(b[:40], 1000), count: 1, warning: "990 more blocks", damaged: true},
 	} {
 		bundle, err := tlsutil.ParseBundle("ca.pem", []byte(c.text))
 		if err != nil {
@@ -81,6 +85,43 @@ func TestParseBundle(t *testing.T) {
 		}
 		if (bundle.Damage != nil) != c.damaged {
 			t.Errorf("%s: got damage %v, want damaged = %t", name, bundle.Damage, c.damaged)
+		}
+	}
+}
+
+func TestCommentSignsDisableCertificates(t *testing.T) {
+	t.Parallel()
+	current := pemtest.NewCA(t)
+	a, old := current.PEM(), strings.TrimSpace(pemtest.NewCA(t).PEM())
+	for _, sign := range []string{"#", "//", ";", "/*", "<!--"} {
+		for name, text := range map[string]string{
+			"BEGIN line":              a + sign + old,
+			"with words":              a + " \t" + sign + " retired " + old,
+			"every line":              prefixLines(sign, old+old) + a,
+			"one line":                a + sign + strings.ReplaceAll(old+old, "\n", " "),
+			"byte order mark":         "\ufeff" + sign + old + "\n" + a,
+			"UTF-16":                  utf16(sign + old + "\n" + a),
+			"after a truncated block": a + a[:50] + "\n" + sign + old,
+		} {
+			bundle, err := tlsutil.ParseBundle("ca.pem", []byte(text))
+			if err != nil || !slices.EqualFunc(bundle.Certificates, current.Chain, (*x509.Certificate).Equal) {
+				t.Errorf("%s, %s: got %+v, %v; want only the current CA", sign, name, bundle, err)
+			} else if name == "every line" && len(bundle.Warnings) > 0 {
+				t.Errorf("%s, %s: got warnings %q", sign, name, bundle.Warnings)
+			}
+		}
+	}
+}
+
+func TestSlashesInBase64AreNotAComment(t *testing.T) {
+	t.Parallel()
+	der := slices.Clone(pemtest.NewCA(t).Chain[0].Raw)
+	copy(der[len(der)-6:], "\xff\xff\xff\xff\xff\xff") // in the signature, which parsing does not verify
+	oneLine := strings.Repeat(strings.ReplaceAll(encode("CERTIFICATE", der), "\n", ""), 2)
+	for _, text := range []string{oneLine, strings.Replace(oneLine, "//", "\n//", 1)} {
+		bundle, err := tlsutil.ParseBundle("ca.pem", []byte(text))
+		if err != nil || len(bundle.Certificates) != 2 || len(bundle.Warnings) > 0 {
+			t.Errorf("%s: got %+v, %v; want two certificates and no warning", text, bundle, err)
 		}
 	}
 }

@@ -9,13 +9,22 @@ import (
 
 // A block is a PEM block, or what remains of one.
 type block struct {
-	label   string     // such as "CERTIFICATE"
-	line    int        // the line of the first marker
-	decoded *pem.Block // nil if the block is truncated or is not valid base64
-	orphan  bool       // an END marker without a BEGIN marker
+	label    string     // such as "CERTIFICATE"
+	line     int        // the line of the first marker
+	decoded  *pem.Block // nil if the block is truncated or is not valid base64
+	orphan   bool       // an END marker without a BEGIN marker
+	prefixed bool       // text such as DISABLED precedes the BEGIN marker
 }
 
 var markerPattern = regexp.MustCompile(`-----(BEGIN|END) ([A-Z0-9 ]+)-----`)
+
+// commentPattern matches a line that starts with a comment sign other than #. These signs
+// mean nothing later on a line, because // is valid base64.
+var commentPattern = regexp.MustCompile(`^(//|;|/\*|<!--)`)
+
+// indentation holds the characters that do not count as text at the start of a line. U+FFFD
+// matches the bytes of a UTF-16 byte order mark, which are not valid UTF-8.
+const indentation = " \t\u00a0\ufeff\ufffd"
 
 // textNormalizer converts line endings. It also removes NUL bytes, which turns UTF-16 into
 // ASCII even if PowerShell has appended it to a file in another encoding.
@@ -23,7 +32,7 @@ var textNormalizer = strings.NewReplacer("\x00", "", "\r\x00\n", "\n", "\r\n", "
 
 // findBlocks returns the PEM blocks in data. Unlike encoding/pem, it finds markers anywhere
 // on a line, and it returns damaged blocks too. A marker that follows a # on its line is a
-// comment.
+// comment, and so are the markers on a line that matches commentPattern.
 func findBlocks(data []byte) (blocks []block) {
 	text := textNormalizer.Replace(string(data))
 	var (
@@ -38,10 +47,18 @@ func findBlocks(data []byte) (blocks []block) {
 		if !strings.Contains(line, "-----") {
 			continue
 		}
-		for _, m := range markerPattern.FindAllStringSubmatchIndex(line, -1) {
+		for i, m := range markerPattern.FindAllStringSubmatchIndex(line, -1) {
 			begin, label := line[m[2]:m[3]] == "BEGIN", line[m[4]:m[5]]
+			prefix := ""
+			if i == 0 && (begin || bodyStart < 0) { // otherwise, the text is the end of a body
+				prefix = strings.TrimLeft(line[:m[0]], indentation)
+			}
+			if commentPattern.MatchString(prefix) {
+				break
+			}
 			if begin {
-				blocks = append(blocks, block{label: label, line: number})
+				prefixed := strings.Trim(prefix, ` [,"'`) != "" // more than the punctuation of a list
+				blocks = append(blocks, block{label: label, line: number, prefixed: prefixed})
 				bodyStart = lineStart + m[1]
 				continue
 			}

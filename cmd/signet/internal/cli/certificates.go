@@ -6,8 +6,8 @@ import (
 	"signet/internal/tlsutil"
 )
 
-// WarnAboutCertificates prints a warning for each part of the given certificate files that is
-// skipped. It ignores empty paths and unusable files, which fail when they are loaded.
+// WarnAboutCertificates prints the [tlsutil.Bundle.Warnings] of the given certificate files.
+// It ignores empty paths and unusable files, which fail when they are loaded.
 func WarnAboutCertificates(cmd *cobra.Command, paths ...string) {
 	for _, path := range paths {
 		if bundle, err := tlsutil.ReadBundle(path); err == nil {
