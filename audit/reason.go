@@ -26,7 +26,7 @@ func (s *StatedReason) Set(text string) error {
 	if len(text) > maxStatedReason {
 		return fmt.Errorf("got %d bytes, want at most %d; refer to a ticket for the details", len(text), maxStatedReason)
 	}
-	// With an empty variable, `--reason $TICKET --dry-run` would otherwise revoke for real.
+	// No reason starts with a hyphen, so even a mistyped flag such as --dryrun is caught.
 	if strings.HasPrefix(text, "-") {
 		return errors.New("a reason must not start with a hyphen; if this is another flag, the reason is missing")
 	}

@@ -42,6 +42,48 @@ func emptySelectorError(f *pflag.Flag) error {
 	return Usagef("--%s %s or omit it", f.Name, problem)
 }
 
+// checkMissingValues returns a usage error if a flag would take another of the command's flags
+// as its value. With an empty shell variable, `--config $SITE --dry-run` would otherwise turn
+// a rehearsal into a change. Other values may start with a hyphen, as kids do.
+//
+// It reads the arguments itself, because pflag does not tell `--a --b` from `--a=--b`.
+func checkMissingValues(root *cobra.Command, args []string) error {
+	cmd, args, _ := root.Find(args) // cobra reports an unknown command later
+	cmd.InitDefaultHelpFlag()       // also adds the inherited flags to cmd.Flags
+	for i := 0; i+1 < len(args) && args[i] != "--"; i++ {
+		f := namedFlag(cmd.Flags(), args[i])
+		if f == nil || !takesValue(f) || strings.Contains(args[i], "=") {
+			continue
+		}
+		i++
+		if next := namedFlag(cmd.Flags(), args[i]); next != nil {
+			return Usagef("--%[1]s has no value, because the next argument is the flag --%[2]s: check for an empty shell variable, or write --%[1]s=VALUE", f.Name, next.Name)
+		}
+	}
+	return nil
+}
+
+func takesValue(f *pflag.Flag) bool { return f.NoOptDefVal == "" }
+
+// namedFlag returns the flag that arg names, or the last flag of a group such as -yo. It
+// returns nil for anything else, including -ojson, which could be the start of a kid.
+func namedFlag(flags *pflag.FlagSet, arg string) (f *pflag.Flag) {
+	arg, _, _ = strings.Cut(arg, "=")
+	if name, ok := strings.CutPrefix(arg, "--"); ok {
+		return flags.Lookup(name)
+	}
+	if !strings.HasPrefix(arg, "-") {
+		return nil
+	}
+	for i := 1; i < len(arg); i++ {
+		f = flags.ShorthandLookup(arg[i : i+1])
+		if f == nil || takesValue(f) && i+1 < len(arg) {
+			return nil
+		}
+	}
+	return f
+}
+
 // CheckFlags is like [CheckSelectors], but also fails if the command would prompt for
 // confirmation and stdin is not a terminal.
 func CheckFlags(cmd *cobra.Command, args []string) error {

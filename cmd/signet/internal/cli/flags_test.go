@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"io"
+	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -22,6 +24,43 @@ func TestCheckSelectors(t *testing.T) {
 		}
 		if err := CheckSelectors(cmd, nil); err == nil || err.Error() != "usage error: "+want {
 			t.Errorf("%s: got %v, want the usage error %q", arg, err, want)
+		}
+	}
+}
+
+func TestFlagDoesNotSwallowAnotherFlag(t *testing.T) {
+	for line, wantRun := range map[string]bool{
+		"revoke --kid --dry-run":           false,
+		"revoke --kid --dry-run=true":      false,
+		"revoke --kid a --kid --dry-run":   false,
+		"revoke --yes --kid --site a":      false,
+		"revoke --kid=a --site --dry-run":  false,
+		"revoke --kid -- --site --dry-run": false,
+		"revoke --kid --help":              false,
+		"revoke --kid -y":                  false,
+		"revoke -yk --dry-run":             false,
+		"revoke file --kid --dry-run":      false,
+		"--site --dry-run revoke":          false,
+		"revoke --kid=--dry-run --yes":     true,
+		"revoke --kid --dry-runAAAA":       true,
+		"revoke --kid -yAAAy --dry-run":    true,
+		"revoke --kid -kAAAA --dry-run":    true,
+		"revoke --kid - --kid my --kid -é": true,
+		"revoke -kk --dry-run":             true,
+		"revoke --yes --dry-run":           true,
+		"revoke -- --kid --dry-run":        true,
+	} {
+		ran := false
+		cmd := &cobra.Command{Use: "revoke", Args: cobra.ArbitraryArgs, Run: func(*cobra.Command, []string) { ran = true }}
+		new(PlanOptions).AddFlags(cmd)
+		cmd.Flags().StringArrayP("kid", "k", nil, "")
+		root := NewRoot("dev", cmd)
+		root.PersistentFlags().String("site", "", "")
+		var stderr strings.Builder
+		code := Run(t.Context(), root, strings.Fields(line), io.Discard, &stderr)
+		rejected := code == exitUsage && strings.Contains(stderr.String(), "empty shell variable")
+		if ran != wantRun || rejected == wantRun {
+			t.Errorf("%s: got ran = %t, exit code %d and %q; want ran = %t", line, ran, code, &stderr, wantRun)
 		}
 	}
 }

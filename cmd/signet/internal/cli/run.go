@@ -42,7 +42,10 @@ func Run(ctx context.Context, root *cobra.Command, args []string, stdout, stderr
 	root.SetArgs(args)
 	root.SetOut(out)
 	root.SetErr(stderr)
-	err := root.ExecuteContext(ctx)
+	err := checkMissingValues(root, args)
+	if err == nil {
+		err = root.ExecuteContext(ctx)
+	}
 	if out.err != nil && (err == nil || errors.Is(err, ErrFound)) { // the result never reached the user
 		err = out.err
 	}
