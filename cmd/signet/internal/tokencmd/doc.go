@@ -1,2 +1,2 @@
-// Package tokencmd implements `signet token`.
+// Package tokencmd implements `signet token` and `signet token check`.
 package tokencmd

@@ -111,6 +111,7 @@ of an access token. The flag names a profile under jwts in Signet's configuratio
 	flags.StringVar(&r.caCert, "ca-cert", "", "PEM file of CAs to trust for the issuer and its mutual TLS listener, instead of the system roots")
 	flags.StringVar(&out, "out", "", "write the token to this file and keep renewing it")
 	cli.RequireFlags(cmd, "issuer")
+	cmd.AddCommand(newCheckCommand())
 	return cmd
 }
 
