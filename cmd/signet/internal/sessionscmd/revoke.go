@@ -17,12 +17,20 @@ type revokeOptions struct {
 	cli.PlanOptions
 	sites []string // one configuration path per site
 
-	// Exactly one of owner and sids selects the sessions.
-	owner refresh.Owner
-	sids  []string
+	// Exactly one of owner, sids and records selects the sessions.
+	owner   refresh.Owner
+	sids    []string
+	records []string
+	since   string // only with records
 }
 
 func (o *revokeOptions) validate() error {
+	if len(o.records) > 0 {
+		return o.validateFromRecords()
+	}
+	if o.since != "" {
+		return cli.Usagef("--since requires --from-records")
+	}
 	if hasOwner := o.owner != (refresh.Owner{}); hasOwner == (len(o.sids) > 0) {
 		return cli.Usagef("select sessions with either --sid, or --subject and/or --client")
 	}
@@ -55,15 +63,32 @@ code 1 if it fails, or if fewer Redis replicas acknowledge the change than
 refresh.replicas_ack requires. In both cases, it is safe to run the command again.
 
 Sites with their own Redis do not share sessions, so pass --config once per site. If one
-site is unreachable, the sessions at the other sites are still revoked.`,
+site is unreachable, the sessions at the other sites are still revoked.
+
+After Redis was restored, --from-records repeats the revocations that the issuance records
+show since the backup. Pass the records of every replica, and the .commands files. Each
+revocation keeps its recorded time, so later logins stay active, although a login made
+during the original revocation may end too. Failed attempts are listed but not repeated.
+If records are missing or damaged, the command repeats the rest and exits with code 1.`,
 		Example: `  signet sessions revoke --config signet.yaml --subject user:alice --reason INC-1042
   signet sessions revoke --config signet.yaml --client orders --yes
   signet sessions revoke --config berlin.yaml --config paris.yaml --subject user:alice --yes
-  signet sessions revoke --config signet.yaml --sid 47DEQpj8HBSa-_TImW-5JA`,
+  signet sessions revoke --config signet.yaml --sid 47DEQpj8HBSa-_TImW-5JA
+  signet sessions revoke --config signet.yaml --from-records records/* --since 2026-11-27T03:00:00Z --dry-run`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 && len(o.records) == 0 {
+				return cli.Usagef("unknown argument %q; see %s --help", args[0], cmd.CommandPath())
+			}
+			o.records = append(o.records, args...) // the shell expands a pattern to several arguments
+			return nil
+		},
 		PersistentPreRunE: cli.CheckFlagsWith(o.validate),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.validate(); err != nil {
 				return err
+			}
+			if len(o.records) > 0 {
+				return runFromRecords(cmd, &o)
 			}
 			if len(o.sites) == 1 {
 				return runRevoke(cmd, o.sites[0], &o)
@@ -75,6 +100,8 @@ site is unreachable, the sessions at the other sites are still revoked.`,
 	addOwnerFlags(cmd, &o.owner)
 	o.AddFlags(cmd)
 	cmd.Flags().StringSliceVar(&o.sids, "sid", nil, "session ID to revoke (repeatable)")
+	cmd.Flags().StringArrayVar(&o.records, "from-records", nil, "repeat the revocations in these `files` of issuance records; use - for standard input")
+	cmd.Flags().StringVar(&o.since, "since", "", "with --from-records, a time shortly before the backup: "+cli.TimeHelp)
 	cmd.Flags().Var(new(audit.StatedReason), audit.ReasonFlag, audit.ReasonUsage)
 	return cmd
 }

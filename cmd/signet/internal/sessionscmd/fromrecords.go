@@ -1,0 +1,137 @@
+package sessionscmd
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"signet/admin/auditor/records"
+	"signet/admin/revocations"
+	"signet/audit"
+	"signet/cmd/signet/internal/cli"
+	"signet/refresh"
+	"signet/server/connect"
+)
+
+func (o *revokeOptions) validateFromRecords() error {
+	switch {
+	case o.owner != refresh.Owner{} || len(o.sids) > 0:
+		return cli.Usagef("--from-records cannot be combined with --sid, --subject or --client")
+	case len(o.sites) > 1:
+		return cli.Usagef("--from-records takes one --config: run it for each site with that site's records")
+	case slices.Contains(o.records, ""):
+		return cli.Usagef("--from-records is empty: give it a file name")
+	case o.since == "":
+		return cli.Usagef("--from-records requires --since: give a time shortly before the backup was taken")
+	}
+	return nil
+}
+
+var errIncomplete = errors.New("the records are incomplete, so revoked sessions may still be active; run the command again with complete records, or log out all users with `signet sessions revoke --client ID` for each client")
+
+func runFromRecords(cmd *cobra.Command, o *revokeOptions) error {
+	since, err := cli.ParseTime("since", o.since)
+	if err != nil {
+		return err
+	}
+	if since.After(time.Now()) {
+		return cli.Usagef("--since %s is in the future: check its time zone", o.since)
+	}
+	files, err := cli.ExpandGlobs("from-records", o.records)
+	if err != nil {
+		return err
+	}
+	s, err := openSessions(o.sites[0], cmd)
+	if err != nil {
+		return err
+	}
+	defer s.redis.Close() //nolint:errcheck // write errors were already reported
+	source := cli.LogSource(cmd, files, "issuance records", &cli.Progress{Out: cmd.ErrOrStderr()})
+	plan, err := revocations.Read(cmd.Context(), source, since, time.Now().Add(s.cfg.Keys.ClockSkew))
+	if err != nil {
+		return fmt.Errorf("%w; no changes were made", err)
+	}
+	printPlan(cmd, plan, since, o.DryRun)
+	var incomplete error
+	if len(plan.Problems) > 0 {
+		incomplete = errIncomplete
+	}
+	if o.DryRun {
+		return incomplete
+	}
+	if err := o.Confirm(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout(), "Repeat these revocations?", "yes"); err != nil {
+		return err
+	}
+	err = errors.Join(s.repeat(plan.Confirmed), incomplete)
+	// The record names no session, subject or client. An auditor would take those for a
+	// revocation at the present time, and report every login since the original.
+	cli.WriteAuditRecord(cmd, s.cfg.Audit, audit.Record{}, err)
+	return err
+}
+
+func (s *sessionManager) repeat(all []revocations.Revocation) error {
+	logger := cli.NewLogger(s.cmd.ErrOrStderr(), slog.LevelWarn)
+	progress := cli.Progress{Out: s.cmd.ErrOrStderr()}
+	r := revocations.Repeater{
+		Sessions:       s.store,
+		Denylist:       connect.SharedState(s.cfg, s.redis, logger).Denied,
+		TokenRetention: connect.SessionsConfig(s.cfg, s.redis, logger).TombstoneTTL,
+		Progress:       func(done int) { progress.Printf("repeating revocations: %d of %d", done, len(all)) },
+	}
+	if err := r.Repeat(s.cmd.Context(), all); err != nil {
+		return fmt.Errorf("%w; it is safe to run the command again", s.wrapRedisError(err))
+	}
+	s.cmd.Printf("Revocations repeated: %d.\n", len(all))
+	return nil
+}
+
+// printPlan summarizes the plan. If listAll is set, it also lists each confirmed revocation.
+func printPlan(cmd *cobra.Command, plan *revocations.Plan, since time.Time, listAll bool) {
+	t := cli.NewTable(cmd.OutOrStdout())
+	t.Row("REPLICA", "RECORDS", "FIRST", "LAST")
+	for _, r := range plan.Replicas {
+		t.Row(r.Name, r.Records, r.From, r.To)
+	}
+	_ = t.Flush() // cli.Run reports write errors
+
+	cmd.Printf("\nThis repeats %s recorded since %s UTC.\n", cli.Plural(len(plan.Confirmed), "revocation"), cli.UTC(since))
+	if listAll {
+		printRevocations(cmd, plan.Confirmed)
+	}
+	cmd.Println("Later logins stay active, but a login made during the original revocation may end too.")
+	if len(plan.Unconfirmed) > 0 {
+		cmd.Println("\nThese attempts failed and may never have been authorized, so they are not repeated:")
+		printRevocations(cmd, plan.Unconfirmed)
+	}
+	if !slices.ContainsFunc(plan.Replicas, func(r records.Replica) bool { return strings.HasSuffix(r.Name, audit.CommandsSuffix) }) {
+		cmd.PrintErrf("note: the input has no records of commands; if an operator revoked sessions, add the files that end in %s\n", audit.CommandsSuffix)
+	}
+	for _, problem := range plan.Problems {
+		cmd.PrintErrf("warning: %s\n", cli.Sanitize(problem))
+	}
+}
+
+func printRevocations(cmd *cobra.Command, all []revocations.Revocation) {
+	for _, r := range all {
+		line := fmt.Sprintf("  %s  %s (%s)", cli.UTC(r.Time), describeTarget(r.Target), r.Location)
+		if r.Reason != "" {
+			line += ": " + r.Reason
+		}
+		cmd.Println(cli.Sanitize(line))
+	}
+}
+
+func describeTarget(t revocations.Target) string {
+	switch {
+	case t.JTI != "":
+		return "access token " + t.JTI
+	case t.SID != "":
+		return "session " + t.SID
+	}
+	return "all sessions " + describeOwner(t.Owner)
+}
