@@ -28,11 +28,15 @@ type Documents struct {
 	// Standard and Complete are the keys in [vaultkeys.StandardJWKS] and
 	// [vaultkeys.CompleteJWKS]. They must come from [Keys].
 	Standard, Complete []signer.Key
+	// CompleteErr, if set, is why the complete JWKS could not be read although it may exist.
+	// Complete then holds the keys of the standard JWKS.
+	CompleteErr error
 }
 
-// Read loads the documents by calling the given function. If that function returns
-// fs.ErrNotExist for the complete JWKS, the standard JWKS takes its place, because releases
-// before 0.9.0 have only that document and publish every key in it.
+// Read loads the documents by calling the given function. If the complete JWKS cannot be read,
+// the standard JWKS takes its place, so that a revoked key still leaves the mirror. For
+// fs.ErrNotExist, CompleteErr stays nil, because releases before 0.9.0 have only the standard
+// JWKS and publish every key in it.
 func Read(readFile func(name string) ([]byte, error)) (Documents, error) {
 	issuer, discoveryErr := readIssuer(readFile)
 	standard, standardErr := readKeys(readFile, vaultkeys.StandardJWKS)
@@ -40,10 +44,16 @@ func Read(readFile func(name string) ([]byte, error)) (Documents, error) {
 		return Documents{}, err
 	}
 	complete, err := readKeys(readFile, vaultkeys.CompleteJWKS)
-	if errors.Is(err, fs.ErrNotExist) {
-		complete, err = standard, nil
+	if err == nil && len(complete) == 0 && len(standard) > 0 { // such as a gateway's error in JSON
+		err = errors.New(vaultkeys.CompleteJWKS + ": the response has no keys")
 	}
-	return Documents{Issuer: issuer, Standard: standard, Complete: complete}, err
+	if err != nil {
+		complete = standard
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return Documents{Issuer: issuer, Standard: standard, Complete: complete, CompleteErr: err}, nil
 }
 
 func readKeys(readFile func(name string) ([]byte, error), name string) ([]signer.Key, error) {
@@ -117,40 +127,68 @@ var ErrOtherIssuer = errors.New("nothing was written")
 
 // Write writes the documents to dir, and returns those that were there before. It completes
 // all its checks before it writes the first file.
-func Write(dir string, d Documents) (previous Documents, err error) {
-	standard, _, standardErr := vaultkeys.MarshalJWKS(d.Standard)
-	complete, _, completeErr := vaultkeys.MarshalJWKS(d.Complete)
-	discovery, err := discoveryDocument(d.Issuer, d.Standard)
-	if err := cmp.Or(standardErr, completeErr, err); err != nil {
-		return previous, err
+//
+// If d.CompleteErr is set, the complete JWKS keeps the mirror's ML-DSA keys. Write returns
+// those that d does not confirm.
+func Write(dir string, d Documents) (previous Documents, kept []signer.Key, err error) {
+	previous, err = readMirror(dir, d.Issuer)
+	if err != nil {
+		return previous, nil, err
 	}
+	if d.CompleteErr != nil {
+		kept = slices.DeleteFunc(previous.Reported(), func(k signer.Key) bool {
+			return !k.Algorithm.PostQuantum() || HasKID(d.Complete, k.KID)
+		})
+		d.Complete = slices.Concat(d.Complete, kept)
+	}
+	if d.CompleteErr != nil && previous.CompleteErr != nil {
+		err = fmt.Errorf("the files were written, but any ML-DSA keys in the mirror were lost, because they were unreadable: %w", previous.CompleteErr)
+	}
+	return previous, kept, cmp.Or(writeFiles(dir, d), err)
+}
+
+// readMirror returns the documents in dir, which must be new or belong to the given issuer.
+func readMirror(dir, issuer string) (previous Documents, err error) {
 	readFile := func(name string) ([]byte, error) { return regularfile.Read(filepath.Join(dir, name), 1<<20) }
 	var discoveryErr, setErr error
 	previous.Issuer, discoveryErr = readIssuer(readFile)
-	// It does not matter if an existing JWKS is missing or corrupt, because it is about to
-	// be replaced.
+	// A missing or corrupt JWKS is no obstacle, because it is about to be replaced.
 	previous.Standard, setErr = readKeys(readFile, vaultkeys.StandardJWKS)
-	previous.Complete, _ = readKeys(readFile, vaultkeys.CompleteJWKS)
+	if complete, err := readKeys(readFile, vaultkeys.CompleteJWKS); err == nil {
+		previous.Complete = complete
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		previous.CompleteErr = err
+	}
 	isNew := previous.Issuer == "" && errors.Is(errors.Join(discoveryErr, setErr), fs.ErrNotExist)
 	if previous.Issuer == "" && !isNew {
 		cause := cmp.Or(discoveryErr, errors.New("openid-configuration has no issuer"))
 		return previous, fmt.Errorf("cannot check whether %s belongs to another issuer, so nothing was written: %w", dir, cause)
 	}
-	if previous.Issuer != d.Issuer && !isNew {
-		return previous, fmt.Errorf("%s contains documents for the issuer %q, not %q; %w", dir, previous.Issuer, d.Issuer, ErrOtherIssuer)
+	if previous.Issuer != issuer && !isNew {
+		return previous, fmt.Errorf("%s contains documents for the issuer %q, not %q; %w", dir, previous.Issuer, issuer, ErrOtherIssuer)
+	}
+	return previous, nil
+}
+
+func writeFiles(dir string, d Documents) error {
+	standard, _, standardErr := vaultkeys.MarshalJWKS(d.Standard)
+	complete, _, completeErr := vaultkeys.MarshalJWKS(d.Complete)
+	discovery, err := discoveryDocument(d.Issuer, d.Standard)
+	if err := cmp.Or(standardErr, completeErr, err); err != nil {
+		return err
 	}
 	if err := mkdirPublic(dir); err != nil {
-		return previous, fmt.Errorf("creating the directory: %w", err)
+		return fmt.Errorf("creating the directory: %w", err)
 	}
 	// Write the JWKS first, so that the discovery document never advertises an algorithm
 	// for which there are no keys.
 	if err := replacePublic(filepath.Join(dir, vaultkeys.StandardJWKS), standard); err != nil {
-		return previous, err
+		return err
 	}
 	if err := replacePublic(filepath.Join(dir, vaultkeys.CompleteJWKS), complete); err != nil {
-		return previous, err
+		return err
 	}
-	return previous, replacePublic(dir+"/openid-configuration", discovery)
+	return replacePublic(dir+"/openid-configuration", discovery)
 }
 
 // discoveryDocument returns a document with the members that OpenID Connect Discovery

@@ -43,7 +43,7 @@ func TestCannotWriteJWKS(t *testing.T) {
 		t.Fatal(err)
 	}
 	keys := []signer.Key{{KID: "ed", Algorithm: signer.EdDSA, Public: public}}
-	if _, err := jwkscopy.Write(dir, jwkscopy.Documents{Issuer: "https://tokens.example.com", Standard: keys, Complete: keys}); err == nil {
+	if _, _, err := jwkscopy.Write(dir, jwkscopy.Documents{Issuer: "https://tokens.example.com", Standard: keys, Complete: keys}); err == nil {
 		t.Error("Write succeeded, want an error")
 	}
 	if _, err := os.Stat(filepath.Join(dir, "openid-configuration")); !errors.Is(err, fs.ErrNotExist) {
@@ -66,7 +66,7 @@ func TestWriteReportsUnusableDiscoveryDocument(t *testing.T) {
 		dir := t.TempDir()
 		testutil.WriteFile(t, filepath.Join(dir, "jwks.json"), "{}")
 		testutil.WriteFile(t, filepath.Join(dir, "openid-configuration"), tt.discovery)
-		_, err := jwkscopy.Write(filepath.Join(dir, tt.subdir), jwkscopy.Documents{Issuer: "https://tokens.example.com", Standard: keys, Complete: keys})
+		_, _, err := jwkscopy.Write(filepath.Join(dir, tt.subdir), jwkscopy.Documents{Issuer: "https://tokens.example.com", Standard: keys, Complete: keys})
 		if err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: got %v, want an error that contains %q", tt.name, err, tt.want)
 		}

@@ -33,6 +33,10 @@ Run the command every hour. It does not need Vault credentials. Keys that the re
 stopped serving are removed, because they may have been revoked. Files are replaced
 atomically and only when they change. If any check fails, nothing is written.
 
+If only jwks-all.json cannot be fetched, both files get the keys of jwks.json. Unless the
+response was 403 or 404, jwks-all.json also keeps its ML-DSA keys, and the command exits
+with code 1 if there are any, because they may have been revoked.
+
 With --ring, jwks.json includes only keys with that ring's algorithm, as given in the
 configuration. Because a JWK does not name its ring, keys from other rings with the same
 algorithm are included too. The other JWKS, jwks-all.json, always has every key, including
@@ -74,16 +78,20 @@ func (o *publishOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	previous, err := jwkscopy.Write(dir, documents)
+	previous, kept, err := jwkscopy.Write(dir, documents)
 	if errors.Is(err, jwkscopy.ErrOtherIssuer) {
 		return fmt.Errorf("%w: choose another directory with --out", err)
 	}
 	if err != nil {
 		return err
 	}
-	keys := documents.Reported()
+	keys := append(documents.Reported(), kept...)
 	printKeyChanges(cmd, previous.Reported(), keys)
 	cmd.Printf("%s has %s for %s\n", dir, cli.Plural(len(keys), "key"), documents.Issuer)
+	if len(kept) > 0 {
+		return fmt.Errorf("kept %s that may have been revoked; upload the files, make %s available at --from, and run the command again",
+			cli.Plural(len(kept), "ML-DSA key"), vaultkeys.CompleteJWKS)
+	}
 	return nil
 }
 
@@ -111,7 +119,10 @@ func (o *publishOptions) fetch(cmd *cobra.Command) (jwkscopy.Documents, error) {
 	if !clients.IsSecureURL(documents.Issuer) { // also catches a missing issuer
 		return documents, errors.New("the discovery document has no valid issuer URL; --from must point to Signet")
 	}
-	return documents, nil
+	if documents.CompleteErr != nil {
+		cmd.PrintErrf("warning: %s; using the keys of %s instead, so new ML-DSA keys are not published\n", cli.Sanitize(documents.CompleteErr.Error()), vaultkeys.StandardJWKS)
+	}
+	return documents, cmd.Context().Err()
 }
 
 func printKeyChanges(cmd *cobra.Command, previousKeys, keys []signer.Key) {

@@ -38,6 +38,26 @@ func TestPublishWritesCompleteJWKS(t *testing.T) {
 	}
 }
 
+func TestPublishKeepsMLDSAKeysAfterFailure(t *testing.T) {
+	t.Parallel()
+	es, rs := clitest.NewJWKs(t)
+	pq := jose.JSONWebKey{Key: signertest.GenerateMLDSA(signer.MLDSA65).Public(), KeyID: "pq", Algorithm: "ML-DSA-65"}
+	p := newPublishFixture(t, es)
+	p.all.Keys, p.allStatus = []jose.JSONWebKey{es, pq}, http.StatusOK
+	p.publish(t, clitest.ExitOK, nil)
+
+	p.set.Keys, p.allStatus = []jose.JSONWebKey{rs}, http.StatusUnauthorized
+	stdout := p.publish(t, clitest.ExitFailed, nil, "removed: es", "kept 1 ML-DSA key")
+	all, standard := p.read(t, "jwks-all.json"), p.read(t, "jwks.json")
+	clitest.WantContains(t, all, `"kid":"rs"`, `"kid":"pq"`)
+	if strings.Contains(all+standard, `"kid":"es"`) || strings.Contains(standard, `"kid":"pq"`) || strings.Contains(stdout, "removed: pq") {
+		t.Errorf("got output %s and jwks.json %s, want es removed and pq kept only in jwks-all.json", stdout, standard)
+	}
+
+	p.set.Keys = []jose.JSONWebKey{rs, pq} // as with keys.publish_post_quantum, which confirms the key
+	p.publish(t, clitest.ExitOK, nil, "has 2 keys")
+}
+
 // Without keys.publish_post_quantum, a deployment that has only ML-DSA rings serves an empty
 // standard JWKS.
 func TestPublishWithOnlyMLDSA(t *testing.T) {

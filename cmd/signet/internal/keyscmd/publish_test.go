@@ -148,6 +148,26 @@ func TestKeysPublish(t *testing.T) {
 	}
 }
 
+// A gateway that blocks the complete JWKS must not keep a revoked key in the mirror.
+func TestKeysPublishWithoutCompleteJWKS(t *testing.T) {
+	t.Parallel()
+	es, rs := clitest.NewJWKs(t)
+	for _, status := range []int{http.StatusOK, http.StatusNoContent, http.StatusFound, http.StatusUnauthorized, http.StatusServiceUnavailable} {
+		p := newPublishFixture(t, es)
+		p.allStatus = status // with 200, the body has no keys
+		p.publish(t, clitest.ExitOK, nil, "new: es")
+		p.set.Keys = []jose.JSONWebKey{rs}
+		p.publish(t, clitest.ExitOK, nil, "warning: jwks-all.json", "removed: es")
+		if got := p.read(t, "jwks-all.json"); got != p.read(t, "jwks.json") || strings.Contains(got, `"kid":"es"`) {
+			t.Errorf("status %d: got jwks-all.json %s, want only the new key in both files", status, got)
+		}
+
+		testutil.WriteFile(t, p.path("jwks-all.json"), `{"keys":[{"kty":"AKP"}]}`)
+		p.publish(t, clitest.ExitFailed, nil, "they were unreadable")
+		clitest.WantContains(t, p.read(t, "jwks-all.json"), `"kid":"rs"`)
+	}
+}
+
 func TestKeysPublishByRing(t *testing.T) {
 	t.Parallel()
 	es, rs := clitest.NewJWKs(t)
@@ -192,11 +212,6 @@ func TestKeysPublishErrors(t *testing.T) {
 			change:    func(p *publishFixture) { p.status = http.StatusServiceUnavailable },
 			code:      clitest.ExitFailed,
 			wantError: "jwks.json: the source returned 503",
-		},
-		"complete JWKS unavailable": {
-			change:    func(p *publishFixture) { p.allStatus = http.StatusServiceUnavailable },
-			code:      clitest.ExitFailed,
-			wantError: "jwks-all.json: the source returned 503",
 		},
 		"private key": {
 			change:    func(p *publishFixture) { p.set.Keys[0].Key = privateKey },
