@@ -223,11 +223,14 @@ func TestRevokeStopsAtConflict(t *testing.T) {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()
 			f := newPlannableFixture(t) // has a retired version, which a full storage would have trimmed
-			kid := f.kid("es", 3)
+			kids := []string{f.kid("es", 3)}
+			if path == trimPath { // the minimums were raised above version 2
+				kids = append(kids, f.kid("es", 2))
+			}
 			f.cfg.Vault = &conflictingVault{ReadWriter: f.vault, t: t, path: path}
 			_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 3})
 			wantConflict(t, err)
-			f.wantRevokedKIDs(kid)
+			f.wantRevokedKIDs(kids...)
 			if len(out.Remaining) == 0 || len(out.Skipped) > 0 {
 				t.Errorf("got remaining runs %+v and skipped rings %+v, want only remaining runs", out.Remaining, out.Skipped)
 			}

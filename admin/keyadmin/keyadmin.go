@@ -18,6 +18,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"signet/audit"
@@ -42,11 +43,12 @@ type Config struct {
 	Revoked RevocationList
 	Uses    KIDUsageReader
 	// OtherVault indicates that this Vault might not be the one that the replicas use. The
-	// Operator then neither reads nor writes the timestamps in Shared, because they
-	// describe the replicas' keys. A revocation still updates the revocation list.
+	// Operator then neither reads nor writes the timestamps and kids in Shared, because
+	// they describe the replicas' keys. A revocation still updates the revocation list.
 	OtherVault bool
 	// RevokeAtOtherSites, if set, adds kids to the revocation lists of other sites that share
-	// this Vault but have their own Redis.
+	// this Vault but have their own Redis. It is called again after the steps in Vault if it
+	// failed or there are more kids.
 	RevokeAtOtherSites func(ctx context.Context, kids []string) error
 	// Timeout limits how long the revocation of one ring may take. For other commands, it
 	// limits the wait for each write to become visible. It defaults to one minute.
@@ -89,6 +91,8 @@ type Operator struct {
 	deriver transit.Deriver
 
 	lockOwner string // identifies this operator in Shared.RingLocks
+	redis     redisBudget
+	hurried   bool // set while a forced revocation is being planned
 }
 
 // New returns an Operator. It does not send any requests.
@@ -103,9 +107,18 @@ func New(cfg Config) *Operator {
 	if cfg.OtherVault {
 		cfg.Shared.Deactivations = otherVault{}
 		cfg.Shared.FirstSeen = otherVault{}
+		cfg.Shared.KIDs = otherVault{}
 	}
 	paths := transit.Paths{Mount: cfg.Mount}
-	deriver := transit.Deriver{Vault: cfg.Vault, Paths: paths, Emit: cfg.Emit}
+	deriver := transit.Deriver{Vault: cfg.Vault, Paths: paths}
+	if cfg.Emit != nil {
+		var mu sync.Mutex // rings are read concurrently
+		deriver.Emit = func(r audit.Record) {
+			mu.Lock()
+			defer mu.Unlock()
+			cfg.Emit(r)
+		}
+	}
 	return &Operator{cfg: cfg, paths: paths, deriver: deriver, lockOwner: rand.Text()}
 }
 
@@ -115,7 +128,7 @@ func (o *Operator) wait(ctx context.Context) error {
 	if o.cfg.Pause(ctx, pollInterval) {
 		return nil
 	}
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	if timedOut(ctx) {
 		return fmt.Errorf("%w after %v", ErrTimeout, o.cfg.Timeout)
 	}
 	return ctx.Err()
@@ -139,12 +152,22 @@ func (o *Operator) ring(name string) (*vaultkeys.RingConfig, error) {
 	return nil, invalidArgument("unknown ring %q; the configured rings are %q", name, names)
 }
 
-// otherVault replaces the timestamp stores if [Config.OtherVault] is set. Every operation
-// fails, because the timestamps in Redis describe key versions in the Vault that the
-// replicas use.
+// otherVault replaces the stores of timestamps and kids if [Config.OtherVault] is set. Every
+// operation fails, because those stores describe key versions in the Vault that the replicas
+// use.
 type otherVault struct{}
 
-var errOtherVault = errors.New("the Vault address is overridden, so the timestamps in Redis may belong to a different Vault")
+var errOtherVault = errors.New("the Vault address or namespace is overridden, so the data in Redis may belong to a different Vault")
+
+func (otherVault) Save(context.Context, string, int, string) error { return errOtherVault }
+
+func (otherVault) SaveProof(context.Context, string, int, string) error { return errOtherVault }
+
+func (otherVault) Load(context.Context, string) (map[int]string, error) { return nil, errOtherVault }
+
+func (otherVault) LoadProofs(context.Context, string) (map[int]string, error) {
+	return nil, errOtherVault
+}
 
 func (otherVault) Observe(context.Context, string, int, time.Time) error { return errOtherVault }
 

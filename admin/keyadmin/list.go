@@ -43,7 +43,7 @@ func (o *Operator) List(ctx context.Context, ring string) (*Listing, error) {
 		out.Revoked = append(out.Revoked, revoked.entry(kid, states))
 	}
 	slices.SortFunc(out.Revoked, func(a, b RevokedKID) int { return cmp.Or(a.At.Compare(b.At.Time), cmp.Compare(a.KID, b.KID)) })
-	out.Complete = len(out.Rings) == len(o.cfg.Rings)
+	out.Complete = len(out.Rings) == len(o.cfg.Rings) && !o.cfg.OtherVault
 	return &out, errors.Join(errs...)
 }
 
@@ -117,6 +117,8 @@ func (o *Operator) readUsage(ctx context.Context, state *ringState) map[string]r
 	if len(kids) == 0 {
 		return nil
 	}
+	ctx, done := o.useRedis(ctx)
+	defer done()
 	uses, err := o.cfg.Uses.Read(ctx, kids...)
 	if err != nil {
 		state.noteRedisError("usage counters are unavailable", err)
@@ -140,7 +142,7 @@ func (r *revokedSet) entry(kid string, states []*ringState) RevokedKID {
 		if state.Lists(kid) {
 			entry.ListedBy = state.Config.Name
 		}
-		if state.Config.Name == entry.Ring {
+		if state.describes(revocation) {
 			entry.Untrimmed = state.Key.IsRetired(entry.Version)
 		}
 	}
@@ -152,8 +154,8 @@ func (r *revokedSet) entry(kid string, states []*ringState) RevokedKID {
 type Listing struct {
 	Rings   []RingListing `json:"rings"`
 	Revoked []RevokedKID  `json:"revoked"`
-	// Complete indicates that all configured rings were read. If it is false, the key for a
-	// revoked kid may still exist in a ring that was not read.
+	// Complete indicates that all configured rings were read from the configured Vault. If
+	// it is false, the key for a revoked kid may still exist in a ring that was not read.
 	Complete bool  `json:"-"`
 	Notes    Notes `json:"notes"`
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"signet/internal/wait"
 	"signet/vaultkeys"
 )
 
@@ -12,8 +13,9 @@ const lockPollInterval = 100 * time.Millisecond
 // lock takes the ring's lock. It returns without the lock if Redis fails, if ctx is done, or
 // if the ring is still busy at the deadline.
 func (o *Operator) lock(ctx context.Context, ring string, deadline time.Time) (unlock func()) {
+	defer LogIfSlow(o.cfg.Logger, "the lock on ring "+ring)()
 	for {
-		unlock, busy, _ := o.cfg.Shared.RingLocks.TryLock(ctx, ring, o.lockOwner, vaultkeys.RingLockTTL) // reading the ring reports an outage
+		unlock, busy := o.tryLock(ctx, ring)
 		if busy && !o.cfg.Now().Before(deadline) {
 			o.cfg.Logger.Warn("keys: the ring's lock in Redis was not released; continuing without it", "ring", ring)
 			return unlock
@@ -22,6 +24,18 @@ func (o *Operator) lock(ctx context.Context, ring string, deadline time.Time) (u
 			return unlock
 		}
 	}
+}
+
+func (o *Operator) tryLock(ctx context.Context, ring string) (unlock func(), busy bool) {
+	ctx, done := o.useRedis(ctx)
+	defer done()
+	release, busy, _ := o.cfg.Shared.RingLocks.TryLock(ctx, ring, o.lockOwner, vaultkeys.RingLockTTL) // reading the ring reports an outage
+	return func() {
+		ctx, done := o.useRedis(context.WithoutCancel(ctx))
+		defer done()
+		// release takes no context. If it is abandoned, the lock expires.
+		_, _ = wait.Start(func() (struct{}, error) { release(); return struct{}{}, nil }).Wait(ctx)
+	}, busy
 }
 
 // lock takes the ring's lock, unless r already holds it.

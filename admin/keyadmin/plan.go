@@ -141,6 +141,8 @@ func (o *Operator) recordRetirement(ctx context.Context, state *ringState) {
 	if o.cfg.OtherVault || lowest.KID == "" {
 		return
 	}
+	ctx, done := o.useRedis(ctx)
+	defer done()
 	if err := o.cfg.Shared.Retirements.Save(ctx, state.Config.Name, lowest.Version, lowest.KID); err != nil {
 		o.cfg.Logger.Warn("keys: cannot record the retirement in Redis; if min_decryption_version is lowered before a keeper records the retirement, keepers will not raise it again",
 			"ring", state.Config.Name, "error", err)

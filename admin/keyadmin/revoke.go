@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"signet/redisstate"
 	"signet/signer"
@@ -16,6 +17,8 @@ var ErrNotListed = errors.New("cannot update the revocation list in Redis")
 
 // An Outcome is the result of a revocation.
 type Outcome struct {
+	// AllKIDs is the complete revocation list, which the operator can copy into the configuration.
+	AllKIDs []string
 	// Missing holds the kids that could not be added to the revocation list in Redis. Replicas
 	// reject them only if they are in the configuration's revoked_kids.
 	Missing []string
@@ -38,7 +41,7 @@ type Outcome struct {
 // usable version. Next, it adds the kids to the revocation lists, which take effect on the
 // replicas within seconds. It then rotates each ring if that is still necessary, raises the
 // ring's minimum versions and trims the ring until no suspect (possibly compromised)
-// version remains.
+// version remains. Finally, it lists the kids of the other versions that it deleted.
 //
 // If Vault rejects the initial rotation, revoking the kids would leave the ring unable to
 // issue tokens, so the ring is skipped unless [RevokeOptions.Force] is set.
@@ -72,23 +75,36 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 	}
 	isSkipped := func(kid string) bool { return slices.Contains(skippedKIDs, kid) }
 
-	if o.cfg.RevokeAtOtherSites != nil { // revocation is urgent, so continue even if this fails
-		errs = append(errs, o.cfg.RevokeAtOtherSites(ctx, slices.DeleteFunc(slices.Clone(p.AllKIDs), isSkipped)))
-	}
 	kids := slices.DeleteFunc(slices.Clone(p.KIDs), func(k RevokedKID) bool { return isSkipped(k.KID) })
 	missing, _ := o.addToRevocationList(ctx, kids) // failures are retried and reported below
+	out.AllKIDs = slices.DeleteFunc(slices.Clone(p.AllKIDs), isSkipped)
+	sent := len(out.AllKIDs)
+	sitesErr := o.revokeAtOtherSites(ctx, out.AllKIDs)
 
 	lockDeadline := o.cfg.Now().Add(vaultkeys.RingLockTTL) // for all rings together
 	for _, r := range rings {
 		r.lockDeadline = lockDeadline
-		if err := r.revoke(ctx, out); err != nil {
+		err := r.revoke(ctx, out)
+		if err != nil {
 			errs = append(errs, fmt.Errorf("ring %q: %w", r.plan.Ring, err))
 		}
+		if o.redis.left() > 0 { // a slow link must not cost the later rings their locks
+			o.redis.renew()
+		}
+		due := r.dueKIDs(err == nil)
+		out.AllKIDs = append(out.AllKIDs, kidsOf(due)...)
+		unlisted, _ := o.addToRevocationList(ctx, due)
+		missing = append(missing, unlisted...)
 	}
-	missing, err := o.addToRevocationList(ctx, missing) // Redis may have recovered
-	for _, k := range missing {
-		out.Missing = append(out.Missing, k.KID)
+	slices.Sort(out.AllKIDs)
+	out.AllKIDs = slices.Compact(out.AllKIDs)
+
+	o.redis.renew() // Redis may have recovered
+	if sitesErr != nil || len(out.AllKIDs) > sent {
+		errs = append(errs, o.revokeAtOtherSites(ctx, out.AllKIDs))
 	}
+	missing, err := o.addToRevocationList(ctx, missing)
+	out.Missing = kidsOf(missing)
 	if err != nil {
 		errs = append(errs, fmt.Errorf("%w: %w", ErrNotListed, err))
 	}
@@ -97,6 +113,18 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 		out.Remaining = o.remainingRuns(p, out)
 	}
 	return out, err
+}
+
+// revokeAtOtherSites gives the other sites what is left of the budget for Redis. They get a
+// second in any case, so that an outage at this site does not keep a key valid at the others.
+func (o *Operator) revokeAtOtherSites(ctx context.Context, kids []string) error {
+	if o.cfg.RevokeAtOtherSites == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, max(o.redis.left(), time.Second))
+	defer cancel()
+	defer LogIfSlow(o.cfg.Logger, "Redis at the other sites")()
+	return o.cfg.RevokeAtOtherSites(ctx, slices.Clone(kids))
 }
 
 // addsKIDFrom reports whether p adds any of the ring's suspect kids to the revocation list.
@@ -125,6 +153,16 @@ func (o *Operator) remainingRuns(p *RevocationPlan, out *Outcome) (runs []Revoke
 		planned[ring.Ring] = true
 		if _, done := out.SigningVersions[ring.Ring]; !done {
 			runs = append(runs, ring.retryOptions(ring.UpTo, p.requested.All))
+			for _, k := range ring.Deferred {
+				if k.Version == 0 { // no version number selects a lost key
+					missing = append(missing, k.KID)
+				}
+			}
+		}
+		for _, v := range ring.Affected {
+			if v.KID == "" && !v.Suspect && !ring.state.revoked.isKnown() { // the kid may be in Redis
+				runs = append(runs, ring.retryOptions(v.Version, false))
+			}
 		}
 		var kids []string
 		for _, v := range ring.SuspectVersions {
@@ -149,9 +187,10 @@ func (o *Operator) remainingRuns(p *RevocationPlan, out *Outcome) (runs []Revoke
 		}
 	}
 	if len(p.requested.KIDs) > 0 && p.Incomplete != nil { // the requested kids may be in an unreadable ring
-		return append(runs, RevokeOptions{KIDs: p.requested.KIDs, Rotate: p.requested.Rotate})
+		runs = append(runs, RevokeOptions{KIDs: p.requested.KIDs, Rotate: p.requested.Rotate})
+		missing = slices.DeleteFunc(missing, func(kid string) bool { return slices.Contains(p.requested.KIDs, kid) })
 	}
-	if len(p.requested.KIDs) > 0 && len(missing) > 0 { // the remaining kids are not in any ring
+	if len(missing) > 0 { // the remaining kids are not in any ring
 		runs = append(runs, RevokeOptions{KIDs: missing})
 	}
 	if len(runs) > 0 {
@@ -175,7 +214,13 @@ func (r *RingRevocation) retryOptions(version int, all bool) RevokeOptions {
 func (o *Operator) addToRevocationList(ctx context.Context, kids []RevokedKID) (missing []RevokedKID, err error) {
 	for _, k := range kids {
 		record := redisstate.Revocation{Ring: k.Ring, Version: k.Version, At: k.At.Time}
-		if revokeErr := o.cfg.Revoked.Revoke(ctx, k.KID, record); revokeErr != nil {
+		if o.cfg.OtherVault { // in the replicas' Vault, the number may belong to another key
+			record.Version = 0
+		}
+		ctx, done := o.useRedis(ctx)
+		revokeErr := o.cfg.Revoked.Revoke(ctx, k.KID, record)
+		done()
+		if revokeErr != nil {
 			missing = append(missing, k)
 			err = revokeErr
 			continue

@@ -38,50 +38,49 @@ func TestRevoke(t *testing.T) {
 		options     func(f *fixture) keyadmin.RevokeOptions
 		want        state
 		wantSigning int   // the signing version after the revocation; zero if no ring changes
-		revoked     []int // versions whose kids must be revoked; if empty, the kids in RevokeOptions must be revoked
-		affected    []int
+		affected    []int // versions to delete and revoke; if empty, the kids in RevokeOptions must be revoked
 		writes      int
 	}{
 		"retiring version": {
 			options: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 1} },
-			want:    state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, wantSigning: 2, revoked: []int{1}, affected: []int{1}, writes: 2,
+			want:    state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, wantSigning: 2, affected: []int{1}, writes: 2,
 		},
 		"retiring version with a higher min_encryption_version": {
 			options: func(f *fixture) keyadmin.RevokeOptions {
 				f.setMinimums("es", minimums{MinDec: 1, MinEnc: 3})
 				return keyadmin.RevokeOptions{Version: 1}
 			},
-			want: state{Latest: 3, MinDec: 2, MinEnc: 3, Avail: 2}, wantSigning: 3, revoked: []int{1}, affected: []int{1}, writes: 2,
+			want: state{Latest: 3, MinDec: 2, MinEnc: 3, Avail: 2}, wantSigning: 3, affected: []int{1}, writes: 2,
 		},
 		"active version": {
 			options: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Ring: "es", Version: 2} },
-			want:    state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
+			want:    state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, affected: []int{1, 2}, writes: 2,
 		},
 		"active version by kid": {
 			options: func(f *fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{f.kid("es", 2)}} },
-			want:    state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
+			want:    state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, affected: []int{1, 2}, writes: 2,
 		},
 		"active version with Rotate": {
 			options: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 2, Rotate: true} },
-			want:    state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, revoked: []int{2}, affected: []int{1, 2, 3}, writes: 3,
+			want:    state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"published version": {
 			options: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 3} },
-			want:    state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, revoked: []int{3}, affected: []int{1, 2, 3}, writes: 3,
+			want:    state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"all versions": {
 			options: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{All: true} },
-			want:    state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, revoked: []int{1, 2, 3}, affected: []int{1, 2, 3}, writes: 3,
+			want:    state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, wantSigning: 4, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"all versions up to the active one": {
 			options: func(*fixture) keyadmin.RevokeOptions {
 				return keyadmin.RevokeOptions{All: true, Ring: "es", Version: 2}
 			},
-			want: state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, revoked: []int{1, 2}, affected: []int{1, 2}, writes: 2,
+			want: state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, wantSigning: 3, affected: []int{1, 2}, writes: 2,
 		},
 		"unknown kid": {
 			options: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{unknownKID}} },
-			want:    state{Latest: 3, MinDec: 1, MinEnc: 0}, revoked: []int{},
+			want:    state{Latest: 3, MinDec: 1, MinEnc: 0},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -89,7 +88,7 @@ func TestRevoke(t *testing.T) {
 			f := newThreeVersionFixture(t)
 			s := c.options(f)
 			var kids []string
-			for _, v := range c.revoked {
+			for _, v := range c.affected {
 				kids = append(kids, f.kid("es", v))
 			}
 			if len(kids) == 0 {
@@ -105,8 +104,8 @@ func TestRevoke(t *testing.T) {
 			f.wantRevokedKIDs(kids...)
 			wantSigningVersion(t, out, "es", c.wantSigning)
 			wantAffected(t, p, c.affected)
-			if !slices.Equal(p.AllKIDs, kids) {
-				t.Errorf("got AllKIDs %q, want %q", p.AllKIDs, kids)
+			if !slices.Equal(out.AllKIDs, kids) {
+				t.Errorf("got AllKIDs %q, want %q", out.AllKIDs, kids)
 			}
 
 			var planned []keyadmin.Step
@@ -335,7 +334,7 @@ func TestRevokeWithConcurrentChanges(t *testing.T) {
 			t.Parallel()
 			for n := 1; n <= 8; n++ {
 				f := newThreeVersionFixture(t)
-				kid := f.kid("es", 2)
+				older, kid := f.kid("es", 1), f.kid("es", 2)
 				requests := 0
 				f.vault.Hook(func(context.Context, string, string) {
 					requests++
@@ -354,7 +353,7 @@ func TestRevokeWithConcurrentChanges(t *testing.T) {
 				if signing := out.SigningVersions["es"]; signing < 3 {
 					t.Errorf("change before request %d: got signing version %d, want at least 3", n, signing)
 				}
-				f.wantRevokedKIDs(kid)
+				f.wantRevokedKIDs(older, kid)
 			}
 		})
 	}
@@ -419,24 +418,20 @@ func wantNoneMissing(t *testing.T, out *keyadmin.Outcome) {
 func TestRevokeWithoutRedis(t *testing.T) {
 	t.Parallel()
 	f := newThreeVersionFixture(t)
-	kid := f.kid("es", 2)
+	kids := []string{f.kid("es", 2), f.kid("es", 1), f.kid("es", 3)}
 	f.redis.Fail(errDown)
 	_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
 	if !errors.Is(err, keyadmin.ErrNotListed) {
 		t.Fatalf("got %v, want %v", err, keyadmin.ErrNotListed)
 	}
-	if !slices.Equal(out.Missing, []string{kid}) {
-		t.Errorf("got missing kids %q, want only %s", out.Missing, kid)
+	if !slices.Equal(out.Missing, kids) {
+		t.Errorf("got missing kids %q, want %q", out.Missing, kids)
 	}
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 
 	f.redis.Fail(nil)
-	_, out, err = f.revoke(keyadmin.RevokeOptions{KIDs: []string{kid}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	wantNoneMissing(t, out)
-	f.wantRevokedKIDs(kid)
+	f.finish(out)
+	f.wantRevokedKIDs(kids...)
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 }
 
@@ -505,13 +500,13 @@ func TestRevokeRetriesRevocationList(t *testing.T) {
 	f := newThreeVersionFixture(t)
 	f.redis.Fail(errDown)
 	f.cfg.OnWrite = func(keyadmin.Step) { f.redis.Fail(nil) }
-	kid := f.kid("es", 2)
+	kids := []string{f.kid("es", 1), f.kid("es", 2), f.kid("es", 3)}
 	_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
 	wantNoneMissing(t, out)
-	f.wantRevokedKIDs(kid)
+	f.wantRevokedKIDs(kids...)
 }
 
 func TestRevokeRestoredBackup(t *testing.T) {

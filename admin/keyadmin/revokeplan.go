@@ -17,8 +17,7 @@ import (
 type RevocationPlan struct {
 	KIDs  []RevokedKID // kids to add to the revocation list in Redis
 	Rings []RingRevocation
-	// AllKIDs is the complete revocation list as it will be once the plan is applied. The
-	// operator can copy it into the configuration.
+	// AllKIDs is the complete revocation list as it will be once KIDs have been added.
 	AllKIDs []string
 	Notes   Notes
 	// Incomplete, if non-nil, describes what the plan omits: unreadable rings and suspect
@@ -50,6 +49,9 @@ type RingRevocation struct {
 	// versions are deleted too.
 	UpTo     int
 	Affected []AffectedVersion // listed versions that will be deleted, which invalidates their tokens
+	// Deferred holds the kids to list after the steps in Vault: those of the deleted versions
+	// that are not suspect and, with a zero Version, those that Vault may have lost.
+	Deferred []RevokedKID
 	// Next is the version that is expected to sign after the revocation. Early indicates
 	// that this version will start signing before its publish_delay has elapsed, so some
 	// verifiers will not have its public key yet.
@@ -77,7 +79,11 @@ type AffectedVersion struct {
 // PlanRevoke returns a plan for a revocation. If an earlier run of the command was
 // interrupted, the plan contains only the remaining steps.
 func (o *Operator) PlanRevoke(ctx context.Context, opts RevokeOptions) (*RevocationPlan, error) {
-	rings, err := o.findSuspects(ctx, opts)
+	o.redis.renew()
+	o.hurried = opts.Force
+	defer func() { o.hurried = false }()
+	states := ringStates{}
+	rings, err := o.findSuspects(ctx, states, opts)
 	// Proceed with whichever rings are readable. A kid can be revoked even if no ring can
 	// be read.
 	canRevokeSome := len(rings) > 0 || len(opts.KIDs) > 0
@@ -111,6 +117,9 @@ func (o *Operator) PlanRevoke(ctx context.Context, opts RevokeOptions) (*Revocat
 		}
 		p.Notes.add("kid %s was not found in any configured ring; if that is unexpected, check it against `signet keys list`. The kid is revoked anyway, and stays revoked if its key is restored from a backup. "+
 			"If it belongs to a retired version that is not yet trimmed, delete that version by running this command with --ring and --version", kid)
+	}
+	for i := range p.Rings {
+		o.planOtherKIDs(ctx, p, &p.Rings[i], states, &r)
 	}
 	p.AllKIDs = r.union(p.suspectKIDs)
 	return p, nil

@@ -24,6 +24,8 @@ const successorTimeout = 5 * time.Second
 // their locks. The rest is needed to learn whether Vault rejects the rotation.
 const successorLockWait = 2 * time.Second
 
+var errNotFreed = errors.New("the rotation failed, and so did trimming retired versions to free storage")
+
 var errNoSuccessor = errors.New("no other version can sign, and none could be added")
 
 // A ringRevoker carries out the Vault steps of a revocation for one ring.
@@ -32,20 +34,27 @@ type ringRevoker struct {
 	plan        RingRevocation
 	revokedKIDs []string // the revocation list at planning time, plus the suspect kids
 
-	rotation     Step
-	latest       int               // latest version before the rotation
-	rotating     *wait.Future[int] // in-flight rotation, if any; yields the new version
-	addedVersion int               // version added by this run, if any
-	freedStorage bool              // whether this run trimmed retired versions to free storage
-	conflict     error             // if set, this run must not write to the ring again
+	latest       int                    // latest version before the rotation
+	rotating     *wait.Future[rotation] // in-flight rotation, if any
+	addedVersion int                    // version added by this run, if any
+	freedStorage bool                   // whether this run trimmed retired versions to free storage
+	conflict     error                  // if set, this run must not write to the ring again
 
 	lockDeadline time.Time // when to stop waiting for the ring's lock
 	unlock       func()    // set while the lock is held, unless a rotation has taken it over
 
 	lastSeen       string                 // most recently read ring state, for error messages
 	removed        []vaultkeys.KeyVersion // versions that this run deletes
+	lastRead       *ringState
+	hasSurvivor    bool // whether a version that this run keeps can sign
 	minLive        int
 	signingVersion int
+}
+
+// A rotation is the result of the writes that add a version.
+type rotation struct {
+	written []Step
+	version int // the new version
 }
 
 // ensureSuccessors rotates each ring that would otherwise be unable to sign. It returns one
@@ -54,8 +63,8 @@ type ringRevoker struct {
 //
 // The rotations run concurrently, because generating an RSA key takes several seconds.
 func (o *Operator) ensureSuccessors(ctx context.Context, rings []*ringRevoker) []error {
-	ctx, cancel := context.WithTimeout(ctx, min(successorTimeout, o.cfg.Timeout))
-	defer cancel()
+	ctx, cancel := o.withVaultTimeout(ctx, min(successorTimeout, o.cfg.Timeout))
+	defer cancel(nil)
 	errs := make([]error, len(rings))
 	lockDeadline := o.cfg.Now().Add(successorLockWait)
 	for i, r := range rings {
@@ -92,7 +101,7 @@ func (r *ringRevoker) awaitSuccessor(ctx context.Context, err error) error {
 	if isRejection(err) {
 		return fmt.Errorf("%w: %w", errNoSuccessor, err)
 	}
-	if errors.Is(ctx.Err(), context.Canceled) { // the next steps fail too, and report it
+	if ctx.Err() != nil && !timedOut(ctx) { // the next steps fail too, and report it
 		return nil
 	}
 	r.o.cfg.Logger.Warn("keys: Vault is not responding; revoking the ring's only key anyway, so replicas cannot issue tokens from this ring until it has a new version",
@@ -131,17 +140,18 @@ func isRejection(err error) bool {
 }
 
 func (r *ringRevoker) revoke(ctx context.Context, out *Outcome) error {
-	ctx, cancel := context.WithTimeout(ctx, r.o.cfg.Timeout)
-	defer cancel()
+	ctx, cancel := r.o.withVaultTimeout(ctx, r.o.cfg.Timeout)
+	defer cancel(nil)
 	err := r.run(ctx)
-	if r.rotating != nil && errors.Is(ctx.Err(), context.Canceled) {
-		_, _ = r.rotating.Wait(context.WithoutCancel(ctx)) // exiting would cancel the request
+	if r.rotating != nil { // exiting would cancel the request
+		_, _ = r.waitForRotation(context.WithoutCancel(ctx))
 	}
 	if err == nil {
 		out.SigningVersions[r.plan.Ring] = r.signingVersion
 	}
 	isListed := func(v vaultkeys.KeyVersion) bool { return v.Version >= r.minLive }
-	out.Removed[r.plan.Ring] = slices.DeleteFunc(r.removed, isListed)
+	r.removed = slices.DeleteFunc(r.removed, isListed)
+	out.Removed[r.plan.Ring] = r.removed
 	return err
 }
 
@@ -179,6 +189,7 @@ func (r *ringRevoker) round(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	minimum, pending := r.plan.newMinimum(state, r.revokedKIDs)
+	r.hasSurvivor = !pending || minimum <= state.Key.Latest
 	if !pending {
 		r.signingVersion = state.SigningVersion()
 		return true, nil
@@ -199,6 +210,7 @@ func (r *ringRevoker) read(ctx context.Context) (*ringState, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.lastRead = state
 	key := &state.Key
 	r.lastSeen = fmt.Sprintf("latest_version %d, min_encryption_version %d, min_decryption_version %d, min_available_version %d",
 		key.Latest, key.MinEncryption, key.MinDecryption, key.MinAvailable)
@@ -218,7 +230,9 @@ func (r *ringRevoker) addRemoved(versions []vaultkeys.KeyVersion) {
 	r.removed = append(r.removed, added...)
 }
 
-func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
+// addVersion starts a rotation, preceded by the given writes. They all run in the background,
+// because a write cannot be canceled and must not delay the revocation of the kids.
+func (r *ringRevoker) addVersion(ctx context.Context, state *ringState, before ...Step) error {
 	latest := state.Key.Latest
 	if latest < r.addedVersion { // rotating again would add a second version
 		return transit.ErrStaleRead
@@ -230,17 +244,38 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 	unlock := r.unlock
 	r.unlock = nil
 	r.latest = latest
-	r.rotation = r.o.revocationSteps(state, latest+1)[0]
+	rotate := r.o.revocationSteps(state, latest+1)[0]
 	// Let the request continue even if the caller stops waiting: canceling it could make Vault
 	// lose the new key.
 	rotateCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.o.cfg.Timeout)
-	r.rotating = wait.Start(func() (int, error) {
+	r.rotating = wait.Start(func() (result rotation, err error) {
 		defer cancel()
 		defer unlock()
-		number, err := r.o.rotate(rotateCtx, r.rotation)
-		return max(number, latest+1), err
+		for _, step := range before {
+			if err := r.o.paths.ChangeKey(rotateCtx, r.o.cfg.Vault, step.Path, step.parameters, nil); err != nil {
+				return result, fmt.Errorf("%w: %w", errNotFreed, err)
+			}
+			result.written = append(result.written, step)
+		}
+		number, err := r.o.rotate(rotateCtx, rotate)
+		if err == nil {
+			result.written = append(result.written, rotate)
+			result.version = max(number, latest+1)
+		}
+		return result, err
 	})
 	return nil
+}
+
+// waitForRotation waits for the rotation in flight and reports its writes.
+func (r *ringRevoker) waitForRotation(ctx context.Context) (rotation, error) {
+	stop := LogIfSlow(r.o.cfg.Logger, "Vault to add a version to ring "+r.plan.Ring)
+	result, err := r.rotating.Wait(ctx)
+	stop()
+	for _, step := range result.written {
+		r.o.cfg.OnWrite(step)
+	}
+	return result, err
 }
 
 // rotate rotates the key and returns the new version number. It returns 0 if Vault responds
@@ -259,15 +294,19 @@ func (o *Operator) rotate(ctx context.Context, s Step) (int, error) {
 var errWrongType = errors.New("the latest version cannot sign, and neither could a new version, because it would have the same key type")
 
 func (r *ringRevoker) awaitVersion(ctx context.Context) error {
-	number, err := r.rotating.Wait(ctx)
-	if timedOut := ctx.Err() != nil && errors.Is(err, context.Cause(ctx)); timedOut {
+	result, err := r.waitForRotation(ctx)
+	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
 		return fmt.Errorf("%w: no response to the rotation request yet: %w", vaultapi.ErrUnavailable, err)
 	}
 	r.rotating = nil
+	if errors.Is(err, errNotFreed) {
+		r.freedStorage = false
+		return err
+	}
 	if err != nil {
 		return r.freeStorage(ctx, err)
 	}
-	r.o.cfg.OnWrite(r.rotation)
+	number := result.version
 	r.addedVersion = number
 	r.o.markSuccessor(ctx, r.plan.Ring, number)
 	// From here on, the only versions allowed to sign are the new version and any successor
@@ -302,11 +341,6 @@ func (r *ringRevoker) freeStorage(ctx context.Context, rotationErr error) error 
 	if !state.Key.HasRetired() || r.o.paths.CheckTrimmable(&state.Key) != nil {
 		return rotationErr
 	}
-	for _, step := range r.o.revocationSteps(state, state.Key.MinLive()) {
-		if err := r.o.write(ctx, step); err != nil {
-			return errors.Join(rotationErr, err)
-		}
-	}
 	r.freedStorage = true
-	return r.addVersion(ctx, state)
+	return r.addVersion(ctx, state, r.o.revocationSteps(state, state.Key.MinLive())...)
 }

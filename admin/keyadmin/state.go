@@ -23,6 +23,7 @@ type ringState struct {
 	notes Notes
 
 	revoked              revokedSet
+	otherVault           bool // see [Config.OtherVault]
 	deactivationRecorded bool // whether Redis has the time at which min_encryption_version was last raised
 	// recordedKIDs returns the kids that replicas recorded, keyed by version. It queries
 	// Redis at most once.
@@ -79,6 +80,8 @@ func (r *revokedSet) union(kids []string) []string {
 
 func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedSet {
 	r := revokedSet{config: o.cfg.RevokedKIDs}
+	ctx, done := o.useRedis(ctx)
+	defer done()
 	listed, err := o.cfg.Revoked.List(ctx)
 	if err != nil {
 		n.add("the revocation list is unavailable, so only the configuration's revoked_kids are used; usage counters, timestamps and recorded kids may also be missing (%v)", err)
@@ -100,7 +103,12 @@ func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedSet {
 // readRing reads a ring from Vault and its metadata from Redis. Like a keeper, it stores in
 // Redis the time at which it first sees each version and each raised minimum version.
 func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*ringState, error) {
+	stop := LogIfSlow(o.cfg.Logger, "Vault to read "+o.paths.Key(ring.Name))
 	read, err := vaultkeys.ReadRing(ctx, o.cfg.Vault, o.paths, ring, o.cfg.Now)
+	stop()
+	if timedOut(ctx) && errors.Is(err, context.Canceled) { // not canceled by the operator
+		err = fmt.Errorf("%w: no response in time", vaultapi.ErrUnavailable)
+	}
 	if errors.Is(err, vaultapi.ErrPermissionDenied) {
 		err = errmark.With(err, readDeniedError(ring.Name))
 	}
@@ -108,12 +116,15 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 		return nil, fmt.Errorf("reading ring %q: %w", ring.Name, err)
 	}
 	now := read.VaultTime()
-	state := &ringState{KeyRead: read}
+	state := &ringState{KeyRead: read, otherVault: o.cfg.OtherVault}
 	for _, number := range slices.Sorted(maps.Keys(read.Unusable)) {
 		state.notes.add("%v; Signet does not use this version", read.Unusable[number])
 	}
 	state.revoked = o.readRevoked(ctx, &state.notes)
-	errs := state.SyncShared(ctx, &o.cfg.Shared, now)
+	redisCtx, done := o.useRedis(ctx)
+	errs := state.SyncShared(redisCtx, &o.cfg.Shared, now)
+	retired, retiredErr := state.RetiredAt(redisCtx, &o.cfg.Shared, now)
+	done()
 	state.deactivationRecorded = errs.Deactivation == nil
 	state.noteRedisError("the times when key versions stop signing cannot be recorded", errs.Deactivation)
 	state.noteRedisError(timesUnavailableNote, errs.FirstSeen)
@@ -123,8 +134,7 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 			return nil, fmt.Errorf("reading ring %q: %w", ring.Name, err)
 		}
 	}
-	retired, err := state.RetiredAt(ctx, &o.cfg.Shared, now)
-	state.noteRedisError(timesUnavailableNote, err)
+	state.noteRedisError(timesUnavailableNote, retiredErr)
 	state.Evaluate(now, state.revoked.has)
 	retired = zeroIfImplausible(retired, now)
 	if !retired.IsZero() {
@@ -132,7 +142,11 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 	}
 	state.DeactivatedAt = func(version int) lifecycle.Estimate { return o.recordedDeactivation(ctx, state, version) }
 	state.ReportedTTL = sync.OnceValue(func() time.Duration { return o.reportedTTL(ctx, state) })
-	state.recordedKIDs = sync.OnceValue(func() map[int]string { return o.loadKIDs(ctx, state) })
+	state.recordedKIDs = sync.OnceValue(func() map[int]string {
+		recorded, err := o.loadKIDs(ctx, ring.Name)
+		state.noteRedisError(kidsUnavailableNote, err)
+		return recorded
+	})
 	return state, nil
 }
 
@@ -156,6 +170,8 @@ func (state *ringState) versionsBelow(n int) []vaultkeys.KeyVersion {
 }
 
 func (o *Operator) recordedDeactivation(ctx context.Context, state *ringState, v int) lifecycle.Estimate {
+	ctx, done := o.useRedis(ctx)
+	defer done()
 	since, ok, err := o.cfg.Shared.Deactivations.Since(ctx, state.Config.Name, v)
 	since = zeroIfImplausible(since, state.Now)
 	if err != nil {
@@ -187,6 +203,8 @@ func (state *ringState) clampToCreation(v int, recorded time.Time, minimum lifec
 }
 
 func (o *Operator) reportedTTL(ctx context.Context, state *ringState) time.Duration {
+	ctx, done := o.useRedis(ctx)
+	defer done()
 	reported, err := o.cfg.Shared.MaxTTLs.Largest(ctx, state.Config.Name)
 	if reported <= 0 || err != nil {
 		state.notes.add("ring %s: no replica has reported its max_ttl, or Redis is unavailable; assuming a token lifetime of %v", state.Config.Name, lifecycle.FallbackMaxTTL)
@@ -196,13 +214,25 @@ func (o *Operator) reportedTTL(ctx context.Context, state *ringState) time.Durat
 }
 
 // computeKIDs derives the kids of an HS256 ring. It falls back to the kid recorded in Redis
-// only if Vault refuses to derive a version's kid.
+// only if Vault refuses to derive a version's kid, or keeps a forced revocation waiting.
 func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.Time) error {
+	shortCtx, cancel := o.withVaultTimeout(ctx, deriveTimeout)
+	defer cancel(nil)
+	derive := func(v *vaultkeys.KeyVersion) (string, error) {
+		if !o.hurried || v.KID == "" {
+			return o.computeKID(ctx, state, v.Version)
+		}
+		kid, err := o.computeKID(shortCtx, state, v.Version)
+		if timedOut(shortCtx) {
+			err = nil
+		}
+		return kid, err
+	}
 	for i := range state.ListedVersions {
 		v := &state.ListedVersions[i]
 		v.CreatedAt = zeroIfImplausible(v.CreatedAt, now) // for HS256, this time comes from Redis too
 		recorded := v.KID
-		computed, err := o.computeKID(ctx, state, v.Version)
+		computed, err := derive(v)
 		if err != nil {
 			return fmt.Errorf("deriving the kid of version %d: %w", v.Version, err)
 		}
@@ -217,7 +247,9 @@ func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.T
 		}
 		v.KID = computed
 		if recorded == "" && !o.cfg.OtherVault {
+			ctx, done := o.useRedis(ctx)
 			err := o.cfg.Shared.KIDs.Save(ctx, state.Config.Name, v.Version, computed)
+			done()
 			state.noteRedisError("the kids of HS256 versions cannot be recorded", err)
 		}
 		if recorded != "" && recorded != computed {
@@ -235,6 +267,7 @@ func (o *Operator) computeKID(ctx context.Context, state *ringState, version int
 	if version < state.Key.MinEncryption {
 		return "", nil
 	}
+	defer LogIfSlow(o.cfg.Logger, "Vault to derive a kid with "+o.paths.HMAC(state.Config.Name))()
 	kid, err := vaultkeys.SymmetricKID(ctx, &o.deriver, state.Config.Name, version)
 	if errors.Is(err, vaultapi.ErrPermissionDenied) || errors.Is(err, vaultapi.ErrVersionRejected) {
 		return "", nil
@@ -242,8 +275,13 @@ func (o *Operator) computeKID(ctx context.Context, state *ringState, version int
 	return kid, err
 }
 
-func (o *Operator) loadKIDs(ctx context.Context, state *ringState) map[int]string {
-	recorded, err := o.cfg.Shared.KIDs.Load(ctx, state.Config.Name)
-	state.noteRedisError(kidsUnavailableNote, err)
-	return recorded
+func (o *Operator) loadKIDs(ctx context.Context, ring string) (map[int]string, error) {
+	ctx, done := o.useRedis(ctx)
+	defer done()
+	return o.cfg.Shared.KIDs.Load(ctx, ring)
+}
+
+// describes reports whether the version number in r refers to this ring.
+func (state *ringState) describes(r redisstate.Revocation) bool {
+	return r.Ring == state.Config.Name && !state.otherVault
 }

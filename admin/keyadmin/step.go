@@ -25,7 +25,10 @@ func vaultStep(path string, parameters map[string]string, effect string) Step {
 func (s Step) String() string { return strings.TrimSpace(s.Path + "  " + s.Data) }
 
 func (o *Operator) write(ctx context.Context, s Step) error {
-	if err := o.paths.ChangeKey(ctx, o.cfg.Vault, s.Path, s.parameters, nil); err != nil {
+	stop := LogIfSlow(o.cfg.Logger, "Vault to write "+s.Path)
+	err := o.paths.ChangeKey(ctx, o.cfg.Vault, s.Path, s.parameters, nil)
+	stop()
+	if err != nil {
 		return err
 	}
 	o.cfg.OnWrite(s)

@@ -22,6 +22,8 @@ func (o *Operator) markSuccessor(ctx context.Context, ring string, version int) 
 	if o.cfg.OtherVault {
 		return
 	}
+	ctx, done := o.useRedis(ctx)
+	defer done()
 	if err := o.cfg.Revoked.MarkSuccessor(ctx, ring, version); err != nil {
 		o.cfg.Logger.Warn("keys: cannot record in Redis that this revocation added the new version; a concurrent revocation may delete it", "ring", ring, "version", version, "error", err)
 	}
@@ -34,7 +36,7 @@ func (o *Operator) isSuccessor(ctx context.Context, ring string, version int) bo
 		return false
 	}
 	for pausesLeft := 2; ; pausesLeft-- {
-		marked, err := o.cfg.Revoked.IsSuccessor(ctx, ring, version)
+		marked, err := o.isMarked(ctx, ring, version)
 		if err != nil {
 			return false
 		}
@@ -42,6 +44,12 @@ func (o *Operator) isSuccessor(ctx context.Context, ring string, version int) bo
 			return marked
 		}
 	}
+}
+
+func (o *Operator) isMarked(ctx context.Context, ring string, version int) (bool, error) {
+	ctx, done := o.useRedis(ctx)
+	defer done()
+	return o.cfg.Revoked.IsSuccessor(ctx, ring, version)
 }
 
 // newestSuspect returns the ring's latest version, excluding recent successors.

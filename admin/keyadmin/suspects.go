@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"signet/signer"
 	"signet/vaultkeys"
@@ -29,12 +30,20 @@ type RevokeOptions struct {
 	// new.
 	Above int
 	// Force revokes a kid even if Vault rejects the rotation and the ring will be left
-	// unable to sign.
+	// unable to sign. It also shortens the wait for Vault; see shortReadTimeout.
 	Force bool
 }
 
 // allVersions reports whether opts selects all versions, without an upper bound.
 func (opts RevokeOptions) allVersions() bool { return opts.All && opts.Version == 0 }
+
+// readTimeoutWithKID returns how long a read may delay a kid that is already known.
+func (opts RevokeOptions) readTimeoutWithKID() time.Duration {
+	if opts.Force {
+		return shortReadTimeout
+	}
+	return readTimeout
+}
 
 // Validate returns [ErrInvalidArgument] if opts is malformed or selects no keys.
 func (opts RevokeOptions) Validate() error {
@@ -65,22 +74,21 @@ func (opts RevokeOptions) Validate() error {
 //
 // Revocation is urgent, so if some rings cannot be read, findSuspects returns the results
 // for the remaining rings along with the joined errors.
-func (o *Operator) findSuspects(ctx context.Context, opts RevokeOptions) ([]RingRevocation, error) {
+func (o *Operator) findSuspects(ctx context.Context, states ringStates, opts RevokeOptions) ([]RingRevocation, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
-	states := map[string]*ringState{} // by name; nil for an unreadable ring
-	var readErr error
-	singleRing := len(opts.KIDs) == 0 && (opts.Ring != "" || opts.Version != 0) // a kid may be in any ring
-	if singleRing {
+	rings, timeout := o.cfg.Rings, readTimeout
+	if len(opts.KIDs) > 0 { // a kid may be in any ring
+		timeout = opts.readTimeoutWithKID()
+	} else if opts.Ring != "" || opts.Version != 0 {
 		ring, err := o.ring(opts.Ring)
 		if err != nil {
 			return nil, err
 		}
-		states[ring.Name], readErr = o.readRing(ctx, ring)
-	} else {
-		readErr = o.readRemainingRings(ctx, states)
+		rings = []vaultkeys.RingConfig{*ring}
 	}
+	readErr := o.readRings(ctx, states, rings, timeout)
 	var found []RingRevocation
 	for i := range o.cfg.Rings {
 		state := states[o.cfg.Rings[i].Name]
@@ -142,7 +150,7 @@ func (state *ringState) byNumber(number int) []vaultkeys.KeyVersion {
 	}
 	for _, kid := range slices.Sorted(maps.Keys(state.revoked.redis)) {
 		revocation := state.revoked.redis[kid]
-		if revocation.Ring == state.Config.Name && revocation.Version == number && kid != recorded.KID {
+		if state.describes(revocation) && revocation.Version == number && kid != recorded.KID {
 			out = append(out, unlistedVersion(state, number, kid, vaultkeys.FromRevocation))
 		}
 	}
@@ -169,7 +177,7 @@ func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 	if len(out) > 0 {
 		return out
 	}
-	if r, ok := state.revoked.redis[kid]; ok && r.Ring == state.Config.Name && state.Key.IsRetired(r.Version) {
+	if r, ok := state.revoked.redis[kid]; ok && state.describes(r) && state.Key.IsRetired(r.Version) {
 		return []vaultkeys.KeyVersion{unlistedVersion(state, r.Version, kid, vaultkeys.FromRevocation)}
 	}
 	for n, recorded := range state.recordedKIDs() {
@@ -187,12 +195,12 @@ func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 //
 // A version whose kid is removed remains suspect, unless that kid was the only reason it
 // was selected.
-func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation, states map[string]*ringState, opts RevokeOptions) error {
+func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation, states ringStates, opts RevokeOptions) error {
 	var errs []error
 	var kept []vaultkeys.KeyVersion
 	for _, v := range ring.SuspectVersions {
 		if v.KIDFrom == vaultkeys.FromRecord && v.KID != "" {
-			err := o.readRemainingRings(ctx, states) // the kid must be compared against all rings
+			err := o.readRings(ctx, states, o.cfg.Rings, opts.readTimeoutWithKID()) // the kid must be compared against all rings
 			errs = append(errs, err)
 		}
 		fromRedis := v.KIDFrom != vaultkeys.FromVault && v.KID != ""
@@ -215,20 +223,6 @@ func highestVersion(versions []vaultkeys.KeyVersion) (n int) {
 	return n
 }
 
-func (o *Operator) readRemainingRings(ctx context.Context, states map[string]*ringState) error {
-	var errs []error
-	for i := range o.cfg.Rings {
-		ring := &o.cfg.Rings[i]
-		if _, done := states[ring.Name]; done {
-			continue
-		}
-		state, err := o.readRing(ctx, ring)
-		states[ring.Name] = state
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
-}
-
 func (opts *RevokeOptions) covers(ring string, version int) bool {
 	ringMatches := opts.Ring == "" || opts.Ring == ring
 	inRange := opts.Version == 0 || version <= opts.Version
@@ -237,7 +231,7 @@ func (opts *RevokeOptions) covers(ring string, version int) bool {
 
 // verifyKID reports whether a kid that is known only from Redis is safe to revoke. It is
 // safe if it cannot belong to any other key.
-func (state *ringState) verifyKID(v *vaultkeys.KeyVersion, states map[string]*ringState, requested RevokeOptions) bool {
+func (state *ringState) verifyKID(v *vaultkeys.KeyVersion, states ringStates, requested RevokeOptions) bool {
 	ring := state.Config.Name
 	if v.KIDFrom == vaultkeys.FromRevocation {
 		states = nil // the kid is already revoked, so there is nothing to protect

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -89,7 +91,8 @@ type keysSession struct {
 	cmd            *cobra.Command
 	cfg            *config.Config
 	login          *cli.OperatorLogin
-	vaultErr       error // set if Vault is unusable
+	vaultErr       error         // set if Vault is unusable
+	checkTimeout   time.Duration // limits the check of the token's permissions
 	operator       *keyadmin.Operator
 	derivedRecords []audit.Record // audit records for the HS256 kids that this command derived
 	redis          redisconn.Client
@@ -113,22 +116,26 @@ func (k *keysSession) close() {
 // If there is no token or Vault is unreachable, openSession still succeeds and sets
 // vaultErr, which the caller must check. This allows `signet keys revoke` to add a kid to
 // the revocation list in Redis even without Vault.
-func openSession(cmd *cobra.Command, configPath string, otherSites ...string) (*keysSession, error) {
+func openSession(cmd *cobra.Command, configPath string, connectTimeout time.Duration, otherSites ...string) (*keysSession, error) {
 	cfg, err := config.Load(configPath)
 	if err != nil {
 		return nil, err
 	}
-	k := &keysSession{cmd: cmd, cfg: cfg, login: cli.AsOperator(cmd, cfg)}
-	k.vaultErr = k.login.Connect(cmd.Context(), 0)
+	k := &keysSession{cmd: cmd, cfg: cfg, login: cli.AsOperator(cmd, cfg), checkTimeout: cli.CheckTimeout}
+	logger := cli.NewLogger(cmd.ErrOrStderr(), slog.LevelInfo)
+	ctx, cancel := context.WithTimeout(cmd.Context(), connectTimeout)
+	defer cancel()
+	stop := keyadmin.LogIfSlow(logger, "Vault at "+k.login.Vault.Address)
+	k.vaultErr = k.login.Connect(ctx, 0)
+	stop()
 	var vault transit.ReadWriter = k.login.Conn // used even if Vault is unreachable, since it might recover
 	if k.login.Conn == nil {                    // no token
 		vault = noVault{keyadmin.ErrNoToken} // the caller reports vaultErr, which explains the fix
 	}
-	if k.login.AddressOverridden() {
-		k.note("using the Vault at %s (VAULT_ADDR) instead of the configured %s; the key timestamps in Redis describe the configured Vault, so they will not be read or updated; "+
-			"if both addresses refer to the same Vault, unset VAULT_ADDR", k.login.Vault.Address, cfg.Vault.Address)
+	if k.login.Overridden() {
+		k.note("using the Vault at %s; the key timestamps and kids in Redis describe the configured Vault, so they will not be read or updated; "+
+			"to use the configured Vault, unset %s", k.login.Target(), strings.Join(k.login.OverridingVariables(), " and "))
 	}
-	logger := cli.NewLogger(cmd.ErrOrStderr(), slog.LevelInfo)
 	client, err := connect.CommandRedis(cfg.Redis, logger)
 	if err != nil { // not fatal: a key can be revoked in Vault without Redis
 		k.note("continuing without Redis: %v", err)
@@ -144,7 +151,7 @@ func openSession(cmd *cobra.Command, configPath string, otherSites ...string) (*
 		Shared:      connect.KeyRingState(shared),
 		Revoked:     shared.Revoked,
 		Uses:        shared.Uses,
-		OtherVault:  k.login.AddressOverridden(),
+		OtherVault:  k.login.Overridden(),
 		RevokeAtOtherSites: func(ctx context.Context, kids []string) error {
 			return k.revokeAtOtherSites(ctx, kids, otherSites)
 		},
@@ -198,7 +205,7 @@ type planFunc func(context.Context, *keyadmin.Operator) (*keyadmin.Plan, error)
 // ring. A plan that fails a safety check is applied only with --force.
 func (o *keysOptions) runChange(cmd *cobra.Command, makePlan planFunc) error {
 	ctx := cmd.Context()
-	k, err := openSession(cmd, o.configPath)
+	k, err := openSession(cmd, o.configPath, cli.CheckTimeout)
 	if err != nil {
 		return err
 	}
@@ -229,9 +236,10 @@ func (o *keysOptions) runChange(cmd *cobra.Command, makePlan planFunc) error {
 	if o.confirmByName {
 		confirmation = plan.Ring
 	}
-	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "Apply this plan?", confirmation); err != nil {
+	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), k.login.Scope()+"Apply this plan?", confirmation); err != nil {
 		return err
 	}
+	defer k.printScope()
 	err = k.operator.Apply(ctx, plan, o.force)
 	k.login.Record(audit.Record{Ring: plan.Ring}, err)
 	if err != nil {
@@ -270,8 +278,16 @@ func retryHint(p *keyadmin.Plan) string {
 	return "; to proceed safely, run the command again after " + cli.UTC(p.RetryAt) + " UTC"
 }
 
+// printScope ends a result by naming an overridden Vault address or namespace.
+func (k *keysSession) printScope() {
+	if k.login.Overridden() {
+		k.cmd.Print("\n", k.login.Scope())
+	}
+}
+
 func (k *keysSession) printPlan(p *keyadmin.Plan) {
 	k.printNotes(p.Notes)
+	k.cmd.Print(k.login.Scope())
 	k.printSteps(p.Ring, p.Steps)
 	for _, reason := range p.Blockers {
 		k.note("ring %s: %s", p.Ring, reason)

@@ -393,11 +393,15 @@ func TestKeysRevokeRetry(t *testing.T) {
 		},
 		"one version, Redis down": {
 			args: []string{"--ring", "es", "--version", "2"}, fail: redisDown,
-			want: map[string][]int{"es": {2}}, latest: map[string]int{"es": 3, "hs": 2},
+			want: map[string][]int{"es": {1, 2}}, latest: map[string]int{"es": 3, "hs": 2},
 		},
 		"kid known only to Redis, Redis down": {
 			args: []string{"--ring", "hs", "--version", "1"}, fail: redisDown,
 			want: map[string][]int{"hs": {1}}, latest: map[string]int{"es": 2, "hs": 3},
+		},
+		"older kid known only to Redis, Redis down": {
+			args: []string{"--ring", "hs", "--version", "2"}, fail: redisDown,
+			want: map[string][]int{"hs": {1, 2}}, latest: map[string]int{"es": 2, "hs": 3},
 		},
 		"--all, trim denied": {
 			args: []string{"--all"}, fail: func(f *keysFixture) { f.deny("transit/keys/es/trim") },

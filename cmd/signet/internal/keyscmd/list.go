@@ -54,7 +54,7 @@ version. A null value means that the field is unknown or not applicable.`,
 		Example: `  signet keys list --config signet.yaml
   signet keys list --config signet.yaml --ring signet-es256 -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			k, err := openSession(cmd, o.configPath)
+			k, err := openSession(cmd, o.configPath, cli.CheckTimeout)
 			if err != nil {
 				return err
 			}

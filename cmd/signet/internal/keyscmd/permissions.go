@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"signet/admin/keyadmin"
-	"signet/cmd/signet/internal/cli"
 	"signet/server/connect"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultspec"
@@ -24,7 +23,7 @@ func (k *keysSession) requiredPolicy() string {
 // missingPermissions returns the permissions that the operator's token is known to lack;
 // see [keyadmin.Operator.MissingPermissions].
 func (k *keysSession) missingPermissions(ctx context.Context, steps []keyadmin.Step, planErr error) keyadmin.Permissions {
-	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout) // do not delay an emergency revocation
+	ctx, cancel := context.WithTimeout(ctx, k.checkTimeout) // do not delay an emergency revocation
 	defer cancel()
 	missing, err := k.operator.MissingPermissions(ctx, steps, planErr)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,8 +18,10 @@ import (
 	"signet/config"
 	"signet/internal/shellword"
 	"signet/internal/strictyaml"
+	"signet/redisconn"
 	"signet/redisstate"
 	"signet/server/connect"
+	"signet/vaultkeys/vaultapi"
 )
 
 func newRevokeCommand() *cobra.Command {
@@ -35,6 +38,7 @@ func newRevokeCommand() *cobra.Command {
   2. Add the kid to the revocation list in Redis. This takes effect even without Vault.
   3. Raise min_encryption_version and min_decryption_version above the compromised version.
   4. Trim the version, retrying until Vault confirms that it is gone.
+  5. Add the kids of the older versions, which step 4 deletes too, to the revocation list.
 
 This also revokes all older versions; the plan lists them. At the end, the command prints
 the remaining manual steps. After a failure, it exits with code 1 and prints the commands
@@ -42,8 +46,10 @@ that finish the revocation. Run those, because repeating the original may not be
 
 If Vault denies step 1, nothing is revoked unless you add --force. If Vault is unavailable,
 use --kid. Either way, the ring may be unable to issue tokens until it is rotated.
+With --force, Vault can delay step 2 by at most 15 seconds once the kid is known.
 
-Use --all if you do not know which keys were compromised. With --ring and --version, it
+Use --all if you do not know which keys were compromised. It includes keys that the
+replicas recorded but Vault lost in a restore. With --ring and --version, it
 revokes only that version and older ones.
 
 For the whole procedure, see docs/incidents.md#signing-key-compromise.`,
@@ -76,22 +82,35 @@ For the whole procedure, see docs/incidents.md#signing-key-compromise.`,
 	return cmd
 }
 
+// forcedCheckTimeout limits each check of Vault that a forced revocation can do without.
+const forcedCheckTimeout = 2 * time.Second
+
 // runRevoke plans, confirms and applies a revocation. It changes keys in the first site's
 // Vault; at the other sites it only updates the revocation lists in Redis.
 func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, target keyadmin.RevokeOptions, sites []string) error {
 	ctx := cmd.Context()
-	k, err := openSession(cmd, sites[0], sites[1:]...)
+	connectTimeout := cli.CheckTimeout
+	if target.Force && len(target.KIDs) > 0 {
+		connectTimeout = forcedCheckTimeout
+	}
+	k, err := openSession(cmd, sites[0], connectTimeout, sites[1:]...)
 	if err != nil {
 		return err
 	}
 	defer k.close()
+	if target.Force {
+		k.checkTimeout = forcedCheckTimeout
+	}
 	if k.vaultErr != nil {
 		if len(target.KIDs) == 0 {
-			return fmt.Errorf("%w; use --kid with --force to add the key to the revocation list anyway", k.vaultErr)
+			return suggestKID(k.vaultErr)
 		}
 		k.note("%v", k.vaultErr) // not fatal: the revocation list does not need Vault
 	}
 	plan, err := k.operator.PlanRevoke(ctx, target)
+	if errors.Is(err, vaultapi.ErrUnavailable) && ctx.Err() == nil {
+		err = suggestKID(err)
+	}
 	if err != nil {
 		return k.planFailed(ctx, o.DryRun, err)
 	}
@@ -105,11 +124,15 @@ func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, target keyadmin.RevokeOpt
 	if nothingToDo := len(plan.KIDs)+len(plan.Rings) == 0; nothingToDo && len(plan.SkippedKIDs) > 0 {
 		return fmt.Errorf("%w:%s", k.explain(plan.Incomplete), retryCommands("", sites, []keyadmin.RevokeOptions{{KIDs: plan.SkippedKIDs, Force: true}}, k.reasonFlag()))
 	}
-	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "This cannot be undone.", "revoke"); err != nil {
+	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), k.login.Scope()+"This cannot be undone.", "revoke"); err != nil {
 		return err
 	}
 	k.cmd.Println()
 	return k.revoke(cmd, plan, &target, sites)
+}
+
+func suggestKID(err error) error {
+	return fmt.Errorf("%w; use --kid with --force to add the key to the revocation list anyway", err)
 }
 
 // revoke applies a revocation at all sites. It then prints the remaining manual steps or,
@@ -119,16 +142,21 @@ func (k *keysSession) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, 
 	result, err := k.operator.Revoke(ctx, plan)
 	// Write the audit record last, so that the remaining steps are printed first.
 	defer func() {
+		k.printScope()
 		k.login.Record(audit.Record{Ring: target.Ring}, err)
 	}()
 	for _, r := range plan.Rings {
 		k.printRemoved(r.Ring, result.Removed[r.Ring])
 		if version := result.SigningVersions[r.Ring]; version > 0 {
-			k.cmd.Printf("\nRing %s: the revoked versions have been deleted from Vault. Version %d is now the signing version.\n", r.Ring, version)
+			deleted := "have been deleted from Vault"
+			if len(r.Steps) == 0 {
+				deleted = "were already gone from Vault"
+			}
+			k.cmd.Printf("\nRing %s: the revoked versions %s. Version %d is now the signing version.\n", r.Ring, deleted, version)
 		}
 	}
 	if err == nil {
-		printErr := k.printNextSteps(ctx, plan)
+		printErr := k.printNextSteps(ctx, plan, result.AllKIDs)
 		return errors.Join(printErr, k.checkUnlisted(plan, sites))
 	}
 	failure := k.explain(err)
@@ -149,49 +177,72 @@ func (k *keysSession) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, 
 	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, retryCommands("", sites, result.Remaining, k.reasonFlag()+" --yes"))
 }
 
-// checkUnlisted returns an error if VAULT_ADDR selects a Vault other than the configured
+// checkUnlisted returns an error if an override selects a Vault other than the configured
 // one, and that Vault lacks a revoked kid. The kid might belong to the signing key in the
 // configured Vault, where no replacement version was created.
 func (k *keysSession) checkUnlisted(plan *keyadmin.RevocationPlan, sites []string) error {
 	kids := plan.Unlisted
-	if len(kids) == 0 || !k.login.AddressOverridden() {
+	if len(kids) == 0 || !k.login.Overridden() {
 		return nil
 	}
-	return fmt.Errorf("the Vault at %s (VAULT_ADDR) does not have kid %s, which is now on the revocation list. If that key is in the configured Vault, its ring may be unable to issue tokens until you run:%s",
-		k.login.Vault.Address, strings.Join(kids, ", "),
-		retryCommands("VAULT_ADDR= ", sites, []keyadmin.RevokeOptions{{KIDs: kids}}, k.reasonFlag()+" --yes"))
+	return fmt.Errorf("the Vault at %s does not have kid %s, which is now on the revocation list. If that key is in the configured Vault, its ring may be unable to issue tokens until you run:%s",
+		k.login.Target(), strings.Join(kids, ", "),
+		retryCommands(strings.Join(k.login.OverridingVariables(), "= ")+"= ", sites, []keyadmin.RevokeOptions{{KIDs: kids}}, k.reasonFlag()+" --yes"))
 }
 
-// revokeAtOtherSites adds kids to the other sites' revocation lists.
+// revokeAtOtherSites adds kids to the other sites' revocation lists. It writes to the sites
+// concurrently, so that an unreachable site does not use up the time of the others.
 func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []string) error {
-	return cli.ForEachSite(configs, func(path string) error {
+	discard := slog.New(slog.DiscardHandler)
+	type site struct {
+		path   string
+		cfg    *config.Config
+		client redisconn.Client
+		err    error
+	}
+	var sites []*site
+	errs := []error{cli.ForEachSite(configs, func(path string) error {
 		cfg, err := config.Load(path)
 		if err != nil {
 			return err
 		}
-		client, err := connect.CommandRedis(cfg.Redis, slog.New(slog.DiscardHandler))
-		if err != nil {
-			return err
+		client, err := connect.CommandRedis(cfg.Redis, discard)
+		if err == nil {
+			sites = append(sites, &site{path: path, cfg: cfg, client: client})
 		}
-		defer func() { _ = client.Close() }()
-		list := connect.SharedState(cfg, client, cli.NewLogger(k.cmd.ErrOrStderr(), slog.LevelWarn)).Revoked
-		for _, kid := range kids {
-			if err := list.Revoke(ctx, kid, redisstate.Revocation{At: time.Now().UTC()}); err != nil {
-				return err
+		return err
+	})}
+	var wg sync.WaitGroup
+	for _, s := range sites {
+		wg.Go(func() {
+			defer func() { _ = s.client.Close() }()
+			list := connect.SharedState(s.cfg, s.client, discard).Revoked
+			for _, kid := range kids {
+				if s.err = list.Revoke(ctx, kid, redisstate.Revocation{At: time.Now().UTC()}); s.err != nil {
+					return
+				}
 			}
+		})
+	}
+	wg.Wait()
+	for _, s := range sites {
+		if s.err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", s.path, s.err))
+			continue
 		}
-		k.cmd.Printf("done: updated the revocation list of the site configured in %s\n", path)
-		if cfg.Vault.Address != k.cfg.Vault.Address {
-			k.note("%s uses a different Vault (%s), whose keys were not changed; to revoke them, run the command with only that configuration", path, cfg.Vault.Address)
+		k.cmd.Printf("done: updated the revocation list of the site configured in %s\n", s.path)
+		if v := s.cfg.Vault; !cli.SameVault(v, k.cfg.Vault) {
+			k.note("%s uses a different Vault (%s, %s), whose keys were not changed; to revoke them, run the command with only that configuration", s.path, v.Address, cli.DescribeNamespace(v))
 		}
-		return nil
-	})
+	}
+	return errors.Join(errs...)
 }
 
 // printRevocation prints the kids to revoke and, for each ring, the affected versions and the
 // writes to Vault.
 func (k *keysSession) printRevocation(p *keyadmin.RevocationPlan) {
 	k.printNotes(p.Notes)
+	k.cmd.Print(k.login.Scope())
 	if len(p.KIDs) > 0 {
 		k.cmd.Println("Add to the revocation list (replicas will no longer publish, use or accept these keys, regardless of their state in Vault):")
 	}
@@ -199,7 +250,14 @@ func (k *keysSession) printRevocation(p *keyadmin.RevocationPlan) {
 		k.cmd.Printf("  %s\n", kid.KID)
 	}
 	for i := range p.Rings {
-		k.printRingRevocation(&p.Rings[i])
+		r := &p.Rings[i]
+		k.printRingRevocation(r)
+		if len(r.Deferred) > 0 {
+			k.cmd.Println("Then add to the revocation list, once Vault no longer has these keys, so that a restore cannot bring them back:")
+		}
+		for _, kid := range r.Deferred {
+			k.cmd.Printf("  %s\n", kid.KID)
+		}
 	}
 }
 
@@ -229,10 +287,10 @@ func (k *keysSession) printRingRevocation(r *keyadmin.RingRevocation) {
 
 // printNextSteps prints the remaining manual steps, how long verifiers may still accept the
 // revoked keys, and the state of the rings.
-func (k *keysSession) printNextSteps(ctx context.Context, p *keyadmin.RevocationPlan) (err error) {
+func (k *keysSession) printNextSteps(ctx context.Context, p *keyadmin.RevocationPlan, allKIDs []string) (err error) {
 	c := k.cfg.Keys
-	if len(p.AllKIDs) > 0 {
-		k.cmd.Printf("\nAdd this to every replica's configuration and do a rolling restart, so that the revocation stays in effect even without Redis:\n%s", revokedKIDsYAML(p.AllKIDs))
+	if len(allKIDs) > 0 {
+		k.cmd.Printf("\nAdd this to every replica's configuration and do a rolling restart, so that the revocation stays in effect even without Redis:\n%s", revokedKIDsYAML(allKIDs))
 	}
 	formatDuration := strictyaml.FormatDuration // the format used in signet.yaml
 	k.cmd.Printf(`

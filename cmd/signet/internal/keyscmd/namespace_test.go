@@ -1,0 +1,61 @@
+package keyscmd
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
+)
+
+const bothNamespaces = `namespace "prod" (VAULT_NAMESPACE) instead of the configured namespace "staging"`
+
+// newNamespaceFixture returns a deployment in the namespace "staging", and its recorded kid.
+// VAULT_NAMESPACE selects "prod", which has a key of the same name.
+func newNamespaceFixture(t *testing.T) (f *keysFixture, stagingKID string) {
+	t.Helper()
+	f = newKeysFixture(t)
+	prod, _ := clitest.FakeTransit(t)
+	prod.CreateKey("es", "ecdsa-p256")
+	router := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Vault-Namespace") == "prod" {
+			prod.ServeHTTP(w, r)
+			return
+		}
+		f.Vault.ServeHTTP(w, r)
+	}))
+	t.Cleanup(router.Close)
+	text := regexp.MustCompile(`address: http.*`).ReplaceAllString(string(testutil.ReadFile(t, f.Config)), "address: "+router.URL+"\n  namespace: staging")
+	testutil.WriteFile(t, f.Config, text)
+	stagingKID = f.kids(t)["es"][1]
+	f.Redis.HSet("signet:kids:es", "1", stagingKID)
+	t.Setenv("VAULT_NAMESPACE", "prod")
+	return f, stagingKID
+}
+
+func TestKeysInDifferentNamespace(t *testing.T) {
+	f, stagingKID := newNamespaceFixture(t)
+	for _, args := range [][]string{{"rotate"}, {"revoke", "--all"}, {"revoke", "--version", "1"}} {
+		stdout, stderr := f.runKeys(t, clitest.ExitOK, append(args, "--yes"), "unset VAULT_NAMESPACE")
+		if strings.Count(stdout, bothNamespaces) != 2 || strings.Contains(stdout+stderr, stagingKID) {
+			t.Errorf("%q: want both namespaces in the plan and the result, and no mention of staging's key:\n%s%s", args, stdout, stderr)
+		}
+	}
+	f.wantRevoked(t, stagingKID, false)
+	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--version", "1"}, "were already gone")
+	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", stagingKID}, "  VAULT_NAMESPACE= signet keys revoke")
+
+	t.Setenv("VAULT_NAMESPACE", "/staging/")
+	if stdout, stderr := f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--all"}); strings.Contains(stdout+stderr, "namespace") {
+		t.Errorf("slashes made the namespaces differ:\n%s%s", stdout, stderr)
+	}
+}
+
+func TestKeysRevokeNotesSiteInDifferentNamespace(t *testing.T) {
+	f, _ := newNamespaceFixture(t)
+	first := testutil.TempFile(t, "prod.yaml", strings.Replace(string(testutil.ReadFile(t, f.Config)), "staging", "prod", 1))
+	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--all", "--config", first}, `namespace "staging"), whose keys were not changed`)
+}
