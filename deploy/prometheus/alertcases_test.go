@@ -363,6 +363,15 @@ var alertCases = map[string][]alertCase{
 			`signet_vault_token_ttl_seconds{instance="a",login="issuer"} 900x10`,
 		}},
 	},
+	"SignetRedisLostRevocations": {
+		{name: "two replicas restored revocations", minute: 3, wantLabels: `{job="signet"}`, series: []string{
+			`signet_revocations_restored_total{job="signet",instance="a",kind="session"} 0 0 1x5`,
+			`signet_revocations_restored_total{job="signet",instance="b",kind="token"} 0 0 4x5`,
+		}},
+		{name: "nothing was lost recently", minute: 20, series: []string{
+			`signet_revocations_restored_total{job="signet",kind="session"} 0 0 1x20`,
+		}},
+	},
 	"SignetRedisAway": {
 		{name: "Redis has been down for a minute, with no traffic", minute: 3, wantLabels: `{job="signet"}`, series: []string{
 			`signet_redis_up{job="signet",instance="a"} 1 1 0x5`,
