@@ -1,0 +1,64 @@
+package manual
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/integration/harness"
+	"signet/internal/shellword"
+	"signet/testutil"
+	"signet/testutil/doctest"
+)
+
+// TestFirstIntegration follows docs/login.md against `make run`: a user logs in, and their
+// token passes a gateway, reaches an API and satisfies the example in docs/verifying.md.
+func TestFirstIntegration(t *testing.T) {
+	t.Parallel()
+	for _, program := range []string{"caddy", "curl", "jq"} {
+		harness.NeedProgram(t, program, program)
+	}
+	python := NeedPyJWT(t)
+	dir := t.TempDir() // stands in for the repository's root
+	for name, target := range map[string]string{".devstack": harness.StartDevstack(t).Dir, "docs": filepath.Join(testutil.Root(), "docs")} {
+		if err := os.Symlink(target, filepath.Join(dir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	login, gateway, api := harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)
+	local := strings.NewReplacer(
+		"127.0.0.1:8090", login, "127.0.0.1:8091", gateway, "127.0.0.1:8092", api,
+		"go run ./docs/examples/login", "exec "+shellword.Quote(harness.Build(t, "login-example", "./docs/examples/login")),
+		"go run ./docs/examples/api", "exec "+shellword.Quote(harness.Build(t, "api-example", "./docs/examples/api")),
+		"caddy run", `XDG_CONFIG_HOME="$PWD" XDG_DATA_HOME="$PWD" exec caddy run`,
+	)
+	page := doctest.Read(t, "docs/login.md")
+	start := func(name, address, commands string) {
+		child := harness.StartChild(t, name, "sh", "-ec", "cd "+shellword.Quote(dir)+"\n"+local.Replace(commands))
+		harness.Eventually(t, time.Minute, name+" listens", func() bool {
+			if child.Exited() {
+				t.Fatalf("%s exited:\n%s", name, child.Log())
+			}
+			conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", address)
+			return err == nil && conn.Close() == nil
+		})
+	}
+	const section = "Call an API through a gateway"
+	start("login", login, page.Code(t, loginSection, 0))
+	start("gateway", gateway, page.Code(t, section, 0))
+	start("api", api, page.Code(t, section, 1))
+
+	signetURL := RunShell(t, dir, `. .devstack/env; printf %s "$SIGNET_URL"`)
+	testutil.WriteIn(t, dir, "verifier.py", doctest.Read(t, "docs/verifying.md").Code(t, "Python", 0,
+		doctest.ExampleIssuer, signetURL, "https://billing.example.com", "https://api.example.com"))
+	verify := python + ` -c 'import sys, verifier; print(verifier.verify(sys.argv[1])["sub"])' "$token"`
+	got := RunShell(t, dir, local.Replace(page.Code(t, section, 2))+"\n"+verify, "no_proxy=127.0.0.1")
+	for _, want := range []string{`{"scopes":["orders:read"],"subject":"user:alice"}`, `"error":"invalid_token"`, "\nuser:alice\n"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the output lacks %q:\n%s", want, got)
+		}
+	}
+}
