@@ -94,7 +94,7 @@ func retryPolicyFor(err error) *retryPolicy {
 }
 
 // loginError wraps the cause of a failed login in the error that Read and Write return.
-// That error's kind is ErrLogin, errSealedLogin or ErrLoginRejected. All three match
+// That error's kind is ErrLogin or one of its more specific forms. They all match
 // ErrUnavailable, because Vault has not rejected the caller's own request.
 func loginError(err error, policy *retryPolicy) error {
 	e := &Error{Op: opLogin, Path: "auth", Messages: []string{err.Error()}, kind: ErrLogin}
@@ -106,6 +106,8 @@ func loginError(err error, policy *retryPolicy) error {
 	switch {
 	case errors.Is(err, ErrSealed):
 		e.kind = errSealedLogin
+	case errors.Is(err, errWrongAddress):
+		e.kind = ErrAddressRejected
 	case policy != retrySoon:
 		e.kind = ErrLoginRejected
 	}

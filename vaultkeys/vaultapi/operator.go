@@ -10,12 +10,16 @@ import (
 
 // The methods in this file are used only by operator commands.
 
+// methodList stands for Vault's list operation. It is sent as GET with ?list=true, because
+// many proxies reject the nonstandard method.
+const methodList = "LIST"
+
 // List returns the keys under path, or [ErrNotFound] if there are none.
 func (c *Conn) List(ctx context.Context, path string) ([]string, error) {
 	var names struct {
 		Keys []string `json:"keys"`
 	}
-	_, err := c.withLogin(ctx, call{op: "list", method: "LIST", path: path, out: &names})
+	_, err := c.withLogin(ctx, call{op: "list", method: methodList, path: path, out: &names})
 	return names.Keys, err
 }
 

@@ -71,7 +71,7 @@ func TestList(t *testing.T) {
 	vault := newFakeVault()
 	conn := connect(t, vault, appRole(), nil)
 	vault.intercept("/names", func(r *http.Request) *http.Response {
-		if r.Method != "LIST" {
+		if r.Method != http.MethodGet || r.URL.RawQuery != "list=true" {
 			return errorResponse(http.StatusMethodNotAllowed, "unsupported operation")
 		}
 		return okResponse(`{"data":{"keys":["a","b"]}}`)

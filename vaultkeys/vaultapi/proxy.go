@@ -19,9 +19,9 @@ import (
 // proxy is the HTTP proxy that HTTPS_PROXY and NO_PROXY select for Vault. It is used only
 // if Vault cannot be reached directly.
 type proxy struct {
-	name      string          // the environment variable and its redacted URL, for error messages
-	transport *http.Transport // nil if Config.UseProxy is false; the proxy is then only named in errors
-	inUse     atomic.Bool     // set after a successful fallback; all later requests use the proxy
+	name      string      // the environment variable and its redacted URL, for error messages
+	transport *pool       // nil if Config.UseProxy is false; the proxy is then only named in errors
+	inUse     atomic.Bool // set after a successful fallback; all later requests use the proxy
 }
 
 // directTimeout limits how long a direct dial may take when there is a proxy to fall back
@@ -50,13 +50,13 @@ func newProxy(address *url.URL, c Config, vaultTLS *tls.Config) (*proxy, error) 
 	}
 	tunnelTLS := vaultTLS.Clone()
 	tunnelTLS.RootCAs = tlsConfig.RootCAs
-	p.transport = &http.Transport{
+	p.transport = newPool(&http.Transport{
 		Proxy: http.ProxyURL(proxyURL), TLSClientConfig: tunnelTLS, DisableCompression: true,
 		// When dialing an https proxy, do not use Vault's server name or the client
 		// certificate.
 		DialTLSContext:  (&tls.Dialer{Config: tlsConfig}).DialContext,
 		MaxConnsPerHost: c.MaxConns, MaxIdleConnsPerHost: c.MaxConns, IdleConnTimeout: idleTimeout,
-	}
+	})
 	return p, nil
 }
 

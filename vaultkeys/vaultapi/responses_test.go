@@ -152,6 +152,21 @@ func TestErrorResponses(t *testing.T) {
 	}
 }
 
+func TestProxyResponsesNameTheCause(t *testing.T) {
+	for status, want := range map[int]string{413: "body size limit of the proxy", 301: "probably redirects", 302: "probably redirects", 307: "api_addr is wrong, a proxy"} {
+		vault := newFakeVault()
+		vault.intercept(allowedPath, func(*http.Request) *http.Response {
+			resp := newResponse(status, "<html>")
+			resp.Header.Set("Location", "/login?state=hvs.secret")
+			return resp
+		})
+		err := connect(t, vault, appRole(), nil).read(t)
+		if !errors.Is(err, vaultapi.ErrUnavailable) || !strings.Contains(err.Error(), want) {
+			t.Errorf("status %d: got %v, want ErrUnavailable with %q", status, err, want)
+		}
+	}
+}
+
 // OpenBao's in-memory storage quotes both entries of a conflict.
 func TestConflictOmitsStorageEntries(t *testing.T) {
 	vault := newFakeVault()
