@@ -61,6 +61,9 @@ func TestInit(t *testing.T) {
 		defer listener.Close() //nolint:errcheck // never accepts a connection
 	}
 	out := signetInit(flags...).Want(t, 0).Output()
+	if strings.Contains(out, "would ") {
+		t.Errorf("the plan was printed although nobody was asked to confirm it:\n%s", out)
+	}
 	written := testutil.ReadFile(t, configFile)
 
 	// The printed command must return a token that is signed by a published key.

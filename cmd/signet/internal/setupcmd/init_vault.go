@@ -29,10 +29,12 @@ func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFi
 		DryRun: o.dryRun,
 		Brief:  true,            // printNextSteps tells the user what to do next
 		Fresh:  newFiles != nil, // a new configuration's keys should not exist yet
-		Confirm: func() error {
-			plan := cli.PlanOptions{Yes: o.terminal == nil}
+	}
+	if o.terminal != nil {
+		v.Confirm = func() error {
+			var plan cli.PlanOptions
 			return plan.Confirm(ctx, o.terminal, cmd.ErrOrStderr(), "Apply this plan to Vault?", "yes")
-		},
+		}
 	}
 	setDeployment(&v, cfg)
 	if needsCredentials(cmd, cfg.Vault, cfg.Vault.Auth, cfg.Name.Issuer()) {
