@@ -25,7 +25,8 @@ import (
 type Secret struct {
 	ID       string `json:"secret_id"`
 	Accessor string `json:"secret_id_accessor"`
-	TTL      int64  `json:"secret_id_ttl"` // seconds; zero if it never expires
+	TTL      int64  `json:"secret_id_ttl"`      // seconds; zero if it never expires
+	Uses     int64  `json:"secret_id_num_uses"` // the number of logins allowed; zero if unlimited
 }
 
 // These are the keys of a SecretID's metadata. At login, Vault copies the metadata to the
@@ -203,7 +204,7 @@ func (l *Login) Used(secretID *Info) bool { return maps.Equal(l.metadata, secret
 
 // Logins returns the tokens that were obtained through role and are still valid. Vault does
 // not index tokens by role, so Logins has to look up every token in Vault. It calls
-// progress before each lookup.
+// progress before each lookup. It cannot find batch tokens; see [IssuesBatchTokens].
 func Logins(ctx context.Context, vault Vault, role string, progress func(done, total int)) ([]Login, error) {
 	method, roleName, _ := strings.Cut(role, "/role/") // e.g. auth/approle and signet-issuer
 	accessors, err := vault.List(ctx, "auth/token/accessors")

@@ -96,6 +96,9 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 	"read": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		return client.Logical().Read(words[0])
 	},
+	"delete": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
+		return client.Logical().Delete(words[0])
+	},
 	"unwrap": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		return client.Logical().Unwrap(words[0])
 	},

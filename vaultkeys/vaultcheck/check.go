@@ -149,7 +149,8 @@ type tokenData struct {
 	EntityID         string   `json:"entity_id"`
 	Policies         []string `json:"policies"`
 	IdentityPolicies []string `json:"identity_policies"`
-	TTL              int64    `json:"ttl"` // seconds
+	Type             string   `json:"type"` // "service" or "batch"
+	TTL              int64    `json:"ttl"`  // seconds
 	ExpireTime       *string  `json:"expire_time"`
 }
 
@@ -166,6 +167,11 @@ func (c *checker) login(ctx context.Context, account vaultspec.Identity, conn tr
 	id := &identity{Identity: account, conn: conn}
 	_, err := conn.Read(ctx, "auth/token/lookup-self", &id.self)
 	switch {
+	case errors.Is(err, vaultapi.ErrAddressRejected):
+		c.addFinding(finding.Fail, account.Name,
+			fmt.Sprintf("Vault does not accept the credentials under %s from this host (%v), so this identity was not checked", account.Setting, err),
+			fmt.Sprintf("add that address to secret_id_bound_cidrs of %s, or run the check on a host that is listed there", account.Login.Role(account.Policy)))
+		return nil, nil //nolint:nilnil // the rejection is reported as a finding
 	case LoginRejected(err):
 		c.addFinding(finding.Fail, account.Name,
 			fmt.Sprintf("Vault rejected the credentials under %s (%v), so this identity was not checked", account.Setting, err), c.loginRemedy(account))
@@ -210,6 +216,10 @@ func (c *checker) checkToken(id *identity) {
 	expires := id.self.TTL > 0 || id.self.ExpireTime != nil
 	c.expect(expires, finding.Fail, id.Name, "its token never expires, so a stolen token stays valid indefinitely",
 		fmt.Sprintf("run %s to create an AppRole whose tokens last at most a day, then configure its credentials under %s", c.cfg.initCommand(id.Flag()), id.Setting))
+	if id.self.Type == "batch" {
+		c.addFinding(finding.Warn, id.Name, "has a batch token, which Vault cannot revoke, so a stolen token stays valid until it expires",
+			"set token_type=service on the role; if the auth mount forces batch tokens, also run `vault auth tune -token-type=default-batch MOUNT`, which lets each role choose, or give Signet its own auth mount")
+	}
 	if id.Name == "issuer" {
 		c.expect(!slices.Contains(id.self.policies(), "default"), finding.Warn, id.Name,
 			"its token has the default policy, which halves signing throughput because Vault renders that policy's template on every request",

@@ -85,6 +85,13 @@ func TestFindings(t *testing.T) {
 				"fail transit/keys/signet-refresh: allows plaintext backups, so its private key can leave Vault; this cannot be changed on an existing key: set a different key name under refresh.mac_key",
 			},
 		},
+		"batch tokens": {
+			mutate: func(f *fixture) {
+				f.issuer.responses["auth/token/lookup-self"]["type"] = "batch"
+				f.keeper.responses["auth/token/lookup-self"]["type"] = "batch"
+			},
+			want: []string{"warn issuer: has a batch token", "warn keeper: has a batch token"},
+		},
 		"wrong key type": {
 			mutate: func(f *fixture) { f.cfg.Spec.Rings[0].Algorithm = signer.ES512 },
 			want:   []string{`fail transit/keys/es: has type "ecdsa-p256", but the configuration requires "ecdsa-p521"`},

@@ -182,6 +182,7 @@ func vaultInit(login *cli.OperatorLogin, o vaultinit.Config, wait time.Duration)
 		withVault := o
 		withVault.Conn = login.Conn
 		err = login.Hint(vaultinit.Run(ctx, withVault))
+		login.Cmd.PrintErr(login.Scope())
 		if !o.DryRun {
 			login.Record(audit.Record{}, err)
 		}

@@ -186,6 +186,9 @@ func checkVault(login *cli.OperatorLogin, o checkOptions) (report vaultcheck.Rep
 		if check.Operator != nil && login.AddressOverridden() { // either server may have failed
 			addresses += ", VAULT_ADDR is " + login.Vault.Address
 		}
+		if check.Operator != nil && login.NamespaceOverridden() {
+			addresses += ", VAULT_NAMESPACE selects the " + cli.DescribeNamespace(login.Vault) + " instead of the " + cli.DescribeNamespace(cfg.Vault)
+		}
 		return report, fmt.Errorf("cannot query Vault (%s): %w", addresses, withVaultRemedy(err))
 	}
 	now := time.Now()

@@ -132,11 +132,11 @@ func (r *appRole) file() (string, error) {
 }
 
 // write replaces the contents of file with the value that the secretID function returns. It
-// keeps the old file if Vault rejects a login with the new SecretID.
+// keeps the old file if [appRole.checkLogin] fails.
 //
 // The secretID function may consume a single-use wrapping token, so write reserves disk
 // space before calling it.
-func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (string, error)) error {
+func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (secretid.Secret, error)) error {
 	oldInfo, statErr := os.Stat(file)
 	var secretIDErr error // returned to the caller as is
 	err := regularfile.Replace(file, func(f *os.File) error {
@@ -155,10 +155,10 @@ func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (string
 			secretIDErr = err
 			return err
 		}
-		if err := overwrite(f, secret+"\n"); err != nil {
+		if err := overwrite(f, secret.ID+"\n"); err != nil {
 			return err
 		}
-		return r.checkLogin(cmd, f.Name())
+		return r.checkLogin(cmd, f.Name(), secret.Uses)
 	})
 	if secretIDErr != nil {
 		return secretIDErr
@@ -181,9 +181,15 @@ func overwrite(f *os.File, text string) error {
 // checkLogin logs in with secretIDFile and this host's RoleID, and returns an error if
 // Vault rejects them. It returns nil if the check is inconclusive because Vault is
 // unavailable or there is no RoleID yet.
-func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string) error {
+//
+// The login counts against uses, the SecretID's limit, so a single-use SecretID is an error.
+func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string, uses int64) error {
 	if _, err := r.auth.RoleID.Read(); err != nil {
 		return nil
+	}
+	removeLimit := fmt.Sprintf("Signet logs in at every start and at least daily, so run `vault write %s secret_id_num_uses=0` before you create the next SecretID", r.path)
+	if uses == 1 {
+		return fmt.Errorf("%s was left unchanged because the new SecretID allows only one login, which testing it would spend. %s", r.auth.SecretID, removeLimit)
 	}
 	auth := r.auth
 	auth.SecretID = config.Secret{File: secretIDFile}
@@ -195,7 +201,13 @@ func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string) error {
 	}
 	_, err = conn.Read(cmd.Context(), "auth/token/lookup-self", nil)
 	if !errors.Is(err, vaultapi.ErrLoginRejected) {
+		if uses > 0 {
+			cmd.PrintErrf("warning: the new SecretID has only %s left. %s\n", cli.Plural(int(uses-1), "login"), removeLimit)
+		}
 		return nil
+	}
+	if errors.Is(err, vaultapi.ErrAddressRejected) {
+		return fmt.Errorf("%s was left unchanged because Vault does not accept the new SecretID from this host: %w", r.auth.SecretID, err)
 	}
 	return fmt.Errorf("%s was left unchanged because Vault at %s rejected a login with the new SecretID and the RoleID in %s. Either the SecretID or the RoleID does not belong to %s. If that role was deleted, `signet vault init --config %s %s` recreates it and writes new credentials for %s. The login error was: %w",
 		r.auth.SecretID, r.cfg.Vault.Address, r.auth.RoleID, r.path, shellword.Quote(r.cfg.Path()), r.identity.Flag(), r.identity.Setting, err)

@@ -3,6 +3,7 @@ package setupcmd
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -52,6 +53,7 @@ SecretID expires.`,
 			} else {
 				err = r.wrap(cmd, host)
 			}
+			cmd.PrintErr(r.login.Scope())
 			err = r.login.Hint(err)
 			r.login.Record(audit.Record{}, err)
 			return err
@@ -82,7 +84,7 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 	if err != nil {
 		return fmt.Errorf("creating a SecretID: %w", err)
 	}
-	err = r.write(cmd, file, func() (string, error) { return created.ID, nil })
+	err = r.write(cmd, file, func() (secretid.Secret, error) { return created, nil })
 	if err != nil {
 		return r.revokeUnused(ctx, err, created.Accessor)
 	}
@@ -101,7 +103,9 @@ func (r *appRole) wrap(cmd *cobra.Command, host string) error {
 	if err != nil {
 		return fmt.Errorf("creating a SecretID: %w", err)
 	}
-	token, err := r.login.Conn.Wrap(ctx, map[string]string{"secret_id": created.ID, "secret_id_accessor": created.Accessor}, wrapTTL)
+	token, err := r.login.Conn.Wrap(ctx, map[string]string{
+		"secret_id": created.ID, "secret_id_accessor": created.Accessor, "secret_id_num_uses": strconv.FormatInt(created.Uses, 10),
+	}, wrapTTL)
 	if err != nil {
 		return r.revokeUnused(ctx, fmt.Errorf("wrapping the SecretID: %w", err), created.Accessor)
 	}

@@ -2,6 +2,7 @@ package setupcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"signet/admin/secretid"
 	"signet/audit"
 	"signet/cmd/signet/internal/cli"
+	"signet/vaultkeys/vaultapi"
 )
 
 // secretIDRevokeOptions holds the flags of `signet vault secret-id revoke`.
@@ -39,7 +41,9 @@ cannot be told apart, so revoking one such SecretID revokes the tokens of all of
 --logins revokes all of the role's tokens, even if no SecretID is selected. Hosts with a
 valid SecretID log in again automatically.
 
-Finding the tokens requires scanning all tokens in Vault, at about 1,000 per second.`,
+Finding the tokens requires scanning all tokens in Vault, at about 1,000 per second.
+Batch tokens cannot be revoked. If the role issues them, the command revokes everything
+else, and then fails with instructions.`,
 		Example: `  signet vault secret-id revoke --config signet.yaml --for app2
   signet vault secret-id revoke --config signet.yaml --accessor 84896a0c-1347-aa90-a4f6-aca8b7558780 --yes
   signet vault secret-id revoke --config signet.yaml --logins`,
@@ -96,12 +100,13 @@ func (o *secretIDRevokeOptions) run(cmd *cobra.Command, r *appRole) error {
 			cli.Sanitize(strings.Join(hosts, ", ")), processes, r.command("new --for HOST"))
 	}
 	if o.DryRun {
-		return nil
+		return r.checkRevocable(cmd)
 	}
-	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.ErrOrStderr(), "Revoke?", "yes"); err != nil {
+	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.ErrOrStderr(), r.login.Scope()+"Revoke?", "yes"); err != nil {
 		return err
 	}
 	err = o.revoke(cmd, r, ids)
+	cmd.PrintErr(r.login.Scope())
 	r.login.Record(audit.Record{}, err)
 	return err
 }
@@ -186,6 +191,24 @@ func (o *secretIDRevokeOptions) revoke(cmd *cobra.Command, r *appRole, ids []sec
 			r.latestTokenExpiry(ctx), r.command("revoke --logins"), err)
 	}
 	cli.PrintStatus(cmd, "revoked", "Vault tokens", strconv.Itoa(revoked))
+	return r.checkRevocable(cmd)
+}
+
+// checkRevocable returns an error if the role issues batch tokens. Its remedy relies on
+// Vault denying every token whose entity no longer exists.
+func (r *appRole) checkRevocable(cmd *cobra.Command) error {
+	batch, err := secretid.IssuesBatchTokens(cmd.Context(), r.login.Conn, r.path)
+	switch {
+	case errors.Is(err, vaultapi.ErrPermissionDenied): // a token may be allowed only to revoke
+		cmd.PrintErrf("warning: any batch tokens stay valid; run `signet vault check` to see whether the role issues them, because your token cannot tell: %v\n", err)
+	case err != nil:
+		return fmt.Errorf("checking for batch tokens, which cannot be revoked: %w", err)
+	case batch:
+		return fmt.Errorf("%[1]s issues batch tokens, which Vault cannot revoke, so they can be used until %[2]s. "+
+			"To invalidate them all, have a Vault administrator delete the role's entity after the SecretIDs are revoked (hosts with a valid SecretID log in again automatically): "+
+			"`vault delete identity/entity/id/$(vault write -field=id identity/lookup/entity alias_name=$(vault read -field=role_id %[1]s/role-id) alias_mount_accessor=$(vault read -field=accessor sys/%[3]s))`",
+			r.path, r.latestTokenExpiry(cmd.Context()), r.identity.Login.Path())
+	}
 	return nil
 }
 

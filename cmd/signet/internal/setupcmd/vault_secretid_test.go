@@ -141,3 +141,27 @@ redis: {tls: {}}
 		})
 	}
 }
+
+// The result must say if batch tokens may remain, and if it concerns another namespace.
+func TestRevokeCannotReadTokenType(t *testing.T) {
+	for status, code := range map[int]int{http.StatusForbidden: clitest.ExitOK, http.StatusInternalServerError: clitest.ExitFailed} {
+		mux := http.NewServeMux()
+		mux.Handle("/v1/sys/auth", clitest.Respond(status, `{"errors":["no"]}`))
+		mux.Handle("/", clitest.Respond(http.StatusOK, `{"data":{}}`))
+		server := httptest.NewServer(mux)
+		t.Cleanup(server.Close)
+		t.Setenv("VAULT_TOKEN", "operator-token")
+		t.Setenv("VAULT_ADDR", "")
+		t.Setenv("VAULT_NAMESPACE", "prod")
+		path := testutil.TempFile(t, "signet.yaml", `issuer: https://tokens.example.com
+vault: {address: "`+server.URL+`", insecure: true, auth: {method: approle, role_id: {file: role_id}, secret_id: {file: secret_id}}}
+rings: [{name: signet-es256}]
+redis: {tls: {}}
+`)
+		_, stderr := signet.Run(t, code, "vault", "secret-id", "revoke", "--logins", "--yes", "--config", path)
+		clitest.WantContains(t, stderr, "batch tokens")
+		if strings.Count(stderr, `namespace "prod"`) < 2 {
+			t.Errorf("want the namespace before the plan and with the result, got:\n%s", stderr)
+		}
+	}
+}

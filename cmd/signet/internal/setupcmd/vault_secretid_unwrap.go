@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"signet/admin/secretid"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/server/connect"
@@ -49,7 +51,7 @@ and can be used only once. The command does not need your own Vault token.`,
 				return errors.New("stdin is empty or starts with a blank line: pass the wrapping token on stdin")
 			}
 			tokenUsed := false
-			err = r.write(cmd, file, func() (string, error) {
+			err = r.write(cmd, file, func() (secretid.Secret, error) {
 				secret, err := unwrap(cmd, r.cfg.Vault, token)
 				tokenUsed = err == nil
 				return secret, err
@@ -93,26 +95,28 @@ func readVaultToken(ctx context.Context, in io.Reader) (string, error) {
 }
 
 // unwrap returns the SecretID in a wrapping token.
-func unwrap(cmd *cobra.Command, v config.Vault, token string) (string, error) {
+func unwrap(cmd *cobra.Command, v config.Vault, token string) (secretid.Secret, error) {
 	ctx := cmd.Context()
 	creds := vaultapi.Token(func() (string, error) { return token, nil })
 	conn, err := connect.Vault(v, cli.Version(cmd), vaultapi.Config{Credentials: creds, Timeout: cli.CheckTimeout})
 	if err != nil {
-		return "", err
+		return secretid.Secret{}, err
 	}
 	var wrapped struct {
-		SecretID string `json:"secret_id"`
+		SecretID string      `json:"secret_id"`
+		Uses     json.Number `json:"secret_id_num_uses"` // a number from Vault, or a string from `new --for`
 	}
 	err = conn.Unwrap(ctx, token, &wrapped)
 	if err != nil && !errors.Is(err, vaultapi.ErrUnavailable) {
-		return "", fmt.Errorf("cannot unwrap the token: it has expired, was already used, or is not a wrapping token from this Vault. "+
+		return secretid.Secret{}, fmt.Errorf("cannot unwrap the token: it has expired, was already used, or is not a wrapping token from this Vault. "+
 			"Unless someone on your team used it, the SecretID may have been intercepted, so revoke it and create another. The error was: %w", err)
 	}
 	if err != nil {
-		return "", fmt.Errorf("contacting Vault at %s: %w", v.Address, err)
+		return secretid.Secret{}, fmt.Errorf("contacting Vault at %s: %w", v.Address, err)
 	}
 	if wrapped.SecretID == "" {
-		return "", errors.New("the wrapping token does not contain a SecretID")
+		return secretid.Secret{}, errors.New("the wrapping token does not contain a SecretID")
 	}
-	return wrapped.SecretID, nil
+	uses, _ := wrapped.Uses.Int64() // zero if absent
+	return secretid.Secret{ID: wrapped.SecretID, Uses: uses}, nil
 }
