@@ -83,7 +83,10 @@ func New(cfg Config) *Collector {
 	c := &Collector{
 		cfg: cfg, unit: cmp.Or(cfg.Unit, Hour), dimensions: map[string]*dimension{}, replicas: map[string]*Replica{},
 		keys: map[string]*key{}, lastSigned: map[version]time.Time{}, kidRevoked: map[version]bool{},
-		revoked: revocations{inVaultLog: map[version]RevokedKey{}, versions: map[version]versionRecords{}},
+		revoked: revocations{
+			retirements: map[string][]*retirement{}, retiredBy: map[version]*retirement{},
+			versions: map[version]versionRecords{}, byKID: map[string]version{},
+		},
 		clients: clientsHistory{replicas: map[string]*replicaClients{}},
 	}
 	if cfg.Unit == "" && !cfg.Since.IsZero() && !cfg.Until.IsZero() {

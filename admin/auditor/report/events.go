@@ -43,8 +43,11 @@ func (e *Event) Logout() bool {
 	return e.Reason == "" && ok && slices.Contains(logoutTargets, target)
 }
 
-// commandPrefix starts the Kind of an event that records a CLI command.
-const commandPrefix = "signet "
+// These prefixes start the Kind of a CLI command and of a refresh token event.
+const (
+	commandPrefix = "signet "
+	refreshPrefix = "refresh "
+)
 
 // Command reports whether the event records a CLI command.
 func (e *Event) Command() bool { return strings.HasPrefix(e.Kind, commandPrefix) }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -19,7 +18,7 @@ type RevokedKey struct {
 	KID     string    `json:"kid,omitempty"` // empty if no record mentions the version
 	Time    time.Time `json:"time"`
 	// User is the OS user who ran `signet keys revoke`. It is empty if the record of that
-	// command was not among the inputs.
+	// command was not among the inputs, or if several different commands fit.
 	User string `json:"user,omitempty"`
 	// Identity is the Vault identity that retired the version. It is set only if Vault's
 	// audit log shows that the version's tokens may still have been valid at the time.
@@ -32,9 +31,12 @@ type RevokedKey struct {
 // revocations collects evidence of revoked keys from both Vault's audit log and the
 // issuance records, since either may be missing.
 type revocations struct {
-	inVaultLog map[version]RevokedKey
-	commands   []audit.Record // records of `signet keys revoke` commands
-	versions   map[version]versionRecords
+	retirements map[string][]*retirement // by key, oldest first
+	retiredBy   map[version]*retirement
+
+	commands []*audit.Record // records of `signet keys revoke` commands
+	versions map[version]versionRecords
+	byKID    map[string]version
 }
 
 // versionRecords holds what the issuance records say about a key version.
@@ -46,7 +48,7 @@ type versionRecords struct {
 // observe adds a record from the reporting period.
 func (rs *revocations) observe(r *audit.Record) {
 	if r.Event == audit.EventCommand && r.Kind == audit.KeysRevoke && len(rs.commands) < maxChanges {
-		rs.commands = append(rs.commands, *r)
+		rs.commands = append(rs.commands, new(*r))
 	}
 	if r.KID == "" || r.KeyVersion == 0 {
 		return
@@ -61,6 +63,9 @@ func (rs *revocations) observe(r *audit.Record) {
 		info.retiredAt = r.Time
 	}
 	rs.versions[v] = info
+	if !known {
+		rs.byKID[r.KID] = v
+	}
 }
 
 // addKID learns a version's kid from a record of any period. Vault does not list the kid of
@@ -86,74 +91,43 @@ func (c *Collector) hasRevokedKID(v version) (revoked, known bool) {
 	return revoked, known
 }
 
-// addEmergency adds the versions in the range [from, to), which the given change retired
-// before their tokens had expired.
-func (rs *revocations) addEmergency(change *Change, from, to int) {
-	for n := from; n < to && len(rs.inVaultLog) < maxVersions; n++ {
-		rs.inVaultLog[version{change.Key, n}] = RevokedKey{Time: change.Time, Identity: change.Name(), Actor: change.Describe()}
+// addRetirement adds a change that retired the versions in the range [from, to).
+func (rs *revocations) addRetirement(change *Change, from, to int) {
+	if from >= to || len(rs.retirements[change.Key]) >= maxVersions {
+		return
+	}
+	r := &retirement{Change: *change, from: from, to: to}
+	rs.retirements[r.Key] = append(rs.retirements[r.Key], r)
+	for n := from; n < to && len(rs.retiredBy) < maxVersions; n++ {
+		// Restoring a lowered minimum retires a version again, but is never an emergency.
+		if v := (version{r.Key, n}); r.Emergency || rs.retiredBy[v] == nil {
+			rs.retiredBy[v] = r
+		}
 	}
 }
 
 // keys returns the revoked versions in chronological order.
 func (rs *revocations) keys() (out []RevokedKey) {
-	all := maps.Clone(rs.inVaultLog)
-	for v, info := range rs.versions {
-		command := rs.commandFor(v, info)
-		if command == nil {
+	all := maps.Clone(rs.versions)
+	for v := range rs.retiredBy {
+		all[v] = rs.versions[v]
+	}
+	for v, info := range all {
+		key := RevokedKey{Ring: truncate(v.ring), Version: v.number, KID: truncate(info.kid)}
+		commands := rs.commandsFor(v)
+		switch r := rs.retiredBy[v]; {
+		case r != nil && r.Emergency:
+			key.Time, key.Identity, key.Actor = r.Time, r.Name(), r.Describe()
+		case len(commands) > 0:
+			key.Time = commands[0].Time.UTC()
+		default:
 			continue
 		}
-		key := all[v]
-		key.Time, key.User = cmp.Or(key.Time, command.Time.UTC()), truncate(command.User)
-		key.StatedReason = truncate(command.StatedReason())
-		all[v] = key
-	}
-	for v, key := range all {
-		key.Ring, key.Version, key.KID = truncate(v.ring), v.number, truncate(rs.versions[v].kid)
+		key.User, key.StatedReason = revoker(commands)
 		out = append(out, key)
 	}
 	slices.SortFunc(out, func(a, b RevokedKey) int {
 		return cmp.Or(a.Time.Compare(b.Time), strings.Compare(a.Ring, b.Ring), a.Version-b.Version)
 	})
 	return out
-}
-
-// commandTail is how long a command usually continues after it has retired a version. Its
-// record is written when it ends.
-const commandTail = 2 * time.Second
-
-// commandFor returns the `signet keys revoke` command that revoked version v, or nil.
-//
-// A command's record contains only the flags, which identify neither the versions that --all
-// selected nor the older versions that were deleted along with the target. If no successful
-// command names v, commandFor therefore chooses among the commands that ran within a minute
-// of when a replica observed v's retirement. It prefers a successful one, then one that had
-// ended by that time, then the nearest.
-func (rs *revocations) commandFor(v version, info versionRecords) (best *audit.Record) {
-	var bestRank time.Duration
-	for i := range rs.commands {
-		command := &rs.commands[i]
-		if command.Ring != "" && command.Ring != v.ring {
-			continue
-		}
-		named := slices.Contains(command.Flags, "--kid="+info.kid) ||
-			command.Ring != "" && slices.Contains(command.Flags, "--version="+strconv.Itoa(v.number))
-		succeeded := command.Reason == ""
-		if named && succeeded {
-			return command
-		}
-		rank := info.retiredAt.Sub(command.Time).Abs()
-		if info.retiredAt.IsZero() || rank > time.Minute {
-			continue
-		}
-		if command.Time.Sub(info.retiredAt) > commandTail {
-			rank += time.Minute
-		}
-		if !succeeded {
-			rank += time.Hour
-		}
-		if best == nil || rank < bestRank {
-			best, bestRank = command, rank
-		}
-	}
-	return best
 }

@@ -44,7 +44,7 @@ func TestRevokedKeys(t *testing.T) {
 			j.add(at, audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "bob", Flags: []string{"--all=true"}, Reason: "permission denied"})
 			revoke(j, "", "", "--all=true")
 			retire(j, at.Add(time.Second))
-		}, revokedByCommand},
+		}, []report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at}}},
 		"after a command for another version": {func(j *journal) {
 			j.add(at, audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "bob", Ring: "es", Flags: []string{"--reason=INC-1", "--version=7"}})
 			retire(j, at)
@@ -55,10 +55,17 @@ func TestRevokedKeys(t *testing.T) {
 			retire(j, at.Add(9*time.Second))
 			j.add(at.Add(13*time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "bob", Flags: []string{"--all=true"}})
 		}, revokedByCommand},
-		"nearest of two commands": {func(j *journal) {
+		"two commands between polls": {func(j *journal) {
 			j.add(at.Add(-30*time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "bob", Flags: []string{"--all=true"}})
 			revoke(j, "", "", "--all=true")
 			retire(j, at.Add(time.Second))
+		}, []report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at.Add(-30 * time.Second)}}},
+		"after a routine retirement": {func(j *journal) {
+			k := newVaultKey(j)
+			k.rotate(at.Add(-3 * hour))
+			k.configure(at.Add(-3*hour), 2, 1, "min_encryption_version")
+			k.configure(at.Add(-hour), 2, 2, "min_decryption_version")
+			revoke(j, "es", "", "--version=1")
 		}, revokedByCommand},
 		"Vault's audit log only": {
 			func(j *journal) { emergencyRotate(j, at) },

@@ -58,6 +58,7 @@ func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	// reconcileCfg.Keys lists the key rings first, followed by Signet's other keys.
 	readKeys(cmd.Context(), cli.AsOperator(cmd, cfg), reconcileCfg.Keys[len(cfg.Rings):], collector)
 	r := collector.Report()
+	r.AddSubjects(cmd.Context(), o.records)
 	r.SetComparison(comparison)
 	r.Rules = reconcileCfg.Rules
 	r.Sources = report.Sources{Issuer: cfg.Issuer, Files: o.sourceFiles(), Command: o.command}
@@ -161,8 +162,8 @@ func readKeys(ctx context.Context, login *cli.OperatorLogin, otherKeys []reconci
 		collector.AddNote("Key ages could not be read from Vault: %v.", err)
 		return
 	}
-	if login.AddressOverridden() {
-		collector.AddNote("The keys were read from the Vault at %s (VAULT_ADDR) instead of the configured %s.", login.Vault.Address, cfg.Vault.Address)
+	if login.Overridden() {
+		collector.AddNote("The keys were read from the Vault at %s.", login.Target())
 	}
 	paths := transit.Paths{Mount: cfg.Vault.TransitMount}
 	for i := range cfg.Rings {

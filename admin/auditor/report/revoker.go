@@ -1,0 +1,135 @@
+package report
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"signet/audit"
+)
+
+// This file decides which `signet keys revoke` command revoked a version. A command's record
+// has only its flags and the time at which it ended, so the decision rests on that time.
+
+const (
+	// commandTail is how long a command usually continues after it has retired a version,
+	// and maxCommandTail is how long it may continue.
+	commandTail    = 2 * time.Second
+	maxCommandTail = time.Minute
+	// clockSkew is how far the clock of the operator's host may differ from Vault's.
+	clockSkew = 5 * time.Second
+)
+
+// A retirement is a change in Vault's audit log that retired the versions in [from, to).
+type retirement struct {
+	Change
+	from, to int
+}
+
+// commandsFor returns the commands that may have revoked v. The time at which a replica
+// noticed the retirement is only a substitute for Vault's log, because several commands can
+// run between two of the replica's polls.
+func (rs *revocations) commandsFor(v version) (fit []*audit.Record) {
+	if r := rs.retiredBy[v]; r != nil {
+		fit = rs.commandsAt(r)
+		if r.Emergency { // v was revoked then, whoever named it later
+			return fit
+		}
+	} else if seen := rs.versions[v].retiredAt; !seen.IsZero() {
+		fit = rs.commandsBetween(seen.Add(-time.Minute), seen, func(command *audit.Record) bool {
+			return rs.selects(command, v.ring, func(n int) bool {
+				return rs.versions[version{v.ring, n}].retiredAt.Sub(seen).Abs() <= commandTail
+			})
+		})
+	}
+	if len(fit) > 0 {
+		return fit
+	}
+	// Revoking a version that is already retired changes only the revocation list.
+	for _, command := range rs.commands {
+		byKID := slices.Contains(command.Flags, "--kid="+rs.versions[v].kid)
+		byNumber := command.Ring == v.ring && slices.Contains(command.Flags, "--version="+strconv.Itoa(v.number))
+		if succeeded := command.Reason == ""; succeeded && (byKID || byNumber) {
+			fit = append(fit, command)
+		}
+	}
+	return fit
+}
+
+// commandsAt returns the commands that may have made the change r. They include failed
+// commands, because a command can fail after it has changed Vault.
+func (rs *revocations) commandsAt(r *retirement) []*audit.Record {
+	fit := rs.commandsBetween(r.Time.Add(-clockSkew), r.Time.Add(clockSkew), func(command *audit.Record) bool {
+		otherToken := command.DisplayName != "" && command.DisplayName != r.DisplayName
+		return !otherToken && rs.selects(command, r.Key, func(n int) bool { return r.from <= n && n < r.to })
+	})
+	// If each command follows a change of its own, they ran one after another.
+	followers := map[*retirement][]*audit.Record{}
+	for _, command := range fit {
+		own := rs.retirementBefore(r.Key, command.Time)
+		if own == nil || followers[own] != nil {
+			return fit
+		}
+		followers[own] = []*audit.Record{command}
+	}
+	return followers[r]
+}
+
+// retirementBefore returns the ring's last retirement that a command which ended at the
+// given time can have made, or nil.
+func (rs *revocations) retirementBefore(ring string, end time.Time) *retirement {
+	all := rs.retirements[ring]
+	i, _ := slices.BinarySearchFunc(all, end, func(r *retirement, t time.Time) int { return r.Time.Compare(t) })
+	if i == 0 || end.Sub(all[i-1].Time) > maxCommandTail {
+		return nil
+	}
+	return all[i-1]
+}
+
+// commandsBetween returns the matching commands that can have made a change between from and
+// to. It considers slow commands only if no other fits.
+func (rs *revocations) commandsBetween(from, to time.Time, match func(*audit.Record) bool) (fit []*audit.Record) {
+	for _, tail := range []time.Duration{commandTail, maxCommandTail} {
+		for _, command := range rs.commands {
+			if !command.Time.Before(from) && command.Time.Sub(to) <= tail && match(command) {
+				fit = append(fit, command)
+			}
+		}
+		if len(fit) > 0 {
+			break
+		}
+	}
+	return fit
+}
+
+// selects reports whether the command's flags select one of the ring's retired versions.
+func (rs *revocations) selects(command *audit.Record, ring string, retired func(number int) bool) bool {
+	if command.Ring != "" && command.Ring != ring {
+		return false
+	}
+	for _, flag := range command.Flags {
+		switch name, value, _ := strings.Cut(flag, "="); name {
+		case "--version": // also limits --all
+			if n, _ := strconv.Atoi(value); n > 0 {
+				return retired(n)
+			}
+		case "--kid":
+			if v := rs.byKID[value]; v.ring == ring && retired(v.number) {
+				return true
+			}
+		}
+	}
+	return slices.Contains(command.Flags, "--all=true")
+}
+
+// revoker returns the user and the reason of the commands, or empty strings if they differ.
+func revoker(commands []*audit.Record) (user, reason string) {
+	for i, command := range commands {
+		if i > 0 && (command.User != user || command.StatedReason() != reason) {
+			return "", ""
+		}
+		user, reason = command.User, command.StatedReason()
+	}
+	return truncate(user), truncate(reason)
+}

@@ -1,0 +1,74 @@
+package report_test
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/report"
+	"signet/audit"
+	"signet/vaultkeys/lifecycle"
+)
+
+func TestRevokerFollowsVaultsLog(t *testing.T) {
+	const all = "--all=true"
+	at := func(ms int) time.Time { return baseTime.Add(day + time.Duration(ms)*time.Millisecond) }
+	ended := func(ms int, user string, flags ...string) audit.Record {
+		return audit.Record{Time: at(ms), User: user, Flags: flags}
+	}
+	type commands = []audit.Record
+	for name, c := range map[string]struct {
+		changes  []int // when Vault retired versions 1, 2 and so on, in milliseconds
+		commands commands
+		want     string // the revoker of each version
+	}{
+		"one after another":       {[]int{0, 200}, commands{ended(100, "ada", all), ended(300, "bob", all)}, "ada bob"},
+		"overlapping":             {[]int{0, 50}, commands{ended(100, "ada", all), ended(300, "bob", all)}, "? ?"},
+		"one change for both":     {[]int{0}, commands{ended(100, "ada", all), ended(300, "bob", "--version=1")}, "?"},
+		"repeated by its user":    {[]int{0}, commands{ended(100, "ada", all), ended(300, "ada", "--version=1")}, "ada"},
+		"with two reasons":        {[]int{0}, commands{ended(100, "ada", all), ended(300, "ada", all, "--reason=x")}, "?"},
+		"unknown kid":             {[]int{0}, commands{ended(50, "bob", "--kid=other"), ended(100, "ada", all)}, "ada"},
+		"another ring's kid":      {[]int{0}, commands{ended(50, "bob", "--kid=rs-1"), ended(100, "ada", all)}, "ada"},
+		"overlapping, by kid":     {[]int{0, 50}, commands{ended(100, "ada", "--kid=kid-1"), ended(300, "bob", "--kid=kid-2")}, "? bob"},
+		"another version":         {[]int{0}, commands{ended(50, "bob", all, "--version=2"), ended(100, "ada", all)}, "ada"},
+		"named later":             {[]int{0}, commands{ended(100, "ada", all), ended(15_000, "bob", "--kid=kid-1")}, "ada"},
+		"only named later":        {[]int{0}, commands{ended(120_000, "bob", "--kid=kid-1")}, "?"},
+		"first record is missing": {[]int{0, 200}, commands{ended(300, "bob", all)}, "? bob"},
+		"ended before the change": {[]int{0}, commands{ended(-6000, "bob", all)}, "?"},
+		"slow":                    {[]int{0}, commands{ended(30_000, "ada", all)}, "ada"},
+		"clock behind":            {[]int{0, 120_000}, commands{ended(-3000, "ada", all), ended(117_000, "bob", all)}, "ada bob"},
+		"clock behind, close":     {[]int{0, 500}, commands{ended(-250, "ada", all), ended(250, "bob", all)}, "? ?"},
+		"another ring":            {[]int{0}, commands{{Time: at(50), User: "bob", Flags: []string{all}, Ring: "rs"}, ended(100, "ada", all)}, "ada"},
+		"failed after the change": {[]int{0}, commands{{Time: at(50), User: "ada", Flags: []string{all}, Reason: "Redis is down"}}, "ada"},
+		"another Vault token": {[]int{0}, commands{
+			{Time: at(50), User: "bob", Flags: []string{all}, DisplayName: "oidc-bob"},
+			{Time: at(100), User: "ada", Flags: []string{all}, DisplayName: "approle"},
+		}, "ada"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := newJournal(report.Config{Rings: []lifecycle.RingConfig{ring}})
+			j.issue(baseTime, audit.Record{Ring: "rs", KeyVersion: 1, KID: "rs-1"})
+			k := newVaultKey(j)
+			for i, ms := range c.changes {
+				k.rotate(at(ms))
+				k.configure(at(ms), i+2, i+2, "min_encryption_version", "min_decryption_version")
+				j.add(at(ms+9000), audit.Record{Event: audit.EventKeys, Kind: "retired", Ring: "es", KeyVersion: i + 1, KID: fmt.Sprint("kid-", i+1)})
+			}
+			for _, command := range c.commands {
+				command.Event, command.Kind = audit.EventCommand, audit.KeysRevoke
+				j.add(command.Time, command)
+			}
+			var users []string
+			for _, key := range j.Report().Keys.Revoked {
+				if key.Ring == "es" {
+					users = append(users, cmp.Or(key.User, "?"))
+				}
+			}
+			if got := strings.Join(users, " "); got != c.want {
+				t.Errorf("got revokers %q, want %q", got, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,23 @@
+package auditcmd
+
+import (
+	"testing"
+	"time"
+
+	"signet/audit"
+	"signet/audit/recordstest"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
+)
+
+// The session's last token may precede the reporting period.
+func TestReportNamesUserOfReplayedSession(t *testing.T) {
+	f := clitest.NewDeployment(t)
+	records := &recordstest.Chain{Replica: "signet-0"}
+	records.Add(time.Now().Add(-72*time.Hour), audit.Record{Event: audit.EventToken, Batch: 1, SID: "s", Subject: "user:<b>alice"})
+	records.Add(time.Now().Add(-time.Hour), audit.Record{Event: audit.EventRefresh, Kind: "reuse", SID: "s"})
+	path := testutil.TempFile(t, "records.jsonl", records.Text())
+	out := path + ".html"
+	signet.Run(t, clitest.ExitOK, "audit", "report", "--config", f.Config, "--records", path, "--since", "1d", "--out", out)
+	clitest.WantContains(t, string(testutil.ReadFile(t, out)), "user:&lt;b&gt;alice")
+}
