@@ -44,7 +44,8 @@ type Report struct {
 	Notes []string       `json:"notes,omitempty"` // remarks that qualify or explain the verdict
 	Rules logmerge.Rules `json:"rules"`           // set by the caller of Run
 
-	Coverage logmerge.Coverage `json:"-"`
+	Coverage       logmerge.Coverage `json:"-"`
+	OtherNamespace string            `json:"-"` // see [Config.OtherNamespace]; also in Notes
 
 	replicas         []records.Replica // replicas whose records were provided, excluding CLI commands
 	chainBroken      bool              // a hash chain is broken, or some records are unreadable

@@ -40,6 +40,7 @@ type Subject struct {
 type claims struct {
 	JTI    string  `json:"jti"`
 	SID    string  `json:"sid"`
+	Iss    any     `json:"iss"` // of any type, so that a forgery can still be traced
 	Sub    string  `json:"sub"`
 	Client string  `json:"client_id"`
 	Aud    any     `json:"aud"` // string or array (RFC 7519 section 4.1.3)

@@ -36,12 +36,19 @@ type Config struct {
 	Hasher vaultlog.Hasher
 	// Keys, if not nil, supplies the keys that verify the token's signature.
 	Keys KeySource
+	// Issuer and Now, if set, are compared with the token's iss and expiry. They affect only
+	// the notes.
+	Issuer string
+	Now    time.Time
+	// OtherNamespace, if set, explains that Filter.Namespace is not the deployment's
+	// namespace. A missing signature is then no sign of a forgery.
+	OtherNamespace string
 }
 
 // Run traces the subject s, which is a token or a jti. A token that is missing from the
 // logs is not an error; the report's verdict says that it was not found.
 func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
-	r := &Report{Subject: *s, Signatures: []Signature{}, Records: []*Record{}}
+	r := &Report{Subject: *s, Signatures: []Signature{}, Records: []*Record{}, OtherNamespace: cfg.OtherNamespace}
 	if err := r.searchRecords(ctx, cfg.Records); err != nil {
 		return nil, err
 	}
@@ -71,7 +78,7 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	if r.Verdict == Signed && r.hasRecords() {
 		r.Verdict = r.recordsVerdict()
 	}
-	if !r.Found {
+	if !r.Found && r.OtherNamespace == "" {
 		r.Bypasses = search.bypassesUntil(s.Iat)
 	}
 	if s.IsToken {
@@ -81,6 +88,7 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 			r.Verdict = NotGenuine
 		}
 	}
+	r.noteValidity(cfg.Issuer, cfg.Now)
 	r.addNotes(search)
 	r.removeInputs()
 	return r, nil
@@ -266,6 +274,9 @@ func (r *Report) missingAt(at time.Time, tolerance time.Duration) []string {
 const timeTolerance = 10 * time.Second
 
 func (r *Report) addNotes(search *logSearch) {
+	if r.OtherNamespace != "" {
+		r.note("%s", r.OtherNamespace)
+	}
 	r.noteSignatures()
 	r.noteUnrecordedKeys()
 	r.noteOtherAddress()
@@ -291,6 +302,23 @@ func (r *Report) addNotes(search *logSearch) {
 
 func (r *Report) note(format string, args ...any) {
 	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
+}
+
+// noteValidity notes two reasons why an API rejects a token although Vault signed it.
+func (r *Report) noteValidity(issuer string, now time.Time) {
+	expiry, thirdParty := r.Subject.Exp, false
+	for _, record := range r.ownRecords() {
+		thirdParty = record.Profile != "" // a profile sets its own iss
+		if !r.Subject.IsToken {
+			expiry = parseNumericDate(float64(record.Expiry))
+		}
+	}
+	if !expiry.IsZero() && !now.Before(expiry) {
+		r.note("the token expired at %s", rfc3339(expiry))
+	}
+	if iss, _ := r.Subject.claims.Iss.(string); r.Subject.IsToken && issuer != "" && iss != issuer && !thirdParty {
+		r.note("the token's iss is %.200q, but the configured issuer is %q; it may come from another deployment", iss, issuer)
+	}
 }
 
 func (r *Report) noteSignatures() {
@@ -376,7 +404,7 @@ func (r *Report) noteCoverage() {
 	switch {
 	case r.Log.IsEmpty():
 		r.note("the provided Vault audit log contains no audit entries")
-	case r.Found || issuedAt.IsZero():
+	case r.Found || issuedAt.IsZero() || r.OtherNamespace != "":
 	case len(missing) > 0:
 		r.note("the token was issued at %s, but %s", rfc3339(issuedAt), missing[0])
 	case len(r.Bypasses) > 0:

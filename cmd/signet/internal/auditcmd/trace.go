@@ -130,6 +130,12 @@ func runTrace(cmd *cobra.Command, o traceOptions) error {
 		},
 		Hasher: &traceHasher{login: login, device: o.device},
 		Keys:   keys,
+		Issuer: cfg.Issuer,
+		Now:    time.Now(),
+	}
+	if login.NamespaceOverridden() && cfg.Path() != "" {
+		c.OtherNamespace = fmt.Sprintf("VAULT_NAMESPACE limited the search to the %s, but %s uses the %s; unset the variable to search there",
+			cli.DescribeNamespace(login.Vault), cfg.Path(), cli.DescribeNamespace(cfg.Vault))
 	}
 	c.Records.TempDir = os.TempDir() // stdin is copied there, because the records may be read twice
 	var worstErr error
@@ -175,6 +181,8 @@ func traceError(report *trace.Report) error {
 		return nil
 	case report.Log.IsEmpty():
 		return errors.New("the provided Vault log has no audit entries; check that --vault-log names the right file")
+	case report.OtherNamespace != "":
+		return errors.New("no matching signature found: " + report.OtherNamespace)
 	}
 	return errors.New("no matching signature found in Vault's audit log")
 }
@@ -343,8 +351,13 @@ func (o *traceOptions) loadConfig(cmd *cobra.Command) (*config.Config, error) {
 	}
 	installed := o.configPath == cli.InstalledConfig
 	if errors.Is(err, fs.ErrNotExist) || installed && errors.Is(err, fs.ErrPermission) {
-		cmd.PrintErrf("note: no readable %s found; assuming that the transit mount is named %s, and using VAULT_ADDR if Vault must be contacted\n", cli.LocalConfig, config.DefaultTransitMount)
-		return &config.Config{Vault: config.Vault{TransitMount: config.DefaultTransitMount}}, nil
+		cfg = &config.Config{Vault: config.Vault{TransitMount: config.DefaultTransitMount}}
+		mount := config.DefaultTransitMount
+		if login := cli.AsOperator(cmd, cfg); login.NamespaceOverridden() {
+			mount += " and is in the " + cli.DescribeNamespace(login.Vault) + " (VAULT_NAMESPACE)"
+		}
+		cmd.PrintErrf("note: no readable %s found; assuming that the transit mount is named %s, and using VAULT_ADDR if Vault must be contacted\n", cli.LocalConfig, mount)
+		return cfg, nil
 	}
 	if err == nil && installed {
 		// Ignore audit.file in the installed configuration. That file holds only this

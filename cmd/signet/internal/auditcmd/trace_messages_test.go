@@ -13,6 +13,8 @@ import (
 
 	"signet/admin/auditor/trace"
 	"signet/admin/auditor/vaultlog"
+	"signet/audit"
+	"signet/audit/recordstest"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
 )
@@ -82,6 +84,75 @@ func TestBypassDescriptionStartsWithTimeAndActor(t *testing.T) {
 		got := describeBypass(&c.bypass)
 		if !strings.HasPrefix(got, "at 2026-03-01") || !strings.HasSuffix(got, c.want) {
 			t.Errorf("got %q, want the time followed by %q", got, c.want)
+		}
+	}
+}
+
+func TestTraceNamesBothNamespaces(t *testing.T) {
+	f := newTraceFixture(t, unhashedLog)
+	config := testutil.TempFile(t, "signet.yaml", clitest.ValidConfig)
+	t.Setenv("VAULT_NAMESPACE", "prod")
+	stdout, stderr := f.trace(clitest.ExitFailed, f.token, "-", "--vault-log", f.logPath, "--config", config)
+	clitest.WantContains(t, stdout, "VAULT_NAMESPACE selects", `to the namespace "prod"`, "uses the root namespace")
+	clitest.WantContains(t, stderr, `to the namespace "prod"`, "uses the root namespace")
+	if strings.Contains(stdout, "not signed by this Vault") {
+		t.Errorf("the output suggests a forgery:\n%s", stdout)
+	}
+
+	// Without a configuration, the variable is the only way to name the namespace.
+	stdout, stderr = f.trace(clitest.ExitFailed, f.token, "-", "--vault-log", f.logPath)
+	clitest.WantContains(t, stdout+stderr, "not signed by this Vault", `namespace "prod" (VAULT_NAMESPACE)`)
+
+	t.Setenv("VAULT_NAMESPACE", "/")
+	if stdout, _ = f.trace(clitest.ExitOK, f.token, "-", "--vault-log", f.logPath, "--config", config); strings.Contains(stdout, "VAULT_NAMESPACE") {
+		t.Errorf("the namespaces are the same, but got:\n%s", stdout)
+	}
+}
+
+func TestTraceShowsStatedReason(t *testing.T) {
+	f := newTraceFixture(t, unhashedLog)
+	commands := recordstest.Chain{Replica: "host" + audit.CommandsSuffix}
+	for reason, failure := range map[string]string{"TICKET-11": "Redis is down", "TICKET-12": ""} {
+		commands.Add(time.Now(), audit.Record{Event: audit.EventCommand, Kind: "sessions revoke", SID: "s", Flags: []string{"--reason=" + reason}, Reason: failure})
+	}
+	stdout, _ := f.trace(clitest.ExitOK, f.token, "-", "--vault-log", f.logPath, "--records", f.recordPath, "--records", testutil.TempFile(t, "commands", commands.Text()))
+	clitest.WantContains(t, stdout, "TICKET-11 (failed: Redis is down)", "TICKET-12  ")
+}
+
+func TestTraceNotesExpiryAndIssuer(t *testing.T) {
+	f := newTraceFixture(t, unhashedLog)
+	config := testutil.TempFile(t, "signet.yaml", clitest.ValidConfig)
+	const own = `"iss":"https://tokens.example.com"`
+	for name, c := range map[string]struct {
+		claims, profile      string
+		byJTI, noConfig      bool
+		expired, otherIssuer bool
+	}{
+		"valid":              {claims: own + `,"exp":9e10`},
+		"no expiry":          {claims: own},
+		"expired":            {claims: own + `,"exp":1000`, expired: true},
+		"expired, by jti":    {claims: own, byJTI: true, expired: true},
+		"other issuer":       {claims: `"iss":"https://staging.example.com"`, otherIssuer: true},
+		"issuer is a number": {claims: `"iss":7`, otherIssuer: true},
+		"third-party JWT":    {claims: `"iss":"app"`, profile: "github"},
+		"no configuration":   {claims: own, noConfig: true},
+	} {
+		header, _, _ := strings.Cut(f.token, ".")
+		input := header + "." + base64.RawURLEncoding.EncodeToString([]byte("{"+c.claims+"}"))
+		records := recordstest.Chain{Replica: "signet-1"}
+		records.Add(time.Now(), audit.Record{
+			Event: audit.EventToken, Batch: 1, JTI: "j", Expiry: 1000, Profile: c.profile, Input: base64.StdEncoding.EncodeToString([]byte(input)),
+		})
+		subject, args := input+".c2ln", []string{"-", "--vault-log", f.logPath, "--records", testutil.TempFile(t, "records", records.Text())}
+		if c.byJTI {
+			subject = "j"
+		}
+		if !c.noConfig {
+			args = append(args, "--config", config)
+		}
+		stdout, _ := f.trace(clitest.ExitFailed, subject, args...)
+		if strings.Contains(stdout, "the token expired at") != c.expired || strings.Contains(stdout, "the configured issuer is") != c.otherIssuer {
+			t.Errorf("%s: want expired = %t and other issuer = %t, got:\n%s", name, c.expired, c.otherIssuer, stdout)
 		}
 	}
 }

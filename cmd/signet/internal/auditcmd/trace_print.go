@@ -105,6 +105,9 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 		return headline + "the provided Vault log has no audit entries, so there was nothing to search",
 			[]string{"This does not show whether Vault signed " + subject + ". Check that --vault-log names Vault's audit log."}
 	}
+	if r.OtherNamespace != "" {
+		subject += " in the namespace that VAULT_NAMESPACE selects"
+	}
 	return headline + "the provided Vault log has no signature for " + subject, nil
 }
 
@@ -311,7 +314,16 @@ func writeEvents(t cli.Table, events []*trace.Record) {
 	}
 	t.Row("EVENT", "AT", "KIND", "BY", "REASON", "RECORD")
 	for _, e := range events {
-		t.Row(e.Event, exactTime(e.Time), e.Kind, cmp.Or(e.FromIssuer, e.ClientID, e.User), e.Reason, e.Location)
+		t.Row(e.Event, exactTime(e.Time), e.Kind, cmp.Or(e.FromIssuer, e.ClientID, e.User), describeReason(e), e.Location)
 	}
 	t.Row()
+}
+
+// describeReason returns the reason for an event. For a command, that is the operator's
+// --reason, and the record's own reason is the error that the command failed with.
+func describeReason(e *trace.Record) string {
+	if e.Event == audit.EventCommand && e.Reason != "" {
+		return strings.TrimSpace(e.StatedReason() + " (failed: " + e.Reason + ")")
+	}
+	return cmp.Or(e.StatedReason(), e.Reason)
 }
