@@ -207,7 +207,7 @@ func (r *report) printStep(s step) {
 	}
 	note := s.note
 	if s.denied {
-		note = "permission denied: grant your token the policy in this release's operator.hcl, or ask an administrator to apply the changes that --dry-run prints"
+		note = "permission denied: use a dedicated token with the policy in this release's operator.hcl, or ask an administrator to apply the changes that --dry-run prints"
 	}
 	name := s.name
 	if note != "" {

@@ -1,6 +1,9 @@
 # The minimum policy for `signet vault init`, `check` and `secret-id`, for a pipeline that sets up
 # Vault without a root token. It assumes the default names. Adjust it if you use another mount,
 # auth method path or key name, or if `name` in signet.yaml changes the prefix of policies and roles.
+#
+# Use a dedicated token that has only this policy. Vault applies only the most specific rule that
+# matches a path, so adding this policy to an administrator's token takes rights away from it.
 
 # Enable the transit engine if it is missing.
 path "sys/mounts" {
