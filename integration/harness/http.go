@@ -113,6 +113,12 @@ func (s *Signet) tryGet(fullURL string) (Response, error) {
 	return s.Send(req)
 }
 
+// WithoutRetries returns a client of the same replica that ignores Options.RetryOn503. It
+// supports only the HTTP methods.
+func (s *Signet) WithoutRetries() *Signet {
+	return &Signet{URL: s.URL, OpsURL: s.OpsURL, watcher: s.watcher}
+}
+
 // Send sends a request and validates the request and response against docs/openapi.yaml. If
 // Options.RetryOn503 is set, it retries up to nine times after a 503.
 func (s *Signet) Send(req *http.Request) (Response, error) {

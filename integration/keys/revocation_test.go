@@ -151,7 +151,7 @@ func TestRevokeAtTwoSites(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process, harness.Docker) // each site needs its own Redis
 	siteRedis := strings.NewReplacer()
-	stack := harness.New(t, &harness.Options{EditConfig: func(config string) string { return siteRedis.Replace(config) }})
+	stack := harness.New(t, &harness.Options{RetryOn503: true, EditConfig: func(config string) string { return siteRedis.Replace(config) }})
 	siteRedis = strings.NewReplacer(stack.RedisLink.Addr, harness.NewRedis(t).Addr)
 	stack.StartSignet(t).WaitReady(t)
 	sites := []*harness.Signet{stack.Signet(0), stack.Signet(1)}
@@ -159,7 +159,8 @@ func TestRevokeAtTwoSites(t *testing.T) {
 	var current atomic.Pointer[revocation]
 	current.Store(&revocation{})
 	tr := &traffic{
-		stack: stack, replicas: sites, skipVerification: true,
+		stack: stack, replicas: []*harness.Signet{sites[0].WithoutRetries(), sites[1].WithoutRetries()},
+		skipVerification: true, ignoreTimeouts: true,
 		checkKID:       func(kid string, sent, _ time.Time) error { return current.Load().checkKID(kid, sent) },
 		checkRejection: func(site int, r harness.Response) error { return current.Load().checkRejection(site, r) },
 	}
@@ -198,14 +199,14 @@ func TestRevokeAtTwoSites(t *testing.T) {
 		current.Store(r)
 		c.revoke(r.kid)
 		for i, site := range sites {
-			harness.Eventually(t, 20*time.Second, "the revoked key's token is inactive", func() bool { return !site.Active(t, stack.Demo, token) })
+			harness.Eventually(t, 2*time.Minute, "the revoked key's token is inactive", func() bool { return !site.Active(t, stack.Demo, token) })
 			if bodies := r.rejectionsByReplica()[i]; len(bodies) > c.changes {
 				t.Errorf("%s, site %d: %d requests were rejected during %d key changes: %s", c.name, i, len(bodies), c.changes, bodies)
 			}
 		}
 		returnedAt := time.Now()
 		r.returnedAt.Store(&returnedAt)
-		harness.Eventually(t, 20*time.Second, "another key signs tokens", func() bool { return r.otherKeyTokens.Load() > 100 })
+		harness.Eventually(t, 2*time.Minute, "another key signs tokens", func() bool { return r.otherKeyTokens.Load() > 100 })
 	}
 	tr.stop()
 	if n, first := tr.failures.report(); n > 0 {

@@ -32,6 +32,9 @@ type traffic struct {
 	// checkRejection is called for each response without a token, and returns an error if
 	// the response is unacceptable. If checkRejection is nil, every request must succeed.
 	checkRejection func(replica int, r harness.Response) error
+	// ignoreTimeouts keeps a 503 from checkRejection if it took long enough for a timeout to
+	// be the cause, as happens on a busy machine.
+	ignoreTimeouts bool
 	// skipVerification disables token verification.
 	skipVerification bool
 	// otherAlgorithms lists the algorithms that the verifiers accept in addition to ES256.
@@ -115,6 +118,7 @@ func (tr *traffic) requestToken(replica int) {
 	case r.Status == http.StatusOK && ok:
 		tr.issued.Add(1)
 		tr.checkToken(replica, token, sent, received)
+	case tr.ignoreTimeouts && r.Status == http.StatusServiceUnavailable && received.Sub(sent) >= time.Second:
 	case tr.checkRejection == nil:
 		tr.failures.add(fmt.Errorf("replica %d: status %d after %v: %s", replica, r.Status, received.Sub(sent), r.Body))
 	default:

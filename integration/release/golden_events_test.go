@@ -49,13 +49,13 @@ func triggerEvents(t *testing.T, stack *harness.Stack) (refreshedToken string) {
 	// With Redis down, the session cannot be stored, so the access token is signed but
 	// never delivered.
 	stack.RedisLink.Cut()
-	s.PostJSON(t, "/v1/tokens", demo, map[string]any{"subject": "user:bob", "refresh": true}).Want(t, http.StatusServiceUnavailable)
+	s.WithoutRetries().PostJSON(t, "/v1/tokens", demo, map[string]any{"subject": "user:bob", "refresh": true}).Want(t, http.StatusServiceUnavailable)
 	stack.RedisLink.Restore()
 
 	// With Vault down, the replica cannot sign, read the key ring or read the refresh token
 	// MAC key.
 	stack.VaultLink.Cut()
-	s.Post(t, "/oauth2/token", demo, clientCredentials).Want(t, http.StatusServiceUnavailable)
+	s.WithoutRetries().Post(t, "/oauth2/token", demo, clientCredentials).Want(t, http.StatusServiceUnavailable)
 	waitMetric("signet_ring_read_failures_total", "", 1)
 	waitMetric("signet_mackey_read_failures_total", "", 1)
 	stack.VaultLink.Restore()

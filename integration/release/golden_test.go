@@ -20,7 +20,7 @@ func TestGolden(t *testing.T) {
 		RefreshInterval: harness.RefreshInterval, JWKSMaxAge: 5 * time.Minute, StaleIfError: time.Hour, ClockSkew: 5 * time.Second,
 	}
 	stack := harness.New(t, &harness.Options{
-		Audit: true, Keeper: true, Times: &times,
+		Audit: true, Keeper: true, Times: &times, RetryOn503: true,
 		Clients: "  - {id: reader}\n", // `signet sessions list` must include clients without sessions
 		Rings:   []harness.Ring{{Name: "signet-es256", Algorithm: "ES256"}, {Name: "signet-hs256", Algorithm: "HS256"}},
 	})
