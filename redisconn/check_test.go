@@ -16,6 +16,7 @@ import (
 	"signet/internal/finding"
 	"signet/redisconn"
 	"signet/testutil"
+	"signet/testutil/realtest"
 	"signet/testutil/redistest"
 )
 
@@ -111,6 +112,7 @@ func TestCheckServerUnreachable(t *testing.T) {
 // setting to change. That setting depends on whether the server's address was configured or
 // came from a Sentinel.
 func TestCertificateRemedy(t *testing.T) {
+	realtest.NeedLinux(t, "the address 127.0.0.2")
 	t.Parallel()
 	files := redistest.Certificates(t)
 	pair, err := tls.LoadX509KeyPair(files.Cert, files.Key)

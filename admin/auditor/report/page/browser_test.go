@@ -18,7 +18,7 @@ import (
 
 var chainBreak = records.Problem{Replica: "signet-0", Location: logscan.Location{File: "records.jsonl", Line: 41}, Description: "record seq 40 was changed"}
 
-func TestPageInBrowser(t *testing.T) {
+func TestLongPageInBrowser(t *testing.T) {
 	brokenHistory := monthHistory(t)
 	brokenHistory.Problem(chainBreak)
 	browsertest.Check(t,
