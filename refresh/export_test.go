@@ -28,3 +28,10 @@ func ReparseRecord(text string) (encoded string, revoked, ok bool) {
 	}
 	return r.encode(), false, true
 }
+
+// WithGeneration returns a genuine token of the same session with the given generation.
+func (s *Store) WithGeneration(token string, generation uint32) string {
+	p, _ := parse(token)
+	keys, _ := s.currentKeys()
+	return mint(keys.token, keys.version, p.family, generation)
+}
