@@ -11,4 +11,7 @@
 //   - The only responses that callers see are a 200, a 503 with Retry-After, and a 400
 //     invalid_grant for a lost session. After a 503, they can retry with the same token.
 //   - Every Signet replica recovers soon after Redis accepts writes again.
+//
+// Other tests make Redis lose data while users keep logging out. Once Signet reaches the
+// primary again, no confirmed revocation may stay undone and no later login may be ended.
 package failover

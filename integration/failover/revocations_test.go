@@ -1,0 +1,150 @@
+package failover_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"signet/integration/harness"
+	"signet/testutil"
+)
+
+func singleServer(n *node) harness.Options {
+	return harness.Options{RedisServers: &harness.RedisServers{Addresses: []string{n.addr()}}}
+}
+
+// recommendedOptions returns the settings that docs/redis.md recommends for Sentinel.
+func (g *replicationGroup) recommendedOptions() harness.Options {
+	return harness.Options{
+		RedisServers: &harness.RedisServers{Addresses: g.addresses, MasterName: masterName},
+		Refresh:      map[string]string{"replicas_ack": "1"},
+	}
+}
+
+func (g *replicationGroup) onSentinels(t *testing.T, args ...any) {
+	t.Helper()
+	for _, s := range g.sentinels {
+		cmd := redis.NewCmd(t.Context(), args...)
+		_ = s.Process(t.Context(), cmd) // must checks the error
+		must(t, cmd)
+	}
+}
+
+// awaitPromotion waits until a Sentinel names another primary.
+func (g *replicationGroup) awaitPromotion(t *testing.T) {
+	t.Helper()
+	harness.Eventually(t, 2*time.Minute, "a replica is promoted", func() bool {
+		addr := g.sentinels[0].GetMasterAddrByName(t.Context(), masterName).Val()
+		for _, n := range g.nodes {
+			if n != g.primary && len(addr) == 2 && addr[1] == n.port {
+				g.primary = n
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// In a planned failover, the Redis replica that is not promoted keeps acknowledging the old
+// primary's writes for a moment.
+func TestLongRevocationsOutlastPlannedFailover(t *testing.T) {
+	parallelUnlessSoak(t)
+	g := newReplicationGroup(t)
+	g.onSentinels(t, "SENTINEL", "SET", masterName, "down-after-milliseconds", 10_000)
+	l := startLogouts(t, newLogoutSite(t, g.recommendedOptions()))
+	for i := 0; i < 5 && l.restored(t) == 0; i++ { // not every failover loses a write
+		g.waitReady(t)
+		harness.Eventually(t, time.Minute, "the failover starts", func() bool { return g.sentinels[0].Failover(t.Context(), masterName).Err() == nil })
+		g.awaitPromotion(t)
+		l.awaitRestored(t, g.primary)
+	}
+	l.finish(t, g.primary)
+}
+
+// Signet, the primary and one Redis replica are cut off from the Sentinels and the other Redis
+// replica, so revocations are acknowledged and then discarded. The Sentinels learn addresses
+// from the servers and would bypass a proxy, so the test cuts links by withdrawing permissions.
+func TestLongRevocationsOutlastPartition(t *testing.T) {
+	parallelUnlessSoak(t)
+	g := newReplicationGroup(t)
+	minority, majority := g.nodes[:2], g.nodes[2]
+	const user, password = "remote", "test-password"
+	connect := []any{"ACL", "SETUSER", user, "on", ">" + password, "~*", "&*", "+@all"}
+	for _, n := range g.nodes {
+		must(t, n.client.Do(t.Context(), connect...))
+	}
+	g.onSentinels(t, connect...)
+	g.onSentinels(t, "SENTINEL", "SET", masterName, "auth-user", user, "auth-pass", password, "down-after-milliseconds", 4000)
+	l := startLogouts(t, newLogoutSite(t, g.recommendedOptions(),
+		"sentinel_username: "+user, fmt.Sprintf("sentinel_password: {file: %q}", testutil.TempFile(t, "password", password))))
+
+	g.primary.confirmWrite(t, "marker", 2)
+	must(t, majority.client.ConfigSet(t.Context(), "masterauth", "wrong"))
+	must(t, majority.client.ClientKillByFilter(t.Context(), "TYPE", "master"))
+	for _, cut := range [][]any{{"ACL", "SETUSER", user, "-@all"}, {"CLIENT", "KILL", "USER", user}} {
+		g.onSentinels(t, cut...)
+		for _, n := range minority {
+			must(t, n.client.Do(t.Context(), cut...))
+		}
+	}
+	g.awaitPromotion(t)
+	l.await(t)
+
+	for _, n := range minority {
+		must(t, n.client.Do(t.Context(), connect...))
+	}
+	g.onSentinels(t, connect...)
+	l.awaitRestored(t, majority)
+	l.finish(t, majority)
+}
+
+func TestLongRevocationsOutlastTruncatedAOF(t *testing.T) {
+	parallelUnlessSoak(t)
+	dir := t.TempDir()
+	n := newNode(t, "redis", "--appendonly", "yes", "--dir", dir)
+	l := startLogouts(t, newLogoutSite(t, singleServer(n)))
+	file := filepath.Join(dir, "appendonlydir", "appendonly.aof.1.incr.aof")
+	size := len(testutil.ReadFile(t, file))
+	l.await(t)
+	n.child.Kill()
+	if err := os.Truncate(file, int64(size)+10); err != nil { // in the middle of a command
+		t.Fatal(err)
+	}
+	n.start(t)
+	l.awaitRestored(t, n)
+	l.finish(t, n)
+}
+
+// Redis runs empty for a while before it receives its backup.
+func TestLongRevocationsOutlastRestoredBackup(t *testing.T) {
+	parallelUnlessSoak(t)
+	n := newNode(t, "redis")
+	l := startLogouts(t, newLogoutSite(t, singleServer(n)))
+	must(t, n.client.Save(t.Context()))
+	l.await(t)
+	n.child.Kill()
+	n.start(t, "--dbfilename", "missing.rdb")
+	l.await(t)
+	n.child.Kill()
+	n.start(t)
+	l.awaitRestored(t, n)
+	l.finish(t, n)
+}
+
+func TestLongRevocationsOutlastClusterFailover(t *testing.T) {
+	parallelUnlessSoak(t)
+	c := newCluster(t)
+	l := startLogouts(t, newLogoutSite(t, harness.Options{RedisServers: &harness.RedisServers{Addresses: c.addresses(), Cluster: true}}))
+	c.waitReady(t)
+	lost := c.shards[0]
+	lost.primary.confirmWrite(t, keyInSlots(func(slot int) bool { return c.owner[slot] == lost }), 1)
+	cutReplication(t, lost.primary, []*node{lost.replica})
+	l.await(t)
+	lost.primary.child.Kill()
+	l.awaitRestored(t, lost.replica)
+	l.finish(t, lost.replica, c.shards[1].primary, c.shards[2].primary)
+}
