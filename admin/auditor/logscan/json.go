@@ -123,6 +123,9 @@ func Decode(record []byte, dst any) (isJSON bool) {
 	return err == nil || typeMismatch
 }
 
+// DecodeStrict is like [Decode], but also returns false if a value has the wrong type.
+func DecodeStrict(record []byte, dst any) bool { return json.Unmarshal(record, dst, options) == nil }
+
 // Raw is an undecoded JSON value.
 type Raw []byte
 

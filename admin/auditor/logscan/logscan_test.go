@@ -184,6 +184,16 @@ func TestContainerFraming(t *testing.T) {
 				`{"log":"1}\n","stream":"stdout","time":"t"}`,
 			want: `|{"a":1}`,
 		},
+		"Fluent Bit, rejoined line with a prefix": {
+			log:  `{"log":"vault: {\"a\":1}","stream":"stdout","logtag":"P"}`,
+			want: `{"a":1}`,
+		},
+		"Fluent Bit, later fragment that is valid JSON": {
+			log: `{"log":"{\"a\":","stream":"stdout","_p":"P"}` + "\n" +
+				`{"log":"{}","stream":"stdout","_p":"P"}` + "\n" +
+				`{"log":"}","stream":"stdout","_p":"F"}`,
+			want: `{"a":{}}`,
+		},
 		"Docker with attributes":         {log: `{"log":"{\"a\":1}\r\n","stream":"stdout","attrs":{"tag":"x"},"time":"t"}`, want: `{"a":1}`},
 		"record with a log member":       {log: `{"log":"x","a":1}`, want: `{"log":"x","a":1}`},
 		"RFC 3164":                       {log: `<134>Dec 18 15:21:04 host signet[12]: {"a":1}`, want: `{"a":1}`},

@@ -107,7 +107,8 @@ func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isFragment
 		var w envelope
 		Decode(line, &w)
 		stream, text = w.stream(), w.text()
-		isFragment = w.isFragment(text)
+		rejoined := w.isTaggedPartial() && u.fragments[stream] == nil && endsInObject(text)
+		isFragment = !rejoined && w.isFragment(text)
 		isDocker := bytes.HasPrefix(line, fragmentMarkers[0])
 		ok = stream != "" && text != nil && (isDocker || isFragment || u.fragments[stream] != nil)
 		return stream, text, isFragment, ok
@@ -177,8 +178,18 @@ func (w *envelope) stream() string {
 	return ""
 }
 
+// isTaggedPartial reports whether the container runtime marked the text as a fragment.
+// Fluent Bit keeps that tag even after it has rejoined the fragments.
+func (w *envelope) isTaggedPartial() bool { return string(w.Tag) == "P" || string(w.AltTag) == "P" }
+
+// endsInObject reports whether text is a complete JSON object after an optional prefix.
+func endsInObject(text []byte) bool {
+	from := bytes.IndexByte(text, '{')
+	return from >= 0 && jsontext.Value(text[from:]).IsValid()
+}
+
 func (w *envelope) isFragment(text []byte) bool {
-	if string(w.FluentdLast) == "false" || string(w.JournalLast) == "false" || string(w.Break) == "line-max" || string(w.Tag) == "P" || string(w.AltTag) == "P" {
+	if string(w.FluentdLast) == "false" || string(w.JournalLast) == "false" || string(w.Break) == "line-max" || w.isTaggedPartial() {
 		return true
 	}
 	// Docker keeps the trailing newline of a complete line, so a payload without a newline

@@ -74,6 +74,7 @@ var Forms = []Form{
 	}},
 	{"Fluent Bit", wrapEach(`{"date":1.5,"log":%s}`)},
 	{"Fluent Bit from containers", wrapEach(`{"time":"2026-11-27T12:00:00Z","stream":"stdout","_p":"F","log":%s}`)},
+	{"Fluent Bit, rejoined", wrapEach(`{"time":"2026-11-27T12:00:00Z","stream":"stdout","_p":"P","log":%s}`)},
 	{"Filebeat", wrapEach(`{"@timestamp":"2026-11-27T12:00:00Z","host":{"name":"a"},"message":%s}`)},
 	{"journalctl", wrapEach(`{"PRIORITY":"6","MESSAGE":%s,"_HOSTNAME":"a"}`)},
 	{"syslog", func(log []byte, _ bool) []byte {
