@@ -76,8 +76,8 @@ func (rs *replicas) namesWithoutRecords() []string {
 // evaluateOtherRings handles intent records for key rings that are not in the
 // configuration. If the replica that wrote them also signed with Signet's keys, those rings
 // were evidently removed from the configuration. Otherwise the replica may belong to
-// another deployment.
-func (rs *replicas) evaluateOtherRings(results *findings, notes *notes) {
+// another deployment. It reports whether it added a finding.
+func (rs *replicas) evaluateOtherRings(results *findings, notes *notes) (reported bool) {
 	foreignIntents := 0
 	for _, rep := range rs.sorted() {
 		switch {
@@ -85,6 +85,7 @@ func (rs *replicas) evaluateOtherRings(results *findings, notes *notes) {
 		case len(rep.origins) == 0:
 			foreignIntents += rep.otherRingIntents
 		default:
+			reported = true
 			results.add(&Finding{
 				Kind: NotEvaluated, Count: rep.otherRingIntents, Replica: rep.name,
 				Description: "the records refer to key rings that are not in signet.yaml, such as " + rep.otherRing + "; reconcile this period with the signet.yaml that was in effect at the time",
@@ -92,4 +93,5 @@ func (rs *replicas) evaluateOtherRings(results *findings, notes *notes) {
 		}
 	}
 	notes.addCount("skipped %s for rings that are not in this configuration", foreignIntents, "intent record", "intent records")
+	return reported
 }

@@ -56,8 +56,8 @@ func (ids *identities) evaluateHolder(e *vaultlog.Entry, n int, description stri
 	if ids.cfg.isOwn(&e.Principal) {
 		return
 	}
-	if e.Role != "" && !ids.cfg.hasOwnName(e.Role) {
-		description += "; if the role is yours, pass --role " + e.Role
+	if role := e.RoleOrID(); role != "" && !ids.cfg.hasOwnName(role) {
+		description += "; if the role is yours, pass --role " + role
 	}
 	ids.findings.aggregate(OtherLogin, e, n, description)
 }

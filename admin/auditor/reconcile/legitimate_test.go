@@ -216,7 +216,7 @@ var legitimateEvents = map[string]func(w *world){
 			"sys/policies/acl/signet-key-operator", "sys/policies/acl/billing", "sys/mounts/kv", "sys/mounts/kv/tune",
 			"auth/approle/role/billing", "auth/approle/role/signet-billing", "sys/storage/raft/snapshot-auto/config/daily",
 		} {
-			w.requestWith("update", path, map[string]any{"x": "y"})
+			w.requestWith("update", path, map[string]any{"x": "y"}).sender = otherTeam
 		}
 		w.request("read", "transit/export/signing-key/billing")
 	},

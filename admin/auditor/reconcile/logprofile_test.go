@@ -157,7 +157,8 @@ func TestSilence(t *testing.T) {
 }
 
 // A log shipper has dropped all responses, so the audit log no longer shows that Vault
-// rejected two suspicious requests. Neither request can be evaluated.
+// rejected two suspicious requests. Neither request can be evaluated, and the lost responses
+// to Signet's own requests are reported too.
 func TestLogWithoutResponses(t *testing.T) {
 	w := worldWith(unhashedLog, func(w *world) {
 		w.signUndeclared(ring).err = "permission denied"
@@ -167,7 +168,7 @@ func TestLogWithoutResponses(t *testing.T) {
 	cfg := w.config()
 	cfg.Log.Stdin = strings.NewReader(strings.Join(slices.DeleteFunc(strings.SplitAfter(string(w.log()), "\n"), isResponse), ""))
 	got := compare(t, cfg, t.TempDir())
-	got.wantKinds(t, "only requests", reconcile.NotEvaluated, reconcile.NotEvaluated)
+	got.wantKinds(t, "only requests", reconcile.NotEvaluated, reconcile.NotEvaluated, reconcile.NotEvaluated)
 	got.wantNote(t, "only requests", "contains only requests")
 }
 

@@ -12,7 +12,7 @@ import (
 
 // An OwnRole is a Vault role that Signet authenticates with.
 type OwnRole struct {
-	Name   string // lowercase
+	Name   string // lowercase; the role's ID if the auth method logs no name
 	Method string // auth method path, such as "approle"; empty if unknown
 }
 
@@ -77,9 +77,9 @@ func (c *Config) isOwn(principal *vaultlog.Principal) bool {
 	namespacePrefix := strings.Trim(c.Filter.Namespace, "/") + "/auth/"
 	matchesRole := func(own OwnRole) bool {
 		matchesMethod := own.Method == "" || principal.MatchesAuthMethod(own.Method) || principal.MatchesAuthMethod(namespacePrefix+own.Method)
-		return matchesMethod && own.Name == strings.ToLower(principal.Role)
+		return matchesMethod && own.Name == strings.ToLower(principal.RoleOrID())
 	}
-	return c.OwnRoles == nil || principal.Role != "" && slices.ContainsFunc(c.OwnRoles, matchesRole)
+	return c.OwnRoles == nil || principal.RoleOrID() != "" && slices.ContainsFunc(c.OwnRoles, matchesRole)
 }
 
 func (c *Config) hasOwnName(role string) bool {

@@ -30,7 +30,7 @@ func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
 		},
 		"signature by a restored key": {
 			setup: func(w *world) { w.request("update", "transit/restore/innocent") },
-			event: func(w *world) { w.signUndeclared("innocent") },
+			event: func(w *world) { w.signUndeclared("innocent").sender = otherTeam },
 			want:  reconcile.UndeclaredSignature,
 		},
 		"wrong key version in a hashed log": {

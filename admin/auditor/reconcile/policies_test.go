@@ -248,7 +248,7 @@ func TestPolicyHistory(t *testing.T) {
 				w.signWith(old)
 				w.initVault(es, hs)
 			},
-			want: policyFindings(3), message: "which no issuance record mentions",
+			want: policyFindings(3, unchecked), message: "which no issuance record mentions",
 		}},
 		"old policy restored after an unknown text": {misuse: misuse{
 			event: func(w *world) {
@@ -324,7 +324,7 @@ func TestRemovedRingWithoutOlderRecords(t *testing.T) {
 		w.initVault(es, hs)
 	})
 	w.chain("r1").Lines = w.chain("r1").Lines[dropped:]
-	w.compare(t).wantKinds(t, "three policies", slices.Repeat(kinds{reconcile.NotEvaluated}, 3)...)
+	w.compare(t).wantKinds(t, "three policies and the signature", slices.Repeat(kinds{reconcile.NotEvaluated}, 4)...)
 }
 
 // A restored policy must not pass for an old write because its timestamp is wrong.

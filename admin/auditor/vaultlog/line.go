@@ -22,6 +22,7 @@ type lineKind int
 
 const (
 	lineUnreadable lineKind = iota
+	lineRetyped             // see retypedProblem
 	lineUnmatched           // does not match the filter; kept only if it contains NUL bytes
 	lineRequest
 	lineResponse
@@ -83,6 +84,7 @@ func (m *matcher) parse(line *logscan.Line, out *parsedLine) (at time.Time, keep
 	}
 	isDeviceTest := e.Path == deviceTestPath && !e.HasResponse
 	switch {
+	case e.retyped:
 	case !m.classify(e) || isDeviceTest:
 		out.kind = lineUnmatched
 		return e.Time, line.Gap != logscan.NoGap
@@ -94,6 +96,10 @@ func (m *matcher) parse(line *logscan.Line, out *parsedLine) (at time.Time, keep
 	default:
 		out.kind = lineRequest
 		out.text = line.Text
+	}
+	if e.retyped { // set by decodeLine or readData
+		out.kind = lineRetyped
+		out.problem = Problem{File: line.File, Line: line.Line, What: retypedProblem, damaged: true}
 	}
 	return e.Time, true
 }

@@ -131,12 +131,25 @@ func TestUnexpectedValues(t *testing.T) {
 		`{ "input" : "a\u0062\ud83d\ude00" , "reference" : "\"\\\/" }`: {{input: "ab😀", reference: `"\/`, signed: true}},
 		`{"Input":"no","input":"i"}`:                                   {{input: "i", signed: true}}, // names are case-sensitive
 		`null`:                                                         {{signed: true}},
-		`"x"`:                                                          {{signed: true}},
 	} {
 		line := `{"request":{"id":"i","path":"transit/sign/k","data":` + request + `},"response":{},"time":"2026-03-01T12:00:00Z","type":"response"}`
 		all, stats := scanLine(t, line)
 		if len(all) != 1 || stats.Problems != 0 || !slices.Equal(all[0].items, want) {
 			t.Errorf("%s: got %+v and %+v, want items %+v", request, all, stats, want)
+		}
+	}
+}
+
+func TestOnlyVaultEntriesAreRetyped(t *testing.T) {
+	for line, want := range map[string]int{
+		`{"auth":{},"request":"text","type":"request"}`:  1,
+		`{"auth":{},"request":"text","type":"response"}`: 1,
+		`{"auth":{},"request":"text","type":"access"}`:   0,
+		`{"request":"text","type":"request"}`:            0,
+		`{"auth":"text","type":"request"}`:               0,
+	} {
+		if all, stats := scanLine(t, line); len(all) != 0 || stats.Damaged != want {
+			t.Errorf("%s: got %+v and %+v, want no entries and %d damaged", line, all, stats, want)
 		}
 	}
 }

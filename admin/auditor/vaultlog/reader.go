@@ -51,7 +51,8 @@ type Reader struct {
 
 	entry          *Entry
 	lastResponseAt time.Time
-	eof            bool // all files have been read
+	fileEnds       map[string]time.Time // see [Entry.FileEnd]
+	eof            bool                 // all files have been read
 	err            error
 
 	// pending holds the requests that are awaiting a response, keyed by request ID.
@@ -80,7 +81,7 @@ const maxPending = 32 << 20
 
 // Read returns a Reader positioned at the start of the log.
 func (l *Log) Read(ctx context.Context) *Reader {
-	return &Reader{filter: l.filter, lines: logscan.Read(ctx, l.Files, l.filter.parse), seed: maphash.MakeSeed()}
+	return &Reader{filter: l.filter, lines: logscan.Read(ctx, l.Files, l.filter.parse), seed: maphash.MakeSeed(), fileEnds: map[string]time.Time{}}
 }
 
 // Close stops the Reader.
@@ -126,6 +127,14 @@ func (r *Reader) processLine(line *parsedLine) (isResponse bool) {
 	if line.kind == lineUnreadable {
 		return false
 	}
+	if line.kind == lineRetyped {
+		r.lastGap().Widen(e.Time) // there may be no readable line to close the gap
+		if e.HasResponse {
+			r.removePending(e.ID) // the request's data may be retyped too, which cannot be detected
+		}
+		return false
+	}
+	r.fileEnds[e.File] = r.lines.At()
 	r.evaluateTrailingZeros(e)
 	r.closeGap(e.Time)
 	if line.kind == lineRequest {
@@ -186,7 +195,7 @@ func (r *Reader) nextPending() bool {
 	r.entry.decodeLine(bytes.Clone(p.text)) // cannot fail: the line has been parsed before
 	r.filter.classify(r.entry)
 	r.entry.readData()
-	r.entry.Location = p.Location
+	r.entry.Location, r.entry.FileEnd = p.Location, r.fileEnds[p.File]
 	r.removePending(id)
 	return true
 }

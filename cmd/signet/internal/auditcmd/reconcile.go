@@ -56,7 +56,7 @@ func (o *comparisonOptions) addFlags(flags *pflag.FlagSet) {
 	o.auditSources.addFlags(flags)
 	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "path of the audit device that wrote the log, as shown by \"vault audit list\"")
 	flags.StringVar(&o.accept, "accept", "", "file that lists the IDs of approved findings")
-	flags.StringArrayVar(&o.roles, "role", nil, "custom Vault role that Signet uses; not needed for roles that are in the configuration or were created by \"signet vault init\" (repeatable)")
+	flags.StringArrayVar(&o.roles, "role", nil, "custom Vault role that Signet uses, or its role_id with the AWS auth method; not needed for roles that are in the configuration or were created by \"signet vault init\" (repeatable)")
 	flags.StringArrayVar(&o.seenLogs, "seen", nil, "log of the tokens that an API or gateway accepted, or of their jti and kid values (repeatable)")
 	flags.StringSliceVar(&o.replicas, "replicas", nil, "comma-separated names of all replicas that ran; the result is inconclusive if any of them has no records")
 }
@@ -101,7 +101,7 @@ To approve an expected finding, add a line "ID, REASON" to the --accept file, be
 "# accepted by NAME". Use --all to see the IDs.
 
 The exit code is 0 if there are no findings, 3 if there are findings, and 1 if the result
-is inconclusive. docs/audit.md explains each finding and the accepted log formats.`,
+is inconclusive. docs/audit-reference.md explains each finding and the accepted log formats.`,
 		Example: `  signet audit reconcile --config signet.yaml --vault-log /var/log/vault/audit.log
   signet audit reconcile --config signet.yaml --records 'records/*.gz' --vault-log 'vault/audit*' --since 2026-11-01T00:00:00Z -o json
   signet audit reconcile --config signet.yaml --vault-log audit.log --role billing-signet --accept accepted.txt

@@ -152,7 +152,9 @@ func writeSummary(t cli.Table, r *reconcile.Result) {
 		t.Row(fmt.Sprintf("  %s: from %s to %s, %s, %s", r.Name, cli.UTC(r.From), cli.UTC(r.To), cli.Plural(r.Records, "record"), chain))
 	}
 	for _, note := range s.Notes {
-		t.Row("note: " + note)
+		if note != s.Caveat { // already shown beside the verdict
+			t.Row("note: " + note)
+		}
 	}
 	t.Row(fmt.Sprintf("signatures: %d; intent records: %d (legitimate retries: %d, discarded: %d, outcome unknown: %d, outcome missing: %d, canaries: %d); signatures that need no record (from `signet vault check` and key derivation): %d; tokens issued outside the period of Vault's log: %d; accepted findings: %d",
 		s.Signatures, s.Declarations, s.Retries, s.Discarded, s.Unknown, s.NoOutcome, s.Canaries, s.Known, s.NotCovered, s.Accepted))
@@ -180,5 +182,8 @@ func writeVerdict(t cli.Table, s *reconcile.Summary) {
 		t.Row(fmt.Sprintf("no findings %s, but the result is inconclusive: see %s below", period, strings.Join(kinds, " and ")))
 	case reconcile.Clean:
 		t.Row("no findings " + period)
+	}
+	if s.Caveat != "" {
+		t.Row(s.Caveat)
 	}
 }

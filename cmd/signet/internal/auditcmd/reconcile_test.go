@@ -627,3 +627,15 @@ func TestReconcileProgress(t *testing.T) {
 		}
 	})
 }
+
+func TestCaveatFollowsVerdict(t *testing.T) {
+	t.Parallel()
+	const caveat = "identities were not checked"
+	var out strings.Builder
+	table := cli.NewTable(&out)
+	writeComparison(table, &reconcile.Result{Summary: reconcile.Summary{Verdict: reconcile.Clean, Caveat: caveat, Notes: []string{caveat}}}, 100, false)
+	_ = table.Flush()
+	if got := out.String(); strings.Split(got, "\n")[1] != caveat || strings.Count(got, caveat) != 1 {
+		t.Errorf("want the caveat on the second line only, got:\n%s", got)
+	}
+}

@@ -1,0 +1,36 @@
+package vaultlog
+
+import (
+	"bytes"
+
+	"signet/admin/auditor/logscan"
+)
+
+// retypedProblem describes an entry in which a field that Vault generates has another JSON
+// type than Vault gives it. Such an entry is damaged. The types within a request's data
+// never count, because a caller could then have its own requests skipped.
+const retypedProblem = "a field of the entry has the wrong JSON type, such as a string in place of a list; configure the log shipper to forward Vault's lines without parsing them"
+
+// decodeRetyped is like decodeLine for a line that does not fit [auditLine]. It sets only
+// the fields that identify the entry.
+func (e *Entry) decodeRetyped(line []byte) (isJSON, fromDevice bool) {
+	var l struct {
+		Time    logscan.Text `json:"time"`
+		Type    logscan.Text `json:"type"`
+		Auth    logscan.Raw  `json:"auth"`
+		Request logscan.Raw  `json:"request"`
+	}
+	var request struct {
+		ID logscan.Text `json:"id"`
+	}
+	isJSON = logscan.Decode(line, &l)
+	logscan.Decode(l.Request, &request)
+	*e = Entry{Time: l.Time.Time(), ID: string(request.ID), HasResponse: string(l.Type) == "response", retyped: true}
+	return isJSON, l.Auth != nil && l.Request != nil && (e.HasResponse || string(l.Type) == "request")
+}
+
+// hasOtherType reports whether value is present, is not null, and does not start with the
+// given bracket.
+func hasOtherType(value logscan.Raw, bracket byte) bool {
+	return len(value) > 0 && value[0] != bracket && !bytes.Equal(value, []byte("null"))
+}
