@@ -14,7 +14,7 @@ import (
 	"signet/testutil"
 )
 
-// TestFindingsReference checks that audit.md lists exactly the findings that reconciliation
+// TestFindingsReference checks that the manual lists exactly the findings that reconciliation
 // can report.
 func TestFindingsReference(t *testing.T) {
 	t.Parallel()
@@ -22,15 +22,15 @@ func TestFindingsReference(t *testing.T) {
 	for _, kind := range reconcile.Kinds {
 		want = append(want, string(kind))
 	}
-	checkReference(t, referenceRows(t, "audit.md", "Findings"), want)
+	checkReference(t, referenceRows(t, "audit-reference.md", "Findings"), want)
 }
 
-// TestTraceVerdictsReference checks that audit.md lists exactly the verdicts that `signet
+// TestTraceVerdictsReference checks that the manual lists exactly the verdicts that `signet
 // audit trace` can return, and that each row quotes the headline that the command prints
 // for that verdict.
 func TestTraceVerdictsReference(t *testing.T) {
 	t.Parallel()
-	rows := referenceRows(t, "audit.md", "Trace verdicts")
+	rows := referenceRows(t, "audit-reference.md", "Trace verdicts")
 	var want []string
 	for verdict, headline := range trace.Headlines {
 		want = append(want, string(verdict))
