@@ -30,6 +30,9 @@ const (
 	replicaAddress = "127.0.0.1"  // for an insider on a replica's host
 )
 
+// otherLoopbacks names the feature of Linux that insiderAddress needs.
+const otherLoopbacks = "loopback addresses other than 127.0.0.1"
+
 // An insider is an attacker who administers Vault and the hosts, and who can write issuance
 // records.
 type insider struct {

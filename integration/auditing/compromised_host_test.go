@@ -21,6 +21,7 @@ import (
 	"signet/audit/recordstest"
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/realtest"
 )
 
 // margin is the --margin value used in this file: the longest acceptable delay between an
@@ -34,6 +35,7 @@ const margin = time.Second
 // restoreSession). Each misuse must be reported with its principal and time, regardless of
 // the order of the records.
 func TestCompromisedHost(t *testing.T) {
+	realtest.NeedLinux(t, "/proc")
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process) // the test suspends Vault's process
 	for form, initFlags := range logForms {

@@ -7,15 +7,18 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"signet/audit"
 	"signet/integration/harness"
+	"signet/testutil/realtest"
 	"signet/vaultkeys/mackeys"
 )
 
@@ -397,6 +400,7 @@ var insiderAttacks = map[string]attack{
 // appear in a note, or in a finding that has the insider's address. No finding may
 // implicate anyone else. The scenario continues on the following day in nextday_test.go.
 func TestInsiders(t *testing.T) {
+	realtest.NeedLinux(t, otherLoopbacks)
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process) // in a container, Vault would log a different address
 	for form, initFlags := range logForms {
@@ -412,6 +416,7 @@ func TestInsiders(t *testing.T) {
 			a := newAuditor(t, stack)
 			l := &loadGenerator{stack: stack}
 			l.runUntil(t, 4, func(tokens int) bool { return tokens >= 40 })
+			issueOnEachReplica(t, stack)
 			a.wantClean(t, "before the insider")
 
 			i := newInsider(stack, insiderAddress)
@@ -439,6 +444,25 @@ func TestInsiders(t *testing.T) {
 func issueOnEachReplica(t *testing.T, stack *harness.Stack) {
 	t.Helper()
 	for i := range stack.Replicas() {
-		stack.Signet(i).ClientCredentials(t, stack.Demo)
+		waitForToken(t, func() (harness.Response, error) {
+			return stack.Signet(i).TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}})
+		})
 	}
+}
+
+// waitForToken repeats a token request while it fails with a 503 or without a response. On a
+// busy machine, any number of attempts can miss Signet's deadlines.
+func waitForToken(t *testing.T, request func() (harness.Response, error)) {
+	t.Helper()
+	harness.Eventually(t, 5*time.Minute, "the replica issues a token", func() bool {
+		resp, err := request()
+		if _, noResponse := errors.AsType[*url.Error](err); noResponse || resp.Status == http.StatusServiceUnavailable {
+			return false
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Want(t, http.StatusOK)
+		return true
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"signet/integration/harness"
 	"signet/testutil"
 )
 
@@ -47,7 +48,9 @@ var nextDayAttacks = map[string]attack{
 func (a *auditor) wantNextDayAttacksReported(t *testing.T, i *insider) {
 	t.Helper()
 	midnight := time.Now()
-	a.stack.Signet(0).IssueWithRing(t, a.stack.Demo, "user:late", removedRing)
+	waitForToken(t, func() (harness.Response, error) {
+		return a.stack.Signet(0).TryPostJSON("/v1/tokens", a.stack.Demo, map[string]any{"subject": "user:late", "ring": removedRing})
+	})
 	attackByRequest := i.runAttacks(t, nextDayAttacks)
 	acceptedID := i.sign(t, a.stack.Vault.RootToken, "accepted")
 	issueOnEachReplica(t, a.stack)
@@ -77,6 +80,9 @@ func (a *auditor) wantNextDayAttacksReported(t *testing.T, i *insider) {
 // changes its salt, so this check must run last.
 func (a *auditor) wantDisabledDeviceReported(t *testing.T, i *insider) {
 	t.Helper()
+	for n := range a.stack.Replicas() {
+		a.stack.Signet(n).Kill() // otherwise a canary could be signed while nothing is logged
+	}
 	start := time.Now()
 	const device = "sys/audit/file"
 	i.do(t, a.stack.Vault.RootToken, http.MethodDelete, device, nil)

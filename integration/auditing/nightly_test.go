@@ -12,6 +12,7 @@ import (
 	"signet/audit/recordstest"
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/realtest"
 )
 
 // A nightlyRun holds the inputs to one run of a nightly reconciliation job.
@@ -42,6 +43,7 @@ const exitInconclusive = 1
 // deployment, so the log for each run also contains the events of all earlier runs. No
 // finding may implicate anyone but the insider.
 func TestLongNightlyReconciliation(t *testing.T) {
+	realtest.NeedLinux(t, otherLoopbacks)
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process) // in a container, Vault would log a different address
 	for form, initFlags := range logForms {
@@ -122,6 +124,7 @@ func (c *nightlyCase) check(t *testing.T, got *reconcileOutput, exitCode int) {
 // replica. Another replica has much later records, so the missing record cannot merely be
 // delayed, and the signature must be reported.
 func TestRetiredReplica(t *testing.T) {
+	realtest.NeedLinux(t, otherLoopbacks)
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process)
 	for form, initFlags := range logForms {

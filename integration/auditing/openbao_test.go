@@ -11,12 +11,14 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/realtest"
 )
 
 // TestOpenBaoNamespace runs a deployment in a namespace, from provisioning to the audit.
 // Another deployment uses the same names in the root namespace. The two must have separate
 // keys, and the audit must count only the signatures in its own namespace.
 func TestOpenBaoNamespace(t *testing.T) {
+	realtest.NeedLinux(t, otherLoopbacks)
 	t.Parallel()
 	outer := harness.New(t, &harness.Options{Audit: true, Times: &steadyKeyTimes, RetryOn503: true})
 	vault := outer.Vault
@@ -63,9 +65,9 @@ func TestOpenBaoNamespace(t *testing.T) {
 	}
 }
 
-// TestOpenBaoDeclaredAuditDevice checks what docs/audit.md says about a device in OpenBao's
+// TestOpenBaoDeclaredAuditDevice checks what the manual says about a device in OpenBao's
 // configuration. The API cannot disable it. Removing it from the configuration is not
-// logged, and the only trace is the test entry that the device writes when it returns.
+// logged, but the device returns with a test entry and a new salt.
 func TestOpenBaoDeclaredAuditDevice(t *testing.T) {
 	t.Parallel()
 	stack := harness.New(t, &harness.Options{Audit: true, Times: &steadyKeyTimes, LogLevel: "error"})
@@ -85,5 +87,11 @@ func TestOpenBaoDeclaredAuditDevice(t *testing.T) {
 	log := string(testutil.ReadFile(t, vault.AuditLog(t))[before:])
 	if strings.Count(log, `"path":"sys/audit/`) != 1 || !strings.Contains(log, `"path":"sys/audit/test"`) {
 		t.Errorf("want sys/audit/test as the only entry about audit devices, got:\n%s", log)
+	}
+	issueOnEachReplica(t, stack)
+	a := newAuditor(t, stack)
+	got, _ := a.reconcile(t, a.copyLog(t), a.copyRecords(t))
+	if !slices.ContainsFunc(got.Findings, func(f finding) bool { return strings.HasPrefix(f.RequestID, "salt:") }) {
+		t.Errorf("the new salt was not reported: %+v", got.Findings)
 	}
 }

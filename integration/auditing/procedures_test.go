@@ -5,25 +5,23 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"signet/audit"
 	"signet/integration/harness"
 	"signet/testutil"
 )
 
-// earlierRelease is the commit of Signet 0.8.0.
-const earlierRelease = "43c8bc3b"
+// earlierRelease is the commit of Signet 0.9.0.
+const earlierRelease = "43d51aa1"
 
 // TestLongManualProcedures follows the manual's procedures on one deployment, and then
-// reconciles its whole history. The only result may be the one that docs/audit.md tells
+// reconciles its whole history. The only result may be the one that the manual tells
 // operators to expect.
 func TestLongManualProcedures(t *testing.T) {
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
@@ -36,7 +34,7 @@ func TestLongManualProcedures(t *testing.T) {
 	a := newAuditor(t, o.stack)
 	for _, procedure := range []func(*testing.T){o.upgrade, o.addHost, o.rotateSecretIDs, o.revokeKey, o.recoverFromTheft, o.startMisconfigured} {
 		procedure(t)
-		o.waitForTokens(t)
+		issueOnEachReplica(t, o.stack)
 	}
 	o.wantFindings(t, a, "before the algorithm change", exitClean)
 
@@ -110,22 +108,11 @@ func (o *operator) setRings(t *testing.T, lines string) {
 	o.editConfigs(t, ringLine, lines)
 }
 
-// waitForTokens waits until each replica has issued a token.
-func (o *operator) waitForTokens(t *testing.T) {
-	t.Helper()
-	for i := range o.stack.Replicas() {
-		harness.Eventually(t, time.Minute, "the replica issues a token", func() bool {
-			resp, err := o.stack.Signet(i).TryPost("/oauth2/token", o.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
-			return err == nil && resp.Status == http.StatusOK
-		})
-	}
-}
-
 // wantFindings reconciles all logs, including the records of commands, and checks the exit
 // code and the kinds of the findings.
 func (o *operator) wantFindings(t *testing.T, a *auditor, label string, wantExit int, wantKinds ...string) reconcileOutput {
 	t.Helper()
-	o.waitForTokens(t)
+	issueOnEachReplica(t, o.stack)
 	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 	got, exitCode := a.reconcile(t, log, append(a.copyRecords(t), o.stack.Records(0)+audit.CommandsSuffix))
 	var kinds []string

@@ -17,6 +17,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/realtest"
 )
 
 // generateRootPath is the endpoint that creates a root token from the unseal key. It is
@@ -88,6 +89,7 @@ var vaultHostAttacks = map[string]attack{
 // TestLongSnapshotRestore checks that the auditor reports an insider who restores a
 // snapshot of Vault. The restore stalls Vault for a few seconds.
 func TestLongSnapshotRestore(t *testing.T) {
+	realtest.NeedLinux(t, otherLoopbacks)
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process)
 	for form, initFlags := range logForms {
