@@ -99,16 +99,21 @@ func New(cfg Config) *Collector {
 func (c *Collector) Reset() { *c = *New(c.cfg) }
 
 // Observe adds the reader's current entry if it is an issuance record, or if it is a Vault
-// request that changes a key in Signet's mount.
+// request that reads or changes a key in Signet's mount.
 func (c *Collector) Observe(reader *logmerge.Reader) {
 	r := reader.Record()
 	if r == nil {
 		request := reader.Request()
 		// Skip duplicate entries from a second audit device, and requests to other mounts.
 		// Mount is empty if the request went to Signet's mount.
-		change, isKeyChange := keychange.FromEntry(request)
-		if isKeyChange && !request.Duplicate && request.Mount == "" {
+		if request.Duplicate || request.Mount != "" {
+			return
+		}
+		if change, ok := keychange.FromEntry(request); ok {
 			c.AddKeyRequest(&change)
+		}
+		if request.Verb == "keys" {
+			c.revoked.observeAccess(request)
 		}
 		return
 	}

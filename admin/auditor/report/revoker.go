@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"signet/admin/auditor/vaultlog"
 	"signet/audit"
 )
 
@@ -25,6 +26,38 @@ const (
 type retirement struct {
 	Change
 	from, to int
+	port     int // the source port of the connection that made the change
+	// nextCommand is when a token with the same display name next accessed the key over
+	// another connection, or zero. Every command reads the key just before it succeeds, so
+	// no other command can have succeeded between the change and that time.
+	nextCommand time.Time
+}
+
+// observeAccess adds a request that reads or changes a key. For a change, it must be called
+// after addRetirement.
+func (rs *revocations) observeAccess(e *vaultlog.Entry) {
+	all := rs.retirements[e.Key]
+	if len(all) == 0 {
+		return
+	}
+	r := all[len(all)-1]
+	if e.ID == r.RequestID {
+		r.port = e.RemotePort
+	}
+	sameConnection := e.RemoteAddress == r.RemoteAddress && e.RemotePort == r.port
+	if r.nextCommand.IsZero() && e.DisplayName == r.DisplayName && !sameConnection {
+		r.nextCommand = e.Time
+	}
+}
+
+// endedAlone reports whether the first of several commands succeeded after the change, and
+// before the next command reached Vault.
+func (r *retirement) endedAlone(commands []*audit.Record) bool {
+	if len(commands) < 2 {
+		return false
+	}
+	first, second := commands[0], commands[1]
+	return first.Reason == "" && slices.IsSortedFunc([]time.Time{r.Time, first.Time, r.nextCommand, second.Time}, time.Time.Compare)
 }
 
 // commandsFor returns the commands that may have revoked v. The time at which a replica
@@ -64,6 +97,9 @@ func (rs *revocations) commandsAt(r *retirement) []*audit.Record {
 		otherToken := command.DisplayName != "" && command.DisplayName != r.DisplayName
 		return !otherToken && rs.selects(command, r.Key, func(n int) bool { return r.from <= n && n < r.to })
 	})
+	if r.endedAlone(fit) {
+		return fit[:1]
+	}
 	// If each command follows a change of its own, they ran one after another.
 	followers := map[*retirement][]*audit.Record{}
 	for _, command := range fit {

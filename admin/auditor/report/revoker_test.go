@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"signet/admin/auditor/report"
+	"signet/admin/auditor/vaultlog"
 	"signet/audit"
+	"signet/testutil"
 	"signet/vaultkeys/lifecycle"
 )
 
@@ -70,5 +72,38 @@ func TestRevokerFollowsVaultsLog(t *testing.T) {
 				t.Errorf("got revokers %q, want %q", got, c.want)
 			}
 		})
+	}
+}
+
+// A second --all changes nothing, so only its reads show that it ran after the first.
+func TestRevokerEndedBeforeNextCommand(t *testing.T) {
+	at := func(ms int) time.Time { return baseTime.Add(time.Duration(ms) * time.Millisecond) }
+	const host, port = "10.0.0.1", 4000 // Ada's connection
+	entry := func(ms int, operation, subpath, displayName, address string, port, minimum int) string {
+		return fmt.Sprintf(`{"time":%q,"type":"response","auth":{"display_name":%q},`+
+			`"request":{"id":"r%d","operation":%q,"path":"transit/keys/es%s","remote_address":%q,"remote_port":%d},`+
+			`"response":{"data":{"latest_version":2,"min_encryption_version":%d,"min_decryption_version":%[8]d}}}`+"\n",
+			at(ms).Format(time.RFC3339Nano), displayName, ms, operation, subpath, address, port, minimum)
+	}
+	read := func(ms int, address string, port int) string { return entry(ms, "read", "", "token", address, port, 2) }
+	for name, c := range map[string]struct {
+		reads, failure, want string
+	}{
+		"another port":      {reads: read(200, host, port+1), want: "ada"},
+		"another host":      {reads: read(200, "10.0.0.2", port), want: "ada"},
+		"overlapping":       {reads: read(50, host, port+1) + read(200, host, port+1)},
+		"shared connection": {reads: read(200, host, port)},
+		"a third command":   {reads: read(400, host, port+1)},
+		"the first failed":  {reads: read(200, host, port+1), failure: "interrupted"},
+	} {
+		j := newJournal(report.Config{Rings: []lifecycle.RingConfig{ring}})
+		log := entry(0, "update", "/rotate", "token", host, port, 1) + entry(10, "update", "/config", "token", host, port, 2) +
+			read(20, host, port) + entry(30, "read", "", "approle", "10.0.0.3", port, 2) + c.reads
+		readVaultLog(t, j.Collector, testutil.TempFile(t, "audit.log", log), vaultlog.Filter{Mount: "transit"})
+		j.add(at(100), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "ada", Flags: []string{"--all=true"}, Reason: c.failure})
+		j.add(at(300), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "bob", Flags: []string{"--all=true"}})
+		if got := j.Report().Keys.Revoked; len(got) != 1 || got[0].User != c.want {
+			t.Errorf("%s: got %+v, want one version revoked by %q", name, got, c.want)
+		}
 	}
 }
