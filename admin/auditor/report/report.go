@@ -188,6 +188,8 @@ type Comparison struct {
 	// apart; see [reconcile.TimelineByActor].
 	TimelineByActor []reconcile.Row `json:"-"`
 	AcceptedByActor []reconcile.Row `json:"-"`
+	// Caveat qualifies the verdict. It is also the first of the Notes.
+	Caveat string `json:"-"`
 	// Reason explains why the comparison was skipped or is incomplete.
 	Reason string `json:"why,omitempty"`
 	// Command is a command line that would compare the logs. It is set only if the

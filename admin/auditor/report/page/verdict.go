@@ -15,10 +15,13 @@ import (
 // A clause is one part of the verdict sentence. Its CSS class is "good", "warn" or "bad".
 type clause struct{ text, class string }
 
-// verdict summarizes r in one sentence. The sentence is shown in green only if the issuance
-// records agree with Vault's audit log and nothing needs attention.
+// verdict summarizes r in one sentence, followed by any caveat. It is green only if the
+// issuance records agree with Vault's audit log and nothing needs attention.
 func verdict(r *report.Report) *htmlpage.Verdict {
 	comparison, concerns := comparisonClause(r), listConcerns(r)
+	if caveat := r.Comparison.Caveat; caveat != "" {
+		comparison.text += ". " + caveat
+	}
 	v := &htmlpage.Verdict{Class: comparison.class}
 	if len(concerns) == 0 {
 		v.Text = fmt.Sprintf("No key revocations or security events were recorded; %s.", comparison.text)

@@ -68,12 +68,15 @@ func TestVerdict(t *testing.T) {
 	}
 	brokenHistory := historyWith(audit.Record{Event: audit.EventRefresh, Kind: "reuse"})
 	brokenHistory.Problem(chainBreak)
+	withCaveat := reportWithVerdict(oneTokenHistory(), reconcile.Clean)
+	withCaveat.Comparison.Caveat = "Vault identities were not checked"
 	verdictPattern := regexp.MustCompile(`</h1>\n<p class="card verdict (\w+)">([^<]+)</p>`)
 	for name, c := range map[string]struct {
 		report      *report.Report
 		class, text string
 	}{
 		"clean":        {reportWithVerdict(oneTokenHistory(), reconcile.Clean), "good", noEventsText + logsAgreeText},
+		"caveat":       {withCaveat, "good", noEventsText + logsAgreeText + " Vault identities were not checked."},
 		"logout":       {reportWithVerdict(historyWith(audit.Record{Event: audit.EventRevoked, SID: "s"}), reconcile.Clean), "good", noEventsText + logsAgreeText},
 		"not compared": {reportWithVerdict(oneTokenHistory(), report.NotCompared), "warn", noEventsText + "the issuance records were not compared with Vault's audit log."},
 		"inconclusive": {reportWithVerdict(oneTokenHistory(), reconcile.Inconclusive), "warn", noEventsText + "the comparison with Vault's audit log was inconclusive."},

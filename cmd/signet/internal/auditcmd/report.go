@@ -193,5 +193,8 @@ func summaryLine(r *report.Report) string {
 	case !r.CoveredBy(reconciledSpan):
 		parts = append(parts, "reconciled only from "+cli.UTC(c.From)+" to "+cli.UTC(c.To))
 	}
+	if c.Caveat != "" {
+		parts = append(parts, "but "+c.Caveat)
+	}
 	return strings.Join(parts, ", ")
 }
