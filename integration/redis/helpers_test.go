@@ -4,8 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"log/slog"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,15 +12,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisconn"
 	"signet/testutil"
 )
-
-// TestMain silences go-redis, which logs denied commands.
-func TestMain(m *testing.M) {
-	redisconn.LogTo(slog.New(slog.DiscardHandler))
-	os.Exit(m.Run())
-}
 
 // password is shared by all test users. It must not contain spaces, because Sentinel would
 // write it to its configuration file unquoted and then fail to parse the file.

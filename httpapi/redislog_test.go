@@ -1,0 +1,3 @@
+package httpapi_test
+
+import _ "signet/testutil/redistest" // silences go-redis while a test keeps Redis down
