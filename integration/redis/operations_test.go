@@ -31,6 +31,7 @@ func runAllOperations(ctx context.Context, client redis.UniversalClient, replica
 		runSessionOperations(ctx, client, replicas),
 		runLoginOperations(ctx, client, replicas),
 		runStateOperations(ctx, client, replicas),
+		restoreRevocations(ctx, client),
 		checkServer(ctx, client, replicas),
 	)
 }
@@ -134,6 +135,30 @@ func runLoginOperations(ctx context.Context, client redis.UniversalClient, repli
 	_, revokeErr := store.RevokeLogin(ctx, name, time.Now())
 	_, checkErr := store.IsLoggedOut(ctx, login, refresh.Owner{Subject: subject, ClientID: clientID})
 	return errors.Join(addErr, revokeErr, checkErr)
+}
+
+// restoreRevocations makes every kind of revocation, undoes those whose keys it knows, and has
+// a restorer repeat them.
+func restoreRevocations(ctx context.Context, client redis.UniversalClient) error {
+	state := redisstate.New(redisstate.StateConfig{Redis: client})
+	restorer := state.Restorer(redisstate.RestorerConfig{Logger: slog.New(slog.DiscardHandler)})
+	store := refreshtest.New(refresh.Config{Redis: client, Keys: refreshtest.NewKeys(), Restorer: restorer})
+	token, session, err := createSession(ctx, store)
+	if err != nil {
+		return fmt.Errorf("create: %w", err)
+	}
+	id := session.SID
+	record := client.Get(ctx, "signet:s:"+id).Val()
+	_, tokenErr := store.RevokeToken(ctx, token, clientID)
+	_, _, ownerErr := store.RevokeAll(ctx, refresh.Owner{Subject: id})
+	_, logoutErr := store.RevokeLogin(ctx, "login:"+id, time.Now())
+	_, repeatErr := store.RepeatRevokeAll(ctx, refresh.Owner{ClientID: id}, time.Now())
+	err = errors.Join(tokenErr, ownerErr, logoutErr, repeatErr, state.Denied.Deny(ctx, id, time.Minute),
+		client.Set(ctx, "signet:s:"+id, record, time.Minute).Err(), client.PExpire(ctx, "signet:jti:"+id, 0).Err())
+	if n := restorer.Sync(ctx); n > 0 {
+		return errors.Join(err, fmt.Errorf("%d revocations were not restored", n))
+	}
+	return err
 }
 
 // refreshTwice refreshes a session twice, so that the grace period no longer covers the
