@@ -1,7 +1,6 @@
 package manual
 
 import (
-	"net"
 	"net/http"
 	"net/url"
 	"path/filepath"
@@ -11,8 +10,10 @@ import (
 	"time"
 
 	"signet/integration/harness"
+	"signet/redisconn"
 	"signet/testutil"
 	"signet/testutil/doctest"
+	"signet/testutil/redistest"
 )
 
 const availabilityPage = "docs/high-availability.md"
@@ -79,21 +80,48 @@ func awaitToken(t *testing.T, signet *harness.Signet, client harness.Client) str
 	return resp.Want(t, http.StatusOK).String(t, "access_token")
 }
 
-// TestDocumentedRedisPromotion checks that the command in docs/high-availability.md makes a
-// Redis replica writable. The failover tests cover the effect on sessions.
+// TestDocumentedRedisPromotion fails over and back with the commands in
+// docs/high-availability.md. Roles and data must survive a restart after each change. The
+// failover tests cover the effect on sessions.
 func TestDocumentedRedisPromotion(t *testing.T) {
 	t.Parallel()
-	harness.OnlyOn(t, harness.Process)
-	harness.NeedProgram(t, "redis-server", "redis-server", "--version")
 	harness.NeedProgram(t, "redis-tools", "redis-cli", "--version")
-	berlin, paris := harness.NewRedis(t), harness.NewRedis(t)
-	host, berlinPort, _ := net.SplitHostPort(berlin.Addr)
-	if err := paris.Client.Do(t.Context(), "REPLICAOF", host, berlinPort).Err(); err != nil {
-		t.Fatal(err)
+	const config = "bind 127.0.0.1\nport PORT\ndir \"DIR\"\nsave 3600 1\nrepl-diskless-sync-delay 0\n"
+	berlin := redistest.StartConfigured(t, config)
+	paris := redistest.StartConfigured(t, config+"replicaof 127.0.0.1 "+berlin.Port+"\n")
+	addresses := strings.NewReplacer(
+		"redis.berlin.example.com 6379", "127.0.0.1 "+berlin.Port, "redis.berlin.example.com", "127.0.0.1 -p "+berlin.Port,
+		"redis.paris.example.com 6379", "127.0.0.1 "+paris.Port, "redis.paris.example.com", "127.0.0.1 -p "+paris.Port)
+	run := func(text string) {
+		t.Helper()
+		newTerminal(t, t.TempDir()).run(t, addresses.Replace(doctest.Read(t, availabilityPage).BlockWith(t, text)))
 	}
-	_, parisPort, _ := net.SplitHostPort(paris.Addr)
-	newTerminal(t, t.TempDir()).run(t, doctest.Read(t, availabilityPage).BlockWith(t, "redis-cli", "redis.paris.example.com", host+" -p "+parisPort))
-	if err := paris.Client.Set(t.Context(), "key", "value", 0).Err(); err != nil {
-		t.Errorf("writing after the promotion: %v", err)
+	await := func(server *redistest.Process, want string, command ...any) {
+		t.Helper()
+		client := redistest.Open(t, redisconn.Config{Addresses: []string{server.Addr}})
+		harness.Eventually(t, time.Minute, "Redis responds with "+want, func() bool {
+			reply, _ := client.Do(t.Context(), command...).Text()
+			return strings.Contains(reply, want)
+		})
 	}
+
+	berlin.Kill(t)
+	run("paris.example.com REPLICAOF NO ONE")
+	await(paris, "OK", "SET", "session", "revoked")
+	berlin.Restart(t)
+	paris.Stop(t)
+	paris.Restart(t)
+	await(paris, "role:master", "INFO", "replication")
+
+	run("REPLICAOF redis.paris.example.com")
+	await(berlin, "master_link_status:up", "INFO", "replication")
+	await(paris, "OK", "CLIENT", "PAUSE", 60_000, "WRITE")
+	run("CLIENT UNPAUSE")
+	for _, server := range []*redistest.Process{paris, berlin} {
+		server.Stop(t)
+		server.Restart(t)
+	}
+	await(berlin, "role:master", "INFO", "replication")
+	await(paris, "master_link_status:up", "INFO", "replication")
+	await(berlin, "revoked", "GET", "session")
 }
