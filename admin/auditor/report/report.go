@@ -189,7 +189,7 @@ type Comparison struct {
 	TimelineByActor []reconcile.Row `json:"-"`
 	AcceptedByActor []reconcile.Row `json:"-"`
 	// Caveat qualifies the verdict. It is also the first of the Notes.
-	Caveat string `json:"-"`
+	Caveat string `json:"caveat,omitempty"`
 	// Reason explains why the comparison was skipped or is incomplete.
 	Reason string `json:"why,omitempty"`
 	// Command is a command line that would compare the logs. It is set only if the

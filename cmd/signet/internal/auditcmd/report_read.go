@@ -106,6 +106,7 @@ func comparisonForReport(result *reconcile.Result) report.Comparison {
 		Listed:        result.Findings[:min(len(result.Findings), maxListed)],
 		Accepted:      reconcile.Timeline(result.Accepted),
 		Notes:         s.Notes,
+		Caveat:        s.Caveat,
 		From:          s.From,
 		To:            s.To,
 

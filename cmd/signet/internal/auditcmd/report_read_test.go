@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"signet/admin/auditor/reconcile"
+	"signet/admin/auditor/report"
 	"signet/audit"
 	"signet/audit/recordstest"
 	"signet/cmd/signet/internal/clitest"
@@ -20,4 +22,10 @@ func TestReportNamesUserOfReplayedSession(t *testing.T) {
 	out := path + ".html"
 	signet.Run(t, clitest.ExitOK, "audit", "report", "--config", f.Config, "--records", path, "--since", "1d", "--out", out)
 	clitest.WantContains(t, string(testutil.ReadFile(t, out)), "user:&lt;b&gt;alice")
+}
+
+func TestReportSummaryIncludesCaveat(t *testing.T) {
+	result := reconcile.Result{Summary: reconcile.Summary{Verdict: reconcile.Clean, Caveat: "Vault identities were not checked"}}
+	line := summaryLine(&report.Report{Comparison: comparisonForReport(&result)})
+	clitest.WantContains(t, line, "reconciliation: clean, but Vault identities were not checked")
 }
