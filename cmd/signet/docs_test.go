@@ -3,7 +3,6 @@ package main
 import (
 	"flag"
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -40,14 +39,14 @@ func TestCommandReference(t *testing.T) {
 
 // commandRows returns a table row for each command at or below cmd, except command groups.
 func commandRows(cmd *cobra.Command) string {
-	if cmd.HasSubCommands() {
-		var rows strings.Builder
-		for _, child := range cmd.Commands() {
-			if child.IsAvailableCommand() {
-				rows.WriteString(commandRows(child))
-			}
+	var children strings.Builder
+	for _, child := range cmd.Commands() {
+		if child.IsAvailableCommand() {
+			children.WriteString(commandRows(child))
 		}
-		return rows.String()
+	}
+	if cmd.PreRunE == nil { // only command groups lack one
+		return children.String()
 	}
 	var flags []string
 	add := func(f *pflag.Flag) {
@@ -58,13 +57,14 @@ func commandRows(cmd *cobra.Command) string {
 	cmd.LocalFlags().VisitAll(add)
 	cmd.InheritedFlags().VisitAll(add)
 	usage := strings.ReplaceAll(cmd.Parent().CommandPath()+" "+cmd.Use, "|", `\|`)
-	return fmt.Sprintf("| `%s` | %s | %s |\n", usage, cmd.Short, strings.Join(flags, " "))
+	return fmt.Sprintf("| `%s` | %s | %s |\n", usage, cmd.Short, strings.Join(flags, " ")) + children.String()
 }
 
 // TestClientsPage runs the signet commands in docs/clients.md, which add a client and rotate
 // its secret.
 func TestClientsPage(t *testing.T) {
 	page := strings.ReplaceAll(string(testutil.ReadFile(t, "../../docs/clients.md")), "\\\n", "")
+	page, _, _ = strings.Cut(page, "## Manage clients in Git") // see TestPullRequestCheck in deploy/kubernetes
 	redis := fmt.Sprintf("redis: {addresses: [%q], insecure: true}", miniredis.RunT(t).Addr())
 	t.Chdir(clitest.NewDir(t, map[string]string{
 		"signet.yaml":  strings.Replace(clitest.ValidConfig, "redis: {tls: {}}", redis, 1),
@@ -76,22 +76,7 @@ func TestClientsPage(t *testing.T) {
 		signet.Run(t, clitest.ExitOK, strings.Fields(match[1])...)
 		hashCounts = append(hashCounts, fmt.Sprint(strings.Count(string(testutil.ReadFile(t, "clients.yaml")), "sha256:")))
 	}
-	if got, want := strings.Join(hashCounts, " "), "1 1 2 2 1 1"; got != want {
+	if got, want := strings.Join(hashCounts, " "), "1 1 1 2 1"; got != want {
 		t.Errorf("secret counts after each command: got %s, want %s", got, want)
 	}
-}
-
-// TestClientsPageViolation checks that the real validation error matches the one quoted in
-// the pull request example in docs/clients.md.
-func TestClientsPageViolation(t *testing.T) {
-	match := regexp.MustCompile(`(?m)^shop\.yaml:\d+(: .*)$`).FindSubmatch(testutil.ReadFile(t, "../../docs/clients.md"))
-	if match == nil {
-		t.Fatal("docs/clients.md does not quote a validation error")
-	}
-	dir := clitest.NewDir(t, map[string]string{
-		"signet.yaml": clitest.ValidConfig + "clients: {file: shop.yaml}\n",
-		"shop.yaml":   "clients: [{id: orders, ttl: 2h}]\n",
-	})
-	stdout, stderr := signet.Run(t, clitest.ExitFound, "serve", "--check", "--without-secrets", "--config", filepath.Join(dir, "signet.yaml"))
-	clitest.WantContains(t, stdout+stderr, string(match[1]))
 }

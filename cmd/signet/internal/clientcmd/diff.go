@@ -25,7 +25,8 @@ func newDiffCommand() *cobra.Command {
 		Short: "Show how a configuration change affects access",
 		Long: `Compare what "signet client access" shows for two signet.yaml files and their clients.
 Lines that start with - hold only in OLD, and lines that start with + only in NEW. The
-other lines show which tokens a changed client can obtain on both sides.
+other lines show which tokens a changed client can obtain on both sides. To get the OLD
+side of a pull request, run "git worktree add --detach ../base origin/main".
 
 Reformatting a file or moving a client is not a change. A changed default, issuer, YAML
 anchor, key or CA appears under each client that it affects. URLs and files marked as
@@ -36,9 +37,7 @@ same clients, so give their locations with --old-clients and --new-clients.
 
 A rejected entry in NEW gives exit code 3. In OLD it is only a warning, so that its
 repair can be merged. With --exit-code, any change gives exit code 3.`,
-		Example: `  git worktree add --detach ../base origin/main
-  signet client diff ../base/signet.yaml signet.yaml
-
+		Example: `  signet client diff ../base/signet.yaml signet.yaml
   signet client diff old/signet.yaml new/signet.yaml --old-clients old/clients --new-clients new/clients`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {
