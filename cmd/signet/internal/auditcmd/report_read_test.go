@@ -16,7 +16,8 @@ import (
 func TestReportNamesUserOfReplayedSession(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	records := &recordstest.Chain{Replica: "signet-0"}
-	records.Add(time.Now().Add(-72*time.Hour), audit.Record{Event: audit.EventToken, Batch: 1, SID: "s", Subject: "user:<b>alice"})
+	records.Add(time.Now().Add(-73*time.Hour), audit.Record{Event: audit.EventStart})
+	records.Add(time.Now().Add(-72*time.Hour), audit.Record{Event: audit.EventToken, Batch: 2, SID: "s", Subject: "user:<b>alice"})
 	records.Add(time.Now().Add(-time.Hour), audit.Record{Event: audit.EventRefresh, Kind: "reuse", SID: "s"})
 	path := testutil.TempFile(t, "records.jsonl", records.Text())
 	out := path + ".html"
