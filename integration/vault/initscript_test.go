@@ -60,7 +60,7 @@ func TestInitWithTicket(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), name, args...)
 		cmd.Dir = dir
 		cmd.Stdin = strings.NewReader(stdin)
-		cmd.Env = append([]string{"HOME=" + dir, "PATH=" + dir + ":" + os.Getenv("PATH")}, env...)
+		cmd.Env = append([]string{"HOME=" + dir, "PWD=" + dir, "PATH=" + dir + ":" + os.Getenv("PATH")}, env...)
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
