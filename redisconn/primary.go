@@ -33,6 +33,7 @@ type sentinelDialer struct {
 	pollInterval time.Duration
 	logger       *slog.Logger
 	denial       wait.Outage
+	unconfirmed  wait.Outage
 	announced    chan struct{} // tells watch to poll immediately
 	conns        connSet       // open connections to primary
 
@@ -44,11 +45,12 @@ type sentinelDialer struct {
 	polled    time.Time            // when the last poll began
 	pollErr   error
 
-	mu       sync.Mutex              // guards the fields below
-	primary  string                  // written with turn held too, so either lock suffices for reading
-	views    map[string]sentinelView // the last response from each configured address
-	dialed   bool                    // a dial has ended since watch last checked
-	watching bool
+	mu          sync.Mutex              // guards the fields below
+	primary     string                  // written with turn held too, so either lock suffices for reading
+	views       map[string]sentinelView // the last response from each configured address
+	dialed      bool                    // a dial has ended since watch last checked
+	watching    bool
+	peerReached bool // a Sentinel has responded at an address that is not configured
 }
 
 func newSentinelDialer(options *redis.UniversalOptions, pollInterval time.Duration, logger *slog.Logger) *sentinelDialer {
@@ -58,6 +60,10 @@ func newSentinelDialer(options *redis.UniversalOptions, pollInterval time.Durati
 			FailureMessage: "Sentinel denied the subscription to " + switchChannel + ", so writes can be lost for an extra second after a failover; " +
 				"allow +subscribe and &" + switchChannel + " for redis.sentinel_username",
 			RecoveryMessage: "Sentinel accepted the subscription to " + switchChannel,
+		},
+		unconfirmed: wait.Outage{
+			FailureMessage:  "too few Sentinels confirm the return to a former Redis primary; make every Sentinel reachable, or restart this replica if that server is the primary",
+			RecoveryMessage: "the return to a former Redis primary is no longer in doubt",
 		},
 		announced: make(chan struct{}, 1),
 		turn:      make(chan struct{}, 1),
@@ -112,8 +118,13 @@ func (d *sentinelDialer) update(ctx context.Context) error {
 		return err
 	}
 	previous := d.primary
-	_, known := d.members()
-	elected, err := v.elect(previous, d.former, known)
+	_, _, reachable := d.members()
+	elected, err := v.elect(previous, d.former, reachable)
+	var doubt error
+	if named := v.majorityOf(v.responded()); named != "" && named != elected {
+		doubt = fmt.Errorf("%d of %d Sentinels name %s", len(v.voters[named]), reachable, named)
+	}
+	d.unconfirmed.LogChange(ctx, d.logger, doubt)
 	if err != nil || elected == previous {
 		return err
 	}
@@ -133,7 +144,10 @@ func (d *sentinelDialer) update(ctx context.Context) error {
 
 // members returns the addresses of the configured Sentinels and of the peers that they last
 // listed, and the number of distinct Sentinels at those addresses.
-func (d *sentinelDialer) members() (addresses []string, known int) {
+//
+// The count reachable omits the peers if none has ever responded. Their addresses are useless
+// from behind NAT or a load balancer, where counting them would rule out every failback.
+func (d *sentinelDialer) members() (addresses []string, known, reachable int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	ids, resolved := map[string]bool{}, map[string]bool{}
@@ -146,7 +160,11 @@ func (d *sentinelDialer) members() (addresses []string, known int) {
 	// A Sentinel that is configured by name need not be polled by address too, and its
 	// certificate may not allow that.
 	addresses = slices.DeleteFunc(addresses, func(peer string) bool { return resolved[peer] })
-	return append(addresses, d.options.Addrs...), max(known, len(ids))
+	known, reachable = max(known, len(ids)), len(ids)
+	if d.peerReached {
+		reachable = known
+	}
+	return append(addresses, d.options.Addrs...), known, reachable
 }
 
 // A sentinelResponse is the result of querying the Sentinel at an address.
@@ -172,7 +190,7 @@ func (d *sentinelDialer) poll(ctx context.Context) (*vote, error) {
 		awaited = map[string]bool{}
 	)
 	for received := 0; ; received++ {
-		addresses, known := d.members()
+		addresses, known, _ := d.members()
 		d.disconnectExcept(addresses)
 		for _, address := range addresses {
 			if queried[address] {
@@ -221,6 +239,8 @@ func (d *sentinelDialer) query(ctx context.Context, address string, s *sentinel)
 	switch last, seen := d.views[address]; {
 	case err == nil && slices.Contains(d.options.Addrs, address):
 		d.views[address] = view
+	case err == nil:
+		d.peerReached = true
 	case seen: // the name may no longer resolve, so let members try the IP address
 		last.remote = ""
 		d.views[address] = last

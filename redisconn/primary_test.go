@@ -12,6 +12,7 @@ import (
 
 	"signet/redisconn"
 	"signet/testutil"
+	"signet/testutil/redistest"
 )
 
 // A cutOffSentinel names whichever primary a test chooses. Real Sentinels would agree within
@@ -67,7 +68,8 @@ func TestFollowsSentinelMajority(t *testing.T) {
 	c.peers.Store(&[]*cutOffSentinel{&a, &b})
 	// Only the stale Sentinel is configured, and at three addresses.
 	a.primary.Store(old.Addr())
-	config := redisconn.Config{Addresses: []string{a.addr, a.listen(t), a.listen(t)}, MasterName: "main", Timeout: time.Minute, Logger: slog.New(slog.DiscardHandler)}
+	var log testutil.LogBuffer
+	config := redisconn.Config{Addresses: []string{a.addr, a.listen(t), a.listen(t)}, MasterName: "main", Timeout: time.Minute, Logger: slog.New(slog.NewTextHandler(&log, nil))}
 	config.SetPollInterval(5 * time.Millisecond)
 	client := open(t, config)
 	for i, step := range []struct{ name, b, c, want string }{
@@ -89,10 +91,27 @@ func TestFollowsSentinelMajority(t *testing.T) {
 			t.Fatalf("%s: the client uses %q, want %q", step.name, got, step.want)
 		}
 	}
+	if !strings.Contains(log.String(), "1 of 3 Sentinels name "+old.Addr()) {
+		t.Errorf("want a warning about the stale Sentinel, got:\n%s", &log)
+	}
 	a.primary.Store("")
 	b.primary.Store("")
 	a.waitForPolls(t)
 	if got := serverName(t, client); got != "old" {
 		t.Errorf("while no Sentinel responds, the client uses %q, want old", got)
+	}
+}
+
+func TestFailbackWithUnreachablePeers(t *testing.T) {
+	t.Parallel()
+	servers := map[string]string{"old": startNamed(t, "old").Addr(), "next": startNamed(t, "next").Addr()}
+	var s cutOffSentinel
+	s.peers.Store(&[]*cutOffSentinel{{addr: "127.0.0.1:" + redistest.FreePort(t)}, {addr: "127.0.0.1:" + redistest.FreePort(t)}})
+	config := redisconn.Config{Addresses: []string{s.listen(t)}, MasterName: "main", Logger: slog.New(slog.DiscardHandler)}
+	config.SetPollInterval(5 * time.Millisecond)
+	client := open(t, config)
+	for _, name := range []string{"old", "next", "old"} {
+		s.primary.Store(servers[name])
+		testutil.PollUntil(t, time.Minute, "the client uses "+name, func() bool { return serverName(t, client) == name })
 	}
 }

@@ -47,7 +47,7 @@ func TestMembers(t *testing.T) {
 		{"peers", map[string]sentinelView{"a": {id: "1", peers: []string{"ip2", "ip3"}}, "b": {id: "2", remote: "ip2"}}, "a b ip3", 3},
 	} {
 		d := sentinelDialer{options: &redis.UniversalOptions{Addrs: []string{"a", "b"}}, views: tt.views}
-		addresses, known := d.members()
+		addresses, known, _ := d.members()
 		slices.Sort(addresses)
 		if got := strings.Join(addresses, " "); got != tt.want || known != tt.known {
 			t.Errorf("%s: got %d Sentinels at %q, want %d at %q", tt.name, known, got, tt.known, tt.want)
