@@ -93,10 +93,15 @@ func (rs *revocations) commandsFor(v version) (fit []*audit.Record) {
 // commandsAt returns the commands that may have made the change r. They include failed
 // commands, because a command can fail after it has changed Vault.
 func (rs *revocations) commandsAt(r *retirement) []*audit.Record {
-	fit := rs.commandsBetween(r.Time.Add(-clockSkew), r.Time.Add(clockSkew), func(command *audit.Record) bool {
+	match := func(command *audit.Record) bool {
 		otherToken := command.DisplayName != "" && command.DisplayName != r.DisplayName
 		return !otherToken && rs.selects(command, r.Key, func(n int) bool { return r.from <= n && n < r.to })
-	})
+	}
+	fit := rs.commandsBetween(r.Time.Add(-clockSkew), r.Time.Add(clockSkew), match)
+	if len(fit) > 0 && !r.nextCommand.IsZero() && r.nextCommand.Before(fit[0].Time) {
+		// Commands overlapped, so the first to end may have overtaken a slow one.
+		fit = rs.commandsBetween(r.Time.Add(-clockSkew), r.Time.Add(maxCommandTail-commandTail), match)
+	}
 	if r.endedAlone(fit) {
 		return fit[:1]
 	}

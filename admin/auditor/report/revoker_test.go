@@ -88,7 +88,9 @@ func TestRevokerEndedBeforeNextCommand(t *testing.T) {
 	read := func(ms int, address string, port int) string { return entry(ms, "read", "", "token", address, port, 2) }
 	for name, c := range map[string]struct {
 		reads, failure, want string
+		late                 int // delay of the second record
 	}{
+		"overtaken":         {reads: read(50, host, port+1), late: 10_000},
 		"another port":      {reads: read(200, host, port+1), want: "ada"},
 		"another host":      {reads: read(200, "10.0.0.2", port), want: "ada"},
 		"overlapping":       {reads: read(50, host, port+1) + read(200, host, port+1)},
@@ -101,7 +103,7 @@ func TestRevokerEndedBeforeNextCommand(t *testing.T) {
 			read(20, host, port) + entry(30, "read", "", "approle", "10.0.0.3", port, 2) + c.reads
 		readVaultLog(t, j.Collector, testutil.TempFile(t, "audit.log", log), vaultlog.Filter{Mount: "transit"})
 		j.add(at(100), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "ada", Flags: []string{"--all=true"}, Reason: c.failure})
-		j.add(at(300), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "bob", Flags: []string{"--all=true"}})
+		j.add(at(300+c.late), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "bob", Flags: []string{"--all=true"}})
 		if got := j.Report().Keys.Revoked; len(got) != 1 || got[0].User != c.want {
 			t.Errorf("%s: got %+v, want one version revoked by %q", name, got, c.want)
 		}
