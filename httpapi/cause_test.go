@@ -110,6 +110,15 @@ func TestAccessTokenCauses(t *testing.T) {
 	s.wantCause("the subject is a removed client", "wrong_subject verified gone t1")
 	exchange(valid, "&actor_token_type=urn:ietf:params:oauth:token-type:jwt&actor_token="+with("jti", "t3"))
 	s.wantCause("another actor", "wrong_subject not_checked")
+	for _, c := range []struct {
+		header []string
+		want   string
+	}{{nil, "no_credentials"}, {[]string{valid}, "no_credentials"}, {[]string{"DPoP " + bound}, "binding not_checked"}} {
+		r := verifyRequest(http.MethodGet, "?audience="+api, valid)
+		r.Header["Authorization"] = c.header
+		s.send(r)
+		s.wantCause("no bearer token", c.want)
+	}
 }
 
 func TestRefreshTokenCauses(t *testing.T) {

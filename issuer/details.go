@@ -69,6 +69,6 @@ func canonicalJSON(text json.RawMessage) string {
 	decoder.UseNumber()
 	var value any
 	_ = decoder.Decode(&value)          // validated by parseDetails
-	canonical, _ := json.Marshal(value) //nolint:errchkjson // value was decoded from JSON
+	canonical, _ := json.Marshal(value) // value was decoded from JSON
 	return string(canonical)
 }

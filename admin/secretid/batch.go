@@ -14,14 +14,16 @@ func IssuesBatchTokens(ctx context.Context, vault transit.ReadWriter, role strin
 	type settings struct {
 		TokenType string `json:"token_type"`
 	}
-	var mounts map[string]struct {
+	var mount struct {
 		Config settings `json:"config"`
 	}
-	if _, err := vault.Read(ctx, "sys/auth", &mounts); err != nil {
+	// Unlike sys/auth, this path is open to any token that has a permission within the mount.
+	// Vault's own CLI relies on it.
+	path, _, _ := strings.Cut(role, "/role/")
+	if _, err := vault.Read(ctx, "sys/internal/ui/mounts/"+path, &mount); err != nil {
 		return false, err
 	}
-	mount, _, _ := strings.Cut(strings.TrimPrefix(role, "auth/"), "/role/")
-	mountType := mounts[mount+"/"].Config.TokenType
+	mountType := mount.Config.TokenType
 	if mountType == "batch" || mountType == "service" {
 		return mountType == "batch", nil
 	}

@@ -37,8 +37,15 @@ const jwtPrefix = "eyJ" // {" in base64
 // toASCII removes byte order marks and the NUL bytes of UTF-16, which PowerShell writes.
 var toASCII = strings.NewReplacer("\x00", "", "\xff\xfe", "", "\xfe\xff", "", "\ufeff", "")
 
+// These patterns match text that an API would take for part of the token, such as padding or
+// an escaped line break.
+var (
+	attachedBefore = regexp.MustCompile(`[\w.-]$`)
+	attachedAfter  = regexp.MustCompile(`^([=%.]|\\[nr])`)
+)
+
 // extract returns the single JWT in input, and reports whether it had to remove line breaks
-// or padding from it.
+// or stray characters from it.
 func extract(input []byte) (compact string, repaired bool, err error) {
 	if len(input) > MaxInput {
 		return "", false, fmt.Errorf("the input exceeds %d KiB: pass only the token", MaxInput>>10)
@@ -55,7 +62,8 @@ func extract(input []byte) (compact string, repaired bool, err error) {
 	secret := secretPattern.FindStringSubmatch(text)
 	switch {
 	case len(found) == 1:
-		return found[0], !strings.Contains(text, found[0]) || strings.Contains(text, found[0]+"="), nil
+		before, after, whole := strings.Cut(text, found[0])
+		return found[0], !whole || attachedBefore.MatchString(before) || attachedAfter.MatchString(after), nil
 	case len(found) > 1:
 		err = fmt.Errorf("the input contains %d JWTs: pass one at a time", len(found))
 	case text == "":

@@ -27,6 +27,8 @@ func TestExtract(t *testing.T) {
 		"response":                {input: "\ufeff" + response, want: token},
 		"UTF-16":                  {input: "\xff\xfe" + strings.Join(strings.Split(response, ""), "\x00") + "\x00", want: token},
 		"wrapped":                 {input: token[:60] + "\n" + token[60:], want: token, repaired: true},
+		"escaped line break":      {input: token + "%0A", want: token, repaired: true},
+		"no space after Bearer":   {input: "Bearer" + token, want: token, repaired: true},
 		"padded":                  {input: token + "==", want: token, repaired: true},
 		"secret on the next line": {input: cut + "\nsgr_" + secret, want: cut},
 		"prefix in the signature": {input: cut + "sgr_" + secret, want: cut + "sgr_" + secret},

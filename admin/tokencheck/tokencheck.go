@@ -75,7 +75,7 @@ type Report struct {
 	Checks []Check         `json:"checks"`
 	// RequestID identifies the request to /v1/verify in Signet's log.
 	RequestID string `json:"request_id,omitempty"`
-	// Repaired reports whether line breaks or padding were removed from the token.
+	// Repaired reports whether line breaks or stray characters were removed from the token.
 	Repaired bool `json:"repaired,omitempty"`
 }
 

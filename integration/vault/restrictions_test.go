@@ -72,7 +72,7 @@ func TestRevokeBatchTokens(t *testing.T) {
 			t.Errorf("%+v: after the remedy, want only a new login's token to work", c)
 		}
 	}
-	m.run(t, "", "vault", "check").Want(t, 3, "has a batch token")
+	m.run(t, "", "vault", "check").Want(t, 3, "has a batch token", "existing batch tokens stay valid")
 	m.secretID(t, "revoke", "--logins", "--dry-run").Want(t, 1, "issues batch tokens")
 	m.secretID(t, "new", "--for", "app2").Want(t, 0)
 	m.secretID(t, "revoke", "--for", "app2", "--yes").Want(t, 1, "issues batch tokens")

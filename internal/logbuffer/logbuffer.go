@@ -98,7 +98,7 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	if !h.canWait(&r) {
 		h.writer.Flush()
 	}
-	return err //nolint:wrapcheck // it is a slog.Handler
+	return err
 }
 
 // WithAttrs implements [slog.Handler].

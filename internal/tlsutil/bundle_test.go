@@ -68,6 +68,7 @@ func TestParseBundle(t *testing.T) {
 		"appended PKCS#7":          {text: a + encode("PKCS7", []byte("x")), count: 1, warning: "openssl pkcs7"},
 		"words before BEGIN":       {text: a + "DISABLED " + b, count: 2, warning: afterA + "the certificate is trusted"},
 		"unknown comment sign":     {text: a + "% " + b, count: 2, warning: afterA + "the certificate is trusted"},
+		"comment sign after END":   {text: strings.TrimSpace(a) + "// " + b, count: 2, warning: "is trusted"},
 		"comment sign after words": {text: a + "old // " + b, count: 2, warning: "is trusted"},
 		"words before a key":       {text: a + "key " + first.KeyPEM(t), count: 1},
 		"many problems":            {text: a + strings.Repeat(b[:40], 1000), count: 1, warning: "990 more blocks", damaged: true},

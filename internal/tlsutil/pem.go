@@ -47,7 +47,8 @@ func findBlocks(data []byte) (blocks []block) {
 		if !strings.Contains(line, "-----") {
 			continue
 		}
-		for i, m := range markerPattern.FindAllStringSubmatchIndex(line, -1) {
+		markers := markerPattern.FindAllStringSubmatchIndex(line, -1)
+		for i, m := range markers {
 			begin, label := line[m[2]:m[3]] == "BEGIN", line[m[4]:m[5]]
 			prefix := ""
 			if i == 0 && (begin || bodyStart < 0) { // otherwise, the text is the end of a body
@@ -55,6 +56,9 @@ func findBlocks(data []byte) (blocks []block) {
 			}
 			if commentPattern.MatchString(prefix) {
 				break
+			}
+			if i > 0 && bodyStart < 0 { // the text since the previous END marker
+				prefix = strings.Trim(bodyNormalizer.Replace(line[markers[i-1][1]:m[0]]), indentation+"\n")
 			}
 			if begin {
 				prefixed := strings.Trim(prefix, ` [,"'`) != "" // more than the punctuation of a list

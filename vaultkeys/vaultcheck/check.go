@@ -180,7 +180,8 @@ func (c *checker) login(ctx context.Context, account vaultspec.Identity, conn tr
 		return nil, err
 	case err != nil:
 		c.addFinding(finding.Unknown, account.Name,
-			fmt.Sprintf("its token cannot look itself up (%v), so its policies and expiry were not checked", err), c.missingPermissionRemedy(id))
+			fmt.Sprintf("its token cannot look itself up (%v), so its policies and expiry were not checked", err),
+			c.missingPermissionRemedy(id)+"; if the policy is in place, check the role's token_policies and token_bound_cidrs")
 		return id, nil
 	}
 	c.checkToken(id)
@@ -218,7 +219,8 @@ func (c *checker) checkToken(id *identity) {
 		fmt.Sprintf("run %s to create an AppRole whose tokens last at most a day, then configure its credentials under %s", c.cfg.initCommand(id.Flag()), id.Setting))
 	if id.self.Type == "batch" {
 		c.addFinding(finding.Warn, id.Name, "has a batch token, which Vault cannot revoke, so a stolen token stays valid until it expires",
-			"set token_type=service on the role; if the auth mount forces batch tokens, also run `vault auth tune -token-type=default-batch MOUNT`, which lets each role choose, or give Signet its own auth mount")
+			"set token_type=service on the role; if the auth mount forces batch tokens, also run `vault auth tune -token-type=default-batch MOUNT`, which lets each role choose, or give Signet its own auth mount; "+
+				"existing batch tokens stay valid, so if one may be stolen, first follow the advice of `signet vault secret-id revoke --logins`")
 	}
 	if id.Name == "issuer" {
 		c.expect(!slices.Contains(id.self.policies(), "default"), finding.Warn, id.Name,

@@ -15,6 +15,7 @@ import (
 	"signet/cmd/signet/internal/cli"
 	"signet/internal/wait"
 	"signet/redisstate"
+	"signet/server/connect"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 	rolloutWindow = 24 * time.Hour
 	// promptLookupTimeout limits the Redis lookup that precedes the prompt, so that a slow
 	// Redis cannot hold up the removal of a leaked secret for long.
-	promptLookupTimeout = 3 * time.Second
+	promptLookupTimeout = connect.CommandTimeout
 )
 
 // A secretRemoval holds the options for one invocation of `signet client secret

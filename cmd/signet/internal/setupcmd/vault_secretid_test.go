@@ -146,7 +146,7 @@ redis: {tls: {}}
 func TestRevokeCannotReadTokenType(t *testing.T) {
 	for status, code := range map[int]int{http.StatusForbidden: clitest.ExitOK, http.StatusInternalServerError: clitest.ExitFailed} {
 		mux := http.NewServeMux()
-		mux.Handle("/v1/sys/auth", clitest.Respond(status, `{"errors":["no"]}`))
+		mux.Handle("/v1/sys/internal/ui/mounts/", clitest.Respond(status, `{"errors":["no"]}`))
 		mux.Handle("/", clitest.Respond(http.StatusOK, `{"data":{}}`))
 		server := httptest.NewServer(mux)
 		t.Cleanup(server.Close)

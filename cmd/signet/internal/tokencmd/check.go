@@ -102,7 +102,7 @@ func (o *checkOptions) run(cmd *cobra.Command, path string) (err error) {
 		return fmt.Errorf("--ca-cert: %w", err)
 	}
 	if path == stdinName && cli.IsTerminal(cmd.InOrStdin()) {
-		cmd.PrintErrln("Paste the token, then press Enter and Ctrl-D.")
+		cmd.PrintErrln("Paste the token, then press Enter and Ctrl-D. Use a file or pipe for a token of over 1,000 characters, which a terminal may truncate.")
 	}
 	// The read cannot be interrupted, so it runs in a goroutine that may outlive the call.
 	input, err := wait.Start(func() ([]byte, error) { return readToken(path, cmd.InOrStdin()) }).Wait(cmd.Context())
@@ -164,7 +164,7 @@ func printReport(cmd *cobra.Command, r *tokencheck.Report, now time.Time) {
 		line("")
 	}
 	if r.Repaired {
-		line("Line breaks or padding were removed from the token first. An API rejects a token that has them.")
+		line("Line breaks or stray characters were removed from the token first. An API rejects a token that has them.")
 	}
 	line("Result: %s: %s.", r.Verdict, r.Summary)
 	if r.Verdict != tokencheck.Accepted && r.RequestID != "" {
