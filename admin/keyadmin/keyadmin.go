@@ -44,7 +44,8 @@ type Config struct {
 	Uses    KIDUsageReader
 	// OtherVault indicates that this Vault might not be the one that the replicas use. The
 	// Operator then neither reads nor writes the timestamps and kids in Shared, because
-	// they describe the replicas' keys. A revocation still updates the revocation list.
+	// they describe the replicas' keys. It still reads the kids of a ring that proves to be
+	// theirs, and a revocation still updates the revocation list.
 	OtherVault bool
 	// RevokeAtOtherSites, if set, adds kids to the revocation lists of other sites that share
 	// this Vault but have their own Redis. It is called again after the steps in Vault if it
@@ -92,7 +93,8 @@ type Operator struct {
 
 	lockOwner string // identifies this operator in Shared.RingLocks
 	redis     redisBudget
-	hurried   bool // set while a forced revocation is being planned
+	replicas  vaultkeys.Shared // cfg.Shared, before OtherVault replaced its stores
+	hurried   bool             // set while a forced revocation is being planned
 }
 
 // New returns an Operator. It does not send any requests.
@@ -104,6 +106,7 @@ func New(cfg Config) *Operator {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
+	replicas := cfg.Shared
 	if cfg.OtherVault {
 		cfg.Shared.Deactivations = otherVault{}
 		cfg.Shared.FirstSeen = otherVault{}
@@ -119,7 +122,7 @@ func New(cfg Config) *Operator {
 			cfg.Emit(r)
 		}
 	}
-	return &Operator{cfg: cfg, paths: paths, deriver: deriver, lockOwner: rand.Text()}
+	return &Operator{cfg: cfg, replicas: replicas, paths: paths, deriver: deriver, lockOwner: rand.Text()}
 }
 
 const pollInterval = 500 * time.Millisecond
@@ -150,33 +153,6 @@ func (o *Operator) ring(name string) (*vaultkeys.RingConfig, error) {
 		return nil, invalidArgument("several rings are configured; set --ring to one of %q", names)
 	}
 	return nil, invalidArgument("unknown ring %q; the configured rings are %q", name, names)
-}
-
-// otherVault replaces the stores of timestamps and kids if [Config.OtherVault] is set. Every
-// operation fails, because those stores describe key versions in the Vault that the replicas
-// use.
-type otherVault struct{}
-
-var errOtherVault = errors.New("the Vault address or namespace is overridden, so the data in Redis may belong to a different Vault")
-
-func (otherVault) Save(context.Context, string, int, string) error { return errOtherVault }
-
-func (otherVault) SaveProof(context.Context, string, int, string) error { return errOtherVault }
-
-func (otherVault) Load(context.Context, string) (map[int]string, error) { return nil, errOtherVault }
-
-func (otherVault) LoadProofs(context.Context, string) (map[int]string, error) {
-	return nil, errOtherVault
-}
-
-func (otherVault) Observe(context.Context, string, int, time.Time) error { return errOtherVault }
-
-func (otherVault) Since(context.Context, string, int) (at time.Time, ok bool, err error) {
-	return time.Time{}, false, errOtherVault
-}
-
-func (otherVault) FirstSeen(context.Context, string, int, time.Time) (time.Time, error) {
-	return time.Time{}, errOtherVault
 }
 
 // RevocationList is the list of revoked kids in Redis. Replicas reject any token whose kid

@@ -43,7 +43,7 @@ func (o *Operator) List(ctx context.Context, ring string) (*Listing, error) {
 		out.Revoked = append(out.Revoked, revoked.entry(kid, states))
 	}
 	slices.SortFunc(out.Revoked, func(a, b RevokedKID) int { return cmp.Or(a.At.Compare(b.At.Time), cmp.Compare(a.KID, b.KID)) })
-	out.Complete = len(out.Rings) == len(o.cfg.Rings) && !o.cfg.OtherVault
+	out.Complete = len(out.Rings) == len(o.cfg.Rings) && !slices.ContainsFunc(states, func(s *ringState) bool { return s.otherVault })
 	return &out, errors.Join(errs...)
 }
 

@@ -199,3 +199,26 @@ func TestOtherVaultIgnoresVersionsInRedis(t *testing.T) {
 		t.Errorf("got %+v, %t; want an entry without a version", entry, ok)
 	}
 }
+
+// Vault no longer derives the kid of a deactivated HS256 version, so only Redis has it.
+func TestOverriddenAddressOfSameVault(t *testing.T) {
+	t.Parallel()
+	for _, same := range []bool{true, false} {
+		f := newFixture(t, ringConfig("hs", signer.HS256))
+		f.vault.Rotate("hs")
+		f.list() // records both kids
+		kid := f.redis.KIDs.Get("hs")[1]
+		f.vault.Deactivate("hs", 2)
+		if !same {
+			f.redis.KIDs.Set("hs", 2, unknownKID)
+		}
+		f.cfg.OtherVault = true
+		if got := f.list().Complete; got != same {
+			t.Errorf("same Vault = %t: got Complete = %t", same, got)
+		}
+		_, _, err := f.revoke(keyadmin.RevokeOptions{Version: 1})
+		if listed := slices.Contains(f.redis.Revoked.Get(), kid); listed != same || (err == nil) != same {
+			t.Errorf("same Vault = %t: got listed = %t and error %v", same, listed, err)
+		}
+	}
+}

@@ -23,7 +23,7 @@ type ringState struct {
 	notes Notes
 
 	revoked              revokedSet
-	otherVault           bool // see [Config.OtherVault]
+	otherVault           bool // the ring may not be the replicas'; see [Config.OtherVault]
 	deactivationRecorded bool // whether Redis has the time at which min_encryption_version was last raised
 	// recordedKIDs returns the kids that replicas recorded, keyed by version. It queries
 	// Redis at most once.
@@ -128,10 +128,26 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 	state.deactivationRecorded = errs.Deactivation == nil
 	state.noteRedisError("the times when key versions stop signing cannot be recorded", errs.Deactivation)
 	state.noteRedisError(timesUnavailableNote, errs.FirstSeen)
-	state.noteRedisError(kidsUnavailableNote, errs.KIDs)
 	if ring.Algorithm.Symmetric() {
 		if err := o.computeKIDs(ctx, state, now); err != nil {
 			return nil, fmt.Errorf("reading ring %q: %w", ring.Name, err)
+		}
+	}
+	state.recordedKIDs = sync.OnceValue(func() map[int]string {
+		recorded, err := o.loadKIDs(ctx, ring.Name)
+		state.noteRedisError(kidsUnavailableNote, err)
+		return recorded
+	})
+	if state.otherVault {
+		o.recognizeRing(ctx, state)
+	}
+	if recognized := o.cfg.OtherVault && !state.otherVault; !recognized {
+		state.noteRedisError(kidsUnavailableNote, errs.KIDs)
+	}
+	for _, v := range state.ListedVersions {
+		if v.KID == "" && ring.Algorithm.Symmetric() {
+			state.notes.add("ring %s: the kid of version %d is unknown, because it was not read from Redis and cannot be derived: either the version no longer signs, or your Vault token cannot compute HMACs with this key",
+				state.Config.Name, v.Version)
 		}
 	}
 	state.noteRedisError(timesUnavailableNote, retiredErr)
@@ -142,11 +158,6 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 	}
 	state.DeactivatedAt = func(version int) lifecycle.Estimate { return o.recordedDeactivation(ctx, state, version) }
 	state.ReportedTTL = sync.OnceValue(func() time.Duration { return o.reportedTTL(ctx, state) })
-	state.recordedKIDs = sync.OnceValue(func() map[int]string {
-		recorded, err := o.loadKIDs(ctx, ring.Name)
-		state.noteRedisError(kidsUnavailableNote, err)
-		return recorded
-	})
 	return state, nil
 }
 
@@ -237,8 +248,6 @@ func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.T
 			return fmt.Errorf("deriving the kid of version %d: %w", v.Version, err)
 		}
 		if computed == "" && recorded == "" {
-			state.notes.add("ring %s: the kid of version %d is unknown, because it is not in Redis and cannot be derived: either the version no longer signs, or your Vault token cannot compute HMACs with this key",
-				state.Config.Name, v.Version)
 			continue
 		}
 		if computed == "" {
