@@ -38,11 +38,12 @@ const maxSaltMarkers = 256
 // are comparable.
 type saltMarker struct{ hmacKey, hash string }
 
-func saltMarkerOf(e *vaultlog.Entry) saltMarker {
+// saltMarkerOf returns the marker of e, whose salt is s.
+func saltMarkerOf(e *vaultlog.Entry, s salt) saltMarker {
 	if e.Verb == "hmac" {
 		return saltMarker{hmacKey: e.Key, hash: string(e.Algorithm)}
 	}
-	return saltMarker{hash: string(e.Marshaling)}
+	return saltMarker{hash: s.marker}
 }
 
 type saltUse struct {
