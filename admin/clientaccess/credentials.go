@@ -187,7 +187,10 @@ func (r *resolver) formerKeys() (values []Value) {
 	}
 	keys, err := former.Keys(time.Time{}) // the view does not depend on the time
 	if err != nil {
-		values = []Value{{Text: "the keys in " + quoteName(filepath.Base(former.File)) + notRead}}
+		// The two sides of a comparison are in different directories.
+		dir, _ := filepath.Abs(filepath.Dir(r.cfg.Path()))
+		path, _ := filepath.Abs(former.File)
+		values = []Value{{Text: "the keys in " + quoteName(strings.TrimPrefix(path, dir+"/")) + notRead}}
 	} else {
 		r.files = append(r.files, former.File)
 	}

@@ -43,7 +43,16 @@ func newResolver(cfg *config.Config, registry *clients.Registry) *resolver {
 }
 
 func (r *resolver) serviceSettings() Settings {
-	return Settings{textSetting("issuer", r.issuer), newSetting("keys.former", r.formerKeys())}
+	var rollback []string
+	if until := r.cfg.Refresh.AcceptRollbackUntil; !until.IsZero() {
+		rollback = append(rollback, until.UTC().Format(time.RFC3339))
+	}
+	return Settings{
+		textSetting("issuer", r.issuer), newSetting("keys.former", r.formerKeys()),
+		textSetting("keys.revoked_kids", r.cfg.Keys.RevokedKIDs...),
+		textSetting("keys.clock_skew", strictyaml.FormatDuration(r.cfg.Keys.ClockSkew)),
+		textSetting("refresh.accept_rollback_until", rollback...),
+	}
 }
 
 // clientSettings gives each restriction a value even if it is off, so that a comparison shows

@@ -88,6 +88,7 @@ func New(cfg *config.Config, registry *clients.Registry) *View {
 	seen := map[string]bool{}
 	for _, entry := range registry.List() {
 		c := entry.Client
+		r.files = append(r.files, entry.Path)
 		if seen[c.ID] { // several files may hold the same client
 			continue
 		}

@@ -30,7 +30,7 @@ side of a pull request, run "git worktree add --detach ../base origin/main".
 
 Reformatting a file or moving a client is not a change. A changed default, issuer, YAML
 anchor, key or CA appears under each client that it affects. URLs and files marked as
-"not read" are compared only by name.
+"not read" are compared only by name. The vault and redis settings are not compared.
 
 If clients.file is an absolute path, as in the Helm chart, both sides would read the
 same clients, so give their locations with --old-clients and --new-clients.
@@ -60,7 +60,7 @@ repair can be merged. With --exit-code, any change gives exit code 3.`,
 type diffOutput struct {
 	clientaccess.Diff
 
-	// SameClients is the clients path, if both sides read it. SameFiles lists the key and CA
+	// SameClients is the clients path, if both sides read it. SameFiles lists the client, key and CA
 	// files that both sides read.
 	SameClients string   `json:"same_clients,omitempty"`
 	SameFiles   []string `json:"same_files,omitempty"`
@@ -94,8 +94,8 @@ func (o *diffOptions) run(cmd *cobra.Command, oldPath, newPath string) error {
 	switch {
 	case o.exitCode && !out.Empty():
 		return cli.ErrFound
-	case o.exitCode && out.SameClients != "": // exit code 0 would mean that nothing changed
-		return errors.New("cannot tell whether access changed, because both sides read the same clients")
+	case o.exitCode && (out.SameClients != "" || len(out.SameFiles) > 0): // exit code 0 would mean that nothing changed
+		return errors.New("cannot tell whether access changed, because both sides read the same files")
 	}
 	return nil
 }
@@ -153,6 +153,8 @@ func (d diffOutput) fillTable(t cli.Table) {
 		t.Row("Both sides read the same clients from " + d.SameClients + ", so edits to them are not shown. Give each side's clients with --old-clients and --new-clients.")
 	case len(d.Errors)+len(d.OldErrors) > 0:
 		t.Row("The comparison is incomplete, because what is rejected cannot be compared.")
+	case d.Empty() && len(d.SameFiles) > 0:
+		t.Row("The other files allow the same access.")
 	case d.Empty():
 		t.Row("No change in access.")
 	case len(d.Service) == 0:

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -69,6 +70,10 @@ func TestDiffShowsEffect(t *testing.T) {
 		"issuer CA":          {base.with("clients/idp-ca.pem", pemtest.NewCA(t).PEM()), "portal", "+ users"},
 		"client key":         {base.with("clients/key.pem", newPublicKey(t)), "login", "+ keys key "},
 		"second CA":          {base.with("clients/ca.pem", base["clients/ca.pem"]+pemtest.NewCA(t).PEM()), "portal", "mail\n+ certificates dns portal"},
+		"revoked kid":        {setting("keys: {revoked_kids: [PC4QlcUYcW5I5nWsWfnfFQcGwWfIkPFwQbs0nrRcLlE]}"), "", "+ keys.revoked_kids"},
+		"clock skew":         {setting("keys: {clock_skew: 7s}"), "", "+ keys.clock_skew 7s"},
+		"rollback":           {setting(`refresh: {accept_rollback_until: "2026-01-01T00:00:00Z"}`), "", "+ refresh.accept_rollback_until"},
+		"unread former keys": {setting(`keys: {former: {file: old/f.json, until: "2030-01-01T00:00:00Z"}}`), "", "the keys in old/f.json"},
 		"default ttl":        {setting("tokens: {ttl: 9m}"), "orders portal", "- ttl 5m\n+ ttl 9m"},
 		"default idle":       {setting("refresh: {idle: 9h}"), "login portal", "+ idle 9h"},
 		"second ring":        {base.edit(t, "signet.yaml", "ES256}", "ES256}, {name: b, algorithm: EdDSA}"), "login", "+ ring b (EdDSA) on request"},
@@ -145,6 +150,16 @@ func TestDiffWithAbsolutePaths(t *testing.T) {
 		files := base.edit(t, shopFile, name, strconv.Quote(path))
 		clitest.WantContains(t, runClient(t, clitest.ExitOK, "diff", files.write(t), files.write(t)), name+", so edits to that file are not shown")
 	}
+
+	before, after = base.write(t), base.write(t)
+	link := filepath.Join(filepath.Dir(after), shopFile)
+	if err := os.Remove(link); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(filepath.Join(filepath.Dir(before), shopFile), link); err != nil {
+		t.Fatal(err)
+	}
+	wantAbsent(t, runClient(t, clitest.ExitFailed, "diff", before, after, "--exit-code"), "No change")
 }
 
 func TestDiffArguments(t *testing.T) {
