@@ -40,7 +40,7 @@ var toASCII = strings.NewReplacer("\x00", "", "\xff\xfe", "", "\xfe\xff", "", "\
 // These patterns match text that an API would take for part of the token, such as padding or
 // an escaped line break.
 var (
-	attachedBefore = regexp.MustCompile(`[\w.-]$`)
+	attachedBefore = regexp.MustCompile(`(?i)([\w.-]|bearer +bearer +)$`)
 	attachedAfter  = regexp.MustCompile(`^([=%.]|\\[nr])`)
 )
 

@@ -29,6 +29,7 @@ func TestExtract(t *testing.T) {
 		"wrapped":                 {input: token[:60] + "\n" + token[60:], want: token, repaired: true},
 		"escaped line break":      {input: token + "%0A", want: token, repaired: true},
 		"no space after Bearer":   {input: "Bearer" + token, want: token, repaired: true},
+		"Bearer twice":            {input: "Bearer Bearer " + token, want: token, repaired: true},
 		"padded":                  {input: token + "==", want: token, repaired: true},
 		"secret on the next line": {input: cut + "\nsgr_" + secret, want: cut},
 		"prefix in the signature": {input: cut + "sgr_" + secret, want: cut + "sgr_" + secret},

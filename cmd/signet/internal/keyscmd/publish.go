@@ -157,7 +157,8 @@ func (o *publishOptions) selectKeys(documents jwkscopy.Documents) ([]signer.Key,
 		keys = slices.DeleteFunc(slices.Clone(keys), func(k signer.Key) bool { return k.Algorithm != cfg.Rings[i].Algorithm })
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s serves no matching keys in jwks.json, which never has HS256 keys, and has ML-DSA keys only if keys.publish_post_quantum is set; nothing was written, because an empty JWKS would make cloud providers reject every token", o.from)
+		return nil, fmt.Errorf("%s serves no matching keys in jwks.json, which never has HS256 keys, and has ML-DSA keys only if keys.publish_post_quantum is set; nothing was written, because an empty JWKS would make cloud providers reject every token. "+
+			"If you revoked the last key, the mirror still has it: finish the revocation and publish again, or remove the key from both files by hand", o.from)
 	}
 	return keys, nil
 }

@@ -132,7 +132,7 @@ func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, target keyadmin.RevokeOpt
 }
 
 func suggestKID(err error) error {
-	return fmt.Errorf("%w; use --kid with --force to add the key to the revocation list anyway", err)
+	return fmt.Errorf("%w; use --kid with --force to add the key to the revocation list anyway (a replica's /status page shows the kids)", err)
 }
 
 // revoke applies a revocation at all sites. It then prints the remaining manual steps or,

@@ -108,8 +108,13 @@ func printPlan(cmd *cobra.Command, plan *revocations.Plan, since time.Time, list
 		cmd.Println("\nThese attempts failed and may never have been authorized, so they are not repeated:")
 		printRevocations(cmd, plan.Unconfirmed)
 	}
-	if !slices.ContainsFunc(plan.Replicas, func(r records.Replica) bool { return strings.HasSuffix(r.Name, audit.CommandsSuffix) }) {
+	isCommand := func(r records.Replica) bool { return strings.HasSuffix(r.Name, audit.CommandsSuffix) }
+	if !slices.ContainsFunc(plan.Replicas, isCommand) {
 		cmd.PrintErrf("note: the input has no records of commands; if an operator revoked sessions, add the files that end in %s\n", audit.CommandsSuffix)
+	}
+	// An idle replica writes no records, so this does not prove that any are missing.
+	if !slices.ContainsFunc(plan.Replicas, func(r records.Replica) bool { return !isCommand(r) && !r.To.Before(since) }) {
+		cmd.PrintErrln("warning: no replica has records after --since; unless all replicas were idle, add each replica's current file")
 	}
 	for _, problem := range plan.Problems {
 		cmd.PrintErrf("warning: %s\n", cli.Sanitize(problem))

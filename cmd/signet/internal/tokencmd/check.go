@@ -164,7 +164,7 @@ func printReport(cmd *cobra.Command, r *tokencheck.Report, now time.Time) {
 		line("")
 	}
 	if r.Repaired {
-		line("Line breaks or stray characters were removed from the token first. An API rejects a token that has them.")
+		line("Line breaks, padding or stray text, such as a second Bearer, were removed from the token first. An API rejects a token that has them.")
 	}
 	line("Result: %s: %s.", r.Verdict, r.Summary)
 	if r.Verdict != tokencheck.Accepted && r.RequestID != "" {
