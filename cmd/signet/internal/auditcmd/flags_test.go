@@ -5,28 +5,11 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/cmd/signet/internal/clitest"
 )
-
-func TestRelativeTimes(t *testing.T) {
-	t.Parallel()
-	for text, age := range map[string]time.Duration{"1h": time.Hour, "1h30m": 90 * time.Minute, "7d": 7 * 24 * time.Hour} {
-		earliest := time.Now().Add(-age - time.Second)
-		got, err := parseTimeFlag("since", text)
-		if err != nil || got.Before(earliest) || got.After(time.Now().Add(-age)) {
-			t.Errorf("parseTimeFlag(%q) = %v, %v, want %v ago", text, got, err, age)
-		}
-	}
-	for _, text := range []string{"0", "0s", "-1h", "1", "d", "1w", "999999999d", "1h ago"} {
-		if got, err := parseTimeFlag("since", text); err == nil {
-			t.Errorf("parseTimeFlag(%q) = %v, want an error", text, got)
-		}
-	}
-}
 
 func TestTokensCommandRejectsEmptyAudience(t *testing.T) {
 	t.Parallel()

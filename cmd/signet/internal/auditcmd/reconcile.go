@@ -65,7 +65,7 @@ func (o *comparisonOptions) addFlags(flags *pflag.FlagSet) {
 // files are read last, so without this check a missing file would not be reported until the
 // end of the run.
 func (o *comparisonOptions) expandSeenLogs() (err error) {
-	o.seenLogs, err = expandGlobs("seen", o.seenLogs)
+	o.seenLogs, err = cli.ExpandGlobs("seen", o.seenLogs)
 	if err != nil {
 		return err
 	}
@@ -110,8 +110,8 @@ is inconclusive. docs/audit-reference.md explains each finding and the accepted 
 	}
 	flags := cmd.Flags()
 	o.addFlags(flags)
-	flags.StringVar(&o.since, "since", "", "start of the audit period; earlier findings become notes: "+timeHelp)
-	flags.StringVar(&o.until, "until", "", "end of the audit period; later findings become notes: "+timeHelp)
+	flags.StringVar(&o.since, "since", "", "start of the audit period; earlier findings become notes: "+cli.TimeHelp)
+	flags.StringVar(&o.until, "until", "", "end of the audit period; later findings become notes: "+cli.TimeHelp)
 	flags.DurationVar(&o.margin, "margin", 10*time.Second, "tolerance for clock skew and for the delay between an issuance record and its Vault request")
 	flags.StringVar(&o.tempDir, "temp-dir", "", "directory for sorting out-of-order files; if set, piped input is also copied there (default: the system's temporary directory)")
 	flags.BoolVar(&o.all, "all", false, "show all timeline rows and list every finding with its IDs")

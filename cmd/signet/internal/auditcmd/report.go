@@ -109,8 +109,8 @@ func reportError(r *report.Report) error {
 func (o *reportOptions) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	o.comparisonOptions.addFlags(flags)
-	flags.StringVar(&o.since, "since", "", "start of the reporting period, inclusive: "+timeHelp)
-	flags.StringVar(&o.until, "until", "", "end of the reporting period, exclusive: "+timeHelp)
+	flags.StringVar(&o.since, "since", "", "start of the reporting period, inclusive: "+cli.TimeHelp)
+	flags.StringVar(&o.until, "until", "", "end of the reporting period, exclusive: "+cli.TimeHelp)
 	flags.StringVar(&o.period, "period", "", "aggregate by hour, day or week (default: based on the time range)")
 	flags.StringVar(&o.format, "format", formatHTML, "report format: html, json or csv")
 	flags.StringVar(&o.out, "out", "", "output file; the json and csv formats are written to stdout by default")

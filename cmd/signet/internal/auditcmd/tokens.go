@@ -61,8 +61,8 @@ be missing. It is also 1 if the input is not empty but contains no issuance reco
 	flags.StringVar(&o.client, "client", "", "list only tokens issued to this client")
 	flags.StringVar(&o.subject, "subject", "", "list only tokens with this subject")
 	flags.StringVar(&o.audience, "audience", "", "list only tokens that include this audience")
-	flags.StringVar(&o.since, "since", "", "list only tokens issued at or after this time: "+timeHelp)
-	flags.StringVar(&o.until, "until", "", "list only tokens issued before this time: "+timeHelp)
+	flags.StringVar(&o.since, "since", "", "list only tokens issued at or after this time: "+cli.TimeHelp)
+	flags.StringVar(&o.until, "until", "", "list only tokens issued before this time: "+cli.TimeHelp)
 	flags.StringVarP(&o.format, "output", "o", "table", "output format: table, json or csv")
 	cli.Complete(cmd, "output", "table", "json", "csv")
 	return cmd
@@ -113,7 +113,7 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 			}
 		}
 	}
-	source := logSource(cmd, o.records, "issuance records", &cli.Progress{Out: cmd.ErrOrStderr()})
+	source := cli.LogSource(cmd, o.records, "issuance records", &cli.Progress{Out: cmd.ErrOrStderr()})
 	source.TempDir = os.TempDir()
 	result, err := records.Read(cmd.Context(), source, func(records.Problem) { breaks++ }, func(r *records.Record) error {
 		if r.Event == audit.EventBatch {

@@ -121,8 +121,8 @@ func runTrace(cmd *cobra.Command, o traceOptions) error {
 		return err
 	}
 	c := trace.Config{
-		Log:     logSource(cmd, o.vaultLogs, "Vault's log", progress),
-		Records: logSource(cmd, o.records, "issuance records", progress),
+		Log:     cli.LogSource(cmd, o.vaultLogs, "Vault's log", progress),
+		Records: cli.LogSource(cmd, o.records, "issuance records", progress),
 		Filter: vaultlog.Filter{
 			Mount:     cfg.Vault.TransitMount,
 			Namespace: login.Vault.Namespace,
