@@ -87,17 +87,30 @@ func (c *saltChanges) add(e *vaultlog.Entry, marker saltMarker, at time.Time) {
 	}
 }
 
+// loggedThroughout reports whether overlapping uses, sorted by start, cover an interval.
+func loggedThroughout(uses []*saltUse, from, to time.Time) bool {
+	for _, use := range uses {
+		if !use.From.After(from) {
+			from = later(from, use.To)
+		}
+	}
+	return !from.Before(to)
+}
+
 // finish reports each interval between the end of one salt and the start of the next,
 // unless it includes one of the logged interruptions, which are findings of their own.
 func (c *saltChanges) finish(interruptions []time.Time) {
 	byStart := func(a, b *saltUse) int { return cmp.Or(a.From.Compare(b.From), cmp.Compare(a.hmacKey, b.hmacKey)) }
 	coveredUntil := map[string]time.Time{} // by hmacKey
 	var reportedUntil time.Time            // several keys can reveal the same gap
-	for _, use := range slices.SortedFunc(maps.Values(c.uses), byStart) {
+	uses := slices.SortedFunc(maps.Values(c.uses), byStart)
+	for _, use := range uses {
 		from, to := coveredUntil[use.hmacKey], use.From
 		coveredUntil[use.hmacKey] = later(from, use.To)
-		gap := !from.IsZero() && from.Before(to)
-		inGap := func(at time.Time) bool { return at.After(from.Add(-c.cfg.Margin)) && at.Before(to.Add(c.cfg.Margin)) }
+		gap := !from.IsZero() && from.Before(to) && !loggedThroughout(uses, from, to)
+		inGap := func(at time.Time) bool {
+			return c.cfg.inPeriod(at) && at.After(from.Add(-c.cfg.Margin)) && at.Before(to.Add(c.cfg.Margin))
+		}
 		if !gap || from.Before(reportedUntil) || !c.cfg.overlapsPeriod(from, to) || slices.ContainsFunc(interruptions, inGap) {
 			continue
 		}

@@ -89,7 +89,8 @@ func (m *matcher) classify(e *Entry) bool {
 			concernsKeys := len(m.Keys) == 0 || e.Key == "" || slices.Contains(m.Keys, e.Key)
 			return concernsKeys || e.HasSignetPolicy || e.mayUseCopiedKey()
 		}
-		if subpath, ok := strings.CutPrefix(e.Path, e.mountPoint); ok && e.mountPoint != "" { // another transit mount
+		// The logged mount point includes the namespace, but the path need not.
+		if subpath, ok := strings.CutPrefix(path, trimDir(e.mountPoint, m.Namespace)); ok && e.mountPoint != "" { // another transit mount
 			e.Mount = e.mountPoint
 			e.Verb, e.Key, e.Rest = splitPath(subpath)
 			return e.HasSignetPolicy || e.mayUseCopiedKey()

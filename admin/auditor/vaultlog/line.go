@@ -40,7 +40,7 @@ func isAuditLine(object []byte) bool {
 		case "auth", "request": // the value may be truncated
 			hasAuthOrRequest = hasAuthOrRequest || value[0] == '{'
 		case "type":
-			hasType = bytes.HasPrefix(value, []byte(`"request"`)) || bytes.HasPrefix(value, []byte(`"response"`))
+			hasType = isEntryType(value)
 		}
 		if hasAuthOrRequest && hasType {
 			return true

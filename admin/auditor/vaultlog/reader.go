@@ -71,6 +71,7 @@ type Reader struct {
 type pendingRequest struct {
 	logscan.Location
 	requestTime time.Time
+	otherFile   string // another file that has the request, if any
 	text        []byte // the request line, which is parsed again if no response is found
 }
 
@@ -154,12 +155,16 @@ func (r *Reader) processLine(line *parsedLine) (isResponse bool) {
 // the same request again. That copy replaces the pending request, or is dropped if the
 // response has already been read.
 func (r *Reader) addPending(e *Entry, text []byte) {
+	otherFile := ""
+	if p := r.pending.Get(e.ID); p != nil {
+		otherFile = p.File
+	}
 	r.removePending(e.ID)
 	if r.hasResponse(e) {
 		return
 	}
 	p := r.pending.Add(e.ID)
-	p.Location, p.requestTime = e.Location, e.Time
+	p.Location, p.requestTime, p.otherFile = e.Location, e.Time, otherFile
 	p.text = append(p.text[:0], text...)
 	r.pendingBytes += len(p.text)
 }
@@ -196,6 +201,9 @@ func (r *Reader) nextPending() bool {
 	r.filter.classify(r.entry)
 	r.entry.readData()
 	r.entry.Location, r.entry.FileEnd = p.Location, r.fileEnds[p.File]
+	if end := r.fileEnds[p.otherFile]; end.After(r.entry.FileEnd) {
+		r.entry.FileEnd = end
+	}
 	r.removePending(id)
 	return true
 }

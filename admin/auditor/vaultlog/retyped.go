@@ -16,7 +16,7 @@ const retypedProblem = "a field of the entry has the wrong JSON type, such as a 
 func (e *Entry) decodeRetyped(line []byte) (isJSON, fromDevice bool) {
 	var l struct {
 		Time    logscan.Text `json:"time"`
-		Type    logscan.Text `json:"type"`
+		Type    logscan.Raw  `json:"type"`
 		Auth    logscan.Raw  `json:"auth"`
 		Request logscan.Raw  `json:"request"`
 	}
@@ -25,12 +25,20 @@ func (e *Entry) decodeRetyped(line []byte) (isJSON, fromDevice bool) {
 	}
 	isJSON = logscan.Decode(line, &l)
 	logscan.Decode(l.Request, &request)
-	*e = Entry{Time: l.Time.Time(), ID: string(request.ID), HasResponse: string(l.Type) == "response", retyped: true}
-	return isJSON, l.Auth != nil && l.Request != nil && (e.HasResponse || string(l.Type) == "request")
+	*e = Entry{Time: l.Time.Time(), ID: string(request.ID), HasResponse: bytes.Contains(l.Type, []byte(`"response"`)), retyped: true}
+	// Vault omits auth for unauthenticated requests, such as those that generate a root token.
+	return isJSON, (l.Auth != nil || e.ID != "") && l.Request != nil && isEntryType(l.Type)
 }
 
 // hasOtherType reports whether value is present, is not null, and does not start with the
 // given bracket.
 func hasOtherType(value logscan.Raw, bracket byte) bool {
 	return len(value) > 0 && value[0] != bracket && !bytes.Equal(value, []byte("null"))
+}
+
+// isEntryType reports whether value starts with the type of an audit entry. A shipper that adds
+// a type of its own turns the field into a list.
+func isEntryType(value []byte) bool {
+	value = bytes.TrimLeft(value, "[ ")
+	return bytes.HasPrefix(value, []byte(`"request"`)) || bytes.HasPrefix(value, []byte(`"response"`))
 }
