@@ -31,7 +31,7 @@ rsaBits: # 2048, 3072 or 4096 for an RS or PS algorithm; defaults to 3072
 # The contents of clients.yaml, or just its list of clients, with the secret hashes printed by
 # `signet client new`. Running pods pick up changes within a minute or two.
 clients:
-# Multiple client files, typically one per team, keyed by name without .yaml. See docs/kubernetes.md.
+# Multiple client files, typically one per team, keyed by name without .yaml. See docs/kubernetes-reference.md.
 clientFiles: {}
 
 image:
@@ -40,7 +40,7 @@ image:
   digest: "" # sha256:...; overrides the tag
   pullPolicy: "" # if empty, the Kubernetes default applies
 
-# A few large replicas put less load on Vault than many small ones. See docs/kubernetes.md.
+# A few large replicas put less load on Vault than many small ones. See docs/kubernetes-reference.md.
 # Set replicas to null when using an autoscaler, so that upgrades keep the current count.
 replicas: 2
 resources:

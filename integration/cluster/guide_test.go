@@ -6,6 +6,8 @@ import (
 	"encoding/base64"
 	"regexp"
 	"strings"
+
+	"signet/testutil/doctest"
 )
 
 // testGuide follows docs/kubernetes.md from the installation to a pod with a token.
@@ -27,7 +29,7 @@ func (s *site) vaultChecks() (replica, keeper string) {
 func (s *site) install() {
 	s.step("install under the restricted Pod Security level")
 	s.run("kubectl -n signet create configmap trust-bundle --from-file=bundle.pem=tls.crt")
-	s.setValues(s.guide.Code(s.t, "CA bundles in a ConfigMap", 0))
+	s.setValues(doctest.Read(s.t, "docs/kubernetes-reference.md").Code(s.t, "CA bundles in a ConfigMap", 0))
 	s.run(s.guide.BlockWith(s.t, "helm install"))
 	s.wantFailure("kubectl -n signet run unrestricted --image=registry.example.com/orders:1.0.0 --dry-run=server", "violates PodSecurity")
 

@@ -84,7 +84,7 @@ func TestDocumentedSetup(t *testing.T) {
 	f.wantNewSecretID(t, operator, ".", doctest.Read(t, vaultPage).BlockWith(t, "secret-id new\n"))
 
 	testutil.WriteIn(t, f.user.dir, "signet.yaml", doctest.Replace(t, "signet.yaml", config, "\nvault:\n", "\nvault:\n  transit_mount: signing\n"))
-	f.admin.run(t, doctest.Read(t, vaultPage).BlockWith(t, "vault secrets move"))
+	f.admin.run(t, doctest.Read(t, "docs/vault-reference.md").BlockWith(t, "vault secrets move"))
 	replica.Kill() // Stop would wait for listen.drain
 	f.user.start(t, serve)
 	if got := harness.KID(t, awaitToken(t, f.signet, app)); got != kid {
