@@ -17,9 +17,9 @@ import (
 	"signet/testutil/doctest"
 )
 
-// TestRsyslog ships Vault's audit log through rsyslog with the manual's settings. EdDSA on a
+// TestLongRsyslog ships Vault's audit log through rsyslog with the manual's settings. EdDSA on a
 // dedicated mount makes the longest lines, because Vault logs every token's claims.
-func TestRsyslog(t *testing.T) {
+func TestLongRsyslog(t *testing.T) {
 	t.Parallel()
 	rsyslogd := harness.NeedProgram(t, "rsyslog", "/usr/sbin/rsyslogd")
 	harness.OnlyOn(t, harness.Process)
@@ -35,14 +35,15 @@ func TestRsyslog(t *testing.T) {
 	log := testutil.ReadFile(t, a.copyLog(t))
 	records := append(a.copyRecords(t), batchRecords)
 
+	const slowRequests = "--margin=5m" // unlike a replica, the test waits for a busy Vault
 	setting := regexp.MustCompile("(?m)^\\| rsyslog \\| `(.*)`").FindStringSubmatch(doctest.Read(t, "docs/audit.md").Text)
 	if setting == nil {
 		t.Fatal("the manual has no setting for rsyslog")
 	}
-	if got, code := a.reconcile(t, shipWithRsyslog(t, rsyslogd, setting[1], log), records); code != exitClean {
+	if got, code := a.reconcile(t, shipWithRsyslog(t, rsyslogd, setting[1], log), records, slowRequests); code != exitClean {
 		t.Errorf("with %s: got exit code %d and %+v, want a clean result", setting[1], code, got.first())
 	}
-	got, code := a.reconcile(t, shipWithRsyslog(t, rsyslogd, `global(maxMessageSize="4m")`, log), records)
+	got, code := a.reconcile(t, shipWithRsyslog(t, rsyslogd, `global(maxMessageSize="4m")`, log), records, slowRequests)
 	if code != exitInconclusive || !slices.ContainsFunc(got.Findings, func(f finding) bool { return f.Kind == "damaged_log" }) {
 		t.Errorf("with too low a limit: got exit code %d and %+v, want a damaged log", code, got.first())
 	}

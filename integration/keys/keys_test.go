@@ -106,12 +106,16 @@ func (l *keyListing) states() string {
 }
 
 // TestManualKeyRotation takes a ring through the rotate, retire and trim commands. It
-// retries each command, because a command is rejected if it runs too early.
+// retries the last two, because a command is rejected if it runs too early.
 func TestManualKeyRotation(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t)
+	// On a busy machine, the new version may already sign when the listing is made.
+	o.keys(t, "rotate", "--ring", esRing, "--yes").Want(t, 0)
+	if list := o.list(t); !strings.HasPrefix(list.states(), esRing+" published active,") && !strings.HasPrefix(list.states(), esRing+" active retiring,") {
+		t.Fatalf("after the rotation: got %s, want a second version", list.states())
+	}
 	for _, step := range []struct{ command, want string }{
-		{"rotate", "published active"},
 		{"retire", "active retired"},
 		{"trim", "active trimmed"},
 	} {

@@ -12,6 +12,9 @@ import (
 // documentation for how to regenerate the files or test another binary.
 func TestGolden(t *testing.T) {
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log and every Redis key
+	// Building can take minutes, which must not count toward the lifetimes.
+	harness.SignetBinary(t)
+	harness.SignetForCommands(t)
 	// Signet rounds some times down to the minute, so backdate goldenStart by a minute.
 	goldenStart = time.Now().Add(-time.Minute)
 	// These settings keep the keeper from rotating or retiring keys during the test.
