@@ -170,6 +170,7 @@ func TestDiffArguments(t *testing.T) {
 		args []string
 	}{
 		"got 1 argument":                    {clitest.ExitUsage, []string{config}},
+		"is a clients file":                 {clitest.ExitUsage, []string{config, filepath.Join(filepath.Dir(config), shopFile)}},
 		"is a directory":                    {clitest.ExitUsage, []string{config, filepath.Dir(config)}},
 		"--new-clients is empty":            {clitest.ExitUsage, []string{config, config, "--new-clients="}},
 		"give the path of a signet.yaml":    {clitest.ExitFailed, []string{config + ".missing", config}},

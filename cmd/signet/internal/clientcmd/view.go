@@ -11,6 +11,8 @@ import (
 	"signet/clients"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
+	"signet/internal/regularfile"
+	"signet/internal/strictyaml"
 )
 
 // A loadedView is a view and the clients path from which it was loaded.
@@ -27,6 +29,9 @@ var errNoClients = errors.New("cannot read the clients")
 // become part of the view. A nonempty clientsPath overrides clients.file.
 func loadView(configPath, clientsPath string) (loadedView, error) {
 	cfg, err := config.LoadForCheck(configPath)
+	if err != nil && isClientsFile(configPath) {
+		return loadedView{}, cli.Usagef("%s is a clients file; give the path of the signet.yaml that names it", configPath)
+	}
 	if err != nil {
 		return rejectedView(err, clientsPath)
 	}
@@ -36,6 +41,16 @@ func loadView(configPath, clientsPath string) (loadedView, error) {
 		return rejectedView(fmt.Errorf("%w: %w", errNoClients, err), cfg.Clients.File)
 	}
 	return loadedView{clientaccess.New(cfg, registry), cfg.Clients.File}, nil
+}
+
+// isClientsFile reports whether the file at path has a list of clients and no issuer.
+func isClientsFile(path string) bool {
+	data, err := regularfile.Read(path, 1<<20)
+	if err != nil {
+		return false
+	}
+	root := strictyaml.Parse(data).Root()
+	return !root.Has("issuer") && len(root.Maps("clients")) > 0
 }
 
 func rejectedView(err error, clientsPath string) (loadedView, error) {
