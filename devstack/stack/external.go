@@ -40,7 +40,7 @@ func FindVault(ctx context.Context) func(context.Context, VaultConfig) (Vault, e
 // findImage returns the ID of a local Docker image, or "" if the image is missing or Docker
 // is not available.
 func findImage(ctx context.Context, name string) (id string) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	ids, err := exec.CommandContext(ctx, "docker", "image", "ls", "--quiet", name).Output() //nolint:gosec // the user chooses the image
 	if err != nil {
