@@ -79,7 +79,7 @@ func (p program) runSignet(ctx context.Context, configPath, logLevel string) err
 		err = wait()
 	}
 	if ctx.Err() != nil {
-		return nil
+		return nil //nolint:nilerr // stopped on request
 	}
 	return fmt.Errorf("signet exited: %w", err)
 }

@@ -29,7 +29,7 @@ const (
 
 // Causes that only client authentication has.
 const (
-	NoCredentials    Kind = "no_credentials" //nolint:gosec // G101: not a credential
+	NoCredentials    Kind = "no_credentials"
 	UnknownClient    Kind = "unknown_client"
 	WrongSecret      Kind = "wrong_secret"
 	WrongCertificate Kind = "wrong_certificate"

@@ -96,7 +96,7 @@ const configFile = "redis.conf"
 // Installed returns the path of redis-server, or "" if it is missing or older than 7.0, whose
 // ACL rules the tests use.
 var Installed = sync.OnceValue(func() string {
-	cmd := exec.Command("redis-server", "--version") //nolint:noctx // exits immediately
+	cmd := exec.Command("redis-server", "--version")
 	out, err := cmd.Output()
 	if err != nil || regexp.MustCompile(` v=[0-6]\.`).Match(out) {
 		return ""
