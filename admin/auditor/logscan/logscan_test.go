@@ -403,7 +403,7 @@ func TestExportNewestFirst(t *testing.T) {
 }
 
 // One oversized entry in an export must not hide the other records.
-func TestLargeExport(t *testing.T) {
+func TestLongLargeExport(t *testing.T) {
 	long := strings.Repeat("x", logscan.MaxLine+1)
 	before, after := strings.TrimSpace(string(logOf(2))), strings.TrimSpace(string(logOf(3)))
 	for name, member := range map[string]string{
