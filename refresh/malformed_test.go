@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -13,15 +14,17 @@ import (
 func TestMalformedTokenNeedsNoKey(t *testing.T) {
 	t.Parallel()
 	key := make([]byte, 32)
+	newlines := tokenPrefix + strings.Repeat("\n", TokenLength-len(tokenPrefix)) // decodes to nothing
 	otherFormat := make([]byte, rawLen)
 	otherFormat[0], otherFormat[2] = tokenVersion+1, 1
 	for token, want := range map[string]Cause{
 		"not a token":             CauseMalformed,
+		newlines:                  CauseMalformed,
 		encode(otherFormat):       CauseMalformed,
 		mint(key, 0, Family{}, 1): CauseRetiredKey,
 	} {
 		if _, err := new(Store).authenticate(t.Context(), token); causeOf(err) != want {
-			t.Errorf("%s: got %v, want cause %s", token, err, want)
+			t.Errorf("%q: got %v, want cause %s", token, err, want)
 		}
 	}
 }
