@@ -86,7 +86,9 @@ func TestSlowRedisLocksEveryRing(t *testing.T) {
 			locks.delay = 2 * time.Second
 			return nil
 		}
-		f.mustRevoke(keyadmin.RevokeOptions{All: true, Force: true})
+		if _, _, err := f.revoke(keyadmin.RevokeOptions{All: true, Force: true}); err != nil {
+			t.Fatal(err)
+		}
 		if granted, timedOut := locks.granted.Load(), locks.timedOut.Load(); granted < 3 || timedOut > 0 {
 			t.Errorf("got %d locks and %d timeouts, want a lock on each ring and no timeout", granted, timedOut)
 		}
