@@ -1,6 +1,7 @@
 package redisconn_test
 
 import (
+	"context"
 	"log/slog"
 	"net"
 	"strings"
@@ -113,5 +114,26 @@ func TestFailbackWithUnreachablePeers(t *testing.T) {
 	for _, name := range []string{"old", "next", "old"} {
 		s.primary.Store(servers[name])
 		testutil.PollUntil(t, time.Minute, "the client uses "+name, func() bool { return serverName(t, client) == name })
+	}
+}
+
+func TestMajorityDoesNotWaitForHungSentinel(t *testing.T) {
+	t.Parallel()
+	hung, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = hung.Close() }()
+	var s cutOffSentinel // without peers, each of its addresses counts as a Sentinel
+	s.peers.Store(new([]*cutOffSentinel))
+	s.primary.Store(startNamed(t, "primary").Addr())
+	client := open(t, redisconn.Config{
+		Addresses: []string{hung.Addr().String(), s.listen(t), s.listen(t)}, MasterName: "main",
+		Timeout: time.Hour, Logger: slog.New(slog.DiscardHandler),
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := client.Ping(ctx).Err(); err != nil {
+		t.Error(err)
 	}
 }

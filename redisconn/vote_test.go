@@ -1,10 +1,14 @@
 package redisconn
 
 import (
+	"context"
 	"errors"
+	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -52,5 +56,25 @@ func TestMembers(t *testing.T) {
 		if got := strings.Join(addresses, " "); got != tt.want || known != tt.known {
 			t.Errorf("%s: got %d Sentinels at %q, want %d at %q", tt.name, known, got, tt.known, tt.want)
 		}
+	}
+}
+
+func TestUnresolvableSentinelIsPolledByAddress(t *testing.T) {
+	t.Parallel()
+	config := Config{Addresses: []string{"a", "b"}, dial: func(context.Context, string, string) (net.Conn, error) {
+		return nil, &net.DNSError{Err: "no such host"}
+	}}
+	options, err := config.options()
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := newSentinelDialer(options, time.Millisecond, slog.New(slog.DiscardHandler))
+	d.views = map[string]sentinelView{"a": {peers: []string{"ip2"}}, "b": {remote: "ip2"}}
+	if _, err := d.locate(t.Context()); err == nil || !strings.Contains(err.Error(), "ip2: ") {
+		t.Errorf("got %v, want an attempt to reach ip2", err)
+	}
+	d.watch(t.Context()) // must return, because there are no connections
+	if len(d.sentinels) > 0 {
+		t.Errorf("the idle dialer still uses %d Sentinels", len(d.sentinels))
 	}
 }
