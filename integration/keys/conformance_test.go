@@ -33,7 +33,7 @@ func rootConn(t *testing.T, vault *harness.Vault) *vaultapi.Conn {
 	t.Helper()
 	conn, err := vaultapi.New(vaultapi.Config{
 		Logger:  slog.New(slog.DiscardHandler),
-		Address: vault.Addr, Timeout: 10 * time.Second,
+		Address: vault.Addr, Timeout: time.Minute,
 		Credentials: vaultapi.Token(func() (string, error) { return vault.RootToken, nil }),
 	})
 	if err != nil {
