@@ -17,7 +17,8 @@ import (
 func (r *Registry) overlapWarnings(clients map[string]*Client) map[*file][]finding.Finding {
 	type target struct{ issuer, audience string }
 	targetOf := func(issuer Issuer, audience string) target {
-		if audience = cmp.Or(audience, r.cfg.Issuer); isBareOrigin(audience) {
+		audience = cmp.Or(audience, r.cfg.Issuer)
+		if isBareOrigin(audience) {
 			audience += "/" // see isSameAudience
 		}
 		return target{issuer.Key(), audience}

@@ -85,7 +85,8 @@ func (r *Restorer) assignCursors(ctx context.Context) map[redis.Cmdable]*cursor 
 		}
 		c := assigned[primary]
 		if c == nil {
-			if c = previous[primary]; c == nil {
+			c = previous[primary]
+			if c == nil {
 				c = r.newCursor(e.key)
 			}
 			assigned[primary] = c

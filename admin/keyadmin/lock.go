@@ -34,7 +34,10 @@ func (o *Operator) tryLock(ctx context.Context, ring string) (unlock func(), bus
 		ctx, done := o.useRedis(context.WithoutCancel(ctx))
 		defer done()
 		// release takes no context. If it is abandoned, the lock expires.
-		_, _ = wait.Start(func() (struct{}, error) { release(); return struct{}{}, nil }).Wait(ctx)
+		_, _ = wait.Start(func() (struct{}, error) {
+			release()
+			return struct{}{}, nil
+		}).Wait(ctx)
 	}, busy
 }
 

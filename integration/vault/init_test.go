@@ -62,7 +62,7 @@ func TestInit(t *testing.T) {
 	}
 	out := signetInit(flags...).Want(t, 0).Output()
 	if strings.Contains(out, "would ") {
-		t.Errorf("the plan was printed although nobody was asked to confirm it:\n%s", out)
+		t.Errorf("the plan was printed although there was no prompt:\n%s", out)
 	}
 	written := testutil.ReadFile(t, configFile)
 

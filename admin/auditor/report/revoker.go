@@ -66,7 +66,7 @@ func (r *retirement) endedAlone(commands []*audit.Record) bool {
 func (rs *revocations) commandsFor(v version) (fit []*audit.Record) {
 	if r := rs.retiredBy[v]; r != nil {
 		fit = rs.commandsAt(r)
-		if r.Emergency { // v was revoked then, whoever named it later
+		if r.Emergency { // v was revoked then, even if a later command names it
 			return fit
 		}
 	} else if seen := rs.versions[v].retiredAt; !seen.IsZero() {
