@@ -83,6 +83,24 @@ func TestLeavesNodeThatCannotServe(t *testing.T) {
 	}
 }
 
+// A standby that cannot forward requests redirects them to the active node's api_addr.
+func TestLeavesStandbyWhoseRedirectFails(t *testing.T) {
+	for name, scheme := range map[string]string{"api_addr is the balancer": "https://", "api_addr is unusable": "http://"} {
+		var b balancer
+		c := b.dial(t, false, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Location", scheme+r.Host+r.URL.Path)
+			w.WriteHeader(http.StatusTemporaryRedirect)
+		})
+		if c.read(t) == nil {
+			t.Fatalf("%s: the standby served the request", name)
+		}
+		b.repaired.Store(true)
+		if err := c.read(t); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 func TestWhichResponsesReplaceConnections(t *testing.T) {
 	for _, c := range []struct {
 		status  int
