@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -43,7 +44,8 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 	b := &Bundle{}
 	var skipped, trusted []string
 	count := 0
-	for _, block := range findBlocks(data) {
+	blocks := findBlocks(data)
+	for _, block := range blocks {
 		problem, damaged := b.add(block)
 		if problem == "" {
 			if block.prefixed && block.label == "CERTIFICATE" && len(trusted) < maxWarnings {
@@ -62,6 +64,9 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 		skipped = append(skipped, fmt.Sprintf("%d more blocks cannot be used", count-maxWarnings))
 	}
 	if len(b.Certificates) == 0 {
+		if allCommentedOut(data, blocks) {
+			return nil, fmt.Errorf("no certificate in %s: %w", name, errCommentedOut)
+		}
 		if f, ok := detectFormat(data); ok {
 			skipped = []string{"the file is " + f.advice()}
 		}
@@ -81,6 +86,8 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 	}
 	return b, nil
 }
+
+var errCommentedOut = errors.New("every certificate is commented out")
 
 func errTooLarge(name string) error {
 	return fmt.Errorf("%s is larger than %d MiB; check that it is a PEM file", name, MaxFileSize>>20)

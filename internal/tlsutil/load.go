@@ -9,6 +9,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -51,8 +52,8 @@ func LoadCAs(path string) (*x509.CertPool, error) {
 
 // Dialer returns a TLS dial function for http.Transport and go-redis. The function rereads
 // caFile for each connection, so the file can be replaced without a restart. If the file
-// becomes unreadable or invalid, the function keeps the last valid CAs. If caFile is
-// the empty string, the function uses the system roots.
+// becomes unreadable or invalid, the function keeps the last valid CAs, unless they have been
+// commented out. If caFile is the empty string, the function uses the system roots.
 func Dialer(dialer *net.Dialer, config *tls.Config, caFile string) (func(ctx context.Context, network, address string) (net.Conn, error), error) {
 	if caFile == "" {
 		return (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext, nil
@@ -66,6 +67,9 @@ func Dialer(dialer *net.Dialer, config *tls.Config, caFile string) (func(ctx con
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		if pool, err := LoadCAs(caFile); err == nil {
 			lastGood.Store(pool)
+		} else if errors.Is(err, errCommentedOut) {
+			lastGood.Store(x509.NewCertPool())
+			return nil, err
 		}
 		connConfig := config.Clone()
 		connConfig.RootCAs = lastGood.Load()

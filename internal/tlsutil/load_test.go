@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -66,14 +67,21 @@ func TestDialer(t *testing.T) {
 	for _, c := range []struct {
 		name       string
 		sourceFile string // path of the file to copy to caFile
+		prefix     string
 		succeeds   bool
 	}{
 		{name: "wrong CA", sourceFile: otherCerts.CA, succeeds: false},
 		{name: "server's CA", sourceFile: serverCerts.CA, succeeds: true},
 		{name: "key instead of a certificate", sourceFile: serverCerts.Key, succeeds: true},
+		{name: "commented out with //", sourceFile: serverCerts.CA, prefix: "// ", succeeds: false},
+		{name: "invalid after the CA was commented out", sourceFile: serverCerts.Key, succeeds: false},
+		{name: "restored", sourceFile: serverCerts.CA, succeeds: true},
+		{name: "half written", sourceFile: os.DevNull, prefix: "-----BEGIN CERTIFICATE-----\nMIIB", succeeds: true},
+		{name: "commented out with #", sourceFile: serverCerts.CA, prefix: "# ", succeeds: false},
+		{name: "restored again", sourceFile: serverCerts.CA, succeeds: true},
 		{name: "wrong CA again", sourceFile: otherCerts.CA, succeeds: false},
 	} {
-		testutil.WriteFile(t, caFile, testutil.ReadFile(t, c.sourceFile))
+		testutil.WriteFile(t, caFile, c.prefix+string(testutil.ReadFile(t, c.sourceFile)))
 		conn, err := dial(t.Context(), "tcp", server.Listener.Addr().String())
 		if succeeds := err == nil; succeeds != c.succeeds {
 			t.Errorf("%s: got error %v, want success = %v", c.name, err, c.succeeds)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/pem"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -77,12 +78,19 @@ func findBlocks(data []byte) (blocks []block) {
 	return blocks
 }
 
+const beginMarker = "-----BEGIN CERTIFICATE-----"
+
+// allCommentedOut reports whether data has certificates, but none of them is among its blocks.
+func allCommentedOut(data []byte, blocks []block) bool {
+	active := func(b block) bool { return b.label == "CERTIFICATE" && !b.orphan }
+	return !slices.ContainsFunc(blocks, active) && strings.Contains(textNormalizer.Replace(string(data)), beginMarker)
+}
+
 // endsInBeginMarker reports whether data ends in an incomplete BEGIN marker, which findBlocks
 // takes for text.
 func endsInBeginMarker(data []byte) bool {
-	const marker = "-----BEGIN CERTIFICATE-----"
-	for n := len("-----B"); n < len(marker); n++ {
-		if bytes.HasSuffix(data, []byte(marker[:n])) {
+	for n := len("-----B"); n < len(beginMarker); n++ {
+		if bytes.HasSuffix(data, []byte(beginMarker[:n])) {
 			return true
 		}
 	}
