@@ -98,8 +98,9 @@ func (rs *revocations) commandsAt(r *retirement) []*audit.Record {
 		return !otherToken && rs.selects(command, r.Key, func(n int) bool { return r.from <= n && n < r.to })
 	}
 	fit := rs.commandsBetween(r.Time.Add(-clockSkew), r.Time.Add(clockSkew), match)
-	if len(fit) > 0 && (fit[0].Reason != "" || !r.nextCommand.IsZero() && r.nextCommand.Before(fit[0].Time)) {
-		// The first to end may never have reached Vault, or may have overtaken a slow one.
+	if len(fit) > 0 && (fit[0].Reason != "" || r.nextCommand.Before(fit[0].Time)) {
+		// The first to end may never have reached Vault, or may have overtaken a slow one. A
+		// zero nextCommand does not rule that out, because a proxy can share its connection.
 		fit = rs.commandsBetween(r.Time.Add(-clockSkew), r.Time.Add(maxCommandTail-commandTail), match)
 	}
 	if r.endedAlone(fit) {

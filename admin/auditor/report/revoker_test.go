@@ -35,7 +35,6 @@ func TestRevokerFollowsVaultsLog(t *testing.T) {
 		"another ring's kid":       {[]int{0}, commands{ended(50, "bob", "--kid=rs-1"), ended(100, "ada", all)}, "ada"},
 		"overlapping, by kid":      {[]int{0, 50}, commands{ended(100, "ada", "--kid=kid-1"), ended(300, "bob", "--kid=kid-2")}, "? bob"},
 		"another version":          {[]int{0}, commands{ended(50, "bob", all, "--version=2"), ended(100, "ada", all)}, "ada"},
-		"named later":              {[]int{0}, commands{ended(100, "ada", all), ended(15_000, "bob", "--kid=kid-1")}, "ada"},
 		"only named later":         {[]int{0}, commands{ended(120_000, "bob", "--kid=kid-1")}, "?"},
 		"first record is missing":  {[]int{0, 200}, commands{ended(300, "bob", all)}, "? bob"},
 		"ended before the change":  {[]int{0}, commands{ended(-6000, "bob", all)}, "?"},
@@ -91,13 +90,15 @@ func TestRevokerEndedBeforeNextCommand(t *testing.T) {
 		reads, failure, want string
 		late                 int // delay of the second record
 	}{
-		"overtaken":         {reads: read(50, host, port+1), late: 10_000},
-		"another port":      {reads: read(200, host, port+1), want: "ada"},
-		"another host":      {reads: read(200, "10.0.0.2", port), want: "ada"},
-		"overlapping":       {reads: read(50, host, port+1) + read(200, host, port+1)},
-		"shared connection": {reads: read(200, host, port)},
-		"a third command":   {reads: read(400, host, port+1)},
-		"the first failed":  {reads: read(200, host, port+1), failure: "interrupted"},
+		"overtaken":                {reads: read(50, host, port+1), late: 10_000},
+		"overtaken behind a proxy": {reads: read(50, host, port), late: 10_000},
+		"much later":               {reads: read(15_000, host, port+1), late: 15_000, want: "ada"},
+		"another port":             {reads: read(200, host, port+1), want: "ada"},
+		"another host":             {reads: read(200, "10.0.0.2", port), want: "ada"},
+		"overlapping":              {reads: read(50, host, port+1) + read(200, host, port+1)},
+		"shared connection":        {reads: read(200, host, port)},
+		"a third command":          {reads: read(400, host, port+1)},
+		"the first failed":         {reads: read(200, host, port+1), failure: "interrupted"},
 	} {
 		j := newJournal(report.Config{Rings: []lifecycle.RingConfig{ring}})
 		log := entry(0, "update", "/rotate", "token", host, port, 1) + entry(10, "update", "/config", "token", host, port, 2) +
