@@ -1,7 +1,9 @@
 package redisconn
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/redis/go-redis/v9"
@@ -28,6 +30,15 @@ func hasErrorPrefix(err error, prefixes ...string) bool {
 
 // AccessDeniedRemedy is the advice to give an operator when [IsAccessDenied] is true.
 const AccessDeniedRemedy = "check redis.username and redis.password, and compare the user's permissions with deploy/redis/users.acl; ACL LOG shows what was denied"
+
+// ExplainTimeout adds a likely cause if err is the timeout of a request that uses TLS. A
+// request gives up before its dial does, so it never receives the handshake's own error.
+func ExplainTimeout(err error, usesTLS bool) error {
+	if !usesTLS || !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return fmt.Errorf("%w; redis.tls is set, and a port without TLS also causes this timeout", err)
+}
 
 // DescribeFault describes why a test write failed, in words that complete a sentence
 // starting with "Redis". It returns "" if err is nil.

@@ -42,6 +42,8 @@ type Config struct {
 	Shared  vaultkeys.Shared
 	Revoked RevocationList
 	Uses    KIDUsageReader
+	// RedisTLS is set if the connection to Redis uses TLS. It affects only messages.
+	RedisTLS bool
 	// OtherVault indicates that this Vault might not be the one that the replicas use. The
 	// Operator then neither reads nor writes the timestamps and kids in Shared, because
 	// they describe the replicas' keys. It still reads the kids of a ring that proves to be

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"signet/internal/errmark"
+	"signet/redisconn"
 	"signet/redisstate"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
@@ -84,6 +85,7 @@ func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedSet {
 	defer done()
 	listed, err := o.cfg.Revoked.List(ctx)
 	if err != nil {
+		err = redisconn.ExplainTimeout(err, o.cfg.RedisTLS)
 		n.add("the revocation list is unavailable, so only the configuration's revoked_kids are used; usage counters, timestamps and recorded kids may also be missing (%v)", err)
 		return r
 	}

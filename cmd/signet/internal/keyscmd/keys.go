@@ -151,6 +151,7 @@ func openSession(cmd *cobra.Command, configPath string, connectTimeout time.Dura
 		Shared:      connect.KeyRingState(shared),
 		Revoked:     shared.Revoked,
 		Uses:        shared.Uses,
+		RedisTLS:    cfg.Redis.TLS != nil,
 		OtherVault:  k.login.Overridden(),
 		RevokeAtOtherSites: func(ctx context.Context, kids []string) error {
 			return k.revokeAtOtherSites(ctx, kids, otherSites)

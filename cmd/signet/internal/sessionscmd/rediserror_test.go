@@ -1,6 +1,9 @@
 package sessionscmd
 
 import (
+	"context"
+	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,4 +23,22 @@ func TestDeniedRedisAccessHasRemedy(t *testing.T) {
 	manager := sessionManager{cfg: &config.Config{}}
 	err := manager.wrapRedisError(client.Get(t.Context(), "key").Err())
 	clitest.WantContains(t, err.Error(), redisconn.AccessDeniedRemedy)
+}
+
+func TestTimeoutSuggestsServerWithoutTLS(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		tls  *config.ClientTLS
+		err  error
+		want bool
+	}{
+		{&config.ClientTLS{}, context.DeadlineExceeded, true},
+		{&config.ClientTLS{}, os.ErrClosed, false},
+		{nil, context.DeadlineExceeded, false},
+	} {
+		manager := sessionManager{cfg: &config.Config{Redis: config.Redis{TLS: c.tls}}}
+		if got := manager.wrapRedisError(c.err).Error(); strings.Contains(got, "redis.tls") != c.want {
+			t.Errorf("got %q, want a mention of redis.tls = %t", got, c.want)
+		}
+	}
 }

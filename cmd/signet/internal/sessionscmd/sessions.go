@@ -96,6 +96,7 @@ func describeOwner(o refresh.Owner) string {
 }
 
 func (s *sessionManager) wrapRedisError(err error) error {
+	err = redisconn.ExplainTimeout(err, s.cfg.Redis.TLS != nil)
 	err = fmt.Errorf("redis at %s: %w", strings.Join(s.cfg.Redis.Addresses, ", "), err)
 	if redisconn.IsAccessDenied(err) {
 		return fmt.Errorf("%w; %s", err, redisconn.AccessDeniedRemedy)
