@@ -107,7 +107,7 @@ func checkCluster(ctx context.Context, cluster *redis.ClusterClient, c CheckConf
 const (
 	remedyForConfigured = "set redis.addresses or redis.tls.server_name to a name in the server's certificate"
 	remedyForSentinel   = "the Sentinels announce the master at an address that is not in its certificate: configure each Sentinel with `sentinel resolve-hostnames yes`, " +
-		"`sentinel announce-hostnames yes` and the master's hostname, or add the address to the certificate"
+		"`sentinel announce-hostnames yes`, `sentinel announce-ip NAME` and the master's hostname, and each server with `replica-announce-ip NAME`, or add the address to the certificate"
 	remedyForCluster = "the cluster announces its nodes at addresses that are not in their certificates: configure each node with `cluster-announce-hostname NAME` " +
 		"and `cluster-preferred-endpoint-type hostname` (Redis 7), or add the addresses to the certificates"
 )

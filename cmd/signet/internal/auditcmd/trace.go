@@ -61,8 +61,8 @@ from stdin. The transit mount and the Vault namespace are taken from the configu
 although VAULT_NAMESPACE overrides the namespace. Without a configuration, the command
 uses the mount "transit" in the root namespace.
 
-Searching an unhashed log (see docs/vault.md) does not require access to Vault. To search
-a hashed log, the command calls Vault to hash the search values. It uses your own Vault
+Searching an unhashed log (see docs/audit-reference.md) does not require access to Vault.
+For a hashed log, the command calls Vault to hash the search values. It uses your own Vault
 token (VAULT_TOKEN or ~/.vault-token), which needs only the signet-auditor policy. If
 VAULT_ADDR is set, it overrides the configured address.
 
