@@ -1,6 +1,7 @@
 package reconcile_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -396,5 +397,42 @@ func TestPolicyHashRequestsAreBounded(t *testing.T) {
 	const maxRequests = 1000*2 + 2 // two templates, plus two requests to identify the salt
 	if requests > maxRequests || !strings.Contains(got.findings[0].Message, "only the 1000 most similar were compared") {
 		t.Errorf("got %d hash requests and %q, want at most %d and a mention of the limit", requests, got.findings[0].Message, maxRequests)
+	}
+}
+
+// An exhaustedHasher fails after it has computed limit hashes.
+type exhaustedHasher struct {
+	hasher
+
+	limit int64
+}
+
+func (h *exhaustedHasher) All(ctx context.Context, values []string) ([]string, error) {
+	if h.calls.Load() >= h.limit {
+		return nil, errDown
+	}
+	return h.hasher.All(ctx, values)
+}
+
+// If Vault fails partway, a recognized write may be legitimate because of a later write that
+// could no longer be recognized.
+func TestVaultFailureAccusesNoPolicyWrite(t *testing.T) {
+	w := policyWorld(hashedLog, func(w *world) {
+		w.initVault(es, old)
+		w.issueWith(old)
+		w.initVault(es, hs, old)
+		w.initVault(hs, old, es)
+		w.initVault(es, hs, old)
+		w.initVault(es, hs)
+	})
+	w.compare(t).wantKinds(t, "Vault is available", reconcile.NotEvaluated)
+	for limit := range w.hasher.calls.Load() {
+		cfg := w.config()
+		cfg.Hasher = &exhaustedHasher{limit: limit}
+		for _, f := range compare(t, cfg, t.TempDir()).findings {
+			if f.Kind != reconcile.NotEvaluated {
+				t.Fatalf("Vault failed after %d hashes: got %s (%s), want %s", limit, f.Kind, f.Message, reconcile.NotEvaluated)
+			}
+		}
 	}
 }
