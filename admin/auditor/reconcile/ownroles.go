@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strings"
@@ -24,7 +25,7 @@ type OwnRole struct {
 // nil unless extra roles are given.
 func OwnRolesOf(cfg *config.Config, initRoles []vaultspec.Role, extraRoles []string) (all []OwnRole) {
 	readsToken := cfg.Vault.Auth.Method == config.AuthTokenFile || cfg.Vault.Auth.Method == config.AuthToken
-	if readsToken && len(extraRoles) == 0 {
+	if readsToken && cmp.Or(extraRoles...) == "" { // an empty shell variable names no role
 		return nil
 	}
 	add := func(name, method string) {

@@ -32,6 +32,11 @@ func TestOwnRoles(t *testing.T) {
 			auth: config.Auth{Method: config.AuthTokenFile},
 			want: nil,
 		},
+		"token file and an empty shell variable": {
+			auth:       config.Auth{Method: config.AuthTokenFile},
+			extraRoles: []string{""},
+			want:       nil,
+		},
 		"token file and an additional role": {
 			auth:       config.Auth{Method: config.AuthTokenFile},
 			extraRoles: []string{"agent"},
