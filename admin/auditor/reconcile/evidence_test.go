@@ -36,6 +36,15 @@ func TestRetypedEntryIsDamaged(t *testing.T) {
 		"error": func(e map[string]any) { e["error"] = map[string]any{"message": "x"} },
 		"type":  func(e map[string]any) { e["type"] = []any{e["type"], "vault"} },
 		"time":  func(e map[string]any) { e["time"] = 1795780840.5 },
+		"metadata": func(e map[string]any) {
+			objectIn(e, "auth")["metadata"] = map[string]any{"role_name": []any{"signet-issuer"}}
+		},
+		"key version": func(e map[string]any) {
+			results, _ := objectIn(objectIn(e, "response"), "data")["batch_results"].([]any)
+			for i := range results {
+				results[i] = map[string]any{"key_version": []int{1}}
+			}
+		},
 		"elements": func(e map[string]any) {
 			results, _ := objectIn(objectIn(e, "response"), "data")["batch_results"].([]any)
 			for i := range results {

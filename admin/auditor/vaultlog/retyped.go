@@ -2,6 +2,7 @@ package vaultlog
 
 import (
 	"bytes"
+	"slices"
 
 	"signet/admin/auditor/logscan"
 )
@@ -28,6 +29,23 @@ func (e *Entry) decodeRetyped(line []byte) (isJSON, fromDevice bool) {
 	*e = Entry{Time: l.Time.Time(), ID: string(request.ID), HasResponse: bytes.Contains(l.Type, []byte(`"response"`)), retyped: true}
 	// Vault omits auth for unauthenticated requests, such as those that generate a root token.
 	return isJSON, (l.Auth != nil || e.ID != "") && l.Request != nil && isEntryType(l.Type)
+}
+
+// keySettings are the numbers and booleans that show what a write did to a key.
+var keySettings = []string{
+	"latest_version", "min_available_version", "min_decryption_version", "min_encryption_version",
+	"allow_plaintext_backup", "auto_rotate_period", "deletion_allowed", "exportable",
+}
+
+// hasRetypedKeyState reports whether a shipper has retyped the key in a response. A write
+// whose result is unreadable would otherwise count as weakening the key.
+func hasRetypedKeyState(response []byte) bool {
+	var state map[string]logscan.Raw
+	logscan.Decode(response, &state)
+	return hasOtherType(state["keys"], '{') || slices.ContainsFunc(keySettings, func(name string) bool {
+		value := state[name]
+		return bytes.ContainsAny(value, `"[{`) && !Hashed(bytes.Trim(value, `"`)) // a hash is Vault's own
+	})
 }
 
 // hasOtherType reports whether value is present, is not null, and does not start with the
