@@ -63,6 +63,19 @@ func TestLostResponses(t *testing.T) {
 	})
 }
 
+// A log shipper may rotate its files more often than the margin.
+func TestLostResponseBeforeRotation(t *testing.T) {
+	w := worldWith(hashedLog, func(w *world) {
+		b := w.recordIntents("r1", w.newToken(ring))
+		w.sign(b).responded = false
+		w.recordOutcome(b, audit.OutcomeIssued)
+		w.advance(2 * time.Second)
+		w.readKey()
+	})
+	cfg := w.configWithLogs(t, w.logPart(ourSalt, 0, w.eventEnd), w.logPart(ourSalt, w.eventEnd, len(w.entries)))
+	compare(t, cfg, t.TempDir()).wantKinds(t, "rotated", reconcile.NotEvaluated)
+}
+
 // saltWorld returns a world that signs with the given rings once every 20 seconds, four
 // times before the event and four times after it.
 func saltWorld(form logForm, event func(*world), rings ...string) *world {
@@ -275,5 +288,24 @@ func TestUncheckedIdentitiesQualifyVerdict(t *testing.T) {
 	got := compare(t, cfg, t.TempDir()).summary
 	if got.Verdict != reconcile.Clean || !strings.Contains(got.Caveat, "--role") || got.Notes[0] != got.Caveat {
 		t.Errorf("got %+v, want a clean result that asks for --role", got)
+	}
+}
+
+func TestLogThatEndsEarlyQualifiesVerdict(t *testing.T) {
+	w := saltWorld(hashedLog, noEvent, ring)
+	for name, c := range map[string]struct {
+		from, to int
+		until    time.Time
+		want     bool
+	}{
+		"ends early":                             {to: 4, want: true},
+		"starts late":                            {from: 4, to: 8},
+		"with --until, which makes it a finding": {to: 4, until: w.entries[7].time},
+	} {
+		cfg := w.configWithLogs(t, w.logPart(ourSalt, c.from, c.to))
+		cfg.Until = c.until
+		if got := compare(t, cfg, t.TempDir()).summary.Caveat; strings.Contains(got, "audit log ends") != c.want {
+			t.Errorf("%s: got the caveat %q, want one about the log's end = %t", name, got, c.want)
+		}
 	}
 }
