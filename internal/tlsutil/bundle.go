@@ -49,7 +49,7 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 		problem, damaged := b.add(block)
 		if problem == "" {
 			if block.prefixed && block.label == "CERTIFICATE" && len(trusted) < maxWarnings {
-				trusted = append(trusted, fmt.Sprintf("line %d: the certificate is trusted despite the text before its BEGIN marker; to disable it, start the line with #", block.line))
+				trusted = append(trusted, fmt.Sprintf("line %d: the certificate is trusted despite the text before its BEGIN marker; to disable it, start its BEGIN and END lines with #", block.line))
 			}
 			continue
 		}
@@ -104,7 +104,7 @@ func (b *Bundle) add(block block) (problem string, damaged bool) {
 	case block.label != "CERTIFICATE":
 		return "", false
 	case block.orphan:
-		return "the certificate that ends here has no BEGIN marker", false
+		return "the certificate that ends here has no BEGIN marker, so it is skipped (if that is intended, start this line with # too)", false
 	case block.decoded == nil:
 		return truncated, true
 	}

@@ -70,6 +70,9 @@ func TestParseBundle(t *testing.T) {
 		"unknown comment sign":     {text: a + "% " + b, count: 2, warning: afterA + "the certificate is trusted"},
 		"comment sign after END":   {text: strings.TrimSpace(a) + "// " + b, count: 2, warning: "is trusted"},
 		"comment sign after words": {text: a + "old // " + b, count: 2, warning: "is trusted"},
+		"within a C comment":       {text: a + "/* old\n" + b + "*/\n", count: 2, warning: "is trusted"},
+		"within an XML comment":    {text: a + " <!--\n" + b + "-->\n", count: 2, warning: "is trusted"},
+		"after closed comments":    {text: "/* a */\n" + a + "<!--\nb\n-->\n" + b, count: 2},
 		"words before a key":       {text: a + "key " + first.KeyPEM(t), count: 1},
 		"many problems":            {text: a + strings.Repeat(b[:40], 1000), count: 1, warning: "990 more blocks", damaged: true},
 	} {

@@ -14,7 +14,7 @@ type block struct {
 	line     int        // the line of the first marker
 	decoded  *pem.Block // nil if the block is truncated or is not valid base64
 	orphan   bool       // an END marker without a BEGIN marker
-	prefixed bool       // text such as DISABLED precedes the BEGIN marker
+	prefixed bool       // text such as DISABLED, or an open block comment, precedes the BEGIN marker
 }
 
 var markerPattern = regexp.MustCompile(`-----(BEGIN|END) ([A-Z0-9 ]+)-----`)
@@ -38,12 +38,15 @@ func findBlocks(data []byte) (blocks []block) {
 	text := textNormalizer.Replace(string(data))
 	var (
 		number, offset int
-		bodyStart      = -1 // the offset in text of the last block's body, while that block is open
+		closer         string // what ends the block comment that is open, if any
+		bodyStart      = -1   // the offset in text of the last block's body, while that block is open
 	)
 	for line := range strings.Lines(text) {
 		number++
 		lineStart := offset
 		offset += len(line)
+		inComment := closer != ""
+		closer = commentCloser(closer, line)
 		line, _, _ = strings.Cut(line, "#")
 		if !strings.Contains(line, "-----") {
 			continue
@@ -63,7 +66,7 @@ func findBlocks(data []byte) (blocks []block) {
 			}
 			if begin {
 				prefixed := strings.Trim(prefix, ` [,"'`) != "" // more than the punctuation of a list
-				blocks = append(blocks, block{label: label, line: number, prefixed: prefixed})
+				blocks = append(blocks, block{label: label, line: number, prefixed: prefixed || inComment})
 				bodyStart = lineStart + m[1]
 				continue
 			}
@@ -76,6 +79,24 @@ func findBlocks(data []byte) (blocks []block) {
 		}
 	}
 	return blocks
+}
+
+// commentCloser returns the text that ends the block comment that is open after line, or "".
+// The closer argument is the result for the previous line.
+func commentCloser(closer, line string) string {
+	line = strings.TrimLeft(line, indentation)
+	switch {
+	case commentPattern.MatchString(line) && strings.Contains(line, "-----END"):
+		return "" // each line has its own comment sign
+	case strings.HasPrefix(line, "/*"):
+		closer = "*/"
+	case strings.HasPrefix(line, "<!--"):
+		closer = "-->"
+	}
+	if strings.Contains(line, closer) {
+		return ""
+	}
+	return closer
 }
 
 const beginMarker = "-----BEGIN CERTIFICATE-----"
