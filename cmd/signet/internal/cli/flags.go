@@ -56,8 +56,10 @@ func checkMissingValues(root *cobra.Command, args []string) error {
 			continue
 		}
 		i++
-		if next := namedFlag(cmd.Flags(), args[i]); next != nil {
-			return Usagef("--%[1]s has no value, because the next argument is the flag --%[2]s: check for an empty shell variable, or write --%[1]s=VALUE", f.Name, next.Name)
+		// A user may also try --dry-run with a command that lacks it.
+		if namedFlag(cmd.Flags(), args[i]) != nil || args[i] == "--dry-run" {
+			next, _, _ := strings.Cut(args[i], "=")
+			return Usagef("--%[1]s has no value, because the next argument is the flag %[2]s: check for an empty shell variable, or write --%[1]s=VALUE", f.Name, next)
 		}
 	}
 	return nil

@@ -41,6 +41,7 @@ func TestFlagDoesNotSwallowAnotherFlag(t *testing.T) {
 		"revoke -yk --dry-run":             false,
 		"revoke file --kid --dry-run":      false,
 		"--site --dry-run revoke":          false,
+		"create --site --dry-run":          false, // although the command lacks that flag
 		"revoke --kid=--dry-run --yes":     true,
 		"revoke --kid --dry-runAAAA":       true,
 		"revoke --kid -yAAAy --dry-run":    true,
@@ -54,7 +55,7 @@ func TestFlagDoesNotSwallowAnotherFlag(t *testing.T) {
 		cmd := &cobra.Command{Use: "revoke", Args: cobra.ArbitraryArgs, Run: func(*cobra.Command, []string) { ran = true }}
 		new(PlanOptions).AddFlags(cmd)
 		cmd.Flags().StringArrayP("kid", "k", nil, "")
-		root := NewRoot("dev", cmd)
+		root := NewRoot("dev", cmd, &cobra.Command{Use: "create", Run: cmd.Run})
 		root.PersistentFlags().String("site", "", "")
 		var stderr strings.Builder
 		code := Run(t.Context(), root, strings.Fields(line), io.Discard, &stderr)
