@@ -120,3 +120,21 @@ func TestSecretIDBoundToOtherAddresses(t *testing.T) {
 	m.run(t, "", "vault", "check").Want(t, 3, "add that address to secret_id_bound_cidrs of "+customRole)
 	m.secretID(t, "new").Want(t, 1, "does not accept the new SecretID from this host", "secret_id_bound_cidrs")
 }
+
+func TestSecretIDWithUselessToken(t *testing.T) {
+	t.Parallel()
+	m := newCustomMounts(t)
+	before := m.installedSecretID(t)
+	m.vault.Must(t, http.MethodPost, customRole, map[string]string{"token_bound_cidrs": "192.0.2.0/24"})
+	m.secretID(t, "new").Want(t, 1, "was left unchanged", "token_bound_cidrs")
+	if m.installedSecretID(t) != before {
+		t.Error("the SecretID was replaced")
+	}
+
+	// A custom policy need not let the token look itself up.
+	m.vault.Must(t, http.MethodPut, "sys/policies/acl/custom", map[string]string{
+		"policy": `path "*" { capabilities = ["read"] } path "auth/*" { capabilities = ["deny"] }`,
+	})
+	m.vault.Must(t, http.MethodPost, customRole, map[string]string{"token_bound_cidrs": "", "token_policies": "custom"})
+	m.secretID(t, "new").Want(t, 0)
+}

@@ -17,6 +17,7 @@ import (
 	"signet/internal/regularfile"
 	"signet/internal/shellword"
 	"signet/server/connect"
+	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultspec"
 )
@@ -179,8 +180,8 @@ func overwrite(f *os.File, text string) error {
 }
 
 // checkLogin logs in with secretIDFile and this host's RoleID, and returns an error if
-// Vault rejects them. It returns nil if the check is inconclusive because Vault is
-// unavailable or there is no RoleID yet.
+// Vault rejects them or their token. It returns nil if the check is inconclusive because Vault
+// is unavailable or there is no RoleID yet.
 //
 // The login counts against uses, the SecretID's limit, so a single-use SecretID is an error.
 func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string, uses int64) error {
@@ -200,9 +201,15 @@ func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string, uses int64
 		return err
 	}
 	_, err = conn.Read(cmd.Context(), "auth/token/lookup-self", nil)
+	if errors.Is(err, vaultapi.ErrPermissionDenied) { // a custom policy may lack that path
+		_, err = conn.Read(cmd.Context(), transit.Paths{Mount: r.cfg.Vault.TransitMount}.Key(r.cfg.Rings[0].Name), nil)
+	}
+	if errors.Is(err, vaultapi.ErrPermissionDenied) {
+		return fmt.Errorf("%s was left unchanged because Vault denies the new SecretID's token on this host; check token_bound_cidrs of the SecretID and of %s, and the role's token_policies: %w", r.auth.SecretID, r.path, err)
+	}
 	if !errors.Is(err, vaultapi.ErrLoginRejected) {
 		if uses > 0 {
-			cmd.PrintErrf("warning: the new SecretID has only %s left. %s\n", cli.Plural(int(uses-1), "login"), removeLimit)
+			cmd.PrintErrf("warning: the new SecretID has only %s left, and `signet vault check` uses one too. %s\n", cli.Plural(int(uses-1), "login"), removeLimit)
 		}
 		return nil
 	}

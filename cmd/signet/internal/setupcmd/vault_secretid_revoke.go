@@ -115,9 +115,9 @@ func (o *secretIDRevokeOptions) run(cmd *cobra.Command, r *appRole) error {
 func (o *secretIDRevokeOptions) planText(role string, n int) string {
 	switch {
 	case n == 0:
-		return "This revokes all Vault tokens issued for " + role
+		return "This revokes all Vault tokens, except batch tokens, issued for " + role
 	case o.allLogins:
-		return "This revokes these SecretIDs and all Vault tokens issued for " + role
+		return "This revokes these SecretIDs and all Vault tokens, except batch tokens, issued for " + role
 	default:
 		return "This revokes these SecretIDs and the Vault tokens obtained with them"
 	}
