@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,12 +13,8 @@ import (
 	"signet/admin/keyadmin"
 	"signet/audit"
 	"signet/cmd/signet/internal/cli"
-	"signet/config"
 	"signet/internal/shellword"
 	"signet/internal/strictyaml"
-	"signet/redisconn"
-	"signet/redisstate"
-	"signet/server/connect"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -188,54 +182,6 @@ func (k *keysSession) checkUnlisted(plan *keyadmin.RevocationPlan, sites []strin
 	return fmt.Errorf("the Vault at %s does not have kid %s, which is now on the revocation list. If that key is in the configured Vault, its ring may be unable to issue tokens until you run:%s",
 		k.login.Target(), strings.Join(kids, ", "),
 		retryCommands(strings.Join(k.login.OverridingVariables(), "= ")+"= ", sites, []keyadmin.RevokeOptions{{KIDs: kids}}, k.reasonFlag()+" --yes"))
-}
-
-// revokeAtOtherSites adds kids to the other sites' revocation lists. It writes to the sites
-// concurrently, so that an unreachable site does not use up the time of the others.
-func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []string) error {
-	discard := slog.New(slog.DiscardHandler)
-	type site struct {
-		path   string
-		cfg    *config.Config
-		client redisconn.Client
-		err    error
-	}
-	var sites []*site
-	errs := []error{cli.ForEachSite(configs, func(path string) error {
-		cfg, err := config.Load(path)
-		if err != nil {
-			return err
-		}
-		client, err := connect.CommandRedis(cfg.Redis, discard)
-		if err == nil {
-			sites = append(sites, &site{path: path, cfg: cfg, client: client})
-		}
-		return err
-	})}
-	var wg sync.WaitGroup
-	for _, s := range sites {
-		wg.Go(func() {
-			defer func() { _ = s.client.Close() }()
-			list := connect.SharedState(s.cfg, s.client, discard).Revoked
-			for _, kid := range kids {
-				if s.err = list.Revoke(ctx, kid, redisstate.Revocation{At: time.Now().UTC()}); s.err != nil {
-					return
-				}
-			}
-		})
-	}
-	wg.Wait()
-	for _, s := range sites {
-		if s.err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", s.path, s.err))
-			continue
-		}
-		k.cmd.Printf("done: updated the revocation list of the site configured in %s\n", s.path)
-		if v := s.cfg.Vault; !cli.SameVault(v, k.cfg.Vault) {
-			k.note("%s uses a different Vault (%s, %s), whose keys were not changed; to revoke them, run the command with only that configuration", s.path, v.Address, cli.DescribeNamespace(v))
-		}
-	}
-	return errors.Join(errs...)
 }
 
 // printRevocation prints the kids to revoke and, for each ring, the affected versions and the
