@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"signet/integration/harness"
+	"signet/internal/subprocess"
 	"signet/testutil"
 )
 
@@ -130,7 +131,8 @@ func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int
 	cmd.Env = append(os.Environ(), "VAULT_ADDR=", "VAULT_NAMESPACE=", "VAULT_CACERT=", "VAULT_TOKEN="+s.stack.Vault.RootToken)
 	var out, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &stderr
-	if err := cmd.Start(); err != nil {
+	wait, err := subprocess.Start(cmd)
+	if err != nil {
 		t.Fatal(err)
 	}
 	for _, useService := range whileRunning {
@@ -139,7 +141,7 @@ func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int
 		// reveal.
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 	}
-	if err := cmd.Wait(); err != nil && !errors.As(err, new(*exec.ExitError)) {
+	if err := wait(); err != nil && !errors.As(err, new(*exec.ExitError)) {
 		t.Fatal(err)
 	}
 	t.Logf("signet %s: exit code %d\n%.1000s", line, cmd.ProcessState.ExitCode(), stderr.String())

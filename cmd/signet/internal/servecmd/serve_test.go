@@ -29,6 +29,7 @@ import (
 
 	"signet/clients"
 	"signet/cmd/signet/internal/clitest"
+	"signet/internal/subprocess"
 	"signet/testutil"
 	"signet/testutil/pemtest"
 	"signet/vaultkeys/vaulttest"
@@ -432,11 +433,12 @@ func TestSecondSignal(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "serve", "--config", clitest.WriteConfig(t, files))
 	cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
 	cmd.Stderr = log
-	if err := cmd.Start(); err != nil {
+	wait, err := subprocess.Start(cmd)
+	if err != nil {
 		t.Fatal(err)
 	}
 	exited := make(chan error, 1)
-	go func() { exited <- cmd.Wait() }()
+	go func() { exited <- wait() }()
 	sendSignal := func() {
 		t.Helper()
 		if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
