@@ -264,13 +264,17 @@ maxmemory-policy noeviction
 %s`, files.Cert, files.Key, files.CA, users))
 }
 
-// TestPackagedManual checks that every link in the installed manual resolves.
+// TestPackagedManual checks that every link in the installed manual resolves, and that no
+// tests or test data are installed with it.
 func TestPackagedManual(t *testing.T) {
 	t.Parallel()
 	manual := newHost(t).path("usr/share/doc/signet")
 	link := regexp.MustCompile(`\]\(([^)\s#]+)`)
 	linkCount := 0
 	err := filepath.WalkDir(manual, func(page string, _ fs.DirEntry, err error) error {
+		if filepath.Base(page) == "testdata" || strings.HasSuffix(page, "_test.go") {
+			t.Errorf("%s is installed, but only tests need it", strings.TrimPrefix(page, manual+"/"))
+		}
 		if err != nil || filepath.Ext(page) != ".md" || strings.HasPrefix(page, manual+"/licenses/") {
 			return err
 		}
