@@ -10,7 +10,7 @@ import (
 )
 
 // TestFindVault checks that the stack runs the vault binary on the PATH and, if the binary
-// fails, reports its exit status and output. The tests in package integration use a real
+// fails, reports its exit status and output. The tests under integration/ use a real
 // Vault.
 func TestFindVault(t *testing.T) {
 	dir := t.TempDir()

@@ -26,6 +26,7 @@
 //   - auditing: the audit commands against Vault's real log
 //   - failover: Redis Sentinel and Redis Cluster
 //   - release: compatibility with released versions
+//   - upgrade: every release's session script alongside the current one
 //   - manual: the commands in the README and the manual
 //   - packaging: the packages, the archives and the arm64 binary
 //   - interop: third-party libraries, gateways and cloud SDKs, in a separate module

@@ -3,7 +3,7 @@
 // instead. Importing the package silences go-redis's own log.
 //
 // For shared servers, containers, and a fallback for machines without redis-server, see
-// package integration.
+// package integration/harness.
 package redistest
 
 import (
