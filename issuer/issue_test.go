@@ -535,3 +535,10 @@ func TestSubjectErrorExplainsWildcards(t *testing.T) {
 	_, err := h.Issue(t.Context(), h.caller("wide"), issuer.IssueRequest{Subject: "user:alice"})
 	h.wantDescription(t, err, issuer.AccessDenied, "* stops at ':' and '/'")
 }
+
+func TestOverlongSubjectIsExplained(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	_, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:" + strings.Repeat("a", clients.MaxSubjectLength)})
+	h.wantDescription(t, err, issuer.AccessDenied, "the subject is longer than")
+}

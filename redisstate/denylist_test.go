@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/redisconn"
+	"signet/redisstate"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/testutil"
@@ -166,4 +167,15 @@ func TestUseOnce(t *testing.T) {
 		checkUse(true)
 		checkUse(false)
 	})
+}
+
+func TestUseOnceWhenRedisIsFull(t *testing.T) {
+	t.Parallel()
+	client := redistest.Open(t, redisconn.Config{Addresses: []string{redistest.Start(t, "--maxmemory", "1")}, Timeout: time.Minute})
+	list := redisstate.New(redisstate.StateConfig{Redis: client}).Denied
+	for _, want := range []bool{true, false} {
+		if first, _, err := list.UseOnce(t.Context(), "assertion", time.Hour); first != want || err != nil {
+			t.Errorf("UseOnce = %t, %v, want %t", first, err, want)
+		}
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -299,5 +300,23 @@ func TestRestorerInCluster(t *testing.T) {
 	f.Sync(ctx)
 	if got := from.Admin.DBSize(ctx).Val(); got != keys {
 		t.Errorf("restored %d of %d keys", got, keys)
+	}
+}
+
+func TestRestorerLogsEachLossOnce(t *testing.T) {
+	t.Parallel()
+	server := miniredis.RunT(t)
+	client := redistest.Open(t, redisconn.Config{Addresses: []string{server.Addr()}, Timeout: time.Minute})
+	state := redisstate.New(redisstate.StateConfig{Redis: client})
+	var log testutil.LogBuffer
+	restorer := state.Restorer(redisstate.RestorerConfig{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	if err := state.Denied.Deny(t.Context(), "token", time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	server.FlushAll()
+	restorer.Sync(t.Context())
+	restorer.Sync(t.Context())
+	if strings.Count(log.String(), "Redis lost revocations") != 1 {
+		t.Errorf("want one message about the loss, got:\n%s", &log)
 	}
 }

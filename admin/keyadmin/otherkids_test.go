@@ -222,3 +222,25 @@ func TestOverriddenAddressOfSameVault(t *testing.T) {
 		}
 	}
 }
+
+// Revoking version 3 also deletes versions 1 and 2. The plan must name their kids, unless
+// they are already on the revocation list.
+func TestPlanDefersUnlistedKIDs(t *testing.T) {
+	t.Parallel()
+	f := newThreeVersionFixture(t)
+	want := []string{f.kid("es", 2)}
+	if err := f.redis.Revoked.Revoke(t.Context(), f.kid("es", 1), redisstate.Revocation{Ring: "es", Version: 1}); err != nil {
+		t.Fatal(err)
+	}
+	plan, _, err := f.revoke(keyadmin.RevokeOptions{Version: 3, Force: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, k := range plan.Rings[0].Deferred {
+		got = append(got, k.KID)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got deferred kids %q, want only that of version 2, %q", got, want)
+	}
+}

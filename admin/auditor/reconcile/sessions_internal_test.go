@@ -30,3 +30,16 @@ func TestSkippedRevocationsAreInconclusive(t *testing.T) {
 		}
 	}
 }
+
+func TestRevokingOneTokenKeepsItsSession(t *testing.T) {
+	t.Parallel()
+	var r records.Record
+	r.Event, r.SID = audit.EventRevoked, []byte("sid")
+	if revocationCause(&r) == "" {
+		t.Error("a session's revocation was ignored")
+	}
+	r.JTI = []byte("jti")
+	if got := revocationCause(&r); got != "" {
+		t.Errorf("a token's revocation counts for its session: %s", got)
+	}
+}

@@ -1,0 +1,26 @@
+package redisconn_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+
+	"signet/redisconn"
+)
+
+func TestDescribeWriteFault(t *testing.T) {
+	t.Parallel()
+	server := miniredis.RunT(t)
+	client := open(t, redisconn.Config{Addresses: []string{server.Addr()}, Timeout: time.Minute})
+	for reply, want := range map[string]string{
+		"":                                    "",
+		"OOM command not allowed":             "is out of memory",
+		"NOREPLICAS Not enough good replicas": "has too few replicas",
+	} {
+		server.SetError(reply)
+		if got := redisconn.DescribeFault(client.Set(t.Context(), "key", 1, 0).Err()); got != want {
+			t.Errorf("%q: got %q, want %q", reply, got, want)
+		}
+	}
+}
