@@ -33,7 +33,7 @@ func TestBalancer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	stack := harness.New(t, &harness.Options{Replicas: 3, Times: &steadyKeyTimes, LogLevel: "error", Records: recordsDir})
+	stack := harness.New(t, &harness.Options{Replicas: 3, Times: &steadyKeyTimes, LogLevel: "warn", Records: recordsDir})
 	balancer := harness.StartBalancer(t, stack.Signet(0), stack.Signet(1), stack.Signet(2))
 
 	grant := url.Values{"grant_type": {"client_credentials"}}
@@ -68,7 +68,9 @@ func TestBalancer(t *testing.T) {
 	harness.Eventually(t, time.Minute, "the first replica cannot sign", func() bool { return cannotSign(0) })
 	failures := 0
 	for range 500 {
-		if requestToken() != http.StatusOK {
+		start := time.Now()
+		if status := requestToken(); status != http.StatusOK {
+			t.Logf("got status %d after %v", status, time.Since(start))
 			failures++
 		}
 	}
