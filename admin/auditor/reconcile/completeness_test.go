@@ -309,3 +309,18 @@ func TestLogThatEndsEarlyQualifiesVerdict(t *testing.T) {
 		}
 	}
 }
+
+// The margin before the log's end can begin between an intent record and its request.
+func TestRequestInFlightIsNotUnsigned(t *testing.T) {
+	for delay, want := range map[time.Duration]kinds{2 * time.Second: nil, 15 * time.Second: {reconcile.UnsignedRecord}} {
+		w := saltWorld(hashedLog, noEvent, ring)
+		w.readKey()
+		b := w.recordIntents("r1", w.newToken(ring))
+		w.advance(delay)
+		w.sign(b).responded = false
+		w.recordOutcome(b, audit.OutcomeIssued)
+		w.advance(9 * time.Second)
+		w.readKey()
+		w.compare(t).wantKinds(t, fmt.Sprint("sent after ", delay), want...)
+	}
+}
