@@ -141,12 +141,18 @@ func listenPublic(ctx context.Context, addresses []string) (listeners []net.List
 	return listeners, nil
 }
 
-func freeAddress(ctx context.Context) (string, error) {
-	l, err := listen(ctx, anyPort)
-	if err != nil {
-		return "", err
+// freeAddresses returns n different loopback addresses. It holds every port until it has them
+// all, because the kernel may assign a closed port again.
+func freeAddresses(ctx context.Context, n int) (addresses []string, err error) {
+	for range n {
+		l, err := listen(ctx, anyPort)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = l.Close() }()
+		addresses = append(addresses, l.Addr().String())
 	}
-	return l.Addr().String(), l.Close()
+	return addresses, nil
 }
 
 // serveHTTP serves until ctx is done, and then returns nil.

@@ -22,14 +22,11 @@ import (
 const vaultAuthVariable = "SIGNET_DEV_LOGIN"
 
 func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*config.Config, error) {
-	public, err := freeAddress(ctx)
+	addresses, err := freeAddresses(ctx, 2)
 	if err != nil {
 		return nil, err
 	}
-	ops, err := freeAddress(ctx)
-	if err != nil {
-		return nil, err
-	}
+	public, ops := addresses[0], addresses[1]
 	clients, err := s.clientsFile("http://" + public + "/.well-known/jwks.json")
 	if err != nil {
 		return nil, err
