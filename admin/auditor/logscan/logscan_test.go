@@ -194,6 +194,16 @@ func TestContainerFraming(t *testing.T) {
 				`{"log":"}","stream":"stdout","_p":"F"}`,
 			want: `{"a":{}}`,
 		},
+		"journald, line over LineMax": {
+			log: `{"MESSAGE":"{\"a\":","_STREAM_ID":"s","_LINE_BREAK":"line-max"}` + "\n" +
+				`{"MESSAGE":"1}","_STREAM_ID":"s"}`,
+			want: `{"a":1}`,
+		},
+		"Docker's journald driver": {
+			log: `{"MESSAGE":"{\"a\":","CONTAINER_PARTIAL_ID":"p","CONTAINER_PARTIAL_LAST":"false"}` + "\n" +
+				`{"MESSAGE":"1}","CONTAINER_PARTIAL_ID":"p","CONTAINER_PARTIAL_LAST":"true"}`,
+			want: `{"a":1}`,
+		},
 		"Docker with attributes":         {log: `{"log":"{\"a\":1}\r\n","stream":"stdout","attrs":{"tag":"x"},"time":"t"}`, want: `{"a":1}`},
 		"record with a log member":       {log: `{"log":"x","a":1}`, want: `{"log":"x","a":1}`},
 		"RFC 3164":                       {log: `<134>Dec 18 15:21:04 host signet[12]: {"a":1}`, want: `{"a":1}`},

@@ -127,6 +127,7 @@ func TestRootGenerationWording(t *testing.T) {
 	for want, response := range map[string]map[string]any{
 		"root token was generated":           {"complete": true},
 		"root token may have been generated": {"http_raw_body": "body", "http_status_code": 200}, // Vault 2
+		"the log does not show whether":      {"complete": false, "errors": 1},                   // damaged
 	} {
 		got := worldWith(hashedLog, func(w *world) { w.submitKeyShare(response) }).compare(t)
 		if len(got.findings) != 1 || got.findings[0].Kind != reconcile.RootTokenCreated || !strings.Contains(got.findings[0].Message, want) {

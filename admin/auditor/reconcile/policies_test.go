@@ -436,3 +436,16 @@ func TestVaultFailureAccusesNoPolicyWrite(t *testing.T) {
 		}
 	}
 }
+
+// A log without signatures does not reveal its salt, but a recognized policy text does.
+func TestPolicyChangeInLogWithoutSignatures(t *testing.T) {
+	w := newWorld(hashedLog)
+	w.start("r1")
+	w.initVault(es, hs)
+	w.initVault(es)
+	w.extendLog()
+	got := w.compare(t).findings
+	if len(got) == 0 || got[0].Kind != reconcile.PolicyChanged || !strings.Contains(got[0].Message, "lost its rules") {
+		t.Errorf("got %+v, want a finding that a policy lost its rules", got)
+	}
+}

@@ -251,3 +251,19 @@ func TestCreationTimes(t *testing.T) {
 		t.Errorf("got versions %+v, want only version 2, active, with its logged creation time", v)
 	}
 }
+
+func TestKeyChangesOmitDuplicatesAndOtherMounts(t *testing.T) {
+	entry := func(id, path string) string {
+		return fmt.Sprintf(`{"time":%q,"type":"response","auth":{"display_name":"token"},`+
+			`"request":{"id":%q,"operation":"update","mount_type":"transit","path":%q},"response":{}}`+"\n",
+			baseTime.Format(time.RFC3339Nano), id, path)
+	}
+	ours := entry("ours", "transit/restore/es")
+	for name, extra := range map[string]string{"second device": ours, "another mount": entry("theirs", "other/restore/es")} {
+		j := newJournal(report.Config{Rings: []lifecycle.RingConfig{ring}})
+		readVaultLog(t, j.Collector, testutil.TempFile(t, "audit.log", ours+extra), vaultlog.Filter{Mount: "transit"})
+		if got := j.Report().Keys.Changes.Listed; len(got) != 1 || got[0].RequestID != "ours" {
+			t.Errorf("%s: got %+v, want only the change to Signet's key", name, got)
+		}
+	}
+}

@@ -200,7 +200,7 @@ func TestOthers(t *testing.T) {
 
 // Long values that differ only in their last character must remain distinct after
 // truncation.
-func TestLongValuesAreTruncated(t *testing.T) {
+func TestTruncatedValuesStayDistinct(t *testing.T) {
 	j := newJournal(report.Config{})
 	long := strings.Repeat("é", 5000) // two bytes per character
 	j.issue(baseTime, tokenRecord(long+"1"), tokenRecord(long+"2"))

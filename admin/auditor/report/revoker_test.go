@@ -111,3 +111,36 @@ func TestRevokerEndedBeforeNextCommand(t *testing.T) {
 		}
 	}
 }
+
+func TestRevokerOfVersionThatWasRetiredTwice(t *testing.T) {
+	j := newJournal(report.Config{Rings: []lifecycle.RingConfig{ring}})
+	k := newVaultKey(j)
+	k.rotate(baseTime.Add(day))
+	k.configure(baseTime.Add(day), 2, 1, "min_encryption_version")
+	k.configure(baseTime.Add(30*day), 2, 2, "min_decryption_version")
+	k.configure(baseTime.Add(31*day), 1, 1, "min_encryption_version", "min_decryption_version")
+	at := baseTime.Add(32 * day)
+	k.rotate(at)
+	k.configure(at, 3, 3, "min_encryption_version", "min_decryption_version")
+	j.add(at.Add(time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "ada", Flags: []string{"--all=true"}})
+	if got := j.Report().Keys.Revoked; len(got) != 2 || got[0].User != "ada" || got[1].User != "ada" {
+		t.Errorf("got %+v, want versions 1 and 2, revoked by ada", got)
+	}
+}
+
+// Vault's log shows no emergency here, because the version's tokens had expired.
+func TestRevokerOfVersionThatNoLongerSigns(t *testing.T) {
+	j := newJournal(report.Config{Rings: []lifecycle.RingConfig{ring}})
+	k := newVaultKey(j)
+	k.rotate(baseTime.Add(day))
+	k.configure(baseTime.Add(day), 2, 1, "min_encryption_version")
+	at := baseTime.Add(30 * day)
+	k.configure(at, 2, 2, "min_decryption_version")
+	for i, user := range []string{"ada", "bob"} {
+		ended := at.Add(time.Second + time.Duration(i)*day)
+		j.add(ended, audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: user, Ring: "es", Flags: []string{"--version=1"}})
+	}
+	if got := j.Report().Keys.Revoked; len(got) != 1 || got[0].User != "ada" {
+		t.Errorf("got %+v, want one version revoked by ada", got)
+	}
+}
