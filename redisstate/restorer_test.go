@@ -320,3 +320,18 @@ func TestRestorerLogsEachLossOnce(t *testing.T) {
 		t.Errorf("want one message about the loss, got:\n%s", &log)
 	}
 }
+
+// Each further batch could take a whole timeout.
+func TestRestorerStopsAtFirstFailedBatch(t *testing.T) {
+	t.Parallel()
+	f, _ := restorerOnMiniredis(t, 0)
+	f.deny(t, 251) // two batches
+	batches := 0
+	f.client.AddHook(pipelineHook(func(cmds []redis.Cmder, _ func() error) error {
+		batches++
+		return loseResponses(cmds)
+	}))
+	if unconfirmed := f.Sync(t.Context()); unconfirmed != 251 || batches != 1 {
+		t.Errorf("got %d unconfirmed revocations after %d batches, want 251 after 1", unconfirmed, batches)
+	}
+}

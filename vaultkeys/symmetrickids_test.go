@@ -62,3 +62,25 @@ func TestKIDIsDerivedAgainAfterRestore(t *testing.T) {
 		})
 	}
 }
+
+// A version whose kid is unknown has no proof to verify.
+func TestUnknownKIDIsNotVerifiedAfterOutage(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f, _, _ := newDeactivatedFixture(t)
+		late := newReplica(f.Clock, f.vault, nil, bothRings())
+		late.load(t)
+		late.failOneLoad(t, "transit/keys/hs")
+		verified := 0
+		f.vault.Fail(func(_, path string) error {
+			if path == "transit/verify/hs" {
+				verified++
+			}
+			return nil
+		})
+		late.load(t)
+		if verified != 1 {
+			t.Errorf("verified %d proofs, want only that of version 2", verified)
+		}
+	})
+}

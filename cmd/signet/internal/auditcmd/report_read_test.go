@@ -30,3 +30,12 @@ func TestReportSummaryIncludesCaveat(t *testing.T) {
 	line := summaryLine(&report.Report{Comparison: comparisonForReport(&result)})
 	clitest.WantContains(t, line, "reconciliation: clean, but Vault identities were not checked")
 }
+
+func TestReportNamesOverridingVault(t *testing.T) {
+	f := clitest.NewDeployment(t)
+	_, other := clitest.FakeTransit(t)
+	t.Setenv("VAULT_ADDR", other)
+	records, _ := newRecordsFile(t)
+	stdout, _ := signet.Run(t, clitest.ExitOK, "audit", "report", "--config", f.Config, "--records", records, "--format", "json")
+	clitest.WantContains(t, stdout, "The keys were read from the Vault at "+other)
+}

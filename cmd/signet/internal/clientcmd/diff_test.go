@@ -230,3 +230,11 @@ func BenchmarkAccessAndDiff(b *testing.B) {
 		}
 	}
 }
+
+func TestCommonFilesResolvesRelativePaths(t *testing.T) {
+	path := testutil.TempFile(t, "clients.yaml", "")
+	t.Chdir(filepath.Dir(path))
+	if got := commonFiles([]string{"clients.yaml"}, []string{path}); len(got) != 1 {
+		t.Errorf("got %q, want %s", got, path)
+	}
+}

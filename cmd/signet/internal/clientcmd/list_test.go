@@ -140,6 +140,8 @@ func TestClientNewWarns(t *testing.T) {
 	}
 	_, stderr := signet.Run(t, clitest.ExitOK, "client", "new", "--file", f.file("lost.txt"), "--id", "lost")
 	clitest.WantContains(t, stderr, "replicas will not find the client")
+	_, stderr = signet.Run(t, clitest.ExitOK, "client", "new", "--file", f.file("bank.yaml"), "--id", "app", "--dpop-url", "https://a/token")
+	clitest.WantContains(t, stderr, "--dpop-url has no effect without --dpop")
 	_, stderr = signet.Run(t, clitest.ExitOK, "client", "new", "--file", filepath.Join(f.dir, "other.yaml"), "--id", "elsewhere")
 	clitest.WantContains(t, stderr, "warning: could not find a signet.yaml that refers to "+filepath.Join(f.dir, "other.yaml"))
 }

@@ -539,3 +539,10 @@ func TestFormatAge(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysRevokePlanExplainsOlderKIDs(t *testing.T) {
+	f := newKeysFixture(t)
+	f.Vault.Rotate("es")
+	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--ring", "es", "--version", "2"},
+		"a restore cannot bring them back:\n  "+f.kids(t)["es"][1])
+}

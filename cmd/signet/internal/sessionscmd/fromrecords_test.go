@@ -41,7 +41,7 @@ func TestFromRecordsRepeatsWhatWasRevoked(t *testing.T) {
 		denied bool  // whether the token j is revoked
 		output string
 	}{
-		"logout":             {record: audit.Record{Event: audit.EventRevoked, SID: first, ClientID: "login"}, want: []int{0}},
+		"logout":             {record: audit.Record{Event: audit.EventRevoked, SID: first, ClientID: "login"}, want: []int{0}, output: "session " + first},
 		"identity provider":  {record: audit.Record{Event: audit.EventRevoked, SID: first, Subject: alice, FromIssuer: "okta"}, want: []int{0}},
 		"reuse":              {record: audit.Record{Event: audit.EventRefresh, Kind: "reuse", SID: first}, want: []int{0}},
 		"rollback":           {record: audit.Record{Event: audit.EventRefresh, Kind: "rolled_back", SID: first}, want: []int{0}},
@@ -82,7 +82,7 @@ func TestFromRecordsRepeatsWhatWasRevoked(t *testing.T) {
 			chain.Add(at, c.record)
 
 			stdout, _ := f.fromRecords(clitest.ExitOK, chain, "--dry-run")
-			clitest.WantContains(t, stdout, c.output, "during the original revocation")
+			clitest.WantContains(t, stdout, strings.Replace(c.output, first, sid, 1), "during the original revocation")
 			f.fromRecords(clitest.ExitOK, chain, "--since", "30s")
 			wantEnded(nil, false)
 			for range 2 {

@@ -104,3 +104,14 @@ func TestInitPrintsRetryCommand(t *testing.T) {
 		t.Errorf("got %q, want only the error from Vault", stderr)
 	}
 }
+
+// The fake Vault fails the test if it receives a write.
+func TestInitChangesNothingUnlessConfirmed(t *testing.T) {
+	clearInitEnvironment(t)
+	t.Setenv("VAULT_TOKEN", "operator-token")
+	t.Setenv("VAULT_NAMESPACE", "team")
+	vault, _ := clitest.FakeVault(t, 0)
+	screen := signet.RunOnTerminal(t, 100, "https://t\nno\n", clitest.ExitFailed,
+		"init", "--dir", t.TempDir(), "--vault", vault, "--redis", miniredis.RunT(t).Addr())
+	clitest.WantContains(t, screen, "Apply this plan to Vault?", "not confirmed")
+}

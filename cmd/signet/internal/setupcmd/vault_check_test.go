@@ -124,6 +124,9 @@ func TestVaultCheckMentionsVaultAddr(t *testing.T) {
 		_, stderr := signet.Run(t, clitest.ExitFailed, "vault", "check", "--config", path)
 		clitest.WantContains(t, stderr, "(vault.address is "+configured+want+")")
 	}
+	t.Setenv("VAULT_NAMESPACE", "team")
+	_, stderr := signet.Run(t, clitest.ExitFailed, "vault", "check", "--config", path)
+	clitest.WantContains(t, stderr, "VAULT_NAMESPACE selects the ")
 }
 
 // A missing secret yields two findings. The first is about the secret, and the second

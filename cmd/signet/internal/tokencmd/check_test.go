@@ -281,3 +281,9 @@ func TestCheckUsageErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckShowsDatesOnlyForTimes(t *testing.T) {
+	token := newCheckFixture(t).sign("ES256", claims{"account": 1700000001, "auth_time": "yesterday"})
+	text := runCheck(t, clitest.ExitFailed, "", testutil.TempFile(t, "token", token))
+	clitest.WantContains(t, text, "1700000001\n", `"yesterday"`+"\n")
+}
