@@ -253,13 +253,13 @@ func TestCreationTimes(t *testing.T) {
 }
 
 func TestKeyChangesOmitDuplicatesAndOtherMounts(t *testing.T) {
-	entry := func(id, path string) string {
+	entry := func(id, mount string) string {
 		return fmt.Sprintf(`{"time":%q,"type":"response","auth":{"display_name":"token"},`+
-			`"request":{"id":%q,"operation":"update","mount_type":"transit","path":%q},"response":{}}`+"\n",
-			baseTime.Format(time.RFC3339Nano), id, path)
+			`"request":{"id":%q,"operation":"update","mount_type":"transit","mount_point":%q,"path":"%[3]srestore/es"},"response":{}}`+"\n",
+			baseTime.Format(time.RFC3339Nano), id, mount)
 	}
-	ours := entry("ours", "transit/restore/es")
-	for name, extra := range map[string]string{"second device": ours, "another mount": entry("theirs", "other/restore/es")} {
+	ours := entry("ours", "transit/")
+	for name, extra := range map[string]string{"second device": ours, "another mount": entry("theirs", "other/")} {
 		j := newJournal(report.Config{Rings: []lifecycle.RingConfig{ring}})
 		readVaultLog(t, j.Collector, testutil.TempFile(t, "audit.log", ours+extra), vaultlog.Filter{Mount: "transit"})
 		if got := j.Report().Keys.Changes.Listed; len(got) != 1 || got[0].RequestID != "ours" {

@@ -938,7 +938,7 @@ func FuzzParse(f *testing.F) {
 func TestUnknownJTIHasNoTimeOfIssuance(t *testing.T) {
 	f := newFixture(t, true)
 	f.sign(noon, batchWith("aW4=", "jti-1"))
-	if r := f.mustRun("jti-unknown"); r.Found || strings.Contains(strings.Join(r.Notes, "\n"), "0001-01-01") {
-		t.Errorf("got %+v, want no signature and no note about the zero time", r)
+	if r := f.mustRun("jti-unknown"); r.Found || strings.Contains(strings.Join(r.Notes, "\n"), "time of issuance") {
+		t.Errorf("got %+v, want no signature and no claim that the log covers its time", r)
 	}
 }

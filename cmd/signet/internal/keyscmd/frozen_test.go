@@ -37,3 +37,13 @@ func TestKeysRevokeSuggestsKIDIfRingIsUnavailable(t *testing.T) {
 	f.Vault.Hook(func(_ context.Context, _, path string) { f.Vault.Seal(path == "transit/keys/es") })
 	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--all"}, `reading ring "es"`, "use --kid with --force")
 }
+
+func TestLongForcedRevocationWithFrozenPermissionCheck(t *testing.T) {
+	f := newKeysFixture(t)
+	f.Vault.Hook(func(ctx context.Context, _, path string) {
+		if path == "sys/capabilities-self" {
+			wait.Sleep(ctx, 4*forcedCheckTimeout) // within the timeout that applies without --force
+		}
+	})
+	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--force", "--all"}, "cannot check your token's permissions")
+}

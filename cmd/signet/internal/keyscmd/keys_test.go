@@ -546,3 +546,14 @@ func TestKeysRevokePlanExplainsOlderKIDs(t *testing.T) {
 	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--ring", "es", "--version", "2"},
 		"a restore cannot bring them back:\n  "+f.kids(t)["es"][1])
 }
+
+func TestKeysListExplainsUnknownKID(t *testing.T) {
+	f := newKeysFixture(t)
+	f.addHS256Ring(t)
+	f.Vault.Rotate("hs")
+	f.Vault.Deactivate("hs", 2) // Vault can no longer derive the kid of version 1
+	if err := f.Redis.Set("signet:kids:hs", "not a hash"); err != nil {
+		t.Fatal(err)
+	}
+	f.runKeys(t, clitest.ExitOK, []string{"list"}, "the kid of version 1 is unknown, because", "the kids recorded in Redis are unavailable")
+}
