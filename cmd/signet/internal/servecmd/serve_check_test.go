@@ -55,7 +55,8 @@ func TestCheckAsRoot(t *testing.T) {
 			}
 			cmd := exec.CommandContext(t.Context(), os.Args[0], "serve", "--check", "--config", "signet.yaml")
 			cmd.Dir = dir
-			cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
+			// Under -cover, the child writes its counters after it has given up root.
+			cmd.Env = append(os.Environ(), clitest.AsMain+"=1", "GOCOVERDIR="+dir)
 			output, err := cmd.CombinedOutput()
 			if err != nil || !strings.HasSuffix(string(output), " is valid\n") {
 				t.Errorf("%v\n%s", err, output)
