@@ -127,7 +127,7 @@ func (fs *findings) accept(f *Finding) {
 // request. It returns "" if no revocation is needed or if the audit log does not show which
 // host the SecretID was created for.
 func (c *Config) revokeCommand(f *Finding) string {
-	implicated := f.Kind.IndicatesMisuse() && !f.Kind.has(inaccurate)
+	implicated := f.Kind.IndicatesMisuse() && !f.Kind.has(inaccurate) && !f.bystander
 	if !implicated || f.Principal.Host == "" || !c.isOwn(&f.Principal) {
 		return ""
 	}
