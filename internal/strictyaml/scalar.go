@@ -103,7 +103,7 @@ func (d *Document) stringValue(at Position, n ast.Node) (string, bool) {
 	case *ast.LiteralNode:
 		return node.Value.Value, true
 	case *ast.MappingNode:
-		// In a flow collection, the parser reads an unquoted host:6379 as a mapping.
+		// Curly quotes do not quote, so a colon between them can start a mapping.
 		if first := firstToken(n); first != nil && CheckQuotes(first.Value) != "" {
 			d.Reject(at, CheckQuotes(first.Value), "use straight quotes, as in \"text\"")
 			return "", false

@@ -1,0 +1,67 @@
+package strictyaml_test
+
+import (
+	"strings"
+	"testing"
+
+	"signet/internal/strictyaml"
+)
+
+// asJSON returns the mapping under the key m, or "" if the document is invalid.
+func asJSON(text string) string {
+	doc := strictyaml.Parse([]byte(text))
+	if json := doc.Root().Map("m").JSON(); len(doc.Violations()) == 0 {
+		return json
+	}
+	return ""
+}
+
+func TestColonInListInsideBraces(t *testing.T) {
+	t.Parallel()
+	for list, want := range map[string]string{
+		"[orders:read]":                  `["orders:read"]`,
+		"[orders:*, user:*:admin, a:*]":  `["orders:*","user:*:admin","a:*"]`,
+		"[ a:b:c ,d:1,e]":                `["a:b:c","d:1","e"]`,
+		"[https://api.example.com:8443]": `["https://api.example.com:8443"]`,
+		"[127.0.0.1:6379, 1:2, true:no]": `["127.0.0.1:6379","1:2","true:no"]`,
+		"[user:Jo Müller]":               `["user:Jo Müller"]`,
+		"[\n  a:b, # c\n  d:e # f\n  ]":  `["a:b","d:e"]`,
+		"[[a:b], {c: [d:e]}]":            `[["a:b"],{"c":["d:e"]}]`,
+		"[a: b]":                         `[{"a":"b"}]`,
+		`["a":b]`:                        `[{"a":"b"}]`,
+		"[{a:b}]":                        `[{"a":"b"}]`,
+	} {
+		if got, want := asJSON("m: {list: "+list+", z: 1}"), `{"list":`+want+`,"z":1}`; got != want {
+			t.Errorf("%q: got %s, want %s", list, got, want)
+		}
+	}
+	root := strictyaml.Parse([]byte("m: {list: [a:b,\n  c:*]}")).Root().Map("m")
+	if got := root.Strings("list"); len(got) != 2 || got[1].At.Line != 2 || strings.TrimSpace(root.ItemSources("list")[1]) != "c:*" {
+		t.Errorf("got items %v with sources %q, want c:* on line 2", got, root.ItemSources("list"))
+	}
+}
+
+// A list of strings inside braces must be rejected, or mean what it means in block style.
+func FuzzListInsideBraces(f *testing.F) {
+	for _, seed := range []string{"a:b", "a:*, b:*:c", "a: b", "a:&b", "a:!b", "a :b", "a:'b'", "a:#b", "a::b", "a:-1", "a:|", "a:\tb"} {
+		f.Add(seed)
+	}
+	read := func(text string) (values []string, ok bool) {
+		doc := strictyaml.Parse([]byte(text))
+		m := doc.Root().Map("m")
+		for _, item := range m.Strings("list") {
+			values = append(values, item.Value)
+		}
+		return append(values, m.String("z", "")), len(doc.Violations()) == 0
+	}
+	f.Fuzz(func(t *testing.T, items string) {
+		if strings.ContainsAny(items, "[]{}\r\n") {
+			return // could end the list
+		}
+		got, accepted := read("m: {list: [" + items + "], z: end}")
+		want, valid := read("m:\n  list: [" + items + "]\n  z: end")
+		if accepted && valid && strings.Join(got, "\n") != strings.Join(want, "\n") {
+			t.Errorf("[%s]: got %q, want %q", items, got, want)
+		}
+	})
+}
