@@ -65,7 +65,8 @@ func (p *parser) certificates(m *strictyaml.Map, entry *fileEntry) (rules []Cert
 
 // caCert returns the path of a rule's CA bundle, after checking that the bundle is valid.
 func (p *parser) caCert(item *strictyaml.Map) string {
-	path := regularfile.Resolve(p.path, item.Required("ca_cert", "pki-ca.pem"))
+	written := item.Required("ca_cert", "pki-ca.pem")
+	path := regularfile.Resolve(p.path, written)
 	if path == "" {
 		return ""
 	}
@@ -78,7 +79,7 @@ func (p *parser) caCert(item *strictyaml.Map) string {
 		p.caFiles[path] = true
 		p.contents.keyFiles = append(p.contents.keyFiles, path)
 	}
-	if err := p.cas.bundle(path).err; err != nil {
+	if err := p.cas.bundle(path).err; err != nil && !p.skipsFile(written, err) {
 		item.Reject("ca_cert", err.Error(), "use a readable file of PEM CA certificates")
 	}
 	return path

@@ -183,8 +183,9 @@ func (p *parser) keySource(m *strictyaml.Map, key, discovery string) KeySource {
 	if source.Has("keys") || source.Has("kty") { // a JWKS or a single JWK
 		return inlineKeySource(m, key, source.JSON())
 	}
+	file := source.String("file", "")
 	s := KeySource{
-		File:      regularfile.Resolve(p.path, source.String("file", "")),
+		File:      regularfile.Resolve(p.path, file),
 		URL:       source.String("url", ""),
 		CACert:    p.fetchFile(source.String("ca_cert", "")),
 		TokenFile: p.fetchFile(source.String("token_file", "")),
@@ -210,7 +211,7 @@ func (p *parser) keySource(m *strictyaml.Map, key, discovery string) KeySource {
 		m.Reject(key, "has both a file and a url", "remove one of them")
 	case s.File != "":
 		p.contents.keyFiles = append(p.contents.keyFiles, s.File)
-		if _, err := s.Read(); err != nil {
+		if _, err := s.Read(); err != nil && !p.skipsFile(file, err) {
 			source.Reject("file", err.Error(), "use a file that contains either a JWKS or PEM public keys")
 		}
 	case !IsSecureURL(s.URL):

@@ -16,13 +16,7 @@ import (
 // prevent this, because a claim may be an array that satisfies both rules.
 func (r *Registry) overlapWarnings(clients map[string]*Client) map[*file][]finding.Finding {
 	type target struct{ issuer, audience string }
-	targetOf := func(issuer Issuer, audience string) target {
-		audience = cmp.Or(audience, r.cfg.Issuer)
-		if isBareOrigin(audience) {
-			audience += "/" // see isSameAudience
-		}
-		return target{issuer.Key(), audience}
-	}
+	targetOf := func(issuer Issuer, audience string) target { return target{issuer.Key(), r.requiredAudience(audience)} }
 	userClients := map[target]string{} // the first client with such a users rule
 	for _, id := range slices.Sorted(maps.Keys(clients)) {
 		for _, u := range clients[id].users {
@@ -50,4 +44,14 @@ func (r *Registry) overlapWarnings(clients map[string]*Client) map[*file][]findi
 		}
 	}
 	return warnings
+}
+
+// requiredAudience returns a string that is equal for the `audience` settings of issuers and
+// rules that accept the same aud claims.
+func (r *Registry) requiredAudience(setting string) string {
+	audience := cmp.Or(setting, r.cfg.Issuer)
+	if isBareOrigin(audience) {
+		audience += "/" // see isSameAudience
+	}
+	return audience
 }

@@ -11,7 +11,18 @@ import (
 
 // ReadClients loads the client registry once, with logging disabled.
 func ReadClients(cfg *config.Config) (*clients.Registry, error) {
+	return openQuietly(connect.ClientsConfig(cfg))
+}
+
+// ReadClientsOffHost is like [ReadClients], but accepts entries whose key or CA files may exist
+// only on the service's host; see [clients.Config.SkipHostFiles].
+func ReadClientsOffHost(cfg *config.Config) (*clients.Registry, error) {
 	c := connect.ClientsConfig(cfg)
+	c.SkipHostFiles = true
+	return openQuietly(c)
+}
+
+func openQuietly(c clients.Config) (*clients.Registry, error) {
 	c.Logger = slog.New(slog.DiscardHandler)
 	return clients.Open(c)
 }

@@ -20,6 +20,7 @@ import (
 	"signet/config"
 	"signet/httpapi"
 	"signet/internal/logbuffer"
+	"signet/internal/logsafe"
 	"signet/server"
 	"signet/server/connect"
 )
@@ -115,6 +116,11 @@ func checkConfig(cmd *cobra.Command, path string, withoutSecrets bool) error {
 	for _, w := range registry.Warnings() {
 		cmd.PrintErrf("warning: %s\n", w)
 	}
+	for _, file := range slices.Compact(slices.Sorted(slices.Values(registry.KeyFiles()))) {
+		if cli.IsMissing(file) {
+			cmd.PrintErrf("note: %s was not read, because it does not exist here; replicas reject the entries that name it unless they have it\n", cli.Sanitize(logsafe.MaskSecrets(file)))
+		}
+	}
 	if note := cfg.PlainHTTPWarning(); note != "" {
 		cmd.PrintErrf("note: %s\n", note)
 	}
@@ -175,10 +181,12 @@ func validate(path string, withoutSecrets bool) (*config.Config, *clients.Regist
 		return nil, nil, cli.MarkViolations(err)
 	}
 	problems := []error{cli.MarkViolations(cfg.CheckUnexpanded())}
+	readClients := cli.ReadClientsOffHost
 	if !withoutSecrets {
 		problems = append(problems, checkHost(cfg))
+		readClients = cli.ReadClients
 	}
-	registry, err := cli.ReadClients(cfg)
+	registry, err := readClients(cfg)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		problems = append(problems, fmt.Errorf("%w: %w", cli.ErrFound, connect.MissingClientsFile(err, cfg)))

@@ -80,6 +80,18 @@ func TestCheckPrintsPlainHTTPNote(t *testing.T) {
 	}
 }
 
+func TestCheckSkipsHostFilesOnlyWithoutSecrets(t *testing.T) {
+	t.Parallel()
+	config := filepath.Join(clitest.NewDir(t, map[string]string{
+		"signet.yaml": clitest.ValidConfig, "token": "x",
+		"clients.yaml": "clients: [{id: a, keys: {file: /no/keys.pem}, certificates: [{ca_cert: /no/ca.pem, dns: a}]}]\n",
+	}), "signet.yaml")
+	_, stderr := signet.Run(t, clitest.ExitOK, "serve", "--check", "--without-secrets", "--config", config)
+	clitest.WantContains(t, stderr, "note: /no/ca.pem was not read", "note: /no/keys.pem was not read")
+	_, stderr = signet.Run(t, clitest.ExitFound, "serve", "--check", "--config", config)
+	clitest.WantContains(t, stderr, "/no/ca.pem: no such file", "/no/keys.pem: no such file")
+}
+
 // --check must report all problems in a single run.
 func TestServeCheck(t *testing.T) {
 	t.Parallel()

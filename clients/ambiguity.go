@@ -1,0 +1,116 @@
+package clients
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"signet/internal/finding"
+	"signet/internal/strictyaml"
+)
+
+// An Ambiguity is an `assertions` rule all of whose tokens also match another client. Such a
+// token authenticates neither client unless the request has a client_id.
+type Ambiguity struct {
+	ID    string
+	Index int // of Rule in the client's `assertions`
+	Rule  Rule
+	Other string // if several other clients have the same rule, the first of their IDs
+}
+
+// Describe returns the parts of a warning about the rule.
+func (a Ambiguity) Describe() (problem, remedy string) {
+	return "every token that matches this rule also matches client " + a.Other + ", so a workload that sends no client_id gets 401",
+		fmt.Sprintf("give %s and %s rules that match different workloads, or make those workloads send client_id", a.ID, a.Other)
+}
+
+// Ambiguities returns the ambiguous rules of the active clients, sorted by ID and index.
+func (r *Registry) Ambiguities() []Ambiguity { return r.ambiguities(r.current.Load().clients) }
+
+func (r *Registry) ambiguities(clients map[string]*Client) (found []Ambiguity) {
+	// Rules compete only if their issuers accept the same tokens, whatever their names.
+	tries := map[Issuer]*ruleTrie{}
+	trieOf := func(issuer Issuer) *ruleTrie {
+		issuer.Name, issuer.Audience = "", r.requiredAudience(issuer.Audience)
+		if tries[issuer] == nil {
+			tries[issuer] = &ruleTrie{}
+		}
+		return tries[issuer]
+	}
+	ids := slices.Sorted(maps.Keys(clients))
+	for _, id := range ids {
+		for _, rule := range clients[id].assertions {
+			if rule.issuer.URL != "" { // a rejected issuer matches no token
+				trieOf(rule.issuer).add(rule.claims, id)
+			}
+		}
+	}
+	for _, id := range ids {
+		for n, rule := range clients[id].assertions {
+			trieOf(rule.issuer).visitSubsets(impliedClaims(rule.claims), func(owners []string) {
+				if i := slices.IndexFunc(owners, func(owner string) bool { return owner != id }); i >= 0 {
+					found = append(found, Ambiguity{ID: id, Index: n, Rule: rule.export(), Other: owners[i]})
+				}
+			})
+		}
+	}
+	return found
+}
+
+// impliedClaims returns the sorted claims of every token that has the given ones. Kubernetes
+// repeats the parts of a service account's sub in claims of its own.
+func impliedClaims(claims []claim) []claim {
+	for _, c := range claims {
+		if account, ok := strings.CutPrefix(c.value, "system:serviceaccount:"); ok && c.name == "sub" {
+			const parent = "kubernetes.io" + pathSeparator
+			namespace, name, _ := strings.Cut(account, ":")
+			implied := []claim{{parent + "namespace", namespace}, {parent + "serviceaccount" + pathSeparator + "name", name}}
+			return slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(claims, implied)), compareClaims))
+		}
+	}
+	return claims
+}
+
+// A ruleTrie holds rules by their sorted claims. The cost of finding the rules that require a
+// subset of some claims therefore does not depend on the number of other rules.
+type ruleTrie struct {
+	owners []string // the clients that have a rule with exactly the claims that lead here
+	next   map[claim]*ruleTrie
+}
+
+func (t *ruleTrie) add(claims []claim, id string) {
+	for _, c := range claims {
+		if t.next == nil {
+			t.next = map[claim]*ruleTrie{}
+		}
+		if t.next[c] == nil {
+			t.next[c] = &ruleTrie{}
+		}
+		t = t.next[c]
+	}
+	t.owners = append(t.owners, id)
+}
+
+func (t *ruleTrie) visitSubsets(claims []claim, visit func(owners []string)) {
+	visit(t.owners)
+	for i, c := range claims {
+		if child := t.next[c]; child != nil {
+			child.visitSubsets(claims[i+1:], visit)
+		}
+	}
+}
+
+// ambiguityWarnings returns a warning for each ambiguity of the file's active clients.
+func (f *file) ambiguityWarnings(byID map[string][]Ambiguity) (warnings []finding.Finding) {
+	for _, id := range slices.Sorted(maps.Keys(f.validClients)) {
+		for _, a := range byID[id] {
+			entry := cmp.Or(f.contents.clients[id], f.validClients[id])
+			at := strictyaml.Position{Line: entry.line, Field: fmt.Sprintf("%s.assertions[%d]", entry.field, a.Index)}
+			problem, remedy := a.Describe()
+			warnings = append(warnings, at.Finding(finding.Warn, problem, remedy))
+		}
+	}
+	return warnings
+}
