@@ -14,6 +14,9 @@ func (c *Client) Grants() []string { return c.grants }
 // Subjects returns the patterns of the subjects that the client may choose.
 func (c *Client) Subjects() []string { return c.subjects }
 
+// MatchPattern reports whether s matches a pattern from [Client.Subjects].
+func MatchPattern(pattern, s string) bool { return matchAny([]string{pattern}, s) }
+
 // Scopes returns the patterns of the scopes that the client may request.
 func (c *Client) Scopes() []string { return c.scopes }
 

@@ -1,7 +1,6 @@
 package issuer_test
 
 import (
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"regexp"
@@ -11,9 +10,7 @@ import (
 
 	"signet/admin/clientaccess"
 	"signet/clients"
-	"signet/config"
 	"signet/issuer"
-	"signet/testutil"
 	"signet/testutil/realtest"
 )
 
@@ -23,13 +20,7 @@ func TestAccessViewMatchesIssuer(t *testing.T) {
 	t.Parallel()
 	audiences := []string{api, api + "/", billing, api + "/v2", api + "/v2/"}
 	scopes := []string{"", "profile", "orders:read", "orders:read:all", "files:*"}
-	cfg, err := config.Parse("signet.yaml", []byte(`issuer: `+issuerURL+`
-vault: {address: "https://vault.example.com", auth: {method: token, token: {file: token}}}
-rings: [{name: main, algorithm: ES256}]
-redis: {tls: {}}`))
-	if err != nil {
-		t.Fatal(err)
-	}
+	cfg := accessConfig(t, defaultTTL)
 	random := rand.New(rand.NewPCG(1, 2))
 	outcomes := map[string]int{}
 	for range realtest.Cases(300) {
@@ -95,15 +86,7 @@ func randomClient(random *rand.Rand) map[string]any {
 // setOnlyClient replaces all clients with one named "app".
 func (h *harness) setOnlyClient(entry map[string]any) {
 	h.t.Helper()
-	entry["id"] = "app"
-	text, err := json.Marshal(entry)
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	testutil.WriteFile(h.t, h.clientsPath, "issuers: [{name: okta, issuer: 'https://acme.okta.com'}]\nclients: ["+string(text)+"]")
-	if err := h.registry.Reload(); err != nil {
-		h.t.Fatal(err)
-	}
+	h.setClients(map[string]map[string]any{"app": entry})
 }
 
 // obtain tries every way in which "app" can use a grant. It returns for whom it got a token, or

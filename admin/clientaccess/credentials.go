@@ -48,8 +48,9 @@ func (r *resolver) credentialSettings(c *clients.Client) Settings {
 	return Settings{
 		newSetting("secrets", secrets),
 		newSetting("keys", keys),
-		textSetting("keys.audience", keyAudiences...),
+		textSetting("keys.audience", keyAudiences...).defaultIf(!c.RequireIssuerAudience),
 		newSetting("assertions", assertions),
+		textSetting("needs_client_id", r.ambiguous[c.ID]...),
 		newSetting("certificates", certificates),
 	}
 }
@@ -81,15 +82,7 @@ func (r *resolver) users(c *clients.Client) (values []Value) {
 // rule returns one value for each key that can sign a matching token. Listing the keys apart
 // from the rules would hide a switch between two issuers with the same URL.
 func (r *resolver) rule(prefix string, rule clients.Rule) []Value {
-	var claims []string
-	for _, c := range rule.Claims {
-		var path []string
-		for _, name := range c.Path {
-			path = append(path, quoteName(name))
-		}
-		claims = append(claims, strings.Join(path, " > ")+"="+strconv.Quote(c.Value))
-	}
-	text := prefix + cmp.Or(strings.Join(claims, ", "), "any token") + " from " + issuerText(rule.Issuer)
+	text := prefix + ruleText(rule)
 	if rule.Issuer.URL == "" {
 		return []Value{{Text: text}}
 	}
@@ -98,6 +91,38 @@ func (r *resolver) rule(prefix string, rule clients.Rule) []Value {
 		audience = quoteName(rule.Issuer.Audience)
 	}
 	return prefixed(text+"; aud "+audience+"; ", r.keys(rule.Issuer.Keys))
+}
+
+func ruleText(rule clients.Rule) string {
+	return claimsText(rule) + " from " + issuerText(rule.Issuer)
+}
+
+func claimsText(rule clients.Rule) string {
+	var claims []string
+	for _, c := range rule.Claims {
+		var path []string
+		for _, name := range c.Path {
+			path = append(path, quoteName(name))
+		}
+		claims = append(claims, strings.Join(path, " > ")+"="+strconv.Quote(c.Value))
+	}
+	return cmp.Or(strings.Join(claims, ", "), "any token")
+}
+
+// withWorkloadRules returns the names of c's credentials, each workload's with its rules.
+func withWorkloadRules(credentials []string, c *clients.Client) (details []string) {
+	rules := map[string][]string{}
+	for _, rule := range c.Assertions() {
+		name := clients.WorkloadName(rule.Issuer.Name)
+		rules[name] = append(rules[name], claimsText(rule))
+	}
+	for _, name := range credentials {
+		if len(rules[name]) > 0 {
+			name += " (" + strings.Join(rules[name], " or ") + ")"
+		}
+		details = append(details, name)
+	}
+	return details
 }
 
 func issuerText(issuer clients.Issuer) string {
@@ -119,7 +144,7 @@ func (r *resolver) keys(s clients.KeySource) []Value {
 		values = r.fetchedKeys("keys from discovery", s)
 	default:
 		keys, err := s.Read()
-		if err != nil { // the file has changed since the registry read it
+		if err != nil { // the file exists only on the service's host
 			values = []Value{{Text: "keys in " + quoteName(s.File) + notRead}}
 		} else if s.File != "" {
 			r.files = append(r.files, s.File)

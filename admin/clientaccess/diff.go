@@ -9,6 +9,8 @@ import (
 type Diff struct {
 	Service []Change     `json:"service"`
 	Clients []ClientDiff `json:"clients"` // sorted by ID
+	// Restart is set if the sides differ in a file that replicas read only when they start.
+	Restart bool `json:"restart,omitempty"`
 }
 
 // Empty reports whether the views allow the same access.
@@ -44,13 +46,20 @@ type Change struct {
 	// Kept is set only for the subjects, audiences and scopes of a client's tokens, because
 	// they tell a reviewer what a new credential, audience or scope gives access to.
 	Kept []string `json:"kept,omitempty"`
+
+	isDefault bool // see [Setting]
 }
+
+// contextSettings lists the settings that have [Change.Kept] values. They are a client's first.
+var contextSettings = []string{tokensFor, "audiences", "scopes"}
 
 // Compare returns the differences between two views.
 func Compare(before, after *View) Diff {
 	d := Diff{Service: []Change{}, Clients: []ClientDiff{}}
 	if after.Service != nil {
 		d.Service = compareSettings(before.Service, after.Service)
+		otherKeys := before.Service != nil && slices.ContainsFunc(d.Service, func(c Change) bool { return c.Setting == formerKeys })
+		d.Restart = before.ConfigSHA256 != after.ConfigSHA256 || otherKeys
 	}
 	pairs := map[string][2]Client{} // a missing client has no ID
 	for side, v := range []*View{before, after} {
@@ -60,8 +69,16 @@ func Compare(before, after *View) Diff {
 			pairs[c.ID] = pair
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(pairs)) {
+	ids := slices.Sorted(maps.Keys(pairs))
+	missingFrom := func(side int) idIndex {
+		return newIDIndex(slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return pairs[id][side].ID != "" }))
+	}
+	added, removed := missingFrom(0), missingFrom(1)
+	for _, id := range ids {
 		was, is := pairs[id][0], pairs[id][1]
+		if was.Settings != nil && is.Settings != nil {
+			was.Settings, is.Settings = added.withUsers(was, "now a client's ID"), removed.withUsers(is, "no longer a client's ID")
+		}
 		c := ClientDiff{ID: id, Status: StatusChanged, Changes: compareSettings(was.Settings, is.Settings)}
 		switch {
 		case is.Rejected || after.Service == nil:
@@ -92,10 +109,10 @@ func compareSettings(before, after Settings) []Change {
 	differ := false
 	for _, s := range all {
 		was, is := before.Get(s.Name).Values, after.Get(s.Name).Values
-		c := Change{Setting: s.Name}
+		c := Change{Setting: s.Name, isDefault: s.isDefault}
 		_, c.Removed = partition(was, is)
 		c.Kept, c.Added = partition(is, was)
-		if !slices.Contains([]string{"tokens_for", "audiences", "scopes"}, s.Name) {
+		if !slices.Contains(contextSettings, s.Name) {
 			c.Kept = nil
 		}
 		changed := len(c.Removed)+len(c.Added) > 0

@@ -15,12 +15,20 @@ import (
 	"signet/signer"
 )
 
+// The settings that a comparison treats specially.
+const (
+	tokensFor  = "tokens_for"
+	formerKeys = "keys.former"
+)
+
 // A resolver replaces defaults, names and paths with what they stand for.
 type resolver struct {
 	cfg        *config.Config
 	issuer     string
 	profiles   map[string]signer.Profile
 	fetchFiles map[string]string // see [clients.Registry.FetchFiles]
+	// ambiguous describes, for each client, the workload tokens that match another client too.
+	ambiguous map[string][]string
 
 	// Thousands of clients may share an issuer or a CA file.
 	keyCache map[clients.KeySource][]Value
@@ -31,7 +39,12 @@ type resolver struct {
 func newResolver(cfg *config.Config, registry *clients.Registry) *resolver {
 	r := &resolver{
 		cfg: cfg, issuer: cfg.Issuer, profiles: map[string]signer.Profile{}, fetchFiles: registry.FetchFiles(),
-		keyCache: map[clients.KeySource][]Value{}, caCache: map[string][]Value{},
+		keyCache: map[clients.KeySource][]Value{}, caCache: map[string][]Value{}, ambiguous: map[string][]string{},
+	}
+	for _, a := range registry.Ambiguities() {
+		for _, id := range []string{a.ID, a.Other} {
+			r.ambiguous[id] = append(r.ambiguous[id], ruleText(a.Rule))
+		}
 	}
 	if unset, ok := errors.AsType[*strictyaml.Error](cfg.RequireVariables("issuer")); ok {
 		r.issuer = "Signet's issuer URL (" + unset.Violations[0].Problem + ")"
@@ -43,16 +56,23 @@ func newResolver(cfg *config.Config, registry *clients.Registry) *resolver {
 }
 
 func (r *resolver) serviceSettings() Settings {
-	var rollback []string
+	var rings, rollback []string
+	for _, ring := range r.cfg.Rings {
+		rings = append(rings, ringText(ring.Name, ring.Algorithm))
+	}
 	if until := r.cfg.Refresh.AcceptRollbackUntil; !until.IsZero() {
 		rollback = append(rollback, until.UTC().Format(time.RFC3339))
 	}
 	return Settings{
-		textSetting("issuer", r.issuer), newSetting("keys.former", r.formerKeys()),
+		textSetting("issuer", r.issuer), textSetting("rings", rings...), newSetting(formerKeys, r.formerKeys()),
 		textSetting("keys.revoked_kids", r.cfg.Keys.RevokedKIDs...),
 		textSetting("keys.clock_skew", strictyaml.FormatDuration(r.cfg.Keys.ClockSkew)),
 		textSetting("refresh.accept_rollback_until", rollback...),
 	}
+}
+
+func ringText(name string, algorithm signer.Algorithm) string {
+	return fmt.Sprintf("%s (%s)", name, algorithm)
 }
 
 // clientSettings gives each restriction a value even if it is off, so that a comparison shows
@@ -72,30 +92,74 @@ func (r *resolver) clientSettings(c *clients.Client, tokens []Token) Settings {
 	}
 	return slices.Concat(
 		Settings{
-			textSetting("tokens_for", subjects...),
+			textSetting(tokensFor, subjects...),
 			textSetting("audiences", c.Audiences...),
 			textSetting("scopes", c.Scopes()...),
 		},
 		r.credentialSettings(c),
 		Settings{
 			textSetting("grants", c.Grants()...),
-			textSetting("default_audience", c.Audiences[:min(1, len(c.Audiences))]...),
+			textSetting("default_audience", c.Audiences[:min(1, len(c.Audiences))]...).defaultIf(len(c.Audiences) == 1),
+			defaultScope(c),
 			textSetting("subjects", c.Subjects()...),
 			textSetting("exchanges", c.Exchanges...),
 			newSetting("users", r.users(c)),
-			textSetting("claims", c.Claims()...),
+			textSetting("claims", c.Claims()...).defaultIf(true), // claim_sources names them too
+			textSetting("claim_sources", claimSources(c)...),
 			textSetting("own_claims", ownClaims...),
 			textSetting("jwts", profiles...),
-			textSetting("binding", bindings(c)...),
+			textSetting("binding", bindings(c)...).defaultIf(!c.DPoP && !c.CertificateBound),
 			textSetting("dpop_urls", c.DPoPURLs...),
 		},
 		onlyIf(len(c.Grants()) > 0, r.signingSettings(c)...),
 		onlyIf(c.Allows(clients.GrantRefreshToken), r.sessionSettings(c)...),
 		Settings{
-			textSetting("sessions", string(c.Sessions)),
-			textSetting("introspect", strconv.FormatBool(c.Introspect)),
+			textSetting("sessions", string(c.Sessions)).defaultIf(c.Sessions == clients.SessionsNone),
+			textSetting("introspect", strconv.FormatBool(c.Introspect)).defaultIf(!c.Introspect),
 		},
 	)
+}
+
+// choosesSubjects reports whether c can use the issue grant for more than refreshing a session.
+func choosesSubjects(c *clients.Client) bool {
+	return c.Allows(clients.GrantIssue) && len(c.Subjects()) > 0
+}
+
+// defaultScope returns the scope of a token whose request names none. It does not apply to a
+// refresh or to the exchange of a Signet token, which inherit their scope.
+func defaultScope(c *clients.Client) Setting {
+	const name = "default_scope"
+	if len(c.Scopes()) == 0 || !c.Allows(clients.GrantClientCredentials) && !choosesSubjects(c) && !c.HasUsers() {
+		return Setting{Name: name}
+	}
+	scope, _ := c.Scope("") // fails only for a requested scope
+	names := slices.Sorted(strings.FieldsSeq(scope))
+	text := cmp.Or(strings.Join(names, " "), "none (a scope with * must be requested)")
+	return textSetting(name, text).defaultIf(len(names) == len(c.Scopes()))
+}
+
+// claimSources says who determines the value of each custom claim.
+func claimSources(c *clients.Client) (texts []string) {
+	var sources []string
+	// The issue grant also lets a client add claims when it refreshes a federated user's session.
+	if choosesSubjects(c) || c.Allows(clients.GrantIssue) && c.Allows(clients.GrantRefreshToken) && c.HasUsers() {
+		sources = append(sources, "chosen by the client")
+	}
+	if c.HasUsers() {
+		sources = append(sources, "copied from the identity provider")
+	}
+	if len(c.Exchanges) > 0 {
+		sources = append(sources, "copied from the exchanged token")
+	}
+	if sources == nil {
+		sources = []string{"never set"}
+	}
+	for _, name := range c.Claims() {
+		for _, source := range sources {
+			texts = append(texts, quoteName(name)+" is "+source)
+		}
+	}
+	return texts
 }
 
 func bindings(c *clients.Client) (kinds []string) {
@@ -114,13 +178,13 @@ func bindings(c *clients.Client) (kinds []string) {
 func (r *resolver) signingSettings(c *clients.Client) Settings {
 	var rings, ttls []string
 	for _, ring := range r.cfg.Rings {
-		name := fmt.Sprintf("%s (%s)", ring.Name, ring.Algorithm)
+		name := ringText(ring.Name, ring.Algorithm)
 		ttl := func(fallback time.Duration) string {
 			return strictyaml.FormatDuration(min(cmp.Or(c.TTL, fallback), ring.Policy.MaxTTL))
 		}
-		// With the issue grant, a client chooses the ring and the lifetime unless its entry
-		// sets them.
-		chooses := c.Allows(clients.GrantIssue)
+		// A client that chooses the subject also chooses the ring and the lifetime, unless its
+		// entry sets them.
+		chooses := choosesSubjects(c)
 		usual, longest := ttl(r.cfg.Tokens.TTL), ttl(ring.Policy.MaxTTL)
 		switch {
 		case ring.Name == cmp.Or(c.Ring, r.cfg.Rings[0].Name):
@@ -132,7 +196,11 @@ func (r *resolver) signingSettings(c *clients.Client) Settings {
 			rings, ttls = append(rings, name+" on request"), append(ttls, "up to "+longest+" on request with ring "+ring.Name)
 		}
 	}
-	return Settings{textSetting("ttl", ttls...), textSetting("ring", rings...), textSetting("typ", c.Type)}
+	return Settings{
+		textSetting("ttl", ttls...).defaultIf(c.TTL == 0 && len(ttls) == 1),
+		textSetting("ring", rings...).defaultIf(c.Ring == "" && len(rings) == 1),
+		textSetting("typ", c.Type).defaultIf(c.Type == "at+jwt"),
+	}
 }
 
 func (r *resolver) sessionSettings(c *clients.Client) Settings {
@@ -155,9 +223,9 @@ func (r *resolver) sessionSettings(c *clients.Client) Settings {
 		grace += ", with a new refresh token for a retry after " + strictyaml.FormatDuration(after)
 	}
 	return Settings{
-		textSetting("absolute", absolute...),
-		textSetting("idle", strictyaml.FormatDuration(cmp.Or(c.Idle, defaults.Idle))),
-		textSetting("grace", grace),
+		textSetting("absolute", absolute...).defaultIf(c.Absolute == 0),
+		textSetting("idle", strictyaml.FormatDuration(cmp.Or(c.Idle, defaults.Idle))).defaultIf(c.Idle == 0),
+		textSetting("grace", grace).defaultIf(!c.HasGrace),
 	}
 }
 
@@ -170,6 +238,11 @@ func onlyIf(applies bool, settings ...Setting) Settings {
 		}
 	}
 	return settings
+}
+
+func (s Setting) defaultIf(isDefault bool) Setting {
+	s.isDefault = isDefault
+	return s
 }
 
 func newSetting(name string, values []Value) Setting {

@@ -24,6 +24,8 @@ type View struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Files lists the key and CA files whose contents are part of the view.
 	Files []string `json:"-"`
+	// ConfigSHA256 is the hash of signet.yaml, or empty if that file is invalid.
+	ConfigSHA256 string `json:"-"`
 }
 
 // A Client is the access of one client. If Rejected is set, only its ID and location are known.
@@ -35,6 +37,10 @@ type Client struct {
 	Credentials []string `json:"credentials"` // see [clients.Credential]
 	Tokens      []Token  `json:"tokens"`
 	Settings    Settings `json:"settings"`
+	// CredentialDetails is like Credentials, but has the subject or claims of each workload.
+	CredentialDetails []string `json:"-"`
+
+	patterns []subjectPattern
 }
 
 // Settings lists everything that grants or limits access, with defaults and references
@@ -45,6 +51,8 @@ type Settings []Setting
 type Setting struct {
 	Name   string
 	Values []Value
+
+	isDefault bool // the values follow from defaults, or repeat another setting
 }
 
 // A Value is one fact about access. Two values are equal only if they have the same effect.
@@ -85,6 +93,7 @@ func New(cfg *config.Config, registry *clients.Registry) *View {
 	r := newResolver(cfg, registry)
 	v := Rejected(registry.Errors()...)
 	v.Service, v.Warnings = r.serviceSettings(), registry.Warnings()
+	v.ConfigSHA256 = cfg.SHA256()
 	seen := map[string]bool{}
 	for _, entry := range registry.List() {
 		c := entry.Client
@@ -97,6 +106,10 @@ func New(cfg *config.Config, registry *clients.Registry) *View {
 		for _, credential := range c.Credentials() {
 			client.Credentials = append(client.Credentials, credential.Name)
 		}
+		if c.Keys.File != "" && !slices.ContainsFunc(r.keys(c.Keys), func(key Value) bool { return key.hashes != "" }) {
+			client.Credentials = append(client.Credentials, "keys"+notRead)
+		}
+		client.CredentialDetails, client.patterns = withWorkloadRules(client.Credentials, c), subjectPatterns(c)
 		if c.Rejected {
 			client.ID = logsafe.MaskSecrets(c.ID)
 		} else {

@@ -25,9 +25,9 @@ func newAccessCommand() *cobra.Command {
 		Long: `Show how each client authenticates, for whom it can obtain tokens, and with which
 audiences and scopes. Each of a client's scopes applies at all of its audiences.
 
---audience lists only the clients that can obtain a token for that API. --client shows
-everything that grants or limits one client's access, with defaults and issuers
-resolved. The JSON output always has these details.
+--audience lists only the clients that can obtain a token for that API, without their
+other audiences. --client shows everything that grants or limits one client's access,
+with defaults and issuers resolved. The JSON output always has these details.
 
 The command needs no secrets, Vault, Redis or network. It marks URLs, and files that
 exist only on the service's host, as "not read".
@@ -52,7 +52,7 @@ func (o *accessOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	fill := v.fillSummary
+	fill := func(t cli.Table) { v.fillSummary(t, o.audience) }
 	if o.client != "" {
 		fill = v.fillDetails
 		v.Clients = slices.DeleteFunc(v.Clients, func(c clientaccess.Client) bool { return c.ID != o.client })
@@ -84,7 +84,8 @@ func (o *accessOptions) emptyReason() string {
 	return fmt.Sprintf("no client can obtain a token for %q%s", o.audience, advice)
 }
 
-func (v loadedView) fillSummary(t cli.Table) {
+// fillSummary lists the clients. If audience is set, the view must be limited to it.
+func (v loadedView) fillSummary(t cli.Table, audience string) {
 	t.Row("CLIENT", "CREDENTIALS", "TOKENS FOR", "AUDIENCES", "SCOPES", "OTHER")
 	for _, c := range v.Clients {
 		if c.Rejected {
@@ -102,7 +103,13 @@ func (v loadedView) fillSummary(t cli.Table) {
 		if sessions := setting("sessions"); sessions != string(clients.SessionsNone) {
 			other = append(other, sessions+" sessions")
 		}
-		t.Row(c.ID, strings.Join(c.Credentials, ", "), strings.Join(subjects, ", "), setting("audiences"), setting("scopes"), strings.Join(other, ", "))
+		audiences, scopes := setting("audiences"), setting("scopes")
+		if audience != "" {
+			first := c.Tokens[0] // a JWT for a third-party service only if the client has no other token
+			matching := slices.DeleteFunc(slices.Clone(first.Audiences), func(a string) bool { return !clients.HasAudience([]string{a}, audience) })
+			audiences, scopes = strings.Join(matching, " "), strings.Join(slices.Sorted(slices.Values(first.Scopes)), " ")
+		}
+		t.Row(c.ID, strings.Join(c.CredentialDetails, ", "), strings.Join(subjects, ", "), audiences, scopes, strings.Join(other, ", "))
 	}
 }
 

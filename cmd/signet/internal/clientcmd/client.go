@@ -21,7 +21,7 @@ func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "client",
 		Aliases: []string{"clients"},
-		Short:   "Manage clients and their secrets",
+		Short:   "Manage clients, and show or compare their access",
 		Example: "  signet client new --id orders --grant client_credentials --audience https://billing.example.com",
 	}
 	cmd.AddCommand(newListCommand(), newAccessCommand(), newDiffCommand(), newCreateCommand(), newSecretCommand())
@@ -33,8 +33,9 @@ func newCreateCommand() *cobra.Command {
 	var format cli.Format
 	var file string
 	cmd := &cobra.Command{
-		Use:   "new --id ID",
-		Short: "Create a client and its secret",
+		Use:        "new --id ID",
+		Short:      "Create a client and its secret",
+		SuggestFor: []string{"add", "create"},
 		Long: `Generate a 256-bit client secret and an entry for the clients file.
 
 The secret is printed once and never stored; the entry holds only its hash. With
@@ -70,7 +71,18 @@ To rotate an existing client's secret, use "signet client secret".`,
 			if err := createClient(cmd, entry, file, format); err != nil {
 				return err
 			}
-			warnAboutEntry(cmd, file, &entry)
+			var cfg *config.Config
+			if file != "" {
+				cfg = findConfigFor(file)
+			}
+			warnAboutEntry(cmd, cfg, file, &entry)
+			switch {
+			case format == cli.FormatJSON:
+			case file == "": // scripts copy the entry from the end of standard output
+				cmd.PrintErr(firstRequest(&entry, cfg))
+			default:
+				cmd.Print(firstRequest(&entry, cfg))
+			}
 			return nil
 		},
 	}

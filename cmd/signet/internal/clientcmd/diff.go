@@ -24,20 +24,25 @@ func newDiffCommand() *cobra.Command {
 		Use:   "diff OLD NEW",
 		Short: "Show how a configuration change affects access",
 		Long: `Compare what "signet client access" shows for two signet.yaml files and their clients.
+OLD and NEW may also be the directories that hold those files. To get the OLD side of a
+pull request, run "git worktree add --detach ../base origin/main".
+
 Lines that start with - hold only in OLD, and lines that start with + only in NEW. The
-other lines show which tokens a changed client can obtain on both sides. To get the OLD
-side of a pull request, run "git worktree add --detach ../base origin/main".
+other lines show which tokens a changed client can obtain on both sides. Clients with
+the same change are listed together, and an added or removed client is shown without
+its defaults. The JSON output has every client and setting.
 
 Reformatting a file or moving a client is not a change. A changed default, issuer, YAML
-anchor, key or CA appears under each client that it affects. URLs and files marked as
-"not read" are compared only by name. The vault and redis settings are not compared.
+anchor, key or CA appears under the clients that it affects. URLs and files marked as
+"not read" are compared only by name. The vault and redis settings are not compared,
+but any edit to signet.yaml gives a reminder to restart the replicas.
 
 If clients.file is an absolute path, as in the Helm chart, both sides would read the
 same clients, so give their locations with --old-clients and --new-clients.
 
 A rejected entry in NEW gives exit code 3. In OLD it is only a warning, so that its
 repair can be merged. With --exit-code, any change gives exit code 3.`,
-		Example: `  signet client diff ../base/signet.yaml signet.yaml
+		Example: `  signet client diff ../base .
   signet client diff old/signet.yaml new/signet.yaml --old-clients old/clients --new-clients new/clients`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {
@@ -102,11 +107,15 @@ func (o *diffOptions) run(cmd *cobra.Command, oldPath, newPath string) error {
 
 // loadSide is like loadView, but its errors suggest this command's arguments.
 func loadSide(configPath, clientsPath, flag string) (loadedView, error) {
-	const advice = "give the path of a signet.yaml"
-	if info, err := os.Stat(configPath); err != nil {
+	const advice = "give the path of a signet.yaml or of its directory"
+	info, err := os.Stat(configPath)
+	if err != nil {
 		return loadedView{}, fmt.Errorf("%w; %s", err, advice)
-	} else if info.IsDir() {
-		return loadedView{}, cli.Usagef("%s is a directory; %s", configPath, advice)
+	}
+	if dir := configPath; info.IsDir() {
+		if configPath = filepath.Join(dir, cli.LocalConfig); cli.IsMissing(configPath) {
+			return loadedView{}, cli.Usagef("%s is a directory without a %s; %s", dir, cli.LocalConfig, advice)
+		}
 	}
 	v, err := loadView(configPath, clientsPath)
 	if errors.Is(err, errNoClients) {
@@ -136,43 +145,4 @@ func commonFiles(a, b []string) (common []string) {
 		}
 	}
 	return common
-}
-
-func (d diffOutput) fillTable(t cli.Table) {
-	if len(d.Service) > 0 {
-		fillChanges(t, "all clients: changed", d.Service)
-	}
-	for _, c := range d.Clients {
-		fillChanges(t, fmt.Sprintf("client %s: %s", c.ID, c.Status), c.Changes)
-	}
-	for _, path := range d.SameFiles {
-		t.Row("Both sides read " + path + ", so edits to that file are not shown.")
-	}
-	switch {
-	case d.SameClients != "":
-		t.Row("Both sides read the same clients from " + d.SameClients + ", so edits to them are not shown. Give each side's clients with --old-clients and --new-clients.")
-	case len(d.Errors)+len(d.OldErrors) > 0:
-		t.Row("The comparison is incomplete, because what is rejected cannot be compared.")
-	case d.Empty() && len(d.SameFiles) > 0:
-		t.Row("The other files allow the same access.")
-	case d.Empty():
-		t.Row("No change in access.")
-	case len(d.Service) == 0:
-		t.Row("Access changes for " + cli.Plural(len(d.Clients), "client") + ".")
-	}
-}
-
-func fillChanges(t cli.Table, heading string, changes []clientaccess.Change) {
-	t.Row(heading)
-	rows := func(label string, texts []string) {
-		for _, text := range texts {
-			t.Row(label, text)
-		}
-	}
-	for _, c := range changes {
-		rows("  "+c.Setting, c.Kept)
-		rows("- "+c.Setting, c.Removed)
-		rows("+ "+c.Setting, c.Added)
-	}
-	t.Cells(nil)
 }

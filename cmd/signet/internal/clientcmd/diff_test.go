@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,6 +18,8 @@ import (
 	"signet/testutil"
 	"signet/testutil/pemtest"
 )
+
+const formerKeys = `{"keys": [{"kty": "OKP", "crv": "Ed25519", "alg": "EdDSA", "kid": "k", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`
 
 func TestDiffIgnoresForm(t *testing.T) {
 	t.Parallel()
@@ -44,8 +47,7 @@ func TestDiffShowsEffect(t *testing.T) {
 	shop := func(oldnew ...string) tree { return base.edit(t, shopFile, oldnew...) }
 	setting := func(line string) tree { return base.with("signet.yaml", base["signet.yaml"]+line) }
 	former := setting(`keys: {former: {file: former.json, until: "2030-01-01T00:00:00Z"}}`)
-	const formerKeys = `{"keys": [{"kty": "OKP", "crv": "Ed25519", "alg": "EdDSA", "kid": "k", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`
-	heading := regexp.MustCompile(`(?m)^client (\S+):`)
+	heading := regexp.MustCompile(`(?m)^clients? (.+): \w+$`)
 	for name, c := range map[string]struct {
 		files         tree
 		clients, want string
@@ -61,8 +63,15 @@ func TestDiffShowsEffect(t *testing.T) {
 		"default audience":   {shop("*apis", `[mail, "https://pay"]`), "login", "+ default_audience mail"},
 		"order of users":     {shop("[{issuer: idp}, ", "[", `{email}"}`, `{email}"}, {issuer: idp}`), "portal", "+ users rule 1: mail:{email}"},
 		"long grace":         {shop("ttl: 5m", "ttl: 5m, grace: 1h"), "login", "+ grace 1h, with a new refresh token for a retry after 30s"},
-		"removed client":     {shop(adminEntry, ""), "admin", "client admin: removed\n- audiences https://pay"},
-		"added client":       {base.with("clients/new.yaml", "clients: [{id: new}]"), "new", "client new: added\n+ "},
+		"removed client":     {shop(adminEntry, ""), "admin", "client admin: removed\n- audiences https://pay\n- sessions all\n- introspect true\n Removal does not revoke sessions or access tokens. After deploying, run:\n signet sessions revoke --client admin\n"},
+		"added client":       {base.with("clients/new.yaml", "clients: [{id: new}]"), "new", "client new: added\n\n"},
+		"wildcard scope":     {shop("read, write", "'*'"), "orders", "- default_scope read write\n+ default_scope none ("},
+		"claims on refresh":  {shop("[token_exchange, ", "[issue, token_exchange, ", "audiences: [mail]", "audiences: [mail]\n    claims: [groups]"), "portal", "groups is chosen by the client\n+ claim_sources groups is copied from the identity provider\n\n"},
+		"claims of exchange": {shop("[client_credentials]", "[token_exchange], exchanges: [a], claims: [acr]"), "orders", "+ claim_sources acr is copied from the exchanged token\n\n"},
+		"unused claims":      {shop("dpop: true", "dpop: true, claims: [acr]"), "orders", "+ claim_sources acr is never set\n"},
+		"shared workload":    {base.with("clients/new.yaml", "clients: [{id: new, assertions: [{issuer: cluster, subject: job}]}]"), "deploy new", `+ needs_client_id sub="job" from https://k8s`},
+		"narrower workload":  {base.with("clients/new.yaml", "clients: [{id: new, assertions: [{issuer: cluster, subject: job, claims: {a: b}}]}]"), "deploy new", "also matches client deploy"},
+		"unused ring":        {base.edit(t, "signet.yaml", "ES256}", "ES256}, {name: b}"), "login", "all clients: changed\n+ rings b (ES256)\n"},
 		"issuer URL":         {base.edit(t, issuersFile, "https://idp", "https://other"), "portal", "+ tokens_for users with a token from https://other"},
 		"issuer audience":    {base.edit(t, issuersFile, "name: idp,", "name: idp, audience: any,"), "portal", "; aud any;"},
 		"shadowed issuer":    {base.with(shopFile, base[shopFile]+`issuers: [{name: ci, issuer: "https://gitlab.com"}]`), "deploy", "(not read), system CAs"},
@@ -89,8 +98,9 @@ func TestDiffShowsEffect(t *testing.T) {
 			clitest.WantContains(t, got, c.want)
 			var ids []string
 			for _, match := range heading.FindAllStringSubmatch(got, -1) {
-				ids = append(ids, match[1])
+				ids = append(ids, strings.Split(match[1], ", ")...)
 			}
+			slices.Sort(ids)
 			if strings.Join(ids, " ") != c.clients {
 				t.Errorf("got clients %s, want %s:\n%s", ids, c.clients, got)
 			}
@@ -101,6 +111,96 @@ func TestDiffShowsEffect(t *testing.T) {
 			}
 			wantAbsent(t, got+stdout, "sha256:ypeB", "No change")
 		})
+	}
+}
+
+func TestDiffGroupsIdenticalChanges(t *testing.T) {
+	t.Parallel()
+	write := func(ttl, scopes string) string {
+		return tree{"signet.yaml": clitest.ValidConfig + "tokens: {ttl: " + ttl + "}\n", "clients.yaml": `clients:
+- {id: a, grants: [client_credentials], audiences: [x]}
+- {id: b, grants: [client_credentials], audiences: [y]}
+- {id: c, grants: [client_credentials], audiences: [x], scopes: [` + scopes + `]}`}.write(t)
+	}
+	const want = `client c: changed
+ tokens_for itself (client_credentials)
+ audiences x
++ scopes admin
++ default_scope admin
+- ttl 5m
++ ttl 9m
+
+clients a, b: changed
+ tokens_for itself (client_credentials)
+ audiences (differs between these clients)
+- ttl 5m
++ ttl 9m
+
+Access changes for 3 clients.
+Replicas need a restart, because signet.yaml or its keys.former file differs.
+`
+	if got := runClient(t, clitest.ExitOK, "diff", write("5m", ""), write("9m", "admin")); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestDiffLeavesOutDefaults(t *testing.T) {
+	t.Parallel()
+	base := newTree(t)
+	const common = "clients: [{id: new, grants: [client_credentials, refresh_token], "
+	for settings, want := range map[string]string{
+		"audiences: [a], scopes: [read]": "tokens_for audiences scopes grants",
+		"audiences: [a, b], scopes: [read, 'x:*'], ttl: 1m, idle: 1h, grace: 1s, typ: JWT, dpop: true, ring: signet-es256": "tokens_for audiences scopes grants default_audience default_scope binding ttl ring typ idle grace",
+	} {
+		before, after := base.write(t), base.with("clients/new.yaml", common+settings+"}]").write(t)
+		var names []string
+		for _, match := range regexp.MustCompile(`(?m)^\+ (\S+)`).FindAllStringSubmatch(runClient(t, clitest.ExitOK, "diff", before, after), -1) {
+			names = append(names, match[1])
+		}
+		if got := strings.Join(slices.Compact(names), " "); got != want {
+			t.Errorf("got settings %s, want %s", got, want)
+		}
+		clitest.WantContains(t, runClient(t, clitest.ExitOK, "diff", before, after, "-o", "json"), `"setting": "introspect"`)
+	}
+}
+
+func TestDiffShowsUsersTakenByClientIDs(t *testing.T) {
+	t.Parallel()
+	base := newTree(t).edit(t, shopFile, `"user:*"`, `"*@example.com", guest`, "mail:{email}", "ext-{sub}", "dpop: true", `dpop: true, subjects: ["*"]`)
+	with := func(ids ...string) string {
+		return base.with("clients/new.yaml", "clients: [{id: "+strings.Join(ids, "}, {id: ")+"}]").write(t)
+	}
+	got := runClient(t, clitest.ExitOK, "diff", with("guest", "bob@example.com"), with("al@example.com", "bob@example.com", "a/b@example.com", "ext-1", "ext-"))
+	clitest.WantContains(t, got,
+		"(refresh_token)\n- tokens_for user al@example.com (now a client's ID)\n+ tokens_for user guest (no longer a client's ID)\n audiences",
+		"(token_exchange)\n- tokens_for user ext-1 (now a client's ID)\n audiences")
+	wantAbsent(t, got, "orders: changed") // its subjects have no effect
+
+	var many []string
+	for n := range 30 {
+		many = append(many, fmt.Sprint(n, "@example.com"))
+	}
+	if got := runClient(t, clitest.ExitOK, "diff", base.write(t), with(many...)); strings.Count(got, "- tokens_for user ") != 10 || !strings.Contains(got, "users not listed here") {
+		t.Errorf("want 10 users and a line for the rest:\n%s", got)
+	}
+}
+
+func TestDiffAsksForRestart(t *testing.T) {
+	t.Parallel()
+	base := newTree(t)
+	base = base.with("signet.yaml", base["signet.yaml"]+`keys: {former: {file: former.json, until: "2030-01-01T00:00:00Z"}}`+"\n")
+	for name, c := range map[string]struct {
+		before tree
+		want   bool
+	}{
+		"setting that is not compared": {base.with("signet.yaml", base["signet.yaml"]+"signing: {batch_max: 9}"), true},
+		"former keys":                  {base.with("former.json", formerKeys), true},
+		"client":                       {base.edit(t, shopFile, "write", "admin"), false},
+		"repaired clients":             {base.with(shopFile, "{").with(issuersFile, "{"), false},
+	} {
+		if got := runClient(t, clitest.ExitOK, "diff", c.before.write(t), base.write(t)); strings.Contains(got, "need a restart") != c.want {
+			t.Errorf("%s: want a restart = %t:\n%s", name, c.want, got)
+		}
 	}
 }
 
@@ -123,7 +223,10 @@ func TestDiffWithRejectedEntries(t *testing.T) {
 			t.Parallel()
 			good, bad := base.write(t), c.files.write(t)
 			got := runClient(t, clitest.ExitFound, "diff", good, bad)
-			clitest.WantContains(t, got, "client orders: "+c.broken+"\n", "incomplete")
+			if !regexp.MustCompile(`(?m)^clients? .*orders.*: ` + c.broken + "$").MatchString(got) {
+				t.Errorf("want orders to be %s:\n%s", c.broken, got)
+			}
+			clitest.WantContains(t, got, "incomplete")
 			wantAbsent(t, got, "removed", "\n- ")
 			clitest.WantContains(t, runClient(t, clitest.ExitOK, "diff", bad, good),
 				"client orders: "+c.repair+"\n+ tokens_for itself", "warning: rejected in OLD: ", "incomplete")
@@ -164,14 +267,16 @@ func TestDiffWithAbsolutePaths(t *testing.T) {
 
 func TestDiffArguments(t *testing.T) {
 	t.Parallel()
-	config := newTree(t).write(t)
+	base := newTree(t)
+	config := base.write(t)
 	for want, c := range map[string]struct {
 		code int
 		args []string
 	}{
 		"got 1 argument":                    {clitest.ExitUsage, []string{config}},
 		"is a clients file":                 {clitest.ExitUsage, []string{config, filepath.Join(filepath.Dir(config), shopFile)}},
-		"is a directory":                    {clitest.ExitUsage, []string{config, filepath.Dir(config)}},
+		"is a directory without":            {clitest.ExitUsage, []string{config, t.TempDir()}},
+		"No change in access.":              {clitest.ExitOK, []string{filepath.Dir(config), filepath.Dir(base.write(t))}},
 		"--new-clients is empty":            {clitest.ExitUsage, []string{config, config, "--new-clients="}},
 		"give the path of a signet.yaml":    {clitest.ExitFailed, []string{config + ".missing", config}},
 		"their location with --old-clients": {clitest.ExitFailed, []string{config, config, "--old-clients", config + ".missing"}},
@@ -180,24 +285,42 @@ func TestDiffArguments(t *testing.T) {
 	}
 }
 
-// scaleCommands returns the arguments of access and diff for n clients, all of which change.
+// scaleCommands returns the arguments of access and diff for n clients, all of which change and are
+// workloads of one issuer.
 func scaleCommands(tb testing.TB, n int) map[string][]string {
 	tb.Helper()
-	write := func(scope string) string {
+	write := func(entry func(i int) string) string {
 		files := tree{"signet.yaml": clitest.ValidConfig + "clients: {file: clients}\n", issuersFile: `issuers: [{name: idp, issuer: "https://idp"}]`}
 		const perTeam = 100
 		for team := range n / perTeam {
 			var text strings.Builder
 			for i := range perTeam {
-				id := fmt.Sprint("c", team*perTeam+i)
-				fmt.Fprintf(&text, "- {id: %s, secrets: [%q], scopes: [%s], assertions: [{issuer: idp, subject: %[1]s}], users: [{issuer: idp, audience: %[1]s}], grants: [token_exchange], audiences: [api]}\n", id, clients.Hash(id), scope)
+				text.WriteString("- {audiences: [api], " + entry(team*perTeam+i) + "}\n")
 			}
 			files[fmt.Sprintf("clients/%d.yaml", team)] = "clients:\n" + text.String()
 		}
 		return files.write(tb)
 	}
-	before := write("read")
-	return map[string][]string{"access": {"client", "access", "--config", before}, "diff": {"client", "diff", before, write("write")}}
+	distinct := func(scope string) string {
+		return write(func(i int) string {
+			id := fmt.Sprint("c", i)
+			return fmt.Sprintf("id: %s, secrets: [%q], scopes: [%s], assertions: [{issuer: idp, subject: %[1]s}], users: [{issuer: idp, audience: %[1]s}], grants: [token_exchange]", id, clients.Hash(id), scope)
+		})
+	}
+	// Every rule is ambiguous, and half of the clients get new IDs that the others could name.
+	entangled := func(prefix string) string {
+		return write(func(i int) string {
+			if i%2 == 0 {
+				return fmt.Sprintf("id: c%d, grants: [issue], subjects: ['*', '*@t%[1]d'], assertions: [{issuer: idp, claims: {org: acme}}]", i)
+			}
+			return fmt.Sprintf("id: %s@t%d, assertions: [{issuer: idp, subject: s%[2]d, claims: {org: acme}}]", prefix, i-1)
+		})
+	}
+	before := distinct("read")
+	return map[string][]string{
+		"access": {"client", "access", "--config", before}, "diff": {"client", "diff", before, distinct("write")},
+		"entangled diff": {"client", "diff", entangled("old"), entangled("new")},
+	}
 }
 
 // The test does not run in parallel, because it measures the allocations of the whole process.

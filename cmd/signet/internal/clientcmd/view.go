@@ -33,12 +33,12 @@ func loadView(configPath, clientsPath string) (loadedView, error) {
 		return loadedView{}, cli.Usagef("%s is a clients file; give the path of the signet.yaml that names it", configPath)
 	}
 	if err != nil {
-		return rejectedView(err, clientsPath)
+		return rejectedView(err, "", clientsPath)
 	}
 	cfg.Clients.File = cmp.Or(clientsPath, cfg.Clients.File)
-	registry, err := cli.ReadClients(cfg)
+	registry, err := cli.ReadClientsOffHost(cfg)
 	if err != nil {
-		return rejectedView(fmt.Errorf("%w: %w", errNoClients, err), cfg.Clients.File)
+		return rejectedView(fmt.Errorf("%w: %w", errNoClients, err), cfg.SHA256(), cfg.Clients.File)
 	}
 	return loadedView{clientaccess.New(cfg, registry), cfg.Clients.File}, nil
 }
@@ -53,9 +53,11 @@ func isClientsFile(path string) bool {
 	return !root.Has("issuer") && len(root.Maps("clients")) > 0
 }
 
-func rejectedView(err error, clientsPath string) (loadedView, error) {
+func rejectedView(err error, configSHA256, clientsPath string) (loadedView, error) {
 	if violations, ok := errors.AsType[*clients.Error](err); ok {
-		return loadedView{clientaccess.Rejected(violations), clientsPath}, nil
+		v := clientaccess.Rejected(violations)
+		v.ConfigSHA256 = configSHA256
+		return loadedView{v, clientsPath}, nil
 	}
 	return loadedView{}, err
 }

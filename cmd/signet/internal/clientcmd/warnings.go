@@ -22,20 +22,16 @@ import (
 var joinedURLs = regexp.MustCompile(`(?i),([a-z][a-z0-9+.-]*://|urn:)`)
 
 // warnAboutEntry prints what is probably unintended in a new entry. The file is empty if the
-// entry was only printed.
-func warnAboutEntry(cmd *cobra.Command, file string, entry *clientsfile.Entry) {
-	clientsPath := file
+// entry was only printed. cfg is the result of findConfigFor.
+func warnAboutEntry(cmd *cobra.Command, cfg *config.Config, file string, entry *clientsfile.Entry) {
 	if file != "" {
-		cfg := findConfigFor(file)
 		warnIfUnusable(cmd, cfg, file, entry)
-		if cfg != nil {
-			clientsPath = cfg.Clients.File
-		}
 	}
-	for n, rule := range assertionsOf(entry, file, clientsPath) {
-		if problem, remedy := rule.CheckOwner(); problem != "" {
-			cmd.PrintErrf("warning: clients[%s].assertions[%d]: %s; %s\n", entry.ID, n, problem, remedy)
-		}
+	if len(entry.Assertions) > 0 {
+		warnAboutAssertions(cmd, cfg, file, entry)
+	}
+	if problem, remedy := clients.CheckSubjectsEffect(entry.Grants, entry.Subjects); problem != "" {
+		cmd.PrintErrf("warning: clients[%s].subjects: %s; %s\n", entry.ID, problem, remedy)
 	}
 	for _, audience := range entry.Audiences {
 		if joinedURLs.MatchString(audience) {
@@ -47,19 +43,33 @@ func warnAboutEntry(cmd *cobra.Command, file string, entry *clientsfile.Entry) {
 	}
 }
 
-// assertionsOf returns the entry's assertion rules. Their issuers are resolved if the client is
-// active in the clients at clientsPath.
-func assertionsOf(entry *clientsfile.Entry, file, clientsPath string) []clients.Rule {
-	if len(entry.Assertions) == 0 {
-		return nil
+// warnAboutAssertions prints the problems of the entry's assertion rules. It knows their issuers
+// and the other clients only if the entry is active in a file.
+func warnAboutAssertions(cmd *cobra.Command, cfg *config.Config, file string, entry *clientsfile.Entry) {
+	text, _ := entry.YAMLFor(regularfile.FollowLinks(file)) // createClient has reported any error
+	rules := clients.ParseDocument(file, "clients:\n"+text).Assertions(entry.ID)
+	c := clients.Config{Path: file, SkipHostFiles: true, Logger: slog.New(slog.DiscardHandler)}
+	if cfg != nil {
+		c.Path, c.Issuer = cfg.Clients.File, cfg.Issuer
 	}
-	if registry, err := clients.Open(clients.Config{Path: clientsPath, Logger: slog.New(slog.DiscardHandler)}); err == nil {
-		if c, ok := registry.Lookup(entry.ID); ok && !c.Rejected {
-			return c.Assertions()
+	var ambiguities []clients.Ambiguity
+	if registry, err := clients.Open(c); err == nil {
+		if client, ok := registry.Lookup(entry.ID); ok && !client.Rejected {
+			rules, ambiguities = client.Assertions(), registry.Ambiguities()
 		}
 	}
-	text, _ := entry.YAMLFor(regularfile.FollowLinks(file)) // createClient has reported any error
-	return clients.ParseDocument(file, "clients:\n"+text).Assertions(entry.ID)
+	const format = "warning: clients[%s].assertions[%d]: %s; %s\n"
+	for n, rule := range rules {
+		if problem, remedy := rule.CheckOwner(); problem != "" {
+			cmd.PrintErrf(format, entry.ID, n, problem, remedy)
+		}
+	}
+	for _, a := range ambiguities {
+		if a.ID == entry.ID || a.Other == entry.ID {
+			problem, remedy := a.Describe()
+			cmd.PrintErrf(format, a.ID, a.Index, problem, remedy)
+		}
+	}
 }
 
 // warnIfUnusable prints a warning if replicas will not load the new entry, or will be

@@ -37,5 +37,17 @@ func TestNewClientWarnsAboutRuleWithoutOwner(t *testing.T) {
 	for _, flags := range [][]string{nil, {"--file", inDirectory()}} {
 		clitest.WantContains(t, create("{issuer: GitHub, claims: {environment: production}}", flags...), `if issuer "GitHub" is that service`)
 	}
-	wantAbsent(t, create("{issuer: ci, claims: {project_id: '1'}}", "--file", inDirectory())+create("{issuer: cluster, subject: job}"), "warning")
+	wantAbsent(t, create("{issuer: ci, claims: {project_id: '2'}}", "--file", inDirectory())+create("{issuer: cluster, subject: job}"), "warning")
+}
+
+func TestNewClientWarnsAboutEffects(t *testing.T) {
+	t.Parallel()
+	for rule, want := range map[string]string{
+		"{issuer: ci, claims: {project_id: '1', ref: main, a: b}}": "warning: clients[x].assertions[0]: every token that matches this rule also matches client deploy,",
+		"{issuer: ci, claims: {project_id: '1'}}":                  "warning: clients[deploy].assertions[0]: every token that matches this rule also matches client x,",
+	} {
+		file := filepath.Join(filepath.Dir(newTree(t).write(t)), "clients", "new.yaml")
+		clitest.WantContains(t, runClient(t, clitest.ExitOK, "new", "--id", "x", "--file", file, "--assertion", rule), want)
+	}
+	clitest.WantContains(t, runClient(t, clitest.ExitOK, "new", "--id", "x", "--subject", "user:*"), "warning: clients[x].subjects: has no effect")
 }

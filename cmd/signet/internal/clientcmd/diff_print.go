@@ -1,0 +1,68 @@
+package clientcmd
+
+import (
+	"fmt"
+	"strings"
+
+	"signet/admin/clientaccess"
+	"signet/cmd/signet/internal/cli"
+	"signet/internal/shellword"
+)
+
+func (d diffOutput) fillTable(t cli.Table) {
+	if len(d.Service) > 0 {
+		t.Row("all clients: changed")
+		fillChanges(t, d.Service)
+		t.Cells(nil)
+	}
+	for _, g := range d.Groups() {
+		fillGroup(t, g)
+	}
+	for _, path := range d.SameFiles {
+		t.Row("Both sides read " + path + ", so edits to that file are not shown.")
+	}
+	switch {
+	case d.SameClients != "":
+		t.Row("Both sides read the same clients from " + d.SameClients + ", so edits to them are not shown. Give each side's clients with --old-clients and --new-clients.")
+	case len(d.Errors)+len(d.OldErrors) > 0:
+		t.Row("The comparison is incomplete, because what is rejected cannot be compared.")
+	case d.Empty() && len(d.SameFiles) > 0:
+		t.Row("The other files allow the same access.")
+	case d.Empty():
+		t.Row("No change in access.")
+	case len(d.Service) == 0:
+		t.Row("Access changes for " + cli.Plural(len(d.Clients), "client") + ".")
+	}
+	if d.Restart {
+		t.Row("Replicas need a restart, because signet.yaml or its keys.former file differs.")
+	}
+}
+
+func fillGroup(t cli.Table, g clientaccess.Group) {
+	noun := "client"
+	if len(g.IDs) > 1 {
+		noun = "clients"
+	}
+	t.Row(fmt.Sprintf("%s %s: %s", noun, strings.Join(g.IDs, ", "), g.Status))
+	fillChanges(t, g.Changes)
+	if g.Status == clientaccess.StatusRemoved {
+		t.Row("  Removal does not revoke sessions or access tokens. After deploying, run:")
+		for _, id := range g.IDs {
+			t.Row("  signet sessions revoke --client " + shellword.Quote(id))
+		}
+	}
+	t.Cells(nil)
+}
+
+func fillChanges(t cli.Table, changes []clientaccess.Change) {
+	rows := func(label string, texts []string) {
+		for _, text := range texts {
+			t.Row(label, text)
+		}
+	}
+	for _, c := range changes {
+		rows("  "+c.Setting, c.Kept)
+		rows("- "+c.Setting, c.Removed)
+		rows("+ "+c.Setting, c.Added)
+	}
+}
