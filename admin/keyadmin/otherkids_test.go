@@ -97,6 +97,7 @@ func TestRevokeListsLostKIDs(t *testing.T) {
 		"forged":              {opts: all, prepare: func(f *fixture) { f.redis.KIDs.Set("es", 2, f.kid("other", 1)) }},
 		"unreadable ring":     {opts: all, prepare: func(f *fixture) { f.vault.DeleteKey("other") }, wantErr: true},
 		"different Vault":     {opts: all, prepare: func(f *fixture) { f.cfg.OtherVault = true }},
+		"another address":     {opts: all, prepare: func(f *fixture) { f.cfg.OtherVault = true; f.record(1) }, want: true},
 		"possible successor":  {opts: all, prepare: func(f *fixture) { mark(f); f.deny(rotatePath) }, wantErr: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -220,6 +221,25 @@ func TestOverriddenAddressOfSameVault(t *testing.T) {
 		if listed := slices.Contains(f.redis.Revoked.Get(), kid); listed != same || (err == nil) != same {
 			t.Errorf("same Vault = %t: got listed = %t and error %v", same, listed, err)
 		}
+	}
+}
+
+// Vault does not list a retired version, so only Redis has its kid.
+func TestRevokeRetiredVersionAtAnotherAddress(t *testing.T) {
+	t.Parallel()
+	for _, byKID := range []bool{false, true} {
+		f := newThreeVersionFixture(t)
+		kid := f.record(1)
+		f.record(2)
+		f.vault.Retire("es", 2)
+		f.cfg.OtherVault = true
+		opts := keyadmin.RevokeOptions{Version: 1}
+		if byKID {
+			opts = keyadmin.RevokeOptions{KIDs: []string{kid}}
+		}
+		f.mustRevoke(opts)
+		f.wantRevokedKIDs(kid)
+		f.wantState("es", state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2})
 	}
 }
 

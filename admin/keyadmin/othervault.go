@@ -40,9 +40,7 @@ func (otherVault) FirstSeen(context.Context, string, int, time.Time) (time.Time,
 // replicas' ring. That is the case if the overriding address is another name for their Vault,
 // as on an operator's workstation, or leads to a restored backup of that Vault.
 func (o *Operator) recognizeRing(ctx context.Context, state *ringState) {
-	ctx, done := o.useRedis(ctx)
-	defer done()
-	recorded, err := o.replicas.KIDs.Load(ctx, state.Config.Name)
+	recorded, err := o.loadKIDs(ctx, &o.replicas, state.Config.Name)
 	shared := func(v vaultkeys.KeyVersion) bool { return v.KID != "" && v.KID == recorded[v.Version] }
 	if err != nil || !slices.ContainsFunc(state.ListedVersions, shared) {
 		return

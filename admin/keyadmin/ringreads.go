@@ -53,12 +53,13 @@ func (o *Operator) readRings(ctx context.Context, states ringStates, rings []vau
 }
 
 // readRingAfterKIDs is like readRing, but loads the recorded kids first. In the other order, a
-// version that is created in between would look like one that Vault has lost.
+// version that is created in between would look like one that Vault has lost. It
+// discards those kids unless the ring is known to be the replicas'.
 func (o *Operator) readRingAfterKIDs(ctx context.Context, ring *vaultkeys.RingConfig) (*ringState, error) {
-	recorded, loadErr := o.loadKIDs(ctx, ring.Name)
+	recorded, loadErr := o.loadKIDs(ctx, &o.replicas, ring.Name)
 	state, err := o.readRing(ctx, ring)
-	if err != nil {
-		return nil, err
+	if err != nil || state.otherVault {
+		return state, err
 	}
 	state.noteRedisError(kidsUnavailableNote, loadErr)
 	state.recordedKIDs = func() map[int]string { return recorded }

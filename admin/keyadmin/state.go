@@ -136,7 +136,7 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 		}
 	}
 	state.recordedKIDs = sync.OnceValue(func() map[int]string {
-		recorded, err := o.loadKIDs(ctx, ring.Name)
+		recorded, err := o.loadKIDs(ctx, &o.cfg.Shared, ring.Name)
 		state.noteRedisError(kidsUnavailableNote, err)
 		return recorded
 	})
@@ -286,10 +286,10 @@ func (o *Operator) computeKID(ctx context.Context, state *ringState, version int
 	return kid, err
 }
 
-func (o *Operator) loadKIDs(ctx context.Context, ring string) (map[int]string, error) {
+func (o *Operator) loadKIDs(ctx context.Context, shared *vaultkeys.Shared, ring string) (map[int]string, error) {
 	ctx, done := o.useRedis(ctx)
 	defer done()
-	return o.cfg.Shared.KIDs.Load(ctx, ring)
+	return shared.KIDs.Load(ctx, ring)
 }
 
 // describes reports whether the version number in r refers to this ring.
