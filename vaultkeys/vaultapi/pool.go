@@ -52,10 +52,11 @@ func (t transport) reconnect() {
 	}
 }
 
-// nodeCannotServe reports whether e is the response of a node that cannot serve requests,
-// for example because it is sealed or knows no leader. The status alone does not tell,
-// because a healthy node also rejects some requests with 500.
+// nodeCannotServe reports whether e is a response that a new connection might avoid, as from
+// a sealed node, a demoted cluster or an ingress that no longer leads to Vault. That is every
+// response that means "unavailable", except those of a working node that asks for a retry.
 func (e *Error) nodeCannotServe() bool {
-	const firstNodeStatus = 472 // Vault's own status codes precede the 5xx range
-	return e.Status >= firstNodeStatus && errors.Is(e, ErrUnavailable) && !errors.Is(e, ErrConflict)
+	responded := e.Status != 0 && !errors.Is(e, errTimeout) && !errors.Is(e, errCanceled)
+	working := errors.Is(e, errLagging) || errors.Is(e, ErrRateLimited) || errors.Is(e, ErrConflict)
+	return responded && errors.Is(e, ErrUnavailable) && !working
 }

@@ -102,6 +102,7 @@ func TestLeavesStandbyWhoseRedirectFails(t *testing.T) {
 }
 
 func TestWhichResponsesReplaceConnections(t *testing.T) {
+	const html = "<html>" // the whole body, as from an ingress that no longer leads to Vault
 	for _, c := range []struct {
 		status  int
 		message string
@@ -112,6 +113,15 @@ func TestWhichResponsesReplaceConnections(t *testing.T) {
 		{500, "local node not active but active cluster node not found", true},
 		{501, "Vault is not initialized", true},
 		{472, "", true},
+		{400, "path disabled in replication DR secondary mode", true},
+		{400, "cannot write to readonly storage", true},
+		{404, html, true},
+		{302, html, true},
+		{200, html, true},
+		{400, "unable to decode input", false},
+		{404, "", false},
+		{412, "required index state not present", false},
+		{429, html, false},
 		{500, "transaction commit failed", false},
 		{500, "requested version for signing is higher than the latest key version", false},
 		{429, "rate limit quota exceeded", false},
@@ -119,7 +129,12 @@ func TestWhichResponsesReplaceConnections(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			vault := newFakeVault()
-			vault.intercept(allowedPath, func(*http.Request) *http.Response { return errorResponse(c.status, c.message) })
+			vault.intercept(allowedPath, func(*http.Request) *http.Response {
+				if c.message == html {
+					return newResponse(c.status, html)
+				}
+				return errorResponse(c.status, c.message)
+			})
 			conn := connect(t, vault, appRole(), nil)
 			pools := map[*http.Transport]bool{conn.Pool(): true}
 			repeat(100*time.Millisecond, time.Minute, func() {
@@ -134,6 +149,19 @@ func TestWhichResponsesReplaceConnections(t *testing.T) {
 				t.Errorf("%d %s: replaced the connections %d times in a minute, want %d", c.status, c.message, got, want)
 			}
 		})
+	}
+}
+
+// A response that a timeout cuts short says nothing about the node.
+func TestTimeoutKeepsConnections(t *testing.T) {
+	t.Parallel()
+	c := dial(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
+		writePartialResponse(w)
+		<-r.Context().Done()
+	}), func(c *vaultapi.Config) { c.Timeout = 200 * time.Millisecond })
+	before := c.Pool()
+	if err := c.read(t); err == nil || c.Pool() != before {
+		t.Errorf("got error %v and new connections = %t, want a timeout and the same connections", err, c.Pool() != before)
 	}
 }
 
