@@ -126,9 +126,20 @@ func TestSecretIDWithUselessToken(t *testing.T) {
 	m := newCustomMounts(t)
 	before := m.installedSecretID(t)
 	m.vault.Must(t, http.MethodPost, customRole, map[string]string{"token_bound_cidrs": "192.0.2.0/24"})
-	m.secretID(t, "new").Want(t, 1, "was left unchanged", "token_bound_cidrs")
+
+	// A SecretID is unwrapped on the host that is meant to use it.
+	m.unwrap(t, m.secretID(t, "new", "--for", "app2").Want(t, 0).Stdout).Want(t, 1, "was left unchanged", "token_bound_cidrs")
 	if m.installedSecretID(t) != before {
-		t.Error("the SecretID was replaced")
+		t.Error("unwrap replaced the SecretID")
+	}
+
+	// A provisioning host may create the file for another host.
+	out := m.secretID(t, "new").Want(t, 0, "warning: this host cannot use the new SecretID", "token_bound_cidrs", "--for HOST").Output()
+	if strings.Contains(out, "operator.hcl") {
+		t.Errorf("the output blames the operator's token:\n%s", out)
+	}
+	if after := m.installedSecretID(t); after == before || m.login(t, after) == "" {
+		t.Error("the file does not hold a new, valid SecretID")
 	}
 
 	// A custom policy need not let the token look itself up.
@@ -136,5 +147,7 @@ func TestSecretIDWithUselessToken(t *testing.T) {
 		"policy": `path "*" { capabilities = ["read"] } path "auth/*" { capabilities = ["deny"] }`,
 	})
 	m.vault.Must(t, http.MethodPost, customRole, map[string]string{"token_bound_cidrs": "", "token_policies": "custom"})
-	m.secretID(t, "new").Want(t, 0)
+	if out := m.secretID(t, "new").Want(t, 0).Output(); strings.Contains(out, "cannot use") {
+		t.Errorf("got a warning about a usable token:\n%s", out)
+	}
 }

@@ -133,11 +133,11 @@ func (r *appRole) file() (string, error) {
 }
 
 // write replaces the contents of file with the value that the secretID function returns. It
-// keeps the old file if [appRole.checkLogin] fails.
+// keeps the old file if [appRole.checkLogin], to which it passes onDenied, fails.
 //
 // The secretID function may consume a single-use wrapping token, so write reserves disk
 // space before calling it.
-func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (secretid.Secret, error)) error {
+func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (secretid.Secret, error), onDenied func(reason string) error) error {
 	oldInfo, statErr := os.Stat(file)
 	var secretIDErr error // returned to the caller as is
 	err := regularfile.Replace(file, func(f *os.File) error {
@@ -159,7 +159,7 @@ func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (secret
 		if err := overwrite(f, secret.ID+"\n"); err != nil {
 			return err
 		}
-		return r.checkLogin(cmd, f.Name(), secret.Uses)
+		return r.checkLogin(cmd, f.Name(), secret.Uses, onDenied)
 	})
 	if secretIDErr != nil {
 		return secretIDErr
@@ -180,11 +180,12 @@ func overwrite(f *os.File, text string) error {
 }
 
 // checkLogin logs in with secretIDFile and this host's RoleID, and returns an error if
-// Vault rejects them or their token. It returns nil if the check is inconclusive because Vault
-// is unavailable or there is no RoleID yet.
+// Vault rejects them. If Vault accepts them but denies their token, onDenied decides whether
+// that is an error. checkLogin returns nil if the check is inconclusive because Vault is
+// unavailable or there is no RoleID yet.
 //
 // The login counts against uses, the SecretID's limit, so a single-use SecretID is an error.
-func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string, uses int64) error {
+func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string, uses int64, onDenied func(reason string) error) error {
 	if _, err := r.auth.RoleID.Read(); err != nil {
 		return nil
 	}
@@ -205,7 +206,10 @@ func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string, uses int64
 		_, err = conn.Read(cmd.Context(), transit.Paths{Mount: r.cfg.Vault.TransitMount}.Key(r.cfg.Rings[0].Name), nil)
 	}
 	if errors.Is(err, vaultapi.ErrPermissionDenied) {
-		return fmt.Errorf("%s was left unchanged because Vault denies the new SecretID's token on this host; check token_bound_cidrs of the SecretID and of %s, and the role's token_policies: %w", r.auth.SecretID, r.path, err)
+		reason := fmt.Sprintf("Vault denies the new SecretID's token on this host (%v); check token_bound_cidrs of the SecretID and of %s, and the role's token_policies", err, r.path)
+		if err := onDenied(reason); err != nil {
+			return err
+		}
 	}
 	if !errors.Is(err, vaultapi.ErrLoginRejected) {
 		if uses > 0 {

@@ -59,7 +59,7 @@ redis: {tls: {}}
 func TestSingleUseSecretIDIsNotSpent(t *testing.T) {
 	t.Parallel()
 	role := appRole{auth: config.Auth{RoleID: config.Secret{File: testutil.TempFile(t, "role_id", "id")}}}
-	if err := role.checkLogin(&cobra.Command{}, "secret_id", 1); err == nil || !strings.Contains(err.Error(), "allows only one login") {
+	if err := role.checkLogin(&cobra.Command{}, "secret_id", 1, nil); err == nil || !strings.Contains(err.Error(), "allows only one login") {
 		t.Errorf("got %v, want an error about the single use", err)
 	}
 }

@@ -84,7 +84,11 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 	if err != nil {
 		return fmt.Errorf("creating a SecretID: %w", err)
 	}
-	err = r.write(cmd, file, func() (secretid.Secret, error) { return created, nil })
+	err = r.write(cmd, file, func() (secretid.Secret, error) { return created, nil }, func(reason string) error {
+		// This may be a provisioning host, from which the file is copied to the replicas.
+		cmd.PrintErrf("warning: this host cannot use the new SecretID, because %s. To create a SecretID for another host, use `%s`.\n", reason, r.command("new --for HOST"))
+		return nil
+	})
 	if err != nil {
 		return r.revokeUnused(ctx, err, created.Accessor)
 	}

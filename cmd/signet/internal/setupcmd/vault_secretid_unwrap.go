@@ -55,6 +55,8 @@ and can be used only once. The command does not need your own Vault token.`,
 				secret, err := unwrap(cmd, r.cfg.Vault, token)
 				tokenUsed = err == nil
 				return secret, err
+			}, func(reason string) error {
+				return fmt.Errorf("%s was left unchanged because %s", r.auth.SecretID, reason)
 			})
 			if tokenUsed && err != nil {
 				return fmt.Errorf("%w; the wrapping token cannot be used again, so revoke the SecretID and create another. If the SecretID was for the keeper, add --keeper next time", err)
