@@ -8,16 +8,23 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"signet/audit"
 	"signet/audit/journal"
 	"signet/audit/schematest"
 	"signet/signer"
+	"signet/testutil"
 	"signet/vaultkeys/signqueue"
 	"signet/vaultkeys/transitparams"
 	"signet/vaultkeys/vaultapi"
@@ -263,6 +270,66 @@ func TestIssuedOutcomesMatchDeliveries(t *testing.T) {
 			gotSignature := err == nil
 			if gotSignature != issued {
 				t.Errorf("recorded as issued = %v, but Sign returned error %v", issued, err)
+			}
+		})
+	}
+}
+
+// A standby may redirect a request that the active node has served, so the request that
+// follows the redirect is another attempt.
+func TestRedirectIsJournaled(t *testing.T) {
+	const unknown, issued = audit.OutcomeUnknown, audit.OutcomeIssued
+	for name, test := range map[string]struct {
+		responses string // to each request: redirect, lose or sign
+		want      []audit.Outcome
+		failures  float64
+	}{
+		"redirected":         {"rs", []audit.Outcome{unknown, issued}, 0},
+		"then lost":          {"rls", []audit.Outcome{unknown, unknown, issued}, 1},
+		"redirected forever": {"rrrr", []audit.Outcome{unknown, unknown, unknown, unknown}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, key := newSpyWithKey()
+			var requests atomic.Int32
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				path := strings.TrimPrefix(r.URL.Path, "/v1/")
+				in, data := map[string]any{}, map[string]any{}
+				if strings.HasPrefix(path, "transit/") {
+					_ = json.NewDecoder(r.Body).Decode(&in)
+					_, _ = s.Write(r.Context(), path, in, &data) // the test checks the outcome
+					switch test.responses[requests.Add(1)-1] {
+					case 'r':
+						http.Redirect(w, r, r.URL.Path, http.StatusTemporaryRedirect)
+						return
+					case 'l':
+						panic(http.ErrAbortHandler)
+					}
+				}
+				_ = json.NewEncoder(w).Encode(map[string]any{"data": data})
+			}))
+			defer server.Close()
+			conn, err := vaultapi.New(vaultapi.Config{
+				Address: server.URL, Timeout: time.Minute, Logger: slog.New(slog.DiscardHandler),
+				Credentials: vaultapi.Token(func() (string, error) { return "token", nil }),
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			metrics := prometheus.NewRegistry()
+			q, d := newQueueWithJournal(t, s, func(c *signqueue.Config) { c.Vault, c.Timeout, c.Registerer = conn, time.Minute, metrics })
+			_, _ = q.Sign(t.Context(), tokenRequest(key, "a"))
+			closeQueue(t, q)
+
+			var got []audit.Outcome
+			for _, r := range d.records(t, audit.EventBatch) {
+				got = append(got, r.Outcome)
+			}
+			intents := len(d.records(t, audit.EventToken))
+			if !slices.Equal(got, test.want) || intents != len(s.requests()) {
+				t.Errorf("got outcomes %v and %d intent records for %d requests, want %v and one record each", got, intents, len(s.requests()), test.want)
+			}
+			if n := testutil.MetricSum(t, metrics, "signet_sign_batch_failures_total"); n != test.failures {
+				t.Errorf("counted %v failures, want %v", n, test.failures)
 			}
 		})
 	}

@@ -138,7 +138,7 @@ func TestWhichResponsesReplaceConnections(t *testing.T) {
 			conn := connect(t, vault, appRole(), nil)
 			pools := map[*http.Transport]bool{conn.Pool(): true}
 			repeat(100*time.Millisecond, time.Minute, func() {
-				_, _ = conn.Write(vaultapi.WithoutQuotaRetry(t.Context()), allowedPath, nil, nil)
+				_, _ = conn.Write(vaultapi.WithCallerRetries(t.Context()), allowedPath, nil, nil)
 				pools[conn.Pool()] = true
 			})
 			want := 0

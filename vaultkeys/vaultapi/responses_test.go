@@ -133,7 +133,7 @@ func TestErrorResponses(t *testing.T) {
 				return newResponse(c.status, c.body)
 			}
 			conn := connect(t, vault, appRole(), nil)
-			_, err := conn.Write(vaultapi.WithoutQuotaRetry(t.Context()), path, map[string]string{"a": "b"}, &struct{}{})
+			_, err := conn.Write(vaultapi.WithCallerRetries(t.Context()), path, map[string]string{"a": "b"}, &struct{}{})
 			wantKinds(t, err, c.want...)
 			var detail *vaultapi.Error
 			if !errors.As(err, &detail) || detail.Status != c.status || detail.Path != path || detail.Op != "write" {
@@ -220,7 +220,7 @@ func TestStandbyIsHealthy(t *testing.T) {
 }
 
 // Rate-limited requests and logins are retried until they succeed or the context is done.
-// Writes that use WithoutQuotaRetry are not retried.
+// Writes that use WithCallerRetries are not retried.
 func TestQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		vault := newFakeVault()
@@ -238,10 +238,10 @@ func TestQuota(t *testing.T) {
 			t.Errorf("response arrived %v after the rate limit was lifted", delay)
 		}
 
-		// A write that uses WithoutQuotaRetry fails immediately, and a read is retried only
+		// A write that uses WithCallerRetries fails immediately, and a read is retried only
 		// until its deadline.
 		limitedUntil = time.Now().Add(time.Second)
-		_, err := c.Write(vaultapi.WithoutQuotaRetry(t.Context()), "transit/sign/es", nil, nil)
+		_, err := c.Write(vaultapi.WithCallerRetries(t.Context()), "transit/sign/es", nil, nil)
 		wantKinds(t, err, "rate limited", "unavailable")
 		if n := vault.count("transit/sign/es"); n != 1 {
 			t.Errorf("sent %d times, want once", n)
