@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -19,15 +20,14 @@ import (
 // TestBalancer runs three replicas behind HAProxy, configured as in deploy/haproxy. It
 // fills the disks that hold their issuance records, which prevents the replicas from
 // signing. When one disk is full, HAProxy must route around the affected replica without
-// callers noticing. When all disks are full, HAProxy must still serve the JWKS.
+// callers noticing. When two are full, it must find the third replica. When all are full, it
+// must still serve the JWKS and introspection.
 func TestBalancer(t *testing.T) {
 	t.Parallel()
-	// The first replica has its own disk, and the other two share a second disk. Each
-	// records file is a symlink to a file on the replica's disk.
+	// Each records file is a symlink to a file on the replica's own disk.
 	recordsDir := t.TempDir()
-	firstDisk := smallDisk(t, "1m")
-	otherDisk := smallDisk(t, "4m")
-	for i, disk := range []string{firstDisk, otherDisk, otherDisk} {
+	disks := []string{smallDisk(t, "1m"), smallDisk(t, "4m"), smallDisk(t, "4m")}
+	for i, disk := range disks {
 		name := "signet-" + strconv.Itoa(i) + ".yaml.jsonl"
 		if err := os.Symlink(filepath.Join(disk, name), filepath.Join(recordsDir, name)); err != nil {
 			t.Fatal(err)
@@ -37,9 +37,9 @@ func TestBalancer(t *testing.T) {
 	balancer := harness.StartBalancer(t, stack.Signet(0), stack.Signet(1), stack.Signet(2))
 
 	grant := url.Values{"grant_type": {"client_credentials"}}
-	requestToken := func() (status int) {
+	post := func(path string, form url.Values) (status int) {
 		t.Helper()
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, balancer.URL+"/oauth2/token", strings.NewReader(grant.Encode()))
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, balancer.URL+path, strings.NewReader(form.Encode()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -47,6 +47,7 @@ func TestBalancer(t *testing.T) {
 		req.SetBasicAuth(stack.Demo.ID, stack.Demo.Secret)
 		return statusOf(t, req)
 	}
+	requestToken := func() (status int) { return post("/oauth2/token", grant) }
 	requestJWKS := func() (status int) {
 		t.Helper()
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, balancer.URL+"/.well-known/jwks.json", http.NoBody)
@@ -64,7 +65,7 @@ func TestBalancer(t *testing.T) {
 		return requestToken() == http.StatusOK && requestJWKS() == http.StatusOK
 	})
 
-	fillDisk(t, firstDisk)
+	fillDisk(t, disks[0])
 	harness.Eventually(t, time.Minute, "the first replica cannot sign", func() bool { return cannotSign(0) })
 	failures := 0
 	for range 500 {
@@ -78,14 +79,48 @@ func TestBalancer(t *testing.T) {
 		t.Errorf("%d of 500 token requests failed\n%s", failures, balancer.Log())
 	}
 
-	fillDisk(t, otherDisk)
-	harness.Eventually(t, time.Minute, "no replica can sign", func() bool { return cannotSign(1) && cannotSign(2) })
+	fillDisk(t, disks[1])
+	harness.Eventually(t, time.Minute, "the second replica cannot sign", func() bool { return cannotSign(1) })
+	harness.Eventually(t, time.Minute, "the load balancer reaches the third replica", func() bool { return requestToken() == http.StatusOK })
+
+	fillDisk(t, disks[2])
+	harness.Eventually(t, time.Minute, "no replica can sign", func() bool { return cannotSign(2) })
+	harness.Eventually(t, time.Minute, "the load balancer notices", func() bool {
+		return strings.Contains(balancer.Log(), "backend 'tokens' has no server available")
+	})
+	if status := post("/oauth2/introspect", url.Values{"token": {"unknown"}}); status != http.StatusOK {
+		t.Errorf("introspection: got status %d, want 200", status)
+	}
 	if status := requestToken(); status != http.StatusServiceUnavailable {
 		t.Errorf("token request: got status %d, want 503", status)
 	}
 	if status := requestJWKS(); status != http.StatusOK {
 		t.Errorf("JWKS request: got status %d, want 200", status)
 	}
+}
+
+// A replica that is shutting down still passes the signing check, and one that cannot sign
+// is still ready. Neither may receive token requests while another replica can serve them.
+func TestBalancerNeedsBothChecks(t *testing.T) {
+	t.Parallel()
+	const served = http.StatusAccepted
+	replica := func(failedCheck string, status int) *harness.Signet {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch r.URL.Path {
+			case failedCheck:
+				w.WriteHeader(http.StatusServiceUnavailable)
+			case "/oauth2/token":
+				w.WriteHeader(status)
+			}
+		}))
+		t.Cleanup(server.Close)
+		return &harness.Signet{URL: server.URL, OpsURL: server.URL}
+	}
+	balancer := harness.StartBalancer(t, replica("/readyz", http.StatusOK), replica("/readyz/sign", http.StatusOK), replica("", served))
+	harness.Eventually(t, 30*time.Second, "requests go to the third replica", func() bool {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, balancer.URL+"/oauth2/token", http.NoBody)
+		return err == nil && statusOf(t, req) == served
+	})
 }
 
 // statusOf sends req and returns the response status, or 0 on a transport error.
