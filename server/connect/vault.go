@@ -98,5 +98,9 @@ func VaultSpec(cfg *config.Config) vaultspec.Spec {
 // caller supplies the connections, which differ between `signet vault check` and `signet
 // serve`.
 func VaultCheck(cfg *config.Config) vaultcheck.Config {
-	return vaultcheck.Config{Spec: VaultSpec(cfg), ConfigPath: cfg.Path(), ClockSkew: cfg.Keys.ClockSkew}
+	return vaultcheck.Config{
+		Spec: VaultSpec(cfg), ConfigPath: cfg.Path(), ClockSkew: cfg.Keys.ClockSkew,
+		IssuerTokenFile: cfg.Vault.Auth.Method == config.AuthTokenFile,
+		KeeperTokenFile: cfg.Keeper != nil && cfg.Keeper.Auth.Method == config.AuthTokenFile,
+	}
 }

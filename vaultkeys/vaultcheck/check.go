@@ -47,6 +47,9 @@ type Config struct {
 	// the keeper, respectively. Run uses them to check that the credentials work more than
 	// once.
 	ConnectIssuer, ConnectKeeper func() (transit.ReadWriter, error)
+	// IssuerTokenFile and KeeperTokenFile indicate that another program, such as Vault Agent,
+	// logs in for that identity and writes the token to a file. They affect only remedies.
+	IssuerTokenFile, KeeperTokenFile bool
 	// Operator is a connection that can read sys/audit; the deployment's auditor policy
 	// suffices. If Operator is nil, the audit devices are reported as unchecked.
 	Operator transit.ReadWriter
@@ -128,7 +131,25 @@ func isFatal(err error) bool {
 // LoginRejected reports whether err indicates that Vault rejected a login.
 func LoginRejected(err error) bool { return errors.Is(err, vaultapi.ErrLoginRejected) }
 
+func (c *checker) usesTokenFile(id vaultspec.Identity) bool {
+	if id.Name == "keeper" {
+		return c.cfg.KeeperTokenFile
+	}
+	return c.cfg.IssuerTokenFile
+}
+
+// newRoleRemedy returns the advice to give id a different role, which description describes.
+func (c *checker) newRoleRemedy(id vaultspec.Identity, description string) string {
+	if c.usesTokenFile(id) {
+		return fmt.Sprintf("have the program that writes %s.token_file log in with %s", id.Setting, description)
+	}
+	return fmt.Sprintf("run %s to create %s, then configure its credentials under %s", c.cfg.initCommand(id.Flag()), description, id.Setting)
+}
+
 func (c *checker) loginRemedy(id vaultspec.Identity) string {
+	if c.usesTokenFile(id) {
+		return vaultapi.TokenFileRemedy
+	}
 	if id.Login.Workload() != "" { // the role is bound to a workload, so there are no credentials to replace
 		return fmt.Sprintf("run %s to bind the workload to %s (add --bound-audience AUDIENCE if the workload's token has an audience), then configure that role under %s",
 			c.cfg.initCommand(id.Flag()), id.Login.Role(id.Policy), id.Setting)
@@ -140,6 +161,9 @@ type identity struct {
 	vaultspec.Identity
 	conn transit.ReadWriter
 	self tokenData // zero if the token cannot look itself up
+	// lookupFailed is set if the token cannot look itself up. On OpenBao, that may be because
+	// the token has expired or was revoked.
+	lookupFailed bool
 }
 
 // tokenData is the subset of the auth/token/lookup-self response used here
@@ -173,12 +197,15 @@ func (c *checker) login(ctx context.Context, account vaultspec.Identity, conn tr
 			fmt.Sprintf("add that address to secret_id_bound_cidrs of %s, or run the check on a host that is listed there", account.Login.Role(account.Policy)))
 		return nil, nil //nolint:nilnil // the rejection is reported as a finding
 	case LoginRejected(err):
+		remedy := c.loginRemedy(account)
+		reason := strings.TrimSuffix(err.Error(), "; "+remedy) // don't give the same advice twice
 		c.addFinding(finding.Fail, account.Name,
-			fmt.Sprintf("Vault rejected the credentials under %s (%v), so this identity was not checked", account.Setting, err), c.loginRemedy(account))
+			fmt.Sprintf("Vault rejected the credentials under %s (%s), so this identity was not checked", account.Setting, reason), remedy)
 		return nil, nil //nolint:nilnil // the rejection is reported as a finding
 	case isFatal(err):
 		return nil, err
 	case err != nil:
+		id.lookupFailed = true
 		c.addFinding(finding.Unknown, account.Name,
 			fmt.Sprintf("its token cannot look itself up (%v), so its policies and expiry were not checked", err),
 			c.missingPermissionRemedy(id)+"; if the policy is in place, check the role's token_policies and token_bound_cidrs")
@@ -197,7 +224,9 @@ func (c *checker) login(ctx context.Context, account vaultspec.Identity, conn tr
 	// detect that.
 	if _, err := second.Read(ctx, "auth/token/lookup-self", nil); LoginRejected(err) {
 		remedy := c.loginRemedy(account)
-		if account.Login.Workload() == "" {
+		if c.usesTokenFile(account) {
+			remedy = c.newRoleRemedy(account, "a role that has token_num_uses=0")
+		} else if account.Login.Workload() == "" {
 			remedy = fmt.Sprintf("run `vault write %s secret_id_num_uses=0`, then %s", account.Login.Role(account.Policy), remedy)
 		}
 		c.addFinding(finding.Fail, account.Name,
@@ -210,17 +239,21 @@ func (c *checker) login(ctx context.Context, account vaultspec.Identity, conn tr
 
 func (c *checker) checkToken(id *identity) {
 	c.expect(!id.isRoot(), finding.Fail, id.Name, "uses a root token, which has every permission, so the individual permission checks were skipped",
-		fmt.Sprintf("run %s to create an AppRole with only the policy %s, then configure its credentials under %s", c.cfg.initCommand(id.Flag()), id.Policy, id.Setting))
+		c.newRoleRemedy(id.Identity, "a role with only the policy "+id.Policy))
 	if id.isRoot() {
 		return // any further findings would have the same cause
 	}
 	expires := id.self.TTL > 0 || id.self.ExpireTime != nil
 	c.expect(expires, finding.Fail, id.Name, "its token never expires, so a stolen token stays valid indefinitely",
-		fmt.Sprintf("run %s to create an AppRole whose tokens last at most a day, then configure its credentials under %s", c.cfg.initCommand(id.Flag()), id.Setting))
+		c.newRoleRemedy(id.Identity, "a role whose tokens last at most a day"))
 	if id.self.Type == "batch" {
+		ifStolen := "first follow the advice of `signet vault secret-id revoke --logins`"
+		if c.usesTokenFile(id.Identity) { // that command requires AppRole
+			ifStolen = "first have a Vault administrator delete the token's entity, which invalidates the token"
+		}
 		c.addFinding(finding.Warn, id.Name, "has a batch token, which Vault cannot revoke, so a stolen token stays valid until it expires",
 			"set token_type=service on the role; if the auth mount forces batch tokens, also run `vault auth tune -token-type=default-batch MOUNT`, which lets each role choose, or give Signet its own auth mount; "+
-				"existing batch tokens stay valid, so if one may be stolen, first follow the advice of `signet vault secret-id revoke --logins`")
+				"existing batch tokens stay valid, so if one may be stolen, "+ifStolen)
 	}
 	if id.Name == "issuer" {
 		c.expect(!slices.Contains(id.self.policies(), "default"), finding.Warn, id.Name,

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"signet/signer"
+	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultcheck"
 	"signet/vaultkeys/vaulttest"
@@ -501,4 +502,53 @@ func TestProbeIsNotASigningInput(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got inputs %v, want %v", got, want)
 	}
+}
+
+// AppRole files do not help an identity whose token another program writes.
+func TestTokenFileRemedies(t *testing.T) {
+	const lookup = "auth/token/lookup-self"
+	for name, c := range map[string]struct {
+		mutate func(f *fixture, conn *fakeConn)
+		want   string
+	}{
+		"revoked":            {func(_ *fixture, conn *fakeConn) { conn.fail[lookup] = vaultapi.ErrLoginRejected }, vaultapi.TokenFileRemedy},
+		"revoked on OpenBao": {func(_ *fixture, conn *fakeConn) { conn.fail[lookup] = vaultapi.ErrPermissionDenied }, vaultapi.TokenFileRemedy},
+		"root token":         {func(_ *fixture, conn *fakeConn) { conn.responses[lookup] = tokenWith("root") }, "log in with a role with only"},
+		"batch token":        {func(_ *fixture, conn *fakeConn) { conn.responses[lookup]["type"] = "batch" }, "delete the token's entity"},
+		"never expires": {func(_ *fixture, conn *fakeConn) {
+			conn.responses[lookup]["ttl"], conn.responses[lookup]["expire_time"] = 0, nil
+		}, "log in with a role whose tokens"},
+		"used up": {func(f *fixture, conn *fakeConn) {
+			again := &f.cfg.ConnectIssuer
+			if conn == f.keeper {
+				again = &f.cfg.ConnectKeeper
+			}
+			*again = func() (transit.ReadWriter, error) {
+				return &fakeConn{fail: map[string]error{lookup: vaultapi.ErrLoginRejected}}, nil
+			}
+		}, "token_num_uses=0"},
+	} {
+		for _, keeper := range []bool{false, true} {
+			for _, tokenFile := range []bool{true, false} { // if false, only the other identity has one
+				f := newFixture(t)
+				f.cfg.KeeperTokenFile, f.cfg.IssuerTokenFile = keeper == tokenFile, keeper != tokenFile
+				conn := f.issuer
+				if keeper {
+					conn = f.keeper
+				}
+				c.mutate(f, conn)
+				findings, _ := f.run(t)
+				got := strings.Join(findings, "\n")
+				appRole := strings.Contains(got, "credentials-dir") || strings.Contains(got, "secret-id") || strings.Contains(got, "secret_id")
+				if strings.Contains(got, c.want) != tokenFile || tokenFile && appRole {
+					t.Errorf("%s, keeper = %t, token file = %t: got\n%s", name, keeper, tokenFile, got)
+				}
+			}
+		}
+	}
+
+	f := newFixture(t)
+	f.cfg.KeeperTokenFile = true
+	f.keeper.responses[lookup] = f.issuer.responses[lookup]
+	f.wantFindings(t, "fail keeper: uses the same Vault identity as the issuer, so anyone who can sign can also rotate and retire keys; have the program that writes keeper.vault.auth.token_file log in with a separate role")
 }
