@@ -39,8 +39,8 @@ var publicIssuers = []publicIssuer{
 	},
 	{
 		product: "HCP Terraform", keyword: "terraform", urls: []string{"https://app.terraform.io", "https://app.eu.terraform.io"},
-		// The names of projects and workspaces are unique only within an organization.
-		owners: []string{"terraform_workspace_id", "terraform_organization_id", "terraform_project_id", "terraform_organization_name", "terraform_full_workspace", "organization"},
+		// The names of projects, workspaces and Stacks are unique only within an organization.
+		owners: []string{"terraform_workspace_id", "terraform_organization_id", "terraform_project_id", "terraform_stack_id", "terraform_organization_name", "terraform_full_workspace", "organization"},
 	},
 }
 
