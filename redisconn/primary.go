@@ -47,7 +47,7 @@ type sentinelDialer struct {
 
 	mu          sync.Mutex              // guards the fields below
 	primary     string                  // written with turn held too, so either lock suffices for reading
-	views       map[string]sentinelView // the last response from each configured address
+	views       map[string]sentinelView // the last response from each address
 	dialed      bool                    // a dial has ended since watch last checked
 	watching    bool
 	peerReached bool // a Sentinel has responded at an address that is not configured
@@ -62,8 +62,8 @@ func newSentinelDialer(options *redis.UniversalOptions, pollInterval time.Durati
 			RecoveryMessage: "Sentinel accepted the subscription to " + switchChannel,
 		},
 		unconfirmed: wait.Outage{
-			FailureMessage:  "too few Sentinels confirm the return to a former Redis primary; make every Sentinel reachable, or restart this replica if that server is the primary",
-			RecoveryMessage: "the return to a former Redis primary is no longer in doubt",
+			FailureMessage:  "too few Sentinels confirm a change of the Redis primary; make every Sentinel reachable, or restart this replica if that server is the primary",
+			RecoveryMessage: "the Redis primary is no longer in doubt",
 		},
 		announced: make(chan struct{}, 1),
 		turn:      make(chan struct{}, 1),
@@ -118,11 +118,14 @@ func (d *sentinelDialer) update(ctx context.Context) error {
 		return err
 	}
 	previous := d.primary
-	_, _, reachable := d.members()
-	elected, err := v.elect(previous, d.former, reachable)
+	all := d.roster()
+	elected, err := v.elect(previous, d.former, all)
+	if v.majorityOf(all.fewest) != "" { // otherwise the fault may be in this host's network
+		d.forgetSilentPeers()
+	}
 	var doubt error
 	if named := v.majorityOf(v.responded()); named != "" && named != elected {
-		doubt = fmt.Errorf("%d of %d Sentinels name %s", len(v.voters[named]), reachable, named)
+		doubt = fmt.Errorf("%d of %d Sentinels name %s", len(v.voters[named]), all.fewest, named)
 	}
 	d.unconfirmed.LogChange(ctx, d.logger, doubt)
 	if err != nil || elected == previous {
@@ -140,31 +143,6 @@ func (d *sentinelDialer) update(ctx context.Context) error {
 		d.logger.InfoContext(ctx, "Redis primary changed", "from", previous, "to", elected)
 	}
 	return nil
-}
-
-// members returns the addresses of the configured Sentinels and of the peers that they last
-// listed, and the number of distinct Sentinels at those addresses.
-//
-// The count reachable omits the peers if none has ever responded. Their addresses are useless
-// from behind NAT or a load balancer, where counting them would rule out every failback.
-func (d *sentinelDialer) members() (addresses []string, known, reachable int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	ids, resolved := map[string]bool{}, map[string]bool{}
-	for _, address := range d.options.Addrs {
-		view := d.views[address]
-		ids[cmp.Or(view.id, address)], resolved[view.remote] = true, true
-		addresses = append(addresses, view.peers...)
-		known = max(known, len(view.peers)+1) // a Sentinel does not list itself
-	}
-	// A Sentinel that is configured by name need not be polled by address too, and its
-	// certificate may not allow that.
-	addresses = slices.DeleteFunc(addresses, func(peer string) bool { return resolved[peer] })
-	known, reachable = max(known, len(ids)), len(ids)
-	if d.peerReached {
-		reachable = known
-	}
-	return append(addresses, d.options.Addrs...), known, reachable
 }
 
 // A sentinelResponse is the result of querying the Sentinel at an address.
@@ -190,9 +168,9 @@ func (d *sentinelDialer) poll(ctx context.Context) (*vote, error) {
 		awaited = map[string]bool{}
 	)
 	for received := 0; ; received++ {
-		addresses, known, _ := d.members()
-		d.disconnectExcept(addresses)
-		for _, address := range addresses {
+		all := d.roster()
+		d.disconnectExcept(all.addresses)
+		for _, address := range all.addresses {
 			if queried[address] {
 				continue
 			}
@@ -209,7 +187,7 @@ func (d *sentinelDialer) poll(ctx context.Context) (*vote, error) {
 			}()
 		}
 		switch {
-		case v.majorityOf(known) != "", v.responded() > 0 && len(awaited) == 0:
+		case v.majorityOf(all.most) != "", v.responded() > 0 && len(awaited) == 0:
 			return &v, nil
 		case received == len(queried):
 			slices.SortFunc(errs, func(a, b error) int { return cmp.Compare(a.Error(), b.Error()) }) // for a stable message
@@ -224,7 +202,7 @@ func (d *sentinelDialer) poll(ctx context.Context) (*vote, error) {
 				errs = append(errs, fmt.Errorf("%s: %w", r.from, r.err))
 				continue
 			}
-			v.add(r.view)
+			v.add(r.view, all)
 			// Sentinels that hang must not use up the long timeout of an operator's command.
 			enough = time.After(max(time.Second, d.options.ReadTimeout/10))
 		}
@@ -237,11 +215,10 @@ func (d *sentinelDialer) query(ctx context.Context, address string, s *sentinel)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch last, seen := d.views[address]; {
-	case err == nil && slices.Contains(d.options.Addrs, address):
-		d.views[address] = view
 	case err == nil:
-		d.peerReached = true
-	case seen: // the name may no longer resolve, so let members try the IP address
+		d.views[address] = view
+		d.peerReached = d.peerReached || !slices.Contains(d.options.Addrs, address)
+	case seen: // the name may no longer resolve, so let the next poll try the IP address
 		last.remote = ""
 		d.views[address] = last
 	}

@@ -49,6 +49,7 @@ type sentinelView struct {
 	remote  string // the IP address and port that responded
 	primary string
 	peers   []string // addresses
+	peerIDs []string // sorted run IDs
 }
 
 // query returns the Sentinel's view of the named primary. It uses a pipeline so that both
@@ -66,13 +67,12 @@ func (s *sentinel) query(ctx context.Context, master string) (sentinelView, erro
 		return sentinelView{}, err
 	}
 	view := sentinelView{primary: primary, remote: s.remote()}
-	var runIDs []string
 	for _, peer := range peers.Val() { // CheckSentinels warns if the command is denied
 		view.peers = append(view.peers, net.JoinHostPort(peer["ip"], peer["port"]))
-		runIDs = append(runIDs, peer["runid"])
+		view.peerIDs = append(view.peerIDs, peer["runid"])
 	}
-	slices.Sort(runIDs)
-	view.id = cmp.Or(strings.Join(runIDs, " "), view.remote)
+	slices.Sort(view.peerIDs)
+	view.id = cmp.Or(strings.Join(view.peerIDs, " "), view.remote)
 	return view, nil
 }
 

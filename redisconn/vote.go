@@ -11,17 +11,22 @@ import (
 
 // A vote holds the responses to one poll of the Sentinels.
 type vote struct {
-	voters map[string]map[string]bool // the IDs of the Sentinels that name each address
+	voters map[string]map[string]sentinelView // by the address that they name, and by their ID
 }
 
-func (v *vote) add(response sentinelView) {
+func (v *vote) add(response sentinelView, all *roster) {
 	if v.voters == nil {
-		v.voters = map[string]map[string]bool{}
+		v.voters = map[string]map[string]sentinelView{}
 	}
 	if v.voters[response.primary] == nil {
-		v.voters[response.primary] = map[string]bool{}
+		v.voters[response.primary] = map[string]sentinelView{}
 	}
-	v.voters[response.primary][response.id] = true
+	// Nothing identifies a Sentinel without peers, which may respond both at a service name and
+	// at its own address. Such newcomers therefore share one vote.
+	if len(response.peerIDs) == 0 && all.isNewcomer(response) {
+		response.id = ""
+	}
+	v.voters[response.primary][response.id] = response
 }
 
 // responded returns the number of distinct Sentinels in v.
@@ -44,13 +49,19 @@ func (v *vote) majorityOf(n int) string {
 	return ""
 }
 
-// elect returns the address that most of the responding Sentinels name, or else current. A
-// former primary needs a majority of all known Sentinels, because a Sentinel that is cut off
-// from its peers keeps naming it, and may for a moment be the only one to respond.
-func (v *vote) elect(current string, former map[string]bool, known int) (string, error) {
+// elect returns the address that most of the responding Sentinels name, or else current.
+//
+// A former primary needs a majority of all Sentinels, because a Sentinel that is cut off from
+// its peers keeps naming it, and may for a moment be the only one to respond. So does an
+// address that only newcomers name.
+func (v *vote) elect(current string, former map[string]bool, all *roster) (string, error) {
 	elected := v.majorityOf(v.responded())
-	if former[elected] {
-		elected = v.majorityOf(known)
+	onlyNewcomers := true
+	for _, voter := range v.voters[elected] {
+		onlyNewcomers = onlyNewcomers && all.isNewcomer(voter)
+	}
+	if former[elected] || onlyNewcomers {
+		elected = v.majorityOf(all.fewest)
 	}
 	if elected = cmp.Or(elected, current); elected == "" {
 		return "", fmt.Errorf("%w: they name %s", errNoMajority, strings.Join(slices.Sorted(maps.Keys(v.voters)), " and "))

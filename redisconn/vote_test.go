@@ -27,34 +27,42 @@ func TestElect(t *testing.T) {
 		{"former primary, majority of all", "a=former b=former", "now", "former"},
 	} {
 		var v vote
+		all := &roster{fewest: 3}
 		for response := range strings.FieldsSeq(tt.responses) {
 			id, primary, _ := strings.Cut(response, "=")
-			v.add(sentinelView{id: id, primary: primary})
+			v.add(sentinelView{id: id, primary: primary}, all)
 		}
-		got, err := v.elect(tt.current, map[string]bool{"former": true}, 3)
+		got, err := v.elect(tt.current, map[string]bool{"former": true}, all)
 		if got != tt.want || errors.Is(err, errNoMajority) != (tt.want == "") {
 			t.Errorf("%s: got %q, %v, want %q", tt.name, got, err, tt.want)
 		}
 	}
 }
 
-func TestMembers(t *testing.T) {
+func TestRoster(t *testing.T) {
 	t.Parallel()
+	type views = map[string]sentinelView
+	lists := func(peers ...string) sentinelView {
+		return sentinelView{id: strings.Join(peers, " "), peers: peers, peerIDs: peers}
+	}
 	for _, tt := range []struct {
-		name  string
-		views map[string]sentinelView
-		want  string
-		known int
+		name         string
+		views        views
+		want         string
+		most, fewest int
 	}{
-		{"no response yet", nil, "a b", 2},
-		{"two names of one Sentinel", map[string]sentinelView{"a": {id: "1"}, "b": {id: "1"}}, "a b", 1},
-		{"peers", map[string]sentinelView{"a": {id: "1", peers: []string{"ip2", "ip3"}}, "b": {id: "2", remote: "ip2"}}, "a b ip3", 3},
+		{"no response yet", nil, "a b", 2, 2},
+		{"two names of one Sentinel", views{"a": {id: "1"}, "b": {id: "1"}}, "a b", 1, 1},
+		{"peers", views{"a": lists("ip2", "ip3"), "b": {id: "2", remote: "ip2"}}, "a b ip3", 3, 3},
+		{"dead predecessor", views{"a": lists("b", "c", "dead"), "c": lists("a", "b")}, "a b c dead", 4, 3},
+		{"peer that is no longer listed", views{"a": {id: "1"}, "b": {id: "1"}, "c": lists("d", "e")}, "a b c d e", 3, 3},
+		{"restarted pair", views{"a": lists("y"), "b": lists("x"), "c": lists("d", "e", "f", "g")}, "a b c d e f g x y", 5, 5},
 	} {
-		d := sentinelDialer{options: &redis.UniversalOptions{Addrs: []string{"a", "b"}}, views: tt.views}
-		addresses, known, _ := d.members()
-		slices.Sort(addresses)
-		if got := strings.Join(addresses, " "); got != tt.want || known != tt.known {
-			t.Errorf("%s: got %d Sentinels at %q, want %d at %q", tt.name, known, got, tt.known, tt.want)
+		d := sentinelDialer{options: &redis.UniversalOptions{Addrs: []string{"a", "b"}}, views: tt.views, peerReached: true}
+		r := d.roster()
+		slices.Sort(r.addresses)
+		if got := strings.Join(slices.Compact(r.addresses), " "); got != tt.want || r.most != tt.most || r.fewest != tt.fewest {
+			t.Errorf("%s: got %d to %d Sentinels at %q, want %d to %d at %q", tt.name, r.fewest, r.most, got, tt.fewest, tt.most, tt.want)
 		}
 	}
 }

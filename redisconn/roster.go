@@ -1,0 +1,76 @@
+package redisconn
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+// A roster describes the Sentinels, according to their last responses. Their peer lists
+// differ, because a Sentinel lists the dead predecessors of rescheduled peers until it is
+// reset, and a Sentinel that has restarted lists only the peers that it has found since.
+type roster struct {
+	addresses []string // where to poll; may contain duplicates
+	longest   []string // the run IDs in the longest peer list
+
+	// most and fewest count the Sentinels by the longest and the shortest peer list. Neither
+	// is less than the number of distinct configured Sentinels, and fewest ignores the lists
+	// of newcomers.
+	most, fewest int
+}
+
+// roster returns the configured Sentinels, the peers that have responded, and the peers that
+// any of them listed.
+func (d *sentinelDialer) roster() *roster {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r := &roster{}
+	for _, address := range slices.Sorted(maps.Keys(d.views)) { // sorted to break ties consistently
+		view := d.views[address]
+		r.addresses = append(append(r.addresses, address), view.peers...)
+		if len(view.peerIDs) > len(r.longest) {
+			r.longest = view.peerIDs
+		}
+	}
+	shortest := len(r.longest)
+	for _, view := range d.views {
+		if !r.isNewcomer(view) {
+			shortest = min(shortest, len(view.peerIDs))
+		}
+	}
+	ids, resolved := map[string]bool{}, map[string]bool{}
+	for _, address := range d.options.Addrs {
+		view := d.views[address]
+		ids[cmp.Or(view.id, address)], resolved[view.remote] = true, true
+	}
+	// A Sentinel that is configured by name need not be polled by address too, and its
+	// certificate may not allow that.
+	r.addresses = slices.DeleteFunc(r.addresses, func(peer string) bool { return resolved[peer] })
+	r.addresses = append(r.addresses, d.options.Addrs...)
+	r.most, r.fewest = max(len(r.longest)+1, len(ids)), len(ids) // a Sentinel does not list itself
+	// The peers' addresses are useless from behind NAT or a load balancer, where counting them
+	// would rule out every failback.
+	if d.peerReached {
+		r.fewest = max(shortest+1, len(ids))
+	}
+	return r
+}
+
+// isNewcomer reports whether a Sentinel has yet to meet the others: its peer list is shorter
+// than the longest, and shares no Sentinel with that list. Such a Sentinel names the primary
+// of its initial configuration, which may be an empty server.
+func (r *roster) isNewcomer(view sentinelView) bool {
+	shared := func(id string) bool { return slices.Contains(r.longest, id) }
+	return len(view.peerIDs) < len(r.longest) && !slices.ContainsFunc(view.peerIDs, shared)
+}
+
+// forgetSilentPeers drops the last responses of the peers that no longer respond, so that a
+// dead Sentinel is polled only while another lists it. d.turn must be held.
+func (d *sentinelDialer) forgetSilentPeers() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.views, func(address string, _ sentinelView) bool {
+		s := d.sentinels[address]
+		return !slices.Contains(d.options.Addrs, address) && (s == nil || s.failing.Load())
+	})
+}
