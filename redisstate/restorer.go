@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxRemembered limits a Restorer's memory to about 20 MB.
+	// maxRemembered limits what a Restorer adds to the resident memory to about 50 MB.
 	maxRemembered = 80_000
 	syncInterval  = time.Second
 )
