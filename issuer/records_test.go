@@ -177,17 +177,33 @@ func TestRevocationRecords(t *testing.T) {
 	wantRevoked(h.Revoke(ctx, h.caller("orders"), token), audit.Record{ClientID: "orders", Kind: "token", JTI: jti, Subject: "orders"})
 	wantNone(h.Revoke(ctx, h.caller("rival"), token))
 
-	// Revoke a refresh token twice.
+	// Revoke a refresh token twice. The second request may be the retry of one that failed.
 	login := h.login()
 	sid := h.claims(login.AccessToken).SessionID
-	wantRevoked(h.Revoke(ctx, h.caller("login"), login.RefreshToken), audit.Record{ClientID: "login", Kind: "session", SID: sid})
-	wantNone(h.Revoke(ctx, h.caller("login"), login.RefreshToken))
+	wantNone(h.Revoke(ctx, h.caller("rival"), login.RefreshToken))
+	for range 2 {
+		wantRevoked(h.Revoke(ctx, h.caller("login"), login.RefreshToken), audit.Record{ClientID: "login", Kind: "session", SID: sid})
+	}
 
 	// Revoke a session by sid twice.
-	sid = h.claims(h.login().AccessToken).SessionID
-	_, err := h.RevokeSession(ctx, h.caller("admin"), sid, "")
-	wantRevoked(err, audit.Record{ClientID: "admin", Kind: "session", SID: sid})
-	_, err = h.RevokeSession(ctx, h.caller("admin"), sid, "")
+	for _, client := range []string{"admin", "login"} {
+		sid = h.claims(h.login().AccessToken).SessionID
+		for range 2 {
+			_, err := h.RevokeSession(ctx, h.caller(client), sid, "")
+			wantRevoked(err, audit.Record{ClientID: client, Kind: "session", SID: sid})
+		}
+	}
+	_, err := h.RevokeSession(ctx, h.caller("admin"), refresh.NewFamily().SID(), "")
+	wantNone(err)
+
+	// Retrying does not confirm a failed attempt to revoke another client's session.
+	sid = h.claims(h.openSession("rival", issuer.IssueRequest{Subject: "user:alice"}).AccessToken).SessionID
+	h.redis.SetError("LOADING")
+	_, err = h.RevokeSession(ctx, h.caller("login"), sid, "")
+	h.wantCode(t, err, issuer.Unavailable)
+	wantRevoked(nil, audit.Record{ClientID: "login", Kind: "session", SID: sid, Reason: "not confirmed: temporarily_unavailable"})
+	h.redis.SetError("")
+	_, err = h.RevokeSession(ctx, h.caller("login"), sid, "")
 	wantNone(err)
 
 	// Revoke all the sessions that the "login" client created for one subject.

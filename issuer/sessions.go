@@ -21,7 +21,7 @@ func (i *Issuer) ListSessions(ctx context.Context, caller *Caller, r refresh.Lis
 }
 
 // RevokeSession revokes a session and its access tokens, and returns the number of sessions
-// revoked (0 or 1). It does nothing if the session has already expired or been revoked, if
+// revoked (0 or 1). It revokes nothing if the session has already expired or been revoked, if
 // the client may not manage the session, or if subject is set and differs from the
 // session's subject.
 func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject string) (n int, err error) {
@@ -29,11 +29,13 @@ func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject
 	if err != nil {
 		return 0, i.metrics.reject("end_sessions", err)
 	}
-	revoked, err := i.cfg.Sessions.Revoke(ctx, sid, owner)
+	revoked, confirmed, err := i.cfg.Sessions.RevokeOrConfirm(ctx, sid, owner)
 	if revoked {
 		n = 1
 	}
-	if revoked || err != nil { // the revocation may have succeeded despite an error
+	// A revocation may succeed despite an error. Its retry then revokes nothing, but must be
+	// recorded, because only confirmed revocations are repeated after Redis has lost them.
+	if confirmed || err != nil {
 		r := caller.Record
 		r.Kind = "session"
 		r.SID = sid

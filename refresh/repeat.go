@@ -78,13 +78,17 @@ var ErrFutureTime = errors.New("the time of the revocation is more than an hour 
 // RepeatRevokeAll repeats a call to RevokeAll that was made at the given time, so that later
 // logins are unaffected. It reports whether Redis lacked the revocation, and does nothing if
 // all that it covers has expired. RepeatRevokeAll is idempotent.
-func (s *Store) RepeatRevokeAll(ctx context.Context, o Owner, at time.Time) (changed bool, err error) {
+//
+// Redis dated the original by its own clock, so a stored time that is at most tolerance before
+// at is taken for the original and kept. The tolerance must be zero if the stored time could
+// be that of another revocation.
+func (s *Store) RepeatRevokeAll(ctx context.Context, o Owner, at time.Time, tolerance time.Duration) (changed bool, err error) {
 	defer s.measure("revoke", s.cfg.Now(), &err)
 	if o == (Owner{}) {
 		return false, errNoOwner
 	}
 	keys := []string{s.keyspace.revokedBefore(o), s.keyspace.index(o)}
-	result, err := s.runDurably(ctx, repeatTimeScript, keys, s.revokedBeforeTTL().Milliseconds(), at.UnixMilli()).Int()
+	result, err := s.runDurably(ctx, repeatTimeScript, keys, s.revokedBeforeTTL().Milliseconds(), at.UnixMilli(), tolerance.Milliseconds()).Int()
 	if result < 0 {
 		return false, ErrFutureTime
 	}

@@ -238,9 +238,9 @@ func TestLogoutWhileRedisIsEmpty(t *testing.T) {
 	revoked := f.createTarget()
 	restore := f.backUp()
 	f.must(f.harness.Redis.FlushAll(f.ctx()).Err())
-	for _, want := range []string{revoked.sid, ""} { // the caller writes a record for each sid
-		if sid, err := f.store.RevokeToken(f.ctx(), revoked.newest, client); sid != want || err != nil {
-			t.Fatalf("RevokeToken = %q, %v, want %q", sid, err, want)
+	for range 2 { // the caller writes a record for each sid
+		if sid, err := f.store.RevokeToken(f.ctx(), revoked.newest, client); sid != revoked.sid || err != nil {
+			t.Fatalf("RevokeToken = %q, %v, want %q", sid, err, revoked.sid)
 		}
 	}
 	f.sync(0)
@@ -330,7 +330,7 @@ func TestRepeatRevokeAll(t *testing.T) {
 	owner := refresh.Owner{Subject: subject}
 	repeat := func(at time.Time, want bool, wantErr error) {
 		t.Helper()
-		if changed, err := f.store.RepeatRevokeAll(f.ctx(), owner, at); changed != want || !errors.Is(err, wantErr) {
+		if changed, err := f.store.RepeatRevokeAll(f.ctx(), owner, at, 0); changed != want || !errors.Is(err, wantErr) {
 			t.Fatalf("RepeatRevokeAll = %v, %v, want %v, %v", changed, err, want, wantErr)
 		}
 	}
@@ -350,7 +350,7 @@ func TestRepeatRevokeAll(t *testing.T) {
 	if ttl := f.harness.Redis.PTTL(f.ctx(), "signet:nu:"+hashTag(subject)).Val(); ttl != 72*time.Hour {
 		t.Errorf("got TTL %v, want the lifetime that the sessions started with", ttl)
 	}
-	if _, err := f.store.RepeatRevokeAll(f.ctx(), refresh.Owner{}, at); err == nil {
+	if _, err := f.store.RepeatRevokeAll(f.ctx(), refresh.Owner{}, at, 0); err == nil {
 		t.Error("an empty owner was accepted")
 	}
 	f.configure(func(c *refresh.Config) { c.ReplicasAck = 1 })

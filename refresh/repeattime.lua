@@ -1,6 +1,6 @@
 -- Repeats a revocation by raising a revoked-before time to its original value.
 -- KEYS[1]: the revoked-before key. KEYS[2]: the owner's index, only for RepeatRevokeAll.
--- ARGV: the TTL and the original time, both in ms.
+-- ARGV, in ms: the TTL, the original time and, only with KEYS[2], the tolerance.
 -- Returns 1 if it raised the time, 0 if there was no need, and -1 if the time is invalid.
 local clock = redis.call('TIME')
 local now = tonumber(clock[1]) * 1000 + math.floor(tonumber(clock[2]) / 1000)
@@ -14,6 +14,7 @@ if KEYS[2] then
   -- revokedbefore.lua). Write even an unchanged time, so that WAIT has a write to wait for.
   ttl = math.max(at + ttl - now, redis.call('PTTL', KEYS[2]))
   if ttl <= 0 then return 0 end
+  if old >= at - tonumber(ARGV[3]) then at = old end
 elseif old >= at then
   return 0
 end

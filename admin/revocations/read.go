@@ -6,7 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"signet/admin/auditor/logscan"
@@ -45,6 +48,9 @@ type Revocation struct {
 	Time     time.Time
 	Location logscan.Location
 	Reason   string // why it was not confirmed; see [Plan.Unconfirmed]
+
+	replica   string
+	tolerance time.Duration // see [refresh.Store.RepeatRevokeAll]
 }
 
 // A Plan holds the revocations of a period.
@@ -56,45 +62,53 @@ type Plan struct {
 	Unconfirmed []Revocation
 	// Problems lists the reasons why revocations may be missing from the plan.
 	Problems []string
-	// Replicas describes the replicas and commands whose records were read.
+	// Replicas describes the replicas and commands whose records were used.
 	Replicas []records.Replica
+	// Foreign holds the replicas of other deployments, whose records were skipped. Each value
+	// is a transit key that the replica used.
+	Foreign map[string]string
 }
 
 func (p *Plan) addProblem(format string, args ...any) {
 	p.Problems = append(p.Problems, fmt.Sprintf(format, args...))
 }
 
-// Read returns the revocations that were recorded at or after since. A revocation dated after
-// latest is a problem, because repeating it would end logins that came after the original.
-func Read(ctx context.Context, source logscan.Source, since, latest time.Time) (*Plan, error) {
-	p := &Plan{}
-	index := map[Target]int{} // into p.Confirmed
+// A Query selects the revocations of one deployment in one period.
+type Query struct {
+	Since, Now time.Time
+	ClockSkew  time.Duration
+	MACKey     string   // the deployment's refresh token MAC key
+	Rings      []string // the names of its key rings
+}
+
+// Read returns the deployment's revocations that were recorded at or after q.Since.
+func Read(ctx context.Context, source logscan.Source, q *Query) (*Plan, error) {
+	p := &Plan{Foreign: map[string]string{}}
+	var all []Revocation
+	usesMACKey := map[string]bool{} // by replica
 	hasRecords := map[string]bool{}
 	onProblem := func(problem records.Problem) {
 		// Only a break is dated by the record that follows it. The other problems may be
 		// later than their time.
-		if problem.Kind != records.BrokenChain || !problem.Time.Before(since) {
+		if problem.Kind != records.BrokenChain || !problem.Time.Before(q.Since) {
 			p.addProblem("%s: %s", problem.Location, problem.Description)
 		}
 	}
 	summary, err := records.Read(ctx, source, onProblem, func(r *records.Record) error {
 		hasRecords[r.File] = true
-		rev := Revocation{Target: targetOf(r), Time: r.Time, Location: r.Location, Reason: string(r.Reason)}
-		switch i, known := index[rev.Target]; {
-		case r.Time.Before(since):
-		case r.Event == audit.EventLost:
+		switch target := targetOf(r); {
+		case r.Event == audit.EventDerived:
+			// Commands never derive from the MAC key, so a removed ring would make them look foreign.
+			replica, key := string(r.Replica), string(r.Ring)
+			if key == q.MACKey {
+				usesMACKey[replica] = true
+			} else if !slices.Contains(q.Rings, key) && !strings.HasSuffix(replica, audit.CommandsSuffix) {
+				p.Foreign[replica] = key
+			}
+		case r.Event == audit.EventLost && !r.Time.Before(q.Since):
 			p.addProblem("%s: replica %s lost records that it could not write", r.Location, r.Replica)
-		case rev.Target == Target{}:
-		case rev.Reason != "":
-			p.Unconfirmed = append(p.Unconfirmed, rev)
-		case r.Time.After(latest):
-			p.addProblem("%s: a revocation is dated in the future (%s) and is not repeated; check the clocks of this host and of replica %s",
-				r.Location, r.Time.Format(time.RFC3339), r.Replica)
-		case !known:
-			index[rev.Target] = len(p.Confirmed)
-			p.Confirmed = append(p.Confirmed, rev)
-		case r.Time.After(p.Confirmed[i].Time):
-			p.Confirmed[i] = rev
+		case target != Target{} && !r.Time.Before(q.Since.Add(-2*q.ClockSkew)): // see setTolerances
+			all = append(all, Revocation{Target: target, Time: r.Time, Location: r.Location, Reason: string(r.Reason), replica: string(r.Replica)})
 		}
 		return nil
 	})
@@ -112,13 +126,56 @@ func Read(ctx context.Context, source logscan.Source, since, latest time.Time) (
 	if summary.Torn > 0 {
 		p.addProblem("%s incomplete, because of a crash or a truncated copy", grouped.Plural(summary.Torn, "record is", "records are"))
 	}
-	p.Replicas = summary.Replicas
+	maps.DeleteFunc(p.Foreign, func(replica, _ string) bool { return usesMACKey[replica] })
+	all = slices.DeleteFunc(all, func(rev Revocation) bool { return p.Foreign[rev.replica] != "" })
+	p.addRevocations(all, q)
+	p.setTolerances(all, q.ClockSkew)
+	p.Replicas = slices.DeleteFunc(summary.Replicas, func(r records.Replica) bool { return p.Foreign[r.Name] != "" })
 	for _, replica := range p.Replicas {
-		if replica.OlderRecordsNote != "" && replica.From.After(since) {
-			p.addProblem("%s; provide records that begin before %s", replica.OlderRecordsNote, since.UTC().Format(time.RFC3339))
+		if replica.OlderRecordsNote != "" && replica.From.After(q.Since) {
+			p.addProblem("%s; provide records that begin before %s", replica.OlderRecordsNote, q.Since.UTC().Format(time.RFC3339))
 		}
 	}
 	return p, nil
+}
+
+// addRevocations adds the revocations of q's period. One that is dated in the future is a
+// problem, because repeating it would end logins that came after the original.
+func (p *Plan) addRevocations(all []Revocation, q *Query) {
+	index := map[Target]int{} // into p.Confirmed
+	for _, rev := range all {
+		switch i, known := index[rev.Target]; {
+		case rev.Time.Before(q.Since):
+		case rev.Reason != "":
+			p.Unconfirmed = append(p.Unconfirmed, rev)
+		case rev.Time.After(q.Now.Add(q.ClockSkew)):
+			p.addProblem("%s: a revocation is dated in the future (%s) and is not repeated; check the clocks of this host and of replica %s",
+				rev.Location, rev.Time.Format(time.RFC3339), rev.replica)
+		case !known:
+			index[rev.Target] = len(p.Confirmed)
+			p.Confirmed = append(p.Confirmed, rev)
+		case rev.Time.After(p.Confirmed[i].Time):
+			p.Confirmed[i] = rev
+		}
+	}
+}
+
+// setTolerances lets a time in Redis that is within skew of a record stand for that record's
+// revocation. If another record of the target is within twice skew, the stored time could be
+// that record's instead, so the tolerance stays zero. Unconfirmed attempts count too, because
+// they may have reached Redis.
+func (p *Plan) setTolerances(all []Revocation, skew time.Duration) {
+	times := map[Target][]time.Time{}
+	for _, rev := range all {
+		times[rev.Target] = append(times[rev.Target], rev.Time)
+	}
+	for i := range p.Confirmed {
+		rev := &p.Confirmed[i]
+		nearby := slices.DeleteFunc(times[rev.Target], func(t time.Time) bool { return t.Sub(rev.Time).Abs() > 2*skew })
+		if len(nearby) == 1 {
+			rev.tolerance = skew
+		}
+	}
 }
 
 // hasOnlyOtherLines tells a wrong file from one that is empty or repeats another file's

@@ -52,7 +52,7 @@ func (r *Repeater) repeat(ctx context.Context, rev *Revocation) (err error) {
 	case rev.SID != "":
 		_, err = r.Sessions.Revoke(ctx, rev.SID, refresh.Owner{})
 	default:
-		_, err = r.Sessions.RepeatRevokeAll(ctx, rev.Owner, rev.Time)
+		_, err = r.Sessions.RepeatRevokeAll(ctx, rev.Owner, rev.Time, rev.tolerance)
 	}
 	return err
 }

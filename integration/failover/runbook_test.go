@@ -121,8 +121,8 @@ func TestLongRestoreRedisRunbook(t *testing.T) {
 			confirmed++
 		}
 	}
-	if want := len(revoked) - len(byCommand); confirmed != want {
-		t.Errorf("got %d revocation records, want one for each of the %d revocations", confirmed, want)
+	if want := len(revoked) - len(byCommand) + len(whileEmpty); confirmed != want {
+		t.Errorf("got %d revocation records, want one for each of the %d requests", confirmed, want)
 	}
 	for _, program := range auditors {
 		t.Run(filepath.Base(program), func(t *testing.T) {

@@ -152,7 +152,7 @@ func restoreRevocations(ctx context.Context, client redis.UniversalClient) error
 	_, tokenErr := store.RevokeToken(ctx, token, clientID)
 	_, _, ownerErr := store.RevokeAll(ctx, refresh.Owner{Subject: id})
 	_, logoutErr := store.RevokeLogin(ctx, "login:"+id, time.Now())
-	_, repeatErr := store.RepeatRevokeAll(ctx, refresh.Owner{ClientID: id}, time.Now())
+	_, repeatErr := store.RepeatRevokeAll(ctx, refresh.Owner{ClientID: id}, time.Now(), 0)
 	err = errors.Join(tokenErr, ownerErr, logoutErr, repeatErr, state.Denied.Deny(ctx, id, time.Minute),
 		client.Set(ctx, "signet:s:"+id, record, time.Minute).Err(), client.PExpire(ctx, "signet:jti:"+id, 0).Err())
 	if n := restorer.Sync(ctx); n > 0 {

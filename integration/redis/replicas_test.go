@@ -24,7 +24,7 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 	store := newStore(client, replicasAck)
 	denylist := redisstate.New(redisstate.StateConfig{Redis: client, ReplicasAck: replicasAck}).Denied
 	firstToken, firstSession := mustLogin(t, store)
-	secondToken, _ := mustLogin(t, store)
+	secondToken, secondSession := mustLogin(t, store)
 	_, thirdSession := mustLogin(t, store)
 	revocations := map[string]func(context.Context) error{ // keyed by what is revoked
 		"a session": func(ctx context.Context) error {
@@ -32,11 +32,17 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 			return err
 		},
 		"a refresh token": func(ctx context.Context) error {
-			_, err := store.RevokeToken(ctx, secondToken, clientID)
+			sid, err := store.RevokeToken(ctx, secondToken, clientID)
+			if err == nil && sid != secondSession.SID {
+				t.Errorf("a successful retry returned sid %q, want %q for its record", sid, secondSession.SID)
+			}
 			return err
 		},
 		"a session on behalf of its client": func(ctx context.Context) error {
-			_, err := store.Revoke(ctx, thirdSession.SID, refresh.Owner{ClientID: clientID})
+			_, confirmed, err := store.RevokeOrConfirm(ctx, thirdSession.SID, refresh.Owner{ClientID: clientID})
+			if confirmed != (err == nil) {
+				t.Errorf("got confirmed = %t with error %v", confirmed, err)
+			}
 			return err
 		},
 		"all sessions of a subject": func(ctx context.Context) error {

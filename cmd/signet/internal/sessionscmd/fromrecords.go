@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -34,6 +35,8 @@ func (o *revokeOptions) validateFromRecords() error {
 
 var errIncomplete = errors.New("the records are incomplete, so revoked sessions may still be active; run the command again with complete records, or log out all users with `signet sessions revoke --client ID` for each client")
 
+var errForeign = errors.New("records of another deployment were skipped; check --config, and run the command again with only this deployment's records")
+
 func runFromRecords(cmd *cobra.Command, o *revokeOptions) error {
 	since, err := cli.ParseTime("since", o.since)
 	if err != nil {
@@ -52,7 +55,9 @@ func runFromRecords(cmd *cobra.Command, o *revokeOptions) error {
 	}
 	defer s.redis.Close() //nolint:errcheck // write errors were already reported
 	source := cli.LogSource(cmd, files, "issuance records", &cli.Progress{Out: cmd.ErrOrStderr()})
-	plan, err := revocations.Read(cmd.Context(), source, since, time.Now().Add(s.cfg.Keys.ClockSkew))
+	plan, err := revocations.Read(cmd.Context(), source, &revocations.Query{
+		Since: since, Now: time.Now(), ClockSkew: s.cfg.Keys.ClockSkew, MACKey: s.cfg.Refresh.MACKey, Rings: s.cfg.RingNames(),
+	})
 	if err != nil {
 		return fmt.Errorf("%w; no changes were made", err)
 	}
@@ -60,6 +65,9 @@ func runFromRecords(cmd *cobra.Command, o *revokeOptions) error {
 	var incomplete error
 	if len(plan.Problems) > 0 {
 		incomplete = errIncomplete
+	}
+	if len(plan.Foreign) > 0 {
+		incomplete = errors.Join(errForeign, incomplete)
 	}
 	if o.DryRun {
 		return incomplete
@@ -115,6 +123,9 @@ func printPlan(cmd *cobra.Command, plan *revocations.Plan, since time.Time, list
 	// An idle replica writes no records, so this does not prove that any are missing.
 	if !slices.ContainsFunc(plan.Replicas, func(r records.Replica) bool { return !isCommand(r) && !r.To.Before(since) }) {
 		cmd.PrintErrln("warning: no replica has records after --since; unless all replicas were idle, add each replica's current file")
+	}
+	for _, name := range slices.Sorted(maps.Keys(plan.Foreign)) {
+		cmd.PrintErrf("warning: replica %q belongs to another deployment and is skipped: it uses the transit key %q, and never the configured refresh.mac_key\n", name, plan.Foreign[name])
 	}
 	for _, problem := range plan.Problems {
 		cmd.PrintErrf("warning: %s\n", cli.Sanitize(problem))

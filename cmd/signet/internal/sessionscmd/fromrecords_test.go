@@ -120,6 +120,89 @@ func TestFromRecordsUsesLatestTimeAndWritesOneRecord(t *testing.T) {
 	}
 }
 
+// Redis dates a revocation by its own clock, which may be behind the replica's.
+func TestFromRecordsKeepsTimeThatRedisHas(t *testing.T) {
+	const skew = 5 * time.Second // the default
+	revocation := audit.Record{Event: audit.EventRevoked, Subject: "user:alice"}
+	for name, c := range map[string]struct {
+		stored  time.Duration // how long before the record Redis stored a revocation
+		other   audit.Record
+		otherAt time.Duration // how long before the record other was written
+		ended   bool          // whether a login that follows the stored time ends
+	}{
+		"nothing lost":             {stored: time.Second},
+		"at the limit":             {stored: skew},
+		"beyond the limit":         {stored: skew + time.Millisecond, ended: true},
+		"second of two lost":       {2 * time.Second, revocation, time.Second, true},
+		"first is before --since":  {skew, revocation, 2 * skew, true},
+		"first is unconfirmed":     {2 * time.Second, audit.Record{Event: audit.EventRevoked, Subject: "user:alice", Reason: "not confirmed"}, time.Second, true},
+		"first is long before":     {time.Second, revocation, 2*skew + time.Millisecond, false},
+		"first is of another user": {time.Second, audit.Record{Event: audit.EventRevoked, Subject: "user:bob"}, time.Second, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSessionsFixture(t)
+			at := time.Now().Add(-time.Minute).Truncate(time.Second)
+			f.redis.SetTime(at.Add(-c.stored))
+			if _, _, err := f.store.RevokeAll(t.Context(), refresh.Owner{Subject: "user:alice"}); err != nil {
+				t.Fatal(err)
+			}
+			token, _ := f.login("user:alice", "login", "")
+			f.redis.SetTime(time.Now())
+			chain := newChain()
+			if c.otherAt > 0 {
+				chain.Add(at.Add(-c.otherAt), c.other)
+			}
+			chain.Add(at, revocation)
+			f.fromRecords(clitest.ExitOK, chain, "--since", at.Add(-2*time.Second).Format(time.RFC3339))
+			if active := f.isActive(token); active == c.ended {
+				t.Errorf("got active = %t", active)
+			}
+		})
+	}
+}
+
+func TestFromRecordsSkipsOtherDeployments(t *testing.T) {
+	for name, c := range map[string]struct {
+		replica string
+		keys    []string // of its derivations
+		foreign bool
+	}{
+		"another MAC key":         {"b", []string{"shop-refresh"}, true},
+		"and a ring of ours":      {"b", []string{"shop-refresh", "es"}, true},
+		"no derivations":          {"b", nil, false},
+		"only a configured ring":  {"b", []string{"es"}, false},
+		"a removed ring":          {"b", []string{"removed", "signet-refresh", "removed"}, false},
+		"commands of an old ring": {"b" + audit.CommandsSuffix, []string{"removed"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSessionsFixture(t)
+			alice, _ := f.login("user:alice", "login", "")
+			bob, _ := f.login("user:bob", "login", "")
+			ours, other := newChain(), &recordstest.Chain{Replica: c.replica}
+			ours.Add(time.Now(), audit.Record{Event: audit.EventRevoked, Subject: "user:alice"})
+			started := time.Now().Add(-2 * time.Hour) // before --since
+			other.Add(started, audit.Record{Event: audit.EventStart})
+			for _, key := range c.keys {
+				other.Add(started, audit.Record{Event: audit.EventDerived, Ring: key, KeyVersion: 1})
+			}
+			for _, user := range []string{"user:alice", "user:bob"} {
+				other.Add(time.Now(), audit.Record{Event: audit.EventRevoked, Subject: user})
+			}
+			code, want := clitest.ExitOK, []string(nil)
+			if c.foreign {
+				code, want = clitest.ExitFailed, []string{`replica "b" belongs to another deployment`, `"shop-refresh"`, "check --config"}
+			}
+			file := testutil.TempFile(t, "other", other.Text())
+			f.fromRecords(code, ours, file, "--dry-run")
+			_, stderr := f.fromRecords(code, ours, file)
+			clitest.WantContains(t, stderr, want...)
+			if f.isActive(alice) || f.isActive(bob) != c.foreign || strings.Contains(stderr, "log out all users") {
+				t.Errorf("got active = %t for alice and %t for bob, and stderr %q", f.isActive(alice), f.isActive(bob), stderr)
+			}
+		})
+	}
+}
+
 // Incomplete records fail the command, but the revocations that they show are still repeated.
 func TestFromRecordsWithIncompleteRecords(t *testing.T) {
 	recent, old := time.Now().Add(-time.Minute), time.Now().Add(-2*time.Hour)
