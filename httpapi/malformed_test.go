@@ -135,7 +135,8 @@ func (s *testServer) badForms(endpoint string) []badRequest {
 
 	// These requests send credentials in the form, in addition to valid Basic credentials.
 	secret := s.secrets["login"]
-	addBody("secret in both the header and the form", goodForm+"&client_id=login&client_secret="+secret)
+	addBody("same secret with a different ID", goodForm+"&client_id=orders&client_secret="+secret)
+	addBody("same secret with an assertion", goodForm+"&client_secret="+secret+formAssertion("workload-token:login"))
 	addBody("different secret in the form", goodForm+"&client_secret=wrong")
 	addBody("different ID in the form", goodForm+"&client_id=orders")
 
@@ -395,7 +396,7 @@ var malformedIssueBodies = []string{
 	`{"subject":"user:alice","claims":{"sub":"x"}}`, `{"subject":"user:alice","claims":{"exp":99999999999}}`, `{"subject":"user:alice","claims":{"":1}}`,
 	`{"subject":"user:alice","claims":{"tenant":"\ud800"}}`, `{"subject":"user:alice","claims":{"tenant":}}`, `{"subject":"user:alice","claims":{"tenant":1e999999}}`,
 	`{"subject":"user:alice","claims":{"tenant":` + strings.Repeat("[", 30_000) + strings.Repeat("]", 30_000) + `}}`,
-	`{"subject":"user:alice","claims":{"tenant":"` + strings.Repeat("x", 5000) + `"}}`,
+	`{"subject":"user:alice","claims":{"tenant":"` + strings.Repeat("x", 9000) + `"}}`,
 
 	`{"subject":"user:alice","ttl":300}`, `{"subject":"user:alice","ttl":"300"}`, `{"subject":"user:alice","ttl":"-5m"}`, `{"subject":"user:alice","ttl":"0s"}`,
 	`{"subject":"user:alice","ttl":"1ms"}`, `{"subject":"user:alice","ttl":"2h"}`, `{"subject":"user:alice","ttl":"9999999h"}`,

@@ -166,3 +166,40 @@ func TestLogoutOfFormerSubjectDoesNotWarn(t *testing.T) {
 		}
 	}
 }
+
+// Some HTTP clients and proxies frame a request without content as an empty chunked body.
+func TestEmptyChunkedBodyIsNoBody(t *testing.T) {
+	t.Parallel()
+	s := newTestServer(t)
+	for line, client := range map[string]string{
+		"GET /v1/sessions?subject=user:alice":            "login",
+		"DELETE /v1/sessions?subject=user:alice":         "login",
+		"DELETE /v1/sessions/" + strings.Repeat("A", 22): "login",
+		"POST /v1/jwts/release-bot":                      "release",
+	} {
+		head := line + " HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nAuthorization: " + basicAuth(client, s.secrets[client]) + "\r\n\r\n"
+		for body, want := range map[string]int{"0\r\n\r\n": 200, "1\r\nx\r\n0\r\n\r\n": 400, "not a chunk\r\n": 400} {
+			if got := s.sendRaw(head + body); got.status != want {
+				t.Errorf("%s with %q: got status %d, want %d", line, body, got.status, want)
+			}
+		}
+	}
+}
+
+// axios sends "user:John Smith" as user:John+Smith, which is also how a caller that encodes
+// nothing sends a subject with a plus.
+func TestLogoutOfSubjectWithSpace(t *testing.T) {
+	t.Parallel()
+	s := newTestServer(t)
+	s.send(s.tokensRequest("login", `{"subject":"user:John Smith","refresh":true}`))
+	for _, subject := range []string{"user:John+Smith", "user:+15550100", "user:ab+cd"} {
+		w := s.sendEmpty("login", http.MethodDelete, "/v1/sessions?subject="+subject)
+		if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "paramsSerializer") {
+			t.Errorf("%s: got status %d, want 400 and the remedy for axios: %s", subject, w.Code, w.Body)
+		}
+	}
+	const asURLSearchParams = "subject=user%3AJohn+Smith"
+	if w := s.sendEmpty("login", http.MethodDelete, "/v1/sessions?"+asURLSearchParams); jsonBody(t, w)["revoked"] != 1.0 {
+		t.Errorf("got %s, want one revoked session", w.Body)
+	}
+}
