@@ -14,7 +14,7 @@ func TestOwnClaims(t *testing.T) {
 		"registered claim":           {settings: grants + "own_claims: {sub: admin}", wantErr: "own_claims.sub: is a registered claim"},
 		"null value":                 {settings: grants + "own_claims: {tenant: null}", wantErr: "own_claims.tenant: has no value"},
 		"octal number":               {settings: grants + "own_claims: {branch: 0123}", wantErr: "own_claims: 0123 would become 83 in the token"},
-		"too large":                  {settings: grants + "own_claims: {a: " + strings.Repeat("x", 5000) + "}", wantErr: "own_claims: is larger than 4096 bytes"},
+		"too large":                  {settings: grants + "own_claims: {a: " + strings.Repeat("x", 9000) + "}", wantErr: "own_claims: is larger than 8192 bytes"},
 		"nested too deeply":          {settings: grants + "own_claims: " + strings.Repeat("{a: ", 17) + "1" + strings.Repeat("}", 17), wantErr: "own_claims: is nested too deeply"},
 		"not a mapping":              {settings: grants + "own_claims: acme", wantErr: "own_claims: expected a mapping, got a string"},
 	} {
@@ -35,5 +35,18 @@ func TestOwnClaims(t *testing.T) {
 				t.Errorf("unexpected OwnClaims: %s", client.OwnClaims)
 			}
 		})
+	}
+}
+
+// The conversion from YAML to JSON escapes &, which must not count against the limit.
+func TestOwnClaimsLimitIgnoresEscapes(t *testing.T) {
+	t.Parallel()
+	value := `"` + strings.Repeat("x&", 4000) + `"`
+	registry, err := open(t, "clients: [{id: x, audiences: [y], grants: [client_credentials], own_claims: {a: "+value+"}}]\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if client, _ := registry.Lookup("x"); string(client.OwnClaims["a"]) != value {
+		t.Errorf("got %.40s, want %.40s", client.OwnClaims["a"], value)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"signet/audit"
 	"signet/httpapi"
 	"signet/signer/signertest"
+	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -132,6 +133,33 @@ func TestRefreshTokenCauses(t *testing.T) {
 	s.wantCause("introspection", "revoked")
 	s.post("login", "/oauth2/token", "grant_type", "refresh_token", "refresh_token", token)
 	s.wantCause("refresh", "revoked")
+}
+
+func TestRefreshCausesAfterEntryChanges(t *testing.T) {
+	t.Parallel()
+	s := newFederationServer(t)
+	const entry = `grants: [issue, refresh_token], subjects: ["user:*"], scopes: [profile]`
+	for want, c := range map[string]struct{ old, new, logged string }{
+		"audience_not_allowed": {api, "https://orders.example.com", api},
+		"scope_not_allowed":    {"profile", "account", "profile"},
+		"subject_not_allowed":  {"user:*", "customer:*", "subjects"},
+	} {
+		s.setClients(map[string]string{"login": entry})
+		_, token := s.login()
+		testutil.WriteFile(t, s.clientsPath, strings.ReplaceAll(string(testutil.ReadFile(t, s.clientsPath)), c.old, c.new))
+		if err := s.clients.Reload(); err != nil {
+			t.Fatal(err)
+		}
+		unknown := s.refresh("login", "sgr_x").Body.String()
+		if got := s.refresh("login", token).Body.String(); got != unknown {
+			t.Errorf("%s: got %s, want the response for any invalid refresh token", want, got)
+		}
+		s.wantCause("refresh", want)
+		lines := s.accessLog()
+		if logged := fmt.Sprint(lines[len(lines)-1]["error"]); !strings.Contains(logged, c.logged) || strings.Contains(logged, "already used") {
+			t.Errorf("%s: logged %q, want only the real cause, with %s", want, logged, c.logged)
+		}
+	}
 }
 
 func TestExternalTokenCauses(t *testing.T) {

@@ -95,7 +95,7 @@ func newHarness(t *testing.T, changes ...func(*issuer.Config)) *harness {
 	}
 	h.store = refreshtest.New(refresh.Config{
 		Redis: redisClient, Timeout: 10 * time.Second, Keys: h.macKeys, Grace: grace, Idle: idle, Absolute: absolute,
-		ClockSkew: skew, Now: h.clock, Logger: slog.New(slog.DiscardHandler),
+		ClockSkew: skew, Now: h.clock, Logger: slog.New(slog.DiscardHandler), Registerer: h.metrics,
 		PolicyFor: func(clientID string) refresh.SessionPolicy {
 			if clientID == "phone" {
 				return refresh.SessionPolicy{Idle: absolute, Grace: absolute, LostAfter: grace}

@@ -1,6 +1,7 @@
 package issuer
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
@@ -8,9 +9,8 @@ import (
 )
 
 // errGrantNoLongerAllowed indicates that the client's policy no longer allows any of the
-// granted scopes, or any of the granted audiences. A refresh returns this error as is. A
-// token exchange substitutes a different error, because it involves no refresh token.
-var errGrantNoLongerAllowed = invalidRefreshTokenError(nil)
+// granted scopes, or any of the granted audiences. Each grant substitutes its own error.
+var errGrantNoLongerAllowed = errors.New("the client's policy allows nothing that was granted")
 
 // exceedsGrantError rejects a requested value. The allowed argument lists those of the
 // granted values that the client's policy allows.

@@ -3,6 +3,8 @@ package issuer
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"strings"
 	"time"
 
 	"signet/clients"
@@ -25,10 +27,11 @@ func (i *Issuer) refreshWithClaims(ctx context.Context, caller *Caller, r TokenR
 			return nil, err
 		}
 	}
-	if err := checkCustomClaims(caller.Client, claims); err != nil {
+	custom, err := customClaims(caller.Client, claims)
+	if err != nil {
 		return nil, err
 	}
-	return i.refresh(ctx, caller, r, claims)
+	return i.refresh(ctx, caller, r, custom)
 }
 
 // refresh issues a new access token and rotates the session's refresh token (RFC 6749
@@ -44,7 +47,7 @@ func (i *Issuer) refresh(ctx context.Context, caller *Caller, r TokenRequest, cu
 	if err != nil {
 		return nil, err
 	}
-	claims, err := i.sessionClaims(caller.Client, attempt.Session, r)
+	claims, err := i.sessionClaims(caller.Client, attempt, r)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +57,7 @@ func (i *Issuer) refresh(ctx context.Context, caller *Caller, r TokenRequest, cu
 	d.setIssuedAt(i.cfg.Now())
 	d.capExpiry(attempt.Session.ExpiresAt)
 	if d.expiresImmediately() {
-		return nil, invalidRefreshTokenError(nil)
+		return nil, invalidRefreshTokenError(attempt.Reject(refresh.CauseExpired))
 	}
 	response, err := i.sign(ctx, &d)
 	if err != nil {
@@ -77,7 +80,8 @@ var errIssuerRejected = &Error{
 // may have changed since the session began. It drops scopes and audiences that are no
 // longer allowed. It rejects the refresh token if no scope or no audience remains, or if
 // the client may no longer issue tokens for the subject.
-func (i *Issuer) sessionClaims(client *clients.Client, session refresh.Session, r TokenRequest) (signer.Claims, error) {
+func (i *Issuer) sessionClaims(client *clients.Client, attempt *refresh.Attempt, r TokenRequest) (signer.Claims, error) {
+	session := &attempt.Session
 	err := i.checkSubject(session.Subject)
 	if err == nil && !client.IsFederatedSubject(session.Subject) {
 		err = checkSubjectAllowed(client, session.Subject)
@@ -86,13 +90,22 @@ func (i *Issuer) sessionClaims(client *clients.Client, session refresh.Session, 
 		return signer.Claims{}, errIssuerRejected
 	}
 	if err != nil {
-		return signer.Claims{}, invalidRefreshTokenError(err)
+		return signer.Claims{}, sessionNotAllowedError(attempt.Reject(refresh.CauseSubject),
+			"the client's entry no longer allows the session's subject: it fits neither subjects nor users, or has become a client ID")
 	}
 	scope, err := narrowScope(client, session.Scope, r.Scope)
+	if errors.Is(err, errGrantNoLongerAllowed) {
+		err = sessionNotAllowedError(attempt.Reject(refresh.CauseScope),
+			"the client's entry no longer allows any of the session's scopes (%.200s); restore one to keep such sessions", session.Scope)
+	}
 	if err != nil {
 		return signer.Claims{}, err
 	}
 	audience, err := narrowAudience(client, session.Audience, r.Audience)
+	if errors.Is(err, errGrantNoLongerAllowed) {
+		err = sessionNotAllowedError(attempt.Reject(refresh.CauseAudience),
+			"the client's entry no longer allows any of the session's audiences (%.200s); restore one to keep such sessions", strings.Join(session.Audience, " "))
+	}
 	if err != nil {
 		return signer.Claims{}, err
 	}

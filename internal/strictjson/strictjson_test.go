@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -229,6 +230,28 @@ func FuzzAppendStrings(f *testing.F) {
 		}
 		if bytes.ContainsAny(array, "\r\n\x00") {
 			t.Errorf("%q contains a line break or NUL", array)
+		}
+	})
+}
+
+// Compacting must not change a value or lengthen it, because a limit counts the result.
+func FuzzCompact(f *testing.F) {
+	for _, seed := range []string{
+		` { "b" : [ 1.50 , 12345678901234567890123 , -0 , 1E+2 ] , "\u0061" : null } `, `"\/\u003c\ud83d\ude00\u0022\u000a\u0000"`, "\"<\u2028\x7f\"", `"\ud800"`, `{"a":1,"a":2}`, `[1,`,
+	} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, value []byte) {
+		compact := strictjson.Compact(value)
+		decode := func(text []byte) (v any) {
+			decoder := json.NewDecoder(bytes.NewReader(text))
+			decoder.UseNumber()
+			_ = decoder.Decode(&v) // nil if text is invalid
+			return v
+		}
+		sameVerdict := (strictjson.Check(compact, maxDepth) == nil) == (strictjson.Check(value, maxDepth) == nil)
+		if len(compact) > len(value) || !sameVerdict || !reflect.DeepEqual(decode(compact), decode(value)) {
+			t.Errorf("%q became %q", value, compact)
 		}
 	})
 }
