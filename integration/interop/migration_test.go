@@ -1,13 +1,10 @@
 package interop
 
 import (
-	"crypto/rand"
-	"crypto/rsa"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"os"
 	"os/exec"
@@ -31,25 +28,10 @@ import (
 func TestMigration(t *testing.T) {
 	t.Parallel()
 	m := newMigration(t)
-	cachingAPI := &cachingVerifier{address: m.issuer + "/keys.json"}
+	cachingAPI := &cachingVerifier{address: m.issuer + certsPath}
 	cachingAPI.readKeys(t)
-	// go-oidc reads the list of supported algorithms only at startup, so an API cannot
-	// accept ES256 tokens until it is restarted (see docs/key-rotation.md).
-	verifyNeverRestarted, verifyRestarted := newGoOIDC(t, m.issuer), newGoOIDC(t, m.issuer)
-	m.verifiers = []example{
-		{name: "long JWKS cache", try: cachingAPI.verify},
-		{name: "go-oidc", try: func(token string) error { return verifyRestarted(token) }},
-		{name: "go-oidc, never restarted, without ES256", try: func(token string) error {
-			if strings.HasPrefix(token, es256HeaderPrefix) {
-				return nil
-			}
-			return verifyNeverRestarted(token)
-		}},
-	}
-	m.run(t, func() {
-		cachingAPI.readKeys(t)
-		verifyRestarted = newGoOIDC(t, m.issuer)
-	})
+	m.verifiers = []example{{name: "long JWKS cache", try: cachingAPI.verify}, {name: "go-oidc", try: newGoOIDC(t, m.issuer)}}
+	m.run(t, func() { cachingAPI.readKeys(t) })
 }
 
 // TestLongMigration is like TestMigration, but uses six verifiers from docs/verifying.md.
@@ -59,7 +41,7 @@ func TestLongMigration(t *testing.T) {
 	m := newMigration(t)
 	p := readPage(t, "verifying.md", m.issuer)
 	replacer := strings.NewReplacer(
-		"/.well-known/jwks.json", "/keys.json", "at+jwt", "JWT", `"ES256"`, `"RS256", "ES256"`,
+		"/.well-known/jwks.json", certsPath, "at+jwt", "JWT", `"ES256"`, `"RS256", "ES256"`,
 		// Shorten jwx's refresh interval. Also lower its minimum interval, in case a fetch
 		// fails while HAProxy is restarting.
 		"15*time.Minute)", "5*time.Second), jwk.WithMinInterval(5*time.Second)",
@@ -82,7 +64,8 @@ func TestLongMigration(t *testing.T) {
 // run behind HAProxy.
 type migration struct {
 	page    page
-	issuer  string // HAProxy's URL, which is the iss claim of every token
+	address string // HAProxy's host and port
+	issuer  string // the realm's URL at HAProxy, which is the iss claim of every token
 	former  *formerIssuer
 	stack   *harness.Stack
 	haproxy *harness.Child
@@ -104,13 +87,14 @@ func newMigration(t *testing.T) *migration {
 		harness.Need(t, err == nil, program)
 	}
 	m := &migration{
-		issuer:  "http://" + harness.FreeAddr(t),
+		address: harness.FreeAddr(t),
 		clients: []harness.Client{{ID: "orders", Secret: "tiger"}, {ID: "shipping", Secret: "my secret: ü"}},
 		login:   harness.Client{ID: "login", Secret: "a+b=c"},
 	}
-	m.page = readPage(t, "recipes/moving.md", m.issuer)
+	m.issuer = "http://" + m.address + realmPath
+	m.page = readPage(t, "recipes/moving.md", "http://"+m.address)
 	m.former = newFormerIssuer(t, m.issuer, append(m.clients, m.login)...)
-	m.sessions = map[string]string{"alice": formerRefreshPrefix + "alice"}
+	m.sessions = map[string]string{"alice": m.former.refreshToken(t, "alice")}
 	hashes := m.captureSecretHashes(t)
 	m.startProxy(t, initialConfig)
 	dir := t.TempDir()
@@ -157,6 +141,14 @@ func (m *migration) run(t *testing.T, waitForKeys func()) {
 	session := m.post(t, "/v1/tokens", m.login, "application/json", `{"subject": "bob", "refresh": true}`)
 	m.sessions["bob"] = session.String(t, "refresh_token")
 	m.check(t, "step 2", false)
+	m.checkWhatStays(t)
+	m.checkDiscoveredEndpoints(t)
+	m.startProxy(t, func(config string) string {
+		return strings.Replace(config, "signet_only path_beg ", "signet_only path_beg "+realmPath+"/.well-known/ ", 1)
+	})
+	if got := m.checkDiscoveredEndpoints(t); got != m.issuer+"/oauth2/token" {
+		t.Errorf("discovered the token endpoint %s, want Signet's", got)
+	}
 	m.startProxy(t, step1Config)
 	m.check(t, "rollback", true)
 	m.startProxy(t, step2Config)
@@ -178,23 +170,70 @@ func (m *migration) run(t *testing.T, waitForKeys func()) {
 func (m *migration) check(t *testing.T, step string, wantFormer bool) {
 	t.Helper()
 	for _, c := range m.clients {
-		token := m.post(t, "/token", c, formType, "grant_type=client_credentials").String(t, "access_token")
+		token := m.post(t, tokenPath, c, formType, "grant_type=client_credentials").String(t, "access_token")
 		if fromFormer := harness.KID(t, token) == formerKID; fromFormer != wantFormer {
 			t.Errorf("%s: %s: token is from the former issuer = %t, want %t", step, c.ID, fromFormer, wantFormer)
 		}
 		m.issued = append(m.issued, token)
 	}
 	for user, refreshToken := range m.sessions {
-		result := m.post(t, "/token", m.login, formType, "grant_type=refresh_token&refresh_token="+refreshToken)
+		result := m.post(t, tokenPath, m.login, formType, "grant_type=refresh_token&refresh_token="+refreshToken)
 		m.sessions[user] = result.String(t, "refresh_token")
 		m.issued = append(m.issued, result.String(t, "access_token"))
 	}
 	for _, token := range m.issued {
-		if active := m.post(t, "/introspect", m.login, formType, "token="+token).JSON["active"]; active != true {
+		if active := m.post(t, introspectPath, m.login, formType, "token="+token).JSON["active"]; active != true {
 			t.Errorf("%s: a token for %v is not active", step, harness.Claims(t, token)["sub"])
 		}
 	}
 	m.verify(t, step)
+}
+
+// checkWhatStays checks that the chosen clients and other realms still reach the former issuer.
+func (m *migration) checkWhatStays(t *testing.T) {
+	t.Helper()
+	const grant = "grant_type=client_credentials"
+	assertion := m.former.sign(t, jwt.SigningMethodHS256, "", jwt.MapClaims{"iss": "user-sync", "sub": "user-sync"})
+	for name, response := range map[string]harness.Response{
+		"HTTP Basic":        m.post(t, tokenPath, harness.Client{ID: "user-sync", Secret: stayingSecret}, formType, grant),
+		"ID with a space":   m.post(t, tokenPath, harness.Client{ID: "nightly report", Secret: stayingSecret}, formType, grant),
+		"form":              m.post(t, tokenPath, harness.Client{}, formType, grant+"&client_id=nightly+report&client_secret="+stayingSecret),
+		"client_secret_jwt": m.post(t, tokenPath, harness.Client{}, formType, grant+"&client_assertion="+assertion),
+		"another realm":     postTo(t, "http://"+m.address+"/realms/master"+tokenPath, m.clients[0], formType, grant).Want(t, http.StatusOK),
+	} {
+		if kid := harness.KID(t, response.String(t, "access_token")); kid != formerKID {
+			t.Errorf("%s: got kid %s, want the former issuer's", name, kid)
+		}
+	}
+}
+
+// checkDiscoveredEndpoints refreshes, introspects and revokes a session of each issuer at the
+// endpoints in the discovery document. It returns the token endpoint.
+func (m *migration) checkDiscoveredEndpoints(t *testing.T) string {
+	t.Helper()
+	provider, err := oidc.NewProvider(t.Context(), m.issuer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var document map[string]any
+	if err := provider.Claims(&document); err != nil {
+		t.Fatal(err)
+	}
+	post := func(endpoint, form string) harness.Response {
+		t.Helper()
+		return postTo(t, fmt.Sprint(document[endpoint+"_endpoint"]), m.login, formType, form)
+	}
+	inSignet := m.post(t, "/v1/tokens", m.login, "application/json", `{"subject": "carol", "refresh": true}`).String(t, "refresh_token")
+	for _, refreshToken := range []string{m.former.refreshToken(t, "dave"), inSignet} {
+		tokens := post("token", "grant_type=refresh_token&refresh_token="+refreshToken).Want(t, http.StatusOK)
+		if got := post("introspection", "token="+tokens.String(t, "access_token")); got.JSON["active"] != true {
+			t.Errorf("introspection: got %s, want an active token", got.Body)
+		}
+		refreshToken = tokens.String(t, "refresh_token")
+		post("revocation", "token="+refreshToken).Want(t, http.StatusOK)
+		post("token", "grant_type=refresh_token&refresh_token="+refreshToken).Want(t, http.StatusBadRequest)
+	}
+	return provider.Endpoint().TokenURL
 }
 
 func (m *migration) verify(t *testing.T, step string) {
@@ -240,7 +279,7 @@ func postTo(t *testing.T, address string, client harness.Client, contentType, bo
 	if resp.Body, err = io.ReadAll(httpResp.Body); err != nil {
 		t.Fatal(err)
 	}
-	if err := json.Unmarshal(resp.Body, &resp.JSON); err != nil {
+	if err := json.Unmarshal(resp.Body, &resp.JSON); err != nil && len(resp.Body) > 0 {
 		t.Fatalf("%s: %v in %s", address, err, resp.Body)
 	}
 	return resp
@@ -261,12 +300,12 @@ func step2Config(config string) string { return config }
 
 func (m *migration) startProxy(t *testing.T, editConfig func(config string) string) {
 	t.Helper()
-	signet := strings.TrimPrefix(m.issuer, "http://") // placeholder until Signet starts; nothing is routed to it
+	signet := m.address // placeholder until Signet starts; nothing is routed to it
 	if m.stack != nil {
 		signet = strings.TrimPrefix(m.stack.Signet(0).URL, "http://")
 	}
 	config := m.page.Code(t, switchSection, 0,
-		":443 ssl crt /etc/haproxy/tokens.pem", strings.TrimPrefix(m.issuer, "http://"),
+		":443 ssl crt /etc/haproxy/tokens.pem", m.address,
 		"former.example.com:8080", m.former.Listener.Addr().String(), "signet.example.com:8080", signet)
 	m.startHAProxy(t, editConfig(config))
 }
@@ -279,7 +318,7 @@ func (m *migration) startHAProxy(t *testing.T, config string) {
 	}
 	m.haproxy = harness.StartChild(t, "haproxy", "haproxy", "-f", testutil.WriteIn(t, t.TempDir(), "haproxy.cfg", defaults+config))
 	harness.Eventually(t, 10*time.Second, "haproxy responds", func() bool {
-		resp, err := http.Get(m.issuer + "/keys.json") //nolint:noctx // a local address
+		resp, err := http.Get(m.issuer + certsPath) //nolint:noctx // a local address
 		if err != nil {
 			return false
 		}
@@ -292,13 +331,13 @@ func (m *migration) startHAProxy(t *testing.T, config string) {
 // hashes by client ID.
 func (m *migration) captureSecretHashes(t *testing.T) (hashes map[string]string) {
 	t.Helper()
-	m.startHAProxy(t, m.page.gatewayFile(t, "haproxy-secrets.cfg", "bind :8080", "bind "+strings.TrimPrefix(m.issuer, "http://"))+
+	m.startHAProxy(t, m.page.gatewayFile(t, "haproxy-secrets.cfg", "bind :8080", "bind "+m.address)+
 		"backend former\n    server former "+m.former.Listener.Addr().String()+"\n")
 	for _, c := range m.clients {
-		m.post(t, "/token", c, formType, "grant_type=client_credentials")
+		m.post(t, tokenPath, c, formType, "grant_type=client_credentials")
 	}
 	form := url.Values{"grant_type": {"client_credentials"}, "client_id": {m.login.ID}, "client_secret": {m.login.Secret}}
-	m.post(t, "/token", harness.Client{}, formType, form.Encode())
+	m.post(t, tokenPath, harness.Client{}, formType, form.Encode())
 	m.haproxy.Stop(t)
 	hashes = map[string]string{}
 	for _, line := range regexp.MustCompile(`(?m)^200 (\w+) (sha256:\S+)$`).FindAllStringSubmatch(m.haproxy.Log(), -1) {
@@ -311,8 +350,8 @@ func (m *migration) captureSecretHashes(t *testing.T) (hashes map[string]string)
 	return hashes
 }
 
-// checkMirroredTraffic makes nginx mirror a token request to Signet. Signet must record the
-// client's ID, even though it does not know the client.
+// checkMirroredTraffic makes nginx mirror token requests to Signet, whose log must name an
+// unknown client and the senders of malformed requests.
 func (m *migration) checkMirroredTraffic(t *testing.T) {
 	t.Helper()
 	address, dir := harness.FreeAddr(t), t.TempDir()
@@ -322,8 +361,6 @@ func (m *migration) checkMirroredTraffic(t *testing.T) {
 		"former.example.com:8080", m.former.Listener.Addr().String(),
 		"signet.example.com:8080", strings.TrimPrefix(m.stack.Signet(0).URL, "http://")) + "}\n}\n"
 	nginx := harness.StartChild(t, "nginx", "nginx", "-e", "stderr", "-p", dir, "-c", testutil.WriteIn(t, dir, "nginx.conf", config))
-	forgottenClient := harness.Client{ID: "forgotten", Secret: "x"}
-	m.former.secrets[forgottenClient.ID] = forgottenClient.Secret
 	harness.Eventually(t, 10*time.Second, "nginx responds", func() bool {
 		resp, err := http.Get("http://" + address) //nolint:noctx // a local address
 		if err == nil {
@@ -331,14 +368,19 @@ func (m *migration) checkMirroredTraffic(t *testing.T) {
 		}
 		return err == nil
 	})
-	result := postTo(t, "http://"+address+"/token", forgottenClient, formType, "grant_type=client_credentials").Want(t, http.StatusOK)
+	endpoint := "http://" + address + realmPath + tokenPath
+	result := postTo(t, endpoint, harness.Client{ID: "user-sync", Secret: stayingSecret}, formType, "grant_type=client_credentials").Want(t, http.StatusOK)
 	if kid := harness.KID(t, result.String(t, "access_token")); kid != formerKID {
 		t.Errorf("got kid %s, want the former issuer's", kid)
 	}
-	command := m.page.Code(t, prepareSection, 4, "issuance.jsonl", m.stack.Records(0)+" || true")
-	harness.Eventually(t, 10*time.Second, "the issuance records contain the client ID", func() bool {
-		return strings.Contains(manual.RunShell(t, dir, command), `"client_id":"forgotten"`)
-	})
+	postTo(t, endpoint, harness.Client{}, "application/json", `{"client_id": "orders"}`)
+	postTo(t, endpoint+"?client_id=shipping", harness.Client{}, formType, "")
+	for _, id := range []string{"user-sync", "orders", "shipping"} {
+		harness.Eventually(t, 10*time.Second, "the log names "+id, func() bool {
+			testutil.WriteIn(t, dir, "signet.log", m.stack.Signet(0).Log())
+			return strings.Contains(manual.RunShell(t, dir, m.page.Code(t, prepareSection, 4, "signet.log", "signet.log || true")), `"client_id":"`+id+`"`)
+		})
+	}
 	nginx.Stop(t)
 }
 
@@ -364,7 +406,7 @@ func (m *migration) stopSignet(t *testing.T) {
 		return strings.Replace(initialConfig(config), defaultBackend, m.page.Code(t, rollbackSection, 0, "/etc/haproxy/both.json", jwksFile)+defaultBackend, 1)
 	})
 	signet.Stop(t)
-	verifier := &cachingVerifier{address: m.issuer + "/keys.json"}
+	verifier := &cachingVerifier{address: m.issuer + certsPath}
 	verifier.readKeys(t)
 	m.verifiers = append(m.verifiers, example{name: "started after Signet stopped", try: verifier.verify})
 }
@@ -411,82 +453,4 @@ func newGoOIDC(t *testing.T, issuer string) (verify func(token string) error) {
 		_, err := verifier.Verify(t.Context(), token)
 		return err
 	}
-}
-
-const (
-	formerKID           = "2021-key"             // as in docs/recipes/moving.md
-	formerRefreshPrefix = "session-of-"          // followed by the user name
-	es256HeaderPrefix   = "eyJhbGciOiJFUzI1NiIs" // base64url encoding of the prefix `{"alg":"ES256",`
-)
-
-// A formerIssuer is a fake of the issuer that Signet replaces. It uses the same paths and
-// kid as docs/recipes/moving.md.
-type formerIssuer struct {
-	*httptest.Server
-	issuer  string
-	key     *rsa.PrivateKey
-	secrets map[string]string // by client ID
-}
-
-func newFormerIssuer(t *testing.T, issuer string, clients ...harness.Client) *formerIssuer {
-	t.Helper()
-	f := &formerIssuer{issuer: issuer, secrets: map[string]string{}}
-	for _, c := range clients {
-		f.secrets[c.ID] = c.Secret
-	}
-	var err error
-	if f.key, err = rsa.GenerateKey(rand.Reader, 2048); err != nil {
-		t.Fatal(err)
-	}
-	publicKey := jose.JSONWebKey{Key: f.key.Public(), KeyID: formerKID, Algorithm: "RS256", Use: "sig"}
-	mux := http.NewServeMux()
-	serve := func(pattern string, result func(r *http.Request) any) {
-		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-			body := result(r)
-			if body == nil {
-				w.WriteHeader(http.StatusBadRequest)
-			}
-			_ = json.NewEncoder(w).Encode(body)
-		})
-	}
-	serve("GET /keys.json", func(*http.Request) any { return jose.JSONWebKeySet{Keys: []jose.JSONWebKey{publicKey}} })
-	serve("GET /.well-known/openid-configuration", func(*http.Request) any {
-		return map[string]any{"issuer": issuer, "jwks_uri": issuer + "/keys.json", "id_token_signing_alg_values_supported": []string{"RS256"}}
-	})
-	serve("POST /token", f.token)
-	serve("POST /introspect", func(r *http.Request) any {
-		_, err := jwt.Parse(r.PostFormValue("token"), func(*jwt.Token) (any, error) { return f.key.Public(), nil })
-		return map[string]bool{"active": err == nil}
-	})
-	f.Server = httptest.NewServer(mux)
-	t.Cleanup(f.Close)
-	return f
-}
-
-// token returns the token response, or nil to reject the request.
-func (f *formerIssuer) token(r *http.Request) any {
-	id, secret, _ := r.BasicAuth()
-	id, _ = url.QueryUnescape(id)
-	secret, _ = url.QueryUnescape(secret)
-	if id == "" {
-		id, secret = r.PostFormValue("client_id"), r.PostFormValue("client_secret")
-	}
-	if secret == "" || secret != f.secrets[id] {
-		return nil
-	}
-	subject, refreshToken := id, r.PostFormValue("refresh_token")
-	if r.PostFormValue("grant_type") == "refresh_token" {
-		user, ok := strings.CutPrefix(refreshToken, formerRefreshPrefix)
-		if !ok {
-			return nil
-		}
-		subject = user
-	}
-	token := jwt.NewWithClaims(jwt.SigningMethodRS256, jwt.MapClaims{"iss": f.issuer, "sub": subject, "aud": billingAudience, "exp": time.Now().Add(time.Hour).Unix()})
-	token.Header["kid"] = formerKID
-	signed, err := token.SignedString(f.key)
-	if err != nil {
-		return nil
-	}
-	return map[string]any{"access_token": signed, "token_type": "Bearer", "expires_in": 3600, "refresh_token": refreshToken}
 }
