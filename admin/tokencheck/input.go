@@ -13,13 +13,14 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"signet/internal/jws"
+	"signet/internal/logsafe"
 )
 
 // MaxInput is the size limit of the input. It leaves room for a response with the largest
 // token, even in UTF-16.
 const MaxInput = 8 * jws.MaxSize
 
-// A notTokenError says why the input cannot be an access token. It never quotes the input.
+// A notTokenError says why the input cannot be an access token. It never quotes a credential.
 type notTokenError string
 
 func (e notTokenError) Error() string { return string(e) }
@@ -34,8 +35,11 @@ func IsCredential(text string) bool {
 
 const jwtPrefix = "eyJ" // {" in base64
 
-// toASCII removes byte order marks and the NUL bytes of UTF-16, which PowerShell writes.
-var toASCII = strings.NewReplacer("\x00", "", "\xff\xfe", "", "\xfe\xff", "", "\ufeff", "")
+// toASCII removes a leading byte order mark and the NUL bytes of UTF-16, which PowerShell
+// writes. It keeps a later byte order mark, because an API would receive it.
+func toASCII(input []byte) string {
+	return strings.TrimLeft(strings.ReplaceAll(string(input), "\x00", ""), "\ufeff\xff\xfe")
+}
 
 // These patterns match text that an API would take for part of the token, such as padding or
 // an escaped line break.
@@ -50,7 +54,7 @@ func extract(input []byte) (compact string, repaired bool, err error) {
 	if len(input) > MaxInput {
 		return "", false, fmt.Errorf("the input exceeds %d KiB: pass only the token", MaxInput>>10)
 	}
-	text := toASCII.Replace(string(input))
+	text := toASCII(input)
 	var response struct {
 		AccessToken string `json:"access_token"`
 	}
@@ -60,6 +64,7 @@ func extract(input []byte) (compact string, repaired bool, err error) {
 	public := secretPattern.ReplaceAllString(text, " ")
 	found := jws.Find(public)
 	secret := secretPattern.FindStringSubmatch(text)
+	failure := responseError(text)
 	switch {
 	case len(found) == 1:
 		before, after, whole := strings.Cut(text, found[0])
@@ -68,6 +73,8 @@ func extract(input []byte) (compact string, repaired bool, err error) {
 		err = fmt.Errorf("the input contains %d JWTs: pass one at a time", len(found))
 	case text == "":
 		err = errors.New("the input is empty: check the variable or command that should provide the token")
+	case failure != "":
+		err = notTokenError("this is an error response, not a token: the request failed with " + failure + "; fix the request, and check its status before using the response")
 	case strings.Contains(public, jwtPrefix):
 		err = notTokenError("the token is truncated or damaged: it starts like a JWT but lacks three intact parts; check how it is copied and stored")
 	case secret == nil:
@@ -78,6 +85,27 @@ func extract(input []byte) (compact string, repaired bool, err error) {
 		err = notTokenError("this is a client secret, and it was not sent; use it with `signet token` to request an access token")
 	}
 	return "", false, err
+}
+
+// errorCode matches an OAuth error code. It is too short for a secret.
+var errorCode = regexp.MustCompile(`^[\w.-]{1,40}$`)
+
+// responseError returns the code and description of the error response in text (RFC 6749
+// section 5.2), or "" if there is none. HTTP headers may precede the response body.
+func responseError(text string) string {
+	var response struct {
+		Code        string `json:"error"`
+		Description string `json:"error_description"`
+	}
+	_, body, _ := strings.Cut(text, "{")
+	_ = json.NewDecoder(strings.NewReader("{" + body)).Decode(&response) // most input is not JSON
+	switch {
+	case !errorCode.MatchString(response.Code):
+		return ""
+	case response.Description == "" || IsCredential(response.Description):
+		return response.Code
+	}
+	return fmt.Sprintf("%s (%.500s)", response.Code, logsafe.Text(response.Description))
 }
 
 // A token is a decoded but unverified JWT. Its embedded Token lacks the real signature.

@@ -35,6 +35,11 @@ func TestExtract(t *testing.T) {
 		"prefix in the signature": {input: cut + "sgr_" + secret, want: cut + "sgr_" + secret},
 		"refresh token":           {input: "Bearer sgr_eyJ" + secret, wantError: "refresh token"},
 		"client secret":           {input: "sgc_" + secret, wantError: "client secret"},
+		"error response":          {input: `{"error":"invalid_scope"}`, wantError: "failed with invalid_scope;"},
+		"error after headers":     {input: "HTTP/2 401\r\n\r\n" + `{"error":"invalid_client","error_description":"no"}` + "\n401", wantError: "invalid_client (no)"},
+		"error with a secret":     {input: `{"error":"e","error_description":"sgc_` + secret + `"}`, wantError: "failed with e;"},
+		"secret as the error":     {input: `{"error":"sgc_` + secret + `"}`, wantError: "client secret"},
+		"error beside a token":    {input: `{"error":"e","token":"` + token + `"}`, want: token},
 		"truncated":               {input: token[:30], wantError: "truncated"},
 		"opaque":                  {input: secret, wantError: "no JWT"},
 		"two tokens":              {input: token + " " + other, wantError: "2 JWTs"},
@@ -53,11 +58,11 @@ func TestExtract(t *testing.T) {
 
 // Any input yields an error or a report that can be encoded, and decoding accepts nothing.
 func FuzzDecode(f *testing.F) {
-	for _, seed := range []string{`{"aud":1,"exp":"x"}`, `[]`, `{"a":1,"a":2}`, "{\"a\":\"\u202e\"}", "sgr_a", "eyJ.."} {
+	for _, seed := range []string{`{"aud":1,"exp":"x"}`, `[]`, `{"a":1,"a":2}`, "{\"a\":\"\u202e\"}", "sgr_a", "eyJ..", `{"error":"e"}`} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		for _, input := range []string{text, sample(text)} {
+		for _, input := range []string{text, sample(text), "Authorization:" + text + sample("{}")} {
 			r, err := Run(t.Context(), Config{}, []byte(input))
 			if err != nil {
 				continue

@@ -75,12 +75,16 @@ type Report struct {
 	Checks []Check         `json:"checks"`
 	// RequestID identifies the request to /v1/verify in Signet's log.
 	RequestID string `json:"request_id,omitempty"`
+	// CauseInLog reports whether that log has a cause that the checks could not establish.
+	CauseInLog bool `json:"-"`
 	// Repaired reports whether line breaks or stray characters were removed from the token.
 	Repaired bool `json:"repaired,omitempty"`
 }
 
 type checks struct {
 	issuer, key, signature, time, audience, scope, binding, revocation Check
+
+	request Check // zero unless the input shows how the token was sent
 }
 
 func (c *checks) list() []Check {
@@ -88,21 +92,25 @@ func (c *checks) list() []Check {
 		check.Name, check.Result = name, cmp.Or(check.Result, NotChecked)
 		return check
 	}
-	return []Check{
+	list := []Check{
 		named("issuer", c.issuer), named("key", c.key), named("signature", c.signature), named("time", c.time),
 		named("audience", c.audience), named("scope", c.scope), named("binding", c.binding), named("revocation", c.revocation),
 	}
+	if c.request != (Check{}) {
+		list = append(list, named("request", c.request))
+	}
+	return list
 }
 
-// failures returns the names of the failed checks, separated by commas.
+// failures describes the failed checks, or returns "" if there are none.
 func (c *checks) failures() string {
-	var names []string
+	var causes []string
 	for _, check := range c.list() {
 		if check.Result == Failed {
-			names = append(names, check.Name)
+			causes = append(causes, check.Name+": "+check.Detail)
 		}
 	}
-	return strings.Join(names, ", ")
+	return strings.Join(causes, "; ")
 }
 
 // Run checks the token in input, which may be surrounded by other text. It returns an error
@@ -120,9 +128,11 @@ func Run(ctx context.Context, cfg Config, input []byte) (*Report, error) {
 		return nil, err
 	}
 	r := &Report{Header: logsafe.JSON(t.header), Claims: logsafe.JSON(t.payload), Repaired: repaired}
+	request := t.checkRequest(toASCII(input))
 	if cfg.Issuer == "" {
-		r.Verdict, r.Summary = Unknown, "the token was only decoded; add --issuer URL to check it"
-		r.Checks = new(checks).list()
+		c := checks{request: request}
+		r.Verdict, r.Summary = c.verdict(verification{err: errors.New("the token was only decoded; add --issuer URL to check it")})
+		r.Checks = c.list()
 		return r, nil
 	}
 	c := checks{
@@ -133,6 +143,11 @@ func Run(ctx context.Context, cfg Config, input []byte) (*Report, error) {
 	c.key, c.signature = t.checkKey(keys), t.checkSignature(keys)
 	response := cfg.verify(ctx, t)
 	c.addResponse(t, response)
+	c.request = request // after addResponse, because /v1/verify received a well-formed header
+	// A revocation is only inferred. For a bound token that is otherwise valid, the log has
+	// nothing but this command's own missing proof or certificate.
+	unexplained := c.failures() == "" && (response.verdict == Rejected || response.err != nil)
+	r.CauseInLog = response.requestID != "" && (unexplained || c.revocation.Result == Failed)
 	r.Verdict, r.Summary = c.verdict(response)
 	r.Checks, r.RequestID = c.list(), response.requestID
 	return r, ctx.Err()
@@ -164,12 +179,14 @@ func (c *checks) addResponse(t *token, r verification) {
 
 func (c *checks) verdict(r verification) (Verdict, string) {
 	switch failures := c.failures(); {
+	case c.request.Result == Failed:
+		return Rejected, failures
 	case r.verdict == Accepted && failures != "":
-		return Accepted, "/v1/verify accepts the token, but an API that validates it locally may not; see " + failures
+		return Accepted, "/v1/verify accepts the token, but an API that validates it locally may not: " + failures
 	case r.verdict == Accepted:
 		return Accepted, "/v1/verify accepts the token"
 	case failures != "":
-		return Rejected, "see " + failures
+		return Rejected, failures
 	case r.verdict == Rejected:
 		return Rejected, "/v1/verify rejects the token, and only Signet's log shows why"
 	case r.err != nil:

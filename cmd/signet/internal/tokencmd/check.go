@@ -36,8 +36,9 @@ func newCheckCommand() *cobra.Command {
 binding and revocation. The command needs neither credentials nor signet.yaml.
 
 It reads a file, or standard input for "-". The input can be a bare or quoted token, an
-Authorization header or a whole token response. Refresh tokens and client secrets are never
-printed or sent.
+Authorization header or a whole token response. A header, or input that starts with a scheme
+such as Bearer, must have a form that /v1/verify accepts. Refresh tokens and client secrets
+are never printed or sent.
 
 It contacts only --issuer, or --url if that is given, and follows no redirects. It reads the
 JWKS, and sends the token to /v1/verify only if its iss claim equals --issuer. Without
@@ -140,6 +141,8 @@ func readToken(path string, in io.Reader) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(in, tokencheck.MaxInput+1))
 }
 
+var resultLabels = map[tokencheck.Result]string{tokencheck.Passed: "passed", tokencheck.Failed: "FAILED", tokencheck.NotChecked: "not checked"}
+
 func printReport(cmd *cobra.Command, r *tokencheck.Report, now time.Time) {
 	line := func(format string, args ...any) {
 		cmd.Println(strings.TrimRight(cli.Sanitize(fmt.Sprintf(format, args...)), " "))
@@ -156,7 +159,7 @@ func printReport(cmd *cobra.Command, r *tokencheck.Report, now time.Time) {
 		object("Claims", r.Claims)
 		line("Checks")
 		for _, c := range r.Checks {
-			line("  %-10s  %-11s  %s", c.Name, strings.ReplaceAll(string(c.Result), "_", " "), c.Detail)
+			line("  %-10s  %-11s  %s", c.Name, resultLabels[c.Result], c.Detail)
 			if c.Remedy != "" {
 				line("%27sremedy: %s", "", c.Remedy)
 			}
@@ -164,10 +167,10 @@ func printReport(cmd *cobra.Command, r *tokencheck.Report, now time.Time) {
 		line("")
 	}
 	if r.Repaired {
-		line("Line breaks, padding or stray text, such as a second Bearer, were removed from the token first. An API rejects a token that has them.")
+		line("Line breaks, padding or stray text were removed from the token first. An API rejects a token that has them.")
 	}
 	line("Result: %s: %s.", r.Verdict, r.Summary)
-	if r.Verdict != tokencheck.Accepted && r.RequestID != "" {
+	if r.CauseInLog {
 		line("Signet's log has the cause under request_id %s.", r.RequestID)
 	}
 }

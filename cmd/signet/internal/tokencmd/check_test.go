@@ -155,6 +155,7 @@ func TestCheckFindsTheCause(t *testing.T) {
 		// binding and revocation: + for passed, x for failed and . for not checked.
 		want, text string
 		notSent    bool
+		inLog      bool // whether the output points to Signet's log
 	}
 	cases := map[string]testCase{
 		"valid":                 {token: valid, flags: "--audience " + checkAPI + " --scope a --scope b", want: "++++++++"},
@@ -180,22 +181,24 @@ func TestCheckFindsTheCause(t *testing.T) {
 		"not yet valid":           {token: es(claims{"nbf": now + 800}), code: 3, want: "+++x..+.", text: "not valid before"},
 		"other audience":          {token: valid, flags: "--audience billing", code: 3, want: "++++x.+.", text: `got ["` + checkAPI + `"], want "billing"`},
 		"missing scope":           {token: valid, flags: "--scope a --scope c", code: 3, want: "++++.x++", text: `got "a b", want "a c"`},
-		"revoked":                 {token: es(claims{"sub": "revoked"}), code: 3, want: "++++..+x", text: "request_id"},
+		"revoked":                 {token: es(claims{"sub": "revoked"}), code: 3, want: "++++..+x", text: "probably revoked", inLog: true},
 		"refresh token":           {token: "sgr_" + strings.Repeat("s", 60), code: 3, text: "refresh token", notSent: true},
+		"error response":          {token: `{"error_description":"no such client","error":"invalid_client"}`, code: 3, text: "invalid_client (no such client)", notSent: true},
 		"unsupported header":      {token: withHeader("ES256", `{"alg":"ES256","crit":[]}`), code: 3, text: "malformed", notSent: true},
 
 		"HS256":           {token: f.sign("HS256", nil), want: "++++..++", text: "confirmed by /v1/verify"},
-		"HS256, altered":  {token: altered(f.sign("HS256", nil)), routes: handlers{allKeysPath: noKeys, keysPath: noKeys}, code: 3, want: "+..+..+.", text: "keys are secret"},
+		"HS256, altered":  {token: altered(f.sign("HS256", nil)), routes: handlers{allKeysPath: noKeys, keysPath: noKeys}, code: 3, want: "+..+..+.", text: "keys are secret", inLog: true},
 		"DPoP":            {token: es(claims{"cnf": claims{"jkt": "k"}}), code: 1, want: "++++...+", text: "DPoP scheme"},
-		"DPoP, revoked":   {token: es(claims{"cnf": claims{"jkt": "k"}, "sub": "revoked"}), code: 3, want: "++++...x"},
+		"DPoP, revoked":   {token: es(claims{"cnf": claims{"jkt": "k"}, "sub": "revoked"}), code: 3, want: "++++...x", inLog: true},
 		"certificate":     {token: es(claims{"cnf": claims{"x5t#S256": "c"}}), code: 1, want: "++++....", text: "bound to a certificate"},
 		"unknown binding": {token: es(claims{"cnf": claims{"kid": "k"}}), code: 3, want: "++++..x."},
 
 		"only jwks.json":         {token: valid, routes: handlers{allKeysPath: blocked}, want: "++++..++", text: "in jwks.json"},
 		"a page instead of keys": {token: valid, routes: handlers{allKeysPath: clitest.Respond(http.StatusOK, "<html>")}, want: "++++..++", text: "in jwks.json"},
-		"no JWKS":                {token: altered(valid), routes: handlers{allKeysPath: blocked, keysPath: blocked}, code: 3, want: "+..+..+."},
+		"no JWKS":                {token: altered(valid), routes: handlers{allKeysPath: blocked, keysPath: blocked}, code: 3, want: "+..+..+.", inLog: true},
 		"stale JWKS":             {token: valid, routes: handlers{allKeysPath: noKeys}, want: "+x++..++"},
 		"unavailable":            {token: valid, routes: verifyReturns(503, "Signet-Subject", "x"), code: 1, want: "++++..+.", text: "returned 503"},
+		"Signet's 503":           {token: valid, routes: verifyReturns(503, "X-Request-Id", "r"), code: 1, want: "++++..+.", inLog: true},
 		"redirect":               {token: valid, routes: verifyReturns(307, "Location", "/elsewhere"), code: 1, want: "++++..+.", text: "not followed"},
 		"a gateway's 204":        {token: valid, routes: verifyReturns(204, "Server", "x"), code: 1, want: "++++..+.", text: "--url"},
 		"a gateway's 401":        {token: valid, routes: verifyReturns(401, "WWW-Authenticate", `Bearer error="invalid_token"`), code: 1, want: "++++..+."},
@@ -212,6 +215,10 @@ func TestCheckFindsTheCause(t *testing.T) {
 			args := strings.Fields("- --issuer " + checkIssuer + " --url " + server.URL + " " + c.flags)
 			text := runCheck(t, c.code, c.token, args...)
 			clitest.WantContains(t, text, c.text)
+			_, result, _ := strings.Cut(text, "Result: ")
+			if inLog := strings.Contains(result, "request_id"); inLog != c.inLog {
+				t.Errorf("got a pointer to the log = %t, want %t:\n%s", inLog, c.inLog, text)
+			}
 			asJSON := runCheck(t, c.code, c.token, append(args, "-o", "json")...)
 			var report tokencheck.Report
 			if err := json.NewDecoder(strings.NewReader(asJSON)).Decode(&report); err != nil {
@@ -221,7 +228,8 @@ func TestCheckFindsTheCause(t *testing.T) {
 			for _, check := range report.Checks {
 				got.WriteString(map[tokencheck.Result]string{"passed": "+", "failed": "x", "not_checked": "."}[check.Result])
 				if check.Result == tokencheck.Failed {
-					clitest.WantContains(t, text, cmp.Or(check.Remedy, "a remedy for "+check.Name))
+					clitest.WantContains(t, text, cmp.Or(check.Remedy, "a remedy for "+check.Name), "FAILED       "+check.Detail)
+					clitest.WantContains(t, result, check.Name+": "+check.Detail)
 				}
 			}
 			if sent := f.sent.Load() > 0; got.String() != c.want || sent == c.notSent {
@@ -232,6 +240,80 @@ func TestCheckFindsTheCause(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The command accepts exactly the Authorization headers that /v1/verify accepts.
+func TestCheckAgreesWithVerifyOnHeaders(t *testing.T) {
+	f := newCheckFixture(t)
+	server := f.server(t, nil)
+	server.Start()
+	tokens := strings.NewReplacer("TOKEN", f.sign("ES256", nil), "BOUND", f.sign("ES256", claims{"cnf": claims{"jkt": "k"}}))
+	for value, reason := range map[string]string{
+		"Bearer TOKEN":                    "",
+		"bearer   TOKEN":                  "",
+		`Bearer "TOKEN"`:                  "quotes around the token",
+		"Bearer 'TOKEN'":                  "quotes around the token",
+		"Bearer Bearer TOKEN":             "repeats the scheme",
+		"Bearer: TOKEN":                   "does not start with Bearer or DPoP and a space",
+		"BearerTOKEN":                     "does not start with",
+		"Bearer\tTOKEN":                   "does not start with",
+		"Bearer\u00a0TOKEN":               "does not start with",
+		"Token TOKEN":                     "does not start with",
+		"Basic TOKEN":                     "does not start with",
+		"Bearer \ufeffTOKEN":              "other characters",
+		"Bearer TOKEN\u00a0":              "other characters",
+		"Bearer TOKEN%0A":                 "other characters",
+		"Bearer TOKEN,":                   "other characters",
+		`Bearer {"access_token":"TOKEN"}`: "other characters",
+		"Bearer BOUND":                    "the token is bound to a key",
+		"DPoP TOKEN":                      "the token is not bound to a key",
+	} {
+		request := httptest.NewRequestWithContext(t.Context(), http.MethodGet, verifyPath+"?audience="+checkAPI+"&base="+checkAPI, http.NoBody)
+		request.Header.Set("Authorization", tokens.Replace(value))
+		request.Header.Set("X-Forwarded-Method", http.MethodGet)
+		request.Header.Set("X-Forwarded-Uri", "/")
+		response := httptest.NewRecorder()
+		f.routes[verifyPath].ServeHTTP(response, request)
+		status, code := http.StatusNoContent, clitest.ExitOK
+		if reason != "" {
+			status, code = http.StatusUnauthorized, clitest.ExitFound
+		}
+		if response.Code != status {
+			t.Errorf("%q: /v1/verify returned %d, want %d", value, response.Code, status)
+		}
+		for _, form := range []string{"%s\n", "Authorization: %s", "> GET / HTTP/1.1\r\n> authorization: %s \r\n> Accept: */*\r\n"} {
+			text := runCheck(t, code, fmt.Sprintf(form, tokens.Replace(value)), "-", "--issuer", checkIssuer, "--url", server.URL)
+			_, result, _ := strings.Cut(text, "Result: ")
+			clitest.WantContains(t, result, reason)
+		}
+	}
+}
+
+func TestCheckJudgesOnlyTheHeaderThatWasSent(t *testing.T) {
+	f := newCheckFixture(t)
+	server := f.server(t, nil)
+	server.Start()
+	token := f.sign("ES256", nil)
+	for name, c := range map[string]struct {
+		input, want string
+		code        int
+	}{
+		"no scheme":          {"Authorization: " + token, "does not start with", clitest.ExitFound},
+		"quoted value":       {`Authorization: "Bearer ` + token + `"`, "does not start with", clitest.ExitFound},
+		"wrapped":            {"Bearer " + token[:76] + "\n" + token[76:], "line break", clitest.ExitFound},
+		"on the next line":   {"Authorization: Bearer\n" + token, "line break", clitest.ExitFound},
+		"revoked and quoted": {`Bearer "` + f.sign("ES256", claims{"sub": "revoked"}) + `"`, "probably revoked", clitest.ExitFound},
+		"UTF-16":             {"\xff\xfe" + strings.Join(strings.Split("Bearer "+token+"\r\n", ""), "\x00") + "\x00", "the Bearer scheme", clitest.ExitOK},
+		"DPoP":               {"DPoP " + f.sign("ES256", claims{"cnf": claims{"jkt": "k"}}), "the DPoP scheme", clitest.ExitFailed},
+		"quoted token":       {`"` + token + `"`, "accepts", clitest.ExitOK},
+		"token request":      {"> Authorization: Basic YTpi\n\n" + `{"access_token":"` + token + `"}`, "accepts", clitest.ExitOK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clitest.WantContains(t, runCheck(t, c.code, c.input, "-", "--issuer", checkIssuer, "--url", server.URL), c.want)
+		})
+	}
+	// The form of a header does not depend on the issuer.
+	clitest.WantContains(t, runCheck(t, clitest.ExitFound, `Bearer "`+token+`"`, "-"), "Result: rejected: request: ")
 }
 
 func TestCheckWithoutIssuerOnlyDecodes(t *testing.T) {
