@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -44,6 +45,31 @@ func TestReloadWriteMethods(t *testing.T) {
 				f.checkReloads(func(text string) { write(t, f.path, text) })
 			})
 		})
+	}
+}
+
+func TestReloadLogsChangedIDs(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, newClientsFile(t))
+	const kept = "clients:\n  - {id: b, introspect: true, audiences: [api]}\n  - id: c\n"
+	var many []string
+	for i := range 21 {
+		many = append(many, fmt.Sprint("x", 10+i))
+	}
+	for _, step := range []struct{ text, want string }{
+		{validFileA + "  - id: b\n  - id: c\n", `changed="[b c]" changed_count=2`},
+		{kept, `changed="[a b]" changed_count=2`},
+		{kept + "# a comment\n", ""},
+		{kept + "  - id: " + strings.Join(many, "\n  - id: "), `x28 x29]" changed_count=21`},
+	} {
+		before := len(f.log.String())
+		testutil.WriteFile(t, f.path, step.text)
+		if err := f.Reload(); err != nil {
+			t.Fatal(err)
+		}
+		if got := f.log.String()[before:]; !strings.Contains(got, step.want) || strings.Contains(got, "clients changed") != (step.want != "") {
+			t.Errorf("got log %q, want %q", got, step.want)
+		}
 	}
 }
 

@@ -129,17 +129,15 @@ func (s *service) lastLoadError() error {
 	return nil
 }
 
-// awaitKeys waits for the initial key load, so that clients that connect early wait in the
-// listen backlog instead of receiving a 503. It gives up after one second, because a
-// replica should still serve the requests that do not need Vault.
-func (s *service) awaitKeys(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
+// awaitKeys waits for the initial key load, checking once per interval. It reports false if
+// ctx is done first.
+func (s *service) awaitKeys(ctx context.Context, interval time.Duration) bool {
 	for s.pendingDependency() != "" {
-		if !wait.Sleep(ctx, 5*time.Millisecond) {
-			return
+		if !wait.Sleep(ctx, interval) {
+			return false
 		}
 	}
+	return true
 }
 
 // keySet returns the JWKS to publish. It falls back to the cache file until the key rings

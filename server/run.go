@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"runtime/debug"
 	"sync"
@@ -90,7 +91,11 @@ func (s *service) run(ctx context.Context) error {
 	s.tasks.Spawn(taskCtx, "connection evictor", newEvictor(public, cap(slots), s.logger, s.metrics).Run)
 	for name, server := range api {
 		s.tasks.Spawn(taskCtx, name+" listener", func(ctx context.Context) error {
-			s.awaitKeys(ctx)
+			// Clients that connect early wait in the listen backlog instead of receiving a 503,
+			// but only briefly, because some requests do not need Vault.
+			brief, cancel := context.WithTimeout(ctx, time.Second)
+			s.awaitKeys(brief, 5*time.Millisecond)
+			cancel()
 			return server.serve(ctx)
 		})
 	}
@@ -101,6 +106,12 @@ func (s *service) run(ctx context.Context) error {
 		addresses = append(addresses, "mtls", mtls.listener.Addr().String())
 	}
 	s.logger.InfoContext(ctx, "listening", addresses...)
+	s.tasks.Spawn(ctx, "readiness log", func(ctx context.Context) error {
+		if s.awaitKeys(ctx, 100*time.Millisecond) {
+			s.logger.InfoContext(ctx, "ready", "clients", s.registry.Len(), "status_page", statusURL(ops.listener.Addr()))
+		}
+		return nil
+	})
 
 	select {
 	case <-ctx.Done():
@@ -113,6 +124,15 @@ func (s *service) run(ctx context.Context) error {
 	}
 	s.shutdown(taskCtx, stopTasks)
 	return err
+}
+
+// statusURL returns a URL at which this host reaches the status page.
+func statusURL(ops net.Addr) string {
+	host, port, _ := net.SplitHostPort(ops.String()) // a TCP address
+	if net.ParseIP(host).IsUnspecified() {
+		host = "127.0.0.1"
+	}
+	return "http://" + net.JoinHostPort(host, port) + "/status"
 }
 
 // spawnBackground starts a replica's background tasks, including the keeper if one is

@@ -157,6 +157,7 @@ func (s *service) newAPI() *httpapi.Server {
 		CanaryResults:     s.canary.Status,
 		Rings:             cfg.RingNames(),
 		Status:            s.status.Write,
+		Problems:          s.status.WriteProblems,
 		Emit:              s.journal.Emit,
 		OnAuthenticated:   s.shared.ClientUses.Record,
 		TrustedProxies:    cfg.Listen.TrustedProxies,

@@ -17,21 +17,24 @@ import (
 )
 
 const (
-	healthTimeout = 3 * time.Second
-	maxHealthBody = 4 << 10 // Docker keeps only this much of a health check's output
+	healthTimeout  = 3 * time.Second
+	maxHealthBody  = 64 << 10
+	maxHealthError = 4 << 10 // Docker keeps only this much of a health check's output
 )
 
 // NewHealth returns the `signet health` command.
 func NewHealth() *cobra.Command {
 	var path, ops string
 	cmd := &cobra.Command{
-		Use:   "health",
-		Short: "Check that the local replica is ready",
+		Use:        "health",
+		Short:      "Check that the local replica is ready",
+		SuggestFor: []string{"status"},
 		Long: `Request /readyz from the replica or keeper on this host, and exit with code 0 if it is
 ready or 1 if it is not. Use this command as a container's health check.
 
 A replica is ready from the time it has loaded its keys until it starts to shut down. It
-stays ready during a Vault or Redis outage.
+stays ready during a Vault or Redis outage. The command then prints a warning on standard
+error for each problem on the replica's status page, and still exits with code 0.
 
 The command reads only ops.address from the configuration, and needs no secrets.`,
 		Example: `  signet health
@@ -44,14 +47,23 @@ The command reads only ops.address from the configuration, and needs no secrets.
 					return err
 				}
 			}
-			target, err := readinessURL(ops)
+			base, err := opsURL(ops)
 			if err != nil {
 				return err
 			}
-			if err := probeReadiness(cmd.Context(), target); err != nil {
+			ctx, cancel := context.WithTimeout(cmd.Context(), healthTimeout)
+			defer cancel()
+			if _, err := getOps(ctx, base+"/readyz"); err != nil {
 				return fmt.Errorf("not ready: %w", err)
 			}
 			cmd.Println("ready")
+			problems, err := readProblems(ctx, base+"/status")
+			if err != nil {
+				cmd.PrintErrf("warning: cannot tell whether the replica has problems: %v\n", err)
+			}
+			for line := range strings.Lines(problems) {
+				cmd.PrintErrln("warning:", cli.Sanitize(strings.TrimSpace(line)))
+			}
 			return nil
 		},
 	}
@@ -60,9 +72,9 @@ The command reads only ops.address from the configuration, and needs no secrets.
 	return cmd
 }
 
-// readinessURL returns the URL of /readyz on a local listener. A wildcard host is replaced
+// opsURL returns the base URL of a local ops listener. A wildcard host is replaced
 // with 127.0.0.1, which also works for [::] because Go listens on both address families.
-func readinessURL(listenAddress string) (string, error) {
+func opsURL(listenAddress string) (string, error) {
 	host, port, err := net.SplitHostPort(listenAddress)
 	if err != nil {
 		return "", cli.Usagef("--ops-address %q: use host:port", listenAddress) // only the flag can be invalid; ops.address was validated on load
@@ -73,26 +85,45 @@ func readinessURL(listenAddress string) (string, error) {
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		host = "127.0.0.1"
 	}
-	return (&url.URL{Scheme: "http", Host: net.JoinHostPort(host, port), Path: "/readyz"}).String(), nil
+	return (&url.URL{Scheme: "http", Host: net.JoinHostPort(host, port)}).String(), nil
 }
 
-// probeReadiness returns an error unless target responds with 200.
-func probeReadiness(ctx context.Context, target string) error {
-	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
-	defer cancel()
+// readProblems returns the problems on the status page at target, one per line. It returns
+// none for a keeper, which has no such page, or for an older replica, which serves only HTML.
+func readProblems(ctx context.Context, target string) (string, error) {
+	resp, err := getOps(ctx, target)
+	switch {
+	case resp.status == http.StatusNotFound:
+		return "", nil
+	case err != nil || !resp.plainText:
+		return "", err
+	}
+	return resp.body, nil
+}
+
+type opsResponse struct {
+	status    int
+	plainText bool
+	body      string
+}
+
+// getOps requests target, and returns an error unless the status is 200.
+func getOps(ctx context.Context, target string) (opsResponse, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {
-		return err
+		return opsResponse{}, err
 	}
+	req.Header.Set("Accept", "text/plain")
 	// A bare Transport ignores HTTP_PROXY and does not follow redirects.
 	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
-		return fmt.Errorf("no response from %s: %w", target, err)
+		return opsResponse{}, fmt.Errorf("no response from %s: %w", target, err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // read-only
-	if resp.StatusCode == http.StatusOK {
-		return nil
-	}
+	defer resp.Body.Close()                                         //nolint:errcheck // read-only
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxHealthBody)) // a partial explanation is still useful
-	return fmt.Errorf("%s returned %s: %s", target, resp.Status, strings.TrimSpace(string(body)))
+	r := opsResponse{status: resp.StatusCode, plainText: strings.HasPrefix(resp.Header.Get("Content-Type"), "text/plain"), body: string(body)}
+	if r.status != http.StatusOK {
+		return r, fmt.Errorf("%s returned %s: %.*s", target, resp.Status, maxHealthError, strings.TrimSpace(r.body))
+	}
+	return r, nil
 }

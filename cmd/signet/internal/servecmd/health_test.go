@@ -14,8 +14,8 @@ import (
 var health = clitest.New(NewHealth)
 
 // fakeOps starts a fake ops listener whose /readyz endpoint responds with the given status.
-// It returns the listener's port and a function that stops it.
-func fakeOps(t *testing.T, status int) (port string, stop func()) {
+// The statusPage handler may be nil. It returns the listener's port and a function that stops it.
+func fakeOps(t *testing.T, status int, statusPage http.Handler) (port string, stop func()) {
 	t.Helper()
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(http.ResponseWriter, *http.Request) {})
@@ -23,6 +23,9 @@ func fakeOps(t *testing.T, status int) (port string, stop func()) {
 		w.Header().Set("Location", "/livez")
 		http.Error(w, "keys not loaded", status)
 	})
+	if statusPage != nil {
+		mux.Handle("GET /status", statusPage)
+	}
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
 	_, port, _ = net.SplitHostPort(server.Listener.Addr().String())
@@ -48,7 +51,7 @@ func TestHealth(t *testing.T) {
 		{"invalid YAML", `ops: {`, 200, clitest.ExitFailed, "invalid YAML"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			port, _ := fakeOps(t, tt.status)
+			port, _ := fakeOps(t, tt.status, nil)
 			path := testutil.TempFile(t, "signet.yaml", strings.ReplaceAll(tt.config, "PORT", port))
 			stdout, stderr := health.Run(t, tt.wantCode, "health", "--config", path)
 			if got := stdout + stderr; !strings.Contains(got, tt.want) {
@@ -59,7 +62,7 @@ func TestHealth(t *testing.T) {
 }
 
 func TestHealthWithOpsAddressFlag(t *testing.T) {
-	port, stop := fakeOps(t, http.StatusOK)
+	port, stop := fakeOps(t, http.StatusOK, nil)
 	args := []string{"health", "--config", "missing.yaml", "--ops-address", ":" + port}
 	health.Run(t, clitest.ExitOK, args...)
 	stop()
@@ -67,4 +70,23 @@ func TestHealthWithOpsAddressFlag(t *testing.T) {
 		t.Errorf("got %q, want a connection error", stderr)
 	}
 	health.Run(t, clitest.ExitUsage, "health", "--ops-address", port)
+}
+
+// Nothing about the status page changes the exit code or standard output.
+func TestHealthWithoutListOfProblems(t *testing.T) {
+	for name, c := range map[string]struct {
+		page        http.Handler
+		wantWarning bool
+	}{
+		"keeper":        {},
+		"older replica": {page: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("<!DOCTYPE html>")) })},
+		"error":         {page: clitest.Respond(http.StatusInternalServerError, ""), wantWarning: true},
+		"no response":   {page: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }), wantWarning: true},
+	} {
+		port, _ := fakeOps(t, http.StatusOK, c.page)
+		stdout, stderr := health.Run(t, clitest.ExitOK, "health", "--ops-address", ":"+port)
+		if stdout != "ready\n" || (stderr != "") != c.wantWarning {
+			t.Errorf("%s: got stdout %q and stderr %q, want a warning: %t", name, stdout, stderr, c.wantWarning)
+		}
+	}
 }

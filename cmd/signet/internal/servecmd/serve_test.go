@@ -206,6 +206,9 @@ func TestServe(t *testing.T) {
 		t.Errorf("metrics: got %d, want 200", code)
 	}
 	clitest.WantContains(t, r.page("/status"), `<dd><span class="value">signing</span>`, "1 token in the last hour")
+	if stdout, stderr := health.Run(t, clitest.ExitOK, "health", "--ops-address", r.ops); stdout != "ready\n" || stderr != "" {
+		t.Errorf("health: got stdout %q and stderr %q, want only ready", stdout, stderr)
+	}
 	if code, err := r.jwks(); code != 200 || err != nil {
 		t.Errorf("JWKS: got %d, %v, want 200", code, err)
 	}
@@ -322,11 +325,26 @@ func TestServeWaitsForVault(t *testing.T) {
 	if code, err := r.token(); code != 503 || err != nil {
 		t.Errorf("token: got %d, %v, want 503", code, err)
 	}
+	if strings.Contains(r.log.String(), `"msg":"ready"`) {
+		t.Errorf("the replica logged that it is ready without keys:\n%s", r.log)
+	}
 	fake.Seal(false)
+	r.waitUntil("the replica logs that it is ready", func() bool {
+		return strings.Contains(r.log.String(), `"msg":"ready","clients":1,"status_page":"http://`+r.ops+`/status"`)
+	})
 	r.waitUntil("the replica is ready without Redis", func() bool { return r.probe("/readyz") == 200 })
 	r.waitUntil("the replica signs", func() bool {
 		code, _ := r.token()
 		return code == 200
+	})
+
+	// The replica stays ready, but `signet health` names both outages.
+	fake.Seal(true)
+	r.waitUntil("signet health names the problems", func() bool {
+		_, _ = r.token() // a failure triggers a canary
+		stdout, stderr := health.Run(t, clitest.ExitOK, "health", "--ops-address", r.ops)
+		return stdout == "ready\n" && strings.HasPrefix(stderr, "warning: Cannot sign with signet-es256") &&
+			strings.Contains(stderr, "because Vault is sealed") && strings.Contains(stderr, "\nwarning: Redis ")
 	})
 	r.stop()
 	if code := r.exitCode(); code != clitest.ExitOK {
