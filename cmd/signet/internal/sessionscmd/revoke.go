@@ -69,7 +69,8 @@ After Redis was restored, --from-records repeats the revocations that the issuan
 show since the backup. Pass the records of every replica, and the .commands files. Each
 revocation keeps its recorded time, so later logins stay active, although a login made
 during the original revocation may end too. Failed attempts are listed but not repeated.
-If records are missing or damaged, the command repeats the rest and exits with code 1.`,
+If records are missing or damaged, or a replica belongs to another deployment, the command
+repeats the rest and exits with code 1.`,
 		Example: `  signet sessions revoke --config signet.yaml --subject user:alice --reason INC-1042
   signet sessions revoke --config signet.yaml --client orders --yes
   signet sessions revoke --config berlin.yaml --config paris.yaml --subject user:alice --yes
@@ -114,6 +115,8 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 	}
 	defer s.redis.Close()         //nolint:errcheck // write errors were already reported
 	var plan, confirmation string // confirmation is the text that the user must type
+	var notes []string
+	var accessTokens string // the part of the result that is not counted
 	if len(o.sids) > 0 {
 		plan = "This revokes the following sessions, if they are active: " + strings.Join(o.sids, ", ")
 		confirmation = o.sids[0]
@@ -124,19 +127,15 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 		}
 		plan = fmt.Sprintf("This revokes all sessions %[1]s (%[2]d active) and every access token issued so far %[1]s.", describeOwner(o.owner), n)
 		confirmation = cmp.Or(o.owner.Subject, o.owner.ClientID)
+		notes = s.ownerNotes(o.owner, n)
+		accessTokens = " Every access token issued so far " + describeOwner(o.owner) + " is also revoked."
 	}
 	if len(o.sites) > 1 {
 		plan = configPath + ": " + plan
 	}
 	cmd.Println(plan)
-	registry, err := cli.ReadClients(s.cfg) // only needed to warn about an unknown client
-	if err == nil && o.owner.ClientID != "" {
-		if _, known := registry.Lookup(o.owner.ClientID); !known {
-			cmd.PrintErrf("note: client %q is not in %s\n", o.owner.ClientID, s.cfg.Clients.File)
-		}
-	}
-	if strings.Contains(o.owner.Subject, "*") {
-		cmd.PrintErrf("note: * is not a wildcard here; only the literal subject %q is affected\n", o.owner.Subject)
+	for _, note := range notes {
+		cmd.PrintErrln("note:", note)
 	}
 	if o.DryRun {
 		return nil
@@ -160,7 +159,7 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 	if more {
 		cmd.PrintErrln("note: all matching sessions were revoked, but counting stopped early, so the reported number may be too low")
 	}
-	cmd.Printf("Sessions revoked: %d.\n", n)
+	cmd.Printf("Sessions revoked: %d.%s\n", n, accessTokens)
 	return nil
 }
 

@@ -250,12 +250,48 @@ func TestSessionsRevoke(t *testing.T) {
 	wantActive(bobAtLogin, true, "bob's session at the login client")
 
 	stdout, _ = f.sessions(clitest.ExitOK, "revoke", "--client", "login", "--yes")
-	clitest.WantContains(t, stdout, "Sessions revoked: 1.")
+	clitest.WantContains(t, stdout, "Sessions revoked: 1. Every access token issued so far for client login is also revoked.")
 	wantActive(bobAtLogin, false, "bob's session at the login client")
 
 	// Revoking all sessions of a user or client does not affect later logins.
 	laterLogin, _ := f.login("user:alice", "login", "")
 	wantActive(laterLogin, true, "alice's new session")
+}
+
+func TestRevokeNotesImpossibleSubject(t *testing.T) {
+	f := newSessionsFixture(t)
+	cfg, err := config.Load(f.config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	testutil.WriteFile(t, cfg.Clients.File, string(testutil.ReadFile(t, cfg.Clients.File))+`
+  - {id: admin, grants: [issue], audiences: [api], subjects: ["ord*"]}
+  - {id: portal, grants: [token_exchange], audiences: [api], users: [{issuer: okta, audience: portal}]}
+  - {id: gateway, grants: [token_exchange], audiences: [api], exchanges: [api], subjects: ["staff:*"]}
+issuers:
+  - {name: okta, issuer: "https://okta.example.com"}
+`)
+	f.login("former:carol", "login", "")
+	for flags, want := range map[string]string{
+		"--subject user:alice":                  "",
+		"--subject okta:00u1":                   "",
+		"--subject orders":                      "",
+		"--subject former:carol":                "", // has a session
+		"--subject user:alice --client login":   "",
+		"--subject user:alice --client gateway": "",
+		"--subject alice":                       `can have tokens for the subject "alice"`,
+		"--subject staff:bob":                   "no client in", // subjects needs the issue grant
+		"--subject alice --client gateway":      "no client in",
+		"--subject user:alice --client orders":  `client "orders" cannot have tokens for the subject "user:alice"`,
+		"--subject orders --client admin":       `client "admin" cannot`,
+		"--subject user:*":                      "not a wildcard",
+		"--subject user:alice --client typo":    `client "typo" is not in`,
+	} {
+		_, stderr := f.sessions(clitest.ExitOK, strings.Fields("revoke --dry-run "+flags)...)
+		if !strings.Contains(stderr, want) || strings.Count(stderr, "\n") != min(len(want), 1) {
+			t.Errorf("%s: got %q, want %q", flags, stderr, want)
+		}
+	}
 }
 
 // A command that fails with a usage error must not revoke anything.

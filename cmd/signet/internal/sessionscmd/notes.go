@@ -1,0 +1,47 @@
+package sessionscmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"signet/clients"
+	"signet/cmd/signet/internal/cli"
+	"signet/refresh"
+)
+
+// ownerNotes returns the reasons to suspect that owner, who has the given number of active
+// sessions, was mistyped. They are not errors, because tokens can outlive the client entry
+// that allowed them.
+func (s *sessionManager) ownerNotes(owner refresh.Owner, sessions int) (notes []string) {
+	wildcard := strings.Contains(owner.Subject, "*")
+	if wildcard {
+		notes = append(notes, fmt.Sprintf("* is not a wildcard here; only the literal subject %q is affected", owner.Subject))
+	}
+	registry, err := cli.ReadClients(s.cfg)
+	if err != nil { // a revocation must not depend on the clients file
+		return notes
+	}
+	client, known := registry.Lookup(owner.ClientID)
+	if owner.ClientID != "" && !known {
+		notes = append(notes, fmt.Sprintf("client %q is not in %s", owner.ClientID, s.cfg.Clients.File))
+	}
+	if owner.Subject == "" || wildcard || sessions > 0 {
+		return notes
+	}
+	_, subjectIsClient := registry.Lookup(owner.Subject)
+	obtains := func(c *clients.Client) bool {
+		if subjectIsClient {
+			return c.ID == owner.Subject
+		}
+		return c.Allows(clients.GrantIssue) && c.AllowsSubject(owner.Subject) || c.IsFederatedSubject(owner.Subject)
+	}
+	const remedy = "give the subject exactly as in the token's sub claim, including any prefix"
+	switch {
+	case !slices.ContainsFunc(registry.List(), func(l clients.Listing) bool { return obtains(l.Client) }):
+		notes = append(notes, fmt.Sprintf("no client in %s can have tokens for the subject %q; %s", s.cfg.Clients.File, owner.Subject, remedy))
+	case known && !obtains(client) && len(client.Exchanges) == 0: // an exchange keeps the subject of another client's token
+		notes = append(notes, fmt.Sprintf("client %q cannot have tokens for the subject %q; check --client, or omit it", owner.ClientID, owner.Subject))
+	}
+	return notes
+}
