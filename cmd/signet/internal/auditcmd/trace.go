@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net/http"
 	"os"
@@ -30,7 +29,7 @@ import (
 type traceOptions struct {
 	auditSources
 
-	subject string // a token, a jti, or - for stdin
+	subject string // a token, a jti, a file name, or - for stdin
 	device  string
 	jwks    string
 	format  cli.Format
@@ -39,7 +38,7 @@ type traceOptions struct {
 func newTraceCommand() *cobra.Command {
 	var o traceOptions
 	cmd := &cobra.Command{
-		Use:   "trace TOKEN|JTI|- --vault-log FILE",
+		Use:   "trace TOKEN|JTI|FILE|- --vault-log FILE",
 		Short: "Trace a token to its signing request in Vault's audit log",
 		Long: `Find a token in Vault's audit log. The command shows when the token was signed, which
 request and key version produced the signature, and which Vault identity made the request.
@@ -47,9 +46,10 @@ It also shows the token's issuance record. If the token belongs to a session, th
 lists the session's earlier tokens, back to the login.
 
 Pass either the token or its jti. Because other users on this host can see command-line
-arguments, it is safer to pass "-" and write the token to stdin. The input can be any text
-that contains tokens, such as an email, an HTTP header or a Signet response. The command
-traces every token in the input and never prints the tokens themselves.
+arguments, it is safer to name a file that holds the token, or to pass "-" and write it to
+stdin. The input can be any text that contains tokens, such as an email, an HTTP header or a
+Signet response. The command traces every token in the input and never prints the tokens
+themselves.
 
 A token is looked up by its signing input, and can be traced even after it has expired. A
 jti is looked up in the "reference" field of Signet's signing requests, or through the
@@ -83,7 +83,7 @@ It is 3 if the token is suspicious for any of these reasons:
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) == 0:
-				return cli.Usagef("specify a token, a jti, or - for stdin; see %s --help", cmd.CommandPath())
+				return cli.Usagef("specify a token, a jti, a file, or - for stdin; see %s --help", cmd.CommandPath())
 			case len(args) > 1:
 				// Do not echo the arguments, because one may be a token.
 				return cli.Usagef("got %d arguments, want one; to pass several files, repeat --vault-log or --records for each; see %s --help", len(args), cmd.CommandPath())
@@ -300,45 +300,6 @@ func (o *traceOptions) validate() error {
 		return cli.Usagef("--audit-device is empty: run `vault audit list` to see the available devices")
 	}
 	return o.expand()
-}
-
-const (
-	// maxInputSize limits the size of the input that is searched for tokens. A typical
-	// email is far smaller.
-	maxInputSize = 1 << 20
-	// maxTokens limits how many tokens one command can trace, because the logs are reread
-	// for each token.
-	maxTokens = 20
-)
-
-// readSubjects extracts the tokens or the jti to trace from the argument or from stdin. Its
-// errors never quote the input, which may contain a valid token.
-func (o *traceOptions) readSubjects(cmd *cobra.Command) ([]*trace.Subject, error) {
-	text := o.subject
-	fromStdin := text == logscan.Stdin
-	if fromStdin {
-		raw, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), maxInputSize+1))
-		if err != nil {
-			return nil, fmt.Errorf("reading the token from stdin: %w", err)
-		}
-		if len(raw) > maxInputSize {
-			return nil, cli.Usagef("the input exceeds 1 MiB: pass only the part that contains the token")
-		}
-		text = string(raw)
-	}
-	subjects, err := trace.Find(text)
-	switch {
-	case err != nil:
-		return nil, cli.Usagef("%w", err)
-	case len(subjects) > maxTokens:
-		return nil, cli.Usagef("the input contains %d tokens: pass at most %d at a time", len(subjects), maxTokens)
-	case len(subjects) > 1 && o.anyStdin():
-		return nil, cli.Usagef("the input contains %d tokens, but a log on stdin can be read only once: pass the log as a file", len(subjects))
-	}
-	if subjects[0].IsToken && !fromStdin {
-		cmd.PrintErrln("note: other users on this host can see command-line arguments; pass - and write the token to stdin instead")
-	}
-	return subjects, nil
 }
 
 // loadConfig loads the configuration. An auditor may have the logs but no configuration. So

@@ -108,6 +108,37 @@ func (f *traceFixture) setStdin(text string) {
 	})
 }
 
+func TestAuditTraceReadsFile(t *testing.T) {
+	f := newTraceFixture(t, unhashedLog)
+	const jti = "xF3kq0c1TtqdM5aDkRzAKA"
+	for name, c := range map[string]struct {
+		content, want string
+		code          int
+	}{
+		"token":                  {f.token + "\n", "SIGNED: ", clitest.ExitOK},
+		"response.v1.json":       {`{"access_token":"` + f.token + `"}`, "SIGNED: ", clitest.ExitOK},
+		"utf-16.txt":             {"\xff\xfe" + strings.Join(strings.Split(f.token, ""), "\x00") + "\x00", "SIGNED: ", clitest.ExitOK},
+		"jti.txt":                {"-jti\n", "SIGNED: ", clitest.ExitOK},
+		"token_from_the_support": {f.token, "SIGNED: ", clitest.ExitOK},
+		jti:                      {"", "NOT FOUND", clitest.ExitFailed}, // as in `trace JTI > JTI`
+		"empty.txt":              {"", "input is empty", clitest.ExitUsage},
+		"large.txt":              {f.token + strings.Repeat(" ", maxInputSize), "exceeds 1 MiB", clitest.ExitUsage},
+	} {
+		testutil.WriteFile(t, name, c.content)
+		stdout, stderr := f.trace(c.code, "", name, "--vault-log", f.logPath)
+		if !strings.Contains(stdout+stderr, c.want) || strings.Contains(stderr, "command-line arguments") {
+			t.Errorf("%s: got %q and %q, want %q", name, stdout, stderr, c.want)
+		}
+	}
+	for name, want := range map[string]string{"tokn.txt": "no such file", "tokens/alice": "no such file", f.dir: "is a directory"} {
+		if stdout, stderr := f.trace(clitest.ExitFailed, "", name, "--vault-log", f.logPath); stdout != "" || !strings.Contains(stderr, want) {
+			t.Errorf("%s: got %q and %q, want only %q", name, stdout, stderr, want)
+		}
+	}
+	stdout, _ := f.trace(clitest.ExitFailed, "a/b.c", "-", "--vault-log", f.logPath)
+	clitest.WantContains(t, stdout, "NOT FOUND")
+}
+
 func TestAuditTrace(t *testing.T) {
 	f := newTraceFixture(t, unhashedLog)
 
