@@ -124,7 +124,7 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id vaultspec.I
 		r.printItem("written", "credential", path)
 	}
 	awaitSecretID(ctx, c.Conn, role, secret.ID)
-	r.line("         (SecretID accessor %s; other SecretIDs remain valid)", secret.Accessor)
+	r.printItem("", "", "(SecretID accessor "+secret.Accessor+"; other SecretIDs remain valid)")
 	return nil
 }
 

@@ -64,6 +64,14 @@ func TestInit(t *testing.T) {
 	if strings.Contains(out, "would ") {
 		t.Errorf("the plan was printed although there was no prompt:\n%s", out)
 	}
+	if n := strings.Count(out, "sgc_"); n != 1 {
+		t.Errorf("the secret was printed %d times:\n%s", n, out)
+	}
+	for _, name := range []string{"credentials", "keeper"} {
+		if text := testutil.ReadFile(t, filepath.Join(dir, name, ".gitignore")); !bytes.HasSuffix(text, []byte("\n*\n")) {
+			t.Errorf("%s/.gitignore does not ignore everything: %q", name, text)
+		}
+	}
 	written := testutil.ReadFile(t, configFile)
 
 	// The printed command must return a token that is signed by a published key.
@@ -83,6 +91,10 @@ func TestInit(t *testing.T) {
 	if kids := signet.KIDs(t); !slices.Contains(kids, harness.KID(t, resp.AccessToken)) {
 		t.Errorf("the token's kid is not among the JWKS keys %q", kids)
 	}
+
+	// The last line adds a client.
+	_, addClient, _ := strings.Cut(out, "\n  signet client new ")
+	operator.Run(t, strings.Fields("client new "+addClient)...).Want(t, 0, "sgc_")
 
 	// A second run changes nothing and reports that it ignored the new issuer.
 	out = signetInit("--issuer", "https://other.example.com").Want(t, 0, "Ignored: --issuer").Output()

@@ -55,7 +55,9 @@ func NewInit() *cobra.Command {
   1. Writes signet.yaml and a clients.yaml that defines your first client.
   2. Configures Vault, like "signet vault init", and saves Signet's credentials.
   3. Checks the result, like "signet vault check".
-  4. Prints the commands that start the service and request a token.
+  4. Prints the commands that start the service, request a token and add a client.
+
+It writes .gitignore files that keep the credentials and issuance records out of Git.
 
 The command uses your own Vault token (VAULT_TOKEN or ~/.vault-token); docs/vault.md lists
 the required policy. On a terminal, it prompts for missing settings and then asks you to
@@ -283,12 +285,11 @@ func (o *initOptions) writeTicket(cmd *cobra.Command, cfg *config.Config, newFil
 	if err := o.writeConfiguration(cmd, cfg, newFiles); err != nil {
 		return err
 	}
-	for _, auth := range []config.Auth{cfg.Vault.Auth, cfg.Keeper.Auth} { // a new configuration always has a keeper
-		if err := os.MkdirAll(filepath.Dir(auth.SecretID.File), 0o700); err != nil {
-			return fmt.Errorf("creating the credentials directory: %w", err)
-		}
+	secret, err := o.writeFirstClient(cmd, cfg)
+	if err != nil {
+		return err
 	}
-	if _, err := o.writeFirstClient(cmd, cfg); err != nil {
+	if err := o.printSecret(cmd, secret); err != nil {
 		return err
 	}
 	cmd.Printf(`
@@ -321,23 +322,28 @@ func (o *initOptions) install(cmd *cobra.Command, cfg *config.Config, newFiles s
 		return err
 	}
 	if err := o.checkResult(cmd, cfg); err != nil {
+		_ = o.printSecret(cmd, secret) // the next run cannot show it; cli.Run reports a failed write
 		return err
 	}
 	o.printNextSteps(cmd, cfg, secret)
 	return nil
 }
 
-// writeConfiguration writes newFiles, if any, and creates the directory for issuance records.
+// writeConfiguration writes newFiles, if any, and creates the directories for credentials and
+// issuance records.
 func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config, newFiles setup.Files) error {
 	if newFiles == nil {
 		cli.PrintStatus(cmd, "present", "configuration", cfg.Path())
-		return cli.OutputError(cmd.OutOrStdout())
+		return errors.Join(cli.OutputError(cmd.OutOrStdout()), createCredentialsDirs(cfg))
 	}
 	if err := os.MkdirAll(o.Dir, 0o750); err != nil {
 		return fmt.Errorf("creating the configuration directory: %w", err)
 	}
-	if err := os.MkdirAll(filepath.Join(o.Dir, "records"), 0o700); err != nil {
+	if err := setup.CreateRecordsDir(o.Dir); err != nil {
 		return fmt.Errorf("creating the directory for issuance records: %w", err)
+	}
+	if err := createCredentialsDirs(cfg); err != nil { // before newFiles, which may hold the Redis password
+		return err
 	}
 	if err := newFiles.Write(o.Dir); err != nil {
 		return fmt.Errorf("writing the configuration: %w", err)
@@ -345,6 +351,23 @@ func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config,
 	cli.PrintStatus(cmd, "written", "configuration", cfg.Path())
 	printListeners(cmd, cfg)
 	return cli.OutputError(cmd.OutOrStdout())
+}
+
+// createCredentialsDirs creates the directories of the configured SecretID files.
+func createCredentialsDirs(cfg *config.Config) error {
+	files := []string{cfg.Vault.Auth.SecretID.File}
+	if cfg.Keeper != nil {
+		files = append(files, cfg.Keeper.Auth.SecretID.File)
+	}
+	for _, file := range files {
+		if file == "" || !cli.IsMissing(file) {
+			continue
+		}
+		if err := setup.CreateCredentialsDir(filepath.Dir(file)); err != nil {
+			return fmt.Errorf("creating the credentials directory: %w", err)
+		}
+	}
+	return nil
 }
 
 // printListeners reports listen addresses that are in use or differ from the defaults.
@@ -381,8 +404,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// writeFirstClient creates the clients file with one client. It prints the client's secret
-// and returns it, or returns "" if the file already exists.
+// writeFirstClient creates the clients file with one client. It returns the client's secret,
+// or "" if the file already exists.
 func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (secret string, err error) {
 	file := cfg.Clients.File
 	if exists(file) {
@@ -400,35 +423,48 @@ func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (
 		return "", err
 	}
 	cli.PrintStatus(cmd, "written", "clients", file)
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "\nSecret for client %s (shown only once):\n\n  %s\n", o.client, secret)
-	return secret, err
+	return secret, cli.OutputError(cmd.OutOrStdout())
 }
 
-// printNextSteps prints the commands that start Signet, request a token and add a host. The
-// secret argument is the first client's secret, or "" if the clients file already existed.
+// printSecret prints the first client's secret, if any, when printNextSteps will not.
+func (o *initOptions) printSecret(cmd *cobra.Command, secret string) error {
+	if secret == "" {
+		return nil
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "\nSecret for client %s (shown only once):\n\n  %s\n", o.client, secret)
+	return err
+}
+
+// printNextSteps prints the commands that start Signet, request a token and add a client.
+// The secret argument is the first client's secret, or "" if the clients file already existed.
 func (o *initOptions) printNextSteps(cmd *cobra.Command, cfg *config.Config, secret string) {
 	_, port, _ := net.SplitHostPort(cfg.Listen.Address) // validated by package config
-	credentials := "ID:SECRET"
+	credentials, secretNote := "ID:SECRET", ""
 	if secret != "" {
 		credentials = o.client + ":" + secret
+		secretNote = ". Save the secret of client " + o.client + ", which is shown only here"
+	}
+	clientsFile := cfg.Clients.File
+	if info, err := os.Stat(clientsFile); err == nil && info.IsDir() {
+		clientsFile = filepath.Join(clientsFile, "NAME.yaml")
 	}
 	serve := "signet serve --config " + shellword.Quote(cfg.Path())
 	sudo := ""
 	if o.Dir == "/etc/signet" && exists("/run/systemd/system") { // the packaged systemd service
 		serve = "sudo systemctl enable --now signet"
-		sudo = "sudo -E " // -E preserves VAULT_TOKEN
+		sudo = "sudo "
 	}
 	cmd.Printf(`
 Start the service:
 
   %s
 
-Request a token from another terminal:
+Request a token from another terminal%s:
 
   curl -fsS -u %s http://127.0.0.1:%s/oauth2/token -d grant_type=client_credentials
 
-To add a replica that signs but does not rotate keys, run this command on this host:
+Add a client for each of your services:
 
-  %ssignet init --dir %s --for replica --host HOST | ssh HOST sudo tar -xm -C %[5]s
-`, serve, shellword.Quote(credentials), port, sudo, shellword.Quote(o.Dir))
+  %ssignet client new --file %s --id NAME --grant client_credentials --audience %s
+`, serve, secretNote, shellword.Quote(credentials), port, sudo, shellword.Quote(clientsFile), shellword.Quote(o.audience))
 }

@@ -1,6 +1,7 @@
 package setupcmd
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -76,6 +77,39 @@ func TestInitRedisPasswordErrors(t *testing.T) {
 		clitest.WantContains(t, stderr, want)
 		if exists(filepath.Join(dir, "signet.yaml")) {
 			t.Errorf("password %q: signet.yaml was written", password)
+		}
+	}
+}
+
+func TestInitWritesGitignoreFiles(t *testing.T) {
+	clearInitEnvironment(t)
+	clitest.ClearVaultToken(t)
+	t.Setenv("REDIS_PASSWORD", "secret")
+	redis := miniredis.RunT(t)
+	redis.RequireAuth("secret")
+	for name, c := range map[string]struct {
+		existing map[string]string
+		want     map[string]string // the last line of each directory's .gitignore
+	}{
+		"empty directory":     {want: map[string]string{".": "/records", "credentials": "*", "keeper": "*", "records": ""}},
+		"existing .gitignore": {existing: map[string]string{".gitignore": "mine\n"}, want: map[string]string{".": "mine", "credentials": "*"}},
+		"directory in use":    {existing: map[string]string{"keeper/main.tf": ""}, want: map[string]string{"keeper": "", "credentials": "*"}},
+	} {
+		dir := t.TempDir()
+		files := setup.Files{}
+		for file, text := range c.existing {
+			files[file] = []byte(text)
+		}
+		if err := files.Write(dir); err != nil {
+			t.Fatal(err)
+		}
+		signet.Run(t, clitest.ExitOK, "init", "--ticket", "--dir", dir, "--issuer", "https://t", "--vault", "https://v", "--redis", redis.Addr())
+		for subdir, want := range c.want {
+			text, _ := os.ReadFile(filepath.Join(dir, subdir, ".gitignore")) // may not exist
+			lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+			if got := lines[len(lines)-1]; got != want {
+				t.Errorf("%s: %s/.gitignore ends with %q, want %q", name, subdir, got, want)
+			}
 		}
 	}
 }
