@@ -17,6 +17,10 @@ func TestTypoSuggestions(t *testing.T) {
 		"server":                    "(did you mean serve?)",
 		"keys rotat --yes":          "(did you mean rotate?); see signet keys --help",
 		"audit recon":               "(did you mean reconcile?)",
+		"status":                    "(did you mean health?)",
+		"keys status":               "(did you mean list?)",
+		"client add --id a":         "(did you mean new?)",
+		"client create":             "(did you mean new?)",
 		"frobnicate":                `unknown command "frobnicate"; see signet --help`,
 	} {
 		_, stderr := signet.Run(t, clitest.ExitUsage, strings.Fields(line)...)
@@ -38,7 +42,7 @@ func TestAliases(t *testing.T) {
 func TestHelpGroupsCommands(t *testing.T) {
 	t.Parallel()
 	stdout, _ := signet.Run(t, clitest.ExitOK, "--help")
-	clitest.WantContains(t, stdout, "Set up:\n  init ", "Operate and audit:\n  audit ")
+	clitest.WantContains(t, stdout, "Set up:\n  init ", "Operate and audit:\n  audit ", "OAuth 2.0 token service", "check an access token")
 	for _, cmd := range newRootCommand().Commands() {
 		if cmd.GroupID == "" && cmd.Name() != "version" {
 			t.Errorf("%s is not in any help section", cmd.Name())

@@ -17,8 +17,9 @@ func newListCommand() *cobra.Command {
 	var o keysOptions
 	var format cli.Format
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List key versions and revoked kids",
+		Use:        "list",
+		Short:      "List key versions and revoked kids",
+		SuggestFor: []string{"status"},
 		Long: `List every version of every key ring, followed by the revoked kids.
 
 Columns for key versions (a narrow terminal shortens the kid, then omits columns):

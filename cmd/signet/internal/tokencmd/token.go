@@ -38,7 +38,7 @@ func New() *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
 		Use:   "token --issuer URL",
-		Short: "Request an access token for this workload",
+		Short: "Request or check an access token",
 		Long: `Request an access token for the current workload and print it.
 
 The workload authenticates with a JWT from its platform (an assertion), a client secret
