@@ -24,7 +24,7 @@ type rawResponse struct {
 func (s *testServer) sendRaw(text string, opts ...func(*http.Server)) rawResponse {
 	s.t.Helper()
 	server := httptest.NewUnstartedServer(s.public)
-	server.Config.MaxHeaderBytes = 16 << 10 // as in `signet serve`
+	server.Config.MaxHeaderBytes = 32 << 10 // as in `signet serve`
 	for _, opt := range opts {
 		opt(server.Config)
 	}

@@ -39,7 +39,7 @@ func newServer(handler http.Handler, logger *slog.Logger) *server {
 		ReadTimeout:       sendTimeout,
 		WriteTimeout:      sendTimeout + config.RequestDeadline + receiveTimeout, // starts before the request body is read
 		IdleTimeout:       config.DefaultIdleTimeout,
-		MaxHeaderBytes:    16 << 10,
+		MaxHeaderBytes:    32 << 10, // fits the largest token, its DPoP proof and a gateway caller's URL of 8 KiB
 		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams:          250,

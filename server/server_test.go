@@ -7,10 +7,12 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"signet/config"
+	"signet/internal/jws"
 )
 
 // The connection limit leaves 256 file descriptors in reserve and is always between 64 and
@@ -39,6 +41,54 @@ func TestBodyMemoryLimit(t *testing.T) {
 	for memoryLimit, want := range map[int64]int64{math.MaxInt64: 0, 200 << 20: 50 << 20} {
 		if got := bodyMemoryLimit(memoryLimit); got != want {
 			t.Errorf("bodyMemoryLimit(%d) = %d, want %d", memoryLimit, got, want)
+		}
+	}
+}
+
+// A gateway passes on its caller's URL, either in its own URL or in a header. A URL of 8 KiB
+// must fit beside the largest token and the largest DPoP proof.
+func TestHeaderLimitFitsGatewayRequest(t *testing.T) {
+	t.Parallel()
+	server := newServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), slog.New(slog.DiscardHandler))
+	server.Protocols = new(http.Protocols)
+	server.Protocols.SetHTTP1(true)
+	server.Protocols.SetUnencryptedHTTP2(true)
+	if err := server.listen(t.Context(), "127.0.0.1:0", "listen.address"); err != nil {
+		t.Fatal(err)
+	}
+	go func() { _ = server.serve(t.Context()) }()
+	defer func() { _ = server.Close() }()
+	longURL := "/orders?ids=" + strings.Repeat("7", 8<<10)
+	for _, c := range []struct {
+		name, inURL, inHeader string
+		http2                 bool
+		want                  int
+	}{
+		{name: "HTTP/1.1, in the URL", inURL: longURL, want: http.StatusOK},
+		{name: "HTTP/1.1, in a header", inHeader: longURL, want: http.StatusOK},
+		{name: "HTTP/2, in the URL", inURL: longURL, http2: true, want: http.StatusOK},
+		{name: "HTTP/2, in a header", inHeader: longURL, http2: true, want: http.StatusOK},
+		{name: "over the limit", inURL: longURL, inHeader: longURL + longURL, want: http.StatusRequestHeaderFieldsTooLarge},
+	} {
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+server.listener.Addr().String()+"/v1/verify?audience=orders&path="+c.inURL, http.NoBody)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Header.Set("Authorization", "DPoP "+strings.Repeat("t", jws.MaxSize))
+		r.Header.Set("DPoP", strings.Repeat("p", 4<<10))
+		r.Header.Set("X-Forwarded-Uri", c.inHeader)
+		r.Header.Set("X-Other-Headers", strings.Repeat("x", 2<<10))
+		transport := &http.Transport{Protocols: new(http.Protocols), DisableKeepAlives: true}
+		transport.Protocols.SetHTTP1(!c.http2)
+		transport.Protocols.SetUnencryptedHTTP2(c.http2)
+		resp, err := transport.RoundTrip(r)
+		if err != nil {
+			t.Errorf("%s: %v", c.name, err)
+			continue
+		}
+		_ = resp.Body.Close()
+		if resp.StatusCode != c.want || (resp.ProtoMajor == 2) != c.http2 {
+			t.Errorf("%s: got %s %s, want %d", c.name, resp.Proto, resp.Status, c.want)
 		}
 	}
 }
@@ -130,8 +180,8 @@ func TestServerLimits(t *testing.T) {
 			t.Errorf("%s = %v, want %v to %v", name, c.got, c.atLeast, c.atMost)
 		}
 	}
-	if s.MaxHeaderBytes <= 0 || s.MaxHeaderBytes > 16<<10 {
-		t.Errorf("MaxHeaderBytes = %d, want 1 to 16384", s.MaxHeaderBytes)
+	if s.MaxHeaderBytes <= 0 || s.MaxHeaderBytes > 32<<10 {
+		t.Errorf("MaxHeaderBytes = %d, want 1 to 32768", s.MaxHeaderBytes)
 	}
 	if streams := s.HTTP2.MaxConcurrentStreams; streams <= 0 || streams > 250 {
 		t.Errorf("MaxConcurrentStreams = %d, want 1 to 250", streams)
