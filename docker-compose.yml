@@ -16,7 +16,6 @@
 #
 # The services can start in any order: `init` waits for Vault, and a replica stays
 # unready until it has credentials and can reach Vault and Redis.
-version: "3.8"
 
 # Both replicas use the first replica's published address as their issuer.
 x-issuer: &issuer http://127.0.0.1:${SIGNET_1_PORT:-8080}
