@@ -14,6 +14,7 @@ import (
 	"signet/httpapi"
 	"signet/internal/logbuffer"
 	"signet/issuer"
+	"signet/signer"
 	"signet/vaultkeys"
 )
 
@@ -22,6 +23,10 @@ type stubTokenService struct{ httpapi.TokenService }
 
 func (stubTokenService) Token(context.Context, *issuer.Caller, clients.Grant, issuer.TokenRequest) (*issuer.Response, error) {
 	return &issuer.Response{AccessToken: "h.p." + strings.Repeat("s", 700), TokenType: "Bearer", ExpiresIn: 300}, nil
+}
+
+func (stubTokenService) Verify(context.Context, issuer.VerifyRequest) (signer.Claims, error) {
+	return signer.Claims{Subject: "user:alice", ClientID: "login", Scope: "profile"}, nil
 }
 
 // newRequestSenders returns, for each endpoint, a function that sends one request.
@@ -39,6 +44,7 @@ func newRequestSenders(t testing.TB) map[string]func() {
 	// Build each request once, outside the measurement.
 	sender := func(method, path, body string) func() {
 		r := httptest.NewRequestWithContext(t.Context(), method, path, nil)
+		r.Header.Set("Authorization", "Bearer h.p.s")
 		if body != "" {
 			r.Header.Set("Content-Type", formType)
 			r.SetBasicAuth("orders", s.secrets["orders"])
@@ -54,8 +60,9 @@ func newRequestSenders(t testing.TB) map[string]func() {
 		}
 	}
 	return map[string]func(){
-		"token": sender(http.MethodPost, "/oauth2/token", "grant_type=client_credentials"),
-		"jwks":  sender(http.MethodGet, "/.well-known/jwks.json", ""),
+		"token":  sender(http.MethodPost, "/oauth2/token", "grant_type=client_credentials"),
+		"jwks":   sender(http.MethodGet, "/.well-known/jwks.json", ""),
+		"verify": sender(http.MethodGet, "/v1/verify?audience="+api+"&scope=profile&path=/", ""),
 	}
 }
 
@@ -74,7 +81,7 @@ func (w *statusWriter) WriteHeader(status int)      { w.status = status }
 // signing.
 func TestRequestAllocations(t *testing.T) {
 	requests := newRequestSenders(t)
-	for endpoint, limit := range map[string]float64{"token": 50, "jwks": 30} {
+	for endpoint, limit := range map[string]float64{"token": 50, "jwks": 30, "verify": 40} {
 		n := testing.AllocsPerRun(200, requests[endpoint])
 		t.Logf("%s: %.0f allocations", endpoint, n)
 		if n > limit {

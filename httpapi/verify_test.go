@@ -164,3 +164,42 @@ func TestVerifyDoesNotWaitForBody(t *testing.T) {
 		t.Errorf("without a body: got %+v, want %+v", got, want)
 	}
 }
+
+// With cors=true, any origin may read a denial, but never with credentials. No other
+// response has CORS headers, because the API or the gateway may add its own.
+func TestVerifyCORS(t *testing.T) {
+	t.Parallel()
+	s := newTestServer(t)
+	token, _ := s.login()
+	withoutBase := verifyRequest("GET", "?audience="+api+"&cors=true", "")
+	withoutBase.Header.Set("Authorization", "DPoP "+token)
+	for name, c := range map[string]struct {
+		request  *http.Request
+		status   int
+		readable bool
+	}{
+		"no token":            {request: verifyRequest("GET", "?audience="+api+"&cors=true", ""), status: 401, readable: true},
+		"invalid token":       {request: verifyRequest("GET", "?audience="+api+"&cors=true&path=/", "garbage"), status: 401, readable: true},
+		"missing scope":       {request: verifyRequest("GET", "?audience="+api+"&cors=true&scope=admin", token), status: 403, readable: true},
+		"DPoP without base":   {request: withoutBase, status: 401, readable: true},
+		"allowed":             {request: verifyRequest("GET", "?audience="+api+"&cors=true", token), status: 204},
+		"no parameter":        {request: verifyRequest("GET", "?audience="+api, "garbage"), status: 401},
+		"in the caller's URL": {request: verifyRequest("GET", "?audience="+api+"&path=/?&cors=true", "garbage"), status: 401},
+		"another value":       {request: verifyRequest("GET", "?audience="+api+"&cors=false", token), status: 400},
+	} {
+		c.request.Header.Set("Origin", "https://app.example.com")
+		w := s.send(c.request)
+		got, want := map[string]string{}, map[string]string{}
+		for header, values := range w.Header() {
+			if strings.HasPrefix(header, "Access-Control-") {
+				got[header] = strings.Join(values, "\n")
+			}
+		}
+		if c.readable {
+			want = map[string]string{"Access-Control-Allow-Origin": "*", "Access-Control-Expose-Headers": "WWW-Authenticate, DPoP-Nonce"}
+		}
+		if w.Code != c.status || !maps.Equal(got, want) {
+			t.Errorf("%s: got %d with %v, want %d with %v", name, w.Code, got, c.status, want)
+		}
+	}
+}

@@ -85,7 +85,12 @@ func checkResponse(doc *openapi3.T, spec *openapi3.Response, e Exchange) error {
 		allowed = append(allowed, http.CanonicalHeaderKey(name))
 	}
 	for name := range e.Header {
-		if !slices.Contains(allowed, name) {
+		// OpenAPI has no syntax for a family of headers, so the spec ends the name with a *.
+		documented := slices.ContainsFunc(allowed, func(pattern string) bool {
+			prefix, family := strings.CutSuffix(pattern, "*")
+			return name == pattern || family && strings.HasPrefix(name, prefix)
+		})
+		if !documented {
 			return fmt.Errorf("undocumented header %s", name)
 		}
 	}
@@ -156,8 +161,7 @@ func checkAuthScheme(_ context.Context, input *openapi3filter.AuthenticationInpu
 }
 
 func init() {
-	// The spec describes these bodies as plain strings.
-	openapi3filter.RegisterBodyDecoder("application/yaml", openapi3filter.PlainBodyDecoder)
+	// The spec describes HTML as a plain string.
 	openapi3filter.RegisterBodyDecoder("text/html", openapi3filter.PlainBodyDecoder)
 	openapi3filter.RegisterBodyDecoder("application/x-www-form-urlencoded", decodeForm)
 }
