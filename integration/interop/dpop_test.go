@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -38,7 +39,7 @@ var dpopGateways = map[string]func(t *testing.T, addresses gatewayAddresses, bas
 	"Caddy": func(t *testing.T, addresses gatewayAddresses, base string) *harness.Child {
 		t.Helper()
 		verifyLine := readPage(t, "recipes/dpop.md", "").Code(t, "Gateways", 2, publicURL, url.QueryEscape(base))
-		return runCaddy(t, addresses, "uri /v1/verify?audience=https%3A%2F%2Fapi.example.com&scope=orders%3Aread\n", verifyLine)
+		return runCaddy(t, addresses, "uri /v1/verify?audience=https%3A%2F%2Fapi.example.com&scope=orders%3Aread&cors=true\n", verifyLine)
 	},
 	"HAProxy": func(t *testing.T, addresses gatewayAddresses, base string) *harness.Child {
 		t.Helper()
@@ -312,6 +313,27 @@ func (g *dpopGateway) checkClockSkew(t *testing.T, signet *harness.Signet, clien
 		}
 		g.api.takeRequests()
 	}
+}
+
+// issueWithProof sends request to /v1/tokens with a proof for key.
+func issueWithProof(t *testing.T, signet *harness.Signet, client harness.Client, key *dpoptest.Key, request map[string]any) harness.Response {
+	t.Helper()
+	body, err := json.Marshal(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	endpoint := signet.URL + "/v1/tokens"
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, endpoint, bytes.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header = http.Header{"Dpop": {key.Proof(t, http.MethodPost, endpoint, "", nil)}, "Content-Type": {"application/json"}}
+	r.SetBasicAuth(client.ID, client.Secret)
+	resp, err := signet.Send(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp
 }
 
 // checkApacheRejects checks that Apache, which cannot verify proofs, rejects bound tokens.

@@ -240,7 +240,7 @@ func (g *tlsGateway) startApache(t *testing.T) *harness.Child {
 	_, err := os.Stat(modules + "mod_oauth2.so")
 	harness.Need(t, err == nil, "Debian's libapache2-mod-oauth2")
 	var config strings.Builder
-	for _, module := range []string{"mpm_event", "authn_core", "authz_core", "proxy", "proxy_http", "lua", "socache_shmcb", "ssl", "oauth2"} {
+	for _, module := range []string{"mpm_event", "authn_core", "authz_core", "proxy", "proxy_http", "lua", "env", "headers", "socache_shmcb", "ssl", "oauth2"} {
 		fmt.Fprintf(&config, "LoadModule %s_module %smod_%s.so\n", module, modules, module)
 	}
 	fmt.Fprintf(&config, "ServerName localhost\nErrorLog /dev/stderr\nServerRoot %[1]s\nDefaultRuntimeDir %[1]s\nPidFile %[1]s/pid\n", g.dir)

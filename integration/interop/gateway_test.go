@@ -54,6 +54,25 @@ type gatewayAddresses struct {
 	client           harness.Client // the gateway's OAuth client, which is allowed to introspect
 }
 
+// replicaAddresses returns addresses for a gateway that calls the stack's first replica
+// directly.
+func replicaAddresses(t *testing.T, stack *harness.Stack, api string) gatewayAddresses {
+	t.Helper()
+	addresses := gatewayAddresses{readers: harness.FreeAddr(t), writers: harness.FreeAddr(t), api: api, client: stack.Demo}
+	for i := range addresses.signets {
+		addresses.signets[i] = strings.TrimPrefix(stack.Signet(0).URL, "http://")
+	}
+	return addresses
+}
+
+// waitForGateway waits until the gateway at address denies an invalid token.
+func waitForGateway(t *testing.T, address string) {
+	t.Helper()
+	harness.Eventually(t, 20*time.Second, "the gateway responds", func() bool {
+		return statusWithToken(t, address, "x.y.z") == http.StatusUnauthorized
+	})
+}
+
 var gateways = []gatewayRecipe{
 	{
 		name: "nginx", start: startNginx, outageStatus: http.StatusInternalServerError,
@@ -65,11 +84,11 @@ var gateways = []gatewayRecipe{
 	},
 	{
 		name: "Caddy", start: startCaddy, outageStatus: http.StatusBadGateway,
-		subjectHeader: "Signet-Subject", maxHeaderBytes: 12 << 10,
+		subjectHeader: "Signet-Subject", maxHeaderBytes: 24 << 10,
 	},
 	{
 		name: "HAProxy", start: startHAProxy, outageStatus: http.StatusServiceUnavailable,
-		subjectHeader: "Signet-Subject", maxHeaderBytes: 12 << 10, rejectsCookies: true,
+		subjectHeader: "Signet-Subject", maxHeaderBytes: 24 << 10,
 	},
 	{
 		name: "Apache", start: startApacheOpenIDC, outageStatus: http.StatusUnauthorized,
@@ -84,6 +103,7 @@ type headers [][2]string
 // EXPIRED, REFRESH and BILLING stand for tokens, and TRACE stands for a trace ID.
 type call struct {
 	name, method string // method defaults to GET
+	target       string // path and query; optional
 	headers      headers
 	bodySize     int
 	toWriters    bool // send to gatewayAddresses.writers instead of readers
@@ -200,8 +220,8 @@ func TestLongGateways(t *testing.T) {
 }
 
 // TestLocalValidationRejectsTokenList checks that a gateway with local JWT validation
-// rejects an Authorization header that contains two tokens. Otherwise the gateway could
-// validate one token while the API reads the other.
+// rejects a request that contains two tokens. Otherwise the gateway could validate one token
+// while the API reads the other. Only a preflight without a token is exempt.
 func TestLocalValidationRejectsTokenList(t *testing.T) {
 	t.Parallel()
 	stack := harness.New(t, nil)
@@ -210,6 +230,14 @@ func TestLocalValidationRejectsTokenList(t *testing.T) {
 	good := signet.PostJSON(t, "/v1/tokens", stack.Demo, request).Want(t, http.StatusOK).String(t, "access_token")
 	page := readPage(t, "recipes/gateways.md", signet.URL)
 	haproxy, _ := page.startHAProxy(t)
+	largest := largestToken(t, func(scope string, claims map[string]any) harness.Response {
+		return signet.PostJSON(t, "/v1/tokens", stack.Demo, map[string]any{
+			"subject": "user:alice", "audience": []string{billingAudience}, "scope": scope, "claims": map[string]any{"roles": claims["groups"]},
+		})
+	})
+	if err := haproxy.try(largest.text); err != nil {
+		t.Errorf("HAProxy rejected the largest token: %v", err)
+	}
 	for _, gateway := range []example{haproxy, page.startApache(t)} {
 		if err := gateway.try(good); err != nil {
 			t.Errorf("%s rejected a valid token: %v", gateway.name, err)
@@ -217,6 +245,23 @@ func TestLocalValidationRejectsTokenList(t *testing.T) {
 		for _, list := range []string{"GOOD, Bearer x.y.z", "GOOD,Bearer x.y.z", "GOOD, x.y.z", "GOOD Bearer x.y.z", "x.y.z, Bearer GOOD"} {
 			if err := gateway.try(strings.Replace(list, "GOOD", good, 1)); !errors.Is(err, errRejected) {
 				t.Errorf("%s, Bearer %s: got %v, want a rejection", gateway.name, list, err)
+			}
+		}
+		for _, c := range []call{
+			{name: "a valid token in the URL", target: "/?access_token=" + good},
+			{name: "a valid token in the URL and a forged one", target: "/?access_token=" + good, headers: headers{bearer("x.y.z")}},
+			{name: "a preflight", method: http.MethodOptions, headers: preflightHeaders(), wantAccepted: true},
+			{name: "a preflight with a forged token", method: http.MethodOptions, headers: append(preflightHeaders(), bearer("x.y.z"))},
+			{name: "OPTIONS without Origin", method: http.MethodOptions, headers: preflightHeaders()[1:]},
+			{name: "OPTIONS with only Origin", method: http.MethodOptions, headers: preflightHeaders()[:1]},
+			{name: "GET with a preflight's headers", headers: preflightHeaders()},
+		} {
+			want := http.StatusUnauthorized
+			if c.wantAccepted {
+				want = http.StatusOK
+			}
+			if status, _ := sendRaw(t, gateway.address, c, strings.NewReplacer()); status != want {
+				t.Errorf("%s, %s: got status %d, want %d", gateway.name, c.name, status, want)
 			}
 		}
 	}
@@ -566,7 +611,7 @@ func sendRaw(t *testing.T, address string, c call, placeholders *strings.Replace
 	var text strings.Builder
 	// The caller's query string must not override the audience and scope that the gateway
 	// checks.
-	fmt.Fprintf(&text, "%s /orders/7?audience=ignored&scope= HTTP/1.1\r\nHost: %s\r\n", method, address)
+	fmt.Fprintf(&text, "%s %s HTTP/1.1\r\nHost: %s\r\n", method, cmp.Or(c.target, "/orders/7?audience=ignored&scope="), address)
 	for _, header := range c.headers {
 		fmt.Fprintf(&text, "%s: %s\r\n", header[0], placeholders.Replace(header[1]))
 	}
@@ -716,12 +761,18 @@ func startHAProxy(t *testing.T, addresses gatewayAddresses) *harness.Child {
 // haproxy.cfg.
 func runHAProxy(t *testing.T, addresses gatewayAddresses, edits ...string) *harness.Child {
 	t.Helper()
+	return runHAProxyWithLua(t, addresses, nil, edits...)
+}
+
+// runHAProxyWithLua is like runHAProxy, but also applies luaEdits to haproxy.lua.
+func runHAProxyWithLua(t *testing.T, addresses gatewayAddresses, luaEdits []string, edits ...string) *harness.Child {
+	t.Helper()
 	haproxy := harness.NeedProgram(t, "haproxy", "haproxy")
 	page := readPage(t, "recipes/gateways.md", "")
 	dir := t.TempDir()
 	// Concurrent tests share the abstract socket namespace, so the name must be unique.
 	socket := "abns@" + addresses.readers
-	testutil.WriteIn(t, dir, "haproxy.lua", page.gatewayFile(t, "haproxy.lua", "abns@signet", socket))
+	testutil.WriteIn(t, dir, "haproxy.lua", page.gatewayFile(t, "haproxy.lua", append([]string{"abns@signet", socket}, luaEdits...)...))
 	recipe := page.gatewayFile(t, "haproxy.cfg", append([]string{
 		"/etc/haproxy", dir, "abns@signet", socket, "bind :8080", "bind " + addresses.readers,
 		"signet-0.example.com:8080", addresses.signets[0], "signet-1.example.com:8080", addresses.signets[1],
@@ -747,7 +798,7 @@ func startApacheOpenIDC(t *testing.T, addresses gatewayAddresses) *harness.Child
 	recipe := page.gatewayFile(t, "apache-introspection.conf",
 		"api-gateway", addresses.client.ID, "SECRET", addresses.client.Secret, "/etc/apache2", dir)
 	var config strings.Builder
-	for _, module := range []string{"mpm_event", "authn_core", "authz_core", "authz_user", "proxy", "proxy_http", "lua", "auth_openidc"} {
+	for _, module := range []string{"mpm_event", "authn_core", "authz_core", "authz_user", "proxy", "proxy_http", "lua", "env", "headers", "auth_openidc"} {
 		fmt.Fprintf(&config, "LoadModule %s_module %smod_%s.so\n", module, modules, module)
 	}
 	config.WriteString("ServerName localhost\nErrorLog /dev/stderr\nOIDCOAuthSSLValidateServer Off\n")

@@ -2,16 +2,13 @@ package interop
 
 import (
 	"encoding/base64"
-	"fmt"
 	"net/http"
 	"net/url"
-	"sort"
 	"strings"
 	"testing"
 	"time"
 
 	"signet/integration/harness"
-	"signet/internal/jws"
 )
 
 // An nginxGateway runs nginx with deploy/nginx/gateway.conf in front of a fake API that
@@ -32,9 +29,7 @@ func newNginxGateway(t *testing.T, signet *harness.Signet) *nginxGateway {
 		readers: g.address, writers: harness.FreeAddr(t),
 		signets: [2]string{replica, replica}, api: strings.TrimPrefix(g.api.URL, "http://"),
 	})
-	harness.Eventually(t, 20*time.Second, "nginx responds", func() bool {
-		return statusWithToken(t, g.address, "x.y.z") == http.StatusUnauthorized
-	})
+	waitForGateway(t, g.address)
 	return g
 }
 
@@ -98,37 +93,4 @@ func TestNginxKeepsReplicasAfter503(t *testing.T) {
 	})
 	failRepeatedly(t, g, unknownKIDToken)
 	g.wantStatus(t, token, http.StatusAccepted)
-}
-
-// TestNginxAcceptsLargestToken sends the largest token that Signet can issue. With such a
-// token, both the Authorization request header and the Signet-Scope response header exceed
-// nginx's default buffer sizes.
-func TestNginxAcceptsLargestToken(t *testing.T) {
-	t.Parallel()
-	stack := harness.New(t, &harness.Options{RetryOn503: true})
-	signet := stack.Signet(0)
-	issue := func(padding int) harness.Response {
-		scope := "orders:read"
-		for i := range 400 {
-			scope += fmt.Sprintf(" orders:read-region-%03d", i)
-		}
-		return signet.PostJSON(t, "/v1/tokens", stack.Demo, map[string]any{
-			"subject": "user:alice", "scope": scope, "claims": map[string]any{"tenant": strings.Repeat("x", padding)},
-		})
-	}
-	minRejectedPadding := sort.Search(jws.MaxSize, func(padding int) bool { return issue(padding).Status != http.StatusOK })
-	token := issue(max(minRejectedPadding-1, 0)).Want(t, http.StatusOK).String(t, "access_token")
-	if len(token) < jws.MaxSize-4 { // base64 output comes in groups of 4 characters
-		t.Fatalf("the largest token has %d bytes, want about %d", len(token), jws.MaxSize)
-	}
-
-	g := newNginxGateway(t, signet)
-	g.wantStatus(t, token, http.StatusAccepted)
-	requests := g.api.takeRequests()
-	if len(requests) != 1 || requests[0].Get("Authorization") != "Bearer "+token {
-		t.Fatalf("the API received %d requests, want one with the complete token", len(requests))
-	}
-	if scope := requests[0].Get("Signet-Scope"); !strings.Contains(scope, "region-399") {
-		t.Errorf("the Signet-Scope header (%d bytes) is missing the last scope", len(scope))
-	}
 }

@@ -35,6 +35,8 @@ type example struct {
 	// tryTwoTokens is like try but sends two Authorization headers. It is set only for
 	// gateways.
 	tryTwoTokens func(first, second string) error
+	// address is the host and port of a gateway.
+	address string
 	// ignoresType is set if the example accepts typ JWT as well as at+jwt.
 	ignoresType bool
 }

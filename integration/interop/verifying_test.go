@@ -350,6 +350,7 @@ func newGatewayExample(t *testing.T, name, address string) example {
 	}
 	return example{
 		name:         name,
+		address:      address,
 		try:          func(token string) error { return try(token) },
 		tryTwoTokens: func(first, second string) error { return try(first, second) },
 	}
@@ -357,7 +358,7 @@ func newGatewayExample(t *testing.T, name, address string) example {
 
 func startAPI(t *testing.T) string {
 	t.Helper()
-	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	server := httptest.NewServer(http.HandlerFunc(serveCORS))
 	t.Cleanup(server.Close)
 	return server.Listener.Addr().String()
 }
@@ -399,7 +400,7 @@ func (p page) startApache(t *testing.T) example {
 	dir := t.TempDir()
 	address := harness.FreeAddr(t)
 	var config strings.Builder
-	for _, module := range []string{"mpm_event", "authn_core", "authz_core", "proxy", "proxy_http", "lua", "oauth2"} {
+	for _, module := range []string{"mpm_event", "authn_core", "authz_core", "proxy", "proxy_http", "lua", "env", "headers", "oauth2"} {
 		fmt.Fprintf(&config, "LoadModule %s_module %smod_%s.so\n", module, modules, module)
 	}
 	config.WriteString("ServerName localhost\nErrorLog /dev/stderr\n")

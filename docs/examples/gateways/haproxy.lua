@@ -33,11 +33,19 @@ core.register_action("ask-signet", { "http-req" }, function(txn, uri)
     local response = core.httpclient():get({ url = "http://127.0.0.1" .. uri, dst = "abns@signet", headers = headers })
 
     if response.status == 204 then
-        each_value(response.headers, IDENTITY, function(name, value) txn.http:req_set_header(name, value) end)
-        txn:set_var("txn.signet_allows", true)
+        local complete = true
+        each_value(response.headers, IDENTITY, function(name, value)
+            txn.http:req_set_header(name, value)
+            -- HAProxy silently omits a header that does not fit in its buffer.
+            complete = complete and txn.f:req_fhdr_cnt(name) == 1
+        end)
+        txn:set_var("txn.signet_allows", complete)
     elseif response.status == 401 or response.status == 403 then
         local reply = txn:reply({ status = response.status })
         each_value(response.headers, CHALLENGE, function(name, value) reply:add_header(name, value) end)
+        -- Let a page on any origin read the denial, without credentials.
+        reply:add_header("access-control-allow-origin", "*")
+        reply:add_header("access-control-expose-headers", "WWW-Authenticate, DPoP-Nonce")
         txn:done(reply)
     end
 end, 1)

@@ -1,0 +1,170 @@
+package docs_test
+
+import (
+	"errors"
+	"io"
+	"net/url"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/goccy/go-yaml"
+
+	"signet/testutil/doctest"
+)
+
+// The test suite cannot run Envoy, Istio or Traefik, so these tests only read their examples.
+// They keep an edit from removing a setting that the gateway's default makes necessary.
+
+// gatewayExample returns the YAML documents of a file in docs/examples/gateways.
+func gatewayExample(t *testing.T, name string) (documents []any) {
+	t.Helper()
+	decoder := yaml.NewDecoder(strings.NewReader(doctest.Read(t, "docs/examples/gateways/"+name).Text))
+	for {
+		var document any
+		err := decoder.Decode(&document)
+		if errors.Is(err, io.EOF) {
+			return documents
+		}
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		documents = append(documents, document)
+	}
+}
+
+// settings returns the values at a dotted path of keys. It looks into every item of a list.
+func settings(node any, path string) (values []any) {
+	if list, ok := node.([]any); ok {
+		for _, item := range list {
+			values = append(values, settings(item, path)...)
+		}
+		return values
+	}
+	if path == "" {
+		return []any{node}
+	}
+	key, rest, _ := strings.Cut(path, ".")
+	mapping, _ := node.(map[string]any)
+	if value, ok := mapping[key]; ok {
+		return settings(value, rest)
+	}
+	return nil
+}
+
+func TestGatewayExampleSettings(t *testing.T) {
+	t.Parallel()
+	const (
+		jwtFilter = "http_filters.typed_config."
+		provider  = jwtFilter + "providers.signet."
+		tls       = "clusters.transport_socket.typed_config."
+		preflight = `{prefix: /, headers: [{name: ":method", string_match: {exact: OPTIONS}}, {name: origin, present_match: true},` +
+			` {name: access-control-request-method, present_match: true}, {name: authorization, present_match: false}]}`
+		forwardAuth = "http.middlewares.signet.forwardAuth."
+		corsHeaders = `{key: access-control-allow-origin, value: "*"}, {key: access-control-expose-headers, value: WWW-Authenticate}`
+	)
+	// Each value lists everything that must be found at the path.
+	for file, paths := range map[string]map[string]string{
+		"envoy-keys.yaml": {
+			// The token comes only from Authorization.
+			provider + "from_headers": `{name: Authorization, value_prefix: "Bearer "}`,
+			provider + "from_params":  "",
+			provider + "from_cookies": "",
+			// The JWKS comes from an authenticated server.
+			provider + "remote_jwks.http_uri.cluster": "tokens",
+			"clusters.name": "tokens",
+			tls + "@type":   "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext",
+			tls + "common_tls_context.validation_context": `{trusted_ca: {filename: /etc/ssl/certs/ca-certificates.crt},` +
+				` match_typed_subject_alt_names: [{san_type: DNS, matcher: {exact: tokens.example.com}}]}`,
+			// Only preflights are exempt.
+			jwtFilter + "rules":                 `{match: ` + preflight + `}, {match: {prefix: /}, requires: {provider_name: signet}}`,
+			jwtFilter + "bypass_cors_preflight": "",
+
+			"local_reply_config.mappers.headers_to_add.header": corsHeaders,
+		},
+		"envoy.yaml": {
+			"routes.match": preflight,
+			"http_filters.typed_config.allowed_headers.patterns.exact":                      "traceparent, x-request-id",
+			"http_filters.typed_config.http_service.retry_policy.retry_host_predicate.name": "envoy.retry_host_predicates.previous_hosts",
+		},
+		"istio.yaml": {
+			"spec.jwtRules.fromHeaders": `{name: Authorization, prefix: "Bearer "}`,
+			"spec.jwtRules.fromParams":  "",
+			"spec.rules": `{from: [{source: {requestPrincipals: ["*"]}}]}, {to: [{operation: {methods: [OPTIONS]}}], when: [` +
+				`{key: "request.headers[origin]", values: ["*"]}, {key: "request.headers[access-control-request-method]", values: ["*"]},` +
+				` {key: "request.headers[authorization]", notValues: ["*"]}]}`,
+			"spec.configPatches.patch.value.typed_config.local_reply_config.mappers.headers_to_add.header": corsHeaders,
+		},
+		"traefik.yaml": {
+			forwardAuth + "trustForwardHeader": "false",
+			forwardAuth + "authRequestHeaders": "Authorization, Traceparent, X-Request-Id",
+			// Every header that the gateway sets is also removed from preflights.
+			forwardAuth + "authResponseHeaders":                       "Signet-Subject, Signet-Client, Signet-Scope",
+			"http.middlewares.anonymous.headers.customRequestHeaders": `{Signet-Subject: "", Signet-Client: "", Signet-Scope: ""}`,
+		},
+	} {
+		example := gatewayExample(t, file)
+		for path, text := range paths {
+			var want []any
+			if err := yaml.Unmarshal([]byte("["+text+"]"), &want); err != nil {
+				t.Fatal(err)
+			}
+			if got := settings(example, path); len(got)+len(want) > 0 && !reflect.DeepEqual(got, want) {
+				t.Errorf("%s, %s:\ngot  %v\nwant %v", file, path, got, want)
+			}
+		}
+	}
+}
+
+// onlyString returns the string at path, which must be the only value there.
+func onlyString(t *testing.T, node any, path string) string {
+	t.Helper()
+	values := settings(node, path)
+	if len(values) != 1 {
+		t.Fatalf("%s: got %v, want one value", path, values)
+	}
+	text, _ := values[0].(string)
+	return text
+}
+
+// Envoy validates whatever follows "Bearer " in the header, and forwards the whole header.
+func TestEnvoyExamplesRejectSecondToken(t *testing.T) {
+	t.Parallel()
+	for file, path := range map[string]string{"envoy-keys.yaml": "routes", "istio.yaml": "spec.configPatches.patch.value"} {
+		route := settings(gatewayExample(t, file), path)
+		rejects := reflect.DeepEqual(settings(route, "direct_response.status"), []any{uint64(401)})
+		inverted := reflect.DeepEqual(settings(route, "match.headers.invert_match"), []any{true})
+		if !rejects || !inverted || onlyString(t, route, "match.prefix") != "/" || onlyString(t, route, "match.headers.name") != "authorization" {
+			t.Fatalf("%s has no route that rejects every Authorization header that does not match a pattern", file)
+		}
+		// Envoy also uses RE2, and matches the whole value.
+		allowed := regexp.MustCompile("^(?:" + onlyString(t, route, "match.headers.string_match.safe_regex.regex") + ")$")
+		for header, want := range map[string]bool{
+			"Bearer eyJ0.e-_9.c2ln":     true,
+			"Bearer a.b.c,Bearer x.y.z": false,
+			"Bearer a.b.c Bearer x.y.z": false,
+			"Bearer a.b.c x.y.z":        false,
+			"Bearer a.b.c,x.y.z":        false,
+			"bearer x.y.z,Bearer a.b.c": false,
+			"x.y.z Bearer a.b.c":        false,
+			",Bearer a.b.c":             false,
+		} {
+			if got := allowed.MatchString(header); got != want {
+				t.Errorf("%s allows %q: got %t, want %t", file, header, got, want)
+			}
+		}
+	}
+}
+
+func TestGatewayExamplesRequestCORS(t *testing.T) {
+	t.Parallel()
+	for file, path := range map[string]string{
+		"envoy.yaml": "http_filters.typed_config.http_service.path_prefix", "traefik.yaml": "http.middlewares.signet.forwardAuth.address",
+	} {
+		text, _, _ := strings.Cut(onlyString(t, gatewayExample(t, file), path), "&path=")
+		if address, err := url.Parse(text); err != nil || address.Query().Get("cors") != "true" {
+			t.Errorf("%s: %s lacks cors=true, so a page cannot read a denial", file, text)
+		}
+	}
+}
