@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -118,4 +119,11 @@ func TestInit(t *testing.T) {
 	if n := strings.Count(out, "written      credential"); n != 4 {
 		t.Errorf("after Vault lost its data: got %d new credentials, want 4\n%s", n, out)
 	}
+
+	// A failed check must not withhold the new client's secret, which no later run can show.
+	vault.Must(t, http.MethodPut, "sys/audit/raw", map[string]any{"type": "file", "options": map[string]string{"file_path": "discard", "log_raw": "true"}})
+	if err := os.Remove(filepath.Join(dir, "clients.yaml")); err != nil {
+		t.Fatal(err)
+	}
+	signetInit().Want(t, 3, "log_raw", "Secret for client app (shown only once):\n\n  sgc_")
 }
