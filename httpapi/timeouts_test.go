@@ -255,3 +255,18 @@ func TestClientChangedDuringUpload(t *testing.T) {
 		})
 	}
 }
+
+func TestSecretRemovedBeforeEmptyBodyEnds(t *testing.T) {
+	t.Parallel()
+	s := newTestServer(t)
+	r := s.as("login", request(http.MethodDelete, "/v1/sessions?client=login", ""))
+	r.ContentLength = -1
+	r.Body = io.NopCloser(&hookedBody{Reader: r.Body, onEOF: func() {
+		text := string(testutil.ReadFile(t, s.clientsFile))
+		testutil.WriteFile(t, s.clientsFile, strings.Replace(text, clients.Hash(s.secrets["login"]), clients.Hash("another secret"), 1))
+		if err := s.config.Clients.Reload(); err != nil {
+			t.Error(err)
+		}
+	}})
+	s.wantError(s.send(r), http.StatusUnauthorized, "invalid_client")
+}
