@@ -5,6 +5,10 @@ import "strings"
 // banner returns the message that is printed once the stack is ready. It lists the stack's
 // addresses and some commands to try.
 func banner(s *stack) string {
+	redisNote := ""
+	if s.redis.embedded != nil {
+		redisNote = "\n          The embedded Redis keeps nothing on disk, so the status page warns that appendonly is no."
+	}
 	return strings.NewReplacer(
 		"{env}", quote(s.envPath()),
 		"{public}", s.addr.public,
@@ -12,6 +16,7 @@ func banner(s *stack) string {
 		"{vault}", s.addr.vault,
 		"{redis}", s.addr.redis,
 		"{redis-description}", s.redis.description,
+		"{redis-note}", redisNote,
 		"{vault-description}", s.vault.Description,
 		"{dir}", s.Dir,
 		"{audit}", s.vaultLog,
@@ -23,7 +28,7 @@ Signet is ready.
   API     http://{public}
   status  http://{ops}/status
   Vault   http://{vault} ({vault-description}; audit log: {audit})
-  Redis   {redis} ({redis-description})
+  Redis   {redis} ({redis-description}){redis-note}
   logs    {dir}/*.log
 
 In another terminal:

@@ -9,12 +9,12 @@ import (
 )
 
 // infoSections holds the sections of INFO that Signet checks at startup and miniredis lacks.
-// They spare the user warnings that no setting could fix. There is no append-only file, but
-// the embedded Redis is used only with a Vault that also forgets everything when it stops.
+// The version stands for the commands that miniredis implements. The rest is true of it: it
+// never evicts keys, writes nothing to disk and is not a replica.
 var infoSections = map[string]string{
 	"server":      "# Server\r\nredis_version:7.0.0",
 	"memory":      "# Memory\r\nmaxmemory_policy:noeviction",
-	"persistence": "# Persistence\r\naof_enabled:1",
+	"persistence": "# Persistence\r\naof_enabled:0",
 	"replication": "# Replication\r\nrole:master",
 }
 

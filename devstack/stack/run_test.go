@@ -57,6 +57,7 @@ func TestReady(t *testing.T) {
 		"the command to request a token": "grant_type=client_credentials",
 		// The stack uses a short publish_delay so that users can watch a rotation.
 		"a warning that JWT libraries need a longer publish_delay": "10-second delay is for demos only",
+		"why the status page warns about the embedded Redis":       "keeps nothing on disk",
 	} {
 		if !strings.Contains(ts.out.String(), text) {
 			t.Errorf("the output does not show %s:\n%s", desc, ts.out.String())

@@ -64,7 +64,8 @@ func readEnvFile(t *testing.T, d *harness.Devstack) (*harness.Signet, harness.Cl
 }
 
 // TestDevstackHasNoWarnings runs `signet vault check` in a shell that has sourced the
-// devstack's env file, and reads the status page.
+// devstack's env file, and reads the status page. The embedded Redis has no append-only file,
+// so with that Redis the page must have exactly that warning.
 func TestDevstackHasNoWarnings(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process, harness.Docker) // the devstack starts its own Vault
@@ -76,8 +77,14 @@ func TestDevstackHasNoWarnings(t *testing.T) {
 	}
 	s, _ := readEnvFile(t, d)
 	warning := regexp.MustCompile(`class="card (warn|bad)"|id="alarm-`)
-	harness.Eventually(t, 30*time.Second, "Redis is checked and the status page has no warning", func() bool {
+	want := 0
+	if strings.Contains(d.Output(), "embedded miniredis") {
+		want = 1
+	}
+	harness.Eventually(t, 30*time.Second, "Redis is checked and the status page has no other warning", func() bool {
 		log := string(testutil.ReadFile(t, filepath.Join(d.Dir, "signet.log")))
-		return strings.Contains(log, "Redis check done") && !warning.MatchString(s.Ops(t, "/status"))
+		page := s.Ops(t, "/status")
+		return strings.Contains(log, "Redis check done") &&
+			len(warning.FindAllString(page, -1)) == want && strings.Count(page, "appendonly is no") == want
 	})
 }
