@@ -27,6 +27,7 @@ func runVault(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 	rootToken := flags.String("dev-root-token-id", os.Getenv("VAULT_DEV_ROOT_TOKEN_ID"), "root token ID; generated if empty (VAULT_DEV_ROOT_TOKEN_ID)")
 	addr := flags.String("dev-listen-address", cmp.Or(os.Getenv("VAULT_DEV_LISTEN_ADDRESS"), "127.0.0.1:8200"), "address that the API listens on (VAULT_DEV_LISTEN_ADDRESS)")
 	flags.Bool("dev-no-store-token", true, "ignored; accepted for compatibility with vault server")
+	flags.String("config", "", "ignored; accepted because make run passes it to vault server")
 	logLevel := flags.String("log-level", cmp.Or(os.Getenv("VAULT_LOG_LEVEL"), "warn"), "log level: trace, debug, info, warn or error (VAULT_LOG_LEVEL)")
 	storage := flags.String("storage", "", "directory for Vault's data and unseal key; if empty, data is kept in memory")
 	tlsAddr := flags.String("tls-address", "", "address of an additional HTTPS listener that accepts client certificates, for the cert auth method")

@@ -20,7 +20,11 @@ import (
 func FindVault(ctx context.Context) func(context.Context, VaultConfig) (Vault, error) {
 	if path, err := exec.LookPath("vault"); err == nil {
 		return func(ctx context.Context, cfg VaultConfig) (Vault, error) {
-			return startExternal(ctx, cfg, path, path, devArgs(cfg.Listener.Addr().String()))
+			config := filepath.Join(filepath.Dir(cfg.Log.Name()), "vault.hcl")
+			if err := replaceFile(config, devConfig(ctx, path)); err != nil {
+				return Vault{}, err
+			}
+			return startExternal(ctx, cfg, path, path, append(devArgs(cfg.Listener.Addr().String()), "-config="+config))
 		}
 	}
 	image := cmp.Or(os.Getenv("VAULT_IMAGE"), "hashicorp/vault") // also used by docker-compose.yml
@@ -58,6 +62,19 @@ func devArgs(addr string) []string {
 		"-dev-no-store-token", // don't overwrite the user's ~/.vault-token
 		"-dev-listen-address=" + addr,
 	}
+}
+
+// devConfig returns the settings that the installed vault program needs and has no flags for.
+func devConfig(ctx context.Context, path string) string {
+	// With clustering, the server also listens on the port after its own, which may be meant
+	// for Redis or Signet.
+	config := "disable_clustering = true\n"
+	// A program that fails here also fails as a server, and that error includes its output.
+	version, _ := exec.CommandContext(ctx, path, "version").Output()
+	if bytes.HasPrefix(version, []byte("OpenBao ")) {
+		config += "unsafe_allow_api_audit_creation = true\n" // for enableAudit
+	}
+	return config
 }
 
 // dockerArgs returns the arguments for running Vault in Docker. Vault runs as the current

@@ -38,3 +38,32 @@ func TestFindVault(t *testing.T) {
 		}
 	}
 }
+
+// An installed vault must not take the port after its own, and must let the stack enable an
+// audit device.
+func TestInstalledVaultConfig(t *testing.T) {
+	for version, want := range map[string]string{
+		"Vault v1.21.4":  "disable_clustering = true;.",
+		"OpenBao v2.6.2": "disable_clustering = true;unsafe_allow_api_audit_creation = true;.",
+	} {
+		dir := t.TempDir()
+		t.Setenv("PATH", dir)
+		t.Setenv("BAO_DEV_LISTEN_ADDRESS", "inherited")
+		script := `#!/bin/sh
+[ "$1" != version ] || { echo ` + version + `; exit; }
+for arg; do
+	case $arg in -config=*) while read -r line; do printf '%s;' "$line"; done <"${arg#*=}" ;; esac
+done
+echo "$BAO_DEV_LISTEN_ADDRESS."
+exit 3
+`
+		if err := os.WriteFile(filepath.Join(dir, "vault"), []byte(script), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		ts := newTestStack(t)
+		ts.StartVault = stack.FindVault(t.Context())
+		if err := ts.start(t).awaitExit(t); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got error %v, want it to contain %q", version, err, want)
+		}
+	}
+}

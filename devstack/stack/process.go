@@ -119,12 +119,12 @@ func (c *child) logTail() string {
 }
 
 // cleanEnv returns the current environment with the extra variables appended. It drops
-// inherited VAULT_* and SIGNET_* variables, which the user may have set for another
-// deployment.
+// inherited VAULT_*, BAO_* and SIGNET_* variables, which the user may have set for
+// another deployment.
 func cleanEnv(extra ...string) []string {
 	var env []string
 	for _, variable := range os.Environ() {
-		if !strings.HasPrefix(variable, "VAULT_") && !strings.HasPrefix(variable, "SIGNET_") {
+		if !strings.HasPrefix(variable, "VAULT_") && !strings.HasPrefix(variable, "BAO_") && !strings.HasPrefix(variable, "SIGNET_") {
 			env = append(env, variable)
 		}
 	}
