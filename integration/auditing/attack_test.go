@@ -96,7 +96,7 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 			t.Errorf("finding lacks the time or principal: %+v", f)
 		}
 		for _, id := range append(f.Requests, f.RequestID, f.Path) {
-			if name := attackByRequest[id]; name != "" {
+			if name := cmp.Or(attackByRequest[id], attackByRequest[strings.ToLower(id)]); name != "" {
 				kindsByAttack[name] = append(kindsByAttack[name], f.Kind)
 			}
 		}

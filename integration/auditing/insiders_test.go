@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -301,14 +302,14 @@ var insiderAttacks = map[string]attack{
 			text := i.do(t, i.stack.Vault.RootToken, http.MethodGet, "sys/policies/acl/signet-issuer", nil).Data["policy"]
 			const path = "sys/policies/acl/SIGNET-Issuer"
 			i.postAsRoot(t, path, map[string]any{"policy": fmt.Sprint(text, "\n", `path "transit/export/*" { capabilities = ["read"] }`)})
-			return path
+			return strings.ToLower(path) // OpenBao 2.7 logs it in lowercase, and other servers as it was sent
 		},
 		wantKind: "policy_changed",
 	},
 	"a role that requires no SecretID": {
 		act: func(t *testing.T, i *insider) string {
-			const path = "auth/approle/role/signet-keeper/bind-secret-id"
-			i.postAsRoot(t, "auth/approle/role/signet-keeper/secret-id-bound-cidrs", map[string]any{"secret_id_bound_cidrs": "127.0.0.0/8"})
+			const path = "auth/approle/role/signet-keeper" // OpenBao 2.7 has no bind-secret-id endpoint
+			i.postAsRoot(t, path+"/secret-id-bound-cidrs", map[string]any{"secret_id_bound_cidrs": "127.0.0.0/8"})
 			i.postAsRoot(t, path, map[string]any{"bind_secret_id": false})
 			return path
 		},

@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -20,9 +21,8 @@ import (
 	"signet/testutil/realtest"
 )
 
-// generateRootPath is the endpoint that creates a root token from the unseal key. It is
-// unauthenticated in Vault. OpenBao disables that endpoint by default, and offers one that
-// requires a token.
+// generateRootPath is the endpoint that creates a root token from the unseal key. OpenBao
+// disables Vault's endpoint by default, and offers its own.
 var generateRootPath = func() string {
 	if harness.OpenBao {
 		return "sys/generate-root-token/update"
@@ -35,9 +35,10 @@ var generateRootPath = func() string {
 var vaultHostAttacks = map[string]attack{
 	"a root token that was generated with the unseal key": {
 		act: func(t *testing.T, i *insider) string {
-			token := ""
-			if harness.OpenBao {
-				token = i.stack.Vault.RootToken
+			// OpenBao and Vault 2 also require a token.
+			token := i.stack.Vault.RootToken
+			if _, health := i.stack.Vault.Do(t, "", http.MethodGet, "sys/health", nil); strings.HasPrefix(fmt.Sprint(health["version"]), "1.") {
+				token = ""
 			}
 			attempt := i.do(t, token, http.MethodPut, strings.TrimSuffix(generateRootPath, "update")+"attempt", map[string]any{})
 			nonce := cmp.Or(attempt.Nonce, fmt.Sprint(attempt.Data["nonce"]))
@@ -76,9 +77,11 @@ var vaultHostAttacks = map[string]attack{
 	"another node joined to Vault's cluster": {
 		act: func(t *testing.T, i *insider) string {
 			const id = "rogue"
+			node := httptest.NewServer(http.NotFoundHandler()) // Vault connects to the new node
+			defer node.Close()
 			challenge := i.do(t, "", http.MethodPut, "sys/storage/raft/bootstrap/challenge", map[string]any{"server_id": id}).Data["challenge"]
 			answer := solveChallenge(t, i.stack.Vault.UnsealKey(t), fmt.Sprint(challenge))
-			i.do(t, "", http.MethodPut, "sys/storage/raft/bootstrap/answer", map[string]any{"server_id": id, "answer": answer, "cluster_addr": "127.0.0.1:1"})
+			i.do(t, "", http.MethodPut, "sys/storage/raft/bootstrap/answer", map[string]any{"server_id": id, "answer": answer, "cluster_addr": node.Listener.Addr().String()})
 			i.postAsRoot(t, "sys/storage/raft/remove-peer", map[string]any{"server_id": id})
 			return ""
 		},

@@ -75,6 +75,11 @@ func testMLDSAOn(t *testing.T, vault *harness.Vault, audit bool) *harness.Stack 
 	resources := func() string {
 		return fmt.Sprint(vault.Must(t, http.MethodGet, "sys/mounts", nil), vault.Must(t, http.MethodGet, "sys/auth", nil), vault.Must(t, http.MethodGet, "sys/policy", nil))
 	}
+	if _, health := vault.Do(t, "", http.MethodGet, "sys/health", nil); strings.ContainsAny(fmt.Sprint(health["version"]), "+-") {
+		// The version of such a build does not show whether it has ML-DSA, so init has to
+		// mount the engine to find out.
+		mountTransit(t, vault, "transit")
+	}
 	before, dir := resources(), t.TempDir()
 	result := harness.Command{VaultToken: vault.RootToken}.Run(t, "init", "--name", name+"-init", "--algorithm", "ML-DSA-87", "--dir", dir,
 		"--issuer", "http://"+harness.FreeAddr(t), "--vault", vault.Addr, "--redis", "redis://"+harness.NewRedis(t).Addr+"/0")

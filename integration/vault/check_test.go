@@ -1,6 +1,7 @@
 package vault_test
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"net/http"
 	"os"
@@ -32,9 +33,9 @@ type fault struct {
 	// repair follows the finding's advice. If repair is nil, the test runs the commands
 	// quoted in the finding.
 	repair func(t *testing.T, c *checkFixture, finding string)
-	// harmless is set for a change to the issuer's policy that grants nothing on this
-	// server. The check must then report nothing.
-	harmless bool
+	// harmless, if set, reports whether the injected change to the issuer's policy grants
+	// nothing on this server. The check must then report nothing.
+	harmless func(t *testing.T, c *checkFixture) bool
 }
 
 // TestVaultCheck injects one fault at a time. `signet vault check` must report each fault,
@@ -46,23 +47,24 @@ type fault struct {
 func TestVaultCheck(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process, harness.Docker) // the faults would affect other users of a shared Vault
-	vault := harness.NewVault(t)
-	enableDiscardAuditDevice(t, vault)
-	// Each case repairs its fault, so the setup is recreated only after a failure.
+	// Each case repairs its fault, so the setup is recreated only after a failure. That takes
+	// a new server, because the fault may be in a role, a policy or an audit device.
 	var c *checkFixture
 	for i, f := range slices.Concat(keyFaults(), policyFaults(), credentialFaults(), auditFaults()) {
 		if c == nil {
+			vault := harness.NewVault(t)
+			enableDiscardAuditDevice(t, vault)
 			c = newCheckFixture(t, vault, "check"+strconv.Itoa(i))
 			c.wantNoFindings(t)
 		}
 		passed := t.Run(f.name, func(t *testing.T) {
-			if f.harmless {
-				defer c.writePolicy(t, "signet-issuer", c.readPolicy(t, "signet-issuer"))
-				f.inject(t, c)
+			policy := c.readPolicy(t, "signet-issuer")
+			f.inject(t, c)
+			if f.harmless != nil && f.harmless(t, c) {
 				c.wantNoFindings(t)
+				c.writePolicy(t, "signet-issuer", policy)
 				return
 			}
-			f.inject(t, c)
 			finding := c.wantFinding(t, c.path(f.finding))
 			if f.repair != nil {
 				f.repair(t, c, finding)
@@ -192,8 +194,9 @@ func policyFaults() []fault {
 		// version's kid. If key_version is omitted or empty, Vault signs with the latest
 		// version.
 		{name: "UnpinnedByOmission", inject: edit(issuer, `required_parameters = \["key_version", `, `required_parameters = [`), finding: "fail M/sign/R: the issuer's Vault token can sign without pinning a key version"},
-		// In Vault, an empty string passes any list of allowed values. In OpenBao, it does not.
-		{name: "UnpinnedByEmptyString", harmless: harness.OpenBao, inject: edit(issuer, `(?s)denied_parameters = \{.*?\}`, ""), finding: `fail M/sign/R: the issuer's Vault token can sign without pinning a key version, so the kid could be wrong: its policy allows requests with key_version ""`},
+		// In Vault 1.21, an empty string passes any list of allowed values. In Vault 1.19.0 and
+		// OpenBao, it does not.
+		{name: "UnpinnedByEmptyString", harmless: deniesEmptyVersion, inject: edit(issuer, `(?s)denied_parameters = \{.*?\}`, ""), finding: `fail M/sign/R: the issuer's Vault token can sign without pinning a key version, so the kid could be wrong: its policy allows requests with key_version ""`},
 		// The issuer may use K only to compute the HMAC of the label "signet refresh v1",
 		// which appears in the policy as base64.
 		{name: "AnyLabel", inject: edit(issuer, `"input"       = \["c2lnbmV0IHJlZnJlc2ggdjE="\]`, `"input" = []`), finding: "fail M/hmac/K: the issuer's Vault token can derive values other than the refresh token secret"},
@@ -219,6 +222,23 @@ func policyFaults() []fault {
 		// does not recognize.
 		{name: "KeeperCannotTrim", inject: edit(keeper, `(?s)path ("[^"]*/trim") .*?\n\}`, `path $1 { capabilities = ["update"] allowed_parameters = { "other" = [] } }`), finding: "fail M/keys/R/trim: the keeper cannot raise min_available_version"},
 	}
+}
+
+// deniesEmptyVersion reports whether the issuer's policy prevents signing with an empty
+// key_version.
+func deniesEmptyVersion(t *testing.T, c *checkFixture) bool {
+	t.Helper()
+	token := c.vault.NewToken(t, "signet-issuer")
+	sign := func(version string) int {
+		status, _ := c.vault.Do(t, token, http.MethodPost, c.path("M/sign/R"), map[string]any{
+			"key_version": version, "marshaling_algorithm": "jws", "hash_algorithm": "sha2-256", "prehashed": "true", "input": make([]byte, sha256.Size),
+		})
+		return status
+	}
+	if status := sign("1"); status != http.StatusOK {
+		t.Fatalf("signing with version 1: status %d, want 200", status)
+	}
+	return sign("") == http.StatusForbidden
 }
 
 // credentialFaults returns faults in the issuer's, keeper's and operator's credentials.
