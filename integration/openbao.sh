@@ -31,28 +31,27 @@ fail() {
 	exit 1
 }
 
-if [ -n "${SIGNET_OPENBAO_BIN:-}" ]; then
-	# The tests run in other directories, so they need an absolute path.
-	program=$(command -v "$SIGNET_OPENBAO_BIN") || fail "SIGNET_OPENBAO_BIN=$SIGNET_OPENBAO_BIN is not an executable file"
-	SIGNET_OPENBAO_BIN=$(realpath "$program")
-elif ! docker image inspect "$OPENBAO_IMAGE" >/dev/null 2>&1; then
-	fail "found no OpenBao: run \`docker pull $OPENBAO_IMAGE\`, or set SIGNET_OPENBAO_BIN to a bao binary from https://openbao.org/downloads/"
-fi
-
 mkdir -p bin
-log=bin/openbao.log
-status=0
-# Strict runs require the race detector, which is pointless here. Skipped tests are caught below.
-SIGNET_TEST_STRICT='' $GO test -tags openbao -vet=off -count=1 -parallel 4 -timeout 20m -v \
-	-run "^($(IFS='|' && echo "${tests[*]}"))\$" "$@" ./integration/{auditing,keys,service,vault} | tee "$log" || status=$?
+program=${SIGNET_OPENBAO_BIN:-}
+if [ -z "$program" ]; then
+	docker image inspect "$OPENBAO_IMAGE" >/dev/null 2>&1 ||
+		fail "found no OpenBao: run \`docker pull $OPENBAO_IMAGE\`, or set SIGNET_OPENBAO_BIN to a bao binary from https://openbao.org/downloads/"
+	# The server runs as a process, because many tests suspend it, read its files or check the
+	# client addresses that it logs.
+	program=bin/bao
+	container=$(docker create "$OPENBAO_IMAGE")
+	trap 'docker rm --volumes "$container" >/dev/null' EXIT
+	docker cp --follow-link "$container:/usr/bin/bao" "$program"
+fi
+version=$("$program" version) || fail "cannot run $program; set SIGNET_OPENBAO_BIN to a bao binary for this machine"
+[[ $version == "OpenBao v"* ]] || fail "$program is not OpenBao: its version is \"$version\""
 
-echo
-grep -E '^testing with |has no ML-DSA|^ *--- .*TestMLDSAOnServer(/conformance)? ' "$log" | uniq || true
+log=bin/openbao.log
+SIGNET_VAULT_BIN=$program SIGNET_VAULT_TEST_LOG=$log integration/vault.sh -run "^($(IFS='|' && echo "${tests[*]}"))\$" "$@"
+
 # `go test` succeeds even if a test was renamed, moved or skipped.
 missing=()
 for test in "${tests[@]}"; do
 	grep -q "^--- PASS: $test " "$log" || missing+=("$test")
 done
-[ ${#missing[@]} -eq 0 ] || fail "these tests failed, were skipped or no longer exist (see $log and the list in $0): ${missing[*]}"
-[ "$status" -eq 0 ] || fail "go test failed; see $log"
-echo "${#tests[@]} tests passed against OpenBao"
+[ ${#missing[@]} -eq 0 ] || fail "these tests were skipped or no longer exist (see $log and the list in $0): ${missing[*]}"

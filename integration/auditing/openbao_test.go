@@ -1,5 +1,3 @@
-//go:build openbao
-
 package auditing_test
 
 import (
@@ -18,6 +16,7 @@ import (
 // Another deployment uses the same names in the root namespace. The two must have separate
 // keys, and the audit must count only the signatures in its own namespace.
 func TestOpenBaoNamespace(t *testing.T) {
+	harness.OnlyOnOpenBao(t)
 	realtest.NeedLinux(t, otherLoopbacks)
 	t.Parallel()
 	outer := harness.New(t, &harness.Options{Audit: true, Times: &steadyKeyTimes, RetryOn503: true})
@@ -69,6 +68,7 @@ func TestOpenBaoNamespace(t *testing.T) {
 // configuration. The API cannot disable it. Removing it from the configuration is not
 // logged, but the device returns with a test entry and a new salt.
 func TestOpenBaoDeclaredAuditDevice(t *testing.T) {
+	harness.OnlyOnOpenBao(t)
 	t.Parallel()
 	stack := harness.New(t, &harness.Options{Audit: true, Times: &steadyKeyTimes, LogLevel: "error"})
 	vault := stack.Vault

@@ -20,7 +20,7 @@ type Backend string
 const (
 	External Backend = "external" // addresses from the environment
 	Docker   Backend = "docker"   // containers started by testcontainers-go
-	Process  Backend = "process"  // bin/devstack for Vault; redis-server or miniredis for Redis
+	Process  Backend = "process"  // bin/devstack or SIGNET_VAULT_BIN for Vault; redis-server or miniredis for Redis
 )
 
 // Need and NeedProgram skip the test if a prerequisite, such as openssl, is missing.
@@ -31,15 +31,18 @@ var (
 )
 
 // CurrentBackend returns the backend in use. It fails the test if SIGNET_TEST_BACKEND
-// is invalid.
+// or SIGNET_VAULT_BIN is invalid.
 func CurrentBackend(t testing.TB) Backend {
 	t.Helper()
 	realtest.Use(t, "real servers") // skips under -short
 	if realtest.Strict() && !raceEnabled {
 		t.Fatal("SIGNET_TEST_STRICT=1 requires go test -race (and a C compiler)")
 	}
+	if errVaultBin != nil {
+		t.Fatal(errVaultBin)
+	}
 	test, _, _ := strings.Cut(t.Name(), "/")
-	if _, ok := processTests.Load(test); ok || OpenBao {
+	if _, ok := processTests.Load(test); ok || vaultBin.path != "" {
 		return Process
 	}
 	switch override := os.Getenv("SIGNET_TEST_BACKEND"); override {

@@ -126,11 +126,19 @@ func Build(t testing.TB, name, pkg string) string {
 	return path
 }
 
-// InstallVaultCommand creates dir/vault, an emulation of the Vault CLI. Tests add dir to PATH
-// because the real CLI may not be installed.
+// InstallVaultCommand creates dir/vault, which is SIGNET_VAULT_BIN if that is set, and
+// otherwise an emulation of the Vault CLI. Tests add dir to PATH because the real CLI may not
+// be installed.
 func InstallVaultCommand(t testing.TB, dir string) {
 	t.Helper()
-	if err := os.Symlink(Build(t, "vaultcli", "./integration/vaultcli"), filepath.Join(dir, "vault")); err != nil {
+	if errVaultBin != nil {
+		t.Fatal(errVaultBin)
+	}
+	program := vaultBin.path
+	if program == "" {
+		program = Build(t, "vaultcli", "./integration/vaultcli")
+	}
+	if err := os.Symlink(program, filepath.Join(dir, "vault")); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -22,20 +22,26 @@ type Devstack struct {
 //
 // If any arguments are given, such as --data DIR, it runs bin/devstack, which embeds Vault.
 // Otherwise it runs bin/run, which requires either a vault binary in PATH or a Vault image
-// in Docker.
+// in Docker. If SIGNET_VAULT_BIN is set, it is that binary, and arguments skip the test.
 func StartDevstack(t testing.TB, args ...string) *Devstack {
 	t.Helper()
 	var program string
 	path := os.Getenv("PATH")
 	if len(args) > 0 {
+		if vaultBin.path != "" {
+			t.Skipf("the devstack runs %q only with the embedded Vault, not with SIGNET_VAULT_BIN", args[0])
+		}
 		program = devstackBinary(t)
 		args = append([]string{"run"}, args...)
 	} else {
 		if CurrentBackend(t) == Process {
-			// The machine may have neither Docker nor Vault. Since bin/devstack accepts
-			// "server -dev" just as Vault does, add it to PATH under the name "vault".
-			dir := t.TempDir()
-			if err := os.Symlink(devstackBinary(t), filepath.Join(dir, "vault")); err != nil {
+			dir, vault := t.TempDir(), vaultBin.path
+			if vault == "" {
+				// The machine may have neither Docker nor Vault, but bin/devstack accepts
+				// "server -dev" just as Vault does.
+				vault = devstackBinary(t)
+			}
+			if err := os.Symlink(vault, filepath.Join(dir, "vault")); err != nil {
 				t.Fatal(err)
 			}
 			path = dir + string(os.PathListSeparator) + path
@@ -54,6 +60,9 @@ func StartDevstack(t testing.TB, args ...string) *Devstack {
 		}
 		return strings.Contains(d.Output(), "Ctrl-C stops everything.")
 	})
+	if vaultBin.path != "" {
+		logVaultBin(t)
+	}
 	return d
 }
 

@@ -41,9 +41,9 @@
 // Vault and redis-server or miniredis for Redis. Set SIGNET_TEST_BACKEND to "docker" or
 // "process" to force a backend. See [OnlyOn] for tests that need a particular one.
 //
-// With the build tag openbao, the harness starts OpenBao processes in place of Vault.
-// `make test-openbao` uses it to run the tests that openbao.sh lists. Where the two servers
-// differ, a test consults [OpenBao] and asserts the behavior of each.
+// SIGNET_VAULT_BIN names a binary of Vault or OpenBao that replaces both bin/devstack's Vault
+// and the emulated CLI. `make test-vault` and `make test-openbao` use it. Where servers
+// differ, a test consults [OpenBao] or the server itself, and asserts the behavior of each.
 //
 // With SIGNET_TEST_STRICT=1, a test fails if it would otherwise be skipped or run without
 // real servers. Running `go test -short` skips every test that needs a server. Set

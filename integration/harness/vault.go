@@ -34,7 +34,8 @@ type Vault struct {
 	output    func(t testing.TB) string // a dev server's output; nil for other servers
 	unsealKey string                    // in base64; empty if it must be read from output
 	auditLog  string                    // local path; set by EnableAudit
-	bao       *openBao                  // nil unless the server is OpenBao
+	// configured is nil unless the server is a process of SIGNET_VAULT_BIN.
+	configured *configuredServer
 	// readContainerFile is nil unless Vault runs in a container.
 	readContainerFile func(t testing.TB, path string) []byte
 }
@@ -71,11 +72,11 @@ type serverOptions struct {
 }
 
 // startVaultProcess starts a dev server from the copy of Vault embedded in bin/devstack, or
-// OpenBao if the build tag selects it.
+// a server of SIGNET_VAULT_BIN if that is set.
 func startVaultProcess(t testing.TB, options serverOptions) *Vault {
 	t.Helper()
-	if OpenBao {
-		return startOpenBao(t, options)
+	if vaultBin.path != "" {
+		return startVaultBin(t, options)
 	}
 	addr := FreeAddr(t)
 	args := []string{"server", "-dev", "-dev-root-token-id=" + rootToken, "-dev-listen-address=" + addr}
@@ -323,7 +324,7 @@ const containerAuditLog = "/vault/logs/audit.log"
 // because it cannot read an external Vault's log.
 func (v *Vault) EnableAudit(t testing.TB) {
 	t.Helper()
-	if v.bao == nil {
+	if !OpenBao {
 		v.enableAuditByAPI(t)
 		return
 	}

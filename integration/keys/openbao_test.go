@@ -1,5 +1,3 @@
-//go:build openbao
-
 package keys_test
 
 import (
@@ -20,6 +18,7 @@ const revocationDone = "the revoked versions have been deleted from Vault. Versi
 // TestOpenBaoConcurrentRevocations runs several revocations in lockstep. Without the ring's
 // lock, their storage transactions would conflict.
 func TestOpenBaoConcurrentRevocations(t *testing.T) {
+	harness.OnlyOnOpenBao(t)
 	t.Parallel()
 	const operators = 4
 	var reads atomic.Int32
@@ -52,6 +51,7 @@ func TestOpenBaoConcurrentRevocations(t *testing.T) {
 // TestOpenBaoWriteConflict lets a revocation lose to writes that do not take the ring's lock,
 // and follows the advice in its error.
 func TestOpenBaoWriteConflict(t *testing.T) {
+	harness.OnlyOnOpenBao(t)
 	t.Parallel()
 	var conflicted atomic.Bool
 	o := newProxiedOperator(t, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
