@@ -523,7 +523,7 @@ func TestTokenFileRemedies(t *testing.T) {
 			if conn == f.keeper {
 				again = &f.cfg.ConnectKeeper
 			}
-			*again = func() (transit.ReadWriter, error) {
+			*again = func() (transit.ReadWriter, error) { //nolint:unparam // Config fixes the signature
 				return &fakeConn{fail: map[string]error{lookup: vaultapi.ErrLoginRejected}}, nil
 			}
 		}, "token_num_uses=0"},
