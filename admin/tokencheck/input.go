@@ -38,7 +38,11 @@ const jwtPrefix = "eyJ" // {" in base64
 // toASCII removes a leading byte order mark and the NUL bytes of UTF-16, which PowerShell
 // writes. It keeps a later byte order mark, because an API would receive it.
 func toASCII(input []byte) string {
-	return strings.TrimLeft(strings.ReplaceAll(string(input), "\x00", ""), "\ufeff\xff\xfe")
+	text := strings.ReplaceAll(string(input), "\x00", "")
+	for _, mark := range []string{"\xff\xfe", "\xfe\xff", "\ufeff"} {
+		text = strings.TrimPrefix(text, mark)
+	}
+	return text
 }
 
 // These patterns match text that an API would take for part of the token, such as padding or

@@ -57,7 +57,7 @@ var signetJTI = regexp.MustCompile(`^[\w-]{22}$`)
 func (o *traceOptions) readInput(in io.Reader) (text string, literal bool, err error) {
 	if o.subject != logscan.Stdin {
 		if _, err := os.Stat(o.subject); err != nil {
-			return o.subject, true, nil //nolint:nilerr // not a file
+			return o.subject, true, nil // not a file
 		}
 		f, err := os.Open(o.subject)
 		if err != nil {
