@@ -290,9 +290,11 @@ func (n *nightlyRun) dropLines(drop func(line string) bool) {
 
 // shiftTimestamps shifts the timestamps of a request's log entries, as clock skew would.
 func (n *nightlyRun) shiftTimestamps(requestID string, shift time.Duration) {
-	timestamp := regexp.MustCompile(`(?m)^(.*` + requestID + `.*"time":")[^"]+`)
+	// Vault writes the timestamp after the request, and OpenBao before it.
+	entry, timestamp := regexp.MustCompile(`(?m)^.*`+requestID+`.*$`), regexp.MustCompile(`"time":"[^"]+`)
 	n.editLog = func(log string) string {
-		return timestamp.ReplaceAllString(log, "${1}"+time.Now().Add(shift).UTC().Format(time.RFC3339Nano))
+		shifted := `"time":"` + time.Now().Add(shift).UTC().Format(time.RFC3339Nano)
+		return entry.ReplaceAllStringFunc(log, func(line string) string { return timestamp.ReplaceAllString(line, shifted) })
 	}
 }
 

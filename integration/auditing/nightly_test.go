@@ -49,7 +49,7 @@ func TestLongNightlyReconciliation(t *testing.T) {
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
 			t.Parallel()
-			stack := harness.New(t, &harness.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", Raft: true, RetryOn503: true})
+			stack := harness.New(t, &harness.Options{Replicas: 2, AuditByAPI: true, InitFlags: initFlags, Times: &steadyKeyTimes, LogLevel: "error", Raft: true, RetryOn503: true})
 			a := newAuditor(t, stack)
 			a.wantClean(t, "initial run")
 			for _, c := range slices.Concat(benignCases, misuseCases, irreversibleCases) {
