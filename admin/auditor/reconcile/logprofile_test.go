@@ -265,3 +265,19 @@ func TestOlderSalt(t *testing.T) {
 	cfg.Log.Stdin = strings.NewReader(string(w.logPart(otherSalt, 0, len(w.entries))))
 	compare(t, cfg, t.TempDir()).wantKinds(t, "another salt", reconcile.NotEvaluated, reconcile.UndeclaredSignature, reconcile.UndeclaredSignature)
 }
+
+// With two audit devices, either one may log a request first. That must not hide that one
+// identity signed two different inputs.
+func TestOlderSaltInTwoLogs(t *testing.T) {
+	var second int
+	w := worldWith(hashedLog, func(w *world) {
+		w.signUndeclared(ring).sender = attacker
+		second = len(w.entries)
+		w.signUndeclared(ring).sender = attacker
+	})
+	one := w.logPart(otherSalt, 0, len(w.entries))
+	w.entries[second-1].time = w.entries[second-1].time.Add(100 * time.Microsecond)
+	w.entries[second].time = w.entries[second].time.Add(-100 * time.Microsecond)
+	other := w.logPart(otherSalt, 0, len(w.entries))
+	compare(t, w.configWithLogs(t, one, other), t.TempDir()).wantKinds(t, "two logs", reconcile.UndeclaredSignature, reconcile.UndeclaredSignature)
+}
