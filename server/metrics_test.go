@@ -23,10 +23,16 @@ import (
 )
 
 // TestMetricsReference checks that docs/metrics.md lists exactly the metrics that a replica
-// with a keeper registers, with the right types and labels.
+// with a keeper registers, with the right types and labels, and that docs/performance.md
+// names no others.
 func TestMetricsReference(t *testing.T) {
 	t.Parallel()
 	registered := describeMetrics(t, replicaMetrics(t))
+	for _, name := range regexp.MustCompile(`signet_\w+`).FindAllString(doctest.Read(t, "docs/performance.md").Text, -1) {
+		if _, ok := registered[name]; !ok {
+			t.Errorf("performance.md names %s, which the replica does not register", name)
+		}
+	}
 	row := regexp.MustCompile("(?m)^\\| `(signet_\\w+)` \\| (\\w+) \\|([^|]*)\\| \\S")
 	for _, m := range row.FindAllStringSubmatch(doctest.Read(t, "docs/metrics.md").Text, -1) {
 		name, got := m[1], formatMetric(m[2], m[3])

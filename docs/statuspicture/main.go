@@ -8,10 +8,8 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"net/http"
 	"net/url"
@@ -19,7 +17,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -44,15 +41,14 @@ func takePicture(ctx context.Context) error {
 		return err
 	}
 	statusURL := os.Getenv("SIGNET_OPS_URL") + "/status"
-	version, err := awaitNewKey(ctx, statusURL)
-	if err != nil {
+	if err := awaitNewKey(ctx, statusURL); err != nil {
 		return err
 	}
 	picture, err := screenshot(ctx, statusURL)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile("docs/status.png", withVersion(picture, version), 0o644) //nolint:gosec // G306: the manual is public
+	return os.WriteFile("docs/status.png", picture, 0o644) //nolint:gosec // G306: the manual is public
 }
 
 func requestTokens(ctx context.Context) error {
@@ -67,24 +63,22 @@ func requestTokens(ctx context.Context) error {
 	return nil
 }
 
-// statusPagePattern matches the status page once it shows a published key version. It captures
-// Signet's version number.
-var statusPagePattern = regexp.MustCompile(`(?s), version ([0-9.]+).*Version \d+ is published`)
+var publishedVersion = regexp.MustCompile(`Version \d+ is published`)
 
-// awaitNewKey waits until the status page shows the new key, then returns Signet's version.
-func awaitNewKey(ctx context.Context, statusURL string) (version string, err error) {
+// awaitNewKey waits until the status page shows the new key.
+func awaitNewKey(ctx context.Context, statusURL string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for wait.Sleep(ctx, 100*time.Millisecond) {
 		page, err := fetch(ctx, http.MethodGet, statusURL, nil)
 		if err != nil {
-			return "", err
+			return err
 		}
-		if match := statusPagePattern.FindSubmatch(page); match != nil {
-			return string(match[1]), nil
+		if publishedVersion.Match(page) {
+			return nil
 		}
 	}
-	return "", fmt.Errorf("%s does not show the new key", statusURL)
+	return fmt.Errorf("%s does not show the new key", statusURL)
 }
 
 func fetch(ctx context.Context, method, address string, form url.Values) ([]byte, error) {
@@ -125,15 +119,4 @@ func run(ctx context.Context, program string, args ...string) error {
 		return fmt.Errorf("%s: %w\n%s", program, err, output)
 	}
 	return nil
-}
-
-// withVersion inserts a tEXt chunk with the keyword Version after the PNG header
-// (https://www.w3.org/TR/png/#11tEXt).
-func withVersion(picture []byte, version string) []byte {
-	const headerEnd = 8 + 25 // signature and IHDR chunk
-	data := "Version\x00" + version
-	chunk := binary.BigEndian.AppendUint32(nil, uint32(len(data))) //nolint:gosec // G115: a few bytes
-	chunk = append(chunk, "tEXt"+data...)
-	chunk = binary.BigEndian.AppendUint32(chunk, crc32.ChecksumIEEE([]byte("tEXt"+data)))
-	return slices.Insert(picture, headerEnd, chunk...)
 }
