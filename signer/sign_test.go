@@ -50,6 +50,47 @@ func TestSignedTokensVerifyIndependently(t *testing.T) {
 	}
 }
 
+// Signet assembles its tokens itself. Given the same signature, go-jose must arrive at the
+// same bytes.
+func TestGoJoseAssemblesTheSameToken(t *testing.T) {
+	s := newSigner(signertest.New(allRings()...))
+	for _, a := range signer.Algorithms() {
+		t.Run(string(a), func(t *testing.T) {
+			token := mustSign(t, s, string(a), testClaims())
+			opaque := fixedSigner{token.Key, decodePart(t, token.Compact, signaturePart)}
+			options := new(jose.SignerOptions).WithType("at+jwt")
+			theirs, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.SignatureAlgorithm(a), Key: opaque}, options)
+			if err != nil {
+				t.Fatal(err)
+			}
+			signed, err := theirs.Sign(token.Claims.AppendJSON(nil))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if want, err := signed.CompactSerialize(); err != nil || token.Compact != want {
+				t.Errorf("got %s\ngo-jose gives %s, %v", token.Compact, want, err)
+			}
+		})
+	}
+}
+
+// A fixedSigner is a jose.OpaqueSigner that always returns the same signature, because
+// most algorithms are randomized.
+type fixedSigner struct {
+	key       signer.Key
+	signature []byte
+}
+
+func (f fixedSigner) Public() *jose.JSONWebKey { return &jose.JSONWebKey{KeyID: f.key.KID} }
+
+func (f fixedSigner) Algs() []jose.SignatureAlgorithm {
+	return []jose.SignatureAlgorithm{jose.SignatureAlgorithm(f.key.Algorithm)}
+}
+
+func (f fixedSigner) SignPayload([]byte, jose.SignatureAlgorithm) ([]byte, error) {
+	return f.signature, nil
+}
+
 func verifyWithGoJose(t *testing.T, fake *signertest.Fake, compact string, a signer.Algorithm) {
 	t.Helper()
 	var set jose.JSONWebKeySet

@@ -283,6 +283,16 @@ func TestMalformedResponses(t *testing.T) {
 	}
 }
 
+func TestTruncatedResponseKeepsRequestID(t *testing.T) {
+	vault := newFakeVault()
+	vault.intercept(allowedPath, func(*http.Request) *http.Response { return okResponse(`{"request_id":"r","data":{"val`) })
+	var out struct{ Value string }
+	meta, err := connect(t, vault, appRole(), nil).Read(t.Context(), allowedPath, &out)
+	if err == nil || meta.RequestID != "r" {
+		t.Errorf("Read() = %+v, %v; want request ID r and an error", meta, err)
+	}
+}
+
 // If a login returns 200 without a usable token, no further request is sent.
 func TestLoginResponseWithoutToken(t *testing.T) {
 	for name, body := range map[string]string{
