@@ -16,8 +16,8 @@ import (
 
 // These constants identify the release that the upgrade test starts from.
 const (
-	previousVersion = "0.9.0"
-	previousCommit  = "43d51aa1"
+	previousVersion = "0.10.0"
+	previousCommit  = "ee516f0c"
 )
 
 const instructions = "see integration/cluster/doc.go for an example with kind"
