@@ -57,11 +57,12 @@ func (d *sentinelDialer) roster() *roster {
 }
 
 // isNewcomer reports whether a Sentinel has yet to meet the others: its peer list is shorter
-// than the longest, and shares no Sentinel with that list. Such a Sentinel names the primary
-// of its initial configuration, which may be an empty server.
+// than the longest, and has at most one entry or shares none with that list. One entry proves
+// nothing, because Sentinels that restart together may keep their IDs. A newcomer names the
+// primary of its initial configuration, which may be an empty server.
 func (r *roster) isNewcomer(view sentinelView) bool {
 	shared := func(id string) bool { return slices.Contains(r.longest, id) }
-	return len(view.peerIDs) < len(r.longest) && !slices.ContainsFunc(view.peerIDs, shared)
+	return len(view.peerIDs) < len(r.longest) && (len(view.peerIDs) < 2 || !slices.ContainsFunc(view.peerIDs, shared))
 }
 
 // forgetSilentPeers drops the last responses of the peers that no longer respond, so that a

@@ -56,6 +56,7 @@ func TestRoster(t *testing.T) {
 		{"peers", views{"a": lists("ip2", "ip3"), "b": {id: "2", remote: "ip2"}}, "a b ip3", 3, 3},
 		{"dead predecessor", views{"a": lists("b", "c", "dead"), "c": lists("a", "b")}, "a b c dead", 4, 3},
 		{"peer that is no longer listed", views{"a": {id: "1"}, "b": {id: "1"}, "c": lists("d", "e")}, "a b c d e", 3, 3},
+		{"reset pair", views{"a": {id: "1", peerIDs: []string{"e"}}, "b": {id: "1", peerIDs: []string{"e"}}, "c": lists("d", "e", "f", "g")}, "a b c d e f g", 5, 5},
 		{"restarted pair", views{"a": lists("y"), "b": lists("x"), "c": lists("d", "e", "f", "g")}, "a b c d e f g x y", 5, 5},
 	} {
 		d := sentinelDialer{options: &redis.UniversalOptions{Addrs: []string{"a", "b"}}, views: tt.views, peerReached: true}
