@@ -84,6 +84,7 @@ type Query struct {
 // Read returns the deployment's revocations that were recorded at or after q.Since.
 func Read(ctx context.Context, source logscan.Source, q *Query) (*Plan, error) {
 	p := &Plan{Foreign: map[string]string{}}
+	from := q.Since.Add(-2 * q.ClockSkew) // see setTolerances
 	var all []Revocation
 	usesMACKey := map[string]bool{} // by replica
 	hasRecords := map[string]bool{}
@@ -107,7 +108,7 @@ func Read(ctx context.Context, source logscan.Source, q *Query) (*Plan, error) {
 			}
 		case r.Event == audit.EventLost && !r.Time.Before(q.Since):
 			p.addProblem("%s: replica %s lost records that it could not write", r.Location, r.Replica)
-		case target != Target{} && !r.Time.Before(q.Since.Add(-2*q.ClockSkew)): // see setTolerances
+		case target != Target{} && !r.Time.Before(from):
 			all = append(all, Revocation{Target: target, Time: r.Time, Location: r.Location, Reason: string(r.Reason), replica: string(r.Replica)})
 		}
 		return nil
@@ -132,8 +133,8 @@ func Read(ctx context.Context, source logscan.Source, q *Query) (*Plan, error) {
 	p.setTolerances(all, q.ClockSkew)
 	p.Replicas = slices.DeleteFunc(summary.Replicas, func(r records.Replica) bool { return p.Foreign[r.Name] != "" })
 	for _, replica := range p.Replicas {
-		if replica.OlderRecordsNote != "" && replica.From.After(q.Since) {
-			p.addProblem("%s; provide records that begin before %s", replica.OlderRecordsNote, q.Since.UTC().Format(time.RFC3339))
+		if replica.OlderRecordsNote != "" && replica.From.After(from) {
+			p.addProblem("%s; provide records that begin before %s", replica.OlderRecordsNote, from.UTC().Format(time.RFC3339))
 		}
 	}
 	return p, nil

@@ -206,6 +206,7 @@ func TestFromRecordsSkipsOtherDeployments(t *testing.T) {
 // Incomplete records fail the command, but the revocations that they show are still repeated.
 func TestFromRecordsWithIncompleteRecords(t *testing.T) {
 	recent, old := time.Now().Add(-time.Minute), time.Now().Add(-2*time.Hour)
+	justBefore := time.Now().Add(-time.Hour - time.Second) // within twice clock_skew of --since
 	lose := func(c *recordstest.Chain, at time.Time) { c.Add(at, audit.Record{Event: audit.EventLost, Count: 1}) }
 	remove := func(from, to int) func(*recordstest.Chain, time.Time) {
 		return func(c *recordstest.Chain, at time.Time) {
@@ -231,6 +232,7 @@ func TestFromRecordsWithIncompleteRecords(t *testing.T) {
 		"broken chain":         {remove(1, 2), recent, "1 record is missing"},
 		"chain broken earlier": {remove(1, 2), old, ""},
 		"rotated":              {remove(0, 2), recent, "provide records that begin before"},
+		"rotated just before":  {remove(0, 2), justBefore, "provide records that begin before"},
 		"rotated earlier":      {remove(0, 2), old, ""},
 		"torn":                 {insert(`{"v":1,"seq":2,"ti`), recent, "1 record is incomplete"},
 		"newer format":         {insert(`{"v":2,"seq":2,"event":"revoked"}`), recent, "unsupported record version"},
