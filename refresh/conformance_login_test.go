@@ -2,7 +2,11 @@ package refresh_test
 
 import (
 	"context"
+	"io"
+	"slices"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"signet/refresh"
 )
@@ -13,6 +17,7 @@ var loginTests = map[string]func(*fixture){
 	"LogoutPrecedesSession":     logoutPrecedesSession,
 	"RevokeAllInvalidatesLogin": revokeAllInvalidatesLogin,
 	"LoginWithManySessions":     loginWithManySessions,
+	"LogoutRetryReportsSession": logoutRetryReportsSession,
 }
 
 func (f *fixture) createFromLogin(signedAt time.Time, names ...string) (token string, loggedOut bool) {
@@ -120,4 +125,36 @@ func loginWithManySessions(f *fixture) {
 	}
 	f.revokeLogin(name, signedAt, n)
 	f.revokeLogin(name, signedAt, 0)
+}
+
+// If writing a tombstone fails, the retry reports the session once, whether or not Redis
+// applied the first write. Otherwise the logout would leave no record to repeat it from.
+func logoutRetryReportsSession(f *fixture) {
+	for _, applied := range []bool{true, false} {
+		name, signedAt := f.uniqueName("login"), f.serverNow()
+		token, _ := f.createFromLogin(signedAt, name)
+		session, err := f.store.Inspect(f.ctx(), token, client)
+		f.must(err)
+		f.hooks.intercept("", func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+			switch {
+			case !slices.Contains(cmd.Args(), any(recordKey(session.SID))):
+				return next(ctx, cmd)
+			case applied:
+				return loseResponse(ctx, cmd, next)
+			}
+			cmd.SetErr(io.EOF)
+			return io.EOF
+		})
+		revoked, err := f.store.RevokeLogin(f.ctx(), name, signedAt)
+		f.wantUnavailable(err)
+		f.hooks.stopIntercepting()
+		if len(revoked) > 0 || f.isActive(token) == applied {
+			f.t.Fatalf("applied=%t: the failed call reported %+v, and active=%t", applied, revoked, f.isActive(token))
+		}
+		revoked, err = f.store.RevokeLoginWithoutAck(f.ctx(), name, signedAt)
+		if err != nil || len(revoked) != 1 || revoked[0].SID != session.SID || revoked[0].ClientID != client {
+			f.t.Errorf("applied=%t: the retry reported %+v, %v, want session %s", applied, revoked, err, session.SID)
+		}
+		f.revokeLogin(name, signedAt, 0)
+	}
 }
