@@ -50,7 +50,8 @@ type sentinelDialer struct {
 	views       map[string]sentinelView // the last response from each address
 	dialed      bool                    // a dial has ended since watch last checked
 	watching    bool
-	peerReached bool // a Sentinel has responded at an address that is not configured
+	peerReached bool     // a Sentinel has responded at an address that is not configured
+	lastPeers   []string // the run IDs in the last peer list that was not a newcomer's
 }
 
 func newSentinelDialer(options *redis.UniversalOptions, pollInterval time.Duration, logger *slog.Logger) *sentinelDialer {
@@ -218,6 +219,9 @@ func (d *sentinelDialer) query(ctx context.Context, address string, s *sentinel)
 	case err == nil:
 		d.views[address] = view
 		d.peerReached = d.peerReached || !slices.Contains(d.options.Addrs, address)
+		if !isTooShort(view.peerIDs, d.lastPeers) {
+			d.lastPeers = view.peerIDs
+		}
 	case seen: // the name may no longer resolve, so let the next poll try the IP address
 		last.remote = ""
 		d.views[address] = last

@@ -32,6 +32,12 @@ func (d *sentinelDialer) roster() *roster {
 			r.longest = view.peerIDs
 		}
 	}
+	// If the peers are unreachable, a newcomer behind a service name replaces the only
+	// response that lists them.
+	onlyNewcomers := !d.peerReached && isTooShort(r.longest, d.lastPeers)
+	if onlyNewcomers {
+		r.longest = d.lastPeers
+	}
 	shortest := len(r.longest)
 	for _, view := range d.views {
 		if !r.isNewcomer(view) {
@@ -50,20 +56,23 @@ func (d *sentinelDialer) roster() *roster {
 	r.most, r.fewest = max(len(r.longest)+1, len(ids)), len(ids) // a Sentinel does not list itself
 	// The peers' addresses are useless from behind NAT or a load balancer, where counting them
 	// would rule out every failback.
-	if d.peerReached {
+	if d.peerReached || onlyNewcomers {
 		r.fewest = max(shortest+1, len(ids))
 	}
 	return r
 }
 
 // isNewcomer reports whether a Sentinel has yet to meet the others: its peer list is shorter
-// than the longest, and has at most one entry or shares none with that list. One entry proves
-// nothing, because Sentinels that restart together may keep their IDs. A newcomer names the
-// primary of its initial configuration, which may be an empty server.
+// than the longest, and has at most one entry or shares none with that list. A newcomer names
+// the primary of its initial configuration, which may be an empty server.
 func (r *roster) isNewcomer(view sentinelView) bool {
 	shared := func(id string) bool { return slices.Contains(r.longest, id) }
-	return len(view.peerIDs) < len(r.longest) && (len(view.peerIDs) < 2 || !slices.ContainsFunc(view.peerIDs, shared))
+	return isTooShort(view.peerIDs, r.longest) || len(view.peerIDs) < len(r.longest) && !slices.ContainsFunc(view.peerIDs, shared)
 }
+
+// isTooShort reports whether peers is shorter than known and has at most one entry. One entry
+// proves nothing, because Sentinels that restart together may keep their IDs.
+func isTooShort(peers, known []string) bool { return len(peers) < min(2, len(known)) }
 
 // forgetSilentPeers drops the last responses of the peers that no longer respond, so that a
 // dead Sentinel is polled only while another lists it. d.turn must be held.

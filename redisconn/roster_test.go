@@ -8,6 +8,7 @@ import (
 
 	"signet/redisconn"
 	"signet/testutil"
+	"signet/testutil/redistest"
 )
 
 // startGroup starts n Sentinels that list each other and name primary.
@@ -128,6 +129,28 @@ func TestRestartedMinorityDoesNotWin(t *testing.T) {
 			wantServer(t, client, "next", witness)
 		})
 	}
+}
+
+// Behind NAT, the service name is the only source, and no peer can outvote its response.
+func TestRestartedSentinelWithUnreachablePeersDoesNotWin(t *testing.T) {
+	t.Parallel()
+	unreachable := func() *cutOffSentinel { return &cutOffSentinel{addr: "127.0.0.1:" + redistest.FreePort(t)} }
+	group := []*cutOffSentinel{unreachable(), unreachable(), unreachable(), unreachable()}
+	service := startGroup(t, 1, startNamed(t, "now").Addr())[0]
+	service.peers.Store(&group)
+	client := openSentinels(t, service)
+	wantServer(t, client, "now", service)
+
+	for _, peers := range [][]*cutOffSentinel{nil, {unreachable()}} {
+		service.peers.Store(&peers)
+		setPrimary(startNamed(t, "empty").Addr(), service)
+		wantServer(t, client, "now", service)
+	}
+
+	setPrimary(startNamed(t, "next").Addr(), service)
+	wantServer(t, client, "now", service)
+	service.peers.Store(&group)
+	wantServer(t, client, "next", service)
 }
 
 func TestReplacedGroupIsFollowedAndForgotten(t *testing.T) {
