@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -161,8 +160,8 @@ func runInit(cmd *cobra.Command, o *initOptions) error {
 }
 
 // loadOrGenerate loads the signet.yaml at path. If that file does not exist, it generates a
-// configuration and returns the files to write as newFiles. Throughout this file, a nil
-// newFiles means that signet.yaml already existed.
+// configuration and returns the files to write as newFiles. Throughout this package, a
+// nil newFiles means that signet.yaml already existed.
 func (o *initOptions) loadOrGenerate(cmd *cobra.Command, path string) (cfg *config.Config, newFiles setup.Files, err error) {
 	_, err = os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -327,144 +326,4 @@ func (o *initOptions) install(cmd *cobra.Command, cfg *config.Config, newFiles s
 	}
 	o.printNextSteps(cmd, cfg, secret)
 	return nil
-}
-
-// writeConfiguration writes newFiles, if any, and creates the directories for credentials and
-// issuance records.
-func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config, newFiles setup.Files) error {
-	if newFiles == nil {
-		cli.PrintStatus(cmd, "present", "configuration", cfg.Path())
-		return errors.Join(cli.OutputError(cmd.OutOrStdout()), createCredentialsDirs(cfg))
-	}
-	if err := os.MkdirAll(o.Dir, 0o750); err != nil {
-		return fmt.Errorf("creating the configuration directory: %w", err)
-	}
-	if err := setup.CreateRecordsDir(o.Dir); err != nil {
-		return fmt.Errorf("creating the directory for issuance records: %w", err)
-	}
-	if err := createCredentialsDirs(cfg); err != nil { // before newFiles, which may hold the Redis password
-		return err
-	}
-	if err := newFiles.Write(o.Dir); err != nil {
-		return fmt.Errorf("writing the configuration: %w", err)
-	}
-	cli.PrintStatus(cmd, "written", "configuration", cfg.Path())
-	printListeners(cmd, cfg)
-	return cli.OutputError(cmd.OutOrStdout())
-}
-
-// createCredentialsDirs creates the directories of the configured SecretID files.
-func createCredentialsDirs(cfg *config.Config) error {
-	files := []string{cfg.Vault.Auth.SecretID.File}
-	if cfg.Keeper != nil {
-		files = append(files, cfg.Keeper.Auth.SecretID.File)
-	}
-	for _, file := range files {
-		if file == "" || !cli.IsMissing(file) {
-			continue
-		}
-		if err := setup.CreateCredentialsDir(filepath.Dir(file)); err != nil {
-			return fmt.Errorf("creating the credentials directory: %w", err)
-		}
-	}
-	return nil
-}
-
-// printListeners reports listen addresses that are in use or differ from the defaults.
-func printListeners(cmd *cobra.Command, cfg *config.Config) {
-	localTrial := strings.HasPrefix(cfg.Issuer, "http:") // for local testing; the port must match the issuer URL
-	if localTrial && !setup.IsFree(cmd.Context(), cfg.Listen.Address) {
-		cli.PrintStatus(cmd, "IN USE", "listen.address", cfg.Listen.Address+": stop the process that listens there, or set another port in `issuer` and `listen`")
-	}
-	if !localTrial && cfg.Listen.Address != config.DefaultListenAddress {
-		cli.PrintStatus(cmd, "chosen", "listen.address", cfg.Listen.Address+", because "+config.DefaultListenAddress+" is in use")
-	}
-	if cfg.Ops.Address != config.DefaultOpsAddress {
-		cli.PrintStatus(cmd, "chosen", "ops.address", cfg.Ops.Address+", because "+config.DefaultOpsAddress+" is in use")
-	}
-}
-
-// removeConfiguration removes newFiles after the Vault setup has failed. Otherwise the next
-// run would keep this signet.yaml and ignore any corrected flags.
-func (o *initOptions) removeConfiguration(cmd *cobra.Command, path string, newFiles setup.Files) error {
-	if newFiles == nil {
-		return nil
-	}
-	for name := range newFiles {
-		if err := os.Remove(filepath.Join(o.Dir, name)); err != nil {
-			return err
-		}
-	}
-	cli.PrintStatus(cmd, "removed", "configuration", path+", because setup did not finish")
-	return nil
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
-}
-
-// writeFirstClient creates the clients file with one client. It returns the client's secret,
-// or "" if the file already exists.
-func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (secret string, err error) {
-	file := cfg.Clients.File
-	if exists(file) {
-		if _, err := cli.ReadClients(cfg); err != nil {
-			return "", cli.MarkViolations(err)
-		}
-		if cmd.Flags().Changed("client") || cmd.Flags().Changed("audience") {
-			cmd.PrintErrf("note: %s already exists, so --client and --audience are ignored. To add a client, run `signet client new --file %s`\n", file, shellword.Quote(file))
-		}
-		cli.PrintStatus(cmd, "present", "clients", file)
-		return "", nil
-	}
-	secret, err = setup.WriteClients(file, setup.FirstClient(o.client, o.audience))
-	if err != nil {
-		return "", err
-	}
-	cli.PrintStatus(cmd, "written", "clients", file)
-	return secret, cli.OutputError(cmd.OutOrStdout())
-}
-
-// printSecret prints the first client's secret, if any, when printNextSteps will not.
-func (o *initOptions) printSecret(cmd *cobra.Command, secret string) error {
-	if secret == "" {
-		return nil
-	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "\nSecret for client %s (shown only once):\n\n  %s\n", o.client, secret)
-	return err
-}
-
-// printNextSteps prints the commands that start Signet, request a token and add a client.
-// The secret argument is the first client's secret, or "" if the clients file already existed.
-func (o *initOptions) printNextSteps(cmd *cobra.Command, cfg *config.Config, secret string) {
-	_, port, _ := net.SplitHostPort(cfg.Listen.Address) // validated by package config
-	credentials, secretNote := "ID:SECRET", ""
-	if secret != "" {
-		credentials = o.client + ":" + secret
-		secretNote = ". Save the secret of client " + o.client + ", which is shown only here"
-	}
-	clientsFile := cfg.Clients.File
-	if info, err := os.Stat(clientsFile); err == nil && info.IsDir() {
-		clientsFile = filepath.Join(clientsFile, "NAME.yaml")
-	}
-	serve := "signet serve --config " + shellword.Quote(cfg.Path())
-	sudo := ""
-	if o.Dir == "/etc/signet" && exists("/run/systemd/system") { // the packaged systemd service
-		serve = "sudo systemctl enable --now signet"
-		sudo = "sudo "
-	}
-	cmd.Printf(`
-Start the service:
-
-  %s
-
-Request a token from another terminal%s:
-
-  curl -fsS -u %s http://127.0.0.1:%s/oauth2/token -d grant_type=client_credentials
-
-Add a client for each of your services:
-
-  %ssignet client new --file %s --id NAME --grant client_credentials --audience %s
-`, serve, secretNote, shellword.Quote(credentials), port, sudo, shellword.Quote(clientsFile), shellword.Quote(o.audience))
 }

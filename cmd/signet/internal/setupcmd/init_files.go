@@ -1,0 +1,98 @@
+package setupcmd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"signet/admin/setup"
+	"signet/cmd/signet/internal/cli"
+	"signet/config"
+	"signet/internal/shellword"
+)
+
+// writeConfiguration writes newFiles, if any, and creates the directories for credentials and
+// issuance records.
+func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config, newFiles setup.Files) error {
+	if newFiles == nil {
+		cli.PrintStatus(cmd, "present", "configuration", cfg.Path())
+		return errors.Join(cli.OutputError(cmd.OutOrStdout()), createCredentialsDirs(cfg))
+	}
+	if err := os.MkdirAll(o.Dir, 0o750); err != nil {
+		return fmt.Errorf("creating the configuration directory: %w", err)
+	}
+	if err := setup.CreateRecordsDir(o.Dir); err != nil {
+		return fmt.Errorf("creating the directory for issuance records: %w", err)
+	}
+	if err := createCredentialsDirs(cfg); err != nil { // before newFiles, which may hold the Redis password
+		return err
+	}
+	if err := newFiles.Write(o.Dir); err != nil {
+		return fmt.Errorf("writing the configuration: %w", err)
+	}
+	cli.PrintStatus(cmd, "written", "configuration", cfg.Path())
+	printListeners(cmd, cfg)
+	return cli.OutputError(cmd.OutOrStdout())
+}
+
+// createCredentialsDirs creates the directories of the configured SecretID files.
+func createCredentialsDirs(cfg *config.Config) error {
+	files := []string{cfg.Vault.Auth.SecretID.File}
+	if cfg.Keeper != nil {
+		files = append(files, cfg.Keeper.Auth.SecretID.File)
+	}
+	for _, file := range files {
+		if file == "" || !cli.IsMissing(file) {
+			continue
+		}
+		if err := setup.CreateCredentialsDir(filepath.Dir(file)); err != nil {
+			return fmt.Errorf("creating the credentials directory: %w", err)
+		}
+	}
+	return nil
+}
+
+// removeConfiguration removes newFiles after the Vault setup has failed. Otherwise the next
+// run would keep this signet.yaml and ignore any corrected flags.
+func (o *initOptions) removeConfiguration(cmd *cobra.Command, path string, newFiles setup.Files) error {
+	if newFiles == nil {
+		return nil
+	}
+	for name := range newFiles {
+		if err := os.Remove(filepath.Join(o.Dir, name)); err != nil {
+			return err
+		}
+	}
+	cli.PrintStatus(cmd, "removed", "configuration", path+", because setup did not finish")
+	return nil
+}
+
+// writeFirstClient creates the clients file with one client. It returns the client's secret,
+// or "" if the file already exists.
+func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (secret string, err error) {
+	file := cfg.Clients.File
+	if exists(file) {
+		if _, err := cli.ReadClients(cfg); err != nil {
+			return "", cli.MarkViolations(err)
+		}
+		if cmd.Flags().Changed("client") || cmd.Flags().Changed("audience") {
+			cmd.PrintErrf("note: %s already exists, so --client and --audience are ignored. To add a client, run `signet client new --file %s`\n", file, shellword.Quote(file))
+		}
+		cli.PrintStatus(cmd, "present", "clients", file)
+		return "", nil
+	}
+	secret, err = setup.WriteClients(file, setup.FirstClient(o.client, o.audience))
+	if err != nil {
+		return "", err
+	}
+	cli.PrintStatus(cmd, "written", "clients", file)
+	return secret, cli.OutputError(cmd.OutOrStdout())
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}

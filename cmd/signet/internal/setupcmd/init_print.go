@@ -1,0 +1,73 @@
+package setupcmd
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"signet/admin/setup"
+	"signet/cmd/signet/internal/cli"
+	"signet/config"
+	"signet/internal/shellword"
+)
+
+// printListeners reports listen addresses that are in use or differ from the defaults.
+func printListeners(cmd *cobra.Command, cfg *config.Config) {
+	localTrial := strings.HasPrefix(cfg.Issuer, "http:") // for local testing; the port must match the issuer URL
+	if localTrial && !setup.IsFree(cmd.Context(), cfg.Listen.Address) {
+		cli.PrintStatus(cmd, "IN USE", "listen.address", cfg.Listen.Address+": stop the process that listens there, or set another port in `issuer` and `listen`")
+	}
+	if !localTrial && cfg.Listen.Address != config.DefaultListenAddress {
+		cli.PrintStatus(cmd, "chosen", "listen.address", cfg.Listen.Address+", because "+config.DefaultListenAddress+" is in use")
+	}
+	if cfg.Ops.Address != config.DefaultOpsAddress {
+		cli.PrintStatus(cmd, "chosen", "ops.address", cfg.Ops.Address+", because "+config.DefaultOpsAddress+" is in use")
+	}
+}
+
+// printSecret prints the first client's secret, if any, when printNextSteps will not.
+func (o *initOptions) printSecret(cmd *cobra.Command, secret string) error {
+	if secret == "" {
+		return nil
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "\nSecret for client %s (shown only once):\n\n  %s\n", o.client, secret)
+	return err
+}
+
+// printNextSteps prints the commands that start Signet, request a token and add a client.
+// The secret argument is the first client's secret, or "" if the clients file already existed.
+func (o *initOptions) printNextSteps(cmd *cobra.Command, cfg *config.Config, secret string) {
+	_, port, _ := net.SplitHostPort(cfg.Listen.Address) // validated by package config
+	credentials, secretNote := "ID:SECRET", ""
+	if secret != "" {
+		credentials = o.client + ":" + secret
+		secretNote = ". Save the secret of client " + o.client + ", which is shown only here"
+	}
+	clientsFile := cfg.Clients.File
+	if info, err := os.Stat(clientsFile); err == nil && info.IsDir() {
+		clientsFile = filepath.Join(clientsFile, "NAME.yaml")
+	}
+	serve := "signet serve --config " + shellword.Quote(cfg.Path())
+	sudo := ""
+	if o.Dir == "/etc/signet" && exists("/run/systemd/system") { // the packaged systemd service
+		serve = "sudo systemctl enable --now signet"
+		sudo = "sudo "
+	}
+	cmd.Printf(`
+Start the service:
+
+  %s
+
+Request a token from another terminal%s:
+
+  curl -fsS -u %s http://127.0.0.1:%s/oauth2/token -d grant_type=client_credentials
+
+Add a client for each of your services:
+
+  %ssignet client new --file %s --id NAME --grant client_credentials --audience %s
+`, serve, secretNote, shellword.Quote(credentials), port, sudo, shellword.Quote(clientsFile), shellword.Quote(o.audience))
+}
