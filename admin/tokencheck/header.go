@@ -1,7 +1,9 @@
 package tokencheck
 
 import (
+	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 
 	"signet/internal/dpop"
@@ -10,6 +12,9 @@ import (
 var (
 	// headerLine matches an Authorization header, also as `curl -v` prints it.
 	headerLine = regexp.MustCompile(`(?im)^[ \t>]*authorization[ \t]*:(.*)`)
+	// quotedHeader matches an Authorization header in a command's argument, a JSON object or a
+	// Python dictionary. One of its two groups holds the value.
+	quotedHeader = regexp.MustCompile(`(?i)'authorization(?::|'\s*:\s*')([^'\n]*)'|"authorization(?::|"\s*:[\s\[]*")((?:[^"\\\n]|\\.)*)"`)
 	// schemeLine matches input that starts with a scheme. The schemes that Signet does not
 	// support count only directly before a JWT, because their names also occur as labels.
 	schemeLine = regexp.MustCompile(`(?i)^\s*((?:bearer|dpop|(?:basic|jwt|token) +["']?eyJ).*)`)
@@ -18,8 +23,10 @@ var (
 // checkRequest checks how text presents the token, by the rules of /v1/verify. It returns
 // the zero Check if text has no Authorization header and does not start with a scheme.
 func (t *token) checkRequest(text string) (check Check) {
-	for _, match := range append(schemeLine.FindAllStringSubmatch(text, 1), headerLine.FindAllStringSubmatch(text, -1)...) {
-		value := strings.Trim(match[1], " \t\r") // RFC 9110 section 5.5
+	// A quoted header without the token may hold a variable instead, so it is not evaluated.
+	quoted := slices.DeleteFunc(quotedHeader.FindAllStringSubmatch(text, -1), func(match []string) bool { return !strings.Contains(match[0], t.compact) })
+	for _, match := range slices.Concat(schemeLine.FindAllStringSubmatch(text, 1), headerLine.FindAllStringSubmatch(text, -1), quoted) {
+		value := strings.Trim(cmp.Or(match[1:]...), " \t\r") // RFC 9110 section 5.5
 		if strings.HasPrefix(value, "Basic ") && !strings.Contains(value, t.compact) {
 			continue // the request that obtained the token
 		}

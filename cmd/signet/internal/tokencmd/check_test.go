@@ -306,6 +306,12 @@ func TestCheckJudgesOnlyTheHeaderThatWasSent(t *testing.T) {
 		"UTF-16":             {"\xff\xfe" + strings.Join(strings.Split("Bearer "+token+"\r\n", ""), "\x00") + "\x00", "the Bearer scheme", clitest.ExitOK},
 		"DPoP":               {"DPoP " + f.sign("ES256", claims{"cnf": claims{"jkt": "k"}}), "the DPoP scheme", clitest.ExitFailed},
 		"quoted token":       {`"` + token + `"`, "accepts", clitest.ExitOK},
+		"curl":               {`curl -H 'Authorization: Bearer ` + token + `' https://api`, "the Bearer scheme", clitest.ExitOK},
+		"curl, quotes":       {`curl -H "authorization: Bearer \"` + token + `\"" https://api`, "quotes around", clitest.ExitFound},
+		"curl, variable":     {"T=" + token + `; curl -H "Authorization: Bearer $T"`, "accepts", clitest.ExitOK},
+		"JSON":               {`{"Authorization": "Baerer ` + token + `", "Host": "api"}`, "does not start with", clitest.ExitFound},
+		"JSON list":          {`{"Authorization":["Bearer ` + token + `"]}`, "the Bearer scheme", clitest.ExitOK},
+		"Python":             {`{'Authorization': '` + token + `'}`, "does not start with", clitest.ExitFound},
 		"token request":      {"> Authorization: Basic YTpi\n\n" + `{"access_token":"` + token + `"}`, "accepts", clitest.ExitOK},
 	} {
 		t.Run(name, func(t *testing.T) {
