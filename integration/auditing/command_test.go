@@ -44,7 +44,7 @@ func (a *auditor) run(t *testing.T, stdin string, out any, args ...string) (exit
 	}
 	args = slices.Concat([]string{"audit"}, args, []string{"--config", a.config, formatFlag, "json"})
 
-	result := harness.Command{VaultToken: a.token, Stdin: stdin}.Run(t, args...)
+	result := harness.Command{VaultToken: a.token, Stdin: stdin, Program: harness.SignetForCommands(t)}.Run(t, args...)
 	if err := json.Unmarshal([]byte(result.Stdout), out); err != nil {
 		t.Fatalf("signet %v: %v\n%s", args, err, result.Stderr)
 	}

@@ -1,6 +1,7 @@
 package auditing_test
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -16,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"signet/admin/auditor/logscan"
 	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/pemtest"
@@ -119,15 +121,15 @@ var misuseCases = []nightlyCase{
 		act: func(t *testing.T, n *nightlyRun) { n.useKey(t, "insecure") },
 	},
 	{name: "a signature backdated by a day", wantKinds: []string{"undeclared_signature"}, wantText: "timestamp is out of sequence", act: func(t *testing.T, n *nightlyRun) {
-		n.shiftTimestamps(n.sign(t, n.stack.Vault.RootToken, "backdated"), -24*time.Hour)
+		n.shiftRequest(t, n.sign(t, n.stack.Vault.RootToken, "backdated"), -24*time.Hour)
 	}},
 	{name: "a signature postdated by a year", wantKinds: []string{"undeclared_signature"}, wantText: "timestamp is out of sequence", act: func(t *testing.T, n *nightlyRun) {
-		n.shiftTimestamps(n.sign(t, n.stack.Vault.RootToken, "postdated"), 365*24*time.Hour)
+		n.shiftRequest(t, n.sign(t, n.stack.Vault.RootToken, "postdated"), 365*24*time.Hour)
 		n.issue(t)
 		n.flags = []string{"--until", time.Now().Format(time.RFC3339Nano)}
 	}},
 	{name: "a root token backdated by a day", wantKinds: []string{"root_token_made"}, act: func(t *testing.T, n *nightlyRun) {
-		n.shiftTimestamps(n.postAsRoot(t, "auth/token/create", map[string]any{}).RequestID, -24*time.Hour)
+		n.shiftRequest(t, n.postAsRoot(t, "auth/token/create", map[string]any{}).RequestID, -24*time.Hour)
 	}},
 	{name: "an audit log entry is removed", wantKinds: []string{"unsigned_record"}, act: func(t *testing.T, n *nightlyRun) {
 		n.issue(t)
@@ -171,14 +173,13 @@ var misuseCases = []nightlyCase{
 // irreversibleCases change Vault or Signet permanently, so they run last.
 var irreversibleCases = []nightlyCase{
 	{name: "the log of the active node is missing", wantKinds: []string{"not_judged"}, wantText: "another Vault node's log is missing", act: func(t *testing.T, n *nightlyRun) {
-		waitDuration(t, 2*time.Second)
-		before := len(testutil.ReadFile(t, n.stack.Vault.AuditLog(t)))
+		before := n.logSize(t)
+		n.start = time.Now()
 		n.issue(t)
-		waitDuration(t, 62*time.Second)
-		after := len(testutil.ReadFile(t, n.stack.Vault.AuditLog(t)))
-		n.editLog = func(log string) string {
-			return log[:strings.LastIndexByte(log[:before], '\n')+1] + log[strings.LastIndexByte(log[:after], '\n')+1:]
-		}
+		after := n.logSize(t)
+		n.flags = []string{"--margin", margin.String()}
+		waitDuration(t, margin) // keep the token away from the end of the log
+		n.editLog = func(log string) string { return shiftTimes(t, log[:before], -2*logscan.MaxSilence) + log[after:] }
 	}},
 	{name: "Signet migrates from AppRole to JWT auth", wantText: "set up Signet's new role", act: func(t *testing.T, n *nightlyRun) {
 		key := newKey(t)
@@ -282,20 +283,37 @@ func (n *nightlyRun) attemptExport(t *testing.T) {
 	}
 }
 
+// logSize returns the size of the complete lines in Vault's audit log.
+func (n *nightlyRun) logSize(t *testing.T) int {
+	t.Helper()
+	return bytes.LastIndexByte(testutil.ReadFile(t, n.stack.Vault.AuditLog(t)), '\n') + 1
+}
+
 func (n *nightlyRun) dropLines(drop func(line string) bool) {
 	n.editLog = func(log string) string {
 		return strings.Join(slices.DeleteFunc(strings.SplitAfter(log, "\n"), drop), "")
 	}
 }
 
-// shiftTimestamps shifts the timestamps of a request's log entries, as clock skew would.
-func (n *nightlyRun) shiftTimestamps(requestID string, shift time.Duration) {
-	// Vault writes the timestamp after the request, and OpenBao before it.
-	entry, timestamp := regexp.MustCompile(`(?m)^.*`+requestID+`.*$`), regexp.MustCompile(`"time":"[^"]+`)
+// shiftRequest shifts the timestamps of a request's log entries, as clock skew would.
+func (n *nightlyRun) shiftRequest(t *testing.T, requestID string, shift time.Duration) {
+	entry := regexp.MustCompile(`(?m)^.*` + requestID + `.*$`)
 	n.editLog = func(log string) string {
-		shifted := `"time":"` + time.Now().Add(shift).UTC().Format(time.RFC3339Nano)
-		return entry.ReplaceAllStringFunc(log, func(line string) string { return timestamp.ReplaceAllString(line, shifted) })
+		return entry.ReplaceAllStringFunc(log, func(line string) string { return shiftTimes(t, line, shift) })
 	}
+}
+
+// shiftTimes shifts the timestamp of every entry in log.
+func shiftTimes(t *testing.T, log string, shift time.Duration) string {
+	t.Helper()
+	const prefix = `"time":"`
+	return regexp.MustCompile(prefix+`[^"]+`).ReplaceAllStringFunc(log, func(member string) string {
+		at, err := time.Parse(time.RFC3339Nano, member[len(prefix):])
+		if err != nil {
+			t.Fatal(err)
+		}
+		return prefix + at.Add(shift).Format(time.RFC3339Nano)
+	})
 }
 
 func newKey(t *testing.T) *ecdsa.PrivateKey {

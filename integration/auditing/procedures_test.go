@@ -79,7 +79,7 @@ type operator struct {
 // run runs a signet command with the configuration of the first replica.
 func (o *operator) run(t *testing.T, args ...string) harness.Result {
 	t.Helper()
-	return harness.Command{VaultToken: o.stack.Vault.RootToken}.Run(t, append(args, "--config", o.stack.Config(0))...).Want(t, 0)
+	return harness.Command{VaultToken: o.stack.Vault.RootToken, Program: harness.SignetForCommands(t)}.Run(t, append(args, "--config", o.stack.Config(0))...).Want(t, 0)
 }
 
 func (o *operator) restart(t *testing.T) {

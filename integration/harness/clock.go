@@ -17,12 +17,15 @@ import (
 var clockCall = regexp.MustCompile(`\btime\.(Now|Since|Until)\b`)
 
 // skewedClockSource is the source code of package otherclock, which implements a skewed
-// clock. The %d verb is replaced with the offset in nanoseconds.
+// clock. The linker sets the skew, so that binaries with different skews share their packages.
 const skewedClockSource = `package otherclock
 
 import "time"
 
-func Now() time.Time                  { return time.Now().Add(%d) }
+var skew string
+var offset, _ = time.ParseDuration(skew)
+
+func Now() time.Time                  { return time.Now().Add(offset) }
 func Since(t time.Time) time.Duration { return Now().Sub(t) }
 func Until(t time.Time) time.Duration { return t.Sub(Now()) }
 `
@@ -41,7 +44,7 @@ func SignetWithClock(t testing.TB, skew time.Duration) string {
 	dir := t.TempDir()
 	replacements := map[string]string{ // maps each source path to its replacement
 		// Package otherclock exists only in the overlay.
-		filepath.Join(testutil.Root(), "internal/otherclock/clock.go"): testutil.TempFile(t, "clock.go", fmt.Sprintf(skewedClockSource, skew)),
+		filepath.Join(testutil.Root(), "internal/otherclock/clock.go"): testutil.TempFile(t, "clock.go", skewedClockSource),
 	}
 	for _, packageDir := range clockSensitivePackages {
 		files, err := filepath.Glob(filepath.Join(testutil.Root(), packageDir, "*.go"))
@@ -67,7 +70,8 @@ func SignetWithClock(t testing.TB, skew time.Duration) string {
 		t.Fatal(err)
 	}
 	overlayFile := testutil.TempFile(t, "overlay.json", string(overlay))
-	path, err := static.build("signet-clock"+skew.String(), testutil.Root(), "-trimpath", "-overlay", overlayFile, "./cmd/signet")
+	path, err := static.build("signet-clock"+skew.String(), testutil.Root(), "-trimpath", "-overlay", overlayFile,
+		"-ldflags=-X signet/internal/otherclock.skew="+skew.String(), "./cmd/signet")
 	if err != nil {
 		t.Fatal(err)
 	}

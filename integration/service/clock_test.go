@@ -17,11 +17,12 @@ import (
 func TestLongClockSkew(t *testing.T) {
 	t.Parallel()
 	for name, skew := range map[string]time.Duration{"behind": -time.Minute, "ahead": time.Minute} {
+		binary := harness.SignetWithClock(t, skew) // in turn, so that the second build is only a link
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			stack := harness.New(t, nil)
 			healthy := stack.Signet(0)
-			stack.Binary = harness.SignetWithClock(t, skew)
+			stack.Binary = binary
 			skewed := stack.StartSignet(t)
 			skewed.WaitServing(t)
 			if alarms := skewed.Ops(t, "/readyz"); !strings.Contains(alarms, `"clock_skew"`) {
