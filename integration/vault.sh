@@ -34,7 +34,7 @@ make --no-print-directory devstack
 
 log=${SIGNET_VAULT_TEST_LOG:-bin/vault.log}
 status=0
-# Strict runs require the race detector, which is pointless here. Skipped tests are listed below.
+# Some tests cannot use another server, so skips are allowed. They are listed below.
 export SIGNET_VAULT_BIN=$program SIGNET_TEST_STRICT=''
 flags=(-vet=off -count=1 -parallel 4 -timeout 45m -v)
 $GO test "${flags[@]}" "$@" "${packages[@]}" 2>&1 | tee "$log" || status=$?

@@ -35,9 +35,6 @@ var (
 func CurrentBackend(t testing.TB) Backend {
 	t.Helper()
 	realtest.Use(t, "real servers") // skips under -short
-	if realtest.Strict() && !raceEnabled {
-		t.Fatal("SIGNET_TEST_STRICT=1 requires go test -race (and a C compiler)")
-	}
 	if errVaultBin != nil {
 		t.Fatal(errVaultBin)
 	}

@@ -88,7 +88,7 @@ var buildSignet = sync.OnceValues(func() (string, error) {
 	// The race detector doubles test time, so it is enabled in the signet binary only for
 	// strict (SIGNET_TEST_STRICT) and soak (SIGNET_SOAK) runs. The build takes -trimpath
 	// from GOFLAGS, so that it reuses the packages that `go test -race` has compiled.
-	if raceEnabled && (realtest.Strict() || realtest.Soak()) {
+	if realtest.Race() && (realtest.Strict() || realtest.Soak()) {
 		return withCgo.build("signet-race", testutil.Root(), "-race", "./cmd/signet")
 	}
 	return buildSignetForCommands()

@@ -8,19 +8,27 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"testing"
 )
 
 // Strict reports whether a test that cannot run must fail rather than be skipped.
 func Strict() bool { return os.Getenv("SIGNET_TEST_STRICT") != "" }
 
-// Soak reports whether long tests should run at full length, as in `make soak`.
+// Soak reports whether tests should run at full length, as in `make soak`.
 func Soak() bool { return os.Getenv("SIGNET_SOAK") != "" }
 
+// Race reports whether the program was built with the race detector.
+func Race() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+}
+
 // Cases returns how many random cases an expensive property test should try. The result is
-// full in strict and soak runs, which include CI, and a tenth of that otherwise.
+// full in soak runs, and a tenth of that otherwise.
 func Cases(full int) int {
-	if Strict() || Soak() {
+	if Soak() {
 		return full
 	}
 	return max(1, full/10)

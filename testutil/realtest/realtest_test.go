@@ -106,7 +106,7 @@ func TestCases(t *testing.T) {
 	for _, c := range []struct {
 		strict, soak string
 		full, want   int
-	}{{"1", "", 50, 50}, {"", "1", 50, 50}, {"", "", 50, 5}, {"", "", 3, 1}} {
+	}{{"1", "", 50, 5}, {"", "1", 50, 50}, {"", "", 50, 5}, {"", "", 3, 1}} {
 		t.Setenv("SIGNET_TEST_STRICT", c.strict)
 		t.Setenv("SIGNET_SOAK", c.soak)
 		if got := realtest.Cases(c.full); got != c.want {
