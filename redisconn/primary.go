@@ -51,7 +51,7 @@ type sentinelDialer struct {
 	dialed      bool                    // a dial has ended since watch last checked
 	watching    bool
 	peerReached bool     // a Sentinel has responded at an address that is not configured
-	lastPeers   []string // the run IDs in the last peer list that was not a newcomer's
+	lastPeers   []string // the run IDs in the last peer list that was not too short; see isTooShort
 }
 
 func newSentinelDialer(options *redis.UniversalOptions, pollInterval time.Duration, logger *slog.Logger) *sentinelDialer {
@@ -126,7 +126,7 @@ func (d *sentinelDialer) update(ctx context.Context) error {
 	}
 	var doubt error
 	if named := v.majorityOf(v.responded()); named != "" && named != elected {
-		doubt = fmt.Errorf("%d of %d Sentinels name %s", len(v.voters[named]), all.fewest, named)
+		doubt = fmt.Errorf("%d of %d Sentinels name %s", len(v.voters[named]), all.listed, named)
 	}
 	d.unconfirmed.LogChange(ctx, d.logger, doubt)
 	if err != nil || elected == previous {

@@ -13,10 +13,14 @@ type roster struct {
 	addresses []string // where to poll; may contain duplicates
 	longest   []string // the run IDs in the longest peer list
 
-	// most and fewest count the Sentinels by the longest and the shortest peer list. Neither
-	// is less than the number of distinct configured Sentinels, and fewest ignores the lists
+	// most and listed count the Sentinels by the longest and the shortest peer list. Neither
+	// is less than the number of distinct configured Sentinels, and listed ignores the lists
 	// of newcomers.
-	most, fewest int
+	most, listed int
+	// fewest equals listed, or only counts the configured Sentinels if no peer has ever
+	// responded. The peers' addresses are useless from behind NAT or a load balancer, where
+	// counting them would rule out every failback.
+	fewest int
 }
 
 // roster returns the configured Sentinels, the peers that have responded, and the peers that
@@ -34,8 +38,7 @@ func (d *sentinelDialer) roster() *roster {
 	}
 	// If the peers are unreachable, a newcomer behind a service name replaces the only
 	// response that lists them.
-	onlyNewcomers := !d.peerReached && isTooShort(r.longest, d.lastPeers)
-	if onlyNewcomers {
+	if !d.peerReached && isTooShort(r.longest, d.lastPeers) {
 		r.longest = d.lastPeers
 	}
 	shortest := len(r.longest)
@@ -53,11 +56,10 @@ func (d *sentinelDialer) roster() *roster {
 	// certificate may not allow that.
 	r.addresses = slices.DeleteFunc(r.addresses, func(peer string) bool { return resolved[peer] })
 	r.addresses = append(r.addresses, d.options.Addrs...)
-	r.most, r.fewest = max(len(r.longest)+1, len(ids)), len(ids) // a Sentinel does not list itself
-	// The peers' addresses are useless from behind NAT or a load balancer, where counting them
-	// would rule out every failback.
-	if d.peerReached || onlyNewcomers {
-		r.fewest = max(shortest+1, len(ids))
+	r.most, r.listed = max(len(r.longest)+1, len(ids)), max(shortest+1, len(ids)) // a Sentinel does not list itself
+	r.fewest = len(ids)
+	if d.peerReached {
+		r.fewest = r.listed
 	}
 	return r
 }

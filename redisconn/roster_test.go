@@ -153,6 +153,18 @@ func TestRestartedSentinelWithUnreachablePeersDoesNotWin(t *testing.T) {
 	wantServer(t, client, "next", service)
 }
 
+func TestRestartedPairDoesNotWinAmongConfiguredSentinels(t *testing.T) {
+	t.Parallel()
+	group := startGroup(t, 5, startNamed(t, "now").Addr())
+	setPrimary("", group[3:]...) // unreachable
+	client := openSentinels(t, group[:3]...)
+	wantServer(t, client, "now", group[0])
+	group[1].peers.Store(&[]*cutOffSentinel{group[2]})
+	group[2].peers.Store(&[]*cutOffSentinel{group[1]})
+	setPrimary(startNamed(t, "empty").Addr(), group[1:3]...)
+	wantServer(t, client, "now", group[0])
+}
+
 func TestReplacedGroupIsFollowedAndForgotten(t *testing.T) {
 	t.Parallel()
 	before, after := startGroup(t, 5, startNamed(t, "old").Addr()), startGroup(t, 3, startNamed(t, "next").Addr())

@@ -60,7 +60,10 @@ func (v *vote) elect(current string, former map[string]bool, all *roster) (strin
 	for _, voter := range v.voters[elected] {
 		onlyNewcomers = onlyNewcomers && all.isNewcomer(voter)
 	}
-	if former[elected] || onlyNewcomers {
+	switch {
+	case onlyNewcomers:
+		elected = v.majorityOf(all.listed)
+	case former[elected]:
 		elected = v.majorityOf(all.fewest)
 	}
 	if elected = cmp.Or(elected, current); elected == "" {
