@@ -13,8 +13,10 @@ var (
 	// headerLine matches an Authorization header, also as `curl -v` prints it.
 	headerLine = regexp.MustCompile(`(?im)^[ \t>]*authorization[ \t]*:(.*)`)
 	// quotedHeader matches an Authorization header in a command's argument, a JSON object or a
-	// Python dictionary. One of its two groups holds the value.
-	quotedHeader = regexp.MustCompile(`(?i)'authorization(?::|'\s*:\s*')([^'\n]*)'|"authorization(?::|"\s*:[\s\[]*")((?:[^"\\\n]|\\.)*)"`)
+	// Python dictionary. One of its two groups holds the value, without the line end that a
+	// client's wire log spells out.
+	quotedHeader = regexp.MustCompile(`(?i)'authorization(?::|'\s*:\s*')([^'\n]*?)(?:\\r\\n)?'|` +
+		`"authorization(?::|"\s*:[\s\[]*")((?:[^"\\\n]|\\.)*?)(?:\\r\\n|\[\\r\]\[\\n\])?"`)
 	// schemeLine matches input that starts with a scheme. The schemes that Signet does not
 	// support count only directly before a JWT, because their names also occur as labels.
 	schemeLine = regexp.MustCompile(`(?i)^\s*((?:bearer|dpop|(?:basic|jwt|token) +["']?eyJ).*)`)

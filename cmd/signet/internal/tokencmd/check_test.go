@@ -309,6 +309,8 @@ func TestCheckJudgesOnlyTheHeaderThatWasSent(t *testing.T) {
 		"curl":               {`curl -H 'Authorization: Bearer ` + token + `' https://api`, "the Bearer scheme", clitest.ExitOK},
 		"curl, quotes":       {`curl -H "authorization: Bearer \"` + token + `\"" https://api`, "quotes around", clitest.ExitFound},
 		"curl, variable":     {"T=" + token + `; curl -H "Authorization: Bearer $T"`, "accepts", clitest.ExitOK},
+		"wire log":           {`>> "Authorization: Bearer ` + token + `[\r][\n]"`, "the Bearer scheme", clitest.ExitOK},
+		"escaped line end":   {`header: 'Authorization: Bearer ` + token + `\r\n'`, "the Bearer scheme", clitest.ExitOK},
 		"JSON":               {`{"Authorization": "Baerer ` + token + `", "Host": "api"}`, "does not start with", clitest.ExitFound},
 		"JSON list":          {`{"Authorization":["Bearer ` + token + `"]}`, "the Bearer scheme", clitest.ExitOK},
 		"Python":             {`{'Authorization': '` + token + `'}`, "does not start with", clitest.ExitFound},
