@@ -225,7 +225,7 @@ func (g *tlsGateway) startLocalHAProxy(t *testing.T) *harness.Child {
 	t.Helper()
 	haproxy := harness.NeedProgram(t, "haproxy", "haproxy")
 	script := g.page.gatewayFile(t, "haproxy-keys.py", "/etc/haproxy/signet", g.dir)
-	if out, err := exec.CommandContext(t.Context(), "/usr/bin/python3", "-c", script).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), manual.NeedPyJWT(t), "-c", script).CombinedOutput(); err != nil {
 		t.Fatalf("writing the public keys: %v\n%s", err, out)
 	}
 	config := "defaults\n    mode http\n    timeout connect 5s\n    timeout client 50s\n    timeout server 50s\n" +

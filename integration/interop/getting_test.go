@@ -23,7 +23,7 @@ import (
 func TestGettingTokens(t *testing.T) {
 	t.Parallel()
 	node := harness.NeedProgram(t, "nodejs", "node")
-	python := harness.NeedProgram(t, "python3-authlib python3-requests", "/usr/bin/python3", "-c", "import authlib, requests")
+	python := harness.NeedProgram(t, "python3-authlib python3-requests", "python3", "-c", "import authlib, requests")
 	harness.NeedProgram(t, "curl", "curl")
 	orders := harness.NewClient(t, "orders")
 	stack := harness.New(t, &harness.Options{

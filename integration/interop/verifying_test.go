@@ -273,7 +273,7 @@ for line in sys.stdin:
 
 func (p page) startDjango(t *testing.T) example {
 	t.Helper()
-	python := harness.NeedProgram(t, "python3-djangorestframework-simplejwt", "/usr/bin/python3", "-c", "import rest_framework_simplejwt")
+	python := harness.NeedProgram(t, "python3-djangorestframework-simplejwt", "python3", "-c", "import rest_framework_simplejwt")
 	simplejwt := startExample(t, "simplejwt", python, "-u", "-c", p.Code(t, "Python", 1)+`
 import sys
 import django
@@ -378,7 +378,7 @@ func (p page) startHAProxy(t *testing.T) (gateway example, reload func()) {
 	fetchScript := p.gatewayFile(t, "haproxy-keys.py", "/etc/haproxy/signet", dir)
 	start := func() (*harness.Child, example) {
 		t.Helper()
-		if out, err := exec.CommandContext(t.Context(), "/usr/bin/python3", "-c", fetchScript).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(t.Context(), manual.NeedPyJWT(t), "-c", fetchScript).CombinedOutput(); err != nil {
 			t.Fatalf("fetching keys for haproxy: %v\n%s", err, out)
 		}
 		child := harness.StartChild(t, "haproxy", haproxy, "-f", configFile)

@@ -41,7 +41,7 @@ const jose = require("jose"), fs = require("fs"), crypto = require("crypto"), [e
 
 func TestWorkloadIdentity(t *testing.T) {
 	t.Parallel()
-	python := harness.NeedProgram(t, "python3-authlib python3-requests", "/usr/bin/python3", "-c", "import authlib, requests")
+	python := harness.NeedProgram(t, "python3-authlib python3-requests", "python3", "-c", "import authlib, requests")
 	node := harness.NeedProgram(t, "node-jose", "node", "-e", `require("/usr/share/nodejs/jose")`)
 	key, jwks := harness.NewClusterKey(t) // the client "keyed" uses this key too
 	privateDER, err := x509.MarshalPKCS8PrivateKey(key)
@@ -119,7 +119,7 @@ func TestWorkloadIdentity(t *testing.T) {
 func TestLongPrivateKeyJWT(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "openssl", "openssl")
-	python := harness.NeedProgram(t, "python3-jwt python3-cryptography python3-requests", "/usr/bin/python3", "-c", "import jwt, cryptography, requests")
+	python := harness.NeedProgram(t, "python3-jwt python3-cryptography python3-requests", "python3", "-c", "import jwt, cryptography, requests")
 	const issuer, section = "https://tokens.example.com", "private_key_jwt"
 	page := readPage(t, "getting-tokens.md", issuer)
 	var dir string // directory of clients.yaml; set by BeforeServe

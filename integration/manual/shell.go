@@ -69,5 +69,5 @@ func RunShell(t *testing.T, dir, commands string, env ...string) string {
 // NeedPyJWT is like [harness.NeedProgram] for a Python that has PyJWT.
 func NeedPyJWT(t *testing.T) (python string) {
 	t.Helper()
-	return harness.NeedProgram(t, "python3-jwt python3-cryptography", "/usr/bin/python3", "-c", "import jwt, cryptography")
+	return harness.NeedProgram(t, "python3-jwt python3-cryptography", "python3", "-c", "import jwt, cryptography")
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -73,17 +74,22 @@ func NeedLinux(t testing.TB, feature string) {
 // NeedProgram is like Need, but looks up the named program and returns its path. The
 // packages argument lists the Debian packages that provide the program.
 //
-// If args are given, the program must also run successfully with those arguments. This can
-// be used to check that a library is installed:
+// If args are given, the result is the first such program in PATH that runs successfully
+// with those arguments. This can be used to check that a library is installed:
 //
-//	python := realtest.NeedProgram(t, "python3-jwt", "/usr/bin/python3", "-c", "import jwt")
+//	python := realtest.NeedProgram(t, "python3-jwt", "python3", "-c", "import jwt")
 func NeedProgram(t testing.TB, packages, name string, args ...string) (path string) {
 	t.Helper()
 	Use(t, name) // under -short, stop before running the program
-	path, err := exec.LookPath(name)
-	if err == nil && len(args) > 0 {
-		err = exec.CommandContext(t.Context(), path, args...).Run()
+	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+		path = name
+		if !filepath.IsAbs(name) {
+			path = filepath.Join(dir, name)
+		}
+		if _, err := exec.LookPath(path); err == nil && (len(args) == 0 || exec.CommandContext(t.Context(), path, args...).Run() == nil) {
+			return path
+		}
 	}
-	Need(t, err == nil, fmt.Sprintf("%s (apt-get install %s)", name, packages))
-	return path
+	Need(t, false, fmt.Sprintf("%s (apt-get install %s)", name, packages))
+	return ""
 }

@@ -3,6 +3,7 @@ package realtest_test
 import (
 	"flag"
 	"fmt"
+	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -80,6 +81,11 @@ func runTest(t *testing.T, test func(fake testing.TB)) string {
 func TestNeedProgram(t *testing.T) {
 	t.Setenv("SIGNET_TEST_STRICT", "")
 	realtest.Use(t, "sh")
+	broken := t.TempDir() // like a Python that lacks a library
+	if err := os.WriteFile(filepath.Join(broken, "sh"), []byte("#!/bin/sh\nexit 1\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", broken+string(filepath.ListSeparator)+os.Getenv("PATH"))
 	for name, c := range map[string]struct {
 		program []string
 		want    string
