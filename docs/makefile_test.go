@@ -21,7 +21,7 @@ func TestMakefilePackageLists(t *testing.T) {
 		line, _, _ := strings.Cut(rest, "\n")
 		return strings.Fields(line)
 	}
-	long := slices.Concat(list("LONG_PACKAGES"), list("LONG_MEASURING"), []string{"integration/interop"})
+	long := slices.Concat(list("LONG_PACKAGES"), list("LONG_STATIC"), []string{"integration/interop"})
 	sequential := list("SEQUENTIAL")
 	concurrency := regexp.MustCompile(`(?m)sync\.(Cond|Map|Mutex|Pool|RWMutex|WaitGroup)|atomic\.|^\s*go [\w.]+\(|chan |AfterFunc|\.Go\(`)
 	err := fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {

@@ -17,7 +17,7 @@ import (
 func TestLongClockSkew(t *testing.T) {
 	t.Parallel()
 	for name, skew := range map[string]time.Duration{"behind": -time.Minute, "ahead": time.Minute} {
-		binary := harness.SignetWithClock(t, skew) // in turn, so that the second build is only a link
+		binary := harness.SignetWithClock(t, skew) // before t.Parallel, so that the second binary only needs linking
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			stack := harness.New(t, nil)
