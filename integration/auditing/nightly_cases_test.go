@@ -179,7 +179,12 @@ var irreversibleCases = []nightlyCase{
 		after := n.logSize(t)
 		n.flags = []string{"--margin", margin.String()}
 		waitDuration(t, margin) // keep the token away from the end of the log
-		n.editLog = func(log string) string { return shiftTimes(t, log[:before], -2*logscan.MaxSilence) + log[after:] }
+		n.editLog = func(log string) string {
+			// Backdating the earlier entries lengthens the silence. Backdated signatures would
+			// instead suggest clock skew, so they are left out.
+			earlier := regexp.MustCompile(`(?m)^.*"transit/sign/.*\n`).ReplaceAllString(log[:before], "")
+			return shiftTimes(t, earlier, -2*logscan.MaxSilence) + log[after:]
+		}
 	}},
 	{name: "Signet migrates from AppRole to JWT auth", wantText: "set up Signet's new role", act: func(t *testing.T, n *nightlyRun) {
 		key := newKey(t)
