@@ -68,8 +68,11 @@ func (d *sentinelDialer) roster() *roster {
 // than the longest, and has at most one entry or shares none with that list. A newcomer names
 // the primary of its initial configuration, which may be an empty server.
 func (r *roster) isNewcomer(view sentinelView) bool {
+	if isTooShort(view.peerIDs, r.longest) {
+		return true
+	}
 	shared := func(id string) bool { return slices.Contains(r.longest, id) }
-	return isTooShort(view.peerIDs, r.longest) || len(view.peerIDs) < len(r.longest) && !slices.ContainsFunc(view.peerIDs, shared)
+	return len(view.peerIDs) < len(r.longest) && !slices.ContainsFunc(view.peerIDs, shared)
 }
 
 // isTooShort reports whether peers is shorter than known and has at most one entry. One entry

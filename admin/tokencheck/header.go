@@ -3,7 +3,6 @@ package tokencheck
 import (
 	"cmp"
 	"regexp"
-	"slices"
 	"strings"
 
 	"signet/internal/dpop"
@@ -25,10 +24,8 @@ var (
 // checkRequest checks how text presents the token, by the rules of /v1/verify. It returns
 // the zero Check if text has no Authorization header and does not start with a scheme.
 func (t *token) checkRequest(text string) (check Check) {
-	// A quoted header without the token may hold a variable instead, so it is not evaluated.
-	quoted := slices.DeleteFunc(quotedHeader.FindAllStringSubmatch(text, -1), func(match []string) bool { return !strings.Contains(match[0], t.compact) })
-	for _, match := range slices.Concat(schemeLine.FindAllStringSubmatch(text, 1), headerLine.FindAllStringSubmatch(text, -1), quoted) {
-		value := strings.Trim(cmp.Or(match[1:]...), " \t\r") // RFC 9110 section 5.5
+	for _, value := range t.authorizations(text) {
+		value = strings.Trim(value, " \t\r") // RFC 9110 section 5.5
 		if strings.HasPrefix(value, "Basic ") && !strings.Contains(value, t.compact) {
 			continue // the request that obtained the token
 		}
@@ -37,6 +34,20 @@ func (t *token) checkRequest(text string) (check Check) {
 		}
 	}
 	return check
+}
+
+// authorizations returns the values of the Authorization headers in text.
+func (t *token) authorizations(text string) (values []string) {
+	for _, match := range append(schemeLine.FindAllStringSubmatch(text, 1), headerLine.FindAllStringSubmatch(text, -1)...) {
+		values = append(values, match[1])
+	}
+	for _, match := range quotedHeader.FindAllStringSubmatch(text, -1) {
+		// A quoted header without the token may hold a variable instead, so it is left out.
+		if value := cmp.Or(match[1], match[2]); strings.Contains(value, t.compact) {
+			values = append(values, value)
+		}
+	}
+	return values
 }
 
 // checkAuthorization checks the value of an Authorization header. It never quotes the value,

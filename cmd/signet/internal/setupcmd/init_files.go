@@ -1,7 +1,6 @@
 package setupcmd
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -19,7 +18,10 @@ import (
 func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config, newFiles setup.Files) error {
 	if newFiles == nil {
 		cli.PrintStatus(cmd, "present", "configuration", cfg.Path())
-		return errors.Join(cli.OutputError(cmd.OutOrStdout()), createCredentialsDirs(cfg))
+		if err := createCredentialsDirs(cfg); err != nil {
+			return err
+		}
+		return cli.OutputError(cmd.OutOrStdout())
 	}
 	if err := os.MkdirAll(o.Dir, 0o750); err != nil {
 		return fmt.Errorf("creating the configuration directory: %w", err)
