@@ -23,7 +23,14 @@ const skewedClockSource = `package otherclock
 import "time"
 
 var skew string
-var offset, _ = time.ParseDuration(skew)
+
+var offset = func() time.Duration {
+	d, err := time.ParseDuration(skew)
+	if err != nil {
+		panic("the linker did not set the skew: " + err.Error())
+	}
+	return d
+}()
 
 func Now() time.Time                  { return time.Now().Add(offset) }
 func Since(t time.Time) time.Duration { return Now().Sub(t) }

@@ -369,6 +369,7 @@ func startAPI(t *testing.T) string {
 func (p page) startHAProxy(t *testing.T) (gateway example, reload func()) {
 	t.Helper()
 	haproxy := harness.NeedProgram(t, "haproxy", "haproxy")
+	python := manual.NeedPyJWT(t)
 	dir := t.TempDir()
 	address := harness.FreeAddr(t)
 	config := "defaults\n    mode http\n    timeout connect 5s\n    timeout client 10s\n    timeout server 10s\n" +
@@ -378,7 +379,7 @@ func (p page) startHAProxy(t *testing.T) (gateway example, reload func()) {
 	fetchScript := p.gatewayFile(t, "haproxy-keys.py", "/etc/haproxy/signet", dir)
 	start := func() (*harness.Child, example) {
 		t.Helper()
-		if out, err := exec.CommandContext(t.Context(), manual.NeedPyJWT(t), "-c", fetchScript).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(t.Context(), python, "-c", fetchScript).CombinedOutput(); err != nil {
 			t.Fatalf("fetching keys for haproxy: %v\n%s", err, out)
 		}
 		child := harness.StartChild(t, "haproxy", haproxy, "-f", configFile)

@@ -81,15 +81,25 @@ func NeedLinux(t testing.TB, feature string) {
 func NeedProgram(t testing.TB, packages, name string, args ...string) (path string) {
 	t.Helper()
 	Use(t, name) // under -short, stop before running the program
-	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
-		path = name
-		if !filepath.IsAbs(name) {
-			path = filepath.Join(dir, name)
+	for _, candidate := range candidates(name) {
+		if _, err := exec.LookPath(candidate); err != nil {
+			continue
 		}
-		if _, err := exec.LookPath(path); err == nil && (len(args) == 0 || exec.CommandContext(t.Context(), path, args...).Run() == nil) {
-			return path
+		if len(args) == 0 || exec.CommandContext(t.Context(), candidate, args...).Run() == nil {
+			return candidate
 		}
 	}
 	Need(t, false, fmt.Sprintf("%s (apt-get install %s)", name, packages))
 	return ""
+}
+
+// candidates returns the paths at which the named program may be installed.
+func candidates(name string) (paths []string) {
+	if filepath.IsAbs(name) {
+		return []string{name}
+	}
+	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+		paths = append(paths, filepath.Join(dir, name))
+	}
+	return paths
 }
