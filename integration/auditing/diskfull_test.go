@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -62,7 +63,11 @@ func TestDiskFull(t *testing.T) {
 			stack := harness.New(t, &harness.Options{Audit: true, Records: dir, Fsync: fsync, Times: &steadyKeyTimes, LogLevel: "error"})
 			statuses := &statusCounter{stack: stack}
 
-			statuses.requestUntilUnavailable(t)
+			// A slow Vault also causes a 503, so only the metric shows that the disk is full.
+			harness.Eventually(t, 2*time.Minute, "the disk is full", func() bool {
+				statuses.requestUntilUnavailable(t)
+				return strings.Contains(stack.Signet(0).Ops(t, "/metrics"), "\nsignet_audit_writable 0\n")
+			})
 			for range 20 {
 				if status := statuses.request(t); status != http.StatusServiceUnavailable {
 					t.Errorf("got status %d with a full disk, want 503", status)
