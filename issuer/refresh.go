@@ -93,24 +93,32 @@ func (i *Issuer) sessionClaims(client *clients.Client, attempt *refresh.Attempt,
 		return signer.Claims{}, sessionNotAllowedError(attempt.Reject(refresh.CauseSubject),
 			"the client's entry no longer allows the session's subject: it fits neither subjects nor users, or has become a client ID")
 	}
+	// The session is the cause of a rejection if a request that names nothing would fail too.
 	scope, err := narrowScope(client, session.Scope, r.Scope)
-	if errors.Is(err, errGrantNoLongerAllowed) {
-		err = sessionNotAllowedError(attempt.Reject(refresh.CauseScope),
-			"the client's entry no longer allows any of the session's scopes (%.200s); restore one to keep such sessions", session.Scope)
-	}
 	if err != nil {
+		if _, sessionErr := narrowScope(client, session.Scope, ""); errors.Is(sessionErr, errGrantNoLongerAllowed) {
+			err = nothingAllowedError(err, attempt.Reject(refresh.CauseScope), "scopes", session.Scope)
+		}
 		return signer.Claims{}, err
 	}
 	audience, err := narrowAudience(client, session.Audience, r.Audience)
-	if errors.Is(err, errGrantNoLongerAllowed) {
-		err = sessionNotAllowedError(attempt.Reject(refresh.CauseAudience),
-			"the client's entry no longer allows any of the session's audiences (%.200s); restore one to keep such sessions", strings.Join(session.Audience, " "))
-	}
 	if err != nil {
+		if _, sessionErr := narrowAudience(client, session.Audience, nil); errors.Is(sessionErr, errGrantNoLongerAllowed) {
+			err = nothingAllowedError(err, attempt.Reject(refresh.CauseAudience), "audiences", strings.Join(session.Audience, " "))
+		}
 		return signer.Claims{}, err
 	}
 	return signer.Claims{
 		Type: client.Type, Subject: session.Subject, ClientID: client.ID, Audience: audience, Scope: scope,
 		SessionID: session.SID, AuthTime: session.AuthTime,
 	}, nil
+}
+
+// nothingAllowedError gives why as the cause of err, which is the result of narrowing a session
+// that has no allowed scopes or audiences left. An error about the request keeps its code.
+func nothingAllowedError(err, why error, setting, granted string) *Error {
+	if !errors.Is(err, errGrantNoLongerAllowed) {
+		return asError(err).Because(why)
+	}
+	return sessionNotAllowedError(why, "the client's entry no longer allows any of the session's %s (%.200s); restore one to keep such sessions", setting, granted)
 }
