@@ -1,7 +1,6 @@
 package tokencheck
 
 import (
-	"cmp"
 	"regexp"
 	"strings"
 
@@ -11,11 +10,9 @@ import (
 var (
 	// headerLine matches an Authorization header, also as `curl -v` prints it.
 	headerLine = regexp.MustCompile(`(?im)^[ \t>]*authorization[ \t]*:(.*)`)
-	// quotedHeader matches an Authorization header in a command's argument, a JSON object or a
-	// Python dictionary. One of its two groups holds the value, without the line end that a
-	// client's wire log spells out.
-	quotedHeader = regexp.MustCompile(`(?i)'authorization(?::|'\s*:\s*')([^'\n]*?)(?:\\r\\n)?'|` +
-		`"authorization(?::|"\s*:[\s\[]*")((?:[^"\\\n]|\\.)*?)(?:\\r\\n|\[\\r\]\[\\n\])?"`)
+	// quotedHeader matches an Authorization header with a JWT inside a command, JSON or source
+	// code. What was sent depends on that language's quoting rules.
+	quotedHeader = regexp.MustCompile(`(?i)\bauthorization\b.{1,32}eyJ`)
 	// schemeLine matches input that starts with a scheme. The schemes that Signet does not
 	// support count only directly before a JWT, because their names also occur as labels.
 	schemeLine = regexp.MustCompile(`(?i)^\s*((?:bearer|dpop|(?:basic|jwt|token) +["']?eyJ).*)`)
@@ -24,8 +21,12 @@ var (
 // checkRequest checks how text presents the token, by the rules of /v1/verify. It returns
 // the zero Check if text has no Authorization header and does not start with a scheme.
 func (t *token) checkRequest(text string) (check Check) {
-	for _, value := range t.authorizations(text) {
-		value = strings.Trim(value, " \t\r") // RFC 9110 section 5.5
+	if quotedHeader.MatchString(text) { // unless a line below gives a result
+		check = newCheck(NotChecked, "the Authorization header is quoted in other text").
+			withRemedy("pass the header as it was sent, on a line of its own")
+	}
+	for _, match := range append(schemeLine.FindAllStringSubmatch(text, 1), headerLine.FindAllStringSubmatch(text, -1)...) {
+		value := strings.Trim(match[1], " \t\r") // RFC 9110 section 5.5
 		if strings.HasPrefix(value, "Basic ") && !strings.Contains(value, t.compact) {
 			continue // the request that obtained the token
 		}
@@ -34,20 +35,6 @@ func (t *token) checkRequest(text string) (check Check) {
 		}
 	}
 	return check
-}
-
-// authorizations returns the values of the Authorization headers in text.
-func (t *token) authorizations(text string) (values []string) {
-	for _, match := range append(schemeLine.FindAllStringSubmatch(text, 1), headerLine.FindAllStringSubmatch(text, -1)...) {
-		values = append(values, match[1])
-	}
-	for _, match := range quotedHeader.FindAllStringSubmatch(text, -1) {
-		// A quoted header without the token may hold a variable instead, so it is left out.
-		if value := cmp.Or(match[1], match[2]); strings.Contains(value, t.compact) {
-			values = append(values, value)
-		}
-	}
-	return values
 }
 
 // checkAuthorization checks the value of an Authorization header. It never quotes the value,
@@ -61,6 +48,8 @@ func (t *token) checkAuthorization(value string) Check {
 	sent = strings.TrimLeft(sent, " ")
 	bearer, keyBound := strings.EqualFold(scheme, "Bearer"), t.binding["jkt"] != nil
 	switch {
+	case strings.HasPrefix(value, `"`), strings.HasPrefix(value, "'"):
+		return fail("has quotes around its value", "remove the quotes; if a log added them, check the value without them")
 	case !bearer && !strings.EqualFold(scheme, dpop.Scheme):
 		return fail("does not start with Bearer or DPoP and a space", remedy)
 	case sent == t.compact && bearer && keyBound:

@@ -299,21 +299,15 @@ func TestCheckJudgesOnlyTheHeaderThatWasSent(t *testing.T) {
 		code        int
 	}{
 		"no scheme":          {"Authorization: " + token, "does not start with", clitest.ExitFound},
-		"quoted value":       {`Authorization: "Bearer ` + token + `"`, "does not start with", clitest.ExitFound},
+		"quoted value":       {`Authorization: "Bearer ` + token + `"`, "quotes around its value", clitest.ExitFound},
 		"wrapped":            {"Bearer " + token[:76] + "\n" + token[76:], "line break", clitest.ExitFound},
 		"on the next line":   {"Authorization: Bearer\n" + token, "line break", clitest.ExitFound},
 		"revoked and quoted": {`Bearer "` + f.sign("ES256", claims{"sub": "revoked"}) + `"`, "probably revoked", clitest.ExitFound},
 		"UTF-16":             {"\xff\xfe" + strings.Join(strings.Split("Bearer "+token+"\r\n", ""), "\x00") + "\x00", "the Bearer scheme", clitest.ExitOK},
 		"DPoP":               {"DPoP " + f.sign("ES256", claims{"cnf": claims{"jkt": "k"}}), "the DPoP scheme", clitest.ExitFailed},
 		"quoted token":       {`"` + token + `"`, "accepts", clitest.ExitOK},
-		"curl":               {`curl -H 'Authorization: Bearer ` + token + `' https://api`, "the Bearer scheme", clitest.ExitOK},
-		"curl, quotes":       {`curl -H "authorization: Bearer \"` + token + `\"" https://api`, "quotes around", clitest.ExitFound},
-		"curl, variable":     {"T=" + token + `; curl -H "Authorization: Bearer $T"`, "accepts", clitest.ExitOK},
-		"wire log":           {`>> "Authorization: Bearer ` + token + `[\r][\n]"`, "the Bearer scheme", clitest.ExitOK},
-		"escaped line end":   {`header: 'Authorization: Bearer ` + token + `\r\n'`, "the Bearer scheme", clitest.ExitOK},
-		"JSON":               {`{"Authorization": "Baerer ` + token + `", "Host": "api"}`, "does not start with", clitest.ExitFound},
-		"JSON list":          {`{"Authorization":["Bearer ` + token + `"]}`, "the Bearer scheme", clitest.ExitOK},
-		"Python":             {`{'Authorization': '` + token + `'}`, "does not start with", clitest.ExitFound},
+		"curl":               {`curl -H 'Authorization: Bearer ` + token + `' https://api`, "quoted in other text", clitest.ExitOK},
+		"JSON":               {`{"Authorization": "` + token + `"}`, "quoted in other text", clitest.ExitOK},
 		"token request":      {"> Authorization: Basic YTpi\n\n" + `{"access_token":"` + token + `"}`, "accepts", clitest.ExitOK},
 	} {
 		t.Run(name, func(t *testing.T) {
