@@ -57,8 +57,8 @@ type Revocation struct {
 type Plan struct {
 	// Confirmed holds the latest revocation of each target.
 	Confirmed []Revocation
-	// Unconfirmed holds the attempts that failed. They are not repeated, because Redis may
-	// have failed before the caller's permission was checked.
+	// Unconfirmed holds the failed attempts that no later revocation covers. They are not
+	// repeated, because Redis may have failed before the caller's permission was checked.
 	Unconfirmed []Revocation
 	// Problems lists the reasons why revocations may be missing from the plan.
 	Problems []string
@@ -159,6 +159,10 @@ func (p *Plan) addRevocations(all []Revocation, q *Query) {
 			p.Confirmed[i] = rev
 		}
 	}
+	p.Unconfirmed = slices.DeleteFunc(p.Unconfirmed, func(attempt Revocation) bool {
+		i, known := index[attempt.Target]
+		return known && p.Confirmed[i].Time.After(attempt.Time)
+	})
 }
 
 // setTolerances lets a time in Redis that is within skew of a record stand for that record's

@@ -3,7 +3,9 @@ package revocations
 import (
 	"fmt"
 	"os"
+	"slices"
 	"testing"
+	"time"
 
 	"signet/testutil"
 )
@@ -27,5 +29,20 @@ func TestOnlyRegularFilesAreReadAgain(t *testing.T) {
 		if got := hasOnlyOtherLines(t.Context(), path); got != want {
 			t.Errorf("%s: got %t, want %t", path, got, want)
 		}
+	}
+}
+
+// An operator who saw the attempt listed might repeat it by hand, and so end later logins.
+func TestRetriedAttemptIsNotListed(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	retried := Revocation{Target: Target{SID: "a"}, Time: now.Add(-3 * time.Second), Reason: "not confirmed"}
+	retry := Revocation{Target: retried.Target, Time: now.Add(-2 * time.Second)}
+	later := Revocation{Target: retried.Target, Time: now.Add(-time.Second), Reason: retried.Reason}
+	other := Revocation{Target: Target{SID: "b"}, Time: retried.Time, Reason: retried.Reason}
+	var p Plan
+	p.addRevocations([]Revocation{retried, other, retry, later}, &Query{Now: now})
+	if want := []Revocation{other, later}; !slices.Equal(p.Unconfirmed, want) {
+		t.Errorf("got unconfirmed attempts %+v, want %+v", p.Unconfirmed, want)
 	}
 }
