@@ -133,8 +133,8 @@ func openSession(cmd *cobra.Command, configPath string, connectTimeout time.Dura
 		vault = noVault{keyadmin.ErrNoToken} // the caller reports vaultErr, which explains the fix
 	}
 	if k.login.Overridden() {
-		k.note("using the Vault at %s; the key timestamps and kids in Redis describe the configured Vault, so they will not be read or updated; "+
-			"to use the configured Vault, unset %s", k.login.Target(), strings.Join(k.login.OverridingVariables(), " and "))
+		k.note("using the Vault at %s; the key timestamps and kids in Redis describe the configured Vault, so they will not be updated, "+
+			"and the kids apply only to a ring that shares a key with that Vault; to use the configured Vault, unset %s", k.login.Target(), strings.Join(k.login.OverridingVariables(), " and "))
 	}
 	client, err := connect.CommandRedis(cfg.Redis, logger)
 	if err != nil { // not fatal: a key can be revoked in Vault without Redis
