@@ -45,13 +45,14 @@ type sentinelDialer struct {
 	polled    time.Time            // when the last poll began
 	pollErr   error
 
-	mu          sync.Mutex              // guards the fields below
-	primary     string                  // written with turn held too, so either lock suffices for reading
-	views       map[string]sentinelView // the last response from each address
-	dialed      bool                    // a dial has ended since watch last checked
-	watching    bool
-	peerReached bool     // a Sentinel has responded at an address that is not configured
-	lastPeers   []string // the run IDs in the last peer list that was not too short; see isTooShort
+	mu           sync.Mutex              // guards the fields below
+	primary      string                  // written with turn held too, so either lock suffices for reading
+	views        map[string]sentinelView // the last response from each address
+	dialed       bool                    // a dial has ended since watch last checked
+	watching     bool
+	peerReached  bool     // a Sentinel has responded at an address that is not configured
+	lastPeers    []string // the run IDs in the last peer list that was not too short; see isTooShort
+	lastShortest int      // the length of the peer list that the last roster counted by
 }
 
 func newSentinelDialer(options *redis.UniversalOptions, pollInterval time.Duration, logger *slog.Logger) *sentinelDialer {
@@ -156,8 +157,9 @@ type sentinelResponse struct {
 // poll queries all Sentinels concurrently, including those that it learns of on the way. It
 // fails if none responds. d.turn must be held.
 //
-// A command may be waiting, so poll returns as soon as a majority of all Sentinels agrees. Once
-// it has a response, it also does not wait for Sentinels whose previous query failed.
+// A command may be waiting, so poll returns as soon as a majority of all Sentinels agrees,
+// provided that a peer list shows how many there are. Once it has a response, it also does not
+// wait for Sentinels whose previous query failed.
 func (d *sentinelDialer) poll(ctx context.Context) (*vote, error) {
 	responses, done := make(chan sentinelResponse), make(chan struct{})
 	defer close(done)
@@ -188,7 +190,7 @@ func (d *sentinelDialer) poll(ctx context.Context) (*vote, error) {
 			}()
 		}
 		switch {
-		case v.majorityOf(all.most) != "", v.responded() > 0 && len(awaited) == 0:
+		case len(all.longest) >= minPeers && v.majorityOf(all.most) != "", v.responded() > 0 && len(awaited) == 0:
 			return &v, nil
 		case received == len(queried):
 			slices.SortFunc(errs, func(a, b error) int { return cmp.Compare(a.Error(), b.Error()) }) // for a stable message

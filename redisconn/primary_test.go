@@ -125,11 +125,10 @@ func TestMajorityDoesNotWaitForHungSentinel(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = hung.Close() }()
-	var s cutOffSentinel // without peers, each of its addresses counts as a Sentinel
-	s.peers.Store(new([]*cutOffSentinel))
-	s.primary.Store(startNamed(t, "primary").Addr())
+	group := startGroup(t, 3, startNamed(t, "primary").Addr())
+	group[0].addr = hung.Addr().String()
 	client := open(t, redisconn.Config{
-		Addresses: []string{hung.Addr().String(), s.listen(t), s.listen(t)}, MasterName: "main",
+		Addresses: []string{group[0].addr, group[1].addr, group[2].addr}, MasterName: "main",
 		Timeout: time.Hour, Logger: slog.New(slog.DiscardHandler),
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -14,8 +14,8 @@ type roster struct {
 	longest   []string // the run IDs in the longest peer list
 
 	// most and listed count the Sentinels by the longest and the shortest peer list. Neither
-	// is less than the number of distinct configured Sentinels, and listed ignores the lists
-	// of newcomers.
+	// is less than the number of distinct configured Sentinels. Newcomers neither lower nor
+	// raise listed.
 	most, listed int
 	// fewest equals listed, or only counts the configured Sentinels if no peer has ever
 	// responded. The peers' addresses are useless from behind NAT or a load balancer, where
@@ -43,10 +43,14 @@ func (d *sentinelDialer) roster() *roster {
 	}
 	shortest := len(r.longest)
 	for _, view := range d.views {
-		if !r.isNewcomer(view) {
+		switch {
+		case !r.isNewcomer(view):
 			shortest = min(shortest, len(view.peerIDs))
+		case d.lastShortest >= minPeers: // the other lists may have grown by its predecessor
+			shortest = min(shortest, d.lastShortest)
 		}
 	}
+	d.lastShortest = shortest
 	ids, resolved := map[string]bool{}, map[string]bool{}
 	for _, address := range d.options.Addrs {
 		view := d.views[address]
@@ -75,9 +79,12 @@ func (r *roster) isNewcomer(view sentinelView) bool {
 	return len(view.peerIDs) < len(r.longest) && !slices.ContainsFunc(view.peerIDs, shared)
 }
 
-// isTooShort reports whether peers is shorter than known and has at most one entry. One entry
-// proves nothing, because Sentinels that restart together may keep their IDs.
-func isTooShort(peers, known []string) bool { return len(peers) < min(2, len(known)) }
+// minPeers is the length from which a peer list shows that a Sentinel has met the others. One
+// entry proves nothing, because Sentinels that restart together may keep their IDs.
+const minPeers = 2
+
+// isTooShort reports whether peers is shorter than both known and minPeers.
+func isTooShort(peers, known []string) bool { return len(peers) < min(minPeers, len(known)) }
 
 // forgetSilentPeers drops the last responses of the peers that no longer respond, so that a
 // dead Sentinel is polled only while another lists it. d.turn must be held.
