@@ -36,13 +36,18 @@ type loadGenerator struct {
 
 // runUntil runs concurrent callers until shouldStop returns true. It passes shouldStop the
 // number of tokens collected so far.
+//
+// The callers are paced, so that the logs to audit do not grow with the machine's speed while
+// a test waits for a key. Their ticks coincide, so their signatures are still batched.
 func (l *loadGenerator) runUntil(t *testing.T, callers int, shouldStop func(tokens int) bool) {
 	t.Helper()
 	var wg sync.WaitGroup
 	for i := range callers {
 		wg.Go(func() {
 			c := caller{load: l, subject: fmt.Sprint("user:", i)}
-			for !shouldStop(l.count()) {
+			tick := time.NewTicker(250 * time.Millisecond)
+			defer tick.Stop()
+			for ; !shouldStop(l.count()); <-tick.C {
 				c.request()
 			}
 		})

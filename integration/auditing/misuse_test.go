@@ -135,6 +135,7 @@ func (m *misuses) run(t *testing.T, i *insider, attacks map[string]attack) {
 // also be found in every other layout of the input files; see inputLayouts. Those layouts
 // are skipped for hashed logs, where reconciling costs one Vault call per record.
 func TestLongInjectedMisuse(t *testing.T) {
+	t.Parallel()
 	harness.OnlyOn(t, harness.Process) // the second device writes to the test's directory
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
