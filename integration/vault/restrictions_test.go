@@ -134,7 +134,7 @@ func TestSecretIDWithUselessToken(t *testing.T) {
 	}
 
 	// A provisioning host may create the file for another host.
-	out := m.secretID(t, "new").Want(t, 0, "warning: this host cannot use the new SecretID", "token_bound_cidrs", "--for HOST").Output()
+	out := m.secretID(t, "new").Want(t, 0, "warning: this host cannot use the new SecretID", "token_bound_cidrs", "--for HOST", "correct the role").Output()
 	if strings.Contains(out, "operator.hcl") {
 		t.Errorf("the output blames the operator's token:\n%s", out)
 	}

@@ -84,16 +84,18 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 	if err != nil {
 		return fmt.Errorf("creating a SecretID: %w", err)
 	}
+	next := "Signet starts using the new SecretID within a day, or immediately if Vault rejects the old one."
 	err = r.write(cmd, file, func() (secretid.Secret, error) { return created, nil }, func(reason string) error {
 		// This may be a provisioning host, from which the file is copied to the replicas.
 		cmd.PrintErrf("warning: this host cannot use the new SecretID, because %s. To create a SecretID for another host, use `%s`.\n", reason, r.command("new --for HOST"))
+		next = "Copy the file to a host that Vault allows. If Signet runs on this host, correct the role before its next login, which is within a day."
 		return nil
 	})
 	if err != nil {
 		return r.revokeUnused(ctx, err, created.Accessor)
 	}
 	cli.PrintStatus(cmd, "written", "credential", file)
-	cmd.Println("\nSignet starts using the new SecretID within a day, or immediately if Vault rejects the old one.")
+	cmd.Println("\n" + next)
 	if previous != "" {
 		cmd.Printf("The previous SecretID stays valid. When no other host uses it, revoke it with:\n\n  %s --accessor %s\n", r.command("revoke"), previous)
 	}
