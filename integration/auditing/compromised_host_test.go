@@ -220,6 +220,10 @@ func (i *insider) restoreSession(t *testing.T) *restoredSession {
 	session := redisClient.Get(t.Context(), key).Val()
 	replica.Post(t, "/oauth2/revoke", demo, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
 	waitBeyondMargin(t)
+	// The replica repeats the revocation until it is confirmed, which would undo the restore.
+	harness.Eventually(t, time.Minute, "the revocation is confirmed", func() bool {
+		return strings.Contains(replica.Ops(t, "/metrics"), "\nsignet_revocations_unconfirmed 0\n")
+	})
 	if err := redisClient.Set(t.Context(), key, session, redis.KeepTTL).Err(); err != nil {
 		t.Fatal(err)
 	}
