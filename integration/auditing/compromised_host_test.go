@@ -220,15 +220,17 @@ func (i *insider) restoreSession(t *testing.T) *restoredSession {
 	session := redisClient.Get(t.Context(), key).Val()
 	replica.Post(t, "/oauth2/revoke", demo, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
 	waitBeyondMargin(t)
-	// The replica repeats the revocation until it is confirmed, which would undo the restore.
-	harness.Eventually(t, time.Minute, "the revocation is confirmed", func() bool {
-		return strings.Contains(replica.Ops(t, "/metrics"), "\nsignet_revocations_unconfirmed 0\n")
+	// The replica repeats the revocation until it is confirmed, which can undo a restore.
+	var at time.Time
+	var resp harness.Response
+	harness.Eventually(t, time.Minute, "the restored session is refreshed", func() bool {
+		if err := redisClient.Set(t.Context(), key, session, redis.KeepTTL).Err(); err != nil {
+			t.Fatal(err)
+		}
+		at = time.Now()
+		resp = replica.Refresh(t, demo, refresh)
+		return resp.Status == http.StatusOK
 	})
-	if err := redisClient.Set(t.Context(), key, session, redis.KeepTTL).Err(); err != nil {
-		t.Fatal(err)
-	}
-	at := time.Now()
-	resp := replica.Refresh(t, demo, refresh).Want(t, http.StatusOK)
 	return &restoredSession{at: at, claims: claimsOf(t, resp.String(t, "access_token")), refreshToken: resp.String(t, "refresh_token")}
 }
 
