@@ -17,7 +17,7 @@ import (
 )
 
 // durations holds the settings that the guards check against each other
-// (docs/configuration.md#guards).
+// (docs/configuration.md#constraints-between-settings).
 type durations struct {
 	publishDelay, maxTTL, rotationPeriod, retireMargin time.Duration // rings[0]
 	refreshInterval, jwksMaxAge, staleIfError          time.Duration // keys
@@ -25,8 +25,8 @@ type durations struct {
 	ttl                                                time.Duration // tokens
 }
 
-// safe reports whether d satisfies the rules in docs/configuration.md#guards and its ttl
-// does not exceed max_ttl.
+// safe reports whether d satisfies the documented constraints and its ttl does not exceed
+// max_ttl.
 func (d durations) safe() bool {
 	return d.publishDelay >= d.jwksMaxAge+d.staleIfError+d.refreshInterval+2*d.clockSkew &&
 		d.publishDelay >= 4*d.refreshInterval &&

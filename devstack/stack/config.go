@@ -8,7 +8,8 @@ import (
 func ringName(algorithm string) string { return "signet-" + strings.ToLower(algorithm) }
 
 // These settings shorten the key lifecycle so that users can watch a rotation. They still
-// satisfy the constraints that Signet enforces in production (docs/configuration.md#guards):
+// satisfy the constraints that Signet enforces in production
+// (docs/configuration.md#constraints-between-settings):
 //
 //	publish_delay   10s >= jwks_max_age (3s) + stale_if_error (3s) + refresh_interval (1s) + 2 * clock_skew (1s) = 9s
 //	rotation_period  4h >  publish_delay (10s) + max_ttl (5m)

@@ -12,8 +12,8 @@ import (
 )
 
 // KeyTimes holds the timing settings for a Stack's signing keys. The fields are named after
-// the corresponding settings in signet.yaml. See docs/configuration.md#guards for the
-// minimum values.
+// the corresponding settings in signet.yaml. For the minimum values, see
+// docs/configuration.md#constraints-between-settings.
 type KeyTimes struct {
 	// Per-ring settings.
 	PublishDelay, MaxTTL, RotationPeriod, RetireMargin time.Duration
