@@ -78,7 +78,7 @@ func SignetWithClock(t testing.TB, skew time.Duration) string {
 	}
 	overlayFile := testutil.TempFile(t, "overlay.json", string(overlay))
 	path, err := static.build("signet-clock"+skew.String(), testutil.Root(), "-trimpath", "-overlay", overlayFile,
-		"-ldflags=-X signet/internal/otherclock.skew="+skew.String(), "./cmd/signet")
+		"-ldflags=-w -X signet/internal/otherclock.skew="+skew.String(), "./cmd/signet")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,7 @@ func SignetAt(t testing.TB, commit string) string {
 	}
 	release := releaseToolchain(FileAt(t, commit, "go.mod"))
 	compiler := findCompiler(t.Context(), release, os.Getenv("PATH"))
-	path, err := compiler.build("signet-"+commit, dir, "-trimpath", "-ldflags=-X main.version="+commit, "./cmd/signet")
+	path, err := compiler.build("signet-"+commit, dir, "-trimpath", "-ldflags=-w -X main.version="+commit, "./cmd/signet")
 	if err != nil {
 		t.Fatalf("%v\ncommit %s needs %s: put it in PATH, or let the go command download %s", err, commit, version.Lang(release), release)
 	}
