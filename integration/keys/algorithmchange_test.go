@@ -42,6 +42,7 @@ func TestLongAlgorithmMigration(t *testing.T) {
 			var oldTokens, newTokens atomic.Int64
 			tr := &traffic{
 				stack: m.stack, replicas: []*harness.Signet{m.balancer}, otherAlgorithms: []string{string(target.algorithm)},
+				interval: 50 * time.Millisecond,
 				checkKID: func(kid string, _, _ time.Time) error {
 					if kid == oldKID {
 						oldTokens.Add(1)

@@ -112,18 +112,15 @@ func rotateMLDSA(t *testing.T, vault *harness.Vault, name string, audit bool) *h
 		EditConfig: strings.NewReplacer("keys: {", "keys: {publish_post_quantum: true, ").Replace,
 	})
 	var kids sync.Map
-	pace := time.NewTicker(40 * time.Millisecond)
-	defer pace.Stop()
 	tr := &traffic{
 		stack: stack, replicas: []*harness.Signet{stack.Signet(0)}, otherAlgorithms: []string{"ML-DSA-65"},
+		interval: 80 * time.Millisecond,
 		checkKID: func(kid string, _, _ time.Time) error {
 			kids.Store(kid, true)
-			<-pace.C
 			return nil
 		},
 	}
 	tr.start(t, 2)
-	defer tr.stop() // before the ticker stops
 	signers := func() (n int) {
 		for range kids.Range {
 			n++

@@ -124,16 +124,19 @@ func TestLongRotationsUnderLoad(t *testing.T) {
 	maxRotations := math.MaxInt // a normal run is limited by time
 	maxDuration := 45 * time.Second
 	connections := 3 // per replica
+	interval := 75 * time.Millisecond
 	if realtest.Soak() {
 		maxRotations = 100
 		maxDuration = time.Hour
 		connections = 16
+		interval = 0
 	}
 	stack := harness.New(t, &harness.Options{Replicas: 3, Times: &rollingTimes, Keeper: true, LogLevel: "warn"})
 	schedule := newRingSchedule(t, stack.Vault, ring, rollingTimes.PublishDelay)
 	tokenCounts := make([]atomic.Int64, 2000) // token count by version; no run reaches version 2000
 	tr := &traffic{
 		stack: stack, replicas: []*harness.Signet{stack.Signet(0), stack.Signet(1), stack.Signet(2)},
+		interval: interval,
 		checkKID: func(kid string, sent, received time.Time) error {
 			version, err := schedule.findVersion(kid, sent, received)
 			if err != nil {

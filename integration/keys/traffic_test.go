@@ -35,6 +35,9 @@ type traffic struct {
 	// ignoreTimeouts keeps a 503 from checkRejection if it took long enough for a timeout to
 	// be the cause, as happens on a busy machine.
 	ignoreTimeouts bool
+	// interval, if set, paces each connection's requests. A test that waits for key
+	// rotations sets it, so that it leaves the CPU to other tests.
+	interval time.Duration
 	// skipVerification disables token verification.
 	skipVerification bool
 	// otherAlgorithms lists the algorithms that the verifiers accept in addition to ES256.
@@ -88,8 +91,12 @@ func (tr *traffic) start(t *testing.T, connections int) {
 	for replica := range tr.replicas {
 		for range connections {
 			tr.callers.Go(func() {
+				tick := time.Tick(tr.interval)
 				for !tr.stopped.Load() {
 					tr.requestToken(replica)
+					if tr.interval > 0 {
+						<-tick
+					}
 				}
 			})
 		}
