@@ -219,18 +219,13 @@ func (i *insider) restoreSession(t *testing.T) *restoredSession {
 	key := "signet:s:" + claimsOf(t, access).SID
 	session := redisClient.Get(t.Context(), key).Val()
 	replica.Post(t, "/oauth2/revoke", demo, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
+	i.stack.Restart(t, replica) // so that it forgets the revocation, and cannot repeat it
 	waitBeyondMargin(t)
-	// The replica repeats the revocation until it is confirmed, which can undo a restore.
-	var at time.Time
-	var resp harness.Response
-	harness.Eventually(t, time.Minute, "the restored session is refreshed", func() bool {
-		if err := redisClient.Set(t.Context(), key, session, redis.KeepTTL).Err(); err != nil {
-			t.Fatal(err)
-		}
-		at = time.Now()
-		resp = replica.Refresh(t, demo, refresh)
-		return resp.Status == http.StatusOK
-	})
+	if err := redisClient.Set(t.Context(), key, session, redis.KeepTTL).Err(); err != nil {
+		t.Fatal(err)
+	}
+	at := time.Now()
+	resp := replica.Refresh(t, demo, refresh).Want(t, http.StatusOK)
 	return &restoredSession{at: at, claims: claimsOf(t, resp.String(t, "access_token")), refreshToken: resp.String(t, "refresh_token")}
 }
 
