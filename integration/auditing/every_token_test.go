@@ -59,8 +59,6 @@ func TestLongEveryTokenIsTraced(t *testing.T) {
 				if version > 1 {
 					stack.Vault.Rotate(t, signingRing)
 				}
-				// Run until this key version has signed its share (one third) of the
-				// tokens.
 				shouldStop := func(tokens int) bool {
 					if t.Failed() {
 						return true

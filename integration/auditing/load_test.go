@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"signet/integration/harness"
+	"signet/testutil/realtest"
 )
 
 // issuedToken is an access token that a caller received.
@@ -25,7 +26,8 @@ const noSession = -1
 
 // A loadGenerator requests tokens of every kind from the replicas and collects them.
 type loadGenerator struct {
-	stack *harness.Stack
+	stack   *harness.Stack
+	unpaced atomic.Bool // see runUntil
 
 	mu       sync.Mutex
 	tokens   []issuedToken
@@ -37,7 +39,7 @@ type loadGenerator struct {
 // runUntil runs concurrent callers until shouldStop returns true. It passes shouldStop the
 // number of tokens collected so far.
 //
-// The callers are paced, so that the logs to audit do not grow with the machine's speed while
+// By default the callers are paced, so that the logs do not grow with the machine's speed while
 // a test waits for a key. Their ticks coincide, so their signatures are still batched.
 func (l *loadGenerator) runUntil(t *testing.T, callers int, shouldStop func(tokens int) bool) {
 	t.Helper()
@@ -45,10 +47,11 @@ func (l *loadGenerator) runUntil(t *testing.T, callers int, shouldStop func(toke
 	for i := range callers {
 		wg.Go(func() {
 			c := caller{load: l, subject: fmt.Sprint("user:", i)}
-			tick := time.NewTicker(250 * time.Millisecond)
-			defer tick.Stop()
-			for ; !shouldStop(l.count()); <-tick.C {
+			for tick := time.Tick(250 * time.Millisecond); !shouldStop(l.count()); {
 				c.request()
+				if !l.unpaced.Load() && !realtest.Soak() {
+					<-tick
+				}
 			}
 		})
 	}

@@ -153,6 +153,7 @@ func TestLongInjectedMisuse(t *testing.T) {
 
 			// Legitimate traffic.
 			l := &loadGenerator{stack: stack}
+			l.unpaced.Store(true) // so that the cuts hit requests in flight
 			stopLoad := l.start(t)
 			l.waitFor(t, 300)
 			stack.Vault.Rotate(t, signingRing)
@@ -163,6 +164,7 @@ func TestLongInjectedMisuse(t *testing.T) {
 				stack.VaultLink.Restore()
 				l.waitFor(t, l.count()+100)
 			}
+			l.unpaced.Store(false)
 			if form != hashedLog { // too slow with a hashed log
 				a.wantClean(t, "under load")
 			}
