@@ -88,7 +88,7 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 	err = r.write(cmd, file, func() (secretid.Secret, error) { return created, nil }, func(reason string) error {
 		// This may be a provisioning host, from which the file is copied to the replicas.
 		cmd.PrintErrf("warning: this host cannot use the new SecretID, because %s. To create a SecretID for another host, use `%s`.\n", reason, r.command("new --for HOST"))
-		next = "Copy the file to a host that Vault allows. If Signet runs on this host, correct the role before its next login, which is within a day."
+		next = "If Signet runs on this host, correct the role before its next login, which is within a day."
 		return nil
 	})
 	if err != nil {
