@@ -68,9 +68,9 @@ site is unreachable, the sessions at the other sites are still revoked.
 After Redis was restored, --from-records repeats the revocations that the issuance records
 show since the backup. Pass the records of every replica, and the .commands files. Each
 revocation keeps its recorded time, so later logins stay active, although a login made
-during the original revocation may end too. Failed attempts are listed but not repeated.
-If records are missing or damaged, or a replica belongs to another deployment, the command
-repeats the rest and exits with code 1.`,
+during the original revocation may end too. Failed attempts that no later revocation covers
+are listed but not repeated. If records are missing or damaged, or a replica belongs to
+another deployment, the command repeats the rest and exits with code 1.`,
 		Example: `  signet sessions revoke --config signet.yaml --subject user:alice --reason INC-1042
   signet sessions revoke --config signet.yaml --client orders --yes
   signet sessions revoke --config berlin.yaml --config paris.yaml --subject user:alice --yes
