@@ -52,8 +52,8 @@ func TestCompromisedHost(t *testing.T) {
 
 			i := newInsider(stack, replicaAddress)
 			i.sign(t, i.logInAs(t, "approle", attackerRole, "signet-issuer").ClientToken, "attacker's role")
-			i.signStaleIntent(t)
 			session := i.restoreSession(t)
+			i.signStaleIntent(t) // last, so that no replica logs in during the same second (see logInLater)
 
 			log = a.copyLog(t)
 			records := a.copyRecords(t)
