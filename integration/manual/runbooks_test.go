@@ -30,7 +30,9 @@ signet vault secret-id new --for app2 --keeper
 curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -H 'Content-Type: application/json' \
   -d '{"subject": "user:alice", "refresh": true, "label": "stolen laptop"}'
 `
-	commands := doctest.Read(t, "docs/key-rotation.md").Commands(t) + doctest.Read(t, "docs/incidents.md").Commands(t) + doctest.Read(t, "docs/recovery.md").Commands(t)
+	// The incidents revoke every key, so the JWKS is empty until the replica reads the new one.
+	const awaitNewKey = `curl -fsS --retry 30 --retry-max-time 60 -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/oauth2/token" -d grant_type=client_credentials` + "\n"
+	commands := doctest.Read(t, "docs/key-rotation.md").Commands(t) + doctest.Read(t, "docs/incidents.md").Commands(t) + awaitNewKey + doctest.Read(t, "docs/recovery.md").Commands(t)
 	commands = strings.NewReplacer(
 		"--for HOST", "--for app2", "https://tokens.example.com", "$SIGNET_URL", "https://restored.example.com:8200", "$VAULT_ADDR",
 	).Replace(commands)
