@@ -91,7 +91,7 @@ func (k keycloakClient) logoutToken(s keycloakSession) string {
 	return k.sign(claims)
 }
 
-// newKeycloakServer returns a server with the clients file from the manual's Keycloak section,
+// newKeycloakServer returns a server with the clients file from the manual's Keycloak guide,
 // after applying [doctest.Replace], and the Keycloak client of its intranet.
 func newKeycloakServer(t *testing.T, oldnew ...string) (*federationServer, keycloakClient) {
 	t.Helper()
@@ -100,9 +100,9 @@ func newKeycloakServer(t *testing.T, oldnew ...string) (*federationServer, keycl
 	k := keycloakClient{identityProvider: newIdentityProvider(t, realm), id: "intranet"}
 	secret, hash := clients.NewSecret()
 	s.secrets[k.id] = secret
-	section := doctest.Read(t, "docs/users.md").Section(t, "Keycloak")
-	file := section.BlockWith(t, "issuers:", realm+`"`, realm+`", jwks: {url: "`+k.jwksServer.URL+`"}`, "sha256:...", hash)
-	testutil.WriteFile(t, s.clientsPath, doctest.Replace(t, section.Name, file, oldnew...))
+	page := doctest.Read(t, "docs/recipes/keycloak.md")
+	file := page.BlockWith(t, "issuers:", realm+`"`, realm+`", jwks: {url: "`+k.jwksServer.URL+`"}`, "sha256:...", hash)
+	testutil.WriteFile(t, s.clientsPath, doctest.Replace(t, page.Name, file, oldnew...))
 	if err := s.clients.Reload(); err != nil || len(s.clients.Errors()) > 0 {
 		t.Fatal(err, s.clients.Errors())
 	}
@@ -131,7 +131,7 @@ func TestKeycloakRoleAndGroup(t *testing.T) {
 	wantRejected(other.accessToken(ada, "onrtac"), "azp")
 
 	const documentedGroup = "groups: /staff"
-	if !strings.Contains(doctest.Read(t, "docs/users.md").Section(t, "Keycloak").Prose(), "`"+documentedGroup+"`") {
+	if !strings.Contains(doctest.Read(t, "docs/recipes/keycloak.md").Prose(), "`"+documentedGroup+"`") {
 		t.Errorf("the manual does not show the rule %s", documentedGroup)
 	}
 	s, k = newKeycloakServer(t, documentedRole, documentedGroup)

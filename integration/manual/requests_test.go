@@ -87,11 +87,13 @@ func (s *requestStack) clientEntries(t *testing.T) string {
 	users := doctest.Read(t, "docs/users.md").BlockWith(t, "- id: portal", exampleOkta+`"`, exampleOkta+`", jwks: `+oktaJWKS,
 		"grants: [", "grants: [issue, ", "claims: [", "claims: [amr, ")
 	issuers, portal, _ := strings.Cut(regexp.MustCompile(`sha256:[\w-]+`).ReplaceAllString(users, hash("portal")), "clients:\n")
-	return portal + doctest.Read(t, "docs/recipes/agents.md").BlockWith(t, "- id: agent", "sha256:...", hash("agent")) + fmt.Sprintf(`
-  - {id: shop, secrets: [%q], grants: [token_exchange], exchanges: [https://api.example.com], scopes: [profile], audiences: [https://shop.example.com, %q]}
+	// Another default audience shows that the documented request selects its own.
+	_, shop, _ := strings.Cut(doctest.Read(t, "docs/token-exchange.md").BlockWith(t, "- id: shop", "sha256:...", hash("shop"),
+		"billing:read", "profile", "audiences: [", "audiences: [https://shop.example.com, "), "clients:\n")
+	return portal + shop + doctest.Read(t, "docs/recipes/agents.md").BlockWith(t, "- id: agent", "sha256:...", hash("agent")) + fmt.Sprintf(`
   - {id: agent-login, secrets: [%q], grants: [issue], subjects: ["user:*"], audiences: [https://agent.example.com], claims: [authorization_details]}
-  - {id: gateway, secrets: [%[4]q], introspect: true, audiences: [%[2]q, https://api.example.com, https://agent.example.com, https://vault.example.com]}
-`, hash("shop"), billingAudience, hash("agent-login"), hash("gateway")) + issuers
+  - {id: gateway, secrets: [%q], introspect: true, audiences: [%q, https://api.example.com, https://agent.example.com, https://vault.example.com]}
+`, hash("agent-login"), hash("gateway"), billingAudience) + issuers
 }
 
 // createClients runs the manual's `signet client new` commands.
@@ -181,12 +183,12 @@ func (s *requestStack) testIdentityProvider(t *testing.T) {
 func (s *requestStack) testTokenExchange(t *testing.T) {
 	access, _ := s.Signet(0).StartSession(t, s.Demo, "user:bob")
 	testutil.WriteIn(t, s.term.dir, "user.jwt", access)
-	resp := s.curl(t, doctest.Read(t, "docs/api.md").BlockWith(t, "subject_token@user.jwt", "SECRET", s.secrets["shop"]))
-	s.wantToken(t, resp.String(t, "access_token"), `{"sub": "user:bob", "aud": "https://billing.example.com", "act": {"sub": "shop"}}`)
+	resp := s.curl(t, doctest.Read(t, "docs/token-exchange.md").BlockWith(t, "subject_token@user.jwt", "SECRET", s.secrets["shop"]))
+	s.wantToken(t, resp.String(t, "access_token"), doctest.Read(t, "docs/token-exchange.md").BlockWith(t, `"act"`, ", ...", ""))
 }
 
 // testAgent issues a token for the agent client, which then exchanges the token as
-// described in docs/api.md.
+// described in docs/token-exchange.md.
 func (s *requestStack) testAgent(t *testing.T) {
 	const (
 		page    = "docs/recipes/agents.md"
@@ -195,7 +197,7 @@ func (s *requestStack) testAgent(t *testing.T) {
 	token := s.curl(t, doctest.Read(t, page).BlockWith(t, "curl ", "login:SECRET", "agent-login:"+s.secrets["agent-login"])).String(t, "access_token")
 	s.wantToken(t, token, `{"sub": "user:danielle", "aud": "https://agent.example.com", "authorization_details": `+details+"}")
 
-	exchange := doctest.Read(t, "docs/api.md").BlockWith(t, "subject_token@user.jwt",
+	exchange := doctest.Read(t, "docs/token-exchange.md").BlockWith(t, "subject_token@user.jwt",
 		"shop:SECRET", "agent:"+s.secrets["agent"], "user.jwt", testutil.TempFile(t, "user.jwt", token), billingAudience, "https://vault.example.com")
 	resp := s.curl(t, strings.TrimSpace(exchange)+" "+doctest.Read(t, "docs/api.md").BlockWith(t, "'authorization_details="))
 	s.wantToken(t, resp.String(t, "access_token"), doctest.Read(t, page).BlockWith(t, `"act"`, "[...]", details))

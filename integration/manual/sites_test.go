@@ -16,9 +16,9 @@ import (
 	"signet/testutil/redistest"
 )
 
-const availabilityPage = "docs/high-availability.md"
+const multiSitePage = "docs/multi-site.md"
 
-// TestDocumentedTwoSiteRevocation runs the revocation commands in docs/high-availability.md
+// TestDocumentedTwoSiteRevocation runs the revocation commands in docs/multi-site.md
 // against two sites that share a Vault and have independent Redis servers.
 func TestDocumentedTwoSiteRevocation(t *testing.T) {
 	t.Parallel()
@@ -42,7 +42,7 @@ func TestDocumentedTwoSiteRevocation(t *testing.T) {
 		s.bobAccess, _ = s.signet.StartSession(t, stack.Demo, "user:bob")
 	}
 	// Add --yes, because the commands cannot prompt for confirmation without a terminal.
-	revokeSessions, revokeKeys, _ := strings.Cut(doctest.Read(t, availabilityPage).BlockWith(t, "berlin.yaml", "\n", " --yes\n"), "\n")
+	revokeSessions, revokeKeys, _ := strings.Cut(doctest.Read(t, multiSitePage).BlockWith(t, "berlin.yaml", "\n", " --yes\n"), "\n")
 
 	term.run(t, revokeSessions)
 	for _, s := range sites {
@@ -81,7 +81,7 @@ func awaitToken(t *testing.T, signet *harness.Signet, client harness.Client) str
 }
 
 // TestDocumentedRedisPromotion fails over and back with the commands in
-// docs/high-availability.md. Roles and data must survive a restart after each change. The
+// docs/multi-site.md. Roles and data must survive a restart after each change. The
 // failover tests cover the effect on sessions.
 func TestDocumentedRedisPromotion(t *testing.T) {
 	t.Parallel()
@@ -94,7 +94,7 @@ func TestDocumentedRedisPromotion(t *testing.T) {
 		"redis.paris.example.com 6379", "127.0.0.1 "+paris.Port, "redis.paris.example.com", "127.0.0.1 -p "+paris.Port)
 	run := func(text string) {
 		t.Helper()
-		newTerminal(t, t.TempDir()).run(t, addresses.Replace(doctest.Read(t, availabilityPage).BlockWith(t, text)))
+		newTerminal(t, t.TempDir()).run(t, addresses.Replace(doctest.Read(t, multiSitePage).BlockWith(t, text)))
 	}
 	await := func(server *redistest.Process, want string, command ...any) {
 		t.Helper()
