@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"encoding/base64"
 	"slices"
+	"time"
 
 	"github.com/go-jose/go-jose/v4"
 
@@ -19,6 +20,8 @@ type Credential struct {
 	Name string `json:"name"`
 	// KID is the key's kid, if any.
 	KID string `json:"kid,omitempty"`
+	// Expires is a secret's expiry, if any; see [Secret].
+	Expires time.Time `json:"expires_at,omitzero"`
 }
 
 // SecretName returns a secret's name, which is a prefix of its hash. A secret that was
@@ -83,8 +86,8 @@ func (s KeySource) credentials() (all []Credential) {
 // Credentials returns the client's secrets, keys, workload identity issuers and certificate
 // rules. Credentials of the same kind are listed in file order.
 func (c *Client) Credentials() (all []Credential) {
-	for _, sum := range c.secrets.all() {
-		all = append(all, Credential{Name: SecretName(formatHash(sum))})
+	for _, secret := range c.Secrets() {
+		all = append(all, Credential{Name: SecretName(secret.Hash), Expires: secret.Expires})
 	}
 	all = append(all, c.Keys.credentials()...)
 	for _, rule := range c.assertions {

@@ -29,11 +29,21 @@ func (d *Document) Defines(id string) bool { return d.contents.clients[id] != ni
 // Secrets returns the hashes of a client's secrets, in file order. If the client's entry is
 // missing or invalid, ok is false.
 func (d *Document) Secrets(id string) (hashes []string, ok bool) {
+	c, ok := d.Client(id)
+	if !ok {
+		return nil, false
+	}
+	return c.SecretHashes(), true
+}
+
+// Client returns a client whose issuers are not resolved. If the client's entry is missing or
+// invalid, ok is false.
+func (d *Document) Client(id string) (c *Client, ok bool) {
 	entry := d.contents.clients[id]
 	if entry == nil || entry.rejected {
 		return nil, false
 	}
-	return entry.client.SecretHashes(), true
+	return entry.client, true
 }
 
 // Assertions returns a client's `assertions` rules, whose issuers are not resolved.

@@ -2,7 +2,6 @@ package strictyaml
 
 import (
 	"regexp"
-	"slices"
 
 	"github.com/goccy/go-yaml/ast"
 )
@@ -48,13 +47,7 @@ func (m *Map) ResolveEnv(key string, resolve Resolver) (literals []StringItem) {
 	return literals
 }
 
-func isEnvReference(n ast.Node) bool {
-	mapping, ok := n.(*ast.MappingNode)
-	return ok && slices.ContainsFunc(mapping.Values, func(v *ast.MappingValueNode) bool {
-		key, ok := v.Key.(*ast.StringNode)
-		return ok && key.Value == "env"
-	})
-}
+func isEnvReference(n ast.Node) bool { return hasKey(n, "env") }
 
 // shellVariable matches ${NAME}, and forms with a modifier such as ${NAME:-default}.
 var shellVariable = regexp.MustCompile(`\$\{([A-Za-z_]\w*)[^}]*\}`)

@@ -1,0 +1,316 @@
+package clients_test
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/clients"
+	"signet/testutil"
+)
+
+var (
+	march31 = time.Date(2027, 3, 31, 0, 0, 0, 0, time.UTC)
+	// withHashes replaces placeholders with the hashes of the secrets "one" and "two".
+	withHashes = strings.NewReplacer("ONE", clients.Hash("one"), "TWO", clients.Hash("two")).Replace
+)
+
+// withSecrets returns a file in which client "a" has the given text after its secrets key.
+func withSecrets(list string) string {
+	return withHashes("clients:\n  - id: a\n    secrets: " + list + "\n")
+}
+
+func withClock(now *time.Time) func(*clients.Config) {
+	return func(c *clients.Config) { c.Now = func() time.Time { return *now } }
+}
+
+func TestExpiryNotations(t *testing.T) {
+	t.Parallel()
+	noon := march31.Add(12 * time.Hour)
+	for list, want := range map[string]time.Time{
+		`[ONE]`:                                              {},
+		`[{hash: ONE}]`:                                      {},
+		`[{hash: ONE, expires: 2027-03-31}]`:                 march31,
+		`[{expires: 2027-03-31, hash: ONE}]`:                 march31,
+		`[{"hash":"ONE","expires":"2027-03-31"}]`:            march31,
+		`[{hash: "ONE", expires: 2027-03-31T12:00:00Z}]`:     noon,
+		`[{hash: ONE, expires: 2027-03-31T14:00:00+02:00}]`:  noon,
+		`[{ expires: 2027-03-31T12:00:00.999Z, hash: ONE }]`: noon,
+		`[{hash: ONE, expires: 2027-03-31 12:00:00+00:00}]`:  noon, // as PyYAML writes it
+		`[{hash: ONE, expires: 1970-01-01}]`:                 time.Unix(0, 0).UTC(),
+		`[{hash: ONE, expires: 9999-12-31}]`:                 time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC),
+
+		"\n      - {hash: ONE, expires: 2027-03-31T12:00:00Z} # note":      noon,
+		"\n      - hash: ONE\n        expires: 2027-03-31":                 march31,
+		"\r\n    - expires: 2027-03-31T12:00:00Z\r\n      hash: ONE\r\n\r": noon,
+	} {
+		r, err := open(t, withSecrets(list))
+		if err != nil {
+			t.Errorf("%s: %v", list, err)
+			continue
+		}
+		c, _ := r.Lookup("a")
+		if got := c.Secrets(); !slices.Equal(got, []clients.Secret{{Hash: clients.Hash("one"), Expires: want}}) {
+			t.Errorf("%s: got %v, want one secret with expiry %v", list, got, want)
+		}
+		if got := c.Credentials()[0].Expires; !got.Equal(want) {
+			t.Errorf("%s: the credential has expiry %v, want %v", list, got, want)
+		}
+	}
+}
+
+func TestInvalidExpiry(t *testing.T) {
+	t.Parallel()
+	secret, _ := clients.NewSecret()
+	for list, want := range map[string]string{
+		`[{hash: ONE, expires: ""}]`:                     "secrets[0].expires: is empty",
+		`[{hash: ONE, expires: null}]`:                   "secrets[0].expires: is empty",
+		`[{hash: ONE, expires: }]`:                       "secrets[0].expires: is empty",
+		"\n      - hash: ONE\n        expires:":          "secrets[0].expires: is empty",
+		"\n      - expires: |\n        hash: ONE":        "secrets[0].expires: is empty",
+		`[{hash: ONE, expires: 90d}]`:                    `"90d" is not a date`,
+		`[{hash: ONE, expires: never}]`:                  "remove the key if the secret should never expire",
+		`[{hash: ONE, expires: 2027-02-30}]`:             "is not a date",
+		`[{hash: ONE, expires: 2027-03-31T12:00:00}]`:    "time zone",
+		`[{hash: ONE, expires: 20270331}]`:               "expected a date, got a number",
+		`[{hash: ONE, expires: [2027-03-31]}]`:           "got a list",
+		`[{hash: ONE, expires: 0001-01-01T00:00:00Z}]`:   "out of range",
+		`[{hash: ONE, expires: 0001-01-01T00:00:00.5Z}]`: "out of range",
+		`[{hash: ONE, expire: 2027-03-31}]`:              "did you mean expires?",
+		`[ONE, {expires: 2027-03-31}]`:                   "secrets[1].hash: is missing",
+		`[ONE, expires: 2027-03-31]`:                     "secrets[1].hash: is missing",
+		`[ONE, {hash: ONE, expires: 2027-03-31}]`:        "secrets[1].hash: duplicates the secret",
+		`[{env: HASH}]`:                                  "cannot come from the environment",
+		`[{hash: ` + secret + `, expires: 2027-03-31}]`:  "secrets[0].hash: is a plaintext secret",
+		`[{hash: ONE, expires: ` + secret + `}]`:         "is not a date",
+	} {
+		r, err := open(t, withSecrets(list)+"  - id: b\n")
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret) {
+			t.Errorf("%s: got %v, want an error with %q and without the secret", list, err, want)
+		} else if got := r.IDs(); !slices.Equal(got, []string{"b"}) {
+			t.Errorf("%s: got clients %v, want only b", list, got)
+		}
+	}
+}
+
+func TestSecretExpiresWithoutReload(t *testing.T) {
+	t.Parallel()
+	now := march31.AddDate(1, 0, 0) // loading an expired secret must not reject its entry
+	f := newFixture(t, testutil.TempFile(t, "clients.yaml", withSecrets("[{hash: ONE, expires: 2027-03-31}, TWO]")+"  - id: b\n"), withClock(&now))
+	if errs, warnings := f.Errors(), f.Warnings(); len(errs)+len(warnings) > 0 {
+		t.Fatal(errs, warnings)
+	}
+	for _, c := range []struct {
+		sinceExpiry time.Duration
+		id, secret  string
+		want        error
+	}{
+		{-time.Nanosecond, "a", "one", nil},
+		{0, "a", "one", clients.ErrSecretExpired},
+		{time.Hour, "a", "one", clients.ErrSecretExpired},
+		{time.Hour, "a", "two", nil},
+		{time.Hour, "a", "three", clients.ErrAuthentication},
+		{time.Hour, "b", "one", clients.ErrAuthentication},
+	} {
+		now = march31.Add(c.sinceExpiry)
+		client, err := f.Authenticate(c.id, c.secret)
+		if !errors.Is(err, c.want) || errors.Is(err, clients.ErrSecretExpired) != errors.Is(c.want, clients.ErrSecretExpired) || (client == nil) == (err == nil) {
+			t.Errorf("%+v: got %v, %v", c, client, err)
+		}
+	}
+}
+
+func TestSecretWithoutExpiryDoesNotReadClock(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, testutil.TempFile(t, "clients.yaml", withSecrets("[{hash: ONE, expires: 2027-03-31}, TWO]")), func(c *clients.Config) {
+		c.Now = func() time.Time { t.Error("the clock was read"); return march31 }
+	})
+	if _, err := f.Authenticate("a", "two"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestFallbackNeverPostponesExpiry(t *testing.T) {
+	t.Parallel()
+	const (
+		never   = "[ONE]"
+		march   = "[{hash: ONE, expires: 2027-03-31}]"
+		january = "[{hash: ONE, expires: 2027-01-31}]"
+		may     = "[{hash: ONE, expires: 2027-05-31}]"
+		typo    = "\n    ttl: 1"
+		notYAML = "\n\tx"
+	)
+	var eightMore string
+	for n := range clients.MaxSecrets {
+		eightMore += clients.Hash(fmt.Sprint(n)) + ", "
+	}
+	for name, c := range map[string]struct{ valid, rejected, want string }{
+		"unchanged":                 {march, withSecrets(march + typo), "2027-03-31"},
+		"earlier":                   {march, withSecrets(january + typo), "2027-01-31"},
+		"later":                     {march, withSecrets(may + typo), "2027-03-31"},
+		"removed":                   {march, withSecrets(never + typo), "2027-03-31"},
+		"added":                     {never, withSecrets(march + typo), "2027-03-31"},
+		"invalid":                   {march, withSecrets("[{hash: ONE, expires: 2027-01-32}]"), "2027-03-31"},
+		"empty":                     {march, withSecrets("[{hash: ONE, expires: }]"), "2027-03-31"},
+		"added, but invalid":        {never, withSecrets("[{hash: ONE, expires: soon}]"), "never"},
+		"on another secret":         {never, withSecrets("[ONE, {hash: TWO, expires: 2027-01-31}]" + typo), "never"},
+		"earlier, in invalid YAML":  {march, withSecrets(january + notYAML), "2027-03-31"},
+		"later, in invalid YAML":    {march, withSecrets(may + notYAML), "2027-03-31"},
+		"added in invalid YAML":     {never, withSecrets(january + notYAML), "never"},
+		"error outside the entry":   {march, withSecrets(january + "\nversion: 2"), "2027-01-31"},
+		"unknown issuer":            {march, withSecrets(january + "\n    assertions: [{issuer: x, subject: y}]"), "2027-01-31"},
+		"unknown key in the item":   {march, withSecrets("[{hash: ONE, expires: 2027-01-31, note: x}]"), "2027-01-31"},
+		"on a copy of the item":     {never, withSecrets("[ONE, {hash: ONE, expires: 2027-01-31}, {hash: ONE, expires: 2027-05-31}]"), "2027-01-31"},
+		"on a copy of the entry":    {never, withSecrets(never + "\n  - id: a\n    secrets: " + january), "2027-01-31"},
+		"among too many secrets":    {never, withSecrets("[" + eightMore + january[1:]), "2027-01-31"},
+		"in an entry without an ID": {never, strings.Replace(withSecrets(january), "id:", "di:", 1), "2027-01-31"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			now := march31.AddDate(1, 0, 0)
+			f := newFixture(t, testutil.TempFile(t, "clients.yaml", withSecrets(c.valid)), withClock(&now))
+			testutil.WriteFile(t, f.path, c.rejected)
+			if f.Reload() == nil {
+				t.Fatal("file was accepted")
+			}
+			client, _ := f.Lookup("a")
+			got, wantErr := "never", error(nil)
+			if expires := client.Secrets()[0].Expires; !expires.IsZero() {
+				got, wantErr = clients.FormatExpiry(expires), clients.ErrSecretExpired
+			}
+			if got != c.want {
+				t.Errorf("got expiry %s, want %s", got, c.want)
+			}
+			// The hash is in rejected text, which must not turn the rejection into a retry.
+			if _, err := f.Authenticate("a", "one"); !errors.Is(err, wantErr) {
+				t.Errorf("got %v, want %v", err, wantErr)
+			}
+
+			testutil.WriteFile(t, f.path, withSecrets(never))
+			if err := f.Reload(); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := f.Authenticate("a", "one"); err != nil {
+				t.Errorf("after a valid entry removed the expiry: %v", err)
+			}
+		})
+	}
+}
+
+func TestFingerprintDependsOnExpiryButNotNotation(t *testing.T) {
+	t.Parallel()
+	seen := map[uint32]string{}
+	for _, equal := range [][]string{
+		{"[ONE, TWO]", "[{hash: ONE}, TWO]"},
+		{"[{hash: ONE, expires: 2027-03-31}, TWO]", "[{hash: ONE, expires: 2027-03-31T02:00:00+02:00}, TWO]"},
+		{"[{hash: ONE, expires: 2027-03-31T00:00:01Z}, TWO]"},
+		{"[ONE, {hash: TWO, expires: 2027-03-31}]"},
+	} {
+		for n, list := range equal {
+			var fingerprint uint32
+			newFixture(t, testutil.TempFile(t, "clients.yaml", withSecrets(list)), func(c *clients.Config) {
+				c.OnLoad = func(result clients.LoadResult) { fingerprint = result.Fingerprint }
+			})
+			if n == 0 && seen[fingerprint] == "" {
+				seen[fingerprint] = list
+			}
+			if seen[fingerprint] != equal[0] {
+				t.Errorf("%s has the fingerprint of %q, want that of %s", list, seen[fingerprint], equal[0])
+			}
+		}
+	}
+}
+
+// expiryMetrics returns the series of the metrics about expiry, as times.
+func expiryMetrics(f *fixture) map[string]time.Time {
+	f.t.Helper()
+	families, err := f.metrics.Gather()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	series := map[string]time.Time{}
+	for _, family := range families {
+		name, ok := strings.CutSuffix(strings.TrimPrefix(family.GetName(), "signet_client_"), "_timestamp_seconds")
+		if !ok {
+			continue
+		}
+		for _, metric := range family.GetMetric() {
+			key := name
+			for _, label := range metric.GetLabel() {
+				key += " " + label.GetValue()
+			}
+			series[key] = time.Unix(int64(metric.GetGauge().GetValue()), 0).UTC()
+		}
+	}
+	return series
+}
+
+func TestExpiryMetrics(t *testing.T) {
+	t.Parallel()
+	one, two := " a "+clients.PlaintextSecretName("one"), " a "+clients.PlaintextSecretName("two")
+	unused, april1 := time.Unix(0, 0).UTC(), march31.AddDate(0, 0, 1)
+	now := march31.Add(-time.Hour)
+	f := newFixture(t, testutil.TempFile(t, "clients.yaml", withSecrets("[ONE, TWO]")), withClock(&now))
+	for _, step := range []struct {
+		name, list, use string
+		at              time.Time
+		want            map[string]time.Time
+	}{
+		{"no expiry", "[ONE, TWO]", "one", now, nil},
+		{"one of two expires", "[{hash: ONE, expires: 2027-03-31}, TWO]", "two", now, map[string]time.Time{
+			"secret_expiry" + one: march31, "secret_used" + one: unused,
+		}},
+		{"used", "[{hash: ONE, expires: 2027-03-31}, TWO]", "one", now, map[string]time.Time{
+			"secret_expiry" + one: march31, "secret_used" + one: now,
+		}},
+		{"a reload keeps the use", "[{hash: TWO, expires: 2027-04-01}, {hash: ONE, expires: 2027-03-31}]", "wrong", march31, map[string]time.Time{
+			"last_secret_expiry a": april1, "secret_expiry" + one: march31, "secret_used" + one: now, "secret_expiry" + two: april1, "secret_used" + two: unused,
+		}},
+		{"used after its expiry", "[{hash: ONE, expires: 2027-03-31}]", "one", april1, map[string]time.Time{
+			"last_secret_expiry a": march31, "secret_expiry" + one: march31, "secret_used" + one: april1,
+		}},
+		{"no secrets", "[]", "one", april1, nil},
+	} {
+		testutil.WriteFile(t, f.path, withSecrets(step.list))
+		if err := f.Reload(); err != nil {
+			t.Fatal(err)
+		}
+		now = step.at
+		_, _ = f.Authenticate("a", step.use)
+		if got := expiryMetrics(f); !maps.Equal(got, step.want) {
+			t.Errorf("%s: got %v, want %v", step.name, got, step.want)
+		}
+	}
+}
+
+func TestExpiryMetricsWithEqualSecretNames(t *testing.T) {
+	t.Parallel()
+	first, second := "sha256:abc"+strings.Repeat("A", 40), "sha256:abc"+strings.Repeat("E", 40)
+	list := "[{hash: " + first + ", expires: 2027-04-01}, {hash: " + second + ", expires: 2027-03-31}]"
+	f := newFixture(t, testutil.TempFile(t, "clients.yaml", withSecrets(list)))
+	if got := expiryMetrics(f)["secret_expiry a sha256:abc"]; !got.Equal(march31) {
+		t.Errorf("got %v, want the earlier expiry", got)
+	}
+}
+
+func FuzzParseExpiry(f *testing.F) {
+	for _, seed := range []string{"2027-03-31", "2027-03-31T12:00:00.5+02:00", "2027-3-1 1:02:03 -5", "0001-01-01", "9999-12-31T23:59:59-01:00", "0000-01-01T00:00:00+01:00", ""} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		expiry, err := clients.ParseExpiry(text)
+		if expiry.IsZero() != (err != nil) {
+			t.Fatalf("%q: got %v, %v", text, expiry, err)
+		}
+		if err != nil {
+			return
+		}
+		if again, err := clients.ParseExpiry(clients.FormatExpiry(expiry)); err != nil || !again.Equal(expiry) {
+			t.Errorf("%q: got %v, %v after formatting, want %v", text, again, err, expiry)
+		}
+	})
+}
