@@ -18,7 +18,7 @@ func (r *Record) RevocationCause() string {
 		return "after a Redis rollback" // Redis lost more refreshes than a failover could explain
 	case r.Event == audit.EventRevoked:
 		return "by client " + string(r.ClientID)
-	case r.Event == audit.EventCommand && string(r.Kind) == "sessions revoke":
+	case r.Event == audit.EventCommand && string(r.Kind) == audit.SessionsRevoke:
 		return "by signet sessions revoke"
 	}
 	return ""
