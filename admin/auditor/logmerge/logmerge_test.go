@@ -2,7 +2,6 @@ package logmerge_test
 
 import (
 	"io"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -57,30 +56,5 @@ func TestRecordsWrittenDuringOpenAreRead(t *testing.T) {
 	}
 	if found != 2 {
 		t.Errorf("got %d records, want 2", found)
-	}
-}
-
-func TestMissingReportsEachEndOnce(t *testing.T) {
-	at := func(hour int) time.Time { return time.Date(2026, 3, 1, hour, 0, 0, 0, time.UTC) }
-	coverage := logmerge.Coverage{Log: logscan.Span{From: at(10), To: at(12)}}
-	const (
-		startsTooLate = "Vault's audit log starts at 2026-03-01 10:00:00 and does not cover 2026-03-01 08:00:00; include the older files"
-		endsTooEarly  = "Vault's audit log ends at 2026-03-01 12:00:00 and does not cover 2026-03-01 14:00:00; include the newer files"
-	)
-	for name, c := range map[string]struct {
-		period logscan.Span
-		want   []string
-	}{
-		"unbounded":           {},
-		"covered":             {period: logscan.Span{From: at(10), To: at(12)}},
-		"entirely before":     {logscan.Span{From: at(8), To: at(9)}, []string{startsTooLate}},
-		"entirely after":      {logscan.Span{From: at(13), To: at(14)}, []string{endsTooEarly}},
-		"longer at both ends": {logscan.Span{From: at(8), To: at(14)}, []string{startsTooLate, endsTooEarly}},
-		"only an early end":   {logscan.Span{To: at(8)}, []string{startsTooLate}},
-		"only a late start":   {logscan.Span{From: at(14)}, []string{endsTooEarly}},
-	} {
-		if got := coverage.Missing(c.period, time.Minute); !slices.Equal(got, c.want) {
-			t.Errorf("%s: got %q, want %q", name, got, c.want)
-		}
 	}
 }

@@ -1,0 +1,85 @@
+package logmerge_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/logmerge"
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/records"
+)
+
+// hours returns a span on 1 March 2026. Hour zero leaves that end unbounded.
+func hours(from, to int) logscan.Span { return logscan.Span{From: hour(from), To: hour(to)} }
+
+func hour(n int) time.Time {
+	if n == 0 {
+		return time.Time{}
+	}
+	return time.Date(2026, 3, 1, n, 0, 0, 0, time.UTC)
+}
+
+func TestMissingPeriod(t *testing.T) {
+	const (
+		starts    = "the log of issuance records starts at 10 and does not cover 08; include the older files"
+		ends      = "the log of issuance records ends at 12 and does not cover 14"
+		newer     = "; include the newer files, or "
+		installed = ", or if Signet was installed only then, "
+		future    = ", which is in the future"
+	)
+	abbreviate := strings.NewReplacer("2026-03-01 ", "", "2026-03-01T", "", ":00:00Z", "", ":00:00", "")
+	// The records cover the hours from 10 to 12.
+	for name, c := range map[string]struct {
+		period, log logscan.Span
+		olderNote   string
+		now         int
+		want        []string
+	}{
+		"unbounded":           {now: 20},
+		"covered":             {period: hours(10, 12), now: 20},
+		"starts early":        {period: hours(8, 11), now: 20, want: []string{starts + installed + "use --since 10 --until 11"}},
+		"only an early start": {period: hours(8, 0), now: 20, want: []string{starts + installed + "use --since 10"}},
+		"older records exist": {period: hours(8, 11), olderNote: "rotated", now: 20, want: []string{starts}},
+		"entirely before":     {period: hours(8, 9), now: 20, want: []string{starts + installed + "choose a later period"}},
+		"only an early end":   {period: hours(0, 8), now: 20, want: []string{starts + installed + "choose a later period"}},
+		"ends late":           {period: hours(11, 14), now: 20, want: []string{ends + newer + "use --since 11 --until 12"}},
+		"entirely after":      {period: hours(13, 14), now: 20, want: []string{ends + newer + "choose an earlier period"}},
+		"only a late start":   {period: hours(14, 0), now: 20, want: []string{ends + newer + "choose an earlier period"}},
+		"future, current log": {period: hours(0, 14), now: 12, want: []string{ends + future + "; use --until 12"}},
+		"future, stale log":   {period: hours(0, 14), now: 13, want: []string{ends + future + newer + "use --until 12"}},
+		"longer at both ends": {period: hours(8, 14), now: 20, want: []string{
+			starts + installed + "use --since 10 --until 12", ends + newer + "use --since 10 --until 12",
+		}},
+		"Vault's log ends first": {period: hours(0, 14), log: hours(9, 11), now: 20, want: []string{
+			"Vault's audit log ends at 11 and does not cover 14" + newer + "use --until 11", ends + newer + "use --until 11",
+		}},
+		"Vault's log starts after the installation": {period: hours(8, 12), log: hours(11, 12), now: 20, want: []string{
+			"Vault's audit log starts at 11 and does not cover 08; include the older files", starts + installed + "use --since 10 --until 12",
+		}},
+	} {
+		coverage := logmerge.NewCoverage(c.log, []records.Replica{{Name: "r1", Span: hours(10, 12), OlderRecordsNote: c.olderNote}})
+		var got []string
+		for _, message := range coverage.Missing(c.period, time.Minute, hour(c.now)) {
+			got = append(got, abbreviate.Replace(message))
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// `signet audit trace` has no period flags to suggest.
+func TestMissingAt(t *testing.T) {
+	coverage := logmerge.Coverage{Log: hours(10, 12)}
+	for at, want := range map[int]string{
+		8:  "Vault's audit log starts at 2026-03-01 10:00:00 and does not cover 2026-03-01 08:00:00; include the older files",
+		11: "",
+		14: "Vault's audit log ends at 2026-03-01 12:00:00 and does not cover 2026-03-01 14:00:00; include the newer files",
+	} {
+		if got := strings.Join(coverage.MissingAt(hour(at), time.Minute), "\n"); got != want {
+			t.Errorf("hour %d: got %q, want %q", at, got, want)
+		}
+	}
+}
