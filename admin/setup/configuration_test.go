@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"signet/admin/setup"
+	"signet/config"
 	"signet/testutil"
 )
 
@@ -58,6 +59,25 @@ func TestConfiguration(t *testing.T) {
 			if !strings.Contains(text, part) {
 				t.Errorf("%s: %q missing from\n%s", name, part, text)
 			}
+		}
+	}
+}
+
+func TestRateLimitIsOnlySuggested(t *testing.T) {
+	t.Parallel()
+	options := setup.Options{Issuer: "https://t.example.com", Vault: "https://v", Redis: "r:1"}
+	files, err := options.Configuration(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	written := string(files["signet.yaml"])
+	for text, want := range map[string]int{written: 0, strings.Replace(written, "# tokens:", "tokens:", 1): 600} {
+		cfg, err := config.Parse("signet.yaml", []byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if cfg.Tokens.PerMinute != want {
+			t.Errorf("got a limit of %d, want %d from\n%s", cfg.Tokens.PerMinute, want, text)
 		}
 	}
 }

@@ -22,6 +22,8 @@ type Example struct {
 	// Fault is true for an example of a 5xx response. Such a response depends on the
 	// server's state, so the example has no request.
 	Fault bool
+	// Limited is true for an example of a 429, which has no request either.
+	Limited bool
 
 	// The request.
 	Method string
@@ -170,6 +172,7 @@ func (ex *Example) findResponse(operation *openapi3.Operation, name string) {
 				ex.schema = media.Schema.Value
 				ex.want = example.Value.Value
 				ex.Fault = ex.status >= http.StatusInternalServerError
+				ex.Limited = ex.status == http.StatusTooManyRequests
 			}
 		}
 	}

@@ -17,7 +17,7 @@ import (
 
 // TestExamples sends each example request in docs/openapi.yaml to a replica and checks that
 // the response has the same JSON members as the corresponding example response. The
-// examples that require fault injection are tested in package httpapi.
+// examples that require fault injection or a rate limit are tested in package httpapi.
 func TestExamples(t *testing.T) {
 	doc, err := openapitest.Spec()
 	if err != nil {
@@ -38,7 +38,7 @@ func TestExamples(t *testing.T) {
 		t.Fatalf("docs/openapi.yaml has no example %q", loginExampleName)
 	}
 	for _, example := range examples {
-		if example.Fault {
+		if example.Fault || example.Limited {
 			continue
 		}
 		t.Run(example.Name, func(t *testing.T) {
