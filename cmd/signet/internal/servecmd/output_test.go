@@ -1,0 +1,196 @@
+package servecmd
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/spf13/cobra"
+
+	"signet/cmd/signet/internal/clitest"
+	"signet/internal/subprocess"
+)
+
+// A stallableWriter blocks each write while its mutex is held.
+type stallableWriter struct {
+	sync.Mutex
+
+	out io.Writer
+}
+
+func (w *stallableWriter) Write(b []byte) (int, error) {
+	w.Lock()
+	defer w.Unlock()
+	return w.out.Write(b)
+}
+
+// newReplica returns a runningReplica for a command that the caller starts.
+func newReplica(t *testing.T, secret string) *runningReplica {
+	return &runningReplica{t: t, log: &logBuffer{}, code: make(chan int, 1), secret: secret, client: &http.Client{Timeout: 20 * time.Second}}
+}
+
+// start runs `signet serve` in this process, with the given streams.
+func (r *runningReplica) start(config string, stdout, stderr io.Writer) {
+	var ctx context.Context
+	ctx, r.stop = context.WithCancel(context.Background())
+	go func() { r.code <- signet.Exec(ctx, []string{"serve", "--config", config}, stdout, stderr) }()
+	r.t.Cleanup(func() {
+		r.stop()
+		r.exitCode()
+	})
+}
+
+// waitForToken waits until a token request receives the given status.
+func (r *runningReplica) waitForToken(want int) {
+	r.t.Helper()
+	r.waitUntil("a token request receives "+http.StatusText(want), func() bool {
+		code, _ := r.token()
+		return code == want
+	})
+}
+
+func TestStalledLogHangsNeitherRequestsNorShutdown(t *testing.T) {
+	t.Parallel()
+	_, vault := clitest.FakeTransit(t)
+	files, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 0s")
+	r := newReplica(t, secret)
+	stderr := &stallableWriter{out: r.log}
+	r.start(clitest.WriteConfig(t, files), io.Discard, stderr)
+	r.waitListening()
+	stderr.Lock()
+	defer stderr.Unlock()
+	for range 300 { // their lines fill several batches
+		r.waitForToken(http.StatusOK)
+	}
+	r.stop()
+	if code := r.exitCode(); code != clitest.ExitOK {
+		t.Errorf("got exit code %d, want 0", code)
+	}
+}
+
+func TestStalledRecordsStopSigning(t *testing.T) {
+	t.Parallel()
+	_, vault := clitest.FakeTransit(t)
+	files, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 0s")
+	r := newReplica(t, secret)
+	stdout := &stallableWriter{out: io.Discard}
+	r.start(clitest.WriteConfig(t, files), stdout, r.log)
+	r.waitListening()
+	r.waitForToken(http.StatusOK)
+	stdout.Lock()
+	if code, err := r.token(); code != http.StatusServiceUnavailable {
+		t.Errorf("got %d, %v, want 503", code, err)
+	}
+	stdout.Unlock()
+	r.waitForToken(http.StatusOK)
+}
+
+func TestFatalErrorWithStalledLog(t *testing.T) {
+	t.Parallel()
+	_, vault := clitest.FakeTransit(t)
+	files, _ := replicaFiles(t, vault, clitest.ClosedAddr(t), "tls: {cert: /nowhere.pem, key: /nowhere.key}")
+	r := newReplica(t, "")
+	stderr := &stallableWriter{out: r.log}
+	stderr.Lock()
+	defer stderr.Unlock()
+	r.start(clitest.WriteConfig(t, files), io.Discard, stderr)
+	if code := r.exitCode(); code != clitest.ExitFailed {
+		t.Errorf("got exit code %d, want %d", code, clitest.ExitFailed)
+	}
+}
+
+// As after 2>&1, the log and the records go to one pipe, which fills up.
+func TestLogAndRecordsShareOnePipe(t *testing.T) {
+	t.Parallel()
+	reader, stdout, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = reader.Close() }()
+	fd, err := syscall.Dup(int(stdout.Fd()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	syscall.CloseOnExec(fd)
+	stderr := os.NewFile(uintptr(fd), "stderr")
+	defer func() { _, _ = stdout.Close(), stderr.Close() }()
+	cmd := &cobra.Command{}
+	cmd.SetOut(stdout)
+	cmd.SetErr(stderr)
+	record := strings.Repeat("r", 1<<20) + "\n"
+	const records = 8
+	go func() {
+		_ = runService(cmd, slog.LevelInfo, func(out io.Writer, logger *slog.Logger) error {
+			for range records {
+				for range 1000 {
+					logger.Info("request")
+				}
+				_, _ = io.WriteString(out, record) // the reader notices a failure
+			}
+			return nil
+		})
+	}()
+	for lines, seen := bufio.NewReader(reader), 0; seen < records; {
+		line, err := lines.ReadString('\n')
+		switch {
+		case err != nil:
+			t.Fatal(err)
+		case line == record:
+			seen++
+		case !json.Valid([]byte(line)):
+			t.Fatalf("got a torn line that ends in %q", line[max(0, len(line)-100):])
+		}
+	}
+}
+
+// A replica and a keeper survive SIGHUP and the exit of their log's reader, and count the lines
+// that they lose.
+func TestStraySignals(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"serve", "keeper"} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			_, vault := clitest.FakeTransit(t)
+			files, _ := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 0s")
+			files["signet.yaml"] += keeperSection + "audit: {stdout: false, file: records.jsonl}\n"
+			files["keeper-token"] = "hvs.KEEPER"
+			reader, stderr, err := os.Pipe()
+			if err != nil {
+				t.Fatal(err)
+			}
+			cmd := exec.CommandContext(t.Context(), os.Args[0], command, "--config", clitest.WriteConfig(t, files), "--log-level", "debug")
+			cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
+			cmd.Stderr = stderr
+			wait, err := subprocess.Start(cmd)
+			_ = stderr.Close()
+			if err != nil {
+				t.Fatal(err)
+			}
+			r := newReplica(t, "")
+			go func() { _, _ = io.Copy(r.log, reader) }()
+			r.waitListening()
+
+			if err := errors.Join(cmd.Process.Signal(syscall.SIGHUP), reader.Close()); err != nil {
+				t.Fatal(err)
+			}
+			dropped := regexp.MustCompile(`(?m)^signet_log_lines_dropped_total [1-9]`)
+			r.waitUntil("the line about a scrape is dropped", func() bool { return dropped.MatchString(r.page("/metrics")) })
+			if err := errors.Join(cmd.Process.Signal(syscall.SIGTERM), wait()); err != nil {
+				t.Errorf("got %v, want a clean exit after SIGTERM", err)
+			}
+		})
+	}
+}
