@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -34,4 +35,45 @@ func TestTokensCommandGivenNoRecords(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTokensCommandMessages(t *testing.T) {
+	newAuditFixture(t, unhashedLog).writeLogs()
+	const exact, unverified = "Values match exactly", "UNVERIFIED"
+	for flags, c := range map[string]struct {
+		wantCode, wantRows int
+		want               string
+	}{
+		"--jti jti-2":                  {clitest.ExitOK, 1, "1 signing attempt; "},
+		"--jti jti-2 --client shop":    {clitest.ExitOK, 1, unverified},
+		"--jti jti":                    {clitest.ExitFailed, 0, "no issuance record matches --jti"},
+		"--jti -jti":                   {clitest.ExitFailed, 0, exact},
+		"--jti=":                       {clitest.ExitUsage, 0, "--jti is empty"},
+		"--jti header.claims.secret":   {clitest.ExitUsage, 0, "only the token's jti claim"},
+		"--subject alice":              {clitest.ExitOK, 0, exact},
+		"--client sho*":                {clitest.ExitOK, 0, exact},
+		"--audience api":               {clitest.ExitOK, 0, exact},
+		"--ring ES":                    {clitest.ExitOK, 0, exact},
+		"--key-version 9":              {clitest.ExitOK, 0, exact},
+		"--client x --month 2026-03":   {clitest.ExitFailed, 0, exact},
+		"--client shop":                {clitest.ExitOK, 5, "5 tokens; "},
+		"--until 2026-03-01T12:00:01Z": {clitest.ExitOK, 0, "0 tokens; "},
+		"--until 9999-01-01":           {clitest.ExitFailed, 5, "which is in the future"},
+	} {
+		stdout, stderr := signet.Run(t, c.wantCode, strings.Fields("audit tokens --records records* "+flags)...)
+		clitest.WantContains(t, stderr, c.want)
+		if rows := strings.Count(stdout, " shop "); rows != c.wantRows {
+			t.Errorf("%s: got %d rows, want %d:\n%s", flags, rows, c.wantRows, stdout)
+		}
+		needsNoNote := strings.HasSuffix(c.want, "tokens; ")
+		if needsNoNote && strings.Contains(stderr, "note:") || strings.Contains(stderr, "secret") {
+			t.Errorf("%s: got %q, want neither a note nor the token", flags, stderr)
+		}
+	}
+}
+
+func TestTraceWithoutVaultLogSuggestsTokens(t *testing.T) {
+	t.Parallel()
+	_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "trace", "--records", "never-opened", "jti-1")
+	clitest.WantContains(t, stderr, "--vault-log FILE", "signet audit tokens --jti")
 }
