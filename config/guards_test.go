@@ -16,8 +16,7 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// durations holds the settings that the guards check against each other
-// (docs/configuration.md#constraints-between-settings).
+// durations holds the settings that the guards check against each other.
 type durations struct {
 	publishDelay, maxTTL, rotationPeriod, retireMargin time.Duration // rings[0]
 	refreshInterval, jwksMaxAge, staleIfError          time.Duration // keys
@@ -25,8 +24,7 @@ type durations struct {
 	ttl                                                time.Duration // tokens
 }
 
-// safe reports whether d satisfies the documented constraints and its ttl does not exceed
-// max_ttl.
+// safe restates the constraints that checkRingDurations enforces and explains.
 func (d durations) safe() bool {
 	return d.publishDelay >= d.jwksMaxAge+d.staleIfError+d.refreshInterval+2*d.clockSkew &&
 		d.publishDelay >= 4*d.refreshInterval &&

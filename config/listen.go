@@ -20,7 +20,7 @@ func Loopback(host string) bool {
 }
 
 func (l *loader) listen(m *strictyaml.Map) Listen {
-	m.RejectNull("tls")
+	m.RejectNull("tls", "aead_only")
 	listen := Listen{
 		Address: address(m, DefaultListenAddress),
 		Drain:   m.Duration("drain", strictyaml.DurationRange{Default: DefaultDrain, Max: 5 * time.Minute}),
@@ -28,6 +28,7 @@ func (l *loader) listen(m *strictyaml.Map) Listen {
 		// Otherwise the proxy could reuse a connection that Signet is closing, and then
 		// return a 502. The default exceeds the 60-second timeout of many proxies.
 		IdleTimeout: m.Duration("idle_timeout", strictyaml.DurationRange{Default: DefaultIdleTimeout, Min: time.Second, Max: time.Hour}),
+		AEADOnly:    m.Bool("aead_only"),
 	}
 	tls := m.Map("tls")
 	tls.RejectNull("cert", "key")
