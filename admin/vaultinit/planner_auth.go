@@ -143,6 +143,7 @@ func (p *planner) roleStep(ctx context.Context, id vaultspec.Identity) (step, er
 	needsWorkload := id.Login.Workload() != "" && id.Login.Bound == ""
 	switch {
 	case exists:
+		p.checkKeptNames(out.name, id.Login, role, stored)
 		if !mergeRole(role, stored) {
 			return out, nil
 		}

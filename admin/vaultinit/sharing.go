@@ -15,7 +15,7 @@ import (
 
 // checkSharing prevents a new configuration from silently joining an existing deployment.
 // It returns an error if any of that deployment's SecretIDs has a different issuer URL in
-// its metadata, and sets p.sharingWarning if none does.
+// its metadata, and adds a warning if none does.
 func (p *planner) checkSharing(ctx context.Context) error {
 	if !p.cfg.Fresh || !p.sharesKeys {
 		return nil
@@ -36,10 +36,10 @@ func (p *planner) checkSharing(ctx context.Context) error {
 			evidence = "It has the same issuer URL."
 		}
 	}
-	p.sharingWarning = fmt.Sprintf("Warning: a deployment named %s already exists in Vault. %s\n"+
+	p.warnings = append(p.warnings, fmt.Sprintf("Warning: a deployment named %s already exists in Vault. %s\n"+
 		"This configuration shares its keys, refresh tokens and sessions. This is expected if you are adding a replica\n"+
 		"or retrying a failed `signet init`. To set up a separate service, remove any files that this command wrote\n"+
-		"and rerun it with --name NAME.\n", p.cfg.Name, evidence)
+		"and rerun it with --name NAME.\n", p.cfg.Name, evidence))
 	return nil
 }
 
