@@ -86,6 +86,11 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 	"secrets move": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		return nil, client.Sys().Remount(words[0], words[1])
 	},
+	"lease revoke": func(client *hashicorp.Client, flags map[string]string, words []string) (*hashicorp.Secret, error) {
+		_, prefix := flags["prefix"]
+		_, sync := flags["sync"]
+		return nil, client.Sys().RevokeWithOptions(&hashicorp.RevokeOptions{LeaseID: words[0], Prefix: prefix, Sync: sync})
+	},
 	"write": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		data, err := parseData(words[1:])
 		if err != nil {
