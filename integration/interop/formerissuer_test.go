@@ -26,7 +26,7 @@ const (
 	introspectPath = "/protocol/openid-connect/token/introspect"
 	revokePath     = "/protocol/openid-connect/revoke"
 
-	formerKID        = "ACCESS_KID"
+	formerKID        = "-access" // one in 64 of Keycloak's key IDs starts with a hyphen
 	formerRefreshKID = "REFRESH_KID"
 )
 
