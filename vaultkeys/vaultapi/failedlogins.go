@@ -106,6 +106,8 @@ func loginError(err error, policy *retryPolicy) error {
 	switch {
 	case errors.Is(err, ErrSealed):
 		e.kind = errSealedLogin
+	case errors.Is(err, ErrUnreadable):
+		e.kind = errUnreadableLogin
 	case errors.Is(err, errWrongAddress):
 		e.kind = ErrAddressRejected
 	case policy != retrySoon:
