@@ -118,7 +118,7 @@ func (h *history) lastHour(now *sample) hourSummary {
 	out := hourSummary{
 		columns:         htmlpage.Columns{Length: time.Minute, ShortLayout: "15:04", LongLayout: "15:04"},
 		tokens:          htmlpage.Series{Name: "Tokens", Class: "c0", Sums: make([]uint64, historyMinutes)},
-		rejected:        htmlpage.Series{Name: "Rejections", Class: "c1", Sums: make([]uint64, historyMinutes)},
+		rejected:        htmlpage.Series{Name: "Other rejections", Class: "c1", Sums: make([]uint64, historyMinutes)},
 		unauthenticated: htmlpage.Series{Name: "Authentication failures", Class: "c2", Sums: make([]uint64, historyMinutes)},
 		reasons:         map[rejection]uint64{},
 	}
@@ -166,7 +166,7 @@ func (h *hourSummary) section() htmlpage.Section {
 	s := htmlpage.Section{ID: "hour", Title: "Last hour", Lead: "No tokens were issued and no requests were rejected in the last hour."}
 	if h.tokens.Total()+h.allRejected() > 0 {
 		s.Lead = "Each column represents one minute. Each row has its own scale."
-		s.Plot = h.columns.Strips("hour-plot", "Tokens and rejections in the last hour", []htmlpage.Series{h.tokens, h.rejected, h.unauthenticated})
+		s.Plot = h.columns.Strips("hour-plot", "Tokens and rejections in the last hour", []htmlpage.Series{h.tokens, h.unauthenticated, h.rejected})
 		s.Tables = []htmlpage.Table{h.reasonTable()}
 	}
 	return s
