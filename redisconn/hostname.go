@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// defaultHostnamePoll is how often a single server's host name is resolved again.
+// defaultHostnamePoll is how often the name of a single server or a Sentinel is resolved again.
 const defaultHostnamePoll = time.Minute
 
 // A hostnameDialer connects to a single server, and retires those connections once the
