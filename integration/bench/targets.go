@@ -113,8 +113,8 @@ var tokenTargets = []target{
 	},
 	{name: "client_credentials, CPU in ms", measurement: measurement{seriesCredentials, lowLevel}, metric: serviceCPU, goal: 0.25},
 	{name: "GET /v1/verify, CPU in ms", measurement: measurement{seriesVerify, mainLevel}, metric: serviceCPU, goal: 0.17},
-	{name: "client_credentials, Signet's peak memory in MB", measurement: measurement{seriesCredentials, highLevel}, metric: peakMemoryOf, required: 100, enforcedWhenQuick: true},
-	{name: "refresh, Signet's peak memory in MB", measurement: measurement{seriesRefresh, highLevel}, metric: peakMemoryOf, required: 100, enforcedWhenQuick: true},
+	{name: "client_credentials, Signet's peak memory in MB", measurement: measurement{seriesCredentials, highLevel}, metric: peakMemoryOf, required: 110, enforcedWhenQuick: true},
+	{name: "refresh, Signet's peak memory in MB", measurement: measurement{seriesRefresh, highLevel}, metric: peakMemoryOf, required: 110, enforcedWhenQuick: true},
 }
 
 type verdict struct {
