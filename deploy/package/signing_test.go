@@ -9,6 +9,7 @@ import (
 
 	"signet/testutil/doctest"
 	"signet/testutil/realtest"
+	"signet/testutil/testenv"
 )
 
 // buildScript generates an OpenPGP key and runs build.sh to package and sign a minimal
@@ -51,7 +52,7 @@ func TestSigning(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", script)
 		cmd.Dir = dir
 		// The "user" directory holds the keyring of the user who verifies the packages.
-		cmd.Env = append(os.Environ(), "GNUPGHOME="+dir+"/user", "SIGNING_PASSPHRASE=test passphrase", "ROOT="+root)
+		cmd.Env = testenv.ForBuild("GNUPGHOME="+dir+"/user", "SIGNING_PASSPHRASE=test passphrase", "ROOT="+root)
 		out, err := cmd.CombinedOutput()
 		t.Logf("%s\n%s", script, out)
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/testenv"
 )
 
 // These constants identify the release that the upgrade test starts from.
@@ -54,7 +55,7 @@ func clusterEnv(t *testing.T) []string {
 	if err != nil {
 		t.Fatalf("SIGNET_TEST_KUBECONFIG: %v; %s", err, instructions)
 	}
-	if standard, err := os.Stat(filepath.Join(os.Getenv("HOME"), ".kube", "config")); err == nil && os.SameFile(kubeconfig, standard) {
+	if standard, err := os.Stat(filepath.Join(testenv.Home, ".kube", "config")); err == nil && os.SameFile(kubeconfig, standard) {
 		t.Fatalf("SIGNET_TEST_KUBECONFIG is the default kubeconfig, whose current context may be a real cluster; %s", instructions)
 	}
 	return []string{
@@ -68,7 +69,7 @@ func clusterEnv(t *testing.T) []string {
 // cluster.
 func loadImages(t *testing.T, previousBinary string) {
 	t.Helper()
-	host := newShell(t, append(os.Environ(), "ROOT="+testutil.Root(), "PREVIOUS="+previousBinary))
+	host := newShell(t, testenv.ForBuild("ROOT="+testutil.Root(), "PREVIOUS="+previousBinary))
 	host.run(`cp "$PREVIOUS" signet; CGO_ENABLED=0 go build -C "$ROOT" -tags cluster -o "$PWD/workload" ./integration/cluster/workload; chmod 755 *`)
 	current := cmp.Or(os.Getenv("SIGNET_IMAGE"), "signet:dev")
 	var images []string

@@ -19,9 +19,8 @@ type Command struct {
 }
 
 // Run runs a command to completion. The command uses the Vault address from its
-// configuration file unless c.Env sets VAULT_ADDR. It never inherits the developer's own
-// Vault token. Run fails the test if the command prints c.VaultToken or reports a data
-// race.
+// configuration file unless c.Env sets VAULT_ADDR. Run fails the test if the command prints
+// c.VaultToken or reports a data race.
 func (c Command) Run(t testing.TB, args ...string) Result {
 	t.Helper()
 	program := c.Program
@@ -31,8 +30,7 @@ func (c Command) Run(t testing.TB, args ...string) Result {
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Dir = c.Dir
 	cmd.Stdin = strings.NewReader(c.Stdin)
-	cmd.Env = append(os.Environ(), "HOME="+t.TempDir(), "VAULT_ADDR=", "VAULT_NAMESPACE=", "VAULT_CACERT=",
-		"VAULT_CLIENT_CERT=", "VAULT_CLIENT_KEY=", "VAULT_TLS_SERVER_NAME=", "VAULT_TOKEN="+c.VaultToken)
+	cmd.Env = append(os.Environ(), "VAULT_TOKEN="+c.VaultToken)
 	cmd.Env = append(cmd.Env, c.Env...)
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

@@ -17,6 +17,7 @@ import (
 	"github.com/lestrrat-go/jwx/v3/jwt"
 
 	"signet/integration/harness"
+	"signet/testutil/testenv"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -102,7 +103,9 @@ func verifyMLDSA(t *testing.T, jwks []byte, token string, params mldsa.Parameter
 	_, err = signed.Verify(keyOf(t, set, token))
 	check("go-jose", err)
 
-	output, err := exec.CommandContext(t.Context(), "go", "run", "-C", "testdata/jwx4", ".", string(jwks), token).CombinedOutput()
+	jwx4 := exec.CommandContext(t.Context(), "go", "run", "-C", "testdata/jwx4", ".", string(jwks), token)
+	jwx4.Env = testenv.ForBuild()
+	output, err := jwx4.CombinedOutput()
 	check("jwx 4: "+string(output), err)
 
 	var raw struct{ Keys []struct{ KID, Pub string } }

@@ -18,6 +18,7 @@ import (
 	"signet/internal/subprocess"
 	"signet/testutil"
 	"signet/testutil/doctest"
+	"signet/testutil/testenv"
 )
 
 // billingAudience is the API audience used in the manual's examples.
@@ -150,7 +151,7 @@ func buildProgram(t *testing.T, files ...string) (binary string) {
 func runGo(t *testing.T, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", args...)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Env = testenv.ForBuild("CGO_ENABLED=0")
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -15,6 +15,7 @@ import (
 	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/realtest"
+	"signet/testutil/testenv"
 )
 
 // TestARM64 builds the binary as `make package ARCH=arm64` does, and runs it in an emulator.
@@ -26,6 +27,7 @@ func TestARM64(t *testing.T) {
 	qemu := realtest.NeedProgram(t, "qemu-user-static", "qemu-aarch64-static")
 	root := t.TempDir()
 	install := exec.CommandContext(t.Context(), realtest.NeedProgram(t, "make", "make"), "-C", testutil.Root(), "install", "ARCH=arm64", "PREFIX=/usr", "DESTDIR="+root)
+	install.Env = testenv.ForBuild()
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("make install: %v\n%s", err, out)
 	}

@@ -128,7 +128,7 @@ func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int
 	cmd := exec.CommandContext(ctx, binary, strings.Fields(line)...)
 	cmd.Dir = s.dir
 	// An empty VAULT_ADDR selects the address in the configuration file.
-	cmd.Env = append(os.Environ(), "VAULT_ADDR=", "VAULT_NAMESPACE=", "VAULT_CACERT=", "VAULT_TOKEN="+s.stack.Vault.RootToken)
+	cmd.Env = append(os.Environ(), "VAULT_TOKEN="+s.stack.Vault.RootToken)
 	var out, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &stderr
 	wait, err := subprocess.Start(cmd)

@@ -1,0 +1,3 @@
+package apilog_test
+
+import _ "signet/testutil/testenv"

@@ -1,0 +1,3 @@
+package audithash_test
+
+import _ "signet/testutil/testenv"

@@ -1,0 +1,3 @@
+package keychange_test
+
+import _ "signet/testutil/testenv"

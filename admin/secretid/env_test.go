@@ -1,0 +1,3 @@
+package secretid_test
+
+import _ "signet/testutil/testenv"

@@ -1,0 +1,3 @@
+package tokencheck
+
+import _ "signet/testutil/testenv"

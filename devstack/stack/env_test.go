@@ -1,0 +1,3 @@
+package stack
+
+import _ "signet/devstack/testenv"

@@ -1,0 +1,3 @@
+package vaultserver_test
+
+import _ "signet/devstack/testenv"

@@ -1,0 +1,3 @@
+package floor
+
+import _ "signet/testutil/testenv"

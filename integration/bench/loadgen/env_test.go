@@ -1,0 +1,3 @@
+package loadgen
+
+import _ "signet/testutil/testenv"

@@ -1,0 +1,3 @@
+package dpop_test
+
+import _ "signet/testutil/testenv"

@@ -1,0 +1,3 @@
+package netfault_test
+
+import _ "signet/testutil/testenv"

@@ -1,0 +1,3 @@
+package signer_test
+
+import _ "signet/testutil/testenv"

@@ -1,0 +1,3 @@
+package mackeys_test
+
+import _ "signet/testutil/testenv"

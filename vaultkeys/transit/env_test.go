@@ -1,0 +1,3 @@
+package transit
+
+import _ "signet/testutil/testenv"

@@ -1,0 +1,3 @@
+package transitparams_test
+
+import _ "signet/testutil/testenv"

@@ -1,0 +1,3 @@
+package vaulttest_test
+
+import _ "signet/testutil/testenv"
