@@ -169,3 +169,19 @@ func TestInterleavedLostBatchesKeepTheirInputs(t *testing.T) {
 		w.sign(first)
 	}).compare(t).wantKinds(t, "interleaved")
 }
+
+// A lost batch that exceeds the memory limit must not turn its request into an accusation,
+// and must not excuse requests from other addresses or times.
+func TestTooManyLostBatches(t *testing.T) {
+	cfg := worldWith(unhashedLog, func(w *world) {
+		for range 3 {
+			w.loseBatch(1)
+		}
+		w.sign(w.loseBatch(1))
+		w.signUndeclared(ring).sender = attacker
+		w.advance(12 * time.Minute)
+		w.signUndeclared(ring)
+	}).config()
+	cfg.MaxUnmatched = 3
+	compare(t, cfg, t.TempDir()).wantKinds(t, "limit exceeded", append(undeclared(2), reconcile.NotEvaluated)...)
+}
