@@ -1,19 +1,27 @@
 package httpapi
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/net/http/httpguts"
+
+	"signet/signer"
 )
 
 // Every accepted name must give a valid header of its own, which nginx would not drop.
 func FuzzParseClaimHeaders(f *testing.F) {
 	for _, seed := range []string{"", "email,groups,tenant_id", "a_b,A-B", "a,,b", "sub", "a\n", "-"} {
-		f.Add(seed)
+		f.Add(seed, "")
 	}
-	f.Fuzz(func(t *testing.T, text string) {
-		headers, err := parseClaimHeaders(text)
+	for _, seed := range []string{"Groups:cognito:groups&Roles:https://example.com/roles", "EMAIL:mail", "a:sub", "a\n:b", ":", "a"} {
+		f.Add("email", seed)
+	}
+	f.Fuzz(func(t *testing.T, list, joinedPairs string) {
+		pairs := strings.FieldsFunc(joinedPairs, func(r rune) bool { return r == '&' })
+		text := list + "&" + joinedPairs
+		headers, err := parseClaimHeaders(list, pairs)
 		if err != nil {
 			return
 		}
@@ -27,7 +35,11 @@ func FuzzParseClaimHeaders(f *testing.F) {
 			seen[name] = true
 			claims = append(claims, h.claim)
 		}
-		if strings.Join(claims, ",") != text || len(claims) > maxClaimHeaders {
+		want := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
+		for _, pair := range pairs {
+			want = append(want, pair[strings.Index(pair, ":")+1:])
+		}
+		if !slices.Equal(claims, want) || len(claims) > maxClaimHeaders || slices.ContainsFunc(claims, signer.Registered) {
 			t.Errorf("%q gave the claims %q", text, claims)
 		}
 	})

@@ -37,8 +37,9 @@ func claimHeaders(header http.Header) http.Header {
 
 func TestVerifyClaimNames(t *testing.T) {
 	t.Parallel()
-	s := newTestServer(t)
-	token := s.tokenWithClaims(`{"tenant":"acme","username":"alice"}`)
+	s := newFederationServer(t)
+	s.setClients(map[string]string{"login": `grants: [issue], subjects: ["user:*"], claims: [tenant, username, "cognito:groups", "https://example.com/roles"]`})
+	token := s.tokenWithClaims(`{"tenant":"acme","username":"alice","cognito:groups":["a","b"],"https://example.com/roles":"admin"}`)
 	var names []string
 	sixteenHeaders := http.Header{}
 	for i := range 16 {
@@ -60,6 +61,16 @@ func TestVerifyClaimNames(t *testing.T) {
 		{query: "&claims=" + sixteen, status: 204, want: sixteenHeaders},
 		{query: "&claims=tenant&path=/?&claims=username", status: 200, want: http.Header{"Signet-Claim-Tenant": {"acme"}}},
 		{query: "&claims=tenant&scope=admin", status: 403},
+		{query: "&claim=Groups:cognito:groups", status: 204, want: http.Header{"Signet-Claim-Groups": {"a,b"}}},
+		{query: "&claim=my_roles:https://example.com/roles", status: 204, want: http.Header{"Signet-Claim-My-Roles": {"admin"}}},
+		{query: "&claim=Roles%3Ahttps%3A%2F%2Fexample.com%2Froles", status: 204, want: http.Header{"Signet-Claim-Roles": {"admin"}}},
+		{
+			query: "&claim=Org:tenant&claims=tenant&claim=Sub:username", status: 204,
+			want: http.Header{"Signet-Claim-Org": {"acme"}, "Signet-Claim-Tenant": {"acme"}, "Signet-Claim-Sub": {"alice"}},
+		},
+		{query: "&claim=Org:tenant,username", status: 204, want: http.Header{"Signet-Claim-Org": {""}}}, // one claim, not a list
+		{query: "&claims=" + strings.Join(names[1:], ",") + "&claim=c0:c0", status: 204, want: sixteenHeaders},
+		{query: "&claim=Org:tenant&path=/?&claim=User:username", status: 200, want: http.Header{"Signet-Claim-Org": {"acme"}}},
 
 		{query: "&claims=" + sixteen + ",c16", status: 400, detail: "at most 16"},
 		{query: "&claims=", status: 400, detail: "empty"},
@@ -75,6 +86,20 @@ func TestVerifyClaimNames(t *testing.T) {
 		{query: "&claims=tenant,tenant", status: 400, detail: "both give the header Signet-Claim-Tenant"},
 		{query: "&claims=tenant,TENANT", status: 400, detail: "both give the header Signet-Claim-Tenant"},
 		{query: "&claims=a_b,a-b", status: 400, detail: "both give the header Signet-Claim-A-B"},
+		{query: "&claims=" + sixteen + "&claim=Org:tenant", status: 400, detail: "at most 16"},
+		{query: "&claim=" + strings.Join(names, ":x&claim=") + ":x&claim=Org:tenant", status: 400, detail: "at most 16"},
+		{query: "&claim=tenant", status: 400, detail: "must be HEADER:CLAIM"},
+		{query: "&claim=Org:", status: 400, detail: "must be HEADER:CLAIM"},
+		{query: "&claim=:tenant", status: 400, detail: "must be HEADER:CLAIM"},
+		{query: "&claim=a.b:tenant", status: 400, detail: "must be HEADER:CLAIM"},
+		{query: "&claim=a%0D%0Ab:tenant", status: 400, detail: "must be HEADER:CLAIM"},
+		{query: "&claim=Org:tenant&claim=", status: 400, detail: "empty"},
+		{query: "&claim=Org:tenant&claim=User:%FF", status: 400, detail: "UTF-8"},
+		{query: "&claim=User:sub", status: 400, detail: "only Signet sets"},
+		{query: "&claim=Org:tenant&claim=ORG:username", status: 400, detail: "both give the header Signet-Claim-Org"},
+		{query: "&claims=a_b&claim=A-B:tenant", status: 400, detail: "both give the header Signet-Claim-A-B"},
+		{query: "&claim=Org:tenant&scope=a&scope=b", status: 400, detail: "more than once"},
+		{query: "&claim=Org:tenant&audience=other", status: 400, detail: "more than once"},
 	} {
 		w := s.send(verifyRequest("GET", "?audience="+api+c.query, token))
 		if w.Code != c.status || !strings.Contains(w.Body.String(), c.detail) {
@@ -97,6 +122,9 @@ func TestVerifyClaimValues(t *testing.T) {
 		`["staff,admin", "/ops"]`: "staff%2Cadmin,%2Fops",
 		`["", "a"]`:               ",a",
 		`[]`:                      "",
+		`null`:                    "",
+		`"null"`:                  "null",
+		`[null]`:                  "%5Bnull%5D",
 		`["a", null]`:             "%5B%22a%22%2Cnull%5D",
 		`[1, 2]`:                  "%5B1%2C2%5D",
 		`{ "a": ["b"] }`:          "%7B%22a%22:%5B%22b%22%5D%7D",
