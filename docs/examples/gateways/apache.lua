@@ -7,6 +7,11 @@ function drop_identity(r)
     if not r.is_initial_req then -- after an internal redirect, the headers were set by Apache
         return apache2.DECLINED
     end
+    -- mod_proxy drops every header that the caller names in Connection, even one that Apache has set.
+    local connection = (r.headers_in["Connection"] or ""):lower()
+    if connection:find("%Wclaim") then
+        return 400
+    end
     for name in pairs(r:headers_in_table()) do
         for _, pattern in ipairs(IDENTITY) do
             if name:lower():find(pattern) then
