@@ -2,12 +2,12 @@ package harness
 
 import (
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
 	"signet/testutil"
+	"signet/testutil/doctest"
 )
 
 // A Balancer is a running HAProxy that uses the configuration in deploy/haproxy.
@@ -27,13 +27,13 @@ func StartBalancer(t testing.TB, replicas ...*Signet) *Balancer {
 	t.Helper()
 	haproxy := NeedProgram(t, "haproxy", "haproxy")
 	address := FreeAddr(t)
-	config := string(testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy/haproxy/haproxy.cfg")))
-	config = strings.Replace(config, "bind :8080", "bind "+address, 1)
+	file := doctest.Read(t, "deploy/haproxy/haproxy.cfg")
+	config := doctest.Replace(t, file.Name, file.Text, "bind :8080", "bind "+address)
 	for i, s := range replicas {
 		_, opsPort, _ := strings.Cut(strings.TrimPrefix(s.OpsURL, "http://"), ":")
 		example := fmt.Sprintf("signet-%d.example.com:8080 check port 9090", i)
 		server := strings.TrimPrefix(s.URL, "http://") + " check port " + opsPort
-		config = strings.ReplaceAll(config, example, server)
+		config = doctest.Replace(t, file.Name, config, example, server)
 	}
 	// Remove the unused example servers, because HAProxy does not start if a server name
 	// fails to resolve.

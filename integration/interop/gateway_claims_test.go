@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -20,36 +21,36 @@ const (
 	ordersURL     = "https://orders.example.com"
 )
 
-// claimGateways maps gateways to functions that start them with the changes in claimsSection
-// and in docs/recipes/dpop.md.
-var claimGateways = map[string]func(*testing.T, gatewayAddresses, page) *harness.Child{
-	"nginx": func(t *testing.T, addresses gatewayAddresses, p page) *harness.Child {
+// claimGateways holds the examples that have routes, with the changes in claimsSection and in
+// docs/recipes/dpop.md.
+var claimGateways = map[string]gatewayStarter{
+	"nginx": func(t *testing.T, addresses gatewayAddresses, edits ...string) *harness.Child {
 		t.Helper()
-		return runNginx(t, addresses, "", "", nginxClaimEdits(t, p)...)
+		return startNginx(t, addresses, append(nginxClaimEdits(t), edits...)...)
 	},
-	"nginx with cache": func(t *testing.T, addresses gatewayAddresses, p page) *harness.Child {
+	"nginx with cache": func(t *testing.T, addresses gatewayAddresses, edits ...string) *harness.Child {
 		t.Helper()
-		cachePath := p.Code(t, gatewaySection, 0, "/var/cache/nginx/signet", t.TempDir())
-		return runNginx(t, addresses, cachePath, p.Code(t, gatewaySection, 1), nginxClaimEdits(t, p)...)
+		return startNginxWithCache(t, addresses, append(nginxClaimEdits(t), edits...)...)
 	},
-	"Caddy": func(t *testing.T, addresses gatewayAddresses, p page) *harness.Child {
+	"Caddy": func(t *testing.T, addresses gatewayAddresses, edits ...string) *harness.Child {
 		t.Helper()
-		return runCaddy(t, addresses, "&cors=true", "&cors=true&base="+publicURL+claimsQuery,
-			"copy_headers Signet-Subject Signet-Client Signet-Scope\n", p.Code(t, claimsSection, 1))
+		return startCaddy(t, addresses, append([]string{
+			"&cors=true", "&cors=true&base=" + publicURL + claimsQuery,
+			"copy_headers Signet-Subject Signet-Client Signet-Scope\n", readPage(t, "recipes/gateways.md", "").Code(t, claimsSection, 1),
+		}, edits...)...)
 	},
-	"HAProxy": func(t *testing.T, addresses gatewayAddresses, _ page) *harness.Child {
+	"HAProxy": func(t *testing.T, addresses gatewayAddresses, edits ...string) *harness.Child {
 		t.Helper()
 		identity := []string{`"signet-scope"`, `"signet-scope", "signet-claim-email", "signet-claim-groups", "signet-claim-tenant-id"`}
-		return runHAProxyWithLua(t, addresses, identity, "orders%3Aread", "orders%3Aread&base="+publicURL+claimsQuery)
+		return startHAProxyWithLua(t, addresses, identity, append(haproxyParameters("&base="+publicURL+claimsQuery), edits...)...)
 	},
 }
 
-func nginxClaimEdits(t *testing.T, p page) []string {
+func nginxClaimEdits(t *testing.T) []string {
 	t.Helper()
-	edits := nginxDPoPEdits(t, ordersURL)
-	edits[1] = strings.Replace(edits[1], ";\n", claimsQuery+";\n", 1)
-	edits[3] += p.Code(t, claimsSection, 0)
-	return edits
+	return append(nginxDPoPEdits(t, ordersURL),
+		publicURL+";", publicURL+claimsQuery+";",
+		nginxLocation, nginxLocation+readPage(t, "recipes/gateways.md", "").Code(t, claimsSection, 0))
 }
 
 // A claimsToken is an access token, with the headers that the API must receive for it.
@@ -63,7 +64,7 @@ type claimsToken struct {
 func largestToken(t *testing.T, issue func(scope string, claims map[string]any) harness.Response) claimsToken {
 	t.Helper()
 	try := func(groupSize, scopeSize int) harness.Response {
-		scope := "orders:read"
+		scope := bothScopes
 		for i := 0; scopeSize > 0; i++ {
 			n := min(scopeSize, 100)
 			scope += fmt.Sprintf(" orders:%d%s", i, strings.Repeat(";", n))
@@ -84,7 +85,7 @@ func largestToken(t *testing.T, issue func(scope string, claims map[string]any) 
 }
 
 // TestGatewaysPassClaims checks that the API receives the token's claims and never the
-// caller's copies, even in the largest request that the manual allows.
+// caller's copies, on every route and even in the largest request that the manual allows.
 func TestGatewaysPassClaims(t *testing.T) {
 	t.Parallel()
 	bearerClient, dpopClient := harness.NewClient(t, "portal"), harness.NewClient(t, "bound")
@@ -100,13 +101,12 @@ func TestGatewaysPassClaims(t *testing.T) {
 		}
 	}
 	issue := func(claims map[string]any) string {
-		return issueAs(bearerClient)("orders:read", claims).Want(t, http.StatusOK).String(t, "access_token")
+		return issueAs(bearerClient)(bothScopes, claims).Want(t, http.StatusOK).String(t, "access_token")
 	}
 	withClaims := issue(map[string]any{"email": "a+b@example.com", "groups": []string{"staff,admin", "ops"}, "tenant_id": 7})
 	withoutClaims := issue(map[string]any{})
 	largest, largestBound := largestToken(t, issueAs(bearerClient)), largestToken(t, issueAs(dpopClient))
-	longPath := "/orders/" + strings.Repeat("p", 2000) // the proof holds the path, and must fit in 4 KiB
-	longURL := longPath + "?ids=" + strings.Repeat("7", 8<<10-len(longPath+"?ids="))
+	withNulls := issue(map[string]any{"email": nil, "groups": nil, "tenant_id": nil})
 
 	p := readPage(t, "recipes/gateways.md", "")
 	if !strings.Contains(p.Section(t, claimsSection).Prose(), "`"+claimsQuery+"`") {
@@ -123,54 +123,66 @@ func TestGatewaysPassClaims(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			api := newRecordingAPI(t)
 			addresses := replicaAddresses(t, stack, api.Listener.Addr().String())
-			start(t, addresses, p)
-			waitForGateway(t, addresses.readers)
-			proof := key.Proof(t, http.MethodGet, ordersURL+longPath, largestBound.text, nil)
-			for _, c := range []struct {
-				call
-				want    map[string]string
-				mayDeny bool
-			}{
-				{
-					call: call{name: "a token with claims", headers: headers{bearer(withClaims)}},
-					want: map[string]string{names[0]: "a%2Bb@example.com", names[1]: "staff%2Cadmin,ops", names[2]: "7"},
-				},
-				{call: call{name: "a token without claims", headers: headers{bearer(withoutClaims)}}},
-				{call: call{name: "a preflight", method: http.MethodOptions, headers: preflightHeaders()}},
-				{call: call{name: "the largest token", target: longURL, headers: headers{bearer(largest.text)}}, want: largest.want},
-				{
-					call: call{name: "the largest bound token", target: longURL, headers: headers{{"Authorization", "DPoP " + largestBound.text}, {"DPoP", proof}}},
-					want: largestBound.want,
-				},
-				{ // If the headers do not fit, the gateway must not omit one.
-					call: call{name: "the largest token and cookies", target: longURL, headers: append(cookieHeaders(), bearer(largest.text))},
-					want: largest.want, mayDeny: true,
-				},
-			} {
-				c.headers = slices.Concat(c.headers, forged)
-				status, _ := sendRaw(t, addresses.readers, c.call, strings.NewReplacer())
-				requests := api.takeRequests()
-				if c.mayDeny && status >= http.StatusBadRequest && len(requests) == 0 {
-					continue
-				}
-				if status != http.StatusAccepted || len(requests) != 1 {
-					t.Errorf("%s: got status %d and %d API requests, want 202 and 1", c.name, status, len(requests))
-					continue
-				}
-				for header, values := range requests[0] {
-					if slices.Contains(values, "forged") {
-						t.Errorf("%s: the forged %s reached the API", c.name, header)
+			start(t, addresses)
+			waitForGateway(t, addresses.listen)
+			for _, route := range exampleRoutes {
+				longPath := route.path + "/" + strings.Repeat("p", 2000) // the proof holds the path, and must fit in 4 KiB
+				longURL := longPath + "?ids=" + strings.Repeat("7", 8<<10-len(longPath+"?ids="))
+				proof := key.Proof(t, http.MethodGet, ordersURL+longPath, largestBound.text, nil)
+				for _, c := range []struct {
+					call
+					want    map[string]string
+					mayDeny bool
+				}{
+					{
+						call: call{name: "a token with claims", headers: headers{bearer(withClaims)}},
+						want: map[string]string{names[0]: "a%2Bb@example.com", names[1]: "staff%2Cadmin,ops", names[2]: "7"},
+					},
+					{call: call{name: "a token without claims", headers: headers{bearer(withoutClaims)}}},
+					{call: call{name: "a token with null claims", headers: headers{bearer(withNulls)}}},
+					{call: call{name: "a preflight", method: http.MethodOptions, headers: preflightHeaders()}},
+					{call: call{name: "the largest token", target: longURL, headers: headers{bearer(largest.text)}}, want: largest.want},
+					{
+						call: call{name: "the largest bound token", target: longURL, headers: headers{{"Authorization", "DPoP " + largestBound.text}, {"DPoP", proof}}},
+						want: largestBound.want,
+					},
+					{ // If the headers do not fit, the gateway must not omit one.
+						call: call{name: "the largest token and cookies", target: longURL, headers: append(cookieHeaders(), bearer(largest.text))},
+						want: largest.want, mayDeny: true,
+					},
+				} {
+					c.name, c.target, c.headers = route.path+", "+c.name, cmp.Or(c.target, route.path), slices.Concat(c.headers, forged)
+					status, _ := sendRaw(t, addresses.listen, c.call, strings.NewReplacer())
+					requests := api.takeRequests()
+					if c.mayDeny && status >= http.StatusBadRequest && len(requests) == 0 {
+						continue
 					}
-					if got := strings.Join(values, "\n"); slices.Contains(names, header) && c.want[header] == "" && got != "" {
-						t.Errorf("%s: got %s %q, want no value", c.name, header, got)
+					if status != http.StatusAccepted || len(requests) != 1 {
+						t.Errorf("%s: got status %d and %d API requests, want 202 and 1", c.name, status, len(requests))
+						continue
 					}
-				}
-				for header, want := range c.want {
-					if got := strings.Join(requests[0].Values(header), "\n"); got != want {
-						t.Errorf("%s: got %s %.40q (%d bytes), want %.40q (%d bytes)", c.name, header, got, len(got), want, len(want))
-					}
+					checkClaimHeaders(t, c.name, requests[0], c.want)
 				}
 			}
 		})
+	}
+}
+
+// checkClaimHeaders checks that the API received the headers in want, no other claim, and
+// nothing forged.
+func checkClaimHeaders(t *testing.T, name string, received http.Header, want map[string]string) {
+	t.Helper()
+	for header, values := range received {
+		if slices.Contains(values, "forged") {
+			t.Errorf("%s: the forged %s reached the API", name, header)
+		}
+		if got := strings.Join(values, "\n"); strings.HasPrefix(header, "Signet-Claim-") && want[header] == "" && got != "" {
+			t.Errorf("%s: got %s %q, want no value", name, header, got)
+		}
+	}
+	for header, value := range want {
+		if got := strings.Join(received.Values(header), "\n"); got != value {
+			t.Errorf("%s: got %s %.40q (%d bytes), want %.40q (%d bytes)", name, header, got, len(got), value, len(value))
+		}
 	}
 }

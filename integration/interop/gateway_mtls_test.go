@@ -5,11 +5,10 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/hex"
-	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -39,13 +38,13 @@ type tlsGateway struct {
 	dir  string // holds the PEM files that bindingSection names
 }
 
-// bindingQueryEdit is an old/new string pair that replaces the examples' scope check with a
-// certificate check. The clients of an MTLSStack lack the scope that the examples require.
-var bindingQueryEdit = []string{"&scope=orders%3Aread", "&certificate=header"}
+// certificateParameter replaces the examples' scope parameter, because the clients of an
+// MTLSStack have no scopes.
+const certificateParameter = "&certificate=header"
 
 // TestGatewaysCheckCertificateBinding configures each gateway as described in
 // bindingSection. A certificate-bound token must reach the API only if the client presents
-// the matching certificate.
+// the matching certificate, on every route, and weak cipher suites must be rejected.
 func TestGatewaysCheckCertificateBinding(t *testing.T) {
 	t.Parallel()
 	s := harness.NewMTLSStack(t)
@@ -96,24 +95,26 @@ func TestGatewaysCheckCertificateBinding(t *testing.T) {
 			g, roots := newTLSGateway(t, s, api)
 			gateway := start(g, t)
 			harness.Eventually(t, 30*time.Second, "the gateway accepts an unbound token", func() bool {
-				status, _ := g.send(t, clientTLS(roots, nil), unboundToken, "")
+				status, _ := g.send(t, clientTLS(roots, nil), "/orders", unboundToken, "")
 				return status == http.StatusAccepted
 			})
+			g.checkCipherSuites(t, roots)
 			api.takeRequests()
 			for _, r := range requests {
 				if name == "Apache" && (r.certificate == serverCert || r.certificate == expiredCert) {
 					r.want = 0 // the handshake fails, as the manual says
 				}
 				config := clientTLS(roots, r.certificate)
-				for _, session := range []string{"first", "resumable"} {
-					status, err := g.send(t, config, r.token, r.forgedHeader)
+				// Only the first connection has a full handshake. The others can resume its session.
+				for i, route := range slices.Concat(exampleRoutes, exampleRoutes[:1]) {
+					status, err := g.send(t, config, route.path, r.token, r.forgedHeader)
 					received := api.takeRequests()
 					reached := len(received) > 0
 					if reached && received[0].Get("Client-Cert")+received[0].Get("Client_Cert") != "" {
 						t.Errorf("%s: the API received an unverified certificate: %v", r.name, received[0])
 					}
 					if status != r.want || reached != (r.want == http.StatusAccepted) {
-						t.Errorf("%s, %s connection: got %d (%v), want %d; reached the API: %t\n%s", r.name, session, status, err, r.want, reached, gateway.Log())
+						t.Errorf("%s, connection %d to %s: got %d (%v), want %d; reached the API: %t\n%s", r.name, i, route.path, status, err, r.want, reached, gateway.Log())
 					}
 				}
 			}
@@ -147,7 +148,7 @@ func newTLSGateway(t *testing.T, s *harness.MTLSStack, api *recordingAPI) (*tlsG
 	signet := strings.TrimPrefix(s.Signet(0).URL, "http://")
 	g := &tlsGateway{page: readPage(t, "recipes/gateways.md", s.Signet(0).URL), dir: t.TempDir()}
 	g.gatewayAddresses = gatewayAddresses{
-		readers: harness.FreeAddr(t), writers: harness.FreeAddr(t),
+		listen:  harness.FreeAddr(t),
 		signets: [2]string{signet, signet}, api: api.Listener.Addr().String(),
 	}
 	cert, key := pemtest.Pair(t, "localhost")
@@ -170,11 +171,27 @@ func clientTLS(roots *x509.CertPool, certificate *pemtest.Certificate) *tls.Conf
 	return config
 }
 
+// checkCipherSuites checks that the gateway accepts a TLS 1.2 client only if it offers
+// forward secrecy and authenticated encryption.
+func (g *tlsGateway) checkCipherSuites(t *testing.T, roots *x509.CertPool) {
+	t.Helper()
+	for want, suites := range map[bool][]uint16{
+		true:  {tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256},
+		false: {tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, tls.TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA, tls.TLS_RSA_WITH_AES_128_GCM_SHA256},
+	} {
+		config := clientTLS(roots, nil)
+		config.MaxVersion, config.CipherSuites = tls.VersionTLS12, suites
+		if _, err := g.send(t, config, "/orders", "x.y.z", ""); (err == nil) != want {
+			t.Errorf("%s: got error %v, want accepted = %t", tls.CipherSuiteName(suites[0]), err, want)
+		}
+	}
+}
+
 // send presents token on a new connection and returns the status code. If forgedHeader is
 // not empty, it is sent in the client certificate headers.
-func (g *tlsGateway) send(t *testing.T, config *tls.Config, token, forgedHeader string) (int, error) {
+func (g *tlsGateway) send(t *testing.T, config *tls.Config, path, token, forgedHeader string) (int, error) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+g.readers+"/orders/7", http.NoBody)
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+g.listen+path, http.NoBody)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -194,60 +211,45 @@ func (g *tlsGateway) send(t *testing.T, config *tls.Config, token, forgedHeader 
 
 func (g *tlsGateway) startNginx(t *testing.T) *harness.Child {
 	t.Helper()
-	return g.runNginx(t, "", "")
+	return startNginx(t, g.gatewayAddresses, g.nginxEdits(t)...)
 }
 
 func (g *tlsGateway) startNginxWithCache(t *testing.T) *harness.Child {
 	t.Helper()
-	return g.runNginx(t, g.page.Code(t, gatewaySection, 0, "/var/cache/nginx/signet", t.TempDir()), g.page.Code(t, gatewaySection, 1))
+	return startNginxWithCache(t, g.gatewayAddresses, g.nginxEdits(t)...)
 }
 
-func (g *tlsGateway) runNginx(t *testing.T, cachePath, cacheSettings string) *harness.Child {
+func (g *tlsGateway) nginxEdits(t *testing.T) []string {
 	t.Helper()
-	addresses := g.gatewayAddresses
-	addresses.readers += " ssl"
-	settings := g.page.Code(t, bindingSection, nginxTLSBlock, "listen 443 ssl;", "", "/etc/nginx", g.dir)
-	const location = "    location / {\n"
-	return runNginx(t, addresses, cachePath, cacheSettings, append([]string{location, settings + location}, bindingQueryEdit...)...)
+	return []string{
+		"listen " + g.listen + ";\n", g.page.Code(t, bindingSection, nginxTLSBlock, "443", g.listen, "/etc/nginx", g.dir),
+		"&scope=$required_scope", certificateParameter,
+	}
 }
 
-func (g *tlsGateway) haproxyBind(t *testing.T) string {
+// haproxyBindEdit replaces the bind line of either HAProxy example.
+func (g *tlsGateway) haproxyBindEdit(t *testing.T) []string {
 	t.Helper()
-	return strings.TrimSpace(g.page.Code(t, bindingSection, haproxyTLSBlock, ":443", g.readers, "/etc/haproxy", g.dir))
+	return []string{"bind " + g.listen + "\n", g.page.Code(t, bindingSection, haproxyTLSBlock, ":443", g.listen, "/etc/haproxy", g.dir)}
 }
 
 func (g *tlsGateway) startHAProxy(t *testing.T) *harness.Child {
 	t.Helper()
-	return runHAProxy(t, g.gatewayAddresses, append([]string{"bind " + g.readers, g.haproxyBind(t)}, bindingQueryEdit...)...)
+	edits := g.haproxyBindEdit(t)
+	for _, r := range exampleRoutes {
+		edits = append(edits, r.scopeParameter(), certificateParameter)
+	}
+	return startHAProxy(t, g.gatewayAddresses, edits...)
 }
 
 func (g *tlsGateway) startLocalHAProxy(t *testing.T) *harness.Child {
 	t.Helper()
-	haproxy := harness.NeedProgram(t, "haproxy", "haproxy")
-	script := g.page.gatewayFile(t, "haproxy-keys.py", "/etc/haproxy/signet", g.dir)
-	if out, err := exec.CommandContext(t.Context(), manual.NeedPyJWT(t), "-c", script).CombinedOutput(); err != nil {
-		t.Fatalf("writing the public keys: %v\n%s", err, out)
-	}
-	config := "defaults\n    mode http\n    timeout connect 5s\n    timeout client 50s\n    timeout server 50s\n" +
-		g.page.gatewayFile(t, "haproxy-keys.cfg", "/etc/haproxy/signet", g.dir, "bind :8080", g.haproxyBind(t), billingAudience, "https://api.example.com") +
-		"backend billing\n    server api " + g.api + "\n"
-	return harness.StartChild(t, "haproxy", haproxy, "-f", testutil.WriteIn(t, g.dir, "haproxy.cfg", config))
+	return g.page.startLocalHAProxy(t, g.gatewayAddresses, append(g.haproxyBindEdit(t), billingAudience, ordersAudience)...)
 }
 
 func (g *tlsGateway) startApache(t *testing.T) *harness.Child {
 	t.Helper()
-	const modules = "/usr/lib/apache2/modules/"
-	_, err := os.Stat(modules + "mod_oauth2.so")
-	harness.Need(t, err == nil, "Debian's libapache2-mod-oauth2")
-	var config strings.Builder
-	for _, module := range []string{"mpm_event", "authn_core", "authz_core", "proxy", "proxy_http", "lua", "env", "headers", "socache_shmcb", "ssl", "oauth2"} {
-		fmt.Fprintf(&config, "LoadModule %s_module %smod_%s.so\n", module, modules, module)
-	}
-	fmt.Fprintf(&config, "ServerName localhost\nErrorLog /dev/stderr\nServerRoot %[1]s\nDefaultRuntimeDir %[1]s\nPidFile %[1]s/pid\n", g.dir)
-	config.WriteString("SSLSessionCache shmcb:sessions\n") // Debian's default
-	testutil.WriteIn(t, g.dir, "apache.lua", g.page.gatewayFile(t, "apache.lua"))
-	fmt.Fprintf(&config, "Listen %[1]s\n<VirtualHost %[1]s>\nProxyPass / http://%[2]s/\n%[3]s%[4]s</VirtualHost>\n", g.readers, g.api,
-		g.page.Code(t, bindingSection, apacheTLSBlock, "/etc/apache2", g.dir),
-		g.page.gatewayFile(t, "apache-keys.conf", "/etc/apache2", g.dir, billingAudience, "https://api.example.com"))
-	return harness.StartChild(t, "apache2", "/usr/sbin/apache2", "-X", "-f", testutil.WriteIn(t, g.dir, "apache2.conf", config.String()))
+	const location = `<Location "/">`
+	settings := g.page.Code(t, bindingSection, apacheTLSBlock, "/etc/apache2", g.dir)
+	return g.page.startLocalApache(t, g.gatewayAddresses, location, settings+location, billingAudience, ordersAudience)
 }

@@ -68,16 +68,16 @@ func TestMLDSA(t *testing.T) {
 	}
 
 	largest := issue("ML-DSA-87")
-	for name, start := range map[string]func(*testing.T, gatewayAddresses) *harness.Child{"nginx": startNginx, "HAProxy": startHAProxy} {
+	for name, start := range map[string]gatewayStarter{"nginx": startNginx, "HAProxy": startHAProxy} {
 		t.Run(name, func(t *testing.T) {
 			api, replica := newRecordingAPI(t), strings.TrimPrefix(s.URL, "http://")
 			addresses := gatewayAddresses{
-				readers: harness.FreeAddr(t), writers: harness.FreeAddr(t),
+				listen:  harness.FreeAddr(t),
 				signets: [2]string{replica, replica}, api: strings.TrimPrefix(api.URL, "http://"),
 			}
 			start(t, addresses)
 			harness.Eventually(t, time.Minute, name+" passes the token", func() bool {
-				return statusWithToken(t, addresses.readers, largest) == http.StatusAccepted
+				return statusWithToken(t, addresses.listen, largest) == http.StatusAccepted
 			})
 			if requests := api.takeRequests(); len(requests) != 1 || requests[0].Get("Authorization") != "Bearer "+largest {
 				t.Errorf("the API received %d requests, want one with the complete token", len(requests))

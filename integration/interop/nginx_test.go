@@ -26,7 +26,7 @@ func newNginxGateway(t *testing.T, signet *harness.Signet) *nginxGateway {
 	g := &nginxGateway{address: harness.FreeAddr(t), api: newRecordingAPI(t)}
 	replica := strings.TrimPrefix(signet.URL, "http://")
 	g.Child = startNginx(t, gatewayAddresses{
-		readers: g.address, writers: harness.FreeAddr(t),
+		listen:  g.address,
 		signets: [2]string{replica, replica}, api: strings.TrimPrefix(g.api.URL, "http://"),
 	})
 	waitForGateway(t, g.address)
