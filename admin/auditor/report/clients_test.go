@@ -13,9 +13,27 @@ import (
 	"signet/audit"
 )
 
+// reportOfSteps returns the report for a period that starts at minute 10. A step is "MINUTE
+// REPLICA start" or "MINUTE REPLICA KIND FILE FINGERPRINT [CHANGED CLIENTS]". The files A, B
+// and C have the hashes 41, 42 and 43.
+func reportOfSteps(steps []string) *report.Report {
+	j := newJournal(report.Config{Since: baseTime.Add(10 * time.Minute)})
+	for _, step := range steps {
+		words := strings.Fields(step)
+		minute, _ := strconv.Atoi(words[0])
+		r := audit.Record{Event: audit.EventStart, Replica: words[1]}
+		if words[2] != "start" {
+			r.Event, r.Kind, r.Digest = audit.EventClients, words[2], base64.RawURLEncoding.EncodeToString([]byte(words[3]))
+			fingerprint, _ := strconv.ParseUint(words[4], 10, 32)
+			r.Fingerprint = uint32(fingerprint)
+			r.SetChangedClients(strings.Join(words[5:], " "))
+		}
+		j.add(baseTime.Add(time.Duration(minute)*time.Minute), r)
+	}
+	return j.Report()
+}
+
 func TestClientsChanges(t *testing.T) {
-	// A step is "MINUTE REPLICA start" or "MINUTE REPLICA KIND FILE FINGERPRINT". The period
-	// starts at minute 10. The files A, B and C have the hashes 41, 42 and 43.
 	for name, c := range map[string]struct{ steps, want []string }{
 		"restart": {steps: []string{"0 a loaded A 1", "0 a loaded B 1", "20 a start", "20 a loaded A 1", "20 a loaded B 1"}},
 		"change on two replicas": {
@@ -51,19 +69,8 @@ func TestClientsChanges(t *testing.T) {
 			[]string{"20-20 [a] 1>1 [] [42]"},
 		},
 	} {
-		j := newJournal(report.Config{Since: baseTime.Add(10 * time.Minute)})
-		for _, step := range c.steps {
-			words := strings.Fields(step)
-			minute, _ := strconv.Atoi(words[0])
-			r := audit.Record{Event: audit.EventStart, Replica: words[1]}
-			if words[2] != "start" {
-				r.Event, r.Kind, r.Digest = audit.EventClients, words[2], base64.RawURLEncoding.EncodeToString([]byte(words[3]))
-				r.Fingerprint = uint32(words[4][0] - '0')
-			}
-			j.add(baseTime.Add(time.Duration(minute)*time.Minute), r)
-		}
 		var got []string
-		for _, c := range j.Report().ClientsChanges.Listed {
+		for _, c := range reportOfSteps(c.steps).ClientsChanges.Listed {
 			from := ""
 			if c.From != nil {
 				from = fmt.Sprint(*c.From)

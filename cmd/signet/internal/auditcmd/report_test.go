@@ -155,8 +155,8 @@ func TestAuditReportHashedLog(t *testing.T) {
 	clitest.WantContains(t, stderr, "note: the logs were not reconciled, because Vault's log is hashed. To reconcile them, run:\n  "+command+"\n")
 	page := string(testutil.ReadFile(t, "the report.html"))
 	clitest.WantContains(t, page, "The logs were not compared", html.EscapeString(command))
-	if strings.Index(page, "The logs were not compared") > strings.Index(page, ">Verdict<") {
-		t.Error("the warning appears after the verdict")
+	if strings.Index(page, "The logs were not compared") > strings.Index(page, `class="answers"`) {
+		t.Error("the warning appears after the answers")
 	}
 
 	_, stderr = signet.Run(t, clitest.ExitOK, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--format", "csv")
