@@ -26,16 +26,6 @@ func ParseDocument(path, text string) *Document {
 // Defines reports whether the file has an entry for the client, even an invalid one.
 func (d *Document) Defines(id string) bool { return d.contents.clients[id] != nil }
 
-// Secrets returns the hashes of a client's secrets, in file order. If the client's entry is
-// missing or invalid, ok is false.
-func (d *Document) Secrets(id string) (hashes []string, ok bool) {
-	c, ok := d.Client(id)
-	if !ok {
-		return nil, false
-	}
-	return c.SecretHashes(), true
-}
-
 // Client returns a client whose issuers are not resolved. If the client's entry is missing or
 // invalid, ok is false.
 func (d *Document) Client(id string) (c *Client, ok bool) {
@@ -76,6 +66,6 @@ func (d *Document) EqualExceptSecrets(other *Document, id string) bool {
 		return &c
 	}
 	return slices.EqualFunc(d.contents.entries, other.contents.entries, func(a, b *fileEntry) bool {
-		return a.issuer == b.issuer && reflect.DeepEqual(settings(a), settings(b))
+		return a.rejected == b.rejected && a.issuer == b.issuer && reflect.DeepEqual(settings(a), settings(b))
 	})
 }

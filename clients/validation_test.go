@@ -55,8 +55,8 @@ func TestDocumentWithoutValidEntry(t *testing.T) {
 	t.Parallel()
 	doc := clients.ParseDocument("clients.yaml", "clients: [{id: invalid, secrets: ['"+hashA+"'], typo: x}]")
 	for _, id := range []string{"invalid", "missing"} {
-		if hashes, ok := doc.Secrets(id); ok || doc.Assertions(id) != nil {
-			t.Errorf("%s: got secrets %q and rules %v, want neither", id, hashes, doc.Assertions(id))
+		if client, ok := doc.Client(id); ok || doc.Assertions(id) != nil {
+			t.Errorf("%s: got client %v and rules %v, want neither", id, client, doc.Assertions(id))
 		}
 	}
 }

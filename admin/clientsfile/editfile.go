@@ -89,3 +89,12 @@ func FindDuplicate(path, id string) (string, error) {
 	}
 	return found, nil
 }
+
+// NotInFile returns the error for a client that the file at path does not define. The error
+// names the neighboring file that does, if there is one.
+func NotInFile(path, id string) error {
+	if other, err := FindDuplicate(path, id); err == nil && other != "" {
+		return fmt.Errorf("client %s is not in this file; it is defined in %s", strictyaml.Quote(id), other)
+	}
+	return fmt.Errorf("client %s is not in this file", strictyaml.Quote(id))
+}

@@ -96,7 +96,7 @@ func (s *requestStack) clientEntries(t *testing.T) string {
 `, hash("agent-login"), hash("gateway"), billingAudience) + issuers
 }
 
-// createClients runs the manual's `signet client new` commands.
+// createClients runs the manual's commands that create a client.
 func (s *requestStack) createClients(t *testing.T) {
 	t.Helper()
 	ca := pemtest.NewCA(t)
@@ -104,10 +104,10 @@ func (s *requestStack) createClients(t *testing.T) {
 	testutil.WriteIn(t, s.term.dir, "pki-ca.pem", ca.PEM())
 	testutil.WriteIn(t, s.term.dir, "orders.pem", certificate.PEM())
 	testutil.WriteIn(t, s.term.dir, "orders-key.pem", certificate.KeyPEM(t))
-	s.term.run(t, doctest.Read(t, "docs/recipes/mtls.md").BlockWith(t, "signet client new"))
-	s.secrets["login"] = printedSecret(t, s.term.run(t, doctest.Read(t, "docs/login.md").BlockWith(t, "signet client new")))
+	s.term.run(t, doctest.Read(t, "docs/recipes/mtls.md").BlockWith(t, "signet client "))
+	s.secrets["login"] = printedSecret(t, s.term.run(t, doctest.Read(t, "docs/login.md").BlockWith(t, "signet client ")))
 	// The mutual TLS recipe has already used the ID "orders".
-	command := doctest.Read(t, "docs/getting-tokens.md").BlockWith(t, "signet client new", "--id orders", "--id invoices")
+	command := doctest.Read(t, "docs/getting-tokens.md").BlockWith(t, "signet client ", " orders ", " invoices ")
 	s.secrets["invoices"] = printedSecret(t, s.term.run(t, command))
 }
 

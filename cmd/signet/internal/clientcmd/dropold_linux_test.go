@@ -85,11 +85,11 @@ func TestRecentUseWindow(t *testing.T) {
 		{[]time.Duration{2 * day, 7 * day}, true},
 		{[]time.Duration{never, time.Hour, 0}, true},
 	} {
-		var uses secretUses
+		var uses []listedCredential
 		for _, age := range c.ages {
-			uses.secrets = append(uses.secrets, listedCredential{LastUsedAt: now.Add(-age)})
+			uses = append(uses, listedCredential{LastUsedAt: now.Add(-age)})
 		}
-		if got := uses.oldInUse(now); got != c.want {
+		if got := oldInUse(uses, now); got != c.want {
 			t.Errorf("last used %v ago: got %t, want %t", c.ages, got, c.want)
 		}
 	}
@@ -101,8 +101,8 @@ func TestDropOldRejectsUnreviewedSecrets(t *testing.T) {
 	t.Parallel()
 	hashes := []string{clients.Hash("a"), clients.Hash("b"), clients.Hash("c")}
 	f := newClientsFixture(t, map[string]string{"shop.yaml": `clients: [{id: orders, secrets: ["` + strings.Join(hashes[1:], `", "`) + `"]}]`})
-	removal := secretRemoval{file: f.file("shop.yaml"), id: "orders"}
-	if _, err := removal.edit(false, &secretUses{hashes: hashes[:2]}); err == nil {
+	removal := secretOptions{target: target{file: f.file("shop.yaml"), id: "orders"}}
+	if _, err := removal.drop(false, []clients.Secret{{Hash: hashes[0]}, {Hash: hashes[1]}}); err == nil {
 		t.Error("edit succeeded although the secrets had changed")
 	}
 	clitest.WantContains(t, string(testutil.ReadFile(t, removal.file)), hashes[1:]...)

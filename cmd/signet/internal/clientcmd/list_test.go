@@ -68,7 +68,7 @@ issuers: [{name: ci, issuer: "https://ci.example.com"}]
 	})
 	listArgs := []string{"client", "list", "--config", filepath.Join(f.dir, "signet.yaml")}
 	stdout, stderr := signet.Run(t, clitest.ExitOK, listArgs...)
-	clitest.WantContains(t, stdout+stderr, "unknown", "no replica running Signet 0.7.0 or later has used")
+	clitest.WantContains(t, stdout+stderr, "unknown", "no replica has used")
 
 	f.recordUse(t, "orders", clients.SecretName(oldHash), "10.0.3.7")
 	f.recordUse(t, "cards", "key kPrK_qmx", "\x1b[2J")

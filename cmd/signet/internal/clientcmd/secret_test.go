@@ -47,7 +47,7 @@ func TestClientSecret(t *testing.T) {
 
 	addOutput := run()
 	secret := strings.Fields(addOutput)[5] // follows "Client secret (shown only once):"
-	clitest.WantContains(t, addOutput, "Client secret (shown only once):\n\n  sgc_", "signet client secret --file "+link+" --id orders --drop-old\n")
+	clitest.WantContains(t, addOutput, "Client secret (shown only once):\n\n  sgc_", "signet client secret orders --file "+link+" --drop-old\n")
 	wantSecrets(oldHash, clients.Hash(secret))
 
 	clitest.WantContains(t, run("--drop-old"), "Removed:\n\n  "+oldHash+"\n")
@@ -83,14 +83,14 @@ func TestClientSecretErrors(t *testing.T) {
 		code int
 		want string
 	}{
-		"--id orders":                                    {clitest.ExitUsage, `required flag(s) "file" not set`},
+		"--config DIR/none.yaml --id orders":             {clitest.ExitFailed, "none.yaml: no such file"},
 		"--file= --id orders":                            {clitest.ExitUsage, "--file is empty: give it a value"},
 		"--file DIR --id orders":                         {clitest.ExitUsage, "is a directory: specify a file in it, such as "},
 		"--file DIR/none.yaml --id orders":               {clitest.ExitFailed, dir + "/none.yaml does not exist: "},
 		"--file DIR/link --id orders":                    {clitest.ExitFailed, dir + "/link does not exist: "},
 		"--file DIR/clients.yaml --id a":                 {clitest.ExitFailed, dir + `/clients.yaml was not changed: client "a" is not in this file`},
 		"--file DIR/wrong.yaml --id orders":              {clitest.ExitFailed, "wrong.yaml:1: clients[orders].grant: unknown key"},
-		"--file DIR/clients.yaml --drop-old":             {clitest.ExitUsage, `required flag(s) "id" not set`},
+		"--file DIR/clients.yaml --drop-old":             {clitest.ExitUsage, "missing the client ID"},
 		"--file DIR/clients.yaml --drop-old --id orders": {clitest.ExitFailed, "client orders has no secret"},
 	} {
 		args := strings.Fields("client secret " + strings.ReplaceAll(line, "DIR", dir))

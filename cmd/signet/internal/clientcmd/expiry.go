@@ -1,0 +1,72 @@
+package clientcmd
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+
+	"signet/clients"
+	"signet/cmd/signet/internal/cli"
+)
+
+// expiryCaveat ends the usage of each flag that writes an expiry.
+const expiryCaveat = "; upgrade every replica to 0.12.0 first, because an older one keeps accepting the old secrets while it runs, and rejects the client once it restarts"
+
+// expiresUsage is the usage of --expires.
+const expiresUsage = "make the new secret expire at this `TIME`, such as 90d, 12h or 2027-03-31 (default: never)" + expiryCaveat
+
+// An expiryFlag is a flag whose value is a time in the future. It is zero if the flag is unset.
+type expiryFlag time.Time
+
+func (f *expiryFlag) Type() string { return "time" }
+
+func (f *expiryFlag) String() string {
+	if time.Time(*f).IsZero() {
+		return ""
+	}
+	return clients.FormatExpiry(time.Time(*f))
+}
+
+func (f *expiryFlag) Set(text string) error {
+	t, err := parseExpiry(text, time.Now())
+	*f = expiryFlag(t)
+	return err
+}
+
+// parseExpiry parses a number of days or a duration, both counted from now, or else a date or
+// time as the clients file has it.
+func parseExpiry(text string, now time.Time) (time.Time, error) {
+	t, err := clients.ParseExpiry(text)
+	if number, ok := strings.CutSuffix(text, "d"); ok {
+		var days uint64
+		days, err = strconv.ParseUint(number, 10, 16)
+		t = now.UTC().AddDate(0, 0, int(days)) //nolint:gosec // G115: days has 16 bits
+	} else if d, durationErr := time.ParseDuration(text); durationErr == nil {
+		// Someone who writes 3m for a secret's lifetime may mean months.
+		if !strings.Contains(text, "h") && strings.HasSuffix(text, "m") {
+			return time.Time{}, errors.New("m could mean minutes or months; write minutes as in 0h30m, or use days as in 90d")
+		}
+		t, err = now.Add(d), nil
+	}
+	if err != nil {
+		return time.Time{}, errors.New("use a number of days such as 90d, a duration such as 12h, a date such as 2027-03-31 (its start, in UTC) or an RFC 3339 time")
+	}
+	if t = t.UTC().Truncate(time.Second); !t.After(now) {
+		return time.Time{}, errors.New("the time must be in the future")
+	}
+	return t, nil
+}
+
+// describeExpiry returns a phrase such as "expires at 2027-03-31 00:00:00 UTC, in 90d".
+func describeExpiry(t, now time.Time) string {
+	if !t.After(now) {
+		return "expired at " + cli.UTC(t) + " UTC"
+	}
+	// Rounding makes 90d read as 90d, although a moment has passed since the flag was parsed.
+	remaining := t.Sub(now)
+	if remaining > time.Hour {
+		remaining = remaining.Round(time.Minute)
+	}
+	return "expires at " + cli.UTC(t) + " UTC, in " + cli.FormatDuration(remaining)
+}

@@ -1,0 +1,26 @@
+package clientcmd
+
+import (
+	"strings"
+	"testing"
+
+	"signet/clients"
+	"signet/cmd/signet/internal/clitest"
+)
+
+func TestRemoveClientPrompts(t *testing.T) {
+	t.Parallel()
+	f := newClientsFixture(t, map[string]string{"shop.yaml": ordersFile})
+	f.recordUse(t, "orders", clients.SecretName(ordersHash), "10.0.3.7")
+	for _, c := range []struct {
+		input string
+		code  int
+	}{{"no\n", clitest.ExitFailed}, {"yes\n", clitest.ExitOK}} {
+		screen := signet.RunOnTerminal(t, 100, c.input, c.code, "client", "remove", "orders", "--file", f.file("shop.yaml"))
+		beforePrompt, _, prompted := strings.Cut(screen, "Remove client orders? Type yes")
+		removed := f.read(t, "shop.yaml") != ordersFile
+		if !prompted || !strings.Contains(beforePrompt, "from 10.0.3.7") || removed != (c.code == clitest.ExitOK) {
+			t.Errorf("answer %q: got removed = %t after:\n%s", c.input, removed, screen)
+		}
+	}
+}
