@@ -113,5 +113,5 @@ func TestInitChangesNothingUnlessConfirmed(t *testing.T) {
 	vault, _ := clitest.FakeVault(t, 0)
 	screen := signet.RunOnTerminal(t, 100, "https://t\nno\n", clitest.ExitFailed,
 		"init", "--dir", t.TempDir(), "--vault", vault, "--redis", miniredis.RunT(t).Addr())
-	clitest.WantContains(t, screen, "Apply this plan to Vault?", "not confirmed")
+	clitest.WantContains(t, screen, "Apply this plan to the Vault at "+vault+`, in the namespace "team"?`, "not confirmed")
 }
