@@ -186,3 +186,13 @@ func TestAccessWithUnusualFiles(t *testing.T) {
 		})
 	}
 }
+
+func TestAccessShowsTokenLimit(t *testing.T) {
+	t.Parallel()
+	const settings = "grants: [client_credentials], audiences: [api]"
+	f := newClientsFixture(t, map[string]string{"shop.yaml": "clients: [{id: a, " + settings + ", tokens_per_minute: 600}, {id: b, " + settings + "}, {id: c}]"})
+	out := f.run(t, clitest.ExitOK, "access")
+	if !strings.Contains(out, "600 tokens per minute") || strings.Count(out, "per minute") != 1 {
+		t.Errorf("want the limit of client a only:\n%s", out)
+	}
+}

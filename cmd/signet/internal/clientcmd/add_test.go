@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -65,10 +64,6 @@ func TestAddDefaultGrant(t *testing.T) {
 			t.Errorf("%q: got grant %t and note %t, want %t:\n%s", flags, granted, said, want, &out)
 		}
 	}
-	want := []string{"exchange", "grant", "introspect", "jwt", "sessions", "subject", "users"}
-	if got := slices.Sorted(slices.Values(purposeFlags)); !slices.Equal(got, want) {
-		t.Errorf("got %q, want the flags that the help names, %q", got, want)
-	}
 }
 
 func TestAddChoosesFile(t *testing.T) {
@@ -105,17 +100,18 @@ func TestAddFails(t *testing.T) {
 		"x --id x":                           {clitest.ExitUsage, "not both"},
 		"x --scope a b":                      {clitest.ExitUsage, "repeat the flag"},
 		"x --file=":                          {clitest.ExitUsage, "--file is empty"},
+		"x --exchange a":                     {clitest.ExitUsage, "require --grant token_exchange"},
 		"a:b":                                {clitest.ExitUsage, "is not a valid client ID"},
-		"x --ttl 9h":                         {clitest.ExitUsage, "replicas would reject the client: clients[x].ttl: 9h is longer than the max_ttl"},
-		"x --ring y --file DIR/new.yaml":     {clitest.ExitUsage, `unknown ring "y"`},
-		"x --file DIR/new.txt":               {clitest.ExitUsage, "replicas would not read this file"},
+		"x --ttl 9h":                         {clitest.ExitFailed, "replicas would reject the client: clients[x].ttl: 9h is longer than the max_ttl"},
+		"x --ring y --file DIR/new.yaml":     {clitest.ExitFailed, `unknown ring "y"`},
+		"x --file DIR/new.txt":               {clitest.ExitFailed, "replicas would not read this file"},
 		"x --file DIR":                       {clitest.ExitUsage, "is a directory"},
 		"x --file DIR/../other.yaml":         {clitest.ExitUsage, "reads its clients from"},
 		"orders":                             {clitest.ExitFailed, "already exists at " + f.file("shop.yaml") + ":2"},
 		"orders --file DIR/new.yaml":         {clitest.ExitFailed, "already exists at " + f.file("shop.yaml") + ":2"},
 		"x --expires 1d --certificate {a:b}": {clitest.ExitUsage, "--expires applies to a secret"},
 
-		`x --assertion {"issuer":"ci","subject":"a"}`: {clitest.ExitUsage, `unknown issuer "ci"`},
+		`x --assertion {"issuer":"ci","subject":"a"}`: {clitest.ExitFailed, `unknown issuer "ci"`},
 	} {
 		out := f.run(t, c.code, "add --audience api "+line)
 		clitest.WantContains(t, out, c.want)
@@ -123,8 +119,14 @@ func TestAddFails(t *testing.T) {
 	}
 	clitest.WantContains(t, f.run(t, clitest.ExitUsage, "add x"), "missing --audience")
 	// With only --file, the command finds the configuration although the file does not exist yet.
-	clitest.WantContains(t, runClient(t, clitest.ExitUsage, "add", "x", "--audience", "api", "--ttl", "9h", "--file", f.file("new.yaml")), "max_ttl")
+	clitest.WantContains(t, runClient(t, clitest.ExitFailed, "add", "x", "--audience", "api", "--ttl", "9h", "--file", f.file("new.yaml")), "max_ttl")
 	if files, _ := os.ReadDir(f.file("")); len(files) != 1 || f.read(t, "shop.yaml") != shop {
 		t.Errorf("the clients changed: %v\n%s", files, f.read(t, "shop.yaml"))
 	}
+}
+
+func TestAddNamesErrorsInFile(t *testing.T) {
+	t.Parallel()
+	f := newClientsFixture(t, map[string]string{"shop.yaml": "clients:\n  - id: orders\n    ttl: 3\n"})
+	clitest.WantContains(t, f.run(t, clitest.ExitFailed, "add x --audience api"), "until you fix", "shop.yaml:3: clients[orders].ttl")
 }

@@ -77,13 +77,13 @@ func TestRemoveClientWithUnreadableNeighbor(t *testing.T) {
 
 func TestRemoveClientWithoutConfig(t *testing.T) {
 	t.Parallel()
-	dir := clitest.NewDir(t, map[string]string{"a.yaml": ordersFile + "  - id: pay\n", "b.yaml": ordersFile})
+	dir := clitest.NewDir(t, map[string]string{"a.yaml": ordersFile + "  - id: pay\n  - {id: typo, ttl: 3}\n", "b.yaml": ordersFile})
 	remove := func(code int, id, file string) string {
 		return runClient(t, code, "remove", id, "--yes", "--file", filepath.Join(dir, file))
 	}
 	clitest.WantContains(t, remove(clitest.ExitFailed, "orders", "a.yaml"), "would become active", "b.yaml")
 	clitest.WantContains(t, remove(clitest.ExitFailed, "pay", "b.yaml"), "it is defined in "+filepath.Join(dir, "a.yaml"))
-	clitest.WantContains(t, remove(clitest.ExitOK, "pay", "a.yaml"), "removed client pay", "could not find a signet.yaml")
+	clitest.WantContains(t, remove(clitest.ExitOK, "pay", "a.yaml"), "removed client pay", "could not find a signet.yaml", "the file may have errors")
 }
 
 func TestRemoveClientWarnsAboutOthers(t *testing.T) {
