@@ -8,6 +8,7 @@ import (
 
 	apps "k8s.io/api/apps/v1"
 	core "k8s.io/api/core/v1"
+	"sigs.k8s.io/yaml"
 )
 
 // shopFile is a client file as saved by a Windows editor. Its YAML comment mentions a
@@ -66,6 +67,25 @@ func TestClientFiles(t *testing.T) {
 				t.Errorf("got %d clients, want %d", got, len(c.wantFiles))
 			}
 		})
+	}
+}
+
+func TestClientSecretWithExpiry(t *testing.T) {
+	var clients []any
+	if err := yaml.Unmarshal([]byte(`- id: shop
+  secrets: [{hash: 'sha256:47DEQpj8HBSa-_TImW-5JCeuQeRkm5NMpJWZG3hSuFA', expires: 2027-03-31}]
+  grants: [client_credentials]
+  audiences: [api]
+`), &clients); err != nil {
+		t.Fatal(err)
+	}
+	files, err := renderClients(t, clients, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := decode(t, files)
+	if got := openClients(t, all, loadConfig(t, all, find[*apps.Deployment](t, all, "signet"))).Len(); got != 1 {
+		t.Errorf("got %d clients, want 1", got)
 	}
 }
 
