@@ -48,6 +48,7 @@ func TestMonthBeyondTheEvidence(t *testing.T) {
 	for _, command := range []string{
 		"tokens",
 		"reconcile --vault-log audit.log",
+		"report --vault-log audit.log --format json",
 	} {
 		args := strings.Fields("audit " + command + " --records records*")
 		stdout, stderr := signet.Run(t, clitest.ExitFailed, append(args, "--month", "2026-03")...)
