@@ -94,8 +94,8 @@ func TestInit(t *testing.T) {
 	}
 
 	// The last line adds a client.
-	_, addClient, _ := strings.Cut(out, "\n  signet client new ")
-	operator.Run(t, strings.Fields("client new "+addClient)...).Want(t, 0, "sgc_")
+	_, addClient, _ := strings.Cut(out, "\n  signet client add ")
+	operator.Run(t, strings.Fields("client add "+addClient)...).Want(t, 0, "sgc_")
 
 	// A second run changes nothing and reports that it ignored the new issuer.
 	out = signetInit("--issuer", "https://other.example.com").Want(t, 0, "Ignored: --issuer").Output()
