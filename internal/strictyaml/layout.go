@@ -91,15 +91,15 @@ func (l *Layout) locate(t *token.Token, from int) (Span, bool) {
 
 // match reports whether t starts at the offset at, and where it ends.
 func (l *Layout) match(t *token.Token, at int) (end int, ok bool) {
-	switch {
-	case t.Type == token.DoubleQuoteType: // the lexer drops the digits of escapes
+	if t.Type == token.DoubleQuoteType { // the lexer drops the digits of escapes
 		for end = at + 1; end < len(l.Text) && l.Text[end] != '"'; end++ {
 			if l.Text[end] == '\\' {
 				end++
 			}
 		}
 		return end + 1, l.Text[at] == '"' && end < len(l.Text)
-	case t.Type == token.LiteralType || t.Type == token.FoldedType: // Origin may include a comment
+	}
+	if t.Type == token.LiteralType || t.Type == token.FoldedType { // Origin may include a comment
 		return at + len(t.Value), strings.HasPrefix(l.Text[at:], t.Value)
 	}
 	end = at

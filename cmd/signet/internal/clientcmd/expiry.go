@@ -41,7 +41,7 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 	if number, ok := strings.CutSuffix(text, "d"); ok {
 		var days uint64
 		days, err = strconv.ParseUint(number, 10, 16)
-		t = now.UTC().AddDate(0, 0, int(days)) //nolint:gosec // G115: days has 16 bits
+		t = now.UTC().AddDate(0, 0, int(days))
 	} else if d, durationErr := time.ParseDuration(text); durationErr == nil {
 		// Someone who writes 3m for a secret's lifetime may mean months.
 		if !strings.Contains(text, "h") && strings.HasSuffix(text, "m") {
