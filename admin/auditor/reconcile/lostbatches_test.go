@@ -185,3 +185,34 @@ func TestTooManyLostBatches(t *testing.T) {
 	cfg.MaxUnmatched = 3
 	compare(t, cfg, t.TempDir()).wantKinds(t, "limit exceeded", append(undeclared(2), reconcile.NotEvaluated)...)
 }
+
+// Such a log has no marker for its salt, so only an equal hash shows that the salt is right.
+func TestLostBatchInLogWithOnlyHMACs(t *testing.T) {
+	for name, c := range map[string]struct {
+		replaced int // index of the replaced input, or -1
+		salt     string
+		want     kinds
+	}{
+		"unchanged":            {-1, ourSalt, nil},
+		"first input replaced": {0, ourSalt, kinds{reconcile.NotEvaluated}},
+		"last input replaced":  {1, ourSalt, undeclared(2)},
+		"another audit device": {-1, otherSalt, kinds{reconcile.NotEvaluated}},
+	} {
+		w := newWorld(hashedLog)
+		w.start("r1")
+		w.issueTokens("r1", hmacRing, 1)
+		if c.want == nil { // an older batch that never reached Vault must not hide the match
+			w.recordOutcome(w.recordIntents("r1", w.newToken(hmacRing), w.newToken(hmacRing)), audit.OutcomeUnknown)
+		}
+		b := w.recordIntents("r1", w.newToken(hmacRing), w.newToken(hmacRing))
+		w.recordOutcome(b, audit.OutcomeUnknown)
+		if e := w.sign(b); c.replaced >= 0 {
+			e.items[c.replaced].input = w.newInput()
+		}
+		w.issueTokens("r1", hmacRing, 1)
+		w.extendLog()
+		cfg := w.config()
+		cfg.Log.Stdin = bytes.NewReader(w.logPart(c.salt, 0, len(w.entries)))
+		compare(t, cfg, t.TempDir()).wantKinds(t, name, c.want...)
+	}
+}
