@@ -1,7 +1,7 @@
-// Command statuspicture regenerates docs/status.png, a screenshot of the status page. It
-// needs Chromium and the Signet instance that "make run" starts. It first requests some
-// tokens and rotates the key so that the page has something to show. Run it from the
-// repository root:
+// Command statuspicture regenerates docs/status.png, a screenshot of the status page, and
+// docs/report.png, one of the audit report's first page. It needs Chromium and a Signet
+// instance that "make run" has just started. It requests some tokens, rotates the key and
+// adds clients so that the pages have something to show. Run it from the repository root:
 //
 //	. .devstack/env && go run ./docs/statuspicture
 package main
@@ -24,38 +24,35 @@ import (
 )
 
 func main() {
-	if err := takePicture(context.Background()); err != nil {
+	if err := takePictures(context.Background()); err != nil {
 		fmt.Fprintln(os.Stderr, "statuspicture:", err)
 		os.Exit(1)
 	}
 }
 
-func takePicture(ctx context.Context) error {
+func takePictures(ctx context.Context) error {
 	if os.Getenv("SIGNET_OPS_URL") == "" {
 		return errors.New("SIGNET_OPS_URL is not set: start `make run`, then run `. .devstack/env`")
 	}
-	if err := requestTokens(ctx); err != nil {
+	if err := requestTokens(ctx, os.Getenv("SIGNET_CLIENT_ID"), os.Getenv("SIGNET_CLIENT_SECRET"), 400); err != nil {
 		return err
 	}
-	if err := run(ctx, "bin/signet", "keys", "rotate", "--config", os.Getenv("SIGNET_CONFIG"), "--ring", os.Getenv("SIGNET_RING"), "--yes"); err != nil {
+	if _, err := run(ctx, "bin/signet", "keys", "rotate", "--config", os.Getenv("SIGNET_CONFIG"), "--ring", os.Getenv("SIGNET_RING"), "--yes"); err != nil {
 		return err
 	}
 	statusURL := os.Getenv("SIGNET_OPS_URL") + "/status"
 	if err := awaitNewKey(ctx, statusURL); err != nil {
 		return err
 	}
-	picture, err := screenshot(ctx, statusURL)
-	if err != nil {
+	if err := screenshot(ctx, statusURL, 820, "docs/status.png"); err != nil {
 		return err
 	}
-	return os.WriteFile("docs/status.png", picture, 0o644) //nolint:gosec // G306: the manual is public
+	return pictureReport(ctx)
 }
 
-func requestTokens(ctx context.Context) error {
-	form := url.Values{
-		"grant_type": {"client_credentials"}, "client_id": {os.Getenv("SIGNET_CLIENT_ID")}, "client_secret": {os.Getenv("SIGNET_CLIENT_SECRET")},
-	}
-	for range 400 {
+func requestTokens(ctx context.Context, clientID, secret string, n int) error {
+	form := url.Values{"grant_type": {"client_credentials"}, "client_id": {clientID}, "client_secret": {secret}}
+	for range n {
 		if _, err := fetch(ctx, http.MethodPost, os.Getenv("SIGNET_URL")+"/oauth2/token", form); err != nil {
 			return err
 		}
@@ -98,25 +95,34 @@ func fetch(ctx context.Context, method, address string, form url.Values) ([]byte
 	return io.ReadAll(response.Body)
 }
 
-// screenshot returns a PNG image of the top of the page at address.
-func screenshot(ctx context.Context, address string) ([]byte, error) {
-	dir, err := os.MkdirTemp("", "signet-status")
+// screenshot saves the top of the page at address as a PNG image of the given height.
+func screenshot(ctx context.Context, address string, height int, file string) error {
+	dir, err := os.MkdirTemp("", "signet-picture")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	path := filepath.Join(dir, "status.png")
-	err = run(ctx, "chromium", "--headless", "--no-sandbox", "--hide-scrollbars", "--window-size=1280,820",
+	path := filepath.Join(dir, "picture.png")
+	_, err = run(ctx, "chromium", "--headless", "--no-sandbox", "--hide-scrollbars", fmt.Sprint("--window-size=1280,", height),
 		"--user-data-dir="+dir, "--screenshot="+path, address)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return os.ReadFile(path) //nolint:gosec // G304: created above
+	picture, err := os.ReadFile(path) //nolint:gosec // G304: created above
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, picture, 0o644) //nolint:gosec // G306: the manual is public
 }
 
-func run(ctx context.Context, program string, args ...string) error {
-	if output, err := exec.CommandContext(ctx, program, args...).CombinedOutput(); err != nil { //nolint:gosec // G204: the programs are named above
-		return fmt.Errorf("%s: %w\n%s", program, err, output)
+// run runs a program and returns its standard output.
+func run(ctx context.Context, program string, args ...string) ([]byte, error) {
+	var stderr strings.Builder
+	cmd := exec.CommandContext(ctx, program, args...) //nolint:gosec // G204: the callers name the programs
+	cmd.Stderr = &stderr
+	output, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w\n%s%s", program, err, output, &stderr)
 	}
-	return nil
+	return output, nil
 }
