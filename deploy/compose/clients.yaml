@@ -1,5 +1,5 @@
 # Clients for docker-compose.yml. The secret of the `demo` client is public, so never
-# copy this entry. Create real clients with `signet client new`.
+# copy this entry. Create real clients with `signet client add`.
 #
 #   client id      demo
 #   client secret  sgc_DEMO-ONLY-public-secret-change-before-using

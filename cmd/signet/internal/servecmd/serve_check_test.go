@@ -148,7 +148,7 @@ func TestServeCheck(t *testing.T) {
 		},
 		"missing clients file": {
 			files:      map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x"},
-			wantErrors: []string{"clients.yaml", "signet client new"},
+			wantErrors: []string{"clients.yaml", "signet client add"},
 		},
 		"audit.file is the clients file": {
 			files:      map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: clients.yaml}\n", "token": "x", "clients.yaml": noClients},
