@@ -17,8 +17,8 @@ import (
 
 // These constants identify the release that the upgrade test starts from.
 const (
-	previousVersion = "0.10.0"
-	previousCommit  = "ee516f0c"
+	previousVersion = "0.11.0"
+	previousCommit  = "ec6e5457"
 )
 
 const instructions = "see integration/cluster/doc.go for an example with kind"
