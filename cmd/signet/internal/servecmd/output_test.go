@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"log"
 	"log/slog"
 	"net/http"
 	"os"
@@ -110,6 +111,17 @@ func TestFatalErrorWithStalledLog(t *testing.T) {
 	if code := r.exitCode(); code != clitest.ExitFailed {
 		t.Errorf("got exit code %d, want %d", code, clitest.ExitFailed)
 	}
+}
+
+func TestLibrariesLogThroughBuffer(t *testing.T) { // not parallel, because the default logger is global
+	var stderr logBuffer
+	cmd := &cobra.Command{}
+	cmd.SetErr(&stderr)
+	_ = runService(cmd, slog.LevelInfo, func(io.Writer, *slog.Logger) error {
+		log.Print("from a library")
+		return nil
+	})
+	clitest.WantContains(t, stderr.String(), `"msg":"from a library"`)
 }
 
 // As after 2>&1, the log and the records go to one pipe, which fills up.
