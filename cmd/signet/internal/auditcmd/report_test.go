@@ -127,7 +127,7 @@ func TestAuditReportWithoutVault(t *testing.T) {
 	}
 	f.Vault.Seal(true)
 	checkKeyAgeNote("sealed")
-	clitest.ClearVaultToken(t)
+	t.Setenv("VAULT_TOKEN", "")
 	checkKeyAgeNote("no token")
 }
 

@@ -35,13 +35,6 @@ func WriteConfig(t *testing.T, files map[string]string) string {
 	return filepath.Join(NewDir(t, files), "signet.yaml")
 }
 
-// ClearVaultToken hides VAULT_TOKEN and ~/.vault-token from commands.
-func ClearVaultToken(t *testing.T) {
-	t.Helper()
-	t.Setenv("VAULT_TOKEN", "")
-	t.Setenv("HOME", t.TempDir())
-}
-
 // FakeTransit starts a fake transit engine that contains the keys that a replica needs.
 func FakeTransit(t *testing.T) (fake *vaulttest.Fake, address string) {
 	t.Helper()
@@ -68,9 +61,6 @@ func NewDeployment(t *testing.T) *Deployment {
 	d := &Deployment{Vault: fake, Redis: miniredis.RunT(t)}
 	d.Vault.Strict = true // reject non-string parameters, as the Vault policies do
 	d.Vault.CreateKey("es", "ecdsa-p256")
-	for _, name := range []string{"VAULT_ADDR", "VAULT_NAMESPACE", "VAULT_CACERT", "VAULT_CLIENT_CERT", "VAULT_CLIENT_KEY", "VAULT_TLS_SERVER_NAME"} {
-		t.Setenv(name, "")
-	}
 	t.Setenv("VAULT_TOKEN", "operator-token")
 	d.Config = testutil.TempFile(t, "signet.yaml", `issuer: https://tokens.example.com
 vault:

@@ -22,7 +22,7 @@ func TestKeysCommandDoesNotPrintJSONLogs(t *testing.T) {
 
 func TestRevokeReportsMissingTokenOnce(t *testing.T) {
 	f := newKeysFixture(t)
-	clitest.ClearVaultToken(t)
+	t.Setenv("VAULT_TOKEN", "")
 	_, stderr := f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", strings.Repeat("A", 43)}, "no Vault token")
 	if n := strings.Count(stderr, "no Vault token:"); n != 1 {
 		t.Errorf("got the missing-token message %d times, want once:\n%s", n, stderr)

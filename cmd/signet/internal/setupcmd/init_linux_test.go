@@ -21,13 +21,11 @@ const (
 // server.
 func dryRunOnTerminal(t *testing.T, input string, wantCode int, flags ...string) string {
 	t.Helper()
-	clitest.ClearVaultToken(t)
 	return signet.RunOnTerminal(t, 100, input, wantCode, append([]string{"init", "--dry-run", "--dir", t.TempDir()}, flags...)...)
 }
 
 // Every answer must end up in the new signet.yaml.
 func TestInitPrompts(t *testing.T) {
-	clearInitEnvironment(t)
 	screen := dryRunOnTerminal(t, "https://t.example.com\nhttps://v.example.com:8200\nr.example.com:6379\n", clitest.ExitOK)
 	clitest.WantContains(t, screen, issuerQuestion+vaultQuestion+redisQuestion,
 		`issuer: "https://t.example.com"`, `address: "https://v.example.com:8200"`, `addresses: ["r.example.com:6379"]`)
@@ -35,7 +33,6 @@ func TestInitPrompts(t *testing.T) {
 
 // A setting is still missing if the input ends.
 func TestInitPromptsOnlyForMissingSettings(t *testing.T) {
-	clearInitEnvironment(t)
 	screen := dryRunOnTerminal(t, "", clitest.ExitUsage, "--issuer", "https://t", "--redis", "r:1")
 	if want := vaultQuestion + "\nsignet: usage error: missing --vault; see signet init --help\n"; screen != want {
 		t.Errorf("got %q, want %q", screen, want)
@@ -43,7 +40,6 @@ func TestInitPromptsOnlyForMissingSettings(t *testing.T) {
 }
 
 func TestInitAsksAgain(t *testing.T) {
-	clearInitEnvironment(t)
 	var input, want string
 	for _, c := range []struct {
 		question string
@@ -69,7 +65,6 @@ func TestInitAsksAgain(t *testing.T) {
 }
 
 func TestInitValidatesFlagsBeforePrompting(t *testing.T) {
-	clearInitEnvironment(t)
 	for _, flags := range [][]string{
 		{"--algorithm", "ES999"},
 		{"--rsa-bits", "2048"},
@@ -92,7 +87,6 @@ func TestInitValidatesFlagsBeforePrompting(t *testing.T) {
 
 // The printed command must get as far as the failed one, without a terminal.
 func TestInitPrintsRetryCommand(t *testing.T) {
-	clearInitEnvironment(t)
 	t.Setenv("VAULT_TOKEN", "operator-token")
 	vault, redis, dir := "http://"+clitest.ClosedAddr(t), miniredis.RunT(t).Addr(), t.TempDir()
 	screen := signet.RunOnTerminal(t, 100, "typo\nhttps://t\n"+vault+"\n"+redis+"\n", clitest.ExitFailed, "init", "--dir", dir, "--algorithm", "ES384")
@@ -107,7 +101,6 @@ func TestInitPrintsRetryCommand(t *testing.T) {
 
 // The fake Vault fails the test if it receives a write.
 func TestInitChangesNothingUnlessConfirmed(t *testing.T) {
-	clearInitEnvironment(t)
 	t.Setenv("VAULT_TOKEN", "operator-token")
 	t.Setenv("VAULT_NAMESPACE", "team")
 	vault, _ := clitest.FakeVault(t, 0)

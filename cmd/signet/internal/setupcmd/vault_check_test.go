@@ -25,7 +25,6 @@ func configWithVault(address string) string {
 // is unreachable, the command fails (exit code 1) and prints nothing to stdout.
 func TestVaultCheckWithoutVault(t *testing.T) {
 	unreachableURL := "http://" + clitest.ClosedAddr(t)
-	clitest.ClearVaultToken(t)
 	vault, _ := clitest.FakeVault(t, 0) // rejects the token "x"
 	sealedVault, _ := clitest.FakeVault(t, math.MaxInt32)
 	rejectingConfig, unreachableConfig := configWithVault(vault), configWithVault(unreachableURL)
@@ -89,7 +88,6 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 
 // The keeper's host has neither the issuer's credentials nor the replicas' other files.
 func TestVaultCheckOnKeeperHost(t *testing.T) {
-	clitest.ClearVaultToken(t)
 	vault, _ := clitest.FakeVault(t, 0) // rejects the token "x"
 	text := configWithVault(vault) + "keys: {former: {file: former.json, until: 2999-01-01T00:00:00Z}}\n" +
 		"keeper: {vault: {auth: {method: token, token: {file: keeper-token}}}}\n"
