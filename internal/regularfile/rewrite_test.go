@@ -49,3 +49,18 @@ func TestRewrite(t *testing.T) {
 		t.Errorf("%s was replaced with a regular file: %v, %v", os.DevNull, info, err)
 	}
 }
+
+func TestFollowLinksInLinkedDirectory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	err := errors.Join(
+		os.MkdirAll("app/releases/42", 0o700),
+		os.Symlink("app/releases/42", "current"),
+		os.Symlink("../../clients.yaml", "app/releases/42/clients.yaml"),
+	)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := regularfile.FollowLinks("current/clients.yaml"), "app/clients.yaml"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
