@@ -66,6 +66,22 @@ func TestRemoveClientFails(t *testing.T) {
 	}
 }
 
+func TestRemoveClientFromLinkTarget(t *testing.T) {
+	t.Parallel()
+	f := newClientsFixture(t, map[string]string{"other.yaml": "clients: [{id: orders}]"})
+	target := filepath.Join(f.dir, "team.yaml")
+	testutil.WriteFile(t, target, ordersFile)
+	if err := os.Symlink(target, f.file("shop.yaml")); err != nil {
+		t.Fatal(err)
+	}
+	clitest.WantContains(t, runClient(t, clitest.ExitFailed, "remove", "orders", "--yes", "--file", target), "would become active")
+
+	testutil.WriteFile(t, f.file("other.yaml"), "clients: []")
+	f.run(t, clitest.ExitOK, "add pay --audience api --file "+target)
+	f.run(t, clitest.ExitOK, "remove orders --yes --file "+target)
+	wantAbsent(t, f.read(t, "shop.yaml"), "orders")
+}
+
 func TestRemoveClientWithUnreadableNeighbor(t *testing.T) {
 	t.Parallel()
 	f := newClientsFixture(t, map[string]string{"shop.yaml": ordersFile})
