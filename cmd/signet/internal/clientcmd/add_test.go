@@ -28,6 +28,20 @@ func (f clientsFixture) read(t *testing.T, name string) string {
 	return string(testutil.ReadFile(t, f.file(name)))
 }
 
+func TestRelativePathsInLinkedFile(t *testing.T) {
+	t.Parallel()
+	f := newClientsFixture(t, map[string]string{
+		"key.json": `{"keys": [{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`,
+	})
+	target := filepath.Join(f.dir, "team.yaml")
+	testutil.WriteFile(t, target, "clients:\n  - id: pay\n    keys: {file: key.json}\n")
+	if err := os.Symlink(target, f.file("shop.yaml")); err != nil {
+		t.Fatal(err)
+	}
+	f.run(t, clitest.ExitOK, "add orders --audience api")
+	f.run(t, clitest.ExitOK, "secret pay")
+}
+
 func TestAddInConfigDirectory(t *testing.T) {
 	t.Chdir(clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig}))
 	for _, id := range []string{"orders", "shop"} { // the first creates the file
