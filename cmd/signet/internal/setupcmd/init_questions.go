@@ -116,12 +116,8 @@ func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.C
 	return cfg, newFiles, asUsageError(err)
 }
 
-// An invalidSettingError reports a value that the user must correct, as opposed to a
-// failure such as an unreadable file.
-type invalidSettingError struct{ error }
-
 func asUsageError(err error) error {
-	if _, ok := errors.AsType[invalidSettingError](err); ok {
+	if _, ok := errors.AsType[*setup.OptionError](err); ok {
 		return cli.Usagef("%w", err)
 	}
 	return err
@@ -130,15 +126,12 @@ func asUsageError(err error) error {
 // render generates and validates the signet.yaml that belongs at path. It writes no files.
 func (o *initOptions) render(cmd *cobra.Command, path string) (*config.Config, setup.Files, error) {
 	newFiles, err := o.Configuration(cmd.Context())
-	if _, ok := errors.AsType[*setup.OptionError](err); ok {
-		return nil, nil, invalidSettingError{err}
-	}
 	if err != nil {
 		return nil, nil, err
 	}
 	cfg, err := config.Parse(path, newFiles["signet.yaml"])
 	if err != nil {
-		return nil, nil, invalidSettingError{o.attributeToFlags(cmd, err)}
+		return nil, nil, setup.OptionErrorf("%w", o.attributeToFlags(cmd, err))
 	}
 	return cfg, newFiles, nil
 }
@@ -197,7 +190,7 @@ func (o *initOptions) ask(cmd *cobra.Command, s initSetting, path string) error 
 		}
 		*s.value = answer
 		err = o.validateKnown(cmd, path)
-		if _, invalid := errors.AsType[invalidSettingError](err); !invalid {
+		if _, invalid := errors.AsType[*setup.OptionError](err); !invalid {
 			o.answered = append(o.answered, s)
 			return err
 		}
