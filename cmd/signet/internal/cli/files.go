@@ -27,6 +27,13 @@ func openQuietly(c clients.Config) (*clients.Registry, error) {
 	return clients.Open(c)
 }
 
+// Exists reports whether path names a file or directory. It differs from !IsMissing for a
+// name that is too long, as a token often is.
+func Exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
 // IsSameFile reports whether both paths name the same existing file.
 func IsSameFile(a, b string) bool {
 	first, err := os.Stat(a)

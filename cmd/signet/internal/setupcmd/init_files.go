@@ -76,7 +76,7 @@ func (o *initOptions) removeConfiguration(cmd *cobra.Command, path string, newFi
 // or "" if the file already exists.
 func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (secret string, err error) {
 	file := cfg.Clients.File
-	if exists(file) {
+	if cli.Exists(file) {
 		if _, err := cli.ReadClients(cfg); err != nil {
 			return "", cli.MarkViolations(err)
 		}
@@ -92,9 +92,4 @@ func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (
 	}
 	cli.PrintStatus(cmd, "written", "clients", file)
 	return secret, cli.OutputError(cmd.OutOrStdout())
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }

@@ -213,7 +213,7 @@ func (o *initOptions) withRetryCommand(cmd *cobra.Command, err error) error {
 	}
 	hint := "To try again with the same answers, run:\n\n  " + cli.CommandLine(cmd)
 	switch path := filepath.Join(o.Dir, "signet.yaml"); {
-	case exists(path):
+	case cli.Exists(path):
 		hint += "\n\nThe answers are already saved in " + path + ". To change an answer, edit that file."
 	case !o.dryRun && !o.ticket && len(o.missingFlags()) == 0:
 		hint += "\n\nThat command changes Vault without asking for confirmation. To see the plan first, add --dry-run."

@@ -50,7 +50,7 @@ tell, as with a bound token or an unreachable Signet, 2 usage error.`,
 
   signet token check response.json --issuer https://tokens.example.com --url http://127.0.0.1:8080 --scope billing:read`,
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) != 1 || tokencheck.IsCredential(args[0]) && !exists(args[0]) {
+			if len(args) != 1 || tokencheck.IsCredential(args[0]) && !cli.Exists(args[0]) {
 				return cli.Usagef(`give one file that holds the token, or - for standard input, as in: echo "$TOKEN" | signet token check -`)
 			}
 			return nil
@@ -70,12 +70,6 @@ tell, as with a bound token or an unreachable Signet, 2 usage error.`,
 	flags.StringVar(&o.caCert, "ca-cert", "", "PEM file of CAs to trust instead of the system roots")
 	o.format.AddFlags(cmd)
 	return cmd
-}
-
-// exists differs from !cli.IsMissing for a name that is too long, as a token often is.
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }
 
 func (o *checkOptions) validate(cmd *cobra.Command) (err error) {
