@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"signet/admin/keyadmin"
+	"signet/audit"
 	"signet/internal/wait"
 	"signet/signer"
 	"signet/testutil"
@@ -88,6 +89,9 @@ func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 		Shared: f.redis.Shared(),
 		Now:    func() time.Time { return f.now }, Logger: slog.New(slog.NewTextHandler(f.log, nil)),
 		OnWrite: func(s keyadmin.Step) { f.steps = append(f.steps, s) },
+		Emit:    func(audit.Record) {},
+
+		RevokeAtOtherSites: func(context.Context, []string) error { return nil },
 	}
 	f.syncRedis()
 	f.advance(time.Hour)

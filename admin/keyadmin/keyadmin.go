@@ -23,7 +23,6 @@ import (
 
 	"signet/audit"
 	"signet/internal/errmark"
-	"signet/internal/wait"
 	"signet/redisstate"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
@@ -49,18 +48,18 @@ type Config struct {
 	// they describe the replicas' keys. It still reads the kids of a ring that proves to be
 	// theirs, and a revocation still updates the revocation list.
 	OtherVault bool
-	// RevokeAtOtherSites, if set, adds kids to the revocation lists of other sites that share
+	// RevokeAtOtherSites adds kids to the revocation lists of other sites that share
 	// this Vault but have their own Redis. It is called again after the steps in Vault if it
-	// failed or there are more kids.
+	// failed or there are more kids. It is required.
 	RevokeAtOtherSites func(ctx context.Context, kids []string) error
 	// Timeout limits how long the revocation of one ring may take. For other commands, it
 	// limits the wait for each write to become visible. It defaults to one minute.
 	Timeout time.Duration
-	// Pause waits between reads and returns false if ctx is done. It defaults to a real sleep.
+	// Pause waits between reads and returns false if ctx is done. It is required.
 	Pause   func(ctx context.Context, d time.Duration) bool
 	Now     func() time.Time   // the local clock; defaults to time.Now
 	OnWrite func(Step)         // called after each write; required
-	Emit    func(audit.Record) // optional; receives a record for each HS256 kid derivation
+	Emit    func(audit.Record) // receives a record for each HS256 kid derivation; required
 	// Logger logs warnings and the public keys of the versions that are removed. It is
 	// required.
 	Logger *slog.Logger
@@ -102,9 +101,6 @@ type Operator struct {
 // New returns an Operator. It does not send any requests.
 func New(cfg Config) *Operator {
 	cfg.Timeout = cmp.Or(cfg.Timeout, time.Minute)
-	if cfg.Pause == nil {
-		cfg.Pause = wait.Sleep
-	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
@@ -116,13 +112,11 @@ func New(cfg Config) *Operator {
 	}
 	paths := transit.Paths{Mount: cfg.Mount}
 	deriver := transit.Deriver{Vault: cfg.Vault, Paths: paths}
-	if cfg.Emit != nil {
-		var mu sync.Mutex // rings are read concurrently
-		deriver.Emit = func(r audit.Record) {
-			mu.Lock()
-			defer mu.Unlock()
-			cfg.Emit(r)
-		}
+	var mu sync.Mutex // rings are read concurrently
+	deriver.Emit = func(r audit.Record) {
+		mu.Lock()
+		defer mu.Unlock()
+		cfg.Emit(r)
 	}
 	return &Operator{cfg: cfg, replicas: replicas, paths: paths, deriver: deriver, lockOwner: rand.Text()}
 }
