@@ -96,9 +96,12 @@ func (r *reader) read(in *bufio.Reader) error {
 // emit calls r.fn for each token in the entry that was just scanned. The entry starts at
 // the given line.
 func (r *reader) emit(line int) {
-	for token := range r.scanner.tokens() {
-		token.Location = logscan.Location{File: r.path, Line: line + token.record.line}
-		r.stats.Tokens++
-		r.fn(token)
+	for _, record := range r.scanner.records() {
+		for _, token := range record.tokens(r.scanner.ownKIDs) {
+			token.record = record
+			token.Location = logscan.Location{File: r.path, Line: line + record.line}
+			r.stats.Tokens++
+			r.fn(token)
+		}
 	}
 }

@@ -2,7 +2,6 @@ package apilog
 
 import (
 	"bytes"
-	"iter"
 	"slices"
 	"time"
 )
@@ -16,19 +15,6 @@ type record struct {
 	fields [compactToken + 1][]*field
 
 	loggedAt *time.Time // computed on first use
-}
-
-// tokens yields the tokens in the entry that was just scanned.
-func (s *scanner) tokens() iter.Seq[*Token] {
-	return func(yield func(*Token) bool) {
-		for _, r := range s.records() {
-			for _, token := range r.tokens(s.ownKIDs) {
-				if token.record = r; !yield(token) {
-					return
-				}
-			}
-		}
-	}
 }
 
 // records splits the entry into records and assigns each field to the record that contains
