@@ -73,7 +73,7 @@ func claimsOf(token []strictjson.Member) map[claim]bool {
 // include in the error if the setting lists a registered claim, such as iss or sub.
 func claimsSetting(item *strictyaml.Map, remedy string) []claim {
 	var required []claim
-	for path, value := range item.Map("claims").NestedStrings() {
+	item.Map("claims").NestedStrings(func(path []string, value string) {
 		c := claim{strings.Join(path, pathSeparator), value}
 		required = append(required, c)
 		if strings.Contains(value, "*") {
@@ -82,7 +82,7 @@ func claimsSetting(item *strictyaml.Map, remedy string) []claim {
 		if slices.Contains([]string{"iss", "sub", "aud", "exp", "nbf", "iat", "jti"}, path[0]) {
 			item.Reject("claims", path[0]+" is validated separately and cannot be listed here", remedy)
 		}
-	}
+	})
 	slices.SortFunc(required, compareClaims)
 	return required
 }
