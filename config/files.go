@@ -28,10 +28,7 @@ func (c *Config) CheckFiles(sections ...string) error {
 			violations = append(violations, f.at.Finding(finding.Fail, err.Error(), f.remedy))
 		}
 	}
-	if len(sections) > 0 {
-		violations = findingsIn(violations, sections...)
-	}
-	return strictyaml.NewError(c.path, violations)
+	return strictyaml.NewError(c.path, findingsIn(violations, sections...))
 }
 
 // path reads a path setting, resolving it relative to the configuration file's directory.

@@ -107,11 +107,7 @@ func (v *variables) explain(violations []finding.Finding) []finding.Finding {
 // RequireVariables returns a [*strictyaml.Error] if one of the given settings or sections
 // refers to an unset or empty environment variable. Without arguments, it covers all settings.
 func (c *Config) RequireVariables(sections ...string) error {
-	unset := c.variables.unset
-	if len(sections) > 0 {
-		unset = findingsIn(unset, sections...)
-	}
-	return strictyaml.NewError(c.path, unset)
+	return strictyaml.NewError(c.path, findingsIn(c.variables.unset, sections...))
 }
 
 // CheckUnexpanded returns a [*strictyaml.Error] if a setting that accepts {env: NAME}
@@ -119,8 +115,11 @@ func (c *Config) RequireVariables(sections ...string) error {
 // [Config.Warnings].
 func (c *Config) CheckUnexpanded() error { return strictyaml.NewError(c.path, c.variables.unexpanded) }
 
-// findingsIn returns the findings about the given settings or sections.
+// findingsIn returns the findings about the given settings or sections, or all if none is given.
 func findingsIn(all []finding.Finding, sections ...string) (found []finding.Finding) {
+	if len(sections) == 0 {
+		return all
+	}
 	for _, f := range all {
 		contains := func(section string) bool { return f.Where == section || strings.HasPrefix(f.Where, section+".") }
 		if slices.ContainsFunc(sections, contains) {
