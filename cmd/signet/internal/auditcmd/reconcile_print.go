@@ -86,19 +86,15 @@ func writeAdvice(t cli.Table, s *reconcile.Summary, rows []reconcile.Row, idsLis
 }
 
 func writeFindings(t cli.Table, r *reconcile.Result) {
+	listed := map[reconcile.Kind]int{}
 	for i := range r.Findings {
 		f := &r.Findings[i]
+		listed[f.Kind]++
 		t.Row(fmt.Sprintf("%s  %s  %s", cli.UTC(f.Time), f.Kind, strings.Join(findingDetails(f), ", ")))
 		t.Row("  IDs: " + cmp.Or(strings.Join(f.Requests, " "), f.RequestID, cli.None))
 	}
 	for _, kind := range reconcile.Kinds {
-		listedCount := 0
-		for i := range r.Findings {
-			if r.Findings[i].Kind == kind {
-				listedCount++
-			}
-		}
-		if omittedCount := r.Summary.Findings[kind] - listedCount; omittedCount > 0 {
+		if omittedCount := r.Summary.Findings[kind] - listed[kind]; omittedCount > 0 {
 			t.Row(fmt.Sprintf("and %d more %s findings, counted but not listed", omittedCount, kind))
 		}
 	}
