@@ -1,13 +1,17 @@
 package keycache
 
 import (
+	"bytes"
+	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
 	"signet/signer"
 	"signet/testutil"
 	"signet/testutil/acltest"
+	"signet/testutil/realtest"
 	"signet/vaultkeys"
 )
 
@@ -27,5 +31,21 @@ func TestWriteSucceedsIfACLCannotBeKept(t *testing.T) {
 	}
 	if cached, err := read(path); err != nil || len(cached.keys) != 1 {
 		t.Errorf("got %d keys and the error %v, want 1 key", len(cached.keys), err)
+	}
+}
+
+func TestWriteInheritsDefaultACL(t *testing.T) {
+	path := testutil.TempFile(t, "jwks.json", "outdated")
+	if err := os.Chmod(path, 0o640); err != nil {
+		t.Fatal(err)
+	}
+	want := acltest.Encode(os.Getuid()+1, 4)
+	realtest.Need(t, syscall.Setxattr(filepath.Dir(path), "system.posix_acl_default", want, 0) == nil, "a POSIX ACL that names another user")
+	if err := write(path, vaultkeys.KeySet{}); err != nil {
+		t.Fatal(err)
+	}
+	got := make([]byte, len(want))
+	if _, err := syscall.Getxattr(path, acltest.Attribute, got); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("got ACL %x, %v, want %x", got, err, want)
 	}
 }

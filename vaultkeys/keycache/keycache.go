@@ -14,7 +14,6 @@ import (
 	"log/slog"
 	"os"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
@@ -133,18 +132,12 @@ func write(path string, set vaultkeys.KeySet) error {
 	if err != nil {
 		return err
 	}
-	fill := func(out io.Writer) error {
+	// With the systemd unit's PrivateUsers, an ACL that names another user cannot be copied.
+	return regularfile.RewriteWithoutACL(path, func(out io.Writer) error {
 		prefix := bytes.TrimSuffix(body, []byte("}")) // reopen the object to append read_at
 		_, err := fmt.Fprintf(out, `%s,"read_at":%s}`, prefix, readAt)
 		return err
-	}
-	err = regularfile.Rewrite(path, fill)
-	// With the systemd unit's PrivateUsers, an ACL that names another user cannot be kept. The
-	// keys are public, and outdated keys do more harm than a lost ACL.
-	if info, statErr := os.Stat(path); statErr == nil && errors.Is(err, syscall.EINVAL) {
-		return regularfile.Replace(path, func(f *os.File) error { return errors.Join(f.Chmod(info.Mode().Perm()), fill(f)) })
-	}
-	return err
+	})
 }
 
 // outdated reports whether the cached keys are too old to serve. Files written by releases
