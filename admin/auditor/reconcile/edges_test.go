@@ -202,3 +202,20 @@ func TestHashedLogWithoutResultsIsHashed(t *testing.T) {
 		t.Errorf("got error %v, want %v", err, reconcile.ErrHashed)
 	}
 }
+
+// A batch that begins in older records is near the start of the provided ones, whatever the
+// time of its outcome record.
+func TestLateOutcomeOfOlderBatchExcusesNothing(t *testing.T) {
+	for _, outcome := range []audit.Outcome{audit.OutcomeUnknown, audit.OutcomeIssued} {
+		t.Run(string(outcome), func(t *testing.T) {
+			var requestID string
+			w := worldWith(unhashedLog, func(w *world) {
+				e := w.signUndeclared(ring)
+				e.sender, requestID = vaultlogtest.Identity{Accessor: "second login"}, e.requestID
+			})
+			w.recordOutcome(&batch{replica: "r1", items: []audit.Record{{Batch: 1}}, requestID: requestID}, outcome)
+			w.chain("r1").Lines = w.chain("r1").Lines[1:]
+			w.compare(t).wantKinds(t, "an appended record", reconcile.UndeclaredSignature)
+		})
+	}
+}
