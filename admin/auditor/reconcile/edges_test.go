@@ -219,3 +219,78 @@ func TestLateOutcomeOfOlderBatchExcusesNothing(t *testing.T) {
 		})
 	}
 }
+
+// A report without --reconcile skips a hashed log, and would so miss the export.
+func TestLogWithoutSigningRequestsIsNotHashed(t *testing.T) {
+	w := newWorld(unhashedLog)
+	w.start("r1")
+	w.request("read", "transit/export/signing-key/"+ring).responded = false
+	w.advance(time.Minute)
+	w.request("read", "sys/mounts").responded = false
+	cfg := w.config()
+	cfg.RequireUnhashed = true
+	compare(t, cfg, t.TempDir()).wantKinds(t, "an export without a response", reconcile.NotEvaluated)
+}
+
+// Without responses, a hash cannot be told from an input that only looks like one, so it must
+// not turn off the comparison of the readable inputs.
+func TestPartlyHashedLogWithoutResponsesIsCompared(t *testing.T) {
+	for name, first := range map[string]logForm{"hashed first": hashedLog, "unhashed first": unhashedLog} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(first)
+			w.start("r1")
+			for range 2 {
+				w.issueCanary("r1", ring)
+				w.lastEntry().responded = false
+				w.form = !w.form
+			}
+			w.advance(time.Minute)
+			w.request("read", "sys/mounts").responded = false
+			cfg := w.config()
+			cfg.RequireUnhashed = true
+			compare(t, cfg, t.TempDir()).wantKinds(t, name, reconcile.NotEvaluated)
+		})
+	}
+}
+
+// A replica's own login looks like a second one if its record has not arrived yet.
+func TestDerivationAfterRecordsEnd(t *testing.T) {
+	forEachForm(t, func(t *testing.T, form logForm) {
+		w := worldWith(form, noEvent)
+		for _, c := range w.chains {
+			c.Lines = c.Lines[1:]
+		}
+		recordsEnd := w.now
+		w.advance(2 * time.Second)
+		w.derive(macKey, mackeys.Label)
+		w.lastEntry().sender = vaultlogtest.Identity{Accessor: "second login"}
+		cfg := w.config()
+		compare(t, cfg, t.TempDir()).wantKinds(t, "without --until", reconcile.UndeclaredSignature)
+		cfg = w.config()
+		cfg.Until = recordsEnd
+		compare(t, cfg, t.TempDir()).wantKinds(t, "with --until")
+	})
+}
+
+// Only recorded requests are trusted to show an earlier salt, or a forger could invent one.
+func TestSaltChangeBeforeRecordsBegin(t *testing.T) {
+	w := newWorld(hashedLog)
+	w.start("r1")
+	w.issueCanary("r1", ring)
+	w.derive(hmacRing, vaultkeys.KIDLabel)
+	w.lastEntry().sender = admin // as in `signet keys list`
+	w.issueCanary("r1", ring)
+	w.advance(time.Minute)
+	changed, since, olderRecords := len(w.entries), w.now, len(w.chain("r1").Lines)
+	w.issueCanary("r1", ring)
+	w.issueCanary("r1", ring)
+	run := func(since time.Time) *comparison {
+		cfg := w.configWithLogs(t, w.resaltedLog(changed))
+		cfg.Since = since
+		return compare(t, cfg, t.TempDir())
+	}
+	run(time.Time{}).wantKinds(t, "all records", reconcile.NotEvaluated, reconcile.NotEvaluated)
+	w.chain("r1").Lines = w.chain("r1").Lines[olderRecords:]
+	run(time.Time{}).wantKinds(t, "newer records", reconcile.UndeclaredSignature, reconcile.NotEvaluated)
+	run(since).wantKinds(t, "newer records, with --since")
+}
