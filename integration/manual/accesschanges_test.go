@@ -70,7 +70,7 @@ func TestAccessChanges(t *testing.T) {
 	stack.Signet(0).Stop(t)
 	testutil.WriteFile(t, filepath.Join(dir, "rotated"), strings.TrimPrefix(records(), older))
 
-	page := doctest.Read(t, "docs/audit-reference.md")
+	page := doctest.Read(t, "docs/audit-scripts.md")
 	script := page.Code(t, "List changes to access", 0)
 	forHelm := regexp.MustCompile(`(?m)^branch=.*\nextract.*\n`).ReplaceAllLiteralString(script, page.Code(t, "List changes to access", 1))
 	if forHelm == script {
