@@ -197,7 +197,7 @@ func inspectHasNoSideEffects(f *fixture) {
 		if err != nil {
 			f.t.Fatalf("inspecting: %v", err)
 		}
-		wantSameSession(f.t, got, session)
+		wantSameSession(f.t, got.Session, session)
 	}
 	_, err := f.store.Inspect(f.ctx(), tokens[0], client)
 	f.wantCause(err, refresh.CauseReuse)
