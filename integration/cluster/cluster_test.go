@@ -17,8 +17,8 @@ import (
 
 // These constants identify the release that the upgrade test starts from.
 const (
-	previousVersion = "0.12.0"
-	previousCommit  = "f9568a6d"
+	previousVersion = "0.13.0"
+	previousCommit  = "bada4692"
 )
 
 const instructions = "see integration/cluster/doc.go for an example with kind"
