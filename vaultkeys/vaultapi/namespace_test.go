@@ -1,0 +1,79 @@
+package vaultapi_test
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"signet/vaultkeys/vaultapi"
+)
+
+// connectAsTenant returns a connection to the configured namespace with a token from
+// tokenNamespace. Every request but the token's lookup fails with status and message.
+func connectAsTenant(t *testing.T, configured, tokenNamespace string, status int, message string) (conn, *fakeVault) {
+	t.Helper()
+	vault := newFakeVault()
+	vault.interceptor = func(r *http.Request) *http.Response {
+		if strings.HasSuffix(r.URL.Path, lookupPath) {
+			return okResponse(fmt.Sprintf(`{"data":{"namespace_path":%q}}`, tokenNamespace))
+		}
+		return errorResponse(status, message)
+	}
+	return connect(t, vault, vaultapi.Token(staticValue("hvs.tenant")), func(c *vaultapi.Config) { c.Namespace = configured }), vault
+}
+
+func TestHashRequestsGoToTokenNamespace(t *testing.T) {
+	for _, namespace := range []string{"", "admin/", "admin/team/"} {
+		t.Run(namespace, func(t *testing.T) {
+			c, vault := connectAsTenant(t, "admin/team", namespace, http.StatusForbidden, "permission denied")
+			for path, want := range map[string]string{
+				"sys/audit-hash/file": strings.TrimSuffix(namespace, "/"),
+				"sys/audit":           "",
+				"transit/keys/k":      "admin/team",
+			} {
+				_, _ = c.Write(t.Context(), path, nil, nil)
+				if got := vault.requests(path)[0].header.Get("X-Vault-Namespace"); got != want {
+					t.Errorf("%s went to the namespace %q, want %q", path, got, want)
+				}
+			}
+		})
+	}
+}
+
+func TestNamespaceAsCause(t *testing.T) {
+	const denied, hash, key = "permission denied", "sys/audit-hash/file", "transit/keys/k"
+	for _, test := range []struct {
+		name, configured, token, path string
+		status                        int
+		message                       string
+		want                          error
+	}{
+		{"forgotten", "", "org/team/", key, 403, denied, vaultapi.ErrWrongNamespace},
+		{"parent", "org", "org/team/", key, 403, denied, vaultapi.ErrWrongNamespace},
+		{"sibling", "org/team2", "org/team/", key, 403, denied, vaultapi.ErrWrongNamespace},
+		{"own", "/org/team/", "org/team/", key, 403, denied, vaultapi.ErrPermissionDenied},
+		{"child", "org/team", "org/", key, 403, denied, vaultapi.ErrPermissionDenied},
+		{"path prefix", "", "org/", "org/" + key, 403, denied, vaultapi.ErrPermissionDenied},
+		{"outage", "", "org/", key, 500, "internal error", vaultapi.ErrUnavailable},
+		{"devices", "org", "org/", "sys/audit", 403, denied, vaultapi.ErrRootOnly},
+		{"devices with a token from the root namespace", "org", "", "sys/audit", 403, denied, vaultapi.ErrPermissionDenied},
+		{"hash on OpenBao", "org", "org/", hash, 400, "operation only available in root namespace", vaultapi.ErrRootOnly},
+		{"hash on Vault Enterprise", "org", "org/", hash, 404, "unsupported path", vaultapi.ErrRootOnly},
+		{"hash without the policy", "", "admin/", hash, 403, denied, vaultapi.ErrPermissionDenied},
+		{"hash with another device", "admin", "admin/", hash, 400, "unknown audit backend", vaultapi.ErrBadRequest},
+		{"other unsupported path", "org", "org/", key, 404, "unsupported path", vaultapi.ErrBadRequest},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c, _ := connectAsTenant(t, test.configured, test.token, test.status, test.message)
+			_, err := c.Write(t.Context(), test.path, nil, nil)
+			if kind := errors.Unwrap(err); !errors.Is(kind, test.want) || !errors.Is(test.want, kind) {
+				t.Fatalf("got %v (%v), want exactly %v", kind, err, test.want)
+			}
+			if strings.Contains(err.Error(), "VAULT_NAMESPACE") != errors.Is(err, vaultapi.ErrWrongNamespace) {
+				t.Errorf("got %v, want VAULT_NAMESPACE named only if it is the cause", err)
+			}
+		})
+	}
+}
