@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"signet/internal/logsafe"
 	"signet/redisstate"
 	"signet/refresh"
 )
@@ -52,7 +53,20 @@ func (r *Repeater) repeat(ctx context.Context, rev *Revocation) (err error) {
 	case rev.SID != "":
 		_, err = r.Sessions.Revoke(ctx, rev.SID, refresh.Owner{})
 	default:
-		_, err = r.Sessions.RepeatRevokeAll(ctx, rev.Owner, rev.Time, rev.tolerance)
+		err = r.repeatForOwner(ctx, rev)
 	}
 	return err
+}
+
+// repeatForOwner revokes the sessions of every subject that the record could mean. A needless
+// logout does less harm than a revoked session that returns.
+func (r *Repeater) repeatForOwner(ctx context.Context, rev *Revocation) error {
+	subjects, _ := logsafe.Originals(rev.Owner.Subject) // see Plan.Ambiguous
+	for _, subject := range subjects {
+		owner := refresh.Owner{Subject: subject, ClientID: rev.Owner.ClientID}
+		if _, err := r.Sessions.RepeatRevokeAll(ctx, owner, rev.Time, rev.tolerance); err != nil {
+			return err
+		}
+	}
+	return nil
 }
