@@ -63,13 +63,25 @@ func randomClient(random *rand.Rand) map[string]any {
 	some := func(all ...string) []string {
 		return slices.DeleteFunc(all, func(string) bool { return random.IntN(2) == 0 })
 	}
+	someScopes := func() []string { return some("profile", "orders:*", "orders:read:all", "files:*", `files:\*`) }
 	grants, audiences := some(clients.GrantNames()...), some(api, billing+"/", api+"/v2")
 	if len(audiences) == 0 {
 		grants = some("refresh_token")
 	}
 	entry := map[string]any{
 		"grants": grants, "audiences": audiences, "subjects": some("user:*"),
-		"scopes": some("profile", "orders:*", "orders:read:all", "files:*", `files:\*`),
+		"scopes": someScopes(),
+	}
+	if random.IntN(3) > 0 {
+		items := []any{}
+		for _, audience := range audiences {
+			if random.IntN(3) == 0 {
+				items = append(items, audience)
+			} else {
+				items = append(items, map[string]any{"audience": audience, "scopes": someScopes()})
+			}
+		}
+		entry["audiences"] = items
 	}
 	if slices.Contains(grants, "token_exchange") {
 		sources := random.IntN(3)
