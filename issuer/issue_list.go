@@ -31,17 +31,17 @@ type IssueResult struct {
 // cancellation, any tokens that were already signed are recorded as undelivered.
 func (i *Issuer) IssueList(ctx context.Context, caller *Caller, requests []IssueRequest) ([]IssueResult, error) {
 	if err := checkGrant(caller.Client, clients.GrantIssue); err != nil {
-		return nil, i.metrics.reject(string(clients.GrantIssue), err)
+		return nil, i.metrics.reject(ctx, string(clients.GrantIssue), err)
 	}
 	results := i.issueAll(ctx, caller, requests)
 	if errors.Is(ctx.Err(), context.Canceled) {
 		canceled := fmt.Errorf("client canceled the request: %w", context.Cause(ctx))
-		i.discardAll(caller, results, canceled)
+		i.discardAll(ctx, caller, results, canceled)
 		return nil, asError(canceled)
 	}
 	for index := range results {
 		r := &results[index]
-		r.Response, r.Err = i.observe(clients.GrantIssue, r.Response, r.Err)
+		r.Response, r.Err = i.observe(ctx, clients.GrantIssue, r.Response, r.Err)
 	}
 	return results, nil
 }
@@ -78,14 +78,14 @@ func (i *Issuer) issueOne(ctx context.Context, caller *Caller, r IssueRequest) (
 }
 
 // discardAll handles the results of a canceled IssueList call. It records each signed token
-// as undelivered and counts every request as rejected.
-func (i *Issuer) discardAll(caller *Caller, results []IssueResult, cause error) {
+// as undelivered and rejects every request.
+func (i *Issuer) discardAll(ctx context.Context, caller *Caller, results []IssueResult, cause error) {
 	for _, r := range results {
 		err := r.Err
 		if r.Response != nil {
 			i.recordUndelivered(caller, r.Response.token, cause)
 			err = cause
 		}
-		_ = i.metrics.reject(string(clients.GrantIssue), err)
+		_ = i.metrics.reject(ctx, string(clients.GrantIssue), err)
 	}
 }

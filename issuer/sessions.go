@@ -14,10 +14,10 @@ import (
 func (i *Issuer) ListSessions(ctx context.Context, caller *Caller, r refresh.ListRequest) (sessions []refresh.Session, next string, err error) {
 	r.Owner, err = requireOwner(caller.Client, r.Owner)
 	if err != nil {
-		return nil, "", i.metrics.reject("list_sessions", err)
+		return nil, "", i.metrics.reject(ctx, "list_sessions", err)
 	}
 	sessions, next, err = i.cfg.Sessions.List(ctx, r)
-	return sessions, next, i.metrics.reject("list_sessions", err)
+	return sessions, next, i.metrics.reject(ctx, "list_sessions", err)
 }
 
 // RevokeSession revokes a session and its access tokens, and returns the number of sessions
@@ -27,7 +27,7 @@ func (i *Issuer) ListSessions(ctx context.Context, caller *Caller, r refresh.Lis
 func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject string) (n int, err error) {
 	owner, err := permittedOwner(caller.Client, refresh.Owner{Subject: subject})
 	if err != nil {
-		return 0, i.metrics.reject("end_sessions", err)
+		return 0, i.metrics.reject(ctx, "end_sessions", err)
 	}
 	revoked, confirmed, err := i.cfg.Sessions.RevokeOrConfirm(ctx, sid, owner)
 	if revoked {
@@ -41,7 +41,7 @@ func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject
 		r.SID = sid
 		i.recordRevocation(r, err)
 	}
-	return n, i.metrics.reject("end_sessions", err)
+	return n, i.metrics.reject(ctx, "end_sessions", err)
 }
 
 // RevokeSessions revokes all sessions of the given owner, which is a subject, a client, or
@@ -53,7 +53,7 @@ func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject
 func (i *Issuer) RevokeSessions(ctx context.Context, caller *Caller, owner refresh.Owner) (n int, more bool, err error) {
 	owner, err = requireOwner(caller.Client, owner)
 	if err != nil {
-		return 0, false, i.metrics.reject("end_sessions", err)
+		return 0, false, i.metrics.reject(ctx, "end_sessions", err)
 	}
 	n, more, err = i.cfg.Sessions.RevokeAll(ctx, owner)
 	r := caller.Record
@@ -62,7 +62,7 @@ func (i *Issuer) RevokeSessions(ctx context.Context, caller *Caller, owner refre
 	r.Owner = owner.ClientID
 	r.Count = n
 	i.recordRevocation(r, err)
-	return n, more, i.metrics.reject("end_sessions", err)
+	return n, more, i.metrics.reject(ctx, "end_sessions", err)
 }
 
 // permittedOwner restricts o to the client's own sessions, unless the client is allowed to
