@@ -44,12 +44,17 @@ func (r *Report) WriteCSV(out io.Writer) error {
 // apostrophe to any value that a spreadsheet could interpret as a formula
 // (https://owasp.org/www-community/attacks/CSV_Injection), and replaces unprintable
 // characters with \u escapes.
+//
+// In many locales, a spreadsheet splits lines at semicolons, even inside a quoted value, so a
+// cell can also start after each semicolon. It may drop a cell's leading spaces and quotes.
 func Sanitize(value string) string {
 	var b strings.Builder
-	if value != "" && strings.ContainsRune("=+-@", rune(value[0])) {
-		b.WriteByte('\'')
-	}
+	startsCell := true
 	for _, r := range value {
+		if startsCell && strings.ContainsRune("=+-@", r) {
+			b.WriteByte('\'')
+		}
+		startsCell = r == ';' || (startsCell && (r == ' ' || r == '"'))
 		if r != ' ' && !unicode.IsPrint(r) {
 			fmt.Fprintf(&b, "\\u%04x", r)
 			continue
