@@ -122,7 +122,7 @@ func TestSaltChange(t *testing.T) {
 			event: func(w *world) { w.request("update", "sys/audit/file").firstDevice = true },
 			want:  kinds{reconcile.AuditDeviceChanged},
 		},
-		"an additional device is no excuse": {event: oneRequest("update", "sys/audit/second", nil), want: notEvaluated},
+		"an additional device is no excuse": {event: oneRequest("update", "sys/audit/second", map[string]any{"type": "file"}), want: notEvaluated},
 		"a rejected request is no excuse": {
 			event: func(w *world) { w.request("delete", "sys/audit/file").err = "permission denied" },
 			want:  notEvaluated,

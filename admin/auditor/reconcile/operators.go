@@ -23,6 +23,7 @@ type Action struct {
 type Actions struct {
 	Listed  []Action `json:"listed"`   // in chronological order
 	Omitted int      `json:"left_out"` // number of actions beyond maxActions
+	Held    int      `json:"-"`        // number of actions, listed or not, that Vault held for approval
 	// Notes holds those of [Summary.Notes] that summarize the actions, including the omitted
 	// ones.
 	Notes []string `json:"-"`
@@ -46,6 +47,7 @@ type operatorAction struct {
 	principal   vaultlog.Principal
 	description string
 	count       int
+	held        bool
 
 	// Details of the first request that performed the action.
 	requestID string
@@ -56,8 +58,11 @@ type operatorAction struct {
 // add records an operator's request. The description is a verb phrase, such as "imported
 // the key github-app".
 func (o *operatorActions) add(e *vaultlog.Entry, description string) {
+	if e.Held {
+		description = "sent a request to " + e.Path + " that Vault held for approval"
+	}
 	if !e.Duplicate {
-		o.addAction(&operatorAction{principal: e.Principal, description: description, requestID: e.ID, at: e.Time, location: e.Location})
+		o.addAction(&operatorAction{principal: e.Principal, description: description, requestID: e.ID, at: e.Time, location: e.Location, held: e.Held})
 	}
 }
 
@@ -71,6 +76,9 @@ func (o *operatorActions) addAction(action *operatorAction) {
 }
 
 func (o *operatorActions) count(action *operatorAction) {
+	if action.held {
+		o.result.Held++
+	}
 	if all := &o.result; len(all.Listed) < maxActions {
 		all.Listed = append(all.Listed, Action{Time: action.at.UTC(), Principal: action.principal, Description: action.description, RequestID: action.requestID})
 	} else {
