@@ -11,10 +11,10 @@ import (
 )
 
 // IsDenied reports whether err indicates a missing or rejected Vault token, or a token that
-// lacks a permission. Such an error does not imply that the replicas have lost access to
-// Vault, because they have their own credentials.
+// lacks a permission or an approval. Such an error does not imply that the replicas have lost
+// access to Vault, because they have their own credentials.
 func IsDenied(err error) bool {
-	kinds := []error{ErrNoToken, vaultapi.ErrPermissionDenied, vaultapi.ErrTokenInvalid, vaultapi.ErrLoginRejected}
+	kinds := []error{ErrNoToken, vaultapi.ErrPermissionDenied, vaultapi.ErrNeedsApproval, vaultapi.ErrTokenInvalid, vaultapi.ErrLoginRejected}
 	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 }
 
@@ -34,6 +34,9 @@ type Permissions struct{ Read, Write []string }
 // If the token cannot query its capabilities, MissingPermissions returns the denied reads
 // along with the error.
 func (o *Operator) MissingPermissions(ctx context.Context, steps []Step, planErr error) (missing Permissions, err error) {
+	if errors.Is(planErr, vaultapi.ErrWrongNamespace) { // no permission would help
+		return missing, nil
+	}
 	var writes []string
 	for _, step := range steps {
 		if !slices.Contains(writes, step.Path) {

@@ -1,0 +1,69 @@
+package vaultapi_test
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"signet/vaultkeys/vaultapi"
+)
+
+func TestHeldRequestFailsOnce(t *testing.T) {
+	for name, out := range map[string]any{"no data expected": nil, "data expected": &struct{}{}} {
+		t.Run(name, func(t *testing.T) {
+			vault := newFakeVault()
+			vault.intercept(allowedPath, func(*http.Request) *http.Response {
+				return okResponse(`{"request_id":"r","data":null,"wrap_info":{"token":"hvs.pending","accessor":"a","ttl":86400}}`)
+			})
+			_, err := connect(t, vault, appRole(), nil).Write(t.Context(), allowedPath, nil, out)
+			// Callers retry after an outage, and skip optional steps after a denial.
+			if !errors.Is(err, vaultapi.ErrNeedsApproval) || errors.Is(err, vaultapi.ErrUnavailable) || errors.Is(err, vaultapi.ErrPermissionDenied) {
+				t.Fatalf("got %v, want only ErrNeedsApproval", err)
+			}
+			wantNoSecret(t, "the error", err.Error())
+			if n := vault.count(allowedPath); n != 1 {
+				t.Errorf("sent %d requests, want 1", n)
+			}
+		})
+	}
+}
+
+func TestFirstLookupWaitsForLaggingNode(t *testing.T) {
+	for name, test := range map[string]struct {
+		lag      time.Duration
+		wrapping bool
+		want     error
+	}{
+		"brief lag":      {lag: 300 * time.Millisecond},
+		"persistent lag": {lag: time.Hour, want: vaultapi.ErrUnavailable},
+		"wrapping token": {lag: 300 * time.Millisecond, wrapping: true, want: vaultapi.ErrLoginRejected},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				start := time.Now()
+				vault := newFakeVault()
+				vault.grant("hvs.new", time.Hour, time.Hour)
+				vault.interceptor = func(r *http.Request) *http.Response {
+					needsToken := test.wrapping || strings.HasSuffix(r.URL.Path, lookupPath)
+					switch {
+					case needsToken && time.Since(start) < test.lag:
+						return errorResponse(http.StatusPreconditionFailed, "required index state not present")
+					case test.wrapping:
+						return okResponse(`{"data":{"creation_path":"auth/token/create"}}`)
+					}
+					return nil
+				}
+				err := connect(t, vault, vaultapi.Token(staticValue("hvs.new")), nil).read(t)
+				if !errors.Is(err, test.want) || time.Since(start) > 2*time.Second {
+					t.Errorf("got %v after %v, want %v within the request timeout", err, time.Since(start), test.want)
+				}
+				if test.wrapping && vault.count(lookupPath) > 0 {
+					t.Error("the wrapping token was spent")
+				}
+			})
+		})
+	}
+}
