@@ -114,7 +114,7 @@ func TestSecretIDRequestMetadata(t *testing.T) {
 		{Issuer: firstIssuer + "/$(id)"}:    "",
 		{Issuer: firstIssuer + strings.Repeat("/long", 10)}: "",
 	} {
-		_, got, _ := strings.Cut(vaultinit.SecretIDRequest(issuerRole, owner), "/secret-id")
+		_, got, _ := strings.Cut(vaultinit.SecretIDRequest("", issuerRole, owner), "/secret-id")
 		if got != want {
 			t.Errorf("%+v: got %q, want %q", owner, got, want)
 		}

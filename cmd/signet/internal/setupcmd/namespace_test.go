@@ -1,0 +1,69 @@
+package setupcmd
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/alicebob/miniredis/v2"
+
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
+)
+
+func TestTicketsSelectConfiguredNamespace(t *testing.T) {
+	for namespace, word := range map[string]string{"": "", "org/team": "org/team", "a;b": "'a;b'"} {
+		t.Run(namespace, func(t *testing.T) {
+			dir := t.TempDir()
+			t.Setenv("VAULT_NAMESPACE", namespace)
+			script, _ := signet.Run(t, clitest.ExitOK, "init", "--ticket", "--dir", dir,
+				"--issuer", "https://t", "--vault", "https://"+clitest.ClosedAddr(t), "--redis", miniredis.RunT(t).Addr())
+
+			t.Setenv("VAULT_NAMESPACE", "leftover")
+			if again, _ := signet.Run(t, clitest.ExitOK, "vault", "init", "--dry-run", "--config", filepath.Join(dir, "signet.yaml")); again != script {
+				t.Errorf("vault init printed a different script:\n%s", again)
+			}
+			testutil.WriteFile(t, filepath.Join(dir, "credentials", "role_id"), "role")
+			_, request := signet.Run(t, clitest.ExitOK, "init", "--ticket", "--dir", dir, "--for", "replica", "--host", "app2")
+
+			if namespace == "" {
+				if strings.Contains(script, "NAMESPACE") || strings.Contains(request, "-namespace") {
+					t.Errorf("a ticket for the root namespace selects a namespace:\n%s%s", script, request)
+				}
+				return
+			}
+			preamble, _, _ := strings.Cut(script, "\nvault ")
+			clitest.WantContains(t, preamble, "\nexport VAULT_NAMESPACE="+word+"\n", "\nunset BAO_NAMESPACE\n")
+			clitest.WantContains(t, request, " -namespace="+word+" auth/approle/")
+		})
+	}
+}
+
+// configForHandler serves vault, sets an operator's token, and returns the path of a
+// configuration that uses that server.
+func configForHandler(t *testing.T, vault http.Handler) string {
+	t.Helper()
+	server := httptest.NewServer(vault)
+	t.Cleanup(server.Close)
+	t.Setenv("VAULT_TOKEN", "operator-token")
+	return testutil.TempFile(t, "signet.yaml", `issuer: https://tokens.example.com
+vault: {address: "`+server.URL+`", insecure: true, auth: {method: approle, role_id: {file: role_id}, secret_id: {file: secret_id}}}
+rings: [{name: signet-es256}]
+redis: {tls: {}}
+`)
+}
+
+// No policy can help, and a script would act in the root namespace.
+func TestVaultInitNamesForgottenNamespace(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.Handle("/v1/sys/health", clitest.Respond(http.StatusOK, `{}`))
+	mux.Handle("/v1/auth/token/lookup-self", clitest.Respond(http.StatusOK, `{"data":{"namespace_path":"org/team/"}}`))
+	mux.Handle("/", clitest.Respond(http.StatusForbidden, `{"errors":["permission denied"]}`))
+	stdout, stderr := signet.Run(t, clitest.ExitFailed, "vault", "init", "--dry-run", "--config", configForHandler(t, mux))
+	clitest.WantContains(t, stderr, "VAULT_NAMESPACE", `"org/team"`)
+	if stdout != "" || strings.Contains(stderr, "operator.hcl") {
+		t.Errorf("want neither a script nor advice about the policy, got:\n%s%s", stdout, stderr)
+	}
+}

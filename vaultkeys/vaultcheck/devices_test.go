@@ -1,0 +1,42 @@
+package vaultcheck_test
+
+import (
+	"strings"
+	"testing"
+
+	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultcheck"
+)
+
+func TestAuditDeviceNotes(t *testing.T) {
+	for name, test := range map[string]struct {
+		inNamespace  bool
+		err          error
+		options      map[string]string
+		wantNote     string
+		wantFindings int
+	}{
+		"tenant":                           {inNamespace: true, err: vaultapi.ErrRootOnly, wantNote: "confirm that"},
+		"invalid token":                    {inNamespace: true, err: vaultapi.ErrLoginRejected, wantFindings: 1},
+		"invalid token on OpenBao":         {inNamespace: true, err: vaultapi.ErrPermissionDenied, wantFindings: 1},
+		"deployment in the root namespace": {err: vaultapi.ErrRootOnly, wantFindings: 1},
+		"exclude":                          {options: map[string]string{"exclude": `[{"fields":["/response/data"]}]`}, wantNote: "file/ sets exclude"},
+		"filter":                           {options: map[string]string{"filter": "mount_type == kv"}, wantNote: "file/ sets filter"},
+		"complete log":                     {options: map[string]string{"filter": "", "elide_list_responses": "true"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.cfg.InNamespace = test.inNamespace
+			f.operator.fail = map[string]error{"sys/audit": test.err}
+			f.operator.responses["sys/audit"] = map[string]any{"file/": map[string]any{"options": test.options}}
+			report, err := vaultcheck.Run(t.Context(), f.cfg)
+			if err != nil || len(report.Findings) != test.wantFindings {
+				t.Errorf("got findings %v and error %v, want %d findings", report.Findings, err, test.wantFindings)
+			}
+			notes := strings.Join(report.Notes, "\n")
+			if !strings.Contains(notes, test.wantNote) || (test.wantNote == "" && notes != "") {
+				t.Errorf("got notes %q, want %q", notes, test.wantNote)
+			}
+		})
+	}
+}
