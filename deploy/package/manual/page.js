@@ -1,5 +1,6 @@
 
-// This file adds the search box, and marks the current page. The rest works without scripts.
+// This file adds the search box and the copy buttons, and marks the current page. The rest
+// works without scripts.
 
 const [form, query, results] = ["search", "query", "results"].map(id => document.getElementById(id));
 const manualTitle = document.title;
@@ -63,6 +64,30 @@ function showCurrentPage() {
   }
 }
 
+// textToCopy returns a block's text, or only its commands if it shows prompts and output. It omits
+// the last newline, so that pasting a command does not run it.
+function textToCopy({textContent: text}) {
+  if (!text.startsWith("$ ")) return text.trimEnd();
+  return text.match(/(?<=^\$ )(.*\\\n)*.*/gm).join("\n");
+}
+
+// copyButton returns an input element, because the search would index the label of a button.
+function copyButton(code) {
+  const button = create("input", {type: "button", className: "copy", value: "Copy"});
+  button.addEventListener("click", async () => {
+    try {
+      await navigator.clipboard.writeText(textToCopy(code));
+      button.value = "Copied";
+    } catch { // a page that is served over plain HTTP has no clipboard
+      getSelection().selectAllChildren(code);
+      button.value = "Selected";
+    }
+    setTimeout(() => { button.value = "Copy"; }, 2000);
+  });
+  return button;
+}
+
+for (const code of document.querySelectorAll("pre > code")) code.after(copyButton(code));
 form.hidden = false;
 query.addEventListener("input", showResults);
 query.addEventListener("focus", () => { results.hidden = !results.hasChildNodes(); });
