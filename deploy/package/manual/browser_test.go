@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
@@ -20,6 +21,8 @@ import (
 // it. Most patterns name settings and commands, which outlast a page's headings and wording.
 var questions = map[string]string{
 	"Which health check should the load balancer use?":  `(?is)/readyz.*load balancer|load balancer.*/readyz`,
+	"How do I add a new service?":                       `signet client add`,
+	"Why is my token rejected?":                         `signet token check`,
 	"How do I rotate a client secret?":                  `signet client secret`,
 	"What does reconciliation's exit code 1 mean?":      `(?s)\b1\s+not_proven`,
 	"How do I erase a user?":                            `(?is)\beras.*sessions revoke --subject`,
@@ -28,7 +31,7 @@ var questions = map[string]string{
 	"Vault is sealed; what now?":                        `(?i)\bunseal\b.*Vault`,
 	"How do I give the chart Vault's CA?":               `(?s)(/etc/signet/secrets/NAME|ConfigMap).*ca_cert`,
 	"How do I check DPoP in nginx?":                     `proxy_set_header DPoP`,
-	"Can I run without Redis?":                          `(?i)(mode |\n)without Redis|(requires|needs) Redis|Redis is required`,
+	"Can I run without Redis?":                          `(?i)(run |\n)without Redis|(requires|needs) Redis|Redis is required`,
 	"Why does a client receive 429?":                    `(?s)429.*(per_minute|rate_limited)|per_minute.*429`,
 	"How do I add a tenant claim to a service's token?": `own_claims`,
 }
@@ -48,7 +51,7 @@ The alert OrchardBarren fires after a year.
 ## Plums
 Blue ones are sour.
 
-Small ones are sweet.
+Small ones are sweet. Remove them before a rollback.
 
 ## Cherries
 Red ones are sour.
@@ -67,6 +70,16 @@ func (b tab) open(t *testing.T, manual []byte, width int64, fragment string) {
 	if err := chromedp.Do(b.ctx, chromedp.EmulateViewport(width, 800), chromedp.Navigate(address.String())); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// openTree renders a manual from [treeWith], and opens its page.
+func (b tab) openTree(t *testing.T, tree fstest.MapFS) {
+	t.Helper()
+	manual, err := render(tree, "1.2.3", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.open(t, manual, 1280, "docs/tour.md")
 }
 
 // evaluate returns the strings that script yields.
@@ -127,6 +140,8 @@ func TestBrowser(t *testing.T) {
 			"a part of an identifier": {"barren", "rotation-of-crops"},
 			"words in one passage":    {"blue sweet", "cherries"},
 			"the text of a link":      {"stone", "plums"},
+			"a synonym":               {"delete", "plums"},
+			"a verb in two parts":     {"roll it back", "plums"},
 			"no match":                {"<img src=x> quince", ""},
 		} {
 			t.Run(name, func(t *testing.T) {
@@ -135,6 +150,50 @@ func TestBrowser(t *testing.T) {
 					t.Errorf("%s: got %q first, want %q", c.query, got, c.want)
 				}
 			})
+		}
+	})
+
+	t.Run("task pages come first", func(t *testing.T) {
+		tree := treeWith("# Fruit\n\n## Storage\nA cellar, a cellar, a shed. Before 1.2.3, and from 1.2.3 on.\n")
+		for _, rival := range []string{"CHANGELOG.md", "CONTRIBUTING.md", "docs/code.md", "docs/upgrading.md", "docs/upgrading-reference.md", "docs/vault-reference.md"} {
+			// Each rival is shorter than the task page, and so matches better.
+			tree[rival] = &fstest.MapFile{Data: []byte("# Notes\n\n## From 1.2.3\nA cellar, a cellar, in cool and damp houses.\n")}
+		}
+		b.openTree(t, tree)
+		if got := b.search(t, "cellar"); len(got) < 3 || firstLine(got[0]) != "docs/tour.md:storage" || firstLine(got[1]) != "docs/vault-reference.md:from-123" {
+			t.Errorf("got %q, want the task page, the reference, and then the others", got)
+		}
+		if got := b.search(t, "1.2.3"); len(got) < 3 || strings.Contains(strings.Join(got, ""), "docs/tour.md") {
+			t.Errorf("got %q, want the sections that the query names", got)
+		}
+	})
+
+	t.Run("copy buttons", func(t *testing.T) {
+		b.openTree(t, treeWith("# Fruit\n```sh\npick  '<a>'\n\tpeel\n```\n```console\n$ pick \\\n  --all\n3 apples\n$ peel\n```\n"))
+		got := b.evaluate(t, `{
+			const copied = [];
+			navigator.clipboard.writeText = text => copied.push(text);
+			for (const button of document.querySelectorAll(".copy")) button.click();
+			copied;
+		}`)
+		if want := []string{"pick  '<a>'\n\tpeel", "pick \\\n  --all\npeel"}; !slices.Equal(got, want) {
+			t.Errorf("copied %q, want %q", got, want)
+		}
+		got = b.evaluate(t, `{
+			Object.defineProperty(navigator, "clipboard", {value: undefined});
+			document.querySelector(".copy").click();
+			[getSelection().toString().trim()];
+		}`)
+		if want := []string{"pick  '<a>'\n\tpeel"}; !slices.Equal(got, want) {
+			t.Errorf("without a clipboard: selected %q, want %q", got, want)
+		}
+	})
+
+	t.Run("no command is cut off", func(t *testing.T) {
+		b.openTree(t, treeWith("# Fruit\n```sh\npick "+strings.Repeat("a", 500)+"\n```\n"))
+		cut := b.evaluate(t, `[...document.querySelectorAll("html, pre, code")].filter(e => e.scrollWidth > e.clientWidth).map(e => e.tagName)`)
+		if len(cut) > 0 {
+			t.Errorf("the command overflows %s", cut)
 		}
 	})
 

@@ -1,8 +1,9 @@
 // This file ranks the manual's sections for a query. page.js is the user interface.
 "use strict";
 
-const stopWords = new Set(("a about an and are as at be by can could did do does for from has have how i if in into is it its me must my " +
-  "now of on or our s should so t that the their then there this to was we what when where which who why will with would you your").split(" "));
+const stopWords = new Set(("a about an and another any are as at be by can could did do does doesn don for from go goes happen happens has have " +
+  "how i if in into is isn it its make many me mean means much must my now of often on or our s should so t that the their then there " +
+  "this to want was we what when where which who why will with won would you your").split(" "));
 
 // stem removes common English endings, so that "rotate", "rotated" and "rotation" match.
 function stem(word) {
@@ -12,12 +13,28 @@ function stem(word) {
     .replace(/(?<=...)e$/, "").replace(/(?<=..)([a-z])\1$/, "$1");
 }
 
+// synonyms holds groups of words that can stand for one another. The manual uses one term for each
+// thing, which a new reader does not know yet.
+const synonyms = [
+  "add create register onboard", "remove delete", "change edit update switch", "rotate replace renew", "get got obtain receive request",
+  "list show see view", "verify validate check", "revoke invalidate cancel", "reject refuse deny", "enable turn", "move migrate",
+  "install deploy setup", "rollback downgrade", "restore recover", "leak stolen compromise", "unavailable down outage unreachable",
+  "client service app application", "user person employee someone", "replica instance", "token jwt", "tls https ssl",
+  "configuration config setting", "lifetime ttl expire expiry long", "permission policy privilege", "slow latency",
+  "health healthy ready", "retention keep kept", "fail error wrong broken",
+  "throughput performance fast", "memory ram", "kubernetes k8s", "several multiple two", "supported compatibility tested",
+].map(group => group.split(" ").map(stem));
+
+const synonymsOf = word => synonyms.find(group => group.includes(word))?.filter(other => other !== word) ?? [];
+
 const termsOfWord = new Map(); // a cache, because most words recur
 
 // terms returns the stems of the words in text. An identifier such as max_ttl or SignetRedisAway
-// counts both as a whole and as its parts.
+// counts both as a whole and as its parts, and a verb such as "roll it back" counts as its noun.
 function terms(text) {
-  return (text.match(/[\p{L}\d_]+/gu) ?? []).flatMap(word => {
+  text = text.replace(/\b(log|roll|back|set)(?:s|g?ed|[gt]?ing)?((?: \w+){0,2}?) (out|back|up)\b/gi, (phrase, verb, object, particle) =>
+    /^(logout|rollback|backup|setup)$/i.test(verb + particle) ? verb + particle + object : phrase);
+  return (text.match(/\d+(\.\d+)+|[\p{L}\d_]+/gu) ?? []).flatMap(word => {
     if (!termsOfWord.has(word)) {
       const parts = new Set([word, ...word.split(/_|(?<=[a-z]{2})(?=[A-Z])/)].map(part => part.toLowerCase()));
       termsOfWord.set(word, [...parts].filter(part => part && !stopWords.has(part)).map(stem));
@@ -44,6 +61,16 @@ function textOf(element) {
   return element.cells ? [...element.cells].map(cell => cell.textContent).join(" · ") : element.textContent;
 }
 
+// weightOf returns the factor for the score of the section under the given headings. Task pages
+// come first. The changelog, the upgrade notes and the contributors' pages touch on every topic, so
+// they come last, unless no other page matches even half as well.
+function weightOf(headings) {
+  const under = pattern => headings.some(heading => pattern.test(heading.id));
+  if (under(/^(CHANGELOG|CONTRIBUTING|docs\/code|docs\/upgrading-reference)\.md:|^docs\/upgrading\.md:from-/)) return 0.5;
+  if (under(/(-reference|\/commands|\/compatibility|\/metrics|\/README)\.md:/)) return 0.85;
+  return 1;
+}
+
 // readSections divides the pages at their headings. A section's passages are its paragraphs,
 // list items, table rows and code blocks.
 function readSections() {
@@ -58,6 +85,7 @@ function readSections() {
         section = {
           heading: element, page: outline[0] ?? element, passages: [], title: new Bag().add(words), body: new Bag(), links: new Bag(),
           parents: new Bag().add(outline.flatMap(heading => terms(heading.textContent))),
+          weight: weightOf(outline.concat(element)),
         };
         if (outline.length === 0) sections.set(page.parentElement.id, section);
         sections.set(element.id, section);
@@ -96,19 +124,29 @@ class Index {
     const complete = word => [...known.keys()]
       .filter(term => term.startsWith(word) || (term.length >= 4 && word.startsWith(term) && word.length - term.length <= 4))
       .sort((x, y) => known.count(y) - known.count(x))[0];
-    return [...new Set(terms(query).map(word => known.has(word) ? word : complete(word)).filter(Boolean))];
+    const words = new Set(terms(query).map(word => known.has(word) || synonymsOf(word).length > 0 ? word : complete(word)).filter(Boolean));
+    if (words.size > 1) words.delete("signet"); // every page is about it
+    return [...words];
   }
 
-  // rarity returns a term's inverse document frequency.
+  // rarity returns a term's inverse document frequency. The square root keeps one unusual word from
+  // outweighing the rest of a question.
   rarity(word) {
     const n = this.sectionsWith.count(word);
-    return Math.log(1 + (this.sections.length - n + 0.5) / (n + 0.5));
+    return Math.sqrt(Math.log(1 + (this.sections.length - n + 0.5) / (n + 0.5)));
   }
 
   // search returns the sections that have any of the words, best first, each with its best passage.
   search(words) {
     const rarities = words.map(word => this.rarity(word));
-    const bm25 = frequency => words.reduce((sum, word, i) => sum + rarities[i] * (k1 + 1) / (1 + k1 / frequency(word)), 0);
+    // Each word counts once: as itself or, for less, as a synonym.
+    const readings = words.map((word, i) => [
+      [word, rarities[i]],
+      ...synonymsOf(word).map(other => [other, 0.7 * Math.min(rarities[i], this.rarity(other))]),
+    ]);
+    const wanted = new Set(readings.flat().map(([word]) => word));
+    const bm25 = frequency => readings.reduce((sum, choices) =>
+      sum + Math.max(...choices.map(([word, rarity]) => rarity * (k1 + 1) / (1 + k1 / frequency(word)))), 0);
     const normalized = (bag, word, average) => bag.count(word) / (1 - b + b * bag.length / average);
     // Words that are adjacent in both the query and the passage are probably a phrase.
     const phrases = ({sequence}) => words.reduce((sum, word, i) =>
@@ -122,7 +160,12 @@ class Index {
       const subject = word => title.count(word) + links.count(word) + parents.count(word);
       const scores = passages.map(p => phrases(p) + bm25(word => subject(word) + normalized(p.words, word, this.passageLength)));
       const best = Math.max(0, ...scores);
-      return {section, passage: passages[scores.indexOf(best)]?.element, score: score + best};
+      // A heading fits better the less it says beyond the query.
+      const fit = [...title.keys()].filter(word => wanted.has(word)).length / (title.size + 1);
+      // A reader who asks for a section by its headings wants it, whatever its weight.
+      const named = fit >= 0.3 && words.every(word => title.has(word) || parents.has(word));
+      const weight = (named ? 1 : section.weight) * (1 + fit / 4);
+      return {section, passage: passages[scores.indexOf(best)]?.element, score: weight * (score + best)};
     }).sort((x, y) => y.score - x.score);
   }
 }
