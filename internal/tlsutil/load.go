@@ -19,6 +19,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"signet/internal/multidial"
 )
 
 // readFile reads a certificate or key file. The file may be a pipe, as in the shell's
@@ -54,9 +56,11 @@ func LoadCAs(path string) (*x509.CertPool, error) {
 // caFile for each connection, so the file can be replaced without a restart. If the file
 // becomes unreadable or invalid, the function keeps the last valid CAs, unless they have been
 // commented out. If caFile is the empty string, the function uses the system roots.
-func Dialer(dialer *net.Dialer, config *tls.Config, caFile string) (func(ctx context.Context, network, address string) (net.Conn, error), error) {
+func Dialer(dialer multidial.Dialer, config *tls.Config, caFile string) (func(ctx context.Context, network, address string) (net.Conn, error), error) {
 	if caFile == "" {
-		return (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext, nil
+		return func(ctx context.Context, network, address string) (net.Conn, error) {
+			return dialer.DialTLS(ctx, network, address, config)
+		}, nil
 	}
 	pool, err := LoadCAs(caFile)
 	if err != nil {
@@ -73,7 +77,7 @@ func Dialer(dialer *net.Dialer, config *tls.Config, caFile string) (func(ctx con
 		}
 		connConfig := config.Clone()
 		connConfig.RootCAs = lastGood.Load()
-		return (&tls.Dialer{NetDialer: dialer, Config: connConfig}).DialContext(ctx, network, address)
+		return dialer.DialTLS(ctx, network, address, connConfig)
 	}, nil
 }
 

@@ -6,13 +6,14 @@ import (
 	"encoding/pem"
 	"errors"
 	"io/fs"
-	"net"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"signet/internal/multidial"
 	"signet/internal/tlsutil"
 	"signet/testutil"
 	"signet/testutil/redistest"
@@ -56,11 +57,11 @@ func TestDialer(t *testing.T) {
 	defer server.Close()
 
 	caFile := filepath.Join(t.TempDir(), "ca.pem")
-	if _, err := tlsutil.Dialer(&net.Dialer{}, &tls.Config{}, caFile); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := tlsutil.Dialer(multidial.Dialer{Timeout: time.Minute}, &tls.Config{}, caFile); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("missing file: got %v, want %v", err, fs.ErrNotExist)
 	}
 	testutil.WriteFile(t, caFile, testutil.ReadFile(t, otherCerts.CA))
-	dial, err := tlsutil.Dialer(&net.Dialer{}, &tls.Config{}, caFile)
+	dial, err := tlsutil.Dialer(multidial.Dialer{Timeout: time.Minute}, &tls.Config{}, caFile)
 	if err != nil {
 		t.Fatal(err)
 	}
