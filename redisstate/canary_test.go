@@ -38,7 +38,8 @@ func TestCanaryNamesErrorReply(t *testing.T) {
 		"CLUSTERDOWN The cluster is down":                "reports that its cluster is down",
 		"MOVED 1 127.0.0.1:1":                            "is a cluster node, but redis.cluster is not set",
 		"ERR This instance has cluster support disabled": "is not a cluster, but redis.cluster is set",
-		"ERR unknown command 'evalsha'":                  "is rejecting Signet's test write",
+		"ERR unknown command 'evalsha'":                  "lacks a command that Signet needs, and may be a Sentinel, which requires redis.master_name",
+		"ERR scripts are disabled":                       "is rejecting Signet's test write",
 	} {
 		t.Run(reply, func(t *testing.T) {
 			fake := miniredis.RunT(t)

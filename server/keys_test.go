@@ -18,7 +18,7 @@ func TestLoadRemedyForDeniedRedisAccess(t *testing.T) {
 	server.RequireAuth("password")
 	client := redistest.Open(t, redisconn.Config{Addresses: []string{server.Addr()}, Timeout: time.Minute})
 	err := fmt.Errorf("%w: %w", vaultkeys.ErrRevocationListUnavailable, client.Get(t.Context(), "key").Err())
-	if got := new(service).loadRemedy(err); got != redisconn.AccessDeniedRemedy {
-		t.Errorf("got %q, want %q", got, redisconn.AccessDeniedRemedy)
+	if got := new(service).loadRemedy(err); got != redisconn.Remedy(err) {
+		t.Errorf("got %q, want %q", got, redisconn.Remedy(err))
 	}
 }

@@ -22,7 +22,7 @@ func TestDeniedRedisAccessHasRemedy(t *testing.T) {
 	client := redistest.Open(t, redisconn.Config{Addresses: []string{server.Addr()}, Timeout: time.Minute})
 	manager := sessionManager{cfg: &config.Config{}}
 	err := manager.wrapRedisError(client.Get(t.Context(), "key").Err())
-	clitest.WantContains(t, err.Error(), redisconn.AccessDeniedRemedy)
+	clitest.WantContains(t, err.Error(), "check redis.username and redis.password")
 }
 
 func TestTimeoutSuggestsServerWithoutTLS(t *testing.T) {
