@@ -51,7 +51,7 @@ The alert OrchardBarren fires after a year.
 ## Plums
 Blue ones are sour.
 
-Small ones are sweet. Remove them before a rollback.
+Small ones are sweet. Remove them, or roll them back.
 
 ## Cherries
 Red ones are sour.
@@ -141,7 +141,7 @@ func TestBrowser(t *testing.T) {
 			"words in one passage":    {"blue sweet", "cherries"},
 			"the text of a link":      {"stone", "plums"},
 			"a synonym":               {"delete", "plums"},
-			"a verb in two parts":     {"roll it back", "plums"},
+			"a verb in two parts":     {"rollback", "plums"},
 			"no match":                {"<img src=x> quince", ""},
 		} {
 			t.Run(name, func(t *testing.T) {
