@@ -104,9 +104,11 @@ func (x *exposures) checkDevices(ctx context.Context) error {
 }
 
 func (x *exposures) finish(ctx context.Context, notes *notes) {
-	if x.cfg.Vault != nil && x.byID[logRawID] == nil {
+	if x.cfg.Vault == nil {
+		notes.add("Vault was not checked for other audit devices that log secrets in plaintext (log_raw) or for copies of Signet's keys, because no Vault token was provided")
+	} else if x.byID[logRawID] == nil {
 		if err := x.checkDevices(ctx); err != nil {
-			notes.add("could not check Vault for other audit devices that log secrets in plaintext: " + err.Error())
+			notes.add("could not check Vault for other audit devices that log secrets in plaintext (log_raw): " + err.Error())
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(x.byID)) {
