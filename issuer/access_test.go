@@ -10,6 +10,7 @@ import (
 
 	"signet/admin/clientaccess"
 	"signet/clients"
+	"signet/clients/assertion"
 	"signet/issuer"
 	"signet/testutil/realtest"
 )
@@ -23,7 +24,7 @@ func TestAccessViewMatchesIssuer(t *testing.T) {
 	cfg := accessConfig(t, defaultTTL)
 	random := rand.New(rand.NewPCG(1, 2))
 	outcomes := map[string]int{}
-	for range realtest.Cases(300) {
+	for range max(realtest.Cases(300), 80) { // few entries have both users and scopes for an audience
 		h := newHarness(t)
 		// Sessions and subject tokens date from a time when the client was allowed everything.
 		h.setOnlyClient(map[string]any{
@@ -132,7 +133,13 @@ func (h *harness) obtain(grant clients.Grant, audience, scope string, sessions [
 			check(h.Token(ctx, caller, grant, r))
 		}
 		r.Token, r.User = "", h.alice()
-		check(h.Token(ctx, caller, grant, r))
+		response, err := h.Token(ctx, caller, grant, r)
+		check(response, err)
+		// An ID-JAG is accepted only once, so each needs its own digest.
+		r.User.Digest, r.User.Grant = audience+" "+scope, &assertion.UserGrant{Scope: scope, Resources: r.Audience}
+		if _, grantErr := h.Token(ctx, caller, grant, r); (grantErr == nil) != (err == nil) {
+			h.t.Fatalf("audience %s, scope %q: got %v for an ID-JAG, but %v for an ID token", audience, scope, grantErr, err)
+		}
 	}
 	return forWhom
 }
