@@ -22,7 +22,7 @@ tests=(
 	TestDevices TestCompromisedHost TestInsiders TestThirdPartyJWTKey
 	TestLongEveryTokenIsTraced TestLongSnapshotRestore
 	# Features that only OpenBao has
-	TestOpenBaoNamespace TestOpenBaoDeclaredAuditDevice
+	TestOpenBaoNamespace TestOpenBaoTenant TestOpenBaoDeclaredAuditDevice
 	TestOpenBaoConcurrentRevocations TestOpenBaoWriteConflict
 )
 
