@@ -22,7 +22,8 @@ func TestTicketsSelectConfiguredNamespace(t *testing.T) {
 				"--issuer", "https://t", "--vault", "https://"+clitest.ClosedAddr(t), "--redis", miniredis.RunT(t).Addr())
 
 			t.Setenv("VAULT_NAMESPACE", "leftover")
-			if again, _ := signet.Run(t, clitest.ExitOK, "vault", "init", "--dry-run", "--config", filepath.Join(dir, "signet.yaml")); again != script {
+			again, stderr := signet.Run(t, clitest.ExitOK, "vault", "init", "--dry-run", "--config", filepath.Join(dir, "signet.yaml"))
+			if again != script {
 				t.Errorf("vault init printed a different script:\n%s", again)
 			}
 			testutil.WriteFile(t, filepath.Join(dir, "credentials", "role_id"), "role")
@@ -34,6 +35,7 @@ func TestTicketsSelectConfiguredNamespace(t *testing.T) {
 				}
 				return
 			}
+			clitest.WantContains(t, stderr, "ignores VAULT_NAMESPACE", namespace)
 			preamble, _, _ := strings.Cut(script, "\nvault ")
 			clitest.WantContains(t, preamble, "\nexport VAULT_NAMESPACE="+word+"\n", "\nunset BAO_NAMESPACE\n")
 			clitest.WantContains(t, request, " -namespace="+word+" auth/approle/")
