@@ -63,9 +63,15 @@ func TestVaultInitNamesForgottenNamespace(t *testing.T) {
 	mux.Handle("/v1/sys/health", clitest.Respond(http.StatusOK, `{}`))
 	mux.Handle("/v1/auth/token/lookup-self", clitest.Respond(http.StatusOK, `{"data":{"namespace_path":"org/team/"}}`))
 	mux.Handle("/", clitest.Respond(http.StatusForbidden, `{"errors":["permission denied"]}`))
-	stdout, stderr := signet.Run(t, clitest.ExitFailed, "vault", "init", "--dry-run", "--config", configForHandler(t, mux))
+	path := configForHandler(t, mux)
+	stdout, stderr := signet.Run(t, clitest.ExitFailed, "vault", "init", "--dry-run", "--config", path)
 	clitest.WantContains(t, stderr, "VAULT_NAMESPACE", `"org/team"`)
 	if stdout != "" || strings.Contains(stderr, "operator.hcl") {
 		t.Errorf("want neither a script nor advice about the policy, got:\n%s%s", stdout, stderr)
 	}
+
+	// With a configured namespace, the script is right whatever the token's namespace.
+	testutil.WriteFile(t, path, strings.Replace(string(testutil.ReadFile(t, path)), "vault: {", "vault: {namespace: org/other, ", 1))
+	stdout, _ = signet.Run(t, clitest.ExitFailed, "vault", "init", "--dry-run", "--config", path)
+	clitest.WantContains(t, stdout, "\nexport VAULT_NAMESPACE=org/other\n")
 }
