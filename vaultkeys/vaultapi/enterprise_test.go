@@ -31,6 +31,29 @@ func TestHeldRequestFailsOnce(t *testing.T) {
 	}
 }
 
+func TestRequestHeldWithoutWrappingToken(t *testing.T) {
+	const empty = `{"request_id":"r","data":null,"wrap_info":null,"warnings":null,"auth":null}`
+	for _, test := range []struct {
+		path, body string
+		want       error
+	}{
+		{"transit/keys/k/rotate", empty, vaultapi.ErrNeedsApproval},
+		{"transit/keys/k/config", empty, vaultapi.ErrNeedsApproval},
+		{"transit/keys/k/trim", empty, vaultapi.ErrNeedsApproval},
+		{"auth/approle/role/r/secret-id-accessor/destroy", empty, vaultapi.ErrNeedsApproval},
+		{"auth/token/revoke-accessor", empty, vaultapi.ErrNeedsApproval},
+		{"auth/token/revoke-accessor", `{"data":null,"warnings":["No token found with this accessor"]}`, nil},
+		{"transit/keys/k/config", `{"data":{"latest_version":2}}`, nil},
+		{"auth/jwt/role/r", empty, nil},
+	} {
+		vault := newFakeVault()
+		vault.intercept(test.path, func(*http.Request) *http.Response { return okResponse(test.body) })
+		if _, err := connect(t, vault, appRole(), nil).Write(t.Context(), test.path, nil, nil); !errors.Is(err, test.want) {
+			t.Errorf("%s with the response %s: got %v, want %v", test.path, test.body, err, test.want)
+		}
+	}
+}
+
 func TestFirstLookupWaitsForLaggingNode(t *testing.T) {
 	for name, test := range map[string]struct {
 		lag      time.Duration
