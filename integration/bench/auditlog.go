@@ -71,6 +71,7 @@ redis: {insecure: true}
 			records.write(record)
 			r.Signatures++
 		}
+		b.CorrelationID = audit.FormatHead(records.head)
 		if err := log.Write(b); err != nil {
 			return nil, "", fmt.Errorf("writing the audit log: %w", err)
 		}
@@ -110,16 +111,19 @@ func tokenRecord(now time.Time, jti, input string) audit.Record {
 // A recordWriter writes hash-chained issuance records, like Signet's journal.
 type recordWriter struct {
 	out  *bufio.Writer
-	seq  uint64 // sequence number of the last record
-	head string // hash of the last record
-	line []byte // reused buffer
+	seq  uint64     // sequence number of the last record
+	head audit.Hash // hash of the last record
+	line []byte     // reused buffer
 }
 
 // write appends r. Any error is reported by the next call to out.Flush.
 func (w *recordWriter) write(r audit.Record) {
 	w.seq++
-	r.V, r.Seq, r.Replica, r.Prev = audit.Version, w.seq, "signet-1", w.head
+	r.V, r.Seq, r.Replica = audit.Version, w.seq, "signet-1"
+	if w.seq > 1 {
+		r.Prev = w.head.String()
+	}
 	w.line = r.Append(w.line[:0])
-	w.head = audit.Hash(sha256.Sum256(w.line)).String()
+	w.head = sha256.Sum256(w.line)
 	_, _ = w.out.Write(append(w.line, '\n'))
 }
