@@ -8,8 +8,8 @@ import (
 )
 
 func TestExcludedFields(t *testing.T) {
-	setMinimum := func(w *world, version int) *entry {
-		return w.configure(map[string]any{"min_decryption_version": version}, keyState{minDecryption: version, minEncryption: 3})
+	setMinimum := func(w *world, version int) {
+		w.configure(map[string]any{"min_decryption_version": version}, keyState{minDecryption: version, minEncryption: 3})
 	}
 	revive := func(w *world) {
 		setMinimum(w, 3)
