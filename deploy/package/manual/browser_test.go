@@ -57,6 +57,15 @@ Small ones are sweet. Remove them, or roll them back.
 Red ones are sour.
 
 Blue ones are sweet. See [stone fruit](#plums).
+
+## Figs
+Need [water](#dates) and sun.
+
+## Limes
+Need water and sun.
+
+## Dates
+The login is at the gate.
 `
 
 // A tab is the browser's only tab.
@@ -142,6 +151,9 @@ func TestBrowser(t *testing.T) {
 			"the text of a link":      {"stone", "plums"},
 			"a synonym":               {"delete", "plums"},
 			"a verb in two parts":     {"rollback", "plums"},
+			"signing in":              {"sign a user in", "dates"},
+			"signing something":       {"sign tokens in", ""},
+			"a cross-reference":       {"sun and water", "limes"},
 			"no match":                {"<img src=x> quince", ""},
 		} {
 			t.Run(name, func(t *testing.T) {
@@ -165,6 +177,17 @@ func TestBrowser(t *testing.T) {
 		}
 		if got := b.search(t, "1.2.3"); len(got) < 3 || strings.Contains(strings.Join(got, ""), "docs/tour.md") {
 			t.Errorf("got %q, want the sections that the query names", got)
+		}
+	})
+
+	t.Run("special cases follow task pages", func(t *testing.T) {
+		tree := treeWith("# Fruit\n\n## Storage\nA cellar, in cool and damp stone houses.\n")
+		for _, rival := range []string{"docs/operations.md", "docs/recipes/dpop.md"} {
+			tree[rival] = &fstest.MapFile{Data: []byte("# Notes\n\n## Jars\nA cellar, in cool and damp houses.\n")}
+		}
+		b.openTree(t, tree)
+		if got := b.search(t, "cellar"); len(got) < 3 || firstLine(got[0]) != "docs/tour.md:storage" {
+			t.Errorf("got %q, want the task page, and then the runbook and the guide", got)
 		}
 	})
 

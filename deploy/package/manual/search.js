@@ -1,9 +1,11 @@
 // This file ranks the manual's sections for a query. page.js is the user interface.
 "use strict";
 
-const stopWords = new Set(("a about an and another any are as at be by can could did do does doesn don for from go goes happen happens has have " +
-  "how i if in into is isn it its make many me mean means much must my now of often on or our s should so t that the their then there " +
-  "this to want was we what when where which who why will with won would you your").split(" "));
+const stopWords = new Set((
+  "a about also am an and another any anyone anything are as at be been but by can could did do does doesn don each every " +
+  "everything for from go goes had happen happens has have here how i if in instead into is isn it its just make many me mean " +
+  "means much must my now of on only or our s should so some something still t than that the their them then there these " +
+  "they this those to too us very want was we were what when where whether which while who why will with won would you your").split(" "));
 
 // stem removes common English endings, so that "rotate", "rotated" and "rotation" match.
 function stem(word) {
@@ -32,6 +34,8 @@ const termsOfWord = new Map(); // a cache, because most words recur
 // terms returns the stems of the words in text. An identifier such as max_ttl or SignetRedisAway
 // counts both as a whole and as its parts, and a verb such as "roll it back" counts as its noun.
 function terms(text) {
+  // Only a person can stand inside "sign a user in", because "sign tokens in Vault" is not a login.
+  text = text.replace(/\b(?:log|sign)(?:s|g?ed|g?ing)?((?: (?:a|the|all|my))? (?:users?|them|people|someone|everyone))?[ -](in|out)\b/gi, "log$2$1");
   text = text.replace(/\b(log|roll|back|set)(?:s|g?ed|[gt]?ing)?((?: \w+){0,2}?) (out|back|up)\b/gi, (phrase, verb, object, particle) =>
     /^(logout|rollback|backup|setup)$/i.test(verb + particle) ? verb + particle + object : phrase);
   return (text.match(/\d+(\.\d+)+|[\p{L}\d_]+/gu) ?? []).flatMap(word => {
@@ -53,6 +57,12 @@ class Bag extends Map {
     return this;
   }
 
+  // discount makes words that were added count only half.
+  discount(words) {
+    for (const word of words) if (this.count(word) >= 1) this.set(word, this.count(word) - 0.5);
+    return this;
+  }
+
   count(word) { return this.get(word) ?? 0; }
 }
 
@@ -68,6 +78,8 @@ function weightOf(headings) {
   const under = pattern => headings.some(heading => pattern.test(heading.id));
   if (under(/^(CHANGELOG|CONTRIBUTING|docs\/code|docs\/upgrading-reference)\.md:|^docs\/upgrading\.md:from-/)) return 0.5;
   if (under(/(-reference|\/commands|\/compatibility|\/metrics|\/README)\.md:/)) return 0.85;
+  // Runbooks and guides each cover a special case. Gateways are a usual way to verify tokens.
+  if (under(/^docs\/(operations\.md:|recipes\/(?!gateways))/)) return 0.85;
   return 1;
 }
 
@@ -91,8 +103,10 @@ function readSections() {
         sections.set(element.id, section);
         outline.push(element);
       } else if (section) {
-        section.passages.push({element, words: new Bag().add(words), sequence: ` ${words.join(" ")} `});
-        if (!element.parentElement.closest("li")) section.body.add(words);
+        // A cross-reference names a topic that another section explains.
+        const linked = [...element.querySelectorAll("a[href^='#']")].flatMap(link => terms(link.textContent));
+        section.passages.push({element, words: new Bag().add(words).discount(linked), sequence: ` ${words.join(" ")} `});
+        if (!element.parentElement.closest("li")) section.body.add(words).discount(linked);
       }
     }
   }
