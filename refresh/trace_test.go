@@ -141,3 +141,33 @@ func TestBackgroundReadCountsOnlyWhenAwaited(t *testing.T) {
 		t.Errorf("waited %v for Check and %v in all (%v), want both steps to count", checked, committed, err)
 	}
 }
+
+// A lateHangUp is a context that is canceled right after it is first checked.
+type lateHangUp struct {
+	context.Context //nolint:containedctx // the parent of this context
+
+	cancel context.CancelFunc
+}
+
+func (c lateHangUp) Err() error {
+	defer c.cancel()
+	return c.Context.Err()
+}
+
+func TestHangUpBeforeRotationKeepsToken(t *testing.T) {
+	t.Parallel()
+	store := refreshtest.New(refresh.Config{Redis: dial(t, redistest.Start(t)), Keys: refreshtest.NewKeys(), Timeout: time.Minute})
+	token, _ := mustCreate(t, store)
+	attempt, err := store.Check(t.Context(), token, "login", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	if _, _, err := store.Commit(lateHangUp{ctx, cancel}, attempt); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want the commit to be canceled", err)
+	}
+	if _, err := refreshOnce(t, store, token); err != nil {
+		t.Errorf("the token was consumed: %v", err)
+	}
+}
