@@ -119,10 +119,7 @@ func rechain(lines []string, renumber bool) {
 }
 
 // A witness lists r1's records as the auditor understood them.
-type witness struct {
-	records   []string
-	uncertain bool // see [records.Problem]
-}
+type witness struct{ records []string }
 
 func (w *witness) Observe(reader *logmerge.Reader) {
 	if r := reader.Record(); r != nil && string(r.Replica) == "r1" {
@@ -132,7 +129,7 @@ func (w *witness) Observe(reader *logmerge.Reader) {
 }
 
 func (w *witness) Reset()                                 { w.records = nil }
-func (w *witness) Problem(p records.Problem)              { w.uncertain = w.uncertain || p.Uncertain }
+func (*witness) Problem(records.Problem)                  {}
 func (*witness) Finish(*vaultlog.Stats, *records.Summary) {}
 
 // From the first outcome of the period to its last head, no record can be changed or removed.

@@ -1,0 +1,72 @@
+package records
+
+import "signet/admin/auditor/logscan"
+
+// doubtOrder adds a doubt if the segment that was read first, which alone may lack its
+// predecessor, is not the oldest. Moving the records after a gap to the front would otherwise
+// hide the gap.
+func (rep *replicaChains) doubtOrder(first recordRef) {
+	for s := range rep.segments {
+		if s.first.at.Before(first.at) {
+			rep.reader.addDoubt(Problem{
+				Location:    first.location,
+				Description: rep.OlderRecordsNote + ", although others have an earlier time, so records are missing or the clock was set back; provide the older records",
+				Replica:     rep.Name,
+				Seq:         first.seq,
+				Time:        first.at,
+			})
+			return
+		}
+	}
+}
+
+const maxSecondOutcomes = 10_000
+
+// secondOutcomes holds the outcome records that were skipped, because their batch already had one.
+type secondOutcomes struct {
+	kept     []secondOutcome
+	overflow logscan.Span // of those beyond maxSecondOutcomes
+}
+
+type secondOutcome struct {
+	link  Link
+	doubt Problem
+}
+
+func (s *secondOutcomes) add(r *Record) {
+	if len(s.kept) >= maxSecondOutcomes {
+		s.overflow.Widen(r.Time)
+		return
+	}
+	s.kept = append(s.kept, secondOutcome{r.Link, Problem{
+		Location:    r.Location,
+		Description: "another record has already given the outcome of this batch, so its tokens may be miscounted",
+		Replica:     string(r.Replica),
+		Seq:         r.Seq,
+		Time:        r.Time,
+	}})
+}
+
+// doubtOutcomes adds a doubt for each skipped outcome that is authentic, unless the replica has
+// only one unbroken chain. Otherwise a record beside the chain could override one in it.
+func (r *Reader) doubtOutcomes() {
+	kept := r.secondOutcomes.kept
+	for i := range kept {
+		if kept[i].link.mayBeVouched() && len(r.replicas[kept[i].doubt.Replica].segments) > 1 {
+			r.addDoubt(kept[i].doubt)
+		}
+	}
+	if span := r.secondOutcomes.overflow; !span.To.IsZero() {
+		r.addDoubt(Problem{
+			Location:    kept[len(kept)-1].doubt.Location,
+			Description: "too many batches after this record have a second outcome to check them, so their tokens may be miscounted",
+			First:       span.From,
+			Time:        span.To,
+		})
+	}
+}
+
+func (r *Reader) addDoubt(p Problem) {
+	p.Kind = DamagedLog
+	r.summary.Doubts = append(r.summary.Doubts, p)
+}
