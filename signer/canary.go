@@ -26,30 +26,20 @@ type CanaryConfig struct {
 	// those for canaries.
 	RecordCount func() int64
 	// Rings names the key rings to probe.
-	Rings []string
-	// Interval is the maximum delay between writing an issuance record and sending the next
-	// canary. It defaults to 10s. Each canary anchors all earlier records by putting their
-	// hash into Vault's audit log, which makes the records tamper-evident.
-	//
-	// Without new records, a healthy ring is probed every 45s. A failing ring is probed
-	// about once per second.
-	Interval   time.Duration
-	Timeout    time.Duration         // per canary; defaults to 2s
-	Now        func() time.Time      // defaults to time.Now
+	Rings      []string
 	Logger     *slog.Logger          // defaults to slog.Default()
 	Registerer prometheus.Registerer // optional
 }
 
-func (c *CanaryConfig) defaults() {
-	c.Interval = cmp.Or(c.Interval, 10*time.Second)
-	c.Timeout = cmp.Or(c.Timeout, 2*time.Second)
-	c.Logger = cmp.Or(c.Logger, slog.Default())
-	if c.Now == nil {
-		c.Now = time.Now
-	}
-}
-
 const (
+	// probeInterval is the maximum delay between writing an issuance record and sending the
+	// next canary. Each canary anchors all earlier records by putting their hash into Vault's
+	// audit log, which makes the records tamper-evident.
+	//
+	// Without new records, a healthy ring is probed every 45s. A failing ring is probed
+	// about once per second.
+	probeInterval = 10 * time.Second
+	probeTimeout  = 2 * time.Second
 	// maxIdle is the maximum time between probes of a ring.
 	maxIdle = 45 * time.Second
 	// maxParallel limits concurrent probes, so that Vault has capacity left for other work.
@@ -93,7 +83,7 @@ var _ Breaker = (*Canary)(nil)
 
 // NewCanary returns a Canary. Call [Canary.Run] to start probing.
 func NewCanary(cfg CanaryConfig) *Canary {
-	cfg.defaults()
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	factory := promauto.With(cfg.Registerer)
 	c := &Canary{
 		cfg: cfg, rings: make(map[string]*ringHealth, len(cfg.Rings)), running: make(chan struct{}, maxParallel),
@@ -173,7 +163,7 @@ func (c *Canary) watch(ctx context.Context, ring string) {
 	var lastProbe time.Time // when the last probe started
 	suspect := true
 	for {
-		now := c.cfg.Now()
+		now := time.Now()
 		if suspect || c.due(now, lastProbe) {
 			lastProbe = now
 			err := c.probe(ctx, ring)
@@ -188,9 +178,9 @@ func (c *Canary) watch(ctx context.Context, ring string) {
 			c.lastSuccess.WithLabelValues(ring).Set(float64(now.Unix()))
 		}
 		// Probe a failing ring more often, to detect recovery quickly.
-		pause := c.cfg.Interval
+		pause := probeInterval
 		if c.Err(ring) != nil {
-			pause = min(time.Second, c.cfg.Interval)
+			pause = time.Second
 		}
 		select {
 		case <-ctx.Done():
@@ -204,9 +194,9 @@ func (c *Canary) watch(ctx context.Context, ring string) {
 
 // due reports whether a healthy ring, last probed at lastProbe, needs another probe.
 func (c *Canary) due(now, lastProbe time.Time) bool {
-	// The next call may be a full Interval away, so probe now if maxIdle would elapse
+	// The next call may be a full probeInterval away, so probe now if maxIdle would elapse
 	// first.
-	if now.Sub(lastProbe) > maxIdle-c.cfg.Interval {
+	if now.Sub(lastProbe) > maxIdle-probeInterval {
 		return true
 	}
 	// Otherwise, probe only if there are new records to anchor in Vault's audit log. A
@@ -242,7 +232,7 @@ func (c *Canary) probe(ctx context.Context, ring string) error {
 
 // try signs and verifies one canary.
 func (c *Canary) try(ctx context.Context, ring string) error {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	key, err := selectKey(ctx, c.cfg.Keys, ring)
 	if err != nil {
@@ -306,6 +296,6 @@ func (c *Canary) record(ctx context.Context, ring string, err error) {
 		return
 	}
 	c.up.WithLabelValues(ring).Set(1)
-	c.lastSuccess.WithLabelValues(ring).Set(float64(c.cfg.Now().Unix()))
+	c.lastSuccess.WithLabelValues(ring).Set(float64(time.Now().Unix()))
 	c.results.WithLabelValues(ring, "ok").Inc()
 }

@@ -33,7 +33,7 @@ func canaryRecords(fake *signertest.Fake) func() int64 {
 func startCanary(t *testing.T, fake *signertest.Fake, log *bytes.Buffer, registry prometheus.Registerer, rings ...string) *signer.Canary {
 	t.Helper()
 	c := signer.NewCanary(signer.CanaryConfig{
-		Keys: fake, Backend: fake, RecordCount: canaryRecords(fake), Rings: rings, Interval: 10 * time.Second,
+		Keys: fake, Backend: fake, RecordCount: canaryRecords(fake), Rings: rings,
 		Logger: slog.New(slog.NewTextHandler(log, nil)), Registerer: registry,
 	})
 	if status := c.Status(); len(status) != 0 {
