@@ -29,16 +29,18 @@ type secondOutcomes struct {
 }
 
 type secondOutcome struct {
-	link  Link
-	doubt Problem
+	link   Link
+	newest bool // when it was read, its hash covered all records of the replica
+	doubt  Problem
 }
 
-func (s *secondOutcomes) add(r *Record) {
+func (s *secondOutcomes) add(rep *replicaChains, r *Record) {
 	if len(s.kept) >= maxSecondOutcomes {
 		s.overflow.Widen(r.Time)
 		return
 	}
-	s.kept = append(s.kept, secondOutcome{r.Link, Problem{
+	newest := len(rep.segments) == 1 && rep.current.hashes.raw == r.Hash
+	s.kept = append(s.kept, secondOutcome{r.Link, newest, Problem{
 		Location:    r.Location,
 		Description: "another record has already given the outcome of this batch, so its tokens may be miscounted",
 		Replica:     string(r.Replica),
@@ -47,12 +49,12 @@ func (s *secondOutcomes) add(r *Record) {
 	}})
 }
 
-// doubtOutcomes adds a doubt for each skipped outcome that is authentic, unless the replica has
-// only one unbroken chain. Otherwise a record beside the chain could override one in it.
+// doubtOutcomes adds a doubt for each skipped outcome that is authentic, unless its hash covers
+// the first outcome. Otherwise a record beside the chain, or at its end, could override one in it.
 func (r *Reader) doubtOutcomes() {
 	kept := r.secondOutcomes.kept
 	for i := range kept {
-		if kept[i].link.mayBeVouched() && len(r.replicas[kept[i].doubt.Replica].segments) > 1 {
+		if kept[i].link.mayBeVouched() && !kept[i].newest {
 			r.addDoubt(kept[i].doubt)
 		}
 	}
