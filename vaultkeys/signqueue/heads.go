@@ -1,0 +1,51 @@
+package signqueue
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"signet/vaultkeys/vaultapi"
+)
+
+// A headPause is a time during which requests carry no head, because a proxy rejects the
+// X-Correlation-Id header. That gives a proxy no new power, since it could remove the header.
+type headPause struct{ since, until time.Time }
+
+// extended returns the pause that follows p, which may be nil, after a rejection. The first is
+// short, because the rejection may have had another cause. Later ones grow, because each attempt
+// with a head leaves a failure in the records.
+func (p *headPause) extended(now time.Time) *headPause {
+	since := now
+	if p != nil {
+		since = p.since
+	}
+	return &headPause{since: since, until: now.Add(time.Minute + now.Sub(since))}
+}
+
+// sendBatch is like tryBatch, but tries again without the head if a proxy rejects the request.
+func (q *Queue) sendBatch(ctx context.Context, l *lane, items []*item) error {
+	pause := q.headPause.Load()
+	if pause != nil && time.Now().Before(pause.until) {
+		return q.tryBatch(ctx, l, items, false)
+	}
+	err := q.tryBatch(ctx, l, items, true)
+	if err == nil && pause != nil {
+		q.headPause.CompareAndSwap(pause, nil)
+	}
+	if !rejectedByProxy(err) {
+		return err
+	}
+	err = q.tryBatch(ctx, l, items, false)
+	if next := pause.extended(time.Now()); err == nil && q.headPause.CompareAndSwap(pause, next) {
+		q.cfg.Logger.Warn("signing without heads, which weakens reconciliation, because a proxy in front of Vault seems to reject X-Correlation-Id; "+
+			"have the proxy pass that header", "until", next.until)
+	}
+	return err
+}
+
+// rejectedByProxy reports whether err is a 4xx response that did not come from Vault.
+func rejectedByProxy(err error) bool {
+	vaultErr, ok := errors.AsType[*vaultapi.Error](err)
+	return ok && vaultErr.Status/100 == 4 && errors.Is(err, vaultapi.ErrMalformed)
+}

@@ -1,0 +1,81 @@
+package signqueue_test
+
+import (
+	"encoding/json"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/audit"
+	"signet/testutil"
+	"signet/vaultkeys/signqueue"
+	"signet/vaultkeys/vaultapi"
+)
+
+func TestProxyThatRejectsHeadsDoesNotStopSigning(t *testing.T) {
+	for name, test := range map[string]struct {
+		status  int
+		body    string
+		rejects string // "h" is a request with a head, and "-" one without
+		want    string // the requests for two tokens
+		signs   bool
+	}{
+		"invalid header":      {status: 400, rejects: "h", want: "h--", signs: true},
+		"forbidden header":    {status: 403, rejects: "h", want: "h--", signs: true},
+		"everything rejected": {status: 403, rejects: "h-", want: "h-h-"},
+		"outage":              {status: 502, rejects: "h", want: "hh"},
+		"empty response":      {status: 200, rejects: "h", want: "hh"},
+		"rejected by Vault":   {status: 400, body: `{"errors":["no"]}`, rejects: "h", want: "hh"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, key := newSpyWithKey()
+			var requests, log testutil.LogBuffer
+			proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				path := strings.TrimPrefix(r.URL.Path, "/v1/")
+				in, data := map[string]any{}, map[string]any{}
+				if strings.HasPrefix(path, "transit/") {
+					kind := "-"
+					if r.Header["X-Correlation-Id"] != nil {
+						kind = "h"
+					}
+					_, _ = requests.Write([]byte(kind))
+					if strings.Contains(test.rejects, kind) {
+						http.Error(w, test.body, test.status)
+						return
+					}
+					_ = json.NewDecoder(r.Body).Decode(&in)
+					_, _ = s.Write(r.Context(), path, in, &data) // the test checks the outcome
+				}
+				_ = json.NewEncoder(w).Encode(map[string]any{"data": data})
+			}))
+			defer proxy.Close()
+			conn, err := vaultapi.New(vaultapi.Config{
+				Address: proxy.URL, Timeout: time.Minute, Logger: slog.New(slog.DiscardHandler),
+				Credentials: vaultapi.Token(func() (string, error) { return "token", nil }),
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			q, d := newQueueWithJournal(t, s, func(c *signqueue.Config) {
+				oneAtATime(c)
+				c.Vault, c.Timeout, c.Logger = conn, time.Minute, slog.New(slog.NewTextHandler(&log, nil))
+			})
+			for _, id := range []string{"a", "b"} {
+				if _, err := q.Sign(t.Context(), tokenRequest(key, id)); (err == nil) != test.signs {
+					t.Errorf("token %s: got error %v, want success: %t", id, err, test.signs)
+				}
+			}
+			closeQueue(t, q)
+
+			if got, intents := requests.String(), len(d.records(t, audit.EventToken)); got != test.want || intents != len(got) {
+				t.Errorf("got requests %q and %d intent records, want %q and one record each", got, intents, test.want)
+			}
+			if warned := strings.Contains(log.String(), "X-Correlation-Id"); warned != test.signs {
+				t.Errorf("warned about the header: got %t, want %t", warned, test.signs)
+			}
+		})
+	}
+}
