@@ -90,3 +90,19 @@ func TestFirstLookupWaitsForLaggingNode(t *testing.T) {
 		})
 	}
 }
+
+// Commands allow a request more time than they wait for their first response.
+func TestPersistentLagIsReportedBeforeCommandGivesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		vault := newFakeVault()
+		vault.interceptor = func(*http.Request) *http.Response {
+			return errorResponse(http.StatusPreconditionFailed, "required index state not present")
+		}
+		c := connect(t, vault, vaultapi.Token(staticValue("hvs.new")), func(c *vaultapi.Config) { c.Timeout = 30 * time.Second })
+		start := time.Now()
+		failure, ok := errors.AsType[*vaultapi.Error](c.read(t))
+		if !ok || failure.Status != http.StatusPreconditionFailed || time.Since(start) > 5*time.Second {
+			t.Errorf("got %v after %v, want status 412 within 5s", failure, time.Since(start))
+		}
+	})
+}
