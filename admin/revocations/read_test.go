@@ -46,3 +46,21 @@ func TestRetriedAttemptIsNotListed(t *testing.T) {
 		t.Errorf("got unconfirmed attempts %+v, want %+v", p.Unconfirmed, want)
 	}
 }
+
+// Without a tolerance, repeating a revocation that Redis still has could end a later login.
+func TestNameThatLooksMaskedKeepsTolerance(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	all := []Revocation{{Time: now.Add(-time.Hour)}, {Time: now.Add(-time.Second)}, {Time: now}}
+	for i := range all {
+		all[i].Owner.Subject = "msgr_..."
+	}
+	var p Plan
+	p.addRevocations(all, &Query{Now: now})
+	p.setTolerances(all, time.Second)
+	for i, want := range []time.Duration{time.Second, 0, 0} {
+		if got := p.Ambiguous[i].tolerance; got != want {
+			t.Errorf("revocation %d: got tolerance %v, want %v", i, got, want)
+		}
+	}
+}
