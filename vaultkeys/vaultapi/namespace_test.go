@@ -42,6 +42,39 @@ func TestHashRequestsGoToTokenNamespace(t *testing.T) {
 	}
 }
 
+// A listener with chroot_namespace prepends its namespace to the one that a request names.
+func TestHashRequestBehindChrootListener(t *testing.T) {
+	for name, test := range map[string]struct {
+		named, unnamed int // the status with and without a namespace
+		want           error
+	}{
+		"not found":           {named: 404, unnamed: 200},
+		"denied":              {named: 403, unnamed: 200},
+		"outage":              {named: 403, unnamed: 502, want: vaultapi.ErrUnavailable},
+		"no chroot":           {named: 404, unnamed: 403, want: vaultapi.ErrNotFound},
+		"an unrelated reason": {named: 400, unnamed: 200, want: vaultapi.ErrBadRequest},
+	} {
+		t.Run(name, func(t *testing.T) {
+			vault := newFakeVault()
+			vault.interceptor = func(r *http.Request) *http.Response {
+				switch {
+				case strings.HasSuffix(r.URL.Path, lookupPath):
+					return okResponse(`{"data":{"namespace_path":"admin/"}}`)
+				case r.Header.Get("X-Vault-Namespace") != "":
+					return errorResponse(test.named, "failed")
+				case test.unnamed != http.StatusOK:
+					return errorResponse(test.unnamed, "failed")
+				}
+				return okResponse(`{"data":{}}`)
+			}
+			c := connect(t, vault, vaultapi.Token(staticValue("hvs.tenant")), nil)
+			if _, err := c.Write(t.Context(), "sys/audit-hash/file", nil, nil); !errors.Is(err, test.want) {
+				t.Errorf("got %v, want %v", err, test.want)
+			}
+		})
+	}
+}
+
 func TestNamespaceAsCause(t *testing.T) {
 	const denied, hash, key = "permission denied", "sys/audit-hash/file", "transit/keys/k"
 	for _, test := range []struct {
