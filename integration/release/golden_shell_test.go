@@ -39,7 +39,7 @@ var algorithms = []string{"ES256", "RS256", "PS256", "EdDSA", "HS256"}
 //   - unfit.yaml has an algorithm that does not match the ring's key type.
 //   - bad.yaml is invalid.
 //   - many.yaml has one ring per algorithm.
-//   - features.yaml has the clients in testdata/config/features.yaml.
+//   - features.yaml and narrowed.yaml have the clients in those files of testdata/config.
 //   - services.yaml is for `signet serve` and `signet keeper`.
 func newShell(t *testing.T, stack *harness.Stack) *shell {
 	t.Helper()
@@ -86,6 +86,8 @@ listen: {mtls: {url: "https://mtls.example.com", cert: ca.pem, key: key.pem}}
 jwts: [{name: bot, key: bot, claims: {iss: bot}}]
 `)
 	s.write(t, "features-clients.yaml", string(testutil.ReadFile(t, "testdata/config/features.yaml")))
+	s.write(t, "narrowed.yaml", config(vault, redis, es, hs), "clients: {file: narrowed-clients.yaml}\n")
+	s.write(t, "narrowed-clients.yaml", string(testutil.ReadFile(t, "testdata/config/narrowed.yaml")))
 	s.write(t, "ca.pem", s.read(t, redistest.Certificates(t).CA))
 	return s
 }
