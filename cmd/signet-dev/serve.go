@@ -141,8 +141,8 @@ func listenPublic(ctx context.Context, addresses []string) (listeners []net.List
 	return listeners, nil
 }
 
-// freeAddresses returns n different loopback addresses. It holds every port until it has them
-// all, because the kernel may assign a closed port again.
+// freeAddresses returns n different loopback addresses for a child process to listen on. It holds
+// every port until it has them all, because the kernel may assign a closed port again.
 func freeAddresses(ctx context.Context, n int) (addresses []string, err error) {
 	for range n {
 		l, err := listen(ctx, anyPort)
@@ -150,9 +150,27 @@ func freeAddresses(ctx context.Context, n int) (addresses []string, err error) {
 			return nil, err
 		}
 		defer func() { _ = l.Close() }()
+		if err := reservePort(ctx, l); err != nil {
+			return nil, fmt.Errorf("reserving a port for signet: %w", err)
+		}
 		addresses = append(addresses, l.Addr().String())
 	}
 	return addresses, nil
+}
+
+// reservePort leaves a connection to l in TIME_WAIT. For a minute, Linux then assigns the port to
+// no other socket, but a listener with SO_REUSEADDR, which Go sets, can still ask for it.
+func reservePort(ctx context.Context, l net.Listener) error {
+	client, err := (&net.Dialer{}).DialContext(ctx, "tcp", l.Addr().String())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = client.Close() }()
+	server, err := l.Accept()
+	if err != nil {
+		return err
+	}
+	return server.Close() // the side that closes first enters TIME_WAIT
 }
 
 // serveHTTP serves until ctx is done, and then returns nil.
