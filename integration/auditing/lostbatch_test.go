@@ -4,13 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
-	"log"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -33,14 +28,7 @@ type droppedBatch struct {
 
 // editConfig rewrites a configuration so that the replica reaches Vault through d.
 func (d *batchDropper) editConfig(config string) string {
-	address := vaultAddress.FindStringSubmatch(config)[1]
-	vault, err := url.Parse(address)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	forward := httputil.NewSingleHostReverseProxy(vault)
-	forward.ErrorLog = log.New(io.Discard, "", 0) // replicas exit with requests in flight
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return proxyVault(d.t, config, func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
 		body, _ := io.ReadAll(r.Body) // Vault rejects a partial body
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		batch := &droppedBatch{token: r.Header.Get("X-Vault-Token")}
@@ -50,9 +38,7 @@ func (d *batchDropper) editConfig(config string) string {
 			return
 		}
 		forward.ServeHTTP(w, r)
-	}))
-	d.t.Cleanup(server.Close)
-	return strings.Replace(config, address, server.URL, 1)
+	})
 }
 
 // TestInsiderForgesLostBatch checks that a batch with an unknown outcome does not cover for an

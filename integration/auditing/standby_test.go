@@ -1,12 +1,8 @@
 package auditing_test
 
 import (
-	"io"
-	"log"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -28,13 +24,7 @@ type standby struct {
 // editConfig rewrites a configuration so that the replica reaches Vault through s.
 func (s *standby) editConfig(config string) string {
 	address := vaultAddress.FindStringSubmatch(config)[1]
-	active, err := url.Parse(address)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	forward := httputil.NewSingleHostReverseProxy(active)
-	forward.ErrorLog = log.New(io.Discard, "", 0) // replicas exit with requests in flight
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return proxyVault(s.t, config, func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
 		if !strings.HasPrefix(r.URL.Path, "/v1/transit/sign/") {
 			forward.ServeHTTP(w, r)
 			return
@@ -46,9 +36,7 @@ func (s *standby) editConfig(config string) string {
 		s.token.Store(new(r.Header.Get("X-Vault-Token")))
 		w.Header().Set("Location", address+r.URL.Path)
 		w.WriteHeader(http.StatusTemporaryRedirect)
-	}))
-	s.t.Cleanup(server.Close)
-	return strings.Replace(config, address, server.URL, 1)
+	})
 }
 
 // TestInsiderBehindStandby checks that a standby's redirects produce no findings, and that

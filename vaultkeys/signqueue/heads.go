@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"signet/audit"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -30,10 +31,12 @@ func (q *Queue) sendBatch(ctx context.Context, l *lane, items []*item) error {
 		return q.tryBatch(ctx, l, items, false)
 	}
 	err := q.tryBatch(ctx, l, items, true)
-	if err == nil && pause != nil {
+	if err == nil {
+		q.headPassed.Store(true)
 		q.headPause.CompareAndSwap(pause, nil)
+		return nil
 	}
-	if !rejectedByProxy(err) {
+	if !rejectedByProxy(err) && !q.probeFindsProxy(ctx, err) {
 		return err
 	}
 	err = q.tryBatch(ctx, l, items, false)
@@ -42,6 +45,16 @@ func (q *Queue) sendBatch(ctx context.Context, l *lane, items []*item) error {
 			"have the proxy pass that header", "until", next.until)
 	}
 	return err
+}
+
+// probeFindsProxy reports whether err, which looks like Vault's own failure, came from a proxy
+// that rejects heads. It does not probe once a head has passed, so that an outage costs no
+// further requests or time.
+func (q *Queue) probeFindsProxy(ctx context.Context, err error) bool {
+	if _, sent := errors.AsType[*vaultapi.Error](err); !sent || q.headPassed.Load() || q.cfg.RejectsHead == nil {
+		return false
+	}
+	return q.cfg.RejectsHead(ctx, audit.FormatHead(audit.Hash{}))
 }
 
 // rejectedByProxy reports whether err is a block page, a redirect to one, or a 4xx response that

@@ -1,11 +1,13 @@
 package signqueue_test
 
 import (
+	"context"
 	"encoding/json"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -82,6 +84,50 @@ func TestProxyThatRejectsHeadsDoesNotStopSigning(t *testing.T) {
 			}
 			if warned := strings.Contains(log.String(), "X-Correlation-Id"); warned != test.signs {
 				t.Errorf("warned about the header: got %t, want %t", warned, test.signs)
+			}
+		})
+	}
+}
+
+func TestProbeForProxy(t *testing.T) {
+	for name, test := range map[string]struct {
+		fails      int // the number of the request that fails
+		diskFull   bool
+		proxy      bool
+		wantProbes int32
+		wantTokens int
+	}{
+		"proxy":             {fails: 1, proxy: true, wantProbes: 1, wantTokens: 2},
+		"outage":            {fails: 1, wantProbes: 1, wantTokens: 1},
+		"a head has passed": {fails: 2, proxy: true, wantTokens: 1},
+		"nothing was sent":  {diskFull: true, proxy: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, key := newSpyWithKey()
+			s.onResponse = func(n int, _ map[string]any) error {
+				if n == test.fails {
+					return &vaultapi.Error{Op: "write", Status: http.StatusBadGateway}
+				}
+				return nil
+			}
+			var probes atomic.Int32
+			q, d := newQueueWithJournal(t, s, func(c *signqueue.Config) {
+				c.Timeout = time.Minute
+				c.RejectsHead = func(context.Context, string) bool {
+					probes.Add(1)
+					return test.proxy
+				}
+			})
+			d.setFull(test.diskFull)
+			tokens := 0
+			for _, id := range []string{"a", "b"} {
+				if _, err := q.Sign(t.Context(), tokenRequest(key, id)); err == nil {
+					tokens++
+				}
+			}
+			closeQueue(t, q)
+			if probes.Load() != test.wantProbes || tokens != test.wantTokens {
+				t.Errorf("got %d probes and %d tokens, want %d and %d", probes.Load(), tokens, test.wantProbes, test.wantTokens)
 			}
 		})
 	}

@@ -115,3 +115,29 @@ func TestRedirectedAttempt(t *testing.T) {
 		})
 	}
 }
+
+func TestRejectsCorrelationID(t *testing.T) {
+	for name, test := range map[string]struct {
+		rejects func(n int, id string) bool // n counts requests from 1
+		want    bool
+	}{
+		"no proxy":       {rejects: func(int, string) bool { return false }},
+		"proxy":          {rejects: func(_ int, id string) bool { return id == "head" }, want: true},
+		"outage":         {rejects: func(int, string) bool { return true }},
+		"Vault recovers": {rejects: func(n int, _ string) bool { return n == 1 }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := newFakeVault()
+			v.intercept("sys/health", func(r *http.Request) *http.Response {
+				if test.rejects(v.count("sys/health"), r.Header.Get("X-Correlation-Id")) {
+					return errorResponse(http.StatusInternalServerError)
+				}
+				return okResponse("{}")
+			})
+			ctx := vaultapi.WithCorrelationID(t.Context(), "head")
+			if got := connect(t, v, appRole(), nil).RejectsCorrelationID(ctx, "head"); got != test.want {
+				t.Errorf("got %t, want %t", got, test.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,66 @@
+package auditing_test
+
+import (
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"testing"
+
+	"signet/integration/harness"
+)
+
+// proxyVault rewrites a configuration so that the replica sends its Vault requests to handle.
+func proxyVault(t *testing.T, config string, handle func(w http.ResponseWriter, r *http.Request, forward http.Handler)) string {
+	t.Helper()
+	address := vaultAddress.FindStringSubmatch(config)[1]
+	vault, err := url.Parse(address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	forward := httputil.NewSingleHostReverseProxy(vault)
+	forward.ErrorLog = log.New(io.Discard, "", 0) // replicas exit with requests in flight
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handle(w, r, forward) }))
+	t.Cleanup(server.Close)
+	return strings.Replace(config, address, server.URL, 1)
+}
+
+// TestProxyRejectsHeadsLikeAnOutage checks that a replica signs, and reconciles cleanly, behind a
+// proxy whose rejection of X-Correlation-Id cannot be told from a failure of Vault.
+func TestProxyRejectsHeadsLikeAnOutage(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process) // in a container, Vault would log a different address
+	for name, reject := range map[string]http.HandlerFunc{
+		"server error":      func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) },
+		"closed connection": func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
+		"error in Vault's format": func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, `{"errors":["permission denied"]}`, http.StatusForbidden)
+		},
+		"no response": func(_ http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body) // only then does the server notice that the client has left
+			<-r.Context().Done()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			behindProxy := func(config string) string {
+				return proxyVault(t, config, func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+					if r.Header["X-Correlation-Id"] != nil {
+						reject(w, r)
+						return
+					}
+					forward.ServeHTTP(w, r)
+				})
+			}
+			stack := harness.New(t, &harness.Options{Audit: true, Times: &steadyKeyTimes, LogLevel: "warn", RetryOn503: true, EditConfig: behindProxy})
+			issueOnEachReplica(t, stack)
+			newAuditor(t, stack).wantClean(t, "without heads")
+			if got := stack.Signet(0).Log(); !strings.Contains(got, "signing without heads") {
+				t.Errorf("the replica did not warn about the proxy:\n%s", got)
+			}
+		})
+	}
+}
