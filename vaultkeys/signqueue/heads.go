@@ -48,13 +48,21 @@ func (q *Queue) sendBatch(ctx context.Context, l *lane, items []*item) error {
 }
 
 // probeFindsProxy reports whether err, which looks like Vault's own failure, came from a proxy
-// that rejects heads. It does not probe once a head has passed, so that an outage costs no
-// further requests or time.
+// that rejects heads.
 func (q *Queue) probeFindsProxy(ctx context.Context, err error) bool {
-	if _, sent := errors.AsType[*vaultapi.Error](err); !sent || q.headPassed.Load() || q.cfg.RejectsHead == nil {
+	if vaultErr, ok := errors.AsType[*vaultapi.Error](err); !ok || vaultErr.Op != "write" || q.cfg.RejectsHead == nil {
 		return false
 	}
-	return q.cfg.RejectsHead(ctx, audit.FormatHead(audit.Hash{}))
+	// Stop probing once heads work, so that an outage costs no further requests or time. After
+	// a proxy was found, a success proves nothing, because a standby's redirect may bypass it.
+	if q.headPassed.Load() && !q.proxyFound.Load() {
+		return false
+	}
+	found := q.cfg.RejectsHead(ctx, audit.FormatHead(audit.Hash{}))
+	if found {
+		q.proxyFound.Store(true)
+	}
+	return found
 }
 
 // rejectedByProxy reports whether err is a block page, a redirect to one, or a 4xx response that

@@ -91,22 +91,26 @@ func TestProxyThatRejectsHeadsDoesNotStopSigning(t *testing.T) {
 
 func TestProbeForProxy(t *testing.T) {
 	for name, test := range map[string]struct {
-		fails      int // the number of the request that fails
+		op         string // the operation that fails
+		responses  string // "x" is a failure, and "." a success
 		diskFull   bool
 		proxy      bool
 		wantProbes int32
-		wantTokens int
+		wantTokens int // of three
 	}{
-		"proxy":             {fails: 1, proxy: true, wantProbes: 1, wantTokens: 2},
-		"outage":            {fails: 1, wantProbes: 1, wantTokens: 1},
-		"a head has passed": {fails: 2, proxy: true, wantTokens: 1},
-		"nothing was sent":  {diskFull: true, proxy: true},
+		"proxy":             {op: "write", responses: "x...", proxy: true, wantProbes: 1, wantTokens: 3},
+		"outage":            {op: "write", responses: "x..", wantProbes: 1, wantTokens: 2},
+		"a head has passed": {op: "write", responses: ".x.", proxy: true, wantTokens: 2},
+		// A standby behind the proxy redirects to an active node that is reached directly.
+		"a head has bypassed the proxy": {op: "write", responses: "xx.x.", proxy: true, wantProbes: 2, wantTokens: 2},
+		"failed login":                  {op: "login", responses: "x..", proxy: true, wantTokens: 2},
+		"nothing was sent":              {diskFull: true, proxy: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, key := newSpyWithKey()
 			s.onResponse = func(n int, _ map[string]any) error {
-				if n == test.fails {
-					return &vaultapi.Error{Op: "write", Status: http.StatusBadGateway}
+				if strings.HasPrefix(test.responses[min(n-1, len(test.responses)):], "x") {
+					return &vaultapi.Error{Op: test.op, Status: http.StatusBadGateway}
 				}
 				return nil
 			}
@@ -120,7 +124,7 @@ func TestProbeForProxy(t *testing.T) {
 			})
 			d.setFull(test.diskFull)
 			tokens := 0
-			for _, id := range []string{"a", "b"} {
+			for _, id := range []string{"a", "b", "c"} {
 				if _, err := q.Sign(t.Context(), tokenRequest(key, id)); err == nil {
 					tokens++
 				}

@@ -118,25 +118,32 @@ func TestRedirectedAttempt(t *testing.T) {
 
 func TestRejectsCorrelationID(t *testing.T) {
 	for name, test := range map[string]struct {
-		rejects func(n int, id string) bool // n counts requests from 1
-		want    bool
+		without, with int // the status of sys/health, by header
+		want          bool
 	}{
-		"no proxy":       {rejects: func(int, string) bool { return false }},
-		"proxy":          {rejects: func(_ int, id string) bool { return id == "head" }, want: true},
-		"outage":         {rejects: func(int, string) bool { return true }},
-		"Vault recovers": {rejects: func(n int, _ string) bool { return n == 1 }},
+		"no proxy":                {without: 200, with: 200},
+		"standby, then active":    {without: 429, with: 200},
+		"proxy":                   {without: 200, with: 500, want: true},
+		"chroot listener":         {without: 400, with: 400},
+		"chroot listener, proxy":  {without: 400, with: 500, want: true},
+		"outage":                  {without: 503, with: 502},
+		"recovers after a denial": {without: 403, with: 200},
+		"recovers after outage":   {without: 503, with: 200},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := newFakeVault()
 			v.intercept("sys/health", func(r *http.Request) *http.Response {
-				if test.rejects(v.count("sys/health"), r.Header.Get("X-Correlation-Id")) {
-					return errorResponse(http.StatusInternalServerError)
+				if r.Header.Get("X-Correlation-Id") == "head" {
+					return errorResponse(test.with)
 				}
-				return okResponse("{}")
+				return errorResponse(test.without)
 			})
 			ctx := vaultapi.WithCorrelationID(t.Context(), "head")
 			if got := connect(t, v, appRole(), nil).RejectsCorrelationID(ctx, "head"); got != test.want {
 				t.Errorf("got %t, want %t", got, test.want)
+			}
+			if first := v.requests("sys/health")[0]; first.header["X-Correlation-Id"] != nil {
+				t.Error("the first request had the header, so a recovering Vault would look like a proxy")
 			}
 		})
 	}
