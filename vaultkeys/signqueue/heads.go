@@ -53,6 +53,9 @@ func (q *Queue) probeFindsProxy(ctx context.Context, err error) bool {
 	if vaultErr, ok := errors.AsType[*vaultapi.Error](err); !ok || vaultErr.Op != "write" || q.cfg.RejectsHead == nil {
 		return false
 	}
+	if errors.Is(err, vaultapi.ErrSealed) { // a load balancer could send only one probe to that node
+		return false
+	}
 	// Stop probing once heads work, so that an outage costs no further requests or time. After
 	// a proxy was found, a success proves nothing, because a standby's redirect may bypass it.
 	if q.headPassed.Load() && !q.proxyFound.Load() {

@@ -3,6 +3,7 @@ package signqueue_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -93,6 +94,7 @@ func TestProbeForProxy(t *testing.T) {
 	for name, test := range map[string]struct {
 		op         string // the operation that fails
 		responses  string // "x" is a failure, and "." a success
+		kind       error  // of each failure, if it has one
 		diskFull   bool
 		proxy      bool
 		wantProbes int32
@@ -104,18 +106,20 @@ func TestProbeForProxy(t *testing.T) {
 		// A standby behind the proxy redirects to an active node that is reached directly.
 		"a head has bypassed the proxy": {op: "write", responses: "xx.x.", proxy: true, wantProbes: 2, wantTokens: 2},
 		"failed login":                  {op: "login", responses: "x..", proxy: true, wantTokens: 2},
+		"sealed node":                   {op: "write", responses: "x..", kind: vaultapi.ErrSealed, proxy: true, wantTokens: 2},
 		"nothing was sent":              {diskFull: true, proxy: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, key := newSpyWithKey()
 			s.onResponse = func(n int, _ map[string]any) error {
 				if strings.HasPrefix(test.responses[min(n-1, len(test.responses)):], "x") {
-					return &vaultapi.Error{Op: test.op, Status: http.StatusBadGateway}
+					return errors.Join(&vaultapi.Error{Op: test.op, Status: http.StatusServiceUnavailable}, test.kind)
 				}
 				return nil
 			}
 			var probes atomic.Int32
 			q, d := newQueueWithJournal(t, s, func(c *signqueue.Config) {
+				oneAtATime(c) // a caller gets its token before the queue notes that the head passed
 				c.Timeout = time.Minute
 				c.RejectsHead = func(context.Context, string) bool {
 					probes.Add(1)
