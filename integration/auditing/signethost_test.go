@@ -6,12 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"fmt"
-	"io"
-	"log"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -35,23 +30,12 @@ var vaultAddress = regexp.MustCompile(`(?m)^  address: (http://\S+)$`)
 
 // editConfig rewrites a configuration so that the replica reaches Vault through the spy.
 func (s *spy) editConfig(config string) string {
-	address := vaultAddress.FindStringSubmatch(config)[1]
-	target, err := url.Parse(address)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	proxy := &httputil.ReverseProxy{
-		ErrorLog: log.New(io.Discard, "", 0), // replicas exit with requests in flight
-		Rewrite: func(r *httputil.ProxyRequest) {
-			if strings.HasPrefix(r.In.URL.Path, "/v1/transit/sign/") {
-				s.token.Store(r.In.Header.Get("X-Vault-Token"))
-			}
-			r.SetURL(target)
-		},
-	}
-	server := httptest.NewServer(http.Handler(proxy))
-	s.t.Cleanup(server.Close)
-	return strings.Replace(config, address, server.URL, 1)
+	return proxyVault(s.t, config, func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+		if strings.HasPrefix(r.URL.Path, "/v1/transit/sign/") {
+			s.token.Store(r.Header.Get("X-Vault-Token"))
+		}
+		forward.ServeHTTP(w, r)
+	})
 }
 
 // publishInsiderKey rewrites a configuration so that Signet publishes a malicious insider's
