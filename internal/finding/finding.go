@@ -30,6 +30,10 @@ type Finding struct {
 	Problem string `json:"problem"`
 	// Remedy describes how to fix the problem. Commands are enclosed in backticks.
 	Remedy string `json:"remedy"`
+	// Topic, if set, distinguishes a group of findings from others with the same Where.
+	Topic string `json:"-"`
+	// Unreported marks a warning that says only that a server does not reveal a setting.
+	Unreported bool `json:"-"`
 }
 
 // In returns a copy of f with the file name and line number prepended to the Where field,
