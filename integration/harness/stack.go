@@ -186,7 +186,7 @@ func (s *Stack) startServers(t testing.TB) {
 	case s.options.Raft:
 		s.Vault = NewRaftVault(t)
 	case s.options.TLS != nil:
-		s.Vault = newTLSVault(t, s.options.TLS)
+		s.Vault = NewTLSVault(t, s.options.TLS)
 	default:
 		s.Vault = NewVault(t)
 	}

@@ -98,9 +98,9 @@ func startVaultProcess(t testing.TB, options serverOptions) *Vault {
 	return v
 }
 
-// newTLSVault starts a Vault that also serves HTTPS. The test must first call OnlyOn(t,
+// NewTLSVault starts a Vault that also serves HTTPS. The test must first call OnlyOn(t,
 // Process).
-func newTLSVault(t testing.TB, files *redistest.PEMFiles) *Vault {
+func NewTLSVault(t testing.TB, files *redistest.PEMFiles) *Vault {
 	t.Helper()
 	addr := FreeAddr(t)
 	v := startVaultProcess(t, serverOptions{tls: files, tlsAddr: addr})

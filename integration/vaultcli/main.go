@@ -70,6 +70,9 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 		}
 		return nil, client.Sys().PutPolicy(words[0], string(text))
 	},
+	"policy delete": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
+		return nil, client.Sys().DeletePolicy(words[0])
+	},
 	"token create": func(client *hashicorp.Client, flags map[string]string, _ []string) (*hashicorp.Secret, error) {
 		return client.Auth().Token().Create(&hashicorp.TokenCreateRequest{Policies: []string{flags["policy"]}, TTL: flags["ttl"]})
 	},
@@ -99,7 +102,11 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 		return client.Logical().Write(words[0], data)
 	},
 	"read": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
-		return client.Logical().Read(words[0])
+		secret, err := client.Logical().Read(words[0])
+		if err == nil && secret == nil {
+			err = fmt.Errorf("no value found at %s", words[0])
+		}
+		return secret, err
 	},
 	"delete": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		return client.Logical().Delete(words[0])
