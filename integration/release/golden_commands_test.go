@@ -137,6 +137,7 @@ var outputExamples = map[string]string{
 	"audit_tokens":            "audit tokens --records records.jsonl --subject user:alice -o json",
 	"audit_tokens_csv":        "audit tokens --records records.jsonl --subject user:alice -o csv",
 	"audit_trace":             "audit trace $TOKEN --vault-log audit.log --records records.jsonl -o json",
+	"check":                   "check --config $CONFIG -o json",
 	"client_access":           "client access --config features.yaml -o json",
 	"client_access_narrowed":  "client access --config narrowed.yaml -o json",
 	"client_add":              "client add billing --file add.yaml --audience https://api.example.com --expires $TOMORROW -o json",
@@ -159,7 +160,7 @@ var outputExamples = map[string]string{
 // refreshedToken is an access token that was issued by refreshing a session.
 func (s *shell) compareOutput(t *testing.T, refreshedToken string) {
 	tomorrow := goldenStart.Add(24*time.Hour + time.Minute).UTC().Format(time.RFC3339)
-	variables := strings.NewReplacer("$TOKEN", refreshedToken, "$TOMORROW", tomorrow, "$ISSUER", s.stack.Signet(0).URL)
+	variables := strings.NewReplacer("$TOKEN", refreshedToken, "$TOMORROW", tomorrow, "$ISSUER", s.stack.Signet(0).URL, "$CONFIG", s.stack.Config(0))
 	s.write(t, "token.txt", refreshedToken)
 	for name, example := range outputExamples {
 		line := variables.Replace(example)

@@ -93,9 +93,13 @@ func TestInit(t *testing.T) {
 		t.Errorf("the token's kid is not among the JWKS keys %q", kids)
 	}
 
-	// The last line adds a client.
+	// The last two commands add a client and check the deployment.
 	_, addClient, _ := strings.Cut(out, "\n  signet client add ")
+	addClient, _, _ = strings.Cut(addClient, "\n")
 	operator.Run(t, strings.Fields("client add "+addClient)...).Want(t, 0, "sgc_")
+	_, checkFlags, _ := strings.Cut(out, "\n  signet check")
+	checkFlags, _, _ = strings.Cut(checkFlags, "\n")
+	operator.Run(t, strings.Fields("check"+checkFlags)...).Want(t, 3, "the issuer URL uses http")
 
 	// A second run changes nothing and reports that it ignored the new issuer.
 	out = signetInit("--issuer", "https://other.example.com").Want(t, 0, "Ignored: --issuer").Output()
