@@ -1,0 +1,73 @@
+package reconcile_test
+
+import (
+	"crypto/sha256"
+	"testing"
+
+	"signet/admin/auditor/reconcile"
+	"signet/audit"
+	"signet/vaultkeys"
+	"signet/vaultkeys/mackeys"
+)
+
+// Each case follows a recorded derivation that has r1's Vault token, but another address.
+func TestDerivationFromAnotherAddress(t *testing.T) {
+	const elsewhere = "10.0.0.66"
+	theft := kinds{reconcile.UndeclaredSignature}
+	for name, c := range map[string]struct {
+		play func(n *night)
+		want kinds
+	}{
+		"the replica's next head covers the record": {play: (*night).tick},
+		"that head follows the period": {play: func(n *night) {
+			n.until = n.now
+			n.tick()
+		}},
+		"a thief appends the record": {want: theft, play: func(*night) {}},
+		"Vault logs no heads": {want: theft, play: func(n *night) {
+			n.logsHeads = false
+			n.tick()
+		}},
+		"a thief inserts the record": {want: kinds{reconcile.UndeclaredSignature, reconcile.BrokenAnchor}, play: func(n *night) {
+			n.issueTokens("r1", ring, 1)
+			n.rewrite(n.mark()-3, editRecord)
+		}},
+		"a thief sends the head with a request that needs no record": {want: theft, play: func(n *night) {
+			b := n.recordIntents("r1", n.newToken(ring))
+			n.derive(hmacRing, vaultkeys.KIDLabel)
+			n.lastEntry().sender.Address = elsewhere
+			n.lastEntry().head = audit.FormatHead(sha256.Sum256(b.items[0].Append(nil)))
+		}},
+		"another input was signed": {want: theft, play: func(n *night) {
+			n.lastEntry().items[0].input = n.newInput()
+			n.tick()
+		}},
+		"another identity derived": {want: theft, play: func(n *night) {
+			n.lastEntry().sender = manualToken
+			n.tick()
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNight()
+			n.recordDerived(macKey, n.derive(macKey, mackeys.Label))
+			n.lastEntry().sender.Address = elsewhere
+			c.play(n)
+			cfg := n.config()
+			cfg.Since, cfg.Until = n.since, n.until
+			compare(t, cfg, t.TempDir()).wantKinds(t, name, c.want...)
+		})
+	}
+}
+
+// A restart skips a torn record, so later heads do not cover what a thief puts in its place.
+func TestDerivationInPlaceOfTornRecord(t *testing.T) {
+	n := newNight()
+	beforeCrash := *n.chain("r1")
+	n.recordDerived(macKey, n.derive(macKey, mackeys.Label))
+	n.lastEntry().sender = attacker
+	beforeCrash.Lines = n.chain("r1").Lines
+	*n.chain("r1") = beforeCrash
+	n.write("r1", audit.Record{Event: audit.EventStart, Torn: 20})
+	n.tick()
+	n.compare(t).wantKinds(t, "torn", reconcile.UndeclaredSignature)
+}
