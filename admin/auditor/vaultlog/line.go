@@ -8,7 +8,7 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// A parsedLine is the result of [matcher.parse]. The same value is reused for later lines.
+// A parsedLine is the result of [matcher.parse].
 type parsedLine struct {
 	kind  lineKind
 	entry Entry  // if the line is unreadable, only the location is set
@@ -64,8 +64,6 @@ func (m *matcher) parse(line *logscan.Line, out *parsedLine) (at time.Time, keep
 		return at, false
 	}
 	e := &out.entry
-	out.text = nil
-	out.problem = Problem{}
 	problem, damaged := e.decodeAndCheck(line)
 	if skipped && !damaged {
 		return e.Time, false
