@@ -34,6 +34,8 @@ type Vault struct {
 	output    func(t testing.TB) string // a dev server's output; nil for other servers
 	unsealKey string                    // in base64; empty if it must be read from output
 	auditLog  string                    // local path; set by EnableAudit
+	// devServer is nil unless the server is a process of bin/devstack.
+	devServer *Child
 	// configured is nil unless the server is a process of SIGNET_VAULT_BIN.
 	configured *configuredServer
 	// readContainerFile is nil unless Vault runs in a container.
@@ -87,7 +89,7 @@ func startVaultProcess(t testing.TB, options serverOptions) *Vault {
 		args = append(args, "-tls-address="+options.tlsAddr, "-tls-cert="+options.tls.Cert, "-tls-key="+options.tls.Key)
 	}
 	p := startProcess(t, "vault", os.Environ(), devstackBinary(t), args...)
-	v := &Vault{Addr: "http://" + addr, RootToken: rootToken}
+	v := &Vault{Addr: "http://" + addr, RootToken: rootToken, devServer: p}
 	v.output = func(testing.TB) string { return p.Log() }
 	Eventually(t, time.Minute, "vault is unsealed", func() bool {
 		if p.Exited() {
