@@ -3,7 +3,6 @@ package auditing_test
 import (
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -16,7 +15,10 @@ import (
 	"signet/testutil/doctest"
 )
 
-const tenantNamespace = "org/team"
+const (
+	tenantNamespace = "org/team"
+	wrappingToken   = `wrapping_token: +(\S+)` // in the output of the Vault CLI
+)
 
 // A tenant is a team that runs Signet in one namespace of another team's OpenBao.
 type tenant struct {
@@ -29,11 +31,13 @@ type tenant struct {
 func TestOpenBaoTenant(t *testing.T) {
 	harness.OnlyOnOpenBao(t)
 	t.Parallel()
+	harness.NeedProgram(t, "jq", "jq")
+	guide := doctest.Read(t, "docs/namespaces.md")
 	team := &tenant{vault: harness.NewVault(t), dir: t.TempDir(), issuer: "http://" + harness.FreeAddr(t)}
 	team.vault.EnableAudit(t)
 	harness.InstallVaultCommand(t, team.dir)
 	team.askVaultTeam(t, "vault namespace create org; vault namespace create -namespace=org team")
-	team.askVaultTeam(t, doctest.Read(t, "docs/vault.md").BlockWith(t, "X-Correlation-Id", "bao ", "vault "))
+	team.askVaultTeam(t, guide.BlockWith(t, "X-Correlation-Id"))
 	team.install(t)
 
 	auditor := team.withPolicy(t, "signet-auditor")
@@ -55,9 +59,22 @@ func TestOpenBaoTenant(t *testing.T) {
 
 	// Tracing needs one of the two remedies that its error names.
 	auditor.Run(t, "audit", "trace", log, token).Want(t, 1, "team that runs Vault", "--dedicated-mount")
-	policy := doctest.Read(t, "docs/namespaces.md").BlockWith(t, "sys/audit-hash")
-	team.vault.Must(t, http.MethodPut, "sys/policies/acl/hash", map[string]string{"policy": policy})
-	harness.Command{Dir: team.dir, VaultToken: team.vault.NewToken(t, "hash")}.Run(t, "audit", "trace", log, token).Want(t, exitClean, "SIGNED")
+	reply := team.askVaultTeam(t, guide.BlockWith(t, "sys/audit-hash"))
+	secretID := team.askVaultTeam(t, guide.BlockWith(t, "vault unwrap",
+		"AUDITOR_WRAPPING_TOKEN", submatches(t, wrappingToken, reply, 1)[0], "https://vault.example.com:8200", team.vault.Addr))
+	login := team.askVaultTeam(t, "vault write -field=token auth/approle/login role_id="+submatches(t, `role_id +(\S+)`, reply, 1)[0]+" secret_id="+secretID)
+	rootAuditor := harness.Command{Dir: team.dir, VaultToken: strings.TrimSpace(login)}
+	rootAuditor.Run(t, "audit", "trace", log, token).Want(t, exitClean, "SIGNED")
+
+	// The message's filter adds the ancestors' entries, but not those of another tenant.
+	team.askVaultTeam(t, "vault namespace create -namespace=org other; vault secrets list -namespace=org/other")
+	export := team.askVaultTeam(t, guide.BlockWith(t, "jq ", "audit.log", "'"+team.vault.AuditLog(t)+"'"))
+	for path, want := range map[string]bool{"org/": true, "sys/namespaces/org": true, "org/other/": false} {
+		if got := strings.Contains(export, `"path":"`+path+`"`); got != want {
+			t.Errorf("the export has the path %s: got %t, want %t", path, got, want)
+		}
+	}
+	rootAuditor.Run(t, "audit", "reconcile", "--vault-log", testutil.TempFile(t, "export.log", export), since).Want(t, exitClean)
 
 	team.askVaultTeam(t, "vault policy write -namespace="+tenantNamespace+" signet-operator - <<'EOF'\n"+doctest.Read(t, "deploy/vault/operator.hcl").Text+"EOF")
 	team.withPolicy(t, "signet-operator").Run(t, "vault", "init", "--dedicated-mount").Want(t, 0)
@@ -93,7 +110,6 @@ func (team *tenant) install(t *testing.T) {
 	withoutOps := regexp.MustCompile(`(?m)^ops:.*`).ReplaceAll(testutil.ReadFile(t, config), nil)
 	testutil.WriteFile(t, config, fmt.Sprintf("%s\nops: {address: %q}\n", withoutOps, harness.FreeAddr(t)))
 
-	const wrappingToken = `wrapping_token: +(\S+)`
 	unwrap := func(token string, keeper bool) {
 		harness.Command{Dir: team.dir, Stdin: token}.Run(t, "vault", "secret-id", "unwrap", fmt.Sprint("--keeper=", keeper)).Want(t, 0)
 	}

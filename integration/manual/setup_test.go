@@ -62,6 +62,13 @@ func (f *freshInstall) wantNewSecretID(t *testing.T, term terminal, dir, command
 	f.wantCheckPassed(t, dir)
 }
 
+// withFreeOpsPort returns config with another ops port, because a parallel test could take the
+// port that signet init chose.
+func withFreeOpsPort(t *testing.T, config string) string {
+	t.Helper()
+	return regexp.MustCompile(`(?m)^ops: .*\n`).ReplaceAllString(config, "") + `ops: {address: "` + harness.FreeAddr(t) + "\"}\n"
+}
+
 // TestDocumentedSetup deploys Signet as the README describes. It then uses the commands in
 // docs/vault.md to rotate the SecretID and move the transit mount.
 func TestDocumentedSetup(t *testing.T) {
@@ -73,10 +80,7 @@ func TestDocumentedSetup(t *testing.T) {
 
 	initialize, serve, _ := strings.Cut(doctest.Read(t, "README.md").BlockWith(t, "signet init", append(f.servers, "bin/signet", "signet")...), "\n")
 	app := harness.Client{ID: "app", Secret: printedSecret(t, operator.run(t, initialize))}
-	// Switch to a different ops port, because a parallel test could take the port that
-	// signet init chose.
-	config := regexp.MustCompile(`(?m)^ops: .*\n`).ReplaceAllString(f.read(t, "signet.yaml"), "") +
-		`ops: {address: "` + harness.FreeAddr(t) + "\"}\n"
+	config := withFreeOpsPort(t, f.read(t, "signet.yaml"))
 	testutil.WriteIn(t, f.user.dir, "signet.yaml", config)
 	replica := f.user.start(t, serve)
 	kid := harness.KID(t, awaitToken(t, f.signet, app))
@@ -91,34 +95,4 @@ func TestDocumentedSetup(t *testing.T) {
 		t.Errorf("after moving the mount: got kid %s, want %s", got, kid)
 	}
 	f.wantCheckPassed(t, ".")
-}
-
-// TestDocumentedTicket follows the steps under "If another team runs Vault" in
-// docs/vault.md. It then adds a second host and rotates that host's SecretID.
-func TestDocumentedTicket(t *testing.T) {
-	t.Parallel()
-	f := newFreshInstall(t)
-	f.user.run(t, doctest.Read(t, vaultPage).BlockWith(t, "> ticket.sh", f.servers...))
-	reply := f.admin.run(t, "sh ticket.sh")
-	credentials := regexp.MustCompile(`role_id +(\S+)\n(?:.*\n)*?wrapping_token: +(\S+)`).FindAllStringSubmatch(reply, -1)
-	if len(credentials) != 2 {
-		t.Fatalf("got %d credentials, want the issuer's and the keeper's:\n%s", len(credentials), reply)
-	}
-	unwrap := strings.TrimSpace(doctest.Read(t, vaultPage).BlockWith(t, "\nsignet vault secret-id unwrap"))
-	for i, role := range []struct{ dir, flag string }{{"credentials", ""}, {"keeper", " --keeper"}} {
-		testutil.WriteIn(t, f.user.dir, role.dir+"/role_id", credentials[i][1])
-		f.user.run(t, "echo "+credentials[i][2]+" | "+unwrap+role.flag)
-	}
-	f.wantCheckPassed(t, ".")
-
-	addHost := doctest.Read(t, vaultPage).BlockWith(t, "--for replica", "/etc/signet", ".")
-	printed := f.user.run(t, "mkdir app2; exec 2>&1\n"+addHost)
-	request := regexp.MustCompile(`(?m)^ +vault write .*$`).FindString(printed)
-	if request == "" {
-		t.Fatalf("no command for the Vault team in:\n%s", printed)
-	}
-	f.admin.run(t, request+" | ssh app2 "+unwrap)
-	f.wantCheckPassed(t, "app2")
-
-	f.wantNewSecretID(t, f.admin, "app2", doctest.Read(t, vaultPage).BlockWith(t, "secret-id new --for"))
 }
