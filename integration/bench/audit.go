@@ -80,23 +80,31 @@ func benchAudit(ctx context.Context, megabytes int, progress io.Writer) (*auditR
 		{Name: "signet audit trace JTI", MinSpeedup: minTraceSpeedup, args: []string{"bin/signet", "audit", "trace", "--config", config, "--vault-log", log, "--", jti}},
 		{Name: "signet audit reconcile", MinSpeedup: minReconcileSpeedup, args: []string{"bin/signet", "audit", "reconcile", "--config", config, "--vault-log", log, "--records", records, "--temp-dir", dir}},
 	}
-	rounds := make([][]auditRun, len(r.Runs))
+	if err := measureInRounds(ctx, r.Runs, progress); err != nil {
+		return nil, err
+	}
+	for i := 1; i < len(r.Runs); i++ {
+		r.Runs[i].Speedup = r.Runs[0].Wall.Seconds() / r.Runs[i].Wall.Seconds()
+	}
+	return r, nil
+}
+
+// measureInRounds runs the programs in turn, and replaces each with its [medianRun].
+func measureInRounds(ctx context.Context, programs []auditRun, progress io.Writer) error {
+	rounds := make([][]auditRun, len(programs))
 	for n := range auditRounds {
-		for i, program := range r.Runs { // program is a copy, so measure does not overwrite earlier rounds
+		for i, program := range programs { // program is a copy, so measure does not overwrite earlier rounds
 			_, _ = fmt.Fprintf(progress, "%s, round %d of %d\n", program.Name, n+1, auditRounds)
 			if err := program.measure(ctx); err != nil {
-				return nil, err
+				return err
 			}
 			rounds[i] = append(rounds[i], program)
 		}
 	}
-	for i := range r.Runs {
-		r.Runs[i] = medianRun(rounds[i])
-		if i > 0 {
-			r.Runs[i].Speedup = r.Runs[0].Wall.Seconds() / r.Runs[i].Wall.Seconds()
-		}
+	for i := range programs {
+		programs[i] = medianRun(rounds[i])
 	}
-	return r, nil
+	return nil
 }
 
 // medianRun returns the run with the median wall time. It sets that run's Fastest, Slowest

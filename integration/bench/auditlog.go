@@ -21,21 +21,29 @@ const (
 	logFile     = "audit.log"
 	recordsFile = "records.jsonl"
 	auditRing   = "signet-es256"
+	auditKID    = "NzbLsXh8uDCcd-6MNwXF4W_7noWXFZAfHkxZsRGC9Xs"
 )
 
-// writeAudit writes an unhashed Vault audit log of at least size bytes, along with matching
-// issuance records. It returns the jti of the last token, because `signet audit trace` must
-// read the whole log to find that token.
-func writeAudit(dir string, size int64) (r *auditResult, jti string, err error) {
-	// `signet audit` needs a valid configuration, but it does not connect to any of these
-	// servers.
+// writeAuditConfig writes the configuration that `signet audit` needs. The command does not
+// connect to any of these servers.
+func writeAuditConfig(dir string) error {
 	config := `issuer: https://tokens.example.com
 vault: {address: "https://127.0.0.1:1", auth: {method: token, token: {env: NONE}}}
 rings: [{name: ` + auditRing + `}]
 redis: {insecure: true}
 `
 	if err := os.WriteFile(filepath.Join(dir, configFile), []byte(config), 0o600); err != nil {
-		return nil, "", fmt.Errorf("writing the configuration: %w", err)
+		return fmt.Errorf("writing the configuration: %w", err)
+	}
+	return nil
+}
+
+// writeAudit writes an unhashed Vault audit log of at least size bytes, along with matching
+// issuance records. It returns the jti of the last token, because `signet audit trace` must
+// read the whole log to find that token.
+func writeAudit(dir string, size int64) (r *auditResult, jti string, err error) {
+	if err := writeAuditConfig(dir); err != nil {
+		return nil, "", err
 	}
 
 	auditFile, err := os.Create(filepath.Join(dir, logFile))
@@ -49,7 +57,7 @@ redis: {insecure: true}
 	}
 	defer issuanceFile.Close() //nolint:errcheck // synced below
 	logBuffer := bufio.NewWriterSize(auditFile, 1<<20)
-	records := &recordWriter{out: bufio.NewWriterSize(issuanceFile, 1<<20)}
+	records := &recordWriter{out: bufio.NewWriterSize(issuanceFile, 1<<20), replica: "signet-1"}
 	log := vaultlogtest.New(logBuffer, vaultlogtest.Config{Unhashed: vaultspec.UnhashedRequestKeys})
 
 	// Each iteration writes one batch: its audit log entries, its intent records and its
@@ -103,23 +111,24 @@ func tokenRecord(now time.Time, jti, input string) audit.Record {
 		Time: now, Event: audit.EventToken, JTI: jti, Grant: "client_credentials", ClientID: "orders", Auth: "client_secret_basic",
 		Subject: "orders", Audience: []string{"https://billing.example.com"}, Scope: "billing:read",
 		IssuedAt: now.Unix(), Expiry: now.Add(5 * time.Minute).Unix(),
-		Ring: auditRing, KID: "NzbLsXh8uDCcd-6MNwXF4W_7noWXFZAfHkxZsRGC9Xs", KeyVersion: 1, Input: input,
+		Ring: auditRing, KID: auditKID, KeyVersion: 1, Input: input,
 		Remote: "192.0.2.17",
 	}
 }
 
 // A recordWriter writes hash-chained issuance records, like Signet's journal.
 type recordWriter struct {
-	out  *bufio.Writer
-	seq  uint64     // sequence number of the last record
-	head audit.Hash // hash of the last record
-	line []byte     // reused buffer
+	out     *bufio.Writer
+	replica string
+	seq     uint64     // sequence number of the last record
+	head    audit.Hash // hash of the last record
+	line    []byte     // reused buffer
 }
 
 // write appends r. Any error is reported by the next call to out.Flush.
 func (w *recordWriter) write(r audit.Record) {
 	w.seq++
-	r.V, r.Seq, r.Replica = audit.Version, w.seq, "signet-1"
+	r.V, r.Seq, r.Replica = audit.Version, w.seq, w.replica
 	if w.seq > 1 {
 		r.Prev = w.head.String()
 	}

@@ -22,6 +22,7 @@ func TestInvalidArguments(t *testing.T) {
 		"-connections 0": "numbers from 1 to 2000",
 		"-only keys":     "-only must be tokens, algorithms",
 		"-audit-mb 0":    "-audit-mb must be at least 1",
+		"-sample 59s":    "-sample must be at least 1m",
 		"-sessions 999":  "-sessions at least 1000",
 		"-bogus":         "not defined: -bogus",
 		"-json /none/x":  "open /none/x",
@@ -58,7 +59,7 @@ func TestHelp(t *testing.T) {
 func TestQuick(t *testing.T) {
 	t.Parallel()
 	want := options{
-		sessions: 10_000, auditMB: 100,
+		sessions: 10_000, auditMB: 100, sample: 6 * time.Minute,
 		tokens: tokenConfig{levels: []int{1, 128, 512}, rounds: 7, duration: time.Second, quick: true},
 	}
 	for _, quick := range []string{"-quick", "--quick", "-quick=true", "--quick=1"} {
