@@ -17,8 +17,8 @@ import (
 
 // These constants identify the release that the upgrade test starts from.
 const (
-	previousVersion = "0.13.0"
-	previousCommit  = "bada4692"
+	previousVersion = "0.14.0"
+	previousCommit  = "a6936e02"
 )
 
 const instructions = "see integration/cluster/doc.go for an example with kind"
