@@ -42,6 +42,7 @@ func findAll[T meta.Object](all objects) (found []T) {
 // newObject returns an empty object of the given kind, or nil if the kind is unexpected.
 func newObject(kind meta.TypeMeta) meta.Object {
 	return map[string]meta.Object{
+		"apps/v1 DaemonSet":                       new(apps.DaemonSet),
 		"apps/v1 Deployment":                      new(apps.Deployment),
 		"batch/v1 CronJob":                        new(batch.CronJob),
 		"batch/v1 Job":                            new(batch.Job),
@@ -51,6 +52,7 @@ func newObject(kind meta.TypeMeta) meta.Object {
 		"networking.k8s.io/v1 NetworkPolicy":      new(networking.NetworkPolicy),
 		"policy/v1 PodDisruptionBudget":           new(disruption.PodDisruptionBudget),
 		"v1 ConfigMap":                            new(core.ConfigMap),
+		"v1 PersistentVolumeClaim":                new(core.PersistentVolumeClaim),
 		"v1 Service":                              new(core.Service),
 		"v1 ServiceAccount":                       new(core.ServiceAccount),
 	}[kind.APIVersion+" "+kind.Kind]
