@@ -10,7 +10,7 @@ import (
 // scopes of each mapping in own.
 func (p *parser) audiences(m *strictyaml.Map, own map[string][]string) []string {
 	var names []strictyaml.StringItem
-	for _, item := range m.Items("audiences", "audience", "scopes") {
+	for _, item := range m.Items("audiences", "{audience: URL, scopes: [read]}", "audience", "scopes") {
 		names = append(names, item.StringItem)
 		p.warnUnexpanded(item.StringItem)
 		if item.Map == nil {
@@ -39,7 +39,7 @@ func (p *parser) checkAudienceScopes(m *strictyaml.Map, c *Client) {
 			m.Reject("audiences", "gives "+strictyaml.Quote(a)+" different scopes with and without a trailing slash",
 				"remove one of the two, because they name the same API")
 		}
-		if !c.hasDefaultScope(a) {
+		if c.ReceivesDefaultScopes() && !c.hasDefaultScope(a) {
 			p.warn(m.At("audiences"), strictyaml.Quote(a)+" has no default scope, so a request that names none gets a token without a scope",
 				"give this audience a scope without *, because many APIs treat such a token as unrestricted")
 		}

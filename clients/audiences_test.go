@@ -54,7 +54,12 @@ func TestMalformedAudienceRejectsEntry(t *testing.T) {
 		"[{audience: '', scopes: [read]}]":        "audiences[0].audience",
 		"[{audience: [a, b], scopes: [read]}]":    "expected a string",
 		"[{audience: '*', scopes: [read]}]":       "not a valid audience",
-		"[{a: [read]}]":                           "got a mapping",
+		"[{a: [read]}]":                           "{audience: URL, scopes: [read]}",
+		"\n  - https://a: [read]":                 "{audience: URL, scopes: [read]}",
+		"\n  - https://a:\n    - read":            "{audience: URL, scopes: [read]}",
+		"\n  - https://a: {scopes: [read]}":       "{audience: URL, scopes: [read]}",
+		"\n  - urn:a:":                            "quote it",
+		"[{}]":                                    "got a mapping",
 		"['{audience: a, scopes: [read]}']":       "not a valid audience",
 		"[a, {audience: a, scopes: [read]}]":      "listed twice",
 		"[x://a/, {audience: x://a, scopes: []}]": "trailing slash",
@@ -84,8 +89,29 @@ func TestAudienceScopeWarnings(t *testing.T) {
 	} {
 		t.Run(settings, func(t *testing.T) {
 			t.Parallel()
-			if got := mustOpen(t, "clients: [{id: x, "+settings+"}]").Warnings(); !slices.EqualFunc(got, want, strings.Contains) {
+			if got := mustOpen(t, "clients: [{id: x, grants: [client_credentials], "+settings+"}]").Warnings(); !slices.EqualFunc(got, want, strings.Contains) {
 				t.Errorf("got warnings %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestDefaultScopeWarningNeedsGrantWithDefaults(t *testing.T) {
+	t.Parallel()
+	for settings, want := range map[string]bool{
+		"grants: [client_credentials]":                     true,
+		"grants: [issue], subjects: ['user:*']":            true,
+		"grants: [token_exchange], users: [{issuer: idp}]": true,
+		"grants: [token_exchange], exchanges: [b]":         false,
+		"grants: [issue]":                                  false,
+		"grants: [refresh_token], subjects: ['user:*']":    false,
+		"introspect: true":                                 false,
+	} {
+		t.Run(settings, func(t *testing.T) {
+			t.Parallel()
+			r := mustOpen(t, "issuers: [{name: idp, issuer: 'https://idp'}]\nclients: [{id: x, audiences: [{audience: a, scopes: ['a:*']}], "+settings+"}]")
+			if got := strings.Join(r.Warnings(), "\n"); strings.Contains(got, "no default scope") != want {
+				t.Errorf("got %q, want the warning = %t", got, want)
 			}
 		})
 	}

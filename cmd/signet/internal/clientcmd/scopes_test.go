@@ -103,6 +103,21 @@ func TestNewClientSaysWhereScopesApply(t *testing.T) {
 	wantAbsent(t, got, "every --scope")
 }
 
+func TestOwnScopesAreNotSuggestedForSessions(t *testing.T) {
+	t.Parallel()
+	const mapping, caution = "{audience: a, scopes: [read]}", "a session that covers several audiences"
+	create := func(grant string, flags ...string) string {
+		return runClient(t, clitest.ExitOK, append([]string{"new", "--id", "x", "--grant", "issue", "--subject", "user:*", "--grant", grant}, flags...)...)
+	}
+	got := create("refresh_token", "--audience", "a", "--audience", "b", "--scope", "read")
+	clitest.WantContains(t, got, "every --scope applies at each of the audiences a, b\n")
+	wantAbsent(t, got, caution)
+
+	clitest.WantContains(t, create("refresh_token", "--audience", mapping, "--audience", "b"), caution)
+	wantAbsent(t, create("refresh_token", "--audience", mapping), caution)
+	wantAbsent(t, create("client_credentials", "--audience", mapping, "--audience", "b"), caution)
+}
+
 func TestEditsKeepAudienceScopes(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
