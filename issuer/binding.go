@@ -37,6 +37,10 @@ func bindsTokens(client *clients.Client) bool { return client.DPoP || client.Cer
 // such an exchange would let an attacker use a stolen token without its key.
 var errBindingLost = Reject(InvalidRequest, "the subject token is bound to a key or a certificate, so only a client with dpop: true or certificate_bound: true may exchange it")
 
+// errGrantKey rejects a bound ID-JAG that comes without a proof by its key. Other bound tokens
+// need none, because the client that exchanges one is usually its recipient and lacks the key.
+var errGrantKey = Reject(InvalidRequest, "the ID-JAG is bound to a key, so the client needs dpop: true and must send a DPoP proof by the key in cnf.jkt")
+
 // understandsBinding reports whether the client is known to enforce the kind of binding
 // that the token has. It always returns true for an unbound token.
 func understandsBinding(client *clients.Client, c *signer.Claims) bool {
