@@ -17,6 +17,9 @@ import (
 // connection, and succeeds immediately if there are none.
 var ErrNotReplicated = errors.New("too few replicas acknowledged the write")
 
+// errWait marks a failure of WAIT after the script had succeeded.
+var errWait = errors.New("waiting for replicas")
+
 // A ReplicatedWriter runs scripts and waits for Redis replicas to acknowledge their writes.
 // It is used for revocations, which must survive the loss of the primary.
 //
@@ -58,7 +61,7 @@ func (w *ReplicatedWriter) runInPipeline(ctx context.Context, pipe redis.Pipelin
 	}
 	acknowledged, err := wait.Int64()
 	if err != nil {
-		cmd.SetErr(fmt.Errorf("waiting for replicas: %w", err))
+		cmd.SetErr(fmt.Errorf("%w: %w", errWait, err))
 	} else if acknowledged < int64(w.Replicas) {
 		cmd.SetErr(fmt.Errorf("%w: %d of %d within %s", ErrNotReplicated, acknowledged, w.Replicas, timeout))
 	}
