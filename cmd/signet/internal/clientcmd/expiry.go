@@ -11,11 +11,8 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// expiryCaveat ends the usage of each flag that writes an expiry.
-const expiryCaveat = "; upgrade every replica to 0.12.0 first, because an older one keeps accepting the old secrets while it runs, and rejects the client once it restarts"
-
 // expiresUsage is the usage of --expires.
-const expiresUsage = "make the new secret expire at this `TIME`, such as 90d, 12h or 2027-03-31 (default: never)" + expiryCaveat
+const expiresUsage = "make the new secret expire at this `TIME`, such as 90d, 12h or 2027-03-31 (default: never)"
 
 // An expiryFlag is a flag whose value is a time in the future. It is zero if the flag is unset.
 type expiryFlag time.Time
