@@ -43,6 +43,7 @@ func TestDocumentedRequests(t *testing.T) {
 		"identity provider": s.testIdentityProvider,
 		"token exchange":    s.testTokenExchange,
 		"agent":             s.testAgent,
+		"MCP server":        s.testMCPServer,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -156,12 +157,13 @@ func (s *requestStack) testMutualTLS(t *testing.T) {
 
 func (s *requestStack) testLoginService(t *testing.T) {
 	login := harness.Client{ID: "login", Secret: s.secrets["login"]}
-	_, refresh := s.Signet(0).StartSession(t, login, "user:alice")
-	replace := []string{"SECRET", login.Secret, "sgr_...", refresh}
+	session := s.curl(t, doctest.Read(t, "docs/login.md").BlockWith(t, `"refresh": true`, "SECRET", login.Secret))
+	s.wantToken(t, session.String(t, "access_token"), `{"sub": "user:alice", "scope": "orders:read", "tenant": "acme"}`)
+	replace := []string{"SECRET", login.Secret, "sgr_...", session.String(t, "refresh_token")}
 	if sub := s.curl(t, doctest.Read(t, "docs/login.md").BlockWith(t, "/oauth2/introspect", replace...)).String(t, "sub"); sub != "user:alice" {
 		t.Errorf("introspection: got sub %q, want user:alice", sub)
 	}
-	resp := s.curl(t, doctest.Read(t, "docs/login.md").BlockWith(t, "/v1/tokens", replace...))
+	resp := s.curl(t, doctest.Read(t, "docs/login.md").BlockWith(t, `{"refresh_token"`, replace...))
 	s.wantToken(t, resp.String(t, "access_token"), `{"sub": "user:alice", "aud": "https://api.example.com", "tenant": "acme"}`)
 	s.Signet(0).Refresh(t, login, resp.String(t, "refresh_token")).Want(t, http.StatusOK)
 }
@@ -185,6 +187,17 @@ func (s *requestStack) testTokenExchange(t *testing.T) {
 	testutil.WriteIn(t, s.term.dir, "user.jwt", access)
 	resp := s.curl(t, doctest.Read(t, "docs/token-exchange.md").BlockWith(t, "subject_token@user.jwt", "SECRET", s.secrets["shop"]))
 	s.wantToken(t, resp.String(t, "access_token"), doctest.Read(t, "docs/token-exchange.md").BlockWith(t, `"act"`, ", ...", ""))
+}
+
+// testMCPServer sends the request of the official MCP SDKs, which name the server's whole URL
+// and its scopes.
+func (s *requestStack) testMCPServer(t *testing.T) {
+	const server, scope = "https://mcp.example.com/mcp", "mcp:read"
+	resp := s.curl(t, fmt.Sprintf("curl -u agent:%s %s/oauth2/token -d grant_type=client_credentials -d resource=%s -d scope=%s",
+		s.secrets["agent"], doctest.ExampleIssuer, server, scope))
+	if claims := harness.Claims(t, resp.String(t, "access_token")); claims["aud"] != server || claims["scope"] != scope {
+		t.Errorf("got claims %v, want the scope %s at %s", claims, scope, server)
+	}
 }
 
 // testAgent issues a token for the agent client, which then exchanges the token as
