@@ -22,7 +22,7 @@ tests=(
 	TestDevices TestCompromisedHost TestInsiders TestThirdPartyJWTKey
 	TestLongEveryTokenIsTraced TestLongSnapshotRestore
 	# Features that only OpenBao has
-	TestOpenBaoNamespace TestOpenBaoTenant TestOpenBaoDeclaredAuditDevice
+	TestOpenBaoNamespace TestOpenBaoTenant TestOpenBaoTenantNightlyAudit TestOpenBaoDeclaredAuditDevice
 	TestOpenBaoConcurrentRevocations TestOpenBaoWriteConflict
 )
 
