@@ -30,7 +30,7 @@ func (u *unconfiguredKeys) add(e *vaultlog.Entry) {
 		return
 	}
 	u.signatures = cmp.Or(u.signatures, f)
-	u.signatures.addRequest(e, n)
+	u.signatures.addRequest(requestOf(e), n)
 }
 
 func (u *unconfiguredKeys) isFromSignet(e *vaultlog.Entry) bool {
