@@ -39,7 +39,7 @@ func pictureReport(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return screenshot(ctx, "file://"+report, 680, "docs/report.png")
+	return screenshot(ctx, "file://"+report, 760, "docs/report.png")
 }
 
 // awaitRecord waits until the issuance records contain text.
