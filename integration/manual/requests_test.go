@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -193,8 +194,8 @@ func (s *requestStack) testTokenExchange(t *testing.T) {
 // and its scopes.
 func (s *requestStack) testMCPServer(t *testing.T) {
 	const server, scope = "https://mcp.example.com/mcp", "mcp:read"
-	resp := s.curl(t, fmt.Sprintf("curl -u agent:%s %s/oauth2/token -d grant_type=client_credentials -d resource=%s -d scope=%s",
-		s.secrets["agent"], doctest.ExampleIssuer, server, scope))
+	form := url.Values{"grant_type": {"client_credentials"}, "resource": {server}, "scope": {scope}}
+	resp := s.Signet(0).Post(t, "/oauth2/token", harness.Client{ID: "agent", Secret: s.secrets["agent"]}, form).Want(t, http.StatusOK)
 	if claims := harness.Claims(t, resp.String(t, "access_token")); claims["aud"] != server || claims["scope"] != scope {
 		t.Errorf("got claims %v, want the scope %s at %s", claims, scope, server)
 	}
