@@ -79,35 +79,3 @@ func (q *Queue[K, V]) Oldest() (key K, value *V) {
 
 // Len returns the number of keys.
 func (q *Queue[K, V]) Len() int { return len(q.byKey) }
-
-// A RecentSet is a set that retains at least the 500,000 most recently added keys. It is
-// used to detect duplicate lines, which are caused by overlapping files, log shipper
-// retries and multiple audit devices. The zero value is an empty set.
-type RecentSet struct{ newer, older map[uint64]struct{} }
-
-// maxSeen is the capacity of each of the two maps in a [RecentSet]. When the newer map is
-// full, it replaces the older one.
-const maxSeen = 1 << 19
-
-// Has reports whether key is in the set.
-func (s *RecentSet) Has(key uint64) bool {
-	_, newer := s.newer[key]
-	_, older := s.older[key]
-	return newer || older
-}
-
-// Add inserts key and reports whether it was already present.
-func (s *RecentSet) Add(key uint64) (dup bool) {
-	if s.Has(key) {
-		return true
-	}
-	if len(s.newer) >= maxSeen {
-		s.newer, s.older = s.older, s.newer
-		clear(s.newer)
-	}
-	if s.newer == nil {
-		s.newer = map[uint64]struct{}{}
-	}
-	s.newer[key] = struct{}{}
-	return false
-}
