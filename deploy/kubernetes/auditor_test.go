@@ -168,7 +168,7 @@ func TestNotes(t *testing.T) {
 		},
 		"tenant with a login in the root namespace": {
 			[]string{kubernetesAuditor, tenant, "config: {auditor: {vault: {namespace: /}}}"},
-			[]string{"vault write -namespace=/ auth/kubernetes/role/", "token_policies=team-signet-auditor "},
+			[]string{"vault write -namespace=/ auth/kubernetes/role/", "token_policies=signet-auditor-team "},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
