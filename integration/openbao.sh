@@ -22,7 +22,7 @@ tests=(
 	TestDevices TestCompromisedHost TestInsiders TestThirdPartyJWTKey
 	TestLongEveryTokenIsTraced TestLongSnapshotRestore
 	# Features that only OpenBao has
-	TestOpenBaoNamespace TestOpenBaoTenant TestOpenBaoTenantNightlyAudit TestOpenBaoDeclaredAuditDevice
+	TestOpenBaoNamespace TestOpenBaoTenant TestProductionGuideAsTenant TestOpenBaoTenantNightlyAudit TestOpenBaoDeclaredAuditDevice
 	TestOpenBaoConcurrentRevocations TestOpenBaoWriteConflict
 )
 
