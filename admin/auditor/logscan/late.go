@@ -1,0 +1,88 @@
+package logscan
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+)
+
+// SortLate sorts the files in which a record arrived late, as after a log shipper's retry. [Open]
+// notices that only near the start of a file. The format must have NumberOf.
+//
+// A file that cannot be sorted stays as it is, so fs remains usable after an error.
+func (fs *Files) SortLate(ctx context.Context) (err error) {
+	var files []*file
+	var done atomic.Int64
+	total := fs.Size()
+	for _, f := range fs.files {
+		late := f.exceedsHead && f.pipe == nil && err == nil && f.hasLateRecord(ctx, &fs.format, &done)
+		if fs.progress != nil && f.exceedsHead {
+			fs.progress(done.Load(), total)
+		}
+		if !late {
+			files = append(files, f)
+			continue
+		}
+		parts, sortErr := f.sortIntoParts(&fs.sorted, &fs.format)
+		if sortErr != nil {
+			err = fmt.Errorf("sorting %s: %w", f.name, sortErr)
+			files = append(files, f)
+			continue
+		}
+		f.close()
+		files = append(files, parts...)
+	}
+	slices.SortStableFunc(files, func(a, b *file) int { return a.first.Compare(b.first) })
+	fs.files = files
+	return err
+}
+
+// hasLateRecord reports whether a record follows a newer record of the same writer. It ignores
+// read errors, which recur when the file is read.
+func (f *file) hasLateRecord(ctx context.Context, format *Format, done *atomic.Int64) bool {
+	in, err := f.reader(bufferLen, done, format)
+	u := unwrapper{isRecord: format.IsRecord}
+	s := sequences{format: format, last: map[string]Position{}}
+	for (err == nil || errors.Is(err, bufio.ErrBufferFull)) && ctx.Err() == nil {
+		var line []byte
+		line, err = in.ReadSlice('\n')
+		_, text := f.cutNumber(bytes.TrimSuffix(line, newline))
+		if slices.ContainsFunc(u.read(text).records, s.add) {
+			return true
+		}
+	}
+	return false
+}
+
+// sequences follows each writer's sequence numbers. Of consecutively numbered records it parses
+// only the first and the last, so a file that is in order costs little more than decompressing it.
+type sequences struct {
+	format   *Format
+	last     map[string]Position // by Position.Writer
+	number   uint64              // of the previous record
+	unparsed []byte              // the previous record, if last lacks it
+}
+
+// add adds a record and reports whether it is late. A record that continues its sequence is
+// never late, even if its writer's clock was set back.
+func (s *sequences) add(record []byte) bool {
+	previous := s.number
+	s.number = s.format.NumberOf(record)
+	if s.number == previous+1 {
+		s.unparsed = append(s.unparsed[:0], record...)
+		return false
+	}
+	if len(s.unparsed) > 0 {
+		p := s.format.PositionOf(s.unparsed)
+		s.last[p.Writer], s.unparsed = p, s.unparsed[:0]
+	}
+	p := s.format.PositionOf(record)
+	last := s.last[p.Writer]
+	s.last[p.Writer] = p
+	older := p.At.Before(last.At) || (p.At.Equal(last.At) && p.Number < last.Number)
+	return older && p.Number != last.Number+1
+}
