@@ -2,6 +2,8 @@ package reconcile_test
 
 import (
 	"crypto/sha256"
+	"slices"
+	"strings"
 	"testing"
 
 	"signet/admin/auditor/reconcile"
@@ -24,6 +26,14 @@ func TestDerivationFromAnotherAddress(t *testing.T) {
 			n.tick()
 		}},
 		"a thief appends the record": {want: theft, play: func(*night) {}},
+		"a thief appends the record before a restart": {want: theft, play: func(n *night) {
+			n.start("r1")
+			n.tick()
+		}},
+		"the replica restarts after its head": {play: func(n *night) {
+			n.tick()
+			n.start("r1")
+		}},
 		"Vault logs no heads": {want: theft, play: func(n *night) {
 			n.logsHeads = false
 			n.tick()
@@ -70,4 +80,24 @@ func TestDerivationInPlaceOfTornRecord(t *testing.T) {
 	n.write("r1", audit.Record{Event: audit.EventStart, Torn: 20})
 	n.tick()
 	n.compare(t).wantKinds(t, "torn", reconcile.UndeclaredSignature)
+}
+
+// A shipper can deliver the records before and after a derivation in either order.
+func TestDerivationOutOfOrder(t *testing.T) {
+	for event, want := range map[audit.Event]kinds{audit.EventRejected: nil, audit.EventStart: {reconcile.UndeclaredSignature}} {
+		t.Run(string(event), func(t *testing.T) {
+			n := newNight()
+			n.recordDerived(macKey, n.derive(macKey, mackeys.Label))
+			n.lastEntry().sender = attacker
+			at := n.mark()
+			n.write("r1", audit.Record{Event: event})
+			n.tick()
+			lines := n.chain("r1").Lines
+			for _, cut := range []int{at, at + 1} {
+				cfg := n.config()
+				cfg.Records.Stdin = strings.NewReader(strings.Join(slices.Concat(padding, lines[cut:], lines[:cut]), "\n") + "\n")
+				compare(t, cfg, t.TempDir()).wantKinds(t, lines[cut], want...)
+			}
+		})
+	}
 }
