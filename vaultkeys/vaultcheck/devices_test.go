@@ -33,6 +33,10 @@ func TestAuditDeviceNotes(t *testing.T) {
 			if err != nil || len(report.Findings) != test.wantFindings {
 				t.Errorf("got findings %v and error %v, want %d findings", report.Findings, err, test.wantFindings)
 			}
+			listed, noted := test.err == nil, test.wantNote != ""
+			if report.HasCompleteDevice != (listed && !noted) || (len(report.PartialDevices) > 0) != (listed && noted) {
+				t.Errorf("got HasCompleteDevice %t and the partial devices %q", report.HasCompleteDevice, report.PartialDevices)
+			}
 			notes := strings.Join(report.Notes, "\n")
 			if !strings.Contains(notes, test.wantNote) || (test.wantNote == "" && notes != "") {
 				t.Errorf("got notes %q, want %q", notes, test.wantNote)
