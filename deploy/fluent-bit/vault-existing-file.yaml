@@ -5,13 +5,21 @@
 # Use them only if Vault has a second audit device, and you rotate the file by renaming it.
 # Adjust AUDIT_FILE and the mount named audit. See docs/nightly-audit.md.
 server:
+  annotations: # keep Vault's cloud identity, which may unseal it, out of the sidecar
+    eks.amazonaws.com/skip-containers: fluent-bit
+    azure.workload.identity/skip-containers: fluent-bit
   volumes: # optional, so that Vault starts without them
     - {name: ship-config, configMap: {name: ship-vault, optional: true}}
     - {name: ship-key, secret: {secretName: ship-vault, optional: true}}
     - {name: ship-no-token, emptyDir: {}}
     # The queue must not fill Vault's volume. A large emptyDir could get the pod evicted.
     - name: ship-state
-      ephemeral: {volumeClaimTemplate: {spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 5Gi}}}}}
+      ephemeral:
+        volumeClaimTemplate:
+          spec:
+            accessModes: [ReadWriteOnce]
+            resources: {requests: {storage: 5Gi}}
+            # storageClassName: NAME # without this or a default StorageClass, the pod stays Pending
   # While this container is down, the pod is not ready. Keep server.service.publishNotReadyAddresses true.
   extraContainers:
     - name: fluent-bit # inherits Vault's user from the pod, which it needs to read the file

@@ -8,7 +8,10 @@
 # For OpenBao, set program=bao, and replace every /vault/audit with /openbao/audit.
 server:
   # 3 GiB of rotated files and 4 GB of queue. alerts.yaml watches the free space.
-  auditStorage: {enabled: true, size: 10Gi}
+  auditStorage:
+    enabled: true
+    size: 10Gi
+    # storageClass: NAME # without this or a default StorageClass, the pod stays Pending
   # The rotation runs in Vault's container, because shareProcessNamespace would expose Vault's process
   # to the sidecar. Its SIGHUP also makes Vault reload its configuration and certificates.
   postStart:
@@ -56,6 +59,9 @@ server:
           prune
         done
       ) </dev/null >/dev/null 2>&1 &
+  annotations: # keep Vault's cloud identity, which may unseal it, out of the sidecar
+    eks.amazonaws.com/skip-containers: fluent-bit
+    azure.workload.identity/skip-containers: fluent-bit
   volumes: # optional, so that Vault starts without them
     - {name: ship-config, configMap: {name: ship-vault, optional: true}}
     - {name: ship-key, secret: {secretName: ship-vault, optional: true}}
