@@ -77,8 +77,13 @@ func (s *snapshot) ReadAt(b []byte, offset int64) (int, error) {
 	return len(b), nil
 }
 
-// reopen opens the file if it is unmodified or has only grown. The inode alone cannot decide
-// that, because file systems reuse inodes, and a mounted bucket may have no stable ones.
+// OnlyGrew reports whether a file is unmodified or was only appended to. The inode alone cannot
+// decide that, because file systems reuse inodes, and a mounted bucket may have no stable ones.
+func OnlyGrew(before, after os.FileInfo) bool {
+	unmodified := after.Size() == before.Size() && after.ModTime().Equal(before.ModTime())
+	return unmodified || (after.Size() > before.Size() && os.SameFile(before, after))
+}
+
 func (s *snapshot) reopen() (*os.File, error) {
 	handle, err := os.Open(s.path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -91,9 +96,7 @@ func (s *snapshot) reopen() (*os.File, error) {
 	if err != nil {
 		return nil, errors.Join(err, handle.Close())
 	}
-	unmodified := info.Size() == s.info.Size() && info.ModTime().Equal(s.info.ModTime())
-	grown := info.Size() > s.info.Size() && os.SameFile(info, s.info)
-	if !unmodified && !grown {
+	if !OnlyGrew(s.info, info) {
 		return nil, errors.Join(errChanged, handle.Close())
 	}
 	return handle, nil

@@ -1,0 +1,31 @@
+package auditcmd
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"signet/admin/auditor/report"
+	"signet/testutil"
+)
+
+func TestRotatedInputIsListedWithoutHash(t *testing.T) {
+	kept, rotated := testutil.TempFile(t, "kept", "one\n"), testutil.TempFile(t, "rotated", "one\n")
+	inputs := inputFiles("records", []string{kept, rotated})
+	if err := os.Rename(rotated, rotated+".1"); err != nil {
+		t.Fatal(err)
+	}
+	testutil.WriteFile(t, rotated, "another file\n")
+
+	collector := report.New(report.Config{})
+	files, err := hashInputs(inputs, collector)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if files[0].SHA256 == "" || files[1].SHA256 != "" {
+		t.Errorf("got %+v, want only the first file's hash", files)
+	}
+	if notes := strings.Join(collector.Report().Notes, "\n"); !strings.Contains(notes, rotated) {
+		t.Errorf("no note names the rotated file: %s", notes)
+	}
+}
