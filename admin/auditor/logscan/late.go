@@ -46,7 +46,7 @@ func (fs *Files) SortLate(ctx context.Context) (err error) {
 func (f *file) hasLateRecord(ctx context.Context, format *Format, done *atomic.Int64) bool {
 	in, err := f.reader(bufferLen, done, format)
 	u := unwrapper{isRecord: format.IsRecord}
-	s := sequences{format: format, last: map[string]Position{}}
+	s := sequences{format: format, byWriter: map[string]*sequence{}}
 	for (err == nil || errors.Is(err, bufio.ErrBufferFull)) && ctx.Err() == nil {
 		var line []byte
 		line, err = in.ReadSlice('\n')
@@ -62,27 +62,52 @@ func (f *file) hasLateRecord(ctx context.Context, format *Format, done *atomic.I
 // only the first and the last, so a file that is in order costs little more than decompressing it.
 type sequences struct {
 	format   *Format
-	last     map[string]Position // by Position.Writer
-	number   uint64              // of the previous record
-	unparsed []byte              // the previous record, if last lacks it
+	byWriter map[string]*sequence
+	number   uint64 // of the previous record
+	unparsed []byte // the previous record, unless it was parsed
 }
 
-// add adds a record and reports whether it is late. A record that continues its sequence is
-// never late, even if its writer's clock was set back.
+// A sequence describes the records of one writer so far.
+type sequence struct {
+	first       uint64
+	newest      Position
+	interrupted bool // the numbers had a gap, or began again
+	steppedBack bool // a record followed a newer one
+}
+
+// add adds a record and reports whether one is late. That takes both a step back and an
+// interruption, because a step back in an unbroken sequence only repeats records. A record that
+// continues its sequence is neither, even if its writer's clock was set back.
 func (s *sequences) add(record []byte) bool {
 	previous := s.number
 	s.number = s.format.NumberOf(record)
-	if s.number == previous+1 {
+	if s.number == previous+1 && previous > 0 {
 		s.unparsed = append(s.unparsed[:0], record...)
 		return false
 	}
-	if len(s.unparsed) > 0 {
-		p := s.format.PositionOf(s.unparsed)
-		s.last[p.Writer], s.unparsed = p, s.unparsed[:0]
+	if p, q := s.parse(s.unparsed); p.Number > q.newest.Number {
+		q.newest = p
 	}
+	s.unparsed = s.unparsed[:0]
+	p, q := s.parse(record)
+	switch {
+	case p == q.newest || p.Number == q.newest.Number+1:
+		q.newest = p
+	case q.first <= p.Number && p.Number <= q.newest.Number && !p.At.After(q.newest.At):
+		q.steppedBack = true
+	default:
+		q.interrupted = true
+		q.steppedBack = q.steppedBack || p.At.Before(q.newest.At)
+		q.newest = p
+	}
+	return q.interrupted && q.steppedBack
+}
+
+// parse returns the position of record, and its writer's sequence.
+func (s *sequences) parse(record []byte) (Position, *sequence) {
 	p := s.format.PositionOf(record)
-	last := s.last[p.Writer]
-	s.last[p.Writer] = p
-	older := p.At.Before(last.At) || (p.At.Equal(last.At) && p.Number < last.Number)
-	return older && p.Number != last.Number+1
+	if s.byWriter[p.Writer] == nil {
+		s.byWriter[p.Writer] = &sequence{first: p.Number, newest: p}
+	}
+	return p, s.byWriter[p.Writer]
 }
