@@ -51,11 +51,11 @@ func (f *file) hasLateRecord(ctx context.Context, format *Format, done *atomic.I
 		var line []byte
 		line, err = in.ReadSlice('\n')
 		_, text := f.cutNumber(bytes.TrimSuffix(line, newline))
-		if slices.ContainsFunc(u.read(text).records, s.add) {
-			return true
+		for _, record := range u.read(text).records {
+			s.add(record)
 		}
 	}
-	return false
+	return s.finish()
 }
 
 // sequences follows each writer's sequence numbers. Of consecutively numbered records it parses
@@ -75,39 +75,60 @@ type sequence struct {
 	steppedBack bool // a record followed a newer one
 }
 
-// add adds a record and reports whether one is late. That takes both a step back and an
-// interruption, because a step back in an unbroken sequence only repeats records. A record that
-// continues its sequence is neither, even if its writer's clock was set back.
-func (s *sequences) add(record []byte) bool {
+// add adds a record. One that continues its sequence is in order, even if its writer's clock was
+// set back.
+func (s *sequences) add(record []byte) {
 	previous := s.number
 	s.number = s.format.NumberOf(record)
 	if s.number == previous+1 && previous > 0 {
 		s.unparsed = append(s.unparsed[:0], record...)
-		return false
+		return
 	}
-	if p, q := s.parse(s.unparsed); p.Number > q.newest.Number {
-		q.newest = p
-	}
-	s.unparsed = s.unparsed[:0]
-	p, q := s.parse(record)
-	switch {
+	s.endRun()
+	switch p, q := s.parse(record); {
 	case p == q.newest || p.Number == q.newest.Number+1:
 		q.newest = p
-	case q.first <= p.Number && p.Number <= q.newest.Number && !p.At.After(q.newest.At):
+	case p.Number <= q.newest.Number && !p.At.After(q.newest.At):
 		q.steppedBack = true
 	default:
 		q.interrupted = true
 		q.steppedBack = q.steppedBack || p.At.Before(q.newest.At)
 		q.newest = p
 	}
-	return q.interrupted && q.steppedBack
+}
+
+// endRun parses the last of some consecutively numbered records.
+func (s *sequences) endRun() {
+	if p, q := s.parse(s.unparsed); p.Number > q.newest.Number {
+		q.newest = p
+	}
+	s.unparsed = s.unparsed[:0]
 }
 
 // parse returns the position of record, and its writer's sequence.
 func (s *sequences) parse(record []byte) (Position, *sequence) {
 	p := s.format.PositionOf(record)
-	if s.byWriter[p.Writer] == nil {
-		s.byWriter[p.Writer] = &sequence{first: p.Number, newest: p}
+	q := s.byWriter[p.Writer]
+	if q == nil {
+		q = &sequence{first: p.Number, newest: p}
+		s.byWriter[p.Writer] = q
 	}
-	return p, s.byWriter[p.Writer]
+	// Records from before the file's first count only once they reach it. Until then more are
+	// due, and sorting would make those look removed.
+	if p.Number+1 == q.first {
+		q.interrupted = true
+	}
+	return p, q
+}
+
+// finish reports whether a record was late. That takes both a step back and an interruption,
+// because a step back in an unbroken sequence only repeats records.
+func (s *sequences) finish() bool {
+	s.endRun()
+	for _, q := range s.byWriter {
+		if q.interrupted && q.steppedBack {
+			return true
+		}
+	}
+	return false
 }

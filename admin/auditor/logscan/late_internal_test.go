@@ -3,7 +3,6 @@ package logscan
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 )
@@ -28,6 +27,7 @@ func TestLateRecords(t *testing.T) {
 		"repeated":              {records: "a1@1 a2@2 a3@3 a4@4 a1@1 a2@2 a5@5 a4@4 a5@5 a6@6"},
 		"clock set back":        {records: "a1@8 b7@8 a2@1 b8@9 a3@2 a2@1"},
 		"restart":               {records: "a1@1 a2@2 a3@3 a1@4 a2@5"},
+		"first records due":     {records: "a4@4 a5@5 a1@1 a2@2"},
 		"late":                  {records: "a1@1 a3@3 a4@4 a2@2", want: true},
 		"late at the same time": {records: "a1@1 a3@1 a2@1", want: true},
 		"late after a repeat":   {records: "a1@1 a2@2 a4@4 a2@2 a3@3", want: true},
@@ -36,7 +36,10 @@ func TestLateRecords(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := sequences{format: format, byWriter: map[string]*sequence{}}
-			if got := slices.ContainsFunc(bytes.Fields([]byte(test.records)), s.add); got != test.want {
+			for record := range bytes.FieldsSeq([]byte(test.records)) {
+				s.add(record)
+			}
+			if got := s.finish(); got != test.want {
 				t.Errorf("got %t, want %t", got, test.want)
 			}
 		})
