@@ -57,10 +57,10 @@ func (s idJAGServer) redeem(client, token, scope string, key *dpoptest.Key) *htt
 	return s.send(r)
 }
 
-func (s idJAGServer) wantScope(w *httptest.ResponseRecorder, want string) {
+func (s idJAGServer) wantReadScope(w *httptest.ResponseRecorder) {
 	s.t.Helper()
-	if w.Code != http.StatusOK || jsonBody(s.t, w)["scope"] != want {
-		s.t.Errorf("got %d %s, want a token with the scope %q", w.Code, w.Body, want)
+	if w.Code != http.StatusOK || jsonBody(s.t, w)["scope"] != "read" {
+		s.t.Errorf("got %d %s, want a token with the scope read", w.Code, w.Body)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestBoundIDJAGNeedsItsKey(t *testing.T) {
 		grant := s.idJAG("agent", bound)
 		s.wantErrorText(s.redeem("agent", grant, "read", other), 400, s.rejected, "cnf.jkt")
 		s.wantError(s.redeem("agent", grant, "read", nil), 400, "invalid_dpop_proof")
-		s.wantScope(s.redeem("agent", grant, "read", own), "read") // the rejections did not use it up
+		s.wantReadScope(s.redeem("agent", grant, "read", own)) // the rejections did not use it up
 
 		// Signet ignores this client's proofs, and certificate_bound would not help it.
 		s.wantErrorText(s.redeem("portal", s.idJAG("portal", bound), "", own), 400, s.rejected, "needs dpop: true")
@@ -95,7 +95,7 @@ func TestOtherBoundTokensAcceptAnyKey(t *testing.T) {
 			s.idJAG("agent", confirmation("x5t#S256", "a certificate")),
 			s.idJAG("agent", map[string]any{"cnf": map[string]any{"jkt": nil, "x5t#S256": "a certificate"}}),
 		} {
-			s.wantScope(s.redeem("agent", token, "read", dpoptest.NewKey(t)), "read")
+			s.wantReadScope(s.redeem("agent", token, "read", dpoptest.NewKey(t)))
 		}
 	})
 }
@@ -107,8 +107,8 @@ func TestIDJAGGivesScopesInCommon(t *testing.T) {
 		redeem := func(granted, requested string) *httptest.ResponseRecorder {
 			return s.redeem("agent", s.idJAG("agent", map[string]any{"scope": granted}), requested, key)
 		}
-		s.wantScope(redeem("read", "read write"), "read")
-		s.wantScope(redeem("read write", "read root"), "read")
+		s.wantReadScope(redeem("read", "read write"))
+		s.wantReadScope(redeem("read write", "read root"))
 		s.wantError(redeem("read", "write"), 400, "invalid_scope")
 		s.wantError(redeem("root", "read root"), 400, "invalid_scope")
 		s.wantError(redeem("read", `read "`), 400, "invalid_scope")
@@ -121,7 +121,7 @@ func TestUsedIDJAGAsksForAnother(t *testing.T) {
 	t.Parallel()
 	forBothGrants(t, func(t *testing.T, s idJAGServer) {
 		grant, key := s.idJAG("agent", nil), dpoptest.NewKey(t)
-		s.wantScope(s.redeem("agent", grant, "read", key), "read")
+		s.wantReadScope(s.redeem("agent", grant, "read", key))
 		s.wantErrorText(s.redeem("agent", grant, "read", key), 400, s.rejected, "obtain a new ID-JAG")
 	})
 }

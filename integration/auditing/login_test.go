@@ -2,7 +2,6 @@ package auditing_test
 
 import (
 	"fmt"
-	"io"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -151,7 +150,7 @@ func TestAuditorLogin(t *testing.T) {
 			t.Fatal(err)
 		}
 		harness.Eventually(t, time.Minute, "a third login", func() bool { return logins.Load() >= 3 })
-		_, _ = io.WriteString(stdin, string(testutil.ReadFile(t, u.log))) // Wait reports an early exit
+		_, _ = stdin.Write(testutil.ReadFile(t, u.log)) // Wait reports an early exit
 		_ = stdin.Close()
 		if err := cmd.Wait(); err != nil {
 			t.Error(err)
