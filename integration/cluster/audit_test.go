@@ -4,12 +4,15 @@ package cluster
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"signet/testutil"
 	"signet/testutil/doctest"
 )
+
+const readVaultLog = "kubectl -n servers exec vault -c logs -- /workload cat /vault/logs/audit.log"
 
 // followReplicas plays the log shipper for the replicas that have started since the last call.
 func (u *upgradeTest) followReplicas() {
@@ -30,14 +33,13 @@ func (u *upgradeTest) logWarnings() {
 	}
 }
 
-// enableAudit adds the values from docs/audit.md. A test cluster may have no shared storage, so an
-// init container receives the logs on its standard input.
+// enableAudit adds the values from docs/log-shipping.md. A test cluster may have no shared storage,
+// so an init container receives the logs on its standard input.
 func (u *upgradeTest) enableAudit() {
 	u.t.Helper()
-	u.run("kubectl -n signet create secret generic auditor --from-literal=VAULT_TOKEN=" + u.vaultToken("signet-auditor"))
-	u.setValues(doctest.Read(u.t, "docs/audit.md").BlockWith(u.t, "\nreconcile:",
+	u.setValues("config: {auditor: {vault: {auth: {method: kubernetes, role: signet-auditor}}}}")
+	u.setValues(doctest.Read(u.t, "docs/log-shipping.md").BlockWith(u.t, "\nreconcile:",
 		"persistentVolumeClaim: {claimName: audit-logs}", "emptyDir: {}",
-		"{name: signet, ", "{name: signet, envFrom: [{secretRef: {name: auditor}}], ",
 		"flags: [", "flags: [--all, --accept=/logs/accepted, "))
 	u.setValues(`
 reconcile:
@@ -66,7 +68,9 @@ func (u *upgradeTest) audit(job string) (exitCode, output string) {
 
 	// A log's last line may still be incomplete.
 	completeLines := func(text string) string { return text[:strings.LastIndexByte(text, '\n')+1] }
-	testutil.WriteIn(u.t, u.dir, "logs/vault/audit.log", completeLines(u.run("kubectl -n servers exec vault -c logs -- /workload cat /vault/logs/audit.log")))
+	entries := slices.Collect(strings.Lines(completeLines(u.run(readVaultLog))))
+	slices.Reverse(entries) // so that the Job must sort them in /tmp
+	testutil.WriteIn(u.t, u.dir, "logs/vault/audit.log", strings.Join(entries, ""))
 	for name, log := range u.podLogs {
 		testutil.WriteIn(u.t, u.dir, "logs/signet/"+name, completeLines(log.String()))
 	}
@@ -75,10 +79,27 @@ func (u *upgradeTest) audit(job string) (exitCode, output string) {
 	return exitCode, u.run("kubectl -n signet logs job/" + job)
 }
 
+// auditClean checks that the Job is clean only once it has the role from Helm's notes.
 func (u *upgradeTest) auditClean() {
+	if code, output := u.audit("no-role"); code != "1" || !strings.Contains(output, "auditor.vault.auth") {
+		u.t.Fatalf("without the role: got exit code %s, want 1 and a failed login:\n%s", code, output)
+	}
+	u.runVaultWrite(u.fromNotes("vault write auth/kubernetes/role/"))
 	if code, output := u.audit("clean"); code != "0" {
 		u.t.Fatalf("got exit code %s, want 0:\n%s", code, output)
 	}
+	u.run(readVaultLog + ` | grep '"path":"sys/audit-hash/' | grep '"service_account_name":"signet-auditor"'`)
+}
+
+// auditOnDemand checks that deploy/fluent-bit/audit.sh passes on arguments, standard input and the
+// exit code.
+func (u *upgradeTest) auditOnDemand() {
+	u.write("audit.sh", u.run("cat deploy/fluent-bit/audit.sh"))
+	u.run(`kubectl -n signet patch cronjob signet-audit-reconcile --type=json \
+		--patch '[{"op": "remove", "path": "/spec/jobTemplate/spec/template/spec/initContainers"}]'`)
+	u.run("cat logs/signet/* | sh audit.sh tokens --records - --client load | grep signet-es384")
+	const name = `a "b" $$(HOME)`
+	u.wantFailure("sh audit.sh reconcile '--"+name+`' || { echo "exit code $?"; false; }`, "--"+name, "exit code 2")
 }
 
 // auditStalledRollout adds a ring that Vault lacks, which the upgrade checks cannot detect. It then

@@ -16,6 +16,7 @@ func testGuide(s *site) {
 	s.requestFirstToken()
 	s.checkVaultInPods()
 	s.runSidecar()
+	s.checkProduction()
 	s.upgradeAfterManualChanges()
 	s.step("done")
 }
@@ -30,6 +31,8 @@ func (s *site) install() {
 	s.step("install under the restricted Pod Security level")
 	s.run("kubectl -n signet create configmap trust-bundle --from-file=bundle.pem=tls.crt")
 	s.setValues(doctest.Read(s.t, "docs/kubernetes-reference.md").Code(s.t, "CA bundles in a ConfigMap", 0))
+	// `signet check` connects to the issuer, whose name must not lead out of the cluster.
+	s.setValues(`pod: {hostAliases: [{ip: "` + s.serviceIP("servers", "ingress") + `", hostnames: [tokens.example.com]}]}`)
 	s.run(s.guide.BlockWith(s.t, "helm install"))
 	s.wantFailure("kubectl -n signet run unrestricted --image=registry.example.com/orders:1.0.0 --dry-run=server", "violates PodSecurity")
 
@@ -58,6 +61,12 @@ func (s *site) checkVaultInPods() {
 	for _, command := range []string{replica, keeper} {
 		s.wantFailure(command, "unknown  sys/audit", " checks passed, 1 finding\n", "exit code 3")
 	}
+}
+
+// checkProduction runs `signet check` as Helm's notes print it. The site's Vault lacks TLS.
+func (s *site) checkProduction() {
+	s.step("run signet check in a replica's pod")
+	s.t.Log(s.wantFailure(s.fromNotes("/signet check"), "backend-tls", "remain for you to confirm", "exit code 3"))
 }
 
 func (s *site) runSidecar() {

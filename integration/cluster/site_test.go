@@ -127,6 +127,31 @@ func (s *site) vaultWrite(path string, data map[string]any) *hashicorp.Secret {
 	return secret
 }
 
+// runVaultWrite sends a `vault write` command without flags or quotes to Vault's API.
+func (s *site) runVaultWrite(command string) {
+	s.t.Helper()
+	words := strings.Fields(command)
+	data := map[string]any{}
+	for _, word := range words[3:] {
+		name, value, _ := strings.Cut(word, "=")
+		data[name] = value
+	}
+	s.vaultWrite(words[2], data)
+}
+
+// fromNotes returns the command in Helm's notes that contains text.
+func (s *site) fromNotes(text string) string {
+	s.t.Helper()
+	notes := s.run("helm get notes signet --namespace signet")
+	for command := range strings.Lines(strings.ReplaceAll(notes, "\\\n", "")) {
+		if strings.Contains(command, text) {
+			return command
+		}
+	}
+	s.t.Fatalf("Helm's notes lack %q:\n%s", text, notes)
+	return ""
+}
+
 func (s *site) vaultToken(policy string) string {
 	s.t.Helper()
 	return s.vaultWrite("auth/token/create", map[string]any{"policies": []string{policy}}).Auth.ClientToken
@@ -144,8 +169,7 @@ func (s *site) prepareVault(signet string) {
 		case strings.HasPrefix(line, "vault auth enable "):
 			s.vaultWrite("sys/auth/"+words[3], map[string]any{"type": words[3]})
 		case strings.HasPrefix(line, "vault write "):
-			name, value, _ := strings.Cut(words[3], "=")
-			s.vaultWrite(words[2], map[string]any{name: value})
+			s.runVaultWrite(line)
 		default:
 			s.run(operator + line)
 		}

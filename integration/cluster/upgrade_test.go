@@ -41,6 +41,7 @@ func testUpgrade(s *site, previousBinary string) {
 		{"rotate the key", u.rotateKey},
 		{"audit", u.auditClean},
 		{"stall a rollout, roll back and audit", u.auditStalledRollout},
+		{"audit on demand", u.auditOnDemand},
 	} {
 		u.step(step.name)
 		step.run()
