@@ -25,8 +25,8 @@ func TestDerivationFromAnotherAddress(t *testing.T) {
 			n.until = n.now
 			n.tick()
 		}},
-		"a thief appends the record": {want: theft, play: func(*night) {}},
-		"a thief appends the record before a restart": {want: theft, play: func(n *night) {
+		"an attacker appends the record": {want: theft, play: func(*night) {}},
+		"an attacker appends the record before a restart": {want: theft, play: func(n *night) {
 			n.start("r1")
 			n.tick()
 		}},
@@ -38,11 +38,11 @@ func TestDerivationFromAnotherAddress(t *testing.T) {
 			n.logsHeads = false
 			n.tick()
 		}},
-		"a thief inserts the record": {want: kinds{reconcile.UndeclaredSignature, reconcile.BrokenAnchor}, play: func(n *night) {
+		"an attacker inserts the record": {want: kinds{reconcile.UndeclaredSignature, reconcile.BrokenAnchor}, play: func(n *night) {
 			n.issueTokens("r1", ring, 1)
 			n.rewrite(n.mark()-3, editRecord)
 		}},
-		"a thief sends the head with a request that needs no record": {want: theft, play: func(n *night) {
+		"an attacker sends the head with a request that needs no record": {want: theft, play: func(n *night) {
 			b := n.recordIntents("r1", n.newToken(ring))
 			n.derive(hmacRing, vaultkeys.KIDLabel)
 			n.lastEntry().sender.Address = elsewhere
@@ -69,7 +69,7 @@ func TestDerivationFromAnotherAddress(t *testing.T) {
 	}
 }
 
-// A restart skips a torn record, so later heads do not cover what a thief puts in its place.
+// A restart skips a torn record, so later heads do not cover what an attacker puts in its place.
 func TestDerivationInPlaceOfTornRecord(t *testing.T) {
 	n := newNight()
 	beforeCrash := *n.chain("r1")
