@@ -27,7 +27,7 @@ func (fs *Files) SortLate(ctx context.Context) (err error) {
 			files = append(files, f)
 			continue
 		}
-		parts, sortErr := f.sortIntoParts(&fs.sorted, &fs.format)
+		parts, sortErr := f.sortIntoParts(&fs.sorted, &fs.format, mostlyInOrder)
 		if sortErr != nil {
 			err = fmt.Errorf("sorting %s: %w", f.name, sortErr)
 			files = append(files, f)
