@@ -52,7 +52,7 @@ func Credentials(a config.Auth) vaultapi.Credentials {
 // program logs in to Vault on Signet's behalf by an unknown auth method. In that case the
 // result is the zero value, whose method defaults to AppRole.
 func VaultLogin(a config.Auth) vaultspec.Login {
-	if a.Method == config.AuthToken || a.Method == config.AuthTokenFile {
+	if a.UsesSuppliedToken() {
 		return vaultspec.Login{}
 	}
 	return vaultspec.Login{

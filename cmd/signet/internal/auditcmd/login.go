@@ -48,7 +48,7 @@ func startAuditorLogin(cmd *cobra.Command, cfg *config.Config) (login *auditorLo
 	auth := cfg.Auditor.Auth
 	login = &auditorLogin{
 		address:  cfg.Vault.Address,
-		supplied: auth.Method == config.AuthToken || auth.Method == config.AuthTokenFile,
+		supplied: auth.UsesSuppliedToken(),
 		noteWait: sync.OnceFunc(func() { cmd.PrintErrf("waiting for Vault at %s\n", cfg.Vault.Address) }),
 	}
 	logger := slog.New(slog.DiscardHandler)
