@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 )
 
 // SortLate sorts the files in which a record arrived late, as after a log shipper's retry. [Open]
@@ -19,7 +20,8 @@ func (fs *Files) SortLate(ctx context.Context) (err error) {
 	var done atomic.Int64
 	total := fs.Size()
 	for _, f := range fs.files {
-		late := f.exceedsHead && f.pipe == nil && err == nil && f.hasLateRecord(ctx, &fs.format, &done)
+		canWrite := err == nil || errors.Is(err, ErrUnreliableTimes)
+		late := f.exceedsHead && f.pipe == nil && canWrite && f.hasLateRecord(ctx, &fs.format, &done)
 		if fs.progress != nil && f.exceedsHead {
 			fs.progress(done.Load(), total)
 		}
@@ -39,6 +41,31 @@ func (fs *Files) SortLate(ctx context.Context) (err error) {
 	slices.SortStableFunc(files, func(a, b *file) int { return a.first.Compare(b.first) })
 	fs.files = files
 	return err
+}
+
+// ErrUnreliableTimes reports that sorting a file by time could disorder records that are in order.
+var ErrUnreliableTimes = errors.New("the file has several writers, or its writer's clock was set back")
+
+// mostlyInOrder is for a file with late records. Its parts hardly overlap, so they can be small.
+var mostlyInOrder = sortMode{partLen: 16 << 20, key: keyOfOneClock}
+
+// keyOfOneClock is a sortMode.key that keeps consecutive records in order. It fails unless their
+// times come from one steady clock, because the order of the file is then the better evidence.
+func keyOfOneClock(previous, p Position) (Position, error) {
+	const maxWait = time.Second // a writer reads its clock before it waits for its turn
+	if previous.At.IsZero() {
+		return p, nil
+	}
+	if p.Writer != previous.Writer {
+		return p, ErrUnreliableTimes
+	}
+	if p.Number == previous.Number+1 && p.At.Before(previous.At) {
+		if previous.At.Sub(p.At) > maxWait {
+			return p, ErrUnreliableTimes
+		}
+		p.At = previous.At
+	}
+	return p, nil
 }
 
 // hasLateRecord reports whether a record follows a newer record of the same writer. It ignores

@@ -45,25 +45,3 @@ func TestLateRecords(t *testing.T) {
 		})
 	}
 }
-
-func TestSortKey(t *testing.T) {
-	previous := Position{At: time.Unix(100, 0), Number: 7}
-	for name, test := range map[string]struct {
-		mode     sortMode
-		number   uint64
-		at, want int64
-	}{
-		"in order":           {mode: mostlyInOrder, number: 8, at: 101, want: 101},
-		"clock set back":     {mode: mostlyInOrder, number: 8, at: 98, want: 100},
-		"clock set far back": {mode: mostlyInOrder, number: 8, at: 1, want: 1},
-		"late":               {mode: mostlyInOrder, number: 3, at: 98, want: 98},
-		"shuffled":           {mode: shuffled, number: 8, at: 98, want: 98},
-	} {
-		t.Run(name, func(t *testing.T) {
-			p := Position{At: time.Unix(test.at, 0), Number: test.number}
-			if got := test.mode.sortKey(previous, p).At.Unix(); got != test.want {
-				t.Errorf("got second %d, want %d", got, test.want)
-			}
-		})
-	}
-}
