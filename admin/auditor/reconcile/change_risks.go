@@ -108,10 +108,5 @@ var bypassPaths = func() []string {
 // MayBypassLog reports whether [LogBypass] can return true for path. It is a fast
 // preliminary check.
 func MayBypassLog(path string) bool {
-	for _, part := range bypassPaths {
-		if strings.Contains(path, part) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(bypassPaths, func(part string) bool { return strings.Contains(path, part) })
 }

@@ -242,7 +242,7 @@ func namesWorkload(role vaultspec.Role) bool {
 func (v *vaultChanges) evaluateEngine(e *vaultlog.Entry) {
 	ownMount := e.Verb != "" && e.Mount == ""
 	if e.ExternalPlugin && ownMount && !e.Duplicate {
-		v.findings.aggregate(MountChanged, e, 1, "an external plugin handled requests for Signet's keys")
+		v.findings.aggregateRequest(MountChanged, requestOf(e), 1, "an external plugin handled requests for Signet's keys")
 	}
 }
 
