@@ -77,16 +77,3 @@ func printLines(cmd *cobra.Command, prefix string, lines []string) {
 		cmd.PrintErrln(prefix + cli.Sanitize(line))
 	}
 }
-
-// rejectEmpty returns a check that none of the flags is set to an empty value, such as an unset
-// shell variable.
-func rejectEmpty(names ...string) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, _ []string) error {
-		for _, name := range names {
-			if f := cmd.Flags().Lookup(name); f.Changed && f.Value.String() == "" {
-				return cli.Usagef("--%s is empty: give it a value or omit it", name)
-			}
-		}
-		return nil
-	}
-}
