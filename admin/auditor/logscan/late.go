@@ -1,161 +1,141 @@
 package logscan
 
 import (
-	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
+	"sort"
 	"sync/atomic"
 	"time"
 )
 
-// SortLate sorts the files in which a record arrived late, as after a log shipper's retry. [Open]
-// notices that only near the start of a file. The format must have NumberOf.
+// SortLate puts records that arrived late, as after a log shipper's retry, back in order. [Open]
+// notices them only near the start of a file. The format must have NumberOf.
 //
 // A file that cannot be sorted stays as it is, so fs remains usable after an error.
 func (fs *Files) SortLate(ctx context.Context) (err error) {
-	var files []*file
+	var allParts []*file
 	var done atomic.Int64
 	total := fs.Size()
 	for _, f := range fs.files {
-		canWrite := err == nil || errors.Is(err, ErrUnreliableTimes)
-		late := f.exceedsHead && f.pipe == nil && canWrite && f.hasLateRecord(ctx, &fs.format, &done)
-		if fs.progress != nil && f.exceedsHead {
+		if !f.exceedsHead || f.pipe != nil {
+			continue
+		}
+		if f.hasLateRecord(ctx, &fs.format, &done) {
+			parts, moveErr := f.moveLate(&fs.sorted, &fs.format)
+			if moveErr != nil {
+				err = fmt.Errorf("sorting %s: %w", f.name, moveErr)
+			}
+			allParts = append(allParts, parts...)
+		}
+		if fs.progress != nil {
 			fs.progress(done.Load(), total)
 		}
-		if !late {
-			files = append(files, f)
-			continue
-		}
-		parts, sortErr := f.sortIntoParts(&fs.sorted, &fs.format, mostlyInOrder)
-		if sortErr != nil {
-			err = fmt.Errorf("sorting %s: %w", f.name, sortErr)
-			files = append(files, f)
-			continue
-		}
-		f.close()
-		files = append(files, parts...)
 	}
-	slices.SortStableFunc(files, func(a, b *file) int { return a.first.Compare(b.first) })
-	fs.files = files
+	fs.files = append(fs.files, allParts...)
+	slices.SortStableFunc(fs.files, func(a, b *file) int { return a.first.Compare(b.first) })
 	return err
 }
 
-// ErrUnreliableTimes reports that sorting a file by time could disorder records that are in order.
+// latePartLen is like partLen, but smaller, because few of these parts are read at once.
+const latePartLen = 16 << 20
+
+// moveLate copies the late lines of f to sorted parts, and sets f.moved. It leaves the other lines
+// in place, because a job's temporary directory may be small, or count as its memory.
+func (f *file) moveLate(store *partStore, format *Format) (parts []*file, err error) {
+	in, err := f.reader(bufferLen, new(atomic.Int64), format)
+	if err != nil {
+		return nil, err
+	}
+	var (
+		lines []numberedLine
+		size  int
+		order arrivalOrder
+		moved lineRanges
+	)
+	u := unwrapper{isRecord: format.IsRecord}
+	for number, ended := 1, false; !ended; number++ {
+		line, err := in.ReadBytes('\n')
+		if ended = errors.Is(err, io.EOF); err != nil && !ended {
+			return nil, err
+		}
+		numberInFile, text := f.cutNumber(bytes.TrimSuffix(line, newline))
+		records := u.read(text).records
+		for _, record := range records {
+			if err := order.add(format.PositionOf(record)); err != nil {
+				return nil, err
+			}
+		}
+		if len(records) > 0 && order.isLate() {
+			moved.add(number)
+			for _, record := range records {
+				lines = append(lines, numberedLine{Position: order.last, text: replaceNewlines(record), number: cmp.Or(numberInFile, number)})
+				size += len(record)
+			}
+		}
+		if size >= latePartLen || (ended && size > 0) {
+			part, err := store.write(f, lines)
+			if err != nil {
+				return nil, err
+			}
+			parts = append(parts, part)
+			lines, size = lines[:0], 0
+		}
+	}
+	f.moved = moved
+	return parts, nil
+}
+
+// ErrUnreliableTimes reports that a file's times cannot tell where its late records belong.
 var ErrUnreliableTimes = errors.New("the file has several writers, or its writer's clock was set back")
 
-// mostlyInOrder is for a file with late records. Its parts hardly overlap, so they can be small.
-var mostlyInOrder = sortMode{partLen: 16 << 20, key: keyOfOneClock}
+// An arrivalOrder follows the records of a file.
+type arrivalOrder struct{ last, newest Position }
 
-// keyOfOneClock is a sortMode.key that keeps consecutive records in order. It fails unless their
-// times come from one steady clock, because the order of the file is then the better evidence.
-func keyOfOneClock(previous, p Position) (Position, error) {
+// add adds the next record. It fails unless all times come from one steady clock, because the
+// order of the file is otherwise the better evidence.
+func (o *arrivalOrder) add(p Position) error {
 	const maxWait = time.Second // a writer reads its clock before it waits for its turn
-	if previous.At.IsZero() {
-		return p, nil
+	if p.At.IsZero() {
+		return nil // a torn record stays with the preceding one
 	}
-	if p.Writer != previous.Writer {
-		return p, ErrUnreliableTimes
+	if !o.last.At.IsZero() && p.Writer != o.last.Writer {
+		return ErrUnreliableTimes
 	}
-	if p.Number == previous.Number+1 && p.At.Before(previous.At) {
-		if previous.At.Sub(p.At) > maxWait {
-			return p, ErrUnreliableTimes
+	if p.Number == o.last.Number+1 && p.At.Before(o.last.At) {
+		if o.last.At.Sub(p.At) > maxWait {
+			return ErrUnreliableTimes
 		}
-		p.At = previous.At
+		p.At = o.last.At
 	}
-	return p, nil
-}
-
-// hasLateRecord reports whether a record follows a newer record of the same writer. It ignores
-// read errors, which recur when the file is read.
-func (f *file) hasLateRecord(ctx context.Context, format *Format, done *atomic.Int64) bool {
-	in, err := f.reader(bufferLen, done, format)
-	u := unwrapper{isRecord: format.IsRecord}
-	s := sequences{format: format, byWriter: map[string]*sequence{}}
-	for (err == nil || errors.Is(err, bufio.ErrBufferFull)) && ctx.Err() == nil {
-		var line []byte
-		line, err = in.ReadSlice('\n')
-		_, text := f.cutNumber(bytes.TrimSuffix(line, newline))
-		for _, record := range u.read(text).records {
-			s.add(record)
-		}
+	o.last = p
+	if !o.isLate() {
+		o.newest = p
 	}
-	return s.finish()
+	return nil
 }
 
-// sequences follows each writer's sequence numbers. Of consecutively numbered records it parses
-// only the first and the last, so a file that is in order costs little more than decompressing it.
-type sequences struct {
-	format   *Format
-	byWriter map[string]*sequence
-	number   uint64 // of the previous record
-	unparsed []byte // the previous record, unless it was parsed
-}
+// isLate reports whether the last record follows a newer one.
+func (o *arrivalOrder) isLate() bool { return o.last.compare(o.newest) < 0 }
 
-// A sequence describes the records of one writer so far.
-type sequence struct {
-	first       uint64
-	newest      Position
-	interrupted bool // the numbers had a gap, or began again
-	steppedBack bool // a record followed a newer one
-}
+// lineRanges is a set of line numbers, which must be added in ascending order.
+type lineRanges []lineRange
 
-// add adds a record. One that continues its sequence is in order, even if its writer's clock was
-// set back.
-func (s *sequences) add(record []byte) {
-	previous := s.number
-	s.number = s.format.NumberOf(record)
-	if s.number == previous+1 && previous > 0 {
-		s.unparsed = append(s.unparsed[:0], record...)
+type lineRange struct{ first, last int }
+
+func (r *lineRanges) add(number int) {
+	if n := len(*r); n > 0 && (*r)[n-1].last == number-1 {
+		(*r)[n-1].last = number
 		return
 	}
-	s.endRun()
-	switch p, q := s.parse(record); {
-	case p == q.newest || p.Number == q.newest.Number+1:
-		q.newest = p
-	case p.Number <= q.newest.Number && !p.At.After(q.newest.At):
-		q.steppedBack = true
-	default:
-		q.interrupted = true
-		q.steppedBack = q.steppedBack || p.At.Before(q.newest.At)
-		q.newest = p
-	}
+	*r = append(*r, lineRange{first: number, last: number})
 }
 
-// endRun parses the last of some consecutively numbered records.
-func (s *sequences) endRun() {
-	if p, q := s.parse(s.unparsed); p.Number > q.newest.Number {
-		q.newest = p
-	}
-	s.unparsed = s.unparsed[:0]
-}
-
-// parse returns the position of record, and its writer's sequence.
-func (s *sequences) parse(record []byte) (Position, *sequence) {
-	p := s.format.PositionOf(record)
-	q := s.byWriter[p.Writer]
-	if q == nil {
-		q = &sequence{first: p.Number, newest: p}
-		s.byWriter[p.Writer] = q
-	}
-	// Records from before the file's first count only once they reach it. Until then more are
-	// due, and sorting would make those look removed.
-	if p.Number+1 == q.first {
-		q.interrupted = true
-	}
-	return p, q
-}
-
-// finish reports whether a record was late. That takes both a step back and an interruption,
-// because a step back in an unbroken sequence only repeats records.
-func (s *sequences) finish() bool {
-	s.endRun()
-	for _, q := range s.byWriter {
-		if q.interrupted && q.steppedBack {
-			return true
-		}
-	}
-	return false
+func (r *lineRanges) contains(number int) bool {
+	i := sort.Search(len(*r), func(i int) bool { return (*r)[i].last >= number })
+	return i < len(*r) && (*r)[i].first <= number
 }

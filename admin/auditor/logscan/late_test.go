@@ -1,0 +1,51 @@
+package logscan_test
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"testing"
+
+	"signet/admin/auditor/logscan"
+)
+
+func TestSortLateCopiesOnlyLateLines(t *testing.T) {
+	numbered := format
+	numbered.PositionOf = func(record []byte) logscan.Position {
+		p := positionOf(record)
+		p.Number = uint64(p.At.Sub(noon).Seconds())/2 + 1
+		return p
+	}
+	numbered.NumberOf = func(record []byte) uint64 { return numbered.PositionOf(record).Number }
+	want := evenSeconds(1000)
+	a, b := bytes.TrimSpace(logOf(want[500])), bytes.TrimSpace(logOf(want[501]))
+	padding := append(bytes.Repeat([]byte("x"), 1<<20), '\n')
+	const cri = "2026-11-27T12:00:00.000000000Z stdout"
+	for name, late := range map[string]string{
+		"plain":       fmt.Sprintf("%s\n%s\n", a, b),
+		"in one line": fmt.Sprintf(`{"events":[%s,%s]}`+"\n", a, b),
+		"split":       fmt.Sprintf("%s P %s\n%s F %s\n%s F %s\n", cri, a[:9], cri, a[9:], cri, b),
+	} {
+		t.Run(name, func(t *testing.T) {
+			log := slices.Concat(padding, logOf(want[:500]...), logOf(want[502:900]...), []byte(late), logOf(want[900:]...))
+			files, err := logscan.Open(logscan.Source{Paths: []string{writeLog(t, log)}, TempDir: t.TempDir()}, numbered)
+			must(t, err)
+			defer files.Close()
+			must(t, files.SortLate(t.Context()))
+			if copied := int(files.Size()) - len(log); copied > 2*len(late) {
+				t.Errorf("copied %d bytes for %d late ones", copied, len(late))
+			}
+			r := logscan.Read(t.Context(), files, parse)
+			defer r.Close()
+			var got []int
+			for r.More() {
+				if it := r.Item(); !it.Time.IsZero() {
+					got = append(got, it.N)
+				}
+			}
+			if r.Err() != nil || !slices.Equal(got, want) {
+				t.Errorf("got %v, want each record once and in order (error: %v)", got, r.Err())
+			}
+		})
+	}
+}
