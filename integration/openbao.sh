@@ -17,6 +17,7 @@ tests=(
 	# Provisioning
 	TestInit TestInitWithTicket TestPolicies TestOperatorPolicy TestWorkloadIdentityRoles
 	TestVaultCheck TestVaultCheckIsReadOnly TestSecretIDs
+	TestSetupReconciles TestDocumentedRemoval
 	TestRevokeBatchTokens TestSecretIDWithLimitedUses TestSecretIDBoundToOtherAddresses
 	# Auditing
 	TestDevices TestCompromisedHost TestInsiders TestThirdPartyJWTKey
