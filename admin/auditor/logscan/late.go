@@ -59,23 +59,24 @@ func (f *file) moveLate(store *partStore, format *Format) (parts []*file, err er
 	)
 	u := unwrapper{isRecord: format.IsRecord}
 	for number, ended := 1, false; !ended; number++ {
-		line, err := in.ReadBytes('\n')
+		line, tooLong, err := appendLine(nil, in)
+		if tooLong {
+			line = nil // it stays in place, where a Reader reports it
+		}
 		if ended = errors.Is(err, io.EOF); err != nil && !ended {
 			return nil, err
 		}
 		numberInFile, text := f.cutNumber(bytes.TrimSuffix(line, newline))
-		records := u.read(text).records
-		for _, record := range records {
-			if err := order.add(format.PositionOf(record)); err != nil {
-				return nil, err
-			}
+		late, err := order.addLine(u.read(text).records, cmp.Or(numberInFile, number), format)
+		if err != nil {
+			return nil, err
 		}
-		if len(records) > 0 && order.isLate() {
+		if len(late) > 0 {
 			moved.add(number)
-			for _, record := range records {
-				lines = append(lines, numberedLine{Position: order.last, text: replaceNewlines(record), number: cmp.Or(numberInFile, number)})
-				size += len(record)
-			}
+			lines = append(lines, late...)
+		}
+		for _, l := range late {
+			size += len(l.text)
 		}
 		if size >= latePartLen || (ended && size > 0) {
 			part, err := store.write(f, lines)
@@ -95,6 +96,23 @@ var ErrUnreliableTimes = errors.New("the file has several writers, or its writer
 
 // An arrivalOrder follows the records of a file.
 type arrivalOrder struct{ last, newest Position }
+
+// addLine adds the records of a line. If any is late, it returns them all, because a line can only
+// be moved as a whole.
+func (o *arrivalOrder) addLine(records [][]byte, number int, format *Format) (all []numberedLine, err error) {
+	anyLate := false
+	for _, record := range records {
+		if err := o.add(format.PositionOf(record)); err != nil {
+			return nil, err
+		}
+		anyLate = anyLate || o.isLate()
+		all = append(all, numberedLine{Position: o.last, text: replaceNewlines(record), number: number})
+	}
+	if !anyLate {
+		return nil, nil
+	}
+	return all, nil
+}
 
 // add adds the next record. It fails unless all times come from one steady clock, because the
 // order of the file is otherwise the better evidence.

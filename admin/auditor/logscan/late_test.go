@@ -19,15 +19,18 @@ func TestSortLateCopiesOnlyLateLines(t *testing.T) {
 	numbered.NumberOf = func(record []byte) uint64 { return numbered.PositionOf(record).Number }
 	want := evenSeconds(1000)
 	a, b := bytes.TrimSpace(logOf(want[500])), bytes.TrimSpace(logOf(want[501]))
+	next := bytes.TrimSpace(logOf(want[900]))
 	padding := append(bytes.Repeat([]byte("x"), 1<<20), '\n')
 	const cri = "2026-11-27T12:00:00.000000000Z stdout"
 	for name, late := range map[string]string{
-		"plain":       fmt.Sprintf("%s\n%s\n", a, b),
-		"in one line": fmt.Sprintf(`{"events":[%s,%s]}`+"\n", a, b),
-		"split":       fmt.Sprintf("%s P %s\n%s F %s\n%s F %s\n", cri, a[:9], cri, a[9:], cri, b),
+		"plain":                    fmt.Sprintf("%s\n%s\n%s\n", a, b, next),
+		"in one line":              fmt.Sprintf(`{"events":[%s,%s]}`+"\n%s\n", a, b, next),
+		"before a punctual record": fmt.Sprintf(`{"events":[%s,%s,%s]}`+"\n", b, a, next),
+		"in a long line":           fmt.Sprintf(`{"x":"%s","events":[%q,%q,%q]}`+"\n", padding[:1<<20], a, b, next),
+		"split":                    fmt.Sprintf("%s P %s\n%s F %s\n%s F %s\n%s\n", cri, a[:9], cri, a[9:], cri, b, next),
 	} {
 		t.Run(name, func(t *testing.T) {
-			log := slices.Concat(padding, logOf(want[:500]...), logOf(want[502:900]...), []byte(late), logOf(want[900:]...))
+			log := slices.Concat(padding, logOf(want[:500]...), logOf(want[502:900]...), []byte(late), logOf(want[901:]...))
 			files, err := logscan.Open(logscan.Source{Paths: []string{writeLog(t, log)}, TempDir: t.TempDir()}, numbered)
 			must(t, err)
 			defer files.Close()

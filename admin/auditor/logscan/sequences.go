@@ -1,10 +1,8 @@
 package logscan
 
 import (
-	"bufio"
 	"bytes"
 	"context"
-	"errors"
 	"sync/atomic"
 )
 
@@ -14,9 +12,9 @@ func (f *file) hasLateRecord(ctx context.Context, format *Format, done *atomic.I
 	in, err := f.reader(bufferLen, done, format)
 	u := unwrapper{isRecord: format.IsRecord}
 	s := sequences{format: format, byWriter: map[string]*sequence{}}
-	for (err == nil || errors.Is(err, bufio.ErrBufferFull)) && ctx.Err() == nil {
-		var line []byte
-		line, err = in.ReadSlice('\n')
+	var line []byte
+	for err == nil && ctx.Err() == nil {
+		line, _, err = appendLine(line[:0], in)
 		_, text := f.cutNumber(bytes.TrimSuffix(line, newline))
 		for _, record := range u.read(text).records {
 			s.add(record)
