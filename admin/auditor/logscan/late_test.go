@@ -9,18 +9,32 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-func TestSortLateCopiesOnlyLateLines(t *testing.T) {
+// padding moves a log beyond the part of its file that Open inspects.
+var padding = append(bytes.Repeat([]byte("x"), 1<<20), '\n')
+
+// openSorted opens a log in which a record is due every two seconds, and sorts its late records.
+func openSorted(t *testing.T, log []byte) *logscan.Files {
+	t.Helper()
 	numbered := format
 	numbered.PositionOf = func(record []byte) logscan.Position {
 		p := positionOf(record)
-		p.Number = uint64(p.At.Sub(noon).Seconds())/2 + 1
+		if !p.At.IsZero() {
+			p.Number = uint64(p.At.Sub(noon).Seconds())/2 + 1
+		}
 		return p
 	}
 	numbered.NumberOf = func(record []byte) uint64 { return numbered.PositionOf(record).Number }
+	files, err := logscan.Open(logscan.Source{Paths: []string{writeLog(t, log)}, TempDir: t.TempDir()}, numbered)
+	must(t, err)
+	t.Cleanup(files.Close)
+	must(t, files.SortLate(t.Context()))
+	return files
+}
+
+func TestSortLateCopiesOnlyLateLines(t *testing.T) {
 	want := evenSeconds(1000)
 	a, b := bytes.TrimSpace(logOf(want[500])), bytes.TrimSpace(logOf(want[501]))
 	next := bytes.TrimSpace(logOf(want[900]))
-	padding := append(bytes.Repeat([]byte("x"), 1<<20), '\n')
 	const cri = "2026-11-27T12:00:00.000000000Z stdout"
 	for name, late := range map[string]string{
 		"plain":                    fmt.Sprintf("%s\n%s\n%s\n", a, b, next),
@@ -31,10 +45,7 @@ func TestSortLateCopiesOnlyLateLines(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			log := slices.Concat(padding, logOf(want[:500]...), logOf(want[502:900]...), []byte(late), logOf(want[901:]...))
-			files, err := logscan.Open(logscan.Source{Paths: []string{writeLog(t, log)}, TempDir: t.TempDir()}, numbered)
-			must(t, err)
-			defer files.Close()
-			must(t, files.SortLate(t.Context()))
+			files := openSorted(t, log)
 			if copied := int(files.Size()) - len(log); copied > 2*len(late) {
 				t.Errorf("copied %d bytes for %d late ones", copied, len(late))
 			}
@@ -50,5 +61,15 @@ func TestSortLateCopiesOnlyLateLines(t *testing.T) {
 				t.Errorf("got %v, want each record once and in order (error: %v)", got, r.Err())
 			}
 		})
+	}
+}
+
+// Moving the readable start of an oversized line would read it, and report it as skipped too.
+func TestSortLateLeavesOversizedLine(t *testing.T) {
+	late := logOf(4)
+	oversized := slices.Concat(bytes.TrimSpace(logOf(2)), bytes.Repeat([]byte(" "), logscan.MaxLine), []byte("\n"))
+	log := slices.Concat(padding, logOf(0, 6), oversized, late)
+	if copied := int(openSorted(t, log).Size()) - len(log); copied < len(late) || copied >= 2*len(late) {
+		t.Errorf("copied %d bytes, want one record of %d", copied, len(late))
 	}
 }
