@@ -43,6 +43,7 @@ const exitInconclusive = 1
 // deployment, so the log for each run also contains the events of all earlier runs. No
 // finding may implicate anyone but the insider.
 func TestLongNightlyReconciliation(t *testing.T) {
+	realtest.Long(t)
 	realtest.NeedLinux(t, otherLoopbacks)
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process) // in a container, Vault would log a different address

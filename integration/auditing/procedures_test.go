@@ -15,6 +15,7 @@ import (
 	"signet/audit"
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/realtest"
 )
 
 // earlierRelease is the commit of Signet 0.9.0.
@@ -24,6 +25,7 @@ const earlierRelease = "43d51aa1"
 // reconciles its whole history. The only result may be the one that the manual tells
 // operators to expect.
 func TestLongManualProcedures(t *testing.T) {
+	realtest.Long(t)
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	t.Parallel()
 	o := &operator{credentials: "credentials/secret_id"}

@@ -13,11 +13,13 @@ import (
 	"signet/audit"
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/realtest"
 )
 
 // TestLongRevocationWithReason revokes a session with --reason, restores it in Redis and
 // refreshes it. The auditor of 0.8.0 does not know the flag, but must still report the token.
 func TestLongRevocationWithReason(t *testing.T) {
+	realtest.Long(t)
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	t.Parallel()
 	const sessionReason, keyReason = "lost laptop, INC-1042", "rehearsal <7>"

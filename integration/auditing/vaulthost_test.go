@@ -92,6 +92,7 @@ var vaultHostAttacks = map[string]attack{
 // TestLongSnapshotRestore checks that the auditor reports an insider who restores a
 // snapshot of Vault. The restore stalls Vault for a few seconds.
 func TestLongSnapshotRestore(t *testing.T) {
+	realtest.Long(t)
 	realtest.NeedLinux(t, otherLoopbacks)
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process)

@@ -13,6 +13,7 @@ import (
 	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
+	"signet/testutil/realtest"
 )
 
 // redisMigration migrates data between Redis servers with the commands in docs/redis-maintenance.md.
@@ -94,6 +95,7 @@ func (l *sessionLoad) logOut() *revokedSession {
 // must take effect on every Signet replica, including a replica that still uses the old
 // Redis server.
 func TestLongRedisMigration(t *testing.T) {
+	realtest.Long(t)
 	parallelUnlessSoak(t)
 	from, to := newNode(t, "redis-old"), newNode(t, "redis-new")
 	migration := newRedisMigration(t, from, to)

@@ -11,6 +11,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/realtest"
 )
 
 func singleServer(n *node) harness.Options {
@@ -52,6 +53,7 @@ func (g *replicationGroup) awaitPromotion(t *testing.T) {
 // In a planned failover, the Redis replica that is not promoted keeps acknowledging the old
 // primary's writes for a moment.
 func TestLongRevocationsOutlastPlannedFailover(t *testing.T) {
+	realtest.Long(t)
 	parallelUnlessSoak(t)
 	g := newReplicationGroup(t)
 	g.onSentinels(t, "SENTINEL", "SET", masterName, "down-after-milliseconds", 10_000)
@@ -69,6 +71,7 @@ func TestLongRevocationsOutlastPlannedFailover(t *testing.T) {
 // replica, so revocations are acknowledged and then discarded. The Sentinels learn addresses
 // from the servers and would bypass a proxy, so the test cuts links by withdrawing permissions.
 func TestLongRevocationsOutlastPartition(t *testing.T) {
+	realtest.Long(t)
 	parallelUnlessSoak(t)
 	g := newReplicationGroup(t)
 	minority, majority := g.nodes[:2], g.nodes[2]
@@ -103,6 +106,7 @@ func TestLongRevocationsOutlastPartition(t *testing.T) {
 }
 
 func TestLongRevocationsOutlastTruncatedAOF(t *testing.T) {
+	realtest.Long(t)
 	parallelUnlessSoak(t)
 	dir := t.TempDir()
 	n := newNode(t, "redis", "--appendonly", "yes", "--dir", dir)
@@ -121,6 +125,7 @@ func TestLongRevocationsOutlastTruncatedAOF(t *testing.T) {
 
 // Redis runs empty for a while before it receives its backup.
 func TestLongRevocationsOutlastRestoredBackup(t *testing.T) {
+	realtest.Long(t)
 	parallelUnlessSoak(t)
 	n := newNode(t, "redis")
 	l := startLogouts(t, newLogoutSite(t, singleServer(n)))
@@ -136,6 +141,7 @@ func TestLongRevocationsOutlastRestoredBackup(t *testing.T) {
 }
 
 func TestLongRevocationsOutlastClusterFailover(t *testing.T) {
+	realtest.Long(t)
 	parallelUnlessSoak(t)
 	c := newCluster(t)
 	l := startLogouts(t, newLogoutSite(t, harness.Options{RedisServers: &harness.RedisServers{Addresses: c.addresses(), Cluster: true}}))

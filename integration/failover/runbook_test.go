@@ -16,6 +16,7 @@ import (
 	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
+	"signet/testutil/realtest"
 )
 
 // releaseWithoutRestoring is 0.9.0, whose auditor must accept the records of a restore.
@@ -23,6 +24,7 @@ const releaseWithoutRestoring = "43d51aa1"
 
 // TestLongRestoreRedisRunbook follows "Restore Redis" in docs/recovery.md with two replicas.
 func TestLongRestoreRedisRunbook(t *testing.T) {
+	realtest.Long(t)
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	parallelUnlessSoak(t)
 	auditors := []string{harness.SignetBinary(t), harness.SignetAt(t, releaseWithoutRestoring)}

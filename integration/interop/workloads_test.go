@@ -13,6 +13,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/realtest"
 )
 
 // These programs use private_key_jwt to obtain an access token for the client "keyed", and
@@ -117,6 +118,7 @@ func TestWorkloadIdentity(t *testing.T) {
 // TestLongPrivateKeyJWT follows the private_key_jwt section of docs/getting-tokens.md: it
 // generates a key pair, registers the client and requests a token.
 func TestLongPrivateKeyJWT(t *testing.T) {
+	realtest.Long(t)
 	t.Parallel()
 	harness.NeedProgram(t, "openssl", "openssl")
 	python := harness.NeedProgram(t, "python3-jwt python3-cryptography python3-requests", "python3", "-c", "import jwt, cryptography, requests")

@@ -20,6 +20,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/realtest"
 	"signet/vaultkeys/transit/transittest"
 	"signet/vaultkeys/vaulttest"
 )
@@ -55,6 +56,7 @@ func TestMLDSAOnServer(t *testing.T) {
 // TestLongMLDSASimulated runs TestMLDSAOnServer's checks against a simulation of each server
 // that has ML-DSA, and then reconciles the logs.
 func TestLongMLDSASimulated(t *testing.T) {
+	realtest.Long(t)
 	t.Parallel()
 	for name, server := range simulatedServers {
 		t.Run(name, func(t *testing.T) {
@@ -152,6 +154,7 @@ func auditMLDSA(t *testing.T, stack *harness.Stack, stdin string, args ...string
 
 // TestLongMLDSASessionAndRevocation follows a session through a key revocation and an audit.
 func TestLongMLDSASessionAndRevocation(t *testing.T) {
+	realtest.Long(t)
 	t.Parallel()
 	for name, server := range simulatedServers {
 		t.Run(name, func(t *testing.T) {

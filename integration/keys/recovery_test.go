@@ -17,6 +17,7 @@ import (
 	"signet/audit"
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/realtest"
 )
 
 // A recoveryDrill is a deployment with two replicas, on which a test follows a procedure in
@@ -132,6 +133,7 @@ func (d *recoveryDrill) findings(t *testing.T) (kinds []string, output string) {
 // of all keys and a logout of all users. Repeating both gives version 2 of every key new key
 // material, while the replicas keep their Vault tokens.
 func TestLongRestoreVault(t *testing.T) {
+	realtest.Long(t)
 	t.Parallel()
 	d := newRecoveryDrill(t, &harness.Options{Raft: true})
 	first := d.replicas[0]
@@ -185,6 +187,7 @@ func TestLongRestoreVault(t *testing.T) {
 // TestLongRecoverWithoutVaultBackup follows "Recover without a Vault backup". An empty Vault
 // takes over the configured address.
 func TestLongRecoverWithoutVaultBackup(t *testing.T) {
+	realtest.Long(t)
 	t.Parallel()
 	var backend atomic.Pointer[url.URL]
 	balancer := httptest.NewServer(&httputil.ReverseProxy{

@@ -23,6 +23,7 @@ import (
 //   - after the restore;
 //   - after Redis has lost the revocation list, leaving only keys.revoked_kids.
 func TestLongRevocationSurvivesRestore(t *testing.T) {
+	realtest.Long(t)
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process) // snapshots need integrated storage, which the stock dev server lacks
 	const ring = "signet-es256"
@@ -135,6 +136,7 @@ var emergencyTimes = harness.KeyTimes{
 // must drop the key from its JWKS within one refresh interval, and may reject at most one
 // request.
 func TestLongRevokeUnderLoad(t *testing.T) {
+	realtest.Long(t)
 	t.Parallel()
 	const ring = "signet-es256"
 	stack := harness.New(t, &harness.Options{Replicas: 3, Times: &emergencyTimes})

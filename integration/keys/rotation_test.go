@@ -119,6 +119,7 @@ func TestKeepersRotate(t *testing.T) {
 //
 // It runs for 45 seconds, or for 100 rotations with SIGNET_SOAK=1.
 func TestLongRotationsUnderLoad(t *testing.T) {
+	realtest.Long(t)
 	t.Parallel()
 	const ring = "signet-es256"
 	maxRotations := math.MaxInt // a normal run is limited by time

@@ -22,6 +22,7 @@ import (
 	"signet/testutil"
 	"signet/testutil/doctest"
 	"signet/testutil/pemtest"
+	"signet/testutil/realtest"
 )
 
 // A pkiWalkthrough follows the manual's steps for Vault's PKI engine.
@@ -171,6 +172,7 @@ func TestVaultPKIWalkthrough(t *testing.T) {
 // TestLongVaultPKIUnderLoad replaces the CA and renews the certificate while clients that
 // never close their connections request tokens continuously.
 func TestLongVaultPKIUnderLoad(t *testing.T) {
+	realtest.Long(t)
 	t.Parallel()
 	w := newPKIWalkthrough(t)
 	var (

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"signet/integration/harness"
+	"signet/testutil/realtest"
 )
 
 // TestLongClockSkew runs two replicas, one of which has a minute of clock skew. The skewed
@@ -15,6 +16,7 @@ import (
 // is valid according to both its own clock and Redis's clock. The load balancer then
 // retries on the other replica, so callers always get the correct result.
 func TestLongClockSkew(t *testing.T) {
+	realtest.Long(t)
 	t.Parallel()
 	for name, skew := range map[string]time.Duration{"behind": -time.Minute, "ahead": time.Minute} {
 		binary := harness.SignetWithClock(t, skew) // before t.Parallel, so that the second binary only needs linking

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"signet/internal/strictyaml"
+	"signet/testutil/realtest"
 )
 
 // repeatCount exceeds the limit on keys per mapping, and 6*repeatCount exceeds the limit on
@@ -82,6 +83,7 @@ func TestLimits(t *testing.T) {
 // A file that is just under the limits must use no more than twice the memory of an
 // ordinary file. This test does not run in parallel, because it measures the whole heap.
 func TestLongMemoryUseNearLimits(t *testing.T) {
+	realtest.Long(t)
 	memoryOf := func(text string) uint64 {
 		var before, after runtime.MemStats
 		runtime.GC()

@@ -4,6 +4,7 @@
 package realtest
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -33,6 +34,15 @@ func Cases(full int) int {
 		return full
 	}
 	return max(1, full/10)
+}
+
+// Long skips the test unless -run selects it, as `make test-long` and editors do, so that a plain
+// `go test` stays fast. Every test whose name starts with TestLong calls it first.
+func Long(t testing.TB) {
+	t.Helper()
+	if flag.Lookup("test.run").Value.String() == "" {
+		t.Skip("takes long; select it with -run, or run `make test-long`")
+	}
 }
 
 // Use skips the test under -short, or fails it if SIGNET_TEST_STRICT is also set. Call it

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"signet/signer"
+	"signet/testutil/realtest"
 	"signet/vaultkeys"
 	"signet/vaultkeys/keeper"
 	"signet/vaultkeys/transit"
@@ -118,6 +119,7 @@ func (v *laggingVault) Read(ctx context.Context, path string, out any) (vaultapi
 // In any interleaving of the keepers' requests, no minimum is lowered, no version is
 // retired early, and old versions are eventually retired.
 func TestLongConcurrentKeepers(t *testing.T) {
+	realtest.Long(t)
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		f := newFixture(t, newRingConfig("r", rapid.SampledFrom([]signer.Algorithm{signer.EdDSA, signer.HS256}).Draw(rt, "alg")))

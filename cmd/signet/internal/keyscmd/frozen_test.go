@@ -8,10 +8,12 @@ import (
 
 	"signet/cmd/signet/internal/clitest"
 	"signet/internal/wait"
+	"signet/testutil/realtest"
 )
 
 // Vault responds only once the kid is on the revocation list.
 func TestLongForcedRevocationWithFrozenVault(t *testing.T) {
+	realtest.Long(t)
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
 	deadline := time.Now().Add(15 * time.Second)
@@ -39,6 +41,7 @@ func TestKeysRevokeSuggestsKIDIfRingIsUnavailable(t *testing.T) {
 }
 
 func TestLongForcedRevocationWithFrozenPermissionCheck(t *testing.T) {
+	realtest.Long(t)
 	f := newKeysFixture(t)
 	f.Vault.Hook(func(ctx context.Context, _, path string) {
 		if path == "sys/capabilities-self" {
