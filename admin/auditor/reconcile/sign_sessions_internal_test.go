@@ -88,3 +88,25 @@ func TestRevokingOneTokenKeepsItsSession(t *testing.T) {
 		t.Errorf("a token's revocation counts for its session: %s", got)
 	}
 }
+
+func TestRepeatedLogoutsOfOneUser(t *testing.T) {
+	t.Parallel()
+	s := newRun(Config{}, secondPass{}).sessions
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	logOut := func() { s.addEvent(&records.Record{Event: audit.EventRevoked, Time: now, Subject: []byte("alice")}) }
+	isLate := func(grant, sid string) bool {
+		return s.addIntent(&records.Record{Time: now, Subject: []byte("alice"), Grant: []byte(grant), SID: []byte(sid)}) != nil
+	}
+	for _, sid := range []string{"first", "second"} {
+		logOut()
+		isLate("issue", sid)
+		now = now.Add(time.Hour)
+		if isLate("refresh_token", sid) {
+			t.Errorf("the %s session counts as revoked, but began after the logout", sid)
+		}
+	}
+	logOut()
+	if !isLate("refresh_token", "first") {
+		t.Error("a further logout hides the use of a revoked session")
+	}
+}
