@@ -48,7 +48,6 @@ data:
           template: "{log}"
           retry_limit: no_limits
           storage.total_limit_size: 4G # then the oldest lines are dropped
-  # The nightly job reads only /logs/recent, so its cost does not grow with the archive.
   # Nothing is deleted unless the container has the variable KEEP_DAYS.
   archive.sh: |
     trap exit TERM

@@ -3,6 +3,7 @@ package logmerge
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,6 +21,7 @@ type Coverage struct {
 	Replicas int
 
 	hasOlder bool // a replica's first record refers to an earlier one
+	chains   []logscan.Span
 }
 
 // NewCoverage returns the coverage of both logs, given the time span of the audit log and the
@@ -34,8 +36,10 @@ func NewCoverage(log logscan.Span, replicas []records.Replica) Coverage {
 		c.Records.Widen(r.From)
 		c.Records.Widen(r.To)
 		c.Replicas++
+		c.chains = append(c.chains, r.Unbroken...)
 		c.hasOlder = c.hasOlder || r.OlderRecordsNote != ""
 	}
+	slices.SortFunc(c.chains, func(a, b logscan.Span) int { return a.From.Compare(b.From) })
 	return c
 }
 
@@ -121,8 +125,9 @@ func (c *Coverage) MissingAt(at time.Time, slack time.Duration) (messages []stri
 
 // Missing is like [Coverage.MissingAt] for the period that a user chose with --since and
 // --until. The missing files may not exist, so each message also gives the other likely
-// explanation, and the flags that select what the logs do cover.
-func (c *Coverage) Missing(period logscan.Span, slack time.Duration, now time.Time) (messages []string) {
+// explanation, and the flags that select what the logs do cover. It also reports the
+// emptyDays, which have no files, unless the records of those days arrived later.
+func (c *Coverage) Missing(period logscan.Span, slack time.Duration, now time.Time, emptyDays ...time.Time) (messages []string) {
 	// If the period has only one bound, that bound is both its first and its last known time.
 	all := c.shortfalls(cmp.Or(period.From, period.To), cmp.Or(period.To, period.From), slack)
 	fit := period
@@ -155,7 +160,29 @@ func (c *Coverage) Missing(period logscan.Span, slack time.Duration, now time.Ti
 		}
 		messages = append(messages, problem+"; "+strings.Join(remedies, ", or "))
 	}
+	var dates []string
+	for _, day := range emptyDays {
+		// The day after the period matters if the gap begins within the period.
+		end := slices.MinFunc([]time.Time{day.AddDate(0, 0, 1), cmp.Or(period.To, now)}, time.Time.Compare)
+		start := slices.MinFunc([]time.Time{day, end.Add(-2 * slack)}, time.Time.Compare)
+		if c.recordedUntil(start, slack).Add(slack).Before(end) {
+			dates = append(dates, day.Format(time.DateOnly))
+		}
+	}
+	if slices.Sort(dates); len(dates) > 0 {
+		messages = append(messages, "files are missing for "+strings.Join(slices.Compact(dates), ", ")+"; restore them, or choose a period without those days")
+	}
 	return messages
+}
+
+// recordedUntil returns how far the hash chains reach from the given time without a gap.
+func (c *Coverage) recordedUntil(at time.Time, slack time.Duration) time.Time {
+	for _, chain := range c.chains {
+		if !chain.From.After(at.Add(slack)) && chain.To.After(at) {
+			at = chain.To
+		}
+	}
+	return at
 }
 
 // mayBeInstallation reports whether a log may start late because Signet did not exist yet.

@@ -38,7 +38,7 @@ func (r *run) checkCoverage() error {
 		return fmt.Errorf("%w: Vault's audit log was not provided", ErrNotCompared)
 	}
 	period := logscan.Span{From: r.cfg.Since, To: r.cfg.Until}
-	for _, missing := range r.coverage.Missing(period, max(logscan.MaxSilence, r.cfg.Margin), r.cfg.Now) {
+	for _, missing := range r.coverage.Missing(period, max(logscan.MaxSilence, r.cfg.Margin), r.cfg.Now, r.cfg.EmptyDays...) {
 		r.findings.add(&Finding{Kind: NotEvaluated, Description: missing})
 	}
 	r.addDamage(log.Gaps.Overlapping(period))

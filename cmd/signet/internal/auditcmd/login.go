@@ -32,11 +32,11 @@ type auditorLogin struct {
 }
 
 // startAuditorLogin logs in and keeps the token valid until stop revokes it. The login is nil if
-// cfg has no auditor section, or if the user has a Vault token of their own.
+// cfg has no auditor.vault section, or if the user has a Vault token of their own.
 //
 // The credentials go only to the configured Vault, whatever VAULT_ADDR says.
 func startAuditorLogin(cmd *cobra.Command, cfg *config.Config) (login *auditorLogin, stop func()) {
-	if cfg.Auditor == nil {
+	if cfg.Auditor == nil || cfg.Auditor.Auth.Method == "" {
 		return nil, func() {}
 	}
 	if _, source, err := cli.OperatorToken(); !errors.Is(err, cli.ErrNoOperatorToken) {
