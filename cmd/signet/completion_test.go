@@ -17,7 +17,7 @@ func TestCompletion(t *testing.T) {
 	}{
 		{[]string{"client", "new", "--grant"}, "client_credentials\nrefresh_token\nissue\ntoken_exchange\n:4\n"},
 		{[]string{"client", "new", "--sessions"}, "none\nown\nall\n:4\n"},
-		{[]string{"init", "--for"}, "replica\nkeeper\n:4\n"},
+		{[]string{"init", "--for"}, "replica\nkeeper\nauditor\n:4\n"},
 		{[]string{"keys", "list", "--output"}, "table\njson\n:4\n"},
 		{[]string{"audit", "tokens", "-o"}, "table\njson\ncsv\n:4\n"},
 		{[]string{"keys", "rotate", "--config", config, "--ring"}, "signet-es256\n:4\n"},

@@ -78,6 +78,11 @@ path "auth/approle/role/signet-keeper" {
   capabilities = ["create", "read", "update"]
 }
 
+# For `signet init --for auditor`.
+path "auth/approle/role/signet-auditor" {
+  capabilities = ["create", "read", "update"]
+}
+
 # For the Helm chart: check that the Kubernetes auth method is configured, and create the two roles.
 path "auth/kubernetes/config" {
   capabilities = ["read"]
