@@ -183,6 +183,15 @@ func TestHeads(t *testing.T) {
 			n.advance(time.Hour)
 			n.write("r1", audit.Record{Event: audit.EventStop})
 		}},
+		"a long chunk with the next head never arrives": {want: kinds{reconcile.NotEvaluated}, play: func(n *night) {
+			at := n.endWithRevocation()
+			n.tick()
+			n.drop(at+1, n.mark())
+			n.advance(time.Hour)
+			n.tick()
+			n.advance(2 * time.Hour)
+			n.tick()
+		}},
 		"a twin that starts later does not excuse a removed batch": {want: brokenAnchor, play: func(n *night) {
 			at := n.endWithRevocation()
 			n.tick()
