@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
 	"signet/config"
 )
@@ -67,6 +68,7 @@ auditor:
   records: /srv/logs/*/%Y%m%d*/signet.*
   audit_device: file
   accept: accepted
+  results: /var/lib/signet-audit
   vault:
     namespace: / # only the root namespace can hash values
     auth: {method: approle, role_id: {file: auditor/role_id}, secret_id: {file: auditor/secret_id}}
@@ -77,7 +79,8 @@ func WithAuditor(cfg *config.Config, text []byte) []byte {
 	if cfg.Auditor != nil {
 		return text
 	}
-	return append(text, auditorSection...)
+	since := time.Now().UTC().Add(5 * time.Minute) // after the changes that init makes to Vault
+	return append(text, auditorSection+"  since: "+since.Format(time.RFC3339)+"\n"...)
 }
 
 // ForAuditor is like [ForOtherHost], but returns only what is needed to connect to Vault.

@@ -4,7 +4,7 @@ set -eu
 
 usage() {
 	cat <<'EOF'
-Usage: audit.sh reconcile [FLAG...]               run the nightly job now, with more flags
+Usage: audit.sh days|reconcile [FLAG...]          run that command with the nightly job's flags, and more
        audit.sh report|trace|tokens ARGUMENT...   run another command, with only these arguments
 
 The exit code is the command's. The Job continues if you interrupt this script, and is deleted
@@ -31,7 +31,7 @@ await() {
 
 patch='' stdin=false container=/spec/template/spec/containers/0
 case ${1:-} in
-reconcile) ;;
+days | reconcile) patch="{\"op\": \"replace\", \"path\": \"$container/args/1\", \"value\": \"$1\"}" ;;
 report | trace | tokens) add $container/args "[\"audit\", \"$1\", \"--config=/etc/signet/config/signet.yaml\"]" ;;
 -h | --help) usage && exit ;;
 *) usage >&2 && exit 2 ;;

@@ -29,9 +29,8 @@ func TestReconcile(t *testing.T) {
 	// The last two arguments come from reconcile.flags, which corresponds to $FLAGS in the
 	// systemd unit.
 	args := signet.Args[:len(signet.Args)-2]
-	command := "ExecStart=/usr/bin/signet " + strings.Join(args, " ") + " $FLAGS\n"
-	command = strings.Replace(command, "/etc/signet/config/", "/etc/signet/", 1)
-	if unit := testutil.ReadFile(t, "../package/signet-audit-reconcile.service"); !strings.Contains(string(unit), command) {
+	command := strings.Replace(strings.Join(args[1:], " "), " --config /etc/signet/config/signet.yaml", "", 1)
+	if unit := testutil.ReadFile(t, "../package/signet-audit-reconcile.service"); !strings.Contains(string(unit), `"AUDIT_COMMAND=`+command+`"`) {
 		t.Errorf("job arguments %q do not match the systemd unit:\n%s", signet.Args, unit)
 	}
 

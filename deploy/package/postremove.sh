@@ -13,7 +13,7 @@ if [ ! -e "$root/etc/signet/signet.yaml" ]; then
 	rm -f "$root/etc/signet/records" # the symlink created by tmpfiles.conf
 fi
 left=
-for dir in /etc/signet /var/lib/signet /var/log/signet; do
+for dir in /etc/signet /var/lib/signet /var/lib/signet-audit /var/log/signet; do
 	rmdir "$root$dir" 2>/dev/null || true # only if empty
 	[ ! -e "$root$dir" ] || left="$left $dir"
 done

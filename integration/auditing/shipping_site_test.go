@@ -206,5 +206,7 @@ func (s *site) runUnit(t *testing.T, period string) harness.Result {
 	unit := doctest.Read(t, "deploy/package/signet-audit-reconcile.service")
 	file := submatches(t, `(?m)^EnvironmentFile=(.*)`, unit.Text, 1)[0]
 	command := submatches(t, `(?m)^ExecStart=/usr/bin/(.*)`, unit.Text, 1)[0]
+	byDefault := submatches(t, `(?m)^Environment="AUDIT_COMMAND=(.*)"`, unit.Text, 1)[0]
+	command = doctest.Replace(t, unit.Name, command, "$AUDIT_COMMAND", byDefault)
 	return s.run(t, auditHost, "set -f; . "+file+"\n"+doctest.Replace(t, unit.Name, command, "--since yesterday --until today", period))
 }

@@ -14,6 +14,9 @@ import (
 // checkNotEmpty returns an error if either input has no entries, so that a run on the wrong
 // files does not appear to be clean.
 func (r *run) checkNotEmpty() error {
+	if r.recordStats.Records == 0 && r.cfg.AllowNoRecords {
+		r.findings.add(&Finding{Kind: NotEvaluated, Description: "found no issuance record in or near the period"})
+	}
 	if r.recordStats.Records == 0 && len(r.findings.counts) == 0 {
 		return emptyInputError("issuance record", r.cfg.Records.Paths, nil)
 	}

@@ -25,9 +25,12 @@ func (s *signatures) finish(ctx context.Context, log *vaultlog.Stats) {
 			}
 		}
 	}
-	if n := len(unpaired.oldRequests) + unpaired.oldIssued; n > 0 && s.paired+len(unpaired.lost) == 0 {
+	n := len(unpaired.oldRequests) + unpaired.oldIssued
+	unrelated := n > 0 && s.paired+len(unpaired.lost) == 0
+	if unrelated {
 		s.findings.add(&Finding{Kind: NotEvaluated, Count: n, Description: "the audit log and the records have no signature in common, so one of them is incomplete, or they come from different Vault clusters or replicas"})
-	} else {
+	}
+	if !unrelated || s.cfg.AllowNoRecords {
 		s.evaluateUnpaired(ctx, log)
 	}
 	s.versions.finish(ctx) // first, so that the anchors' finding covers a failure of Vault here

@@ -8,13 +8,13 @@ tests:
       - {series: 'kubelet_volume_stats_available_bytes{namespace="vault",persistentvolumeclaim="audit-vault-0"}', values: 21x10 19x10 50x40}
       - {series: vault_audit_sink_failure, values: _x15 1x30 2x10}
     promql_expr_test:
-      - {expr: ALERTS, eval_time: 10m, exp_samples: []}
+      - {expr: 'ALERTS{alertname!="AuditNotScheduled"}', eval_time: 10m, exp_samples: []}
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="AuditVolumeFilling"}', value: 2}
           - {labels: '{alertname="VaultAuditDeviceFailing"}', value: 1}
-      - {expr: ALERTS, eval_time: 40m, exp_samples: []}
+      - {expr: 'ALERTS{alertname!="AuditNotScheduled"}', eval_time: 40m, exp_samples: []}
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 50m
         exp_samples: [{labels: '{alertname="VaultAuditDeviceFailing"}', value: 1}]
@@ -26,7 +26,7 @@ tests:
       - {series: 'kubelet_volume_stats_capacity_bytes{namespace="vault",persistentvolumeclaim="vault-0-ship-state"}', values: 100x30}
       - {series: 'kubelet_volume_stats_available_bytes{namespace="vault",persistentvolumeclaim="vault-0-ship-state"}', values: 51x5 49x20}
     promql_expr_test:
-      - {expr: ALERTS, eval_time: 5m, exp_samples: []}
+      - {expr: 'ALERTS{alertname!="AuditNotScheduled"}', eval_time: 5m, exp_samples: []}
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25m
         exp_samples: [{labels: '{alertname="AuditShippingStalled"}', value: 4}]

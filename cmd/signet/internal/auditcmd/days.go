@@ -2,7 +2,9 @@ package auditcmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +14,7 @@ import (
 
 	"signet/admin/auditor/logscan"
 	"signet/config"
+	"signet/internal/wait"
 )
 
 const (
@@ -44,7 +47,7 @@ func (s *auditSources) hasVaultLog() bool { return len(s.vaultLogs) > 0 || s.def
 
 // selectDays finds the configured files for a period, and the records of the history before it.
 func (s *auditSources) selectDays(cmd *cobra.Command, period logscan.Span, history time.Duration) (err error) {
-	s.emptyDays = nil
+	s.selected, s.emptyDays = nil, nil
 	if pattern := s.defaults.VaultLog; pattern != "" {
 		s.vaultLogs, err = s.filesOf(cmd, "auditor.vault_log", pattern, period, oneDay)
 	}
@@ -52,6 +55,27 @@ func (s *auditSources) selectDays(cmd *cobra.Command, period logscan.Span, histo
 		s.records, err = s.filesOf(cmd, "auditor.records", pattern, period, history)
 	}
 	return err
+}
+
+// retryIfArchived calls read, which must call selectDays and open the files. It starts again if a
+// file was moved or compressed between those two steps. Once a file is open, that does no harm.
+func (s *auditSources) retryIfArchived(cmd *cobra.Command, read func() error) error {
+	for pause := time.Second; ; pause *= 2 {
+		err := read()
+		archived := errors.Is(err, os.ErrNotExist) && slices.ContainsFunc(s.selected, hasVanished)
+		if !archived || s.anyStdin() || pause > 10*time.Minute {
+			return err
+		}
+		cmd.PrintErrf("note: the files are being archived; starting again in %s\n", pause)
+		if !wait.Sleep(cmd.Context(), pause) {
+			return err
+		}
+	}
+}
+
+func hasVanished(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, os.ErrNotExist)
 }
 
 // filesOf returns the files of one log, prints their days, and adds to s.emptyDays.
@@ -86,6 +110,7 @@ func (s *auditSources) filesOf(cmd *cobra.Command, setting, pattern string, peri
 		return nil, fmt.Errorf("%s matches no file in or near the period, such as %s: check the setting, and that this user can read the directories", setting, example)
 	}
 	cmd.PrintErrf("%s: reading %s\n", setting, strings.Join(ranges, ", "))
+	s.selected = append(s.selected, files...)
 	return files, nil
 }
 

@@ -423,9 +423,9 @@ func startHashingVault(t *testing.T, logDevice string) {
 // before the end of that day. The fixture's tokens are from March 1.
 func TestNightlyReconcile(t *testing.T) {
 	unit := string(testutil.ReadFile(t, "../../../../deploy/package/signet-audit-reconcile.service"))
-	_, rest, _ := strings.Cut(unit, "ExecStart=/usr/bin/signet audit reconcile --config /etc/signet/signet.yaml ")
+	_, rest, _ := strings.Cut(unit, `Environment="AUDIT_COMMAND=reconcile `)
 	line, _, _ := strings.Cut(rest, "\n")
-	flags, ok := strings.CutSuffix(line, " $FLAGS")
+	flags, ok := strings.CutSuffix(line, `"`)
 	if !ok {
 		t.Fatalf("unexpected command line in the unit:\n%s", unit)
 	}
