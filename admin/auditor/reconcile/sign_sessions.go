@@ -30,6 +30,9 @@ type revokedSessions struct {
 	// newerSessions holds the sessions that started after an ownerRevocation, by owner and sid.
 	// Each revocation is zero until that session is revoked too.
 	newerSessions map[uint64]*revocation
+	// Clocks differ, so a login can be read before an earlier revocation, or after its own refresh.
+	logins     []login              // the last maxLogins
+	lateLogins map[uint64]time.Time // has a key for each sid that seemed revoked with its owner
 
 	maxRevocations, maxUndelivered int // these bound memory
 	skipped                        int // number of records beyond those limits
@@ -56,6 +59,16 @@ func (r revocation) at() time.Time { return time.UnixMicro(r.micros) }
 
 // A sessionOwner is a user, a client, or a user of one client.
 type sessionOwner struct{ subject, client string }
+
+// A login is the first token of a session.
+type login struct {
+	owners   [3]uint64 // see ownersOf
+	sid, seq uint64
+	chain    int
+	at       time.Time
+}
+
+const maxLogins = 1 << 13
 
 // An ownerRevocation is the first revocation of all of an owner's sessions.
 type ownerRevocation struct {
@@ -96,6 +109,7 @@ func newRevokedSessions(cfg *Config, replicas *replicas, results *findings) *rev
 		bySID:          map[uint64]revocation{},
 		byOwner:        map[uint64]*ownerRevocation{},
 		newerSessions:  map[uint64]*revocation{},
+		lateLogins:     map[uint64]time.Time{},
 		maxRevocations: 1 << 24,
 		maxUndelivered: 1 << 20,
 		lateTokens:     map[string]*lateToken{},
@@ -128,8 +142,32 @@ func (s *revokedSessions) addRevocation(r *records.Record, rev revocation) {
 	case owner == sessionOwner{}:
 	case s.byOwner[ownerID] != nil:
 		s.byOwner[ownerID].revokeAgain(rev)
+		s.spareLogins(r, ownerID)
 	default:
 		s.byOwner[ownerID] = &ownerRevocation{revocation: rev}
+		s.spareLogins(r, ownerID)
+	}
+}
+
+// spareLogins exempts the sessions that may have started after the revocation r. Within a chain,
+// the sequence numbers decide. Between chains, the times do, if they differ by more than Margin.
+func (s *revokedSessions) spareLogins(r *records.Record, ownerID uint64) {
+	for i := range s.logins {
+		switch l := &s.logins[i]; {
+		case !slices.Contains(l.owners[:], ownerID):
+		case l.chain == r.Chain && l.seq < r.Seq, r.Time.Sub(l.at) > s.cfg.Margin:
+			*l = login{} // no further revocation may spare it
+		default:
+			s.addNewer(ownerID, l.sid)
+		}
+	}
+}
+
+// addNewer notes that a session started after all revocations of its owner so far.
+func (s *revokedSessions) addNewer(ownerID, sid uint64) {
+	if o := s.byOwner[ownerID]; o != nil {
+		o.next = cmp.Or(o.next, &revocation{})
+		s.newerSessions[maphash.Comparable(s.seed, [2]uint64{ownerID, sid})] = o.next
 	}
 }
 
@@ -150,9 +188,12 @@ func (s *revokedSessions) addIntent(r *records.Record) *lateToken {
 	if len(r.SID) == 0 {
 		return nil
 	}
+	if beginsSession := string(r.Grant) == string(clients.GrantIssue) || len(r.FromIssuer) > 0; beginsSession {
+		s.addLogin(r)
+	}
 	rev, revoked := s.bySID[maphash.Bytes(s.seed, r.SID)]
 	excusableSince := r.Time
-	if !revoked && len(s.byOwner) > 0 {
+	if !revoked && len(s.byOwner) > 0 && string(r.Grant) == string(clients.GrantRefreshToken) {
 		rev, revoked = s.revokedWithOwner(r)
 		excusableSince = rev.at()
 	}
@@ -164,31 +205,38 @@ func (s *revokedSessions) addIntent(r *records.Record) *lateToken {
 	}}
 }
 
+// ownersOf returns the keys in byOwner that apply to the token's session.
+func (s *revokedSessions) ownersOf(r *records.Record) (ids [3]uint64) {
+	subject, client := string(r.Subject), string(r.ClientID)
+	for i, owner := range [...]sessionOwner{{subject: subject, client: client}, {subject: subject}, {client: client}} {
+		ids[i] = maphash.Comparable(s.seed, owner)
+	}
+	return ids
+}
+
+func (s *revokedSessions) addLogin(r *records.Record) {
+	l := login{owners: s.ownersOf(r), sid: maphash.Bytes(s.seed, r.SID), seq: r.Seq, chain: r.Chain, at: r.Time}
+	s.logins = append(s.logins[max(0, len(s.logins)+1-maxLogins):], l)
+	for _, ownerID := range l.owners {
+		s.addNewer(ownerID, l.sid)
+	}
+	if _, late := s.lateLogins[l.sid]; late {
+		s.lateLogins[l.sid] = l.at
+	}
+}
+
 // revokedWithOwner reports whether the token's session was revoked together with all other
-// sessions of its user or client. A session that started after that revocation is
-// recognized by its first token, which either has the grant type "issue" or names an
-// external issuer.
+// sessions of its user or client.
 func (s *revokedSessions) revokedWithOwner(r *records.Record) (rev revocation, revoked bool) {
-	subject, client, sid := string(r.Subject), string(r.ClientID), maphash.Bytes(s.seed, r.SID)
-	for _, owner := range []sessionOwner{
-		{subject: subject, client: client},
-		{subject: subject},
-		{client: client},
-	} {
-		ownerID := maphash.Comparable(s.seed, owner)
+	sid := maphash.Bytes(s.seed, r.SID)
+	for _, ownerID := range s.ownersOf(r) {
 		ownerRev := s.byOwner[ownerID]
 		if ownerRev == nil {
 			continue
 		}
 		session := maphash.Comparable(s.seed, [2]uint64{ownerID, sid})
-		beginsSession := string(r.Grant) == string(clients.GrantIssue) || len(r.FromIssuer) > 0
-		if beginsSession {
-			ownerRev.next = cmp.Or(ownerRev.next, &revocation{})
-			s.newerSessions[session] = ownerRev.next
-		}
-		rev := *cmp.Or(s.newerSessions[session], &ownerRev.revocation)
-		refreshed := string(r.Grant) == string(clients.GrantRefreshToken)
-		if refreshed && rev != (revocation{}) {
+		if rev := *cmp.Or(s.newerSessions[session], &ownerRev.revocation); rev != (revocation{}) {
+			s.lateLogins[sid] = cmp.Or(s.lateLogins[sid], time.Time{}) // adds the key
 			return rev, true
 		}
 	}
@@ -212,7 +260,9 @@ func (s *revokedSessions) finish() {
 	})
 	for _, t := range tokens {
 		undelivered := s.undelivered[undeliveredToken{chain: t.chain, jti: t.finding.JTI}]
-		if undelivered || !s.cfg.inPeriod(t.finding.Time) || s.replicas.anyMissing(t.excusableSince, t.finding.Time) {
+		began := s.lateLogins[maphash.String(s.seed, t.sid)]
+		isNewer := began.After(t.revocation.at()) && began.Sub(t.finding.Time) <= s.cfg.Margin
+		if undelivered || isNewer || !s.cfg.inPeriod(t.finding.Time) || s.replicas.anyMissing(t.excusableSince, t.finding.Time) {
 			continue
 		}
 		cause := t.revocation.cause.Value()
