@@ -23,7 +23,6 @@ func openSorted(t *testing.T, log []byte) *logscan.Files {
 		}
 		return p
 	}
-	numbered.NumberOf = func(record []byte) uint64 { return numbered.PositionOf(record).Number }
 	files, err := logscan.Open(logscan.Source{Paths: []string{writeLog(t, log)}, TempDir: t.TempDir()}, numbered)
 	must(t, err)
 	t.Cleanup(files.Close)

@@ -355,7 +355,7 @@ func TestHeads(t *testing.T) {
 			n.tick()
 			n.drop(0, at)
 		}},
-		"a backdated record at the end of the chain overrides an outcome": {want: kinds{reconcile.DamagedLog}, play: func(n *night) {
+		"a backdated record at the end of the chain cannot override an outcome": {play: func(n *night) {
 			b := n.issueTokens("r1", ring, 1)
 			n.tick()
 			n.chain("r1").Add(b.items[0].Time.Add(time.Microsecond), audit.Record{Event: audit.EventBatch, Batch: b.items[0].Batch, RequestID: b.requestID, Outcome: audit.OutcomeDiscarded})
@@ -507,7 +507,7 @@ func TestOutcomeWithoutIntents(t *testing.T) {
 	}).compare(t).wantKinds(t, "an intact chain, and no heads", reconcile.UndeclaredSignature)
 }
 
-// padding makes a file too large to be sorted.
+// padding fills the part of a file that is inspected when it is opened.
 var padding = []string{strings.Repeat(strings.Repeat("x", 1024)+"\n", 1024)}
 
 // These edits hide a revocation, although every head still matches a record.
@@ -537,12 +537,16 @@ func TestEditThatKeepsEveryHead(t *testing.T) {
 			cfg := w.config()
 			cfg.Since = w.entries[0].time
 			cfg.Records.Stdin = strings.NewReader(strings.Join(edit(w.chain("r1").Lines, at), "\n") + "\n" + w.chain("r2").Text())
-			compare(t, cfg, t.TempDir()).wantKinds(t, name, reconcile.DamagedLog)
+			want := reconcile.DamagedLog
+			if name == "the part after the gap comes first" {
+				want = reconcile.BrokenChain // as for the same lines in order
+			}
+			compare(t, cfg, t.TempDir()).wantKinds(t, name, want)
 		})
 	}
 }
 
-// A shipper can deliver older records last. Their order is no proof of misuse.
+// A shipper can deliver older records last. The result is that of the same lines in order.
 func TestChunksOutOfOrder(t *testing.T) {
 	n := newNight()
 	at := n.mark()
@@ -554,7 +558,7 @@ func TestChunksOutOfOrder(t *testing.T) {
 		want  kinds
 	}{
 		"complete":                {older: lines[1 : at+1]},
-		"a record is yet to come": {older: lines[1:at], want: kinds{reconcile.DamagedLog}},
+		"a record is yet to come": {older: lines[1:at], want: kinds{reconcile.BrokenChain}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := n.config()

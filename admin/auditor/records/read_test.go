@@ -427,3 +427,26 @@ func TestChainAfterRestarts(t *testing.T) {
 		t.Errorf("last record is in chain %d, want %d (error: %v)", lastChain, processes, err)
 	}
 }
+
+func TestReadingContinuesAfterTruncatedFile(t *testing.T) {
+	lines := fiveTokens().Lines
+	older := logscantest.Gzip(joinLines(lines[:4]...))
+	files, err := records.Open(logscan.Source{Paths: []string{
+		testutil.TempFile(t, "older.gz", older[:len(older)-4]), testutil.TempFile(t, "newer", joinLines(lines[4:]...)),
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer files.Close()
+	r := records.NewReader(t.Context(), files, nil)
+	defer r.Close()
+	n := 0
+	for range 2 { // up to the error, and after it
+		for r.More() {
+			n++
+		}
+	}
+	if n != len(lines) || r.Err() != nil {
+		t.Errorf("got %d records and error %v, want %d and none", n, r.Err(), len(lines))
+	}
+}
