@@ -6,7 +6,11 @@ data:
   fluent-bit.yaml: |
     service:
       storage.path: /state/queue
-      scheduler.cap: 30 # seconds between retries, instead of up to 2,000
+      # Each flush makes a chunk, which holds a file descriptor shortly before each retry, and is deleted
+      # if none is free. These three settings keep a long outage within the usual limit of 1,024.
+      flush: 10
+      scheduler.base: 10
+      scheduler.cap: 600
       multiline_buffer_limit: 8M # the default cuts lines at 2 MB
     pipeline:
       inputs:
@@ -34,6 +38,7 @@ data:
           retry_limit: no_limits # the default gives up after one retry
           storage.total_limit_size: 1G # then the oldest lines are dropped
           net.io_timeout: 30s
+          compress: gzip # or a backlog costs the collector so much CPU that every chunk can time out
           tls: on
           tls.ca_file: /key/tls.crt
           tls.crt_file: /key/tls.crt

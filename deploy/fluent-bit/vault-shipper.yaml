@@ -8,7 +8,9 @@ data:
     service:
       storage.path: /state/queue
       storage.max_chunks_up: 32 # of about 2 MB each, to stay within the memory limit
-      scheduler.cap: 30
+      flush: 10 # shipper.yaml explains these three
+      scheduler.base: 10
+      scheduler.cap: 600
     pipeline:
       inputs:
         - name: tail
@@ -33,6 +35,7 @@ data:
           retry_limit: no_limits
           storage.total_limit_size: 4G # then the oldest lines are dropped
           net.io_timeout: 30s
+          compress: gzip # or a backlog costs the collector so much CPU that every chunk can time out
           tls: on
           tls.ca_file: /key/tls.crt
           tls.crt_file: /key/tls.crt
