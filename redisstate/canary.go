@@ -24,11 +24,12 @@ type Canary struct {
 	writer redisconn.ReplicatedWriter
 	key    string
 	fault  atomic.Value // holds the string that Fault returns
+	memory prometheus.Gauge
 }
 
 var canaryScript = redis.NewScript(`return redis.call('SET', KEYS[1], '1', 'PX', 1000)`)
 
-// Canary returns a canary and registers its gauge. Call Run to start it.
+// Canary returns a canary and registers its gauges. Call Run to start it.
 func (s *State) Canary(metrics prometheus.Registerer) *Canary {
 	// Use the denylist's key prefix, which existing Redis ACLs already allow. The key cannot
 	// collide with a denylist entry, because token IDs never contain a colon.
@@ -41,6 +42,10 @@ func (s *State) Canary(metrics prometheus.Registerer) *Canary {
 			return 0
 		}
 		return 1
+	})
+	c.memory = promauto.With(metrics).NewGauge(prometheus.GaugeOpts{
+		Name: "signet_redis_memory_used_ratio",
+		Help: "The share of maxmemory that the fullest Redis primary uses, or 0 if none reports a limit.",
 	})
 	return c
 }
@@ -62,6 +67,10 @@ func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.L
 			fault = cmp.Or(netfault.Describe(err.Error()), fault)
 		}
 		c.fault.Store(fault)
+		if err == nil || redisconn.IsFull(err) { // in an outage, this would only delay the next write
+			share, _ := redisconn.MemoryUse(ctx, c.writer.Redis)
+			c.memory.Set(share)
+		}
 		if !wait.Sleep(ctx, wait.Jitter(interval)) {
 			return nil
 		}

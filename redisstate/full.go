@@ -1,8 +1,8 @@
 package redisstate
 
-// SetEvenIfFull is the source of setevenfull, a Lua function that lets revocation scripts
-// run SET on KEYS[1] even when Redis is out of memory. Redis checks the memory limit only
-// on a script's first write, so if the SET fails, the function performs a no-op write and
+// SetEvenIfFull is the source of setevenfull, a Lua function that lets revocations and
+// refreshes run SET on KEYS[1] even when Redis is out of memory. Redis checks the memory limit
+// only on a script's first write, so if the SET fails, the function performs a no-op write and
 // tries again.
 //
 // Because the no-op changes nothing, the SET is persisted as a single command. Two commands

@@ -49,6 +49,7 @@ func New() List {
 		item("backend-tls", "connect to Vault and Redis over TLS"),
 		item("token-limits", "set tokens.per_minute"),
 		item("redis", "apply docs/redis.md#server-settings"),
+		item("redis-memory", "set maxmemory in Redis, or use a managed service's memory alert"),
 		item("persistence", "enable Redis's append-only file"),
 		item("keeper", "run a keeper"),
 		item("vault", "run `signet vault check`"),
