@@ -253,7 +253,7 @@ func (p *parser) requiredClaims(a *strictyaml.Map) []claim {
 	valid := p.doc.Checkpoint()
 	a.RejectNull("subject", "claims")
 	subject := a.String("subject", "")
-	required := claimsSetting(a, "remove it, and use subject to match the sub claim")
+	required := claimsSetting(a, "use subject to match the sub claim, and the entry under `issuers` to match iss and aud")
 	switch {
 	case subject == "" && len(required) == 0 && valid():
 		a.Reject("subject", "is missing, so every token from this issuer would match", `set subject: "system:serviceaccount:shop:orders", or claims: {repository_id: "123456"}`)

@@ -26,7 +26,7 @@ func (l *loader) vaultTLS(vault *strictyaml.Map) VaultTLS {
 		m.Reject("ca_cert", "is not a setting of vault.tls", "move it to vault.ca_cert")
 	}
 	if t != (VaultTLS{}) && vault.Bool("insecure") {
-		vault.Reject("tls", "has no effect over http", "use an https address and remove insecure, or remove tls")
+		vault.Reject("tls", "has no effect over http", "use an https address and remove insecure")
 	}
 	if strings.ContainsAny(t.ServerName, "/ ") || hostPortProblem(t.ServerName) == "" {
 		m.Reject("server_name", "is not a hostname", "use a name from Vault's certificate, without a scheme or port")

@@ -18,7 +18,7 @@ func (m *Map) walkStrings(parent []string, visit func(path []string, value strin
 			text, _ := m.doc.stringValue(m.At(key), m.entries[key].Value)
 			visit(path, text)
 		case len(m.Map(key).entries) == 0:
-			m.Reject(key, "is an empty mapping", "add `key: value` under it, or remove the key")
+			m.Reject(key, "is an empty mapping", "add `key: value` under it")
 			visit(path, "")
 		default:
 			m.Map(key).walkStrings(path, visit)
