@@ -2,6 +2,7 @@ package issuer
 
 import (
 	"context"
+	"maps"
 
 	"signet/clients"
 )
@@ -15,6 +16,10 @@ func (i *Issuer) clientCredentials(ctx context.Context, caller *Caller, r TokenR
 		return nil, err
 	}
 	claims.Custom = caller.OwnClaims
+	if caller.CopiedClaims != nil {
+		claims.Custom = maps.Clone(caller.CopiedClaims)
+		maps.Copy(claims.Custom, caller.OwnClaims)
+	}
 	d := i.newDraft(caller, clients.GrantClientCredentials, claims)
 	if err := d.narrowDetails(&r); err != nil {
 		return nil, err
