@@ -3,6 +3,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ .Release.Name }}
+  {{- include "signet.namespace" $ }}
   labels:
     {{- include "signet.objectLabels" . | nindent 4 }}
     {{- with .Values.prometheusRule.labels }}

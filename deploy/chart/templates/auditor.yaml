@@ -13,6 +13,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ .Release.Name }}-auditor
+  {{- include "signet.namespace" $ }}
   labels:
     {{- include "signet.objectLabels" . | nindent 4 }}
 ---
@@ -22,6 +23,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ .Release.Name }}-auditor
+  {{- include "signet.namespace" $ }}
   labels:
     {{- include "signet.objectLabels" . | nindent 4 }}
 data:

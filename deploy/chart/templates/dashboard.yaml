@@ -3,6 +3,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ .Release.Name }}-dashboard
+  {{- include "signet.namespace" $ }}
   labels:
     {{- include "signet.objectLabels" . | nindent 4 }}
     {{- toYaml .Values.dashboard.labels | nindent 4 }}

@@ -4,6 +4,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}
+  {{- include "signet.namespace" $ }}
   labels:
     {{- include "signet.objectLabels" . | nindent 4 }}
 spec:
@@ -21,6 +22,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}-metrics
+  {{- include "signet.namespace" $ }}
   labels:
     {{- include "signet.objectLabels" . | nindent 4 }}
     app.kubernetes.io/component: metrics
@@ -35,6 +37,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ .Release.Name }}
+  {{- include "signet.namespace" $ }}
   labels:
     {{- include "signet.objectLabels" . | nindent 4 }}
 spec:
@@ -67,6 +70,7 @@ apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
   name: {{ .Release.Name }}
+  {{- include "signet.namespace" $ }}
   labels:
     {{- include "signet.objectLabels" . | nindent 4 }}
   annotations:
@@ -82,9 +86,11 @@ spec:
     - host: {{ $host }}
       http:
         paths:
-          - path: /
+          {{- range .Values.ingress.paths | default (list "/") }}
+          - path: {{ . | quote }}
             pathType: Prefix
-            backend: {service: {name: {{ .Release.Name }}, port: {name: http}}}
+            backend: {service: {name: {{ $.Release.Name }}, port: {name: http}}}
+          {{- end }}
 {{- end }}
 {{- if .Values.serviceMonitor.enabled }}
 ---
@@ -92,6 +98,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ .Release.Name }}
+  {{- include "signet.namespace" $ }}
   labels:
     {{- include "signet.objectLabels" . | nindent 4 }}
     {{- with .Values.serviceMonitor.labels }}
