@@ -134,11 +134,11 @@ func (d *Day) accept(id string, accepted map[string]reconcile.Acceptance) bool {
 	return true
 }
 
-// ReopenPrevious opens and returns the day before d, if that day was clean but reconciling d
+// ReopenPrevious opens and returns the day before d, if that day was closed but reconciling d
 // has shown misuse in it. Otherwise it returns nil.
 func (d *Day) ReopenPrevious(days []*Day) *Day {
 	i := slices.Index(days, d) - 1
-	if i < 0 || days[i].State != Clean || d.earlierMisuse.Before(days[i].From) {
+	if i < 0 || days[i].State == Open || d.earlierMisuse.Before(days[i].From) {
 		return nil
 	}
 	days[i].State = Open

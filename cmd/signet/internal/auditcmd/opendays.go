@@ -27,6 +27,7 @@ type daysOptions struct {
 
 	maxDays int
 	format  cli.Format
+	auditor *auditorLogin // one for all days, because a few rejected logins can lock the role
 }
 
 func newDaysCommand() *cobra.Command {
@@ -85,8 +86,14 @@ func runDays(cmd *cobra.Command, o *daysOptions) error {
 		return fmt.Errorf("auditor.results: %w", err)
 	}
 
+	due := ledger.Due(days, o.maxDays)
+	if len(due) > 0 {
+		var stop func()
+		o.auditor, stop = startAuditorLogin(cmd, cfg)
+		defer stop()
+	}
 	var saveErr error // a full disk must not hide the findings
-	for _, d := range ledger.Due(days, o.maxDays) {
+	for _, d := range due {
 		if cmd.Context().Err() != nil {
 			break
 		}
@@ -133,9 +140,7 @@ func (o *daysOptions) reconcileDay(cmd *cobra.Command, cfg *config.Config, d *le
 	o.span = logscan.Span{From: d.From, To: d.End()}
 	noFiles := o.selectFiles(cmd, d)
 
-	auditor, stop := startAuditorLogin(cmd, cfg)
-	defer stop()
-	c, err := o.reconcileConfig(cmd, cfg, auditor)
+	c, err := o.reconcileConfig(cmd, cfg, o.auditor)
 	if err != nil {
 		return err
 	}
