@@ -145,7 +145,7 @@ func (i *Info) Issuer() string { return i.Metadata[issuerKey] }
 // List returns the SecretIDs of role, oldest first.
 func List(ctx context.Context, vault Vault, role string) ([]Info, error) {
 	accessors, err := vault.List(ctx, role+"/secret-id")
-	if isNotFound(err) {
+	if isEmptyList(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -191,6 +191,13 @@ func isNotFound(err error) bool {
 	return ok && apiErr.Status == http.StatusNoContent
 }
 
+// isEmptyList reports whether err is a 404 without a message. Vault explains every other 404,
+// such as that for a missing mount or namespace.
+func isEmptyList(err error) bool {
+	apiErr, ok := errors.AsType[*vaultapi.Error](err)
+	return errors.Is(err, vaultapi.ErrNotFound) && !errors.Is(err, vaultapi.ErrNotMounted) && (!ok || len(apiErr.Messages) == 0)
+}
+
 // A Login is a Vault token obtained through an AppRole.
 type Login struct {
 	Accessor string
@@ -208,7 +215,7 @@ func (l *Login) Used(secretID *Info) bool { return maps.Equal(l.metadata, secret
 func Logins(ctx context.Context, vault Vault, role string, progress func(done, total int)) ([]Login, error) {
 	method, roleName, _ := strings.Cut(role, "/role/") // e.g. auth/approle and signet-issuer
 	accessors, err := vault.List(ctx, "auth/token/accessors")
-	if err != nil {
+	if err != nil && !isEmptyList(err) {
 		return nil, err
 	}
 	var logins []Login

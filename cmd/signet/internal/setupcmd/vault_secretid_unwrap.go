@@ -9,12 +9,12 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"signet/admin/secretid"
 	"signet/cmd/signet/internal/cli"
-	"signet/config"
 	"signet/server/connect"
 	"signet/vaultkeys/vaultapi"
 )
@@ -52,7 +52,7 @@ and can be used only once. The command does not need your own Vault token.`,
 			}
 			tokenUsed := false
 			err = r.write(cmd, file, func() (secretid.Secret, error) {
-				secret, err := unwrap(cmd, r.cfg.Vault, token)
+				secret, err := r.unwrap(cmd, token)
 				tokenUsed = err == nil
 				return secret, err
 			}, func(reason string) error {
@@ -96,12 +96,38 @@ func readVaultToken(ctx context.Context, in io.Reader) (string, error) {
 	}
 }
 
+var secretIDPath = regexp.MustCompile(`(?:^|/)auth/.+/role/([^/]+)/(?:custom-)?secret-id$`)
+
+// checkOrigin rejects a wrapping token that was created for another of the deployment's roles.
+// It accepts any other path, because the configuration does not name the role of its RoleID.
+func (r *appRole) checkOrigin(creationPath string) error {
+	match := secretIDPath.FindStringSubmatch(strings.ToLower(creationPath))
+	if match == nil || match[1] == r.identity.Policy {
+		return nil
+	}
+	var remedy string
+	switch role, name := match[1], r.cfg.Name; {
+	case role == name.Issuer():
+		remedy = "omit --keeper"
+	case role == name.Keeper():
+		remedy = "add --keeper"
+	case strings.HasPrefix(role, name.Auditor()): // a tenant's role has a suffix
+		remedy = "use `vault unwrap`"
+	default:
+		return nil
+	}
+	return fmt.Errorf("the wrapping token is for the role %s, and can still be used: %s", match[1], remedy)
+}
+
 // unwrap returns the SecretID in a wrapping token.
-func unwrap(cmd *cobra.Command, v config.Vault, token string) (secretid.Secret, error) {
-	ctx := cmd.Context()
+func (r *appRole) unwrap(cmd *cobra.Command, token string) (secretid.Secret, error) {
+	ctx, v := cmd.Context(), r.cfg.Vault
 	creds := vaultapi.Token(func() (string, error) { return token, nil })
 	conn, err := connect.Vault(v, cli.Version(cmd), vaultapi.Config{Credentials: creds, Timeout: cli.CheckTimeout})
 	if err != nil {
+		return secretid.Secret{}, err
+	}
+	if err := r.checkOrigin(conn.WrappedPath(ctx, token)); err != nil {
 		return secretid.Secret{}, err
 	}
 	var wrapped struct {
