@@ -1,1 +1,485 @@
-../../prometheus/alerts.yaml
+# Prometheus alerting rules. Add this file to `rule_files`, or set prometheusRule.enabled in the
+# Helm chart. Each `runbook` annotation points to the alert's runbook in the manual.
+#
+# The thresholds assume the default configuration. Adjust them if you change
+# keys.refresh_interval, rotation_period, publish_delay or signing.queue_max.
+#
+# Most series do not exist until their first event occurs, so increase() misses that event.
+# The clause `or x > 0 unless x offset 10m` catches it.
+#
+# Replicas that have the same job and namespace labels are treated as one deployment.
+groups:
+  - name: Tokens
+    rules:
+      - alert: SignetGone
+        expr: |
+          group by (namespace, job) (max_over_time(signet_canary_up[1d])) unless on (namespace, job) signet_canary_up
+          or absent_over_time(signet_canary_up[1d])
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: 'No Signet replica is reporting metrics'
+          description: 'Either all replicas are down and no tokens are being issued, or Prometheus cannot scrape them and the other Signet alerts cannot fire.'
+          runbook: docs/operations.md#signetgone
+      - alert: SignetReplicaDown
+        expr: |
+          up == 0 and on (namespace, job) max_over_time(signet_canary_up[1d])
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} is down or cannot be scraped'
+          description: 'The remaining replicas may be carrying its load, with less redundancy.'
+          runbook: docs/operations.md#signetreplicadown
+      - alert: SignetCannotSign
+        expr: |
+          signet_canary_up == 0 or time() - signet_canary_last_success_timestamp_seconds > 60
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: '{{ $labels.instance }} cannot sign with ring {{ $labels.ring }}'
+          description: 'The canary signature is failing, so requests to this replica for tokens from this ring are likely to receive a 503.'
+          runbook: docs/operations.md#signetcannotsign
+      - alert: SignetNoVersionSigns
+        expr: |
+          signet_ring_versions{state="active"} == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'Ring {{ $labels.ring }} has no active key version'
+          description: 'No tokens can be issued from this ring until a new key version becomes active.'
+          runbook: docs/operations.md#signetnoversionsigns
+      - alert: SignetRecordsUnwritable
+        expr: |
+          signet_audit_writable == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: '{{ $labels.instance }} cannot write issuance records'
+          description: 'This replica will not issue tokens until it can record them. Other replicas are unaffected.'
+          runbook: docs/operations.md#signetrecordsunwritable
+      - alert: SignetRecordsLost
+        expr: |
+          increase(signet_audit_records_lost_total[10m]) > 0 or increase(signet_audit_write_failures_total[10m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} lost or failed to write issuance records'
+          description: 'The audit trail may have a gap, which reconciliation will report.'
+          runbook: docs/operations.md#signetrecordslost
+      - alert: SignetFaultySignature
+        expr: |
+          increase(signet_sign_batch_failures_total{reason="faulty"}[10m]) > 0
+          or signet_sign_batch_failures_total{reason="faulty"} > 0 unless signet_sign_batch_failures_total{reason="faulty"} offset 10m
+        labels: {severity: page}
+        annotations:
+          summary: 'Vault returned an invalid signature for ring {{ $labels.ring }}'
+          description: 'Signet discarded the response. Vault, or a proxy in front of it, is malfunctioning or compromised.'
+          runbook: docs/operations.md#signetfaultysignature
+      # The threshold is a quarter of signing.queue_max.
+      - alert: SignetOverloaded
+        expr: |
+          rate(signet_signs_total{result="overloaded"}[5m]) > 0 or signet_sign_queue_depth > 1024
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Signing requests exceed Vault's capacity"
+          description: 'Token requests are waiting in the signing queue, and new requests are rejected when the queue is full.'
+          runbook: docs/operations.md#signetslow-signetoverloaded
+      - alert: SignetSlow
+        expr: |
+          histogram_quantile(0.99, sum by (ring, le) (rate(signet_sign_duration_seconds_bucket[5m]))) > 0.5
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'p99 signing latency for ring {{ $labels.ring }} exceeds 500 ms'
+          description: 'Token requests are slow and may time out.'
+          runbook: docs/operations.md#signetslow-signetoverloaded
+      - alert: SignetUnavailable
+        expr: |
+          sum by (use_case) (rate(signet_requests_refused_total{code="temporarily_unavailable"}[5m])) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.use_case }} requests are failing with temporarily_unavailable'
+          description: 'Clients are receiving 503 responses, usually because Vault or Redis is unavailable.'
+          runbook: docs/operations.md#signetunavailable-signethttperrors
+      - alert: SignetFault
+        expr: |
+          increase(signet_requests_refused_total{code="server_error"}[10m]) > 0
+          or signet_requests_refused_total{code="server_error"} > 0 unless signet_requests_refused_total{code="server_error"} offset 10m
+          or increase(signet_http_panics_total[10m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} hit an internal error'
+          description: 'At least one request failed with a 500, which indicates a bug in Signet.'
+          runbook: docs/operations.md#signetfault
+      # Under the Prometheus Operator, Signet's endpoint label becomes exported_endpoint.
+      - alert: SignetHTTPErrors
+        expr: |
+          sum(rate(signet_http_requests_total{status=~"5..",endpoint!~"/readyz.*",exported_endpoint!~"/readyz.*"}[5m])) > 0.01 * sum(rate(signet_http_requests_total[5m]))
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'More than 1% of requests are failing with 5xx'
+          description: 'Some clients cannot obtain, refresh or verify tokens.'
+          runbook: docs/operations.md#signetunavailable-signethttperrors
+      - alert: SignetConnectionsFull
+        expr: |
+          max_over_time(signet_connections_full[10m]) == 1
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} reached its connection or memory limit'
+          description: 'The replica is closing connections or delaying requests, so clients may have to wait or reconnect.'
+          runbook: docs/operations.md#signetconnectionsfull
+      - alert: SignetLogLinesDropped
+        expr: |
+          increase(signet_log_lines_dropped_total[10m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} is dropping log lines'
+          description: 'The program that reads its standard error is too slow, has stalled or has exited.'
+          runbook: docs/operations.md#signetloglinesdropped
+      - alert: SignetCertificateDue
+        expr: |
+          signet_certificate_renewal_due == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'A certificate used by {{ $labels.instance }} is expiring or has expired'
+          description: 'TLS connections that depend on the certificate fail once it expires. See /status to identify the certificate.'
+          runbook: docs/operations.md#signetcertificatedue
+      - alert: SignetClientsStale
+        expr: |
+          signet_clients_mistake_info == 1 or on (namespace, job, instance) signet_clients_stale == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} rejected some client configuration: {{ $labels.place }}'
+          description: 'The change has not taken effect. Running replicas keep using the last valid client entry, but will lose it when they restart.'
+          runbook: docs/operations.md#signetclientsstale
+      - alert: SignetClientsDiffer
+        expr: |
+          max by (namespace, job) (signet_clients_fingerprint) != min by (namespace, job) (signet_clients_fingerprint)
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Replicas have different client configurations'
+          description: "A client's credentials and permissions depend on which replica handles the request."
+          runbook: docs/operations.md#signetclientsdiffer
+      # 20 tokens per second from one connection write about 0.3 GB an hour to Vault's audit log. A
+      # client's usual rate is its peak within half an hour of this time yesterday or a week ago.
+      - alert: SignetClientRateJumped
+        expr: |
+          sum by (namespace, job, client) (rate(signet_client_tokens_total[5m])) > 20
+          unless sum by (namespace, job, client) (rate(signet_client_tokens_total[5m]))
+            <= 3 * max_over_time(sum by (namespace, job, client) (rate(signet_client_tokens_total[5m]))[1h:5m] offset 23h30m)
+          unless sum by (namespace, job, client) (rate(signet_client_tokens_total[5m]))
+            <= 3 * max_over_time(sum by (namespace, job, client) (rate(signet_client_tokens_total[5m]))[1h:5m] offset 6d23h30m)
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Client {{ $labels.client }} is requesting far more tokens than usual'
+          description: "It may be requesting tokens in a loop. A loop can fill the disk of Vault's audit log, which stops Vault for all its users, and a login loop can fill Redis."
+          runbook: docs/operations.md#signetclientratejumped
+      # last_over_time bridges a failed scrape, after which an old series would look new.
+      - alert: SignetClientRateLimited
+        expr: |
+          sum by (namespace, job, client) (
+            increase(signet_client_rate_limited_total[10m]) > 0
+            or signet_client_rate_limited_total > 0 unless last_over_time(signet_client_rate_limited_total[10m] offset 10m)
+          )
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Client {{ $labels.client }} is exceeding its token limit'
+          description: 'Some of its token requests receive a 429. Either it is requesting tokens in a loop, or its limit is too low.'
+          runbook: docs/operations.md#signetclientratelimited
+      - alert: SignetClientSecretExpiring
+        expr: |
+          min by (namespace, job, client) (signet_client_last_secret_expiry_timestamp_seconds) - time() < 14 * 86400
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The last secret of client {{ $labels.client }} expires within 14 days, or has expired'
+          description: 'Without a valid credential, the client cannot obtain tokens, refresh sessions or log users out.'
+          runbook: docs/operations.md#signetclientsecretexpiring
+      # A day is long enough to notice a nightly job. max_over_time remembers a use across a restart.
+      - alert: SignetExpiringSecretInUse
+        expr: |
+          min by (namespace, job, client, credential) (signet_client_secret_expiry_timestamp_seconds) - time() < 3 * 86400
+          and time() - max by (namespace, job, client, credential) (max_over_time(signet_client_secret_used_timestamp_seconds[1d]) > 0) < 86400
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Client {{ $labels.client }} still uses the secret {{ $labels.credential }}, which expires within three days or has expired'
+          description: 'A caller sent this secret within the last day. Once the secret has expired, that caller receives a 401.'
+          runbook: docs/operations.md#signetexpiringsecretinuse
+  - name: Keys
+    rules:
+      - alert: SignetRingAlarm
+        expr: |
+          increase(signet_ring_alarms_total{kind!~"minimums_lowered|secret_id_ends|deletion_allowed|version_unusable"}[10m]) > 0
+        labels: {severity: page}
+        annotations:
+          summary: 'Ring {{ $labels.ring }} raised the alarm {{ $labels.kind }}'
+          description: 'Signing or verification with this ring may be failing, or its keys may have been changed outside Signet. See /status for details.'
+          runbook: docs/operations.md#signetringalarm-signetkeyoutoforder
+      - alert: SignetRingNotice
+        expr: |
+          increase(signet_ring_alarms_total{kind=~"secret_id_ends|deletion_allowed|version_unusable"}[10m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Ring {{ $labels.ring }} needs attention: {{ $labels.kind }}'
+          description: 'Tokens are still being issued, but an expiring SecretID or a misconfigured transit key could cause an outage later.'
+          runbook: docs/operations.md#signetringnotice
+      - alert: SignetKeyOutOfOrder
+        expr: |
+          signet_ring_version_state{state=~"vanished|barred|revoked"} == 1
+        labels: {severity: page}
+        annotations:
+          summary: 'Version {{ $labels.version }} of ring {{ $labels.ring }} is in the {{ $labels.state }} state'
+          description: 'This version is not used for signing. Either Vault was restored from a backup, or a key was deleted, replaced or only partly revoked. Do not restart the replicas, or they will forget the lost keys.'
+          runbook: docs/operations.md#signetringalarm-signetkeyoutoforder
+      - alert: SignetReplicasDisagree
+        expr: |
+          max by (namespace, job, ring) (signet_ring_signing_version) != min by (namespace, job, ring) (signet_ring_signing_version)
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Replicas are signing with different versions of ring {{ $labels.ring }}'
+          description: 'A replica has clock skew or cannot read from Vault, so it may have switched to a new key version too early or may still be using an old one.'
+          runbook: docs/operations.md#signetreplicasdisagree
+      # The threshold is 6 * keys.refresh_interval.
+      - alert: SignetRingUnread
+        expr: |
+          signet_ring_snapshot_age_seconds > 60 or signet_mackey_snapshot_age_seconds > 60
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} cannot read its keys from Vault'
+          description: 'The replica is using cached keys and cannot see rotations. It will stop signing once the cache is older than half of publish_delay.'
+          runbook: docs/operations.md#signetringunread
+      - alert: SignetRefreshKeyMissing
+        expr: |
+          signet_mackey_version == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: '{{ $labels.instance }} has no refresh token MAC key'
+          description: 'This replica cannot create or refresh sessions.'
+          runbook: docs/operations.md#signetrefreshkeymissing-signetrefreshkeyalarm
+      - alert: SignetRefreshKeyAlarm
+        expr: |
+          increase(signet_mackey_alarms_total[10m]) > 0
+        labels: {severity: page}
+        annotations:
+          summary: 'The refresh token MAC key raised the alarm {{ $labels.kind }}'
+          description: 'The key may have been deleted or replaced in Vault. If the old key is lost, users must log in again.'
+          runbook: docs/operations.md#signetrefreshkeymissing-signetrefreshkeyalarm
+      - alert: SignetRevocationsUnread
+        expr: |
+          rate(signet_revoked_list_read_failures_total[5m]) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} cannot read the key revocation list from Redis'
+          description: 'The replica cannot learn of new key revocations from Redis, and will lose its cached revocations if it restarts.'
+          runbook: docs/operations.md#signetrevocationsunread-signetrevocationslost
+      - alert: SignetRevocationsLost
+        expr: |
+          increase(signet_revoked_list_restored_total[10m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: 'A replica added a revoked key that was missing from the revocation list in Redis'
+          description: 'Either keys.revoked_kids changed or Redis lost data. If data was lost, session and token revocations may be missing too.'
+          runbook: docs/operations.md#signetrevocationsunread-signetrevocationslost
+  # Tokens are still being issued when these alerts fire.
+  - name: 'Rotation: nothing fails yet' # do not rename: Prometheus exposes this in its rule_group label
+    rules:
+      # The threshold is rotation_period + publish_delay + 1h.
+      - alert: SignetKeyOld
+        expr: |
+          signet_ring_key_age_seconds > 2185 * 3600
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Ring {{ $labels.ring }} is overdue for rotation'
+          description: 'Tokens are still being issued, but with a key that is older than rotation_period allows.'
+          runbook: docs/operations.md#signetkeyold-signetkeeperstopped
+      - alert: SignetRetirementMissing
+        expr: |
+          sum by (instance, ring) (signet_ring_versions) > 3
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Ring {{ $labels.ring }} has more than three key versions'
+          description: 'Old versions are not being retired, so tokens signed with them still verify.'
+          runbook: docs/operations.md#signetkeeperlate-signetkeeperfails-signetkeeperrefused-signetretirementmissing
+      - alert: SignetKeeperLate
+        expr: |
+          time() - signet_keeper_next_due_timestamp_seconds > 600
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The keeper action {{ $labels.kind }} is overdue for ring {{ $labels.ring }}'
+          description: 'Tokens are still being issued, but the key lifecycle is behind schedule.'
+          runbook: docs/operations.md#signetkeeperlate-signetkeeperfails-signetkeeperrefused-signetretirementmissing
+      - alert: SignetMinimumsLowered
+        expr: |
+          increase(signet_keeper_actions_total{kind="retire_again"}[10m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The minimum versions of ring {{ $labels.ring }} were lowered in Vault'
+          description: 'Retired key versions were usable until the keeper raised the minimums again. Terraform is the usual cause.'
+          runbook: docs/operations.md#signetminimumslowered
+      - alert: SignetKeeperStopped
+        expr: |
+          time() - max by (namespace, job, ring) (signet_keeper_last_read_timestamp_seconds) > 300
+          or absent(signet_keeper_last_read_timestamp_seconds)
+          or sum by (namespace, job) (signet_keeper_lease_held) == 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'No keeper is running'
+          description: 'Keys are not being rotated or retired. Tokens are still being issued.'
+          runbook: docs/operations.md#signetkeyold-signetkeeperstopped
+      - alert: SignetKeeperRefused
+        expr: |
+          increase(signet_keeper_errors_total{reason=~"denied|misconfigured|malformed|refused|clock_skew"}[10m]) > 0
+          or signet_keeper_errors_total{reason=~"denied|misconfigured|malformed|refused|clock_skew"} > 0 unless signet_keeper_errors_total{reason=~"denied|misconfigured|malformed|refused|clock_skew"} offset 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The keeper cannot manage ring {{ $labels.ring }}: {{ $labels.reason }}'
+          description: "The ring's keys will not be rotated or retired until the cause is fixed."
+          runbook: docs/operations.md#signetkeeperlate-signetkeeperfails-signetkeeperrefused-signetretirementmissing
+      - alert: SignetKeeperFails
+        expr: |
+          rate(signet_keeper_errors_total{reason=~"sealed|unavailable|redis"}[5m]) > 0
+          or rate(signet_keeper_redis_failures_total[15m]) > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The keeper has been unable to use Vault or Redis for an hour'
+          description: 'Key rotation and retirement may be delayed.'
+          runbook: docs/operations.md#signetkeeperlate-signetkeeperfails-signetkeeperrefused-signetretirementmissing
+  - name: Vault
+    rules:
+      - alert: SignetVaultRefuses
+        expr: |
+          increase(signet_ring_read_failures_total{reason=~"denied|misconfigured|malformed"}[10m]) > 0
+          or signet_ring_read_failures_total{reason=~"denied|misconfigured|malformed"} > 0 unless signet_ring_read_failures_total{reason=~"denied|misconfigured|malformed"} offset 10m
+          or increase(signet_mackey_read_failures_total{reason=~"denied|misconfigured|malformed"}[10m]) > 0
+          or signet_mackey_read_failures_total{reason=~"denied|misconfigured|malformed"} > 0 unless signet_mackey_read_failures_total{reason=~"denied|misconfigured|malformed"} offset 10m
+          or increase(signet_sign_batch_failures_total{reason=~"denied|bad_request"}[10m]) > 0
+          or signet_sign_batch_failures_total{reason=~"denied|bad_request"} > 0 unless signet_sign_batch_failures_total{reason=~"denied|bad_request"} offset 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} cannot use a key in Vault: {{ $labels.reason }}'
+          description: 'An attempt to read the key or sign with it failed, and retrying is unlikely to help. Token requests may fail.'
+          runbook: docs/operations.md#signetvaultcheck-signetvaultrefuses-signetvaultlimits
+      # Wait 15 minutes, so that the denials caused by the permission checks at startup do not fire this alert.
+      - alert: SignetVaultLimits
+        expr: |
+          rate(signet_vault_requests_total{result=~"rate_limited|permission_denied"}[5m]) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Vault is rejecting requests from the {{ $labels.login }} identity: {{ $labels.result }}'
+          description: 'A rate limit quota or a policy is blocking some signing or key management requests.'
+          runbook: docs/operations.md#signetvaultcheck-signetvaultrefuses-signetvaultlimits
+      - alert: SignetVaultCheck
+        expr: |
+          signet_vault_check_findings{severity=~"fail|warn"} > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} found problems in Vault during its startup check'
+          description: 'The keys may be less well protected than intended, or some operations may fail. Run signet vault check for details.'
+          runbook: docs/operations.md#signetvaultcheck-signetvaultrefuses-signetvaultlimits
+      - alert: SignetVaultLogin
+        expr: |
+          increase(signet_vault_logins_total{result="refused"}[10m]) > 0
+          or signet_vault_logins_total{result="refused"} > 0 unless signet_vault_logins_total{result="refused"} offset 10m
+          or increase(signet_vault_logins_total{result="ok"}[1h]) > 10
+          or signet_vault_token_ttl_seconds < 300
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Vault authentication for the {{ $labels.login }} identity of {{ $labels.instance }} is failing or unstable'
+          description: 'Vault is rejecting the credentials, Signet is reauthenticating unusually often, or its Vault token is about to expire. Without a valid token, a replica cannot sign and a keeper cannot rotate keys.'
+          runbook: docs/operations.md#signetvaultlogin
+  - name: Sessions
+    rules:
+      # signet_redis_up detects an outage even without traffic, but it probes only one cluster node.
+      # The rest of the expression uses sustained request failures to detect outages of the other nodes.
+      - alert: SignetRedisAway
+        expr: |
+          min by (namespace, job) (signet_redis_up) == 0
+          or sum by (namespace, job) (rate(signet_refresh_duration_seconds_count{result="unavailable"}[2m])) > 0
+          and sum by (namespace, job) (rate(signet_refresh_duration_seconds_count{result="unavailable"}[2m] offset 2m)) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'Redis is unreachable, out of memory or short of replicas'
+          description: 'Logins, refreshes or logouts are failing. If Redis is unreachable, gateways that call /v1/verify deny every request, even from services, and introspection and private_key_jwt fail.'
+          runbook: docs/operations.md#signetredisaway
+      - alert: SignetRedisFilling
+        expr: |
+          max by (namespace, job) (signet_redis_memory_used_ratio) > 0.8
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Redis uses more than 80% of its memory limit'
+          description: 'Once Redis is full, no client can start a session.'
+          runbook: docs/operations.md#signetredisfilling
+      - alert: SignetRedisLostRevocations
+        expr: |
+          sum by (namespace, job) (increase(signet_revocations_restored_total[15m])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Redis lost revocations'
+          description: 'Redis lost data, and a replica restored the revocations that it remembered. Revocations made by commands, or by replicas that have since restarted, may still be undone.'
+          runbook: docs/operations.md#signetredislostrevocations
+      - alert: SignetSessionsChanged
+        expr: |
+          increase(signet_refresh_events_total{kind=~"tampered|rolled_back"}[10m]) > 0
+          or signet_refresh_events_total{kind=~"tampered|rolled_back"} > 0 unless signet_refresh_events_total{kind=~"tampered|rolled_back"} offset 10m
+        labels: {severity: page}
+        annotations:
+          summary: 'Sessions in Redis were modified outside Signet: {{ $labels.kind }}'
+          description: 'Either a backup was restored, which can revive revoked sessions, or an attacker has write access to Redis.'
+          runbook: docs/operations.md#signetsessionschanged
+      - alert: SignetTokensMisused
+        expr: |
+          sum by (kind) (increase(signet_refresh_events_total{kind=~"reuse|foreign_client"}[1h]))
+          > 10 + 3 * (sum by (kind) (increase(signet_refresh_events_total{kind=~"reuse|foreign_client"}[1h] offset 1d)) or 0 * sum by (kind) (signet_refresh_events_total))
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Refresh token misuse is much higher than it was a day ago: {{ $labels.kind }}'
+          description: 'Refresh tokens are being replayed or presented by the wrong client, and may have been stolen. Each replay revokes its session.'
+          runbook: docs/operations.md#signettokensmisused
+      - alert: SignetGuessing
+        expr: |
+          sum(increase(signet_client_authentications_total{result="refused"}[1h]) and signet_client_authentications_total offset 1h or signet_client_authentications_total{result="refused"})
+          > 100 + 3 * (sum(increase(signet_client_authentications_total{result="refused"}[1h] offset 1d)) or vector(0))
+          or sum(increase(signet_refresh_refused_total{cause="forged"}[1h]) and signet_refresh_refused_total offset 1h or signet_refresh_refused_total{cause="forged"}) > 10
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Unusually many invalid client credentials or forged refresh tokens'
+          description: 'The requests were rejected. An attacker may be guessing credentials, or a client may be misconfigured.'
+          runbook: docs/operations.md#signetguessing
+  # These alerts cover the nightly job in docs/audit.md. They need kube-state-metrics, or
+  # node_exporter with --collector.systemd.
+  - name: Audit logs
+    rules:
+      - alert: SignetReconcileFailed
+        expr: |
+          node_systemd_unit_state{name="signet-audit-reconcile.service",state="failed"} == 1
+          or kube_job_failed{job_name=~".+-audit-reconcile-[0-9]+",condition="true"} == 1
+        labels: {severity: page}
+        annotations:
+          summary: 'Audit log reconciliation failed or reported findings'
+          description: 'A key may have been used or changed outside Signet, or the logs could not be reconciled. See the output of signet audit reconcile for details.'
+          runbook: docs/operations.md#signetreconcilefailed
+      - alert: SignetReconcileMissing
+        expr: |
+          time() - (max_over_time(node_systemd_timer_last_trigger_seconds{name="signet-audit-reconcile.timer"}[3d]) > 0) > 26 * 3600
+          or time() - max_over_time(kube_cronjob_status_last_schedule_time{cronjob=~".+-audit-reconcile"}[3d]) > 26 * 3600
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Audit log reconciliation has not run for 26 hours'
+          description: 'Any use of the keys outside Signet will go undetected until the job runs.'
+          runbook: docs/operations.md#signetreconcilemissing

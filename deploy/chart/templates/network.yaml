@@ -87,7 +87,7 @@ spec:
       http:
         paths:
           {{- range .Values.ingress.paths | default (list "/") }}
-          - path: {{ . | quote }}
+          - path: {{ toYaml . }}
             pathType: Prefix
             backend: {service: {name: {{ $.Release.Name }}, port: {name: http}}}
           {{- end }}
