@@ -331,7 +331,7 @@ func (s *signatures) evaluateUnsigned(log *vaultlog.Stats) {
 				logmerge.FormatTime(silence.From), logmerge.FormatTime(silence.To))})
 		}
 	}
-	if s.unmatched.lastDropped.After(log.From.Add(margin)) {
+	if s.unmatched.dropped > 0 && s.unmatched.lastDropped.After(log.From.Add(margin)) {
 		s.findings.add(&Finding{Kind: NotEvaluated, Count: s.unmatched.dropped, Description: "additional tokens have no signature in the audit log, but there are too many to evaluate; either most of the log is missing, or the record files cover a longer period than the log"})
 	}
 	if outsideLog > 0 && !s.cfg.Until.IsZero() {

@@ -133,6 +133,12 @@ func (o *daysOptions) attempt(cmd *cobra.Command, cfg *config.Config, d *ledger.
 	if err != nil {
 		d.Error = err.Error()
 	}
+	// The other days may take hours, or get the process killed.
+	outcome := string(d.State)
+	if d.State == ledger.Open && d.HasMisuse() {
+		outcome += ", with possible misuse; `signet audit days --max-days 0` lists the findings"
+	}
+	cmd.PrintErrf("finished %s, which is %s\n", d.Date(), outcome)
 	return d.Save(o.defaults.Results)
 }
 
