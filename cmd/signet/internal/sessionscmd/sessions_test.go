@@ -18,6 +18,7 @@ import (
 	"signet/audit/schematest"
 	"signet/cmd/signet/internal/clitest"
 	"signet/config"
+	"signet/redisstate"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/server/connect"
@@ -57,6 +58,9 @@ clients: {file: `+clientsFile+`}
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = client.Close() })
+	if err := redisstate.New(redisstate.StateConfig{Redis: client}).MaxTTLs.Report(t.Context(), "es", time.Hour); err != nil { // as a replica does
+		t.Fatal(err)
+	}
 	f.store = refreshtest.New(refresh.Config{Redis: client, Keys: refreshtest.NewKeys(), Logger: slog.New(slog.DiscardHandler)})
 	return f
 }
