@@ -19,7 +19,7 @@ import (
 )
 
 // earlierRelease is the commit of Signet 0.9.0.
-const earlierRelease = "43d51aa1"
+var earlierRelease = harness.CommitOf("0.9.0")
 
 // TestLongManualProcedures follows the manual's procedures on one deployment, and then
 // reconciles its whole history. The only result may be the one that the manual tells

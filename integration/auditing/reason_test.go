@@ -23,7 +23,7 @@ func TestLongRevocationWithReason(t *testing.T) {
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	t.Parallel()
 	const sessionReason, keyReason = "lost laptop, INC-1042", "rehearsal <7>"
-	auditors := map[string]string{"0.8.0": harness.SignetAt(t, "43c8bc3b"), "0.9.0": harness.SignetAt(t, earlierRelease), "current": harness.SignetBinary(t)}
+	auditors := map[string]string{"0.8.0": harness.SignetAt(t, harness.CommitOf("0.8.0")), "0.9.0": harness.SignetAt(t, earlierRelease), "current": harness.SignetBinary(t)}
 	stack := harness.New(t, &harness.Options{Audit: true, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true})
 	a, o, replica := newAuditor(t, stack), &operator{stack: stack}, stack.Signet(0)
 

@@ -15,10 +15,10 @@ import (
 	"signet/testutil/testenv"
 )
 
-// These constants identify the release that the upgrade test starts from.
-const (
-	previousVersion = "0.14.0"
-	previousCommit  = "a6936e02"
+// The release that the upgrade test starts from.
+var (
+	previousVersion = harness.PreviousRelease.Version
+	previousCommit  = harness.PreviousRelease.Commit
 )
 
 const instructions = "see integration/cluster/doc.go for an example with kind"

@@ -14,6 +14,4 @@
 //
 // The tests create namespaces and ClusterRoleBindings whose names start with signet-test-, and
 // delete them afterward. Vault and Redis run as pods.
-//
-// After a release, set the constants previousVersion and previousCommit to that release.
 package cluster

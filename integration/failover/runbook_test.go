@@ -20,7 +20,7 @@ import (
 )
 
 // releaseWithoutRestoring is 0.9.0, whose auditor must accept the records of a restore.
-const releaseWithoutRestoring = "43d51aa1"
+var releaseWithoutRestoring = harness.CommitOf("0.9.0")
 
 // TestLongRestoreRedisRunbook follows "Restore Redis" in docs/recovery.md with two replicas.
 func TestLongRestoreRedisRunbook(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 // the directory, and explains how to fetch the history.
 func TestRunGitWithoutHistory(t *testing.T) {
 	NeedProgram(t, "git", "git")
-	const commit = "dfa4a0e"
+	commit := FirstRelease.Commit
 	clone := t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), "git", "init", "-q", clone).CombinedOutput(); err != nil {
 		t.Fatalf("git init: %v\n%s", err, out)

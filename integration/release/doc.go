@@ -14,5 +14,5 @@
 // TestLongMixedVersions runs the first and the previous release beside the current binary, against
 // one Vault and one Redis.
 //
-// After a release, make its commit previousRelease, and add it to package upgrade.
+// After a release, add it to harness.Releases.
 package release
