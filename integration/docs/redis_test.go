@@ -14,7 +14,7 @@ func TestRedisLimitsAreDocumented(t *testing.T) {
 	for _, c := range []struct{ page, section, want string }{
 		{"redis-reference.md", "Limits of restoring revocations", "only one shard"},
 		{"redis-reference.md", "Managed services and proxies", "`WAIT`"},
-		{"redis.md", "Failover", "token exchange"},
+		{"redis-reference.md", "Failover", "token exchange"},
 		{"how-it-works.md", "Failure modes", "Token exchange"},
 	} {
 		t.Run(c.section, func(t *testing.T) {

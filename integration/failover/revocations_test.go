@@ -18,7 +18,7 @@ func singleServer(n *node) harness.Options {
 	return harness.Options{RedisServers: &harness.RedisServers{Addresses: []string{n.addr()}}}
 }
 
-// recommendedOptions returns the settings that docs/redis.md recommends for Sentinel.
+// recommendedOptions returns the settings that docs/redis-reference.md recommends for Sentinel.
 func (g *replicationGroup) recommendedOptions() harness.Options {
 	return harness.Options{
 		RedisServers: &harness.RedisServers{Addresses: g.addresses, MasterName: masterName},
