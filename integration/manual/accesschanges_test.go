@@ -13,7 +13,7 @@ import (
 	"signet/testutil/doctest"
 )
 
-// TestAccessChanges runs the script in "List changes to access" against the records of a
+// TestAccessChanges runs the example access-changes.sh against the records of a
 // replica that loads several versions of its clients file.
 func TestAccessChanges(t *testing.T) {
 	t.Parallel()
@@ -70,12 +70,8 @@ func TestAccessChanges(t *testing.T) {
 	stack.Signet(0).Stop(t)
 	testutil.WriteFile(t, filepath.Join(dir, "rotated"), strings.TrimPrefix(records(), older))
 
-	page := doctest.Read(t, "docs/audit-scripts.md")
-	script := page.Code(t, "List changes to access", 0)
-	forHelm := regexp.MustCompile(`(?m)^branch=.*\nextract.*\n`).ReplaceAllLiteralString(script, page.Code(t, "List changes to access", 1))
-	if forHelm == script {
-		t.Fatal("the script lacks the lines that Helm users replace")
-	}
+	script := doctest.Read(t, "docs/examples/audit/access-changes.sh").Text
+	forHelm := doctest.Replace(t, "access-changes.sh", script, "\nfile=clients.yaml\nchart=\n", "\nfile=values.yaml\nchart=deploy/chart\n")
 	changes := ` loaded: ` + widened + ` widen \(Ada, .*compared with ` + installed + `.*client orders: added.*admin` +
 		`.* rejected: ` + broken + `.* loaded: ` + reverted + `.*compared with ` + widened + `.*client orders: removed`
 	for name, c := range map[string]struct {

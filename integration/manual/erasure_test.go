@@ -58,7 +58,7 @@ issuers:
 	allRecords := func() []string { return strings.Split(RunShell(t, dir, "gzip -dcf *"), "\n") }
 	old := allRecords()
 
-	script := testutil.TempFile(t, "erase.sh", doctest.Read(t, "docs/audit-scripts.md").Code(t, "Erase a person from the records", 0))
+	script := testutil.TempFile(t, "erase.sh", doctest.Read(t, "docs/examples/audit/erase.sh").Text)
 	erase := func(name string) string {
 		return RunShell(t, dir, `sh "$SCRIPT" "$NAME" erased:1042 *`, "SCRIPT="+script, "NAME="+name)
 	}
