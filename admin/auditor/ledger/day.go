@@ -53,7 +53,7 @@ type Day struct {
 	Acceptances map[string]Acceptance `json:"acceptances,omitempty"`
 
 	damaged       bool      // the file cannot be used, and must not be replaced
-	earlierMisuse time.Time // see [reconcile.Summary.EarlierMisuse]
+	earlierMisuse time.Time // see [reconcile.Summary.OutOfPeriod]
 }
 
 // An Acceptance says who accepted a finding or a day, and why.
@@ -89,7 +89,11 @@ func (d *Day) Update(result *reconcile.Result, accepted map[string]reconcile.Acc
 	d.Rules = result.Rules
 	d.Signatures = result.Summary.Signatures
 	d.Findings = summarize(result.Findings)
-	d.earlierMisuse = result.Summary.EarlierMisuse
+	for _, f := range result.Summary.OutOfPeriod {
+		if f.Time.Before(d.From) && f.Time.After(d.earlierMisuse) {
+			d.earlierMisuse = f.Time
+		}
+	}
 
 	for i := range result.Accepted {
 		d.accept(result.Accepted[i].RequestID, accepted)
