@@ -20,6 +20,7 @@ import (
 func shell(t *testing.T, dir, commands string) (output string, ok bool) {
 	t.Helper()
 	realtest.NeedLinux(t, "GNU tools")
+	realtest.NoCache(t)
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", commands)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "PATH="+dir+"/bin:"+os.Getenv("PATH"), "EXAMPLE="+filepath.Join(testutil.Root(), "deploy/rsyslog"))

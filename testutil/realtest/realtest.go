@@ -1,6 +1,6 @@
 // Package realtest gates tests that need a real server, browser or other program. Such
 // tests are skipped under -short or if the program is missing. If SIGNET_TEST_STRICT is
-// set, they fail instead of being skipped.
+// set, they fail instead of being skipped. Their results are never cached.
 package realtest
 
 import (
@@ -41,7 +41,7 @@ func Cases(full int) int {
 func Long(t testing.TB) {
 	t.Helper()
 	if flag.Lookup("test.run").Value.String() == "" {
-		t.Skip("takes long; select it with -run, or run `make test-long`")
+		t.Skipf("takes long; select it with -run %s, or run `make test-long`", t.Name())
 	}
 }
 
@@ -52,6 +52,7 @@ func Use(t testing.TB, dependency string) {
 	t.Helper()
 	switch {
 	case !testing.Short():
+		NoCache(t)
 	case Strict():
 		t.Fatalf("SIGNET_TEST_STRICT=1 forbids skipping, but -short skips tests that need %s; unset the variable or run without -short", dependency)
 	default:

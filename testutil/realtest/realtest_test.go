@@ -120,3 +120,17 @@ func TestCases(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlySelectedLongTestsRun(t *testing.T) {
+	run := flag.Lookup("test.run").Value
+	before := run.String()
+	t.Cleanup(func() { _ = run.Set(before) })
+	for pattern, want := range map[string]string{"": "skipped: takes long", "^TestLong": "passed"} {
+		if err := run.Set(pattern); err != nil {
+			t.Fatal(err)
+		}
+		if got := runTest(t, realtest.Long); !strings.HasPrefix(got, want) {
+			t.Errorf("-run=%s: got %s, want %s", pattern, got, want)
+		}
+	}
+}
