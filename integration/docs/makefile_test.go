@@ -2,6 +2,8 @@ package docs_test
 
 import (
 	"io/fs"
+	"os"
+	"os/exec"
 	"path"
 	"regexp"
 	"slices"
@@ -9,40 +11,106 @@ import (
 	"testing"
 
 	"signet/testutil"
+	"signet/testutil/realtest"
+	"signet/testutil/testenv"
 )
 
-// TestMakefilePackageLists checks the lists whose errors would go unnoticed. A long test in an
-// unlisted package never runs, and a SEQUENTIAL package never meets the race detector.
-func TestMakefilePackageLists(t *testing.T) {
-	t.Parallel()
-	makefile := strings.ReplaceAll(string(testutil.ReadFile(t, "../../Makefile")), "\\\n", " ")
-	list := func(name string) []string {
-		_, rest, _ := strings.Cut(makefile, "\n"+name+" := ")
-		line, _, _ := strings.Cut(rest, "\n")
-		return strings.Fields(line)
-	}
-	long := slices.Concat(list("LONG_PACKAGES"), list("LONG_STATIC"), []string{"integration/interop"})
-	sequential := list("SEQUENTIAL")
-	concurrency := regexp.MustCompile(`(?m)sync\.(Cond|Map|Mutex|Pool|RWMutex|WaitGroup)|atomic\.|^\s*go [\w.]+\(|chan |AfterFunc|\.Go\(`)
+// forEachGoFile calls visit with the name and the text of each Go file in all modules.
+func forEachGoFile(t *testing.T, visit func(name, source string)) {
+	t.Helper()
 	err := fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
 		case d.IsDir() && shouldSkip(name):
 			return fs.SkipDir
-		case path.Ext(name) != ".go":
-			return nil
-		}
-		dir, source := path.Dir(name), string(testutil.ReadFile(t, "../../"+name))
-		if strings.Contains(source, "\nfunc TestLong") && !slices.Contains(long, dir) {
-			t.Errorf("%s has a long test: add %s to LONG_PACKAGES", name, dir)
-		}
-		if slices.Contains(sequential, dir) && !strings.HasSuffix(name, "_test.go") && concurrency.MatchString(source) {
-			t.Errorf("%s uses concurrency: remove %s from SEQUENTIAL", name, dir)
+		case path.Ext(name) == ".go":
+			visit(name, string(testutil.ReadFile(t, "../../"+name)))
 		}
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// testCommands returns the words of each `go test` command that make would run for the targets,
+// on a machine with a C compiler.
+func testCommands(t *testing.T, targets ...string) (commands [][]string) {
+	t.Helper()
+	args := append([]string{"-n", "CC_FOUND=cc", "TOOLCHAIN=local", "GO=go"}, targets...)
+	cmd := exec.CommandContext(t.Context(), realtest.NeedProgram(t, "make", "make"), args...)
+	cmd.Dir, cmd.Env, cmd.Stderr = testutil.Root(), testenv.ForBuild("MAKEFLAGS=", "TESTFLAGS="), os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(out)) {
+		if strings.Contains(line, "go test ") {
+			commands = append(commands, strings.Fields(line))
+		}
+	}
+	if len(commands) == 0 {
+		t.Fatalf("%s runs no tests:\n%s", targets, out)
+	}
+	return commands
+}
+
+// A test that has the marker but not the name would run in no target.
+func TestEveryLongTestRuns(t *testing.T) {
+	t.Parallel()
+	marked := regexp.MustCompile(`\nfunc TestLong\w*\(t \*testing\.T\) \{\n\trealtest\.Long\(t\)\n`)
+	marker := regexp.MustCompile(`realtest\.Long\(`)
+	for _, target := range []string{"test-long", "soak"} {
+		words := slices.Concat(slices.DeleteFunc(testCommands(t, target), func(c []string) bool { return !slices.Contains(c, "-run") })...)
+		forEachGoFile(t, func(name, source string) {
+			n := strings.Count(source, "\nfunc TestLong")
+			if len(marked.FindAllString(source, -1)) != n || len(marker.FindAllString(source, -1)) != n {
+				t.Errorf("%s: each test named TestLong... must call realtest.Long first, and nothing else may call it", name)
+			}
+			pkg := "./" + path.Dir(name)
+			if strings.HasPrefix(name, "integration/interop/") {
+				pkg = "integration/interop"
+			}
+			if n > 0 && !slices.Contains(words, pkg) {
+				t.Errorf("make %s does not run the long tests in %s", target, name)
+			}
+		})
+	}
+}
+
+func TestSimulationRunsAtFullSize(t *testing.T) {
+	t.Parallel()
+	full := func(c []string) bool {
+		return slices.Contains(c, "./vaultkeys/simulation") && !slices.Contains(c, "-race")
+	}
+	if !slices.ContainsFunc(testCommands(t, "test-long"), full) {
+		t.Error("make test-long runs the simulation only with the race detector, which shortens it")
+	}
+}
+
+func TestOtherModulesAreNotCached(t *testing.T) {
+	t.Parallel()
+	for _, command := range testCommands(t, "test-all", "test-long", "soak") {
+		if command[0] == "cd" && !slices.Contains(command, "-count=1") {
+			t.Errorf("%s lacks -count=1", command)
+		}
+	}
+}
+
+// The Makefile's SEQUENTIAL packages never meet the race detector.
+func TestSequentialPackagesHaveNoConcurrency(t *testing.T) {
+	t.Parallel()
+	_, rest, found := strings.Cut(string(testutil.ReadFile(t, "../../Makefile")), "\nSEQUENTIAL := ")
+	if !found {
+		t.Fatal("the Makefile does not set SEQUENTIAL")
+	}
+	line, _, _ := strings.Cut(strings.ReplaceAll(rest, "\\\n", " "), "\n")
+	sequential := strings.Fields(line)
+	concurrency := regexp.MustCompile(`(?m)sync\.(Cond|Map|Mutex|Pool|RWMutex|WaitGroup)|atomic\.|^\s*go [\w.]+\(|chan |AfterFunc|\.Go\(`)
+	forEachGoFile(t, func(name, source string) {
+		if dir := path.Dir(name); slices.Contains(sequential, dir) && !strings.HasSuffix(name, "_test.go") && concurrency.MatchString(source) {
+			t.Errorf("%s uses concurrency: remove %s from SEQUENTIAL", name, dir)
+		}
+	})
 }
