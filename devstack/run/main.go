@@ -51,7 +51,7 @@ func buildAndRunDevstack(ctx context.Context, persistent bool) error {
 	const path = "bin/devstack"
 	if _, err := os.Stat(path); err != nil && !persistent {
 		fmt.Println("Found neither a `vault` binary on the PATH nor a hashicorp/vault Docker image. Building the embedded Vault instead.\n" +
-			"The first build takes 2 to 5 minutes. To skip it, press Ctrl-C, then install Vault or run `docker pull hashicorp/vault:1.21`.")
+			"The first build takes 2 to 9 minutes. To skip it, press Ctrl-C, then install Vault or run `docker pull hashicorp/vault:1.21`.")
 	}
 	build := exec.CommandContext(ctx, "make", "--no-print-directory", "devstack")
 	build.Stdout, build.Stderr = os.Stdout, os.Stderr
