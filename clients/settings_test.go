@@ -16,16 +16,17 @@ func TestEverySettingIsDocumentedAndRejectsNull(t *testing.T) {
 	nullable := strings.Fields(`assertions audiences certificates claims dpop_urls exchanges grants
 		introspect jwts keys own_claims ring scopes secrets sessions subjects typ users`)
 	const entry = "clients:\n  - id: x\n    "
+	mustOpen(t, entry) // otherwise every setting would seem to be rejected
 	_, err := open(t, entry+"permissions: [x]\n")
 	settings, found := strings.CutPrefix(violations(t, err)[0].Remedy, "use one of ")
 	if !found {
 		t.Fatalf("got %v, want a list of the settings", err)
 	}
-	manual := doctest.Read(t, "docs/configuration.md").Text
+	manual := doctest.Read(t, "docs/configuration.md").Section(t, "Client entries").Text
 	for setting := range strings.SplitSeq(settings, ", ") {
 		t.Run(setting, func(t *testing.T) {
-			if !strings.Contains(manual, "`"+setting+"`") {
-				t.Error("is missing from docs/configuration.md")
+			if !strings.Contains(manual, "\n| `"+setting+"` |") {
+				t.Error("has no row in docs/configuration.md#client-entries")
 			}
 			if _, err := open(t, entry+setting+": null\n"); err == nil && !slices.Contains(nullable, setting) {
 				t.Error("accepts null; pass it to RejectNull")
