@@ -53,7 +53,7 @@ type CertificateRule struct {
 func (r CertificateRule) Name() string { return "certificate " + r.SAN.Value }
 
 func (p *parser) certificates(m *strictyaml.Map, entry *fileEntry) (rules []CertificateRule) {
-	for _, item := range m.Maps("certificates") {
+	for _, item := range ruleItems(m, "certificates") {
 		rules = append(rules, CertificateRule{CACert: p.caCert(item), SAN: p.san(item)})
 	}
 	entry.certificateTexts = itemTexts(m, "certificates")

@@ -69,6 +69,15 @@ func claimsOf(token []strictjson.Member) map[claim]bool {
 	return set
 }
 
+// ruleItems returns the rules in the list under key.
+func ruleItems(m *strictyaml.Map, key string) []*strictyaml.Map {
+	items := m.Maps(key)
+	for _, item := range items {
+		item.SetListRemedy("use a string; to accept any one of several values, repeat the rule for each value")
+	}
+	return items
+}
+
 // claimsSetting parses a rule's `claims` setting. The remedy argument is the advice to
 // include in the error if the setting lists a registered claim, such as iss or sub.
 func claimsSetting(item *strictyaml.Map, remedy string) []claim {
@@ -77,7 +86,7 @@ func claimsSetting(item *strictyaml.Map, remedy string) []claim {
 		c := claim{strings.Join(path, pathSeparator), value}
 		required = append(required, c)
 		if strings.Contains(value, "*") {
-			item.Reject("claims", c.path()+" contains *, but wildcards are not supported here", "use the exact value, or match on another claim that all of the tokens have in common")
+			item.Reject("claims", c.path()+" contains *, but wildcards are not supported here", "use the exact value, and repeat the rule for each value; or match another claim that only these tokens share")
 		}
 		if slices.Contains([]string{"iss", "sub", "aud", "exp", "nbf", "iat", "jti"}, path[0]) {
 			item.Reject("claims", path[0]+" is validated separately and cannot be listed here", remedy)

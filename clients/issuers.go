@@ -238,7 +238,7 @@ func inlineKeySource(m *strictyaml.Map, key, set string) KeySource {
 
 func (p *parser) assertions(m *strictyaml.Map, entry *fileEntry) []tokenRule {
 	var all []tokenRule
-	for _, a := range m.Maps("assertions") {
+	for _, a := range ruleItems(m, "assertions") {
 		name := a.Required("issuer", "prod-cluster")
 		claims := p.requiredClaims(a)
 		if name != "" {
@@ -257,6 +257,9 @@ func (p *parser) requiredClaims(a *strictyaml.Map) []claim {
 	switch {
 	case subject == "" && len(required) == 0 && valid():
 		a.Reject("subject", "is missing, so every token from this issuer would match", `set subject: "system:serviceaccount:shop:orders", or claims: {repository_id: "123456"}`)
+	case a.IsEmpty("subject") && valid(): // only a warning, because released versions accept it
+		p.warn(a.At("subject"), "is empty, so the rule matches every subject that has its claims",
+			"set the subject, and check any template variable that should supply it; remove the key only to admit all of those subjects")
 	case strings.Contains(subject, "*"):
 		a.Reject("subject", strictyaml.Quote(subject)+" contains *, but wildcards are not supported here", "use the exact subject, or match several tokens with claims: {NAME: VALUE}")
 	case strings.ContainsFunc(subject, unicode.IsControl):

@@ -96,9 +96,9 @@ func (l *loader) certificate(m *strictyaml.Map) (cert, key string) {
 	key = l.path(m, "key", "")
 	switch {
 	case cert != "" && key == "":
-		m.Reject("cert", "is set without key", "set both cert and key, or neither")
+		m.Reject("cert", "is set without key", "set both cert and key")
 	case cert == "" && key != "":
-		m.Reject("key", "is set without cert", "set both cert and key, or neither")
+		m.Reject("key", "is set without cert", "set both cert and key")
 	case cert != "":
 		check := func() error {
 			if _, err := tlsutil.LoadPair(cert, key); err != nil {

@@ -57,6 +57,9 @@ func algorithm(m *strictyaml.Map) (a signer.Algorithm, rsaBits int) {
 	const minBits, maxBits = 2048, 4096 // RFC 7518 sections 3.3 and 3.5 require at least 2048
 	bits := m.Int("rsa_bits", strictyaml.IntRange{Default: minBits, Min: minBits, Max: maxBits})
 	name := m.String("algorithm", string(signer.ES256))
+	if m.Has("algorithm") && !m.IsString("algorithm") {
+		return signer.ES256, 0 // m.String has rejected it, and rsa_bits may suit the intended algorithm
+	}
 	if err := jws.Unavailable(name); err != nil {
 		m.Reject("algorithm", name+" is unavailable, because "+err.Error(), "use a release binary, or choose another algorithm")
 		return "", 0
@@ -68,7 +71,7 @@ func algorithm(m *strictyaml.Map) (a signer.Algorithm, rsaBits int) {
 	}
 	if !a.RSA() {
 		if m.Has("rsa_bits") {
-			m.Reject("rsa_bits", "does not apply to "+string(a), "remove it, or choose an RS or PS algorithm")
+			m.Reject("rsa_bits", "does not apply to "+string(a), "choose an RS or PS algorithm, or remove it to use "+string(a))
 		}
 		return a, 0
 	}

@@ -56,6 +56,9 @@ func parseNetwork(text string) (netip.Prefix, error) {
 // selects an ephemeral port.
 func address(m *strictyaml.Map, def string) string {
 	remedy := "set `address: \"" + def + "\"` or another host:port"
+	if strings.HasPrefix(def, ":") {
+		remedy += "; without a host, Signet listens on every interface"
+	}
 	address := m.Formatted("address", def, "host:port", remedy)
 	if problem := hostPortProblem(address); problem != "" {
 		m.Reject("address", problem, remedy)

@@ -15,7 +15,7 @@ func (m *Map) walkStrings(parent []string, visit func(path []string, value strin
 		path := append(slices.Clip(parent), key)
 		switch {
 		case !m.IsMap(key):
-			text, _ := m.doc.stringValue(m.At(key), m.entries[key].Value)
+			text, _ := m.stringAt(key, m.entries[key].Value)
 			visit(path, text)
 		case len(m.Map(key).entries) == 0:
 			m.Reject(key, "is an empty mapping", "add `key: value` under it")

@@ -1,0 +1,81 @@
+package clients_test
+
+import (
+	"strings"
+	"testing"
+)
+
+// entryWithIssuer is a valid file that ends where another setting of its client can follow.
+const entryWithIssuer = `issuers: [{name: idp, issuer: "https://idp.example.com"}]
+clients:
+  - id: x
+    grants: [token_exchange]
+    audiences: [api]
+    exchanges: [api]
+    `
+
+func TestRemedyKeepsTheCondition(t *testing.T) {
+	t.Parallel()
+	const repeat, hash, admit = "repeat the rule for each value", "write the hash", "to admit only some users"
+	for setting, want := range map[string]string{
+		"users: [{issuer: idp, claims: {groups: [staff, admins]}}]":  repeat,
+		"users: [{issuer: idp, audience: [a, b]}]":                   repeat,
+		"assertions: [{issuer: idp, subject: [a, b]}]":               repeat,
+		"assertions: [{issuer: idp, claims: {pod: {name: [a, b]}}}]": repeat,
+		`assertions: [{issuer: idp, claims: {ref: "v*"}}]`:           repeat,
+		"certificates: [{ca_cert: [a, b], dns: a}]":                  repeat,
+		"secrets: [{env: SECRET}]":                                   hash,
+		"secrets: [{file: secret}]":                                  hash,
+		"secrets: [{hash: {env: SECRET}}]":                           hash,
+		"users: [{issuer: idp, subject: alice}]":                     admit,
+		"users: [{issuer: idp, claims: {sub: alice}}]":               admit,
+		"assertions: [{issuer: idp, claims: {sub: a}}]":              "use subject",
+		"claims: {groups: staff}":                                    "move it into the rule",
+		"audiences: [admin]":                                         "a new list item",
+		"ring: x":                                                    "use a ring",
+		"ring: [a, b]":                                               "use a string",
+	} {
+		t.Run(setting, func(t *testing.T) {
+			_, err := open(t, entryWithIssuer+setting)
+			found := violations(t, err)
+			if len(found) != 1 || !strings.Contains(found[0].Remedy, want) {
+				t.Fatalf("got %v, want one violation whose remedy says %q", err, want)
+			}
+			for _, advice := range []string{"remove", "omit", repeat} {
+				if advice != want && strings.Contains(found[0].Remedy, advice) {
+					t.Errorf("got %v, want no advice to %s", err, advice)
+				}
+			}
+		})
+	}
+}
+
+// An unset template variable gives these values. Released versions accept them.
+func TestEmptyConditionWarns(t *testing.T) {
+	t.Parallel()
+	for setting, want := range map[string]string{
+		`assertions: [{issuer: idp, subject: "", claims: {a: b}}]`: "assertions[0].subject: is empty",
+		`users: [{issuer: idp, claims: {}}]`:                       "users[0].claims: is empty",
+		`assertions: [{issuer: idp, claims: {a: b}}]`:              "",
+		`assertions: [{issuer: idp, subject: a, claims: {}}]`:      "",
+		`users: [{issuer: idp}]`:                                   "",
+		`users: [{issuer: idp, audience: "", claims: {a: ""}}]`:    "",
+	} {
+		t.Run(setting, func(t *testing.T) {
+			got := strings.Join(mustOpen(t, entryWithIssuer+setting).Warnings(), "\n")
+			if (got == "") != (want == "") || !strings.Contains(got, want) {
+				t.Errorf("got warnings %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestInvalidConditionIsNotCalledEmpty(t *testing.T) {
+	t.Parallel()
+	for _, setting := range []string{"assertions: [{issuer: idp, subject: null, claims: {a: b}}]", "users: [{issuer: idp, claims: staff}]"} {
+		r, err := open(t, entryWithIssuer+setting+"\n  - {id: valid}\n")
+		if err == nil || len(r.Warnings()) > 0 {
+			t.Errorf("%s: got error %v and warnings %q, want only an error", setting, err, r.Warnings())
+		}
+	}
+}
