@@ -29,7 +29,10 @@ func newSecretIDUnwrapCommand() *cobra.Command {
 the configured file, preserving the file's owner and mode.
 
 Wrapping tokens come from "signet vault secret-id new --for" or "vault write -wrap-ttl",
-and can be used only once. The command does not need your own Vault token.`,
+and can be used only once. The command does not need your own Vault token.
+
+A token from "vault write" names its role. If that is another of this deployment's roles,
+the command fails without using the token.`,
 		Example: `  signet vault secret-id unwrap --config /etc/signet/signet.yaml`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := f.load()
@@ -96,6 +99,7 @@ func readVaultToken(ctx context.Context, in io.Reader) (string, error) {
 	}
 }
 
+// secretIDPath matches the paths that create a SecretID, and captures the role.
 var secretIDPath = regexp.MustCompile(`(?:^|/)auth/.+/role/([^/]+)/(?:custom-)?secret-id$`)
 
 // checkOrigin rejects a wrapping token that was created for another of the deployment's roles.
@@ -110,9 +114,9 @@ func (r *appRole) checkOrigin(creationPath string) error {
 	case role == name.Issuer():
 		remedy = "omit --keeper"
 	case role == name.Keeper():
-		remedy = "add --keeper"
-	case strings.HasPrefix(role, name.Auditor()): // a tenant's role has a suffix
-		remedy = "use `vault unwrap`"
+		remedy = "add --keeper, on the keeper's host"
+	case strings.HasPrefix(role+"-", name.Auditor()+"-"): // a tenant's role has a suffix
+		remedy = "read the auditor's SecretID with `vault unwrap -field=secret_id`"
 	default:
 		return nil
 	}
@@ -127,7 +131,7 @@ func (r *appRole) unwrap(cmd *cobra.Command, token string) (secretid.Secret, err
 	if err != nil {
 		return secretid.Secret{}, err
 	}
-	if err := r.checkOrigin(conn.WrappedPath(ctx, token)); err != nil {
+	if err := r.checkOrigin(conn.WrappedPath(ctx, token)); err != nil { // a failed lookup gives no path
 		return secretid.Secret{}, err
 	}
 	var wrapped struct {
