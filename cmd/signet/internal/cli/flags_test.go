@@ -65,3 +65,38 @@ func TestFlagDoesNotSwallowAnotherFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestRevocationWarnsAboutIgnoredValues(t *testing.T) {
+	for line, want := range map[string]string{
+		"revoke --ring a --ring=b":          "--ring",
+		"revoke --ring a --ring b --ring a": "--ring",
+		"revoke -r a -rb":                   "--ring",
+		"--config a revoke --config b":      "--config",
+		"revoke --ring a --ring a":          "",
+		"revoke --kid a --kid b":            "",
+		"revoke --reason a --reason b":      "",
+		"revoke --yes=false --yes":          "",
+		"revoke --ring a -- --ring b":       "",
+		"list --config a --config b":        "",
+	} {
+		t.Run(line, func(t *testing.T) {
+			cmd := &cobra.Command{Use: "revoke", Args: cobra.ArbitraryArgs, Run: func(*cobra.Command, []string) {}}
+			new(PlanOptions).AddFlags(cmd)
+			cmd.Flags().StringP("ring", "r", "", "")
+			cmd.Flags().String("reason", "", "")
+			kids := cmd.Flags().StringSlice("kid", nil, "")
+			root := NewRoot("dev", cmd, &cobra.Command{Use: "list", Run: cmd.Run})
+			root.PersistentFlags().String("config", "", "")
+			if want != "" {
+				want = "warning: only the last " + want + " is used; run the command again for each of the others\n"
+			}
+			var stderr strings.Builder
+			if code := Run(t.Context(), root, strings.Fields(line), io.Discard, &stderr); code != exitOK || stderr.String() != want {
+				t.Errorf("got exit code %d and %q, want 0 and %q", code, &stderr, want)
+			}
+			if len(*kids) != strings.Count(line, "--kid") {
+				t.Errorf("got the kids %q, want each once", *kids)
+			}
+		})
+	}
+}

@@ -18,6 +18,7 @@ import (
 // revokeAtOtherSites adds kids to the other sites' revocation lists. It writes to the sites
 // concurrently, so that an unreachable site does not use up the time of the others.
 func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []string) error {
+	k.closeOtherSites()
 	discard := slog.New(slog.DiscardHandler)
 	type site struct {
 		path   string
@@ -40,7 +41,6 @@ func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []st
 	var wg sync.WaitGroup
 	for _, s := range sites {
 		wg.Go(func() {
-			defer func() { _ = s.client.Close() }()
 			list := connect.SharedState(s.cfg, s.client, discard).Revoked
 			for _, kid := range kids {
 				if s.err = list.Revoke(ctx, kid, redisstate.Revocation{At: time.Now().UTC()}); s.err != nil {
@@ -53,12 +53,26 @@ func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []st
 	for _, s := range sites {
 		if s.err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", s.path, s.err))
+			_ = s.client.Close()
 			continue
 		}
+		k.otherSites = append(k.otherSites, cli.Site{Config: s.cfg, Redis: s.client})
 		k.cmd.Printf("done: updated the revocation list of the site configured in %s\n", s.path)
 		if v := s.cfg.Vault; !cli.SameVault(v, k.cfg.Vault) {
 			k.note("%s uses a different Vault (%s, %s), whose keys were not changed; to revoke them, run the command with only that configuration", s.path, v.Address, cli.DescribeNamespace(v))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func (k *keysSession) closeOtherSites() {
+	for _, s := range k.otherSites {
+		_ = s.Redis.Close()
+	}
+	k.otherSites = nil
+}
+
+// warnIfRedisUnused checks this site, and the other sites whose revocation lists were updated.
+func (k *keysSession) warnIfRedisUnused() {
+	cli.WarnIfRedisUnused(k.cmd, append([]cli.Site{{Config: k.cfg, Redis: k.redis}}, k.otherSites...)...)
 }

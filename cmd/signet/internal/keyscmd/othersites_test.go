@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/alicebob/miniredis/v2"
 	"github.com/alicebob/miniredis/v2/server"
@@ -28,5 +29,37 @@ func TestKeysRevokeFailsIfSiteRejectsOneKID(t *testing.T) {
 		})
 		args := []string{"revoke", "--yes", "--all", "--config", testutil.TempFile(t, "first.yaml", firstConfig)}
 		f.runKeys(t, clitest.ExitFailed, args, "MISCONF", "to finish the revocation")
+	}
+}
+
+func TestKeysRevokeWarnsIfNoReplicaUsesRedis(t *testing.T) {
+	for name, c := range map[string]struct {
+		flag string
+		used [2]bool // by site
+	}{
+		"both used":     {"--yes", [2]bool{true, true}},
+		"first unused":  {"--yes", [2]bool{false, true}},
+		"second unused": {"--yes", [2]bool{true, false}},
+		"rehearsal":     {"--dry-run", [2]bool{false, true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newKeysFixture(t)
+			sites := []*miniredis.Miniredis{miniredis.RunT(t), f.Redis}
+			for i, site := range sites {
+				if !c.used[i] {
+					continue
+				}
+				if _, err := site.ZAdd("signet:maxttl:es", float64(time.Now().UnixMilli()), "1000"); err != nil {
+					t.Fatal(err)
+				}
+			}
+			firstConfig := strings.ReplaceAll(string(testutil.ReadFile(t, f.Config)), f.Redis.Addr(), sites[0].Addr())
+			_, stderr := f.runKeys(t, clitest.ExitOK, []string{"revoke", c.flag, "--all", "--config", testutil.TempFile(t, "first.yaml", firstConfig)})
+			for i, site := range sites {
+				if strings.Contains(stderr, site.Addr()+" may have no effect") == c.used[i] {
+					t.Errorf("site %d: got %q, want a warning: %t", i+1, stderr, !c.used[i])
+				}
+			}
+		})
 	}
 }

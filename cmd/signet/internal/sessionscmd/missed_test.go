@@ -1,0 +1,86 @@
+package sessionscmd
+
+import (
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2/server"
+
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
+)
+
+const unusedRedis = "no replica of this deployment has reported"
+
+func TestRevokeWarnsIfNoReplicaUsesRedis(t *testing.T) {
+	for name, c := range map[string]struct {
+		slip func(*sessionsFixture)
+		want bool
+	}{
+		"recent report": {func(f *sessionsFixture) { f.redis.SetTime(time.Now().Add(11 * time.Hour)) }, false},
+		"old report":    {func(f *sessionsFixture) { f.redis.SetTime(time.Now().Add(13 * time.Hour)) }, true},
+		"another Redis": {func(f *sessionsFixture) { f.redis.FlushAll() }, true},
+		"another name": {func(f *sessionsFixture) {
+			testutil.WriteFile(f.t, f.config, "name: shop\n"+string(testutil.ReadFile(f.t, f.config)))
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSessionsFixture(t)
+			c.slip(f)
+			check := func(stdout, stderr string) {
+				t.Helper()
+				clitest.WantContains(t, stdout, "Issuer: https://tokens.example.com\n")
+				if strings.Contains(stderr, unusedRedis) != c.want {
+					t.Errorf("got %q, want a warning: %t", stderr, c.want)
+				}
+			}
+			check(f.sessions(clitest.ExitOK, "revoke", "--client", "orders", "--dry-run"))
+			check(f.sessions(clitest.ExitOK, "revoke", "--client", "orders", "--yes"))
+			check(f.sessions(clitest.ExitOK, "revoke", "--sid", "47DEQpj8HBSa-_TImW-5JA", "--yes"))
+			check(f.fromRecords(clitest.ExitOK, newChain()))
+		})
+	}
+}
+
+func TestRevokeReachesEverySiteBeforeCheckingAny(t *testing.T) {
+	first, second := newSessionsFixture(t), newSessionsFixture(t)
+	second.redis.FlushAll()
+	token, _ := second.login("user:alice", "login", "")
+	var checked atomic.Bool
+	first.redis.Server().SetPreHook(func(_ *server.Peer, _ string, args ...string) bool {
+		if slices.Contains(args, "signet:maxttl:es") && !checked.Swap(true) && second.isActive(token) {
+			t.Error("the check of the first site delayed the revocation at the second")
+		}
+		return false
+	})
+	_, stderr := second.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--yes", "--config", first.config)
+	if !checked.Load() || strings.Count(stderr, unusedRedis) != 1 || !strings.Contains(stderr, second.config) {
+		t.Errorf("got %q, want both sites checked, and a warning about the second", stderr)
+	}
+}
+
+func TestRevokeWarnsAboutPastedSubject(t *testing.T) {
+	for subject, want := range map[string]bool{
+		"user:bob ":      true,
+		" user:bob":      true,
+		"user:bob\u00a0": true,
+		"user:bob\u200b": true,
+		"user:bob\ufe0f": true,
+		"user:bob\u3164": true,
+		"user:b ob":      false,
+		"user:zoé":       false,
+		"user:spaced ":   false, // has a session
+	} {
+		t.Run(subject, func(t *testing.T) {
+			f := newSessionsFixture(t)
+			f.login("user:spaced ", "login", "")
+			_, stderr := f.sessions(clitest.ExitOK, "revoke", "--yes", "--subject", subject)
+			if strings.Contains(stderr, "invisible character") != want || strings.Contains(stderr, "warning:") != want {
+				t.Errorf("got %q, want a warning: %t", stderr, want)
+			}
+		})
+	}
+}
