@@ -2,9 +2,12 @@ package logscan_test
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"signet/admin/auditor/logscan"
 )
@@ -70,5 +73,41 @@ func TestSortLateLeavesOversizedLine(t *testing.T) {
 	log := slices.Concat(padding, logOf(0, 6), oversized, late)
 	if copied := int(openSorted(t, log).Size()) - len(log); copied < len(late) || copied >= 2*len(late) {
 		t.Errorf("copied %d bytes, want one record of %d", copied, len(late))
+	}
+}
+
+// NUL bytes at the end of a file may be unused space, but elsewhere they have replaced lines.
+func TestSortingKeepsZerosInTheMiddle(t *testing.T) {
+	log := slices.Concat(logOf(0, 40, 2), make([]byte, 99), []byte("\n"), logOf(42))
+	r := logscan.Read(t.Context(), openSorted(t, log), func(l *logscan.Line, gap *logscan.Gap) (time.Time, bool) {
+		*gap = l.Gap
+		return time.Time{}, l.Gap != logscan.NoGap
+	})
+	defer r.Close()
+	if !r.More() || *r.Item() != logscan.GapInMiddle {
+		t.Error("the NUL bytes are not reported in the middle of the file")
+	}
+}
+
+func TestSortingCountsEachLineOnce(t *testing.T) {
+	r := logscan.Read(t.Context(), openSorted(t, logOf(0, 40, 2, 4)), parse)
+	defer r.Close()
+	var numbers []int
+	for r.More() {
+		numbers = append(numbers, r.Item().number)
+	}
+	if _, lines := r.Span(); lines != 4 || !slices.Equal(numbers, []int{1, 3, 4, 2}) {
+		t.Errorf("got the lines %v of %d, want [1 3 4 2] of 4", numbers, lines)
+	}
+}
+
+func TestSortLateIsCanceled(t *testing.T) {
+	files, err := logscan.Open(logscan.Source{Paths: []string{writeLog(t, logOf(0, 2))}}, format)
+	must(t, err)
+	defer files.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := files.SortLate(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want a cancellation", err)
 	}
 }
