@@ -16,42 +16,36 @@ type lookahead struct {
 	ready   []*parsedLine                // no longer waiting
 	waiting map[audit.Hash][]*parsedLine // has a key for each held record, with its waiting successors
 	size    int                          // of the held lines, in bytes
-	ended   bool
+	ended   bool                         // the input has ended or failed, which the caller learns after the held lines
 }
 
-// maxHeld limits the memory of a lookahead, in which each line takes lineSize beside its text.
-const maxHeld, lineSize = 16 << 20, 1 << 10
+const (
+	maxHeld  = 16 << 20 // limits lookahead.size
+	lineSize = 1 << 10  // the memory of a held line without its text
+)
 
 // nextLine returns the next line, or nil at the end. Records that are in order are not copied.
-func (r *Reader) nextLine() (line *parsedLine) {
-	for a := &r.ahead; ; {
-		switch {
-		case len(a.ready) > 0:
-			line, a.ready = a.ready[0], a.ready[1:]
-		case len(a.lines) > 0:
-			line, a.lines = a.lines[0], a.lines[1:]
-		default:
-			if line = r.readLine(); line == nil || !r.mayBeEarly(&line.record) {
-				a.ended = false // after a truncated file, the caller may go on to the others
+func (r *Reader) nextLine() *parsedLine {
+	a := &r.ahead
+	for {
+		line := a.take()
+		if line == nil {
+			line = r.readLine()
+			if line == nil {
+				a.ended = false // after a truncated file, the caller may continue with the others
+				return nil
+			}
+			if !r.mayBeEarly(&line.record) {
 				return line
 			}
-			line = r.hold(line)
+			line = a.hold(line)
 		}
-		record := &line.record
-		if r.mayBeEarly(record) {
-			r.readBeyond(line)
-			if others, held := a.waiting[record.prev]; held {
-				a.waiting[record.prev] = append(others, line)
-				continue
-			}
+		if !r.mayBeEarly(&line.record) || !r.findPredecessor(line) {
+			a.release(&line.record)
+			return line
 		}
-		a.size -= len(record.Text) + lineSize
-		for _, hash := range []audit.Hash{record.Hash, record.canonical} {
-			a.ready = append(a.ready, a.waiting[hash]...)
-			delete(a.waiting, hash)
-		}
-		record.canonical = audit.Hash{} // isDuplicate must find it unset
-		return line
+		prev := line.record.prev
+		a.waiting[prev] = append(a.waiting[prev], line)
 	}
 }
 
@@ -62,21 +56,28 @@ func (r *Reader) mayBeEarly(record *Record) bool {
 	return record.prev != audit.Hash{} && !isNext && !r.seen.Has(seenKey(record.prev))
 }
 
-// readBeyond reads ahead until it has the predecessor of line, or that must be missing.
-func (r *Reader) readBeyond(line *parsedLine) {
-	for a := &r.ahead; !a.ended && a.size < maxHeld && r.in.At().Sub(line.at) < logscan.MaxSilence; {
+// findPredecessor reads ahead until the predecessor of line is held, and reports whether it is.
+// It gives up after a minute's worth of lines, because the predecessor may be missing.
+func (r *Reader) findPredecessor(line *parsedLine) bool {
+	a := &r.ahead
+	for {
 		if _, held := a.waiting[line.record.prev]; held {
-			return
+			return true
+		}
+		if a.ended || a.size >= maxHeld || r.in.At().Sub(line.at) >= logscan.MaxSilence {
+			return false
 		}
 		if next := r.readLine(); next != nil {
 			i := sort.Search(len(a.lines), func(i int) bool { return a.lines[i].at.After(next.at) })
-			a.lines = slices.Insert(a.lines, i, r.hold(next))
+			a.lines = slices.Insert(a.lines, i, a.hold(next))
 		}
 	}
 }
 
+// readLine returns the next line of the input, which is valid until the next call, or nil.
 func (r *Reader) readLine() *parsedLine {
-	if r.ahead.ended = r.ahead.ended || !r.in.More(); r.ahead.ended {
+	if r.ahead.ended || !r.in.More() {
+		r.ahead.ended = true
 		return nil
 	}
 	line := r.in.Item()
@@ -85,18 +86,42 @@ func (r *Reader) readLine() *parsedLine {
 }
 
 // hold returns a copy of line that remains valid while further lines are read.
-func (r *Reader) hold(line *parsedLine) *parsedLine {
-	held := new(*line)
-	record, waiting := &held.record, r.ahead.waiting
+func (a *lookahead) hold(line *parsedLine) *parsedLine {
+	held := *line
+	record := &held.record
 	if line.kind == lineComplete || line.kind == lineAfterTorn {
 		record.read(bytes.Clone(record.Text))
-		record.Location, record.canonical = line.record.Location, CanonicalHash(record.Text)
+		record.canonical = CanonicalHash(record.Text)
 		for _, hash := range []audit.Hash{record.Hash, record.canonical} {
-			waiting[hash] = slices.Clip(waiting[hash]) // adds the key, unless a duplicate has
+			if _, duplicate := a.waiting[hash]; !duplicate {
+				a.waiting[hash] = nil
+			}
 		}
 	} else {
-		*record = Record{Location: record.Location}
+		*record = Record{}
 	}
-	r.ahead.size += len(record.Text) + lineSize
-	return held
+	record.Location = line.record.Location
+	a.size += len(record.Text) + lineSize
+	return &held
+}
+
+// take removes and returns the next held line that is not waiting, or nil.
+func (a *lookahead) take() (line *parsedLine) {
+	switch {
+	case len(a.ready) > 0:
+		line, a.ready = a.ready[0], a.ready[1:]
+	case len(a.lines) > 0:
+		line, a.lines = a.lines[0], a.lines[1:]
+	}
+	return line
+}
+
+// release stops holding record, and lets its successors follow it.
+func (a *lookahead) release(record *Record) {
+	a.size -= len(record.Text) + lineSize
+	for _, hash := range []audit.Hash{record.Hash, record.canonical} {
+		a.ready = append(a.ready, a.waiting[hash]...)
+		delete(a.waiting, hash)
+	}
+	record.canonical = audit.Hash{} // isDuplicate must find it unset
 }
