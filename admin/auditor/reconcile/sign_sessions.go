@@ -31,8 +31,8 @@ type revokedSessions struct {
 	// Each revocation is zero until that session is revoked too.
 	newerSessions map[uint64]*revocation
 	// Clocks differ, so a login can be read before an earlier revocation, or after its own refresh.
-	logins     []login              // the last maxLogins
-	lateLogins map[uint64]time.Time // has a key for each sid that seemed revoked with its owner
+	logins        []login                 // the last maxLogins
+	awaitingLogin map[uint64][]*lateToken // tokens whose sessions seem revoked with their owner, by sid
 
 	maxRevocations, maxUndelivered int // these bound memory
 	skipped                        int // number of records beyond those limits
@@ -68,6 +68,8 @@ type login struct {
 	at       time.Time
 }
 
+// maxLogins covers the default Margin at 800 logins per second. Each revocation of an owner's
+// sessions searches that many.
 const maxLogins = 1 << 13
 
 // An ownerRevocation is the first revocation of all of an owner's sessions.
@@ -97,6 +99,7 @@ type lateToken struct {
 	// only this session was revoked, the record would instead show that the token was not
 	// delivered.
 	excusableSince time.Time
+	excused        bool    // the session began after the revocation
 	finding        Finding // reported if the token was issued and delivered
 }
 
@@ -109,7 +112,7 @@ func newRevokedSessions(cfg *Config, replicas *replicas, results *findings) *rev
 		bySID:          map[uint64]revocation{},
 		byOwner:        map[uint64]*ownerRevocation{},
 		newerSessions:  map[uint64]*revocation{},
-		lateLogins:     map[uint64]time.Time{},
+		awaitingLogin:  map[uint64][]*lateToken{},
 		maxRevocations: 1 << 24,
 		maxUndelivered: 1 << 20,
 		lateTokens:     map[string]*lateToken{},
@@ -153,13 +156,16 @@ func (s *revokedSessions) addRevocation(r *records.Record, rev revocation) {
 // the sequence numbers decide. Between chains, the times do, if they differ by more than Margin.
 func (s *revokedSessions) spareLogins(r *records.Record, ownerID uint64) {
 	for i := range s.logins {
-		switch l := &s.logins[i]; {
-		case !slices.Contains(l.owners[:], ownerID):
-		case l.chain == r.Chain && l.seq < r.Seq, r.Time.Sub(l.at) > s.cfg.Margin:
-			*l = login{} // no further revocation may spare it
-		default:
-			s.addNewer(ownerID, l.sid)
+		l := &s.logins[i]
+		if !slices.Contains(l.owners[:], ownerID) {
+			continue
 		}
+		earlierInChain := l.chain == r.Chain && l.seq < r.Seq
+		if earlierInChain || r.Time.Sub(l.at) > s.cfg.Margin {
+			*l = login{} // no further revocation may spare it
+			continue
+		}
+		s.addNewer(ownerID, l.sid)
 	}
 }
 
@@ -191,18 +197,23 @@ func (s *revokedSessions) addIntent(r *records.Record) *lateToken {
 	if beginsSession := string(r.Grant) == string(clients.GrantIssue) || len(r.FromIssuer) > 0; beginsSession {
 		s.addLogin(r)
 	}
-	rev, revoked := s.bySID[maphash.Bytes(s.seed, r.SID)]
-	excusableSince := r.Time
-	if !revoked && len(s.byOwner) > 0 && string(r.Grant) == string(clients.GrantRefreshToken) {
-		rev, revoked = s.revokedWithOwner(r)
-		excusableSince = rev.at()
+	sid := maphash.Bytes(s.seed, r.SID)
+	rev, revoked := s.bySID[sid]
+	byOwner := !revoked && len(s.byOwner) > 0 && string(r.Grant) == string(clients.GrantRefreshToken)
+	if byOwner {
+		rev, revoked = s.revokedWithOwner(r, sid)
 	}
 	if !revoked || !r.Time.After(rev.at().Add(s.cfg.Margin)) { // a token issued within Margin of the revocation is legitimate
 		return nil
 	}
-	return &lateToken{sid: string(r.SID), chain: r.Chain, revocation: rev, excusableSince: excusableSince, finding: Finding{
+	t := &lateToken{sid: string(r.SID), chain: r.Chain, revocation: rev, excusableSince: r.Time, finding: Finding{
 		Kind: EndedSession, Time: r.Time, Record: r.String(), Replica: string(r.Replica), Seq: r.Seq, JTI: string(r.JTI), ClientID: string(r.ClientID),
 	}}
+	if byOwner {
+		t.excusableSince = rev.at()
+		s.awaitingLogin[sid] = append(s.awaitingLogin[sid], t)
+	}
+	return t
 }
 
 // ownersOf returns the keys in byOwner that apply to the token's session.
@@ -214,21 +225,24 @@ func (s *revokedSessions) ownersOf(r *records.Record) (ids [3]uint64) {
 	return ids
 }
 
+// addLogin adds the first token of a session, which either has the grant type "issue" or names an
+// external issuer. It excuses the session's refreshes that another clock dated slightly earlier.
 func (s *revokedSessions) addLogin(r *records.Record) {
 	l := login{owners: s.ownersOf(r), sid: maphash.Bytes(s.seed, r.SID), seq: r.Seq, chain: r.Chain, at: r.Time}
 	s.logins = append(s.logins[max(0, len(s.logins)+1-maxLogins):], l)
 	for _, ownerID := range l.owners {
 		s.addNewer(ownerID, l.sid)
 	}
-	if _, late := s.lateLogins[l.sid]; late {
-		s.lateLogins[l.sid] = l.at
+	for _, t := range s.awaitingLogin[l.sid] {
+		earlierInChain := t.chain == l.chain && t.finding.Seq < l.seq
+		t.excused = !earlierInChain && l.at.Sub(t.finding.Time) <= s.cfg.Margin
 	}
+	delete(s.awaitingLogin, l.sid)
 }
 
 // revokedWithOwner reports whether the token's session was revoked together with all other
 // sessions of its user or client.
-func (s *revokedSessions) revokedWithOwner(r *records.Record) (rev revocation, revoked bool) {
-	sid := maphash.Bytes(s.seed, r.SID)
+func (s *revokedSessions) revokedWithOwner(r *records.Record, sid uint64) (rev revocation, revoked bool) {
 	for _, ownerID := range s.ownersOf(r) {
 		ownerRev := s.byOwner[ownerID]
 		if ownerRev == nil {
@@ -236,7 +250,6 @@ func (s *revokedSessions) revokedWithOwner(r *records.Record) (rev revocation, r
 		}
 		session := maphash.Comparable(s.seed, [2]uint64{ownerID, sid})
 		if rev := *cmp.Or(s.newerSessions[session], &ownerRev.revocation); rev != (revocation{}) {
-			s.lateLogins[sid] = cmp.Or(s.lateLogins[sid], time.Time{}) // adds the key
 			return rev, true
 		}
 	}
@@ -250,9 +263,19 @@ func (s *revokedSessions) addIssued(t *lateToken) {
 	}
 }
 
-// finish adds one finding per revocation cause. It skips a token if records that could make
-// it legitimate are missing. A skipped record makes the result inconclusive.
+// finish reports the late tokens. A skipped record makes the result inconclusive.
 func (s *revokedSessions) finish() {
+	s.report(s.cfg.inPeriod)
+	// The previous day's run may have lacked a revocation; see [Summary.OutOfPeriod].
+	s.report(func(at time.Time) bool { return at.Before(s.cfg.Since) && s.cfg.Since.Sub(at) <= 24*time.Hour })
+	if s.skipped > 0 {
+		s.findings.add(&Finding{Kind: NotEvaluated, Count: s.skipped, Description: "some session revocations were skipped because there are too many to track, so tokens issued for revoked sessions may go undetected; provide files that cover a shorter period"})
+	}
+}
+
+// report adds one finding per revocation cause for the tokens of the selected times. It skips a
+// token if records that could make it legitimate are missing.
+func (s *revokedSessions) report(selected func(time.Time) bool) {
 	byCause := map[string]*Finding{}
 	sessions := map[string]map[string]bool{} // sids, by cause
 	tokens := slices.SortedFunc(maps.Values(s.lateTokens), func(a, b *lateToken) int {
@@ -260,9 +283,7 @@ func (s *revokedSessions) finish() {
 	})
 	for _, t := range tokens {
 		undelivered := s.undelivered[undeliveredToken{chain: t.chain, jti: t.finding.JTI}]
-		began := s.lateLogins[maphash.String(s.seed, t.sid)]
-		isNewer := began.After(t.revocation.at()) && began.Sub(t.finding.Time) <= s.cfg.Margin
-		if undelivered || isNewer || !s.cfg.inPeriod(t.finding.Time) || s.replicas.anyMissing(t.excusableSince, t.finding.Time) {
+		if undelivered || t.excused || !selected(t.finding.Time) || s.replicas.anyMissing(t.excusableSince, t.finding.Time) {
 			continue
 		}
 		cause := t.revocation.cause.Value()
@@ -280,8 +301,5 @@ func (s *revokedSessions) finish() {
 	}
 	for _, cause := range slices.Sorted(maps.Keys(byCause)) {
 		s.findings.add(byCause[cause])
-	}
-	if s.skipped > 0 {
-		s.findings.add(&Finding{Kind: NotEvaluated, Count: s.skipped, Description: "some session revocations were skipped because there are too many to track, so tokens issued for revoked sessions may go undetected; provide files that cover a shorter period"})
 	}
 }
