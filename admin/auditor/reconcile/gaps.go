@@ -1,0 +1,74 @@
+package reconcile
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"signet/admin/auditor/logmerge"
+	"signet/admin/auditor/logscan"
+)
+
+// evaluateGaps reports records that are missing in the period, although no break is dated in it.
+// If Vault's log has lost the same hours, nothing else shows the loss.
+func (r *run) evaluateGaps() {
+	resumes := map[string]time.Time{} // each replica's first break after the period
+	for i := range r.breaks {
+		p := &r.breaks[i]
+		resumes[p.Replica] = earlier(cmp.Or(resumes[p.Replica], p.Time), p.Time)
+	}
+	for _, rep := range r.replicas.sorted() {
+		if len(rep.origins) == 0 {
+			continue // a command or the keeper may write nothing for days
+		}
+		gaps := append(r.gapsBeforeFirstRecord(rep), rep.gapBefore(resumes[rep.name]))
+		for _, gap := range rep.provided.Gaps { // a torn line may stand in for the break
+			gaps = append(gaps, rep.gapBefore(gap.To))
+		}
+		if i := slices.IndexFunc(gaps, r.mayHideMisuse); i >= 0 {
+			r.findings.add(&Finding{Kind: NotEvaluated, Replica: rep.name, Description: fmt.Sprintf(
+				"records of %s are missing between %s and %s; provide both logs for that time",
+				rep.name, logmerge.FormatTime(gaps[i].From), logmerge.FormatTime(gaps[i].To))})
+		}
+	}
+}
+
+// gapsBeforeFirstRecord returns the times in which the start of rep may have been lost. A pod that
+// started during a gap has no earlier record, so only a silence of Vault's log dates the gap. The
+// two logs need not resume together.
+func (r *run) gapsBeforeFirstRecord(rep *replica) []logscan.Span {
+	if !rep.beginsRunning || rep.provided.OlderRecordsNote == "" {
+		return nil
+	}
+	silences := r.logStats.Silences.Overlapping(logscan.Span{
+		From: rep.begin().Add(-deliveryTime),
+		To:   rep.begin().Add(-logscan.MaxSilence),
+	})
+	return slices.DeleteFunc(silences, func(silence logscan.Span) bool {
+		return !r.cfg.RequireStarts && !r.cfg.afterPeriod(silence.To)
+	})
+}
+
+// mayHideMisuse reports whether a gap in the records leaves the period unproven. It excuses only
+// a late chunk: one from the period's last minute, which Vault's log covers, and which can still
+// arrive.
+func (r *run) mayHideMisuse(gap logscan.Span) bool {
+	if gap.From.IsZero() || !r.cfg.overlapsPeriod(gap.From, gap.To.Add(-logscan.MaxSilence)) {
+		return false
+	}
+	beforeLastMinute := !r.cfg.afterPeriod(gap.From.Add(logscan.MaxSilence))
+	overdue := r.coverage.Records.To.After(gap.To.Add(deliveryTime))
+	return beforeLastMinute || overdue || r.logStats.Silences.Contains(r.cfg.Until, 0)
+}
+
+// gapBefore returns the time, by Vault's clock, between the break at the given time and the
+// record before it. It returns zero if there is no such record.
+func (rep *replica) gapBefore(at time.Time) (gap logscan.Span) {
+	for _, part := range rep.provided.Unbroken {
+		if part.From.Before(at) {
+			gap = logscan.Span{From: later(gap.From, rep.clock.vaultTime(part.To)), To: rep.clock.vaultTime(at)}
+		}
+	}
+	return gap
+}

@@ -1,0 +1,184 @@
+package reconcile_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/reconcile"
+	"signet/audit"
+)
+
+// signFor lets a replica sign a canary every 30 seconds.
+func (n *night) signFor(replica string, d time.Duration) {
+	for range d / (30 * time.Second) {
+		n.advance(30 * time.Second)
+		n.issueCanary(replica, ring)
+	}
+}
+
+// loseRecords discards the records that play writes.
+func (n *night) loseRecords(play func()) {
+	kept := map[string]int{}
+	for name, chain := range n.chains {
+		kept[name] = len(chain.Lines)
+	}
+	play()
+	for name, chain := range n.chains {
+		chain.Lines = chain.Lines[:kept[name]]
+	}
+}
+
+// loseLog discards what play writes to Vault's log.
+func (n *night) loseLog(play func()) {
+	kept := len(n.entries)
+	play()
+	for i := kept; i < len(n.entries); i++ {
+		// Request IDs come from the number of entries, so repeat a line instead of removing one.
+		n.entries[i] = n.entries[kept-1]
+	}
+}
+
+func (n *night) loseBoth(play func()) { n.loseLog(func() { n.loseRecords(play) }) }
+
+func (n *night) periodConfig() reconcile.Config {
+	cfg := n.config()
+	cfg.Since, cfg.Until = n.since, n.until
+	return cfg
+}
+
+func TestGapAtEndOfPeriod(t *testing.T) {
+	signOnR1 := func(n *night) func() { return func() { n.signFor("r1", 5*time.Minute) } }
+	fullVolume := func(n *night) {
+		n.loseBoth(signOnR1(n))
+		n.tick()
+	}
+	replacePod := func(n *night) {
+		n.loseBoth(func() {
+			n.start("r2")
+			n.signFor("r2", 5*time.Minute)
+		})
+	}
+	replacedPod := func(n *night) {
+		replacePod(n)
+		n.signFor("r2", 2*time.Minute)
+	}
+	for name, test := range map[string]struct {
+		play          func(*night)
+		since, until  time.Duration // from the start of play
+		requireStarts bool
+		missing       string // the replica that the finding names, if any
+	}{
+		"the period ends before the gap":    {play: fullVolume, until: -40 * time.Second},
+		"the period ends in the gap":        {play: fullVolume, until: 2 * time.Minute, missing: "r1"},
+		"the period lies in the gap":        {play: fullVolume, since: time.Minute, until: 2 * time.Minute, missing: "r1"},
+		"the gap begins in the last minute": {play: fullVolume, until: 20 * time.Second, missing: "r1"},
+		"another Vault node's log continues": {until: 2 * time.Minute, missing: "r1", play: func(n *night) {
+			for range 10 {
+				n.request("read", "sys/mounts")
+				n.loseBoth(func() { n.signFor("r1", 30*time.Second) })
+			}
+			n.tick()
+		}},
+		"torn lines from before the period explain the gap": {since: time.Minute, until: 2 * time.Minute, missing: "r1", play: func(n *night) {
+			n.chain("r1").Lines = append(n.chain("r1").Lines, slices.Repeat([]string{`{"v":1,"se`}, 20)...)
+			fullVolume(n)
+		}},
+		"the records after the period are still arriving": {until: 20 * time.Second, play: func(n *night) {
+			n.loseRecords(signOnR1(n))
+			n.tick()
+		}},
+		"a command's records have a gap": {until: 2 * time.Minute, play: func(n *night) {
+			const command = "host" + audit.CommandsSuffix
+			n.start(command)
+			n.signFor("r1", 5*time.Minute)
+			n.loseRecords(func() { n.start(command) })
+			n.start(command)
+		}},
+		"the pod was replaced in the gap": {play: replacedPod, until: 2 * time.Minute, missing: "r2"},
+		"Vault's log resumes before the new pod's records": {until: 2 * time.Minute, missing: "r2", play: func(n *night) {
+			replacePod(n)
+			n.loseRecords(func() { n.signFor("r2", 3*time.Minute) })
+			n.signFor("r2", time.Minute)
+		}},
+		"the pod was replaced after the period":  {play: replacedPod, until: -40 * time.Second, requireStarts: true},
+		"the pod was replaced within the period": {play: replacedPod, until: 6 * time.Minute},
+		"starts are required":                    {play: replacedPod, until: 6 * time.Minute, requireStarts: true, missing: "r2"},
+		"after a shutdown, a host continues an old file": {until: 2 * time.Minute, requireStarts: true, play: func(n *night) {
+			n.loseRecords(func() { n.start("r2") })
+			n.write("r1", audit.Record{Event: audit.EventStop})
+			n.advance(5 * time.Minute)
+			n.start("r2")
+			n.signFor("r2", time.Minute)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNight()
+			n.signFor("r1", 2*time.Minute)
+			n.until = n.now.Add(test.until)
+			if test.since != 0 {
+				n.since = n.now.Add(test.since)
+			}
+			test.play(n)
+			cfg := n.periodConfig()
+			cfg.RequireStarts = test.requireStarts
+			got := compare(t, cfg, t.TempDir())
+			if test.missing == "" {
+				got.wantKinds(t, name)
+				return
+			}
+			got.wantKinds(t, name, reconcile.NotEvaluated)
+			if want := "records of " + test.missing + " are missing"; !t.Failed() && !strings.Contains(got.findings[0].Description, want) {
+				t.Errorf("got %q, want %q", got.findings[0].Description, want)
+			}
+		})
+	}
+}
+
+// A run reads the days after its period, which may have lost more than the run can hold.
+func TestLossLeavesEarlierPeriodClean(t *testing.T) {
+	for name, lose := range map[string]func(*night, func()){
+		"records": (*night).loseRecords, "Vault's log": (*night).loseLog, "both": (*night).loseBoth,
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNight()
+			n.signFor("r1", time.Minute)
+			n.until = n.now
+			n.signFor("r1", 2*time.Minute)
+			lose(n, func() { n.signFor("r1", 20*time.Minute) })
+			n.signFor("r1", time.Minute)
+			run := func() *comparison {
+				cfg := n.periodConfig()
+				cfg.MaxUnmatched, cfg.RequireStarts, cfg.AllowNoRecords = 10, true, true
+				return compare(t, cfg, t.TempDir())
+			}
+			run().wantKinds(t, "the period before the loss")
+			n.since, n.until = n.until, n.now
+			if run().summary.Verdict == reconcile.Clean {
+				t.Error("the period of the loss is clean")
+			}
+		})
+	}
+}
+
+func TestAllowNoRecords(t *testing.T) {
+	for name, test := range map[string]struct {
+		play func(*world)
+		want kinds
+	}{
+		"no signature": {play: (*world).readKey, want: kinds{reconcile.NotEvaluated}},
+		"a forged signature": {
+			play: func(w *world) { w.signUndeclared(ring).sender = attacker },
+			want: kinds{reconcile.NotEvaluated, reconcile.NotEvaluated, reconcile.UndeclaredSignature},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(unhashedLog)
+			test.play(w)
+			cfg := w.config()
+			cfg.AllowNoRecords = true
+			compare(t, cfg, t.TempDir()).wantKinds(t, name, test.want...)
+		})
+	}
+}
