@@ -48,6 +48,10 @@ type Report struct {
 	Recipient      Recipient         `json:"-"`
 	OtherNamespace string            `json:"-"` // see [Config.OtherNamespace]; also in Notes
 
+	// MissingPolicy names the policy with which Signet signs, if the subject was signed only for
+	// Vault tokens that have none of Signet's policies.
+	MissingPolicy string `json:"-"`
+
 	replicas         []records.Replica // replicas whose records were provided, excluding CLI commands
 	chainBroken      bool              // a hash chain is broken, or some records are unreadable
 	unreadableLines  int               // number of record lines that could not be read
@@ -61,7 +65,7 @@ type Verdict string
 const (
 	Signed         Verdict = "signed"
 	ClaimsMismatch Verdict = "not_as_declared" // signed, but the record has different claims
-	Unrecorded     Verdict = "undeclared"      // signed, but no matching record was provided
+	Unrecorded     Verdict = "undeclared"      // signed, but not for Signet, or without a matching record
 	NotGenuine     Verdict = "not_genuine"     // header and claims were signed, but this signature is invalid
 	PossiblySigned Verdict = "perhaps_signed"  // the log has a signing request but no response
 	AnotherToken   Verdict = "another_token"   // a different token with the same jti was signed

@@ -1,0 +1,88 @@
+package trace_test
+
+import (
+	"crypto"
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/trace"
+	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/internal/deployment"
+)
+
+func TestRequesterWithoutRecords(t *testing.T) {
+	for name, test := range map[string]struct {
+		deployment deployment.Name
+		policies   []string // one request for each
+		missing    string
+	}{
+		"Signet":                     {deployment: "signet", policies: []string{"signet-issuer"}},
+		"root":                       {deployment: "signet", policies: []string{"root"}, missing: "signet-issuer"},
+		"root and Signet":            {deployment: "signet", policies: []string{"root", "signet-issuer"}},
+		"another deployment":         {deployment: "staff", policies: []string{"signet-issuer"}, missing: "staff-issuer"},
+		"no configuration":           {policies: []string{"staff-issuer"}},
+		"root, and no configuration": {policies: []string{"root"}, missing: "signet-issuer (or NAME-issuer)"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, true)
+			f.deployment = test.deployment
+			token := newToken("ES256", "jti-1", "")
+			for _, policy := range test.policies {
+				b := batchWith(vaultInput(t, token, crypto.SHA256), "jti-1")
+				b.Requester.Policies = []string{policy}
+				f.sign(noon, b)
+			}
+			want := trace.Signed
+			if test.missing != "" {
+				want = trace.Unrecorded
+			}
+			for _, subject := range []string{token, "jti-1"} {
+				if r := f.mustRun(subject); r.Verdict != want || r.MissingPolicy != test.missing {
+					t.Errorf("got %s and the policy %q, want %s and %q", r.Verdict, r.MissingPolicy, want, test.missing)
+				}
+			}
+		})
+	}
+}
+
+func TestLogOfAnotherDevice(t *testing.T) {
+	hmac, otherTeam := otherBatch(), otherBatch()
+	hmac.Verb = "hmac"
+	otherTeam.Requester, otherTeam.Params = rootIdentity, map[string]string{"marshaling_algorithm": "asn1"}
+	type batches = []vaultlogtest.Batch
+	for name, test := range map[string]struct {
+		other, own batches       // by device
+		want       trace.Verdict // empty if the log cannot be searched
+	}{
+		"signatures":                          {other: batches{batchWith("eA==", "jti-1")}},
+		"HMACs":                               {other: batches{hmac}},
+		"both devices":                        {other: batches{batchWith("eA==", "jti-1")}, own: batches{batchWith("eA==", "jti-1")}, want: trace.Signed},
+		"both devices lack the token":         {other: batches{otherBatch()}, own: batches{otherBatch()}, want: trace.NotFound},
+		"the right device has only HMACs":     {own: batches{hmac}, want: trace.NotFound},
+		"another team sends other parameters": {own: batches{otherTeam}, want: trace.NotFound},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, false)
+			other := &fixture{t: t, log: vaultlogtest.New(&f.logText, vaultlogtest.Config{Hash: func(value string) string {
+				return fmt.Sprintf("hmac-sha256:%x", sha256.Sum256([]byte(value)))
+			}})}
+			for _, b := range test.other {
+				other.sign(noon, b)
+			}
+			for _, b := range test.own {
+				f.sign(noon.Add(time.Microsecond), b)
+			}
+			r, err := f.run("jti-1", f)
+			if test.want == "" {
+				if err == nil || !strings.Contains(err.Error(), "set --audit-device") {
+					t.Errorf("got %+v and error %v, want advice to name the device", r, err)
+				}
+			} else if err != nil || r.Verdict != test.want {
+				t.Errorf("got %+v and error %v, want %s", r, err, test.want)
+			}
+		})
+	}
+}
