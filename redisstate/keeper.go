@@ -30,11 +30,11 @@ func (s *State) KeeperLease(ttl time.Duration) *KeeperLease {
 	return &KeeperLease{namespace: s.namespace, owner: rand.Text(), ttl: max(1, ttl.Milliseconds())}
 }
 
-var holdScript = redis.NewScript(`
+var holdScript = redis.NewScript(SetEvenIfFull + `
 -- KEYS[1]: the lease. ARGV: owner, TTL in ms.
 local owner = redis.call('GET', KEYS[1])
 if owner and owner ~= ARGV[1] then return 0 end
-redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
+setevenfull(ARGV[1], 'PX', ARGV[2])
 return 1`)
 
 // Hold acquires or renews the lease. It returns false if another keeper holds the lease.
@@ -68,11 +68,12 @@ var maxTTLScript = redis.NewScript(`
 local clock = redis.call('TIME')
 local now = tonumber(clock[1]) * 1000 + math.floor(tonumber(clock[2]) / 1000)
 local window = tonumber(ARGV[1])
+-- Removing first gets past the memory limit; see setevenfull.
+redis.call('ZREMRANGEBYSCORE', KEYS[1], '-inf', '(' .. (now - window))
 if ARGV[2] ~= '' then
   redis.call('ZADD', KEYS[1], now, ARGV[2])
   redis.call('PEXPIREAT', KEYS[1], now + window)
 end
-redis.call('ZREMRANGEBYSCORE', KEYS[1], '-inf', '(' .. (now - window))
 local largest = 0
 for _, value in ipairs(redis.call('ZRANGE', KEYS[1], 0, -1)) do
   largest = math.max(largest, tonumber(value))
@@ -121,7 +122,7 @@ type FirstSeen struct{ namespace }
 func (f *FirstSeen) FirstSeen(ctx context.Context, name string, version int, now time.Time) (time.Time, error) {
 	key := f.prefix + "seen:" + name + ":" + strconv.Itoa(version)
 	op := fmt.Sprintf("recording when version %d was first seen", version)
-	if err := f.client.SetNX(ctx, key, now.UnixMilli(), 0).Err(); err != nil {
+	if err := setScript.Run(ctx, f.client, []string{key}, now.UnixMilli(), "NX").Err(); err != nil {
 		return time.Time{}, unavailable(op, err)
 	}
 	ms, err := f.client.Get(ctx, key).Int64()
@@ -143,7 +144,7 @@ func (d *Deactivations) key(ring string) string { return d.prefix + "fence:" + r
 // deactivationScript records when min_encryption_version was first seen at its current
 // value. It deletes the entries for higher values, which exist only if an operator has
 // lowered the minimum.
-var deactivationScript = redis.NewScript(`
+var deactivationScript = redis.NewScript(hashEvenIfFull + `
 -- KEYS[1]: the ring's key. ARGV: current minimum, time observed in ms.
 for _, value in ipairs(redis.call('HKEYS', KEYS[1])) do
   local number = tonumber(value)
@@ -196,7 +197,7 @@ func (r *Retirements) key(ring string) string { return r.prefix + "kids:" + ring
 // Save replaces the recorded version and kid. Version 0 clears the record.
 func (r *Retirements) Save(ctx context.Context, ring string, version int, kid string) error {
 	text := fmt.Sprintf("%d %s", version, kid)
-	return unavailable("recording a retirement", r.client.Set(ctx, r.key(ring), text, 0).Err())
+	return unavailable("recording a retirement", setScript.Run(ctx, r.client, []string{r.key(ring)}, text).Err())
 }
 
 // Load returns the recorded version and kid, or version 0 if the record is missing or

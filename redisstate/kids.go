@@ -35,7 +35,7 @@ func (k *KIDs) SaveProof(ctx context.Context, ring string, version int, proof st
 }
 
 func (k *KIDs) save(ctx context.Context, ring, field, text string) error {
-	return unavailable("storing a kid", k.client.HSet(ctx, k.key(ring), field, text).Err())
+	return unavailable("storing a kid", hsetScript.Run(ctx, k.client, []string{k.key(ring)}, field, text).Err())
 }
 
 // Load returns the kids of the given ring, keyed by version. It skips malformed kids, which

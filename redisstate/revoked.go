@@ -37,9 +37,8 @@ type Revocations struct {
 // key returns the name of the Redis hash that maps each kid to a Revocation.
 func (r *Revocations) key() string { return r.prefix + "revoked" }
 
-var revokeScript = redis.NewScript(`
+var revokeScript = redis.NewScript(hashEvenIfFull + `
 -- KEYS[1]: the list. ARGV: kid, record.
-redis.call('HDEL', KEYS[1], '') -- no-op write to get past the memory limit; see setevenfull
 return redis.call('HSETNX', KEYS[1], ARGV[1], ARGV[2])`)
 
 // Revoke adds kid to the list. If the kid is already listed, its existing record is kept.

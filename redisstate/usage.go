@@ -37,7 +37,7 @@ func (u *KIDUses) key(kid string) string { return u.prefix + "kid:" + kid }
 // of two years, plus a month.
 const usageTTL = (17520 + 720) * time.Hour
 
-var addUseScript = redis.NewScript(`
+var addUseScript = redis.NewScript(hashEvenIfFull + `
 -- KEYS[1]: the kid's key. ARGV[1]: TTL in ms. ARGV[2..4]: issued, introspected, fetched.
 -- ARGV[5..6]: last issued and last introspected, in ms (0 for never).
 local counts, times = {'issued', 'introspected', 'fetched'}, {'last_issued', 'last_introspected'}
