@@ -19,6 +19,8 @@ func TestDescribeWriteFault(t *testing.T) {
 		"NOREPLICAS Not enough good replicas": "has too few replicas",
 
 		"ERR Error running script (call to f_0): @user_script:1: @user_script: 1: -OOM command not allowed": "is out of memory", // Redis 6.2
+
+		"ERR invalid argument: -OOM": "is rejecting Signet's test write",
 	} {
 		server.SetError(reply)
 		if got := redisconn.DescribeFault(client.Set(t.Context(), "key", 1, 0).Err()); got != want {

@@ -24,12 +24,12 @@ type Canary struct {
 	writer redisconn.ReplicatedWriter
 	key    string
 	fault  atomic.Value // holds the string that Fault returns
-	memory prometheus.Gauge
+	full   atomic.Bool
 }
 
 var canaryScript = redis.NewScript(`return redis.call('SET', KEYS[1], '1', 'PX', 1000)`)
 
-// Canary returns a canary and registers its gauges. Call Run to start it.
+// Canary returns a canary and registers its gauge. Call Run to start it.
 func (s *State) Canary(metrics prometheus.Registerer) *Canary {
 	// Use the denylist's key prefix, which existing Redis ACLs already allow. The key cannot
 	// collide with a denylist entry, because token IDs never contain a colon.
@@ -42,10 +42,6 @@ func (s *State) Canary(metrics prometheus.Registerer) *Canary {
 			return 0
 		}
 		return 1
-	})
-	c.memory = promauto.With(metrics).NewGauge(prometheus.GaugeOpts{
-		Name: "signet_redis_memory_used_ratio",
-		Help: "The share of maxmemory that the fullest Redis primary uses, or 0 if none reports a limit.",
 	})
 	return c
 }
@@ -66,11 +62,8 @@ func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.L
 		if fault == netfault.NotResponding {
 			fault = cmp.Or(netfault.Describe(err.Error()), fault)
 		}
+		c.full.Store(redisconn.IsFull(err))
 		c.fault.Store(fault)
-		if err == nil || redisconn.IsFull(err) { // in an outage, this would only delay the next write
-			share, _ := redisconn.MemoryUse(ctx, c.writer.Redis)
-			c.memory.Set(share)
-		}
 		if !wait.Sleep(ctx, wait.Jitter(interval)) {
 			return nil
 		}
@@ -84,3 +77,6 @@ func (c *Canary) Fault() string {
 	fault, _ := c.fault.Load().(string)
 	return fault
 }
+
+// Full reports whether the last write failed because Redis is out of memory.
+func (c *Canary) Full() bool { return c.full.Load() }

@@ -414,16 +414,17 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'Redis is unreachable, out of memory or short of replicas'
-          description: 'Logins, refreshes or logouts are failing. If Redis is unreachable, gateways that call /v1/verify deny every request, even from services, and introspection and private_key_jwt fail.'
+          description: 'Logins, refreshes or logouts are failing. If Redis is out of memory, only new sessions fail, unless a managed service blocks every write. If Redis is unreachable, gateways that call /v1/verify deny every request, even from services, and introspection and private_key_jwt fail.'
           runbook: docs/operations.md#signetredisaway
+      # A failed measurement gives 0, which must not restart the five minutes.
       - alert: SignetRedisFilling
         expr: |
-          max by (namespace, job) (signet_redis_memory_used_ratio) > 0.8
+          max by (namespace, job) (max_over_time(signet_redis_memory_used_ratio[2m])) >= 0.8
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: 'Redis uses more than 80% of its memory limit'
-          description: 'Once Redis is full, no client can start a session.'
+          summary: 'Redis uses at least 80% of its memory limit'
+          description: 'Once Redis is full, no client can start a session. Existing sessions keep working, unless a managed service blocks every write.'
           runbook: docs/operations.md#signetredisfilling
       - alert: SignetRedisLostRevocations
         expr: |
