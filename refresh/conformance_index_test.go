@@ -24,6 +24,8 @@ var indexTests = map[string]func(*fixture){
 	"IndexIsWrittenBeforeRecord":    indexIsWrittenFirst,
 	"IndexIsPrunedAndExpires":       indexIsPruned,
 	"IndexDropsOrphans":             indexDropsOrphans,
+	"PrunesByClientIdleTimeout":     func(f *fixture) { prunesByClientLifetimes(f, time.Hour, 48*time.Hour) },
+	"PrunesByClientAbsoluteTimeout": func(f *fixture) { prunesByClientLifetimes(f, 24*time.Hour, time.Hour) },
 	"ForgedIndexEntriesAreHarmless": forgedEntries,
 }
 
@@ -234,6 +236,42 @@ func indexDropsOrphans(f *fixture) {
 		f.t.Fatalf("got %d entries after a login, want only the new session", n)
 	}
 	f.wantListed(alice, newSIDs)
+}
+
+// A login prunes all three kinds of index long before the global timeouts, if one of its
+// client's timeouts is an hour. An equally old entry stays if its session still exists.
+func prunesByClientLifetimes(f *fixture, idle, absolute time.Duration) {
+	session := newSession()
+	session.Subject, session.ClientID = f.uniqueName("alice"), f.uniqueName("client")
+	session.ExpiresAt = f.serverNow().Add(absolute)
+	login := refresh.Login{Names: []string{f.uniqueName("login")}, SignedAt: f.serverNow()}
+	f.configure(func(c *refresh.Config) {
+		c.PolicyFor = func(id string) refresh.SessionPolicy {
+			if id == session.ClientID {
+				return refresh.SessionPolicy{Idle: idle}
+			}
+			return refresh.SessionPolicy{Idle: c.Idle}
+		}
+	})
+	_, live := f.createAs(f.t, session)
+	keys := []string{clientIndex(session.ClientID), subjectIndex(session.Subject), subjectIndex(login.Names[0])}
+	start := float64(f.serverNow().Add(-2 * time.Hour).UnixMilli())
+	for _, key := range keys {
+		entries := []redis.Z{{Score: start, Member: live.SID}, {Score: start, Member: refresh.NewFamily().SID()}}
+		if err := f.harness.Redis.ZAdd(f.ctx(), key, entries...).Err(); err != nil {
+			f.t.Fatalf("adding old entries: %v", err)
+		}
+	}
+
+	_, newest := f.createAs(f.t, session)
+	if _, err := f.store.AddLogin(f.ctx(), &newest, login); err != nil {
+		f.t.Fatalf("adding a login: %v", err)
+	}
+	for _, key := range keys {
+		if got, want := f.harness.Redis.ZRange(f.ctx(), key, 0, -1).Val(), []string{live.SID, newest.SID}; !slices.Equal(got, want) {
+			f.t.Errorf("%s: got entries %v, want %v", key, got, want)
+		}
+	}
 }
 
 // An attacker with write access to Redis adds entries with impossible scores to Bob's
