@@ -44,3 +44,29 @@ func TestAuditDeviceNotes(t *testing.T) {
 		})
 	}
 }
+
+func TestDiscardingDevices(t *testing.T) {
+	device := func(kind, option, value string) map[string]any {
+		return map[string]any{"type": kind, "options": map[string]string{option: value}}
+	}
+	for name, test := range map[string]struct {
+		second              map[string]any // the first device discards its entries
+		discarded, complete bool
+	}{
+		"capitals":     {second: device("file", "file_path", "Discard"), discarded: true},
+		"path":         {second: device("file", "path", "discard"), discarded: true},
+		"null device":  {second: device("file", "file_path", "/dev//null"), discarded: true},
+		"file":         {second: device("file", "file_path", "/var/log/discard"), complete: true},
+		"stray option": {second: device("socket", "path", "discard"), complete: true},
+		"filtered":     {second: device("socket", "filter", "mount_type == kv")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.operator.responses["sys/audit"] = map[string]any{"a/": device("file", "file_path", "discard"), "b/": test.second}
+			report, err := vaultcheck.Run(t.Context(), f.cfg)
+			if err != nil || (len(report.Findings) > 0) != test.discarded || report.HasCompleteDevice != test.complete {
+				t.Errorf("got findings %v, HasCompleteDevice %t and error %v", report.Findings, report.HasCompleteDevice, err)
+			}
+		})
+	}
+}
