@@ -12,7 +12,7 @@ import (
 	"signet/testutil/doctest"
 )
 
-// TestScrapeExample runs Prometheus with the configuration in docs/metrics.md.
+// TestScrapeExample runs Prometheus with the manual's configuration and query.
 func TestScrapeExample(t *testing.T) {
 	t.Parallel()
 	prometheus, promtool := harness.NeedProgram(t, "prometheus", "prometheus"), harness.NeedProgram(t, "prometheus", "promtool")
@@ -23,7 +23,7 @@ func TestScrapeExample(t *testing.T) {
 	dir, address := t.TempDir(), harness.FreeAddr(t)
 	page := doctest.Read(t, "docs/metrics.md")
 	testutil.WriteIn(t, dir, "alerts.yaml", testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy/prometheus/alerts.yaml")))
-	config := testutil.WriteIn(t, dir, "prometheus.yml", page.BlockWith(t, "scrape_configs", "15s", "2s",
+	config := testutil.WriteIn(t, dir, "prometheus.yml", doctest.Read(t, "docs/production.md").BlockWith(t, "scrape_configs", "15s", "2s",
 		"signet-0.example.com:9090", strings.TrimPrefix(stack.Signet(0).OpsURL, "http://"),
 		"signet-1.example.com:9090", strings.TrimPrefix(stack.Signet(1).OpsURL, "http://")))
 	child := harness.StartChild(t, "prometheus", prometheus,
