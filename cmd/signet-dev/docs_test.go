@@ -11,10 +11,8 @@ import (
 func TestVariablesAreDocumented(t *testing.T) {
 	t.Parallel()
 	section := doctest.Read(t, "docs/configuration.md").Section(t, "Environment variables").Text
-	var documented, read []string
-	for _, row := range regexp.MustCompile("(?m)^\\| `(SIGNET_DEV_\\w+)`").FindAllStringSubmatch(section, -1) {
-		documented = append(documented, row[1])
-	}
+	documented := regexp.MustCompile(`SIGNET_DEV_\w+`).FindAllString(section, -1)
+	var read []string
 	for _, v := range variables {
 		read = append(read, v.name)
 	}

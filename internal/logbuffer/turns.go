@@ -10,6 +10,10 @@ import (
 // interleaves long writes to a full pipe or socket. Otherwise TakeTurns returns a and b, so that
 // one cannot stall the other.
 //
+// In a shared pipe, a slow reader delays a record by only one write of the log. On a shared
+// socket, as under journald, the delay can last until the backlog has been read, because Linux
+// resumes a blocked write only when most of the socket's buffer is free.
+//
 // Each writer must be used by one goroutine at a time. After a write that fails within a line,
 // its caller must write the rest of that line, because the other writer waits until then.
 func TakeTurns(a, b io.Writer) (io.Writer, io.Writer) {

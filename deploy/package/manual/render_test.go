@@ -23,8 +23,8 @@ var repository = os.DirFS(testutil.Root())
 
 // runHelp prints the commands' help as manual.sh does.
 var runHelp = sync.OnceValues(func() ([]byte, error) {
-	cmd := exec.Command("go", "run", "-trimpath", "-tags", "manual", "./cmd/signet", "-")
-	cmd.Dir, cmd.Env, cmd.Stderr = testutil.Root(), testenv.ForBuild("CGO_ENABLED=0"), os.Stderr
+	cmd := exec.Command("sh", "deploy/package/manual/help.sh")
+	cmd.Dir, cmd.Env, cmd.Stderr = testutil.Root(), testenv.ForBuild("CGO_ENABLED=0", "GO=go", "VERSION=1.2.3"), os.Stderr
 	return cmd.Output()
 })
 
@@ -119,11 +119,15 @@ func TestEveryCommandHasHelp(t *testing.T) {
 			t.Errorf("%s has no help, or no link to it", command)
 			continue
 		}
-		for _, want := range append(captures(row, "`(--[a-z-]+)`"), "Usage:\n  "+command) {
+		for _, want := range append(captures(row, "(--[a-z-]+)"), "Usage:\n  "+command, "Flags:") {
 			if !strings.Contains(help[0], want) {
 				t.Errorf("the help of %s lacks %q", command, want)
 			}
 		}
+	}
+	help := captures(manual, `(?s)<h3 id="`+commandsPage+`:signet-dev">(.*?)</pre>`)
+	if len(help) != 1 || !strings.Contains(help[0], "SIGNET_DEV_ISSUER=http://localhost:8080") {
+		t.Errorf("got %q, want the help of signet-dev with its defaults", help)
 	}
 }
 
