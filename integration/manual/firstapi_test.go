@@ -33,7 +33,7 @@ func TestFirstIntegration(t *testing.T) {
 		"127.0.0.1:8090", login, "127.0.0.1:8091", gateway, "127.0.0.1:8092", api,
 		"go run ./docs/examples/login", "exec "+shellword.Quote(harness.Build(t, "login-example", "./docs/examples/login")),
 		"go run ./docs/examples/api", "exec "+shellword.Quote(harness.Build(t, "api-example", "./docs/examples/api")),
-		"caddy run", `XDG_CONFIG_HOME="$PWD" XDG_DATA_HOME="$PWD" exec caddy run`,
+		"exec caddy run", `XDG_CONFIG_HOME="$PWD" XDG_DATA_HOME="$PWD" exec caddy run`,
 	)
 	page := doctest.Read(t, "docs/login.md")
 	start := func(name, address, commands string) {
@@ -46,16 +46,25 @@ func TestFirstIntegration(t *testing.T) {
 			return err == nil && conn.Close() == nil
 		})
 	}
-	const section = "Call an API through a gateway"
+	var steps []string
+	for line := range strings.Lines(page.Code(t, "Call an API through a gateway", 0)) {
+		if script, ok := strings.CutPrefix(line, "sh "); ok {
+			line = doctest.Read(t, strings.TrimSpace(script)).Text // so that its addresses are replaced
+		}
+		steps = append(steps, line)
+	}
+	if len(steps) != 3 {
+		t.Fatalf("got %d commands, want the gateway, the API and the calls", len(steps))
+	}
 	start("login", login, page.Code(t, loginSection, 0))
-	start("gateway", gateway, page.Code(t, section, 0))
-	start("api", api, page.Code(t, section, 1))
+	start("gateway", gateway, steps[0])
+	start("api", api, steps[1])
 
 	signetURL := RunShell(t, dir, `. .devstack/env; printf %s "$SIGNET_URL"`)
 	testutil.WriteIn(t, dir, "verifier.py", doctest.Read(t, "docs/verifying.md").Code(t, "Python", 0,
 		doctest.ExampleIssuer, signetURL, "https://billing.example.com", "https://api.example.com"))
 	verify := python + ` -c 'import sys, verifier; print(verifier.verify(sys.argv[1])["sub"])' "$token"`
-	got := RunShell(t, dir, local.Replace(page.Code(t, section, 2))+"\n"+verify, "no_proxy=127.0.0.1")
+	got := RunShell(t, dir, local.Replace(steps[2])+"\n"+verify, "no_proxy=127.0.0.1")
 	for _, want := range []string{`{"scopes":["orders:read"],"subject":"user:alice"}`, `"error":"invalid_token"`, "\nuser:alice\n"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the output lacks %q:\n%s", want, got)
