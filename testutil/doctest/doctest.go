@@ -67,6 +67,16 @@ func (p Page) Headings() (titles []string) {
 	return titles
 }
 
+// Topics returns the titles of the second-level headings.
+func (p Page) Topics() (titles []string) {
+	for _, h := range p.headings() {
+		if h.level == 2 {
+			titles = append(titles, h.title)
+		}
+	}
+	return titles
+}
+
 // Section returns the text under the first heading with the given title, including its
 // subsections.
 func (p Page) Section(tb testing.TB, title string) Page {

@@ -44,6 +44,7 @@ func TestExamples(t *testing.T) {
 		"whole page":     {page.Commands(t), serve + "curl signet serve\n"},
 		"start of line":  {page.BlockWith(t, "\nsignet serve"), serve},
 		"replacements":   {page.BlockWith(t, "curl", "curl", "a", "a signet", "b"), "b serve\n"},
+		"topics":         {strings.Join(page.Topics(), ", "), "Install, Use"},
 		"prose":          {page.Section(t, "Start").Prose(), "\n\n1. Run:\n\n\n\n"},
 	} {
 		if c.got != c.want {

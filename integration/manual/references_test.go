@@ -1,0 +1,166 @@
+package manual
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/integration/harness"
+	"signet/internal/shellword"
+	"signet/testutil"
+	"signet/testutil/doctest"
+)
+
+// referenceExample matches a block of commands, and the block of output that may follow it.
+var referenceExample = regexp.MustCompile("(?s)```sh\n(.*?)```\n(?:\n```(?:json|text)\n(.*?)```)?")
+
+// runReferenceExamples passes each block of commands in a section to run, whose result must
+// contain the output that the section shows. Whitespace is ignored, and "..." stands for any text.
+func runReferenceExamples(t *testing.T, section doctest.Page, run func(commands string) string) {
+	t.Helper()
+	compact := func(text string) string { return strings.Join(strings.Fields(text), "") }
+	for _, example := range referenceExample.FindAllStringSubmatch(section.Text, -1) {
+		commands, shown := example[1], example[2]
+		pattern := strings.ReplaceAll(regexp.QuoteMeta(compact(shown)), `\.\.\.`, ".*")
+		if got := run(commands); !regexp.MustCompile(pattern).MatchString(compact(got)) {
+			t.Errorf("%s: %sgot:\n%s\nwant:\n%s", section.Name, commands, got, shown)
+		}
+	}
+}
+
+// workloadSection is the only section of clients-reference.md whose example needs a replica.
+const workloadSection = "Workload identity"
+
+// clusterIssuer returns the issuers list to which the rules in clients-reference.md refer.
+func clusterIssuer(jwks string) string {
+	return `issuers: [{name: cluster, issuer: "https://kubernetes.default.svc.cluster.local", jwks: ` + jwks + "}]\n"
+}
+
+// clientWith returns an entry of the clients list with the given lines.
+func clientWith(id, settings string) string {
+	return "  - id: " + id + strings.ReplaceAll("\n"+strings.TrimSpace(settings), "\n", "\n    ") + "\n"
+}
+
+// TestReferenceRequests pastes the requests of the references into each shell.
+func TestReferenceRequests(t *testing.T) {
+	t.Parallel()
+	harness.NeedProgram(t, "curl", "curl")
+	harness.NeedProgram(t, "jq", "jq")
+	api, rules := doctest.Read(t, "docs/api.md"), doctest.Read(t, "docs/clients-reference.md")
+	sections := []doctest.Page{rules.Section(t, workloadSection)}
+	for _, title := range api.Topics() {
+		sections = append(sections, api.Section(t, title))
+	}
+	orders, login := harness.NewClient(t, "orders"), harness.NewClient(t, "login")
+	key, jwks := harness.NewClusterKey(t)
+	entries := fmt.Sprintf(`
+  - {id: orders, secrets: [%q], grants: [client_credentials], audiences: [https://billing.example.com], scopes: ["billing:read"], ttl: 5m}
+  - {id: login, secrets: [%q], grants: [issue, refresh_token], subjects: ["user:*"], audiences: [https://api.example.com],
+     scopes: ["orders:read"], sessions: own, introspect: true}
+`, orders.Hash, login.Hash)
+	entries += clientWith("jobs", rules.Code(t, "Matching claims", 0)+"grants: [client_credentials]\naudiences: [https://api.example.com]")
+	signet := harness.New(t, &harness.Options{RetryOn503: true, Clients: entries + clusterIssuer(jwks)}).Signet(0)
+	dir := t.TempDir()
+	testutil.WriteIn(t, dir, "workload.jwt", harness.ServiceAccountToken(t, key, signet.URL))
+	local := strings.NewReplacer(
+		doctest.ExampleIssuer, signet.URL,
+		"login:SECRET", "login:"+login.Secret,
+		"SECRET", orders.Secret,
+		"curl ", "curl -sS --retry 5 ", // a slow Redis causes a 503
+		"signet token ", shellword.Quote(harness.SignetForCommands(t))+" token ",
+	)
+	ForEachShell(t, func(t *testing.T, shell []string) {
+		for _, section := range sections {
+			runReferenceExamples(t, section, func(commands string) string {
+				token, _ := signet.StartSession(t, login, "user:alice")
+				Paste(t, shell, fmt.Sprintf("cd %s\nTOKEN=%s\n{\n%s} >response", shellword.Quote(dir), token, local.Replace(commands)))
+				return string(testutil.ReadFile(t, filepath.Join(dir, "response")))
+			})
+		}
+	})
+}
+
+// newReferenceSite returns a terminal in a directory that has the complete signet.yaml of
+// configuration.md and one client. The directory ../base has the same files.
+func newReferenceSite(t *testing.T) terminal {
+	t.Helper()
+	config := doctest.Read(t, "docs/configuration.md").Code(t, "signet.yaml", 0, "/etc/signet/credentials/", "")
+	entry := clientWith("orders", fmt.Sprintf(`
+grants: [client_credentials]
+audiences: [https://api.example.com]
+scopes: ["orders:read"]
+secrets: [%q]`, harness.NewClient(t, "orders").Hash))
+	root := t.TempDir()
+	for _, name := range []string{"base", "site"} {
+		dir := filepath.Join(root, name)
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		testutil.WriteIn(t, dir, "signet.yaml", config)
+		testutil.WriteIn(t, dir, "clients.yaml", "clients:\n"+entry)
+		testutil.WriteIn(t, dir, "role_id", "any")
+		testutil.WriteIn(t, dir, "secret_id", "any")
+	}
+	return newTerminal(t, filepath.Join(root, "site"))
+}
+
+// TestReferenceCommands runs the references' commands that need only the two files.
+func TestReferenceCommands(t *testing.T) {
+	t.Parallel()
+	// These sections show the output after an edit.
+	edits := map[string]struct {
+		file, before, after string
+		exitCode            int
+	}{
+		"Validate the configuration": {"signet.yaml", "tls: {}\n", "tls: {}\ntokens: {ttl: 300}\n", 3},
+		"Reading a diff":             {"clients.yaml", "orders:read", "orders:*", 0},
+		"Invalid entries":            {"clients.yaml", "scopes:", "scope:", 3},
+	}
+	for _, name := range []string{"docs/configuration.md", "docs/clients-reference.md"} {
+		page := doctest.Read(t, name)
+		for _, title := range page.Topics() {
+			section := page.Section(t, title)
+			if title == workloadSection || len(section.Blocks("sh")) == 0 {
+				continue
+			}
+			t.Run(title, func(t *testing.T) {
+				term := newReferenceSite(t)
+				edit, ok := edits[title]
+				if ok {
+					path := filepath.Join(term.dir, edit.file)
+					testutil.WriteFile(t, path, doctest.Replace(t, path, string(testutil.ReadFile(t, path)), edit.before, edit.after))
+				}
+				runReferenceExamples(t, section, func(commands string) string {
+					return term.run(t, fmt.Sprintf("set +e\n(set -e\n%s) 2>&1\ntest $? = %d", commands, edit.exitCode))
+				})
+			})
+		}
+	}
+}
+
+// Each YAML example in clients-reference.md is a part of a client's entry.
+func TestReferenceClientRulesLoad(t *testing.T) {
+	t.Parallel()
+	blocks := doctest.Read(t, "docs/clients-reference.md").Blocks("yaml")
+	if len(blocks) == 0 {
+		t.Fatal("found no examples")
+	}
+	_, jwks := harness.NewClusterKey(t)
+	term := newReferenceSite(t)
+	for _, settings := range blocks {
+		for key, value := range map[string]string{
+			"grants":    "[client_credentials, issue]",
+			"subjects":  "[alice]",
+			"audiences": "[https://api.example.com]",
+		} {
+			if !strings.Contains("\n"+settings, "\n"+key+":") {
+				settings += key + ": " + value + "\n"
+			}
+		}
+		testutil.WriteIn(t, term.dir, "clients.yaml", clusterIssuer(jwks)+"clients:\n"+clientWith("orders", settings))
+		term.run(t, "signet serve --check")
+	}
+}
