@@ -26,7 +26,8 @@ func TestManualKeepsSafetyAdvice(t *testing.T) {
 		{"recipes/gateways.md", "Require a scope for each route", []string{"open to everyone"}},
 		{"upgrading-reference.md", "From 0.11.0 or older", []string{"keepalive off"}},
 		{"security.md", "Standards conformance", []string{"nonce"}},
-		{"incidents.md", "Signing key compromise", []string{"--rotate", "every newer version"}},
+		{"incidents.md", "Signing key compromise", []string{"--rotate", "every newer version", "/status"}},
+		{"incidents.md", "Log out all users", []string{"`name`", "`refresh.mac_key`", "`vault.transit_mount`"}},
 		{"sessions.md", "How changes to a client affect its sessions", []string{"only to new sessions", "`absolute: 12h`"}},
 	} {
 		t.Run(c.section, func(t *testing.T) {
