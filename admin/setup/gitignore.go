@@ -15,7 +15,15 @@ func CreateCredentialsDir(dir string) error {
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
 		return err
 	}
-	return Files{gitignoreFile: []byte("# Signet's credentials must stay out of Git.\n*\n")}.Write(dir)
+	return Files{gitignoreFile: []byte(ignoreCredentials)}.Write(dir)
+}
+
+// IgnoreCredentials adds a .gitignore for the credentials in the relative directory dir, unless
+// that is the configuration directory itself.
+func (f Files) IgnoreCredentials(dir string) {
+	if dir != "." {
+		f[filepath.Join(dir, gitignoreFile)] = []byte(ignoreCredentials)
+	}
 }
 
 // CreateRecordsDir creates the directory for issuance records in the configuration directory
@@ -32,4 +40,7 @@ func CreateRecordsDir(dir string) error {
 	return Files{gitignoreFile: []byte("# Signet's issuance records\n/records\n")}.Write(dir)
 }
 
-const gitignoreFile = ".gitignore"
+const (
+	gitignoreFile     = ".gitignore"
+	ignoreCredentials = "# Signet's credentials must stay out of Git.\n*\n"
+)

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"time"
 
 	"signet/config"
 )
@@ -59,36 +58,6 @@ func ForOtherHost(cfg *config.Config, auth config.Auth, text []byte, keyFiles []
 	}
 	c.files[configurationFile] = []byte(c.text)
 	return c.files, nil
-}
-
-// auditorSection suits the collector in deploy/rsyslog.
-const auditorSection = `
-auditor:
-  vault_log: /srv/logs/*/%Y%m%d*/vault.*
-  records: /srv/logs/*/%Y%m%d*/signet.*
-  audit_device: file
-  accept: accepted
-  results: /var/lib/signet-audit
-  vault:
-    namespace: / # only the root namespace can hash values
-    auth: {method: approle, role_id: {file: auditor/role_id}, secret_id: {file: auditor/secret_id}}
-`
-
-// WithAuditor adds an auditor section to the text of cfg, unless it has one.
-func WithAuditor(cfg *config.Config, text []byte) []byte {
-	if cfg.Auditor != nil {
-		return text
-	}
-	since := time.Now().UTC().Add(5 * time.Minute) // after the changes that init makes to Vault
-	return append(text, auditorSection+"  since: "+since.Format(time.RFC3339)+"\n"...)
-}
-
-// ForAuditor is like [ForOtherHost], but returns only what is needed to connect to Vault.
-func ForAuditor(cfg *config.Config, text []byte) (Files, error) {
-	c := collector{dir: filepath.Dir(cfg.Path()), text: string(text), files: Files{}}
-	err := cmp.Or(c.addPath(cfg.Vault.CACert), c.addPath(cfg.Vault.TLS.Cert), c.addPath(cfg.Vault.TLS.Key))
-	c.files[configurationFile] = []byte(c.text)
-	return c.files, err
 }
 
 // A collector gathers the files for another host.

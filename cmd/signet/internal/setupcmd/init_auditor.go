@@ -4,10 +4,16 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"signet/admin/secretid"
 	"signet/admin/setup"
+	"signet/admin/vaultinit"
+	"signet/audit"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/server/connect"
@@ -15,59 +21,106 @@ import (
 	"signet/vaultkeys/vaultspec"
 )
 
-// packAuditor is like packOtherHost for the audit host, whose role it creates if necessary.
-func (o *initOptions) packAuditor(cmd *cobra.Command, cfg *config.Config, text []byte) error {
-	auth := cfg.Auditor.Auth
-	roleFile, _ := filepath.Rel(o.Dir, auth.RoleID.File) // empty on error
-	secretFile, _ := filepath.Rel(o.Dir, auth.SecretID.File)
+// packAuditor is like packOtherHost for the audit host, whose role it creates if necessary. The
+// arguments are this host's configuration and its text.
+func (o *initOptions) packAuditor(cmd *cobra.Command, own *config.Config, text []byte) error {
+	archive := cmd.OutOrStdout()
+	cmd.SetOut(cmd.ErrOrStderr())
+
+	text = setup.WithAuditor(own, text, time.Now())
+	cfg, err := config.Parse(own.Path(), text)
+	if err != nil || cfg.Auditor == nil {
+		return cli.Usagef("--for auditor cannot append an auditor section to %s: write the file in unindented YAML block style, or add the section yourself (docs/configuration.md#auditor)", own.Path())
+	}
+	auditor := cfg.Auditor
+	roleFile, _ := filepath.Rel(o.Dir, auditor.Auth.RoleID.File) // empty on error
+	secretFile, _ := filepath.Rel(o.Dir, auditor.Auth.SecretID.File)
 	if !filepath.IsLocal(roleFile) || !filepath.IsLocal(secretFile) {
-		return cli.Usagef("--for auditor requires auditor.vault.auth to use approle, with `role_id: {file: auditor/role_id}` and `secret_id: {file: auditor/secret_id}`")
+		return cli.Usagef("--for auditor requires AppRole files in the directory that contains %s: set auditor.vault.auth to "+
+			"`{method: approle, role_id: {file: auditor/role_id}, secret_id: {file: auditor/secret_id}}`", own.Path())
 	}
 	files, err := setup.ForAuditor(cfg, text)
 	if err != nil {
-		return err
+		return asUsageError(err)
 	}
-	if o.ticket {
-		cmd.PrintErrf("The archive contains no credentials. Ask the team that runs Vault for the auditor's role in docs/namespaces.md. On the audit host, save its RoleID in %s, and its unwrapped SecretID in %s.\n", roleFile, secretFile)
-		files[filepath.Join(filepath.Dir(secretFile), ".gitignore")] = []byte("*\n") // creates the directory
-		return files.WriteArchive(cmd.OutOrStdout())
+	// This also creates the directory in which a tenant saves the credentials.
+	files.IgnoreCredentials(filepath.Dir(secretFile))
+
+	switch {
+	case o.ticket:
+		cmd.Printf("The archive contains no credentials. Ask the team that runs Vault for the auditor's role (docs/namespaces.md). "+
+			"On the audit host, save its RoleID in %s, and its unwrapped SecretID in %s.\n", roleFile, secretFile)
+	case strings.Trim(auditor.Namespace, "/") != strings.Trim(cfg.Vault.Namespace, "/"):
+		return cli.Usagef("--for auditor cannot create the role, because the auditor logs in outside the %s: add --ticket", cli.DescribeNamespace(cfg.Vault))
+	default:
+		roleID, secretID, err := createAuditorCredentials(cmd, cfg, o.otherHost)
+		if err != nil {
+			return err
+		}
+		files[roleFile], files[secretFile] = []byte(roleID+"\n"), []byte(secretID+"\n")
 	}
-	if cfg.Vault.Namespace != "" {
-		return cli.Usagef("the auditor's role belongs in the root namespace, because %s cannot hash values: add --ticket", cfg.Vault.Namespace)
+	if auditor.VaultLog == "" || auditor.Records == "" || auditor.Results == "" || auditor.Since.IsZero() {
+		cmd.Println("note: the existing auditor section lacks settings that `signet audit days` needs; see docs/nightly-audit.md#switch-an-existing-job")
 	}
-	id := vaultspec.Identity{Policy: cfg.Name.Auditor(), Login: connect.VaultLogin(auth)}
-	role := &appRole{cfg: cfg, identity: id, path: id.Login.Role(id.Policy)}
-	roleID, err := role.ensure(cmd)
-	if errors.Is(err, vaultapi.ErrPermissionDenied) {
-		return fmt.Errorf("%w; use an administrator's token, or update the setup token's policy with `vault policy write signet-operator deploy/vault/operator.hcl`", err)
-	}
-	if err != nil {
-		return err
-	}
-	secret, err := o.createSecretID(cmd, role)
-	if err != nil {
-		return err
-	}
-	files[roleFile], files[secretFile] = []byte(roleID+"\n"), []byte(secret+"\n")
-	return files.WriteArchive(cmd.OutOrStdout())
+	return files.WriteArchive(archive)
 }
 
-// ensure creates the role unless it exists, and returns its RoleID.
-func (r *appRole) ensure(cmd *cobra.Command) (string, error) {
-	ctx, login := cmd.Context(), cli.AsOperatorAt(cmd, r.cfg, r.cfg.Vault)
+// createAuditorCredentials creates a SecretID for the auditor's role, and writes an audit record of
+// the attempt.
+func createAuditorCredentials(cmd *cobra.Command, cfg *config.Config, host string) (roleID, secretID string, err error) {
+	ctx, login := cmd.Context(), cli.AsOperatorAt(cmd, cfg, cfg.Vault)
 	if err := login.Connect(ctx, 0); err != nil {
-		return "", err
+		return "", "", err
 	}
-	_, err := login.Conn.Read(ctx, r.path, nil)
-	if errors.Is(err, vaultapi.ErrNotFound) {
-		_, err = login.Conn.Write(ctx, r.path, r.identity.RoleBody(), nil)
+	defer func() { login.Record(audit.Record{}, err) }()
+
+	identity := &vaultspec.Identity{Policy: cfg.Name.Auditor(), Login: connect.VaultLogin(cfg.Auditor.Auth)}
+	role := identity.Login.Role(identity.Policy)
+	switch err := ensureRole(login, role, identity); {
+	case vaultapi.DeniedByPolicy(err):
+		return "", "", fmt.Errorf("%w; nothing was changed: add this rule of deploy/vault/operator.hcl to your setup token's policy: "+
+			`path %q { capabilities = ["create", "read", "update"] }`, err, role)
+	case errors.Is(err, vaultapi.ErrNotMounted):
+		return "", "", fmt.Errorf("the auditor needs the AppRole auth method; nothing was changed: run `vault auth enable -path=%s approle`", identity.Login.Mount)
+	case err != nil:
+		return "", "", fmt.Errorf("creating the auditor's role: %w", err)
 	}
-	if err != nil {
-		return "", err
-	}
-	var out struct {
+
+	vault := vaultinit.NewReadAfterWriteClient(login.Conn)
+	var response struct {
 		RoleID string `json:"role_id"`
 	}
-	_, err = login.Conn.Read(ctx, r.path+"/role-id", &out)
-	return out.RoleID, err
+	if _, err := vault.Read(ctx, role+"/role-id", &response); err != nil {
+		return "", "", login.Hint(fmt.Errorf("reading the RoleID: %w", err))
+	}
+	secret, err := secretid.Create(ctx, vault, role, secretid.Owner{Host: host, Issuer: cfg.Issuer})
+	if err != nil {
+		return "", "", login.Hint(fmt.Errorf("creating a SecretID: %w", err))
+	}
+	cli.PrintStatus(cmd, "created", "SecretID", "with the accessor "+secret.Accessor)
+	return response.RoleID, secret.ID, nil
+}
+
+// ensureRole creates the role at path for identity. It leaves an existing role unchanged.
+func ensureRole(login *cli.OperatorLogin, path string, identity *vaultspec.Identity) error {
+	cmd := login.Cmd
+	var existing struct {
+		Policies []string `json:"token_policies"`
+	}
+	_, err := login.Conn.Read(cmd.Context(), path, &existing)
+	if errors.Is(err, vaultapi.ErrNotFound) {
+		if _, err := login.Conn.Write(cmd.Context(), path, identity.RoleBody(), nil); err != nil {
+			return err
+		}
+		cli.PrintStatus(cmd, "created", "role", path)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	cli.PrintStatus(cmd, "present", "role", path)
+	if !slices.Equal(existing.Policies, []string{identity.Policy}) {
+		cmd.PrintErrf("warning: the role has the policies %q instead of only %s: check that it can hash values, and cannot sign\n", existing.Policies, identity.Policy)
+	}
+	return nil
 }

@@ -82,8 +82,16 @@ func (o *initOptions) settings() []initSetting {
 			flag:  "redis-ca",
 			help:  "PEM file of CAs to trust for Redis (default: the system roots)",
 		},
-		{value: &o.RedisCert, flag: "redis-cert", help: "PEM file of the client certificate for Redis, which is copied"},
-		{value: &o.RedisKey, flag: "redis-key", help: "PEM file of the key for --redis-cert, which is copied"},
+		{
+			value: &o.RedisCert,
+			flag:  "redis-cert",
+			help:  "PEM file of the client certificate for Redis, which is copied to credentials/redis.pem",
+		},
+		{
+			value: &o.RedisKey,
+			flag:  "redis-key",
+			help:  "PEM file of the key for --redis-cert, which is copied to credentials/redis-key.pem",
+		},
 		{
 			value:    &o.Algorithm,
 			flag:     "algorithm",

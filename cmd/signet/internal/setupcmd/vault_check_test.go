@@ -86,6 +86,28 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 	}
 }
 
+func TestVaultCheckOnAuditHost(t *testing.T) {
+	const auditor = "auditor: {audit_device: file}\n"
+	text := configWithVault("http://"+clitest.ClosedAddr(t)) + "keeper: {vault: {auth: {method: token, token: {file: missing}}}}\n"
+	for name, c := range map[string]struct {
+		files      map[string]string
+		flags      []string
+		wantAdvice bool
+	}{
+		"audit host":                 {files: map[string]string{"signet.yaml": text + auditor}, wantAdvice: true},
+		"no auditor section":         {files: map[string]string{"signet.yaml": text}},
+		"replica lacks another file": {files: map[string]string{"signet.yaml": text + auditor, "token": "x"}},
+		"keeper's host":              {files: map[string]string{"signet.yaml": text + auditor}, flags: []string{"--keeper"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			stdout, _ := signet.Run(t, clitest.ExitFound, append([]string{"vault", "check", "--config", clitest.WriteConfig(t, c.files)}, c.flags...)...)
+			if got := strings.Contains(stdout, "run the command on a replica's host"); got != c.wantAdvice {
+				t.Errorf("got advice %t, want %t:\n%s", got, c.wantAdvice, stdout)
+			}
+		})
+	}
+}
+
 // The keeper's host has neither the issuer's credentials nor the replicas' other files.
 func TestVaultCheckOnKeeperHost(t *testing.T) {
 	vault, _ := clitest.FakeVault(t, 0) // rejects the token "x"
