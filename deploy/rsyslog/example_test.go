@@ -167,3 +167,54 @@ tests:
 		t.Error(out)
 	}
 }
+
+// Together with Signet's own rules, some alert must fire for as long as the job does not run.
+func TestAuditNotScheduled(t *testing.T) {
+	t.Parallel()
+	realtest.NeedProgram(t, "prometheus", "promtool")
+	const hours = 130
+	for name, c := range map[string]struct {
+		runs       bool
+		seenUntil  int // the hour in which the timer's metric vanishes
+		firingFrom int
+	}{
+		"ordinary nights": {runs: true, seenUntil: hours, firingFrom: hours},
+		"never enabled":   {firingFrom: 70},
+		"never triggered": {seenUntil: hours, firingFrom: 70},
+		"vanished":        {runs: true, seenUntil: 30, firingFrom: 54},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var values, checks strings.Builder
+			for hour := range hours {
+				switch {
+				case hour >= c.seenUntil:
+					values.WriteString(" _")
+				case c.runs && hour >= 3: // the timer fires at 03:00
+					fmt.Fprint(&values, " ", (hour-(hour-3)%24)*3600)
+				default:
+					values.WriteString(" 0")
+				}
+				want := ""
+				if hour >= c.firingFrom {
+					want = "{labels: '{}', value: 1}"
+				}
+				fmt.Fprintf(&checks, `      - {expr: 'group(ALERTS{alertstate="firing",alertname=~"Audit.*|SignetReconcile.*"})', eval_time: %dh, exp_samples: [%s]}`+"\n", hour, want)
+			}
+			dir := t.TempDir()
+			install(t, dir, "alerts.yaml")
+			write(t, dir, "signet.yaml", doctest.Read(t, "deploy/prometheus/alerts.yaml").Text)
+			write(t, dir, "test.yaml", `rule_files: [alerts.yaml, signet.yaml]
+evaluation_interval: 1h
+tests:
+  - interval: 1h
+    input_series:
+      - series: node_systemd_timer_last_trigger_seconds{name="signet-audit-reconcile.timer"}
+        values:`+values.String()+`
+    promql_expr_test:
+`+checks.String())
+			if out, ok := shell(t, dir, "promtool test rules test.yaml"); !ok {
+				t.Error(out)
+			}
+		})
+	}
+}

@@ -14,7 +14,7 @@ func TestInstalledUnits(t *testing.T) {
 	for name, settings := range map[string][]string{
 		"signet.service":                 {noDevices, noRateLimit},
 		"signet-keeper.service":          {noDevices, noRateLimit},
-		"signet-audit-reconcile.service": {noDevices},
+		"signet-audit-reconcile.service": {noDevices, "StateDirectory=signet-audit"},
 	} {
 		unit := h.read("usr/lib/systemd/system/" + name)
 		t.Run(name, func(t *testing.T) {
