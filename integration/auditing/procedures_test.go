@@ -135,7 +135,7 @@ func (o *operator) upgrade(t *testing.T) {
 	o.run(t, "vault", "check")
 }
 
-// addHost follows "Add more hosts" in docs/install.md. The new replica takes only its
+// addHost follows "Add more hosts" in docs/production.md. The new replica takes only its
 // SecretID from the archive, because it needs addresses of its own on this machine.
 func (o *operator) addHost(t *testing.T) {
 	dir := filepath.Dir(o.stack.Config(0))
@@ -162,7 +162,7 @@ func (o *operator) addHost(t *testing.T) {
 	o.stack.StartSignet(t).WaitReady(t)
 }
 
-// rotateSecretIDs follows "Rotate the AppRole SecretID" in docs/vault.md.
+// rotateSecretIDs follows "Rotate the AppRole SecretID" in docs/vault-reference.md.
 func (o *operator) rotateSecretIDs(t *testing.T) {
 	for _, flags := range [][]string{nil, {"--keeper"}} {
 		output := o.run(t, append([]string{"vault", "secret-id", "new"}, flags...)...).Output()

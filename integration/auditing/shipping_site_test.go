@@ -29,6 +29,7 @@ const shippingTimeout = 3 * time.Minute
 // Nothing runs under systemd or as another user.
 type site struct {
 	guide    doctest.Page
+	auditing doctest.Page // the guide that follows
 	dir      string
 	rsyslogd string
 	running  map[string]*harness.Child
@@ -44,7 +45,8 @@ func newSite(t *testing.T) *site {
 	harness.NeedProgram(t, "openssl", "openssl")
 	probe := testutil.TempFile(t, "relp.conf", `module(load="omrelp") action(type="omfile" file="/dev/null")`)
 	s := &site{
-		guide:      doctest.Read(t, "docs/nightly-audit.md").Section(t, "On hosts"),
+		guide:      doctest.Read(t, "docs/nightly-audit.md"),
+		auditing:   doctest.Read(t, "docs/audit.md"),
 		dir:        t.TempDir(),
 		rsyslogd:   harness.NeedProgram(t, "rsyslog-relp", "/usr/sbin/rsyslogd", "-N1", "-f", probe),
 		running:    map[string]*harness.Child{},
@@ -56,7 +58,7 @@ func newSite(t *testing.T) *site {
 		t.Fatal(err)
 	}
 	for _, host := range []string{auditHost, replicaHost, vaultHost} {
-		for _, dir := range []string{"etc/signet", "etc/cron.d", "var/lib/signet", "var/log/signet", "var/spool/rsyslog"} {
+		for _, dir := range []string{"etc/signet", "etc/cron.d", "var/lib/signet", "var/lib/signet-audit", "var/log/signet", "var/spool/rsyslog"} {
 			if err := os.MkdirAll(s.path(host, dir), 0o700); err != nil {
 				t.Fatal(err)
 			}
@@ -73,11 +75,13 @@ func (s *site) path(elements ...string) string {
 var systemPath = regexp.MustCompile(`(?m)(^|[ '"=])/(etc|srv|var/(?:lib|log|spool))\b`)
 
 // hostCommands replaces the commands that need a real host. Like the real sudo, this one
-// withholds the caller's Vault token.
+// withholds the caller's Vault token without -E. The audit commands get the configuration that
+// they would fall back to.
 const hostCommands = `ssh() (cd "../$1" && shift && "$@")
 sudo() (
-	unset VAULT_ADDR VAULT_TOKEN
+	if [ "$1" = -E ]; then shift; else unset VAULT_ADDR VAULT_TOKEN; fi
 	case $1 in apt-get | systemctl) exit 0 ;; -u) shift 2 ;; esac
+	case $* in *--config*) ;; "signet audit "*) set -- "$@" --config etc/signet/signet.yaml ;; esac
 	"$@"
 )
 `
@@ -104,13 +108,13 @@ func (s *site) relocate(t *testing.T, host, file string) {
 	testutil.WriteFile(t, file, systemPath.ReplaceAllString(text, "${1}"+s.path(host)+"/$2"))
 }
 
-// install sets up shipping and the job, except for the job's credentials. config is the path
-// of the replica's signet.yaml, and namespace is empty for Vault's owner.
+// install sets up shipping. config is the path of the replica's signet.yaml, and namespace is empty
+// for Vault's owner.
 func (s *site) install(t *testing.T, config, namespace string) {
 	t.Helper()
 	testutil.WriteFile(t, s.path(replicaHost, "etc/signet/signet.yaml"), testutil.ReadFile(t, config))
 	commands := s.guide.BlockWith(t, "prepare.sh", auditHost, "127.0.0.1", "/var/log/vault/audit.log", s.vaultLog+" "+namespace)
-	for _, text := range []string{"< collector.tar", "< signet.tar", "< vault.tar", "\nauditor:", "\nFLAGS="} {
+	for _, text := range []string{"< collector.tar", "< signet.tar", "< vault.tar"} {
 		commands += s.guide.BlockWith(t, text)
 	}
 	s.run(t, auditHost, commands).Want(t, 0, s.guide.BlockWith(t, "wrote collector.tar"))
@@ -128,6 +132,14 @@ $IncludeConfig /etc/rsyslog.d/*.conf
 		}
 		s.start(t, host)
 	}
+}
+
+// giveLogin configures the audit host, after applying [doctest.Replace] to the guide's commands.
+func (s *site) giveLogin(t *testing.T, oldnew ...string) harness.Result {
+	t.Helper()
+	result := s.run(t, replicaHost, s.guide.BlockWith(t, "SETUP_TOKEN", oldnew...)).Want(t, 0)
+	s.relocate(t, auditHost, s.path(auditHost, "etc/signet/signet.yaml"))
+	return result
 }
 
 func (s *site) glob(t *testing.T, host, pattern string) []string {
@@ -199,14 +211,13 @@ func (s *site) runNow(t *testing.T, period string) harness.Result {
 	return s.run(t, auditHost, s.guide.BlockWith(t, printed, printed, period))
 }
 
-// runUnit runs the packaged unit's command with its environment file. Like systemd, the
-// shell splits $FLAGS but does not expand its patterns.
+// runUnit runs the packaged unit's command with its environment file, and with period in place of
+// yesterday. Like systemd, the shell splits variables but does not expand their patterns.
 func (s *site) runUnit(t *testing.T, period string) harness.Result {
 	t.Helper()
 	unit := doctest.Read(t, "deploy/package/signet-audit-reconcile.service")
-	file := submatches(t, `(?m)^EnvironmentFile=(.*)`, unit.Text, 1)[0]
-	command := submatches(t, `(?m)^ExecStart=/usr/bin/(.*)`, unit.Text, 1)[0]
-	byDefault := submatches(t, `(?m)^Environment="AUDIT_COMMAND=(.*)"`, unit.Text, 1)[0]
-	command = doctest.Replace(t, unit.Name, command, "$AUDIT_COMMAND", byDefault)
-	return s.run(t, auditHost, "set -f; . "+file+"\n"+doctest.Replace(t, unit.Name, command, "--since yesterday --until today", period))
+	setting := func(prefix string) string { return submatches(t, `(?m)^`+prefix+`(.*)`, unit.Text, 1)[0] }
+	defaults := doctest.Replace(t, unit.Name, setting("Environment="), "--since yesterday --until today", period)
+	return s.run(t, auditHost, fmt.Sprintf("set -f +u; export %s; [ ! -e %s ] || . %[2]s; %s",
+		defaults, setting("EnvironmentFile=-"), setting("ExecStart=/usr/bin/")))
 }

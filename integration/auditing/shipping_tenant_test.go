@@ -24,14 +24,15 @@ func TestOpenBaoTenantNightlyAudit(t *testing.T) {
 	team.askVaultTeam(t, `vault namespace create org; vault namespace create -namespace=org team
 vault namespace create -namespace=org team2; vault secrets list -namespace=org/team2
 vault write cubbyhole/private a=b`)
-	team.askVaultTeam(t, doctest.Read(t, "docs/audit.md").BlockWith(t, "X-Correlation-Id", "bao ", "vault "))
 	message := doctest.Read(t, "docs/namespaces.md")
+	team.askVaultTeam(t, message.BlockWith(t, "X-Correlation-Id"))
 	reply := team.askVaultTeam(t, message.BlockWith(t, "sys/audit-hash"))
 	secretID := team.askVaultTeam(t, "vault unwrap -field=secret_id "+submatches(t, `wrapping_token: +(\S+)`, reply, 1)[0])
 	team.install(t)
 
 	s.vaultLog, s.records = team.vault.AuditLog(t), filepath.Join(team.dir, "records", "issuance.jsonl")
 	s.install(t, filepath.Join(team.dir, "signet.yaml"), tenantNamespace)
+	s.giveLogin(t, "SETUP_TOKEN", "", "--for auditor", "--for auditor --ticket")
 	s.run(t, auditHost, s.guide.BlockWith(t, "$ROLE_ID"),
 		"ROLE_ID="+submatches(t, `role_id +(\S+)`, reply, 1)[0], "SECRET_ID="+secretID).Want(t, 0)
 	start := time.Now()
@@ -49,6 +50,7 @@ vault write cubbyhole/private a=b`)
 	}
 
 	s.runNow(t, period).Want(t, exitClean, "no findings")
+	s.run(t, auditHost, releasedJob).Want(t, 0) // which reads the whole log if there is no period
 	s.runUnit(t, "").Want(t, exitClean, "no findings")
-	s.run(t, auditHost, s.guide.BlockWith(t, "audit trace", "20261115", ""), "TOKEN="+token).Want(t, 0, "SIGNED: Vault signed the token")
+	s.run(t, auditHost, s.auditing.BlockWith(t, "audit trace"), "TOKEN="+token).Want(t, 0, "SIGNED: Vault signed the token")
 }
