@@ -125,7 +125,7 @@ func TestInit(t *testing.T) {
 	}
 
 	// A failed check must not withhold the new client's secret, which no later run can show.
-	vault.Must(t, http.MethodPut, "sys/audit/raw", map[string]any{"type": "file", "options": map[string]string{"file_path": "stdout", "log_raw": "true"}})
+	vault.Must(t, http.MethodPut, "sys/audit/raw", map[string]any{"type": "file", "options": map[string]string{"file_path": "discard", "log_raw": "true"}})
 	if err := os.Remove(filepath.Join(dir, "clients.yaml")); err != nil {
 		t.Fatal(err)
 	}
