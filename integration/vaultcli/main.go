@@ -108,6 +108,9 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 		}
 		return secret, err
 	},
+	"list": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
+		return client.Logical().List(words[0])
+	},
 	"delete": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		return client.Logical().Delete(words[0])
 	},
