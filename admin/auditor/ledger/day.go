@@ -1,11 +1,20 @@
 // Package ledger remembers the result of reconciling each day, for `signet audit days`.
 //
-// A day is open until it reconciles as clean. If it has ever shown misuse, it is open until a
-// named person accepts either those findings or the whole day.
+// It has four rules:
+//
+//   - Each [Run] reconciles the open days, starting with the newest day.
+//   - A clean day closes. A closed day opens again if the next day's reconciliation sees misuse in
+//     it that nobody accepted.
+//   - A day that ever showed misuse stays open until a named person accepts those findings, or the
+//     day. Late lines that explain the findings do not close it, because removed lines would look
+//     the same.
+//   - A day's ID is random, and is replaced whenever the day shows something new. So accepting it
+//     covers nothing unseen.
 package ledger
 
 import (
-	"crypto/rand"
+	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -23,7 +32,8 @@ const (
 	Accepted State = "accepted"
 )
 
-// A Day is the content of a result file.
+// A Day is the result of one day. Its JSON encoding is stable, because it is both stored and
+// printed by `signet audit days -o json`.
 type Day struct {
 	V     int       `json:"v"`
 	From  time.Time `json:"from"` // midnight UTC, except on the first day
@@ -40,26 +50,27 @@ type Day struct {
 	Rules      logmerge.Rules    `json:"rules,omitzero"`
 	Signatures int               `json:"signatures"`
 	Findings   []Finding         `json:"findings,omitempty"`
+	Notes      []string          `json:"notes,omitempty"` // only while the day is open
 
-	// Earlier holds the misuse that only earlier attempts found, unless its ID was accepted.
+	// Earlier holds the misuse that only other runs found, unless its ID was accepted.
 	Earlier []Finding `json:"earlier_findings,omitempty"`
 
-	// ID accepts the whole day. It is random, and is replaced when Fingerprint changes, so it
-	// cannot accept a result that no run has printed.
-	ID          string `json:"id,omitempty"`
-	Fingerprint string `json:"fingerprint,omitempty"`
-
+	// ID accepts the whole day.
+	ID string `json:"id,omitempty"`
 	// Acceptances holds the lines of the accept file that the day relies on, by ID.
 	Acceptances map[string]Acceptance `json:"acceptances,omitempty"`
 
-	damaged       bool      // the file cannot be used, and must not be replaced
-	earlierMisuse time.Time // see [reconcile.Summary.OutOfPeriod]
+	unreadable bool
 }
 
 // An Acceptance says who accepted a finding or a day, and why.
 type Acceptance struct {
 	By     string `json:"by"`
 	Reason string `json:"reason"`
+}
+
+func newDay(from time.Time) *Day {
+	return &Day{V: Version, From: from.UTC(), State: Open}
 }
 
 // Date returns the day as YYYY-MM-DD.
@@ -72,92 +83,35 @@ func (d *Day) End() time.Time {
 	return d.From.Truncate(24*time.Hour).AddDate(0, 0, 1)
 }
 
-// HasMisuse reports whether any attempt found misuse whose ID has not been accepted.
+// HasMisuse reports whether any run found misuse whose own ID has not been accepted.
 func (d *Day) HasMisuse() bool {
 	return d.Verdict == reconcile.Found || len(d.Earlier) > 0
 }
 
-// Update records the result of an attempt, and closes the day if it can. accepted must be the
-// attempt's [reconcile.Config.Accepted].
-func (d *Day) Update(result *reconcile.Result, accepted map[string]reconcile.Acceptance) {
-	previous := slices.Concat(d.Earlier, d.Findings)
+// Unreadable reports whether the day's file cannot be used. Such a day is open, and no run
+// replaces the file, which may hold findings.
+func (d *Day) Unreadable() bool { return d.unreadable }
 
-	d.Error = ""
-	d.Checked = d.Tried
-	d.Verdict = result.Summary.Verdict
-	d.Caveat = result.Summary.Caveat
-	d.Rules = result.Rules
-	d.Signatures = result.Summary.Signatures
-	d.Findings = summarize(result.Findings)
-	for _, f := range result.Summary.OutOfPeriod {
-		if f.Time.Before(d.From) && f.Time.After(d.earlierMisuse) {
-			d.earlierMisuse = f.Time
-		}
-	}
-
-	for i := range result.Accepted {
-		d.accept(result.Accepted[i].RequestID, accepted)
-	}
-
-	d.Earlier = nil
-	for _, f := range previous {
-		if !f.Kind.IndicatesMisuse() || slices.ContainsFunc(d.Findings, f.isSame) {
-			continue
-		}
-		if !d.accept(f.ID, accepted) {
-			d.Earlier = append(d.Earlier, f)
-		}
-	}
-
-	// A clean result shows nothing new, so the ID that was printed before it stays valid.
-	clean := d.Verdict == reconcile.Clean
-	if sum := fingerprint(result); !clean && sum != d.Fingerprint {
-		d.Fingerprint = sum
-		d.ID = "day:" + d.Date() + ":" + rand.Text()[:8]
-	}
-
-	resolved := clean && len(d.Earlier) == 0
+// WhyOpen says why an open day is open.
+func (d *Day) WhyOpen() string {
 	switch {
-	case resolved && len(d.Acceptances) == 0:
-		d.State = Clean
-	case resolved, d.accept(d.ID, accepted):
-		d.State = Accepted
+	case d.HasMisuse() && d.Error != "":
+		return "possible misuse; " + d.Error
+	case d.Error != "":
+		return d.Error
+	case d.HasMisuse() && d.Verdict == reconcile.Clean && !d.Tried.IsZero():
+		return "clean now, but an earlier run found possible misuse"
+	case d.HasMisuse():
+		return "possible misuse"
+	case d.Verdict == reconcile.Inconclusive:
+		return "inconclusive"
 	}
+	return "waiting for a run"
 }
 
-// accept reports whether id is accepted. If so, it copies the acceptance to the day.
-func (d *Day) accept(id string, accepted map[string]reconcile.Acceptance) bool {
-	acceptance, ok := accepted[id]
-	if !ok {
-		return false
-	}
-	if d.Acceptances == nil {
-		d.Acceptances = map[string]Acceptance{}
-	}
-	d.Acceptances[id] = Acceptance(acceptance)
-	return true
-}
-
-// ReopenPrevious opens and returns the day before d, if that day was closed but reconciling d
-// has shown misuse in it. Otherwise it returns nil.
-func (d *Day) ReopenPrevious(days []*Day) *Day {
-	i := slices.Index(days, d) - 1
-	if i < 0 || days[i].State == Open || d.earlierMisuse.Before(days[i].From) {
-		return nil
-	}
-	days[i].State = Open
-	return days[i]
-}
-
-// Due returns up to limit open days to reconcile. Days that were never tried come first, starting
-// with the newest. The others take turns, so that none can block the rest.
-func Due(days []*Day, limit int) []*Day {
-	var due []*Day
-	for _, d := range slices.Backward(days) {
-		if d.State == Open && !d.damaged {
-			due = append(due, d)
-		}
-	}
-	slices.SortStableFunc(due, func(a, b *Day) int { return a.Tried.Compare(b.Tried) })
-	return due[:min(len(due), limit)]
+// Approvals returns the distinct values of d.Acceptances, in order.
+func (d *Day) Approvals() []Acceptance {
+	return slices.Compact(slices.SortedFunc(maps.Values(d.Acceptances), func(a, b Acceptance) int {
+		return cmp.Or(cmp.Compare(a.By, b.By), cmp.Compare(a.Reason, b.Reason))
+	}))
 }

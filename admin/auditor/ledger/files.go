@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,9 +9,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
+	"signet/admin/auditor/archive"
 	"signet/admin/auditor/reconcile"
 	"signet/internal/regularfile"
 	"signet/internal/wait"
@@ -19,13 +22,30 @@ import (
 // Version is the format version of a result file.
 const Version = 1
 
+// DeliveryTime is how long after its end a day is first listed by default, so that its last lines
+// can arrive.
+const DeliveryTime = time.Hour
+
 const fileLayout = time.DateOnly + ".json"
 
-// Load returns the days from since that have ended by until, oldest first. It starts earlier if
-// dir has an earlier result, so that changing since cannot drop an open day.
+// A file is the stored form of a [history].
+type file struct {
+	*Day
+
+	Shown map[reconcile.Kind]shownKeys `json:"shown,omitempty"`
+}
+
+type shownKeys struct {
+	IDs     []string `json:"ids,omitempty"`
+	Digests []string `json:"digests,omitempty"`
+}
+
+// Load returns the days from since that have ended by until, oldest first. A day without a result
+// is open. Load starts earlier if dir has an earlier result, so that changing since cannot drop an
+// open day.
 func Load(dir string, since, until time.Time) ([]*Day, error) {
 	entries, err := os.ReadDir(dir)
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 	stored := map[string]*Day{}
@@ -34,66 +54,150 @@ func Load(dir string, since, until time.Time) ([]*Day, error) {
 		if err != nil {
 			continue
 		}
-		path := filepath.Join(dir, entry.Name())
-		d, err := read(path)
-		if err != nil {
-			d = newDay(midnight)
-			d.damaged = true
-			d.Error = fmt.Sprintf("cannot use %s: %v; restore it, or delete it, which forgets the day's earlier findings", path, err)
+		d := newDay(midnight)
+		if f, err := read(d.path(dir)); err != nil {
+			d.markUnreadable(dir, err)
+		} else {
+			d = f.Day
 		}
 		stored[d.Date()] = d
 		if d.From.Before(since) {
 			since = d.From
 		}
 	}
+	if since.Year() < archive.MinYear {
+		return nil, fmt.Errorf("the first day would be %s: correct auditor.since, and delete any result of that day", since.Format(time.DateOnly))
+	}
 
 	days := []*Day{} // encodes as [], not null
 	for next := newDay(since); !next.End().After(until); next = newDay(next.End()) {
-		d := stored[next.Date()]
-		if d == nil {
-			d = next
-		}
+		d := cmp.Or(stored[next.Date()], next)
 		if d.From.After(next.From) { // since was moved back, so the result covers too little
-			d.From = next.From
-			d.State = Open
+			d.From, d.State, d.Tried = next.From, Open, time.Time{}
 		}
 		days = append(days, d)
 	}
 	return days, nil
 }
 
-func newDay(from time.Time) *Day {
-	return &Day{V: Version, From: from.UTC(), State: Open}
+func (d *Day) path(dir string) string { return filepath.Join(dir, d.From.Format(fileLayout)) }
+
+var errNewer = errors.New("a newer version of Signet wrote it")
+
+func (d *Day) markUnreadable(dir string, cause error) {
+	remedy := "restore it, or delete it, which forgets the day's earlier findings"
+	switch {
+	case errors.Is(cause, errNewer):
+		remedy = "use that version"
+	case errors.Is(cause, os.ErrPermission):
+		remedy = "run the command as the job's user, and let that user read the file"
+	}
+	d.State, d.unreadable = Open, true
+	d.Error = fmt.Sprintf("cannot use %s: %v; %s", d.path(dir), cause, remedy)
 }
 
-func read(path string) (*Day, error) {
+func read(path string) (*file, error) {
 	text, err := os.ReadFile(path) //nolint:gosec // G304: the configuration names the directory
 	if err != nil {
 		return nil, errors.Unwrap(err) // the caller adds the path
 	}
-	var d Day
-	if err := json.Unmarshal(text, &d); err != nil {
-		return nil, err
-	}
-	clean := d.State == Clean && d.Verdict == reconcile.Clean && !d.HasMisuse()
-	accepted := d.State == Accepted && len(d.Acceptances) > 0
+	f := &file{Day: &Day{}}
+	err = json.Unmarshal(text, f)
+	f.From = f.From.UTC()
 	switch {
-	case d.V != Version:
-		return nil, fmt.Errorf("got format version %d, want %d", d.V, Version)
-	case d.From.Format(fileLayout) != filepath.Base(path):
-		return nil, fmt.Errorf("it is the result of %s", d.Date())
-	case d.State != Open && !clean && !accepted:
-		return nil, fmt.Errorf("the state %q does not match the result", d.State)
+	case f.V > Version: // its members may have other types
+		return nil, errNewer
+	case err != nil:
+		return nil, err
+	case f.V != Version:
+		return nil, fmt.Errorf("got format version %d, want %d", f.V, Version)
+	case f.From.Format(fileLayout) != filepath.Base(path):
+		return nil, fmt.Errorf("it is the result of %s", f.Date())
+	case !f.isConsistent():
+		return nil, fmt.Errorf("the state %q does not match the result", f.State)
 	}
-	return &d, nil
+	return f, nil
 }
 
-// Save atomically replaces the day's file in dir.
-func (d *Day) Save(dir string) error {
-	path := filepath.Join(dir, d.From.Format(fileLayout))
-	return regularfile.CreateReadable(path, func(w io.Writer) error {
-		return json.NewEncoder(w).Encode(d)
-	})
+// isConsistent reports whether the rest of the result allows its state.
+func (d *Day) isConsistent() bool {
+	resolved := d.Verdict == reconcile.Clean && len(d.Findings)+len(d.Earlier) == 0
+	_, whole := d.Acceptances[d.ID]
+	switch d.State {
+	case Open:
+		return true
+	case Clean:
+		return resolved
+	case Accepted:
+		return whole || (resolved && len(d.Acceptances) > 0)
+	}
+	return false
+}
+
+// recall returns the history of d. It returns nil if d is, or turns out to be, unreadable.
+func recall(dir string, d *Day) *history {
+	f, err := read(d.path(dir))
+	if errors.Is(err, os.ErrNotExist) {
+		f = &file{}
+	} else if err != nil {
+		d.markUnreadable(dir, err)
+	}
+	if d.unreadable {
+		return nil
+	}
+	h := &history{Day: d, shown: map[key]bool{}}
+	for kind, keys := range f.Shown {
+		for _, id := range keys.IDs {
+			h.shown[key{kind: kind, id: id}] = true
+		}
+		for _, sum := range keys.Digests {
+			h.shown[key{kind: kind, digest: sum}] = true
+		}
+	}
+	for _, listed := range slices.Concat(d.Findings, d.Earlier) { // saving them may have failed
+		if listed.ID != "" || listed.Digest != "" {
+			h.shown[listed.key()] = true
+		}
+	}
+	return h
+}
+
+// save atomically replaces the day's file in dir.
+func (h *history) save(dir string) error {
+	f := file{Day: h.Day, Shown: map[reconcile.Kind]shownKeys{}}
+	for k := range h.shown {
+		keys := f.Shown[k.kind]
+		if k.id != "" {
+			keys.IDs = append(keys.IDs, k.id)
+		} else {
+			keys.Digests = append(keys.Digests, k.digest)
+		}
+		f.Shown[k.kind] = keys
+	}
+	for _, keys := range f.Shown {
+		slices.Sort(keys.IDs)
+		slices.Sort(keys.Digests)
+	}
+	if err := replaceFile(h.path(dir), func(w io.Writer) error { return json.NewEncoder(w).Encode(f) }); err != nil {
+		return fmt.Errorf("saving the result of %s: %w", h.Date(), err)
+	}
+	return nil
+}
+
+// replaceFile is a variable because this package's tests save too often to wait for the disk.
+var replaceFile = replaceDurably
+
+// replaceDurably also syncs the directory, so that a power failure cannot take back a finding.
+func replaceDurably(path string, write func(io.Writer) error) error {
+	if err := regularfile.CreateReadable(path, write); err != nil {
+		return err
+	}
+	f, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	_ = f.Sync() // some file systems cannot sync a directory
+	return f.Close()
 }
 
 // Lock creates dir if necessary, and locks it. While another run holds the lock, it calls waiting

@@ -4,103 +4,136 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"slices"
+	"iter"
+	"strings"
 	"time"
 
 	"signet/admin/auditor/reconcile"
 )
 
-// maxListed limits the findings that are listed for each kind and sender. Each sender has its own
-// limit, so that a replica's lost records cannot push someone else's signature out of view.
-const maxListed = 20
-
 // A Finding is the part of a [reconcile.Finding] that a result file keeps.
 type Finding struct {
-	Kind        reconcile.Kind `json:"kind"`
-	ID          string         `json:"id,omitempty"` // empty if only the whole day can be accepted
-	Time        time.Time      `json:"time,omitzero"`
-	Who         string         `json:"who,omitempty"`
-	Description string         `json:"description"`
+	Kind reconcile.Kind `json:"kind"`
+	// ID accepts the finding. If only the whole day can be accepted, Digest identifies the
+	// finding instead.
+	ID     string `json:"id,omitempty"`
+	Digest string `json:"digest,omitempty"`
+
+	Time        time.Time `json:"time,omitzero"`
+	Who         string    `json:"who,omitempty"`
+	Description string    `json:"description"`
 	// More counts the findings of this kind and sender that follow, but are not listed.
 	More int `json:"more,omitempty"`
 }
 
-// isSame ignores the description, which may name a file that has since been archived.
-func (f *Finding) isSame(other Finding) bool {
-	if f.Kind != other.Kind || f.ID != other.ID || f.More != other.More {
-		return false
-	}
-	return f.ID != "" || (f.Who == other.Who && f.Time.Equal(other.Time))
+// A key identifies a finding across runs. Either id or digest is set.
+type key struct {
+	kind       reconcile.Kind
+	id, digest string
 }
 
-// split returns a Finding for each request that f covers.
-func split(f *reconcile.Finding) (parts []Finding) {
-	part := Finding{
-		Kind:        f.Kind,
-		Time:        f.Time,
-		Who:         cmp.Or(f.Principal.Name(), f.Replica),
-		Description: f.Description,
-	}
-	if f.Principal.RemoteAddress != "" {
-		part.Who += " from " + f.Principal.RemoteAddress
-	}
-	if f.Record != "" && f.Log == "" { // based only on a record
-		return []Finding{part}
-	}
-	ids := f.Requests
-	if len(ids) == 0 {
-		ids = []string{f.RequestID}
-	}
-	for _, id := range ids {
-		part.ID = id
-		parts = append(parts, part)
-		part.Time = time.Time{} // known only for the first request
-	}
-	return parts
+func (f *Finding) key() key { return key{kind: f.Kind, id: f.ID, digest: f.Digest} }
+
+func digest(values ...any) string {
+	sum := sha256.Sum256(fmt.Appendln(nil, values...))
+	return fmt.Sprintf("%x", sum[:16])
 }
 
-// summarize lists the findings, up to maxListed for each kind and sender.
-func summarize(findings []reconcile.Finding) (listed []Finding) {
-	var order []string
-	groups := map[string][]Finding{}
-	for i := range findings {
-		for _, f := range split(&findings[i]) {
-			key := string(f.Kind) + " " + f.Who
-			if groups[key] == nil {
-				order = append(order, key)
+// split yields a Finding for each request that the findings cover, and for each finding that has
+// no ID. A request recurs if it has a finding for each of its signatures.
+func split(findings []*reconcile.Finding) iter.Seq[Finding] {
+	return func(yield func(Finding) bool) {
+		alike := map[string]int{}
+		for _, f := range findings {
+			part := Finding{Kind: f.Kind, Time: f.Time.UTC(), Who: sender(f), Description: f.Description}
+			for _, id := range requestIDs(f) {
+				part.ID = strings.ToValidUTF8(id, "\ufffd") // or saving it as JSON would change it
+				if !yield(part) {
+					return
+				}
+				part.Time = time.Time{} // known only for the first request
 			}
-			groups[key] = append(groups[key], f)
-		}
-	}
-	for _, key := range order {
-		group := slices.Compact(groups[key]) // a request has a finding for each signature
-		if len(group) > maxListed {
-			last := &group[maxListed-1]
-			last.More = len(group) - maxListed
-			last.ID = "" // or accepting it would cover the unlisted ones
-			group = group[:maxListed]
-		}
-		listed = append(listed, group...)
-	}
-	return listed
-}
-
-// fingerprint identifies the signatures and findings of a result, including the findings that are
-// not listed. It does not change when files are archived, or when a finding is accepted.
-func fingerprint(result *reconcile.Result) string {
-	keys := []string{fmt.Sprint(result.Summary.Signatures)}
-	findings := slices.Concat(result.Findings, result.Accepted)
-	for i := range findings {
-		f := &findings[i]
-		for _, part := range split(f) {
-			switch {
-			case part.ID != "":
-				keys = append(keys, fmt.Sprintln(f.Kind, part.ID))
-			case f.Kind.IndicatesMisuse() || f.Count > 0:
-				keys = append(keys, fmt.Sprintln(f.Kind, f.Replica, f.Seq, f.Count))
+			if f.CanBeAccepted() && !f.OmitsRequests() {
+				continue
+			}
+			// Number the findings that nothing tells apart, such as two damaged lines.
+			sum := contentDigest(f)
+			alike[sum]++
+			part.ID, part.Digest = "", digest(sum, alike[sum])
+			if !yield(part) {
+				return
 			}
 		}
 	}
-	slices.Sort(keys)
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, keys)))
+}
+
+func requestIDs(f *reconcile.Finding) []string {
+	switch {
+	case !f.CanBeAccepted():
+		return nil
+	case len(f.Requests) > 0:
+		return f.Requests
+	}
+	return []string{f.RequestID}
+}
+
+func sender(f *reconcile.Finding) string {
+	name := cmp.Or(f.Principal.Name(), f.Replica)
+	if f.Principal.RemoteAddress == "" {
+		return name
+	}
+	return name + " from " + f.Principal.RemoteAddress
+}
+
+// contentDigest identifies a finding that has no ID. It leaves out the location, which changes
+// when a file is archived. If it changes anyway, the day needs a new acceptance, which is safe.
+func contentDigest(f *reconcile.Finding) string {
+	if f.Seq != 0 { // the record's time depends on an estimate of its clock's skew
+		return digest(f.Kind, f.Replica, f.Seq, f.JTI, f.Count, f.Sessions)
+	}
+	return digest(f.Kind, f.Replica, f.Count, f.Time.Unix(), f.Description)
+}
+
+// findingsOf returns the findings of a result, and one more for each kind of which the reconciler
+// only counted some.
+func findingsOf(result *reconcile.Result) (all []*reconcile.Finding) {
+	kept := map[reconcile.Kind]int{}
+	for i := range result.Findings {
+		all = append(all, &result.Findings[i])
+		kept[result.Findings[i].Kind]++
+	}
+	for _, kind := range reconcile.Kinds {
+		if n := result.Summary.Findings[kind] - kept[kind]; n > 0 {
+			all = append(all, &reconcile.Finding{Kind: kind, Description: fmt.Sprintf("%d more, counted but not listed", n)})
+		}
+	}
+	return all
+}
+
+// maxListed limits the findings that are listed for each kind and sender. Each sender has its own
+// limit, so that a replica's lost records cannot push someone else's signature out of view.
+const maxListed = 20
+
+// A listing collects findings up to maxListed, and counts the rest.
+type listing struct {
+	findings []Finding
+	groups   map[group][]int // indexes into findings
+}
+
+type group struct {
+	kind reconcile.Kind
+	who  string
+}
+
+func (l *listing) add(f Finding) {
+	if l.groups == nil {
+		l.groups = map[group][]int{}
+	}
+	g := group{kind: f.Kind, who: f.Who}
+	if listed := l.groups[g]; len(listed) == maxListed {
+		l.findings[listed[maxListed-1]].More++
+		return
+	}
+	l.groups[g] = append(l.groups[g], len(l.findings))
+	l.findings = append(l.findings, f)
 }

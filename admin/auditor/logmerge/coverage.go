@@ -126,7 +126,7 @@ func (c *Coverage) MissingAt(at time.Time, slack time.Duration) (messages []stri
 // Missing is like [Coverage.MissingAt] for the period that a user chose with --since and
 // --until. The missing files may not exist, so each message also gives the other likely
 // explanation, and the flags that select what the logs do cover. It also reports the
-// emptyDays, which have no files, unless the records of those days arrived later.
+// emptyDays, for which a log has no files.
 func (c *Coverage) Missing(period logscan.Span, slack time.Duration, now time.Time, emptyDays ...time.Time) (messages []string) {
 	// If the period has only one bound, that bound is both its first and its last known time.
 	all := c.shortfalls(cmp.Or(period.From, period.To), cmp.Or(period.To, period.From), slack)
@@ -160,19 +160,26 @@ func (c *Coverage) Missing(period logscan.Span, slack time.Duration, now time.Ti
 		}
 		messages = append(messages, problem+"; "+strings.Join(remedies, ", or "))
 	}
-	var dates []string
+	if dates := c.missingDates(emptyDays, all, period, slack, now); len(dates) > 0 {
+		messages = append(messages, "files are missing for "+strings.Join(dates, ", ")+"; restore them, or choose a period without those days")
+	}
+	return messages
+}
+
+// missingDates returns those days without files that leave the period unproven.
+func (c *Coverage) missingDates(emptyDays []time.Time, reported []shortfall, period logscan.Span, slack time.Duration, now time.Time) (dates []string) {
+	end := slices.MinFunc([]time.Time{cmp.Or(period.To, now), now}, time.Time.Compare)
+	// A day that begins as the period ends matters only if the gap begins within the period.
+	reachesEnd := !c.recordedUntil(end.Add(-2*slack), slack).Add(slack).Before(end)
 	for _, day := range emptyDays {
-		// The day after the period matters if the gap begins within the period.
-		end := slices.MinFunc([]time.Time{day.AddDate(0, 0, 1), cmp.Or(period.To, now)}, time.Time.Compare)
-		start := slices.MinFunc([]time.Time{day, end.Add(-2 * slack)}, time.Time.Compare)
-		if c.recordedUntil(start, slack).Add(slack).Before(end) {
+		// A log that starts late already has a message, with advice for a new installation.
+		beforeLog := slices.ContainsFunc(reported, func(s shortfall) bool { return s.atStart && day.Before(s.edge) })
+		if !beforeLog && (day.Add(slack).Before(end) || !reachesEnd) {
 			dates = append(dates, day.Format(time.DateOnly))
 		}
 	}
-	if slices.Sort(dates); len(dates) > 0 {
-		messages = append(messages, "files are missing for "+strings.Join(slices.Compact(dates), ", ")+"; restore them, or choose a period without those days")
-	}
-	return messages
+	slices.Sort(dates)
+	return slices.Compact(dates)
 }
 
 // recordedUntil returns how far the hash chains reach from the given time without a gap.

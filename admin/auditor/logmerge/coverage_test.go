@@ -83,3 +83,28 @@ func TestMissingAt(t *testing.T) {
 		}
 	}
 }
+
+func TestDaysWithoutFiles(t *testing.T) {
+	march := func(day int) time.Time { return time.Date(2026, 3, day, 0, 0, 0, 0, time.UTC) }
+	days := func(from, to int) logscan.Span { return logscan.Span{From: march(from), To: march(to)} }
+	for name, c := range map[string]struct {
+		chain logscan.Span
+		empty int
+		want  string // the start of the only message
+	}{
+		"within an unbroken chain": {days(1, 9), 4, "files are missing for 2026-03-04;"},
+		"the period's first day":   {days(1, 9), 3, "files are missing for 2026-03-03;"},
+		"the day after":            {days(1, 6), 6, ""},
+		"the day after a gap":      {days(1, 5), 6, "files are missing for 2026-03-06;"},
+		"before the installation":  {days(4, 9), 3, "the log of issuance records starts at"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			replica := records.Replica{Name: "r1", Span: logscan.Span{From: c.chain.From, To: march(9)}, Unbroken: []logscan.Span{c.chain}}
+			coverage := logmerge.NewCoverage(days(1, 9), []records.Replica{replica})
+			got := coverage.Missing(days(3, 6), time.Minute, march(20), march(c.empty), march(c.empty))
+			if len(got) != min(len(c.want), 1) || !strings.HasPrefix(strings.Join(got, ""), c.want) {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}

@@ -7,27 +7,87 @@ import (
 	"strings"
 )
 
-// acceptedBy matches an "# accepted by NAME" comment, which applies to the IDs that follow
-// it.
-var acceptedBy = regexp.MustCompile(`(?i)^accepted by\b:?\s*(.*)$`)
+var (
+	// acceptedBy matches an "# accepted by NAME" comment, which applies to the IDs that follow
+	// it.
+	acceptedBy = regexp.MustCompile(`(?i)^accepted by\b:?\s*(.*)$`)
+	// appendedApprover matches such a comment after other text, as when it was appended to a file
+	// without a final newline.
+	appendedApprover = regexp.MustCompile(`(?is)[^\s#",;].*#\s*accepted by\b`)
+	// idForm matches a request ID or a synthetic ID. It decides only about notes.
+	idForm = regexp.MustCompile(`^([[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|log_raw|(day|jti|token|salt|anchors|import|restore|backup|key_config):.+)$`)
+)
 
 const cellSeparators = ",;\t"
 
-// ParseAccepted parses a list of accepted findings for [Config.Accepted]. Each row holds an
-// ID and an optional reason, separated by a comma, semicolon, tab or "#". Cells may be
-// quoted, as they are in files saved from a spreadsheet.
-func ParseAccepted(text string) map[string]Acceptance {
-	accepted, approver := map[string]Acceptance{}, ""
-	for text = strings.TrimPrefix(text, "\ufeff"); text != ""; { // some editors write a byte order mark
-		var id, reason string
-		id, reason, text = cutAcceptedRow(text)
+// An AcceptList is a parsed list of accepted findings.
+type AcceptList struct {
+	IDs      map[string]Acceptance // for [Config.Accepted]
+	Problems []LineProblem         // lines that probably do not do what their author meant
+
+	lines map[string]int // by ID
+}
+
+// A LineProblem says what is wrong with a line, and what to do.
+type LineProblem struct {
+	Line        int // 1-based
+	Description string
+}
+
+// ParseAccepted parses a list of accepted findings. Each row holds an ID and an optional reason,
+// separated by a comma, semicolon, tab or "#". Cells may be quoted, as they are in files saved from
+// a spreadsheet. If an ID is repeated, its last row counts.
+func ParseAccepted(text string) AcceptList {
+	l := AcceptList{IDs: map[string]Acceptance{}, lines: map[string]int{}}
+	// Some editors write a byte order mark, which joining files moves to the start of a line.
+	text = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
+	for line, approver := 1, ""; text != ""; {
+		id, reason, rest := cutAcceptedRow(text)
+		row := text[:len(text)-len(rest)]
 		if id != "" {
-			accepted[id] = Acceptance{By: approver, Reason: reason}
+			l.IDs[id], l.lines[id] = Acceptance{By: approver, Reason: reason}, line
 		} else if match := acceptedBy.FindStringSubmatch(reason); match != nil {
 			approver = match[1]
 		}
+		if problem := checkIDs(id, reason); problem != "" {
+			l.Problems = append(l.Problems, LineProblem{line, problem})
+		}
+		if strings.Contains(row, "#") && appendedApprover.MatchString(row) {
+			approver = ""
+			l.Problems = append(l.Problems, LineProblem{line, `"# accepted by" follows other text, so the IDs below it have no approver; put it on its own line`})
+		}
+		line, text = line+strings.Count(row, "\n"), rest
 	}
-	return accepted
+	return l
+}
+
+// checkIDs describes a row in which an ID has no effect. It returns "" for any other row.
+func checkIDs(id, reason string) string {
+	words := strings.Fields(id)
+	next := strings.FieldsFunc(reason, func(r rune) bool { return strings.ContainsRune(cellSeparators+" ", r) })
+	switch {
+	case len(words) > 1 && slices.ContainsFunc(words, idForm.MatchString):
+		return `the line has several IDs, or other text beside its ID; write one line "ID, REASON" for each ID`
+	case id != "" && len(next) > 0 && idForm.MatchString(next[0]) && next[0] != id:
+		return `only the ID at the start of the line is accepted; write one line "ID, REASON" for each ID`
+	}
+	return ""
+}
+
+// RequireNames removes the IDs that lack an approver or a reason, and returns their lines. It does
+// not return a line that has no ID, such as a spreadsheet's header.
+func (l *AcceptList) RequireNames() (ignored []LineProblem) {
+	for id, a := range l.IDs {
+		if a.By != "" && a.Reason != "" {
+			continue
+		}
+		delete(l.IDs, id)
+		if idForm.MatchString(id) {
+			ignored = append(ignored, LineProblem{l.lines[id], `ignored, because an acceptance needs a name and a reason; write "ID, REASON" below a line "# accepted by NAME"`})
+		}
+	}
+	slices.SortFunc(ignored, func(a, b LineProblem) int { return a.Line - b.Line })
+	return ignored
 }
 
 // cutAcceptedRow parses the first row of text and returns the remaining text. If the row is

@@ -2,6 +2,7 @@ package reconcile_test
 
 import (
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,16 +19,18 @@ func TestParseAccepted(t *testing.T) {
 		"quotes":            "\"# accepted by Ann\",\"\"\r\n\"jti:a\",\"a drill\"\r\n\"b\",\"\"\r\n",
 		"quotes and tabs":   "\"# accepted by Ann\"\n\"jti:a\"\t\"a drill\"\n\"b\"\n",
 		"one quoted column": "# accepted by Ann\n\"jti:a, a drill\"\nb\n",
+		"carriage returns":  "# accepted by Ann\rjti:a, a drill\rb\r",
+		"joined files":      "# accepted by Bob\n\ufeff## accepted by Ann\njti:a, a drill\nb\n",
 		"line break":        "# accepted by Ann\njti:a;\"a\r\ndrill\"\nb\n",
 	} {
-		if got := reconcile.ParseAccepted(text); !maps.Equal(got, want) {
-			t.Errorf("%s: got %q, want %q", name, got, want)
+		if got := reconcile.ParseAccepted(text); !maps.Equal(got.IDs, want) || len(got.Problems) > 0 {
+			t.Errorf("%s: got %+v, want %q", name, got, want)
 		}
 	}
 }
 
 func TestParseAcceptedKeepsPunctuation(t *testing.T) {
-	got := reconcile.ParseAccepted("a, the 5\" disk; see #7\n\"jti:b;#c\";\"said \"\"yes\"\"\"\nd,\"unclosed\ne\n")
+	got := reconcile.ParseAccepted("a, the 5\" disk; see #7\n\"jti:b;#c\";\"said \"\"yes\"\"\"\nd,\"unclosed\ne\n").IDs
 	want := map[string]reconcile.Acceptance{
 		"a": {Reason: `the 5" disk; see #7`}, "jti:b;#c": {Reason: `said "yes"`}, "d": {Reason: `"unclosed`}, "e": {},
 	}
@@ -36,10 +39,56 @@ func TestParseAcceptedKeepsPunctuation(t *testing.T) {
 	}
 }
 
+func lineNumbers(problems []reconcile.LineProblem) (lines []int) {
+	for _, p := range problems {
+		lines = append(lines, p.Line)
+	}
+	return lines
+}
+
+func TestAppendedApprovalIsNotCreditedToPreviousApprover(t *testing.T) {
+	for _, last := range []string{"a, planned", "a", "a,", `"a","planned"`, "# a comment", "# accepted by Eve", "a, planned "} {
+		t.Run(last, func(t *testing.T) {
+			got := reconcile.ParseAccepted("# accepted by Ann\n" + last + "# Accepted by Bob\nb, a drill\n# accepted by Cy\nc, a drill\n")
+			if got.IDs["b"] != (reconcile.Acceptance{Reason: "a drill"}) || got.IDs["c"].By != "Cy" || !slices.Equal(lineNumbers(got.Problems), []int{2}) {
+				t.Errorf("got %+v, want no approver for b, and a note on line 2", got)
+			}
+		})
+	}
+}
+
+func TestLinesWithSeveralIDsAreNamed(t *testing.T) {
+	ids := strings.NewReplacer("ONE", "0f3c2a9e-0000-4000-8000-000000000001", "TWO", "day:2026-03-01:ABCDEFGH")
+	for line, want := range map[string][]int{
+		"ONE TWO, a drill":     {4},
+		"ONE, TWO, a drill":    {4},
+		"ONE;TWO":              {4},
+		"  IDs: ONE":           {4},
+		"ONE a drill":          {4},
+		"ONE, the same as TWO": nil,
+		"# ONE TWO":            nil,
+		"Request ID,Reason":    nil,
+	} {
+		t.Run(line, func(t *testing.T) {
+			got := reconcile.ParseAccepted("a,\"two\r\nlines\"\r\n\r\n" + ids.Replace(line))
+			if !slices.Equal(lineNumbers(got.Problems), want) {
+				t.Errorf("got %v, want lines %v", got.Problems, want)
+			}
+		})
+	}
+}
+
+func TestRequireNames(t *testing.T) {
+	l := reconcile.ParseAccepted("ID,Reason\njti:a, no name\n# accepted by Ann\njti:b\njti:c, a drill\n")
+	if ignored := lineNumbers(l.RequireNames()); !slices.Equal(ignored, []int{2, 4}) || len(l.IDs) != 1 || l.IDs["jti:c"].By != "Ann" {
+		t.Errorf("got %v after ignoring lines %v", l.IDs, ignored)
+	}
+}
+
 func FuzzParseAccepted(f *testing.F) {
 	f.Add("# accepted by Ann\n\"a\";\"b\nc\"\nd # e")
 	f.Fuzz(func(t *testing.T, text string) {
-		for id := range reconcile.ParseAccepted(text) {
+		for id := range reconcile.ParseAccepted(text).IDs {
 			// An empty ID would accept every finding that does not have an ID.
 			if strings.TrimSpace(id) == "" || strings.HasPrefix(id, "#") {
 				t.Errorf("got invalid ID %q", id)

@@ -117,7 +117,7 @@ func TestAcceptedEnablingOfHeads(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := worldWith(hashedLog, oneRequest("update", headsHeader, map[string]any{"hmac": "false"}))
 			cfg := w.config()
-			cfg.Accepted = reconcile.ParseAccepted(w.entries[w.eventStart].requestID)
+			cfg.Accepted = reconcile.ParseAccepted(w.entries[w.eventStart].requestID).IDs
 			if !token {
 				cfg.Hasher = nil
 			}

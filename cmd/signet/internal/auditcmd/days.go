@@ -1,148 +1,190 @@
 package auditcmd
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"signet/admin/auditor/archive"
+	"signet/admin/auditor/ledger"
 	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/reconcile"
+	"signet/cmd/signet/internal/cli"
 	"signet/config"
-	"signet/internal/wait"
 )
 
-const (
-	oneDay = 24 * time.Hour
-	// lateLines covers a weekend's outage, because a shipper may date a line by its arrival.
-	lateLines = 3 * oneDay
-)
+// longOutage replaces lateLines for a day that stayed open.
+const longOutage = 10 * oneDay
 
-// sessionHistory returns how far before the period to look for revocations. By default, a session
-// that outlives its revocation is used within a week, or it expires.
-func sessionHistory(period logscan.Span) time.Duration {
-	return max(config.DefaultIdle, period.To.Sub(period.From))
+type daysOptions struct {
+	reconcileOptions
+
+	maxDays int
+	format  cli.Format
 }
 
-// loadDefaults reads the auditor section, whose settings stand in for omitted flags.
-func (s *auditSources) loadDefaults(cmd *cobra.Command, cfg *config.Config) {
-	s.defaults = *cmp.Or(cfg.Auditor, &config.Auditor{})
-	if !cmd.Flags().Changed("audit-device") {
-		s.device = cmp.Or(s.defaults.AuditDevice, s.device)
+func newDaysCommand() *cobra.Command {
+	var o daysOptions
+	cmd := &cobra.Command{
+		Use:   "days",
+		Short: "Reconcile every day that is still open",
+		Long: `Reconcile every open day since auditor.since, and keep the results in auditor.results.
+The logs always come from auditor.vault_log and auditor.records. Yesterday is first.
+
+A clean day closes, but opens again if the next day's run sees misuse in it. Lines that
+arrive even later may be seen only by "signet audit report". A day that has ever shown
+misuse closes only when someone accepts all of its findings, or the whole day. To do that,
+add a line "ID, REASON" to the --accept file, below a line "# accepted by NAME". The output
+has the IDs.
+
+The exit code is 3 if an open day has shown misuse, 1 if any other day is open, and
+otherwise 0.`,
+		Example: `  signet audit days
+  signet audit days --all --max-days 0`,
+		RunE: func(cmd *cobra.Command, _ []string) error { return runDays(cmd, &o) },
 	}
-	if len(s.vaultLogs) > 0 || cmd.Flags().Lookup("vault-log") == nil {
-		s.defaults.VaultLog = ""
+	flags := cmd.Flags()
+	cli.AddConfigFlag(flags, &o.configPath)
+	o.addRuleFlags(flags)
+	o.addRunFlags(flags)
+	flags.IntVar(&o.maxDays, "max-days", 10, "most days to reconcile in this run; 0 only shows the results")
+	flags.StringVar(&o.until, "until", fmt.Sprint(ledger.DeliveryTime.Hours(), "h"), "time up to which the logs should have arrived: "+cli.TimeHelp)
+	flags.BoolVar(&o.all, "all", false, "also list each closed day")
+	o.format.AddFlags(cmd)
+	return cmd
+}
+
+func runDays(cmd *cobra.Command, o *daysOptions) error {
+	until, err := cli.ParseTime("until", o.until)
+	if err != nil {
+		return err
 	}
-	if len(s.records) > 0 {
-		s.defaults.Records = ""
+	cfg, err := o.load(cmd, false)
+	if err != nil {
+		return err
+	}
+	if err := o.validate(until); err != nil {
+		return err
+	}
+
+	if o.maxDays > 0 {
+		waiting := sync.OnceFunc(func() { cmd.PrintErrln("waiting for another run to finish") })
+		lock, err := ledger.Lock(cmd.Context(), o.defaults.Results, waiting)
+		if err != nil {
+			return fmt.Errorf("auditor.results: %w", err)
+		}
+		defer lock.Close() //nolint:errcheck // read-only
+	}
+	days, err := ledger.Load(o.defaults.Results, o.defaults.Since, until)
+	if err != nil {
+		return fmt.Errorf("auditor.results: %w", err)
+	}
+
+	var runErr error // must not hide the results
+	if o.maxDays > 0 && openDaysError(days) != nil {
+		runErr = o.reconcileDays(cmd, cfg, days)
+	}
+	if err := o.show(cmd, days); err != nil {
+		return err
+	}
+	if runErr != nil {
+		return errors.Join(runErr, openDaysError(days))
+	}
+	return openDaysError(days)
+}
+
+func (o *daysOptions) validate(until time.Time) error {
+	a := &o.defaults
+	switch {
+	case a.Results == "" || a.Since.IsZero() || a.VaultLog == "" || a.Records == "":
+		return cli.Usagef("set auditor.results, auditor.since, auditor.vault_log and auditor.records in the configuration")
+	case until.IsZero() || until.After(time.Now()):
+		return cli.Usagef("--until %q: use a time in the past", o.until)
+	// With a mistyped year, the job would succeed every night without checking anything.
+	case a.Since.Year() < archive.MinYear || a.Since.After(until.Add(2*oneDay)):
+		return cli.Usagef("auditor.since is %s: use the time at which both logs began", cli.UTC(a.Since))
+	case o.maxDays < 0:
+		return cli.Usagef("--max-days %d: use 0 or more", o.maxDays)
+	case slices.ContainsFunc(o.seenLogs, isPipe):
+		return cli.Usagef("--seen is read once for each day, so it cannot be stdin or a pipe: use a file")
+	}
+	return o.checkMargin()
+}
+
+func (o *daysOptions) reconcileDays(cmd *cobra.Command, cfg *config.Config, days []*ledger.Day) error {
+	if err := o.readAccepted(cmd); err != nil {
+		return err
+	}
+	o.noteLines(cmd, o.accepted.RequireNames())
+	// All days share one login, because a few rejected logins can lock the role.
+	auditor, stop := startAuditorLogin(cmd, cfg)
+	defer stop()
+	run := ledger.Run{
+		Dir:      o.defaults.Results,
+		MaxDays:  o.maxDays,
+		Accepted: o.accepted.IDs,
+		Reconcile: func(d *ledger.Day) (result *reconcile.Result, err error) {
+			cmd.PrintErrf("reconciling %s\n", d.Date())
+			err = o.retryIfArchived(cmd, func() (err error) {
+				result, err = o.reconcileDay(cmd, cfg, auditor, d)
+				return err
+			})
+			return result, err
+		},
+		Finished: func(d *ledger.Day) { noteOutcome(cmd, d) },
+		Now:      time.Now,
+	}
+	return run.Do(cmd.Context(), days)
+}
+
+func (o *daysOptions) reconcileDay(cmd *cobra.Command, cfg *config.Config, auditor *auditorLogin, d *ledger.Day) (*reconcile.Result, error) {
+	o.span, o.lookAhead = logscan.Span{From: d.From, To: d.End()}, lateLines
+	if !d.Checked.IsZero() || d.HasMisuse() {
+		o.lookAhead = longOutage
+	}
+	switch err := o.selectDays(cmd, o.span, sessionHistory(o.span)); {
+	case errors.Is(err, errNoFiles) && len(o.vaultLogs) == 0:
+		return notExamined(err), nil
+	case errors.Is(err, errNoFiles):
+		cmd.PrintErrf("note: %v\n", err)
+		o.records = []string{os.DevNull} // Vault's log can show misuse by itself
+	case err != nil:
+		return nil, err
+	}
+	c, err := o.reconcileConfig(cmd, cfg, auditor)
+	if err != nil {
+		return nil, err
+	}
+	c.Margin = o.margin
+	c.TempDir = o.tempDir
+	c.RequireStarts = true
+	c.AllowNoRecords = true
+	return runWithLessMemory(cmd, c)
+}
+
+// notExamined returns the result for a day without Vault's log. Unlike an error, it can be accepted.
+func notExamined(cause error) *reconcile.Result {
+	return &reconcile.Result{
+		Summary:  reconcile.Summary{Verdict: reconcile.Inconclusive},
+		Findings: []reconcile.Finding{{Kind: reconcile.NotEvaluated, Description: "neither log was examined, because " + cause.Error()}},
 	}
 }
 
-func (s *auditSources) hasVaultLog() bool { return len(s.vaultLogs) > 0 || s.defaults.VaultLog != "" }
-
-// selectDays finds the configured files for a period, and the records of the history before it.
-func (s *auditSources) selectDays(cmd *cobra.Command, period logscan.Span, history time.Duration) (err error) {
-	s.selected, s.emptyDays = nil, nil
-	if pattern := s.defaults.VaultLog; pattern != "" {
-		s.vaultLogs, err = s.filesOf(cmd, "auditor.vault_log", pattern, period, oneDay)
-	}
-	if pattern := s.defaults.Records; pattern != "" && err == nil {
-		s.records, err = s.filesOf(cmd, "auditor.records", pattern, period, history)
+// openDaysError returns the error that produces the exit code.
+func openDaysError(days []*ledger.Day) (err error) {
+	for _, d := range days {
+		if d.State != ledger.Open {
+			continue
+		}
+		if d.HasMisuse() {
+			return cli.ErrFound
+		}
+		err = errors.New("inconclusive: some days are still open")
 	}
 	return err
-}
-
-// retryIfArchived calls read, which must call selectDays and open the files. It starts again if a
-// file was moved or compressed between those two steps. Once a file is open, that does no harm.
-func (s *auditSources) retryIfArchived(cmd *cobra.Command, read func() error) error {
-	for pause := time.Second; ; pause *= 2 {
-		err := read()
-		archived := errors.Is(err, os.ErrNotExist) && slices.ContainsFunc(s.selected, hasVanished)
-		if !archived || s.anyStdin() || pause > 10*time.Minute {
-			return err
-		}
-		cmd.PrintErrf("note: the files are being archived; starting again in %s\n", pause)
-		if !wait.Sleep(cmd.Context(), pause) {
-			return err
-		}
-	}
-}
-
-func hasVanished(path string) bool {
-	_, err := os.Lstat(path)
-	return errors.Is(err, os.ErrNotExist)
-}
-
-// filesOf returns the files of one log, prints their days, and adds to s.emptyDays.
-func (s *auditSources) filesOf(cmd *cobra.Command, setting, pattern string, period logscan.Span, history time.Duration) (files []string, err error) {
-	now := time.Now().UTC()
-	end := slices.MinFunc([]time.Time{cmp.Or(period.To, now).UTC(), now}, time.Time.Compare)
-	first := period.From.UTC().Add(-history).Truncate(oneDay)
-	if first.Year() < minYear {
-		first = firstYear(pattern, now)
-	}
-	var ranges []string
-	var rangeStart string
-	for day := first; day.Before(end.Add(lateLines)); day = day.Add(oneDay) {
-		date := day.Format(time.DateOnly)
-		found := globSettled(withDate(pattern, date))
-		files = append(files, found...)
-		switch {
-		case len(found) == 0:
-			rangeStart = ""
-			// A log that merely starts late is reported with advice for a new installation.
-			if len(files) > 0 && day.Add(oneDay).After(period.From) && !day.After(end) {
-				s.emptyDays = append(s.emptyDays, day)
-			}
-		case rangeStart == "":
-			rangeStart, ranges = date, append(ranges, date)
-		default:
-			ranges[len(ranges)-1] = rangeStart + " to " + date
-		}
-	}
-	if len(files) == 0 {
-		example := withDate(pattern, cmp.Or(period.From, end).UTC().Format(time.DateOnly))
-		return nil, fmt.Errorf("%s matches no file in or near the period, such as %s: check the setting, and that this user can read the directories", setting, example)
-	}
-	cmd.PrintErrf("%s: reading %s\n", setting, strings.Join(ranges, ", "))
-	s.selected = append(s.selected, files...)
-	return files, nil
-}
-
-const minYear = 2020
-
-// firstYear returns the start of the first year that has files, or else of the current year.
-func firstYear(pattern string, now time.Time) time.Time {
-	year := minYear
-	for year < now.Year() && globSettled(withDate(pattern, fmt.Sprint(year, "-??-??"))) == nil {
-		year++
-	}
-	return time.Date(year, time.January, 1, 0, 0, 0, 0, time.UTC)
-}
-
-// withDate fills in a date of the form YYYY-MM-DD.
-func withDate(pattern, date string) string {
-	return strings.NewReplacer("%Y", date[:4], "%m", date[5:7], "%d", date[8:]).Replace(pattern)
-}
-
-// globSettled is like [filepath.Glob] for files that are being archived. It lists them until two
-// listings agree, because one listing can miss a directory that moves. It omits NAME.gz while NAME
-// exists, because gzip has then not finished.
-func globSettled(pattern string) (files []string) {
-	for try := range 5 {
-		previous := files
-		files, _ = filepath.Glob(pattern) // package config has validated the pattern
-		if try > 0 && slices.Equal(files, previous) {
-			break
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(files), func(file string) bool {
-		original, compressed := strings.CutSuffix(file, ".gz")
-		return compressed && slices.Contains(files, original)
-	})
 }

@@ -1,17 +1,28 @@
 package auditcmd
 
 import (
+	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"signet/admin/auditor/ledger"
-	"signet/admin/auditor/reconcile"
 	"signet/cmd/signet/internal/cli"
 )
+
+// noteOutcome prints a day's verdict while the run continues.
+func noteOutcome(cmd *cobra.Command, d *ledger.Day) {
+	outcome := string(d.State)
+	if d.State == ledger.Open {
+		outcome += ": " + cli.Sanitize(d.WhyOpen())
+	}
+	if d.State == ledger.Open && d.HasMisuse() {
+		outcome += "; `signet audit days --max-days 0` lists the findings"
+	}
+	cmd.PrintErrf("finished %s, which is %s\n", d.Date(), outcome)
+}
 
 // show prints the open days and counts the others. The JSON form always has every day.
 func (o *daysOptions) show(cmd *cobra.Command, days []*ledger.Day) error {
@@ -25,7 +36,7 @@ func (o *daysOptions) show(cmd *cobra.Command, days []*ledger.Day) error {
 		for _, d := range days {
 			count[d.State]++
 			if d.State == ledger.Open {
-				writeOpenDay(t, d)
+				o.writeOpenDay(t, d)
 			} else if o.all {
 				writeClosedDay(t, d)
 			}
@@ -38,46 +49,36 @@ func (o *daysOptions) show(cmd *cobra.Command, days []*ledger.Day) error {
 
 func writeClosedDay(t cli.Table, d *ledger.Day) {
 	var details []string
-	for _, a := range d.Acceptances {
+	for _, a := range d.Approvals() {
 		details = append(details, fmt.Sprintf("by %s (%s)", a.By, a.Reason))
 	}
-	slices.Sort(details)
-	details = append(slices.Compact(details), cli.Plural(d.Signatures, "signature"))
+	details = append(details, cli.Plural(d.Signatures, "signature"))
 	if d.Caveat != "" {
 		details = append(details, d.Caveat)
 	}
 	t.Row(fmt.Sprintf("%s %s: %s", d.Date(), d.State, strings.Join(details, ", ")))
 }
 
-func writeOpenDay(t cli.Table, d *ledger.Day) {
-	t.Row(d.Date() + " open: " + whyOpen(d))
+func (o *daysOptions) writeOpenDay(t cli.Table, d *ledger.Day) {
+	t.Row(d.Date() + " open: " + d.WhyOpen())
 	writeDayFindings(t, d.Findings)
-	if len(d.Earlier) > 0 && (len(d.Findings) > 0 || d.Error != "") {
+	if len(d.Earlier) > 0 && len(d.Findings) > 0 {
 		t.Row("  An earlier run also found:")
 	}
 	writeDayFindings(t, d.Earlier)
+	for _, note := range d.Notes {
+		t.Row("  note: " + note)
+	}
 	if len(d.Findings) > 0 {
 		t.Row(fmt.Sprintf("  For details and advice: signet audit reconcile --all --since %s --until %s",
 			d.From.Format(time.RFC3339), d.End().Format(time.DateOnly)))
 	}
-	if d.ID != "" {
+	if d.ID != "" && d.Error == "" { // only an attempt that finishes can close the day
+		file := cmp.Or(o.accept, o.defaults.Accept, "a file that you name in auditor.accept")
 		t.Row("  To accept the whole day, use the ID " + d.ID)
+		t.Row(`  To accept an ID, add "ID, REASON" below a line "# accepted by NAME" in ` + file)
 	}
 	t.Row()
-}
-
-func whyOpen(d *ledger.Day) string {
-	switch {
-	case d.Error != "":
-		return d.Error
-	case d.Verdict == reconcile.Found:
-		return "possible misuse"
-	case d.Verdict == reconcile.Inconclusive:
-		return "inconclusive"
-	case len(d.Earlier) > 0:
-		return "clean now, but an earlier run found:"
-	}
-	return "waiting for a run"
 }
 
 func writeDayFindings(t cli.Table, findings []ledger.Finding) {
@@ -92,9 +93,9 @@ func writeDayFindings(t cli.Table, findings []ledger.Finding) {
 		if f.ID != "" {
 			text += ", ID " + f.ID
 		}
-		if f.More > 0 {
-			text += fmt.Sprintf(", and %d more", f.More)
-		}
 		t.Row(text + ": " + f.Description)
+		if f.More > 0 {
+			t.Row(fmt.Sprintf("    and %d more of this kind and sender", f.More))
+		}
 	}
 }

@@ -1,0 +1,135 @@
+package archive_test
+
+import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"signet/admin/auditor/archive"
+	"signet/admin/auditor/logscan"
+	"signet/testutil"
+	_ "signet/testutil/testenv"
+)
+
+const oneDay = 24 * time.Hour
+
+func january(day int) time.Time { return time.Date(2026, 1, day, 0, 0, 0, 0, time.UTC) }
+
+func create(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	testutil.WriteFile(t, path, text)
+}
+
+func TestSelect(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, day := range []int{-1, 0, 1, 2, 3, 4, 5, 7} {
+		create(t, january(day).Format("2006/01/02/vault.log"), "")
+	}
+	west := time.FixedZone("", -8*3600)
+	for name, c := range map[string]struct {
+		from, to time.Time
+		days     string
+		empty    []int
+	}{
+		"one day":            {january(1), january(2), "2025-12-31 to 2026-01-04", nil},
+		"another time zone":  {january(1).In(west), january(2).In(west), "2025-12-31 to 2026-01-04", nil},
+		"ends at a lost day": {january(5), january(6), "2026-01-04 to 2026-01-05, 2026-01-07", []int{6}},
+		"ends in the future": {january(7), january(9999), "2026-01-07", []int{8}},
+		"before the log":     {january(-2), january(-1), "2025-12-30 to 2026-01-01", []int{29}},
+		"unbounded":          {time.Time{}, time.Time{}, "2025-12-30 to 2026-01-05, 2026-01-07", []int{6, 8}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, err := archive.Pattern("%Y/%m/%d/vault.*").Select(logscan.Span{From: c.from, To: c.to}, oneDay, 3*oneDay, january(8).Add(time.Hour))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if s.Days() != c.days || !slices.EqualFunc(s.Empty, c.empty, func(at time.Time, day int) bool { return at.Day() == day }) {
+				t.Errorf("got %s without %v, want %s without %v", s.Days(), s.Empty, c.days, c.empty)
+			}
+		})
+	}
+}
+
+func TestDaySkipsOnlyCompressedCopies(t *testing.T) {
+	t.Chdir(t.TempDir())
+	compress := func(text string) string {
+		var out bytes.Buffer
+		w := gzip.NewWriter(&out)
+		_, _ = w.Write([]byte(text))
+		_ = w.Close()
+		return out.String()
+	}
+	const lines = "first line\nsecond line\n"
+	for name, c := range map[string]struct {
+		compressed string
+		files      int
+	}{
+		"just created": {"", 1},
+		"half written": {compress(lines)[:20], 1},
+		"complete":     {compress(lines), 1},
+		"other lines":  {compress("other line\n"), 2},
+		"more lines":   {compress(lines + "third line\n"), 2},
+		"not gzip":     {"some other content\n", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			create(t, "20260101.log", lines)
+			create(t, "20260101.log.gz", c.compressed)
+			if files, err := archive.Pattern("%Y%m%d.*").Day(january(1)); err != nil || len(files) != c.files || files[0] != "20260101.log" {
+				t.Errorf("got %q and %v, want %d files", files, err, c.files)
+			}
+		})
+	}
+}
+
+func TestDayNeverSkipsUnreadableDirectory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, dir := range []string{"node1/20260101", "node2/20260101", "node1/20260102", "lost+found"} {
+		create(t, dir+"/vault.log", "")
+	}
+	for _, dir := range []string{"node2/20260101", "lost+found"} {
+		if err := os.Chmod(dir, 0); err != nil {
+			t.Fatal(err)
+		}
+		defer os.Chmod(dir, 0o700) //nolint:errcheck // removing the directory reports it
+	}
+	const pattern archive.Pattern = "*/%Y%m%d/vault.*"
+	if files, err := pattern.Day(january(1)); !errors.Is(err, os.ErrPermission) && len(files) != 2 { // root reads both
+		t.Errorf("got %q and %v, want both files or an error", files, err)
+	}
+	if files, err := pattern.Day(january(2)); err != nil || len(files) != 1 {
+		t.Errorf("got %q and %v, want one file", files, err)
+	}
+}
+
+func TestRetryOnlyForMovedFiles(t *testing.T) {
+	present := testutil.TempFile(t, "log", "")
+	for name, c := range map[string]struct {
+		selected string
+		err      error
+		pauses   int
+	}{
+		"moved every time":        {present + ".old", os.ErrNotExist, 10},
+		"moved after opening":     {present + ".old", nil, 0},
+		"another error":           {present + ".old", os.ErrPermission, 0},
+		"another file is missing": {present, os.ErrNotExist, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				pauses := 0
+				err := archive.Retry(t.Context(), func() ([]string, error) { return []string{c.selected}, c.err }, func(time.Duration) { pauses++ })
+				if !errors.Is(err, c.err) || pauses != c.pauses {
+					t.Errorf("got %v after %d pauses, want %v after %d", err, pauses, c.err, c.pauses)
+				}
+			})
+		})
+	}
+}

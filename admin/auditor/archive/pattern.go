@@ -1,0 +1,99 @@
+// Package archive finds the files of a log that is stored by day, while a script may be moving
+// and compressing them.
+package archive
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/klauspost/compress/gzip"
+)
+
+// A Pattern is a glob pattern for the files of one day, with %Y, %m and %d for the date in UTC.
+type Pattern string
+
+// Glob returns the glob pattern for the day that contains at.
+func (p Pattern) Glob(at time.Time) string {
+	at = at.UTC()
+	return p.fill(at.Format("2006"), at.Format("01"), at.Format("02"))
+}
+
+func (p Pattern) fill(year, month, day string) string {
+	return strings.NewReplacer("%Y", year, "%m", month, "%d", day).Replace(string(p))
+}
+
+// Day returns the files of the day that contains at.
+func (p Pattern) Day(at time.Time) ([]string, error) {
+	if err := p.checkDirectories(at); err != nil {
+		return nil, err
+	}
+	files, err := globSettled(p.Glob(at))
+	return slices.DeleteFunc(slices.Clone(files), func(file string) bool {
+		original, compressed := strings.CutSuffix(file, ".gz")
+		return compressed && slices.Contains(files, original) && isCopy(file, original)
+	}), err
+}
+
+// checkDirectories returns an error if a directory of the day cannot be read. [filepath.Glob]
+// would skip it, and with it perhaps a whole Vault node. Directories without a date are not
+// checked, because a wildcard also matches unrelated ones, such as lost+found.
+func (p Pattern) checkDirectories(at time.Time) error {
+	for dir := filepath.Dir(string(p)); Pattern(dir).Glob(at) != dir; dir = filepath.Dir(dir) {
+		matches, _ := filepath.Glob(Pattern(dir).Glob(at)) // globSettled reports a bad pattern
+		for _, match := range matches {
+			f, err := os.Open(match + "/.") // fails in another way for a file
+			if errors.Is(err, os.ErrPermission) {
+				return err
+			}
+			if err == nil {
+				_ = f.Close() // read-only
+			}
+		}
+	}
+	return nil
+}
+
+// globSettled lists files until two listings agree, because one can miss a directory that moves.
+func globSettled(pattern string) (files []string, err error) {
+	for try := range 5 {
+		previous := files
+		files, err = filepath.Glob(pattern)
+		if err != nil || (try > 0 && slices.Equal(files, previous)) {
+			break
+		}
+	}
+	return files, err
+}
+
+// isCopy reports whether a compressed file holds nothing but the start of the original, as while
+// gzip is writing it. The names alone do not show that, because a late line creates the original
+// again.
+func isCopy(compressed, original string) bool {
+	plain, err := os.Open(original) //nolint:gosec // G304: the configuration names the files
+	if err != nil {
+		return true // reading the original fails too
+	}
+	defer plain.Close()           //nolint:errcheck // read-only
+	f, err := os.Open(compressed) //nolint:gosec // G304: as above
+	if err != nil {
+		return errors.Is(err, os.ErrPermission) // gzip keeps its output private until it has finished
+	}
+	defer f.Close() //nolint:errcheck // read-only
+
+	got, want := make([]byte, 64<<10), make([]byte, 64<<10)
+	unpacked, err := gzip.NewReader(f)
+	for err == nil {
+		var n int
+		n, err = unpacked.Read(got)
+		if m, _ := io.ReadFull(plain, want[:n]); !bytes.Equal(got[:n], want[:m]) {
+			return false
+		}
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}

@@ -1,0 +1,155 @@
+package ledger
+
+import (
+	"crypto/rand"
+	"maps"
+	"slices"
+	"time"
+
+	"signet/admin/auditor/reconcile"
+	"signet/internal/grouped"
+)
+
+// A history is a day together with the keys of its current and earlier findings, including those
+// that it only counts. They are what the day's ID accepts.
+//
+// The keys can take megabytes, so a run holds only the histories that it is changing.
+type history struct {
+	*Day
+
+	shown map[key]bool
+}
+
+// update records the result of the day's own reconciliation, and closes the day if it can.
+func (h *history) update(result *reconcile.Result, accepted map[string]reconcile.Acceptance) {
+	s := &result.Summary
+	clean := s.Verdict == reconcile.Clean
+	known := len(h.shown)
+	for i := range result.Accepted {
+		h.accept(result.Accepted[i].RequestID, accepted)
+	}
+	current, listed := map[key]bool{}, listing{}
+	for f := range split(findingsOf(result)) {
+		if !current[f.key()] {
+			current[f.key()] = true
+			listed.add(f)
+			delete(h.Acceptances, f.ID) // the acceptance was withdrawn
+		}
+	}
+	maps.Copy(h.shown, current)
+	// Further signatures can extend a finding without changing its key. A clean result shows
+	// nothing new, so the ID that was printed before it stays valid.
+	if len(h.shown) > known || (!clean && s.Signatures != h.Signatures) {
+		h.replaceID()
+	}
+
+	h.Earlier = h.carryOver(current, accepted)
+	h.Findings = listed.findings
+	h.Error, h.Checked = "", h.Tried
+	h.Verdict, h.Caveat, h.Signatures = s.Verdict, s.Caveat, s.Signatures
+	h.Rules = result.Rules
+
+	resolved := clean && len(h.Earlier) == 0
+	switch {
+	case resolved && len(h.Acceptances) == 0:
+		h.State, h.Notes = Clean, nil
+	case resolved, h.accept(h.ID, accepted):
+		h.State, h.Notes = Accepted, nil
+	default:
+		h.Notes = s.Notes
+	}
+}
+
+// carryOver returns the misuse that is neither among the current findings nor accepted. It forgets
+// the other findings that are gone, so that they are new if they return.
+func (h *history) carryOver(current map[key]bool, accepted map[string]reconcile.Acceptance) (findings []Finding) {
+	left := map[key]bool{}
+	for k := range h.shown {
+		switch {
+		case current[k] || k.kind == rechecked:
+		case k.kind.IndicatesMisuse() && !h.accept(k.id, accepted):
+			left[k] = true
+		default:
+			delete(h.shown, k)
+		}
+	}
+	for _, f := range slices.Concat(h.Earlier, h.Findings) {
+		if left[f.key()] {
+			delete(left, f.key())
+			f.More = 0
+			findings = append(findings, f)
+		}
+	}
+	unlisted := map[reconcile.Kind]int{}
+	for k := range left {
+		unlisted[k.kind]++
+	}
+	for _, kind := range slices.Sorted(maps.Keys(unlisted)) {
+		findings = append(findings, Finding{
+			Kind:        kind,
+			Description: grouped.Plural(unlisted[kind], "more finding", "more findings") + " that the day's result file lists under \"shown\"",
+		})
+	}
+	return findings
+}
+
+// accept reports whether id is accepted. If so, it copies the acceptance to the day.
+func (h *history) accept(id string, accepted map[string]reconcile.Acceptance) bool {
+	if a, ok := accepted[id]; ok {
+		if h.Acceptances == nil {
+			h.Acceptances = map[string]Acceptance{}
+		}
+		h.Acceptances[id] = Acceptance(a)
+	}
+	_, ok := h.Acceptances[id]
+	return ok
+}
+
+func (h *history) replaceID() {
+	delete(h.Acceptances, h.ID)
+	h.ID = "day:" + h.Date() + ":" + rand.Text()[:8]
+}
+
+// misuseIn returns the misuse in d that another day's reconciliation saw. A line that arrived
+// late can be among that day's own findings.
+func misuseIn(d *Day, result *reconcile.Result) []*reconcile.Finding {
+	return slices.DeleteFunc(append(findingsOf(result), result.Summary.OutOfPeriod...), func(f *reconcile.Finding) bool {
+		return !f.Kind.IndicatesMisuse() || f.Time.Before(d.From) || !f.Time.Before(d.End())
+	})
+}
+
+// edge is the time after midnight in which a record's request may be in the files of the day
+// before, because of clock skew.
+const edge = 10 * time.Minute
+
+// rechecked replaces the kind in the key of a finding at the edge, so that the finding reopens the
+// day only once.
+const rechecked reconcile.Kind = "rechecked"
+
+// reopen records misuse that the next day's reconciliation saw. If any of it is new, reopen opens
+// the day, moves it to the front of the queue, and returns true.
+func (h *history) reopen(misuse []*reconcile.Finding) bool {
+	known := len(h.shown)
+	var listed listing
+	for f := range split(misuse) {
+		if _, accepted := h.Acceptances[f.ID]; accepted || h.shown[f.key()] {
+			continue
+		}
+		if f.Kind == reconcile.UnsignedRecord && f.Time.Sub(h.From) < edge {
+			// That run did not read the day before, so leave the verdict to this day's own.
+			f.Kind = rechecked
+		} else {
+			listed.add(f)
+		}
+		h.shown[f.key()] = true
+	}
+	if len(h.shown) == known {
+		return false
+	}
+	if len(listed.findings) > 0 {
+		h.Earlier = append(h.Earlier, listed.findings...)
+		h.replaceID()
+	}
+	h.State, h.Tried = Open, time.Time{}
+	return true
+}

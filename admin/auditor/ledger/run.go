@@ -1,0 +1,108 @@
+package ledger
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"signet/admin/auditor/reconcile"
+)
+
+// A Run reconciles open days and saves their results. Its caller must hold the [Lock].
+type Run struct {
+	Dir     string
+	MaxDays int
+	// Accepted is the [reconcile.Config.Accepted] that Reconcile uses. Each entry must have a name
+	// and a reason; see [reconcile.AcceptList.RequireNames].
+	Accepted map[string]reconcile.Acceptance
+	// Reconcile evaluates a day. An error leaves the day open, and cannot be accepted.
+	Reconcile func(*Day) (*reconcile.Result, error)
+	// Finished is called with each day's outcome before the next day starts, because the other days
+	// may take hours, or get the process killed.
+	Finished func(*Day)
+	Now      func() time.Time
+}
+
+// Do updates days, which [Load] returned. If it cannot save a result, it continues and then returns
+// the error, so that a full disk does not hide findings.
+func (r *Run) Do(ctx context.Context, days []*Day) (err error) {
+	if len(days) == 0 || r.MaxDays == 0 {
+		return nil
+	}
+	// The oldest file marks the start, so that a later `since` cannot drop days that are waiting.
+	if first := days[0]; first.State == Open && first.Tried.IsZero() {
+		if h := recall(r.Dir, first); h != nil {
+			err = h.save(r.Dir)
+		}
+	}
+	attempted := map[*Day]bool{}
+	for range r.MaxDays {
+		i := nextDue(days, attempted)
+		if i < 0 || ctx.Err() != nil {
+			break
+		}
+		attempted[days[i]] = true
+		err = errors.Join(err, r.attempt(days, i))
+		r.Finished(days[i])
+	}
+	return err
+}
+
+// nextDue returns the index of the open day to reconcile next, or -1. The newest day comes first,
+// and then those that were reopened or never tried. The others take turns, so that none can block
+// the rest.
+func nextDue(days []*Day, attempted map[*Day]bool) int {
+	next := -1
+	for i, d := range slices.Backward(days) {
+		switch {
+		case d.State != Open || d.unreadable || (attempted[d] && !d.Tried.IsZero()):
+		case i == len(days)-1:
+			return i
+		case next < 0 || d.Tried.Before(days[next].Tried):
+			next = i
+		}
+	}
+	return next
+}
+
+// attempt reconciles days[i]. It returns an error only if it cannot save the outcome.
+func (r *Run) attempt(days []*Day, i int) error {
+	h := recall(r.Dir, days[i])
+	if h == nil {
+		return nil
+	}
+	// Save first, so that a day that gets the process killed goes to the back of the queue.
+	h.Tried, h.Error = r.Now().UTC(), "the last attempt has not finished"
+	_ = h.save(r.Dir) // the second call reports a lasting error
+
+	result, err := r.Reconcile(h.Day)
+	if err == nil {
+		h.update(result, r.Accepted)
+	}
+	// A closed day is not read again, so it may close only once the previous day has what it saw.
+	if err == nil && i > 0 {
+		err = r.passBack(days[i-1], result)
+	}
+	if err != nil {
+		h.State, h.Error = Open, err.Error()
+	}
+	return h.save(r.Dir)
+}
+
+// passBack saves the misuse in d that the next day's result shows.
+func (r *Run) passBack(d *Day, result *reconcile.Result) error {
+	misuse := misuseIn(d, result)
+	if len(misuse) == 0 {
+		return nil
+	}
+	h := recall(r.Dir, d)
+	if h == nil {
+		return fmt.Errorf("the logs show possible misuse on %s, whose result must be restored or deleted first", d.Date())
+	}
+	if !h.reopen(misuse) {
+		return nil
+	}
+	return h.save(r.Dir)
+}

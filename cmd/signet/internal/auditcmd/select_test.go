@@ -1,0 +1,127 @@
+package auditcmd
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"signet/cmd/signet/internal/clitest"
+)
+
+const (
+	march2To4   = " --since 2026-03-02 --until 2026-03-05"
+	checkReport = "report --reconcile --format json"
+)
+
+// at runs do with a fake clock.
+func (c *collector) at(now time.Time, do func()) {
+	outer := c.t
+	defer func() { c.t = outer }()
+	synctest.Test(outer, func(t *testing.T) {
+		c.t = t
+		time.Sleep(time.Until(now)) // advances the fake clock
+		do()
+	})
+}
+
+func TestCommandsSelectTheirDays(t *testing.T) {
+	c := newCollector(t, 24)
+	c.deliver(march(25, 3))
+	reading := func(log, first, last string) string {
+		return "auditor." + log + ": reading 2026-03-" + first + " to 2026-03-" + last + "\n"
+	}
+	c.at(march(25, 3), func() {
+		for line, want := range map[string]string{
+			"reconcile": reading("vault_log", "23", "25") + reading("records", "17", "25") + "no findings from 2026-03-24 00:00:00 to 2026-03-25 00:00:00",
+			checkReport + " --since 2026-03-12 --until 2026-03-21": reading("vault_log", "11", "23") + reading("records", "03", "23"),
+			"reconcile --since 2026-03-15":                         reading("records", "04", "25"),
+			"tokens --since 2026-03-12 --until 2026-03-13":         reading("records", "11", "15") + "3 tokens",
+			"tokens --jti jti-1":                                   reading("records", "01", "25") + "1 signing attempt",
+		} {
+			clitest.WantContains(t, c.audit(clitest.ExitOK, line), want)
+		}
+	})
+}
+
+func TestFlagsReplaceAuditorSettings(t *testing.T) {
+	c := newCollector(t, 4)
+	id, _ := c.forge(march(3, 5))
+	c.accept("Ann", id, "a drill")
+	c.deliver(march(5, 3))
+	c.audit(clitest.ExitOK, "reconcile"+march2To4)
+	c.audit(clitest.ExitFound, "reconcile --accept "+os.DevNull+march2To4)
+
+	c.configure("vault_log: logs", "vault_log: nowhere")
+	c.audit(clitest.ExitOK, "tokens"+march2To4)
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "reconcile"+march2To4), "auditor.vault_log matches no file", "nowhere/*/20260302/vault.*")
+	c.configure("records: logs", "records: nowhere")
+	c.audit(clitest.ExitOK, "reconcile --vault-log logs/*/*/vault.* --records logs/*/*/signet.*"+march2To4)
+}
+
+func TestDayWithoutFilesIsNeverClean(t *testing.T) {
+	c := newCollector(t, 4)
+	c.byArrival = true
+	c.delay("", march(3, 0), march(4, 0), march(4, 0)) // no chain is broken
+	c.deliver(march(5, 3))
+	for _, line := range []string{"reconcile" + march2To4, checkReport + march2To4, "tokens" + march2To4, "days --max-days 1 --until 2026-03-04"} {
+		clitest.WantContains(t, c.audit(clitest.ExitFailed, line), "files are missing for 2026-03-03;")
+	}
+}
+
+func TestMonthOfInstallationSaysWhatToType(t *testing.T) {
+	c := newCollector(t, 4)
+	c.deliver(march(5, 3))
+	out := c.audit(clitest.ExitFailed, "report --reconcile --out report.html --since 2026-02-20 --until 2026-03-05")
+	wantAbsent(t, out, "files are missing")
+	advice := regexp.MustCompile(`installed only then, use (--since \S+ --until \S+)`).FindStringSubmatch(out)
+	if advice == nil {
+		t.Fatalf("no advice in:\n%s", out)
+	}
+	c.audit(clitest.ExitOK, checkReport+" "+advice[1])
+}
+
+func TestFilesAreSelectedAgainAfterArchiving(t *testing.T) {
+	c := newCollector(t, 4)
+	moveFiles := func(string) { c.must(os.Rename("logs/recent", "logs/archive")) }
+	c.at(march(5, 3), func() {
+		for line, result := range map[string]string{
+			"reconcile":                 "no findings",
+			checkReport + march2To4:     `"sources"`,
+			"tokens -o csv" + march2To4: "time,jti",
+			"days --until 2026-03-02":   "1 clean",
+		} {
+			c.deliver(time.Now())
+			out := c.interrupt(clitest.ExitOK, line, "auditor.records: reading", moveFiles)
+			if !strings.Contains(out, "starting again") || strings.Count(out, result) != 1 {
+				t.Errorf("%s: want a second attempt and one result, got:\n%s", line, out)
+			}
+		}
+	})
+}
+
+func TestConsumedInputIsNotReadAgain(t *testing.T) {
+	s, reads := auditSources{records: []string{"-"}, selected: []string{"moved"}}, 0
+	err := s.retryIfArchived(nil, func() error {
+		reads++
+		return os.ErrNotExist
+	})
+	if err == nil || reads != 1 {
+		t.Errorf("got %v after %d reads", err, reads)
+	}
+}
+
+func TestNightlyReconcileNamesAuditDays(t *testing.T) {
+	c := newCollector(t, 4)
+	c.deliver(march(5, 3))
+	c.at(march(5, 3), func() {
+		const nightly, hint = "reconcile --since yesterday --until today", "signet audit days"
+		_, stderr := signet.Run(c.t, clitest.ExitOK, strings.Fields("audit "+nightly)...)
+		clitest.WantContains(t, stderr, hint)
+		wantAbsent(t, c.audit(clitest.ExitOK, "reconcile"+march2To4), hint)
+		c.configure("since:", "# since:")
+		wantAbsent(t, c.audit(clitest.ExitOK, nightly), hint)
+	})
+}
