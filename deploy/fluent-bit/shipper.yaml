@@ -6,10 +6,10 @@ data:
   fluent-bit.yaml: |
     service:
       storage.path: /state/queue
-      # Each flush makes a chunk, which holds a file descriptor shortly before each retry, and is deleted
-      # if none is free. These three settings keep a long outage within the usual limit of 1,024.
+      # Each flush makes a chunk for each pod, and a chunk holds a file descriptor in the last 10 seconds
+      # before each retry. These three settings keep a long outage within the usual limit of 1,024.
       flush: 10
-      scheduler.base: 10
+      scheduler.base: 10 # with a shorter wait, a chunk is deleted if no descriptor is free
       scheduler.cap: 600
       multiline_buffer_limit: 8M # the default cuts lines at 2 MB
     pipeline:
