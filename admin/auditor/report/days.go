@@ -1,0 +1,62 @@
+package report
+
+import (
+	"signet/admin/auditor/ledger"
+)
+
+// Days summarizes the results that `signet audit days` has kept for the reporting period. They
+// remember findings whose lines have since been removed from the logs.
+type Days struct {
+	Clean    int `json:"clean"`
+	Accepted int `json:"accepted"`
+	Open     int `json:"open"`
+	// Misuse is the number of open days that have shown misuse.
+	Misuse int `json:"misuse"`
+	// NotClean lists the open and accepted days, oldest first.
+	NotClean []DayResult `json:"not_clean"`
+	// Error says why no result could be read.
+	Error string `json:"error,omitempty"`
+}
+
+// A DayResult is an open or accepted day.
+type DayResult struct {
+	Date  string       `json:"date"`
+	State ledger.State `json:"state"`
+	// Misuse and Reason are set only for an open day, and Acceptances for an accepted day.
+	Misuse      bool                `json:"misuse,omitempty"`
+	Reason      string              `json:"reason,omitempty"`
+	Acceptances []ledger.Acceptance `json:"acceptances,omitempty"`
+}
+
+// SetDays adds the days that overlap the reporting period. It takes the results of [ledger.Load].
+func (r *Report) SetDays(days []*ledger.Day, err error) {
+	r.Days = &Days{NotClean: []DayResult{}}
+	if err != nil {
+		r.Days.Error = err.Error()
+		return
+	}
+	for _, d := range days {
+		if d.End().After(r.From) && (r.To.IsZero() || d.From.Before(r.To)) {
+			r.Days.add(d)
+		}
+	}
+}
+
+func (s *Days) add(d *ledger.Day) {
+	day := DayResult{Date: d.Date(), State: d.State}
+	switch d.State {
+	case ledger.Clean:
+		s.Clean++
+		return
+	case ledger.Accepted:
+		s.Accepted++
+		day.Acceptances = d.Approvals()
+	case ledger.Open:
+		s.Open++
+		day.Misuse, day.Reason = d.HasMisuse(), d.WhyOpen()
+	}
+	if day.Misuse {
+		s.Misuse++
+	}
+	s.NotClean = append(s.NotClean, day)
+}

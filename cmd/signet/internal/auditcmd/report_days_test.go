@@ -1,0 +1,80 @@
+package auditcmd
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/ledger"
+	"signet/admin/auditor/reconcile"
+	"signet/admin/auditor/report"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
+)
+
+func TestReportShowsDays(t *testing.T) {
+	f := newAuditFixture(t, unhashedLog)
+	f.writeLogs()
+	day := func(n int) time.Time { return f.now.UTC().Truncate(24*time.Hour).AddDate(0, 0, n) }
+	resultFile := func(n int) string { return "results/" + day(n).Format(time.DateOnly) + ".json" }
+	run := func(code int, format string, flags ...string) string {
+		args := []string{"audit", "report", "--records=records*", "--format=" + format, "--since=" + day(-8).Format(time.RFC3339)}
+		stdout, _ := signet.Run(t, code, append(args, flags...)...)
+		return stdout
+	}
+	days := func(code int, flags ...string) *report.Days {
+		var r struct{ Days *report.Days }
+		if err := json.Unmarshal([]byte(run(code, "json", flags...)), &r); err != nil {
+			t.Fatal(err)
+		}
+		return r.Days
+	}
+	if got := days(clitest.ExitOK); got != nil {
+		t.Errorf("got %+v without auditor.results", got)
+	}
+
+	f.writeFile("signet.yaml", fmt.Sprintf("%s\nauditor: {results: results, since: %s}\n", testutil.ReadFile(t, "signet.yaml"), day(-9).Format(time.RFC3339)))
+	f.writeFile("results", "not a directory")
+	if got := days(clitest.ExitOK); got.Error == "" {
+		t.Errorf("got %+v, want an error", got)
+	}
+	if err := os.Remove("results"); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Mkdir("results", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	forged := []ledger.Finding{{Kind: reconcile.UndeclaredSignature, ID: "forged"}}
+	for n, d := range map[int]ledger.Day{
+		-9: {State: ledger.Open, Verdict: reconcile.Found, Findings: forged}, // before the period
+		-8: {State: ledger.Clean, Verdict: reconcile.Clean},
+		-7: {State: ledger.Open, Verdict: reconcile.Clean, Earlier: forged}, // its lines were removed
+		-6: {State: ledger.Accepted, Verdict: reconcile.Clean, Acceptances: map[string]ledger.Acceptance{"forged": {By: "ada", Reason: "drill"}}},
+	} {
+		d.V, d.From, d.Tried, d.Checked = ledger.Version, day(n), day(n+1), day(n+1)
+		text, err := json.Marshal(d)
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.writeFile(resultFile(n), string(text))
+	}
+	f.writeFile(resultFile(-5), "{") // and the next day has no result
+
+	got := days(clitest.ExitFailed, "--until="+day(-3).Format(time.RFC3339)) // the records begin later
+	if got.Clean != 1 || got.Accepted != 1 || got.Open != 3 || got.Misuse != 1 || len(got.NotClean) != 4 {
+		t.Errorf("got %+v, want 1 clean, 1 accepted and 3 open days, 1 of them with misuse", got)
+	}
+	clitest.WantContains(t, run(clitest.ExitOK, "html", "--out=report.html"), "Action needed: the nightly audit found possible misuse on 1 day")
+	clitest.WantContains(t, string(testutil.ReadFile(t, "report.html")), "Accepted by: ada", resultFile(-5))
+	if csv := run(clitest.ExitOK, "csv"); strings.Contains(csv, "drill") {
+		t.Errorf("the CSV has the days:\n%s", csv)
+	}
+
+	run(clitest.ExitUsage, "json", "--out="+resultFile(-7))
+	if entries, err := os.ReadDir("results"); err != nil || len(entries) != 5 {
+		t.Errorf("got the results %v (error %v), want the 5 that the test wrote", entries, err)
+	}
+}
