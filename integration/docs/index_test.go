@@ -3,7 +3,10 @@ package docs_test
 import (
 	"io/fs"
 	"slices"
+	"strings"
 	"testing"
+
+	"signet/testutil/doctest"
 )
 
 // TestIndex checks that docs/README.md links to every page of the manual.
@@ -23,6 +26,34 @@ func TestIndex(t *testing.T) {
 			if page != index && !slices.Contains(targets, page+"#") {
 				t.Errorf("%s does not link to %s", index, page)
 			}
+		}
+	}
+}
+
+// TestGuidesLeadToProduction follows the first page of each step in the index, which is the way
+// for Vault's owner on hosts. Each page must end with a link to the next, and TLS must be set
+// up before a host copies the configuration or a service receives a secret.
+func TestGuidesLeadToProduction(t *testing.T) {
+	t.Parallel()
+	index := doctest.Read(t, "docs/README.md").Section(t, "From nothing to production")
+	var previous doctest.Page
+	var all strings.Builder
+	for line := range strings.Lines(index.Text) {
+		match := link.FindStringSubmatch(line)
+		if match == nil {
+			continue
+		}
+		paragraphs := strings.Split(strings.TrimSpace(previous.Text), "\n\n")
+		if previous.Name != "" && !strings.Contains(paragraphs[len(paragraphs)-1], match[0]) {
+			t.Errorf("%s does not end with a link to %s", previous.Name, match[1])
+		}
+		previous = doctest.Read(t, "docs/"+match[1])
+		all.WriteString(previous.Text)
+	}
+	before, after, _ := strings.Cut(all.String(), "ssl_certificate")
+	for _, command := range []string{"--for replica", "signet client add"} {
+		if strings.Contains(before, command) || !strings.Contains(after, command) {
+			t.Errorf("the guides must show %q after the TLS setup, and not before", command)
 		}
 	}
 }

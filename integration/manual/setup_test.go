@@ -12,7 +12,7 @@ import (
 	"signet/testutil/doctest"
 )
 
-const vaultPage = "docs/vault.md"
+const vaultReference = "docs/vault-reference.md"
 
 // A freshInstall holds an empty directory and new Vault and Redis servers, ready for a test
 // to run signet init.
@@ -70,7 +70,7 @@ func withFreeOpsPort(t *testing.T, config string) string {
 }
 
 // TestDocumentedSetup deploys Signet as the README describes. It then uses the commands in
-// docs/vault.md to rotate the SecretID and move the transit mount.
+// docs/vault-reference.md to rotate the SecretID and move the transit mount.
 func TestDocumentedSetup(t *testing.T) {
 	t.Parallel()
 	f := newFreshInstall(t)
@@ -85,10 +85,10 @@ func TestDocumentedSetup(t *testing.T) {
 	replica := f.user.start(t, serve)
 	kid := harness.KID(t, awaitToken(t, f.signet, app))
 
-	f.wantNewSecretID(t, operator, ".", doctest.Read(t, vaultPage).BlockWith(t, "secret-id new\n"))
+	f.wantNewSecretID(t, operator, ".", doctest.Read(t, vaultReference).BlockWith(t, "secret-id new\n"))
 
 	testutil.WriteIn(t, f.user.dir, "signet.yaml", doctest.Replace(t, "signet.yaml", config, "\nvault:\n", "\nvault:\n  transit_mount: signing\n"))
-	f.admin.run(t, doctest.Read(t, "docs/vault-reference.md").BlockWith(t, "vault secrets move"))
+	f.admin.run(t, doctest.Read(t, vaultReference).BlockWith(t, "vault secrets move"))
 	replica.Kill() // Stop would wait for listen.drain
 	f.user.start(t, serve)
 	if got := harness.KID(t, awaitToken(t, f.signet, app)); got != kid {
