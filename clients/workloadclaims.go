@@ -2,17 +2,17 @@ package clients
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"signet/internal/finding"
 	"signet/internal/strictjson"
 	"signet/internal/strictyaml"
 )
+
+const workloadClaimsKey = "workload_claims"
 
 // maxWorkloadClaimsSize limits the names and values that are copied from one token. It is below
 // [MaxClaimsSize] because a replica caches them for thousands of tokens.
@@ -24,6 +24,8 @@ type CopiedClaim struct {
 	Name string   // in Signet's token
 }
 
+func (w CopiedClaim) source() claim { return claim{name: strings.Join(w.Path, pathSeparator)} }
+
 // CopyClaims returns the claims that the client's own tokens get from a workload's verified
 // token. It returns all of them or an error, because an API could take a token that names no
 // repository for one that covers every repository.
@@ -31,31 +33,41 @@ func (c *Client) CopyClaims(token []strictjson.Member) (copied map[string]json.R
 	if len(c.WorkloadClaims) == 0 {
 		return copied, nil
 	}
-	values := map[string]json.RawMessage{}
+	members := map[string]strictjson.Member{}
 	for m := range allMembers(token) {
-		if text := ""; m.Decode(&text) && text != "" {
-			values[m.Name] = m.Value
-		}
+		members[m.Name] = m
 	}
 	copied = map[string]json.RawMessage{}
 	for _, w := range c.WorkloadClaims {
-		source := claim{name: strings.Join(w.Path, pathSeparator)}
-		if values[source.name] == nil {
-			return nil, fmt.Errorf("the claim %s is missing, empty or not a string", source.path())
+		source := w.source()
+		m, found := members[source.name]
+		var text string
+		switch {
+		case !found:
+			return nil, fmt.Errorf("claim %q is missing", source.path())
+		case !m.Decode(&text):
+			return nil, fmt.Errorf("claim %q is not a string", source.path())
+		case text == "":
+			return nil, fmt.Errorf("claim %q is empty", source.path())
 		}
-		copied[w.Name] = bytes.Clone(values[source.name]) // the cache must not retain the token
+		copied[w.Name] = bytes.Clone(m.Value) // the cache must not retain the token
 	}
-	if limit := min(maxWorkloadClaimsSize, MaxClaimsSize-claimsSize(c.OwnClaims)); claimsSize(copied) > limit {
-		return nil, fmt.Errorf("the claims exceed %d bytes", limit)
+	size := claimsSize(copied)
+	if size > maxWorkloadClaimsSize {
+		return nil, fmt.Errorf("got %d bytes, want at most %d", size, maxWorkloadClaimsSize)
+	}
+	if total := size + claimsSize(c.OwnClaims); total > MaxClaimsSize {
+		return nil, fmt.Errorf("got %d bytes together with own_claims, want at most %d", total, MaxClaimsSize)
 	}
 	return copied, nil
 }
 
 func (p *parser) workloadClaims(m *strictyaml.Map) (all []CopiedClaim) {
-	m.RejectNull("workload_claims")
-	m.Map("workload_claims").NestedStrings(func(path []string, name string) {
+	m.RejectNull(workloadClaimsKey)
+	m.Map(workloadClaimsKey).NestedStrings(func(path []string, name string) {
 		if problem, _ := checkClaim(name); problem != "" {
-			m.Reject("workload_claims", strictyaml.Quote(name)+" "+problem, "follow each of the workload's claims with a custom name, as in `{sub: workload, repository: repository}`")
+			m.Reject(workloadClaimsKey, strictyaml.Quote(name)+" "+problem,
+				"follow each of the workload's claims with a custom name, as in `{sub: workload, repository: repository}`")
 		}
 		all = append(all, CopiedClaim{Path: path, Name: name})
 	})
@@ -63,72 +75,39 @@ func (p *parser) workloadClaims(m *strictyaml.Map) (all []CopiedClaim) {
 }
 
 // checkWorkloadClaims ensures that each of the client's own tokens has the copied claims, and
-// that in all of its tokens, their values come from one issuer. It ignores the case of names, as
-// some JSON decoders do.
+// that in all of its tokens, their values come from one issuer.
 func (p *parser) checkWorkloadClaims(m *strictyaml.Map, c *Client) {
-	const key = "workload_claims"
 	switch {
 	case len(c.WorkloadClaims) == 0:
 		return
 	case len(c.assertions) == 0 || !c.Allows(GrantClientCredentials):
-		m.Reject(key, "applies only to the tokens that a workload obtains for itself", "set `assertions` and `grants: [client_credentials]`")
+		m.Reject(workloadClaimsKey, "applies only to the tokens that a workload obtains for itself",
+			"set `assertions` and `grants: [client_credentials]`")
 	case c.secrets.live > 0 || c.Keys != (KeySource{}) || len(c.Certificates) > 0:
-		m.Reject(key, "would be missing from the tokens of a caller with a secret, key or certificate", "create a separate client for that caller")
+		m.Reject(workloadClaimsKey, "would be missing from the tokens of a caller with a secret, key or certificate",
+			"create a separate client for that caller")
 	case slices.ContainsFunc(c.assertions, func(r tokenRule) bool { return r.name != c.assertions[0].name }):
-		m.Reject(key, "would be copied from several issuers' tokens, so an API could not tell which issuer supplied a value such as a namespace", "create a separate client for each issuer")
+		m.Reject(workloadClaimsKey, "would be copied from several issuers' tokens, so an API could not tell which issuer supplied a value",
+			"create a separate client for each issuer")
 	}
-	taken := slices.AppendSeq(slices.Clone(c.claims), maps.Keys(c.OwnClaims))
+	taken := map[string]bool{}
+	for _, name := range c.otherClaimNames() {
+		taken[foldClaimName(name)] = true
+	}
 	for _, w := range c.WorkloadClaims {
-		if slices.ContainsFunc(taken, func(name string) bool { return strings.EqualFold(name, w.Name) }) {
-			m.Reject(key, strictyaml.Quote(w.Name)+" has a second source in claims, own_claims or workload_claims", "choose another name")
+		if taken[foldClaimName(w.Name)] {
+			m.Reject(workloadClaimsKey, strictyaml.Quote(w.Name)+" has a second source in claims, own_claims or workload_claims",
+				"choose another name")
 		}
-		taken = append(taken, w.Name)
+		taken[foldClaimName(w.Name)] = true
 	}
 }
 
-// copiedClaimWarnings warns if an API that receives a copied claim can also receive it from
-// another source. This is not an error, because one team's entry must not invalidate another's.
-func (r *Registry) copiedClaimWarnings(clients map[string]*Client) map[*file][]finding.Finding {
-	type setter struct {
-		*Client
-
-		source string // empty unless the claim is copied from a workload
-	}
-	setters := map[string][]setter{}
-	for _, id := range slices.Sorted(maps.Keys(clients)) {
-		c := clients[id]
-		add := func(name, source string) {
-			setters[strings.ToLower(name)] = append(setters[strings.ToLower(name)], setter{c, source})
-		}
-		for _, name := range slices.AppendSeq(slices.Clone(c.claims), maps.Keys(c.OwnClaims)) {
-			add(name, "")
-		}
-		for _, w := range c.WorkloadClaims {
-			add(w.Name, c.sourceOf(w))
-		}
-	}
-	warnings := map[*file][]finding.Finding{}
-	for _, f := range r.files {
-		for _, id := range slices.Sorted(maps.Keys(f.validClients)) {
-			sharesAPI := func(other setter) bool {
-				return slices.ContainsFunc(other.Audiences, func(a string) bool { return HasAudience(clients[id].Audiences, a) })
-			}
-			for _, w := range clients[id].WorkloadClaims {
-				others, source := setters[strings.ToLower(w.Name)], clients[id].sourceOf(w)
-				if i := slices.IndexFunc(others, func(s setter) bool { return s.source != source && sharesAPI(s) }); i >= 0 {
-					entry := cmp.Or(f.contents.clients[id], f.validClients[id])
-					at := strictyaml.Position{Line: entry.line, Field: entry.field + ".workload_claims"}
-					warnings[f] = append(warnings[f], at.Finding(finding.Warn,
-						fmt.Sprintf("client %s may also set %s for the same API", others[i].ID, strictyaml.Quote(w.Name)),
-						"choose another name, or have the API check client_id"))
-				}
-			}
-		}
-	}
-	return warnings
+// otherClaimNames returns the names in the client's `claims` and `own_claims`.
+func (c *Client) otherClaimNames() []string {
+	return slices.AppendSeq(slices.Clone(c.claims), maps.Keys(c.OwnClaims))
 }
 
-// sourceOf identifies the issuer and the claim from which a valid client copies w.
-func (c *Client) sourceOf(w CopiedClaim) string {
-	return c.assertions[0].name + pathSeparator + strings.Join(w.Path, pathSeparator)
-}
+// foldClaimName returns the same string for names that differ only in case, which some JSON
+// decoders ignore. Lowercasing alone would miss letters such as the long s.
+func foldClaimName(name string) string { return strings.ToLower(strings.ToUpper(name)) }
