@@ -203,3 +203,18 @@ func TestVerifyCORS(t *testing.T) {
 		}
 	}
 }
+
+func TestVerifyLogsOnlyAllowedToken(t *testing.T) {
+	t.Parallel()
+	s := newTestServer(t)
+	token := signedBy(t, s.vault, nil)
+	for query, want := range map[string]any{"": "t1", "&path=/orders": "t1", "&scope=admin": nil} {
+		t.Run(query, func(t *testing.T) {
+			s.withT(t).send(verifyRequest(http.MethodGet, "?audience="+api+query, token))
+			lines := s.accessLog()
+			if line := lines[len(lines)-1]; line["allowed_token_id"] != want || line["token_id"] != nil {
+				t.Errorf("got %v, want allowed_token_id %v and no token_id", line, want)
+			}
+		})
+	}
+}
