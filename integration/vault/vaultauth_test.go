@@ -152,6 +152,8 @@ func TestVaultAuthMethods(t *testing.T) {
 	harness.Eventually(t, 20*time.Second, "the old JWT is rejected", func() bool {
 		return harness.TryToken(t, stack, kubernetesReplica).Status == http.StatusServiceUnavailable
 	})
+	// Vault gives the same response if the API server rejects Vault's own token.
+	harness.Command{}.Run(t, "vault", "check", "--config", stack.Config(0)).Want(t, 3, "token_reviewer_jwt")
 	testutil.WriteFile(t, jwtFile, secondJWT)
 	harness.Eventually(t, 20*time.Second, "the replica uses the new JWT", func() bool {
 		return harness.TryToken(t, stack, kubernetesReplica).Status == http.StatusOK
@@ -159,6 +161,9 @@ func TestVaultAuthMethods(t *testing.T) {
 	log := kubernetesReplica.Log()
 	if !strings.Contains(log, jwtFile) || !strings.Contains(log, "the role binds its service account") {
 		t.Errorf("the log does not identify the rejected JWT:\n%s", log)
+	}
+	if !strings.Contains(log, "token_reviewer_jwt") {
+		t.Errorf("the log does not name the reviewer's token as a possible cause:\n%s", log)
 	}
 	if strings.Contains(log, firstJWT) || strings.Contains(log, secondJWT) {
 		t.Error("the log contains a JWT")
