@@ -4,7 +4,8 @@ set -eu
 
 usage() {
 	cat <<'EOF'
-Usage: audit.sh days|reconcile [FLAG...]          run that command with the nightly job's flags, and more
+Usage: audit.sh days [FLAG...]                    run the nightly job now, with more flags
+       audit.sh reconcile [FLAG...]               reconcile one period, by default yesterday
        audit.sh report|trace|tokens ARGUMENT...   run another command, with only these arguments
 
 The exit code is the command's. The Job continues if you interrupt this script, and is deleted
@@ -31,7 +32,17 @@ await() {
 
 patch='' stdin=false container=/spec/template/spec/containers/0
 case ${1:-} in
-days | reconcile) patch="{\"op\": \"replace\", \"path\": \"$container/args/1\", \"value\": \"$1\"}" ;;
+days | reconcile)
+	nightly=$(kube get cronjob signet-audit-reconcile -o 'jsonpath={.spec.jobTemplate.spec.template.spec.containers[0].args[1]}')
+	if [ "$1" = days ] && [ "$nightly" != days ]; then
+		echo "audit.sh: the nightly job does not run \`signet audit days\`; set config.auditor.since in the chart's values, and upgrade" >&2
+		exit 2
+	elif [ "$1" = reconcile ] && [ "$nightly" = days ]; then
+		patch="{\"op\": \"replace\", \"path\": \"$container/args/1\", \"value\": \"reconcile\"}"
+		add $container/args/- '"--since=yesterday"'
+		add $container/args/- '"--until=today"'
+	fi
+	;;
 report | trace | tokens) add $container/args "[\"audit\", \"$1\", \"--config=/etc/signet/config/signet.yaml\"]" ;;
 -h | --help) usage && exit ;;
 *) usage >&2 && exit 2 ;;

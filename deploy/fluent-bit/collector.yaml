@@ -1,5 +1,5 @@
 # Receives both logs and writes them to the audit volume, in one directory for each day (UTC).
-# It needs Fluent Bit 5.1.1 or later. See docs/nightly-audit.md.
+# It needs Fluent Bit 5.1.1 or later. See docs/nightly-audit-kubernetes.md.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: audit-logs, namespace: signet}

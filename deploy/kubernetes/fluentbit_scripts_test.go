@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -130,6 +131,32 @@ func TestRotationHook(t *testing.T) {
 `+hook+"wait; cat held shipped.log.*Z signaled report 2>/dev/null || true")
 			if got := strings.Join(strings.Fields(strings.ReplaceAll(out, program, "vault")), " "); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestAuditScriptSelectsCommand(t *testing.T) {
+	// This kubectl prints the arguments that a patch sets, and reports a pod with exit code 3.
+	const kubectl = `kubectl() {
+	case "$*" in
+	*"get cronjob"*) echo "$nightly" ;;
+	*--patch*) cat >/dev/null; echo "$*" | grep -o 'args/.", "value": "[^"]*' | cut -d'"' -f5 ;;
+	*"create -f"*) cat ;;
+	*" get "*) echo 3 ;;
+	esac
+}
+`
+	for _, c := range []struct{ nightly, args, want string }{
+		{"reconcile", "reconcile --all", "^--all 3$"},
+		{"reconcile", "days", "set config.auditor.since .* 2$"},
+		{"days", "days --all", "^--all 3$"},
+		{"days", "reconcile --since=2d", "^reconcile --since=yesterday --until=today --since=2d 3$"},
+	} {
+		t.Run(c.nightly+"/"+c.args, func(t *testing.T) {
+			out := runBusyBox(t, "../fluent-bit", kubectl+"(nightly="+c.nightly+"; set -- "+c.args+"; . ./audit.sh); echo $?")
+			if got := strings.Join(strings.Fields(out), " "); !regexp.MustCompile(c.want).MatchString(got) {
+				t.Errorf("got output and exit code %q, want %q", got, c.want)
 			}
 		})
 	}

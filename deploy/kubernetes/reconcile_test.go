@@ -104,3 +104,47 @@ func TestReconcileName(t *testing.T) {
 		}
 	}
 }
+
+const (
+	datedLogs  = `config: {auditor: {vault_log: "/logs/%Y%m%d/vault", records: "/logs/%Y%m%d/signet", results: /results}}`
+	auditSince = "config: {auditor: {since: 2026-11-15T10:01:00Z}}"
+	noJobFlags = "reconcile: {flags: []}"
+)
+
+func TestJobCommandAndMemory(t *testing.T) {
+	const yesterday = "audit reconcile --config /etc/signet/config/signet.yaml --since yesterday --until today"
+	for name, c := range map[string]struct {
+		values      []string
+		args, limit string
+	}{
+		"only flags": {nil, yesterday + " --all", "256Mi"},
+		"login":      {[]string{kubernetesAuditor}, yesterday + " --all", "256Mi"},
+		"dated logs": {[]string{datedLogs, noJobFlags}, yesterday, "512Mi"},
+		"since":      {[]string{datedLogs, auditSince}, "audit days --config /etc/signet/config/signet.yaml --all", "512Mi"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, pod := renderJob(t, c.values...)
+			signet := pod.Containers[0]
+			if args, limit := strings.Join(signet.Args, " "), signet.Resources.Limits.Memory().String(); args != c.args || limit != c.limit {
+				t.Errorf("got %q with %s, want %q with %s", args, limit, c.args, c.limit)
+			}
+		})
+	}
+}
+
+func TestJobThatCannotRunIsRejected(t *testing.T) {
+	for name, c := range map[string]struct {
+		values []string
+		want   string
+	}{
+		"only since":  {[]string{kubernetesAuditor, auditSince, noJobFlags}, "also set vault_log, records and results"},
+		"no results":  {[]string{datedLogs, auditSince, "config: {auditor: {results: ''}}"}, "also set vault_log, records and results"},
+		"--vault-log": {[]string{datedLogs, auditSince, "reconcile: {flags: [--vault-log=a]}"}, "remove --vault-log=a from"},
+		"--records":   {[]string{datedLogs, auditSince, "reconcile: {flags: [--all, --records, a]}"}, "remove --records from"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := render(jobValues(t, c.values...))
+			wantError(t, err, c.want)
+		})
+	}
+}
