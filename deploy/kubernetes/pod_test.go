@@ -153,11 +153,17 @@ func TestSidecar(t *testing.T) {
 	if err := yaml.UnmarshalStrict([]byte(text), &pod); err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}
-	if len(pod.Spec.Containers) != 2 {
-		t.Fatalf("the pod has %d containers, want 2:\n%s", len(pod.Spec.Containers), text)
+	if len(pod.Spec.Containers) != 1 || len(pod.Spec.InitContainers) != 1 {
+		t.Fatalf("want one container and one init container:\n%s", text)
 	}
 	checkPodSecurity(t, pod.Name, &pod.ObjectMeta, &pod.Spec)
-	app, sidecar := pod.Spec.Containers[0], pod.Spec.Containers[1]
+	app, sidecar := pod.Spec.Containers[0], pod.Spec.InitContainers[0]
+	if sidecar.RestartPolicy == nil || *sidecar.RestartPolicy != core.ContainerRestartPolicyAlways {
+		t.Error("the sidecar is an ordinary init container, so the application never starts")
+	}
+	if probe := sidecar.StartupProbe; probe == nil || !slices.Contains(sidecar.Args, "--out="+probe.Exec.Command[3]) {
+		t.Errorf("got startup probe %v, want one that checks the token's file", probe)
+	}
 	if app.VolumeMounts[0].Name != sidecar.VolumeMounts[0].Name {
 		t.Error("the containers do not share the token volume")
 	}
