@@ -3,10 +3,9 @@
 package cluster
 
 import (
-	"encoding/base64"
-	"regexp"
 	"strings"
 
+	"signet/integration/harness"
 	"signet/testutil/doctest"
 )
 
@@ -69,11 +68,12 @@ func (s *site) checkProduction() {
 	s.t.Log(s.wantFailure(s.fromNotes("/signet check"), "backend-tls", "remain for you to confirm", "exit code 3"))
 }
 
+// runSidecar runs the guide's pod as a Job, whose application prints its token without waiting.
 func (s *site) runSidecar() {
 	const section = "Give a pod a token with a sidecar"
 	t := s.t
-	s.step("give a pod a token")
-	s.setValues(s.guide.Code(t, section, 2))
+	s.step("give a Job a token")
+	s.setValues(s.guide.Code(t, section, 2, "grants:", "workload_claims: {kubernetes.io: {namespace: namespace}}\n      grants:"))
 	s.run(s.upgradeCommand(""))
 	s.startWorkload("ingress", `[proxy, "`+s.serviceURL()+`"]`)
 	s.awaitRollout()
@@ -81,16 +81,25 @@ func (s *site) runSidecar() {
 	s.run(s.guide.Code(t, section, 0))
 	s.run("kubectl -n shop create configmap ca --from-file=tls.crt")
 	// The example assumes public DNS and a public certificate for the issuer.
-	s.write("pod.yaml", s.guide.Code(t, section, 1,
-		"--out=", "--ca-cert=/run/ca/tls.crt, --out=",
+	pod := s.guide.Code(t, section, 1,
+		"--issuer=", "--ca-cert=/run/ca/tls.crt, --issuer=",
 		"{name: identity, mountPath:", "{name: ca, mountPath: /run/ca}, {name: identity, mountPath:",
 		"  volumes:\n", `  hostAliases: [{ip: "`+s.serviceIP("servers", "ingress")+`", hostnames: [tokens.example.com]}]`+
-			"\n  volumes:\n    - {name: ca, configMap: {name: ca}}\n"))
-	s.run("kubectl create -f pod.yaml")
-	token := s.await("kubectl -n shop exec orders -c orders -- /workload cat /run/orders/token", `^[-\w]+\.[-\w]+\.[-\w]+\s*$`)
-	claims, err := base64.RawURLEncoding.DecodeString(strings.Split(token, ".")[1])
-	if err != nil || !regexp.MustCompile(`"client_id": ?"orders"`).Match(claims) {
-		t.Errorf("got claims %s (%v), want a token for the client orders", claims, err)
+			"\n  volumes:\n    - {name: ca, configMap: {name: ca}}\n",
+		"- name: orders\n", "- name: orders\n      args: [cat, /run/orders/token]\n")
+	_, spec, _ := strings.Cut(pod, "\nspec:")
+	s.write("job.yaml", `apiVersion: batch/v1
+kind: Job
+metadata: {name: orders}
+spec:
+  backoffLimit: 0
+  template:
+    spec:
+      restartPolicy: Never`+strings.ReplaceAll(spec, "\n", "\n    "))
+	s.run("kubectl -n shop create -f job.yaml; kubectl -n shop wait job/orders --for=condition=Complete --timeout=170s")
+	claims := harness.Claims(t, s.run("kubectl -n shop logs job/orders -c orders"))
+	if namespace := s.run("echo $SITE-shop"); claims["sub"] != "orders" || claims["namespace"] != namespace {
+		t.Errorf("got claims %v, want the client orders and the namespace %s", claims, namespace)
 	}
 }
 

@@ -78,7 +78,7 @@ func (s *site) startServers() {
 	s.run(`kubectl -n servers create secret generic tls --from-file=tls.crt --from-file=tls.key
 		kubectl -n servers create -f "$ROOT/integration/cluster/testdata/servers.yaml"
 		kubectl -n servers wait pod --all --for=condition=Ready --timeout=170s`)
-	s.run(s.guide.Code(t, "Secrets", 0))
+	s.run(s.guide.BlockWith(t, "--from-file=password"))
 
 	address := "http://" + s.forward("kubectl -n servers port-forward vault :8200")
 	s.env = append(s.env, "VAULT_ADDR="+address)

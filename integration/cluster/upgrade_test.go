@@ -42,6 +42,7 @@ func testUpgrade(s *site, previousBinary string) {
 		{"audit", u.auditClean},
 		{"stall a rollout, roll back and audit", u.auditStalledRollout},
 		{"audit on demand", u.auditOnDemand},
+		{"switch to audit days", u.auditDays},
 	} {
 		u.step(step.name)
 		step.run()
