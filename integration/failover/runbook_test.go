@@ -95,7 +95,9 @@ func TestLongRestoreRedisRunbook(t *testing.T) {
 		}
 	}
 	args = append(args, "--config", s.Config(0), "--yes")
-	operator.Run(t, args...).Want(t, 0)
+	if out := operator.Run(t, args...).Want(t, 0).Output(); strings.Contains(out, "warning:") {
+		t.Errorf("the command warns although the procedure was followed:\n%s", out)
+	}
 
 	// Step 6: reopen. Running the command again must not end the new logins.
 	revoked := slices.Concat(remembered, forgotten, byCommand, whileEmpty)

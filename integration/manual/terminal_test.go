@@ -24,6 +24,8 @@ const billingAudience = "https://billing.example.com"
 type terminal struct {
 	dir string
 	env []string
+
+	checkStderr func(t *testing.T, stderr string) // optional; called by run
 }
 
 func newTerminal(t *testing.T, dir string) terminal {
@@ -65,6 +67,9 @@ func (term terminal) run(t *testing.T, commands string) string {
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("%s\n%v\n%s%s", commands, err, out, &stderr)
+	}
+	if term.checkStderr != nil {
+		term.checkStderr(t, stderr.String())
 	}
 	return string(out)
 }

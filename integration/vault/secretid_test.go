@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	hashicorp "github.com/hashicorp/vault/api"
+
 	"signet/integration/harness"
 	"signet/testutil"
 )
@@ -225,6 +227,40 @@ func TestUnwrapWithMissingDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.unwrap(t, wrappingToken).Want(t, 0) // unwrap does not need a role_id file
+}
+
+// TestSecretIDSlips checks the responses of Vault by which the commands notice the wrong role.
+func TestSecretIDSlips(t *testing.T) {
+	t.Parallel()
+	m := newCustomMounts(t)
+	const roles = "auth/logins/signet/role/"
+	m.vault.Must(t, http.MethodPost, roles+"signet-keeper", map[string]any{"token_ttl": "1h"})
+	client, err := hashicorp.NewClient(&hashicorp.Config{Address: m.vault.Addr})
+	if err != nil {
+		t.Fatal(err)
+	}
+	client.SetToken(m.vault.RootToken)
+	client.SetWrappingLookupFunc(func(string, string) string { return "1h" })
+	wrapped, err := client.Logical().WriteWithContext(t.Context(), roles+"signet-keeper/secret-id", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.unwrap(t, wrapped.WrapInfo.Token).Want(t, 1, "can still be used")
+	m.vault.Must(t, http.MethodPost, "sys/wrapping/unwrap", map[string]string{"token": wrapped.WrapInfo.Token})
+
+	revoke := func() harness.Result { return m.secretID(t, "revoke", "--logins", "--yes") }
+	testutil.WriteFile(t, filepath.Join(m.dir, "credentials", "role_id"), "another")
+	revoke().Want(t, 1, "RoleID is not that of")
+
+	path := filepath.Join(m.dir, "signet.yaml")
+	config := string(testutil.ReadFile(t, path))
+	testutil.WriteFile(t, path, "name: shop\n"+config)
+	revoke().Want(t, 1, "shop-issuer does not exist")
+
+	testutil.WriteFile(t, path, strings.Replace(config, "logins/signet", "approle", 1))
+	revoke().Want(t, 0, "the role could not be read") // the policy covers only the right mount
+	m.token = m.vault.RootToken
+	revoke().Want(t, 1, "signet-issuer does not exist")
 }
 
 // TestSecretIDWithWrongRoleID configures this host with the RoleID of a different role. The
