@@ -166,8 +166,12 @@ func TestReportShowsGap(t *testing.T) {
 	c.run(time.Hour, "a")
 	c.lose(func() { c.stop("a"); c.start("b"); c.run(time.Hour, "b") }, "a", "b")
 	c.run(time.Hour, "b")
-	for _, period := range []string{"", "--until 2026-03-01T13:30:00Z", "--since 2026-03-01T13:30:00Z"} {
-		verdict, page := c.report(clitest.ExitOK, period)
+	for period, code := range map[string]int{
+		"":                             clitest.ExitOK,
+		"--since 2026-03-01T13:30:00Z": clitest.ExitOK,
+		"--until 2026-03-01T13:30:00Z": clitest.ExitFailed, // the gap crosses the period's end
+	} {
+		verdict, page := c.report(code, period)
 		clitest.WantContains(t, verdict, "the evidence has a gap")
 		clitest.WantContains(t, page, "Replica b was running before", "from 2026-03-01 12:59:30 to 2026-03-01 14:00:00")
 	}
