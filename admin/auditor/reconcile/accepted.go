@@ -10,10 +10,10 @@ import (
 var (
 	// acceptedBy matches an "# accepted by NAME" comment, which applies to the IDs that follow
 	// it.
-	acceptedBy = regexp.MustCompile(`(?i)^accepted by\b:?\s*(.*)$`)
+	acceptedBy = regexp.MustCompile(`(?i)^accepted[\s_-]+by\b:?\s*(.*)$`)
 	// appendedApprover matches such a comment after other text, as when it was appended to a file
 	// without a final newline.
-	appendedApprover = regexp.MustCompile(`(?is)[^\s#",;].*#\s*accepted by\b`)
+	appendedApprover = regexp.MustCompile(`(?is)[^\s#",;].*#\s*accepted[\s_-]+by\b`)
 	// idForm matches a request ID or a synthetic ID. It decides only about notes.
 	idForm = regexp.MustCompile(`^([[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|log_raw|(day|jti|token|salt|anchors|import|restore|backup|key_config):.+)$`)
 )
@@ -40,7 +40,7 @@ type LineProblem struct {
 func ParseAccepted(text string) AcceptList {
 	l := AcceptList{IDs: map[string]Acceptance{}, lines: map[string]int{}}
 	// Some editors write a byte order mark, which joining files moves to the start of a line.
-	text = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
+	text = strings.NewReplacer("\ufeff", "", "\u00a0", " ", "\r\n", "\n", "\r", "\n").Replace(text)
 	for line, approver := 1, ""; text != ""; {
 		id, reason, rest := cutAcceptedRow(text)
 		row := text[:len(text)-len(rest)]
@@ -52,9 +52,9 @@ func ParseAccepted(text string) AcceptList {
 		if problem := checkIDs(id, reason); problem != "" {
 			l.Problems = append(l.Problems, LineProblem{line, problem})
 		}
-		if strings.Contains(row, "#") && appendedApprover.MatchString(row) {
+		if acceptedBy.MatchString(id) || (strings.Contains(row, "#") && appendedApprover.MatchString(row)) {
 			approver = ""
-			l.Problems = append(l.Problems, LineProblem{line, `"# accepted by" follows other text, so the IDs below it have no approver; put it on its own line`})
+			l.Problems = append(l.Problems, LineProblem{line, `the IDs below this line have no approver; write "# accepted by NAME" on a line of its own`})
 		}
 		line, text = line+strings.Count(row, "\n"), rest
 	}

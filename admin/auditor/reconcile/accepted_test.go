@@ -21,6 +21,7 @@ func TestParseAccepted(t *testing.T) {
 		"one quoted column": "# accepted by Ann\n\"jti:a, a drill\"\nb\n",
 		"carriage returns":  "# accepted by Ann\rjti:a, a drill\rb\r",
 		"joined files":      "# accepted by Bob\n\ufeff## accepted by Ann\njti:a, a drill\nb\n",
+		"pasted spaces":     "#\u00a0accepted  by Ann\njti:a,\u00a0a drill\nb\n",
 		"line break":        "# accepted by Ann\njti:a;\"a\r\ndrill\"\nb\n",
 	} {
 		if got := reconcile.ParseAccepted(text); !maps.Equal(got.IDs, want) || len(got.Problems) > 0 {
@@ -54,6 +55,13 @@ func TestAppendedApprovalIsNotCreditedToPreviousApprover(t *testing.T) {
 				t.Errorf("got %+v, want no approver for b, and a note on line 2", got)
 			}
 		})
+	}
+}
+
+func TestApproverWithoutNumberSign(t *testing.T) {
+	got := reconcile.ParseAccepted("# accepted by Ann\naccepted by Bob\nb, a drill\n")
+	if got.IDs["b"].By != "" || !slices.Equal(lineNumbers(got.Problems), []int{2}) {
+		t.Errorf("got %+v, want no approver for b, and a note on line 2", got)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
 )
 
@@ -23,7 +24,7 @@ func TestMistakesInAcceptFileAreNamed(t *testing.T) {
 		"days --until 2026-03-03": clitest.ExitFound,
 	} {
 		out := c.audit(code, line)
-		clitest.WantContains(t, out, `accepted:2: "# accepted by" follows other text`, "accepted:5: the line has several IDs")
+		clitest.WantContains(t, out, "accepted:2: the IDs below this line have no approver", "accepted:5: the line has several IDs")
 		wantAbsent(t, out, "accepted:7")
 		wantAbsent(t, out, "a drill (Ann)")
 		if strings.Count(out, "accepted:2:") != 1 {
@@ -42,6 +43,10 @@ func TestAcceptingIsSuggestedOnlyWhereItWorks(t *testing.T) {
 	stdout, _ := f.reconcile(clitest.ExitFound, "--all")
 	clitest.WantContains(t, stdout, "unsigned_record: 1", "(cannot be accepted")
 	wantAbsent(t, stdout, "--accept")
+
+	f.writeFile("accepted", vaultlogtest.ID(f.requests-1))
+	stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted", "--since", f.now.Format(time.RFC3339))
+	clitest.WantContains(t, stdout, "1 event of type unsigned_record") // nor outside the period
 
 	f.signUnrecorded("forged")
 	stdout, _ = f.reconcile(clitest.ExitFound)
