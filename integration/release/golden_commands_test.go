@@ -130,6 +130,8 @@ func (s *shell) compareExitCodes(t *testing.T) {
 // outputExamples maps the name of a golden file to the command line whose output it describes.
 // The commands that read misuse.log or unfit.yaml report findings and exit with code 3.
 var outputExamples = map[string]string{
+	"audit_days":              "audit days --config days/signet.yaml --until 2026-03-04 --max-days 0 -o json",
+	"audit_days_continued":    "audit days --config continued/signet.yaml --until 2026-03-04 -o json",
 	"audit_reconcile":         "audit reconcile --vault-log misuse.log --records records.jsonl -o json",
 	"audit_report":            "audit report --vault-log misuse.log --records records.jsonl --format json",
 	"audit_report_csv":        "audit report --vault-log misuse.log --records records.jsonl --format csv",
@@ -162,6 +164,8 @@ func (s *shell) compareOutput(t *testing.T, refreshedToken string) {
 	tomorrow := goldenStart.Add(24*time.Hour + time.Minute).UTC().Format(time.RFC3339)
 	variables := strings.NewReplacer("$TOKEN", refreshedToken, "$TOMORROW", tomorrow, "$ISSUER", s.stack.Signet(0).URL, "$CONFIG", s.stack.Config(0))
 	s.write(t, "token.txt", refreshedToken)
+	s.copyDays(t, "days")
+	s.copyDays(t, "continued")
 	for name, example := range outputExamples {
 		line := variables.Replace(example)
 		t.Run(name, func(t *testing.T) {

@@ -56,7 +56,7 @@ func (f facts) addValue(name string, v any) {
 			f.addValue(name, inner)
 			return
 		}
-		if slices.Contains([]string{"host", "rules.signet", "start.build"}, name) { // these vary by machine or binary
+		if slices.Contains([]string{"host", "rules.signet", "days.rules.signet", "start.build"}, name) { // these vary by machine or binary
 			f.add(name, prose)
 			return
 		}

@@ -72,6 +72,7 @@ var replacements = []struct {
 	placeholder func(found string) string
 }{
 	{regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`), func(string) string { return "<uuid>" }},
+	{regexp.MustCompile(`^day:\d{4}-\d\d-\d\d:\w+$`), func(string) string { return "<day ID>" }},
 	// Client secrets start with sgc_ and refresh tokens with sgr_.
 	{regexp.MustCompile(`\bsg[cr]_[A-Za-z0-9_-]+`), func(s string) string { return "<" + s[:3] + " secret>" }},
 	// The start of a secret's hash, which names the secret.

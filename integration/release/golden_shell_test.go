@@ -131,6 +131,22 @@ func (s *shell) copyLogs(t *testing.T) {
 	s.write(t, "misuse.log", readLines(s.stack.Vault.AuditLog(t))...)
 }
 
+// copyDays fills dir with the stored results of `signet audit days`, and a configuration whose logs
+// are gone. The accept file covers all of the open day's findings but the one that is not listed.
+func (s *shell) copyDays(t *testing.T, dir string) {
+	t.Helper()
+	if err := os.CopyFS(filepath.Join(s.dir, dir), os.DirFS("testdata/days")); err != nil {
+		t.Fatal(err)
+	}
+	s.write(t, dir+"/signet.yaml", s.read(t, "signet.yaml"), `auditor:
+  vault_log: logs/%Y%m%d/vault.*
+  records: logs/%Y%m%d/signet.*
+  accept: accepted
+  results: results
+  since: 2026-03-01T10:00:02Z
+`)
+}
+
 // run runs a signet command with Vault's root token. For a command that does not exit on
 // its own, pass a whileRunning function. The command receives SIGTERM when that function
 // returns.
