@@ -175,7 +175,8 @@ func TestReportShowsGap(t *testing.T) {
 		clitest.WantContains(t, verdict, "the evidence has a gap")
 		clitest.WantContains(t, page, "Replica b was running before", "from 2026-03-01 12:59:30 to 2026-03-01 14:00:00")
 	}
-	c.wantNoConcern("--until 2026-03-01T13:00:00Z")
+	c.report(clitest.ExitFailed, "--until 2026-03-01T13:00:00Z") // the loss may have begun at 12:59:30
+	c.wantNoConcern("--until 2026-03-01T12:59:00Z")
 	c.wantNoConcern("--since 2026-03-01T14:00:00Z")
 }
 
