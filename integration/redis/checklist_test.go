@@ -26,14 +26,39 @@ func TestCheckWithSentinel(t *testing.T) {
 
 func TestCheckWithCluster(t *testing.T) {
 	t.Parallel()
-	install := newInstallation(t, currentFiles)
+	config, primaries := startPrimaries(t, currentFiles)
+	testCheck(t, config, primaries[2])
+}
+
+// startPrimaries starts a cluster of three primaries with the users.acl in dir.
+func startPrimaries(t *testing.T, dir string) (config redisconn.Config, primaries []*redisServer) {
+	t.Helper()
+	install := newInstallation(t, dir)
 	c := redistest.StartCluster(t, redistest.ClusterConfig{
 		Masters: 3, Config: install.config(t, currentFiles+"/redis.conf"),
 		Admin: func(addr string) *redis.Client { return install.openAdmin(t, addr) },
 	})
-	config := install.signetConfig(c.Masters[0].Addr)
+	for _, node := range c.Masters {
+		primaries = append(primaries, &redisServer{Process: node.Process, admin: node.Admin})
+	}
+	config = install.signetConfig(c.Masters[0].Addr)
 	config.Cluster = true
-	testCheck(t, config, &redisServer{admin: c.Masters[2].Admin})
+	return config, primaries
+}
+
+// stackOptions describes a replica with a keeper that connects to Redis as c does.
+func stackOptions(t *testing.T, c redisconn.Config) *harness.Options {
+	t.Helper()
+	passwordFile := testutil.TempFile(t, "password", password)
+	settings := fmt.Sprintf("timeout: 1s, username: signet, password: {file: %q}, tls: {ca_cert: %q, cert: %q, key: %q}", passwordFile, c.TLS.CACert, c.TLS.Cert, c.TLS.Key)
+	if c.MasterName != "" {
+		settings += fmt.Sprintf(", sentinel_username: %s, sentinel_password: {file: %q}", c.SentinelUsername, passwordFile)
+	}
+	return &harness.Options{
+		Keeper:       true,
+		RedisServers: &harness.RedisServers{Addresses: c.Addresses, MasterName: c.MasterName, Cluster: c.Cluster},
+		EditConfig:   func(config string) string { return strings.Replace(config, "insecure: true}", settings+"}", 1) },
+	}
 }
 
 // testCheck runs `signet check` with the example ACL, which like a managed service denies
@@ -41,21 +66,12 @@ func TestCheckWithCluster(t *testing.T) {
 // of the replica's configuration.
 func testCheck(t *testing.T, c redisconn.Config, primary *redisServer) string {
 	t.Helper()
-	passwordFile := testutil.TempFile(t, "password", password)
-	settings := fmt.Sprintf("timeout: 1s, username: signet, password: {file: %q}, tls: {ca_cert: %q, cert: %q, key: %q}", passwordFile, c.TLS.CACert, c.TLS.Cert, c.TLS.Key)
-	if c.MasterName != "" {
-		settings += fmt.Sprintf(", sentinel_username: %s, sentinel_password: {file: %q}", c.SentinelUsername, passwordFile)
-	}
-	stack := harness.New(t, &harness.Options{
-		Keeper:       true,
-		RedisServers: &harness.RedisServers{Addresses: c.Addresses, MasterName: c.MasterName, Cluster: c.Cluster},
-		EditConfig:   func(config string) string { return strings.Replace(config, "insecure: true}", settings+"}", 1) },
-	})
+	stack := harness.New(t, stackOptions(t, c))
 	await := func(items, result string) (int, string) {
 		t.Helper()
 		return harness.Command{}.AwaitCheck(t, items, result, "--config", stack.Config(0), "--accept", "config,tls,token-limits")
 	}
-	if code, _ := await("replica backend-tls redis persistence keeper", "ok"); code != 0 {
+	if code, _ := await("replica backend-tls redis redis-memory persistence keeper", "ok"); code != 0 {
 		t.Errorf("got exit code %d, want 0", code)
 	}
 	for _, fault := range []struct{ item, otherItem, setting, value string }{
@@ -72,8 +88,12 @@ func testCheck(t *testing.T, c redisconn.Config, primary *redisServer) string {
 		primary.do(t, "CONFIG", "SET", remedy[1], remedy[2])
 		await(fault.item, "ok")
 	}
+	primary.do(t, "CONFIG", "SET", "maxmemory", 0)
+	await("redis-memory", "not_checked")
+	primary.do(t, "CONFIG", "SET", "maxmemory", "1gb")
 	primary.do(t, "ACL", "SETUSER", "signet", "-info")
-	await("redis persistence", "not_checked")
+	await("replica", "ok")
+	await("redis redis-memory persistence", "not_checked")
 	primary.do(t, "ACL", "SETUSER", "signet", "+info")
 	return stack.Config(0)
 }

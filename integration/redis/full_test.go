@@ -132,6 +132,18 @@ func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 	}
 }
 
+// Otherwise the keeper would lose its lease, and could not rotate an HS256 key.
+func TestKeyMetadataIsStoredWhenRedisIsFull(t *testing.T) {
+	t.Parallel()
+	client, setConfig := startWithACL(t)
+	setConfig("maxmemory", "1")
+	for range 2 { // the keys exist in the second round
+		if err := runStateOperations(t.Context(), client, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // TestCanary checks each Redis fault that prevents logins. The canary must report the fault
 // until it is fixed.
 func TestCanary(t *testing.T) {
@@ -146,6 +158,9 @@ func TestCanary(t *testing.T) {
 	for setting, fault := range map[string]string{"maxmemory": "is out of memory", "min-replicas-to-write": "has too few replicas"} {
 		setConfig(setting, "1")
 		awaitFault(fault)
+		if got := canary.Full(); got != (setting == "maxmemory") {
+			t.Errorf("%s: got Full() = %v", setting, got)
+		}
 		setConfig(setting, "0")
 		awaitFault("")
 	}

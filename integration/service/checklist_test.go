@@ -121,3 +121,52 @@ func TestCheckClaimsOnlyWhatItSaw(t *testing.T) {
 	stack.RedisLink.Cut()
 	wantUnchecked(t, harness.Command{}, "redis persistence keeper", 1)
 }
+
+// TestCheckAsksTheReplica covers the faults that Vault's settings and the keeper's lease hide.
+func TestCheckAsksTheReplica(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process, harness.Docker)
+	stack := harness.New(t, &harness.Options{Audit: true, Keeper: true})
+	stack.Vault.Must(t, http.MethodPost, "sys/config/auditing/request-headers/X-Correlation-Id", map[string]any{"hmac": false})
+	config, admin := stack.Config(0), harness.Command{VaultToken: stack.Vault.RootToken}
+	want := func(items, result, text string) {
+		t.Helper()
+		if _, details := admin.AwaitCheck(t, items, result, "--config", config); !strings.Contains(details, text) {
+			t.Errorf("%s: got %q, want %q", items, details, text)
+		}
+	}
+	var repaired atomic.Bool
+	var logins atomic.Int64
+	vault := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: stack.VaultLink.Addr})
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/login") {
+			logins.Add(1)
+		}
+		if r.Header.Get("X-Correlation-Id") != "" && !repaired.Load() {
+			http.Error(w, "blocked", http.StatusBadRequest)
+			return
+		}
+		vault.ServeHTTP(w, r)
+	}))
+	defer proxy.Close()
+	testutil.WriteFile(t, config, doctest.Replace(t, config, string(testutil.ReadFile(t, config)), "http://"+stack.VaultLink.Addr, proxy.URL))
+	testutil.WriteIn(t, stack.KeeperCredentialsDir, "secret_id", "not-the-secret-id")
+	stack.Restart(t, stack.Signet(0))
+	want("heads", "to_do", "X-Correlation-Id")
+	want("keeper", "to_do", "not logged in")
+
+	admin.Run(t, "vault", "secret-id", "new", "--keeper", "--config", config).Want(t, 0)
+	want("keeper", "ok", "is logged in")
+	repaired.Store(true)
+	stack.Restart(t, stack.Signet(0))
+	want("replica heads", "ok", "")
+
+	stack.Signet(0).Stop(t)
+	stack.Redis.Client.Set(t.Context(), "signet:keeper", "a keeper on another host", 0)
+	want("keeper", "ok", "cannot be seen from here")
+	logins.Store(0)
+	admin.Run(t, "check", "--config", config)
+	if n := logins.Load(); n != 1 {
+		t.Errorf("the check logged in %d times, want once, as the replica", n)
+	}
+}

@@ -53,7 +53,7 @@ func TestVaultCheck(t *testing.T) {
 	for i, f := range slices.Concat(keyFaults(), policyFaults(), credentialFaults(), auditFaults()) {
 		if c == nil {
 			vault := harness.NewVault(t)
-			enableDiscardAuditDevice(t, vault)
+			enableAuditDevice(t, vault)
 			c = newCheckFixture(t, vault, "check"+strconv.Itoa(i))
 			c.wantNoFindings(t)
 		}
@@ -79,11 +79,11 @@ func TestVaultCheck(t *testing.T) {
 	}
 }
 
-// enableDiscardAuditDevice enables an audit device that discards its output. The check prints a
-// warning if Vault has no audit device.
-func enableDiscardAuditDevice(t *testing.T, vault *harness.Vault) {
+// enableAuditDevice enables an audit device that writes to standard output, which works in a
+// container too. The check prints a warning unless a device keeps a log.
+func enableAuditDevice(t *testing.T, vault *harness.Vault) {
 	t.Helper()
-	vault.Must(t, http.MethodPut, "sys/audit/file", map[string]any{"type": "file", "options": map[string]string{"file_path": "discard"}})
+	vault.Must(t, http.MethodPut, "sys/audit/file", map[string]any{"type": "file", "options": map[string]string{"file_path": "stdout"}})
 }
 
 // TestVaultCheckIsReadOnly compares all keys before and after a check. The check sends
@@ -95,7 +95,7 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process, harness.Docker) // enables an audit device
 	vault := harness.NewVault(t)
-	enableDiscardAuditDevice(t, vault)
+	enableAuditDevice(t, vault)
 	c := newCheckFixture(t, vault, "unchanged")
 	for range 2 {
 		c.write(t, "M/keys/R/rotate", nil)
@@ -300,6 +300,10 @@ func auditFaults() []fault {
 	}
 	return []fault{
 		{name: "NoAuditDevice", inject: func(t *testing.T, c *checkFixture) { c.vault.Must(t, http.MethodDelete, "sys/audit/file", nil) }, finding: "warn sys/audit: no audit device is enabled"},
+		{name: "DiscardedLog", inject: func(t *testing.T, c *checkFixture) {
+			c.vault.Must(t, http.MethodDelete, "sys/audit/file", nil)
+			c.vault.Must(t, http.MethodPut, "sys/audit/file", map[string]any{"type": "file", "options": map[string]string{"file_path": "discard"}})
+		}, finding: "warn sys/audit: every audit device discards its entries"},
 		// The hmac field of a response is the refresh token MAC secret. The suggested
 		// command must remove hmac from the list and keep key_version.
 		{name: "UnhashedSecret", inject: tune("audit_non_hmac_response_keys", "hmac,key_version"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret"},
@@ -467,7 +471,7 @@ func (c *checkFixture) runCommand(t *testing.T, words []string) {
 		c.runSignet(t, words[1:]...)
 	case strings.HasPrefix(strings.Join(words, " "), "vault audit enable "):
 		// The suggested path is under /var/log, which a test must not write to.
-		c.vault.Must(t, http.MethodPut, "sys/audit/"+words[3], map[string]any{"type": words[3], "options": map[string]string{"file_path": "discard"}})
+		c.vault.Must(t, http.MethodPut, "sys/audit/"+words[3], map[string]any{"type": words[3], "options": map[string]string{"file_path": "stdout"}})
 	case strings.HasPrefix(strings.Join(words, " "), "vault audit disable "):
 		c.vault.Must(t, http.MethodDelete, "sys/audit/"+words[3], nil)
 	case words[0] == "vault" && words[1] == "write":
