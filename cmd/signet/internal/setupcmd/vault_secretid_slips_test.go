@@ -1,8 +1,11 @@
 package setupcmd
 
 import (
+	"errors"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -61,7 +64,7 @@ func TestRevokeLoginsNoticesTheWrongRole(t *testing.T) {
 		code         int
 		want         string
 	}{
-		"this host's role":             {"ours\n", oneToken, role, ok, ""},
+		"this host's role":             {" ours\n", oneToken, role, ok, ""},
 		"an operator's machine":        {"", oneToken, role, ok, ""},
 		"namespace without tokens":     {"ours", none, role, ok, ""},
 		"tokens of a deleted role":     {"ours", oneToken, none, ok, ""},
@@ -93,6 +96,32 @@ func TestRevokeLoginsNoticesTheWrongRole(t *testing.T) {
 				t.Error("the check prevented the revocation")
 			}
 		})
+	}
+}
+
+func TestRevokeLoginsWarnsAboutUnreadableRoleID(t *testing.T) {
+	// A link to itself stands in for a denied permission, which would not stop root.
+	for target, want := range map[string]bool{"role_id": true, "absent": false} {
+		t.Run(target, func(t *testing.T) {
+			config, _ := tenantVault(t, "", map[string]http.Handler{issuerRolePath + "/role-id": vaultData(`{"role_id":"ours"}`)})
+			file := filepath.Join(filepath.Dir(config), "role_id")
+			if err := errors.Join(os.Remove(file), os.Symlink(target, file)); err != nil {
+				t.Fatal(err)
+			}
+			_, stderr := signet.Run(t, clitest.ExitOK, "vault", "secret-id", "revoke", "--logins", "--yes", "--config", config)
+			if strings.Contains(stderr, "RoleID could not be compared") != want {
+				t.Errorf("got %q, want a warning: %t", stderr, want)
+			}
+		})
+	}
+}
+
+func TestOnlyBare404MeansNoSecretIDs(t *testing.T) {
+	for messages, code := range map[string]int{``: clitest.ExitOK, `"namespace not found"`: clitest.ExitFailed} {
+		config, _ := tenantVault(t, "", map[string]http.Handler{
+			issuerRolePath + "/secret-id": clitest.Respond(http.StatusNotFound, `{"errors":[`+messages+`]}`),
+		})
+		signet.Run(t, code, "vault", "secret-id", "list", "--config", config)
 	}
 }
 
