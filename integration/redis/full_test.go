@@ -144,6 +144,36 @@ func TestKeyMetadataIsStoredWhenRedisIsFull(t *testing.T) {
 	}
 }
 
+func TestKeyMetadataIgnoresOnlyTheMemoryLimit(t *testing.T) {
+	t.Parallel()
+	client, setConfig := startWithACL(t)
+	setConfig("maxmemory", "1")
+	ctx, first := t.Context(), time.UnixMilli(1000)
+	s := redisstate.New(redisstate.StateConfig{Redis: client})
+	for _, now := range []time.Time{first, first.Add(time.Hour)} {
+		if got, err := s.FirstSeen.FirstSeen(ctx, ring, 1, now); err != nil || !got.Equal(first) {
+			t.Errorf("first seen: got %v, %v, want %v", got, err, first)
+		}
+	}
+
+	setConfig("min-replicas-to-write", "1")
+	_, leaseErr := s.KeeperLease(time.Minute).Hold(ctx)
+	_, seenErr := s.FirstSeen.FirstSeen(ctx, ring, 2, first)
+	for name, err := range map[string]error{
+		"lease":        leaseErr,
+		"first seen":   seenErr,
+		"max_ttl":      s.MaxTTLs.Report(ctx, ring, time.Minute),
+		"kid":          s.KIDs.Save(ctx, ring, 1, "kid"),
+		"deactivation": s.Deactivations.Observe(ctx, ring, 2, first),
+		"retirement":   s.Retirements.Save(ctx, ring, 2, "kid"),
+		"usage":        s.Uses.Add(ctx, "kid", redisstate.KIDUse{Issued: 1}),
+	} {
+		if redisconn.DescribeFault(err) != "has too few replicas" {
+			t.Errorf("%s: got %v, want NOREPLICAS", name, err)
+		}
+	}
+}
+
 // TestCanary checks each Redis fault that prevents logins. The canary must report the fault
 // until it is fixed.
 func TestCanary(t *testing.T) {
