@@ -156,6 +156,9 @@ func (o *daysOptions) reconcileDay(cmd *cobra.Command, cfg *config.Config, audit
 	case err != nil:
 		return nil, err
 	}
+	if !slices.ContainsFunc(o.vaultLogs, mayHaveContent) {
+		return notExamined(errors.New("auditor.vault_log matches only empty files in and near the period")), nil
+	}
 	c, err := o.reconcileConfig(cmd, cfg, auditor)
 	if err != nil {
 		return nil, err

@@ -227,3 +227,26 @@ func TestDaysUsageErrors(t *testing.T) {
 	c.configure("results:", "# results:")
 	clitest.WantContains(t, c.audit(clitest.ExitUsage, "days"), "set auditor.results")
 }
+
+// On a full volume, a collector may still create its files.
+func TestDayWithEmptyVaultLogCanBeAccepted(t *testing.T) {
+	c := newCollector(t, 1)
+	for _, lines := range c.chunks {
+		lines.text = ""
+	}
+	c.accept("Ann", dayID(c.night(2, clitest.ExitFailed, "open"), 1), "the volume was full")
+	c.night(2, clitest.ExitOK, "accepted")
+}
+
+// The later days' runs read the lost hours too, until those leave the week of records.
+func TestLossNeedsOneAcceptance(t *testing.T) {
+	for _, lost := range []string{"signet", "vault", ""} {
+		t.Run("logs="+lost, func(t *testing.T) {
+			c := newCollector(t, 10)
+			c.forge(march(2, 15))
+			c.delay(lost, march(2, 11), march(2, 13), never)
+			c.accept("Ann", dayID(c.night(3, clitest.ExitFound, "clean open"), 2), "an outage and a drill")
+			c.night(11, clitest.ExitOK, "clean accepted"+strings.Repeat(" clean", 8))
+		})
+	}
+}
