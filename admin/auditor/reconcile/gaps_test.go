@@ -182,3 +182,20 @@ func TestAllowNoRecords(t *testing.T) {
 		})
 	}
 }
+
+func TestLostRecordsHideNoOtherSender(t *testing.T) {
+	n := newNight()
+	n.signFor("r1", time.Minute)
+	n.loseRecords(func() { n.signFor("r1", 25*time.Minute) })
+	n.signFor("r1", time.Minute)
+	n.signUndeclared(ring).sender = attacker
+	n.signFor("r1", time.Minute)
+	cfg := n.config()
+	cfg.MaxUnmatched = 40
+	forged := func(f reconcile.Finding) bool {
+		return f.Kind == reconcile.UndeclaredSignature && f.Principal.RemoteAddress == attacker.Address
+	}
+	if got := compare(t, cfg, t.TempDir()); !slices.ContainsFunc(got.findings, forged) {
+		t.Errorf("got %v, but not the forged signature", got.summary.Findings)
+	}
+}

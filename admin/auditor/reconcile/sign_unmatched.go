@@ -16,6 +16,7 @@ type unmatchedEntries struct {
 
 	// Entries that have waited longer than matchWindow are paired at the end of the run.
 	oldRequests []*signRequest
+	senders     quota[sender]                // of the oldRequests in the audit period
 	oldBatches  logscan.Queue[uint64, batch] // oldest first
 	oldIssued   int                          // running total of tokens and canaries added to oldBatches
 	lost        []lostBatch                  // batches with no request ID, because the response was lost
@@ -83,7 +84,7 @@ func (u *unmatchedEntries) expire(now time.Time) {
 	for id, r := u.requests.Oldest(); r != nil && done(*r); id, r = u.requests.Oldest() {
 		switch r := *r; {
 		case u.oldBatches.Get(id) == nil && u.early.skipRequest(r, len(u.oldRequests)):
-		case len(u.oldRequests) < u.cfg.MaxUnmatched:
+		case u.admit(r):
 			u.oldRequests = append(u.oldRequests, r)
 		default:
 			u.overflow += u.cfg.countInPeriod(r.Time, r.numSignatures)
@@ -100,6 +101,14 @@ func (u *unmatchedEntries) expire(now time.Time) {
 		u.oldIssued += b.issued
 		u.batches.Delete(id)
 	}
+}
+
+// admit reports whether oldRequests has room for r.
+func (u *unmatchedEntries) admit(r *signRequest) bool {
+	if !u.cfg.inPeriod(r.Time) {
+		return len(u.oldRequests) < u.cfg.MaxUnmatched
+	}
+	return u.senders.admit(r.sender(), len(u.oldRequests), u.cfg.MaxUnmatched)
 }
 
 func (u *unmatchedEntries) dropOldestBatch() {
