@@ -125,3 +125,20 @@ func TestNightlyReconcileNamesAuditDays(t *testing.T) {
 		wantAbsent(t, c.audit(clitest.ExitOK, nightly), hint)
 	})
 }
+
+func TestBreakFailsOnlyTheReportsThatItConcerns(t *testing.T) {
+	c := newCollector(t, 6)
+	c.delay("", march(3, 13), march(4, 2), never)
+	c.deliver(march(7, 3))
+	const before, after = " --since 2026-03-02 --until 2026-03-03", " --since 2026-03-05 --until 2026-03-07"
+	for _, period := range []string{before, after} {
+		clitest.WantContains(t, c.audit(clitest.ExitOK, checkReport+period), "Outside the reporting period, the hash chain is broken in 1 place")
+	}
+	for _, flags := range []string{
+		" --since 2026-03-02 --until 2026-03-04",
+		" --since 2026-03-04 --until 2026-03-06",
+		after + " --records logs/*/*/signet.*",
+	} {
+		clitest.WantContains(t, c.audit(clitest.ExitFound, checkReport+flags), "the record chain is broken")
+	}
+}
