@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -26,5 +27,25 @@ func TestLaterFindingsLeaveRoomForEarlierOnes(t *testing.T) {
 	fs.add(&Finding{Kind: RoleChanged, Time: day.Add(-time.Hour)})
 	if added := fs.outOfPeriod[maxFindings:]; len(added) != 1 || added[0].Kind != RoleChanged {
 		t.Errorf("got %v beyond the limit, want only the earlier finding", added)
+	}
+}
+
+func TestFindingsLeaveRoomForOtherSenders(t *testing.T) {
+	fs := newRun(Config{}, secondPass{}).findings
+	from := func(address string) {
+		fs.add(&Finding{Kind: UndeclaredSignature, Principal: vaultlog.Principal{RemoteAddress: address}})
+	}
+	fs.kept[UndeclaredSignature] = make([]*Finding, maxFindings-1)
+	for _, address := range []string{"replica", "replica", "attacker", "attacker"} {
+		from(address)
+	}
+	if added := fs.kept[UndeclaredSignature][maxFindings:]; len(added) != 1 || added[0].Principal.RemoteAddress != "attacker" {
+		t.Errorf("got %v beyond the limit, want only the attacker's first finding", added)
+	}
+	for i := range 3000 {
+		from(strconv.Itoa(i))
+	}
+	if n := len(fs.kept[UndeclaredSignature]) - maxFindings; n != 2500 {
+		t.Errorf("got %d findings beyond the limit, want 2500", n)
 	}
 }

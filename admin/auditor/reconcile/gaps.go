@@ -10,22 +10,28 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// evaluateGaps reports records that are missing in the period, although no break is dated in it.
+// evaluateGaps reports records that are missing in the period, but have no break dated in it.
 // If Vault's log has lost the same hours, nothing else shows the loss.
 func (r *run) evaluateGaps() {
 	resumes := map[string]time.Time{} // each replica's first break after the period
 	for i := range r.breaks {
 		p := &r.breaks[i]
+		if !r.cfg.afterPeriod(cmp.Or(p.First, p.Time)) {
+			continue // it stands for breaks in the period too, so it is a finding
+		}
 		resumes[p.Replica] = earlier(cmp.Or(resumes[p.Replica], p.Time), p.Time)
 	}
+	broken := r.findings.counts[DamagedLog]+r.findings.counts[BrokenChain] > 0
+	reported := func(gap logscan.Span) bool { return broken && !r.cfg.afterPeriod(gap.To.Add(-logscan.MaxSilence)) }
 	for _, rep := range r.replicas.sorted() {
 		if len(rep.origins) == 0 {
 			continue // a command or the keeper may write nothing for days
 		}
-		gaps := append(r.gapsBeforeFirstRecord(rep), rep.gapBefore(resumes[rep.name]))
+		gaps := []logscan.Span{rep.gapBefore(resumes[rep.name])}
 		for _, gap := range rep.provided.Gaps { // a torn line may stand in for the break
 			gaps = append(gaps, rep.gapBefore(gap.To))
 		}
+		gaps = append(r.gapsBeforeFirstRecord(rep), slices.DeleteFunc(gaps, reported)...)
 		if i := slices.IndexFunc(gaps, r.mayHideMisuse); i >= 0 {
 			r.findings.add(&Finding{Kind: NotEvaluated, Replica: rep.name, Description: fmt.Sprintf(
 				"records of %s are missing between %s and %s; provide both logs for that time",

@@ -183,6 +183,18 @@ func TestAllowNoRecords(t *testing.T) {
 	}
 }
 
+// Accepting the day for its first break must not cover a gap that nothing has shown.
+func TestBreakHidesNoGapAtEndOfPeriod(t *testing.T) {
+	n := newNight()
+	n.signFor("r1", 2*time.Minute)
+	n.loseBoth(func() { n.signFor("r1", 30*time.Second) })
+	n.signFor("r1", 2*time.Minute)
+	n.until = n.now.Add(2 * time.Minute)
+	n.loseBoth(func() { n.signFor("r1", 5*time.Minute) })
+	n.tick()
+	compare(t, n.periodConfig(), t.TempDir()).wantKinds(t, "two losses", reconcile.BrokenChain, reconcile.NotEvaluated)
+}
+
 func TestLostRecordsHideNoOtherSender(t *testing.T) {
 	n := newNight()
 	n.signFor("r1", time.Minute)
