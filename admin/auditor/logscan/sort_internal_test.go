@@ -8,28 +8,37 @@ import (
 )
 
 func TestLateRecords(t *testing.T) {
-	// "a3@7" is writer a's third record, written at second 7. A star marks a late line.
+	// "a3@7" is writer a's third record, written at second 7. A star marks a late line, and a
+	// prime marks a second process.
+	format := &Format{
+		PositionOf: func(record []byte) (p Position) {
+			var second int64
+			if _, err := fmt.Sscanf(string(record), "%1s%d@%d", &p.Writer, &p.Number, &second); err == nil {
+				p.At = time.Unix(second, 0)
+			}
+			return p
+		},
+		Follows: func(record, previous []byte) bool {
+			return strings.HasSuffix(string(record), "'") == strings.HasSuffix(string(previous), "'")
+		},
+	}
 	for name, lines := range map[string]string{
-		"in order":               "a1@1 a2@2 torn a3@3",
-		"lost":                   "a1@1 a2@2 a5@5",
-		"retried":                "a1@1 a4@4 *a2@2 *torn *a3@3 a5@5",
-		"retried within a batch": "a1@1 a3@1 *a2@1",
-		"repeated":               "a1@1 a2@2 *a1@1 a2@2",
-		"restarted":              "a7@1 a1@2",
-		"clock set back":         "a1@100 a2@1 a3@2",
-		"writers take turns":     "a1@1 a2@11 b1@1 b2@12 a3@11",
-		"a writer falls behind":  "a1@12 *b1@1 b2@2",
+		"in order":                "a1@1 a2@2 torn a3@3",
+		"lost":                    "a1@1 a2@2 a5@5",
+		"retried":                 "a1@1 a4@4 *a2@2 *torn *a3@3 a5@5",
+		"retried within a batch":  "a1@1 a3@1 *a2@1",
+		"repeated":                "a1@1 a2@2 *a1@1 a2@2",
+		"restarted":               "a7@1 a1@2'",
+		"retried after a restart": "a1@1 a1@100' *a2@2 a2@101'",
+		"clock set back":          "a1@100 a2@1 a3@2",
+		"writers take turns":      "a1@1 a2@11 b1@1 b2@12 a3@11",
+		"a writer falls behind":   "a1@12 *b1@1 b2@2",
 	} {
 		t.Run(name, func(t *testing.T) {
-			o := newOrder()
+			o := newOrder(format)
 			for line := range strings.FieldsSeq(lines) {
 				record, want := strings.CutPrefix(line, "*")
-				var p Position
-				var second int64
-				if _, err := fmt.Sscanf(record, "%1s%d@%d", &p.Writer, &p.Number, &second); err == nil {
-					p.At = time.Unix(second, 0)
-				}
-				if o.add(p); o.late != want {
+				if o.add([]byte(record)); o.late != want {
 					t.Errorf("%s: got late %t, want %t", record, o.late, want)
 				}
 			}

@@ -97,3 +97,26 @@ func TestTruncatedFileEndsTheWait(t *testing.T) {
 		t.Errorf("got the records %v and %d truncated files, want all but the second, and 1", got, truncated)
 	}
 }
+
+// In both cases, record 2 follows a record 1 with a later time.
+func TestOnlyItsOwnChainDelaysRecord(t *testing.T) {
+	t.Run("the clock was set back", func(t *testing.T) {
+		c := newChain("r1").start()
+		c.lastTime = c.lastTime.Add(-time.Hour)
+		c.addTokens(40)
+		for _, prefix := range []string{`{`, `{"host": "a", `} {
+			if got, _ := readNumbers(t, prefix+joinLines(c.Lines...)[1:]); len(got) != len(c.Lines) || !slices.IsSorted(got) {
+				t.Errorf("got the records %v, want them in order", got)
+			}
+		}
+	})
+	t.Run("a retry follows a restart", func(t *testing.T) {
+		c := newChain("r1").start().addTokens(1)
+		c.lastTime = c.lastTime.Add(time.Hour)
+		lines := c.newProcess().start().Lines
+		got, _ := readNumbers(t, joinLines(lines[0], lines[3], lines[1], lines[2]))
+		if want := []uint64{1, 2, 3, 1}; !slices.Equal(got, want) {
+			t.Errorf("got the records %v, want %v", got, want)
+		}
+	})
+}
