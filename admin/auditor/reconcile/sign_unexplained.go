@@ -322,8 +322,10 @@ func (s *signatures) evaluateUnsigned(log *vaultlog.Stats) {
 		default:
 			s.findings.addUnsigned(b, b.issued)
 		}
+		*b = batch{} // as in evaluateUnpaired, make room for the findings
 		old.Delete(id)
 	}
+	*old = logscan.Queue[uint64, batch]{}
 	for _, silence := range log.Silences {
 		if n := issuedInSilence[silence]; n > 0 {
 			s.findings.add(&Finding{Kind: NotEvaluated, Count: n, Description: fmt.Sprintf(
