@@ -7,7 +7,7 @@ const MetricsPath = "/metrics?name[]=" + headsPaused + "&name[]=" + tokenTTL
 
 const (
 	headsPaused = "signet_sign_heads_paused"
-	tokenTTL    = "signet_vault_token_ttl_seconds"
+	tokenTTL    = "signet_vault_token_ttl_seconds" //nolint:gosec // G101: the name of a metric
 )
 
 // CheckMetrics adds the current faults that only the replica can see, and reports whether the

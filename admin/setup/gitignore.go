@@ -15,14 +15,14 @@ func CreateCredentialsDir(dir string) error {
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
 		return err
 	}
-	return Files{gitignoreFile: []byte(ignoreCredentials)}.Write(dir)
+	return Files{gitignoreFile: []byte(ignoreEverything)}.Write(dir)
 }
 
 // IgnoreCredentials adds a .gitignore for the credentials in the relative directory dir, unless
 // that is the configuration directory itself.
 func (f Files) IgnoreCredentials(dir string) {
 	if dir != "." {
-		f[filepath.Join(dir, gitignoreFile)] = []byte(ignoreCredentials)
+		f[filepath.Join(dir, gitignoreFile)] = []byte(ignoreEverything)
 	}
 }
 
@@ -41,6 +41,6 @@ func CreateRecordsDir(dir string) error {
 }
 
 const (
-	gitignoreFile     = ".gitignore"
-	ignoreCredentials = "# Signet's credentials must stay out of Git.\n*\n"
+	gitignoreFile    = ".gitignore"
+	ignoreEverything = "# Signet's credentials must stay out of Git.\n*\n"
 )

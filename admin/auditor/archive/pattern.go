@@ -47,7 +47,8 @@ func (p Pattern) checkDirectories(at time.Time) error {
 	for dir := filepath.Dir(string(p)); Pattern(dir).Glob(at) != dir; dir = filepath.Dir(dir) {
 		matches, _ := filepath.Glob(Pattern(dir).Glob(at)) // globSettled reports a bad pattern
 		for _, match := range matches {
-			f, err := os.Open(match + "/.") // fails in another way for a file
+			// With the dot, a file fails in another way than a directory.
+			f, err := os.Open(match + "/.") //nolint:gosec // G304: the configuration names the pattern
 			if errors.Is(err, os.ErrPermission) {
 				return err
 			}

@@ -47,7 +47,7 @@ func TestUnusableResultIsOpenAndKept(t *testing.T) {
 	for name, c := range unusableResults {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
-			testutil.WriteFile(t, s.path(0), c.text)
+			testutil.WriteFile(t, s.firstPath(), c.text)
 			s.run()
 			if d := s.load()[0]; d.State != ledger.Open || !d.Unreadable() || !strings.Contains(d.WhyOpen(), c.want) {
 				t.Errorf("got %+v, want an open day with %q", d, c.want)
@@ -63,7 +63,7 @@ func FuzzLoad(f *testing.F) {
 	f.Add(resultStart + `"state":"open","shown":{"export":{"ids":["a"],"digests":["b"]}}}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		s := newSite(t)
-		testutil.WriteFile(t, s.path(0), text)
+		testutil.WriteFile(t, s.firstPath(), text)
 		s.run()
 		if days := s.load(); len(days) != 1 || (days[0].State == ledger.Clean && days[0].HasMisuse()) {
 			t.Errorf("got %+v", days)

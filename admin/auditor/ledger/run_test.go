@@ -69,9 +69,9 @@ func (s *site) accept(id string) {
 	s.accepted[id] = reconcile.Acceptance{By: "Ann", Reason: "ticket 7"}
 }
 
-func (s *site) acceptDay(n int) { s.accept(s.load()[n].ID) }
+func (s *site) acceptFirstDay() { s.accept(s.load()[0].ID) }
 
-func (s *site) path(n int) string { return filepath.Join(s.dir, day(n).Format(time.DateOnly)+".json") }
+func (s *site) firstPath() string { return filepath.Join(s.dir, day(0).Format(time.DateOnly)+".json") }
 
 func (s *site) load() []*ledger.Day {
 	days, err := ledger.Load(s.dir, s.since, day(s.ended))
@@ -211,7 +211,7 @@ func TestMisuseStaysUntilAccepted(t *testing.T) {
 		"the ID in a record":          {"misuse", func(s *site) { s.run(unsigned(0, 1)); s.accept("record-1"); s.run() }},
 		"an unlisted one is left":     {"misuse", acceptFlood(24)},
 		"unlisted ones are accepted":  {"accepted", acceptFlood(25)},
-		"the day after lines arrived": {"accepted", func(s *site) { s.run(a); s.acceptDay(0); s.run() }},
+		"the day after lines arrived": {"accepted", func(s *site) { s.run(a); s.acceptFirstDay(); s.run() }},
 		"an acceptance is withdrawn": {"misuse", func(s *site) {
 			s.accept("a")
 			s.run(a, gap(0, "noon"))
@@ -244,7 +244,7 @@ func TestDayIDCoversNothingUnseen(t *testing.T) {
 	moved.Record, moved.Time = "archive/records.gz:1", moved.Time.Add(time.Second)
 	moreSessions.Sessions, otherKind.Kind = 2, reconcile.OtherLogin
 	change := func(before, after logs) func(*site) {
-		return func(s *site) { s.run(before...); s.acceptDay(0); s.run(after...); s.run(after...) }
+		return func(s *site) { s.run(before...); s.acceptFirstDay(); s.run(after...); s.run(after...) }
 	}
 	stories{
 		"unchanged":            {"accepted", change(logs{a, noon}, logs{a, noon})},
@@ -260,13 +260,13 @@ func TestDayIDCoversNothingUnseen(t *testing.T) {
 		"a gap returns":        {"misuse", func(s *site) { s.run(a, noon); change(logs{a}, logs{a, noon})(s) }},
 		"more signatures": {"misuse", func(s *site) {
 			s.run(a)
-			s.acceptDay(0)
+			s.acceptFirstDay()
 			s.edit(func(_ int, r *reconcile.Result) { r.Summary.Signatures++ })
 			s.run(a)
 		}},
 		"unreadable logs": {"open", func(s *site) {
 			s.run(noon)
-			s.acceptDay(0)
+			s.acceptFirstDay()
 			s.during = func(int, *reconcile.Result) error { return os.ErrPermission }
 			s.run(noon)
 		}},
@@ -277,7 +277,7 @@ func TestNextDayReopens(t *testing.T) {
 	t.Parallel()
 	a, b, atEdge := forged(0, "a"), forged(0, "b"), unsigned(0, 1)
 	atEdge.Time = day(0).Add(time.Second)
-	acceptAll := func(s *site, logs ...reconcile.Finding) { s.run(logs...); s.acceptDay(0); s.run(logs...) }
+	acceptAll := func(s *site, logs ...reconcile.Finding) { s.run(logs...); s.acceptFirstDay(); s.run(logs...) }
 	removeAtOnce := func(s *site) { s.edit(func(int, *reconcile.Result) { s.logs = nil }) }
 	stories{
 		"a clean day":              {"misuse clean", func(s *site) { s.run(); s.night(a) }},
@@ -288,7 +288,7 @@ func TestNextDayReopens(t *testing.T) {
 		"removed during the run":   {"misuse clean", func(s *site) { s.run(); removeAtOnce(s); s.night(a) }},
 		"removed after a kill":     {"misuse clean", func(s *site) { s.run(); s.killAt(0); s.night(a); s.run() }},
 		"removed while it waits":   {"misuse clean", func(s *site) { s.maxDays = 1; s.night(a); s.run() }},
-		"an ID from before":        {"misuse clean", func(s *site) { s.run(gap(0, "noon")); s.acceptDay(0); removeAtOnce(s); s.night(a) }},
+		"an ID from before":        {"misuse clean", func(s *site) { s.run(gap(0, "noon")); s.acceptFirstDay(); removeAtOnce(s); s.night(a) }},
 		"before the installation":  {"clean clean", func(s *site) { s.since = a.Time.Add(time.Second); s.run(a); s.night(a) }},
 		"two days later":           {"clean clean clean", func(s *site) { s.night(); s.night(a) }},
 		"clock skew at the edge":   {"clean clean", func(s *site) { s.run(); removeAtOnce(s); s.night(atEdge) }},
@@ -344,7 +344,7 @@ func TestReopenedDayDropsItsApprover(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.run(gap(0, "noon"))
-	s.acceptDay(0)
+	s.acceptFirstDay()
 	s.run(gap(0, "noon"))
 	s.night(forged(0, "a"))
 	if got := s.load()[0].Approvals(); len(got) > 0 {
@@ -356,10 +356,10 @@ func TestMisuseInUnreadableDayKeepsNextDayOpen(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.run()
-	backup := testutil.ReadFile(t, s.path(0))
-	testutil.WriteFile(t, s.path(0), "")
+	backup := testutil.ReadFile(t, s.firstPath())
+	testutil.WriteFile(t, s.firstPath(), "")
 	s.night(forged(0, "a"))
-	testutil.WriteFile(t, s.path(0), backup)
+	testutil.WriteFile(t, s.firstPath(), backup)
 	s.run(forged(0, "a"))
 	if got := states(s.load()); got != "misuse clean" {
 		t.Errorf("got %q", got)
