@@ -31,6 +31,8 @@ func TestRemedyKeepsTheCondition(t *testing.T) {
 		"users: [{issuer: idp, claims: {sub: alice}}]":               admit,
 		"assertions: [{issuer: idp, claims: {sub: a}}]":              "use subject",
 		"claims: {groups: staff}":                                    "move it into the rule",
+		"subject: orders":                                            "move it into the rule",
+		"subject:":                                                   "move it into the rule",
 		"audiences: [admin]":                                         "a new list item",
 		"ring: x":                                                    "use a ring",
 		"ring: [a, b]":                                               "use a string",
