@@ -90,6 +90,35 @@ func TestDaySkipsOnlyCompressedCopies(t *testing.T) {
 	}
 }
 
+func TestDaySkipsUnreadableFileOnlyWhileItGrows(t *testing.T) {
+	t.Chdir(t.TempDir())
+	// Root can read the file, so its content leads to the same result as its age.
+	for name, c := range map[string]struct {
+		compressed string
+		age        time.Duration
+		files      int
+	}{
+		"being written":       {"", 0, 1},
+		"finished":            {"some other content\n", time.Hour, 2},
+		"dated in the future": {"some other content\n", -time.Hour, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			original := name + "/20260101.log"
+			create(t, original, "a late line\n")
+			create(t, original+".gz", c.compressed)
+			if err := os.Chtimes(original+".gz", time.Time{}, time.Now().Add(-c.age)); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.Chmod(original+".gz", 0); err != nil {
+				t.Fatal(err)
+			}
+			if files, err := archive.Pattern(name + "/%Y%m%d.*").Day(january(1)); err != nil || len(files) != c.files {
+				t.Errorf("got %q and %v, want %d files", files, err, c.files)
+			}
+		})
+	}
+}
+
 func TestDayNeverSkipsUnreadableDirectory(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, dir := range []string{"node1/20260101", "node2/20260101", "node1/20260102", "lost+found"} {

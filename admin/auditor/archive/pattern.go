@@ -83,7 +83,8 @@ func isCopy(compressed, original string) bool {
 	defer plain.Close()           //nolint:errcheck // read-only
 	f, err := os.Open(compressed) //nolint:gosec // G304: as above
 	if err != nil {
-		return errors.Is(err, os.ErrPermission) // gzip keeps its output private until it has finished
+		// gzip keeps its output private until it has finished, and then backdates it.
+		return errors.Is(err, os.ErrPermission) && isBeingWritten(compressed)
 	}
 	defer f.Close() //nolint:errcheck // read-only
 
@@ -97,4 +98,9 @@ func isCopy(compressed, original string) bool {
 		}
 	}
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+func isBeingWritten(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && time.Since(info.ModTime()).Abs() < time.Minute
 }
