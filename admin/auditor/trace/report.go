@@ -148,6 +148,7 @@ type Signature struct {
 	// OutsideReason explains why the signature must have been requested outside Signet. It
 	// is empty if Signet may have requested the signature.
 	OutsideReason string `json:"outside,omitempty"`
+	lacksPolicy   bool   // the requester has none of Signet's policies
 
 	Role        string   `json:"role"` // see [vaultlog.Principal.Name]
 	Accessor    string   `json:"accessor"`
