@@ -1,0 +1,183 @@
+package trace
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"signet/internal/grouped"
+)
+
+// timeTolerance allows for clock skew and reordered lines when times from the two logs are
+// compared.
+const timeTolerance = 10 * time.Second
+
+func (r *Report) addNotes(search *logSearch) {
+	if r.OtherNamespace != "" {
+		r.note("%s", r.OtherNamespace)
+	}
+	r.noteSignatures()
+	r.noteUnrecordedKeys()
+	r.noteOtherAddress()
+	r.noteCoverage()
+	if search.hashErr != nil {
+		r.note("%v; only unhashed values were compared", search.hashErr)
+	} else if search.hashesRequested && len(r.Signatures) == 0 {
+		r.note("values in Vault's audit log are hashed, so the search covers only entries from the audit device named by --audit-device. If that device was disabled and re-enabled, the search also misses the entries from before it was re-enabled")
+	}
+	if r.Log.Problems > 0 {
+		r.note("%s of Vault's audit log could not be read, starting at %v", grouped.Plural(r.Log.Problems, "line", "lines"), r.Log.FirstProblems[0])
+	}
+	if r.unreadableLines > 0 {
+		r.note("%s of the issuance records could not be read; run signet audit reconcile for details", grouped.Plural(r.unreadableLines, "line", "lines"))
+	}
+	if r.lineageTruncated {
+		r.note("the session has more than %d records; the rest are not shown", maxRecords)
+	}
+	if r.hasRecords() {
+		r.noteLineage()
+	}
+}
+
+func (r *Report) note(format string, args ...any) {
+	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
+}
+
+// noteValidity notes two reasons why an API rejects a token although Vault signed it.
+func (r *Report) noteValidity(issuer string, now time.Time) {
+	expiry, thirdParty := r.Subject.Exp, false
+	for _, record := range r.ownRecords() {
+		thirdParty = record.Profile != "" // a profile sets its own iss
+		if !r.Subject.IsToken {
+			expiry = parseNumericDate(float64(record.Expiry))
+		}
+	}
+	if !expiry.IsZero() && !now.Before(expiry) {
+		r.note("the token expired at %s", rfc3339(expiry))
+	}
+	if iss, _ := r.Subject.claims.Iss.(string); r.Subject.IsToken && issuer != "" && iss != issuer && !thirdParty {
+		r.note("the token's iss is %.200q, but the configured issuer is %q; it may come from another deployment", iss, issuer)
+	}
+}
+
+func (r *Report) noteSignatures() {
+	for _, sig := range r.OwnSignatures(ResultNoResponse) {
+		r.note("request %s has no response in Vault's audit log, so Vault may or may not have signed the token", sig.RequestID)
+	}
+	if signedCount := len(r.OwnSignatures(ResultSigned)); signedCount > 1 {
+		r.noteMultipleSignatures(signedCount)
+	}
+	switch {
+	case !slices.ContainsFunc(r.Signatures, r.isOtherToken):
+	case r.Found:
+		r.note("the jti also appears in Vault's audit log with a different signing input; this can be normal, because Signet retries with the same jti and another key version when Vault rejects a version")
+	default:
+		r.note("the jti appears in Vault's audit log with a different signing input, so this token is not what Vault signed")
+	}
+}
+
+// noteMultipleSignatures adds a note that explains why the token was signed more than once.
+// Signet retries if a response is late, lost or invalid, and writes a new intent record
+// each time.
+func (r *Report) noteMultipleSignatures(signedCount int) {
+	recordCount := len(r.ownRecords())
+	switch {
+	case !r.hasRecords():
+		r.note("the token was signed %d times, either because Signet retried after a lost response or because another program also requested a signature; provide the issuance records to find out which", signedCount)
+	case signedCount > recordCount:
+		r.note("the token was signed %d times, but the records account for %d; either another program requested a signature or some records are missing; run signet audit reconcile for details", signedCount, recordCount)
+	default:
+		r.note("the token was signed %d times and each signature has a record; Signet retried after a late, lost or invalid response", signedCount)
+	}
+}
+
+func (r *Report) noteUnrecordedKeys() {
+	if len(r.Records) == 0 {
+		return
+	}
+	for _, sig := range r.Signatures {
+		hasSameKey := func(record *Record) bool {
+			return record.Ring == sig.Key && (sig.KeyVersion == 0 || record.KeyVersion == sig.KeyVersion)
+		}
+		if sig.Result == ResultSigned && sig.Key != "" && !slices.ContainsFunc(r.Records, hasSameKey) {
+			r.note("request %s used key %s version %d, which does not appear in any record of this token; run signet audit reconcile for details", sig.RequestID, sig.Key, sig.KeyVersion)
+		}
+	}
+}
+
+// noteOtherAddress adds a note if a signature was requested from an address that the
+// replica did not use for the session's other tokens. This does not affect the verdict,
+// because a replica's address can change and requests may reach Vault through several
+// proxies.
+func (r *Report) noteOtherAddress() {
+	subjectRecords := r.ownRecords()
+	if len(subjectRecords) == 0 {
+		return
+	}
+	replica := subjectRecords[0].Replica
+	var knownAddrs []string
+	for _, step := range r.Lineage {
+		if step.Replica != replica || step.JTI == subjectRecords[0].JTI {
+			continue
+		}
+		for _, sig := range step.Signatures {
+			knownAddrs = append(knownAddrs, sig.RemoteAddr)
+		}
+	}
+	for _, sig := range r.Signatures {
+		if r.mayBeFromSignet(sig) && len(knownAddrs) > 0 && !slices.Contains(knownAddrs, sig.RemoteAddr) {
+			r.note("request %s came from %s, but the requests that replica %s made for the session's other tokens came from %s; unless the address of %s has changed, an attacker may have used its Vault credentials", sig.RequestID, sig.RemoteAddr, replica, knownAddrs[len(knownAddrs)-1], replica)
+		}
+	}
+}
+
+// noteCoverage adds a note if no signature was found. The note states whether the logs
+// cover the time at which the token was issued, because the signature may be in a file that
+// was not provided.
+func (r *Report) noteCoverage() {
+	issuedAt := r.Subject.Iat // zero if only a jti was given
+	if len(r.Records) > 0 {
+		issuedAt = r.Records[0].Time
+	}
+	missing := r.Coverage.MissingAt(issuedAt, timeTolerance)
+	switch {
+	case r.Log.IsEmpty():
+		r.note("the provided Vault audit log contains no audit entries")
+	case r.Found || issuedAt.IsZero() || r.OtherNamespace != "":
+	case len(missing) > 0:
+		r.note("the token was issued at %s, but %s", rfc3339(issuedAt), missing[0])
+	case len(r.Bypasses) > 0:
+		r.note("Vault's audit log covers the time of issuance (%s) but does not contain the signature; the requests listed in this report could have allowed signing without an audit log entry", rfc3339(issuedAt))
+	default:
+		r.note("Vault's audit log covers the time of issuance (%s) but does not contain the signature, so either the token was not signed by this Vault, or the provided logs omit a Vault node or one of the rotated files", rfc3339(issuedAt))
+	}
+}
+
+func (r *Report) noteLineage() {
+	switch {
+	case len(r.Records) == 0 && !r.Found:
+		r.note("the token appears in neither the records nor Vault's audit log; check the jti, and provide the logs from when it was issued, including the records of all replicas")
+	case len(r.Records) == 0:
+		r.note("the token has no issuance record; either it was signed outside Signet, or you need to provide the records of all replicas")
+	case len(r.ownRecords()) == 0:
+		r.note("the records with this jti have a different signing input than the token; either this token reuses another token's jti, or it was modified")
+	}
+	if len(r.Lineage) == 0 {
+		return
+	}
+	oldest := r.Lineage[0]
+	if oldest.Generation != 0 { // the token issued at login has generation 0
+		r.note("the records do not go back to the login that started this session; the oldest token found has generation %d (%s); provide the older record files too", oldest.Generation, oldest.Location)
+	}
+	if missing := r.Coverage.MissingAt(oldest.Time, timeTolerance); len(missing) > 0 {
+		r.note("the oldest token of this session was issued at %s, but %s", rfc3339(oldest.Time), missing[0])
+	}
+}
+
+// rfc3339 formats t in UTC, or returns "" for the zero time.
+func rfc3339(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.UTC().Format(time.RFC3339)
+}
