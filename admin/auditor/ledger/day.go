@@ -4,7 +4,7 @@
 //
 //   - Each [Run] reconciles the open days, starting with the newest day.
 //   - A clean day closes. A closed day opens again if the next day's reconciliation sees misuse in
-//     it that nobody accepted.
+//     it that was not accepted.
 //   - A day that ever showed misuse stays open until a named person accepts those findings, or the
 //     day. Late lines that explain the findings do not close it, because removed lines would look
 //     the same.

@@ -216,7 +216,8 @@ func Lock(ctx context.Context, dir string, waiting func()) (io.Closer, error) {
 			return f, nil
 		}
 		if !errors.Is(err, syscall.EWOULDBLOCK) || ctx.Err() != nil {
-			return nil, errors.Join(fmt.Errorf("locking %s: %w", dir, err), f.Close())
+			_ = f.Close() // read-only
+			return nil, fmt.Errorf("locking %s: %w", dir, err)
 		}
 		waiting()
 		wait.Sleep(ctx, time.Second)
