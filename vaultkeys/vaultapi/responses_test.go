@@ -89,6 +89,7 @@ func TestErrorResponses(t *testing.T) {
 		// path or forbids a parameter.
 		"denied by policy":         {status: 403, body: errorBody(multiError("permission denied")), want: []string{"denied"}, wantResult: "permission_denied"},
 		"not found":                {status: 404, body: `{"errors":[]}`, want: []string{"not found"}, wantResult: "not_found"},
+		"not found, null data":     {status: 404, body: `{"request_id":"r","data":null}`, want: []string{"not found"}, wantResult: "not_found"},
 		"not found, with warnings": {status: 404, body: `{"request_id":"r","data":{}}`, want: []string{"not found"}, wantResult: "not_found"},
 		"signing key not found":    {status: 400, body: errorBody("signing key not found"), want: []string{"not found"}, wantResult: "not_found"},
 		"not mounted": {

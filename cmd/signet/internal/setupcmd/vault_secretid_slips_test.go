@@ -76,6 +76,7 @@ func TestRevokeLoginsNoticesTheWrongRole(t *testing.T) {
 		"missing mount":                {"", none, notFound(`"no handler for route"`), failed, "does not exist"},
 		"mount of another method":      {"", none, notFound(`"unsupported path"`), failed, "does not exist"},
 		"missing namespace":            {"", notFound(`"namespace not found"`), role, failed, "were not revoked"},
+		"Kong's 404":                   {"ours", clitest.Respond(http.StatusNotFound, `{"message":"no route","request_id":"r"}`), role, failed, "were not revoked"},
 		"a proxy's 404":                {"", http.NotFoundHandler(), role, failed, "were not revoked"},
 	} {
 		t.Run(name, func(t *testing.T) {
