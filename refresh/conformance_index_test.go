@@ -24,8 +24,9 @@ var indexTests = map[string]func(*fixture){
 	"IndexIsWrittenBeforeRecord":    indexIsWrittenFirst,
 	"IndexIsPrunedAndExpires":       indexIsPruned,
 	"IndexDropsOrphans":             indexDropsOrphans,
-	"PrunesByClientIdleTimeout":     func(f *fixture) { prunesByClientLifetimes(f, time.Hour, 48*time.Hour) },
-	"PrunesByClientAbsoluteTimeout": func(f *fixture) { prunesByClientLifetimes(f, 24*time.Hour, time.Hour) },
+	"PrunesByClientIdleTimeout":     func(f *fixture) { prunesByShortestTimeout(f, 24*time.Hour, time.Hour, 48*time.Hour) },
+	"PrunesByClientAbsoluteTimeout": func(f *fixture) { prunesByShortestTimeout(f, 24*time.Hour, 24*time.Hour, time.Hour) },
+	"PrunesByDefaultIdleTimeout":    func(f *fixture) { prunesByShortestTimeout(f, time.Hour, 24*time.Hour, 48*time.Hour) },
 	"ForgedIndexEntriesAreHarmless": forgedEntries,
 }
 
@@ -238,14 +239,15 @@ func indexDropsOrphans(f *fixture) {
 	f.wantListed(alice, newSIDs)
 }
 
-// A login prunes all three kinds of index long before the global timeouts, if one of its
-// client's timeouts is an hour. An equally old entry stays if its session still exists.
-func prunesByClientLifetimes(f *fixture, idle, absolute time.Duration) {
+// A login prunes all three kinds of index by the shortest of the timeouts, which must be an hour.
+// An equally old entry stays if its session still exists.
+func prunesByShortestTimeout(f *fixture, defaultIdle, idle, absolute time.Duration) {
 	session := newSession()
 	session.Subject, session.ClientID = f.uniqueName("alice"), f.uniqueName("client")
 	session.ExpiresAt = f.serverNow().Add(absolute)
 	login := refresh.Login{Names: []string{f.uniqueName("login")}, SignedAt: f.serverNow()}
 	f.configure(func(c *refresh.Config) {
+		c.Idle = defaultIdle
 		c.PolicyFor = func(id string) refresh.SessionPolicy {
 			if id == session.ClientID {
 				return refresh.SessionPolicy{Idle: idle}
