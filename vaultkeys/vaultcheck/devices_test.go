@@ -54,6 +54,7 @@ func TestDiscardingDevices(t *testing.T) {
 		discarded, complete bool
 	}{
 		"capitals":     {second: device("file", "file_path", "Discard"), discarded: true},
+		"whitespace":   {second: device("file", "file_path", "/dev/null\n"), discarded: true},
 		"path":         {second: device("file", "path", "discard"), discarded: true},
 		"null device":  {second: device("file", "file_path", "/dev//null"), discarded: true},
 		"file":         {second: device("file", "file_path", "/var/log/discard"), complete: true},
