@@ -22,7 +22,9 @@ func (l List) CheckMetrics(metrics string) (keeperLoggedIn bool) {
 					"have the proxy in front of Vault pass X-Correlation-Id, and restart the replica")
 			}
 		case tokenTTL + `{login="keeper"}`:
-			if keeperLoggedIn = value != "0"; !keeperLoggedIn {
+			// An unknown expiry shows nothing, because OpenBao's expired tokens have one too.
+			keeperLoggedIn = value != "0" && value != "+Inf"
+			if value == "0" {
 				l.Fail("keeper", "this replica's keeper is not logged in to Vault",
 					"if its log has `vault login rejected`, follow docs/operations.md#signetvaultlogin")
 			}
