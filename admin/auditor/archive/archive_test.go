@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -136,6 +137,23 @@ func TestDayNeverSkipsUnreadableDirectory(t *testing.T) {
 	}
 	if files, err := pattern.Day(january(2)); err != nil || len(files) != 1 {
 		t.Errorf("got %q and %v, want one file", files, err)
+	}
+}
+
+func TestDayFailsForAnyErrorOfDirectory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	create(t, "file", "")
+	for target, want := range map[string]error{"20260101": syscall.ELOOP, "../file": nil, "moved": nil} {
+		t.Run(target, func(t *testing.T) {
+			node := "to-" + filepath.Base(target)
+			create(t, node+"/20260101-1/vault.log", "")
+			if err := os.Symlink(target, node+"/20260101"); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := archive.Pattern(node + "/%Y%m%d*/vault.*").Day(january(1)); !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+		})
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/klauspost/compress/gzip"
@@ -48,12 +49,9 @@ func (p Pattern) checkDirectories(at time.Time) error {
 		matches, _ := filepath.Glob(Pattern(dir).Glob(at)) // globSettled reports a bad pattern
 		for _, match := range matches {
 			// With the dot, a file fails in another way than a directory.
-			f, err := os.Open(match + "/.") //nolint:gosec // G304: the configuration names the pattern
-			if errors.Is(err, os.ErrPermission) {
+			_, err := os.ReadDir(match + "/.")
+			if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
 				return err
-			}
-			if err == nil {
-				_ = f.Close() // read-only
 			}
 		}
 	}
