@@ -14,6 +14,8 @@ var (
 	// appendedApprover matches such a comment after other text, as when it was appended to a file
 	// without a final newline.
 	appendedApprover = regexp.MustCompile(`(?is)[^\s#",;].*#\s*accepted[\s_-]+by\b`)
+	// quotedComment matches the start of a comment that another comment quotes as an instruction.
+	quotedComment = regexp.MustCompile(" [\"'`]#")
 	// idForm matches a request ID or a synthetic ID. It decides only about notes.
 	idForm = regexp.MustCompile(`^([[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|log_raw|(day|jti|token|salt|anchors|import|restore|backup|key_config):.+)$`)
 )
@@ -51,6 +53,9 @@ func ParseAccepted(text string) AcceptList {
 		}
 		if problem := checkIDs(id, reason); problem != "" {
 			l.Problems = append(l.Problems, LineProblem{line, problem})
+		}
+		if id == "" {
+			row = quotedComment.ReplaceAllString(row, "")
 		}
 		if acceptedBy.MatchString(id) || (strings.Contains(row, "#") && appendedApprover.MatchString(row)) {
 			approver = ""

@@ -93,6 +93,21 @@ func TestRequireNames(t *testing.T) {
 	}
 }
 
+func TestQuotedInstructionKeepsApprover(t *testing.T) {
+	for line, want := range map[string]string{
+		`# first add "# accepted by NAME"`:                  "Ann",
+		"# first add `# accepted by NAME`":                  "Ann",
+		`# first add "# accepted by NAME"# accepted by Bob`: "",
+		`a, "# accepted by Bob"`:                            "",
+	} {
+		t.Run(line, func(t *testing.T) {
+			if got := reconcile.ParseAccepted("# accepted by Ann\n" + line + "\nb, a drill\n").IDs["b"].By; got != want {
+				t.Errorf("got the approver %q, want %q", got, want)
+			}
+		})
+	}
+}
+
 func FuzzParseAccepted(f *testing.F) {
 	f.Add("# accepted by Ann\n\"a\";\"b\nc\"\nd # e")
 	f.Fuzz(func(t *testing.T, text string) {
