@@ -29,7 +29,7 @@ func (r *Report) addNotes(search *logSearch) {
 		r.note("%s of Vault's audit log could not be read, starting at %v", grouped.Plural(r.Log.Problems, "line", "lines"), r.Log.FirstProblems[0])
 	}
 	if r.unreadableLines > 0 {
-		r.note("%s of the issuance records could not be read; run signet audit reconcile for details", grouped.Plural(r.unreadableLines, "line", "lines"))
+		r.note("%s of the issuance records could not be read; for details, run signet audit reconcile for the same days", grouped.Plural(r.unreadableLines, "line", "lines"))
 	}
 	if r.lineageTruncated {
 		r.note("the session has more than %d records; the rest are not shown", maxRecords)
@@ -85,7 +85,7 @@ func (r *Report) noteMultipleSignatures(signedCount int) {
 	case !r.hasRecords():
 		r.note("the token was signed %d times, either because Signet retried after a lost response or because another program also requested a signature; provide the issuance records to find out which", signedCount)
 	case signedCount > recordCount:
-		r.note("the token was signed %d times, but the records account for %d; either another program requested a signature or some records are missing; run signet audit reconcile for details", signedCount, recordCount)
+		r.note("the token was signed %d times, but the records account for %d; either another program requested a signature or some records are missing; for details, run signet audit reconcile for the same days", signedCount, recordCount)
 	default:
 		r.note("the token was signed %d times and each signature has a record; Signet retried after a late, lost or invalid response", signedCount)
 	}
@@ -100,7 +100,7 @@ func (r *Report) noteUnrecordedKeys() {
 			return record.Ring == sig.Key && (sig.KeyVersion == 0 || record.KeyVersion == sig.KeyVersion)
 		}
 		if sig.Result == ResultSigned && sig.Key != "" && !slices.ContainsFunc(r.Records, hasSameKey) {
-			r.note("request %s used key %s version %d, which does not appear in any record of this token; run signet audit reconcile for details", sig.RequestID, sig.Key, sig.KeyVersion)
+			r.note("request %s used key %s version %d, which does not appear in any record of this token; for details, run signet audit reconcile for the same days", sig.RequestID, sig.Key, sig.KeyVersion)
 		}
 	}
 }

@@ -140,7 +140,7 @@ func TestAuditReportBrokenChain(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout, stderr := signet.Run(t, clitest.ExitFound, "audit", "report", "--config", f.Config, "--records", path, "--out", out)
 	clitest.WantContains(t, stdout, "hash chain: broken")
-	clitest.WantContains(t, stderr, "broken in 1 place; run `signet audit reconcile`")
+	clitest.WantContains(t, stderr, "broken in 1 place; for details, run `signet audit reconcile` for the same days")
 	clitest.WantContains(t, string(testutil.ReadFile(t, out)), `role="alert"`)
 }
 
