@@ -6,6 +6,8 @@ import (
 	"os"
 )
 
+var ReplaceDurably = replaceDurably
+
 // The tests of `signet audit days` cover replaceDurably.
 func init() {
 	replaceFile = func(path string, write func(io.Writer) error) error {

@@ -2,8 +2,12 @@ package ledger_test
 
 import (
 	"context"
+	"errors"
+	"io"
+	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -90,4 +94,69 @@ func TestLockWaitsForOtherRun(t *testing.T) {
 		}
 		_ = second.Close()
 	})
+}
+
+func TestDamagedResultClosesNoDay(t *testing.T) {
+	t.Parallel()
+	for name, rest := range map[string]string{
+		"findings of another type": `"state":"clean","verdict":"clean","earlier_findings":"a"}`,
+		"clean without a verdict":  `"state":"clean"}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			testutil.WriteFile(t, s.firstPath(), resultStart+rest)
+			if d := s.load()[0]; d.State != ledger.Open || !d.Unreadable() {
+				t.Errorf("got %+v, want an unreadable day", d)
+			}
+		})
+	}
+}
+
+func TestResultDamagedDuringRunIsKept(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.run(forged(0, "a"))
+	days := s.load()
+	testutil.WriteFile(t, s.firstPath(), "{")
+	if err := s.try(days); err != nil || !days[0].Unreadable() {
+		t.Errorf("got %+v and %v, want an unreadable day", days[0], err)
+	}
+	if got := string(testutil.ReadFile(t, s.firstPath())); got != "{" {
+		t.Errorf("the file was replaced with %s", got)
+	}
+}
+
+func TestResultDeletedDuringRunKeepsItsFindings(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.run(forged(0, "a"), unsigned(0, 1))
+	days := s.load()
+	if err := os.Remove(s.firstPath()); err != nil {
+		t.Fatal(err)
+	}
+	s.logs = nil
+	if err := s.try(days); err != nil || len(days[0].Earlier) != 2 {
+		t.Errorf("got %+v and %v, want both findings", days[0], err)
+	}
+}
+
+func TestUnusableResultBlocksNoOtherDay(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.ended, s.maxDays = 3, 2
+	testutil.WriteIn(t, s.dir, day(1).Format(time.DateOnly)+".json", "")
+	testutil.WriteIn(t, s.dir, "notes.txt", "")
+	s.run()
+	if got, want := states(s.load()), "clean open clean"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestFullDiskKeepsOldResult(t *testing.T) {
+	t.Parallel()
+	path := testutil.TempFile(t, "result.json", "old")
+	err := ledger.ReplaceDurably(path, func(io.Writer) error { return syscall.ENOSPC })
+	if got := string(testutil.ReadFile(t, path)); !errors.Is(err, syscall.ENOSPC) || got != "old" {
+		t.Errorf("got %q and %v, want the old result and the error", got, err)
+	}
 }

@@ -219,6 +219,13 @@ func TestMisuseStaysUntilAccepted(t *testing.T) {
 			s.run(a)
 			s.run()
 		}},
+		"one request of a finding is left": {"misuse", func(s *site) {
+			both := a
+			both.Requests = []string{"a", "b"}
+			s.run(both)
+			s.accept("a")
+			s.run()
+		}},
 		"the reconciler only counted some": {"misuse", func(s *site) {
 			s.edit(func(_ int, r *reconcile.Result) { r.Summary.Findings[a.Kind]++ })
 			s.run(a)
@@ -264,6 +271,12 @@ func TestDayIDCoversNothingUnseen(t *testing.T) {
 			s.edit(func(_ int, r *reconcile.Result) { r.Summary.Signatures++ })
 			s.run(a)
 		}},
+		"more signatures, but clean": {"accepted", func(s *site) {
+			s.run(a)
+			s.acceptFirstDay()
+			s.edit(func(_ int, r *reconcile.Result) { r.Summary.Signatures++ })
+			s.run()
+		}},
 		"unreadable logs": {"open", func(s *site) {
 			s.run(noon)
 			s.acceptFirstDay()
@@ -294,6 +307,21 @@ func TestNextDayReopens(t *testing.T) {
 		"clock skew at the edge":   {"clean clean", func(s *site) { s.run(); removeAtOnce(s); s.night(atEdge) }},
 		"real misuse at the edge":  {"misuse clean", func(s *site) { s.run(); s.night(atEdge) }},
 		"a record beyond the edge": {"misuse clean", func(s *site) { s.run(); removeAtOnce(s); s.night(unsigned(0, 1)) }},
+		"a signature at the edge": {"misuse clean", func(s *site) {
+			early := a
+			early.Time = atEdge.Time
+			s.run()
+			removeAtOnce(s)
+			s.night(early)
+		}},
+		"a gap is not misuse": {"clean open", func(s *site) {
+			s.run()
+			s.maxDays = 1
+			s.edit(func(_ int, r *reconcile.Result) {
+				r.Findings, r.Summary.Verdict = append(r.Findings, gap(0, "noon")), reconcile.Inconclusive
+			})
+			s.night()
+		}},
 		"the edge counts once": {"clean open", func(s *site) {
 			removeAtOnce(s)
 			s.night(atEdge, gap(1, "noon"))
@@ -374,5 +402,62 @@ func TestFailureToSaveHidesNoFinding(t *testing.T) {
 	days := s.load()
 	if err := s.try(days); !errors.Is(err, os.ErrNotExist) || states(days) != "misuse open" {
 		t.Errorf("got %q and %v", states(days), err)
+	}
+}
+
+// Canceled attempts would send days that were never examined to the back of the queue.
+func TestCanceledRunStartsNoFurtherDay(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.ended = 3
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	run := ledger.Run{Dir: s.dir, MaxDays: 3, Reconcile: s.reconcile, Finished: func(*ledger.Day) { cancel() }, Now: time.Now}
+	if err := run.Do(ctx, s.load()); err != nil || !slices.Equal(s.order, []int{2}) {
+		t.Errorf("got the days %v and %v, want only the newest", s.order, err)
+	}
+}
+
+func TestEachFindingIsListedOnce(t *testing.T) {
+	t.Parallel()
+	s, record := newSite(t), unsigned(0, 1)
+	s.run(record)
+	s.run(record)
+	s.maxDays = 1
+	s.night(record, forged(0, "a"))
+	d := s.load()[0]
+	if len(d.Findings) != 1 || d.Findings[0].ID != "" {
+		t.Errorf("got %+v, want the record, without the ID that its writer chose", d.Findings)
+	}
+	if len(d.Earlier) != 1 || d.Earlier[0].ID != "a" {
+		t.Errorf("got %+v from other runs, want only the signature", d.Earlier)
+	}
+}
+
+func TestReopenedDayIsCheckedAgainInSameRun(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.maxDays = 1
+	s.night(gap(1, "noon"))
+	s.maxDays = 10
+	s.edit(func(n int, _ *reconcile.Result) {
+		if n == 0 {
+			s.logs = []reconcile.Finding{forged(0, "a")}
+		}
+	})
+	s.night()
+	if want := []int{2, 0, 1, 0}; !slices.Equal(s.order, want) {
+		t.Errorf("got %v, want %v", s.order, want)
+	}
+}
+
+func TestReopenedDayIsNotCalledClean(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.run()
+	s.maxDays = 1
+	s.night(forged(0, "a"))
+	if got, want := s.load()[0].WhyOpen(), "possible misuse"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
