@@ -49,3 +49,61 @@ func TestFindingsLeaveRoomForOtherSenders(t *testing.T) {
 		t.Errorf("got %d findings beyond the limit, want 2500", n)
 	}
 }
+
+func TestRequestOutsidePeriodLeavesRoomForItsSender(t *testing.T) {
+	const limit = 80
+	day := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
+	s := newRun(Config{Since: day, MaxUnmatched: limit}, secondPass{}).signatures
+	s.unmatched.oldRequests = make([]*signRequest, limit)
+	admit := func(at time.Time) bool {
+		return s.unmatched.admit(&signRequest{loggedRequest: loggedRequest{requestTraits: &requestTraits{}, Time: at}})
+	}
+	if admit(day.Add(-time.Hour)) || !admit(day.Add(time.Hour)) {
+		t.Error("want only the request within the period to be held beyond the limit")
+	}
+}
+
+// Anyone who can write records can give one a request ID that is already accepted.
+func TestWhichFindingsCanBeAccepted(t *testing.T) {
+	day := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
+	for name, test := range map[string]struct {
+		finding  Finding
+		accepted bool
+	}{
+		"only a record":    {Finding{RequestID: "a", Record: "records:1"}, false},
+		"only Vault's log": {Finding{RequestID: "a", Log: "vault:1"}, true},
+		"both logs":        {Finding{RequestID: "a", Record: "records:1", Log: "vault:1"}, true},
+		"neither log":      {Finding{RequestID: "a"}, true},
+		"no ID":            {Finding{Log: "vault:1"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fs := newRun(Config{Since: day, Accepted: map[string]Acceptance{"a": {}, "": {}}}, secondPass{}).findings
+			fs.profile.hasResponses = true
+			for _, at := range []time.Time{day.Add(-time.Hour), day.Add(time.Hour)} {
+				f := test.finding
+				f.Kind, f.Time = UnsignedRecord, at
+				fs.add(&f)
+			}
+			fs.recheckOutOfPeriod(new(notes))
+			if before, within := len(fs.outOfPeriod) == 0, fs.counts[UnsignedRecord] == 0; before != test.accepted || within != test.accepted {
+				t.Errorf("got accepted %t before the period and %t within it, want %t", before, within, test.accepted)
+			}
+		})
+	}
+}
+
+// A finding before the period can reopen the previous day.
+func TestOnlyConfirmedMisuseIsKeptOutsidePeriod(t *testing.T) {
+	day := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
+	for kind, hasResponses := range map[Kind]bool{NotEvaluated: true, UndeclaredSignature: false} {
+		t.Run(string(kind), func(t *testing.T) {
+			fs := newRun(Config{Since: day}, secondPass{}).findings
+			fs.profile.hasResponses = hasResponses
+			fs.add(&Finding{Kind: kind, Time: day.Add(-time.Hour)})
+			fs.recheckOutOfPeriod(new(notes))
+			if len(fs.outOfPeriod) > 0 {
+				t.Errorf("got %+v, want nothing", fs.outOfPeriod[0])
+			}
+		})
+	}
+}

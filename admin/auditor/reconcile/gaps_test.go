@@ -85,6 +85,10 @@ func TestGapAtEndOfPeriod(t *testing.T) {
 			n.chain("r1").Lines = append(n.chain("r1").Lines, slices.Repeat([]string{`{"v":1,"se`}, 20)...)
 			fullVolume(n)
 		}},
+		"a torn line stands in for a break just after the period": {since: time.Minute, until: 5 * time.Minute, missing: "r1", play: func(n *night) {
+			n.chain("r1").Lines = append(n.chain("r1").Lines, slices.Repeat([]string{`{"v":1,"se`}, 20)...)
+			fullVolume(n)
+		}},
 		"the records after the period are still arriving": {until: 20 * time.Second, play: func(n *night) {
 			n.loseRecords(signOnR1(n))
 			n.tick()

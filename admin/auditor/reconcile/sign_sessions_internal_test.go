@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"runtime"
 	"strconv"
 	"testing"
@@ -108,5 +109,61 @@ func TestRepeatedLogoutsOfOneUser(t *testing.T) {
 	logOut()
 	if !isLate("refresh_token", "first") {
 		t.Error("a further logout hides the use of a revoked session")
+	}
+}
+
+// The records are listed in the order of reading. Only within one chain do their numbers show
+// which came first.
+func TestLoginIsOrderedOnlyByItsOwnChain(t *testing.T) {
+	t.Parallel()
+	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	type step struct {
+		subject, grant string // a logout has no grant
+		chain          int
+		seq            uint64
+		minute         time.Duration
+	}
+	logout, refresh := step{"alice", "", 1, 5, 0}, step{"alice", "refresh_token", 1, 8, 1}
+	for name, test := range map[string]struct {
+		steps []step
+		late  bool
+	}{
+		"before the logout":    {[]step{{"alice", "issue", 1, 4, 0}, logout, refresh}, true},
+		"after the logout":     {[]step{{"alice", "issue", 1, 6, 0}, logout, refresh}, false},
+		"beside the logout":    {[]step{{"alice", "issue", 2, 4, 0}, logout, refresh}, false},
+		"another user's login": {[]step{{"bob", "issue", 2, 4, 0}, logout, refresh}, true},
+		"before the refresh":   {[]step{logout, refresh, {"alice", "issue", 1, 7, 1}}, false},
+		"after the refresh":    {[]step{logout, refresh, {"alice", "issue", 1, 9, 1}}, true},
+		"beside the refresh":   {[]step{logout, refresh, {"alice", "issue", 2, 9, 1}}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newRun(Config{Margin: 10 * time.Second}, secondPass{}).sessions
+			var token *lateToken
+			for _, next := range test.steps {
+				r := &records.Record{Time: start.Add(next.minute * time.Minute), Subject: []byte(next.subject), Chain: next.chain, Seq: next.seq}
+				if next.grant == "" {
+					r.Event = audit.EventRevoked
+					s.addEvent(r)
+					continue
+				}
+				r.Grant, r.SID = []byte(next.grant), []byte("sid")
+				token = cmp.Or(token, s.addIntent(r))
+			}
+			if late := token != nil && !token.excused; late != test.late {
+				t.Errorf("got late %t, want %t", late, test.late)
+			}
+		})
+	}
+}
+
+func TestOtherUsersLogoutHidesNoRevokedSession(t *testing.T) {
+	t.Parallel()
+	s := newRun(Config{}, secondPass{}).sessions
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	s.addEvent(&records.Record{Event: audit.EventRevoked, Time: now, Subject: []byte("bob")})
+	s.addEvent(&records.Record{Event: audit.EventRevoked, Time: now, SID: []byte("sid")})
+	refresh := &records.Record{Time: now.Add(time.Hour), Subject: []byte("alice"), Grant: []byte("refresh_token"), SID: []byte("sid")}
+	if s.addIntent(refresh) == nil {
+		t.Error("the session does not count as revoked")
 	}
 }
