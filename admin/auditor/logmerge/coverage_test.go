@@ -84,9 +84,11 @@ func TestMissingAt(t *testing.T) {
 	}
 }
 
+func march(day int) time.Time { return time.Date(2026, 3, day, 0, 0, 0, 0, time.UTC) }
+
+func days(from, to int) logscan.Span { return logscan.Span{From: march(from), To: march(to)} }
+
 func TestDaysWithoutFiles(t *testing.T) {
-	march := func(day int) time.Time { return time.Date(2026, 3, day, 0, 0, 0, 0, time.UTC) }
-	days := func(from, to int) logscan.Span { return logscan.Span{From: march(from), To: march(to)} }
 	for name, c := range map[string]struct {
 		chain logscan.Span
 		empty int
@@ -106,5 +108,35 @@ func TestDaysWithoutFiles(t *testing.T) {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
+	}
+}
+
+func TestOtherShortfallsHideNoDayWithoutFiles(t *testing.T) {
+	for name, c := range map[string]struct {
+		log    logscan.Span
+		chains []logscan.Span
+		empty  int
+	}{
+		"the log starts late":                {days(4, 9), []logscan.Span{days(1, 9)}, 5},
+		"the log ends early":                 {days(1, 5), []logscan.Span{days(1, 9)}, 3},
+		"the chain resumes after the period": {days(1, 9), []logscan.Span{days(1, 5), days(7, 9)}, 6},
+	} {
+		t.Run(name, func(t *testing.T) {
+			coverage := logmerge.NewCoverage(c.log, []records.Replica{{Name: "r1", Span: days(1, 9), Unbroken: c.chains}})
+			got := strings.Join(coverage.Missing(days(3, 6), time.Minute, march(20), march(c.empty)), "\n")
+			if want := "files are missing for " + march(c.empty).Format(time.DateOnly); !strings.Contains(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestStoppedReplicaNeedsNoFilesAfterThePeriod(t *testing.T) {
+	coverage := logmerge.NewCoverage(days(1, 9), []records.Replica{
+		{Name: "running", Span: days(1, 9), Unbroken: []logscan.Span{days(1, 9)}},
+		{Name: "stopped", Span: days(2, 4), Unbroken: []logscan.Span{days(2, 4)}},
+	})
+	if got := coverage.Missing(days(3, 6), time.Minute, march(20), march(6)); len(got) > 0 {
+		t.Errorf("got %q, want nothing missing", got)
 	}
 }

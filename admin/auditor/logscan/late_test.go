@@ -111,3 +111,26 @@ func TestSortLateIsCanceled(t *testing.T) {
 		t.Errorf("got %v, want a cancellation", err)
 	}
 }
+
+func TestSortLateLeavesPipeUnread(t *testing.T) {
+	log := slices.Concat(logOf(0), padding, logOf(2, 4))
+	files, err := logscan.Open(logscan.Source{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(log)}, format)
+	must(t, err)
+	defer files.Close()
+	must(t, files.SortLate(t.Context()))
+	r := logscan.Read(t.Context(), files, parse)
+	defer r.Close()
+	if !r.More() {
+		t.Errorf("sorting consumed the input (error: %v)", r.Err())
+	}
+}
+
+// In a sorted part, the first half of a split line would look like a damaged record.
+func TestSortLateCopiesNoFragment(t *testing.T) {
+	const prefix = "2026-11-27T12:00:42Z stdout "
+	late, split := logOf(2), logOf(42)
+	log := fmt.Appendf(slices.Concat(padding, logOf(0, 40), late), "%sP %s\n%sF %s", prefix, split[:30], prefix, split[30:])
+	if copied := int(openSorted(t, log).Size()) - len(log); copied < len(late) || copied >= len(late)+len(prefix) {
+		t.Errorf("copied %d bytes, want one record of %d", copied, len(late))
+	}
+}

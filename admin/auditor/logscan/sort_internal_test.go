@@ -45,3 +45,32 @@ func TestLateRecords(t *testing.T) {
 		})
 	}
 }
+
+// Each file ends later than it begins, so only the records in between show the disorder.
+func TestInspectFindsDisorderInTheMiddle(t *testing.T) {
+	format := &Format{
+		IsRecord: func([]byte) bool { return true },
+		PositionOf: func(record []byte) (p Position) {
+			var second int64
+			if _, err := fmt.Sscanf(string(record), `{"r":"%1s%d@%d`, &p.Writer, &p.Number, &second); err == nil {
+				p.At = time.Unix(second, 0)
+			}
+			return p
+		},
+	}
+	for records, want := range map[string]bool{ // written as in TestLateRecords
+		"a1@1 a3@2 a2@2 a4@3":   false,
+		"a1@1 a2@30 b7@2 a3@31": false,
+		"a1@1 a2@5 b1@2 a3@6":   true,
+	} {
+		t.Run(records, func(t *testing.T) {
+			var head []byte
+			for record := range strings.FieldsSeq(records) {
+				head = fmt.Appendf(head, "{\"r\":%q}\n", record)
+			}
+			if got := new(file).inspect(head, format); got != want {
+				t.Errorf("got in order %t, want %t", got, want)
+			}
+		})
+	}
+}

@@ -120,3 +120,14 @@ func TestOnlyItsOwnChainDelaysRecord(t *testing.T) {
 		}
 	})
 }
+
+// The start record shares its line with a torn record, and is read during a wait.
+func TestWaitKeepsStartAfterTornRecord(t *testing.T) {
+	c := newChain("r1").start().addTokens(1)
+	before := c.take()
+	after := c.newProcess().start().addTokens(1).take()
+	got, _ := readNumbers(t, joinLines(before[0], before[2])+before[2][:40]+joinLines(after...))
+	if want := []uint64{1, 3, 1, 2, 3}; !slices.Equal(got, want) {
+		t.Errorf("got the records %v, want %v", got, want)
+	}
+}

@@ -41,3 +41,30 @@ func TestOnlyPeriodBreaks(t *testing.T) {
 		}
 	}
 }
+
+func TestLaterProblemsThatCount(t *testing.T) {
+	t.Parallel()
+	day := func(n int) time.Time { return time.Date(2026, 3, n, 0, 0, 0, 0, time.UTC) }
+	gap := func(n int) records.Gap { return records.Gap{Span: logscan.Span{From: day(n), To: day(n + 1)}} }
+	for name, test := range map[string]struct {
+		until          time.Time
+		gaps           []records.Gap
+		problems, want int
+	}{
+		"no gap in the period":  {until: day(20), gaps: []records.Gap{gap(25)}, problems: 1},
+		"the first of two gaps": {until: day(20), gaps: []records.Gap{gap(15), gap(25)}, problems: 1, want: 1},
+		"the period has no end": {problems: 1, want: 1},
+		"too many to hold":      {until: day(20), problems: 100_001, want: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := report.New(report.Config{Since: day(10), Until: test.until, Now: day(30), OnlyPeriodBreaks: true})
+			for range test.problems {
+				c.Problem(records.Problem{Kind: records.DamagedLog, Time: day(22)})
+			}
+			c.Finish(&vaultlog.Stats{}, &records.Summary{Replicas: []records.Replica{{Name: "r1", Gaps: test.gaps}}})
+			if got := c.Report().Coverage.Breaks.Count; got != test.want {
+				t.Errorf("got %d breaks, want %d", got, test.want)
+			}
+		})
+	}
+}

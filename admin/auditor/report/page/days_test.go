@@ -60,3 +60,11 @@ func TestDayTableQuotesText(t *testing.T) {
 		t.Error("the page says that there are no findings")
 	}
 }
+
+func TestPageSaysWhyResultsAreUnreadable(t *testing.T) {
+	r := cleanReport()
+	r.Days = &report.Days{Error: "permission denied"}
+	if got := string(render(t, r)); !strings.Contains(got, r.Days.Error) || strings.Contains(got, "There are none") {
+		t.Error("the page omits the error, or says that there are no findings")
+	}
+}
