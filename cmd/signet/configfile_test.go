@@ -48,6 +48,10 @@ func TestFindsInstalledConfig(t *testing.T) {
 			dir: symlinkDir, args: "serve --check",
 			want: "signet: reading the configuration: open signet.yaml: no such file or directory; pass its path with --config, or create one with `signet init`\n",
 		},
+		"audit command beside a dangling symlink": {
+			dir: symlinkDir, args: "audit tokens",
+			want: "signet: reading the configuration: open signet.yaml: no such file or directory; pass its path with --config, or create one with `signet init`\n",
+		},
 		"--config": {
 			dir: emptyDir, args: "serve --check --config other.yaml",
 			want: "signet: reading the configuration: open other.yaml: no such file or directory; pass its path with --config, or create one with `signet init`\n",

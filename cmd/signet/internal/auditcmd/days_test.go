@@ -8,9 +8,12 @@ import (
 	"regexp"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
+	"signet/admin/auditor/ledger"
+	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
 )
 
@@ -249,4 +252,66 @@ func TestLossNeedsOneAcceptance(t *testing.T) {
 			c.night(11, clitest.ExitOK, "clean accepted"+strings.Repeat(" clean", 8))
 		})
 	}
+}
+
+func TestDaysNeedEachSetting(t *testing.T) {
+	for _, setting := range []string{"since", "vault_log", "records"} {
+		t.Run(setting, func(t *testing.T) {
+			c := newCollector(t, 0)
+			c.configure("  "+setting+":", "  # "+setting+":")
+			clitest.WantContains(t, c.audit(clitest.ExitUsage, "days --until 2026-03-02"), "set auditor.results")
+		})
+	}
+}
+
+// Only the first day would see the tokens in a pipe.
+func TestDaysRejectNamedPipe(t *testing.T) {
+	c := newCollector(t, 0)
+	c.must(syscall.Mkfifo("seen", 0o600))
+	clitest.WantContains(t, c.audit(clitest.ExitUsage, "days --max-days 0 --until 2026-03-02 --seen seen"), "or a pipe")
+	c.writeFile("api.log", "")
+	c.audit(clitest.ExitFailed, "days --max-days 0 --until 2026-03-02 --seen api.log") // the day is open
+}
+
+// A day can get misuse from the next day's run before its own first run.
+func TestReopenedDayLooksFurtherAhead(t *testing.T) {
+	c := newCollector(t, 6)
+	c.forge(march(1, 15))
+	c.deliver(march(7, 3))
+	_, firstDay, _ := strings.Cut(c.audit(clitest.ExitFound, "days --until 2026-03-03"), "reconciling 2026-03-01")
+	clitest.WantContains(t, firstDay, "auditor.vault_log: reading 2026-03-01 to 2026-03-07")
+}
+
+// Unlike a missing log, a log that cannot be listed or opened may still show misuse.
+func TestDayWithUnreadableLogCannotBeAccepted(t *testing.T) {
+	for name, damage := range map[string]func(*collector){
+		"broken link":   func(c *collector) { c.must(os.Symlink("unmounted", "logs/recent/20260301/vault.active")) },
+		"listing fails": func(c *collector) { c.must(os.Symlink("20260303", "logs/recent/20260303")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCollector(t, 1)
+			c.delay("vault", march(1, 0), never, never)
+			c.deliver(march(2, 3))
+			damage(c)
+			out := c.audit(clitest.ExitFailed, "days --until 2026-03-02")
+			clitest.WantContains(t, out, "2026-03-01 open: ")
+			wantAbsent(t, out, "To accept")
+		})
+	}
+}
+
+func TestDaysCountUnlistedFindings(t *testing.T) {
+	c := newCollector(t, 1)
+	for range 22 {
+		c.forge(march(1, 15))
+	}
+	clitest.WantContains(t, c.night(2, clitest.ExitFound, "open"), "and 2 more of this kind and sender")
+}
+
+func TestClosedDayShowsItsCaveat(t *testing.T) {
+	var out strings.Builder
+	table := cli.NewTable(&out)
+	writeClosedDay(table, &ledger.Day{State: ledger.Clean, Caveat: "some records have no head"})
+	_ = table.Flush()
+	clitest.WantContains(t, out.String(), "some records have no head")
 }

@@ -78,3 +78,10 @@ func TestReportShowsDays(t *testing.T) {
 		t.Errorf("got the results %v (error %v), want the 5 that the test wrote", entries, err)
 	}
 }
+
+func TestReportShowsNoDaysWithoutResultsSetting(t *testing.T) {
+	c := newCollector(t, 4)
+	c.deliver(march(5, 3))
+	c.configure("results:", "# results:")
+	wantAbsent(t, c.audit(clitest.ExitOK, checkReport+march2To4), `"not_clean"`)
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"signet/cmd/signet/internal/clitest"
+	"signet/config"
 )
 
 const (
@@ -140,5 +141,51 @@ func TestBreakFailsOnlyTheReportsThatItConcerns(t *testing.T) {
 		after + " --records logs/*/*/signet.*",
 	} {
 		clitest.WantContains(t, c.audit(clitest.ExitFound, checkReport+flags), "the record chain is broken")
+	}
+}
+
+// A user who names a log's files expects all of them to be checked, not only yesterday's.
+func TestFlagForOneLogLeavesPeriodUnbounded(t *testing.T) {
+	c := newCollector(t, 4)
+	c.forge(march(2, 5))
+	c.deliver(march(5, 3))
+	c.at(march(5, 3), func() {
+		c.audit(clitest.ExitFound, "reconcile --vault-log logs/*/*/vault.*")
+		c.audit(clitest.ExitFound, "reconcile --records logs/*/*/signet.*")
+	})
+}
+
+func TestPatternWithoutFilesIsAnError(t *testing.T) {
+	c := newCollector(t, 4)
+	c.deliver(march(5, 3))
+	c.configure("records: logs", "records: nowhere")
+	for _, line := range []string{checkReport + march2To4, "tokens" + march2To4, "trace jti-1"} {
+		clitest.WantContains(t, c.audit(clitest.ExitFailed, line), "auditor.records matches no file")
+	}
+}
+
+func TestAuditDeviceSetting(t *testing.T) {
+	for flags, want := range map[string]string{"": "configured", "--audit-device file": "file"} {
+		t.Run(want, func(t *testing.T) {
+			var o comparisonOptions
+			cmd := New()
+			o.addRuleFlags(cmd.Flags())
+			if err := cmd.ParseFlags(strings.Fields(flags)); err != nil {
+				t.Fatal(err)
+			}
+			o.loadDefaults(cmd, &config.Config{Auditor: &config.Auditor{AuditDevice: "configured"}})
+			if o.device != want {
+				t.Errorf("got the device %q, want %q", o.device, want)
+			}
+		})
+	}
+}
+
+func TestReportCannotReconcileWithoutVaultLog(t *testing.T) {
+	c := newCollector(t, 0)
+	c.configure("vault_log:", "# vault_log:")
+	c.writeFile("api.log", "")
+	for _, flag := range []string{"--reconcile", "--seen api.log"} {
+		clitest.WantContains(t, c.audit(clitest.ExitUsage, "report --format json "+flag), "requires --vault-log")
 	}
 }
