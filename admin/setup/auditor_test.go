@@ -3,6 +3,7 @@ package setup_test
 import (
 	"errors"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -78,5 +79,22 @@ vault:
 				t.Errorf("got the files %q, want %q", got, want)
 			}
 		})
+	}
+}
+
+func TestGitIgnoresAuditorCredentials(t *testing.T) {
+	t.Parallel()
+	files := setup.Files{}
+	files.IgnoreCredentials("auditor")
+	if !strings.HasSuffix(string(files["auditor/.gitignore"]), "\n*\n") {
+		t.Errorf("got %q, want a .gitignore for the whole directory", files)
+	}
+}
+
+func TestForAuditorFailsWithoutVaultCA(t *testing.T) {
+	t.Parallel()
+	text := []byte(withoutVault + "vault: {address: 'https://v', ca_cert: missing, " + appRoleAuth + "}")
+	if _, err := setup.ForAuditor(parseIn(t, t.TempDir(), text), text); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("got %v, want an error about the missing file", err)
 	}
 }
