@@ -34,7 +34,7 @@ func (p Pattern) Day(at time.Time) ([]string, error) {
 	if err := p.checkDirectories(at); err != nil {
 		return nil, err
 	}
-	files, err := globSettled(p.Glob(at))
+	files, err := globSettled(filepath.Glob, p.Glob(at))
 	return slices.DeleteFunc(slices.Clone(files), func(file string) bool {
 		original, compressed := strings.CutSuffix(file, ".gz")
 		return compressed && slices.Contains(files, original) && isCopy(file, original)
@@ -59,10 +59,10 @@ func (p Pattern) checkDirectories(at time.Time) error {
 }
 
 // globSettled lists files until two listings agree, because one can miss a directory that moves.
-func globSettled(pattern string) (files []string, err error) {
+func globSettled(glob func(string) ([]string, error), pattern string) (files []string, err error) {
 	for try := range 5 {
 		previous := files
-		files, err = filepath.Glob(pattern)
+		files, err = glob(pattern)
 		if err != nil || (try > 0 && slices.Equal(files, previous)) {
 			break
 		}
