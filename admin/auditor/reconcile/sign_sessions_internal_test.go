@@ -121,7 +121,7 @@ func TestLoginIsOrderedOnlyByItsOwnChain(t *testing.T) {
 		subject, grant string // a logout has no grant
 		chain          int
 		seq            uint64
-		minute         time.Duration
+		minute         int
 	}
 	logout, refresh := step{"alice", "", 1, 5, 0}, step{"alice", "refresh_token", 1, 8, 1}
 	for name, test := range map[string]struct {
@@ -140,7 +140,7 @@ func TestLoginIsOrderedOnlyByItsOwnChain(t *testing.T) {
 			s := newRun(Config{Margin: 10 * time.Second}, secondPass{}).sessions
 			var token *lateToken
 			for _, next := range test.steps {
-				r := &records.Record{Time: start.Add(next.minute * time.Minute), Subject: []byte(next.subject), Chain: next.chain, Seq: next.seq}
+				r := &records.Record{Time: start.Add(time.Duration(next.minute) * time.Minute), Subject: []byte(next.subject), Chain: next.chain, Seq: next.seq}
 				if next.grant == "" {
 					r.Event = audit.EventRevoked
 					s.addEvent(r)
