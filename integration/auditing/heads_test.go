@@ -35,7 +35,7 @@ func TestVaultVouchesForRecords(t *testing.T) {
 
 	var vaultLog string
 	var records []string
-	a.token = "expired"
+	a.token = "an-expired-token"
 	harness.Eventually(t, 5*time.Minute, "the period has a canary, so that an expired token is a finding", func() bool {
 		vaultLog = a.copyLog(t) // copy the log first, so that the records cover every signature in it
 		records = a.copyRecords(t)
