@@ -104,10 +104,10 @@ func TestFilesAreSelectedAgainAfterArchiving(t *testing.T) {
 }
 
 func TestConsumedInputIsNotReadAgain(t *testing.T) {
-	s, reads := auditSources{records: []string{"-"}, selected: []string{"moved"}}, 0
-	err := s.retryIfArchived(nil, func() error {
+	s, reads := auditSources{records: []string{"-"}}, 0
+	err := s.retryIfArchived(New(), func() (selection, error) {
 		reads++
-		return os.ErrNotExist
+		return selection{found: []string{"moved"}}, os.ErrNotExist
 	})
 	if err == nil || reads != 1 {
 		t.Errorf("got %v after %d reads", err, reads)

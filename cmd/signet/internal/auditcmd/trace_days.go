@@ -50,13 +50,13 @@ func (o *traceOptions) needsOtherDays(r *trace.Report) bool {
 
 // traceAround searches the files that a reconciliation of the period would read.
 func (o *traceOptions) traceAround(cmd *cobra.Command, c trace.Config, subject *trace.Subject, period logscan.Span) (report *trace.Report, err error) {
-	err = o.retryIfArchived(cmd, func() error {
-		if err := o.selectDays(cmd, period, sessionHistory(period)); err != nil {
-			return err
+	err = o.retryIfArchived(cmd, func() (selection, error) {
+		files, err := o.selectDays(cmd, period, sessionHistory(period), lateLines)
+		if err == nil {
+			c.Log.Paths, c.Records.Paths = files.vaultLogs, files.records
+			report, err = trace.Run(cmd.Context(), c, subject)
 		}
-		c.Log.Paths, c.Records.Paths = o.vaultLogs, o.records
-		report, err = trace.Run(cmd.Context(), c, subject)
-		return err
+		return files, err
 	})
 	return report, err
 }
