@@ -1,0 +1,39 @@
+package rsyslog_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/testutil/doctest"
+)
+
+// TestGuideTakesTenCommands counts from prepare.sh to the schedule, for Vault's owner with one
+// replica and one Vault node. Each side of a pipe counts, and so does a Vault command in the prose.
+func TestGuideTakesTenCommands(t *testing.T) {
+	t.Parallel()
+	guide := doctest.Read(t, "docs/nightly-audit.md")
+	guide.Text = strings.Replace(guide.Text, guide.Section(t, "If you are a tenant").Text, "", 1)
+	guide.Text = regexp.MustCompile("(?s)^.*?systemctl enable --now.*?```\n").FindString(guide.Text)
+
+	commands := regexp.MustCompile(`[^\n|&;]+`).FindAllString(guide.Commands(t), -1)
+	if !strings.Contains(commands[0], "prepare.sh") || !strings.Contains(commands[len(commands)-2], "signet audit check") {
+		t.Errorf("got %q, want prepare.sh first, and the check just before the schedule", commands)
+	}
+	commands = append(commands, regexp.MustCompile("`(vault|sudo) [^`]+`").FindAllString(guide.Prose(), -1)...)
+	if len(commands) > 10 {
+		t.Errorf("got %d commands, want at most 10:\n%s", len(commands), strings.Join(commands, "\n"))
+	}
+	if wait := regexp.MustCompile(`(?i).*\b(wait|sleep)\b.*`).FindString(guide.Text); wait != "" {
+		t.Errorf("the guide makes its reader wait: %s", wait)
+	}
+}
+
+// With a mistyped pattern, the job's first run would mark every day as possible misuse.
+func TestSwitchChecksBeforeItChangesTheJob(t *testing.T) {
+	t.Parallel()
+	steps := doctest.Read(t, "docs/nightly-audit.md").Section(t, "Switch an existing job").Text
+	if !regexp.MustCompile(`(?s)#check-the-setup.*#enable-the-schedule.*AUDIT_COMMAND=days`).MatchString(steps) {
+		t.Errorf("the check must precede the new command and the schedule:\n%s", steps)
+	}
+}
