@@ -33,3 +33,22 @@ func TestUnitSettings(t *testing.T) {
 		})
 	}
 }
+
+// Enabling the nightly timer must also schedule a run after each reboot, but a host that enabled
+// it under an earlier release must keep its schedule.
+func TestBootTimerIsEnabledWithTheNightlyTimer(t *testing.T) {
+	t.Parallel()
+	settings := regexp.MustCompile(`(?m)^(On\w+|Unit|Wants|WantedBy|Also|PartOf)=.*`)
+	for unit, want := range map[string][]string{
+		"signet-audit-reconcile.timer": {"OnCalendar=*-*-* 03:00:00 UTC", "WantedBy=timers.target", "Also=signet-audit-boot.timer"},
+		"signet-audit-boot.timer": {
+			"PartOf=signet-audit-reconcile.timer", "OnBootSec=15min", "Unit=signet-audit-reconcile.service", "WantedBy=signet-audit-reconcile.timer",
+		},
+	} {
+		t.Run(unit, func(t *testing.T) {
+			if got := settings.FindAllString(string(testutil.ReadFile(t, unit)), -1); !slices.Equal(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+	}
+}

@@ -28,4 +28,7 @@ func TestInstalledUnits(t *testing.T) {
 			}
 		})
 	}
+	if !h.has("usr/lib/systemd/system/signet-audit-boot.timer") {
+		t.Error("the package lacks signet-audit-boot.timer")
+	}
 }
