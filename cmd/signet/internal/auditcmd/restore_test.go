@@ -1,0 +1,192 @@
+package auditcmd
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/audit"
+	"signet/audit/recordstest"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/doctest"
+	"signet/testutil/realtest"
+)
+
+// remoteCommands stands in for the connections to a log's source and to the archive. SOURCE and
+// ARCHIVE name the way in which each fails.
+const remoteCommands = `sudo() { "$@"; }
+from_source() {
+	case ${SOURCE:-} in
+	down) return 255 ;;
+	cut) "$@" | head -c 300; return 255 ;;
+	esac
+	"$@"
+}
+to_archive() {
+	case ${ARCHIVE:-} in
+	down) return 255 ;;
+	cut) head -c 100 | "$@"; return 255 ;;
+	esac
+	"$@"
+}
+ssh() {
+	host=$1; shift
+	if [ $host = audit.example.com ]; then to_archive eval "$*"; else from_source eval "$*"; fi
+}
+kubectl() (
+	case $2:$3 in
+	signet:logs) from_source cat source/signet/log ;;
+	signet:exec) shift 8; cd logs; to_archive "$@" ;;
+	vault:exec) shift 7; from_source "$@" ;;
+	esac
+)
+`
+
+// runRunbook runs the runbook's block that contains text, in a shell without pipefail, as an
+// operator's is. Its callers judge the block by its effect.
+func (c *collector) runRunbook(env, text string, oldnew ...string) {
+	c.t.Helper()
+	realtest.NeedLinux(c.t, "GNU tools")
+	realtest.NoCache(c.t)
+	commands := doctest.Read(c.t, "docs/operations.md").Section(c.t, "SignetReconcileFailed").BlockWith(c.t, text, oldnew...)
+	out, err := exec.CommandContext(c.t.Context(), "sh", "-c", env+"\n"+remoteCommands+commands).CombinedOutput()
+	c.t.Logf("%s %s: %v\n%s", env, text, err, out)
+}
+
+// restore copies the lines from the given time onward into the directory of March 2.
+func (c *collector) restore(tool, fault string, from time.Time) {
+	c.t.Helper()
+	originals := map[string]string{}
+	for _, lines := range c.chunks {
+		if log, _, _ := strings.Cut(lines.file, "."); !lines.at.Before(from) {
+			originals[log] += lines.text
+		}
+	}
+	for log, text := range originals {
+		c.must(os.MkdirAll("source/"+log, 0o700))
+		c.writeFile("source/"+log+"/log", text)
+	}
+	if tool == "ssh" {
+		c.runRunbook(fault, "ssh app1", "20261115", "20260302", "/var/log", "source", "/srv/logs", "logs", "-g signet", fmt.Sprint("-g ", os.Getgid()))
+		return
+	}
+	c.runRunbook(fault, "logs POD", "20261115", "20260302", "/vault/audit/shipped.log", "source/vault/log")
+}
+
+// wantCopies checks how many restored copies the job's patterns match.
+func (c *collector) wantCopies(want int) {
+	c.t.Helper()
+	if got, err := filepath.Glob("logs/*/*/[sv]*.restored.*"); err != nil || len(got) != want {
+		c.t.Fatalf("got the copies %q and the error %v, want %d copies", got, err, want)
+	}
+}
+
+func TestRestoredLinesCloseTheDay(t *testing.T) {
+	for _, tool := range []string{"ssh", "kubectl"} {
+		t.Run(tool, func(t *testing.T) {
+			c := newCollector(t, 2)
+			c.delay("vault", march(2, 11), march(2, 13), never)
+			c.night(3, clitest.ExitFailed, "clean open")
+			c.restore(tool, "", march(2, 0))
+			c.wantCopies(2)
+			clitest.WantContains(t, c.audit(clitest.ExitOK, "days --until 2026-03-03"), "2 clean, 0 accepted, 0 open")
+			c.audit(clitest.ExitOK, "report --reconcile --since 2026-03-02 --until 2026-03-03 --out report.html")
+		})
+	}
+}
+
+func TestFailedRestoreChangesNothing(t *testing.T) {
+	for _, tool := range []string{"ssh", "kubectl"} {
+		t.Run(tool, func(t *testing.T) {
+			c := newCollector(t, 2)
+			id, _ := c.forge(march(2, 12).Add(time.Minute))
+			c.delay("vault", march(2, 11), march(2, 13), never)
+			c.deliver(march(3, 3))
+			fail := func(wantCopies int) {
+				for _, fault := range []string{"SOURCE=down", "SOURCE=cut", "ARCHIVE=down", "ARCHIVE=cut"} {
+					c.restore(tool, fault, march(2, 0))
+					c.wantCopies(wantCopies)
+				}
+			}
+			fail(0)
+			c.audit(clitest.ExitFailed, "days --until 2026-03-03")
+			c.restore(tool, "", march(2, 0))
+			fail(2)
+			clitest.WantContains(t, c.audit(clitest.ExitFound, "days --until 2026-03-03"), id)
+		})
+	}
+}
+
+func TestUnreadableOriginalIsNotRestored(t *testing.T) {
+	c := newCollector(t, 2)
+	c.deliver(march(3, 3))
+	for _, log := range []string{"signet", "vault"} {
+		c.must(os.MkdirAll("source/"+log, 0o700))
+		c.writeFile("source/"+log+"/log.2.gz", "\x1f\x8b\x08")
+	}
+	c.restore("ssh", "", march(2, 0))
+	c.wantCopies(0)
+}
+
+// newDailyPods is like newCollector, but each of three days has its own replica, so that a lost day
+// breaks no hash chain.
+func newDailyPods(t *testing.T) *collector {
+	t.Helper()
+	c := newCollector(t, 0)
+	c.chunks = nil
+	for day := 1; day <= 3; day++ {
+		c.now, c.records = march(day, 0).Add(time.Second), recordstest.Chain{Replica: fmt.Sprint("pod-", day)}
+		c.addRecord(audit.Record{Event: audit.EventStart})
+		for i, at := range []time.Time{c.now, march(day, 12), march(day, 24).Add(-time.Second)} {
+			c.now = at
+			c.issue(3*day + i)
+			if i == 2 {
+				c.addRecord(audit.Record{Event: audit.EventStop})
+			}
+			c.chunks = append(c.chunks, &chunk{"signet.host", c.records.Text(), at, at}, &chunk{"vault.active", c.vaultLog.String(), at, at})
+			c.records.Lines = nil
+			c.vaultLog.Reset()
+		}
+	}
+	return c
+}
+
+func TestRestoreWithoutTheDayLetsNoCommandPass(t *testing.T) {
+	c := newDailyPods(t)
+	c.delay("", march(2, 0), march(3, 0), never)
+	c.deliver(march(4, 3))
+	c.restore("ssh", "", march(3, 0))
+	c.wantCopies(2)
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "days --until 2026-03-03"), "2026-03-02 open")
+	for _, command := range []string{"reconcile", "report --reconcile --out report.html", "tokens"} {
+		c.audit(clitest.ExitFailed, command+" --since 2026-03-02 --until 2026-03-03")
+	}
+}
+
+func TestTruncatedArchiveIsRepaired(t *testing.T) {
+	for _, name := range []string{"signet.host", "vault.active"} {
+		t.Run(name, func(t *testing.T) {
+			const dir = "logs/recent/20260302"
+			c := newCollector(t, 2)
+			c.deliver(march(3, 3))
+			// The cut falls within the last line. The day keeps another shipped file, because these
+			// sparse logs cannot prove a day that has only restored ones.
+			const truncate = `gzip < "$0" | head -c -30 > "$0.gz"; head -n 2 "$0" > "$0.early"; rm "$0"`
+			c.must(exec.CommandContext(t.Context(), "sh", "-ec", truncate, dir+"/"+name).Run())
+			c.audit(clitest.ExitFailed, "days --until 2026-03-03")
+
+			c.restore("ssh", "", march(2, 0))
+			for range 2 { // a second run must keep the first one's result
+				c.runRunbook("", "NAME.gz", "DIRECTORY", dir, "NAME", name)
+			}
+			if lines, err := os.ReadFile(dir + "/" + name + ".restored.log"); err != nil || !strings.Contains(string(lines), "\n") {
+				t.Fatalf("got %q and the error %v, want the readable lines", lines, err)
+			}
+			c.audit(clitest.ExitOK, "days --until 2026-03-03")
+		})
+	}
+}
