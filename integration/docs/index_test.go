@@ -17,7 +17,7 @@ func TestIndex(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, pattern := range []string{"docs/*.md", "docs/recipes/*.md"} {
+	for _, pattern := range []string{"docs/*.md", "docs/*/*.md"} {
 		pages, err := fs.Glob(tree, pattern)
 		if err != nil || len(pages) == 0 {
 			t.Fatalf("%s: got %d pages, %v", pattern, len(pages), err)
@@ -27,6 +27,30 @@ func TestIndex(t *testing.T) {
 				t.Errorf("%s does not link to %s", index, page)
 			}
 		}
+	}
+}
+
+// TestExamplesAreIndexed checks that the index of the examples leads to every example, directly or
+// through the guide that lists the gateways' files.
+func TestExamplesAreIndexed(t *testing.T) {
+	t.Parallel()
+	const index = "docs/examples/README.md"
+	targets := []string{index + "#"}
+	for _, page := range []string{index, "docs/recipes/gateways.md", "docs/recipes/moving.md"} {
+		links, err := linksIn(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		targets = append(targets, links...)
+	}
+	err := fs.WalkDir(tree, "docs/examples", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() && !strings.HasSuffix(name, "_test.go") && !slices.Contains(targets, name+"#") {
+			t.Errorf("%s does not lead to %s", index, name)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
