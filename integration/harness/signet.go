@@ -108,16 +108,17 @@ func (s *Signet) Ops(t testing.TB, path string) string {
 }
 
 // Metric returns the sum of all series of the named metric that have the given label, such
-// as kind="stale". It returns 0 if no series matches.
+// as kind="stale". An empty label matches every series. Metric returns 0 if no series matches.
 func (s *Signet) Metric(t testing.TB, name, label string) float64 {
 	t.Helper()
 	sum := 0.0
-	for line := range strings.Lines(s.Ops(t, "/metrics")) { // NAME{LABELS} VALUE
-		series, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "} ")
-		if !strings.HasPrefix(series, name+"{") || !strings.Contains(series, label) {
+	for line := range strings.Lines(s.Ops(t, "/metrics")) { // NAME{LABELS} VALUE or NAME VALUE
+		named := strings.HasPrefix(line, name+"{") || strings.HasPrefix(line, name+" ")
+		if !named || !strings.Contains(line, label) {
 			continue
 		}
-		v, err := strconv.ParseFloat(value, 64)
+		fields := strings.Fields(line) // a label's value may contain spaces
+		v, err := strconv.ParseFloat(fields[len(fields)-1], 64)
 		if err != nil {
 			t.Fatalf("parsing metrics line %q: %v", line, err)
 		}
