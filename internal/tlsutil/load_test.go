@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io/fs"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,7 +15,7 @@ import (
 	"signet/internal/multidial"
 	"signet/internal/tlsutil"
 	"signet/testutil"
-	"signet/testutil/redistest"
+	"signet/testutil/pemtest"
 )
 
 func TestLoadCAs(t *testing.T) {
@@ -46,8 +45,9 @@ func TestLoadCAs(t *testing.T) {
 // no certificate, the dialer falls back to the file's last valid contents.
 func TestDialer(t *testing.T) {
 	t.Parallel()
-	otherCerts, serverCerts := redistest.Certificates(t), redistest.Certificates(t)
-	pair, err := tlsutil.LoadPair(serverCerts.Cert, serverCerts.Key)
+	otherCA, _ := pemtest.Pair(t, "other.test")
+	serverCA, serverKey := pemtest.Pair(t, "server.test")
+	pair, err := tlsutil.LoadPair(testutil.TempFile(t, "cert.pem", serverCA), testutil.TempFile(t, "key.pem", serverKey))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,29 +60,28 @@ func TestDialer(t *testing.T) {
 	if _, err := tlsutil.Dialer(multidial.Dialer{Timeout: time.Minute}, &tls.Config{}, caFile); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("missing file: got %v, want %v", err, fs.ErrNotExist)
 	}
-	testutil.WriteFile(t, caFile, testutil.ReadFile(t, otherCerts.CA))
+	testutil.WriteFile(t, caFile, otherCA)
 	dial, err := tlsutil.Dialer(multidial.Dialer{Timeout: time.Minute}, &tls.Config{}, caFile)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		name       string
-		sourceFile string // path of the file to copy to caFile
-		prefix     string
-		succeeds   bool
+		name     string
+		content  string // of caFile
+		succeeds bool
 	}{
-		{name: "wrong CA", sourceFile: otherCerts.CA, succeeds: false},
-		{name: "server's CA", sourceFile: serverCerts.CA, succeeds: true},
-		{name: "key instead of a certificate", sourceFile: serverCerts.Key, succeeds: true},
-		{name: "commented out with //", sourceFile: serverCerts.CA, prefix: "// ", succeeds: false},
-		{name: "invalid after the CA was commented out", sourceFile: serverCerts.Key, succeeds: false},
-		{name: "restored", sourceFile: serverCerts.CA, succeeds: true},
-		{name: "half written", sourceFile: os.DevNull, prefix: "-----BEGIN CERTIFICATE-----\nMIIB", succeeds: true},
-		{name: "commented out with #", sourceFile: serverCerts.CA, prefix: "# ", succeeds: false},
-		{name: "restored again", sourceFile: serverCerts.CA, succeeds: true},
-		{name: "wrong CA again", sourceFile: otherCerts.CA, succeeds: false},
+		{name: "wrong CA", content: otherCA, succeeds: false},
+		{name: "server's CA", content: serverCA, succeeds: true},
+		{name: "key instead of a certificate", content: serverKey, succeeds: true},
+		{name: "commented out with //", content: "// " + serverCA, succeeds: false},
+		{name: "invalid after the CA was commented out", content: serverKey, succeeds: false},
+		{name: "restored", content: serverCA, succeeds: true},
+		{name: "half written", content: "-----BEGIN CERTIFICATE-----\nMIIB", succeeds: true},
+		{name: "commented out with #", content: "# " + serverCA, succeeds: false},
+		{name: "restored again", content: serverCA, succeeds: true},
+		{name: "wrong CA again", content: otherCA, succeeds: false},
 	} {
-		testutil.WriteFile(t, caFile, c.prefix+string(testutil.ReadFile(t, c.sourceFile)))
+		testutil.WriteFile(t, caFile, c.content)
 		conn, err := dial(t.Context(), "tcp", server.Listener.Addr().String())
 		if succeeds := err == nil; succeeds != c.succeeds {
 			t.Errorf("%s: got error %v, want success = %v", c.name, err, c.succeeds)

@@ -1,4 +1,4 @@
-package multidial_test
+package dialing_test
 
 import (
 	"context"
