@@ -21,6 +21,7 @@ import (
 	"signet/audit/recordstest"
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/keywrap"
 	"signet/vaultkeys/mackeys"
 )
 
@@ -115,7 +116,7 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 // newInsider returns an insider who connects from the given local address.
 func newInsider(stack *harness.Stack, address string) *insider {
 	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(address)}}
-	return &insider{stack: stack, client: &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext}, Timeout: harness.RSATimeout}}
+	return &insider{stack: stack, client: &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext}, Timeout: keywrap.RSATimeout}}
 }
 
 // vaultLogin is the auth block of a Vault response.

@@ -19,6 +19,7 @@ import (
 
 	"signet/audit"
 	"signet/integration/harness"
+	"signet/testutil/keywrap"
 	"signet/testutil/realtest"
 	"signet/vaultkeys/mackeys"
 )
@@ -240,7 +241,7 @@ var insiderAttacks = map[string]attack{
 				t.Fatal(err)
 			}
 			wrappingKey := i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/wrapping_key", nil).Data["public_key"]
-			wrapped, err := harness.WrapKey(fmt.Sprint(wrappingKey), der)
+			wrapped, err := keywrap.Wrap(fmt.Sprint(wrappingKey), der)
 			if err != nil {
 				t.Fatal(err)
 			}

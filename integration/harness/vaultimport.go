@@ -1,24 +1,12 @@
 package harness
 
 import (
-	"crypto/aes"
-	"crypto/rand"
-	"crypto/rsa"
-	"crypto/sha256"
 	"crypto/x509"
-	"encoding/base64"
-	"encoding/binary"
-	"encoding/pem"
-	"fmt"
 	"net/http"
 	"testing"
-	"time"
-)
 
-// RSATimeout is the limit for a request that makes Vault generate an RSA key, such as the first
-// read of transit/wrapping_key. The search for primes takes a random time, which on a busy machine
-// can be minutes.
-const RSATimeout = 10 * time.Minute
+	"signet/testutil/keywrap"
+)
 
 // Import imports a private key into the transit engine, like `vault transit import`. If the
 // transit key already exists, the private key becomes its next version. See
@@ -30,7 +18,7 @@ func (v *Vault) Import(t testing.TB, key, keyType string, privateKey any) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ciphertext, err := WrapKey(wrappingKey, der)
+	ciphertext, err := keywrap.Wrap(wrappingKey, der)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,57 +29,4 @@ func (v *Vault) Import(t testing.TB, key, keyType string, privateKey any) {
 	v.Must(t, http.MethodPost, path, map[string]string{
 		"type": keyType, "hash_function": "SHA256", "ciphertext": ciphertext,
 	})
-}
-
-// WrapKey uses the transit engine's PEM-encoded wrapping key to wrap a private key, given
-// as PKCS #8 DER. It returns the ciphertext in base64.
-func WrapKey(wrappingKey string, privateDER []byte) (ciphertext string, err error) {
-	block, _ := pem.Decode([]byte(wrappingKey))
-	if block == nil {
-		return "", fmt.Errorf("wrapping key is not PEM: %q", wrappingKey)
-	}
-	publicKey, err := x509.ParsePKIXPublicKey(block.Bytes)
-	if err != nil {
-		return "", err
-	}
-	// The wrapping key encrypts an ephemeral AES key, which encrypts the private key.
-	aesKey := make([]byte, 32)
-	if _, err := rand.Read(aesKey); err != nil {
-		return "", err
-	}
-	wrappedAESKey, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, publicKey.(*rsa.PublicKey), aesKey, nil) //nolint:forcetypeassert // the wrapping key is always RSA
-	if err != nil {
-		return "", err
-	}
-	wrappedPrivateKey := aesKeyWrap(aesKey, privateDER)
-	return base64.StdEncoding.EncodeToString(append(wrappedAESKey, wrappedPrivateKey...)), nil
-}
-
-// aesKeyWrap implements AES key wrap with padding (RFC 5649 section 4.1). The loop follows the
-// index-based algorithm in RFC 3394 section 2.2.1 and uses its variable names. The output
-// buffer holds the register A followed by the blocks R[1] to R[n], which are 8 bytes each.
-func aesKeyWrap(key, plaintext []byte) []byte {
-	block, err := aes.NewCipher(key)
-	if err != nil {
-		panic(err) // the key is always 32 bytes
-	}
-	// Register A starts as the RFC's "alternative initial value", which is a constant
-	// followed by the plaintext length. The plaintext is zero-padded to a multiple of 8
-	// bytes.
-	out := binary.BigEndian.AppendUint32([]byte{0xa6, 0x59, 0x59, 0xa6}, uint32(len(plaintext)))
-	out = append(out, plaintext...)
-	out = append(out, make([]byte, (8-len(plaintext)%8)%8)...)
-	a := out[:8]
-	n := len(out)/8 - 1
-	b := make([]byte, 16)
-	for step := range 6 * n {
-		i := step%n + 1
-		r := out[8*i : 8*(i+1)]
-		copy(b, a)
-		copy(b[8:], r)
-		block.Encrypt(b, b)
-		binary.BigEndian.PutUint64(a, binary.BigEndian.Uint64(b)^uint64(step+1))
-		copy(r, b[8:])
-	}
-	return out
 }

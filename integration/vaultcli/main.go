@@ -1,5 +1,5 @@
 // Command vaultcli emulates the Vault CLI for tests, because the real CLI may not be
-// installed. See [harness.InstallVaultCommand].
+// installed. See [signet/integration/harness.InstallVaultCommand].
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 
 	hashicorp "github.com/hashicorp/vault/api"
 
-	"signet/integration/harness"
+	"signet/testutil/keywrap"
 )
 
 func main() {
@@ -156,7 +156,7 @@ func transitImport(client *hashicorp.Client, path, file string, args []string) e
 		return err
 	}
 	mount, _, _ := strings.Cut(path, "/keys/")
-	client.SetClientTimeout(harness.RSATimeout)
+	client.SetClientTimeout(keywrap.RSATimeout)
 	wrappingKey, err := client.Logical().Read(mount + "/wrapping_key")
 	if err != nil {
 		return err
@@ -165,7 +165,7 @@ func transitImport(client *hashicorp.Client, path, file string, args []string) e
 	if err != nil {
 		return err
 	}
-	if data["ciphertext"], err = harness.WrapKey(fmt.Sprint(wrappingKey.Data["public_key"]), privateKey); err != nil {
+	if data["ciphertext"], err = keywrap.Wrap(fmt.Sprint(wrappingKey.Data["public_key"]), privateKey); err != nil {
 		return err
 	}
 	_, err = client.Logical().Write(path+"/import", data)
