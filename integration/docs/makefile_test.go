@@ -40,7 +40,7 @@ func testCommands(t *testing.T, targets ...string) (commands [][]string) {
 	t.Helper()
 	args := append([]string{"-n", "CC_FOUND=cc", "TOOLCHAIN=local", "GO=go"}, targets...)
 	cmd := exec.CommandContext(t.Context(), realtest.NeedProgram(t, "make", "make"), args...)
-	cmd.Dir, cmd.Env, cmd.Stderr = testutil.Root(), testenv.ForBuild("MAKEFLAGS=", "TESTFLAGS="), os.Stderr
+	cmd.Dir, cmd.Env, cmd.Stderr = testutil.Root(), testenv.ForBuild("MAKEFLAGS=", "TESTFLAGS=", "SIGNET_TEST_STRICT="), os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
@@ -76,6 +76,61 @@ func TestEveryLongTestRuns(t *testing.T) {
 				t.Errorf("make %s does not run the long tests in %s", target, name)
 			}
 		})
+	}
+}
+
+func TestWhichTargetsUseTheRaceDetector(t *testing.T) {
+	t.Parallel()
+	for arguments, want := range map[string]bool{
+		"test": false, "test SIGNET_TEST_STRICT=1": true, "test-race": true, "test-all": true, "soak": true,
+	} {
+		t.Run(arguments, func(t *testing.T) {
+			t.Parallel()
+			racesTheModule := func(c []string) bool { return slices.Contains(c, "-race") && slices.Contains(c, "list") }
+			if got := slices.ContainsFunc(testCommands(t, strings.Fields(arguments)...), racesTheModule); got != want {
+				t.Errorf("uses the race detector: got %t, want %t", got, want)
+			}
+		})
+	}
+}
+
+// With cgo, `make test` would compile the standard library and every dependency again.
+func TestTestSharesTheBuildCache(t *testing.T) {
+	t.Parallel()
+	for _, command := range testCommands(t, "test") {
+		if command[0] != "CGO_ENABLED=0" {
+			t.Errorf("%s lacks CGO_ENABLED=0", command)
+		}
+	}
+}
+
+// Every pattern of TEST_ONLY matches a package, but none that a released program links.
+func TestProductStaysOptimized(t *testing.T) {
+	t.Parallel()
+	list := func(args ...string) []string {
+		cmd := exec.CommandContext(t.Context(), realtest.NeedProgram(t, "golang", "go"), append([]string{"list"}, args...)...)
+		cmd.Dir, cmd.Env, cmd.Stderr = testutil.Root(), testenv.ForBuild(), os.Stderr
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Fields(string(out))
+	}
+	var patterns []string
+	for _, word := range testCommands(t, "test")[0] {
+		if flag, ok := strings.CutPrefix(word, "'-gcflags="); ok {
+			pattern, _, _ := strings.Cut(flag, "=")
+			patterns = append(patterns, pattern)
+		}
+	}
+	if len(patterns) == 0 {
+		t.Fatal("make test passes no -gcflags")
+	}
+	product := list("-deps", "./cmd/signet", "./cmd/signet-dev")
+	for _, pkg := range list(patterns...) {
+		if slices.Contains(product, pkg) {
+			t.Errorf("%s is part of the product: remove it from TEST_ONLY", pkg)
+		}
 	}
 }
 
