@@ -52,10 +52,10 @@ func TestFlagDoesNotSwallowAnotherFlag(t *testing.T) {
 		"revoke -- --kid --dry-run":        true,
 	} {
 		ran := false
-		cmd := &cobra.Command{Use: "revoke", Args: cobra.ArbitraryArgs, Run: func(*cobra.Command, []string) { ran = true }}
+		cmd := &cobra.Command{Use: "revoke", Args: cobra.ArbitraryArgs, RunE: func(*cobra.Command, []string) error { ran = true; return nil }}
 		new(PlanOptions).AddFlags(cmd)
 		cmd.Flags().StringArrayP("kid", "k", nil, "")
-		root := NewRoot("dev", cmd, &cobra.Command{Use: "create", Run: cmd.Run})
+		root := NewRoot("dev", cmd, &cobra.Command{Use: "create", RunE: cmd.RunE})
 		root.PersistentFlags().String("site", "", "")
 		var stderr strings.Builder
 		code := Run(t.Context(), root, strings.Fields(line), io.Discard, &stderr)
@@ -80,12 +80,12 @@ func TestRevocationWarnsAboutIgnoredValues(t *testing.T) {
 		"list --config a --config b":        "",
 	} {
 		t.Run(line, func(t *testing.T) {
-			cmd := &cobra.Command{Use: "revoke", Args: cobra.ArbitraryArgs, Run: func(*cobra.Command, []string) {}}
+			cmd := &cobra.Command{Use: "revoke", Args: cobra.ArbitraryArgs, RunE: func(*cobra.Command, []string) error { return nil }}
 			new(PlanOptions).AddFlags(cmd)
 			cmd.Flags().StringP("ring", "r", "", "")
 			cmd.Flags().String("reason", "", "")
 			kids := cmd.Flags().StringSlice("kid", nil, "")
-			root := NewRoot("dev", cmd, &cobra.Command{Use: "list", Run: cmd.Run})
+			root := NewRoot("dev", cmd, &cobra.Command{Use: "list", RunE: cmd.RunE})
 			root.PersistentFlags().String("config", "", "")
 			if want != "" {
 				want = "warning: only the last " + want + " is used; run the command again for each of the others\n"

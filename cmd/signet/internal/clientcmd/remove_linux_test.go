@@ -24,3 +24,12 @@ func TestRemoveClientPrompts(t *testing.T) {
 		}
 	}
 }
+
+func TestRemoveClientSaysDryRunOnce(t *testing.T) {
+	t.Parallel()
+	f := newClientsFixture(t, map[string]string{"shop.yaml": ordersFile})
+	screen := signet.RunOnTerminal(t, 100, "", clitest.ExitOK, "client", "remove", "orders", "--dry-run", "--file", f.file("shop.yaml"))
+	if n := strings.Count(screen, "Dry run"); n != 1 {
+		t.Errorf("got %d lines about the dry run, want 1:\n%s", n, screen)
+	}
+}

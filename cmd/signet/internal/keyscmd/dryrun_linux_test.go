@@ -1,0 +1,50 @@
+package keyscmd
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"signet/cmd/signet/internal/clitest"
+)
+
+const dryRunLine = "Dry run: no changes were made.\n"
+
+func TestDryRunSaysSoOnTerminal(t *testing.T) {
+	for _, c := range []struct {
+		args string
+		code int
+		want bool
+	}{
+		{"rotate --dry-run", clitest.ExitOK, true},
+		{"rotate --dry-run --yes", clitest.ExitOK, true},
+		{"retire --dry-run", clitest.ExitOK, true},
+		{"trim --dry-run", clitest.ExitOK, true},
+		{"revoke --all --dry-run", clitest.ExitOK, true},
+		{"revoke --dry-run", clitest.ExitUsage, false},
+		{"rotate --dry-run --help", clitest.ExitOK, false},
+		{"rotate --yes", clitest.ExitOK, false},
+		{"revoke --all --yes", clitest.ExitOK, false},
+	} {
+		t.Run(c.args, func(t *testing.T) {
+			args := append(strings.Fields("keys "+c.args), "--config", newKeysFixture(t).Config)
+			screen := signet.RunOnTerminal(t, 100, "", c.code, args...)
+			if strings.Contains(screen, dryRunLine) != c.want || strings.HasSuffix(screen, dryRunLine) != c.want {
+				t.Errorf("want a last line about the dry run = %t:\n%s", c.want, screen)
+			}
+		})
+	}
+}
+
+// A script that captures the plan may go on to apply it, while stderr is the user's terminal.
+func TestPipedDryRunPrintsOnlyThePlan(t *testing.T) {
+	f := newKeysFixture(t)
+	user, terminal := clitest.OpenTerminal(t)
+	var plan strings.Builder
+	code := signet.Exec(t.Context(), []string{"keys", "rotate", "--dry-run", "--config", f.Config}, &plan, terminal)
+	_ = terminal.Close()
+	screen, _ := io.ReadAll(user) // fails with EIO at the end
+	if code != clitest.ExitOK || plan.Len() == 0 || strings.Contains(plan.String()+string(screen), "Dry run") {
+		t.Errorf("got exit code %d, the plan %q and the screen %q, want only the plan", code, &plan, screen)
+	}
+}
