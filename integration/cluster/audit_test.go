@@ -14,6 +14,9 @@ import (
 
 const readVaultLog = "kubectl -n servers exec vault -c logs -- /workload cat /vault/logs/audit.log"
 
+// completeLines drops a log's last line if it is still being written.
+func completeLines(text string) string { return text[:strings.LastIndexByte(text, '\n')+1] }
+
 // followReplicas plays the log shipper for the replicas that have started since the last call.
 func (u *upgradeTest) followReplicas() {
 	u.t.Helper()
@@ -66,8 +69,6 @@ func (u *upgradeTest) audit(job string) (exitCode, output string) {
 	pod := "kubectl -n signet get pods -l job-name=" + job
 	u.await(pod+" -o 'jsonpath={..initContainerStatuses[0].state}'", "running")
 
-	// A log's last line may still be incomplete.
-	completeLines := func(text string) string { return text[:strings.LastIndexByte(text, '\n')+1] }
 	entries := slices.Collect(strings.Lines(completeLines(u.run(readVaultLog))))
 	slices.Reverse(entries) // so that the Job must sort them in /tmp
 	testutil.WriteIn(u.t, u.dir, "logs/vault/audit.log", strings.Join(entries, ""))

@@ -1,8 +1,8 @@
 //go:build cluster
 
-// Package cluster runs docs/kubernetes.md against a real Kubernetes cluster, with the helm and
-// kubectl programs. It needs Helm 4, Docker, curl and the full Git history, and a cluster with a
-// default StorageClass. With kind:
+// Package cluster runs docs/kubernetes.md, and the job of docs/nightly-audit-kubernetes.md, against
+// a real Kubernetes cluster, with the helm and kubectl programs. It needs Helm 4, Docker, curl and
+// the full Git history, and a cluster with a default StorageClass. With kind:
 //
 //	kind create cluster --name signet --kubeconfig /tmp/signet.kubeconfig
 //	make test-cluster SIGNET_TEST_KUBECONFIG=/tmp/signet.kubeconfig \

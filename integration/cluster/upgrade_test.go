@@ -42,7 +42,8 @@ func testUpgrade(s *site, previousBinary string) {
 		{"audit", u.auditClean},
 		{"stall a rollout, roll back and audit", u.auditStalledRollout},
 		{"audit on demand", u.auditOnDemand},
-		{"switch to audit days", u.auditDays},
+		{"check the nightly job's setup", u.auditCheck},
+		{"accept a failed day", u.auditDays},
 	} {
 		u.step(step.name)
 		step.run()

@@ -7,7 +7,7 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: audit-accepted}
-data: {accepted.txt: ""}
+data: {accepted.txt: "# an earlier line\n"}
 ---
 apiVersion: v1
 kind: Pod

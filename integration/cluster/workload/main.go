@@ -88,7 +88,12 @@ func untar(dir string) error {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			return err
 		}
-		if err := os.WriteFile(path, text, 0o644); err != nil {
+		// A Job may be reading the file that this one replaces.
+		part := filepath.Join(dir, ".part")
+		if err := os.WriteFile(part, text, 0o644); err != nil {
+			return err
+		}
+		if err := os.Rename(part, path); err != nil {
 			return err
 		}
 	}
