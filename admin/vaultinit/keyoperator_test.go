@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"signet/admin/vaultinit"
+	"signet/signer"
+	"signet/vaultkeys"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -15,7 +17,7 @@ func strictDryRun(c *vaultinit.Config) {
 	c.FailIfIncomplete = true
 }
 
-// Run must not overwrite the key operator policy, but must report the rings that the policy
+// Run must not overwrite an edited key operator policy, but must report the rings that the policy
 // does not cover.
 func TestKeyOperatorPolicy(t *testing.T) {
 	t.Parallel()
@@ -63,5 +65,79 @@ func TestKeyOperatorPolicyDenied(t *testing.T) {
 			t.Errorf("%s: too few writes: %q", deniedOp, f.writes)
 		}
 		mustRun(t, f, strictDryRun)
+	}
+}
+
+// withRings configures rings by name. A name that starts with "hs" is an HS256 ring.
+func withRings(names string) func(*vaultinit.Config) {
+	return func(c *vaultinit.Config) {
+		c.NarrowPolicies = true
+		c.Spec.Rings = nil
+		for name := range strings.FieldsSeq(names) {
+			ring := vaultkeys.RingConfig{Name: name, Algorithm: signer.ES256}
+			if strings.HasPrefix(name, "hs") {
+				ring.Algorithm = signer.HS256
+			}
+			c.Spec.Rings = append(c.Spec.Rings, ring)
+		}
+	}
+}
+
+func TestKeyOperatorPolicyGrowsWithNewRings(t *testing.T) {
+	t.Parallel()
+	add := func(text string) func(string) string { return func(policy string) string { return policy + text } }
+	deny := func(path string) func(string) string {
+		return add("\npath \"" + path + "\" {\n  capabilities = [\"deny\"]\n}\n")
+	}
+	replace := func(old, replacement string) func(string) string {
+		return func(policy string) string { return strings.ReplaceAll(policy, old, replacement) }
+	}
+	for name, c := range map[string]struct {
+		before []string // the rings of each earlier run
+		edit   func(policy string) string
+		rings  string
+		lacks  string // empty if the policy must grow
+	}{
+		"new ring":           {before: []string{"a"}, edit: add(""), rings: "a b"},
+		"two new rings":      {before: []string{"a"}, edit: add(""), rings: "hs a b"},
+		"second addition":    {before: []string{"a", "a b"}, edit: add(""), rings: "b a c"},
+		"removed rings":      {before: []string{"a hs c", "c"}, edit: add(""), rings: "c b"},
+		"comment":            {before: []string{"a"}, edit: add("# Approved in CHG-1234."), rings: "a b"},
+		"added rule":         {before: []string{"a"}, edit: add("\npath \"kv/runbook\" {}\n"), rings: "a b", lacks: "b"},
+		"denied other ring":  {before: []string{"a"}, edit: deny("transit/keys/c"), rings: "a b", lacks: "b"},
+		"changed rule":       {before: []string{"a"}, edit: replace(`["read"]`, `["read", "list"]`), rings: "a b", lacks: "b"},
+		"edited former ring": {before: []string{"a c", "a"}, edit: replace("keys/c/trim", "keys/c/*"), rings: "a b", lacks: "b"},
+		"existing key": {
+			before: []string{"a c"}, edit: replace("keys/c", "keys/former"), rings: "a c", lacks: "c",
+		},
+		"existing key and a new ring": {
+			before: []string{"a c"}, edit: replace("keys/c", "keys/former"), rings: "a c b", lacks: "c, b",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFakeVault()
+			stored := func() string { text, _ := f.stored[keyOperatorPath]["policy"].(string); return text }
+			for _, rings := range c.before {
+				mustRun(t, f, withRings(rings))
+			}
+			edited := c.edit(stored())
+			f.stored[keyOperatorPath]["policy"] = edited
+
+			out := mustRun(t, f, withRings(c.rings))
+			if c.lacks != "" {
+				if stored() != edited || !strings.Contains(out, "lacks rules for "+c.lacks+":") {
+					t.Errorf("want an unchanged policy that lacks rules for %s, got:\n%s\n%s", c.lacks, out, stored())
+				}
+				return
+			}
+			if !strings.HasPrefix(stored(), strings.TrimSpace(edited)) {
+				t.Errorf("the earlier text was not kept:\n%s", stored())
+			}
+			if out := mustRun(t, f, withRings(c.rings)); strings.Contains(out, "lacks") {
+				t.Errorf("the policy does not cover every ring:\n%s", out)
+			}
+			wantWrites(t, f)
+		})
 	}
 }
