@@ -49,12 +49,6 @@ func (o *Operator) MissingPermissions(ctx context.Context, steps []Step, planErr
 			writes = append(writes, vaultspec.KeyOperatorWrites(o.paths, ring)...)
 		}
 	}
-	capabilities, err := transit.Capabilities(ctx, o.cfg.Vault, writes)
-	if err != nil {
-		return missing, err
-	}
-	missing.Write = slices.DeleteFunc(writes, func(path string) bool {
-		return slices.Contains(capabilities[path], "update") || slices.Contains(capabilities[path], "root")
-	})
-	return missing, nil
+	missing.Write, err = transit.DeniedWrites(ctx, o.cfg.Vault, writes)
+	return missing, err
 }

@@ -24,3 +24,14 @@ func Capabilities(ctx context.Context, conn ReadWriter, paths []string) (map[str
 	}
 	return byPath, nil
 }
+
+// DeniedWrites returns the paths that conn's token may not update.
+func DeniedWrites(ctx context.Context, conn ReadWriter, paths []string) ([]string, error) {
+	capabilities, err := Capabilities(ctx, conn, paths)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
+		return slices.Contains(capabilities[path], "update") || slices.Contains(capabilities[path], "root")
+	}), nil
+}

@@ -1,0 +1,130 @@
+package sessionscmd
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"signet/audit"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
+	"signet/vaultkeys/transit"
+	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaulttest"
+)
+
+// wantVersions checks a key's newest version, and the oldest that is not retired.
+func wantVersions(t *testing.T, vault *vaulttest.Fake, name string, oldest, newest int) {
+	t.Helper()
+	vault.Fail(nil)
+	key, _, err := transit.ReadKey(t.Context(), vault, name, "transit/keys/"+name)
+	if err != nil || key.MinLive() != oldest || key.Latest != newest {
+		t.Errorf("%s: got versions %d to %d (%v), want %d to %d", name, key.MinLive(), key.Latest, err, oldest, newest)
+	}
+}
+
+func deny(d *clitest.Deployment, denied string) {
+	d.Vault.Fail(func(_, path string) error {
+		if path != denied {
+			return nil
+		}
+		return &vaultapi.Error{Status: http.StatusForbidden, Messages: []string{"permission denied"}}
+	})
+}
+
+func addSettings(t *testing.T, d *clitest.Deployment, settings string) {
+	t.Helper()
+	testutil.WriteFile(t, d.Config, settings+"\n"+string(testutil.ReadFile(t, d.Config)))
+}
+
+func TestRevokeAllReplacesTheConfiguredKey(t *testing.T) {
+	d := clitest.NewDeployment(t)
+	d.Redis.Close()
+	d.Vault.CreateKey("shop-refresh", "hmac")
+	addSettings(t, d, "name: shop\naudit: {file: records}")
+
+	stdout, _ := signet.Run(t, clitest.ExitOK, "sessions", "revoke-all", "--config", d.Config, "--dry-run")
+	clitest.WantContains(t, stdout, "transit/keys/shop-refresh", "Issuer: https://tokens.example.com\n")
+	wantVersions(t, d.Vault, "shop-refresh", 1, 1)
+
+	stdout, _ = signet.Run(t, clitest.ExitOK, "sessions", "revoke-all", "--config", d.Config, "--yes", "--reason", "INC-1042")
+	clitest.WantContains(t, stdout, "All users are logged out")
+	wantVersions(t, d.Vault, "shop-refresh", 2, 2)
+	wantVersions(t, d.Vault, "signet-refresh", 1, 1)
+
+	records := clitest.ReadCommandRecords(t, filepath.Join(filepath.Dir(d.Config), "records"+audit.CommandsSuffix), audit.EventCommand)
+	if len(records) != 1 || records[0].Kind != "sessions revoke-all" || records[0].StatedReason() != "INC-1042" || records[0].Reason != "" {
+		t.Errorf("got %+v, want one record of the successful command", records)
+	}
+}
+
+// A rehearsal must fail wherever the real run would.
+func TestRevokeAllDryRunFailsLikeTheRealRun(t *testing.T) {
+	const key = "transit/keys/signet-refresh"
+	for name, c := range map[string]struct {
+		settings, denied string
+		want             string
+		newest           int // of signet-refresh, after the real run
+	}{
+		"missing key":      {settings: "name: shop", want: "transit/keys/shop-refresh does not exist; compare name", newest: 1},
+		"key of a ring":    {settings: "refresh: {mac_key: signet-es256}", want: "has the type ecdsa-p256, want hmac", newest: 1},
+		"no read":          {denied: key, want: "use a token that may read " + key, newest: 1},
+		"no rotation":      {denied: key + "/rotate", want: "use a token that may read " + key, newest: 1},
+		"no configuration": {denied: key + "/config", want: "use a token that may read " + key, newest: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := clitest.NewDeployment(t)
+			addSettings(t, d, c.settings)
+			deny(d, c.denied)
+			for _, flag := range []string{"--dry-run", "--yes"} {
+				stdout, stderr := signet.Run(t, clitest.ExitFailed, "sessions", "revoke-all", "--config", d.Config, flag)
+				clitest.WantContains(t, stderr, c.want)
+				if strings.Contains(stdout, "are logged out") {
+					t.Errorf("%s: got %q, want no report of success", flag, stdout)
+				}
+			}
+			wantVersions(t, d.Vault, "signet-refresh", 1, c.newest)
+			wantVersions(t, d.Vault, "signet-es256", 1, 1)
+		})
+	}
+}
+
+func TestRevokeAllDryRunFailsIfPermissionsAreUnknown(t *testing.T) {
+	d := clitest.NewDeployment(t)
+	deny(d, "sys/capabilities-self")
+	_, stderr := signet.Run(t, clitest.ExitFailed, "sessions", "revoke-all", "--config", d.Config, "--dry-run")
+	clitest.WantContains(t, stderr, "sys/capabilities-self")
+	signet.Run(t, clitest.ExitOK, "sessions", "revoke-all", "--config", d.Config, "--yes")
+}
+
+func TestRevokeAllUsageErrors(t *testing.T) {
+	d := clitest.NewDeployment(t)
+	for flags, want := range map[string]string{"--yes --config other.yaml": "specify --config once", "": "use --yes"} {
+		_, stderr := signet.Run(t, clitest.ExitUsage, append([]string{"sessions", "revoke-all", "--config", d.Config}, strings.Fields(flags)...)...)
+		clitest.WantContains(t, stderr, want)
+	}
+	wantVersions(t, d.Vault, "signet-refresh", 1, 1)
+}
+
+// Just after a failover, a standby can redirect to the former active node, which redirects again.
+// The Vault CLI takes that for success.
+func TestRevokeAllFailsBehindTwoRedirects(t *testing.T) {
+	for _, redirected := range []string{"/rotate", "/config"} {
+		t.Run(redirected, func(t *testing.T) {
+			d := clitest.NewDeployment(t)
+			standby := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if strings.HasSuffix(r.URL.Path, redirected) {
+					http.Redirect(w, r, "http://"+r.Host+r.URL.Path, http.StatusTemporaryRedirect)
+					return
+				}
+				d.Vault.ServeHTTP(w, r)
+			}))
+			t.Cleanup(standby.Close)
+			t.Setenv("VAULT_ADDR", standby.URL)
+			_, stderr := signet.Run(t, clitest.ExitFailed, "sessions", "revoke-all", "--config", d.Config, "--yes")
+			clitest.WantContains(t, stderr, "users may still be logged in", "run the command again")
+		})
+	}
+}
