@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -63,5 +64,26 @@ func TestAuditorPatternTakesConfigDirectoryLiterally(t *testing.T) {
 	glob := strings.NewReplacer("%Y", "2026", "%m", "03", "%d", "01").Replace(c.Auditor.Records)
 	if ok, err := filepath.Match(glob, dir+"20260301.log"); !ok {
 		t.Errorf("%s does not match: %v", glob, err)
+	}
+}
+
+func TestAuditorLists(t *testing.T) {
+	for section, want := range map[string]string{
+		"{replicas: [a, b], roles: [r]}": "[a b] [r] []",
+		`{seen: [a.log, "/b/*"]}`:        "[] [] [/etc/a.log /b/*]",
+		"{seen: a.log}":                  "[] [] [/etc/a.log]",
+		`{replicas: [a, ""]}`:            "empty",
+		`{seen: ""}`:                     "empty",
+	} {
+		t.Run(section, func(t *testing.T) {
+			c, err := parseAuditor("/etc/signet.yaml", section)
+			got := fmt.Sprint(err)
+			if err == nil {
+				got = fmt.Sprint(c.Auditor.Replicas, c.Auditor.Roles, c.Auditor.Seen)
+			}
+			if !strings.Contains(got, want) {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		})
 	}
 }

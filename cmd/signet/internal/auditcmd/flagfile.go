@@ -7,11 +7,7 @@ import (
 	"os"
 )
 
-// Size limits for files that are read into memory.
-const (
-	maxJWKSSize   = 1 << 20
-	maxAcceptSize = 64 << 20 // room for several times as many finding IDs as the auditor keeps per kind
-)
+const maxJWKSSize = 1 << 20
 
 var errTooLarge = errors.New("file too large")
 

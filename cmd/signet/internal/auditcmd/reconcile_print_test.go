@@ -32,14 +32,14 @@ func TestComparisonIsStreamedAsJSON(t *testing.T) {
 	var got writes
 	var cmd cobra.Command
 	cmd.SetOut(&got)
-	if err := showComparison(&cmd, cli.FormatJSON, result, false); err != nil {
+	if err := showComparison(&cmd, cli.FormatJSON, result, false, false); err != nil {
 		t.Fatal(err)
 	}
 	if same := strings.Join(got, "") == want.String(); !same || len(got) < 10 {
 		t.Errorf("got %d writes (same as EncodeJSON: %t), want the same text in many", len(got), same)
 	}
 	result.Findings[0].Log = "\xff.log:1"
-	if err := showComparison(&cmd, cli.FormatJSON, result, false); err != nil {
+	if err := showComparison(&cmd, cli.FormatJSON, result, false, false); err != nil {
 		t.Errorf("a file name that is not UTF-8: %v", err)
 	}
 }

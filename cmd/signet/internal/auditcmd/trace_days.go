@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -72,7 +73,8 @@ func (o *traceOptions) traceOwnDay(cmd *cobra.Command, c trace.Config, subject *
 	lifetime := min(max(subject.Exp.Sub(subject.Iat), time.Second), lateLines)
 	log, logErr := archive.Pattern(o.defaults.VaultLog).Select(issued, 0, time.Second, now)
 	records, recordsErr := archive.Pattern(o.defaults.Records).Select(issued, 0, lifetime, now)
-	if logErr != nil || recordsErr != nil || len(log.Files) == 0 || len(records.Files) == 0 {
+	unreadable := cmp.Or(archive.Pattern(o.defaults.VaultLog).CheckUndated(), archive.Pattern(o.defaults.Records).CheckUndated())
+	if cmp.Or(logErr, recordsErr, unreadable) != nil || len(log.Files) == 0 || len(records.Files) == 0 {
 		return nil
 	}
 	cmd.PrintErrf("auditor.vault_log: reading %s\nauditor.records: reading %s\n", log.Days(), records.Days())

@@ -1,0 +1,215 @@
+// Package setupcheck finds the mistakes in a setup that would fail the nightly audit, for
+// `signet audit check`. It looks only at the last minute of each log, and writes nothing.
+package setupcheck
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"signet/admin/auditor/archive"
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/reconcile"
+	"signet/admin/auditor/records"
+	"signet/admin/auditor/vaultlog"
+	"signet/audit"
+)
+
+// A Check examines the logs. Call Mark, FindMark and FindRecords in that order, and repeat the
+// last two while lines may be on their way.
+type Check struct {
+	VaultLog, Records archive.Pattern
+	Filter            vaultlog.Filter
+	Keys              []reconcile.Key
+	Replicas          []string  // see [reconcile.Config.Replicas]
+	Start             time.Time // lines up to [logscan.MaxSilence] older are current
+
+	mark        string
+	fixedInputs []string                      // see [reconcile.Key.FixedInputs]; plain and hashed
+	senders     map[string]vaultlog.Principal // of the current signing requests, by ID
+}
+
+// Mark has Vault hash a random value. Vault writes that hash to the log of the hasher's device,
+// and to no other.
+func (c *Check) Mark(ctx context.Context, hasher vaultlog.Hasher) error {
+	values := []string{rand.Text()}
+	for _, key := range c.Keys {
+		values = append(values, key.FixedInputs...)
+	}
+	hashes, err := hasher.All(ctx, values)
+	if err == nil {
+		c.mark, c.fixedInputs = hashes[0], slices.Concat(values[1:], hashes[1:])
+	}
+	return err
+}
+
+// FindMark returns the file of Vault's log that has the mark, and notes who is signing.
+func (c *Check) FindMark(ctx context.Context) (string, error) {
+	files, err := c.files("auditor.vault_log", c.VaultLog)
+	if err != nil {
+		return "", err
+	}
+	for _, file := range files {
+		err := logscan.Stream(ctx, logscan.Source{}, file, func(in *bufio.Reader) error {
+			for {
+				if line, err := in.ReadBytes('\n'); err != nil || bytes.Contains(line, []byte(c.mark)) {
+					return err
+				}
+			}
+		})
+		if err == nil {
+			return file, c.readSenders(ctx, files)
+		}
+		if !errors.Is(err, io.EOF) {
+			return "", err
+		}
+	}
+	return "", errors.New("today's files lack the hash that Vault just made: check that the collector and the active node's shipper run and have caught up, and that auditor.audit_device names the device of the shipped file")
+}
+
+func (c *Check) readSenders(ctx context.Context, files []string) error {
+	c.senders = map[string]vaultlog.Principal{}
+	var fixed []string // only one device's copy of a request has a hash that we know
+	_, err := vaultlog.Scan(ctx, logscan.Source{Paths: files}, c.Filter, func(e *vaultlog.Entry) error {
+		signed := slices.ContainsFunc(e.Items, func(it vaultlog.Item) bool { return it.Signed })
+		if signed && c.isCurrent(e.Time) && e.Mount == "" && c.hasKey(e.Key) {
+			c.senders[e.ID] = e.Principal
+			if len(e.Items) == 1 && slices.Contains(c.fixedInputs, string(e.Items[0].Input)) {
+				fixed = append(fixed, e.ID) // as from `signet vault check`, which writes no record
+			}
+		}
+		return nil
+	})
+	for _, id := range fixed {
+		delete(c.senders, id)
+	}
+	return err
+}
+
+// FindRecords returns the names of the replicas that are signing, as even an idle replica does.
+func (c *Check) FindRecords(ctx context.Context) (signing []string, err error) {
+	files, err := c.files("auditor.records", c.Records)
+	if err != nil {
+		return nil, err
+	}
+	writers := map[string]bool{}              // true if a record is current
+	rings := map[string]map[string]bool{}     // of the current intent records, by replica
+	recorded := map[vaultlog.Principal]bool{} // one request is enough, because the newest records may be on their way
+	_, err = records.Read(ctx, logscan.Source{Paths: files}, nil, func(r *records.Record) error {
+		if sender, ok := c.senders[string(r.RequestID)]; ok {
+			recorded[sender] = true
+		}
+		name := string(r.Replica)
+		if strings.HasSuffix(name, audit.CommandsSuffix) {
+			return nil
+		}
+		writers[name] = writers[name] || c.isCurrent(r.Time)
+		if c.isCurrent(r.Time) && (r.Event == audit.EventToken || r.Event == audit.EventCanary) {
+			if rings[name] == nil {
+				rings[name] = map[string]bool{}
+			}
+			rings[name][string(r.Ring)] = true
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	var silent, unlisted, absent []string
+	for _, sender := range c.senders {
+		if !recorded[sender] {
+			silent = append(silent, sender.Name()+" from "+sender.RemoteAddress)
+		}
+	}
+	for name, current := range writers {
+		if current && c.Replicas != nil && !slices.Contains(c.Replicas, name) {
+			unlisted = append(unlisted, name)
+		}
+	}
+	for _, name := range c.Replicas {
+		if _, ok := writers[name]; !ok {
+			absent = append(absent, name)
+		}
+	}
+	if len(rings) == 0 {
+		err = errors.New("today's files have no record of a signature in the last minute: check that a replica, its shipper and the collector run, and that the clocks agree")
+	}
+	for _, problem := range []error{
+		problemOf(silent, "Vault signs for %s, but no records of those signatures arrive: if the host is yours, start its shipper; otherwise treat this as an incident"),
+		problemOf(c.unknownRings(rings), "the records use %s, which this signet.yaml lacks: copy each new entry of rings or jwts from a replica's signet.yaml"),
+		problemOf(unlisted, "records arrive from %s, which auditor.replicas does not list: if the replica is yours, add it"),
+		problemOf(absent, "auditor.replicas lists %s, from which today's files have no records: check the name, the replica and its shipper"),
+	} {
+		err = archive.JoinErrors(err, problem)
+	}
+	return slices.Sorted(maps.Keys(rings)), err
+}
+
+// unknownRings returns the rings that are not among c.Keys. Like the job, it takes a replica that
+// uses none of the keys to belong to another deployment, unless that is true of all replicas.
+func (c *Check) unknownRings(byReplica map[string]map[string]bool) (unknown []string) {
+	var foreign []string
+	anyOwn := false
+	for _, rings := range byReplica {
+		others := slices.DeleteFunc(slices.Collect(maps.Keys(rings)), c.hasKey)
+		if len(others) < len(rings) {
+			unknown, anyOwn = append(unknown, others...), true
+		}
+		foreign = append(foreign, others...)
+	}
+	if !anyOwn {
+		return foreign
+	}
+	return unknown
+}
+
+// problemOf returns an error that names each of names once, or nil if there are none.
+func problemOf(names []string, format string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return fmt.Errorf(format, strings.Join(slices.Compact(names), " and "))
+}
+
+func (c *Check) isCurrent(at time.Time) bool { return c.Start.Sub(at) < logscan.MaxSilence }
+
+func (c *Check) hasKey(name string) bool {
+	return slices.ContainsFunc(c.Keys, func(k reconcile.Key) bool { return k.Name == name })
+}
+
+// files returns the files that may have current lines, which around midnight are those of two days.
+func (c *Check) files(setting string, pattern archive.Pattern) ([]string, error) {
+	now := time.Now()
+	found, err := pattern.Select(logscan.Span{From: c.Start}, logscan.MaxSilence, logscan.MaxSilence, now)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", setting, err)
+	}
+	if len(found.Files) == 0 {
+		return nil, fmt.Errorf("no file matches %s: check %s, the collector and the shipper", pattern.Glob(now), setting)
+	}
+	return found.Files, nil
+}
+
+// CheckResults returns an error unless this user can use or create the directory for the results.
+// It does not create it, because the job could not write to a directory that root owns.
+func CheckResults(dir string) error {
+	const readWriteSearch = 7
+	switch err := syscall.Access(dir, readWriteSearch); {
+	case errors.Is(err, syscall.ENOENT) && filepath.Dir(dir) != dir:
+		return CheckResults(filepath.Dir(dir))
+	case err != nil:
+		return fmt.Errorf("auditor.results: cannot write to %s: %w; run this command as the job's user, and let that user own the directory", dir, err)
+	}
+	return nil
+}
