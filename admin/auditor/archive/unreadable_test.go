@@ -1,0 +1,56 @@
+package archive_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+
+	"signet/admin/auditor/archive"
+	"signet/admin/auditor/logscan"
+)
+
+func TestEveryUnreadableDirectoryIsNamed(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, file := range []string{"logs/README", "logs/node1/vault/20260101/vault.log", "logs/node3/README"} {
+		create(t, file, "")
+	}
+	// A link to itself stands in for a denied permission, which would not stop root.
+	for _, dir := range []string{"logs/.snapshots", "logs/lost+found", "logs/node2", "logs/node3/vault", "logs/node1/other", "private"} {
+		if err := os.Symlink(filepath.Base(dir), dir); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for pattern, want := range map[archive.Pattern][]string{
+		"logs/*/vault/%Y%m%d/vault.*":     {"logs/node3/vault", "logs/.snapshots", "logs/node2"},
+		"logs/node?/vault-%Y%m%d.log":     {"logs/node2"},
+		"logs/node[13]/*/%Y%m%d/vault.*":  {"logs/node1/other", "logs/node3/vault"},
+		"logs/node1/vault/%Y%m%d/vault.*": nil,
+		"private/%Y%m%d*/vault.*":         {"private"},
+		"missing/*/%Y%m%d/vault.*":        nil,
+	} {
+		t.Run(string(pattern), func(t *testing.T) {
+			err := pattern.CheckUndated()
+			var got []string
+			for _, match := range regexp.MustCompile(`cannot search (\S+):`).FindAllStringSubmatch(fmt.Sprint(err), -1) {
+				got = append(got, match[1])
+			}
+			if !slices.Equal(got, want) || (err == nil) != (want == nil) {
+				t.Errorf("got %v, want an error about %q", err, want)
+			}
+		})
+	}
+}
+
+func TestRestoredCopyIsReadButLeavesItsDayEmpty(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, file := range []string{"20260101/vault.a", "20260101/vault.a.restored.1.gz", "20260102/vault.a.restored.2.gz", "20260103/vault.a"} {
+		create(t, "x.restored.y/"+file, "")
+	}
+	s, err := archive.Pattern("*/%Y%m%d/vault.*").Select(logscan.Span{From: january(1), To: january(3)}, 0, oneDay, january(9))
+	if err != nil || len(s.Files) != 4 || len(s.Empty) != 1 || !s.Empty[0].Equal(january(2)) {
+		t.Errorf("got %+v and %v, want four files, and the second day as empty", s, err)
+	}
+}

@@ -1,0 +1,49 @@
+package auditcmd
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"signet/cmd/signet/internal/clitest"
+)
+
+// addUnreadable adds a directory beside logs/recent. A link to itself stands in for a denied
+// permission, which would not stop root.
+func (c *collector) addUnreadable(name string) { c.must(os.Symlink(name, "logs/"+name)) }
+
+const (
+	auditMarch1 = "days --until 2026-03-02"
+	march1      = " --since 2026-03-01T10:00:00Z --until 2026-03-02"
+)
+
+func TestUnreadableDirectoryLeavesNoDayClean(t *testing.T) {
+	c := newCollector(t, 1)
+	c.deliver(march(2, 3))
+	c.addUnreadable("lost+found")
+	c.audit(clitest.ExitOK, "reconcile"+march1)
+
+	c.addUnreadable(".snapshots")
+	for _, line := range []string{"reconcile" + march1, checkReport + march1} {
+		stdout, _ := signet.Run(t, clitest.ExitFailed, strings.Fields("audit "+line)...)
+		clitest.WantContains(t, stdout, "cannot search logs/.snapshots")
+	}
+	c.accept("Ann", dayID(c.audit(clitest.ExitFailed, auditMarch1), 1), "only the snapshots")
+
+	// The acceptance must not cover a directory that it did not show.
+	c.addUnreadable("node2")
+	stdout, _ := signet.Run(t, clitest.ExitFailed, strings.Fields("audit "+auditMarch1)...)
+	clitest.WantContains(t, stdout, "open: inconclusive", "logs/.snapshots", "logs/node2")
+	wantAbsent(t, stdout, "lost+found")
+}
+
+func TestUnreadableDirectoryStopsNoCommand(t *testing.T) {
+	c := newCollector(t, 1)
+	id, _ := c.forge(march(1, 15))
+	c.deliver(march(2, 3))
+	c.addUnreadable(".snapshots")
+	const warning = "cannot search logs/.snapshots"
+	clitest.WantContains(t, c.audit(clitest.ExitFound, auditMarch1), id, warning)
+	clitest.WantContains(t, c.audit(clitest.ExitOK, "tokens"+march1), "jti-1", warning)
+	clitest.WantContains(t, c.audit(clitest.ExitOK, "trace jti-1"), "SIGNED", warning)
+}
