@@ -1,0 +1,124 @@
+package logmerge
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/records"
+	"signet/admin/auditor/vaultlog"
+	"signet/internal/grouped"
+)
+
+// Silences holds the times longer than [logscan.MaxSilence] in which each log has no line.
+type Silences struct{ Log, Records vaultlog.Gaps }
+
+// GapsOn describes the gaps that each log has on the emptyDays of a period. A day without a gap is
+// complete, because after an outage a shipper may file lines under the day of their arrival.
+//
+// An unbroken hash chain is not enough. A stopped replica or a keeper has one for any number of
+// days, and another Vault node can keep Vault's log from falling silent.
+func (c *Coverage) GapsOn(emptyDays []time.Time, silences Silences, period logscan.Span, slack time.Duration, now time.Time) (messages []string) {
+	end := endOf(period, now)
+	inLog, inRecords := dayGaps{log: vaultLogName, end: end}, dayGaps{log: recordsName, end: end}
+	for _, day := range c.daysThatMatter(emptyDays, period, slack, now) {
+		span := logscan.Span{From: latest(day, period.From), To: earliest(day.AddDate(0, 0, 1), end)}
+		span.From = earliest(span.From, end.Add(-2*slack)) // the day may begin as the period ends
+
+		inLog.add(day, gapsIn(span, c.Log, silences.Log))
+		gaps := gapsIn(span, c.Records, silences.Records)
+		// The records of commands can fill a silence, but belong to no replica's chain.
+		if until := c.recordedUntil(span.From, logscan.MaxSilence); len(gaps) == 0 && until.Before(span.To) {
+			gaps = append(gaps, logscan.Span{From: until, To: span.To})
+		}
+		inRecords.add(day, gaps)
+	}
+	for _, found := range []*dayGaps{&inLog, &inRecords} {
+		if len(found.days) > 0 {
+			messages = append(messages, found.String())
+		}
+	}
+	return messages
+}
+
+// daysThatMatter returns, in order, those days without files that could leave the period unproven.
+func (c *Coverage) daysThatMatter(emptyDays []time.Time, period logscan.Span, slack time.Duration, now time.Time) (days []time.Time) {
+	end := endOf(period, now)
+	// A day that begins as the period ends matters only if the gap begins within the period.
+	reachesEnd := !c.recordedUntil(end.Add(-2*slack), slack).Add(slack).Before(end)
+	reported := c.shortfalls(cmp.Or(period.From, period.To), cmp.Or(period.To, period.From), slack)
+	for _, day := range emptyDays {
+		// A log that starts late already has a message, with advice for a new installation.
+		beforeLog := slices.ContainsFunc(reported, func(s shortfall) bool { return s.atStart && day.Before(s.edge) })
+		if !beforeLog && (day.Add(slack).Before(end) || !reachesEnd) {
+			days = append(days, day)
+		}
+	}
+	slices.SortFunc(days, time.Time.Compare)
+	return slices.CompactFunc(days, time.Time.Equal)
+}
+
+// gapsIn returns a log's silences that overlap span, and the parts of span that it does not cover.
+func gapsIn(span, covered logscan.Span, silences vaultlog.Gaps) []logscan.Span {
+	gaps := silences.Overlapping(span)
+	if covered.From.After(span.From) {
+		gaps = append(gaps, logscan.Span{From: span.From, To: covered.From})
+	}
+	if covered.To.Before(span.To) {
+		gaps = append(gaps, logscan.Span{From: cmp.Or(covered.To, span.From), To: records.Forever})
+	}
+	return gaps
+}
+
+// dayGaps collects one log's gaps on days without files.
+type dayGaps struct {
+	log  string
+	end  time.Time // of the period; later lines must not change the message, or the day's ID with it
+	days []time.Time
+	gaps []logscan.Span
+}
+
+func (d *dayGaps) add(day time.Time, gaps []logscan.Span) {
+	if len(gaps) > 0 {
+		d.days = append(d.days, day)
+	}
+	for _, gap := range gaps {
+		gap.To = earliest(gap.To, d.end)
+		d.gaps = append(d.gaps, gap)
+	}
+}
+
+// String names the longest gaps, so that a short one with a known cause masks no other.
+func (d *dayGaps) String() string {
+	const maxNamed = 3
+	gaps := slices.Compact(d.gaps) // one gap can span several days
+	slices.SortStableFunc(gaps, func(a, b logscan.Span) int { return cmp.Compare(b.To.Sub(b.From), a.To.Sub(a.From)) })
+	var times []string
+	for _, gap := range gaps[:min(len(gaps), maxNamed)] {
+		times = append(times, "between "+FormatTime(gap.From)+" and "+FormatTime(gap.To))
+	}
+	if more := len(gaps) - maxNamed; more > 0 {
+		times = append(times, "in "+grouped.Plural(more, "shorter gap", "shorter gaps"))
+	}
+	return d.log + " has no lines " + strings.Join(times, ", or ") + ", and " + describeEmptyDays(d.days) +
+		"; wait for the shipper, or copy those lines from their source (docs/operations.md#signetreconcilefailed)"
+}
+
+func describeEmptyDays(days []time.Time) string {
+	var dates []string
+	for _, day := range days {
+		dates = append(dates, day.Format(time.DateOnly))
+	}
+	return "files are missing for " + strings.Join(dates, ", ")
+}
+
+// endOf returns the end of a period, which is now at the latest.
+func endOf(period logscan.Span, now time.Time) time.Time {
+	return earliest(cmp.Or(period.To, now), now)
+}
+
+func earliest(times ...time.Time) time.Time { return slices.MinFunc(times, time.Time.Compare) }
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
