@@ -6,8 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"signet/admin/auditor/archive"
 	"signet/admin/auditor/logmerge"
 	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/vaultlog"
 )
 
 // evaluateGaps reports records that are missing in the period, but have no break dated in it.
@@ -56,9 +58,37 @@ func (r *run) gapsBeforeFirstRecord(rep *replica) []logscan.Span {
 	})
 }
 
+// evaluateRestoredStarts reports the silences that a partial copy of lost lines would hide. A
+// replica's start normally shows that nothing is missing before it. A start that had to be restored
+// does not, because the loss may have begun under a predecessor whose files are gone.
+func (r *run) evaluateRestoredStarts() {
+	const reach = 24 * time.Hour // a longer loss leaves a day without files
+	var beforeStarts vaultlog.Gaps
+	for _, rep := range r.replicas.byName {
+		for _, c := range rep.chains {
+			if begin := rep.clock.vaultTime(c.From); archive.IsRestored(c.location.File) && !rep.isCommand() {
+				beforeStarts = append(beforeStarts, logscan.Span{From: begin.Add(-reach), To: begin})
+			}
+		}
+	}
+	for _, silence := range r.logStats.Silences.Overlapping(logscan.Span{From: r.cfg.Since, To: r.cfg.Until}) {
+		middle := silence.From.Add(silence.To.Sub(silence.From) / 2)
+		// If a replica ran, its records show whether it signed in the silence.
+		ran := func(rep *replica) bool {
+			return len(rep.origins) > 0 && rep.isUnbrokenAround(middle, 0) && !rep.wasPausedAt(middle)
+		}
+		if len(beforeStarts.Overlapping(silence)) > 0 && !slices.ContainsFunc(r.replicas.sorted(), ran) {
+			r.findings.add(&Finding{Kind: NotEvaluated, Description: fmt.Sprintf(
+				"Vault's audit log has no lines between %s and %s, before a restored copy begins; restore both logs for that time too, unless no replica ran",
+				logmerge.FormatTime(silence.From), logmerge.FormatTime(silence.To))})
+		}
+	}
+}
+
 // mayHideMisuse reports whether a gap in the records leaves the period unproven. It excuses only
 // a late chunk: one from the period's last minute, which Vault's log covers, and which can still
-// arrive.
+// arrive. A downtime after which the chain resumes with a break is a gap too, because the missing
+// records could be from any time in it.
 func (r *run) mayHideMisuse(gap logscan.Span) bool {
 	if gap.From.IsZero() || !r.cfg.overlapsPeriod(gap.From, gap.To.Add(-logscan.MaxSilence)) {
 		return false

@@ -215,3 +215,29 @@ func TestLostRecordsHideNoOtherSender(t *testing.T) {
 		t.Errorf("got %v, but not the forged signature", got.summary.Findings)
 	}
 }
+
+// Such a copy forks as it does after a power failure, and every genuine record keeps its hash.
+func TestRecordsInsertedBeforeRestartAreFound(t *testing.T) {
+	t.Parallel()
+	for name, insert := range map[string]func(n *night, forgedID string){
+		"a batch":      func(n *night, id string) { n.issueSigned(id, n.newToken(ring)) },
+		"undelivered":  func(n *night, _ string) { n.write("r1", audit.Record{Event: audit.EventUndelivered, JTI: "jti-1"}) },
+		"a revocation": func(n *night, _ string) { n.write("r1", audit.Record{Event: audit.EventRevoked, SID: "s"}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := newNight()
+			id := n.signUndeclared(ring).requestID
+			n.write("r1", audit.Record{Event: audit.EventStop})
+			genuine := *n.chain("r1")
+			insert(n, id)
+			genuine.Lines = n.chain("r1").Lines
+			*n.chain("r1") = genuine
+			n.start("r1")
+			n.tick()
+			if got := compare(t, n.periodConfig(), t.TempDir()); got.summary.Findings[reconcile.BrokenChain] == 0 {
+				t.Errorf("got %v, want a broken chain", got.summary.Findings)
+			}
+		})
+	}
+}

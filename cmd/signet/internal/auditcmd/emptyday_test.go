@@ -1,0 +1,239 @@
+package auditcmd
+
+import (
+	"bytes"
+	"compress/gzip"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/audit"
+	"signet/audit/recordstest"
+	"signet/cmd/signet/internal/clitest"
+)
+
+// The tests of a day without files audit only the last ten minutes of March 2, because a replica
+// must sign every minute.
+var lateEvening = march(3, 0).Add(-10 * time.Minute)
+
+const lastMinutes = " --since 2026-03-02T23:50:00Z --until 2026-03-03"
+
+// minutes returns a time after lateEvening.
+func minutes(n int) time.Time { return lateEvening.Add(time.Duration(n) * time.Minute) }
+
+// newOutage returns a collector that dates lines by their arrival, and audits from lateEvening.
+func newOutage(t *testing.T) *collector {
+	t.Helper()
+	c := newCollector(t, 0)
+	c.configure("since: 2026-03-01T10:00:00Z", "since: "+lateEvening.Format(time.RFC3339))
+	c.byArrival = true
+	return c
+}
+
+// flush turns the lines that were written at c.now into chunks.
+func (c *collector) flush() {
+	c.chunks = append(c.chunks, &chunk{"signet.host", c.records.Text(), c.now, c.now}, &chunk{"vault.active", c.vaultLog.String(), c.now, c.now})
+	c.records.Lines = nil
+	c.vaultLog.Reset()
+}
+
+// issueBetween issues a token every 50 seconds.
+func (c *collector) issueBetween(from, to time.Time) {
+	for c.now = from; c.now.Before(to); c.now = c.now.Add(50 * time.Second) {
+		c.issue(int(c.requests))
+		c.flush()
+	}
+}
+
+// pollBetween has another Vault node log a request every 50 seconds.
+func (c *collector) pollBetween(from, to time.Time) {
+	for at := from; at.Before(to); at = at.Add(50 * time.Second) {
+		c.must(c.log.Request(vaultlogtest.Request{Time: at, Operation: "read", Path: "sys/metrics"}))
+		c.requests++
+		c.chunks = append(c.chunks, &chunk{"vault.other", c.vaultLog.String(), at, at})
+		c.vaultLog.Reset()
+	}
+}
+
+// addRestored adds a copy of one log's lost lines to March 2.
+func (c *collector) addRestored(log string, from, to time.Time) {
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	for _, lines := range c.chunks {
+		if strings.HasPrefix(lines.file, log) && !lines.at.Before(from) && lines.at.Before(to) {
+			_, _ = w.Write([]byte(lines.text))
+		}
+	}
+	c.must(w.Close())
+	const dir = "logs/recent/20260302/"
+	c.must(os.MkdirAll(dir, 0o700))
+	c.writeFile(dir+log+".host.restored.1.gz", packed.String())
+}
+
+func TestDayWhoseLinesArrivedLater(t *testing.T) {
+	const gap = " has no lines between 2026-03-02 23:52:10 and 2026-03-02 23:56:20, and files are missing for 2026-03-02"
+	signs := func(c *collector) { c.issueBetween(minutes(-2), minutes(12)) }
+	for name, test := range map[string]struct {
+		play func(c *collector)
+		late func(c *collector) // changes the arrival of some lines
+		code int
+		want string
+	}{
+		"nothing is lost": {play: signs, code: clitest.ExitOK},
+		"the records arrive days after Vault's lines": {play: signs, code: clitest.ExitOK, late: func(c *collector) {
+			c.delay("signet", march(2, 0), never, march(11, 1))
+		}},
+		"another node delivers a forged signature days later": {play: signs, code: clitest.ExitFound, want: "10.0.0.66", late: func(c *collector) {
+			_, lines := c.forge(minutes(5))
+			lines.file, lines.arrives = "vault.other", march(11, 1)
+		}},
+		"records are lost": {play: signs, code: clitest.ExitFound, want: "the log of issuance records" + gap, late: func(c *collector) {
+			c.delay("signet", minutes(3).Add(-time.Second), minutes(6), never)
+		}},
+		"Vault's lines are lost": {play: signs, code: clitest.ExitFailed, want: "Vault's audit log" + gap, late: func(c *collector) {
+			c.delay("vault", minutes(3).Add(-time.Second), minutes(6), never)
+		}},
+		// The active node's lines, and those of any other replica, could be lost without a trace.
+		"the chain is that of a stopped replica, and the log that of an idle node": {
+			code: clitest.ExitFailed, want: "the log of issuance records has no lines between 2026-03-01 10:00:00 and",
+			play: func(c *collector) {
+				c.addRecord(audit.Record{Event: audit.EventStop})
+				c.flush()
+				c.pollBetween(minutes(-2), minutes(12))
+				c.now = minutes(12)
+				c.addRecord(audit.Record{Event: audit.EventStart})
+				c.issueBetween(minutes(12), minutes(13))
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newOutage(t)
+			test.play(c)
+			c.delay("", march(2, 0), never, march(4, 9))
+			if test.late != nil {
+				test.late(c)
+			}
+			c.deliver(march(11, 3))
+			for _, line := range []string{"days --until 2026-03-03", "reconcile" + lastMinutes, checkReport + lastMinutes} {
+				out := c.audit(test.code, line)
+				clitest.WantContains(t, out, test.want)
+				wantAbsent(t, out, "restore them")
+			}
+		})
+	}
+}
+
+// `tokens` has no second log to show that a day is complete, and counts every break that it reads.
+func TestTokensKeepsItsRuleForDayWithoutFiles(t *testing.T) {
+	c := newOutage(t)
+	c.issueBetween(minutes(-2), minutes(12))
+	c.delay("", march(2, 0), never, march(4, 9))
+	c.issueBetween(march(9, 0), march(9, 0).Add(3*time.Minute))
+	c.delay("signet", march(9, 0), march(9, 0).Add(time.Minute), never)
+	c.deliver(march(11, 3))
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "tokens"+lastMinutes), "files are missing for 2026-03-02;")
+	c.audit(clitest.ExitOK, "tokens --since 2026-03-01T10:00:00Z --until 2026-03-02")
+}
+
+func TestOnlyCompleteCopyClosesLostDay(t *testing.T) {
+	for name, test := range map[string]struct {
+		from time.Time
+		code int
+	}{
+		"complete": {minutes(-2), clitest.ExitOK},
+		"partial":  {minutes(5), clitest.ExitFailed},
+		"empty":    {never, clitest.ExitFailed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newOutage(t)
+			// Each pod has its own chain, so losing some leaves no break.
+			for _, from := range []int{-2, 5, 12} {
+				c.now, c.records = minutes(from), recordstest.Chain{Replica: fmt.Sprint("pod", from)}
+				c.addRecord(audit.Record{Event: audit.EventStart})
+				c.issueBetween(minutes(from), minutes(from+7))
+			}
+			c.delay("", march(2, 0), minutes(12), never)
+			c.deliver(march(3, 3))
+			c.addRestored("signet", test.from, minutes(12))
+			c.addRestored("vault", test.from, minutes(12))
+			c.audit(test.code, "days --until 2026-03-03")
+			c.audit(test.code, checkReport+lastMinutes)
+			c.audit(clitest.ExitFailed, "tokens"+lastMinutes)
+		})
+	}
+}
+
+// The first pod and the older part of Vault's log are gone, so the copy begins with the second pod.
+func TestPartialCopyHidesNoEarlierLoss(t *testing.T) {
+	const gap = "no lines between 2026-03-02 23:51:20 and 2026-03-02 23:55:00, before a restored copy begins"
+	for name, test := range map[string]struct {
+		second string // the name of the second pod
+		idle   bool   // whether other replicas have an unbroken chain, but do not sign
+		from   time.Time
+		code   int
+		want   string
+	}{
+		"partial":                {second: "pod-b", from: minutes(5), code: clitest.ExitFailed, want: gap},
+		"pods share a name":      {second: "signet-1", from: minutes(5), code: clitest.ExitFailed, want: gap},
+		"beside an idle replica": {second: "pod-b", idle: true, from: minutes(5), code: clitest.ExitFailed, want: gap},
+		"complete":               {second: "pod-b", from: minutes(0), code: clitest.ExitOK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newOutage(t)
+			c.issueBetween(minutes(-2), minutes(5))
+			c.records = recordstest.Chain{Replica: test.second}
+			c.now = minutes(5)
+			c.addRecord(audit.Record{Event: audit.EventStart})
+			c.issueBetween(minutes(5), minutes(12))
+			if test.idle {
+				c.addIdleReplicas(minutes(-5), minutes(11))
+			}
+			c.delay("", minutes(2), minutes(8), never)
+			c.deliver(march(3, 3))
+			c.addRestored("signet", test.from, minutes(8))
+			c.addRestored("vault", test.from, minutes(8))
+			for _, line := range []string{"days --until 2026-03-03", "reconcile" + lastMinutes, checkReport + lastMinutes} {
+				clitest.WantContains(t, c.audit(test.code, line), test.want)
+			}
+			c.audit(clitest.ExitOK, "reconcile --since 2026-03-02T23:56:00Z --until 2026-03-03")
+		})
+	}
+}
+
+// addIdleReplicas adds a keeper, and a replica that is stopped between the given times.
+func (c *collector) addIdleReplicas(from, to time.Time) {
+	add := func(at time.Time, event audit.Event) {
+		c.now = at
+		c.addRecord(audit.Record{Event: event})
+		c.flush()
+	}
+	c.records = recordstest.Chain{Replica: "keeper"}
+	add(from, audit.EventStart)
+	add(to, audit.EventStop)
+	c.records = recordstest.Chain{Replica: "standby"}
+	add(from, audit.EventStart)
+	c.issueBetween(from, from.Add(time.Second))
+	add(from, audit.EventStop)
+	add(to, audit.EventStart)
+}
+
+// A downtime of all replicas needs no acceptance, unless a restored copy begins soon after it.
+func TestRestoredCopyLeavesOtherDowntimesClean(t *testing.T) {
+	c := newOutage(t)
+	pod := func(name string, from, to time.Time) {
+		c.now, c.records = from, recordstest.Chain{Replica: name}
+		c.addRecord(audit.Record{Event: audit.EventStart})
+		c.issueBetween(from, to)
+	}
+	pod("pod-b", march(1, 12), march(1, 12).Add(time.Minute)) // after two hours without a replica
+	c.issueBetween(minutes(-2), minutes(5))
+	pod("pod-c", minutes(5), minutes(12))
+	c.delay("", minutes(2), minutes(8), never)
+	c.deliver(march(3, 3))
+	c.addRestored("signet", minutes(0), minutes(8))
+	c.addRestored("vault", minutes(0), minutes(8))
+	c.audit(clitest.ExitOK, "reconcile --since 2026-03-01T10:00:00Z --until 2026-03-03")
+}
