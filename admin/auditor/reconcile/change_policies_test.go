@@ -449,3 +449,29 @@ func TestPolicyChangeInLogWithoutSignatures(t *testing.T) {
 		t.Errorf("got %+v, want a finding that a policy lost its rules", got)
 	}
 }
+
+// The audit host has its own signet.yaml, which is easily forgotten when a ring is added.
+func TestFindingsForUnknownRingAdviseAddingIt(t *testing.T) {
+	for name, sign := range map[string]func(*world, vaultkeys.RingConfig) *entry{
+		"with its records":    (*world).issueWith,
+		"without its records": (*world).signWith,
+	} {
+		t.Run(name, func(t *testing.T) {
+			got := policyWorld(hashedLog, func(w *world) {
+				w.initVault(es, hs, old)
+				sign(w, old)
+			}).compare(t)
+			got.wantKinds(t, name, policyFindings(3, reconcile.NotEvaluated)...)
+			for _, f := range got.findings {
+				if !strings.Contains(f.Description, old.Name) || !strings.Contains(f.Description, "add it to the auditor's signet.yaml") {
+					t.Errorf("%s: got %q", f.Kind, f.Description)
+				}
+			}
+		})
+	}
+	// Until the ring has signed, the log does not show its name.
+	got := policyWorld(hashedLog, func(w *world) { w.initVault(es, hs, old) }).compare(t)
+	if len(got.findings) == 0 || !strings.Contains(got.findings[0].Message, "add it to the auditor's signet.yaml too; otherwise restore") {
+		t.Errorf("got %+v", got.findings)
+	}
+}

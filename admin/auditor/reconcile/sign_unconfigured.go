@@ -23,7 +23,8 @@ func (u *unconfiguredKeys) add(e *vaultlog.Entry) {
 	if configured || n == 0 || e.Duplicate || !u.isFromSignet(e) {
 		return
 	}
-	f := newFinding(NotEvaluated, e, "Signet's role signed with keys that are not in signet.yaml, such as "+e.Mount+e.Key+"; reconcile this period with a signet.yaml that lists them, and run `signet vault init --narrow-policies` if you removed them")
+	f := newFinding(NotEvaluated, e, "Signet's role signed with keys that are not in signet.yaml, such as "+e.Mount+e.Key+"; "+addNewKeys+
+		"; if you removed it, reconcile this period with a signet.yaml that lists it, and run `signet vault init --narrow-policies`")
 	f.Key = e.Mount + e.Key
 	if !u.cfg.inPeriod(e.Time) || u.cfg.isAccepted(e.ID) {
 		u.findings.add(f)
