@@ -22,8 +22,6 @@ import (
 // addresses.
 func TestGettingTokens(t *testing.T) {
 	t.Parallel()
-	node := harness.NeedProgram(t, "nodejs", "node")
-	python := harness.NeedProgram(t, "python3-authlib python3-requests", "python3", "-c", "import authlib, requests")
 	harness.NeedProgram(t, "curl", "curl")
 	orders := harness.NewClient(t, "orders")
 	stack := harness.New(t, &harness.Options{
@@ -33,24 +31,20 @@ func TestGettingTokens(t *testing.T) {
 	})
 	api := newCountingAPI(t, stack.Signet(0))
 	page := readPage(t, "getting-tokens.md", stack.Signet(0).URL)
-	withSecret := []string{"env", "SIGNET_CLIENT_SECRET=" + orders.Secret}
-	goProgram := buildProgram(t, strings.ReplaceAll(goCaller, billingAudience, api.URL), packageClause+page.Code(t, "Go", 0))
-	nodeFile := testutil.WriteIn(t, t.TempDir(), "main.mjs", page.Code(t, "Node.js", 0)+strings.ReplaceAll(nodeCaller, billingAudience, api.URL))
-	pythonCode := page.Code(t, "Python", 0) + strings.ReplaceAll(pythonCaller, billingAudience, api.URL)
 	// Disable curl's retries so that the test sees each failure immediately.
 	shellCode := page.Code(t, "Client secret", 1, billingAudience+"/invoices", api.URL+"/shell", "--retry 5", "--retry 0")
 	callers := []example{
-		startExample(t, "go", append(withSecret, goProgram)...),
-		startExample(t, "node", append(withSecret, node, nodeFile)...),
-		startExample(t, "python", append(withSecret, python, "-u", "-c", pythonCode)...),
 		// The shell example makes a single call, so start a new shell for each attempt.
 		{name: "shell", try: func(string) error {
-			out, err := exec.CommandContext(t.Context(), withSecret[0], withSecret[1], "sh", "-ec", shellCode).CombinedOutput()
+			out, err := exec.CommandContext(t.Context(), "env", "SIGNET_CLIENT_SECRET="+orders.Secret, "sh", "-ec", shellCode).CombinedOutput()
 			if err != nil {
 				return fmt.Errorf("%w: %w: %s", errRejected, err, out)
 			}
 			return nil
 		}},
+	}
+	for name, argv := range callerCommands(t, page, orders.Secret, api.URL) {
+		callers = append(callers, startExample(t, name, argv...))
 	}
 
 	needsMoreTokens := func(c example) bool { return api.tokenCount(c.name) < 3 }
@@ -74,6 +68,22 @@ func TestGettingTokens(t *testing.T) {
 	stack.VaultLink.Restore()
 	for _, c := range callers {
 		harness.Eventually(t, time.Minute, c.name+" recovers", func() bool { return c.try("/"+c.name) == nil })
+	}
+}
+
+// callerCommands returns the commands that start the page's programs, by language.
+func callerCommands(t *testing.T, p page, secret, apiURL string) map[string][]string {
+	t.Helper()
+	node := harness.NeedProgram(t, "nodejs", "node")
+	python := harness.NeedProgram(t, "python3-authlib python3-requests", "python3", "-c", "import authlib, requests")
+	goProgram := buildProgram(t, strings.ReplaceAll(goCaller, billingAudience, apiURL), packageClause+p.Code(t, "Go", 0))
+	nodeFile := testutil.WriteIn(t, t.TempDir(), "main.mjs", p.Code(t, "Node.js", 0)+strings.ReplaceAll(nodeCaller, billingAudience, apiURL))
+	pythonCode := p.Code(t, "Python", 0) + strings.ReplaceAll(pythonCaller, billingAudience, apiURL)
+	withSecret := "SIGNET_CLIENT_SECRET=" + secret
+	return map[string][]string{
+		"go":     {"env", withSecret, goProgram},
+		"node":   {"env", withSecret, node, nodeFile},
+		"python": {"env", withSecret, python, "-u", "-c", pythonCode},
 	}
 }
 

@@ -42,7 +42,11 @@ type example struct {
 	ignoresType bool
 }
 
-var errRejected = errors.New("rejected")
+var (
+	errRejected = errors.New("rejected")
+	// errUnavailable is for the errors that docs/verifying.md answers with a 503.
+	errUnavailable = errors.New("unavailable")
+)
 
 func runInParallel(examples []example, call func(example)) {
 	var wg sync.WaitGroup
@@ -52,9 +56,9 @@ func runInParallel(examples []example, call func(example)) {
 	wg.Wait()
 }
 
-// startExample starts a program that responds to each line of input with either "yes" or
-// the reason for a rejection. The program must exit cleanly when its stdin is closed at the
-// end of the test.
+// startExample starts a program that responds to each line of input with "yes", with
+// "unavailable" and an error, or with the reason for a rejection. The program must exit cleanly
+// when its stdin is closed at the end of the test.
 func startExample(t *testing.T, name string, argv ...string) example {
 	t.Helper()
 	// Ignore cancellation. t.Context is canceled before the cleanup functions run, and that
@@ -86,14 +90,18 @@ func startExample(t *testing.T, name string, argv ...string) example {
 		if _, err := fmt.Fprintln(in, input); err != nil {
 			return err
 		}
+		stuck := time.AfterFunc(2*time.Minute, func() { _ = cmd.Process.Kill() })
+		defer stuck.Stop()
 		line, err := output.ReadString('\n')
 		if err != nil {
 			return err
 		}
-		switch result := strings.TrimSpace(line); result {
-		case "yes":
+		switch result := strings.TrimSpace(line); {
+		case result == "yes":
 			return nil
-		case "":
+		case strings.HasPrefix(result, "unavailable"):
+			return fmt.Errorf("%w: %s", errUnavailable, result)
+		case result == "":
 			return errors.New("got an empty line, want a result")
 		default:
 			return fmt.Errorf("%w: %s", errRejected, result)
