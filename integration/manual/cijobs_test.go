@@ -17,10 +17,13 @@ import (
 )
 
 // TestGitHubActions runs the workflow step from docs/getting-tokens.md. A fake server
-// stands in for the runner's OIDC endpoint.
+// stands in for the runner's OIDC endpoint. The job also matches the page's client for a
+// whole organization.
 func TestGitHubActions(t *testing.T) {
 	t.Parallel()
-	job := newCIJob(t, "GitHub Actions", "https://token.actions.githubusercontent.com")
+	_, examples, _ := strings.Cut(doctest.Read(t, "docs/getting-tokens.md").BlockWith(t, "workload_claims:"), "clients:\n")
+	organization, _, _ := strings.Cut(examples, "  - id: shop-pods")
+	job := newCIJob(t, "GitHub Actions", "https://token.actions.githubusercontent.com", organization)
 	runner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer request-token" {
 			w.WriteHeader(http.StatusUnauthorized)
@@ -29,6 +32,7 @@ func TestGitHubActions(t *testing.T) {
 		token := job.idToken(t, map[string]any{
 			"aud": r.URL.Query().Get("audience"), "sub": "repo:acme/shop:environment:production",
 			"repository_id": "456789", "environment": job.value(t, "$.jobs.deploy.environment"),
+			"repository_owner_id": "123456", "repository": "acme/shop", "ref": "refs/heads/main",
 		})
 		_, _ = fmt.Fprintf(w, `{"value": %q}`, token)
 	}))
@@ -38,13 +42,18 @@ func TestGitHubActions(t *testing.T) {
 }
 
 // TestGitLabCI runs the job script from docs/getting-tokens.md, giving it an ID token like
-// GitLab's.
+// GitLab's. The job also matches a client for its whole group.
 func TestGitLabCI(t *testing.T) {
 	t.Parallel()
-	job := newCIJob(t, "GitLab CI/CD", "https://gitlab.com")
+	const group = `  - id: ci
+    assertions: [{issuer: gitlab, claims: {namespace_id: "7"}}]
+    grants: [client_credentials]
+    audiences: [https://deploy.example.com]
+`
+	job := newCIJob(t, "GitLab CI/CD", "https://gitlab.com", group)
 	job.run(t, "$.deploy.script[0]", "ID_TOKEN="+job.idToken(t, map[string]any{
 		"aud": job.value(t, "$.deploy.id_tokens.ID_TOKEN.aud"), "sub": "project_path:acme/shop:ref_type:branch:ref:main",
-		"project_id": "42", "ref_protected": "true",
+		"namespace_id": "7", "project_id": "42", "ref_protected": "true",
 	}))
 }
 
@@ -58,16 +67,16 @@ type ciJob struct {
 }
 
 // newCIJob starts a stack with the clients.yaml example that appears under the given
-// heading in docs/getting-tokens.md. It adds a test key to the entry for the CI platform's
-// issuer.
-func newCIJob(t *testing.T, heading, platform string) ciJob {
+// heading in docs/getting-tokens.md, and with otherClient. It adds a test key to the entry
+// for the CI platform's issuer.
+func newCIJob(t *testing.T, heading, platform, otherClient string) ciJob {
 	t.Helper()
 	harness.NeedProgram(t, "curl", "curl")
 	harness.NeedProgram(t, "jq", "jq")
 	key, jwks := harness.NewClusterKey(t)
 	file := doctest.Read(t, "docs/getting-tokens.md").Code(t, heading, 0, platform+`"`, platform+`", jwks: `+jwks)
 	issuers, entries, _ := strings.Cut(file, "\nclients:\n")
-	signet := harness.New(t, &harness.Options{Clients: entries + issuers + "\n"}).Signet(0)
+	signet := harness.New(t, &harness.Options{Clients: entries + otherClient + issuers + "\n"}).Signet(0)
 	definition := doctest.Read(t, "docs/getting-tokens.md").WithIssuer(signet.URL).Code(t, heading, 1)
 	return ciJob{signet: signet, definition: definition, platform: platform, key: key}
 }

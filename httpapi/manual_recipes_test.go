@@ -1,0 +1,86 @@
+package httpapi_test
+
+import (
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/testutil/doctest"
+)
+
+// TestRememberMe sets up the two clients that docs/sessions.md suggests, and checks which of
+// them can log the user out.
+func TestRememberMe(t *testing.T) {
+	t.Parallel()
+	advice := regexp.MustCompile(`To offer "remember me".*`).FindString(doctest.Read(t, "docs/sessions.md").Text)
+	settings := regexp.MustCompile("`idle: (\\w+)`.*`idle: (\\w+)`.*`sessions: (\\w+)`").FindStringSubmatch(advice)
+	if settings == nil || !strings.Contains(advice, "/oauth2/revoke") {
+		t.Fatalf("want both clients' settings and a warning about /oauth2/revoke, got %q", advice)
+	}
+	for _, c := range []struct {
+		name, client, method, target string
+		survives                     bool
+	}{
+		{"logout by the session's client", "app", http.MethodPost, "/oauth2/revoke", false},
+		{"logout by the other client", "wiki", http.MethodPost, "/oauth2/revoke", true},
+		{"logout everywhere by the other client", "wiki", http.MethodDelete, "/v1/sessions?subject=user:alice", false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			s := newSessionSite(t)
+			s.change("wiki", entrySettings{"idle": settings[1], "sessions": settings[3]})
+			s.change("app", entrySettings{"idle": settings[2], "sessions": settings[3]})
+			session := s.issue(true)
+			body := ""
+			if c.method == http.MethodPost {
+				body = "token=" + session.RefreshToken
+			}
+			s.must(s.call(c.client, c.method, c.target, body))
+			if got := s.refresh("app", session); (got.Error == "") != c.survives {
+				t.Errorf("got error %q from the next refresh, want the session to survive: %t", got.Error, c.survives)
+			}
+		})
+	}
+}
+
+// TestKeycloakLockout revokes the subject that the Keycloak guide names. That misses a session
+// with a pairwise subject, so the guide must warn about those.
+func TestKeycloakLockout(t *testing.T) {
+	t.Parallel()
+	guide := doctest.Read(t, "docs/recipes/keycloak.md").Section(t, "Logouts")
+	s, k := newKeycloakServer(t, "refresh_token]", "refresh_token]\n    sessions: all")
+	k.rolesInIDToken = true
+	ada := keycloakPerson("ada", "clerk")
+	pairwise := ada
+	pairwise.sub = "hash-of-ada"
+	ordinarySession, _ := s.logIn("intranet", k.idToken(ada))
+	pairwiseSession, _ := s.logIn("intranet", k.idToken(pairwise))
+
+	_, subject, _ := strings.Cut(guide.BlockWith(t, "signet sessions revoke", "ID\n", ada.sub), "--subject ")
+	if w := s.sendEmpty("intranet", http.MethodDelete, "/v1/sessions?subject="+url.QueryEscape(subject)); w.Code != http.StatusOK {
+		t.Fatalf("got status %d: %s", w.Code, w.Body)
+	}
+	s.wantError(s.refresh("intranet", ordinarySession), http.StatusBadRequest, "invalid_grant")
+	s.parseTokens(s.refresh("intranet", pairwiseSession))
+	if !strings.Contains(guide.Text, "Pairwise subject identifier") {
+		t.Error("the guide does not warn that the lockout misses pairwise subjects")
+	}
+}
+
+// TestKeycloakImpersonation checks the guide's warning that Signet's token does not name an
+// administrator who impersonates the user.
+func TestKeycloakImpersonation(t *testing.T) {
+	t.Parallel()
+	s, k := newKeycloakServer(t)
+	impersonated := k.token(keycloakPerson("ada", "clerk"), true, map[string]any{
+		"typ": "ID", "aud": k.id, "jti": "1", "act": map[string]string{"sub": "id-of-admin"},
+	})
+	if _, claims := s.logIn("intranet", impersonated); claims["sub"] != "keycloak:id-of-ada" || claims["act"] != nil {
+		t.Errorf("got claims %v, want ada's subject and no act", claims)
+	}
+	if !strings.Contains(doctest.Read(t, "docs/recipes/keycloak.md").Prose(), "impersonates") {
+		t.Error("the guide does not warn about impersonation")
+	}
+}
