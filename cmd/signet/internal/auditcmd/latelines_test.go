@@ -79,3 +79,14 @@ func TestRemovedRequestIsNamed(t *testing.T) {
 		})
 	}
 }
+
+// A failed run has looked for nothing, so it must not just drop an earlier warning.
+func TestFailedRunSaysThatNothingWasChecked(t *testing.T) {
+	c := newStall(t)
+	_, lines := c.forge(march(1, 12))
+	c.runAt(3, clitest.ExitFound)
+	lines.arrives = never
+	clitest.WantContains(t, c.runAt(4, clitest.ExitFound), "GONE")
+	c.chunks = append(c.chunks, &chunk{"vault.xz", "\xfd7zXZ\x00", march(1, 12), march(2, 5)})
+	clitest.WantContains(t, c.runAt(5, clitest.ExitFound), "NOT checked")
+}

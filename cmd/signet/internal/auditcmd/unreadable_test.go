@@ -47,3 +47,11 @@ func TestUnreadableDirectoryStopsNoCommand(t *testing.T) {
 	clitest.WantContains(t, c.audit(clitest.ExitOK, "tokens"+march1), "jti-1", warning)
 	clitest.WantContains(t, c.audit(clitest.ExitOK, "trace jti-1"), "SIGNED", warning)
 }
+
+func TestOnlyNodeIsUnreadable(t *testing.T) {
+	c := newCollector(t, 0)
+	c.must(os.Mkdir("logs", 0o700))
+	c.addUnreadable("node1")
+	stdout, _ := signet.Run(t, clitest.ExitFailed, strings.Fields("audit "+auditMarch1)...)
+	clitest.WantContains(t, stdout, "neither log was examined", "cannot search logs/node1")
+}
