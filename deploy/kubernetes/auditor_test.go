@@ -124,6 +124,40 @@ func TestOnlyJobReceivesAuditorCredentials(t *testing.T) {
 	}
 }
 
+func TestJobReceivesAuditorSettings(t *testing.T) {
+	for values, want := range map[string]config.Auditor{
+		"replicas: [a, b]":           {Replicas: []string{"a", "b"}},
+		"roles: [custom]":            {Roles: []string{"custom"}},
+		`seen: ["/api/*", /gateway]`: {Seen: []string{"/api/*", "/gateway"}},
+	} {
+		t.Run(values, func(t *testing.T) {
+			if got := jobConfig(t, "config: {auditor: {"+values+"}}").Auditor; !reflect.DeepEqual(got, &want) {
+				t.Errorf("got %+v, want %+v", got, &want)
+			}
+		})
+	}
+}
+
+// The audit would report a ring that only the replicas know.
+func TestJobReceivesNewRing(t *testing.T) {
+	cfg := jobConfig(t, kubernetesAuditor, "config: {rings: [{name: old}, {name: new, algorithm: ES384}]}")
+	if got, want := cfg.RingNames(), []string{"old", "new"}; !slices.Equal(got, want) {
+		t.Errorf("got rings %q, want %q", got, want)
+	}
+}
+
+// jobConfig returns the configuration that the nightly job mounts.
+func jobConfig(t *testing.T, overrides ...string) *config.Config {
+	t.Helper()
+	all, pod := renderJob(t, overrides...)
+	_, volume := mountAt(t, pod, "/etc/signet/config")
+	cfg, err := config.Parse("signet.yaml", []byte(find[*core.ConfigMap](t, all, volume.ConfigMap.Name).Data["signet.yaml"]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cfg
+}
+
 func TestAuditorCannotShareSecret(t *testing.T) {
 	for name, values := range map[string]string{
 		"config":  "config: {redis: {password: {file: /etc/signet/secrets/nightly/redis}}}",
@@ -150,6 +184,7 @@ func TestNotes(t *testing.T) {
 		"no auditor": {nil, []string{"kubectl -n signet exec deploy/prod -- /signet check --config /etc/signet/config/signet.yaml"}},
 		"AppRole":    {[]string{appRoleAuditor}, nil},
 		"suspended":  {[]string{"reconcile: {suspend: true}"}, []string{"audit is suspended"}},
+		"unchecked":  {[]string{datedLogs, "reconcile: {suspend: true}"}, []string{"audit.sh check` passes"}},
 		"auditor": {
 			[]string{kubernetesAuditor},
 			[]string{"vault write auth/kubernetes/role/nightly ", "namespaces=signet ", "names=prod-auditor ", "audience=vault token_policies=signet-auditor "},

@@ -141,7 +141,7 @@ func TestAuditScriptSelectsCommand(t *testing.T) {
 	const kubectl = `kubectl() {
 	case "$*" in
 	*"get cronjob"*) echo "$nightly" ;;
-	*--patch*) cat >/dev/null; echo "$*" | grep -o 'args/.", "value": "[^"]*' | cut -d'"' -f5 ;;
+	*--patch*) cat >/dev/null; echo "$*" | grep -oE 'args(/.)?", "value": (."audit", )?"[^"]*' | sed 's/.*"//' ;;
 	*"create -f"*) cat ;;
 	*" get "*) echo 3 ;;
 	esac
@@ -152,6 +152,8 @@ func TestAuditScriptSelectsCommand(t *testing.T) {
 		{"reconcile", "days", "set config.auditor.since .* 2$"},
 		{"days", "days --all", "^--all 3$"},
 		{"days", "reconcile --since=2d", "^reconcile --since=yesterday --until=today --since=2d 3$"},
+		{"reconcile", "check --wait 1m", "^check --wait 1m 3$"},
+		{"days", "accept ID --by alice", "^accept ID --by alice 3$"},
 	} {
 		t.Run(c.nightly+"/"+c.args, func(t *testing.T) {
 			out := runBusyBox(t, "../fluent-bit", kubectl+"(nightly="+c.nightly+"; set -- "+c.args+"; . ./audit.sh); echo $?")
