@@ -62,7 +62,7 @@ func (u *upgradeTest) auditCheck() {
 	u.shipToday()
 
 	u.run(strings.TrimSpace(upgrade) + " --set-string 'config.auditor.records=/logs/*/%Y%m%d*/singet.*'")
-	u.t.Log(u.wantFailure(u.auditCommand("check", "1m", "1s")+printCode, "auditor.records", "singet", "exit code 1"))
+	u.t.Log(u.wantFailure(u.auditCommand("check")+" --wait 1s"+printCode, "auditor.records", "singet", "exit code 1"))
 
 	u.run(upgrade)
 	check := u.auditCommand("check")
