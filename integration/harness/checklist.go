@@ -2,6 +2,8 @@ package harness
 
 import (
 	"encoding/json"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +14,13 @@ import (
 // because a replica notices changes in the background.
 func (c Command) AwaitCheck(t testing.TB, items, result string, flags ...string) (exitCode int, details string) {
 	t.Helper()
+	return c.AwaitResults(t, map[string]string{result: items}, flags...)
+}
+
+// AwaitResults is like AwaitCheck, but want maps several results to their items. One run can then
+// confirm them all, which is cheaper because each run sends many requests to Vault.
+func (c Command) AwaitResults(t testing.TB, want map[string]string, flags ...string) (exitCode int, details string) {
+	t.Helper()
 	var last Result
 	var done bool
 	defer func() {
@@ -19,7 +28,7 @@ func (c Command) AwaitCheck(t testing.TB, items, result string, flags ...string)
 			t.Log(last.Output())
 		}
 	}()
-	Eventually(t, time.Minute, items+": "+result, func() bool {
+	Eventually(t, time.Minute, fmt.Sprint(want), func() bool {
 		last, details = c.Run(t, append([]string{"check", "-o", "json"}, flags...)...), ""
 		var out struct {
 			Items []struct {
@@ -31,9 +40,12 @@ func (c Command) AwaitCheck(t testing.TB, items, result string, flags ...string)
 			t.Fatal(err)
 		}
 		var texts []string
-		missing := len(strings.Fields(items))
+		missing := 0
+		for _, items := range want {
+			missing += len(strings.Fields(items))
+		}
 		for _, item := range out.Items {
-			if item.Result == result && strings.Contains(" "+items+" ", " "+item.Name+" ") {
+			if slices.Contains(strings.Fields(want[item.Result]), item.Name) {
 				missing--
 				for _, d := range item.Details {
 					texts = append(texts, d.Found, d.Remedy)
