@@ -97,13 +97,14 @@ func (c *Check) readSenders(ctx context.Context, files []string) error {
 }
 
 // FindRecords returns the names of the replicas that are signing, as even an idle replica does.
-func (c *Check) FindRecords(ctx context.Context) (signing []string, err error) {
+func (c *Check) FindRecords(ctx context.Context) ([]string, error) {
 	files, err := c.files("auditor.records", c.Records)
 	if err != nil {
 		return nil, err
 	}
 	writers := map[string]bool{}              // true if a record is current
-	rings := map[string]map[string]bool{}     // of the current intent records, by replica
+	signers := map[string]bool{}              // true if a current intent record names one of c.Keys
+	otherRings := map[string]string{}         // the replica that last used each of the others
 	recorded := map[vaultlog.Principal]bool{} // one request is enough, because the newest records may be on their way
 	_, err = records.Read(ctx, logscan.Source{Paths: files}, nil, func(r *records.Record) error {
 		if sender, ok := c.senders[string(r.RequestID)]; ok {
@@ -115,17 +116,25 @@ func (c *Check) FindRecords(ctx context.Context) (signing []string, err error) {
 		}
 		writers[name] = writers[name] || c.isCurrent(r.Time)
 		if c.isCurrent(r.Time) && (r.Event == audit.EventToken || r.Event == audit.EventCanary) {
-			if rings[name] == nil {
-				rings[name] = map[string]bool{}
+			known := c.hasKey(string(r.Ring))
+			signers[name] = signers[name] || known
+			if !known {
+				otherRings[string(r.Ring)] = name
 			}
-			rings[name][string(r.Ring)] = true
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	var silent, unlisted, absent []string
+	var silent, unknown, unlisted, absent []string
+	// Like the job, take a replica that uses none of the keys for another deployment's, unless all are so.
+	anyOwn := slices.Contains(slices.Collect(maps.Values(signers)), true)
+	for ring, name := range otherRings {
+		if signers[name] || !anyOwn {
+			unknown = append(unknown, ring)
+		}
+	}
 	for _, sender := range c.senders {
 		if !recorded[sender] {
 			silent = append(silent, sender.Name()+" from "+sender.RemoteAddress)
@@ -141,36 +150,18 @@ func (c *Check) FindRecords(ctx context.Context) (signing []string, err error) {
 			absent = append(absent, name)
 		}
 	}
-	if len(rings) == 0 {
+	if len(signers) == 0 {
 		err = errors.New("today's files have no record of a signature in the last minute: check that a replica, its shipper and the collector run, and that the clocks agree")
 	}
 	for _, problem := range []error{
 		problemOf(silent, "Vault signs for %s, but no records of those signatures arrive: if the host is yours, start its shipper; otherwise treat this as an incident"),
-		problemOf(c.unknownRings(rings), "the records use %s, which this signet.yaml lacks: copy each new entry of rings or jwts from a replica's signet.yaml"),
+		problemOf(unknown, "the records use %s, which this signet.yaml lacks: copy each new entry of rings or jwts from a replica's signet.yaml"),
 		problemOf(unlisted, "records arrive from %s, which auditor.replicas does not list: if the replica is yours, add it"),
 		problemOf(absent, "auditor.replicas lists %s, from which today's files have no records: check the name, the replica and its shipper"),
 	} {
 		err = archive.JoinErrors(err, problem)
 	}
-	return slices.Sorted(maps.Keys(rings)), err
-}
-
-// unknownRings returns the rings that are not among c.Keys. Like the job, it takes a replica that
-// uses none of the keys to belong to another deployment, unless that is true of all replicas.
-func (c *Check) unknownRings(byReplica map[string]map[string]bool) (unknown []string) {
-	var foreign []string
-	anyOwn := false
-	for _, rings := range byReplica {
-		others := slices.DeleteFunc(slices.Collect(maps.Keys(rings)), c.hasKey)
-		if len(others) < len(rings) {
-			unknown, anyOwn = append(unknown, others...), true
-		}
-		foreign = append(foreign, others...)
-	}
-	if !anyOwn {
-		return foreign
-	}
-	return unknown
+	return slices.Sorted(maps.Keys(signers)), err
 }
 
 // problemOf returns an error that names each of names once, or nil if there are none.
