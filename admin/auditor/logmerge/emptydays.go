@@ -20,27 +20,23 @@ type Silences struct{ Log, Records vaultlog.Gaps }
 //
 // An unbroken hash chain is not enough. A stopped replica or a keeper has one for any number of
 // days, and another Vault node can keep Vault's log from falling silent.
-func (c *Coverage) GapsOn(emptyDays []time.Time, silences Silences, period logscan.Span, slack time.Duration, now time.Time) (messages []string) {
+func (c *Coverage) GapsOn(emptyDays []time.Time, silences Silences, period logscan.Span, slack time.Duration, now time.Time) []string {
 	end := endOf(period, now)
-	inLog, inRecords := dayGaps{log: vaultLogName, end: end}, dayGaps{log: recordsName, end: end}
-	for _, day := range c.daysThatMatter(emptyDays, period, slack, now) {
+	days := c.daysThatMatter(emptyDays, period, slack, now)
+	var inLog, inRecords []logscan.Span
+	for _, day := range days {
 		span := logscan.Span{From: latest(day, period.From), To: earliest(day.AddDate(0, 0, 1), end)}
 		span.From = earliest(span.From, end.Add(-2*slack)) // the day may begin as the period ends
 
-		inLog.add(day, gapsIn(span, c.Log, silences.Log))
+		inLog = append(inLog, gapsIn(span, c.Log, silences.Log)...)
 		gaps := gapsIn(span, c.Records, silences.Records)
 		// The records of commands can fill a silence, but belong to no replica's chain.
 		if until := c.recordedUntil(span.From, logscan.MaxSilence); len(gaps) == 0 && until.Before(span.To) {
 			gaps = append(gaps, logscan.Span{From: until, To: span.To})
 		}
-		inRecords.add(day, gaps)
+		inRecords = append(inRecords, gaps...)
 	}
-	for _, found := range []*dayGaps{&inLog, &inRecords} {
-		if len(found.days) > 0 {
-			messages = append(messages, found.String())
-		}
-	}
-	return messages
+	return slices.Concat(describeGaps(vaultLogName, inLog, days, end), describeGaps(recordsName, inRecords, days, end))
 }
 
 // daysThatMatter returns, in order, those days without files that could leave the period unproven.
@@ -72,28 +68,17 @@ func gapsIn(span, covered logscan.Span, silences vaultlog.Gaps) []logscan.Span {
 	return gaps
 }
 
-// dayGaps collects one log's gaps on days without files.
-type dayGaps struct {
-	log  string
-	end  time.Time // of the period; later lines must not change the message, or the day's ID with it
-	days []time.Time
-	gaps []logscan.Span
-}
-
-func (d *dayGaps) add(day time.Time, gaps []logscan.Span) {
-	if len(gaps) > 0 {
-		d.days = append(d.days, day)
-	}
-	for _, gap := range gaps {
-		gap.To = earliest(gap.To, d.end)
-		d.gaps = append(d.gaps, gap)
-	}
-}
-
-// String names the longest gaps, so that a short one with a known cause masks no other.
-func (d *dayGaps) String() string {
+// describeGaps returns one message for a log, or none if it has no gaps. It names the longest, so
+// that a short gap with a known cause masks no other.
+func describeGaps(log string, gaps []logscan.Span, days []time.Time, end time.Time) []string {
 	const maxNamed = 3
-	gaps := slices.Compact(d.gaps) // one gap can span several days
+	if len(gaps) == 0 {
+		return nil
+	}
+	for i := range gaps {
+		gaps[i].To = earliest(gaps[i].To, end) // later lines must not change the message, and with it the day's ID
+	}
+	gaps = slices.Compact(gaps) // one gap can span several days
 	slices.SortStableFunc(gaps, func(a, b logscan.Span) int { return cmp.Compare(b.To.Sub(b.From), a.To.Sub(a.From)) })
 	var times []string
 	for _, gap := range gaps[:min(len(gaps), maxNamed)] {
@@ -102,8 +87,8 @@ func (d *dayGaps) String() string {
 	if more := len(gaps) - maxNamed; more > 0 {
 		times = append(times, "in "+grouped.Plural(more, "shorter gap", "shorter gaps"))
 	}
-	return d.log + " has no lines " + strings.Join(times, ", or ") + ", and " + describeEmptyDays(d.days) +
-		"; wait for the shipper, or copy those lines from their source (docs/operations.md#signetreconcilefailed)"
+	const remedy = "; wait for the shipper, or copy those lines from their source (docs/operations.md#signetreconcilefailed)"
+	return []string{log + " has no lines " + strings.Join(times, ", or ") + ", and " + describeEmptyDays(days) + remedy}
 }
 
 func describeEmptyDays(days []time.Time) string {
