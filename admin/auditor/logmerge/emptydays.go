@@ -22,7 +22,7 @@ type Silences struct{ Log, Records vaultlog.Gaps }
 // days, and another Vault node can keep Vault's log from falling silent.
 func (c *Coverage) GapsOn(emptyDays []time.Time, silences Silences, period logscan.Span, slack time.Duration, now time.Time) []string {
 	end := endOf(period, now)
-	days := c.daysThatMatter(emptyDays, period, slack, now)
+	days := c.daysThatMatter(emptyDays, silences, period, slack, now)
 	var inLog, inRecords []logscan.Span
 	for _, day := range days {
 		span := logscan.Span{From: latest(day, period.From), To: earliest(day.AddDate(0, 0, 1), end)}
@@ -40,10 +40,13 @@ func (c *Coverage) GapsOn(emptyDays []time.Time, silences Silences, period logsc
 }
 
 // daysThatMatter returns, in order, those days without files that could leave the period unproven.
-func (c *Coverage) daysThatMatter(emptyDays []time.Time, period logscan.Span, slack time.Duration, now time.Time) (days []time.Time) {
+func (c *Coverage) daysThatMatter(emptyDays []time.Time, silences Silences, period logscan.Span, slack time.Duration, now time.Time) (days []time.Time) {
 	end := endOf(period, now)
 	// A day that begins as the period ends matters only if the gap begins within the period.
-	reachesEnd := !c.recordedUntil(end.Add(-2*slack), slack).Add(slack).Before(end)
+	silent := slices.ContainsFunc(slices.Concat(silences.Log, silences.Records), func(s logscan.Span) bool {
+		return s.From.Add(slack).Before(end) && s.To.After(end)
+	})
+	reachesEnd := !silent && !c.recordedUntil(end.Add(-2*slack), slack).Add(slack).Before(end)
 	reported := c.shortfalls(cmp.Or(period.From, period.To), cmp.Or(period.To, period.From), slack)
 	for _, day := range emptyDays {
 		// A log that starts late already has a message, with advice for a new installation.

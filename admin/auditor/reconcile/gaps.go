@@ -71,7 +71,9 @@ func (r *run) evaluateRestoredStarts() {
 			}
 		}
 	}
-	for _, silence := range r.logStats.Silences.Overlapping(logscan.Span{From: r.cfg.Since, To: r.cfg.Until}) {
+	// The records count too, because another Vault node can keep Vault's log from falling silent.
+	silences := slices.Concat(r.logStats.Silences, r.recordStats.Silences)
+	for _, silence := range silences.Overlapping(logscan.Span{From: r.cfg.Since, To: r.cfg.Until}) {
 		middle := silence.From.Add(silence.To.Sub(silence.From) / 2)
 		// If a replica ran, its records show whether it signed in the silence.
 		ran := func(rep *replica) bool {
@@ -79,7 +81,7 @@ func (r *run) evaluateRestoredStarts() {
 		}
 		if len(beforeStarts.Overlapping(silence)) > 0 && !slices.ContainsFunc(r.replicas.sorted(), ran) {
 			r.findings.add(&Finding{Kind: NotEvaluated, Description: fmt.Sprintf(
-				"Vault's audit log has no lines between %s and %s, before a restored copy begins; restore both logs for that time too, unless no replica ran",
+				"a log has no lines between %s and %s, before a restored copy begins; restore both logs for that time too, unless no replica ran",
 				logmerge.FormatTime(silence.From), logmerge.FormatTime(silence.To))})
 		}
 	}

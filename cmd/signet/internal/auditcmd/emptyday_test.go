@@ -237,3 +237,45 @@ func TestRestoredCopyLeavesOtherDowntimesClean(t *testing.T) {
 	c.addRestored("vault", minutes(0), minutes(8))
 	c.audit(clitest.ExitOK, "reconcile --since 2026-03-01T10:00:00Z --until 2026-03-03")
 }
+
+// Both logs lose the end of a day, and the next days have no files. A keeper's chain spans the loss.
+func TestIdleChainDoesNotExcuseLostEvening(t *testing.T) {
+	for name, otherNodeLogs := range map[string]bool{"both logs are silent": false, "another node logs": true} {
+		t.Run(name, func(t *testing.T) {
+			c := newOutage(t)
+			c.issueBetween(minutes(-2), minutes(12))
+			c.forge(minutes(6))
+			c.delay("", minutes(3), march(8, 9), never)
+			if otherNodeLogs {
+				c.pollBetween(minutes(-2), minutes(12))
+			}
+			c.now, c.records = march(8, 10), recordstest.Chain{Replica: "pod-b"}
+			c.addRecord(audit.Record{Event: audit.EventStart})
+			c.issueBetween(march(8, 10), march(8, 10).Add(3*time.Minute))
+			c.addIdleReplicas(minutes(-5), march(8, 10))
+			c.deliver(march(9, 3))
+			for _, line := range []string{"reconcile" + lastMinutes, "days --until 2026-03-03"} {
+				clitest.WantContains(t, c.audit(clitest.ExitFailed, line), "files are missing for 2026-03-03")
+			}
+		})
+	}
+}
+
+// A quiet node's originals outlast those of the active node.
+func TestCompleteCopyOfAnotherNodeHidesNoLoss(t *testing.T) {
+	c := newOutage(t)
+	c.issueBetween(minutes(-2), minutes(5))
+	c.forge(minutes(3))
+	c.now, c.records = minutes(5), recordstest.Chain{Replica: "pod-b"}
+	c.addRecord(audit.Record{Event: audit.EventStart})
+	c.issueBetween(minutes(5), minutes(12))
+	c.pollBetween(minutes(-2), minutes(12))
+	c.delay("", minutes(2), minutes(8), never)
+	c.deliver(march(3, 3))
+	c.addRestored("signet", minutes(5), minutes(8))
+	c.addRestored("vault.active", minutes(5), minutes(8))
+	c.addRestored("vault.other", minutes(-2), minutes(8))
+	for _, line := range []string{"reconcile" + lastMinutes, "days --until 2026-03-03"} {
+		clitest.WantContains(t, c.audit(clitest.ExitFailed, line), "before a restored copy begins")
+	}
+}
