@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"os"
 	"testing"
 
 	"signet/admin/auditor/vaultlog/vaultlogtest"
@@ -43,4 +44,16 @@ func TestSeenSettingNeedsNoVaultLogForReport(t *testing.T) {
 	c.configure("vault_log:", "# vault_log:")
 	c.appendTo("signet.yaml", "  seen: [absent.log]\n")
 	c.audit(clitest.ExitOK, "report --format json")
+}
+
+func TestSeenSettingSkipsNoUnreadableDirectory(t *testing.T) {
+	c := newCollector(t, 1)
+	c.deliver(march(2, 3))
+	c.must(os.MkdirAll("gateways/a", 0o700))
+	c.writeFile("gateways/a/access.log", `{"time":"2026-03-01T12:00:01Z","iss":"https://tokens.example.com","jti":"jti-1"}`+"\n")
+	c.must(os.Symlink("b", "gateways/b")) // unlike a denied permission, a loop also stops root
+	c.appendTo("signet.yaml", "  seen: [gateways/*/access.log]\n")
+	for _, line := range []string{"days --until 2026-03-02", "check --wait 0s"} {
+		clitest.WantContains(t, c.audit(clitest.ExitFailed, line), "auditor.seen: cannot search gateways/b")
+	}
 }
