@@ -87,7 +87,8 @@ func TestSecretIDCommandsOnHostWithoutKeeper(t *testing.T) {
 			command: "revoke --for app1 --yes", routes: routes{keeperRolePath + "/secret-id": denied},
 			want: `cannot tell whether host "app1" also has a SecretID for the keeper`,
 		},
-		"no logins": {command: "revoke --logins --keeper --yes", code: failed, want: "the keeper may use another mount"},
+		"expired SecretID": {command: "revoke --for app2 --keeper --yes", code: failed, want: "revoke --logins --config CONFIG --keeper`"},
+		"no logins":        {command: "revoke --logins --keeper --yes", code: failed, want: "the keeper may use another mount"},
 		"one login": {
 			command: "revoke --logins --keeper --yes",
 			routes: routes{
