@@ -132,6 +132,20 @@ func TestUnreadableOriginalIsNotRestored(t *testing.T) {
 	c.wantCopies(0)
 }
 
+// An empty copy would look like success while the originals expire.
+func TestEmptySourceIsNotRestored(t *testing.T) {
+	c := newCollector(t, 2)
+	c.deliver(march(3, 3))
+	for _, log := range []string{"signet", "vault"} {
+		c.must(os.MkdirAll("source/"+log, 0o700))
+		c.writeFile("source/"+log+"/log", "")
+	}
+	for _, tool := range []string{"ssh", "kubectl"} {
+		c.restore(tool, "", never)
+		c.wantCopies(0)
+	}
+}
+
 // newDailyPods is like newCollector, but each of three days has its own replica, so that a lost day
 // breaks no hash chain.
 func newDailyPods(t *testing.T) *collector {
