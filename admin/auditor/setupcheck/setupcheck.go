@@ -170,7 +170,7 @@ func problemOf(names []string, format string) error {
 		return nil
 	}
 	slices.Sort(names)
-	return fmt.Errorf(format, strings.Join(slices.Compact(names), " and "))
+	return fmt.Errorf(format, strings.Join(slices.Compact(names), ", "))
 }
 
 func (c *Check) isCurrent(at time.Time) bool { return c.Start.Sub(at) < logscan.MaxSilence }
@@ -200,7 +200,7 @@ func CheckResults(dir string) error {
 	case errors.Is(err, syscall.ENOENT) && filepath.Dir(dir) != dir:
 		return CheckResults(filepath.Dir(dir))
 	case err != nil:
-		return fmt.Errorf("auditor.results: cannot write to %s: %w; run this command as the job's user, and let that user own the directory", dir, err)
+		return fmt.Errorf("auditor.results: cannot write to %s: %w; run this command as the job's user, and create the setting's own directory for that user", dir, err)
 	}
 	return nil
 }

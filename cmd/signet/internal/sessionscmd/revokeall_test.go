@@ -70,9 +70,9 @@ func TestRevokeAllDryRunFailsLikeTheRealRun(t *testing.T) {
 	}{
 		"missing key":      {settings: "name: shop", want: "transit/keys/shop-refresh does not exist; compare name", newest: 1},
 		"key of a ring":    {settings: "refresh: {mac_key: signet-es256}", want: "has the type ecdsa-p256, want hmac", newest: 1},
-		"no read":          {denied: key, want: "use a token that may read " + key, newest: 1},
-		"no rotation":      {denied: key + "/rotate", want: "use a token that may read " + key, newest: 1},
-		"no configuration": {denied: key + "/config", want: "use a token that may read " + key, newest: 2},
+		"no read":          {denied: key, want: "token that may read " + key, newest: 1},
+		"no rotation":      {denied: key + "/rotate", want: "token that may read " + key, newest: 1},
+		"no configuration": {denied: key + "/config", want: "token that may read " + key, newest: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := clitest.NewDeployment(t)
