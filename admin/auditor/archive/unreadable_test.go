@@ -46,8 +46,8 @@ func TestEveryUnreadableDirectoryIsNamed(t *testing.T) {
 
 func TestRestoredCopyIsReadButLeavesItsDayEmpty(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, file := range []string{"20260101/vault.a", "20260101/vault.a.restored.1.gz", "20260102/vault.a.restored.2.gz", "20260103/vault.a"} {
-		create(t, "x.restored.y/"+file, "")
+	for _, file := range []string{"20260101/vault.a", "20260101/vault.a.restored.1767225600.gz", "20260102/vault.a.restored.1767225601.gz", "20260103/vault.a.restored.gz"} {
+		create(t, "x.restored.1767225600/"+file, "")
 	}
 	s, err := archive.Pattern("*/%Y%m%d/vault.*").Select(logscan.Span{From: january(1), To: january(3)}, 0, oneDay, january(9))
 	if err != nil || len(s.Files) != 4 || len(s.Empty) != 1 || !s.Empty[0].Equal(january(2)) {

@@ -197,7 +197,11 @@ func TestTruncatedArchiveIsRepaired(t *testing.T) {
 			for range 2 { // a second run must keep the first one's result
 				c.runRunbook("", "NAME.gz", "DIRECTORY", dir, "NAME", name)
 			}
-			if lines, err := os.ReadFile(dir + "/" + name + ".restored.log"); err != nil || !strings.Contains(string(lines), "\n") {
+			repaired, _ := filepath.Glob(dir + "/" + name + ".restored.*.log") // the pattern is valid
+			if len(repaired) != 1 {
+				t.Fatalf("got the repaired files %q, want one", repaired)
+			}
+			if lines, err := os.ReadFile(repaired[0]); err != nil || !strings.Contains(string(lines), "\n") {
 				t.Fatalf("got %q and the error %v, want the readable lines", lines, err)
 			}
 			c.audit(clitest.ExitOK, "days --until 2026-03-03")
