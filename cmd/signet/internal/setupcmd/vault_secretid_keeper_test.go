@@ -69,6 +69,11 @@ func TestSecretIDCommandsOnHostWithoutKeeper(t *testing.T) {
 			command: "new --for app1", routes: routes{issuerRolePath + "/secret-id-accessor/lookup": denied},
 			want: "any previous SecretIDs of the host stay valid",
 		},
+		"rotation in a large fleet": {
+			command: "new --for app1",
+			routes:  routes{issuerRolePath + "/secret-id": vaultData(`{"secret_id":"s","keys":["a"` + strings.Repeat(`,"a"`, 100) + `]}`)},
+			want:    "the role has over 100", unwanted: "--accessor",
+		},
 		"revoke the keeper": {
 			command: "revoke --for app1 --keeper --yes",
 			want:    assumed, unwanted: stillHas, request: keeperRolePath + "/secret-id-accessor/destroy",
