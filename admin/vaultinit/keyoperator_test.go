@@ -72,13 +72,13 @@ func TestKeyOperatorPolicyDenied(t *testing.T) {
 func withRings(names string) func(*vaultinit.Config) {
 	return func(c *vaultinit.Config) {
 		c.NarrowPolicies = true
-		c.Spec.Rings = nil
+		c.Rings = nil
 		for name := range strings.FieldsSeq(names) {
 			ring := vaultkeys.RingConfig{Name: name, Algorithm: signer.ES256}
 			if strings.HasPrefix(name, "hs") {
 				ring.Algorithm = signer.HS256
 			}
-			c.Spec.Rings = append(c.Spec.Rings, ring)
+			c.Rings = append(c.Rings, ring)
 		}
 	}
 }
