@@ -238,22 +238,22 @@ func TestRestoredCopyLeavesOtherDowntimesClean(t *testing.T) {
 	c.audit(clitest.ExitOK, "reconcile --since 2026-03-01T10:00:00Z --until 2026-03-03")
 }
 
-// Both logs lose the end of a day, and the next day has no files. A keeper's chain spans the loss.
+// Both logs lose the end of a day, and the next days have no files. A keeper's chain spans the loss.
 func TestIdleChainDoesNotExcuseLostEvening(t *testing.T) {
 	for name, otherNodeLogs := range map[string]bool{"both logs are silent": false, "another node logs": true} {
 		t.Run(name, func(t *testing.T) {
 			c := newOutage(t)
 			c.issueBetween(minutes(-2), minutes(12))
 			c.forge(minutes(6))
-			c.delay("", minutes(3), march(4, 9), never)
+			c.delay("", minutes(3), march(8, 9), never)
 			if otherNodeLogs {
 				c.pollBetween(minutes(-2), minutes(12))
 			}
-			c.now, c.records = march(4, 10), recordstest.Chain{Replica: "pod-b"}
+			c.now, c.records = march(8, 10), recordstest.Chain{Replica: "pod-b"}
 			c.addRecord(audit.Record{Event: audit.EventStart})
-			c.issueBetween(march(4, 10), march(4, 10).Add(3*time.Minute))
-			c.addIdleReplicas(minutes(-5), march(4, 10))
-			c.deliver(march(5, 3))
+			c.issueBetween(march(8, 10), march(8, 10).Add(3*time.Minute))
+			c.addIdleReplicas(minutes(-5), march(8, 10))
+			c.deliver(march(9, 3))
 			for _, line := range []string{"reconcile" + lastMinutes, "days --until 2026-03-03"} {
 				clitest.WantContains(t, c.audit(clitest.ExitFailed, line), "files are missing for 2026-03-03")
 			}
@@ -280,12 +280,10 @@ func TestCompleteCopyOfAnotherNodeHidesNoLoss(t *testing.T) {
 	}
 }
 
-func TestDayBeforeOutageReadsNoFurtherFiles(t *testing.T) {
+func TestDayOnWhichOutageBeganClosesInFirstRun(t *testing.T) {
 	c := newOutage(t)
 	c.issueBetween(minutes(-2), minutes(12))
-	c.delay("", march(3, 0), march(4, 0), march(4, 1))
-	c.deliver(march(5, 3))
-	c.must(os.MkdirAll("logs/recent/20260310", 0o700))
-	c.writeFile("logs/recent/20260310/vault.active.gz", "\x1f\x8b\x08")
-	c.audit(clitest.ExitOK, "reconcile"+lastMinutes)
+	c.delay("", minutes(3), march(4, 0), march(8, 1))
+	c.deliver(march(9, 3))
+	c.audit(clitest.ExitOK, "days --until 2026-03-03")
 }
