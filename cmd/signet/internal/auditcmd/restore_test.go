@@ -46,11 +46,18 @@ kubectl() (
 )
 `
 
+func needRunbookTools(t *testing.T) {
+	t.Helper()
+	realtest.NeedLinux(t, "GNU tools")
+	realtest.NeedProgram(t, "gzip", "zcat")
+	realtest.NeedProgram(t, "coreutils", "install")
+}
+
 // runRunbook runs the runbook's block that contains text, in a shell without pipefail, as an
 // operator's is. Its callers judge the block by its effect.
 func (c *collector) runRunbook(env, text string, oldnew ...string) {
 	c.t.Helper()
-	realtest.NeedLinux(c.t, "GNU tools")
+	needRunbookTools(c.t)
 	realtest.NoCache(c.t)
 	commands := doctest.Read(c.t, "docs/operations.md").Section(c.t, "SignetReconcileFailed").BlockWith(c.t, text, oldnew...)
 	out, err := exec.CommandContext(c.t.Context(), "sh", "-c", env+"\n"+remoteCommands+commands).CombinedOutput()
@@ -182,6 +189,7 @@ func TestRestoreWithoutTheDayLetsNoCommandPass(t *testing.T) {
 }
 
 func TestTruncatedArchiveIsRepaired(t *testing.T) {
+	needRunbookTools(t)
 	for _, name := range []string{"signet.host", "vault.active"} {
 		t.Run(name, func(t *testing.T) {
 			const dir = "logs/recent/20260302"
