@@ -2,6 +2,7 @@ package mackeys_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -70,6 +71,39 @@ func TestReplacementSucceedsOnlyIfConfirmedInTime(t *testing.T) {
 				f.load(t)
 				f.wantNoSecret(t, 1)
 				f.secret(t, 2)
+			})
+		})
+	}
+}
+
+// A standby rejects the new minimums until its lag has passed, as OpenBao's does.
+type standby struct {
+	*vaulttest.Fake
+
+	caughtUp time.Time
+}
+
+func (v standby) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
+	if strings.HasSuffix(path, "/config") && time.Now().Before(v.caughtUp) {
+		in = map[string]string{"min_decryption_version": "99"}
+	}
+	return v.Fake.Write(ctx, path, in, out)
+}
+
+func TestReplacementWaitsForStandby(t *testing.T) {
+	t.Parallel()
+	for lag, want := range map[time.Duration]error{2 * time.Second: nil, time.Hour: vaultapi.ErrBadRequest} {
+		t.Run(lag.String(), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				f, start := newFixture(t), time.Now()
+				replacement, err := mackeys.PlanReplacement(t.Context(), standby{f.vault, start.Add(lag)}, transit.Paths{}, macKey)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := replacement.Apply(t.Context()); !errors.Is(err, want) || time.Since(start) > 31*time.Second {
+					t.Errorf("got %v after %s, want %v within 31s", err, time.Since(start), want)
+				}
 			})
 		})
 	}
