@@ -141,3 +141,21 @@ func TestKeyOperatorPolicyGrowsWithNewRings(t *testing.T) {
 		})
 	}
 }
+
+// On OpenBao, a write would make an expiring policy permanent, and fail for one with check-and-set.
+func TestKeyOperatorPolicyKeepsItsRestrictions(t *testing.T) {
+	t.Parallel()
+	for field, value := range map[string]any{"expiration": "2030-01-01T00:00:00Z", "cas_required": true} {
+		t.Run(field, func(t *testing.T) {
+			t.Parallel()
+			f := newFakeVault()
+			mustRun(t, f, withRings("a"))
+			f.stored[keyOperatorPath][field] = value
+			before := f.stored[keyOperatorPath]["policy"]
+			out := mustRun(t, f, withRings("a b"))
+			if f.stored[keyOperatorPath]["policy"] != before || !strings.Contains(out, "lacks rules for b:") {
+				t.Errorf("want an unchanged policy that lacks rules for b, got:\n%s", out)
+			}
+		})
+	}
+}
