@@ -74,7 +74,7 @@ func (c *Check) FindMark(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	return "", errors.New("today's files lack the hash that Vault just made: check that the collector and the active node's shipper run and have caught up, and that auditor.audit_device names the device of the shipped file")
+	return "", errors.New("today's files lack the hash that Vault just made: check that the collector and Vault's shippers run and have caught up, and that auditor.audit_device names the device of the shipped file")
 }
 
 func (c *Check) readSenders(ctx context.Context, files []string) error {
