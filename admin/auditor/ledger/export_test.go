@@ -8,6 +8,8 @@ import (
 
 var ReplaceDurably = replaceDurably
 
+func (d *Day) Unreadable() bool { return d.unreadable }
+
 // The tests of `signet audit days` cover replaceDurably.
 func init() {
 	replaceFile = func(path string, write func(io.Writer) error) error {
