@@ -56,13 +56,7 @@ func ForAuditor(cfg *config.Config, text []byte) (Files, error) {
 			"set vault.tls to a certificate that no Vault role accepts")
 	}
 	c := collector{dir: filepath.Dir(cfg.Path()), text: string(text), files: Files{}}
-	for _, file := range []string{vault.CACert, vault.TLS.Cert, vault.TLS.Key} {
-		if err := c.addPath(file); err != nil {
-			return nil, err
-		}
-	}
-	c.files[configurationFile] = []byte(c.text)
-	return c.files, nil
+	return c.finish([]string{vault.CACert, vault.TLS.Cert, vault.TLS.Key})
 }
 
 // sameContent reports whether both files are readable and equal.

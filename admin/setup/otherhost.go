@@ -51,13 +51,7 @@ func ForOtherHost(cfg *config.Config, auth config.Auth, text []byte, keyFiles []
 			paths = append(paths, cfg.Keys.Former.File)
 		}
 	}
-	for _, path := range paths {
-		if err := c.addPath(path); err != nil {
-			return nil, err
-		}
-	}
-	c.files[configurationFile] = []byte(c.text)
-	return c.files, nil
+	return c.finish(paths)
 }
 
 // A collector gathers the files for another host.
@@ -65,6 +59,17 @@ type collector struct {
 	dir   string // this host's configuration directory
 	text  string // the other host's signet.yaml, rewritten as files are added
 	files Files
+}
+
+// finish adds paths and then signet.yaml, which they may rewrite, and returns all the files.
+func (c *collector) finish(paths []string) (Files, error) {
+	for _, path := range paths {
+		if err := c.addPath(path); err != nil {
+			return nil, err
+		}
+	}
+	c.files[configurationFile] = []byte(c.text)
+	return c.files, nil
 }
 
 // addSecret adds the file that holds a secret. If the secret comes from an environment
