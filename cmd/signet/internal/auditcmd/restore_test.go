@@ -54,7 +54,7 @@ func needRunbookTools(t *testing.T) {
 }
 
 // runRunbook runs the runbook's block that contains text, in a shell without pipefail, as an
-// operator's is. Its callers judge the block by its effect.
+// operator's is. Its callers evaluate the block by its effect.
 func (c *collector) runRunbook(env, text string, oldnew ...string) {
 	c.t.Helper()
 	needRunbookTools(c.t)
