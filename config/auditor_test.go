@@ -72,6 +72,7 @@ func TestAuditorLists(t *testing.T) {
 		"{replicas: [a, b], roles: [r]}": "[a b] [r] []",
 		`{seen: [a.log, "/b/*"]}`:        "[] [] [/etc/a.log /b/*]",
 		"{seen: a.log}":                  "[] [] [/etc/a.log]",
+		"{replicas: 'a,b'}":              "comma",
 		`{replicas: [a, ""]}`:            "empty",
 		`{seen: ""}`:                     "empty",
 	} {
