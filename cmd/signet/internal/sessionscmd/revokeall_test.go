@@ -99,6 +99,22 @@ func TestRevokeAllDryRunFailsIfPermissionsAreUnknown(t *testing.T) {
 	signet.Run(t, clitest.ExitOK, "sessions", "revoke-all", "--config", d.Config, "--yes")
 }
 
+func TestRevokeAllFailsBeforeItReachesVault(t *testing.T) {
+	for name, c := range map[string]struct{ settings, token, want string }{
+		"invalid configuration": {settings: "typo: 1", token: "operator-token", want: "typo"},
+		"no token":              {want: "VAULT_TOKEN"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := clitest.NewDeployment(t)
+			addSettings(t, d, c.settings)
+			t.Setenv("VAULT_TOKEN", c.token)
+			_, stderr := signet.Run(t, clitest.ExitFailed, "sessions", "revoke-all", "--config", d.Config, "--yes")
+			clitest.WantContains(t, stderr, c.want)
+			wantVersions(t, d.Vault, "signet-refresh", 1, 1)
+		})
+	}
+}
+
 func TestRevokeAllUsageErrors(t *testing.T) {
 	d := clitest.NewDeployment(t)
 	for flags, want := range map[string]string{"--yes --config other.yaml": "specify --config once", "": "use --yes"} {

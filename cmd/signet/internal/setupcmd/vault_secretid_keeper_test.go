@@ -123,6 +123,33 @@ func TestSecretIDCommandsOnHostWithoutKeeper(t *testing.T) {
 	}
 }
 
+// Assuming the replicas' mount would leave the keeper's real credentials valid.
+func TestKeeperSectionOverridesTheAssumption(t *testing.T) {
+	const (
+		ownMount  = "{method: approle, mount: keepers, role_id: {file: r}, secret_id: {file: s}}"
+		tokenFile = "{method: token_file, token_file: token}"
+	)
+	for name, c := range map[string]struct {
+		auth, command string
+		code          int
+		want          string
+	}{
+		"another mount":             {ownMount, "revoke --for app1 --keeper --yes", clitest.ExitFailed, "auth/keepers/role/signet-keeper has no SecretID"},
+		"another method":            {tokenFile, "revoke --for app1 --keeper --yes", clitest.ExitUsage, "uses the token_file auth method"},
+		"issuer beside that method": {tokenFile, "revoke --for app1 --yes", clitest.ExitOK, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			config, requested := secondHost(t, nil)
+			testutil.WriteFile(t, config, string(testutil.ReadFile(t, config))+"keeper: {vault: {auth: "+c.auth+"}}\n")
+			_, stderr := signet.Run(t, c.code, append(strings.Fields("vault secret-id "+c.command), "--config", config)...)
+			clitest.WantContains(t, stderr, c.want)
+			if requested(keeperRolePath + "/secret-id") {
+				t.Errorf("%s was requested, although the keeper does not use it", keeperRolePath)
+			}
+		})
+	}
+}
+
 // Vault stores the token of a login in flight after it has destroyed the SecretID.
 func TestRevokeWaitsForLoginsInFlight(t *testing.T) {
 	const grace = 50 * time.Millisecond
