@@ -1,11 +1,13 @@
 package archive_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"syscall"
 	"testing"
 
 	"signet/admin/auditor/archive"
@@ -41,6 +43,17 @@ func TestEveryUnreadableDirectoryIsNamed(t *testing.T) {
 				t.Errorf("got %v, want an error about %q", err, want)
 			}
 		})
+	}
+}
+
+func TestReadableMonthHidesNoUnreadableDay(t *testing.T) {
+	t.Chdir(t.TempDir())
+	create(t, "202601/README", "")
+	if err := os.Symlink("01", "202601/01"); err != nil {
+		t.Fatal(err)
+	}
+	if files, err := archive.Pattern("%Y%m/%d/vault.*").Day(january(1)); !errors.Is(err, syscall.ELOOP) {
+		t.Errorf("got %q and %v, want the error of the day's directory", files, err)
 	}
 }
 

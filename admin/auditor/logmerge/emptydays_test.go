@@ -42,6 +42,9 @@ func TestGapsOnDaysWithoutFiles(t *testing.T) {
 			period: days(3, 7), empty: []int{5, 4, 6, 4}, silences: logmerge.Silences{Log: spans{between(20, 30)}},
 			want: []string{"log: 04 20h and 05 06h on 04, 05, 06"},
 		},
+		"a gap begins in the period's last minute": {
+			period: days(3, 4), silences: logmerge.Silences{Log: spans{{From: at(0).Add(-time.Second), To: at(9)}}},
+		},
 		"a complete day after the period does not excuse the period's last hours": {
 			period: days(3, 4), chains: spans{between(-48, -4), between(0, 48)},
 			silences: logmerge.Silences{Log: spans{between(-4, 0)}, Records: spans{between(-4, 0)}},

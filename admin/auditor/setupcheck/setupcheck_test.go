@@ -68,11 +68,11 @@ func (s *site) store(age time.Duration, name string, text *bytes.Buffer) {
 	text.Reset()
 }
 
-func (s *site) sign(host, key string, age time.Duration, item vaultlogtest.Item) (requestID string) {
+func (s *site) sign(host, key string, age time.Duration, items ...vaultlogtest.Item) (requestID string) {
 	s.requests++
 	requestID = vaultlogtest.ID(1000 + s.requests)
 	sender := vaultlogtest.Identity{Accessor: host, Host: host}
-	err := s.log.Write(vaultlogtest.Batch{ID: requestID, Time: s.Start.Add(-age), Key: key, Version: 1, Items: []vaultlogtest.Item{item}, Requester: sender})
+	err := s.log.Write(vaultlogtest.Batch{ID: requestID, Time: s.Start.Add(-age), Key: key, Version: 1, Items: items, Requester: sender})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -115,6 +115,7 @@ func (s *site) run() string {
 
 func TestCheck(t *testing.T) {
 	const now, earlier = time.Second, 2 * time.Minute
+	const xz = "\xfd7zXZ\x00"
 	for name, c := range map[string]struct {
 		change func(*site)
 		want   string
@@ -137,6 +138,22 @@ func TestCheck(t *testing.T) {
 		"only old records":        {func(s *site) { s.issue("app2", "es", earlier); s.Records += "app2" }, "no record of a signature"},
 		"unlisted replica":        {func(s *site) { s.Replicas = []string{"app1"}; s.issue("app2", "es", now) }, "from app2, which auditor.replicas does not"},
 		"listed name is mistyped": {func(s *site) { s.Replicas = []string{"app1", "ap2"} }, "auditor.replicas lists ap2,"},
+		"replica that is gone":    {func(s *site) { s.Replicas = []string{"app1"}; s.issue("app2", "es", earlier) }, "ok [app1]"},
+		"unreadable Vault log":    {func(s *site) { s.store(0, "vault.xz", bytes.NewBufferString(xz)); s.lostMark = true }, "xz files"},
+		"unreadable records":      {func(s *site) { s.store(0, "signet.xz", bytes.NewBufferString(xz)) }, "xz files"},
+		"new ring on one of two replicas": {func(s *site) {
+			s.issue("app2", "es", now)
+			s.issue("app1", "rs", now)
+		}, "the records use rs, which"},
+		"fixed input in a larger batch": {func(s *site) {
+			s.sign("app2", "es", now, vaultlogtest.Item{Input: probeInput}, canary)
+		}, "of app2 from 127.0.0.1, but no records"},
+		"key of the same name on another mount": {func(s *site) {
+			own := s.log
+			s.log = vaultlogtest.New(&s.vaultLog, vaultlogtest.Config{Mount: "theirs", MountAccessor: "transit_theirs"})
+			s.sign("other", "es", now, canary)
+			s.log = own
+		}, "ok [app1]"},
 		"keeper and commands": {func(s *site) {
 			s.Replicas = []string{"app1", "keeper"}
 			s.record("keeper", earlier, audit.Record{Event: audit.EventStart})

@@ -70,7 +70,11 @@ func TestRoutineEventsAreLeftOutFirst(t *testing.T) {
 	}{
 		{"reused refresh tokens", []audit.Record{{Event: audit.EventRefresh, Kind: "reuse", Generation: 7, Presented: 4}}},
 		{"alarms or suspicious refreshes", []audit.Record{{Event: audit.EventLost}, {Event: audit.EventKeys, Kind: "vanished"}, {Event: audit.EventRefresh, Kind: "tampered"}}},
-		{"key or client-wide revocations", []audit.Record{{Event: audit.EventCommand, Kind: audit.KeysRevoke}, {Event: audit.EventCommand, Kind: audit.SessionsRevoke, Owner: "login"}}},
+		{"key or client-wide revocations", []audit.Record{
+			{Event: audit.EventCommand, Kind: audit.KeysRevoke},
+			{Event: audit.EventCommand, Kind: audit.SessionsRevokeAll},
+			{Event: audit.EventCommand, Kind: audit.SessionsRevoke, Owner: "login"},
+		}},
 		{"outage alarms or unconfirmed revocations", []audit.Record{{Event: audit.EventKeys, Kind: "stale"}, {Event: audit.EventRevoked, SID: "s", Reason: "no Redis"}}},
 		{"commands", []audit.Record{{Event: audit.EventCommand, Kind: audit.SessionsRevoke, Subject: "user:leaver"}}},
 		{"possible late retries", []audit.Record{{Event: audit.EventRefresh, Kind: "reuse", Generation: 7, Presented: 6}}},

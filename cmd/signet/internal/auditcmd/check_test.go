@@ -72,6 +72,7 @@ func TestCheck(t *testing.T) {
 		"token hides the login":    {func(c *collector) { c.t.Setenv("VAULT_TOKEN", "hvs.mine") }, clitest.ExitFailed, "was not tried"},
 		"no login":                 {without("vault"), clitest.ExitFailed, "auditor.vault.auth is not set"},
 		"no pattern":               {without("records"), clitest.ExitUsage, "set auditor.vault_log and auditor.records"},
+		"no Vault pattern":         {without("vault_log"), clitest.ExitUsage, "set auditor.vault_log and auditor.records"},
 		"mistyped year":            {func(c *collector) { c.configure("2026-03-01", "2926-03-01") }, clitest.ExitUsage, "auditor.since is 2926"},
 		"mistyped pattern":         {func(c *collector) { c.configure("signet.*", "signet-*") }, clitest.ExitFailed, "check auditor.records"},
 		"wrong device":             {func(c *collector) { c.appendTo("signet.yaml", "  audit_device: spare\n") }, clitest.ExitFailed, "auditor.vault_log"},
@@ -120,7 +121,8 @@ func TestCheckWaitsForLateLines(t *testing.T) {
 					time.Sleep(c.readTime) // advances the fake clock
 					return "", err
 				})
-				if (err == nil) != c.found {
+				needlessWait := time.Since(start) > c.arrival+2*c.readTime+time.Second
+				if (err == nil) != c.found || needlessWait {
 					t.Errorf("got %v after %s", err, time.Since(start))
 				}
 			})

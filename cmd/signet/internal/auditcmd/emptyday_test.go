@@ -126,6 +126,19 @@ func TestDayWhoseLinesArrivedLater(t *testing.T) {
 	}
 }
 
+// The other log has files for the day, so only one of them shows that an outage has begun.
+func TestOneLogArrivesDaysLater(t *testing.T) {
+	for _, log := range []string{"vault", "signet"} {
+		t.Run(log, func(t *testing.T) {
+			c := newOutage(t)
+			c.issueBetween(minutes(-2), minutes(12))
+			c.delay(log, march(2, 0), never, march(8, 1))
+			c.deliver(march(9, 3))
+			c.audit(clitest.ExitOK, "reconcile"+lastMinutes)
+		})
+	}
+}
+
 // `tokens` has no second log to show that a day is complete, and counts every break that it reads.
 func TestTokensKeepsItsRuleForDayWithoutFiles(t *testing.T) {
 	c := newOutage(t)

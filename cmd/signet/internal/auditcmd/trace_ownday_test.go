@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -45,6 +46,22 @@ func TestTraceFailsIfFilesCannotBeListed(t *testing.T) {
 			testutil.WriteFile(t, "signet.yaml", strings.Replace(string(testutil.ReadFile(t, "signet.yaml")), log+"-%Y%m%d*", "%Y%m%d/*", 1))
 			_, stderr := f.trace(clitest.ExitFailed, f.token, "-")
 			clitest.WantContains(t, stderr, "too many levels of symbolic links")
+		})
+	}
+}
+
+// The token's own day explains it, but the skipped directory could hold its revocation.
+func TestTraceWarnsOfUnreadableDirectory(t *testing.T) {
+	for _, log := range []string{"vault", "signet"} {
+		t.Run(log, func(t *testing.T) {
+			f := newTraceFixture(t, unhashedLog)
+			f.token = new(archivedToken).write(t)
+			if err := errors.Join(os.Symlink(".", "node1"), os.Symlink("node2", "node2")); err != nil {
+				t.Fatal(err)
+			}
+			testutil.WriteFile(t, "signet.yaml", strings.Replace(string(testutil.ReadFile(t, "signet.yaml")), log+"-%Y", "node*/"+log+"-%Y", 1))
+			_, stderr := f.trace(clitest.ExitOK, f.token, "-")
+			clitest.WantContains(t, stderr, "cannot search node2")
 		})
 	}
 }
