@@ -51,6 +51,7 @@ func TestSecretIDCommandsOnHostWithoutKeeper(t *testing.T) {
 	)
 	type routes = map[string]http.Handler
 	denied := clitest.Respond(http.StatusForbidden, `{"errors":["permission denied"]}`)
+	limitedUses := routes{"auth/token/lookup-self": vaultData(`{"num_uses":5}`)}
 	for name, c := range map[string]struct {
 		command        string
 		routes         routes
@@ -73,6 +74,13 @@ func TestSecretIDCommandsOnHostWithoutKeeper(t *testing.T) {
 			command: "new --for app1",
 			routes:  routes{issuerRolePath + "/secret-id": vaultData(`{"secret_id":"s","keys":["a"` + strings.Repeat(`,"a"`, 100) + `]}`)},
 			want:    "the role has over 100", unwanted: "--accessor",
+		},
+		"rotation with limited uses": {
+			command: "new --for app1", routes: limitedUses, want: "token has limited uses", unwanted: "--accessor",
+		},
+		"revocation with limited uses": {
+			command: "revoke --for app1 --yes", routes: limitedUses,
+			want: "token has limited uses", request: issuerRolePath + "/secret-id-accessor/destroy",
 		},
 		"revoke the keeper": {
 			command: "revoke --for app1 --keeper --yes",
