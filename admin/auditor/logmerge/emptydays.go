@@ -13,7 +13,11 @@ import (
 )
 
 // Silences holds the times longer than [logscan.MaxSilence] in which each log has no line.
-type Silences struct{ Log, Records vaultlog.Gaps }
+type Silences struct {
+	Log, Records vaultlog.Gaps
+	// ShutDown explains a silence at the period's end: every replica had recorded its stop.
+	ShutDown bool
+}
 
 // GapsOn describes the gaps that each log has on the emptyDays of a period. A day without a gap is
 // complete, because after an outage a shipper may file lines under the day of their arrival.
@@ -43,7 +47,7 @@ func (c *Coverage) GapsOn(emptyDays []time.Time, silences Silences, period logsc
 func (c *Coverage) daysThatMatter(emptyDays []time.Time, silences Silences, period logscan.Span, slack time.Duration, now time.Time) (days []time.Time) {
 	end := endOf(period, now)
 	// A day that begins as the period ends matters only if the gap begins within the period.
-	silent := slices.ContainsFunc(slices.Concat(silences.Log, silences.Records), func(s logscan.Span) bool {
+	silent := !silences.ShutDown && slices.ContainsFunc(slices.Concat(silences.Log, silences.Records), func(s logscan.Span) bool {
 		return s.From.Add(slack).Before(end) && s.To.After(end)
 	})
 	reachesEnd := !silent && !c.recordedUntil(end.Add(-2*slack), slack).Add(slack).Before(end)

@@ -300,3 +300,44 @@ func TestDayOnWhichOutageBeganClosesInFirstRun(t *testing.T) {
 	c.deliver(march(9, 3))
 	c.audit(clitest.ExitOK, "days --until 2026-03-03")
 }
+
+// The days without files still need an acceptance, but the day of the shutdown does not.
+func TestPlannedShutdownLeavesItsDayClean(t *testing.T) {
+	for name, test := range map[string]struct {
+		last audit.Event
+		code int
+	}{
+		"the replica stopped": {audit.EventStop, clitest.ExitOK},
+		"the replica crashed": {audit.EventClients, clitest.ExitFailed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newOutage(t)
+			c.issueBetween(minutes(-2), minutes(3))
+			c.addRecord(audit.Record{Event: test.last})
+			c.flush()
+			c.now = march(4, 8)
+			c.addRecord(audit.Record{Event: audit.EventStart})
+			c.issueBetween(march(4, 8), march(4, 8).Add(3*time.Minute))
+			c.deliver(march(5, 3))
+			c.audit(test.code, "reconcile"+lastMinutes)
+			c.audit(test.code, "days --until 2026-03-03")
+			clitest.WantContains(t, c.audit(clitest.ExitFailed, "reconcile --since 2026-03-03 --until 2026-03-04"), "has no lines between 2026-03-02 23:5")
+		})
+	}
+}
+
+// The successor's records begin in mid-run, so its start and its evening were lost.
+func TestStopDoesNotExcuseLostSuccessor(t *testing.T) {
+	c := newOutage(t)
+	c.issueBetween(minutes(-2), minutes(3))
+	c.addRecord(audit.Record{Event: audit.EventStop})
+	c.flush()
+	c.now, c.records = minutes(4), recordstest.Chain{Replica: "pod-b"}
+	c.addRecord(audit.Record{Event: audit.EventStart})
+	c.issueBetween(minutes(4), minutes(12))
+	c.delay("", minutes(4), march(4, 0), never)
+	c.issueBetween(march(4, 8), march(4, 8).Add(3*time.Minute))
+	c.addIdleReplicas(minutes(-5), march(4, 9))
+	c.deliver(march(5, 3))
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "reconcile"+lastMinutes), "files are missing for 2026-03-03")
+}
