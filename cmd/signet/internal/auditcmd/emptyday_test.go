@@ -326,6 +326,21 @@ func TestPlannedShutdownLeavesItsDayClean(t *testing.T) {
 	}
 }
 
+// An early outage must not make a report read, and fail on, a damaged file long after its period.
+func TestLaterDaysCountFromTheDayWithoutFiles(t *testing.T) {
+	c := newOutage(t)
+	c.issueBetween(minutes(-2), minutes(12))
+	for day := 4; day <= 20; day++ {
+		c.issueBetween(march(day, 12), march(day, 12).Add(time.Second))
+	}
+	c.delay("", march(2, 0), march(4, 0), march(4, 9))
+	c.deliver(march(21, 3))
+	for until, lastRead := range map[string]string{"2026-03-03": "2026-03-12", "2026-03-08": "2026-03-13", "2026-03-15": "2026-03-17"} {
+		out := c.audit(clitest.ExitFailed, checkReport+" --since 2026-03-01T10:00:00Z --until "+until) // the days have silences
+		clitest.WantContains(t, out, "auditor.records: reading 2026-03-01, 2026-03-04 to "+lastRead+"\n")
+	}
+}
+
 // The successor's records begin in mid-run, so its start and its evening were lost.
 func TestStopDoesNotExcuseLostSuccessor(t *testing.T) {
 	c := newOutage(t)
