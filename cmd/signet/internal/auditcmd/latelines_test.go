@@ -38,7 +38,9 @@ func TestDayLeadsWithMissingRecords(t *testing.T) {
 	clitest.WantContains(t, others, forged, "broken_chain")
 
 	var stored struct{ Days []ledger.Day }
-	c.must(json.Unmarshal([]byte(c.runAt(3, clitest.ExitFound, "--max-days", "0", "-o", "json")), &stored))
+	out = c.runAt(3, clitest.ExitFound, "--max-days", "0", "-o", "json")
+	clitest.WantContains(t, out, `"likely_cause":`)
+	c.must(json.Unmarshal([]byte(out), &stored))
 	if got := stored.Days[0].Findings; len(got) != 14 {
 		t.Errorf("got %d findings as JSON, want all 14: %+v", len(got), got)
 	}
