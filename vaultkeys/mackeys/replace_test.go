@@ -58,7 +58,11 @@ func TestReplacementSucceedsOnlyIfConfirmedInTime(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				start := time.Now()
 				err = replacement.Apply(t.Context())
+				if errors.Is(err, vaultapi.ErrUnavailable) && time.Since(start) > 0 {
+					t.Errorf("a write was repeated for %s, although its outcome is unknown", time.Since(start))
+				}
 				if c.want != "" {
 					if err == nil || !strings.Contains(err.Error(), c.want) {
 						t.Errorf("got %v, want an error with %q", err, c.want)

@@ -304,17 +304,23 @@ func TestDayOnWhichOutageBeganClosesInFirstRun(t *testing.T) {
 // The days without files still need an acceptance, but the day of the shutdown does not.
 func TestPlannedShutdownLeavesItsDayClean(t *testing.T) {
 	for name, test := range map[string]struct {
-		last audit.Event
-		code int
+		last   audit.Event
+		newPod bool // only the keeper's chain spans the downtime
+		code   int
 	}{
-		"the replica stopped": {audit.EventStop, clitest.ExitOK},
-		"the replica crashed": {audit.EventClients, clitest.ExitFailed},
+		"the replica stopped": {last: audit.EventStop, code: clitest.ExitOK},
+		"the pod was deleted": {last: audit.EventStop, newPod: true, code: clitest.ExitOK},
+		"the replica crashed": {last: audit.EventClients, code: clitest.ExitFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newOutage(t)
 			c.issueBetween(minutes(-2), minutes(3))
 			c.addRecord(audit.Record{Event: test.last})
 			c.flush()
+			if test.newPod {
+				c.addIdleReplicas(minutes(-5), march(4, 9))
+				c.records = recordstest.Chain{Replica: "pod-b"}
+			}
 			c.now = march(4, 8)
 			c.addRecord(audit.Record{Event: audit.EventStart})
 			c.issueBetween(march(4, 8), march(4, 8).Add(3*time.Minute))
@@ -352,6 +358,8 @@ func TestStopDoesNotExcuseLostSuccessor(t *testing.T) {
 	c.issueBetween(minutes(4), minutes(12))
 	c.delay("", minutes(4), march(4, 0), never)
 	c.issueBetween(march(4, 8), march(4, 8).Add(3*time.Minute))
+	c.addRecord(audit.Record{Event: audit.EventStop}) // too late to explain the silence
+	c.flush()
 	c.addIdleReplicas(minutes(-5), march(4, 9))
 	c.deliver(march(5, 3))
 	clitest.WantContains(t, c.audit(clitest.ExitFailed, "reconcile"+lastMinutes), "files are missing for 2026-03-03")
