@@ -96,6 +96,7 @@ func staticSource(s string) func() (string, error) { return func() (string, erro
 // mustReadFor sends requests for the duration d and fails the test on the first error.
 func (c *testConn) mustReadFor(t *testing.T, d time.Duration) {
 	t.Helper()
+	c.mustRead(t) // a slow login must not count toward d
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for end := time.Now().Add(d); time.Now().Before(end); <-tick.C {

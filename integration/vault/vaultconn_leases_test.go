@@ -25,23 +25,26 @@ var waitingChecks = map[string]func(*testing.T, *connSuite){
 	"SingleUseSecretID":      testSingleUseSecretID,
 }
 
-// testRenewal checks that renewal keeps a token alive beyond its lease. The lease is long
-// enough for a renewal to be late on a busy machine.
+// renewedTTL lets a renewal be six seconds late, because a busy machine can pause Vault or the
+// test for several seconds.
+const renewedTTL = 20 * time.Second
+
+// testRenewal checks that renewal keeps a token alive beyond its lease.
 func testRenewal(t *testing.T, s *connSuite) {
-	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "6s", "token_max_ttl": "1h"})
+	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": renewedTTL.String(), "token_max_ttl": "1h"})
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
 	c.run(t)
-	c.mustReadFor(t, 8*time.Second)
+	c.mustReadFor(t, renewedTTL+time.Second)
 	c.wantLogins(t, 1)
 }
 
 // testSuppliedTokenRenewal is like testRenewal, but supplies a token instead of AppRole
 // credentials.
 func testSuppliedTokenRenewal(t *testing.T, s *connSuite) {
-	token, _ := s.newToken(t, map[string]any{"ttl": "6s"})
+	token, _ := s.newToken(t, map[string]any{"ttl": renewedTTL.String()})
 	c := s.connect(t, vaultapi.Token(staticSource(token)))
 	c.run(t)
-	c.mustReadFor(t, 8*time.Second)
+	c.mustReadFor(t, renewedTTL+time.Second)
 	c.wantLogins(t, 1)
 }
 
@@ -50,13 +53,7 @@ func testSuppliedTokenRenewal(t *testing.T, s *connSuite) {
 func testLoginBeforeMaxTTL(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "2s", "token_max_ttl": "3s"})
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
-	c.run(t)
-	c.mustReadFor(t, 8*time.Second)
-	// It takes at least 3 logins to cover 8s with 3s tokens. A much higher count would mean
-	// that tokens are being replaced far too early.
-	if n := c.Logins(); n < 3 || n > 12 {
-		t.Fatalf("got %d logins in 8s with a max TTL of 3s, want 3 to 12", n)
-	}
+	wantTokensReplaced(t, c)
 }
 
 // testExplicitMaxTTL is like testLoginBeforeMaxTTL, but sets the limit with
@@ -64,11 +61,7 @@ func testLoginBeforeMaxTTL(t *testing.T, s *connSuite) {
 func testExplicitMaxTTL(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, map[string]any{"token_ttl": "2s", "token_explicit_max_ttl": "3s"})
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
-	c.run(t)
-	c.mustReadFor(t, 5*time.Second)
-	if n := c.Logins(); n < 2 {
-		t.Fatalf("got %d logins in 5s with an explicit max TTL of 3s, want at least 2", n)
-	}
+	wantTokensReplaced(t, c)
 }
 
 // testBatchTokens checks that batch tokens, which cannot be renewed, are replaced before
@@ -77,11 +70,25 @@ func testExplicitMaxTTL(t *testing.T, s *connSuite) {
 func testBatchTokens(t *testing.T, s *connSuite) {
 	roleID, secretID := s.newRole(t, map[string]any{"token_type": "batch", "token_ttl": "4s"})
 	c := s.connect(t, s.appRole(roleID, staticSource(secretID)))
+	wantTokensReplaced(t, c)
+}
+
+// wantTokensReplaced runs c, whose leases last at least two seconds, and sends requests that must
+// succeed until c has replaced its token three times. It waits for the logins instead of counting
+// them over a fixed time, because none happens while the machine pauses Vault or the test.
+func wantTokensReplaced(t *testing.T, c *testConn) {
+	t.Helper()
+	const replacements = 3
+	start := time.Now()
 	c.run(t)
-	c.mustReadFor(t, 9*time.Second)
-	// It takes at least 3 logins to cover 9s with 4s tokens.
-	if n := c.Logins(); n < 3 || n > 12 {
-		t.Fatalf("got %d logins in 9s with a TTL of 4s, want 3 to 12", n)
+	testutil.PollUntil(t, time.Minute, "the tokens are replaced", func() bool {
+		replaced := c.Logins() > replacements
+		c.mustRead(t)
+		return replaced
+	})
+	// A pause only adds time, so it cannot fail this check.
+	if took := time.Since(start); took < replacements*time.Second {
+		t.Fatalf("got %d logins in %v, want each token to be used for at least a second", c.Logins(), took)
 	}
 }
 
