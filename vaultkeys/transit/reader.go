@@ -55,12 +55,12 @@ func NewSharedReader(now func() time.Time, read func(ctx context.Context) error)
 	return &SharedReader{now: now, read: read}
 }
 
-// Poll reads the key until ctx is done, and calls interval to learn how long to wait before
-// each read. Before the first successful read, the interval is capped at one second.
-func (s *SharedReader) Poll(ctx context.Context, interval func() time.Duration) {
+// Poll reads the key at the given interval until ctx is done. Before the first successful
+// read, the interval is capped at one second.
+func (s *SharedReader) Poll(ctx context.Context, interval time.Duration) {
 	for {
-		next := interval()
 		s.mu.Lock()
+		next := interval
 		if !s.succeeded {
 			next = min(next, time.Second)
 		}
