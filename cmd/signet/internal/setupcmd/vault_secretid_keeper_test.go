@@ -76,11 +76,15 @@ func TestSecretIDCommandsOnHostWithoutKeeper(t *testing.T) {
 			want:    "the role has over 100", unwanted: "--accessor",
 		},
 		"rotation with limited uses": {
-			command: "new --for app1", routes: limitedUses, want: "token has limited uses", unwanted: "--accessor",
+			command: "new --for app1", routes: limitedUses, want: "limited uses", unwanted: "--accessor",
+		},
+		"rotation with unknown uses": {
+			command: "new --for app1", routes: routes{"auth/token/lookup-self": denied},
+			want: "limited uses", unwanted: "--accessor",
 		},
 		"revocation with limited uses": {
 			command: "revoke --for app1 --yes", routes: limitedUses,
-			want: "token has limited uses", request: issuerRolePath + "/secret-id-accessor/destroy",
+			want: "limited uses", request: issuerRolePath + "/secret-id-accessor/destroy",
 		},
 		"revoke the keeper": {
 			command: "revoke --for app1 --keeper --yes",
