@@ -15,7 +15,7 @@ import (
 // Silences holds the times longer than [logscan.MaxSilence] in which each log has no line.
 type Silences struct {
 	Log, Records vaultlog.Gaps
-	// ShutDown explains a silence at the period's end: every replica had recorded its stop.
+	// ShutDown explains a silence at the period's end: the last replicas had recorded their stop.
 	ShutDown bool
 }
 

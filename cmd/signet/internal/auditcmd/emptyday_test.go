@@ -332,6 +332,47 @@ func TestPlannedShutdownLeavesItsDayClean(t *testing.T) {
 	}
 }
 
+// A replica that crashed has no stop record. Vault's log shows that it no longer signed, but only
+// if another replica kept running for long enough.
+func TestPlannedShutdownAfterAnotherReplicaCrashed(t *testing.T) {
+	for name, test := range map[string]struct {
+		stop          time.Time
+		returns, lost bool
+		code          int
+		want          string
+	}{
+		"it was replaced":               {stop: minutes(5), code: clitest.ExitOK},
+		"it returns after the shutdown": {stop: minutes(5), returns: true, code: clitest.ExitOK},
+		"it ran until the shutdown":     {stop: minutes(1), code: clitest.ExitFailed, want: "files are missing for 2026-03-03"},
+		"only its records are lost":     {stop: minutes(5), lost: true, code: clitest.ExitFailed, want: "do not cover these signatures"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newOutage(t)
+			c.issueBetween(minutes(-2), minutes(1))
+			crashed := c.records
+			if test.lost {
+				c.issueBetween(minutes(1), minutes(5))
+				c.delay("signet", minutes(1).Add(-time.Second), minutes(5), never)
+			}
+			c.now, c.records = minutes(0).Add(40*time.Second), recordstest.Chain{Replica: "pod-b"}
+			c.addRecord(audit.Record{Event: audit.EventStart})
+			c.issueBetween(c.now, test.stop)
+			c.addRecord(audit.Record{Event: audit.EventStop})
+			c.flush()
+			c.now = march(4, 8)
+			c.addRecord(audit.Record{Event: audit.EventStart})
+			c.issueBetween(c.now, c.now.Add(3*time.Minute))
+			if test.returns {
+				c.records = crashed
+				c.addRecord(audit.Record{Event: audit.EventStart})
+				c.issueBetween(c.now, c.now.Add(3*time.Minute))
+			}
+			c.deliver(march(5, 3))
+			clitest.WantContains(t, c.audit(test.code, "reconcile"+lastMinutes), test.want)
+		})
+	}
+}
+
 // An early outage must not make a report read, and fail on, a damaged file long after its period.
 func TestLaterDaysCountFromTheDayWithoutFiles(t *testing.T) {
 	c := newOutage(t)
