@@ -333,10 +333,11 @@ func TestPlannedShutdownLeavesItsDayClean(t *testing.T) {
 }
 
 // A replica that crashed has no stop record. Vault's log shows that it no longer signed, but only
-// if another replica kept running for long enough.
+// if another replica kept signing for long enough.
 func TestPlannedShutdownAfterAnotherReplicaCrashed(t *testing.T) {
 	for name, test := range map[string]struct {
 		stop          time.Time
+		idle          time.Duration // from the last signature to the stop
 		returns, lost bool
 		code          int
 		want          string
@@ -344,6 +345,7 @@ func TestPlannedShutdownAfterAnotherReplicaCrashed(t *testing.T) {
 		"it was replaced":               {stop: minutes(5), code: clitest.ExitOK},
 		"it returns after the shutdown": {stop: minutes(5), returns: true, code: clitest.ExitOK},
 		"it ran until the shutdown":     {stop: minutes(1), code: clitest.ExitFailed, want: "files are missing for 2026-03-03"},
+		"the other could not sign":      {stop: minutes(1), idle: 4 * time.Minute, code: clitest.ExitFailed, want: "files are missing for 2026-03-03"},
 		"only its records are lost":     {stop: minutes(5), lost: true, code: clitest.ExitFailed, want: "do not cover these signatures"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -357,6 +359,7 @@ func TestPlannedShutdownAfterAnotherReplicaCrashed(t *testing.T) {
 			c.now, c.records = minutes(0).Add(40*time.Second), recordstest.Chain{Replica: "pod-b"}
 			c.addRecord(audit.Record{Event: audit.EventStart})
 			c.issueBetween(c.now, test.stop)
+			c.now = c.now.Add(test.idle)
 			c.addRecord(audit.Record{Event: audit.EventStop})
 			c.flush()
 			c.now = march(4, 8)
