@@ -33,3 +33,27 @@ func TestRanUntil(t *testing.T) {
 		})
 	}
 }
+
+// Only a crash needs later signatures to excuse it. Here, the replica signs again after the period.
+func TestShutDownNeedsNoSignatureInThePeriod(t *testing.T) {
+	until := time.Date(2026, 3, 3, 0, 0, 0, 0, time.UTC)
+	downtime := []logscan.Span{{From: until.Add(-time.Hour), To: until.AddDate(0, 0, 2)}}
+	for name, c := range map[string]struct {
+		pauses, crashes []logscan.Span
+		want            bool
+	}{
+		"the replica stopped": {pauses: downtime, want: true},
+		"the replica crashed": {crashes: downtime},
+	} {
+		t.Run(name, func(t *testing.T) {
+			rs := newReplicas(&Config{Until: until})
+			rs.byName["pod-a"] = &replica{
+				first: downtime[0].From, last: downtime[0].To, pauses: c.pauses, crashes: c.crashes,
+				origins: map[origin]int{{address: "192.0.2.1"}: 1},
+			}
+			if got := rs.shutDown(); got != c.want {
+				t.Errorf("got %t, want %t", got, c.want)
+			}
+		})
+	}
+}
