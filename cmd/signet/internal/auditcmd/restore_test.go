@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -53,15 +54,32 @@ func needRunbookTools(t *testing.T) {
 	realtest.NeedProgram(t, "coreutils", "install")
 }
 
-// runRunbook runs the runbook's block that contains text, in a shell without pipefail, as an
-// operator's is. Its callers evaluate the block by its effect.
-func (c *collector) runRunbook(env, text string, oldnew ...string) {
+// runbookBlock returns the runbook's block that contains text.
+func (c *collector) runbookBlock(text string, oldnew ...string) string {
+	c.t.Helper()
+	return doctest.Read(c.t, "docs/operations.md").Section(c.t, "SignetReconcileFailed").BlockWith(c.t, text, oldnew...)
+}
+
+// copyCommand returns the runbook's command that copies a log with tool.
+func (c *collector) copyCommand(tool string) string {
+	c.t.Helper()
+	if tool == "ssh" {
+		return c.runbookBlock("sudo find", "/var/log", "source", "/srv/logs", "logs", "-g signet", fmt.Sprint("-g ", os.Getgid()))
+	}
+	return c.runbookBlock("audit-collector", "/vault/audit/shipped.log", "source/vault/log")
+}
+
+// runRunbook runs commands in a shell without pipefail, as an operator's is, and returns their
+// output. Its callers evaluate the commands by their effect.
+func (c *collector) runRunbook(commands ...string) string {
 	c.t.Helper()
 	needRunbookTools(c.t)
 	realtest.NoCache(c.t)
-	commands := doctest.Read(c.t, "docs/operations.md").Section(c.t, "SignetReconcileFailed").BlockWith(c.t, text, oldnew...)
-	out, err := exec.CommandContext(c.t.Context(), "sh", "-c", env+"\n"+remoteCommands+commands).CombinedOutput()
-	c.t.Logf("%s %s: %v\n%s", env, text, err, out)
+
+	script := strings.Join(commands, "\n")
+	out, err := exec.CommandContext(c.t.Context(), "sh", "-c", remoteCommands+script).CombinedOutput()
+	c.t.Logf("%.60q: %v\n%s", script, err, out)
+	return string(out)
 }
 
 // restore copies the lines from the given time onward into the directory of March 2.
@@ -77,11 +95,11 @@ func (c *collector) restore(tool, fault string, from time.Time) {
 		c.must(os.MkdirAll("source/"+log, 0o700))
 		c.writeFile("source/"+log+"/log", text)
 	}
-	if tool == "ssh" {
-		c.runRunbook(fault, "ssh app1", "20261115", "20260302", "/var/log", "source", "/srv/logs", "logs", "-g signet", fmt.Sprint("-g ", os.Getgid()))
-		return
+
+	for _, log := range []string{"signet", "vault"} {
+		variables := c.runbookBlock("DAY=", "signet", log, "20261115", "20260302")
+		c.runRunbook(fault, variables, c.copyCommand(tool))
 	}
-	c.runRunbook(fault, "logs POD", "20261115", "20260302", "/vault/audit/shipped.log", "source/vault/log")
 }
 
 // wantCopies checks how many restored copies the job's patterns match.
@@ -103,6 +121,38 @@ func TestRestoredLinesCloseTheDay(t *testing.T) {
 			clitest.WantContains(t, c.audit(clitest.ExitOK, "days --until 2026-03-03"), "2 clean, 0 accepted, 0 open")
 			c.audit(clitest.ExitOK, "report --reconcile --since 2026-03-02 --until 2026-03-03 --out report.html")
 		})
+	}
+}
+
+func TestRestoredDayFailsUntilAccepted(t *testing.T) {
+	c := newCollector(t, 2)
+	c.delay("signet", march(2, 11), march(2, 13), never)
+	c.deliver(march(3, 3))
+	c.audit(clitest.ExitFound, "days --until 2026-03-03")
+
+	c.restore("ssh", "", march(2, 0))
+	out := c.audit(clitest.ExitFound, "days --until 2026-03-03")
+	clitest.WantContains(t, out, "clean now")
+
+	id := regexp.MustCompile(`day:2026-03-02:\w+`).FindString(out)
+	c.audit(clitest.ExitOK, "accept "+id+" --by Ada --reason restored")
+	c.audit(clitest.ExitOK, "days --until 2026-03-03")
+}
+
+// A copy under another name would look like success, but the job would never read it.
+func TestRestoreRejectsWrongVariables(t *testing.T) {
+	for _, tool := range []string{"ssh", "kubectl"} {
+		for _, wrong := range []string{"DAY=2026-03-02", "DAY=2026032", "DAY=202603020", "DAY=YYYYMMDD", "DAY=", "LOG=openbao"} {
+			t.Run(tool+" "+wrong, func(t *testing.T) {
+				c := newCollector(t, 0)
+				out := c.runRunbook(c.runbookBlock("DAY="), wrong, c.copyCommand(tool), `echo "the shell continues after $?"`)
+
+				const want = "LOG must be signet or vault, and DAY must be eight digits\nthe shell continues after 1\n"
+				if out != want {
+					t.Errorf("got %q, want %q", out, want)
+				}
+			})
+		}
 	}
 }
 
@@ -203,7 +253,7 @@ func TestTruncatedArchiveIsRepaired(t *testing.T) {
 
 			c.restore("ssh", "", march(2, 0))
 			for range 2 { // a second run must keep the first one's result
-				c.runRunbook("", "NAME.gz", "DIRECTORY", dir, "NAME", name)
+				c.runRunbook(c.runbookBlock("NAME.gz", "DIRECTORY", dir, "NAME", name))
 			}
 			repaired, _ := filepath.Glob(dir + "/" + name + ".restored.*.log") // the pattern is valid
 			if len(repaired) != 1 {
