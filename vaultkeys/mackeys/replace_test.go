@@ -112,3 +112,76 @@ func TestReplacementWaitsForStandby(t *testing.T) {
 		})
 	}
 }
+
+// replaceKey logs out all users, but does not trim the key yet.
+func replaceKey(t *testing.T, vault transit.ReadWriter) *mackeys.Replacement {
+	t.Helper()
+	replacement, err := mackeys.PlanReplacement(t.Context(), vault, transit.Paths{}, macKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := replacement.Apply(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return replacement
+}
+
+func TestTrimRetriesOnlyForStandby(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		failure     error
+		lasts, took time.Duration
+		want        error
+	}{
+		"short lag": {vaultapi.ErrBadRequest, 2 * time.Second, 2 * time.Second, nil},
+		"long lag":  {vaultapi.ErrBadRequest, time.Hour, 30 * time.Second, vaultapi.ErrBadRequest},
+		"outage":    {vaultapi.ErrUnavailable, time.Hour, 0, vaultapi.ErrUnavailable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				vault, start := newFixture(t).vault, time.Now()
+				vault.Fail(func(_, path string) error {
+					if strings.HasSuffix(path, "/trim") && time.Since(start) < c.lasts {
+						return c.failure
+					}
+					return nil
+				})
+
+				err := replaceKey(t, vault).Trim(t.Context())
+				if !errors.Is(err, c.want) || time.Since(start) != c.took {
+					t.Errorf("got %v after %s, want %v after %s", err, time.Since(start), c.want, c.took)
+				}
+			})
+		})
+	}
+}
+
+func TestTrimNeedsConfirmation(t *testing.T) {
+	t.Parallel()
+	lossy := interceptor{newFixture(t).vault, "/trim", func(*vaulttest.Fake) bool { return false }}
+	if err := replaceKey(t, lossy).Trim(t.Context()); err == nil || !strings.Contains(err.Error(), "did not confirm") {
+		t.Errorf("got %v, want an unconfirmed trim", err)
+	}
+}
+
+func TestTrimYieldsToLaterLogout(t *testing.T) {
+	t.Parallel()
+	vault := newFixture(t).vault
+	first := replaceKey(t, interceptor{vault, "/trim", func(*vaulttest.Fake) bool {
+		t.Error("the overtaken logout sent a trim")
+		return true
+	}})
+	second := replaceKey(t, vault)
+
+	if err := first.Trim(t.Context()); err == nil || !strings.Contains(err.Error(), "rotated again") {
+		t.Errorf("before the later logout's trim: got %v, want another rotation", err)
+	}
+
+	if err := second.Trim(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := first.Trim(t.Context()); err != nil {
+		t.Errorf("after the later logout's trim: %v", err)
+	}
+}

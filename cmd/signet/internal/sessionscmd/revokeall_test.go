@@ -95,8 +95,41 @@ func TestRevokeAllDryRunFailsIfPermissionsAreUnknown(t *testing.T) {
 	d := clitest.NewDeployment(t)
 	deny(d, "sys/capabilities-self")
 	_, stderr := signet.Run(t, clitest.ExitFailed, "sessions", "revoke-all", "--config", d.Config, "--dry-run")
-	clitest.WantContains(t, stderr, "sys/capabilities-self")
+	clitest.WantContains(t, stderr, "allow the token to update sys/capabilities-self")
+	if strings.Contains(stderr, "/rotate") {
+		t.Errorf("got %q, want no request for permissions that the token has", stderr)
+	}
 	signet.Run(t, clitest.ExitOK, "sessions", "revoke-all", "--config", d.Config, "--yes")
+}
+
+func TestRevokeAllTrimsOrWarns(t *testing.T) {
+	const path = "transit/keys/signet-refresh"
+	for name, c := range map[string]struct {
+		denied  string
+		trimmed bool
+	}{
+		"allowed": {trimmed: true},
+		"denied":  {denied: path + "/trim"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := clitest.NewDeployment(t)
+			deny(d, c.denied)
+			for _, flag := range []string{"--dry-run", "--yes"} {
+				_, stderr := signet.Run(t, clitest.ExitOK, "sessions", "revoke-all", "--config", d.Config, flag)
+				if !c.trimmed {
+					clitest.WantContains(t, stderr, "warning: without a trim", "and "+c.denied)
+				} else if strings.Contains(stderr, "warning") {
+					t.Errorf("%s: got %q, want no warning", flag, stderr)
+				}
+			}
+
+			wantVersions(t, d.Vault, "signet-refresh", 2, 2)
+			key, _, err := transit.ReadKey(t.Context(), d.Vault, "signet-refresh", path)
+			if err != nil || key.HasRetired() == c.trimmed {
+				t.Errorf("got min_available_version %d (%v), want trimmed = %t", key.MinAvailable, err, c.trimmed)
+			}
+		})
+	}
 }
 
 func TestRevokeAllFailsBeforeItReachesVault(t *testing.T) {
