@@ -1,10 +1,17 @@
 package manual
 
 import (
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
 	"signet/integration/harness"
+	"signet/testutil"
 )
 
 func TestLeakedSecretRunbook(t *testing.T) {
@@ -16,6 +23,39 @@ func TestLeakedSecretRunbook(t *testing.T) {
 	in.replaceLeakedSecret(t)
 	in.attacker.wantAccess(t, "")
 	in.host.StartSession(t, in.loginService, "user:alice")
+}
+
+func TestLeakedSecretRunbookWithCopy(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process)
+	in := newIncident(t, false)
+	if err := os.Mkdir(filepath.Join(in.term.dir, "clients"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	in.write(t, "clients/others.yaml", string(testutil.ReadFile(t, filepath.Join(in.term.dir, "clients.yaml"))))
+	leaked := harness.NewClient(t, "orders")
+	for _, id := range []string{"orders", "payouts"} {
+		in.write(t, "clients/"+id+".yaml", "clients:\n- id: "+id+"\n  secrets: ["+leaked.Hash+"]\n  grants: [client_credentials]\n  audiences: [urn:api]\n")
+	}
+	in.reconfigure(t, func(config string) string { return strings.Replace(config, "clients.yaml", "clients", 1) })
+	in.Restart(t, in.host)
+
+	replace := func(id string) string {
+		return in.term.run(t, "exec 2>&1\n"+in.page.BlockWith(t, "--replace", "orders", id))
+	}
+	outputs := map[string]string{"orders": replace("orders")}
+	for _, match := range regexp.MustCompile(`client (\w+) in \S+ has a copy`).FindAllStringSubmatch(outputs["orders"], -1) {
+		outputs[match[1]] = replace(match[1])
+	}
+
+	form := url.Values{"grant_type": {"client_credentials"}}
+	for _, id := range []string{"orders", "payouts"} {
+		renewed := harness.Client{ID: id, Secret: printedSecret(t, outputs[id])}
+		harness.Eventually(t, time.Minute, id+" gets a token", func() bool {
+			return in.host.Post(t, "/oauth2/token", renewed, form).Status == http.StatusOK
+		})
+		in.host.Post(t, "/oauth2/token", harness.Client{ID: id, Secret: leaked.Secret}, form).Want(t, http.StatusUnauthorized)
+	}
 }
 
 // replaceLeakedSecret follows "Leaked client secret" for the login service. The attacker acts
