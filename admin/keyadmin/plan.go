@@ -176,6 +176,9 @@ func (o *Operator) PlanRotate(ctx context.Context, ring string) (*Plan, error) {
 		if state.Config.Algorithm.Symmetric() {
 			effect = fmt.Sprintf("creates version %d, which starts signing as soon as a replica has read it; no tokens are invalidated", next)
 		}
+		if state.Validate() != nil {
+			effect = fmt.Sprintf("creates version %d, which replicas will not use", next)
+		}
 		p.addAction(o, lifecycle.Action{Kind: lifecycle.Rotate, Version: state.Key.Latest}, effect)
 		for _, v := range state.Versions {
 			if state.State(v.Number) == lifecycle.Published {

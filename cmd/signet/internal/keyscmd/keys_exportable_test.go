@@ -1,0 +1,35 @@
+package keyscmd
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/cmd/signet/internal/clitest"
+	"signet/vaultkeys/vaulttest"
+)
+
+func TestExportableRingNeedsNewName(t *testing.T) {
+	promise := regexp.MustCompile(`signing version|take over signing|starts signing|SIGNS FROM`)
+	for command, want := range map[string]string{
+		"revoke --all --dry-run": "Ring es needs a new name",
+		"revoke --all --yes":     "Rename the ring before you restart",
+		"rotate --dry-run":       "replicas will not use",
+		"rotate --yes":           "Ring es needs a new name",
+	} {
+		for problem, flags := range map[string]vaulttest.KeyFlags{
+			"is exportable":            {Exportable: true},
+			"allows plaintext backups": {PlaintextBackup: true},
+		} {
+			t.Run(command+"/"+problem, func(t *testing.T) {
+				f := newKeysFixture(t)
+				f.Vault.SetFlags("es", flags)
+
+				stdout, _ := f.runKeys(t, clitest.ExitOK, strings.Fields(command), want, problem)
+				if found := promise.FindString(stdout); found != "" {
+					t.Errorf("got %q, although no new version can sign:\n%s", found, stdout)
+				}
+			})
+		}
+	}
+}
