@@ -1,0 +1,60 @@
+package manual
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/integration/harness"
+)
+
+// TestOffboardingRunbook removes an administrator who has kept, for each role, a SecretID and a
+// token whose own SecretID is used up. They log in again before each step.
+func TestOffboardingRunbook(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process)
+	in := newIncident(t, false)
+	before := in.host.ClientCredentials(t, in.Demo)
+	in.term.run(t, "signet init --dir . --for auditor > auditor.tar")
+	section := in.page.Section(t, "Offboard a Vault administrator")
+
+	for _, role := range []string{"issuer", "keeper", "auditor"} {
+		path := "auth/approle/role/signet-" + role
+		roleID := fmt.Sprint(in.Vault.Must(t, http.MethodGet, path+"/role-id", nil)["role_id"])
+		spent := in.Vault.Must(t, http.MethodPost, path+"/secret-id", map[string]any{"num_uses": 1, "metadata": `{"host":"laptop"}`})
+		in.attacker.vaultTokens[role] = []string{in.Vault.Login(t, roleID, fmt.Sprint(spent["secret_id"]))}
+
+		kept := in.Vault.Must(t, http.MethodPost, path+"/secret-id", map[string]any{"metadata": `{"host":"desktop"}`})
+		in.attacker.logins[role] = vaultLogin{body: map[string]string{"role_id": roleID, "secret_id": fmt.Sprint(kept["secret_id"])}}
+		accessor := fmt.Sprint(kept["secret_id_accessor"])
+		if listed := in.term.run(t, section.BlockWith(t, "secret-id list")); !strings.Contains(listed, accessor) {
+			t.Fatalf("the %s's SecretID is not listed:\n%s", role, listed)
+		}
+		section.Text = strings.ReplaceAll(section.Text, strings.ToUpper(role)+"_ACCESSOR", accessor)
+	}
+	audits := func() bool {
+		return in.attacker.request(t, "auditor", http.MethodGet, "transit/keys/"+signingKey, nil) != nil
+	}
+	in.attacker.wantAccess(t, "MAC secret, key management, signing")
+	if !audits() {
+		t.Fatal("the auditor's credentials do not work beforehand")
+	}
+
+	in.term.checkStderr = nil // step 3 warns that the host "desktop" is locked out
+	prompts := regexp.MustCompile(`signet .* (revoke|rotate) .*\n`)
+	for _, block := range section.Blocks() {
+		in.attacker.act(t)
+		if strings.Contains(block, "lease revoke") { // which a shared mount may rule out
+			in.attacker.wantAccess(t, "")
+		}
+		in.term.run(t, prompts.ReplaceAllStringFunc(block, confirmed))
+	}
+
+	in.awaitNewKey(t, before)
+	in.attacker.wantAccess(t, "")
+	if audits() {
+		t.Error("the auditor's credentials still work")
+	}
+}
