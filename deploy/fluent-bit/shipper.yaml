@@ -8,6 +8,8 @@ data:
       storage.path: /state/queue
       # Each flush makes a chunk for each pod, and a chunk holds a file descriptor in the last 10 seconds
       # before each retry. These three settings keep a long outage within the usual limit of 1,024.
+      # At most 16,384 chunks can await a retry, which takes about 900 descriptors. A shipper that stops
+      # retries all its chunks at once, so it can delete some if it has more than about 900.
       flush: 10
       scheduler.base: 10 # with a shorter wait, a chunk is deleted if no descriptor is free
       scheduler.cap: 600
