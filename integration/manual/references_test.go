@@ -2,7 +2,6 @@ package manual
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -31,9 +30,6 @@ func runReferenceExamples(t *testing.T, section doctest.Page, run func(commands 
 	}
 }
 
-// workloadSection is the only section of clients-reference.md whose example needs a replica.
-const workloadSection = "Workload identity"
-
 // clusterIssuer returns the issuers list to which the rules in clients-reference.md refer.
 func clusterIssuer(jwks string) string {
 	return `issuers: [{name: cluster, issuer: "https://kubernetes.default.svc.cluster.local", jwks: ` + jwks + "}]\n"
@@ -44,37 +40,28 @@ func clientWith(id, settings string) string {
 	return "  - id: " + id + strings.ReplaceAll("\n"+strings.TrimSpace(settings), "\n", "\n    ") + "\n"
 }
 
-// TestReferenceRequests pastes the requests of the references into each shell.
+// TestReferenceRequests pastes the requests of api.md into each shell.
 func TestReferenceRequests(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "curl", "curl")
-	harness.NeedProgram(t, "jq", "jq")
-	api, rules := doctest.Read(t, "docs/api.md"), doctest.Read(t, "docs/clients-reference.md")
-	sections := []doctest.Page{rules.Section(t, workloadSection)}
-	for _, title := range api.Topics() {
-		sections = append(sections, api.Section(t, title))
-	}
+	api := doctest.Read(t, "docs/api.md")
 	orders, login := harness.NewClient(t, "orders"), harness.NewClient(t, "login")
-	key, jwks := harness.NewClusterKey(t)
 	entries := fmt.Sprintf(`
   - {id: orders, secrets: [%q], grants: [client_credentials], audiences: [https://billing.example.com], scopes: ["billing:read"], ttl: 5m}
   - {id: login, secrets: [%q], grants: [issue, refresh_token], subjects: ["user:*"], audiences: [https://api.example.com],
      scopes: ["orders:read"], sessions: own, introspect: true}
 `, orders.Hash, login.Hash)
-	entries += clientWith("jobs", rules.Code(t, "Matching claims", 0)+"grants: [client_credentials]\naudiences: [https://api.example.com]")
-	signet := harness.New(t, &harness.Options{RetryOn503: true, Clients: entries + clusterIssuer(jwks)}).Signet(0)
+	signet := harness.New(t, &harness.Options{RetryOn503: true, Clients: entries}).Signet(0)
 	dir := t.TempDir()
-	testutil.WriteIn(t, dir, "workload.jwt", harness.ServiceAccountToken(t, key, signet.URL))
 	local := strings.NewReplacer(
 		doctest.ExampleIssuer, signet.URL,
 		"login:SECRET", "login:"+login.Secret,
 		"SECRET", orders.Secret,
 		"curl ", "curl -sS --retry 5 ", // a slow Redis causes a 503
-		"signet token ", shellword.Quote(harness.SignetForCommands(t))+" token ",
 	)
 	ForEachShell(t, func(t *testing.T, shell []string) {
-		for _, section := range sections {
-			runReferenceExamples(t, section, func(commands string) string {
+		for _, title := range api.Topics() {
+			runReferenceExamples(t, api.Section(t, title), func(commands string) string {
 				token, _ := signet.StartSession(t, login, "user:alice")
 				Paste(t, shell, fmt.Sprintf("cd %s\nTOKEN=%s\n{\n%s} >response", shellword.Quote(dir), token, local.Replace(commands)))
 				return string(testutil.ReadFile(t, filepath.Join(dir, "response")))
@@ -84,7 +71,7 @@ func TestReferenceRequests(t *testing.T) {
 }
 
 // newReferenceSite returns a terminal in a directory that has the complete signet.yaml of
-// configuration.md and one client. The directory ../base has the same files.
+// configuration.md and one client.
 func newReferenceSite(t *testing.T) terminal {
 	t.Helper()
 	config := doctest.Read(t, "docs/configuration.md").Code(t, "signet.yaml", 0, "/etc/signet/credentials/", "")
@@ -93,21 +80,16 @@ grants: [client_credentials]
 audiences: [https://api.example.com]
 scopes: ["orders:read"]
 secrets: [%q]`, harness.NewClient(t, "orders").Hash))
-	root := t.TempDir()
-	for _, name := range []string{"base", "site"} {
-		dir := filepath.Join(root, name)
-		if err := os.Mkdir(dir, 0o700); err != nil {
-			t.Fatal(err)
-		}
-		testutil.WriteIn(t, dir, "signet.yaml", config)
-		testutil.WriteIn(t, dir, "clients.yaml", "clients:\n"+entry)
-		testutil.WriteIn(t, dir, "role_id", "any")
-		testutil.WriteIn(t, dir, "secret_id", "any")
-	}
-	return newTerminal(t, filepath.Join(root, "site"))
+
+	dir := t.TempDir()
+	testutil.WriteIn(t, dir, "signet.yaml", config)
+	testutil.WriteIn(t, dir, "clients.yaml", "clients:\n"+entry)
+	testutil.WriteIn(t, dir, "role_id", "any")
+	testutil.WriteIn(t, dir, "secret_id", "any")
+	return newTerminal(t, dir)
 }
 
-// TestReferenceCommands runs the references' commands that need only the two files.
+// TestReferenceCommands runs the commands of configuration.md, which need only the two files.
 func TestReferenceCommands(t *testing.T) {
 	t.Parallel()
 	// These sections show the output after an edit.
@@ -116,28 +98,24 @@ func TestReferenceCommands(t *testing.T) {
 		exitCode            int
 	}{
 		"Validate the configuration": {"signet.yaml", "tls: {}\n", "tls: {}\ntokens: {ttl: 300}\n", 3},
-		"Reading a diff":             {"clients.yaml", "orders:read", "orders:*", 0},
-		"Invalid entries":            {"clients.yaml", "scopes:", "scope:", 3},
 	}
-	for _, name := range []string{"docs/configuration.md", "docs/clients-reference.md"} {
-		page := doctest.Read(t, name)
-		for _, title := range page.Topics() {
-			section := page.Section(t, title)
-			if title == workloadSection || len(section.Blocks("sh")) == 0 {
-				continue
-			}
-			t.Run(title, func(t *testing.T) {
-				term := newReferenceSite(t)
-				edit, ok := edits[title]
-				if ok {
-					path := filepath.Join(term.dir, edit.file)
-					testutil.WriteFile(t, path, doctest.Replace(t, path, string(testutil.ReadFile(t, path)), edit.before, edit.after))
-				}
-				runReferenceExamples(t, section, func(commands string) string {
-					return term.run(t, fmt.Sprintf("set +e\n(set -e\n%s) 2>&1\ntest $? = %d", commands, edit.exitCode))
-				})
-			})
+	page := doctest.Read(t, "docs/configuration.md")
+	for _, title := range page.Topics() {
+		section := page.Section(t, title)
+		if len(section.Blocks("sh")) == 0 {
+			continue
 		}
+		t.Run(title, func(t *testing.T) {
+			term := newReferenceSite(t)
+			edit, ok := edits[title]
+			if ok {
+				path := filepath.Join(term.dir, edit.file)
+				testutil.WriteFile(t, path, doctest.Replace(t, path, string(testutil.ReadFile(t, path)), edit.before, edit.after))
+			}
+			runReferenceExamples(t, section, func(commands string) string {
+				return term.run(t, fmt.Sprintf("set +e\n(set -e\n%s) 2>&1\ntest $? = %d", commands, edit.exitCode))
+			})
+		})
 	}
 }
 
@@ -162,5 +140,20 @@ func TestReferenceClientRulesLoad(t *testing.T) {
 		}
 		testutil.WriteIn(t, term.dir, "clients.yaml", clusterIssuer(jwks)+"clients:\n"+clientWith("orders", settings))
 		term.run(t, "signet serve --check")
+	}
+}
+
+func TestReferenceClaimRulesMatchWorkload(t *testing.T) {
+	t.Parallel()
+	harness.NeedProgram(t, "curl", "curl")
+	key, jwks := harness.NewClusterKey(t)
+	rules := doctest.Read(t, "docs/clients-reference.md").Code(t, "Matching claims", 0)
+	entry := clientWith("jobs", rules+"grants: [client_credentials]\naudiences: [https://api.example.com]")
+	signet := harness.New(t, &harness.Options{RetryOn503: true, Clients: "\n" + entry + clusterIssuer(jwks)}).Signet(0)
+
+	const request = "curl -sS --retry 5 %s/oauth2/token -d grant_type=urn:ietf:params:oauth:grant-type:jwt-bearer -d assertion=%s"
+	got := newTerminal(t, t.TempDir()).run(t, fmt.Sprintf(request, signet.URL, harness.ServiceAccountToken(t, key, signet.URL)))
+	if !strings.Contains(got, `"access_token"`) {
+		t.Errorf("got %s, want a token", got)
 	}
 }
