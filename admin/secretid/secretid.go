@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -165,6 +166,26 @@ func List(ctx context.Context, vault Vault, role string) ([]Info, error) {
 	}
 	slices.SortFunc(all, func(a, b Info) int { return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.Accessor, b.Accessor)) })
 	return all, nil
+}
+
+// AccessorsFor returns the accessors of host's SecretIDs. Each SecretID of the role takes a
+// request, and the result is only advice, so it fails if those requests are costly.
+func AccessorsFor(ctx context.Context, conn *vaultapi.Conn, role, host string) (accessors []string, err error) {
+	if conn.MayHaveLimitedUses(ctx) {
+		return nil, errors.New("your Vault token may have limited uses, which the lookups would spend")
+	}
+	const maxLookups = 100
+	if all, _ := conn.List(ctx, role+"/secret-id"); len(all) > maxLookups { // the next call reports any error
+		return nil, fmt.Errorf("the role has over %d, which only `signet vault secret-id list` looks up", maxLookups)
+	}
+
+	ids, err := List(ctx, conn, role)
+	for _, id := range ids {
+		if id.Host() == host {
+			accessors = append(accessors, id.Accessor)
+		}
+	}
+	return accessors, err
 }
 
 // AccessorOf returns the accessor of a SecretID, or "" if the SecretID does not exist.
