@@ -123,7 +123,7 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id vaultspec.I
 		}
 		r.printItem("written", "credential", path)
 	}
-	awaitSecretID(ctx, c.Conn, role, secret.ID)
+	secretid.Await(ctx, c.Conn, role, secret.ID)
 	r.printItem("", "", "(SecretID accessor "+secret.Accessor+"; other SecretIDs remain valid)")
 	return nil
 }

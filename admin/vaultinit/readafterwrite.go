@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"signet/admin/secretid"
 	"signet/internal/wait"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
@@ -97,17 +96,4 @@ func (c *ReadAfterWriteClient) isNew(path string) bool {
 		}
 	}
 	return false
-}
-
-// awaitSecretID waits, for at most [maxStandbyLag], until a lookup in Vault finds a newly
-// created SecretID. Unlike logins, lookups do not count toward the AppRole lockout.
-// awaitSecretID stops waiting on any error, because the SecretID is valid whether or not
-// the lookup succeeds.
-func awaitSecretID(ctx context.Context, conn transit.ReadWriter, role, secret string) {
-	for start := time.Now(); time.Since(start) < maxStandbyLag; {
-		accessor, err := secretid.AccessorOf(ctx, conn, role, secret)
-		if accessor != "" || err != nil || !wait.Sleep(ctx, retryInterval) {
-			return
-		}
-	}
 }

@@ -51,3 +51,15 @@ func (c *Conn) Unwrap(ctx context.Context, token string, out any) error {
 	_, err := c.send(ctx, call{op: "read", method: http.MethodPost, path: "sys/wrapping/unwrap", token: token, out: out})
 	return err
 }
+
+const leaderPath = "sys/leader"
+
+// ActiveNode returns the address of the cluster's active node, or "" if Vault does not report
+// one. It sends no token.
+func (c *Conn) ActiveNode(ctx context.Context) string {
+	var leader struct {
+		Address string `json:"leader_address"`
+	}
+	_, _ = c.sendOnce(ctx, call{op: "read", method: http.MethodGet, path: leaderPath, out: &leader}) // a failure leaves no address
+	return leader.Address
+}

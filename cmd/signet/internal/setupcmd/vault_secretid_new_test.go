@@ -1,0 +1,174 @@
+package setupcmd
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"signet/cmd/signet/internal/cli"
+	"signet/cmd/signet/internal/clitest"
+)
+
+const activeNode = "https://active.example.com:8200"
+
+// A fakeNode is a node of an OpenBao cluster. It learns of a new SecretID only after lag lookups.
+type fakeNode struct {
+	lag       int32
+	leader    string
+	tokenUses string
+	wrapFails bool
+	onLookup  func()
+
+	lookups, logins, destroyed, operatorRequests atomic.Int32
+}
+
+func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("X-Vault-Token") == "operator-token" {
+		n.operatorRequests.Add(1)
+	}
+	internalError := clitest.Respond(http.StatusInternalServerError, `{"errors":["internal error"]}`)
+	lagging := n.lookups.Load() < n.lag
+
+	response := vaultData("{}")
+	switch strings.TrimPrefix(r.URL.Path, "/v1/") {
+	case "sys/leader":
+		if r.Header.Get("X-Vault-Namespace") == "" {
+			response = clitest.Respond(http.StatusOK, `{"leader_address":"`+n.leader+`"}`)
+		}
+	case "auth/token/lookup-self":
+		response = vaultData(`{"num_uses":` + cmp.Or(n.tokenUses, "0") + `}`)
+	case issuerRolePath + "/secret-id":
+		response = vaultData(`{"secret_id":"new-secret","secret_id_accessor":"new","keys":["old"]}`)
+	case issuerRolePath + "/secret-id-accessor/lookup":
+		response = secretIDOf("app2", "old")
+	case issuerRolePath + "/secret-id/lookup":
+		n.lookups.Add(1)
+		if n.onLookup != nil {
+			n.onLookup()
+		}
+		response = secretIDOf("app2", "new")
+		if lagging {
+			response = clitest.Respond(http.StatusNoContent, "")
+		}
+	case issuerRolePath + "/secret-id-accessor/destroy":
+		if lagging {
+			response = internalError
+		} else {
+			n.destroyed.Add(1)
+		}
+	case "auth/approle/login":
+		n.logins.Add(1)
+		response = clitest.Respond(http.StatusOK, `{"auth":{"client_token":"issuer-token","lease_duration":3600}}`)
+		if lagging {
+			response = clitest.Respond(http.StatusBadRequest, `{"errors":["invalid role or secret ID"]}`)
+		}
+	case "sys/wrapping/wrap":
+		response = clitest.Respond(http.StatusOK, `{"wrap_info":{"token":"wrapping-token"}}`)
+		if n.wrapFails {
+			response = internalError
+		}
+	}
+	response.ServeHTTP(w, r)
+}
+
+// startNodes returns a configuration for the first node, and puts override, unless it is nil, in
+// VAULT_ADDR.
+func startNodes(t *testing.T, configured, override *fakeNode) (config string) {
+	t.Helper()
+	start := func(n *fakeNode) string {
+		server := httptest.NewServer(n)
+		t.Cleanup(server.Close)
+		return server.URL
+	}
+	t.Setenv("VAULT_TOKEN", "operator-token")
+	if override != nil {
+		t.Setenv("VAULT_ADDR", start(override))
+	}
+	return clitest.WriteConfig(t, map[string]string{"role_id": "ours", "signet.yaml": `issuer: https://tokens.example.com
+vault: {address: "` + start(configured) + `", insecure: true, namespace: team, auth: {method: approle, role_id: {file: role_id}, secret_id: {file: secret_id}}}
+rings: [{name: signet-es256}]
+redis: {tls: {}}
+audit: {file: records.jsonl}
+`})
+}
+
+func TestNewSecretIDWaitsForStandby(t *testing.T) {
+	for name, override := range map[string]*fakeNode{
+		"only the standby":          nil,
+		"active node in VAULT_ADDR": {leader: activeNode},
+	} {
+		t.Run(name, func(t *testing.T) {
+			standby := &fakeNode{lag: 2, leader: activeNode}
+			signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", startNodes(t, standby, override))
+			if got := standby.logins.Load(); got != 1 {
+				t.Errorf("got %d logins, want 1", got)
+			}
+		})
+	}
+}
+
+func TestNewSecretIDProtectsOperatorToken(t *testing.T) {
+	for name, c := range map[string]struct{ configured, override *fakeNode }{
+		"another cluster": {&fakeNode{leader: activeNode}, &fakeNode{leader: "https://other.example.com"}},
+		"single servers":  {&fakeNode{}, &fakeNode{}},
+		"limited uses":    {&fakeNode{leader: activeNode}, &fakeNode{leader: activeNode, tokenUses: "5"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", startNodes(t, c.configured, c.override))
+			if got := c.configured.operatorRequests.Load(); got != 0 {
+				t.Errorf("the configured address received the operator's token %d times", got)
+			}
+		})
+	}
+}
+
+func TestLimitedUseTokenPausesInsteadOfLookingUp(t *testing.T) {
+	node := &fakeNode{leader: activeNode, tokenUses: "5"}
+	config := startNodes(t, node, nil)
+
+	start := time.Now()
+	signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", config)
+	if took, lookups := time.Since(start), node.lookups.Load(); took < time.Second || lookups != 0 {
+		t.Errorf("got %d lookups in %s, want only a pause of a second", lookups, took)
+	}
+}
+
+func TestInterruptedWaitWritesNoSecretID(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	config := startNodes(t, &fakeNode{lag: 2, onLookup: cancel}, nil)
+
+	var out strings.Builder
+	code := signet.Exec(ctx, []string{"vault", "secret-id", "new", "--config", config}, &out, &out)
+	if code == clitest.ExitOK || cli.Exists(filepath.Join(filepath.Dir(config), "secret_id")) {
+		t.Errorf("got exit code %d, want a failure and no file:\n%s", code, &out)
+	}
+}
+
+func TestFailedWrappingDestroysSecretID(t *testing.T) {
+	for name, c := range map[string]struct {
+		node    *fakeNode
+		lookups int32
+	}{
+		"standby":        {&fakeNode{lag: 2, leader: activeNode}, 3},
+		"no active node": {&fakeNode{lag: 2}, 3},
+		"limited uses":   {&fakeNode{tokenUses: "5"}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c.node.wrapFails = true
+			_, stderr := signet.Run(t, clitest.ExitFailed, "vault", "secret-id", "new", "--for", "app2", "--config", startNodes(t, c.node, nil))
+			if destroyed, lookups := c.node.destroyed.Load(), c.node.lookups.Load(); destroyed != 1 || lookups != c.lookups {
+				t.Errorf("got %d destroyed after %d lookups, want 1 after %d", destroyed, lookups, c.lookups)
+			}
+			if named := strings.Contains(stderr, "VAULT_ADDR="+c.node.leader); named != (c.node.leader != "") {
+				t.Errorf("the active node is %q, but got %q", c.node.leader, stderr)
+			}
+		})
+	}
+}
