@@ -172,3 +172,22 @@ func TestFailedWrappingDestroysSecretID(t *testing.T) {
 		})
 	}
 }
+
+// Through `ssh -t`, a script receives both streams as one, and takes the last line.
+func TestWrappingTokenIsPrintedLast(t *testing.T) {
+	for name, c := range map[string]struct{ configured, override *fakeNode }{
+		"previous SecretID":    {&fakeNode{}, nil},
+		"unlisted SecretIDs":   {&fakeNode{tokenUses: "5"}, nil},
+		"VAULT_ADDR":           {&fakeNode{}, &fakeNode{}},
+		"a standby that wraps": {&fakeNode{lag: 2, leader: activeNode}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var out strings.Builder
+			args := []string{"vault", "secret-id", "new", "--for", "app2", "--config", startNodes(t, c.configured, c.override)}
+			if code := signet.Exec(t.Context(), args, &out, &out); code != clitest.ExitOK || !strings.HasSuffix(out.String(), "\nwrapping-token\n") {
+				t.Errorf("got exit code %d and:\n%s", code, &out)
+			}
+			clitest.WantContains(t, out.String(), "previous SecretIDs")
+		})
+	}
+}
