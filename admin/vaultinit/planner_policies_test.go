@@ -1,0 +1,93 @@
+package vaultinit_test
+
+import (
+	"crypto/rand"
+	"crypto/rsa"
+	"strings"
+	"testing"
+
+	"signet/admin/vaultinit"
+	"signet/signer"
+	"signet/testutil/pemtest"
+	"signet/vaultkeys"
+	"signet/vaultkeys/vaultspec"
+)
+
+func withRingAlgorithm(algorithm signer.Algorithm) func(*vaultinit.Config) {
+	return func(c *vaultinit.Config) {
+		c.Rings = []vaultkeys.RingConfig{{Name: "tokens", Algorithm: algorithm}}
+	}
+}
+
+func TestEditedAlgorithmIsRejected(t *testing.T) {
+	t.Parallel()
+	const comment = "# Ring tokens: RS256."
+	for name, c := range map[string]struct {
+		algorithm        signer.Algorithm
+		old, edited      string // in the stored policy
+		narrow, keyIsNew bool
+		rejected         bool
+	}{
+		"unchanged":         {algorithm: signer.RS256},
+		"padding":           {algorithm: signer.PS256, rejected: true},
+		"hash":              {algorithm: signer.RS384, rejected: true},
+		"released comment":  {algorithm: signer.PS256, old: comment, edited: "# Behind jwts: tokens: RS256.", rejected: true},
+		"carriage returns":  {algorithm: signer.PS256, old: "\n", edited: "\r\n", rejected: true},
+		"--narrow-policies": {algorithm: signer.PS256, narrow: true},
+		"deleted key":       {algorithm: signer.PS256, keyIsNew: true},
+		"edited rule":       {algorithm: signer.RS256, old: `"pkcs1v15"`, edited: `"pss"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFakeVault()
+			mustRun(t, f, withRingAlgorithm(signer.RS256))
+			stored := f.stored["sys/policies/acl/signet-issuer"]
+			text, _ := stored["policy"].(string)
+			if !strings.Contains(text, c.old) {
+				t.Fatalf("the policy lacks %q:\n%s", c.old, text)
+			}
+			stored["policy"] = strings.ReplaceAll(text, c.old, c.edited)
+			if c.keyIsNew {
+				delete(f.stored, "transit/keys/tokens")
+			}
+
+			_, err := run(t, f, func(cfg *vaultinit.Config) {
+				withRingAlgorithm(c.algorithm)(cfg)
+				cfg.NarrowPolicies = c.narrow
+			})
+			if !c.rejected {
+				if err != nil {
+					t.Error(err)
+				}
+				return
+			}
+			if want := "tokens would change from RS256 to " + string(c.algorithm); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %q", err, want)
+			}
+			wantWrites(t, f)
+		})
+	}
+}
+
+func TestEditedAlgorithmOfJWTProfileIsRejected(t *testing.T) {
+	t.Parallel()
+	withProfile := func(algorithm signer.Algorithm) func(*vaultinit.Config) {
+		return func(c *vaultinit.Config) {
+			c.JWTs = vaultspec.KeysOf([]signer.Profile{{Name: "a", Key: "okta", Version: 1, Algorithm: algorithm}})
+		}
+	}
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		t.Fatal(err)
+	}
+	version := map[string]any{"public_key": pemtest.Public(t, key.Public()), "creation_time": "2026-03-01T12:00:00Z"}
+	f := newFakeVault()
+	mustRun(t, f, nil)
+	f.stored["transit/keys/okta"] = map[string]any{"type": "rsa-2048", "latest_version": 1, "keys": map[string]any{"1": version}}
+	mustRun(t, f, withProfile(signer.PS256))
+
+	const want = "okta would change from PS256 to RS256"
+	if _, err := run(t, f, withProfile(signer.RS256)); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
