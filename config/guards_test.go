@@ -184,3 +184,33 @@ func TestPlainHTTPWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultIdleIsCappedAtAbsolute(t *testing.T) {
+	t.Parallel()
+	for settings, c := range map[string]struct {
+		idle      time.Duration
+		wantError string
+	}{
+		"absolute: 12h":             {idle: 12 * time.Hour},
+		"absolute: 200h":            {idle: config.DefaultIdle},
+		"absolute: 12h, idle: 2h":   {idle: 2 * time.Hour},
+		"absolute: 12h, idle: 168h": {wantError: "refresh.idle: 168h is longer than refresh.absolute"},
+		"absolute: 30m":             {wantError: "refresh.absolute: 30m is shorter than the longest max_ttl"},
+		"absolute: 30m, idle: 30m":  {wantError: "keep idle at least twice each client's ttl"},
+		"absolute: 12h, grace: 13h": {wantError: "13h is longer than refresh.absolute (12h)"},
+	} {
+		t.Run(settings, func(t *testing.T) {
+			t.Parallel()
+			cfg, err := config.Parse("signet.yaml", []byte(completed("refresh: {"+settings+"}\n")))
+			switch {
+			case err == nil && cfg.Refresh.Idle != c.idle:
+				t.Errorf("got the idle timeout %s, want %+v", cfg.Refresh.Idle, c)
+			case err == nil:
+			case c.wantError == "" || !strings.Contains(err.Error(), c.wantError):
+				t.Errorf("got %v, want %+v", err, c)
+			case strings.Contains(err.Error(), "idle") && !strings.Contains(settings, "idle"):
+				t.Errorf("the error names idle, which is not set: %v", err)
+			}
+		})
+	}
+}

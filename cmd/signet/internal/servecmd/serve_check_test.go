@@ -304,3 +304,40 @@ func TestCheckWritable(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckNotesSessionsThatExpireWithTheirToken(t *testing.T) {
+	t.Parallel()
+	const login = `grants: [issue, refresh_token], subjects: ["user:*"], `
+	for name, c := range map[string]struct {
+		refresh, entry string
+		note, warning  bool
+	}{
+		"idle equals ttl":      {entry: login + "ttl: 15m, idle: 15m", note: true},
+		"idle is raised":       {entry: login + "ttl: 1h, idle: 15m", note: true, warning: true},
+		"idle is inherited":    {refresh: "idle: 1h", entry: login + "ttl: 1h", note: true},
+		"default ttl":          {entry: login + "idle: 15m"},
+		"idle equals absolute": {entry: login + "ttl: 15m, idle: 15m, absolute: 15m"},
+		"no sessions":          {entry: "grants: [client_credentials], ttl: 15m, idle: 15m"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			path := clitest.WriteConfig(t, map[string]string{
+				"signet.yaml":  clitest.ValidConfig + "refresh: {" + c.refresh + "}\n",
+				"token":        "x",
+				"clients.yaml": "clients: [{id: app, audiences: [api], scopes: [read], " + c.entry + "}]\n",
+			})
+			_, stderr := signet.Run(t, clitest.ExitOK, "serve", "--check", "--config", path)
+
+			var note, warning bool
+			for line := range strings.Lines(stderr) {
+				if strings.Contains(line, "clients[app]") && strings.Contains(line, "ttl") {
+					note = note || strings.HasPrefix(line, "note: ")
+					warning = warning || strings.HasPrefix(line, "warning: ")
+				}
+			}
+			if note != c.note || warning != c.warning {
+				t.Errorf("got %q, want a note: %t, and a warning: %t", stderr, c.note, c.warning)
+			}
+		})
+	}
+}
