@@ -86,6 +86,26 @@ func TestLinesWithSeveralIDsAreNamed(t *testing.T) {
 	}
 }
 
+func TestBadlyQuotedLineIsNamed(t *testing.T) {
+	const id = "0f3c2a9e-0000-4000-8000-000000000001"
+	for line, want := range map[string][]int{
+		`"ID","a drill"`:   nil,
+		`"ID","a drill" `:  {2},
+		`  "ID","a drill"`: {2},
+		`"ID", "a drill"`:  {2},
+		`"ID"," " `:        {2},
+		`"ID", "", ""`:     {2},
+	} {
+		t.Run(line, func(t *testing.T) {
+			got := reconcile.ParseAccepted("# accepted by Ann\n" + strings.Replace(line, "ID", id, 1) + "\n")
+			_, accepted := got.IDs[id]
+			if accepted != (want == nil) || !slices.Equal(lineNumbers(got.Problems), want) {
+				t.Errorf("got %+v, want the lines %v to be noted instead of accepted", got, want)
+			}
+		})
+	}
+}
+
 func TestRequireNames(t *testing.T) {
 	l := reconcile.ParseAccepted("ID,Reason\njti:a, no name\n# accepted by Ann\njti:b\njti:c, a drill\n")
 	if ignored := lineNumbers(l.RequireNames()); !slices.Equal(ignored, []int{2, 4}) || len(l.IDs) != 1 || l.IDs["jti:c"].By != "Ann" {
