@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"signet/testutil"
 	"signet/testutil/doctest"
 )
 
@@ -82,5 +83,61 @@ func TestKeycloakImpersonation(t *testing.T) {
 	}
 	if !strings.Contains(doctest.Read(t, "docs/recipes/keycloak.md").Prose(), "impersonates") {
 		t.Error("the guide does not warn about impersonation")
+	}
+}
+
+// TestDisablingAClient deploys the entry in docs/clients.md with and without its comment sign.
+func TestDisablingAClient(t *testing.T) {
+	t.Parallel()
+	s := newSessionSite(t)
+	examples := doctest.Read(t, "docs/clients.md").Section(t, "Disable or remove a client").Blocks("yaml")
+	if len(examples) != 1 {
+		t.Fatalf("got %d entries, want 1", len(examples))
+	}
+	disabled := strings.NewReplacer("orders", "app", "sha256:...", s.hashes["app"]).Replace(examples[0])
+	enabled := strings.Replace(disabled, "# ", "", 1)
+
+	for _, step := range []struct{ entry, wantError string }{{enabled, ""}, {disabled, "invalid_client"}, {enabled, ""}} {
+		testutil.WriteFile(t, s.clientsPath, "clients:\n"+step.entry)
+		if err := s.clients.Reload(); err != nil {
+			t.Fatal(err)
+		}
+		s.wantError(s.call("app", http.MethodPost, "/oauth2/token", "grant_type=client_credentials"), step.wantError)
+	}
+}
+
+// TestIntrospectionAdvice checks that the client in docs/verifying.md sees only its own API's
+// access tokens, and that the page warns about any other client.
+func TestIntrospectionAdvice(t *testing.T) {
+	t.Parallel()
+	advice := doctest.Read(t, "docs/verifying.md").Section(t, "Check whether a token was revoked").Text
+	if !strings.Contains(advice, "no `grants`") || !strings.Contains(advice, "Check `aud`") {
+		t.Errorf("want a client without grants and a check of aud, got %q", advice)
+	}
+
+	s := newSessionSite(t)
+	s.change("app", entrySettings{"introspect": "true"})
+	s.change("admin", entrySettings{"introspect": "true", "audiences": "[billing]", "sessions": ""})
+	billing := s.issue(true)
+	shop := s.must(s.call("wiki", http.MethodPost, "/v1/tokens", `{"subject": "user:alice", "audience": ["shop"]}`))
+	for name, c := range map[string]struct {
+		client, token string
+		active        bool
+	}{
+		"separate client, own API":       {"admin", billing.AccessToken, true},
+		"separate client, another API":   {"admin", shop.AccessToken, false},
+		"separate client, refresh token": {"admin", billing.RefreshToken, false},
+		"shared client, another API":     {"app", shop.AccessToken, true},
+		"shared client, refresh token":   {"app", billing.RefreshToken, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := request(http.MethodPost, "/oauth2/introspect", "token="+c.token)
+			r.SetBasicAuth(c.client, s.secrets[c.client])
+			body := s.server.send(r).Body.String()
+			if strings.Contains(body, `"active":true`) != c.active {
+				t.Errorf("got %s, want active: %t", body, c.active)
+			}
+		})
 	}
 }
