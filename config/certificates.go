@@ -1,19 +1,11 @@
 package config
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"log/slog"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"signet/internal/finding"
 	"signet/internal/strictyaml"
 	"signet/internal/tlsutil"
-	"signet/internal/wait"
 )
 
 // certificateFiles holds the paths of a certificate and its key, or of a CA bundle, along
@@ -121,58 +113,4 @@ func (all Certificates) Problems() (findings []finding.Finding) {
 		}
 	}
 	return findings
-}
-
-// A CertificateMonitor logs problems with certificate files. For certificates that are due
-// for renewal, it also sets a metric, which is shown on the /status page.
-type CertificateMonitor struct {
-	read   func() Certificates
-	logger *slog.Logger
-	due    prometheus.Gauge
-}
-
-// NewCertificateMonitor returns a monitor for the certificates that read returns. Call Run to
-// start it.
-func NewCertificateMonitor(read func() Certificates, logger *slog.Logger, metrics prometheus.Registerer) *CertificateMonitor {
-	return &CertificateMonitor{read: read, logger: logger, due: promauto.With(metrics).NewGauge(prometheus.GaugeOpts{
-		Name: "signet_certificate_renewal_due",
-		Help: "1 if one of this process's certificates is not yet valid, or if a certificate or the last CA of a bundle has expired or will expire within a week or a tenth of its lifetime, whichever is shorter. The log names the file.",
-	})}
-}
-
-// monitorInterval is how often a CertificateMonitor reads the files.
-const monitorInterval = 10 * time.Second
-
-// Run checks the certificates until ctx is done.
-func (m *CertificateMonitor) Run(ctx context.Context) error {
-	renewal := wait.Outage{
-		FailureMessage:  "a certificate is about to expire, has expired or is not yet valid",
-		RecoveryMessage: "all certificates are valid, and none is about to expire",
-		Severe:          true,
-	}
-	files := wait.Outage{
-		FailureMessage:  "a certificate file is wholly or partly unusable",
-		RecoveryMessage: "all certificate files are usable",
-	}
-	for {
-		all := m.read()
-		toRenew := all.ToRenew(time.Now())
-		m.due.Set(float64(min(len(toRenew), 1)))
-		m.log(&renewal, toRenew)
-		m.log(&files, all.Problems())
-		if !wait.Sleep(ctx, monitorInterval) {
-			return nil
-		}
-	}
-}
-
-// log logs the findings if they differ from the previous ones, as they do when a certificate
-// that was due expires.
-func (m *CertificateMonitor) log(outage *wait.Outage, findings []finding.Finding) {
-	var errs []error
-	for _, f := range findings {
-		errs = append(errs, errors.New(f.Text()))
-	}
-	err := errors.Join(errs...)
-	outage.LogCause(m.logger, err, fmt.Sprint(err))
 }
