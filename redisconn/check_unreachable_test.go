@@ -29,3 +29,11 @@ func TestOnlyAHangUpSuggestsProtectedMode(t *testing.T) {
 		})
 	}
 }
+
+func TestSummaryOmitsWhyRedisIsUnreachable(t *testing.T) {
+	t.Parallel()
+	got := summarize(findings{unreachableFinding(io.EOF, "")})
+	if want := "Redis is unreachable"; len(got) != 1 || got[0].Problem != want {
+		t.Errorf("got %v, want only %q", got, want)
+	}
+}

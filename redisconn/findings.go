@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"signet/internal/finding"
@@ -54,7 +53,7 @@ func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog
 func summarize(all []finding.Finding) (distinct []finding.Finding) {
 	for _, f := range all {
 		f.Where = "redis"
-		f.Problem, _, _ = strings.Cut(f.Problem, ": ")
+		f.Problem = cmp.Or(f.Summary, f.Problem)
 		if !slices.Contains(distinct, f) {
 			distinct = append(distinct, f)
 		}

@@ -28,6 +28,8 @@ type Finding struct {
 	// [Finding.In] moves it into the Where field.
 	Line    int    `json:"-"`
 	Problem string `json:"problem"`
+	// Summary, if set, is Problem without its details, which may quote a server's error.
+	Summary string `json:"-"`
 	// Remedy describes how to fix the problem. Commands are enclosed in backticks.
 	Remedy string `json:"remedy"`
 	// Topic, if set, distinguishes a group of findings from others with the same Where.
