@@ -54,12 +54,14 @@ func (f Finding) In(file string) Finding {
 }
 
 // Text formats f as one line, without its severity.
-func (f Finding) Text() string {
-	text := f.Where + ": " + f.Problem
-	if f.Remedy != "" {
-		text += "; " + f.Remedy
+func (f Finding) Text() string { return f.Where + ": " + f.Description() }
+
+// Description returns the problem and its remedy, if any.
+func (f Finding) Description() string {
+	if f.Remedy == "" {
+		return f.Problem
 	}
-	return text
+	return f.Problem + "; " + f.Remedy
 }
 
 func (f Finding) String() string { return fmt.Sprintf("%-8s %s", f.Severity, f.Text()) }

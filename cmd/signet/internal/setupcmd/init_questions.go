@@ -16,6 +16,7 @@ import (
 	"signet/config"
 	"signet/internal/deployment"
 	"signet/internal/envvar"
+	"signet/internal/finding"
 	"signet/internal/strictyaml"
 	"signet/signer"
 )
@@ -141,7 +142,7 @@ func (o *initOptions) render(cmd *cobra.Command, path string) (*config.Config, s
 	}
 	cfg, err := config.Parse(path, newFiles["signet.yaml"])
 	if err != nil {
-		return nil, nil, setup.OptionErrorf("%w", o.attributeToFlags(cmd, err))
+		return nil, nil, o.attributeToFlags(cmd, err)
 	}
 	return cfg, newFiles, nil
 }
@@ -200,14 +201,17 @@ func (o *initOptions) ask(cmd *cobra.Command, s initSetting, path string) error 
 		}
 		*s.value = answer
 		err = o.validateKnown(cmd, path)
-		if _, invalid := errors.AsType[*setup.OptionError](err); !invalid {
+		invalid, ok := errors.AsType[*setup.OptionError](err)
+		if !ok {
 			o.answered = append(o.answered, s)
 			return err
 		}
+
 		*s.value = ""
-		// The message names the setting's flag, which the user did not type.
-		problem := strings.TrimLeft(strings.TrimPrefix(err.Error(), "--"+s.flag), ": ")
-		problem = strings.TrimPrefix(problem, "is ")
+		problem := invalid.Error()
+		if invalid.Source == "--"+s.flag { // which the user did not type
+			problem = strings.TrimPrefix(invalid.Problem, "is ") // the verb has lost its subject
+		}
 		cmd.PrintErrf("  Invalid value: %s\n", cli.Sanitize(strings.ReplaceAll(problem, "\n", "; ")))
 	}
 }
@@ -247,11 +251,13 @@ func (o *initOptions) missingFlags() (flags []string) {
 
 // attributeToFlags rewrites the violations in a generated signet.yaml, which has not been
 // written yet, so that they name the flag or environment variable that supplied each value.
+// It returns a [setup.OptionError].
 func (o *initOptions) attributeToFlags(cmd *cobra.Command, err error) error {
 	invalid, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
-		return err
+		return setup.OptionErrorf("%w", err)
 	}
+
 	sources := map[string]string{
 		"name":                  "--name",
 		"issuer":                "--issuer",
@@ -267,15 +273,20 @@ func (o *initOptions) attributeToFlags(cmd *cobra.Command, err error) error {
 	// Other settings, such as the ring's name, are derived from these values. Violations in
 	// derived settings are only side effects, so they are shown only if there is nothing
 	// else to report.
-	var direct []error
+	var direct []finding.Finding
 	for _, v := range invalid.Violations {
 		if source, ok := sources[v.Where]; ok {
 			v.Where = source
-			direct = append(direct, errors.New(v.Text()))
+			direct = append(direct, v)
 		}
 	}
 	if len(direct) == 0 {
-		return fmt.Errorf("the flags produce an invalid configuration: %w", cli.WithoutLineNumbers(err))
+		return setup.OptionErrorf("the flags produce an invalid configuration: %w", cli.WithoutLineNumbers(err))
 	}
-	return errors.Join(direct...)
+
+	lines := []string{direct[0].Description()}
+	for _, v := range direct[1:] {
+		lines = append(lines, v.Text())
+	}
+	return setup.InvalidOption(direct[0].Where, strings.Join(lines, "\n"))
 }
