@@ -67,3 +67,29 @@ func TestRestoredCopyIsReadButLeavesItsDayEmpty(t *testing.T) {
 		t.Errorf("got %+v and %v, want four files, and the second day as empty", s, err)
 	}
 }
+
+func TestLinkToUnmountedVolume(t *testing.T) {
+	for target, wantErr := range map[string]bool{
+		"../../unmounted/logs/node": true,
+		"../../alias":               true,
+		"../../mounted/deleted":     false,
+		"../../unmounted":           false, // looks like a new archive
+	} {
+		t.Run(target, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			create(t, "mounted/logs/README", "")
+			if err := errors.Join(
+				os.Mkdir("unmounted", 0o700),
+				os.Symlink("unmounted/node", "alias"),
+				os.Symlink("mounted/logs", "logs"),
+				os.Symlink(target, "logs/node"),
+			); err != nil {
+				t.Fatal(err)
+			}
+
+			if err := archive.Pattern("logs/*/%Y%m%d/vault.*").CheckUndated(); (err != nil) != wantErr {
+				t.Errorf("got %v, want an error: %t", err, wantErr)
+			}
+		})
+	}
+}

@@ -2,6 +2,7 @@ package trace
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -11,6 +12,9 @@ import (
 // timeTolerance allows for clock skew and reordered lines when times from the two logs are
 // compared.
 const timeTolerance = 10 * time.Second
+
+// requestID matches the ID of a request to Vault, which is also the ID of most findings.
+var requestID = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}:?$`)
 
 func (r *Report) addNotes(search *logSearch) {
 	if r.OtherNamespace != "" {
@@ -155,6 +159,8 @@ func (r *Report) noteCoverage() {
 
 func (r *Report) noteLineage() {
 	switch {
+	case len(r.Records) == 0 && !r.Found && !r.Subject.IsToken && requestID.MatchString(r.Subject.JTI):
+		r.note("this is not a jti from Signet; if it is a finding's ID, `signet audit reconcile --all` shows its request")
 	case len(r.Records) == 0 && !r.Found:
 		r.note("the token appears in neither the records nor Vault's audit log; check the jti, and provide the logs from when it was issued, including the records of all replicas")
 	case len(r.Records) == 0:

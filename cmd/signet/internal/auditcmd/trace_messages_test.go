@@ -15,6 +15,7 @@ import (
 	"signet/admin/auditor/vaultlog"
 	"signet/audit"
 	"signet/audit/recordstest"
+	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
 )
@@ -154,5 +155,43 @@ func TestTraceNotesExpiryAndIssuer(t *testing.T) {
 		if strings.Contains(stdout, "the token expired at") != c.expired || strings.Contains(stdout, "the configured issuer is") != c.otherIssuer {
 			t.Errorf("%s: want expired = %t and other issuer = %t, got:\n%s", name, c.expired, c.otherIssuer, stdout)
 		}
+	}
+}
+
+func TestTraceRecognizesFindingID(t *testing.T) {
+	c := newCollector(t, 1)
+	id, _ := c.forge(march(1, 15))
+	c.deliver(march(2, 3))
+
+	out := c.audit(clitest.ExitFailed, "trace "+id)
+	clitest.WantContains(t, out, "a finding's ID")
+	wantAbsent(t, out, "appears in neither")
+}
+
+func TestShortenedLineageMentionsUnsignedToken(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit func(*trace.Step)
+		want bool
+	}{
+		"unsigned":           {func(*trace.Step) {}, true},
+		"signed":             {func(s *trace.Step) { s.Signatures = []trace.Signature{{}} }, false},
+		"never issued":       {func(s *trace.Step) { s.BatchOutcome = audit.OutcomeUnknown }, false},
+		"before Vault's log": {func(s *trace.Step) { s.Time = march(1, 0) }, false},
+		"after Vault's log":  {func(s *trace.Step) { s.Time = march(4, 0) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			hidden := trace.Step{Record: &trace.Record{BatchOutcome: audit.OutcomeIssued}}
+			hidden.Time = march(2, 12)
+			c.edit(&hidden)
+			r := &trace.Report{Lineage: []trace.Step{{Record: &trace.Record{}}, hidden, {Record: &trace.Record{}}}}
+			r.Coverage.Log.From, r.Coverage.Log.To = march(2, 0), march(3, 0)
+
+			var out strings.Builder
+			table := cli.NewWrappedTable(&out, 100)
+			writeLineage(table, r)
+			if err := table.Flush(); err != nil || strings.Contains(out.String(), "NO signature") != c.want {
+				t.Errorf("got %q and %v, want a warning: %t", &out, err, c.want)
+			}
+		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"signet/cmd/signet/internal/clitest"
 )
@@ -54,4 +55,39 @@ func TestOnlyNodeIsUnreadable(t *testing.T) {
 	c.addUnreadable("node1")
 	stdout, _ := signet.Run(t, clitest.ExitFailed, strings.Fields("audit "+auditMarch1)...)
 	clitest.WantContains(t, stdout, "neither log was examined", "cannot search logs/node1")
+}
+
+func TestUndatedDamageCountsUntilItsFileLastChanged(t *testing.T) {
+	for name, text := range map[string]string{"cut line": `{"auth":{"a` + "\n", "NUL bytes": "\x00\x00"} {
+		t.Run(name, func(t *testing.T) {
+			const standby = "logs/recent/20260301/vault.standby"
+			c := newCollector(t, 2)
+			c.deliver(march(3, 3))
+			c.writeFile(standby, text)
+			c.must(os.Chtimes(standby, time.Time{}, march(1, 15)))
+			clitest.WantContains(t, c.audit(clitest.ExitFailed, "days --all --until 2026-03-03"), "damaged_log", "2026-03-02 clean")
+		})
+	}
+}
+
+// A standby's file may have no request about Signet, and may begin with a late line.
+func TestOtherTeamsEntriesDateDamage(t *testing.T) {
+	c := newCollector(t, 2)
+	c.byArrival = true
+	for _, at := range []time.Time{march(1, 11), march(2, 14), march(2, 16)} {
+		c.pollBetween(at, at.Add(time.Second))
+	}
+	c.delay("vault.other", march(1, 0), march(2, 0), march(2, 1))
+	c.chunks = append(c.chunks, &chunk{"vault.other", `{"auth":{"a` + "\n", march(2, 15), march(2, 15)})
+
+	clitest.WantContains(t, c.night(3, clitest.ExitFailed, "clean open"), "damaged_log")
+}
+
+func TestPatternInFlagWarnsOfUnreadableDirectory(t *testing.T) {
+	c := newCollector(t, 1)
+	c.deliver(march(2, 3))
+	c.addUnreadable("private")
+
+	out := c.audit(clitest.ExitOK, "reconcile --vault-log logs/*/*/vault.* --records logs/*/*/signet.*"+march1)
+	clitest.WantContains(t, out, "warning: --vault-log: cannot search logs/private", "warning: --records: cannot search")
 }

@@ -9,12 +9,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"signet/admin/auditor/archive"
 	"signet/admin/auditor/logscan"
 )
 
 // ExpandGlobs expands the glob patterns among a flag's values. Each value is a path, a glob
 // pattern, or "-" for stdin.
-func ExpandGlobs(flag string, values []string) ([]string, error) {
+func ExpandGlobs(cmd *cobra.Command, flag string, values []string) ([]string, error) {
 	var files []string
 	for _, value := range values {
 		_, statErr := os.Lstat(value)
@@ -22,6 +23,10 @@ func ExpandGlobs(flag string, values []string) ([]string, error) {
 		if !isPattern {
 			files = append(files, value)
 			continue
+		}
+		// This cannot be an error, because /var/log/* also matches other programs' directories.
+		if err := archive.Pattern(value).CheckUndated(); err != nil {
+			cmd.PrintErrf("warning: --%s: %v\n", flag, err)
 		}
 		matches, err := filepath.Glob(value)
 		if err != nil || len(matches) == 0 {
