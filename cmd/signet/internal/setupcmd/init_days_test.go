@@ -61,7 +61,10 @@ func TestInitSelectsTheAuditJob(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			config, _ := tenantVault(t, "", nil)
 			args := []string{"init", "--for", "auditor", "--ticket", "--dir", filepath.Dir(config)}
-			archive, _ := signet.Run(t, clitest.ExitOK, append(args, strings.Fields(c.flags)...)...)
+			archive, stderr := signet.Run(t, clitest.ExitOK, append(args, strings.Fields(c.flags)...)...)
+			if strings.Contains(stderr, "add --days") != (c.flags == "") {
+				t.Errorf("got %q, want a note only if --days is missing", stderr)
+			}
 			files := unpack(t, archive)
 			if got := slices.Sorted(maps.Keys(files)); !slices.Equal(got, c.wantFiles) {
 				t.Errorf("got the files %q, want %q", got, c.wantFiles)
