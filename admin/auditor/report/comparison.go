@@ -33,6 +33,8 @@ type Comparison struct {
 	NumAccepted int `json:"accepted_count,omitempty"`
 	// AcceptedConfiguration counts those of them that are about Vault's configuration.
 	AcceptedConfiguration int `json:"-"`
+	// AcceptedForeign counts those that cannot be edits of the records; see [reconcile.Finding.Foreign].
+	AcceptedForeign int `json:"-"`
 	// NotCovered is the number of recorded signatures that could not be compared, because
 	// Vault's audit log does not cover their time. It need not affect the verdict.
 	NotCovered int `json:"not_covered,omitempty"`
@@ -120,6 +122,8 @@ func NewComparison(result *reconcile.Result, since time.Time) Comparison {
 	for i := range result.Accepted {
 		if result.Accepted[i].ConcernsConfiguration() {
 			c.AcceptedConfiguration++
+		} else if result.Accepted[i].Foreign {
+			c.AcceptedForeign++
 		}
 	}
 	if s.Verdict == reconcile.Inconclusive {
