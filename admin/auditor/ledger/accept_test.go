@@ -7,9 +7,10 @@ import (
 	"testing"
 
 	"signet/admin/auditor/ledger"
+	"signet/admin/auditor/reconcile"
 )
 
-// The person who accepts an ID must see what it covers, and only an open day has anything to accept.
+// The person who accepts an ID must see what it covers, and only an open day can be accepted whole.
 func TestReviewIDs(t *testing.T) {
 	t.Parallel()
 	a, b := forged(0, "a"), forged(0, "b")
@@ -32,7 +33,7 @@ func TestReviewIDs(t *testing.T) {
 		"open day":                     {then: stayOpen, want: []string{"about a", "about b"}},
 		"finding of an open day":       {then: stayOpen, id: "b", want: []string{"about b"}},
 		"closed day":                   {then: closeDay},
-		"finding of a closed day":      {then: closeDay, id: "b"},
+		"finding of a closed day":      {then: closeDay, id: "b", want: []string{"about b"}},
 		"finding of an unreadable day": {then: damage, id: "b"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -50,6 +51,32 @@ func TestReviewIDs(t *testing.T) {
 			}
 			if !slices.Equal(got, c.want) || (err != nil) != (c.want == nil) {
 				t.Errorf("got %q and the error %v, want %q", got, err, c.want)
+			}
+		})
+	}
+}
+
+func TestSoleID(t *testing.T) {
+	t.Parallel()
+	inGap := forged(0, "a")
+	inGap.Missing = "records of r1"
+	for name, c := range map[string]struct {
+		play func(s *site)
+		want string
+	}{
+		"a request":          {func(s *site) { s.run(forged(0, "a")) }, "a"},
+		"a token":            {func(s *site) { s.run(ofKind(reconcile.UnknownToken, "jti:a")) }, "jti:a"},
+		"two findings":       {func(s *site) { s.run(forged(0, "a"), forged(0, "b")) }, ""},
+		"an earlier finding": {func(s *site) { s.run(forged(0, "a")); s.run(forged(0, "b")) }, ""},
+		"in a gap":           {func(s *site) { s.run(inGap) }, ""},
+		"inconclusive":       {func(s *site) { s.run(ofKind(reconcile.NotEvaluated, "a")) }, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t)
+			c.play(s)
+			if got := s.load()[0].SoleID(); got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
 	}

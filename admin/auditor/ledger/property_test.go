@@ -72,7 +72,7 @@ func (m *model) runJob(t *rapid.T) {
 			defer m.removeLines(t)
 		}
 		for _, f := range m.logs {
-			if at := number(f.Time); f.Kind.IndicatesMisuse() && (at == n || at == n-1) {
+			if at := number(f.Time); f.Kind.IndicatesMisuse() && (at == n || at == n-1 || (at < n && f.Log != "")) {
 				m.seen[at] = append(m.seen[at], f.RequestID)
 			}
 		}
@@ -93,7 +93,7 @@ func (m *model) runJob(t *rapid.T) {
 	}
 }
 
-// No day stays closed with misuse that its own run or the next day's saw, and that no person
+// No day stays closed with misuse that its own run or a later day's saw, and that no person
 // accepted. Whatever happened, accepting the printed IDs then closes every day.
 func TestNoFindingIsForgotten(t *testing.T) {
 	t.Parallel()

@@ -8,6 +8,7 @@ import (
 
 	"signet/admin/auditor/ledger"
 	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
 )
 
 // newStall returns a collector whose records of ten minutes on March 1 arrive after the night's run.
@@ -91,4 +92,30 @@ func TestFailedRunSaysThatNothingWasChecked(t *testing.T) {
 	clitest.WantContains(t, c.runAt(4, clitest.ExitFound), "GONE")
 	c.chunks = append(c.chunks, &chunk{"vault.xz", "\xfd7zXZ\x00", march(1, 12), march(2, 5)})
 	clitest.WantContains(t, c.runAt(5, clitest.ExitFound), "NOT checked")
+}
+
+func TestLostRecordsLeadToTheirRestoration(t *testing.T) {
+	c := newCollector(t, 0)
+	c.identity.Host, c.identity.SecretID = "app1", "2026-03-01T09:00:00Z"
+	c.issueBetween(march(1, 11), march(1, 12))
+	c.issueBetween(march(2, 0).Add(-5*time.Second), march(2, 0).Add(time.Minute))
+	c.delay("signet", march(1, 11).Add(5*time.Minute), march(1, 11).Add(30*time.Minute), march(2, 9))
+
+	advice, _, _ := strings.Cut(c.runAt(3, clitest.ExitFound), "signet audit accept")
+	clitest.WantContains(t, advice, "First restore any lost lines (docs/operations.md#signetreconcilefailed)")
+	c.audit(clitest.ExitFound, "report --reconcile --out report.html"+march1)
+	for _, out := range []string{c.audit(clitest.ExitFound, "reconcile"+march1), string(testutil.ReadFile(t, "report.html"))} {
+		_, rest, _ := strings.Cut(out, "first restore them")
+		clitest.WantContains(t, rest, "secret-id revoke")
+	}
+
+	list := c.runAt(10, clitest.ExitFound)
+	for _, out := range []string{list, c.audit(clitest.ExitOK, "accept "+dayID(list, 1)+byAnn)} {
+		clitest.WantContains(t, out, "30 requests now have records", "    broken_chain")
+		if n := strings.Count(out, "undeclared_signature"); n != 1 {
+			t.Errorf("got %d lines about signatures, want 1:\n%s", n, out)
+		}
+	}
+	c.runAt(10, clitest.ExitOK)
+	c.audit(clitest.ExitOK, checkReport+march1)
 }

@@ -1,0 +1,53 @@
+package ledger
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"signet/admin/auditor/reconcile"
+	"signet/internal/grouped"
+)
+
+// summarizeGap returns one finding that counts a gap's signatures, if the records of every earlier
+// signature have arrived. It then removes from unlisted the keys that it has counted.
+func summarizeGap(listed []Finding, unlisted map[key]bool, seen map[string]*reconcile.Sighting) []Finding {
+	signatures := slices.DeleteFunc(slices.Collect(maps.Keys(unlisted)), func(k key) bool { return !k.isSignature() })
+	count, causes := len(signatures), map[string]bool{}
+	for _, f := range listed {
+		if f.key().isSignature() {
+			signatures = append(signatures, f.key())
+		}
+		if isInGap(f) {
+			count++
+			causes[f.Cause] = true
+		}
+	}
+
+	unrecorded := func(k key) bool { return seen[k.id] == nil || !seen[k.id].Recorded }
+	if len(causes) == 0 || slices.ContainsFunc(signatures, unrecorded) {
+		return nil
+	}
+
+	maps.DeleteFunc(unlisted, func(k key, _ bool) bool { return k.isSignature() })
+	cause := strings.Join(slices.Sorted(maps.Keys(causes)), "; ")
+	return []Finding{{
+		Kind:        reconcile.UndeclaredSignature,
+		Description: grouped.Plural(count, "request now has a record", "requests now have records") + " (earlier: " + cause + ")",
+		Cause:       cause,
+	}}
+}
+
+func (k key) isSignature() bool { return k.kind == reconcile.UndeclaredSignature && k.isRequest() }
+
+func isInGap(f Finding) bool { return f.Cause != "" && f.key().isSignature() }
+
+func isGapSummary(f Finding) bool { return f.Cause != "" && f.ID == "" && f.Digest == "" }
+
+// EarlierInBrief returns d.Earlier without the signatures that a restored gap's summary counts. The
+// day keeps their details, in case a later run no longer finds the requests or their records.
+func (d *Day) EarlierInBrief() []Finding {
+	// Any finding that another day's run has added since then comes after the summary.
+	i := max(0, slices.IndexFunc(d.Earlier, isGapSummary))
+	return append(slices.DeleteFunc(slices.Clone(d.Earlier[:i]), isInGap), d.Earlier[i:]...)
+}
