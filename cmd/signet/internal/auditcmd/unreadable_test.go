@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
 )
 
@@ -60,12 +61,14 @@ func TestOnlyNodeIsUnreadable(t *testing.T) {
 func TestUndatedDamageCountsUntilItsFileLastChanged(t *testing.T) {
 	for name, text := range map[string]string{"cut line": `{"auth":{"a` + "\n", "NUL bytes": "\x00\x00"} {
 		t.Run(name, func(t *testing.T) {
-			const standby = "logs/recent/20260301/vault.standby"
-			c := newCollector(t, 2)
-			c.deliver(march(3, 3))
+			const standby = "logs/recent/20260302/vault.standby"
+			c := newCollector(t, 3)
+			c.deliver(march(4, 3))
 			c.writeFile(standby, text)
-			c.must(os.Chtimes(standby, time.Time{}, march(1, 15)))
-			clitest.WantContains(t, c.audit(clitest.ExitFailed, "days --all --until 2026-03-03"), "damaged_log", "2026-03-02 clean")
+			c.must(os.Chtimes(standby, time.Time{}, march(2, 15)))
+
+			out := c.audit(clitest.ExitFailed, "days --all --until 2026-03-04")
+			clitest.WantContains(t, out, "damaged_log", "2026-03-02 open", "2026-03-03 clean")
 		})
 	}
 }
@@ -75,7 +78,9 @@ func TestOtherTeamsEntriesDateDamage(t *testing.T) {
 	c := newCollector(t, 2)
 	c.byArrival = true
 	for _, at := range []time.Time{march(1, 11), march(2, 14), march(2, 16)} {
-		c.pollBetween(at, at.Add(time.Second))
+		c.must(c.log.Request(vaultlogtest.Request{Time: at, Path: "kv/a", Requester: otherIdentity}))
+		c.chunks = append(c.chunks, &chunk{"vault.other", c.vaultLog.String(), at, at})
+		c.vaultLog.Reset()
 	}
 	c.delay("vault.other", march(1, 0), march(2, 0), march(2, 1))
 	c.chunks = append(c.chunks, &chunk{"vault.other", `{"auth":{"a` + "\n", march(2, 15), march(2, 15)})
