@@ -11,12 +11,22 @@ import (
 	"signet/testutil/realtest"
 )
 
+// commandWithInstalled returns a command that runs signet in dir, in a mount namespace whose
+// /etc/signet is a copy of installedDir.
+func commandWithInstalled(t *testing.T, installedDir, dir, arguments string) *exec.Cmd {
+	t.Helper()
+	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
+	const script = `mount -t tmpfs tmpfs /etc && cp -r "$1" /etc/signet && cd "$2" && shift 2 && exec "$@"`
+	args := append([]string{"--mount", "sh", "-ec", script, "sh", installedDir, dir, os.Args[0]}, strings.Fields(arguments)...)
+	cmd := exec.CommandContext(t.Context(), "unshare", args...)
+	cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
+	return cmd
+}
+
 // Administrative commands fall back to /etc/signet/signet.yaml, but the long-running
-// services (serve and keeper) do not. Each case runs in a mount namespace with its own
-// /etc.
+// services (serve and keeper) do not.
 func TestFindsInstalledConfig(t *testing.T) {
 	t.Parallel()
-	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
 	installedDir := clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": "clients: [{id: a}]\n"})
 	emptyDir := t.TempDir()
 	localConfigDir := clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": "clients: [{id: a}]\n"})
@@ -67,11 +77,7 @@ func TestFindsInstalledConfig(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			const script = `mount -t tmpfs tmpfs /etc && cp -r "$1" /etc/signet && cd "$2" && shift 2 && exec "$@"`
-			args := append([]string{"--mount", "sh", "-ec", script, "sh", installedDir, c.dir, os.Args[0]}, strings.Fields(c.args)...)
-			cmd := exec.CommandContext(t.Context(), "unshare", args...)
-			cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
-			out, err := cmd.CombinedOutput()
+			out, err := commandWithInstalled(t, installedDir, c.dir, c.args).CombinedOutput()
 			if string(out) != c.want {
 				t.Errorf("%v\ngot  %s\nwant %s", err, out, c.want)
 			}
