@@ -14,6 +14,9 @@ import (
 	"time"
 )
 
+// withoutImage is the remedy for a container that fails. It works because no image has that name.
+const withoutImage = "to use the embedded Vault instead of the Docker image, run `make run VAULT_IMAGE=none`"
+
 // FindVault returns a Config.StartVault function that uses `vault` from the PATH or,
 // failing that, a local Docker image. FindVault returns nil if it finds neither. It never
 // pulls an image.
@@ -37,7 +40,13 @@ func FindVault(ctx context.Context) func(context.Context, VaultConfig) (Vault, e
 		// Remove any container that was left behind when an earlier stack was killed. An
 		// error means that no such container exists.
 		_ = exec.CommandContext(ctx, "docker", "rm", "--force", container).Run() //nolint:gosec // the name comes from containerName
-		return startExternal(ctx, cfg, "Docker image "+image, "docker", dockerArgs(cfg, container, id))
+
+		vault, err := startExternal(ctx, cfg, "Docker image "+image, "docker", dockerArgs(cfg, container, id))
+		if err != nil {
+			return Vault{}, fmt.Errorf("%w\n%s", err, withoutImage)
+		}
+		vault.Container = true
+		return vault, nil
 	}
 }
 

@@ -1,10 +1,16 @@
 package stack_test
 
 import (
+	"context"
+	"io"
+	"net"
+	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"signet/devstack/stack"
 )
@@ -67,3 +73,56 @@ exit 3
 		}
 	}
 }
+
+// With rootless Docker, Vault starts, but cannot create its audit log in the mounted directory.
+func TestContainerCannotWriteAuditLog(t *testing.T) {
+	sleep, err := exec.LookPath("sleep")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	t.Setenv("VAULT_IMAGE", "")
+	script := `#!/bin/sh
+case $1 in
+image) [ "$4" != hashicorp/vault ] || echo 0123456789ab ;;
+run) echo "Root Token: root"; exec '` + sleep + `' 600 ;;
+esac
+`
+	if err := os.WriteFile(filepath.Join(dir, "docker"), []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+
+	ts := newTestStack(t)
+	ts.StartVault = func(ctx context.Context, cfg stack.VaultConfig) (stack.Vault, error) {
+		server := &http.Server{Handler: http.HandlerFunc(denyAuditDevice), ReadHeaderTimeout: time.Second}
+		go func(l net.Listener) { _ = server.Serve(l) }(cfg.Listener)
+		t.Cleanup(func() { _ = server.Close() })
+		cfg.Listener = keptOpen{cfg.Listener}
+		return stack.FindVault(ctx)(ctx, cfg)
+	}
+	err = ts.start(t).awaitExit(t)
+	for _, want := range []string{"permission denied", "`make run VAULT_IMAGE=none`"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got error %v, want it to contain %q", err, want)
+		}
+	}
+
+	t.Setenv("VAULT_IMAGE", "none")
+	if stack.FindVault(t.Context()) != nil {
+		t.Error("FindVault uses an image despite VAULT_IMAGE=none")
+	}
+}
+
+func denyAuditDevice(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodPut {
+		http.Error(w, "permission denied", http.StatusBadRequest)
+		return
+	}
+	_, _ = io.WriteString(w, "{}")
+}
+
+// keptOpen lets a test serve the port that the stack releases for Vault.
+type keptOpen struct{ net.Listener }
+
+func (keptOpen) Close() error { return nil }

@@ -54,6 +54,8 @@ type Vault struct {
 	// Description is shown to the user.
 	Description string
 	RootToken   string
+	// Container reports whether Vault runs in Docker.
+	Container bool
 	// Failed receives an error if Vault exits unexpectedly.
 	Failed <-chan error
 	// Close stops Vault.

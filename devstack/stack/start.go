@@ -100,7 +100,12 @@ func (s *stack) startVault(ctx context.Context) error {
 	})
 	s.addr.vault = cfg.Listener.Addr().String()
 	client := vaultClient{url: "http://" + s.addr.vault, token: s.vault.RootToken, http: newHTTPClient()}
-	return client.enableAudit(ctx, s.vaultLog)
+	err = client.enableAudit(ctx, s.vaultLog)
+	if err != nil && s.vault.Container {
+		return fmt.Errorf("%w\nwith rootless Docker or Podman, Vault's container cannot write to %s; %s",
+			err, filepath.Dir(s.vaultLog), withoutImage)
+	}
+	return err
 }
 
 func (s *stack) startRedis(ctx context.Context) (err error) {

@@ -68,7 +68,7 @@ func readEnvFile(t *testing.T, d *harness.Devstack) (*harness.Signet, harness.Cl
 // so with that Redis the page must have exactly that warning.
 func TestDevstackHasNoWarnings(t *testing.T) {
 	t.Parallel()
-	harness.OnlyOn(t, harness.Process, harness.Docker) // the devstack starts its own Vault
+	harness.OnlyOn(t, harness.Process) // a rootless container cannot write to the test's directory
 	d := harness.StartDevstack(t)
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", `. "$1" && exec "$2" vault check --config "$SIGNET_CONFIG"`,
 		"sh", filepath.Join(d.Dir, "env"), harness.SignetBinary(t))
