@@ -1,14 +1,11 @@
 package harness
 
 import (
-	"context"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"signet/testutil/realtest"
 )
@@ -81,22 +78,6 @@ func OnlyOn(t testing.TB, backends ...Backend) {
 		t.Skipf("test requires one of the backends %v, but the current backend is %s", backends, current)
 	}
 }
-
-// dockerAvailable reports whether Docker is running and has the Vault and Redis images.
-// Images are never pulled, so that tests do not depend on a registry.
-var dockerAvailable = sync.OnceValue(func() bool {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	for _, image := range []string{vaultImage(), redisImage()} {
-		if exec.CommandContext(ctx, "docker", "image", "inspect", image).Run() != nil {
-			return false
-		}
-	}
-	return true
-})
-
-func vaultImage() string { return envOr("VAULT_IMAGE", "hashicorp/vault:1.21") }
-func redisImage() string { return envOr("REDIS_IMAGE", "redis:7") }
 
 func envOr(name, fallback string) string {
 	if v := os.Getenv(name); v != "" {
