@@ -5,7 +5,9 @@ set -eu
 target=$1
 shift
 mkdir -p "$target/go"
-cp "$($GO env GOROOT)/LICENSE" "$target/go"
+root=$($GO env GOROOT)
+[ -e "$root/LICENSE" ] || root=$root/.. # Homebrew keeps the license above GOROOT
+cp "$root/LICENSE" "$target/go"
 modules=$($GO list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' "$@")
 echo "$modules" | sort -u |
 	while read -r module dir; do
