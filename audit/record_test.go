@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -77,6 +78,24 @@ func TestAppend(t *testing.T) {
 		if !seen[e] {
 			t.Errorf("no example of %s", e)
 		}
+	}
+}
+
+func TestMembersAreFrozen(t *testing.T) {
+	want := strings.Fields(`
+		v seq time replica event batch jti grant sid generation from_jti from_issuer
+		from_subject profile client_id auth auth_issuer auth_subject sub aud scope iat exp
+		ring kid key_version input remote trace_id request_id items outcome outcomes kind
+		endpoint code reason owner presented count digest fingerprint build torn kids former
+		user display_name flags prev`)
+
+	var got []string
+	for field := range reflect.TypeFor[audit.Record]().Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		got = append(got, name)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("released auditors would report broken chains; see the comment on Record\ngot  %s\nwant %s", got, want)
 	}
 }
 
