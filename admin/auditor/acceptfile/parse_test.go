@@ -1,4 +1,4 @@
-package reconcile_test
+package acceptfile
 
 import (
 	"maps"
@@ -9,7 +9,7 @@ import (
 	"signet/admin/auditor/reconcile"
 )
 
-func TestParseAccepted(t *testing.T) {
+func TestParse(t *testing.T) {
 	want := map[string]reconcile.Acceptance{"jti:a": {By: "Ann", Reason: "a drill"}, "b": {By: "Ann"}}
 	for name, text := range map[string]string{
 		"plain text":        "\ufeff# accepted by Ann\n\n  jti:a  # a drill\nb",
@@ -24,14 +24,14 @@ func TestParseAccepted(t *testing.T) {
 		"pasted spaces":     "#\u00a0accepted  by Ann\njti:a,\u00a0a drill\nb\n",
 		"line break":        "# accepted by Ann\njti:a;\"a\r\ndrill\"\nb\n",
 	} {
-		if got := reconcile.ParseAccepted(text); !maps.Equal(got.IDs, want) || len(got.Problems) > 0 {
+		if got := Parse(text); !maps.Equal(got.IDs, want) || len(got.Problems) > 0 {
 			t.Errorf("%s: got %+v, want %q", name, got, want)
 		}
 	}
 }
 
-func TestParseAcceptedKeepsPunctuation(t *testing.T) {
-	got := reconcile.ParseAccepted("a, the 5\" disk; see #7\n\"jti:b;#c\";\"said \"\"yes\"\"\"\nd,\"unclosed\ne\n").IDs
+func TestParseKeepsPunctuation(t *testing.T) {
+	got := Parse("a, the 5\" disk; see #7\n\"jti:b;#c\";\"said \"\"yes\"\"\"\nd,\"unclosed\ne\n").IDs
 	want := map[string]reconcile.Acceptance{
 		"a": {Reason: `the 5" disk; see #7`}, "jti:b;#c": {Reason: `said "yes"`}, "d": {Reason: `"unclosed`}, "e": {},
 	}
@@ -40,7 +40,7 @@ func TestParseAcceptedKeepsPunctuation(t *testing.T) {
 	}
 }
 
-func lineNumbers(problems []reconcile.LineProblem) (lines []int) {
+func lineNumbers(problems []LineProblem) (lines []int) {
 	for _, p := range problems {
 		lines = append(lines, p.Line)
 	}
@@ -50,7 +50,7 @@ func lineNumbers(problems []reconcile.LineProblem) (lines []int) {
 func TestAppendedApprovalIsNotCreditedToPreviousApprover(t *testing.T) {
 	for _, last := range []string{"a, planned", "a", "a,", `"a","planned"`, "# a comment", "# accepted by Eve", "a, planned "} {
 		t.Run(last, func(t *testing.T) {
-			got := reconcile.ParseAccepted("# accepted by Ann\n" + last + "# Accepted by Bob\nb, a drill\n# accepted by Cy\nc, a drill\n")
+			got := Parse("# accepted by Ann\n" + last + "# Accepted by Bob\nb, a drill\n# accepted by Cy\nc, a drill\n")
 			if got.IDs["b"] != (reconcile.Acceptance{Reason: "a drill"}) || got.IDs["c"].By != "Cy" || !slices.Equal(lineNumbers(got.Problems), []int{2}) {
 				t.Errorf("got %+v, want no approver for b, and a note on line 2", got)
 			}
@@ -59,7 +59,7 @@ func TestAppendedApprovalIsNotCreditedToPreviousApprover(t *testing.T) {
 }
 
 func TestApproverWithoutNumberSign(t *testing.T) {
-	got := reconcile.ParseAccepted("# accepted by Ann\naccepted by Bob\nb, a drill\n")
+	got := Parse("# accepted by Ann\naccepted by Bob\nb, a drill\n")
 	if got.IDs["b"].By != "" || !slices.Equal(lineNumbers(got.Problems), []int{2}) {
 		t.Errorf("got %+v, want no approver for b, and a note on line 2", got)
 	}
@@ -78,7 +78,7 @@ func TestLinesWithSeveralIDsAreNamed(t *testing.T) {
 		"Request ID,Reason":    nil,
 	} {
 		t.Run(line, func(t *testing.T) {
-			got := reconcile.ParseAccepted("a,\"two\r\nlines\"\r\n\r\n" + ids.Replace(line))
+			got := Parse("a,\"two\r\nlines\"\r\n\r\n" + ids.Replace(line))
 			if !slices.Equal(lineNumbers(got.Problems), want) {
 				t.Errorf("got %v, want lines %v", got.Problems, want)
 			}
@@ -97,7 +97,7 @@ func TestBadlyQuotedLineIsNamed(t *testing.T) {
 		`"ID", "", ""`:     {2},
 	} {
 		t.Run(line, func(t *testing.T) {
-			got := reconcile.ParseAccepted("# accepted by Ann\n" + strings.Replace(line, "ID", id, 1) + "\n")
+			got := Parse("# accepted by Ann\n" + strings.Replace(line, "ID", id, 1) + "\n")
 			_, accepted := got.IDs[id]
 			if accepted != (want == nil) || !slices.Equal(lineNumbers(got.Problems), want) {
 				t.Errorf("got %+v, want the lines %v to be noted instead of accepted", got, want)
@@ -107,7 +107,7 @@ func TestBadlyQuotedLineIsNamed(t *testing.T) {
 }
 
 func TestRequireNames(t *testing.T) {
-	l := reconcile.ParseAccepted("ID,Reason\njti:a, no name\n# accepted by Ann\njti:b\njti:c, a drill\n")
+	l := Parse("ID,Reason\njti:a, no name\n# accepted by Ann\njti:b\njti:c, a drill\n")
 	if ignored := lineNumbers(l.RequireNames()); !slices.Equal(ignored, []int{2, 4}) || len(l.IDs) != 1 || l.IDs["jti:c"].By != "Ann" {
 		t.Errorf("got %v after ignoring lines %v", l.IDs, ignored)
 	}
@@ -121,17 +121,17 @@ func TestQuotedInstructionKeepsApprover(t *testing.T) {
 		`a, "# accepted by Bob"`:                            "",
 	} {
 		t.Run(line, func(t *testing.T) {
-			if got := reconcile.ParseAccepted("# accepted by Ann\n" + line + "\nb, a drill\n").IDs["b"].By; got != want {
+			if got := Parse("# accepted by Ann\n" + line + "\nb, a drill\n").IDs["b"].By; got != want {
 				t.Errorf("got the approver %q, want %q", got, want)
 			}
 		})
 	}
 }
 
-func FuzzParseAccepted(f *testing.F) {
+func FuzzParse(f *testing.F) {
 	f.Add("# accepted by Ann\n\"a\";\"b\nc\"\nd # e")
 	f.Fuzz(func(t *testing.T, text string) {
-		for id := range reconcile.ParseAccepted(text).IDs {
+		for id := range Parse(text).IDs {
 			// An empty ID would accept every finding that does not have an ID.
 			if strings.TrimSpace(id) == "" || strings.HasPrefix(id, "#") {
 				t.Errorf("got invalid ID %q", id)

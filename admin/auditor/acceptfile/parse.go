@@ -1,10 +1,12 @@
-package reconcile
+package acceptfile
 
 import (
 	"encoding/csv"
 	"regexp"
 	"slices"
 	"strings"
+
+	"signet/admin/auditor/reconcile"
 )
 
 var (
@@ -22,10 +24,10 @@ var (
 
 const cellSeparators = ",;\t"
 
-// An AcceptList is a parsed list of accepted findings.
-type AcceptList struct {
-	IDs      map[string]Acceptance // for [Config.Accepted]
-	Problems []LineProblem         // lines that probably do not do what their author meant
+// A List is a parsed list of accepted findings.
+type List struct {
+	IDs      map[string]reconcile.Acceptance // for [reconcile.Config.Accepted]
+	Problems []LineProblem                   // lines that probably do not do what their author meant
 
 	lines map[string]int // by ID
 }
@@ -36,18 +38,18 @@ type LineProblem struct {
 	Description string
 }
 
-// ParseAccepted parses a list of accepted findings. Each row holds an ID and an optional reason,
+// Parse parses a list of accepted findings. Each row holds an ID and an optional reason,
 // separated by a comma, semicolon, tab or "#". Cells may be quoted, as they are in files saved from
 // a spreadsheet. If an ID is repeated, its last row counts.
-func ParseAccepted(text string) AcceptList {
-	l := AcceptList{IDs: map[string]Acceptance{}, lines: map[string]int{}}
+func Parse(text string) List {
+	l := List{IDs: map[string]reconcile.Acceptance{}, lines: map[string]int{}}
 	// Some editors write a byte order mark, which joining files moves to the start of a line.
 	text = strings.NewReplacer("\ufeff", "", "\u00a0", " ", "\r\n", "\n", "\r", "\n").Replace(text)
 	for line, approver := 1, ""; text != ""; {
-		id, reason, rest := cutAcceptedRow(text)
+		id, reason, rest := cutRow(text)
 		row := text[:len(text)-len(rest)]
 		if id != "" {
-			l.IDs[id], l.lines[id] = Acceptance{By: approver, Reason: reason}, line
+			l.IDs[id], l.lines[id] = reconcile.Acceptance{By: approver, Reason: reason}, line
 		} else if match := acceptedBy.FindStringSubmatch(reason); match != nil {
 			approver = match[1]
 		}
@@ -83,7 +85,7 @@ func checkIDs(id, reason string) string {
 
 // RequireNames removes the IDs that lack an approver or a reason, and returns their lines. It does
 // not return a line that has no ID, such as a spreadsheet's header.
-func (l *AcceptList) RequireNames() (ignored []LineProblem) {
+func (l *List) RequireNames() (ignored []LineProblem) {
 	for id, a := range l.IDs {
 		if a.By != "" && a.Reason != "" {
 			continue
@@ -97,9 +99,9 @@ func (l *AcceptList) RequireNames() (ignored []LineProblem) {
 	return ignored
 }
 
-// cutAcceptedRow parses the first row of text and returns the remaining text. If the row is
+// cutRow parses the first row of text and returns the remaining text. If the row is
 // a comment, the returned ID is empty.
-func cutAcceptedRow(text string) (id, reason, rest string) {
+func cutRow(text string) (id, reason, rest string) {
 	row, rest, _ := strings.Cut(text, "\n")
 	if cells, n := parseQuotedRow(text, row); len(cells) > 0 {
 		if len(cells) > 1 && strings.HasPrefix(row, `"`) && !strings.HasPrefix(cells[0], "#") {
