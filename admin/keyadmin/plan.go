@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"signet/internal/humanize"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"
@@ -163,8 +164,6 @@ func actionVisible(d *transit.KeyData, a lifecycle.Action) bool {
 	return false
 }
 
-func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
-
 // PlanRotate returns a plan that adds a version to a ring. The plan is blocked if another
 // version is still waiting to start signing, or if the ring would have more than three live
 // versions.
@@ -172,7 +171,7 @@ func (o *Operator) PlanRotate(ctx context.Context, ring string) (*Plan, error) {
 	return o.plan(ctx, ring, func(state *ringState, p *Plan) error {
 		next := state.Key.Latest + 1
 		effect := fmt.Sprintf("creates version %d, which is published immediately and starts signing at %s; no tokens are invalidated",
-			next, formatTime(state.Now.Add(state.Policy.PublishDelay)))
+			next, humanize.TimeWithZone(state.Now.Add(state.Policy.PublishDelay)))
 		if state.Config.Algorithm.Symmetric() {
 			effect = fmt.Sprintf("creates version %d, which starts signing as soon as a replica has read it; no tokens are invalidated", next)
 		}
@@ -183,7 +182,7 @@ func (o *Operator) PlanRotate(ctx context.Context, ring string) (*Plan, error) {
 		for _, v := range state.Versions {
 			if state.State(v.Number) == lifecycle.Published {
 				at, _ := state.Activation(v.Number)
-				p.block("a rotation is already in progress: version %d is published and starts signing at %s", v.Number, formatTime(at))
+				p.block("a rotation is already in progress: version %d is published and starts signing at %s", v.Number, humanize.TimeWithZone(at))
 			}
 		}
 		if live := state.Key.NumLive(); live >= lifecycle.MaxScheduledLive {
@@ -237,7 +236,7 @@ func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, e
 		}
 		if next := state.NextVersion(opts.To); next != 0 {
 			if from := state.SignsFrom(next); !from.At.IsZero() {
-				state.notes.add("ring %s: version %d starts signing at %s; older versions can be retired after that", p.Ring, next, formatTime(from.At))
+				state.notes.add("ring %s: version %d starts signing at %s; older versions can be retired after that", p.Ring, next, humanize.TimeWithZone(from.At))
 			}
 		}
 		return nil
@@ -263,7 +262,7 @@ func (o *Operator) addRetireSteps(state *ringState, p *Plan, opts *RetireOptions
 		if due.At.IsZero() {
 			p.block("live tokens signed by %s may be invalidated: %s", olderVersions, due.Reason)
 		} else if due.At.After(state.Now) {
-			p.block("live tokens signed by %s would be invalidated: the last one expires at %s", olderVersions, formatTime(due.At))
+			p.block("live tokens signed by %s would be invalidated: the last one expires at %s", olderVersions, humanize.TimeWithZone(due.At))
 			p.RetryAt = due.At
 		}
 	}
@@ -293,7 +292,7 @@ func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 		} else if due.After(state.Now) {
 			p.RetryAt = due
 			p.block("the retirement of %s was first observed at %s, so the affected tokens may not expire until %s; after trimming, you could no longer restore them by lowering min_decryption_version",
-				retiredVersions, formatTime(state.RetiredSince), formatTime(due))
+				retiredVersions, humanize.TimeWithZone(state.RetiredSince), humanize.TimeWithZone(due))
 		}
 		for n := minStored; n < minLive; n++ {
 			found := state.byNumber(n)

@@ -8,6 +8,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/clients"
+	"signet/internal/humanize"
 	"signet/internal/jws"
 	"signet/internal/strictjson"
 	"signet/vaultkeys"
@@ -84,18 +85,17 @@ func (t *token) checkSignature(set keySet) Check {
 // checkTime allows no leeway, like the strictest APIs. It ignores iat, because Signet derives
 // nbf from it.
 func (t *token) checkTime(now time.Time) Check {
-	format := func(at time.Time) string { return at.UTC().Format(time.DateTime) + " UTC" }
 	switch {
 	case t.expiry.IsZero():
 		return newCheck(Failed, "exp is missing or is not a time in seconds").withRemedy("request a token from Signet")
 	case !now.Before(t.expiry):
-		return newCheck(Failed, "expired at %s, and it is now %s", format(t.expiry), format(now)).
+		return newCheck(Failed, "expired at %s, and it is now %s", humanize.TimeWithZone(t.expiry), humanize.TimeWithZone(now)).
 			withRemedy("request a new token, and renew tokens before they expire; if this token is new, check the clocks")
 	case now.Before(t.notBefore):
-		return newCheck(Failed, "not valid before %s, and it is now %s", format(t.notBefore), format(now)).
+		return newCheck(Failed, "not valid before %s, and it is now %s", humanize.TimeWithZone(t.notBefore), humanize.TimeWithZone(now)).
 			withRemedy("check the clocks of this host and of Signet")
 	}
-	return newCheck(Passed, "valid until %s", format(t.expiry))
+	return newCheck(Passed, "valid until %s", humanize.TimeWithZone(t.expiry))
 }
 
 func (t *token) checkAudience(want string) Check {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"signet/internal/finding"
+	"signet/internal/humanize"
 	"signet/vaultkeys/transit"
 )
 
@@ -141,10 +142,7 @@ func (c *checker) expectNoPermissions(ctx context.Context, id *identity, perms [
 				allowed = append(allowed, fmt.Sprintf("%s (%s)", path, join(harmful)))
 			}
 		}
-		listed := join(allowed)
-		if more := len(allowed) - maxListedPaths; more > 0 {
-			listed = fmt.Sprintf("%s and %d more", join(allowed[:maxListedPaths]), more)
-		}
+		listed := humanize.List(allowed, maxListedPaths)
 		c.expect(len(allowed) == 0, finding.Fail, id.Name, fmt.Sprintf("can %s: %s (%s)", p.action, listed, id.policyNote()), c.excessPermissionRemedy(id))
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"signet/admin/auditor/reconcile"
-	"signet/internal/grouped"
+	"signet/internal/humanize"
 )
 
 // summarizeGap returns one finding that counts a gap's signatures, if the records of every earlier
@@ -33,7 +33,7 @@ func summarizeGap(listed []Finding, unlisted map[key]bool, seen map[string]*reco
 	cause := strings.Join(slices.Sorted(maps.Keys(causes)), "; ")
 	return []Finding{{
 		Kind:        reconcile.UndeclaredSignature,
-		Description: grouped.Plural(count, "request now has a record", "requests now have records") + " (earlier: " + cause + ")",
+		Description: humanize.Plural(count, "request now has a record", "requests now have records") + " (earlier: " + cause + ")",
 		Cause:       cause,
 	}}
 }

@@ -9,7 +9,7 @@ import (
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/records"
 	"signet/admin/auditor/vaultlog"
-	"signet/internal/grouped"
+	"signet/internal/humanize"
 )
 
 // Silences holds the times longer than [logscan.MaxSilence] in which each log has no line.
@@ -89,10 +89,10 @@ func describeGaps(log string, gaps []logscan.Span, days []time.Time, end time.Ti
 	slices.SortStableFunc(gaps, func(a, b logscan.Span) int { return cmp.Compare(b.To.Sub(b.From), a.To.Sub(a.From)) })
 	var times []string
 	for _, gap := range gaps[:min(len(gaps), maxNamed)] {
-		times = append(times, "between "+FormatTime(gap.From)+" and "+FormatTime(gap.To))
+		times = append(times, "between "+humanize.Time(gap.From)+" and "+humanize.Time(gap.To))
 	}
 	if more := len(gaps) - maxNamed; more > 0 {
-		times = append(times, "in "+grouped.Plural(more, "shorter gap", "shorter gaps"))
+		times = append(times, "in "+humanize.Plural(more, "shorter gap", "shorter gaps"))
 	}
 	const remedy = "; wait for the shipper, or copy those lines from their source (docs/operations.md#signetreconcilefailed)"
 	return []string{log + " has no lines " + strings.Join(times, ", or ") + ", and " + describeEmptyDays(days) + remedy}

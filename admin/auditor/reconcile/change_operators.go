@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"signet/admin/auditor/logmerge"
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/vaultlog"
+	"signet/internal/humanize"
 )
 
 // An Action is one legitimate request that changed Signet's keys or permissions.
@@ -113,7 +113,7 @@ func (o *operatorActions) finish(notes *notes) {
 		if action.count > 1 {
 			times = fmt.Sprintf(" %d times, first", action.count)
 		}
-		note := fmt.Sprintf("%s %s%s at %s from %s (request %s)", identity, action.description, times, logmerge.FormatTime(action.at), address, action.requestID)
+		note := fmt.Sprintf("%s %s%s at %s from %s (request %s)", identity, action.description, times, humanize.Time(action.at), address, action.requestID)
 		notes.add(note)
 		all.Notes = append(all.Notes, note)
 	}

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"signet/admin/auditor/archive"
-	"signet/admin/auditor/logmerge"
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/vaultlog"
+	"signet/internal/humanize"
 )
 
 // evaluateGaps reports records that are missing in the period, but have no break dated in it.
@@ -37,7 +37,7 @@ func (r *run) evaluateGaps() {
 		if i := slices.IndexFunc(gaps, r.mayHideMisuse); i >= 0 {
 			r.findings.add(&Finding{Kind: NotEvaluated, Replica: rep.name, Description: fmt.Sprintf(
 				"records of %s are missing between %s and %s; provide both logs for that time",
-				rep.name, logmerge.FormatTime(gaps[i].From), logmerge.FormatTime(gaps[i].To))})
+				rep.name, humanize.Time(gaps[i].From), humanize.Time(gaps[i].To))})
 		}
 	}
 }
@@ -82,7 +82,7 @@ func (r *run) evaluateRestoredStarts() {
 		if len(beforeStarts.Overlapping(silence)) > 0 && !slices.ContainsFunc(r.replicas.sorted(), ran) {
 			r.findings.add(&Finding{Kind: NotEvaluated, Description: fmt.Sprintf(
 				"a log has no lines between %s and %s, before a restored copy begins; restore both logs for that time too, unless no replica ran",
-				logmerge.FormatTime(silence.From), logmerge.FormatTime(silence.To))})
+				humanize.Time(silence.From), humanize.Time(silence.To))})
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/records"
-	"signet/internal/grouped"
+	"signet/internal/humanize"
 )
 
 // Breaks lists the breaks in the hash chains of the issuance records.
@@ -80,6 +80,6 @@ func (c *Collector) settleOutside(replicas []records.Replica) {
 		}
 	}
 	if unrelated > 0 {
-		c.AddNote("Outside the reporting period, the hash chain is broken in %s. See the reports of the neighboring periods.", grouped.Plural(unrelated, "place", "places"))
+		c.AddNote("Outside the reporting period, the hash chain is broken in %s. See the reports of the neighboring periods.", humanize.Plural(unrelated, "place", "places"))
 	}
 }

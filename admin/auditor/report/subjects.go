@@ -9,7 +9,7 @@ import (
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/records"
 	"signet/audit"
-	"signet/internal/grouped"
+	"signet/internal/humanize"
 )
 
 // AddSubjects names the user of each listed refresh token event, whose own record has only
@@ -31,7 +31,7 @@ func (r *Report) AddSubjects(ctx context.Context, paths []string) {
 		cause = err.Error()
 	}
 	if len(bySID) > 0 {
-		r.Notes = append(r.Notes, "The user of "+grouped.Plural(len(bySID), "session", "sessions")+" with a refresh token event is unknown: "+cause+".")
+		r.Notes = append(r.Notes, "The user of "+humanize.Plural(len(bySID), "session", "sessions")+" with a refresh token event is unknown: "+cause+".")
 	}
 }
 

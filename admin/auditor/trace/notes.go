@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"signet/internal/grouped"
+	"signet/internal/humanize"
 )
 
 // timeTolerance allows for clock skew and reordered lines when times from the two logs are
@@ -30,10 +30,10 @@ func (r *Report) addNotes(search *logSearch) {
 		r.note("values in Vault's audit log are hashed, so the search covers only entries from the audit device named by --audit-device. If that device was disabled and re-enabled, the search also misses the entries from before it was re-enabled")
 	}
 	if r.Log.Problems > 0 {
-		r.note("%s of Vault's audit log could not be read, starting at %v", grouped.Plural(r.Log.Problems, "line", "lines"), r.Log.FirstProblems[0])
+		r.note("%s of Vault's audit log could not be read, starting at %v", humanize.Plural(r.Log.Problems, "line", "lines"), r.Log.FirstProblems[0])
 	}
 	if r.unreadableLines > 0 {
-		r.note("%s of the issuance records could not be read; for details, run signet audit reconcile for the same days", grouped.Plural(r.unreadableLines, "line", "lines"))
+		r.note("%s of the issuance records could not be read; for details, run signet audit reconcile for the same days", humanize.Plural(r.unreadableLines, "line", "lines"))
 	}
 	if r.lineageTruncated {
 		r.note("the session has more than %d records; the rest are not shown", maxRecords)

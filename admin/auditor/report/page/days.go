@@ -3,8 +3,8 @@ package page
 import (
 	"signet/admin/auditor/ledger"
 	"signet/admin/auditor/report"
-	"signet/internal/grouped"
 	"signet/internal/htmlpage"
+	"signet/internal/humanize"
 )
 
 // sayDays counts the nightly audit's results, and flags the days that are not clean. It reports
@@ -20,15 +20,15 @@ func (s *summary) sayDays() (open bool) {
 		return true
 	}
 	s.say("Nightly audit: %s, %s accepted and %s open.",
-		grouped.Plural(d.Clean, "day clean", "days clean"), grouped.Thousands(d.Accepted), grouped.Thousands(d.Open))
+		humanize.Plural(d.Clean, "day clean", "days clean"), humanize.Thousands(d.Accepted), humanize.Thousands(d.Open))
 	if d.Misuse > 0 {
-		s.flag(serious, "the nightly audit found possible misuse on "+grouped.Plural(d.Misuse, "day", "days"))
+		s.flag(serious, "the nightly audit found possible misuse on "+humanize.Plural(d.Misuse, "day", "days"))
 	}
 	if n := d.Open - d.Misuse; n > 0 {
-		s.flag(unproven, grouped.Plural(n, "day is", "days are")+" still open")
+		s.flag(unproven, humanize.Plural(n, "day is", "days are")+" still open")
 	}
 	if d.Accepted > 0 {
-		s.flag(notable, grouped.Plural(d.Accepted, "day was", "days were")+" accepted")
+		s.flag(notable, humanize.Plural(d.Accepted, "day was", "days were")+" accepted")
 	}
 	return d.Open > 0
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"signet/internal/humanize"
 )
 
 // KeyVersion formats a key version, or returns [None] for 0.
@@ -41,7 +43,7 @@ func FormatDuration(d time.Duration) string {
 }
 
 // Plural formats a count with the singular or plural of noun, as in "1 finding" or "2
-// findings". Unlike grouped.Plural, it omits thousands separators, because scripts read
+// findings". Unlike humanize.Plural, it omits thousands separators, because scripts read
 // command output.
 func Plural[N int | uint64](n N, noun string) string {
 	if n == 1 {
@@ -61,7 +63,7 @@ func UTC(t time.Time) string {
 	if t.IsZero() {
 		return None
 	}
-	return t.UTC().Format("2006-01-02 15:04:05")
+	return humanize.Time(t)
 }
 
 // Sanitize replaces non-printable characters with question marks, so that untrusted strings
