@@ -68,7 +68,8 @@ func New(c StateConfig) *State {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	return &State{
 		Denied: &Denylist{
-			namespace: n, timeout: redisconn.Timeout(c.Redis),
+			namespace: n,
+			timeout:   redisconn.Timeout(c.Redis),
 			pipelined: redispipe.New(c.Redis, c.Logger),
 			durable:   redisconn.ReplicatedWriter{Redis: c.Redis, Replicas: c.ReplicasAck},
 		},

@@ -83,8 +83,11 @@ func (u *KIDUses) Read(ctx context.Context, kids ...string) (map[string]KIDUse, 
 		}
 		if len(fields.Val()) > 0 {
 			uses[kid] = KIDUse{
-				Issued: stored.Issued, Introspected: stored.Introspected, Fetched: stored.Fetched,
-				LastIssued: timeFromMillis(stored.LastIssued), LastIntrospected: timeFromMillis(stored.LastIntrospected),
+				Issued:           stored.Issued,
+				Introspected:     stored.Introspected,
+				Fetched:          stored.Fetched,
+				LastIssued:       timeFromMillis(stored.LastIssued),
+				LastIntrospected: timeFromMillis(stored.LastIntrospected),
 			}
 		}
 	}
@@ -155,7 +158,8 @@ func NewUseCounter(cfg UseCounterConfig) *UseCounter {
 		return factory.NewCounterVec(prometheus.CounterOpts{Name: "signet_kid_" + name, Help: help}, []string{"ring", "version", "kid"})
 	}
 	return &UseCounter{
-		cfg: cfg, counts: map[string]*keyCount{},
+		cfg:          cfg,
+		counts:       map[string]*keyCount{},
 		issued:       counter("tokens_issued_total", "Access tokens issued, by signing key version."),
 		introspected: counter("introspections_total", "Introspections of tokens with a valid signature, by signing key version."),
 		fetched:      counter("jwks_fetches_total", "JWKS responses (200 or 304) that included this key version."),

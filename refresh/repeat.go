@@ -31,7 +31,9 @@ func (s *Store) newMemories() memories {
 	register := s.cfg.Restorer.Register
 	return memories{
 		sessions: register(redisstate.RevocationKind{
-			Name: "session", Script: repeatSessionScript, Args: []any{s.cfg.TombstoneTTL.Milliseconds(), tombstone(noRevokedBefore)},
+			Name:   "session",
+			Script: repeatSessionScript,
+			Args:   []any{s.cfg.TombstoneTTL.Milliseconds(), tombstone(noRevokedBefore)},
 		}),
 		owners:  register(redisstate.RevocationKind{Name: "sessions", Script: repeatTimeScript}),
 		logouts: register(redisstate.RevocationKind{Name: "logout", Script: repeatTimeScript, Finish: s.finishLogout}),

@@ -86,23 +86,31 @@ func NewCanary(cfg CanaryConfig) *Canary {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	factory := promauto.With(cfg.Registerer)
 	c := &Canary{
-		cfg: cfg, rings: make(map[string]*ringHealth, len(cfg.Rings)), running: make(chan struct{}, maxParallel),
+		cfg:     cfg,
+		rings:   make(map[string]*ringHealth, len(cfg.Rings)),
+		running: make(chan struct{}, maxParallel),
 		up: factory.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "signet_canary_up", Help: "Whether the ring's last canary (test signature) was signed and verified (1) or not (0).",
+			Name: "signet_canary_up",
+			Help: "Whether the ring's last canary (test signature) was signed and verified (1) or not (0).",
 		}, []string{"ring"}),
 		lastSuccess: factory.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "signet_canary_last_success_timestamp_seconds", Help: "Unix time of the ring's last successful canary (test signature). While a healthy ring is not due for another canary, the value keeps advancing so that it does not look stale.",
+			Name: "signet_canary_last_success_timestamp_seconds",
+			Help: "Unix time of the ring's last successful canary (test signature). While a healthy ring is not due for another canary, the value keeps advancing so that it does not look stale.",
 		}, []string{"ring"}),
 		results: factory.NewCounterVec(prometheus.CounterOpts{
-			Name: "signet_canaries_total", Help: "Canaries (test signatures) by result: ok, failed or overloaded.",
+			Name: "signet_canaries_total",
+			Help: "Canaries (test signatures) by result: ok, failed or overloaded.",
 		}, []string{"ring", "result"}),
 	}
 	for _, ring := range cfg.Rings {
-		c.rings[ring] = &ringHealth{wake: make(chan struct{}, 1), outage: wait.Outage{
-			FailureMessage:  "canary failed; rejecting signing requests until a canary succeeds",
-			RecoveryMessage: "canary succeeded; signing resumed",
-			Severe:          true,
-		}}
+		c.rings[ring] = &ringHealth{
+			wake: make(chan struct{}, 1),
+			outage: wait.Outage{
+				FailureMessage:  "canary failed; rejecting signing requests until a canary succeeds",
+				RecoveryMessage: "canary succeeded; signing resumed",
+				Severe:          true,
+			},
+		}
 	}
 	return c
 }
@@ -245,9 +253,16 @@ func (c *Canary) try(ctx context.Context, ring string) error {
 func (c *Canary) signWith(ctx context.Context, key Key) error {
 	// A JWS signing input contains a dot and no spaces. This message contains spaces and no
 	// dot, so its signature cannot be reused in a JWS.
-	req := &Request{Key: key, Input: []byte("signet canary " + rand.Text()), Record: audit.Record{
-		Event: audit.EventCanary, Ring: key.Ring, KID: key.KID, KeyVersion: key.Version,
-	}}
+	req := &Request{
+		Key:   key,
+		Input: []byte("signet canary " + rand.Text()),
+		Record: audit.Record{
+			Event:      audit.EventCanary,
+			Ring:       key.Ring,
+			KID:        key.KID,
+			KeyVersion: key.Version,
+		},
+	}
 	c.sent.Add(1)
 	sig, err := c.cfg.Backend.Sign(ctx, req)
 	if err != nil {

@@ -36,10 +36,14 @@ type jwksMirror struct {
 func newMirrorMonitor(r *Rings) *mirrorMonitor {
 	mon := &mirrorMonitor{rings: r}
 	for _, url := range r.cfg.JWKSMirrors {
-		mon.mirrors = append(mon.mirrors, &jwksMirror{url: url, readAt: r.cfg.Now(), outage: wait.Outage{
-			FailureMessage:  "failed to read JWKS mirror",
-			RecoveryMessage: "JWKS mirror is readable again",
-		}})
+		mon.mirrors = append(mon.mirrors, &jwksMirror{
+			url:    url,
+			readAt: r.cfg.Now(),
+			outage: wait.Outage{
+				FailureMessage:  "failed to read JWKS mirror",
+				RecoveryMessage: "JWKS mirror is readable again",
+			},
+		})
 	}
 	return mon
 }

@@ -46,9 +46,14 @@ type profileState struct {
 func NewProfileKeys(rings *Rings, profiles []signer.Profile) *ProfileKeys {
 	p := &ProfileKeys{rings: rings, readers: map[string]*profileReader{}}
 	for _, profile := range profiles {
-		r := &profileReader{Profile: profile, outage: wait.Outage{
-			FailureMessage: profileKeyFinding.Problem, RecoveryMessage: "signing key for the JWT profile is usable again", Severe: true,
-		}}
+		r := &profileReader{
+			Profile: profile,
+			outage: wait.Outage{
+				FailureMessage:  profileKeyFinding.Problem,
+				RecoveryMessage: "signing key for the JWT profile is usable again",
+				Severe:          true,
+			},
+		}
 		r.last.Store(&profileState{err: fmt.Errorf("%w: key %q has not been read yet", signer.ErrUnavailable, profile.Key)})
 		r.reads = transit.NewSharedReader(time.Now, func(ctx context.Context) error { return p.read(ctx, r) })
 		p.readers[profile.Name] = r

@@ -104,8 +104,11 @@ func decodeFile(readFile func(name string) ([]byte, error), name string, documen
 func Keys(jwks []jose.JSONWebKey) (keys []signer.Key) {
 	for _, k := range jwks {
 		keys = append(keys, signer.Key{
-			KID: k.KeyID, Algorithm: signer.Algorithm(k.Algorithm), Public: k.Key,
-			CertificateSHA1: k.CertificateThumbprintSHA1, CertificateSHA256: k.CertificateThumbprintSHA256,
+			KID:               k.KeyID,
+			Algorithm:         signer.Algorithm(k.Algorithm),
+			Public:            k.Key,
+			CertificateSHA1:   k.CertificateThumbprintSHA1,
+			CertificateSHA256: k.CertificateThumbprintSHA256,
 		})
 	}
 	slices.SortStableFunc(keys, func(a, b signer.Key) int { return cmp.Compare(a.Algorithm, b.Algorithm) })

@@ -137,8 +137,12 @@ func decode(compact string) (*token, error) {
 	t.header, _ = base64.RawURLEncoding.DecodeString(parts[0]) // Parse decoded both parts
 	t.payload, _ = base64.RawURLEncoding.DecodeString(parts[1])
 	claims := map[string]any{
-		"iss": &t.issuer, "aud": &t.audience, "scope": &t.scope, "cnf": &t.binding,
-		"exp": &t.expiry, "nbf": &t.notBefore,
+		"iss":   &t.issuer,
+		"aud":   &t.audience,
+		"scope": &t.scope,
+		"cnf":   &t.binding,
+		"exp":   &t.expiry,
+		"nbf":   &t.notBefore,
 	}
 	for i := range t.Claims { // one at a time, so that a claim of the wrong type hides no other
 		jws.Decode(t.Claims[i:i+1], claims)

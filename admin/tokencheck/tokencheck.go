@@ -136,8 +136,11 @@ func Run(ctx context.Context, cfg Config, input []byte) (*Report, error) {
 		return r, nil
 	}
 	c := checks{
-		issuer: t.checkIssuer(cfg.Issuer), time: t.checkTime(cfg.Now),
-		audience: t.checkAudience(cfg.Audience), scope: t.checkScope(cfg.Scopes), binding: t.checkBinding(),
+		issuer:   t.checkIssuer(cfg.Issuer),
+		time:     t.checkTime(cfg.Now),
+		audience: t.checkAudience(cfg.Audience),
+		scope:    t.checkScope(cfg.Scopes),
+		binding:  t.checkBinding(),
 	}
 	keys := cfg.fetchKeys(ctx)
 	c.key, c.signature = t.checkKey(keys), t.checkSignature(keys)

@@ -62,7 +62,8 @@ func newEventBuffer(registerer prometheus.Registerer) *eventBuffer {
 	return &eventBuffer{
 		wake: make(chan struct{}, 1),
 		dropped: promauto.With(registerer).NewCounter(prometheus.CounterOpts{
-			Name: "signet_audit_records_lost_total", Help: "Records dropped during a prolonged write failure. Records of signatures are never dropped.",
+			Name: "signet_audit_records_lost_total",
+			Help: "Records dropped during a prolonged write failure. Records of signatures are never dropped.",
 		}),
 		limits: map[audit.Event]*rate.Limiter{
 			audit.EventAuthenticationFailed: rate.NewLimiter(floodRate, floodBurst),

@@ -50,7 +50,10 @@ func newJWTHandler(ctx context.Context, cfg *config.Config, vault *vaulttest.Fak
 		registry: registry,
 		vault:    vault,
 		queue: signqueue.New(signqueue.Config{
-			Vault: vault, InFlight: cfg.Signing.InFlight, BatchMax: cfg.Signing.BatchMax, QueueMax: cfg.Signing.QueueMax,
+			Vault:    vault,
+			InFlight: cfg.Signing.InFlight,
+			BatchMax: cfg.Signing.BatchMax,
+			QueueMax: cfg.Signing.QueueMax,
 		}),
 		keys: map[string]signer.Key{},
 	}
@@ -134,8 +137,14 @@ func (h *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, cl
 	now := time.Now()
 	header = map[string]any{"alg": key.Algorithm, "kid": key.KID, "typ": "at+jwt"}
 	claims = map[string]any{
-		"iss": h.issuer, "sub": "test", "aud": h.audience, "client_id": "test", "jti": rand.Text(),
-		"iat": now.Unix(), "nbf": now.Unix() - 5, "exp": now.Add(config.DefaultTTL).Unix(),
+		"iss":       h.issuer,
+		"sub":       "test",
+		"aud":       h.audience,
+		"client_id": "test",
+		"jti":       rand.Text(),
+		"iat":       now.Unix(),
+		"nbf":       now.Unix() - 5,
+		"exp":       now.Add(config.DefaultTTL).Unix(),
 	}
 	issuerURL := ""
 	_ = json.Unmarshal(iss, &issuerURL) // stays empty if iss is absent or not a string

@@ -75,7 +75,12 @@ func (t *Timeline) Plot() *Plot {
 				continue
 			}
 			p.Rects = append(p.Rects, Rect{
-				X: percent(from), W: percent(width), Y: strconv.Itoa(barTop), H: strconv.Itoa(barHeight), Class: "mark " + b.Class, Tip: b.Tip,
+				X:     percent(from),
+				W:     percent(width),
+				Y:     strconv.Itoa(barTop),
+				H:     strconv.Itoa(barHeight),
+				Class: "mark " + b.Class,
+				Tip:   b.Tip,
 			})
 			// If the "now" line divides the bar, the label goes into the larger part.
 			switch middle := (from + to) / 2; {

@@ -66,7 +66,10 @@ var schemes = []scheme{
 func ecdsaScheme(name string, hash crypto.Hash, curve elliptic.Curve) scheme {
 	size := (curve.Params().BitSize + 7) / 8 // of r and of s
 	return scheme{
-		name: name, keyType: KeyTypeEC, hash: hash, signatureSizes: []int{2 * size},
+		name:           name,
+		keyType:        KeyTypeEC,
+		hash:           hash,
+		signatureSizes: []int{2 * size},
 		suits: func(public crypto.PublicKey) bool {
 			key, _ := public.(*ecdsa.PublicKey)
 			return key != nil && key.Curve == curve
@@ -90,7 +93,10 @@ const minRSABits = 2048
 
 func rsaScheme(name string, hash crypto.Hash, verify func(*rsa.PublicKey, crypto.Hash, []byte, []byte) error) scheme {
 	return scheme{
-		name: name, keyType: KeyTypeRSA, hash: hash, signatureSizes: []int{2048 / 8, 3072 / 8, 4096 / 8},
+		name:           name,
+		keyType:        KeyTypeRSA,
+		hash:           hash,
+		signatureSizes: []int{2048 / 8, 3072 / 8, 4096 / 8},
 		suits: func(public crypto.PublicKey) bool {
 			key, _ := public.(*rsa.PublicKey)
 			return key != nil && key.N != nil && key.N.BitLen() >= minRSABits
@@ -109,7 +115,9 @@ func verifyPSS(public *rsa.PublicKey, hash crypto.Hash, hashed, signature []byte
 
 func ed25519Scheme(name string) scheme {
 	return scheme{
-		name: name, keyType: KeyTypeOKP, signatureSizes: []int{ed25519.SignatureSize},
+		name:           name,
+		keyType:        KeyTypeOKP,
+		signatureSizes: []int{ed25519.SignatureSize},
 		parseKey: func(raw []byte) (crypto.PublicKey, error) {
 			if len(raw) != ed25519.PublicKeySize {
 				return nil, fmt.Errorf("an Ed25519 key must be %d bytes, got %d", ed25519.PublicKeySize, len(raw))
@@ -133,9 +141,11 @@ var errNoMLDSA = errors.New("this binary was built with Go 1.26, and ML-DSA requ
 // An older build still needs the row to explain why it rejects the algorithm.
 func mldsaScheme(name string, signatureSize int) scheme {
 	return scheme{
-		name: name, keyType: KeyTypeAKP, signatureSizes: []int{signatureSize},
-		parseKey:    func([]byte) (crypto.PublicKey, error) { return nil, errNoMLDSA },
-		unavailable: func() error { return errNoMLDSA },
+		name:           name,
+		keyType:        KeyTypeAKP,
+		signatureSizes: []int{signatureSize},
+		parseKey:       func([]byte) (crypto.PublicKey, error) { return nil, errNoMLDSA },
+		unavailable:    func() error { return errNoMLDSA },
 	}
 }
 

@@ -26,7 +26,9 @@ var (
 
 // formatsByLabel holds the kinds of PEM block that contain certificates in another format.
 var formatsByLabel = map[string]format{
-	"PKCS7": formatPKCS7PEM, "TRUSTED CERTIFICATE": formatOpenSSL, "X509 CERTIFICATE": formatOpenSSL,
+	"PKCS7":               formatPKCS7PEM,
+	"TRUSTED CERTIFICATE": formatOpenSSL,
+	"X509 CERTIFICATE":    formatOpenSSL,
 }
 
 // detectFormat recognizes data that is not PEM. It looks only at the start of ASN.1 data,

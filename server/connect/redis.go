@@ -46,7 +46,10 @@ func CommandRedis(r config.Redis, logger *slog.Logger) (redisconn.Client, error)
 // key IDs, counters and reports. It does not include sessions.
 func SharedState(cfg *config.Config, client redisconn.Client, logger *slog.Logger) *redisstate.State {
 	return redisstate.New(redisstate.StateConfig{
-		Redis: client, Prefix: cfg.Name.RedisPrefix(), ReplicasAck: cfg.Refresh.ReplicasAck, Logger: logger,
+		Redis:       client,
+		Prefix:      cfg.Name.RedisPrefix(),
+		ReplicasAck: cfg.Refresh.ReplicasAck,
+		Logger:      logger,
 	})
 }
 

@@ -99,7 +99,9 @@ func VaultSpec(cfg *config.Config) vaultspec.Spec {
 // serve`.
 func VaultCheck(cfg *config.Config) vaultcheck.Config {
 	return vaultcheck.Config{
-		Spec: VaultSpec(cfg), ConfigPath: cfg.Path(), ClockSkew: cfg.Keys.ClockSkew,
+		Spec:            VaultSpec(cfg),
+		ConfigPath:      cfg.Path(),
+		ClockSkew:       cfg.Keys.ClockSkew,
 		InNamespace:     cfg.Vault.Namespace != "",
 		IssuerTokenFile: cfg.Vault.Auth.Method == config.AuthTokenFile,
 		KeeperTokenFile: cfg.Keeper != nil && cfg.Keeper.Auth.Method == config.AuthTokenFile,

@@ -206,8 +206,9 @@ func (h *hourSummary) section() htmlpage.Section {
 // reasonTable lists the rejections by reason, most frequent first.
 func (h *hourSummary) reasonTable() htmlpage.Table {
 	t := htmlpage.Table{
-		Caption: "Rejected in the last hour", Head: append(htmlpage.TextColumns("Request", "Error"), htmlpage.NumberColumns("Count")...),
-		Note: "The log gives the client and the reason for each rejection, but omits most that are rate_limited.",
+		Caption: "Rejected in the last hour",
+		Head:    append(htmlpage.TextColumns("Request", "Error"), htmlpage.NumberColumns("Count")...),
+		Note:    "The log gives the client and the reason for each rejection, but omits most that are rate_limited.",
 	}
 	byCount := func(a, b rejection) int {
 		return cmp.Or(cmp.Compare(h.reasons[b], h.reasons[a]), cmp.Compare(a.operation, b.operation), cmp.Compare(a.code, b.code))

@@ -221,7 +221,10 @@ func (f *Fake) JWKS() []byte {
 				continue
 			}
 			set.Keys = append(set.Keys, jose.JSONWebKey{
-				Key: v.key.Public, KeyID: v.key.KID, Algorithm: string(v.key.Algorithm), Use: "sig",
+				Key:       v.key.Public,
+				KeyID:     v.key.KID,
+				Algorithm: string(v.key.Algorithm),
+				Use:       "sig",
 			})
 		}
 	}

@@ -101,9 +101,12 @@ func mldsa(parameterSet string, private, public, signature int) Params {
 	)
 	encoded := base64.StdEncoding.EncodedLen
 	return Params{
-		KeyType: MLDSAKeyType(parameterSet), ParameterSet: parameterSet, MarshalingAlgorithm: "jws", Cost: Moderate,
-		MaxVersions: maxEntry / (encoded(private) + encoded(public) + versionOverhead),
-		MaxBatch:    maxResponse / (encoded(signature) + resultOverhead),
+		KeyType:             MLDSAKeyType(parameterSet),
+		ParameterSet:        parameterSet,
+		MarshalingAlgorithm: "jws",
+		Cost:                Moderate,
+		MaxVersions:         maxEntry / (encoded(private) + encoded(public) + versionOverhead),
+		MaxBatch:            maxResponse / (encoded(signature) + resultOverhead),
 	}
 }
 

@@ -33,8 +33,13 @@ func (c *Conn) Wrap(ctx context.Context, secrets map[string]string, ttl time.Dur
 		return "", err
 	}
 	r, err := c.send(ctx, call{
-		op: "write", method: http.MethodPost, path: path, in: secrets, wrapTTL: ttl,
-		token: s.token, secrets: slices.Collect(maps.Values(secrets)),
+		op:      "write",
+		method:  http.MethodPost,
+		path:    path,
+		in:      secrets,
+		wrapTTL: ttl,
+		token:   s.token,
+		secrets: slices.Collect(maps.Values(secrets)),
 	})
 	if err != nil {
 		return "", err

@@ -51,11 +51,15 @@ func newProxy(address *url.URL, c Config, vaultTLS *tls.Config) (*proxy, error) 
 	tunnelTLS := vaultTLS.Clone()
 	tunnelTLS.RootCAs = tlsConfig.RootCAs
 	p.transport = newPool(&http.Transport{
-		Proxy: http.ProxyURL(proxyURL), TLSClientConfig: tunnelTLS, DisableCompression: true,
+		Proxy:              http.ProxyURL(proxyURL),
+		TLSClientConfig:    tunnelTLS,
+		DisableCompression: true,
 		// When dialing an https proxy, do not use Vault's server name or the client
 		// certificate.
-		DialTLSContext:  (&tls.Dialer{Config: tlsConfig}).DialContext,
-		MaxConnsPerHost: c.MaxConns, MaxIdleConnsPerHost: c.MaxConns, IdleConnTimeout: idleTimeout,
+		DialTLSContext:      (&tls.Dialer{Config: tlsConfig}).DialContext,
+		MaxConnsPerHost:     c.MaxConns,
+		MaxIdleConnsPerHost: c.MaxConns,
+		IdleConnTimeout:     idleTimeout,
 	})
 	return p, nil
 }

@@ -102,11 +102,15 @@ func (c *checker) forbiddenPermissions(id *identity) []permission {
 	return []permission{
 		{action: "create, overwrite or delete a key", paths: []string{"<mount>/keys/<key>"}},
 		{action: "import a key", paths: []string{"<mount>/keys/<key>/import", "<mount>/keys/<key>/import_version"}},
-		{action: "export a key", includesRead: true, paths: []string{
-			"<mount>/export/signing-key/<key>", "<mount>/export/signing-key/<key>/latest",
-			"<mount>/export/hmac-key/<key>", "<mount>/export/hmac-key/<key>/latest",
-			"<mount>/export/encryption-key/<key>", "<mount>/export/public-key/<key>", "<mount>/byok-export/<key>/<key>",
-		}},
+		{
+			action:       "export a key",
+			includesRead: true,
+			paths: []string{
+				"<mount>/export/signing-key/<key>", "<mount>/export/signing-key/<key>/latest",
+				"<mount>/export/hmac-key/<key>", "<mount>/export/hmac-key/<key>/latest",
+				"<mount>/export/encryption-key/<key>", "<mount>/export/public-key/<key>", "<mount>/byok-export/<key>/<key>",
+			},
+		},
 		{action: "back up a key", includesRead: true, paths: []string{"<mount>/backup/<key>"}},
 		{action: "restore a key", paths: []string{"<mount>/restore", "<mount>/restore/<key>"}},
 		{action: "change policies", paths: policies},

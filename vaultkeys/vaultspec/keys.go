@@ -25,18 +25,28 @@ func (s *Spec) Keys() []Key {
 	all := make([]Key, 0, len(s.Rings)+1+len(s.JWTs))
 	for _, r := range s.Rings {
 		all = append(all, Key{
-			Name: r.Name, Use: "key ring for " + string(r.Algorithm), Setting: "rings",
-			Algorithm: r.Algorithm, Params: transitparams.Of(r.Algorithm, r.RSABits), Ring: &r,
+			Name:      r.Name,
+			Use:       "key ring for " + string(r.Algorithm),
+			Setting:   "rings",
+			Algorithm: r.Algorithm,
+			Params:    transitparams.Of(r.Algorithm, r.RSABits),
+			Ring:      &r,
 		})
 	}
 	all = append(all, Key{
-		Name: s.MACKey, Use: "refresh token MAC key", Setting: "refresh.mac_key",
-		Params: transitparams.Params{KeyType: "hmac", KeySize: transitparams.HMACKeyBytes},
+		Name:    s.MACKey,
+		Use:     "refresh token MAC key",
+		Setting: "refresh.mac_key",
+		Params:  transitparams.Params{KeyType: "hmac", KeySize: transitparams.HMACKeyBytes},
 	})
 	for _, k := range s.JWTs {
 		all = append(all, Key{
-			Name: k.Name, Use: "JWT profile key", Setting: "jwts",
-			Algorithm: k.Algorithm, Params: transitparams.Of(k.Algorithm, k.RSABits), JWT: &k,
+			Name:      k.Name,
+			Use:       "JWT profile key",
+			Setting:   "jwts",
+			Algorithm: k.Algorithm,
+			Params:    transitparams.Of(k.Algorithm, k.RSABits),
+			JWT:       &k,
 		})
 	}
 	return all

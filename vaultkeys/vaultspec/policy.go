@@ -148,17 +148,23 @@ func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
 	batch := param{name: "batch_input", optional: true}
 	if r.Algorithm.Symmetric() {
 		return []rule{
-			{Path: d.HMAC(r.Name), Params: []param{
-				versionParam(),
-				{name: "algorithm", values: []string{p.HashAlgorithm}, optional: true},
-				batch,
-				{name: "input", values: labelValues(vaultkeys.KIDLabel), optional: true},
-			}},
-			{Path: d.Verify(r.Name), Params: []param{
-				{name: "hash_algorithm", values: []string{p.HashAlgorithm}},
-				{name: "hmac", values: []string{"vault:v*"}},
-				{name: "input"},
-			}},
+			{
+				Path: d.HMAC(r.Name),
+				Params: []param{
+					versionParam(),
+					{name: "algorithm", values: []string{p.HashAlgorithm}, optional: true},
+					batch,
+					{name: "input", values: labelValues(vaultkeys.KIDLabel), optional: true},
+				},
+			},
+			{
+				Path: d.Verify(r.Name),
+				Params: []param{
+					{name: "hash_algorithm", values: []string{p.HashAlgorithm}},
+					{name: "hmac", values: []string{"vault:v*"}},
+					{name: "input"},
+				},
+			},
 		}
 	}
 	params := []param{versionParam()}
@@ -192,10 +198,13 @@ func (d policyData) MACRule() rule {
 // KeeperRules returns the keeper's rules for a ring, excluding the rule for rotation.
 func (d policyData) KeeperRules(ring string) []rule {
 	return []rule{
-		{Path: d.KeyConfig(ring), Params: []param{
-			{name: "min_decryption_version", values: versionPatterns, optional: true},
-			{name: "min_encryption_version", values: versionPatterns, optional: true},
-		}},
+		{
+			Path: d.KeyConfig(ring),
+			Params: []param{
+				{name: "min_decryption_version", values: versionPatterns, optional: true},
+				{name: "min_encryption_version", values: versionPatterns, optional: true},
+			},
+		},
 		{Path: d.Trim(ring), Params: []param{{name: "min_available_version", values: versionPatterns}}},
 	}
 }

@@ -279,11 +279,19 @@ func isKeyType(typ string) bool {
 // above min_decryption_version, and it does not list versions for an hmac key.
 func (k *key) describe(server Server) map[string]any {
 	data := map[string]any{
-		"name": k.name, "type": k.typ, "derived": false, "deletion_allowed": k.flags.DeletionAllowed,
-		"min_available_version": k.minAvailable, "min_decryption_version": k.minDec,
-		"min_encryption_version": k.minEnc, "latest_version": k.latest,
-		"exportable": k.flags.Exportable, "allow_plaintext_backup": k.flags.PlaintextBackup,
-		"supports_signing": k.typ != "hmac", "auto_rotate_period": 0, "imported_key": false,
+		"name":                   k.name,
+		"type":                   k.typ,
+		"derived":                false,
+		"deletion_allowed":       k.flags.DeletionAllowed,
+		"min_available_version":  k.minAvailable,
+		"min_decryption_version": k.minDec,
+		"min_encryption_version": k.minEnc,
+		"latest_version":         k.latest,
+		"exportable":             k.flags.Exportable,
+		"allow_plaintext_backup": k.flags.PlaintextBackup,
+		"supports_signing":       k.typ != "hmac",
+		"auto_rotate_period":     0,
+		"imported_key":           false,
 	}
 	if k.typ == "hmac" {
 		return data
@@ -303,7 +311,10 @@ func (k *key) describe(server Server) map[string]any {
 			text = v.publicKey
 		}
 		versions[strconv.Itoa(n)] = map[string]any{
-			"name": versionName, "public_key": text, "certificate_chain": "", "creation_time": v.created.Format(time.RFC3339Nano),
+			"name":              versionName,
+			"public_key":        text,
+			"certificate_chain": "",
+			"creation_time":     v.created.Format(time.RFC3339Nano),
 		}
 	}
 	data["keys"] = versions

@@ -29,12 +29,15 @@ func (f *file) stream(ctx context.Context, source *Source, read func(*bufio.Read
 	if err != nil {
 		return err
 	}
-	in := bufio.NewReaderSize(&stickyReader{r: raw, beforeRead: func() error {
-		if source.Progress != nil {
-			source.Progress(bytesRead.Load(), max(0, f.size))
-		}
-		return ctx.Err()
-	}}, bufferLen)
+	in := bufio.NewReaderSize(&stickyReader{
+		r: raw,
+		beforeRead: func() error {
+			if source.Progress != nil {
+				source.Progress(bytesRead.Load(), max(0, f.size))
+			}
+			return ctx.Err()
+		},
+	}, bufferLen)
 	head, _ := in.Peek(bufferLen) // any error recurs when the callback reads
 	if err := f.checkFormat(head); err != nil {
 		return err

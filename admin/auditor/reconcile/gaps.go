@@ -35,9 +35,13 @@ func (r *run) evaluateGaps() {
 		}
 		gaps = append(r.gapsBeforeFirstRecord(rep), slices.DeleteFunc(gaps, reported)...)
 		if i := slices.IndexFunc(gaps, r.mayHideMisuse); i >= 0 {
-			r.findings.add(&Finding{Kind: NotEvaluated, Replica: rep.name, Description: fmt.Sprintf(
-				"records of %s are missing between %s and %s; provide both logs for that time",
-				rep.name, humanize.Time(gaps[i].From), humanize.Time(gaps[i].To))})
+			r.findings.add(&Finding{
+				Kind:    NotEvaluated,
+				Replica: rep.name,
+				Description: fmt.Sprintf(
+					"records of %s are missing between %s and %s; provide both logs for that time",
+					rep.name, humanize.Time(gaps[i].From), humanize.Time(gaps[i].To)),
+			})
 		}
 	}
 }
@@ -80,9 +84,12 @@ func (r *run) evaluateRestoredStarts() {
 			return len(rep.origins) > 0 && rep.isUnbrokenAround(middle, 0) && !rep.wasPausedAt(middle)
 		}
 		if len(beforeStarts.Overlapping(silence)) > 0 && !slices.ContainsFunc(r.replicas.sorted(), ran) {
-			r.findings.add(&Finding{Kind: NotEvaluated, Description: fmt.Sprintf(
-				"a log has no lines between %s and %s, before a restored copy begins; restore both logs for that time too, unless no replica ran",
-				humanize.Time(silence.From), humanize.Time(silence.To))})
+			r.findings.add(&Finding{
+				Kind: NotEvaluated,
+				Description: fmt.Sprintf(
+					"a log has no lines between %s and %s, before a restored copy begins; restore both logs for that time too, unless no replica ran",
+					humanize.Time(silence.From), humanize.Time(silence.To)),
+			})
 		}
 	}
 }

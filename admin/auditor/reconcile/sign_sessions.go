@@ -206,9 +206,21 @@ func (s *revokedSessions) addIntent(r *records.Record) *lateToken {
 	if !revoked || !r.Time.After(rev.at().Add(s.cfg.Margin)) { // a token issued within Margin of the revocation is legitimate
 		return nil
 	}
-	t := &lateToken{sid: string(r.SID), chain: r.Chain, revocation: rev, excusableSince: r.Time, finding: Finding{
-		Kind: EndedSession, Time: r.Time, Record: r.String(), Replica: string(r.Replica), Seq: r.Seq, JTI: string(r.JTI), ClientID: string(r.ClientID),
-	}}
+	t := &lateToken{
+		sid:            string(r.SID),
+		chain:          r.Chain,
+		revocation:     rev,
+		excusableSince: r.Time,
+		finding: Finding{
+			Kind:     EndedSession,
+			Time:     r.Time,
+			Record:   r.String(),
+			Replica:  string(r.Replica),
+			Seq:      r.Seq,
+			JTI:      string(r.JTI),
+			ClientID: string(r.ClientID),
+		},
+	}
 	if byOwner {
 		t.excusableSince = rev.at()
 		s.awaitingLogin[sid] = append(s.awaitingLogin[sid], t)

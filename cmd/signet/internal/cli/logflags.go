@@ -81,11 +81,15 @@ func parseAge(text string) time.Duration {
 // LogSource returns a source that reads the given files. The name identifies the log in
 // progress messages.
 func LogSource(cmd *cobra.Command, paths []string, name string, progress *Progress) logscan.Source {
-	return logscan.Source{Paths: paths, Stdin: cmd.InOrStdin(), Progress: func(done, total int64) {
-		if total > 0 {
-			progress.Printf("reading %s: %d of %d MB", name, done/1e6, total/1e6)
-			return
-		}
-		progress.Printf("reading %s: %d MB", name, done/1e6)
-	}}
+	return logscan.Source{
+		Paths: paths,
+		Stdin: cmd.InOrStdin(),
+		Progress: func(done, total int64) {
+			if total > 0 {
+				progress.Printf("reading %s: %d of %d MB", name, done/1e6, total/1e6)
+				return
+			}
+			progress.Printf("reading %s: %d MB", name, done/1e6)
+		},
+	}
 }
