@@ -30,6 +30,7 @@ func (p *parser) checkAudienceScopes(m *strictyaml.Map, c *Client) {
 	if !c.HasAudienceScopes() {
 		return
 	}
+
 	sorted := func(list []string) []string { return slices.Sorted(slices.Values(list)) }
 	all := sorted(c.Audiences)
 	for _, a := range c.Audiences {
@@ -44,6 +45,7 @@ func (p *parser) checkAudienceScopes(m *strictyaml.Map, c *Client) {
 				"give this audience a scope without *, because many APIs treat such a token as unrestricted")
 		}
 	}
+
 	if len(c.scopes) > 0 && len(c.audienceScopes) == len(c.Audiences) {
 		p.warn(m.At("scopes"), "has no effect, because every audience has its own scopes",
 			"add these scopes to the audiences that need them, and remove this list")

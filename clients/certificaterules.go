@@ -75,6 +75,7 @@ func (p *parser) caCert(item *strictyaml.Map) string {
 		item.Reject("ca_cert", "must be a file path, but has several lines", "put the CA certificates in a file")
 		return ""
 	}
+
 	if !p.caFiles[path] {
 		p.caFiles[path] = true
 		p.contents.keyFiles = append(p.contents.keyFiles, path)

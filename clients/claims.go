@@ -62,6 +62,7 @@ func claimsOf(token []strictjson.Member) map[claim]bool {
 				set[claim{m.Name, element}] = true
 			}
 		}
+
 		if m.Name != "sub" {
 			set[claim{m.Name, string(m.Value)}] = true
 		}

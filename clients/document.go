@@ -55,6 +55,7 @@ func (d *Document) EqualExceptSecrets(other *Document, id string) bool {
 		if c.ID == id {
 			c.secrets = secrets{}
 		}
+
 		// An edit can move the rules to other lines.
 		c.assertions, c.users = slices.Clone(c.assertions), slices.Clone(c.users)
 		for i := range c.assertions {
@@ -65,6 +66,7 @@ func (d *Document) EqualExceptSecrets(other *Document, id string) bool {
 		}
 		return &c
 	}
+
 	return slices.EqualFunc(d.contents.entries, other.contents.entries, func(a, b *fileEntry) bool {
 		return a.rejected == b.rejected && a.issuer == b.issuer && reflect.DeepEqual(settings(a), settings(b))
 	})

@@ -49,6 +49,7 @@ func (e expiryCollector) Collect(metrics chan<- prometheus.Metric) {
 	gauge := func(desc *prometheus.Desc, seconds int64, labels ...string) {
 		metrics <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(seconds), labels...)
 	}
+
 	current := e.current.Load()
 	for id, c := range current.clients {
 		expiries := c.secrets.expiries
@@ -59,6 +60,7 @@ func (e expiryCollector) Collect(metrics chan<- prometheus.Metric) {
 		if len(sums) == c.secrets.live {
 			gauge(finalExpiryDesc, expiries[sums[len(sums)-1]].Unix(), id)
 		}
+
 		// Two secrets can have the same short name, and a duplicate series would fail the whole
 		// scrape. The one that expires first is reported.
 		var names []string

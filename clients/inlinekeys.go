@@ -28,6 +28,7 @@ var quoteEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `
 func keyCredentials(m *strictyaml.Map, setting, keySet string) []keyCredential {
 	whole := []keyCredential{{text: credentialText(m.Source(setting))}}
 	keys := splitKeys(keySet)
+
 	var texts []string
 	if m.IsMap(setting) {
 		texts = itemTexts(m.Map(setting), "keys")
@@ -43,6 +44,7 @@ func keyCredentials(m *strictyaml.Map, setting, keySet string) []keyCredential {
 	if len(keys) == 0 || len(texts) != len(keys) {
 		return whole
 	}
+
 	credentials := make([]keyCredential, len(keys))
 	for n, key := range keys {
 		credentials[n] = keyCredential{text: texts[n], key: key}
@@ -56,6 +58,7 @@ func splitKeys(set string) (keys []string) {
 	if _, err := jws.ParseKeys([]byte(set)); err != nil {
 		return nil
 	}
+
 	var jwks struct {
 		Keys []json.RawMessage `json:"keys"`
 		Type string            `json:"kty"`
@@ -66,6 +69,7 @@ func splitKeys(set string) (keys []string) {
 	case json.Unmarshal([]byte(set), &jwks) != nil || jwks.Type != "":
 		return []string{set}
 	}
+
 	for _, key := range jwks.Keys {
 		keys = append(keys, string(key))
 	}

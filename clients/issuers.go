@@ -94,6 +94,7 @@ func indexRules(clients map[string]*Client) map[Issuer]ruleIndex {
 			}
 		}
 	}
+
 	byIssuer := map[Issuer]ruleIndex{}
 	for _, c := range clients {
 		for _, assertion := range c.assertions {
@@ -139,6 +140,7 @@ func (p *parser) issuers(root *strictyaml.Map) {
 		if issuer.URL != "" && IsSameIssuer(issuer.URL, p.cfg.Issuer) {
 			m.Reject("issuer", "is Signet's own issuer URL", "remove it, because a client could otherwise use its access token to obtain new tokens indefinitely")
 		}
+
 		if m.Has("jwks") {
 			issuer.Keys = p.keySource(m, "jwks", issuer.URL)
 			entry.keys = keyCredentials(m, "jwks", issuer.Keys.Set)
@@ -151,6 +153,7 @@ func (p *parser) issuers(root *strictyaml.Map) {
 		if issuer.Keys.Discovery != "" && !IsSecureURL(issuer.URL) {
 			m.Reject("issuer", strictyaml.Quote(issuer.URL)+" is not an https URL, so the issuer's keys cannot be discovered", "set jwks: {file: PATH} or jwks: {url: URL}")
 		}
+
 		entry.issuer = issuer
 	}
 }
@@ -178,11 +181,13 @@ func (p *parser) keySource(m *strictyaml.Map, key, discovery string) KeySource {
 	if m.IsString(key) {
 		return inlineKeySource(m, key, m.String(key, ""))
 	}
+
 	valid := p.doc.Checkpoint()
 	source := m.Map(key)
 	if source.Has("keys") || source.Has("kty") { // a JWKS or a single JWK
 		return inlineKeySource(m, key, source.JSON())
 	}
+
 	file := source.String("file", "")
 	s := KeySource{
 		File:      regularfile.Resolve(p.path, file),
@@ -190,6 +195,7 @@ func (p *parser) keySource(m *strictyaml.Map, key, discovery string) KeySource {
 		CACert:    p.fetchFile(source.String("ca_cert", "")),
 		TokenFile: p.fetchFile(source.String("token_file", "")),
 	}
+
 	if s.File == "" && s.URL == "" {
 		onlyCA := s.CACert != "" && s.TokenFile == ""
 		if onlyCA && discovery != "" {
@@ -201,6 +207,7 @@ func (p *parser) keySource(m *strictyaml.Map, key, discovery string) KeySource {
 		}
 		return KeySource{}
 	}
+
 	switch {
 	// The value might be a private key, so the error must not quote it.
 	case strings.Contains(s.File, "\n"):
@@ -254,6 +261,7 @@ func (p *parser) requiredClaims(a *strictyaml.Map) []claim {
 	a.RejectNull("subject", "claims")
 	subject := a.String("subject", "")
 	required := claimsSetting(a, "use subject to match the sub claim, and the entry under `issuers` to match iss and aud")
+
 	switch {
 	case subject == "" && len(required) == 0 && valid():
 		a.Reject("subject", "is missing, so every token from this issuer would match", `set subject: "system:serviceaccount:shop:orders", or claims: {repository_id: "123456"}`)
@@ -265,6 +273,7 @@ func (p *parser) requiredClaims(a *strictyaml.Map) []claim {
 	case strings.ContainsFunc(subject, unicode.IsControl):
 		a.Reject("subject", strictyaml.Quote(subject)+" contains a control character", "use the sub claim of the issuer's tokens")
 	}
+
 	if subject != "" {
 		required = append(required, claim{"sub", subject})
 	}

@@ -48,12 +48,14 @@ func (r *Registry) ExplainMismatch(issuers []Issuer, token []strictjson.Member, 
 			}
 		}
 	}
+
 	switch {
 	case closest.missed == 0 && clientID != "":
 		return "client_id does not identify a client that has an assertion rule for this issuer"
 	case closest.missed == 0:
 		return "no client has an assertion rule for this issuer"
 	}
+
 	got := "is missing"
 	if value, ok := values[closest.firstMissed.name]; ok {
 		got = "is " + logsafe.Quote(value)

@@ -14,6 +14,7 @@ import (
 func (r *Registry) overlapCheck(clients map[string]*Client) clientCheck {
 	type target struct{ issuer, audience string }
 	targetOf := func(issuer Issuer, audience string) target { return target{issuer.Key(), r.requiredAudience(audience)} }
+
 	userClients := map[target]string{} // the first client with such a users rule
 	for _, id := range slices.Sorted(maps.Keys(clients)) {
 		for _, u := range clients[id].users {
@@ -23,6 +24,7 @@ func (r *Registry) overlapCheck(clients map[string]*Client) clientCheck {
 			}
 		}
 	}
+
 	return func(c *Client, warn warnFunc) {
 		for _, rule := range c.assertions {
 			other := userClients[targetOf(rule.issuer, rule.issuer.Audience)]

@@ -33,10 +33,12 @@ func (c *Client) CopyClaims(token []strictjson.Member) (copied map[string]json.R
 	if len(c.WorkloadClaims) == 0 {
 		return copied, nil
 	}
+
 	members := map[string]strictjson.Member{}
 	for m := range allMembers(token) {
 		members[m.Name] = m
 	}
+
 	copied = map[string]json.RawMessage{}
 	for _, w := range c.WorkloadClaims {
 		source := w.source()
@@ -52,6 +54,7 @@ func (c *Client) CopyClaims(token []strictjson.Member) (copied map[string]json.R
 		}
 		copied[w.Name] = bytes.Clone(m.Value) // the cache must not retain the token
 	}
+
 	size := claimsSize(copied)
 	if size > maxWorkloadClaimsSize {
 		return nil, fmt.Errorf("got %d bytes, want at most %d", size, maxWorkloadClaimsSize)
@@ -90,6 +93,7 @@ func (p *parser) checkWorkloadClaims(m *strictyaml.Map, c *Client) {
 		m.Reject(workloadClaimsKey, "would be copied from several issuers' tokens, so an API could not tell which issuer supplied a value",
 			"create a separate client for each issuer")
 	}
+
 	taken := map[string]bool{}
 	for _, name := range c.otherClaimNames() {
 		taken[foldClaimName(name)] = true

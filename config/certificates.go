@@ -55,6 +55,7 @@ func (f certificateFiles) inspect() Certificate {
 		return c
 	}
 	c.Warnings = bundle.Warnings
+
 	relevant := bundle.LastToExpire()
 	if !c.Bundle {
 		pair, err := tlsutil.LoadPair(f.cert, f.key)

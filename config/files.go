@@ -94,6 +94,7 @@ func (l *loader) caCert(m *strictyaml.Map) string {
 func (l *loader) certificate(m *strictyaml.Map) (cert, key string) {
 	cert = l.path(m, "cert", "")
 	key = l.path(m, "key", "")
+
 	switch {
 	case cert != "" && key == "":
 		m.Reject("cert", "is set without key", "set both cert and key")

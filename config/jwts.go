@@ -36,6 +36,7 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 		Imported: m.Bool("imported"),
 		TTL:      m.Duration("ttl", strictyaml.DurationRange{Default: DefaultTTL, Min: time.Second, Max: MaxTTLCap}),
 	}
+
 	p.Algorithm, p.RSABits = algorithm(m)
 	if p.Algorithm.Symmetric() {
 		m.Reject("algorithm", "HS256 would require sharing a secret with the third party", "use ES256 or RS256, and give the third party the public key")
@@ -43,6 +44,7 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 	if p.Algorithm.PostQuantum() {
 		m.Reject("algorithm", "ML-DSA is supported only for key rings", "use ES256 or RS256")
 	}
+
 	if p.Name != "" && !transitname.ValidKey(p.Name) {
 		// The name is the last segment of the profile's URL.
 		m.Reject("name", strictyaml.Quote(p.Name)+" is not a valid URL path segment", "use up to 128 letters, digits, _ and -, with no leading or trailing -")
@@ -55,6 +57,7 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 	if isRing || p.Key == l.cfg.Refresh.MACKey {
 		m.Reject("key", strictyaml.Quote(p.Key)+" signs or authenticates Signet's own tokens", "use a dedicated transit key")
 	}
+
 	p.KID, p.Header = jwtHeader(m.Map("header"))
 	p.Claims = jwtClaims(m, l.cfg.Issuer)
 	l.cfg.changedNumbers = append(l.cfg.changedNumbers, m.Map("header").ChangedNumbers()...)

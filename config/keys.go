@@ -21,6 +21,7 @@ func (l *loader) readRings(root *strictyaml.Map, keys Keys) []lifecycle.RingConf
 	if len(l.rings) == 0 && noNewViolations() { // a malformed list has already been reported
 		root.Reject("rings", "at least one key ring is required", "set `rings: [{name: signet-es256, algorithm: ES256}]`")
 	}
+
 	rings := make([]lifecycle.RingConfig, 0, len(l.rings))
 	lines := map[string]int{} // line on which each ring name first appears
 	for _, m := range l.rings {
@@ -56,6 +57,7 @@ func ring(m *strictyaml.Map) lifecycle.RingConfig {
 func algorithm(m *strictyaml.Map) (a signer.Algorithm, rsaBits int) {
 	const minBits, maxBits = 2048, 4096 // RFC 7518 sections 3.3 and 3.5 require at least 2048
 	bits := m.Int("rsa_bits", strictyaml.IntRange{Default: minBits, Min: minBits, Max: maxBits})
+
 	name := m.String("algorithm", string(signer.ES256))
 	if m.Has("algorithm") && !m.IsString("algorithm") {
 		return signer.ES256, 0 // m.String has rejected it, and rsa_bits may suit the intended algorithm
@@ -69,6 +71,7 @@ func algorithm(m *strictyaml.Map) (a signer.Algorithm, rsaBits int) {
 		m.Reject("algorithm", strictyaml.Quote(name)+" is not a supported signing algorithm", "use one of "+signer.AlgorithmList())
 		return a, 0
 	}
+
 	if !a.RSA() {
 		if m.Has("rsa_bits") {
 			m.Reject("rsa_bits", "does not apply to "+string(a), "choose an RS or PS algorithm, or remove it to use "+string(a))
@@ -101,8 +104,10 @@ func (l *loader) keys(m *strictyaml.Map, issuer string) Keys {
 		PublishPostQuantum: m.Bool("publish_post_quantum"),
 		CacheFile:          l.path(m, "cache_file", ""),
 	}
+
 	checkWholeSeconds(m, "jwks_max_age", k.JWKSMaxAge)
 	checkWholeSeconds(m, "stale_if_error", k.StaleIfError)
+
 	k.RevokedKIDs = l.revokedKIDs(m)
 	k.Mirrors = l.mirrors(m, issuer)
 	k.Former = l.former(m)

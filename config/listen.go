@@ -30,10 +30,12 @@ func (l *loader) listen(m *strictyaml.Map) Listen {
 		IdleTimeout: m.Duration("idle_timeout", strictyaml.DurationRange{Default: DefaultIdleTimeout, Min: time.Second, Max: time.Hour}),
 		AEADOnly:    m.Bool("aead_only"),
 	}
+
 	tls := m.Map("tls")
 	tls.RejectNull("cert", "key")
 	listen.TLS.Cert, listen.TLS.Key = l.certificate(tls)
 	listen.MTLS = l.mtls(m.Map("mtls"), listen.TLS)
+
 	for _, text := range m.Strings("trusted_proxies") {
 		network, err := parseNetwork(text.Value)
 		if err != nil {
@@ -79,6 +81,7 @@ func hostPortProblem(address string) string {
 	if end := strings.IndexAny(address, addressSeparators); end >= 0 {
 		return strictyaml.Quote(address[:end+1]+"...") + " is not a single host:port without options"
 	}
+
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return strictyaml.Quote(address) + " is not host:port"

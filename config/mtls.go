@@ -25,12 +25,14 @@ func (l *loader) mtls(m *strictyaml.Map, publicTLS ServerTLS) MTLS {
 	if !m.Present() {
 		return MTLS{}
 	}
+
 	const example = "https://mtls.tokens.example.com"
 	mtls := MTLS{Address: address(m, DefaultMTLSAddress), URL: strings.TrimSuffix(m.Required("url", example), "/")}
 	if m.Has("url") && !isHTTPSOrigin(mtls.URL) {
 		// Do not echo the URL, which may contain a password.
 		m.Reject("url", "must be an https URL without a path", "use the scheme, host and port at which clients reach this listener, such as "+example)
 	}
+
 	mtls.TLS.Cert, mtls.TLS.Key = l.certificate(m)
 	if mtls.TLS == (ServerTLS{}) {
 		mtls.TLS = publicTLS

@@ -28,6 +28,7 @@ func ChooseRing(name deployment.Name, algorithm, rsaBits string) (RingChoice, er
 	if err != nil {
 		return RingChoice{}, err
 	}
+
 	ring := RingChoice{Name: name.Ring(string(alg)), Algorithm: alg}
 	switch {
 	case !alg.RSA() && rsaBits != "":

@@ -48,6 +48,7 @@ func resolveVariables(doc *strictyaml.Document) variables {
 		for _, section := range keys[:len(keys)-1] {
 			m = m.Map(section)
 		}
+
 		placeholder := s.placeholder
 		if s.field == "vault.address" && m.Bool("insecure") {
 			placeholder = "http://unset.invalid" // an https address would conflict with vault.insecure

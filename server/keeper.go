@@ -22,11 +22,13 @@ func RunKeeper(ctx context.Context, cfg *config.Config, version string, logger *
 	if err := p.connectRedis(); err != nil {
 		return err
 	}
-	defer p.redis.Close()          //nolint:errcheck // shutting down
+	defer p.redis.Close() //nolint:errcheck // shutting down
+
 	k, err := p.newRingKeeper(nil) // alarms are only logged
 	if err != nil {
 		return err
 	}
+
 	probes := httpapi.New(httpapi.Config{
 		Issuer:            cfg.Issuer,
 		PendingDependency: k.pendingDependency,
@@ -38,16 +40,19 @@ func RunKeeper(ctx context.Context, cfg *config.Config, version string, logger *
 	if err := ops.listen(ctx, cfg.Ops.Address, "ops.address"); err != nil {
 		return err
 	}
+
 	taskCtx, stopTasks := context.WithCancel(ctx)
 	defer stopTasks()
 	p.tasks.Spawn(taskCtx, "ops listener", ops.serve)
 	p.spawnMonitors(taskCtx, func() config.Certificates { return cfg.Certificates() })
 	k.spawn(taskCtx, p.tasks)
 	logger.InfoContext(ctx, "listening", "ops", ops.listener.Addr().String())
+
 	select {
 	case <-ctx.Done():
 	case err = <-p.tasks.Failed():
 	}
+
 	stopTasks()
 	_ = ops.Close()
 	p.tasks.Wait(ctx, logger)
@@ -80,6 +85,7 @@ func (p *process) newRingKeeper(alarm func(vaultkeys.RingEvent)) (*ringKeeper, e
 	if err != nil {
 		return nil, fmt.Errorf("keeper: %w", err)
 	}
+
 	k := keeper.New(keeper.Config{
 		Vault:           vault,
 		Mount:           cfg.Vault.TransitMount,

@@ -44,6 +44,7 @@ func newJWTHandler(ctx context.Context, cfg *config.Config, vault *vaulttest.Fak
 	if err := rings.Load(ctx); err != nil {
 		return nil, err
 	}
+
 	h := &jwtHandler{
 		issuer:   cfg.Issuer,
 		audience: audience,
@@ -57,6 +58,7 @@ func newJWTHandler(ctx context.Context, cfg *config.Config, vault *vaulttest.Fak
 		}),
 		keys: map[string]signer.Key{},
 	}
+
 	for i, ring := range cfg.Rings {
 		key, err := rings.SigningKey(ring.Name)
 		if err != nil {
@@ -88,6 +90,7 @@ func (h *jwtHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "use POST, for example with `curl -d '{}'`", http.StatusMethodNotAllowed)
 		return
 	}
+
 	var req jwtRequest
 	body := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
 	body.DisallowUnknownFields()
@@ -95,6 +98,7 @@ func (h *jwtHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, `expected {"claims": {...}, "header": {...}, "ring": "...", "wrong_key": true}, where every field is optional: `+err.Error(), http.StatusBadRequest)
 		return
 	}
+
 	key, ok := h.keys[req.Ring]
 	if !ok {
 		http.Error(w, fmt.Sprintf("unknown ring %q: add it to %s", req.Ring, ringsVariable.name), http.StatusBadRequest)
@@ -105,6 +109,7 @@ func (h *jwtHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(map[string]string{"jwt": jwt}) // fails only if the caller disconnected
 }
@@ -119,10 +124,12 @@ func (h *jwtHandler) sign(ctx context.Context, key signer.Key, req jwtRequest) (
 	if err != nil {
 		return "", err
 	}
+
 	if req.WrongKey {
 		key = h.newKey(key.Algorithm)
 		defer h.vault.DeleteKey(key.Ring)
 	}
+
 	input := header + "." + claims
 	signature, err := h.queue.Sign(ctx, &signer.Request{Key: key, Input: []byte(input)})
 	if err != nil {
@@ -146,6 +153,7 @@ func (h *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, cl
 		"nbf":       now.Unix() - 5,
 		"exp":       now.Add(config.DefaultTTL).Unix(),
 	}
+
 	issuerURL := ""
 	_ = json.Unmarshal(iss, &issuerURL) // stays empty if iss is absent or not a string
 	var rules []clients.UserRule
@@ -157,6 +165,7 @@ func (h *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, cl
 	if len(rules) == 0 {
 		return header, claims
 	}
+
 	header["typ"] = "JWT"
 	delete(claims, "client_id") // not an ID token claim
 	claims["sub"] = "alice"

@@ -36,6 +36,7 @@ func readRings(getenv func(string) string) ([]ring, error) {
 		}
 		return []ring{{name: choice.Name, algorithm: choice.Algorithm, rsaBits: choice.RSABits}}, nil
 	}
+
 	if algorithm != "" {
 		return nil, fmt.Errorf("set either %s or %s, not both", algorithmVariable.name, ringsVariable.name)
 	}
@@ -43,6 +44,7 @@ func readRings(getenv func(string) string) ([]ring, error) {
 	if err != nil || rsaBits == "" {
 		return rings, err
 	}
+
 	if !slices.ContainsFunc(rings, func(r ring) bool { return r.algorithm.RSA() }) {
 		return nil, fmt.Errorf("%s is set, but %s contains no RS or PS algorithm", rsaBitsVariable.name, ringsVariable.name)
 	}

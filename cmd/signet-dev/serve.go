@@ -28,6 +28,7 @@ func (p program) serve(ctx context.Context, s settings) error {
 	if err != nil {
 		return fmt.Errorf("%w: change the port in %s, or the address in %s", err, issuerVariable.name, hostVariable.name)
 	}
+
 	dir, err := os.MkdirTemp("", "signet-dev-")
 	if err != nil {
 		return fmt.Errorf("creating a directory for signet's configuration: %w", err)
@@ -39,11 +40,13 @@ func (p program) serve(ctx context.Context, s settings) error {
 	if err != nil {
 		return err
 	}
+
 	redis := miniredis.NewMiniRedis()
 	if err := redis.StartAddr(anyPort); err != nil {
 		return fmt.Errorf("starting the in-memory Redis: %w", err)
 	}
 	defer redis.Close()
+
 	cfg, err := s.writeConfig(ctx, dir, vaultListener.Addr().String(), redis.Addr())
 	if err != nil {
 		return err
@@ -65,6 +68,7 @@ func (p program) serve(ctx context.Context, s settings) error {
 			wg.Go(func() { cancel(serveHTTP(ctx, l, handler)) })
 		}
 	})
+
 	wg.Wait()
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {
 		return err
@@ -83,11 +87,13 @@ func (p program) publicHandler(ctx context.Context, cfg *config.Config, vault *v
 	if err != nil {
 		return nil, err
 	}
+
 	signet := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: cfg.Listen.Address})
 	waitUntilOK(ctx, "http://"+cfg.Ops.Address+"/readyz/sign")
 	if ctx.Err() == nil {
 		_, _ = fmt.Fprintln(p.stdout, "signet-dev is ready: issuer "+cfg.Issuer)
 	}
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/dev/jwt" {
 			devJWTHandler.ServeHTTP(w, r)

@@ -31,6 +31,7 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 	if err != nil {
 		return nil, err
 	}
+
 	var b strings.Builder
 	fmt.Fprintf(&b, "issuer: %q\n", s.issuer)
 	fmt.Fprintf(&b, "listen: {address: %q, drain: 0s}\n", public)
@@ -48,6 +49,7 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 	if s.rings[0].algorithm.PostQuantum() { // as `signet init` does
 		b.WriteString("keys: {publish_post_quantum: true}\n")
 	}
+
 	path := filepath.Join(dir, "signet.yaml")
 	if err := os.WriteFile(path, []byte(b.String()), 0o600); err != nil {
 		return nil, err
@@ -55,6 +57,7 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 	if err := os.WriteFile(filepath.Join(dir, config.DefaultClientsFile), []byte(clients), 0o600); err != nil {
 		return nil, err
 	}
+
 	cfg, err := config.Load(path)
 	if err != nil {
 		return nil, fmt.Errorf("the environment variables produce an invalid configuration: %w", err)

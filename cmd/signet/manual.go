@@ -46,6 +46,7 @@ func writeManual(share string) error {
 		"fish/vendor_completions.d/signet.fish": func(path string) error { return root.GenFishCompletionFile(path, true) },
 		"zsh/site-functions/_signet":            root.GenZshCompletionFile,
 	}
+
 	for path, write := range writers {
 		path = filepath.Join(share, path)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil { //nolint:gosec // G301: man pages are world-readable
@@ -69,6 +70,7 @@ func printHelp(cmd *cobra.Command) error {
 	if _, err := fmt.Printf("### %s\n\n```text\n%s```\n\n", cmd.CommandPath(), &help); err != nil {
 		return err
 	}
+
 	for _, child := range cmd.Commands() {
 		if !child.IsAvailableCommand() {
 			continue

@@ -53,11 +53,13 @@ func (t *Timeline) Plot() *Plot {
 		linesTop   = top - 4
 		charWidth  = 8 // estimated, in pixels
 	)
+
 	p := &Plot{ID: t.ID, Title: t.Title, Desc: t.Desc}
 	scale := t.scale()
 	nowX := scale.position(t.Now)
 	now := percent(nowX)
 	toPixels := func(x float64) float64 { return x / 100 * float64(t.Width) }
+
 	var nowLines []Line // segments of the "now" line, which is drawn over the grid
 	nowTop := top       // where the next segment starts
 	for i, r := range t.Rows {
@@ -68,6 +70,7 @@ func (t *Timeline) Plot() *Plot {
 			nowLines = append(nowLines, Line{X1: now, X2: now, Y1: nowTop, Y2: rowTop, Class: "now"})
 			nowTop = barTop
 		}
+
 		for _, b := range r.Bars {
 			from, to := scale.position(b.From), scale.position(b.To)
 			width := to - from
@@ -82,6 +85,7 @@ func (t *Timeline) Plot() *Plot {
 				Class: "mark " + b.Class,
 				Tip:   b.Tip,
 			})
+
 			// If the "now" line divides the bar, the label goes into the larger part.
 			switch middle := (from + to) / 2; {
 			case from < nowX && nowX <= middle:
@@ -94,10 +98,12 @@ func (t *Timeline) Plot() *Plot {
 			}
 		}
 	}
+
 	bottom := top + len(t.Rows)*rowHeight
 	p.Height = bottom + 16 // includes the "now" label
 	nowLines = append(nowLines, Line{X1: now, X2: now, Y1: nowTop, Y2: bottom, Class: "now"})
 	p.Texts = append(p.Texts, Text{X: now, Y: bottom + 12, Anchor: "middle", Class: "now", Text: "now"})
+
 	for _, e := range t.Events {
 		x := percent(scale.position(e.At))
 		p.Lines = append(p.Lines, Line{X1: x, X2: x, Y1: linesTop, Y2: bottom, Class: "grid"})

@@ -34,12 +34,14 @@ func Find(text string) (tokens []string) {
 		if start < 0 {
 			return tokens
 		}
+
 		text = text[start:]
 		token, length := scanToken(text)
 		if token == "" {
 			text = text[len(jsonPrefix):]
 			continue
 		}
+
 		text = text[length:]
 		if !slices.Contains(tokens, token) {
 			tokens = append(tokens, token)
@@ -54,9 +56,11 @@ func scanToken(text string) (token string, length int) {
 	if !hasHeader || !hasPayload || len(header) > maxHeaderLen {
 		return "", 0
 	}
+
 	length = len(header) + len(payload) + 2
 	header = lineBreak.ReplaceAllString(header, "")
 	payload = lineBreak.ReplaceAllString(payload, "")
+
 	var members struct {
 		Algorithm string `json:"alg"`
 	}
@@ -65,6 +69,7 @@ func scanToken(text string) (token string, length int) {
 	if !headerOK || !payloadOK || json.Unmarshal(decoded, &members) != nil || !json.Valid(claims) {
 		return "", 0
 	}
+
 	signature, signatureLen := scanSignature(rest, members.Algorithm)
 	return header + "." + payload + "." + signature, length + signatureLen
 }

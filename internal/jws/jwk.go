@@ -58,6 +58,7 @@ func (p keyParser) parseJWK(text []byte) (jose.JSONWebKey, error) {
 	if HasPrivateKey(text) {
 		return jose.JSONWebKey{}, errPrivate
 	}
+
 	var members jwk
 	if json.Unmarshal(text, &members) != nil {
 		return jose.JSONWebKey{}, errMalformedJWK
@@ -65,15 +66,18 @@ func (p keyParser) parseJWK(text []byte) (jose.JSONWebKey, error) {
 	if len(members.Operations) > 0 && !slices.Contains(members.Operations, "verify") {
 		return jose.JSONWebKey{}, errKeyOps
 	}
+
 	if members.Use == "jwt-svid" { // SPIFFE's name for "sig"
 		members.Use = "sig"
 	}
 	if members.Algorithm == members.Type { // Gluu sets alg to the key type to allow any algorithm
 		members.Algorithm = ""
 	}
+
 	certificateSHA1 := decodeThumbprint(members.CertificateSHA1, 20)
 	certificateSHA256 := decodeThumbprint(members.CertificateSHA256, sha256.Size)
 	members.CertificateSHA1, members.CertificateSHA256 = "", "" // go-jose rejects the key if these are malformed
+
 	members.normalize()
 	normalized, _ := json.Marshal(members) // cannot fail: all members came from JSON
 	var key jose.JSONWebKey
@@ -83,6 +87,7 @@ func (p keyParser) parseJWK(text []byte) (jose.JSONWebKey, error) {
 	if err := p.checkUsable(&key); err != nil {
 		return jose.JSONWebKey{}, err
 	}
+
 	if _, isEd25519 := key.Key.(ed25519.PublicKey); isEd25519 {
 		// The key's alg may be EdDSA while its tokens' alg is Ed25519, or vice versa.
 		key.Algorithm = ""

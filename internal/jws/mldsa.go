@@ -20,11 +20,13 @@ func init() {
 			key, _ := public.(*mldsa.PublicKey)
 			return key != nil && *key != (mldsa.PublicKey{}) && key.Parameters() == params
 		}
+
 		// RFC 9964 requires pure ML-DSA with an empty context, which nil options select.
 		s.verify = func(public crypto.PublicKey, input, signature []byte) bool {
 			key, _ := public.(*mldsa.PublicKey)
 			return mldsa.Verify(key, input, signature, nil) == nil
 		}
+
 		// Any bytes of the right length are a valid public key, so parsing fails only if
 		// the binary was built with a FIPS 140-3 module that predates ML-DSA.
 		s.unavailable = sync.OnceValue(func() error {

@@ -65,6 +65,7 @@ func escapeControls(text []byte, format string) []byte {
 			i++
 			continue
 		}
+
 		r, size := utf8.DecodeRune(text[i:])
 		if unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) {
 			escaped = fmt.Appendf(append(escaped, text[copied:i]...), format, r)
@@ -72,6 +73,7 @@ func escapeControls(text []byte, format string) []byte {
 		}
 		i += size
 	}
+
 	if escaped == nil {
 		return text
 	}

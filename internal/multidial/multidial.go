@@ -28,11 +28,13 @@ type Dialer struct {
 func (d Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
+
 	dialer := net.Dialer{KeepAliveConfig: d.KeepAlive}
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || host == "" || net.ParseIP(host) != nil { // there is no name to look up
 		return dialer.DialContext(ctx, network, address)
 	}
+
 	ips, err := net.DefaultResolver.LookupIPAddr(ctx, host)
 	if err == nil && len(ips) == 0 {
 		err = &net.AddrError{Err: "no suitable address found", Addr: host}
@@ -40,6 +42,7 @@ func (d Dialer) DialContext(ctx context.Context, network, address string) (net.C
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
+
 	return race(ctx, interleave(ips), d.Delay, func(ctx context.Context, ip net.IPAddr) (net.Conn, error) {
 		return dialer.DialContext(ctx, network, net.JoinHostPort(ip.String(), port))
 	})
@@ -90,8 +93,10 @@ func interleave(ips []net.IPAddr) []net.IPAddr {
 func race(ctx context.Context, ips []net.IPAddr, delay time.Duration, dial func(context.Context, net.IPAddr) (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	connected, failed, returned := make(chan net.Conn), make(chan struct{}, len(ips)), make(chan struct{})
 	defer close(returned)
+
 	errs := make([]error, len(ips))
 	attempt := func(i int) {
 		conn, err := dial(ctx, ips[i])
@@ -106,6 +111,7 @@ func race(ctx context.Context, ips []net.IPAddr, delay time.Duration, dial func(
 			_ = conn.Close()
 		}
 	}
+
 	for started, failures := 0, 0; failures < len(ips); {
 		var next <-chan time.Time
 		if started < len(ips) {

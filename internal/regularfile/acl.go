@@ -65,6 +65,7 @@ func sameAccess(a, b string, mode fs.FileMode) bool {
 func effectiveEntries(path string, mode fs.FileMode) []aclEntry {
 	const headerSize, entrySize = 4, 8
 	const tagOwner, tagMask, tagOther = 0x01, 0x10, 0x20
+
 	acl, err := readACL(path)
 	if err != nil || len(acl) < headerSize {
 		return nil
@@ -73,6 +74,7 @@ func effectiveEntries(path string, mode fs.FileMode) []aclEntry {
 	if _, err := binary.Decode(acl[headerSize:], binary.LittleEndian, entries); err != nil {
 		return nil
 	}
+
 	mask := uint16((mode >> 3) & 0o7) // the group's bits
 	for i := range entries {
 		entries[i].Permissions &= mask

@@ -48,6 +48,7 @@ func (r *aliasResolver) follow(n *ast.Node) (size int) {
 		delete(r.anchors, name) // prevents recursive aliases
 		*n = node.Value
 		size = r.follow(n)
+
 		switch (*n).(type) {
 		case *ast.SequenceNode, *ast.StringNode, *ast.LiteralNode:
 			r.anchors[name] = anchorTarget{node: *n, size: size}
@@ -62,6 +63,7 @@ func (r *aliasResolver) follow(n *ast.Node) (size int) {
 		if !found || r.expandedBytes > MaxSize {
 			return valueOverhead
 		}
+
 		r.expandedBytes += target.size
 		*n, r.replaced[n] = target.node, node
 		return target.size

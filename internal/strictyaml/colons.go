@@ -35,6 +35,7 @@ func joinColons(tokens token.Tokens) token.Tokens {
 			joined.Add(t)
 			continue
 		}
+
 		joined.Add(t)
 		start = len(joined)
 	}

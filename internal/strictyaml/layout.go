@@ -55,6 +55,7 @@ func ParseLayout(text string) *Layout {
 	for t != nil && t.Prev != nil {
 		t = t.Prev
 	}
+
 	end := len(text) - len(strings.TrimPrefix(text, "\ufeff"))
 	for ; t != nil; t = t.Next {
 		if t.Type == token.CommentType {
@@ -66,6 +67,7 @@ func ParseLayout(text string) *Layout {
 		}
 		l.spans[t], end = span, span.End
 	}
+
 	for at := l.skipSpace(end); strings.HasPrefix(text[at:], "#"); {
 		at = l.skipSpace(l.addComment(at))
 	}
@@ -102,6 +104,7 @@ func (l *Layout) match(t *token.Token, at int) (end int, ok bool) {
 	if t.Type == token.LiteralType || t.Type == token.FoldedType { // Origin may include a comment
 		return at + len(t.Value), strings.HasPrefix(l.Text[at:], t.Value)
 	}
+
 	end = at
 	for _, b := range []byte(t.Origin) {
 		if strings.IndexByte(space, b) >= 0 {
@@ -194,6 +197,7 @@ func (l *Layout) List(m *Map, key string) (List, bool) {
 	if !ok {
 		return List{}, false
 	}
+
 	list := List{Setting: setting, InBrackets: seq.IsFlowStyle}
 	for i, e := range m.list(key) {
 		mark := seq.Start
@@ -204,6 +208,7 @@ func (l *Layout) List(m *Map, key string) (List, bool) {
 		if !ok {
 			return List{}, false
 		}
+
 		item := ListItem{Span: span, Dash: -1, Comma: -1}
 		if !list.InBrackets {
 			item.Dash = l.spans[mark].Start

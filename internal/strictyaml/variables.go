@@ -20,6 +20,7 @@ func (m *Map) ResolveEnv(key string, resolve Resolver) (literals []StringItem) {
 	if !ok {
 		return nil
 	}
+
 	replace := func(at Position, n ast.Node) ast.Node {
 		if text, ok := n.(*ast.StringNode); ok {
 			literals = append(literals, StringItem{Value: text.Value, At: at})
@@ -31,11 +32,13 @@ func (m *Map) ResolveEnv(key string, resolve Resolver) (literals []StringItem) {
 		resolved.Value = resolve(at, m.doc.newMap(at, n).Required("env", "NAME"))
 		return resolved
 	}
+
 	list, ok := value.(*ast.SequenceNode)
 	if !ok {
 		m.entries[key].Value = replace(m.At(key), value)
 		return literals
 	}
+
 	// Copy the list, because a YAML alias may share it with a key that does not allow
 	// variables.
 	clone := *list

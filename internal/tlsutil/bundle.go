@@ -40,6 +40,7 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 	if len(data) > MaxFileSize {
 		return nil, errTooLarge(name)
 	}
+
 	const maxWarnings = 10
 	b := &Bundle{}
 	var skipped, trusted []string
@@ -53,6 +54,7 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 			}
 			continue
 		}
+
 		if damaged && b.Damage == nil {
 			b.Damage = fmt.Errorf("%s: line %d: %s", name, block.line, problem)
 		}
@@ -63,6 +65,7 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 	if count > maxWarnings {
 		skipped = append(skipped, fmt.Sprintf("%d more blocks cannot be used", count-maxWarnings))
 	}
+
 	if len(b.Certificates) == 0 {
 		if allCommentedOut(data, blocks) {
 			return nil, fmt.Errorf("no certificate in %s: %w", name, errCommentedOut)
@@ -75,6 +78,7 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 		}
 		return nil, fmt.Errorf("no certificate in %s can be used: %s", name, strings.Join(skipped, "; "))
 	}
+
 	if containsDER(data) {
 		skipped = append(skipped, "part of the file is "+formatDER.advice())
 	}
@@ -108,12 +112,14 @@ func (b *Bundle) add(block block) (problem string, damaged bool) {
 	case block.decoded == nil:
 		return truncated, true
 	}
+
 	der := block.decoded.Bytes
 	certificate, err := x509.ParseCertificate(der)
 	if err == nil {
 		b.Certificates = append(b.Certificates, certificate)
 		return "", false
 	}
+
 	if f, _ := detectFormat(der); f == formatPKCS7 { // Microsoft's CA labels its chains as certificates
 		return "the block is " + formatPKCS7PEM.advice(), true
 	}
@@ -124,6 +130,7 @@ func (b *Bundle) add(block block) (problem string, damaged bool) {
 	if !bytes.Equal(outline.TBS.Issuer.FullBytes, outline.TBS.Subject.FullBytes) {
 		b.unparsed = append(b.unparsed, der)
 	}
+
 	var subject pkix.RDNSequence
 	_, _ = asn1.Unmarshal(outline.TBS.Subject.FullBytes, &subject) // if this fails, the line still identifies the certificate
 	return fmt.Sprintf("the certificate of %.200q cannot be used: %.200v", subject.String(), err), false

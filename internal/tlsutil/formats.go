@@ -38,12 +38,14 @@ func detectFormat(data []byte) (format, bool) {
 		sequence      = 0x30
 		signedDataOID = "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02"
 	)
+
 	if bytes.Contains(data, []byte(`"x509-svid"`)) {
 		return formatSPIFFE, true
 	}
 	if len(data) < 2 || data[0] != sequence {
 		return format{}, false
 	}
+
 	headerLength := 2
 	if data[1] > 0x80 { // the long form, in which further bytes hold the length
 		headerLength += int(data[1] - 0x80)

@@ -62,12 +62,14 @@ func Dialer(dialer multidial.Dialer, config *tls.Config, caFile string) (func(ct
 			return dialer.DialTLS(ctx, network, address, config)
 		}, nil
 	}
+
 	pool, err := LoadCAs(caFile)
 	if err != nil {
 		return nil, err
 	}
 	var lastGood atomic.Pointer[x509.CertPool]
 	lastGood.Store(pool)
+
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		if pool, err := LoadCAs(caFile); err == nil {
 			lastGood.Store(pool)
@@ -140,6 +142,7 @@ func Get(ctx context.Context, url, caFile, bearerToken string) ([]byte, error) {
 		return nil, err
 	}
 	client.Timeout = 10 * time.Second
+
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
@@ -148,6 +151,7 @@ func Get(ctx context.Context, url, caFile, bearerToken string) ([]byte, error) {
 	if bearerToken != "" {
 		request.Header.Set("Authorization", "Bearer "+bearerToken)
 	}
+
 	response, err := client.Do(request)
 	if err != nil {
 		return nil, err
@@ -156,6 +160,7 @@ func Get(ctx context.Context, url, caFile, bearerToken string) ([]byte, error) {
 	if response.StatusCode != http.StatusOK {
 		return nil, &ResponseError{"returned " + response.Status, response.StatusCode}
 	}
+
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxDocumentSize+1))
 	if err != nil {
 		return nil, err

@@ -22,6 +22,7 @@ func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, err
 	}
+
 	bundle, err := ParseBundle(certFile, certData)
 	if err != nil {
 		return tls.Certificate{}, err
@@ -46,6 +47,7 @@ func firstKey(name string, data []byte) ([]byte, error) {
 		}
 		return pem.EncodeToMemory(&pem.Block{Type: b.label, Bytes: b.decoded.Bytes}), nil
 	}
+
 	hint := ""
 	switch f, _ := detectFormat(data); f {
 	case formatPKCS12:
@@ -72,6 +74,7 @@ func sortedPair(bundle *Bundle, keyPEM []byte) (tls.Certificate, error) {
 			best = pair
 		}
 	}
+
 	if best.Leaf == nil {
 		if len(bundle.Warnings) > 0 { // the matching certificate may be one that was skipped
 			firstErr = fmt.Errorf("%w (%s)", firstErr, bundle.Warnings[0])

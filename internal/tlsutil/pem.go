@@ -41,6 +41,7 @@ func findBlocks(data []byte) (blocks []block) {
 		closer         string // what ends the block comment that is open, if any
 		bodyStart      = -1   // the offset in text of the last block's body, while that block is open
 	)
+
 	for line := range strings.Lines(text) {
 		number++
 		lineStart := offset
@@ -51,6 +52,7 @@ func findBlocks(data []byte) (blocks []block) {
 		if !strings.Contains(line, "-----") {
 			continue
 		}
+
 		markers := markerPattern.FindAllStringSubmatchIndex(line, -1)
 		for i, m := range markers {
 			begin, label := line[m[2]:m[3]] == "BEGIN", line[m[4]:m[5]]
@@ -64,6 +66,7 @@ func findBlocks(data []byte) (blocks []block) {
 			if i > 0 && bodyStart < 0 { // the text since the previous END marker
 				prefix = strings.Trim(bodyNormalizer.Replace(line[markers[i-1][1]:m[0]]), indentation+"\n")
 			}
+
 			if begin {
 				prefixed := strings.Trim(prefix, ` [,"'`) != "" // more than the punctuation of a list
 				blocks = append(blocks, block{label: label, line: number, prefixed: prefixed || inComment})

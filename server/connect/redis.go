@@ -72,6 +72,7 @@ func redisConfig(r config.Redis) (c redisconn.Config, err error) {
 	if r.Unresolved != nil {
 		return c, r.Unresolved
 	}
+
 	c = redisconn.Config{
 		Addresses:        r.Addresses,
 		MasterName:       r.MasterName,
@@ -81,6 +82,7 @@ func redisConfig(r config.Redis) (c redisconn.Config, err error) {
 		Timeout:          r.Timeout,
 		TLS:              (*redisconn.TLS)(r.TLS),
 	}
+
 	if !r.Password.IsZero() {
 		c.Password, err = r.Password.Read()
 		if err != nil {

@@ -33,6 +33,7 @@ type rejection struct{ operation, code string }
 // failing, because the page is needed most when something is broken.
 func (p *Page) readMetrics(now time.Time) sample {
 	s := sample{at: now, rejected: map[rejection]uint64{}, limited: map[string]uint64{}, gauges: map[string]float64{}}
+
 	families, _ := p.cfg.Gatherer.Gather()
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
@@ -132,6 +133,7 @@ func (h *history) lastHour(now *sample) hourSummary {
 	h.mu.Lock()
 	samples := append(slices.Clone(h.samples), *now)
 	h.mu.Unlock()
+
 	out := hourSummary{
 		columns:         htmlpage.Columns{Length: time.Minute, ShortLayout: "15:04 MST", LongLayout: "15:04"},
 		tokens:          htmlpage.Series{Name: "Tokens per minute", Class: "c0", Sums: make([]uint64, historyMinutes)},
@@ -140,6 +142,7 @@ func (h *history) lastHour(now *sample) hourSummary {
 		reasons:         map[rejection]uint64{},
 		recent:          recentSummary{limited: map[string]uint64{}},
 	}
+
 	start := now.at.UTC().Add(-(historyMinutes - 1) * time.Minute).Truncate(time.Minute)
 	for i := range historyMinutes {
 		out.columns.Starts = append(out.columns.Starts, start.Add(time.Duration(i)*time.Minute))
@@ -166,6 +169,7 @@ func (h *hourSummary) add(before, after *sample) {
 	if !valid { // counters never decrease, so one of the samples is invalid
 		return
 	}
+
 	minute := h.columns.Index(before.at)
 	recent := minute >= historyMinutes-5
 	h.tokens.Sums[minute] += after.tokens - before.tokens
@@ -179,6 +183,7 @@ func (h *hourSummary) add(before, after *sample) {
 			}
 		}
 	}
+
 	if !recent {
 		return
 	}

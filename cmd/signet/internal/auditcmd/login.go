@@ -45,12 +45,14 @@ func startAuditorLogin(cmd *cobra.Command, cfg *config.Config) (login *auditorLo
 		}
 		return nil, func() {}
 	}
+
 	auth := cfg.Auditor.Auth
 	login = &auditorLogin{
 		address:  cfg.Vault.Address,
 		supplied: auth.UsesSuppliedToken(),
 		noteWait: sync.OnceFunc(func() { cmd.PrintErrf("waiting for Vault at %s\n", cfg.Vault.Address) }),
 	}
+
 	logger := slog.New(slog.DiscardHandler)
 	conn, err := connect.Vault(cfg.Vault, cli.Version(cmd), vaultapi.Config{
 		Credentials:    connect.Credentials(auth),
@@ -63,6 +65,7 @@ func startAuditorLogin(cmd *cobra.Command, cfg *config.Config) (login *auditorLo
 		return login, func() {}
 	}
 	login.conn = conn
+
 	ctx, cancel := context.WithCancel(cmd.Context())
 	work := background.New()
 	work.Spawn(ctx, "login", conn.Run)
@@ -86,6 +89,7 @@ func (l *auditorLogin) retry(ctx context.Context, send func() (vaultapi.Meta, er
 	if failure := l.failure.Load(); failure != nil {
 		return meta, *failure
 	}
+
 	mayBeElection := func() bool { return !errors.Is(err, vaultapi.ErrUnreadable) }
 	err = audithash.Retry(ctx, mayBeElection, func() error {
 		if err != nil && mayBeElection() {
@@ -94,6 +98,7 @@ func (l *auditorLogin) retry(ctx context.Context, send func() (vaultapi.Meta, er
 		meta, err = send()
 		return err
 	})
+
 	unusable := errors.Is(err, vaultapi.ErrUnavailable) || errors.Is(err, vaultapi.ErrTokenInvalid)
 	if unusable && ctx.Err() == nil {
 		l.fail(err)

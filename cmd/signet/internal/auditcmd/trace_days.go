@@ -19,6 +19,7 @@ func (o *traceOptions) trace(cmd *cobra.Command, c trace.Config, subject *trace.
 	if o.defaults.VaultLog == "" && o.defaults.Records == "" {
 		return trace.Run(cmd.Context(), c, subject)
 	}
+
 	var reason string
 	switch {
 	case subject.Iat.IsZero():
@@ -36,6 +37,7 @@ func (o *traceOptions) trace(cmd *cobra.Command, c trace.Config, subject *trace.
 		}
 		reason = "the days around the token's iat do not explain it"
 	}
+
 	cmd.PrintErrf("note: searching the whole archive, because %s; to search less, pass --vault-log and --records\n", reason)
 	return o.traceAround(cmd, c, subject, logscan.Span{})
 }
@@ -68,6 +70,7 @@ func (o *traceOptions) traceOwnDay(cmd *cobra.Command, c trace.Config, subject *
 	if subject.SID != "" || o.defaults.VaultLog == "" || o.defaults.Records == "" {
 		return nil
 	}
+
 	issued, now := logscan.Span{From: subject.Iat, To: subject.Iat}, time.Now()
 	// A token that outlives its day can be revoked on a later one.
 	lifetime := min(max(subject.Exp.Sub(subject.Iat), time.Second), lateLines)
@@ -77,6 +80,7 @@ func (o *traceOptions) traceOwnDay(cmd *cobra.Command, c trace.Config, subject *
 	if cmp.Or(logErr, recordsErr, unreadable) != nil || len(log.Files) == 0 || len(records.Files) == 0 {
 		return nil
 	}
+
 	cmd.PrintErrf("auditor.vault_log: reading %s\nauditor.records: reading %s\n", log.Days(), records.Days())
 	c.Log.Paths, c.Records.Paths = log.Files, records.Files
 	report, err := trace.Run(cmd.Context(), c, subject)

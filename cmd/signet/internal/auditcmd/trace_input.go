@@ -32,6 +32,7 @@ func (o *traceOptions) readSubjects(cmd *cobra.Command) ([]*trace.Subject, error
 	if err != nil {
 		return nil, err
 	}
+
 	subjects, err := trace.Find(text)
 	switch {
 	case err != nil:
@@ -43,6 +44,7 @@ func (o *traceOptions) readSubjects(cmd *cobra.Command) ([]*trace.Subject, error
 	case literal && !subjects[0].IsToken && strings.ContainsAny(subjects[0].JTI, "./"):
 		return nil, errors.New("the argument looks like a file name, but there is no such file; if it is a jti, pass - and write it to stdin")
 	}
+
 	if subjects[0].IsToken && literal {
 		cmd.PrintErrln("note: other users on this host can see command-line arguments; pass - and write the token to stdin instead")
 	}
@@ -66,6 +68,7 @@ func (o *traceOptions) readInput(in io.Reader) (text string, literal bool, err e
 		defer f.Close() //nolint:errcheck // read-only
 		in = f
 	}
+
 	raw, err := io.ReadAll(io.LimitReader(in, maxInputSize+1))
 	text = strings.ReplaceAll(string(raw), "\x00", "") // PowerShell writes UTF-16
 	if signetJTI.MatchString(o.subject) && len(jws.Find(text)) == 0 {

@@ -24,10 +24,12 @@ func (o *traceOptions) keySource(login *cli.OperatorLogin, auditor *auditorLogin
 	if o.jwks == "" {
 		return vaultKeySource(login, auditor), nil
 	}
+
 	text, readErr := readFlagFile("jwks", o.jwks, maxJWKSSize)
 	if errors.Is(readErr, errTooLarge) {
 		return nil, readErr
 	}
+
 	return func(context.Context) ([]jose.JSONWebKey, string, error) {
 		if readErr != nil { // not fatal: the token is still traced, but its signature is not checked
 			return nil, "", fmt.Errorf("reading the keys: %w", readErr)
@@ -93,6 +95,7 @@ func parseKeyFile(text []byte) ([]jose.JSONWebKey, error) {
 	if fileErr == nil {
 		return keys, nil
 	}
+
 	for line := range bytes.Lines(text) {
 		var jwk struct {
 			Type string `json:"kty"`
@@ -106,6 +109,7 @@ func parseKeyFile(text []byte) ([]jose.JSONWebKey, error) {
 		}
 		keys = append(keys, parsed...)
 	}
+
 	if len(keys) == 0 {
 		return nil, fileErr
 	}

@@ -29,6 +29,7 @@ func FormatDuration(d time.Duration) string {
 		fmt.Sprintf("%dm", d%time.Hour/time.Minute),
 		fmt.Sprintf("%ds", d%time.Minute/time.Second),
 	}
+
 	isZero := func(part string) bool { return part[0] == '0' }
 	for i, part := range parts {
 		if isZero(part) {

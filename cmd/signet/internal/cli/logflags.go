@@ -24,6 +24,7 @@ func ExpandGlobs(cmd *cobra.Command, flag string, values []string) ([]string, er
 			files = append(files, value)
 			continue
 		}
+
 		// This cannot be an error, because /var/log/* also matches other programs' directories.
 		if err := archive.Pattern(value).CheckUndated(); err != nil {
 			cmd.PrintErrf("warning: --%s: %v\n", flag, err)
@@ -51,9 +52,11 @@ func ParseTime(name, text string) (time.Time, error) {
 	case "yesterday":
 		return midnight.AddDate(0, 0, -1), nil
 	}
+
 	if age := parseAge(text); age > 0 {
 		return time.Now().UTC().Add(-age).Truncate(time.Second), nil
 	}
+
 	t, err := time.Parse(time.RFC3339, text)
 	if err != nil {
 		t, err = time.Parse(time.DateOnly, text)

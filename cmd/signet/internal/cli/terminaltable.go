@@ -33,6 +33,7 @@ func (t *terminalTable) Flush() error {
 			block = append(block, line)
 			continue
 		}
+
 		// A line without cells ends the block, as it does for package tabwriter.
 		t.writeBlock(&b, block)
 		block, t.header, t.stacked = nil, nil, false
@@ -40,6 +41,7 @@ func (t *terminalTable) Flush() error {
 		indent := line[:len(line)-len(text)]
 		t.wrap(&b, indent, text, len(indent))
 	}
+
 	t.writeBlock(&b, block)
 	t.pending.Reset()
 	_, err := io.WriteString(t.out, b.String())
@@ -52,16 +54,19 @@ func (t *terminalTable) writeBlock(b *strings.Builder, rows []string) {
 	if len(rows) == 0 {
 		return
 	}
+
 	body := rows
 	if t.header == nil && len(rows) > 1 && headerPattern.MatchString(rows[0]) {
 		t.header, body = strings.Split(rows[0], "\t"), rows[1:]
 	}
+
 	if !t.stacked {
 		if text, ok := t.columns(rows); ok {
 			b.WriteString(text)
 			return
 		}
 	}
+
 	for _, row := range body {
 		if t.stacked && t.header != nil {
 			b.WriteByte('\n')

@@ -53,6 +53,7 @@ repair can be merged. With --exit-code, any change gives exit code 3.`,
 		PersistentPreRunE: cli.RejectEmpty("old-clients", "new-clients"),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0], args[1]) },
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&o.oldClients, "old-clients", "", "clients file or directory to use instead of clients.file in OLD")
 	flags.StringVar(&o.newClients, "new-clients", "", "clients file or directory to use instead of clients.file in NEW")
@@ -83,12 +84,14 @@ func (o *diffOptions) run(cmd *cobra.Command, oldPath, newPath string) error {
 	if err != nil {
 		return fmt.Errorf("NEW: %w", err)
 	}
+
 	out := diffOutput{Diff: clientaccess.Compare(before.View, after.View), OldErrors: before.Errors, Errors: after.Errors, Warnings: after.Warnings}
 	if cli.IsSameFile(before.clientsPath, after.clientsPath) {
 		out.SameClients = after.clientsPath
 	} else {
 		out.SameFiles = commonFiles(before.Files, after.Files)
 	}
+
 	if err := o.format.Show(cmd, out, out.fillTable); err != nil {
 		return err
 	}
@@ -96,6 +99,7 @@ func (o *diffOptions) run(cmd *cobra.Command, oldPath, newPath string) error {
 	if err := after.reportProblems(cmd); err != nil {
 		return err
 	}
+
 	switch {
 	case o.exitCode && !out.Empty():
 		return cli.ErrFound
@@ -135,6 +139,7 @@ func commonFiles(a, b []string) (common []string) {
 		}
 		return path
 	}
+
 	seen := map[string]bool{}
 	for _, path := range a {
 		seen[resolve(path)] = true

@@ -39,6 +39,7 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 	if errors.Is(err, strictyaml.ErrAmbiguousTime) {
 		return time.Time{}, err
 	}
+
 	if number, ok := strings.CutSuffix(text, "d"); ok {
 		var days uint64
 		days, err = strconv.ParseUint(number, 10, 16)
@@ -53,6 +54,7 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, errors.New("use a number of days such as 90d, a duration such as 12h, a date such as 2027-03-31 (its start, in UTC) or an RFC 3339 time")
 	}
+
 	if t = t.UTC().Truncate(time.Second); !t.After(now) {
 		return time.Time{}, errors.New("the time must be in the future")
 	}

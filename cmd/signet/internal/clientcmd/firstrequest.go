@@ -19,6 +19,7 @@ func firstRequest(e *clientsfile.Entry, cfg *config.Config) string {
 	if cfg != nil && cfg.RequireVariables("issuer") == nil {
 		issuer = cfg.Issuer
 	}
+
 	allows := func(grant clients.Grant) bool { return slices.Contains(e.Grants, string(grant)) }
 	const intro = "\nOnce the replicas have the entry, request a token"
 	curl := func(hint, path string, args ...string) string {
@@ -32,6 +33,7 @@ func firstRequest(e *clientsfile.Entry, cfg *config.Config) string {
 		return curl(hint, "/oauth2/token", "--data-urlencode subject_token@user.jwt", "-d grant_type=urn:ietf:params:oauth:grant-type:token-exchange",
 			"-d subject_token_type=urn:ietf:params:oauth:token-type:"+tokenType)
 	}
+
 	hasSecret := len(e.Assertions)+len(e.Certificates) == 0
 	switch {
 	case e.DPoP && len(e.Grants) > 0:

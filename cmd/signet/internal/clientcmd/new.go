@@ -61,6 +61,7 @@ secret, use "signet client secret".`,
 			return nil
 		},
 	}
+
 	cmd.Flags().StringVar(&c.file, "file", "", "clients file to add the entry to")
 	cmd.Flags().StringVar(&c.id, "id", "", "client ID (required)")
 	c.addEntryFlags(cmd)

@@ -20,12 +20,14 @@ import (
 func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []string) error {
 	k.closeOtherSites()
 	discard := slog.New(slog.DiscardHandler)
+
 	type site struct {
 		path   string
 		cfg    *config.Config
 		client redisconn.Client
 		err    error
 	}
+
 	var sites []*site
 	errs := []error{cli.ForEachSite(configs, func(path string) error {
 		cfg, err := config.Load(path)
@@ -38,6 +40,7 @@ func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []st
 		}
 		return err
 	})}
+
 	var wg sync.WaitGroup
 	for _, s := range sites {
 		wg.Go(func() {
@@ -50,6 +53,7 @@ func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []st
 		})
 	}
 	wg.Wait()
+
 	for _, s := range sites {
 		if s.err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", s.path, s.err))

@@ -55,6 +55,7 @@ func (k *keysSession) rehearse(ctx context.Context, steps []keyadmin.Step, planE
 		}
 		return nil
 	}
+
 	// Print the rules of the real policy, because a rule without its parameter restrictions
 	// would allow making the key exportable.
 	policy, err := vaultspec.KeyOperatorPolicy(connect.VaultSpec(k.cfg))
@@ -65,6 +66,7 @@ func (k *keysSession) rehearse(ctx context.Context, steps []keyadmin.Step, planE
 	for _, path := range slices.Concat(missing.Read, missing.Write) {
 		k.cmd.Printf("\n%s", policy.Rule(path))
 	}
+
 	var denied []string
 	if len(missing.Read) > 0 {
 		denied = append(denied, "read "+strings.Join(missing.Read, ", "))

@@ -19,9 +19,11 @@ func printChecklist(cmd *cobra.Command, list checklist.List, format cli.Format, 
 	if result == nil && len(toDo) > 0 {
 		result = cli.ErrFound
 	}
+
 	if format == cli.FormatJSON {
 		return cmp.Or(cli.EncodeJSON(cmd.OutOrStdout(), map[string]any{"complete": checkErr == nil, "items": list}), result)
 	}
+
 	t := cli.NewWrappedTable(cmd.OutOrStdout(), 100)
 	writeItems(t, "To do:", toDo)
 	writeItems(t, "Accepted:", accepted)

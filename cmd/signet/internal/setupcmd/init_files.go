@@ -23,6 +23,7 @@ func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config,
 		}
 		return cli.OutputError(cmd.OutOrStdout())
 	}
+
 	if err := os.MkdirAll(o.Dir, 0o750); err != nil {
 		return fmt.Errorf("creating the configuration directory: %w", err)
 	}
@@ -32,6 +33,7 @@ func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config,
 	if err := createCredentialsDirs(cfg); err != nil { // before newFiles, which may hold the Redis password
 		return err
 	}
+
 	if err := newFiles.Write(o.Dir); err != nil {
 		return fmt.Errorf("writing the configuration: %w", err)
 	}
@@ -86,6 +88,7 @@ func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (
 		cli.PrintStatus(cmd, "present", "clients", file)
 		return "", nil
 	}
+
 	secret, err = setup.WriteClients(file, setup.FirstClient(o.client, o.audience))
 	if err != nil {
 		return "", err

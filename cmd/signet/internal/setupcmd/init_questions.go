@@ -170,6 +170,7 @@ func (o *initOptions) prompt(cmd *cobra.Command, terminal *bufio.Reader, path st
 			return err
 		}
 	}
+
 	o.terminal = terminal
 	for _, s := range o.settings() {
 		if s.question == "" || *s.value != "" {
@@ -222,6 +223,7 @@ func (o *initOptions) withRetryCommand(cmd *cobra.Command, err error) error {
 	if err == nil || len(o.answered) == 0 {
 		return err
 	}
+
 	for _, s := range o.answered {
 		_ = cmd.Flags().Set(s.flag, *s.value) // cannot fail for a string flag
 	}
@@ -232,6 +234,7 @@ func (o *initOptions) withRetryCommand(cmd *cobra.Command, err error) error {
 	case !o.dryRun && !o.ticket && len(o.missingFlags()) == 0:
 		hint += "\n\nThat command changes Vault without asking for confirmation. To see the plan first, add --dry-run."
 	}
+
 	if errors.Is(err, cli.ErrFound) { // the findings have been printed
 		cmd.PrintErrf("\n%s\n", hint)
 		return err
@@ -270,6 +273,7 @@ func (o *initOptions) attributeToFlags(cmd *cobra.Command, err error) error {
 	if !cmd.Flags().Changed("vault") && envvar.VaultAddr.Get() != "" {
 		sources["vault.address"] = "VAULT_ADDR"
 	}
+
 	// Other settings, such as the ring's name, are derived from these values. Violations in
 	// derived settings are only side effects, so they are shown only if there is nothing
 	// else to report.

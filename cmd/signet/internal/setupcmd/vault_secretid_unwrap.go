@@ -43,6 +43,7 @@ the command fails without using the token.`,
 			if err != nil {
 				return err
 			}
+
 			if cli.IsTerminal(cmd.InOrStdin()) {
 				cmd.PrintErrln("Paste the wrapping token and press Enter:")
 			}
@@ -53,6 +54,7 @@ the command fails without using the token.`,
 			if token == "" {
 				return errors.New("stdin is empty or starts with a blank line: pass the wrapping token on stdin")
 			}
+
 			tokenUsed := false
 			err = r.write(cmd, file, func() (secretid.Secret, error) {
 				secret, err := r.unwrap(cmd, token)
@@ -67,10 +69,12 @@ the command fails without using the token.`,
 			if err != nil {
 				return err
 			}
+
 			cli.PrintStatus(cmd, "written", "credential", file)
 			return nil
 		},
 	}
+
 	f.addFlags(cmd)
 	return cmd
 }
@@ -131,9 +135,11 @@ func (r *appRole) unwrap(cmd *cobra.Command, token string) (secretid.Secret, err
 	if err != nil {
 		return secretid.Secret{}, err
 	}
+
 	if err := r.checkOrigin(conn.WrappedPath(ctx, token)); err != nil { // a failed lookup gives no path
 		return secretid.Secret{}, err
 	}
+
 	var wrapped struct {
 		SecretID string      `json:"secret_id"`
 		Uses     json.Number `json:"secret_id_num_uses"` // a number from Vault, or a string from `new --for`
@@ -149,6 +155,7 @@ func (r *appRole) unwrap(cmd *cobra.Command, token string) (secretid.Secret, err
 	if wrapped.SecretID == "" {
 		return secretid.Secret{}, errors.New("the wrapping token does not contain a SecretID")
 	}
+
 	if wrapped.Uses == "" { // wrapped by Signet 0.9.0 or older
 		cmd.PrintErrln("warning: the token does not say how many logins the SecretID allows; if the role has secret_id_num_uses=1, the test login spends it, so run `signet vault check` afterward")
 	}

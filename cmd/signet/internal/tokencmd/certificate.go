@@ -87,6 +87,7 @@ func (r *tokenRequest) mutualTLSBase(ctx context.Context, client *http.Client) (
 	if err != nil {
 		return "", err
 	}
+
 	status, body, err := r.send(client, req)
 	if err != nil {
 		return "", err
@@ -94,6 +95,7 @@ func (r *tokenRequest) mutualTLSBase(ctx context.Context, client *http.Client) (
 	if isTransient(status) {
 		return "", fmt.Errorf("%w: %s returned %d", errUnavailable, address, status)
 	}
+
 	var metadata struct {
 		Aliases struct {
 			Token string `json:"token_endpoint"`
@@ -102,6 +104,7 @@ func (r *tokenRequest) mutualTLSBase(ctx context.Context, client *http.Client) (
 	if status != http.StatusOK || json.Unmarshal(body, &metadata) != nil {
 		return "", fmt.Errorf("%s returned %d without valid metadata: --issuer must be Signet's own URL", address, status)
 	}
+
 	base, ok := strings.CutSuffix(metadata.Aliases.Token, tokenPath)
 	if !ok || !strings.HasPrefix(base, "https://") || !isIssuerURL(base) {
 		return "", fmt.Errorf("%s has no https token endpoint in mtls_endpoint_aliases: --cert requires listen.mtls in Signet's configuration", address)

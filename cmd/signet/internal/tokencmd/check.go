@@ -62,6 +62,7 @@ tell, as with a bound token or an unreachable Signet, 2 usage error.`,
 			return o.run(cmd, args[0])
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&o.Issuer, "issuer", "", "issuer URL that your API expects, such as https://tokens.example.com")
 	flags.StringVar(&o.Audience, "audience", "", "your API's identifier (default: not checked)")
@@ -96,6 +97,7 @@ func (o *checkOptions) run(cmd *cobra.Command, path string) (err error) {
 	if o.Client, err = tlsutil.NewClient(o.caCert); err != nil {
 		return fmt.Errorf("--ca-cert: %w", err)
 	}
+
 	if path == stdinName && cli.IsTerminal(cmd.InOrStdin()) {
 		cmd.PrintErrln("Paste the token, then press Enter and Ctrl-D. Use a file or pipe for a token of over 1,000 characters, which a terminal may truncate.")
 	}
@@ -104,16 +106,19 @@ func (o *checkOptions) run(cmd *cobra.Command, path string) (err error) {
 	if err != nil {
 		return fmt.Errorf("reading the token: %w", err)
 	}
+
 	o.Now = time.Now()
 	report, err := tokencheck.Run(cmd.Context(), o.Config, input)
 	if err != nil {
 		return err
 	}
+
 	if o.format == cli.FormatTable {
 		printReport(cmd, report, o.Now)
 	} else if err := cli.EncodeJSON(cmd.OutOrStdout(), report); err != nil {
 		return err
 	}
+
 	if report.Verdict == tokencheck.Accepted {
 		return nil
 	}
@@ -148,6 +153,7 @@ func printReport(cmd *cobra.Command, r *tokencheck.Report, now time.Time) {
 			line("  %-10s  %s", m.Name, formatMember(m, now))
 		}
 	}
+
 	if r.Header != nil {
 		object("Header", r.Header)
 		object("Claims", r.Claims)
@@ -160,6 +166,7 @@ func printReport(cmd *cobra.Command, r *tokencheck.Report, now time.Time) {
 		}
 		line("")
 	}
+
 	if r.Repaired {
 		line("Line breaks, padding or stray text were removed from the token first. An API rejects a token that has them.")
 	}

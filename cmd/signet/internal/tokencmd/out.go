@@ -30,6 +30,7 @@ func keepFresh(cmd *cobra.Command, r *tokenRequest, out string) error {
 		if err != nil && !written && !errors.Is(err, errUnavailable) {
 			return err
 		}
+
 		var delay time.Duration
 		if err != nil {
 			delay = retryAfter(failures)
@@ -43,6 +44,7 @@ func keepFresh(cmd *cobra.Command, r *tokenRequest, out string) error {
 			written = true
 			failures = 0
 		}
+
 		if !r.awaitRenewal(ctx, delay) {
 			return nil
 		}

@@ -83,6 +83,7 @@ of an access token. The flag names a profile under jwts in Signet's configuratio
 			if err := r.validate(); err != nil {
 				return err
 			}
+
 			cli.WarnAboutCertificates(cmd, r.caCert, r.certFile)
 			if out != "" {
 				if err := r.validateOut(out); err != nil {
@@ -90,6 +91,7 @@ of an access token. The flag names a profile under jwts in Signet's configuratio
 				}
 				return keepFresh(cmd, &r, out)
 			}
+
 			token, _, err := r.get(cmd.Context())
 			if err != nil {
 				return err
@@ -98,6 +100,7 @@ of an access token. The flag names a profile under jwts in Signet's configuratio
 			return err
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&r.issuer, "issuer", "", "Signet's issuer URL, such as https://tokens.example.com (required)")
 	flags.StringArrayVar(&r.audiences, "audience", nil, "audience to request (repeatable; default: the client's first audience)")
@@ -149,6 +152,7 @@ func (r *tokenRequest) validate() error {
 	if err := r.validateCertificate(); err != nil {
 		return err
 	}
+
 	if r.jwt == "" {
 		return nil
 	}
@@ -195,13 +199,16 @@ func (r *tokenRequest) get(ctx context.Context) (token string, ttl time.Duration
 		}
 		r.certificate = pair
 	}
+
 	client, err := tlsutil.NewClient(r.caCert)
 	if err != nil {
 		return "", 0, fmt.Errorf("--ca-cert: %w", err)
 	}
+
 	const timeout = 10 * time.Second // Signet responds within 4s
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	base := strings.TrimRight(r.issuer, "/")
 	if r.certFile != "" {
 		if err := r.presentCertificate(client); err != nil {
@@ -211,6 +218,7 @@ func (r *tokenRequest) get(ctx context.Context) (token string, ttl time.Duration
 			return "", 0, err
 		}
 	}
+
 	endpoint := base + r.path()
 	req, err := r.newHTTPRequest(ctx, endpoint, credential)
 	if err != nil {
@@ -372,12 +380,14 @@ func (r *tokenRequest) readResponse(endpoint string, status int, body []byte) (t
 		Description string `json:"error_description"` // token endpoint
 		Detail      string `json:"detail"`            // JWT endpoint
 	}
+
 	err = json.Unmarshal(body, &response)
 	token = cmp.Or(response.AccessToken, response.JWT)
 	validTTL := response.ExpiresIn > 0 && response.ExpiresIn < math.MaxInt32 // must fit in a time.Duration
 	if status == http.StatusOK && err == nil && token != "" && validTTL {
 		return token, time.Duration(response.ExpiresIn) * time.Second, nil
 	}
+
 	description := cmp.Or(response.Description, response.Detail, http.StatusText(status))
 	switch {
 	case isTransient(status):
