@@ -77,11 +77,13 @@ func (l *bodyLimiter) track(b *trackedBody) bool {
 	if b.evicted {
 		return false
 	}
+
 	if b.tracked == 0 && !b.authenticated {
 		b.element = l.evictable.PushBack(b)
 	}
 	l.held += b.size - b.tracked
 	b.tracked = b.size
+
 	for l.held > l.limit && l.evictable.Len() > 1 {
 		oldest, _ := l.evictable.Front().Value.(*trackedBody)
 		l.untrack(oldest)

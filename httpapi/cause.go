@@ -14,6 +14,7 @@ func appendCause(attributes []slog.Attr, err error) []slog.Attr {
 	if rejected, ok := errors.AsType[*refresh.RejectionError](err); ok {
 		return append(attributes, slog.String("cause", string(rejected.Cause)))
 	}
+
 	why, ok := errors.AsType[*cause.Error](err)
 	if !ok {
 		return attributes

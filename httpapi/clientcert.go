@@ -51,6 +51,7 @@ func parseClientCert(value string) []byte {
 		}
 		return der
 	}
+
 	text, err := url.PathUnescape(value)
 	if err != nil || !strings.HasPrefix(text, "-----BEGIN CERTIFICATE-----") || strings.Count(text, "-----BEGIN") != 1 {
 		return nil

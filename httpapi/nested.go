@@ -20,6 +20,7 @@ func (s *Server) checkNestedParams(c *call, params url.Values) (details bool) {
 		if end < 0 {
 			continue
 		}
+
 		switch base := name[:end]; base {
 		case "authorization_details":
 			details = true

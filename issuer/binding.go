@@ -14,6 +14,7 @@ func (d *draft) bind() error {
 		return Reject(InvalidProof, "this client must send a DPoP proof because its tokens are bound to a key")
 	}
 	d.claims.BoundKey = d.caller.BoundKey
+
 	if !d.caller.CertificateBound {
 		return nil
 	}

@@ -25,14 +25,17 @@ func (d *draft) narrowDetails(r *TokenRequest) error {
 	if !ok || len(r.Details) == 0 {
 		return nil
 	}
+
 	wanted := parseDetails([]byte(r.Details[0]))
 	if len(r.Details) > 1 || len(wanted) == 0 {
 		return Reject(InvalidDetails, "authorization_details must be a single non-empty JSON array; omit it to receive everything that was granted")
 	}
+
 	granted := map[string]json.RawMessage{}
 	for _, element := range parseDetails(claim) {
 		granted[canonicalJSON(element)] = element
 	}
+
 	var kept [][]byte
 	seen := map[string]bool{}
 	for n, element := range wanted {
@@ -45,6 +48,7 @@ func (d *draft) narrowDetails(r *TokenRequest) error {
 			kept = append(kept, granted[key])
 		}
 	}
+
 	d.details = append(append([]byte{'['}, bytes.Join(kept, []byte{','})...), ']')
 	// Copy the map before modifying it, because it may be the client's own_claims, which
 	// all requests share.

@@ -29,10 +29,12 @@ func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject
 	if err != nil {
 		return 0, i.metrics.reject(ctx, "end_sessions", err)
 	}
+
 	revoked, confirmed, err := i.cfg.Sessions.RevokeOrConfirm(ctx, sid, owner)
 	if revoked {
 		n = 1
 	}
+
 	// A revocation may succeed despite an error. Its retry then revokes nothing, but must be
 	// recorded, because only confirmed revocations are repeated after Redis has lost them.
 	if confirmed || err != nil {

@@ -23,12 +23,14 @@ func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+
 		// Cluster nodes respond in any order, so sort before comparing.
 		slices.SortFunc(findings, func(a, b finding.Finding) int { return cmp.Compare(a.String(), b.String()) })
 		if text := fmt.Sprint(findings); text != lastLogged {
 			lastLogged = text
 			logFindings(ctx, logger, findings)
 		}
+
 		inconclusive := func(f finding.Finding) bool { return f.Severity == finding.Unknown }
 		if !slices.ContainsFunc(findings, inconclusive) {
 			sentinelFindings, err := logSentinelFindings(ctx, c, logger)
@@ -42,6 +44,7 @@ func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog
 			logger.InfoContext(ctx, "Redis check done", "findings", len(findings))
 			return nil
 		}
+
 		if !wait.Sleep(ctx, retryInterval) {
 			return ctx.Err()
 		}

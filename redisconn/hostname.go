@@ -48,6 +48,7 @@ func (d *hostnameDialer) follow(ctx context.Context) {
 		return
 	}
 	defer d.schedule(ctx)
+
 	options := d.options.Simple()
 	remote := recordRemote(options)
 	probe := redis.NewClient(options)
@@ -55,6 +56,7 @@ func (d *hostnameDialer) follow(ctx context.Context) {
 	if probe.Ping(ctx).Err() != nil {
 		return
 	}
+
 	for _, conn := range conns {
 		if conn.RemoteAddr().String() != remote() {
 			conn.retire()

@@ -15,6 +15,7 @@ func MemoryUse(ctx context.Context, client redis.UniversalClient) (share float64
 	if !ok {
 		return memoryShare(client.Info(ctx, "memory").Val())
 	}
+
 	var mu sync.Mutex // ForEachMaster runs the callback concurrently
 	var primaries, limited int
 	err := cluster.ForEachMaster(ctx, func(ctx context.Context, node *redis.Client) error {

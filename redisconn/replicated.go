@@ -77,6 +77,7 @@ func (w *ReplicatedWriter) runInCluster(ctx context.Context, cluster *redis.Clus
 	if err != nil {
 		return newFailedCmd(ctx, err)
 	}
+
 	pipe := node.Pipeline()
 	for attempt := 1; ; attempt++ {
 		cmd := w.runInPipeline(ctx, pipe, script, keys, args)
@@ -86,6 +87,7 @@ func (w *ReplicatedWriter) runInCluster(ctx context.Context, cluster *redis.Clus
 		if !redirected || attempt == maxAttempts {
 			return cmd
 		}
+
 		node, err := primaryAt(ctx, cluster, cmp.Or(movedTo, migratingTo), keys[0])
 		if err != nil {
 			return newFailedCmd(ctx, err)

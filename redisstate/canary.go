@@ -55,6 +55,7 @@ func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.L
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // shutting down
 		}
+
 		fault := redisconn.DescribeFault(err)
 		// Network errors vary from one attempt to the next, so they count as one cause in
 		// the log.
@@ -64,6 +65,7 @@ func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.L
 		}
 		c.full.Store(redisconn.IsFull(err))
 		c.fault.Store(fault)
+
 		if !wait.Sleep(ctx, wait.Jitter(interval)) {
 			return nil
 		}

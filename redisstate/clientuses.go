@@ -92,6 +92,7 @@ func (u *ClientUses) Run(ctx context.Context) error {
 		FailureMessage:  "cannot store client last-use times; will retry",
 		RecoveryMessage: "resumed storing client last-use times",
 	}
+
 	const secondsPerMinute = 60
 	var stored map[ClientCredential]bool // flushed during the current minute
 	var err error
@@ -109,6 +110,7 @@ func (u *ClientUses) Run(ctx context.Context) error {
 		outage.LogChange(ctx, u.logger, err)
 		wait.Sleep(ctx, time.Second)
 	}
+
 	flushCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalFlushTimeout)
 	defer cancel()
 	outage.LogChange(flushCtx, u.logger, u.store(flushCtx, map[ClientCredential]bool{}))
@@ -127,6 +129,7 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 	due := maps.Clone(u.pending)
 	u.mu.Unlock()
 	maps.DeleteFunc(due, func(c ClientCredential, _ ClientUse) bool { return stored[c] })
+
 	maxTimestamp := time.Now().Add(maxUseSkew).UnixMilli()
 	for batch := range slices.Chunk(slices.Collect(maps.Keys(due)), useBatchSize) {
 		pipeline := u.client.Pipeline()
@@ -136,6 +139,7 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 		if _, err := pipeline.Exec(ctx); err != nil {
 			return unavailable("storing client last-use times", err)
 		}
+
 		u.mu.Lock()
 		for _, c := range batch {
 			stored[c] = true
@@ -158,6 +162,7 @@ func (u *ClientUses) Read(ctx context.Context, credentials []ClientCredential) (
 	if err != nil && !errors.Is(err, redis.Nil) {
 		return nil, time.Time{}, unavailable(op, err)
 	}
+
 	uses = map[ClientCredential]ClientUse{}
 	for batch := range slices.Chunk(credentials, useBatchSize) {
 		pipeline := u.client.Pipeline()
@@ -166,6 +171,7 @@ func (u *ClientUses) Read(ctx context.Context, credentials []ClientCredential) (
 			cmds[c] = pipeline.Get(ctx, u.key(c))
 		}
 		_, _ = pipeline.Exec(ctx) // errors are checked per command
+
 		for c, cmd := range cmds {
 			if err := cmd.Err(); err != nil && !errors.Is(err, redis.Nil) {
 				return nil, time.Time{}, unavailable(op, err)
@@ -175,6 +181,7 @@ func (u *ClientUses) Read(ctx context.Context, credentials []ClientCredential) (
 			}
 		}
 	}
+
 	since = parseUse(sinceValue).At
 	if oldest := time.Now().Add(-usageTTL); !since.IsZero() && since.Before(oldest) { // earlier uses have expired
 		since = oldest

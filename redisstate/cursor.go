@@ -75,6 +75,7 @@ func (r *Restorer) assignCursors(ctx context.Context) map[redis.Cmdable]*cursor 
 			previous[primary] = c
 		}
 	}
+
 	r.cursors = nil
 	assigned := map[redis.Cmdable]*cursor{}
 	for _, e := range slices.Backward(r.entries) {
@@ -83,6 +84,7 @@ func (r *Restorer) assignCursors(ctx context.Context) map[redis.Cmdable]*cursor 
 			e.cursor = nil
 			continue
 		}
+
 		c := assigned[primary]
 		if c == nil {
 			c = previous[primary]
@@ -92,6 +94,7 @@ func (r *Restorer) assignCursors(ctx context.Context) map[redis.Cmdable]*cursor 
 			assigned[primary] = c
 			r.cursors = append(r.cursors, c)
 		}
+
 		if e.cursor != c {
 			e.cursor = nil
 		}
@@ -113,6 +116,7 @@ func (r *Restorer) syncPrimary(ctx context.Context, primary redis.Cmdable, c *cu
 		return 0
 	}
 	c.position, c.current = reply[0], true
+
 	// Forget a time from a clock that was ahead. Otherwise it would become valid as time
 	// passes, and restoring it would end the logins since. If only the Redis clock disagrees
 	// with a time, that clock may be behind.
@@ -128,6 +132,7 @@ func (r *Restorer) syncPrimary(ctx context.Context, primary redis.Cmdable, c *cu
 			pending = append(pending, e)
 		}
 	}
+
 	for batch := range slices.Chunk(pending, repeatBatch) {
 		restored += r.repeat(ctx, primary, c, batch)
 		if !c.current {
@@ -153,6 +158,7 @@ func (r *Restorer) repeat(ctx context.Context, primary redis.Cmdable, c *cursor,
 		ttl := max(time.Millisecond, e.expiry-now)
 		cmds[i] = eval(ctx, pipe, []string{e.key}, append([]any{ttl.Milliseconds(), e.at}, kind.Args...)...)
 	}
+
 	c.highest++
 	advance := cursorScript.Eval(ctx, pipe, []string{c.key}, c.position, c.highest)
 	_, _ = pipe.Exec(ctx) // errors are checked per command
@@ -171,6 +177,7 @@ func (r *Restorer) repeat(ctx context.Context, primary redis.Cmdable, c *cursor,
 		if finish != nil && (result == 1 || err != nil) { // only the response may have been lost
 			e.unfinished = true
 		}
+
 		if !c.current || err != nil || result < 0 {
 			continue
 		}

@@ -69,6 +69,7 @@ func (u *KIDUses) Read(ctx context.Context, kids ...string) (map[string]KIDUse, 
 		if err := fields.Err(); err != nil {
 			return nil, unavailable("reading kid usage", err)
 		}
+
 		var stored struct {
 			Issued           int64 `redis:"issued"`
 			Introspected     int64 `redis:"introspected"`
@@ -81,6 +82,7 @@ func (u *KIDUses) Read(ctx context.Context, kids ...string) (map[string]KIDUse, 
 			// terminal escape sequences.
 			return nil, fmt.Errorf("the Redis hash %s contains a non-numeric count; delete it with DEL to reset the counts", u.key(kid))
 		}
+
 		if len(fields.Val()) > 0 {
 			uses[kid] = KIDUse{
 				Issued:           stored.Issued,
@@ -248,10 +250,12 @@ func (c *UseCounter) flush(ctx context.Context) error {
 		}
 	}
 	c.mu.Unlock()
+
 	for kid, delta := range deltas {
 		if err := c.cfg.Add(ctx, kid, delta); err != nil {
 			return fmt.Errorf("storing counts for kid %s: %w", kid, err)
 		}
+
 		c.mu.Lock()
 		pending := &c.counts[kid].pending // may have grown during Add
 		pending.Issued -= delta.Issued

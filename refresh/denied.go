@@ -82,6 +82,7 @@ func (s *Store) queueStatusReads(ctx context.Context, pipe redis.Pipeliner, t Ac
 			return s.coversIssuedAt(latestOf(times, keys), t.IssuedAt), err
 		}
 	}
+
 	readRecords := s.queueRecords(ctx, pipe, []string{t.SID})
 	return func() (bool, error) {
 		times, err := readTimes()
@@ -92,6 +93,7 @@ func (s *Store) queueStatusReads(ctx context.Context, pipe redis.Pipeliner, t Ac
 		if err != nil {
 			return false, unavailable("reading a session", err)
 		}
+
 		ctx, cancel := s.withTimeout(ctx) // verifying the record may need a key from Vault
 		defer cancel()
 		active, err := s.activeSessions(ctx, now, []string{t.SID}, records)
@@ -101,10 +103,12 @@ func (s *Store) queueStatusReads(ctx context.Context, pipe redis.Pipeliner, t Ac
 		if len(active) == 0 {
 			return true, nil
 		}
+
 		session := active[0]
 		if session.ClientID == t.ClientID {
 			return session.revokedBy(latestOf(times, keys)), nil
 		}
+
 		if s.coversIssuedAt(latestOf(times, s.keyspace.clientRevokedBeforeKeys(owner)), t.IssuedAt) {
 			return true, nil
 		}

@@ -62,6 +62,7 @@ func parseVerdict(cmd *redis.Cmd) (verdict, error) {
 	if len(reply) != 3 {
 		return verdict{}, errMalformedResult
 	}
+
 	now, err := strconv.ParseInt(reply[1], 10, 64)
 	if err != nil {
 		return verdict{}, fmt.Errorf("%w: %w", errMalformedResult, err)
@@ -70,6 +71,7 @@ func parseVerdict(cmd *redis.Cmd) (verdict, error) {
 	if reply[2] == "" {
 		return v, nil
 	}
+
 	r, ok := parseRecord(reply[2])
 	if !ok || r.revoked {
 		// The script returns only active records, so a record that turns out to be invalid

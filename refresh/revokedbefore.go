@@ -72,6 +72,7 @@ func queueRevokedBeforeReads(ctx context.Context, pipe redis.Pipeliner, keys []s
 			gets[key] = pipe.Get(ctx, key)
 		}
 	}
+
 	return func() (map[string]int64, error) {
 		times := make(map[string]int64, len(gets))
 		for key, get := range gets {

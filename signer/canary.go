@@ -102,6 +102,7 @@ func NewCanary(cfg CanaryConfig) *Canary {
 			Help: "Canaries (test signatures) by result: ok, failed or overloaded.",
 		}, []string{"ring", "result"}),
 	}
+
 	for _, ring := range cfg.Rings {
 		c.rings[ring] = &ringHealth{
 			wake: make(chan struct{}, 1),
@@ -185,6 +186,7 @@ func (c *Canary) watch(ctx context.Context, ring string) {
 			// staleness alert does not fire.
 			c.lastSuccess.WithLabelValues(ring).Set(float64(now.Unix()))
 		}
+
 		// Probe a failing ring more often, to detect recovery quickly.
 		pause := probeInterval
 		if c.Err(ring) != nil {
@@ -263,12 +265,14 @@ func (c *Canary) signWith(ctx context.Context, key Key) error {
 			KeyVersion: key.Version,
 		},
 	}
+
 	c.sent.Add(1)
 	sig, err := c.cfg.Backend.Sign(ctx, req)
 	if err != nil {
 		c.sent.Add(-1) // a failed canary may not have written any records
 		return fmt.Errorf("signing a canary with %s version %d: %w", key.Ring, key.Version, err)
 	}
+
 	if err := c.check(ctx, req, sig); err != nil {
 		return fmt.Errorf("verifying a canary with %s version %d: %w", key.Ring, key.Version, err)
 	}
@@ -300,11 +304,13 @@ func (c *Canary) record(ctx context.Context, ring string, err error) {
 		c.results.WithLabelValues(ring, "overloaded").Inc()
 		return
 	}
+
 	if err != nil && !errors.Is(err, ErrUnavailable) {
 		err = fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	c.rings[ring].last.Store(&probeResult{err: err})
 	c.rings[ring].outage.LogChange(ctx, c.cfg.Logger.With("ring", ring), err)
+
 	if err != nil {
 		c.up.WithLabelValues(ring).Set(0)
 		c.results.WithLabelValues(ring, "failed").Inc()

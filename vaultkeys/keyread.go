@@ -55,6 +55,7 @@ func ReadRing(ctx context.Context, vault transit.ReadWriter, paths transit.Paths
 	r.Key = key
 	r.ReceivedAt = now()
 	r.Date = meta.Date
+
 	if !ring.Algorithm.Symmetric() {
 		r.ListedVersions, r.Unusable, err = listedVersions(ring, &key)
 	}
@@ -67,6 +68,7 @@ func ReadRing(ctx context.Context, vault transit.ReadWriter, paths transit.Paths
 	if !ring.Algorithm.Symmetric() {
 		return r, err
 	}
+
 	for n := key.MinLive(); n <= key.Latest; n++ {
 		r.ListedVersions = append(r.ListedVersions, KeyVersion{Key: signer.Key{Ring: ring.Name, Version: n, Algorithm: ring.Algorithm}})
 	}

@@ -74,6 +74,7 @@ func (mon *mirrorMonitor) poll(ctx context.Context) {
 		m.readErr = m.read(ctx, mon.rings.cfg.Now)
 		m.outage.LogChange(ctx, mon.rings.cfg.Logger.With("copy", m.url), m.readErr)
 	}
+
 	for _, reader := range mon.rings.readers {
 		var faults []fault
 		for _, m := range mon.mirrors {
@@ -128,6 +129,7 @@ func (mon *mirrorMonitor) evaluate(m *jwksMirror, reader *ringReader) (alarms []
 	if s == nil || ring.Algorithm.Symmetric() || !mon.covers(m, ring) {
 		return nil
 	}
+
 	now := mon.rings.cfg.Now()
 	// If the mirror stays unreadable for longer than this, verifiers such as cloud
 	// providers will soon reject all tokens.
@@ -135,6 +137,7 @@ func (mon *mirrorMonitor) evaluate(m *jwksMirror, reader *ringReader) (alarms []
 	if now.Sub(m.readAt) >= maxUnreadable {
 		alarms = append(alarms, RingEvent{Ring: ring.Name, Kind: alarmMirrorUnreadable})
 	}
+
 	for kid, alg := range m.keys {
 		if alg == ring.Algorithm && mon.rings.revoked.Has(kid) {
 			alarms = append(alarms, RingEvent{Ring: ring.Name, Kind: alarmMirrorRevoked, KID: kid})
@@ -147,6 +150,7 @@ func (m *jwksMirror) missingKeys(s *snapshot, now time.Time) (alarms []RingEvent
 	if m.keys == nil {
 		return nil
 	}
+
 	ring := s.stateAt(now)
 	for _, v := range s.ListedVersions {
 		state := ring.State(v.Version) // empty if the version is ineligible to sign, e.g. revoked
@@ -155,6 +159,7 @@ func (m *jwksMirror) missingKeys(s *snapshot, now time.Time) (alarms []RingEvent
 		if !active && !upcoming {
 			continue
 		}
+
 		_, mirrored := m.keys[v.KID]
 		deadline := v.CreatedAt.Add(ring.Policy.PublishDelay / 2)
 		if !mirrored && !now.Before(deadline) {

@@ -57,6 +57,7 @@ func NewProfileKeys(rings *Rings, profiles []signer.Profile) *ProfileKeys {
 		r.last.Store(&profileState{err: fmt.Errorf("%w: key %q has not been read yet", signer.ErrUnavailable, profile.Key)})
 		r.reads = transit.NewSharedReader(time.Now, func(ctx context.Context) error { return p.read(ctx, r) })
 		p.readers[profile.Name] = r
+
 		// Start the counter at 0, as in newRingMetrics. The key name serves as the ring
 		// label.
 		rings.metrics.alarms.WithLabelValues(profile.Key, alarmProfileKey)
@@ -124,6 +125,7 @@ func (p *ProfileKeys) find(ctx context.Context, profile *signer.Profile) (signer
 	if err := kr.Validate(); err != nil {
 		return signer.Key{}, err
 	}
+
 	if v := kr.Listed(profile.Version); v != nil {
 		return v.Key, nil
 	}

@@ -59,6 +59,7 @@ func (r *Rings) versions(s *snapshot, ring *lifecycle.RingState) []VersionState 
 	add := func(v *KeyVersion, state lifecycle.State) {
 		out = append(out, VersionState{Version: lifecycle.Version{Number: v.Version, CreatedAt: v.CreatedAt}, KID: v.KID, State: state})
 	}
+
 	for _, v := range s.ListedVersions {
 		state := ring.State(v.Version)
 		switch {
@@ -71,6 +72,7 @@ func (r *Rings) versions(s *snapshot, ring *lifecycle.RingState) []VersionState 
 		}
 		add(&v, state)
 	}
+
 	for _, v := range s.missing {
 		add(&v, lifecycle.Missing)
 	}

@@ -159,10 +159,12 @@ func (f *file) followPath() error {
 	if err == nil && os.SameFile(current, atPath) {
 		return nil
 	}
+
 	err = f.reopen()
 	if err == nil {
 		return nil
 	}
+
 	stat, ok := current.Sys().(*syscall.Stat_t)
 	deleted := ok && stat.Nlink == 0
 	if deleted {
@@ -267,11 +269,13 @@ func readTail(f *os.File) (tail, error) {
 	if err != nil || info.Size() == 0 {
 		return tail{}, err
 	}
+
 	offset := max(0, info.Size()-2*maxLine) // enough for a complete record and a partial one
 	b := make([]byte, info.Size()-offset)
 	if _, err := f.ReadAt(b, offset); err != nil && !errors.Is(err, io.EOF) {
 		return tail{}, fmt.Errorf("reading the end of the file: %w", err)
 	}
+
 	lastLineStart := bytes.LastIndexByte(b, '\n') + 1
 	lines, rest := b[:lastLineStart], b[lastLineStart:]
 	if t, err := parseTail(rest); err == nil { // the last record is complete except for its newline
@@ -284,6 +288,7 @@ func readTail(f *os.File) (tail, error) {
 			return tail{}, ErrNotJournal
 		}
 	}
+
 	t, err := lastRecord(lines)
 	t.torn = len(rest)
 	t.unterminated = len(rest) > 0

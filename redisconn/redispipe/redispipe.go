@@ -93,6 +93,7 @@ func (c *Client) waitAfterCancel(cl *call) error {
 	if !sent { // dequeue drops canceled calls, so this one will never be sent
 		return cl.ctx.Err()
 	}
+
 	var deadline <-chan time.Time
 	if at, ok := cl.ctx.Deadline(); ok {
 		deadline = time.After(time.Until(at))
@@ -102,6 +103,7 @@ func (c *Client) waitAfterCancel(cl *call) error {
 		return nil
 	case <-deadline:
 	}
+
 	select {
 	case <-cl.done: // prefer responses that arrived right at the deadline
 		return nil
@@ -194,6 +196,7 @@ func (c *Client) sendAll() {
 func (c *Client) dequeue() (calls []*call) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	commands := 0
 	removed := 0
 	for _, next := range c.queue {
@@ -202,6 +205,7 @@ func (c *Client) dequeue() (calls []*call) {
 		if full {
 			break
 		}
+
 		removed++
 		if next.ctx.Err() != nil {
 			continue
@@ -211,6 +215,7 @@ func (c *Client) dequeue() (calls []*call) {
 		commands += len(next.cmds)
 	}
 	c.queue = slices.Delete(c.queue, 0, removed)
+
 	if len(calls) == 0 {
 		c.senders--
 	} else {
@@ -229,6 +234,7 @@ func (c *Client) send(calls []*call) {
 			cmds = append(cmds, cl.cmds...)
 		}
 	}
+
 	ctx, cancel := batchContext(calls)
 	defer cancel()
 	defer time.AfterFunc(stallTime, c.checkStall).Stop()
@@ -241,6 +247,7 @@ func (c *Client) send(calls []*call) {
 			close(cl.done)
 		}
 	}()
+
 	roundTrip(ctx, c.redis, cmds)
 }
 
@@ -250,12 +257,14 @@ func roundTrip(ctx context.Context, client redis.UniversalClient, cmds []redis.C
 		_ = client.Process(ctx, cmds[0]) // the error is also set on the command
 		return
 	}
+
 	pipe := client.Pipeline()
 	_ = pipe.BatchProcess(ctx, cmds...) // queues the commands without sending them
 	_, err := pipe.Exec(ctx)
 	if err == nil {
 		return
 	}
+
 	// Exec returns only the first error. If Redis rejected a command, each command already has
 	// its own result. If the connection broke or failed to authenticate, the error applies to
 	// all commands, but go-redis may not have set it on them.

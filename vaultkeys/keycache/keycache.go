@@ -55,6 +55,7 @@ func Open(cfg Config) *Cache {
 	if path == "" {
 		return c
 	}
+
 	cached, err := read(path) // cached is empty on error
 	c.initial = cached
 	switch {
@@ -85,6 +86,7 @@ func read(path string) (cachedKeys, error) {
 	if len(data) > 0 && !bytes.HasPrefix(data, []byte(`{"keys":`)) {
 		return cachedKeys{}, errNotACache
 	}
+
 	var set struct {
 		Keys   []json.RawMessage `json:"keys"` // jose.JSONWebKeySet would silently skip unreadable keys
 		ReadAt time.Time         `json:"read_at"`
@@ -92,6 +94,7 @@ func read(path string) (cachedKeys, error) {
 	if err := json.Unmarshal(data, &set); err != nil {
 		return cachedKeys{}, err
 	}
+
 	cached := cachedKeys{readAt: set.ReadAt}
 	for _, jwk := range set.Keys {
 		key, err := readKey(jwk)
@@ -171,6 +174,7 @@ func (c *Cache) Run(ctx context.Context) error {
 	if c.cfg.Path == "" {
 		return nil
 	}
+
 	var lastWritten vaultkeys.KeySet
 	outage := wait.Outage{
 		FailureMessage:  "failed to write keys.cache_file; a replica that starts while Vault is unavailable will publish outdated keys or no keys at all",
@@ -187,6 +191,7 @@ func (c *Cache) Run(ctx context.Context) error {
 			}
 			outage.LogChange(ctx, c.cfg.Logger.With("file", c.cfg.Path), regularfile.WithReadOnlyHint(c.cfg.Path, err))
 		}
+
 		if !wait.Sleep(ctx, c.cfg.Interval) {
 			return nil
 		}

@@ -63,6 +63,7 @@ func (s *batchSizer) size() int {
 func (s *batchSizer) observe(items int, d, timeout time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	fast := d <= timeout/4
 	underfilled := 2*items <= s.limit
 	latest := sample{items: items, elapsed: d}

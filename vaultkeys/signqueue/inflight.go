@@ -79,11 +79,13 @@ func (l *inFlightLimiter) limit() int {
 func (l *inFlightLimiter) observe(items int, d time.Duration, constrained bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	l.rateLimited = streak{}
 	perItem := d / time.Duration(items)
 	l.fastest = min(d, cmp.Or(l.fastest, d))
 	l.fastestPerItem = min(perItem, cmp.Or(l.fastestPerItem, perItem))
 	expected := l.fastest + time.Duration(items-1)*l.fastestPerItem
+
 	const step = 0.25 // per response, so a full round of responses changes the limit by 25%
 	switch {
 	case l.block.paused():

@@ -110,6 +110,7 @@ func (r *batchResponse) results(items []*item) ([]result, error) {
 	if len(r.Results) != len(items) {
 		return nil, fmt.Errorf("%w: got %d results for %d inputs", errInvalidResponse, len(r.Results), len(items))
 	}
+
 	out := make([]result, len(items))
 	for i := range r.Results {
 		got := &r.Results[i]
@@ -120,6 +121,7 @@ func (r *batchResponse) results(items []*item) ([]result, error) {
 			out[i].err = itemError(got.Error)
 			continue
 		}
+
 		sig, err := got.signature(items[i].req.Key)
 		if err != nil {
 			return nil, fmt.Errorf("%w: item %d: %w", errInvalidResponse, i, err)
@@ -138,6 +140,7 @@ func (r *batchResult) signature(key signer.Key) ([]byte, error) {
 	} else if r.KeyVersion != key.Version {
 		return nil, fmt.Errorf("got key_version %d, want %d", r.KeyVersion, key.Version)
 	}
+
 	if out.err != nil {
 		return nil, out.err
 	}
@@ -147,6 +150,7 @@ func (r *batchResult) signature(key signer.Key) ([]byte, error) {
 	if out.version != key.Version {
 		return nil, fmt.Errorf("signature prefix has version %d, want %d", out.version, key.Version)
 	}
+
 	want, err := signer.SignatureSize(key)
 	if err != nil {
 		return nil, err
@@ -171,6 +175,7 @@ func verify(items []*item, results []result, all bool) error {
 	if len(signed) == 0 {
 		return nil
 	}
+
 	if !all {
 		pick := rand.IntN(len(signed)) //nolint:gosec // G404: Vault cannot see the choice before responding
 		signed = signed[pick : pick+1]

@@ -34,6 +34,7 @@ func ParseSignature(text []byte, encoding *base64.Encoding) (version int, sig []
 	if !ok {
 		return 0, nil, errFormat
 	}
+
 	// encoding/base64 skips line breaks even in strict mode. Two searches are much faster
 	// than ContainsAny, which matters for the kilobytes of an ML-DSA signature.
 	if bytes.IndexByte(encoded, '\r') >= 0 || bytes.IndexByte(encoded, '\n') >= 0 {
@@ -94,6 +95,7 @@ func VerifyHMAC(ctx context.Context, v ReadWriter, path string, version int, inp
 	var out struct {
 		Valid *bool `json:"valid"`
 	}
+
 	_, err := v.Write(ctx, path, in, &out)
 	switch {
 	case errors.Is(err, vaultapi.ErrVersionRejected): // the version is retired, or does not exist

@@ -99,6 +99,7 @@ func mldsa(parameterSet string, private, public, signature int) Params {
 		resultOverhead = 128
 		maxResponse    = 512 << 10
 	)
+
 	encoded := base64.StdEncoding.EncodedLen
 	return Params{
 		KeyType:             MLDSAKeyType(parameterSet),

@@ -32,10 +32,12 @@ func (f *failedLogins) add(cause error, credentials fingerprint, workedBefore bo
 		}
 		f.rejected = credentials
 	}
+
 	if policy != f.policy || credentials != f.credentials {
 		f.count = 0 // restart the backoff
 	}
 	delay = policy.delay(f.count)
+
 	f.count++
 	f.err = loginError(cause, policy)
 	f.notBefore = time.Now().Add(delay)
@@ -103,6 +105,7 @@ func loginError(err error, policy *retryPolicy) error {
 		e.Status = apiErr.Status
 		e.Messages = apiErr.Messages
 	}
+
 	switch {
 	case errors.Is(err, ErrSealed):
 		e.kind = errSealedLogin

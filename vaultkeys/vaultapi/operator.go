@@ -32,6 +32,7 @@ func (c *Conn) Wrap(ctx context.Context, secrets map[string]string, ttl time.Dur
 	if err != nil {
 		return "", err
 	}
+
 	r, err := c.send(ctx, call{
 		op:      "write",
 		method:  http.MethodPost,

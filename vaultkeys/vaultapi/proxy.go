@@ -35,11 +35,13 @@ func newProxy(address *url.URL, c Config, vaultTLS *tls.Config) (*proxy, error) 
 	if proxyURL == nil {
 		return nil, nil //nolint:nilnil // no proxy
 	}
+
 	// Leave out the username too, because some proxies take a token in its place.
 	p := &proxy{name: strings.ToUpper(address.Scheme) + "_PROXY=" + proxyURL.Scheme + "://" + proxyURL.Host}
 	if !c.UseProxy {
 		return p, nil
 	}
+
 	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CACert != "" {
 		roots, err := tlsutil.LoadCAs(c.CACert)
@@ -48,6 +50,7 @@ func newProxy(address *url.URL, c Config, vaultTLS *tls.Config) (*proxy, error) 
 		}
 		tlsConfig.RootCAs = roots
 	}
+
 	tunnelTLS := vaultTLS.Clone()
 	tunnelTLS.RootCAs = tlsConfig.RootCAs
 	p.transport = newPool(&http.Transport{
@@ -69,6 +72,7 @@ func (t transport) send(req *http.Request) (*http.Response, error) {
 	if t.proxy != nil && t.proxy.inUse.Load() {
 		return t.proxy.transport.RoundTrip(req)
 	}
+
 	resp, directErr := t.base.RoundTrip(req)
 	opErr, ok := errors.AsType[*net.OpError](directErr)
 	notConnected := ok && opErr.Op == "dial"
@@ -78,6 +82,7 @@ func (t transport) send(req *http.Request) (*http.Response, error) {
 	if t.proxy.transport == nil {
 		return nil, fmt.Errorf("%w (Signet dialed Vault directly and ignored %s; only operator commands use the proxy)", directErr, t.proxy.name)
 	}
+
 	clone, err := copyRequest(req)
 	if err != nil {
 		return nil, err

@@ -39,6 +39,7 @@ func newTLSConfig(c TLSConfig) (*tls.Config, error) {
 	if err := reload(); err != nil {
 		return nil, fmt.Errorf("loading the client certificate: %w", err)
 	}
+
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		ServerName: c.ServerName,

@@ -93,12 +93,14 @@ func (c *checker) forbiddenPermissions(id *identity) []permission {
 		role := account.Login.Role(account.Policy)
 		logins = append(logins, role, role+"/secret-id", "sys/"+account.Login.Path())
 	}
+
 	names := append(id.self.policies(), c.cfg.Spec.Name.Issuer(), c.cfg.Spec.Name.Keeper())
 	slices.Sort(names)
 	var policies []string
 	for _, name := range slices.Compact(names) {
 		policies = append(policies, "sys/policies/acl/"+name, "sys/policy/"+name)
 	}
+
 	return []permission{
 		{action: "create, overwrite or delete a key", paths: []string{"<mount>/keys/<key>"}},
 		{action: "import a key", paths: []string{"<mount>/keys/<key>/import", "<mount>/keys/<key>/import_version"}},
@@ -129,6 +131,7 @@ func (c *checker) expectNoPermissions(ctx context.Context, id *identity, perms [
 	if id.isRoot() {
 		return nil // a root token already has its own finding
 	}
+
 	var paths []string
 	for i := range perms {
 		perms[i].paths = c.expand(perms[i].paths)
@@ -138,6 +141,7 @@ func (c *checker) expectNoPermissions(ctx context.Context, id *identity, perms [
 	if err != nil || capabilities == nil {
 		return err
 	}
+
 	for _, p := range perms {
 		var allowed []string
 		for _, path := range p.paths {

@@ -84,6 +84,7 @@ func (p *Preflight) report(ctx context.Context, report Report) {
 		finding.Warn:    slog.LevelWarn,
 		finding.Unknown: slog.LevelInfo,
 	}
+
 	logged := 0
 	findings := map[finding.Severity]int{} // counts by severity
 	for _, f := range report.Findings {
@@ -95,6 +96,7 @@ func (p *Preflight) report(ctx context.Context, report Report) {
 		// The message includes f.Where, because f.Problem often has no subject.
 		p.logger.Log(ctx, levels[f.Severity], "vault check: "+f.Where+": "+f.Problem, "check", "vault", "severity", string(f.Severity), "where", f.Where, "remedy", f.Remedy)
 	}
+
 	for severity := range levels {
 		p.findings.WithLabelValues(string(severity)).Set(float64(findings[severity]))
 	}

@@ -33,12 +33,14 @@ func (s *Spec) Keys() []Key {
 			Ring:      &r,
 		})
 	}
+
 	all = append(all, Key{
 		Name:    s.MACKey,
 		Use:     "refresh token MAC key",
 		Setting: "refresh.mac_key",
 		Params:  transitparams.Params{KeyType: "hmac", KeySize: transitparams.HMACKeyBytes},
 	})
+
 	for _, k := range s.JWTs {
 		all = append(all, Key{
 			Name:      k.Name,

@@ -167,6 +167,7 @@ func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
 			},
 		}
 	}
+
 	params := []param{versionParam()}
 	add := func(name, value string) {
 		if value != "" {
@@ -180,6 +181,7 @@ func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
 	if p.Prehashed {
 		add("prehashed", strconv.FormatBool(true))
 	}
+
 	sign := rule{Path: d.Sign(r.Name), Params: append(params, batch, param{name: "input", optional: true})}
 	if r.Algorithm.PostQuantum() {
 		// With these parameters, OpenBao signs a precomputed hash (external mu), so its

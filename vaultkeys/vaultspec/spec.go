@@ -63,6 +63,7 @@ func (s *Spec) SetDefaults() {
 func (s *Spec) Validate() error {
 	var problems []error
 	addProblem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
+
 	if !transitname.ValidMount(s.Mount) {
 		addProblem("transit mount %q must be a path that consists of letters, digits, '_', '.' and '-'", s.Mount)
 	}
@@ -83,6 +84,7 @@ func (s *Spec) Validate() error {
 	if s.Issuer.Bound != "" && s.Issuer.Bound == s.Keeper.Bound && s.Issuer.Mount == s.Keeper.Mount {
 		addProblem("the issuer and the keeper are bound to the same workload, which would let that workload both sign tokens and rotate keys: bind the keeper to a different workload")
 	}
+
 	seen := map[string]bool{}
 	for _, k := range s.Keys() {
 		switch {
