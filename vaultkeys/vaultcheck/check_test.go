@@ -552,3 +552,12 @@ func TestTokenFileRemedies(t *testing.T) {
 	f.keeper.responses[lookup] = f.issuer.responses[lookup]
 	f.wantFindings(t, "fail keeper: uses the same Vault identity as the issuer, so anyone who can sign can also rotate and retire keys; have the program that writes keeper.vault.auth.token_file log in with a separate role")
 }
+
+// A held probe must neither pass as allowed nor be followed by more requests for approval.
+func TestHeldProbeEndsCheck(t *testing.T) {
+	f := newFixture(t)
+	f.keeper.fail = map[string]error{"transit/keys/" + f.cfg.Spec.Rings[0].Name + "/config": vaultapi.ErrNeedsApproval}
+	if _, err := vaultcheck.Run(t.Context(), f.cfg); !errors.Is(err, vaultapi.ErrNeedsApproval) {
+		t.Errorf("got %v, want ErrNeedsApproval", err)
+	}
+}
