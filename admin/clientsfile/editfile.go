@@ -29,6 +29,7 @@ func Edit(path string, edit func(path, text string) (string, error)) error {
 	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
 		return fmt.Errorf("writing the clients file: %w", err)
 	}
+
 	original, err := regularfile.Read(path, strictyaml.MaxSize) // empty if the file does not exist
 	save := regularfile.Rewrite
 	if errors.Is(err, fs.ErrNotExist) {
@@ -36,6 +37,7 @@ func Edit(path string, edit func(path, text string) (string, error)) error {
 	} else if err != nil {
 		return fmt.Errorf("reading the clients file: %w", err)
 	}
+
 	text, err := edit(path, string(original))
 	if err != nil {
 		return fmt.Errorf("%s was not changed: %w", path, err)
@@ -43,6 +45,7 @@ func Edit(path string, edit func(path, text string) (string, error)) error {
 	if text == string(original) {
 		return nil
 	}
+
 	err = save(path, func(out io.Writer) error {
 		_, err := io.WriteString(out, text)
 		return err
@@ -63,12 +66,14 @@ func FindDuplicate(path, id string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("listing the directory of %s: %w", path, err)
 	}
+
 	found := ""
 	for _, e := range entries {
 		other := filepath.Join(dir, e.Name())
 		if !clients.IsFileName(e.Name()) || other == filepath.Clean(path) {
 			continue
 		}
+
 		data, err := regularfile.Read(other, strictyaml.MaxSize)
 		if err != nil {
 			continue // the server reports this error when it loads the file
@@ -77,6 +82,7 @@ func FindDuplicate(path, id string) (string, error) {
 		if !doc.Parsed() {
 			continue
 		}
+
 		root := doc.Root()
 		clientList := root.Has("clients") && !root.IsMap("clients") // in signet.yaml, clients is a mapping
 		if !clientList && !root.Has("issuers") {

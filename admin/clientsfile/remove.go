@@ -17,6 +17,7 @@ func Remove(path, text, id string) (edited, entry string, err error) {
 	if !s.Parsed() {
 		return "", "", s.Err(path)
 	}
+
 	list, indexes := s.entries(id)
 	switch {
 	case len(indexes) == 0:
@@ -24,11 +25,13 @@ func Remove(path, text, id string) (edited, entry string, err error) {
 	case len(indexes) > 1:
 		return "", "", fmt.Errorf("the file has %d entries with this ID", len(indexes))
 	}
+
 	const keepComments = false
 	edited = s.removeItem(list, indexes[0], keepComments)
 	if !sameOtherEntries(text, edited, id) {
 		return "", "", errors.New("deleting the entry would break or change another part of the file, for example an alias for one of the entry's anchors")
 	}
+
 	span, ownLines := s.extent(list.Items[indexes[0]])
 	if ownLines {
 		span = strictyaml.Span{Start: s.LineStart(span.Start), End: s.LineEnd(span.End)}

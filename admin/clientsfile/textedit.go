@@ -57,11 +57,13 @@ func (s source) appendItem(list strictyaml.List, value string) string {
 	if len(list.Items) == 0 {
 		return insert(s.Text, list.Value.End-1, value)
 	}
+
 	last := list.Items[len(list.Items)-1]
 	span, ownLines := s.extent(last)
 	if !ownLines || span.End <= last.Comma {
 		return insert(s.Text, last.End, ", "+value)
 	}
+
 	lineEnd, newLine := s.LineEnd(span.End), lineEnding(s.Text)+s.linePrefix(span.Start)
 	switch {
 	case !list.InBrackets:
@@ -94,11 +96,13 @@ func (s source) removeItem(list strictyaml.List, i int, keepComments bool) strin
 	default: // a comment precedes the comma
 		text = replace(text, strictyaml.Span{Start: item.Comma, End: item.Comma + 1}, "")
 	}
+
 	// A list without a trailing comma must not gain one.
 	earlierComma := -1
 	if i > 0 && item.Comma < 0 {
 		earlierComma = list.Items[i-1].Comma
 	}
+
 	indentation, kept := s.linePrefix(span.Start), ""
 	switch {
 	case ownLines:
@@ -108,6 +112,7 @@ func (s source) removeItem(list strictyaml.List, i int, keepComments bool) strin
 	case item.Comma >= 0 && !s.endsLine(span.End):
 		span.End = s.skipBlanks(span.End)
 	}
+
 	if keepComments {
 		for _, comment := range s.CommentsIn(span) {
 			if !ownLines {
@@ -116,10 +121,12 @@ func (s source) removeItem(list strictyaml.List, i int, keepComments bool) strin
 			kept += indentation + s.Text[comment.Start:s.nextLine(comment.End)]
 		}
 	}
+
 	text = replace(text, span, kept)
 	if earlierComma >= 0 {
 		text = replace(text, strictyaml.Span{Start: earlierComma, End: earlierComma + 1}, "")
 	}
+
 	if len(list.Items) > 1 {
 		return text
 	}

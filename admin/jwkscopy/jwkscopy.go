@@ -43,6 +43,7 @@ func Read(readFile func(name string) ([]byte, error)) (Documents, error) {
 	if err := errors.Join(discoveryErr, standardErr); err != nil {
 		return Documents{}, err
 	}
+
 	complete, err := readKeys(readFile, vaultkeys.CompleteJWKS)
 	if err == nil && len(complete) == 0 && len(standard) > 0 { // such as a gateway's error in JSON
 		err = errors.New(vaultkeys.CompleteJWKS + ": the response has no keys")
@@ -162,6 +163,7 @@ func readMirror(dir, issuer string) (previous Documents, err error) {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		previous.CompleteErr = err
 	}
+
 	isNew := previous.Issuer == "" && errors.Is(errors.Join(discoveryErr, setErr), fs.ErrNotExist)
 	if previous.Issuer == "" && !isNew {
 		cause := cmp.Or(discoveryErr, errors.New("openid-configuration has no issuer"))
@@ -180,6 +182,7 @@ func writeFiles(dir string, d Documents) error {
 	if err := cmp.Or(standardErr, completeErr, err); err != nil {
 		return err
 	}
+
 	if err := mkdirPublic(dir); err != nil {
 		return fmt.Errorf("creating the directory: %w", err)
 	}

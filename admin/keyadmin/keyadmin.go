@@ -104,12 +104,14 @@ func New(cfg Config) *Operator {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
+
 	replicas := cfg.Shared
 	if cfg.OtherVault {
 		cfg.Shared.Deactivations = otherVault{}
 		cfg.Shared.FirstSeen = otherVault{}
 		cfg.Shared.KIDs = otherVault{}
 	}
+
 	paths := transit.Paths{Mount: cfg.Mount}
 	deriver := transit.Deriver{Vault: cfg.Vault, Paths: paths}
 	var mu sync.Mutex // rings are read concurrently

@@ -37,6 +37,7 @@ func (o *Operator) MissingPermissions(ctx context.Context, steps []Step, planErr
 	if errors.Is(planErr, vaultapi.ErrWrongNamespace) { // no permission would help
 		return missing, nil
 	}
+
 	var writes []string
 	for _, step := range steps {
 		if !slices.Contains(writes, step.Path) {
@@ -49,6 +50,7 @@ func (o *Operator) MissingPermissions(ctx context.Context, steps []Step, planErr
 			writes = append(writes, vaultspec.KeyOperatorWrites(o.paths, ring)...)
 		}
 	}
+
 	missing.Write, err = transit.DeniedWrites(ctx, o.cfg.Vault, writes)
 	return missing, err
 }

@@ -82,6 +82,7 @@ func (o *Operator) Apply(ctx context.Context, p *Plan, force bool) error {
 func (o *Operator) applyNext(ctx context.Context, p *Plan, remaining []Step, force bool) error {
 	unlock := o.lock(ctx, p.Ring, o.cfg.Now().Add(vaultkeys.RingLockTTL))
 	defer unlock()
+
 	current, err := p.replan(ctx)
 	if err != nil {
 		return err
@@ -91,6 +92,7 @@ func (o *Operator) applyNext(ctx context.Context, p *Plan, remaining []Step, for
 	if blocked || !slices.EqualFunc(current.Steps, remaining, sameAction) {
 		return fmt.Errorf("ring %q: %w", p.Ring, ErrChanged)
 	}
+
 	step := remaining[0]
 	if step.action.Kind == lifecycle.Retire {
 		o.logPublicKeys(p.Ring, current.Removed)
@@ -106,12 +108,14 @@ func (o *Operator) applyNext(ctx context.Context, p *Plan, remaining []Step, for
 func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, step Step) error {
 	ctx, cancel := context.WithTimeout(ctx, o.cfg.Timeout)
 	defer cancel()
+
 	writeErr := o.write(ctx, step)
 	// After a conflict, a read could show a change that was not saved.
 	mayHaveApplied := errors.Is(writeErr, vaultapi.ErrUnavailable) && !errors.Is(writeErr, vaultapi.ErrConflict)
 	if writeErr != nil && !mayHaveApplied {
 		return writeErr
 	}
+
 	// Keep polling if a read fails or a Vault node is lagging.
 	for writtenAt := o.cfg.Now(); ; {
 		// readRing also saves in Redis the time at which min_encryption_version reached its
@@ -128,6 +132,7 @@ func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, st
 		case err != nil && !isRetryable(err):
 			return err
 		}
+
 		if waitErr := o.wait(ctx); waitErr != nil {
 			return errors.Join(fmt.Errorf("%w: the change is not visible in Vault", waitErr), writeErr, err)
 		}
@@ -179,6 +184,7 @@ func (o *Operator) PlanRotate(ctx context.Context, ring string) (*Plan, error) {
 			effect = fmt.Sprintf("creates version %d, which replicas will not use", next)
 		}
 		p.addAction(o, lifecycle.Action{Kind: lifecycle.Rotate, Version: state.Key.Latest}, effect)
+
 		for _, v := range state.Versions {
 			if state.State(v.Number) == lifecycle.Published {
 				at, _ := state.Activation(v.Number)
@@ -225,10 +231,12 @@ func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, e
 			// the signing version changes.
 			opts.To = signing
 		}
+
 		if opts.To > state.Key.MinLive() {
 			o.addRetireSteps(state, p, &opts)
 			return nil
 		}
+
 		if opts.To == 1 {
 			state.notes.add("ring %s: there is nothing to retire, because version 1 is kept and there are no older versions", p.Ring)
 		} else {
@@ -246,6 +254,7 @@ func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, e
 func (o *Operator) addRetireSteps(state *ringState, p *Plan, opts *RetireOptions) {
 	wait := state.ExpiryWait()
 	olderVersions := versionRange(state.Key.MinLive(), opts.To-1)
+
 	if state.Key.MinEncryption < opts.To { // Vault may still sign with the older versions
 		effect := fmt.Sprintf("versions below %d stop signing; no tokens are invalidated", opts.To)
 		p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: opts.To}, effect)
@@ -266,6 +275,7 @@ func (o *Operator) addRetireSteps(state *ringState, p *Plan, opts *RetireOptions
 			p.RetryAt = due.At
 		}
 	}
+
 	p.Removed = state.versionsBelow(opts.To)
 	effect := fmt.Sprintf("removes %s from the JWKS, and introspection then reports the affected tokens as inactive; lowering min_decryption_version reverses this", olderVersions)
 	p.addAction(o, lifecycle.Action{Kind: lifecycle.Retire, Version: opts.To}, effect)
@@ -284,6 +294,7 @@ func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 		if err := o.paths.CheckTrimmable(&state.Key); err != nil {
 			return fmt.Errorf("ring %q: %w", p.Ring, err)
 		}
+
 		minStored, minLive := state.Key.MinStored(), state.Key.MinLive()
 		retiredVersions := versionRange(minStored, minLive-1)
 		due := state.TrimsAt().At
@@ -294,12 +305,14 @@ func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 			p.block("the retirement of %s was first observed at %s, so the affected tokens may not expire until %s; after trimming, you could no longer restore them by lowering min_decryption_version",
 				retiredVersions, humanize.TimeWithZone(state.RetiredSince), humanize.TimeWithZone(due))
 		}
+
 		for n := minStored; n < minLive; n++ {
 			found := state.byNumber(n)
 			// If Vault reused the version number, only the first of these keys still
 			// exists.
 			p.Removed = append(p.Removed, found[0])
 		}
+
 		if state.Key.MinEncryption < minLive { // Vault cannot trim above min_encryption_version
 			p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: minLive}, "Vault requires this before trimming; only retired versions are affected")
 		}

@@ -33,8 +33,10 @@ func (o *Operator) readRings(ctx context.Context, states ringStates, rings []vau
 		_, done := states[ring.Name]
 		return done
 	})
+
 	ctx, cancel := o.withVaultTimeout(ctx, timeout)
 	defer cancel(nil)
+
 	results, errs := make([]*ringState, len(rings)), make([]error, len(rings))
 	var wg sync.WaitGroup
 	for i := range rings {
@@ -46,6 +48,7 @@ func (o *Operator) readRings(ctx context.Context, states ringStates, rings []vau
 		})
 	}
 	wg.Wait()
+
 	for i := range rings {
 		states[rings[i].Name] = results[i]
 	}

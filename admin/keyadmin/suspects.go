@@ -60,6 +60,7 @@ func (opts RevokeOptions) Validate() error {
 	case len(opts.KIDs) == 0 && !opts.All && opts.Version == 0:
 		return invalidArgument("specify --kid KID, --ring RING --version N, or --all")
 	}
+
 	for _, kid := range opts.KIDs {
 		if !signer.IsKID(kid) { // revocation is permanent, so reject mistyped kids
 			return invalidArgument("%q is not a Signet kid (43 base64url characters, ending in one of AEIMQUYcgkosw048); to revoke a former issuer's key, remove it from the file named by keys.former.file and restart the replicas", kid)
@@ -78,6 +79,7 @@ func (o *Operator) findSuspects(ctx context.Context, states ringStates, opts Rev
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
+
 	rings, timeout := o.cfg.Rings, readTimeout
 	if len(opts.KIDs) > 0 { // a kid may be in any ring
 		timeout = opts.readTimeoutWithKID()
@@ -89,6 +91,7 @@ func (o *Operator) findSuspects(ctx context.Context, states ringStates, opts Rev
 		rings = []vaultkeys.RingConfig{*ring}
 	}
 	readErr := o.readRings(ctx, states, rings, timeout)
+
 	var found []RingRevocation
 	for i := range o.cfg.Rings {
 		state := states[o.cfg.Rings[i].Name]
@@ -101,12 +104,14 @@ func (o *Operator) findSuspects(ctx context.Context, states ringStates, opts Rev
 		}
 		found = append(found, ring)
 	}
+
 	for i := range found {
 		readErr = errors.Join(readErr, o.dropUnverifiedKIDs(ctx, &found[i], states, opts))
 		if len(opts.KIDs) > 0 {
 			found[i].UpTo = highestVersion(found[i].SuspectVersions)
 		}
 	}
+
 	hasNoSuspect := func(ring RingRevocation) bool { return ring.UpTo == 0 }
 	return slices.DeleteFunc(found, hasNoSuspect), readErr
 }
@@ -143,6 +148,7 @@ func (state *ringState) byNumber(number int) []vaultkeys.KeyVersion {
 	if listed := state.Listed(number); listed != nil {
 		return []vaultkeys.KeyVersion{*listed}
 	}
+
 	recorded := unlistedVersion(state, number, state.recordedKIDs()[number], vaultkeys.FromRecord)
 	var out []vaultkeys.KeyVersion
 	if recorded.KID != "" {
@@ -177,6 +183,7 @@ func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 	if len(out) > 0 {
 		return out
 	}
+
 	if r, ok := state.revoked.redis[kid]; ok && state.describes(r) && state.Key.IsRetired(r.Version) {
 		return []vaultkeys.KeyVersion{unlistedVersion(state, r.Version, kid, vaultkeys.FromRevocation)}
 	}
@@ -203,6 +210,7 @@ func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation,
 			err := o.readRings(ctx, states, o.cfg.Rings, opts.readTimeoutWithKID()) // the kid must be compared against all rings
 			errs = append(errs, err)
 		}
+
 		fromRedis := v.KIDFrom != vaultkeys.FromVault && v.KID != ""
 		if fromRedis && !ring.state.verifyKID(&v, states, opts) {
 			if len(opts.KIDs) > 0 {
@@ -212,6 +220,7 @@ func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation,
 		}
 		kept = append(kept, v)
 	}
+
 	ring.SuspectVersions = kept
 	return errors.Join(errs...)
 }
@@ -236,6 +245,7 @@ func (state *ringState) verifyKID(v *vaultkeys.KeyVersion, states ringStates, re
 	if v.KIDFrom == vaultkeys.FromRevocation {
 		states = nil // the kid is already revoked, so there is nothing to protect
 	}
+
 	for name, otherRing := range states {
 		if otherRing == nil {
 			state.notes.add("ring %s: kid %s of version %d is from %s, not from Vault, and could belong to the unreadable ring %s, so it is not revoked",
@@ -246,6 +256,7 @@ func (state *ringState) verifyKID(v *vaultkeys.KeyVersion, states ringStates, re
 			if other.KID != v.KID {
 				continue
 			}
+
 			sameVersion := name == ring && other.Version == v.Version
 			// If a forged record gives two suspect versions the same kid, revoking that kid
 			// does not affect any uncompromised key.
@@ -258,6 +269,7 @@ func (state *ringState) verifyKID(v *vaultkeys.KeyVersion, states ringStates, re
 			return false
 		}
 	}
+
 	state.notes.add("ring %s: kid %s of version %d is from %s, not from Vault", ring, v.KID, v.Version, v.KIDFrom)
 	return true
 }

@@ -152,6 +152,7 @@ func List(ctx context.Context, vault Vault, role string) ([]Info, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []Info
 	for _, accessor := range accessors {
 		var info Info
@@ -164,6 +165,7 @@ func List(ctx context.Context, vault Vault, role string) ([]Info, error) {
 		}
 		all = append(all, info)
 	}
+
 	slices.SortFunc(all, func(a, b Info) int { return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.Accessor, b.Accessor)) })
 	return all, nil
 }
@@ -239,6 +241,7 @@ func Logins(ctx context.Context, vault Vault, role string, progress func(done, t
 	if err != nil && !isEmptyList(err) {
 		return nil, err
 	}
+
 	var logins []Login
 	for i, accessor := range accessors {
 		progress(i, len(accessors))
@@ -259,6 +262,7 @@ func Logins(ctx context.Context, vault Vault, role string, progress func(done, t
 		if err != nil {
 			return nil, err
 		}
+
 		if token.Path == method+"/login" && token.Metadata[roleKey] == roleName {
 			delete(token.Metadata, roleKey) // Login.Used compares the remaining keys
 			logins = append(logins, Login{Accessor: accessor, metadata: token.Metadata})

@@ -21,10 +21,12 @@ func WithAuditor(cfg *config.Config, text []byte, now time.Time) []byte {
 	if cfg.Auditor != nil {
 		return text
 	}
+
 	results := "/var/lib/signet-audit"
 	if cfg.Name != deployment.Default { // one deployment's results must not close another's days
 		results = path.Join(results, string(cfg.Name))
 	}
+
 	var w writer
 	w.line("%s", text)
 	w.line("auditor: # see docs/configuration.md#auditor")
@@ -34,6 +36,7 @@ func WithAuditor(cfg *config.Config, text []byte, now time.Time) []byte {
 	w.line("  accept: accepted")
 	w.line("  results: %s", results)
 	w.line("  since: %s", now.Add(settlingTime).UTC().Format(time.RFC3339))
+
 	w.line("  vault:")
 	w.line("    namespace: / # an ordinary namespace cannot hash values")
 	w.line("    auth:")

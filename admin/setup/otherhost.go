@@ -34,6 +34,7 @@ func ForOtherHost(cfg *config.Config, auth config.Auth, text []byte, keyFiles []
 			return nil, err
 		}
 	}
+
 	redisTLS := cmp.Or(cfg.Redis.TLS, &config.ClientTLS{})
 	paths := []string{cfg.Vault.CACert, cfg.Vault.TLS.Cert, cfg.Vault.TLS.Key, redisTLS.CACert, redisTLS.Cert, redisTLS.Key}
 	if cfg.Keeper == nil {
@@ -95,6 +96,7 @@ func (c *collector) addPath(path string) error {
 	if path == "" {
 		return nil
 	}
+
 	name, err := filepath.Rel(c.dir, path)
 	if err != nil {
 		return err
@@ -106,6 +108,7 @@ func (c *collector) addPath(path string) error {
 		c.text = strings.NewReplacer(path, localName, name, localName).Replace(c.text)
 		name = localName
 	}
+
 	return filepath.WalkDir(path, func(file string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err

@@ -58,12 +58,14 @@ func extract(input []byte) (compact string, repaired bool, err error) {
 	if len(input) > MaxInput {
 		return "", false, fmt.Errorf("the input exceeds %d KiB: pass only the token", MaxInput>>10)
 	}
+
 	text := toASCII(input)
 	var response struct {
 		AccessToken string `json:"access_token"`
 	}
 	_ = json.Unmarshal([]byte(text), &response) // most input is not JSON
 	text = strings.TrimSpace(cmp.Or(response.AccessToken, text))
+
 	// Remove secrets first, or Find could take one for the rest of a wrapped signature.
 	public := secretPattern.ReplaceAllString(text, " ")
 	found := jws.Find(public)
@@ -133,9 +135,11 @@ func decode(compact string) (*token, error) {
 	if err != nil {
 		return nil, notTokenError("the JWT is malformed: it is too large, or has duplicate members or an unsupported header; request a token from Signet")
 	}
+
 	t := &token{Token: parsed, compact: compact, signature: parts[2]}
 	t.header, _ = base64.RawURLEncoding.DecodeString(parts[0]) // Parse decoded both parts
 	t.payload, _ = base64.RawURLEncoding.DecodeString(parts[1])
+
 	claims := map[string]any{
 		"iss":   &t.issuer,
 		"aud":   &t.audience,

@@ -24,6 +24,7 @@ func (t *token) checkIssuer(want string) Check {
 		}
 		return newCheck(Failed, "got %q, want %q", t.issuer, want).withRemedy(remedy)
 	}
+
 	if t.Type != "at+jwt" && t.Type != "JWT" {
 		return newCheck(Failed, `iss matches, but got typ %q, want "at+jwt" or "JWT"`, t.Type).withRemedy(formerRemedy)
 	}
@@ -39,6 +40,7 @@ func (t *token) checkKey(set keySet) Check {
 	if set.err != nil {
 		return newCheck(NotChecked, "%v", set.err)
 	}
+
 	var kids []string
 	for _, key := range set.keys {
 		if key.KeyID != t.KeyID {
@@ -51,6 +53,7 @@ func (t *token) checkKey(set keySet) Check {
 		}
 		return newCheck(Passed, "in %s", set.name)
 	}
+
 	switch keyType := jws.KeyType(t.Algorithm); {
 	case keyType == jws.KeyTypeSymmetric:
 		return newCheck(NotChecked, "%s keys are secret, so only Signet can verify the token", t.Algorithm)
@@ -72,6 +75,7 @@ func (t *token) checkSignature(set keySet) Check {
 	if err != nil || !jws.ValidSignatureLength(t.signature, t.Algorithm) {
 		return newCheck(Failed, "its %d characters are not a well-formed %s signature", len(t.signature), t.Algorithm).withRemedy(remedy)
 	}
+
 	keys, kidFound := signed.CandidateKeys(set.keys)
 	switch {
 	case slices.ContainsFunc(keys, func(key jose.JSONWebKey) bool { return signed.Verify(key) == nil }):

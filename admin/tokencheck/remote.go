@@ -45,6 +45,7 @@ func (c *Config) fetchJWKS(ctx context.Context, name string) ([]jose.JSONWebKey,
 	if err != nil {
 		return nil, err
 	}
+
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
@@ -55,6 +56,7 @@ func (c *Config) fetchJWKS(ctx context.Context, name string) ([]jose.JSONWebKey,
 	if len(set.Keys) == 0 { // the deployment has only HS256 keys
 		return nil, nil
 	}
+
 	keys, err := jws.ParseOwnKeys(r.body)
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", name, err)
@@ -77,6 +79,7 @@ func (c *Config) verify(ctx context.Context, t *token) verification {
 	if len(t.audience) == 0 {
 		return verification{err: errors.New("the token was not sent, because it has no audience")}
 	}
+
 	query := url.Values{"audience": {cmp.Or(c.Audience, t.audience[0])}}
 	if len(c.Scopes) > 0 {
 		query.Set("scope", strings.Join(c.Scopes, " "))
@@ -85,6 +88,7 @@ func (c *Config) verify(ctx context.Context, t *token) verification {
 	if err != nil {
 		return verification{err: err}
 	}
+
 	v := verification{requestID: logsafe.Text(r.header.Get("X-Request-Id"))}
 	// The status alone proves nothing, because it may come from a gateway. Signet checks the
 	// binding and the scope only after it has found the token active.
@@ -129,8 +133,10 @@ func (c *Config) get(ctx context.Context, path, bearer string) (*response, error
 		timeout = 10 * time.Second // Signet responds within 4s
 		maxBody = 1 << 20
 	)
+
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	base := strings.TrimRight(cmp.Or(c.URL, c.Issuer), "/")
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+path, nil)
 	if err != nil {
@@ -139,6 +145,7 @@ func (c *Config) get(ctx context.Context, path, bearer string) (*response, error
 	if bearer != "" {
 		req.Header.Set("Authorization", "Bearer "+bearer)
 	}
+
 	resp, err := c.do(req)
 	if certErr, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return nil, fmt.Errorf("the certificate of %s is not trusted: %w; %s", base, certErr.Err, tlsutil.Remedy(certErr, "pass the PEM file of its CA with --ca-cert"))
@@ -147,6 +154,7 @@ func (c *Config) get(ctx context.Context, path, bearer string) (*response, error
 		return nil, fmt.Errorf("%s is unreachable: %w; check the address, or pass another with --url", base, errors.Unwrap(err))
 	}
 	defer resp.Body.Close() //nolint:errcheck // read-only
+
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if err != nil {
 		return nil, fmt.Errorf("reading the response from %s: %w", base, err)

@@ -127,6 +127,7 @@ func Run(ctx context.Context, cfg Config, input []byte) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r := &Report{Header: logsafe.JSON(t.header), Claims: logsafe.JSON(t.payload), Repaired: repaired}
 	request := t.checkRequest(toASCII(input))
 	if cfg.Issuer == "" {
@@ -135,6 +136,7 @@ func Run(ctx context.Context, cfg Config, input []byte) (*Report, error) {
 		r.Checks = c.list()
 		return r, nil
 	}
+
 	c := checks{
 		issuer:   t.checkIssuer(cfg.Issuer),
 		time:     t.checkTime(cfg.Now),
@@ -144,9 +146,11 @@ func Run(ctx context.Context, cfg Config, input []byte) (*Report, error) {
 	}
 	keys := cfg.fetchKeys(ctx)
 	c.key, c.signature = t.checkKey(keys), t.checkSignature(keys)
+
 	response := cfg.verify(ctx, t)
 	c.addResponse(t, response)
 	c.request = request // after addResponse, because /v1/verify received a well-formed header
+
 	// A revocation is only inferred. For a bound token that is otherwise valid, the log has
 	// nothing but this command's own missing proof or certificate.
 	unexplained := c.failures() == "" && (response.verdict == Rejected || response.err != nil)

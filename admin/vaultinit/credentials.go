@@ -34,6 +34,7 @@ func NeedsCredentials(ctx context.Context, l vaultspec.Login, policy string, con
 			return true
 		}
 	}
+
 	conn, err := connect()
 	if err != nil {
 		return false
@@ -95,6 +96,7 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id vaultspec.I
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("creating the directory: %w", err)
 	}
+
 	role := id.Login.Role(id.Policy)
 	var resp struct {
 		RoleID string `json:"role_id"`
@@ -105,10 +107,12 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id vaultspec.I
 	if resp.RoleID == "" {
 		return errors.New("no RoleID in Vault's response")
 	}
+
 	secret, err := secretid.Create(ctx, c.vault, role, c.owner())
 	if err != nil {
 		return err
 	}
+
 	for _, f := range []struct{ name, content string }{{"role_id", resp.RoleID}, {"secret_id", secret.ID}} {
 		path := filepath.Join(dir, f.name)
 		err := regularfile.Replace(path, func(out *os.File) error {
@@ -123,6 +127,7 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id vaultspec.I
 		}
 		r.printItem("written", "credential", path)
 	}
+
 	secretid.Await(ctx, c.Conn, role, secret.ID)
 	r.printItem("", "", "(SecretID accessor "+secret.Accessor+"; other SecretIDs remain valid)")
 	return nil

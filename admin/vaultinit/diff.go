@@ -8,6 +8,7 @@ func diffPolicy(before, after string) string {
 	oldLines := strings.Split(strings.TrimSpace(before), "\n")
 	newLines := strings.Split(strings.TrimSpace(after), "\n")
 	common := lcsTable(oldLines, newLines)
+
 	var out strings.Builder
 	blockStart := "" // first line of the current path block; cleared once printed
 	printChange := func(sign, line string) {
@@ -17,6 +18,7 @@ func diffPolicy(before, after string) string {
 		}
 		out.WriteString(sign + " " + line + "\n")
 	}
+
 	i, j := 0, 0 // indexes into oldLines and newLines
 	for i < len(oldLines) && j < len(newLines) {
 		switch {
@@ -36,6 +38,7 @@ func diffPolicy(before, after string) string {
 			j++
 		}
 	}
+
 	for _, line := range oldLines[i:] {
 		printChange("-", line)
 	}

@@ -20,6 +20,7 @@ func (p *planner) authSteps(ctx context.Context) ([]step, error) {
 		if id.Login.Method == "" {
 			continue // a keeper without an auth method needs no role
 		}
+
 		if !planned[id.Login.Mount] {
 			planned[id.Login.Mount] = true
 			method, err := p.authMethodStep(ctx, id)
@@ -28,6 +29,7 @@ func (p *planner) authSteps(ctx context.Context) ([]step, error) {
 			}
 			methods = append(methods, method)
 		}
+
 		role, err := p.roleStep(ctx, id)
 		if err != nil {
 			return nil, err
@@ -131,11 +133,13 @@ func (p *planner) roleStep(ctx context.Context, id vaultspec.Identity) (step, er
 		p.addProblem("the configuration uses the role %s, but Signet attaches its policy to the role %s: set `role: %s`",
 			configured, id.Policy, id.Policy)
 	}
+
 	stored := map[string]any{}
 	exists, err := p.find(ctx, out.name, &stored)
 	if err != nil {
 		return out, err
 	}
+
 	if exists && id.Login.BoundInferred {
 		id.Login.Bound = "" // the existing role keeps its certificate
 	}
@@ -152,6 +156,7 @@ func (p *planner) roleStep(ctx context.Context, id vaultspec.Identity) (step, er
 	case needsWorkload:
 		p.addProblem("%s does not exist yet and must be bound to a workload: pass %s", out.name, id.Flag())
 	}
+
 	out.apply = func(ctx context.Context) error { return p.write(ctx, out.name, role) }
 	return out, nil
 }

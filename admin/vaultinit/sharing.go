@@ -20,6 +20,7 @@ func (p *planner) checkSharing(ctx context.Context) error {
 	if !p.cfg.Fresh || !p.sharesKeys {
 		return nil
 	}
+
 	evidence := "Its issuer URL is unknown, because none of the SecretIDs visible to your token has an issuer in its metadata."
 	for _, id := range p.cfg.Identities() {
 		recorded, err := p.secretIDsWithIssuer(ctx, id)
@@ -36,6 +37,7 @@ func (p *planner) checkSharing(ctx context.Context) error {
 			evidence = "It has the same issuer URL."
 		}
 	}
+
 	p.warnings = append(p.warnings, fmt.Sprintf("Warning: a deployment named %s already exists in Vault. %s\n"+
 		"This configuration shares its keys, refresh tokens and sessions. This is expected if you are adding a replica\n"+
 		"or retrying a failed `signet init`. To set up a separate service, remove any files that this command wrote\n"+
@@ -57,6 +59,7 @@ func (p *planner) secretIDsWithIssuer(ctx context.Context, id vaultspec.Identity
 	if exists, err := p.find(ctx, role, nil); !exists {
 		return nil, err
 	}
+
 	all, err := secretid.List(ctx, p.cfg.Conn, role)
 	if errors.Is(err, vaultapi.ErrPermissionDenied) {
 		return nil, nil
@@ -64,6 +67,7 @@ func (p *planner) secretIDsWithIssuer(ctx context.Context, id vaultspec.Identity
 	if err != nil {
 		return nil, err
 	}
+
 	own, err := p.ownAccessor(ctx, role, id.Login.SecretIDFile)
 	if err != nil {
 		return nil, err

@@ -45,6 +45,7 @@ func Parse(text string) List {
 	l := List{IDs: map[string]reconcile.Acceptance{}, lines: map[string]int{}}
 	// Some editors write a byte order mark, which joining files moves to the start of a line.
 	text = strings.NewReplacer("\ufeff", "", "\u00a0", " ", "\r\n", "\n", "\r", "\n").Replace(text)
+
 	for line, approver := 1, ""; text != ""; {
 		id, reason, rest := cutRow(text)
 		row := text[:len(text)-len(rest)]
@@ -53,6 +54,7 @@ func Parse(text string) List {
 		} else if match := acceptedBy.FindStringSubmatch(reason); match != nil {
 			approver = match[1]
 		}
+
 		if problem := checkIDs(id, reason); problem != "" {
 			l.Problems = append(l.Problems, LineProblem{line, problem})
 		}
@@ -63,6 +65,7 @@ func Parse(text string) List {
 			approver = ""
 			l.Problems = append(l.Problems, LineProblem{line, `the IDs below this line have no approver; write "# accepted by NAME" on a line of its own`})
 		}
+
 		line, text = line+strings.Count(row, "\n"), rest
 	}
 	return l
@@ -124,6 +127,7 @@ func parseQuotedRow(text, firstLine string) (cells []string, n int) {
 	if !strings.Contains(firstLine, `"`) {
 		return nil, 0
 	}
+
 	for _, separator := range cellSeparators {
 		rows := csv.NewReader(strings.NewReader(text))
 		rows.Comma = separator
@@ -131,6 +135,7 @@ func parseQuotedRow(text, firstLine string) (cells []string, n int) {
 		if err != nil {
 			continue
 		}
+
 		for i, cell := range row {
 			row[i] = strings.Join(strings.Fields(cell), " ")
 		}

@@ -51,6 +51,7 @@ func (s *scanner) parse(signingInput []byte, dot int) (token Token, ok bool) {
 	if head.Algorithm == "" || !decode(signingInput[dot+1:], &claims) {
 		return Token{}, false
 	}
+
 	if transitparams.Of(head.Algorithm, 0).Prehashed {
 		signingInput = jws.Digest(string(head.Algorithm), signingInput)
 	}

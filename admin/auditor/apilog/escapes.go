@@ -57,6 +57,7 @@ func unescape(text []byte) []byte {
 	if bytes.IndexByte(text, '\\') < 0 {
 		return text
 	}
+
 	out := make([]byte, 0, len(text))
 	for len(text) > 0 {
 		r, n := decodeEscape(text)

@@ -48,23 +48,27 @@ func Load(dir string, since, until time.Time) ([]*Day, error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
+
 	stored := map[string]*Day{}
 	for _, entry := range entries {
 		midnight, err := time.Parse(fileLayout, entry.Name())
 		if err != nil {
 			continue
 		}
+
 		d := newDay(midnight)
 		if f, err := read(d.path(dir)); err != nil {
 			d.markUnreadable(dir, err)
 		} else {
 			d = f.Day
 		}
+
 		stored[d.Date()] = d
 		if d.From.Before(since) {
 			since = d.From
 		}
 	}
+
 	if since.Year() < archive.MinYear {
 		return nil, fmt.Errorf("the first day would be %s: correct auditor.since, and delete any result of that day", since.Format(time.DateOnly))
 	}
@@ -101,6 +105,7 @@ func read(path string) (*file, error) {
 	if err != nil {
 		return nil, errors.Unwrap(err) // the caller adds the path
 	}
+
 	f := &file{Day: &Day{}}
 	err = json.Unmarshal(text, f)
 	f.From = f.From.UTC()
@@ -145,6 +150,7 @@ func recall(dir string, d *Day) *history {
 	if d.unreadable {
 		return nil
 	}
+
 	h := &history{Day: d, shown: map[key]bool{}}
 	for kind, keys := range f.Shown {
 		for _, id := range keys.IDs {
@@ -154,6 +160,7 @@ func recall(dir string, d *Day) *history {
 			h.shown[key{kind: kind, digest: sum}] = true
 		}
 	}
+
 	for _, listed := range slices.Concat(d.Findings, d.Earlier) { // saving them may have failed
 		if listed.ID != "" || listed.Digest != "" {
 			h.shown[listed.key()] = true
@@ -178,6 +185,7 @@ func (h *history) save(dir string) error {
 		slices.Sort(keys.IDs)
 		slices.Sort(keys.Digests)
 	}
+
 	if err := replaceFile(h.path(dir), func(w io.Writer) error { return json.NewEncoder(w).Encode(f) }); err != nil {
 		return fmt.Errorf("saving the result of %s: %w", h.Date(), err)
 	}
@@ -210,6 +218,7 @@ func Lock(ctx context.Context, dir string, waiting func()) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for {
 		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		if err == nil {

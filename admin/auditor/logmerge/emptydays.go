@@ -51,6 +51,7 @@ func (c *Coverage) daysThatMatter(emptyDays []time.Time, silences Silences, peri
 		return s.From.Add(slack).Before(end) && s.To.After(end)
 	})
 	reachesEnd := !silent && !c.recordedUntil(end.Add(-2*slack), slack).Add(slack).Before(end)
+
 	reported := c.shortfalls(cmp.Or(period.From, period.To), cmp.Or(period.To, period.From), slack)
 	for _, day := range emptyDays {
 		// A log that starts late already has a message, with advice for a new installation.
@@ -59,6 +60,7 @@ func (c *Coverage) daysThatMatter(emptyDays []time.Time, silences Silences, peri
 			days = append(days, day)
 		}
 	}
+
 	slices.SortFunc(days, time.Time.Compare)
 	return slices.CompactFunc(days, time.Time.Equal)
 }
@@ -82,11 +84,13 @@ func describeGaps(log string, gaps []logscan.Span, days []time.Time, end time.Ti
 	if len(gaps) == 0 {
 		return nil
 	}
+
 	for i := range gaps {
 		gaps[i].To = earliest(gaps[i].To, end) // later lines must not change the message, and with it the day's ID
 	}
 	gaps = slices.Compact(gaps) // one gap can span several days
 	slices.SortStableFunc(gaps, func(a, b logscan.Span) int { return cmp.Compare(b.To.Sub(b.From), a.To.Sub(a.From)) })
+
 	var times []string
 	for _, gap := range gaps[:min(len(gaps), maxNamed)] {
 		times = append(times, "between "+humanize.Time(gap.From)+" and "+humanize.Time(gap.To))
@@ -94,6 +98,7 @@ func describeGaps(log string, gaps []logscan.Span, days []time.Time, end time.Ti
 	if more := len(gaps) - maxNamed; more > 0 {
 		times = append(times, "in "+humanize.Plural(more, "shorter gap", "shorter gaps"))
 	}
+
 	const remedy = "; wait for the shipper, or copy those lines from their source (docs/operations.md#signetreconcilefailed)"
 	return []string{log + " has no lines " + strings.Join(times, ", or ") + ", and " + describeEmptyDays(days) + remedy}
 }

@@ -35,6 +35,7 @@ func linesPerChunk(files int) int { return min(max(512/files, 16), 128) }
 func (r *Reader[T]) readAhead(s *stream[T]) {
 	var parsers sync.WaitGroup
 	defer parsers.Wait()
+
 	for ended := false; !ended && r.ctx.Err() == nil; {
 		var c *chunk[T]
 		select {
@@ -44,6 +45,7 @@ func (r *Reader[T]) readAhead(s *stream[T]) {
 		}
 		s.fill(c, linesPerChunk(int(r.streams.Load())))
 		ended = c.isLast
+
 		c.parsing.Add(1)
 		parsers.Go(func() {
 			defer c.parsing.Done()
@@ -52,6 +54,7 @@ func (r *Reader[T]) readAhead(s *stream[T]) {
 				it.at, it.kept = r.parse(&it.line, &it.value)
 			}
 		})
+
 		select {
 		case s.ready <- c:
 		case <-r.ctx.Done():

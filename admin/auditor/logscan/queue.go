@@ -31,12 +31,14 @@ func (q *Queue[K, V]) Add(key K) *V {
 		q.root.prev = q.root
 		q.root.next = q.root
 	}
+
 	e := q.free
 	if e == nil {
 		e = &element[K, V]{}
 	} else {
 		q.free = e.next
 	}
+
 	e.key = key
 	e.prev = q.root.prev
 	e.next = q.root

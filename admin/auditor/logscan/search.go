@@ -30,6 +30,7 @@ func (s *search) searchText(text []byte, depth int) {
 		s.searchRow(text, depth)
 		return
 	}
+
 	before := len(s.found)
 	for {
 		from := indexCandidate(text)
@@ -37,6 +38,7 @@ func (s *search) searchText(text []byte, depth int) {
 		if from < 0 {
 			between = text
 		}
+
 		// An unmatched } closes a value whose beginning was lost. Discard the records found
 		// so far in this text, because they are nested in that value.
 		if bytes.Count(between, []byte{'}'}) > bytes.Count(between, []byte{'{'}) {
@@ -45,6 +47,7 @@ func (s *search) searchText(text []byte, depth int) {
 		if from < 0 {
 			return
 		}
+
 		text = text[from:]
 		end := (&scanner{}).end(text)
 		switch {
@@ -98,6 +101,7 @@ func (s *search) searchValue(value []byte, depth int) {
 	if depth > maxDepth || len(value) == 0 {
 		return
 	}
+
 	switch value[0] {
 	case '{':
 		if s.isRecord(value) {
@@ -128,6 +132,7 @@ func (s *search) searchObject(object []byte, depth int) {
 		if name == "timestamp" && member[0] == '"' {
 			timestamp = member
 		}
+
 		s.inspectMember(name, member)
 		n := len(s.found)
 		s.searchValue(member, depth)
@@ -135,6 +140,7 @@ func (s *search) searchObject(object []byte, depth int) {
 			membersWithRecords++
 		}
 	}
+
 	if membersWithRecords > 1 {
 		s.dedupe(before)
 	}
@@ -177,6 +183,7 @@ func (s *search) inspectEntry(object []byte) {
 		wasRenamed := strings.ContainsFunc(name, unicode.IsLower) // a shipper may have renamed MESSAGE
 		hasText = hasText || wasRenamed || name == "MESSAGE"
 	}
+
 	if len(key) > 0 && len(value) > 0 && value[0] == '{' {
 		s.inspectMember(string(bytes.Trim(key, `"`)), openTelemetryValue(value))
 	}
@@ -208,12 +215,14 @@ func (s *search) dedupe(start int) {
 	for _, record := range nested.found {
 		isPart[string(record)] = true
 	}
+
 	sorted := slices.SortedFunc(slices.Values(s.found[start:]), bytes.Compare)
 	for i, next := range sorted[1:] {
 		if len(sorted[i]) < len(next) && bytes.HasPrefix(next, sorted[i]) {
 			isPart[string(sorted[i])] = true
 		}
 	}
+
 	whole := slices.DeleteFunc(s.found[start:], func(record []byte) bool {
 		seen := isPart[string(record)]
 		isPart[string(record)] = true // another member may repeat the record
@@ -254,6 +263,7 @@ func (s *search) searchRow(row []byte, depth int) {
 			break
 		}
 		row = row[from+1:]
+
 		to := 0
 		for to < len(row) && (row[to] != '"' || bytes.HasPrefix(row[to:], []byte(`""`))) {
 			if row[to] == '"' {
@@ -262,6 +272,7 @@ func (s *search) searchRow(row []byte, depth int) {
 			to++
 		}
 		to = min(to, len(row))
+
 		n := len(s.found)
 		s.searchText(bytes.ReplaceAll(row[:to], []byte(`""`), []byte(`"`)), depth+1)
 		if len(s.found) > n {
@@ -269,6 +280,7 @@ func (s *search) searchRow(row []byte, depth int) {
 		}
 		row = row[min(to+1, len(row)):]
 	}
+
 	if cellsWithRecords > 1 {
 		s.dedupe(before)
 	}

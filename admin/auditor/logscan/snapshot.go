@@ -23,6 +23,7 @@ func pathsToClose(paths []string) map[string]bool {
 	if len(paths) <= maxOpen {
 		return nil
 	}
+
 	modified := map[string]time.Time{}
 	for _, path := range paths {
 		if info, err := os.Stat(path); err == nil { // opening the file reports the error
@@ -31,6 +32,7 @@ func pathsToClose(paths []string) map[string]bool {
 	}
 	newestFirst := slices.Clone(paths)
 	slices.SortFunc(newestFirst, func(a, b string) int { return modified[b].Compare(modified[a]) })
+
 	toClose := map[string]bool{}
 	for _, path := range newestFirst[maxOpen:] {
 		toClose[path] = true
@@ -63,9 +65,11 @@ func (s *snapshot) ReadAt(b []byte, offset int64) (int, error) {
 		}
 		defer handle.Close() //nolint:errcheck // read-only
 	}
+
 	if err := readFullAt(handle, b, offset); err != nil {
 		return 0, err
 	}
+
 	// Check after reading, or the file could change in between.
 	checksum, err := s.checksumOfStart(handle)
 	if err != nil {

@@ -29,6 +29,7 @@ func (f *file) stream(ctx context.Context, source *Source, read func(*bufio.Read
 	if err != nil {
 		return err
 	}
+
 	in := bufio.NewReaderSize(&stickyReader{
 		r: raw,
 		beforeRead: func() error {
@@ -38,6 +39,7 @@ func (f *file) stream(ctx context.Context, source *Source, read func(*bufio.Read
 			return ctx.Err()
 		},
 	}, bufferLen)
+
 	head, _ := in.Peek(bufferLen) // any error recurs when the callback reads
 	if err := f.checkFormat(head); err != nil {
 		return err

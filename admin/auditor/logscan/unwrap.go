@@ -34,6 +34,7 @@ func (u *unwrapper) read(line []byte) content {
 	if u.isPlain(line) {
 		return content{records: [][]byte{trimObject(line)}}
 	}
+
 	if stream, text, isFragment, ok := u.cutLine(line); ok {
 		line = u.join(stream, text, isFragment)
 		if isFragment {
@@ -43,12 +44,14 @@ func (u *unwrapper) read(line []byte) content {
 			return content{records: [][]byte{trimObject(line)}}
 		}
 	}
+
 	s := search{isRecord: u.isRecord}
 	s.parseSyslogTag(line)
 	s.searchText(line, 0)
 	if len(s.found) > 0 {
 		return content{records: s.found, origin: s.origin}
 	}
+
 	s.readNotice(line)
 	return content{rest: trimObject(line), loss: s.loss, origin: s.origin}
 }
@@ -78,6 +81,7 @@ func (u *unwrapper) join(stream string, fragment []byte, isFragment bool) []byte
 	if buffered == nil && !isFragment {
 		return fragment // not fragmented
 	}
+
 	if len(buffered)+len(fragment) > MaxLine {
 		buffered = nil // treat the record as truncated
 	}
@@ -86,6 +90,7 @@ func (u *unwrapper) join(stream string, fragment []byte, isFragment bool) []byte
 		delete(u.fragments, stream)
 		return text
 	}
+
 	if u.fragments == nil {
 		u.fragments = map[string][]byte{}
 	}
@@ -104,6 +109,7 @@ func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isFragment
 		if !maybeFragment {
 			break
 		}
+
 		var w envelope
 		Decode(line, &w)
 		stream, text = w.stream(), w.text()
@@ -119,6 +125,7 @@ func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isFragment
 		if len(fields) < 4 {
 			break
 		}
+
 		output, tag := string(fields[1]), fields[2]
 		isOutput := output == "stdout" || output == "stderr"
 		if isOutput && bytes.IndexAny(tag, "FP") == 0 {

@@ -40,6 +40,7 @@ func (s *Summary) noteAncestors(all []vaultlog.Ancestor) {
 			names = append(names, fmt.Sprintf("the namespace %q", a.Path))
 		}
 	}
+
 	note := "Vault's audit log has no entry from " + strings.Join(names, " or ") +
 		" in this period; if entries were left out, an administrator there could have moved the keys and signed unnoticed (see docs/namespaces.md)"
 	switch len(names) {

@@ -68,6 +68,7 @@ func (a arrangement) earlier(removed []signingKey) (all []arrangement, complete 
 		all = append(all, next)
 		return true
 	}
+
 	for _, rings := range shorterLists(a.rings) {
 		for _, jwts := range shorterLists(a.jwts) {
 			if !add(arrangement{rings, jwts}) {
@@ -75,6 +76,7 @@ func (a arrangement) earlier(removed []signingKey) (all []arrangement, complete 
 			}
 		}
 	}
+
 	for i := 0; i < len(all); i++ { // a breadth-first search, for which all is the queue
 		from := all[i]
 		absent := slices.DeleteFunc(slices.Clone(removed), func(k signingKey) bool {

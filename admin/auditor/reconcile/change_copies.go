@@ -91,6 +91,7 @@ func (c *copies) addSignature(key *importedKey, e *vaultlog.Entry, r *keychange.
 func (c *copies) finish(ctx context.Context, notes *notes) {
 	isAccepted := func(f *Finding) bool { return c.cfg.isAccepted(f.RequestID) }
 	byName := func(a, b foreignKey) int { return cmp.Compare(a.mount+a.key, b.mount+b.key) }
+
 	for _, id := range slices.SortedFunc(maps.Keys(c.imported), byName) {
 		key := c.imported[id]
 		copied, known := c.cfg.isCopy(ctx, id)
@@ -123,9 +124,11 @@ func (c *Config) isCopy(ctx context.Context, id foreignKey) (copied, known bool)
 	if c.Vault == nil {
 		return false, false
 	}
+
 	mount := cmp.Or(id.mount, c.Filter.Mount)
 	isHMAC := func(k Key) bool { return k.HMAC } // HMAC keys have no public key
 	signingKeys := slices.DeleteFunc(slices.Clone(c.Keys), isHMAC)
+
 	if id.key == "" {
 		for _, key := range signingKeys {
 			if intersect(c.publicKeys(ctx, c.Filter.Mount, key.Name), c.publicKeys(ctx, mount, key.Name)) {
@@ -134,6 +137,7 @@ func (c *Config) isCopy(ctx context.Context, id foreignKey) (copied, known bool)
 		}
 		return false, false
 	}
+
 	suspect := c.publicKeys(ctx, mount, id.key)
 	known = len(suspect) > 0 && !slices.Contains(suspect, "") // a version without a public key cannot be compared
 	for _, key := range signingKeys {

@@ -50,10 +50,12 @@ func (k *keyRequests) evaluate(e *vaultlog.Entry) {
 	if e.Duplicate || slices.Contains([]string{"verify", "random", "hash", "wrapping_key", "cache-config", "config"}, e.Verb) {
 		return // these requests use no key, or use one only to verify
 	}
+
 	r, keyRequest := keychange.FromEntry(e)
 	if r.Key == "" {
 		r.Key = k.ownKeyIn(e.Rest)
 	}
+
 	ownKey := k.keys[r.Key]
 	mayBeOwnKey := ownKey != nil || (r.Key == "" && r.Action == keychange.Restore) // a restore request need not name the key
 	unknownPath := r.Action == keychange.Configure && e.Rest != "config"
@@ -94,6 +96,7 @@ func (k *keyRequests) evaluateChange(e *vaultlog.Entry, r *keychange.Request) {
 		key = &loggedKey{}
 		k.logged[r.Key] = key
 	}
+
 	if r.Action == keychange.Read {
 		if r.State != nil {
 			k.exposures.addState(e, k.keys[r.Key], r.State)
@@ -103,12 +106,14 @@ func (k *keyRequests) evaluateChange(e *vaultlog.Entry, r *keychange.Request) {
 		key.read(e, r)
 		return
 	}
+
 	k.evaluateUnshown(e, r, key)
 	// A logged read may show the result of a change that Vault has not logged yet.
 	causedRollback := key.rollback != nil && !r.RequestTime.IsZero() && r.RequestTime.Before(key.rollback.Time)
 	if causedRollback || key.disprovesRollback(r) {
 		key.rollback = nil
 	}
+
 	before := key.history.Before(r)
 	change, detail := r.Change(before)
 	keyRisk := keyRisks[r.Action]
@@ -117,6 +122,7 @@ func (k *keyRequests) evaluateChange(e *vaultlog.Entry, r *keychange.Request) {
 	if detail != "" {
 		f.Description += ": " + detail
 	}
+
 	existed := key.last != nil
 	recreated := r.Action == keychange.Create && existed
 	switch {
@@ -132,6 +138,7 @@ func (k *keyRequests) evaluateChange(e *vaultlog.Entry, r *keychange.Request) {
 	case change != keychange.Unchanged:
 		k.operators.add(e, describeChange(change, r.Key))
 	}
+
 	if mayLeak(r) {
 		k.copies.ownKeyLeaked = true
 	}
@@ -191,6 +198,7 @@ func (key *loggedKey) read(e *vaultlog.Entry, r *keychange.Request) {
 	if r.State == nil || (key.last != nil && keychange.EqualState(key.last, r.State)) {
 		return // unchanged, as is usual when replicas poll their keys
 	}
+
 	rolledBack := key.last != nil && isEarlier(r.State, key.last)
 	switch {
 	case rolledBack && key.configChange != nil:
@@ -203,6 +211,7 @@ func (key *loggedKey) read(e *vaultlog.Entry, r *keychange.Request) {
 	default:
 		key.rollback = nil
 	}
+
 	key.newerStateAge = r.Time.Sub(key.firstSeen)
 	key.configChange = nil
 	key.observe(r)

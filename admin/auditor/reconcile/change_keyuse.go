@@ -48,6 +48,7 @@ func (u *keyUses) add(e *vaultlog.Entry) {
 	if !signed || !slices.Contains(e.Policies, u.cfg.Filter.Name.Issuer()) || !u.cfg.isOwn(&e.Principal) {
 		return
 	}
+
 	use, configured := u.byName[e.Key], u.keys[e.Key] != nil
 	if use == nil {
 		if !configured && u.removed == maxRemovedKeys {
@@ -59,6 +60,7 @@ func (u *keyUses) add(e *vaultlog.Entry) {
 		use = &keyUse{hmac: e.Verb == "hmac", params: map[string]loggedParams{}}
 		u.byName[e.Key] = use
 	}
+
 	use.Widen(e.Time)
 	if _, known := use.params[string(e.Marshaling)]; !configured && !known && len(use.params) < maxSalts {
 		body, _ := parseJSON(e.RequestData).(map[string]any)
@@ -86,6 +88,7 @@ func (u *keyUses) fits(ctx context.Context, use *keyUse, algorithm signer.Algori
 	if use.hmac || algorithm.Symmetric() {
 		return use.hmac == algorithm.Symmetric()
 	}
+
 	equal := func(got any, want string) bool {
 		if want == "" {
 			return got == nil

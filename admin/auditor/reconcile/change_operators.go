@@ -84,6 +84,7 @@ func (o *operatorActions) count(action *operatorAction) {
 	} else {
 		all.Omitted++
 	}
+
 	i := slices.IndexFunc(o.actions, func(other operatorAction) bool {
 		return other.principal.Name() == action.principal.Name() && other.principal.RemoteAddress == action.principal.RemoteAddress && other.description == action.description
 	})
@@ -100,11 +101,13 @@ func (o *operatorActions) finish(notes *notes) {
 			o.count(action)
 		}
 	}
+
 	all := &o.result
 	slices.SortStableFunc(all.Listed, func(a, b Action) int { return a.Time.Compare(b.Time) })
 	for i := range all.Listed {
 		o.replicas.dropSpoofedHost(&all.Listed[i].Principal)
 	}
+
 	for i := range o.actions {
 		action := &o.actions[i]
 		o.replicas.dropSpoofedHost(&action.principal)

@@ -93,6 +93,7 @@ func (v *vaultChanges) evaluateAuditDevice(ctx context.Context, e *vaultlog.Entr
 	} else {
 		v.compare(ctx, e, w, logRaw, "false", "False", "FALSE", "f", "F", "0") // the values that strconv.ParseBool reads as false
 	}
+
 	firstDevice := e.HasResponse && e.RequestTime.IsZero()
 	switch {
 	case e.Duplicate:
@@ -159,16 +160,19 @@ func (v *vaultChanges) evaluatePolicy(e *vaultlog.Entry) {
 		v.operators.add(e, "changed the policy "+cmp.Or(name, e.NonTransitPath))
 		return
 	}
+
 	w := v.policies.byID[e.ID]
 	if w == nil {
 		const description = "one of Signet's policies was deleted, or differs from what `signet vault init` writes for this configuration"
 		w = &policyWrite{configWrite: v.writeFor(e, PolicyChanged, description), policy: name}
 		v.policies.byID[e.ID] = w
 	}
+
 	// A write that reaches only Vault's cache must not count as one that drops a key.
 	if e.Operation == "delete" || !stored {
 		return
 	}
+
 	v.addSalt(e, w.configWrite)
 	body, _ := parseJSON(e.RequestData).(map[string]any)
 	if text, ok := body["policy"].(string); ok && len(body) == 1 {
@@ -197,11 +201,13 @@ func (v *vaultChanges) evaluateRole(ctx context.Context, e *vaultlog.Entry, requ
 		_, rest, _ = strings.Cut(requestPath, "/certs/") // the cert auth method
 	}
 	name, rest, _ := strings.Cut(rest, "/")
+
 	ownRole := slices.ContainsFunc(v.cfg.Roles, func(r vaultspec.Role) bool { return r.Name == name })
 	harmless := strings.HasSuffix(rest, "/lookup") || strings.HasSuffix(rest, "/destroy")
 	if !ownRole || harmless {
 		return
 	}
+
 	if rest == "secret-id" && e.Operation != "delete" {
 		v.operators.add(e, "created a SecretID for "+name)
 		return
@@ -211,6 +217,7 @@ func (v *vaultChanges) evaluateRole(ctx context.Context, e *vaultlog.Entry, requ
 		v.operators.add(e, "deleted the role "+requestPath+" (which Signet does not use)")
 		return
 	}
+
 	w := v.writeFor(e, RoleChanged, "one of Signet's roles was changed or deleted, and may no longer match what `signet vault init` writes")
 	roles := slices.Concat(v.cfg.Roles, v.secondPass.formerRoles)
 	i := slices.IndexFunc(roles, atPath)
@@ -218,6 +225,7 @@ func (v *vaultChanges) evaluateRole(ctx context.Context, e *vaultlog.Entry, requ
 		return
 	}
 	v.compare(ctx, e, w, parseJSON(e.RequestData), roles[i].Body)
+
 	newAuthMethod := i < len(v.cfg.Roles) && v.secondPass.isBeforeSwitch(e.Time)
 	if newAuthMethod {
 		v.operators.add(e, "set up Signet's new role ("+requestPath+")")
@@ -350,6 +358,7 @@ func (v *vaultChanges) finish(ctx context.Context, firstSigned time.Time) error 
 	if err := v.policies.evaluate(ctx); err != nil {
 		return err
 	}
+
 	olderRecordsNote := v.replicas.describeMissingOlder() // if older records are missing, Signet may have signed earlier
 	for _, w := range v.writes {
 		beforeFirstSignature := w.finding.Time.Before(firstSigned)

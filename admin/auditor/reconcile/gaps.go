@@ -23,17 +23,20 @@ func (r *run) evaluateGaps() {
 		}
 		resumes[p.Replica] = earlier(cmp.Or(resumes[p.Replica], p.Time), p.Time)
 	}
+
 	broken := r.findings.counts[DamagedLog]+r.findings.counts[BrokenChain] > 0
 	reported := func(gap logscan.Span) bool { return broken && !r.cfg.afterPeriod(gap.To.Add(-logscan.MaxSilence)) }
 	for _, rep := range r.replicas.sorted() {
 		if len(rep.origins) == 0 {
 			continue // a command or the keeper may write nothing for days
 		}
+
 		gaps := []logscan.Span{rep.gapBefore(resumes[rep.name])}
 		for _, gap := range rep.provided.Gaps { // a torn line may stand in for the break
 			gaps = append(gaps, rep.gapBefore(gap.To))
 		}
 		gaps = append(r.gapsBeforeFirstRecord(rep), slices.DeleteFunc(gaps, reported)...)
+
 		if i := slices.IndexFunc(gaps, r.mayHideMisuse); i >= 0 {
 			r.findings.add(&Finding{
 				Kind:    NotEvaluated,
@@ -75,6 +78,7 @@ func (r *run) evaluateRestoredStarts() {
 			}
 		}
 	}
+
 	// The records count too, because another Vault node can keep Vault's log from falling silent.
 	silences := slices.Concat(r.logStats.Silences, r.recordStats.Silences)
 	for _, silence := range silences.Overlapping(logscan.Span{From: r.cfg.Since, To: r.cfg.Until}) {

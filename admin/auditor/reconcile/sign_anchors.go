@@ -48,6 +48,7 @@ func (a *anchors) check(r *signRequest, b *batch) {
 	if len(b.anchors) == 0 || a.hashed.Get(r.id) != nil {
 		return
 	}
+
 	from := earlier(r.Time, later(b.replica.begin(), b.replica.anchoredAt))
 	b.replica.anchoredAt = r.Time
 	values := r.values()
@@ -96,6 +97,7 @@ func (a *anchors) flush(ctx context.Context, before time.Time, final bool) {
 	if a.hashed.Len() < anchorBatchSize && !final {
 		return
 	}
+
 	var all []anchoredRequest
 	var hashes []string
 	for id, request := a.hashed.Oldest(); request != nil && (final || request.Time.Before(before)); id, request = a.hashed.Oldest() {
@@ -105,6 +107,7 @@ func (a *anchors) flush(ctx context.Context, before time.Time, final bool) {
 		}
 		a.hashed.Delete(id)
 	}
+
 	a.hashes.fetch(ctx, hashes)
 	for i := range all {
 		a.checkHashed(ctx, &all[i])

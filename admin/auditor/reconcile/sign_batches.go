@@ -89,6 +89,7 @@ func (s *signatures) addIntent(rep *replica, r *records.Record, recordedAt time.
 	if r.Event == audit.EventCanary {
 		s.counts.Canaries += counted
 	}
+
 	if s.keys[string(r.Ring)] == nil {
 		rep.otherRingIntents += counted
 		rep.otherRing = string(r.Ring)
@@ -97,6 +98,7 @@ func (s *signatures) addIntent(rep *replica, r *records.Record, recordedAt time.
 		}
 		return
 	}
+
 	s.abandon(r.Time)
 	b, created := s.open.AddIntent(r.Chain, r.Batch, r.Time)
 	if created {
@@ -113,6 +115,7 @@ func (s *signatures) addIntent(rep *replica, r *records.Record, recordedAt time.
 			startsInOlderFile: r.Batch < rep.chain(r).seq,
 		}
 	}
+
 	b.intents = append(b.intents, intent{location: r.Location, seq: r.Seq, jti: string(r.JTI), clientID: string(r.ClientID), late: s.sessions.addIntent(r)})
 	b.inputLines = append(append(b.inputLines, r.Input...), '\n')
 	b.inputs += maphash.Bytes(s.seed, r.Input)
@@ -128,10 +131,12 @@ func (s *signatures) settle(rep *replica, r *records.Record, recordedAt time.Tim
 	if !open {
 		b = batch{replica: rep, firstSeq: r.Batch, recordedAt: recordedAt, at: r.Time, incomplete: true, startsInOlderFile: r.Batch < rep.chain(r).seq}
 	}
+
 	counted := s.cfg.countInPeriod(b.at, 1)
 	if len(b.intents) == 0 && b.startsInOlderFile {
 		s.orphanedOutcomes += counted
 	}
+
 	for i := range b.intents {
 		in := &b.intents[i]
 		switch records.OutcomeOf(r.Outcome, r.Outcomes, in.seq-r.Batch) {
@@ -145,6 +150,7 @@ func (s *signatures) settle(rep *replica, r *records.Record, recordedAt time.Tim
 			s.counts.Unknown += counted
 		}
 	}
+
 	b.head.asWritten = r.Follows(b.head.raw)
 	b.requestID, b.outcome = string(r.RequestID), r.Link
 	s.addBatch(&b)

@@ -197,6 +197,7 @@ func (s *revokedSessions) addIntent(r *records.Record) *lateToken {
 	if beginsSession := string(r.Grant) == string(clients.GrantIssue) || len(r.FromIssuer) > 0; beginsSession {
 		s.addLogin(r)
 	}
+
 	sid := maphash.Bytes(s.seed, r.SID)
 	rev, revoked := s.bySID[sid]
 	byOwner := !revoked && len(s.byOwner) > 0 && string(r.Grant) == string(clients.GrantRefreshToken)
@@ -206,6 +207,7 @@ func (s *revokedSessions) addIntent(r *records.Record) *lateToken {
 	if !revoked || !r.Time.After(rev.at().Add(s.cfg.Margin)) { // a token issued within Margin of the revocation is legitimate
 		return nil
 	}
+
 	t := &lateToken{
 		sid:            string(r.SID),
 		chain:          r.Chain,
@@ -221,6 +223,7 @@ func (s *revokedSessions) addIntent(r *records.Record) *lateToken {
 			ClientID: string(r.ClientID),
 		},
 	}
+
 	if byOwner {
 		t.excusableSince = rev.at()
 		s.awaitingLogin[sid] = append(s.awaitingLogin[sid], t)
@@ -293,11 +296,13 @@ func (s *revokedSessions) report(selected func(time.Time) bool) {
 	tokens := slices.SortedFunc(maps.Values(s.lateTokens), func(a, b *lateToken) int {
 		return cmp.Or(a.finding.Time.Compare(b.finding.Time), strings.Compare(a.finding.JTI, b.finding.JTI))
 	})
+
 	for _, t := range tokens {
 		undelivered := s.undelivered[undeliveredToken{chain: t.chain, jti: t.finding.JTI}]
 		if undelivered || t.excused || !selected(t.finding.Time) || s.replicas.anyMissing(t.excusableSince, t.finding.Time) {
 			continue
 		}
+
 		cause := t.revocation.cause.Value()
 		f := byCause[cause]
 		if f == nil {
@@ -307,10 +312,12 @@ func (s *revokedSessions) report(selected func(time.Time) bool) {
 			byCause[cause] = f
 			sessions[cause] = map[string]bool{}
 		}
+
 		sessions[cause][t.sid] = true
 		f.Last = t.finding.Time
 		f.Sessions = len(sessions[cause])
 	}
+
 	for _, cause := range slices.Sorted(maps.Keys(byCause)) {
 		s.findings.add(byCause[cause])
 	}

@@ -81,6 +81,7 @@ func (u *unmatchedEntries) expire(now time.Time) {
 	// Also expire entries dated far in the future, because they would block the queue.
 	expired := func(at time.Time) bool { return at.Before(before) || !logscan.Plausible(at) }
 	done := func(r *signRequest) bool { return expired(r.Time) || u.early.needNotWait(r, now, u.requests.Len()) }
+
 	for id, r := u.requests.Oldest(); r != nil && done(*r); id, r = u.requests.Oldest() {
 		switch r := *r; {
 		case u.oldBatches.Get(id) == nil && u.early.skipRequest(r, len(u.oldRequests)):
@@ -91,6 +92,7 @@ func (u *unmatchedEntries) expire(now time.Time) {
 		}
 		u.requests.Delete(id)
 	}
+
 	for id, b := u.batches.Oldest(); b != nil && expired(b.at); id, b = u.batches.Oldest() {
 		if u.oldBatches.Len() >= u.cfg.MaxUnmatched {
 			u.dropOldestBatch() // the oldest batch probably predates Vault's audit log

@@ -19,6 +19,7 @@ func decode(text []byte) (audit.Record, error) {
 	if err == nil {
 		return record, nil
 	}
+
 	record = audit.Record{}
 	var members map[string]logscan.Text
 	logscan.Decode(text, &members)

@@ -40,6 +40,7 @@ func (r *Reader) nextLine() *parsedLine {
 			}
 			line = a.hold(line)
 		}
+
 		if !r.mayBeEarly(&line.record) || !r.findPredecessor(line) {
 			a.release(&line.record)
 			return line
@@ -100,6 +101,7 @@ func (a *lookahead) hold(line *parsedLine) *parsedLine {
 	} else {
 		*record = Record{}
 	}
+
 	record.Location = line.record.Location
 	a.size += len(record.Text) + lineSize
 	return &held

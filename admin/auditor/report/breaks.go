@@ -65,6 +65,7 @@ func (c *Collector) settleOutside(replicas []records.Replica) {
 			gapInPeriod = gapInPeriod || c.nearPeriod(gap.From, gap.To)
 		}
 	}
+
 	unrelated := 0
 	for i := range c.outside {
 		p := &c.outside[i]
@@ -79,6 +80,7 @@ func (c *Collector) settleOutside(replicas []records.Replica) {
 			unrelated++
 		}
 	}
+
 	if unrelated > 0 {
 		c.AddNote("Outside the reporting period, the hash chain is broken in %s. See the reports of the neighboring periods.", humanize.Plural(unrelated, "place", "places"))
 	}

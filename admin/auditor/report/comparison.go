@@ -119,6 +119,7 @@ func NewComparison(result *reconcile.Result, since time.Time) Comparison {
 		TimelineByActor: reconcile.TimelineByActor(result.Findings),
 		AcceptedByActor: reconcile.TimelineByActor(result.Accepted),
 	}
+
 	for i := range result.Accepted {
 		if result.Accepted[i].ConcernsConfiguration() {
 			c.AcceptedConfiguration++
@@ -126,6 +127,7 @@ func NewComparison(result *reconcile.Result, since time.Time) Comparison {
 			c.AcceptedForeign++
 		}
 	}
+
 	if s.Verdict == reconcile.Inconclusive {
 		// In an inconclusive result, every finding describes something that could not be
 		// evaluated.
@@ -147,11 +149,13 @@ func coveredFlags(s *reconcile.Summary, since time.Time) string {
 	if s.Verdict == reconcile.Found || first.Before(s.LogTo.Add(-maxInFlight)) {
 		return ""
 	}
+
 	start := slices.MaxFunc([]time.Time{s.LogFrom, s.Coverage.Records.From}, time.Time.Compare)
 	until := slices.MinFunc([]time.Time{first.Add(-1), s.LogTo}, time.Time.Compare).Truncate(time.Second)
 	if !until.After(start) || !until.After(since) {
 		return ""
 	}
+
 	flags := "--until " + until.UTC().Format(time.RFC3339)
 	if since.IsZero() {
 		return flags

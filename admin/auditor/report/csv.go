@@ -23,6 +23,7 @@ func (r *Report) WriteCSV(out io.Writer) error {
 			rows = append(rows, []string{c.Start.Format(time.RFC3339), dimension, value, strconv.FormatUint(c.Count, 10)})
 		}
 	}
+
 	for _, rule := range r.Rules.Strings() {
 		add("rules", Sanitize(rule), []Count{{Start: r.Created, Count: 1}})
 	}
@@ -34,6 +35,7 @@ func (r *Report) WriteCSV(out io.Writer) error {
 			add(d.Name, OthersValue, d.Others.Periods)
 		}
 	}
+
 	if err := csv.NewWriter(out).WriteAll(rows); err != nil {
 		return fmt.Errorf("writing CSV: %w", err)
 	}

@@ -41,22 +41,26 @@ func (c *Collector) AddKeyRequest(r *keychange.Request) {
 	if kind == keychange.Imported && slices.ContainsFunc(c.cfg.Keys, isPlanned) {
 		kind = keychange.PlannedImport
 	}
+
 	if r.Held {
 		if !kind.Suspicious() { // reconciliation lists the request among the actions
 			return
 		}
 		detail = strings.TrimPrefix(detail+", held for approval", ", ")
 	}
+
 	emergency := k.invalidatesTokens(r, kind, c.maxTTL(r.Key)) // must be called before observe updates k
 	k.observe(r, kind, before)
 
 	if kind == keychange.Unchanged || !c.inPeriod(r.Time) {
 		return
 	}
+
 	c.count(KeyRequests, string(kind), r.Time, 1)
 	if kind == keychange.Rotated {
 		c.count(Rotations, nameAndIdentity(&r.Principal), r.Time, 1)
 	}
+
 	change := Change{
 		Time:       r.Time.UTC(),
 		Key:        r.Key,
@@ -72,6 +76,7 @@ func (c *Collector) AddKeyRequest(r *keychange.Request) {
 	} else {
 		c.changes.add(change, maxChanges)
 	}
+
 	if emergency {
 		c.count(Emergencies, r.Key, r.Time, 1)
 	}
@@ -101,6 +106,7 @@ func (k *key) observe(r *keychange.Request, kind keychange.Kind, before *transit
 	case keychange.Deleted, keychange.Restored: // version numbers may now refer to different key material
 		k.loweredFrom = 0
 	}
+
 	k.history.Observe(r)
 	if r.Action == keychange.Delete && !r.NoResponse {
 		k.inLog, k.createdInLog = nil, map[int]time.Time{}
@@ -109,6 +115,7 @@ func (k *key) observe(r *keychange.Request, kind keychange.Kind, before *transit
 	if r.State == nil {
 		return
 	}
+
 	// Vault reports no creation times for HMAC keys, so use the time of the request, even if
 	// another replica's later read has overtaken it.
 	latest := r.State.Latest
@@ -116,6 +123,7 @@ func (k *key) observe(r *keychange.Request, kind keychange.Kind, before *transit
 	if createdLatest && k.createdInLog[latest].IsZero() {
 		k.createdInLog[latest] = r.Time
 	}
+
 	if r.Time.Before(k.inLogAt) {
 		return
 	}

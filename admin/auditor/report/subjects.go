@@ -26,6 +26,7 @@ func (r *Report) AddSubjects(ctx context.Context, paths []string) {
 	if len(bySID) == 0 {
 		return
 	}
+
 	cause := "the record files have no token of the session; provide the older files of all replicas, and not through a pipe"
 	if err := findSubjects(ctx, paths, bySID); err != nil {
 		cause = err.Error()
@@ -44,6 +45,7 @@ func findSubjects(ctx context.Context, paths []string, bySID map[string][]*Event
 	if len(paths) == 0 {
 		return nil
 	}
+
 	files, err := records.Open(logscan.Source{Paths: paths})
 	if err != nil {
 		return err
@@ -51,6 +53,7 @@ func findSubjects(ctx context.Context, paths []string, bySID map[string][]*Event
 	defer files.Close()
 	reader := records.NewReader(ctx, files, nil) // the first reading reported any problems
 	defer reader.Close()
+
 	for len(bySID) > 0 && reader.More() {
 		record := reader.Record()
 		if record.Event != audit.EventToken {

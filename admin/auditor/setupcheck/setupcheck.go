@@ -59,6 +59,7 @@ func (c *Check) FindMark(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	for _, file := range files {
 		err := logscan.Stream(ctx, logscan.Source{}, file, func(in *bufio.Reader) error {
 			for {
@@ -90,6 +91,7 @@ func (c *Check) readSenders(ctx context.Context, files []string) error {
 		}
 		return nil
 	})
+
 	for _, id := range fixed {
 		delete(c.senders, id)
 	}
@@ -102,6 +104,7 @@ func (c *Check) FindRecords(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	writers := map[string]bool{}              // true if a record is current
 	signers := map[string]bool{}              // true if a current intent record names one of c.Keys
 	otherRings := map[string]string{}         // the replica that last used each of the others
@@ -127,6 +130,7 @@ func (c *Check) FindRecords(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var silent, unknown, unlisted, absent []string
 	// Like the job, take a replica that uses none of the keys for another deployment's, unless all are so.
 	anyOwn := slices.Contains(slices.Collect(maps.Values(signers)), true)
@@ -150,6 +154,7 @@ func (c *Check) FindRecords(ctx context.Context) ([]string, error) {
 			absent = append(absent, name)
 		}
 	}
+
 	if len(signers) == 0 {
 		err = errors.New("today's files have no record of a signature in the last minute: check that a replica, its shipper and the collector run, and that the clocks agree")
 	}

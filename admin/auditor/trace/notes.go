@@ -24,11 +24,13 @@ func (r *Report) addNotes(search *logSearch) {
 	r.noteUnrecordedKeys()
 	r.noteOtherAddress()
 	r.noteCoverage()
+
 	if search.hashErr != nil {
 		r.note("%v; only unhashed values were compared", search.hashErr)
 	} else if search.hashesRequested && len(r.Signatures) == 0 {
 		r.note("values in Vault's audit log are hashed, so the search covers only entries from the audit device named by --audit-device. If that device was disabled and re-enabled, the search also misses the entries from before it was re-enabled")
 	}
+
 	if r.Log.Problems > 0 {
 		r.note("%s of Vault's audit log could not be read, starting at %v", humanize.Plural(r.Log.Problems, "line", "lines"), r.Log.FirstProblems[0])
 	}
@@ -38,6 +40,7 @@ func (r *Report) addNotes(search *logSearch) {
 	if r.lineageTruncated {
 		r.note("the session has more than %d records; the rest are not shown", maxRecords)
 	}
+
 	if r.hasRecords() {
 		r.noteLineage()
 	}
@@ -118,6 +121,7 @@ func (r *Report) noteOtherAddress() {
 	if len(subjectRecords) == 0 {
 		return
 	}
+
 	replica := subjectRecords[0].Replica
 	var knownAddrs []string
 	for _, step := range r.Lineage {
@@ -128,6 +132,7 @@ func (r *Report) noteOtherAddress() {
 			knownAddrs = append(knownAddrs, sig.RemoteAddr)
 		}
 	}
+
 	for _, sig := range r.Signatures {
 		if r.mayBeFromSignet(sig) && len(knownAddrs) > 0 && !slices.Contains(knownAddrs, sig.RemoteAddr) {
 			r.note("request %s came from %s, but the requests that replica %s made for the session's other tokens came from %s; unless the address of %s has changed, an attacker may have used its Vault credentials", sig.RequestID, sig.RemoteAddr, replica, knownAddrs[len(knownAddrs)-1], replica)
@@ -143,6 +148,7 @@ func (r *Report) noteCoverage() {
 	if len(r.Records) > 0 {
 		issuedAt = r.Records[0].Time
 	}
+
 	missing := r.Coverage.MissingAt(issuedAt, timeTolerance)
 	switch {
 	case r.Log.IsEmpty():
@@ -168,6 +174,7 @@ func (r *Report) noteLineage() {
 	case len(r.ownRecords()) == 0:
 		r.note("the records with this jti have a different signing input than the token; either this token reuses another token's jti, or it was modified")
 	}
+
 	if len(r.Lineage) == 0 {
 		return
 	}

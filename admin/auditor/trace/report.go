@@ -199,6 +199,7 @@ func (s *Subject) compareClaims(r *Record) []Claim {
 	if !s.IsToken {
 		return nil
 	}
+
 	c := &s.claims
 	issuedInRecord, expiryInRecord := parseNumericDate(float64(r.IssuedAt)), parseNumericDate(float64(r.Expiry))
 	all := []Claim{
@@ -211,6 +212,7 @@ func (s *Subject) compareClaims(r *Record) []Claim {
 		{Name: "issued", Token: rfc3339(s.Iat), Record: rfc3339(issuedInRecord)},
 		{Name: "expires", Token: rfc3339(s.Exp), Record: rfc3339(expiryInRecord)},
 	}
+
 	for i := range all {
 		// Values are sanitized before they are written to a record, so compare both sides
 		// in sanitized form.

@@ -37,6 +37,7 @@ func (s *Subject) verifySignature(ctx context.Context, source KeySource) *Check 
 	notChecked := func(format string, args ...any) *Check {
 		return &Check{Result: SignatureNotChecked, Detail: fmt.Sprintf(format, args...)}
 	}
+
 	if signature := s.compact[strings.LastIndexByte(s.compact, '.')+1:]; !jws.ValidSignatureLength(signature, s.Alg) {
 		return notChecked("the signature has the wrong length for %s; copy the whole token and nothing else", s.Alg)
 	}
@@ -44,6 +45,7 @@ func (s *Subject) verifySignature(ctx context.Context, source KeySource) *Check 
 	if err != nil {
 		return &Check{Result: SignatureInvalid, Detail: "malformed JWT: " + err.Error()}
 	}
+
 	if source == nil {
 		return notChecked("no public key is available; pass --jwks FILE, or provide a configuration file and a Vault token")
 	}
@@ -51,6 +53,7 @@ func (s *Subject) verifySignature(ctx context.Context, source KeySource) *Check 
 	if err != nil {
 		return notChecked("%v", err)
 	}
+
 	for i := range keys {
 		// Keys loaded from PEM files have no kid. Signet uses a key's thumbprint as its
 		// kid, so match such keys by thumbprint.
@@ -59,6 +62,7 @@ func (s *Subject) verifySignature(ctx context.Context, source KeySource) *Check 
 			keys[i].KeyID = thumbprint
 		}
 	}
+
 	candidates, matchedByKID := token.CandidateKeys(keys)
 	if len(candidates) == 0 {
 		return notChecked("%s has no key %q for %s; use --jwks FILE to provide a JWKS that contains the key", origin, token.KeyID, token.Algorithm)
@@ -68,6 +72,7 @@ func (s *Subject) verifySignature(ctx context.Context, source KeySource) *Check 
 			return &Check{Result: SignatureValid, Detail: fmt.Sprintf("verified with key %s from %s", key.KeyID, origin)}
 		}
 	}
+
 	// A JWT for a third-party service may have no kid, and its signing key may not be among
 	// the candidates, so the result is inconclusive.
 	if !matchedByKID {

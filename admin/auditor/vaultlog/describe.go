@@ -13,6 +13,7 @@ func (p *Principal) Describe() string {
 	if p.title != "" { // one of Signet's roles, whose tokens change all the time
 		return name
 	}
+
 	// The identifiers come first, so that a long display name cannot push them out of view.
 	var details []string
 	if p.EntityID != "" && p.EntityID != name {
@@ -29,6 +30,7 @@ func (p *Principal) Describe() string {
 	if p.DisplayName != "" && p.DisplayName != "token" && p.DisplayName != cmp.Or(p.Role, name) {
 		details = append(details, fmt.Sprintf("display name %q", p.DisplayName))
 	}
+
 	if len(details) == 0 {
 		return name
 	}

@@ -32,10 +32,12 @@ func (e *Entry) readData() {
 		signResult
 		BatchResults logscan.Raw `json:"batch_results"`
 	}
+
 	logscan.Decode(e.RequestData, &request)
 	logscan.Decode(e.ResponseData, &response)
 	e.KeyVersion, e.Marshaling, e.Algorithm = request.KeyVersion, request.Marshaling, request.Algorithm
 	inputs, results := logscan.List[signInput](request.BatchInput), logscan.List[signResult](response.BatchResults)
+
 	hasResult := results != nil || response.Signature != nil || response.HMAC != nil
 	if e.Error == "" && !hasResult {
 		// If Vault cannot decode a request, the error appears only in the response data.
@@ -44,6 +46,7 @@ func (e *Entry) readData() {
 	if e.Verb == "keys" && e.Key != "" && e.Operation != "read" {
 		e.retyped = hasRetypedKeyState(e.ResponseData)
 	}
+
 	if e.Verb != "sign" && e.Verb != "hmac" {
 		return
 	}
@@ -55,6 +58,7 @@ func (e *Entry) readData() {
 		e.addItem(&request.signInput, &response.signResult, false)
 		return
 	}
+
 	// Pair inputs with results by index. If one list is longer, keep its extra elements, so
 	// that no signature is missed.
 	n := max(len(inputs), len(results))
@@ -83,6 +87,7 @@ func (e *Entry) addItem(in *signInput, out *signResult, inBatchResults bool) {
 	if out.HMAC != nil {
 		it.result = out.HMAC
 	}
+
 	noResult := !inBatchResults && it.result == nil && out.KeyVersion == nil && it.Error == nil
 	switch {
 	case noResult:

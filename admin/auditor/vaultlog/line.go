@@ -34,6 +34,7 @@ func isAuditLine(object []byte) bool {
 	if bytes.HasPrefix(object, []byte(`{"auth":{`)) { // nearly all of Vault's lines start this way
 		return true
 	}
+
 	hasAuthOrRequest, hasType := false, object[len(object)-1] != '}' // a truncated line may have lost its type
 	for name, value := range logscan.Members(object) {
 		switch name {
@@ -63,11 +64,13 @@ func (m *matcher) parse(line *logscan.Line, out *parsedLine) (at time.Time, keep
 	if !at.IsZero() {
 		return at, false
 	}
+
 	e := &out.entry
 	problem, damaged := e.decodeAndCheck(line)
 	if skipped && !damaged {
 		return e.Time, false
 	}
+
 	readable := problem == ""
 	if line.Gap != logscan.NoGap {
 		problem = nulBytesProblem
@@ -80,6 +83,7 @@ func (m *matcher) parse(line *logscan.Line, out *parsedLine) (at time.Time, keep
 		out.kind = lineUnreadable
 		return time.Time{}, true
 	}
+
 	isDeviceTest := e.Path == deviceTestPath && !e.HasResponse
 	switch {
 	case e.retyped:
@@ -95,6 +99,7 @@ func (m *matcher) parse(line *logscan.Line, out *parsedLine) (at time.Time, keep
 		out.kind = lineRequest
 		out.text = line.Text
 	}
+
 	if e.retyped { // set by decodeLine or readData
 		out.kind = lineRetyped
 		out.problem = Problem{File: line.File, Line: line.Line, What: retypedProblem, damaged: true}
@@ -135,6 +140,7 @@ func (e *Entry) decodeAndCheck(line *logscan.Line) (problem string, damaged bool
 	case line.Text == nil:
 		return "the line is not JSON", false
 	}
+
 	isJSON, fromDevice := e.decodeLine(line.Text)
 	switch {
 	case isJSON && fromDevice:

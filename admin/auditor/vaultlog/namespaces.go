@@ -29,6 +29,7 @@ func (m *matcher) setTarget(e *Entry, namespace string) {
 			e.Target, e.NonTransitPath = TargetMount, "sys/mounts/"+mount
 		}
 	}
+
 	name, ok := strings.CutPrefix(e.NonTransitPath, "sys/namespaces/")
 	if !ok || m.Namespace == "" {
 		return

@@ -19,6 +19,7 @@ func (s *summary) sayDays() (open bool) {
 		s.say("The nightly audit's results could not be read.")
 		return true
 	}
+
 	s.say("Nightly audit: %s, %s accepted and %s open.",
 		humanize.Plural(d.Clean, "day clean", "days clean"), humanize.Thousands(d.Accepted), humanize.Thousands(d.Open))
 	if d.Misuse > 0 {
@@ -44,6 +45,7 @@ func dayTable(days *report.Days) htmlpage.Table {
 	if days == nil {
 		return t
 	}
+
 	if days.Error != "" {
 		t.Rows = append(t.Rows, newRow("Every day", withDetails(colored("warn", "Unreadable"), days.Error)))
 	}
