@@ -98,12 +98,7 @@ func (k *keyRequests) evaluateChange(e *vaultlog.Entry, r *keychange.Request) {
 	}
 
 	if r.Action == keychange.Read {
-		if r.State != nil {
-			k.exposures.addState(e, k.keys[r.Key], r.State)
-			key.unshown = nil
-		}
-		key.emptyRead = key.emptyRead || (e.HasResponse && e.ResponseData == nil)
-		key.read(e, r)
+		k.evaluateRead(e, r, key)
 		return
 	}
 
@@ -114,6 +109,29 @@ func (k *keyRequests) evaluateChange(e *vaultlog.Entry, r *keychange.Request) {
 		key.rollback = nil
 	}
 
+	f := k.reportChange(e, r, key)
+	if mayLeak(r) {
+		k.copies.ownKeyLeaked = true
+	}
+	if mayLeak(r) || r.Action == keychange.Import || r.Action == keychange.Restore {
+		k.exposures.addCause(f)
+	}
+	key.observe(r)
+}
+
+// evaluateRead checks the state that a read shows for exposures and for a rollback.
+func (k *keyRequests) evaluateRead(e *vaultlog.Entry, r *keychange.Request, key *loggedKey) {
+	if r.State != nil {
+		k.exposures.addState(e, k.keys[r.Key], r.State)
+		key.unshown = nil
+	}
+	key.emptyRead = key.emptyRead || (e.HasResponse && e.ResponseData == nil)
+	key.read(e, r)
+}
+
+// reportChange reports a suspicious change as a finding, and a routine change as an operator
+// action. It returns the finding that describes r, whether or not that was reported.
+func (k *keyRequests) reportChange(e *vaultlog.Entry, r *keychange.Request, key *loggedKey) *Finding {
 	before := key.history.Before(r)
 	change, detail := r.Change(before)
 	keyRisk := keyRisks[r.Action]
@@ -138,14 +156,7 @@ func (k *keyRequests) evaluateChange(e *vaultlog.Entry, r *keychange.Request) {
 	case change != keychange.Unchanged:
 		k.operators.add(e, describeChange(change, r.Key))
 	}
-
-	if mayLeak(r) {
-		k.copies.ownKeyLeaked = true
-	}
-	if mayLeak(r) || r.Action == keychange.Import || r.Action == keychange.Restore {
-		k.exposures.addCause(f)
-	}
-	key.observe(r)
+	return f
 }
 
 const settingsChanged = "a key's settings were changed"
