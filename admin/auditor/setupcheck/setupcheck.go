@@ -105,57 +105,79 @@ func (c *Check) FindRecords(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 
-	writers := map[string]bool{}              // true if a record is current
-	signers := map[string]bool{}              // true if a current intent record names one of c.Keys
-	otherRings := map[string]string{}         // the replica that last used each of the others
-	recorded := map[vaultlog.Principal]bool{} // one request is enough, because the newest records may be on their way
-	_, err = records.Read(ctx, logscan.Source{Paths: files}, nil, func(r *records.Record) error {
+	a, err := c.readActivity(ctx, files)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Sorted(maps.Keys(a.signers)), c.checkActivity(a)
+}
+
+// An activity is what today's records show about the replicas.
+type activity struct {
+	writers    map[string]bool             // true if a record is current
+	signers    map[string]bool             // true if a current intent record names one of Check.Keys
+	otherRings map[string]string           // the replica that last used each of the others
+	recorded   map[vaultlog.Principal]bool // one request is enough, because the newest records may be on their way
+}
+
+func (c *Check) readActivity(ctx context.Context, files []string) (activity, error) {
+	a := activity{
+		writers:    map[string]bool{},
+		signers:    map[string]bool{},
+		otherRings: map[string]string{},
+		recorded:   map[vaultlog.Principal]bool{},
+	}
+
+	_, err := records.Read(ctx, logscan.Source{Paths: files}, nil, func(r *records.Record) error {
 		if sender, ok := c.senders[string(r.RequestID)]; ok {
-			recorded[sender] = true
+			a.recorded[sender] = true
 		}
+
 		name := string(r.Replica)
 		if strings.HasSuffix(name, audit.CommandsSuffix) {
 			return nil
 		}
-		writers[name] = writers[name] || c.isCurrent(r.Time)
+		a.writers[name] = a.writers[name] || c.isCurrent(r.Time)
 		if c.isCurrent(r.Time) && (r.Event == audit.EventToken || r.Event == audit.EventCanary) {
 			known := c.hasKey(string(r.Ring))
-			signers[name] = signers[name] || known
+			a.signers[name] = a.signers[name] || known
 			if !known {
-				otherRings[string(r.Ring)] = name
+				a.otherRings[string(r.Ring)] = name
 			}
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
+	return a, err
+}
 
+// checkActivity returns an error that lists where a disagrees with Vault's audit log or the
+// configuration, or nil if it agrees and a replica is signing.
+func (c *Check) checkActivity(a activity) (err error) {
 	var silent, unknown, unlisted, absent []string
 	// Like the job, take a replica that uses none of the keys for another deployment's, unless all are so.
-	anyOwn := slices.Contains(slices.Collect(maps.Values(signers)), true)
-	for ring, name := range otherRings {
-		if signers[name] || !anyOwn {
+	anyOwn := slices.Contains(slices.Collect(maps.Values(a.signers)), true)
+	for ring, name := range a.otherRings {
+		if a.signers[name] || !anyOwn {
 			unknown = append(unknown, ring)
 		}
 	}
 	for _, sender := range c.senders {
-		if !recorded[sender] {
+		if !a.recorded[sender] {
 			silent = append(silent, sender.Name()+" from "+sender.RemoteAddress)
 		}
 	}
-	for name, current := range writers {
+	for name, current := range a.writers {
 		if current && c.Replicas != nil && !slices.Contains(c.Replicas, name) {
 			unlisted = append(unlisted, name)
 		}
 	}
 	for _, name := range c.Replicas {
-		if _, ok := writers[name]; !ok {
+		if _, ok := a.writers[name]; !ok {
 			absent = append(absent, name)
 		}
 	}
 
-	if len(signers) == 0 {
+	if len(a.signers) == 0 {
 		err = errors.New("today's files have no record of a signature in the last minute: check that a replica, its shipper and the collector run, and that the clocks agree")
 	}
 	for _, problem := range []error{
@@ -166,7 +188,7 @@ func (c *Check) FindRecords(ctx context.Context) ([]string, error) {
 	} {
 		err = archive.JoinErrors(err, problem)
 	}
-	return slices.Sorted(maps.Keys(signers)), err
+	return err
 }
 
 // problemOf returns an error that names each of names once, or nil if there are none.
