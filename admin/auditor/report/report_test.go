@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"flag"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -136,5 +137,19 @@ func TestBrokenChain(t *testing.T) {
 func TestNoRecords(t *testing.T) {
 	if r := newJournal(report.Config{}).Report(); r.Summary.Chain != report.ChainNone {
 		t.Errorf("chain = %s, want %s", r.Summary.Chain, report.ChainNone)
+	}
+}
+
+// The scenario of integration/release does not produce these members, so it cannot freeze them.
+func TestReleasedOptionalMembers(t *testing.T) {
+	for want, value := range map[string]any{
+		`"without_head":1`:                       report.Comparison{WithoutHead: 1},
+		`"late_retries":{"events":1,"sessions":`: report.Report{LateRetries: report.LateRetries{Events: 1}},
+	} {
+		t.Run(want, func(t *testing.T) {
+			if got, err := json.Marshal(value); err != nil || !strings.Contains(string(got), want) {
+				t.Errorf("got %s, %v; want it to contain %s", got, err, want)
+			}
+		})
 	}
 }
