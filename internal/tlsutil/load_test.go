@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io/fs"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -110,5 +111,15 @@ func TestRemedy(t *testing.T) {
 				t.Errorf("%v: got %q, want %q", err, got, want)
 			}
 		}
+	}
+}
+
+func TestLoadCAsRejectsOversizedFile(t *testing.T) {
+	path := testutil.TempFile(t, "ca.pem", "")
+	if err := os.Truncate(path, 8<<30); err != nil { // creates a sparse file
+		t.Fatal(err)
+	}
+	if _, err := tlsutil.LoadCAs(path); err == nil || !strings.Contains(err.Error(), "larger than 16 MiB") {
+		t.Errorf("got error %v, want one that names the size limit", err)
 	}
 }

@@ -77,3 +77,9 @@ func TestTraceWithoutVaultLogSuggestsTokens(t *testing.T) {
 	_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "trace", "--records", "never-opened", "jti-1")
 	clitest.WantContains(t, stderr, "--vault-log FILE", "signet audit tokens --jti")
 }
+
+func TestTokensCommandRejectsEmptyAudience(t *testing.T) {
+	t.Parallel()
+	_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "tokens", "--records", "never-opened", "--audience=")
+	clitest.WantContains(t, stderr, "--audience is empty")
+}

@@ -1,6 +1,7 @@
 package sessionscmd
 
 import (
+	"context"
 	"encoding/json"
 	"log/slog"
 	"os"
@@ -18,11 +19,13 @@ import (
 	"signet/audit/schematest"
 	"signet/cmd/signet/internal/clitest"
 	"signet/config"
+	"signet/redisconn"
 	"signet/redisstate"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/server/connect"
 	"signet/testutil"
+	"signet/testutil/redistest"
 )
 
 // sessionsFixture provides a Redis server and a configuration that defines the clients
@@ -333,5 +336,33 @@ func TestSessionsWithoutRedis(t *testing.T) {
 	for _, line := range []string{"list", "list --subject x", "revoke --yes --subject x"} {
 		_, stderr := f.sessions(clitest.ExitFailed, strings.Fields(line)...)
 		clitest.WantContains(t, stderr, address)
+	}
+}
+
+func TestDeniedRedisAccessHasRemedy(t *testing.T) {
+	t.Parallel()
+	server := miniredis.RunT(t)
+	server.RequireAuth("password")
+	client := redistest.Open(t, redisconn.Config{Addresses: []string{server.Addr()}, Timeout: time.Minute})
+	manager := sessionManager{cfg: &config.Config{}}
+	err := manager.wrapRedisError(client.Get(t.Context(), "key").Err())
+	clitest.WantContains(t, err.Error(), "check redis.username and redis.password")
+}
+
+func TestTimeoutSuggestsServerWithoutTLS(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		tls  *config.ClientTLS
+		err  error
+		want bool
+	}{
+		{&config.ClientTLS{}, context.DeadlineExceeded, true},
+		{&config.ClientTLS{}, os.ErrClosed, false},
+		{nil, context.DeadlineExceeded, false},
+	} {
+		manager := sessionManager{cfg: &config.Config{Redis: config.Redis{TLS: c.tls}}}
+		if got := manager.wrapRedisError(c.err).Error(); strings.Contains(got, "redis.tls") != c.want {
+			t.Errorf("got %q, want a mention of redis.tls = %t", got, c.want)
+		}
 	}
 }

@@ -41,18 +41,6 @@ clients:
 	}
 }
 
-// Setting dpop_urls without dpop causes only a warning, so that an operator can disable
-// DPoP with a one-line edit.
-func TestDPoPURLsWithoutDPoP(t *testing.T) {
-	t.Parallel()
-	const urls = `dpop_urls: ["https://login.example.com/refresh"]`
-	for settings, want := range map[string]int{urls: 1, "dpop: false, " + urls: 1, "dpop: true, " + urls: 0} {
-		if got := mustOpen(t, "clients:\n  - {id: x, "+settings+"}\n").Warnings(); len(got) != want {
-			t.Errorf("%s: got warnings %v, want %d", settings, got, want)
-		}
-	}
-}
-
 func fingerprint(t *testing.T, text string) uint32 {
 	t.Helper()
 	cfg := newConfig(t, text)

@@ -11,12 +11,6 @@ import (
 	"signet/cmd/signet/internal/clitest"
 )
 
-func TestTokensCommandRejectsEmptyAudience(t *testing.T) {
-	t.Parallel()
-	_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "tokens", "--records", "never-opened", "--audience=")
-	clitest.WantContains(t, stderr, "--audience is empty")
-}
-
 func TestParseKeyFile(t *testing.T) {
 	t.Parallel()
 	encode := func(key jose.JSONWebKey) string {

@@ -48,3 +48,11 @@ func TestPipedDryRunPrintsOnlyThePlan(t *testing.T) {
 		t.Errorf("got exit code %d, the plan %q and the screen %q, want only the plan", code, &plan, screen)
 	}
 }
+
+func TestConfirmationNamesBothNamespaces(t *testing.T) {
+	f, _ := newNamespaceFixture(t)
+	for question, args := range map[string][]string{"Apply this plan?": {"keys", "rotate"}, "This cannot be undone.": {"keys", "revoke", "--all"}} {
+		output := signet.RunOnTerminal(t, 200, "no\n", clitest.ExitFailed, append(args, "--config", f.Config)...)
+		clitest.WantContains(t, strings.Join(strings.Fields(output), " "), bothNamespaces+". "+question)
+	}
+}
