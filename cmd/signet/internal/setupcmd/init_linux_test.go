@@ -46,7 +46,7 @@ func TestInitAsksAgain(t *testing.T) {
 		invalid  []string
 		valid    string
 	}{
-		{issuerQuestion, []string{"", "tokens.example.com", "http://tokens.example.com"}, "https://t"},
+		{issuerQuestion, []string{"", "tokens.example.com", "ftp://t", "http://tokens.example.com"}, "https://t"},
 		{vaultQuestion, []string{"vault:8200"}, "https://v"},
 		{redisQuestion, []string{"r:99999", "redis://user:hunter2@r"}, "r"},
 	} {
@@ -62,6 +62,7 @@ func TestInitAsksAgain(t *testing.T) {
 		t.Errorf("got\n%s\nwant a match for %s, without the password", screen, want)
 	}
 	clitest.WantContains(t, screen, `issuer: "https://t"`, `address: "https://v"`, `addresses: ["r:6379"]`)
+	clitest.WantContains(t, screen, "Invalid value: not an https URL", "Invalid value: not a valid Vault address")
 }
 
 func TestInitValidatesFlagsBeforePrompting(t *testing.T) {

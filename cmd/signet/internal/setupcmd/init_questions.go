@@ -211,7 +211,7 @@ func (o *initOptions) ask(cmd *cobra.Command, s initSetting, path string) error 
 		*s.value = ""
 		problem := invalid.Error()
 		if invalid.Source == "--"+s.flag { // which the user did not type
-			problem = strings.TrimPrefix(invalid.Problem, "is ") // the verb has lost its subject
+			problem = invalid.Problem
 		}
 		cmd.PrintErrf("  Invalid value: %s\n", cli.Sanitize(strings.ReplaceAll(problem, "\n", "; ")))
 	}
