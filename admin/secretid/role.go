@@ -2,10 +2,27 @@ package secretid
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"signet/vaultkeys/transit"
+	"signet/vaultkeys/vaultapi"
 )
+
+// EnsureRole creates the AppRole at the path role with the given settings. If the role exists,
+// EnsureRole leaves it unchanged and returns its policies.
+func EnsureRole(ctx context.Context, vault transit.ReadWriter, role string, settings map[string]any) (created bool, policies []string, err error) {
+	var existing struct {
+		Policies []string `json:"token_policies"`
+	}
+	_, err = vault.Read(ctx, role, &existing)
+	if !errors.Is(err, vaultapi.ErrNotFound) {
+		return false, existing.Policies, err
+	}
+
+	_, err = vault.Write(ctx, role, settings, nil)
+	return err == nil, nil, err
+}
 
 // RoleID returns the RoleID of the AppRole at the path role.
 func RoleID(ctx context.Context, vault transit.ReadWriter, role string) (string, error) {
