@@ -99,13 +99,17 @@ audit: {file: records.jsonl}
 }
 
 func TestNewSecretIDWaitsForStandby(t *testing.T) {
-	for name, override := range map[string]*fakeNode{
-		"only the standby":          nil,
-		"active node in VAULT_ADDR": {leader: activeNode},
+	for name, c := range map[string]struct {
+		leader   string
+		override *fakeNode
+	}{
+		"only the standby":          {activeNode, nil},
+		"unknown active node":       {"", nil},
+		"active node in VAULT_ADDR": {activeNode, &fakeNode{leader: activeNode}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			standby := &fakeNode{lag: 2, leader: activeNode}
-			signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", startNodes(t, standby, override))
+			standby := &fakeNode{lag: 2, leader: c.leader}
+			signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", startNodes(t, standby, c.override))
 			if got := standby.logins.Load(); got != 1 {
 				t.Errorf("got %d logins, want 1", got)
 			}
@@ -139,15 +143,19 @@ func TestLimitedUseTokenPausesInsteadOfLookingUp(t *testing.T) {
 	}
 }
 
-func TestInterruptedWaitWritesNoSecretID(t *testing.T) {
+func TestInterruptedWaitLeavesNoSecretID(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	config := startNodes(t, &fakeNode{lag: 2, onLookup: cancel}, nil)
+	node := &fakeNode{lag: 2, onLookup: cancel}
+	config := startNodes(t, node, nil)
 
 	var out strings.Builder
 	code := signet.Exec(ctx, []string{"vault", "secret-id", "new", "--config", config}, &out, &out)
 	if code == clitest.ExitOK || cli.Exists(filepath.Join(filepath.Dir(config), "secret_id")) {
 		t.Errorf("got exit code %d, want a failure and no file:\n%s", code, &out)
+	}
+	if got := node.destroyed.Load(); got != 1 {
+		t.Errorf("got %d destroyed SecretIDs, want 1:\n%s", got, &out)
 	}
 }
 
@@ -171,6 +179,13 @@ func TestFailedWrappingDestroysSecretID(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestUndestroyedSecretIDIsReported(t *testing.T) {
+	// A limited-use token makes no lookups, so this node never catches up.
+	config := startNodes(t, &fakeNode{lag: 1, tokenUses: "5", wrapFails: true}, nil)
+	_, stderr := signet.Run(t, clitest.ExitFailed, "vault", "secret-id", "new", "--for", "app2", "--config", config)
+	clitest.WantContains(t, stderr, "accessor new could not be revoked and is still valid")
 }
 
 // Through `ssh -t`, a script receives both streams as one, and takes the last line.
