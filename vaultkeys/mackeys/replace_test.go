@@ -185,3 +185,20 @@ func TestTrimYieldsToLaterLogout(t *testing.T) {
 		t.Errorf("after the later logout's trim: %v", err)
 	}
 }
+
+// Without the read, a trim could collide with a later logout.
+func TestNoTrimIfKeyIsUnreadable(t *testing.T) {
+	t.Parallel()
+	vault := newFixture(t).vault
+	replacement := replaceKey(t, vault)
+	vault.Fail(func(_, path string) error {
+		if strings.HasSuffix(path, "/trim") {
+			t.Error("a trim was sent")
+		}
+		return vaultapi.ErrUnavailable
+	})
+
+	if err := replacement.Trim(t.Context()); !errors.Is(err, vaultapi.ErrUnavailable) {
+		t.Errorf("got %v, want the read's error", err)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"signet/audit"
@@ -102,6 +103,49 @@ func TestRevokeAllDryRunFailsIfPermissionsAreUnknown(t *testing.T) {
 	signet.Run(t, clitest.ExitOK, "sessions", "revoke-all", "--config", d.Config, "--yes")
 }
 
+func TestRevokeAllDryRunFailsIfVaultCannotCheckPermissions(t *testing.T) {
+	d := clitest.NewDeployment(t)
+	d.Vault.Fail(func(_, path string) error {
+		if path != "sys/capabilities-self" {
+			return nil
+		}
+		return &vaultapi.Error{Status: http.StatusInternalServerError, Messages: []string{"internal error"}}
+	})
+
+	_, stderr := signet.Run(t, clitest.ExitFailed, "sessions", "revoke-all", "--config", d.Config, "--dry-run")
+	clitest.WantContains(t, stderr, "checking the token's permissions", "run the command again")
+}
+
+const trimByHand = "`vault write transit/keys/signet-refresh/trim min_available_version=2`"
+
+func TestRevokeAllSuggestsTrimByHandOnlyIfTokenIsTheCause(t *testing.T) {
+	for name, c := range map[string]struct {
+		status  int
+		message string
+		want    bool
+	}{
+		"spent token":  {http.StatusForbidden, "permission denied; invalid token", true},
+		"failed write": {http.StatusInternalServerError, "internal error", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := clitest.NewDeployment(t)
+			var failing atomic.Bool
+			d.Vault.Fail(func(_, path string) error {
+				if !strings.HasSuffix(path, "/trim") && !failing.Load() {
+					return nil
+				}
+				failing.Store(true)
+				return &vaultapi.Error{Status: c.status, Messages: []string{c.message}}
+			})
+
+			_, stderr := signet.Run(t, clitest.ExitOK, "sessions", "revoke-all", "--config", d.Config, "--yes")
+			if strings.Contains(stderr, trimByHand) != c.want || strings.Contains(stderr, "run the command again") == c.want {
+				t.Errorf("got %q, want a trim by hand: %t", stderr, c.want)
+			}
+		})
+	}
+}
+
 func TestRevokeAllTrimsOrWarns(t *testing.T) {
 	const path = "transit/keys/signet-refresh"
 	for name, c := range map[string]struct {
@@ -114,10 +158,13 @@ func TestRevokeAllTrimsOrWarns(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := clitest.NewDeployment(t)
 			deny(d, c.denied)
-			for _, flag := range []string{"--dry-run", "--yes"} {
+			for flag, advice := range map[string]string{
+				"--dry-run": "and " + c.denied,
+				"--yes":     trimByHand,
+			} {
 				_, stderr := signet.Run(t, clitest.ExitOK, "sessions", "revoke-all", "--config", d.Config, flag)
 				if !c.trimmed {
-					clitest.WantContains(t, stderr, "warning: without a trim", "and "+c.denied)
+					clitest.WantContains(t, stderr, "warning: without a trim", advice)
 				} else if strings.Contains(stderr, "warning") {
 					t.Errorf("%s: got %q, want no warning", flag, stderr)
 				}
