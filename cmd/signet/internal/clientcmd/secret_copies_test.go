@@ -16,20 +16,23 @@ import (
 func TestDeletingSecretNamesItsCopies(t *testing.T) {
 	t.Parallel()
 	old, newest := clients.Hash("old"), clients.Hash("newest")
-	expired := fmt.Sprintf(`{hash: %q, expires: "2020-01-01T00:00:00Z"}`, old)
+	expired := func(hash string) string { return fmt.Sprintf(`{hash: %q, expires: "2020-01-01T00:00:00Z"}`, hash) }
+	lapsed := clients.Hash("lapsed") // has expired only in the original
 	for name, c := range map[string]struct {
 		flags  string
 		others []string // the secrets of copy0, copy1 and so on
 		want   []string
 	}{
-		"replace":      {"--replace", []string{old}, []string{"copy0"}},
-		"drop":         {"--drop-old", []string{old}, []string{"copy0"}},
-		"dry run":      {"--drop-old --dry-run", []string{old}, []string{"copy0"}},
-		"two copies":   {"--replace", []string{old, old}, []string{"copy0", "copy1"}},
-		"expired copy": {"--replace", []string{expired}, nil},
-		"kept secret":  {"--drop-old", []string{newest}, nil},
-		"no deletion":  {"", []string{old}, nil},
-		"invalid":      {"--replace", []string{"typo"}, nil},
+		"replace":           {"--replace", []string{old}, []string{"copy0"}},
+		"drop":              {"--drop-old", []string{old}, []string{"copy0"}},
+		"dry run":           {"--drop-old --dry-run", []string{old}, []string{"copy0"}},
+		"two copies":        {"--replace", []string{old, old}, []string{"copy0", "copy1"}},
+		"expired copy":      {"--replace", []string{expired(old)}, nil},
+		"kept secret":       {"--drop-old", []string{newest}, nil},
+		"expired original":  {"--expire-old 1d", []string{lapsed}, []string{"copy0"}},
+		"expiring original": {"--expire-old 1d", []string{old}, nil},
+		"no deletion":       {"", []string{old}, nil},
+		"invalid":           {"--replace", []string{"typo"}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -38,7 +41,7 @@ func TestDeletingSecretNamesItsCopies(t *testing.T) {
 				entry := fmt.Sprintf("clients:\n- id: %s\n  secrets: [%s]\n", id, secrets)
 				testutil.WriteIn(t, filepath.Join(filepath.Dir(config), "clients"), id+".yaml", entry)
 			}
-			define("original", old+", "+newest)
+			define("original", expired(lapsed)+", "+old+", "+newest)
 			for i, secret := range c.others {
 				define(fmt.Sprint("copy", i), secret)
 			}
