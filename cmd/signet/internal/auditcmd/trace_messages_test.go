@@ -166,6 +166,7 @@ func TestTraceRecognizesFindingID(t *testing.T) {
 	out := c.audit(clitest.ExitFailed, "trace "+id)
 	clitest.WantContains(t, out, "a finding's ID")
 	wantAbsent(t, out, "appears in neither")
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "trace AAAAAAAAAAAAAAAAAAAAAA"), "appears in neither")
 }
 
 func TestShortenedLineageMentionsUnsignedToken(t *testing.T) {

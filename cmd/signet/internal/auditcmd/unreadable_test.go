@@ -96,3 +96,52 @@ func TestPatternInFlagWarnsOfUnreadableDirectory(t *testing.T) {
 	out := c.audit(clitest.ExitOK, "reconcile --vault-log logs/*/*/vault.* --records logs/*/*/signet.*"+march1)
 	clitest.WantContains(t, out, "warning: --vault-log: cannot search logs/private", "warning: --records: cannot search")
 }
+
+func TestEachFileWithUndatedDamageCounts(t *testing.T) {
+	c := newCollector(t, 3)
+	c.deliver(march(4, 3))
+	for _, day := range []int{2, 3} {
+		standby := march(day, 0).Format("logs/recent/20060102/vault.standby")
+		c.writeFile(standby, `{"auth":{"a`+"\n")
+		c.must(os.Chtimes(standby, time.Time{}, march(day, 15)))
+	}
+
+	out := c.audit(clitest.ExitFailed, "reconcile --all --since 2026-03-03 --until 2026-03-04")
+	clitest.WantContains(t, out, "20260303/vault.standby")
+}
+
+func TestUndatedDamageOnStdinCounts(t *testing.T) {
+	c := newCollector(t, 2)
+	c.deliver(march(3, 3))
+	setStdin(t, `{"auth":{"a`+"\n")
+
+	out := c.audit(clitest.ExitFailed, "reconcile --vault-log - --vault-log logs/*/*/vault.* --since 2026-03-02 --until 2026-03-03")
+	clitest.WantContains(t, out, "damaged_log")
+}
+
+// Truncating a file under its writer leaves a hole at the start, which can be of any length.
+func TestFirstEntryDatesDamageBeforeIt(t *testing.T) {
+	const cutLine = `{"auth":{"a` + "\n"
+	long := strings.Repeat("\x00", 1<<20) + cutLine
+	for name, tc := range map[string]struct {
+		damage   string
+		path     string
+		entry    time.Time
+		wantCode int
+	}{
+		"short, before the period": {cutLine, "kv/a", march(1, 11), clitest.ExitOK},
+		"long, before the period":  {long, "transit/keys/es", march(1, 11), clitest.ExitOK},
+		"long, in the period":      {long, "transit/keys/es", march(2, 11), clitest.ExitFailed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCollector(t, 2)
+			c.deliver(march(3, 3))
+			for _, at := range []time.Time{tc.entry, march(2, 13)} {
+				c.must(c.log.Request(vaultlogtest.Request{Time: at, Operation: "read", Path: tc.path}))
+			}
+			c.writeFile("logs/recent/20260302/vault.standby", tc.damage+c.vaultLog.String())
+
+			c.audit(tc.wantCode, "reconcile --since 2026-03-02 --until 2026-03-03")
+		})
+	}
+}
