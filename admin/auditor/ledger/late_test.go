@@ -7,6 +7,12 @@ import (
 	"signet/admin/auditor/reconcile"
 )
 
+func lateExport() reconcile.Finding {
+	f := ofKind(reconcile.Export, "a")
+	f.Foreign = false // set only for signatures
+	return f
+}
+
 func TestLaterDayReopens(t *testing.T) {
 	t.Parallel()
 	own := forged(0, "a")
@@ -24,6 +30,12 @@ func TestLaterDayReopens(t *testing.T) {
 		"a replica, confirmed": {"misuse clean clean", func(s *site) { s.night(); s.night(own) }},
 		"a replica, explained": {"clean clean clean", func(s *site) { s.night(); s.explain("a"); glimpse(s, own) }},
 		"a replica, removed":   {"open clean clean", func(s *site) { s.night(); glimpse(s, own) }},
+		"an export, removed":   {"misuse clean clean", func(s *site) { s.night(); glimpse(s, lateExport()) }},
+		"a replica, removed beside other misuse": {"misuse clean clean", func(s *site) {
+			s.night(forged(0, "b"))
+			s.accept("b")
+			glimpse(s, own)
+		}},
 		"a replica, removed from an accepted gap": {"misuse clean clean", func(s *site) {
 			s.run(gap(0, "noon"))
 			s.acceptFirstDay()
@@ -53,5 +65,10 @@ func TestReplicasSignatureCountsOnlyBesideItsRecords(t *testing.T) {
 	stories{
 		"after a week": {"misuse" + strings.Repeat(" clean", 7), seenBy(7)},
 		"a day later":  {"clean" + strings.Repeat(" clean", 8), seenBy(8)},
+		"an export needs no records": {"misuse" + strings.Repeat(" clean", 8), func(s *site) {
+			s.ended = 8
+			s.run()
+			s.night(lateExport())
+		}},
 	}.check(t)
 }

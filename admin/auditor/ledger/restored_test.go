@@ -52,3 +52,23 @@ func TestRestoredGapIsSummarized(t *testing.T) {
 		})
 	}
 }
+
+func TestRestoredGapStillListsItsOtherFindings(t *testing.T) {
+	t.Parallel()
+	unnamed := forged(0, "")
+	unnamed.Log = ""
+	lost := []reconcile.Finding{unnamed, ofKind(reconcile.BrokenAnchor, "anchor"), forged(0, "a")}
+	for i := range lost {
+		lost[i].Missing = "records of r1"
+	}
+
+	s := newSite(t)
+	s.run(lost...)
+	s.explain("anchor", "a")
+	s.run()
+
+	got := s.load()[0].EarlierInBrief()
+	if len(got) != 3 || got[0].Digest == "" || got[1].ID != "anchor" || !strings.HasPrefix(got[2].Description, "1 request now") {
+		t.Errorf("got %+v, want the finding without an ID, the anchor, and a summary of one request", got)
+	}
+}

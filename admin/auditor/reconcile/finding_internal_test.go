@@ -107,3 +107,21 @@ func TestOnlyConfirmedMisuseIsKeptOutsidePeriod(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyUnrecordedSignatureIsForeign(t *testing.T) {
+	for name, c := range map[string]struct {
+		finding Finding
+		want    bool
+	}{
+		"no record":             {Finding{Kind: UndeclaredSignature, isSignature: true}, true},
+		"a record that differs": {Finding{Kind: WrongVersion, isSignature: true}, false},
+		"no signing request":    {Finding{Kind: UndeclaredSignature}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			newRun(Config{OwnRoles: []OwnRole{{Name: "signet-issuer"}}}, secondPass{}).findings.add(&c.finding)
+			if c.finding.Foreign != c.want {
+				t.Errorf("got %t, want %t", c.finding.Foreign, c.want)
+			}
+		})
+	}
+}

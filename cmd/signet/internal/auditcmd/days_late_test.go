@@ -155,3 +155,16 @@ func TestResentEntryIsNotEvaluatedAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyPeriodWithAcceptanceReadsFurther(t *testing.T) {
+	c := newLateCollector(t, 9)
+	id := c.signOnStandby(otherIdentity, march(2, 15), march(9, 12))
+	c.night(10, clitest.ExitFound, cleanAfter("clean open", 7))
+	c.accept("Ann", id, "a drill")
+	c.night(10, clitest.ExitOK, cleanAfter("clean accepted", 7))
+	clitest.WantContains(t, c.audit(clitest.ExitOK, "reconcile --all --since 2026-03-02 --until 2026-03-03"), "a drill")
+
+	c.writeFile("logs/recent/20260309/vault.xz", "\xfd7zXZ\x00") // stops any command that reads it
+	c.audit(clitest.ExitOK, "reconcile"+march1)
+	c.audit(clitest.ExitOK, "reconcile --since 2026-03-03 --until 2026-03-04")
+}
