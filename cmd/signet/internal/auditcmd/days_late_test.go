@@ -168,3 +168,21 @@ func TestOnlyPeriodWithAcceptanceReadsFurther(t *testing.T) {
 	c.audit(clitest.ExitOK, "reconcile"+march1)
 	c.audit(clitest.ExitOK, "reconcile --since 2026-03-03 --until 2026-03-04")
 }
+
+// Neither day names a request, which would be a reason of its own to read further.
+func TestDayWithoutSoughtRequestsLooksFurtherAhead(t *testing.T) {
+	for name, result := range map[string]string{
+		"checked before": `"checked":"2026-03-02T03:00:00Z"`,
+		"reopened":       `"earlier_findings":[{"kind":"broken_chain","digest":"a"}]`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newLateCollector(t, 8)
+			id := c.signOnStandby(otherIdentity, march(1, 15), march(8, 12))
+			c.deliver(march(9, 3))
+			c.must(os.MkdirAll("results", 0o700))
+			c.writeFile("results/2026-03-01.json", `{"v":1,"from":"2026-03-01T10:00:00Z","state":"open",`+result+"}")
+
+			clitest.WantContains(t, c.audit(clitest.ExitFound, "days --until 2026-03-02"), id)
+		})
+	}
+}

@@ -122,7 +122,7 @@ func TestUndatedDamageOnStdinCounts(t *testing.T) {
 // Truncating a file under its writer leaves a hole at the start, which can be of any length.
 func TestFirstEntryDatesDamageBeforeIt(t *testing.T) {
 	const cutLine = `{"auth":{"a` + "\n"
-	long := strings.Repeat("\x00", 1<<20) + cutLine
+	hole := strings.Repeat("\x00", 1<<20)
 	for name, tc := range map[string]struct {
 		damage   string
 		path     string
@@ -130,14 +130,15 @@ func TestFirstEntryDatesDamageBeforeIt(t *testing.T) {
 		wantCode int
 	}{
 		"short, before the period": {cutLine, "kv/a", march(1, 11), clitest.ExitOK},
-		"long, before the period":  {long, "transit/keys/es", march(1, 11), clitest.ExitOK},
-		"long, in the period":      {long, "transit/keys/es", march(2, 11), clitest.ExitFailed},
+		"only a hole":              {hole, "kv/a", march(1, 11), clitest.ExitOK},
+		"long, before the period":  {hole + cutLine, "transit/keys/es", march(1, 11), clitest.ExitOK},
+		"long, in the period":      {hole + cutLine, "transit/keys/es", march(2, 11), clitest.ExitFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCollector(t, 2)
 			c.deliver(march(3, 3))
 			for _, at := range []time.Time{tc.entry, march(2, 13)} {
-				c.must(c.log.Request(vaultlogtest.Request{Time: at, Operation: "read", Path: tc.path}))
+				c.must(c.log.Request(vaultlogtest.Request{Time: at, Operation: "read", Path: tc.path, Requester: otherIdentity}))
 			}
 			c.writeFile("logs/recent/20260302/vault.standby", tc.damage+c.vaultLog.String())
 
