@@ -29,9 +29,10 @@ case $host in
 unix://*) export DOCKER_HOST="$host" ;;
 esac
 
-# Ryuk mounts the daemon's socket, which has another path inside Colima's virtual machine.
-case $host in
-*colima*) export TESTCONTAINERS_DOCKER_SOCKET_OVERRIDE="${TESTCONTAINERS_DOCKER_SOCKET_OVERRIDE:-/var/run/docker.sock}" ;;
+# Ryuk mounts the daemon's socket, which has another path inside a virtual machine. The daemon
+# runs in one on macOS and with Colima.
+case $(uname -s):$host in
+Darwin:* | *colima*) export TESTCONTAINERS_DOCKER_SOCKET_OVERRIDE="${TESTCONTAINERS_DOCKER_SOCKET_OVERRIDE:-/var/run/docker.sock}" ;;
 esac
 
 echo "Tests that need the embedded Vault are skipped; \`make test\` runs them."

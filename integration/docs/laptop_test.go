@@ -83,6 +83,10 @@ func TestMakeTestContainers(t *testing.T) {
 			env:  []string{"ENDPOINT=" + colima},
 			want: []string{"DOCKER_HOST=" + colima, "SOCKET_OVERRIDE=/var/run/docker.sock"},
 		},
+		"Rancher Desktop's context": {
+			env:  []string{"SYSTEM=Darwin", "ENDPOINT=unix:///Users/user/.rd/docker.sock"},
+			want: []string{"SOCKET_OVERRIDE=/var/run/docker.sock"},
+		},
 		"DOCKER_HOST beside a context": {
 			env:      []string{"ENDPOINT=" + colima, "DOCKER_HOST=unix:///chosen.sock"},
 			want:     []string{"DOCKER_HOST=unix:///chosen.sock"},
@@ -94,7 +98,7 @@ func TestMakeTestContainers(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			fakes := map[string]string{"docker": fakeDocker, "go": reportingGo}
+			fakes := map[string]string{"docker": fakeDocker, "go": reportingGo, "uname": `echo "${SYSTEM:-Linux}"`}
 			out, err := runWithFakes(t, fakes, c.env, "make", "test-containers", "TOOLCHAIN=local")
 			if (err != nil) != c.fails {
 				t.Errorf("got error %v, want failure: %t\n%s", err, c.fails, out)
