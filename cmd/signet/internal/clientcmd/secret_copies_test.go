@@ -59,3 +59,22 @@ func TestDeletingSecretNamesItsCopies(t *testing.T) {
 		})
 	}
 }
+
+func TestDeletingSecretStopsAtCopyInSameFile(t *testing.T) {
+	t.Parallel()
+	const format = "clients:\n- id: original\n  secrets: [%s, %s]\n- id: copy\n  secrets: [%[1]s]\n"
+	text := fmt.Sprintf(format, clients.Hash("old"), clients.Hash("newest"))
+	for _, flag := range []string{"--replace", "--drop-old"} {
+		t.Run(flag, func(t *testing.T) {
+			t.Parallel()
+			config := newTree(t).write(t)
+			path := testutil.WriteIn(t, filepath.Join(filepath.Dir(config), "clients"), "both.yaml", text)
+
+			_, stderr := signet.Run(t, clitest.ExitFailed, "client", "secret", "original", flag, "--config", config)
+			clitest.WantContains(t, stderr, "activate another entry's copy", "both.yaml:5")
+			if got := string(testutil.ReadFile(t, path)); got != text {
+				t.Errorf("the file has changed:\n%s", got)
+			}
+		})
+	}
+}
