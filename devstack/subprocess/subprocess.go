@@ -24,6 +24,7 @@ func startWatched(cmd *exec.Cmd) (wait func() error, err error) {
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
+
 	watcher := exec.Command("/bin/sh", "-c", `read -r line; kill -s KILL "$0"`, strconv.Itoa(cmd.Process.Pid)) //nolint:gosec,noctx // the argument is a number; wait ends the shell
 	// A separate process group lets the watcher survive Ctrl-C.
 	watcher.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -35,6 +36,7 @@ func startWatched(cmd *exec.Cmd) (wait func() error, err error) {
 		_ = cmd.Wait()
 		return nil, fmt.Errorf("starting a shell to watch %s: %w", cmd.Path, err)
 	}
+
 	return func() error {
 		err := cmd.Wait()
 		// Kill the watcher before its pipe closes, because the child's PID can now be reused.

@@ -14,6 +14,7 @@ func startLinux(cmd *exec.Cmd) (wait func() error, err error) {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
 	}
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
+
 	started, exited := make(chan error), make(chan struct{})
 	go func() {
 		// Pdeathsig is sent when the parent thread exits, not when the parent process does
@@ -26,6 +27,7 @@ func startLinux(cmd *exec.Cmd) (wait func() error, err error) {
 			<-exited
 		}
 	}()
+
 	if err := <-started; err != nil {
 		return nil, err
 	}
