@@ -173,6 +173,7 @@ func New(t testing.TB, options *Options) *Stack {
 func (s *Stack) startServers(t testing.TB) {
 	t.Helper()
 	var wg sync.WaitGroup
+	defer wg.Wait() // starting Vault can skip or fail the test, which must outlast the goroutine
 	shared := s.options.ShareServersWith
 	switch {
 	case shared != nil:
