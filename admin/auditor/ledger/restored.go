@@ -42,6 +42,8 @@ func (k key) isSignature() bool { return k.kind == reconcile.UndeclaredSignature
 
 func isInGap(f Finding) bool { return f.Cause != "" && f.key().isSignature() }
 
+// isGapSummary reports whether f came from summarizeGap. No member marks a summary, because a
+// day must keep the format that earlier releases read.
 func isGapSummary(f Finding) bool { return f.Cause != "" && f.ID == "" && f.Digest == "" }
 
 // EarlierInBrief returns d.Earlier without the signatures that a restored gap's summary counts. The
