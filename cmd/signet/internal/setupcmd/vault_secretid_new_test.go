@@ -144,18 +144,26 @@ func TestLimitedUseTokenPausesInsteadOfLookingUp(t *testing.T) {
 }
 
 func TestInterruptedWaitLeavesNoSecretID(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	node := &fakeNode{lag: 2, onLookup: cancel}
-	config := startNodes(t, node, nil)
+	for name, flags := range map[string][]string{
+		"before the login":   nil,
+		"during the cleanup": {"--for", "app2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			node := &fakeNode{lag: 2, wrapFails: true, onLookup: cancel}
+			config := startNodes(t, node, nil)
 
-	var out strings.Builder
-	code := signet.Exec(ctx, []string{"vault", "secret-id", "new", "--config", config}, &out, &out)
-	if code == clitest.ExitOK || cli.Exists(filepath.Join(filepath.Dir(config), "secret_id")) {
-		t.Errorf("got exit code %d, want a failure and no file:\n%s", code, &out)
-	}
-	if got := node.destroyed.Load(); got != 1 {
-		t.Errorf("got %d destroyed SecretIDs, want 1:\n%s", got, &out)
+			var out strings.Builder
+			code := signet.Exec(ctx, append([]string{"vault", "secret-id", "new", "--config", config}, flags...), &out, &out)
+			if code == clitest.ExitOK || cli.Exists(filepath.Join(filepath.Dir(config), "secret_id")) {
+				t.Errorf("got exit code %d, want a failure and no file:\n%s", code, &out)
+			}
+			if got := node.destroyed.Load(); got != 1 {
+				t.Errorf("got %d destroyed SecretIDs, want 1:\n%s", got, &out)
+			}
+			clitest.WantContains(t, out.String(), "revoking the unused SecretID with accessor new")
+		})
 	}
 }
 
