@@ -99,17 +99,10 @@ audit: {file: records.jsonl}
 }
 
 func TestNewSecretIDWaitsForStandby(t *testing.T) {
-	for name, c := range map[string]struct {
-		leader   string
-		override *fakeNode
-	}{
-		"only the standby":          {activeNode, nil},
-		"unknown active node":       {"", nil},
-		"active node in VAULT_ADDR": {activeNode, &fakeNode{leader: activeNode}},
-	} {
+	for name, leader := range map[string]string{"known active node": activeNode, "unknown active node": ""} {
 		t.Run(name, func(t *testing.T) {
-			standby := &fakeNode{lag: 2, leader: c.leader}
-			signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", startNodes(t, standby, c.override))
+			standby := &fakeNode{lag: 2, leader: leader}
+			signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", startNodes(t, standby, nil))
 			if got := standby.logins.Load(); got != 1 {
 				t.Errorf("got %d logins, want 1", got)
 			}
@@ -117,18 +110,18 @@ func TestNewSecretIDWaitsForStandby(t *testing.T) {
 	}
 }
 
-func TestNewSecretIDProtectsOperatorToken(t *testing.T) {
-	for name, c := range map[string]struct{ configured, override *fakeNode }{
-		"another cluster": {&fakeNode{leader: activeNode}, &fakeNode{leader: "https://other.example.com"}},
-		"single servers":  {&fakeNode{}, &fakeNode{}},
-		"limited uses":    {&fakeNode{leader: activeNode}, &fakeNode{leader: activeNode, tokenUses: "5"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", startNodes(t, c.configured, c.override))
-			if got := c.configured.operatorRequests.Load(); got != 0 {
-				t.Errorf("the configured address received the operator's token %d times", got)
-			}
-		})
+// Unrelated clusters can report the same active node, such as https://127.0.0.1:8200.
+func TestNewSecretIDSendsTokenOnlyToVaultAddr(t *testing.T) {
+	configured := &fakeNode{leader: activeNode}
+	config := startNodes(t, configured, &fakeNode{leader: activeNode})
+
+	start := time.Now()
+	signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", config)
+	if took := time.Since(start); took < time.Second {
+		t.Errorf("the command took %s, want a pause of a second", took)
+	}
+	if got := configured.operatorRequests.Load(); got != 0 {
+		t.Errorf("the configured address received the operator's token %d times", got)
 	}
 }
 

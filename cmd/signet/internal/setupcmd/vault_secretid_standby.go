@@ -11,39 +11,30 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// standbyPause is the time that a cluster gets to replicate a SecretID if lookups would spend the
-// operator's token.
-const standbyPause = time.Second
-
-// await waits for a new SecretID to reach the node behind conn, which has the operator's token.
-func (r *appRole) await(ctx context.Context, conn *vaultapi.Conn, secret secretid.Secret) {
-	switch {
-	case !r.login.Conn.MayHaveLimitedUses(ctx): // a new conn would spend a use to find out
-		secretid.Await(ctx, conn, r.path, secret.ID)
-	case conn.ActiveNode(ctx) != "":
-		wait.Sleep(ctx, standbyPause)
+// await waits for a new SecretID to reach the node that the operator is connected to.
+func (r *appRole) await(ctx context.Context, secret secretid.Secret) {
+	if r.login.Conn.MayHaveLimitedUses(ctx) { // lookups would spend the token
+		r.pauseForStandbys(ctx)
+		return
 	}
+	secretid.Await(ctx, r.login.Conn, r.path, secret.ID)
 }
 
 // awaitAtConfiguredAddress waits for a new SecretID to reach the node at which
-// [appRole.checkLogin] logs in. VAULT_ADDR may name an unrelated Vault, so the operator's token
-// goes to the configured address only if both addresses report the same active node.
+// [appRole.checkLogin] logs in. If VAULT_ADDR names another address, it only pauses, because a
+// lookup could give the operator's token to an unrelated Vault.
 func (r *appRole) awaitAtConfiguredAddress(ctx context.Context, secret secretid.Secret) {
-	if !r.login.AddressOverridden() {
-		r.await(ctx, r.login.Conn, secret)
+	if r.login.AddressOverridden() {
+		r.pauseForStandbys(ctx)
 		return
 	}
+	r.await(ctx, secret)
+}
 
-	active := r.login.Conn.ActiveNode(ctx)
-	if active == "" {
-		return
-	}
-
-	configured := r.cfg.Vault
-	configured.Namespace = r.login.Vault.Namespace // where the SecretID was created
-	conn, err := cli.AsOperatorAt(r.login.Cmd, r.cfg, configured).Open(cli.CheckTimeout)
-	if err == nil && conn.ActiveNode(ctx) == active {
-		r.await(ctx, conn, secret)
+// pauseForStandbys gives a cluster time to replicate a write. A single server needs none.
+func (r *appRole) pauseForStandbys(ctx context.Context) {
+	if r.login.Conn.ActiveNode(ctx) != "" {
+		wait.Sleep(ctx, time.Second)
 	}
 }
 
