@@ -242,7 +242,7 @@ func TestTokenDefaultAssertionAudience(t *testing.T) {
 		}
 	}
 	help, _ := signet.Run(t, clitest.ExitOK, "token", "--help")
-	clitest.WantContains(t, help, "serviceAccountToken: {path: token, audience:")
+	clitest.WantContains(t, help, "projected service account token", "docs/kubernetes.md#")
 }
 
 func TestTokenCustomCA(t *testing.T) {
