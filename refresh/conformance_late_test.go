@@ -15,6 +15,9 @@ var lateTests = map[string]func(*fixture){
 	"LateRetryReplacesToken":        lateRetryReplacesToken,
 	"LateRetriesShareOneSuccessor":  lateRetriesShareOneSuccessor,
 	"LateReplayLeadsToRevocation":   lateReplayByAttacker,
+	"LateResendsDoNotHideReuse":     lateResendsDoNotHideReuse,
+	"LateResendsCountAsRefreshes":   lateResendsCountAsRefreshes,
+	"LateRetryRestartsGrace":        lateRetryRestartsGrace,
 	"LateSlowRequestIsSuperseded":   lateSlowRequest,
 	"LateGraceExpires":              lateGraceExpires,
 	"LateRetriesDisabledMidSession": lateRetriesDisabled,
@@ -120,6 +123,64 @@ func lateReplayByAttacker(f *fixture) {
 	f.wantEvents(refresh.EventReuse)
 	f.wantInactive(session.SID)
 	f.wantRejected(attackerToken, refresh.CauseRevoked)
+}
+
+// resendLate retries token n times, each as if LostAfter had passed, and returns the last
+// replacement. Afterward, that replacement counts as recent.
+func (f *fixture) resendLate(token string, n int) (next string) {
+	f.t.Helper()
+	f.usePolicy(refresh.SessionPolicy{Idle: time.Hour, Grace: time.Hour, LostAfter: -time.Second})
+	for range n {
+		next, _ = f.mustRefresh(token)
+		f.wantEvents(refresh.EventReplaced)
+	}
+	f.usePolicy(refresh.SessionPolicy{Idle: time.Hour, Grace: time.Hour, LostAfter: time.Hour})
+	return next
+}
+
+// An attacker who keeps resending a used token keeps the newest token recent. The owner's
+// refresh must not pass as a concurrent request.
+func lateResendsDoNotHideReuse(f *fixture) {
+	stolen, session := f.create()
+	ownerToken, _ := f.mustRefresh(stolen)
+
+	attackerToken := f.resendLate(stolen, 2)
+
+	f.wantRejected(ownerToken, refresh.CauseReuse)
+	f.wantEvents(refresh.EventReuse)
+	f.wantInactive(session.SID)
+	f.wantRejected(attackerToken, refresh.CauseRevoked)
+}
+
+// An attacker refreshes twice and then keeps resending. The owner's refresh passes as a slow
+// request only until it is seven generations behind.
+func lateResendsCountAsRefreshes(f *fixture) {
+	tokens, session := f.createGenerations(3)
+	ownerToken, resent := tokens[0], tokens[1]
+
+	f.resendLate(resent, 4)
+	f.wantSuperseded(ownerToken)
+	f.wantEvents(refresh.EventSuperseded)
+
+	f.resendLate(resent, 1)
+	f.wantRejected(ownerToken, refresh.CauseReuse)
+	f.wantInactive(session.SID)
+}
+
+// A phone loses three responses in a row. With a fake clock, that takes nine hours, which is
+// longer than the grace period.
+func lateRetryRestartsGrace(f *fixture) {
+	f.usePolicy(refresh.SessionPolicy{Idle: 24 * time.Hour, Grace: 4 * time.Hour, LostAfter: f.harness.TimeUnit})
+	token, session := f.create()
+	next, _ := f.mustRefresh(token)
+
+	for range 3 {
+		f.waitPastLostAfter()
+		next, _ = f.mustRefresh(token)
+	}
+
+	f.mustRefresh(next)
+	f.wantActive(session.SID)
 }
 
 // Shortly after a refresh, the five tokens that precede the last used token fail with
