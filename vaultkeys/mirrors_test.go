@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 )
 
@@ -180,5 +181,36 @@ func TestMirrorHasRevokedKey(t *testing.T) {
 	m.publish(f)
 	if got := check(); got != "" {
 		t.Errorf("alarms after republishing = %q, want none", got)
+	}
+}
+
+func TestMirrorHasRevokedFormerKey(t *testing.T) {
+	t.Parallel()
+	revokedKID := strings.Repeat("r", 43)
+	for name, test := range map[string]struct {
+		kid, alg string
+		alone    bool // the mirror has none of Signet's own keys
+		want     string
+	}{
+		"algorithm of no ring": {kid: revokedKID, alg: `"alg":"RS256",`, want: "es copy_revoked 0"},
+		"no algorithm":         {kid: revokedKID, want: "es copy_revoked 0"},
+		"the only key":         {kid: revokedKID, alone: true, want: "es copy_revoked 0"},
+		"not revoked":          {kid: "other"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f, m, check := newMirrorFixture(t, publishDelay, revokedKID)
+			former := fmt.Sprintf(`{%s"kid":%q,"kty":"RSA","n":"AQAB","e":"AQAB"}`, test.alg, test.kid)
+
+			if test.alone {
+				m.set(`{"keys":[` + former + `]}`)
+			} else {
+				m.set(strings.Replace(string(f.rings.JWKS().Body), "[", "["+former+",", 1))
+			}
+			expect.Equal(t, "alarms", check(), test.want)
+
+			m.publish(f)
+			expect.Equal(t, "alarms after republishing", check(), "")
+		})
 	}
 }
