@@ -7,6 +7,7 @@ import (
 
 	"signet/clients"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/pemtest"
 )
 
@@ -83,5 +84,41 @@ func TestIssuerFallbackWithSharedText(t *testing.T) {
 		if got := f.Issuers("https://ci"); len(got) != 1 || got[0].Keys != (clients.KeySource{}) {
 			t.Errorf("%s: got %v, want one issuer without keys", name, got)
 		}
+	}
+}
+
+// The rule of client "a" is the beginning of the narrower rule of client "b".
+func TestDeletedClientIsNotFoundInValidEntry(t *testing.T) {
+	t.Parallel()
+	const (
+		rule = "    assertions:\n      - issuer: ci\n        subject: old\n"
+		b    = "  - id: b\n" + rule + "        claims: {environment: production}\n"
+		c    = "  - id: c\n"
+		typo = "    ttl: 1\n"
+	)
+	for name, test := range map[string]struct{ entries, want string }{
+		"deleted, typo in another entry": {b + c + typo, ""},
+
+		"invalid ID":              {"  - id: a a\n" + rule + b + c, "oldjob"},
+		"empty ID":                {"  - id: ''\n" + rule + b + c, "oldjob"},
+		"ID without a value":      {"  - id:\n" + rule + b + c, "oldjob"},
+		"ID of another entry":     {b + c + c + rule, "oldjob"},
+		"misspelled id key":       {"  - di: a\n" + rule + c, "oldjob"},
+		"renamed, with a typo":    {"  - id: d\n" + rule + typo + b + c, "oldjob"},
+		"nested in another entry": {b + c + "    scopes:\n    - id: a\n" + strings.ReplaceAll("  "+rule, "\n ", "\n   "), "oldjob"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const head = ciIssuer + "\nclients:\n"
+			f := newFixture(t, testutil.TempFile(t, "clients.yaml", head+"  - id: a\n"+rule+b+c))
+			expect.Equal(t, "credentials before the edit", credentialsOfA(f.Registry, 200), "oldjob")
+
+			testutil.WriteFile(t, f.path, head+test.entries)
+			if f.Reload() == nil {
+				t.Fatal("file was accepted")
+			}
+
+			expect.Equal(t, "credentials", credentialsOfA(f.Registry, 200), test.want)
+		})
 	}
 }
