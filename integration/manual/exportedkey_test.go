@@ -2,11 +2,13 @@ package manual
 
 import (
 	"net/http"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
 
 	"signet/integration/harness"
+	"signet/testutil"
 	"signet/testutil/doctest"
 )
 
@@ -21,7 +23,7 @@ func TestExportedRingRunbook(t *testing.T) {
 	kid := harness.KID(t, access)
 	in.Vault.Configure(t, signingKey, map[string]any{"exportable": true})
 
-	keyOperator := in.term.withVault(in.Vault, in.Vault.NewToken(t, "signet-key-operator"))
+	keyOperator := in.asKeyOperator(t)
 	keyOperator.run(t, confirmed(section.BlockWith(t, "signet keys revoke")))
 	in.renameKey(t, func(config string) string {
 		name := regexp.MustCompile(`name: [\w-]+`).FindString(section.BlockWith(t, "rings:"))
@@ -33,6 +35,8 @@ func TestExportedRingRunbook(t *testing.T) {
 		t.Error("the exported key is still accepted or published")
 	}
 	keyOperator.run(t, "signet keys revoke --all --dry-run") // the policy covers the new ring
+	in.checkKeyGone(t, access)
+	in.checkClients(t, section)
 }
 
 func TestExportedMACKeyRunbook(t *testing.T) {
@@ -53,6 +57,22 @@ func TestExportedMACKeyRunbook(t *testing.T) {
 	in.host.Refresh(t, in.loginService, refresh).Want(t, http.StatusOK)
 }
 
+func TestExportedProfileKeyRunbook(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process)
+	in := newIncident(t, false)
+	in.reconfigure(t, func(config string) string { return config + "jwts: [{name: bot, key: old-key, claims: {iss: bot}}]\n" })
+	clients := string(testutil.ReadFile(t, filepath.Join(in.term.dir, "clients.yaml")))
+	in.write(t, "clients.yaml", doctest.Replace(t, "clients.yaml", clients, "id: demo\n", "id: demo\n    jwts: [bot]\n"))
+	in.write(t, "secret", in.Demo.Secret)
+	in.term.run(t, "signet vault init")
+	in.Vault.Configure(t, "old-key", map[string]any{"exportable": true})
+
+	in.renameKey(t, func(config string) string { return doctest.Replace(t, "signet.yaml", config, "old-key", "new-key") })
+
+	in.term.awaitOutput(t, "signet token --jwt bot --client demo --client-secret-file secret --issuer "+in.host.URL, "exit code 0")
+}
+
 // renameKey follows the steps after the revocation of an exported key.
 func (in *incident) renameKey(t *testing.T, rename func(config string) string) {
 	t.Helper()
@@ -71,5 +91,17 @@ func (in *incident) asOperator(t *testing.T) terminal {
 	t.Helper()
 	policy := doctest.Read(t, "deploy/vault/operator.hcl").Text
 	in.Vault.Must(t, http.MethodPut, "sys/policies/acl/signet-operator", map[string]string{"policy": policy})
-	return in.term.withVault(in.Vault, in.Vault.NewToken(t, "signet-operator"))
+	return in.withToken(in.Vault.NewToken(t, "signet-operator"))
+}
+
+// asKeyOperator returns a terminal whose token has only the signet-key-operator policy.
+func (in *incident) asKeyOperator(t *testing.T) terminal {
+	t.Helper()
+	return in.withToken(in.Vault.NewToken(t, "signet-key-operator"))
+}
+
+func (in *incident) withToken(token string) terminal {
+	term := in.term
+	term.env = slices.Concat(term.env, []string{"VAULT_TOKEN=" + token})
+	return term
 }

@@ -20,8 +20,15 @@ func TestLeakedSecretRunbook(t *testing.T) {
 	in := newIncident(t, false)
 	in.attacker.client = &in.Other
 	in.attacker.wantAccess(t, "access token, client secret, session")
+	section := in.page.WithIssuer(in.host.URL).Section(t, "Leaked client secret")
+	check := section.BlockWith(t, "OLD_SECRET", "orders", in.Other.ID, "OLD_SECRET", in.Other.Secret)
+	wantText(t, "the first check", in.term.awaitOutput(t, check, "error: 400"), "user:admin") // the client lacks the grant
+
 	in.replaceLeakedSecret(t)
+
 	in.attacker.wantAccess(t, "")
+	wantNoText(t, "the second check", in.term.awaitOutput(t, check, "error: 401"), "user:admin")
+	in.checkClients(t, section)
 	in.host.StartSession(t, in.loginService, "user:alice")
 }
 

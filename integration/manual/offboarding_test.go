@@ -20,6 +20,7 @@ func TestOffboardingRunbook(t *testing.T) {
 	in.term.run(t, "signet init --dir . --for auditor > auditor.tar")
 	section := in.page.Section(t, "Offboard a Vault administrator")
 
+	var accessors []string
 	for _, role := range []string{"issuer", "keeper", "auditor"} {
 		path := "auth/approle/role/signet-" + role
 		roleID := fmt.Sprint(in.Vault.Must(t, http.MethodGet, path+"/role-id", nil)["role_id"])
@@ -33,7 +34,10 @@ func TestOffboardingRunbook(t *testing.T) {
 			t.Fatalf("the %s's SecretID is not listed:\n%s", role, listed)
 		}
 		section.Text = strings.ReplaceAll(section.Text, strings.ToUpper(role)+"_ACCESSOR", accessor)
+		accessors = append(accessors, accessor)
 	}
+	wantText(t, "the lookup", in.term.run(t, section.BlockWith(t, "/lookup")), "creation_time")
+
 	audits := func() bool {
 		return in.attacker.request(t, "auditor", http.MethodGet, "transit/keys/"+signingKey, nil) != nil
 	}
@@ -57,4 +61,27 @@ func TestOffboardingRunbook(t *testing.T) {
 	if audits() {
 		t.Error("the auditor's credentials still work")
 	}
+
+	listed := in.term.run(t, section.BlockWith(t, "secret-id list"))
+	for _, accessor := range accessors {
+		wantNoText(t, "the final list", listed, accessor)
+	}
+	in.checkClients(t, section)
+}
+
+func TestOffboardingRunbookForUser(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process)
+	in := newIncident(t, false)
+	access, _ := in.host.StartSession(t, in.loginService, "user:alice")
+	sid := fmt.Sprint(harness.Claims(t, access)["sid"])
+	section := in.page.Section(t, "Offboarding")
+	section.Text = strings.ReplaceAll(section.Text, "SUBJECT", "user:alice")
+	check := inlineCommand(t, section, "signet sessions list")
+	wantText(t, "the first list", in.term.run(t, check), sid)
+
+	in.term.run(t, inlineCommand(t, section, "signet sessions revoke")+" --yes")
+
+	wantNoText(t, "the second list", in.term.run(t, check), sid)
+	in.checkClients(t, section)
 }

@@ -3,9 +3,14 @@ package manual
 import (
 	"net/http"
 	"regexp"
+	"strings"
 	"testing"
+	"time"
 
 	"signet/integration/harness"
+	"signet/testutil/doctest"
+	"signet/testutil/expect"
+	"signet/testutil/redistest"
 )
 
 func TestTamperingRunbookReplacesFalseRevocationTimes(t *testing.T) {
@@ -33,4 +38,57 @@ func TestTamperingRunbookReplacesFalseRevocationTimes(t *testing.T) {
 	in.term.run(t, revoke)
 	in.host.StartSession(t, in.loginService, "user:alice")
 	in.host.Refresh(t, in.loginService, earlier).Want(t, http.StatusBadRequest)
+}
+
+// A rotation alone would restore signing, but leave the condition of SignetKeyOutOfOrder.
+func TestTamperingRunbookEndsFalseKeyRevocation(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process)
+	in := newIncident(t, false)
+	in.reconfigure(t, func(config string) string { // a keeper would rotate the key by itself
+		return regexp.MustCompile(`(?m)^keeper: .*\n`).ReplaceAllString(config, "")
+	})
+	in.Restart(t, in.host)
+	section, term := in.page.Section(t, "Tampered Redis data"), in.asKeyOperator(t)
+
+	before := in.host.ClientCredentials(t, in.Demo)
+	kid := harness.KID(t, before)
+	if err := in.Redis.Client.HSet(t.Context(), "signet:revoked", kid, "{}").Err(); err != nil {
+		t.Fatal(err)
+	}
+	paging := func() bool { return in.host.Metric(t, "signet_ring_version_state", `state="revoked"`) > 0 }
+	listedAsRevoked := func() bool {
+		return regexp.MustCompile(kid + ` +revoked`).MatchString(term.run(t, inlineCommand(t, section, "signet keys list")))
+	}
+	harness.Eventually(t, time.Minute, "the alert's condition holds", paging)
+
+	plan := term.run(t, inlineCommand(t, section, "signet keys rotate")+" --yes")
+	wantText(t, "the plan", plan, "starts signing as soon as")
+	in.awaitNewKey(t, before)
+	expect.Equal(t, "listed as revoked after the rotation", listedAsRevoked(), true)
+
+	term.run(t, strings.Replace(inlineCommand(t, section, "signet keys revoke"), "KID", kid, 1)+" --yes")
+
+	expect.Equal(t, "listed as revoked in the end", listedAsRevoked(), false)
+	harness.Eventually(t, time.Minute, "the alert's condition ends", func() bool { return !paging() })
+	in.checkClients(t, section)
+}
+
+func TestTamperingRunbookChecksOldPassword(t *testing.T) {
+	t.Parallel()
+	harness.NeedProgram(t, "redis-tools", "redis-cli")
+	server := redistest.StartConfigured(t, "bind 127.0.0.1\nport PORT\ndir \"DIR\"\nrequirepass admin\n")
+	check := inlineCommand(t, doctest.Read(t, "docs/incidents.md").Section(t, "Tampered Redis data"), "AUTH")
+
+	for _, user := range []string{"signet", "default"} {
+		t.Run(user, func(t *testing.T) {
+			auth := doctest.Replace(t, "the check", check, "signet", user)
+			awaitReply(t, server, "admin", "ACL SETUSER "+user+" on >"+newPassword+" >"+oldPassword, "OK")
+			expect.Equal(t, "reply while both passwords work", redisCLI(t, server, "admin", auth), "OK\n")
+
+			awaitReply(t, server, "admin", "ACL SETUSER "+user+" <"+oldPassword, "OK")
+
+			wantText(t, "the reply", redisCLI(t, server, "admin", auth), "WRONGPASS")
+		})
+	}
 }

@@ -1,0 +1,42 @@
+package manual
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/integration/harness"
+	"signet/testutil/doctest"
+	"signet/testutil/expect"
+)
+
+const compromiseSection = "Signing key compromise"
+
+// TestKeyCompromiseRunbook revokes all keys while Signet also publishes a former issuer's key.
+func TestKeyCompromiseRunbook(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process)
+	in := newIncident(t, false)
+	_, jwks := harness.NewClusterKey(t)
+	in.write(t, "former.json", jwks)
+	former := "former: {file: former.json, until: " + time.Now().Add(time.Hour).UTC().Format(time.RFC3339) + "}, "
+	in.reconfigure(t, func(config string) string { return strings.Replace(config, "keys: {", "keys: {"+former, 1) })
+	in.Restart(t, in.host)
+	before := in.host.ClientCredentials(t, in.Demo)
+	section := in.page.Section(t, compromiseSection)
+
+	in.asKeyOperator(t).run(t, confirmed(section.BlockWith(t, "--version", "--ring signet-es256 --version 2", "--all")))
+	in.awaitNewKey(t, before)
+	expect.Equal(t, "--all leaves the former key", slices.Contains(in.host.KIDs(t), "cluster"), true)
+
+	wantText(t, section.Name, section.Text, "remove `keys.former` and restart")
+	in.reconfigure(t, func(config string) string {
+		return doctest.Replace(t, "signet.yaml", config, former, "", "revoked_kids: []", `revoked_kids: ["`+harness.KID(t, before)+`"]`)
+	})
+	in.Restart(t, in.host)
+
+	in.checkKeyGone(t, before)
+	in.checkClients(t, section)
+	expect.Equal(t, "published keys", in.host.KIDs(t), []string{harness.KID(t, in.host.ClientCredentials(t, in.Demo))})
+}
