@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"signet/config"
+	"signet/testutil/expect"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -42,5 +43,17 @@ func TestHintAdvisesDedicatedToken(t *testing.T) {
 	login := &OperatorLogin{Config: &config.Config{}}
 	if err := login.Hint(vaultapi.ErrPermissionDenied); !strings.Contains(err.Error(), "dedicated token") {
 		t.Errorf("got %v, want advice to use a dedicated token", err)
+	}
+}
+
+func TestHintNamesTransitMount(t *testing.T) {
+	for mount, want := range map[string]bool{"transit": false, "crypto": true} {
+		t.Run(mount, func(t *testing.T) {
+			login := &OperatorLogin{Config: &config.Config{Vault: config.Vault{TransitMount: mount}}}
+
+			hint := login.Hint(vaultapi.ErrPermissionDenied).Error()
+
+			expect.Equal(t, "the hint adapts the paths", strings.Contains(hint, "replace transit with "+mount), want)
+		})
 	}
 }
