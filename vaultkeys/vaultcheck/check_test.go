@@ -101,6 +101,12 @@ func TestFindings(t *testing.T) {
 			mutate: func(f *fixture) { f.vault.DeleteKey("es") },
 			want:   []string{"fail transit/keys/es: the key does not exist"},
 		},
+		"missing mount": {
+			mutate: func(f *fixture) { f.issuer.fail["transit/keys/es"] = vaultapi.ErrNotMounted },
+			want: []string{
+				"fail transit/keys/es: the key does not exist, or the transit engine is not mounted at this path; if the engine was moved, first set vault.transit_mount to its new path; `signet vault init",
+			},
+		},
 		"derived key": {
 			mutate: func(f *fixture) { f.issuer.extra["transit/keys/ed"] = map[string]any{"derived": true} },
 			want:   []string{"fail transit/keys/ed: uses key derivation"},
