@@ -64,6 +64,7 @@ func TestWithoutSignatures(t *testing.T) {
 }
 
 func TestFindings(t *testing.T) {
+	const revokeFirst = "this cannot be changed on an existing key: if the key has been in use, revoke and replace it as in docs/incidents.md#replace-an-exported-key; otherwise, "
 	const twoYears = 2 * 365 * 24 * time.Hour // maximum signing key lifetime
 	deniedErr := fmt.Errorf("fake: %w", vaultapi.ErrPermissionDenied)
 	for name, c := range map[string]struct {
@@ -73,7 +74,7 @@ func TestFindings(t *testing.T) {
 		"exportable and deletable key": {
 			mutate: func(f *fixture) { f.vault.SetFlags("es", vaulttest.KeyFlags{Exportable: true, DeletionAllowed: true}) },
 			want: []string{
-				"fail transit/keys/es: is exportable, so its private key can leave Vault; this cannot be changed on an existing key: set a different key name under rings in signet.yaml, then run `signet vault init --config signet.yaml --narrow-policies`",
+				"fail transit/keys/es: is exportable, so its private key can leave Vault; " + revokeFirst + "set a different key name under rings in signet.yaml, then run `signet vault init --config signet.yaml --narrow-policies`",
 				"warn transit/keys/es: can be deleted",
 			},
 		},
@@ -83,7 +84,7 @@ func TestFindings(t *testing.T) {
 			},
 			want: []string{
 				"fail transit/keys/signet-refresh: is exportable",
-				"fail transit/keys/signet-refresh: allows plaintext backups, so its private key can leave Vault; this cannot be changed on an existing key: set a different key name under refresh.mac_key",
+				"fail transit/keys/signet-refresh: allows plaintext backups, so its private key can leave Vault; " + revokeFirst + "set a different key name under refresh.mac_key",
 			},
 		},
 		"batch tokens": {
