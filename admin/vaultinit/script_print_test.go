@@ -28,7 +28,7 @@ func runTicket(t *testing.T, readStatus string, clis ...string) string {
 			KIDs:       map[int][]string{1: {""}},
 		}}
 	})
-	programs := map[string]string{"cat": "", "openssl": "", "base64": ""}
+	programs := map[string]string{"cat": "", "openssl": "", "base64": "", "grep": "exit 1"}
 	for _, name := range clis {
 		programs[name] = `case "$*" in "read transit/keys/"*) exit ` + readStatus + `; esac; echo ` + name + ` "$@"`
 	}

@@ -135,4 +135,12 @@ func TestInitWithTicket(t *testing.T) {
 	_, wrappingToken, _ := strings.Cut(run(vaultTeamEnv, "", "sh", "-c", command[1]), "wrapping_token:")
 	run(nil, wrappingToken, signet, "vault", "secret-id", "unwrap", "--config", "app2/signet.yaml")
 	wantCheckPassed("--config", "app2/signet.yaml")
+
+	// A later ticket with an edited algorithm fails, and the replicas can still sign.
+	testutil.WriteIn(t, dir, "edited.yaml", strings.Replace(fmt.Sprintf(ticketConfig, redis.Addr, vault.Addr), "PS256", "RS256", 1))
+	ticket = run(nil, "", signet, "vault", "init", "--config", "edited.yaml", "--dry-run")
+	if out := run(vaultTeamEnv, ticket, "sh", "-c", "! VAULT_FORMAT=json sh"); !strings.Contains(out, "signing/keys/ps cannot switch to RS256") {
+		t.Errorf("the ticket does not name the edited ring:\n%s", out)
+	}
+	wantCheckPassed()
 }

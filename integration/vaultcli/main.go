@@ -70,6 +70,17 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 		}
 		return nil, client.Sys().PutPolicy(words[0], string(text))
 	},
+	"policy read": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
+		text, err := client.Sys().GetPolicy(words[0])
+		if err != nil {
+			return nil, err
+		}
+		if text == "" {
+			return nil, fmt.Errorf("no policy named: %s", words[0])
+		}
+		_, err = fmt.Println(strings.TrimSpace(text))
+		return nil, err
+	},
 	"policy delete": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		return nil, client.Sys().DeletePolicy(words[0])
 	},

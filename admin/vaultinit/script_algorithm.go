@@ -1,0 +1,45 @@
+package vaultinit
+
+import (
+	"fmt"
+
+	"signet/vaultkeys/transit"
+	"signet/vaultkeys/transitparams"
+)
+
+// keepsAlgorithm defines a shell function that fails if the issuer policy introduces an existing
+// key with another algorithm, in a comment such as "# Ring web: ES256.".
+//
+// It lets the script repair a policy that does not fit the key's type. For an RSA key, whose type
+// does not reveal the algorithm, it therefore considers only comments that name an RSA algorithm.
+// The body is a subshell, so that the rest of the script keeps the administrator's output format.
+const keepsAlgorithm = `keeps_algorithm() (
+  policy=$1 key=$2 algorithm=$3 key_type=$4
+  unset VAULT_FORMAT BAO_FORMAT
+  vault read "$key" > /dev/null 2>&1 || exit 0
+  case $(vault read -field=type "$key" 2> /dev/null) in
+    rsa-*) family='[RP]S' ;;
+    "$key_type") exit 0 ;;
+    *) family= ;;
+  esac
+  vault policy read "$policy" 2> /dev/null |
+    grep -E "^# (Ring|JWT|Behind).*: $family" |
+    grep -F " ${key##*/}: " | grep -Fv ": $algorithm." >&2 || exit 0
+  echo "Nothing was changed: $key cannot switch to $algorithm." >&2
+  echo "See docs/key-rotation.md#change-the-signing-algorithm." >&2
+  echo "If no replica uses the algorithm above, ask for a script" >&2
+  echo "from: signet vault init --dry-run --narrow-policies" >&2
+  exit 1
+)`
+
+// algorithmGuard prints the check that the planner cannot make without access to Vault.
+func (r *report) algorithmGuard(c *Config) {
+	r.script("\n# Another algorithm for an existing key would stop Signet's replicas.")
+	r.line("%s", keepsAlgorithm)
+
+	paths := transit.Paths{Mount: c.Mount}
+	for _, key := range c.SigningKeys() {
+		keyType := transitparams.Of(key.Algorithm, key.RSABits).KeyType
+		r.script(fmt.Sprintf("keeps_algorithm %s %s %s %s || exit 1", c.Name.Issuer(), paths.Key(key.Name), key.Algorithm, keyType))
+	}
+}
