@@ -24,6 +24,7 @@ type fakeNode struct {
 	tokenUses string
 	wrapFails bool
 	onLookup  func()
+	responses map[string]http.HandlerFunc // replace the usual responses, by path
 
 	lookups, logins, destroyed, operatorRequests atomic.Int32
 }
@@ -36,7 +37,8 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	lagging := n.lookups.Load() < n.lag
 
 	response := vaultData("{}")
-	switch strings.TrimPrefix(r.URL.Path, "/v1/") {
+	path := strings.TrimPrefix(r.URL.Path, "/v1/")
+	switch path {
 	case "sys/leader":
 		if r.Header.Get("X-Vault-Namespace") == "" {
 			response = clitest.Respond(http.StatusOK, `{"leader_address":"`+n.leader+`"}`)
@@ -73,6 +75,9 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if n.wrapFails {
 			response = internalError
 		}
+	}
+	if replacement := n.responses[path]; replacement != nil {
+		response = replacement
 	}
 	response.ServeHTTP(w, r)
 }
