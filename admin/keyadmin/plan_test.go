@@ -12,6 +12,8 @@ import (
 
 	"signet/admin/keyadmin"
 	"signet/signer"
+	"signet/testutil/expect"
+	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 )
@@ -145,6 +147,19 @@ func TestRotateSymmetric(t *testing.T) {
 	f.apply(f.planRotate())
 	f.apply(f.planRotate())
 	f.wantState("hs", state{Latest: 3, MinDec: 1})
+}
+
+// Replicas do not wait for publish_delay if no other version can sign.
+func TestRotateWithoutSigningVersion(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.cfg.RevokedKIDs = []string{f.kid("es", 1)}
+
+	p := f.planRotate()
+	f.apply(p)
+
+	expect.Equal(t, "effect", p.Steps[0].Effect, "creates version 2, which starts signing as soon as a replica has read it; no tokens are invalidated")
+	expect.Equal(t, "state of version 2", findVersion(t, f.list(), "es", 2).State, lifecycle.Active)
 }
 
 // A retirement requires two runs of the command. The first run deactivates the version, and
