@@ -29,6 +29,9 @@ func TestExportableRingNeedsNewName(t *testing.T) {
 				if found := promise.FindString(stdout); found != "" {
 					t.Errorf("got %q, although no new version can sign:\n%s", found, stdout)
 				}
+				if strings.Contains(stdout, "vault init --config") {
+					t.Errorf("got a vault init without --narrow-policies, which would fail:\n%s", stdout)
+				}
 			})
 		}
 	}
