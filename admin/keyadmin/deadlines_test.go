@@ -3,8 +3,8 @@ package keyadmin_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,6 +15,7 @@ import (
 	"signet/internal/wait"
 	"signet/redisstate"
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -103,9 +104,11 @@ func TestRevocationWaitsForSlowVault(t *testing.T) {
 		for recorded, opts := range map[string]keyadmin.RevokeOptions{"": {All: true, Force: true}, unknownKID: {KIDs: []string{kid}}} {
 			f.redis.KIDs.Set("hs", 1, recorded)
 			p, err := f.operator().PlanRevoke(t.Context(), opts)
-			if err != nil || len(p.Rings) != 1 || !slices.Equal(p.AllKIDs, []string{kid}) {
-				t.Errorf("%+v: got %+v, %v; want a plan for the ring and its kid", opts, p, err)
+			if err != nil {
+				t.Fatalf("%+v: %v", opts, err)
 			}
+			expect.Equal(t, fmt.Sprintf("%+v: rings", opts), len(p.Rings), 1)
+			expect.Equal(t, fmt.Sprintf("%+v: AllKIDs", opts), p.AllKIDs, []string{kid})
 		}
 	})
 }
@@ -205,9 +208,11 @@ func TestUnreachableSiteDoesNotDelayThisSite(t *testing.T) {
 			return errDown
 		}
 		times := f.timeWrites()
-		if _, _, err := f.revoke(keyadmin.RevokeOptions{All: true}); !errors.Is(err, errDown) || times[kid] > 0 || times[trimPath] != 10*time.Second {
-			t.Errorf("got writes at %v and error %v, want the kid at once and the trim after 10s", times, err)
+		if _, _, err := f.revoke(keyadmin.RevokeOptions{All: true}); !errors.Is(err, errDown) {
+			t.Errorf("got %v, want %v", err, errDown)
 		}
+		expect.Equal(t, "time until the kid was listed", times[kid], 0)
+		expect.Equal(t, "time until the trim", times[trimPath], 10*time.Second)
 		f.wantRevokedKIDs(kid)
 	})
 }

@@ -3,7 +3,6 @@ package keyadmin_test
 import (
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"signet/admin/keyadmin"
 	"signet/redisstate"
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys/lifecycle"
 )
 
@@ -104,9 +104,10 @@ func TestListAcrossLifecycle(t *testing.T) {
 
 	// Retire version 1, then trim it.
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
-	if v := findVersion(t, f.list(), "es", 1); v.State != lifecycle.Retired || v.KID != "" || !v.SignsFrom.At.IsZero() {
-		t.Errorf("got %+v, want version 1 retired, without a kid or times", v)
-	}
+	retired := findVersion(t, f.list(), "es", 1)
+	expect.Equal(t, "State", retired.State, lifecycle.Retired)
+	expect.Equal(t, "KID", retired.KID, "")
+	expect.Equal(t, "SignsFrom is zero", retired.SignsFrom.At.IsZero(), true)
 	f.trim(2)
 	if v := findVersion(t, f.list(), "es", 1); v.State != lifecycle.Trimmed {
 		t.Errorf("got %+v, want version 1 trimmed", v)
@@ -223,9 +224,8 @@ func TestListRevoked(t *testing.T) {
 		unknownKID: {KID: unknownKID, Lists: []string{"config", "redis"}},
 	}
 	for _, r := range listing.Revoked {
-		if !reflect.DeepEqual(r, want[r.KID]) {
-			t.Errorf("got %+v, want %+v", r, want[r.KID])
-		}
+		expect.Equal(t, "revoked kid "+r.KID, r, want[r.KID])
+		expect.Equal(t, "time zone of "+r.KID, r.At.Location().String(), want[r.KID].At.Location().String())
 		delete(want, r.KID)
 	}
 	if len(want) > 0 || len(listing.Revoked) != 3 {
@@ -245,8 +245,10 @@ func TestListSymmetric(t *testing.T) {
 	f.vault.Rotate("hs")
 	listing := f.list()
 	v := findVersion(t, listing, "hs", 1)
-	if v.State != lifecycle.Retiring || v.KID != f.firstHMACKID() || v.PublicKey != nil {
-		t.Errorf("got %+v, want a retiring version with its kid and no public key", v)
+	expect.Equal(t, "State", v.State, lifecycle.Retiring)
+	expect.Equal(t, "KID", v.KID, f.firstHMACKID())
+	if v.PublicKey != nil {
+		t.Errorf("got the public key %v, want none", v.PublicKey)
 	}
 	if !v.CreatedAt.Equal(firstSeen) || !v.SignsUntil.At.Equal(f.now) {
 		t.Errorf("want a version that was created at %v and signs until %v, got %+v", firstSeen, f.now, v)
@@ -271,8 +273,13 @@ func TestListWithoutRedis(t *testing.T) {
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
 	f.redis.Fail(errDown)
 	listing := f.list()
-	if v := findVersion(t, listing, "es", 1); v.Usage != nil || !v.RetiresAt.At.IsZero() || v.RetiresAt.Reason == "" {
-		t.Errorf("got %+v, want no counters and a reason instead of a retirement time", v)
+	es := findVersion(t, listing, "es", 1)
+	if es.Usage != nil {
+		t.Errorf("got the counters %+v, want none", es.Usage)
+	}
+	expect.Equal(t, "RetiresAt is zero", es.RetiresAt.At.IsZero(), true)
+	if es.RetiresAt.Reason == "" {
+		t.Error("RetiresAt has no reason")
 	}
 	hs := findVersion(t, listing, "hs", 2)
 	if hs.State != lifecycle.Active || hs.KID == "" {
@@ -302,17 +309,20 @@ func TestListOneRing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(listing.Rings) != 1 || listing.Rings[0].Name != "b" || listing.Complete {
-		t.Errorf("got %+v, want an incomplete listing of ring b", listing)
+	if len(listing.Rings) != 1 {
+		t.Fatalf("got %d rings, want 1", len(listing.Rings))
 	}
+	expect.Equal(t, "ring", listing.Rings[0].Name, "b")
+	expect.Equal(t, "Complete", listing.Complete, false)
 	if _, err := f.operator().List(t.Context(), "c"); !errors.Is(err, keyadmin.ErrInvalidArgument) {
 		t.Errorf("unknown ring: got %v, want ErrInvalidArgument", err)
 	}
 	f.vault.DeleteKey("a")
 	listing, err = f.operator().List(t.Context(), "")
-	if err == nil || !strings.Contains(err.Error(), `ring "a"`) || len(listing.Rings) != 1 {
-		t.Errorf("got %+v, %v; want ring b and an error about ring a", listing, err)
+	if err == nil || !strings.Contains(err.Error(), `ring "a"`) {
+		t.Fatalf("got %v, want an error about ring a", err)
 	}
+	expect.Equal(t, "rings listed despite the error", len(listing.Rings), 1)
 }
 
 // The data in Redis describes the replicas' keys, so listing the rings of a different Vault

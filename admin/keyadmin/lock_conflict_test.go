@@ -11,6 +11,7 @@ import (
 
 	"signet/admin/keyadmin"
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
@@ -112,9 +113,11 @@ func TestRevokeWithStuckLocks(t *testing.T) {
 		f.deny("transit/keys/c/rotate")
 		start := time.Now()
 		_, out, err := f.revoke(keyadmin.RevokeOptions{All: true})
-		if !errors.Is(err, vaultapi.ErrPermissionDenied) || len(out.Skipped) != 1 || len(out.SigningVersions) != 2 {
-			t.Errorf("got %+v and error %v, want only ring c to be skipped", out, err)
+		if !errors.Is(err, vaultapi.ErrPermissionDenied) {
+			t.Fatalf("got %v, want ErrPermissionDenied", err)
 		}
+		expect.Equal(t, "skipped rings", len(out.Skipped), 1)
+		expect.Equal(t, "rings with a signing version", len(out.SigningVersions), 2)
 		f.wantRevokedKIDs(kidA, kidB)
 		if got, want := time.Since(start), 2*time.Second+vaultkeys.RingLockTTL; got != want {
 			t.Errorf("took %v, want %v", got, want)

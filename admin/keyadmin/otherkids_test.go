@@ -10,6 +10,7 @@ import (
 	"signet/admin/keyadmin"
 	"signet/redisstate"
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 )
@@ -110,8 +111,11 @@ func TestRevokeListsLostKIDs(t *testing.T) {
 			kid := f.redis.KIDs.Get("es")[2]
 			_, out, err := f.revoke(c.opts)
 			list, _ := f.redis.Revoked.List(t.Context())
-			if entry, got := list[kid]; got != c.want || entry.Version != 0 || (err != nil) != c.wantErr {
-				t.Fatalf("got listed = %t as %+v and error %v, want %t without a version", got, entry, err, c.want)
+			entry, listed := list[kid]
+			expect.Equal(t, "listed", listed, c.want)
+			expect.Equal(t, "listed version", entry.Version, 0)
+			if (err != nil) != c.wantErr {
+				t.Fatalf("got %v, want an error: %t", err, c.wantErr)
 			}
 			if err == nil {
 				return

@@ -2,6 +2,7 @@ package keyadmin_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"signet/admin/keyadmin"
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 )
@@ -62,8 +64,11 @@ func TestConcurrentRevokeAll(t *testing.T) {
 				if err != nil {
 					t.Fatalf("interrupted before request %d: %v", n, err)
 				}
-				if s := f.state("es"); s.Avail != 2 || s.MinDec != 2 || out.SigningVersions["es"] < 2 {
-					t.Errorf("interrupted before request %d: got ring %+v with signing version %d, want version 1 deleted and version 2 kept", n, s, out.SigningVersions["es"])
+				s, when := f.state("es"), fmt.Sprintf("interrupted before request %d", n)
+				expect.Equal(t, when+": min_available_version", s.Avail, 2)
+				expect.Equal(t, when+": min_decryption_version", s.MinDec, 2)
+				if got := out.SigningVersions["es"]; got < 2 {
+					t.Errorf("%s: got signing version %d, want at least 2", when, got)
 				}
 				f.wantRevokedKIDs(leakedKID)
 				if wasInterrupted := vault.n <= 0; !wasInterrupted {

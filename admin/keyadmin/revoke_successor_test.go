@@ -12,6 +12,7 @@ import (
 
 	"signet/admin/keyadmin"
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -60,9 +61,11 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 				if !slices.Equal(otherSiteKIDs, []string{kidB}) {
 					t.Errorf("kids revoked at other sites: got %q, want %q", otherSiteKIDs, kidB)
 				}
-				if len(out.Skipped) != 1 || out.Skipped[0].Ring != "a" || !out.Skipped[0].Force {
-					t.Fatalf("got skipped %+v, want ring a with Force", out.Skipped)
+				if len(out.Skipped) != 1 {
+					t.Fatalf("got skipped %+v, want one ring", out.Skipped)
 				}
+				expect.Equal(t, "skipped ring", out.Skipped[0].Ring, "a")
+				expect.Equal(t, "Force", out.Skipped[0].Force, true)
 
 				f.allowTimeouts() // Vault keeps rejecting the rotation
 				if _, _, err := f.revoke(out.Skipped[0]); err == nil {
@@ -70,9 +73,10 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 				}
 				f.wantRevokedKIDs(kidA, kidB)
 				_, repeatResult, err := f.revoke(keyadmin.RevokeOptions{Ring: "a", Version: 1})
-				if err == nil || strings.Contains(err.Error(), "its key still signs") || len(repeatResult.Skipped) > 0 {
-					t.Errorf("got skipped %+v and error %v; an already revoked key must not be skipped", repeatResult.Skipped, err)
+				if err == nil || strings.Contains(err.Error(), "its key still signs") {
+					t.Fatalf("got %v, want an error that does not say that the revoked key still signs", err)
 				}
+				expect.Equal(t, "rings skipped for an already revoked key", len(repeatResult.Skipped), 0)
 				f.vault.Fail(nil)
 				for _, s := range out.Remaining {
 					if _, _, err := f.revoke(s); err != nil {

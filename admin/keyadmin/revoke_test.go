@@ -386,8 +386,10 @@ func TestRevokeDoesNotAddUnusableVersion(t *testing.T) {
 	f := newFixture(t)
 	f.vault.RotateTo("es", "rsa-2048")
 	_, _, err := f.revoke(keyadmin.RevokeOptions{Version: 1})
-	if err == nil || !strings.Contains(err.Error(), "version 2") || !strings.Contains(err.Error(), "rotate the key back to its previous type") {
-		t.Errorf("got %v, want an error about version 2", err)
+	for _, want := range []string{"version 2", "rotate the key back to its previous type"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
 	}
 	f.wantState("es", state{Latest: 2, MinDec: 1})
 	f.wantRevokedKIDs()

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"net"
 	"path/filepath"
-	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -13,6 +11,7 @@ import (
 	"signet/config"
 	"signet/signer"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // This test checks only the generated text. Parsing is covered by the tests in package
@@ -93,9 +92,13 @@ func TestFreeAddress(t *testing.T) {
 	t.Cleanup(func() { _ = listener.Close() })
 	usedAddr := listener.Addr().String()
 	freeAddr := setup.FreeAddress(t.Context(), usedAddr, "")
-	if freeAddr == usedAddr || !strings.HasPrefix(freeAddr, "127.0.0.1:") || !setup.IsFree(t.Context(), freeAddr) {
-		t.Errorf("%s is in use: got %s, want a free address on the same host", usedAddr, freeAddr)
+	if freeAddr == usedAddr {
+		t.Errorf("got %s, which is in use", freeAddr)
 	}
+	if !strings.HasPrefix(freeAddr, "127.0.0.1:") {
+		t.Errorf("got %s, want an address on 127.0.0.1", freeAddr)
+	}
+	expect.Equal(t, freeAddr+" is free", setup.IsFree(t.Context(), freeAddr), true)
 	if got := setup.FreeAddress(t.Context(), freeAddr, ""); got != freeAddr {
 		t.Errorf("%s is free: got %s, want the same address", freeAddr, got)
 	}
@@ -154,9 +157,7 @@ func TestConfigurationFromEnvironment(t *testing.T) {
 	}
 	delete(files, "signet.yaml")
 	want := setup.Files{"vault-ca.pem": []byte("PEM"), "credentials/redis_password": []byte("pass\n")}
-	if !reflect.DeepEqual(files, want) {
-		t.Errorf("got files %q, want %q", files, want)
-	}
+	expect.Equal(t, "files", files, want)
 }
 
 // generate returns the parsed signet.yaml for o. It contacts neither Vault nor Redis.
@@ -181,9 +182,10 @@ func TestEveryAlgorithm(t *testing.T) {
 		if alg.RSA() {
 			wantBits = 3072
 		}
-		if ring := cfg.Rings[0]; ring.Name != wantName || ring.Algorithm != alg || ring.RSABits != wantBits {
-			t.Errorf("%s: got ring %+v, want %s with %d RSA bits", alg, ring, wantName, wantBits)
-		}
+		ring := cfg.Rings[0]
+		expect.Equal(t, string(alg)+": Name", ring.Name, wantName)
+		expect.Equal(t, string(alg)+": Algorithm", ring.Algorithm, alg)
+		expect.Equal(t, string(alg)+": RSABits", ring.RSABits, wantBits)
 		if got := cfg.Keys.PublishPostQuantum; got != alg.PostQuantum() {
 			t.Errorf("%s: got publish_post_quantum %v", alg, got)
 		}
@@ -215,9 +217,9 @@ func TestRedisURLs(t *testing.T) {
 			t.Errorf("%s: %v", url, err)
 			continue
 		}
-		if r := cfg.Redis; !slices.Equal(r.Addresses, []string{want.address}) || r.Username != want.user || (r.TLS != nil) != want.tls {
-			t.Errorf("%s: got %q, user %q, TLS %t; want %+v", url, r.Addresses, r.Username, r.TLS != nil, want)
-		}
+		expect.Equal(t, url+": Addresses", cfg.Redis.Addresses, []string{want.address})
+		expect.Equal(t, url+": Username", cfg.Redis.Username, want.user)
+		expect.Equal(t, url+": TLS", cfg.Redis.TLS != nil, want.tls)
 	}
 }
 
@@ -240,8 +242,15 @@ func TestRejectedRedisURLs(t *testing.T) {
 		"2001:db8::1":                    "want [USER@]HOST[:PORT]",
 	} {
 		_, err := generate(t, setup.Options{Redis: url})
-		if _, ok := errors.AsType[*setup.OptionError](err); !ok || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: got %v, want an OptionError that contains %q but not the password", url, err, want)
+		if _, ok := errors.AsType[*setup.OptionError](err); !ok {
+			t.Errorf("%s: got %v, want an OptionError", url, err)
+			continue
+		}
+		if !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: the error lacks %q: %v", url, want, err)
+		}
+		if strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: the error reveals the password: %v", url, err)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"signet/admin/vaultinit"
 	"signet/internal/deployment"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultspec"
@@ -182,8 +183,10 @@ func TestWorkloads(t *testing.T) {
 					t.Errorf("got %s = %v, want %v", field, got, want)
 				}
 			}
-			if f.stored[c.rolePrefix+"keeper"] != nil || f.stored["auth/approle/role/signet-keeper"] != nil || strings.Contains(out, "secret_id") {
-				t.Errorf("Run created a role for the keeper, which has no workload:\n%s", out)
+			expect.Equal(t, "the keeper's role without a workload", f.stored[c.rolePrefix+"keeper"], nil)
+			expect.Equal(t, "the keeper's AppRole", f.stored["auth/approle/role/signet-keeper"], nil)
+			if strings.Contains(out, "secret_id") {
+				t.Errorf("the report mentions a SecretID:\n%s", out)
 			}
 
 			// A later run that specifies no workload keeps the existing binding, even when

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"signet/admin/vaultinit"
+	"signet/testutil/expect"
 	"signet/vaultkeys/vaultspec"
 )
 
@@ -66,7 +67,8 @@ func TestDedicatedMountKeepsExistingFields(t *testing.T) {
 	config, _ := mount["config"].(map[string]any)
 	keys, _ := config["audit_non_hmac_request_keys"].([]any)
 	// The two existing fields are kept, and the two missing ones are added.
-	if len(keys) != 4 || keys[0] != "context" || keys[1] != "input" {
-		t.Errorf("got unhashed fields %v, want context, input and two more", keys)
+	if len(keys) != 4 {
+		t.Fatalf("got unhashed fields %v, want 4", keys)
 	}
+	expect.Equal(t, "first unhashed fields", keys[:2], []any{"context", "input"})
 }

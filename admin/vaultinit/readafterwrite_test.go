@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"signet/admin/vaultinit"
+	"signet/testutil/expect"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -34,8 +35,13 @@ func TestReadAfterWriteRetries(t *testing.T) {
 			f.fail["write "+c.path] = c.err
 			start := time.Now()
 			_, err := vaultinit.NewReadAfterWriteClient(f).Write(t.Context(), c.path, nil, nil)
-			if took := time.Since(start); !errors.Is(err, c.err) || (took > 0) != c.wantRetry || took > 16*time.Second {
-				t.Errorf("%s: got %v after %s, want the original error (retries expected: %t)", name, err, took, c.wantRetry)
+			took := time.Since(start)
+			if !errors.Is(err, c.err) {
+				t.Errorf("%s: got %v, want %v", name, err, c.err)
+			}
+			expect.Equal(t, name+": retried", took > 0, c.wantRetry)
+			if took > 16*time.Second {
+				t.Errorf("%s: took %s, want at most 16s", name, took)
 			}
 		})
 	}
