@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 	"signet/vaultkeys/mackeys"
 )
@@ -130,9 +130,7 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 			t.Errorf("HMAC of %q: status %d, want 400: %v", label, status, resp)
 		}
 	}
-	if after := readKeys(); !reflect.DeepEqual(before, after) {
-		t.Errorf("the check changed the keys from\n%v\nto\n%v", before, after)
-	}
+	expect.Equal(t, "keys after the check", readKeys(), before)
 }
 
 // useAnotherKey repairs an irreversible fault, such as an exportable key, by following the

@@ -10,6 +10,7 @@ import (
 
 	"signet/audit"
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 	"signet/vaultkeys/mackeys"
 	"signet/vaultkeys/signqueue"
@@ -105,9 +106,11 @@ func (s *policySuite) testIssuerDerivesSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	version, secret, err := keys.Current()
-	if err != nil || version != 1 || len(secret) != 32 {
-		t.Errorf("got version %d, %d-byte secret, error %v, want version 1 and 32 bytes", version, len(secret), err)
+	if err != nil {
+		t.Fatal(err)
 	}
+	expect.Equal(t, "version", version, 1)
+	expect.Equal(t, "length of the secret", len(secret), 32)
 	if strings.Trim(string(secret), "\x00") == "" {
 		t.Error("the secret is all zeros")
 	}

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // customMounts is a test fixture: a Vault server with transit and AppRole mounted at
@@ -143,9 +143,12 @@ func TestSecretIDs(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &ids); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if len(ids) != 2 || !ids[0].ThisHost || ids[1].ThisHost || ids[1].Host != "app2" {
+	if len(ids) != 2 {
 		t.Fatalf("want the SecretIDs of this host and app2, got %s", out)
 	}
+	expect.Equal(t, "first ThisHost", ids[0].ThisHost, true)
+	expect.Equal(t, "second ThisHost", ids[1].ThisHost, false)
+	expect.Equal(t, "second Host", ids[1].Host, "app2")
 	m.secretID(t, "revoke", "--accessor", ids[0].Accessor, "--yes").Want(t, 1, "because this host uses it")
 	m.unwrap(t, wrappingToken).Want(t, 0) // this host plays the role of app2
 	app2Token := m.login(t, readSecretID())
@@ -196,9 +199,8 @@ func TestTransitMountChange(t *testing.T) {
 	}
 	m.run(t, "", "vault", "init", "--narrow-policies").Want(t, 0)
 	m.run(t, "", "vault", "check").Want(t, 0)
-	if after := m.vault.Must(t, http.MethodGet, "tokens/keys/signet-es256", nil); !reflect.DeepEqual(before["keys"], after["keys"]) {
-		t.Errorf("got key %v, want the original %v", after, before)
-	}
+	after := m.vault.Must(t, http.MethodGet, "tokens/keys/signet-es256", nil)
+	expect.Equal(t, "key versions after the move", after["keys"], before["keys"])
 }
 
 // countSecretIDs returns the number of SecretIDs that the signet-issuer role has.

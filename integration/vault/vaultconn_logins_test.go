@@ -13,6 +13,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -104,9 +105,11 @@ func testCorrectedSecretID(t *testing.T, s *connSuite) {
 	c.run(t)
 	for range 20 {
 		err := c.read(t.Context())
-		if !errors.Is(err, vaultapi.ErrLogin) || !errors.Is(err, vaultapi.ErrUnavailable) || errors.Is(err, vaultapi.ErrBadRequest) {
-			t.Fatalf("with an incorrect SecretID: got %v, want only ErrLogin and ErrUnavailable", err)
+		if !errors.Is(err, vaultapi.ErrLogin) {
+			t.Fatalf("with an incorrect SecretID: got %v, want ErrLogin", err)
 		}
+		expect.Equal(t, "is ErrUnavailable", errors.Is(err, vaultapi.ErrUnavailable), true)
+		expect.Equal(t, "is ErrBadRequest", errors.Is(err, vaultapi.ErrBadRequest), false)
 		s.wantNoSecret(t, "an error", err.Error())
 	}
 	secret.Store(validSecretID)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -35,9 +36,13 @@ func (s *connSuite) connectAndLogIn(t *testing.T) *testConn {
 func wantError(t *testing.T, err, want error, status int, unwanted ...error) {
 	t.Helper()
 	var detail *vaultapi.Error
-	if !errors.Is(err, want) || !errors.As(err, &detail) || detail.Status != status {
-		t.Errorf("got %v, want %v with status %d", err, want, status)
+	if !errors.As(err, &detail) {
+		t.Fatalf("got %v, want a *vaultapi.Error", err)
 	}
+	if !errors.Is(err, want) {
+		t.Errorf("got %v, want %v", err, want)
+	}
+	expect.Equal(t, "status", detail.Status, status)
 	for _, other := range unwanted {
 		if errors.Is(err, other) {
 			t.Errorf("%v unexpectedly matches %v", err, other)
@@ -126,8 +131,11 @@ func testResponseMetadata(t *testing.T, s *connSuite) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if meta.RequestID == "" || meta.Date.IsZero() || time.Since(meta.Date).Abs() > time.Minute {
-		t.Errorf("got %+v, want a request ID and a current date", meta)
+	if meta.RequestID == "" {
+		t.Error("got no request ID")
+	}
+	if time.Since(meta.Date).Abs() > time.Minute {
+		t.Errorf("got the date %v, want the current time", meta.Date)
 	}
 }
 

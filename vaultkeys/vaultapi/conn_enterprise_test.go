@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"signet/testutil/expect"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -20,9 +21,11 @@ func TestHeldRequestFailsOnce(t *testing.T) {
 			})
 			_, err := connect(t, vault, appRole(), nil).Write(t.Context(), allowedPath, nil, out)
 			// Callers retry after an outage, and skip optional steps after a denial.
-			if !errors.Is(err, vaultapi.ErrNeedsApproval) || errors.Is(err, vaultapi.ErrUnavailable) || errors.Is(err, vaultapi.ErrPermissionDenied) {
-				t.Fatalf("got %v, want only ErrNeedsApproval", err)
+			if !errors.Is(err, vaultapi.ErrNeedsApproval) {
+				t.Fatalf("got %v, want ErrNeedsApproval", err)
 			}
+			expect.Equal(t, "is ErrUnavailable", errors.Is(err, vaultapi.ErrUnavailable), false)
+			expect.Equal(t, "is ErrPermissionDenied", errors.Is(err, vaultapi.ErrPermissionDenied), false)
 			wantNoSecret(t, "the error", err.Error())
 			if n := vault.count(allowedPath); n != 1 {
 				t.Errorf("sent %d requests, want 1", n)
@@ -101,8 +104,12 @@ func TestPersistentLagIsReportedBeforeCommandGivesUp(t *testing.T) {
 		c := connect(t, vault, vaultapi.Token(staticValue("hvs.new")), func(c *vaultapi.Config) { c.Timeout = 30 * time.Second })
 		start := time.Now()
 		failure, ok := errors.AsType[*vaultapi.Error](c.read(t))
-		if !ok || failure.Status != http.StatusPreconditionFailed || time.Since(start) > 5*time.Second {
-			t.Errorf("got %v after %v, want status 412 within 5s", failure, time.Since(start))
+		if !ok {
+			t.Fatal("got no *vaultapi.Error")
+		}
+		expect.Equal(t, "status", failure.Status, http.StatusPreconditionFailed)
+		if took := time.Since(start); took > 5*time.Second {
+			t.Errorf("took %v, want at most 5s", took)
 		}
 	})
 }

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/pemtest"
 	"signet/vaultkeys/vaultapi"
 )
@@ -494,9 +495,9 @@ func TestEnvironmentIsIgnored(t *testing.T) {
 	})
 	dial(t, address, nil).mustRead(t)
 	header, _ := received.Load().(http.Header)
-	if header.Get("X-Vault-Token") != "hvs.root" || header.Values("X-Vault-Namespace") != nil || header.Values("X-Vault-Wrap-Ttl") != nil {
-		t.Errorf("unexpected headers %v", header)
-	}
+	expect.Equal(t, "X-Vault-Token", header.Get("X-Vault-Token"), "hvs.root")
+	expect.Equal(t, "X-Vault-Namespace", header.Values("X-Vault-Namespace"), nil)
+	expect.Equal(t, "X-Vault-Wrap-Ttl", header.Values("X-Vault-Wrap-Ttl"), nil)
 	if n := misdirected.Load(); n != 0 {
 		t.Errorf("%d requests went to the address in the environment", n)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"signet/internal/wait"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -137,9 +138,12 @@ func TestErrorResponses(t *testing.T) {
 			_, err := conn.Write(vaultapi.WithCallerRetries(t.Context()), path, map[string]string{"a": "b"}, &struct{}{})
 			wantKinds(t, err, c.want...)
 			var detail *vaultapi.Error
-			if !errors.As(err, &detail) || detail.Status != c.status || detail.Path != path || detail.Op != "write" {
-				t.Errorf("got %+v, want a write to %s with status %d", detail, path, c.status)
+			if !errors.As(err, &detail) {
+				t.Fatalf("got %v, want a *vaultapi.Error", err)
 			}
+			expect.Equal(t, "Status", detail.Status, c.status)
+			expect.Equal(t, "Path", detail.Path, path)
+			expect.Equal(t, "Op", detail.Op, "write")
 			if strings.ContainsAny(err.Error(), "\n\t") {
 				t.Errorf("error contains a newline or tab: %q", err)
 			}
@@ -214,9 +218,11 @@ func TestStandbyIsHealthy(t *testing.T) {
 			return newResponse(status, `{"initialized":true,"sealed":false,"standby":true,"version":"1.21.2","cluster_id":"c"}`)
 		})
 		meta, err := connect(t, vault, appRole(), nil).Read(t.Context(), "sys/health", nil)
-		if err != nil || meta.Version != "1.21.2" || meta.Cluster != "c" {
-			t.Errorf("status %d: got %+v, %v; want the version and cluster ID", status, meta, err)
+		if err != nil {
+			t.Fatalf("status %d: %v", status, err)
 		}
+		expect.Equal(t, fmt.Sprintf("status %d: Version", status), meta.Version, "1.21.2")
+		expect.Equal(t, fmt.Sprintf("status %d: Cluster", status), meta.Cluster, "c")
 	}
 }
 
@@ -349,9 +355,12 @@ func TestMeta(t *testing.T) {
 	c := connect(t, vault, appRole(), nil)
 	var out struct{ Value string }
 	meta, err := c.Read(t.Context(), allowedPath, &out)
-	if err != nil || meta.RequestID != "the-id" || !meta.Date.Equal(date) || out.Value != "x" {
-		t.Errorf("Read() = %+v, %v with data %+v; want request ID the-id, date %s and value x", meta, err, out, date)
+	if err != nil {
+		t.Fatal(err)
 	}
+	expect.Equal(t, "RequestID", meta.RequestID, "the-id")
+	expect.Equal(t, "Date", meta.Date, date)
+	expect.Equal(t, "Value", out.Value, "x")
 }
 
 func TestRequests(t *testing.T) {
@@ -372,14 +381,16 @@ func TestRequests(t *testing.T) {
 	want := []struct{ method, body string }{{"GET", ""}, {"POST", `{"n":1}`}, {"POST", ""}, {"DELETE", ""}}
 	got := vault.requests(allowedPath)
 	for i, w := range want {
-		if got[i].method != w.method || got[i].body != w.body || got[i].header.Get("X-Vault-Token") != "hvs.token-1" {
-			t.Errorf("request %d: unexpected %s with body %q", i, got[i].method, got[i].body)
-		}
+		request := fmt.Sprintf("request %d", i)
+		expect.Equal(t, request+": method", got[i].method, w.method)
+		expect.Equal(t, request+": body", got[i].body, w.body)
+		expect.Equal(t, request+": token", got[i].header.Get("X-Vault-Token"), "hvs.token-1")
 	}
 	for _, r := range vault.requests("") {
-		if r.header.Get("X-Vault-Namespace") != "team/a" || r.header.Get("X-Vault-Request") != "true" || r.header.Get("User-Agent") != "signet/1.2.3" {
-			t.Errorf("%s %s: unexpected headers %v", r.method, r.path, r.header)
-		}
+		request := r.method + " " + r.path
+		expect.Equal(t, request+": X-Vault-Namespace", r.header.Get("X-Vault-Namespace"), "team/a")
+		expect.Equal(t, request+": X-Vault-Request", r.header.Get("X-Vault-Request"), "true")
+		expect.Equal(t, request+": User-Agent", r.header.Get("User-Agent"), "signet/1.2.3")
 	}
 	// These paths exist only in the root namespace.
 	for _, path := range []string{"sys/health", "sys/audit", "sys/audit-hash/file"} {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"signet/testutil/expect"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultcheck"
 )
@@ -65,9 +66,13 @@ func TestDiscardingDevices(t *testing.T) {
 			f := newFixture(t)
 			f.operator.responses["sys/audit"] = map[string]any{"a/": device("file", "file_path", "discard"), "b/": test.second}
 			report, err := vaultcheck.Run(t.Context(), f.cfg)
-			if err != nil || (len(report.Findings) > 0) != test.discarded || report.HasCompleteDevice != test.complete {
-				t.Errorf("got findings %v, HasCompleteDevice %t and error %v", report.Findings, report.HasCompleteDevice, err)
+			if err != nil {
+				t.Fatal(err)
 			}
+			if (len(report.Findings) > 0) != test.discarded {
+				t.Errorf("got findings %v, want some: %t", report.Findings, test.discarded)
+			}
+			expect.Equal(t, "HasCompleteDevice", report.HasCompleteDevice, test.complete)
 		})
 	}
 }

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultcheck"
@@ -24,9 +24,7 @@ func TestCorrectSetup(t *testing.T) {
 	f.vault.Retire("es", 2) // versions 2 and 3 remain live
 	before := f.readKeys(t)
 	f.wantFindings(t)
-	if after := f.readKeys(t); !reflect.DeepEqual(before, after) {
-		t.Errorf("the check modified the keys; before:\n%v\nafter:\n%v", before, after)
-	}
+	expect.Equal(t, "keys after the check", f.readKeys(t), before)
 	const minChecks = 40 // fewer would mean that checks were skipped
 	if _, passed := f.run(t); passed < minChecks {
 		t.Errorf("got %d passed checks, want at least %d", passed, minChecks)
@@ -441,9 +439,14 @@ func TestVaultUnavailable(t *testing.T) {
 		return nil
 	})
 	report, err := vaultcheck.Run(t.Context(), f.cfg)
-	if !errors.Is(err, vaultapi.ErrSealed) || len(report.Findings) != 0 || report.Passed == 0 {
-		t.Errorf("got error %v, %d passed checks and findings %v; want %v, some passed checks and no findings",
-			err, report.Passed, report.Findings, vaultapi.ErrSealed)
+	if !errors.Is(err, vaultapi.ErrSealed) {
+		t.Errorf("got %v, want ErrSealed", err)
+	}
+	if len(report.Findings) != 0 {
+		t.Errorf("got findings %v, want none", report.Findings)
+	}
+	if report.Passed == 0 {
+		t.Error("no check passed before Vault was sealed")
 	}
 
 	f = newFixture(t)
@@ -506,9 +509,7 @@ func TestProbeIsNotASigningInput(t *testing.T) {
 	const text = "c2lnbmV0IHZhdWx0IGNoZWNrOiBuZXZlciBhIHRva2Vu"   // ProbeText in base64
 	const digest = "EVvEcxzSRLvLwxpIdUdW16HfANw4ndzFwB7XcWvj7RU=" // base64-encoded SHA-256 of ProbeText
 	want := map[signer.Algorithm]string{signer.ES256: digest, signer.EdDSA: text, signer.HS256: text}
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("got inputs %v, want %v", got, want)
-	}
+	expect.Equal(t, "inputs", got, want)
 }
 
 // AppRole files do not help an identity whose token another program writes.

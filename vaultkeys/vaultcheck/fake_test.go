@@ -245,8 +245,14 @@ func (f *fixture) run(t *testing.T) (all []string, passed int) {
 		t.Fatal(err)
 	}
 	for _, found := range report.Findings {
-		if found.Problem == "" || found.Remedy == "" || strings.ContainsAny(found.String(), "\n") {
-			t.Errorf("got %q, want a one-line finding with a problem and a remedy", found)
+		if found.Problem == "" {
+			t.Errorf("the finding %q has no problem", found)
+		}
+		if found.Remedy == "" {
+			t.Errorf("the finding %q has no remedy", found)
+		}
+		if strings.Contains(found.String(), "\n") {
+			t.Errorf("the finding %q has several lines", found)
 		}
 		all = append(all, found.String())
 	}
