@@ -10,6 +10,7 @@ import (
 	"signet/clients"
 	"signet/clients/assertion"
 	"signet/issuer"
+	"signet/testutil/expect"
 )
 
 const everyScope = "read write send view bin:7 bin:8"
@@ -133,6 +134,48 @@ func TestPlainEntryKeepsOrderOfErrors(t *testing.T) {
 			}
 			_, err := request([]string{"other"}, "write")
 			h.wantCode(t, err, want)
+		})
+	}
+}
+
+func TestNoGrantExceedsScopes(t *testing.T) {
+	t.Parallel()
+	for kind, c := range map[string]struct {
+		audience any
+		scope    string
+	}{
+		"client's scopes":   {audience: "stock", scope: "read"},
+		"audience's scopes": {audience: map[string]any{"audience": "stock", "scopes": []string{"read"}}, scope: "write"},
+	} {
+		h := newHarness(t)
+		for name, request := range everyGrant(h, []any{c.audience, "wiki"}, c.scope) {
+			t.Run(kind+", "+name, func(t *testing.T) {
+				response, err := request([]string{"stock"}, "")
+				if err != nil {
+					t.Fatal(err)
+				}
+				expect.Equal(t, "default scope", h.claims(response.AccessToken).Scope, "read")
+
+				_, err = request([]string{"stock"}, "write")
+				h.wantCode(t, err, issuer.InvalidScope)
+			})
+		}
+	}
+}
+
+func TestNoGrantExceedsAudiences(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	for name, request := range everyGrant(h, []any{"stock"}, "read") {
+		t.Run(name, func(t *testing.T) {
+			response, err := request(nil, "read")
+			if err != nil {
+				t.Fatal(err)
+			}
+			expect.Equal(t, "default audience", h.claims(response.AccessToken).Audience, []string{"stock"})
+
+			_, err = request([]string{billing}, "read")
+			h.wantCode(t, err, issuer.InvalidTarget)
 		})
 	}
 }

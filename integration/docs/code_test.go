@@ -9,8 +9,8 @@ import (
 	"signet/testutil/doctest"
 )
 
-// guaranteeRow captures the package and name of a function, and then those of a test.
-var guaranteeRow = regexp.MustCompile("^\\| .+ \\| `([\\w/]+)\\.([\\w.]+)` \\| `([\\w/]+)\\.(Test[\\w/]+)` \\|$")
+// guaranteeRow captures a list of functions and a list of tests.
+var guaranteeRow = regexp.MustCompile("^\\| .+ \\| `(.+)` \\| `(.+)` \\|$")
 
 func TestGuaranteesNameExistingCode(t *testing.T) {
 	t.Parallel()
@@ -23,20 +23,27 @@ func TestGuaranteesNameExistingCode(t *testing.T) {
 		if match == nil {
 			t.Fatalf("got row %q, want a guarantee, a function and a test", row)
 		}
-		dir, function, testDir, test := match[1], match[2], match[3], match[4]
 
-		t.Run(function, func(t *testing.T) {
-			if receiver, method, ok := strings.Cut(function, "."); ok {
-				function = `\(\w+ \*?` + receiver + `\) ` + method
-			}
-			wantLine(t, dir+"/*.go", `func `+function+`\(`)
+		for name := range strings.SplitSeq(match[1], "`, `") {
+			t.Run(name, func(t *testing.T) {
+				dir, function, _ := strings.Cut(name, ".")
+				if receiver, method, ok := strings.Cut(function, "."); ok {
+					function = `\(\w+ \*?` + receiver + `\) ` + method
+				}
+				wantLine(t, dir+"/*.go", `func `+function+`\(`)
+			})
+		}
 
-			parent, subtest, ok := strings.Cut(test, "/")
-			wantLine(t, testDir+"/*_test.go", `func `+parent+`\(`)
-			if ok {
-				wantLine(t, testDir+"/*_test.go", `\t+"`+subtest+`":`)
-			}
-		})
+		for name := range strings.SplitSeq(match[2], "`, `") {
+			t.Run(name, func(t *testing.T) {
+				dir, test, _ := strings.Cut(name, ".Test")
+				parent, subtest, ok := strings.Cut(test, "/")
+				wantLine(t, dir+"/*_test.go", `func Test`+parent+`\(`)
+				if ok {
+					wantLine(t, dir+"/*_test.go", `\t+"`+subtest+`":`)
+				}
+			})
+		}
 	}
 }
 

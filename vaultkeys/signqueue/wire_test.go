@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys/signqueue"
+	"signet/vaultkeys/transitparams"
 )
 
 func resultsOf(resp map[string]any) []any {
@@ -332,6 +334,40 @@ func TestItemsFailIndependently(t *testing.T) {
 				}
 				closeQueue(t, v.queue)
 			})
+		})
+	}
+}
+
+// Signet cannot verify an HMAC, and Vault reports no key_version for one, so only its prefix
+// reveals another version.
+func TestOtherKeyVersionIsDiscarded(t *testing.T) {
+	setPrefix := func(field string) func(map[string]any) {
+		return func(result map[string]any) {
+			result[field] = strings.Replace(fmt.Sprint(result[field]), "vault:v1:", "vault:v2:", 1)
+		}
+	}
+	for name, c := range map[string]struct {
+		alg  signer.Algorithm
+		edit func(result map[string]any)
+	}{
+		"ES256 key_version": {signer.ES256, func(result map[string]any) { result["key_version"] = 2 }},
+		"ES256 prefix":      {signer.ES256, setPrefix("signature")},
+		"HS256 prefix":      {signer.HS256, setPrefix("hmac")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSpy()
+			s.CreateKey(batchRing, transitparams.Of(c.alg, 0).KeyType)
+			s.onResponse = func(_ int, resp map[string]any) error {
+				c.edit(resultOf(resp, 0))
+				return nil
+			}
+			q := newQueue(s, nil)
+			defer closeQueue(t, q)
+
+			signature, err := q.Sign(t.Context(), request(keyOf(s.Fake, batchRing, 1, c.alg), "x"))
+
+			wantErr(t, err, signer.ErrVersionRejected)
+			expect.Equal(t, "signature", signature, nil)
 		})
 	}
 }

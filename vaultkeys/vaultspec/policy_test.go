@@ -2,13 +2,16 @@ package vaultspec_test
 
 import (
 	"flag"
+	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 	"signet/vaultkeys/vaultspec"
 )
@@ -132,5 +135,34 @@ func TestIssuerCannotPrehashMLDSA(t *testing.T) {
 		if strings.Contains(allowed, name) || !strings.Contains(denied, `"`+name+`" = []`) {
 			t.Errorf("%s is not denied: %s denied_parameters %s", name, allowed, denied)
 		}
+	}
+}
+
+func TestKeeperCannotSignOrExport(t *testing.T) {
+	rings := []vaultkeys.RingConfig{{Name: "es", Algorithm: signer.ES256}, {Name: "hs", Algorithm: signer.HS256}}
+	want := []string{"auth/token/lookup-self", "auth/token/renew-self", "auth/token/revoke-self", "sys/capabilities-self"}
+	for _, r := range rings {
+		key := "transit/keys/" + r.Name
+		want = append(want, key, key+"/config", key+"/rotate", key+"/trim")
+	}
+
+	policies, err := vaultspec.Policies(vaultspec.Spec{Rings: rings})
+	if err != nil {
+		t.Fatal(err)
+	}
+	keeper := policies[1]
+	blocks := pathBlocks(t, keeper.Text)
+
+	expect.Equal(t, "paths of "+keeper.Name, slices.Sorted(maps.Keys(blocks)), want)
+	parameter := regexp.MustCompile(`(?m)^ *"(.+?)" *=`)
+	for _, r := range rings {
+		// Without allowed_parameters, Vault would also accept exportable=true.
+		_, rest, _ := strings.Cut(blocks["transit/keys/"+r.Name+"/config"], "allowed_parameters")
+		allowed, _, _ := strings.Cut(rest, "}")
+		var names []string
+		for _, match := range parameter.FindAllStringSubmatch(allowed, -1) {
+			names = append(names, match[1])
+		}
+		expect.Equal(t, "settings of "+r.Name, names, []string{"min_decryption_version", "min_encryption_version"})
 	}
 }
