@@ -15,6 +15,7 @@ import (
 	"signet/audit/recordstest"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // newRecordsFile writes the records of a replica that started an hour ago, issued one token
@@ -74,14 +75,17 @@ func TestAuditReport(t *testing.T) {
 	if err := json.Unmarshal([]byte(stdout), &r); err != nil {
 		t.Fatalf("parsing output: %v\n%s", err, stdout)
 	}
-	if r.V != report.Version || r.Period != report.Week || r.Summary.Tokens != 1 {
-		t.Errorf("got version %v, period %s and %d tokens, want the current version, period week and 1 token", r.V, r.Period, r.Summary.Tokens)
-	}
+	expect.Equal(t, "V", r.V, report.Version)
+	expect.Equal(t, "Period", r.Period, report.Week)
+	expect.Equal(t, "Summary.Tokens", r.Summary.Tokens, 1)
 	if len(r.Keys.Versions) != 1 {
 		t.Fatalf("got %d key versions, want 1: %+v", len(r.Keys.Versions), r.Keys)
 	}
-	if v := r.Keys.Versions[0]; v.Source != report.FromVault || v.Verdict != report.WithinLimits || v.LastSigned.IsZero() {
-		t.Errorf("got %+v, want a version that was read from Vault, is within its limits and has been used to sign", v)
+	v := r.Keys.Versions[0]
+	expect.Equal(t, "Source", v.Source, report.FromVault)
+	expect.Equal(t, "Verdict", v.Verdict, report.WithinLimits)
+	if v.LastSigned.IsZero() {
+		t.Error("LastSigned is not set")
 	}
 }
 

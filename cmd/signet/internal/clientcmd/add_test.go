@@ -10,6 +10,7 @@ import (
 	"signet/clients"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // run runs `signet client` with the fixture's configuration, and returns all of its output. In
@@ -89,9 +90,11 @@ func TestAddChoosesFile(t *testing.T) {
 	}
 	stdout, _ := signet.Run(t, clitest.ExitOK, "client", "add", "--id", "b", "--audience", "api", "-o", "json", "--config", filepath.Join(f.dir, "signet.yaml"))
 	var result secretOutput
-	if err := json.Unmarshal([]byte(stdout), &result); err != nil || result.File != f.file("shop.yaml") || !strings.Contains(f.read(t, "shop.yaml"), clients.Hash(result.Secret)) {
-		t.Errorf("got %s, %v, want the secret of a client in shop.yaml", stdout, err)
+	if err := json.Unmarshal([]byte(stdout), &result); err != nil {
+		t.Fatalf("parsing output: %v\n%s", err, stdout)
 	}
+	expect.Equal(t, "File", result.File, f.file("shop.yaml"))
+	clitest.WantContains(t, f.read(t, "shop.yaml"), clients.Hash(result.Secret))
 	f.run(t, clitest.ExitOK, "add c --audience api --file DIR/bank.yaml")
 	clitest.WantContains(t, f.run(t, clitest.ExitUsage, "add d --audience api"), f.file("bank.yaml")+", "+f.file("shop.yaml"), "choose one with --file")
 

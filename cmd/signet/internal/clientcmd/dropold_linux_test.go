@@ -11,6 +11,7 @@ import (
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 func TestDropOldPrompt(t *testing.T) {
@@ -62,8 +63,10 @@ func TestDropOldPrompt(t *testing.T) {
 
 			prompted := strings.Contains(string(screen), "Type yes to continue")
 			kept := strings.Contains(string(testutil.ReadFile(t, f.file("shop.yaml"))), oldHash)
-			if prompted != c.wantPrompt || kept != c.wantKept || (code == clitest.ExitOK) == kept {
-				t.Errorf("got prompt %t, old secret kept %t, exit code %d; want %t, %t:\n%s", prompted, kept, code, c.wantPrompt, c.wantKept, screen)
+			expect.Equal(t, "prompted", prompted, c.wantPrompt)
+			expect.Equal(t, "old secret kept", kept, c.wantKept)
+			if (code == clitest.ExitOK) == kept {
+				t.Errorf("got exit code %d with kept = %t, want success exactly if the secret is removed:\n%s", code, kept, screen)
 			}
 		})
 	}

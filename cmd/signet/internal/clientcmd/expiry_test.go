@@ -8,6 +8,7 @@ import (
 
 	"signet/clients"
 	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/expect"
 )
 
 var expiryNow = time.Date(2027, 1, 10, 12, 0, 0, 5, time.FixedZone("", 3600))
@@ -40,7 +41,10 @@ func FuzzParseExpiry(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if read, err := clients.ParseExpiry(clients.FormatExpiry(got)); err != nil || !read.Equal(got) || !got.After(expiryNow) {
+		if !got.After(expiryNow) {
+			t.Errorf("%q: got %v, want a time after %v", text, got, expiryNow)
+		}
+		if read, err := clients.ParseExpiry(clients.FormatExpiry(got)); err != nil || !read.Equal(got) {
 			t.Errorf("%q: got %v, which is read as %v, %v", text, got, read, err)
 		}
 	})
@@ -63,9 +67,14 @@ func TestRotationWithExpiry(t *testing.T) {
 	stdout, stderr := signet.Run(t, clitest.ExitOK, "client", "secret", "orders", "--file", f.file("shop.yaml"), "--expire-old", "2150-01-01", "-o", "json")
 	clitest.WantContains(t, stderr, "the new one never expires")
 	var result secretOutput
-	if err := json.Unmarshal([]byte(stdout), &result); err != nil || len(result.Old) != 2 || result.Old[0].Expires.Year() != 2100 || result.Old[1].Expires.Year() != 2150 {
-		t.Errorf("got %s, %v, want old secrets that expire in 2100 and 2150", stdout, err)
+	if err := json.Unmarshal([]byte(stdout), &result); err != nil {
+		t.Fatalf("parsing output: %v\n%s", err, stdout)
 	}
+	if len(result.Old) != 2 {
+		t.Fatalf("got %d old secrets, want 2: %+v", len(result.Old), result.Old)
+	}
+	expect.Equal(t, "year of the first expiry", result.Old[0].Expires.Year(), 2100)
+	expect.Equal(t, "year of the second expiry", result.Old[1].Expires.Year(), 2150)
 	// Undoing the removal must not make the old secrets permanent.
 	clitest.WantContains(t, f.run(t, clitest.ExitOK, "secret orders --drop-old"), `secrets: [{hash: "`+ordersHash+`", expires: "2100-01-01"}, `)
 	wantAbsent(t, f.run(t, clitest.ExitOK, "list"), "EXPIRES")

@@ -15,6 +15,7 @@ import (
 	"signet/clients"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // clientsFixture provides a signet.yaml, a directory of clients files and a fake Redis
@@ -90,8 +91,12 @@ no-credentials|shop.yaml:4|-|-|-
 	f.redis.Close()
 	stdout, stderr = signet.Run(t, clitest.ExitOK, append(listArgs, "-o", "json")...)
 	var list clientList
-	if err := json.Unmarshal([]byte(stdout), &list); err != nil || len(list.Clients) != 4 || strings.Contains(stdout, "uses_since") {
-		t.Errorf("without Redis: %v\n%s", err, stdout)
+	if err := json.Unmarshal([]byte(stdout), &list); err != nil {
+		t.Fatalf("parsing output: %v\n%s", err, stdout)
+	}
+	expect.Equal(t, "clients without Redis", len(list.Clients), 4)
+	if strings.Contains(stdout, "uses_since") {
+		t.Errorf("got uses_since without Redis:\n%s", stdout)
 	}
 	clitest.WantContains(t, stderr, "usage data is unavailable: ")
 }

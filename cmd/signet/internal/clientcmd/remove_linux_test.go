@@ -6,6 +6,7 @@ import (
 
 	"signet/clients"
 	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/expect"
 )
 
 func TestRemoveClientPrompts(t *testing.T) {
@@ -19,9 +20,11 @@ func TestRemoveClientPrompts(t *testing.T) {
 		screen := signet.RunOnTerminal(t, 100, c.input, c.code, "client", "remove", "orders", "--file", f.file("shop.yaml"))
 		beforePrompt, _, prompted := strings.Cut(screen, "Remove client orders? Type yes")
 		removed := f.read(t, "shop.yaml") != ordersFile
-		if !prompted || !strings.Contains(beforePrompt, "from 10.0.3.7") || removed != (c.code == clitest.ExitOK) {
-			t.Errorf("answer %q: got removed = %t after:\n%s", c.input, removed, screen)
+		if !prompted {
+			t.Fatalf("answer %q: got no prompt:\n%s", c.input, screen)
 		}
+		clitest.WantContains(t, beforePrompt, "from 10.0.3.7")
+		expect.Equal(t, "removed after "+strings.TrimSpace(c.input), removed, c.code == clitest.ExitOK)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/expect"
 )
 
 const dryRunLine = "Dry run: no changes were made.\n"
@@ -44,8 +45,12 @@ func TestPipedDryRunPrintsOnlyThePlan(t *testing.T) {
 	code := signet.Exec(t.Context(), []string{"keys", "rotate", "--dry-run", "--config", f.Config}, &plan, terminal)
 	_ = terminal.Close()
 	screen, _ := io.ReadAll(user) // fails with EIO at the end
-	if code != clitest.ExitOK || plan.Len() == 0 || strings.Contains(plan.String()+string(screen), "Dry run") {
-		t.Errorf("got exit code %d, the plan %q and the screen %q, want only the plan", code, &plan, screen)
+	expect.Equal(t, "exit code", code, clitest.ExitOK)
+	if plan.Len() == 0 {
+		t.Error("got no plan")
+	}
+	if strings.Contains(plan.String()+string(screen), "Dry run") {
+		t.Errorf("got the plan %q and the screen %q, want no mention of a dry run", &plan, screen)
 	}
 }
 

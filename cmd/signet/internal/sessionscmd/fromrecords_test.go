@@ -13,6 +13,7 @@ import (
 	"signet/cmd/signet/internal/clitest"
 	"signet/refresh"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // newChain returns the records of a replica that started a day ago.
@@ -196,8 +197,10 @@ func TestFromRecordsSkipsOtherDeployments(t *testing.T) {
 			f.fromRecords(code, ours, file, "--dry-run")
 			_, stderr := f.fromRecords(code, ours, file)
 			clitest.WantContains(t, stderr, want...)
-			if f.isActive(alice) || f.isActive(bob) != c.foreign || strings.Contains(stderr, "log out all users") {
-				t.Errorf("got active = %t for alice and %t for bob, and stderr %q", f.isActive(alice), f.isActive(bob), stderr)
+			expect.Equal(t, "alice is active", f.isActive(alice), false)
+			expect.Equal(t, "bob is active", f.isActive(bob), c.foreign)
+			if strings.Contains(stderr, "log out all users") {
+				t.Errorf("got the advice to log out all users:\n%s", stderr)
 			}
 		})
 	}

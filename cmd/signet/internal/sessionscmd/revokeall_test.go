@@ -11,6 +11,7 @@ import (
 	"signet/audit"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaulttest"
@@ -56,9 +57,12 @@ func TestRevokeAllReplacesTheConfiguredKey(t *testing.T) {
 	wantVersions(t, d.Vault, "signet-refresh", 1, 1)
 
 	records := clitest.ReadCommandRecords(t, filepath.Join(filepath.Dir(d.Config), "records"+audit.CommandsSuffix), audit.EventCommand)
-	if len(records) != 1 || records[0].Kind != "sessions revoke-all" || records[0].StatedReason() != "INC-1042" || records[0].Reason != "" {
-		t.Errorf("got %+v, want one record of the successful command", records)
+	if len(records) != 1 {
+		t.Fatalf("got %d records, want 1: %+v", len(records), records)
 	}
+	expect.Equal(t, "Kind", records[0].Kind, "sessions revoke-all")
+	expect.Equal(t, "StatedReason()", records[0].StatedReason(), "INC-1042")
+	expect.Equal(t, "Reason", records[0].Reason, "")
 }
 
 // A rehearsal must fail wherever the real run would.

@@ -336,8 +336,10 @@ func TestCheckWithoutIssuerOnlyDecodes(t *testing.T) {
 	text := runCheck(t, clitest.ExitFailed, "", file)
 	clitest.WantContains(t, text, "only decoded", "1700000000 (2023-11-14 22:13:20 UTC, ", "UTC, in 1", "padding")
 	text += runCheck(t, clitest.ExitFailed, "", file, "-o", "json")
-	if strings.ContainsAny(text, "\x1b\u009b\u202e") || strings.Contains(text, secret) || strings.Contains(text, "passed") {
-		t.Errorf("got a control character, a secret or a passed check: %q", text)
+	for _, unwanted := range []string{"\x1b", "\u009b", "\u202e", secret, "passed"} {
+		if strings.Contains(text, unwanted) {
+			t.Errorf("the output contains %q: %q", unwanted, text)
+		}
 	}
 }
 
