@@ -14,6 +14,7 @@ import (
 
 	"signet/config"
 	"signet/internal/strictyaml"
+	"signet/testutil/expect"
 )
 
 // durations holds the settings that the guards check against each other.
@@ -95,8 +96,15 @@ keeper: {`+test.keeper+`}
 		if test.want == "" && len(warnings) == 0 {
 			continue
 		}
-		if len(warnings) != 1 || warnings[0].Where != "keeper.trim_after" || test.want == "" || !strings.Contains(warnings[0].Problem, test.want) {
-			t.Errorf("%s: got warnings %+v, want %q", name, warnings, test.want)
+		if test.want == "" {
+			t.Fatalf("%s: got warnings %+v, want none", name, warnings)
+		}
+		if len(warnings) != 1 {
+			t.Fatalf("%s: got warnings %+v, want one", name, warnings)
+		}
+		expect.Equal(t, name+": Where", warnings[0].Where, "keeper.trim_after")
+		if !strings.Contains(warnings[0].Problem, test.want) {
+			t.Errorf("%s: Problem = %q, want it to contain %q", name, warnings[0].Problem, test.want)
 		}
 	}
 }

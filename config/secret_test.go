@@ -10,6 +10,7 @@ import (
 	"signet/config"
 	"signet/internal/strictyaml"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 func TestSecretRead(t *testing.T) {
@@ -53,8 +54,9 @@ func TestSecretRead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := c.secret.Read()
-			if got != "" || err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Fatalf("got %q, %v, want an error containing %q", got, err, c.want)
+			expect.Equal(t, "secret", got, "")
+			if err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Fatalf("got error %v, want one containing %q", err, c.want)
 			}
 			if strings.Contains(err.Error(), "s3cret") {
 				t.Errorf("error leaks the secret: %v", err)
@@ -101,8 +103,12 @@ func TestCheckFilesReportsAll(t *testing.T) {
 		t.Fatalf("got violations %+v, want %v", verr.Violations, want)
 	}
 	for i, v := range verr.Violations {
-		if v.Where != want[i] || v.Line == 0 || v.Remedy == "" {
-			t.Errorf("got violation %+v, want %s with a line and a remedy", v, want[i])
+		expect.Equal(t, "Where", v.Where, want[i])
+		if v.Line == 0 {
+			t.Errorf("%s has no line", v.Where)
+		}
+		if v.Remedy == "" {
+			t.Errorf("%s has no remedy", v.Where)
 		}
 	}
 }

@@ -180,8 +180,11 @@ func TestViolationsDoNotQuoteVariables(t *testing.T) {
 				errs = append(errs, err)
 			}
 			for _, err := range errs {
-				if err == nil || strings.Contains(err.Error(), secret) || !strings.Contains(err.Error(), "environment variable "+name) {
-					t.Errorf("%s=%s: got %v, want an error that names the variable but not its value", name, value, err)
+				if err == nil || !strings.Contains(err.Error(), "environment variable "+name) {
+					t.Fatalf("%s=%s: got %v, want an error that names the variable", name, value, err)
+				}
+				if strings.Contains(err.Error(), secret) {
+					t.Errorf("%s=%s: the error leaks the secret: %v", name, value, err)
 				}
 			}
 		}
@@ -197,8 +200,11 @@ func TestLiteralAddressIsCutBeforeOptions(t *testing.T) {
 		"password=hunter2,cache:6380":          `"password=..."`,
 	} {
 		_, err := config.Parse("signet.yaml", []byte(strings.Replace(envConfig, "a.example.com:6379", address, 1)))
-		if err == nil || strings.Contains(err.Error(), "hunter2") || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: got %v, want an error that quotes only %s", address, err, want)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("%s: got error %v, want one containing %q", address, err, want)
+		}
+		if strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: the error leaks the password: %v", address, err)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
 	"signet/admin/clientsfile"
@@ -202,10 +203,16 @@ func (f sampleFile) checkOthers(t *rapid.T, edited, except string, comments []st
 		t.Fatalf("mixed line endings in %q", edited)
 	}
 	for _, e := range f.entries {
+		if e.id == except {
+			continue
+		}
 		was, _ := before.Client(e.id)
 		is, _ := after.Client(e.id)
-		if e.id != except && (is == nil || !reflect.DeepEqual(was, is) || !strings.Contains(edited, e.text)) {
-			t.Fatalf("client %s changed:\n%s\nbecame\n%s", e.id, f.text, edited)
+		if is == nil || !strings.Contains(edited, e.text) {
+			t.Fatalf("the entry of client %s is missing or edited:\n%s\nbecame\n%s", e.id, f.text, edited)
+		}
+		if !reflect.DeepEqual(was, is) {
+			t.Fatalf("client %s changed (-was +is):\n%s\n%s\nbecame\n%s", e.id, cmp.Diff(was, is, allFields), f.text, edited)
 		}
 	}
 	return after
@@ -265,3 +272,6 @@ func TestExpiryLeavesOtherEntries(t *testing.T) {
 		}
 	})
 }
+
+// allFields lets a diff include the unexported fields of a client.
+var allFields = cmp.Exporter(func(reflect.Type) bool { return true })

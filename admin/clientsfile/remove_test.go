@@ -73,8 +73,15 @@ func FuzzRemove(f *testing.F) {
 		if err != nil || len(clients.ParseDocument("clients.yaml", text).Violations) > 0 {
 			return
 		}
-		if after := clients.ParseDocument("clients.yaml", edited); len(after.Violations) > 0 || after.Defines("x") || isJSON(text) && !isJSON(edited) {
-			t.Errorf("%q became %q: %v", text, edited, after.Violations)
+		after := clients.ParseDocument("clients.yaml", edited)
+		if len(after.Violations) > 0 {
+			t.Errorf("%q became %q, which is invalid: %v", text, edited, after.Violations)
+		}
+		if after.Defines("x") {
+			t.Errorf("%q became %q, which still defines x", text, edited)
+		}
+		if isJSON(text) && !isJSON(edited) {
+			t.Errorf("%q became %q, which is not JSON", text, edited)
 		}
 	})
 }

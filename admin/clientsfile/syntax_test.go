@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"signet/admin/clientsfile"
 	"signet/clients"
 )
@@ -84,9 +86,16 @@ func TestEntryHasSameSettingsInBrackets(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			edited, err := entry.AddTo("clients.yaml", text)
+			if err != nil {
+				t.Fatal(err)
+			}
 			after := clients.ParseDocument("clients.yaml", edited)
-			if got, _ := after.Client(entry.ID); err != nil || !after.Defines("old") || !reflect.DeepEqual(got, want) {
-				t.Errorf("got %+v, %v, want %+v\n%s", got, err, want, edited)
+			if !after.Defines("old") {
+				t.Errorf("the old client is missing:\n%s", edited)
+			}
+			got, _ := after.Client(entry.ID)
+			if !reflect.DeepEqual(got, want) {
+				t.Errorf("new client (-got +want):\n%s\n%s", cmp.Diff(got, want, allFields), edited)
 			}
 		})
 	}
@@ -107,7 +116,10 @@ func TestAddToUnsupportedLayout(t *testing.T) {
 			t.Parallel()
 			mustOpen(t, c.file)
 			_, err := entry.AddTo("clients.yaml", c.file)
-			if err == nil || !strings.HasPrefix(err.Error(), "cannot safely edit") || !strings.HasSuffix(err.Error(), c.want) {
+			if err == nil || !strings.HasPrefix(err.Error(), "cannot safely edit") {
+				t.Fatalf("got error %v, want a refusal to edit", err)
+			}
+			if !strings.HasSuffix(err.Error(), c.want) {
 				t.Errorf("got %v, want an error that ends in %s", err, c.want)
 			}
 		})

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"signet/testutil/expect"
 )
 
 func sample(payload string) string {
@@ -47,8 +49,10 @@ func TestExtract(t *testing.T) {
 		"too large":               {input: token + strings.Repeat(" ", MaxInput), wantError: "exceeds 128 KiB"},
 	} {
 		got, repaired, err := extract([]byte(c.input))
-		if got != c.want || repaired != c.repaired || (err == nil) != (c.wantError == "") {
-			t.Errorf("%s: got %q, %t, %v", name, got, repaired, err)
+		expect.Equal(t, name+": token", got, c.want)
+		expect.Equal(t, name+": repaired", repaired, c.repaired)
+		if (err == nil) != (c.wantError == "") {
+			t.Errorf("%s: got error %v, want %q", name, err, c.wantError)
 		}
 		if err != nil && (!strings.Contains(err.Error(), c.wantError) || strings.Contains(err.Error(), secret)) {
 			t.Errorf("%s: got error %q, want %q without the secret", name, err, c.wantError)

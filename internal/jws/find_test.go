@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"signet/internal/jws"
+	"signet/testutil/expect"
 )
 
 func sampleToken(algorithm, jti string, signatureLen int) string {
@@ -89,9 +90,8 @@ func FuzzFind(f *testing.F) {
 	f.Add("eyJ.eyJ.eyJ..")
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, token := range jws.Find(text) {
-			if found := jws.Find(token); strings.Count(token, ".") != 2 || len(found) != 1 || found[0] != token {
-				t.Errorf("Find(%q) = %q", token, found)
-			}
+			expect.Equal(t, "dots in "+token, strings.Count(token, "."), 2)
+			expect.Equal(t, "tokens found in a token", jws.Find(token), []string{token})
 		}
 	})
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/internal/jws"
+	"signet/testutil/expect"
 	"signet/testutil/pemtest"
 )
 
@@ -134,12 +135,22 @@ func TestNonstandardEncodings(t *testing.T) {
 		for name, changes := range variants {
 			text := m.marshalWith(t, changes)
 			key, err := jws.ParseJWK([]byte(text))
-			if err != nil || !public.Equal(key.Key) || key.KeyID != "k" {
-				t.Errorf("%s: %v: %s", name, err, text)
+			if err != nil {
+				t.Fatalf("%s: %v: %s", name, err, text)
 			}
+			if !public.Equal(key.Key) {
+				t.Errorf("%s: got another key from %s", name, text)
+			}
+			expect.Equal(t, name+": KeyID", key.KeyID, "k")
 			set, err := jws.ParseKeys([]byte(`{"keys":[` + text + `]}`))
-			if err != nil || len(set) != 1 || !public.Equal(set[0].Key) {
-				t.Errorf("%s, in a JWKS: %v: %s", name, err, text)
+			if err != nil {
+				t.Fatalf("%s, in a JWKS: %v", name, err)
+			}
+			if len(set) != 1 {
+				t.Fatalf("%s, in a JWKS: got %d keys, want 1", name, len(set))
+			}
+			if !public.Equal(set[0].Key) {
+				t.Errorf("%s, in a JWKS: got key %v, want %v", name, set[0].Key, public)
 			}
 		}
 	}
@@ -203,8 +214,14 @@ func TestUnusableKeys(t *testing.T) {
 			t.Errorf("%s: got %v, want an unusable key error", name, err)
 		}
 		keys, err := jws.ParseKeys([]byte(`{"keys":[` + jwk + `,` + validJWK + `]}`))
-		if err != nil || len(keys) != 1 || !public.Equal(keys[0].Key) {
-			t.Errorf("%s: got %d keys, %v, want only the valid key", name, len(keys), err)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if len(keys) != 1 {
+			t.Fatalf("%s: got %d keys, want 1", name, len(keys))
+		}
+		if !public.Equal(keys[0].Key) {
+			t.Errorf("%s: got key %v, want %v", name, keys[0].Key, public)
 		}
 	}
 }
@@ -244,8 +261,14 @@ func FuzzParseJWK(f *testing.F) {
 			t.Fatalf("%q: got key type %T, error %v", text, key.Key, err)
 		}
 		reparsed, err := jws.ParseJWK(marshaled)
-		if err != nil || !public.Equal(reparsed.Key) || !slices.Equal(key.CertificateThumbprintSHA1, reparsed.CertificateThumbprintSHA1) {
-			t.Errorf("%q: marshaled as %s, which parses as %+v, %v", text, marshaled, reparsed, err)
+		if err != nil {
+			t.Fatalf("%q: marshaled as %s, which does not parse: %v", text, marshaled, err)
+		}
+		if !public.Equal(reparsed.Key) {
+			t.Errorf("%q: marshaled as %s, which is another key", text, marshaled)
+		}
+		if got, want := reparsed.CertificateThumbprintSHA1, key.CertificateThumbprintSHA1; !slices.Equal(got, want) {
+			t.Errorf("%q: x5t = %x after marshaling, want %x", text, got, want)
 		}
 	})
 }

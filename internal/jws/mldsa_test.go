@@ -60,8 +60,15 @@ func TestOnlyOwnKeysMayBeMLDSA(t *testing.T) {
 		if _, err := jws.ParseKeys([]byte(text)); err == nil {
 			t.Errorf("%s: ParseKeys accepted the key", format)
 		}
-		if keys, err := jws.ParseOwnKeys([]byte(text)); err != nil || len(keys) != 1 || !private.PublicKey().Equal(keys[0].Key) {
-			t.Errorf("%s: ParseOwnKeys returned %d keys and %v, want the key", format, len(keys), err)
+		keys, err := jws.ParseOwnKeys([]byte(text))
+		if err != nil {
+			t.Fatalf("%s: %v", format, err)
+		}
+		if len(keys) != 1 {
+			t.Fatalf("%s: got %d keys, want 1", format, len(keys))
+		}
+		if !private.PublicKey().Equal(keys[0].Key) {
+			t.Errorf("%s: ParseOwnKeys returned another key", format)
 		}
 	}
 	if _, err := jws.ParseJWK(jwk); err == nil || jws.Accepts("ML-DSA-65") {

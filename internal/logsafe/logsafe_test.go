@@ -55,8 +55,14 @@ func TestJSONSurvivesReencoding(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := strings.Join(rapid.SliceOf(piece).Draw(t, "pieces"), "")
 		line := logsafe.JSON(strictjson.AppendString(nil, text))
-		if bytes.ContainsFunc(line, isUnsafe) || bytes.Contains(line, []byte(clientSecret)) || bytes.Contains(line, []byte(refreshToken)) {
-			t.Fatalf("got %q, want no secrets or control characters", line)
+		if bytes.ContainsFunc(line, isUnsafe) {
+			t.Fatalf("%q has a control character", line)
+		}
+		if bytes.Contains(line, []byte(clientSecret)) {
+			t.Fatalf("%q has the client secret", line)
+		}
+		if bytes.Contains(line, []byte(refreshToken)) {
+			t.Fatalf("%q has the refresh token", line)
 		}
 		var decoded string
 		if err := json.Unmarshal(line, &decoded); err != nil {

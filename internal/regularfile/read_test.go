@@ -12,6 +12,7 @@ import (
 
 	"signet/internal/regularfile"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/realtest"
 )
 
@@ -46,8 +47,10 @@ func TestReadRejectsSpecialFiles(t *testing.T) {
 	for path, want := range map[string]string{
 		dir: "is a directory", pipe: "is a named pipe", "/dev/zero": "is a device",
 	} {
-		if got, err := regularfile.Read(path, 10); got != nil || err == nil || !strings.Contains(err.Error(), path+" "+want) {
-			t.Errorf("%s: got %q, %v, want %s", path, got, err, want)
+		got, err := regularfile.Read(path, 10)
+		expect.Equal(t, "content of "+path, got, nil)
+		if err == nil || !strings.Contains(err.Error(), path+" "+want) {
+			t.Errorf("got error %v, want one containing %q", err, path+" "+want)
 		}
 	}
 	if _, err := regularfile.Read(filepath.Join(dir, "none"), 10); !errors.Is(err, fs.ErrNotExist) {

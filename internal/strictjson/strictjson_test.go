@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
 	"signet/internal/strictjson"
+	"signet/testutil/expect"
 )
 
 const maxDepth = 4
@@ -250,8 +250,12 @@ func FuzzCompact(f *testing.F) {
 			return v
 		}
 		sameVerdict := (strictjson.Check(compact, maxDepth) == nil) == (strictjson.Check(value, maxDepth) == nil)
-		if len(compact) > len(value) || !sameVerdict || !reflect.DeepEqual(decode(compact), decode(value)) {
-			t.Errorf("%q became %q", value, compact)
+		if len(compact) > len(value) {
+			t.Errorf("%q became %q, which is longer", value, compact)
 		}
+		if !sameVerdict {
+			t.Errorf("%q became %q, and only one of them is valid", value, compact)
+		}
+		expect.Equal(t, "decoded value", decode(compact), decode(value))
 	})
 }

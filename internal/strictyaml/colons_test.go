@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"signet/internal/strictyaml"
+	"signet/testutil/expect"
 )
 
 // asJSON returns the mapping under the key m, or "" if the document is invalid.
@@ -36,9 +37,12 @@ func TestColonInListInsideBraces(t *testing.T) {
 		}
 	}
 	root := strictyaml.Parse([]byte("m: {list: [a:b,\n  c:*]}")).Root().Map("m")
-	if got := root.Strings("list"); len(got) != 2 || got[1].At.Line != 2 || strings.TrimSpace(root.ItemSources("list")[1]) != "c:*" {
-		t.Errorf("got items %v with sources %q, want c:* on line 2", got, root.ItemSources("list"))
+	items := root.Strings("list")
+	if len(items) != 2 {
+		t.Fatalf("got %d items, want 2: %+v", len(items), items)
 	}
+	expect.Equal(t, "line of the second item", items[1].At.Line, 2)
+	expect.Equal(t, "source of the second item", strings.TrimSpace(root.ItemSources("list")[1]), "c:*")
 }
 
 // A list of strings inside braces must be rejected, or mean what it means in block style.

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"signet/internal/finding"
 	"signet/internal/strictyaml"
 )
@@ -19,6 +21,13 @@ type settings struct {
 	at         time.Time
 	sub        string
 	items      []string
+}
+
+func wantSettings(t *testing.T, name string, got, want settings) {
+	t.Helper()
+	if diff := cmp.Diff(got, want, cmp.AllowUnexported(settings{})); diff != "" {
+		t.Errorf("%s (-got +want):\n%s", name, diff)
+	}
 }
 
 func read(text string) (settings, error) {

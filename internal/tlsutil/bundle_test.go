@@ -124,8 +124,14 @@ func TestSlashesInBase64AreNotAComment(t *testing.T) {
 	oneLine := strings.Repeat(strings.ReplaceAll(encode("CERTIFICATE", der), "\n", ""), 2)
 	for _, text := range []string{oneLine, strings.Replace(oneLine, "//", "\n//", 1)} {
 		bundle, err := tlsutil.ParseBundle("ca.pem", []byte(text))
-		if err != nil || len(bundle.Certificates) != 2 || len(bundle.Warnings) > 0 {
-			t.Errorf("%s: got %+v, %v; want two certificates and no warning", text, bundle, err)
+		if err != nil {
+			t.Fatalf("%s: %v", text, err)
+		}
+		if len(bundle.Certificates) != 2 {
+			t.Errorf("got %d certificates, want 2, from %s", len(bundle.Certificates), text)
+		}
+		if len(bundle.Warnings) > 0 {
+			t.Errorf("got warnings %v, want none, from %s", bundle.Warnings, text)
 		}
 	}
 }

@@ -16,8 +16,11 @@ func TestResultIsNotCached(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "./testdata/uncached")
 		cmd.Env = testenv.ForBuild("CGO_ENABLED=0")
 		out, err := cmd.CombinedOutput()
-		if err != nil || !strings.Contains(string(out), "ok") || strings.Contains(string(out), "(cached)") {
-			t.Fatalf("got %v, want the test to run and pass:\n%s", err, out)
+		if err != nil || !strings.Contains(string(out), "ok") {
+			t.Fatalf("got %v, want the test to pass:\n%s", err, out)
+		}
+		if strings.Contains(string(out), "(cached)") {
+			t.Fatalf("the result was cached:\n%s", out)
 		}
 	}
 }
