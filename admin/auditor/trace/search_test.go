@@ -10,7 +10,9 @@ import (
 
 	"signet/admin/auditor/trace"
 	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/audit"
 	"signet/internal/deployment"
+	"signet/testutil/expect"
 )
 
 func TestRequesterWithoutRecords(t *testing.T) {
@@ -44,6 +46,25 @@ func TestRequesterWithoutRecords(t *testing.T) {
 					t.Errorf("got %s and the policy %q, want %s and %q", r.Verdict, r.MissingPolicy, want, test.missing)
 				}
 			}
+		})
+	}
+}
+
+func TestOtherSignerLeadsToIncident(t *testing.T) {
+	for policy, incident := range map[string]bool{"root": true, "signet-issuer": false} {
+		t.Run(policy, func(t *testing.T) {
+			f := newFixture(t, true)
+			token := newToken("ES256", "jti-1", "")
+			b := batchWith(vaultInput(t, token, crypto.SHA256), "jti-1")
+			b.Requester.Policies = []string{policy}
+			f.sign(noon, b)
+			f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "another"})
+
+			notes := strings.Join(f.mustRun(token).Notes, "\n")
+
+			t.Log(notes)
+			expect.Equal(t, "links the procedure", strings.Contains(notes, "incidents.md#stolen-vault-credentials"), incident)
+			expect.Equal(t, "asks for records", strings.Contains(notes, "provide the records"), !incident)
 		})
 	}
 }
