@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"signet/admin/auditor/reconcile"
+	"signet/testutil/expect"
 )
 
 func TestRestoredGapIsSummarized(t *testing.T) {
@@ -70,5 +71,60 @@ func TestRestoredGapStillListsItsOtherFindings(t *testing.T) {
 	got := s.load()[0].EarlierInBrief()
 	if len(got) != 3 || got[0].Digest == "" || got[1].ID != "anchor" || !strings.HasPrefix(got[2].Description, "1 request now") {
 		t.Errorf("got %+v, want the finding without an ID, the anchor, and a summary of one request", got)
+	}
+}
+
+func TestAcceptedGapCoversOnlyWhatItShowed(t *testing.T) {
+	t.Parallel()
+	type findings = []reconcile.Finding
+	// The same 25 signatures, of which a day lists 20, with and without a likely cause.
+	caused, uncaused := flood(0, ""), flood(0, "")
+	for i := range caused {
+		caused[i].Missing = "records of r1"
+	}
+	listed, counted := uncaused[3], uncaused[24]
+	other, export := forged(0, "other"), ofKind(reconcile.Export, "export")
+	other.Replica = "another sender"
+
+	for name, c := range map[string]struct {
+		before, after findings
+		restored      findings // the requests that have records afterward
+		want          string
+	}{
+		"restored":                    {caused, nil, caused, "accepted"},
+		"partly restored":             {caused, caused[10:], caused[:10], "accepted"},
+		"never restored":              {caused, caused, nil, "accepted"},
+		"a listed one remains":        {caused, findings{listed}, caused[4:], "misuse"},
+		"a counted one remains":       {caused, findings{counted}, caused[:24], "misuse"},
+		"one outside the gap remains": {append(findings{forged(0, "a")}, caused...), findings{forged(0, "a")}, caused, "accepted"},
+		"another kind remains":        {append(findings{export}, caused...), findings{export}, caused, "accepted"},
+
+		"no cause, restored":               {uncaused, nil, uncaused, "accepted"},
+		"no cause, never restored":         {uncaused, uncaused, nil, "accepted"},
+		"no cause, a listed one remains":   {uncaused, findings{listed}, uncaused[4:], "misuse"},
+		"no cause, a counted one remains":  {uncaused, findings{counted}, uncaused[:24], "misuse"},
+		"no cause, another sender remains": {append(findings{other}, uncaused...), findings{other}, uncaused, "accepted"},
+
+		"no gap, the records do not match":    {uncaused, uncaused, uncaused, "accepted"},
+		"no gap, a counted one is now listed": {uncaused, uncaused[1:], nil, "accepted"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t)
+			s.run(c.before...)
+			s.acceptFirstDay()
+
+			var ids []string
+			for _, f := range c.restored {
+				ids = append(ids, f.RequestID)
+			}
+			s.explain(ids...)
+			s.run(c.after...)
+			expect.Equal(t, "state with the first ID", states(s.load()), c.want)
+
+			s.acceptFirstDay()
+			s.run(c.after...)
+			expect.Equal(t, "state with the latest ID", states(s.load()), "accepted")
+		})
 	}
 }

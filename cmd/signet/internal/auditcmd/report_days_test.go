@@ -85,3 +85,39 @@ func TestReportShowsNoDaysWithoutResultsSetting(t *testing.T) {
 	c.configure("results:", "# results:")
 	wantAbsent(t, c.audit(clitest.ExitOK, checkReport+march2To4), `"not_clean"`)
 }
+
+// In both cases, the logs themselves are clean by the time of the report.
+func TestAcceptedDayShowsWhatItFound(t *testing.T) {
+	for name, test := range map[string]struct {
+		damage func(c *collector) (undo func())
+		want   []string
+	}{
+		"restored gap": {
+			damage: func(c *collector) func() {
+				c.delay("signet", march(2, 11), march(2, 13), never)
+				return func() { c.delay("signet", march(2, 11), march(2, 13), march(2, 13)) }
+			},
+			want: []string{"still in Vault's log, and now has a record", "could NOT be checked"},
+		},
+		"deleted forgery": {
+			damage: func(c *collector) func() {
+				lines := c.forgeAs(manualToken("root"), march(2, 15))
+				return func() { lines.arrives = never }
+			},
+			want: []string{"a root token", "GONE from Vault's log"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCollector(t, 2)
+			undo := test.damage(c)
+			id := dayID(c.night(3, clitest.ExitFound, "clean open"), 2)
+
+			undo()
+			c.accept("Ann", id, "an outage")
+			list := c.night(3, clitest.ExitOK, "clean accepted")
+
+			clitest.WantContains(t, list, test.want...)
+			clitest.WantContains(t, c.reportOfMarch2(clitest.ExitOK), test.want...)
+		})
+	}
+}
