@@ -11,6 +11,7 @@ import (
 	"signet/admin/auditor/vaultlog"
 	"signet/audit"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/vaultkeys/lifecycle"
 )
 
@@ -142,5 +143,41 @@ func TestRevokerOfVersionThatNoLongerSigns(t *testing.T) {
 	}
 	if got := j.Report().Keys.Revoked; len(got) != 1 || got[0].User != "ada" {
 		t.Errorf("got %+v, want one version revoked by ada", got)
+	}
+}
+
+// The procedure for a compromised host runs both commands, one right after the other.
+func TestLogoutHasItsOwnRevoker(t *testing.T) {
+	logout := audit.Record{Kind: audit.SessionsRevokeAll, User: "ada", Flags: []string{"--reason=sessions"}}
+	revoke := audit.Record{Kind: audit.KeysRevoke, User: "bob", Flags: []string{"--all=true", "--reason=keys"}}
+	for name, c := range map[string]struct {
+		macKey       string // the retired key is "es"
+		commands     []audit.Record
+		user, reason string
+		logout       bool
+	}{
+		"MAC key":                    {"es", []audit.Record{logout, revoke}, "ada", "sessions", true},
+		"MAC key without the record": {"es", []audit.Record{revoke}, "", "", false},
+		"signing key":                {"refresh", []audit.Record{logout, revoke}, "bob", "keys", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := newJournal(report.Config{MACKey: c.macKey})
+			k := newVaultKey(j)
+			k.rotate(baseTime)
+			k.configure(baseTime, 2, 2, "min_encryption_version", "min_decryption_version")
+			for _, command := range c.commands {
+				command.Event = audit.EventCommand
+				j.add(baseTime.Add(time.Second), command)
+			}
+
+			got := j.Report().Keys.Revoked
+
+			if len(got) != 1 {
+				t.Fatalf("got %+v, want one version", got)
+			}
+			expect.Equal(t, "user", got[0].User, c.user)
+			expect.Equal(t, "reason", got[0].StatedReason, c.reason)
+			expect.Equal(t, "logout", got[0].Logout, c.logout)
+		})
 	}
 }
