@@ -31,10 +31,29 @@ func runBusyBox(t *testing.T, dir, script string) string {
 	return string(out)
 }
 
-func TestArchiveDeletesOnlyAfterRetention(t *testing.T) {
-	// The script makes one round, on 2026-03-01.
-	script := `date() { if [ "$1" = +%s ]; then echo 1772330000; else command date "$@"; fi; }; sleep() { :; }; wait() { exit 0; }
+// archiveScript returns the collector's script, which then makes one round, on 2026-03-01.
+func archiveScript(t *testing.T) string {
+	t.Helper()
+	return `date() { if [ "$1" = +%s ]; then echo 1772330000; else command date "$@"; fi; }; sleep() { :; }; wait() { exit 0; }
 ` + find[*core.ConfigMap](t, exampleObjects(t), "audit-collector").Data["archive.sh"]
+}
+
+// The nightly audit tells by a file's time whether the day's run has already read it.
+func TestArchiveKeepsModificationTimes(t *testing.T) {
+	const written = "1772100000"
+	dir := t.TempDir()
+	runBusyBox(t, dir, `mkdir -p recent/20260226; cd recent/20260226; echo line >'a log'; touch -d @`+written+` 'a log'`)
+
+	// find would otherwise run the host's gzip, which may keep the time by itself.
+	runBusyBox(t, dir, `mkdir bin; "$(which busybox)" --install -s bin; PATH=$PWD/bin; `+archiveScript(t))
+
+	if got := strings.TrimSpace(runBusyBox(t, dir, "stat -c %Y archive/*/*.gz")); got != written {
+		t.Errorf("got the modification time %s, want %s", got, written)
+	}
+}
+
+func TestArchiveDeletesOnlyAfterRetention(t *testing.T) {
+	script := archiveScript(t)
 	all := []string{
 		"archive/20260129-1/log.gz", "archive/20260130-1/log.gz", "archive/20260226-1/log.gz", "archive/20260226-1772330000/log.gz",
 		"archive/own/log.gz", "recent/20260227/log", "recent/20260301/log",
