@@ -18,6 +18,7 @@ import (
 	"signet/admin/auditor/archive"
 	"signet/admin/auditor/logscan"
 	"signet/testutil"
+	"signet/testutil/expect"
 	_ "signet/testutil/testenv"
 )
 
@@ -87,9 +88,14 @@ func TestDaySkipsOnlyCompressedCopies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			create(t, "20260101.log", lines)
 			create(t, "20260101.log.gz", c.compressed)
-			if files, err := archive.Pattern("%Y%m%d.*").Day(january(1)); err != nil || len(files) != c.files || files[0] != "20260101.log" {
-				t.Errorf("got %q and %v, want %d files", files, err, c.files)
+			files, err := archive.Pattern("%Y%m%d.*").Day(january(1))
+			if err != nil {
+				t.Fatal(err)
 			}
+			if len(files) != c.files {
+				t.Fatalf("got %d files, want %d: %+v", len(files), c.files, files)
+			}
+			expect.Equal(t, "files[0]", files[0], "20260101.log")
 		})
 	}
 }
@@ -268,9 +274,16 @@ func TestRestoredCopyIsReadButLeavesItsDayEmpty(t *testing.T) {
 		create(t, "x.restored.1767225600/"+file, "")
 	}
 	s, err := archive.Pattern("*/%Y%m%d/vault.*").Select(logscan.Span{From: january(1), To: january(3)}, 0, oneDay, january(9))
-	if err != nil || len(s.Files) != 4 || len(s.Empty) != 1 || !s.Empty[0].Equal(january(2)) {
-		t.Errorf("got %+v and %v, want four files, and the second day as empty", s, err)
+	if err != nil {
+		t.Fatal(err)
 	}
+	if len(s.Files) != 4 {
+		t.Errorf("got %d files, want 4: %+v", len(s.Files), s.Files)
+	}
+	if len(s.Empty) != 1 {
+		t.Fatalf("got %d empty days, want 1: %+v", len(s.Empty), s.Empty)
+	}
+	expect.Equal(t, "Empty[0]", s.Empty[0], january(2))
 }
 
 func TestLinkToUnmountedVolume(t *testing.T) {

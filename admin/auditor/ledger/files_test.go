@@ -14,6 +14,7 @@ import (
 
 	"signet/admin/auditor/ledger"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 func TestChangingSinceDropsNothing(t *testing.T) {
@@ -53,8 +54,11 @@ func TestUnusableResultIsOpenAndKept(t *testing.T) {
 			s := newSite(t)
 			testutil.WriteFile(t, s.firstPath(), c.text)
 			s.run()
-			if d := s.load()[0]; d.State != ledger.Open || !d.Unreadable() || !strings.Contains(d.WhyOpen(), c.want) {
-				t.Errorf("got %+v, want an open day with %q", d, c.want)
+			d := s.load()[0]
+			expect.Equal(t, "State", d.State, ledger.Open)
+			expect.Equal(t, "Unreadable", d.Unreadable(), true)
+			if !strings.Contains(d.WhyOpen(), c.want) {
+				t.Errorf("WhyOpen = %q, want it to contain %q", d.WhyOpen(), c.want)
 			}
 		})
 	}

@@ -69,8 +69,15 @@ func TestRestoredGapStillListsItsOtherFindings(t *testing.T) {
 	s.run()
 
 	got := s.load()[0].EarlierInBrief()
-	if len(got) != 3 || got[0].Digest == "" || got[1].ID != "anchor" || !strings.HasPrefix(got[2].Description, "1 request now") {
-		t.Errorf("got %+v, want the finding without an ID, the anchor, and a summary of one request", got)
+	if len(got) != 3 {
+		t.Fatalf("got %d findings, want 3: %+v", len(got), got)
+	}
+	if got[0].Digest == "" {
+		t.Error("findings[0].Digest is empty")
+	}
+	expect.Equal(t, "findings[1].ID", got[1].ID, "anchor")
+	if want := "1 request now"; !strings.HasPrefix(got[2].Description, want) {
+		t.Errorf("findings[2].Description = %q, want it to start with %q", got[2].Description, want)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/audit"
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transitparams"
 	"signet/vaultkeys/vaultspec"
@@ -445,8 +446,12 @@ func TestPolicyChangeInLogWithoutSignatures(t *testing.T) {
 	w.initVault(es)
 	w.extendLog()
 	got := w.compare(t).findings
-	if len(got) == 0 || got[0].Kind != reconcile.PolicyChanged || !strings.Contains(got[0].Message, "lost its rules") {
-		t.Errorf("got %+v, want a finding that a policy lost its rules", got)
+	if len(got) == 0 {
+		t.Fatal("got no findings")
+	}
+	expect.Equal(t, "findings[0].Kind", got[0].Kind, reconcile.PolicyChanged)
+	if want := "lost its rules"; !strings.Contains(got[0].Message, want) {
+		t.Errorf("findings[0].Message = %q, want it to contain %q", got[0].Message, want)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/audit"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 var notEvaluated = kinds{reconcile.NotEvaluated}
@@ -282,9 +283,11 @@ func TestUncheckedIdentitiesQualifyVerdict(t *testing.T) {
 	cfg := w.config()
 	cfg.OwnRoles = nil
 	got := compare(t, cfg, t.TempDir()).summary
-	if got.Verdict != reconcile.Clean || !strings.Contains(got.Caveat, "--role") || got.Notes[0] != got.Caveat {
-		t.Errorf("got %+v, want a clean result that asks for --role", got)
+	expect.Equal(t, "Verdict", got.Verdict, reconcile.Clean)
+	if want := "--role"; !strings.Contains(got.Caveat, want) {
+		t.Fatalf("Caveat = %q, want it to contain %q", got.Caveat, want)
 	}
+	expect.Equal(t, "Notes[0]", got.Notes[0], got.Caveat)
 }
 
 func TestLogThatEndsEarlyQualifiesVerdict(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"signet/admin/auditor/reconcile"
+	"signet/testutil/expect"
 )
 
 // stringify replaces the values at the given dotted paths with their JSON text, as some
@@ -129,9 +130,15 @@ func TestRootGenerationWording(t *testing.T) {
 		"root token may have been generated": {"http_raw_body": "body", "http_status_code": 200}, // Vault 2
 		"the log does not show whether":      {"complete": false, "errors": 1},                   // damaged
 	} {
-		got := worldWith(hashedLog, func(w *world) { w.submitKeyShare(response) }).compare(t)
-		if len(got.findings) != 1 || got.findings[0].Kind != reconcile.RootTokenCreated || !strings.Contains(got.findings[0].Message, want) {
-			t.Errorf("got %+v, want one finding with %q", got.findings, want)
-		}
+		t.Run(want, func(t *testing.T) {
+			got := worldWith(hashedLog, func(w *world) { w.submitKeyShare(response) }).compare(t)
+			if len(got.findings) != 1 {
+				t.Fatalf("got %d findings, want 1: %+v", len(got.findings), got.findings)
+			}
+			expect.Equal(t, "findings[0].Kind", got.findings[0].Kind, reconcile.RootTokenCreated)
+			if !strings.Contains(got.findings[0].Message, want) {
+				t.Errorf("findings[0].Message = %q, want it to contain %q", got.findings[0].Message, want)
+			}
+		})
 	}
 }

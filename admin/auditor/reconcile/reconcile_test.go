@@ -14,6 +14,7 @@ import (
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/audit"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/vaultkeys/mackeys"
 )
 
@@ -482,9 +483,13 @@ func TestRewrittenRecords(t *testing.T) {
 		got := w.compare(t)
 		got.wantKinds(t, "recomputed", slices.Repeat(kinds{reconcile.BrokenAnchor}, 6)...)
 		timeline := reconcile.Timeline(got.findings)
-		if len(timeline) != 1 || timeline[0].Replica != "r1" || timeline[0].Identity != "" || timeline[0].Request != "" || timeline[0].Count != 6 {
-			t.Errorf("got %+v, want one row for six records of r1", timeline)
+		if len(timeline) != 1 {
+			t.Fatalf("got %d rows, want 1: %+v", len(timeline), timeline)
 		}
+		expect.Equal(t, "timeline[0].Replica", timeline[0].Replica, "r1")
+		expect.Equal(t, "timeline[0].Identity", timeline[0].Identity, "")
+		expect.Equal(t, "timeline[0].Request", timeline[0].Request, "")
+		expect.Equal(t, "timeline[0].Count", timeline[0].Count, 6)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"signet/admin/auditor/reconcile"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // seenKID is a key ID of realistic length.
@@ -77,9 +78,11 @@ func TestGatewayLogFormats(t *testing.T) {
 			got = reconcileSeen(t, log("jti-1", "jti-20", forgedJTI, "jti-30"))
 			got.wantKinds(t, "forged token", reconcile.UnknownToken)
 			for _, f := range got.findings {
-				if f.JTI != forgedJTI || !strings.HasSuffix(f.Log, forgedLine) || f.Time.Year() != 2026 {
-					t.Errorf("got %+v, want %s on line 3 with the gateway's timestamp", f, forgedJTI)
+				expect.Equal(t, "JTI", f.JTI, forgedJTI)
+				if !strings.HasSuffix(f.Log, forgedLine) {
+					t.Errorf("Log = %q, want it to end with %q", f.Log, forgedLine)
 				}
+				expect.Equal(t, "Time.Year", f.Time.Year(), 2026)
 			}
 		})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"signet/admin/auditor/reconcile"
 	"signet/audit"
+	"signet/testutil/expect"
 )
 
 // withoutAnchors drops the finding about unchecked anchors.
@@ -40,9 +41,10 @@ func TestUncheckedAnchors(t *testing.T) {
 			c.change(w, &cfg)
 			got := compare(t, cfg, t.TempDir())
 			got.wantKinds(t, name, c.want...)
-			if s := &got.summary; s.AnchorsChecked != c.checked || s.AnchorsUnchecked != anchors-c.checked || s.Hashed != bool(c.form) {
-				t.Errorf("got %d checked and %d unchecked anchors, hashed %t; want %d of %d checked", s.AnchorsChecked, s.AnchorsUnchecked, s.Hashed, c.checked, anchors)
-			}
+			s := &got.summary
+			expect.Equal(t, "AnchorsChecked", s.AnchorsChecked, c.checked)
+			expect.Equal(t, "AnchorsUnchecked", s.AnchorsUnchecked, anchors-c.checked)
+			expect.Equal(t, "Hashed", s.Hashed, bool(c.form))
 		})
 	}
 }

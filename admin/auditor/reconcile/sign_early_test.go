@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"signet/admin/auditor/reconcile"
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 )
@@ -56,7 +58,8 @@ func TestEarlyRequestsWithSkew(t *testing.T) {
 			return compare(t, cfg, t.TempDir()).summary
 		}
 		if got, want := run(2000), run(200_000); !reflect.DeepEqual(got, want) {
-			t.Errorf("skew %v: got %+v, want %+v", skew, got, want)
+			allFields := cmp.Exporter(func(reflect.Type) bool { return true })
+			t.Errorf("skew %v: summary (-got +want):\n%s", skew, cmp.Diff(got, want, allFields))
 		}
 	}
 }

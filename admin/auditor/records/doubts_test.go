@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"signet/audit"
+	"signet/testutil/expect"
 )
 
 // unsorted returns a file that is too large to be sorted by time.
@@ -26,9 +27,14 @@ func TestDoubtIsNotAProblem(t *testing.T) {
 			r1 := fiveTokens()
 			r1.lastTime = r1.lastTime.Add(c.step)
 			got := readTexts(t, unsorted(r1.newProcess().start().addTokens(2).Lines[3:]))
-			if s := got.summary; len(got.problems) != 0 || len(s.Doubts) != c.doubts || !s.Replicas[0].Intact {
-				t.Errorf("got problems %q and summary %+v, want an intact chain with %d doubts", got.problems, s, c.doubts)
+			s := got.summary
+			if len(got.problems) != 0 {
+				t.Errorf("got %d problems, want 0: %+v", len(got.problems), got.problems)
 			}
+			if len(s.Doubts) != c.doubts {
+				t.Errorf("got %d doubts, want %d: %+v", len(s.Doubts), c.doubts, s.Doubts)
+			}
+			expect.Equal(t, "Replicas[0].Intact", s.Replicas[0].Intact, true)
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"signet/admin/auditor/records"
 	"signet/audit"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 func fullRecord() audit.Record {
@@ -35,11 +36,25 @@ func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
 		if !canonical {
 			return nil // the decoders may differ: encoding/json matches names case-insensitively
 		}
-		if r.Seq != want.Seq || r.Batch != want.Batch || !r.Time.Equal(want.Time) || r.KeyVersion != want.KeyVersion || r.Torn != want.Torn ||
-			string(r.Replica) != want.Replica || string(r.JTI) != want.JTI || string(r.ClientID) != want.ClientID || string(r.Ring) != want.Ring ||
-			string(r.Input) != want.Input || string(r.RequestID) != want.RequestID || r.Event != want.Event ||
-			r.Outcome != want.Outcome || string(r.Prev) != want.Prev || !slices.Equal(r.Outcomes, want.Outcomes) {
-			t.Errorf("%s:\ngot %+v, want %+v (from encoding/json)", r.Text, r, want)
+		expect.Equal(t, "Seq", r.Seq, want.Seq)
+		expect.Equal(t, "Batch", r.Batch, want.Batch)
+		expect.Equal(t, "Time", r.Time, want.Time)
+		expect.Equal(t, "KeyVersion", r.KeyVersion, want.KeyVersion)
+		expect.Equal(t, "Torn", r.Torn, want.Torn)
+		expect.Equal(t, "Replica", string(r.Replica), want.Replica)
+		expect.Equal(t, "JTI", string(r.JTI), want.JTI)
+		expect.Equal(t, "ClientID", string(r.ClientID), want.ClientID)
+		expect.Equal(t, "Ring", string(r.Ring), want.Ring)
+		expect.Equal(t, "Input", string(r.Input), want.Input)
+		expect.Equal(t, "RequestID", string(r.RequestID), want.RequestID)
+		expect.Equal(t, "Event", r.Event, want.Event)
+		expect.Equal(t, "Outcome", r.Outcome, want.Outcome)
+		expect.Equal(t, "Prev", string(r.Prev), want.Prev)
+		if !slices.Equal(r.Outcomes, want.Outcomes) {
+			t.Errorf("Outcomes = %v, want %v", r.Outcomes, want.Outcomes)
+		}
+		if t.Failed() {
+			t.Logf("after the record %s", r.Text)
 		}
 		return nil
 	})

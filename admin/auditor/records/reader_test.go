@@ -16,6 +16,7 @@ import (
 	"signet/admin/auditor/records"
 	"signet/audit"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // Log rotation, crashes and copied files must not be reported as problems, and each record
@@ -258,8 +259,14 @@ func TestIntactRecords(t *testing.T) {
 				t.Errorf("notes = %q, want %q", notes, c.note)
 			}
 			for _, r := range got.summary.Replicas {
-				if !r.Intact || r.Records == 0 || r.To.Before(r.From) {
-					t.Errorf("replica %+v: want an intact chain with records", r)
+				if !r.Intact {
+					t.Errorf("the chain of %s is not intact", r.Name)
+				}
+				if r.Records == 0 {
+					t.Errorf("%s has no records", r.Name)
+				}
+				if r.To.Before(r.From) {
+					t.Errorf("%s ends at %v, before its start at %v", r.Name, r.To, r.From)
 				}
 			}
 		})
@@ -338,15 +345,19 @@ func TestNonRecordLines(t *testing.T) {
 		"invalid date":           `{"v":1,"seq":1,"time":"2026-02-30T12:00:00.000000Z","replica":"r1","event":"stop","prev":null}`,
 		"seq overflows":          `{"v":1,"seq":18446744073709551616,"time":"2026-11-27T12:00:00.000000Z","replica":"r1","event":"stop","prev":null}`,
 	} {
-		c := fiveTokens()
-		got := readTexts(t, joinLines(slices.Concat(c.Lines[:3], []string{line}, c.Lines[3:], []string{line})...))
-		if len(got.problems) != 0 || got.summary.OtherLines != 2 || got.summary.Records != fiveTokenRecords {
-			t.Errorf("%s: got %d records, %d other lines and problems %q", name, got.summary.Records, got.summary.OtherLines, got.problems)
-		}
-		notes := strings.Join(got.summary.Notes, "\n")
-		if !strings.Contains(notes, "skipped 2 non-record lines") || !strings.Contains(notes, "a:4") {
-			t.Errorf("%s: unexpected notes %q", name, notes)
-		}
+		t.Run(name, func(t *testing.T) {
+			c := fiveTokens()
+			got := readTexts(t, joinLines(slices.Concat(c.Lines[:3], []string{line}, c.Lines[3:], []string{line})...))
+			if len(got.problems) != 0 {
+				t.Errorf("got %d problems, want 0: %+v", len(got.problems), got.problems)
+			}
+			expect.Equal(t, "summary.OtherLines", got.summary.OtherLines, 2)
+			expect.Equal(t, "summary.Records", got.summary.Records, fiveTokenRecords)
+			notes := strings.Join(got.summary.Notes, "\n")
+			if !strings.Contains(notes, "skipped 2 non-record lines") || !strings.Contains(notes, "a:4") {
+				t.Errorf("unexpected notes %q", notes)
+			}
+		})
 	}
 }
 
@@ -375,8 +386,14 @@ func TestTruncatedGzip(t *testing.T) {
 		numRead++
 		return nil
 	})
-	if !errors.Is(err, io.ErrUnexpectedEOF) || !strings.Contains(err.Error(), "cut.gz: after line ") || numRead == 0 {
-		t.Errorf("got %d records and error %v, want some records and a truncation error", numRead, err)
+	if !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Fatalf("got the error %v, want %v", err, io.ErrUnexpectedEOF)
+	}
+	if want := "cut.gz: after line "; !strings.Contains(err.Error(), want) {
+		t.Errorf("error = %q, want it to contain %q", err.Error(), want)
+	}
+	if numRead == 0 {
+		t.Error("got no records before the error")
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"signet/audit"
 	"signet/audit/recordstest"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/vaultkeys/lifecycle"
 )
 
@@ -128,8 +129,11 @@ func TestBrokenRecords(t *testing.T) {
 			if r.Summary.Chain != report.ChainBroken || r.Coverage.Breaks.Count != 1 {
 				t.Fatalf("got chain %s with breaks %+v, want one break", r.Summary.Chain, r.Coverage.Breaks)
 			}
-			if b := r.Coverage.Breaks.Listed[0]; b.Line != c.line || b.File != path || b.Problem == "" {
-				t.Errorf("got break %+v, want line %d of %s", b, c.line, path)
+			b := r.Coverage.Breaks.Listed[0]
+			expect.Equal(t, "Line", b.Line, c.line)
+			expect.Equal(t, "File", b.File, path)
+			if b.Problem == "" {
+				t.Error("Problem is empty")
 			}
 		})
 	}
@@ -140,8 +144,12 @@ func TestBrokenRecords(t *testing.T) {
 func TestMissingRecords(t *testing.T) {
 	rows := bytes.SplitAfter(encodeChain(sampleRecords()...), []byte{'\n'})
 	r := reportFromRecords(t, testutil.TempFile(t, "first-record-missing", bytes.Join(rows[1:], nil)))
-	if r.Summary.Chain != report.ChainIntact || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "before number 2") {
-		t.Errorf("got chain %s and notes %q, want an intact chain and a note about older records", r.Summary.Chain, r.Notes)
+	expect.Equal(t, "Summary.Chain", r.Summary.Chain, report.ChainIntact)
+	if len(r.Notes) != 1 {
+		t.Fatalf("got %d notes, want 1: %+v", len(r.Notes), r.Notes)
+	}
+	if want := "before number 2"; !strings.Contains(r.Notes[0], want) {
+		t.Errorf("Notes[0] = %q, want it to contain %q", r.Notes[0], want)
 	}
 	r = reportFromRecords(t, testutil.TempFile(t, "rotated-mid-batch", bytes.Join(rows[4:], nil)))
 	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.HasPrefix(n, "The tokens of 1 batch were not counted") }) {
@@ -161,8 +169,13 @@ func TestVaultLog(t *testing.T) {
 	var got []string
 	for _, change := range r.Keys.Changes.Listed {
 		got = append(got, fmt.Sprintf("%s %s: %s", change.Key, change.Kind, change.Detail))
-		if change.DisplayName != "token" || change.RemoteAddress != "127.0.0.1" || change.RequestID == "" || change.Accessor == "" {
-			t.Errorf("change has no principal: %+v", change)
+		expect.Equal(t, string(change.Kind)+": DisplayName", change.DisplayName, "token")
+		expect.Equal(t, string(change.Kind)+": RemoteAddress", change.RemoteAddress, "127.0.0.1")
+		if change.RequestID == "" {
+			t.Error("RequestID is empty")
+		}
+		if change.Accessor == "" {
+			t.Error("Accessor is empty")
 		}
 	}
 	want := []string{
@@ -187,14 +200,28 @@ func TestVaultLog(t *testing.T) {
 	}
 	// The emergency is both_minimums_raised. The alarms are the six changes from
 	// minimums_lowered through deleted.
-	if s := r.Summary; s.Rotations != 3 || s.Emergencies != 1 || s.Alarms != 6 {
-		t.Errorf("got %+v, want 3 rotations, 1 emergency and 6 alarms", s)
+	s := r.Summary
+	expect.Equal(t, "Rotations", s.Rotations, 3)
+	expect.Equal(t, "Emergencies", s.Emergencies, 1)
+	expect.Equal(t, "Alarms", s.Alarms, 6)
+	v := r.Keys.Versions
+	if len(v) != 2 {
+		t.Fatalf("got %d versions, want 2: %+v", len(v), v)
 	}
-	if v := r.Keys.Versions; len(v) != 2 || v[0].AgeSeconds == nil || v[0].Source != report.FromLog || v[0].Verdict != report.WithinLimits {
-		t.Errorf("got versions %+v, want two from the log, the newest within limits", v)
+	if v[0].AgeSeconds == nil {
+		t.Error("versions[0].AgeSeconds is nil")
 	}
-	if log := r.Coverage.VaultLog; log == nil || log.From.IsZero() || !log.From.Before(log.To) {
-		t.Errorf("got audit log span %+v, want a non-empty one", log)
+	expect.Equal(t, "versions[0].Source", v[0].Source, report.FromLog)
+	expect.Equal(t, "versions[0].Verdict", v[0].Verdict, report.WithinLimits)
+	log := r.Coverage.VaultLog
+	if log == nil {
+		t.Fatal("Coverage.VaultLog is nil")
+	}
+	if log.From.IsZero() {
+		t.Error("log.From is zero")
+	}
+	if !log.From.Before(log.To) {
+		t.Errorf("the log spans %v to %v, want a positive length", log.From, log.To)
 	}
 }
 
@@ -224,9 +251,12 @@ func TestReadDuringChange(t *testing.T) {
 
 	c := report.New(report.Config{Now: logStart})
 	readVaultLog(t, c, testutil.TempFile(t, "audit.log", log.Bytes()), vaultlog.Filter{})
-	if all := c.Report().Keys.Changes.Listed; len(all) != 1 || all[0].Kind != keychange.BothMinimumsRaised || !all[0].Emergency {
-		t.Errorf("got changes %+v, want one emergency that raises both minimums", all)
+	all := c.Report().Keys.Changes.Listed
+	if len(all) != 1 {
+		t.Fatalf("got %d changes, want 1: %+v", len(all), all)
 	}
+	expect.Equal(t, "changes[0].Kind", all[0].Kind, keychange.BothMinimumsRaised)
+	expect.Equal(t, "changes[0].Emergency", all[0].Emergency, true)
 }
 
 func TestVaultLogWithProblems(t *testing.T) {
@@ -234,8 +264,14 @@ func TestVaultLogWithProblems(t *testing.T) {
 	c := report.New(report.Config{Now: logStart})
 	readVaultLog(t, c, path, vaultlog.Filter{})
 	notes := c.Report().Notes
-	if len(notes) != 1 || !strings.Contains(notes[0], "1 line of Vault's audit log could not be read") || !strings.Contains(notes[0], path+":1") {
-		t.Errorf("got notes %q, want one that reports line 1 as unreadable", notes)
+	if len(notes) != 1 {
+		t.Fatalf("got %d notes, want 1: %+v", len(notes), notes)
+	}
+	if want := "1 line of Vault's audit log could not be read"; !strings.Contains(notes[0], want) {
+		t.Errorf("notes[0] = %q, want it to contain %q", notes[0], want)
+	}
+	if !strings.Contains(notes[0], path+":1") {
+		t.Errorf("notes[0] = %q, want it to contain %q", notes[0], path+":1")
 	}
 }
 
@@ -247,9 +283,12 @@ func TestCreationTimes(t *testing.T) {
 	c := report.New(report.Config{Now: logStart, Rings: []lifecycle.RingConfig{{Name: "signet-es256", Policy: lifecycle.Policy{RotationPeriod: time.Hour}}}})
 	readVaultLog(t, c, testutil.TempFile(t, "audit.log", wholeLines), vaultlog.Filter{})
 	v := c.Report().Keys.Versions
-	if len(v) != 1 || v[0].Version != 2 || v[0].State != lifecycle.Active || v[0].CreatedAt.Format(time.RFC3339Nano) != "2026-11-27T22:39:55.65895Z" {
-		t.Errorf("got versions %+v, want only version 2, active, with its logged creation time", v)
+	if len(v) != 1 {
+		t.Fatalf("got %d versions, want 1: %+v", len(v), v)
 	}
+	expect.Equal(t, "versions[0].Version", v[0].Version, 2)
+	expect.Equal(t, "versions[0].State", v[0].State, lifecycle.Active)
+	expect.Equal(t, "CreatedAt", v[0].CreatedAt.Format(time.RFC3339Nano), "2026-11-27T22:39:55.65895Z")
 }
 
 func TestKeyChangesOmitDuplicatesAndOtherMounts(t *testing.T) {

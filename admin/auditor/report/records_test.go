@@ -10,6 +10,7 @@ import (
 
 	"signet/admin/auditor/report"
 	"signet/audit"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 )
 
@@ -27,9 +28,10 @@ func TestOnlyIssuedTokensAreCounted(t *testing.T) {
 	r := j.Report()
 	checkTotals(t, r, report.TokensByClient, map[string]uint64{"a": 2, "b": 1, "c": 1, "e": 1})
 	checkTotals(t, r, report.IntentRecords, map[string]uint64{"issued": 5, "discarded": 1, "unknown": 1, report.NoOutcome: 1})
-	if s := r.Summary; s.Tokens != 5 || s.IntentRecords != 8 || s.NoOutcome != 1 {
-		t.Errorf("got %+v, want 5 tokens and 8 intent records, 1 without an outcome", s)
-	}
+	s := r.Summary
+	expect.Equal(t, "Tokens", s.Tokens, 5)
+	expect.Equal(t, "IntentRecords", s.IntentRecords, 8)
+	expect.Equal(t, "NoOutcome", s.NoOutcome, 1)
 }
 
 // The last token has no client, grant or audience, so it is counted under "(none)" in those
@@ -163,9 +165,10 @@ func TestSinceAndUntil(t *testing.T) {
 	checkTotals(t, r, report.TokensByClient, map[string]uint64{"hour 1": 1, "hour 2": 1})
 	checkTotals(t, r, report.RejectedByCode, map[string]uint64{"hour 1": 1, "hour 2": 1})
 	const perHour = 3 // an intent record, an outcome record and a rejection
-	if c := r.Coverage.Replicas[0]; c.Records != 5*perHour || !c.From.Equal(baseTime) || !c.To.Equal(baseTime.Add(4*hour)) {
-		t.Errorf("got coverage %+v, want all records", c)
-	}
+	c := r.Coverage.Replicas[0]
+	expect.Equal(t, "Records", c.Records, 5*perHour)
+	expect.Equal(t, "From", c.From, baseTime)
+	expect.Equal(t, "To", c.To, baseTime.Add(4*hour))
 	if !r.From.Equal(baseTime.Add(hour)) || !r.To.Equal(baseTime.Add(3*hour)) {
 		t.Errorf("got period %v to %v, want Since to Until", r.From, r.To)
 	}
@@ -182,17 +185,23 @@ func TestOthers(t *testing.T) {
 		}
 	}
 	d := j.Report().Dimension(report.TokensByClient)
-	if len(d.Values) != 2 || d.Values[0].Total != 5 || d.Values[1].Total != 4 || d.Total != 17 {
-		t.Errorf("got values %+v with total %d, want 5 and 4 with total 17", d.Values, d.Total)
+	if len(d.Values) != 2 {
+		t.Fatalf("got %d values, want 2: %+v", len(d.Values), d.Values)
 	}
+	expect.Equal(t, "Values[0].Total", d.Values[0].Total, 5)
+	expect.Equal(t, "Values[1].Total", d.Values[1].Total, 4)
+	expect.Equal(t, "Total", d.Total, 17)
 	const (
 		trackedButUnlisted = 3 + 2     // tokens of the third and fourth clients
 		untracked          = 1 + 1 + 1 // tokens of the last three clients
 	)
 	o := d.Others
-	if o == nil || o.Values != 2 || o.Untracked != untracked || o.Total != trackedButUnlisted+untracked {
-		t.Fatalf("got others %+v, want 2 values, 3 untracked tokens and a total of 8", o)
+	if o == nil {
+		t.Fatal("Others is nil")
 	}
+	expect.Equal(t, "Values", o.Values, 2)
+	expect.Equal(t, "Untracked", o.Untracked, untracked)
+	expect.Equal(t, "Total", o.Total, trackedButUnlisted+untracked)
 	if len(o.Periods) != 1 || o.Periods[0].Count != trackedButUnlisted+untracked {
 		t.Errorf("got periods %+v, want one with a count of 8", o.Periods)
 	}
@@ -208,8 +217,15 @@ func TestTruncatedValuesStayDistinct(t *testing.T) {
 	if len(values) != 2 {
 		t.Fatalf("got values %+v, want 2", values)
 	}
-	if v := values[0].Value; len(v) > 260 || !strings.HasPrefix(v, "ééé") || !strings.Contains(v, "(10001 bytes") {
-		t.Errorf("got %q, want a truncated value with its original length", v)
+	v := values[0].Value
+	if len(v) > 260 {
+		t.Errorf("the value has %d bytes, want at most 260", len(v))
+	}
+	if want := "ééé"; !strings.HasPrefix(v, want) {
+		t.Errorf("value = %q, want it to start with %q", v, want)
+	}
+	if want := "(10001 bytes"; !strings.Contains(v, want) {
+		t.Errorf("value = %q, want it to contain %q", v, want)
 	}
 }
 

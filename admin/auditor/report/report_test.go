@@ -18,6 +18,7 @@ import (
 	"signet/admin/auditor/vaultlog"
 	"signet/audit"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/vaultkeys/lifecycle"
 )
 
@@ -129,9 +130,9 @@ func TestBrokenChain(t *testing.T) {
 		t.Errorf("chain = %s, want broken", r.Summary.Chain)
 	}
 	b, replicaBreaks := r.Coverage.Breaks, r.Coverage.Replicas[0].Breaks
-	if b.Count != numAdded || len(b.Listed) != numListed || replicaBreaks != numAdded {
-		t.Errorf("got %d breaks, %d listed, %d for the replica; want %d, %d, %d", b.Count, len(b.Listed), replicaBreaks, numAdded, numListed, numAdded)
-	}
+	expect.Equal(t, "Count", b.Count, numAdded)
+	expect.Equal(t, "number of listed breaks", len(b.Listed), numListed)
+	expect.Equal(t, "the replica's breaks", replicaBreaks, numAdded)
 }
 
 func TestNoRecords(t *testing.T) {

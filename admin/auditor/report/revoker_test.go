@@ -124,9 +124,12 @@ func TestRevokerOfVersionThatWasRetiredTwice(t *testing.T) {
 	k.rotate(at)
 	k.configure(at, 3, 3, "min_encryption_version", "min_decryption_version")
 	j.add(at.Add(time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, User: "ada", Flags: []string{"--all=true"}})
-	if got := j.Report().Keys.Revoked; len(got) != 2 || got[0].User != "ada" || got[1].User != "ada" {
-		t.Errorf("got %+v, want versions 1 and 2, revoked by ada", got)
+	got := j.Report().Keys.Revoked
+	if len(got) != 2 {
+		t.Fatalf("got %d versions, want 2: %+v", len(got), got)
 	}
+	expect.Equal(t, "versions[0].User", got[0].User, "ada")
+	expect.Equal(t, "versions[1].User", got[1].User, "ada")
 }
 
 // Vault's log shows no emergency here, because the version's tokens had expired.

@@ -10,6 +10,7 @@ import (
 	"signet/audit"
 	"signet/audit/recordstest"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 func minute(n int) time.Time { return time.Date(2026, 3, 1, 12, n, 0, 0, time.UTC) }
@@ -66,19 +67,21 @@ func TestList(t *testing.T) {
 			filter: tokenlist.Filter{JTI: "late"}, period: logscan.Span{To: minute(4)}, want: "late=unknown late=withheld(invalid_grant)",
 		},
 	} {
-		var got []string
-		summary, err := tokenlist.List(t.Context(), source, c.filter, c.period, func(token *tokenlist.Token) {
-			text := token.Record.JTI + "=" + string(token.Outcome)
-			if token.Record.Reason != "" {
-				text += "(" + token.Record.Reason + ")"
+		t.Run(name, func(t *testing.T) {
+			var got []string
+			summary, err := tokenlist.List(t.Context(), source, c.filter, c.period, func(token *tokenlist.Token) {
+				text := token.Record.JTI + "=" + string(token.Outcome)
+				if token.Record.Reason != "" {
+					text += "(" + token.Record.Reason + ")"
+				}
+				got = append(got, text)
+			})
+			if err != nil {
+				t.Fatal(err)
 			}
-			got = append(got, text)
+			expect.Equal(t, "tokens", strings.Join(got, " "), c.want)
+			expect.Equal(t, "summary.Tokens", summary.Tokens, len(got))
+			expect.Equal(t, "summary.Breaks", summary.Breaks, 0)
 		})
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
-		}
-		if strings.Join(got, " ") != c.want || summary.Tokens != len(got) || summary.Breaks != 0 {
-			t.Errorf("%s: got %q and %+v, want %q", name, got, summary, c.want)
-		}
 	}
 }

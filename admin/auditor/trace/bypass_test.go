@@ -15,6 +15,7 @@ import (
 	"signet/admin/auditor/trace"
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 )
 
@@ -39,32 +40,35 @@ func TestBypasses(t *testing.T) {
 		"mounts read":          {"read", "sys/mounts", beforeToken, ""},
 		"audit hash requested": {"update", "sys/audit-hash/file", beforeToken, ""},
 	} {
-		// Log unrelated signatures before and after noon, so that the log covers that time.
-		f := newFixture(t, true)
-		f.sign(noon.Add(-time.Hour), batchWith("b3RoZXI=", "jti-2"))
-		admin := vaultlogtest.Identity{Role: "admin", Address: "10.0.0.5"}
-		if err := f.log.Request(vaultlogtest.Request{Time: c.at, Operation: c.operation, Path: c.path, Requester: admin}); err != nil {
-			t.Fatal(err)
-		}
-		f.sign(noon.Add(2*time.Hour), batchWith("b3RoZXI=", "jti-3"))
-		r := f.mustRun(newToken("ES256", "jti-1", ""))
-		if r.Verdict != trace.NotFound {
-			t.Errorf("%s: got verdict %s, want not_found", name, r.Verdict)
-		}
-		if c.want == "" {
-			if len(r.Bypasses) != 0 {
-				t.Errorf("%s: got %+v, want no bypass", name, r.Bypasses)
+		t.Run(name, func(t *testing.T) {
+			// Log unrelated signatures before and after noon, so that the log covers that time.
+			f := newFixture(t, true)
+			f.sign(noon.Add(-time.Hour), batchWith("b3RoZXI=", "jti-2"))
+			admin := vaultlogtest.Identity{Role: "admin", Address: "10.0.0.5"}
+			if err := f.log.Request(vaultlogtest.Request{Time: c.at, Operation: c.operation, Path: c.path, Requester: admin}); err != nil {
+				t.Fatal(err)
 			}
-			continue
-		}
-		if len(r.Bypasses) != 1 {
-			t.Errorf("%s: got %+v, want one bypass", name, r.Bypasses)
-			continue
-		}
-		b := r.Bypasses[0]
-		if !strings.Contains(b.Description, c.want) || b.Name() != admin.Role || b.RemoteAddress != admin.Address {
-			t.Errorf("%s: got %+v, want %q by %+v", name, b, c.want, admin)
-		}
+			f.sign(noon.Add(2*time.Hour), batchWith("b3RoZXI=", "jti-3"))
+			r := f.mustRun(newToken("ES256", "jti-1", ""))
+			if r.Verdict != trace.NotFound {
+				t.Errorf("got verdict %s, want not_found", r.Verdict)
+			}
+			if c.want == "" {
+				if len(r.Bypasses) != 0 {
+					t.Errorf("got %+v, want no bypass", r.Bypasses)
+				}
+				return
+			}
+			if len(r.Bypasses) != 1 {
+				t.Fatalf("got %+v, want one bypass", r.Bypasses)
+			}
+			b := r.Bypasses[0]
+			if !strings.Contains(b.Description, c.want) {
+				t.Errorf("Description = %q, want it to contain %q", b.Description, c.want)
+			}
+			expect.Equal(t, "Name", b.Name(), admin.Role)
+			expect.Equal(t, "RemoteAddress", b.RemoteAddress, admin.Address)
+		})
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"signet/admin/auditor/trace"
+	"signet/testutil/expect"
 )
 
 func TestFind(t *testing.T) {
@@ -18,10 +19,16 @@ func TestFind(t *testing.T) {
 		`{"jti":"` + jti + `"}`: jti,
 		"jti=" + jti + ".":      jti,
 	} {
-		got, err := trace.Find(text)
-		if err != nil || len(got) != 1 || got[0].JTI != want {
-			t.Errorf("Find(%q) = %+v, want jti %s (error: %v)", text, got, want, err)
-		}
+		t.Run(text, func(t *testing.T) {
+			got, err := trace.Find(text)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(got) != 1 {
+				t.Fatalf("got %d tokens, want 1", len(got))
+			}
+			expect.Equal(t, "tokens[0].JTI", got[0].JTI, want)
+		})
 	}
 	for text, want := range map[string]string{"eyJ.a.b": "malformed token", "Bearer " + unsupportedToken: "does not sign with"} {
 		if _, err := trace.Find(text); err == nil || !strings.Contains(err.Error(), want) {

@@ -10,6 +10,7 @@ import (
 	"signet/admin/auditor/vaultlog"
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 func TestHashProof(t *testing.T) {
@@ -68,7 +69,12 @@ func TestRequestWithoutResponseKeepsEveryCopy(t *testing.T) {
 		}
 	}
 	all, _ := scanText(t, text.Bytes(), vaultlog.Filter{})
-	if len(all) != 2 || all[0].Duplicate || !all[1].Duplicate || all[0].items[0].input == all[1].items[0].input {
-		t.Errorf("got %+v, want the request and a duplicate with the other device's input", all)
+	if len(all) != 2 {
+		t.Fatalf("got %d entries, want 2", len(all))
+	}
+	expect.Equal(t, "entries[0].Duplicate", all[0].Duplicate, false)
+	expect.Equal(t, "entries[1].Duplicate", all[1].Duplicate, true)
+	if all[0].items[0].input == all[1].items[0].input {
+		t.Errorf("the duplicate has the same input %q, want the other device's", all[0].items[0].input)
 	}
 }

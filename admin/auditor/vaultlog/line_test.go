@@ -13,6 +13,7 @@ import (
 	"signet/admin/auditor/logscan/logscantest"
 	"signet/admin/auditor/vaultlog"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // realLines returns the lines of two logs that were captured from a real Vault 1.21.2. The
@@ -102,9 +103,9 @@ func TestMembersInAnyOrder(t *testing.T) {
 	if len(got) != len(want) || len(got) == 0 {
 		t.Fatalf("got %d entries, want %d", len(got), len(want))
 	}
-	if stats.Problems != wantStats.Problems || !stats.From.Equal(wantStats.From) || !stats.To.Equal(wantStats.To) {
-		t.Errorf("got %+v, want %+v", stats, wantStats)
-	}
+	expect.Equal(t, "stats.Problems", stats.Problems, wantStats.Problems)
+	expect.Equal(t, "stats.From", stats.From, wantStats.From)
+	expect.Equal(t, "stats.To", stats.To, wantStats.To)
 	for i := range got {
 		if !sameEntry(got[i], want[i]) {
 			t.Errorf("got %+v, want %+v", got[i], want[i])
@@ -132,11 +133,17 @@ func TestUnexpectedValues(t *testing.T) {
 		`{"Input":"no","input":"i"}`:                                   {{input: "i", signed: true}}, // names are case-sensitive
 		`null`:                                                         {{signed: true}},
 	} {
-		line := `{"request":{"id":"i","path":"transit/sign/k","data":` + request + `},"response":{},"time":"2026-03-01T12:00:00Z","type":"response"}`
-		all, stats := scanLine(t, line)
-		if len(all) != 1 || stats.Problems != 0 || !slices.Equal(all[0].items, want) {
-			t.Errorf("%s: got %+v and %+v, want items %+v", request, all, stats, want)
-		}
+		t.Run(request, func(t *testing.T) {
+			line := `{"request":{"id":"i","path":"transit/sign/k","data":` + request + `},"response":{},"time":"2026-03-01T12:00:00Z","type":"response"}`
+			all, stats := scanLine(t, line)
+			if len(all) != 1 {
+				t.Fatalf("got %d entries, want 1", len(all))
+			}
+			expect.Equal(t, "stats.Problems", stats.Problems, 0)
+			if !slices.Equal(all[0].items, want) {
+				t.Errorf("got items %+v, want %+v", all[0].items, want)
+			}
+		})
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"signet/admin/auditor/vaultlog"
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/realtest"
 )
 
@@ -124,9 +125,11 @@ func sameEntry(a, b entry) bool {
 func TestEntry(t *testing.T) {
 	cfg := vaultlogtest.Config{Unhashed: unhashedKeys, RemotePort: 4711}
 	all, stats := scanText(t, batchLog(t, cfg, 1, 1), vaultlog.Filter{})
-	if len(all) != 1 || stats.Lines != 2 || stats.Problems != 0 {
-		t.Fatalf("got %d entries and %+v, want 1 entry from 2 lines and no problems", len(all), stats)
+	if len(all) != 1 {
+		t.Fatalf("got %d entries, want 1", len(all))
 	}
+	expect.Equal(t, "stats.Lines", stats.Lines, 2)
+	expect.Equal(t, "stats.Problems", stats.Problems, 0)
 	e := all[0]
 	requestTime := noon.Add(time.Second)
 	responseTime := requestTime.Add(time.Millisecond)
@@ -222,9 +225,12 @@ func TestRealLog(t *testing.T) {
 	for i := range hashedEntries {
 		for j, it := range hashedEntries[i].items {
 			want := unhashedEntries[i].items[j]
-			if !vaultlog.Hashed([]byte(it.input)) || it.version != want.version || it.signed != want.signed {
-				t.Errorf("item %d of entry %d: hashed %+v, unhashed %+v", j, i, it, want)
+			name := fmt.Sprintf("item %d of entry %d", j, i)
+			if !vaultlog.Hashed([]byte(it.input)) {
+				t.Errorf("%s: input %q is not hashed", name, it.input)
 			}
+			expect.Equal(t, name+": version", it.version, want.version)
+			expect.Equal(t, name+": signed", it.signed, want.signed)
 		}
 	}
 }
@@ -420,21 +426,25 @@ func TestMissingResponse(t *testing.T) {
 	middle := bytes.IndexByte(fullLog[len(fullLog)/2:], '\n') + len(fullLog)/2 + 1 // start of the first line in the second half
 	path, first, second := testutil.TempFile(t, "all", fullLog), testutil.TempFile(t, "first", fullLog[:middle]), testutil.TempFile(t, "second", fullLog[middle:])
 	for name, files := range map[string][]string{"one file": {path}, "two files": {first, second}, "two files, reversed": {second, first}} {
-		all, stats := scan(t, logscan.Source{Paths: files}, vaultlog.Filter{})
-		if len(all) != n || slices.IndexFunc(all, lacksResponse) != n-1 || stats.Overflow != 0 {
-			t.Fatalf("%s: got %d entries and %+v, want all requests, ending with the one that has no response", name, len(all), stats)
-		}
-		last := all[n-1]
-		check(t, name+": last ID", last.ID, vaultlogtest.ID(noResponseNumber))
-		if want := []item{{input: "in141", reference: "jti141"}, {input: "x", reference: "y"}}; !slices.Equal(last.items, want) {
-			t.Errorf("%s: items = %+v, want %+v", name, last.items, want)
-		}
-		if last.Line == 0 || last.File == "" {
-			t.Errorf("%s: incomplete location %s:%d", name, last.File, last.Line)
-		}
-		if !slices.IsSortedFunc(all[:n-1], func(a, b entry) int { return a.Time.Compare(b.Time) }) {
-			t.Errorf("%s: entries are out of order", name)
-		}
+		t.Run(name, func(t *testing.T) {
+			all, stats := scan(t, logscan.Source{Paths: files}, vaultlog.Filter{})
+			if len(all) != n {
+				t.Fatalf("got %d entries, want %d", len(all), n)
+			}
+			expect.Equal(t, "first entry without a response", slices.IndexFunc(all, lacksResponse), n-1)
+			expect.Equal(t, "stats.Overflow", stats.Overflow, 0)
+			last := all[n-1]
+			check(t, name+": last ID", last.ID, vaultlogtest.ID(noResponseNumber))
+			if want := []item{{input: "in141", reference: "jti141"}, {input: "x", reference: "y"}}; !slices.Equal(last.items, want) {
+				t.Errorf("items = %+v, want %+v", last.items, want)
+			}
+			if last.Line == 0 || last.File == "" {
+				t.Errorf("incomplete location %s:%d", last.File, last.Line)
+			}
+			if !slices.IsSortedFunc(all[:n-1], func(a, b entry) int { return a.Time.Compare(b.Time) }) {
+				t.Errorf("%s: entries are out of order", name)
+			}
+		})
 	}
 }
 
@@ -457,9 +467,11 @@ func TestPendingRequestsAreBounded(t *testing.T) {
 	userAgent := []byte("Go-http-client/1.1") // appears in every line
 	paddedLog := bytes.ReplaceAll(b.Bytes(), userAgent, bytes.Repeat([]byte("a"), requestLen))
 	all, stats := scanText(t, paddedLog, vaultlog.Filter{})
-	if len(all) != n || !lacksResponse(all[0]) || !lacksResponse(all[n-1]) {
-		t.Errorf("got %d entries, want %d without responses", len(all), n)
+	if len(all) != n {
+		t.Fatalf("got %d entries, want %d", len(all), n)
 	}
+	expect.Equal(t, "the first entry lacks a response", lacksResponse(all[0]), true)
+	expect.Equal(t, "the last entry lacks a response", lacksResponse(all[n-1]), true)
 	// Each line is a little longer than requestLen, so slightly more requests may overflow.
 	if stats.Overflow < excess || stats.Overflow > excess+2 {
 		t.Errorf("Overflow = %d, want %d or slightly more", stats.Overflow, excess)
@@ -513,8 +525,13 @@ func TestProblems(t *testing.T) {
 				t.Fatalf("got %d problems, want 1: %v", stats.Problems, stats.FirstProblems)
 			}
 			p := stats.FirstProblems[0]
-			if p.File != path || p.Line != c.line || !strings.Contains(p.What, c.problem) || !strings.HasPrefix(p.String(), path+":") {
-				t.Errorf("got %v, want %q at line %d", p, c.problem, c.line)
+			expect.Equal(t, "File", p.File, path)
+			expect.Equal(t, "Line", p.Line, c.line)
+			if !strings.Contains(p.What, c.problem) {
+				t.Errorf("What = %q, want it to contain %q", p.What, c.problem)
+			}
+			if !strings.HasPrefix(p.String(), path+":") {
+				t.Errorf("String = %q, want it to start with %q", p.String(), path+":")
 			}
 			check(t, "damaged", stats.Damaged == 1, c.damaged)
 			check(t, "len(FirstDamaged)", len(stats.FirstDamaged), stats.Damaged)
@@ -522,9 +539,11 @@ func TestProblems(t *testing.T) {
 	}
 	t.Run("many problems", func(t *testing.T) { // only the first 20 are listed
 		_, stats := scanText(t, bytes.Repeat([]byte("x\n"), 5_000), vaultlog.Filter{})
-		if stats.Problems != 5_000 || len(stats.FirstProblems) != 20 || stats.FirstProblems[19].Line != 20 {
-			t.Errorf("got %d problems, listing %v; want 5000, listing the first 20", stats.Problems, stats.FirstProblems)
+		expect.Equal(t, "stats.Problems", stats.Problems, 5_000)
+		if len(stats.FirstProblems) != 20 {
+			t.Fatalf("got %d listed problems, want 20", len(stats.FirstProblems))
 		}
+		expect.Equal(t, "stats.FirstProblems[19].Line", stats.FirstProblems[19].Line, 20)
 	})
 }
 
@@ -680,9 +699,11 @@ func TestLongLine(t *testing.T) {
 	validLog := batchLog(t, vaultlogtest.Config{}, 1, 2)
 	logWithLongLine := bytes.Replace(validLog, []byte("Go-http-client/1.1"), bytes.Repeat([]byte("a"), logscan.MaxLine-10_000), 1)
 	all, stats := scanText(t, logWithLongLine, vaultlog.Filter{})
-	if len(all) != 2 || stats.Problems != 0 || all[1].Line != 4 {
-		t.Errorf("got %d entries and %+v, want 2 entries and no problems", len(all), stats)
+	if len(all) != 2 {
+		t.Fatalf("got %d entries, want 2", len(all))
 	}
+	expect.Equal(t, "stats.Problems", stats.Problems, 0)
+	expect.Equal(t, "entries[1].Line", all[1].Line, 4)
 }
 
 // A corrupt file must be reported without preventing the other file from being read.

@@ -44,14 +44,23 @@ func TestLongFirstPageFits(t *testing.T) {
 	}
 	checkSmallPrint(ctx, t)
 	for paper, size := range map[string][2]float64{"A4": {8.27, 11.69}, "Letter": {8.5, 11}} {
-		pdf, err := chromedp.Call(ctx, page.PrintToPDF, page.PrintToPDFParams{PaperWidth: size[0], PaperHeight: size[1]})
-		if err != nil {
-			t.Fatal(err)
-		}
-		sheet, err := exec.CommandContext(ctx, pdftotext, "-l", "1", testutil.TempFile(t, "report.pdf", pdf.Data), "-").Output()
-		if text := string(sheet); err != nil || !strings.Contains(text, "Reuse suggests") || strings.Contains(text, "A finding is") {
-			t.Errorf("%s: got the first sheet (error %v):\n%s\nwant all answers and no section", paper, err, text)
-		}
+		t.Run(paper, func(t *testing.T) {
+			pdf, err := chromedp.Call(ctx, page.PrintToPDF, page.PrintToPDFParams{PaperWidth: size[0], PaperHeight: size[1]})
+			if err != nil {
+				t.Fatal(err)
+			}
+			sheet, err := exec.CommandContext(ctx, pdftotext, "-l", "1", testutil.TempFile(t, "report.pdf", pdf.Data), "-").Output()
+			if err != nil {
+				t.Fatal(err)
+			}
+			text := string(sheet)
+			if !strings.Contains(text, "Reuse suggests") {
+				t.Errorf("the first sheet lacks the last answer:\n%s", text)
+			}
+			if strings.Contains(text, "A finding is") {
+				t.Errorf("a section begins on the first sheet:\n%s", text)
+			}
+		})
 	}
 	if _, err := chromedp.Call(ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Media: "print"}); err != nil {
 		t.Fatal(err)
