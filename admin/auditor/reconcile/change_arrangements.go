@@ -97,7 +97,8 @@ func (a arrangement) earlier(removed []signingKey) (all []arrangement, complete 
 }
 
 // shorterLists returns list and the lists that it may have grown from by any number of
-// additions at one end, or by a single addition in the middle.
+// additions at one end, or by a single addition in the middle. For example, ABCD may have grown
+// from AB, CD or ABD, but not from AD.
 func shorterLists(list []signingKey) [][]signingKey {
 	all := [][]signingKey{list, nil}
 	for i := len(list) - 1; i > 0; i-- {

@@ -99,9 +99,11 @@ func (r *run) evaluateRestoredStarts() {
 }
 
 // mayHideMisuse reports whether a gap in the records leaves the period unproven. It excuses only
-// a late chunk: one from the period's last minute, which Vault's log covers, and which can still
-// arrive. A downtime after which the chain resumes with a break is a gap too, because the missing
-// records could be from any time in it.
+// a gap that looks like a shipper's delay: one that begins in the period's last minute, such as at
+// 23:59:30, provided that Vault's log covers the period's end and the records can still arrive.
+//
+// A downtime after which the chain resumes with a break is a gap too, because the missing records
+// could be from any time in it.
 func (r *run) mayHideMisuse(gap logscan.Span) bool {
 	if gap.From.IsZero() || !r.cfg.overlapsPeriod(gap.From, gap.To.Add(-logscan.MaxSilence)) {
 		return false
