@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/moby/moby/api/types/container"
 	"github.com/testcontainers/testcontainers-go"
 	"github.com/testcontainers/testcontainers-go/wait"
 
@@ -118,7 +119,10 @@ func startVaultContainer(t testing.TB) *Vault {
 		testcontainers.WithEnv(map[string]string{
 			"VAULT_DEV_ROOT_TOKEN_ID":  rootToken,
 			"VAULT_DEV_LISTEN_ADDRESS": "0.0.0.0:8200",
-			"SKIP_SETCAP":              "1", // the container lacks the capability to lock memory
+			"SKIP_SETCAP":              "1", // the entrypoint of the 2.0.0 image fails without it
+		}),
+		testcontainers.WithHostConfigModifier(func(host *container.HostConfig) {
+			host.CapAdd = []string{"IPC_LOCK"} // the 2.0.1 image needs this capability to start
 		}),
 		testcontainers.WithCmd("server", "-dev"),
 		testcontainers.WithWaitStrategy(wait.ForHTTP("/v1/sys/health").WithPort("8200/tcp").WithStartupTimeout(time.Minute)))
