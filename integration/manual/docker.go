@@ -57,6 +57,14 @@ func NewCompose(ctx context.Context, t *testing.T, file string) *Compose {
 // project is removed along with its volumes and locally built images.
 func (c *Compose) Up(ctx context.Context, t *testing.T, services ...string) {
 	t.Helper()
+	c.removeAtCleanup(ctx, t)
+	if out, err := c.run(ctx, append([]string{"up", "--detach"}, services...)...); err != nil {
+		t.Fatalf("docker-compose up: %v\n%s", err, out)
+	}
+}
+
+func (c *Compose) removeAtCleanup(ctx context.Context, t *testing.T) {
+	t.Helper()
 	t.Cleanup(func() {
 		// The test's context is already canceled.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
@@ -69,9 +77,6 @@ func (c *Compose) Up(ctx context.Context, t *testing.T, services ...string) {
 			t.Errorf("docker-compose down: %v\n%s", err, out)
 		}
 	})
-	if out, err := c.run(ctx, append([]string{"up", "--detach"}, services...)...); err != nil {
-		t.Fatalf("docker-compose up: %v\n%s", err, out)
-	}
 }
 
 // run runs a Compose subcommand and returns its output.
