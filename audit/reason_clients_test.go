@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"signet/audit"
+	"signet/testutil/expect"
 )
 
 func TestChangedClients(t *testing.T) {
@@ -22,8 +23,12 @@ func TestChangedClients(t *testing.T) {
 		for _, failure := range []string{"", "the file is invalid; the last valid version stays in effect"} {
 			r := audit.Record{Reason: failure}
 			r.SetChangedClients(changed)
-			if !strings.HasPrefix(r.Reason, failure) || r.ChangedClients() != changed || changed == "" && r.Reason != failure {
-				t.Errorf("got reason %q, want %q followed by %q", r.Reason, failure, changed)
+			if !strings.HasPrefix(r.Reason, failure) {
+				t.Errorf("got reason %q, want the prefix %q", r.Reason, failure)
+			}
+			expect.Equal(t, "changed clients in "+r.Reason, r.ChangedClients(), changed)
+			if changed == "" {
+				expect.Equal(t, "reason without changed clients", r.Reason, failure)
 			}
 		}
 		if got := fmt.Sprint(audit.ParseChangedClients(changed)); got != want {

@@ -9,6 +9,7 @@ import (
 	"signet/clients"
 	"signet/httpapi"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // newExpiryServer returns a server, and a function that gives a client's secret an expiry in
@@ -45,9 +46,9 @@ func TestOnlyTheLogTellsExpiredSecretFromWrongSecret(t *testing.T) {
 		expired := send(secret)
 		s.wantCause(name, "expired_secret")
 		const challenge = "WWW-Authenticate"
-		if expired.Code != wrong.Code || expired.Body.String() != wrong.Body.String() || expired.Header().Get(challenge) != wrong.Header().Get(challenge) {
-			t.Errorf("%s: got %d %s, want the response to a wrong secret, %d %s", name, expired.Code, expired.Body, wrong.Code, wrong.Body)
-		}
+		expect.Equal(t, name+": status", expired.Code, wrong.Code)
+		expect.Equal(t, name+": body", expired.Body.String(), wrong.Body.String())
+		expect.Equal(t, name+": challenge", expired.Header().Get(challenge), wrong.Header().Get(challenge))
 		if !strings.Contains(expired.Body.String(), "wrong or expired") {
 			t.Errorf("%s: got %s, want expiry named as a possible cause", name, expired.Body)
 		}

@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"signet/testutil/expect"
 )
 
 // The authorization endpoint serves a static page. It must not redirect, and the page must
@@ -13,10 +15,12 @@ func TestAuthorize(t *testing.T) {
 	s := newTestServer(t)
 	const query = "?response_type=code&client_id=orders&redirect_uri=https%3A%2F%2Fevil.example&state=%3Cscript%3E"
 	w := s.send(request(http.MethodGet, "/oauth2/authorize"+query, ""))
-	if w.Code != http.StatusOK || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/html") || w.Header().Get("Location") != "" {
-		t.Errorf("got status %d and headers %v, want 200 with HTML and no redirect", w.Code, w.Header())
+	expect.Equal(t, "status", w.Code, http.StatusOK)
+	expect.Equal(t, "Location", w.Header().Get("Location"), "")
+	if got := w.Header().Get("Content-Type"); !strings.HasPrefix(got, "text/html") {
+		t.Errorf("Content-Type = %q, want text/html", got)
 	}
-	if page := w.Body.String(); !strings.Contains(page, "You cannot log in here") || strings.Contains(page, "evil.example") || strings.Contains(page, "<script") {
-		t.Errorf("unexpected page: %s", page)
+	for text, want := range map[string]bool{"You cannot log in here": true, "evil.example": false, "<script": false} {
+		expect.Equal(t, "page contains "+text, strings.Contains(w.Body.String(), text), want)
 	}
 }

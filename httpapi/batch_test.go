@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"signet/httpapi"
 	"signet/issuer"
 	"signet/signer"
+	"signet/testutil/expect"
 )
 
 func batchOf(items ...string) string { return `{"tokens":[` + strings.Join(items, ",") + `]}` }
@@ -37,8 +37,12 @@ func (s *testServer) batchResults(w *httptest.ResponseRecorder) []map[string]any
 	var body struct {
 		Tokens []map[string]any `json:"tokens"`
 	}
-	if err := json.Unmarshal(w.Body.Bytes(), &body); err != nil || w.Code != http.StatusOK || w.Header().Get("Content-Type") != "application/json" {
-		s.t.Fatalf("got status %d, Content-Type %s and error %v, want 200 with JSON: %.300s", w.Code, w.Header().Get("Content-Type"), err, w.Body)
+	if w.Code != http.StatusOK {
+		s.t.Fatalf("got status %d, want 200: %.300s", w.Code, w.Body)
+	}
+	expect.Equal(s.t, "Content-Type", w.Header().Get("Content-Type"), "application/json")
+	if err := json.Unmarshal(w.Body.Bytes(), &body); err != nil {
+		s.t.Fatalf("decoding %.300s: %v", w.Body, err)
 	}
 	return body.Tokens
 }
@@ -100,9 +104,7 @@ func TestBatchMatchesSingleRequests(t *testing.T) {
 			continue
 		}
 		want := map[string]any{"error": jsonBody(t, single)}
-		if !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: got %v in a batch, want %v", items[i], got, want)
-		}
+		expect.Equal(t, "batch result of "+items[i], got, want)
 	}
 }
 
@@ -326,17 +328,15 @@ func TestBatchRejectionsAreRecorded(t *testing.T) {
 		t.Fatalf("got records %+v, want two", got)
 	}
 	for i, r := range got {
-		if r.Reason == "" || r.Remote == "" || r.TraceID == "" {
-			t.Errorf("got record %+v, want a reason, an address and a trace ID", r)
-		}
+		expect.Equal(t, "record has a Reason", r.Reason != "", true)
+		expect.Equal(t, "record has a Remote", r.Remote != "", true)
+		expect.Equal(t, "record has a TraceID", r.TraceID != "", true)
 		// Reason, Remote and TraceID were checked above.
 		want := audit.Record{
 			Event: audit.EventRejected, ClientID: "login", Endpoint: "/v1/tokens", Code: wantCodes[i],
 			Reason: r.Reason, Remote: r.Remote, TraceID: r.TraceID,
 		}
-		if !reflect.DeepEqual(r, want) {
-			t.Errorf("got %+v, want %+v", r, want)
-		}
+		expect.Equal(t, "record", r, want)
 	}
 }
 

@@ -3,7 +3,6 @@ package httpapi_test
 import (
 	"context"
 	"net/http"
-	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -15,6 +14,7 @@ import (
 	"signet/internal/dpop/dpoptest"
 	"signet/issuer"
 	"signet/signer"
+	"signet/testutil/expect"
 )
 
 type signerSpy struct {
@@ -73,9 +73,7 @@ func TestCallerAuditRecord(t *testing.T) {
 			if w := s.send(r); w.Code != http.StatusOK {
 				t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 			}
-			if !reflect.DeepEqual(spy.record, want) {
-				t.Errorf("got record %+v, want %+v", spy.record, want)
-			}
+			expect.Equal(t, "record", spy.record, want)
 		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"signet/httpapi"
 	"signet/signer/signertest"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/pemtest"
 )
 
@@ -237,9 +238,11 @@ func TestOnlyTheLogTellsUnknownClientFromWrongSecret(t *testing.T) {
 	s.wantCause("nobody", "unknown_client")
 	known := send("orders").Body.String()
 	s.wantCause("orders", "wrong_secret")
-	if unknown != known || len(reasons) != 2 || reasons[0] != reasons[1] {
-		t.Errorf("got responses %s and %s and recorded reasons %q, want no difference", unknown, known, reasons)
+	expect.Equal(t, "response to an unknown client", unknown, known)
+	if len(reasons) != 2 {
+		t.Fatalf("got recorded reasons %q, want two", reasons)
 	}
+	expect.Equal(t, "recorded reason for an unknown client", reasons[0], reasons[1])
 }
 
 func TestCredentialCauses(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"signet/httpapi"
 	"signet/signer"
 	"signet/signer/signertest"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 )
 
@@ -33,9 +34,9 @@ func TestOnlyCompleteJWKSHasMLDSA(t *testing.T) {
 			t.Fatal(err)
 		}
 		w := s.send(request(http.MethodGet, path, ""))
-		if w.Body.String() != string(body) || w.Header().Get("ETag") != etag || fetched != len(keys) {
-			t.Errorf("%s: got %.300s, counted for %d keys; want %d keys", path, w.Body, fetched, len(keys))
-		}
+		expect.Equal(t, path+": body", w.Body.String(), string(body))
+		expect.Equal(t, path+": ETag", w.Header().Get("ETag"), etag)
+		expect.Equal(t, path+": keys counted as fetched", fetched, len(keys))
 		if allowOrigin, cacheControl := publicHeaders(w); allowOrigin != "*" || cacheControl != "public, max-age=0, stale-if-error=3600" {
 			t.Errorf("%s: unexpected headers %v", path, w.Header())
 		}

@@ -26,6 +26,7 @@ import (
 	"signet/clients/assertion"
 	"signet/httpapi"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // These tests use real tokens from two identity providers, okta and partner. They exercise
@@ -352,9 +353,9 @@ func TestFederationScenarios(t *testing.T) {
 		"step-up authentication": func(s *federationServer) {
 			session, _ := s.logIn("bank", s.okta.idToken("alice", 0, nil))
 			_, claims := s.parseTokens(s.send(s.tokensRequest("bank", `{"refresh_token": "`+session+`", "claims": {"acr": "phr", "amr": ["hwk"]}}`)))
-			if claims["sub"] != "okta:alice" || claims["acr"] != "phr" || claims["amr"] == nil {
-				s.t.Errorf("unexpected claims %v", claims)
-			}
+			expect.Equal(s.t, "sub", claims["sub"], "okta:alice")
+			expect.Equal(s.t, "acr", claims["acr"], "phr")
+			expect.Equal[any](s.t, "amr", claims["amr"], []any{"hwk"})
 			s.wantError(s.send(s.tokensRequest("bank", `{"subject": "okta:bob"}`)), 403, "access_denied")
 		},
 		"Redis down": func(s *federationServer) {

@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"signet/testutil/expect"
 )
 
 const (
@@ -36,9 +38,9 @@ func TestFederatedUserExchange(t *testing.T) {
 			resp := jsonBody(t, s.post("portal", "/oauth2/token", test.form...))
 			claims := tokenClaims(t, resp["access_token"])
 			_, hasSession := resp["refresh_token"]
-			if claims["sub"] != "okta:alice" || claims["client_id"] != "portal" || hasSession != test.wantSession {
-				t.Errorf("unexpected response %v with claims %v", resp, claims)
-			}
+			expect.Equal(t, "sub", claims["sub"], "okta:alice")
+			expect.Equal(t, "client_id", claims["client_id"], "portal")
+			expect.Equal(t, "has refresh_token", hasSession, test.wantSession)
 		})
 	}
 }

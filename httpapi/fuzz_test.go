@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"signet/httpapi"
+	"signet/testutil/expect"
 )
 
 func FuzzParseForm(f *testing.F) {
@@ -68,9 +69,11 @@ func FuzzParseBasic(f *testing.F) {
 			t.Fatalf("%q: got ID %q and secret %q, want both non-empty", header, id, secret)
 		}
 		gotID, gotSecret, ok := httpapi.ParseBasic(basicAuth(id, secret))
-		if !ok || gotID != id || gotSecret != secret {
-			t.Fatalf("round trip of %q, %q gave %q, %q", id, secret, gotID, gotSecret)
+		if !ok {
+			t.Fatalf("the round trip of %q, %q was rejected", id, secret)
 		}
+		expect.Equal(t, "ID after a round trip", gotID, id)
+		expect.Equal(t, "secret after a round trip", gotSecret, secret)
 	})
 }
 

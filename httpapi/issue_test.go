@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"signet/httpapi"
+	"signet/testutil/expect"
 )
 
 func TestParseItemValidatesNestedJSON(t *testing.T) {
@@ -61,9 +62,11 @@ func TestSerializerQuirks(t *testing.T) {
 		if list, ok := resp["tokens"].([]any); ok && len(list) == 1 {
 			resp, _ = list[0].(map[string]any)
 		}
-		if w.Code != http.StatusOK || s.subjectOf(resp) != "user:alice" || resp["scope"] != "profile mail" {
-			t.Errorf("%s: unexpected status %d: %s", name, w.Code, w.Body)
+		if w.Code != http.StatusOK {
+			t.Fatalf("%s: got status %d, want 200: %s", name, w.Code, w.Body)
 		}
+		expect.Equal(t, name+": sub", s.subjectOf(resp), "user:alice")
+		expect.Equal(t, name+": scope", resp["scope"], "profile mail")
 	}
 	w := httptest.NewRecorder()
 	s.public.ServeHTTP(w, s.as("login", request(http.MethodPost, "/oauth2/introspect", "\ufefftoken=none")))
@@ -89,9 +92,10 @@ func TestRefreshWithClaims(t *testing.T) {
 		access, _ := resp["access_token"].(string)
 		return tokenClaims(t, access)
 	}
-	if claims := refresh(`,"claims":{"tenant":"acme"},"scope":"mail"`); claims["tenant"] != "acme" || claims["scope"] != "mail" || claims["sub"] != "user:alice" {
-		t.Errorf("unexpected claims %v", claims)
-	}
+	narrowed := refresh(`,"claims":{"tenant":"acme"},"scope":"mail"`)
+	expect.Equal(t, "tenant", narrowed["tenant"], "acme")
+	expect.Equal(t, "scope", narrowed["scope"], "mail")
+	expect.Equal(t, "sub", narrowed["sub"], "user:alice")
 	if claims := refresh(""); claims["tenant"] != nil || claims["scope"] != "profile mail" {
 		t.Errorf("unexpected claims %v", claims)
 	}

@@ -10,7 +10,6 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"net/url"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"signet/httpapi"
 	"signet/internal/clocks"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/pemtest"
 )
 
@@ -208,16 +208,20 @@ func TestCertificateInRecords(t *testing.T) {
 	s.accessToken(overMTLS(plain, setHeader(tokenFormRequest("grant_type=client_credentials&client_id=plain"), "X-Forwarded-For", "203.0.113.9")))
 	requests := s.vault.Requests()
 	r := requests[len(requests)-1].Record
-	if r.Auth != "tls_client_auth" || r.AuthSubject != "plain" || r.Digest != certificateThumbprint(plain) || r.Remote != "192.0.2.1" {
-		t.Errorf("got record %+v, want the certificate's SAN and thumbprint and the TCP peer's address", r)
-	}
+	expect.Equal(t, "record.Auth", r.Auth, "tls_client_auth")
+	expect.Equal(t, "record.AuthSubject", r.AuthSubject, "plain")
+	expect.Equal(t, "record.Digest", r.Digest, certificateThumbprint(plain))
+	expect.Equal(t, "record.Remote", r.Remote, "192.0.2.1") // the TCP peer
 	if credential != "certificate plain" {
 		t.Errorf("got credential %q, want the name of the certificate rule", credential)
 	}
 	s.send(overMTLS(plain, tokenFormRequest("grant_type=client_credentials&client_id=bound")))
-	if got := recorder.Take(t); len(got) != 1 || got[0].Event != audit.EventAuthenticationFailed || got[0].ClientID != "bound" {
-		t.Errorf("got records %+v, want one failed authentication", got)
+	failures := recorder.Take(t)
+	if len(failures) != 1 {
+		t.Fatalf("got records %+v, want one", failures)
 	}
+	expect.Equal(t, "failure's Event", failures[0].Event, audit.EventAuthenticationFailed)
+	expect.Equal(t, "failure's ClientID", failures[0].ClientID, "bound")
 }
 
 func TestCertificateBoundTokens(t *testing.T) {
@@ -227,9 +231,8 @@ func TestCertificateBoundTokens(t *testing.T) {
 	wantBound := func(token string, c *pemtest.Certificate) {
 		t.Helper()
 		got := s.introspectAs("bound", token)
-		if !reflect.DeepEqual(got["cnf"], map[string]any{"x5t#S256": certificateThumbprint(c)}) || got["token_type"] != "Bearer" {
-			t.Errorf("got %v, want a Bearer token bound to the certificate", got)
-		}
+		expect.Equal[any](t, "cnf", got["cnf"], map[string]any{"x5t#S256": certificateThumbprint(c)})
+		expect.Equal(t, "token_type", got["token_type"], "Bearer")
 		if want := float64(first.Chain[0].NotAfter.Unix()); got["exp"] != want {
 			t.Errorf("got exp %v, want the first certificate's expiry, %v", got["exp"], want)
 		}
@@ -312,8 +315,10 @@ func TestMutualTLSMetadata(t *testing.T) {
 		"token_endpoint": mtlsURL + "/oauth2/token", "revocation_endpoint": mtlsURL + "/oauth2/revoke", "introspection_endpoint": mtlsURL + "/oauth2/introspect",
 	}
 	methods := fmt.Sprint(got["token_endpoint_auth_methods_supported"])
-	if !reflect.DeepEqual(got["mtls_endpoint_aliases"], want) || got["tls_client_certificate_bound_access_tokens"] != true || !strings.Contains(methods, "tls_client_auth") {
-		t.Errorf("got metadata %v, want mutual TLS to be advertised", got)
+	expect.Equal[any](t, "mtls_endpoint_aliases", got["mtls_endpoint_aliases"], want)
+	expect.Equal(t, "tls_client_certificate_bound_access_tokens", got["tls_client_certificate_bound_access_tokens"], true)
+	if !strings.Contains(methods, "tls_client_auth") {
+		t.Errorf("got authentication methods %s, want tls_client_auth among them", methods)
 	}
 	if body := newTestServer(t).send(request(http.MethodGet, path, "")).Body.String(); strings.Contains(body, "tls") {
 		t.Errorf("metadata advertises mutual TLS even though no listener is configured: %s", body)

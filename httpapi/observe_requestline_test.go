@@ -14,6 +14,7 @@ import (
 	"signet/admin/auditor/apilog"
 	"signet/admin/auditor/logscan"
 	"signet/signer"
+	"signet/testutil/expect"
 )
 
 func (s *testServer) lastRequestLine() map[string]any {
@@ -34,9 +35,11 @@ func TestRequestLineNamesTokenAndSession(t *testing.T) {
 	s := newTestServer(t)
 	want := func(name string, status float64, tokenID, sid any) {
 		t.Helper()
-		if line := s.lastRequestLine(); line["status"] != status || line["token_id"] != tokenID || line["sid"] != sid || line["jti"] != nil {
-			t.Errorf("%s: got %v, want status %v, token_id %v, sid %v and no jti", name, line, status, tokenID, sid)
-		}
+		line := s.lastRequestLine()
+		expect.Equal[any](t, name+": status", line["status"], status)
+		expect.Equal(t, name+": token_id", line["token_id"], tokenID)
+		expect.Equal(t, name+": sid", line["sid"], sid)
+		expect.Equal(t, name+": jti", line["jti"], nil)
 	}
 	issued := func(w *httptest.ResponseRecorder) any {
 		jti, _ := idsOf(t, jsonBody(t, w)["access_token"])

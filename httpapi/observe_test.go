@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/netip"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"signet/clients"
 	"signet/httpapi"
 	"signet/issuer"
+	"signet/testutil/expect"
 )
 
 func TestRequestID(t *testing.T) {
@@ -338,9 +338,7 @@ func TestRejectionsAreRecorded(t *testing.T) {
 			want.Remote = "192.0.2.1" // httptest's default address
 			want.TraceID = "req-1"
 			want.Reason = got.Reason
-			if !reflect.DeepEqual(got, want) {
-				t.Errorf("got %+v, want %+v", got, want)
-			}
+			expect.Equal(t, "record", got, want)
 		})
 	}
 }

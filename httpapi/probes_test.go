@@ -11,6 +11,7 @@ import (
 
 	"signet/httpapi"
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 )
 
@@ -209,8 +210,10 @@ func TestStatusPage(t *testing.T) {
 		}
 	})
 	w := s.sendTo(s.ops, request(http.MethodGet, "/status", ""))
-	if w.Code != http.StatusOK || w.Body.String() != "<!DOCTYPE html>" || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/html") {
-		t.Errorf("unexpected status %d, headers %v: %s", w.Code, w.Header(), w.Body)
+	expect.Equal(t, "status", w.Code, http.StatusOK)
+	expect.Equal(t, "body", w.Body.String(), "<!DOCTYPE html>")
+	if got := w.Header().Get("Content-Type"); !strings.HasPrefix(got, "text/html") {
+		t.Errorf("Content-Type = %q, want text/html", got)
 	}
 	s.wantError(s.send(request(http.MethodGet, "/status", "")), 404, "not_found")
 }

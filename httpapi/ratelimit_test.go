@@ -18,6 +18,7 @@ import (
 	"signet/internal/dpop/dpoptest"
 	"signet/redisstate"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // setLimit gives every client a rate limit. With a limit of 1, the bucket holds two tokens and
@@ -117,14 +118,19 @@ func TestPartlyLimitedBatchIsLogged(t *testing.T) {
 	for _, result := range results {
 		if problem, ok := result["error"].(map[string]any); ok {
 			limited++
-			if problem["status"] != 429.0 || problem["error"] != "rate_limited" || problem["retry_after"] == nil {
-				t.Errorf("got %v, want a 429 with retry_after", problem)
-			}
+			expect.Equal(t, "item's status", problem["status"], 429.0)
+			expect.Equal(t, "item's error", problem["error"], "rate_limited")
+			expect.Equal(t, "item has retry_after", problem["retry_after"] != nil, true)
 		}
 	}
-	if lines := s.accessLog(); limited == 0 || limited == 20 || len(lines) != 1 || lines[0]["level"] != "INFO" {
-		t.Errorf("got %d limited items of 20 and the log %v, want some items and one line at info level", limited, lines)
+	if limited == 0 || limited == 20 {
+		t.Errorf("got %d limited items of 20, want some but not all", limited)
 	}
+	lines := s.accessLog()
+	if len(lines) != 1 {
+		t.Fatalf("got the log %v, want one line", lines)
+	}
+	expect.Equal(t, "log level", lines[0]["level"], "INFO")
 }
 
 func TestLimitedRequestKeepsItsProof(t *testing.T) {

@@ -165,16 +165,18 @@ func TestSlowAuthentication(t *testing.T) {
 		"JSON":    request(http.MethodPost, "/v1/tokens", goodJSON),
 		"no body": request(http.MethodGet, "/v1/sessions?subject=user:alice", ""),
 	} {
-		if name != "form" {
-			r.Header.Set("Authorization", "Bearer x")
-		}
-		synctest.Test(t, func(t *testing.T) {
-			start := time.Now()
-			s := s.withT(t)
-			s.wantError(s.send(r), http.StatusServiceUnavailable, "temporarily_unavailable")
-			if elapsed := time.Since(start); elapsed != limit {
-				t.Errorf("%s: responded after %v, want %v", name, elapsed, limit)
+		t.Run(name, func(t *testing.T) {
+			if name != "form" {
+				r.Header.Set("Authorization", "Bearer x")
 			}
+			synctest.Test(t, func(t *testing.T) {
+				start := time.Now()
+				s := s.withT(t)
+				s.wantError(s.send(r), http.StatusServiceUnavailable, "temporarily_unavailable")
+				if elapsed := time.Since(start); elapsed != limit {
+					t.Errorf("responded after %v, want %v", elapsed, limit)
+				}
+			})
 		})
 	}
 }

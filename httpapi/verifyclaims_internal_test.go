@@ -29,8 +29,14 @@ func FuzzParseClaimHeaders(f *testing.F) {
 		seen := map[string]bool{}
 		for _, h := range headers {
 			name := strings.ToLower(h.header)
-			if !httpguts.ValidHeaderFieldName(name) || !strings.HasPrefix(name, "signet-claim-") || strings.ContainsAny(name, "_.") || seen[name] {
-				t.Errorf("%q gave the header %q", text, h.header)
+			if !httpguts.ValidHeaderFieldName(name) || strings.ContainsAny(name, "_.") {
+				t.Errorf("%q gave the header %q, which has a forbidden character", text, h.header)
+			}
+			if !strings.HasPrefix(name, "signet-claim-") {
+				t.Errorf("%q gave the header %q, which lacks the prefix", text, h.header)
+			}
+			if seen[name] {
+				t.Errorf("%q gave the header %q twice", text, h.header)
 			}
 			seen[name] = true
 			claims = append(claims, h.claim)
@@ -39,8 +45,14 @@ func FuzzParseClaimHeaders(f *testing.F) {
 		for _, pair := range pairs {
 			want = append(want, pair[strings.Index(pair, ":")+1:])
 		}
-		if !slices.Equal(claims, want) || len(claims) > maxClaimHeaders || slices.ContainsFunc(claims, signer.Registered) {
-			t.Errorf("%q gave the claims %q", text, claims)
+		if !slices.Equal(claims, want) {
+			t.Errorf("%q gave the claims %q, want %q", text, claims, want)
+		}
+		if len(claims) > maxClaimHeaders {
+			t.Errorf("%q gave %d claims, want at most %d", text, len(claims), maxClaimHeaders)
+		}
+		if slices.ContainsFunc(claims, signer.Registered) {
+			t.Errorf("%q gave the claims %q, want no registered claim", text, claims)
 		}
 	})
 }

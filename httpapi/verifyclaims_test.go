@@ -174,8 +174,11 @@ func TestVerifyClaimsRoundTrip(t *testing.T) {
 		}
 		headers := claimHeaders(s.send(verifyRequest("GET", "?audience="+api+"&claims=tenant", s.tokenWithClaims(string(claims)))).Header())
 		encoded := headers.Get("Signet-Claim-Tenant")
-		if len(headers) != 1 || len(headers["Signet-Claim-Tenant"]) != 1 || strings.ContainsFunc(encoded, func(r rune) bool { return r <= ' ' || r > '~' }) {
-			t.Fatalf("%s: got %q, want one header of visible ASCII characters", claims, headers)
+		if len(headers) != 1 || len(headers["Signet-Claim-Tenant"]) != 1 {
+			t.Fatalf("%s: got %q, want only one Signet-Claim-Tenant header", claims, headers)
+		}
+		if strings.ContainsFunc(encoded, func(r rune) bool { return r <= ' ' || r > '~' }) {
+			t.Fatalf("%s: got %q, want only visible ASCII characters", claims, encoded)
 		}
 		for _, unescape := range []func(string) (string, error){url.PathUnescape, url.QueryUnescape} {
 			if got, err := decodeClaim(encoded, value, unescape); err != nil || !reflect.DeepEqual(got, value) {

@@ -326,16 +326,18 @@ func TestPanicAfterSigning(t *testing.T) {
 		},
 		"refresh": func() (*issuer.Response, error) { return h.refresh("login", login.RefreshToken) },
 	} {
-		func() {
-			defer func() {
-				if p := recover(); p != "simulated bug" {
-					t.Errorf("%s: recovered %v, want the store's panic", name, p)
-				}
+		t.Run(name, func(t *testing.T) {
+			func() {
+				defer func() {
+					if p := recover(); p != "simulated bug" {
+						t.Errorf("recovered %v, want the store's panic", p)
+					}
+				}()
+				response, err := call()
+				t.Errorf("returned %+v, %v; want a panic", response, err)
 			}()
-			response, err := call()
-			t.Errorf("%s: returned %+v, %v; want a panic", name, response, err)
-		}()
-		wantUndelivered(t, recorder, audit.Record{Subject: "user:alice", Reason: "server_error"})
+			wantUndelivered(t, recorder, audit.Record{Subject: "user:alice", Reason: "server_error"})
+		})
 	}
 }
 

@@ -37,8 +37,10 @@ func TestJWTPermissions(t *testing.T) {
 		t.Fatal(err)
 	}
 	for client, profile := range map[string]string{"login": "bot", "orders": "undefined"} {
-		_, err := h.JWT(t.Context(), h.caller(client), profile)
-		h.wantDescription(t, err, issuer.AccessDenied, "does not exist or this client may not use it")
+		t.Run(client, func(t *testing.T) {
+			_, err := h.JWT(t.Context(), h.caller(client), profile)
+			h.wantDescription(t, err, issuer.AccessDenied, "does not exist or this client may not use it")
+		})
 	}
 
 	fake.onSign = func() { h.changePolicy("orders", func(*clientsfile.Entry) {}) } // replaces the secret

@@ -10,6 +10,7 @@ import (
 	"signet/internal/reqtrace"
 	"signet/issuer"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // clientSeries scrapes the number of tokens by client.
@@ -62,9 +63,10 @@ func TestClientSeriesLimit(t *testing.T) {
 		h.clientToken(fmt.Sprint("c", n), issuer.TokenRequest{})
 	}
 	h.clientToken("c0", issuer.TokenRequest{})
-	if got := h.clientSeries(); len(got) != 1001 || got["c0"] != 2 || got["other clients"] != 2 {
-		t.Errorf("got %d series, %v tokens of c0 and %v of other clients; want 1001, 2 and 2", len(got), got["c0"], got["other clients"])
-	}
+	series := h.clientSeries()
+	expect.Equal(t, "number of series", len(series), 1001)
+	expect.Equal(t, "tokens of c0", series["c0"], 2)
+	expect.Equal(t, "tokens of other clients", series["other clients"], 2)
 
 	load(entries[1:])
 	if _, ok := h.clientSeries()["c0"]; ok {

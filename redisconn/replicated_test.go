@@ -134,8 +134,11 @@ func testScriptErrors(t *testing.T, s topology) {
 	for _, replicas := range []int{0, 1} {
 		w := &redisconn.ReplicatedWriter{Redis: s.newClient(), Replicas: replicas}
 		err := w.Run(t.Context(), replaceScript, []string{key}, "1").Err()
-		if err == nil || errors.Is(err, redisconn.ErrNotReplicated) || !strings.Contains(err.Error(), "WRONGTYPE") {
+		if err == nil || !strings.Contains(err.Error(), "WRONGTYPE") {
 			t.Errorf("%d replicas: got %v, want WRONGTYPE", replicas, err)
+		}
+		if errors.Is(err, redisconn.ErrNotReplicated) {
+			t.Errorf("%d replicas: got %v, which must not be ErrNotReplicated", replicas, err)
 		}
 	}
 }

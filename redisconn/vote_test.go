@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"signet/testutil/expect"
 )
 
 func TestElect(t *testing.T) {
@@ -62,9 +64,9 @@ func TestRoster(t *testing.T) {
 		d := sentinelDialer{options: &redis.UniversalOptions{Addrs: []string{"a", "b"}}, views: tt.views, peerReached: true}
 		r := d.roster()
 		slices.Sort(r.addresses)
-		if got := strings.Join(slices.Compact(r.addresses), " "); got != tt.want || r.most != tt.most || r.fewest != tt.fewest {
-			t.Errorf("%s: got %d to %d Sentinels at %q, want %d to %d at %q", tt.name, r.fewest, r.most, got, tt.fewest, tt.most, tt.want)
-		}
+		expect.Equal(t, tt.name+": addresses", strings.Join(slices.Compact(r.addresses), " "), tt.want)
+		expect.Equal(t, tt.name+": most", r.most, tt.most)
+		expect.Equal(t, tt.name+": fewest", r.fewest, tt.fewest)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"signet/redisconn"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/redistest"
 )
 
@@ -33,9 +34,13 @@ func TestClientUsesAreStoredWhenRedisIsFull(t *testing.T) {
 		if trackingStart.IsZero() {
 			trackingStart = since
 		}
-		if err != nil || since.IsZero() || !since.Equal(trackingStart) {
-			t.Errorf("tracking start = %v, %v; want the nonzero time %v", since, err, trackingStart)
+		if err != nil {
+			t.Fatal(err)
 		}
+		if since.IsZero() {
+			t.Error("the tracking start is zero")
+		}
+		expect.Equal(t, "tracking start", since, trackingStart)
 	}
 }
 
@@ -44,7 +49,10 @@ func TestClientUsesTrackingPeriodIsCappedByTTL(t *testing.T) {
 	client := open(t, redisconn.Config{Addresses: []string{redistest.Start(t)}, Timeout: time.Minute})
 	client.Set(t.Context(), "signet:seen:clients-since", time.Now().AddDate(-5, 0, 0).UnixMilli(), 0)
 	_, since, err := stateOf(client).ClientUses.Read(t.Context(), nil)
-	if err != nil || since.Before(time.Now().AddDate(-3, 0, 0)) || since.After(time.Now().AddDate(-2, 0, 0)) {
-		t.Errorf("tracking start = %v, %v; want about two years ago", since, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if since.Before(time.Now().AddDate(-3, 0, 0)) || since.After(time.Now().AddDate(-2, 0, 0)) {
+		t.Errorf("tracking start = %v, want about two years ago", since)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"signet/redisconn"
 	"signet/redisstate"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 func TestKeeperLease(t *testing.T) {
@@ -180,8 +181,14 @@ func TestDeactivations(t *testing.T) {
 		requireSince := func(version int, want time.Duration) {
 			t.Helper()
 			since, ok, err := deactivations.Since(t.Context(), ring, version)
-			if err != nil || !ok || !since.Equal(start.Add(want)) {
-				t.Fatalf("Since(%d) = %v, %t, %v; want start + %v", version, since, ok, err, want)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !ok {
+				t.Fatalf("Since(%d) found no time", version)
+			}
+			if !since.Equal(start.Add(want)) {
+				t.Fatalf("Since(%d) = start + %v, want start + %v", version, since.Sub(start), want)
 			}
 		}
 		requireNotFound := func(version int) {
@@ -313,9 +320,10 @@ func TestRevocationsIgnoreMalformedKIDs(t *testing.T) {
 		t.Helper()
 		for range 2 {
 			all, err := list.List(ctx)
-			if _, ok := all[kid]; err != nil || !ok || len(all) != 1 {
-				t.Errorf("List = %v, %v", all, err)
+			if err != nil {
+				t.Fatal(err)
 			}
+			expect.Equal(t, "listed kids", slices.Collect(maps.Keys(all)), []string{kid})
 			if kids, err := list.RevokedKIDs(ctx); err != nil || !slices.Equal(kids, []string{kid}) {
 				t.Errorf("RevokedKIDs = %q, %v", kids, err)
 			}

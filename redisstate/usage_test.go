@@ -19,6 +19,7 @@ import (
 	"signet/redisstate"
 	"signet/signer"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 const interval = 10 * time.Second
@@ -339,9 +340,9 @@ func TestNoCountsAreLost(t *testing.T) {
 			f.store.endOutage()
 			f.stop()
 			got := f.store.sum(esKey)
-			if got.Issued != want.Issued || got.Introspected != want.Introspected || got.Fetched != want.Fetched {
-				t.Errorf("stored %+v, want %+v", got, want)
-			}
+			expect.Equal(t, "stored Issued", got.Issued, want.Issued)
+			expect.Equal(t, "stored Introspected", got.Introspected, want.Introspected)
+			expect.Equal(t, "stored Fetched", got.Fetched, want.Fetched)
 		})
 	})
 }
@@ -415,8 +416,12 @@ func TestKIDUses(t *testing.T) {
 		}
 		all, err := counts.Read(t.Context(), kid, kid+"-never")
 		want := redisstate.KIDUse{Issued: 1<<40 + 1, Introspected: 2, Fetched: 3, LastIssued: late, LastIntrospected: early}
-		if err != nil || len(all) != 1 || all[kid] != want {
-			t.Errorf("got %+v, %v; want %+v", all, err, want)
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect.Equal(t, "number of kids", len(all), 1)
+		if all[kid] != want {
+			t.Errorf("got %+v, want %+v", all[kid], want)
 		}
 		const maxKeyLifetime = 17520 * time.Hour
 		if left := client.PTTL(t.Context(), "signet:kid:"+kid).Val(); left < maxKeyLifetime {

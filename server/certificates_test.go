@@ -12,6 +12,7 @@ import (
 
 	"signet/config"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/pemtest"
 )
 
@@ -117,8 +118,12 @@ redis: {tls: {}}
 			time.Sleep(25 * time.Second)
 			synctest.Wait()
 			due, got := testutil.MetricSum(t, metrics, "signet_certificate_renewal_due"), log.String()
-			if due != step.due || strings.Count(got, "\n") != min(len(step.want), 1) || !strings.Contains(got, step.want) {
-				t.Errorf("got gauge %v and log %q, want %v and %q", due, got, step.due, step.want)
+			expect.Equal(t, "signet_certificate_renewal_due", due, step.due)
+			if want := min(len(step.want), 1); strings.Count(got, "\n") != want {
+				t.Errorf("got log %q, want %d lines", got, want)
+			}
+			if !strings.Contains(got, step.want) {
+				t.Errorf("got log %q, want it to contain %q", got, step.want)
 			}
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 )
 
@@ -46,8 +47,13 @@ func TestFormerIssuer(t *testing.T) {
 
 	f.vault.Rotate("es")
 	f.load(t)
-	if got := f.kids(t); len(got) != 7 || got[0] != ownKIDs[0] || got[1] != "former-es" || !signer.IsKID(got[2]) {
-		t.Errorf("two keys in ring es: kids = %q, want former-es between them", got)
+	rotated := f.kids(t)
+	if len(rotated) != 7 {
+		t.Fatalf("kids after a rotation = %q, want 7", rotated)
+	}
+	expect.Equal(t, "first two kids after a rotation", rotated[:2], []string{ownKIDs[0], "former-es"})
+	if !signer.IsKID(rotated[2]) {
+		t.Errorf("third kid after a rotation = %q, want one of Signet's", rotated[2])
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())

@@ -135,8 +135,14 @@ func kidsOf(t rapid.TB, body []byte) []string {
 	}
 	kids := []string{}
 	for _, k := range set.Keys {
-		if !k.IsPublic() || !k.Valid() || k.Use != "sig" || k.Algorithm == "" {
-			t.Fatalf("JWKS has a bad key: %+v", k)
+		if !k.IsPublic() || !k.Valid() {
+			t.Fatalf("JWKS key %s is not a valid public key: %+v", k.KeyID, k)
+		}
+		if k.Use != "sig" {
+			t.Fatalf("JWKS key %s has use %q, want sig", k.KeyID, k.Use)
+		}
+		if k.Algorithm == "" {
+			t.Fatalf("JWKS key %s has no alg", k.KeyID)
 		}
 		kids = append(kids, k.KeyID)
 	}

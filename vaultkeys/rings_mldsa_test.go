@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaulttest"
@@ -69,9 +70,10 @@ func TestStandardJWKSOmitsMLDSA(t *testing.T) {
 		"publish_post_quantum": {published, complete, "[ML-DSA-44 ES256]"},
 	} {
 		got := c.replica.rings.JWKS().Standard()
-		if string(got.Body) != string(c.want.Body) || got.ETag != c.want.ETag || len(got.Keys) != len(c.want.Keys) || got.MaxAge != c.want.MaxAge {
-			t.Errorf("%s: got standard JWKS %.200s, want %.200s", name, got.Body, c.want.Body)
-		}
+		expect.Equal(t, name+": Body", got.Body, c.want.Body)
+		expect.Equal(t, name+": ETag", got.ETag, c.want.ETag)
+		expect.Equal(t, name+": number of keys", len(got.Keys), len(c.want.Keys))
+		expect.Equal(t, name+": MaxAge", got.MaxAge, c.want.MaxAge)
 		if got := fmt.Sprint(c.replica.rings.Algorithms()); got != c.algorithms {
 			t.Errorf("%s: got algorithms %s, want %s", name, got, c.algorithms)
 		}

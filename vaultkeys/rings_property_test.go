@@ -172,8 +172,15 @@ func (s *simulation) checkSigningKey(t *rapid.T, r *vaultkeys.Rings, k signer.Ke
 	if k.KID == s.revoked || published[s.revoked] > 0 {
 		t.Fatal("a revoked key is used for signing or is published")
 	}
-	if v, ok := r.VerificationKey(k.KID); !ok || v.Ring != k.Ring || v.Version != k.Version || v.KID != k.KID {
-		t.Fatalf("VerificationKey(signing kid) = %+v, %v; want the signing key", v, ok)
+	v, ok := r.VerificationKey(k.KID)
+	if !ok {
+		t.Fatalf("the signing kid %s has no verification key", k.KID)
+	}
+	if v.Ring != k.Ring || v.Version != k.Version {
+		t.Fatalf("the verification key is %s version %d, want %s version %d", v.Ring, v.Version, k.Ring, k.Version)
+	}
+	if v.KID != k.KID {
+		t.Fatalf("the verification key has kid %s, want %s", v.KID, k.KID)
 	}
 	if kid, err := vaultkeys.Thumbprint(k.Public); err != nil || kid != k.KID {
 		t.Fatalf("kid %s is not its key's thumbprint: %v", k.KID, err)

@@ -587,7 +587,10 @@ func testFailedRoundTrips(t *testing.T, respond responder, wantPanics int) {
 	wantError(t, callD, redis.Nil) // this response arrived before the failure
 	for _, failedCall := range []<-chan result{callA, callE} {
 		got, ok := tryReceive(failedCall)
-		if !ok || got.err == nil || !strings.Contains(got.err.Error(), errReset.Error()) {
+		if !ok {
+			t.Fatal("the call has not returned")
+		}
+		if got.err == nil || !strings.Contains(got.err.Error(), errReset.Error()) {
 			t.Errorf("got %q, %v, want an error containing %q", got.texts, got.err, errReset)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"signet/signer"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/vaultkeys/keeper"
 	"signet/vaultkeys/vaultapi"
 )
@@ -62,9 +63,9 @@ func TestShutdownIsNotReportedAsFailure(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_ = f.newKeeper(f.vault).Round(ctx)
-	if f.log.String() != "" || failureReason(t, f) != "" || testutil.MetricSum(t, f.reg, "signet_keeper_redis_failures_total") != 0 {
-		t.Errorf("got log %q and failure reason %q, want both to be empty", f.log, failureReason(t, f))
-	}
+	expect.Equal(t, "log", f.log.String(), "")
+	expect.Equal(t, "failure reason", failureReason(t, f), "")
+	expect.Equal(t, "Redis failures", testutil.MetricSum(t, f.reg, "signet_keeper_redis_failures_total"), 0)
 }
 
 // Ring "a" has no key, ring "b" has a key of the wrong type, and ring "c" has an unparsable
@@ -177,8 +178,12 @@ func TestHeldRotationStaysDue(t *testing.T) {
 		f.wantRoundError(k, vaultapi.ErrNeedsApproval)
 		f.Advance(interval)
 	}
-	if log := f.log.String(); writes != rounds || strings.Contains(log, "keeper: rotate") || !strings.Contains(log, "denied") {
-		t.Errorf("got %d writes, want one per round, and a denial in the log instead of a rotation:\n%s", writes, log)
+	expect.Equal(t, "writes", writes, rounds)
+	if strings.Contains(f.log.String(), "keeper: rotate") {
+		t.Errorf("the log reports a rotation:\n%s", f.log)
+	}
+	if !strings.Contains(f.log.String(), "denied") {
+		t.Errorf("the log lacks the denial:\n%s", f.log)
 	}
 	f.vault.Fail(nil)
 	if got := f.runUntilChange(k, "es", period); got != interval {

@@ -94,34 +94,36 @@ func TestDeadlineBeforeSend(t *testing.T) {
 		{responses: 0, want: signer.ErrUnavailable},
 		{responses: 1, want: signer.ErrOverloaded},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			s, key := newGatedSpy()
-			q := newQueue(s, func(c *signqueue.Config) {
-				c.InFlight = 1
-				c.BatchMax = 1
-				c.Timeout = time.Hour
-			})
-			var outcomes []<-chan outcome
-			for i := range 3 { // use distinct clients, so that all three are served before the "late" client
-				outcomes = append(outcomes, signAndSettle(t.Context(), q, clientRequest(fmt.Sprint(i), key, fmt.Sprint(i))))
-			}
+		t.Run(fmt.Sprint(c.responses, " responses"), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, key := newGatedSpy()
+				q := newQueue(s, func(c *signqueue.Config) {
+					c.InFlight = 1
+					c.BatchMax = 1
+					c.Timeout = time.Hour
+				})
+				var outcomes []<-chan outcome
+				for i := range 3 { // use distinct clients, so that all three are served before the "late" client
+					outcomes = append(outcomes, signAndSettle(t.Context(), q, clientRequest(fmt.Sprint(i), key, fmt.Sprint(i))))
+				}
 
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-			defer cancel()
-			lateOutcome := signAndSettle(ctx, q, clientRequest("late", key, "late"))
-			for range c.responses {
-				s.gate <- struct{}{}
-			}
-			err := (<-lateOutcome).err
-			wantErr(t, err, c.want, context.DeadlineExceeded)
-			if errors.Is(err, signer.ErrUnavailable) && errors.Is(err, signer.ErrOverloaded) {
-				t.Errorf("error %v matches both ErrUnavailable and ErrOverloaded", err)
-			}
-			close(s.gate)
-			for _, o := range outcomes {
-				<-o
-			}
-			closeQueue(t, q)
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+				defer cancel()
+				lateOutcome := signAndSettle(ctx, q, clientRequest("late", key, "late"))
+				for range c.responses {
+					s.gate <- struct{}{}
+				}
+				err := (<-lateOutcome).err
+				wantErr(t, err, c.want, context.DeadlineExceeded)
+				if errors.Is(err, signer.ErrUnavailable) && errors.Is(err, signer.ErrOverloaded) {
+					t.Errorf("error %v matches both ErrUnavailable and ErrOverloaded", err)
+				}
+				close(s.gate)
+				for _, o := range outcomes {
+					<-o
+				}
+				closeQueue(t, q)
+			})
 		})
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"signet/audit/schematest"
 	"signet/signer"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/vaultkeys/signqueue"
 	"signet/vaultkeys/transitparams"
 	"signet/vaultkeys/vaultapi"
@@ -200,9 +201,9 @@ func TestIntentMatchesVaultRequest(t *testing.T) {
 		if len(outcomes) != 1 {
 			t.Fatalf("%s: got %d outcomes, want 1", alg, len(outcomes))
 		}
-		if o := outcomes[0]; o.Batch != intent.Batch || o.Outcome != audit.OutcomeIssued || o.RequestID == "" {
-			t.Errorf("%s: got outcome %+v, want batch %d recorded as issued with Vault's request ID", alg, o, intent.Batch)
-		}
+		expect.Equal(t, string(alg)+": Batch", outcomes[0].Batch, intent.Batch)
+		expect.Equal(t, string(alg)+": Outcome", outcomes[0].Outcome, audit.OutcomeIssued)
+		expect.Equal(t, string(alg)+": outcome has a RequestID", outcomes[0].RequestID != "", true)
 	}
 }
 

@@ -54,8 +54,14 @@ func TestParseSignatureRoundTrip(t *testing.T) {
 		encoding := rapid.SampledFrom(encodings).Draw(t, "encoding")
 		text := "vault:v" + strconv.Itoa(version) + ":" + encoding.EncodeToString(want)
 		gotVersion, got, err := transit.ParseSignature([]byte(text), encoding)
-		if err != nil || gotVersion != version || !bytes.Equal(got, want) {
-			t.Errorf("ParseSignature(%s) = %d, %x, %v; want the original version and signature", text, gotVersion, got, err)
+		if err != nil {
+			t.Fatalf("ParseSignature(%s): %v", text, err)
+		}
+		if gotVersion != version {
+			t.Errorf("ParseSignature(%s): got version %d, want %d", text, gotVersion, version)
+		}
+		if !bytes.Equal(got, want) {
+			t.Errorf("ParseSignature(%s): got signature %x, want %x", text, got, want)
 		}
 	})
 }

@@ -22,9 +22,11 @@ func TestReleasedPolicies(t *testing.T) {
 	for file, name := range map[string]string{
 		"issuer": "signet-issuer", "keeper": "signet-keeper", "auditor": "signet-auditor", "auditor.2": "signet-auditor",
 	} {
-		text := testutil.ReadFile(t, "testdata/released/"+file+".hcl")
-		if !slices.Contains(knownPolicies, vaultspec.Policy{Name: name, Text: string(text)}) {
-			t.Errorf("KnownPolicies lacks a version of %s from an earlier release", name)
-		}
+		t.Run(file, func(t *testing.T) {
+			text := testutil.ReadFile(t, "testdata/released/"+file+".hcl")
+			if !slices.Contains(knownPolicies, vaultspec.Policy{Name: name, Text: string(text)}) {
+				t.Errorf("KnownPolicies lacks a version of %s from an earlier release", name)
+			}
+		})
 	}
 }
