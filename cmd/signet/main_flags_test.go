@@ -1,0 +1,29 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"signet/cmd/signet/internal/clitest"
+)
+
+func TestInvalidDurationNamesRemedy(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{
+		"client add a --absolute 30d": `--absolute: "30d" is not a duration; use a number and a unit, such as 30s, 5m or 24h (30d is 720h)`,
+		"client new --ttl 1d":         "(1d is 24h)",
+		"audit check --wait 2d":       "(2d is 48h)",
+		"audit reconcile --margin 10": "use a number and a unit",
+		"vault init --wait=":          `--wait: "" is not a duration`,
+
+		// Flags of other types keep their own errors.
+		"client add a --expires 3m": "minutes or months",
+		"sessions list --limit 30d": "invalid argument",
+	} {
+		t.Run(line, func(t *testing.T) {
+			_, stderr := signet.Run(t, clitest.ExitUsage, strings.Fields(line)...)
+
+			clitest.WantContains(t, stderr, want)
+		})
+	}
+}
