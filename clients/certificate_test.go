@@ -13,6 +13,7 @@ import (
 
 	"signet/clients"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/pemtest"
 )
 
@@ -135,9 +136,11 @@ func TestCertificateFailureNamesTheCause(t *testing.T) {
 		}
 	}
 	match, err := r.AuthenticateCertificate("east", clients.NewCertificate(east.Issue(t, "SHARED").Chain), time.Now())
-	if err != nil || match.Credential != "certificate Shared" || match.Rule.SAN.Value != "Shared" {
-		t.Errorf("got %+v, %v; want the rule's spelling", match, err)
+	if err != nil {
+		t.Fatal(err)
 	}
+	expect.Equal(t, "Credential", match.Credential, "certificate Shared")
+	expect.Equal(t, "Rule.SAN.Value", match.Rule.SAN.Value, "Shared")
 }
 
 func TestCAFileReplacedWithSameSizeAndTime(t *testing.T) {

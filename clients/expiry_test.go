@@ -11,6 +11,7 @@ import (
 
 	"signet/clients"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 var (
@@ -74,9 +75,12 @@ func TestExpiryNotations(t *testing.T) {
 func TestAliasForTaggedExpiry(t *testing.T) {
 	t.Parallel()
 	c, _ := mustOpen(t, withSecrets("\n    - {expires: &id001 ! '2027-03-31 00:00:00+00:00', hash: ONE}\n    - {expires: *id001, hash: TWO}")).Lookup("a")
-	if got := c.Secrets(); len(got) != 2 || !got[0].Expires.Equal(march31) || !got[1].Expires.Equal(march31) {
-		t.Errorf("got %v, want two secrets that expire on %v", got, march31)
+	got := c.Secrets()
+	if len(got) != 2 {
+		t.Fatalf("got %d secrets, want 2", len(got))
 	}
+	expect.Equal(t, "first secret's Expires", got[0].Expires, march31)
+	expect.Equal(t, "second secret's Expires", got[1].Expires, march31)
 }
 
 func TestInvalidExpiry(t *testing.T) {
@@ -142,11 +146,15 @@ func TestSecretExpiresWithoutReload(t *testing.T) {
 		{time.Hour, "a", "three", clients.ErrAuthentication},
 		{time.Hour, "b", "one", clients.ErrAuthentication},
 	} {
-		now = march31.Add(c.sinceExpiry)
-		client, err := f.Authenticate(c.id, c.secret)
-		if !errors.Is(err, c.want) || errors.Is(err, clients.ErrSecretExpired) != errors.Is(c.want, clients.ErrSecretExpired) || (client == nil) == (err == nil) {
-			t.Errorf("%+v: got %v, %v", c, client, err)
-		}
+		t.Run(c.id+" with "+c.secret+" after "+c.sinceExpiry.String(), func(t *testing.T) {
+			now = march31.Add(c.sinceExpiry)
+			client, err := f.Authenticate(c.id, c.secret)
+			if !errors.Is(err, c.want) {
+				t.Errorf("got error %v, want %v", err, c.want)
+			}
+			expect.Equal(t, "error is ErrSecretExpired", errors.Is(err, clients.ErrSecretExpired), errors.Is(c.want, clients.ErrSecretExpired))
+			expect.Equal(t, "a client is returned", client != nil, err == nil)
+		})
 	}
 }
 

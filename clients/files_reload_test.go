@@ -11,6 +11,7 @@ import (
 	"signet/admin/clientsfile"
 	"signet/clients"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // checkReloads checks that the registry picks up the changes made by write. It runs three
@@ -144,8 +145,12 @@ func TestInvalidFileKeepsLastValidClients(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					f := newRunningFixture(t, newClientsFile(t))
-					if f.isStale() || !f.hasReloadCount("error", 0)() || !f.hasReloadCount("ok", 0)() {
-						t.Error("initial metrics are not zero")
+					expect.Equal(t, "initially stale", f.isStale(), false)
+					if !f.hasReloadCount("error", 0)() {
+						t.Error("the initial count of failed reloads is not zero")
+					}
+					if !f.hasReloadCount("ok", 0)() {
+						t.Error("the initial count of successful reloads is not zero")
 					}
 
 					c.corrupt(t, f.path)
@@ -207,9 +212,9 @@ func TestReloadWithKeys(t *testing.T) {
 
 		// The last valid entry for client k does not survive a restart.
 		restarted := newFixture(t, f.path)
-		if restarted.hasClient("k")() || !restarted.hasClient("a")() || !restarted.isStale() {
-			t.Errorf("after a restart: got clients %q and stale = %t, want only client a and stale = true", restarted.IDs(), restarted.isStale())
-		}
+		expect.Equal(t, "has client k after a restart", restarted.hasClient("k")(), false)
+		expect.Equal(t, "has client a after a restart", restarted.hasClient("a")(), true)
+		expect.Equal(t, "stale after a restart", restarted.isStale(), true)
 	})
 }
 

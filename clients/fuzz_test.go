@@ -9,6 +9,7 @@ import (
 
 	"signet/admin/clientsfile"
 	"signet/clients"
+	"signet/testutil/expect"
 )
 
 func FuzzOpen(f *testing.F) {
@@ -44,9 +45,9 @@ func FuzzOpen(f *testing.F) {
 		if !slices.Contains([]string{"", "main", "long"}, c.Ring) {
 			t.Errorf("unknown ring %q", c.Ring)
 		}
-		if c.AllowsClaim("exp") || c.AllowsSubject("") || c.AllowsSubject("*") {
-			t.Errorf("client allows a registered claim or an invalid subject: %+v", c)
-		}
+		expect.Equal(t, `AllowsClaim("exp")`, c.AllowsClaim("exp"), false)
+		expect.Equal(t, `AllowsSubject("")`, c.AllowsSubject(""), false)
+		expect.Equal(t, `AllowsSubject("*")`, c.AllowsSubject("*"), false)
 		needsAudience := c.Allows(clients.GrantIssue) || c.Allows(clients.GrantClientCredentials)
 		if needsAudience && len(c.Audiences) == 0 {
 			t.Error("client has no audience, but one of its grants requires one")

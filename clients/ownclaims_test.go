@@ -3,6 +3,8 @@ package clients_test
 import (
 	"strings"
 	"testing"
+
+	"signet/testutil/expect"
 )
 
 func TestOwnClaims(t *testing.T) {
@@ -31,9 +33,9 @@ func TestOwnClaims(t *testing.T) {
 				t.Fatal(err)
 			}
 			client, _ := registry.Lookup("x")
-			if len(client.OwnClaims) != 4 || string(client.OwnClaims["roles"]) != `["reader"]` || string(client.OwnClaims["level"]) != "3" {
-				t.Errorf("unexpected OwnClaims: %s", client.OwnClaims)
-			}
+			expect.Equal(t, "len(OwnClaims)", len(client.OwnClaims), 4)
+			expect.Equal(t, "OwnClaims[roles]", string(client.OwnClaims["roles"]), `["reader"]`)
+			expect.Equal(t, "OwnClaims[level]", string(client.OwnClaims["level"]), "3")
 		})
 	}
 }

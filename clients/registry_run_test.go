@@ -20,6 +20,7 @@ import (
 	"signet/admin/clientsfile"
 	"signet/clients"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/realtest"
 )
 
@@ -169,9 +170,11 @@ func TestReload(t *testing.T) {
 	f.waitForRejection(2, "no such file")
 
 	testutil.WriteFile(t, f.path, "clients: []\n")
-	if err := f.Reload(); err != nil || f.Len() != 0 || f.isStale() {
-		t.Errorf("file without clients: got clients %q, stale: %t, %v, want no clients and no error", f.IDs(), f.isStale(), err)
+	if err := f.Reload(); err != nil {
+		t.Errorf("file without clients: %v", err)
 	}
+	expect.Equal(t, "number of clients", f.Len(), 0)
+	expect.Equal(t, "stale", f.isStale(), false)
 	if log := f.log.String(); !strings.Contains(log, "no clients are configured") {
 		t.Errorf("log does not warn that there are no clients:\n%s", log)
 	}
@@ -330,9 +333,11 @@ func TestRejectedClient(t *testing.T) {
 	checkRejected := func(rejected bool) {
 		t.Helper()
 		c, err := f.Authenticate("a", secret)
-		if err != nil || c.Rejected != rejected || c.Introspect == rejected {
-			t.Fatalf("got %+v, %v; want Rejected = %t", c, err, rejected)
+		if err != nil {
+			t.Fatal(err)
 		}
+		expect.Equal(t, "Rejected", c.Rejected, rejected)
+		expect.Equal(t, "Introspect", c.Introspect, !rejected)
 		if _, err := f.Authenticate("a", secret+"x"); !errors.Is(err, clients.ErrAuthentication) {
 			t.Errorf("wrong secret: got %v, want ErrAuthentication", err)
 		}

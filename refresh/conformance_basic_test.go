@@ -3,9 +3,11 @@ package refresh_test
 import (
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"signet/refresh"
+	"signet/testutil/expect"
 )
 
 // basicTests cover token rotation and the main reasons for rejecting a refresh token.
@@ -55,13 +57,19 @@ func refreshRotatesToken(f *fixture) {
 	f.wantNoEvents()
 }
 
-func wantSameSession(t tb, got, want refresh.Session) {
+func wantSameSession(t *testing.T, got, want refresh.Session) {
 	t.Helper()
-	if got.SID != want.SID || got.ClientID != want.ClientID || got.Subject != want.Subject || got.Scope != want.Scope ||
-		!slices.Equal(got.Audience, want.Audience) || got.Label != want.Label ||
-		!got.AuthTime.Equal(want.AuthTime) || !got.CreatedAt.Equal(want.CreatedAt) || !got.ExpiresAt.Equal(want.ExpiresAt) {
-		t.Fatalf("got session\n%+v, want\n%+v", got, want)
+	expect.Equal(t, "SID", got.SID, want.SID)
+	expect.Equal(t, "ClientID", got.ClientID, want.ClientID)
+	expect.Equal(t, "Subject", got.Subject, want.Subject)
+	expect.Equal(t, "Scope", got.Scope, want.Scope)
+	if !slices.Equal(got.Audience, want.Audience) {
+		t.Errorf("Audience = %q, want %q", got.Audience, want.Audience)
 	}
+	expect.Equal(t, "Label", got.Label, want.Label)
+	expect.Equal(t, "AuthTime", got.AuthTime, want.AuthTime)
+	expect.Equal(t, "CreatedAt", got.CreatedAt, want.CreatedAt)
+	expect.Equal(t, "ExpiresAt", got.ExpiresAt, want.ExpiresAt)
 }
 
 // Presenting an old token is treated as reuse and revokes the session. The only exception

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"signet/refresh"
+	"signet/testutil/expect"
 )
 
 // graceTests cover the grace period, in which a client may retry a refresh with the same token.
@@ -146,9 +147,9 @@ func graceForConcurrentChecks(f *fixture) {
 	if len(f.events) != 1 {
 		f.t.Fatalf("got events %+v, want one", f.events)
 	}
-	if e := f.events[0]; e.Kind != refresh.EventGrace || e.Generation != 2 || e.Presented != 1 {
-		f.t.Errorf("got event %+v, want a grace event with Presented 1 and Generation 2", e)
-	}
+	expect.Equal(f.t, "event's Kind", f.events[0].Kind, refresh.EventGrace)
+	expect.Equal(f.t, "event's Generation", f.events[0].Generation, 2)
+	expect.Equal(f.t, "event's Presented", f.events[0].Presented, 1)
 }
 
 // A retry changes neither the idle expiry nor the last-used time.

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/refresh"
+	"signet/testutil/expect"
 )
 
 // indexTests cover the per-subject and per-client session indexes.
@@ -68,8 +69,13 @@ func (f *fixture) wantListed(subject string, want []string) {
 	}
 	got := make([]string, len(sessions))
 	for i, s := range sessions {
-		if s.Subject != subject || s.ClientID != client || s.Label == "" || s.ExpiresAt.IsZero() {
-			f.t.Fatalf("listed %+v, want a session with subject %s, client %s, a label and an expiry", s, subject, client)
+		expect.Equal(f.t, "listed Subject", s.Subject, subject)
+		expect.Equal(f.t, "listed ClientID", s.ClientID, client)
+		if s.Label == "" {
+			f.t.Fatalf("listed session %s has no Label", s.SID)
+		}
+		if s.ExpiresAt.IsZero() {
+			f.t.Fatalf("listed session %s has no ExpiresAt", s.SID)
 		}
 		got[i] = s.SID
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/refresh"
+	"signet/testutil/expect"
 )
 
 var listTests = map[string]func(*fixture){
@@ -187,9 +188,9 @@ func listReturnsAllFields(f *fixture) {
 		f.t.Fatalf("listed %+v, want LastUsedAt after CreatedAt", got)
 	}
 	want := newSession()
-	if got.Label != want.Label || got.Scope != want.Scope || !slices.Equal(got.Audience, want.Audience) {
-		f.t.Fatalf("listed %+v, want label, scope and audience of %+v", got, want)
-	}
+	expect.Equal(f.t, "listed Label", got.Label, want.Label)
+	expect.Equal(f.t, "listed Scope", got.Scope, want.Scope)
+	expect.Equal(f.t, "listed Audience", got.Audience, want.Audience)
 }
 
 // With a limit of 2, each call to List examines only 20 index entries, so the first page is

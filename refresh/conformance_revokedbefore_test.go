@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/refresh"
+	"signet/testutil/expect"
 )
 
 // revokedBeforeTests cover RevokeAll and the revoked-before times that it sets. A
@@ -272,16 +273,20 @@ func revokeAllNearDeadline(f *fixture) {
 	ctx, cancel := context.WithTimeout(f.ctx(), time.Minute)
 	defer cancel()
 	n, more, err := f.store.RevokeAll(ctx, owner)
-	if err != nil || n != 0 || !more {
-		f.t.Fatalf("first call: RevokeAll = %d, %v, %v; want 0, true", n, more, err)
+	if err != nil {
+		f.t.Fatalf("first call: %v", err)
 	}
+	expect.Equal(f.t, "first call: sessions revoked", n, 0)
+	expect.Equal(f.t, "first call: more", more, true)
 	f.wantRejected(tokens[0], refresh.CauseRevoked)
 
 	f.login(alice, 1)
 	n, more, err = f.store.RevokeAll(f.ctx(), owner)
-	if err != nil || n != 1 || more {
-		f.t.Fatalf("second call: RevokeAll = %d, %v, %v; want 1, false", n, more, err)
+	if err != nil {
+		f.t.Fatalf("second call: %v", err)
 	}
+	expect.Equal(f.t, "second call: sessions revoked", n, 1)
+	expect.Equal(f.t, "second call: more", more, false)
 	f.wantRejected(tokens[1], refresh.CauseRevoked)
 }
 
@@ -294,9 +299,11 @@ func revokeAllWithUnreadableRecords(f *fixture) {
 	f.hooks.failPipelines(isEval)
 	n, more, err := f.store.RevokeAll(f.ctx(), owner)
 	f.hooks.failPipelines(nil)
-	if err != nil || n != 0 || !more {
-		f.t.Fatalf("RevokeAll = %d, %v, %v; want 0, true", n, more, err)
+	if err != nil {
+		f.t.Fatalf("RevokeAll: %v", err)
 	}
+	expect.Equal(f.t, "RevokeAll: sessions revoked", n, 0)
+	expect.Equal(f.t, "RevokeAll: more", more, true)
 	for i, token := range tokens {
 		if f.hasTombstone(sids[i]) {
 			f.t.Fatalf("session %s has a tombstone, so the fault was not injected", sids[i])

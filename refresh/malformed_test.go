@@ -3,11 +3,14 @@ package refresh
 import (
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"signet/testutil/expect"
 )
 
 // The store has neither keys nor Redis, so these tokens must be rejected without a lookup.
@@ -85,8 +88,10 @@ func TestOnlyLostResponseIsRetried(t *testing.T) {
 			calls++
 			return verdict{}, result
 		})
-		if calls != want || retried != (want > 1) || !errors.Is(err, result) {
-			t.Errorf("after %v: got %d calls (retried %t, error %v), want %d", result, calls, retried, err, want)
+		expect.Equal(t, fmt.Sprintf("after %v: calls", result), calls, want)
+		expect.Equal(t, fmt.Sprintf("after %v: retried", result), retried, want > 1)
+		if !errors.Is(err, result) {
+			t.Errorf("got error %v, want %v", err, result)
 		}
 	}
 }

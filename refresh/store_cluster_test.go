@@ -10,6 +10,7 @@ import (
 
 	"signet/refresh"
 	"signet/refresh/refreshtest"
+	"signet/testutil/expect"
 	"signet/testutil/redistest"
 )
 
@@ -40,9 +41,13 @@ func TestUnresponsiveNode(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Second)
 	defer cancel()
 	denied, err := store.Denied(ctx, refresh.AccessToken{ID: revoked, Subject: unreachableSubject, ClientID: session.ClientID})
-	if deadline, _ := ctx.Deadline(); err != nil || !denied || time.Now().After(deadline) {
-		t.Fatalf("Denied = %v, %v, want true without waiting for the suspended node", denied, err)
+	if deadline, _ := ctx.Deadline(); time.Now().After(deadline) {
+		t.Fatal("Denied waited for the suspended node")
 	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect.Equal(t, "Denied", denied, true)
 
 	// The store must avoid keyless commands, which go-redis sends to a random node. Repeat
 	// the calls so that any such command is likely to reach the suspended node.

@@ -16,6 +16,7 @@ import (
 	"signet/redisstate"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
+	"signet/testutil/expect"
 	"signet/testutil/redistest"
 )
 
@@ -139,8 +140,14 @@ func TestBackgroundReadCountsOnlyWhenAwaited(t *testing.T) {
 	}
 	keys.SetDown(true) // stops Commit once it has the read's result
 	_, _, err = store.Commit(trace, attempt)
-	if _, committed := trace.Waits(); err == nil || checked <= 0 || committed <= checked {
-		t.Errorf("waited %v for Check and %v in all (%v), want both steps to count", checked, committed, err)
+	if err == nil {
+		t.Error("Commit succeeded without the MAC keys")
+	}
+	if checked <= 0 {
+		t.Errorf("waited %v for Check, want more than 0", checked)
+	}
+	if _, committed := trace.Waits(); committed <= checked {
+		t.Errorf("waited %v in all, want more than the %v for Check", committed, checked)
 	}
 }
 
@@ -217,8 +224,10 @@ func TestEachRoundTripCountsOnceAsRedisWait(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		least, most := time.Duration(latency.total.Load()), time.Since(trace.Started)
-		if sign, got := trace.Waits(); sign != 0 || got < least || got > most {
-			t.Errorf("%s: waited %v for Vault and %v for Redis, want only %v to %v for Redis", name, sign, got, least, most)
+		sign, got := trace.Waits()
+		expect.Equal(t, name+": wait for Vault", sign, 0)
+		if got < least || got > most {
+			t.Errorf("%s: waited %v for Redis, want %v to %v", name, got, least, most)
 		}
 	}
 	check("List", func(ctx context.Context) error {
