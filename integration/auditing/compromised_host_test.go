@@ -21,6 +21,7 @@ import (
 	"signet/audit/recordstest"
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/realtest"
 )
 
@@ -333,7 +334,11 @@ func (a *auditor) wantRestoredSessionReuseDetected(t *testing.T, session *restor
 	a.stack.Signet(0).Refresh(t, a.stack.Demo, session.refreshToken).Want(t, http.StatusOK)
 	log := a.copyLog(t)
 	got, _ := a.reconcileWithMargin(t, log, a.copyRecords(t), "--since", midnight.Format(time.RFC3339Nano))
-	if len(got.Findings) != 1 || got.Findings[0].Kind != "ended_session" || got.Findings[0].Time.Before(midnight) {
-		t.Errorf("reusing the restored session: got %+v, want one new ended_session finding", got.Findings)
+	if len(got.Findings) != 1 {
+		t.Fatalf("reusing the restored session: got %+v, want one finding", got.Findings)
+	}
+	expect.Equal(t, "kind of the restored session's finding", got.Findings[0].Kind, "ended_session")
+	if at := got.Findings[0].Time; at.Before(midnight) {
+		t.Errorf("the finding is dated %s, want %s or later", at, midnight)
 	}
 }

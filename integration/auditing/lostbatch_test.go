@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"signet/integration/harness"
+	"signet/testutil/expect"
 )
 
 // A batchDropper is a proxy for Vault that fails the first signing request with several
@@ -84,9 +85,14 @@ func TestInsiderForgesLostBatch(t *testing.T) {
 			}
 			a.token = "expired"
 			got, exitCode = a.reconcile(t, vaultLog, records)
-			if i := slices.IndexFunc(got.Findings, isForged); exitCode == exitClean || i < 0 || got.Findings[i].Kind != want {
-				t.Errorf("invalid Vault token: got exit code %d and %+v, want %s for request %s", exitCode, got.Findings, want, forged)
+			if exitCode == exitClean {
+				t.Errorf("invalid Vault token: got exit code %d, want a failure", exitCode)
 			}
+			i := slices.IndexFunc(got.Findings, isForged)
+			if i < 0 {
+				t.Fatalf("invalid Vault token: got %+v, want a finding for request %s", got.Findings, forged)
+			}
+			expect.Equal(t, "invalid Vault token: the finding's kind", got.Findings[i].Kind, want)
 		})
 	}
 }

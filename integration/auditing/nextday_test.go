@@ -10,6 +10,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // In the next day's signet.yaml, importedRing takes the place of removedRing.
@@ -66,9 +67,11 @@ func (a *auditor) wantNextDayAttacksReported(t *testing.T, i *insider) {
 	got, _ := nextDayAuditor.reconcile(t, log, records, "--since", midnight.Format(time.RFC3339Nano), "--accept", testutil.TempFile(t, "accept", acceptedID))
 
 	wantAttacksReported(t, &got, nextDayAttacks, attackByRequest)
-	if len(got.Accepted) != 1 || got.Accepted[0].Principal.RemoteAddress != insiderAddress || got.Accepted[0].RequestID != acceptedID {
-		t.Errorf("accepted request is not listed with its address: %+v", got.Accepted)
+	if len(got.Accepted) != 1 {
+		t.Fatalf("got %+v, want one accepted request", got.Accepted)
 	}
+	expect.Equal(t, "the accepted request's address", got.Accepted[0].Principal.RemoteAddress, insiderAddress)
+	expect.Equal(t, "the accepted request's ID", got.Accepted[0].RequestID, acceptedID)
 	mentionsRemovedRing := func(f finding) bool { return f.Kind == "not_judged" && strings.Contains(f.Message, removedRing) }
 	if !slices.ContainsFunc(got.Findings, mentionsRemovedRing) {
 		t.Errorf("no not_judged finding for %s", removedRing)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"signet/integration/harness"
+	"signet/testutil/expect"
 )
 
 // A standby imitates a Vault node that cannot forward signing requests, and redirects them
@@ -68,9 +69,12 @@ func TestInsiderBehindStandby(t *testing.T) {
 
 			vaultLog := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 			got, exitCode := a.reconcile(t, vaultLog, a.copyRecords(t))
-			if f := got.first(); exitCode != exitFindings || len(got.Findings) != 1 || f.Kind != "undeclared_signature" || f.RequestID != theft {
-				t.Errorf("got exit code %d and %+v, want only an undeclared_signature for request %s", exitCode, got.Findings, theft)
+			expect.Equal(t, "exit code", exitCode, exitFindings)
+			if len(got.Findings) != 1 {
+				t.Fatalf("got %+v, want one finding", got.Findings)
 			}
+			expect.Equal(t, "the finding's kind", got.first().Kind, "undeclared_signature")
+			expect.Equal(t, "the finding's request ID", got.first().RequestID, theft)
 		})
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/reconcile"
+	"signet/testutil/expect"
 )
 
 func TestAuditTargets(t *testing.T) {
@@ -40,8 +41,11 @@ func TestAuditTargets(t *testing.T) {
 func TestMeasure(t *testing.T) {
 	t.Parallel()
 	run := auditRun{args: []string{"true"}}
-	if err := run.measure(t.Context()); err != nil || run.Wall <= 0 || run.Peak <= 0 {
-		t.Errorf("got %+v, %v; want a positive wall time and peak memory", run, err)
+	if err := run.measure(t.Context()); err != nil {
+		t.Fatalf("measuring a program that succeeds: %v", err)
+	}
+	if run.Wall <= 0 || run.Peak <= 0 {
+		t.Errorf("got wall time %v and peak memory %v, want both positive", run.Wall, run.Peak)
 	}
 	run.args = []string{"cat", "/does/not/exist"}
 	if err := run.measure(t.Context()); err == nil || !strings.Contains(err.Error(), "/does/not/exist") {
@@ -58,8 +62,14 @@ func TestGeneratedLogsReconcile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if result.LogBytes < 1<<20 || result.LogBytes > 1<<21 || result.RecordBytes < 1<<19 || jti == "" {
-		t.Errorf("got %+v, want 1 to 2 MB of log, at least 512 KB of records, and a jti", result)
+	if result.LogBytes < 1<<20 || result.LogBytes > 1<<21 {
+		t.Errorf("got %d bytes of log, want 1 to 2 MB", result.LogBytes)
+	}
+	if result.RecordBytes < 1<<19 {
+		t.Errorf("got %d bytes of records, want at least 512 KB", result.RecordBytes)
+	}
+	if jti == "" {
+		t.Error("got no jti")
 	}
 	r, err := reconcile.Run(t.Context(), reconcile.Config{
 		Log: logscan.Source{Paths: []string{filepath.Join(dir, logFile)}}, Records: logscan.Source{Paths: []string{filepath.Join(dir, recordsFile)}}, Keys: []reconcile.Key{{Name: auditRing}},
@@ -67,7 +77,7 @@ func TestGeneratedLogsReconcile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s := &r.Summary; s.Total() != 0 || s.Signatures != result.Signatures || s.Declarations != result.Signatures {
-		t.Errorf("got %+v, want %d signatures and no findings", s, result.Signatures)
-	}
+	expect.Equal(t, "findings", r.Summary.Total(), 0)
+	expect.Equal(t, "signatures", r.Summary.Signatures, result.Signatures)
+	expect.Equal(t, "intent records", r.Summary.Declarations, result.Signatures)
 }

@@ -8,6 +8,7 @@ import (
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/reconcile"
 	"signet/admin/auditor/vaultlog"
+	"signet/testutil/expect"
 )
 
 func TestSharedLogsReconcile(t *testing.T) {
@@ -33,9 +34,11 @@ func TestSharedLogsReconcile(t *testing.T) {
 		own++
 		return nil
 	})
-	if others := stats.Lines/2 - own; err != nil || own != tokens+canaries || others != 3*tokens {
-		t.Errorf("got %d requests of Signet and %d others, want %d and %d (error: %v)", own, others, tokens+canaries, 3*tokens, err)
+	if err != nil {
+		t.Fatal(err)
 	}
+	expect.Equal(t, "Signet's requests", own, tokens+canaries)
+	expect.Equal(t, "other requests", stats.Lines/2-own, 3*tokens)
 }
 
 func TestMonthIsExtrapolated(t *testing.T) {

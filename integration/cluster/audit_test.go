@@ -115,8 +115,14 @@ func (u *upgradeTest) auditStalledRollout() {
 
 	code, output := u.audit("stalled")
 	ids := regexp.MustCompile(`IDs: (.+)`).FindStringSubmatch(output)
-	if code != "1" || !strings.Contains(output, "which never signed a token") || ids == nil {
-		u.t.Fatalf("got exit code %s, want 1 and a finding about the stalled pod:\n%s", code, output)
+	if code != "1" {
+		u.t.Fatalf("got exit code %s, want 1:\n%s", code, output)
+	}
+	if !strings.Contains(output, "which never signed a token") {
+		u.t.Fatalf("got no finding about the stalled pod:\n%s", output)
+	}
+	if ids == nil {
+		u.t.Fatalf("got no IDs to accept:\n%s", output)
 	}
 	u.run(doctest.Read(u.t, "docs/operations.md").Code(u.t, "SignetReconcileFailed", 0, "JOB", "stalled"))
 	u.write("logs/accepted", strings.Join(strings.Fields(ids[1]), "\n"))

@@ -14,6 +14,7 @@ import (
 
 	"signet/internal/multidial"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/pemtest"
 )
 
@@ -51,8 +52,13 @@ func TestFailureIsDialError(t *testing.T) {
 			_, plainErr := d.DialContext(t.Context(), "tcp", c.address)
 			_, tlsErr := d.DialTLS(t.Context(), "tcp", c.address, &tls.Config{})
 			for _, err := range []error{plainErr, tlsErr} {
-				if op, ok := errors.AsType[*net.OpError](err); !ok || op.Op != "dial" || !strings.Contains(err.Error(), want) {
-					t.Errorf("got %v, want a dial error with %q", err, want)
+				op, ok := errors.AsType[*net.OpError](err)
+				if !ok {
+					t.Fatalf("got %T (%v), want a *net.OpError", err, err)
+				}
+				expect.Equal(t, "Op", op.Op, "dial")
+				if !strings.Contains(err.Error(), want) {
+					t.Errorf("got %v, want an error with %q", err, want)
 				}
 			}
 		})
@@ -109,8 +115,11 @@ func TestTimeoutCoversHandshake(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, err := multidial.Dialer{Timeout: 100 * time.Millisecond}.DialTLS(ctx, "tcp", address, &tls.Config{})
-	if netErr, ok := errors.AsType[net.Error](err); !ok || !netErr.Timeout() || ctx.Err() != nil {
-		t.Errorf("got %v, want the dialer's own timeout", err)
+	if netErr, ok := errors.AsType[net.Error](err); !ok || !netErr.Timeout() {
+		t.Errorf("got %v, want a timeout", err)
+	}
+	if ctx.Err() != nil {
+		t.Error("the context ended before the dialer's own timeout")
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"io"
 	"maps"
 	"net/url"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"signet/testutil/doctest"
+	"signet/testutil/expect"
 )
 
 // The test suite cannot run Envoy, Istio or Traefik, so these tests only read their examples.
@@ -137,8 +137,8 @@ func TestGatewayExampleSettings(t *testing.T) {
 			if err := yaml.Unmarshal([]byte("["+text+"]"), &want); err != nil {
 				t.Fatal(err)
 			}
-			if got := settings(example, path); len(got)+len(want) > 0 && !reflect.DeepEqual(got, want) {
-				t.Errorf("%s, %s:\ngot  %v\nwant %v", file, path, got, want)
+			if got := settings(example, path); len(got)+len(want) > 0 {
+				expect.Equal(t, file+": "+path, got, want)
 			}
 		}
 	}
@@ -160,11 +160,10 @@ func TestEnvoyExamplesRejectSecondToken(t *testing.T) {
 	t.Parallel()
 	for file, path := range map[string]string{"envoy-keys.yaml": "routes", "istio.yaml": "spec.configPatches.patch.value"} {
 		route := settings(gatewayExample(t, file), path)
-		rejects := reflect.DeepEqual(settings(route, "direct_response.status"), []any{uint64(401)})
-		inverted := reflect.DeepEqual(settings(route, "match.headers.invert_match"), []any{true})
-		if !rejects || !inverted || onlyString(t, route, "match.prefix") != "/" || onlyString(t, route, "match.headers.name") != "authorization" {
-			t.Fatalf("%s has no route that rejects every Authorization header that does not match a pattern", file)
-		}
+		expect.Equal(t, file+": direct_response.status", settings(route, "direct_response.status"), []any{uint64(401)})
+		expect.Equal(t, file+": match.headers.invert_match", settings(route, "match.headers.invert_match"), []any{true})
+		expect.Equal(t, file+": match.prefix", onlyString(t, route, "match.prefix"), "/")
+		expect.Equal(t, file+": match.headers.name", onlyString(t, route, "match.headers.name"), "authorization")
 		// Envoy also uses RE2, and matches the whole value.
 		allowed := regexp.MustCompile("^(?:" + onlyString(t, route, "match.headers.string_match.safe_regex.regex") + ")$")
 		for header, want := range map[string]bool{

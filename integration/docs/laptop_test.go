@@ -122,8 +122,14 @@ func TestMakePackageNeedsLinux(t *testing.T) {
 	// If the check is lost, the fake rm stops make before it touches dist/.
 	fakes := map[string]string{"uname": "echo Darwin", "go": reportingGo, "rm": "exit 1"}
 	out, err := runWithFakes(t, fakes, nil, "make", "package", "TOOLCHAIN=local")
-	if err == nil || !strings.Contains(out, "only on Linux") || strings.Contains(out, "ran go") {
-		t.Errorf("got error %v, want an immediate failure that names Linux:\n%s", err, out)
+	if err == nil {
+		t.Errorf("make succeeded:\n%s", out)
+	}
+	if !strings.Contains(out, "only on Linux") {
+		t.Errorf("the output does not name Linux:\n%s", out)
+	}
+	if strings.Contains(out, "ran go") {
+		t.Errorf("make ran go before it failed:\n%s", out)
 	}
 }
 

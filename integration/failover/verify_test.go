@@ -34,8 +34,14 @@ func (l *load) finish(t *testing.T) {
 		}
 		t.Error(failure)
 	}
-	if l.refreshes.Load() < 400 || l.sessionsCreated.Load() < 20 || l.concurrentPairs.Load() < 10 {
-		t.Error("too few requests for a meaningful result")
+	if n := l.refreshes.Load(); n < 400 {
+		t.Errorf("got %d refreshes, want at least 400 for a meaningful result", n)
+	}
+	if n := l.sessionsCreated.Load(); n < 20 {
+		t.Errorf("got %d sessions, want at least 20 for a meaningful result", n)
+	}
+	if n := l.concurrentPairs.Load(); n < 10 {
+		t.Errorf("got %d concurrent pairs, want at least 10 for a meaningful result", n)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil/doctest"
+	"signet/testutil/expect"
 )
 
 // TestGitHubActions runs the workflow step from docs/getting-tokens.md. A fake server
@@ -116,9 +117,10 @@ func (j ciJob) run(t *testing.T, path string, env ...string) {
 	RunShell(t, t.TempDir(), doctest.Replace(t, path, j.value(t, path), audience, api.URL), env...)
 	select {
 	case token := <-tokens:
-		if claims := harness.Claims(t, token); claims["iss"] != j.signet.URL || claims["sub"] != "deploy" || claims["aud"] != audience {
-			t.Errorf("got claims %v, want a token for client deploy with audience %s", claims, audience)
-		}
+		claims := harness.Claims(t, token)
+		expect.Equal[any](t, "iss", claims["iss"], j.signet.URL)
+		expect.Equal[any](t, "sub", claims["sub"], "deploy")
+		expect.Equal[any](t, "aud", claims["aud"], audience)
 	default:
 		t.Error("the job did not call the API")
 	}

@@ -12,6 +12,7 @@ import (
 	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
+	"signet/testutil/expect"
 )
 
 // TestErasure erases a federated user as the manual describes, from a live file, a rotated and
@@ -86,9 +87,9 @@ issuers:
 	var got struct {
 		Summary struct{ Findings map[string]int }
 	}
-	err := json.Unmarshal([]byte(result.Stdout), &got)
-	delete(got.Summary.Findings, "broken_anchor") // if an edited record was the last of its batch
-	if err != nil || len(got.Summary.Findings) != 1 || got.Summary.Findings["broken_chain"] != edited {
-		t.Errorf("got the findings %v (error %v), want only %d of broken_chain", got.Summary.Findings, err, edited)
+	if err := json.Unmarshal([]byte(result.Stdout), &got); err != nil {
+		t.Fatal(err)
 	}
+	delete(got.Summary.Findings, "broken_anchor") // if an edited record was the last of its batch
+	expect.Equal(t, "findings", got.Summary.Findings, map[string]int{"broken_chain": edited})
 }

@@ -11,6 +11,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil/doctest"
+	"signet/testutil/expect"
 )
 
 type loginRequest struct {
@@ -98,9 +99,11 @@ func TestLoginService(t *testing.T) {
 	if session == nil || otherSession == nil {
 		t.Fatal("login did not set a cookie")
 	}
-	if !session.HttpOnly || !session.Secure || session.SameSite != http.SameSiteStrictMode || session.Path != "/" || session.Domain != "" {
-		t.Fatalf("the cookie is exposed to other sites or scripts: %v", session)
-	}
+	expect.Equal(t, "the cookie's HttpOnly", session.HttpOnly, true)
+	expect.Equal(t, "the cookie's Secure", session.Secure, true)
+	expect.Equal(t, "the cookie's SameSite", session.SameSite, http.SameSiteStrictMode)
+	expect.Equal(t, "the cookie's Path", session.Path, "/")
+	expect.Equal(t, "the cookie's Domain", session.Domain, "")
 	// The cookie must survive browser restarts and last as long as the session's idle
 	// timeout.
 	if session.MaxAge < 3600 {

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
+	"signet/testutil/expect"
 	"signet/testutil/pemtest"
 )
 
@@ -135,9 +135,7 @@ func (s *requestStack) wantToken(t *testing.T, token, want string) {
 	}
 	claims := harness.Claims(t, token)
 	for name, value := range wantClaims {
-		if !reflect.DeepEqual(claims[name], value) {
-			t.Errorf("claim %s: got %v, want %v", name, claims[name], value)
-		}
+		expect.Equal(t, "claim "+name, claims[name], value)
 	}
 }
 

@@ -65,8 +65,14 @@ func TestSignetDev(t *testing.T) {
 			})
 			requests := page.BlockWith(t, "grant_type=client_credentials", "http://localhost:8080", issuer)
 			out, err := exec.CommandContext(t.Context(), "sh", "-ec", requests).CombinedOutput()
-			if err != nil || strings.Count(string(out), `"access_token":"ey`) != 2 || !strings.Contains(string(out), `"refresh_token":"sgr_`) {
-				t.Errorf("want two access tokens and a refresh token, got error %v and\n%s", err, out)
+			if err != nil {
+				t.Fatalf("%v\n%s", err, out)
+			}
+			if n := strings.Count(string(out), `"access_token":"ey`); n != 2 {
+				t.Errorf("got %d access tokens, want 2:\n%s", n, out)
+			}
+			if !strings.Contains(string(out), `"refresh_token":"sgr_`) {
+				t.Errorf("got no refresh token:\n%s", out)
 			}
 			server.Stop(t)
 		})

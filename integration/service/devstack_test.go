@@ -12,6 +12,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/redistest"
 )
 
@@ -33,9 +34,11 @@ func TestDevstackPersistsState(t *testing.T) {
 
 	second := harness.StartDevstack(t, args...)
 	s, client = readEnvFile(t, second)
-	if got := s.KIDs(t); len(kids) != 2 || len(got) != 2 || got[0] != kids[0] {
-		t.Errorf("got kids %v after the restart, want the original two, %v", got, kids)
+	got := s.KIDs(t)
+	if len(kids) != 2 || len(got) != 2 {
+		t.Fatalf("got kids %v before the restart and %v after it, want two each time", kids, got)
 	}
+	expect.Equal(t, "the first kid after the restart", got[0], kids[0])
 	s.Refresh(t, client, refreshToken).Want(t, http.StatusOK)
 }
 

@@ -62,9 +62,15 @@ func (s *mtlsStack) testCurl(t *testing.T) {
 	output, err := exec.CommandContext(t.Context(), "curl", "-sS", "--cacert", s.ServerCert,
 		"--cert", testutil.TempFile(t, "cert.pem", certificate.PEM()), "--key", testutil.TempFile(t, "key.pem", certificate.KeyPEM(t)),
 		"-d", "grant_type=client_credentials", "-d", "client_id=billing", endpoint).CombinedOutput()
-	var token map[string]any
-	if err != nil || json.Unmarshal(output, &token) != nil || token["token_type"] != "Bearer" {
+	if err != nil {
 		t.Fatalf("curl: %v: %s", err, output)
+	}
+	var token map[string]any
+	if err := json.Unmarshal(output, &token); err != nil {
+		t.Fatalf("parsing the response: %v: %s", err, output)
+	}
+	if token["token_type"] != "Bearer" {
+		t.Fatalf("token_type = %v, want Bearer: %s", token["token_type"], output)
 	}
 
 	for presented, want := range map[*pemtest.Certificate]int{certificate: http.StatusNoContent, s.CA.Issue(t, harness.SPIFFEID("billing")): http.StatusUnauthorized} {
