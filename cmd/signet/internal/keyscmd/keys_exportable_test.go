@@ -25,12 +25,12 @@ func TestExportableRingNeedsNewName(t *testing.T) {
 				f := newKeysFixture(t)
 				f.Vault.SetFlags("es", flags)
 
-				stdout, _ := f.runKeys(t, clitest.ExitOK, strings.Fields(command), want, problem)
+				stdout, stderr := f.runKeys(t, clitest.ExitOK, strings.Fields(command), want, problem)
 				if found := promise.FindString(stdout); found != "" {
 					t.Errorf("got %q, although no new version can sign:\n%s", found, stdout)
 				}
-				if strings.Contains(stdout, "vault init --config") {
-					t.Errorf("got a vault init without --narrow-policies, which would fail:\n%s", stdout)
+				if strings.Contains(stderr, "vault init --config") {
+					t.Errorf("got a vault init without --narrow-policies, which would fail:\n%s", stderr)
 				}
 			})
 		}
