@@ -45,7 +45,7 @@ func (c *Config) printPublicKeys(ctx context.Context, r *report) error {
 				continue
 			}
 			der, _ := x509.MarshalPKIXPublicKey(v.Public) // cannot fail for a parsed key
-			r.line("\nThis is the public key of %s, version %d. Give it to the service that verifies JWTs signed with this key:\n\n%s", paths.Key(k.Name), v.Version,
+			r.prose("\nThis is the public key of %s, version %d. Give it to the service that verifies JWTs signed with this key:\n\n%s", paths.Key(k.Name), v.Version,
 				pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))
 			kids, used := k.KIDs[v.Version]
 			if !used {

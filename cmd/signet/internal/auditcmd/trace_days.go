@@ -11,6 +11,7 @@ import (
 	"signet/admin/auditor/archive"
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/trace"
+	"signet/cmd/signet/internal/cli"
 )
 
 // trace searches more and more of the configured days, beginning at the token's iat. A forger
@@ -81,7 +82,7 @@ func (o *traceOptions) traceOwnDay(cmd *cobra.Command, c trace.Config, subject *
 		return nil
 	}
 
-	cmd.PrintErrf("auditor.vault_log: reading %s\nauditor.records: reading %s\n", log.Days(), records.Days())
+	cli.PrintErrf(cmd, "auditor.vault_log: reading %s\nauditor.records: reading %s\n", log.Days(), records.Days())
 	c.Log.Paths, c.Records.Paths = log.Files, records.Files
 	report, err := trace.Run(cmd.Context(), c, subject)
 	if err == nil && report.Verdict == trace.Signed && report.Recipient.Recorded && len(report.Lineage) == 0 {

@@ -52,7 +52,7 @@ func TestInitAsksAgain(t *testing.T) {
 	} {
 		for _, answer := range c.invalid {
 			input += answer + "\n"
-			want += regexp.QuoteMeta(c.question) + `  (Invalid value: [^-]|This setting is required).+\n`
+			want += regexp.QuoteMeta(c.question) + `(Invalid value: [^-]|This setting is required).+\n(.+\n)?`
 		}
 		input += c.valid + "\n"
 		want += regexp.QuoteMeta(c.question)
