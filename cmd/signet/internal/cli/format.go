@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -59,7 +60,27 @@ const None = "-"
 // OrNone returns text, or [None] if text is empty.
 func OrNone(text string) string { return cmp.Or(text, None) }
 
-// UTC formats t in UTC, or returns [None] for the zero time.
+// Time formats t for a sentence, as in "2027-01-02 16:45:19 UTC", or returns [None] for the zero
+// time.
+func Time(t time.Time) string {
+	if t.IsZero() {
+		return None
+	}
+	return humanize.TimeWithZone(t)
+}
+
+// proseTimePattern matches a time in UTC that is part of a sentence. It does not match the value of
+// a flag, or the start of a range.
+var proseTimePattern = regexp.MustCompile(`((?:\b(?:at|to|and|cover)| until) |\()(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:Z| UTC)?([ ,;:)]|$)`)
+
+// StandardTimes rewrites the times in a message as [Time] formats them. It is for the messages that
+// also appear in JSON or in stored results, where they must not change.
+func StandardTimes(message string) string {
+	return proseTimePattern.ReplaceAllString(message, "${1}${2} ${3} UTC${4}")
+}
+
+// UTC formats t for a table or the start of a range, without naming the zone. It returns
+// [None] for the zero time.
 func UTC(t time.Time) string {
 	if t.IsZero() {
 		return None

@@ -64,12 +64,12 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 // describeExpiry returns a phrase such as "expires at 2027-03-31 00:00:00 UTC, in 90d".
 func describeExpiry(t, now time.Time) string {
 	if !t.After(now) {
-		return "expired at " + cli.UTC(t) + " UTC"
+		return "expired at " + cli.Time(t)
 	}
 	// Rounding makes 90d read as 90d, although a moment has passed since the flag was parsed.
 	remaining := t.Sub(now)
 	if remaining > time.Hour {
 		remaining = remaining.Round(time.Minute)
 	}
-	return "expires at " + cli.UTC(t) + " UTC, in " + cli.FormatDuration(remaining)
+	return "expires at " + cli.Time(t) + ", in " + cli.FormatDuration(remaining)
 }
