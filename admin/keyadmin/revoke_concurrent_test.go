@@ -136,7 +136,7 @@ func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 				t.Fatal(err)
 			}
 			f.wantState("hs", state{Latest: c.wantOldest, MinDec: c.wantOldest, MinEnc: c.wantOldest, Avail: c.wantOldest})
-			reported := slices.ContainsFunc(plan.Notes, func(note string) bool { return strings.Contains(note, "version 2 is kept") })
+			reported := slices.ContainsFunc(plan.Notes.Texts(), func(note string) bool { return strings.Contains(note, "version 2 is kept") })
 			if kept := c.wantOldest == 2; reported != kept {
 				t.Errorf("want a note that version 2 is kept: %t; got notes %q", kept, plan.Notes)
 			}

@@ -24,7 +24,7 @@ func TestNoteNamesSentinelPassword(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.cfg.Revoked = deniedList{f.redis.Revoked, err}
-		if got := strings.Join(f.list().Notes, "\n"); !strings.Contains(got, "redis.sentinel_password") {
+		if got := strings.Join(f.list().Notes.Texts(), "\n"); !strings.Contains(got, "redis.sentinel_password") {
 			t.Errorf("got %q, want a mention of redis.sentinel_password", got)
 		}
 	})

@@ -140,7 +140,7 @@ func TestSharingWarningIsPrintedOnce(t *testing.T) {
 				freshInit(t.TempDir(), firstIssuer)(cfg)
 				cfg.Confirm, cfg.DryRun = c.confirm, c.dryRun
 			})
-			if n := strings.Count(out, "Warning: a deployment named signet already exists"); n != 1 {
+			if n := strings.Count(out, "warning: a deployment named signet already exists"); n != 1 {
 				t.Errorf("got %d warnings, want 1:\n%s", n, out)
 			}
 		})

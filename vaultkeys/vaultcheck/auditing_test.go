@@ -38,7 +38,7 @@ func TestAuditDeviceNotes(t *testing.T) {
 			if report.HasCompleteDevice != (listed && !noted) || (len(report.PartialDevices) > 0) != (listed && noted) {
 				t.Errorf("got HasCompleteDevice %t and the partial devices %q", report.HasCompleteDevice, report.PartialDevices)
 			}
-			notes := strings.Join(report.Notes, "\n")
+			notes := strings.Join(report.Notes.Texts(), "\n")
 			if !strings.Contains(notes, test.wantNote) || (test.wantNote == "" && notes != "") {
 				t.Errorf("got notes %q, want %q", notes, test.wantNote)
 			}

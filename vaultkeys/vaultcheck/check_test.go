@@ -422,7 +422,7 @@ func TestVersionCapacity(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !slices.EqualFunc(report.Notes, c.want, strings.HasPrefix) {
+		if !slices.EqualFunc(report.Notes.Texts(), c.want, strings.HasPrefix) {
 			t.Errorf("%+v: unexpected notes %q", c, report.Notes)
 		}
 	}

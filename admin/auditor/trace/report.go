@@ -10,6 +10,7 @@ import (
 	"signet/admin/auditor/records"
 	"signet/admin/auditor/vaultlog"
 	"signet/audit"
+	"signet/internal/finding"
 	"signet/internal/logsafe"
 )
 
@@ -41,7 +42,7 @@ type Report struct {
 	// traced.
 	Check *Check         `json:"signature_check,omitempty"`
 	Log   LogSummary     `json:"log"`
-	Notes []string       `json:"notes,omitempty"` // remarks that qualify or explain the verdict
+	Notes finding.Notes  `json:"notes,omitempty"` // remarks that qualify or explain the verdict
 	Rules logmerge.Rules `json:"rules"`           // set by the caller of Run
 
 	Coverage       logmerge.Coverage `json:"-"`

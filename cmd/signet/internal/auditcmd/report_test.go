@@ -156,7 +156,7 @@ func TestAuditReportHashedLog(t *testing.T) {
 	stdout, stderr := signet.Run(t, clitest.ExitOK, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--out", "the report.html")
 	clitest.WantContains(t, stdout, "reconciliation: not compared\n")
 	const command = "signet audit report --out='the report.html' --records='records*' --vault-log=audit.log --reconcile"
-	clitest.WantContains(t, stderr, "note: the logs were not reconciled, because Vault's log is hashed. To reconcile them, run:\n  "+command+"\n")
+	clitest.WantContains(t, stderr, "warning: the logs were not reconciled, because Vault's log is hashed. To reconcile them, run:\n  "+command+"\n")
 	page := string(testutil.ReadFile(t, "the report.html"))
 	clitest.WantContains(t, page, "The logs were not compared", html.EscapeString(command))
 	if strings.Index(page, "The logs were not compared") > strings.Index(page, `class="answers"`) {

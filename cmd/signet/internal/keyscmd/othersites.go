@@ -63,7 +63,7 @@ func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []st
 		k.otherSites = append(k.otherSites, cli.Site{Config: s.cfg, Redis: s.client})
 		cli.Printf(k.cmd, "done: updated the revocation list of the site configured in %s\n", s.path)
 		if v := s.cfg.Vault; !cli.SameVault(v, k.cfg.Vault) {
-			k.note("%s uses a different Vault (%s, %s), whose keys were not changed; to revoke them, run the command with only that configuration", s.path, v.Address, cli.DescribeNamespace(v))
+			k.warn("%s uses a different Vault (%s, %s), whose keys were not changed; to revoke them, run the command with only that configuration", s.path, v.Address, cli.DescribeNamespace(v))
 		}
 	}
 	return errors.Join(errs...)
