@@ -1,0 +1,90 @@
+package main
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
+	"signet/testutil/expect"
+)
+
+const longClientID = "billing-reconciliation-nightly-worker-eu-central-1"
+
+// enterDeployment changes to the directory of a deployment that has one client.
+func enterDeployment(t *testing.T) {
+	t.Helper()
+	t.Chdir(filepath.Dir(clitest.NewDeployment(t).Config))
+	testutil.WriteFile(t, "signet.yaml", string(testutil.ReadFile(t, "signet.yaml"))+"audit: {file: records.jsonl}\n")
+	testutil.WriteFile(t, "clients.yaml", "clients:\n")
+	signet.Run(t, clitest.ExitOK, "client", "add", longClientID, "--audience", "https://api.example.com")
+}
+
+func TestScreensAreNotCut(t *testing.T) {
+	const dryRun = `Dry run: .*\n\z`
+	enterDeployment(t)
+
+	// The commands depend on the earlier ones.
+	for _, c := range []struct {
+		line string
+		code int
+		want string // a pattern for the colored screen, so it also shows that data is plain
+	}{
+		{"client add orders --audience api", clitest.ExitOK, `^  sgc_[\w-]{43}$`},
+		{"client secret " + longClientID, clitest.ExitOK, `^  sgc_[\w-]{43}$`},
+		{"client list", clitest.ExitOK, "^" + longClientID},
+		{"client access", clitest.ExitOK, `https://api\.example\.com`},
+		{"client show " + longClientID, clitest.ExitOK, "client_credentials"},
+		{"client remove orders --dry-run", clitest.ExitOK, dryRun},
+		{"client add shop", clitest.ExitUsage, "`signet client add shop --audience \\S+`"},
+		{"serve --check", clitest.ExitFound, "--without-secrets"},
+		{"sessions revoke --dry-run --client " + longClientID, clitest.ExitOK, dryRun},
+		{"sessions revoke-all", clitest.ExitFailed, "This cannot be undone"},
+		{"keys revoke --all --dry-run", clitest.ExitOK, `warning:.*;\n  verifiers will reject its tokens`},
+		{"keys revoke --all --yes", clitest.ExitOK, `^\{"use":\S+\}\n(?s:.*)/trim(?s:.*)^keys:\n  revoked_kids:\n    - [\w-]{43}$`},
+		{"keys rotate --yes", clitest.ExitOK, `^3 +[\w-]{43} `},
+		{"keys rotate --yes", clitest.ExitFailed, `^  use --force to override the check\n\z`},
+	} {
+		t.Run(c.line, func(t *testing.T) {
+			screen := signet.RunInColor(t, 80, "", c.code, strings.Fields(c.line)...)
+
+			clitest.WantNotCut(t, screen, 80)
+			if !regexp.MustCompile("(?m)" + c.want).MatchString(screen) {
+				t.Errorf("got\n%s\nwant a match for %s", screen, c.want)
+			}
+		})
+	}
+}
+
+// With ssh -t or docker run -t, a script has a terminal too.
+func TestDataIsTheSameOnATerminal(t *testing.T) {
+	enterDeployment(t)
+	t.Setenv("VAULT_TOKEN", "") // so that vault init prints a script
+
+	for _, line := range []string{"version", "completion bash", "client access -o json", "sessions list -o json", "vault init --dry-run"} {
+		t.Run(line, func(t *testing.T) {
+			piped, _ := signet.Run(t, clitest.ExitOK, strings.Fields(line)...)
+			screen := signet.RunInColor(t, 20, "", clitest.ExitOK, strings.Fields(line)...)
+			expect.Equal(t, "lines", strings.Split(screen, "\n"), strings.Split(piped, "\n"))
+		})
+	}
+}
+
+func TestColorCanBeTurnedOff(t *testing.T) {
+	for _, c := range []struct {
+		variable, value string
+		colored         bool
+	}{
+		{"TERM", "xterm", true},
+		{"TERM", "dumb", false},
+		{"NO_COLOR", "1", false},
+	} {
+		t.Run(c.variable+"="+c.value, func(t *testing.T) {
+			t.Setenv(c.variable, c.value)
+			screen := signet.RunInColor(t, 80, "", clitest.ExitUsage, "kyes")
+			expect.Equal(t, "colored", strings.Contains(screen, "\x1b"), c.colored)
+		})
+	}
+}
