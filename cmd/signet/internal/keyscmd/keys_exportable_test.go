@@ -13,7 +13,7 @@ func TestExportableRingNeedsNewName(t *testing.T) {
 	promise := regexp.MustCompile(`signing version|take over signing|starts signing|SIGNS FROM`)
 	for command, want := range map[string]string{
 		"revoke --all --dry-run": "Ring es needs a new name",
-		"revoke --all --yes":     "Rename the ring before you restart",
+		"revoke --all --yes":     "Next, rename the ring",
 		"rotate --dry-run":       "replicas will not use",
 		"rotate --yes":           "Ring es needs a new name",
 	} {
@@ -34,5 +34,28 @@ func TestExportableRingNeedsNewName(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestRevokingExportableRingGivesOneOrder(t *testing.T) {
+	const order = "rename the ring, run `signet vault init --narrow-policies`, and only then restart"
+	for name, c := range map[string]struct {
+		redisError string
+		code       int
+	}{
+		"complete":      {"", clitest.ExitOK},
+		"without Redis": {"ERR unavailable", clitest.ExitFailed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newKeysFixture(t)
+			f.Vault.SetFlags("es", vaulttest.KeyFlags{Exportable: true})
+			f.Redis.SetError(c.redisError)
+
+			stdout, stderr := f.runKeys(t, c.code, []string{"revoke", "--all", "--yes"}, order)
+
+			if rest := strings.ReplaceAll(stdout+stderr, order, ""); regexp.MustCompile(`\brestart\b`).MatchString(rest) {
+				t.Errorf("got advice to restart without the steps before it:\n%s", rest)
+			}
+		})
 	}
 }
