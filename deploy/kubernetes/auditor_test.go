@@ -16,6 +16,7 @@ import (
 
 	"signet/config"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 const (
@@ -77,9 +78,9 @@ func TestJobCanSortInTmp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, pod := renderJob(t, c.values)
 			mount, volume := mountAt(t, pod, "/tmp")
-			if mount.ReadOnly || (volume.PersistentVolumeClaim != nil) != c.wantOwn || (volume.EmptyDir != nil) == c.wantOwn {
-				t.Errorf("got mount %v of volume %v", mount, volume)
-			}
+			expect.Equal(t, "/tmp is read-only", mount.ReadOnly, false)
+			expect.Equal(t, "/tmp is a claim", volume.PersistentVolumeClaim != nil, c.wantOwn)
+			expect.Equal(t, "/tmp is an emptyDir", volume.EmptyDir != nil, !c.wantOwn)
 			if got := pod.Containers[0].Resources.Limits.Memory().String(); got != "256Mi" {
 				t.Errorf("got a memory limit of %s, want 256Mi, for which users have set their quotas", got)
 			}
@@ -112,16 +113,19 @@ func TestOnlyJobReceivesAuditorCredentials(t *testing.T) {
 	before, _ := renderJob(t)
 	after, pod := renderJob(t, appRoleAuditor)
 	for key, o := range before {
-		if _, job := o.(*batch.CronJob); !job && !reflect.DeepEqual(o, after[key]) {
-			t.Errorf("config.auditor changes %s", key)
+		if _, job := o.(*batch.CronJob); !job {
+			expect.Equal(t, key+" with config.auditor", after[key], o)
 		}
 	}
 	mountAt(t, pod, "/etc/signet/secrets/nightly")
 	_, volume := mountAt(t, pod, "/etc/signet/config")
 	text := find[*core.ConfigMap](t, after, volume.ConfigMap.Name).Data["signet.yaml"]
-	if cfg, err := config.Load(testutil.TempFile(t, "signet.yaml", text)); err != nil || cfg.Auditor == nil || cfg.Keeper == nil {
-		t.Errorf("got error %v, want a configuration with the auditor and the keeper:\n%s", err, text)
+	cfg, err := config.Load(testutil.TempFile(t, "signet.yaml", text))
+	if err != nil {
+		t.Fatalf("%v\n%s", err, text)
 	}
+	expect.Equal(t, "the job's configuration has an auditor", cfg.Auditor != nil, true)
+	expect.Equal(t, "the job's configuration has a keeper", cfg.Keeper != nil, true)
 }
 
 func TestJobReceivesAuditorSettings(t *testing.T) {

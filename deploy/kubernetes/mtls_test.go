@@ -11,6 +11,7 @@ import (
 
 	"signet/config"
 	"signet/testutil/doctest"
+	"signet/testutil/expect"
 )
 
 // requiredConfig holds the settings that the chart requires under config. A test that
@@ -41,9 +42,12 @@ func TestMutualTLSExample(t *testing.T) {
 	if hasPort(keeper, "mtls") {
 		t.Error("the keeper exposes the mutual TLS port")
 	}
-	if ports := find[*core.Service](t, all, "signet").Spec.Ports; len(ports) != 2 || ports[1].Port != 8443 || ports[1].TargetPort.StrVal != "mtls" {
-		t.Errorf("got Service ports %v, want http and mtls", ports)
+	ports := find[*core.Service](t, all, "signet").Spec.Ports
+	if len(ports) != 2 {
+		t.Fatalf("got Service ports %v, want http and mtls", ports)
 	}
+	expect.Equal(t, "the Service's second port", ports[1].Port, 8443)
+	expect.Equal(t, "the second port's target", ports[1].TargetPort.StrVal, "mtls")
 	if rule := mtlsRule(t, all); rule == nil || len(rule.From) != 1 {
 		t.Errorf("got ingress rule %v, want a rule with the peer from mtlsFrom", rule)
 	}
@@ -59,9 +63,9 @@ func TestMutualTLSAllowsAllPeersByDefault(t *testing.T) {
 
 func TestMutualTLSPortIsClosedByDefault(t *testing.T) {
 	all := renderObjects(t, "minimal", "")
-	if hasPort(find[*apps.Deployment](t, all, "signet"), "mtls") || len(find[*core.Service](t, all, "signet").Spec.Ports) != 1 || mtlsRule(t, all) != nil {
-		t.Error("the mutual TLS port is exposed without config.listen.mtls")
-	}
+	expect.Equal(t, "the replicas have the mtls port", hasPort(find[*apps.Deployment](t, all, "signet"), "mtls"), false)
+	expect.Equal(t, "number of Service ports", len(find[*core.Service](t, all, "signet").Spec.Ports), 1)
+	expect.Equal(t, "ingress rule for mtls", mtlsRule(t, all), nil)
 }
 
 func TestMutualTLSSchema(t *testing.T) {

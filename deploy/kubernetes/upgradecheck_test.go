@@ -11,6 +11,8 @@ import (
 	core "k8s.io/api/core/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+
+	"signet/testutil/expect"
 )
 
 func renderUpgrade(t *testing.T, values map[string]any) objects {
@@ -80,19 +82,22 @@ func TestUpgradeCheckIsOptional(t *testing.T) {
 func TestUpgradeCheckPod(t *testing.T) {
 	template := find[*batch.Job](t, renderUpgrade(t, loadValues(t, "minimal", podValue(t))), "signet-check").Spec.Template
 	pod := template.Spec
-	if len(pod.Containers) != 1 || len(pod.InitContainers) != 0 || len(pod.Containers[0].Ports) != 0 || len(pod.Volumes) != 2 {
-		t.Errorf("the job has containers, ports or volumes from the pod value: %v", &pod)
+	if len(pod.Containers) != 1 {
+		t.Fatalf("got %d containers, want 1", len(pod.Containers))
 	}
+	expect.Equal(t, "number of init containers", len(pod.InitContainers), 0)
+	expect.Equal(t, "number of ports", len(pod.Containers[0].Ports), 0)
+	expect.Equal(t, "number of volumes", len(pod.Volumes), 2)
 	if template.Labels["sidecar.istio.io/inject"] != "false" || template.Annotations["example.com/team"] != "" {
 		t.Errorf("got metadata %v, which may inject a sidecar", &template.ObjectMeta)
 	}
-	if pod.SecurityContext.RunAsUser != nil || len(pod.Tolerations) != 1 || len(pod.Containers[0].Env) != 1 {
-		t.Errorf("the job lacks the security context, tolerations or environment of the pod value: %v", &pod)
-	}
+	expect.Equal(t, "runAsUser", pod.SecurityContext.RunAsUser, nil)
+	expect.Equal(t, "number of tolerations", len(pod.Tolerations), 1)
+	expect.Equal(t, "number of environment variables", len(pod.Containers[0].Env), 1)
 	pod = find[*batch.Job](t, renderUpgrade(t, loadValues(t, "all", "")), "signet-check").Spec.Template.Spec
-	if len(pod.ImagePullSecrets) != 1 || len(pod.NodeSelector) != 1 || pod.Affinity == nil {
-		t.Errorf("the job lacks the pull secrets or node selection of the pod value: %v", &pod)
-	}
+	expect.Equal(t, "number of pull secrets", len(pod.ImagePullSecrets), 1)
+	expect.Equal(t, "number of node selectors", len(pod.NodeSelector), 1)
+	expect.Equal(t, "the job has an affinity", pod.Affinity != nil, true)
 }
 
 // Flux gives Helm no writer for hook logs, so Helm would panic when the hook fails.
