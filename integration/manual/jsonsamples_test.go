@@ -19,7 +19,7 @@ var (
 	omittedMembers  = regexp.MustCompile(`,\s*\.\.\.\s*}`)
 	omittedElements = regexp.MustCompile(`,\s*\.\.\.\s*]`)
 	// abbreviation matches a fixed prefix, if any, and the start of a random value, if any.
-	abbreviation = regexp.MustCompile(`^(.*?)([A-Za-z0-9+/]{8})?\.\.\.$`)
+	abbreviation = regexp.MustCompile(`(?s)^(.*?)([A-Za-z0-9+/]{8})?\.\.\.$`)
 )
 
 // jsonSamples compares the manual's JSON with real values, whatever the order of the members.

@@ -74,6 +74,16 @@ func (term terminal) run(t *testing.T, commands string) string {
 	return string(out)
 }
 
+// screen is like run, but returns what a terminal of 80 columns shows, including stderr.
+func (term terminal) screen(t *testing.T, commands string) string {
+	t.Helper()
+	harness.NeedProgram(t, "bsdutils", "script", "--version")
+	requireLocal(t, commands)
+	term.env = slices.Concat(term.env, []string{"TERM=xterm", "NO_COLOR=1", "COMMANDS=" + fakeSSH + commands})
+	out := term.run(t, `script -qec 'stty cols 80 rows 24 && sh -euc "$COMMANDS"' /dev/null`)
+	return strings.ReplaceAll(out, "\r", "")
+}
+
 // start starts a long-running command, which runs until the test ends.
 func (term terminal) start(t *testing.T, command string) *harness.Child {
 	t.Helper()
