@@ -13,6 +13,7 @@ import (
 	"signet/admin/auditor/report"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 func TestReportShowsDays(t *testing.T) {
@@ -64,9 +65,11 @@ func TestReportShowsDays(t *testing.T) {
 	f.writeFile(resultFile(-5), "{") // and the next day has no result
 
 	got := days(clitest.ExitFailed, "--until="+day(-3).Format(time.RFC3339)) // the records begin later
-	if got.Clean != 1 || got.Accepted != 1 || got.Open != 3 || got.Misuse != 1 || len(got.NotClean) != 4 {
-		t.Errorf("got %+v, want 1 clean, 1 accepted and 3 open days, 1 of them with misuse", got)
-	}
+	expect.Equal(t, "Clean", got.Clean, 1)
+	expect.Equal(t, "Accepted", got.Accepted, 1)
+	expect.Equal(t, "Open", got.Open, 3)
+	expect.Equal(t, "Misuse", got.Misuse, 1)
+	expect.Equal(t, "len(NotClean)", len(got.NotClean), 4)
 	clitest.WantContains(t, run(clitest.ExitOK, "html", "--out=report.html"), "Action needed: the nightly audit found possible misuse on 1 day")
 	clitest.WantContains(t, string(testutil.ReadFile(t, "report.html")), "Accepted by: ada", resultFile(-5))
 	if csv := run(clitest.ExitOK, "csv"); strings.Contains(csv, "drill") {
