@@ -74,7 +74,7 @@ func (c *collector) addRestored(log string, from, to time.Time) {
 }
 
 func TestDayWhoseLinesArrivedLater(t *testing.T) {
-	const gap = " has no lines between 2026-03-02 23:52:10 and 2026-03-02 23:56:20 UTC, and files are missing for 2026-03-02"
+	const gap = " has no lines between 2026-03-02 23:52:10 and 2026-03-02 23:56:20, and files are missing for 2026-03-02"
 	signs := func(c *collector) { c.issueBetween(minutes(-2), minutes(12)) }
 	for name, test := range map[string]struct {
 		play func(c *collector)
@@ -119,7 +119,7 @@ func TestDayWhoseLinesArrivedLater(t *testing.T) {
 			c.deliver(march(11, 3))
 			for _, line := range []string{"days --until 2026-03-03", "reconcile" + lastMinutes, checkReport + lastMinutes} {
 				out := c.audit(test.code, line)
-				clitest.WantContains(t, out, test.want)
+				clitest.WantContains(t, withoutZones(out), test.want)
 				wantAbsent(t, out, "restore them")
 			}
 		})
@@ -181,7 +181,7 @@ func TestOnlyCompleteCopyClosesLostDay(t *testing.T) {
 
 // The first pod and the older part of Vault's log are gone, so the copy begins with the second pod.
 func TestPartialCopyHidesNoEarlierLoss(t *testing.T) {
-	const gap = "no lines between 2026-03-02 23:51:20 and 2026-03-02 23:55:00 UTC, before a restored copy begins"
+	const gap = "no lines between 2026-03-02 23:51:20 and 2026-03-02 23:55:00, before a restored copy begins"
 	for name, test := range map[string]struct {
 		second string // the name of the second pod
 		idle   bool   // whether other replicas have an unbroken chain, but do not sign
@@ -209,7 +209,7 @@ func TestPartialCopyHidesNoEarlierLoss(t *testing.T) {
 			c.addRestored("signet", test.from, minutes(8))
 			c.addRestored("vault", test.from, minutes(8))
 			for _, line := range []string{"days --until 2026-03-03", "reconcile" + lastMinutes, checkReport + lastMinutes} {
-				clitest.WantContains(t, c.audit(test.code, line), test.want)
+				clitest.WantContains(t, withoutZones(c.audit(test.code, line)), test.want)
 			}
 			c.audit(clitest.ExitOK, "reconcile --since 2026-03-02T23:56:00Z --until 2026-03-03")
 		})
@@ -408,3 +408,6 @@ func TestStopDoesNotExcuseLostSuccessor(t *testing.T) {
 	c.deliver(march(5, 3))
 	clitest.WantContains(t, c.audit(clitest.ExitFailed, "reconcile"+lastMinutes), "files are missing for 2026-03-03")
 }
+
+// withoutZones gives the times in sentences the form that they have in tables and JSON.
+func withoutZones(text string) string { return strings.ReplaceAll(text, " UTC", "") }

@@ -66,7 +66,8 @@ func TestTokensCommandMessages(t *testing.T) {
 			t.Errorf("%s: got %d rows, want %d:\n%s", flags, rows, c.wantRows, stdout)
 		}
 		needsNoNote := strings.HasSuffix(c.want, "tokens; ")
-		if needsNoNote && strings.Contains(stderr, "note:") || strings.Contains(stderr, "secret") {
+		noted := strings.Contains(stderr, "note:") || strings.Contains(stderr, "warning:")
+		if (needsNoNote && noted) || strings.Contains(stderr, "secret") {
 			t.Errorf("%s: got %q, want neither a note nor the token", flags, stderr)
 		}
 	}

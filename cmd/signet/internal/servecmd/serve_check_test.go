@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -25,8 +26,8 @@ func TestCheckAsRoot(t *testing.T) {
 		wantNote  []string // substrings of the expected note, if any
 	}{
 		"the service owns all files": {},
-		"root owns a secret":         {rootOwned: "token", wantNote: []string{"note: user nobody owns ", "vault.auth.token"}},
-		"root owns the records":      {rootOwned: "records.jsonl", wantNote: []string{"note: audit.file is not writable by user nobody"}},
+		"root owns a secret":         {rootOwned: "token", wantNote: []string{"warning: user nobody owns ", "vault.auth.token"}},
+		"root owns the records":      {rootOwned: "records.jsonl", wantNote: []string{"warning: audit.file is not writable by user nobody"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -63,7 +64,7 @@ func TestCheckAsRoot(t *testing.T) {
 				t.Errorf("%v\n%s", err, output)
 			}
 			clitest.WantContains(t, string(output), c.wantNote...)
-			if c.wantNote == nil && strings.Contains(string(output), "note: ") {
+			if c.wantNote == nil && regexp.MustCompile(`note: |warning: (user|audit)`).Match(output) {
 				t.Errorf("unexpected note:\n%s", output)
 			}
 		})
