@@ -31,6 +31,7 @@ func TestChangedClients(t *testing.T) {
 				expect.Equal(t, "reason without changed clients", r.Reason, failure)
 			}
 		}
+
 		if got := fmt.Sprint(audit.ParseChangedClients(changed)); got != want {
 			t.Errorf("ParseChangedClients(%q) = %s, want %s", changed, got, want)
 		}

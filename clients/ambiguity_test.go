@@ -16,7 +16,9 @@ func TestAmbiguityWarning(t *testing.T) {
   - {name: apps, issuer: "https://ci", audience: app}
   - {name: twin, issuer: "https://ci", jwks: {url: "https://twin/keys"}}
   - {name: other, issuer: "https://other"}`
+
 	const job, pod = "{issuer: ci, subject: job}", "{issuer: ci, subject: 'system:serviceaccount:shop:web'}"
+
 	for name, c := range map[string]struct{ a, b, want string }{
 		"same rule":              {job, job, "a[0]:b b[0]:a"},
 		"issuer under two names": {job, "{issuer: alias, subject: job}", "a[0]:b b[0]:a"},
@@ -38,6 +40,7 @@ func TestAmbiguityWarning(t *testing.T) {
 			if err := f.Reload(); err != nil {
 				t.Fatal(err)
 			}
+
 			var got []string
 			for _, a := range f.Ambiguities() {
 				got = append(got, fmt.Sprintf("%s[%d]:%s", a.ID, a.Index, a.Other))
@@ -46,6 +49,7 @@ func TestAmbiguityWarning(t *testing.T) {
 					t.Errorf("got warnings %q and log\n%s\nwant %q in both", f.Warnings(), f.log, want)
 				}
 			}
+
 			if strings.Join(got, " ") != c.want || len(f.Warnings()) != len(got) {
 				t.Errorf("got %q with warnings %q, want %q", got, f.Warnings(), c.want)
 			}

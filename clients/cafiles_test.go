@@ -13,6 +13,7 @@ import (
 func TestLogNamesTheEffectOfAnUnusableCAFile(t *testing.T) {
 	t.Parallel()
 	const entry = "clients:\n  - {id: orders, certificates: [" + ordersRule + "]}\n"
+
 	for name, c := range map[string]struct {
 		file, text string // no text removes the file
 		want       bool
@@ -28,6 +29,7 @@ func TestLogNamesTheEffectOfAnUnusableCAFile(t *testing.T) {
 		} else if err := os.Remove(filepath.Join(dir, c.file)); err != nil {
 			t.Fatal(err)
 		}
+
 		if f.Reload() == nil {
 			t.Errorf("%s: the reload succeeded", name)
 		}

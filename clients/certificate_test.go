@@ -120,6 +120,7 @@ func TestCertificateFailureNamesTheCause(t *testing.T) {
   - {id: west, certificates: [{ca_cert: west.pem, dns: Shared}]}
 `}))
 	serverOnly := func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }
+
 	for _, c := range []struct {
 		id          string
 		certificate *pemtest.Certificate
@@ -135,10 +136,12 @@ func TestCertificateFailureNamesTheCause(t *testing.T) {
 			t.Errorf("%s: got %v, want only %q", c.id, err, c.want)
 		}
 	}
+
 	match, err := r.AuthenticateCertificate("east", clients.NewCertificate(east.Issue(t, "SHARED").Chain), time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	expect.Equal(t, "Credential", match.Credential, "certificate Shared")
 	expect.Equal(t, "Rule.SAN.Value", match.Rule.SAN.Value, "Shared")
 }
@@ -222,6 +225,7 @@ func TestCertificatesAfterEdit(t *testing.T) {
 		validFile = head + "    certificates:\n      - " + ordersRule + "\n"
 		typo      = "    scope: [x]\n"
 	)
+
 	for name, c := range map[string]struct {
 		file, text          string // empty text means that the file is removed
 		wantOld, wantNew    string
@@ -248,12 +252,14 @@ func TestCertificatesAfterEdit(t *testing.T) {
 			dir := newDir(t, files{"a.yaml": validFile, "ca.pem": ca.PEM(), "next.pem": nextCA.PEM()})
 			r := newFixture(t, dir).Registry
 			oldConn, newConn := clients.NewCertificate(ca.Issue(t, ordersURI).Chain), clients.NewCertificate(ca.Issue(t, "new.example.com").Chain)
+
 			check := func(wantOld, wantNew string) {
 				t.Helper()
 				if gotOld, gotNew := certificateResult(r, "a", oldConn, time.Now()), certificateResult(r, "a", newConn, time.Now()); gotOld != wantOld || gotNew != wantNew {
 					t.Errorf("got %s for the old certificate and %s for the new one, want %s and %s", gotOld, gotNew, wantOld, wantNew)
 				}
 			}
+
 			check("a", "401")
 			inFlight, _ := r.Lookup("a")
 			if path := filepath.Join(dir, c.file); c.text != "" {
@@ -262,6 +268,7 @@ func TestCertificatesAfterEdit(t *testing.T) {
 				t.Fatal(err)
 			}
 			_ = r.Reload() // many of the edits are deliberately invalid
+
 			check(c.wantOld, c.wantNew)
 			if gotFailure := !r.IsUnchanged(inFlight, oldConn); gotFailure != c.wantInFlightFailure {
 				t.Errorf("in-flight request failed = %t, want %t", gotFailure, c.wantInFlightFailure)

@@ -28,6 +28,7 @@ func TestCopiedClaimWarning(t *testing.T) {
 	for i := range 22 {
 		many.WriteString(entry(fmt.Sprint("c", 10+i), "claims: [team]"))
 	}
+
 	for name, c := range map[string]struct{ issuer, entries, want string }{
 		"fixed":           {entries: entry("b", "own_claims: {team: a}"), want: "of b;"},
 		"chosen":          {entries: entry("b", "claims: [Team]"), want: "of b;"},
@@ -60,6 +61,7 @@ func TestCopiedClaimWarning(t *testing.T) {
 				t.Fatal(err)
 			}
 			warnings := strings.Join(f.Warnings(), "\n")
+
 			_, rest, warned := strings.Cut(warnings, `a.yaml:3: clients[pods].workload_claims: the same API can receive "team"`)
 			if warned != (c.want != "") || !strings.Contains(rest, c.want) {
 				t.Errorf("got warnings %q, want %q", warnings, c.want)

@@ -69,6 +69,7 @@ func TestGlobsMatchTheReference(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		list := patterns().Draw(rt, "patterns")
 		c := newClient(t, clientsfile.Entry{Subjects: list, Scopes: list})
+
 		for range 20 {
 			s := drawValue(rt, list)
 			want := matchesAny(list, s)
@@ -76,6 +77,7 @@ func TestGlobsMatchTheReference(t *testing.T) {
 			if got := c.AllowsSubject(s); got != want {
 				rt.Fatalf("subject %q, patterns %q: got %v, want %v", s, list, got, want)
 			}
+
 			if s == "" {
 				continue // an empty scope is always allowed
 			}
@@ -84,6 +86,7 @@ func TestGlobsMatchTheReference(t *testing.T) {
 			}
 		}
 	})
+
 	const minCount = 20 // out of thousands of values
 	if results[true] < minCount || results[false] < minCount {
 		t.Errorf("too few matching or non-matching values: %v", results)

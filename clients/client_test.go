@@ -74,6 +74,7 @@ func TestAllowsSubject(t *testing.T) {
 		"256 bytes":                    {[]string{"*"}, strings.Repeat("a", 256), false},
 		"256 bytes of multibyte runes": {[]string{"*"}, strings.Repeat("é", 128), false},
 	}
+
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -119,6 +120,7 @@ func TestRegisteredClaims(t *testing.T) {
 func TestAudience(t *testing.T) {
 	t.Parallel()
 	c := newClient(t, clientsfile.Entry{Audiences: []string{"https://a", "https://b", "https://c", "https://d/", "https://e", "https://e/", "https://f/api"}})
+
 	for name, audiences := range map[string]struct{ requested, want []string }{
 		"first is the default":     {nil, []string{"https://a"}},
 		"empty list":               {[]string{}, []string{"https://a"}},
@@ -138,6 +140,7 @@ func TestAudience(t *testing.T) {
 			}
 		})
 	}
+
 	for name, requested := range map[string][]string{
 		"unknown":               {"https://x"},
 		"one of two is unknown": {"https://a", "https://x"},
@@ -161,6 +164,7 @@ func TestAudience(t *testing.T) {
 			checkDescription(t, err)
 		})
 	}
+
 	if got, err := newClient(t, clientsfile.Entry{}).Audience(nil); got != nil || !errors.Is(err, clients.ErrTarget) {
 		t.Errorf("client without audiences: got %q, %v, want ErrTarget", got, err)
 	}

@@ -86,6 +86,7 @@ func TestAliasForTaggedExpiry(t *testing.T) {
 func TestInvalidExpiry(t *testing.T) {
 	t.Parallel()
 	secret, _ := clients.NewSecret()
+
 	for list, want := range map[string]string{
 		`[{hash: ONE, expires: ""}]`:                      "secrets[0].expires: is empty",
 		`[{hash: ONE, expires: null}]`:                    "secrets[0].expires: is empty",
@@ -134,6 +135,7 @@ func TestSecretExpiresWithoutReload(t *testing.T) {
 	if errs, warnings := f.Errors(), f.Warnings(); len(errs)+len(warnings) > 0 {
 		t.Fatal(errs, warnings)
 	}
+
 	for _, c := range []struct {
 		sinceExpiry time.Duration
 		id, secret  string
@@ -332,6 +334,7 @@ func TestExpiryMetrics(t *testing.T) {
 	unused, april1 := time.Unix(0, 0).UTC(), march31.AddDate(0, 0, 1)
 	now := march31.Add(-time.Hour)
 	f := newFixture(t, testutil.TempFile(t, "clients.yaml", withSecrets("[ONE, TWO]")), withClock(&now))
+
 	for _, step := range []struct {
 		name, list, use string
 		at              time.Time
@@ -357,6 +360,7 @@ func TestExpiryMetrics(t *testing.T) {
 			t.Fatal(err)
 		}
 		now = step.at
+
 		_, _ = f.Authenticate("a", step.use)
 		if got := expiryMetrics(f); !maps.Equal(got, step.want) {
 			t.Errorf("%s: got %v, want %v", step.name, got, step.want)

@@ -232,6 +232,7 @@ func TestIsUnchanged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	before := map[string]*clients.Client{}
 	for _, id := range r.IDs() {
 		before[id], _ = r.Lookup(id)
@@ -239,6 +240,7 @@ func TestIsUnchanged(t *testing.T) {
 			t.Errorf("IsUnchanged(%s) = false before the edit", id)
 		}
 	}
+
 	reloadAndCheck := func(wantUnchanged map[string]bool) {
 		t.Helper()
 		if err := r.Reload(); err != nil {
@@ -250,6 +252,7 @@ func TestIsUnchanged(t *testing.T) {
 			}
 		}
 	}
+
 	testutil.WriteFile(t, c.Path, commonEntries+"  - {id: edited, sessions: all}\n")
 	reloadAndCheck(map[string]bool{"same": true, "job": true, "key": true, "file": true, "edited": false, "removed": false})
 	testutil.WriteFile(t, keyFile, key+"\n")

@@ -32,9 +32,11 @@ clients:
     sessions: own
   - {id: orders, secrets: ["` + hashB + `"], grants: [client_credentials], audiences: [https://api.example.com]}
 `
+
 	if got, want := fingerprint(t, text), uint32(0xf13abbe8); got != want {
 		t.Errorf("got fingerprint %#x, want %#x", got, want)
 	}
+
 	withDPoP := strings.Replace(text, "{id: orders,", "{id: orders, dpop: true,", 1)
 	if fingerprint(t, withDPoP) == fingerprint(t, text) {
 		t.Error("enabling DPoP did not change the fingerprint")

@@ -19,6 +19,7 @@ func FuzzOpen(f *testing.F) {
 		Scopes: []string{"read"}, Claims: []string{"tenant"}, Ring: "long", TTL: time.Hour, Introspect: true,
 	}
 	f.Add(renderFile(f, entry))
+
 	for _, text := range []string{
 		"", "clients: []", "clients:\n  - id: x\n  - id: x\n", "clients: [{id: a, ttl: 25h}]", "clients:\n  - *a\n", "a: &a [*a]",
 		"clients:\n  - id: x\n    secrets: [" + secret + "]\n", "clients:\n  - id: \"" + secret, "%YAML " + secret + "\n---\n",
@@ -28,6 +29,7 @@ func FuzzOpen(f *testing.F) {
 	} {
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		r, err := open(t, text)
 		if err != nil {
@@ -38,6 +40,7 @@ func FuzzOpen(f *testing.F) {
 		if !ok {
 			return
 		}
+
 		const longestMaxTTL = 24 * time.Hour
 		if c.TTL > longestMaxTTL {
 			t.Errorf("ttl %s is longer than %s", c.TTL, longestMaxTTL)
@@ -48,6 +51,7 @@ func FuzzOpen(f *testing.F) {
 		expect.Equal(t, `AllowsClaim("exp")`, c.AllowsClaim("exp"), false)
 		expect.Equal(t, `AllowsSubject("")`, c.AllowsSubject(""), false)
 		expect.Equal(t, `AllowsSubject("*")`, c.AllowsSubject("*"), false)
+
 		needsAudience := c.Allows(clients.GrantIssue) || c.Allows(clients.GrantClientCredentials)
 		if needsAudience && len(c.Audiences) == 0 {
 			t.Error("client has no audience, but one of its grants requires one")

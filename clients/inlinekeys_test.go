@@ -23,11 +23,13 @@ func keyLayouts(t *testing.T) map[string]func(seeds []byte) string {
 		}
 		return strings.Join(keys, separator)
 	}
+
 	jwks := func(seeds []byte) string {
 		return `{"keys": [` + join(seeds, ", ", func(s byte) string { return `{"kty": "OKP", "crv": "Ed25519", "x": "` + jwkX(s) + `"}` }) + "]}"
 	}
 	pems := func(seeds []byte) string { return join(seeds, "", func(s byte) string { return publicPEM(t, s) }) }
 	literal := func(text string) string { return strings.ReplaceAll("|\n"+strings.TrimSpace(text), "\n", "\n      ") }
+
 	return map[string]func([]byte) string{
 		"flow JWKS": jwks,
 		"block JWKS": func(seeds []byte) string {
@@ -83,10 +85,12 @@ func TestRejectedEditKeepsKeysIndividually(t *testing.T) {
 							"clients:\n  - id: a\n    keys: " + render(seeds) + "\n" + typo
 					}
 					f := newFixture(t, testutil.TempFile(t, "clients.yaml", text(c.before, "")))
+
 					testutil.WriteFile(t, f.path, text(c.after, typo))
 					if f.Reload() == nil {
 						t.Fatalf("%s, typo %q: file was accepted", layout, typo)
 					}
+
 					client, _ := f.Lookup("a")
 					for owner, source := range map[string]clients.KeySource{"client": client.Keys, "issuer": f.Issuers("https://ci")[0].Keys} {
 						if got := seedsOf(t, source); !slices.Equal(got, c.want) {

@@ -38,12 +38,14 @@ func TestDirectoryMerge(t *testing.T) {
 	_, hash := clients.NewSecret()
 	withSecret := func(id string) string { return renderFile(t, clientsfile.Entry{ID: id, Secrets: []string{hash}}) }
 	const removed = "" // file contents that mean "delete the file"
+
 	type step struct {
 		name         string
 		write        files
 		wantClients  string // the active client IDs afterward
 		wantRejected string // the wholly or partly rejected files
 	}
+
 	for name, steps := range map[string][]step{
 		"valid changes": {
 			{name: "a file is added", write: files{"c.yml": "clients: [{id: c}]"}, wantClients: "a b c"},
@@ -133,6 +135,7 @@ func TestDirectoryMerge(t *testing.T) {
 			t.Parallel()
 			dir := newDir(t, files{"a.yaml": validFileA, "b.YAML": validFileB})
 			f := newFixture(t, dir)
+
 			for _, s := range steps {
 				for file, text := range s.write {
 					if text == removed {
@@ -141,6 +144,7 @@ func TestDirectoryMerge(t *testing.T) {
 						testutil.WriteFile(t, filepath.Join(dir, file), text)
 					}
 				}
+
 				_ = f.Reload() // checkRejected checks the errors
 				if got := strings.Join(f.IDs(), " "); got != s.wantClients {
 					t.Errorf("%s: got clients %q, want %q", s.name, got, s.wantClients)
@@ -190,10 +194,12 @@ func TestOpenDirectory(t *testing.T) {
 		"d.yaml": "clients: [{id: d}]",
 		"e.yaml": "clients: [{id: d, introspect: true}, {id: e}]",
 	}))
+
 	if ids := f.IDs(); !slices.Equal(ids, []string{"a", "e"}) {
 		t.Errorf("got clients %q, want a and e", ids)
 	}
 	f.checkRejected("at startup", "b.yaml d.yaml e.yaml")
+
 	// Lookup must still find "d", so that no other client can use that ID as a subject.
 	c, known := f.Lookup("d")
 	if !known {
@@ -294,6 +300,7 @@ func TestSecretReplacedInRejectedEntry(t *testing.T) {
 	entry := func(hash, moreSettings string) string {
 		return "clients: [{id: a, secrets: [\"" + hash + "\"]" + moreSettings + "}]"
 	}
+
 	for name, text := range map[string]string{
 		"an unknown key":                 entry(newHash, ", grant: x"),
 		"a missing key file":             entry(newHash, ", keys: {file: gone}"),
@@ -306,6 +313,7 @@ func TestSecretReplacedInRejectedEntry(t *testing.T) {
 		if err := f.Reload(); err != nil {
 			t.Fatal(err)
 		}
+
 		testutil.WriteFile(t, f.path, text)
 		if err := f.Reload(); err == nil {
 			t.Errorf("%s: entry was accepted", name)

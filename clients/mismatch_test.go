@@ -14,7 +14,9 @@ clients:
   - {id: deploy, assertions: [{issuer: ci, claims: {repo: "7", env: production}}]}
   - {id: jobs, assertions: [{issuer: ci, claims: {k8s.io: {ns: batch}}}]}
   - {id: plain}`)
+
 	const prefix = "closest rule belongs to client "
+
 	for name, c := range map[string]struct{ token, clientID, want string }{
 		"most matching claims":          {`{"sub": "shop:order", "repo": "7", "env": "staging"}`, "", prefix + `deploy: claim "env" is "staging", want "production"`},
 		"most similar value":            {`{"sub": "shop:order"}`, "", prefix + `orders: claim "sub" is "shop:order", want "shop:orders"`},
@@ -31,6 +33,7 @@ clients:
 			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)
 		}
 	}
+
 	const want = "no client has an assertion rule for this issuer"
 	if got := r.ExplainMismatch(r.Issuers("https://unused"), parseClaims(t, `{"sub": "shop:orders"}`), ""); got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -14,6 +14,7 @@ func TestOverlapWarning(t *testing.T) {
   - {name: alias, issuer: "https://idp/"}
   - {name: apps, issuer: "https://idp", audience: app}
   - {name: ci, issuer: "https://ci"}`
+
 	for name, c := range map[string]struct {
 		users, assertions string
 		wantWarning       bool
@@ -39,6 +40,7 @@ func TestOverlapWarning(t *testing.T) {
 			}
 			got := f.Warnings()
 			const problem = "users rule of client portal, so a user's token could authenticate as deploy"
+
 			warned := len(got) == 1 && strings.HasPrefix(got[0], "deploy.yaml:1: clients[deploy].assertions: ") && strings.Contains(got[0], problem)
 			if warned != c.wantWarning || !c.wantWarning && len(got) > 0 {
 				t.Errorf("got warnings %q, want overlap warning = %t", got, c.wantWarning)

@@ -10,6 +10,7 @@ import (
 func TestOwnClaims(t *testing.T) {
 	t.Parallel()
 	const grants = "grants: [client_credentials], "
+
 	for name, test := range map[string]struct{ settings, wantErr string }{
 		"strings, numbers and lists": {settings: grants + "own_claims: {tenant: acme, roles: [reader], level: 3, nested: {a: true}}"},
 		"without client_credentials": {settings: "grants: [issue], own_claims: {tenant: acme}", wantErr: "own_claims: applies only to the client's own tokens"},
@@ -32,6 +33,7 @@ func TestOwnClaims(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			client, _ := registry.Lookup("x")
 			expect.Equal(t, "len(OwnClaims)", len(client.OwnClaims), 4)
 			expect.Equal(t, "OwnClaims[roles]", string(client.OwnClaims["roles"]), `["reader"]`)

@@ -8,6 +8,7 @@ import (
 func TestRuleWithoutOwnerWarns(t *testing.T) {
 	t.Parallel()
 	const github, gitlab, terraform = "https://token.actions.githubusercontent.com", "https://gitlab.com", "https://app.terraform.io"
+
 	for _, c := range []struct{ issuer, rule, product string }{
 		{github, "claims: {environment: production}", "GitHub Actions"},
 		{github, `subject: "environment:repo"`, "GitHub Actions"},
@@ -36,6 +37,7 @@ func TestRuleWithoutOwnerWarns(t *testing.T) {
 		if err := f.Reload(); err != nil {
 			t.Fatal(err)
 		}
+
 		warning := "clients[deploy].assertions[0]: names no owner, project or repository, so any " + c.product
 		for _, got := range []string{strings.Join(f.Warnings(), "\n"), f.log.String()} {
 			if want := c.product != ""; strings.Contains(got, warning) != want {

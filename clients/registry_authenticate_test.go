@@ -20,13 +20,16 @@ func TestAuthenticate(t *testing.T) {
 	first, firstHash := clients.NewSecret()
 	second, secondHash := clients.NewSecret()
 	otherSecret, otherHash := clients.NewSecret()
+
 	r := mustOpen(t, renderFile(t,
 		clientsfile.Entry{ID: "two", Secrets: []string{firstHash, secondHash}},
 		clientsfile.Entry{ID: "other", Secrets: []string{otherHash}},
 		clientsfile.Entry{ID: "none"},
 		clientsfile.Entry{ID: "Two"},
 	))
+
 	type credentials struct{ id, secret string }
+
 	for name, creds := range map[string]credentials{
 		"first secret":   {"two", first},
 		"second secret":  {"two", second},
@@ -40,6 +43,7 @@ func TestAuthenticate(t *testing.T) {
 			}
 		})
 	}
+
 	for name, creds := range map[string]credentials{
 		"another client's secret":              {"two", otherSecret},
 		"wrong secret":                         {"other", first},
@@ -123,6 +127,7 @@ func TestLookup(t *testing.T) {
 		ttl                 time.Duration
 		introspect          bool
 	}
+
 	for _, want := range []settings{
 		{id: "a", ring: "long", audiences: "[b c]", ttl: 2 * time.Minute, introspect: true},
 		{id: "z", audiences: "[]"},
@@ -132,11 +137,13 @@ func TestLookup(t *testing.T) {
 			t.Errorf("%s not found", want.id)
 			continue
 		}
+
 		got := settings{id: c.ID, ring: c.Ring, audiences: fmt.Sprint(c.Audiences), ttl: c.TTL, introspect: c.Introspect}
 		if got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
+
 	for _, id := range []string{"", "A", "b", "a "} {
 		if c, ok := r.Lookup(id); ok || c != nil {
 			t.Errorf("%q: got %v, %v", id, c, ok)
@@ -152,11 +159,13 @@ func TestNewSecret(t *testing.T) {
 	seen := map[string]bool{}
 	ones := make([]int, 256) // for each bit position, the number of secrets in which it is set
 	const n = 1000
+
 	for range n {
 		secret, hash := clients.NewSecret()
 		if !secretForm.MatchString(secret) || !hashForm.MatchString(hash) {
 			t.Fatalf("got secret %q and hash %q, want the prefixes sgc_ and sha256:, each followed by 43 base64url characters", secret, hash)
 		}
+
 		encoded := strings.TrimPrefix(secret, "sgc_")
 		if strings.Contains(hash, encoded) {
 			t.Fatalf("the hash %q contains the secret %q", hash, secret)
@@ -164,16 +173,19 @@ func TestNewSecret(t *testing.T) {
 		if seen[secret] || seen[hash] {
 			t.Fatal("duplicate secret or hash")
 		}
+
 		seen[secret] = true
 		seen[hash] = true
 		randomBytes, err := base64.RawURLEncoding.Strict().DecodeString(encoded)
 		if err != nil || len(randomBytes) != 32 {
 			t.Fatalf("got %d bytes, %v; want 32", len(randomBytes), err)
 		}
+
 		for bit := range ones {
 			ones[bit] += int(randomBytes[bit/8]>>(bit%8)) & 1
 		}
 	}
+
 	// Allow ten standard deviations. One standard deviation is sqrt(n)/2, about 16.
 	const tolerance = 160
 	for bit, count := range ones {

@@ -135,12 +135,14 @@ func TestHalfWrittenFile(t *testing.T) {
 		for i := range 200 {
 			lines = append(lines, fmt.Sprintf("  - id: n%d\n", i))
 		}
+
 		for _, line := range lines {
 			if _, err := file.WriteString(line); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(150 * time.Millisecond)
 		}
+
 		f.waitFor("the whole file is active", f.hasClient("n199"))
 		// Expect one reload for validFileB and one for the complete file.
 		if !f.hasReloadCount("ok", 2)() || !f.hasReloadCount("error", 0)() {
@@ -215,6 +217,7 @@ func TestAuthenticateDuringReload(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "clients.yaml")
 	testutil.WriteFile(t, path, versions[0])
 	f := newRunningFixture(t, path)
+
 	authenticate := func() error {
 		c, err := f.Authenticate("x", secret)
 		if err != nil {
@@ -236,6 +239,7 @@ func TestAuthenticateDuringReload(t *testing.T) {
 		}
 		return nil
 	}
+
 	ctx, stop := context.WithCancel(t.Context())
 	var callers sync.WaitGroup
 	for range 4 {
@@ -249,6 +253,7 @@ func TestAuthenticateDuringReload(t *testing.T) {
 			}
 		})
 	}
+
 	for i := range 100 {
 		replaceFile(t, path, versions[i%len(versions)])
 		_ = f.Reload() // every third version is invalid
@@ -264,6 +269,7 @@ func TestOnLoad(t *testing.T) {
 	var mu sync.Mutex
 	var results []clients.LoadResult
 	path := newClientsFile(t)
+
 	f := newFixture(t, path, func(c *clients.Config) {
 		c.OnLoad = func(l clients.LoadResult) {
 			mu.Lock()
@@ -271,6 +277,7 @@ func TestOnLoad(t *testing.T) {
 			results = append(results, l)
 		}
 	})
+
 	texts := []string{validFileA, invalidFile, "\ufeff" + validFileB, "# comment\n" + validFileB}
 	for _, text := range texts[1:] { // newFixture already loaded texts[0]
 		replaceFile(t, path, text)
@@ -278,9 +285,11 @@ func TestOnLoad(t *testing.T) {
 			t.Fatalf("%q: %v", text, err)
 		}
 	}
+
 	if len(results) != len(texts) {
 		t.Fatalf("OnLoad was called %d times, want %d", len(results), len(texts))
 	}
+
 	for i, text := range texts {
 		// There is always one client, because the previous client stays active when the
 		// file is invalid.

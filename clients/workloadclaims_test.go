@@ -28,6 +28,7 @@ func TestWorkloadClaimsSetting(t *testing.T) {
 	)
 	ca := testutil.TempFile(t, "ca.pem", pemtest.NewCA(t).PEM())
 	withRule := func(rule string) string { return strings.Replace(valid, "job}", "job}, "+rule, 1) }
+
 	for name, c := range map[string]struct{ settings, wantErr string }{
 		"beside other names":   {valid + ", claims: [a], own_claims: {b: c}", ""},
 		"second rule":          {withRule("{issuer: ci, subject: other}"), ""},
@@ -59,6 +60,7 @@ func TestCopyClaims(t *testing.T) {
 	t.Parallel()
 	nested := func(value string) string { return `{"sub":"job","other":"x","k8s.io":{"ns":` + value + "}}" }
 	largest := strings.Repeat("x", 2048-len(`w"job"n""`))
+
 	for name, c := range map[string]struct{ ownClaims, token, want string }{
 		"strings":        {token: nested(`"shop"`), want: `{"n":"shop","w":"job"}`},
 		"escapes":        {token: nested(`"\u00e9\",\"a"`), want: `{"n":"\u00e9\",\"a","w":"job"}`},
@@ -85,6 +87,7 @@ func TestCopyClaims(t *testing.T) {
 				t.Fatal(err)
 			}
 			copied, err := client.CopyClaims(token)
+
 			got, _ := json.Marshal(copied)
 			if err != nil {
 				got = []byte(err.Error())

@@ -20,6 +20,7 @@ func TestCertificatesToRenew(t *testing.T) {
 	dir := t.TempDir()
 	cert, key := pemtest.Pair(t, "a") // valid for two hours, starting an hour ago
 	created := time.Now()
+
 	for file, content := range map[string]string{"cert": cert, "key": key, "signet.yaml": `issuer: https://tokens.example.com
 rings: [{name: a}]
 listen: {tls: {cert: cert, key: key}}
@@ -28,10 +29,12 @@ redis: {tls: {}}
 `} {
 		testutil.WriteFile(t, filepath.Join(dir, file), content)
 	}
+
 	c, err := config.Load(filepath.Join(dir, "signet.yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, test := range map[string]struct {
 		after time.Duration // from now
 		want  string        // substring of the warning, if any
@@ -49,6 +52,7 @@ redis: {tls: {}}
 			}
 			continue
 		}
+
 		got := locations(t, strictyaml.NewError("signet.yaml", found))
 		if want := []string{"listen.tls.cert:3", "vault.auth.cert:4"}; !slices.Equal(got, want) {
 			t.Errorf("%s: got violations at %v, want %v", name, got, want)

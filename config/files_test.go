@@ -30,11 +30,13 @@ redis: {tls: {ca_cert: cert, cert: cert, key: key}}
 	const withoutCertificates = head + `vault: {address: "https://vault.example.com", auth: {method: token_file, token_file: token}}
 redis: {tls: {}}
 `
+
 	// Point ca_cert at a private key.
 	caIsKey := strings.ReplaceAll(withCertificates, "ca_cert: cert", "ca_cert: key")
 	allCertificates := []string{"listen.tls.cert:3", "vault.ca_cert:4", "redis.tls.ca_cert:5", "redis.tls.cert:5"}
 	cert, key := pemtest.Pair(t, "a")
 	_, otherKey := pemtest.Pair(t, "a") // does not match cert
+
 	for name, test := range map[string]struct {
 		yaml  string
 		files files    // in addition to a valid token
@@ -62,6 +64,7 @@ redis: {tls: {}}
 				t.Fatal(err)
 			}
 			got := locations(t, c.CheckFiles())
+
 			slices.Sort(got)
 			want := slices.Sorted(slices.Values(test.want)) // sort a copy, because the cases share a slice
 			if !slices.Equal(got, want) {

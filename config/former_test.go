@@ -43,6 +43,7 @@ func TestFormerKeys(t *testing.T) {
 	validSet := set(`"kid":"2021 key","alg":"ES256",` + ecKey)
 	quote := func(text string) string { return `"` + strings.ReplaceAll(text, "\n", `\n`) + `"` }
 	const pem = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEA11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=\n-----END PUBLIC KEY-----\n"
+
 	for name, test := range map[string]struct {
 		text    string
 		want    []string // kid and algorithm of each key
@@ -82,6 +83,7 @@ func TestFormerKeys(t *testing.T) {
 			}
 			continue
 		}
+
 		var got []string
 		for _, k := range keys {
 			got = append(got, k.KID+" "+string(k.Algorithm))
@@ -96,6 +98,7 @@ func TestFormerKeys(t *testing.T) {
 func TestFormerWarnings(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
+
 	for name, test := range map[string]struct {
 		remaining  time.Duration // time until keys.former.until
 		file       string        // contents; if empty, the file is not created
@@ -114,6 +117,7 @@ func TestFormerWarnings(t *testing.T) {
 		if test.file != "" {
 			testutil.WriteFile(t, filepath.Join(dir, "former.json"), test.file)
 		}
+
 		c, err := config.Parse(filepath.Join(dir, "signet.yaml"), []byte(`issuer: https://tokens.example.com
 vault: {address: "https://vault.example.com", auth: {method: token_file, token_file: token}}
 redis: {tls: {}}
@@ -123,6 +127,7 @@ keys: {former: {file: former.json, until: `+time.Now().Add(test.remaining).Forma
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		warnings := c.Warnings()
 		switch {
 		case test.warning == "" && len(warnings) > 0:

@@ -39,10 +39,12 @@ func (d durations) safe() bool {
 // configuration.
 func TestGuardsHoldInEveryAcceptedFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "signet.yaml")
+
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(name string, maxSeconds int) time.Duration {
 			return time.Duration(rapid.IntRange(1, maxSeconds).Draw(t, name)) * time.Second
 		}
+
 		s := durations{
 			publishDelay: draw("publish_delay", 4000), maxTTL: draw("max_ttl", 4000),
 			rotationPeriod: draw("rotation_period", 9000), retireMargin: draw("retire_margin", 60),
@@ -50,13 +52,16 @@ func TestGuardsHoldInEveryAcceptedFile(t *testing.T) {
 			staleIfError: draw("stale_if_error", 600), clockSkew: draw("clock_skew", 20),
 			ttl: draw("ttl", 4000),
 		}
+
 		err := load(t, path, s)
 		if (err == nil) != s.safe() {
 			t.Fatalf("safe() = %t, but Load returned error %v", s.safe(), err)
 		}
+
 		// One remedy may trip another guard (a longer publish_delay needs a longer
 		// rotation_period), so allow several rounds.
 		const rounds = 3
+
 		for range rounds {
 			if err == nil {
 				return
@@ -92,10 +97,12 @@ keeper: {`+test.keeper+`}
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
+
 		warnings := c.Warnings()
 		if test.want == "" && len(warnings) == 0 {
 			continue
 		}
+
 		if test.want == "" {
 			t.Fatalf("%s: got warnings %+v, want none", name, warnings)
 		}
@@ -142,17 +149,21 @@ func (d *durations) applyRemedies(t *rapid.T, err error) {
 	if !ok {
 		t.Fatalf("got error %v, want *strictyaml.Error", err)
 	}
+
 	for _, v := range verr.Violations {
 		if m := suggestedPeriod.FindStringSubmatch(v.Remedy); m != nil {
 			d.rotationPeriod = parseDuration(t, m[1])
 			continue
 		}
+
 		m := suggestedValue.FindStringSubmatch(v.Remedy)
 		if m == nil {
 			t.Fatalf("no value in remedy %q", v.Remedy)
 		}
+
 		setting := m[1]
 		suggested := parseDuration(t, m[2])
+
 		switch setting {
 		case "publish_delay":
 			d.publishDelay = max(d.publishDelay, suggested) // two guards may each suggest a value

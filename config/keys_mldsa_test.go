@@ -16,6 +16,7 @@ func TestMLDSASettings(t *testing.T) {
 		es   = "{name: es}"
 		pq   = "{name: pq, algorithm: ML-DSA-65}"
 	)
+
 	for name, c := range map[string]struct {
 		text, wantErr string
 		wantWarning   bool

@@ -71,10 +71,12 @@ func readBadConfigs(t testing.TB) []badConfig {
 		{"control_character", completed("# \x01\n"), []finding.Finding{{Line: 8, Problem: "control characters", Remedy: "UTF-8"}}},
 	}
 	_, cases, _ := strings.Cut(string(testutil.ReadFile(t, "testdata/bad.txt")), "\n-- ")
+
 	for text := range strings.SplitSeq(cases, "\n-- ") {
 		name, body, _ := strings.Cut(text, " --\n")
 		c := badConfig{name: name, text: validSections(body)}
 		lineNumber := 1
+
 		for line := range strings.Lines(body) {
 			expectation, ok := strings.CutPrefix(line, "#!")
 			if !ok {
@@ -82,16 +84,20 @@ func readBadConfigs(t testing.TB) []badConfig {
 				lineNumber = strings.Count(c.text, "\n")
 				continue
 			}
+
 			parts := strings.Split(expectation, "|")
 			if len(parts) != 3 {
 				t.Fatalf("%s: bad expectation %q", name, line)
 			}
+
 			c.want = append(c.want, finding.Finding{
 				Line: lineNumber, Where: strings.TrimSpace(parts[0]), Problem: strings.TrimSpace(parts[1]), Remedy: strings.TrimSpace(parts[2]),
 			})
 		}
+
 		all = append(all, c)
 	}
+
 	return all
 }
 

@@ -18,6 +18,7 @@ redis: {tls: {}}
 		origin    = "https://mtls.example.com:8443"
 		publicTLS = "tls: {cert: /public.pem, key: /public-key.pem}, "
 	)
+
 	for listen, want := range map[string]config.MTLS{
 		publicTLS: {},
 		publicTLS + `mtls: {url: "` + origin + `/"}`:                                  {Address: ":8443", URL: origin, TLS: config.ServerTLS{Cert: "/public.pem", Key: "/public-key.pem"}},
@@ -31,6 +32,7 @@ redis: {tls: {}}
 			t.Errorf("%s: got %+v, want %+v", listen, c.Listen.MTLS, want)
 		}
 	}
+
 	for listen, want := range map[string]string{
 		`mtls: {url: "` + origin + `"}`:                                        "listen.mtls.cert: is missing",
 		publicTLS + `mtls: {url: "` + origin + `", cert: c}`:                   "listen.mtls.cert: is set without key",

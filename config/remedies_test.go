@@ -56,6 +56,7 @@ func (w *settingWalk) visit(t *testing.T, path string, value any, file func(valu
 		return
 	}
 	w.seen[path] = true
+
 	t.Run(path, func(t *testing.T) {
 		template := toYAML(t, file("PLACEHOLDER"))
 		for _, wrong := range wrongValues {
@@ -67,6 +68,7 @@ func (w *settingWalk) visit(t *testing.T, path string, value any, file func(valu
 			}
 		}
 	})
+
 	switch value := value.(type) {
 	case []any:
 		for _, item := range value {
@@ -142,6 +144,7 @@ clients:
 func TestNoRemedySilentlyRemovesAProtection(t *testing.T) {
 	t.Parallel()
 	clientsPath := filepath.Join(filepath.Dir(testutil.TempFile(t, "ca.pem", pemtest.NewCA(t).PEM())), "clients.yaml")
+
 	for name, c := range map[string]struct {
 		example    string
 		violations func(text string) []finding.Finding
@@ -166,6 +169,7 @@ func TestNoRemedySilentlyRemovesAProtection(t *testing.T) {
 			if found := c.violations(toYAML(t, root)); len(found) > 0 {
 				t.Fatalf("the example is invalid: %v", found)
 			}
+
 			w := settingWalk{violations: c.violations, seen: map[string]bool{}}
 			for _, key := range w.keys(unknownKey+": x\n", root) { // one section at a time parses much faster
 				w.visit(t, key, root[key], func(v any) any { return map[string]any{key: v} })

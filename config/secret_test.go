@@ -20,6 +20,7 @@ func TestSecretRead(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("SIGNET_TEST_SECRET", "from env\n")
 	t.Setenv("SIGNET_TEST_EMPTY", " ")
+
 	for name, c := range map[string]struct {
 		secret config.Secret
 		want   string
@@ -35,6 +36,7 @@ func TestSecretRead(t *testing.T) {
 			}
 		})
 	}
+
 	for name, c := range map[string]struct {
 		secret config.Secret
 		want   string // substring of the error
@@ -89,6 +91,7 @@ func TestCheckFilesReportsAll(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv("SIGNET_SECRET_ID", "")
 	var verr *strictyaml.Error
 	if err := c.CheckFiles(); !errors.As(err, &verr) {
@@ -102,6 +105,7 @@ func TestCheckFilesReportsAll(t *testing.T) {
 	if len(verr.Violations) != len(want) {
 		t.Fatalf("got violations %+v, want %v", verr.Violations, want)
 	}
+
 	for i, v := range verr.Violations {
 		expect.Equal(t, "Where", v.Where, want[i])
 		if v.Line == 0 {

@@ -71,6 +71,7 @@ func TestSettingsFromEnvironment(t *testing.T) {
 
 func TestEmptyVariableFailsOnlyWhereUsed(t *testing.T) {
 	path := testutil.TempFile(t, "signet.yaml", envConfig)
+
 	for name, setting := range testVariables {
 		t.Run(name, func(t *testing.T) {
 			setEnvironment(t)
@@ -81,6 +82,7 @@ func TestEmptyVariableFailsOnlyWhereUsed(t *testing.T) {
 			}
 			_, loadErr := config.Load(path)
 			_, opsErr := config.LoadOpsAddress(path)
+
 			want := setting.field + ": environment variable " + name + " is empty"
 			for caller, tt := range map[string]struct {
 				err     error
@@ -163,10 +165,12 @@ func TestUnexpandedVariableIsKeptWithWarning(t *testing.T) {
 func TestViolationsDoNotQuoteVariables(t *testing.T) {
 	path := testutil.TempFile(t, "signet.yaml", envConfig)
 	const secret = "hunter2"
+
 	for name := range testVariables {
 		if name == "T_NAMESPACE" || name == "T_REPLICA" { // these accept almost any text
 			continue
 		}
+
 		for _, value := range []string{
 			secret, "cache:" + secret, secret + "/:1", `"` + secret + `\`, "user:" + secret + "@cache:6380", "https://user:" + secret + "@cache",
 			"cache:6380,password=" + secret + "=,ssl=True", "password=" + secret + ",cache:6380", "cache:6380 " + secret,
@@ -179,6 +183,7 @@ func TestViolationsDoNotQuoteVariables(t *testing.T) {
 				_, err := config.LoadOpsAddress(path)
 				errs = append(errs, err)
 			}
+
 			for _, err := range errs {
 				if err == nil || !strings.Contains(err.Error(), "environment variable "+name) {
 					t.Fatalf("%s=%s: got %v, want an error that names the variable", name, value, err)

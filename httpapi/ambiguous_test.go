@@ -31,6 +31,7 @@ func TestRevokeStripsAuthSchemeAndQuotes(t *testing.T) {
 func TestJWTBearerParameters(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
+
 	for name, test := range map[string]struct {
 		form []string
 		want int
@@ -45,9 +46,11 @@ func TestJWTBearerParameters(t *testing.T) {
 		if w := s.post("portal", "/oauth2/token", append(test.form, "grant_type", jwtGrant, "assertion", "user alice")...); w.Code != test.want {
 			t.Errorf("%s: got status %d, want %d: %s", name, w.Code, test.want, w.Body)
 		}
+
 		if test.form[0] == "actor_token" {
 			continue // a request with an actor_token is never a workload grant
 		}
+
 		// In a workload grant, the assertion or subject_token authenticates the client.
 		for _, grant := range [][]string{{"grant_type", jwtGrant, "assertion"}, {"grant_type", exchangeGrant, "subject_token"}} {
 			form := encodeForm(append(grant, "workload-token:orders", test.form[0], test.form[1])...)

@@ -33,6 +33,7 @@ func TestOnlyTheLogTellsExpiredSecretFromWrongSecret(t *testing.T) {
 	s, setExpiry := newExpiryServer(t)
 	secret := s.secrets["orders"]
 	setExpiry("orders", "2020-01-31")
+
 	for name, send := range map[string]func(secret string) *httptest.ResponseRecorder{
 		"Basic": func(secret string) *httptest.ResponseRecorder {
 			return s.send(setHeader(tokenFormRequest("grant_type=client_credentials"), "Authorization", basicAuth("orders", secret)))
@@ -45,6 +46,7 @@ func TestOnlyTheLogTellsExpiredSecretFromWrongSecret(t *testing.T) {
 		s.wantCause(name, "wrong_secret")
 		expired := send(secret)
 		s.wantCause(name, "expired_secret")
+
 		const challenge = "WWW-Authenticate"
 		expect.Equal(t, name+": status", expired.Code, wrong.Code)
 		expect.Equal(t, name+": body", expired.Body.String(), wrong.Body.String())
@@ -52,6 +54,7 @@ func TestOnlyTheLogTellsExpiredSecretFromWrongSecret(t *testing.T) {
 		if !strings.Contains(expired.Body.String(), "wrong or expired") {
 			t.Errorf("%s: got %s, want expiry named as a possible cause", name, expired.Body)
 		}
+
 		lines := s.accessLog()
 		if got, want := lines[len(lines)-1]["credential"], clients.PlaintextSecretName(secret); got != want {
 			t.Errorf("%s: logged the credential %v, want %s", name, got, want)

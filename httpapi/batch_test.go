@@ -66,6 +66,7 @@ func (s *testServer) subjectOf(resp map[string]any) any {
 func TestBatchMatchesSingleRequests(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
+
 	items := []string{
 		goodJSON,
 		`{"subject":"user:bob","scope":"profile","refresh":true,"label":"Firefox"}`,
@@ -93,10 +94,12 @@ func TestBatchMatchesSingleRequests(t *testing.T) {
 		// A valid request after the invalid ones.
 		`{ "subject" : "user:dave" }`,
 	}
+
 	results := s.batchResults(s.send(s.tokensRequest("login", batchOf(items...))))
 	if len(results) != len(items) {
 		t.Fatalf("got %d results, want %d", len(results), len(items))
 	}
+
 	for i, got := range results {
 		single := s.send(s.tokensRequest("login", items[i]))
 		if single.Code == http.StatusOK {
@@ -144,6 +147,7 @@ func TestBatchEnvelope(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	validBatch := batchOf(goodJSON)
+
 	for name, c := range map[string]struct {
 		client, body string
 		status       int
@@ -180,6 +184,7 @@ func TestBatchEnvelope(t *testing.T) {
 			s.wantError(s.send(s.tokensRequest(c.client, c.body)), c.status, c.code)
 		})
 	}
+
 	if n := s.vault.SignCalls(); n != 0 {
 		t.Errorf("got %d signing calls, want 0", n)
 	}

@@ -75,6 +75,7 @@ func cannedVault(signature []byte, batches *atomic.Int64) http.HandlerFunc {
 // server in the same process takes to write Vault's responses.
 func BenchmarkTokenCPU(b *testing.B) {
 	defer debug.SetGCPercent(debug.SetGCPercent(200)) // as in `signet serve`
+
 	for _, alg := range []signer.Algorithm{signer.ES256, signer.MLDSA65} {
 		b.Run(string(alg), func(b *testing.B) {
 			var batches atomic.Int64
@@ -83,11 +84,13 @@ func BenchmarkTokenCPU(b *testing.B) {
 			b.ReportAllocs()
 			b.ResetTimer()
 			before := cpuTime(b)
+
 			b.RunParallel(func(pb *testing.PB) {
 				const form = "grant_type=client_credentials"
 				r := httptest.NewRequestWithContext(b.Context(), http.MethodPost, "/oauth2/token", strings.NewReader(form))
 				r.Header.Set("Content-Type", formType)
 				r.SetBasicAuth("orders", s.secrets["orders"])
+
 				for pb.Next() {
 					r.Body = io.NopCloser(strings.NewReader(form))
 					w := &statusWriter{header: http.Header{}}
@@ -97,6 +100,7 @@ func BenchmarkTokenCPU(b *testing.B) {
 					}
 				}
 			})
+
 			b.ReportMetric(float64(cpuTime(b)-before)/float64(b.N), "cpu-ns/token")
 			b.ReportMetric(float64(b.N)/float64(batches.Load()), "tokens/batch")
 		})
@@ -129,6 +133,7 @@ func newBenchmarkServer(b *testing.B, alg signer.Algorithm, batches *atomic.Int6
 		_ = queue.Close(context.Background())
 		_ = records.Close()
 	})
+
 	return newTestServer(b, func(c *httpapi.Config) {
 		c.Logger = slog.New(logbuffer.JSON(logbuffer.New(io.Discard, time.Second, httpapi.AccessLogMessage), slog.LevelInfo))
 		c.Service = issuer.New(issuer.Config{

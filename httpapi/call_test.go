@@ -32,6 +32,7 @@ func TestCallerAuditRecord(t *testing.T) {
 	t.Parallel()
 	const trace = "4bf92f3577b34da6a3ce929d0e0e4736"
 	const requestID = "req-1"
+
 	for name, c := range map[string]struct {
 		traceparent  []string
 		secretInForm bool // send the secret in the form instead of the Authorization header
@@ -54,6 +55,7 @@ func TestCallerAuditRecord(t *testing.T) {
 					Signer: spy, Clients: cfg.Clients, Defaults: clientDefaults,
 				})
 			})
+
 			// spy.Signer cannot be set earlier, because s.vault exists only after
 			// newTestServer returns.
 			spy.Signer = signer.New(signer.Config{Keys: s.vault, Backend: s.vault, Issuer: issuerURL})
@@ -67,6 +69,7 @@ func TestCallerAuditRecord(t *testing.T) {
 				want.Auth = "client_secret_post"
 			}
 			r.Header.Set("X-Request-Id", requestID)
+
 			for _, value := range c.traceparent {
 				r.Header.Add("Traceparent", value)
 			}

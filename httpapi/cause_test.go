@@ -140,6 +140,7 @@ func TestRefreshCausesAfterEntryChanges(t *testing.T) {
 	t.Parallel()
 	s := newFederationServer(t)
 	const entry = `grants: [issue, refresh_token], subjects: ["user:*"], scopes: [profile]`
+
 	for want, c := range map[string]struct{ old, new, logged string }{
 		"audience_not_allowed": {api, "https://orders.example.com", api},
 		"scope_not_allowed":    {"profile", "account", "profile"},
@@ -151,11 +152,13 @@ func TestRefreshCausesAfterEntryChanges(t *testing.T) {
 		if err := s.clients.Reload(); err != nil {
 			t.Fatal(err)
 		}
+
 		unknown := s.refresh("login", "sgr_x").Body.String()
 		if got := s.refresh("login", token).Body.String(); got != unknown {
 			t.Errorf("%s: got %s, want the response for any invalid refresh token", want, got)
 		}
 		s.wantCause("refresh", want)
+
 		lines := s.accessLog()
 		if logged := fmt.Sprint(lines[len(lines)-1]["error"]); !strings.Contains(logged, c.logged) || strings.Contains(logged, "already used") {
 			t.Errorf("%s: logged %q, want only the real cause, with %s", want, logged, c.logged)
@@ -182,6 +185,7 @@ func TestExternalTokenCauses(t *testing.T) {
 	}
 	authenticate := func(token string) { s.postAssertion("jwt-bearer", token, "") }
 	exchange := func(token string) { s.exchange("portal", token, false) }
+
 	for name, c := range map[string]struct {
 		iss, sub string
 		send     func(token string)
@@ -203,6 +207,7 @@ func TestExternalTokenCauses(t *testing.T) {
 			s.wantCause(name, want)
 		}
 	}
+
 	otherAudience := map[string]any{"aud": "other"}
 	for want, token := range map[string]string{
 		"unknown_key not_checked":      sign(stranger, "keyed", "keyed", nil),
@@ -215,14 +220,17 @@ func TestExternalTokenCauses(t *testing.T) {
 		authenticate(token)
 		s.wantCause("assertion", want)
 	}
+
 	exchange(sign(idp, s.okta.url, "alice", otherAudience))
 	s.wantCause("user", "other_audience not_checked")
 	token := sign(idp, s.okta.url, "alice", nil)
 	s.logIn("portal", token)
+
 	s.exchange("portal", token, true)
 	s.wantCause("second login", "reuse verified t1")
 	idp.url = s.okta.url
 	s.logout(idp.logoutToken(0))
+
 	exchange(token)
 	s.wantCause("after a logout", "revoked verified t1")
 }
@@ -256,6 +264,7 @@ func TestCredentialCauses(t *testing.T) {
 	sessions := func() *http.Request { return request(http.MethodGet, "/v1/sessions?subject=x", "") }
 	auth := func(r *http.Request, values ...string) *http.Request { return setHeader(r, "Authorization", values...) }
 	basic := basicAuth("orders", s.secrets["orders"])
+
 	for name, c := range map[string]struct {
 		request *http.Request
 		want    string

@@ -10,6 +10,7 @@ func TestDescriptionNamesTheCause(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	tokens := func(body string) *http.Request { return s.tokensRequest("login", body) }
+
 	for name, c := range map[string]struct {
 		request *http.Request
 		ops     bool

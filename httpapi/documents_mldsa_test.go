@@ -28,11 +28,13 @@ func TestOnlyCompleteJWKSHasMLDSA(t *testing.T) {
 		c.Keys = func() vaultkeys.KeySet { return set }
 		c.OnJWKSFetch = func(keys []signer.Key) { fetched = len(keys) }
 	})
+
 	for path, keys := range map[string][]signer.Key{jwksPath: set.Keys[:1], "/.well-known/jwks-all.json": set.Keys} {
 		body, etag, err := vaultkeys.MarshalJWKS(keys)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		w := s.send(request(http.MethodGet, path, ""))
 		expect.Equal(t, path+": body", w.Body.String(), string(body))
 		expect.Equal(t, path+": ETag", w.Header().Get("ETag"), etag)

@@ -138,6 +138,7 @@ func newFederationServer(t *testing.T) *federationServer {
   - {name: partner, issuer: "` + s.partner.url + `", jwks: {url: "` + s.partner.jwksServer.URL + `"}}
 clients:
 `
+
 	for id, settings := range map[string]string{
 		"portal": "grants: [token_exchange, refresh_token], users: [{issuer: okta, audience: portal}], claims: [groups]",
 		"both":   "grants: [token_exchange, refresh_token], users: [{issuer: okta, audience: portal}, {issuer: partner, audience: portal}]",
@@ -153,6 +154,7 @@ clients:
 		s.secrets[id] = secret
 		text += "  - {id: " + id + `, secrets: ["` + hash + `"], audiences: [` + api + "], " + settings + "}\n"
 	}
+
 	s.clientsPath = testutil.TempFile(t, "clients.yaml", text)
 	logger := slog.New(slog.DiscardHandler)
 	var err error
@@ -273,6 +275,7 @@ func TestFederationScenarios(t *testing.T) {
 			if loginClaims["groups"] != nil || refreshClaims["groups"] != nil {
 				s.t.Errorf("session tokens have groups %v and %v, want none", loginClaims["groups"], refreshClaims["groups"])
 			}
+
 			old := s.okta.idToken("carol", time.Hour, nil)
 			if w := s.send(s.as("admin", request(http.MethodDelete, "/v1/sessions?subject="+url.QueryEscape("okta:carol"), ""))); w.Code != http.StatusOK {
 				s.t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
@@ -308,10 +311,12 @@ func TestFederationScenarios(t *testing.T) {
 				"iss": s.okta.url, "sub": "alice", "sid": "5e1", "aud": "wiki", "iat": time.Now().Unix(), "exp": time.Now().Add(time.Minute).Unix(),
 				"events": map[string]any{"http://schemas.openid.net/event/backchannel-logout": struct{}{}},
 			}))
+
 			if w.Code != http.StatusOK {
 				s.t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 			}
 			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
+
 			laptopToken := s.okta.idToken("alice", 2*time.Minute, map[string]any{"sid": nil})
 			if w := s.exchange("portal", laptopToken, false); w.Code != http.StatusOK {
 				s.t.Errorf("the logout also revoked an ID token from the user's other device: %s", w.Body)
@@ -342,6 +347,7 @@ func TestFederationScenarios(t *testing.T) {
 			for range 3 {
 				s.wantError(s.logout(logoutToken), 503, "temporarily_unavailable")
 			}
+
 			s.partner.url = s.okta.url
 			s.logout(s.partner.logoutToken(time.Minute)) // forged
 			stop := s.startRetries()
@@ -365,6 +371,7 @@ func TestFederationScenarios(t *testing.T) {
 			s.wantError(s.exchange("portal", token, false), 503, "temporarily_unavailable")
 			s.wantError(s.exchange("portal", token, true), 503, "temporarily_unavailable")
 			s.wantError(s.logout(s.okta.logoutToken(0)), 503, "temporarily_unavailable")
+
 			s.startRetries()
 			s.redis.SetError("")
 			s.logIn("portal", token) // the failed attempts did not consume the token

@@ -20,6 +20,7 @@ const (
 func TestFederatedUserExchange(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
+
 	for name, test := range map[string]struct {
 		form        []string
 		wantSession bool

@@ -21,21 +21,25 @@ func FuzzParseForm(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, body string) {
 		values, err := httpapi.ParseForm(body)
 		if err != nil {
 			return
 		}
+
 		for name, list := range values {
 			isInvalid := func(value string) bool { return value == "" || !utf8.ValidString(value) }
 			if len(list) == 0 || slices.ContainsFunc(list, isInvalid) {
 				t.Fatalf("parameter %q has invalid values %q", name, list)
 			}
+
 			mustBeUnique := slices.Contains([]string{"token", "client_secret", "grant_type", "scope"}, name)
 			if mustBeUnique && len(list) != 1 {
 				t.Fatalf("%s occurs %d times", name, len(list))
 			}
 		}
+
 		reparsed, err := httpapi.ParseForm(url.Values(values).Encode())
 		if err != nil || len(reparsed) != len(values) {
 			t.Fatalf("round trip of %q gave %q, %v", values, reparsed, err)
@@ -55,6 +59,7 @@ func FuzzParseBasic(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, header string) {
 		id, secret, ok := httpapi.ParseBasic(header)
 		if !ok {
@@ -68,10 +73,12 @@ func FuzzParseBasic(f *testing.F) {
 		if id == "" || secret == "" {
 			t.Fatalf("%q: got ID %q and secret %q, want both non-empty", header, id, secret)
 		}
+
 		gotID, gotSecret, ok := httpapi.ParseBasic(basicAuth(id, secret))
 		if !ok {
 			t.Fatalf("the round trip of %q, %q was rejected", id, secret)
 		}
+
 		expect.Equal(t, "ID after a round trip", gotID, id)
 		expect.Equal(t, "secret after a round trip", gotSecret, secret)
 	})
@@ -87,6 +94,7 @@ func FuzzParseItem(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
+
 	type comparedFields struct {
 		Subject string
 		Refresh bool
@@ -94,11 +102,13 @@ func FuzzParseItem(f *testing.F) {
 		Ring    string
 		Claims  int // number of custom claims
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		r, err := httpapi.ParseItem([]byte(text))
 		if err != nil {
 			return
 		}
+
 		if r.TTL < 0 {
 			t.Errorf("%q: got negative TTL %v", text, r.TTL)
 		}
@@ -107,6 +117,7 @@ func FuzzParseItem(f *testing.F) {
 				t.Errorf("%q: accepted invalid UTF-8 in %+v", text, r)
 			}
 		}
+
 		var stdlibResult struct {
 			Subject string `json:"subject"`
 			Refresh bool   `json:"refresh"`
@@ -114,10 +125,12 @@ func FuzzParseItem(f *testing.F) {
 			Ring    string `json:"ring"`
 			Claims  any    `json:"claims"` // may be [], which is how PHP encodes an empty object
 		}
+
 		if err := json.Unmarshal([]byte(text), &stdlibResult); err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
 		got := comparedFields{Subject: r.Subject, Refresh: r.Refresh, Scope: r.Scope, Ring: r.Ring, Claims: len(r.Claims)}
+
 		claims, _ := stdlibResult.Claims.(map[string]any)
 		want := comparedFields{Subject: stdlibResult.Subject, Refresh: stdlibResult.Refresh, Scope: stdlibResult.Scope, Ring: stdlibResult.Ring, Claims: len(claims)}
 		if got != want {
@@ -134,22 +147,26 @@ func FuzzParseBatch(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		items, err := httpapi.ParseBatch([]byte(text))
 		if err != nil && items != nil {
 			t.Fatalf("%q: got both items %q and error %v", text, items, err)
 		}
+
 		if items == nil {
 			return
 		}
 		if len(items) < 1 || len(items) > 1000 {
 			t.Fatalf("%q: got %d items, want 1 to 1000", text, len(items))
 		}
+
 		var stdlibResult map[string][]json.RawMessage
 		if err := json.Unmarshal([]byte(text), &stdlibResult); err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
 		maps.DeleteFunc(stdlibResult, func(_ string, value []json.RawMessage) bool { return value == nil }) // null is treated as absent
+
 		isSame := func(a, b json.RawMessage) bool { return bytes.Equal(a, b) }
 		if len(stdlibResult) != 1 || !slices.EqualFunc(items, stdlibResult["tokens"], isSame) {
 			t.Fatalf("%q: got items %q, want %q (from encoding/json)", text, items, stdlibResult)

@@ -16,6 +16,7 @@ func TestParseItemValidatesNestedJSON(t *testing.T) {
 	nested := func(levels int) string {
 		return `{"claims":{"a":` + strings.Repeat("[", levels) + strings.Repeat("]", levels) + `}}`
 	}
+
 	accepted := map[string]string{
 		"same name in different objects": `{"claims":{"a":{"x":1,"y":{"x":1}}}}`,
 		"valid surrogate pairs":          `{"claims":{"a":"\ud83d\ude00"},"label":"\ud83d\ude00"}`,
@@ -26,6 +27,7 @@ func TestParseItemValidatesNestedJSON(t *testing.T) {
 			t.Errorf("%s: ParseItem(%s) failed: %v", name, body, err)
 		}
 	}
+
 	rejected := map[string]string{
 		"claim nested 16 levels deep":        nested(16),
 		"duplicate name in a claim":          `{"claims":{"a":{"x":1,"x":2}}}`,
@@ -35,6 +37,7 @@ func TestParseItemValidatesNestedJSON(t *testing.T) {
 		"lone surrogate in the label":        `{"label":"\ud800"}`,
 		"lone surrogate in an audience":      `{"audience":["\ud800\u0041"]}`,
 	}
+
 	for name, body := range rejected {
 		if _, err := httpapi.ParseItem([]byte(body)); err == nil {
 			t.Errorf("%s: ParseItem(%s) succeeded, want an error", name, body)
@@ -48,6 +51,7 @@ func TestSerializerQuirks(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	_, refreshToken := s.login()
+
 	for name, body := range map[string]string{
 		"Jackson nulls in a token request": `{"subject":"user:alice","scope":null,"refresh_token":null,"tokens":null,"nonce":null}`,
 		"Jackson nulls in a refresh":       `{"subject":null,"audience":null,"ttl":null,"refresh":null,"refresh_token":"` + refreshToken + `"}`,
@@ -62,12 +66,14 @@ func TestSerializerQuirks(t *testing.T) {
 		if list, ok := resp["tokens"].([]any); ok && len(list) == 1 {
 			resp, _ = list[0].(map[string]any)
 		}
+
 		if w.Code != http.StatusOK {
 			t.Fatalf("%s: got status %d, want 200: %s", name, w.Code, w.Body)
 		}
 		expect.Equal(t, name+": sub", s.subjectOf(resp), "user:alice")
 		expect.Equal(t, name+": scope", resp["scope"], "profile mail")
 	}
+
 	w := httptest.NewRecorder()
 	s.public.ServeHTTP(w, s.as("login", request(http.MethodPost, "/oauth2/introspect", "\ufefftoken=none")))
 	if w.Code != http.StatusOK {

@@ -115,7 +115,9 @@ func (s *sessionSite) hasEffect(session siteResponse, cell string) bool {
 		}
 		return session.TokenType == "DPoP"
 	}
+
 	next := s.must(s.refresh("app", session))
+
 	switch cell {
 	case "Does not gain it":
 		return next.Scope == session.Scope && s.verifies(next.AccessToken, "billing") && !s.verifies(next.AccessToken, "mail")
@@ -134,6 +136,7 @@ func (s *sessionSite) hasEffect(session siteResponse, cell string) bool {
 	case "Needs no proof":
 		return session.TokenType == "DPoP" && next.TokenType == "Bearer"
 	}
+
 	s.t.Fatalf("the test cannot check %q", cell)
 	return false
 }

@@ -20,6 +20,7 @@ func TestRememberMe(t *testing.T) {
 	if settings == nil || !strings.Contains(advice, "/oauth2/revoke") {
 		t.Fatalf("want both clients' settings and a warning about /oauth2/revoke, got %q", advice)
 	}
+
 	for _, c := range []struct {
 		name, client, method, target string
 		survives                     bool
@@ -38,6 +39,7 @@ func TestRememberMe(t *testing.T) {
 			if c.method == http.MethodPost {
 				body = "token=" + session.RefreshToken
 			}
+
 			s.must(s.call(c.client, c.method, c.target, body))
 			if got := s.refresh("app", session); (got.Error == "") != c.survives {
 				t.Errorf("got error %q from the next refresh, want the session to survive: %t", got.Error, c.survives)

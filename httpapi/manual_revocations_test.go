@@ -49,6 +49,7 @@ type siteRevocation struct {
 func TestRevocationsTable(t *testing.T) {
 	t.Parallel()
 	const alice = "/v1/sessions?subject=okta:alice"
+
 	revocations := map[string][]siteRevocation{
 		"One access token": {{caller: "app", target: "/oauth2/revoke", body: "token=ACCESS"}},
 		"One session": {
@@ -71,6 +72,7 @@ func TestRevocationsTable(t *testing.T) {
 		"Back-channel logout without `sid`": {{target: "/oauth2/logout", body: "logout_token=alice"}},
 		"Every session":                     {{}}, // not a request
 	}
+
 	for row, cells := range sessionsTable(t, "What each revocation reaches", revocations) {
 		for _, r := range revocations[row] {
 			t.Run(row, func(t *testing.T) { checkReach(t, r, cells[0], cells[1], cells[2]) })

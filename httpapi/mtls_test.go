@@ -207,6 +207,7 @@ func TestCertificateInRecords(t *testing.T) {
 	plain := s.ca.Issue(t, "plain")
 	s.accessToken(overMTLS(plain, setHeader(tokenFormRequest("grant_type=client_credentials&client_id=plain"), "X-Forwarded-For", "203.0.113.9")))
 	requests := s.vault.Requests()
+
 	r := requests[len(requests)-1].Record
 	expect.Equal(t, "record.Auth", r.Auth, "tls_client_auth")
 	expect.Equal(t, "record.AuthSubject", r.AuthSubject, "plain")
@@ -215,6 +216,7 @@ func TestCertificateInRecords(t *testing.T) {
 	if credential != "certificate plain" {
 		t.Errorf("got credential %q, want the name of the certificate rule", credential)
 	}
+
 	s.send(overMTLS(plain, tokenFormRequest("grant_type=client_credentials&client_id=bound")))
 	failures := recorder.Take(t)
 	if len(failures) != 1 {

@@ -109,6 +109,7 @@ func TestSlowAndCanceledRequests(t *testing.T) {
 	t.Parallel()
 	const single = `{"subject":"user:alice"}`
 	const batch = `{"tokens":[` + single + `]}`
+
 	for name, c := range map[string]struct {
 		body            string
 		upload, signing time.Duration
@@ -129,9 +130,11 @@ func TestSlowAndCanceledRequests(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newTestServer(t)
+
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
+
 				s.vault.OnSign(func(context.Context, *signer.Request) error {
 					time.Sleep(c.signing)
 					if c.hangUp {
@@ -139,10 +142,12 @@ func TestSlowAndCanceledRequests(t *testing.T) {
 					}
 					return ctx.Err()
 				})
+
 				r := s.tokensRequest("login", c.body).WithContext(ctx)
 				r.Body = io.NopCloser(io.MultiReader(r.Body, delayedBody(c.upload)))
 				s.public.ServeHTTP(httptest.NewRecorder(), r)
 			})
+
 			line := s.lastRequestLine()
 			if !slices.Equal([]any{line["sign_wait_ms"], line["redis_wait_ms"]}, c.waits[:]) {
 				t.Errorf("got %v, want the waits %v", line, c.waits)

@@ -21,6 +21,7 @@ import (
 func TestRequestID(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
+
 	for name, c := range map[string]struct {
 		in   string
 		kept bool // whether the ID is used in the response and the log
@@ -40,10 +41,12 @@ func TestRequestID(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := request(http.MethodGet, jwksPath, "")
 			r.Header.Set("X-Request-Id", c.in)
+
 			got := s.withT(t).send(r).Header().Get("X-Request-Id")
 			if kept := got == c.in; kept != c.kept {
 				t.Errorf("sent request ID %q, got %q in the response", c.in, got)
 			}
+
 			// The shortest valid ID above has 6 characters. Generated IDs are longer.
 			if len(got) < 6 {
 				t.Errorf("request ID %q is too short to be unique", got)
@@ -97,6 +100,7 @@ func TestAccessLog(t *testing.T) {
 	s.update(func() { s.pendingServer = "Vault" })
 	s.sendTo(s.ops, request(http.MethodGet, "/readyz", ""))
 	s.send(request(http.MethodGet, jwksPath, ""))
+
 	want := []map[string]any{
 		{
 			"level": "INFO", "method": "POST", "endpoint": "/oauth2/token", "status": 400.0, "code": "invalid_scope",
@@ -107,6 +111,7 @@ func TestAccessLog(t *testing.T) {
 		{"level": "INFO", "method": "GET", "endpoint": "/readyz", "status": 503.0},
 		{"level": "DEBUG", "method": "GET", "endpoint": jwksPath, "status": 200.0},
 	}
+
 	got := s.accessLog()
 	if len(got) != len(want) {
 		t.Fatalf("got %d records, want one per request: %s", len(got), s.log)
@@ -139,6 +144,7 @@ func TestPanic(t *testing.T) {
 	s := newTestServer(t, func(c *httpapi.Config) {
 		c.Service = fakeService{fail: func(context.Context) error { panic("the secret is 42") }}
 	})
+
 	for range 2 {
 		w := s.post("orders", "/oauth2/token", "grant_type", "client_credentials")
 		s.wantError(w, 500, "server_error")
@@ -148,12 +154,14 @@ func TestPanic(t *testing.T) {
 			}
 		}
 	}
+
 	if n := s.metric("signet_http_panics_total"); n != 2 {
 		t.Errorf("counted %v panics, want 2", n)
 	}
 	if n := s.metric("signet_http_requests_total", "500"); n != 2 {
 		t.Errorf("counted %v requests, want 2", n)
 	}
+
 	record := s.accessLog()[0]
 	loggedError, _ := record["error"].(string)
 	if record["level"] != "ERROR" || !strings.Contains(loggedError, "observe_test.go") {
@@ -205,6 +213,7 @@ func TestRemoteAddr(t *testing.T) {
 		client  = "192.0.2.7"
 		spoofed = "198.51.100.1" // supplied by the client
 	)
+
 	for name, c := range map[string]struct {
 		peer, header, value, want string
 	}{
@@ -234,6 +243,7 @@ func TestRemoteAddr(t *testing.T) {
 			r := request(http.MethodGet, "/nowhere", "")
 			r.RemoteAddr = c.peer
 			r.Header.Set(c.header, c.value)
+
 			s.send(r)
 			if got := s.accessLog()[0]["remote"]; got != c.want {
 				t.Errorf("got remote %v, want %s", got, c.want)
@@ -247,6 +257,7 @@ func TestRemoteAddr(t *testing.T) {
 func TestRejectionsAreRecorded(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("x", 300)
+
 	for name, c := range map[string]struct {
 		client     string // if set, send this client's valid Basic credentials
 		basic      string // if set, send this literal "id:secret" as Basic credentials
@@ -316,6 +327,7 @@ func TestRejectionsAreRecorded(t *testing.T) {
 				r.SetBasicAuth(id, secret)
 			}
 			s.send(r)
+
 			records := recorder.Take(t)
 			if c.want.Event == "" {
 				if len(records) != 0 {
@@ -326,6 +338,7 @@ func TestRejectionsAreRecorded(t *testing.T) {
 			if len(records) != 1 {
 				t.Fatalf("got %+v, want one record", records)
 			}
+
 			got := records[0]
 			if got.Reason == "" {
 				t.Error("the record has no reason")
@@ -333,10 +346,12 @@ func TestRejectionsAreRecorded(t *testing.T) {
 			if id := s.accessLog()[0]["client_id"]; c.want.ClientID != "" && id != c.want.ClientID {
 				t.Errorf("got client_id %v in the log, want %s", id, c.want.ClientID)
 			}
+
 			want := c.want
 			want.Endpoint = c.path
 			want.Remote = "192.0.2.1" // httptest's default address
 			want.TraceID = "req-1"
+
 			want.Reason = got.Reason
 			expect.Equal(t, "record", got, want)
 		})

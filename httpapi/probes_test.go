@@ -127,14 +127,17 @@ func TestReadyzListsAlarms(t *testing.T) {
 	if got := get("/readyz"); got != `{"status":"ok"}` {
 		t.Errorf("unexpected body without alarms: %s", got)
 	}
+
 	const kid = "8AxV2j1iqUmJHMh3CPa8XBXgDXyJ6sIbk3xk4nWf3hM"
 	since := time.Date(2026, 3, 1, 13, 0, 0, 999, time.FixedZone("", 3600)) // 12:00 in UTC
+
 	s.update(func() {
 		s.alarms = []vaultkeys.Alarm{
 			{Ring: "main", Kind: "key_changed", Version: 2, KID: kid, Since: since},
 			{Ring: "fast", Kind: "stale", Since: since},
 		}
 	})
+
 	const list = `"alarms":[{"ring":"main","kind":"key_changed","version":2,"kid":"` + kid + `","since":"2026-03-01T12:00:00Z"},` +
 		`{"ring":"fast","kind":"stale","since":"2026-03-01T12:00:00Z"}]}`
 	if got := get("/readyz"); got != `{"status":"ok",`+list {
@@ -145,6 +148,7 @@ func TestReadyzListsAlarms(t *testing.T) {
 			t.Errorf("%s lists alarms: %s", path, got)
 		}
 	}
+
 	s.Drain()
 	if got := get("/readyz"); got != `{"status":"unavailable","reason":"draining",`+list {
 		t.Errorf("unexpected body while draining: %s", got)
@@ -160,6 +164,7 @@ func TestMetricsPage(t *testing.T) {
 	s.send(request("IN-THE-URL", "/oauth2/token", ""))
 	w := s.sendTo(s.ops, request(http.MethodGet, "/metrics", ""))
 	text := w.Body.String()
+
 	for _, want := range []string{
 		`signet_http_requests_total{endpoint="/oauth2/token",method="POST",status="200"} 1`,
 		`signet_http_requests_total{endpoint="other",method="other",status="404"} 1`,
@@ -172,12 +177,14 @@ func TestMetricsPage(t *testing.T) {
 			t.Errorf("metric %s is missing", want)
 		}
 	}
+
 	if strings.Contains(text, "IN-THE-URL") {
 		t.Errorf("the metrics contain text supplied by the caller:\n%s", text)
 	}
 	if w.Code != http.StatusOK || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/plain") {
 		t.Errorf("unexpected status %d, Content-Type %q", w.Code, w.Header().Get("Content-Type"))
 	}
+
 	withoutMetrics := newTestServer(t, func(c *httpapi.Config) {
 		c.Registerer = nil
 		c.Gatherer = nil

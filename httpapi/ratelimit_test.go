@@ -63,6 +63,7 @@ func TestRateLimitExamples(t *testing.T) {
 	}
 	s := newTestServer(t)
 	s.setLimit(1)
+
 	for target, newRequest := range map[string]func() *http.Request{
 		"/oauth2/token": func() *http.Request {
 			return s.as("orders", request(http.MethodPost, "/oauth2/token", "grant_type=client_credentials"))
@@ -74,6 +75,7 @@ func TestRateLimitExamples(t *testing.T) {
 		if n < 0 {
 			t.Fatalf("docs/openapi.yaml has no 429 for %s", target)
 		}
+
 		w := s.untilLimited(func() *httptest.ResponseRecorder { return s.send(newRequest()) })
 		if err := examples[n].Compare(w.Code, w.Body.Bytes()); err != nil {
 			t.Errorf("%s: %v", target, err)
@@ -114,6 +116,7 @@ func TestPartlyLimitedBatchIsLogged(t *testing.T) {
 	s.setLimit(2)
 	s.log.Reset()
 	results := s.batchResults(s.send(s.tokensRequest("login", batchOf(userRequests(20)...))))
+
 	limited := 0
 	for _, result := range results {
 		if problem, ok := result["error"].(map[string]any); ok {
@@ -123,9 +126,11 @@ func TestPartlyLimitedBatchIsLogged(t *testing.T) {
 			expect.Equal(t, "item has retry_after", problem["retry_after"] != nil, true)
 		}
 	}
+
 	if limited == 0 || limited == 20 {
 		t.Errorf("got %d limited items of 20, want some but not all", limited)
 	}
+
 	lines := s.accessLog()
 	if len(lines) != 1 {
 		t.Fatalf("got the log %v, want one line", lines)

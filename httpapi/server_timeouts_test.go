@@ -39,6 +39,7 @@ func TestSlowBody(t *testing.T) {
 	}
 	form := head("/oauth2/token", formType, "orders")
 	batch := head("/v1/tokens", "application/json", "login")
+
 	for name, text := range map[string]string{
 		"Content-Length, partial body": form + "Content-Length: 29\r\n\r\ngrant_type=",
 		"Content-Length, no body":      form + "Content-Length: 29\r\n\r\n",
@@ -77,6 +78,7 @@ func TestSlowBodyHTTP2(t *testing.T) {
 	r.Header.Set("Content-Type", formType)
 	transport := &http.Transport{Protocols: protocols}
 	defer transport.CloseIdleConnections()
+
 	response, err := transport.RoundTrip(s.as("orders", r))
 	if err != nil {
 		t.Fatal(err)
@@ -116,6 +118,7 @@ func TestDeadlineStartsAfterBody(t *testing.T) {
 		c.Deadline = limit
 		c.Logger = slog.New(deadlineRecorder{Handler: c.Logger.Handler(), deadline: &deadline})
 	})
+
 	for _, c := range []struct{ client, method, target, contentType, body string }{
 		{"orders", http.MethodPost, "/oauth2/token", formType, "grant_type=client_credentials"},
 		{"login", http.MethodPost, "/oauth2/introspect", formType, "token=x"},
@@ -132,10 +135,12 @@ func TestDeadlineStartsAfterBody(t *testing.T) {
 			lastRead := time.Now() // unchanged if there is no body
 			r.Body = io.NopCloser(timedBody{Reader: r.Body, lastRead: &lastRead})
 			w := s.withT(t).send(r)
+
 			finishedAt := time.Now()
 			if w.Code != http.StatusOK {
 				t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 			}
+
 			// The timeout must have started between the last read of the body and the
 			// response.
 			if deadline.Before(lastRead.Add(limit)) || deadline.After(finishedAt.Add(limit)) {
@@ -160,6 +165,7 @@ func TestSlowAuthentication(t *testing.T) {
 		c.Deadline = limit
 		c.Assertions = hangingAssertions{}
 	})
+
 	for name, r := range map[string]*http.Request{
 		"form":    request(http.MethodPost, "/oauth2/token", "grant_type=client_credentials"+formAssertion("x")),
 		"JSON":    request(http.MethodPost, "/v1/tokens", goodJSON),
@@ -169,6 +175,7 @@ func TestSlowAuthentication(t *testing.T) {
 			if name != "form" {
 				r.Header.Set("Authorization", "Bearer x")
 			}
+
 			synctest.Test(t, func(t *testing.T) {
 				start := time.Now()
 				s := s.withT(t)
@@ -229,6 +236,7 @@ func (b *hookedBody) Read(p []byte) (int, error) {
 func TestClientChangedDuringUpload(t *testing.T) {
 	t.Parallel()
 	largeBatch := batchOf(`{"subject":"user:alice"}`, strings.Repeat(" ", 64<<10)+`{"subject":"user:bob"}`)
+
 	for name, c := range map[string]struct {
 		clientID string // the client whose secret changes during the upload
 		body     string
@@ -243,6 +251,7 @@ func TestClientChangedDuringUpload(t *testing.T) {
 			t.Parallel()
 			s := newTestServer(t)
 			r := s.tokensRequest("login", c.body)
+
 			r.Body = io.NopCloser(&hookedBody{Reader: r.Body, onEOF: func() {
 				text := string(testutil.ReadFile(t, s.clientsFile))
 				testutil.WriteFile(t, s.clientsFile, strings.Replace(text, clients.Hash(s.secrets[c.clientID]), clients.Hash("another secret"), 1))
@@ -250,6 +259,7 @@ func TestClientChangedDuringUpload(t *testing.T) {
 					t.Error(err)
 				}
 			}})
+
 			w := s.send(r)
 			if w.Code != c.status {
 				t.Errorf("got status %d, want %d: %s", w.Code, c.status, w.Body)

@@ -45,6 +45,7 @@ func (s *testServer) sendRaw(text string, opts ...func(*http.Server)) rawRespons
 	reader := bufio.NewReader(conn)
 	continued := false
 	response, err := http.ReadResponse(reader, nil)
+
 	if err == nil && response.StatusCode == http.StatusContinue && hasWait {
 		continued = true
 		if _, err := conn.Write([]byte(body)); err != nil {
@@ -56,6 +57,7 @@ func (s *testServer) sendRaw(text string, opts ...func(*http.Server)) rawRespons
 		s.t.Fatal(err)
 	}
 	defer response.Body.Close() //nolint:errcheck // read-only
+
 	return rawResponse{status: response.StatusCode, continued: continued, closes: response.Close}
 }
 
@@ -125,6 +127,7 @@ func TestRawRequests(t *testing.T) {
 func TestOptions(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
+
 	for path, want := range map[string]struct {
 		allow string
 		cors  string // expected value of both CORS headers
@@ -136,6 +139,7 @@ func TestOptions(t *testing.T) {
 		r := request(http.MethodOptions, path, "")
 		r.Header.Set("Origin", "https://evil.example.com")
 		r.Header.Set("Access-Control-Request-Method", "POST")
+
 		w := s.send(r)
 		if w.Code != http.StatusNoContent || w.Header().Get("Allow") != want.allow {
 			t.Errorf("%s: got status %d, Allow %q, want %q", path, w.Code, w.Header().Get("Allow"), want.allow)
@@ -146,6 +150,7 @@ func TestOptions(t *testing.T) {
 			}
 		}
 	}
+
 	s.wantError(s.send(request(http.MethodOptions, "/nowhere", "")), 404, "not_found")
 	if w := s.post("orders", "/oauth2/token", "grant_type", "client_credentials"); w.Header().Get("Access-Control-Allow-Origin") != "" {
 		t.Error("the token endpoint allows cross-origin requests")

@@ -119,6 +119,7 @@ func TestVerify(t *testing.T) {
 func TestVerifyEscapesHeaders(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
+
 	for _, subject := range []string{"user:a+b@example.com", "user: a, b;c=d ", "user:%2B%", "user:\r\nSignet-Client: admin", "user:Zoë 😀", `user:"\`} {
 		body, err := json.Marshal(map[string]string{"subject": subject})
 		if err != nil {
@@ -130,6 +131,7 @@ func TestVerifyEscapesHeaders(t *testing.T) {
 		}
 		token, _ := jsonBody(t, resp)["access_token"].(string)
 		header := s.send(verifyRequest("GET", "?audience="+api, token)).Header()
+
 		value := header.Get("Signet-Subject")
 		if strings.ContainsAny(value, " ,;\"\r\n") {
 			t.Errorf("%q was encoded as %q, which contains a delimiter", subject, value)
@@ -173,6 +175,7 @@ func TestVerifyCORS(t *testing.T) {
 	token, _ := s.login()
 	withoutBase := verifyRequest("GET", "?audience="+api+"&cors=true", "")
 	withoutBase.Header.Set("Authorization", "DPoP "+token)
+
 	for name, c := range map[string]struct {
 		request  *http.Request
 		status   int

@@ -18,6 +18,7 @@ func FuzzParseClaimHeaders(f *testing.F) {
 	for _, seed := range []string{"Groups:cognito:groups&Roles:https://example.com/roles", "EMAIL:mail", "a:sub", "a\n:b", ":", "a"} {
 		f.Add("email", seed)
 	}
+
 	f.Fuzz(func(t *testing.T, list, joinedPairs string) {
 		pairs := strings.FieldsFunc(joinedPairs, func(r rune) bool { return r == '&' })
 		text := list + "&" + joinedPairs
@@ -25,6 +26,7 @@ func FuzzParseClaimHeaders(f *testing.F) {
 		if err != nil {
 			return
 		}
+
 		var claims []string
 		seen := map[string]bool{}
 		for _, h := range headers {
@@ -38,13 +40,16 @@ func FuzzParseClaimHeaders(f *testing.F) {
 			if seen[name] {
 				t.Errorf("%q gave the header %q twice", text, h.header)
 			}
+
 			seen[name] = true
 			claims = append(claims, h.claim)
 		}
+
 		want := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 		for _, pair := range pairs {
 			want = append(want, pair[strings.Index(pair, ":")+1:])
 		}
+
 		if !slices.Equal(claims, want) {
 			t.Errorf("%q gave the claims %q, want %q", text, claims, want)
 		}

@@ -114,6 +114,7 @@ func TestVerifyClaimNames(t *testing.T) {
 func TestVerifyClaimValues(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
+
 	for value, want := range map[string]string{
 		`"a+b@example.com"`:       "a%2Bb@example.com",
 		`"Zo\u00eb, \"Z\""`:       "Zo%C3%AB%2C%20%22Z%22",
@@ -146,6 +147,7 @@ func TestVerifyClaimsRoundTrip(t *testing.T) {
 	s := newTestServer(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	pieces := []string{"a", "admin", ",", "%2C", "%", "+", " ", "\t", "\r\n", "\x00", "Signet-Claim-Role: x", `"`, `\`, ";", "[", "{a}", "<", "ë", "\u2028", "😀"}
+
 	text := func(minPieces int) string {
 		var b strings.Builder
 		for range minPieces + random.IntN(6) {
@@ -153,6 +155,7 @@ func TestVerifyClaimsRoundTrip(t *testing.T) {
 		}
 		return b.String()
 	}
+
 	for i := range realtest.Cases(600) {
 		var value any
 		switch i % 3 {
@@ -168,11 +171,13 @@ func TestVerifyClaimsRoundTrip(t *testing.T) {
 			others := []any{random.NormFloat64(), i%2 == 0, []any{text(0), 1.0}, []any{[]any{text(0)}}, map[string]any{text(0): text(0), "n": nil}}
 			value = others[random.IntN(len(others))]
 		}
+
 		claims, err := json.Marshal(map[string]any{"tenant": value})
 		if err != nil {
 			t.Fatal(err)
 		}
 		headers := claimHeaders(s.send(verifyRequest("GET", "?audience="+api+"&claims=tenant", s.tokenWithClaims(string(claims)))).Header())
+
 		encoded := headers.Get("Signet-Claim-Tenant")
 		if len(headers) != 1 || len(headers["Signet-Claim-Tenant"]) != 1 {
 			t.Fatalf("%s: got %q, want only one Signet-Claim-Tenant header", claims, headers)

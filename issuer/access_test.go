@@ -23,6 +23,7 @@ func TestAccessViewMatchesIssuer(t *testing.T) {
 	scopes := []string{"", "profile", "orders:read", "orders:read:all", "files:*"}
 	cfg := accessConfig(t, defaultTTL)
 	random := rand.New(rand.NewPCG(1, 2))
+
 	outcomes := map[string]int{}
 	for range max(realtest.Cases(300), 80) { // few entries have both users and scopes for an audience
 		h := newHarness(t)
@@ -39,9 +40,11 @@ func TestAccessViewMatchesIssuer(t *testing.T) {
 		}
 		entry := randomClient(random)
 		h.setOnlyClient(entry)
+
 		for _, audience := range audiences {
 			view := clientaccess.New(cfg, h.registry)
 			view.KeepAudience(audience)
+
 			for _, grant := range clients.GrantNames() {
 				for _, scope := range scopes {
 					got := h.obtain(clients.Grant(grant), audience, scope, sessions)
@@ -52,8 +55,10 @@ func TestAccessViewMatchesIssuer(t *testing.T) {
 				}
 			}
 		}
+
 		h.redis.Close()
 	}
+
 	if len(outcomes) != 2*len(clients.GrantNames()) {
 		t.Errorf("got outcomes %v, want successes and rejections for every grant", outcomes)
 	}
@@ -73,6 +78,7 @@ func randomClient(random *rand.Rand) map[string]any {
 		"grants": grants, "audiences": audiences, "subjects": some("user:*"),
 		"scopes": someScopes(),
 	}
+
 	if random.IntN(3) > 0 {
 		items := []any{}
 		for _, audience := range audiences {
@@ -82,8 +88,10 @@ func randomClient(random *rand.Rand) map[string]any {
 				items = append(items, map[string]any{"audience": audience, "scopes": someScopes()})
 			}
 		}
+
 		entry["audiences"] = items
 	}
+
 	if slices.Contains(grants, "token_exchange") {
 		sources := random.IntN(3)
 		if sources != 0 {
@@ -93,6 +101,7 @@ func randomClient(random *rand.Rand) map[string]any {
 			entry["users"] = []any{map[string]string{"issuer": "okta"}}
 		}
 	}
+
 	return entry
 }
 
@@ -116,7 +125,9 @@ func (h *harness) obtain(grant clients.Grant, audience, scope string, sessions [
 			forWhom = clientaccess.ForItself
 		}
 	}
+
 	r := issuer.TokenRequest{Audience: []string{audience}, Scope: scope}
+
 	switch grant {
 	case clients.GrantClientCredentials:
 		check(h.Token(ctx, caller, grant, r))
@@ -141,6 +152,7 @@ func (h *harness) obtain(grant clients.Grant, audience, scope string, sessions [
 			h.t.Fatalf("audience %s, scope %q: got %v for an ID-JAG, but %v for an ID token", audience, scope, grantErr, err)
 		}
 	}
+
 	return forWhom
 }
 

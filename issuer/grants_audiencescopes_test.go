@@ -74,6 +74,7 @@ func TestEveryGrantFollowsAudienceScopes(t *testing.T) {
 	}
 	grants := everyGrant(h, []any{own("stock", "read", "write", "bin:*"), own(billing, "read", "bin:7"), own("mail", "send"), "wiki"}, "view")
 	const writeHint = `may have "write" at the audience stock, but not at ` + billing
+
 	for _, test := range []struct {
 		audiences, scope  string
 		want              string // the token's scope, or a part of the error's description
@@ -100,6 +101,7 @@ func TestEveryGrantFollowsAudienceScopes(t *testing.T) {
 		for name, request := range grants {
 			t.Run(fmt.Sprint(name, " ", test.scope, " at ", test.audiences), func(t *testing.T) {
 				response, err := request(strings.Fields(test.audiences), test.scope)
+
 				switch {
 				case name == "refresh" && test.refreshCode != "":
 					if e := h.wantError(t, err, test.refreshCode); strings.Contains(e.ClientDescription, "audience") {
@@ -118,6 +120,7 @@ func TestEveryGrantFollowsAudienceScopes(t *testing.T) {
 			})
 		}
 	}
+
 	_, err := grants["client_credentials"]([]string{"stock", "mail"}, "")
 	h.wantDescription(t, err, issuer.InvalidScope, "no default scope in common; request one token for each audience")
 }

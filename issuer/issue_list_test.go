@@ -132,6 +132,7 @@ func TestIssueListConcurrencyLimit(t *testing.T) {
 	var started, inFlight, maxInFlight atomic.Int64
 	var firstRequests sync.WaitGroup // tracks the first wave of concurrent requests
 	firstRequests.Add(limit)
+
 	h.backend.OnSign(func(context.Context, *signer.Request) error {
 		updateMax(&maxInFlight, inFlight.Add(1))
 		defer inFlight.Add(-1)
@@ -142,10 +143,12 @@ func TestIssueListConcurrencyLimit(t *testing.T) {
 		}
 		return nil
 	})
+
 	results, err := h.IssueList(t.Context(), h.caller("login"), requestsForUsers(50))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i, r := range results {
 		if r.Err != nil {
 			t.Fatalf("request %d: %v", i, r.Err)
@@ -154,6 +157,7 @@ func TestIssueListConcurrencyLimit(t *testing.T) {
 			t.Errorf("request %d: subject = %s, want %s", i, got, want)
 		}
 	}
+
 	if n := maxInFlight.Load(); n != limit {
 		t.Errorf("peak concurrency = %d, want %d", n, limit)
 	}
@@ -320,6 +324,7 @@ func TestPanicAfterSigning(t *testing.T) {
 	})
 	login := h.login()
 	sessions.panics = true
+
 	for name, call := range map[string]func() (*issuer.Response, error){
 		"issue": func() (*issuer.Response, error) {
 			return h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:alice", Refresh: true})
@@ -336,6 +341,7 @@ func TestPanicAfterSigning(t *testing.T) {
 				response, err := call()
 				t.Errorf("returned %+v, %v; want a panic", response, err)
 			}()
+
 			wantUndelivered(t, recorder, audit.Record{Subject: "user:alice", Reason: "server_error"})
 		})
 	}

@@ -99,10 +99,12 @@ func TestOnlyLateHangUpsAreCounted(t *testing.T) {
 			h := newHarness(t)
 			session := h.login()
 			ctx := reqtrace.New(canceledContext(t), time.Now().Add(-c.waited))
+
 			_, err := h.Verify(ctx, issuer.VerifyRequest{Token: session.AccessToken, Audience: h.caller("login").Audiences[0]})
 			h.wantCode(t, err, issuer.Unavailable)
 			_, err = h.Token(ctx, h.caller("login"), clients.GrantRefreshToken, issuer.TokenRequest{Token: session.RefreshToken})
 			h.wantCode(t, err, issuer.Unavailable)
+
 			_, err = h.Token(ctx, h.caller("orders"), clients.GrantClientCredentials, issuer.TokenRequest{})
 			h.wantCode(t, err, issuer.Unavailable)
 			_, err = h.IssueList(ctx, h.caller("login"), requestsForUsers(3))

@@ -204,6 +204,7 @@ func TestTokensEndWithinLimits(t *testing.T) {
 				h.next(first)
 			}
 			h.setLimits(test.after)
+
 			h.advance(test.wait)
 			if got := h.next(first); got.ExpiresIn != seconds(test.wantAccess) || got.RefreshExpiresIn != seconds(test.wantRefresh) {
 				t.Errorf("got lifetimes of %d s and %d s, want %v and %v", got.ExpiresIn, got.RefreshExpiresIn, test.wantAccess, test.wantRefresh)
@@ -420,11 +421,13 @@ func (m *limitsModel) logOut(s *modelSession, kind string) {
 	if !slices.ContainsFunc(m.listed(), func(l refresh.Session) bool { return l.SID == s.sid && l.IdleExpiresAt.Equal(s.idleEnd) }) {
 		m.t.Fatalf("%s is not listed with its stored expiry", s.subject)
 	}
+
 	if _, accepted := m.predict(s); !accepted {
 		m.seen[kind+" past a limit"]++
 	}
 	ctx, caller := m.t.Context(), m.caller("app")
 	reached, counted := []*modelSession{s}, 1
+
 	var err error
 	switch kind {
 	case "token":
@@ -445,12 +448,15 @@ func (m *limitsModel) logOut(s *modelSession, kind string) {
 		user.Logins = loginNames(s.subject)
 		err = m.Logout(ctx, m.logout(user, kind == "provider's sub"), audit.Record{})
 	}
+
 	if err != nil || counted != len(reached) {
 		m.t.Fatalf("logout of %s by %s: got %d sessions, %v, want %d", s.subject, kind, counted, err, len(reached))
 	}
+
 	for _, s := range reached {
 		s.loggedOut = true
 	}
+
 	// The logout must outlast the shortest limit.
 	m.advance(21 * time.Minute)
 	m.restoreLimits()

@@ -19,6 +19,7 @@ func (h *harness) wantRevokedCount(n int, err error, want int) {
 func TestListAndRevokeSessions(t *testing.T) {
 	t.Parallel()
 	alice := refresh.Owner{Subject: "user:alice"}
+
 	for name, test := range map[string]struct {
 		client   string
 		owner    refresh.Owner
@@ -43,6 +44,7 @@ func TestListAndRevokeSessions(t *testing.T) {
 			h.login()
 			h.openSession("rival", issuer.IssueRequest{Subject: "user:alice"})
 			before := h.redisDump()
+
 			list, next, listErr := h.ListSessions(t.Context(), h.caller(test.client), refresh.ListRequest{Owner: test.owner})
 			if test.wantCode != "" {
 				h.wantCode(t, listErr, test.wantCode)
@@ -59,6 +61,7 @@ func TestListAndRevokeSessions(t *testing.T) {
 			if len(list) != test.want || next != "" {
 				t.Fatalf("got %d sessions and cursor %q, want %d on a single page", len(list), next, test.want)
 			}
+
 			n, _, err := h.RevokeSessions(t.Context(), h.caller(test.client), test.owner)
 			h.wantRevokedCount(n, err, test.want)
 			remaining, _, err := h.ListSessions(t.Context(), h.caller("admin"), refresh.ListRequest{Owner: alice})

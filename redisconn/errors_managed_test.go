@@ -26,6 +26,7 @@ func TestMissingWaitIsNotBlamedOnSentinel(t *testing.T) {
 				peer.WriteError("ERR unknown command '" + command + "'")
 				return true
 			})
+
 			client := redis.NewClient(&redis.Options{Addr: fake.Addr()})
 			t.Cleanup(func() { _ = client.Close() })
 			w := ReplicatedWriter{Redis: client, Replicas: 1}

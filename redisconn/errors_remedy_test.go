@@ -18,6 +18,7 @@ func TestSentinelMistakesNameTheSetting(t *testing.T) {
 	protected := startSentinel(t, primary.Port, 9, "requirepass secret\nuser limited on >secret +ping\n").Addresses
 	stopped := "127.0.0.1:" + testutil.FreePort(t)
 	const sentinelPassword, setMasterName = "redis.sentinel_password", "set redis.master_name"
+
 	for name, c := range map[string]struct {
 		config        redisconn.Config
 		remedy, fault string
@@ -77,10 +78,12 @@ func TestSentinelMistakesNameTheSetting(t *testing.T) {
 			t.Parallel()
 			c.config.Timeout = time.Minute
 			client := open(t, c.config)
+
 			err := client.Get(t.Context(), "key").Err()
 			if got := redisconn.DescribeFault(err); !strings.Contains(got, c.fault) {
 				t.Errorf("got fault %q for %v, want %q", got, err, c.fault)
 			}
+
 			found := redisconn.CheckServer(t.Context(), client, defaultCheck)
 			if len(found) != 1 || (found[0].Severity == finding.Warn) != c.pings {
 				t.Fatalf("got %v, want one finding, with warning = %t", found, c.pings)

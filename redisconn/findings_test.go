@@ -77,6 +77,7 @@ func TestLogFindingsInterrupted(t *testing.T) {
 	t.Parallel()
 	servers := redisconn.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second}
 	client := open(t, servers)
+
 	for name, c := range map[string]struct {
 		newConfig   func(stop func()) redisconn.CheckConfig
 		unwantedLog string
@@ -98,6 +99,7 @@ func TestLogFindingsInterrupted(t *testing.T) {
 			t.Parallel()
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
+
 			var log strings.Builder
 			err := redisconn.LogFindings(ctx, client, c.newConfig(stop), slog.New(slog.NewTextHandler(&log, nil)))
 			if !errors.Is(err, context.Canceled) {
@@ -116,6 +118,7 @@ func TestLogFindingsReportsWarnings(t *testing.T) {
 	client := open(t, redisconn.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second})
 	// These servers are not Sentinels, so their errors quote the command.
 	addresses := []string{miniredis.RunT(t).Addr(), miniredis.RunT(t).Addr()}
+
 	var got string
 	check := redisconn.CheckConfig{
 		ClockSkew: time.Hour,
@@ -128,6 +131,7 @@ func TestLogFindingsReportsWarnings(t *testing.T) {
 			}
 		},
 	}
+
 	if err := redisconn.LogFindings(t.Context(), client, check, slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}

@@ -101,6 +101,7 @@ func (w *world) injectFault() {
 	g := w.groups[w.rand.IntN(len(w.groups))]
 	i := w.rand.IntN(len(g.members))
 	s := g.members[i]
+
 	switch w.rand.IntN(8) {
 	case 0:
 		s.down = !s.down
@@ -128,6 +129,7 @@ func (w *world) injectFault() {
 	case 7: // possibly a rollback
 		w.moveNames(w.rand.IntN(len(w.names)), g)
 	}
+
 	w.gossip(0.5)
 }
 
@@ -183,6 +185,7 @@ func TestUsefulConnectionsAreKept(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(1, c.names)
 				w.nat = true
+
 				d := w.connect(t, slog.DiscardHandler)
 				for i := range 20 {
 					if got, err := d.locate(t.Context()); err != nil || got != w.groups[0].server(0) {
@@ -212,6 +215,7 @@ func TestReplacedSentinelIsNotAnotherGroup(t *testing.T) {
 		w.change(func() { g.members[2].latency = time.Second / 2 }) // so that the other two decide
 		_, _ = d.locate(t.Context())
 		<-time.After(splitDelay)
+
 		for _, learner := range g.members[:2] {
 			w.change(func() { learner.peers[g.members[2].address] = "successor" })
 			for range 3 {
@@ -219,6 +223,7 @@ func TestReplacedSentinelIsNotAnotherGroup(t *testing.T) {
 				<-time.After(time.Second)
 			}
 		}
+
 		if got := log.String(); strings.Contains(got, "different groups") {
 			t.Errorf("want no warning about groups, got:\n%s", got)
 		}
@@ -232,6 +237,7 @@ func TestWarnsAboutNamesInDifferentGroups(t *testing.T) {
 		d := w.connect(t, slog.NewTextHandler(&log, nil))
 		old, next := w.groups[0], w.addGroup()
 		const warning, recovery = "lead to different groups", "lead to one group"
+
 		for _, step := range []struct {
 			name                 string
 			change               func()
@@ -251,9 +257,11 @@ func TestWarnsAboutNamesInDifferentGroups(t *testing.T) {
 				t.Fatalf("%s: want %d warnings and %d recoveries, got:\n%s", step.name, step.warnings, step.recoveries, got)
 			}
 		}
+
 		if want := "sentinel-0:26379 and sentinel-1:26379 "; !strings.Contains(log.String(), want) {
 			t.Errorf("want a warning about %s, got:\n%s", want, &log)
 		}
+
 		// The silent name's last response must not keep its group in the vote.
 		for range 20 {
 			w.change(func() { w.gossip(1) })

@@ -47,6 +47,7 @@ func TestRoster(t *testing.T) {
 	lists := func(peers ...string) sentinelView {
 		return sentinelView{id: strings.Join(peers, " "), peers: peers, peerIDs: peers}
 	}
+
 	for _, tt := range []struct {
 		name         string
 		views        views

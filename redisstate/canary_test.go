@@ -28,6 +28,7 @@ func awaitFault(t *testing.T, client redis.UniversalClient, want string) {
 func TestCanaryNamesErrorReply(t *testing.T) {
 	t.Parallel()
 	const readOnly = "READONLY You can't write against a read only replica."
+
 	for reply, want := range map[string]string{
 		"WRONGPASS invalid username-password pair":       "is rejecting Signet's user name or password",
 		"NOPERM this user has no permissions":            "is denying access to Signet's ACL user",
@@ -50,6 +51,7 @@ func TestCanaryNamesErrorReply(t *testing.T) {
 				peer.WriteError(reply)
 				return true
 			})
+
 			awaitFault(t, redis.NewClient(&redis.Options{Addr: fake.Addr(), MaxRetries: -1}), want)
 		})
 	}

@@ -18,6 +18,7 @@ func TestClientUsesAreStoredWhenRedisIsFull(t *testing.T) {
 	t.Parallel()
 	address := redistest.Start(t, "--maxmemory", "1", "--maxmemory-policy", "noeviction")
 	client := open(t, redisconn.Config{Addresses: []string{address}, Timeout: time.Minute})
+
 	var trackingStart time.Time
 	for _, from := range []string{"10.0.0.1", "10.0.0.2"} {
 		uses := stateOf(client).ClientUses
@@ -37,6 +38,7 @@ func TestClientUsesAreStoredWhenRedisIsFull(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if since.IsZero() {
 			t.Error("the tracking start is zero")
 		}

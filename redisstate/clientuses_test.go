@@ -44,16 +44,19 @@ func TestClientUsesKeepLatest(t *testing.T) {
 			id := uniqueName(t)
 			key := "signet:seen:client:" + id + " secret"
 			client.Set(t.Context(), key, initial, 0)
+
 			a, b := stateOf(client).ClientUses, stateOf(client).ClientUses
 			if use := lastUse(t, a, id); use.At.Year() > 1970 {
 				t.Errorf("%q was parsed as %v", initial, use)
 			}
+
 			a.Record(id, "secret", "10.0.0.1")
 			recorded := time.Now()
 			testutil.PollUntil(t, time.Minute, "the clock has advanced", func() bool { return time.Since(recorded) > time.Millisecond })
 			b.Record(id, "secret", "10.0.0.2")
 			storeUses(t, b)
 			storeUses(t, a)
+
 			if use := lastUse(t, a, id); use.From != "10.0.0.2" || use.At.Before(recorded) {
 				t.Errorf("initial value %q: got %v, want the use from 10.0.0.2", initial, use)
 			}

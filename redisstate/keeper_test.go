@@ -232,12 +232,14 @@ func TestRetirements(t *testing.T) {
 		retirements := stateOf(client).Retirements
 		ring := uniqueName(t)
 		key := "signet:kids:" + ring + ":retired"
+
 		save := func(version int, kid string) {
 			t.Helper()
 			if err := retirements.Save(t.Context(), ring, version, kid); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		requireLoad := func(version int, kid string) {
 			t.Helper()
 			gotVersion, gotKID, err := retirements.Load(t.Context(), ring)
@@ -245,6 +247,7 @@ func TestRetirements(t *testing.T) {
 				t.Fatalf("got %d %q, %v; want %d %q", gotVersion, gotKID, err, version, kid)
 			}
 		}
+
 		requireLoad(0, "")
 		save(2, "b")
 		save(11, "k")
@@ -275,10 +278,12 @@ func TestRevocations(t *testing.T) {
 			}
 		}
 		client.HSet(t.Context(), key, corruptKID, "nonsense")
+
 		all, err := list.List(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if got := all[kid]; got != first {
 			t.Errorf("got record %+v, want the original %+v", got, first)
 		}
@@ -316,6 +321,7 @@ func TestRevocationsIgnoreMalformedKIDs(t *testing.T) {
 	kid := kidOf("x")
 	ctx := t.Context()
 	client.HSet(ctx, "signet:revoked", kid, "{}", "x\n\nops: {address: \"0.0.0.0:9090\"}", "{}", kid+"\n", "{}")
+
 	requireOnlyKID := func(wantWarnings int) {
 		t.Helper()
 		for range 2 {
@@ -323,15 +329,18 @@ func TestRevocationsIgnoreMalformedKIDs(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			expect.Equal(t, "listed kids", slices.Collect(maps.Keys(all)), []string{kid})
 			if kids, err := list.RevokedKIDs(ctx); err != nil || !slices.Equal(kids, []string{kid}) {
 				t.Errorf("RevokedKIDs = %q, %v", kids, err)
 			}
 		}
+
 		if n := strings.Count(log.String(), "level=WARN"); n != wantWarnings {
 			t.Errorf("got %d warnings, want %d:\n%s", n, wantWarnings, log.String())
 		}
 	}
+
 	requireOnlyKID(1)
 	client.HSet(ctx, "signet:revoked", "another", "{}")
 	requireOnlyKID(2)
@@ -342,18 +351,21 @@ func TestKIDs(t *testing.T) {
 	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		kids := stateOf(client).KIDs
 		ring := uniqueName(t)
+
 		save := func(version int, kid string) {
 			t.Helper()
 			if err := kids.Save(t.Context(), ring, version, kid); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		requireLoad := func(want map[int]string) {
 			t.Helper()
 			if got, err := kids.Load(t.Context(), ring); err != nil || !maps.Equal(got, want) {
 				t.Errorf("got %v, %v, want %v", got, err, want)
 			}
 		}
+
 		requireLoad(nil)
 		a, b, c := kidOf("a"), kidOf("b"), kidOf("c")
 		save(1, a)

@@ -119,6 +119,7 @@ func TestRestorerSurvivesAnyHistory(t *testing.T) {
 			f, server := restorerOnMiniredis(t, 0)
 			states := []func(){snapshot(server)}
 			jump := func() { states[random.IntN(len(states))]() }
+
 			f.client.AddHook(pipelineHook(func(cmds []redis.Cmder, send func() error) error {
 				if random.IntN(4) == 0 {
 					jump()
@@ -129,6 +130,7 @@ func TestRestorerSurvivesAnyHistory(t *testing.T) {
 				}
 				return err
 			}))
+
 			steps := []func(){jump, func() { f.deny(t, 1) }, func() { f.Sync(t.Context()) }, func() { f.settle(t) }}
 			for range 50 {
 				steps[random.IntN(len(steps))]()
@@ -225,9 +227,11 @@ func TestRestorerMemoryIsBounded(t *testing.T) {
 		runtime.ReadMemStats(&stats)
 		return int64(stats.HeapAlloc)
 	}
+
 	f := newRestorerFixture(redisconn.NewUnreachableClient(io.EOF), 0)
 	memory := f.Register(redisstate.RevocationKind{})
 	before := heap()
+
 	for i := range 160_000 {
 		key := fmt.Sprintf("signet:np:{%022d}%022d", i, i) // the longest kind of key
 		memory.Remember(key, 0, time.Minute)
@@ -236,12 +240,14 @@ func TestRestorerMemoryIsBounded(t *testing.T) {
 			f.Sync(t.Context())
 		}
 	}
+
 	f.now = f.now.Add(time.Minute)
 	f.Sync(t.Context())
 	if used := heap() - before; used > 22<<20 {
 		t.Errorf("the restorer uses %d MiB, want about 20", used>>20)
 	}
 	f.wantMetric(t, "unconfirmed", 80_000)
+
 	f.now = f.now.Add(time.Hour)
 	f.Sync(t.Context())
 	f.wantMetric(t, "unconfirmed", 0)

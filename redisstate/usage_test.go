@@ -145,6 +145,7 @@ func TestCountsAreStored(t *testing.T) {
 		f.Introspected(esKey)
 		f.Introspected(hsKey)
 		f.Fetched([]signer.Key{esKey})
+
 		advance(interval)
 		wantES := redisstate.KIDUse{Issued: 2, Introspected: 1, Fetched: 1, LastIssued: later, LastIntrospected: later}
 		if got := f.store.sum(esKey); got != wantES {
@@ -154,6 +155,7 @@ func TestCountsAreStored(t *testing.T) {
 		if got := f.store.sum(hsKey); got != wantHS {
 			t.Errorf("got %+v, want %+v", got, wantHS)
 		}
+
 		adds := f.store.adds
 		advance(10 * interval)
 		if f.store.adds != adds {
@@ -188,6 +190,7 @@ func TestCountsSurviveOutage(t *testing.T) {
 		f.Issued(esKey)
 		advance(interval)
 		f.store.beginOutage()
+
 		for range 5 {
 			f.Issued(esKey)
 			f.Introspected(esKey)
@@ -196,6 +199,7 @@ func TestCountsSurviveOutage(t *testing.T) {
 		if got := f.store.sum(esKey); got.Issued != 1 {
 			t.Errorf("during the outage: stored %+v, want 1 issued", got)
 		}
+
 		f.store.endOutage()
 		advance(interval)
 		if got := f.store.sum(esKey); got.Issued != 1+5 || got.Introspected != 5 {
@@ -316,8 +320,10 @@ func TestNoCountsAreLost(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(r *rapid.T) {
 		steps := rapid.SliceOfN(rapid.SampledFrom([]string{"issue", "introspect", "fetch", "begin outage", "end outage"}), 1, 40).Draw(r, "steps")
+
 		synctest.Test(t, func(t *testing.T) {
 			f := newFixture(t)
+
 			var want redisstate.KIDUse
 			for _, step := range steps {
 				switch step {
@@ -335,8 +341,10 @@ func TestNoCountsAreLost(t *testing.T) {
 				case "end outage":
 					f.store.endOutage()
 				}
+
 				advance(interval / 3)
 			}
+
 			f.store.endOutage()
 			f.stop()
 			got := f.store.sum(esKey)
@@ -405,6 +413,7 @@ func TestKIDUses(t *testing.T) {
 		counts := stateOf(client).Uses
 		kid := uniqueName(t)
 		early, late := time.UnixMilli(1_800_000_000_001), time.UnixMilli(1_800_000_000_002)
+
 		for _, delta := range []redisstate.KIDUse{
 			{Issued: 1 << 40, Introspected: 2, LastIssued: late},
 			{Issued: 1, Fetched: 3, LastIssued: early, LastIntrospected: early},
@@ -414,19 +423,23 @@ func TestKIDUses(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		all, err := counts.Read(t.Context(), kid, kid+"-never")
 		want := redisstate.KIDUse{Issued: 1<<40 + 1, Introspected: 2, Fetched: 3, LastIssued: late, LastIntrospected: early}
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		expect.Equal(t, "number of kids", len(all), 1)
 		if all[kid] != want {
 			t.Errorf("got %+v, want %+v", all[kid], want)
 		}
+
 		const maxKeyLifetime = 17520 * time.Hour
 		if left := client.PTTL(t.Context(), "signet:kid:"+kid).Val(); left < maxKeyLifetime {
 			t.Errorf("counts expire in %v, less than the maximum key lifetime", left)
 		}
+
 		client.HSet(t.Context(), "signet:kid:"+kid, "issued", "\x1b[31m")
 		all, err = counts.Read(t.Context(), kid)
 		if err == nil {

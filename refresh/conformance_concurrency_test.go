@@ -102,9 +102,11 @@ func concurrentReplays(f *fixture) {
 // After a revocation, no token is accepted, not even one issued by a concurrent refresh.
 func refreshRacesWithRevoke(f *fixture) {
 	const iterations = 100 // to hit many different interleavings
+
 	for range iterations {
 		token, session := f.create()
 		newest := token
+
 		started := make(chan struct{})
 		var wg sync.WaitGroup
 		wg.Go(func() {
@@ -121,14 +123,17 @@ func refreshRacesWithRevoke(f *fixture) {
 				newest = next
 			}
 		})
+
 		<-started
 		if _, err := f.store.RevokeToken(f.ctx(), token, client); err != nil {
 			f.t.Fatalf("revoking: %v", err)
 		}
+
 		f.wantInactive(session.SID)
 		wg.Wait()
 		f.wantRejected(newest, refresh.CauseRevoked)
 		f.wantRejected(token, refresh.CauseRevoked)
 	}
+
 	f.wantNoEvents()
 }

@@ -354,6 +354,7 @@ func processPause(f *fixture) {
 		}
 		c.RecentlyResumed = func() bool { return resumed }
 	})
+
 	tokens, session := f.createGenerations(5)
 	// Pretend that the response carrying the newest token was lost.
 	reused, previous, newest := tokens[0], tokens[3], tokens[4]
@@ -363,12 +364,14 @@ func processPause(f *fixture) {
 		_, _, err := f.refresh(token)
 		f.wantUnavailable(err)
 	}
+
 	_, _, err := f.store.RevokeAll(f.ctx(), refresh.Owner{Subject: subject})
 	f.wantUnavailable(err)
 	if f.readRecord(f.t, session.SID) != before {
 		f.t.Fatalf("a stale request changed the session")
 	}
 	f.wantNoEvents()
+
 	f.mustRefresh(newest)
 	resumed = false
 	f.wantRejected(reused, refresh.CauseReuse)

@@ -229,6 +229,7 @@ func revokedBeforeForged(f *fixture) {
 	set := func(value string) func(key string) error {
 		return func(key string) error { return f.harness.Redis.Set(f.ctx(), key, value, 0).Err() }
 	}
+
 	for name, forge := range map[string]func(key string) error{
 		"nan":        set("nan"),
 		"hex":        set("0x10"),
@@ -243,12 +244,14 @@ func revokedBeforeForged(f *fixture) {
 			if err := forge(revokedBeforeKey(owner)); err != nil {
 				f.t.Fatalf("forging: %v", err)
 			}
+
 			if _, _, err := f.refreshAs(f.ctx(), token, session.ClientID); err == nil {
 				f.t.Fatalf("%s: a refresh succeeded", name)
 			}
 			if denied, err := f.store.Denied(f.ctx(), accessToken(session)); err == nil && !denied {
 				f.t.Fatalf("%s: an access token was accepted", name)
 			}
+
 			_, _, err := f.store.Create(f.ctx(), refresh.Family{4}, session)
 			f.wantUnavailable(err)
 			if _, _, err := f.store.RevokeAll(f.ctx(), owner); err != nil {

@@ -31,18 +31,22 @@ func (f *fixture) wantInvalid(err error) {
 func modifiedTokens(f *fixture) {
 	token, session := f.create()
 	before := f.hooks.count()
+
 	wantInvalid := func(text string) {
 		f.t.Helper()
 		if text == token { // the edit changed nothing
 			return
 		}
+
 		_, _, err := f.refresh(text)
 		f.wantInvalid(err)
 		_, err = f.store.RevokeToken(f.ctx(), text, client)
 		f.wantInvalid(err)
+
 		_, err = f.store.Inspect(f.ctx(), text, client)
 		f.wantInvalid(err)
 	}
+
 	for i := range len(token) {
 		for _, c := range []string{"A", "B", "_", "=", "\n", " ", "\x00", "é"} {
 			wantInvalid(token[:i] + c + token[i+1:]) // replaced
@@ -51,9 +55,11 @@ func modifiedTokens(f *fixture) {
 		wantInvalid(token[:i])               // prefix
 		wantInvalid(token[i:])               // suffix
 		wantInvalid(token[:i] + token[i+1:]) // removed
+
 		otherCase := string(token[i] ^ 0x20)
 		wantInvalid(token[:i] + otherCase + token[i+1:])
 	}
+
 	for _, text := range []string{"", "sgr_", token + token, "SGR_" + token[4:], session.SID, strings.Repeat("A", refresh.TokenLength)} {
 		wantInvalid(text)
 	}
@@ -106,12 +112,14 @@ func redisContainsNoToken(f *fixture) {
 		encodedLen = refresh.TokenLength - len(prefix)
 		rawLen     = 55 // length in bytes before base64 encoding
 	)
+
 	for _, text := range f.storedStrings(stored) {
 		for _, secret := range secrets {
 			if strings.Contains(text, secret) {
 				f.t.Fatalf("Redis contains part of a token")
 			}
 		}
+
 		for i := range len(text) {
 			rest := text[i:]
 			if len(rest) >= refresh.TokenLength {
@@ -148,6 +156,7 @@ func memoryDoesNotGrow(f *fixture) {
 		refreshes = 1000 // MEMORY USAGE only shows growth in whole allocator blocks
 	}
 	before := f.sessionMemory(stored)
+
 	for range refreshes {
 		next, _, err := f.refreshAs(f.ctx(), token, stored.ClientID)
 		if err != nil {
@@ -155,12 +164,14 @@ func memoryDoesNotGrow(f *fixture) {
 		}
 		token = next
 	}
+
 	after := f.sessionMemory(stored)
 	f.t.Logf("a session uses %d bytes, including its share of both indexes; after %d refreshes it uses %d", before, refreshes, after)
 	const (
 		tolerance = 16  // bytes
 		limit     = 600 // bytes, from docs/performance.md
 	)
+
 	if after > before+tolerance || after < before-tolerance {
 		f.t.Fatalf("got %d bytes before and %d after %d refreshes, want no change", before, after, refreshes)
 	}

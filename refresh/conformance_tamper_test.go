@@ -33,16 +33,20 @@ func tamperedBytes(f *fixture) {
 		macVersion          = 43
 		mac                 = 45
 	)
+
 	tokens, session := f.createGenerations(3)
 	record := f.readRecord(f.t, session.SID)
+
 	for i := range len(record) {
 		protected := i >= macVersion || (i >= absoluteExpiry && i < afterAbsoluteExpiry)
+
 		for _, mask := range []byte{0x01, 0x10} { // the bit to flip
 			changed := []byte(record)
 			changed[i] ^= mask
 			f.writeRecord(f.t, session.SID, string(changed))
 			f.takeEvents() // discard events from the previous iteration
 			_, got, err := f.refresh(tokens[2])
+
 			switch {
 			case err == nil && protected:
 				f.t.Fatalf("byte %d changed: the refresh succeeded although the MAC covers the byte", i)
@@ -59,6 +63,7 @@ func tamperedBytes(f *fixture) {
 			}
 		}
 	}
+
 	f.writeRecord(f.t, session.SID, record)
 	f.mustRefresh(tokens[2])
 }

@@ -33,6 +33,7 @@ func runConformance(t *testing.T, open func(t *testing.T) harness) {
 		for name, test := range group {
 			slots <- struct{}{}
 			release := sync.OnceFunc(func() { <-slots })
+
 			tests.Go(func() {
 				defer release()
 				t.Run(name, func(t *testing.T) {
@@ -43,6 +44,7 @@ func runConformance(t *testing.T, open func(t *testing.T) harness) {
 							advance(d)
 						}
 					}
+
 					test(newFixture(t, h))
 				})
 			})

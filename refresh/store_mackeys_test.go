@@ -64,13 +64,16 @@ func (r *macReplica) mustRefresh(t *testing.T, token string) string {
 func TestRoutineRotationKeepsActiveSession(t *testing.T) {
 	t.Parallel()
 	const step = 10 * time.Second
+
 	for _, firstRefresh := range []time.Duration{0, 50 * time.Second, 5*time.Minute - step} {
 		t.Run(firstRefresh.String(), func(t *testing.T) {
 			t.Parallel()
 			r := newMACReplica(t)
+
 			for restart := time.Duration(0); restart < 15*time.Minute; restart += time.Minute - step {
 				token, _ := mustCreate(t, r.store)
 				r.vault.Rotate(macKey)
+
 				for elapsed := time.Duration(0); elapsed < 15*time.Minute; elapsed += step {
 					if elapsed == restart {
 						r.restart(t)
@@ -80,6 +83,7 @@ func TestRoutineRotationKeepsActiveSession(t *testing.T) {
 					}
 					r.readAfter(t, step)
 				}
+
 				latest, _, _ := r.keys.Current()
 				r.vault.Retire(macKey, latest)
 				r.readAfter(t, step)
@@ -134,6 +138,7 @@ func TestBusySessionDoesNotSurviveLogoutOfAllUsers(t *testing.T) {
 			token, _ := mustCreate(t, r.store)
 			r.readAfter(t, 5*time.Minute)
 			token = history(t, r, token)
+
 			r.readAfter(t, 0)
 			if _, err := refreshOnce(t, r.store, token); !errors.Is(err, refresh.ErrInvalid) {
 				t.Errorf("got %v, want ErrInvalid", err)

@@ -134,10 +134,12 @@ func TestBackgroundReadCountsOnlyWhenAwaited(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, checked := trace.Waits()
 	if <-traces == trace {
 		t.Error("the background read adds to the request's wait")
 	}
+
 	keys.SetDown(true) // stops Commit once it has the read's result
 	_, _, err = store.Commit(trace, attempt)
 	if err == nil {

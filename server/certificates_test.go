@@ -21,6 +21,7 @@ import (
 func TestCertificateMonitor(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
+
 	synctest.Test(t, func(t *testing.T) {
 		renew := func() { // the new certificate expires in an hour
 			cert, key := pemtest.Pair(t, "a")
@@ -29,27 +30,32 @@ func TestCertificateMonitor(t *testing.T) {
 		}
 		renew()
 		path := filepath.Join(dir, "signet.yaml")
+
 		testutil.WriteFile(t, path, `issuer: https://tokens.example.com
 rings: [{name: a}]
 listen: {tls: {cert: cert, key: key}}
 vault: {address: "https://vault.example.com", auth: {method: token_file, token_file: token}}
 redis: {tls: {}}
 `)
+
 		cfg, err := config.Load(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var log testutil.LogBuffer
 		metrics := prometheus.NewRegistry()
+
 		monitor := newCertificateMonitor(func() config.Certificates { return cfg.Certificates() }, slog.New(slog.NewTextHandler(&log, nil)), metrics)
 		if before, err := metrics.Gather(); err != nil || len(before) != 1 {
 			t.Errorf("before Run: got %d metrics, %v; want the gauge to be present in the first scrape", len(before), err)
 		}
+
 		go func() {
 			if err := monitor.Run(t.Context()); err != nil {
 				t.Error(err)
 			}
 		}()
+
 		for _, step := range []struct {
 			name  string
 			after time.Duration // since the previous step
@@ -68,6 +74,7 @@ redis: {tls: {}}
 			}
 			time.Sleep(step.after)
 			synctest.Wait()
+
 			if got := testutil.MetricSum(t, metrics, "signet_certificate_renewal_due"); got != step.due {
 				t.Errorf("%s: gauge = %v, want %v", step.name, got, step.due)
 			}
@@ -82,6 +89,7 @@ redis: {tls: {}}
 func TestCABundleMonitoring(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
+
 	synctest.Test(t, func(t *testing.T) {
 		expired, expiring := pemtest.NewCA(t, pemtest.ExpiresIn(-time.Minute)).PEM(), pemtest.NewCA(t, pemtest.ExpiresIn(5*time.Minute)).PEM()
 		valid := pemtest.NewCA(t).PEM()
@@ -98,6 +106,7 @@ redis: {tls: {}}
 		metrics := prometheus.NewRegistry()
 		monitor := newCertificateMonitor(func() config.Certificates { return cfg.Certificates(clientCA) }, slog.New(slog.NewTextHandler(&log, nil)), metrics)
 		go func() { _ = monitor.Run(t.Context()) }()
+
 		for _, step := range []struct {
 			path, text string
 			due        float64
@@ -117,6 +126,7 @@ redis: {tls: {}}
 			testutil.WriteFile(t, step.path, step.text)
 			time.Sleep(25 * time.Second)
 			synctest.Wait()
+
 			due, got := testutil.MetricSum(t, metrics, "signet_certificate_renewal_due"), log.String()
 			expect.Equal(t, "signet_certificate_renewal_due", due, step.due)
 			if want := min(len(step.want), 1); strings.Count(got, "\n") != want {

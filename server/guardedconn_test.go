@@ -37,6 +37,7 @@ func TestReceiveBufferIsCappedOnlyUnderMemoryLimit(t *testing.T) {
 	guard := newMemoryGuard(fixedLimit(0), slog.New(slog.DiscardHandler), nil)
 	listener := guard.watch(tcp)
 	defer func() { _ = listener.Close() }()
+
 	for _, c := range []struct {
 		name       string
 		limit      int64
@@ -55,6 +56,7 @@ func TestReceiveBufferIsCappedOnlyUnderMemoryLimit(t *testing.T) {
 			}
 			defer func() { _ = conn.Close() }()
 			guarded, _ := conn.(*guardedConn)
+
 			size := receiveBufferOf(t, guarded)
 			if capped := size <= 128<<10; capped != c.wantCapped {
 				t.Errorf("got a buffer of %d bytes, want capped = %t", size, c.wantCapped)

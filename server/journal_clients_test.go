@@ -32,6 +32,7 @@ func TestClientsRecordNamesChanges(t *testing.T) {
 	}
 	lines := testutil.ReadFile(t, file)
 	schematest.Check(t, lines)
+
 	var got []string
 	for line := range bytes.Lines(lines) {
 		var r audit.Record
@@ -42,6 +43,7 @@ func TestClientsRecordNamesChanges(t *testing.T) {
 			got = append(got, r.Kind+": "+r.ChangedClients())
 		}
 	}
+
 	if want := []string{"loaded: ", "loaded: added a; removed b", "refused: edited a"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

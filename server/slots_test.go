@@ -29,6 +29,7 @@ func TestListenersShareSlots(t *testing.T) {
 			incoming := make(chanListener, 1)
 			listener := slots.limit(incoming)
 			t.Cleanup(func() { _ = listener.Close() }) // must unblock an Accept that is waiting for a slot
+
 			go func() {
 				for {
 					conn, err := listener.Accept()
@@ -39,11 +40,13 @@ func TestListenersShareSlots(t *testing.T) {
 				}
 			}()
 			synctest.Wait()
+
 			return func() {
 				conn, _ := net.Pipe()
 				incoming <- conn
 			}
 		}
+
 		wantAccepted := func(n int, when string) {
 			t.Helper()
 			synctest.Wait()
@@ -51,12 +54,15 @@ func TestListenersShareSlots(t *testing.T) {
 				t.Fatalf("%s: got %d open connections, want %d", when, len(accepted), n)
 			}
 		}
+
 		dialFirst, dialSecond := listen(), listen()
 		dialSecond()
 		wantAccepted(1, "with the first listener idle")
+
 		dialFirst()
 		dialSecond()
 		wantAccepted(1, "at the limit")
+
 		conn := <-accepted
 		_, _ = conn.Close(), conn.Close()
 		wantAccepted(1, "after closing one connection twice")

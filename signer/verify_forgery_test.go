@@ -71,6 +71,7 @@ func wrongPrimitives(f *forger) map[string]string {
 	}
 	input := encode(f.header("EdDSA")) + "." + encode(f.payload())
 	digest := sha512.Sum512([]byte(input))
+
 	for name, variant := range map[string]struct {
 		message []byte
 		options ed25519.Options
@@ -87,6 +88,7 @@ func wrongPrimitives(f *forger) map[string]string {
 			return signature
 		})
 	}
+
 	hash := sha256.Sum256([]byte(signingInputOf(f.validToken("HS256"))))
 	tokens["HS256 hash without a secret"] = f.withSignature("HS256", func([]byte) []byte { return hash[:] })
 	return tokens
@@ -146,6 +148,7 @@ func pkcs1Corruptions(t *testing.T, a signer.Algorithm) map[string]func(block []
 	t.Helper()
 	endOfPadding := func(block []byte) int { return 1 + bytes.IndexByte(block[1:], 0) }
 	digestInfo := func(block []byte) []byte { return bytes.Clone(block[endOfPadding(block)+1:]) }
+
 	// changeInfo modifies the DigestInfo and adjusts the padding to preserve the length.
 	changeInfo := func(change func(info []byte) []byte) func([]byte) []byte {
 		return func(block []byte) []byte {
@@ -154,6 +157,7 @@ func pkcs1Corruptions(t *testing.T, a signer.Algorithm) map[string]func(block []
 			return slices.Concat([]byte{0, 1}, padding, []byte{0}, info)
 		}
 	}
+
 	return map[string]func([]byte) []byte{
 		"nonzero first byte":   setByte(0, 1),
 		"block type 0":         setByte(1, 0),
@@ -210,6 +214,7 @@ func nonCanonicalEncodings(f *forger) map[string]string {
 	appendText := func(text string) func(string) string {
 		return func(part string) string { return part + text }
 	}
+
 	tokens := make(map[string]string)
 	for name, reencode := range map[string]func(string) string{
 		"leading space":        func(part string) string { return " " + part },
@@ -242,6 +247,7 @@ func nonCanonicalEncodings(f *forger) map[string]string {
 			}
 		}
 	}
+
 	return tokens
 }
 
@@ -290,6 +296,7 @@ func TestVerifyRejectsInvalidKeys(t *testing.T) {
 			t.Errorf("%s, %s: got %v, want ErrInvalidToken", key.Algorithm, name, err)
 		}
 	}
+
 	var weakKeys []*rsa.PrivateKey
 	for _, bits := range []int{1536, 2047} { // 2048 is the minimum
 		private, err := rsa.GenerateKey(rand.Reader, bits)
@@ -298,6 +305,7 @@ func TestVerifyRejectsInvalidKeys(t *testing.T) {
 		}
 		weakKeys = append(weakKeys, private)
 	}
+
 	for _, a := range signer.Algorithms() {
 		validKey := f.backend.Key(string(a), 1)
 		sign := func(input []byte) ([]byte, error) {
@@ -311,6 +319,7 @@ func TestVerifyRejectsInvalidKeys(t *testing.T) {
 			key.Algorithm = badAlgorithm
 			wantRejected("key intended for "+string(a), key, sign)
 		}
+
 		switch public := validKey.Public.(type) {
 		case *rsa.PublicKey:
 			for _, private := range weakKeys {
@@ -333,6 +342,7 @@ func TestVerifyRejectsInvalidKeys(t *testing.T) {
 					return signertest.SignAs(a, f.backend.Private(string(other), 1), input)
 				}
 				wantRejected("key on the curve of "+string(other), key, signOnOtherCurve)
+
 				if other < a { // the other curve is smaller, so r and s can be zero-padded
 					length := (public.Params().BitSize + 7) / 8 // required length of r and s
 					wantRejected("key on the curve of "+string(other)+", r and s with leading zeros", key, func(input []byte) ([]byte, error) {

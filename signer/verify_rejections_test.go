@@ -232,6 +232,7 @@ func unknownKIDs(f *forger, keysURL string) map[string]string {
 		"missing":  f.withHeader(member+",", ``),
 		"KID only": f.withHeader(`"kid"`, `"KID"`),
 	}
+
 	for name, value := range map[string]string{
 		"kid of another ring": `"` + f.backend.Key("RS256", 1).KID + `"`,
 		"1 MB":                `"` + strings.Repeat("k", 1<<20) + `"`,
@@ -252,6 +253,7 @@ func unknownKIDs(f *forger, keysURL string) map[string]string {
 	} {
 		tokens[name] = f.withHeader(member, `"kid":`+value)
 	}
+
 	return tokens
 }
 
@@ -376,6 +378,7 @@ func wrongStructures(f *forger) map[string]string {
 	valid := f.validToken("ES256")
 	parts := strings.Split(valid, ".")
 	header, payload, signature := parts[headerPart], parts[payloadPart], parts[signaturePart]
+
 	return map[string]string{
 		"empty":                      "",
 		"one dot":                    ".",
@@ -417,6 +420,7 @@ func wrongStructures(f *forger) map[string]string {
 func trivialSignatures(f *forger) map[string]string {
 	order := elliptic.P256().Params().N
 	zero, one := new(big.Int), big.NewInt(1)
+
 	tokens := make(map[string]string)
 	for name, pair := range map[string]struct{ r, s *big.Int }{
 		"r = s = 0":      {zero, zero},
@@ -434,6 +438,7 @@ func trivialSignatures(f *forger) map[string]string {
 			return signature
 		})
 	}
+
 	tokens["r plus n"] = f.withSignature("ES256", func(signature []byte) []byte {
 		sum := new(big.Int).Add(new(big.Int).SetBytes(signature[:32]), order)
 		if sum.BitLen() > 256 { // r+n overflows 32 bytes, so use another invalid r
@@ -443,6 +448,7 @@ func trivialSignatures(f *forger) map[string]string {
 		sum.FillBytes(signature[:32])
 		return signature
 	})
+
 	for _, ring := range []string{"ES384", "ES512", "RS256", "PS256", "EdDSA", "HS256"} {
 		tokens[ring+" zeros"] = f.withSignature(ring, func(signature []byte) []byte { return make([]byte, len(signature)) })
 		tokens[ring+" ones"] = f.withSignature(ring, func(signature []byte) []byte { return []byte(strings.Repeat("\xff", len(signature))) })

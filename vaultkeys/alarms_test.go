@@ -24,12 +24,14 @@ func TestAlarmsForOngoingConditions(t *testing.T) {
 	f := newFixture(t, nil, ring("es", signer.ES256), ring("other", signer.ES256))
 	f.load(t)
 	f.wantAlarms(t, "")
+
 	for range 2 {
 		since := f.Now()
 		f.vault.SetFlags("es", vaulttest.KeyFlags{DeletionAllowed: true})
 		f.vault.Skew(time.Minute)
 		f.load(t)
 		f.Advance(time.Hour)
+
 		f.load(t)
 		f.wantAlarms(t, "clock_skew deletion_allowed clock_skew") // the second clock_skew is for ring "other"
 		for _, a := range f.rings.Alarms() {
@@ -37,11 +39,13 @@ func TestAlarmsForOngoingConditions(t *testing.T) {
 				t.Errorf("alarm = %+v, want %+v", a, want)
 			}
 		}
+
 		f.vault.SetFlags("es", vaulttest.KeyFlags{})
 		f.vault.Skew(0)
 		f.load(t)
 		f.wantAlarms(t, "")
 	}
+
 	if n := strings.Count(f.log.String(), "alarm=deletion_allowed"); n != 2 {
 		t.Errorf("alarm was logged %d times, want once per occurrence\n%s", n, f.log)
 	}
@@ -157,6 +161,7 @@ func TestSecretIDExpiryAlarm(t *testing.T) {
 	f.load(t)
 	start := f.Now()
 	firstExpiry := start.Add(week + time.Second)
+
 	for _, step := range []struct {
 		name    string
 		elapsed time.Duration // since the start

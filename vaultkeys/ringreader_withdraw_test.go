@@ -30,6 +30,7 @@ func TestMinimumsApplyToInvalidKey(t *testing.T) {
 			f.vault.Rotate("es")
 			f.load(t)
 			corrupt(f.vault)
+
 			f.vault.Retire("es", 2)
 			if err := f.rings.Load(t.Context()); err == nil {
 				t.Fatal("bad test setup: Load accepted an invalid key")

@@ -57,10 +57,12 @@ func TestStandardJWKSOmitsMLDSA(t *testing.T) {
 	for _, replica := range []*fixture{f, before, published} {
 		replica.load(t)
 	}
+
 	complete := f.rings.JWKS()
 	if got, want := f.kids(t), []string{f.signingKey(t, "pq").KID, f.signingKey(t, "es").KID}; !slices.Equal(got, want) {
 		t.Errorf("got kids %v in the complete JWKS, want %v", got, want)
 	}
+
 	for name, c := range map[string]struct {
 		replica    *fixture
 		want       vaultkeys.KeySet
@@ -85,6 +87,7 @@ func TestMirrorIsComparedWithItsDocument(t *testing.T) {
 	empty := func(vaultkeys.KeySet) string { return `{"keys":[]}` }
 	standard := func(s vaultkeys.KeySet) string { return string(s.Standard().Body) }
 	complete := func(s vaultkeys.KeySet) string { return string(s.Body) }
+
 	for name, c := range map[string]struct {
 		path    string
 		publish bool
@@ -109,6 +112,7 @@ func TestMirrorIsComparedWithItsDocument(t *testing.T) {
 			m.set(c.content(f.rings.JWKS()))
 			vaultkeys.MirrorPoller(f.rings)(t.Context())
 			f.load(t)
+
 			var lagging []string
 			for _, a := range f.rings.Alarms() {
 				lagging = append(lagging, a.Ring)

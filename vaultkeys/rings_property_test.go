@@ -76,6 +76,7 @@ func (s *simulation) createKey(ring string) {
 // the invariants, and rapid runs it after each of the other actions.
 func (s *simulation) actions() map[string]func(*rapid.T) {
 	anyRing := rapid.SampledFrom(ringNames)
+
 	return map[string]func(*rapid.T){
 		"rotate": func(t *rapid.T) {
 			name := anyRing.Draw(t, "ring")
@@ -94,6 +95,7 @@ func (s *simulation) actions() map[string]func(*rapid.T) {
 			name := anyRing.Draw(t, "ring")
 			r := s.rings[name]
 			version := rapid.IntRange(1, r.latest).Draw(t, "version")
+
 			// Hiding the only version would merely make all reads of the ring fail.
 			if r.latest > r.minDec {
 				s.vault.Hide(name, version, rapid.Bool().Draw(t, "hide"))
@@ -162,20 +164,24 @@ func (s *simulation) checkSigningKey(t *rapid.T, r *vaultkeys.Rings, k signer.Ke
 		kids = kidsOf(t, body)
 		s.jwksKIDs[string(body)] = kids
 	}
+
 	published := map[string]int{}
 	for _, kid := range kids {
 		published[kid]++
 	}
+
 	if published[k.KID] != 1 {
 		t.Fatalf("the signing kid %s is in the JWKS %d times: %v", k.KID, published[k.KID], kids)
 	}
 	if k.KID == s.revoked || published[s.revoked] > 0 {
 		t.Fatal("a revoked key is used for signing or is published")
 	}
+
 	v, ok := r.VerificationKey(k.KID)
 	if !ok {
 		t.Fatalf("the signing kid %s has no verification key", k.KID)
 	}
+
 	if v.Ring != k.Ring || v.Version != k.Version {
 		t.Fatalf("the verification key is %s version %d, want %s version %d", v.Ring, v.Version, k.Ring, k.Version)
 	}

@@ -89,6 +89,7 @@ func createPaddedKey(t *testing.T, f *fixture, alg signer.Algorithm, size int) {
 func TestJWKSMembers(t *testing.T) {
 	t.Parallel()
 	sizes := map[signer.Algorithm]int{signer.ES256: 32, signer.ES384: 48, signer.ES512: 66} // coordinate size in bytes
+
 	for alg, size := range sizes {
 		f := newFixture(t, nil, ring("es", alg))
 		createPaddedKey(t, f, alg, size)
@@ -108,6 +109,7 @@ func TestJWKSMembers(t *testing.T) {
 				t.Errorf("%s: member %q is empty", alg, name)
 			}
 		}
+
 		for _, name := range []string{"x", "y"} {
 			raw, err := base64.RawURLEncoding.DecodeString(set.Keys[0][name])
 			if err != nil || len(raw) != size {
@@ -211,18 +213,22 @@ func FuzzParsePublic(f *testing.F) {
 			f.Add(index, pemtest.Public(f, vault.Public(typ, 1)))
 		}
 	}
+
 	ed25519Key := base64.StdEncoding.EncodeToString(make([]byte, ed25519.PublicKeySize))
 	f.Add(slices.Index(signer.Algorithms(), signer.EdDSA), ed25519Key)
+
 	// The index argument selects an algorithm from signer.Algorithms.
 	f.Fuzz(func(t *testing.T, index int, text string) {
 		algs := signer.Algorithms()
 		if index < 0 || index >= len(algs) {
 			return
 		}
+
 		pub, err := vaultkeys.ParsePublic(algs[index], 0, text)
 		if err != nil {
 			return
 		}
+
 		// Thumbprint may still reject the key, for example a low-order Ed25519 point.
 		if kid, err := vaultkeys.Thumbprint(pub); err == nil && len(kid) != 43 {
 			t.Fatalf("got kid %q, want 43 characters", kid)

@@ -13,6 +13,7 @@ import (
 func TestCompareShowsRateLimit(t *testing.T) {
 	t.Parallel()
 	type side struct{ tokens, entry string }
+
 	view := func(s side) *View {
 		cfg, err := config.Parse("signet.yaml", []byte(`issuer: https://tokens.example.com
 vault: {address: "https://vault.example.com", auth: {method: token, token: {file: token}}}
@@ -25,12 +26,14 @@ tokens: {`+s.tokens+`}`))
 		path := testutil.TempFile(t, "clients.yaml", `clients:
 - {id: admin, sessions: all}
 - {id: orders, grants: [client_credentials], audiences: [api]`+s.entry+`}`)
+
 		registry, err := clients.Open(clients.Config{Path: path, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil || registry.Errors() != nil {
 			t.Fatal(err, registry.Errors())
 		}
 		return New(cfg, registry)
 	}
+
 	for name, c := range map[string]struct {
 		before, after side
 		want          string
@@ -48,6 +51,7 @@ tokens: {`+s.tokens+`}`))
 				}
 			}
 		}
+
 		if got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

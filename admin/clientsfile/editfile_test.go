@@ -14,6 +14,7 @@ func TestFindDuplicate(t *testing.T) {
 	t.Parallel()
 	const validFileA, validFileB = "clients:\n  - id: a\n", "clients:\n  - id: b\n"
 	type files map[string]string
+
 	for name, c := range map[string]struct {
 		files files
 		want  string
@@ -32,6 +33,7 @@ func TestFindDuplicate(t *testing.T) {
 		for file, text := range c.files {
 			testutil.WriteFile(t, filepath.Join(dir, file), text)
 		}
+
 		got, err := clientsfile.FindDuplicate(filepath.Join(dir, "new.yaml"), "a")
 		if err != nil || strings.TrimPrefix(got, dir+string(filepath.Separator)) != c.want {
 			t.Errorf("%s: got %q, %v, want %q", name, got, err, c.want)

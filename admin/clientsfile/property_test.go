@@ -70,9 +70,11 @@ func (s *sampler) secrets(indent string, inBraces bool) string {
 	block := style == "block" && !inBraces
 	var b strings.Builder
 	count := rapid.IntRange(1, 3).Draw(s.T, "secrets")
+
 	for i := range count {
 		s.serial++
 		item := fmt.Sprintf(s.oneOf("%s", `"%s"`, "'%s'"), clients.Hash(fmt.Sprint(s.serial)))
+
 		if s.chance() {
 			item = `"` + strings.Trim(item, `"'`) + `"`
 			expires := s.anchored("e", s.oneOf("2027-01-01", "2027-01-12", `"2027-06-01T08:00:00+02:00"`, "! '2027-06-01 08:00:00+00:00'", "!!timestamp '2027-01-02 08:00 UTC'"))
@@ -82,10 +84,12 @@ func (s *sampler) secrets(indent string, inBraces bool) string {
 				item = "{hash: " + item + ", expires: " + expires + "}"
 			}
 		}
+
 		comma := ","
 		if i == count-1 {
 			comma = s.oneOf("", ",")
 		}
+
 		switch {
 		case block:
 			b.WriteString(s.comment() + "\n" + indent + "- " + item)
@@ -95,12 +99,14 @@ func (s *sampler) secrets(indent string, inBraces bool) string {
 			b.WriteString(s.comment() + "\n" + indent + "  " + item + comma)
 		}
 	}
+
 	switch {
 	case block:
 		return b.String()
 	case style == "one line":
 		return " [" + b.String() + "]"
 	}
+
 	return " [" + b.String() + s.comment() + "\n" + indent + " ]"
 }
 
@@ -108,6 +114,7 @@ func (s *sampler) secrets(indent string, inBraces bool) string {
 func (s *sampler) entry(id, indent string, inBraces bool) string {
 	var b strings.Builder
 	oneLine := inBraces && s.chance()
+
 	for i, key := range rapid.Permutation([]string{"id", "secrets", "scopes", "ring"}).Draw(s.T, "keys") {
 		if i > 0 && inBraces {
 			b.WriteString(", ")
@@ -116,6 +123,7 @@ func (s *sampler) entry(id, indent string, inBraces bool) string {
 			b.WriteString(s.comment() + "\n" + indent)
 		}
 		b.WriteString(key + ":")
+
 		switch {
 		case key == "id":
 			b.WriteString(" " + s.oneOf(id, `"`+id+`"`))
@@ -129,6 +137,7 @@ func (s *sampler) entry(id, indent string, inBraces bool) string {
 			b.WriteString(" " + s.anchored("r", "ring-"+id))
 		}
 	}
+
 	if inBraces {
 		return "{" + b.String() + "}"
 	}
@@ -149,6 +158,7 @@ func sampleFiles(t *rapid.T) sampleFile {
 	if style != "one line" {
 		f.text += s.comment() + "\n"
 	}
+
 	for i := range count {
 		e := sampleEntry{id: fmt.Sprint("c", i)}
 		e.text = s.entry(e.id, indent+"  ", style != "block" || s.chance())
@@ -157,6 +167,7 @@ func sampleFiles(t *rapid.T) sampleFile {
 		if i == count-1 {
 			comma = s.oneOf("", ",")
 		}
+
 		switch style {
 		case "block":
 			e.lines = indent + "- " + e.text + s.comment() + "\n"
@@ -165,18 +176,21 @@ func sampleFiles(t *rapid.T) sampleFile {
 		default:
 			e.lines = e.text + comma
 		}
+
 		f.text += e.lines
 		if style != "one line" && s.chance() {
 			f.text += s.comment() + "\n"
 		}
 		f.entries = append(f.entries, e)
 	}
+
 	if style != "block" {
 		f.text += " ]" + s.comment() + "\n"
 	}
 	if before == "" {
 		f.text += s.oneOf("", issuers)
 	}
+
 	if s.chance() {
 		crlf := strings.NewReplacer("\n", "\r\n").Replace
 		f.text = crlf(f.text)
@@ -184,6 +198,7 @@ func sampleFiles(t *rapid.T) sampleFile {
 			f.entries[i].text, f.entries[i].lines = crlf(e.text), crlf(e.lines)
 		}
 	}
+
 	return f
 }
 
@@ -202,11 +217,13 @@ func (f sampleFile) checkOthers(t *rapid.T, edited, except string, comments []st
 	if n := strings.Count(edited, "\r\n"); strings.Contains(f.text, "\r") && n != strings.Count(edited, "\n") || n != strings.Count(edited, "\r") {
 		t.Fatalf("mixed line endings in %q", edited)
 	}
+
 	for _, e := range f.entries {
 		if e.id == except {
 			continue
 		}
 		was, _ := before.Client(e.id)
+
 		is, _ := after.Client(e.id)
 		if is == nil || !strings.Contains(edited, e.text) {
 			t.Fatalf("the entry of client %s is missing or edited:\n%s\nbecame\n%s", e.id, f.text, edited)
@@ -215,6 +232,7 @@ func (f sampleFile) checkOthers(t *rapid.T, edited, except string, comments []st
 			t.Fatalf("client %s changed (-was +is):\n%s\n%s\nbecame\n%s", e.id, cmp.Diff(was, is, allFields), f.text, edited)
 		}
 	}
+
 	return after
 }
 
@@ -248,6 +266,7 @@ func TestExpiryLeavesOtherEntries(t *testing.T) {
 		f := sampleFiles(t)
 		rotation := expiringOld
 		rotation.New.Expires = rapid.SampledFrom([]time.Time{{}, today.AddDate(0, 3, 0)}).Draw(t, "expires")
+
 		for _, e := range f.entries {
 			edited, before, _, err := rotation.Apply("clients.yaml", f.text, e.id)
 			if err != nil && e.anchors {
@@ -256,6 +275,7 @@ func TestExpiryLeavesOtherEntries(t *testing.T) {
 			if err != nil {
 				t.Fatalf("rotating %s: %v\n%s", e.id, err, f.text)
 			}
+
 			var want []clients.Secret
 			for _, old := range before {
 				if old.Expires.IsZero() || old.Expires.After(rotation.OldExpire) {
@@ -265,6 +285,7 @@ func TestExpiryLeavesOtherEntries(t *testing.T) {
 					want = append(want, old)
 				}
 			}
+
 			client, _ := f.checkOthers(t, edited, e.id, sampleComment.FindAllString(f.text, -1)).Client(e.id)
 			if want = append(want, rotation.New); !clientsfile.SameSecrets(client.Secrets(), want) {
 				t.Fatalf("got %v, want %v\n%s", client.Secrets(), want, edited)

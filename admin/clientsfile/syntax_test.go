@@ -37,6 +37,7 @@ func TestJSONStaysJSON(t *testing.T) {
 	t.Parallel()
 	rotation := expiringOld
 	rotation.New.Expires = today.AddDate(0, 3, 0)
+
 	for name, secrets := range map[string]string{
 		"no setting": ``,
 		"no secrets": `, "secrets": []`,
@@ -54,6 +55,7 @@ func TestJSONStaysJSON(t *testing.T) {
 					}
 					mustOpen(t, text)
 				}
+
 				var err error
 				text, _, _, err = rotation.Apply("clients.yaml", text, "x")
 				check("rotating", err)
@@ -82,6 +84,7 @@ func TestEntryHasSameSettingsInBrackets(t *testing.T) {
 	want, _ := clients.ParseDocument("clients.yaml", renderFile(t, entry)).Client(entry.ID)
 	files := jsonLayouts(t, `{"clients": [{"id": "old"}]}`)
 	files["YAML"] = "clients: [{id: old}] # comment\n"
+
 	for name, text := range files {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -89,10 +92,12 @@ func TestEntryHasSameSettingsInBrackets(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			after := clients.ParseDocument("clients.yaml", edited)
 			if !after.Defines("old") {
 				t.Errorf("the old client is missing:\n%s", edited)
 			}
+
 			got, _ := after.Client(entry.ID)
 			if !reflect.DeepEqual(got, want) {
 				t.Errorf("new client (-got +want):\n%s\n%s", cmp.Diff(got, want, allFields), edited)

@@ -19,6 +19,7 @@ func TestHeldWriteIsNotRepeated(t *testing.T) {
 	commands := maps.Clone(keyCommands)
 	commands["revoke with force"] = func(f *fixture) error { return f.tryRevoke(keyadmin.RevokeOptions{All: true, Force: true}) }
 	commands["revoke an old version"] = func(f *fixture) error { return f.tryRevoke(keyadmin.RevokeOptions{Version: 2}) }
+
 	for name, command := range commands {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -31,6 +32,7 @@ func TestHeldWriteIsNotRepeated(t *testing.T) {
 				held = append(held, path)
 				return errHeld
 			})
+
 			if err := command(f); !errors.Is(err, vaultapi.ErrNeedsApproval) || len(held) != 1 {
 				t.Fatalf("got writes %q and error %v, want one write and ErrNeedsApproval", held, err)
 			}

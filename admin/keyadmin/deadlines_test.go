@@ -58,6 +58,7 @@ func TestForcedRevocationDoesNotWaitForVault(t *testing.T) {
 				if c.full {
 					f.failWrites(rotatePath, vaultError(vaultapi.ErrUnavailable, http.StatusInternalServerError, "value too large"))
 				}
+
 				var inFlight atomic.Int32
 				f.vault.Hook(func(ctx context.Context, op, path string) {
 					switch request := op + " " + path; {
@@ -70,10 +71,12 @@ func TestForcedRevocationDoesNotWaitForVault(t *testing.T) {
 						wait.Sleep(ctx, time.Hour)
 					}
 				})
+
 				opts := keyadmin.RevokeOptions{All: true, Force: true}
 				if c.byKID {
 					opts = keyadmin.RevokeOptions{KIDs: kids, Force: true}
 				}
+
 				times := f.timeWrites()
 				if _, _, err := f.revoke(opts); err == nil || c.byKID && errors.Is(err, context.Canceled) {
 					t.Errorf("got %v, want a timeout", err)

@@ -160,6 +160,7 @@ func TestListAgeLimits(t *testing.T) {
 	t.Parallel()
 	const rotationLimit = period + interval + 10*time.Minute
 	const twoYears = 17520 * time.Hour
+
 	for _, c := range []struct {
 		age       time.Duration
 		wantLimit lifecycle.AgeLimit
@@ -171,6 +172,7 @@ func TestListAgeLimits(t *testing.T) {
 	} {
 		f := newFixture(t)
 		f.vault.SetCreationTime("es", 1, f.now.Add(-c.age))
+
 		v := findVersion(t, f.list(), "es", 1)
 		if *v.Age != keyadmin.Seconds(c.age) {
 			t.Errorf("got age %v, want %v", time.Duration(*v.Age), c.age)
@@ -178,6 +180,7 @@ func TestListAgeLimits(t *testing.T) {
 		if v.ExceededLimit != c.wantLimit {
 			t.Errorf("at age %v: got limit %q, want %q", c.age, v.ExceededLimit, c.wantLimit)
 		}
+
 		f.vault.Rotate("es")
 		f.advance(delay)
 		if v := findVersion(t, f.list(), "es", 1); v.State != lifecycle.Retiring || v.ExceededLimit != lifecycle.NoLimit {
@@ -212,6 +215,7 @@ func TestListRevoked(t *testing.T) {
 	f.cfg.RevokedKIDs = []string{kid1, unknownKID}
 	f.redis.Revoked.Set(kid2, redisstate.Revocation{Ring: "es", Version: 2, At: f.now})
 	f.redis.Revoked.Set(unknownKID, redisstate.Revocation{Ring: "\x1b[31mfrom another program"}) // not a configured ring
+
 	listing := f.list()
 	for number, want := range map[int]lifecycle.State{1: lifecycle.Revoked, 2: lifecycle.Revoked, 3: lifecycle.Active} {
 		if v := findVersion(t, listing, "es", number); v.State != want {
@@ -273,6 +277,7 @@ func TestListWithoutRedis(t *testing.T) {
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
 	f.redis.Fail(errDown)
 	listing := f.list()
+
 	es := findVersion(t, listing, "es", 1)
 	if es.Usage != nil {
 		t.Errorf("got the counters %+v, want none", es.Usage)
@@ -281,6 +286,7 @@ func TestListWithoutRedis(t *testing.T) {
 	if es.RetiresAt.Reason == "" {
 		t.Error("RetiresAt has no reason")
 	}
+
 	hs := findVersion(t, listing, "hs", 2)
 	if hs.State != lifecycle.Active || hs.KID == "" {
 		t.Errorf("got %+v, want an active HS256 version with a kid", hs)
@@ -288,6 +294,7 @@ func TestListWithoutRedis(t *testing.T) {
 	if !hs.CreatedAt.IsZero() || hs.SignsFrom.Reason == "" {
 		t.Errorf("got %+v, want no creation time and a reason instead of an activation time", hs)
 	}
+
 	notes := strings.Join(listing.Notes.Texts(), "\n")
 	if n := strings.Count(notes, errDown.Error()); n != 1 {
 		t.Errorf("the notes report the outage %d times, want once:\n%s", n, notes)

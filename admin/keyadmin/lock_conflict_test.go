@@ -86,6 +86,7 @@ func TestCommandsWaitForRingLock(t *testing.T) {
 				if err := command(f); err != nil || len(f.steps) == 0 {
 					t.Errorf("got writes %v and error %v, want only writes", f.steps, err)
 				}
+
 				want := c.wantWait
 				if name == "revoke" && lock == "forged" {
 					want += 2 * time.Second // before the rotation
@@ -137,12 +138,14 @@ func TestInterruptedRevokeFinishesRotation(t *testing.T) {
 		}
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
+
 		f.vault.Hook(func(_ context.Context, _, path string) {
 			if path == rotatePath {
 				interrupt()
 				time.Sleep(time.Second) // generating the key
 			}
 		})
+
 		if _, err := o.Revoke(ctx, p); !errors.Is(err, context.Canceled) {
 			t.Errorf("got %v, want %v", err, context.Canceled)
 		}

@@ -84,6 +84,7 @@ func TestRevokeListsLostKIDs(t *testing.T) {
 	t.Parallel()
 	all := keyadmin.RevokeOptions{Ring: "es", All: true}
 	mark := func(f *fixture) { _ = f.redis.Revoked.MarkSuccessor(f.t.Context(), "es", 2) }
+
 	for name, c := range map[string]struct {
 		opts          keyadmin.RevokeOptions
 		prepare       func(f *fixture)
@@ -111,17 +112,20 @@ func TestRevokeListsLostKIDs(t *testing.T) {
 			kid := f.redis.KIDs.Get("es")[2]
 			_, out, err := f.revoke(c.opts)
 			list, _ := f.redis.Revoked.List(t.Context())
+
 			entry, listed := list[kid]
 			expect.Equal(t, "listed", listed, c.want)
 			expect.Equal(t, "listed version", entry.Version, 0)
 			if (err != nil) != c.wantErr {
 				t.Fatalf("got %v, want an error: %t", err, c.wantErr)
 			}
+
 			if err == nil {
 				return
 			}
 			f.cfg.Vault = f.vault
 			f.vault.CreateKey("other", "ed25519")
+
 			f.finish(out)
 			if !slices.Contains(f.redis.Revoked.Get(), kid) && !strings.Contains(err.Error(), "--kid "+kid) {
 				t.Errorf("neither %+v nor the error covers the lost kid: %v", out.Remaining, err)

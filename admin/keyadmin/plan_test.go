@@ -252,6 +252,7 @@ func TestRetirementIsRecorded(t *testing.T) {
 				t.Fatal(err)
 			}
 			f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2})
+
 			version, kid, _ := f.redis.Retirements.Load(t.Context(), "es")
 			if version != c.wantRecorded {
 				t.Errorf("got recorded version %d, want %d\n%s", version, c.wantRecorded, f.log)

@@ -50,6 +50,7 @@ func TestConcurrentRevokeAll(t *testing.T) {
 			for n := 1; ; n++ {
 				f := newFixture(t)
 				leakedKID := f.kid("es", 1)
+
 				vault := &interruptedVault{ReadWriter: f.vault, n: n, interrupt: func() {
 					f.cfg.Vault = f.vault
 					f.redis.RingLocks.Clear() // the other runs would wait for the interrupted one
@@ -59,11 +60,13 @@ func TestConcurrentRevokeAll(t *testing.T) {
 						}
 					}
 				}}
+
 				f.cfg.Vault = vault
 				_, out, err := f.revoke(opts)
 				if err != nil {
 					t.Fatalf("interrupted before request %d: %v", n, err)
 				}
+
 				s, when := f.state("es"), fmt.Sprintf("interrupted before request %d", n)
 				expect.Equal(t, when+": min_available_version", s.Avail, 2)
 				expect.Equal(t, when+": min_decryption_version", s.MinDec, 2)
@@ -71,6 +74,7 @@ func TestConcurrentRevokeAll(t *testing.T) {
 					t.Errorf("%s: got signing version %d, want at least 2", when, got)
 				}
 				f.wantRevokedKIDs(leakedKID)
+
 				if wasInterrupted := vault.n <= 0; !wasInterrupted {
 					return
 				}
@@ -110,6 +114,7 @@ func TestConcurrentRevokeAllHS256(t *testing.T) {
 func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 	t.Parallel()
 	revokeAll := keyadmin.RevokeOptions{All: true}
+
 	for name, c := range map[string]struct {
 		algorithm   signer.Algorithm
 		betweenRuns func(f *fixture) // runs after the first revocation has added version 2
@@ -131,11 +136,13 @@ func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.betweenRuns(f)
+
 			plan, _, err := f.revoke(c.secondOpts)
 			if err != nil {
 				t.Fatal(err)
 			}
 			f.wantState("hs", state{Latest: c.wantOldest, MinDec: c.wantOldest, MinEnc: c.wantOldest, Avail: c.wantOldest})
+
 			reported := slices.ContainsFunc(plan.Notes.Texts(), func(note string) bool { return strings.Contains(note, "version 2 is kept") })
 			if kept := c.wantOldest == 2; reported != kept {
 				t.Errorf("want a note that version 2 is kept: %t; got notes %q", kept, plan.Notes)

@@ -81,10 +81,12 @@ func TestRevokeWithForgedKID(t *testing.T) {
 			if c.wantRevoked != nil {
 				want = c.wantRevoked(f)
 			}
+
 			p, out, err := f.revoke(opts)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if len(p.Rings) != 1 {
 				t.Fatalf("got a plan for %d rings, want only ring %s: %+v", len(p.Rings), c.ring, p)
 			}

@@ -140,6 +140,7 @@ func TestRevokeWithFullStorage(t *testing.T) {
 func TestRevokeAlwaysLeavesSigningVersion(t *testing.T) {
 	t.Parallel()
 	denied := vaultError(vaultapi.ErrPermissionDenied, http.StatusForbidden, "permission denied")
+
 	for name, disrupt := range map[string]func(f *fixture){
 		"Vault is sealed":            func(f *fixture) { f.vault.Seal(true) }, // for longer than Config.Timeout
 		"token expires":              func(f *fixture) { f.vault.Fail(func(string, string) error { return denied }) },
@@ -164,6 +165,7 @@ func TestRevokeAlwaysLeavesSigningVersion(t *testing.T) {
 						if name == "Vault is sealed" {
 							f.allowTimeouts()
 						}
+
 						requests := 0
 						f.vault.Hook(func(_ context.Context, op, path string) {
 							f.wantSignable(fmt.Sprintf("disruption at request %d, before %s %s", n, op, path))
@@ -172,6 +174,7 @@ func TestRevokeAlwaysLeavesSigningVersion(t *testing.T) {
 								disrupt(f)
 							}
 						})
+
 						_ = f.tryRevoke(s)
 						f.vault.Hook(nil)
 						f.wantSignable(fmt.Sprintf("disruption at request %d, after the revocation", n))

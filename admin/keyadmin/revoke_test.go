@@ -335,6 +335,7 @@ func TestRevokeWithConcurrentChanges(t *testing.T) {
 			for n := 1; n <= 8; n++ {
 				f := newThreeVersionFixture(t)
 				older, kid := f.kid("es", 1), f.kid("es", 2)
+
 				requests := 0
 				f.vault.Hook(func(context.Context, string, string) {
 					requests++
@@ -343,10 +344,12 @@ func TestRevokeWithConcurrentChanges(t *testing.T) {
 						change(f)
 					}
 				})
+
 				_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
 				if err != nil {
 					t.Fatalf("change before request %d: %v", n, err)
 				}
+
 				if s := f.state("es"); s.Avail < 3 {
 					t.Errorf("change before request %d: got %+v, want version 2 deleted", n, s)
 				}
@@ -482,6 +485,7 @@ func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 				f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 			}
 			f.redis.Fail(errDown)
+
 			p, out, err := f.revoke(c.options)
 			if !errors.Is(err, keyadmin.ErrNotListed) {
 				t.Errorf("got %v, want %v", err, keyadmin.ErrNotListed)
@@ -533,6 +537,7 @@ func TestRevokeRestoredBackup(t *testing.T) {
 func TestRevokeSymmetric(t *testing.T) {
 	t.Parallel()
 	hs := ringConfig("hs", signer.HS256)
+
 	for name, c := range map[string]struct {
 		prepare  func(f *fixture, kid string)
 		kidKnown bool
@@ -568,16 +573,19 @@ func TestRevokeSymmetric(t *testing.T) {
 			f.vault.Rotate("hs")
 			kid := f.firstHMACKID()
 			c.prepare(f, kid)
+
 			p, out, err := f.revoke(keyadmin.RevokeOptions{Version: 1})
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			wantSigningVersion(t, out, "hs", 2)
 			f.wantState("hs", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 			if c.kidKnown {
 				f.wantRevokedKIDs(kid)
 				return
 			}
+
 			const wantNote = "the kid of version 1 is unknown, so it cannot be added to the revocation list"
 			if notes := strings.Join(p.Notes.Texts(), "\n"); !strings.Contains(notes, wantNote) {
 				t.Errorf("the notes do not contain %q: %s", wantNote, notes)

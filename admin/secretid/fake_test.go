@@ -91,6 +91,7 @@ func (f *fake) Write(_ context.Context, path string, in, out any) (meta vaultapi
 	if path == f.denied {
 		return meta, vaultapi.ErrPermissionDenied
 	}
+
 	switch strings.TrimPrefix(path, role) {
 	case "/secret-id":
 		return meta, f.create(body["metadata"], out)
@@ -116,6 +117,7 @@ func (f *fake) Write(_ context.Context, path string, in, out any) (meta vaultapi
 		delete(f.tokens, body["accessor"])
 		return meta, nil
 	}
+
 	return meta, vaultapi.ErrNotMounted
 }
 

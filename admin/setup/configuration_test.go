@@ -55,6 +55,7 @@ func TestConfiguration(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
+
 		text := string(files["signet.yaml"])
 		for _, part := range c.want {
 			if !strings.Contains(text, part) {
@@ -143,6 +144,7 @@ func TestConfigurationFromEnvironment(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := string(files["signet.yaml"])
+
 	for _, part := range []string{
 		`ca_cert: "vault-ca.pem"`,
 		`tls: {server_name: "vault.internal"}`,
@@ -155,6 +157,7 @@ func TestConfigurationFromEnvironment(t *testing.T) {
 			t.Errorf("%s missing from\n%s", part, text)
 		}
 	}
+
 	delete(files, "signet.yaml")
 	want := setup.Files{"vault-ca.pem": []byte("PEM"), "credentials/redis_password": []byte("pass\n")}
 	expect.Equal(t, "files", files, want)
@@ -217,6 +220,7 @@ func TestRedisURLs(t *testing.T) {
 			t.Errorf("%s: %v", url, err)
 			continue
 		}
+
 		expect.Equal(t, url+": Addresses", cfg.Redis.Addresses, []string{want.address})
 		expect.Equal(t, url+": Username", cfg.Redis.Username, want.user)
 		expect.Equal(t, url+": TLS", cfg.Redis.TLS != nil, want.tls)

@@ -23,6 +23,7 @@ func TestWriteArchive(t *testing.T) {
 	if err := input.WriteArchive(&out); err != nil {
 		t.Fatal(err)
 	}
+
 	unpacked := map[string]string{}
 	for archive := tar.NewReader(&out); ; {
 		header, err := archive.Next()
@@ -35,6 +36,7 @@ func TestWriteArchive(t *testing.T) {
 		if header.Uid != os.Getuid() || header.Mode&0o077 != 0 {
 			t.Errorf("%s: got UID %d and mode %o, want a private file owned by the current user", header.Name, header.Uid, header.Mode)
 		}
+
 		if header.Typeflag != tar.TypeReg {
 			continue
 		}
@@ -44,6 +46,7 @@ func TestWriteArchive(t *testing.T) {
 		}
 		unpacked[header.Name] = string(content)
 	}
+
 	if !maps.Equal(unpacked, files) {
 		t.Errorf("got files %q, want %q", unpacked, files)
 	}

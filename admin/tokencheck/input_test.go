@@ -19,6 +19,7 @@ func TestExtract(t *testing.T) {
 	secret := strings.Repeat("s", 43)
 	cut := token[:len(token)-len("sgr_"+secret)]
 	response := `{"id_token":"` + other + `","access_token":"` + token + `","refresh_token":"sgr_` + secret + `"}`
+
 	for name, c := range map[string]struct {
 		input, want, wantError string
 		repaired               bool

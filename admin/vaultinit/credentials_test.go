@@ -20,6 +20,7 @@ func TestNeedsCredentials(t *testing.T) {
 	failWith := func(err error) func(*fakeVault) {
 		return func(f *fakeVault) { f.fail["read auth/token/lookup-self"] = err }
 	}
+
 	for name, c := range map[string]struct {
 		roleID, secretID string // file contents, or "-" for a missing file
 		vault            func(*fakeVault)
@@ -48,11 +49,13 @@ func TestNeedsCredentials(t *testing.T) {
 		if c.vault != nil {
 			c.vault(vault)
 		}
+
 		connect := func() (transit.ReadWriter, error) { return vault, c.connectErr }
 		if got := vaultinit.NeedsCredentials(t.Context(), login, "signet-issuer", connect); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
+
 	withoutFiles := vaultspec.Login{}
 	if vaultinit.NeedsCredentials(t.Context(), withoutFiles, "signet-issuer", nil) {
 		t.Error("without configured files: got true, want false")

@@ -86,12 +86,14 @@ func (f *fakeVault) Write(_ context.Context, path string, in, out any) (vaultapi
 	if err := recode(in, &body); err != nil {
 		return vaultapi.Meta{}, err
 	}
+
 	if strings.HasSuffix(path, "/lookup") { // a POST that changes nothing
 		if id := f.findSecretID(body); id != nil {
 			return vaultapi.Meta{}, recode(id, out)
 		}
 		return vaultapi.Meta{}, vaultapi.ErrNotFound
 	}
+
 	if f.beforeWrite != nil {
 		f.beforeWrite(path)
 	}

@@ -223,6 +223,7 @@ func TestRenewedCertificates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, c := range map[string]struct {
 		client   x509.Certificate
 		caPEM    string // the CA certificate in the file, if any
@@ -269,6 +270,7 @@ func TestRenewedCertificates(t *testing.T) {
 			if c.caFirst {
 				file = c.caPEM + client.text
 			}
+
 			mustRun(t, f, func(cfg *vaultinit.Config) {
 				cfg.Issuer = vaultspec.Login{Method: vaultspec.Cert, Bound: file, BoundInferred: c.inferred}
 			})

@@ -24,6 +24,7 @@ func TestKeyOperatorPolicy(t *testing.T) {
 	const web = `path "transit/keys/web" {}
 path "transit/keys/web/*" {}
 `
+
 	for name, c := range map[string]struct{ policy, wantNote string }{
 		"covers one ring":         {policy: web, wantNote: "lacks rules for legacy:"},
 		"no HMAC rule":            {policy: `path "transit/keys/*" {}`, wantNote: "lacks rules for legacy:"},

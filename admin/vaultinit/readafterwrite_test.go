@@ -16,6 +16,7 @@ import (
 func TestReadAfterWriteRetries(t *testing.T) {
 	t.Parallel()
 	apiError := func(text string) error { return &vaultapi.Error{Status: 400, Messages: []string{text}} }
+
 	for name, c := range map[string]struct {
 		path      string
 		err       error
@@ -35,6 +36,7 @@ func TestReadAfterWriteRetries(t *testing.T) {
 			f.fail["write "+c.path] = c.err
 			start := time.Now()
 			_, err := vaultinit.NewReadAfterWriteClient(f).Write(t.Context(), c.path, nil, nil)
+
 			took := time.Since(start)
 			if !errors.Is(err, c.err) {
 				t.Errorf("%s: got %v, want %v", name, err, c.err)

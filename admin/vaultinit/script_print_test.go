@@ -28,17 +28,20 @@ func runTicket(t *testing.T, readStatus string, clis ...string) string {
 			KIDs:       map[int][]string{1: {""}},
 		}}
 	})
+
 	programs := map[string]string{"cat": "", "openssl": "", "base64": "", "grep": "exit 1"}
 	for _, name := range clis {
 		programs[name] = `case "$*" in "read transit/keys/"*) exit ` + readStatus + `; esac; echo ` + name + ` "$@"`
 	}
 	dir := t.TempDir()
+
 	for name, text := range programs {
 		testutil.WriteIn(t, dir, name, "#!/bin/sh\n"+text+"\n")
 		if err := os.Chmod(filepath.Join(dir, name), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
 	cmd.Dir, cmd.Env = dir, []string{"PATH=" + dir}
 	out, err := cmd.CombinedOutput()

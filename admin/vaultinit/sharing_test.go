@@ -78,10 +78,12 @@ func TestRetryWithCorrectedIssuer(t *testing.T) {
 		t.Parallel()
 		f, dir := newFakeVault(), t.TempDir()
 		f.fail["write auth/approle/role/signet-keeper/secret-id"] = vaultapi.ErrUnavailable
+
 		_, err := run(t, f, func(c *vaultinit.Config) {
 			freshInit(dir, firstIssuer)(c)
 			c.KeeperCredentialsDir = t.TempDir()
 		})
+
 		if !errors.Is(err, vaultapi.ErrUnavailable) {
 			t.Fatalf("got %v, want %v", err, vaultapi.ErrUnavailable)
 		}
@@ -90,6 +92,7 @@ func TestRetryWithCorrectedIssuer(t *testing.T) {
 		}
 		mustRun(t, f, freshInit(dir, secondIssuer))
 	})
+
 	t.Run("after the SecretID could not be saved", func(t *testing.T) {
 		t.Parallel()
 		f, dir := newFakeVault(), t.TempDir()

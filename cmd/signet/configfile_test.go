@@ -34,6 +34,7 @@ func TestFindsInstalledConfig(t *testing.T) {
 	if err := os.Symlink("nowhere.yaml", filepath.Join(symlinkDir, "signet.yaml")); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, c := range map[string]struct {
 		dir, args string
 		want      string // complete output

@@ -14,6 +14,7 @@ func TestUnversionedBuildNamesItsCommit(t *testing.T) {
 			{Key: "vcs.modified", Value: modified},
 		}
 	}
+
 	for name, c := range map[string]struct {
 		linked   string
 		settings []debug.BuildSetting

@@ -53,6 +53,7 @@ func TestUpgradeCannotReplaceRing(t *testing.T) {
 		changeErr = "algorithm and rsaBits would replace the key ring "
 		omitErr   = "omitting algorithm and config.rings would replace the key ring "
 	)
+
 	for name, c := range map[string]struct{ running, values, wantErr string }{
 		"unchanged default":           {running: es256},
 		"unchanged name":              {running: "{name: shop-es256}", values: requiredConfig + "  name: shop"},
@@ -76,6 +77,7 @@ func TestUpgradeCannotReplaceRing(t *testing.T) {
 			if c.wantErr != "" {
 				wantError(t, err, "`helm rollback signet REVISION")
 			}
+
 			_, err = cluster.upgrade("another", loadValues(t, "minimal", c.values))
 			wantError(t, err, "")
 		})

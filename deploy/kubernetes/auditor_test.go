@@ -65,6 +65,7 @@ func TestJobCanSortInTmp(t *testing.T) {
 		return "pod: {volumes: [{name: " + name + ", persistentVolumeClaim: {claimName: own}}], " +
 			"containers: [{name: signet, volumeMounts: [{name: " + name + ", mountPath: " + dir + "}]}]}"
 	}
+
 	for name, c := range map[string]struct {
 		values  string
 		wantOwn bool
@@ -184,6 +185,7 @@ func TestUpgradeDoesNotRequireAuditorSecret(t *testing.T) {
 
 func TestNotes(t *testing.T) {
 	const tenant = "config: {vault: {namespace: org/team/}}"
+
 	for name, c := range map[string]struct{ values, want []string }{
 		"no auditor": {nil, []string{"kubectl -n signet exec deploy/prod -- /signet check --config /etc/signet/config/signet.yaml"}},
 		"AppRole":    {[]string{appRoleAuditor}, nil},
@@ -217,6 +219,7 @@ func TestNotes(t *testing.T) {
 				notes = files["signet/templates/NOTES.txt"]
 				return files, err
 			}
+
 			if _, err := renderRelease(common.ReleaseOptions{Name: "prod"}, jobValues(t, c.values...), keepNotes); err != nil {
 				t.Fatal(err)
 			}

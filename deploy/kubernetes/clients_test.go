@@ -54,6 +54,7 @@ func TestClientFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			all := decode(t, files)
+
 			dir := find[*core.ConfigMap](t, all, "signet-clients").Data
 			if got := slices.Sorted(maps.Keys(dir)); !slices.Equal(got, c.wantFiles) {
 				t.Errorf("got files %q, want %q", got, c.wantFiles)
@@ -61,6 +62,7 @@ func TestClientFiles(t *testing.T) {
 			if dir["shop.yaml"] != shopFile {
 				t.Errorf("shop.yaml is %q, want %q", dir["shop.yaml"], shopFile)
 			}
+
 			replicas := find[*apps.Deployment](t, all, "signet")
 			checkPod(t, all, replicas, nil)
 			if got := openClients(t, all, loadConfig(t, all, replicas)).Len(); got != len(c.wantFiles) {

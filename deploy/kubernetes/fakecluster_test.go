@@ -27,9 +27,11 @@ func newFakeCluster(t *testing.T, stored ...meta.Object) fakeCluster {
 	responses := map[string]any{} // keyed by path
 	for root, kinds := range map[string][]string{"/api/v1": {"ConfigMap", "Secret"}, "/apis/apps/v1": {"Deployment"}} {
 		list := meta.APIResourceList{GroupVersion: strings.SplitN(root, "/", 3)[2]}
+
 		for _, kind := range kinds {
 			resource := strings.ToLower(kind) + "s"
 			list.APIResources = append(list.APIResources, meta.APIResource{Name: resource, Kind: kind, Namespaced: true})
+
 			for _, o := range stored {
 				if reflect.TypeOf(o).Elem().Name() != kind {
 					continue
@@ -42,8 +44,10 @@ func newFakeCluster(t *testing.T, stored ...meta.Object) fakeCluster {
 				responses[root+"/namespaces/signet/"+resource+"/"+o.GetName()] = fields
 			}
 		}
+
 		responses[root] = list
 	}
+
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		response, ok := responses[r.URL.Path]
 		if !ok {
@@ -54,6 +58,7 @@ func newFakeCluster(t *testing.T, stored ...meta.Object) fakeCluster {
 		_ = json.NewEncoder(w).Encode(response)
 	}))
 	t.Cleanup(server.Close)
+
 	return fakeCluster{url: server.URL}
 }
 

@@ -166,6 +166,7 @@ func TestAuditScriptSelectsCommand(t *testing.T) {
 	esac
 }
 `
+
 	for _, c := range []struct{ nightly, args, want string }{
 		{"reconcile", "reconcile --all", "^--all 3$"},
 		{"reconcile", "days", "set config.auditor.since .* 2$"},

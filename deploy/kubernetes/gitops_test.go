@@ -38,6 +38,7 @@ func TestParentChartSetsEnabled(t *testing.T) {
 	}
 	testutil.WriteIn(t, dir, "Chart.yaml", `{apiVersion: v2, name: platform, version: 1.0.0,
   dependencies: [{name: signet, version: "*", condition: signet.enabled}]}`)
+
 	for override, want := range map[string]bool{"{}": true, "enabled: true": true, "enabled: false": false} {
 		t.Run(override, func(t *testing.T) {
 			parent, err := loader.Load(dir)
@@ -48,6 +49,7 @@ func TestParentChartSetsEnabled(t *testing.T) {
 			if err := chartutil.ProcessDependencies(parent, values); err != nil {
 				t.Fatal(err)
 			}
+
 			all, err := util.ToRenderValues(parent, values, common.ReleaseOptions{Name: "signet"}, nil)
 			if err != nil {
 				t.Fatal(err)

@@ -43,6 +43,7 @@ func TestPod(t *testing.T) {
 	}
 	unpatched := renderObjects(t, "minimal", "")
 	patched := renderObjects(t, "minimal", podValue(t))
+
 	for _, name := range []string{"signet", "signet-keeper"} {
 		template, err := json.Marshal(find[*apps.Deployment](t, unpatched, name).Spec.Template)
 		if err != nil {
@@ -56,10 +57,12 @@ func TestPod(t *testing.T) {
 		if err := json.Unmarshal(wantJSON, &want); err != nil {
 			t.Fatal(err)
 		}
+
 		got := find[*apps.Deployment](t, patched, name).Spec.Template
 		if first := got.Spec.Containers[0].Name; first != "signet" {
 			t.Errorf("%s: first container is %s, want signet (the default for `kubectl logs`)", name, first)
 		}
+
 		sortLists(&got.Spec)
 		sortLists(&want.Spec)
 		if !equality.Semantic.DeepEqual(got, want) {
@@ -153,10 +156,12 @@ func TestSidecar(t *testing.T) {
 	if err := yaml.UnmarshalStrict([]byte(text), &pod); err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}
+
 	if len(pod.Spec.Containers) != 1 || len(pod.Spec.InitContainers) != 1 {
 		t.Fatalf("want one container and one init container:\n%s", text)
 	}
 	checkPodSecurity(t, pod.Name, &pod.ObjectMeta, &pod.Spec)
+
 	app, sidecar := pod.Spec.Containers[0], pod.Spec.InitContainers[0]
 	if sidecar.RestartPolicy == nil || *sidecar.RestartPolicy != core.ContainerRestartPolicyAlways {
 		t.Error("the sidecar is an ordinary init container, so the application never starts")
@@ -170,6 +175,7 @@ func TestSidecar(t *testing.T) {
 	if app.SecurityContext.RunAsUser != nil || sidecar.SecurityContext.RunAsUser != nil {
 		t.Error("a container overrides runAsUser, so the application cannot read the token")
 	}
+
 	audience := pod.Spec.Volumes[1].Projected.Sources[0].ServiceAccountToken.Audience
 	if !slices.Contains(sidecar.Args, "--issuer="+audience) {
 		t.Errorf("got service account token audience %s, want the issuer in %q", audience, sidecar.Args)

@@ -15,10 +15,12 @@ func TestClientWithAudienceScopes(t *testing.T) {
   scopes: [admin]
   audiences: [{audience: "https://stock", scopes: [read, "*:list"]}, {audience: mail, scopes: []}, wiki]
 `
+
 	var file map[string]any
 	if err := yaml.Unmarshal([]byte(text), &file); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, c := range map[string]struct {
 		clients     any
 		clientFiles map[string]any
@@ -38,6 +40,7 @@ func TestClientWithAudienceScopes(t *testing.T) {
 			if !ok {
 				t.Fatal("the client is missing")
 			}
+
 			got := fmt.Sprint(shop.ScopesAt("https://stock"), shop.ScopesAt("mail"), shop.ScopesAt("wiki"))
 			if want := "[read *:list] [] [admin]"; got != want {
 				t.Errorf("got scopes %s, want %s", got, want)

@@ -45,12 +45,14 @@ func TestUpgradeCheckReadsNewFiles(t *testing.T) {
 	if got := hooks(all); !maps.Equal(got, want) {
 		t.Errorf("got hooks %v, want %v", got, want)
 	}
+
 	template := find[*batch.Job](t, all, "signet-check").Spec.Template
 	checkPodSecurity(t, "signet-check", &template.ObjectMeta, &template.Spec)
 	originals := map[string]string{"config": "signet-keeper", "clients": "signet-clients"} // keyed by volume
 	if len(template.Spec.Volumes) != len(originals) {
 		t.Fatalf("got volumes %v, want only the configuration and the clients", template.Spec.Volumes)
 	}
+
 	sameText := func(a, b string) bool { return strings.TrimSpace(a) == strings.TrimSpace(b) }
 	for _, volume := range template.Spec.Volumes {
 		copied := find[*core.ConfigMap](t, all, volume.ConfigMap.Name)
@@ -59,6 +61,7 @@ func TestUpgradeCheckReadsNewFiles(t *testing.T) {
 			t.Errorf("the job reads %v from %s, want a copy of %v", copied.Data, copied.Name, original.Data)
 		}
 	}
+
 	if got, want := template.Spec.Containers[0].Image, find[*apps.Deployment](t, all, "signet").Spec.Template.Spec.Containers[0].Image; got != want {
 		t.Errorf("got image %s, want %s", got, want)
 	}

@@ -37,6 +37,7 @@ func prepareHost(t *testing.T) (dir string) {
 func TestInstallers(t *testing.T) {
 	t.Parallel()
 	dir := prepareHost(t)
+
 	for name, script := range map[string]string{
 		"a new host gets the tar file's contents": `for role in collector signet vault; do
 	rm -rf etc lists restarted; sh < $role.sh; test -e restarted

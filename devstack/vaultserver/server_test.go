@@ -162,6 +162,7 @@ func TestBadKeysFile(t *testing.T) {
 	write := func(text string) func(path string) error {
 		return func(path string) error { return os.WriteFile(path, []byte(text), 0o600) }
 	}
+
 	for name, test := range map[string]struct {
 		change func(path string) error
 		want   string // substring of the error
@@ -180,6 +181,7 @@ func TestBadKeysFile(t *testing.T) {
 			if err := test.change(filepath.Join(dir, "keys.json")); err != nil {
 				t.Fatal(err)
 			}
+
 			_, _, err := tryStart(t, vaultserver.Config{Storage: dir})
 			if err == nil || !strings.Contains(err.Error(), test.want) {
 				t.Errorf("got error %v, want it to contain %q", err, test.want)

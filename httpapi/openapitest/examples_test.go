@@ -26,6 +26,7 @@ func TestEveryCodeHasAnExample(t *testing.T) {
 		hasExample[ex.Name[strings.LastIndex(ex.Name, " ")+1:]] = true
 	}
 	table := doctest.Read(t, "docs/api.md").Section(t, "Errors").Text
+
 	codes := 0
 	for _, row := range regexp.MustCompile("(?m)^\\|( `[a-z_]+`,?)+ \\|").FindAllString(table, -1) {
 		for _, code := range regexp.MustCompile("[a-z_]+").FindAllString(row, -1) {
@@ -35,6 +36,7 @@ func TestEveryCodeHasAnExample(t *testing.T) {
 			}
 		}
 	}
+
 	if codes == 0 {
 		t.Error("found no error codes in docs/api.md")
 	}

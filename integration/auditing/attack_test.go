@@ -79,29 +79,34 @@ func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]
 		if f.Kind == "not_judged" {
 			continue // implicates no one
 		}
+
 		// A finding about Vault's state, as opposed to an event, has no path, record or
 		// principal.
 		if stateFinding := f.Path == "" && f.Record == ""; stateFinding {
 			kindsByAttack[attackByRequest[f.RequestID]] = append(kindsByAttack[attackByRequest[f.RequestID]], f.Kind)
 			continue
 		}
+
 		// A mount_changed finding may have a replica's address, because the plugin that the
 		// insider installs (see replaceEngine) also serves the replicas' requests.
 		engineSwap := f.Kind == "mount_changed"
 		if f.Principal.RemoteAddress != insiderAddress && !engineSwap {
 			t.Errorf("finding implicates someone else: %+v", f)
 		}
+
 		needsLogin := f.Path != generateRootPath || harness.OpenBao
 		hasPrincipal := f.Principal.DisplayName+f.Principal.Accessor != "" // wrapping tokens have no display name
 		if f.Time.IsZero() || needsLogin && !hasPrincipal {
 			t.Errorf("finding lacks the time or principal: %+v", f)
 		}
+
 		for _, id := range append(f.Requests, f.RequestID, f.Path) {
 			if name := cmp.Or(attackByRequest[id], attackByRequest[strings.ToLower(id)]); name != "" {
 				kindsByAttack[name] = append(kindsByAttack[name], f.Kind)
 			}
 		}
 	}
+
 	notes := fmt.Sprint(got.Summary["notes"])
 	for name, a := range attacks {
 		switch {

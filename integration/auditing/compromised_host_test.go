@@ -157,6 +157,7 @@ func findChildProcess(t *testing.T, addr string) *os.Process {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, path := range commandLines {
 		commandLine, err := os.ReadFile(path)
 		if err != nil || !strings.Contains(string(commandLine), port) {
@@ -177,6 +178,7 @@ func findChildProcess(t *testing.T, addr string) *os.Process {
 		}
 		return process
 	}
+
 	t.Fatalf("no child process is serving %s", addr)
 	return nil
 }
@@ -243,6 +245,7 @@ func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []stri
 	if exitCode != exitFindings {
 		t.Errorf("%s: exit code %d, want %d", label, exitCode, exitFindings)
 	}
+
 	type kindAndRole struct{ kind, role string }
 	want := map[kindAndRole]bool{
 		{"other_login", attackerRole}:             true,
@@ -250,12 +253,14 @@ func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []stri
 		{"undeclared_signature", "signet-issuer"}: true, // signStaleIntent
 		{"ended_session", ""}:                     true, // restoreSession; no role, because only the records show this misuse
 	}
+
 	for _, f := range got.Findings {
 		key := kindAndRole{f.Kind, f.Principal.Role}
 		if !want[key] {
 			t.Errorf("%s: unexpected or duplicate finding: %+v", label, f)
 			continue
 		}
+
 		delete(want, key)
 		if key.role != "" && f.Principal.RemoteAddress == "" {
 			t.Errorf("%s: finding has no address: %+v", label, f)
@@ -264,6 +269,7 @@ func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []stri
 			t.Errorf("%s: finding has no time: %+v", label, f)
 		}
 	}
+
 	if len(want) > 0 {
 		t.Errorf("%s: missing findings: %v", label, want)
 	}
@@ -301,6 +307,7 @@ func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
 		return audit.Hash(sha256.Sum256([]byte(strings.TrimSuffix(line, "\n")))).String()
 	}
 	oldHash, newHash := "", "" // the previous record's hash, before and after rewriting
+
 	for i, line := range lines {
 		firstToken := oldHash == "" && strings.Contains(line, `"event":"token"`)
 		if oldHash == "" && !firstToken {
@@ -312,8 +319,10 @@ func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
 		}
 		oldHash, newHash = hashOf(line), hashOf(lines[i])
 	}
+
 	testutil.WriteFile(t, records[0], strings.Join(lines, ""))
 	got, _ := a.reconcileWithMargin(t, log, records)
+
 	found := map[string]bool{}
 	for _, f := range got.Findings {
 		found[f.Kind] = true
@@ -321,6 +330,7 @@ func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
 			t.Errorf("finding lacks the time, principal or address: %+v", f)
 		}
 	}
+
 	if !found["broken_anchor"] || found["broken_chain"] {
 		t.Errorf("rewritten chain: got findings %v, want broken_anchor but not broken_chain", found)
 	}

@@ -62,6 +62,7 @@ func TestGeneratedLogsReconcile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if result.LogBytes < 1<<20 || result.LogBytes > 1<<21 {
 		t.Errorf("got %d bytes of log, want 1 to 2 MB", result.LogBytes)
 	}
@@ -71,12 +72,14 @@ func TestGeneratedLogsReconcile(t *testing.T) {
 	if jti == "" {
 		t.Error("got no jti")
 	}
+
 	r, err := reconcile.Run(t.Context(), reconcile.Config{
 		Log: logscan.Source{Paths: []string{filepath.Join(dir, logFile)}}, Records: logscan.Source{Paths: []string{filepath.Join(dir, recordsFile)}}, Keys: []reconcile.Key{{Name: auditRing}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	expect.Equal(t, "findings", r.Summary.Total(), 0)
 	expect.Equal(t, "signatures", r.Summary.Signatures, result.Signatures)
 	expect.Equal(t, "intent records", r.Summary.Declarations, result.Signatures)

@@ -21,6 +21,7 @@ func TestSharedLogsReconcile(t *testing.T) {
 	if ratio := logs.Bytes / logs.GzipBytes; ratio < 8 || ratio > 20 {
 		t.Errorf("gzip shrank the logs %d times, want 8 to 20", ratio)
 	}
+
 	log := logscan.Source{Paths: logs.paths[:1]}
 	r, err := reconcile.Run(t.Context(), reconcile.Config{Log: log, Records: logscan.Source{Paths: logs.paths[1:]}, Keys: []reconcile.Key{{Name: auditRing}}})
 	if err != nil {
@@ -29,6 +30,7 @@ func TestSharedLogsReconcile(t *testing.T) {
 	if s := &r.Summary; s.Total() != 0 || s.Signatures != tokens+canaries {
 		t.Errorf("got %+v, want %d signatures and no findings", s, tokens+canaries)
 	}
+
 	own := 0
 	stats, err := vaultlog.Scan(t.Context(), log, vaultlog.Filter{}, func(*vaultlog.Entry) error {
 		own++
@@ -37,6 +39,7 @@ func TestSharedLogsReconcile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	expect.Equal(t, "Signet's requests", own, tokens+canaries)
 	expect.Equal(t, "other requests", stats.Lines/2-own, 3*tokens)
 }

@@ -17,6 +17,7 @@ func TestDelayingProxy(t *testing.T) {
 		rsaCost     = 2600 * time.Microsecond
 		singleInput = `{"input":"AA=="}`
 	)
+
 	for name, c := range map[string]struct {
 		path, body string
 		requests   int
@@ -32,6 +33,7 @@ func TestDelayingProxy(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				proxy := newDelayingProxy(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) }))
 				start := time.Now()
+
 				var callers sync.WaitGroup
 				for range c.requests {
 					callers.Go(func() {
@@ -43,6 +45,7 @@ func TestDelayingProxy(t *testing.T) {
 					})
 				}
 				callers.Wait()
+
 				if got := time.Since(start); got != slowdown*c.want {
 					t.Errorf("took %v, want %v", got, slowdown*c.want)
 				}

@@ -29,6 +29,7 @@ const ring = "{name: signet-es384, algorithm: ES384, publish_delay: 20s}"
 func testUpgrade(s *site, previousBinary string) {
 	u := &upgradeTest{site: s, podLogs: map[string]*testutil.LogBuffer{}}
 	u.installPrevious(previousBinary)
+
 	for _, step := range []struct {
 		name string
 		run  func()
@@ -49,6 +50,7 @@ func testUpgrade(s *site, previousBinary string) {
 		step.run()
 		u.checkTraffic()
 	}
+
 	u.step("done")
 	u.t.Logf("%d requests, none failed", u.requests)
 }

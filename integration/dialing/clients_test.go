@@ -36,6 +36,7 @@ func TestVaultBehindSilentAddress(t *testing.T) {
 				Credentials: vaultapi.Token(func() (string, error) { return "hvs.test", nil }),
 				Timeout:     clientTimeout,
 			}
+
 			if scheme == "https" {
 				ca := pemtest.NewCA(t)
 				config.CACert = testutil.TempFile(t, "ca.pem", ca.PEM())
@@ -44,10 +45,12 @@ func TestVaultBehindSilentAddress(t *testing.T) {
 			} else {
 				server.Start()
 			}
+
 			conn, err := vaultapi.New(config)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
 			if _, err := conn.Read(ctx, "transit/keys/signet", nil); err != nil {
@@ -69,18 +72,21 @@ func TestRedisBehindSilentAddress(t *testing.T) {
 			t.Parallel()
 			config := redisconn.Config{Timeout: clientTimeout}
 			settings := "bind 127.0.0.1\ndir DIR\nport PORT\n"
+
 			if c.tls {
 				cert, key := pemtest.Pair(t, twoAddresses)
 				config.TLS = &redisconn.TLS{CACert: testutil.TempFile(t, "cert.pem", cert)}
 				settings += fmt.Sprintf("port 0\ntls-port PORT\ntls-auth-clients no\ntls-cert-file %q\ntls-key-file %q\n",
 					config.TLS.CACert, testutil.TempFile(t, "key.pem", key))
 			}
+
 			server := redistest.StartConfigured(t, settings)
 			if c.sentinel {
 				config.MasterName = "main"
 				server = redistest.StartConfigured(t, settings+"sentinel monitor main 127.0.0.1 "+server.Port+" 9\n", "--sentinel")
 			}
 			config.Addresses = []string{behindSilentAddress(t, server.Addr)}
+
 			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
 			if err := redistest.Open(t, config).Set(ctx, "key", 1, 0).Err(); err != nil {

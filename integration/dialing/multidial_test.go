@@ -51,11 +51,13 @@ func TestFailureIsDialError(t *testing.T) {
 			d := multidial.Dialer{Timeout: c.timeout}
 			_, plainErr := d.DialContext(t.Context(), "tcp", c.address)
 			_, tlsErr := d.DialTLS(t.Context(), "tcp", c.address, &tls.Config{})
+
 			for _, err := range []error{plainErr, tlsErr} {
 				op, ok := errors.AsType[*net.OpError](err)
 				if !ok {
 					t.Fatalf("got %T (%v), want a *net.OpError", err, err)
 				}
+
 				expect.Equal(t, "Op", op.Op, "dial")
 				if !strings.Contains(err.Error(), want) {
 					t.Errorf("got %v, want an error with %q", err, want)
@@ -74,6 +76,7 @@ func TestHandshakeVerifiesConfiguredName(t *testing.T) {
 	server.TLS = serverTLS(t, ca, oneAddress)
 	server.StartTLS()
 	t.Cleanup(server.Close)
+
 	for name, c := range map[string]struct {
 		host, serverName string
 		valid            bool
@@ -88,6 +91,7 @@ func TestHandshakeVerifiesConfiguredName(t *testing.T) {
 			config := &tls.Config{RootCAs: roots, ServerName: c.serverName}
 			conn, err := multidial.Dialer{Timeout: time.Minute}.DialTLS(t.Context(), "tcp", withHost(c.host, server.Listener.Addr().String()), config)
 			_, connected := conn.(*tls.Conn)
+
 			_, mismatch := errors.AsType[x509.HostnameError](err)
 			if connected != c.valid || mismatch == c.valid {
 				t.Errorf("got %T, %v, want valid = %t", conn, err, c.valid)
@@ -95,6 +99,7 @@ func TestHandshakeVerifiesConfiguredName(t *testing.T) {
 			if config.ServerName != c.serverName {
 				t.Errorf("the caller's configuration now names %q", config.ServerName)
 			}
+
 			if connected {
 				_ = conn.Close()
 			}

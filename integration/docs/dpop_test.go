@@ -46,11 +46,13 @@ func newProofServer(t *testing.T) *proofServer {
 		"/plain": http.StatusOK, "/200": http.StatusOK, "/400": http.StatusBadRequest, "/401": http.StatusUnauthorized,
 		"/503": http.StatusServiceUnavailable,
 	}
+
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		request, method, err := readProof(r)
 		if err != nil || method != r.Method {
 			t.Errorf("%s %s: got a proof for method %q and error %v, want a valid proof for the request's method", r.Method, r.URL.Path, method, err)
 		}
+
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.requests = append(s.requests, request)
@@ -59,6 +61,7 @@ func newProofServer(t *testing.T) *proofServer {
 		}
 		w.WriteHeader(statuses[r.URL.Path])
 	})
+
 	s.Server = httptest.NewServer(mux)
 	t.Cleanup(s.Close)
 	return s
@@ -101,6 +104,7 @@ func TestBrowserReusesKey(t *testing.T) {
   await fetchWithProof("/plain", { method: "post" });
   return true;
 })()`
+
 	for _, c := range []struct {
 		name        string
 		setup       string // script to run first
@@ -119,6 +123,7 @@ func TestBrowserReusesKey(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		var keys []string // the key before the reload, and the key after it
 		for range 2 {
 			if err := chromedp.Do(browser, chromedp.Navigate(server.URL+"/")); err != nil {
@@ -129,6 +134,7 @@ func TestBrowserReusesKey(t *testing.T) {
 					t.Fatalf("%s: %v", c.name, err)
 				}
 			}
+
 			requests := server.takeRequests()
 			for _, r := range requests {
 				if len(requests) != 3 || r.key != requests[0].key {
@@ -137,6 +143,7 @@ func TestBrowserReusesKey(t *testing.T) {
 			}
 			keys = append(keys, requests[0].key)
 		}
+
 		if kept := keys[0] == keys[1]; kept != c.wantKeyKept {
 			t.Errorf("%s: key survived the reload = %v, want %v", c.name, kept, c.wantKeyKept)
 		}
@@ -153,16 +160,19 @@ func TestBrowserRetriesOnlyRejectedRequests(t *testing.T) {
 	if err := chromedp.Do(browser, chromedp.Navigate(server.URL+"/")); err != nil {
 		t.Fatal(err)
 	}
+
 	const send = `(async () => {
   const { fetchWithProof } = await import("/dpop.js");
   const statuses = [];
   for (const path of ["/200", "/503", "/400", "/401"]) statuses.push((await fetchWithProof(path, { method: "POST" })).status);
   return statuses;
 })()`
+
 	statuses, err := chromedp.Run(browser, chromedp.Evaluate[[]int](send, chromedp.EvalAwaitPromise))
 	if err != nil || !slices.Equal(statuses, []int{200, 503, 400, 401}) {
 		t.Errorf("got statuses %v, %v, want [200 503 400 401]", statuses, err)
 	}
+
 	var got []string
 	for _, r := range server.takeRequests() {
 		got = append(got, r.path+" "+r.nonce)

@@ -18,14 +18,18 @@ func TestProceduresAnnounceTheirFindings(t *testing.T) {
 	if len(rows) == 0 {
 		t.Fatalf("no procedures in:\n%s", table)
 	}
+
 	links := regexp.MustCompile(`\]\(([\w/-]+\.md)#([\w-]+)\)`)
+
 	for _, row := range rows {
 		procedure, finding := row[1], row[2]
+
 		for _, link := range links.FindAllStringSubmatch(procedure, -1) {
 			file, anchor := link[1], link[2]
 			t.Run(anchor, func(t *testing.T) {
 				page := doctest.Read(t, "docs/"+file)
 				titles := page.Headings()
+
 				i := slices.IndexFunc(titles, func(title string) bool { return anchorOf(title) == anchor })
 				if i < 0 {
 					t.Fatalf("%s has no heading for #%s", file, anchor)

@@ -164,8 +164,10 @@ func TestEnvoyExamplesRejectSecondToken(t *testing.T) {
 		expect.Equal(t, file+": match.headers.invert_match", settings(route, "match.headers.invert_match"), []any{true})
 		expect.Equal(t, file+": match.prefix", onlyString(t, route, "match.prefix"), "/")
 		expect.Equal(t, file+": match.headers.name", onlyString(t, route, "match.headers.name"), "authorization")
+
 		// Envoy also uses RE2, and matches the whole value.
 		allowed := regexp.MustCompile("^(?:" + onlyString(t, route, "match.headers.string_match.safe_regex.regex") + ")$")
+
 		for header, want := range map[string]bool{
 			"Bearer eyJ0.e-_9.c2ln":     true,
 			"Bearer a.b.c,Bearer x.y.z": false,

@@ -32,17 +32,20 @@ var tree = os.DirFS("../..")
 func TestLinks(t *testing.T) {
 	t.Parallel()
 	extensions := []string{".md", ".go", ".yaml", ".yml", ".json", ".sh", ".html", ".tmpl"}
+
 	anchors := map[string][]string{} // caches each file's anchors
 	err := fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
+
 		if entry.IsDir() {
 			if shouldSkip(name) {
 				return fs.SkipDir
 			}
 			return nil
 		}
+
 		if !slices.Contains(extensions, path.Ext(name)) {
 			return nil
 		}
@@ -255,6 +258,7 @@ func checkLink(target string, anchors map[string][]string) error {
 	if anchor == "" || info.IsDir() {
 		return nil
 	}
+
 	if _, cached := anchors[file]; !cached {
 		text, err := fs.ReadFile(tree, file)
 		if err != nil {
@@ -267,6 +271,7 @@ func checkLink(target string, anchors map[string][]string) error {
 			anchors[file] = append(anchors[file], match[1])
 		}
 	}
+
 	if !slices.Contains(anchors[file], anchor) {
 		return fmt.Errorf("%s has no heading #%s", file, anchor)
 	}

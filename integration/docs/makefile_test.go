@@ -116,6 +116,7 @@ func TestProductStaysOptimized(t *testing.T) {
 		}
 		return strings.Fields(string(out))
 	}
+
 	var patterns []string
 	for _, word := range testCommands(t, "test")[0] {
 		if flag, ok := strings.CutPrefix(word, "'-gcflags="); ok {
@@ -123,9 +124,11 @@ func TestProductStaysOptimized(t *testing.T) {
 			patterns = append(patterns, pattern)
 		}
 	}
+
 	if len(patterns) == 0 {
 		t.Fatal("make test passes no -gcflags")
 	}
+
 	product := list("-deps", "./cmd/signet", "./cmd/signet-dev")
 	for _, pkg := range list(patterns...) {
 		if slices.Contains(product, pkg) {

@@ -137,6 +137,7 @@ func (l *load) killNode(t *testing.T, o *outage, primary *node, replicas []*node
 		// Pause the callers so that only writeUnreplicated's writes are lost.
 		l.pauseMu.Lock()
 		defer l.pauseMu.Unlock()
+
 		// Signet tolerates a session record that is at most two refreshes behind the
 		// caller's token. An earlier outage may have used up that margin, so refresh once
 		// to bring each record up to date.
@@ -144,6 +145,7 @@ func (l *load) killNode(t *testing.T, o *outage, primary *node, replicas []*node
 			c.refreshOwn(t, 1)
 		}
 	}
+
 	o.windowOpened = primary.confirmWrite(t, o.marker, len(replicas))
 	l.outages = append(l.outages, o)
 	l.current.Store(o)
@@ -153,6 +155,7 @@ func (l *load) killNode(t *testing.T, o *outage, primary *node, replicas []*node
 	}
 	primary.child.Kill()
 	o.closeWindow()
+
 	if lagging {
 		// Undo cutReplication so that the remaining replicas can follow the new primary.
 		for _, r := range replicas {
@@ -186,6 +189,7 @@ func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 		// lose 0, 1 and 2 refreshes.
 		lostRefreshes := i / 3 % 3
 		c.refreshOwn(t, lostRefreshes)
+
 		// Count sessions rather than refreshes, because Signet rolls a session forward only
 		// once, even if it lost two refreshes.
 		if lostRefreshes > 0 && o.affects(c.ownSession.slot) {
@@ -194,6 +198,7 @@ func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 		if !c.isLoginService {
 			continue
 		}
+
 		// Log in until a session lands on the isolated primary. Sessions created along the way
 		// are on other primaries and survive.
 		harness.Eventually(t, 30*time.Second, "a session is created on the isolated primary", func() bool {
@@ -208,6 +213,7 @@ func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 			c.sessions = append(c.sessions, s)
 			return o.affects(s.slot)
 		})
+
 		l.wantLost++
 	}
 }

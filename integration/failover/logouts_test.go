@@ -157,9 +157,11 @@ func startLogouts(t *testing.T, s *logoutSite) *logoutLoad {
 	var wg sync.WaitGroup
 	l := &logoutLoad{logoutSite: s, stop: sync.OnceFunc(func() { close(done); wg.Wait() })}
 	t.Cleanup(l.stop)
+
 	wg.Go(func() {
 		tick := time.NewTicker(50 * time.Millisecond)
 		defer tick.Stop()
+
 		for i := 0; ; i++ {
 			select {
 			case <-done:
@@ -167,17 +169,20 @@ func startLogouts(t *testing.T, s *logoutSite) *logoutLoad {
 			case <-tick.C:
 			}
 			replica := i / len(revocationKinds) % 2
+
 			if len(logins) == 0 {
 				if fresh, ok := s.tryLogin(t, replica, "fresh"+strconv.Itoa(i)); ok {
 					logins = append(logins, fresh)
 				}
 				continue
 			}
+
 			// An unconfirmed logout can take effect later, so its user is left alone.
 			if s.tryRevoke(t, replica, revocationKinds[i%len(revocationKinds)], logins[0]) {
 				l.add(&l.revoked, logins[0])
 			}
 			logins = logins[1:]
+
 			// For the clock skew's duration, a revocation also covers the IdP's new tokens.
 			const lag = 45 // over two seconds
 			if revoked := l.confirmed(); len(revoked) > lag {
@@ -187,6 +192,7 @@ func startLogouts(t *testing.T, s *logoutSite) *logoutLoad {
 			}
 		}
 	})
+
 	l.await(t)
 	return l
 }

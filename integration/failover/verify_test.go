@@ -16,16 +16,19 @@ func (l *load) finish(t *testing.T) {
 	l.current.Store(nil) // the checks below are not part of an outage
 	sessions, lost := l.checkSessions()
 	rolledForward := l.rollForwardCount(t)
+
 	t.Logf("%d refreshes, %d concurrent pairs; %d sessions, %d created under load; %d failovers; %d sessions lost within a loss window, "+
 		"%d rolled forward; %d 503s, %d transport errors; the slowest replica recovered %v after Redis did",
 		l.refreshes.Load(), l.concurrentPairs.Load(), sessions, l.sessionsCreated.Load(), len(l.outages), lost,
 		rolledForward, l.unavailable.Load(), l.transportErrors.Load(), l.slowestRecovery.Round(time.Millisecond))
+
 	// Some outages lose writes on purpose (see writeUnreplicated), so some sessions are
 	// lost or rolled forward (see rollForwardCount). If the test observed fewer losses than
 	// it caused, it did not exercise Signet's handling of lost writes.
 	if rolledForward < l.wantRolledForward || lost < l.wantLost {
 		t.Errorf("too few losses observed: want at least %d sessions rolled forward and %d lost", l.wantRolledForward, l.wantLost)
 	}
+
 	const maxPrinted = 10
 	for i, failure := range l.failures {
 		if i == maxPrinted {

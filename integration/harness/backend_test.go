@@ -50,6 +50,7 @@ func TestFindVaultBin(t *testing.T) {
 		}
 		env := map[string]string{"SIGNET_VAULT_BIN": path}
 		maps.Copy(env, c.env)
+
 		got, err := findVaultBin(func(name string) string { return env[name] })
 		switch {
 		case c.wantErr == "" && (err != nil || got.path != path || !strings.Contains(c.script, got.version)):

@@ -19,6 +19,7 @@ labeled_total{kind="a"} 16
 `)
 	}))
 	defer ops.Close()
+
 	for name, c := range map[string]struct {
 		metric, label string
 		want          float64

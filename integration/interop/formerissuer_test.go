@@ -56,6 +56,7 @@ func newFormerIssuer(t *testing.T, issuer string, clients ...harness.Client) *fo
 	}
 	publicKey := jose.JSONWebKey{Key: f.key.Public(), KeyID: formerKID, Algorithm: "RS256", Use: "sig"}
 	mux := http.NewServeMux()
+
 	serve := func(method, path string, result func(r *http.Request) any) {
 		mux.HandleFunc(method+" /realms/{realm}"+path, func(w http.ResponseWriter, r *http.Request) {
 			body := result(r)
@@ -65,6 +66,7 @@ func newFormerIssuer(t *testing.T, issuer string, clients ...harness.Client) *fo
 			_ = json.NewEncoder(w).Encode(body)
 		})
 	}
+
 	serve("GET", certsPath, func(*http.Request) any { return jose.JSONWebKeySet{Keys: []jose.JSONWebKey{publicKey}} })
 	serve("GET", "/.well-known/openid-configuration", func(*http.Request) any {
 		return map[string]any{
@@ -73,6 +75,7 @@ func newFormerIssuer(t *testing.T, issuer string, clients ...harness.Client) *fo
 			"id_token_signing_alg_values_supported": []string{"ES256", "RS256"}, // Keycloak also lists those that it does not use
 		}
 	})
+
 	serve("POST", tokenPath, func(r *http.Request) any { return f.token(t, r) })
 	serve("POST", introspectPath, func(r *http.Request) any {
 		_, err := jwt.Parse(r.PostFormValue("token"), func(*jwt.Token) (any, error) { return f.key.Public(), nil })

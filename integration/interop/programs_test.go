@@ -86,12 +86,14 @@ func startExample(t *testing.T, name string, argv ...string) example {
 		}
 	})
 	output := bufio.NewReader(out)
+
 	return example{name: name, try: func(input string) error {
 		if _, err := fmt.Fprintln(in, input); err != nil {
 			return err
 		}
 		stuck := time.AfterFunc(2*time.Minute, func() { _ = cmd.Process.Kill() })
 		defer stuck.Stop()
+
 		line, err := output.ReadString('\n')
 		if err != nil {
 			return err

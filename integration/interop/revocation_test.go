@@ -73,6 +73,7 @@ func TestGoVerifiersFollowKeyRevocation(t *testing.T) {
 			}
 			binary := buildVerifier(t, readPage(t, "verifying.md", issuer.URL).Code(t, c.heading, c.block, scale...))
 			argv := []string{"env", "SSL_CERT_FILE=" + certificate, binary}
+
 			if c.name == "keyfunc" {
 				// Without keys, the API would answer valid tokens with 401.
 				issuer.replaceKey(t, errorStatus, 1)
@@ -81,6 +82,7 @@ func TestGoVerifiersFollowKeyRevocation(t *testing.T) {
 				}
 				issuer.replaceKey(t, "", 0)
 			}
+
 			verifier := startExample(t, c.name, argv...)
 			forEachFault(t, issuer, verifier, func(fault jwksFault, revoked, next string) {
 				harness.Eventually(t, refreshPatience, "the revoked key is dropped after "+string(fault), func() bool {
@@ -113,6 +115,7 @@ func TestScriptVerifiersFollowKeyRevocation(t *testing.T) {
 			t.Parallel()
 			issuer := newFakeIssuer(t)
 			verifier := c.start(readPage(t, "verifying.md", issuer.URL), t)
+
 			forEachFault(t, issuer, verifier, func(fault jwksFault, revoked, _ string) {
 				var err error
 				for range 2 {
@@ -122,6 +125,7 @@ func TestScriptVerifiersFollowKeyRevocation(t *testing.T) {
 				if err == nil {
 					t.Fatalf("the revoked key is still accepted after %s and %s", fault, c.within)
 				}
+
 				// End any pause that the verifier takes after a failed refresh.
 				advanceClock(t, verifier, time.Minute)
 			})

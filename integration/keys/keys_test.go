@@ -43,6 +43,7 @@ func newOperatorAt(t *testing.T, vault *harness.Vault, addr string) *operator {
 	redis := harness.NewRedis(t)
 	o.token = o.vault.NewToken(t, "signet-key-operator")
 	o.config = filepath.Join(t.TempDir(), "signet.yaml")
+
 	testutil.WriteFile(t, o.config, `issuer: https://tokens.example.com
 vault:
   address: `+addr+`
@@ -55,6 +56,7 @@ keys: {refresh_interval: 200ms, jwks_max_age: 1s, stale_if_error: 1s, clock_skew
 tokens: {ttl: 2s}
 redis: {addresses: ["`+redis.Addr+`"], insecure: true}
 `)
+
 	harness.Command{VaultToken: o.vault.RootToken}.Run(t, "vault", "init", "--config", o.config).Want(t, 0)
 	// Replicas normally report each ring's maximum token lifetime to Redis. Without a
 	// report, `signet keys retire` would require a 12-hour wait.
@@ -189,6 +191,7 @@ func TestKeysRevokeWithClosedStdout(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait() // fails because of the broken pipe
+
 	for _, ring := range []string{esRing, hsRing} {
 		key := o.vault.Must(t, http.MethodGet, "transit/keys/"+ring, nil)
 		if fmt.Sprint(key["latest_version"], key["min_decryption_version"]) != "2 2" {
@@ -204,6 +207,7 @@ func TestKeyOperatorPolicy(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t)
 	const signetKID = "c2lnbmV0LWtpZA==" // "signet-kid", whose HMAC is hashed to form a kid
+
 	for path, body := range map[string]map[string]any{
 		"transit/sign/" + esRing:                    {"input": "AAAA", "key_version": "1"},
 		"transit/hmac/" + esRing:                    {"input": signetKID, "key_version": "1"},
@@ -225,6 +229,7 @@ func TestKeyOperatorPolicy(t *testing.T) {
 			t.Errorf("POST %s: status %d, want 403", path, status)
 		}
 	}
+
 	for _, path := range []string{"transit/export/signing-key/" + esRing, "transit/export/hmac-key/" + hsRing, "transit/backup/" + esRing, "transit/keys/signet-refresh"} {
 		if status, _ := o.vault.Do(t, o.token, http.MethodGet, path, nil); status != http.StatusForbidden {
 			t.Errorf("GET %s: status %d, want 403", path, status)

@@ -265,6 +265,7 @@ func (v *verifier) fetch() error {
 	if err != nil {
 		return err
 	}
+
 	if v.useStale {
 		staleIfError, err := cacheDirective(r.Header, "stale-if-error")
 		if err != nil {
@@ -272,6 +273,7 @@ func (v *verifier) fetch() error {
 		}
 		lifetime += staleIfError
 	}
+
 	v.jwks = set
 	v.expiresAt = received.Add(lifetime)
 	return nil

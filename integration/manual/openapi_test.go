@@ -33,14 +33,17 @@ func TestExamples(t *testing.T) {
 	}})
 	s := stack.Signet(0)
 	const loginExampleName = "POST /v1/tokens session" // the example that starts a session
+
 	loginIndex := slices.IndexFunc(examples, func(e openapitest.Example) bool { return e.Name == loginExampleName })
 	if loginIndex < 0 {
 		t.Fatalf("docs/openapi.yaml has no example %q", loginExampleName)
 	}
+
 	for _, example := range examples {
 		if example.Fault || example.Limited {
 			continue
 		}
+
 		t.Run(example.Name, func(t *testing.T) {
 			// Replace the examples' placeholder tokens and sid with those of a real session.
 			replacer := startLiveSession(t, doc, s, credentials["login"], examples[loginIndex].Body)
@@ -63,6 +66,7 @@ func TestExamples(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			got := strings.ReplaceAll(string(resp.Body), s.URL, "https://tokens.example.com")
 			if err := example.Compare(resp.Status, []byte(got)); err != nil {
 				t.Error(err)

@@ -53,12 +53,14 @@ func TestReferenceRequests(t *testing.T) {
 `, orders.Hash, login.Hash)
 	signet := harness.New(t, &harness.Options{RetryOn503: true, Clients: entries}).Signet(0)
 	dir := t.TempDir()
+
 	local := strings.NewReplacer(
 		doctest.ExampleIssuer, signet.URL,
 		"login:SECRET", "login:"+login.Secret,
 		"SECRET", orders.Secret,
 		"curl ", "curl -sS --retry 5 ", // a slow Redis causes a 503
 	)
+
 	ForEachShell(t, func(t *testing.T, shell []string) {
 		for _, title := range api.Topics() {
 			runReferenceExamples(t, api.Section(t, title), func(commands string) string {
@@ -99,12 +101,15 @@ func TestReferenceCommands(t *testing.T) {
 	}{
 		"Validate the configuration": {"signet.yaml", "tls: {}\n", "tls: {}\ntokens: {ttl: 300}\n", 3},
 	}
+
 	page := doctest.Read(t, "docs/configuration.md")
+
 	for _, title := range page.Topics() {
 		section := page.Section(t, title)
 		if len(section.Blocks("sh")) == 0 {
 			continue
 		}
+
 		t.Run(title, func(t *testing.T) {
 			term := newReferenceSite(t)
 			edit, ok := edits[title]

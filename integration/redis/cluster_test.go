@@ -75,6 +75,7 @@ func testSlotMigration(t *testing.T, c *redistest.Cluster, client redis.Universa
 	token, session := mustLogin(t, store)
 	from, slot := c.Owner(t, "signet:s:"+session.SID)
 	to := (from + 1) % len(c.Masters)
+
 	// The session moves to the new node, but clients still try the old node first.
 	c.BeginMigration(t, slot, c.Masters[from], c.Masters[to])
 	testutil.PollUntil(t, time.Minute, "the session is found", func() bool {
@@ -82,6 +83,7 @@ func testSlotMigration(t *testing.T, c *redistest.Cluster, client redis.Universa
 		return err == nil
 	})
 	setRulesInCluster(t, c, withoutRule(rules, "+asking"))
+
 	requireDenial(t, "+asking", func() ([]string, error) {
 		_, err := store.Inspect(t.Context(), token, clientID)
 		if err == nil {
@@ -89,6 +91,7 @@ func testSlotMigration(t *testing.T, c *redistest.Cluster, client redis.Universa
 		}
 		return readDenials(t, c.Masters[to].Admin, "signet"), err
 	})
+
 	setRulesInCluster(t, c, rules)
 	testutil.PollUntil(t, time.Minute, "the session is revoked on its new node", func() bool {
 		_, err := store.Revoke(t.Context(), session.SID, refresh.Owner{})

@@ -38,6 +38,7 @@ func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 	ctx := t.Context()
 	client, setConfig := startWithACL(t)
 	store := newStore(client, 0)
+
 	revokeAll := func(o refresh.Owner) func(*refresh.Session, string) error {
 		return func(*refresh.Session, string) error {
 			n, _, err := store.RevokeAll(ctx, o)
@@ -47,6 +48,7 @@ func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 			return err
 		}
 	}
+
 	for method, revoke := range map[string]func(session *refresh.Session, usedToken string) error{
 		"by session ID": func(session *refresh.Session, _ string) error {
 			_, err := store.Revoke(ctx, session.SID, refresh.Owner{})
@@ -77,6 +79,7 @@ func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 		if err := refreshTwice(ctx, store, firstToken); err != nil {
 			t.Fatal(err)
 		}
+
 		setConfig("maxmemory", "1")
 		if _, _, err := createSession(ctx, store); !redis.HasErrorPrefix(err, "OOM") {
 			t.Fatalf("creating a session: got %v, want an OOM error", err)
@@ -84,6 +87,7 @@ func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 		if err := revoke(&session, firstToken); err != nil {
 			t.Errorf("revoking a session %s: %v", method, err)
 		}
+
 		denied, err := store.Denied(ctx, refresh.AccessToken{SID: session.SID, Subject: subject, ClientID: clientID})
 		if err != nil || !denied {
 			t.Errorf("after revoking a session %s: Denied = %v, %v, want true", method, denied, err)

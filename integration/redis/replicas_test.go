@@ -26,6 +26,7 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 	firstToken, firstSession := mustLogin(t, store)
 	secondToken, secondSession := mustLogin(t, store)
 	_, thirdSession := mustLogin(t, store)
+
 	revocations := map[string]func(context.Context) error{ // keyed by what is revoked
 		"a session": func(ctx context.Context) error {
 			_, err := store.Revoke(ctx, firstSession.SID, refresh.Owner{})
@@ -51,6 +52,7 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 		},
 		"a jti": func(ctx context.Context) error { return denylist.Deny(ctx, "other", time.Minute) },
 	}
+
 	for _, r := range replicas {
 		r.Suspend(t)
 	}
@@ -62,6 +64,7 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 	for _, r := range replicas {
 		r.Resume(t)
 	}
+
 	for target, revoke := range revocations {
 		testutil.PollUntil(t, time.Minute, "revoking "+target+" succeeds", func() bool { return revoke(t.Context()) == nil })
 	}

@@ -280,6 +280,7 @@ func testSentinelACL(t *testing.T, s *sentinelSetup) {
 	user := s.config.SentinelUsername
 	s.requireNoDenials(t, user)
 	rules := userRules(t, readWithPasswords(t, currentFiles+"/sentinel.conf"), user)
+
 	for _, rule := range filterGrants(rules) {
 		if slices.Contains(oldReleaseSentinelGrants, rule) {
 			continue
@@ -288,6 +289,7 @@ func testSentinelACL(t *testing.T, s *sentinelSetup) {
 			setRules(t, sentinel.admin, user, withoutRule(rules, rule))
 		}
 		client := redistest.Open(t, s.config)
+
 		// Ping and CheckSentinels both authenticate to the Sentinels. Their results are
 		// ignored, because only the ACL denials matter.
 		testutil.PollUntil(t, time.Minute, "removing "+rule+" causes a denial", func() bool {

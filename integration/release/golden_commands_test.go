@@ -66,6 +66,7 @@ func (s *shell) addFlags(t *testing.T, f facts, command string) {
 			f.add(fullName, "alias "+alias)
 		}
 	}
+
 	for _, match := range flagLine.FindAllStringSubmatch(help, -1) {
 		shorthand, name, valueType, defaultValue := match[1], match[2], match[3], match[4]
 		if name == "help" {
@@ -84,6 +85,7 @@ func (s *shell) addFlags(t *testing.T, f facts, command string) {
 			f.add(flag, "default "+defaultValue)
 		}
 	}
+
 	// Subcommands are listed in one or more sections between the examples and the flags.
 	_, subcommands, _ := strings.Cut(help, "\nExamples:\n")
 	subcommands, _, _ = strings.Cut(subcommands, "\nFlags:\n")

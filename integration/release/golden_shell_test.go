@@ -157,6 +157,7 @@ func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, strings.Fields(line)...)
 	cmd.Dir = s.dir
+
 	// An empty VAULT_ADDR selects the address in the configuration file.
 	cmd.Env = append(os.Environ(), "VAULT_TOKEN="+s.stack.Vault.RootToken)
 	var out, stderr bytes.Buffer
@@ -165,15 +166,18 @@ func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, useService := range whileRunning {
 		useService()
 		// Signal fails only if the process has already exited, which the exit code will
 		// reveal.
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 	}
+
 	if err := wait(); err != nil && !errors.As(err, new(*exec.ExitError)) {
 		t.Fatal(err)
 	}
+
 	if !cmd.ProcessState.Success() {
 		t.Logf("signet %s: exit code %d\n%.1000s", line, cmd.ProcessState.ExitCode(), stderr.String())
 	}

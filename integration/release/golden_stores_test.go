@@ -29,6 +29,7 @@ var metricRow = regexp.MustCompile("(?m)^\\| `(signet_\\w+)` \\| (\\w+) \\|([^|]
 // which package server checks against the registered metrics.
 func compareMetrics(t *testing.T, text string) {
 	f := facts{}
+
 	metric := "" // from the most recent "# TYPE" line
 	for line := range strings.Lines(text) {
 		if header, ok := strings.CutPrefix(line, "# TYPE "); ok {
@@ -37,6 +38,7 @@ func compareMetrics(t *testing.T, text string) {
 			f.add(metric, metricType, "scraped")
 			continue
 		}
+
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
@@ -44,6 +46,7 @@ func compareMetrics(t *testing.T, text string) {
 			f.add(metric, "{"+match[1]+"}")
 		}
 	}
+
 	maps.DeleteFunc(f, func(name string, _ []string) bool { return !strings.HasPrefix(name, "signet_") })
 	for _, row := range metricRow.FindAllStringSubmatch(doctest.Read(t, "docs/metrics.md").Text, -1) {
 		f.add(row[1], row[2])
@@ -51,6 +54,7 @@ func compareMetrics(t *testing.T, text string) {
 			f.add(row[1], "{"+label+"}")
 		}
 	}
+
 	f.compare(t, "metrics.txt")
 }
 
@@ -101,6 +105,7 @@ func (f facts) addKey(t *testing.T, client *redis.Client, key string) {
 	}
 	name := insertPlaceholders(key)
 	keyType := client.Type(ctx, key).Val()
+
 	switch keyType {
 	case "string":
 		f.add(name+" holds", textPlaceholder(summarizeSession(client.Get(ctx, key).Val())))
@@ -116,6 +121,7 @@ func (f facts) addKey(t *testing.T, client *redis.Client, key string) {
 	case "none":
 		return // expired since it was listed
 	}
+
 	if client.PTTL(ctx, key).Val() < 0 {
 		f.add(name, keyType, "stays") // "stays" means no TTL; "ends" means that the key expires
 	} else {
@@ -145,6 +151,7 @@ func (s *shell) compareVault(t *testing.T) {
 	s.mustRun(t, "vault init --config many.yaml")
 	read := func(path string) map[string]any { return s.stack.Vault.Must(t, http.MethodGet, path, nil) }
 	f := facts{}
+
 	// addExact adds v as a single fact so that it must match exactly.
 	addExact := func(name string, v any) {
 		text, err := json.Marshal(v)
@@ -153,6 +160,7 @@ func (s *shell) compareVault(t *testing.T) {
 		}
 		f.add(name, string(text))
 	}
+
 	for _, policy := range []string{"signet-issuer", "signet-keeper", "signet-auditor"} {
 		var rules struct {
 			Path map[string]map[string]any `hcl:"path"`
@@ -164,6 +172,7 @@ func (s *shell) compareVault(t *testing.T) {
 			addExact(policy+" "+path, rule)
 		}
 	}
+
 	for _, role := range []string{"signet-issuer", "signet-keeper"} {
 		for setting, value := range read("auth/approle/role/" + role) {
 			addExact("AppRole "+role+" "+setting, value)

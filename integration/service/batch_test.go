@@ -21,6 +21,7 @@ func TestLargeTokenBatch(t *testing.T) {
 	for i := range requests {
 		requests[i] = map[string]string{"subject": fmt.Sprint("user:", i)}
 	}
+
 	// On a busy machine, the deadline may pass before all tokens are signed, in which case
 	// the remaining items fail with a 503. Such a call says little about batching, so repeat it.
 	var signed int
@@ -37,6 +38,7 @@ func TestLargeTokenBatch(t *testing.T) {
 		t.Logf("%d tokens, with %v requests to Vault", signed, batches)
 		return signed >= len(requests)/2
 	})
+
 	if float64(signed) < 10*batches {
 		t.Errorf("got %v Vault requests for %d tokens, want at most a tenth as many", batches, signed)
 	}

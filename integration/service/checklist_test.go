@@ -98,12 +98,14 @@ func TestCheckClaimsOnlyWhatItSaw(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process, harness.Docker)
 	stack := harness.New(t, &harness.Options{Audit: true})
+
 	wantUnchecked := func(t *testing.T, c harness.Command, items string, wantCode int) {
 		t.Helper()
 		if code, details := c.AwaitCheck(t, items, "not_checked", "--config", stack.Config(0)); code != wantCode {
 			t.Errorf("got exit code %d, want %d: %s", code, wantCode, details)
 		}
 	}
+
 	for name, c := range map[string]harness.Command{
 		"no token":           {},
 		"expired token":      {VaultToken: "hvs.expired"},
@@ -113,10 +115,12 @@ func TestCheckClaimsOnlyWhatItSaw(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { wantUnchecked(t, c, "audit-device heads", 3) })
 	}
+
 	testutil.WriteIn(t, stack.CredentialsDir, "secret_id", "not-the-secret-id")
 	wantUnchecked(t, harness.Command{}, "clock", 3)
 	stack.VaultLink.Cut()
 	wantUnchecked(t, harness.Command{}, "vault clock", 1)
+
 	stack.VaultLink.Restore()
 	stack.RedisLink.Cut()
 	wantUnchecked(t, harness.Command{}, "redis persistence keeper", 1)

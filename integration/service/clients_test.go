@@ -148,6 +148,7 @@ func TestBrokenClientsFile(t *testing.T) {
 	harness.Eventually(t, 30*time.Second, "the log names the client", func() bool { return strings.Contains(running.Log(), "clients[keyed]: invalid YAML") })
 	fresh := stack.StartSignet(t)
 	fresh.WaitReady(t)
+
 	for name, c := range map[string]struct {
 		team    team
 		replica *harness.Signet

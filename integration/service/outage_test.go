@@ -112,6 +112,7 @@ func servedRequests(t *testing.T, stack *harness.Stack, s *harness.Signet, token
 	}
 	post := func(path string, form url.Values) int { return s.Post(t, path, stack.Demo, form).Status }
 	issue := func(request map[string]any) int { return s.PostJSON(t, "/v1/tokens", stack.Demo, request).Status }
+
 	var served []string
 	for _, request := range []struct {
 		name   string
@@ -137,5 +138,6 @@ func servedRequests(t *testing.T, stack *harness.Stack, s *harness.Signet, token
 			t.Errorf("%s: status %d, want 200 or 503", request.name, request.status)
 		}
 	}
+
 	return strings.Join(served, ", ")
 }

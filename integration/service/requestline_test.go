@@ -52,6 +52,7 @@ func loggedRefresh(t *testing.T, stack *harness.Stack, token string, timeout tim
 func TestRequestLineNamesPausedServer(t *testing.T) {
 	t.Parallel()
 	stack := harness.New(t, &harness.Options{Audit: true, RetryOn503: true})
+
 	for _, c := range []struct {
 		name   string
 		link   *harness.Proxy
@@ -79,9 +80,11 @@ func TestRequestLineNamesPausedServer(t *testing.T) {
 				}
 				return line.Status == c.status && paused > line.Duration/2 && line.SID == harness.Claims(t, access)["sid"]
 			})
+
 			if line.SignWait+line.RedisWait > line.Duration {
 				t.Error("the waits exceed the request's duration")
 			}
+
 			if c.status == http.StatusOK {
 				harness.Command{VaultToken: stack.Vault.RootToken}.Run(t, "audit", "trace", line.TokenID,
 					"--config", stack.Config(0), "--vault-log", stack.Vault.AuditLog(t)).Want(t, 0, "SIGNED")

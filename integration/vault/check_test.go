@@ -57,6 +57,7 @@ func TestVaultCheck(t *testing.T) {
 			c = newCheckFixture(t, vault, "check"+strconv.Itoa(i))
 			c.wantNoFindings(t)
 		}
+
 		passed := t.Run(f.name, func(t *testing.T) {
 			policy := c.readPolicy(t, "signet-issuer")
 			f.inject(t, c)
@@ -65,6 +66,7 @@ func TestVaultCheck(t *testing.T) {
 				c.writePolicy(t, "signet-issuer", policy)
 				return
 			}
+
 			finding := c.wantFinding(t, c.path(f.finding))
 			if f.repair != nil {
 				f.repair(t, c, finding)
@@ -73,6 +75,7 @@ func TestVaultCheck(t *testing.T) {
 			}
 			c.wantNoFindings(t)
 		})
+
 		if !passed {
 			c = nil
 		}
@@ -100,18 +103,22 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 	for range 2 {
 		c.write(t, "M/keys/R/rotate", nil)
 	}
+
 	// Vault rejects any min_available_version until the other two minimums are set. Set
 	// them so that the nonexistent version is the only reason to reject the probe.
 	c.write(t, "M/keys/R/config", map[string]any{"min_decryption_version": "2", "min_encryption_version": "2"})
 	hs256Key := "M/keys/" + c.hs256Ring
+
 	readKeys := func() (all []map[string]any) {
 		for _, path := range []string{"M/keys/R", hs256Key, "M/keys/K"} {
 			all = append(all, vault.Must(t, http.MethodGet, c.path(path), nil))
 		}
 		return all
 	}
+
 	before := readKeys()
 	c.wantNoFindings(t) // runs the check
+
 	// The check does not print Vault's responses, so repeat its probes to see the status
 	// codes.
 	for _, path := range []string{"M/keys/R", hs256Key} {
@@ -124,12 +131,14 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 			}
 		}
 	}
+
 	for path, label := range map[string]string{"M/hmac/" + c.hs256Ring: vaultkeys.KIDLabel, "M/hmac/K": mackeys.Label} {
 		status, resp := vault.Do(t, vault.RootToken, http.MethodPost, c.path(path), map[string]any{"key_version": "999999999", "input": []byte(label)})
 		if status != http.StatusBadRequest {
 			t.Errorf("HMAC of %q: status %d, want 400: %v", label, status, resp)
 		}
 	}
+
 	expect.Equal(t, "keys after the check", readKeys(), before)
 }
 
@@ -170,6 +179,7 @@ func policyFaults() []fault {
 	allow := func(policy, path, capabilities string) func(*testing.T, *checkFixture) {
 		return func(t *testing.T, c *checkFixture) { c.allow(t, policy, path, capabilities) }
 	}
+
 	// edit applies a regexp replacement to a policy.
 	edit := func(policy, pattern, replacement string) func(*testing.T, *checkFixture) {
 		return func(t *testing.T, c *checkFixture) {
@@ -182,11 +192,13 @@ func policyFaults() []fault {
 			c.writePolicy(t, policy, after)
 		}
 	}
+
 	// addPolicy attaches a second policy that lets the issuer configure every key.
 	addPolicy := func(t *testing.T, c *checkFixture) {
 		c.writePolicy(t, "another", c.path("path \"M/keys/*\" { capabilities = [\"update\"] }"))
 		c.write(t, "auth/approle/role/signet-issuer", map[string]any{"token_policies": []string{issuer, "another"}})
 	}
+
 	return []fault{
 		// The issuer must pin key_version, because the token header already contains that
 		// version's kid. If key_version is omitted or empty, Vault signs with the latest
@@ -248,6 +260,7 @@ func credentialFaults() []fault {
 		c.issuerDir = "new"
 		c.issuerAuth = c.appRoleAuth("new")
 	}
+
 	return []fault{
 		{name: "DefaultPolicy", inject: func(t *testing.T, c *checkFixture) {
 			c.write(t, "auth/approle/role/signet-issuer", map[string]any{"token_no_default_policy": false})
@@ -296,6 +309,7 @@ func auditFaults() []fault {
 			c.write(t, "sys/mounts/"+c.name+"/tune", map[string]any{setting: members})
 		}
 	}
+
 	return []fault{
 		{name: "NoAuditDevice", inject: func(t *testing.T, c *checkFixture) { c.vault.Must(t, http.MethodDelete, "sys/audit/file", nil) }, finding: "warn sys/audit: no audit device is enabled"},
 		{name: "DiscardedLog", inject: func(t *testing.T, c *checkFixture) {

@@ -20,6 +20,7 @@ func TestInitAlgorithm(t *testing.T) {
 		args := []string{"init", "--dir", dir, "--issuer", "http://" + harness.FreeAddr(t), "--vault", vault.Addr, "--redis", "redis://" + redis.Addr + "/0"}
 		return harness.Command{VaultToken: vault.RootToken}.Run(t, append(args, flags...)...)
 	}
+
 	for _, c := range []struct {
 		flags        []string
 		key, keyType string
@@ -32,6 +33,7 @@ func TestInitAlgorithm(t *testing.T) {
 		// On a busy machine, Vault may not generate an RSA key within the command's limit. Like
 		// an operator, the test then runs the command again.
 		result := signetInit(dir, c.flags...)
+
 		for retries := 0; result.Code == 1 && strings.Contains(result.Stderr, "transit/keys/"+c.key) && retries < 5; retries++ {
 			result = signetInit(dir, c.flags...)
 		}
@@ -41,6 +43,7 @@ func TestInitAlgorithm(t *testing.T) {
 		}
 		signetInit(dir, "--algorithm", "EdDSA").Want(t, 0, "is left unchanged", "--algorithm")
 	}
+
 	signetInit(t.TempDir(), "--algorithm", "").Want(t, 2, "--algorithm is empty")
 	signetInit(t.TempDir(), "--algorithm", "RSA").Want(t, 2, "use one of ES256")
 	signetInit(t.TempDir(), "--rsa-bits", "3072").Want(t, 2, "does not apply to ES256")

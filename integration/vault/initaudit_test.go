@@ -116,6 +116,7 @@ func (in *installation) useMethod(t *testing.T, method string) (flags string) {
 	kubernetes := &cluster{key: key}
 	testutil.WriteIn(t, in.dir, "issuer.jwt", kubernetes.issueToken(t, "first"))
 	settings := "jwt_file: issuer.jwt"
+
 	switch method {
 	case "kubernetes":
 		apiServer := httptest.NewServer(kubernetes)
@@ -135,6 +136,7 @@ func (in *installation) useMethod(t *testing.T, method string) (flags string) {
 		settings = "cert: issuer.pem, key: issuer.key"
 		flags = "--bound-to issuer.pem --keeper-bound-to keeper.pem"
 	}
+
 	in.editConfig(t, `(?m)^keeper:.*\n(  .*\n)*`, "")
 	in.keeperSection = "keeper: {vault: {auth: {method: " + method + ", role: signet-keeper, " + strings.ReplaceAll(settings, "issuer", "keeper") + "}}}\n"
 	in.editConfig(t, `auth:\n +method: approle\n.*\n.*\n`, "auth: {method: "+method+", role: signet-issuer, "+settings+"}\n")

@@ -54,6 +54,7 @@ func signDenialCases() []denialCase {
 	withPath := func(name, path string, b body) denialCase {
 		return denialCase{name: name, path: path, body: b, controlPath: sign(signer.ES256), control: es}
 	}
+
 	return []denialCase{
 		withChanges("MissingVersion", signer.ES256, es, body{"key_version": nil}),
 		withChanges("NumericVersion", signer.ES256, es, body{"key_version": 1}),
@@ -103,6 +104,7 @@ func macDenialCases() []denialCase {
 	withPath := func(name, path string, b body) denialCase {
 		return denialCase{name: name, path: path, body: b, controlPath: controlPath, control: control}
 	}
+
 	return []denialCase{
 		withChanges("WrongLabel", body{"input": b64("signet refresh v2")}),
 		withChanges("LabelWithSuffix", body{"input": b64("signet refresh v1 and more")}),

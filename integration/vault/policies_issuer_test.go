@@ -72,12 +72,14 @@ func (s *policySuite) testIssuerSigns(t *testing.T) {
 		}
 	})
 	input := []byte("header.payload")
+
 	for _, alg := range communityAlgorithms() {
 		t.Run(string(alg), func(t *testing.T) {
 			key, err := keyRings.SigningKey(ringName(alg))
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			sig, err := queue.Sign(t.Context(), &signer.Request{Key: key, Input: input, Record: audit.Record{JTI: "jti-1"}})
 			if err != nil {
 				t.Fatal(err)
@@ -88,6 +90,7 @@ func (s *policySuite) testIssuerSigns(t *testing.T) {
 				}
 				return
 			}
+
 			for text, want := range map[string]bool{string(input): true, "header.other": false} {
 				valid, err := queue.VerifyMAC(t.Context(), &signer.Request{Key: key, Input: []byte(text)}, sig)
 				if err != nil || valid != want {

@@ -15,11 +15,13 @@ func (s *policySuite) testKeeper(t *testing.T) {
 	ring := ringName(signer.ES512) // the RotatesAndRetires subtest leaves this ring with only version 2
 	key := "transit/keys/" + ring
 	config := key + "/config"
+
 	t.Run("RotatesAndRetires", func(t *testing.T) {
 		s.mustDo(t, s.keeper, post, key+"/rotate", nil)
 		s.mustDo(t, s.keeper, post, config, body{"min_encryption_version": "2"})
 		s.mustDo(t, s.keeper, post, config, body{"min_decryption_version": "2", "min_encryption_version": "2"})
 		s.mustDo(t, s.keeper, post, key+"/trim", body{"min_available_version": "2"})
+
 		got := s.mustDo(t, s.keeper, get, key, nil)
 		for _, field := range []string{"latest_version", "min_decryption_version", "min_encryption_version", "min_available_version"} {
 			if got[field] != 2.0 {
@@ -27,6 +29,7 @@ func (s *policySuite) testKeeper(t *testing.T) {
 			}
 		}
 	})
+
 	t.Run("CannotSign", func(t *testing.T) {
 		for _, alg := range communityAlgorithms() {
 			path := "transit/sign/" + ringName(alg)
@@ -42,11 +45,13 @@ func (s *policySuite) testKeeper(t *testing.T) {
 			s.mustDo(t, s.issuer, post, path, control)
 		}
 	})
+
 	t.Run("CannotDeriveRefreshSecrets", func(t *testing.T) {
 		s.wantDenied(t, s.keeper, post, "transit/hmac/"+macKey, labelBody())
 		s.mustDo(t, s.issuer, post, "transit/hmac/"+macKey, labelBody())
 	})
 	control := body{"min_decryption_version": "2"} // an allowed request; a no-op, because min_decryption_version is already 2
+
 	for name, b := range map[string]body{
 		"Exportable":            {"exportable": true},
 		"ExportableString":      {"exportable": "true"},
@@ -63,6 +68,7 @@ func (s *policySuite) testKeeper(t *testing.T) {
 			s.mustDo(t, s.keeper, post, config, control)
 		})
 	}
+
 	for name, request := range map[string]struct{ method, path string }{
 		"DeleteKey":    {del, key},
 		"CreateKey":    {post, "transit/keys/policy-new-key"},
@@ -81,6 +87,7 @@ func (s *policySuite) testKeeper(t *testing.T) {
 // search the audit log. It must not be able to sign or to change anything.
 func (s *policySuite) testAuditor(t *testing.T) {
 	ring := ringName(signer.ES256)
+
 	t.Run("Reads", func(t *testing.T) {
 		names := stringList(s.mustDo(t, s.auditor, list, "transit/keys", nil)["keys"])
 		for _, name := range []string{ring, macKey} {
@@ -92,11 +99,13 @@ func (s *policySuite) testAuditor(t *testing.T) {
 		if devices := s.mustDo(t, s.auditor, get, "sys/audit", nil); devices["file/"] == nil {
 			t.Errorf("the audit device is not listed: %v", devices)
 		}
+
 		hash := s.mustDo(t, s.auditor, post, "sys/audit-hash/file", body{"input": "x"})["hash"]
 		if text, _ := hash.(string); !strings.HasPrefix(text, "hmac-sha256:") {
 			t.Errorf("got hash %v, want an hmac-sha256 value", hash)
 		}
 	})
+
 	t.Run("CannotSign", func(t *testing.T) {
 		s.wantDenied(t, s.auditor, post, "transit/sign/"+ring, signBody(signer.ES256))
 		s.mustDo(t, s.issuer, post, "transit/sign/"+ring, signBody(signer.ES256))
@@ -114,6 +123,7 @@ func (s *policySuite) testAuditor(t *testing.T) {
 		s.wantDenied(t, s.auditor, post, "transit/keys/"+ring+"/config", control)
 		s.mustDo(t, s.keeper, post, "transit/keys/"+ring+"/config", control)
 	})
+
 	t.Run("CannotChangeAuditDevices", func(t *testing.T) {
 		device := body{"type": "file", "options": map[string]string{"file_path": "discard"}}
 		s.wantDenied(t, s.auditor, http.MethodPut, "sys/audit/policy-second", device)

@@ -155,6 +155,7 @@ func (s *policySuite) testSecondRun(t *testing.T) {
 	cfg := s.config(t, &out)
 	cfg.CredentialsDir = ""
 	cfg.KeeperCredentialsDir = ""
+
 	if err := vaultinit.Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -165,6 +166,7 @@ func (s *policySuite) testSecondRun(t *testing.T) {
 			}
 		}
 	}
+
 	// The nine resources besides the rings are the transit engine, the MAC key, four
 	// policies, the AppRole auth method and two roles.
 	want := len(ringConfigs()) + 9

@@ -71,6 +71,7 @@ func TestWorkloadIdentityRoles(t *testing.T) {
 	apiServer := httptest.NewServer(kubernetes)
 	defer apiServer.Close()
 	testutil.WriteFile(t, filepath.Join(dir, "token"), kubernetes.issueToken(t, "one"))
+
 	for method, c := range map[string]struct {
 		config  map[string]any // auth method configuration
 		boundTo string         // value of --bound-to
@@ -84,6 +85,7 @@ func TestWorkloadIdentityRoles(t *testing.T) {
 			text := "name: " + name + "\nissuer: https://tokens.example.com\nrings: [{name: " + name + "-es256}]\nredis: {insecure: true}\nvault:\n  address: " + vault.Addr +
 				"\n  insecure: true\n  auth: {method: " + method + ", role: " + name + "-issuer, jwt_file: token}\n"
 			testutil.WriteFile(t, path, text)
+
 			// The policy covers the kubernetes method, and its comments say how to adapt it.
 			policy := string(testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy", "vault", "operator.hcl")))
 			policy = strings.NewReplacer("signet-", name+"-", "auth/kubernetes/", "auth/"+method+"/").Replace(policy)

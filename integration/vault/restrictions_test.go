@@ -44,6 +44,7 @@ func TestRevokeBatchTokens(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
 	admin := m.adminShell(t)
+
 	for _, c := range []struct {
 		mount, role string
 		batch       bool
@@ -59,6 +60,7 @@ func TestRevokeBatchTokens(t *testing.T) {
 		m.vault.Must(t, http.MethodPost, customRole, map[string]string{"token_type": c.role})
 		token := m.login(t, m.installedSecretID(t))
 		result := m.secretID(t, "revoke", "--logins", "--yes")
+
 		if survived := m.tokenWorks(t, token); survived != c.batch {
 			t.Fatalf("%+v: token survived = %t", c, survived)
 		}
@@ -67,11 +69,13 @@ func TestRevokeBatchTokens(t *testing.T) {
 			continue
 		}
 		result.Want(t, 1, "issues batch tokens")
+
 		admin(regexp.MustCompile("vault delete [^`]*").FindString(result.Output()))
 		if !m.tokenWorks(t, m.login(t, m.installedSecretID(t))) || m.tokenWorks(t, token) {
 			t.Errorf("%+v: after the remedy, want only a new login's token to work", c)
 		}
 	}
+
 	m.run(t, "", "vault", "check").Want(t, 3, "has a batch token", "existing batch tokens stay valid")
 	m.secretID(t, "revoke", "--logins", "--dry-run").Want(t, 1, "issues batch tokens")
 	m.secretID(t, "new", "--for", "app2").Want(t, 0)
@@ -85,6 +89,7 @@ func TestSecretIDWithLimitedUses(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
 	admin := m.adminShell(t)
+
 	for _, c := range []struct {
 		uses, code int
 		want       string
@@ -93,6 +98,7 @@ func TestSecretIDWithLimitedUses(t *testing.T) {
 		{2, 0, "has only 1 login left"},
 	} {
 		m.vault.Must(t, http.MethodPost, customRole, map[string]int{"secret_id_num_uses": c.uses})
+
 		for name, rotate := range map[string]func() harness.Result{
 			"new":       func() harness.Result { return m.secretID(t, "new") },
 			"new --for": func() harness.Result { return m.unwrap(t, m.secretID(t, "new", "--for", "app2").Want(t, 0).Stdout) },
@@ -102,6 +108,7 @@ func TestSecretIDWithLimitedUses(t *testing.T) {
 		} {
 			before := m.installedSecretID(t)
 			rotate().Want(t, c.code, c.want, "secret_id_num_uses=0")
+
 			after := m.installedSecretID(t)
 			if replaced := after != before; replaced != (c.code == 0) {
 				t.Errorf("%s, %d uses: replaced = %t", name, c.uses, replaced)

@@ -185,6 +185,7 @@ func checkCertAuthRole(t *testing.T, vault *harness.Vault, config string) {
 		t.Fatal(err)
 	}
 	ca := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "CA"}, IsCA: true, BasicConstraintsValid: true, NotAfter: time.Now().Add(time.Hour)}
+
 	sign := func(certificate *x509.Certificate) (der []byte) {
 		t.Helper()
 		der, err := x509.CreateCertificate(rand.Reader, certificate, ca, key.Public(), key)
@@ -193,6 +194,7 @@ func checkCertAuthRole(t *testing.T, vault *harness.Vault, config string) {
 		}
 		return der
 	}
+
 	issue := func(serial int64, name string) (der []byte) {
 		t.Helper()
 		return sign(&x509.Certificate{
@@ -200,12 +202,14 @@ func checkCertAuthRole(t *testing.T, vault *harness.Vault, config string) {
 			ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 		})
 	}
+
 	var chain []byte
 	for _, der := range [][]byte{issue(2, "signet"), sign(ca)} {
 		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
 	chainFile := testutil.TempFile(t, "chain.pem", chain)
 	harness.Command{VaultToken: vault.RootToken}.Run(t, "vault", "init", "--config", config, "--bound-to", chainFile).Want(t, 0)
+
 	for name, want := range map[string]int{"signet": http.StatusOK, "signet2": http.StatusBadRequest} {
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{
 			InsecureSkipVerify: true,
@@ -215,6 +219,7 @@ func checkCertAuthRole(t *testing.T, vault *harness.Vault, config string) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_ = resp.Body.Close()
 		if resp.StatusCode != want {
 			t.Errorf("certificate with common name %s: got status %d, want %d", name, resp.StatusCode, want)

@@ -39,6 +39,7 @@ func testTokenFileLogin(t *testing.T, s *connSuite) {
 	first, firstAccessor := s.newToken(t, nil)
 	second, secondAccessor := s.newToken(t, nil)
 	path := filepath.Join(t.TempDir(), "token")
+
 	put := func(text string) {
 		t.Helper()
 		if err := os.WriteFile(path+".tmp", []byte(text+"\n"), 0o600); err != nil {
@@ -48,6 +49,7 @@ func testTokenFileLogin(t *testing.T, s *connSuite) {
 			t.Fatal(err)
 		}
 	}
+
 	put(first)
 	c := s.connect(t, vaultapi.TokenFile(path))
 	c.run(t)
@@ -55,6 +57,7 @@ func testTokenFileLogin(t *testing.T, s *connSuite) {
 	if c.accessor(t) != firstAccessor {
 		t.Fatal("the token from the file is not in use")
 	}
+
 	put(second)
 	testutil.PollUntil(t, 10*time.Second, "the new token is in use", func() bool {
 		c.mustRead(t)

@@ -115,6 +115,7 @@ func (s *connSuite) call(t *testing.T, token, method, path string, body any, hea
 		}
 		in = bytes.NewReader(text)
 	}
+
 	// Cleanup functions call this method after t.Context() has been canceled.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 30*time.Second)
 	defer cancel()
@@ -132,6 +133,7 @@ func (s *connSuite) call(t *testing.T, token, method, path string, body any, hea
 		t.Fatal(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
+
 	out := vaultResponse{status: resp.StatusCode}
 	if err := json.NewDecoder(resp.Body).Decode(&out); err != nil && resp.StatusCode != http.StatusNoContent {
 		t.Fatalf("%s %s: %v", method, path, err)

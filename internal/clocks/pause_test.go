@@ -17,6 +17,7 @@ func TestPauseDetector(t *testing.T) {
 		resumes := 0
 		d.OnResume = func() { resumes++ }
 		go func() { _ = d.Run(t.Context()) }()
+
 		check := func(when string, want bool) {
 			t.Helper()
 			synctest.Wait()
@@ -24,6 +25,7 @@ func TestPauseDetector(t *testing.T) {
 				t.Errorf("%s: got %v, want %v", when, got, want)
 			}
 		}
+
 		check("at the start", false)
 		time.Sleep(time.Hour)
 		check("after an hour without a request", false)
@@ -37,6 +39,7 @@ func TestPauseDetector(t *testing.T) {
 		check("6s later", false)
 		pauseNanos.Add(int64(time.Minute))
 		time.Sleep(time.Second) // let Run detect this pause
+
 		check("after a 1m pause", true)
 		if resumes != 2 {
 			t.Errorf("OnResume called %d times, want 2", resumes)

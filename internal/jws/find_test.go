@@ -38,10 +38,12 @@ func TestFind(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		// signOff is the end of an email, and follows the token in some cases. It has no
 		// periods, because a period would end the scan.
 		const signOff = "Thanks\r\nAlice\r\n\r\nAlice Smith\r\nPlatform engineering at Example\r\nBuilding 7 room 12\r\n" +
 			"Some Street 1\r\n12345 Some Town\r\nPlease consider the environment before printing this email or any of its attachments\r\n"
+
 		cases := map[string]struct {
 			text string
 			want []string
@@ -69,12 +71,14 @@ func TestFind(t *testing.T) {
 			"truncated, then valid":          {token1[:40] + " ... is truncated. " + token2, []string{token2}},
 			"no token":                       {"eyJ.a.b and " + token1[:strings.LastIndex(token1, ".")], nil},
 		}
+
 		for width := 60; width <= 140; width++ { // at some widths, the token exactly fills its last line
 			cases[fmt.Sprintf("wrapped at column %d", width)] = struct {
 				text string
 				want []string
 			}{wrap(token1, width, "\r\n") + "\r\n" + signOff, []string{token1}}
 		}
+
 		for name, c := range cases {
 			if got := jws.Find(c.text); !slices.Equal(got, c.want) {
 				t.Errorf("%s, %s: got\n%q, want\n%q", algorithm, name, got, c.want)

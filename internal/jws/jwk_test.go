@@ -97,6 +97,7 @@ func TestNonstandardEncodings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	base64Encoders := map[string]func([]byte) string{
 		"with padding":          base64.URLEncoding.EncodeToString,
 		"with + and /":          base64.RawStdEncoding.EncodeToString,
@@ -107,10 +108,12 @@ func TestNonstandardEncodings(t *testing.T) {
 			return text[:len(text)/2] + "\r\n" + text[len(text)/2:] + "\r\n"
 		},
 	}
+
 	zeroEncoders := map[string]func([]byte) string{
 		"without leading zeros":      func(n []byte) string { return base64.RawURLEncoding.EncodeToString(bytes.TrimLeft(n, "\x00")) },
 		"with an extra leading zero": func(n []byte) string { return base64.RawURLEncoding.EncodeToString(append([]byte{0}, n...)) },
 	}
+
 	for _, public := range []publicKey{&rsaKey.PublicKey, newECKey(t, elliptic.P256()), newECKey(t, elliptic.P384()), newECKey(t, elliptic.P521()), edKey} {
 		m := membersOf(t, public)
 		// A variant named after a product imitates that product's JWKs.
@@ -124,6 +127,7 @@ func TestNonstandardEncodings(t *testing.T) {
 			"Janssen":           {"key_ops": "verify", "key_ops_type": []string{}, "exp": 1795780800000},
 			"Gluu":              {"alg": m["kty"]},
 		}
+
 		for name, encodeFn := range base64Encoders {
 			variants[name] = m.reencode(t, encodeFn)
 		}
@@ -132,20 +136,24 @@ func TestNonstandardEncodings(t *testing.T) {
 				variants[name] = m.reencode(t, encodeFn)
 			}
 		}
+
 		for name, changes := range variants {
 			text := m.marshalWith(t, changes)
 			key, err := jws.ParseJWK([]byte(text))
 			if err != nil {
 				t.Fatalf("%s: %v: %s", name, err, text)
 			}
+
 			if !public.Equal(key.Key) {
 				t.Errorf("%s: got another key from %s", name, text)
 			}
 			expect.Equal(t, name+": KeyID", key.KeyID, "k")
+
 			set, err := jws.ParseKeys([]byte(`{"keys":[` + text + `]}`))
 			if err != nil {
 				t.Fatalf("%s, in a JWKS: %v", name, err)
 			}
+
 			if len(set) != 1 {
 				t.Fatalf("%s, in a JWKS: got %d keys, want 1", name, len(set))
 			}
@@ -164,6 +172,7 @@ func TestPrivateKeyInAnyMember(t *testing.T) {
 	validJWK := m.marshalWith(t, nil)
 	publicPEM := pemtest.Public(t, public)
 	privatePEM := strings.ReplaceAll(publicPEM, "PUBLIC", "PRIVATE")
+
 	for name, jwk := range map[string]string{
 		"d":                           m.marshalWith(t, members{"d": "AQ"}),
 		"PEM in value":                m.marshalWith(t, members{"value": privatePEM}),
@@ -194,6 +203,7 @@ func TestUnusableKeys(t *testing.T) {
 	m := membersOf(t, public)
 	validJWK := m.marshalWith(t, nil)
 	x, _ := m["x"].(string)
+
 	for name, jwk := range map[string]string{
 		"wrong x":             m.marshalWith(t, members{"x": "AQ"}),
 		"coordinate too long": m.marshalWith(t, members{"x": "AQAB" + x}),
@@ -213,10 +223,12 @@ func TestUnusableKeys(t *testing.T) {
 		if _, err := jws.ParseJWK([]byte(jwk)); err == nil || !strings.Contains(err.Error(), "cannot verify signatures") {
 			t.Errorf("%s: got %v, want an unusable key error", name, err)
 		}
+
 		keys, err := jws.ParseKeys([]byte(`{"keys":[` + jwk + `,` + validJWK + `]}`))
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
+
 		if len(keys) != 1 {
 			t.Fatalf("%s: got %d keys, want 1", name, len(keys))
 		}
@@ -250,20 +262,24 @@ func FuzzParseJWK(f *testing.F) {
 		f.Add(m.marshalWith(f, changes))
 	}
 	f.Add(`{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo="}`)
+
 	f.Fuzz(func(t *testing.T, text string) {
 		key, err := jws.ParseJWK([]byte(text))
 		if err != nil {
 			return
 		}
 		public, isPublic := key.Key.(publicKey)
+
 		marshaled, err := key.MarshalJSON()
 		if err != nil || !isPublic {
 			t.Fatalf("%q: got key type %T, error %v", text, key.Key, err)
 		}
+
 		reparsed, err := jws.ParseJWK(marshaled)
 		if err != nil {
 			t.Fatalf("%q: marshaled as %s, which does not parse: %v", text, marshaled, err)
 		}
+
 		if !public.Equal(reparsed.Key) {
 			t.Errorf("%q: marshaled as %s, which is another key", text, marshaled)
 		}

@@ -72,6 +72,7 @@ func TestVerifyThirdPartyToken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for algorithm, private := range map[jose.SignatureAlgorithm]crypto.Signer{
 		jose.RS256: rsaKey,
 		jose.PS384: rsaKey,
@@ -85,10 +86,12 @@ func TestVerifyThirdPartyToken(t *testing.T) {
 		if token.Algorithm != string(algorithm) || token.KeyID != "k1" || token.Type != "" {
 			t.Errorf("%s: got alg %q, kid %q, typ %q", algorithm, token.Algorithm, token.KeyID, token.Type)
 		}
+
 		key := roundTripJWKS(t, algorithm, private.Public())
 		if err := token.Verify(key); err != nil {
 			t.Errorf("%s: %v", algorithm, err)
 		}
+
 		for name, change := range map[string]func(*jose.JSONWebKey){
 			"use is enc":          func(k *jose.JSONWebKey) { k.Use = "enc" },
 			"no alg":              func(k *jose.JSONWebKey) { k.Algorithm = "" },
@@ -158,6 +161,7 @@ func TestParseRejects(t *testing.T) {
 	withHeader := func(text string) string { return encode(text) + "." + encode(claims) + "." + sig }
 	withClaims := func(text string) string { return encode(header) + "." + encode(text) + "." + sig }
 	valid := withHeader(header)
+
 	for name, compact := range map[string]string{
 		"empty":                 "",
 		"two parts":             strings.TrimSuffix(valid, "."+sig),

@@ -33,6 +33,7 @@ func TestParsePEM(t *testing.T) {
 	indented := "  " + strings.ReplaceAll(good, "\n", "\n  ")
 	truncated := good[:len(good)-30]
 	weak := pemtest.Public(t, &rsa.PublicKey{N: new(big.Int).Lsh(big.NewInt(1), 1023), E: 65537}) // 1024 bits
+
 	for name, test := range map[string]struct {
 		text      string
 		wantError string // empty if all keys parse
@@ -72,6 +73,7 @@ func TestEd25519(t *testing.T) {
 	}
 	members := `"kty":"OKP","crv":"Ed25519","x":"` + base64.RawURLEncoding.EncodeToString(public) + `"`
 	jwks := []string{`{` + members + `}`, `{` + members + `,"alg":"EdDSA"}`, `{` + members + `,"alg":"Ed25519"}`}
+
 	for alg, want := range map[string]bool{"EdDSA": true, "Ed25519": true, "Ed448": false} {
 		input := encode(`{"alg":"`+alg+`"}`) + "." + encode(`{}`)
 		signature := ed25519.Sign(private, []byte(input))
@@ -79,11 +81,13 @@ func TestEd25519(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, jwk := range jwks {
 			keys, err := jws.ParseKeys([]byte(jwk))
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			found, _ := token.CandidateKeys(keys)
 			if got := len(found) == 1 && token.Verify(found[0]) == nil; got != want {
 				t.Errorf("alg %s with key %s: verified = %t, want %t", alg, jwk, got, want)

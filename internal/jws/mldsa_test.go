@@ -54,16 +54,19 @@ func TestOnlyOwnKeysMayBeMLDSA(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for format, text := range map[string]string{
 		"JWK": string(jwk), "JWKS": `{"keys":[` + string(jwk) + `]}`, "PEM": pemtest.Public(t, private.Public()),
 	} {
 		if _, err := jws.ParseKeys([]byte(text)); err == nil {
 			t.Errorf("%s: ParseKeys accepted the key", format)
 		}
+
 		keys, err := jws.ParseOwnKeys([]byte(text))
 		if err != nil {
 			t.Fatalf("%s: %v", format, err)
 		}
+
 		if len(keys) != 1 {
 			t.Fatalf("%s: got %d keys, want 1", format, len(keys))
 		}
@@ -71,6 +74,7 @@ func TestOnlyOwnKeysMayBeMLDSA(t *testing.T) {
 			t.Errorf("%s: ParseOwnKeys returned another key", format)
 		}
 	}
+
 	if _, err := jws.ParseJWK(jwk); err == nil || jws.Accepts("ML-DSA-65") {
 		t.Error("ML-DSA is accepted for DPoP proofs or assertions")
 	}

@@ -81,6 +81,7 @@ func TestStalledReader(t *testing.T) {
 		r := newStalledReader()
 		w := newWriter(r, maxWait)
 		const routineRoom, otherRoom, excess = 4096, 1024, 7
+
 		for stall := 1; stall <= 2; stall++ {
 			var want strings.Builder
 			for n := range routineRoom + excess {
@@ -90,15 +91,18 @@ func TestStalledReader(t *testing.T) {
 				}
 				synctest.Wait() // lines that are being written take room too
 			}
+
 			for n := range otherRoom + excess {
 				_, _ = io.WriteString(w, kibLine("other", n))
 				if n < otherRoom {
 					want.WriteString(kibLine("other", n))
 				}
 			}
+
 			if got, want := w.Dropped(), uint64(stall*2*excess); got != want {
 				t.Errorf("stall %d: got %d dropped lines, want %d", stall, got, want)
 			}
+
 			close(r.resume)
 			synctest.Wait()
 			checkText(t, r.text(), want.String(), 2*excess)
@@ -204,6 +208,7 @@ func TestSlowReaderReceivesEndOfLog(t *testing.T) {
 					return r.Write(b)
 				}), maxWait)
 				const requests = 4000
+
 				for n := range requests {
 					write(w, kibLine(routine, n))
 					if n%100 == 99 {
@@ -211,6 +216,7 @@ func TestSlowReaderReceivesEndOfLog(t *testing.T) {
 					}
 					synctest.Wait()
 				}
+
 				time.Sleep(time.Second)
 				write(w, "stopped\n")
 				w.Flush(3 * time.Second)
@@ -219,6 +225,7 @@ func TestSlowReaderReceivesEndOfLog(t *testing.T) {
 					n, _ := strconv.Atoi(report[1])
 					reported += n
 				}
+
 				written, least := strings.Count(got, routine), int(bytesPerSecond)/1024
 				if written < least || written+reported != requests {
 					t.Errorf("got %d written and %d reported requests, want %d in all, and at least %d written", written, reported, requests, least)

@@ -52,6 +52,7 @@ func TestText(t *testing.T) {
 func TestJSONSurvivesReencoding(t *testing.T) {
 	piece := rapid.OneOf(rapid.String(), rapid.SampledFrom([]string{clientSecret, refreshToken, `\`, `"`, "\n", "\u009b", "\u202e"}))
 	isUnsafe := func(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
+
 	rapid.Check(t, func(t *rapid.T) {
 		text := strings.Join(rapid.SliceOf(piece).Draw(t, "pieces"), "")
 		line := logsafe.JSON(strictjson.AppendString(nil, text))
@@ -64,10 +65,12 @@ func TestJSONSurvivesReencoding(t *testing.T) {
 		if bytes.Contains(line, []byte(refreshToken)) {
 			t.Fatalf("%q has the refresh token", line)
 		}
+
 		var decoded string
 		if err := json.Unmarshal(line, &decoded); err != nil {
 			t.Fatal(err)
 		}
+
 		if want := logsafe.Text(text); decoded != want {
 			t.Errorf("decoded %q, want %q", decoded, want)
 		}

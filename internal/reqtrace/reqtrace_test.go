@@ -15,6 +15,7 @@ import (
 func TestCanceledEarly(t *testing.T) {
 	t.Parallel()
 	canceled := fmt.Errorf("signing: %w", context.Canceled)
+
 	for name, c := range map[string]struct {
 		err       error
 		waited    time.Duration
@@ -42,6 +43,7 @@ func TestCanceledEarly(t *testing.T) {
 			})
 		})
 	}
+
 	if reqtrace.From(t.Context()).CanceledEarly(canceled) {
 		t.Error("got true outside a request")
 	}

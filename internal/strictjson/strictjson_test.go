@@ -44,9 +44,11 @@ func TestParseObjectRejectsAmbiguousInput(t *testing.T) {
 		}
 		return fmt.Sprintf(`{%s"n%d":0}`, members.String(), last)
 	}
+
 	if _, err := strictjson.ParseObject([]byte(manyNames(100)), maxDepth); err != nil {
 		t.Errorf("object with 101 distinct names was rejected: %v", err)
 	}
+
 	for name, text := range map[string]string{
 		"empty input":                       "",
 		"array":                             `[{"a":1}]`,
@@ -91,6 +93,7 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
+
 	for _, text := range []string{
 		"1e309", "-1e309", "1e999999", strings.Repeat("9", 310), `[{"a":1e999999}]`,
 		"01", "+1", "1.", ".5", "1e", "1e+", "-", "0x1", "NaN", "Infinity",
@@ -102,6 +105,7 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%q: got %v, want ErrInvalid", text, err)
 		}
 	}
+
 	if err := strictjson.Check([]byte("1"), 0); err != nil {
 		t.Errorf("scalar at depth 0: %v", err)
 	}
@@ -133,6 +137,7 @@ func TestDecode(t *testing.T) {
 		typeList // of strings
 		typeNumber
 	)
+
 	for value, want := range map[string]int{
 		`"a\u0062"`:     typeString,
 		`"1"`:           typeString,
@@ -187,9 +192,11 @@ func FuzzParseObject(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
+
 	f.Fuzz(func(t *testing.T, data []byte) {
 		members, err := strictjson.ParseObject(data, maxDepth)
 		isObject := bytes.HasPrefix(bytes.TrimLeft(data, " \t\r\n"), []byte("{"))
+
 		checkErr := strictjson.Check(data, maxDepth)
 		if wantOK := isObject && checkErr == nil; (err == nil) != wantOK {
 			t.Fatalf("ParseObject returned %v, but Check returned %v", err, checkErr)
@@ -197,10 +204,12 @@ func FuzzParseObject(f *testing.F) {
 		if err != nil {
 			return
 		}
+
 		var want map[string]json.RawMessage
 		if err := json.Unmarshal(data, &want); err != nil {
 			t.Fatalf("rejected by encoding/json: %v", err)
 		}
+
 		if len(want) != len(members) {
 			t.Fatalf("got %d members, but encoding/json reads %d", len(members), len(want))
 		}

@@ -36,6 +36,7 @@ func TestColonInListInsideBraces(t *testing.T) {
 			t.Errorf("%q: got %s, want %s", list, got, want)
 		}
 	}
+
 	root := strictyaml.Parse([]byte("m: {list: [a:b,\n  c:*]}")).Root().Map("m")
 	items := root.Strings("list")
 	if len(items) != 2 {

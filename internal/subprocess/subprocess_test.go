@@ -33,6 +33,7 @@ func TestChildEndsWithParent(t *testing.T) {
 		fmt.Println("started")
 		t.Fatal(wait())
 	}
+
 	for name := range variants {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -43,6 +44,7 @@ func TestChildEndsWithParent(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if err := parent.Start(); err != nil {
 				t.Fatal(err)
 			}
@@ -50,6 +52,7 @@ func TestChildEndsWithParent(t *testing.T) {
 			if line, err := bufio.NewReader(out).ReadString('\n'); line != "started\n" {
 				t.Fatalf("the parent printed %q: %v", line, err)
 			}
+
 			// Like Ctrl-C, signal the whole process group.
 			if err := syscall.Kill(-parent.Process.Pid, syscall.SIGKILL); err != nil {
 				t.Fatal(err)

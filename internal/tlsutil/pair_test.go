@@ -30,6 +30,7 @@ func TestLoadPairSortsChain(t *testing.T) {
 	unparsableCert := &testCertificate{certificate: &x509.Certificate{Raw: []byte("x")}}
 	negativeSerial := bytes.Replace(intermediate.certificate.Raw, []byte("\x02\x02\x01\x01"), []byte("\x02\x02\x01\xff"), 1)
 	unusableCert := &testCertificate{certificate: &x509.Certificate{Raw: negativeSerial}}
+
 	for _, c := range []struct {
 		name       string
 		file, want []*testCertificate
@@ -56,10 +57,12 @@ func TestLoadPairSortsChain(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 			continue
 		}
+
 		var want [][]byte
 		for _, i := range c.want {
 			want = append(want, i.certificate.Raw)
 		}
+
 		if !slices.EqualFunc(pair.Certificate, want, slices.Equal) {
 			t.Errorf("%s: got chain %v, want %v", c.name, commonNames(pair.Certificate), commonNames(want))
 		}
@@ -125,6 +128,7 @@ func issue(t *testing.T, c template, parent *testCertificate) *testCertificate {
 		}
 		c.key = key
 	}
+
 	if c.notBefore == 0 {
 		c.notBefore = -time.Hour
 	}

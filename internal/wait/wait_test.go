@@ -48,6 +48,7 @@ func TestSleepAcrossSuspend(t *testing.T) {
 		before := clock.Now()
 		clock.StepWall(c.suspend)
 		after := clock.Now()
+
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
 			now := func() time.Time {
@@ -57,6 +58,7 @@ func TestSleepAcrossSuspend(t *testing.T) {
 				}
 				return after.Add(elapsed)
 			}
+
 			if !wait.SleepWithClock(t.Context(), time.Hour, now) {
 				t.Error("Sleep returned false")
 			}
@@ -84,6 +86,7 @@ func TestOutage(t *testing.T) {
 	t.Parallel()
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
+
 	for name, test := range map[string]struct {
 		severe bool
 		causes []string // one per attempt; empty for a success
@@ -96,6 +99,7 @@ func TestOutage(t *testing.T) {
 		var text bytes.Buffer
 		log := slog.New(slog.NewTextHandler(&text, nil))
 		outage := wait.Outage{FailureMessage: "failing", RecoveryMessage: "recovered", Severe: test.severe}
+
 		for _, cause := range test.causes {
 			var err error
 			if cause != "" {
@@ -105,6 +109,7 @@ func TestOutage(t *testing.T) {
 			// LogChange ignores attempts whose context is done.
 			outage.LogChange(canceled, log, errors.New("shutting down"))
 		}
+
 		var got []string
 		for line := range strings.Lines(text.String()) {
 			_, line, _ = strings.Cut(line, " ") // drop the timestamp

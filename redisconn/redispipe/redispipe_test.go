@@ -44,6 +44,7 @@ func TestCallersGetOwnResponses(t *testing.T) {
 			return redistest.Open(t, c)
 		},
 	}
+
 	for name, start := range servers {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -59,6 +60,7 @@ func TestCallersGetOwnResponses(t *testing.T) {
 			}
 			callers.Wait()
 			trips, commands := counter.trips.Load(), counter.commands.Load()
+
 			t.Logf("%d commands in %d round trips", commands, trips)
 			// The threshold is low because batch sizes depend on machine load.
 			if name != "cluster" && commands < trips*3/2 {
@@ -110,10 +112,12 @@ func sendCommands(t *testing.T, server redis.UniversalClient, c *redispipe.Clien
 	t.Helper()
 	ctx := t.Context()
 	script := redis.NewScript("return {KEYS[1], ARGV[1], redis.call('INCR', KEYS[1])}")
+
 	key := "{" + name + "}" // the hash tag keeps all keys in one cluster slot
 	if err := server.LPush(ctx, key+":list", "x").Err(); err != nil {
 		t.Error(err)
 	}
+
 	for i := range 100 {
 		if i%40 == 20 { // true twice in 100 iterations
 			server.ScriptFlush(ctx)
@@ -123,6 +127,7 @@ func sendCommands(t *testing.T, server redis.UniversalClient, c *redispipe.Clien
 			t.Errorf("script returned %v, %v, want %s", got, err, want)
 			return
 		}
+
 		existing := redis.NewStringCmd(ctx, "get", key)
 		missing := redis.NewStringCmd(ctx, "get", key+":none")
 		wrongType := redis.NewStringCmd(ctx, "get", key+":list")

@@ -55,6 +55,7 @@ var verdictPattern = regexp.MustCompile(`</h1>\n<p class="card verdict (\w+)">([
 
 func TestPageOpensWithVerdict(t *testing.T) {
 	const well = "good: All is well: this replica is signing, Redis is available, and no client is being rate-limited."
+
 	for name, c := range map[string]struct {
 		state func(time.Time) replica
 		want  string

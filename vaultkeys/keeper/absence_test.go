@@ -18,6 +18,7 @@ func TestWarnIfAbsent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
+
 		for name, c := range map[string]struct {
 			leaseHeld func(ctx context.Context) (bool, error)
 			warns     bool

@@ -59,6 +59,7 @@ func TestRereadsBeforeWrite(t *testing.T) {
 			k := f.newKeeper(f.vault)
 			f.runRound(k)     // nothing is due yet
 			f.Advance(period) // an action is now due
+
 			reads := 0
 			f.vault.Hook(func(_ context.Context, op, _ string) {
 				if op != "read" {
@@ -69,9 +70,11 @@ func TestRereadsBeforeWrite(t *testing.T) {
 					tc.change(f)
 				}
 			})
+
 			f.runRound(k)
 			f.vault.Hook(nil)
 			f.wantState("r", tc.want)
+
 			writes := f.vault.Calls("write", "transit/keys/r/config") + f.vault.Calls("write", "transit/keys/r/rotate")
 			if writes != tc.writes {
 				t.Errorf("got %d writes, want %d\n%s", writes, tc.writes, f.log)

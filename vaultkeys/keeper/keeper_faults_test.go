@@ -23,19 +23,23 @@ func TestRejectedActionDoesNotBlockOthers(t *testing.T) {
 	f.vault.Rotate("es")
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2}) // retires version 1
 	f.adjustConfig = func(c *keeper.Config) { c.TrimAfter = time.Minute }
+
 	f.vault.Fail(func(_, path string) error {
 		if strings.HasSuffix(path, "/trim") {
 			return vaultapi.ErrPermissionDenied
 		}
 		return nil
 	})
+
 	k := f.newKeeper(f.vault)
 	for range int(period / interval) {
 		_ = k.Round(t.Context()) // the trim fails
 		f.Advance(interval)
 	}
+
 	f.wantRoundError(k, vaultapi.ErrPermissionDenied)
 	f.wantState("es", state{Latest: 3, MinDec: 2, MinEnc: 2})
+
 	// The trim becomes due only after the keeper has observed the retirement for
 	// retirementDelay (11 minutes), so about 66 of the 361 rounds do not attempt it.
 	if n := f.vault.Calls("write", "transit/keys/es/trim"); n < 100 {
@@ -165,6 +169,7 @@ func TestHeldRotationStaysDue(t *testing.T) {
 	f := newFixture(t)
 	k := f.newKeeper(f.vault)
 	f.Advance(period)
+
 	writes := 0
 	f.vault.Fail(func(op, _ string) error {
 		if op != "write" {
@@ -173,6 +178,7 @@ func TestHeldRotationStaysDue(t *testing.T) {
 		writes++
 		return vaultapi.ErrNeedsApproval
 	})
+
 	const rounds = 3
 	for range rounds {
 		f.wantRoundError(k, vaultapi.ErrNeedsApproval)
@@ -185,6 +191,7 @@ func TestHeldRotationStaysDue(t *testing.T) {
 	if !strings.Contains(f.log.String(), "denied") {
 		t.Errorf("the log lacks the denial:\n%s", f.log)
 	}
+
 	f.vault.Fail(nil)
 	if got := f.runUntilChange(k, "es", period); got != interval {
 		t.Errorf("rotated after %v, want the next round", got)

@@ -109,6 +109,7 @@ func failAt(t *testing.T, n int, reason string, failure error) bool {
 	conn := &vaulttest.FailingConn{Conn: f.vault, N: n, Fail: func() error { return failure }}
 	k := f.newKeeper(conn)
 	f.Advance(period)
+
 	failures := map[string]int{} // failed rounds by reason
 	for range 30 {               // enough for deactivationDelay + retirementDelay
 		if err := k.Round(t.Context()); err != nil {
@@ -119,13 +120,16 @@ func failAt(t *testing.T, n int, reason string, failure error) bool {
 				failures[gotReason]++
 			}
 		}
+
 		f.Advance(longInterval)
 	}
+
 	failed := conn.Count >= n
 	want := map[string]int{}
 	if failed {
 		want[reason] = 1
 	}
+
 	// ErrNotFound is reported as "misconfigured" for a read but as "refused" for a write.
 	writeNotFound := reason == "misconfigured" && failures["refused"] == 1
 	if !writeNotFound && !maps.Equal(failures, want) {

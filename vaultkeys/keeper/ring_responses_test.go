@@ -43,6 +43,7 @@ func TestMalformedResponses(t *testing.T) {
 		}
 		return versions
 	}
+
 	setVersion1Field := func(field string, value any) func(map[string]any) {
 		return func(data map[string]any) {
 			v, ok := versionsOf(data)["1"].(map[string]any)
@@ -52,9 +53,11 @@ func TestMalformedResponses(t *testing.T) {
 			v[field] = value
 		}
 	}
+
 	addVersion := func(number string) func(map[string]any) {
 		return func(data map[string]any) { versionsOf(data)[number] = versionsOf(data)["1"] }
 	}
+
 	for name, edit := range map[string]func(map[string]any){
 		"no latest_version and no versions": func(data map[string]any) {
 			delete(data, "latest_version")
@@ -216,6 +219,7 @@ func TestStepMustBeDueOnBothClocks(t *testing.T) {
 			k := f.newKeeper(f.vault)
 			const leadTime = 100 * time.Millisecond // subsecond, so that Date is truncated
 			f.Advance(period + tc.wantDelay - leadTime)
+
 			f.runRound(k)
 			f.wantState("es", state{Latest: 1, MinDec: 1})
 			f.Advance(leadTime)

@@ -26,6 +26,7 @@ func TestReplacesRevokedVersions(t *testing.T) {
 		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute, // four per day, including version 1
 		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute,
 	}
+
 	// Rounds are further apart until a minute before a version is due. A keeper that would
 	// act too early still does so in one of those rounds.
 	untilNextRound := func() time.Duration {
@@ -33,10 +34,12 @@ func TestReplacesRevokedVersions(t *testing.T) {
 		due := creationTimes[last].Add(wantAges[last%len(wantAges)])
 		return max(interval, min(5*time.Minute, due.Sub(f.Now())-time.Minute))
 	}
+
 	for start := f.Now(); f.Now().Sub(start) < 49*time.Hour; f.Advance(untilNextRound()) {
 		for _, k := range keepers {
 			_ = k.Round(t.Context()) // fails while rate limited
 		}
+
 		switch f.state("es").Latest {
 		case len(creationTimes):
 		case len(creationTimes) + 1:
@@ -46,6 +49,7 @@ func TestReplacesRevokedVersions(t *testing.T) {
 			t.Fatalf("several versions were added in one round: %+v", f.state("es"))
 		}
 	}
+
 	if len(creationTimes) <= len(wantAges) {
 		t.Fatalf("%d versions were created, want more than %d: %v\n%s", len(creationTimes), len(wantAges), creationTimes, f.log)
 	}

@@ -72,12 +72,14 @@ func TestCache(t *testing.T) {
 		}
 		jwks[i], kids[i] = string(jwk), key.KID
 	}
+
 	setOf := func(jwks ...string) string { return `{"keys":[` + strings.Join(jwks, ",") + `]}` }
 	bothKeys := setOf(jwks[:]...)
 	bothKeysWithAge := func(age time.Duration) string {
 		readAt := time.Now().Add(-age).UTC().Format(time.RFC3339)
 		return strings.TrimSuffix(bothKeys, "}") + `,"read_at":"` + readAt + `"}`
 	}
+
 	for name, c := range map[string]struct {
 		file           string
 		revoked        []string
@@ -106,10 +108,12 @@ func TestCache(t *testing.T) {
 				Name: "es", Algorithm: signer.ES256, Policy: lifecycle.Policy{PublishDelay: 24 * time.Hour, MaxTTL: time.Hour},
 			}},
 		})
+
 		const maxAge = 10 * time.Second
 		var log strings.Builder
 		cache := Open(Config{Path: path, MaxAge: maxAge, Rings: rings, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		got := cache.KeySet()
+
 		if string(got.Body) != c.want || got.Loaded != (c.want != "") {
 			t.Errorf("%s: published %q, want %q (loaded: %v)", name, got.Body, c.want, got.Loaded)
 		}

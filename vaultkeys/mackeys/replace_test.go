@@ -36,6 +36,7 @@ func TestReplacementSucceedsOnlyIfConfirmedInTime(t *testing.T) {
 	delay := func(d time.Duration) func(*vaulttest.Fake) bool {
 		return func(*vaulttest.Fake) bool { time.Sleep(d); return true }
 	}
+
 	for name, c := range map[string]struct {
 		suffix string
 		before func(*vaulttest.Fake) bool
@@ -59,6 +60,7 @@ func TestReplacementSucceedsOnlyIfConfirmedInTime(t *testing.T) {
 					t.Fatal(err)
 				}
 				start := time.Now()
+
 				err = replacement.Apply(t.Context())
 				if errors.Is(err, vaultapi.ErrUnavailable) && time.Since(start) > 0 {
 					t.Errorf("a write was repeated for %s, although its outcome is unknown", time.Since(start))
@@ -72,6 +74,7 @@ func TestReplacementSucceedsOnlyIfConfirmedInTime(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				f.load(t)
 				f.wantNoSecret(t, 1)
 				f.secret(t, 2)

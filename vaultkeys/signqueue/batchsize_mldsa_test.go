@@ -22,6 +22,7 @@ func TestSignatureSizeLimitsBatch(t *testing.T) {
 		q := newQueue(s, func(c *signqueue.Config) { c.InFlight, c.BatchMax, c.QueueMax = 1, 240, 1000 })
 		defer closeQueue(t, q)
 		key := keyOf(s.Fake, "pq", 1, signer.MLDSA87)
+
 		var wg sync.WaitGroup
 		for i := range params.MaxBatch + 10 {
 			wg.Go(func() {
@@ -31,6 +32,7 @@ func TestSignatureSizeLimitsBatch(t *testing.T) {
 			})
 			synctest.Wait() // the first request is sent alone, and the others queue up
 		}
+
 		close(s.gate)
 		wg.Wait()
 		largest := 0

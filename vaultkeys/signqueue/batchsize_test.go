@@ -20,12 +20,14 @@ const (
 // With a slow key, batches shrink until each takes about a quarter of the timeout.
 func TestBatchSizeAdaptsToKey(t *testing.T) {
 	const perItem = 20 * ms
+
 	synctest.Test(t, func(t *testing.T) {
 		s := newSpy()
 		s.CreateKey(batchRing, "rsa-2048")
 		s.duration = func(items int) time.Duration { return time.Duration(items) * perItem }
 		key := keyOf(s.Fake, batchRing, 1, signer.RS256)
 		q := newQueue(s, nil)
+
 		var outs []<-chan outcome
 		for i := range 200 { // a single request with 128 of these would take 2.56 s
 			outs = append(outs, signAsync(t.Context(), q, request(key, fmt.Sprint(i))))
@@ -35,6 +37,7 @@ func TestBatchSizeAdaptsToKey(t *testing.T) {
 				t.Fatal(got.err)
 			}
 		}
+
 		const maxLatency = timeout/4*5/4 + perItem // after a fast response, the size grows by a quarter, rounded up
 		for i, batch := range s.batches() {
 			if took := time.Duration(len(batch)) * perItem; took > maxLatency {
@@ -213,6 +216,7 @@ func TestVaultBecomesSlow(t *testing.T) {
 			speed := fast
 			s.duration = func(items int) time.Duration { return speed.fixed + time.Duration(items)*speed.perItem }
 			q := newQueue(s, nil)
+
 			countFailures := func() (failed int) {
 				const callers = 400
 				var outs []<-chan outcome
@@ -226,9 +230,11 @@ func TestVaultBecomesSlow(t *testing.T) {
 				}
 				return failed
 			}
+
 			if n := countFailures(); n > 0 {
 				t.Errorf("%d signatures failed while Vault was fast", n)
 			}
+
 			speed.perItem = perItem
 			if n := countFailures(); n > 40 {
 				t.Errorf("%v per signature: %d of 400 failed, want at most 40", perItem, n)

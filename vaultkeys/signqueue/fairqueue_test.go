@@ -73,12 +73,14 @@ func runFairnessSteps(t *testing.T, batchMax int, steps []int) error {
 	ft.spy.CreateKey("turns", "ed25519")
 	ft.spy.gate = make(chan struct{})
 	ft.key = keyOf(ft.spy.Fake, "turns", 1, signer.EdDSA)
+
 	ft.queue = newQueue(ft.spy, func(c *signqueue.Config) {
 		c.InFlight = 1
 		c.BatchMax = batchMax
 		c.QueueMax = 1000 // rule out rejections and timeouts
 		c.Timeout = time.Hour
 	})
+
 	for _, step := range steps {
 		ft.now++
 		switch {
@@ -89,8 +91,10 @@ func runFairnessSteps(t *testing.T, batchMax int, steps []int) error {
 		case ft.queue.Queued() > 0: // implies that a request is in flight
 			ft.spy.gate <- struct{}{}
 		}
+
 		ft.recordRequests()
 	}
+
 	close(ft.spy.gate)
 	for _, c := range ft.callers {
 		if got := <-c.out; got.err != nil && !errors.Is(got.err, context.Canceled) {
@@ -98,6 +102,7 @@ func runFairnessSteps(t *testing.T, batchMax int, steps []int) error {
 		}
 		c.cancel()
 	}
+
 	ft.recordRequests()
 	closeQueue(t, ft.queue)
 	return ft.check()
@@ -157,6 +162,7 @@ func (ft *fairnessTest) check() error {
 		if c.client == "" {
 			continue // a canary may be served at any time
 		}
+
 		for id, other := range ft.callers {
 			waited := other.canceledAt == unset && other.queuedAt <= c.sentAt && other.sentAt >= c.sentAt
 			if !waited || other.client == c.client {
@@ -168,11 +174,13 @@ func (ft *fairnessTest) check() error {
 			if prev == nil || other.queuedAt > prev.sentAt {
 				continue // the client was served only once while the other caller waited
 			}
+
 			// The client was served twice, so the other client must have been served in between.
 			if lastOfOther := last[other.client]; lastOfOther == nil || lastOfOther.sentAt < prev.sentAt {
 				return fmt.Errorf("call %s from %q waited while %q was served twice, at times %d and %d", id, other.client, c.client, prev.sentAt, c.sentAt)
 			}
 		}
 	}
+
 	return nil
 }

@@ -134,13 +134,16 @@ func TestWhenHeadsAreOmitted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, key := newSpyWithKey()
+
 			var requests testutil.LogBuffer
 			proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				path := strings.TrimPrefix(r.URL.Path, "/v1/")
+
 				in, data := map[string]any{}, map[string]any{}
 				if strings.HasPrefix(path, "transit/") {
 					n := min(len(requests.String()), len(test.responses)-1)
 					_, _ = requests.Write([]byte(headMark(r)))
+
 					switch test.responses[n] {
 					case 'x':
 						w.WriteHeader(http.StatusInternalServerError)
@@ -155,12 +158,15 @@ func TestWhenHeadsAreOmitted(t *testing.T) {
 						w.WriteHeader(http.StatusTooManyRequests)
 						return
 					}
+
 					_ = json.NewDecoder(r.Body).Decode(&in)
 					_, _ = s.Write(r.Context(), path, in, &data) // a failure would cause further requests
 				}
+
 				_ = json.NewEncoder(w).Encode(map[string]any{"data": data})
 			}))
 			defer proxy.Close()
+
 			metrics := prometheus.NewRegistry()
 			q, _ := newQueueWithJournal(t, s, func(c *signqueue.Config) {
 				oneAtATime(c)
@@ -171,6 +177,7 @@ func TestWhenHeadsAreOmitted(t *testing.T) {
 				testutil.PollUntil(t, time.Minute, "heads are paused", q.EndHeadPause)
 			}
 			_, _ = q.Sign(t.Context(), tokenRequest(key, "b"))
+
 			closeQueue(t, q)
 			if got := requests.String(); got != test.want {
 				t.Errorf("got requests %q, want %q", got, test.want)

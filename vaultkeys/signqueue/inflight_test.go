@@ -14,6 +14,7 @@ func TestInFlightLimiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const configured = 8
 		adaptive, fixed := newInFlightLimiter(0, &replicaBlock{}), newInFlightLimiter(configured, &replicaBlock{})
+
 		respond := func(responses, items int, d time.Duration) func(*inFlightLimiter) {
 			return func(l *inFlightLimiter) {
 				for range responses {
@@ -21,6 +22,7 @@ func TestInFlightLimiter(t *testing.T) {
 				}
 			}
 		}
+
 		respondQuickly := respond(300, 4, 2*time.Millisecond)
 		// rateLimit rejects a request every second for d.
 		rateLimit := func(d time.Duration) func(*inFlightLimiter) {
@@ -32,6 +34,7 @@ func TestInFlightLimiter(t *testing.T) {
 				}
 			}
 		}
+
 		for _, step := range []struct {
 			name   string
 			delay  time.Duration
@@ -89,6 +92,7 @@ func TestBlockDetection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, got := newInFlightLimiter(c.inFlight, &replicaBlock{}), 0
+
 				for _, event := range c.events {
 					switch event {
 					case 'x':
@@ -100,8 +104,10 @@ func TestBlockDetection(t *testing.T) {
 					case 't':
 						l.observeTimeout()
 					}
+
 					time.Sleep(time.Second)
 				}
+
 				if got != c.want {
 					t.Errorf("got %d blocks, want %d", got, c.want)
 				}
@@ -138,6 +144,7 @@ func TestQuotaWithBlockInterval(t *testing.T) {
 		v := scenario{key: es384, cores: 16, roundTrip: 150 * time.Millisecond, callers: 16, quota: 25, blockInterval: 10 * time.Second}.newVault()
 		v.logger = slog.New(slog.NewTextHandler(&log, nil))
 		sign := v.newQueue(t)
+
 		for _, step := range []struct {
 			name       string
 			delay      time.Duration

@@ -190,6 +190,7 @@ func TestIntentMatchesVaultRequest(t *testing.T) {
 		}
 		closeQueue(t, q) // the outcome is recorded after the signature is delivered
 		sent := s.requests()[0].BatchInput[0]
+
 		intent := d.records(t, audit.EventToken)[0]
 		if intent.Input != sent.Input || intent.JTI != sent.Reference {
 			t.Errorf("%s: sent %+v, but recorded %+v", alg, sent, intent)
@@ -197,6 +198,7 @@ func TestIntentMatchesVaultRequest(t *testing.T) {
 		if intent.Ring != batchRing || intent.KeyVersion != 1 {
 			t.Errorf("%s: recorded %+v, want version 1 of %s", alg, intent, batchRing)
 		}
+
 		outcomes := d.records(t, audit.EventBatch)
 		if len(outcomes) != 1 {
 			t.Fatalf("%s: got %d outcomes, want 1", alg, len(outcomes))
@@ -348,6 +350,7 @@ func TestEveryAttemptIsJournaled(t *testing.T) {
 			return nil
 		}
 	}
+
 	for name, test := range map[string]struct {
 		onResponse func(n int, resp map[string]any) error // see spy.onResponse
 		want       []audit.Outcome                        // one per request
@@ -394,18 +397,22 @@ func TestEveryAttemptIsJournaled(t *testing.T) {
 			s.onResponse = test.onResponse
 			q, d := newQueueWithJournal(t, s, nil)
 			_, _ = q.Sign(t.Context(), tokenRequest(key, "a"))
+
 			closeQueue(t, q)
 			if n := len(s.requests()); n != len(test.want) {
 				t.Fatalf("got %d requests to Vault, want %d", n, len(test.want))
 			}
+
 			intents := d.records(t, audit.EventToken)
 			if len(intents) != len(test.want) {
 				t.Fatalf("got %d intent records, want %d", len(intents), len(test.want))
 			}
+
 			outcomes := d.records(t, audit.EventBatch)
 			if len(outcomes) != len(test.want) {
 				t.Fatalf("got %d outcomes, want %d", len(outcomes), len(test.want))
 			}
+
 			for i, want := range test.want {
 				if got := outcomes[i].Outcome; got != want {
 					t.Errorf("request %d: got outcome %s, want %s", i+1, got, want)

@@ -231,6 +231,7 @@ func (v *simulatedVault) measure(ctx context.Context, warmUp int, sign signFunc)
 		total             time.Duration // total duration of the timed calls, including think times
 		callers           sync.WaitGroup
 	)
+
 	next := func() (n int, more bool) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -239,6 +240,7 @@ func (v *simulatedVault) measure(ctx context.Context, warmUp int, sign signFunc)
 		}
 		return started, finished < timedCalls
 	}
+
 	for range v.callers {
 		callers.Go(func() {
 			for n, more := next(); more; n, more = next() {
@@ -258,6 +260,7 @@ func (v *simulatedVault) measure(ctx context.Context, warmUp int, sign signFunc)
 		})
 	}
 	callers.Wait()
+
 	m.rate = float64(v.callers*timedCalls) / total.Seconds() // Little's law
 	m.cpu = v.cpu / time.Duration(v.signed)
 	m.maxInFlight = v.maxInUse

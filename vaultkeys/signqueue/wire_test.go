@@ -183,6 +183,7 @@ func TestClockSkew(t *testing.T) {
 			cfg.Reload = func(context.Context, string) error { reloads++; return nil }
 		})
 		_, err := q.Sign(t.Context(), request(key, "x"))
+
 		closeQueue(t, q)
 		switch {
 		case c.skewed && (!errors.Is(err, signer.ErrUnavailable) || reloads != 1 || len(s.requests()) != 1):
@@ -326,6 +327,7 @@ func TestItemsFailIndependently(t *testing.T) {
 						r["error"] = c.text
 					}
 				})
+
 				_, batch := v.signBatch(t, 2)
 				wantErr(t, batch[0].err, c.want)
 				mustVerify(t, request(v.key, "1"), batch[1])

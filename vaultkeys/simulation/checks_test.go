@@ -23,6 +23,7 @@ func (w *world) checkChange(c change) {
 	if c.kind == "rotate" {
 		w.checkRotation(c)
 	}
+
 	if c.kind == "trim" {
 		w.report.count("trims")
 	}
@@ -35,10 +36,12 @@ func (w *world) checkChange(c change) {
 	}
 	w.report.count("retirements")
 	after := w.listedKeys(c.to)
+
 	for k := range w.listedKeys(c.from) {
 		if _, stillListed := after[k]; stillListed {
 			continue
 		}
+
 		switch {
 		case w.writer == writerRevocation: // a revocation deletes keys even if they have unexpired tokens
 			k.deleted = true
@@ -100,6 +103,7 @@ func (w *world) updateListedKeys(c change) {
 			k.skippedDelay = k.skippedDelay || c.kind == "restore"
 		}
 	}
+
 	for k := range before {
 		if _, listed := after[k]; !listed {
 			k.listed = false
@@ -107,10 +111,12 @@ func (w *world) updateListedKeys(c change) {
 			k.deleted = k.deleted || c.kind == "restore"
 		}
 	}
+
 	if c.to.minDec != c.from.minDec {
 		w.minimumLowered = c.to.minDec < c.from.minDec
 	}
 	w.unscheduled = slices.DeleteFunc(w.unscheduled, func(n int) bool { return n < c.to.minDec || n > c.to.latest })
+
 	// Only a restore sets w.overfull. The flag stays set until enough versions have been
 	// retired.
 	overfull := c.to.latest-c.to.minDec+1 > 3
@@ -125,6 +131,7 @@ func (w *world) compareReplicas() {
 	if w.vaultDown || w.now <= w.lastChange+refreshInterval {
 		return
 	}
+
 	var first *replica
 	var choices []keyChoice
 	for _, r := range w.replicas {
@@ -285,6 +292,7 @@ func (w *world) introspect(t token, r *replica) {
 		_, ok = r.rings.VerificationKey(k.kid)
 	}
 	w.report.count("introspections")
+
 	switch {
 	case ok && w.revocationPropagated(k, 0):
 		w.reportRevokedInUse(k, r)

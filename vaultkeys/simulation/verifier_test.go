@@ -200,6 +200,7 @@ func (w *world) parseSet(set vaultkeys.KeySet) keySet {
 	if err := json.Unmarshal(set.Body, &parsed); err != nil {
 		panic(err)
 	}
+
 	var out keySet
 	for _, jwk := range parsed.Keys {
 		k := w.keys[jwk.Kid]
@@ -214,6 +215,7 @@ func (w *world) parseSet(set vaultkeys.KeySet) keySet {
 		k.x = jwk.X
 		out.add(k.index)
 	}
+
 	w.sets[set.ETag] = out
 	return out
 }

@@ -25,11 +25,13 @@ func FuzzParseSignature(f *testing.F) {
 		f.Add(seed, false)
 		f.Add(seed, true)
 	}
+
 	f.Fuzz(func(t *testing.T, text string, std bool) {
 		encoding := encodings[0]
 		if std {
 			encoding = encodings[1]
 		}
+
 		version, sig, err := transit.ParseSignature([]byte(text), encoding)
 		if err != nil {
 			if version != 0 || sig != nil {
@@ -40,6 +42,7 @@ func FuzzParseSignature(f *testing.F) {
 		if version < 1 || len(sig) == 0 {
 			t.Errorf("got version %d and %d bytes, want a positive version and a non-empty signature", version, len(sig))
 		}
+
 		canonical := "vault:v" + strconv.Itoa(version) + ":" + encoding.EncodeToString(sig)
 		if text != canonical {
 			t.Errorf("accepted %q, a non-canonical form of %q", text, canonical)

@@ -72,6 +72,7 @@ func TestFirstLookupWaitsForLaggingNode(t *testing.T) {
 				start := time.Now()
 				vault := newFakeVault()
 				vault.grant("hvs.new", time.Hour, time.Hour)
+
 				vault.interceptor = func(r *http.Request) *http.Response {
 					needsToken := test.wrapping || strings.HasSuffix(r.URL.Path, lookupPath)
 					switch {
@@ -80,8 +81,10 @@ func TestFirstLookupWaitsForLaggingNode(t *testing.T) {
 					case test.wrapping:
 						return okResponse(`{"data":{"creation_path":"auth/token/create"}}`)
 					}
+
 					return nil
 				}
+
 				err := connect(t, vault, vaultapi.Token(staticValue("hvs.new")), nil).read(t)
 				if !errors.Is(err, test.want) || time.Since(start) > 2*time.Second {
 					t.Errorf("got %v after %v, want %v within the request timeout", err, time.Since(start), test.want)

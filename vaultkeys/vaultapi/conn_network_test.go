@@ -86,6 +86,7 @@ func TestSlowVault(t *testing.T) {
 				<-r.Context().Done()
 			})
 			c := dial(t, address, func(c *vaultapi.Config) { c.Timeout = time.Second })
+
 			err := c.read(t)
 			wantKinds(t, err, "unavailable")
 			if !errors.Is(err, context.DeadlineExceeded) {
@@ -134,6 +135,7 @@ func TestCallerCancels(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
+
 			address := serve(t, func(w http.ResponseWriter, r *http.Request) {
 				if partial {
 					writePartialResponse(w) // readHookTransport then cancels ctx
@@ -142,11 +144,13 @@ func TestCallerCancels(t *testing.T) {
 				}
 				<-r.Context().Done()
 			})
+
 			network := readHookTransport{RoundTripper: &http.Transport{}, path: allowedPath, hook: cancel}
 			c := connect(t, network, vaultapi.Token(staticValue("hvs.root")), func(c *vaultapi.Config) {
 				c.Address = address
 				c.Timeout = time.Hour
 			})
+
 			_, err := c.Read(ctx, allowedPath, &struct{}{})
 			wantKinds(t, err, "unavailable")
 			if !errors.Is(err, context.Canceled) {
@@ -201,12 +205,14 @@ func TestSignRequestIsNotRetried(t *testing.T) {
 					serveOK(w, r)
 				}
 			})
+
 			c := dial(t, address, func(c *vaultapi.Config) {
 				if name == "timeout" {
 					c.Timeout = 500 * time.Millisecond
 				}
 			})
 			const rounds = 10
+
 			for i := range rounds {
 				if _, err := c.Write(t.Context(), "transit/sign/es", fmt.Sprint("signed ", i), nil); err != nil {
 					t.Error(err)
@@ -216,6 +222,7 @@ func TestSignRequestIsNotRetried(t *testing.T) {
 					t.Errorf("lost response: got %v, want ErrUnavailable", err)
 				}
 			}
+
 			received.mu.Lock()
 			defer received.mu.Unlock()
 			if n := len(received.counts); n != 2*rounds {
@@ -357,6 +364,7 @@ func TestCertificateIsPresented(t *testing.T) {
 	vault := newFakeVault()
 	vault.ttl = 2 * time.Second // so that the token is renewed soon
 	vault.secret = ""           // the login below sends only a RoleID
+
 	var mu sync.Mutex
 	presented := map[string][]string{} // certificates for each path, in request order
 	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -373,6 +381,7 @@ func TestCertificateIsPresented(t *testing.T) {
 		w.WriteHeader(resp.StatusCode)
 		_, _ = io.Copy(w, resp.Body)
 	}))
+
 	srv.TLS = &tls.Config{ClientAuth: tls.RequestClientCert}
 	srv.StartTLS()
 	defer srv.Close()
@@ -393,6 +402,7 @@ func TestCertificateIsPresented(t *testing.T) {
 		stop()
 		<-done
 	}()
+
 	// presentedExactly returns a function that reports whether the requests to path
 	// presented exactly the given certificates, in order, ignoring consecutive repeats.
 	presentedExactly := func(path string, want ...string) func() bool {
@@ -403,6 +413,7 @@ func TestCertificateIsPresented(t *testing.T) {
 			return slices.Equal(got, want)
 		}
 	}
+
 	testutil.PollUntil(t, 20*time.Second, "the token is renewed with the certificate", presentedExactly(renewPath, first))
 	second := newClientCertificate(t, dir)
 	vault.revokeAll()
@@ -449,10 +460,12 @@ func TestConcurrentRequestsUseSeparateConnections(t *testing.T) {
 		case <-r.Context().Done():
 		}
 	}))
+
 	srv.EnableHTTP2 = true
 	srv.StartTLS()
 	defer srv.Close()
 	c := dial(t, srv.URL, func(c *vaultapi.Config) { c.CACert = caFile(t, srv) })
+
 	var callers sync.WaitGroup
 	for range requests {
 		callers.Go(func() {
@@ -462,6 +475,7 @@ func TestConcurrentRequestsUseSeparateConnections(t *testing.T) {
 		})
 	}
 	callers.Wait()
+
 	close(remotes)
 	connections := map[string]bool{}
 	for remote := range remotes {
@@ -478,6 +492,7 @@ func TestEnvironmentIsIgnored(t *testing.T) {
 	var misdirected atomic.Int32
 	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { misdirected.Add(1) }))
 	defer other.Close()
+
 	variables := map[string]string{
 		"VAULT_ADDR": other.URL, "VAULT_AGENT_ADDR": other.URL, "VAULT_PROXY_ADDR": other.URL, "VAULT_HTTP_PROXY": other.URL,
 		"VAULT_TOKEN": "hvs.environment", "VAULT_NAMESPACE": "environment",
@@ -485,6 +500,7 @@ func TestEnvironmentIsIgnored(t *testing.T) {
 		"VAULT_CLIENT_TIMEOUT": "bogus", "VAULT_MAX_RETRIES": "bogus", "VAULT_RATE_LIMIT": "bogus", "VAULT_WRAP_TTL": "5m",
 		"VAULT_SRV_LOOKUP": "neither", "VAULT_DISABLE_REDIRECTS": "neither", "VAULT_CLIENT_CERT": "/nonexistent",
 	}
+
 	for name, value := range variables {
 		t.Setenv(name, value)
 	}
@@ -494,6 +510,7 @@ func TestEnvironmentIsIgnored(t *testing.T) {
 		serveOK(w, r)
 	})
 	dial(t, address, nil).mustRead(t)
+
 	header, _ := received.Load().(http.Header)
 	expect.Equal(t, "X-Vault-Token", header.Get("X-Vault-Token"), "hvs.root")
 	expect.Equal(t, "X-Vault-Namespace", header.Values("X-Vault-Namespace"), nil)
@@ -513,6 +530,7 @@ func TestEnvironmentIsIgnored(t *testing.T) {
 func TestVaultTokenVariableStaysSet(t *testing.T) {
 	t.Setenv("VAULT_TOKEN", "hvs.environment")
 	t.Setenv("VAULT_MAX_RETRIES", "bogus")
+
 	var wg sync.WaitGroup
 	for range 4 {
 		wg.Go(func() {
@@ -523,15 +541,18 @@ func TestVaultTokenVariableStaysSet(t *testing.T) {
 			}
 		})
 	}
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		wg.Wait()
 	}()
+
 	for {
 		if os.Getenv("VAULT_TOKEN") != "hvs.environment" {
 			t.Fatal("the token is missing from the environment")
 		}
+
 		select {
 		case <-done:
 			return
@@ -544,6 +565,7 @@ func TestVaultTokenVariableStaysSet(t *testing.T) {
 // net/http reads the variable only once.
 func TestEnvironmentProxyIsIgnored(t *testing.T) {
 	const variable = "VAULTAPI_TEST_ADDRESS" // passes Vault's address to the subprocess
+
 	if address := os.Getenv(variable); address != "" {
 		// In the subprocess.
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil)
@@ -553,14 +575,17 @@ func TestEnvironmentProxyIsIgnored(t *testing.T) {
 		if proxy, err := http.ProxyFromEnvironment(r); proxy == nil {
 			t.Fatalf("test setup is invalid because net/http would not use the proxy for this address: %v", err)
 		}
+
 		dial(t, address, nil).mustRead(t)
 		return
 	}
+
 	var requests atomic.Int32
 	proxy := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
 	defer proxy.Close()
 	address := strings.Replace(serve(t, serveOK), "127.0.0.1", proxiedLocalHost, 1) // net/http never uses a proxy for 127.0.0.1
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestEnvironmentProxyIsIgnored$")
+
 	cmd.Env = append(os.Environ(), variable+"="+address, "HTTP_PROXY="+proxy.URL, "http_proxy="+proxy.URL)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
@@ -581,6 +606,7 @@ func TestConnectionsAreReused(t *testing.T) {
 		}
 		serveOK(w, r)
 	}))
+
 	srv.Config.ConnState = func(_ net.Conn, state http.ConnState) {
 		if state == http.StateNew {
 			connections.Add(1)
@@ -590,6 +616,7 @@ func TestConnectionsAreReused(t *testing.T) {
 	defer srv.Close()
 	c := dial(t, srv.URL, func(c *vaultapi.Config) { c.MaxConns = 4 })
 	const bursts, callers, rounds = 2, 32, 20
+
 	for range bursts { // connections are idle between bursts
 		var burst sync.WaitGroup
 		for range callers {
@@ -606,6 +633,7 @@ func TestConnectionsAreReused(t *testing.T) {
 		}
 		burst.Wait()
 	}
+
 	// The test allows more than MaxConns connections because, under load, net/http closes a
 	// connection if its write goroutine does not report completion within 50ms.
 	if n := connections.Load(); n > 40 {

@@ -65,16 +65,19 @@ func TestLeavesNodeThatCannotServe(t *testing.T) {
 			}
 			failWith(http.StatusServiceUnavailable, "Vault is sealed")(w, r)
 		})
+
 		var inFlight sync.WaitGroup
 		inFlight.Go(func() {
 			if _, err := c.Write(t.Context(), allowedPath, nil, nil); err != nil {
 				t.Errorf("the request in flight failed: %v", err)
 			}
 		})
+
 		<-arrived
 		wantKinds(t, c.read(t), "sealed", "unavailable")
 		b.repaired.Store(true)
 		err := c.read(t)
+
 		close(release)
 		inFlight.Wait()
 		if err := errors.Join(err, c.read(t)); err != nil {
@@ -103,6 +106,7 @@ func TestLeavesStandbyWhoseRedirectFails(t *testing.T) {
 
 func TestWhichResponsesReplaceConnections(t *testing.T) {
 	const html = "<html>" // the whole body, as from an ingress that no longer leads to Vault
+
 	for _, c := range []struct {
 		status  int
 		message string
@@ -135,6 +139,7 @@ func TestWhichResponsesReplaceConnections(t *testing.T) {
 				}
 				return errorResponse(c.status, c.message)
 			})
+
 			conn := connect(t, vault, appRole(), nil)
 			pools := map[*http.Transport]bool{conn.Pool(): true}
 			repeat(100*time.Millisecond, time.Minute, func() {
@@ -173,12 +178,14 @@ func TestDeniedTokenIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		vault := newFakeVault()
 		vault.ttl = 30 * time.Second // renewals must not erase the denials
+
 		vault.intercept(keyPath, func(r *http.Request) *http.Response {
 			if r.Header.Get("X-Vault-Token") != "hvs.token-4" { // the first after the role's repair
 				return denied(r)
 			}
 			return nil
 		})
+
 		c := connect(t, vault, appRole(), nil)
 		run(t, c)
 		var err error
@@ -186,6 +193,7 @@ func TestDeniedTokenIsReplaced(t *testing.T) {
 			c.mustRead(t) // not a transit request
 			_, err = c.Read(t.Context(), keyPath, nil)
 		}
+
 		repeat(10*time.Second, 170*time.Second, poll)
 		wantKinds(t, err, "denied")
 		repeat(10*time.Second, 30*time.Second, poll)
@@ -223,6 +231,7 @@ func TestLoginsAfterADenial(t *testing.T) {
 				}
 				conn := connect(t, vault, creds, nil)
 				run(t, conn)
+
 				vault.update(func(v *fakeVault) {
 					v.interceptor = func(r *http.Request) *http.Response {
 						if strings.HasSuffix(r.URL.Path, keyPath) {
@@ -234,11 +243,13 @@ func TestLoginsAfterADenial(t *testing.T) {
 						return nil
 					}
 				})
+
 				_, _ = conn.Read(t.Context(), keyPath, nil)
 				if c.workedBefore {
 					_, _ = conn.Write(t.Context(), "transit/sign/es", nil, nil)
 				}
 				time.Sleep(630 * time.Second)
+
 				conn.mustRead(t) // a failed login leaves the token in place
 				if got := vault.count(login) - 1; got != c.want {
 					t.Errorf("got %d further logins, want %d", got, c.want)

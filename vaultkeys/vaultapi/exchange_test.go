@@ -367,6 +367,7 @@ func TestRequests(t *testing.T) {
 	vault := newFakeVault()
 	c := connect(t, vault, appRole(), func(c *vaultapi.Config) { c.Namespace, c.UserAgent = "team/a", "signet/1.2.3" })
 	ctx := t.Context()
+
 	var out struct{}
 	for _, do := range []func() error{
 		func() error { _, err := c.Read(ctx, allowedPath, &out); return err },
@@ -378,20 +379,24 @@ func TestRequests(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	want := []struct{ method, body string }{{"GET", ""}, {"POST", `{"n":1}`}, {"POST", ""}, {"DELETE", ""}}
 	got := vault.requests(allowedPath)
+
 	for i, w := range want {
 		request := fmt.Sprintf("request %d", i)
 		expect.Equal(t, request+": method", got[i].method, w.method)
 		expect.Equal(t, request+": body", got[i].body, w.body)
 		expect.Equal(t, request+": token", got[i].header.Get("X-Vault-Token"), "hvs.token-1")
 	}
+
 	for _, r := range vault.requests("") {
 		request := r.method + " " + r.path
 		expect.Equal(t, request+": X-Vault-Namespace", r.header.Get("X-Vault-Namespace"), "team/a")
 		expect.Equal(t, request+": X-Vault-Request", r.header.Get("X-Vault-Request"), "true")
 		expect.Equal(t, request+": User-Agent", r.header.Get("User-Agent"), "signet/1.2.3")
 	}
+
 	// These paths exist only in the root namespace.
 	for _, path := range []string{"sys/health", "sys/audit", "sys/audit-hash/file"} {
 		if _, err := c.Read(ctx, path, nil); err != nil {
@@ -401,6 +406,7 @@ func TestRequests(t *testing.T) {
 			t.Errorf("%s: got headers %v, want no namespace", path, header)
 		}
 	}
+
 	if login := vault.requests(loginPath)[0]; login.header.Get("X-Vault-Token") != "" {
 		t.Error("the login request included a Vault token")
 	}
@@ -427,37 +433,44 @@ func TestSecretsAreRedacted(t *testing.T) {
 		vault.interceptor = func(*http.Request) *http.Response {
 			return errorResponse(http.StatusBadRequest, "role "+roleID+" secret "+secretID)
 		}
+
 		c := connect(t, vault, appRole(), nil)
 		if err := c.read(t); !strings.Contains(err.Error(), "[redacted]") {
 			t.Errorf("got %v, want the message with its secrets redacted", err)
 		}
 	})
+
 	t.Run("request", func(t *testing.T) {
 		vault := newFakeVault()
 		vault.intercept(allowedPath, func(r *http.Request) *http.Response {
 			return errorResponse(http.StatusForbidden, "permission denied for "+r.Header.Get("X-Vault-Token"))
 		})
+
 		c := connect(t, vault, appRole(), nil)
 		if err := c.read(t); !errors.Is(err, vaultapi.ErrPermissionDenied) {
 			t.Error(err)
 		}
 	})
+
 	t.Run("warnings", func(t *testing.T) {
 		vault := newFakeVault()
 		vault.intercept(allowedPath, func(r *http.Request) *http.Response {
 			return okResponse(fmt.Sprintf(`{"warnings":["do not use %s"],"data":{"value":"x"}}`, r.Header.Get("X-Vault-Token")))
 		})
 		c := connect(t, vault, appRole(), nil)
+
 		c.mustRead(t)
 		if !strings.Contains(c.log.String(), "do not use") {
 			t.Error("the warning was not logged")
 		}
 	})
+
 	t.Run("long message with control characters", func(t *testing.T) {
 		vault := newFakeVault()
 		vault.intercept(allowedPath, func(*http.Request) *http.Response {
 			return errorResponse(http.StatusBadRequest, strings.Repeat("ä\r\n\x1b[31m", 1<<12))
 		})
+
 		c := connect(t, vault, appRole(), nil)
 		if text := c.read(t).Error(); len(text) > 1024 || strings.ContainsAny(text, "\r\n\x1b") {
 			t.Errorf("got %d bytes, want at most 1024 and no control characters: %q", len(text), text)
@@ -474,6 +487,7 @@ func FuzzResponse(f *testing.F) {
 		}
 	}
 	generalKinds := []string{"unavailable", "denied", "token", "not found", "version", "bad request"}
+
 	f.Fuzz(func(t *testing.T, status int, body string) {
 		if status < 200 || status > 599 {
 			return // net/http does not deliver these status codes
@@ -494,6 +508,7 @@ func FuzzResponse(f *testing.F) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()
+
 		_, err := c.Read(ctx, allowedPath, &out)
 		if err == nil {
 			if status/100 != 2 {
@@ -502,6 +517,7 @@ func FuzzResponse(f *testing.F) {
 			return
 		}
 		wantNoSecret(t, "an error", err.Error())
+
 		isSpecific := func(kind string) bool { return !slices.Contains(generalKinds, kind) }
 		if got := slices.DeleteFunc(kinds(err), isSpecific); len(got) != 1 {
 			t.Errorf("%v matches kinds %q, want exactly one", err, got)

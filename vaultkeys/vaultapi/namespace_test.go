@@ -48,12 +48,14 @@ func TestHashRequestBehindChrootListener(t *testing.T) {
 		status  int
 		message string
 	}
+
 	var (
 		hashed   = answer{status: 200}
 		denied   = answer{403, "permission denied"}
 		unserved = answer{404, "unsupported path"}
 		doubled  = answer{404, "no handler for route"}
 	)
+
 	for name, test := range map[string]struct {
 		named, unnamed answer // with and without a namespace
 		want           error
@@ -78,8 +80,10 @@ func TestHashRequestBehindChrootListener(t *testing.T) {
 				case test.unnamed != hashed:
 					return errorResponse(test.unnamed.status, test.unnamed.message)
 				}
+
 				return okResponse(`{"data":{}}`)
 			}
+
 			c := connect(t, vault, vaultapi.Token(staticValue("hvs.tenant")), nil)
 			if _, err := c.Write(t.Context(), "sys/audit-hash/file", nil, nil); !errors.Is(err, test.want) {
 				t.Errorf("got %v, want %v", err, test.want)
@@ -111,6 +115,7 @@ func TestDenialBehindChrootListener(t *testing.T) {
 
 func TestNamespaceAsCause(t *testing.T) {
 	const denied, hash, key = "permission denied", "sys/audit-hash/file", "transit/keys/k"
+
 	for _, test := range []struct {
 		name, configured, token, path string
 		status                        int

@@ -30,14 +30,17 @@ func TestAuditDeviceNotes(t *testing.T) {
 			f.cfg.InNamespace = test.inNamespace
 			f.operator.fail = map[string]error{"sys/audit": test.err}
 			f.operator.responses["sys/audit"] = map[string]any{"file/": map[string]any{"options": test.options}}
+
 			report, err := vaultcheck.Run(t.Context(), f.cfg)
 			if err != nil || len(report.Findings) != test.wantFindings {
 				t.Errorf("got findings %v and error %v, want %d findings", report.Findings, err, test.wantFindings)
 			}
+
 			listed, noted := test.err == nil, test.wantNote != ""
 			if report.HasCompleteDevice != (listed && !noted) || (len(report.PartialDevices) > 0) != (listed && noted) {
 				t.Errorf("got HasCompleteDevice %t and the partial devices %q", report.HasCompleteDevice, report.PartialDevices)
 			}
+
 			notes := strings.Join(report.Notes.Texts(), "\n")
 			if !strings.Contains(notes, test.wantNote) || (test.wantNote == "" && notes != "") {
 				t.Errorf("got notes %q, want %q", notes, test.wantNote)
@@ -50,6 +53,7 @@ func TestDiscardingDevices(t *testing.T) {
 	device := func(kind, option, value string) map[string]any {
 		return map[string]any{"type": kind, "options": map[string]string{option: value}}
 	}
+
 	for name, test := range map[string]struct {
 		second              map[string]any // the first device discards its entries
 		discarded, complete bool
@@ -65,10 +69,12 @@ func TestDiscardingDevices(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
 			f.operator.responses["sys/audit"] = map[string]any{"a/": device("file", "file_path", "discard"), "b/": test.second}
+
 			report, err := vaultcheck.Run(t.Context(), f.cfg)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if (len(report.Findings) > 0) != test.discarded {
 				t.Errorf("got findings %v, want some: %t", report.Findings, test.discarded)
 			}

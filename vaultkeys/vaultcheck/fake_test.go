@@ -163,6 +163,7 @@ func newFixture(t *testing.T) *fixture {
 			f.keeper.capabilities["transit/keys/"+ring+"/"+verb] = []string{"update"}
 		}
 	}
+
 	f.cfg = vaultcheck.Config{
 		Issuer: f.issuer, Keeper: f.keeper, Operator: f.operator, ClockSkew: 5 * time.Second,
 		ConfigPath: "signet.yaml", Spec: vaultspec.Spec{Name: "signet", Mount: "transit", MACKey: macKey, Rings: []vaultkeys.RingConfig{
@@ -170,6 +171,7 @@ func newFixture(t *testing.T) *fixture {
 		}},
 		Now: func() time.Time { return f.now },
 	}
+
 	return f
 }
 

@@ -13,6 +13,7 @@ func TestReadHeads(t *testing.T) {
 	header := func(name string, hashed bool) map[string]any {
 		return map[string]any{"headers": map[string]any{name: map[string]any{"hmac": hashed}}}
 	}
+
 	for name, test := range map[string]struct {
 		response   map[string]any
 		err        error
@@ -33,6 +34,7 @@ func TestReadHeads(t *testing.T) {
 			}
 		})
 	}
+
 	if got := vaultcheck.ReadHeads(t.Context(), nil); got != vaultcheck.HeadsUnknown {
 		t.Errorf("without a token: got %s, want unknown", got)
 	}

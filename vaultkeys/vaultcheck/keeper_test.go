@@ -10,6 +10,7 @@ import (
 // that depend on them still run.
 func TestKeeperOnly(t *testing.T) {
 	const mount = "sys/internal/ui/mounts/transit"
+
 	for name, c := range map[string]struct {
 		mutate func(*fixture)
 		want   []string // prefixes of the expected findings

@@ -56,6 +56,7 @@ func TestPreflight(t *testing.T) {
 		if err := vaultcheck.NewPreflight(check, &deniedConn{sealedRequests: 2}, logger, metrics).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		for severity, want := range map[string]float64{
 			"fail":    1, // the signet-refresh key is unreadable
 			"warn":    0,
@@ -65,6 +66,7 @@ func TestPreflight(t *testing.T) {
 				t.Errorf("got %v findings of severity %s, want %v", got, severity, want)
 			}
 		}
+
 		for _, text := range []string{
 			`level=ERROR msg="vault check: transit/keys/signet-refresh: the issuer's Vault token cannot read this key`, "where=transit/keys/signet-refresh", `remedy="` + "`signet vault init",
 			`msg="vault check done" passed=0 findings=4`,
@@ -73,6 +75,7 @@ func TestPreflight(t *testing.T) {
 				t.Errorf("the log does not contain %s:\n%s", text, &log)
 			}
 		}
+
 		if strings.Contains(log.String(), "where=sys/audit") {
 			t.Errorf("the log contains a finding that only an operator can act on:\n%s", &log)
 		}

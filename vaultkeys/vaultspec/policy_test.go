@@ -27,6 +27,7 @@ func TestDeployedPolicies(t *testing.T) {
 	if len(policies) != 3 {
 		t.Fatalf("got %d policies, want 3", len(policies))
 	}
+
 	// The example policy for key operators also includes an HS256 ring, to show the rules
 	// for such a ring.
 	keyOperator, err := vaultspec.KeyOperatorPolicy(vaultspec.Spec{Rings: []vaultkeys.RingConfig{
@@ -35,6 +36,7 @@ func TestDeployedPolicies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, p := range append(policies, keyOperator) {
 		file := filepath.Join("..", "..", "deploy", "vault", strings.TrimPrefix(p.Name, "signet-")+".hcl")
 		if *update {
@@ -42,6 +44,7 @@ func TestDeployedPolicies(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		onDisk, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatalf("%v; run go test ./vaultkeys/vaultspec -update", err)

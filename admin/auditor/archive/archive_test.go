@@ -40,6 +40,7 @@ func TestSelect(t *testing.T) {
 		create(t, january(day).Format("2006/01/02/vault.log"), "")
 	}
 	west := time.FixedZone("", -8*3600)
+
 	for name, c := range map[string]struct {
 		from, to time.Time
 		days     string
@@ -73,7 +74,9 @@ func TestDaySkipsOnlyCompressedCopies(t *testing.T) {
 		_ = w.Close()
 		return out.String()
 	}
+
 	const lines = "first line\nsecond line\n"
+
 	for name, c := range map[string]struct {
 		compressed string
 		files      int
@@ -88,10 +91,12 @@ func TestDaySkipsOnlyCompressedCopies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			create(t, "20260101.log", lines)
 			create(t, "20260101.log.gz", c.compressed)
+
 			files, err := archive.Pattern("%Y%m%d.*").Day(january(1))
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if len(files) != c.files {
 				t.Fatalf("got %d files, want %d: %+v", len(files), c.files, files)
 			}
@@ -119,6 +124,7 @@ func TestDaySkipsUnreadableFileOnlyWhileItGrows(t *testing.T) {
 			if err := os.Chtimes(original+".gz", time.Time{}, time.Now().Add(-c.age)); err != nil {
 				t.Fatal(err)
 			}
+
 			if err := os.Chmod(original+".gz", 0); err != nil {
 				t.Fatal(err)
 			}
@@ -230,12 +236,14 @@ func TestEveryUnreadableDirectoryIsNamed(t *testing.T) {
 	for _, file := range []string{"logs/README", "logs/node1/vault/20260101/vault.log", "logs/node3/README"} {
 		create(t, file, "")
 	}
+
 	// A link to itself stands in for a denied permission, which would not stop root.
 	for _, dir := range []string{"logs/.snapshots", "logs/lost+found", "logs/node2", "logs/node3/vault", "logs/node1/other", "private"} {
 		if err := os.Symlink(filepath.Base(dir), dir); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for pattern, want := range map[archive.Pattern][]string{
 		"logs/*/vault/%Y%m%d/vault.*":     {"logs/node3/vault", "logs/.snapshots", "logs/node2"},
 		"logs/node?/vault-%Y%m%d.log":     {"logs/node2"},

@@ -29,6 +29,7 @@ func TestMissingPeriod(t *testing.T) {
 		installed = ", or if Signet was installed only then, "
 		future    = ", which is in the future"
 	)
+
 	abbreviate := strings.NewReplacer("2026-03-01 ", "", "2026-03-01T", "", ":00:00Z", "", ":00:00", "")
 	// The records cover the hours from 10 to 12.
 	for name, c := range map[string]struct {

@@ -19,6 +19,7 @@ func TestGapsOnDaysWithoutFiles(t *testing.T) {
 	type spans = []logscan.Span
 	abbreviate := strings.NewReplacer("2026-03-", "", ":00:00", "h", " has no lines", ":", "between ", "", ", and files are missing for", " on",
 		"Vault's audit log", "log", "the log of issuance records", "records")
+
 	for name, c := range map[string]struct {
 		period, log logscan.Span // by default, March 4 and all days
 		chains      spans
@@ -65,6 +66,7 @@ func TestGapsOnDaysWithoutFiles(t *testing.T) {
 			}
 			replica := records.Replica{Name: "r1", Span: logscan.Span{From: c.chains[0].From, To: march(9)}, Unbroken: c.chains}
 			coverage := logmerge.NewCoverage(cmp.Or(c.log, days(1, 9)), []records.Replica{replica})
+
 			var got []string
 			for _, message := range coverage.GapsOn(empty, c.silences, cmp.Or(c.period, days(4, 5)), time.Minute, march(20)) {
 				problem, _, _ := strings.Cut(message, ";")

@@ -34,6 +34,7 @@ func TestRecordsWrittenDuringOpenAreRead(t *testing.T) {
 	chain := recordstest.Chain{Replica: "r1"}
 	chain.Add(now, audit.Record{Event: audit.EventStart})
 	path := testutil.TempFile(t, "r1.jsonl", chain.Text())
+
 	// The audit log comes from standard input, which Open reads immediately, so the hook
 	// runs during Open.
 	log := &hookedReader{Reader: strings.NewReader(""), onFirstRead: func() {
@@ -47,10 +48,12 @@ func TestRecordsWrittenDuringOpenAreRead(t *testing.T) {
 	defer logs.Close()
 	reader := logs.Read(t.Context(), nil)
 	defer reader.Close()
+
 	found := 0
 	for reader.More() {
 		found++
 	}
+
 	if reader.Err() != nil {
 		t.Error(reader.Err())
 	}

@@ -17,6 +17,7 @@ func TestOneFileIsParsedConcurrentlyAndInOrder(t *testing.T) {
 		files, err := logscan.Open(logscan.Source{Paths: []string{writeLog(t, logOf(want...))}}, format)
 		must(t, err)
 		defer files.Close()
+
 		var parsed atomic.Int64
 		r := logscan.Read(t.Context(), files, func(l *logscan.Line, dst *item) (time.Time, bool) {
 			if l.Line == 1 {
@@ -25,10 +26,12 @@ func TestOneFileIsParsedConcurrentlyAndInOrder(t *testing.T) {
 					t.Error("no later line was parsed while the first was held up")
 				}
 			}
+
 			parsed.Add(1)
 			return parse(l, dst)
 		})
 		defer r.Close()
+
 		var got []int
 		for r.More() {
 			got = append(got, r.Item().N)
@@ -61,6 +64,7 @@ func TestReadAheadIsBounded(t *testing.T) {
 					return parse(l, dst)
 				})
 				defer r.Close()
+
 				r.More()
 				synctest.Wait()
 				if got := parsed.Load(); got > test.maxLines {

@@ -22,6 +22,7 @@ func TestLateRecords(t *testing.T) {
 			return strings.HasSuffix(string(record), "'") == strings.HasSuffix(string(previous), "'")
 		},
 	}
+
 	for name, lines := range map[string]string{
 		"in order":                "a1@1 a2@2 torn a3@3",
 		"lost":                    "a1@1 a2@2 a5@5",
@@ -58,6 +59,7 @@ func TestInspectFindsDisorderInTheMiddle(t *testing.T) {
 			return p
 		},
 	}
+
 	for records, want := range map[string]bool{ // written as in TestLateRecords
 		"a1@1 a3@2 a2@2 a4@3":   false,
 		"a1@1 a2@30 b7@2 a3@31": false,

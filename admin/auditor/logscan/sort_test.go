@@ -38,6 +38,7 @@ func TestSortLateCopiesOnlyLateLines(t *testing.T) {
 	a, b := bytes.TrimSpace(logOf(want[500])), bytes.TrimSpace(logOf(want[501]))
 	next := bytes.TrimSpace(logOf(want[900]))
 	const cri = "2026-11-27T12:00:00.000000000Z stdout"
+
 	for name, late := range map[string]string{
 		"plain":                    fmt.Sprintf("%s\n%s\n%s\n", a, b, next),
 		"in one line":              fmt.Sprintf(`{"events":[%s,%s]}`+"\n%s\n", a, b, next),
@@ -51,6 +52,7 @@ func TestSortLateCopiesOnlyLateLines(t *testing.T) {
 			if copied := int(files.Size()) - len(log); copied > 2*len(late) {
 				t.Errorf("copied %d bytes for %d late ones", copied, len(late))
 			}
+
 			r := logscan.Read(t.Context(), files, parse)
 			defer r.Close()
 			var got []int

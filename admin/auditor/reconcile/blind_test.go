@@ -32,10 +32,12 @@ func drawMemberEdit(t *rapid.T, values map[string][]string) lineEdit {
 	foreign := []string{`null`, `0`, `1`, `""`, `"other"`, `[]`, `"2026-11-27T11:00:00Z"`, `"2026-11-27T13:00:00Z"`}
 	value := rapid.OneOf(rapid.SampledFrom(values[name]), rapid.SampledFrom(foreign)).Draw(t, "value")
 	how := rapid.SampledFrom([]string{"replace", "remove", "prepend", "append", "quote"}).Draw(t, "how")
+
 	return func(line string) []string {
 		if !strings.HasPrefix(line, "{") || !json.Valid([]byte(line)) {
 			return []string{line}
 		}
+
 		var members []string
 		for n, v := range logscan.Members([]byte(line)) {
 			switch {
@@ -47,6 +49,7 @@ func drawMemberEdit(t *rapid.T, values map[string][]string) lineEdit {
 				members = append(members, fmt.Sprintf("%q:%q", n, v))
 			}
 		}
+
 		if at, adds := map[string]int{"prepend": 0, "append": len(members)}[how]; adds {
 			members = slices.Insert(members, at, fmt.Sprintf("%q:%s", name, value))
 		}
@@ -72,6 +75,7 @@ func blindEdit(t *rapid.T, lines []string, values map[string][]string) []string 
 		from, to = len(lines)-to, len(lines)-from
 	}
 	edit := func(line string) []string { return []string{line} }
+
 	switch rapid.SampledFrom([]string{"members", "delete", "members", "bytes", "none"}).Draw(t, "edit") {
 	case "members":
 		edit = drawMemberEdit(t, values)
@@ -80,6 +84,7 @@ func blindEdit(t *rapid.T, lines []string, values map[string][]string) []string 
 	case "bytes":
 		edit = drawByteEdit(t)
 	}
+
 	only := rapid.OneOf(rapid.Just(""), rapid.SampledFrom(values["event"])).Draw(t, "only lines with")
 	var edited []string
 	for _, line := range lines[from:to] {
@@ -89,6 +94,7 @@ func blindEdit(t *rapid.T, lines []string, values map[string][]string) []string 
 			edited = append(edited, line)
 		}
 	}
+
 	place := rapid.SampledFrom([]string{"in place", "in place", "copy", "move"}).Draw(t, "place")
 	if place != "copy" {
 		lines = slices.Concat(lines[:from], lines[to:])
@@ -138,6 +144,7 @@ func TestBlindEditIsNeverClean(t *testing.T) {
 	w.logsHeads = true
 	w.start("r1")
 	w.start("r2")
+
 	round := func() (time.Time, int) {
 		w.advance(5 * time.Second)
 		w.issueTokens("r1", ring, 2)
@@ -146,6 +153,7 @@ func TestBlindEditIsNeverClean(t *testing.T) {
 		w.issueCanary("r1", ring)
 		return w.now, len(w.chain("r1").Lines)
 	}
+
 	since, first := round()
 	round()
 	w.form = unhashedLog // a lost batch would otherwise need Vault
@@ -160,6 +168,7 @@ func TestBlindEditIsNeverClean(t *testing.T) {
 			values[name] = append(values[name], string(value))
 		}
 	}
+
 	run := func(t testingT, lines []string) (understood []string, clean bool) {
 		var seen witness
 		cfg := newWorld(hashedLog).config()
@@ -169,15 +178,18 @@ func TestBlindEditIsNeverClean(t *testing.T) {
 		verdict := compare(t, cfg, dir).summary.Verdict
 		return seen.records, verdict == reconcile.Clean
 	}
+
 	want, clean := run(t, honest)
 	if !clean {
 		t.Fatal("the unedited records are not clean")
 	}
+
 	seeded.Check(t, 3*quickCases, func(t *rapid.T) {
 		lines := honest
 		for range rapid.IntRange(1, 3).Draw(t, "edits") {
 			lines = blindEdit(t, lines, values)
 		}
+
 		got, clean := run(t, lines)
 		for _, record := range want[first+2 : last-1] {
 			if clean && !slices.Contains(got, record) {

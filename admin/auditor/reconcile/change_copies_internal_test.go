@@ -21,6 +21,7 @@ func TestIsCopy(t *testing.T) {
 		Filter: vaultlog.Filter{Mount: "transit"},
 		Keys:   []Key{{Name: "es"}, {Name: "hmac", HMAC: true}},
 	}
+
 	for name, c := range map[string]struct {
 		mount, key            string
 		wantCopied, wantKnown bool

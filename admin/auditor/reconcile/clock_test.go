@@ -26,12 +26,14 @@ func TestClockSkew(t *testing.T) {
 			for _, attack := range []bool{false, true} {
 				w := newWorld(form)
 				w.start("r1")
+
 				issueTokens := func(ahead time.Duration) {
 					for range 30 {
 						w.advance(time.Second)
 						w.issueWithClock(ahead)
 					}
 				}
+
 				issueTokens(c.before)
 				if attack {
 					w.signUndeclared(ring).sender = attacker
@@ -67,6 +69,7 @@ func TestLateRecords(t *testing.T) {
 	identityOf := func(replica string) vaultlogtest.Identity {
 		return vaultlogtest.Identity{Accessor: replica, SecretID: replica}
 	}
+
 	for name, c := range map[string]struct {
 		delay  time.Duration // time between r2's last record and the signatures
 		sender vaultlogtest.Identity
@@ -87,6 +90,7 @@ func TestLateRecords(t *testing.T) {
 				w.recordOutcome(b, audit.OutcomeIssued)
 				w.advance(time.Second)
 			}
+
 			w.start("r1")
 			w.start("r2")
 			issue("r1")

@@ -102,6 +102,7 @@ func (w *world) resaltedLog(at int) []byte {
 
 func TestSaltChange(t *testing.T) {
 	disable := oneRequest("delete", "sys/audit/file", nil)
+
 	for name, c := range map[string]struct {
 		rings        []string // default: ring
 		event        func(*world)
@@ -135,6 +136,7 @@ func TestSaltChange(t *testing.T) {
 		if c.event == nil {
 			c.event = noEvent
 		}
+
 		forEachForm(t, func(t *testing.T, form logForm) {
 			w := saltWorld(form, c.event, c.rings...)
 			cfg := w.configWithLogs(t, w.resaltedLog(w.eventStart+c.shift))

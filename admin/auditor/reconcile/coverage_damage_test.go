@@ -155,6 +155,7 @@ func TestOverwrittenSignatures(t *testing.T) {
 					w.advance(5 * time.Second)
 				}
 			})
+
 			before := string(w.logPart(ourSalt, 0, w.eventStart))
 			after := string(w.logPart(ourSalt, w.eventEnd, len(w.entries)))
 			cfg := w.config()
@@ -165,10 +166,12 @@ func TestOverwrittenSignatures(t *testing.T) {
 				testutil.WriteFile(t, path, log)
 				cfg.Log.Paths = append(cfg.Log.Paths, path)
 			}
+
 			got := compare(t, cfg, t.TempDir())
 			if got.summary.Verdict != c.want {
 				t.Errorf("%s: got %s, want %s: %+v", name, got.summary.Verdict, c.want, got.findings)
 			}
+
 			wantDamaged := 0
 			if c.want == reconcile.Inconclusive { // in this test, only damage leads to that verdict
 				wantDamaged = 1

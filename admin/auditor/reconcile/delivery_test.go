@@ -89,6 +89,7 @@ func TestVerdictDoesNotDependOnDelivery(t *testing.T) {
 	if realtest.Soak() {
 		seeds = 50
 	}
+
 	for name, history := range map[string]misuse{
 		"legitimate": {event: noEvent},
 		"misused": {want: kinds{reconcile.EndedSession, reconcile.UndeclaredSignature}, event: func(w *world) {
@@ -110,6 +111,7 @@ func TestVerdictDoesNotDependOnDelivery(t *testing.T) {
 			want := compare(t, cfg, t.TempDir()).summary
 			log := [][]string{strings.Split(strings.TrimSpace(string(w.log())), "\n")}
 			records := [][]string{w.chain("r1").Lines, w.chain("r2").Lines}
+
 			for _, kind := range slices.Sorted(maps.Keys(deliveries)) {
 				logFiles, recordFiles := deliveries[kind](random, log), deliveries[kind](random, records)
 				t.Run(fmt.Sprint(name, "/", kind, "/", seed), func(t *testing.T) {

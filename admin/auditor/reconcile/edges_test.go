@@ -17,6 +17,7 @@ import (
 
 func TestOnlySignedInputsMakeLogHashed(t *testing.T) {
 	lookalike := item{input: hashWith(ourSalt, "x"), failed: true}
+
 	for _, key := range []string{ring, hmacRing} {
 		for name, c := range map[string]struct {
 			form        logForm
@@ -38,6 +39,7 @@ func TestOnlySignedInputsMakeLogHashed(t *testing.T) {
 					w.entries[i].responded = !c.noResponses
 				}
 				cfg := w.config()
+
 				cfg.RequireUnhashed = true
 				if _, err := reconcile.Run(t.Context(), cfg); errors.Is(err, reconcile.ErrHashed) != bool(c.form) {
 					t.Errorf("got error %v, want hashed = %t", err, c.form)
@@ -86,6 +88,7 @@ func TestDerivationInSharedFile(t *testing.T) {
 					log = append(log, w.logPart(salt, i, i+1)...)
 				}
 			}
+
 			compare(t, w.configWithLogs(t, log), t.TempDir()).wantKinds(t, name, c.want...)
 		})
 	}

@@ -78,6 +78,7 @@ func TestExcludedInputsAreNamedAsCause(t *testing.T) {
 
 func TestRequestsHeldForApproval(t *testing.T) {
 	const key = "transit/keys/" + ring
+
 	for name, c := range map[string]struct {
 		path            string
 		askedTTL, ttl   int // of the wrapping token, in whole seconds
@@ -103,12 +104,14 @@ func TestRequestsHeldForApproval(t *testing.T) {
 					w.lastEntry().requestID = id
 				}
 			})
+
 			got := compare(t, w.configWithEdits(t, func(line, request map[string]any) {
 				if request["id"] == id && line["type"] == "response" && line["response"] == nil {
 					request["wrap_ttl"] = c.askedTTL
 					line["response"] = map[string]any{"wrap_info": map[string]any{"ttl": c.ttl}}
 				}
 			}), t.TempDir())
+
 			got.wantKinds(t, name, c.want...)
 			if strings.Count(got.notes, "held for approval") != c.held || strings.Count(got.notes, "rotated the key") != c.rotations {
 				t.Errorf("want %d held requests and %d rotations, got:\n%s", c.held, c.rotations, got.notes)

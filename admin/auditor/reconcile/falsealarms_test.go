@@ -82,6 +82,7 @@ func TestKeySettingsAreEvaluatedByResult(t *testing.T) {
 		"min_decryption_version": 1, "min_encryption_versoin": 0,
 	}
 	weakened := kinds{reconcile.KeyConfig}
+
 	for name, c := range map[string]struct {
 		set, state object
 		want       kinds

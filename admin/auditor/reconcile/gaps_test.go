@@ -54,16 +54,19 @@ func TestGapAtEndOfPeriod(t *testing.T) {
 		n.loseBoth(signOnR1(n))
 		n.tick()
 	}
+
 	replacePod := func(n *night) {
 		n.loseBoth(func() {
 			n.start("r2")
 			n.signFor("r2", 5*time.Minute)
 		})
 	}
+
 	replacedPod := func(n *night) {
 		replacePod(n)
 		n.signFor("r2", 2*time.Minute)
 	}
+
 	for name, test := range map[string]struct {
 		play          func(*night)
 		since, until  time.Duration // from the start of play
@@ -127,6 +130,7 @@ func TestGapAtEndOfPeriod(t *testing.T) {
 			test.play(n)
 			cfg := n.periodConfig()
 			cfg.RequireStarts = test.requireStarts
+
 			got := compare(t, cfg, t.TempDir())
 			if test.missing == "" {
 				got.wantKinds(t, name)

@@ -32,6 +32,7 @@ func TestMisdatedLine(t *testing.T) {
 		copy(rows, slices.Concat(rows[oldestFileLen:], rows[:oldestFileLen]))
 	}
 	undeclared := kinds{reconcile.UndeclaredSignature}
+
 	for name, c := range map[string]struct {
 		// The second attack comes after this many of the 40 legitimate requests. The first
 		// 20 requests are on the audited day, and the rest are on the next day.
@@ -52,6 +53,7 @@ func TestMisdatedLine(t *testing.T) {
 			w := worldWith(form, func(w *world) { w.signUndeclared(ring).sender = admin })
 			w.advance(day)
 			since := w.now
+
 			var until time.Time
 			for i := 1; i <= 40; i++ {
 				w.issueTokens("r1", ring, 1)
@@ -61,16 +63,19 @@ func TestMisdatedLine(t *testing.T) {
 					e.time = e.time.Add(c.shift)
 					w.request("read", "sys/storage/raft/snapshot").time = e.time
 				}
+
 				if i == 20 {
 					until = w.now
 					w.advance(day)
 				}
 			}
+
 			rows := strings.SplitAfter(string(w.log()), "\n")
 			c.reorder(rows)
 			cfg := w.config()
 			cfg.Log.Stdin = strings.NewReader(strings.Join(rows, ""))
 			cfg.Since, cfg.Until = since, until
+
 			got := compare(t, cfg, t.TempDir())
 			got.wantKinds(t, name, c.want...)
 			if hasNote := strings.Contains(got.notes, "saved a snapshot"); hasNote != (c.want != nil) {
@@ -151,6 +156,7 @@ func TestSilence(t *testing.T) {
 				}
 			}
 		})
+
 		got := w.compare(t)
 		got.wantKinds(t, name, c.want...)
 		if want := "from 2026-11-27 12:00:30 to 2026-11-27 12:03:00"; len(c.want) == 1 && !strings.Contains(got.findings[0].Message, want) {
@@ -313,10 +319,12 @@ func TestImplausibleTimestampDoesNotHideSignature(t *testing.T) {
 			undeclaredIDs = append(undeclaredIDs, e.requestID)
 		}
 	})
+
 	// A log is sorted only if its first megabyte is out of order. The padding fills that
 	// megabyte, so that the test also covers logs that are read without sorting.
 	padding := strings.Repeat(strings.Repeat("#", 1023)+"\n", 1025)
 	cfg, log, records := w.config(), string(w.log()), w.records()
+
 	for _, at := range implausibleTimes {
 		for name, logs := range map[string][2]string{
 			"undeclared request": {redate(log, undeclaredIDs[0], at), records},

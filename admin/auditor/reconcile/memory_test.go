@@ -42,17 +42,21 @@ func TestMemoryForUnrecordedRequests(t *testing.T) {
 		cfg.Listener, cfg.TempDir = &gauge, t.TempDir()
 		before := reachableBytes()
 		result, err := reconcile.Run(t.Context(), cfg)
+
 		after := reachableBytes()
 		if err != nil || len(result.Findings) != requests {
 			t.Fatalf("got error %v, want %d findings", err, requests)
 		}
+
 		runtime.KeepAlive(cfg)
 		return gauge.bytes - before, after - before
 	}
+
 	const few, more = 1000, 5000 // the difference excludes the readers' buffers
 	read, reported := measure(few)
 	moreRead, moreReported := measure(few + more)
 	request, finding := (moreRead-read)/more, (moreReported-reported)/more
+
 	t.Logf("%d bytes for each request, and %d for each finding", request, finding)
 	if request > 900 || finding > 800 {
 		t.Error("want at most 900 and 800")

@@ -33,12 +33,14 @@ func TestLikelyCause(t *testing.T) {
 			return id
 		}
 	}
+
 	sentBy := func(sender vaultlogtest.Identity) func(*night) string {
 		return inGap(func(n *night) string {
 			n.imitate().sender = sender
 			return n.lastEntry().requestID
 		})
 	}
+
 	// afterEnd returns a play in which only r2 runs, with its own Vault token, around a request.
 	afterEnd := func(stop bool, delay time.Duration, then func(*night)) func(*night) string {
 		return func(n *night) string {
@@ -54,7 +56,9 @@ func TestLikelyCause(t *testing.T) {
 			return id
 		}
 	}
+
 	stayDown := func(*night) {}
+
 	for name, c := range map[string]struct {
 		play func(n *night) (requestID string)
 		want string
@@ -122,6 +126,7 @@ func TestLikelyCause(t *testing.T) {
 			n := newNight()
 			id := c.play(n)
 			findings := compare(t, n.periodConfig(), t.TempDir()).findings
+
 			i := slices.IndexFunc(findings, func(f reconcile.Finding) bool { return f.RequestID == id || slices.Contains(f.Requests, id) })
 			if i < 0 {
 				t.Fatalf("got %+v, want a finding for %s", findings, id)

@@ -12,6 +12,7 @@ import (
 // OwnRolesOf returns each role's name in lowercase, along with its auth method.
 func TestOwnRoles(t *testing.T) {
 	initRoles := []vaultspec.Role{{Name: "signet-issuer", Path: "auth/kubernetes/role/Shop"}}
+
 	for name, c := range map[string]struct {
 		auth       config.Auth
 		extraRoles []string

@@ -15,6 +15,7 @@ import (
 // day is audited.
 func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
 	refreshRevokedSession := func(w *world) { w.refresh("s1", "user:alice") }
+
 	for name, c := range map[string]struct {
 		setup func(w *world) // runs once, on the first day
 		event func(w *world) // runs on the first day, and optionally again on the second
@@ -71,6 +72,7 @@ func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
 			w.issueTokens("r2", ring, 1)
 			cfg := w.config()
 			cfg.Since = midnight
+
 			got := compare(t, cfg, t.TempDir())
 			got.wantKinds(t, name, want...)
 			if repeat && len(got.findings) == 1 && (got.findings[0].Time.Before(midnight) || got.findings[0].Count > 1) {
@@ -95,6 +97,7 @@ func TestDamageOutsideAuditPeriod(t *testing.T) {
 	rows := strings.SplitAfter(string(w.log()), "\n")
 	rows[8] = rows[8][:200] + "\n"
 	damaged := strings.Join(rows, "")
+
 	for name, c := range map[string]struct {
 		since, until time.Time
 		want         kinds

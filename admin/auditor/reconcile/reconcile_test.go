@@ -260,6 +260,7 @@ func TestSigningIdentities(t *testing.T) {
 			w.recordOutcome(b, audit.OutcomeIssued)
 		}
 	})
+
 	for name, c := range map[string]struct {
 		ownRoles []reconcile.OwnRole // nil if Signet's roles are unknown
 		want     kinds
@@ -307,6 +308,7 @@ func TestReplicasInNotes(t *testing.T) {
 		w.start(name)
 		loadClients(name, 1)
 	}
+
 	for minute := range 180 {
 		switch minute {
 		case 10:
@@ -320,11 +322,13 @@ func TestReplicasInNotes(t *testing.T) {
 			loadClients("r9", 3)
 			replicas = append(replicas, "r9")
 		}
+
 		w.advance(time.Minute)
 		for _, name := range replicas {
 			w.issueTokens(name, ring, 1)
 		}
 	}
+
 	cfg := w.config()
 	cfg.Since = w.now.Add(-150 * time.Minute) // after r1, r2 and r3 have started, so only r9 is new
 	got := compare(t, cfg, t.TempDir())
@@ -411,6 +415,7 @@ func TestMissingRecords(t *testing.T) {
 		}
 	}
 	issue := func(w *world) { w.issueTokens("r1", ring, 1) } // writes two records
+
 	for name, c := range map[string]struct {
 		event func(w *world)
 		// files returns the contents of r1's record files. eventIndex is the index of the
@@ -504,6 +509,7 @@ func TestMissingReplica(t *testing.T) {
 		w.entries[len(w.entries)-1].sender = r3
 		w.signUndeclaredBatch(ring, 2).sender = r3
 	}
+
 	for name, c := range map[string]struct {
 		event    func(w *world)
 		replicas []string
@@ -643,6 +649,7 @@ func TestUnhashedLogNeedsNoVault(t *testing.T) {
 // Run removes its temporary copies of standard input even if it fails.
 func TestFailedRunRemovesTemporaryFiles(t *testing.T) {
 	w := worldWith(hashedLog, func(w *world) { w.signUndeclared(ring) })
+
 	for name, change := range map[string]func(cfg *reconcile.Config, cancel func()){
 		"canceled while reading": func(cfg *reconcile.Config, cancel func()) {
 			cfg.Progress = func(reconcile.Stage, int64, int64) { cancel() }
@@ -661,6 +668,7 @@ func TestFailedRunRemovesTemporaryFiles(t *testing.T) {
 			defer cancel()
 			cfg := w.config()
 			cfg.TempDir = t.TempDir()
+
 			change(&cfg, cancel)
 			if _, err := reconcile.Run(ctx, cfg); err == nil {
 				t.Error("Run succeeded, want an error")
@@ -822,6 +830,7 @@ func TestSightings(t *testing.T) {
 			n.tick()
 			cfg := n.periodConfig()
 			cfg.Sought, cfg.TempDir = []string{id}, t.TempDir()
+
 			result, err := reconcile.Run(t.Context(), cfg)
 			if err != nil {
 				t.Fatal(err)

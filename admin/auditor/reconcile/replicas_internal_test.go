@@ -24,6 +24,7 @@ func TestRanUntil(t *testing.T) {
 		last:    hour(10),
 		stopped: true,
 	}
+
 	for name, c := range map[string]struct {
 		at, until int
 		stopped   bool

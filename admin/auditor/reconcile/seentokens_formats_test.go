@@ -93,6 +93,7 @@ func TestGatewayLogFormats(t *testing.T) {
 func TestSecondAPILog(t *testing.T) {
 	const timestamp = "2026-11-27T12:00:50Z "
 	inconclusive, unknown := kinds{reconcile.NotEvaluated}, kinds{reconcile.UnknownToken}
+
 	for name, c := range map[string]struct {
 		log  string
 		want kinds
@@ -114,6 +115,7 @@ func TestSecondAPILog(t *testing.T) {
 			t.Errorf("%s: got message %q, want it to name the file", name, got.findings[0].Message)
 		}
 	}
+
 	if got := reconcileSeen(t, timestamp+"jti=x", "unreadable").summary.Verdict; got != reconcile.Found {
 		t.Errorf("one finding and one unreadable file: got verdict %q, want %q", got, reconcile.Found)
 	}

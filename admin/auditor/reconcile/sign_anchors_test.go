@@ -20,6 +20,7 @@ func (c *comparison) withoutAnchors() *comparison {
 
 func TestUncheckedAnchors(t *testing.T) {
 	const anchors = 6
+
 	for name, c := range map[string]struct {
 		form    logForm
 		change  func(*world, *reconcile.Config)
@@ -39,6 +40,7 @@ func TestUncheckedAnchors(t *testing.T) {
 			w := worldWith(c.form, noEvent)
 			cfg := w.config()
 			c.change(w, &cfg)
+
 			got := compare(t, cfg, t.TempDir())
 			got.wantKinds(t, name, c.want...)
 			s := &got.summary

@@ -23,6 +23,7 @@ func TestEarlyRequests(t *testing.T) {
 		w.advance(time.Hour)
 		since := w.now
 		w.start("r1")
+
 		for i := range 400 { // enough events for a misdated request to expire
 			w.issueTokens("r1", ring, 1)
 			if i == 5 {
@@ -31,6 +32,7 @@ func TestEarlyRequests(t *testing.T) {
 				}
 			}
 		}
+
 		cfg := w.config()
 		cfg.Since, cfg.MaxUnmatched = since, 2000
 		got := compare(t, cfg, t.TempDir())

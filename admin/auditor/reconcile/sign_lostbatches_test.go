@@ -131,6 +131,7 @@ func TestMalformedLostBatchExplainsNothing(t *testing.T) {
 // first, so that each request is compared with all older batches.
 func TestOutageHashesEachInputAtMostOnce(t *testing.T) {
 	const batches, size, every = 200, 5, 4
+
 	hashes := func(signed bool) int64 {
 		w := worldWith(hashedLog, func(w *world) {
 			var lost []*batch
@@ -142,9 +143,11 @@ func TestOutageHashesEachInputAtMostOnce(t *testing.T) {
 				w.sign(lost[i])
 			}
 		})
+
 		w.compare(t).wantKinds(t, "outage")
 		return w.hasher.calls.Load()
 	}
+
 	ordinary := worldWith(hashedLog, noEvent)
 	ordinary.compare(t)
 	base := ordinary.hasher.calls.Load()

@@ -16,6 +16,7 @@ import (
 func TestDerivationFromAnotherAddress(t *testing.T) {
 	const elsewhere = "10.0.0.66"
 	theft := kinds{reconcile.UndeclaredSignature}
+
 	for name, c := range map[string]struct {
 		play func(n *night)
 		want kinds

@@ -29,6 +29,7 @@ func fullRecord() audit.Record {
 func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
 	t.Helper()
 	source := logscan.Source{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(text)}
+
 	_, err := records.Read(t.Context(), source, nil, func(r *records.Record) error {
 		n++
 		want, err := r.Full()
@@ -36,6 +37,7 @@ func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
 		if !canonical {
 			return nil // the decoders may differ: encoding/json matches names case-insensitively
 		}
+
 		expect.Equal(t, "Seq", r.Seq, want.Seq)
 		expect.Equal(t, "Batch", r.Batch, want.Batch)
 		expect.Equal(t, "Time", r.Time, want.Time)
@@ -53,11 +55,13 @@ func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
 		if !slices.Equal(r.Outcomes, want.Outcomes) {
 			t.Errorf("Outcomes = %v, want %v", r.Outcomes, want.Outcomes)
 		}
+
 		if t.Failed() {
 			t.Logf("after the record %s", r.Text)
 		}
 		return nil
 	})
+
 	isGzip := bytes.HasPrefix(text, []byte{0x1f, 0x8b})
 	if err != nil && !isGzip { // the fuzzer can produce corrupt gzip data, which causes an error
 		t.Fatal(err)

@@ -104,6 +104,7 @@ func TestReencodedRecords(t *testing.T) {
 			some = append(some, line)
 			forged = append(forged, transform(strings.Replace(original[i], `"jti-4"`, `"jti-5"`, 1)))
 		}
+
 		for variant, files := range map[string][]string{
 			"all re-encoded": {joinLines(all...)}, "some re-encoded": {joinLines(some...)}, "both forms": {joinLines(original...), joinLines(all...)}, "both forms, re-encoded first": {joinLines(all...), joinLines(original...)},
 			"newest first": {joinLines(reverseCopy(all)...)},
@@ -113,6 +114,7 @@ func TestReencodedRecords(t *testing.T) {
 				t.Errorf("%s, %s: got %d records, want %d (problems: %q)", name, variant, got.records, fiveTokenRecords, got.problems)
 			}
 		}
+
 		got := readTexts(t, joinLines(forged...)).problems
 		if len(got) != 1 || !strings.HasPrefix(got[0], "broken_chain a:5 r1/5: record 4 (") {
 			t.Errorf("%s, tampered: got %q, want one break at record 5", name, got)

@@ -284,6 +284,7 @@ func TestProblems(t *testing.T) {
 		l[3] = strings.Replace(l[3], old, replacement, 1)
 		return joinLines(l...)
 	}
+
 	for name, c := range map[string]struct {
 		files []string
 		want  string // expected prefix of the problem, formatted as in result.problems
@@ -353,6 +354,7 @@ func TestNonRecordLines(t *testing.T) {
 			}
 			expect.Equal(t, "summary.OtherLines", got.summary.OtherLines, 2)
 			expect.Equal(t, "summary.Records", got.summary.Records, fiveTokenRecords)
+
 			notes := strings.Join(got.summary.Notes, "\n")
 			if !strings.Contains(notes, "skipped 2 non-record lines") || !strings.Contains(notes, "a:4") {
 				t.Errorf("unexpected notes %q", notes)
@@ -403,6 +405,7 @@ func TestFullRecordAndBatchOutcomes(t *testing.T) {
 	c.add(audit.Record{Event: audit.EventBatch, Batch: 2, Items: len(mixed), Outcomes: mixed})
 	c.addTokens(1)
 	source := logscan.Source{Paths: []string{testutil.TempFile(t, "records", joinLines(c.Lines...))}}
+
 	var outcomes []string
 	var audiences []string
 	_, err := records.Read(t.Context(), source, nil, func(r *records.Record) error {
@@ -416,6 +419,7 @@ func TestFullRecordAndBatchOutcomes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if want := []string{`"" ["issued" "unknown" "discarded"]`, `"issued" []`}; !slices.Equal(outcomes, want) {
 		t.Errorf("outcomes = %q, want %q", outcomes, want)
 	}

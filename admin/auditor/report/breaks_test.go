@@ -13,6 +13,7 @@ import (
 func TestOnlyPeriodBreaks(t *testing.T) {
 	t.Parallel()
 	day := func(n int) time.Time { return time.Date(2026, 3, n, 0, 0, 0, 0, time.UTC) }
+
 	for name, test := range map[string]struct {
 		first, at time.Time
 		intactTo  time.Time // the record before the break
@@ -46,6 +47,7 @@ func TestLaterProblemsThatCount(t *testing.T) {
 	t.Parallel()
 	day := func(n int) time.Time { return time.Date(2026, 3, n, 0, 0, 0, 0, time.UTC) }
 	gap := func(n int) records.Gap { return records.Gap{Span: logscan.Span{From: day(n), To: day(n + 1)}} }
+
 	for name, test := range map[string]struct {
 		until          time.Time
 		gaps           []records.Gap
@@ -61,6 +63,7 @@ func TestLaterProblemsThatCount(t *testing.T) {
 			for range test.problems {
 				c.Problem(records.Problem{Kind: records.DamagedLog, Time: day(22)})
 			}
+
 			c.Finish(&vaultlog.Stats{}, &records.Summary{Replicas: []records.Replica{{Name: "r1", Gaps: test.gaps}}})
 			if got := c.Report().Coverage.Breaks.Count; got != test.want {
 				t.Errorf("got %d breaks, want %d", got, test.want)

@@ -89,6 +89,7 @@ func TestClientsChanges(t *testing.T) {
 			}
 			got = append(got, fmt.Sprintf("%v-%v %v %s>%d %v %v", c.Time.Sub(baseTime).Minutes(), c.Last.Sub(baseTime).Minutes(), c.Replicas, from, c.To, c.Loaded, c.Rejected))
 		}
+
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

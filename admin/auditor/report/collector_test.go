@@ -115,6 +115,7 @@ func TestRecords(t *testing.T) {
 func TestBrokenRecords(t *testing.T) {
 	all := encodeChain(sampleRecords()...)
 	rows := bytes.SplitAfter(all, []byte{'\n'})
+
 	for name, c := range map[string]struct {
 		content []byte
 		line    int
@@ -129,6 +130,7 @@ func TestBrokenRecords(t *testing.T) {
 			if r.Summary.Chain != report.ChainBroken || r.Coverage.Breaks.Count != 1 {
 				t.Fatalf("got chain %s with breaks %+v, want one break", r.Summary.Chain, r.Coverage.Breaks)
 			}
+
 			b := r.Coverage.Breaks.Listed[0]
 			expect.Equal(t, "Line", b.Line, c.line)
 			expect.Equal(t, "File", b.File, path)
@@ -166,6 +168,7 @@ func TestVaultLog(t *testing.T) {
 	c := report.New(report.Config{Now: logStart, Rings: []lifecycle.RingConfig{{Name: "signet-hs256", Policy: policy}}})
 	readVaultLog(t, c, realLog, vaultlog.Filter{Keys: []string{"signet-es256", "signet-hs256"}})
 	r := c.Report()
+
 	var got []string
 	for _, change := range r.Keys.Changes.Listed {
 		got = append(got, fmt.Sprintf("%s %s: %s", change.Key, change.Kind, change.Detail))
@@ -178,6 +181,7 @@ func TestVaultLog(t *testing.T) {
 			t.Error("Accessor is empty")
 		}
 	}
+
 	want := []string{
 		"signet-es256 created: ",
 		"signet-es256 rotated: latest_version 2",
@@ -198,12 +202,14 @@ func TestVaultLog(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n  %s\nwant\n  %s", strings.Join(got, "\n  "), strings.Join(want, "\n  "))
 	}
+
 	// The emergency is both_minimums_raised. The alarms are the six changes from
 	// minimums_lowered through deleted.
 	s := r.Summary
 	expect.Equal(t, "Rotations", s.Rotations, 3)
 	expect.Equal(t, "Emergencies", s.Emergencies, 1)
 	expect.Equal(t, "Alarms", s.Alarms, 6)
+
 	v := r.Keys.Versions
 	if len(v) != 2 {
 		t.Fatalf("got %d versions, want 2: %+v", len(v), v)
@@ -213,6 +219,7 @@ func TestVaultLog(t *testing.T) {
 	}
 	expect.Equal(t, "versions[0].Source", v[0].Source, report.FromLog)
 	expect.Equal(t, "versions[0].Verdict", v[0].Verdict, report.WithinLimits)
+
 	log := r.Coverage.VaultLog
 	if log == nil {
 		t.Fatal("Coverage.VaultLog is nil")

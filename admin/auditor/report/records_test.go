@@ -184,6 +184,7 @@ func TestOthers(t *testing.T) {
 			j.issue(baseTime, tokenRecord(fmt.Sprint("client-", client)))
 		}
 	}
+
 	d := j.Report().Dimension(report.TokensByClient)
 	if len(d.Values) != 2 {
 		t.Fatalf("got %d values, want 2: %+v", len(d.Values), d.Values)
@@ -191,10 +192,12 @@ func TestOthers(t *testing.T) {
 	expect.Equal(t, "Values[0].Total", d.Values[0].Total, 5)
 	expect.Equal(t, "Values[1].Total", d.Values[1].Total, 4)
 	expect.Equal(t, "Total", d.Total, 17)
+
 	const (
 		trackedButUnlisted = 3 + 2     // tokens of the third and fourth clients
 		untracked          = 1 + 1 + 1 // tokens of the last three clients
 	)
+
 	o := d.Others
 	if o == nil {
 		t.Fatal("Others is nil")
@@ -261,6 +264,7 @@ func TestCountsSumToTotals(t *testing.T) {
 		unit := rapid.SampledFrom([]report.Unit{"", report.Hour, report.Day, report.Week}).Draw(t, "unit")
 		j := newJournal(report.Config{Unit: unit, MaxListed: rapid.IntRange(1, 4).Draw(t, "listed"), MaxDistinct: rapid.IntRange(1, 6).Draw(t, "distinct")})
 		span := rapid.SampledFrom([]time.Duration{hour, 3 * day, 90 * day, 1000 * day}).Draw(t, "span")
+
 		var issued, rejected uint64
 		for range rapid.IntRange(0, 60).Draw(t, "events") {
 			at := baseTime.Add(time.Duration(rapid.Int64Range(-int64(span), int64(span)).Draw(t, "at")))
@@ -274,9 +278,11 @@ func TestCountsSumToTotals(t *testing.T) {
 				issued += uint64(n)
 				continue
 			}
+
 			j.add(at, audit.Record{Event: audit.EventRejected, Code: fmt.Sprint(rapid.IntRange(0, 9).Draw(t, "code"))})
 			rejected++
 		}
+
 		r := j.Report()
 		for name, want := range map[string]uint64{report.TokensByClient: issued, report.TokensByAudience: issued, report.RejectedByCode: rejected} {
 			checkSums(t, r, r.Dimension(name), want)
@@ -301,11 +307,13 @@ func checkSums(t *rapid.T, r *report.Report, d *report.Dimension, want uint64) {
 				t.Fatalf("%s of %s: period %v is out of order", value, d.Name, p.Start)
 			}
 		}
+
 		if sum != total {
 			t.Fatalf("%s of %s: periods sum to %d, want %d", value, d.Name, sum, total)
 		}
 		grandTotal += sum
 	}
+
 	for _, v := range d.Values {
 		checkValue(v.Value, v.Total, v.Periods)
 	}

@@ -26,6 +26,7 @@ func TestRevokedKeys(t *testing.T) {
 		k.configure(at, 2, 2, "min_encryption_version", "min_decryption_version")
 	}
 	revokedByCommand := []report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at.Add(time.Second), User: "ada"}}
+
 	for name, c := range map[string]struct {
 		setup func(j *journal)
 		want  []report.RevokedKey
@@ -91,6 +92,7 @@ func TestRevokedKeys(t *testing.T) {
 			j.issue(baseTime, audit.Record{Ring: "es", KeyVersion: 1, KID: "kid-1"})
 			c.setup(j)
 			j.issue(at.Add(2*time.Second), audit.Record{Ring: "es", KeyVersion: 2, KID: "kid-2"})
+
 			r := j.Report()
 			if !slices.Equal(r.Keys.Revoked, c.want) {
 				t.Errorf("got revoked keys %+v, want %+v", r.Keys.Revoked, c.want)
@@ -115,6 +117,7 @@ func TestRevokedKIDs(t *testing.T) {
 	alarm := func(kid string) audit.Record {
 		return audit.Record{Event: audit.EventKeys, Kind: "key_changed", Ring: "es", KeyVersion: 1, KID: kid}
 	}
+
 	for name, c := range map[string]struct {
 		records        []audit.Record
 		inVault        map[int]bool
@@ -135,6 +138,7 @@ func TestRevokedKIDs(t *testing.T) {
 				j.add(baseTime, r)
 			}
 			j.AddKeyState("es", baseTime.Add(2*day), keyData(lifecycle.Ring{Latest: 1}, nil), c.inVault)
+
 			r := j.Report()
 			if len(r.Keys.Versions) != 1 || r.Keys.Versions[0].Revoked != c.want {
 				t.Errorf("got versions %+v, want one with Revoked = %t", r.Keys.Versions, c.want)

@@ -22,6 +22,7 @@ func TestRevokerFollowsVaultsLog(t *testing.T) {
 		return audit.Record{Time: at(ms), User: user, Flags: flags}
 	}
 	type commands = []audit.Record
+
 	for name, c := range map[string]struct {
 		changes  []int // when Vault retired versions 1, 2 and so on, in milliseconds
 		commands commands
@@ -63,6 +64,7 @@ func TestRevokerFollowsVaultsLog(t *testing.T) {
 				command.Event, command.Kind = audit.EventCommand, audit.KeysRevoke
 				j.add(command.Time, command)
 			}
+
 			var users []string
 			for _, key := range j.Report().Keys.Revoked {
 				if key.Ring == "es" {
@@ -80,13 +82,16 @@ func TestRevokerFollowsVaultsLog(t *testing.T) {
 func TestRevokerEndedBeforeNextCommand(t *testing.T) {
 	at := func(ms int) time.Time { return baseTime.Add(time.Duration(ms) * time.Millisecond) }
 	const host, port = "10.0.0.1", 4000 // Ada's connection
+
 	entry := func(ms int, operation, subpath, displayName, address string, port, minimum int) string {
 		return fmt.Sprintf(`{"time":%q,"type":"response","auth":{"display_name":%q},`+
 			`"request":{"id":"r%d","operation":%q,"path":"transit/keys/es%s","remote_address":%q,"remote_port":%d},`+
 			`"response":{"data":{"latest_version":2,"min_encryption_version":%d,"min_decryption_version":%[8]d}}}`+"\n",
 			at(ms).Format(time.RFC3339Nano), displayName, ms, operation, subpath, address, port, minimum)
 	}
+
 	read := func(ms int, address string, port int) string { return entry(ms, "read", "", "token", address, port, 2) }
+
 	for name, c := range map[string]struct {
 		reads, failure, want string
 		late                 int // delay of the second record

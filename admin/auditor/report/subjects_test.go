@@ -15,6 +15,7 @@ func TestRefreshEventsNameTheUser(t *testing.T) {
 		return audit.Record{Event: audit.EventToken, Batch: 1, SID: sid, Subject: subject}
 	}
 	reuse := audit.Record{Event: audit.EventRefresh, Kind: "reuse", SID: "s"}
+
 	for name, c := range map[string]struct {
 		records  []audit.Record
 		reread   string // replaces the file in the second reading
@@ -35,6 +36,7 @@ func TestRefreshEventsNameTheUser(t *testing.T) {
 			if c.reread != "" {
 				path = c.reread
 			}
+
 			r.AddSubjects(t.Context(), []string{path})
 			if len(r.Events.Listed) == 0 {
 				t.Fatal("no events")

@@ -116,6 +116,7 @@ func (s *site) run() string {
 func TestCheck(t *testing.T) {
 	const now, earlier = time.Second, 2 * time.Minute
 	const xz = "\xfd7zXZ\x00"
+
 	for name, c := range map[string]struct {
 		change func(*site)
 		want   string

@@ -29,6 +29,7 @@ func newSource(t *testing.T) logscan.Source {
 			c.Add(minute(at), audit.Record{Event: audit.EventBatch, Batch: batch, Items: len(tokens), Outcomes: outcomes})
 		}
 	}
+
 	type outcomes = []audit.Outcome
 	r1.Add(minute(0), audit.Record{Event: audit.EventStart})
 	r2.Add(minute(0), audit.Record{Event: audit.EventStart})
@@ -45,6 +46,7 @@ func newSource(t *testing.T) logscan.Source {
 
 func TestList(t *testing.T) {
 	source := newSource(t)
+
 	for name, c := range map[string]struct {
 		filter tokenlist.Filter
 		period logscan.Span
@@ -79,6 +81,7 @@ func TestList(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			expect.Equal(t, "tokens", strings.Join(got, " "), c.want)
 			expect.Equal(t, "summary.Tokens", summary.Tokens, len(got))
 			expect.Equal(t, "summary.Breaks", summary.Breaks, 0)

@@ -24,6 +24,7 @@ import (
 // request made after noon is listed only if it enabled an audit device.
 func TestBypasses(t *testing.T) {
 	beforeToken, afterToken := noon.Add(-time.Minute), noon.Add(time.Hour)
+
 	for name, c := range map[string]struct {
 		operation, path string
 		at              time.Time
@@ -49,6 +50,7 @@ func TestBypasses(t *testing.T) {
 				t.Fatal(err)
 			}
 			f.sign(noon.Add(2*time.Hour), batchWith("b3RoZXI=", "jti-3"))
+
 			r := f.mustRun(newToken("ES256", "jti-1", ""))
 			if r.Verdict != trace.NotFound {
 				t.Errorf("got verdict %s, want not_found", r.Verdict)
@@ -62,6 +64,7 @@ func TestBypasses(t *testing.T) {
 			if len(r.Bypasses) != 1 {
 				t.Fatalf("got %+v, want one bypass", r.Bypasses)
 			}
+
 			b := r.Bypasses[0]
 			if !strings.Contains(b.Description, c.want) {
 				t.Errorf("Description = %q, want it to contain %q", b.Description, c.want)
@@ -96,10 +99,12 @@ func TestSignatureCheck(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// Run requires an audit log, even though its contents do not matter here.
 	f := newFixture(t, true)
 	f.sign(noon, batchWith("b3RoZXI=", "jti-2"))
 	log := logscan.Source{Paths: []string{testutil.TempFile(t, "audit.log", f.logText.Bytes())}}
+
 	for name, c := range map[string]struct {
 		keys []jose.JSONWebKey // nil means that there is no key source
 		want trace.CheckResult
@@ -117,6 +122,7 @@ func TestSignatureCheck(t *testing.T) {
 		if c.keys != nil {
 			cfg.Keys = func(context.Context) ([]jose.JSONWebKey, string, error) { return c.keys, "keys.json", nil }
 		}
+
 		r, err := trace.Run(t.Context(), cfg, subject)
 		if err != nil {
 			t.Fatal(err)

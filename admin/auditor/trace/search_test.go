@@ -74,6 +74,7 @@ func TestLogOfAnotherDevice(t *testing.T) {
 	hmac.Verb = "hmac"
 	otherTeam.Requester, otherTeam.Params = rootIdentity, map[string]string{"marshaling_algorithm": "asn1"}
 	type batches = []vaultlogtest.Batch
+
 	for name, test := range map[string]struct {
 		other, own batches       // by device
 		want       trace.Verdict // empty if the log cannot be searched
@@ -96,6 +97,7 @@ func TestLogOfAnotherDevice(t *testing.T) {
 			for _, b := range test.own {
 				f.sign(noon.Add(time.Microsecond), b)
 			}
+
 			r, err := f.run("jti-1", f)
 			if test.want == "" {
 				if err == nil || !strings.Contains(err.Error(), "set --audit-device") {

@@ -28,9 +28,11 @@ func writeLog(tb testing.TB, w io.Writer, cfg vaultlogtest.Config, perBatch int,
 	counter := &countingWriter{w: buf}
 	log := vaultlogtest.New(counter, cfg)
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+
 	for counter.n < size {
 		at = at.Add(10 * time.Millisecond)
 		b := vaultlogtest.Batch{Time: at, Key: "signet-es256", Version: 1}
+
 		for range perBatch {
 			signatures++
 			digest := sha256.Sum256(fmt.Append(nil, signatures))
@@ -39,10 +41,12 @@ func writeLog(tb testing.TB, w io.Writer, cfg vaultlogtest.Config, perBatch int,
 				Reference: fmt.Sprintf("jti-%018d", signatures),
 			})
 		}
+
 		if err := log.Write(b); err != nil {
 			tb.Fatal(err)
 		}
 	}
+
 	if err := buf.Flush(); err != nil {
 		tb.Fatal(err)
 	}
@@ -72,6 +76,7 @@ func BenchmarkScan(b *testing.B) {
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			path, signatures := createBenchLog(b, c.cfg, c.perBatch)
+
 			for b.Loop() {
 				n := 0
 				_, err := vaultlog.Scan(b.Context(), logscan.Source{Paths: []string{path}}, vaultlog.Filter{}, func(e *vaultlog.Entry) error {
@@ -82,6 +87,7 @@ func BenchmarkScan(b *testing.B) {
 					}
 					return nil
 				})
+
 				if err != nil || n != signatures {
 					b.Fatalf("got %d signatures, want %d (error: %v)", n, signatures, err)
 				}

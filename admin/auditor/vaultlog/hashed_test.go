@@ -17,6 +17,7 @@ func TestHashProof(t *testing.T) {
 	lookalike := vaultlogtest.Item{Input: "hmac-sha256:" + strings.Repeat("0", 64), Error: "not base64"}
 	a, b := vaultlogtest.Item{Input: "YQ=="}, vaultlogtest.Item{Input: "Yg=="}
 	type items = []vaultlogtest.Item
+
 	for name, c := range map[string]struct {
 		batch   vaultlogtest.Batch
 		wrapped bool

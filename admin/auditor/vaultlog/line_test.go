@@ -53,28 +53,34 @@ type decodedLine struct {
 func compareWithEncodingJSON(tb testing.TB, line []byte) (count int) {
 	tb.Helper()
 	all, _ := scan(tb, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(line)}, vaultlog.Filter{})
+
 	for i := range all {
 		e := &all[i]
 		var want decodedLine
 		if json.Unmarshal(line, &want) != nil || want.Request == nil {
 			continue // the fuzzer produced several lines, or JSON that Vault would not write
 		}
+
 		if e.ID != want.Request.ID || e.Path != want.Request.Path || e.Operation != want.Request.Operation {
 			tb.Errorf("%q:\ngot %+v, but encoding/json decoded %+v", line, e.Entry, want.Request)
 		}
 		if want.Error != "" && e.Error != want.Error { // if the line has no error, e.Error may come from the response data
 			tb.Errorf("%q: got error %q, but encoding/json decoded %q", line, e.Error, want.Error)
 		}
+
 		check(tb, "has response", e.HasResponse, want.Type == "response")
 		batch, _ := want.Request.Data["batch_input"].([]any)
+
 		for j := range min(len(batch), len(e.items)) {
 			fields, _ := batch[j].(map[string]any)
 			if input, ok := fields["input"].(string); ok {
 				check(tb, "input", e.items[j].input, input)
 			}
 		}
+
 		count++
 	}
+
 	return count
 }
 

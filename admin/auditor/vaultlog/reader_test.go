@@ -184,8 +184,10 @@ func TestRealLog(t *testing.T) {
 		}
 		return all
 	}
+
 	unhashedEntries, hashedEntries := entriesFor("/clear/"), entriesFor("")
 	const invalidRequestErr = "1 error occurred:\n\t* invalid request\n\n"
+
 	for i, want := range []struct {
 		path, rest, err string
 		items           []item
@@ -219,9 +221,11 @@ func TestRealLog(t *testing.T) {
 			t.Errorf("entry %d is %s %q %q %+v, want %+v", i, e.Path, e.Rest, e.Error, e.items, want)
 		}
 	}
+
 	if len(hashedEntries) != len(unhashedEntries) {
 		t.Fatalf("got %d hashed and %d unhashed entries", len(hashedEntries), len(unhashedEntries))
 	}
+
 	for i := range hashedEntries {
 		for j, it := range hashedEntries[i].items {
 			want := unhashedEntries[i].items[j]
@@ -455,6 +459,7 @@ func TestPendingRequestsAreBounded(t *testing.T) {
 	const n = vaultlog.MaxPending/requestLen + excess
 	var b bytes.Buffer
 	log := vaultlogtest.New(&b, vaultlogtest.Config{})
+
 	for range n {
 		err := log.Write(vaultlogtest.Batch{
 			Time: noon, Key: "k", Version: 1, ResponseLost: true,
@@ -464,6 +469,7 @@ func TestPendingRequestsAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	userAgent := []byte("Go-http-client/1.1") // appears in every line
 	paddedLog := bytes.ReplaceAll(b.Bytes(), userAgent, bytes.Repeat([]byte("a"), requestLen))
 	all, stats := scanText(t, paddedLog, vaultlog.Filter{})
@@ -472,6 +478,7 @@ func TestPendingRequestsAreBounded(t *testing.T) {
 	}
 	expect.Equal(t, "the first entry lacks a response", lacksResponse(all[0]), true)
 	expect.Equal(t, "the last entry lacks a response", lacksResponse(all[n-1]), true)
+
 	// Each line is a little longer than requestLen, so slightly more requests may overflow.
 	if stats.Overflow < excess || stats.Overflow > excess+2 {
 		t.Errorf("Overflow = %d, want %d or slightly more", stats.Overflow, excess)
@@ -484,6 +491,7 @@ func TestProblems(t *testing.T) {
 	validLog := batchLog(t, vaultlogtest.Config{}, 1, 3)
 	rows := bytes.SplitAfter(validLog, []byte("\n"))
 	tooLong := bytes.Repeat([]byte("a"), logscan.MaxLine+10)
+
 	for name, c := range map[string]struct {
 		log     []byte
 		entries int
@@ -524,6 +532,7 @@ func TestProblems(t *testing.T) {
 			if stats.Problems != 1 || len(stats.FirstProblems) != 1 {
 				t.Fatalf("got %d problems, want 1: %v", stats.Problems, stats.FirstProblems)
 			}
+
 			p := stats.FirstProblems[0]
 			expect.Equal(t, "File", p.File, path)
 			expect.Equal(t, "Line", p.Line, c.line)
@@ -533,10 +542,12 @@ func TestProblems(t *testing.T) {
 			if !strings.HasPrefix(p.String(), path+":") {
 				t.Errorf("String = %q, want it to start with %q", p.String(), path+":")
 			}
+
 			check(t, "damaged", stats.Damaged == 1, c.damaged)
 			check(t, "len(FirstDamaged)", len(stats.FirstDamaged), stats.Damaged)
 		})
 	}
+
 	t.Run("many problems", func(t *testing.T) { // only the first 20 are listed
 		_, stats := scanText(t, bytes.Repeat([]byte("x\n"), 5_000), vaultlog.Filter{})
 		expect.Equal(t, "stats.Problems", stats.Problems, 5_000)
@@ -551,6 +562,7 @@ func TestProblems(t *testing.T) {
 // entry comes from Vault's systemd unit, or if the unit is unknown.
 func TestOmittedMessage(t *testing.T) {
 	rows := strings.Split(strings.TrimSpace(string(batchLog(t, vaultlogtest.Config{}, 1, 3))), "\n")
+
 	for name, c := range map[string]struct {
 		format      string // %s is the message
 		placeholder string // replaces the message; if empty, the member is removed
@@ -576,6 +588,7 @@ func TestOmittedMessage(t *testing.T) {
 			if unit == "backup.service" && name != "no unit" {
 				want = 0
 			}
+
 			all, stats := scanText(t, []byte(strings.Join(log, "\n")+"\n"), vaultlog.Filter{})
 			if len(all) != 3 || stats.Damaged != want {
 				t.Errorf("%s, %s: got %d requests and %d damaged lines, want 3 and %d: %v", name, unit, len(all), stats.Damaged, want, stats.FirstProblems)
@@ -596,6 +609,7 @@ func TestNotices(t *testing.T) {
 		journal     = "systemd-journald"
 	)
 	rows := strings.Split(strings.TrimSpace(string(batchLog(t, vaultlogtest.Config{}, 1, 3))), "\n")
+
 	for name, c := range map[string]struct {
 		format                string
 		program, otherProgram string // the programs that write notice and otherNotice
@@ -619,8 +633,10 @@ func TestNotices(t *testing.T) {
 					fmt.Fprintf(&log, c.format+"\n", program, notice)
 				}
 			}
+
 			return []byte(log.String())
 		}
+
 		for _, prefilter := range []func([]byte) bool{nil, func([]byte) bool { return false }} {
 			_, stats := scanText(t, logWith(c.program, c.notice), vaultlog.Filter{Prefilter: prefilter})
 			if stats.Damaged != 1 || !strings.Contains(fmt.Sprint(stats.FirstDamaged), c.want) {
@@ -651,6 +667,7 @@ func TestTruncatedLines(t *testing.T) {
 		auth, rest, _ := strings.Cut(row, `,"time":`)
 		return `{"time":` + strings.TrimSuffix(rest, "}") + "," + auth[1:] + "}"
 	}
+
 	for name, c := range map[string]struct {
 		wrap   func(text string) string
 		marker string // text that the shipper puts in place of the truncated part
@@ -685,6 +702,7 @@ func TestTruncatedLines(t *testing.T) {
 					}
 					log += c.wrap(row) + "\n"
 				}
+
 				if _, stats := scanText(t, []byte(log), vaultlog.Filter{}); stats.Damaged != 1 {
 					t.Errorf("%s, truncated at %d bytes: got %d damaged lines, want 1: %v\n%s", name, cut, stats.Damaged, stats.FirstProblems, order(rows[2])[:cut])
 				}
@@ -738,6 +756,7 @@ func TestHashedHMACs(t *testing.T) {
 	hmacs := func(items ...vaultlogtest.Item) vaultlogtest.Batch {
 		return vaultlogtest.Batch{Verb: "hmac", Key: "k", Version: 1, Items: items}
 	}
+
 	for name, c := range map[string]struct {
 		requests []vaultlogtest.Batch
 		signed   []bool
@@ -749,12 +768,14 @@ func TestHashedHMACs(t *testing.T) {
 	} {
 		var b bytes.Buffer
 		log := vaultlogtest.New(&b, vaultlogtest.Config{})
+
 		for _, batch := range c.requests {
 			batch.Time = noon
 			if err := log.Write(batch); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		all, _ := scanText(t, b.Bytes(), vaultlog.Filter{})
 		var got []bool
 		for i := range all {
@@ -830,6 +851,7 @@ func TestWrappedResponse(t *testing.T) {
 		wrappedResponse  = `"response":{"mount_point":"transit/","mount_type":"transit","wrap_info":{"creation_path":"transit/sign/k","ttl":60}}`
 		rejectedResponse = `"error":"1 error occurred: permission denied","response":{"data":{"error":"hmac-sha256:x"}}`
 	)
+
 	for _, c := range []struct {
 		verb, data string // of the request
 		response   string
@@ -905,6 +927,7 @@ func TestDuplicate(t *testing.T) {
 func TestScanStopsOnError(t *testing.T) {
 	const n = 400
 	source := logscan.Source{Paths: []string{testutil.TempFile(t, "audit.log", batchLog(t, vaultlogtest.Config{}, 1, n))}}
+
 	t.Run("callback error", func(t *testing.T) {
 		errStop := errors.New("stop")
 		calls := 0
@@ -915,10 +938,12 @@ func TestScanStopsOnError(t *testing.T) {
 			}
 			return nil
 		})
+
 		if !errors.Is(err, errStop) || calls != 10 {
 			t.Errorf("got %d calls and error %v, want 10 and the callback's error", calls, err)
 		}
 	})
+
 	t.Run("canceled", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		calls := 0
@@ -931,6 +956,7 @@ func TestScanStopsOnError(t *testing.T) {
 			t.Errorf("got %d calls and error %v, want an early stop with context.Canceled", calls, err)
 		}
 	})
+
 	t.Run("read error", func(t *testing.T) {
 		errRead := errors.New("read failed")
 		source := logscan.Source{Paths: []string{logscan.Stdin}, Stdin: &failingReader{content: []byte("{}\n"), err: errRead}}

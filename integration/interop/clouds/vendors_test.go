@@ -139,6 +139,7 @@ func loginGoogle(t *testing.T, net fakeInternet, tokenFile string) (string, erro
 	if err != nil {
 		return "", err
 	}
+
 	file := filepath.Join(t.TempDir(), "google.json")
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		return "", err

@@ -30,6 +30,7 @@ func TestLateRetriesAreToReview(t *testing.T) {
 	for i := range 450 {
 		many = append(many, replay("reuse", fmt.Sprint("app", i%5), fmt.Sprint(i), 6))
 	}
+
 	for name, c := range map[string]struct {
 		records []audit.Record
 		class   string
@@ -46,6 +47,7 @@ func TestLateRetriesAreToReview(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { answers(t, reportWithRecords(c.records...))[other].want(t, c.class, c.texts...) })
 	}
+
 	if r := reportWithRecords(late); r.Summary.Reuse != 1 || !strings.Contains(string(render(t, r)), "Possible late retry: refresh reuse") {
 		t.Errorf("got a reuse count of %d, want 1 and a row for the late retry", r.Summary.Reuse)
 	}

@@ -49,6 +49,7 @@ func reportWithFindings(t *testing.T) *report.Report {
 		{Kind: reconcile.Backup, Time: startTime, Key: key, Principal: mallory, RequestID: requestID, Description: "a key was backed up with all its versions"},
 		{Kind: reconcile.UndeclaredSignature, Time: startTime.Add(hour), Key: key, Principal: vaultlog.Principal{Role: "signet-issuer"}, Count: 9, Description: hostileNames[0]},
 	}
+
 	r.Comparison = report.Comparison{
 		Verdict: string(reconcile.Found), Unrecorded: 1, Findings: map[reconcile.Kind]int{"backup": 1, "undeclared_signature": 9}, From: startTime, To: startTime.Add(hour),
 		Timeline: reconcile.Timeline(findings), TimelineByActor: reconcile.TimelineByActor(findings), Listed: findings,
@@ -58,6 +59,7 @@ func reportWithFindings(t *testing.T) *report.Report {
 			{Time: startTime, Principal: mallory, Description: "changed the policy " + hostileNames[1], RequestID: "2d5b3a52"},
 		}},
 	}
+
 	r.ClientsChanges.Listed = []report.ClientsChange{
 		{Time: startTime, Last: startTime.Add(hour), Replicas: []string{"signet-0", hostileNames[1]}, From: new(uint32(3141592653)), To: 2718281828, Loaded: []string{strings.Repeat("a1", 32)}, Clients: 3},
 		{Time: startTime, Last: startTime, Replicas: []string{"signet-2"}, To: 2718281828, Rejected: []string{strings.Repeat("b2", 32)}, Clients: 3},

@@ -81,6 +81,7 @@ func TestRoutineEventsAreLeftOutFirst(t *testing.T) {
 		{"undelivered tokens", []audit.Record{{Event: audit.EventUndelivered}}},
 		{"logouts", []audit.Record{{Event: audit.EventRevoked, SID: "s"}}},
 	}
+
 	var important []audit.Record
 	for _, flood := range ranks {
 		t.Run(flood.name, func(t *testing.T) {
@@ -91,6 +92,7 @@ func TestRoutineEventsAreLeftOutFirst(t *testing.T) {
 			for i := range 500 - len(important) {
 				h.add(startTime.Add(time.Second), "flood", flood.records[i%len(flood.records)])
 			}
+
 			page := string(render(t, h.Report()))
 			if got := strings.Count(page, " of important<"); got != len(important) {
 				t.Errorf("got %d of the %d more important events", got, len(important))
@@ -99,6 +101,7 @@ func TestRoutineEventsAreLeftOutFirst(t *testing.T) {
 				t.Errorf("the page does not say %q", want)
 			}
 		})
+
 		important = append(important, flood.records...)
 	}
 }

@@ -38,11 +38,13 @@ func TestLongFirstPageFits(t *testing.T) {
 	if err := chromedp.Do(ctx, chromedp.EmulateViewport(1280, 900), chromedp.Navigate("file://"+testutil.TempFile(t, "report.html", render(t, r)))); err != nil {
 		t.Fatal(err)
 	}
+
 	bottom, err := chromedp.Run(ctx, chromedp.Evaluate[float64](`document.querySelector(".answers").getBoundingClientRect().bottom`))
 	if err != nil || bottom > 900 {
 		t.Errorf("the answers end at %.0f pixels (error %v), want at most 900", bottom, err)
 	}
 	checkSmallPrint(ctx, t)
+
 	for paper, size := range map[string][2]float64{"A4": {8.27, 11.69}, "Letter": {8.5, 11}} {
 		t.Run(paper, func(t *testing.T) {
 			pdf, err := chromedp.Call(ctx, page.PrintToPDF, page.PrintToPDFParams{PaperWidth: size[0], PaperHeight: size[1]})
@@ -53,6 +55,7 @@ func TestLongFirstPageFits(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			text := string(sheet)
 			if !strings.Contains(text, "Reuse suggests") {
 				t.Errorf("the first sheet lacks the last answer:\n%s", text)
@@ -62,10 +65,12 @@ func TestLongFirstPageFits(t *testing.T) {
 			}
 		})
 	}
+
 	if _, err := chromedp.Call(ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Media: "print"}); err != nil {
 		t.Fatal(err)
 	}
 	const a4Width = 718 // in pixels, between the default margins
+
 	for _, r := range []*report.Report{r, hostileReport(strings.Repeat("BILLING-EXPORT-", 4)), wordyReport()} {
 		if err := chromedp.Do(ctx, chromedp.EmulateViewport(a4Width, 900), chromedp.Navigate("file://"+testutil.TempFile(t, "report.html", render(t, r)))); err != nil {
 			t.Fatal(err)

@@ -134,10 +134,12 @@ func TestDefaults(t *testing.T) {
 	if err := log.Request(vaultlogtest.Request{Time: at, Path: "sys/mounts/transit/tune", ResponseLost: true}); err != nil {
 		t.Fatal(err)
 	}
+
 	lines := strings.Split(got.String(), "\n")
 	if len(lines) != 4 || lines[3] != "" {
 		t.Fatalf("got %d lines, want 3", len(lines)-1)
 	}
+
 	for i, want := range []string{
 		`"time":"2026-03-01T12:00:00Z","type":"request"}`,
 		`"time":"2026-03-01T12:00:00.001Z","type":"response"}`,
@@ -147,6 +149,7 @@ func TestDefaults(t *testing.T) {
 			t.Errorf("line %d is not valid JSON or does not contain %s: %s", i, want, lines[i])
 		}
 	}
+
 	const hashLen = len("hmac-sha256:") + 64
 	if hash := log.Hash("j"); len(hash) != hashLen || !strings.Contains(lines[1], hash) {
 		t.Errorf("the reference's hash %s is not in %s", hash, lines[1])

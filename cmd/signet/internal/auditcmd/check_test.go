@@ -31,6 +31,7 @@ func newAuditHost(t *testing.T) *collector {
 	dir := c.now.Format("logs/recent/20060102/")
 	c.must(os.MkdirAll(dir, 0o700))
 	c.writeFile(dir+"signet.host", c.records.Text())
+
 	var mu sync.Mutex
 	vault := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		mu.Lock()
@@ -38,15 +39,18 @@ func newAuditHost(t *testing.T) *collector {
 		var in struct{ Input string }
 		_ = json.NewDecoder(r.Body).Decode(&in) // the token's lookup has no body
 		hash := c.log.Hash(in.Input)
+
 		if r.URL.Path == "/v1/sys/audit-hash/file" {
 			err := c.log.Request(vaultlogtest.Request{Time: c.now, Path: "sys/audit-hash/file", Data: fmt.Appendf(nil, `{"input":%q}`, hash)})
 			if err := errors.Join(err, os.WriteFile(dir+"vault.active", c.vaultLog.Bytes(), 0o600)); err != nil {
 				t.Error(err)
 			}
 		}
+
 		clitest.Respond(http.StatusOK, fmt.Sprintf(`{"data":{"ttl":0,"hash":%q}}`, hash))(w, r)
 	}))
 	t.Cleanup(vault.Close)
+
 	c.configure(regexp.MustCompile(`https://127\S+`).FindString(string(testutil.ReadFile(t, "signet.yaml"))), vault.URL+"\n  insecure: true")
 	c.writeFile("token", "hvs.auditor")
 	c.appendTo("signet.yaml", "  vault: {auth: {method: token_file, token_file: token}}\n")
@@ -61,6 +65,7 @@ func TestCheck(t *testing.T) {
 			}
 		}
 	}
+
 	for name, tc := range map[string]struct {
 		change func(*collector)
 		code   int
@@ -90,6 +95,7 @@ func TestCheck(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newAuditHost(t)
 			tc.change(c)
+
 			out := c.audit(tc.code, "check --config signet.yaml --wait 0s")
 			clitest.WantContains(t, out, tc.want)
 			wantAbsent(t, out, "signet init")
@@ -114,6 +120,7 @@ func TestCheckWaitsForLateLines(t *testing.T) {
 				cmd, start := &cobra.Command{}, time.Now()
 				cmd.SetContext(t.Context())
 				cmd.SetErr(&strings.Builder{})
+
 				_, err := await(cmd, "a log", time.Minute, func(context.Context) (_ string, err error) {
 					if time.Since(start) < c.arrival {
 						err = os.ErrNotExist
@@ -121,6 +128,7 @@ func TestCheckWaitsForLateLines(t *testing.T) {
 					time.Sleep(c.readTime) // advances the fake clock
 					return "", err
 				})
+
 				needlessWait := time.Since(start) > c.arrival+2*c.readTime+time.Second
 				if (err == nil) != c.found || needlessWait {
 					t.Errorf("got %v after %s", err, time.Since(start))

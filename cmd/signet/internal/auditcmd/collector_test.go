@@ -47,6 +47,7 @@ func newCollector(t *testing.T, lastDay int) *collector {
   results: results
   since: 2026-03-01T10:00:00Z
 `)
+
 	c.vaultLog.Reset()
 	c.now, c.records = march(1, 10), recordstest.Chain{Replica: "signet-1"}
 	c.addRecord(audit.Record{Event: audit.EventStart})
@@ -54,6 +55,7 @@ func newCollector(t *testing.T, lastDay int) *collector {
 	for day := 1; day <= lastDay; day++ {
 		times = append(times, march(day, 12), march(day, 24).Add(-5*time.Second), march(day, 24).Add(5*time.Second))
 	}
+
 	for i, at := range times {
 		c.now = at
 		c.issue(i)
@@ -61,6 +63,7 @@ func newCollector(t *testing.T, lastDay int) *collector {
 		c.records.Lines = nil
 		c.vaultLog.Reset()
 	}
+
 	return c
 }
 

@@ -76,6 +76,7 @@ func (c *collector) addRestored(log string, from, to time.Time) {
 func TestDayWhoseLinesArrivedLater(t *testing.T) {
 	const gap = " has no lines between 2026-03-02 23:52:10 and 2026-03-02 23:56:20, and files are missing for 2026-03-02"
 	signs := func(c *collector) { c.issueBetween(minutes(-2), minutes(12)) }
+
 	for name, test := range map[string]struct {
 		play func(c *collector)
 		late func(c *collector) // changes the arrival of some lines
@@ -182,6 +183,7 @@ func TestOnlyCompleteCopyClosesLostDay(t *testing.T) {
 // The first pod and the older part of Vault's log are gone, so the copy begins with the second pod.
 func TestPartialCopyHidesNoEarlierLoss(t *testing.T) {
 	const gap = "no lines between 2026-03-02 23:51:20 and 2026-03-02 23:55:00, before a restored copy begins"
+
 	for name, test := range map[string]struct {
 		second string // the name of the second pod
 		idle   bool   // whether other replicas have an unbroken chain, but do not sign
@@ -370,6 +372,7 @@ func TestPlannedShutdownAfterAnotherReplicaCrashed(t *testing.T) {
 				c.addRecord(audit.Record{Event: audit.EventStart})
 				c.issueBetween(c.now, c.now.Add(3*time.Minute))
 			}
+
 			c.deliver(march(5, 3))
 			clitest.WantContains(t, c.audit(test.code, "reconcile"+lastMinutes), test.want)
 		})

@@ -30,6 +30,7 @@ func TestReportDoesNotOverwriteConfigurationOrRecords(t *testing.T) {
 		_, stderr = signet.Run(t, wantCode, append([]string{"audit", "report", "--records", "records*"}, args...)...)
 		return stderr
 	}
+
 	for out, want := range map[string]string{
 		"vault-token":                      "part of the configuration",
 		"clients/shop.yaml":                "part of the configuration",
@@ -41,6 +42,7 @@ func TestReportDoesNotOverwriteConfigurationOrRecords(t *testing.T) {
 	} {
 		clitest.WantContains(t, report(clitest.ExitUsage, "--out", out), want)
 	}
+
 	for _, format := range []string{formatHTML, formatJSON, formatCSV, formatHTML} { // each report overwrites the previous one
 		report(clitest.ExitOK, "--format", format, "--out", "report")
 	}

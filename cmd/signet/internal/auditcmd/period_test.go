@@ -11,6 +11,7 @@ import (
 func TestMonthPeriod(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2027, 3, 1, 0, 30, 0, 0, time.FixedZone("", 2*60*60)) // still February in UTC
+
 	for name, c := range map[string]struct{ month, since, until, want string }{
 		"past month":       {month: "2026-11", want: "2026-11-01T00:00:00Z 2026-12-01T00:00:00Z"},
 		"December":         {month: "2026-12", want: "2026-12-01T00:00:00Z 2027-01-01T00:00:00Z"},
@@ -29,6 +30,7 @@ func TestMonthPeriod(t *testing.T) {
 		if err == nil {
 			err = o.parsePeriod(now)
 		}
+
 		got := o.span.From.Format(time.RFC3339) + " " + o.span.To.Format(time.RFC3339)
 		if err != nil {
 			got = err.Error()

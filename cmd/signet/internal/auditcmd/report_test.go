@@ -263,6 +263,7 @@ func TestAuditTokens(t *testing.T) {
 		return stdout
 	}
 	list(clitest.ExitUsage, "--audience", "") // simulates an unset shell variable
+
 	for flags, want := range map[string]int{
 		"":                             6,
 		"--ring es --key-version 1":    5,
@@ -280,6 +281,7 @@ func TestAuditTokens(t *testing.T) {
 		if err := json.Unmarshal([]byte(text), &out); err != nil {
 			t.Fatalf("%s: parsing output: %v\n%s", flags, err, text)
 		}
+
 		if len(out.Tokens) != want {
 			t.Errorf("%s: got %d tokens, want %d\n%s", flags, len(out.Tokens), want, text)
 		}
@@ -287,16 +289,19 @@ func TestAuditTokens(t *testing.T) {
 			t.Errorf("%s: the output contains the signing input:\n%s", flags, text)
 		}
 	}
+
 	csv := list(clitest.ExitOK, "--key-version", "2", "-o", "csv")
 	clitest.WantContains(t, csv, ",'-x,'=cmd,'@a,b https://ledger,es,2,")
 	if !strings.HasPrefix(csv, "time,jti,") {
 		t.Errorf("missing CSV header:\n%s", csv)
 	}
+
 	table := list(clitest.ExitOK, "--key-version", "1")
 	clitest.WantContains(t, table, "jti-4")
 	if lines := strings.Count(table, "\n"); lines != 1+5 {
 		t.Errorf("got %d lines, want the header and 5 tokens:\n%s", lines, table)
 	}
+
 	list(clitest.ExitFailed, "--since", "2026-02-01") // earlier than the first record
 	list(clitest.ExitUsage, "-o", "yaml")
 }

@@ -29,6 +29,7 @@ func TestSettingsApplyUnlessFlagsAreGiven(t *testing.T) {
 			c.writeFile("honest.log", `{"time":"2026-03-01T12:00:01Z","iss":"https://tokens.example.com","jti":"jti-1"}`+"\n")
 			c.writeFile("api.log", `{"time":"2026-03-01T20:00:00Z","iss":"https://tokens.example.com","jti":"AAAAAAAAAAAAAAAAAAAAAA"}`+"\n")
 			c.appendTo("signet.yaml", "  "+tc.setting+"\n")
+
 			const reconcile = "reconcile --since 2026-03-01T11:00:00Z --until 2026-03-02"
 			for _, line := range []string{reconcile, "days --until 2026-03-02"} {
 				clitest.WantContains(t, c.audit(tc.code, line), tc.want)

@@ -13,6 +13,7 @@ import (
 
 func TestTokensCommandFindsSanitizedValues(t *testing.T) {
 	secretLike := "sgc_" + strings.Repeat("a", 43)
+
 	for name, c := range map[string]struct {
 		recorded, filter string
 		wantFound        bool
@@ -33,6 +34,7 @@ func TestTokensCommandFindsSanitizedValues(t *testing.T) {
 				chain.Add(at, audit.Record{Event: audit.EventStart})
 				chain.Add(at, audit.Record{Event: audit.EventToken, Batch: 2, JTI: "the-jti", Subject: c.recorded, ClientID: c.recorded, Audience: []string{c.recorded}})
 				file := testutil.TempFile(t, "records", chain.Text())
+
 				stdout, stderr := signet.Run(t, c.wantCode, "audit", "tokens", "--records", file, "--"+flag, c.filter)
 				if found := strings.Contains(stdout, "the-jti"); found != c.wantFound {
 					t.Errorf("got found = %t:\n%s", found, stdout)

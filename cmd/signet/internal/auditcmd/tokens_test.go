@@ -40,6 +40,7 @@ func TestTokensCommandGivenNoRecords(t *testing.T) {
 func TestTokensCommandMessages(t *testing.T) {
 	newAuditFixture(t, unhashedLog).writeLogs()
 	const exact, unverified = "Values match exactly", "UNVERIFIED"
+
 	for flags, c := range map[string]struct {
 		wantCode, wantRows int
 		want               string
@@ -65,6 +66,7 @@ func TestTokensCommandMessages(t *testing.T) {
 		if rows := strings.Count(stdout, " shop "); rows != c.wantRows {
 			t.Errorf("%s: got %d rows, want %d:\n%s", flags, rows, c.wantRows, stdout)
 		}
+
 		needsNoNote := strings.HasSuffix(c.want, "tokens; ")
 		noted := strings.Contains(stderr, "note:") || strings.Contains(stderr, "warning:")
 		if (needsNoNote && noted) || strings.Contains(stderr, "secret") {

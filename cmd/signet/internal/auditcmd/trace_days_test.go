@@ -69,6 +69,7 @@ func TestTraceWidensItsSearch(t *testing.T) {
 		everything = "all; 01 to 15; 01 to 15; "
 		suspicious = "POSSIBLY OUTSIDE SIGNET"
 	)
+
 	for name, test := range map[string]struct {
 		token archivedToken
 		args  []string // the default is the token
@@ -107,6 +108,7 @@ func TestTraceWidensItsSearch(t *testing.T) {
 			if strings.HasPrefix(test.want, suspicious) {
 				code = clitest.ExitFound
 			}
+
 			stdout, stderr := f.trace(code, "", test.args...)
 			clitest.WantContains(t, stdout, test.want)
 			if got := tracedDays(stderr); got != test.read {

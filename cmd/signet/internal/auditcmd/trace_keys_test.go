@@ -20,9 +20,11 @@ func TestParseKeyFile(t *testing.T) {
 		}
 		return string(text)
 	}
+
 	es256, rs256 := clitest.NewJWKs(t)
 	es, rs := encode(es256), encode(rs256)
 	private := encode(jose.JSONWebKey{Key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))})
+
 	for name, c := range map[string]struct{ text, want string }{
 		"JWKS":                {`{"keys":[` + es + ",\n" + rs + "]}", "es rs"},
 		"one per line":        {es + "\r\n" + rs, "es rs"},

@@ -59,6 +59,7 @@ func TestFlagDoesNotSwallowAnotherFlag(t *testing.T) {
 		root.PersistentFlags().String("site", "", "")
 		var stderr strings.Builder
 		code := Run(t.Context(), root, strings.Fields(line), io.Discard, &stderr)
+
 		rejected := code == exitUsage && strings.Contains(stderr.String(), "empty shell variable")
 		if ran != wantRun || rejected == wantRun {
 			t.Errorf("%s: got ran = %t, exit code %d and %q; want ran = %t", line, ran, code, &stderr, wantRun)
@@ -90,6 +91,7 @@ func TestRevocationWarnsAboutIgnoredValues(t *testing.T) {
 			if want != "" {
 				want = "warning: only the last " + want + " is used; run the command again for each of the others\n"
 			}
+
 			var stderr strings.Builder
 			if code := Run(t.Context(), root, strings.Fields(line), io.Discard, &stderr); code != exitOK || stderr.String() != want {
 				t.Errorf("got exit code %d and %q, want 0 and %q", code, &stderr, want)

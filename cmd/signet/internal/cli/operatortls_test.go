@@ -12,6 +12,7 @@ func TestOperatorTLS(t *testing.T) {
 	testutil.WriteFile(t, "my.pem", "")
 	testutil.WriteFile(t, "my.key", "")
 	configured := config.VaultTLS{Cert: "service.pem", Key: "service.key", ServerName: "vault"}
+
 	for _, tt := range []struct {
 		name, cert, key, serverName string
 		want                        config.VaultTLS

@@ -27,6 +27,7 @@ func TestOverrides(t *testing.T) {
 		cmd := &cobra.Command{}
 		cmd.SetErr(&stderr)
 		login := AsOperator(cmd, &config.Config{Vault: config.Vault{Address: "https://vault.invalid", Namespace: tt.configured}})
+
 		login.WarnIfOverridden()
 		for _, got := range []string{stderr.String(), login.Scope()} {
 			if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {

@@ -104,6 +104,7 @@ func wantAbsent(t *testing.T, text string, parts ...string) {
 func TestAccess(t *testing.T) {
 	t.Parallel()
 	config := newTree(t).with("clients/copy.yaml", "clients:\n"+adminEntry).write(t)
+
 	for flags, want := range map[string][]string{
 		"": {
 			"OTHER\nadmin - - https://pay - introspect, all sessions\ndeploy ",
@@ -124,6 +125,7 @@ func TestAccess(t *testing.T) {
 		clitest.WantContains(t, got, want...)
 		wantAbsent(t, got, "sha256:ypeB")
 	}
+
 	clitest.WantContains(t, runClient(t, clitest.ExitFailed, "access", "--config", config, "--client", "nobody"), `has no client "nobody"`)
 	runClient(t, clitest.ExitUsage, "access", "--config", config, "--audience", "")
 }
@@ -189,6 +191,7 @@ func TestAccessWithUnusualFiles(t *testing.T) {
 	base := newTree(t)
 	secret, _ := clients.NewSecret()
 	invalid := base.edit(t, shopFile, "dpop:", "dpopp:")
+
 	for name, c := range map[string]struct {
 		files       tree
 		flags, want string

@@ -14,6 +14,7 @@ func TestDiffSaysThatExistingSessionsAreAffected(t *testing.T) {
 		portal = "grants: [token_exchange, refresh_token], users: [{issuer: idp}]"
 		both   = "grants: [issue, token_exchange, refresh_token], subjects: ['user:*'], users: [{issuer: idp}]"
 	)
+
 	for name, c := range map[string]struct {
 		before, after, config string
 		want                  bool
@@ -34,6 +35,7 @@ func TestDiffSaysThatExistingSessionsAreAffected(t *testing.T) {
 			t.Parallel()
 			before, after := oneClient("audiences: [a], "+c.before), oneClient("audiences: [a], "+c.after)
 			after["signet.yaml"] += c.config
+
 			args := []string{"diff", before.write(t), after.write(t)}
 			if got := runClient(t, clitest.ExitOK, args...); strings.Contains(got, "affects existing sessions") != c.want {
 				t.Errorf("want the notice = %t:\n%s", c.want, got)
@@ -54,6 +56,7 @@ func TestDiffSaysThatSessionsLoseScopes(t *testing.T) {
 	own := func(a, b string) string {
 		return "audiences: [{audience: x://a, scopes: [" + a + "]}, {audience: b, scopes: [" + b + "]}]"
 	}
+
 	for name, c := range map[string]struct {
 		client, before, after string
 		want                  bool

@@ -111,6 +111,7 @@ func TestSecretWithExpiryFails(t *testing.T) {
 func TestDropOldWarnsIfKeptSecretExpiresSooner(t *testing.T) {
 	t.Parallel()
 	const never, early, late = "", ", expires: 2100-01-01", ", expires: 2200-01-01"
+
 	for name, c := range map[string]struct {
 		old, kept string
 		warns     bool

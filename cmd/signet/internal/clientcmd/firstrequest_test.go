@@ -11,6 +11,7 @@ import (
 func TestNewClientEndsWithFirstRequest(t *testing.T) {
 	t.Parallel()
 	const issuer, own = "https://tokens.example.com", "--grant client_credentials"
+
 	for flags, want := range map[string]string{
 		own:                                    "curl -sS -u x " + issuer + "/oauth2/token -d grant_type=client_credentials\n",
 		"--grant issue --subject o'neil:*":     issuer + "/v1/tokens -H 'Content-Type: application/json' \\\n    -d '{\"subject\": \"o'\\''neil:example\"}'\n",
@@ -30,6 +31,7 @@ func TestNewClientEndsWithFirstRequest(t *testing.T) {
 			t.Errorf("%s: got\n%s\nwant the secret at most once, and at the end\n%s", flags, stdout, want)
 		}
 	}
+
 	stdout, stderr := signet.Run(t, clitest.ExitOK, "client", "new", "--id", "x", "--audience", "api", "--grant", "client_credentials")
 	wantAbsent(t, stdout, "curl")
 	clitest.WantContains(t, stderr, "curl -sS -u x ISSUER_URL/oauth2/token")

@@ -62,6 +62,7 @@ func TestDiffShowsScopesWithAudiences(t *testing.T) {
 func TestAudienceFlagTakesMapping(t *testing.T) {
 	t.Parallel()
 	const mapping = `audiences: [{audience: "urn:a", scopes: [read, "urn:b"]}]`
+
 	for flag, c := range map[string]struct {
 		code int
 		want string

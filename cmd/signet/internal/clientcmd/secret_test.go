@@ -79,6 +79,7 @@ func TestClientSecretErrors(t *testing.T) {
 	if err := os.Symlink("none.yaml", filepath.Join(dir, "link")); err != nil {
 		t.Fatal(err)
 	}
+
 	for line, c := range map[string]struct {
 		code int
 		want string
@@ -100,6 +101,7 @@ func TestClientSecretErrors(t *testing.T) {
 			t.Errorf("%s: unexpected stdout: %s", line, stdout)
 		}
 	}
+
 	if got := string(testutil.ReadFile(t, filepath.Join(dir, "clients.yaml"))); got != "clients: [{id: orders}]\n" {
 		t.Errorf("the file changed: %s", got)
 	}

@@ -40,6 +40,7 @@ func TestMessagesMatchRingState(t *testing.T) {
 		rotate(f)
 		f.Vault.Retire("es", 2)
 	}
+
 	for _, tt := range []struct {
 		prepare func(*keysFixture)
 		args    string

@@ -45,6 +45,7 @@ func TestKeysRevokeWarnsIfNoReplicaUsesRedis(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newKeysFixture(t)
 			sites := []*miniredis.Miniredis{miniredis.RunT(t), f.Redis}
+
 			for i, site := range sites {
 				if !c.used[i] {
 					continue
@@ -53,6 +54,7 @@ func TestKeysRevokeWarnsIfNoReplicaUsesRedis(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			firstConfig := strings.ReplaceAll(string(testutil.ReadFile(t, f.Config)), f.Redis.Addr(), sites[0].Addr())
 			_, stderr := f.runKeys(t, clitest.ExitOK, []string{"revoke", c.flag, "--all", "--config", testutil.TempFile(t, "first.yaml", firstConfig)})
 			for i, site := range sites {

@@ -22,17 +22,20 @@ func TestKeeper(t *testing.T) {
 	delete(files, "clients.yaml") // or a clients file
 	r := startCommand(t, "", "keeper", "--config", clitest.WriteConfig(t, files), "--ops-address", "127.0.0.1:0")
 	r.waitListening()
+
 	r.waitUntil("the keeper reports a failure", func() bool { return strings.Contains(r.log.String(), "keeper: operation failed") })
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/readyz/sign": 404, "/status": 404, "/metrics": 200} {
 		if code := r.probe(path); code != want {
 			t.Errorf("%s: got %d, want %d", path, code, want)
 		}
 	}
+
 	fake.Seal(false)
 	r.waitUntil("the keeper is ready", func() bool { return r.probe("/readyz") == 200 })
 	if code := r.probe("/.well-known/jwks.json"); code != 404 {
 		t.Errorf("JWKS: got %d, want 404", code)
 	}
+
 	r.stop()
 	if code := r.exitCode(); code != clitest.ExitOK {
 		t.Errorf("got exit code %d, want 0", code)

@@ -144,6 +144,7 @@ func TestLogAndRecordsShareOnePipe(t *testing.T) {
 	cmd.SetErr(stderr)
 	record := strings.Repeat("r", 1<<20) + "\n"
 	const records = 8
+
 	go func() {
 		_ = runService(cmd, slog.LevelInfo, func(out io.Writer, logger *slog.Logger) error {
 			for range records {
@@ -155,6 +156,7 @@ func TestLogAndRecordsShareOnePipe(t *testing.T) {
 			return nil
 		})
 	}()
+
 	for lines, seen := bufio.NewReader(reader), 0; seen < records; {
 		line, err := lines.ReadString('\n')
 		switch {

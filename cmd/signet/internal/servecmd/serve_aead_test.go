@@ -17,6 +17,7 @@ func TestAEADOnly(t *testing.T) {
 	cert, key := pemtest.Pair(t, "localhost")
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(cert))
+
 	for name, c := range map[string]struct {
 		setting string
 		wantCBC bool
@@ -30,6 +31,7 @@ func TestAEADOnly(t *testing.T) {
 			r := startServe(t, clitest.WriteConfig(t, files), secret)
 			r.waitListening()
 			mtls := regexp.MustCompile(`"mtls":"([^"]+)"`).FindStringSubmatch(r.log.String())[1]
+
 			for listener, address := range map[string]string{"public": r.public, "mtls": mtls} {
 				for suite, want := range map[uint16]bool{
 					tls.TLS_AES_128_GCM_SHA256:                        true,
@@ -44,6 +46,7 @@ func TestAEADOnly(t *testing.T) {
 						offer.MinVersion, offer.MaxVersion, offer.CipherSuites = tls.VersionTLS12, tls.VersionTLS12, []uint16{suite}
 					}
 					conn, err := (&tls.Dialer{Config: offer}).DialContext(t.Context(), "tcp", address)
+
 					if err == nil {
 						_ = conn.Close()
 					}

@@ -21,6 +21,7 @@ func TestCheckAsRoot(t *testing.T) {
 	t.Parallel()
 	realtest.Need(t, os.Geteuid() == 0, "root, to become another user")
 	const nobody = 65534
+
 	for name, c := range map[string]struct {
 		rootOwned string   // file owned by root, if any
 		wantNote  []string // substrings of the expected note, if any
@@ -40,6 +41,7 @@ func TestCheckAsRoot(t *testing.T) {
 			if err := os.Chown(dir, nobody, nobody); err != nil {
 				t.Fatal(err)
 			}
+
 			for file, text := range map[string]string{
 				"signet.yaml":   clitest.ValidConfig + "audit: {file: records.jsonl}\n",
 				"token":         "x",
@@ -55,8 +57,10 @@ func TestCheckAsRoot(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			cmd := exec.CommandContext(t.Context(), os.Args[0], "serve", "--check", "--config", "signet.yaml")
 			cmd.Dir = dir
+
 			// Under -cover, the child writes its counters after it has given up root.
 			cmd.Env = append(os.Environ(), clitest.AsMain+"=1", "GOCOVERDIR="+dir)
 			output, err := cmd.CombinedOutput()
@@ -126,6 +130,7 @@ func TestServeCheck(t *testing.T) {
 	cert, key := pemtest.Pair(t, "a.example.com")
 	_, otherKey := pemtest.Pair(t, "b.example.com")
 	withTLS := strings.Replace(clitest.ValidConfig, `"127.0.0.1:0"}`, `"127.0.0.1:0", tls: {cert: cert.pem, key: key.pem}}`, 1)
+
 	for name, c := range map[string]struct {
 		files      map[string]string
 		flag       string   // optional extra flag
@@ -205,6 +210,7 @@ func TestServeCheck(t *testing.T) {
 			if c.flag != "" {
 				args = append(args, c.flag)
 			}
+
 			if len(c.wantErrors) > 0 {
 				stdout, stderr := signet.Run(t, clitest.ExitFound, args...)
 				clitest.WantContains(t, stderr, c.wantErrors...)
@@ -213,6 +219,7 @@ func TestServeCheck(t *testing.T) {
 				}
 				return
 			}
+
 			stdout, stderr := signet.Run(t, clitest.ExitOK, args...)
 			if want := path + " is valid\n"; stdout != want {
 				t.Errorf("got stdout %q, want %q", stdout, want)
@@ -223,6 +230,7 @@ func TestServeCheck(t *testing.T) {
 				}
 				return
 			}
+
 			note := "note: " + filepath.Join(filepath.Dir(path), "clients.yaml") + " has no clients"
 			if !strings.HasPrefix(stderr, note) {
 				t.Errorf("got stderr %q, want prefix %q", stderr, note)

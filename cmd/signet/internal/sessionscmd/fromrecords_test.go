@@ -100,6 +100,7 @@ func TestFromRecordsUsesLatestTimeAndWritesOneRecord(t *testing.T) {
 	testutil.WriteFile(t, f.config, string(testutil.ReadFile(t, f.config))+"audit: {stdout: false, replica: host-1, file: "+auditFile+"}\n")
 	older, newer := newChain(), &recordstest.Chain{Replica: "b.commands"}
 	newer.Add(time.Now(), audit.Record{Event: audit.EventStart})
+
 	var tokens []string
 	for i := range 20 {
 		r := audit.Record{Event: audit.EventRevoked, Subject: fmt.Sprint("user:", i)}
@@ -108,6 +109,7 @@ func TestFromRecordsUsesLatestTimeAndWritesOneRecord(t *testing.T) {
 		tokens = append(tokens, token)
 		newer.Add(time.Now(), r)
 	}
+
 	dir := clitest.NewDir(t, map[string]string{"b": newer.Text(), "copy": newer.Text() + "text\n", "empty": ""})
 	f.fromRecords(clitest.ExitOK, older, "--dry-run")
 	stdout, stderr := f.fromRecords(clitest.ExitOK, older, filepath.Join(dir, "*"))
@@ -115,6 +117,7 @@ func TestFromRecordsUsesLatestTimeAndWritesOneRecord(t *testing.T) {
 	if slices.ContainsFunc(tokens, f.isActive) || stderr != "" {
 		t.Errorf("a session is still active, or stderr is not empty: %s", stderr)
 	}
+
 	got := clitest.ReadCommandRecords(t, auditFile+audit.CommandsSuffix, audit.EventCommand)
 	if len(got) != 1 || got[0].SID+got[0].Subject+got[0].Owner+got[0].Reason != "" {
 		t.Errorf("got %+v, want one record without sid, sub, owner or reason", got)
@@ -125,6 +128,7 @@ func TestFromRecordsUsesLatestTimeAndWritesOneRecord(t *testing.T) {
 func TestFromRecordsKeepsTimeThatRedisHas(t *testing.T) {
 	const skew = 5 * time.Second // the default
 	revocation := audit.Record{Event: audit.EventRevoked, Subject: "user:alice"}
+
 	for name, c := range map[string]struct {
 		stored  time.Duration // how long before the record Redis stored a revocation
 		other   audit.Record
@@ -154,6 +158,7 @@ func TestFromRecordsKeepsTimeThatRedisHas(t *testing.T) {
 				chain.Add(at.Add(-c.otherAt), c.other)
 			}
 			chain.Add(at, revocation)
+
 			f.fromRecords(clitest.ExitOK, chain, "--since", at.Add(-2*time.Second).Format(time.RFC3339))
 			if active := f.isActive(token); active == c.ended {
 				t.Errorf("got active = %t", active)
@@ -195,6 +200,7 @@ func TestFromRecordsSkipsOtherDeployments(t *testing.T) {
 			}
 			file := testutil.TempFile(t, "other", other.Text())
 			f.fromRecords(code, ours, file, "--dry-run")
+
 			_, stderr := f.fromRecords(code, ours, file)
 			clitest.WantContains(t, stderr, want...)
 			expect.Equal(t, "alice is active", f.isActive(alice), false)
@@ -211,6 +217,7 @@ func TestFromRecordsWithIncompleteRecords(t *testing.T) {
 	recent, old := time.Now().Add(-time.Minute), time.Now().Add(-2*time.Hour)
 	justBefore := time.Now().Add(-time.Hour - time.Second) // within twice clock_skew of --since
 	lose := func(c *recordstest.Chain, at time.Time) { c.Add(at, audit.Record{Event: audit.EventLost, Count: 1}) }
+
 	remove := func(from, to int) func(*recordstest.Chain, time.Time) {
 		return func(c *recordstest.Chain, at time.Time) {
 			for range 2 {
@@ -219,12 +226,14 @@ func TestFromRecordsWithIncompleteRecords(t *testing.T) {
 			c.Lines = slices.Delete(c.Lines, from, to)
 		}
 	}
+
 	insert := func(line string) func(*recordstest.Chain, time.Time) {
 		return func(c *recordstest.Chain, _ time.Time) { c.Lines = append(c.Lines, line) }
 	}
 	revokeBob := func(c *recordstest.Chain, at time.Time) {
 		c.Add(at, audit.Record{Event: audit.EventRevoked, Subject: "user:bob"})
 	}
+
 	for name, c := range map[string]struct {
 		damage  func(*recordstest.Chain, time.Time)
 		at      time.Time
@@ -253,6 +262,7 @@ func TestFromRecordsWithIncompleteRecords(t *testing.T) {
 				code = clitest.ExitFailed
 			}
 			f.fromRecords(code, chain, "--dry-run")
+
 			_, stderr := f.fromRecords(code, chain)
 			clitest.WantContains(t, stderr, c.warning, "no records of commands")
 			if f.isActive(alice) || !f.isActive(bob) {

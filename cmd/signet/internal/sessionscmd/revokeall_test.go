@@ -68,6 +68,7 @@ func TestRevokeAllReplacesTheConfiguredKey(t *testing.T) {
 // A rehearsal must fail wherever the real run would.
 func TestRevokeAllDryRunFailsLikeTheRealRun(t *testing.T) {
 	const key = "transit/keys/signet-refresh"
+
 	for name, c := range map[string]struct {
 		settings, denied string
 		want             string
@@ -83,6 +84,7 @@ func TestRevokeAllDryRunFailsLikeTheRealRun(t *testing.T) {
 			d := clitest.NewDeployment(t)
 			addSettings(t, d, c.settings)
 			deny(d, c.denied)
+
 			for _, flag := range []string{"--dry-run", "--yes"} {
 				stdout, stderr := signet.Run(t, clitest.ExitFailed, "sessions", "revoke-all", "--config", d.Config, flag)
 				clitest.WantContains(t, stderr, c.want)
@@ -90,6 +92,7 @@ func TestRevokeAllDryRunFailsLikeTheRealRun(t *testing.T) {
 					t.Errorf("%s: got %q, want no report of success", flag, stdout)
 				}
 			}
+
 			wantVersions(t, d.Vault, "signet-refresh", 1, c.newest)
 			wantVersions(t, d.Vault, "signet-es256", 1, 1)
 		})

@@ -18,6 +18,7 @@ func TestInitForAuditorChecksTheRole(t *testing.T) {
 		rejected   = clitest.Respond(http.StatusBadRequest, `{"errors":["rejected"]}`)
 		notMounted = clitest.Respond(http.StatusNotFound, `{"errors":["no handler for route"]}`)
 	)
+
 	for name, c := range map[string]struct {
 		roleFile     string
 		role, roleID http.Handler
@@ -38,6 +39,7 @@ func TestInitForAuditorChecksTheRole(t *testing.T) {
 			})
 			section := "auditor: {vault: {auth: {method: approle, role_id: {file: " + c.roleFile + "}, secret_id: {file: b}}}}\n"
 			testutil.WriteFile(t, config, string(testutil.ReadFile(t, config))+section)
+
 			archive, stderr := signet.Run(t, c.code, "init", "--for", "auditor", "--dir", filepath.Dir(config))
 			clitest.WantContains(t, stderr, c.want)
 			if c.code != clitest.ExitOK && (archive != "" || requested(path+"/secret-id")) {

@@ -49,6 +49,7 @@ func jobCommand(t *testing.T, files map[string]string) string {
 func TestInitSelectsTheAuditJob(t *testing.T) {
 	released := []string{"auditor/.gitignore", "signet.yaml"}
 	withJob := append([]string{"audit-job"}, released...) // outside the directory that Git ignores
+
 	for name, c := range map[string]struct {
 		flags, ownSettings string
 		wantFiles          []string
@@ -61,14 +62,17 @@ func TestInitSelectsTheAuditJob(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			config, _ := tenantVault(t, "", nil)
 			args := []string{"init", "--for", "auditor", "--ticket", "--dir", filepath.Dir(config)}
+
 			archive, stderr := signet.Run(t, clitest.ExitOK, append(args, strings.Fields(c.flags)...)...)
 			if strings.Contains(stderr, "add --days") != (c.flags == "") {
 				t.Errorf("got %q, want a note only if --days is missing", stderr)
 			}
+
 			files := unpack(t, archive)
 			if got := slices.Sorted(maps.Keys(files)); !slices.Equal(got, c.wantFiles) {
 				t.Errorf("got the files %q, want %q", got, c.wantFiles)
 			}
+
 			files["reconcile"] = c.ownSettings
 			if got := jobCommand(t, files); got != c.wantCommand {
 				t.Errorf("got the command %q, want %q", got, c.wantCommand)

@@ -52,6 +52,7 @@ func TestSecretIDCommandsOnHostWithoutKeeper(t *testing.T) {
 	type routes = map[string]http.Handler
 	denied := clitest.Respond(http.StatusForbidden, `{"errors":["permission denied"]}`)
 	limitedUses := routes{"auth/token/lookup-self": vaultData(`{"num_uses":5}`)}
+
 	for name, c := range map[string]struct {
 		command        string
 		routes         routes
@@ -123,6 +124,7 @@ func TestSecretIDCommandsOnHostWithoutKeeper(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			config, requested := secondHost(t, c.routes)
 			_, stderr := signet.Run(t, c.code, append(strings.Fields("vault secret-id "+c.command), "--config", config)...)
+
 			stderr = strings.ReplaceAll(stderr, shellword.Quote(config), "CONFIG")
 			clitest.WantContains(t, stderr, c.want)
 			if c.unwanted != "" && strings.Contains(stderr, c.unwanted) {

@@ -51,13 +51,16 @@ func TestRevokeLoginsNoticesTheWrongRole(t *testing.T) {
 	notFound := func(messages string) http.Handler {
 		return clitest.Respond(http.StatusNotFound, `{"errors":[`+messages+`]}`)
 	}
+
 	var (
 		none     = notFound("")
 		oneToken = vaultData(`{"keys":["a"]}`)
 		role     = vaultData(`{"role_id":"ours"}`)
 		denied   = clitest.Respond(http.StatusForbidden, `{"errors":["permission denied"]}`)
 	)
+
 	const ok, failed = clitest.ExitOK, clitest.ExitFailed
+
 	for name, c := range map[string]struct {
 		roleID       string
 		tokens, role http.Handler
@@ -85,6 +88,7 @@ func TestRevokeLoginsNoticesTheWrongRole(t *testing.T) {
 				"auth/token/lookup-accessor": vaultData(`{"path":"auth/approle/login","meta":{"role_name":"signet-issuer"}}`),
 				issuerRolePath + "/role-id":  c.role,
 			})
+
 			_, stderr := signet.Run(t, c.code, "vault", "secret-id", "revoke", "--logins", "--yes", "--config", config)
 			clitest.WantContains(t, stderr, c.want)
 			if c.want == "" && strings.Contains(stderr, "warning:") {
@@ -149,6 +153,7 @@ func TestUnwrapSparesTheTokenOfAnotherRole(t *testing.T) {
 	})
 	from := func(path string) http.Handler { return vaultData(`{"creation_path":"` + path + `"}`) }
 	of := func(role string) http.Handler { return from("auth/approle/role/" + role + "/secret-id") }
+
 	for name, c := range map[string]struct {
 		lookup http.Handler
 		flags  string
@@ -175,6 +180,7 @@ func TestUnwrapSparesTheTokenOfAnotherRole(t *testing.T) {
 			if c.remedy != "" {
 				code = clitest.ExitFailed
 			}
+
 			_, stderr := withToken.Run(t, code, append(strings.Fields("vault secret-id unwrap "+c.flags), "--config", config)...)
 			clitest.WantContains(t, stderr, c.remedy)
 			if used := requested("sys/wrapping/unwrap"); used != (c.remedy == "") {

@@ -249,6 +249,7 @@ func TestCheckAgreesWithVerifyOnHeaders(t *testing.T) {
 	server := f.server(t, nil)
 	server.Start()
 	tokens := strings.NewReplacer("TOKEN", f.sign("ES256", nil), "BOUND", f.sign("ES256", claims{"cnf": claims{"jkt": "k"}}))
+
 	for value, reason := range map[string]string{
 		"Bearer TOKEN":                    "",
 		"bearer   TOKEN":                  "",
@@ -282,6 +283,7 @@ func TestCheckAgreesWithVerifyOnHeaders(t *testing.T) {
 		if response.Code != status {
 			t.Errorf("%q: /v1/verify returned %d, want %d", value, response.Code, status)
 		}
+
 		for _, form := range []string{"%s\n", "Authorization: %s", "> GET / HTTP/1.1\r\n> authorization: %s \r\n> Accept: */*\r\n"} {
 			text := runCheck(t, code, fmt.Sprintf(form, tokens.Replace(value)), "-", "--issuer", checkIssuer, "--url", server.URL)
 			_, result, _ := strings.Cut(text, "Result: ")
@@ -295,6 +297,7 @@ func TestCheckJudgesOnlyTheHeaderThatWasSent(t *testing.T) {
 	server := f.server(t, nil)
 	server.Start()
 	token := f.sign("ES256", nil)
+
 	for name, c := range map[string]struct {
 		input, want string
 		code        int
@@ -322,6 +325,7 @@ func TestCheckJudgesOnlyTheHeaderThatWasSent(t *testing.T) {
 			clitest.WantContains(t, runCheck(t, c.code, c.input, "-", "--issuer", checkIssuer, "--url", server.URL), c.want)
 		})
 	}
+
 	// The form of a header does not depend on the issuer.
 	clitest.WantContains(t, runCheck(t, clitest.ExitFound, `Bearer "`+token+`"`, "-"), "Result: rejected: request: ")
 }

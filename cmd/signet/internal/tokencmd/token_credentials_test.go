@@ -45,6 +45,7 @@ func TestTokenWithCertificate(t *testing.T) {
 		return `{"mtls_endpoint_aliases":{"token_endpoint":"` + base + `/oauth2/token"}}`
 	}
 	validMetadata := metadataFor(listener.URL)
+
 	for _, c := range []struct {
 		metadata, flags string
 		code            int
@@ -106,6 +107,7 @@ func TestTokenReadsAssertionFromStdin(t *testing.T) {
 		return encode(`{"alg":"ES256"}`) + "." + encode(`{"sub":"`+subject+`"}`) + "." + encode(strings.Repeat("s", 64))
 	}
 	assertion := jwtFor("a")
+
 	for _, c := range []struct {
 		stdin, flags string
 		code         int
@@ -121,6 +123,7 @@ func TestTokenReadsAssertionFromStdin(t *testing.T) {
 		root := signet()
 		root.SetIn(strings.NewReader(c.stdin))
 		var output strings.Builder
+
 		args := append([]string{"token", "--issuer", issuer, "--assertion-file", "-"}, strings.Fields(c.flags)...)
 		if code := cli.Run(t.Context(), root, args, &output, &output); code != c.code {
 			t.Errorf("got exit code %d, want %d: %s", code, c.code, &output)

@@ -47,7 +47,9 @@ func TestTokenClientAuthentication(t *testing.T) {
 		received <- fmt.Sprintf("%s:%s %s", user, password, r.PostForm.Encode())
 		clitest.Respond(200, `{"access_token":"eyJ.a.b","token_type":"Bearer","expires_in":300}`)(w, r)
 	})
+
 	const assertion = "client_assertion=" + podToken + "&client_assertion_type=urn%3Aietf%3Aparams%3Aoauth%3Aclient-assertion-type%3Ajwt-bearer"
+
 	for _, c := range []struct {
 		flags []string
 		want  string
@@ -100,6 +102,7 @@ func TestTokenThirdPartyJWT(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "s"})
 	mux := http.NewServeMux()
+
 	mux.HandleFunc("POST /v1/jwts/bot", func(w http.ResponseWriter, r *http.Request) {
 		client, _, _ := r.BasicAuth()
 		fromPod := r.Header.Get("Authorization") == "Bearer "+podToken
@@ -111,8 +114,10 @@ func TestTokenThirdPartyJWT(t *testing.T) {
 		}
 		clitest.Respond(200, `{"jwt":"eyJ.j.w","expires_in":540}`)(w, r)
 	})
+
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
+
 	for flags, want := range map[string]struct {
 		code int
 		text string
@@ -206,6 +211,7 @@ func TestTokenDefaultAssertionAudience(t *testing.T) {
 		clitest.Respond(200, `{"access_token":"abc","expires_in":1}`)(w, r)
 	})
 	encode := base64.RawURLEncoding.EncodeToString
+
 	for claims, wantSent := range map[string]bool{
 		`{"aud":["` + issuer + `"]}`:                                     true,
 		`{"aud":"` + issuer + `/"}`:                                      true,
@@ -222,6 +228,7 @@ func TestTokenDefaultAssertionAudience(t *testing.T) {
 			assertionFlagSet: false, // treat the file as the default
 		}
 		_, _, err := request.get(t.Context())
+
 		sent := received.Load() > before
 		if sent != wantSent {
 			t.Errorf("%s: got sent = %v, want %v", claims, sent, wantSent)
@@ -241,6 +248,7 @@ func TestTokenDefaultAssertionAudience(t *testing.T) {
 			t.Errorf("%s: the error contains the token: %v", claims, err)
 		}
 	}
+
 	help, _ := signet.Run(t, clitest.ExitOK, "token", "--help")
 	clitest.WantContains(t, help, "projected service account token", "docs/kubernetes.md#")
 }
@@ -264,6 +272,7 @@ func TestTokenFile(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
 	file := filepath.Join(dir, "token")
+
 	var requests atomic.Int64
 	issuer := newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
 		switch n := requests.Add(1); n {
@@ -275,6 +284,7 @@ func TestTokenFile(t *testing.T) {
 			clitest.Respond(200, fmt.Sprintf(`{"access_token":"token-%d","expires_in":1}`, n))(w, r)
 		}
 	})
+
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var stdout bytes.Buffer
@@ -286,6 +296,7 @@ func TestTokenFile(t *testing.T) {
 	for _, want := range []string{"token-2", "token-5", "token-6"} {
 		waitForToken(t, file, want, stderr)
 	}
+
 	info, err := os.Stat(file)
 	if err != nil {
 		t.Fatal(err)
@@ -293,6 +304,7 @@ func TestTokenFile(t *testing.T) {
 	if info.Mode().Perm() != 0o600 {
 		t.Errorf("got mode %v, want 0600", info.Mode())
 	}
+
 	stop()
 	if code := <-exited; code != clitest.ExitOK {
 		t.Errorf("got exit code %d, want 0", code)
@@ -300,10 +312,12 @@ func TestTokenFile(t *testing.T) {
 	if stdout.Len() > 0 {
 		t.Errorf("unexpected stdout: %s", &stdout)
 	}
+
 	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) != 2 { // the assertion and the token
 		t.Errorf("got directory entries %v, %v, want 2", entries, err)
 	}
+
 	for text, want := range map[string]int{
 		"wrote a fresh token": 2, // initially, and after the failures
 		`"try later"; ` + file + " is unchanged, retrying in ": 2, // requests 1 and 3
