@@ -68,7 +68,7 @@ func TestSummaryNamesSurprisingEffects(t *testing.T) {
 		"keys trim":           {"Permanently"},
 		"sessions revoke":     {"cannot be undone", "tokens that have no session"},
 		"sessions revoke-all": {"cannot be undone", "every site"},
-		"vault init":          {"--new-keys logs out all users"},
+		"vault init":          {"--new-keys can log out all users"},
 		"vault secret-id new": {"old SecretID stays valid"},
 	} {
 		t.Run(command, func(t *testing.T) {
