@@ -7,28 +7,28 @@ import (
 	"signet/vaultkeys/transitparams"
 )
 
-// keepsAlgorithm defines a shell function that fails if the issuer policy introduces an existing
-// key with another algorithm, in a comment such as "# Ring web: ES256.".
+// keepsAlgorithm defines a shell function that fails if an existing key has another algorithm.
 //
-// It lets the script repair a policy that does not fit the key's type. For an RSA key, whose type
-// does not reveal the algorithm, it therefore considers only comments that name an RSA algorithm.
+// The type does not reveal the algorithm of an RSA key, or of an ML-DSA key in Vault Enterprise, so
+// the function then looks in the issuer policy for a comment such as "# Ring web: RS256.".
+// As in the planner, --narrow-policies skips only that part.
 // The body is a subshell, so that the rest of the script keeps the administrator's output format.
 const keepsAlgorithm = `keeps_algorithm() (
-  policy=$1 key=$2 algorithm=$3 key_type=$4
+  policy=$1 key=$2 algorithm=$3 key_type=$4 narrow=$5
   unset VAULT_FORMAT BAO_FORMAT
   vault read "$key" > /dev/null 2>&1 || exit 0
-  case $(vault read -field=type "$key" 2> /dev/null) in
-    rsa-*) family='[RP]S' ;;
-    "$key_type") exit 0 ;;
-    *) family= ;;
+  case $(vault read -field=type "$key"),$key_type in
+    rsa-*,rsa-* | ml-dsa,mldsa-*)
+      [ "$narrow" = false ] || exit 0
+      vault policy read "$policy" 2> /dev/null |
+        grep -E "^# (Ring|JWT|Behind).*: ([RP]S|ML)" |
+        grep -F " ${key##*/}: " | grep -Fv ": $algorithm." >&2 || exit 0
+      echo "If no replica uses that algorithm, ask for a script" >&2
+      echo "from: signet vault init --dry-run --narrow-policies" >&2 ;;
+    "$key_type,$key_type") exit 0 ;;
   esac
-  vault policy read "$policy" 2> /dev/null |
-    grep -E "^# (Ring|JWT|Behind).*: $family" |
-    grep -F " ${key##*/}: " | grep -Fv ": $algorithm." >&2 || exit 0
   echo "Nothing was changed: $key cannot switch to $algorithm." >&2
   echo "See docs/key-rotation.md#change-the-signing-algorithm." >&2
-  echo "If no replica uses the algorithm above, ask for a script" >&2
-  echo "from: signet vault init --dry-run --narrow-policies" >&2
   exit 1
 )`
 
@@ -40,6 +40,6 @@ func (r *report) algorithmGuard(c *Config) {
 	paths := transit.Paths{Mount: c.Mount}
 	for _, key := range c.SigningKeys() {
 		keyType := transitparams.Of(key.Algorithm, key.RSABits).KeyType
-		r.script(fmt.Sprintf("keeps_algorithm %s %s %s %s || exit 1", c.Name.Issuer(), paths.Key(key.Name), key.Algorithm, keyType))
+		r.script(fmt.Sprintf("keeps_algorithm %s %s %s %s %t || exit 1", c.Name.Issuer(), paths.Key(key.Name), key.Algorithm, keyType, c.NarrowPolicies))
 	}
 }

@@ -19,6 +19,7 @@ const formattingCLI = `vault() {
   case "$VAULT_FORMAT$BAO_FORMAT:$*" in
     *":read transit/keys/web") [ -n "$TYPE" ] ;;
     ":read -field=type transit/keys/web") echo "$TYPE" ;;
+    ":read -field=type transit/keys/old-web") echo rsa-3072 ;;
     ":policy read signet-issuer") echo "$POLICY" ;;
     *write*) echo "wrote as $VAULT_FORMAT" ;;
     *) echo '{}' ;;
@@ -42,6 +43,8 @@ func TestScriptRejectsEditedAlgorithm(t *testing.T) {
 		"another padding":       {keyType: rsa, was: signer.RS256, now: signer.PS256, rejected: true},
 		"profile key":           {keyType: rsa, was: signer.RS256, now: signer.PS256, profile: true, rejected: true},
 		"--narrow-policies":     {keyType: rsa, was: signer.RS256, now: signer.PS256, narrow: true},
+		"to RSA, narrowed":      {keyType: ec, was: signer.ES256, now: signer.RS256, narrow: true, rejected: true},
+		"Enterprise ML-DSA":     {keyType: "ml-dsa", was: signer.MLDSA65, now: signer.MLDSA65},
 		"repair for an EC key":  {keyType: ec, was: signer.RS256, now: signer.ES256},
 		"repair for an RSA key": {keyType: rsa, was: signer.ES256, now: signer.RS256},
 	} {
@@ -72,7 +75,7 @@ func TestScriptRejectsEditedAlgorithm(t *testing.T) {
 
 			t.Logf("output:\n%s", out)
 			expect.Equal(t, "failed", err != nil, c.rejected)
-			expect.Equal(t, "names the flag", strings.Contains(string(out), "--narrow-policies"), c.rejected)
+			expect.Equal(t, "names the flag", strings.Contains(string(out), "--narrow-policies"), c.rejected && c.now == signer.PS256)
 			expect.Equal(t, "writes in the administrator's format", strings.Contains(string(out), "wrote as json"), !c.rejected)
 		})
 	}

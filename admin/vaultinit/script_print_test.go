@@ -15,6 +15,15 @@ import (
 	"signet/vaultkeys/vaultspec"
 )
 
+// printKeyType is the part of a fake CLI that knows the types of the tests' keys.
+const printKeyType = `case "$*" in
+  "read -field=type "*/web) echo ecdsa-p256; exit ;;
+  "read -field=type "*/legacy) echo hmac; exit ;;
+  "read -field=type "*/github) echo rsa-2048; exit ;;
+  "read -field=type "*/pq) echo ml-dsa; exit ;;
+esac
+`
+
 // runTicket runs a script that has every kind of key, and returns the calls of the fake CLIs,
 // which have the given names. A read of a key exits with readStatus.
 func runTicket(t *testing.T, readStatus string, clis ...string) string {
@@ -31,7 +40,7 @@ func runTicket(t *testing.T, readStatus string, clis ...string) string {
 
 	programs := map[string]string{"cat": "", "openssl": "", "base64": "", "grep": "exit 1"}
 	for _, name := range clis {
-		programs[name] = `case "$*" in "read transit/keys/"*) exit ` + readStatus + `; esac; echo ` + name + ` "$@"`
+		programs[name] = printKeyType + `case "$*" in "read transit/keys/"*) exit ` + readStatus + `; esac; echo ` + name + ` "$@"`
 	}
 	dir := t.TempDir()
 

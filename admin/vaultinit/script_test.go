@@ -21,7 +21,7 @@ func runScript(t *testing.T, script string) (dir, out string, code int) {
 	dir = t.TempDir()
 	testutil.WriteFile(t, filepath.Join(dir, "script.sh"), script)
 	program := filepath.Join(dir, "vault")
-	testutil.WriteFile(t, program, "#!/bin/sh\nif [ \"$2\" = read ] && [ -z \"$POLICIES\" ]; then exit 2; fi\nprintf '<%s>' \"$@\"; echo\nfor last; do :; done\nif [ \"$last\" = - ]; then cat; fi\n")
+	testutil.WriteFile(t, program, "#!/bin/sh\n"+printKeyType+"if [ \"$2\" = read ] && [ -z \"$POLICIES\" ]; then exit 2; fi\nprintf '<%s>' \"$@\"; echo\nfor last; do :; done\nif [ \"$last\" = - ]; then cat; fi\n")
 	if err := os.Chmod(program, 0o700); err != nil {
 		t.Fatal(err)
 	}
