@@ -48,6 +48,7 @@ func TestMissingKeysAreCreatedUnlessTheyMayHaveMoved(t *testing.T) {
 		"moved, --new-keys":              {movedTo: "crypto", newKeys: true},
 		"moved and replaced":             {movedTo: "crypto", replaced: true, wantErr: inCrypto},
 		"moved, wrong engine configured": {movedTo: "crypto", mount: "payments", wantErr: inCrypto},
+		"replaced, wrong engine too":     {movedTo: "crypto", replaced: true, mount: "payments", wantErr: inCrypto},
 		"moved, setup token":             {movedTo: "crypto", readErr: denied, wantErr: "moved to crypto or payments. "},
 		"moved, new configuration":       {movedTo: "crypto", fresh: true, wantErr: "--name NAME"},
 		"disabled":                       {},
