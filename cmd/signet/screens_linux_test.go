@@ -88,3 +88,13 @@ func TestColorCanBeTurnedOff(t *testing.T) {
 		})
 	}
 }
+
+func TestRejectedEntryIsNotCut(t *testing.T) {
+	enterDeployment(t)
+	testutil.WriteFile(t, "clients.yaml", "clients: [{id: "+longClientID+", ttl: 3d}]")
+
+	screen := signet.RunOnTerminal(t, 80, "", clitest.ExitFound, "client", "access")
+
+	clitest.WantContains(t, screen, "rejected: ")
+	clitest.WantNotCut(t, screen, 80)
+}

@@ -24,7 +24,7 @@ type column struct {
 //
 //  1. Abbreviate the cells that have a short form.
 //  2. Leave out optional columns.
-//  3. Move the widest columns below each row.
+//  3. Move the widest columns below each row, and give any room that is left to optional columns.
 func fitColumns(rows [][]Cell, optional []string, width int) *layout {
 	if all := measure(rows, nil, false); totalWidth(all) <= width {
 		return &layout{shown: all}
@@ -32,15 +32,7 @@ func fitColumns(rows [][]Cell, optional []string, width int) *layout {
 
 	l := &layout{abbreviated: true}
 	all := measure(rows, optional, true)
-	slices.SortStableFunc(all, func(a, b column) int { return a.rank - b.rank })
-	for _, c := range all {
-		if c.rank < 0 || totalWidth(l.shown)+columnGap+c.width <= width {
-			l.shown = append(l.shown, c)
-		} else {
-			l.omitted = append(l.omitted, c.name)
-		}
-	}
-	slices.SortFunc(l.shown, byIndex)
+	l.shown = slices.DeleteFunc(slices.Clone(all), func(c column) bool { return c.rank >= 0 })
 
 	// The first column always stays, because it identifies the row.
 	for len(l.shown) > 1 && totalWidth(l.shown) > width {
@@ -49,6 +41,16 @@ func fitColumns(rows [][]Cell, optional []string, width int) *layout {
 		l.below = append(l.below, widest)
 	}
 	slices.SortFunc(l.below, byIndex)
+
+	slices.SortFunc(all, func(a, b column) int { return a.rank - b.rank })
+	for _, c := range all[len(l.shown)+len(l.below):] { // the optional columns
+		if totalWidth(l.shown)+columnGap+c.width <= width {
+			l.shown = append(l.shown, c)
+		} else {
+			l.omitted = append(l.omitted, c.name)
+		}
+	}
+	slices.SortFunc(l.shown, byIndex)
 	return l
 }
 
