@@ -14,7 +14,7 @@ import (
 )
 
 func TestNarrowListShowsTheEarlierExpiry(t *testing.T) {
-	inDays := func(n time.Duration) time.Time { return time.Now().Add(n*24*time.Hour + 30*time.Minute) }
+	inDays := func(n int) time.Time { return time.Now().UTC().AddDate(0, 0, n).Add(30 * time.Minute) }
 	sessions := []refresh.Session{
 		{SID: "idle", IdleExpiresAt: inDays(2), ExpiresAt: inDays(9)},
 		{SID: "absolute", IdleExpiresAt: inDays(9), ExpiresAt: inDays(2)},
