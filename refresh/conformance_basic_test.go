@@ -31,12 +31,10 @@ func refreshRotatesToken(f *fixture) {
 		f.t.Fatalf("got a malformed token of length %d", len(first))
 	}
 	const idle, absolute = 24 * time.Hour, 72 * time.Hour // the suite's settings
-	if created.Generation != 1 || !created.LastUsedAt.Equal(created.CreatedAt) {
-		f.t.Fatalf("created %+v, want generation 1 and LastUsedAt equal to CreatedAt", created)
-	}
-	if created.IdleExpiresAt.Sub(created.CreatedAt) != idle || created.ExpiresAt.Sub(created.CreatedAt) != absolute {
-		f.t.Fatalf("created %+v, want idle timeout %v and lifetime %v", created, idle, absolute)
-	}
+	expect.Equal(f.t, "Generation", created.Generation, 1)
+	expect.Equal(f.t, "LastUsedAt", created.LastUsedAt, created.CreatedAt)
+	expect.Equal(f.t, "idle timeout", created.IdleExpiresAt.Sub(created.CreatedAt), idle)
+	expect.Equal(f.t, "lifetime", created.ExpiresAt.Sub(created.CreatedAt), absolute)
 
 	f.harness.Advance(20 * time.Millisecond) // so that the refresh is later than the creation
 	a := f.mustCheck(first)

@@ -61,9 +61,7 @@ func checkGolden(t *testing.T, name string, got []byte) {
 		testutil.WriteFile(t, path, got)
 	}
 	want := testutil.ReadFile(t, path)
-	if !bytes.Equal(got, want) {
-		t.Errorf("output differs from %s:\n%s", path, got)
-	}
+	expect.Equal(t, path, strings.Split(string(got), "\n"), strings.Split(string(want), "\n"))
 }
 
 func TestGoldenJSON(t *testing.T) {
