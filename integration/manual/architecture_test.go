@@ -24,7 +24,7 @@ import (
 func TestArchitectureFollowsOneToken(t *testing.T) {
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	t.Parallel()
-	vault := harness.NewVault(t)
+	vault := newVaultWithHeads(t)
 	proxy, requests := recordRequests(t, vault.Addr)
 	stack := harness.NewOn(t, vault, harness.Options{
 		Audit:      true,
@@ -65,6 +65,14 @@ func TestArchitectureFollowsOneToken(t *testing.T) {
 	digest := sha256.Sum256([]byte(header + "." + claims))
 	expect.Equal[any](t, "input", parseJSON(t, intent)["input"], base64.StdEncoding.EncodeToString(digest[:]))
 	expect.Equal(t, "head", request[1], fmt.Sprintf("signet-head-%x", sha256.Sum256([]byte(intent))))
+}
+
+// newVaultWithHeads starts a Vault that logs heads, which OpenBao does not do by default.
+func newVaultWithHeads(t *testing.T) *harness.Vault {
+	t.Helper()
+	vault := harness.NewVault(t)
+	vault.Must(t, http.MethodPost, "sys/config/auditing/request-headers/X-Correlation-Id", map[string]any{"hmac": false})
+	return vault
 }
 
 // recordRequests starts a proxy for a server. It logs a line for each request, with tabs

@@ -18,7 +18,7 @@ import (
 func newSampleHost(t *testing.T) (*harness.Stack, terminal) {
 	t.Helper()
 	harness.OnlyOn(t, harness.Process) // the commands read Vault's live audit log
-	stack := harness.New(t, &harness.Options{
+	stack := harness.NewOn(t, newVaultWithHeads(t), harness.Options{
 		Audit:      true,
 		Keeper:     true,
 		RetryOn503: true,
