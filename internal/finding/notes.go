@@ -29,7 +29,7 @@ func (n *Note) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Notes is a list of distinct notes.
+// Notes is a list of notes. Its methods add no note twice, so they suit only short lists.
 type Notes []Note
 
 // Addf adds a note that needs no action.
