@@ -75,5 +75,5 @@ func (l *OperatorLogin) Scope() string {
 	if !l.Overridden() {
 		return ""
 	}
-	return Prose(l.Cmd, "This applies to the Vault at "+l.Target()+".\n")
+	return "This applies to the Vault at " + l.Target() + ".\n"
 }

@@ -61,3 +61,18 @@ func TestConfirmationNamesBothNamespaces(t *testing.T) {
 		clitest.WantContains(t, strings.Join(strings.Fields(output), " "), bothNamespaces+". "+question)
 	}
 }
+
+// A step can name a kid, which a script with a terminal may capture.
+func TestFinishedStepsHaveNoColor(t *testing.T) {
+	t.Setenv("NO_COLOR", "")
+	t.Setenv("TERM", "xterm")
+
+	screen := signet.RunInColor(t, 500, "", clitest.ExitOK, "keys", "revoke", "--all", "--yes", "--config", newKeysFixture(t).Config)
+
+	clitest.WantContains(t, screen, "\ndone: ")
+	for line := range strings.Lines(screen) {
+		if strings.HasPrefix(line, "done: ") {
+			expect.Equal(t, "step", line, clitest.WithoutColor(line))
+		}
+	}
+}

@@ -6,8 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 func TestSecretIDDryRunSaysSoOnTerminal(t *testing.T) {
@@ -26,4 +29,20 @@ redis: {tls: {}}
 	if !strings.HasSuffix(screen, "\nDry run: no changes were made.\n") {
 		t.Errorf("want a last line about the dry run:\n%s", screen)
 	}
+}
+
+func TestRedirectedStderrIsNotWrapped(t *testing.T) {
+	path := configForHandler(t, clitest.Respond(http.StatusOK, `{"data":{}}`))
+	t.Setenv("VAULT_NAMESPACE", "prod")
+	_, terminal := clitest.OpenTerminal(t)
+	t.Cleanup(func() { _ = terminal.Close() })
+	if err := unix.IoctlSetWinsize(int(terminal.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 40}); err != nil {
+		t.Fatal(err)
+	}
+
+	var stderr strings.Builder
+	code := signet.Exec(t.Context(), []string{"vault", "secret-id", "revoke", "--logins", "--yes", "--config", path}, terminal, &stderr)
+
+	expect.Equal(t, "exit code", code, clitest.ExitOK)
+	clitest.WantContains(t, stderr.String(), "This applies to the Vault at http://")
 }
