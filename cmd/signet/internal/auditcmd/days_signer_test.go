@@ -47,7 +47,7 @@ func TestAdviceDependsOnSigner(t *testing.T) {
 		"replica":         {signers: signers{replica}, restore: true},
 		"root token":      {signers: signers{root}, incident: true},
 		"both":            {signers: signers{replica, root}, incident: true, restore: true},
-		"user":            {signers: signers{{DisplayName: "userpass-ada", User: "ada"}}, incident: true},
+		"user":            {signers: signers{{DisplayName: "userpass-ada", User: "ada", Policies: []string{"admin"}}}, incident: true},
 		"unlisted role":   {signers: signers{{Role: "site-b"}}, incident: true, restore: true, role: true},
 		"issuer's policy": {signers: signers{manualToken("signet-issuer")}, incident: true, restore: true, role: true},
 	} {
