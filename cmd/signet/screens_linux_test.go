@@ -72,6 +72,29 @@ func TestDataIsTheSameOnATerminal(t *testing.T) {
 	}
 }
 
+// A terminal merges stderr into stdout, so a script must be able to filter out each message.
+func TestMessagesBesideDataAreTheSameOnATerminal(t *testing.T) {
+	enterDeployment(t)
+	signet.Run(t, clitest.ExitOK, "keys", "rotate", "--yes") // writes a record
+
+	for line, code := range map[string]int{
+		"keys list -o json --config missing.yaml":  clitest.ExitFailed,
+		"client list -o json":                      clitest.ExitOK,
+		"audit tokens -o csv --subject user:alice": clitest.ExitOK,
+	} {
+		t.Run(line, func(t *testing.T) {
+			_, messages := signet.Run(t, code, strings.Fields(line)...)
+			if messages == "" {
+				t.Fatal("got no message")
+			}
+
+			screen := signet.RunInColor(t, 20, "", code, strings.Fields(line)...)
+
+			clitest.WantContains(t, screen, strings.Split(messages, "\n")...)
+		})
+	}
+}
+
 func TestColorCanBeTurnedOff(t *testing.T) {
 	for _, c := range []struct {
 		variable, value string
