@@ -5,6 +5,7 @@ import (
 
 	"signet/issuer"
 	"signet/refresh"
+	"signet/testutil/expect"
 )
 
 func (h *harness) wantRevokedCount(n int, err error, want int) {
@@ -86,6 +87,27 @@ func TestRevokeSessionsIncludesClientTokens(t *testing.T) {
 	if h.isActive("gateway", token) {
 		t.Error("the client's token is still active")
 	}
+}
+
+func TestRevokeSessionsIncludesEarlierTokensWithoutSession(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	issue := func(subject string) string {
+		response, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: subject, Audience: []string{billing}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return response.AccessToken
+	}
+	earlier, other := issue("user:alice"), issue("user:bob")
+
+	n, _, err := h.RevokeSessions(t.Context(), h.caller("admin"), refresh.Owner{Subject: "user:alice"})
+	h.wantRevokedCount(n, err, 0)
+	h.advance(2 * skew)
+
+	expect.Equal(t, "the user's earlier token is active", h.isActive("gateway", earlier), false)
+	expect.Equal(t, "the user's later token is active", h.isActive("gateway", issue("user:alice")), true)
+	expect.Equal(t, "another user's token is active", h.isActive("gateway", other), true)
 }
 
 // RevokeSession is a no-op if the session belongs to another client, the subject does not

@@ -2,6 +2,7 @@ package vaultinit_test
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"strings"
 	"testing"
@@ -53,6 +54,7 @@ func TestMissingKeysAreCreatedUnlessTheyMayHaveMoved(t *testing.T) {
 		"moved, new configuration":       {movedTo: "crypto", fresh: true, wantErr: "--name NAME"},
 		"disabled":                       {},
 		"disabled, setup token":          {readErr: denied, wantErr: inPayments},
+		"empty engine, other configured": {replaced: true, mount: "payments", wantErr: "--new-keys"},
 		"empty engine, setup token":      {replaced: true, readErr: denied},
 		"empty engine, failed search":    {replaced: true, readErr: vaultapi.ErrUnavailable, wantErr: inPayments},
 		"first run, setup token":         {noPolicy: true, readErr: denied},
@@ -90,6 +92,39 @@ func TestMissingKeysAreCreatedUnlessTheyMayHaveMoved(t *testing.T) {
 			}
 			expect.Equal(t, "type of the new MAC key", f.stored["transit/keys/signet-refresh"]["type"], "hmac")
 		})
+	}
+}
+
+// flakyVault fails only one of its reads.
+type flakyVault struct {
+	*fakeVault
+
+	readsLeft int // until the one that fails
+}
+
+func (f *flakyVault) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
+	f.readsLeft--
+	if f.readsLeft == 0 {
+		return vaultapi.Meta{}, errFake
+	}
+	return f.fakeVault.Read(ctx, path, out)
+}
+
+func TestFailedReadDoesNotHideMove(t *testing.T) {
+	t.Parallel()
+	f := newFakeVault()
+	mustRun(t, f, nil)
+	f.moveEngine("crypto")
+
+	flaky := &flakyVault{fakeVault: f}
+	for n := 1; flaky.readsLeft <= 0; n++ {
+		flaky.readsLeft = n
+
+		_, err := run(t, f, func(cfg *vaultinit.Config) { cfg.Conn = flaky })
+		if err == nil {
+			t.Fatalf("the move went unnoticed when read %d failed", n)
+		}
+		wantWrites(t, f)
 	}
 }
 

@@ -39,6 +39,7 @@ func TestKeySourceIsBelievedIfItParses(t *testing.T) {
 		"error in JSON":                  {`{"error": "try again"}`, nil},
 		"null":                           {`{"keys": null}`, nil},
 		"truncated set":                  {keys[:40], nil},
+		"damaged PEM key":                {"-----BEGIN PUBLIC KEY-----\nMFkw\n-----END PUBLIC KEY-----\n", nil},
 		"weak PEM key added":             {weakPEM + keyPEM, nil},
 		"truncated after a weak PEM key": {weakPEM + keyPEM[:40], nil},
 	} {

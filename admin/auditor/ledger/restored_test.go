@@ -110,6 +110,7 @@ func TestAcceptedGapCoversOnlyWhatItShowed(t *testing.T) {
 		"no cause, never restored":         {uncaused, uncaused, nil, "accepted"},
 		"no cause, a listed one remains":   {uncaused, findings{listed}, uncaused[4:], "misuse"},
 		"no cause, a counted one remains":  {uncaused, findings{counted}, uncaused[:24], "misuse"},
+		"no cause, another kind remains":   {append(findings{export}, uncaused...), findings{export}, uncaused, "accepted"},
 		"no cause, another sender remains": {append(findings{other}, uncaused...), findings{other}, uncaused, "accepted"},
 
 		"no gap, the records do not match":    {uncaused, uncaused, uncaused, "accepted"},

@@ -3,6 +3,7 @@ package report_test
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -158,6 +159,7 @@ func TestRevokerOfVersionThatNoLongerSigns(t *testing.T) {
 func TestLogoutHasItsOwnRevoker(t *testing.T) {
 	logout := audit.Record{Kind: audit.SessionsRevokeAll, User: "ada", Flags: []string{"--reason=sessions"}}
 	revoke := audit.Record{Kind: audit.KeysRevoke, User: "bob", Flags: []string{"--all=true", "--reason=keys"}}
+	routine := slices.Repeat([]audit.Record{{Kind: audit.SessionsRevoke}}, 1000) // more than a report keeps
 	for name, c := range map[string]struct {
 		macKey       string // the retired key is "es"
 		commands     []audit.Record
@@ -165,6 +167,7 @@ func TestLogoutHasItsOwnRevoker(t *testing.T) {
 		logout       bool
 	}{
 		"MAC key":                    {"es", []audit.Record{logout, revoke}, "ada", "sessions", true},
+		"after many other commands":  {"es", append(routine, logout), "ada", "sessions", true},
 		"MAC key without the record": {"es", []audit.Record{revoke}, "", "", false},
 		"signing key":                {"refresh", []audit.Record{logout, revoke}, "bob", "keys", false},
 	} {
