@@ -40,6 +40,7 @@ func TestScreensAreNotCut(t *testing.T) {
 		{"client remove orders --dry-run", clitest.ExitOK, dryRun},
 		{"client add shop", clitest.ExitUsage, "`signet client add shop --audience \\S+`"},
 		{"serve --check", clitest.ExitFound, "--without-secrets"},
+		{"check", clitest.ExitFound, `^\x1b\[1;31m\d+ to do`},
 		{"sessions revoke --dry-run --client " + longClientID, clitest.ExitOK, dryRun},
 		{"sessions revoke-all", clitest.ExitFailed, "This cannot be undone"},
 		{"keys revoke --all --dry-run", clitest.ExitOK, `warning:.*;\n  verifiers will reject its tokens`},

@@ -41,14 +41,13 @@ func TestDryRunSaysSoOnTerminal(t *testing.T) {
 func TestPipedDryRunPrintsOnlyThePlan(t *testing.T) {
 	f := newKeysFixture(t)
 	user, terminal := clitest.OpenTerminal(t)
+	clitest.SetWidth(t, terminal, 80)
 	var plan strings.Builder
 	code := signet.Exec(t.Context(), []string{"keys", "rotate", "--dry-run", "--config", f.Config}, &plan, terminal)
 	_ = terminal.Close()
 	screen, _ := io.ReadAll(user) // fails with EIO at the end
 	expect.Equal(t, "exit code", code, clitest.ExitOK)
-	if plan.Len() == 0 {
-		t.Error("got no plan")
-	}
+	clitest.WantContains(t, plan.String(), "transit/keys/es/rotate")
 	if strings.Contains(plan.String()+string(screen), "Dry run") {
 		t.Errorf("got the plan %q and the screen %q, want no mention of a dry run", &plan, screen)
 	}

@@ -1,12 +1,12 @@
 package setupcmd
 
 import (
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
-
-	"golang.org/x/sys/unix"
 
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
@@ -36,13 +36,29 @@ func TestRedirectedStderrIsNotWrapped(t *testing.T) {
 	t.Setenv("VAULT_NAMESPACE", "prod")
 	_, terminal := clitest.OpenTerminal(t)
 	t.Cleanup(func() { _ = terminal.Close() })
-	if err := unix.IoctlSetWinsize(int(terminal.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 40}); err != nil {
-		t.Fatal(err)
-	}
+	clitest.SetWidth(t, terminal, 40)
 
 	var stderr strings.Builder
 	code := signet.Exec(t.Context(), []string{"vault", "secret-id", "revoke", "--logins", "--yes", "--config", path}, terminal, &stderr)
 
 	expect.Equal(t, "exit code", code, clitest.ExitOK)
 	clitest.WantContains(t, stderr.String(), "This applies to the Vault at http://")
+}
+
+func TestUnwrittenPlanRevokesNoLogin(t *testing.T) {
+	path := configForHandler(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.URL.Path, "revoke") {
+			t.Errorf("got a request for %s", r.URL.Path)
+		}
+		clitest.Respond(http.StatusOK, `{"data":{}}`).ServeHTTP(w, r)
+	}))
+	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = full.Close() })
+
+	code := signet.Exec(t.Context(), []string{"vault", "secret-id", "revoke", "--logins", "--yes", "--config", path}, full, io.Discard)
+
+	expect.Equal(t, "exit code", code, clitest.ExitFailed)
 }
