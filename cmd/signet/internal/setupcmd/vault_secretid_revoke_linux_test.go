@@ -47,7 +47,7 @@ func TestRedirectedStderrIsNotWrapped(t *testing.T) {
 
 func TestUnwrittenPlanRevokesNoLogin(t *testing.T) {
 	path := configForHandler(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.Contains(r.URL.Path, "revoke") {
+		if strings.Contains(r.URL.Path, "accessor") { // the search for logins, or their revocation
 			t.Errorf("got a request for %s", r.URL.Path)
 		}
 		clitest.Respond(http.StatusOK, `{"data":{}}`).ServeHTTP(w, r)
