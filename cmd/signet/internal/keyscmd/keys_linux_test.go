@@ -63,7 +63,6 @@ func TestConfirmationNamesBothNamespaces(t *testing.T) {
 
 // A step can name a kid, which a script with a terminal may capture.
 func TestFinishedStepsHaveNoColor(t *testing.T) {
-
 	screen := signet.RunInColor(t, 500, "", clitest.ExitOK, "keys", "revoke", "--all", "--yes", "--config", newKeysFixture(t).Config)
 
 	clitest.WantContains(t, screen, "\ndone: ")
