@@ -194,7 +194,7 @@ func TestTimeoutSuggestsRedisWithoutTLS(t *testing.T) {
 		for _, useTLS := range []bool{false, true} {
 			f := newFixture(t)
 			f.cfg.Revoked, f.cfg.RedisTLS = &slowList{RevocationList: f.redis.Revoked, delay: time.Hour}, useTLS
-			if got := strings.Join(f.list().Notes.Texts(), "\n"); strings.Contains(got, "redis.tls") != useTLS {
+			if got := fmt.Sprint(f.list().Notes); strings.Contains(got, "redis.tls") != useTLS {
 				t.Errorf("got %q, want a mention of redis.tls = %t", got, useTLS)
 			}
 		}

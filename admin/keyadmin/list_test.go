@@ -295,7 +295,7 @@ func TestListWithoutRedis(t *testing.T) {
 		t.Errorf("got %+v, want no creation time and a reason instead of an activation time", hs)
 	}
 
-	notes := strings.Join(listing.Notes.Texts(), "\n")
+	notes := fmt.Sprint(listing.Notes)
 	if n := strings.Count(notes, errDown.Error()); n != 1 {
 		t.Errorf("the notes report the outage %d times, want once:\n%s", n, notes)
 	}

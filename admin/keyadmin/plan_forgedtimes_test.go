@@ -1,6 +1,7 @@
 package keyadmin_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -25,7 +26,7 @@ func TestRetireWithForgedDeactivation(t *testing.T) {
 
 	p := f.planRetire(keyadmin.RetireOptions{})
 	f.wantBlockers(p, "live tokens signed by version 1 would be invalidated: the last one expires at "+created.Add(retireWait).Format("2006-01-02 15:04:05"))
-	if notes := strings.Join(p.Notes.Texts(), "\n"); !strings.Contains(notes, "before version 2 was created") {
+	if notes := fmt.Sprint(p.Notes); !strings.Contains(notes, "before version 2 was created") {
 		t.Errorf("got notes %s, want a note about the implausible time", notes)
 	}
 
@@ -48,7 +49,7 @@ func TestTrimWithForgedRetirement(t *testing.T) {
 
 	p := f.planTrim()
 	f.wantBlockers(p, "the retirement of version 1 was first observed at "+created.Format("2006-01-02 15:04:05"))
-	if notes := strings.Join(p.Notes.Texts(), "\n"); !strings.Contains(notes, "before version 2 was created") {
+	if notes := fmt.Sprint(p.Notes); !strings.Contains(notes, "before version 2 was created") {
 		t.Errorf("got notes %s, want a note about the implausible time", notes)
 	}
 }

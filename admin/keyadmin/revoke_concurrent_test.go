@@ -3,7 +3,6 @@ package keyadmin_test
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -143,7 +142,7 @@ func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 			}
 			f.wantState("hs", state{Latest: c.wantOldest, MinDec: c.wantOldest, MinEnc: c.wantOldest, Avail: c.wantOldest})
 
-			reported := slices.ContainsFunc(plan.Notes.Texts(), func(note string) bool { return strings.Contains(note, "version 2 is kept") })
+			reported := strings.Contains(fmt.Sprint(plan.Notes), "version 2 is kept")
 			if kept := c.wantOldest == 2; reported != kept {
 				t.Errorf("want a note that version 2 is kept: %t; got notes %q", kept, plan.Notes)
 			}

@@ -1,6 +1,7 @@
 package keyadmin_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -93,7 +94,7 @@ func TestRevokeWithForgedKID(t *testing.T) {
 			wantSigningVersion(t, out, c.ring, 2)
 			f.wantState(c.ring, state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 			f.wantRevokedKIDs(want...)
-			if notes := strings.Join(p.Notes.Texts(), "\n"); want == nil && !strings.Contains(notes, "NOT REVOKED") {
+			if notes := fmt.Sprint(p.Notes); want == nil && !strings.Contains(notes, "NOT REVOKED") {
 				t.Errorf("got notes %s, want a note about the forged kid", notes)
 			}
 		})
@@ -160,7 +161,7 @@ func TestRevokeReusedVersionNumber(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.wantRevokedKIDs(kid, unknownKID)
-	notes := strings.Join(p.Notes.Texts(), "\n")
+	notes := fmt.Sprint(p.Notes)
 	for _, want := range []string{
 		"kid " + kid + " of version 1 is from the kids recorded in Redis, not from Vault",
 		"kid " + unknownKID + " of version 1 is from an earlier revocation in Redis, not from Vault",

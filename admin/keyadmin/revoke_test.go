@@ -492,7 +492,7 @@ func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 			}
 			wantSigningVersion(t, out, "es", c.wantSigning)
 			f.wantState("es", c.want)
-			if notes := strings.Join(p.Notes.Texts(), "\n"); strings.Contains(notes, "a new signing version will be created") {
+			if notes := fmt.Sprint(p.Notes); strings.Contains(notes, "a new signing version will be created") {
 				t.Errorf("got a note about a new version: %s", notes)
 			}
 		})
@@ -587,7 +587,7 @@ func TestRevokeSymmetric(t *testing.T) {
 			}
 
 			const wantNote = "the kid of version 1 is unknown, so it cannot be added to the revocation list"
-			if notes := strings.Join(p.Notes.Texts(), "\n"); !strings.Contains(notes, wantNote) {
+			if notes := fmt.Sprint(p.Notes); !strings.Contains(notes, wantNote) {
 				t.Errorf("the notes do not contain %q: %s", wantNote, notes)
 			}
 		})
@@ -743,7 +743,7 @@ func TestRevokeRetired(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			notedAsUnknown := strings.Contains(strings.Join(p.Notes.Texts(), "\n"), "the kid of version 1 is unknown")
+			notedAsUnknown := strings.Contains(fmt.Sprint(p.Notes), "the kid of version 1 is unknown")
 			if notedAsUnknown == c.recorded {
 				t.Errorf("kid recorded: %v, but the notes are %q", c.recorded, p.Notes)
 			}
@@ -766,7 +766,7 @@ func TestReplacedKeyKeepsRecord(t *testing.T) {
 	if recorded := f.redis.KIDs.Get("hs")[1]; recorded != unknownKID {
 		t.Errorf("the record in Redis changed to %q", recorded)
 	}
-	if !strings.Contains(strings.Join(listing.Notes.Texts(), "\n"), "its key was replaced") {
+	if !strings.Contains(fmt.Sprint(listing.Notes), "its key was replaced") {
 		t.Errorf("got notes %q, want a note about the replaced key", listing.Notes)
 	}
 }

@@ -2,6 +2,7 @@ package keyadmin_test
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -24,7 +25,7 @@ func TestNoteNamesSentinelPassword(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.cfg.Revoked = deniedList{f.redis.Revoked, err}
-		if got := strings.Join(f.list().Notes.Texts(), "\n"); !strings.Contains(got, "redis.sentinel_password") {
+		if got := fmt.Sprint(f.list().Notes); !strings.Contains(got, "redis.sentinel_password") {
 			t.Errorf("got %q, want a mention of redis.sentinel_password", got)
 		}
 	})

@@ -48,11 +48,3 @@ func (ns *Notes) Add(notes ...Note) {
 		}
 	}
 }
-
-// Texts returns the notes without their labels.
-func (ns Notes) Texts() (texts []string) {
-	for _, n := range ns {
-		texts = append(texts, n.Text)
-	}
-	return texts
-}

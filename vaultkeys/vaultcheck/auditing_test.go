@@ -1,6 +1,7 @@
 package vaultcheck_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -41,8 +42,8 @@ func TestAuditDeviceNotes(t *testing.T) {
 				t.Errorf("got HasCompleteDevice %t and the partial devices %q", report.HasCompleteDevice, report.PartialDevices)
 			}
 
-			notes := strings.Join(report.Notes.Texts(), "\n")
-			if !strings.Contains(notes, test.wantNote) || (test.wantNote == "" && notes != "") {
+			notes := fmt.Sprint(report.Notes)
+			if !strings.Contains(notes, test.wantNote) || (test.wantNote == "" && len(report.Notes) > 0) {
 				t.Errorf("got notes %q, want %q", notes, test.wantNote)
 			}
 		})

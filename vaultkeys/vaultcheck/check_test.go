@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"signet/internal/finding"
 	"signet/signer"
 	"signet/testutil/expect"
 	"signet/vaultkeys/transit"
@@ -422,7 +423,8 @@ func TestVersionCapacity(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !slices.EqualFunc(report.Notes.Texts(), c.want, strings.HasPrefix) {
+		startsWith := func(n finding.Note, prefix string) bool { return strings.HasPrefix(n.Text, prefix) }
+		if !slices.EqualFunc(report.Notes, c.want, startsWith) {
 			t.Errorf("%+v: unexpected notes %q", c, report.Notes)
 		}
 	}

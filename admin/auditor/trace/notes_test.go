@@ -2,6 +2,7 @@ package trace_test
 
 import (
 	"crypto"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -20,5 +21,5 @@ func TestEachSignatureHasItsOwnNote(t *testing.T) {
 	r := f.mustRun(token)
 
 	expect.Equal(t, "signatures", len(r.Signatures), 2)
-	expect.Equal(t, "notes on a lost response", strings.Count(strings.Join(r.Notes.Texts(), "\n"), "has no response"), 2)
+	expect.Equal(t, "notes on a lost response", strings.Count(fmt.Sprint(r.Notes), "has no response"), 2)
 }

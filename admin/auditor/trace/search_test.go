@@ -60,7 +60,7 @@ func TestOtherSignerLeadsToIncident(t *testing.T) {
 			f.sign(noon, b)
 			f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "another"})
 
-			notes := strings.Join(f.mustRun(token).Notes.Texts(), "\n")
+			notes := fmt.Sprint(f.mustRun(token).Notes)
 
 			t.Log(notes)
 			expect.Equal(t, "links the procedure", strings.Contains(notes, "incidents.md#stolen-vault-credentials"), incident)
