@@ -82,6 +82,8 @@ func TestMessagesBesideDataAreTheSameOnATerminal(t *testing.T) {
 		"keys list -o json --config missing.yaml":  clitest.ExitFailed,
 		"client list -o json":                      clitest.ExitOK,
 		"audit tokens -o csv --subject user:alice": clitest.ExitOK,
+		"audit report --format csv --period month": clitest.ExitUsage,
+		"audit report --format json --period year": clitest.ExitUsage,
 	} {
 		t.Run(line, func(t *testing.T) {
 			_, messages := signet.Run(t, code, strings.Fields(line)...)
