@@ -222,6 +222,18 @@ func TestLastSecondOfShortenedLimit(t *testing.T) {
 	h.wantRejected(first, "lifetime_not_allowed")
 }
 
+// The other cause would advise the operator to restore a limit that was never shortened.
+func TestLastSecondOfStoredLimit(t *testing.T) {
+	t.Parallel()
+	h := newLimitsHarness(t)
+	h.setLimits(limits{"absolute": time.Hour})
+	first := h.start()
+
+	h.advance(time.Hour - time.Millisecond)
+
+	h.wantRejected(first, refresh.CauseExpired)
+}
+
 func TestReuseIsDetectedPastShortenedLimit(t *testing.T) {
 	t.Parallel()
 	h := newLimitsHarness(t)
