@@ -145,7 +145,11 @@ func TestRotateSymmetric(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringConfig("hs", signer.HS256))
 	f.apply(f.planRotate())
-	f.apply(f.planRotate())
+
+	p := f.planRotate()
+	f.apply(p)
+
+	expect.Equal(t, "effect", p.Steps[0].Effect, "creates version 3, which starts signing as soon as a replica has read it; no tokens are invalidated")
 	f.wantState("hs", state{Latest: 3, MinDec: 1})
 }
 

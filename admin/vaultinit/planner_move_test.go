@@ -95,6 +95,36 @@ func TestMissingKeysAreCreatedUnlessTheyMayHaveMoved(t *testing.T) {
 	}
 }
 
+// Moving an engine that lacks the keys would stop the team that uses it.
+func TestNoAdviceToMoveAnotherEngine(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		replaced, fresh bool
+		want            string
+	}{
+		"another engine took the old path": {replaced: true, want: "may have moved to crypto"},
+		"new configuration, same name":     {fresh: true, want: "--name NAME"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFakeVault()
+			mustRun(t, f, nil)
+			if c.replaced {
+				f.moveEngine("crypto")
+				f.enableEngine("transit")
+			}
+
+			_, err := run(t, f, func(cfg *vaultinit.Config) { cfg.Mount, cfg.Fresh = "payments", c.fresh })
+
+			wantError(t, err, c.want)
+			if strings.Contains(err.Error(), "vault secrets move") {
+				t.Errorf("got advice to move an engine: %v", err)
+			}
+			wantWrites(t, f)
+		})
+	}
+}
+
 // flakyVault fails only one of its reads.
 type flakyVault struct {
 	*fakeVault

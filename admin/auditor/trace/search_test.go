@@ -69,6 +69,24 @@ func TestOtherSignerLeadsToIncident(t *testing.T) {
 	}
 }
 
+// Anyone who can write to the records can add one for another signer's token.
+func TestRecordOfOtherSignerIsNotCalledMissing(t *testing.T) {
+	f := newFixture(t, true)
+	token := newToken("ES256", "jti-1", "")
+	in := vaultInput(t, token, crypto.SHA256)
+	b := batchWith(in, "jti-1")
+	b.Requester.Policies = []string{"root"}
+	f.sign(noon, b)
+	f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
+
+	r := f.mustRun(token)
+
+	expect.Equal(t, "verdict", r.Verdict, trace.Unrecorded)
+	if notes := fmt.Sprint(r.Notes); strings.Contains(notes, "has no issuance record") {
+		t.Errorf("the notes deny that the token has a record: %s", notes)
+	}
+}
+
 func TestLogOfAnotherDevice(t *testing.T) {
 	hmac, otherTeam := otherBatch(), otherBatch()
 	hmac.Verb = "hmac"
