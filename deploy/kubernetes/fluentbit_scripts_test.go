@@ -6,10 +6,12 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	core "k8s.io/api/core/v1"
@@ -100,6 +102,12 @@ func startAs(t *testing.T, dir, program, subcommand, onHangup string) {
 
 func TestRotationHook(t *testing.T) {
 	realtest.NeedLinux(t, "/proc")
+
+	// Under nohup, children would inherit an ignored SIGHUP, which a shell cannot trap.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
+
 	const (
 		grow     = "echo 0123456789 >>shipped.log"
 		reopen   = "touch shipped.log; echo server >>signaled"
