@@ -18,16 +18,19 @@ func TestDropOldPrompt(t *testing.T) {
 	t.Parallel()
 	oldHash, newHash := clients.Hash("old"), clients.Hash("new")
 	for name, c := range map[string]struct {
-		flags, input                   string
-		newUsed, redisDown, redirected bool
-		issuerUnset                    bool
-		wantPrompt, wantKept           bool
+		flags, input         string
+		redirected           string // the stream that is not a terminal
+		newUsed, redisDown   bool
+		issuerUnset          bool
+		wantPrompt, wantKept bool
 	}{
 		"declined":          {input: "no", wantPrompt: true, wantKept: true},
 		"confirmed":         {input: "yes", wantPrompt: true},
 		"--yes":             {flags: "--yes"},
 		"JSON":              {flags: "-o json"},
-		"redirected":        {redirected: true},
+		"redirected stdin":  {redirected: "stdin"},
+		"redirected stdout": {redirected: "stdout"},
+		"redirected stderr": {redirected: "stderr"},
 		"Redis unreachable": {redisDown: true},
 		"both in use":       {newUsed: true, input: "no", wantPrompt: true, wantKept: true},
 		"issuer unset":      {issuerUnset: true, input: "no", wantPrompt: true, wantKept: true},
@@ -50,14 +53,20 @@ func TestDropOldPrompt(t *testing.T) {
 			if _, err := fmt.Fprintln(user, c.input); err != nil {
 				t.Fatal(err)
 			}
-			var stdout io.Writer = program
-			if c.redirected {
-				stdout = io.Discard
-			}
 			root := signet()
 			root.SetIn(program)
+			var stdout, stderr io.Writer = program, program
+			switch c.redirected {
+			case "stdin":
+				root.SetIn(strings.NewReader(""))
+			case "stdout":
+				stdout = io.Discard
+			case "stderr":
+				stderr = io.Discard
+			}
+
 			args := append([]string{"client", "secret", "--file", f.file("shop.yaml"), "--id", "orders", "--drop-old"}, strings.Fields(c.flags)...)
-			code := cli.Run(t.Context(), root, args, stdout, program)
+			code := cli.Run(t.Context(), root, args, stdout, stderr)
 			_ = program.Close()
 			screen, _ := io.ReadAll(user) // the read always ends with EIO
 
@@ -109,4 +118,17 @@ func TestDropOldRejectsUnreviewedSecrets(t *testing.T) {
 		t.Error("edit succeeded although the secrets had changed")
 	}
 	clitest.WantContains(t, string(testutil.ReadFile(t, removal.file)), hashes[1:]...)
+}
+
+func TestDropOldDryRunAddsNothingToJSON(t *testing.T) {
+	t.Parallel()
+	secrets := `["` + clients.Hash("old") + `", "` + clients.Hash("new") + `"]`
+	f := newClientsFixture(t, map[string]string{"shop.yaml": "clients:\n  - id: orders\n    secrets: " + secrets + "\n"})
+
+	screen := signet.RunOnTerminal(t, 80, "", clitest.ExitOK,
+		"client", "secret", "orders", "--file", f.file("shop.yaml"), "--drop-old", "--dry-run", "-o", "json")
+
+	if strings.Contains(screen, "Dry run: no changes") {
+		t.Errorf("got a sentence after the JSON:\n%s", screen)
+	}
 }

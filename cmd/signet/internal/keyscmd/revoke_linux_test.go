@@ -55,3 +55,16 @@ func TestRedirectedLogGetsPublicKey(t *testing.T) {
 	expect.Equal(t, "exit code", code, clitest.ExitOK)
 	clitest.WantContains(t, log.String(), "public_key=")
 }
+
+// The incident procedure tells the operator to save the output.
+func TestRedirectedOutputNamesEachWrite(t *testing.T) {
+	_, terminal := clitest.OpenTerminal(t)
+	t.Cleanup(func() { _ = terminal.Close() })
+	clitest.SetWidth(t, terminal, 80)
+
+	var out strings.Builder
+	code := signet.Exec(t.Context(), []string{"keys", "revoke", "--all", "--yes", "--config", newKeysFixture(t).Config}, &out, terminal)
+
+	expect.Equal(t, "exit code", code, clitest.ExitOK)
+	clitest.WantContains(t, out.String(), ". transit/keys/es/config", "SIGNS FROM")
+}
