@@ -33,7 +33,7 @@ func TestGitHubActions(t *testing.T) {
 		token := job.idToken(t, map[string]any{
 			"aud": r.URL.Query().Get("audience"), "sub": "repo:acme/shop:environment:production",
 			"repository_id": "456789", "environment": job.value(t, "$.jobs.deploy.environment"),
-			"repository_owner_id": "123456", "repository": "acme/shop", "ref": "refs/heads/main",
+			"repository_owner_id": "123456", "repository": "acme/shop", "ref": "refs/heads/main", "event_name": "push",
 		})
 		_, _ = fmt.Fprintf(w, `{"value": %q}`, token)
 	}))
