@@ -21,7 +21,7 @@ config:
   keeper: {trim_after: 8760h}
 clients:
   - id: orders
-    secrets: ["sha256:SA6fUyUOPD_r0IfUf4v9GKbVZedMEepkDE7o9yNiuuw"]
+    secrets: ["sha256:emXcGipYLMMi14ZOuZ17EW9AR1kQCIiGy1iE9F3ZwA0"] # replace with the hash from `signet client new`
     grants: [client_credentials]
     audiences: [https://billing.example.com]
     scopes: ["billing:read"]
