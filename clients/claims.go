@@ -46,25 +46,40 @@ func allMembers(token []strictjson.Member) iter.Seq[strictjson.Member] {
 	}
 }
 
-// claimsOf returns every name-value pair in the token that a rule could match. A rule can
-// match a string claim or any element of a string array. For claims other than sub, it can
-// also match the raw JSON value, such as true or 17.
-func claimsOf(token []strictjson.Member) map[claim]bool {
-	set := map[claim]bool{}
+// A claimSet holds everything in a token that a rule could match. A rule can match a string
+// claim or any element of a string array. For claims other than sub, an exact value can also
+// match the raw JSON value, such as true or 17. A pattern cannot, because its * would match
+// null, false and the punctuation of an array.
+type claimSet struct {
+	exact map[claim]bool
+	texts map[string][]string // the strings, by claim name
+}
+
+// lacks reports whether the token fails to satisfy a rule's claim.
+func (s claimSet) lacks(required claim) bool {
+	if !required.isPattern() {
+		return !s.exact[required]
+	}
+	return !slices.ContainsFunc(s.texts[required.name], func(text string) bool { return MatchPattern(required.value, text) })
+}
+
+func claimsOf(token []strictjson.Member) claimSet {
+	set := claimSet{exact: map[claim]bool{}, texts: map[string][]string{}}
 	for m := range allMembers(token) {
 		var text string
 		var list []string
 		switch {
 		case m.Decode(&text):
-			set[claim{m.Name, text}] = true
+			set.texts[m.Name] = []string{text}
 		case m.Decode(&list):
-			for _, element := range list {
-				set[claim{m.Name, element}] = true
-			}
+			set.texts[m.Name] = list
+		}
+		for _, text := range set.texts[m.Name] {
+			set.exact[claim{m.Name, text}] = true
 		}
 
 		if m.Name != "sub" {
-			set[claim{m.Name, string(m.Value)}] = true
+			set.exact[claim{m.Name, string(m.Value)}] = true
 		}
 	}
 	return set
@@ -84,11 +99,7 @@ func ruleItems(m *strictyaml.Map, key string) []*strictyaml.Map {
 func claimsSetting(item *strictyaml.Map, remedy string) []claim {
 	var required []claim
 	item.Map("claims").NestedStrings(func(path []string, value string) {
-		c := claim{strings.Join(path, pathSeparator), value}
-		required = append(required, c)
-		if strings.Contains(value, "*") {
-			item.Reject("claims", c.path()+" contains *, but wildcards are not supported here", "use the exact value, and repeat the rule for each value; or match another claim that only these tokens share")
-		}
+		required = append(required, claim{strings.Join(path, pathSeparator), value})
 		if slices.Contains([]string{"iss", "sub", "aud", "exp", "nbf", "iat", "jti"}, path[0]) {
 			item.Reject("claims", path[0]+" is validated separately and cannot be listed here", remedy)
 		}

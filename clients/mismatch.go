@@ -60,14 +60,18 @@ func (r *Registry) ExplainMismatch(issuers []Issuer, token []strictjson.Member, 
 	if value, ok := values[closest.firstMissed.name]; ok {
 		got = "is " + logsafe.Quote(value)
 	}
+	want := logsafe.Quote(closest.firstMissed.value)
+	if closest.firstMissed.isPattern() {
+		want = "a string that matches " + want + ", where * is one or more characters other than :, / and *"
+	}
 	return fmt.Sprintf("closest rule belongs to client %s: claim %s %s, want %s",
-		closest.clientID, logsafe.Quote(closest.firstMissed.path()), got, logsafe.Quote(closest.firstMissed.value))
+		closest.clientID, logsafe.Quote(closest.firstMissed.path()), got, want)
 }
 
-func (r rule) measure(tokenClaims map[claim]bool, values map[string]string) nearMiss {
+func (r rule) measure(tokenClaims claimSet, values map[string]string) nearMiss {
 	miss := nearMiss{clientID: r.client.ID}
 	for _, required := range r.claims {
-		if tokenClaims[required] {
+		if !tokenClaims.lacks(required) {
 			miss.matched++
 			continue
 		}
