@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"maps"
+	"slices"
 
 	"signet/internal/jws"
 	"signet/internal/strictjson"
@@ -13,7 +14,7 @@ const detailsClaim = "authorization_details"
 
 // narrowDetails reduces the token's authorization_details claim to the elements listed in
 // the request parameter of the same name (RFC 9396 section 6). If the token has no such
-// claim, the parameter is ignored.
+// claim, the parameter is ignored. Denials are always kept; see [isDenial].
 //
 // Elements are compared as whole JSON values, because only the API that defines an element
 // type can determine whether one element implies another (section 6.1).
@@ -34,6 +35,9 @@ func (d *draft) narrowDetails(r *TokenRequest) error {
 	granted := map[string]json.RawMessage{}
 	for _, element := range parseDetails(claim) {
 		granted[canonicalJSON(element)] = element
+		if isDenial(element) {
+			wanted = append(wanted, element)
+		}
 	}
 
 	var kept [][]byte
@@ -55,6 +59,17 @@ func (d *draft) narrowDetails(r *TokenRequest) error {
 	d.claims.Custom = maps.Clone(d.claims.Custom)
 	d.claims.Custom[detailsClaim] = d.details
 	return nil
+}
+
+// isDenial reports whether element makes Vault deny a path that another element may allow.
+// Omitting it would widen the token's access.
+func isDenial(element json.RawMessage) bool {
+	var access struct {
+		Type         string `json:"type"`
+		Capabilities []any  `json:"capabilities"`
+	}
+	_ = json.Unmarshal(element, &access) // elements of other types may have any form
+	return access.Type == "vault:path_access" && slices.Contains(access.Capabilities, "deny")
 }
 
 // parseDetails returns the elements of the JSON array in text. It returns nil if text is
