@@ -53,7 +53,7 @@ func (e expiryCollector) Collect(metrics chan<- prometheus.Metric) {
 	current := e.current.Load()
 	for id, c := range current.clients {
 		expiries := c.secrets.expiries
-		if expiries == nil {
+		if expiries == nil || c.Disabled {
 			continue
 		}
 		sums := slices.SortedFunc(maps.Keys(expiries), func(a, b [sha256.Size]byte) int { return expiries[a].Compare(expiries[b]) })
