@@ -33,7 +33,7 @@ func (r *Registry) overlapCheck(clients map[string]*Client) clientCheck {
 			}
 			warn("assertions",
 				fmt.Sprintf("has the same issuer (%s) and audience as a users rule of client %s, so a user's token could authenticate as %s", rule.name, other, c.ID),
-				"set a different `audience` in the users rule, such as the application's client ID at the issuer")
+				"have the application obtain its users' tokens for a different audience, such as its client ID at the issuer, and set that `audience` in the users rule")
 			return
 		}
 	}

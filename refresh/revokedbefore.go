@@ -104,7 +104,7 @@ func parseRevokedBefore(get *redis.StringCmd) (int64, error) {
 	}
 	if errors.Is(err, strconv.ErrSyntax) || errors.Is(err, strconv.ErrRange) || ms < 0 {
 		key := get.Args()[1]
-		return 0, fmt.Errorf("the Redis key %v does not hold a valid time; delete the key or repeat the revocation", key)
+		return 0, fmt.Errorf("the Redis key %v does not hold a valid time; repeat the revocation, because deleting the key would undo it", key)
 	}
 	return ms, err
 }

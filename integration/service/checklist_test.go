@@ -54,10 +54,12 @@ func TestCheckRemedies(t *testing.T) {
 	}
 	restart := func(string) { stack.Restart(t, stack.Signet(0)) }
 
-	fix("token-limits", "2 clients have no limit", func(setting string) { edit(config, "clients:", setting+"\nclients:") })
+	fix("token-limits", "2 clients have no limit", func(setting string) {
+		edit(config, "clients:", strings.Replace(setting, "N", "600", 1)+"\nclients:")
+	})
 	clients := filepath.Join(filepath.Dir(config), "clients.yaml")
 	edit(clients, "id: demo\n", "id: demo\n    tokens_per_minute: 0\n")
-	fix("token-limits", "in the entry", func(setting string) { edit(clients, "tokens_per_minute: 0", setting) })
+	fix("token-limits", "set tokens_per_minute", func(string) { edit(clients, "tokens_per_minute: 0", "tokens_per_minute: 600") })
 	fix("config", "set publish_delay to 15m", func(string) {
 		edit(config, "publish_delay: 5s", "publish_delay: 15m", "rotation_period: 24h", "rotation_period: 2160h")
 	})

@@ -69,6 +69,19 @@ func (k Key) Problems(d *transit.KeyData) []string {
 	return problems
 }
 
+// Remedy is like [transit.KeyData.Remedy], but also says what another name would cost.
+func (k Key) Remedy(d *transit.KeyData, rename string) string {
+	switch {
+	case d.CanLeaveVault(): // the incident procedure states the cost
+	case k.Ring != nil:
+		rename = "if the ring is in use, keep it with its previous settings and add a second ring, " +
+			"as in docs/key-rotation.md#change-the-signing-algorithm; otherwise, " + rename
+	case k.JWT == nil:
+		rename += "; a new MAC key logs out all users"
+	}
+	return d.Remedy(rename)
+}
+
 // A JWTKey is a transit key used by one or more profiles in the jwts section of the
 // configuration. The key is not rotated automatically, because a third-party service holds
 // a copy of its public key.
