@@ -31,12 +31,14 @@ func (o *traceOptions) keySource(login *cli.OperatorLogin, auditor *auditorLogin
 	}
 
 	return func(context.Context) ([]jose.JSONWebKey, string, error) {
-		if readErr != nil { // not fatal: the token is still traced, but its signature is not checked
-			return nil, "", fmt.Errorf("reading the keys: %w", readErr)
+		if readErr != nil {
+			o.jwksErr = fmt.Errorf("reading the keys: %w", readErr)
+			return nil, "", o.jwksErr
 		}
 		keys, err := parseKeyFile(text)
 		if err != nil {
-			return nil, "", fmt.Errorf("%s %w", o.jwks, err)
+			o.jwksErr = fmt.Errorf("%s %w", o.jwks, err)
+			return nil, "", o.jwksErr
 		}
 		return keys, o.jwks, nil
 	}, nil
