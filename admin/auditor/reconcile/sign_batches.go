@@ -91,6 +91,7 @@ func (s *signatures) addIntent(rep *replica, r *records.Record, recordedAt time.
 	}
 
 	if s.keys[string(r.Ring)] == nil {
+		s.counts.OtherRings += counted
 		rep.otherRingIntents += counted
 		rep.otherRing = string(r.Ring)
 		if removed := s.replicas.removedKeys; len(removed) < maxFindings {

@@ -38,6 +38,8 @@ type Comparison struct {
 	// NotCovered is the number of recorded signatures that could not be compared, because
 	// Vault's audit log does not cover their time. It need not affect the verdict.
 	NotCovered int `json:"not_covered,omitempty"`
+	// OtherRings is [reconcile.SignatureCounts.OtherRings].
+	OtherRings int `json:"-"`
 	// CoveredFlags holds the flags that end the period before those signatures. It is set
 	// only if they follow the end of Vault's audit log.
 	CoveredFlags string `json:"covered_flags,omitempty"`
@@ -108,6 +110,7 @@ func NewComparison(result *reconcile.Result, since time.Time) Comparison {
 
 		NumAccepted:     s.Accepted,
 		NotCovered:      s.NotCovered,
+		OtherRings:      s.OtherRings,
 		CoveredFlags:    coveredFlags(s, since),
 		Unlogged:        s.Unlogged,
 		Hashed:          s.Hashed,
