@@ -97,6 +97,8 @@ func runSessionOperations(ctx context.Context, client redis.UniversalClient, rep
 	collect("inspect", err)
 	_, _, err = store.List(ctx, refresh.ListRequest{Owner: refresh.Owner{Subject: subject}})
 	collect("list", err)
+	_, err = store.CountStarted(ctx, clientID, time.Now().Add(-time.Hour))
+	collect("count", err)
 	_, err = store.RevokeToken(ctx, token, clientID)
 	collect("revoke a token", err)
 
