@@ -30,7 +30,7 @@ type topology struct {
 	suspend, resume func()
 }
 
-// This test covers a standalone primary and a cluster. TestSentinel in integration/redis covers
+// This test covers a standalone primary and a cluster. TestSentinel in integration/core/redis covers
 // replicated writes with Sentinel.
 func TestReplicatedWriter(t *testing.T) {
 	t.Parallel()

@@ -18,7 +18,7 @@ import (
 //
 //	go test -run TestMiniredis/GraceExpires ./refresh
 //
-// Real network faults are tested in linear_test.go and in integration/failover.
+// Real network faults are tested in linear_test.go and in integration/core/failover.
 func runConformance(t *testing.T, open func(t *testing.T) harness) {
 	t.Helper()
 	// With t.Parallel, a test would hold one of the few parallel slots while it waits for a

@@ -20,7 +20,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"signet/integration/harness"
-	"signet/integration/manual"
+	"signet/integration/shipped/manual"
 	"signet/testutil"
 	"signet/testutil/pemtest"
 )

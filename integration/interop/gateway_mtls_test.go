@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"signet/integration/harness"
-	"signet/integration/manual"
+	"signet/integration/shipped/manual"
 	"signet/testutil"
 	"signet/testutil/pemtest"
 )

@@ -139,7 +139,7 @@ func TestNoRecords(t *testing.T) {
 	}
 }
 
-// The scenario of integration/release does not produce these members, so it cannot freeze them.
+// The scenario of integration/core/release does not produce these members, so it cannot freeze them.
 func TestReleasedOptionalMembers(t *testing.T) {
 	for want, value := range map[string]any{
 		`"without_head":1`:                       report.Comparison{WithoutHead: 1},
