@@ -22,6 +22,13 @@ func Root() string {
 	return packageDir
 }
 
+// IsGeneratedOrHidden reports whether a directory of the repository holds build output or is hidden.
+func IsGeneratedOrHidden(dir string) bool {
+	name := filepath.Base(dir)
+	hidden := strings.HasPrefix(name, ".") && name != "."
+	return hidden || name == "bin" || name == "dist"
+}
+
 // TempFile writes a file in a new temporary directory and returns its path.
 func TempFile[T ~string | ~[]byte](tb testing.TB, name string, content T) string {
 	tb.Helper()

@@ -1,3 +1,3 @@
-// Package docs checks the manual against the program's own tables, and the repository's links
-// and build files against each other. Its tests need no servers.
+// Package docs checks the manual against the program's own tables, and the repository's links.
+// Its tests need no servers.
 package docs

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"signet/testutil"
 	"signet/testutil/doctest"
 )
 
@@ -40,7 +41,7 @@ func TestLinks(t *testing.T) {
 		}
 
 		if entry.IsDir() {
-			if shouldSkip(name) {
+			if testutil.IsGeneratedOrHidden(name) {
 				return fs.SkipDir
 			}
 			return nil
@@ -215,13 +216,6 @@ func TestReleasedLinks(t *testing.T) {
 			t.Errorf("a released version refers to %s: %v", target, err)
 		}
 	}
-}
-
-// shouldSkip reports whether dir is hidden or holds build output.
-func shouldSkip(dir string) bool {
-	name := path.Base(dir)
-	hidden := strings.HasPrefix(name, ".") && name != "."
-	return hidden || name == "bin" || name == "dist"
 }
 
 // linksIn returns a file's link targets as repository-relative paths with optional anchors.

@@ -1,4 +1,4 @@
-package docs_test
+package build_test
 
 import (
 	"io/fs"
@@ -18,11 +18,11 @@ import (
 // forEachGoFile calls visit with the name and the text of each Go file in all modules.
 func forEachGoFile(t *testing.T, visit func(name, source string)) {
 	t.Helper()
-	err := fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(os.DirFS(testutil.Root()), ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && shouldSkip(name):
+		case d.IsDir() && testutil.IsGeneratedOrHidden(name):
 			return fs.SkipDir
 		case path.Ext(name) == ".go":
 			visit(name, string(testutil.ReadFile(t, "../../../"+name)))
