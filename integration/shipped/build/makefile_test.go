@@ -156,12 +156,12 @@ func TestOtherModulesAreNotCached(t *testing.T) {
 	}
 }
 
-// The Makefile's SEQUENTIAL packages never meet the race detector.
+// The SEQUENTIAL packages of tests.mk never meet the race detector.
 func TestSequentialPackagesHaveNoConcurrency(t *testing.T) {
 	t.Parallel()
-	_, rest, found := strings.Cut(string(testutil.ReadFile(t, "../../../Makefile")), "\nSEQUENTIAL := ")
+	_, rest, found := strings.Cut(string(testutil.ReadFile(t, "../../tests.mk")), "\nSEQUENTIAL := ")
 	if !found {
-		t.Fatal("the Makefile does not set SEQUENTIAL")
+		t.Fatal("tests.mk does not set SEQUENTIAL")
 	}
 	line, _, _ := strings.Cut(strings.ReplaceAll(rest, "\\\n", " "), "\n")
 	sequential := strings.Fields(line)

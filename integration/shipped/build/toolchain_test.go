@@ -77,10 +77,12 @@ func TestMakeKeepsPatchedGo(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
-			if err := os.Mkdir(filepath.Join(dir, "deploy"), 0o700); err != nil {
-				t.Fatal(err)
+			for _, name := range []string{"deploy", "integration"} {
+				if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
+					t.Fatal(err)
+				}
 			}
-			for _, name := range []string{"Makefile", "VERSION"} {
+			for _, name := range []string{"Makefile", "integration/tests.mk", "VERSION"} {
 				testutil.WriteIn(t, dir, name, testutil.ReadFile(t, "../../../"+name))
 			}
 			if err := os.Symlink(filepath.Join(testutil.Root(), "deploy/toolchain.sh"), filepath.Join(dir, "deploy/toolchain.sh")); err != nil {
