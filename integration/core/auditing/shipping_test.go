@@ -243,9 +243,11 @@ func (s *ownerSite) recoverLostLines(t *testing.T, period string) {
 	s.runUnit(t, period+" --margin 100ms").Want(t, exitFindings, "broken_chain", "unsigned_record")
 
 	runbook := doctest.Read(t, "docs/operations.md").Section(t, "SignetReconcileFailed")
+	script := doctest.Replace(t, "restore.sh", doctest.Read(t, "docs/examples/audit/restore.sh").Text, "-g signet ", "")
 	for host, log := range map[string]string{replicaHost: "signet", vaultHost: "vault"} {
-		variables := runbook.BlockWith(t, "DAY=", "signet", log, "app1", host, "20261115", time.Now().UTC().Format(dayDirectory))
-		s.run(t, auditHost, variables+runbook.BlockWith(t, "sudo find", "-g signet ", "")).Want(t, 0, "renamed")
+		arguments := runbook.BlockWith(t, "restore.sh audit.example.com",
+			"sh restore.sh", "set --", "signet app1", log+" "+host, "20261115", time.Now().UTC().Format(dayDirectory))
+		s.run(t, auditHost, arguments+script).Want(t, 0, "restored recent/")
 	}
 	s.run(t, auditHost, s.auditing.BlockWith(t, "audit reconcile", "--since 2026-11-15 --until 2026-11-16", period+` --audit-device spare --vault-log "$SPARE/*"`),
 		"SPARE="+s.path(vaultHost, "var/log/vault-spare")).Want(t, exitClean, "no findings")

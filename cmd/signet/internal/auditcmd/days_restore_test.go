@@ -13,12 +13,13 @@ import (
 	"signet/audit"
 	"signet/audit/recordstest"
 	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
 	"signet/testutil/doctest"
 	"signet/testutil/realtest"
 )
 
 // remoteCommands stands in for the connections to a log's source and to the archive. SOURCE and
-// ARCHIVE name the way in which each fails.
+// ARCHIVE name the way in which each fails. restore.sh is sourced, so that it finds these functions.
 const remoteCommands = `sudo() { "$@"; }
 from_source() {
 	case ${SOURCE:-} in
@@ -34,16 +35,28 @@ to_archive() {
 	esac
 	"$@"
 }
-ssh() {
-	host=$1; shift
-	if [ $host = audit.example.com ]; then to_archive eval "$*"; else from_source eval "$*"; fi
+relocate() {
+	eval "$(printf %s "$*" | sed "s|/var/log|source|; s|/vault/audit/shipped.log|source/vault/log|; s|/srv/logs|logs|; s|-g signet|-g $(id -g)|")"
 }
-kubectl() (
-	case $2:$3 in
-	signet:logs) from_source cat source/signet/log ;;
-	signet:exec) shift 8; cd logs; to_archive "$@" ;;
-	vault:exec) shift 7; from_source "$@" ;;
+ssh() (
+	case $1 in
+	audit.example.com) shift; to_archive relocate "$@" ;;
+	app1) shift; from_source relocate "$@" ;;
+	*) exit 255 ;;
 	esac
+)
+kubectl() (
+	case $2:$3:$4:${5:-} in
+	signet:logs:pod/*) from_source cat source/signet/log ;;
+	signet:exec:-i:deploy/audit-collector) shift 8; cd logs; to_archive "$@" ;;
+	vault:exec:pod/*) shift 9; from_source relocate "$@" ;;
+	*) exit 1 ;;
+	esac
+)
+sh() (
+	[ "$1" = restore.sh ] || exec sh "$@"
+	shift
+	. "$EXAMPLES/audit/restore.sh"
 )
 `
 
@@ -60,13 +73,13 @@ func (c *collector) runbookBlock(text string, oldnew ...string) string {
 	return doctest.Read(c.t, "docs/operations.md").Section(c.t, "SignetReconcileFailed").BlockWith(c.t, text, oldnew...)
 }
 
-// copyCommand returns the runbook's command that copies a log with tool.
-func (c *collector) copyCommand(tool string) string {
+// copyCommand returns the runbook's command that copies a log with tool, for March 2.
+func (c *collector) copyCommand(tool, log string) string {
 	c.t.Helper()
 	if tool == "ssh" {
-		return c.runbookBlock("sudo find", "/var/log", "source", "/srv/logs", "logs", "-g signet", fmt.Sprint("-g ", os.Getgid()))
+		return c.runbookBlock("restore.sh audit.example.com", " signet ", " "+log+" ", "20261115", "20260302")
 	}
-	return c.runbookBlock("audit-collector", "/vault/audit/shipped.log", "source/vault/log")
+	return c.runbookBlock("restore.sh deploy/", " vault ", " "+log+" ", "20261115", "20260302")
 }
 
 // runRunbook runs commands in a shell without pipefail, as an operator's is, and returns their
@@ -77,7 +90,9 @@ func (c *collector) runRunbook(commands ...string) string {
 	realtest.NoCache(c.t)
 
 	script := strings.Join(commands, "\n")
-	out, err := exec.CommandContext(c.t.Context(), "sh", "-c", remoteCommands+script).CombinedOutput()
+	cmd := exec.CommandContext(c.t.Context(), "sh", "-c", remoteCommands+script)
+	cmd.Env = append(os.Environ(), "EXAMPLES="+filepath.Join(testutil.Root(), "docs/examples"), "TMPDIR="+c.t.TempDir())
+	out, err := cmd.CombinedOutput()
 	c.t.Logf("%.60q: %v\n%s", script, err, out)
 	return string(out)
 }
@@ -97,8 +112,7 @@ func (c *collector) restore(tool, fault string, from time.Time) {
 	}
 
 	for _, log := range []string{"signet", "vault"} {
-		variables := c.runbookBlock("DAY=", "signet", log, "20261115", "20260302")
-		c.runRunbook(fault, variables, c.copyCommand(tool))
+		c.runRunbook(fault, c.copyCommand(tool, log))
 	}
 }
 
@@ -141,18 +155,46 @@ func TestRestoredDayFailsUntilAccepted(t *testing.T) {
 
 // A copy under another name would look like success, but the job would never read it.
 func TestRestoreRejectsWrongVariables(t *testing.T) {
-	for _, tool := range []string{"ssh", "kubectl"} {
-		for _, wrong := range []string{"DAY=2026-03-02", "DAY=2026032", "DAY=202603020", "DAY=YYYYMMDD", "DAY=", "LOG=openbao"} {
-			t.Run(tool+" "+wrong, func(t *testing.T) {
-				c := newCollector(t, 0)
-				out := c.runRunbook(c.runbookBlock("DAY="), wrong, c.copyCommand(tool), `echo "the shell continues after $?"`)
+	for arguments, want := range map[string]string{
+		"audit.example.com signet app1 2026-03-02":    "DAY must look like",
+		"audit.example.com signet app1 2026032":       "DAY must look like",
+		"audit.example.com signet app1 202603020":     "DAY must look like",
+		"audit.example.com signet app1 02032026":      "DAY must look like",
+		"audit.example.com signet app1 ''":            "DAY must look like",
+		"audit.example.com openbao app1 20260302":     "must be signet or vault",
+		"audit.example.com signet 'app1; x' 20260302": "is not a host, a pod or a file",
+		"audit.example.com signet -V 20260302":        "is not a host, a pod or a file",
+		"audit.example.com signet app1 20260302 3d":   "AGE must be a number",
+		"-V signet app1 20260302":                     "is not a host name",
+		"signet app1 20260302":                        "usage:",
+	} {
+		t.Run(arguments, func(t *testing.T) {
+			c := newCollector(t, 0)
 
-				const want = "LOG must be signet or vault, and DAY must be eight digits\nthe shell continues after 1\n"
-				if out != want {
-					t.Errorf("got %q, want %q", out, want)
-				}
-			})
-		}
+			out := c.runRunbook("sh restore.sh "+arguments, `echo "exit code $?"`)
+
+			clitest.WantContains(t, out, want, "exit code 1")
+		})
+	}
+}
+
+// The originals may expire before the audit host is back.
+func TestRestoreKeepsTheCopyUntilItIsStored(t *testing.T) {
+	c := newCollector(t, 2)
+	c.deliver(march(3, 3))
+	c.must(os.MkdirAll("source/signet", 0o700))
+	c.writeFile("source/signet/log", "a line\n")
+
+	out := c.runRunbook("ARCHIVE=down", c.copyCommand("ssh", "signet"))
+	kept := regexp.MustCompile(`with (.+) as SOURCE`).FindStringSubmatch(out)
+	if kept == nil {
+		t.Fatalf("got %q, want the path of the copy", out)
+	}
+	out = c.runRunbook("SOURCE=down", strings.Replace(c.copyCommand("ssh", "signet"), "app1", "'"+kept[1]+"'", 1), `ls "$TMPDIR"`)
+
+	c.wantCopies(1)
+	if !regexp.MustCompile(`^restored recent/20260302/signet\.app1\.restored\.\S+\n$`).MatchString(out) {
+		t.Errorf("got %q, want only the name of the restored file, and no temporary file", out)
 	}
 }
 
