@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"signet/testutil/doctest"
@@ -27,6 +28,26 @@ func TestShellExamplesHaveNoComments(t *testing.T) {
 			if comment := regexp.MustCompile(`(?m)^(.*\s)?#.*$`).FindString(code); comment != "" {
 				t.Errorf("%s: comment in a command block: %s", page, comment)
 			}
+		}
+	}
+}
+
+// On a packaged host, only root can read the configuration. The signet user may not even be able
+// to search the working directory, and then does not fall back to the installed configuration.
+func TestIncidentCommandsWorkFromAnyDirectory(t *testing.T) {
+	t.Parallel()
+	works := regexp.MustCompile(`^(sudo -E signet |sudo -E -u signet signet .*--config /etc/signet/)|\bsignet token `)
+	relativeConfig := regexp.MustCompile(`--config [^/]`)
+	code := strings.Join(doctest.Read(t, "docs/incidents.md").Blocks("", "sh"), "")
+
+	commands := regexp.MustCompile(`(?m)^.*\bsignet .*$`).FindAllString(code, -1)
+
+	if len(commands) == 0 {
+		t.Fatal("found no commands")
+	}
+	for _, command := range commands {
+		if !works.MatchString(command) || relativeConfig.MatchString(command) {
+			t.Errorf("%s does not find /etc/signet/signet.yaml from every directory", command)
 		}
 	}
 }

@@ -2,17 +2,19 @@ package manual
 
 import (
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
 )
 
-// TestCompromisedWorkloadRunbook checks that the runbook's lists show a rule and a session until
-// the procedure has removed them.
+// TestCompromisedWorkloadRunbook checks that the procedure stops a workload and ends its client's
+// sessions, and that the runbook's lists show the difference.
 func TestCompromisedWorkloadRunbook(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process)
@@ -20,25 +22,32 @@ func TestCompromisedWorkloadRunbook(t *testing.T) {
 	access, _ := in.host.StartSession(t, in.loginService, "user:alice")
 	sid := fmt.Sprint(harness.Claims(t, access)["sid"])
 
-	_, jwks := harness.NewClusterKey(t)
-	withoutRule := string(testutil.ReadFile(t, filepath.Join(in.term.dir, "clients.yaml")))
-	const rule = "    assertions: [{issuer: cluster, subject: compromised-pod}]\n"
-	in.write(t, "clients.yaml", doctest.Replace(t, "clients.yaml", withoutRule, "id: other\n", "id: other\n"+rule)+
-		`issuers: [{name: cluster, issuer: "https://cluster.test", jwks: `+jwks+"}]\n")
+	key, jwks := harness.NewClusterKey(t)
+	const entry, rule = "id: other\n", "    assertions: [{issuer: cluster, subject: compromised-pod}]\n"
+	clients := string(testutil.ReadFile(t, filepath.Join(in.term.dir, "clients.yaml"))) +
+		`issuers: [{name: cluster, issuer: "https://cluster.test", jwks: ` + jwks + "}]\n"
+	in.write(t, "clients.yaml", doctest.Replace(t, "clients.yaml", clients, entry, entry+rule))
+	stolen := harness.SignJWT(t, key, map[string]any{
+		"iss": "https://cluster.test", "sub": "compromised-pod", "aud": in.host.URL, "exp": time.Now().Add(10 * time.Minute).Unix(),
+	})
+	authenticates := func() bool { return in.host.PostAssertion(t, stolen).Status != http.StatusUnauthorized }
+	harness.Eventually(t, time.Minute, "the workload authenticates", authenticates)
 
 	section := in.page.Section(t, "Compromised workload, CA or identity provider")
 	section.Text = strings.ReplaceAll(section.Text, "CLIENT", in.loginService.ID)
 	check := section.BlockWith(t, "client access")
 	before := in.term.run(t, check)
 
-	in.write(t, "clients.yaml", withoutRule)
-	in.term.run(t, inlineCommand(t, section, "signet serve --check")+" 2>&1") // warns about the test's short intervals
-	in.term.run(t, inlineCommand(t, section, "signet sessions revoke")+" --yes")
+	setting := "    " + inlineCommand(t, section, "enabled:") + "\n"
+	in.write(t, "clients.yaml", doctest.Replace(t, "clients.yaml", clients, entry, entry+rule+setting))
+	in.term.run(t, "exec 2>&1\n"+section.BlockWith(t, "serve --check")) // warns about the test's short intervals
+	harness.Eventually(t, time.Minute, "the workload is rejected", func() bool { return !authenticates() })
+	in.term.run(t, confirmed(section.BlockWith(t, "sessions revoke")))
 
 	after := in.term.run(t, check)
-	for _, revoked := range []string{"compromised-pod", sid} {
-		wantText(t, "the check before the procedure", before, revoked)
-		wantNoText(t, "the check after the procedure", after, revoked)
-	}
+	wantText(t, "the check before the procedure", before, sid)
+	wantNoText(t, "the check before the procedure", before, "disabled")
+	wantNoText(t, "the check after the procedure", after, sid)
+	wantText(t, "the check after the procedure", after, "disabled")
 	in.checkClients(t, section)
 }

@@ -66,10 +66,10 @@ func (term terminal) awaitOutput(t *testing.T, commands, want string) (out strin
 	return out
 }
 
-// inlineCommand returns the first code span in a page's prose that starts with prefix.
+// inlineCommand returns the first code span in a page's prose that starts with prefix, apart from sudo.
 func inlineCommand(t *testing.T, page doctest.Page, prefix string) string {
 	t.Helper()
-	match := regexp.MustCompile("`(" + regexp.QuoteMeta(prefix) + "[^`]*)`").FindStringSubmatch(page.Prose())
+	match := regexp.MustCompile("`((?:sudo -E )?" + regexp.QuoteMeta(prefix) + "[^`]*)`").FindStringSubmatch(page.Prose())
 	if match == nil {
 		t.Fatalf("%s has no command that starts with %q", page.Name, prefix)
 	}

@@ -18,7 +18,7 @@ import (
 // billingAudience is the API audience used in the manual's examples.
 const billingAudience = "https://billing.example.com"
 
-// A terminal runs commands from the manual in a given directory, with signet and vault in
+// A terminal runs commands from the manual in a given directory, with signet, vault and sudo in
 // PATH. It inherits no other environment variables, so the commands never use the
 // developer's Vault or proxy settings.
 type terminal struct {
@@ -36,6 +36,9 @@ func newTerminal(t *testing.T, dir string) terminal {
 	if err := os.Symlink(harness.SignetForCommands(t), filepath.Join(home, "signet")); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.WriteFile(filepath.Join(home, "sudo"), []byte(fakeSudo), 0o700); err != nil {
+		t.Fatal(err)
+	}
 	// Make curl retry, because replicas return 503 when Redis is slow, which happens on a
 	// busy machine.
 	testutil.WriteIn(t, home, ".curlrc", "silent\nshow-error\nfail\nretry = 5\n")
@@ -48,10 +51,15 @@ func (term terminal) withVault(vault *harness.Vault, token string) terminal {
 	return term
 }
 
+// fakeSudo runs a command as the current user.
+const fakeSudo = `#!/bin/sh
+[ "$1" != -E ] || shift
+exec "$@"
+`
+
 // fakeSSH makes "ssh HOST sudo COMMAND" run COMMAND in the subdirectory HOST, without the
 // caller's Vault token.
 const fakeSSH = `ssh() (cd "$1" && shift && unset VAULT_ADDR VAULT_TOKEN && "$@")
-sudo() { "$@"; }
 `
 
 // run executes commands in a shell and returns their stdout. It fails the test if a command
