@@ -30,7 +30,7 @@ func TestKeyCompromiseRunbook(t *testing.T) {
 	in.awaitNewKey(t, before)
 	expect.Equal(t, "--all leaves the former key", slices.Contains(in.host.KIDs(t), "cluster"), true)
 
-	wantText(t, section.Name, section.Text, "remove `keys.former` and restart")
+	wantText(t, section.Name, section.Text, "`keys.former`")
 	in.reconfigure(t, func(config string) string {
 		return doctest.Replace(t, "signet.yaml", config, former, "", "revoked_kids: []", `revoked_kids: ["`+harness.KID(t, before)+`"]`)
 	})

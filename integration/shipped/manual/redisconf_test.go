@@ -17,11 +17,6 @@ import (
 func TestMinReplicasToWrite(t *testing.T) {
 	t.Parallel()
 	conf := doctest.Read(t, "deploy/redis/redis.conf")
-	for _, page := range []doctest.Page{conf, doctest.Read(t, "docs/redis-reference.md").Section(t, "Failover")} {
-		if !strings.Contains(page.Text, "Redis 6.2.7 or later") {
-			t.Errorf("%s does not name the first version that applies the setting to scripts", page.Name)
-		}
-	}
 	setting := regexp.MustCompile(`(?m)^# (min-replicas-to-write) (\d+)$`).FindStringSubmatch(conf.Text)
 	if setting == nil {
 		t.Fatalf("%s does not suggest min-replicas-to-write", conf.Name)

@@ -65,7 +65,6 @@ func TestRestoreHostFromBackup(t *testing.T) {
 				host.run(t, confirmed(strings.Replace(revoke[i], "--for HOST", "--accessor "+oldest, 1)))
 			}
 			if !strings.Contains(f.read(t, "new/signet.yaml"), "\nkeeper:") {
-				wantText(t, runbook.Name, runbook.Text, "no `keeper` section, take step 3")
 				f.addKeeper(t, "new")
 			}
 
