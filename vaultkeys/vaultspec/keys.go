@@ -74,8 +74,7 @@ func (k Key) Remedy(d *transit.KeyData, rename string) string {
 	switch {
 	case d.CanLeaveVault(): // the incident procedure states the cost
 	case k.Ring != nil:
-		rename = "if the ring is in use, keep it with its previous settings and add a second ring, " +
-			"as in docs/key-rotation.md#change-the-signing-algorithm; otherwise, " + rename
+		rename = transit.RingInUseRemedy + "; otherwise, " + rename
 	case k.JWT == nil:
 		rename += "; a new MAC key logs out all users"
 	}
