@@ -1,0 +1,52 @@
+package servecmd
+
+// This file prints advice about clients' settings that are risky, but right for some deployments.
+// They get notes, because a warning would fail `signet check`.
+
+import (
+	"github.com/spf13/cobra"
+
+	"signet/clients"
+	"signet/cmd/signet/internal/cli"
+	"signet/internal/humanize"
+)
+
+// noteShortSessions names the clients whose idle timeout ends together with their access tokens.
+// That works if the app refreshes early.
+func noteShortSessions(cmd *cobra.Command, defaults clients.Defaults, registry *clients.Registry) {
+	for _, entry := range registry.List() {
+		c := entry.Client
+		session, ttl := defaults.SessionFor(c), defaults.TTLFor(c, defaults.RingFor(c))
+		if c.Allows(clients.GrantRefreshToken) && session.Idle <= ttl && session.Idle < session.Absolute {
+			cmd.PrintErrf("note: %s:%d: clients[%s]: a session expires together with its access token, which logs out active users unless their app refreshes early; lower ttl to at most half of idle\n",
+				cli.Sanitize(entry.File), entry.Line, c.ID)
+		}
+	}
+}
+
+// noteUserRules names the `users` rules that may admit the wrong people.
+func noteUserRules(cmd *cobra.Command, registry *clients.Registry) {
+	for _, entry := range registry.List() {
+		for n, rule := range entry.Client.Users() {
+			for _, note := range rule.UserNotes() {
+				cmd.PrintErrf("note: %s:%d: clients[%s].users[%d]: %s\n", cli.Sanitize(entry.File), entry.Line, entry.Client.ID, n, note)
+			}
+		}
+	}
+}
+
+// noteEndpointAudience names the clients whose private_key_jwt may be addressed to the token
+// endpoint, as many libraries still do.
+func noteEndpointAudience(cmd *cobra.Command, registry *clients.Registry) {
+	var ids []string
+	for _, id := range registry.IDs() {
+		if c, _ := registry.Lookup(id); c.Keys != (clients.KeySource{}) && !c.RequireIssuerAudience {
+			ids = append(ids, id)
+		}
+	}
+	if len(ids) > 0 {
+		const maxListed = 5
+		cmd.PrintErrf("note: the token endpoint is accepted as the aud of assertions from %s, which RFC 10070 forbids; have each client send the issuer URL, and only then set `audience: issuer` under its `keys`\n",
+			humanize.List(ids, maxListed))
+	}
+}
