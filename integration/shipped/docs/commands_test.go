@@ -40,7 +40,7 @@ func TestIncidentCommandsWorkFromAnyDirectory(t *testing.T) {
 	relativeConfig := regexp.MustCompile(`--config [^/]`)
 	code := strings.Join(doctest.Read(t, "docs/incidents.md").Blocks("", "sh"), "")
 
-	commands := regexp.MustCompile(`(?m)^.*\bsignet .*$`).FindAllString(code, -1)
+	commands := regexp.MustCompile(`(?m)^(.* )?signet .*$`).FindAllString(code, -1)
 
 	if len(commands) == 0 {
 		t.Fatal("found no commands")
