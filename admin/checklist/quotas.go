@@ -14,17 +14,17 @@ import (
 	"signet/refresh"
 )
 
-// checkQuotas gives the figures for choosing each client's session quota. It recommends no value,
-// because Redis's size says nothing about the client's busiest period. The item is never to do,
-// because a quota also stops its client's logins sooner than a full Redis would.
-// maxMemory is zero if it is unknown.
+// checkQuotas gives the figures for choosing each client's session quota. maxMemory is zero if
+// it is unknown.
+//
+// It recommends no value, because Redis's size says nothing about the client's busiest period.
+// The item is never to do, because a quota also stops its client's logins sooner than a full
+// Redis would.
 func (l List) checkQuotas(ctx context.Context, cfg *config.Config, store *refresh.Store, entries []clients.Listing, maxMemory float64) {
+	const item = "session-quotas"
 	entries = slices.DeleteFunc(entries, func(e clients.Listing) bool { return !e.Client.StartsSessions() })
-	if len(entries) < 2 {
-		l.Pass("session-quotas", "at most one client starts sessions, so a quota would protect no other")
-		return
-	}
-	if maxMemory == 0 {
+	if len(entries) == 0 || (len(entries) == 1 && entries[0].Client.SessionQuota == 0) {
+		l.Pass(item, "at most one client starts sessions")
 		return
 	}
 
@@ -34,27 +34,34 @@ func (l List) checkQuotas(ctx context.Context, cfg *config.Config, store *refres
 		recent, recentErr := store.CountStarted(ctx, c.ID, time.Now().Add(-limits.QuotaPeriod))
 		unexpired, err := store.CountStarted(ctx, c.ID, time.Now().Add(-limits.Longest))
 		if err := cmp.Or(recentErr, err); err != nil {
-			l.add("session-quotas", NotChecked, err.Error(), "allow ZCOUNT in Redis's ACL, because a client with a quota needs it to log users in")
+			l.add(item, NotChecked, err.Error(), "if Redis denies ZCOUNT, allow it, because the logins of a client with a quota otherwise fail")
 			return
 		}
 
-		period, ceiling := strictyaml.FormatDuration(limits.QuotaPeriod), int(maxMemory/2/loopBytes(c, limits))
+		period := strictyaml.FormatDuration(limits.QuotaPeriod)
+		ceiling := int(maxMemory / 2 / loopBytes(c, limits))
 		switch {
 		case c.SessionQuota == 0:
-			l.add("session-quotas", NotChecked,
-				fmt.Sprintf("client %q has no quota, and had about %d logins in the last %s; a loop could take half of Redis with more than %d", c.ID, recent, period, ceiling),
-				"once you know its busiest "+period+", set session_quota to several times those logins, because logins above it fail and a logout frees nothing")
+			found := fmt.Sprintf("client %q has no quota, and had about %d logins in the last %s", c.ID, recent, period)
+			if maxMemory > 0 {
+				found += fmt.Sprintf("; with more than %d, a loop could take half of Redis", ceiling)
+			}
+			l.add(item, NotChecked, found,
+				"once you know its busiest "+period+", set session_quota to several times those logins; further logins get a 429, and a logout frees nothing")
 		case c.SessionQuota < recent+unexpired:
-			l.add("session-quotas", NotChecked,
+			l.add(item, NotChecked,
 				fmt.Sprintf("after a logout of all users, client %q could need a quota of %d, but has %d", c.ID, recent+unexpired, c.SessionQuota),
 				"unless the client is looping, raise its session_quota")
-		case c.SessionQuota > ceiling:
-			l.add("session-quotas", NotChecked,
-				fmt.Sprintf("a loop over new users could take half of Redis within the quota of client %q, which is above %d", c.ID, ceiling),
-				"shorten the client's `absolute`, raise maxmemory, or rely on the memory alerts")
+		case maxMemory > 0 && c.SessionQuota > ceiling:
+			l.add(item, NotChecked,
+				fmt.Sprintf("the quota of client %q is above %d, so a loop over new users could take half of Redis", c.ID, ceiling),
+				"raise maxmemory if Redis's host has memory to spare, or rely on the memory alerts")
 		}
 	}
-	l.Pass("session-quotas", "each client's quota covers its logins so far, and keeps a login loop to about half of Redis's memory")
+
+	if maxMemory > 0 {
+		l.Pass(item, "each client's quota covers its logins so far, and keeps a login loop to about half of Redis's memory")
+	}
 }
 
 // loopBytes estimates the most memory that a login loop takes for each session of its quota. An
