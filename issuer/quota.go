@@ -49,7 +49,7 @@ func (i *Issuer) MeasureQuotas(ctx context.Context, interval time.Duration) erro
 			}
 		}
 
-		i.metrics.quotaUsed.Reset()
+		i.metrics.quotaUsed.Reset() // the alerts tolerate a scrape that misses a series
 		for id, share := range shares {
 			i.metrics.quotaUsed.WithLabelValues(id).Set(share)
 		}
