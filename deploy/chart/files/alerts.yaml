@@ -189,8 +189,8 @@ groups:
           )
         labels: {severity: ticket}
         annotations:
-          summary: 'Client {{ $labels.client }} is exceeding its token limit'
-          description: 'Some of its token requests receive a 429. Either it is requesting tokens in a loop, or its limit is too low.'
+          summary: 'Client {{ $labels.client }} is exceeding its token limit or session quota'
+          description: 'Some of its token requests receive a 429. Either it is requesting tokens in a loop, or the limit is too low.'
           runbook: docs/operations.md#signetclientratelimited
       # A logout of all users can double the count. A failed measurement omits the series.
       - alert: SignetSessionQuotaFilling
@@ -200,7 +200,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Client {{ $labels.client }} has used half of its session quota'
-          description: 'After a logout of all users, some of them could not log in again.'
+          description: 'Either it is starting sessions in a loop, or its quota is too low for all of its users to log in again after an incident.'
           runbook: docs/operations.md#signetsessionquotafilling
       - alert: SignetSessionQuotaNearlyFull
         expr: |
@@ -208,7 +208,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'Client {{ $labels.client }} has used at least 80% of its session quota'
-          description: 'Once the quota is used up, its logins fail for as long as its idle timeout. Existing sessions keep working.'
+          description: 'Once the quota is used up, its logins receive a 429, possibly for its whole idle timeout. Existing sessions and other clients keep working.'
           runbook: docs/operations.md#signetsessionquotanearlyfull
       - alert: SignetClientSecretExpiring
         expr: |
