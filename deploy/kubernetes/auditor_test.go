@@ -151,6 +151,51 @@ func TestJobReceivesNewRing(t *testing.T) {
 	}
 }
 
+const extraRing = "reconcile: {extraRings: [{name: old, algorithm: RS256, rsa_bits: 3072}]}"
+
+func TestOnlyJobReceivesExtraRings(t *testing.T) {
+	for name, c := range map[string]struct {
+		values string
+		want   []string
+	}{
+		"default ring": {want: []string{"signet-es256", "old"}},
+		"listed ring":  {values: "config: {rings: [{name: new}]}", want: []string{"new", "old"}},
+		"auditor":      {values: kubernetesAuditor, want: []string{"signet-es256", "old"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			before, podBefore := renderJob(t, c.values)
+			after, pod := renderJob(t, c.values, extraRing)
+			cfg := jobConfig(t, c.values, extraRing)
+
+			if !slices.Equal(cfg.RingNames(), c.want) {
+				t.Fatalf("the job has the rings %q, want %q", cfg.RingNames(), c.want)
+			}
+			expect.Equal(t, "the extra ring's size", cfg.Rings[1].RSABits, 3072)
+			expect.Equal(t, "the job's service account", pod.ServiceAccountName, podBefore.ServiceAccountName)
+			for key, o := range after {
+				if _, job := o.(*batch.CronJob); !job && key != "*v1.ConfigMap signet-auditor" {
+					expect.Equal(t, key, o, before[key])
+				}
+			}
+		})
+	}
+}
+
+// Signet would reject the job's configuration, but not until the next night.
+func TestBadExtraRings(t *testing.T) {
+	for values, want := range map[string]string{
+		"[{name: signet-es256}]":     "the key ring signet-es256 twice",
+		"[{name: old}, {name: old}]": "the key ring old twice",
+		"[{algorithm: ES384}]":       "missing property 'name'",
+		"[old]":                      "'/reconcile/extraRings/0'",
+	} {
+		t.Run(values, func(t *testing.T) {
+			_, err := render(jobValues(t, "reconcile: {extraRings: "+values+"}"))
+			wantError(t, err, want)
+		})
+	}
+}
+
 // jobConfig returns the configuration that the nightly job mounts.
 func jobConfig(t *testing.T, overrides ...string) *config.Config {
 	t.Helper()
@@ -188,6 +233,8 @@ func TestNotes(t *testing.T) {
 
 	for name, c := range map[string]struct{ values, want []string }{
 		"no auditor": {nil, []string{"kubectl -n signet exec deploy/prod -- /signet check --config /etc/signet/config/signet.yaml"}},
+		"own rings":  {nil, []string{"get configmap prod-keeper "}},
+		"extra ring": {[]string{extraRing}, []string{"get configmap prod-auditor "}}, // `vault init` needs every ring
 		"AppRole":    {[]string{appRoleAuditor}, nil},
 		"suspended":  {[]string{"reconcile: {suspend: true}"}, []string{"audit is suspended"}},
 		"unchecked":  {[]string{datedLogs, "reconcile: {suspend: true}"}, []string{"audit.sh check` passes"}},

@@ -1,4 +1,4 @@
-{{- $config := include "signet.config" . | fromYaml }}
+{{- $config := include "signet.jobConfig" . | fromYaml }}
 {{- if $config.auditor }}
 {{- /* Secrets are mounted whole, so sharing one would share the credentials in it. */}}
 {{- $pattern := "/etc/signet/secrets/[^/\\s]+" }}
@@ -18,7 +18,9 @@ metadata:
     {{- include "signet.objectLabels" . | nindent 4 }}
 ---
 {{- end }}
-# Only the nightly job's copy of signet.yaml has the auditor section.
+{{- end }}
+{{- if or $config.auditor (.Values.reconcile).extraRings }}
+# Only the nightly job's copy of signet.yaml has the auditor section and reconcile.extraRings.
 apiVersion: v1
 kind: ConfigMap
 metadata:
