@@ -12,7 +12,7 @@ import (
 
 func TestNestedAuthorizationDetails(t *testing.T) {
 	t.Parallel()
-	s, grants := newDetailsServer(t)
+	s, grants := newDetailsServer(t, allDetails)
 	for _, form := range grants {
 		for _, name := range []string{"authorization_details[0][type]", "authorization_details[]", "authorization_details.0.type"} {
 			nested := slices.Concat(form, []string{name, "path"})

@@ -63,6 +63,10 @@ func (d *draft) narrowDetails(r *TokenRequest) error {
 
 // isDenial reports whether element makes Vault deny a path that another element may allow.
 // Omitting it would widen the token's access.
+//
+// An element with only parameter limits, such as denied_parameters, is no denial. Vault
+// documents that it evaluates each element independently, and keeping such an element would
+// add its capabilities to a token that did not request them.
 func isDenial(element json.RawMessage) bool {
 	var access struct {
 		Type         string `json:"type"`
