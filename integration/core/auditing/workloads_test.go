@@ -32,7 +32,7 @@ func TestWorkloadClaims(t *testing.T) {
 	for _, c := range []struct{ jwt, want map[string]any }{
 		{
 			jwt:  map[string]any{"iss": github, "repository_owner_id": "123456", "repository": "acme/shop", "repository_id": "456789", "ref": "refs/heads/main", "event_name": "push"},
-			want: map[string]any{"sub": "ci", "repository": "acme/shop", "repository_id": "456789", "ref": "refs/heads/main", "repository_owner_id": nil},
+			want: map[string]any{"sub": "ci", "repository": "acme/shop", "repository_id": "456789", "ref": "refs/heads/main", "event_name": "push", "repository_owner_id": nil},
 		},
 		{
 			jwt:  map[string]any{"iss": cluster, "kubernetes.io": pod},

@@ -92,7 +92,9 @@ func (s *requestStack) clientEntries(t *testing.T) string {
 	// Another default audience shows that the documented request selects its own.
 	_, shop, _ := strings.Cut(doctest.Read(t, "docs/token-exchange.md").BlockWith(t, "- id: shop", "sha256:...", hash("shop"),
 		"billing:read", "profile", "audiences: [", "audiences: [https://shop.example.com, "), "clients:\n")
-	return portal + shop + doctest.Read(t, "docs/recipes/agents.md").BlockWith(t, "- id: agent", "sha256:...", hash("agent")) + fmt.Sprintf(`
+	recipes := doctest.Read(t, "docs/recipes/agents.md")
+	agents := recipes.BlockWith(t, "- id: agent", "sha256:...", hash("agent")) + recipes.BlockWith(t, "- id: assistant", "sha256:...", hash("assistant"))
+	return portal + shop + agents + fmt.Sprintf(`
   - {id: agent-login, secrets: [%q], grants: [issue], subjects: ["user:*"], audiences: [https://agent.example.com], claims: [authorization_details]}
   - {id: gateway, secrets: [%q], introspect: true, audiences: [%q, https://api.example.com, https://agent.example.com, https://vault.example.com]}
 `, hash("agent-login"), hash("gateway"), billingAudience) + issuers
@@ -144,6 +146,10 @@ const ordersClaims = `{"sub": "orders", "aud": "https://billing.example.com"}`
 func (s *requestStack) testClientSecret(t *testing.T) {
 	token := s.Signet(0).ClientCredentials(t, harness.Client{ID: "invoices", Secret: s.secrets["invoices"]})
 	s.wantToken(t, token, `{"sub": "invoices", "aud": "https://billing.example.com"}`)
+
+	form := url.Values{"grant_type": {"client_credentials"}}
+	impostor := harness.Client{ID: "invoices", Secret: s.secrets["shop"]}
+	s.Signet(0).Post(t, "/oauth2/token", impostor, form).WantError(t, http.StatusUnauthorized, "invalid_client")
 }
 
 func (s *requestStack) testMutualTLS(t *testing.T) {
@@ -179,6 +185,10 @@ func (s *requestStack) testIdentityProvider(t *testing.T) {
 	session := s.curl(t, strings.TrimSpace(exchange)+" --data requested_token_type=urn:ietf:params:oauth:token-type:refresh_token")
 	resp := s.curl(t, doctest.Read(t, page).BlockWith(t, "sgr_...", "SECRET", s.secrets["portal"], "sgr_...", session.String(t, "refresh_token")))
 	s.wantToken(t, resp.String(t, "access_token"), `{"sub": "okta:00u1", "amr": ["pwd", "otp"], "groups": ["staff"]}`)
+
+	// The issue grant must not let the portal choose a user.
+	portal := harness.Client{ID: "portal", Secret: s.secrets["portal"]}
+	s.Signet(0).PostJSON(t, "/v1/tokens", portal, map[string]string{"subject": "okta:00u1"}).Want(t, http.StatusForbidden)
 }
 
 func (s *requestStack) testTokenExchange(t *testing.T) {
@@ -199,7 +209,7 @@ func (s *requestStack) testMCPServer(t *testing.T) {
 	}
 }
 
-// testAgent issues a token for the agent client, which then exchanges the token as
+// testAgent issues a token for the assistant client, which then exchanges the token as
 // described in docs/token-exchange.md.
 func (s *requestStack) testAgent(t *testing.T) {
 	const (
@@ -210,7 +220,7 @@ func (s *requestStack) testAgent(t *testing.T) {
 	s.wantToken(t, token, `{"sub": "user:danielle", "aud": "https://agent.example.com", "authorization_details": `+details+"}")
 
 	exchange := doctest.Read(t, "docs/token-exchange.md").BlockWith(t, "subject_token@user.jwt",
-		"shop:SECRET", "agent:"+s.secrets["agent"], "user.jwt", testutil.TempFile(t, "user.jwt", token), billingAudience, "https://vault.example.com")
+		"shop:SECRET", "assistant:"+s.secrets["assistant"], "user.jwt", testutil.TempFile(t, "user.jwt", token), billingAudience, "https://vault.example.com")
 	resp := s.curl(t, strings.TrimSpace(exchange)+" "+doctest.Read(t, "docs/api.md").BlockWith(t, "'authorization_details="))
 	s.wantToken(t, resp.String(t, "access_token"), doctest.Read(t, page).BlockWith(t, `"act"`, "[...]", details))
 	if resp.JSON["authorization_details"] == nil {

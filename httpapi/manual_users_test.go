@@ -1,0 +1,175 @@
+package httpapi_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"signet/testutil/doctest"
+)
+
+// exampleLogin is a login service that can issue the user tokens of the manual's examples.
+const exampleLogin = `  - id: login
+    secrets: ["sha256:..."]
+    grants: [issue]
+    subjects: ["user:*"]
+    audiences: [https://api.example.com, https://agent.example.com, https://wiki.example.com]
+`
+
+// examplePortal returns the clients file in docs/users.md, after applying [doctest.Replace].
+func examplePortal(t *testing.T, oldnew ...string) string {
+	t.Helper()
+	return doctest.Read(t, "docs/users.md").BlockWith(t, "- id: portal", oldnew...)
+}
+
+// inlineSetting returns the code span of a page that starts with prefix.
+func inlineSetting(t *testing.T, page, prefix string) string {
+	t.Helper()
+	found := regexp.MustCompile("`(" + regexp.QuoteMeta(prefix) + "[^`]*)`").FindStringSubmatch(doctest.Read(t, page).Prose())
+	if found == nil {
+		t.Fatalf("%s has no setting that starts with %s", page, prefix)
+	}
+	return found[1]
+}
+
+// exchangeLogin has [exampleLogin] issue a user's token for audience, which client exchanges.
+func (s *federationServer) exchangeLogin(client, audience string) *httptest.ResponseRecorder {
+	s.t.Helper()
+	w := s.send(s.tokensRequest("login", `{"subject": "user:bob", "audience": ["`+audience+`"]}`))
+	token, ok := jsonBody(s.t, w)["access_token"].(string)
+	if !ok {
+		s.t.Fatalf("got status %d, want a token: %s", w.Code, w.Body)
+	}
+	return s.post(client, "/oauth2/token", "grant_type", exchangeGrant, "subject_token", token, "subject_token_type", typePrefix+"access_token")
+}
+
+// TestDocumentedUserRules covers the portal in docs/users.md, and the restrictions that the
+// manual suggests for its rule. The table of providers is tested in clients/assertion.
+func TestDocumentedUserRules(t *testing.T) {
+	t.Parallel()
+	type claims = map[string]any
+	for name, c := range map[string]struct {
+		settings    string // added to the rule
+		admitted    claims
+		wantSubject string
+		rejected    map[string]claims // changes to the admitted claims
+	}{
+		"as printed": {
+			wantSubject: "okta:00u1",
+			rejected: map[string]claims{
+				"another application": {"aud": "0oa1wiki"},
+				"a service":           {"cid": "00u1"},
+			},
+		},
+		"email": {
+			settings:    `, subject: "okta:{email}", claims: {` + inlineSetting(t, "docs/users.md", "email_verified:") + "}",
+			admitted:    claims{"email": "ann@acme.com", "email_verified": true},
+			wantSubject: "okta:ann@acme.com",
+			rejected: map[string]claims{
+				"unverified": {"email_verified": false},
+				"unknown":    {"email_verified": nil},
+			},
+		},
+		"may_act": {
+			settings:    ", " + inlineSetting(t, "docs/token-exchange.md", "claims: {may_act:"),
+			admitted:    claims{"may_act": claims{"sub": "CLIENT_ID"}},
+			wantSubject: "okta:00u1",
+			rejected: map[string]claims{
+				"another actor": {"may_act": claims{"sub": "wiki"}},
+				"no actor":      {"may_act": nil},
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newFederationServer(t)
+			okta := s.loadExamples(t, examplePortal(t, "0oa1portal}", "0oa1portal"+c.settings+"}"))["okta"]
+			admitted := withChanges(claims{"aud": "0oa1portal"}, c.admitted)
+
+			w := s.exchange("portal", okta.idToken("00u1", 0, admitted), false)
+
+			wantClaims(t, w, claims{"sub": c.wantSubject})
+			for name, changes := range c.rejected {
+				t.Run(name, func(t *testing.T) {
+					w := s.exchange("portal", okta.idToken("00u1", 0, withChanges(admitted, changes)), false)
+					s.withT(t).wantError(w, http.StatusBadRequest, "invalid_request")
+				})
+			}
+		})
+	}
+}
+
+func TestDocumentedExchange(t *testing.T) {
+	t.Parallel()
+	s := newFederationServer(t)
+	login := exampleLogin + `    scopes: ["billing:read", "billing:write"]` + "\n"
+	s.loadExamples(t, login, doctest.Read(t, "docs/token-exchange.md").BlockWith(t, "- id: shop"))
+
+	ownAPI := s.exchangeLogin("shop", api)
+	otherAPI := s.exchangeLogin("shop", "https://wiki.example.com")
+
+	wantClaims(t, ownAPI, map[string]any{"sub": "user:bob", "aud": "https://billing.example.com", "scope": "billing:read"})
+	s.wantError(otherAPI, http.StatusBadRequest, "invalid_request")
+}
+
+// Neither of the first two entries in docs/recipes/agents.md may get a token for Vault without
+// a user who delegated to the agent.
+func TestDocumentedAgentsNeedAUserForVault(t *testing.T) {
+	t.Parallel()
+	const mcp, vault = "https://mcp.example.com/mcp", "https://vault.example.com"
+	page := doctest.Read(t, "docs/recipes/agents.md")
+	s := newFederationServer(t)
+	s.loadExamples(t, exampleLogin, page.BlockWith(t, "- id: agent"), page.BlockWith(t, "- id: assistant"))
+	asItself := func(client, audience string) *httptest.ResponseRecorder {
+		return s.post(client, "/oauth2/token", "grant_type", "client_credentials", "audience", audience)
+	}
+
+	wantClaims(t, asItself("agent", mcp), map[string]any{"sub": "agent", "scope": "mcp:read"})
+	wantClaims(t, s.exchangeLogin("assistant", "https://agent.example.com"), map[string]any{"sub": "user:bob", "aud": vault})
+	s.wantError(asItself("agent", vault), http.StatusBadRequest, "invalid_target")
+	s.wantError(asItself("assistant", vault), http.StatusBadRequest, "unauthorized_client")
+	s.wantError(s.exchangeLogin("assistant", api), http.StatusBadRequest, "invalid_request")
+}
+
+func TestDocumentedAgentNeedsItsIDJAG(t *testing.T) {
+	t.Parallel()
+	type claims = map[string]any
+	const client, idJAG = "staff-agent", "oauth-id-jag+jwt"
+	grant := claims{"aud": issuerURL, "client_id": client, "scope": "mcp:read"}
+
+	for name, c := range map[string]struct {
+		typ       jose.ContentType
+		changes   claims
+		scope     string
+		wantError string
+	}{
+		"ID-JAG":                 {typ: idJAG},
+		"more scopes requested":  {typ: idJAG, scope: "mcp:read mcp:write"},
+		"another scope":          {typ: idJAG, scope: "mcp:write", wantError: "invalid_scope"},
+		"ID-JAG without scopes":  {typ: idJAG, changes: claims{"scope": nil}, wantError: "invalid_grant"},
+		"another agent's ID-JAG": {typ: idJAG, changes: claims{"client_id": "agent"}, wantError: "invalid_grant"},
+		"ID token":               {typ: "JWT", changes: claims{"aud": "0oa1portal", "client_id": nil, "scope": nil}, wantError: "invalid_grant"},
+		"application's token":    {typ: "JWT", changes: claims{"aud": "0oa1portal"}, wantError: "invalid_grant"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newFederationServer(t)
+			okta := s.loadExamples(t, examplePortal(t), doctest.Read(t, "docs/recipes/agents.md").Code(t, "MCP and ID-JAG", 0))["okta"]
+			key, set := newTypedSigningKey(t, c.typ)
+			okta.signer = key
+			okta.jwks.Store(&set)
+			token := okta.idToken("00u1", 0, withChanges(grant, c.changes))
+
+			w := s.post(client, "/oauth2/token", "grant_type", jwtGrant, "assertion", token, "scope", c.scope)
+
+			if c.wantError != "" {
+				s.wantError(w, http.StatusBadRequest, c.wantError)
+				return
+			}
+			wantClaims(t, w, claims{"sub": "okta:00u1", "aud": "https://mcp.example.com/mcp", "scope": "mcp:read"})
+		})
+	}
+}
