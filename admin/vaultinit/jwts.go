@@ -29,7 +29,7 @@ func (c *Config) printPublicKeys(ctx context.Context, r *report) error {
 			// A key that Run creates itself can be missing only in a dry run, and there is
 			// nothing to print for it.
 			if k.Imported {
-				r.line("\n%s", importCommands(k, paths, ""))
+				r.line("\n%s", importCommands(k, paths, "", privateKeyFile))
 			}
 			continue
 		}
@@ -60,13 +60,16 @@ func (c *Config) printPublicKeys(ctx context.Context, r *report) error {
 	return nil
 }
 
+// privateKeyFile stands for the file that an operator imports.
+const privateKeyFile = "PRIVATE-KEY.pem"
+
 // importCommands returns the commands that import a private key from a PEM file. Vault
 // expects base64-encoded PKCS#8 DER, but some keys (such as GitHub's) are in PKCS#1 format,
 // so the commands first convert the key with openssl
-// (https://developer.hashicorp.com/vault/docs/commands/transit/import). The guard, which may be
+// (https://developer.hashicorp.com/vault/docs/commands/transit/import). The prefix, which may be
 // empty, precedes the commands.
-func importCommands(k *vaultspec.JWTKey, paths transit.Paths, guard string) string {
+func importCommands(k *vaultspec.JWTKey, paths transit.Paths, prefix, file string) string {
 	return fmt.Sprintf("# Import the private key for %[1]s, and then destroy the file:\n"+
-		"%[3]sopenssl pkcs8 -topk8 -nocrypt -outform DER -in PRIVATE-KEY.pem | base64 | vault transit import %[1]s @/dev/stdin type=%[2]s",
-		paths.Key(k.Name), transitparams.Of(k.Algorithm, k.RSABits).KeyType, guard)
+		"%[3]sopenssl pkcs8 -topk8 -nocrypt -outform DER -in %[4]s | base64 | vault transit import %[1]s @/dev/stdin type=%[2]s",
+		paths.Key(k.Name), transitparams.Of(k.Algorithm, k.RSABits).KeyType, prefix, file)
 }

@@ -40,6 +40,6 @@ func (r *report) algorithmGuard(c *Config) {
 	paths := transit.Paths{Mount: c.Mount}
 	for _, key := range c.SigningKeys() {
 		keyType := transitparams.Of(key.Algorithm, key.RSABits).KeyType
-		r.script(fmt.Sprintf("keeps_algorithm %s %s %s %s %t || exit 1", c.Name.Issuer(), paths.Key(key.Name), key.Algorithm, keyType, c.NarrowPolicies))
+		r.script(fmt.Sprintf("keeps_algorithm %s %s %s %s %t", c.Name.Issuer(), paths.Key(key.Name), key.Algorithm, keyType, c.NarrowPolicies) + orExit)
 	}
 }

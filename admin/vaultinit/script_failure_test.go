@@ -1,0 +1,158 @@
+package vaultinit_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"signet/admin/vaultinit"
+	"signet/signer"
+	"signet/testutil"
+	"signet/testutil/expect"
+	"signet/testutil/realtest"
+	"signet/vaultkeys"
+	"signet/vaultkeys/vaultspec"
+)
+
+// denyingCLI is a fake CLI for an empty Vault. It fails the commands that match the pattern in
+// $DENY, and prints the others.
+const denyingCLI = `openssl() { :; }
+vault() {
+  case "$*" in
+    $DENY | "read transit/keys/"* | "policy read "*) return 2 ;;
+  esac
+  echo "ran: $*"
+}
+`
+
+// fullScript returns a script with every kind of write.
+func fullScript(t *testing.T) string {
+	t.Helper()
+	profileKey := func(name string, imported bool) vaultspec.JWTKey {
+		return vaultspec.JWTKey{
+			RingConfig: vaultkeys.RingConfig{Name: name, Algorithm: signer.RS256},
+			Imported:   imported,
+			KIDs:       map[int][]string{1: {""}},
+		}
+	}
+	return mustRun(t, newFakeVault(), func(c *vaultinit.Config) {
+		c.Conn, c.Rings, c.DedicatedMount = nil, ringsWithMLDSA, true
+		c.Keeper = vaultspec.Login{Method: vaultspec.JWT, Bound: "a subject that needs JSON", Audience: "vault"}
+		c.JWTs = []vaultspec.JWTKey{profileKey("github", true), profileKey("okta", false)}
+	})
+}
+
+// runDenied gives input to a shell in dir, whose Vault denies the commands that match deny.
+func runDenied(t *testing.T, dir, deny, input string, shell ...string) (out string, failed bool) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), shell[0], shell[1:]...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // an interactive shell would take over the terminal
+	cmd.Dir = dir
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "DENY=" + deny}
+	cmd.Stdin = strings.NewReader(denyingCLI + input)
+	var stdout, stderr strings.Builder
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+
+	err := cmd.Run()
+	if cmd.ProcessState == nil {
+		t.Fatal(err)
+	}
+	t.Logf("stdout:\n%s\nstderr:\n%s", &stdout, &stderr)
+	return stdout.String(), err != nil
+}
+
+func TestScriptStopsBeforeCredentials(t *testing.T) {
+	t.Parallel()
+	script := fullScript(t)
+	for name, c := range map[string]struct {
+		deny             string
+		noKeyFile, stops bool
+	}{
+		"nothing":                    {},
+		"mounts and their settings":  {deny: "write sys/*"},
+		"import without the file":    {deny: "transit import *", noKeyFile: true},
+		"import":                     {deny: "transit import *", stops: true},
+		"ring":                       {deny: "write transit/keys/web *", stops: true},
+		"MAC key":                    {deny: "write transit/keys/signet-refresh *", stops: true},
+		"profile key":                {deny: "write transit/keys/okta *", stops: true},
+		"OpenBao's name for ML-DSA":  {deny: "* type=mldsa-65"},
+		"both names for ML-DSA":      {deny: "write transit/keys/pq *", stops: true},
+		"issuer policy":              {deny: "policy write signet-issuer *", stops: true},
+		"key operator policy":        {deny: "policy write signet-key-operator *", stops: true},
+		"role":                       {deny: "write auth/approle/role/signet-issuer *", stops: true},
+		"role with a body from JSON": {deny: "write auth/jwt/role/signet-keeper -", stops: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			if !c.noKeyFile {
+				testutil.WriteIn(t, dir, "PRIVATE-KEY.pem", "")
+			}
+
+			out, failed := runDenied(t, dir, c.deny, script, "sh")
+
+			expect.Equal(t, "failed", failed, c.stops)
+			expect.Equal(t, "creates a SecretID", strings.Contains(out, "/secret-id"), !c.stops)
+		})
+	}
+}
+
+// Otherwise, the script could write a policy from a file that an earlier script left behind.
+func TestScriptStopsIfItCannotSaveAPolicy(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "signet-issuer.hcl"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+
+	out, failed := runDenied(t, dir, "", fullScript(t), "sh")
+
+	expect.Equal(t, "failed", failed, true)
+	expect.Equal(t, "writes a policy", strings.Contains(out, "policy write"), false)
+}
+
+// The manual has a team delete the last commands if it needs no new SecretIDs.
+func TestScriptWorksWithoutItsCredentials(t *testing.T) {
+	t.Parallel()
+	script, _, found := strings.Cut(fullScript(t), "# These commands print the credentials")
+	if !found {
+		t.Fatalf("no credentials in\n%s", script)
+	}
+	for deny, want := range map[string]bool{"": false, "policy write *": true} {
+		t.Run(deny, func(t *testing.T) {
+			_, failed := runDenied(t, t.TempDir(), deny, script, "sh")
+
+			expect.Equal(t, "failed", failed, want)
+		})
+	}
+}
+
+// If the shell exited, the error would vanish with its window, or the parent shell would run the
+// rest of the paste.
+func TestPastedScriptLeavesShellRunning(t *testing.T) {
+	t.Parallel()
+	script := fullScript(t)
+	for name, shell := range map[string][]string{"sh": {"sh", "-i"}, "bash": {"bash", "--norc", "-i"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			realtest.NeedProgram(t, name, name, "-c", ":")
+			const report = "echo \"status $?\"\n"
+			input := script + report + "DENY=\n" + script + report + script + report + "false\necho alive\n"
+
+			out, _ := runDenied(t, t.TempDir(), "write transit/keys/web *", input, shell...)
+
+			var got []string
+			for line := range strings.SplitSeq(out, "\n") {
+				if strings.Contains(line, "/secret-id") {
+					got = append(got, "SecretID")
+				} else if line != "" && !strings.HasPrefix(line, "ran: ") && !strings.HasPrefix(line, "Credentials") {
+					got = append(got, line)
+				}
+			}
+			expect.Equal(t, "events", got, []string{"status 1", "SecretID", "status 0", "SecretID", "status 0", "alive"})
+		})
+	}
+}
