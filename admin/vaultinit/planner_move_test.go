@@ -276,3 +276,61 @@ func TestKeyOperatorPolicyFollowsMove(t *testing.T) {
 		})
 	}
 }
+
+// Another deployment's engine may have a key with the new name of the MAC key.
+func TestRenamedMACKeyIsNotMistakenForAMove(t *testing.T) {
+	t.Parallel()
+	const renamed, issuerPolicy = "signet-refresh-2", "sys/policies/acl/signet-issuer"
+	nameInPolicy := func(name string) func(*fakeVault) {
+		return func(f *fakeVault) {
+			text, _ := f.stored[issuerPolicy]["policy"].(string)
+			f.stored[issuerPolicy]["policy"] = strings.ReplaceAll(text, "signet-refresh", name)
+		}
+	}
+	for name, c := range map[string]struct {
+		prepare func(*fakeVault)
+		change  func(*vaultinit.Config)
+		wantErr string
+	}{
+		"only renamed":                 {},
+		"one ring renamed too":         {change: withRings("a c")},
+		"every ring renamed too":       {change: withRings("c d"), wantErr: "may have moved to staging"},
+		"new configuration":            {change: func(cfg *vaultinit.Config) { cfg.Fresh = true }, wantErr: "--name NAME"},
+		"policy names the key":         {prepare: nameInPolicy(renamed), wantErr: "may have moved to staging"},
+		"policy has a wildcard for it": {prepare: nameInPolicy("signet-*"), wantErr: "may have moved to staging"},
+		"policy names an engine now gone": {
+			prepare: func(f *fakeVault) { f.moveEngine("crypto") },
+			change:  func(cfg *vaultinit.Config) { cfg.Mount = "crypto" },
+			wantErr: "may have moved to staging",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFakeVault()
+			mustRun(t, f, withRings("a b"))
+			f.enableEngine("staging")
+			f.stored["staging/keys/"+renamed] = f.stored["transit/keys/signet-refresh"]
+			if c.prepare != nil {
+				c.prepare(f)
+			}
+
+			_, err := run(t, f, func(cfg *vaultinit.Config) {
+				withRings("a b")(cfg)
+				cfg.MACKey, cfg.NarrowPolicies = renamed, true
+				if c.change != nil {
+					c.change(cfg)
+				}
+			})
+
+			if c.wantErr != "" {
+				wantError(t, err, c.wantErr)
+				wantWrites(t, f)
+				return
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			expect.Equal(t, "type of the new MAC key", f.stored["transit/keys/"+renamed]["type"], "hmac")
+		})
+	}
+}
