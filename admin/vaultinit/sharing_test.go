@@ -106,6 +106,32 @@ func TestRetryWithCorrectedIssuer(t *testing.T) {
 	})
 }
 
+func TestOwnSecretIDIsNotDenied(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		otherHost bool
+		want      string
+	}{
+		"alone":             {want: "Only this host's own SecretIDs"},
+		"with another host": {otherHost: true, want: "It has the same issuer URL."},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f, dir := newFakeVault(), t.TempDir()
+			mustRun(t, f, freshInit(dir, firstIssuer))
+			if c.otherHost {
+				mustRun(t, f, freshInit(t.TempDir(), firstIssuer))
+			}
+
+			out := mustRun(t, f, freshInit(dir, firstIssuer))
+
+			if !strings.Contains(out, c.want) {
+				t.Errorf("the warning lacks %q:\n%s", c.want, out)
+			}
+		})
+	}
+}
+
 func TestSecretIDRequestMetadata(t *testing.T) {
 	t.Parallel()
 	for owner, want := range map[secretid.Owner]string{
