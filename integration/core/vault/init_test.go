@@ -131,3 +131,23 @@ func TestInit(t *testing.T) {
 	}
 	signetInit().Want(t, 3, "log_raw", "Secret for client app (shown only once):\n\n  sgc_")
 }
+
+func TestInitWithoutRedisSaysToFixThatFirst(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process, harness.Docker)
+	vault := harness.NewVault(t)
+	vault.EnableAudit(t)
+	redis := harness.NewProxy(t, harness.NewRedis(t).Addr)
+	redis.Cut()
+	operator := harness.Command{VaultToken: vault.RootToken, Dir: t.TempDir()}
+
+	out := operator.Run(t, "init", "--issuer", "http://"+harness.FreeAddr(t), "--vault", vault.Addr, "--redis", redis.Addr).
+		Want(t, 0, "Redis is unreachable", "sgc_").Stdout
+
+	if !regexp.MustCompile(`finding\n\nFirst fix the connection to Redis.*signet\.yaml\. Then start the service:\n`).MatchString(out) {
+		t.Errorf("the first step is not to fix Redis:\n%s", out)
+	}
+
+	redis.Restore()
+	operator.Run(t, "init").Want(t, 0, "\n\nStart the service:\n")
+}
