@@ -121,7 +121,8 @@ func LockoutAdvice(ctx context.Context, conn transit.ReadWriter, l vaultspec.Log
 	if !exists || method.Config.Lockout.Disabled {
 		return ""
 	}
-	return fmt.Sprintf("failed logins from one host cause Vault to lock out every host that uses the same AppRole; disable the lockout with `vault auth tune -user-lockout-disable=true %s/`",
+	return fmt.Sprintf("failed logins from one host cause Vault to lock out every host that uses the same AppRole; "+
+		"disable the lockout with `vault auth tune -user-lockout-disable=true %s/`, which applies to every role of that mount",
 		l.Mount)
 }
 

@@ -50,6 +50,9 @@ func TestSecretIDExpiry(t *testing.T) {
 				if alarm := strings.Contains(conn.log.String(), "alarm=secret_id_ends"); alarm != c.wantAlarm {
 					t.Errorf("alarm = %t, want %t:\n%s", alarm, c.wantAlarm, conn.log)
 				}
+				if named := strings.Contains(conn.log.String(), "add --keeper"); named != c.wantAlarm {
+					t.Errorf("names the keeper's flag = %t, want %t:\n%s", named, c.wantAlarm, conn.log)
+				}
 
 				vault.revokeAll()
 				vault.intercept(loginPath, func(*http.Request) *http.Response {

@@ -75,7 +75,9 @@ func (k Key) Remedy(d *transit.KeyData, rename string) string {
 	case d.CanLeaveVault(): // the incident procedure states the cost
 	case k.Ring != nil:
 		rename = transit.RingInUseRemedy + "; otherwise, " + rename
-	case k.JWT == nil:
+	case k.JWT != nil:
+		rename += "; the key's profiles then fail until the replicas restart and their service has the new public key"
+	default:
 		rename += "; a new MAC key logs out all users"
 	}
 	return d.Remedy(rename)
