@@ -24,6 +24,9 @@ func TestAuditDeviceNotes(t *testing.T) {
 		"deployment in the root namespace": {err: vaultapi.ErrRootOnly, wantFindings: 1},
 		"exclude":                          {options: map[string]string{"exclude": `[{"fields":["/response/data"]}]`}, wantNote: "file/ sets exclude"},
 		"filter":                           {options: map[string]string{"filter": "mount_type == kv"}, wantNote: "file/ sets filter"},
+		"fallback":                         {options: map[string]string{"fallback": "true"}, wantNote: "file/ sets fallback"},
+		"fallback as a number":             {options: map[string]string{"fallback": "1"}, wantNote: "file/ sets fallback"},
+		"fallback disabled":                {options: map[string]string{"fallback": "false"}},
 		"complete log":                     {options: map[string]string{"filter": "", "elide_list_responses": "true"}},
 	} {
 		t.Run(name, func(t *testing.T) {

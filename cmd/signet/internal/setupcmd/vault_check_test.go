@@ -2,7 +2,10 @@ package setupcmd
 
 import (
 	"encoding/json"
+	"fmt"
 	"math"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,6 +16,7 @@ import (
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
 	"signet/internal/finding"
+	"signet/testutil/expect"
 	"signet/vaultkeys/vaultcheck"
 )
 
@@ -166,6 +170,33 @@ func TestVaultCheckJSON(t *testing.T) {
 	clitest.WantContains(t, f.Problem, filepath.Join(filepath.Dir(path), "token"))
 	if f.Severity != finding.Fail || f.Remedy == "" {
 		t.Errorf("got %+v, want severity %s and a remedy", f, finding.Fail)
+	}
+}
+
+func TestVaultCheckWarnsOfPerformanceSecondaries(t *testing.T) {
+	for name, c := range map[string]struct {
+		version, mode string
+		want          bool
+	}{
+		"primary":               {"1.21.2+ent", "primary", true},
+		"secondary":             {"1.21.2+ent.hsm", "secondary", true},
+		"no replication":        {"1.21.2+ent", "disabled", false},
+		"OpenBao's active node": {"2.6.2", "primary", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fake, _ := clitest.FakeTransit(t)
+			mux := http.NewServeMux()
+			mux.Handle("/", fake)
+			mux.Handle("/v1/sys/health", clitest.Respond(http.StatusOK, fmt.Sprintf(`{"version":%q,"replication_performance_mode":%q}`, c.version, c.mode)))
+			server := httptest.NewServer(mux)
+			defer server.Close()
+			path := clitest.WriteConfig(t, map[string]string{"signet.yaml": configWithVault(server.URL), "token": "x"})
+
+			_, stderr := signet.Run(t, clitest.ExitFound, "vault", "check", "--config", path) // the fake has no policies
+
+			clitest.WantContains(t, stderr, "the server version is "+c.version)
+			expect.Equal(t, "warns of secondaries", strings.Contains(stderr, "every secondary can sign"), c.want)
+		})
 	}
 }
 
