@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // ticketConfig is a configuration that uses everything that `signet vault init` provisions:
@@ -143,4 +145,46 @@ func TestInitWithTicket(t *testing.T) {
 		t.Errorf("the ticket does not name the edited ring:\n%s", out)
 	}
 	wantCheckPassed()
+}
+
+// The Vault team has enabled the mounts, one with seal wrap, and its token cannot manage mounts.
+func TestTicketWithLimitedToken(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process)
+	vault := harness.NewVault(t)
+	vault.Must(t, http.MethodPost, "sys/mounts/transit", map[string]any{"type": "transit", "seal_wrap": true})
+	vault.Must(t, http.MethodPost, "sys/auth/approle", map[string]any{"type": "approle"})
+	dir := t.TempDir()
+	harness.InstallVaultCommand(t, dir)
+	ticket := harness.Command{Dir: dir}.
+		Run(t, "init", "--ticket", "--issuer", "https://tokens.example.com", "--vault", vault.Addr, "--redis", harness.NewRedis(t).Addr).Want(t, 0).Stdout
+	runTicket := func(paths ...string) harness.Result {
+		t.Helper()
+		var policy strings.Builder
+		for _, path := range paths {
+			fmt.Fprintf(&policy, "path %q { capabilities = [\"create\", \"read\", \"update\"] }\n", path)
+		}
+		vault.Must(t, http.MethodPut, "sys/policies/acl/team", map[string]any{"policy": policy.String()})
+		return harness.Command{
+			Program:    "sh",
+			Dir:        dir,
+			Stdin:      ticket,
+			VaultToken: vault.NewToken(t, "team"),
+			Env:        []string{"VAULT_ADDR=" + vault.Addr, "PATH=" + dir + ":" + os.Getenv("PATH")},
+		}.Run(t)
+	}
+	const keys, policies, roles = "transit/keys/*", "sys/policies/acl/*", "auth/approle/role/*"
+
+	for range 2 {
+		out := runTicket(keys, policies, roles).Want(t, 0).Stdout
+		expect.Equal(t, "wrapping tokens", strings.Count(out, "wrapping_token:"), 2)
+	}
+	mount, _ := vault.Must(t, http.MethodGet, "sys/mounts", nil)["transit/"].(map[string]any)
+	expect.Equal(t, "seal_wrap", mount["seal_wrap"], true)
+
+	// The roles exist by now, so only the script keeps these runs from creating credentials.
+	for _, paths := range [][]string{{policies, roles}, {keys, roles}, {keys, policies, "auth/approle/role/+/secret-id"}} {
+		out := runTicket(paths...).Want(t, 1, "permission denied", "Stopped.").Stdout
+		expect.Equal(t, fmt.Sprint("wrapping tokens with ", paths), strings.Count(out, "wrapping_token:"), 0)
+	}
 }
