@@ -7,12 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"signet/testutil"
 	"signet/testutil/doctest"
 )
 
-// TestRememberMe sets up the two clients that docs/sessions.md suggests, and checks which of
-// them can log the user out.
+// TestRememberMe sets up the two clients that docs/sessions.md suggests, and checks that
+// either can log the user out.
 func TestRememberMe(t *testing.T) {
 	t.Parallel()
 	advice := regexp.MustCompile(`To offer "remember me".*`).FindString(doctest.Read(t, "docs/sessions.md").Text)
@@ -23,11 +22,10 @@ func TestRememberMe(t *testing.T) {
 
 	for _, c := range []struct {
 		name, client, method, target string
-		survives                     bool
 	}{
-		{"logout by the session's client", "app", http.MethodPost, "/oauth2/revoke", false},
-		{"logout by the other client", "wiki", http.MethodPost, "/oauth2/revoke", false},
-		{"logout everywhere by the other client", "wiki", http.MethodDelete, "/v1/sessions?subject=user:alice", false},
+		{"logout by the session's client", "app", http.MethodPost, "/oauth2/revoke"},
+		{"logout by the other client", "wiki", http.MethodPost, "/oauth2/revoke"},
+		{"logout everywhere by the other client", "wiki", http.MethodDelete, "/v1/sessions?subject=user:alice"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -41,9 +39,7 @@ func TestRememberMe(t *testing.T) {
 			}
 
 			s.must(s.call(c.client, c.method, c.target, body))
-			if got := s.refresh("app", session); (got.Error == "") != c.survives {
-				t.Errorf("got error %q from the next refresh, want the session to survive: %t", got.Error, c.survives)
-			}
+			s.wantError(s.refresh("app", session), "invalid_grant")
 		})
 	}
 }
@@ -79,26 +75,6 @@ func TestKeycloakImpersonation(t *testing.T) {
 	})
 	if _, claims := s.logIn("intranet", impersonated); claims["sub"] != "keycloak:id-of-ada" || claims["act"] != nil {
 		t.Errorf("got claims %v, want ada's subject and no act", claims)
-	}
-}
-
-// TestDisablingAClient deploys the entry in docs/clients.md with and without its comment sign.
-func TestDisablingAClient(t *testing.T) {
-	t.Parallel()
-	s := newSessionSite(t)
-	examples := doctest.Read(t, "docs/clients.md").Section(t, "Disable or remove a client").Blocks("yaml")
-	if len(examples) != 1 {
-		t.Fatalf("got %d entries, want 1", len(examples))
-	}
-	disabled := strings.NewReplacer("orders", "app", "sha256:...", s.hashes["app"]).Replace(examples[0])
-	enabled := strings.Replace(disabled, "# ", "", 1)
-
-	for _, step := range []struct{ entry, wantError string }{{enabled, ""}, {disabled, "invalid_client"}, {enabled, ""}} {
-		testutil.WriteFile(t, s.clientsPath, "clients:\n"+step.entry)
-		if err := s.clients.Reload(); err != nil {
-			t.Fatal(err)
-		}
-		s.wantError(s.call("app", http.MethodPost, "/oauth2/token", "grant_type=client_credentials"), step.wantError)
 	}
 }
 

@@ -2,11 +2,14 @@ package refresh_test
 
 import (
 	"signet/refresh"
+	"signet/testutil/expect"
 )
 
 var revokeTests = map[string]func(*fixture){
 	"RevokeWithAnyGeneration": revokeWithAnyGeneration,
 	"RevokeByOtherClient":     revokeByOtherClient,
+	"RevokeAnyToken":          revokeAnyToken,
+	"RevokeAnyTamperedToken":  revokeAnyTamperedToken,
 	"RevokeIsIdempotent":      revokeIsIdempotent,
 	"RevokeInvalidSIDs":       revokeInvalidSIDs,
 }
@@ -32,6 +35,39 @@ func revokeByOtherClient(f *fixture) {
 	f.wantEvents(refresh.EventForeignClient)
 	f.wantActive(session.SID)
 	f.mustRefresh(token)
+}
+
+// RevokeAnyToken revokes another client's session, and only that one, without an event.
+func revokeAnyToken(f *fixture) {
+	token, session := f.create()
+	_, other := f.create()
+
+	sid, err := f.store.RevokeAnyToken(f.ctx(), token, "other")
+	if err != nil {
+		f.t.Fatalf("revoking: %v", err)
+	}
+
+	expect.Equal(f.t, "session ID", sid, session.SID)
+	f.wantNoEvents()
+	f.wantRejected(token, refresh.CauseRevoked)
+	f.wantActive(other.SID)
+}
+
+// The event for a damaged record names the client that presented the token.
+func revokeAnyTamperedToken(f *fixture) {
+	var callers []string
+	f.configure(func(c *refresh.Config) {
+		c.Events = func(e refresh.Event) { callers = append(callers, e.ClientID) }
+	})
+	token, session := f.create()
+	f.writeRecord(f.t, session.SID, f.readRecord(f.t, session.SID)+"x")
+
+	if _, err := f.store.RevokeAnyToken(f.ctx(), token, "other"); err != nil {
+		f.t.Fatalf("revoking: %v", err)
+	}
+
+	expect.Equal(f.t, "clients in the events", callers, []string{"other"})
+	f.wantRejected(token, refresh.CauseRevoked)
 }
 
 // Revocation is idempotent. The tombstone that replaces the record is smaller than the
