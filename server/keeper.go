@@ -24,7 +24,7 @@ func RunKeeper(ctx context.Context, cfg *config.Config, version string, logger *
 	}
 	defer p.redis.Close() //nolint:errcheck // shutting down
 
-	k, err := p.newRingKeeper(nil) // alarms are only logged
+	k, err := p.newRingKeeper(vaultkeys.CountKeeperAlarms(p.metrics, cfg.RingNames()))
 	if err != nil {
 		return err
 	}
@@ -72,8 +72,7 @@ type ringKeeper struct {
 // takes over.
 const leaseIntervals = 3
 
-// newRingKeeper creates the keeper. It must be called after connectRedis. The alarm
-// callback may be nil.
+// newRingKeeper creates the keeper. It must be called after connectRedis.
 func (p *process) newRingKeeper(alarm func(vaultkeys.RingEvent)) (*ringKeeper, error) {
 	cfg := p.cfg
 	interval := cfg.Keys.RefreshInterval

@@ -7,6 +7,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"signet/cmd/signet/internal/clitest"
+	"signet/vaultkeys/vaulttest"
 )
 
 // A standalone keeper becomes ready once it has read the rings. It does not serve the JWKS.
@@ -43,6 +44,26 @@ func TestKeeper(t *testing.T) {
 	if strings.Contains(r.log.String(), "hvs.") {
 		t.Error("the keeper's token was logged")
 	}
+}
+
+// No replica can raise the alarm for a standalone keeper, so the alert needs the keeper's counter.
+func TestKeeperCountsUndoneRetirement(t *testing.T) {
+	t.Parallel()
+	const alarms = `signet_ring_alarms_total{kind="minimums_lowered",ring="signet-es256"} `
+	fake, vault := clitest.FakeTransit(t)
+	fake.Rotate("signet-es256")
+	fake.SetMinimums("signet-es256", vaulttest.Minimums{MinDec: 2, MinEnc: 2})
+	files, _ := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 0s")
+	files["signet.yaml"] += keeperSection + "keys: {refresh_interval: 50ms}\n"
+	files["keeper-token"] = "hvs.KEEPER"
+	r := startCommand(t, "", "keeper", "--config", clitest.WriteConfig(t, files), "--ops-address", "127.0.0.1:0")
+	r.waitListening()
+	r.waitUntil("the keeper has seen the retirement", func() bool { return fake.Calls("read", "transit/keys/signet-es256") > 2 })
+	clitest.WantContains(t, r.page("/metrics"), alarms+"0\n")
+
+	fake.SetMinimums("signet-es256", vaulttest.Minimums{MinDec: 1})
+
+	r.waitUntil("the keeper has counted the alarm", func() bool { return strings.Contains(r.page("/metrics"), alarms+"1\n") })
 }
 
 const keeperSection = "keeper: {vault: {auth: {method: token_file, token_file: keeper-token}}}\n"
