@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -21,9 +22,9 @@ type Site struct {
 }
 
 // WarnIfRedisUnused warns about each site to whose Redis and key prefix no replica reports,
-// because any Redis accepts a revocation. It takes up to a second in total, so call it after
-// revoking at all sites.
-func WarnIfRedisUnused(cmd *cobra.Command, sites ...Site) {
+// because any Redis accepts a revocation, and reports whether it warned. It takes up to a second
+// in total, so call it after revoking at all sites.
+func WarnIfRedisUnused(cmd *cobra.Command, sites ...Site) (warned bool) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), time.Second)
 	defer cancel()
 	unused := make([]bool, len(sites))
@@ -38,6 +39,7 @@ func WarnIfRedisUnused(cmd *cobra.Command, sites ...Site) {
 				"compare name, rings and redis in %s with the replicas' configuration\n", strings.Join(s.Config.Redis.Addresses, ", "), s.Config.Path())
 		}
 	}
+	return slices.Contains(unused, true)
 }
 
 // isUnused reports whether Redis confirms that no replica has reported any of the site's rings.

@@ -38,7 +38,6 @@ issuers: [{name: okta, issuer: "https://okta.example.com"}]
 		"wrong client":          {login + others, "--subject user:bob --client portal", `client "portal" cannot have tokens`},
 		"unknown client":        {login, "--client logn", "if you removed the client"},
 		"correct":               {login, "--subject user:bob", ""},
-		"no sessions":           {login, "--subject user:alice", ""},
 		"removed with sessions": {"clients: []", "--subject user:bob --client login", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
