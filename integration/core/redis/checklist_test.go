@@ -2,15 +2,24 @@ package redis_test
 
 import (
 	"fmt"
+	"net/http"
+	"net/url"
+	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"signet/admin/checklist"
+	"signet/config"
 	"signet/integration/harness"
 	"signet/redisconn"
 	"signet/testutil"
+	"signet/testutil/doctest"
+	"signet/testutil/expect"
 	"signet/testutil/redistest"
 )
 
@@ -100,4 +109,194 @@ func testCheck(t *testing.T, c redisconn.Config, primary *redisServer) string {
 	await(results{"ok": "replica", "not_checked": "redis redis-memory persistence"})
 	primary.do(t, "ACL", "SETUSER", "signet", "+info")
 	return stack.Config(0)
+}
+
+// TestRemediesKeepData follows each remedy for a Redis that is in use, and then crashes it.
+func TestRemediesKeepData(t *testing.T) {
+	t.Parallel()
+	const (
+		durable = "appendonly yes\n"
+		evicts  = "maxmemory-policy volatile-lru\n"
+		// Like a managed service, this user is told nothing about the server's settings.
+		blindUser = "user signet on >" + password + " ~signet:* +@all -info -config\n"
+		ownUser   = "user signet on >" + password + " ~signet:* +@all\n"
+	)
+	aclFile := func(rules string) string { return "aclfile " + testutil.TempFile(t, "users.acl", rules) + "\n" }
+	cluster := "cluster-enabled yes\ncluster-announce-ip 127.0.0.1\ncluster-port " + testutil.FreePort(t) + "\n"
+
+	for name, test := range map[string]struct {
+		settings, user      string
+		item, before, after string
+		found               string // selects the remedy
+		setting, want       string
+	}{
+		"no append-only file":    {"", "", "persistence", "to_do", "ok", "appendonly is no", "appendonly", "yes"},
+		"no fsync":               {durable + "appendfsync no\n", "", "persistence", "to_do", "ok", "appendfsync is no", "appendfsync", "everysec"},
+		"eviction":               {evicts + "save \"\"\n", "", "redis", "to_do", "ok", "maxmemory-policy is", "maxmemory-policy", "noeviction"},
+		"no memory limit":        {evicts, "", "redis-memory", "not_checked", "ok", "", "maxmemory-policy", "noeviction"},
+		"full coverage":          {durable + cluster, "", "redis", "to_do", "ok", "full-coverage is yes", "cluster-require-full-coverage", "no"},
+		"unreported persistence": {blindUser, "signet", "persistence", "not_checked", "not_checked", "append-only file", "appendonly", "yes"},
+		"unreported eviction":    {evicts + blindUser, "signet", "redis", "not_checked", "not_checked", "maxmemory-policy", "maxmemory-policy", "noeviction"},
+		"open to anyone":         {durable, "default", "ports", "to_do", "not_checked", "without a password", "appendonly", "yes"},
+		"open beside an aclfile": {durable + aclFile(ownUser), "signet", "ports", "to_do", "not_checked", "without a password", "appendonly", "yes"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newUsedRedis(t, test.settings, test.user)
+			check := func(result string) []string {
+				t.Helper()
+				_, details := harness.Command{}.AwaitCheck(t, test.item, result, "--config", r.stack.Config(0))
+				return strings.Split(details, "\n") // each finding is followed by its remedy
+			}
+			details := check(test.before)
+			i := slices.IndexFunc(details, func(line string) bool { return strings.Contains(line, test.found) })
+			if i < 0 {
+				t.Fatalf("got %q, want a finding with %q", details, test.found)
+			}
+
+			r.follow(t, details[i+1])
+			r.refresh(t)
+			r.crash(t)
+
+			r.wantData(t)
+			expect.Equal(t, test.setting, r.admin.ConfigGet(t.Context(), test.setting).Val()[test.setting], test.want)
+			check(test.after)
+		})
+	}
+}
+
+func TestTLSRemedyKeepsData(t *testing.T) {
+	t.Parallel()
+	r := newUsedRedis(t, "appendonly yes\n", "")
+	files, port := redistest.Certificates(t), testutil.FreePort(t)
+	// The check accepts a loopback address without TLS, so ask it about another.
+	list := checklist.New()
+	list.CheckBackendTLS(&config.Config{Vault: config.Vault{Address: "https://vault.test"}, Redis: config.Redis{Addresses: []string{"redis.test:6379"}}})
+	remedy := list.With(checklist.ToDo)[0].Details[0].Remedy
+
+	r.follow(t, remedy, "/etc/redis/tls/redis.pem", files.Cert, "/etc/redis/tls/redis-key.pem", files.Key, "/etc/redis/tls/ca.pem", files.CA, "6380", port)
+	r.refresh(t) // the old port still works
+	setting := linkedSteps(t, remedy).BlockWith(t, "tls:", "redis:", "", "ca.pem", files.CA, "signet.pem", files.Cert, "signet-key.pem", files.Key)
+	path := r.stack.Config(0)
+	testutil.WriteFile(t, path, doctest.Replace(t, path, string(testutil.ReadFile(t, path)), r.Addr, "127.0.0.1:"+port, "insecure: true}", strings.TrimSpace(setting)+"}"))
+	r.stack.Restart(t, r.stack.Signet(0))
+	r.crash(t)
+
+	r.wantData(t)
+}
+
+// A usedRedis is a server that holds a session, a revoked token and another application's key.
+type usedRedis struct {
+	redisServer
+
+	stack                      *harness.Stack
+	session, revoked, accepted string // a refresh token and two access tokens
+}
+
+// newUsedRedis adds settings to Redis's defaults. Signet sends a password unless user is empty.
+func newUsedRedis(t *testing.T, settings, user string) *usedRedis {
+	t.Helper()
+	_, err := exec.LookPath("redis-cli")
+	harness.Need(t, err == nil, "redis-cli")
+	// The delay makes the first append-only file take a while, as on a large server.
+	process := redistest.StartConfigured(t, "bind 127.0.0.1\nport PORT\ndir \"DIR\"\nrdb-key-save-delay 200000\n"+settings)
+	r := &usedRedis{redisServer: redisServer{
+		Process: process,
+		admin:   redis.NewClient(&redis.Options{Addr: process.Addr, Username: "default", Password: password}),
+	}}
+	t.Cleanup(func() { _ = r.admin.Close() })
+
+	cluster := strings.Contains(settings, "cluster-enabled")
+	if cluster {
+		r.do(t, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+	}
+	r.waitUntilServing(t)
+	r.do(t, "SET", "cart:1", "apples", "EX", 3600)
+
+	credentials := ""
+	if user != "" {
+		credentials = fmt.Sprintf("username: %s, password: {file: %q}, ", user, testutil.TempFile(t, "password", password))
+	}
+	r.stack = harness.New(t, &harness.Options{
+		RedisServers: &harness.RedisServers{Addresses: []string{r.Addr}, Cluster: cluster},
+		RetryOn503:   true,
+		EditConfig: func(text string) string {
+			return strings.Replace(text, "insecure: true}", credentials+"timeout: 1s, insecure: true}", 1)
+		},
+	})
+	replica, client := r.stack.Signet(0), r.stack.Demo
+	_, r.session = replica.StartSession(t, client, subject)
+	r.revoked, r.accepted = replica.ClientCredentials(t, client), replica.ClientCredentials(t, client)
+	replica.Post(t, "/oauth2/revoke", client, url.Values{"token": {r.revoked}}).Want(t, http.StatusOK)
+
+	r.stack.Restart(t, replica) // otherwise it would restore a revocation that Redis lost
+	return r
+}
+
+func (r *usedRedis) waitUntilServing(t *testing.T) {
+	t.Helper()
+	testutil.PollUntil(t, time.Minute, "Redis serves keys", func() bool { return r.admin.Exists(t.Context(), "cart:1").Err() == nil })
+}
+
+// follow runs the commands that a remedy quotes, and then those of the steps that it links to,
+// after replacing pairs of strings in them.
+func (r *usedRedis) follow(t *testing.T, remedy string, oldnew ...string) {
+	t.Helper()
+	var blocks []string
+	for _, quoted := range regexp.MustCompile("`(CONFIG [^`]+)`").FindAllStringSubmatch(remedy, -1) {
+		blocks = append(blocks, "redis-cli "+quoted[1])
+	}
+	if manualLink.MatchString(remedy) {
+		blocks = append(blocks, linkedSteps(t, remedy).Blocks("sh")...)
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("the remedy %q has neither commands nor a link", remedy)
+	}
+
+	local := strings.NewReplacer(slices.Concat(oldnew, []string{"redis-cli", "redis-cli -p " + r.Port})...)
+	shell := harness.Command{Program: "sh", Env: []string{"PASSWORD=" + password}}
+	for _, block := range blocks {
+		testutil.PollUntil(t, time.Minute, "the step is done: "+block, func() bool {
+			out := shell.Run(t, "-ec", local.Replace(block)).Want(t, 0).Stdout
+			return !strings.Contains(block, "INFO") || regexp.MustCompile(`^\w+:0\s+\w+:0\s+\w+:ok\s+$`).MatchString(out)
+		})
+	}
+}
+
+var manualLink = regexp.MustCompile(`(docs/[\w-]+\.md)#([\w-]+)`)
+
+// linkedSteps returns the section of the manual that a remedy links to.
+func linkedSteps(t *testing.T, remedy string) doctest.Page {
+	t.Helper()
+	if link := manualLink.FindStringSubmatch(remedy); link != nil {
+		page := doctest.Read(t, link[1])
+		for _, title := range page.Headings() {
+			if strings.EqualFold(strings.ReplaceAll(title, " ", "-"), link[2]) {
+				return page.Section(t, title)
+			}
+		}
+	}
+	t.Fatalf("the remedy %q links to no section of the manual", remedy)
+	return doctest.Page{}
+}
+
+// crash restarts Redis without letting it save.
+func (r *usedRedis) crash(t *testing.T) {
+	t.Helper()
+	r.Kill(t)
+	r.Restart(t)
+	r.waitUntilServing(t)
+}
+
+func (r *usedRedis) refresh(t *testing.T) {
+	t.Helper()
+	r.session = r.stack.Signet(0).Refresh(t, r.stack.Demo, r.session).Want(t, http.StatusOK).String(t, "refresh_token")
+}
+
+func (r *usedRedis) wantData(t *testing.T) {
+	t.Helper()
+	expect.Equal(t, "another application's key", r.admin.Get(t.Context(), "cart:1").Val(), "apples")
+	expect.Equal(t, "the revoked token is active", r.stack.Signet(0).Active(t, r.stack.Demo, r.revoked), false)
+	expect.Equal(t, "a token of the same age is active", r.stack.Signet(0).Active(t, r.stack.Demo, r.accepted), true)
+	r.refresh(t)
 }
