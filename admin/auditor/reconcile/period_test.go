@@ -134,3 +134,41 @@ func TestCountsCoverOnlyAuditPeriod(t *testing.T) {
 		t.Errorf("the notes mention a replica that was idle in the audit period: %s", got.notes)
 	}
 }
+
+// Without --since and --until, the period is the time that both logs cover. It grows to include
+// misuse only as far as a running replica may have been silent.
+func TestDefaultPeriodIncludesNearbyMisuse(t *testing.T) {
+	for name, c := range map[string]struct {
+		offset   time.Duration // from the only records
+		included bool
+	}{
+		"just after":  {14 * time.Second, true},
+		"just before": {-14 * time.Second, true},
+		"long after":  {2 * time.Minute, false},
+		"long before": {-20 * 24 * time.Hour, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(unhashedLog)
+			export := func() time.Time { return w.request("read", "transit/export/signing-key/"+ring).time }
+			var at time.Time
+			if c.offset < 0 {
+				at = export()
+				w.advance(-c.offset)
+			}
+			w.start("r1")
+			w.issueTokens("r1", ring, 1)
+			if c.offset > 0 {
+				w.advance(c.offset)
+				at = export()
+			}
+
+			got := w.compare(t)
+
+			got.wantKinds(t, name, reconcile.Export)
+			included := !at.Before(got.summary.From) && !at.After(got.summary.To)
+			if included != c.included {
+				t.Errorf("the period from %v to %v includes the finding at %v: got %t, want %t", got.summary.From, got.summary.To, at, included, c.included)
+			}
+		})
+	}
+}

@@ -1,14 +1,21 @@
 package auditcmd
 
 import (
+	"bytes"
 	"crypto/ed25519"
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"strings"
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
 
+	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/audit"
+	"signet/audit/recordstest"
 	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
 )
 
 func TestParseKeyFile(t *testing.T) {
@@ -44,5 +51,46 @@ func TestParseKeyFile(t *testing.T) {
 		if !strings.HasPrefix(strings.Join(got, " "), c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+// A key file without a key must not pass an altered token, or hide what the logs show without one.
+func TestTraceWithUnusableKeyFile(t *testing.T) {
+	const failure = "signet: the signature was not checked: "
+	encode := base64.RawURLEncoding.EncodeToString
+	for name, content := range map[string]string{
+		"empty":      "",
+		"error page": "<h1>404 Not Found</h1>",
+		"empty set":  `{"keys":[]}`,
+		"secret key": `{"keys":[{"kty":"oct","k":"c2VjcmV0"}]}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newTraceFixture(t, unhashedLog)
+			args := []string{"-", "--vault-log", f.logPath, "--jwks", testutil.TempFile(t, "keys", content)}
+			altered := strings.TrimSuffix(f.token, "c2ln") + encode(make([]byte, ed25519.SignatureSize))
+			symmetricInput := encode([]byte(`{"alg":"HS256"}`)) + "." + encode([]byte(`{"jti":"hs"}`))
+			var symmetricLog bytes.Buffer
+			err := vaultlogtest.New(&symmetricLog, vaultlogtest.Config{Unhashed: unhashedLog}).Write(vaultlogtest.Batch{
+				Time: march(1, 12), Key: "hs", Version: 1, Items: []vaultlogtest.Item{{Input: base64.StdEncoding.EncodeToString([]byte(symmetricInput))}},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			otherRecords := recordstest.Chain{Replica: "signet-2"}
+			otherRecords.Add(march(1, 11), audit.Record{Event: audit.EventStart})
+			otherRecords.Add(march(1, 13), audit.Record{Event: audit.EventStop})
+
+			stdout, stderr := f.trace(clitest.ExitFailed, altered, args...)
+			clitest.WantContains(t, stdout, "SIGNED: ")
+			clitest.WantContains(t, stderr, failure)
+
+			// A jti and an HS256 token need no public key.
+			f.trace(clitest.ExitOK, "-jti", args...)
+			f.trace(clitest.ExitOK, symmetricInput+"."+encode(make([]byte, sha256.Size)),
+				append(args, "--vault-log", testutil.TempFile(t, "hs.log", symmetricLog.Bytes()))...)
+
+			// Exit code 1 would mean that Vault did not sign it.
+			f.trace(clitest.ExitFound, altered, append(args, "--records", testutil.TempFile(t, "records", otherRecords.Text()))...)
+		})
 	}
 }
