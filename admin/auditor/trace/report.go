@@ -38,6 +38,8 @@ type Report struct {
 	// Bypasses lists the requests that could have allowed the token to be signed without an
 	// audit log entry.
 	Bypasses []Bypass `json:"ways,omitempty"`
+	// Replicas lists the replicas whose records were searched, without the CLI commands.
+	Replicas []records.Replica `json:"replicas,omitempty"`
 	// Check is the result of verifying the token's signature. It is nil if only a jti was
 	// traced.
 	Check *Check         `json:"signature_check,omitempty"`
@@ -53,10 +55,9 @@ type Report struct {
 	// Vault tokens that have none of Signet's policies.
 	MissingPolicy string `json:"-"`
 
-	replicas         []records.Replica // replicas whose records were provided, excluding CLI commands
-	chainBroken      bool              // a hash chain is broken, or some records are unreadable
-	unreadableLines  int               // number of record lines that could not be read
-	lineageTruncated bool              // the session has more than maxRecords tokens
+	chainBroken      bool // a hash chain is broken, or some records are unreadable
+	unreadableLines  int  // number of record lines that could not be read
+	lineageTruncated bool // the session has more than maxRecords tokens
 }
 
 // A Verdict states whether Vault signed the subject.
