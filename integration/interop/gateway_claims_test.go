@@ -64,7 +64,7 @@ type claimsToken struct {
 func largestToken(t *testing.T, issue func(scope string, claims map[string]any) harness.Response) claimsToken {
 	t.Helper()
 	try := func(groupSize, scopeSize int) harness.Response {
-		scope := bothScopes
+		scope := allScopes
 		for i := 0; scopeSize > 0; i++ {
 			n := min(scopeSize, 100)
 			scope += fmt.Sprintf(" orders:%d%s", i, strings.Repeat(";", n))
@@ -101,7 +101,7 @@ func TestGatewaysPassClaims(t *testing.T) {
 		}
 	}
 	issue := func(claims map[string]any) string {
-		return issueAs(bearerClient)(bothScopes, claims).Want(t, http.StatusOK).String(t, "access_token")
+		return issueAs(bearerClient)(allScopes, claims).Want(t, http.StatusOK).String(t, "access_token")
 	}
 	withClaims := issue(map[string]any{"email": "a+b@example.com", "groups": []string{"staff,admin", "ops"}, "tenant_id": 7})
 	withoutClaims := issue(map[string]any{})

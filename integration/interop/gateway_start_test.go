@@ -47,7 +47,7 @@ func editExample(t *testing.T, path string, addresses gatewayAddresses, edits ..
 
 // haproxyParameters returns the edits that append text to each route's /v1/verify URL.
 func haproxyParameters(text string) (edits []string) {
-	for _, r := range exampleRoutes {
+	for _, r := range append([]exampleRoute{ordersWrites}, exampleRoutes...) {
 		edits = append(edits, r.scopeParameter(), r.scopeParameter()+text)
 	}
 	return edits

@@ -52,7 +52,7 @@ func TestGatewaysPassOrdinaryTraffic(t *testing.T) {
 	}
 	issue := func(t *testing.T, c ordinaryCall) string {
 		t.Helper()
-		request := map[string]any{"subject": "user:alice", "scope": bothScopes}
+		request := map[string]any{"subject": "user:alice", "scope": allScopes}
 		if c.manyGroups {
 			request["claims"] = map[string]any{"groups": groups}
 		}

@@ -70,9 +70,13 @@ func TestGatewayExampleSettings(t *testing.T) {
 		tls       = "clusters.transport_socket.typed_config."
 		preflight = `{prefix: /, headers: [{name: ":method", string_match: {exact: OPTIONS}}, {name: origin, present_match: true},` +
 			` {name: access-control-request-method, present_match: true}, {name: authorization, present_match: false}]}`
-		forwardAuth = "http.middlewares.*.forwardAuth."
-		corsHeaders = `{key: access-control-allow-origin, value: "*"}, {key: access-control-expose-headers, value: WWW-Authenticate}`
+		forwardAuth  = "http.middlewares.*.forwardAuth."
+		withoutToken = `[{source: {notRequestPrincipals: ["https://tokens.example.com/*"]}}]`
+		corsHeaders  = `{key: access-control-allow-origin, value: "*"}, {key: access-control-expose-headers, value: WWW-Authenticate}`
 	)
+	denyWhen := func(condition string) string {
+		return `{from: ` + withoutToken + `, to: [{operation: {ports: ["8080"]}}], when: [` + condition + `]}`
+	}
 	perRoute := func(value string) string { return value + ", " + value }
 	// Each value lists everything that must be found at the path.
 	for file, paths := range map[string]map[string]string{
@@ -114,14 +118,20 @@ func TestGatewayExampleSettings(t *testing.T) {
 			"spec.jwtRules.fromParams":  "",
 			"spec.rules": `{from: [{source: {requestPrincipals: ["*"]}}]}, {to: [{operation: {methods: [OPTIONS]}}], when: [` +
 				`{key: "request.headers[origin]", values: ["*"]}, {key: "request.headers[access-control-request-method]", values: ["*"]},` +
-				` {key: "request.headers[authorization]", notValues: ["*"]}]}`,
+				` {key: "request.headers[authorization]", notValues: ["*"]}]}, ` +
+				// The DENY policy has a rule for each way in which a request can differ from a preflight.
+				`{from: ` + withoutToken + `, to: [{operation: {ports: ["8080"], notMethods: [OPTIONS]}}]}, ` +
+				denyWhen(`{key: "request.headers[origin]", notValues: ["*"]}`) + ", " +
+				denyWhen(`{key: "request.headers[access-control-request-method]", notValues: ["*"]}`) + ", " +
+				denyWhen(`{key: "request.headers[authorization]", values: ["*"]}`),
+			"spec.action": "DENY",
 			"spec.configPatches.patch.value.typed_config.local_reply_config.mappers.headers_to_add.header": corsHeaders,
 		},
 		"traefik.yaml": {
 			forwardAuth + "trustForwardHeader": perRoute("false"),
 			forwardAuth + "authRequestHeaders": perRoute("Authorization, Traceparent, X-Request-Id"),
 			// Every router has its middleware. They are in the order of the routers' names.
-			"http.routers.*.middlewares": "orders-admin, not-found, orders-read, anonymous",
+			"http.routers.*.middlewares": "orders-admin, not-found, orders, anonymous",
 			"http.routers.*.service":     "orders, noop@internal, orders, orders",
 			// Without a priority, a route with a longer rule would win.
 			"http.routers.dots.priority":       "10000",
@@ -201,7 +211,7 @@ func TestGatewayExamplesRequestCORS(t *testing.T) {
 			scopes = append(scopes, address.Query().Get("scope"))
 		}
 		slices.Sort(scopes)
-		if want := []string{"orders:admin", "orders:read"}; !slices.Equal(scopes, want) {
+		if want := []string{"orders", "orders:admin"}; !slices.Equal(scopes, want) {
 			t.Errorf("%s: got routes with the scopes %q, want %q", file, scopes, want)
 		}
 	}
