@@ -3,7 +3,9 @@ config:
   issuer: https://tokens.example.com
   listen:
     drain: 20s # the load balancer is slow to deregister a pod
-    trusted_proxies: [10.0.0.0/8]
+    # To record callers' addresses, list the ingress controller's. List only addresses that no other
+    # pod can have, because a caller from a listed address can choose the address that is recorded.
+    # trusted_proxies: [192.0.2.10, 192.0.2.11]
   vault:
     address: https://vault.example.com:8200
     ca_cert: /etc/signet/secrets/vault-ca/ca.crt
@@ -20,11 +22,16 @@ config:
     tls: {ca_cert: /etc/signet/secrets/redis-ca/ca.crt}
   keeper: {trim_after: 8760h}
 clients:
-  - id: orders
-    secrets: ["sha256:emXcGipYLMMi14ZOuZ17EW9AR1kQCIiGy1iE9F3ZwA0"] # replace with the hash from `signet client new`
-    grants: [client_credentials]
-    audiences: [https://billing.example.com]
-    scopes: ["billing:read"]
+  issuers:
+    - name: cluster
+      issuer: https://kubernetes.default.svc.cluster.local # as `kubectl get --raw /.well-known/openid-configuration` shows it
+      jwks: {url: "https://kubernetes.default.svc/openid/v1/jwks", ca_cert: /etc/signet/kubernetes/ca.crt, token_file: /etc/signet/kubernetes/token}
+  clients:
+    - id: orders
+      assertions: [{issuer: cluster, subject: "system:serviceaccount:shop:orders"}]
+      grants: [client_credentials]
+      audiences: [https://billing.example.com]
+      scopes: ["billing:read"]
 image: {repository: registry.example.com/signet}
 replicas: 3
 resources:
