@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"signet/integration/harness"
+	"signet/internal/dpop/dpoptest"
 	"signet/testutil/doctest"
 	"signet/testutil/expect"
 )
@@ -19,6 +20,7 @@ type loginRequest struct {
 	form   string
 	cookie string
 	site   string // Sec-Fetch-Site; omitted if empty
+	proof  string // DPoP; omitted if empty
 }
 
 type loginResponse struct {
@@ -53,6 +55,9 @@ func (l LoginService) sendOnce(t *testing.T, request loginRequest) loginResponse
 	req.Header.Set("Cookie", "__Host-session="+request.cookie)
 	if request.site != "" {
 		req.Header.Set("Sec-Fetch-Site", request.site)
+	}
+	if request.proof != "" {
+		req.Header.Set("DPoP", request.proof)
 	}
 	httpResp, err := http.DefaultClient.Do(req)
 	if err != nil {
@@ -170,6 +175,53 @@ func TestLoginService(t *testing.T) {
 	if log := misconfigured.Log(); !strings.Contains(log, "invalid_client") {
 		t.Errorf("the log does not contain invalid_client: %q", log)
 	}
+}
+
+// TestLoginServiceRequiresProof gives the login service the settings in docs/recipes/dpop.md.
+// Without the browser's key, a cookie must neither list nor log out the user's devices.
+func TestLoginServiceRequiresProof(t *testing.T) {
+	t.Parallel()
+	login := harness.NewClient(t, "login")
+	_, settings, _ := strings.Cut(doctest.Read(t, "docs/recipes/dpop.md").BlockWith(t, "dpop_urls:"), "- id: login\n")
+	stack := harness.New(t, &harness.Options{Clients: `  - id: login
+    secrets: ["` + login.Hash + `"]
+    grants: [issue, refresh_token]
+    subjects: ["user:*"]
+    audiences: [https://api.example.com]
+    scopes: ["orders:read"]
+    claims: [tenant]
+    sessions: own
+` + settings})
+	stack.Demo = login // the login service uses Demo's credentials
+	service := StartLoginService(t, stack, login.Secret)
+	send := func(key *dpoptest.Key, request loginRequest) loginResponse {
+		request.proof = key.Proof(t, http.MethodPost, "https://login.example.com/"+request.action, "", nil)
+		return service.send(t, request)
+	}
+	laptopKey, phoneKey := dpoptest.NewKey(t), dpoptest.NewKey(t)
+	laptop := send(laptopKey, loginRequest{action: "login", form: aliceForm}).cookie
+	phone := send(phoneKey, loginRequest{action: "login", form: aliceForm})
+	phoneToken := regexp.MustCompile(`"access_token":"([^"]+)"`).FindStringSubmatch(phone.body)
+	if laptop == nil || phoneToken == nil {
+		t.Fatalf("a login failed:\n%s", service.Log())
+	}
+	phoneSID, _ := harness.Claims(t, phoneToken[1])["sid"].(string)
+
+	for _, form := range []string{"", "sid=" + phoneSID} {
+		stolen := loginRequest{action: "devices", cookie: laptop.Value, form: form}
+		wantLoginResponse(t, "devices without a proof", service.send(t, stolen), http.StatusUnauthorized, "kept")
+		wantLoginResponse(t, "devices with another key", send(dpoptest.NewKey(t), stolen), http.StatusUnauthorized, "removed")
+	}
+
+	list := send(laptopKey, loginRequest{action: "devices", cookie: laptop.Value})
+	wantLoginResponse(t, "devices with the key", list, http.StatusOK, "set")
+	if list.cookie == nil || !strings.Contains(list.body, phoneSID) {
+		t.Fatalf("got %s, want a new cookie and the session %s", list.body, phoneSID)
+	}
+	result := send(laptopKey, loginRequest{action: "devices", cookie: list.cookie.Value, form: "sid=" + phoneSID})
+	wantLoginResponse(t, "logging out the phone", result, http.StatusOK, "set")
+	result = send(phoneKey, loginRequest{action: "refresh", cookie: phone.cookie.Value})
+	wantLoginResponse(t, "refreshing on the phone", result, http.StatusUnauthorized, "removed")
 }
 
 func checkLoginCommands(t *testing.T, service LoginService, shell []string) {
