@@ -19,11 +19,21 @@ func TestDocumentedUserCommands(t *testing.T) {
 	page := doctest.Read(t, "docs/users.md")
 	i := start(t, map[string]string{"SIGNET_DEV_CLIENTS": testutil.TempFile(t, "clients.yaml", page.BlockWith(t, "- id: portal"))})
 	commands := doctest.Read(t, "docs/testing.md").BlockWith(t, "ID_TOKEN=$(")
-	cmd := exec.CommandContext(t.Context(), "sh", "-ec", strings.ReplaceAll(commands, "http://localhost:8080", i.issuer))
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil || !strings.Contains(string(out), `"refresh_token":"sgr_`) {
-		t.Errorf("%v: %s%s", err, out, &stderr)
+
+	for name, c := range map[string]struct{ claims, want string }{
+		"as printed":                  {"", `"refresh_token":"sgr_`},
+		"another application's token": {`"aud": "0oa1wiki", `, `"error":"invalid_request"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			script := doctest.Replace(t, "docs/testing.md", commands, "http://localhost:8080", i.issuer, `"sub"`, c.claims+`"sub"`)
+			cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
+			var stderr bytes.Buffer
+			cmd.Stderr = &stderr
+
+			out, err := cmd.Output()
+			if err != nil || !strings.Contains(string(out), c.want) {
+				t.Errorf("got %s%s (error %v), want %s", out, &stderr, err, c.want)
+			}
+		})
 	}
 }

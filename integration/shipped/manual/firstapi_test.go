@@ -70,4 +70,12 @@ func TestFirstIntegration(t *testing.T) {
 			t.Errorf("the output lacks %q:\n%s", want, got)
 		}
 	}
+
+	write := doctest.Replace(t, "call.sh", steps[2], `curl -sS -H "Authorization`, `curl -sS -X DELETE -H "Authorization`)
+	if got := RunShell(t, dir, local.Replace(write), "no_proxy=127.0.0.1"); !strings.Contains(got, `"error":"insufficient_scope"`) {
+		t.Errorf("a write with Alice's token: got %s, want insufficient_scope", got)
+	}
+	if got := RunShell(t, dir, `curl -sS -o /dev/null -w '%{http_code}' http://`+api+"/me", "no_proxy=127.0.0.1"); got != "401" {
+		t.Errorf("a request that bypasses the gateway: got status %s, want 401", got)
+	}
 }

@@ -155,6 +155,11 @@ func TestVaultPKIWalkthrough(t *testing.T) {
 		}
 	}
 
+	neighbor := map[string]string{"uri_sans": harness.SPIFFEID("billing")}
+	if status, result := w.Vault.Do(t, w.Vault.RootToken, http.MethodPost, "pki/issue/orders", neighbor); status != http.StatusBadRequest {
+		t.Errorf("a certificate for another workload: got status %d (%v), want 400", status, result["errors"])
+	}
+
 	callWith(first)
 	callWith(w.issue(t))
 	w.changeCAs(t, 0)

@@ -1,0 +1,122 @@
+package manual
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/integration/harness"
+	"signet/testutil"
+	"signet/testutil/doctest"
+	"signet/testutil/expect"
+	"signet/testutil/pemtest"
+)
+
+// The tests in this file give an example's client entry to a replica, and request a token as
+// the intended caller and as the nearest callers that the entry must reject.
+
+func TestServiceAccountExamplesRejectNeighbors(t *testing.T) {
+	t.Parallel()
+	const cluster = "https://kubernetes.default.svc.cluster.local"
+	key, jwks := harness.NewClusterKey(t)
+	values := doctest.Read(t, "deploy/kubernetes/values/large.yaml")
+	_, clouds, _ := strings.Cut(doctest.Read(t, "docs/recipes/clouds.md").BlockWith(t, "- id: orders",
+		"    ring: signet-rs256\n", "", "    ttl: 1h\n", "", "prod-cluster", "cluster"), "clients:\n")
+
+	for name, entry := range map[string]string{
+		"large.yaml": regexp.MustCompile(`(?m)^ +- id: orders\n(?: .*\n)*`).FindString(strings.ReplaceAll(values.Text, "\n  ", "\n")),
+		"clouds.md":  clouds,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			issuers := fmt.Sprintf("issuers:\n  - {name: cluster, issuer: %q, jwks: %s}\n", cluster, jwks)
+			signet := harness.New(t, &harness.Options{RetryOn503: true, Clients: entry + issuers}).Signet(0)
+
+			for account, want := range map[string]int{
+				"shop:orders":      http.StatusOK,
+				"shop:orders-test": http.StatusUnauthorized,
+				"staging:orders":   http.StatusUnauthorized,
+			} {
+				now := time.Now().Unix()
+				response := signet.PostAssertion(t, harness.SignJWT(t, key, map[string]any{
+					"iss": cluster, "sub": "system:serviceaccount:" + account, "aud": signet.URL, "iat": now, "exp": now + 600,
+				}))
+				expect.Equal(t, "the status for "+account, response.Status, want)
+			}
+		})
+	}
+}
+
+func TestCertificateExamplesRejectNeighbors(t *testing.T) {
+	t.Parallel()
+	ca, address := pemtest.NewCA(t), harness.FreeAddr(t)
+	cert, key := pemtest.Pair(t, "localhost")
+	listen := fmt.Sprintf("listen: {mtls: {address: %q, url: %q, cert: %q, key: %q}, ",
+		address, "https://"+address, testutil.TempFile(t, "tls.pem", cert), testutil.TempFile(t, "tls-key.pem", key))
+	mtls, spire := doctest.Read(t, "docs/recipes/mtls.md"), doctest.Read(t, "docs/recipes/client-certificates.md")
+	_, entry, _ := strings.Cut(mtls.BlockWith(t, "- id: orders", "- id: orders", "- id: entry"), "clients:\n")
+	var term terminal
+	harness.New(t, &harness.Options{
+		Clients:    entry,
+		EditConfig: func(config string) string { return strings.Replace(config, "listen: {", listen, 1) },
+		BeforeServe: func(stack *harness.Stack) {
+			term = newTerminal(t, filepath.Dir(stack.CredentialsDir))
+			for name, text := range map[string]string{"server-ca.pem": cert, "pki-ca.pem": ca.PEM(), "spire-ca.pem": ca.PEM()} {
+				testutil.WriteIn(t, term.dir, name, text)
+			}
+			term.run(t, mtls.BlockWith(t, "signet client ", "--id orders", "--id command"))
+			term.run(t, spire.BlockWith(t, "ca_cert: spire-ca.pem", "--id orders", "--id spire", "/etc/signet/", ""))
+		},
+	})
+
+	for name, c := range map[string]struct {
+		certificate *pemtest.Certificate
+		want        string
+	}{
+		"the workload":     {ca.Issue(t, harness.SPIFFEID("orders")), "200"},
+		"another workload": {ca.Issue(t, harness.SPIFFEID("orders-test")), "401"},
+		"another CA":       {pemtest.NewCA(t).Issue(t, harness.SPIFFEID("orders")), "401"},
+	} {
+		testutil.WriteIn(t, term.dir, "orders.pem", c.certificate.PEM())
+		testutil.WriteIn(t, term.dir, "orders-key.pem", c.certificate.KeyPEM(t))
+		for _, id := range []string{"entry", "command", "spire"} {
+			status := term.run(t, mtls.BlockWith(t, "curl ", "mtls.tokens.example.com", address, "client_id=orders", "client_id="+id,
+				"curl ", "curl --no-fail --cacert server-ca.pem -o /dev/null -w '%{http_code}' "))
+			expect.Equal(t, "the status for "+name+" as the client "+id, status, c.want)
+		}
+	}
+}
+
+func TestLoginClientRejectsOtherRequests(t *testing.T) {
+	t.Parallel()
+	login := harness.Client{ID: "login"}
+	stack := harness.New(t, &harness.Options{RetryOn503: true, BeforeServe: func(stack *harness.Stack) {
+		term := newTerminal(t, filepath.Dir(stack.CredentialsDir))
+		login.Secret = printedSecret(t, term.run(t, doctest.Read(t, "docs/login.md").BlockWith(t, "signet client ")))
+	}})
+
+	for name, c := range map[string]struct {
+		change map[string]any
+		want   any // the error code
+	}{
+		"a user":              {nil, nil},
+		"a service's subject": {map[string]any{"subject": "orders"}, "access_denied"},
+		"a write scope":       {map[string]any{"scope": "orders:write"}, "invalid_scope"},
+		"another API":         {map[string]any{"audience": []string{billingAudience}}, "invalid_target"},
+		"another claim":       {map[string]any{"claims": map[string]any{"roles": "admin"}}, "access_denied"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			request := map[string]any{"subject": "user:alice", "claims": map[string]any{"tenant": "acme"}}
+			maps.Copy(request, c.change)
+
+			response := stack.Signet(0).PostJSON(t, "/v1/tokens", login, request)
+
+			expect.Equal(t, "the error", response.JSON["error"], c.want)
+		})
+	}
+}
