@@ -109,6 +109,7 @@ func TestScriptVerifiersFollowKeyRevocation(t *testing.T) {
 		{"jose", page.startNode, 5 * time.Minute},
 		{"PyJWT", page.startPython, 5 * time.Minute},
 		{"simplejwt", page.startDjango, 5 * time.Minute},
+		{"flask", page.startFlask, time.Minute},
 		{"ruby-jwt", page.startRuby, time.Minute},
 	} {
 		t.Run(c.name, func(t *testing.T) {

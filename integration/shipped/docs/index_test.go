@@ -44,6 +44,9 @@ func TestExamplesAreIndexed(t *testing.T) {
 		targets = append(targets, links...)
 	}
 	err := fs.WalkDir(tree, "docs/examples", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && (entry.Name() == "__pycache__" || entry.Name() == ".pytest_cache") {
+			return fs.SkipDir
+		}
 		if err == nil && !entry.IsDir() && !strings.HasSuffix(name, "_test.go") && !slices.Contains(targets, name+"#") {
 			t.Errorf("%s does not lead to %s", index, name)
 		}
