@@ -37,9 +37,10 @@ func TestEntryChangesTable(t *testing.T) {
 			{after: entrySettings{"subjects": `["staff:*"]`}},
 			{after: noUsers, federated: true},
 		},
-		"Add a `users` rule, or tighten its `claims`": {
+		"Add a `users` rule or its `scope_claim`, or tighten its `claims`": {
 			{before: noUsers, after: entrySettings{"users": "[{issuer: okta}]", "grants": "[issue, refresh_token, token_exchange]"}},
 			{after: entrySettings{"users": "[{issuer: okta, claims: {groups: staff}}]"}, federated: true},
+			{after: entrySettings{"users": "[{issuer: okta, scope_claim: scp}]"}, federated: true},
 		},
 		"Lower `absolute` or `idle`": {
 			{after: entrySettings{"absolute": "1m"}},
@@ -53,7 +54,10 @@ func TestEntryChangesTable(t *testing.T) {
 		"Remove `dpop: true`":              {{before: dpopSettings, after: entrySettings{"dpop": "", "dpop_urls": ""}}},
 		"Replace the secret":               {{edit: func(s *sessionSite) { s.secrets["app"], s.hashes["app"] = clients.NewSecret() }}},
 		"Remove the `refresh_token` grant": {{after: entrySettings{"grants": "[issue, token_exchange]"}}},
-		"Remove the entry":                 {{edit: func(s *sessionSite) { delete(s.entries, "app") }}},
+		"Remove the entry, or set `enabled: false`": {
+			{edit: func(s *sessionSite) { delete(s.entries, "app") }},
+			{after: entrySettings{"enabled": "false"}},
+		},
 	}
 	for row, cells := range sessionsTable(t, "How changes to a client affect its sessions", changes) {
 		for _, c := range changes[row] {
