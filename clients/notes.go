@@ -17,27 +17,28 @@ func (r Rule) UserNotes() (notes []string) {
 	}
 
 	restricts := func(c RequiredClaim) bool { return !verified(c) }
-	if IsSameIssuer(r.Issuer.URL, "https://accounts.google.com") && !slices.ContainsFunc(r.Claims, restricts) {
+	if IsSameIssuer(r.Issuer.URL, googleIssuer) && !slices.ContainsFunc(r.Claims, restricts) {
 		notes = append(notes, "admits every Google account that can sign in to the application; to admit only your organization, add `hd: DOMAIN` to the rule's `claims`")
 	}
 	return notes
 }
 
-// anyRef matches a value whose branch or tag name is only a wildcard.
-var anyRef = regexp.MustCompile(`(^|:ref:|refs/[^/]+/)\*$`)
+// anyRef matches a value whose branch or tag name has only wildcards.
+var anyRef = regexp.MustCompile(`(^|:ref:|refs/[^/]+/)[*/]+$`)
 
 // AdmitsAnyRef reports whether an `assertions` rule for GitHub or GitLab matches the jobs of every
 // branch and tag. It also goes by the issuer's name, which covers self-managed instances.
 func (r Rule) AdmitsAnyRef() bool {
 	hasRefs := func(p publicIssuer) bool {
-		return p.keyword != "terraform" && (p.is(r.Issuer) || p.is(Issuer{Name: r.Issuer.Name}))
+		return p.hasRefs && (p.is(r.Issuer) || p.is(Issuer{Name: r.Issuer.Name}))
 	}
 	namesRef := func(c RequiredClaim) bool {
 		if anyRef.MatchString(c.Value) {
 			return false
 		}
 		inSubject := c.Path[0] == "sub" && strings.Contains(":"+c.Value, ":ref:")
-		return inSubject || slices.Contains([]string{"ref", "ref_path", "ref_protected", "workflow_ref"}, c.Path[0])
+		protected := c.Path[0] == "ref_protected" && c.Value == "true"
+		return inSubject || protected || slices.Contains([]string{"ref", "ref_path", "workflow_ref"}, c.Path[0])
 	}
 	return slices.ContainsFunc(publicIssuers, hasRefs) && !slices.ContainsFunc(r.Claims, namesRef)
 }

@@ -1,0 +1,46 @@
+package servecmd
+
+import (
+	"strings"
+	"testing"
+
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/expect"
+)
+
+const notedClients = `issuers: [{name: idp, issuer: "https://idp"}]
+clients:
+  - {id: portal, grants: [token_exchange], audiences: [api], users: [{issuer: idp, subject: "idp:{email}"}]}
+  - {id: lax, keys: {url: "https://lax/keys"}}
+  - {id: strict, keys: {url: "https://strict/keys", audience: issuer}}
+`
+
+const emailNote = "note: clients.yaml:3: clients[portal].users[0]: anyone who can set their own email address"
+
+func TestServeCheckNotesUserRules(t *testing.T) {
+	t.Parallel()
+	path := clitest.WriteConfig(t, map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": notedClients})
+
+	_, stderr := signet.Run(t, clitest.ExitOK, "serve", "--check", "--without-secrets", "--config", path)
+
+	clitest.WantContains(t, stderr, emailNote)
+}
+
+func TestCheckPrintsNotesExceptWithJSON(t *testing.T) {
+	t.Parallel()
+	// Nothing listens at this address, so the check fails quickly after it has read the clients.
+	closed := clitest.ClosedAddr(t)
+	path := clitest.WriteConfig(t, map[string]string{
+		"signet.yaml": "issuer: http://" + closed + "\nops: {address: '" + closed + "'}\nrings: [{name: main}]\n" +
+			"vault: {address: 'http://" + closed + "', insecure: true, auth: {method: token, token: {file: token}}}\n" +
+			"redis: {addresses: ['" + closed + "'], insecure: true}\n",
+		"clients.yaml": notedClients,
+		"token":        "any",
+	})
+
+	_, notes := clitest.New(NewCheck).Run(t, clitest.ExitFound, "check", "--config", path)
+	_, besideJSON := clitest.New(NewCheck).Run(t, clitest.ExitFound, "check", "--config", path, "-o", "json")
+
+	clitest.WantContains(t, notes, emailNote, "note: the token endpoint is accepted as the aud of assertions from lax, which")
+	expect.Equal(t, "a note beside the JSON", strings.Contains(besideJSON, "note:"), false)
+}
