@@ -398,3 +398,12 @@ func FuzzParseExpiry(f *testing.F) {
 		}
 	})
 }
+
+// An alert would ask for a new secret that the client could not use.
+func TestDisabledClientHasNoExpiryMetrics(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, testutil.TempFile(t, "clients.yaml", `clients: [{id: a, enabled: false, secrets: [{hash: "`+hashA+`", expires: 2020-01-01}]}]`))
+	if got := expiryMetrics(f); len(got) > 0 {
+		t.Errorf("got %v, want no metrics", got)
+	}
+}

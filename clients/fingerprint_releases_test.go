@@ -37,6 +37,11 @@ clients:
 		t.Errorf("got fingerprint %#x, want %#x", got, want)
 	}
 
+	enabled := strings.Replace(text, "{id: orders,", "{id: orders, enabled: true,", 1)
+	if fingerprint(t, enabled) != fingerprint(t, text) {
+		t.Error("writing out the default of enabled changed the fingerprint")
+	}
+
 	withDPoP := strings.Replace(text, "{id: orders,", "{id: orders, dpop: true,", 1)
 	if fingerprint(t, withDPoP) == fingerprint(t, text) {
 		t.Error("enabling DPoP did not change the fingerprint")

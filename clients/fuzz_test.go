@@ -26,6 +26,9 @@ func FuzzOpen(f *testing.F) {
 		"clients:\n  - id: !" + secret + " x\n", "? [a]\n: b\n", "clients: |\n  x\n",
 		"# clients:\n", "clients:\n- id: x\n  secrets:\n  - {expires: &a ! '2027-03-31 12:00 UTC', hash: " + hash + "}\n  ttl: *a\n",
 		"issuers:\n- name: i\n\tissuer: x\nclients:\n  -\n    id: x\n   keys: |\n      a\n      - id: y\n    secrets: [\n    ]\n",
+		"clients:\n- id: x\n  enabled: false\n  session_quota: 5\n", "clients:\n- enabled: no\n  id: x\n - id: y\n\tenabled: false\n",
+		ciIssuer + "\nclients: [{id: x, assertions: [{issuer: ci, subject: 'pr-*:web', claims: {a: {b: 'v*'}}}]}]",
+		ciIssuer + "\nclients: [{id: x, grants: [token_exchange], audiences: [api], users: [{issuer: ci, scope_claim: scp, claims: {a: b}}]}]",
 	} {
 		f.Add(text)
 	}
@@ -58,6 +61,44 @@ func FuzzOpen(f *testing.F) {
 		}
 		if _, err := r.Authenticate("x", ""); err == nil {
 			t.Error("an empty secret was accepted")
+		}
+		checkRules(t, c)
+	})
+}
+
+func checkRules(t *testing.T, c *clients.Client) {
+	t.Helper()
+	for _, rule := range c.Assertions() {
+		restricts := func(claim clients.RequiredClaim) bool {
+			return !claim.IsPattern() || strings.Trim(claim.Value, "*:/") != ""
+		}
+		if !slices.ContainsFunc(rule.Claims, restricts) {
+			t.Errorf("an assertions rule restricts nothing: %v", rule)
+		}
+	}
+	for _, rule := range c.Users() {
+		if slices.ContainsFunc(rule.Claims, clients.RequiredClaim.IsPattern) {
+			t.Errorf("a users rule has a wildcard: %v", rule)
+		}
+		expect.Equal(t, "has scope_claim, like the first rule", rule.ScopeClaim != "", c.Users()[0].ScopeClaim != "")
+	}
+}
+
+// FuzzFallback loads a second version of a file whose client is disabled. Only a valid entry may
+// enable the client.
+func FuzzFallback(f *testing.F) {
+	disabled := strings.Replace(baseFile, "id: reader\n", "id: reader\n    enabled: false\n", 1)
+	for _, text := range []string{baseFile, baseFile + "\tx", disabled + " - id: reader\n", strings.Replace(disabled, "false", "'true'", 1)} {
+		f.Add(text)
+	}
+
+	f.Fuzz(func(t *testing.T, text string) {
+		dir := newDir(t, files{"z.yaml": otherFile})
+		running := startReplica(t, dir, disabled)
+		running.saveAndCheckRejected(text)
+
+		if slices.Contains(enabledIDs(running), "reader") && !slices.Contains(enabledIDs(startReplica(t, dir, text)), "reader") {
+			t.Error("a rejected entry enabled the client")
 		}
 	})
 }

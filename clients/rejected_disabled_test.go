@@ -1,36 +1,147 @@
 package clients_test
 
-import "testing"
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"signet/testutil"
+	"signet/testutil/expect"
+)
 
 func TestRejectedEntryCanDisableButNotEnable(t *testing.T) {
 	t.Parallel()
-	entry := func(more string) string { return `clients: [{id: a, secrets: ["` + hashA + `"]` + more + "}]\n" }
-	f := newFixture(t, newClientsFile(t))
+	const (
+		disable = ", enabled: false"
+		flag    = ", own_claims: {beta: {enabled: false}}"
+		typo    = ", scopse: []"
+		notYAML = ", scopes: ["
+	)
 
-	for _, step := range []struct {
-		text     string
-		disabled bool
+	// Each step lists the settings that client "a" has in one version of the file.
+	for name, c := range map[string]struct {
+		steps []string
+		want  bool
 	}{
-		{entry(""), false},
-		{entry(", enabled: false"), true},
-		{entry(", scopse: []"), true},
-		{entry(", enabled: true"), false},
-		{entry(", enabled: false, scopse: []"), true},
-		{entry(", enabled: false, scopes: ["), true},
-		{entry(""), false},
-		{entry(`, enabled: "true"`), false},
-		{entry(", enabled: no"), true},
-		{entry(""), false},
-		{entry(", enabled: false, scopes: ["), true},
-		{entry(""), false},
-		{entry(", enabled: true, enabled: false"), true},
-		{entry(""), false},
-		{entry("}, {id: a, enabled: false"), true},
+		"disabled":                       {[]string{"", disable}, true},
+		"enabled":                        {[]string{disable, ", enabled: true"}, false},
+		"setting removed":                {[]string{disable, ""}, false},
+		"disabled with a typo":           {[]string{"", disable + typo}, true},
+		"disabled in invalid YAML":       {[]string{"", disable + notYAML}, true},
+		"disabled, unknown issuer":       {[]string{"", disable + ", assertions: [{issuer: x, subject: y}]"}, true},
+		"disabled inside a rule":         {[]string{"", ", assertions: [{issuer: x, subject: y" + disable + "}]"}, true},
+		"disabled with no":               {[]string{"", ", enabled: no"}, true},
+		"disabled in quotes":             {[]string{"", `, enabled: "false"`}, true},
+		"disabled by a second key":       {[]string{"", ", enabled: true" + disable}, true},
+		"disabled by a second entry":     {[]string{"", "}, {id: a" + disable}, true},
+		"enabled with a typo":            {[]string{disable, ", enabled: true" + typo}, true},
+		"enabled in invalid YAML":        {[]string{disable, notYAML}, true},
+		"disabled and enabled, rejected": {[]string{"", disable + typo, typo}, true},
+		"enabled once the typo is fixed": {[]string{"", disable + typo, ""}, false},
+		"typo after it was enabled":      {[]string{"", disable + typo, "", typo}, false},
+		"true in quotes":                 {[]string{"", `, enabled: "true"`}, false},
+		"null":                           {[]string{"", ", enabled: null"}, false},
+
+		"claim kept, with a typo":        {[]string{flag, flag + typo}, false},
+		"claim kept, in invalid YAML":    {[]string{flag, flag + notYAML}, false},
+		"claim under a misspelled key":   {[]string{flag, strings.Replace(flag, "claims", "claim", 1)}, false},
+		"claim added, with a typo":       {[]string{"", flag + typo}, false},
+		"claim kept, and disabled":       {[]string{flag, flag + disable + notYAML}, true},
+		"claim removed, and disabled":    {[]string{flag, disable + typo}, true},
+		"claim added, and then disabled": {[]string{"", flag + ", enabled: no"}, true},
 	} {
-		replaceFile(t, f.path, step.text)
-		_ = f.Reload() // some steps are invalid
-		if c, _ := f.Lookup("a"); c.Disabled != step.disabled {
-			t.Fatalf("%sgot disabled = %t, want %t", step.text, c.Disabled, step.disabled)
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			file := func(settings string) string {
+				return `clients: [{id: a, secrets: ["` + hashA + `"], grants: [client_credentials], audiences: [api]` + settings + "}]\n"
+			}
+			f := newFixture(t, testutil.TempFile(t, "clients.yaml", file(c.steps[0])))
+
+			for _, settings := range c.steps[1:] {
+				replaceFile(t, f.path, file(settings))
+				_ = f.Reload() // most steps are rejected
+			}
+
+			client, _ := f.Lookup("a")
+			expect.Equal(t, "Disabled", client.Disabled, c.want)
+		})
+	}
+}
+
+// For each seed, the test disables one client and adds a random typo. Unless the typo touches that
+// client's entry, a running replica must disable that client and no other. If it already has, the
+// typo must not enable the client, wherever it is.
+func TestTyposDoNotKeepClientsEnabled(t *testing.T) {
+	t.Parallel()
+	dir := newDir(t, files{"z.yaml": otherFile})
+	ids := []string{"reader", "deploy", "preview"}
+	const setting, dash = "    enabled: false\n", "\n  - "
+	intact := 0
+
+	for seed := range uint64(numSeeds) {
+		random := rand.New(rand.NewPCG(seed, 3))
+		id := ids[random.IntN(len(ids))]
+		start := dash + "id: " + id + "\n"
+		valid := strings.Replace(baseFile, start, start+setting, 1)
+		_, rest, _ := strings.Cut(valid, start)
+		settings, _, _ := strings.Cut(rest, dash)
+		text := randomTypo(random, valid)
+
+		wasDisabled := startReplica(t, dir, valid)
+		wasDisabled.saveAndCheckRejected(text)
+		if slices.Contains(enabledIDs(wasDisabled), id) && !slices.Contains(enabledIDs(startReplica(t, dir, text)), id) {
+			t.Fatalf("seed %d: a rejected entry enabled %s:\n%s", seed, id, text)
+		}
+
+		if !strings.Contains(text, start+settings+dash) || strings.Count(text, setting) > 1 {
+			continue
+		}
+		intact++
+		wasEnabled := startReplica(t, dir, baseFile)
+		wasEnabled.saveAndCheckRejected(text)
+		for _, other := range wasEnabled.IDs() {
+			if c, _ := wasEnabled.Lookup(other); c.Disabled != (other == id) {
+				t.Fatalf("seed %d: %s has Disabled = %t after loading\n%s", seed, other, c.Disabled, text)
+			}
 		}
 	}
+
+	if intact < numSeeds/2 {
+		t.Errorf("only %d of %d typos left the entry intact", intact, numSeeds)
+	}
+}
+
+func enabledIDs(r replica) []string {
+	return slices.DeleteFunc(r.IDs(), func(id string) bool {
+		c, _ := r.Lookup(id)
+		return c.Disabled
+	})
+}
+
+func TestMisplacedDashDoesNotHideDisabling(t *testing.T) {
+	t.Parallel()
+	valid := expand("clients:\n  - id: b\n    secrets:\n      - OTHER\n  - id: a\n    secrets: [OLD]\n")
+	f := newFixture(t, testutil.TempFile(t, "clients.yaml", valid))
+
+	replaceFile(t, f.path, strings.Replace(valid, "      - ", " - ", 1)+"    enabled: false\n")
+	if f.Reload() == nil {
+		t.Fatal("file was accepted")
+	}
+
+	client, _ := f.Lookup("a")
+	expect.Equal(t, "Disabled", client.Disabled, true)
+}
+
+func TestDisabledClientKeepsItsIDAndSecret(t *testing.T) {
+	t.Parallel()
+	dir := newDir(t, files{"a.yaml": expand("clients: [{id: a, enabled: false, secrets: [OLD]}]")})
+	f := newFixture(t, dir)
+
+	testutil.WriteIn(t, dir, "b.yaml", expand("clients: [{id: a, secrets: [NEW]}, {id: b, secrets: [OLD]}]"))
+	if f.Reload() == nil {
+		t.Fatal("file was accepted")
+	}
+
+	expect.Equal(t, "enabled clients", len(enabledIDs(replica{Registry: f.Registry})), 0)
 }

@@ -350,3 +350,17 @@ func TestCheckNotesSessionsThatExpireWithTheirToken(t *testing.T) {
 		})
 	}
 }
+
+func TestCheckIgnoresExpiredSecretOfDisabledClient(t *testing.T) {
+	t.Parallel()
+	path := clitest.WriteConfig(t, map[string]string{
+		"signet.yaml":  clitest.ValidConfig,
+		"clients.yaml": "clients: [{id: a, enabled: false, secrets: [{hash: " + clients.Hash("a") + ", expires: 2020-01-01}]}]",
+	})
+
+	_, stderr := signet.Run(t, clitest.ExitOK, "serve", "--check", "--without-secrets", "--config", path)
+
+	if strings.Contains(stderr, "expired") {
+		t.Errorf("got %q, want no warning", stderr)
+	}
+}
