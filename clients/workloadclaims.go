@@ -85,7 +85,7 @@ func (p *parser) checkWorkloadClaims(m *strictyaml.Map, c *Client) {
 		return
 	case len(c.assertions) == 0 || !c.Allows(GrantClientCredentials):
 		m.Reject(workloadClaimsKey, "applies only to the tokens that a workload obtains for itself",
-			"set `assertions` and `grants: [client_credentials]`")
+			"add client_credentials to `grants`, and set `assertions`")
 	case c.secrets.live > 0 || c.Keys != (KeySource{}) || len(c.Certificates) > 0:
 		m.Reject(workloadClaimsKey, "would be missing from the tokens of a caller with a secret, key or certificate",
 			"create a separate client for that caller")

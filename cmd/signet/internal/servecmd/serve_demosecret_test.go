@@ -1,7 +1,6 @@
 package servecmd
 
 import (
-	"regexp"
 	"strings"
 	"testing"
 
@@ -11,15 +10,29 @@ import (
 
 func TestCheckWarnsAboutDemoSecret(t *testing.T) {
 	t.Parallel()
-	hash := clients.Hash("sgc_DEMO-ONLY-public-secret-change-before-using")
-	for issuer, want := range map[string]bool{"https://tokens.example.com": true, "http://127.0.0.1:8080": false, "{env: UNSET_ISSUER}": false} {
-		path := clitest.WriteConfig(t, map[string]string{
-			"signet.yaml":  regexp.MustCompile(`(?m)^issuer:.*`).ReplaceAllString(clitest.ValidConfig, "issuer: "+issuer),
-			"clients.yaml": `clients: [{id: app, secrets: ["` + hash + `"]}]`,
+	const public = "https://tokens.example.com"
+	demo, own := clients.Hash("sgc_DEMO-ONLY-public-secret-change-before-using"), clients.Hash("own")
+
+	for name, c := range map[string]struct{ issuer, secrets, remedy string }{
+		"only secret":         {public, demo, "--replace"},
+		"beside another":      {public, own + ", " + demo, "delete this hash"},
+		"with an expiry":      {public, "{hash: " + demo + ", expires: 2999-01-01}", "--replace"},
+		"another secret":      {public, own, ""},
+		"loopback issuer":     {"http://127.0.0.1:8080", demo, ""},
+		"issuer is not known": {"{env: UNSET_ISSUER}", demo, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := clitest.WriteConfig(t, map[string]string{
+				"signet.yaml":  strings.Replace(clitest.ValidConfig, public, c.issuer, 1),
+				"clients.yaml": "clients: [{id: app, secrets: [" + c.secrets + "]}]",
+			})
+
+			_, stderr := signet.Run(t, clitest.ExitOK, "serve", "--check", "--without-secrets", "--config", path)
+
+			if want := c.remedy != ""; strings.Contains(stderr, "published demo secret") != want {
+				t.Fatalf("got %q, want a warning = %t", stderr, want)
+			}
+			clitest.WantContains(t, stderr, c.remedy)
 		})
-		_, stderr := signet.Run(t, clitest.ExitOK, "serve", "--check", "--without-secrets", "--config", path)
-		if strings.Contains(stderr, "demo secret") != want {
-			t.Errorf("%s: got %q, want a warning = %t", issuer, stderr, want)
-		}
 	}
 }
