@@ -34,7 +34,7 @@ func TestWorkloadClaimsSetting(t *testing.T) {
 		"second rule":          {withRule("{issuer: ci, subject: other}"), ""},
 		"second issuer":        {withRule("{issuer: cluster, subject: job}"), "several issuers"},
 		"no rule":              {"grants: [client_credentials], " + copies, "set `assertions`"},
-		"no grant":             {"assertions: [{issuer: ci, subject: job}], " + copies, "grants: [client_credentials]"},
+		"no grant":             {"assertions: [{issuer: ci, subject: job}], " + copies, "add client_credentials"},
 		"secret":               {valid + fmt.Sprintf(", secrets: [%q]", clients.Hash("a")), otherCredential},
 		"key":                  {valid + `, keys: {url: "https://keys"}`, otherCredential},
 		"certificate":          {valid + fmt.Sprintf(`, certificates: [{ca_cert: %q, uri: "spiffe://a/b"}]`, ca), otherCredential},
