@@ -119,18 +119,31 @@ func enabledIDs(r replica) []string {
 	})
 }
 
-func TestMisplacedDashDoesNotHideDisabling(t *testing.T) {
+func TestDisablingInFileWithoutStructure(t *testing.T) {
 	t.Parallel()
 	valid := expand("clients:\n  - id: b\n    secrets:\n      - OTHER\n  - id: a\n    secrets: [OLD]\n")
-	f := newFixture(t, testutil.TempFile(t, "clients.yaml", valid))
+	for name, c := range map[string]struct {
+		from, to string
+		wantA    bool
+	}{
+		"dash too far left":      {"- id: b\n", "- id: b\n - x\n\tx\n", true},
+		"misspelled clients":     {"clients:", "clinets:", true},
+		"entry without its dash": {"  - id: a", "    id: a\n\tx", false}, // the setting could be either client's
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, testutil.TempFile(t, "clients.yaml", valid))
 
-	replaceFile(t, f.path, strings.Replace(valid, "      - ", " - ", 1)+"    enabled: false\n")
-	if f.Reload() == nil {
-		t.Fatal("file was accepted")
+			replaceFile(t, f.path, strings.Replace(valid, c.from, c.to, 1)+"    enabled: false\n")
+			if f.Reload() == nil {
+				t.Fatal("file was accepted")
+			}
+
+			a, _ := f.Lookup("a")
+			b, _ := f.Lookup("b")
+			expect.Equal(t, "a.Disabled", a.Disabled, c.wantA)
+			expect.Equal(t, "b.Disabled", b.Disabled, false)
+		})
 	}
-
-	client, _ := f.Lookup("a")
-	expect.Equal(t, "Disabled", client.Disabled, true)
 }
 
 func TestDisabledClientKeepsItsIDAndSecret(t *testing.T) {

@@ -1,0 +1,61 @@
+package clients
+
+// This file finds `enabled: false` in a rejected entry or file, so that an error does not keep a
+// client running. It may guess, because a wrong guess stops a client but never grants access.
+
+import (
+	"regexp"
+	"strings"
+)
+
+// disables reports whether c disables a client whose entry is rejected, and whose last valid entry
+// is last. The setting counts even if it is misplaced within the entry. A claim with the same text
+// does not count if last already had it, or if it is in own_claims.
+func (c *fileContents) disables(id string, last *fileEntry) bool {
+	before, current := countDisablings(last.texts...), c.clients[id]
+	if current == nil || c.unparsed {
+		return countDisablings(c.guessedEntries()[id]...) > before
+	}
+
+	newClaims := max(0, countDisablings(current.ownClaimsText)-countDisablings(last.ownClaimsText))
+	return current.client.Disabled || countDisablings(current.texts...) > before+newClaims
+}
+
+var disablingPattern = regexp.MustCompile(`(?i)[\s{,]["']?enabled["']?\s*:\s*["']?(false|no|off)\b`)
+
+// countDisablings counts `enabled: false` in texts, which need not be valid YAML.
+func countDisablings(texts ...string) int {
+	return len(disablingPattern.FindAllStringIndex(withoutComments(" "+strings.Join(texts, "\n")), -1))
+}
+
+// guessEntries returns the text of each client's entries, by ID, for a file whose structure is
+// unknown. It leaves out an entry with several IDs, because its settings could be any one's.
+func guessEntries(text string) map[string][]string {
+	entries := map[string][]string{}
+	for _, item := range outerListItems(text) {
+		if ids := idPattern.FindAllStringSubmatch(item, 2); len(ids) == 1 {
+			entries[ids[0][1]] = append(entries[ids[0][1]], item)
+		}
+	}
+	return entries
+}
+
+var entryStart = regexp.MustCompile(`^- +\{? *["']?id["']? *:`)
+
+// outerListItems splits text at each top-level key, and at each dash that is not indented further
+// than the previous item's. It also splits at a dash that an ID follows, so that one misplaced dash
+// does not merge all later items.
+func outerListItems(text string) (items []string) {
+	start, end, indent := 0, 0, len(text)
+	for line := range strings.Lines(text) {
+		rest := strings.TrimLeft(line, " \t")
+		switch depth := len(line) - len(rest); {
+		case topLevelKey.MatchString(line):
+			items, start, indent = append(items, text[start:end]), end, len(text)
+		case strings.HasPrefix(rest, "- ") && (depth <= indent || entryStart.MatchString(rest)):
+			items, start, indent = append(items, text[start:end]), end, depth
+		}
+		end += len(line)
+	}
+	return append(items, text[start:])
+}
