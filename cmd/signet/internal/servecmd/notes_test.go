@@ -38,8 +38,8 @@ func TestCheckPrintsNotesExceptWithJSON(t *testing.T) {
 		"token":        "any",
 	})
 
-	_, notes := clitest.New(NewCheck).Run(t, clitest.ExitFound, "check", "--config", path)
-	_, besideJSON := clitest.New(NewCheck).Run(t, clitest.ExitFound, "check", "--config", path, "-o", "json")
+	_, notes := clitest.New(NewCheck).Run(t, clitest.ExitFailed, "check", "--config", path)
+	_, besideJSON := clitest.New(NewCheck).Run(t, clitest.ExitFailed, "check", "--config", path, "-o", "json")
 
 	clitest.WantContains(t, notes, emailNote, "note: the token endpoint is accepted as the aud of assertions from lax, which")
 	expect.Equal(t, "a note beside the JSON", strings.Contains(besideJSON, "note:"), false)
