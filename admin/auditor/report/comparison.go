@@ -81,6 +81,11 @@ func (r *Report) SetComparison(c Comparison) {
 	if c.Findings[reconcile.BrokenChain] > 0 {
 		r.Summary.Chain = ChainBroken
 	}
+	// Reconciliation looks for missing replicas too, and knows more: it corrects for their clocks,
+	// and sees what they had Vault sign.
+	if c.Verdict != NotCompared && c.Findings[reconcile.NotEvaluated] == 0 {
+		r.Coverage.MissingReplicas = nil
+	}
 }
 
 // NotCompared is the value of [Comparison.Verdict] when the logs were not compared.

@@ -1,0 +1,109 @@
+package auditcmd
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/audit"
+	"signet/audit/recordstest"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
+	"signet/testutil/expect"
+)
+
+// groupedRecords writes one token a second, from noon on March 1, 2026.
+func groupedRecords(t *testing.T) string {
+	t.Helper()
+	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	chain := recordstest.Chain{Replica: "r1"}
+	chain.Add(at, audit.Record{Event: audit.EventStart})
+	for _, token := range []struct {
+		client, subject string
+		outcome         audit.Outcome
+	}{
+		{"batch", "=cmd", audit.OutcomeIssued},
+		{"login", "alice", audit.OutcomeIssued},
+		{"login", "bob", audit.OutcomeDiscarded},
+		{"login", "alice", ""},
+	} {
+		at = at.Add(time.Second)
+		intent := chain.Add(at, audit.Record{Event: audit.EventToken, Batch: chain.Seq + 1, ClientID: token.client, Subject: token.subject})
+		if token.outcome != "" {
+			chain.Add(at, audit.Record{Event: audit.EventBatch, Batch: intent.Batch, Items: 1, Outcome: token.outcome})
+		}
+	}
+	return testutil.TempFile(t, "records", chain.Text())
+}
+
+func TestTokensByClientOrSubject(t *testing.T) {
+	t.Parallel()
+	records := groupedRecords(t)
+	shorten := strings.NewReplacer("2026-03-01T12:00:", "")
+
+	for flags, want := range map[string]string{
+		"--by client":                         "CLIENT TOKENS FIRST LAST login 2 02Z 04Z batch 1 01Z 01Z",
+		"--by client -o csv":                  "client,tokens,first,last login,2,02Z,04Z batch,1,01Z,01Z",
+		"--by subject -o csv":                 "subject,tokens,first,last alice,2,02Z,04Z '=cmd,1,01Z,01Z",
+		"--by subject -o csv --client login":  "subject,tokens,first,last alice,2,02Z,04Z",
+		"--by subject -o csv --client nobody": "subject,tokens,first,last",
+	} {
+		t.Run(flags, func(t *testing.T) {
+			stdout, _ := signet.Run(t, clitest.ExitOK, append([]string{"audit", "tokens", "--records", records}, strings.Fields(flags)...)...)
+
+			expect.Equal(t, "rows", strings.Join(strings.Fields(shorten.Replace(stdout)), " "), want)
+		})
+	}
+}
+
+func TestTokensByClientAsJSON(t *testing.T) {
+	t.Parallel()
+	records := groupedRecords(t)
+
+	for client, wantRows := range map[string][]any{
+		"login":  {map[string]any{"client": "login", "tokens": 2.0, "first": "2026-03-01T12:00:02Z", "last": "2026-03-01T12:00:04Z"}},
+		"nobody": {},
+	} {
+		t.Run(client, func(t *testing.T) {
+			stdout, _ := signet.Run(t, clitest.ExitOK, "audit", "tokens", "--records", records, "--by", "client", "--client", client, "-o", "json")
+
+			var got map[string]any
+			if err := json.Unmarshal([]byte(stdout), &got); err != nil {
+				t.Fatal(err)
+			}
+			expect.Equal(t, "result", got, map[string]any{"v": 1.0, "by": "client", "rows": wantRows})
+		})
+	}
+}
+
+func TestTokensRejectsBadGrouping(t *testing.T) {
+	t.Parallel()
+	for flags, want := range map[string]string{
+		"--by ring":           "use client or subject",
+		"--by=":               "use client or subject",
+		"--by client --jti x": "cannot be combined",
+		"--by client -o xml":  "use table, json or csv",
+	} {
+		t.Run(flags, func(t *testing.T) {
+			_, stderr := signet.Run(t, clitest.ExitUsage, strings.Fields("audit tokens --records never-opened "+flags)...)
+
+			clitest.WantContains(t, stderr, want)
+		})
+	}
+}
+
+// Anyone who can edit the records chooses these names.
+func TestTokensEscapesNames(t *testing.T) {
+	t.Parallel()
+	const name = "a\x1b[2J\nb"
+	chain := recordstest.Chain{Replica: name}
+	chain.Add(time.Now(), audit.Record{Event: audit.EventStart})
+	chain.Add(time.Now(), audit.Record{Event: audit.EventToken, Batch: 2, Subject: name})
+
+	stdout, stderr := signet.Run(t, clitest.ExitOK, "audit", "tokens", "--by", "subject", "--records", testutil.TempFile(t, "records", chain.Text()))
+
+	if output := stdout + stderr; strings.Contains(output, "\x1b") || strings.Contains(output, "\nb") {
+		t.Errorf("got control characters in %q", output)
+	}
+}
