@@ -55,7 +55,7 @@ func TestAuditReport(t *testing.T) {
 
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout := makeReport(path, "--out", out)
-	clitest.WantContains(t, stdout, out+": 1 token from 1 intent record, hash chain: intact, 0 events to review, key ages: passed")
+	clitest.WantContains(t, stdout, out+": 1 token from 1 intent record\n  0 events to review\n  hash chain: intact\n  key ages: passed\n  reconciliation: ")
 	// The page must escape the client ID, and must show the source of the key age as
 	// "Vault" followed by a date.
 	clitest.WantContains(t, string(testutil.ReadFile(t, out)), "&lt;b&gt;orders", "Vault, 20")
