@@ -94,6 +94,10 @@ func latestOf(times map[string]int64, keys []string) int64 {
 	return latest
 }
 
+// ErrDamagedTime indicates that a revoked-before time is malformed. The sessions that it applies
+// to are unavailable until [Store.RevokeAll] replaces it.
+var ErrDamagedTime = errors.New("does not hold a valid time")
+
 // parseRevokedBefore returns the time in ms that a GET command read, or 0 if the key is
 // missing. A malformed value is an error, because treating it as 0 would reactivate revoked
 // sessions.
@@ -104,7 +108,7 @@ func parseRevokedBefore(get *redis.StringCmd) (int64, error) {
 	}
 	if errors.Is(err, strconv.ErrSyntax) || errors.Is(err, strconv.ErrRange) || ms < 0 {
 		key := get.Args()[1]
-		return 0, fmt.Errorf("the Redis key %v does not hold a valid time; repeat the revocation, because deleting the key would undo it", key)
+		return 0, fmt.Errorf("the Redis key %v %w; repeat the revocation, which logs out its subject or client again, because deleting the key would undo it", key, ErrDamagedTime)
 	}
 	return ms, err
 }
