@@ -136,6 +136,14 @@ func TestKeeperAlarmSurvivesReads(t *testing.T) {
 	}
 }
 
+func TestKeyChangedRemedySaysWhomItStops(t *testing.T) {
+	t.Parallel()
+	alarm := vaultkeys.Alarm{Ring: "es", Kind: "key_changed"}
+	if remedy := alarm.Finding().Remedy; !strings.Contains(remedy, "renamed deployment loses its sessions") {
+		t.Errorf("got the remedy %q, want it to say what a new name costs", remedy)
+	}
+}
+
 func TestEveryAlarmHasFinding(t *testing.T) {
 	t.Parallel()
 	kindByProblem := map[string]string{}
