@@ -81,8 +81,8 @@ func (c *Config) writeAllCredentials(ctx context.Context, r *report) error {
 			continue
 		}
 		if r.dryRun {
-			r.printItem("would write", "credential", filepath.Join(dir, "role_id"))
-			r.printItem("would write", "credential", filepath.Join(dir, "secret_id"))
+			r.add(item{result: "would write", kind: "credential", name: filepath.Join(dir, "role_id")})
+			r.add(item{result: "would write", kind: "credential", name: filepath.Join(dir, "secret_id")})
 			continue
 		}
 		if err := c.writeCredentials(ctx, r, id, dir); err != nil {
@@ -125,11 +125,11 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id vaultspec.I
 			_ = secretid.Destroy(ctx, c.vault, role, secret.Accessor)
 			return fmt.Errorf("writing %s: %w", path, err)
 		}
-		r.printItem("written", "credential", path)
+		r.add(item{result: "written", kind: "credential", name: path, routine: true})
 	}
 
 	secretid.Await(ctx, c.Conn, role, secret.ID)
-	r.printItem("", "", "(SecretID accessor "+secret.Accessor+"; other SecretIDs remain valid)")
+	r.add(item{name: "(SecretID accessor " + secret.Accessor + "; other SecretIDs remain valid)"})
 	return nil
 }
 
