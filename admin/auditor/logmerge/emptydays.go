@@ -12,6 +12,23 @@ import (
 	"signet/internal/humanize"
 )
 
+// This file decides whether a day without files leaves an audit incomplete. Its terms:
+//
+//   - An empty day is one for which the archive has no file of Vault's log, or none of the records.
+//   - A silence is a time longer than [logscan.MaxSilence] in which a log has no line in any file.
+//   - A gap is a silence that overlaps an empty day, or a part of that day which the log, or the
+//     replicas' hash chains, do not reach.
+//   - The slack is how far a log may fall short of either end of the period.
+//
+// For example, the collector is down from Friday 20:00 until Sunday 09:00, so Saturday is an empty
+// day. If the shippers have queued every line, Sunday's files hold Saturday's lines. Neither log then
+// has a silence, and Saturday is complete. If a queue overflowed on Saturday at 15:00, its log is
+// silent from then until Sunday 09:00. That is a gap, so Saturday is inconclusive.
+//
+// The audit of Friday ends as Saturday begins. Saturday's missing files matter to it only if they
+// could hold some of Friday's lines: if a log fell silent before midnight, less the slack, or the
+// replicas' chains end before then.
+
 // Silences holds the times longer than [logscan.MaxSilence] in which each log has no line.
 type Silences struct {
 	Log, Records vaultlog.Gaps
@@ -22,8 +39,10 @@ type Silences struct {
 // GapsOn describes the gaps that each log has on the emptyDays of a period. A day without a gap is
 // complete, because after an outage a shipper may file lines under the day of their arrival.
 //
-// An unbroken hash chain is not enough. A stopped replica or a keeper has one for any number of
-// days, and another Vault node can keep Vault's log from falling silent.
+// An unbroken hash chain is not enough. A stopped replica has one for any number of days, and
+// another Vault node can keep Vault's log from falling silent.
+//
+// The audit's stored results hold a hash of these messages, so rewording one reopens accepted days.
 func (c *Coverage) GapsOn(emptyDays []time.Time, silences Silences, period logscan.Span, slack time.Duration, now time.Time) []string {
 	end := endOf(period, now)
 	days := c.daysThatMatter(emptyDays, silences, period, slack, now)
