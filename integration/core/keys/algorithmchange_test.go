@@ -77,7 +77,7 @@ func TestLongAlgorithmMigration(t *testing.T) {
 			m.setRings(t, newRing)
 			m.rollingRestart(t)
 
-			// Step 6: remove the old ring from the Vault policies.
+			// Step 7: remove the old ring from the Vault policies.
 			m.vaultInit(t, "--narrow-policies")
 			m.useSessionFor(t, time.Second)
 			tr.stop()

@@ -1,0 +1,139 @@
+package manual
+
+import (
+	"net/http"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/integration/harness"
+	"signet/testutil"
+	"signet/testutil/doctest"
+	"signet/testutil/expect"
+)
+
+// An algorithmChange is an audited deployment whose days and months last only moments.
+type algorithmChange struct {
+	*incident
+
+	config    string   // the first signet.yaml
+	oldRing   string   // its line for the key ring
+	midnights []string // the first is the start of the audit
+}
+
+// TestAlgorithmChange checks what the audit makes of the manual's procedure.
+// TestLongAlgorithmMigration checks what callers see of it, and observes its waiting times.
+func TestAlgorithmChange(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process)
+	c := newAlgorithmChange(t)
+	section := doctest.Read(t, "docs/key-rotation.md").WithIssuer(c.host.URL).Section(t, "Change the signing algorithm")
+	entry := regexp.MustCompile(`\{name: signet-es384, [^}]*`).FindString(section.BlockWith(t, "signet-es384"))
+	newRing := doctest.Replace(t, "rings", c.oldRing, "{name: signet-es256, algorithm: ES256", entry)
+	c.write(t, "old-token", c.host.ClientCredentials(t, c.Demo))
+	var nextMonth int
+
+	for _, step := range inPageOrder(t, section, []pageAction{
+		{"Append one of these entries", func() {
+			c.setAuditRings(t, c.oldRing+newRing)
+			c.setRings(t, c.oldRing+newRing)
+			c.asOperator(t).run(t, "signet vault init")
+			c.Restart(t, c.host)
+			c.passNight(t)
+		}},
+		{"putting it first in `rings`", func() {
+			c.setRings(t, newRing+c.oldRing)
+			c.Restart(t, c.host)
+			c.passNight(t)
+		}},
+		{"Save its public keys", func() { c.term.run(t, section.BlockWith(t, "curl")) }},
+		{"Remove the old ring from `rings` for the replicas", func() {
+			c.setRings(t, newRing)
+			c.Restart(t, c.host)
+			c.asOperator(t).run(t, "signet vault init --config auditor.yaml")
+			c.term.run(t, "signet vault check --config auditor.yaml")
+			c.passNight(t)
+		}},
+		{"stop every published version", func() {
+			c.asKeyOperator(t).run(t, section.BlockWith(t, "min_encryption_version"))
+			status, _ := c.Vault.Do(t, c.Vault.RootToken, http.MethodPost, "transit/sign/"+signingKey, map[string]any{"input": "AA==", "key_version": 1})
+			expect.Equal(t, "the published version signs", status == http.StatusOK, false)
+			c.passNight(t)
+		}},
+		{"you have written the [audit report]", func() {
+			report := c.cleanReport(t, c.midnights)
+			wantText(t, "the report", report, "signet-es256 v1")
+			wantText(t, "the report", report, "signet-es384 v1")
+			nextMonth = len(c.midnights) - 1
+			c.passNight(t)
+		}},
+		{"Archive the audit host's", func() { c.term.run(t, "cp auditor.yaml archived.yaml") }},
+		{"remove the old ring from the audit host's", func() { c.setAuditRings(t, newRing) }},
+		{"permanently delete the old key", func() {
+			c.term.run(t, section.BlockWith(t, "vault delete"))
+			c.passNight(t)
+		}},
+	}) {
+		step.run()
+	}
+
+	status, _ := c.Vault.Do(t, c.Vault.RootToken, http.MethodGet, "transit/keys/"+signingKey, nil)
+	expect.Equal(t, "the old key's status", status, http.StatusNotFound)
+	c.term.run(t, "signet vault check")
+	c.cleanReport(t, c.midnights[nextMonth:])
+	c.audit(t, "reconcile --config archived.yaml", c.midnights[:nextMonth+1])
+	trace := c.audit(t, "trace old-token --jwks old-jwks.json --config archived.yaml", nil)
+	wantText(t, "the trace", trace, "old-jwks.json")
+}
+
+func newAlgorithmChange(t *testing.T) *algorithmChange {
+	t.Helper()
+	in := &incident{Stack: harness.New(t, &harness.Options{Audit: true, Keeper: true, RetryOn503: true})}
+	in.host = in.Signet(0)
+	in.term = newTerminal(t, filepath.Dir(in.Config(0))).withVault(in.Vault, in.Vault.RootToken)
+
+	c := &algorithmChange{incident: in, config: string(testutil.ReadFile(t, in.Config(0)))}
+	c.oldRing = regexp.MustCompile(`(?m)^  - \{name: signet-es256.*\n`).FindString(c.config)
+	c.midnights = []string{time.Now().UTC().Format(time.RFC3339Nano)}
+	return c
+}
+
+func (c *algorithmChange) setRings(t *testing.T, rings string) {
+	t.Helper()
+	c.reconfigure(t, func(string) string { return doctest.Replace(t, "signet.yaml", c.config, c.oldRing, rings) })
+}
+
+func (c *algorithmChange) setAuditRings(t *testing.T, rings string) {
+	t.Helper()
+	c.write(t, "auditor.yaml", doctest.Replace(t, "signet.yaml", c.config, c.oldRing, rings))
+}
+
+// passNight ends a day with a token on each side of midnight, and checks that the day is clean.
+func (c *algorithmChange) passNight(t *testing.T) {
+	t.Helper()
+	c.host.ClientCredentials(t, c.Demo)
+	c.midnights = append(c.midnights, time.Now().UTC().Format(time.RFC3339Nano))
+	c.host.ClientCredentials(t, c.Demo)
+
+	c.audit(t, "reconcile --config auditor.yaml", c.midnights[len(c.midnights)-2:])
+}
+
+// cleanReport returns the report for the time from the first midnight to the last.
+func (c *algorithmChange) cleanReport(t *testing.T, midnights []string) string {
+	t.Helper()
+	out := c.audit(t, "report --reconcile --out report.html --config auditor.yaml", midnights)
+	wantText(t, "the report's verdict", out, "\nNo open findings")
+	return string(testutil.ReadFile(t, filepath.Join(c.term.dir, "report.html")))
+}
+
+// audit runs a subcommand of `signet audit`, which must exit with code 0.
+func (c *algorithmChange) audit(t *testing.T, command string, midnights []string) string {
+	t.Helper()
+	args := []string{"signet audit", command, "--vault-log", "'" + c.Vault.AuditLog(t) + "'", "--records", "'" + c.Records(0) + "'"}
+	if len(midnights) > 0 {
+		args = append(args, "--since", midnights[0], "--until", midnights[len(midnights)-1])
+	}
+	return c.term.run(t, strings.Join(args, " "))
+}
