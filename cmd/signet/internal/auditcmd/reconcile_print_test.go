@@ -12,6 +12,8 @@ import (
 	"signet/admin/auditor/report"
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // writes keeps each call's bytes apart.
@@ -68,4 +70,26 @@ func TestOutputCountsHeads(t *testing.T) {
 func TestSummaryLineCountsTokensWithoutOutcome(t *testing.T) {
 	r := &report.Report{Summary: report.Summary{TokensWithoutOutcome: 20}}
 	clitest.WantContains(t, summaryLine(r), "0 tokens (and 20 that may have been issued)")
+}
+
+func TestReconcileNamesTheAcceptCommandIfResultsAreKept(t *testing.T) {
+	for name, c := range map[string]struct {
+		settings string
+		want     bool
+	}{
+		"no results":      {"{accept: accepted}", false},
+		"only results":    {"{results: results}", true},
+		"the nightly job": {"{results: results, accept: accepted, since: 2026-03-01T00:00:00Z}", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newAuditFixture(t, unhashedLog)
+			f.writeFile("signet.yaml", string(testutil.ReadFile(t, "signet.yaml"))+"auditor: "+c.settings+"\n")
+			f.signUnrecorded("forged")
+
+			stdout, _ := f.reconcile(clitest.ExitFound)
+
+			clitest.WantContains(t, stdout, "add its ID to the --accept file")
+			expect.Equal(t, "names the command", strings.Contains(stdout, "signet audit accept"), c.want)
+		})
+	}
 }
