@@ -29,7 +29,7 @@ func (v *vaultChanges) evaluateTarget(e *vaultlog.Entry, path string) {
 // noteAncestors names the ancestors from which the log has no entry in the audit period. A
 // single ancestor may just have been idle. If all seem idle, the log is probably limited to
 // Signet's namespace, which is a caveat.
-func (s *Summary) noteAncestors(all []vaultlog.Ancestor) {
+func (s *Summary) noteAncestors(all []vaultlog.Ancestor, notes *notes) {
 	var names []string
 	for _, a := range all {
 		switch {
@@ -49,6 +49,6 @@ func (s *Summary) noteAncestors(all []vaultlog.Ancestor) {
 		s.Caveat = strings.TrimSuffix(note+". "+s.Caveat, ". ")
 	default:
 		s.AncestorsNote = note
-		s.Notes = append(s.Notes, note)
+		notes.add(note)
 	}
 }

@@ -117,7 +117,11 @@ func (o *operatorActions) finish(notes *notes) {
 			times = fmt.Sprintf(" %d times, first", action.count)
 		}
 		note := fmt.Sprintf("%s %s%s at %s from %s (request %s)", identity, action.description, times, humanize.Time(action.at), address, action.requestID)
-		notes.add(note)
+		if action.held {
+			notes.add(note)
+		} else {
+			notes.addAs(ChangeNote, note)
+		}
 		all.Notes = append(all.Notes, note)
 	}
 }

@@ -116,6 +116,11 @@ func TestRequestsHeldForApproval(t *testing.T) {
 			if strings.Count(got.notes, "held for approval") != c.held || strings.Count(got.notes, "rotated the key") != c.rotations {
 				t.Errorf("want %d held requests and %d rotations, got:\n%s", c.held, c.rotations, got.notes)
 			}
+			for _, note := range got.summary.TypedNotes {
+				if strings.Contains(note.Text, "held for approval") && note.Type != reconcile.OtherNote {
+					t.Errorf("a terminal would fold %q as an expected change", note.Text)
+				}
+			}
 			for _, f := range got.findings {
 				if !strings.Contains(f.Message, "unconfirmed") {
 					t.Errorf("got %q, want it to be called unconfirmed", f.Message)

@@ -46,6 +46,6 @@ func (p *publishedKeys) finish(notes *notes) {
 	for replica := range p.current {
 		p.end(replica, p.replicas.byName[replica].last)
 	}
-	notes.addList("the JWKS listed the keys %s", slices.Sorted(maps.Keys(p.kids)))
+	notes.addListAs(RoutineNote, "the JWKS listed the keys %s", slices.Sorted(maps.Keys(p.kids)))
 	notes.addList("the JWKS also listed keys from keys.former, whose holders can sign without Vault; thumbprints (RFC 7638): %s", slices.Sorted(maps.Keys(p.former)))
 }
