@@ -55,9 +55,10 @@ type Report struct {
 	// Vault tokens that have none of Signet's policies.
 	MissingPolicy string `json:"-"`
 
-	chainBroken      bool // a hash chain is broken, or some records are unreadable
-	unreadableLines  int  // number of record lines that could not be read
-	lineageTruncated bool // the session has more than maxRecords tokens
+	noteTypes        map[int]noteType // by index in Notes
+	chainBroken      bool             // a hash chain is broken, or some records are unreadable
+	unreadableLines  int              // number of record lines that could not be read
+	lineageTruncated bool             // the session has more than maxRecords tokens
 }
 
 // A Verdict states whether Vault signed the subject.
@@ -171,6 +172,8 @@ type Record struct {
 	BatchOutcome audit.Outcome `json:"batch_outcome,omitempty"`
 	// BatchRequestID is Vault's request ID, taken from the record of the batch's outcome.
 	BatchRequestID string `json:"batch_request_id,omitempty"`
+	// OtherToken is set in [Report.Records] if the record shares only the jti with the traced token.
+	OtherToken bool `json:"-"`
 
 	chain int // see [records.Record.Chain]
 }
@@ -190,7 +193,7 @@ type Recipient struct {
 
 // recipient ignores a record that only shares the token's jti, which a forger can copy.
 func (r *Report) recipient() Recipient {
-	if own := r.ownRecords(); len(own) > 0 {
+	if own := r.OwnRecords(); len(own) > 0 {
 		return Recipient{Client: own[0].ClientID, Subject: own[0].Subject, Recorded: true}
 	}
 	return Recipient{Client: r.Subject.claims.Client, Subject: r.Subject.claims.Sub}

@@ -82,7 +82,9 @@ func (o *traceOptions) traceOwnDay(cmd *cobra.Command, c trace.Config, subject *
 		return nil
 	}
 
-	cli.PrintErrf(cmd, "auditor.vault_log: reading %s\nauditor.records: reading %s\n", log.Days(), records.Days())
+	if !foldsProgress(cmd) {
+		cli.PrintErrf(cmd, "auditor.vault_log: reading %s\nauditor.records: reading %s\n", log.Days(), records.Days())
+	}
 	c.Log.Paths, c.Records.Paths = log.Files, records.Files
 	report, err := trace.Run(cmd.Context(), c, subject)
 	if err == nil && report.Verdict == trace.Signed && report.Recipient.Recorded && len(report.Lineage) == 0 {

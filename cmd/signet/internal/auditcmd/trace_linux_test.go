@@ -36,16 +36,16 @@ func TestTraceOfLongSessionFitsTerminal(t *testing.T) {
 	args := []string{"audit", "trace", "jti", "--vault-log", f.logPath, "--records", "records"}
 
 	screen := signet.RunOnTerminal(t, 100, "", clitest.ExitOK, args...)
-	if lines := strings.Count(screen, "\n"); lines >= 100 {
-		t.Errorf("got %d lines, want fewer than 100:\n%s", lines, screen)
+	if lines := strings.Count(screen, "\n"); lines > 30 {
+		t.Errorf("got %d lines, want at most 30:\n%s", lines, screen)
 	}
-	clitest.WantContains(t, screen, jtis[0], "-jti", jtis[refreshes], "replaying-client", "of 97 tokens", "97 refreshes were retried", "| less -S")
+	clitest.WantContains(t, screen, "-jti", "replaying-client", "with 97 tokens", "97 refresh tokens retried", "--all")
 
 	for _, format := range []string{"table", "json"} {
 		t.Run(format, func(t *testing.T) {
 			piped, _ := signet.Run(t, clitest.ExitOK, append(args, "-o", format)...)
 			clitest.WantContains(t, piped, jtis...)
-			if n := strings.Count(piped, string(refresh.EventGrace)); n != len(jtis) || strings.Contains(piped, "less -S") {
+			if n := strings.Count(piped, string(refresh.EventGrace)); n != len(jtis) || strings.Contains(piped, "--all") {
 				t.Errorf("got %d retries, want all %d and no summary:\n%s", n, len(jtis), piped)
 			}
 		})
