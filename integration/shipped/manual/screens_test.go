@@ -46,7 +46,7 @@ var varying = map[string]*regexp.Regexp{
 	"DATE":     regexp.MustCompile(`\d{4}-\d\d-\d\d`),
 	"CLOCK":    regexp.MustCompile(`\d\d:\d\d:\d\d`),
 	"DURATION": regexp.MustCompile(`\b(now|(\d+[dhms])+( ago)?)\b`),
-	": COUNT":  regexp.MustCompile(`(?m): [1-9]\d*( of \d+)?$`), // includes canaries
+	"COUNT":    regexp.MustCompile(`\d+ (in Vault's log|of \d+ heads|expected changes?|more notes?)`), // includes canaries
 }
 
 // randomID matches a column with a jti or a session ID.

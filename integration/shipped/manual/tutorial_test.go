@@ -26,17 +26,22 @@ func TestTutorialOutput(t *testing.T) {
 	wantTutorialOutput(t, page, out)
 }
 
-// The samples must also match a terminal, which gets another layout than a pipe.
+// The samples must also match a terminal, which gets another layout than a pipe. So must those of
+// the README's quick start.
 func TestTutorialOnTerminal(t *testing.T) {
 	t.Parallel()
 	realtest.NeedLinux(t, "Python's pty.spawn")
 	page := readTutorial(t)
 	dir := checkoutWith(t, harness.StartDevstack(t))
 	const onTerminal = ` -c 'import pty, sys; sys.exit(pty.spawn(sys.argv[1:]) != 0)' sh -ec "$COMMANDS"`
+	const setWidth = "stty cols 80\n" // a terminal of unknown width counts as a pipe
+	quickStart := doctest.Read(t, "README.md").Section(t, "Get a token")
 
-	out := RunShell(t, dir, NeedPyJWT(t)+onTerminal, "COMMANDS="+page.Commands(t), "COLUMNS=80", "NO_COLOR=1")
+	out := RunShell(t, dir, NeedPyJWT(t)+onTerminal, "COMMANDS="+setWidth+quickStart.Commands(t)+page.Commands(t), "NO_COLOR=1")
 
-	wantTutorialOutput(t, page, strings.ReplaceAll(out, "\r", ""))
+	out = strings.ReplaceAll(out, "\r", "")
+	wantSamples(t, quickStart, out)
+	wantTutorialOutput(t, page, out)
 }
 
 func TestTutorialOnCompose(t *testing.T) {
