@@ -125,8 +125,8 @@ func TestUnsafeWildcardRuleIsRejected(t *testing.T) {
 		{googleURL, `claims: {google: {compute_engine: {project_id: "acme-*"}}}`, noOwner},
 		{googleURL, `claims: {email: "deploy-*@acme.iam.gserviceaccount.com"}`, valid},
 		{googleURL, `claims: {google: {compute_engine: {project_id: acme, instance_name: "web-*"}}}`, valid},
-		{googleURL, `claims: {email: acme@appspot.gserviceaccount.com, a: "b*"}`, valid},
-		{googleURL, `subject: "1", claims: {a: "b*"}`, valid},
+		{googleURL, `claims: {email: acme@appspot.gserviceaccount.com, azp: "1*"}`, valid},
+		{googleURL, `subject: "1", claims: {email: "acme-*@appspot.gserviceaccount.com"}`, valid},
 	} {
 		t.Run(c.rule, func(t *testing.T) {
 			_, err := open(t, withRule(c.issuer, c.rule))
