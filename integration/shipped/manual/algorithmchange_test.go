@@ -53,7 +53,7 @@ func TestAlgorithmChange(t *testing.T) {
 			c.setRings(t, newRing)
 			c.Restart(t, c.host)
 			c.asOperator(t).run(t, "signet vault init --config auditor.yaml")
-			c.term.run(t, "signet vault check --config auditor.yaml")
+			c.term.run(t, "signet vault check")
 			c.passNight(t)
 		}},
 		{"stop every published version", func() {
