@@ -69,7 +69,14 @@ func TestOutputCountsHeads(t *testing.T) {
 
 func TestSummaryLineCountsTokensWithoutOutcome(t *testing.T) {
 	r := &report.Report{Summary: report.Summary{TokensWithoutOutcome: 20}}
-	clitest.WantContains(t, summaryLine(r), "0 tokens (and 20 that may have been issued)")
+	var out strings.Builder
+	var cmd cobra.Command
+	cmd.SetOut(&out)
+	cmd.SetErr(&out)
+
+	printCounts(&cmd, "report.html", r)
+
+	clitest.WantContains(t, out.String(), "0 tokens (and 20 that may have been issued)")
 }
 
 func TestReconcileNamesTheAcceptCommandIfResultsAreKept(t *testing.T) {
