@@ -12,7 +12,7 @@ import (
 	"signet/vaultkeys/vaultspec"
 )
 
-const mldsaAlternatives = "ML-DSA requires OpenBao 2.7 or later, or Vault Enterprise; Vault Community does not have it. " +
+const mldsaAlternatives = "ML-DSA requires OpenBao 2.7 or later, or Vault Enterprise. Vault Community does not have it. " +
 	"Use one of those servers, choose another algorithm such as ES256, or test your verifiers with `signet-dev --algorithm ML-DSA-65`"
 
 // checkMLDSA reports a problem if the server's version shows that it cannot create k, so

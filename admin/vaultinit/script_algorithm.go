@@ -34,7 +34,7 @@ const keepsAlgorithm = `keeps_algorithm() (
 
 // algorithmGuard prints the check that the planner cannot make without access to Vault.
 func (r *report) algorithmGuard(c *Config) {
-	r.script("\n# Another algorithm for an existing key would stop Signet's replicas.")
+	r.script("\n# Another algorithm for an existing key would stop the replicas.")
 	r.line("%s", keepsAlgorithm)
 
 	paths := transit.Paths{Mount: c.Mount}

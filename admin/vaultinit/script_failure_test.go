@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -39,7 +40,7 @@ func fullScript(t *testing.T) string {
 		}
 	}
 	return mustRun(t, newFakeVault(), func(c *vaultinit.Config) {
-		c.Conn, c.Rings, c.DedicatedMount = nil, ringsWithMLDSA, true
+		c.Conn, c.Rings, c.DedicatedMount, c.Namespace = nil, ringsWithMLDSA, true, "org/team"
 		c.Keeper = vaultspec.Login{Method: vaultspec.JWT, Bound: "a subject that needs JSON", Audience: "vault"}
 		c.JWTs = []vaultspec.JWTKey{profileKey("github", true), profileKey("okta", false)}
 	})
@@ -155,4 +156,20 @@ func TestPastedScriptLeavesShellRunning(t *testing.T) {
 			expect.Equal(t, "events", got, []string{"status 1", "SecretID", "status 0", "SecretID", "status 0", "alive"})
 		})
 	}
+}
+
+// An interactive zsh takes "#" for an ordinary word, and so evaluates the rest of a comment. The
+// test gives each comment to a command that does nothing, which needs no zsh.
+func TestScriptCommentsAreHarmlessAsCommands(t *testing.T) {
+	t.Parallel()
+	script := fullScript(t)
+	want, _ := runDenied(t, t.TempDir(), "", "exec 2>&1\n"+script, "sh")
+
+	uncommented := regexp.MustCompile(`(?m)^#| #$`).ReplaceAllStringFunc(script, func(mark string) string {
+		return strings.Replace(mark, "#", ":", 1)
+	})
+	got, failed := runDenied(t, t.TempDir(), "", "exec 2>&1\n"+uncommented, "sh")
+
+	expect.Equal(t, "failed", failed, false)
+	expect.Equal(t, "output", strings.Split(got, "\n"), strings.Split(want, "\n"))
 }
