@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/expect"
 )
 
 func TestKeysCommandDoesNotPrintJSONLogs(t *testing.T) {
@@ -69,5 +70,33 @@ func TestListReportsRedisOutageOnce(t *testing.T) {
 	_, stderr := f.runKeys(t, clitest.ExitOK, []string{"list"})
 	if n := strings.Count(stderr, "redis is unavailable"); n != 1 {
 		t.Errorf("got %d reports of the outage, want 1:\n%s", n, stderr)
+	}
+}
+
+func TestBlockedPlanFailsWithItsReason(t *testing.T) {
+	const reason = "ring es: a rotation is already in progress"
+	f := newKeysFixture(t)
+	f.Vault.Rotate("es")
+
+	_, stderr := f.runKeys(t, clitest.ExitFailed, []string{"rotate", "--yes"})
+
+	expect.Equal(t, "lines on stderr", strings.Count(stderr, "\n"), 1)
+	clitest.WantContains(t, stderr, "signet: rejected: "+reason, "no changes were made; use --force")
+
+	// If the command does not fail, the reason is still a warning.
+	f.runKeys(t, clitest.ExitOK, []string{"rotate", "--dry-run"}, "warning: "+reason, "requires --force")
+	f.runKeys(t, clitest.ExitOK, []string{"rotate", "--yes", "--force"}, "warning: "+reason)
+}
+
+func TestTrimSaysWhyItHasNoPublicKey(t *testing.T) {
+	for ring, reason := range map[string]string{"es": "Vault does not list a retired version;", "hs": "HS256 keys do not have one)"} {
+		t.Run(ring, func(t *testing.T) {
+			f := newKeysFixture(t)
+			f.addHS256Ring(t)
+			f.Vault.Rotate(ring)
+			f.Vault.Retire(ring, 2)
+
+			f.runKeys(t, clitest.ExitOK, []string{"trim", "--yes", "--force", "--ring", ring}, "\nno public key is available ("+reason)
+		})
 	}
 }

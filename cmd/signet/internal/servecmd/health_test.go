@@ -44,7 +44,7 @@ func TestHealth(t *testing.T) {
 		{"IPv4 wildcard", `ops: {address: "0.0.0.0:PORT"}`, 200, clitest.ExitOK, "ready\n"},
 		{"IPv6 wildcard", `ops: {address: "[::]:PORT"}`, 200, clitest.ExitOK, "ready\n"},
 		{"other sections are invalid", "ops: {address: \":PORT\"}\nissuer: 1\nopsx: 2", 200, clitest.ExitOK, "ready\n"},
-		{"not ready", `ops: {address: ":PORT"}`, 503, clitest.ExitFailed, "503 Service Unavailable: keys not loaded"},
+		{"not ready", `ops: {address: ":PORT"}`, 503, clitest.ExitFailed, "503 Service Unavailable: keys not loaded\n"},
 		{"redirect", `ops: {address: ":PORT"}`, 302, clitest.ExitFailed, "302 Found"},
 		{"ephemeral port", `ops: {address: ":0"}`, 200, clitest.ExitFailed, "--ops-address"},
 		{"unknown key", `ops: {address: ":PORT", port: 1}`, 200, clitest.ExitFailed, "ops.port: unknown key"},
@@ -66,9 +66,8 @@ func TestHealthWithOpsAddressFlag(t *testing.T) {
 	args := []string{"health", "--config", "missing.yaml", "--ops-address", ":" + port}
 	health.Run(t, clitest.ExitOK, args...)
 	stop()
-	if _, stderr := health.Run(t, clitest.ExitFailed, args...); !strings.Contains(stderr, "no response from") {
-		t.Errorf("got %q, want a connection error", stderr)
-	}
+	_, stderr := health.Run(t, clitest.ExitFailed, args...)
+	clitest.WantContains(t, stderr, "no response from", "; check that a replica or keeper is running")
 	health.Run(t, clitest.ExitUsage, "health", "--ops-address", port)
 }
 
