@@ -30,13 +30,16 @@ func TestRevokeReportsMissingTokenOnce(t *testing.T) {
 	}
 }
 
+// rotateLongAgo makes version 2 of the ring "es" the signing version.
+func (f *keysFixture) rotateLongAgo() {
+	f.Vault.Rotate("es")
+	f.Vault.SetCreationTime("es", 1, time.Now().Add(-100*time.Hour))
+	f.Vault.SetCreationTime("es", 2, time.Now().Add(-50*time.Hour))
+}
+
 func TestMessagesMatchRingState(t *testing.T) {
 	doNothing := func(*keysFixture) {}
-	rotate := func(f *keysFixture) { // makes version 2 the signing version
-		f.Vault.Rotate("es")
-		f.Vault.SetCreationTime("es", 1, time.Now().Add(-100*time.Hour))
-		f.Vault.SetCreationTime("es", 2, time.Now().Add(-50*time.Hour))
-	}
+	rotate := (*keysFixture).rotateLongAgo
 	rotateAndRetire := func(f *keysFixture) {
 		rotate(f)
 		f.Vault.Retire("es", 2)

@@ -35,13 +35,12 @@ func TestOnlyFinishedRevocationIsGreen(t *testing.T) {
 
 // Vault forgets the public key, so it must be on the screen even if the command dies midway.
 func TestTerminalGetsPublicKeyBeforeItsRemoval(t *testing.T) {
-	const jwk = "\n" + `{"use":"sig"`
+	f := newKeysFixture(t)
+	f.deny("transit/keys/es/config") // the write that would remove the key
 
-	screen := signet.RunOnTerminal(t, 80, "", clitest.ExitOK, "keys", "revoke", "--all", "--yes", "--config", newKeysFixture(t).Config)
+	screen := signet.RunOnTerminal(t, 80, "", clitest.ExitFailed, "keys", "revoke", "--all", "--yes", "--config", f.Config)
 
-	before, after, _ := strings.Cut(screen, "done: transit/keys/es/config")
-	expect.Equal(t, "keys before the removal", strings.Count(before, jwk), 1)
-	expect.Equal(t, "keys after the removal", strings.Count(after, jwk), 0)
+	expect.Equal(t, "public keys", strings.Count(screen, "\n"+`{"use":"sig"`), 1)
 }
 
 func TestRedirectedLogGetsPublicKey(t *testing.T) {
