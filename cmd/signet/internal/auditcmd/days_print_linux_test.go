@@ -42,7 +42,7 @@ func TestDaysOnATerminalFoldsOnlyProgress(t *testing.T) {
 	progress := []string{"auditor.vault_log: reading", "finished 2026-03-01"}
 	wantOffScreen(t, screen, progress...)
 	wantOnScreen(t, unfolded, progress...)
-	wantOnScreen(t, screen, "finished 2026-03-02, which is open: possible misuse")
+	wantOnScreen(t, screen, "reconciling 2026-03-01", "finished 2026-03-02, which is open: possible misuse")
 }
 
 func TestLogCannotImitateADay(t *testing.T) {
@@ -53,6 +53,7 @@ func TestLogCannotImitateADay(t *testing.T) {
 
 	screen := signet.RunOnTerminal(t, 80, "", clitest.ExitFound, "audit", "days", "--until", "2026-03-02T02:00:00Z")
 
+	wantOffScreen(t, screen, "reconciling") // the only day needs no announcement
 	wantOnScreen(t, screen, imitation(verdict))
 	wantNoImitation(t, screen, verdict, 0)
 }
