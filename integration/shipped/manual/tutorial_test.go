@@ -36,6 +36,7 @@ func TestTutorialOnTerminal(t *testing.T) {
 	const onTerminal = ` -c 'import pty, sys; sys.exit(pty.spawn(sys.argv[1:]) != 0)' sh -ec "$COMMANDS"`
 	const setWidth = "stty cols 80\n" // a terminal of unknown width counts as a pipe
 	quickStart := doctest.Read(t, "README.md").Section(t, "Get a token")
+	quickStart.Text = doctest.Replace(t, quickStart.Name, quickStart.Text, ":8080", ":...")
 
 	out := RunShell(t, dir, NeedPyJWT(t)+onTerminal, "COMMANDS="+setWidth+quickStart.Commands(t)+page.Commands(t), "NO_COLOR=1")
 
