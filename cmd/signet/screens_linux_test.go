@@ -46,7 +46,7 @@ func TestScreensAreNotCut(t *testing.T) {
 		{"keys revoke --all --dry-run", clitest.ExitOK, `warning:.*;\n  verifiers will reject its tokens`},
 		{"keys revoke --all --yes", clitest.ExitOK, `^\{"use":\S+\}\n(?s:.*)have been deleted(?s:.*)^keys:\n  revoked_kids:\n    - [\w-]{43}$`},
 		{"keys rotate --yes", clitest.ExitOK, `^Created version 3 of es\. Version 3 starts signing in \w+\.\n\z`},
-		{"keys rotate --yes", clitest.ExitFailed, `already in progress(?s:.*)--force to proceed anyway\n\z`},
+		{"keys rotate --yes", clitest.ExitFailed, `already in progress(?s:.*)--force\sto\s+proceed\s+anyway\n\z`},
 	} {
 		t.Run(c.line, func(t *testing.T) {
 			screen := signet.RunInColor(t, 80, "", c.code, strings.Fields(c.line)...)

@@ -84,7 +84,7 @@ func TestBlockedPlanFailsWithItsReason(t *testing.T) {
 	_, stderr := f.runKeys(t, clitest.ExitFailed, []string{"rotate", "--yes"})
 
 	expect.Equal(t, "lines on stderr", strings.Count(stderr, "\n"), 1)
-	clitest.WantContains(t, stderr, "signet: rejected: "+reason, "no changes were made; use --force")
+	clitest.WantContains(t, stderr, "signet: rejected: "+reason, "no changes were made; run the command again once that has changed, or use --force")
 
 	// If the command does not fail, the reason is still a warning.
 	f.runKeys(t, clitest.ExitOK, []string{"rotate", "--dry-run"}, "warning: "+reason, "requires --force")
