@@ -36,7 +36,7 @@ func TestReportNamesMissingReplica(t *testing.T) {
 
 			verdict, stderr := run("--out report.html")
 			page, appendixes, _ := strings.Cut(string(testutil.ReadFile(t, "report.html")), "<nav")
-			clitest.WantContains(t, stderr, "replicas: signet-1")
+			clitest.WantContains(t, verdict, "replicas: signet-1")
 			expect.Equal(t, "stderr warns", strings.Contains(stderr, secondIsMissing), c.wantMissing)
 			expect.Equal(t, "the verdict says so", strings.Contains(verdict, "1 replica has no records"), c.wantMissing)
 			expect.Equal(t, "the first page names it", strings.Contains(page, "signet-2"), c.wantMissing)
