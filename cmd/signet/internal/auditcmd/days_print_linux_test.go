@@ -55,5 +55,5 @@ func TestLogCannotImitateADay(t *testing.T) {
 
 	wantOffScreen(t, screen, "reconciling") // the only day needs no announcement
 	wantOnScreen(t, screen, imitation(verdict))
-	wantNoImitation(t, screen, verdict, 0)
+	wantNoImitation(t, screen, verdict)
 }

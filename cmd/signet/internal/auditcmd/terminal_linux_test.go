@@ -30,12 +30,11 @@ func wantOffScreen(t *testing.T, screen string, parts ...string) {
 	}
 }
 
-// wantNoImitation checks that the screen has only the given number of lines that begin like verdict,
-// and none that the terminal would break.
-func wantNoImitation(t *testing.T, screen, verdict string, want int) {
+// wantNoImitation checks that no line begins like verdict, and that the terminal would break none.
+func wantNoImitation(t *testing.T, screen, verdict string) {
 	t.Helper()
-	if got := strings.Count("\n"+screen, "\n"+verdict); got != want {
-		t.Errorf("%d lines begin with %q, want %d:\n%s", got, verdict, want, screen)
+	if strings.Contains("\n"+screen, "\n"+verdict) {
+		t.Errorf("a line begins with %q:\n%s", verdict, screen)
 	}
 	for line := range strings.SplitSeq(screen, "\n") {
 		if len(line) > 80 {

@@ -145,7 +145,7 @@ func TestTokenCannotImitateTheVerdict(t *testing.T) {
 
 			_, screen := f.bothLayouts(clitest.ExitFailed, token, flags...)
 
-			wantNoImitation(t, screen, "SIGNED", 0)
+			wantNoImitation(t, screen, "SIGNED")
 		})
 	}
 }
