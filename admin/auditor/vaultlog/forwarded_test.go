@@ -21,6 +21,8 @@ const (
 	activeRequest   = theRequest + `"forwarded_from":"vault-2:8200","type":"request"`
 	activeResponse  = theRequest + `"forwarded":true,"type":"response"`
 	standbyResponse = asAlice + activeResponse
+	// Vault 1.21 marks a response as it does a request, and never sets "forwarded".
+	newerResponse = theRequest + `"forwarded_from":"vault-2:8200","type":"response"`
 )
 
 // scanMembers scans a log with one line a millisecond, each of which has the given members.
@@ -42,6 +44,7 @@ func TestAuthorOfForwardedWrite(t *testing.T) {
 		want  string
 	}{
 		"both nodes":             {[]string{standbyRequest, activeRequest, activeResponse, standbyResponse}, "alice"},
+		"newer Vault":            {[]string{standbyRequest, activeRequest, newerResponse, asAlice + newerResponse}, "alice"},
 		"active request first":   {[]string{activeRequest, standbyRequest, activeResponse, standbyResponse}, "alice"},
 		"two audit devices":      {[]string{standbyRequest, edit(standbyRequest, `"a"`, `"b"`), activeRequest, activeResponse}, "alice"},
 		"failed write":           {[]string{standbyRequest, activeRequest, `"error":"invalid",` + activeResponse}, "alice"},
