@@ -120,6 +120,7 @@ func TestUnsafeWildcardRuleIsRejected(t *testing.T) {
 
 		{googleURL, `subject: "1*"`, noOwner},
 		{googleURL, `claims: {email: "acme-*@appspot.gserviceaccount.com"}`, noOwner},
+		{googleURL, `claims: {email: "service-*@gcp-sa-aiplatform-cc.iam.gserviceaccount.com"}`, noOwner},
 		{googleURL, `claims: {email: "*-compute@developer.gserviceaccount.com", email_verified: "true"}`, noOwner},
 		{googleURL, `claims: {email: "acme.*@gmail.com"}`, noOwner},
 		{googleURL, `claims: {google: {compute_engine: {project_id: "acme-*"}}}`, noOwner},
