@@ -32,7 +32,7 @@ case $age in *[!0-9]*) fail "AGE must be a number of days, not \"$age\"" ;; esac
 
 read_source() {
   case $log:$source in
-    *:/* | *:./*) cat "$source" ;;
+    *:/* | *:./*) gzip -cdf < "$source" ;;
     signet:*/*) kubectl -n signet logs "$source" ;;
     vault:*/*) kubectl -n vault exec "$source" -c vault -- sh -c 'cat $(ls -tr /vault/audit/shipped.log*)' ;;
     *) ssh "$source" "sudo find /var/log/$log -maxdepth 1 -type f -mtime -$age -exec ls -tr {} + | sudo xargs zcat -f" ;;

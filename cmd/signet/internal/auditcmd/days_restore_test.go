@@ -198,6 +198,25 @@ func TestRestoreKeepsTheCopyUntilItIsStored(t *testing.T) {
 	}
 }
 
+// The kubelet and logrotate compress older files, and the job cannot read a file that was
+// compressed twice.
+func TestCompressedFileIsRestored(t *testing.T) {
+	c := newCollector(t, 2)
+	c.delay("vault", march(2, 11), march(2, 13), never)
+	c.night(3, clitest.ExitFailed, "clean open")
+	var original strings.Builder
+	for _, lines := range c.chunks {
+		if strings.HasPrefix(lines.file, "vault.") {
+			original.WriteString(lines.text)
+		}
+	}
+	c.writeFile("audit.log.2", original.String())
+
+	c.runRunbook("gzip audit.log.2", strings.Replace(c.copyCommand("ssh", "vault"), "app1", "./audit.log.2.gz", 1))
+
+	clitest.WantContains(t, c.audit(clitest.ExitOK, "days --until 2026-03-03"), "2 clean, 0 accepted, 0 open")
+}
+
 func TestFailedRestoreChangesNothing(t *testing.T) {
 	for _, tool := range []string{"ssh", "kubectl"} {
 		t.Run(tool, func(t *testing.T) {
