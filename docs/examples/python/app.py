@@ -1,5 +1,7 @@
 """An API that verifies Signet's access tokens. It needs Flask, PyJWT and cryptography.
 
+It does not ask Signet about revocations, so it accepts a revoked token until that token expires.
+
 To run it alongside `make run`:
 
     flask --app 'app:create_app("http://127.0.0.1:8080", "https://api.example.com")' run
