@@ -45,9 +45,10 @@ func TestCompromisedWorkloadRunbook(t *testing.T) {
 	in.term.run(t, confirmed(section.BlockWith(t, "sessions revoke")))
 
 	after := in.term.run(t, check)
+	oneSpace := func(table string) string { return strings.Join(strings.Fields(table), " ") }
 	wantText(t, "the check before the procedure", before, sid)
-	wantNoText(t, "the check before the procedure", before, "disabled")
+	wantNoText(t, "the check before the procedure", oneSpace(before), "enabled false")
 	wantNoText(t, "the check after the procedure", after, sid)
-	wantText(t, "the check after the procedure", after, "disabled")
+	wantText(t, "the check after the procedure", oneSpace(after), "enabled false")
 	in.checkClients(t, section)
 }
