@@ -165,6 +165,21 @@ func TestRemediesKeepData(t *testing.T) {
 	}
 }
 
+// A connection keeps its permissions when its user gets a password, and `signet check` cannot see it.
+func TestPasswordRemedyClosesOpenConnections(t *testing.T) {
+	t.Parallel()
+	r := newUsedRedis(t, "", "default")
+	stranger := redis.NewClient(&redis.Options{Addr: r.Addr})
+	t.Cleanup(func() { _ = stranger.Close() })
+	expect.Equal(t, "what a stranger reads before", stranger.Get(t.Context(), "cart:1").Val(), "apples")
+	_, details := harness.Command{}.AwaitCheck(t, "ports", "to_do", "--config", r.stack.Config(0))
+
+	r.follow(t, details)
+
+	expect.Equal(t, "what a stranger reads after", stranger.Get(t.Context(), "cart:1").Val(), "")
+	r.wantData(t)
+}
+
 func TestTLSRemedyKeepsData(t *testing.T) {
 	t.Parallel()
 	r := newUsedRedis(t, "appendonly yes\n", "")
