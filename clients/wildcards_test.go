@@ -237,8 +237,14 @@ func TestWildcardRulesMatchTheReference(t *testing.T) {
 // that no valid pattern for an address admits another domain.
 func FuzzWildcardRule(f *testing.F) {
 	for _, seed := range [][2]string{
-		{"refs/tags/v*", "refs/tags/v1"}, {"v*", "v*"}, {"a*b*", "a/b:"}, {"*", "a"}, {"**", "ab"},
-		{"ci-*@example.com", "ci-1@example.com"}, {"ci@example.*", "ci@example.org"}, {"spiffe://*/a", "spiffe://b/a"},
+		{"refs/tags/v*", "refs/tags/v1"},
+		{"v*", "v*"},
+		{"a*b*", "a/b:"},
+		{"*", "a"},
+		{"**", "ab"},
+		{"ci-*@example.com", "ci-1@example.com"},
+		{"ci@example.*", "ci@example.org"},
+		{"spiffe://*/a", "spiffe://b/a"},
 	} {
 		f.Add(seed[0], seed[1])
 	}

@@ -98,7 +98,7 @@ func writeRequest(t cli.Table, s *trace.Signature) {
 		string(s.Result)+" at "+cli.Time(s.Time)+labeled(" with key version ", numberOrEmpty(s.KeyVersion))+labeled(": ", s.Error),
 		"for "+clarifyIdentity(shortHash(cmp.Or(s.Role, "an unknown identity")))+labeled(" at ", s.RemoteAddr),
 		labeled("NOT for Signet: ", s.OutsideReason),
-		"path "+s.Path+", "+s.Location.String(),
+		"path "+s.Path+", "+s.String(),
 		"request "+s.RequestID)
 }
 
@@ -107,7 +107,7 @@ func describeWriter(r *trace.Record) string {
 	if r.BatchOutcome != audit.OutcomeIssued {
 		text += ", with the outcome " + cmp.Or(string(r.BatchOutcome), "missing")
 	}
-	return text + ", " + r.Location.String()
+	return text + ", " + r.String()
 }
 
 func writeSession(t cli.Table, r *trace.Report) {
@@ -141,7 +141,7 @@ func writeEventFields(t cli.Table, events []*trace.Record) {
 			continue
 		}
 		writeField(t, "Event", string(e.Event)+labeled(" ", e.Kind)+" at "+cli.Time(e.Time)+labeled(" by ", actorOf(e))+
-			labeled(": ", describeReason(e))+", "+e.Location.String())
+			labeled(": ", describeReason(e))+", "+e.String())
 	}
 	if retries > 0 {
 		writeField(t, "Event", cli.Plural(retries, "refresh token")+" retried within the grace period")
