@@ -10,9 +10,20 @@ import (
 
 	"signet/clients"
 	"signet/config"
+	"signet/internal/humanize"
 	"signet/internal/strictyaml"
 	"signet/refresh"
 )
+
+// maxWithoutQuota limits the clients that are listed for having no quota. A deployment may have
+// hundreds, which would bury the other items.
+const maxWithoutQuota = 10
+
+// A quotaAdvice describes a client that has no quota.
+type quotaAdvice struct {
+	found, remedy string
+	logins        int
+}
 
 // checkQuotas gives the figures for choosing each client's session quota. maxMemory is zero if
 // it is unknown.
@@ -28,6 +39,7 @@ func (l List) checkQuotas(ctx context.Context, cfg *config.Config, store *refres
 		return
 	}
 
+	var withoutQuota []quotaAdvice
 	defaults := cfg.ClientDefaults()
 	for _, entry := range entries {
 		c, limits := entry.Client, defaults.SessionFor(entry.Client)
@@ -46,8 +58,8 @@ func (l List) checkQuotas(ctx context.Context, cfg *config.Config, store *refres
 			if maxMemory > 0 {
 				found += fmt.Sprintf("; with more than %d, a loop could take half of Redis", ceiling)
 			}
-			l.add(item, NotChecked, found,
-				"once you know its busiest "+period+", set session_quota to several times those logins; further logins get a 429, and a logout frees nothing")
+			remedy := "once you know its busiest " + period + ", set session_quota to several times those logins; further logins get a 429, and a logout frees nothing"
+			withoutQuota = append(withoutQuota, quotaAdvice{found: found, remedy: remedy, logins: recent})
 		case c.SessionQuota < recent+unexpired:
 			l.add(item, NotChecked,
 				fmt.Sprintf("after a logout of all users, client %q could need a quota of %d, but has %d", c.ID, recent+unexpired, c.SessionQuota),
@@ -57,6 +69,15 @@ func (l List) checkQuotas(ctx context.Context, cfg *config.Config, store *refres
 				fmt.Sprintf("the quota of client %q is above %d, so a loop over new users could take half of Redis", c.ID, ceiling),
 				"raise maxmemory if Redis's host has memory to spare, or rely on the memory alerts")
 		}
+	}
+
+	slices.SortStableFunc(withoutQuota, func(a, b quotaAdvice) int { return cmp.Compare(b.logins, a.logins) })
+	for _, advice := range withoutQuota[:min(len(withoutQuota), maxWithoutQuota)] {
+		l.add(item, NotChecked, advice.found, advice.remedy)
+	}
+	if more := len(withoutQuota) - maxWithoutQuota; more > 0 {
+		l.add(item, NotChecked, humanize.Plural(more, "more client has", "more clients have")+" no quota, and had no more logins than those",
+			"count their sessions with `signet sessions list`")
 	}
 
 	if maxMemory > 0 {

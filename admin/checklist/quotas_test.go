@@ -1,7 +1,9 @@
 package checklist
 
 import (
+	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,6 +28,10 @@ func TestCheckQuotas(t *testing.T) {
 	)
 	shop := func(quota string) string {
 		return "- {id: shop, grants: [issue, refresh_token], subjects: ['user:*'], audiences: [api]" + quota + "}\n"
+	}
+	var idle strings.Builder // enough clients to fill the list, whose IDs sort before the shop's
+	for n := range maxWithoutQuota + 1 {
+		fmt.Fprintf(&idle, "- {id: idle-%d, grants: [issue, refresh_token], subjects: ['user:*'], audiences: [api]}\n", n)
 	}
 	cfg := &config.Config{
 		Rings:   []lifecycle.RingConfig{{Name: "main", Policy: lifecycle.Policy{MaxTTL: time.Hour}}},
@@ -60,6 +66,9 @@ func TestCheckQuotas(t *testing.T) {
 		"one login service":       {service + shop(""), limit, "", OK, "at most one client"},
 		"no quota":                {other + shop(""), limit, "", NotChecked, "about 2 logins in the last 168h; with more than 1000,"},
 		"no quota and no limit":   {other + shop(""), 0, "", NotChecked, "about 2 logins in the last 168h once you know"},
+		"many without a quota":    {idle.String() + shop(""), 0, "", NotChecked, "2 more clients have no quota"},
+		"the busiest of many":     {idle.String() + shop(""), 0, "", NotChecked, `"shop" has no quota`},
+		"a low quota among many":  {idle.String() + shop(", session_quota: 4"), 0, "", NotChecked, "could need a quota of 5"},
 		"too low for a logout":    {other + shop(", session_quota: 4"), limit, "", NotChecked, "could need a quota of 5, but has 4"},
 		"too low for the one":     {shop(", session_quota: 4"), 0, "", NotChecked, "could need a quota of 5"},
 		"enough for a logout":     {other + shop(", session_quota: 5"), limit, "", OK, "covers its logins"},
