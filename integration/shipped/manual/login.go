@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"signet/integration/harness"
+	"signet/internal/shellword"
 	"signet/testutil/doctest"
 )
 
@@ -28,7 +29,7 @@ func StartLoginService(t *testing.T, stack *harness.Stack, clientSecret string) 
 	program := harness.Build(t, "login-example", "./docs/examples/login")
 	env := fmt.Sprintf("export SIGNET_URL=%s SIGNET_CLIENT_ID=%s SIGNET_CLIENT_SECRET=%s", stack.Signet(0).URL, stack.Demo.ID, clientSecret)
 	commands := doctest.Read(t, "docs/login.md").Code(t, loginSection, 0,
-		". .devstack/env", env, "127.0.0.1:8090", address, "go run ./docs/examples/login", "exec "+program)
+		". .devstack/env", env, "127.0.0.1:8090", address, "go run ./docs/examples/login", "exec "+shellword.Quote(program))
 	service := LoginService{Child: harness.StartChild(t, "login", "sh", "-ec", commands), Address: address}
 	harness.Eventually(t, time.Minute, "the login service listens", func() bool {
 		conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", address)
