@@ -146,6 +146,20 @@ func TestDisablingInFileWithoutStructure(t *testing.T) {
 	}
 }
 
+func TestLaterSectionDoesNotDisableLastClient(t *testing.T) {
+	t.Parallel()
+	valid := expand("clients:\n  - id: a\n    secrets: [OLD]\n")
+	f := newFixture(t, testutil.TempFile(t, "clients.yaml", valid))
+
+	replaceFile(t, f.path, valid+"issuers:\n    - name: okta\n      enabled: false\n\tx\n")
+	if f.Reload() == nil {
+		t.Fatal("file was accepted")
+	}
+
+	a, _ := f.Lookup("a")
+	expect.Equal(t, "a.Disabled", a.Disabled, false)
+}
+
 func TestDisabledClientKeepsItsIDAndSecret(t *testing.T) {
 	t.Parallel()
 	dir := newDir(t, files{"a.yaml": expand("clients: [{id: a, enabled: false, secrets: [OLD]}]")})
