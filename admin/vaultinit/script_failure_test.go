@@ -19,8 +19,10 @@ import (
 )
 
 // denyingCLI is a fake CLI for an empty Vault. It fails the commands that match the pattern in
-// $DENY, and prints the others.
+// $DENY, and prints the others. It also replaces the programs of the import's pipeline, because
+// the error about a missing one would be interleaved with that output.
 const denyingCLI = `openssl() { :; }
+base64() { :; }
 vault() {
   case "$*" in
     $DENY | "read transit/keys/"* | "policy read "*) return 2 ;;
