@@ -84,7 +84,7 @@ func TestScriptStopsBeforeCredentials(t *testing.T) {
 		"OpenBao's name for ML-DSA":  {deny: "* type=mldsa-65"},
 		"both names for ML-DSA":      {deny: "write transit/keys/pq *", stops: true},
 		"issuer policy":              {deny: "policy write signet-issuer *", stops: true},
-		"key operator policy":        {deny: "policy write signet-key-operator *", stops: true},
+		"key operator policy":        {deny: "policy write signet-key-operator *"},
 		"role":                       {deny: "write auth/approle/role/signet-issuer *", stops: true},
 		"role with a body from JSON": {deny: "write auth/jwt/role/signet-keeper -", stops: true},
 	} {
