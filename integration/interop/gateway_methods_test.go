@@ -88,6 +88,18 @@ func TestGatewaysRequireWriteScope(t *testing.T) {
 					t.Errorf("%s with scope %q and headers %q: got status %d, want 400, 401 or 403", c.method, c.scope, c.headers, status)
 				}
 			}
+
+			// Frameworks read these names as those above. A gateway may reject them or drop them.
+			for _, alias := range []string{"X_HTTP_Method_Override", "X-HTTP_Method", "X.Method.Override"} {
+				request := call{method: "GET", headers: slices.Concat(headers{{alias, "DELETE"}}, authorization["orders:read"])}
+				sendRaw(t, address, request, strings.NewReplacer())
+
+				for _, received := range r.api.takeRequests() {
+					if received.Get(alias) != "" {
+						t.Errorf("a GET reached the API with %s", alias)
+					}
+				}
+			}
 		})
 	}
 }
