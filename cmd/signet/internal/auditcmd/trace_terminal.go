@@ -27,13 +27,18 @@ func writeTraceScreen(t cli.Table, r *trace.Report) {
 	for _, record := range own {
 		writeField(t, "Record", describeWriter(record))
 	}
-	if len(r.Claims) > 0 && !slices.ContainsFunc(r.Claims, trace.Claim.Differs) {
+	differs := slices.ContainsFunc(r.Claims, trace.Claim.Differs)
+	if len(r.Claims) > 0 && !differs {
 		writeField(t, "", fmt.Sprintf("all %d claims match", len(r.Claims)))
 	}
 	writeSession(t, r)
 	writeEventFields(t, r.Events)
 	writeSearched(t, r)
 	writeOtherTokens(t, r)
+	if differs && r.Verdict != trace.ClaimsMismatch { // whose reasons list the differences
+		t.Row()
+		writeClaims(t, r.Claims)
+	}
 
 	_, reasons := traceVerdict(r)
 	if r.Verdict == trace.Unrecorded {

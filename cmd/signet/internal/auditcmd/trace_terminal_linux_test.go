@@ -164,6 +164,10 @@ func TestTraceScreenHidesNothingUnusual(t *testing.T) {
 		"bypass":         {trace.Report{Bypasses: []trace.Bypass{{}}}, pointer},
 		"outside Signet": {trace.Report{Signatures: []trace.Signature{outside}}, "NOT for Signet: no policy"},
 		"not issued":     {trace.Report{Records: []*trace.Record{{BatchOutcome: audit.OutcomeDiscarded}}}, "with the outcome discarded"},
+		"a planted record": {
+			trace.Report{Verdict: trace.Unrecorded, Signatures: []trace.Signature{outside}, Claims: []trace.Claim{altered}},
+			"user:admin",
+		},
 		"the other token is forged too": {
 			trace.Report{Subject: trace.Subject{IsToken: true}, Verdict: trace.AnotherToken, Signatures: []trace.Signature{outside}, Records: []*trace.Record{other}},
 			"Another token with the same jti",
