@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
 	"signet/testutil/expect"
@@ -83,6 +84,9 @@ func TestTokensWithRecordsNeedsNoConfiguration(t *testing.T) {
 		"--config broken.yaml --replicas signet-1": false,
 	} {
 		t.Run(flags, func(t *testing.T) {
+			if flags == "" && !cli.IsMissing(cli.InstalledConfig) {
+				t.Skip("the command would fall back to", cli.InstalledConfig)
+			}
 			records := newAuditFixture(t, unhashedLog).records.Text()
 			t.Chdir(clitest.NewDir(t, map[string]string{"records": records, "broken.yaml": "issuer: ["}))
 
