@@ -5,6 +5,7 @@ package clients
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -12,20 +13,22 @@ import (
 // is last. The setting counts even if it is misplaced within the entry. A claim with the same text
 // does not count if last already had it, or if it is in own_claims.
 func (c *fileContents) disables(id string, last *fileEntry) bool {
-	before, current := countDisablings(last.texts...), c.clients[id]
+	claims, current := countDisablings(strings.Join(last.texts, "\n")), c.clients[id]
+	// Each entry with this ID is counted separately, because a copy repeats the claims.
+	hasSetting := func(entry string) bool { return countDisablings(entry) > claims }
 	if current == nil || c.unparsed {
-		return countDisablings(c.guessedEntries()[id]...) > before
+		return slices.ContainsFunc(c.guessedEntries()[id], hasSetting)
 	}
 
-	newClaims := max(0, countDisablings(current.ownClaimsText)-countDisablings(last.ownClaimsText))
-	return current.client.Disabled || countDisablings(current.texts...) > before+newClaims
+	claims += max(0, countDisablings(current.ownClaimsText)-countDisablings(last.ownClaimsText))
+	return current.client.Disabled || slices.ContainsFunc(current.texts, hasSetting)
 }
 
 var disablingPattern = regexp.MustCompile(`(?i)[\s{,]["']?enabled["']?\s*:\s*["']?(false|no|off)\b`)
 
-// countDisablings counts `enabled: false` in texts, which need not be valid YAML.
-func countDisablings(texts ...string) int {
-	return len(disablingPattern.FindAllStringIndex(withoutComments(" "+strings.Join(texts, "\n")), -1))
+// countDisablings counts `enabled: false` in text, which need not be valid YAML.
+func countDisablings(text string) int {
+	return len(disablingPattern.FindAllStringIndex(withoutComments(" "+text), -1))
 }
 
 // guessEntries returns the text of each client's entries, by ID, for a file whose structure is

@@ -46,8 +46,10 @@ func TestRejectedEntryCanDisableButNotEnable(t *testing.T) {
 		"claim kept, with a typo":        {[]string{flag, flag + typo}, false},
 		"claim kept, in invalid YAML":    {[]string{flag, flag + notYAML}, false},
 		"claim under a misspelled key":   {[]string{flag, strings.Replace(flag, "claims", "claim", 1)}, false},
+		"claim in a copy of the entry":   {[]string{flag, flag + "}, {id: a" + flag}, false},
 		"claim added, with a typo":       {[]string{"", flag + typo}, false},
 		"claim kept, and disabled":       {[]string{flag, flag + disable + notYAML}, true},
+		"claim copied, and disabled":     {[]string{flag, flag + "}, {id: a" + flag + disable}, true},
 		"claim removed, and disabled":    {[]string{flag, disable + typo}, true},
 		"claim added, and then disabled": {[]string{"", flag + ", enabled: no"}, true},
 	} {
