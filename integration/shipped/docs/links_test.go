@@ -104,6 +104,7 @@ var releasedLinks = []string{
 	"docs/getting-tokens.md",
 	"docs/how-it-works.md",
 	"docs/incidents.md",
+	"docs/incidents.md#leaked-client-secret",
 	"docs/incidents.md#log-out-all-users",
 	"docs/incidents.md#replace-an-exported-key",
 	"docs/incidents.md#signing-key-compromise",

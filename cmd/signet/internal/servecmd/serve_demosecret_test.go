@@ -17,6 +17,7 @@ func TestCheckWarnsAboutDemoSecret(t *testing.T) {
 		"only secret":         {public, demo, "--replace"},
 		"beside another":      {public, own + ", " + demo, "delete this hash"},
 		"with an expiry":      {public, "{hash: " + demo + ", expires: 2999-01-01}", "--replace"},
+		"tokens remain":       {public, own + ", " + demo, "#leaked-client-secret"},
 		"another secret":      {public, own, ""},
 		"loopback issuer":     {"http://127.0.0.1:8080", demo, ""},
 		"issuer is not known": {"{env: UNSET_ISSUER}", demo, ""},
