@@ -107,3 +107,11 @@ func TestTokensSaysWhenItReadsOnlyThisHost(t *testing.T) {
 		expect.Equal(t, "says so with "+flags, strings.Contains(stderr, "only this host's records"), want)
 	}
 }
+
+func TestTokensFailsIfNothingNamesTheRecords(t *testing.T) {
+	newAuditFixture(t, unhashedLog)
+
+	_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "tokens")
+
+	clitest.WantContains(t, stderr, "specify the issuance records with --records")
+}

@@ -168,6 +168,10 @@ func TestTraceScreenHidesNothingUnusual(t *testing.T) {
 			trace.Report{Verdict: trace.Unrecorded, Signatures: []trace.Signature{outside}, Claims: []trace.Claim{altered}},
 			"user:admin",
 		},
+		"a record that differs": {
+			trace.Report{Verdict: trace.ClaimsMismatch, Records: []*trace.Record{{}}, Claims: []trace.Claim{altered}},
+			"recorded for",
+		},
 		"the other token is forged too": {
 			trace.Report{Subject: trace.Subject{IsToken: true}, Verdict: trace.AnotherToken, Signatures: []trace.Signature{outside}, Records: []*trace.Record{other}},
 			"Another token with the same jti",

@@ -195,3 +195,12 @@ func TestDryRunShowsWritesOnTerminal(t *testing.T) {
 
 	clitest.WantContains(t, screen, "1. transit/keys/es/rotate", "3. transit/keys/es/trim")
 }
+
+func TestRevokedExportableRingEndsWithItsWarning(t *testing.T) {
+	f := newKeysFixture(t)
+	f.Vault.SetFlags("es", vaulttest.KeyFlags{Exportable: true})
+
+	screen := f.run(t, true, clitest.ExitOK, "revoke --all")
+
+	clitest.WantContains(t, screen[strings.LastIndex(screen, "\n\n"):], "Ring es needs a new name")
+}
