@@ -8,6 +8,7 @@ import (
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
 	"signet/testutil/expect"
+	"signet/testutil/realtest"
 )
 
 const (
@@ -84,8 +85,8 @@ func TestTokensWithRecordsNeedsNoConfiguration(t *testing.T) {
 		"--config broken.yaml --replicas signet-1": false,
 	} {
 		t.Run(flags, func(t *testing.T) {
-			if flags == "" && !cli.IsMissing(cli.InstalledConfig) {
-				t.Skip("the command would fall back to", cli.InstalledConfig)
+			if flags == "" { // the command would fall back to that file
+				realtest.Need(t, cli.IsMissing(cli.InstalledConfig), "a machine without "+cli.InstalledConfig)
 			}
 			records := newAuditFixture(t, unhashedLog).records.Text()
 			t.Chdir(clitest.NewDir(t, map[string]string{"records": records, "broken.yaml": "issuer: ["}))
