@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestExplainMismatch(t *testing.T) {
+func TestFindMismatch(t *testing.T) {
 	t.Parallel()
 	r := mustOpen(t, `issuers: [{name: ci, issuer: "https://ci"}, {name: unused, issuer: "https://unused"}]
 clients:
@@ -29,7 +29,7 @@ clients:
 		"control characters and secret": {`{"sub": "\nsgr_abc\u202e\u009b"}`, "orders", prefix + `orders: claim "sub" is "\nsgr_...\u202e\u009b", want "shop:orders"`},
 		"long value":                    {`{"sub": "` + strings.Repeat("x", 999) + `"}`, "orders", prefix + `orders: claim "sub" is "` + strings.Repeat("x", 255) + `", want "shop:orders"`},
 	} {
-		if got := r.ExplainMismatch(r.Issuers("https://ci"), parseClaims(t, c.token), c.clientID); got != c.want {
+		if got := r.FindMismatch(r.Issuers("https://ci"), parseClaims(t, c.token), c.clientID).String(); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)
 		}
 	}
