@@ -3,7 +3,7 @@
 
 TESTING := test test-quick test-containers test-race test-interop test-all test-long cover test-vault test-openbao soak
 MAINTAINING := fuzz test-cluster vulnerabilities bench bench-quick manifests images
-.PHONY: $(TESTING) $(MAINTAINING) announce-test print-test-gcflags
+.PHONY: $(TESTING) $(MAINTAINING) announce-test print-build-flags print-test-gcflags
 
 # ---- Which packages run where ----
 
@@ -49,12 +49,14 @@ SIMULATION := $(if $(RACE),vaultkeys/simulation)
 
 # Go generates about 3,000 methods again in each package that uses go-redis's client. Without
 # inlining and debug information, that takes a quarter of the time. Only tests and their support
-# are compiled this way, so the product is tested as `make build` compiled it. The quotes suit both
-# the shell and GOFLAGS.
+# lose inlining, so the product is tested as `make build` compiled it. The last -gcflags for a
+# package wins, so these repeat -dwarf. The quotes suit both the shell and GOFLAGS.
 TEST_ONLY := integration/... cmd/signet/internal/clitest refresh/refreshtest testutil/redistest vaultkeys/sharedtest
 TEST_GCFLAGS := $(foreach package,$(TEST_ONLY),'-gcflags=signet/$(package)=-l -dwarf=false')
 
-# The scripts in .ci use these flags too, so that they share the build cache.
+# The scripts in .ci use the same flags, so that they share the build cache.
+print-build-flags:
+	@echo "$(BUILD_FLAGS)"
 print-test-gcflags:
 	@echo "$(TEST_GCFLAGS)"
 
@@ -97,7 +99,10 @@ ifeq ($(RACE),)
 	@echo "no C compiler found: running without -race"
 endif
 	@$(CHECK_REDIS)
+# CI sets this variable if it runs `make test` too.
+ifeq ($(SKIP_SEQUENTIAL),)
 	$(STATIC) $(TEST) $(addprefix ./,$(SEQUENTIAL))
+endif
 	$(TEST) $(RACE) $(call packages_except,$(SEQUENTIAL) $(SHIPPED))
 
 # The other modules need -count=1, because the test cache ignores files outside a test's module,
