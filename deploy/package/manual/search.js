@@ -76,7 +76,7 @@ function textOf(element) {
 // they come last, unless no other page matches even half as well.
 function weightOf(headings) {
   const under = pattern => headings.some(heading => pattern.test(heading.id));
-  if (under(/^(CHANGELOG|CONTRIBUTING|docs\/code|docs\/upgrading-reference)\.md:|^docs\/upgrading\.md:from-/)) return 0.5;
+  if (under(/^(CHANGELOG|CONTRIBUTING|docs\/(code|releasing|writing-\w+)|docs\/upgrading-reference)\.md:|^docs\/upgrading\.md:from-/)) return 0.5;
   if (under(/(-reference|\/commands|\/compatibility|\/metrics|\/README)\.md:/)) return 0.85;
   // Runbooks and guides each cover a special case. Gateways are a usual way to verify tokens.
   if (under(/^docs\/(operations\.md:|recipes\/(?!gateways))/)) return 0.85;
