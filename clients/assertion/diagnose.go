@@ -3,6 +3,7 @@ package assertion
 import (
 	"errors"
 
+	"signet/clients"
 	"signet/internal/cause"
 	"signet/internal/logsafe"
 )
@@ -17,7 +18,14 @@ func withDetail(err error, detail string) error {
 	if validationErr.Detail != "" {
 		detail += "; " + validationErr.Detail
 	}
-	return &ValidationError{Reason: validationErr.Reason, Detail: detail, Cause: validationErr.Cause}
+	detailed := *validationErr
+	detailed.Detail = detail
+	return &detailed
+}
+
+// noMatchError rejects a workload's token that no rule admits.
+func noMatchError(reason, detail string, mismatch clients.Mismatch) error {
+	return &ValidationError{Reason: reason, Detail: detail, Mismatch: mismatch, Cause: *cause.UnverifiedToken(cause.NoMatchingRule)}
 }
 
 // afterSignature returns a copy of err that says that the signature of the token with the
