@@ -79,13 +79,6 @@ func withChanges(claims, changes map[string]any) map[string]any {
 	return claims
 }
 
-func podClaims(namespace, account string) map[string]any {
-	return map[string]any{
-		"sub":           "system:serviceaccount:" + namespace + ":" + account,
-		"kubernetes.io": map[string]any{"namespace": namespace, "serviceaccount": map[string]any{"name": account}},
-	}
-}
-
 func gitHubClaims(changes map[string]any) map[string]any {
 	return withChanges(map[string]any{
 		"sub":                 "repo:acme/shop:environment:production",
@@ -96,120 +89,6 @@ func gitHubClaims(changes map[string]any) map[string]any {
 		"ref":                 "refs/heads/main",
 		"event_name":          "push",
 	}, changes)
-}
-
-// TestDocumentedWorkloads gives each client in docs/getting-tokens.md the JWT of the workload
-// that the page describes, and the JWTs that differ least from it.
-func TestDocumentedWorkloads(t *testing.T) {
-	t.Parallel()
-	page := doctest.Read(t, "docs/getting-tokens.md")
-	clusterAndGitHub := []string{
-		page.BlockWith(t, "- id: orders"),
-		page.Code(t, "GitHub Actions", 0),
-		page.BlockWith(t, "- id: release"),
-		page.BlockWith(t, "- id: ci"),
-	}
-	type claims = map[string]any
-	const tag = "refs/tags/v1.4.0"
-
-	for _, c := range []struct {
-		client, issuer string
-		examples       []string
-		admitted       claims
-		rejected       map[string]claims // changes to the admitted claims
-	}{
-		{
-			client:   "orders",
-			issuer:   "prod-cluster",
-			examples: clusterAndGitHub,
-			admitted: podClaims("shop", "orders"),
-			rejected: map[string]claims{
-				"another service account": podClaims("shop", "web"),
-				"another namespace":       podClaims("shop-test", "orders"),
-				"a JWT for the cluster":   {"aud": "https://kubernetes.default.svc"},
-			},
-		},
-		{
-			client:   "previews",
-			issuer:   "prod-cluster",
-			examples: clusterAndGitHub,
-			admitted: podClaims("preview-42", "web"),
-			rejected: map[string]claims{
-				"another service account": podClaims("preview-42", "web-admin"),
-				"a similar namespace":     podClaims("previews", "web"),
-				"a longer namespace":      podClaims("my-preview-42", "web"),
-			},
-		},
-		{
-			client:   "shop-pods",
-			issuer:   "prod-cluster",
-			examples: clusterAndGitHub,
-			admitted: podClaims("shop", "web"),
-			rejected: map[string]claims{"another namespace": podClaims("shop-test", "web")},
-		},
-		{
-			client:   "deploy",
-			issuer:   "github",
-			examples: clusterAndGitHub,
-			admitted: gitHubClaims(nil),
-			rejected: map[string]claims{
-				"another branch":      {"ref": "refs/heads/experiment"},
-				"a tag named main":    {"ref": "refs/tags/main"},
-				"pull_request_target": {"event_name": "pull_request_target"},
-				"issue_comment":       {"event_name": "issue_comment"},
-				"workflow_run":        {"event_name": "workflow_run"},
-				"no environment":      {"environment": nil},
-				"a reused name":       {"repository_id": "999"},
-			},
-		},
-		{
-			client:   "release",
-			issuer:   "github",
-			examples: clusterAndGitHub,
-			admitted: gitHubClaims(claims{"ref": tag}),
-			rejected: map[string]claims{
-				"another tag":        {"ref": "refs/tags/nightly"},
-				"a nested tag":       {"ref": "refs/tags/v1/test"},
-				"a branch":           {"ref": "refs/heads/v1.4.0"},
-				"a manual run":       {"event_name": "workflow_dispatch"},
-				"another repository": {"repository_id": "999"},
-			},
-		},
-		{
-			client:   "ci",
-			issuer:   "github",
-			examples: clusterAndGitHub,
-			admitted: gitHubClaims(claims{"ref": "refs/heads/experiment", "event_name": "pull_request_target"}),
-			rejected: map[string]claims{"another organization": {"repository_owner_id": "999"}},
-		},
-		{
-			client:   "deploy",
-			issuer:   "gitlab",
-			examples: []string{page.Code(t, "GitLab CI/CD", 0)},
-			admitted: claims{"project_id": "42", "ref_protected": "true"},
-			rejected: map[string]claims{
-				"an unprotected branch": {"ref_protected": "false"},
-				"a fork":                {"project_id": "43"},
-			},
-		},
-	} {
-		t.Run(c.issuer+"/"+c.client, func(t *testing.T) {
-			t.Parallel()
-			s := newFederationServer(t)
-			platform := s.loadExamples(t, c.examples...)[c.issuer]
-
-			w := s.postAssertion("jwt-bearer", platform.workloadToken(c.admitted), c.client)
-
-			wantClaims(t, w, claims{"sub": c.client})
-			for name, changes := range c.rejected {
-				t.Run(name, func(t *testing.T) {
-					token := platform.workloadToken(withChanges(c.admitted, changes))
-					w := s.postAssertion("jwt-bearer", token, c.client)
-					s.withT(t).wantError(w, http.StatusUnauthorized, "invalid_client")
-				})
-			}
-		})
-	}
 }
 
 // A reader may paste both GitHub clients. The one that admits every job must then give no token

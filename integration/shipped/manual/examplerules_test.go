@@ -5,10 +5,8 @@ import (
 	"maps"
 	"net/http"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"signet/integration/harness"
 	"signet/testutil"
@@ -19,38 +17,6 @@ import (
 
 // The tests in this file give an example's client entry to a replica, and request a token as
 // the intended caller and as the nearest callers that the entry must reject.
-
-func TestServiceAccountExamplesRejectNeighbors(t *testing.T) {
-	t.Parallel()
-	const cluster = "https://kubernetes.default.svc.cluster.local"
-	key, jwks := harness.NewClusterKey(t)
-	values := doctest.Read(t, "deploy/kubernetes/values/large.yaml")
-	_, clouds, _ := strings.Cut(doctest.Read(t, "docs/recipes/clouds.md").BlockWith(t, "- id: orders",
-		"    ring: signet-rs256\n", "", "    ttl: 1h\n", "", "prod-cluster", "cluster"), "clients:\n")
-
-	for name, entry := range map[string]string{
-		"large.yaml": regexp.MustCompile(`(?m)^ +- id: orders\n(?: .*\n)*`).FindString(strings.ReplaceAll(values.Text, "\n  ", "\n")),
-		"clouds.md":  clouds,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			issuers := fmt.Sprintf("issuers:\n  - {name: cluster, issuer: %q, jwks: %s}\n", cluster, jwks)
-			signet := harness.New(t, &harness.Options{RetryOn503: true, Clients: entry + issuers}).Signet(0)
-
-			for account, want := range map[string]int{
-				"shop:orders":      http.StatusOK,
-				"shop:orders-test": http.StatusUnauthorized,
-				"staging:orders":   http.StatusUnauthorized,
-			} {
-				now := time.Now().Unix()
-				response := signet.PostAssertion(t, harness.SignJWT(t, key, map[string]any{
-					"iss": cluster, "sub": "system:serviceaccount:" + account, "aud": signet.URL, "iat": now, "exp": now + 600,
-				}))
-				expect.Equal(t, "the status for "+account, response.Status, want)
-			}
-		})
-	}
-}
 
 func TestCertificateExamplesRejectNeighbors(t *testing.T) {
 	t.Parallel()

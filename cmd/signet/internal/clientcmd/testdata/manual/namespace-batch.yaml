@@ -1,0 +1,13 @@
+claims:
+  iss: https://kubernetes.default.svc.cluster.local
+  aud: [https://tokens.example.com]
+  sub: system:serviceaccount:batch:web
+  kubernetes.io:
+    namespace: batch
+    pod: {name: web-6d5f8b7c9-x2k4q, uid: 0b9c1c5e-7f0a-4d2b-9c57-3e1f6a8d2b40}
+    serviceaccount: {name: web, uid: 5a3e9d12-c4b8-4e67-8f21-7d0c9b6a1e33}
+expect: job
+reject:
+  other namespace:
+    sub: system:serviceaccount:batch-test:web
+    kubernetes.io: {namespace: batch-test}

@@ -1,0 +1,17 @@
+# Tests the client portal in docs/users.md#1-register-the-identity-provider.
+# The caller is a member of the group staff, with an ID token.
+claims:
+  iss: https://acme.okta.com
+  aud: 0oa1portal
+  sub: 00u1
+  ver: 1
+  idp: 00o1
+  amr: [pwd, otp]
+  groups: [Everyone, staff]
+expect: portal
+user: "okta:00u1"
+reject:
+  user of other groups: {groups: [Everyone, staff-alumni]}
+  login without the groups scope: {groups: null}
+  token for another application: {aud: 0oa1wiki}
+  other Okta organization: {iss: "https://acme-test.okta.com"}
