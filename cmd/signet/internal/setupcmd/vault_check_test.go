@@ -173,7 +173,7 @@ func TestVaultCheckJSON(t *testing.T) {
 	}
 }
 
-func TestVaultCheckWarnsOfPerformanceSecondaries(t *testing.T) {
+func TestVaultCheckNotesPerformanceSecondaries(t *testing.T) {
 	for name, c := range map[string]struct {
 		version, mode string
 		want          bool
@@ -192,10 +192,11 @@ func TestVaultCheckWarnsOfPerformanceSecondaries(t *testing.T) {
 			defer server.Close()
 			path := clitest.WriteConfig(t, map[string]string{"signet.yaml": configWithVault(server.URL), "token": "x"})
 
-			_, stderr := signet.Run(t, clitest.ExitFound, "vault", "check", "--config", path) // the fake has no policies
+			stdout, stderr := signet.Run(t, clitest.ExitFound, "vault", "check", "--config", path) // the fake has no policies
 
 			clitest.WantContains(t, stderr, "the server version is "+c.version)
-			expect.Equal(t, "warns of secondaries", strings.Contains(stderr, "every secondary can sign"), c.want)
+			expect.Equal(t, "the text names the secondaries", strings.Contains(stdout, "every secondary can sign"), c.want)
+			expect.Equal(t, "stderr names the secondaries", strings.Contains(stderr, "every secondary can sign"), false)
 		})
 	}
 }
@@ -214,7 +215,7 @@ func TestEmptyFindingsEncodeAsList(t *testing.T) {
 	var out strings.Builder
 	var cmd cobra.Command
 	cmd.SetOut(&out)
-	if err := printFindings(&cmd, vaultcheck.Report{Passed: 2}, cli.FormatJSON); err != nil {
+	if err := printFindings(&cmd, vaultReport{Report: vaultcheck.Report{Passed: 2}}, cli.FormatJSON); err != nil {
 		t.Error(err)
 	}
 	clitest.WantContains(t, out.String(), `"findings": []`)
