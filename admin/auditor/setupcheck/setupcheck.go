@@ -34,6 +34,9 @@ type Check struct {
 	Replicas          []string  // see [reconcile.Config.Replicas]
 	Start             time.Time // lines up to [logscan.MaxSilence] older are current
 
+	// Warning is set by FindMark if the log suggests that the audit looks in the wrong namespace.
+	Warning string
+
 	mark        string
 	fixedInputs []string                      // see [reconcile.Key.FixedInputs]; plain and hashed
 	senders     map[string]vaultlog.Principal // of the current signing requests, by ID
@@ -81,7 +84,7 @@ func (c *Check) FindMark(ctx context.Context) (string, error) {
 func (c *Check) readSenders(ctx context.Context, files []string) error {
 	c.senders = map[string]vaultlog.Principal{}
 	var fixed []string // only one device's copy of a request has a hash that we know
-	_, err := vaultlog.Scan(ctx, logscan.Source{Paths: files}, c.Filter, func(e *vaultlog.Entry) error {
+	stats, err := vaultlog.Scan(ctx, logscan.Source{Paths: files}, c.Filter, func(e *vaultlog.Entry) error {
 		signed := slices.ContainsFunc(e.Items, func(it vaultlog.Item) bool { return it.Signed })
 		if signed && c.isCurrent(e.Time) && e.Mount == "" && c.hasKey(e.Key) {
 			c.senders[e.ID] = e.Principal
@@ -91,11 +94,17 @@ func (c *Check) readSenders(ctx context.Context, files []string) error {
 		}
 		return nil
 	})
+	if err != nil {
+		return err
+	}
 
+	if len(c.senders) == 0 {
+		c.Warning = stats.WrongNamespaceNote()
+	}
 	for _, id := range fixed {
 		delete(c.senders, id)
 	}
-	return err
+	return nil
 }
 
 // FindRecords returns the names of the replicas that are signing, as even an idle replica does.

@@ -106,6 +106,17 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+// Vault Community logs Signet's requests in the root namespace, where the job would not look.
+func TestCheckWarnsOfIgnoredNamespace(t *testing.T) {
+	const warning = "warning: Vault's audit log has Signet's signing requests in the root namespace"
+	c := newAuditHost(t)
+	wantAbsent(t, c.audit(clitest.ExitOK, "check --config signet.yaml --wait 0s"), warning)
+
+	c.configure("  insecure: true", "  insecure: true\n  namespace: org/team")
+
+	clitest.WantContains(t, c.audit(clitest.ExitOK, "check --config signet.yaml --wait 0s"), warning)
+}
+
 func TestCheckWaitsForLateLines(t *testing.T) {
 	for name, c := range map[string]struct {
 		arrival, readTime time.Duration
