@@ -3,6 +3,7 @@ package vaultinit_test
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -77,6 +78,8 @@ func TestScriptRejectsEditedAlgorithm(t *testing.T) {
 			expect.Equal(t, "failed", err != nil, c.rejected)
 			expect.Equal(t, "names the flag", strings.Contains(string(out), "--narrow-policies"), c.rejected && c.now == signer.PS256)
 			expect.Equal(t, "writes in the administrator's format", strings.Contains(string(out), "wrote as json"), !c.rejected)
+			policyFiles, _ := filepath.Glob(filepath.Join(cmd.Dir, "*.hcl"))
+			expect.Equal(t, "saves policies for Terraform", len(policyFiles) > 0, !c.rejected)
 		})
 	}
 }
