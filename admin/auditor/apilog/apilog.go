@@ -42,7 +42,18 @@ type Token struct {
 	Input    []byte
 	IssuedAt time.Time
 
-	record *record
+	signature []byte // as far as it was logged
+	record    *record
+}
+
+// Evidence returns what tells t apart from other tokens. For a complete token, that is its signing
+// input and signature. For any other, it is the location and the start of the log entry,
+// which usually has a time.
+func (t *Token) Evidence() string {
+	if t.Input != nil {
+		return string(t.Input) + "." + string(t.signature)
+	}
+	return t.String() + " " + string(t.record.text)
 }
 
 // Stats summarizes the result of reading a log file.

@@ -28,6 +28,8 @@ func (s *scanner) findTokens(word []byte, node int) {
 			from := max(0, bytes.Index(word[:dot], []byte("eyJ"))) // the base64 encoding of `{"` followed by a letter
 			end := dot + 1 + spanLen(word[dot+1:], &base64URLChars)
 			if token, ok := s.parse(word[from:end], dot-from); ok {
+				rest := bytes.TrimPrefix(word[end:], []byte("."))
+				token.signature = rest[:spanLen(rest, &base64URLChars)]
 				s.fields = append(s.fields, field{name: name{kind: compactToken}, token: &token, node: node})
 				dot = end
 			}
