@@ -186,6 +186,11 @@ func TestCheckFindsTheCause(t *testing.T) {
 		"error response":          {token: `{"error_description":"no such client","error":"invalid_client"}`, code: 3, text: "invalid_client (no such client)", notSent: true},
 		"unsupported header":      {token: withHeader("ES256", `{"alg":"ES256","crit":[]}`), code: 3, text: "malformed", notSent: true},
 
+		// A user may give either Signet's URL or the platform's as --issuer.
+		"platform's JWT":                    {token: es(claims{"iss": "https://gitlab.com"}), code: 3, want: "x+++..+.", text: "signet client match", notSent: true},
+		"platform's JWT and issuer":         {token: es(claims{"client_id": nil}), code: 3, want: "x+++..+.", text: "signet client match"},
+		"platform's JWT and issuer, no typ": {token: withHeader("ES256", `{"alg":"ES256","kid":"`+kid+`"}`), code: 3, want: "x+++..+.", text: "signet client match"},
+
 		"HS256":           {token: f.sign("HS256", nil), want: "++++..++", text: "confirmed by /v1/verify"},
 		"HS256, altered":  {token: altered(f.sign("HS256", nil)), routes: handlers{allKeysPath: noKeys, keysPath: noKeys}, code: 3, want: "+..+..+.", text: "keys are secret", inLog: true},
 		"DPoP":            {token: es(claims{"cnf": claims{"jkt": "k"}}), code: 1, want: "++++...+", text: "DPoP scheme"},
