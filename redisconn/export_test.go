@@ -16,3 +16,9 @@ func (c *Config) SetDialer(dial redis.DialHook) { c.dial = dial }
 func DetachDial(dial redis.DialHook, timeout time.Duration) redis.DialHook {
 	return detachedDialHook{timeout: timeout}.DialHook(dial)
 }
+
+// Recheck is one round of WatchSettings.
+var Recheck = recheck
+
+// CheckPersistence returns the warnings of the startup check, given the fields of INFO.
+var CheckPersistence = checkPersistence

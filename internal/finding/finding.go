@@ -34,6 +34,8 @@ type Finding struct {
 	Remedy string `json:"remedy"`
 	// Topic, if set, distinguishes a group of findings from others with the same Where.
 	Topic string `json:"-"`
+	// Setting, if set, names the server's setting that the finding is about.
+	Setting string `json:"-"`
 	// Unreported marks a warning that says only that a server does not reveal a setting.
 	Unreported bool `json:"-"`
 }
