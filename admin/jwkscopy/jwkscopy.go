@@ -129,6 +129,9 @@ func Directory(outDir, issuer string) (string, error) {
 // ErrOtherIssuer indicates that a directory holds another issuer's documents.
 var ErrOtherIssuer = errors.New("nothing was written")
 
+// ErrKeysLost indicates that the documents were written, but without the mirror's ML-DSA keys.
+var ErrKeysLost = errors.New("the files were written, but any ML-DSA keys in the mirror were lost")
+
 // Write writes the documents to dir, and returns those that were there before. It completes
 // all its checks before it writes the first file.
 //
@@ -146,7 +149,7 @@ func Write(dir string, d Documents) (previous Documents, kept []signer.Key, err 
 		d.Complete = slices.Concat(d.Complete, kept)
 	}
 	if d.CompleteErr != nil && previous.CompleteErr != nil {
-		err = fmt.Errorf("the files were written, but any ML-DSA keys in the mirror were lost, because they were unreadable: %w", previous.CompleteErr)
+		err = fmt.Errorf("%w, because they were unreadable: %w", ErrKeysLost, previous.CompleteErr)
 	}
 	return previous, kept, cmp.Or(writeFiles(dir, d), err)
 }
