@@ -196,6 +196,7 @@ var releasedLinks = []string{
 	"docs/redis-reference.md",
 	"docs/redis-reference.md#add-tls-to-a-running-server",
 	"docs/redis-reference.md#require-a-password-on-a-running-server",
+	"docs/redis-reference.md#save-a-change",
 	"docs/redis.md",
 	"docs/redis.md#restore-from-a-backup",
 	"docs/redis.md#server-settings",

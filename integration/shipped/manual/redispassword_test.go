@@ -3,6 +3,7 @@ package manual
 import (
 	"net/http"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
+	"signet/testutil/expect"
 	"signet/testutil/redistest"
 )
 
@@ -50,23 +52,30 @@ func TestRequirepassRunbook(t *testing.T) {
 		})
 	}
 
-	section := doctest.Read(t, "docs/recovery.md").Section(t, "Redis with only requirepass")
-	for _, step := range regexp.MustCompile(`(?m)^\d\. `).Split(section.Text, -1)[1:] {
-		switch {
-		case strings.HasPrefix(step, "On every server"):
-			runOnEach(t, servers, step)
-		case strings.HasPrefix(step, "On every Sentinel"):
-			runOnEach(t, sentinels, step)
-		case strings.HasPrefix(step, "Give it to Signet"):
-			testutil.WriteFile(t, password, newPassword)
-		case strings.HasPrefix(step, "Change `redis.sentinel_password`"):
-			testutil.WriteFile(t, sentinelPassword, newSentinelPassword)
-			stack.Restart(t, host)
-		default:
-			t.Fatalf("unknown step: %s", step)
+	onServers := func(step doctest.Page) {
+		for _, server := range servers {
+			expect.Equal(t, step.Name+" prints NOT SAVED", pasteOnHost(t, server, step.Commands(t)), false)
 		}
 		refresh()
 	}
+	onSentinels := func(step doctest.Page) {
+		runOnEach(t, sentinels, step)
+		refresh()
+	}
+	requirepassSteps(t).Follow(t,
+		onServers,
+		onServers,
+		onSentinels,
+		func(doctest.Page) { testutil.WriteFile(t, password, newPassword) },
+		onServers,
+		func(doctest.Page) {}, // only after NOT SAVED
+		onSentinels,
+		func(doctest.Page) {
+			testutil.WriteFile(t, sentinelPassword, newSentinelPassword)
+			stack.Restart(t, host)
+		},
+		onSentinels,
+	)
 	wantOnlyNewPassword(t, servers, sentinels)
 
 	for _, p := range slices.Concat(sentinels, servers) {
@@ -90,6 +99,70 @@ func TestRequirepassRunbook(t *testing.T) {
 	refresh()
 	servers[0].Restart(t, "--replicaof", "127.0.0.1", servers[1].Port)
 	awaitReply(t, servers[0], newPassword, "INFO replication", "master_link_status:up")
+}
+
+// TestRequirepassRunbookSavesOrSaysSo pastes the steps on servers whose configuration needs
+// other commands than a plain file does.
+func TestRequirepassRunbookSavesOrSaysSo(t *testing.T) {
+	t.Parallel()
+	harness.NeedProgram(t, "redis-tools", "redis-cli", "--version")
+	const base = "bind 127.0.0.1\nport PORT\ndir \"DIR\"\nrequirepass " + oldPassword + "\nmasterauth " + oldPassword + "\n"
+	aclFile := testutil.TempFile(t, "users.acl", "user default on >"+oldPassword+" ~* &* +@all\n")
+	included := testutil.TempFile(t, "site.conf", "user app on >own ~app:* +@all\n")
+
+	for name, test := range map[string]struct {
+		settings, masterauth string
+		notSaved             bool
+	}{
+		"ACL file":         {`aclfile "` + aclFile + `"`, newPassword, false},
+		"replication user": {"masteruser replica", oldPassword, false},
+		"included user":    {`include "` + included + `"`, newPassword, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := redistest.StartConfigured(t, base+test.settings+"\n")
+
+			paste := func(step doctest.Page) {
+				expect.Equal(t, step.Name+" prints NOT SAVED", pasteOnHost(t, server, step.Commands(t)), test.notSaved)
+			}
+			saveByHand := func(doctest.Page) {
+				if test.notSaved {
+					replaceInConfig(t, server, oldPassword, newPassword)
+				}
+			}
+			elsewhere := func(doctest.Page) {} // there is neither a Sentinel nor Signet
+			requirepassSteps(t).Follow(t, paste, paste, elsewhere, elsewhere, paste, saveByHand, elsewhere, elsewhere, elsewhere)
+			server.Stop(t)
+			server.Restart(t)
+
+			expect.Equal(t, "masterauth", redisCLI(t, server, newPassword, "CONFIG GET masterauth"), "masterauth\n"+test.masterauth+"\n")
+			wantText(t, "the response to the old password", redisCLI(t, server, oldPassword, "PING"), "WRONGPASS")
+		})
+	}
+}
+
+func requirepassSteps(t *testing.T) doctest.Page {
+	t.Helper()
+	return doctest.Read(t, "docs/recovery.md").Section(t, "Redis with only requirepass")
+}
+
+// pasteOnHost runs a step of the password's rotation on a server's host, and reports whether it
+// printed NOT SAVED.
+func pasteOnHost(t *testing.T, server *redistest.Process, commands string) (notSaved bool) {
+	t.Helper()
+	local := strings.NewReplacer("redis-cli", "redis-cli -p "+server.Port, "sudo ", "")
+	out := RunShell(t, server.Dir, local.Replace(commands), "REDISCLI_AUTH="+oldPassword, "PASSWORD="+newPassword)
+	if !regexp.MustCompile(`^((OK|\d+|replica|NOT SAVED)\n)+$`).MatchString(out) {
+		t.Fatalf("%s\n%s", commands, out)
+	}
+	return strings.Contains(out, "NOT SAVED")
+}
+
+// replaceInConfig edits a server's redis.conf by hand.
+func replaceInConfig(t *testing.T, server *redistest.Process, oldnew ...string) {
+	t.Helper()
+	path := filepath.Join(server.Dir, "redis.conf")
+	testutil.WriteFile(t, path, doctest.Replace(t, path, string(testutil.ReadFile(t, path)), oldnew...))
 }
 
 // startWithRequirepass starts a primary, a replica and three Sentinels that share oldPassword.
@@ -116,9 +189,9 @@ func startWithRequirepass(t *testing.T) (servers, sentinels []*redistest.Process
 }
 
 // runOnEach enters a step's commands at each process.
-func runOnEach(t *testing.T, processes []*redistest.Process, step string) {
+func runOnEach(t *testing.T, processes []*redistest.Process, step doctest.Page) {
 	t.Helper()
-	commands := doctest.Page{Name: step, Text: step}.BlockWith(t, "NEW_")
+	commands := step.BlockWith(t, "NEW_")
 	for _, p := range processes {
 		if out := redisCLI(t, p, oldPassword, commands); !regexp.MustCompile(`^(OK\n|\d+\n)+$`).MatchString(out) {
 			t.Fatalf("%s\n%s", commands, out)

@@ -4,15 +4,16 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"signet/integration/harness"
-	"signet/redisconn"
 	"signet/testutil"
 	"signet/testutil/doctest"
+	"signet/testutil/expect"
 	"signet/testutil/redistest"
 )
 
@@ -80,48 +81,99 @@ func awaitToken(t *testing.T, signet *harness.Signet, client harness.Client) str
 	return resp.Want(t, http.StatusOK).String(t, "access_token")
 }
 
-// TestDocumentedRedisPromotion fails over and back with the commands in
-// docs/multi-site.md. Roles and data must survive a restart after each change. The
-// failover tests cover the effect on sessions.
+// TestDocumentedRedisPromotion fails over and back with the steps in docs/multi-site.md. Roles
+// and data must survive a restart of both servers after each procedure. The failover tests cover
+// the effect on sessions, and so the steps that concern only Signet.
 func TestDocumentedRedisPromotion(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "redis-tools", "redis-cli", "--version")
-	const config = "bind 127.0.0.1\nport PORT\ndir \"DIR\"\nsave 3600 1\nrepl-diskless-sync-delay 0\n"
-	berlin := redistest.StartConfigured(t, config)
-	paris := redistest.StartConfigured(t, config+"replicaof 127.0.0.1 "+berlin.Port+"\n")
-	addresses := strings.NewReplacer(
-		"redis.berlin.example.com 6379", "127.0.0.1 "+berlin.Port, "redis.berlin.example.com", "127.0.0.1 -p "+berlin.Port,
-		"redis.paris.example.com 6379", "127.0.0.1 "+paris.Port, "redis.paris.example.com", "127.0.0.1 -p "+paris.Port)
-	run := func(text string) {
-		t.Helper()
-		newTerminal(t, t.TempDir()).run(t, addresses.Replace(doctest.Read(t, multiSitePage).BlockWith(t, text)))
-	}
-	await := func(server *redistest.Process, want string, command ...any) {
-		t.Helper()
-		client := redistest.Open(t, redisconn.Config{Addresses: []string{server.Addr}})
-		harness.Eventually(t, time.Minute, "Redis responds with "+want, func() bool {
-			reply, _ := client.Do(t.Context(), command...).Text()
-			return strings.Contains(reply, want)
+	for _, source := range []string{"redis.conf", "include", "command line"} {
+		t.Run("replicaof in "+source, func(t *testing.T) {
+			t.Parallel()
+			testPromotion(t, source)
 		})
 	}
+}
 
-	berlin.Kill(t)
-	run("paris.example.com REPLICAOF NO ONE")
-	await(paris, "OK", "SET", "session", "revoked")
+// testPromotion runs the procedures for a Paris that gets its role from source.
+func testPromotion(t *testing.T, source string) {
+	const config = "bind 127.0.0.1\nport PORT\ndir \"DIR\"\nsave 3600 1\nrepl-diskless-sync-delay 0\n"
+	berlin := redistest.StartConfigured(t, config)
+	role := "replicaof 127.0.0.1 " + berlin.Port + "\n"
+	included := testutil.TempFile(t, "role.conf", role)
+	var paris *redistest.Process
+	switch source {
+	case "redis.conf":
+		paris = redistest.StartConfigured(t, config+role)
+	case "include":
+		paris = redistest.StartConfigured(t, config+role+`include "`+included+`"`+"\n")
+	default:
+		paris = redistest.StartConfigured(t, config, "--replicaof", "127.0.0.1", berlin.Port) // a restart omits the flag
+	}
+
+	page := doctest.Read(t, multiSitePage)
+	paste := func(host *redistest.Process, commands string) string {
+		t.Helper()
+		local := strings.NewReplacer("redis-cli", "redis-cli -p "+host.Port, "sudo ", "",
+			"redis.berlin.example.com 6379", "127.0.0.1 "+berlin.Port, "-h redis.berlin.example.com", "-p "+berlin.Port,
+			"redis.paris.example.com 6379", "127.0.0.1 "+paris.Port, "-h redis.paris.example.com", "-p "+paris.Port,
+			"-h old.example.com", "-p "+paris.Port, "-h new.example.com", "-p "+berlin.Port).Replace(commands)
+		requireLocal(t, local)
+		return RunShell(t, host.Dir, local)
+	}
+	saves := func(host *redistest.Process, step doctest.Page) bool {
+		return !strings.Contains(paste(host, step.Commands(t)), "NOT SAVED")
+	}
+	await := func(server *redistest.Process, command, want string) {
+		t.Helper()
+		harness.Eventually(t, time.Minute, command+" returns "+want, func() bool { return strings.Contains(paste(server, "redis-cli "+command), want) })
+	}
+
+	page.Section(t, "If the active site is lost").Follow(t,
+		func(doctest.Page) { berlin.Kill(t) },
+		func(step doctest.Page) {
+			expect.Equal(t, "Paris saves its promotion", saves(paris, step), source == "redis.conf")
+		},
+		func(doctest.Page) {
+			if source == "include" {
+				replaceInConfig(t, paris, role, "")
+				testutil.WriteFile(t, included, "")
+			}
+		},
+	)
+	await(paris, "SET session revoked", "OK")
 	berlin.Restart(t)
 	paris.Stop(t)
 	paris.Restart(t)
-	await(paris, "role:master", "INFO", "replication")
+	await(paris, "INFO replication", "role:master")
 
-	run("REPLICAOF redis.paris.example.com")
-	await(berlin, "master_link_status:up", "INFO", "replication")
-	await(paris, "OK", "CLIENT", "PAUSE", 60_000, "WRITE")
-	run("CLIENT UNPAUSE")
+	page.Section(t, "Fail back").Follow(t,
+		func(step doctest.Page) {
+			paste(berlin, step.BlockWith(t, "REPLICAOF"))
+			await(berlin, "INFO replication", "master_link_status:up")
+		},
+		func(doctest.Page) {
+			pause := doctest.Read(t, "docs/recovery.md").BlockWith(t, "client pause")
+			harness.Eventually(t, time.Minute, "the offsets are equal", func() bool {
+				offsets := regexp.MustCompile(`_repl_offset:(\d+)`).FindAllStringSubmatch(paste(paris, pause), -1)
+				return len(offsets) == 2 && offsets[0][1] == offsets[1][1]
+			})
+		},
+		func(step doctest.Page) { paste(berlin, step.BlockWith(t, "REPLICAOF")) },
+		func(step doctest.Page) {
+			expect.Equal(t, "Berlin saves its role", saves(berlin, step), true)
+			expect.Equal(t, "Paris saves its role", saves(paris, step), source != "include")
+			if source == "include" {
+				testutil.WriteFile(t, included, role)
+			}
+		},
+		func(doctest.Page) {}, // starts Signet
+	)
 	for _, server := range []*redistest.Process{paris, berlin} {
 		server.Stop(t)
 		server.Restart(t)
 	}
-	await(berlin, "role:master", "INFO", "replication")
-	await(paris, "master_link_status:up", "INFO", "replication")
-	await(berlin, "revoked", "GET", "session")
+	await(berlin, "INFO replication", "role:master")
+	await(paris, "INFO replication", "master_link_status:up")
+	await(berlin, "GET session", "revoked")
 }
