@@ -11,6 +11,7 @@ import (
 	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
+	"signet/testutil/expect"
 )
 
 // TestCompromisedWorkloadRunbook checks that the procedure stops a workload and ends its client's
@@ -38,17 +39,27 @@ func TestCompromisedWorkloadRunbook(t *testing.T) {
 	check := section.BlockWith(t, "client access")
 	before := in.term.run(t, check)
 
-	setting := "    " + inlineCommand(t, section, "enabled:") + "\n"
-	in.write(t, "clients.yaml", doctest.Replace(t, "clients.yaml", clients, entry, entry+rule+setting))
-	in.term.run(t, "exec 2>&1\n"+section.BlockWith(t, "serve --check")) // warns about the test's short intervals
-	harness.Eventually(t, time.Minute, "the workload is rejected", func() bool { return !authenticates() })
-	in.term.run(t, confirmed(section.BlockWith(t, "sessions revoke")))
+	var after string
+	section.Follow(t,
+		func(step doctest.Page) { in.term.run(t, "exec 2>&1\n"+step.BlockWith(t, "client disable")) },
+		func(step doctest.Page) {
+			in.term.run(t, "exec 2>&1\n"+step.BlockWith(t, "serve --check")) // warns about the test's short intervals
+			harness.Eventually(t, time.Minute, "the workload is rejected", func() bool { return !authenticates() })
+		},
+		func(step doctest.Page) { in.term.run(t, confirmed(step.BlockWith(t, "sessions revoke"))) },
+		func(doctest.Page) { after = in.term.run(t, check) },
+	)
 
-	after := in.term.run(t, check)
 	oneSpace := func(table string) string { return strings.Join(strings.Fields(table), " ") }
 	wantText(t, "the check before the procedure", before, sid)
 	wantNoText(t, "the check before the procedure", oneSpace(before), "enabled false")
 	wantNoText(t, "the check after the procedure", after, sid)
 	wantText(t, "the check after the procedure", oneSpace(after), "enabled false")
 	in.checkClients(t, section)
+
+	in.Restart(t, in.host)
+	expect.Equal(t, "the workload authenticates after a restart", authenticates(), false)
+
+	in.term.run(t, "exec 2>&1\n"+inlineCommand(t, section, "signet client enable"))
+	harness.Eventually(t, time.Minute, "the workload authenticates again", authenticates)
 }

@@ -26,9 +26,16 @@ func TestLeakedSecretRunbook(t *testing.T) {
 
 	in.replaceLeakedSecret(t)
 
+	records := "audit tokens --records '" + in.Records(0) + "'"
+	issued := in.term.run(t, "exec 2>&1\n"+section.BlockWith(t, "audit tokens", "orders", in.Other.ID, "audit tokens", records))
+	wantText(t, "the list of issued tokens", issued, "user:admin")
 	in.attacker.wantAccess(t, "")
 	wantNoText(t, "the second check", in.term.awaitOutput(t, check, "error: 401"), "user:admin")
 	in.checkClients(t, section)
+	in.host.StartSession(t, in.loginService, "user:alice")
+
+	in.Restart(t, in.host)
+	in.attacker.wantAccess(t, "")
 	in.host.StartSession(t, in.loginService, "user:alice")
 }
 
