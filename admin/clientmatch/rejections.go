@@ -1,0 +1,77 @@
+package clientmatch
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"signet/clients/assertion"
+	"signet/internal/cause"
+	"signet/internal/jws"
+	"signet/internal/strictjson"
+)
+
+// maxRejections limits the rejections that are shown if no client is named.
+const maxRejections = 3
+
+// A Rejection has the words of the service's response or log.
+type Rejection struct {
+	// Client is empty if the token is rejected before it is compared with any client's rules.
+	Client Optional `json:"client"`
+	// Cause is a [cause.Kind], or empty if none fits.
+	Cause  Optional `json:"cause"`
+	Reason string   `json:"reason"`
+}
+
+func (r Rejection) is(kinds ...cause.Kind) bool { return slices.Contains(kinds, cause.Kind(r.Cause)) }
+
+func newRejection(client string, err error) Rejection {
+	rejected := asValidationError(err)
+	reason := strings.TrimSuffix(rejected.Reason+"; "+rejected.Detail, "; ")
+	return Rejection{Optional(client), Optional(rejected.Cause.Kind), excerpt(reason)}
+}
+
+// workloadRejection is like newRejection, but adds what the response keeps from a workload: the
+// closest rule, and the audience that the token has.
+func (t *trial) workloadRejection(client string, err error) Rejection {
+	r, rejected := newRejection(client, err), asValidationError(err)
+	switch {
+	case rejected.Mismatch.Reason != "":
+		r.Client, r.Reason = Optional(cmp.Or(client, rejected.Mismatch.ClientID)), excerpt(rejected.Mismatch.Reason)
+	case hasOtherAudience(r):
+		aud := json.RawMessage("[]")
+		jws.Decode(t.token.Claims, map[string]any{"aud": &aud})
+		r.Reason = excerpt(fmt.Sprintf("%s, got %.200s", rejected.Reason, strictjson.Compact(aud)))
+	}
+	return r
+}
+
+func asValidationError(err error) *assertion.ValidationError {
+	if rejected, ok := errors.AsType[*assertion.ValidationError](err); ok {
+		return rejected
+	}
+	return &assertion.ValidationError{Reason: err.Error()}
+}
+
+// keepClosestRejections leaves the few rejections that come closest to a match. Most of an identity
+// provider's clients are other applications, so a wrong audience is the last resort.
+func (r *Result) keepClosestRejections() {
+	if len(r.Matches) > 0 {
+		r.Rejections = slices.DeleteFunc(r.Rejections, hasOtherAudience)
+	}
+	near := preferRightAudience(r.Rejections)
+	r.Rejections = near[:min(len(near), maxRejections)]
+}
+
+// preferRightAudience removes the rejections for a wrong audience, unless that would leave none.
+func preferRightAudience(all []Rejection) []Rejection {
+	if near := slices.DeleteFunc(slices.Clone(all), hasOtherAudience); len(near) > 0 {
+		return near
+	}
+	return all
+}
+
+func hasOtherAudience(r Rejection) bool { return r.is(cause.OtherAudience) }

@@ -1,0 +1,141 @@
+package clients
+
+// This file lets `signet client match` and `signet client test` name a rule, and try tokens against a
+// wider version of it.
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"signet/internal/logsafe"
+	"signet/internal/strictjson"
+)
+
+// A RuleLocation identifies an item of a client's `assertions` or `users`.
+type RuleLocation struct {
+	Client string `json:"client"`
+	Rule   string `json:"rule"` // such as assertions[0]
+	File   string `json:"file"` // safe to print
+	Line   int    `json:"line"`
+
+	index int // among the client's assertions, followed by its users
+}
+
+// RuleLocations returns the rules of every client entry, sorted by file and client ID.
+func (r *Registry) RuleLocations() (all []RuleLocation) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, f := range r.files {
+		for _, id := range slices.Sorted(maps.Keys(f.contents.clients)) {
+			written := f.contents.clients[id].client // a resolved client's rules have no positions
+			for n, rule := range written.assertions {
+				all = append(all, RuleLocation{id, fmt.Sprintf("assertions[%d]", n), logsafe.Text(f.path), rule.at.Line, n})
+			}
+			for n, rule := range written.users {
+				all = append(all, RuleLocation{id, fmt.Sprintf("users[%d]", n), logsafe.Text(f.path), rule.token.at.Line, len(written.assertions) + n})
+			}
+		}
+	}
+	return all
+}
+
+// RuleAt returns a rule. The registry must have no errors.
+func (r *Registry) RuleAt(l RuleLocation) Rule {
+	c := r.current.Load().clients[l.Client]
+	return slices.Concat(c.Assertions(), c.Users())[l.index]
+}
+
+// Precedes reports whether l comes before another rule of the same client.
+func (l RuleLocation) Precedes(other RuleLocation) bool { return l.index < other.index }
+
+// FindAssertion returns the [RuleLocation.Rule] of the first `assertions` rule for the named issuer
+// that token matches. There must be one.
+func (c *Client) FindAssertion(issuer string, token []strictjson.Member) string {
+	lacks := claimsOf(token).lacks
+	matches := func(rule tokenRule) bool { return rule.name == issuer && !slices.ContainsFunc(rule.claims, lacks) }
+	return fmt.Sprintf("assertions[%d]", slices.IndexFunc(c.assertions, matches))
+}
+
+// FindUserRule is like [Client.FindAssertion], for the first `users` rule that satisfies matches.
+func (c *Client) FindUserRule(matches func(UserRule) bool) string {
+	return fmt.Sprintf("users[%d]", slices.IndexFunc(c.users, matches))
+}
+
+// Conditions returns the rule's Claims, followed by its scope_claim, if any, without a Value.
+func (r Rule) Conditions() []RequiredClaim {
+	if r.ScopeClaim == "" {
+		return r.Claims
+	}
+	return append(slices.Clip(r.Claims), RequiredClaim{Path: []string{r.ScopeClaim}})
+}
+
+// WithoutCondition returns a copy of the rule that lacks the nth of its [Rule.Conditions].
+func (r Rule) WithoutCondition(n int) Rule {
+	if n == len(r.Claims) {
+		r.ScopeClaim = ""
+	} else {
+		r.Claims = slices.Delete(slices.Clone(r.Claims), n, n+1)
+	}
+	return r
+}
+
+// RuleMatcher returns a function that reports whether token has a rule's Claims. The function ignores
+// the issuer and the audience.
+func RuleMatcher(token []strictjson.Member) func(Rule) bool {
+	lacks := claimsOf(token).lacks
+	return func(r Rule) bool {
+		return !slices.ContainsFunc(r.Claims, func(c RequiredClaim) bool { return lacks(c.claim()) })
+	}
+}
+
+func (c RequiredClaim) claim() claim { return claim{strings.Join(c.Path, pathSeparator), c.Value} }
+
+// WithWiderRule returns a separate registry, in which the rule at l has the Claims, the ScopeClaim and
+// the issuer's Keys of wider. The registry is only for trying tokens that those keys have signed, and
+// wider must require no claim that the rule does not.
+func (r *Registry) WithWiderRule(l RuleLocation, wider Rule) *Registry {
+	snap := *r.current.Load()
+	original := snap.clients[l.Client]
+	c := new(*original)
+	c.assertions, c.users = slices.Clone(c.assertions), slices.Clone(c.users)
+	snap.clients = maps.Clone(snap.clients)
+	snap.clients[c.ID], snap.knownClients = c, snap.clients
+
+	widen := func(rule *tokenRule) {
+		rule.issuer.Keys, rule.claims = wider.Issuer.Keys, nil
+		for _, required := range wider.Claims {
+			rule.claims = append(rule.claims, required.claim())
+		}
+	}
+	if n := l.index - len(c.assertions); n >= 0 {
+		widen(&c.users[n].token)
+		c.users[n].ScopeClaim = wider.ScopeClaim
+	} else {
+		widen(&c.assertions[l.index])
+		snap.addRule(c.assertions[l.index], original)
+	}
+
+	widened := &Registry{}
+	widened.current.Store(&snap)
+	return widened
+}
+
+// addRule adds an `assertions` rule to a copy of a snapshot, without modifying the original. That is far
+// cheaper than indexing thousands of rules again. client must be the value that the index already
+// has, or else it would compete with itself.
+func (s *snapshot) addRule(added tokenRule, client *Client) {
+	index := maps.Clone(s.rules[added.issuer])
+	if index == nil {
+		index = ruleIndex{}
+	}
+	index[claim{}] = append(slices.Clip(index[claim{}]), rule{client: client, claims: added.claims})
+	s.rules = maps.Clone(s.rules)
+	s.rules[added.issuer] = index
+
+	if key := added.issuer.Key(); !slices.Contains(s.issuers[key], added.issuer) {
+		s.issuers = maps.Clone(s.issuers)
+		s.issuers[key] = append(slices.Clip(s.issuers[key]), added.issuer)
+	}
+}
