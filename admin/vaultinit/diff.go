@@ -1,6 +1,59 @@
 package vaultinit
 
-import "strings"
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"signet/vaultkeys/transit"
+)
+
+// describePolicyChange says why a policy's text is replaced. It names the keys that the policy gains
+// or loses only if no other rule differs, because any other difference may be tampering.
+func describePolicyChange(mount, before, after string) string {
+	gained, onlyGained := keysOnlyIn(mount, after, before)
+	lost, onlyLost := keysOnlyIn(mount, before, after)
+	if !onlyGained || !onlyLost {
+		return "the stored text differed"
+	}
+
+	var parts []string
+	if len(gained) > 0 {
+		parts = append(parts, "gains "+strings.Join(gained, ", "))
+	}
+	if len(lost) > 0 {
+		parts = append(parts, "loses "+strings.Join(lost, ", "))
+	}
+	return cmp.Or(strings.Join(parts, "; "), "only comments or the order of rules differed")
+}
+
+// keysOnlyIn returns the transit keys that policy has rules for and other does not name. It reports
+// whether other has all of policy's remaining rules.
+func keysOnlyIn(mount, policy, other string) (keys []string, ok bool) {
+	keyRule := regexp.MustCompile(`^path "` + regexp.QuoteMeta(mount) + `/(?:keys|sign|hmac|verify)/([\w-]+)["/]`)
+	names := func(text, key string) bool {
+		return slices.Contains(pathsOf(text), transit.Paths{Mount: mount}.Key(key))
+	}
+
+	otherRules := rulesOf(other)
+	for _, rule := range rulesOf(policy) {
+		if slices.Contains(otherRules, rule) {
+			continue
+		}
+		m := keyRule.FindStringSubmatch(rule)
+		if m == nil || len(pathsOf(rule)) > 1 || !names(policy, m[1]) || names(other, m[1]) {
+			return nil, false
+		}
+		keys = append(keys, m[1])
+	}
+	return slices.Compact(keys), true
+}
+
+// policyPart matches a path block as Signet lays it out, or else a line that is not a comment.
+var policyPart = regexp.MustCompile(`(?m)^path (?s:.*?)^\}$|^[ \t]*[^#\s].*`)
+
+func rulesOf(policy string) []string { return policyPart.FindAllString(policy, -1) }
 
 // diffPolicy returns the lines removed ("-") and added ("+") between two policy texts. A
 // change inside a path block is preceded by the block's first line for context.

@@ -4,12 +4,14 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"signet/admin/vaultinit"
 	"signet/signer"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/pemtest"
 	"signet/vaultkeys"
 	"signet/vaultkeys/vaultspec"
@@ -126,6 +128,61 @@ func TestReleasedPoliciesAreUpdatedOnlyIfRulesDiffer(t *testing.T) {
 			f.stored[path]["policy"] = released + `path "transit/*" { capabilities = ["update"] }`
 			mustRun(t, f, defaultRing)
 			wantWrites(t, f, path)
+		})
+	}
+}
+
+func TestReportSaysWhyAPolicyChanges(t *testing.T) {
+	t.Parallel()
+	const differed, issuer = "the stored text differed", "sys/policies/acl/signet-issuer"
+	web, legacy := twoRings[0], twoRings[1]
+	next := vaultkeys.RingConfig{Name: "next", Algorithm: signer.ES384}
+	type rings = []vaultkeys.RingConfig
+	for name, c := range map[string]struct {
+		rings     rings
+		old, edit string // replaces the first old in the stored policy
+		want      string
+	}{
+		"a new ring":                {rings: rings{web, legacy, next}, want: "gains next"},
+		"a new default ring":        {rings: rings{next, legacy, web}, want: "gains next"},
+		"another order":             {rings: rings{legacy, web}, want: "only comments or the order of rules differed"},
+		"a removed ring":            {rings: rings{web}, want: "loses legacy"},
+		"a replaced ring":           {rings: rings{next, web}, want: "gains next; loses legacy"},
+		"beside a widened rule":     {rings{web, legacy, next}, `["read"]`, `["read", "delete"]`, differed},
+		"beside an added rule":      {rings{web, legacy, next}, "\npath ", "\npath \"transit/export/encryption-key/web\" {\n  capabilities = [\"read\"]\n}\npath ", differed},
+		"beside another key's rule": {rings{web, legacy, next}, "\npath ", "\npath \"transit/sign/other\" {\n  capabilities = [\"update\"]\n}\npath ", differed},
+		"beside a wildcard":         {rings{web, legacy, next}, "\npath ", "\npath \"transit/sign/*\" {\n  capabilities = [\"update\"]\n}\npath ", differed},
+		"beside an indented rule":   {rings{web, legacy, next}, "\npath ", "\n  path \"*\" { capabilities = [\"sudo\"] }\npath ", differed},
+		"a rule in a removed ring":  {rings{web}, "keys/legacy\" {\n", "keys/legacy\" {\n  }\n  path \"*\" {\n", differed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFakeVault()
+			mustRun(t, f, nil)
+			stored, _ := f.stored[issuer]["policy"].(string)
+			f.stored[issuer]["policy"] = strings.Replace(stored, c.old, c.edit, 1)
+
+			out := mustRun(t, f, func(cfg *vaultinit.Config) { cfg.Rings, cfg.NarrowPolicies = c.rings, true })
+
+			note := regexp.MustCompile(`policy +signet-issuer .*`).FindString(out)
+			expect.Equal(t, "row", strings.Join(strings.Fields(note), " "), "policy signet-issuer ("+c.want+")")
+		})
+	}
+}
+
+func TestEveryPolicyGainsANewRing(t *testing.T) {
+	t.Parallel()
+	for _, algorithm := range []signer.Algorithm{signer.ES384, signer.EdDSA, signer.HS256} {
+		t.Run(string(algorithm), func(t *testing.T) {
+			t.Parallel()
+			f := newFakeVault()
+			mustRun(t, f, nil)
+
+			out := mustRun(t, f, func(c *vaultinit.Config) {
+				c.Rings = slices.Concat(twoRings, []vaultkeys.RingConfig{{Name: "next", Algorithm: algorithm}})
+			})
+
+			expect.Equal(t, "policies that gain the ring", strings.Count(out, "(gains next)"), 4)
 		})
 	}
 }
