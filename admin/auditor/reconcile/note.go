@@ -21,7 +21,7 @@ const (
 	OtherNote NoteType = iota
 	// RoutineNote only narrates normal operation.
 	RoutineNote
-	// ChangeNote describes one of the [Summary.Actions] that Vault carried out.
+	// ChangeNote describes one of the [Summary.Actions] that changed Vault.
 	ChangeNote
 )
 

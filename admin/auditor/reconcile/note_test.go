@@ -22,7 +22,7 @@ func TestNoteTypes(t *testing.T) {
 		"replica r1 at":              reconcile.RoutineNote,
 		"replicas that first appear": reconcile.RoutineNote,
 		"the JWKS listed":            reconcile.RoutineNote,
-		"saved a snapshot":           reconcile.ChangeNote,
+		"saved a snapshot":           reconcile.RoutineNote,
 		"keys.former":                reconcile.OtherNote,
 		"auditor.replicas":           reconcile.OtherNote,
 	} {

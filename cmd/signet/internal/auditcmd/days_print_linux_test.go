@@ -32,9 +32,9 @@ func TestDaysOnATerminalFoldsOnlyProgress(t *testing.T) {
 
 	clitest.WantContains(t, piped, "a token made by hand", "note: replica signet-1 at", "the log of issuance records starts")
 	for line := range strings.SplitSeq(piped, "\n") {
+		line = strings.Replace(line, "a token made by hand", "a manually created Vault token", 1)
 		wantOnScreen(t, unfolded, line)
 		line = strings.Replace(line, "not_judged: ", "", 1)
-		line = strings.Replace(line, "(a token made by hand", "(a manually created Vault token", 1)
 		wantOnScreen(t, screen, strings.SplitN(line, "; ", 2)...) // notices can share a remedy
 	}
 	expect.Equal(t, "remedies for the late start", strings.Count(compact(screen), compact("include the older files")), 1)

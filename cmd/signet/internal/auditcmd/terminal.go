@@ -24,14 +24,15 @@ func joinNotices(a, b string) (joined string, ok bool) {
 	return problem + ", and " + b, hasRemedy && remedy == otherRemedy
 }
 
-var (
-	ownRolePattern     = regexp.MustCompile(`^the \w+ \((\S+)\) of (\S+)`)
-	manualTokenPattern = regexp.MustCompile(`^a token made by hand`)
-)
+var ownRolePattern = regexp.MustCompile(`\b(?:the issuer|the keeper|an auditor) \((\S+)\) of (\S+)`)
 
-// clarifyIdentity rewords the identity at the start of text for a new reader. The identity's own
-// name cannot change, because JSON and stored results hold it.
-func clarifyIdentity(text string) string {
+// clarifySenders rewords the Vault identities in text for a new reader, if t is on a terminal. Every
+// row that can name a sender goes through it, so that a screen has one name for each. The names
+// themselves cannot change, because JSON and stored results hold them.
+func clarifySenders(t cli.Table, text string) string {
+	if !t.OnTerminal() {
+		return text
+	}
 	text = ownRolePattern.ReplaceAllString(text, "$1 (SecretID for $2)")
-	return manualTokenPattern.ReplaceAllString(text, "a manually created Vault token")
+	return strings.ReplaceAll(text, "a token made by hand", "a manually created Vault token")
 }

@@ -4,6 +4,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/cmd/signet/internal/clitest"
 )
 
 var cellGap = regexp.MustCompile(`  +`)
@@ -47,4 +50,47 @@ func wantNoImitation(t *testing.T, screen, verdict string) {
 // whichever column it starts in.
 func imitation(verdict string) string {
 	return "`" + strings.Repeat(verdict+" ", 20) + "`"
+}
+
+func TestSenderHasOneNameOnEveryScreen(t *testing.T) {
+	for name, tc := range map[string]struct {
+		sender        vaultlogtest.Identity
+		piped, screen string
+	}{
+		"a manual token": {manualToken("signer"), "a token made by hand", "a manually created Vault token"},
+		"the issuer":     {vaultlogtest.Identity{Host: "app9"}, "the issuer (signet-issuer) of app9", "signet-issuer (SecretID for app9)"},
+		"an auditor":     {vaultlogtest.Identity{Role: "signet-auditor", Host: "app9"}, "an auditor (signet-auditor) of app9", "signet-auditor (SecretID for app9)"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCollector(t, 1)
+			c.now = march(1, 15)
+			c.sendAs(tc.sender, vaultlogtest.Request{Path: "auth/approle/role/signet-issuer/secret-id"})
+			c.sendAs(tc.sender, vaultlogtest.Request{Path: "transit/restore/copy"})
+			id := c.sendAs(tc.sender, vaultlogtest.Request{Operation: "read", Path: "transit/export/signing-key/es"})
+			c.chunks = append(c.chunks, &chunk{"vault.active", c.vaultLog.String(), c.now, c.now})
+			c.deliver(march(2, 3))
+			const reconcile, days = "reconcile --since 2026-03-01T10:00:00Z --until 2026-03-02", "days --until 2026-03-02T02:00:00Z"
+
+			for _, step := range []struct {
+				line string
+				code int
+			}{
+				{reconcile, clitest.ExitFound},
+				{reconcile + " --all", clitest.ExitFound},
+				{days, clitest.ExitFound},
+				{days + " --all", clitest.ExitFound},
+				{"trace unknown", clitest.ExitFailed},
+				{"trace unknown --all", clitest.ExitFailed},
+				{"accept " + id + byAnn, clitest.ExitOK},
+			} {
+				screen := signet.RunOnTerminal(t, 80, "", step.code, strings.Fields("audit "+step.line)...)
+
+				wantOnScreen(t, screen, tc.screen)
+				wantOffScreen(t, screen, tc.piped)
+				piped := c.audit(step.code, step.line)
+				clitest.WantContains(t, piped, tc.piped)
+				wantAbsent(t, piped, tc.screen)
+			}
+		})
+	}
 }
