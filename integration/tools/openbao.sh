@@ -20,7 +20,7 @@ tests=(
 	TestSetupReconciles TestDocumentedRemoval
 	TestRevokeBatchTokens TestSecretIDWithLimitedUses TestSecretIDBoundToOtherAddresses
 	# Auditing
-	TestDevices TestCompromisedHost TestInsiders TestThirdPartyJWTKey
+	TestDevices TestCompromisedHost TestInsiders TestThirdPartyJWTKey TestRehearsal
 	TestLongEveryTokenIsTraced TestLongSnapshotRestore
 	# Features that only OpenBao has
 	TestOpenBaoNamespace TestOpenBaoTenant TestProductionGuideAsTenant TestOpenBaoTenantNightlyAudit TestOpenBaoDeclaredAuditDevice

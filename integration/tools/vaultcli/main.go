@@ -3,12 +3,14 @@
 package main
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	hashicorp "github.com/hashicorp/vault/api"
@@ -85,7 +87,12 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 		return nil, client.Sys().DeletePolicy(words[0])
 	},
 	"token create": func(client *hashicorp.Client, flags map[string]string, _ []string) (*hashicorp.Secret, error) {
-		return client.Auth().Token().Create(&hashicorp.TokenCreateRequest{Policies: []string{flags["policy"]}, TTL: flags["ttl"]})
+		uses, err := strconv.Atoi(cmp.Or(flags["use-limit"], "0"))
+		if err != nil {
+			return nil, err
+		}
+		// Without a policy, the token gets those of its creator.
+		return client.Auth().Token().Create(&hashicorp.TokenCreateRequest{Policies: strings.Fields(flags["policy"]), TTL: flags["ttl"], NumUses: uses})
 	},
 	"auth enable": func(client *hashicorp.Client, flags map[string]string, words []string) (*hashicorp.Secret, error) {
 		return nil, client.Sys().EnableAuthWithOptions(flags["path"], &hashicorp.EnableAuthOptions{Type: words[0]})
