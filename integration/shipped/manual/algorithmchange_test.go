@@ -39,7 +39,8 @@ func TestAlgorithmChange(t *testing.T) {
 		{"Append one of these entries", func() {
 			c.setAuditRings(t, c.oldRing+newRing)
 			c.setRings(t, c.oldRing+newRing)
-			c.asOperator(t).run(t, "signet vault init")
+			out := c.asOperator(t).run(t, "signet vault init")
+			expect.Equal(t, "policies that gain the ring", strings.Count(out, "(gains signet-es384)"), 4)
 			c.Restart(t, c.host)
 			c.passNight(t)
 		}},
@@ -52,7 +53,9 @@ func TestAlgorithmChange(t *testing.T) {
 		{"Remove the old ring from `rings` for the replicas", func() {
 			c.setRings(t, newRing)
 			c.Restart(t, c.host)
-			c.asOperator(t).run(t, "signet vault init --config auditor.yaml")
+			wantNoText(t, "the output", c.asOperator(t).run(t, "signet vault init --config auditor.yaml"), "the stored text differed")
+			wantNoText(t, "the replicas' keys", c.term.run(t, "signet keys list"), signingKey)
+			wantText(t, "the audit host's keys", c.term.run(t, "signet keys list --config auditor.yaml"), signingKey)
 			c.term.run(t, "signet vault check")
 			c.passNight(t)
 		}},
@@ -72,7 +75,7 @@ func TestAlgorithmChange(t *testing.T) {
 		{"Archive the audit host's", func() { c.term.run(t, "cp auditor.yaml archived.yaml") }},
 		{"remove the old ring from the audit host's", func() { c.setAuditRings(t, newRing) }},
 		{"permanently delete the old key", func() {
-			c.term.run(t, section.BlockWith(t, "vault delete"))
+			wantText(t, "the output", c.term.run(t, section.BlockWith(t, "vault delete")), "(loses signet-es256)")
 			c.passNight(t)
 		}},
 	}) {
