@@ -1,5 +1,6 @@
 #!/bin/sh
-# Validates a pull request's values.yaml and clients/*.yaml, and shows how they change access.
+# Validates a pull request's values.yaml and clients/*.yaml, shows how they change access, and
+# runs the rules' tests in the directory tests.
 # Run it in a checkout of the merge commit, with helm, yq and docker.
 #
 # It renders each side's signet.yaml, and overrides its absolute clients.file for the old side.
@@ -19,3 +20,9 @@ render . new
 signet() { docker run --rm -v "$PWD/old:/old:ro" -v "$PWD/new:/etc/signet:ro" "$image" "$@"; }
 signet serve --check --without-secrets --config /etc/signet/signet.yaml
 signet client diff /old/signet.yaml /etc/signet/signet.yaml --old-clients /old/clients
+if [ -d tests ]; then
+  cp -R tests new/tests
+  signet client test --config /etc/signet/signet.yaml /etc/signet/tests
+else
+  echo "The repository has no tests for its rules."
+fi
