@@ -96,7 +96,7 @@ func TestPortal(t *testing.T) {
 	// The token TTL is so short that the portal refreshes its token before every request.
 	signet := startSignetDev(t, page.BlockWith(t, "- id: portal")+"    ttl: 5s\n")
 	idToken := func(issuer string) string {
-		request := map[string]any{"claims": map[string]any{"iss": issuer, "sub": "00u1", "groups": []string{"staff"}}}
+		request := map[string]any{"claims": map[string]string{"iss": issuer, "sub": "00u1"}}
 		return signet.PostJSON(t, "/dev/jwt", harness.Client{}, request).Want(t, http.StatusOK).String(t, "jwt")
 	}
 	code := string(testutil.ReadFile(t, "oauth2_test.go"))

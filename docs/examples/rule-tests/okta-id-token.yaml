@@ -1,5 +1,5 @@
-# Tests the client portal in docs/users.md#1-register-the-identity-provider.
-# The caller is a member of the group staff, with an ID token.
+# Tests the client portal with the rule for Okta's ID tokens in docs/users.md#settings-for-each-provider.
+# The caller is a member of the group staff.
 claims:
   iss: https://acme.okta.com
   aud: 0oa1portal

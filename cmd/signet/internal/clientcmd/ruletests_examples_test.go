@@ -95,7 +95,7 @@ func userExamples(t *testing.T) map[string]ruleExample {
 		okta     = "https://acme.okta.com"
 		reports  = otherTests + "keycloak-service-account.yaml"
 	)
-	portal := blockExample(t, guide, "- id: portal", shippedTests+"okta-id-token.yaml")
+	portal := blockExample(t, guide, "- id: portal", shippedTests+"okta-application.yaml")
 	keycloak := blockExample(t, recipe, "- id: intranet", otherTests+"keycloak-role.yaml", reports)
 
 	return map[string]ruleExample{
