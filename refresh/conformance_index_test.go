@@ -25,6 +25,7 @@ var indexTests = map[string]func(*fixture){
 	"IndexIsWrittenBeforeRecord":    indexIsWrittenFirst,
 	"IndexIsPrunedAndExpires":       indexIsPruned,
 	"IndexDropsOrphans":             indexDropsOrphans,
+	"FailedLoginCountsUntilListed":  failedLoginCountsUntilListed,
 	"PrunesByClientIdleTimeout":     func(f *fixture) { prunesByShortestTimeout(f, 24*time.Hour, time.Hour, 48*time.Hour) },
 	"PrunesByClientAbsoluteTimeout": func(f *fixture) { prunesByShortestTimeout(f, 24*time.Hour, 24*time.Hour, time.Hour) },
 	"PrunesByDefaultIdleTimeout":    func(f *fixture) { prunesByShortestTimeout(f, time.Hour, 24*time.Hour, 48*time.Hour) },
@@ -243,6 +244,33 @@ func indexDropsOrphans(f *fixture) {
 		f.t.Fatalf("got %d entries after a login, want only the new session", n)
 	}
 	f.wantListed(alice, newSIDs)
+}
+
+// A login that times out between its index entry and its record takes memory, so it counts
+// against the client's quota.
+func failedLoginCountsUntilListed(f *fixture) {
+	session := newSession()
+	session.ClientID = f.uniqueName("client")
+	f.createAs(f.t, session)
+	failed := redis.Z{Member: refresh.NewFamily().SID(), Score: float64(f.serverNow().Add(-2 * time.Minute).UnixMilli())}
+	if err := f.harness.Redis.ZAdd(f.ctx(), clientIndex(session.ClientID), failed).Err(); err != nil {
+		f.t.Fatalf("adding an index entry: %v", err)
+	}
+	count := func() int {
+		n, err := f.store.CountStarted(f.ctx(), session.ClientID, f.serverNow().Add(-time.Hour))
+		if err != nil {
+			f.t.Fatalf("counting: %v", err)
+		}
+		return n
+	}
+	expect.Equal(f.t, "count before listing", count(), 2)
+
+	request := refresh.ListRequest{Owner: refresh.Owner{ClientID: session.ClientID}, Limit: refresh.MaxLimit}
+	if _, _, err := f.store.List(f.ctx(), request); err != nil {
+		f.t.Fatalf("listing: %v", err)
+	}
+
+	expect.Equal(f.t, "count after listing", count(), 1)
 }
 
 // A login prunes all three kinds of index by the shortest of the timeouts, which must be an hour.

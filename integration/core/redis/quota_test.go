@@ -1,6 +1,7 @@
 package redis_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -20,6 +21,9 @@ import (
 
 // TestSessionQuotaConfinesLoginLoop lets the client demo try far more logins than Redis has room
 // for, and then recovers in both of the runbook's ways.
+//
+// On a busy machine, some logins time out. Those that had reached Redis count against the quota
+// until `sessions list` prunes them, so the test compares the quota with the responses.
 func TestSessionQuotaConfinesLoginLoop(t *testing.T) {
 	t.Parallel()
 	const (
@@ -60,25 +64,33 @@ func TestSessionQuotaConfinesLoginLoop(t *testing.T) {
 	setQuota(quota)
 	_, tokens[stack.Demo] = replica.StartSession(t, stack.Demo, subject)
 	_, tokens[stack.Other] = replica.StartSession(t, stack.Other, subject)
-	used := numberAfter(t, primary.admin.Info(t.Context(), "memory").Val(), "\nused_memory:")
-	primary.do(t, "CONFIG", "SET", "maxmemory", int(used)+room)
+	memory := numberAfter(t, primary.admin.Info(t.Context(), "memory").Val(), "\nused_memory:")
+	primary.do(t, "CONFIG", "SET", "maxmemory", int(memory)+room)
 
+	started, failed := 1, 0
 	for i := range batches {
 		var logins []any
 		for j := range batch {
 			logins = append(logins, map[string]any{"subject": fmt.Sprint("user:", i*batch+j), "refresh": true})
 		}
-		replica.PostJSON(t, "/v1/tokens", stack.Demo, map[string]any{"tokens": logins}).Want(t, http.StatusOK)
+		response := replica.PostJSON(t, "/v1/tokens", stack.Demo, map[string]any{"tokens": logins}).Want(t, http.StatusOK)
+		started += bytes.Count(response.Body, []byte(`"refresh_token"`))
+		failed += bytes.Count(response.Body, []byte(`"temporarily_unavailable"`))
 
 		replica.StartSession(t, stack.Other, fmt.Sprint("user:", i))
 		refresh(stack.Demo)
 		refresh(stack.Other)
 	}
 
+	if started+failed < quota || started >= quota+batch {
+		t.Errorf("the loop started %d sessions and %d logins failed, want %d and less than one batch more", started, failed, quota)
+	}
 	replica.PostJSON(t, "/v1/tokens", stack.Demo, loopRequest).Want(t, http.StatusTooManyRequests)
 	testutil.PollUntil(t, time.Minute, "the gauge shows the full quota", func() bool {
 		return replica.Metric(t, "signet_client_session_quota_used_ratio", `client="demo"`) >= 1
 	})
+
+	run("sessions", "list").Want(t, 0, "QUOTA USED", fmt.Sprint(" of ", quota))
 	var list struct {
 		Clients []struct {
 			Quota struct{ Used, Limit int } `json:"session_quota"`
@@ -87,16 +99,17 @@ func TestSessionQuotaConfinesLoginLoop(t *testing.T) {
 	if err := json.Unmarshal([]byte(run("sessions", "list", "-o", "json").Stdout), &list); err != nil || len(list.Clients) != 2 {
 		t.Fatalf("got %+v and %v, want two clients", list, err)
 	}
-	started := list.Clients[0].Quota.Used
-	if started < quota || started >= quota+batch {
-		t.Errorf("the loop started %d sessions, want %d and less than one batch more", started, quota)
+	used := list.Clients[0].Quota.Used
+	if used < started {
+		t.Errorf("the list shows %d of the quota as used, want at least the %d sessions", used, started)
 	}
 	expect.Equal(t, "the loop's quota", list.Clients[0].Quota.Limit, quota)
-	run("sessions", "list").Want(t, 0, "QUOTA USED", fmt.Sprintf("%d of %d", started, quota))
 
-	setQuota(started + 1)
+	setQuota(used + 20) // with room for attempts that time out
 	replica.StartSession(t, stack.Demo, subject)
-	replica.PostJSON(t, "/v1/tokens", stack.Demo, loopRequest).Want(t, http.StatusTooManyRequests)
+	testutil.PollUntil(t, time.Minute, "the loop reaches the higher quota", func() bool {
+		return replica.PostJSON(t, "/v1/tokens", stack.Demo, loopRequest).Status == http.StatusTooManyRequests
+	})
 	refresh(stack.Demo)
 
 	runbook := doctest.Read(t, "docs/operations.md").Section(t, "SignetSessionQuotaFilling")
