@@ -42,9 +42,9 @@ var errBindingLost = Reject(InvalidRequest, "the subject token is bound to a key
 // need none, because the client that exchanges one is usually its recipient and lacks the key.
 var errGrantKey = Reject(InvalidRequest, "the ID-JAG is bound to a key, so the client needs dpop: true and must send a DPoP proof by the key in cnf.jkt")
 
-// understandsBinding reports whether the client is known to enforce the kind of binding
+// enforcesBinding reports whether the client is known to enforce the kind of binding
 // that the token has. It always returns true for an unbound token.
-func understandsBinding(client *clients.Client, c *signer.Claims) bool {
+func enforcesBinding(client *clients.Client, c *signer.Claims) bool {
 	return (c.BoundKey == "" || client.DPoP) && (c.BoundCertificate == "" || client.CertificateBound)
 }
 

@@ -22,8 +22,8 @@ type cursor struct {
 	// highest is the last position sent. Positions are never reused, because data that was
 	// lost can return, as when a second backup is restored.
 	highest int64
-	current bool          // the latest Sync has read the position
-	entries []*remembered // the primary's revocations, newest first
+	current bool               // the latest Sync has read the position
+	entries []*savedRevocation // the primary's revocations, newest first
 }
 
 const (
@@ -121,7 +121,7 @@ func (r *Restorer) syncPrimary(ctx context.Context, primary redis.Cmdable, c *cu
 	// passes, and restoring it would end the logins since. If only the Redis clock disagrees
 	// with a time, that clock may be behind.
 	latestValid := max(reply[1]*1000, r.now().UnixMilli()) + maxTimeAhead.Milliseconds()
-	var pending []*remembered
+	var pending []*savedRevocation
 	for _, e := range c.entries {
 		switch {
 		case e.at > latestValid:
@@ -144,13 +144,13 @@ func (r *Restorer) syncPrimary(ctx context.Context, primary redis.Cmdable, c *cu
 
 // repeat repeats a batch of revocations and advances the cursor, or else clears c.current. It
 // returns how many of the revocations the primary had lost.
-func (r *Restorer) repeat(ctx context.Context, primary redis.Cmdable, c *cursor, batch []*remembered) (restored int) {
+func (r *Restorer) repeat(ctx context.Context, primary redis.Cmdable, c *cursor, batch []*savedRevocation) (restored int) {
 	now := r.uptime()
 	pipe := primary.Pipeline()
 	cmds := make([]*redis.Cmd, len(batch))
 	loaded := map[*redis.Script]bool{}
 	for i, e := range batch {
-		kind := &e.memory.kind
+		kind := &e.sink.kind
 		eval := kind.Script.EvalSha
 		if !loaded[kind.Script] { // a pipeline cannot fall back to EVAL
 			eval, loaded[kind.Script] = kind.Script.Eval, true
@@ -170,10 +170,10 @@ func (r *Restorer) repeat(ctx context.Context, primary redis.Cmdable, c *cursor,
 	for i, e := range batch {
 		result, err := cmds[i].Int()
 		if result == 1 && e.expiry-now > expiryMargin {
-			e.memory.restored.Inc()
+			e.sink.restored.Inc()
 			restored++
 		}
-		finish := e.memory.kind.Finish
+		finish := e.sink.kind.Finish
 		if finish != nil && (result == 1 || err != nil) { // only the response may have been lost
 			e.unfinished = true
 		}

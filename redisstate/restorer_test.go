@@ -229,13 +229,13 @@ func TestRestorerMemoryIsBounded(t *testing.T) {
 	}
 
 	f := newRestorerFixture(redisconn.NewUnreachableClient(io.EOF), 0)
-	memory := f.Register(redisstate.RevocationKind{})
+	sink := f.Register(redisstate.RevocationKind{})
 	before := heap()
 
 	for i := range 160_000 {
 		key := fmt.Sprintf("signet:np:{%022d}%022d", i, i) // the longest kind of key
-		memory.Remember(key, 0, time.Minute)
-		memory.Remember(key, 0, time.Hour) // takes no more room
+		sink.Remember(key, 0, time.Minute)
+		sink.Remember(key, 0, time.Hour) // takes no more room
 		if i%20_000 == 0 {
 			f.Sync(t.Context())
 		}

@@ -28,9 +28,9 @@ func noMatchError(reason, detail string, mismatch clients.Mismatch) error {
 	return &ValidationError{Reason: reason, Detail: detail, Mismatch: mismatch, Cause: *cause.UnverifiedToken(cause.NoMatchingRule)}
 }
 
-// afterSignature returns a copy of err that says that the signature of the token with the
+// markVerified returns a copy of err that says that the signature of the token with the
 // claims c was verified. It returns err itself unless err is a ValidationError.
-func afterSignature(err error, c *claims) error {
+func markVerified(err error, c *claims) error {
 	validationErr, ok := errors.AsType[*ValidationError](err)
 	if !ok {
 		return err
