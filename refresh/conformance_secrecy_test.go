@@ -96,7 +96,7 @@ func redisContainsNoToken(f *fixture) {
 	if err != nil {
 		f.t.Fatalf("decoding: %v", err)
 	}
-	family, mac := raw[3:19], raw[23:] // see the format in store.go
+	family, mac := raw[3:19], raw[23:] // see the format in doc.go
 	secrets := []string{
 		string(family), string(mac), token[4:],
 		base64.RawURLEncoding.EncodeToString(family),

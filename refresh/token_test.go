@@ -27,7 +27,7 @@ func hmacOf(key []byte, message string) []byte {
 }
 
 // TestFormats checks the token, session ID (sid) and record against the formats documented
-// in store.go and session.go.
+// in doc.go and session.go.
 func TestFormats(t *testing.T) {
 	t.Parallel()
 	h := startMiniredis(t)
