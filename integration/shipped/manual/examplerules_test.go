@@ -3,7 +3,6 @@ package manual
 import (
 	"fmt"
 	"maps"
-	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
