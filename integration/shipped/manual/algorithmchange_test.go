@@ -140,3 +140,36 @@ func (c *algorithmChange) audit(t *testing.T, command string, midnights []string
 	}
 	return c.term.run(t, strings.Join(args, " "))
 }
+
+// A new ring has the default max_ttl, so step 4 would lock out a client with a longer ttl.
+func TestAlgorithmChangeChecksLongLifetimes(t *testing.T) {
+	t.Parallel()
+	section := doctest.Read(t, "docs/key-rotation.md").Section(t, "Change the signing algorithm")
+	entry := regexp.MustCompile(`\{name: signet-es384, [^}]*`).FindString(section.BlockWith(t, "signet-es384"))
+	wantText(t, "step 2", section.Section(t, "Step 2: Add the new ring").Text, "`max_ttl`")
+	wantText(t, "step 4", section.Section(t, "Step 4: Move the clients").Text, "`signet serve --check`")
+
+	for name, c := range map[string]struct {
+		copied string
+		code   int
+		want   string
+	}{
+		"with the old ring's settings": {copied: ", max_ttl: 8h"},
+		"with the defaults":            {code: 3, want: "max_ttl"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			testutil.WriteIn(t, dir, "signet.yaml", `issuer: https://tokens.example.com
+vault: {address: https://vault.example.com, auth: {method: token, token: {env: UNSET}}}
+redis: {insecure: true}
+clients: {file: clients.yaml}
+rings: [`+entry+c.copied+`}, {name: signet-es256, max_ttl: 8h}]
+`)
+			testutil.WriteIn(t, dir, "clients.yaml", `clients:
+  - {id: batch, secrets: ["`+harness.NewClient(t, "batch").Hash+`"], grants: [client_credentials], audiences: [https://api.example.com], ttl: 4h}
+`)
+
+			harness.Command{Dir: dir}.Run(t, "serve", "--check", "--without-secrets").Want(t, c.code, c.want)
+		})
+	}
+}
