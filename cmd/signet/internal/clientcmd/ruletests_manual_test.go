@@ -44,6 +44,21 @@ func TestManualRulesPassTheirTests(t *testing.T) {
 	}
 }
 
+func TestReadmeRuleTestRunsAsPrinted(t *testing.T) {
+	readme := doctest.Read(t, "README.md")
+	dir := clitest.NewDir(t, map[string]string{"clients.yaml": readme.BlockWith(t, "assertions:")})
+	if err := os.Mkdir(filepath.Join(dir, "tests"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	testutil.WriteIn(t, dir, "tests/deploy.yaml", readme.BlockWith(t, "# tests/deploy.yaml"))
+	command, want, _ := strings.Cut(readme.BlockWith(t, "$ signet client test"), "\n...\n")
+	t.Chdir(dir)
+
+	out, _ := signet.Run(t, clitest.ExitOK, strings.Fields(strings.TrimPrefix(command, "$ signet "))...)
+
+	clitest.WantContains(t, out, want)
+}
+
 // TestManualRulesNeedEachSetting deletes each value from each rule in turn. It does not rely on
 // the command's own search for untested conditions, which also omits a rule's `audience` and the
 // `subject` of a `users` rule.
