@@ -120,8 +120,8 @@ func TestRotatePasswordUnderSentinel(t *testing.T) {
 		r.restartSignet(t)
 	})
 
-	for _, server := range slices.Concat(s.sentinels, s.servers[1:], s.servers[:1]) {
-		server.Stop(t)
+	for _, server := range slices.Concat(s.sentinels, s.servers) {
+		server.Kill(t)
 	}
 	s.servers[0].Restart(t)
 	s.servers[1].Restart(t, "--replicaof", "127.0.0.1", r.Port)
@@ -235,7 +235,7 @@ func TestMigrationProcedure(t *testing.T) {
 		func(doctest.Page) {}, // only for refresh.replicas_ack
 		func(doctest.Page) {
 			r.restartSignet(t)
-			from.Stop(t)
+			from.Kill(t)
 			r.redisServer = *to
 		},
 		func(doctest.Page) {
@@ -266,7 +266,7 @@ func (r *usedRedis) addReplica(t *testing.T) *redisServer {
 func (r *usedRedis) restartAll(t *testing.T, replicas ...*redisServer) {
 	t.Helper()
 	for _, replica := range replicas {
-		replica.Stop(t)
+		replica.Kill(t) // Redis ignores SIGTERM while it writes its first append-only file
 	}
 	r.crash(t)
 	for _, replica := range replicas {
