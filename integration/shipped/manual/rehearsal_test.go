@@ -45,6 +45,7 @@ func TestRehearsal(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			since := mark(t)
 			administrator := newTerminal(t, t.TempDir()).withVault(stack.Vault, c.token)
+			administrator.env = append(administrator.env, "VAULT_FORMAT=json") // would put the token in quotes
 			sign := section.BlockWith(t, "vault write", "sign/signet-es256", c.path)
 
 			printed, once, _ := strings.Cut(administrator.run(t, sign+`printf '|%s' "$once"`), "|")
