@@ -126,6 +126,8 @@ func (i *isolationTest) run(t *testing.T) {
 	t.Helper()
 	i.useTokens(t)
 	i.listClients(t)
+	i.tryRules(t)
+	i.disableClient(t)
 	i.checkOwner(t, "/oauth2/revoke")
 	i.revokeSessions(t)
 	i.checkOwner(t, "session revocation")
@@ -175,6 +177,37 @@ func (i *isolationTest) listClients(t *testing.T) {
 		t.Errorf("client list shows the owner's secret:\n%s", out)
 	}
 	i.neighbor.run(t, "client", "remove", i.neighbor.Demo.ID, "--dry-run").Want(t, 0, clients.SecretName(clients.Hash(i.neighbor.Demo.Secret)))
+}
+
+// tryRules checks that the rules are tried against the neighbor's own issuer URL.
+func (i *isolationTest) tryRules(t *testing.T) {
+	t.Helper()
+	clientsFile := testutil.TempFile(t, "clients.yaml", "issuers: [{name: ci, issuer: 'https://ci.example.com'}]\nclients: [{id: job, assertions: [{issuer: ci, subject: job}]}]")
+	claimsFor := func(s *harness.Signet) string {
+		return "{iss: 'https://ci.example.com', sub: job, aud: '" + s.URL + "'}"
+	}
+
+	i.neighbor.runWithInput(t, claimsFor(i.ownerSignet), "client", "match", "-", "--clients", clientsFile).Want(t, 3, "aud must be "+i.neighborSignet.URL)
+
+	test := fmt.Sprintf("claims: %s\nexpect: job\nreject: {other job: {sub: x}, owner: {aud: %q}}", claimsFor(i.neighborSignet), i.ownerSignet.URL)
+	i.neighbor.run(t, "client", "test", testutil.TempFile(t, "job.yaml", test), "--clients", clientsFile).Want(t, 0, "3 checks passed")
+}
+
+// disableClient suspends a client of the neighbor, whose ID the owner also uses.
+func (i *isolationTest) disableClient(t *testing.T) {
+	t.Helper()
+	awaitStatus := func(want int) {
+		harness.Eventually(t, time.Minute, "the neighbor loads its clients", func() bool {
+			return i.neighborSignet.Request(t, http.MethodGet, "/v1/sessions?subject=x", i.neighbor.Other).Status == want
+		})
+	}
+
+	i.neighbor.run(t, "client", "disable", i.neighbor.Other.ID).Want(t, 0)
+	awaitStatus(http.StatusUnauthorized)
+	i.ownerSignet.StartSession(t, i.owner.Other, "user:unaffected")
+
+	i.neighbor.run(t, "client", "enable", i.neighbor.Other.ID).Want(t, 0)
+	awaitStatus(http.StatusOK)
 }
 
 func (i *isolationTest) revokeSessions(t *testing.T) {
