@@ -35,7 +35,7 @@ clients:
 	}
 
 	const want = "no client has an assertion rule for this issuer"
-	if got := r.ExplainMismatch(r.Issuers("https://unused"), parseClaims(t, `{"sub": "shop:orders"}`), ""); got != want {
+	if got := r.FindMismatch(r.Issuers("https://unused"), parseClaims(t, `{"sub": "shop:orders"}`), "").String(); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
