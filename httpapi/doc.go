@@ -13,7 +13,8 @@
 //  2. The handler reads the body, within limits of size and time (form.go, bodies.go). Only
 //     /v1/tokens authenticates before it reads the body.
 //  3. Server.authenticate finds the one credential, checks it, and rejects a disabled client
-//     (authenticate.go, mtls.go). If the client's tokens are bound, dpop.go checks the proof.
+//     (authenticate.go). A certificate counts only if there is no other credential (mtls.go).
+//     If the client's tokens are bound, dpop.go checks the proof.
 //  4. The handler calls the [TokenService], and writes the result or returns an error.
 //  5. toErrorResponse chooses an error's status (respond.go), and the request is logged and
 //     counted (observe.go, cause.go).
