@@ -24,7 +24,7 @@ func joinNotices(a, b string) (joined string, ok bool) {
 	return problem + ", and " + b, hasRemedy && remedy == otherRemedy
 }
 
-var ownRolePattern = regexp.MustCompile(`\b(?:the issuer|the keeper|an auditor) \((\S+)\) of (\S+)`)
+var ownRolePattern = regexp.MustCompile(`\b(?:the issuer|the keeper|an auditor) \((\S+)\) of (\S*[^\s,;:])`)
 
 // clarifySenders rewords the Vault identities in text for a new reader, if t is on a terminal. Every
 // row that can name a sender goes through it, so that a screen has one name for each. The names

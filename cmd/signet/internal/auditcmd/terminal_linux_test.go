@@ -87,6 +87,7 @@ func TestSenderHasOneNameOnEveryScreen(t *testing.T) {
 
 				wantOnScreen(t, screen, tc.screen)
 				wantOffScreen(t, screen, tc.piped)
+				wantOffScreen(t, screen, ",)") // the comma after a name is not part of its host
 				piped := c.audit(step.code, step.line)
 				clitest.WantContains(t, piped, tc.piped)
 				wantAbsent(t, piped, tc.screen)
