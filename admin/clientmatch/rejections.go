@@ -39,6 +39,9 @@ func newRejection(client string, err error) Rejection {
 func (t *trial) workloadRejection(client string, err error) Rejection {
 	r, rejected := newRejection(client, err), asValidationError(err)
 	switch {
+	case client != "" && rejected.Mismatch.Reason != "" && rejected.Mismatch.ClientID == "":
+		// The log blames the request's client_id, but here there is no request.
+		r.Reason = "none of its `assertions` rules names an issuer that has the token's iss, aud and signing keys"
 	case rejected.Mismatch.Reason != "":
 		r.Client, r.Reason = Optional(cmp.Or(client, rejected.Mismatch.ClientID)), excerpt(rejected.Mismatch.Reason)
 	case hasOtherAudience(r):
