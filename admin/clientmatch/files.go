@@ -13,7 +13,7 @@ import (
 // still runs.
 func Files(dir string) (paths []string, err error) {
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-		return []string{dir}, nil // reading the file reports the error
+		return []string{dir}, nil //nolint:nilerr // reading the file reports the error
 	}
 
 	err = fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
