@@ -31,7 +31,7 @@ func TestEarlyAcceptanceHidesNoLaterForgery(t *testing.T) {
 		"the same person repeats the change": func(c *collector, _ string) []string {
 			return []string{"mount_changed " + c.change("sys/remount")}
 		},
-		"a thief signs as the replica": func(c *collector, _ string) []string {
+		"an attacker signs as the replica": func(c *collector, _ string) []string {
 			c.signUnrecorded("forged")
 			return []string{"undeclared_signature " + vaultlogtest.ID(c.requests)}
 		},
