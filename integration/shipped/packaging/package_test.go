@@ -180,7 +180,18 @@ func newNamespaceProxy(t *testing.T, vault *harness.Vault, namespace string, fil
 			return
 		}
 		r.Header.Del("X-Vault-Namespace")
-		proxy.ServeHTTP(w, r)
+		if r.URL.Path != "/v1/sys/health" {
+			proxy.ServeHTTP(w, r)
+			return
+		}
+
+		// `signet init` leaves the namespace out for a server that says that it has none.
+		r.Header.Del("Accept-Encoding")
+		health := httptest.NewRecorder()
+		proxy.ServeHTTP(health, r)
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(health.Code)
+		_, _ = fmt.Fprint(w, strings.Replace(health.Body.String(), `"enterprise":false`, `"enterprise":true`, 1))
 	}))
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
 	server.StartTLS()
