@@ -19,6 +19,7 @@ import (
 // TestRehearsal follows "Rehearse a finding". Exact times replace the guide's minutes.
 func TestRehearsal(t *testing.T) {
 	t.Parallel()
+	harness.NeedProgram(t, "coreutils", "base64")
 	harness.OnlyOn(t, harness.Process)
 	section := doctest.Read(t, "docs/nightly-audit.md").Section(t, "Rehearse a finding")
 	section.Text = withoutRoot.Replace(section.Text)
@@ -81,6 +82,7 @@ func TestRehearsal(t *testing.T) {
 // A JWS signing input has a period, so a signature over a text without one completes no token.
 func TestRehearsalSignsNoToken(t *testing.T) {
 	t.Parallel()
+	harness.NeedProgram(t, "coreutils", "base64")
 	sign := doctest.Read(t, "docs/nightly-audit.md").Section(t, "Rehearse a finding").BlockWith(t, "vault write")
 	dir := t.TempDir()
 
