@@ -81,7 +81,7 @@ CHECK_REDIS = redis-server --version 2>/dev/null | grep -qv ' v=[0-6]\.' || \
 
 announce-test:
 	@echo "Building Signet and Vault, then running the unit tests and the integration tests, with a line for each package."
-	@echo "After \`make run\`, the first run takes about 5 minutes on two cores."
+	@echo "After \`make run\`, the first run takes about 6 minutes on two cores."
 
 ##@ Other tests
 
