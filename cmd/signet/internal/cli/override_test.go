@@ -1,6 +1,9 @@
 package cli
 
 import (
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -37,6 +40,48 @@ func TestOverrides(t *testing.T) {
 		if got := strings.Join(login.OverridingVariables(), " "); got != tt.wantVariables {
 			t.Errorf("%+v: got variables %q", tt, got)
 		}
+	}
+}
+
+// `signet init` leaves an ignored namespace out of signet.yaml, while a script may keep the variable set.
+func TestIgnoredNamespaceIsNoOverride(t *testing.T) {
+	for name, tt := range map[string]struct {
+		health       string
+		otherAddress bool
+		want         bool
+	}{
+		"Vault Community":         {health: `{"enterprise":false}`},
+		"another Vault Community": {health: `{"enterprise":false}`, otherAddress: true, want: true},
+		"Vault Enterprise":        {health: `{"enterprise":true}`, want: true},
+		"OpenBao":                 {health: `{}`, want: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				responses := map[string]string{"/v1/sys/health": tt.health, "/v1/auth/token/lookup-self": `{"data":{"ttl":0}}`}
+				_, _ = io.WriteString(w, responses[r.URL.Path])
+			}))
+			defer server.Close()
+			cfg := &config.Config{Vault: config.Vault{Address: server.URL}}
+			if tt.otherAddress {
+				cfg.Vault.Address = "https://vault.invalid"
+			}
+			t.Setenv("VAULT_ADDR", server.URL)
+			t.Setenv("VAULT_NAMESPACE", "org/team")
+			t.Setenv("VAULT_TOKEN", "operator-token")
+
+			var stderr strings.Builder
+			cmd := &cobra.Command{}
+			cmd.SetContext(t.Context())
+			cmd.SetErr(&stderr)
+			login := AsOperator(cmd, cfg)
+			login.WarnIfOverridden()
+			if err := login.Connect(t.Context(), 0); err != nil {
+				t.Fatal(err)
+			}
+
+			expect.Equal(t, "a note on stderr", stderr.Len() > 0, tt.want)
+			expect.Equal(t, "overridden", login.Overridden(), tt.want)
+		})
 	}
 }
 
