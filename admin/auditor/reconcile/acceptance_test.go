@@ -122,6 +122,21 @@ func TestTokenIDCoversNoSecondToken(t *testing.T) {
 	}
 }
 
+func TestTokenIDCoversTokenOnAnyLine(t *testing.T) {
+	token := compactToken("kid", `{"jti":"x","sub":"a"}`) + ".c2ln"
+	w := worldWith(unhashedLog, noEvent)
+	idsIn := func(log string) []string {
+		cfg := w.config()
+		cfg.Seen.Paths, cfg.MaxTTL = []string{testutil.TempFile(t, "api.log", log)}, 10*time.Second
+		return compare(t, cfg, t.TempDir()).openIDs()
+	}
+
+	first, later := idsIn("2026-11-27T12:00:50Z "+token+"\n"), idsIn("\n2026-11-27T12:00:51Z GET "+token+"\n")
+
+	expect.Equal(t, "number of IDs", len(first), 1)
+	expect.Equal(t, "IDs", later, first)
+}
+
 func TestSaltIDCoversNoSecondChange(t *testing.T) {
 	w := saltWorld(hashedLog, noEvent, ring)
 	first, second := w.eventStart, w.eventStart+2
@@ -182,6 +197,38 @@ func TestWhichFindingsCanBeAcceptedEarly(t *testing.T) {
 			}
 
 			expect.Equal(t, "CanBeAcceptedEarly", got.findings[0].CanBeAcceptedEarly(), c.want)
+		})
+	}
+}
+
+// A terminal offers the ID as the way to accept the whole row.
+func TestRowOfSeveralRequestsHasNoEarlyID(t *testing.T) {
+	person := vaultlogtest.Identity{User: "ada", Policies: []string{"admins"}}
+	for name, c := range map[string]struct {
+		key      string
+		requests int
+		want     bool
+	}{
+		"one signature":              {ring, 1, true},
+		"two signatures":             {ring, 2, false},
+		"one signature with a copy":  {"copy", 1, true},
+		"two signatures with a copy": {"copy", 2, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			got := worldWith(unhashedLog, func(w *world) {
+				w.request("update", "transit/restore/copy")
+				for range c.requests {
+					w.signOne(c.key, item{input: w.newInput(), version: 1})
+					w.lastEntry().sender = person
+				}
+			}).compare(t)
+
+			rows := slices.DeleteFunc(reconcile.Timeline(got.findings), func(r reconcile.Row) bool { return r.Kind != reconcile.UndeclaredSignature })
+
+			if len(rows) != 1 {
+				t.Fatalf("got %+v, want one row", rows)
+			}
+			expect.Equal(t, "the row has an ID", rows[0].EarlyID != "", c.want)
 		})
 	}
 }
