@@ -44,13 +44,12 @@ type converter struct {
 }
 
 var (
-	// Without WithUnsafe, goldmark would drop the pages' explicit anchors and SVG pictures. The
-	// pages are as trusted as this program.
+	// Without WithUnsafe, goldmark would drop the pages' SVG pictures. The pages are as trusted as
+	// this program.
 	markdown = goldmark.New(goldmark.WithExtensions(extension.Table), goldmark.WithRendererOptions(html.WithUnsafe()))
 
-	explicitAnchor = regexp.MustCompile(`(?m)^<a id="([\w-]+)"></a>$`)
-	inlineLink     = regexp.MustCompile(`\[([^\]]*)\]\([^)]*\)`)
-	notInAnchor    = regexp.MustCompile(`[^\w\s-]`)
+	inlineLink  = regexp.MustCompile(`\[([^\]]*)\]\([^)]*\)`)
+	notInAnchor = regexp.MustCompile(`[^\w\s-]`)
 	// commandCell matches a table cell with a command's usage, and captures the command.
 	commandCell = regexp.MustCompile("(?m)^\\| (`(signet(?: [a-z][a-z-]*)+)[^`]*`) \\|")
 
@@ -67,7 +66,6 @@ func (c *converter) convert(p *page) error {
 	if p.Path == commandsPage {
 		source = []byte(withHelp(string(source), c.help))
 	}
-	source = explicitAnchor.ReplaceAll(source, []byte(`<a id="`+p.Path+`:$1"></a>`))
 	document := markdown.Parser().Parse(text.NewReader(source))
 	repeats := map[string]int{}
 	err = ast.Walk(document, func(node ast.Node, entering bool) (status ast.WalkStatus, err error) {
