@@ -33,7 +33,7 @@ func parseIn(t *testing.T, dir string, text []byte) *config.Config {
 func TestWithAuditor(t *testing.T) {
 	t.Parallel()
 	// An existing job must get the settings that a new one does.
-	documented := doctest.Read(t, "docs/upgrading-reference.md").Code(t, "Switch an existing job on hosts", 0)
+	documented := doctest.Read(t, "docs/nightly-audit.md").Code(t, "Switch to audit days", 0)
 	now := time.Date(2026, time.November, 15, 0, 55, 0, 0, time.FixedZone("", 3600))
 	for name, c := range map[string]struct{ vault, end, wantMount, wantSubdirectory string }{
 		"the replicas' mount":       {vault: appRoleAuth, end: "\n", wantMount: "hosts"},

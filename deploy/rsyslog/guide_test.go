@@ -32,7 +32,7 @@ func TestGuideTakesTenCommands(t *testing.T) {
 // With a mistyped pattern, the job's first run would mark every day as possible misuse.
 func TestSwitchChecksBeforeItChangesTheJob(t *testing.T) {
 	t.Parallel()
-	steps := doctest.Read(t, "docs/upgrading-reference.md").Section(t, "Switch an existing job on hosts").Text
+	steps := doctest.Read(t, "docs/nightly-audit.md").Section(t, "Switch to audit days").Text
 	if !regexp.MustCompile(`(?s)#check-the-setup.*#enable-the-schedule.*AUDIT_COMMAND=days`).MatchString(steps) {
 		t.Errorf("the check must precede the new command and the schedule:\n%s", steps)
 	}
