@@ -167,7 +167,7 @@ func TestBrowser(t *testing.T) {
 
 	t.Run("task pages come first", func(t *testing.T) {
 		tree := treeWith("# Fruit\n\n## Storage\nA cellar, a cellar, a shed. Before 1.2.3, and from 1.2.3 on.\n")
-		for _, rival := range []string{"CHANGELOG.md", "CONTRIBUTING.md", "docs/code.md", "docs/upgrading.md", "docs/upgrading-reference.md", "docs/vault-reference.md"} {
+		for _, rival := range []string{"CHANGELOG.md", "CONTRIBUTING.md", "docs/code.md", "docs/vault-reference.md"} {
 			// Each rival is shorter than the task page, and so matches better.
 			tree[rival] = &fstest.MapFile{Data: []byte("# Notes\n\n## From 1.2.3\nA cellar, a cellar, in cool and damp houses.\n")}
 		}

@@ -72,11 +72,11 @@ function textOf(element) {
 }
 
 // weightOf returns the factor for the score of the section under the given headings. Task pages
-// come first. The changelog, the upgrade notes and the contributors' pages touch on every topic, so
-// they come last, unless no other page matches even half as well.
+// come first. The changelog and the contributors' pages touch on every topic, so they come last,
+// unless no other page matches even half as well.
 function weightOf(headings) {
   const under = pattern => headings.some(heading => pattern.test(heading.id));
-  if (under(/^(CHANGELOG|CONTRIBUTING|docs\/(code|releasing|writing-\w+)|docs\/upgrading-reference)\.md:|^docs\/upgrading\.md:from-/)) return 0.5;
+  if (under(/^(CHANGELOG|CONTRIBUTING|docs\/(code|releasing|writing-\w+))\.md:/)) return 0.5;
   if (under(/(-reference|\/commands|\/compatibility|\/metrics|\/README)\.md:/)) return 0.85;
   // Runbooks and guides each cover a special case. Gateways are a usual way to verify tokens.
   if (under(/^docs\/(operations\.md:|recipes\/(?!gateways))/)) return 0.85;
