@@ -259,7 +259,7 @@ func (s *ownerSite) recoverLostLines(t *testing.T, period string) {
 // finding's ID.
 func (s *ownerSite) acceptFinding(t *testing.T, period string) string {
 	t.Helper()
-	id := submatches(t, `(?s)`+uuidPattern+`.*`, s.runUnit(t, period+" --all").Want(t, exitFindings, "undeclared_signature").Stdout, 1)[0]
+	id := submatches(t, `(?s)IDs: `+uuidPattern+`.*`, s.runUnit(t, period).Want(t, exitFindings, "undeclared_signature").Stdout, 1)[0]
 	s.run(t, auditHost, "echo '"+id+", a drill' > /etc/signet/accepted").Want(t, 0) // its day has not ended
 	s.run(t, auditHost, s.auditing.BlockWith(t, "audit reconcile", "--since 2026-11-15 --until 2026-11-16", period+" --all")).Want(t, exitClean, "a drill")
 	return id

@@ -30,9 +30,8 @@ func TestDaysOnATerminalFoldsOnlyProgress(t *testing.T) {
 	screen := signet.RunOnTerminal(t, 80, "", clitest.ExitFound, args...)
 	unfolded := signet.RunOnTerminal(t, 80, "", clitest.ExitFound, append(args, "--all")...)
 
-	clitest.WantContains(t, piped, "a token made by hand", "note: replica signet-1 at", "the log of issuance records starts")
+	clitest.WantContains(t, piped, "a manually created Vault token", "note: replica signet-1 at", "the log of issuance records starts")
 	for line := range strings.SplitSeq(piped, "\n") {
-		line = strings.Replace(line, "a token made by hand", "a manually created Vault token", 1)
 		wantOnScreen(t, unfolded, line)
 		line = strings.Replace(line, "not_judged: ", "", 1)
 		wantOnScreen(t, screen, strings.SplitN(line, "; ", 2)...) // notices can share a remedy

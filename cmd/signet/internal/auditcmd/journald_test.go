@@ -48,7 +48,7 @@ func TestJournalOmitsLongLines(t *testing.T) {
 	f.vaultLog.Reset()
 	f.vaultLog.WriteString(attackJournal)
 	stdout, _ := f.reconcile(clitest.ExitFailed)
-	clitest.WantContains(t, stdout, "damaged_log: 2\n", "journalctl --all")
+	clitest.WantContains(t, stdout, "damaged_log (inconclusive): 2\n", "journalctl --all")
 
 	f.vaultLog.Reset()
 	f.vaultLog.WriteString(benignJournal)

@@ -53,7 +53,7 @@ func TestOutputCountsHeads(t *testing.T) {
 	result := &reconcile.Result{Summary: reconcile.Summary{Batches: 7, VerifiedByHead: 4, WithoutHead: 2}}
 	var text strings.Builder
 	table := cli.NewTable(&text)
-	writeComparison(table, result, 100, false, false)
+	writeComparison(table, result, true, false)
 	if err := table.Flush(); err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func TestCommandsSelectTheirDays(t *testing.T) {
 	}
 	c.at(march(25, 3), func() {
 		for line, want := range map[string]string{
-			"reconcile": reading("vault_log", "23", "25") + reading("records", "17", "25") + "no findings from 2026-03-24 00:00:00 to 2026-03-25 00:00:00 UTC",
+			"reconcile": reading("vault_log", "23", "25") + reading("records", "17", "25"),
 			checkReport + " --since 2026-03-12 --until 2026-03-21": reading("vault_log", "11", "23") + reading("records", "03", "23"),
 			"reconcile --since 2026-03-15":                         reading("records", "04", "25"),
 			"tokens --since 2026-03-12 --until 2026-03-13":         reading("records", "11", "15") + "3 tokens",
@@ -44,6 +44,7 @@ func TestCommandsSelectTheirDays(t *testing.T) {
 		} {
 			clitest.WantContains(t, c.audit(clitest.ExitOK, line), want)
 		}
+		clitest.WantContains(t, c.audit(clitest.ExitOK, "reconcile"), "no findings from 2026-03-24 00:00:00 to 2026-03-25 00:00:00 UTC")
 	})
 }
 

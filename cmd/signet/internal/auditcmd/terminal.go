@@ -26,13 +26,10 @@ func joinNotices(a, b string) (joined string, ok bool) {
 
 var ownRolePattern = regexp.MustCompile(`\b(?:the issuer|the keeper|an auditor) \((\S+)\) of (\S*[^\s,;:])`)
 
-// clarifySenders rewords the Vault identities in text for a new reader, if t is on a terminal. Every
-// row that can name a sender goes through it, so that a screen has one name for each. The names
-// themselves cannot change, because JSON and stored results hold them.
-func clarifySenders(t cli.Table, text string) string {
-	if !t.OnTerminal() {
-		return text
-	}
+// clarifySenders rewords the Vault identities in text for a new reader. Every row that can name a
+// sender goes through it, so that the output has one name for each. The names themselves cannot
+// change, because JSON and stored results hold them.
+func clarifySenders(text string) string {
 	text = ownRolePattern.ReplaceAllString(text, "$1 (SecretID for $2)")
 	return strings.ReplaceAll(text, "a token made by hand", "a manually created Vault token")
 }

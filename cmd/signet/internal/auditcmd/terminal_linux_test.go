@@ -7,6 +7,7 @@ import (
 
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
+	"signet/testutil"
 )
 
 var cellGap = regexp.MustCompile(`  +`)
@@ -52,10 +53,10 @@ func imitation(verdict string) string {
 	return "`" + strings.Repeat(verdict+" ", 20) + "`"
 }
 
-func TestSenderHasOneNameOnEveryScreen(t *testing.T) {
+func TestSenderHasOneNameInEveryOutput(t *testing.T) {
 	for name, tc := range map[string]struct {
 		sender        vaultlogtest.Identity
-		piped, screen string
+		stored, shown string
 	}{
 		"a manual token": {manualToken("signer"), "a token made by hand", "a manually created Vault token"},
 		"the issuer":     {vaultlogtest.Identity{Host: "app9"}, "the issuer (signet-issuer) of app9", "signet-issuer (SecretID for app9)"},
@@ -84,14 +85,15 @@ func TestSenderHasOneNameOnEveryScreen(t *testing.T) {
 				{"accept " + id + byAnn, clitest.ExitOK},
 			} {
 				screen := signet.RunOnTerminal(t, 80, "", step.code, strings.Fields("audit "+step.line)...)
-
-				wantOnScreen(t, screen, tc.screen)
-				wantOffScreen(t, screen, tc.piped)
-				wantOffScreen(t, screen, ",)") // the comma after a name is not part of its host
 				piped := c.audit(step.code, step.line)
-				clitest.WantContains(t, piped, tc.piped)
-				wantAbsent(t, piped, tc.screen)
+
+				for _, got := range []string{screen, piped} {
+					wantOnScreen(t, got, tc.shown)
+					wantOffScreen(t, got, tc.stored)
+					wantOffScreen(t, got, ",)") // the comma after a name is not part of its host
+				}
 			}
+			clitest.WantContains(t, string(testutil.ReadFile(t, "results/2026-03-01.json")), `"who":"`+tc.stored)
 		})
 	}
 }

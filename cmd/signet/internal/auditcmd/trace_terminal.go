@@ -9,12 +9,10 @@ import (
 	"signet/admin/auditor/trace"
 	"signet/audit"
 	"signet/cmd/signet/internal/cli"
-	"signet/internal/finding"
 	"signet/refresh"
 )
 
-// writeTraceScreen is [writeTrace] for a terminal. It folds the fields that only confirm, and ends
-// with the verdict, because the last rows stay on the screen.
+// writeTraceScreen is [writeTrace] for a terminal. It folds the fields that only confirm.
 func writeTraceScreen(t cli.Table, r *trace.Report) {
 	own := r.OwnRecords()
 	writeField(t, "Token", describeToken(r, own)...)
@@ -59,14 +57,6 @@ func writeField(t cli.Table, label string, lines ...string) {
 	}
 }
 
-func writeLastVerdict(t cli.Table, r *trace.Report) {
-	verdict, _ := traceVerdict(r)
-	if len(r.Bypasses) > 0 || slices.ContainsFunc(r.Notes, func(n finding.Note) bool { return n.NeedsAction }) {
-		verdict += " (see the warnings)"
-	}
-	t.Heading(verdictStyle(r), verdict)
-}
-
 // describeToken says who received the token. It trusts only the token's own records.
 func describeToken(r *trace.Report, own []*trace.Record) []string {
 	if len(own) > 0 {
@@ -101,7 +91,7 @@ func summarizeCheck(r *trace.Report) string {
 func writeRequest(t cli.Table, s *trace.Signature) {
 	writeField(t, "Vault",
 		string(s.Result)+" at "+cli.Time(s.Time)+labeled(" with key version ", numberOrEmpty(s.KeyVersion))+labeled(": ", s.Error),
-		"for "+clarifySenders(t, shortHash(cmp.Or(s.Role, "an unknown identity")))+labeled(" at ", s.RemoteAddr),
+		"for "+clarifySenders(shortHash(cmp.Or(s.Role, "an unknown identity")))+labeled(" at ", s.RemoteAddr),
 		labeled("NOT for Signet: ", s.OutsideReason),
 		"path "+s.Path+", "+s.String(),
 		"request "+s.RequestID)

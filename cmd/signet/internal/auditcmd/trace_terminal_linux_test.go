@@ -117,10 +117,10 @@ func TestTraceScreenKeepsTheVerdictAndWarnings(t *testing.T) {
 			_, unfolded := f.bothLayouts(c.code, subject, "--all")
 
 			verdict, _, _ := strings.Cut(piped, "\n")
-			for _, got := range []string{screen, unfolded} {
+			for _, got := range []string{piped, screen, unfolded} {
 				wantOnScreen(t, got[strings.LastIndex(got, "\n\n"):], verdict)
-				clitest.WantNotCut(t, got, 80)
 			}
+			clitest.WantNotCut(t, screen+unfolded, 80)
 			wantOnScreen(t, screen, c.shown...)
 			wantOffScreen(t, screen, c.dropped...)
 			clitest.WantContains(t, piped, c.dropped...)
