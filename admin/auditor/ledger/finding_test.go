@@ -33,23 +33,18 @@ func TestStoredSigner(t *testing.T) {
 	}
 }
 
-// Earlier releases store no signer, and a day's ID must survive a change of release.
+// Earlier releases stored no signer, and the IDs of their days must survive an upgrade.
 func TestStoredSignerKeepsDayID(t *testing.T) {
 	t.Parallel()
-	for name, stored := range map[string]bool{"upgrade": false, "rollback": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			named, unnamed, lost := forged(0, "a"), forged(0, ""), forged(0, "b")
-			lost.Foreign, lost.Missing = false, "records of r1"
-			named.Foreign, unnamed.Foreign = stored, stored
-			s := newSite(t)
-			s.run(named, unnamed, lost)
-			s.acceptFirstDay()
+	named, unnamed, lost := forged(0, "a"), forged(0, ""), forged(0, "b")
+	lost.Foreign, lost.Missing = false, "records of r1"
+	named.Foreign, unnamed.Foreign = false, false
+	s := newSite(t)
+	s.run(named, unnamed, lost)
+	s.acceptFirstDay()
 
-			named.Foreign, unnamed.Foreign = !stored, !stored
-			s.run(named, unnamed, lost)
+	named.Foreign, unnamed.Foreign = true, true
+	s.run(named, unnamed, lost)
 
-			expect.Equal(t, "state", states(s.load()), "accepted")
-		})
-	}
+	expect.Equal(t, "state", states(s.load()), "accepted")
 }

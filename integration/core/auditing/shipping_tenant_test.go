@@ -51,7 +51,7 @@ vault write cubbyhole/private a=b`)
 
 	s.run(t, auditHost, s.guide.BlockWith(t, "audit check")).Want(t, 0, "arrives in", "arrive from")
 	s.runNow(t, period).Want(t, exitClean, "no findings")
-	s.run(t, auditHost, releasedJob).Want(t, 0) // which reads the whole log if there is no period
+	s.run(t, auditHost, jobWithFlags).Want(t, 0) // which reads the whole log if there is no period
 	s.runUnit(t, "").Want(t, exitClean, "no findings")
 	s.run(t, auditHost, s.auditing.BlockWith(t, "audit trace"), "TOKEN="+token).Want(t, 0, "SIGNED: Vault signed the token")
 }

@@ -15,9 +15,9 @@ import (
 	"signet/testutil/realtest"
 )
 
-// releasedJob writes the environment file as the guide of 0.15.0 did, and sets aside the one that
-// such a host lacks.
-const releasedJob = `touch /etc/signet/accepted; mv /etc/signet/audit-job .
+// jobWithFlags names the logs in the job's FLAGS, as docs/log-shipping.md does for undated paths, and
+// sets aside the file that selects `signet audit days`.
+const jobWithFlags = `touch /etc/signet/accepted; mv /etc/signet/audit-job .
 echo 'FLAGS="--vault-log /srv/logs/recent/*/vault.* --records /srv/logs/recent/*/signet.* --audit-device file --accept /etc/signet/accepted"' > /etc/signet/reconcile
 `
 
@@ -86,7 +86,7 @@ func TestLongNightlyAuditOnHosts(t *testing.T) {
 	s.settle(t, "a line of 5 MB")
 	s.running[auditHost].Stop(t)
 	s.runNow(t, period).Want(t, exitClean, "no findings")
-	s.run(t, auditHost, releasedJob).Want(t, 0)
+	s.run(t, auditHost, jobWithFlags).Want(t, 0)
 	s.wantCleanWithCutFiles(t, lastDay)
 	s.recoverLostLines(t, period)
 	s.run(t, auditHost, "rm /etc/signet/reconcile /etc/signet/accepted").Want(t, 0)

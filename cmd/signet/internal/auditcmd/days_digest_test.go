@@ -10,8 +10,8 @@ import (
 	"signet/testutil/expect"
 )
 
-// Signet 0.19.0 stored these digests for the same logs. With any other, an upgrade or a rollback
-// would replace the ID with which the day was accepted.
+// Signet 0.19.0 stored these digests for the same logs. With any other, an upgrade would replace
+// the ID with which the day was accepted.
 func TestDaysKeepsReleasedDigests(t *testing.T) {
 	for name, c := range map[string]struct {
 		damage func(c *collector)
