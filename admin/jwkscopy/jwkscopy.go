@@ -28,15 +28,13 @@ type Documents struct {
 	// Standard and Complete are the keys in [vaultkeys.StandardJWKS] and
 	// [vaultkeys.CompleteJWKS]. They must come from [Keys].
 	Standard, Complete []signer.Key
-	// CompleteErr, if set, is why the complete JWKS could not be read although it may exist.
-	// Complete then holds the keys of the standard JWKS.
+	// CompleteErr, if set, is why the complete JWKS could not be read. Complete then holds
+	// the keys of the standard JWKS.
 	CompleteErr error
 }
 
 // Read loads the documents by calling the given function. If the complete JWKS cannot be read,
-// the standard JWKS takes its place, so that a revoked key still leaves the mirror. For
-// fs.ErrNotExist, CompleteErr stays nil, because releases before 0.9.0 have only the standard
-// JWKS and publish every key in it.
+// the standard JWKS takes its place, so that a revoked key still leaves the mirror.
 func Read(readFile func(name string) ([]byte, error)) (Documents, error) {
 	issuer, discoveryErr := readIssuer(readFile)
 	standard, standardErr := readKeys(readFile, vaultkeys.StandardJWKS)
@@ -50,9 +48,6 @@ func Read(readFile func(name string) ([]byte, error)) (Documents, error) {
 	}
 	if err != nil {
 		complete = standard
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
 	}
 	return Documents{Issuer: issuer, Standard: standard, Complete: complete, CompleteErr: err}, nil
 }

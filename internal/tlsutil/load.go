@@ -126,7 +126,6 @@ const maxDocumentSize = 1 << 20
 type ResponseError struct {
 	// Reason is a verb phrase such as "returned 502 Bad Gateway".
 	Reason string
-	Status int // the HTTP status code
 }
 
 // Error implements the error interface. The message does not include the document's name or
@@ -158,7 +157,7 @@ func Get(ctx context.Context, url, caFile, bearerToken string) ([]byte, error) {
 	}
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {
-		return nil, &ResponseError{"returned " + response.Status, response.StatusCode}
+		return nil, &ResponseError{"returned " + response.Status}
 	}
 
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxDocumentSize+1))
@@ -166,7 +165,7 @@ func Get(ctx context.Context, url, caFile, bearerToken string) ([]byte, error) {
 		return nil, err
 	}
 	if len(text) > maxDocumentSize {
-		return nil, &ResponseError{fmt.Sprintf("returned more than %d bytes", maxDocumentSize), response.StatusCode}
+		return nil, &ResponseError{fmt.Sprintf("returned more than %d bytes", maxDocumentSize)}
 	}
 	return text, nil
 }
