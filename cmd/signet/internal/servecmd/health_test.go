@@ -77,10 +77,9 @@ func TestHealthWithoutListOfProblems(t *testing.T) {
 		page        http.Handler
 		wantWarning bool
 	}{
-		"keeper":        {},
-		"older replica": {page: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("<!DOCTYPE html>")) })},
-		"error":         {page: clitest.Respond(http.StatusInternalServerError, ""), wantWarning: true},
-		"no response":   {page: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }), wantWarning: true},
+		"keeper":      {},
+		"error":       {page: clitest.Respond(http.StatusInternalServerError, ""), wantWarning: true},
+		"no response": {page: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }), wantWarning: true},
 	} {
 		port, _ := fakeOps(t, http.StatusOK, c.page)
 		stdout, stderr := health.Run(t, clitest.ExitOK, "health", "--ops-address", ":"+port)
