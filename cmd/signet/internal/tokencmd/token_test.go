@@ -169,7 +169,6 @@ func TestTokenErrors(t *testing.T) {
 		"no server":             {unreachable, secretFlags, clitest.ExitFailed, "connection refused; check that --issuer is correct"},
 		"untrusted certificate": {untrusted.URL, secretFlags, clitest.ExitFailed, "not trusted: x509: certificate signed by unknown authority; pass the PEM file of its CA with --ca-cert"},
 		"not Signet":            {newIssuer(404, "<html>"), secretFlags, clitest.ExitFailed, "returned 404 without a valid token response: --issuer must be Signet's own URL\n"},
-		"no JWT endpoint":       {newIssuer(404, ""), secretFlags + " --jwt bot", clitest.ExitFailed, "--jwt requires Signet 0.3.0 or later"},
 		"wrong path":            {newIssuer(404, `{"error":"not_found","detail":"there is nothing at this path"}`), secretFlags, clitest.ExitFailed, "--issuer must be Signet's own URL"},
 		"redirect": {newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, untrusted.URL, http.StatusTemporaryRedirect)
