@@ -41,7 +41,7 @@ type Cache struct {
 
 type cachedKeys struct {
 	keys   []signer.Key
-	readAt time.Time // zero for files written before 0.4.0
+	readAt time.Time // zero for files written before 0.4.0, which therefore count as outdated
 }
 
 // rewriteAfter is how often the timestamp in the file is updated if the keys do not change.
@@ -65,7 +65,7 @@ func Open(cfg Config) *Cache {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		logger.Warn("keys.cache_file is unusable; the JWKS is unavailable until Vault responds", "file", path, "error", err)
 	case len(cached.keys) == 0: // nothing to publish
-	case c.outdated(): // the HTTP API does not serve an outdated set
+	case cfg.Rings.Outdated(cached.readAt): // the HTTP API does not serve an outdated set
 		logger.Warn("keys.cache_file is too old and may be missing a signing key; the JWKS is unavailable until Vault responds", "file", path, "read", cached.readAt)
 	default:
 		logger.Info("serving the JWKS from keys.cache_file until Vault responds", "file", path, "read", cached.readAt)
@@ -122,8 +122,8 @@ func readKey(data []byte) (signer.Key, error) {
 }
 
 // write saves the rings' keys and the time at which they were read. The timestamp must come
-// after the keys in the file, because releases before 0.4.0 recognize a cache file by its
-// leading "keys" member.
+// after the keys in the file, because read recognizes a cache file by its leading "keys"
+// member.
 func write(path string, set vaultkeys.KeySet) error {
 	// The keys of a former issuer are stored in a separate file, so they are not cached.
 	isFormer := func(k signer.Key) bool { return k.Ring == "" }
@@ -143,13 +143,6 @@ func write(path string, set vaultkeys.KeySet) error {
 	})
 }
 
-// outdated reports whether the cached keys are too old to serve. Files written by releases
-// before 0.4.0 have no timestamp and never expire, which matches the behavior of those
-// releases.
-func (c *Cache) outdated() bool {
-	return !c.initial.readAt.IsZero() && c.cfg.Rings.Outdated(c.initial.readAt)
-}
-
 // KeySet returns the keys that were in the cache at startup, excluding any that are
 // revoked. It also includes the former issuer's keys, if any.
 func (c *Cache) KeySet() vaultkeys.KeySet {
@@ -164,7 +157,7 @@ func (c *Cache) KeySet() vaultkeys.KeySet {
 	}
 	set.MaxAge = min(vaultkeys.StaleMaxAge, c.cfg.MaxAge) // so that verifiers refresh soon
 	set.ReadAt = c.initial.readAt
-	set.Outdated = c.outdated()
+	set.Outdated = c.cfg.Rings.Outdated(set.ReadAt)
 	return set
 }
 

@@ -30,8 +30,8 @@ func newPublicKey(t *testing.T) signer.Key {
 }
 
 // Writing the cache truncates the timestamp to seconds and omits the former issuer's keys,
-// which have no ring. The file must start with the "keys" member, because releases before
-// 0.4.0 recognize the file by that prefix.
+// which have no ring. The file must start with the "keys" member, because that prefix
+// distinguishes a cache from an unrelated file.
 func TestRoundTrip(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "jwks.json")
 	readAt := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -88,16 +88,16 @@ func TestCache(t *testing.T) {
 		wantOutdated   bool
 		wantCorrupt    bool // the file is logged as unusable
 	}{
-		"read an hour ago":                   {file: bothKeysWithAge(time.Hour), want: bothKeys},
-		"read two days ago":                  {file: bothKeysWithAge(48 * time.Hour), want: bothKeys, wantOutdated: true},
-		"pre-0.4.0 file without a timestamp": {file: bothKeys, want: bothKeys},
-		"one of two keys is revoked":         {file: bothKeys, revoked: kids[:1], want: setOf(jwks[1])},
-		"all keys are revoked":               {file: setOf(jwks[0]), revoked: kids[:]},
-		"revocation list not yet read":       {file: setOf(jwks[0]), requireRevoked: true},
-		"truncated":                          {file: setOf(jwks[0])[:40], wantCorrupt: true},
-		"empty":                              {file: "", wantCorrupt: true},
-		"JWK without key material":           {file: setOf(`{"kty":"EC","kid":"x"}`), wantCorrupt: true},
-		"mismatched kid":                     {file: setOf(strings.Replace(jwks[0], kids[0], kids[1], 1)), wantCorrupt: true},
+		"read an hour ago":             {file: bothKeysWithAge(time.Hour), want: bothKeys},
+		"read two days ago":            {file: bothKeysWithAge(48 * time.Hour), want: bothKeys, wantOutdated: true},
+		"no timestamp":                 {file: bothKeys, want: bothKeys, wantOutdated: true},
+		"one of two keys is revoked":   {file: bothKeysWithAge(time.Hour), revoked: kids[:1], want: setOf(jwks[1])},
+		"all keys are revoked":         {file: setOf(jwks[0]), revoked: kids[:]},
+		"revocation list not yet read": {file: setOf(jwks[0]), requireRevoked: true},
+		"truncated":                    {file: setOf(jwks[0])[:40], wantCorrupt: true},
+		"empty":                        {file: "", wantCorrupt: true},
+		"JWK without key material":     {file: setOf(`{"kty":"EC","kid":"x"}`), wantCorrupt: true},
+		"mismatched kid":               {file: setOf(strings.Replace(jwks[0], kids[0], kids[1], 1)), wantCorrupt: true},
 	} {
 		testutil.WriteFile(t, path, c.file)
 		rings := vaultkeys.NewRings(vaultkeys.RingsConfig{
