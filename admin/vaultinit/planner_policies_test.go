@@ -96,12 +96,8 @@ func TestEditedAlgorithmOfJWTProfileIsRejected(t *testing.T) {
 	}
 }
 
-var commentLine = regexp.MustCompile(`(?m)^#.*\n`)
-
-// Run must rewrite a policy from an earlier release if, and only if, its rules differ from
-// the current rules. A policy that differs only in its comments must not make a deployment
-// look outdated.
-func TestReleasedPoliciesAreUpdatedOnlyIfRulesDiffer(t *testing.T) {
+// Run must bring a policy that an earlier release stored in Vault up to date.
+func TestReleasedPoliciesAreUpdated(t *testing.T) {
 	t.Parallel()
 	defaultRing := func(c *vaultinit.Config) {
 		c.Rings = []vaultkeys.RingConfig{{Name: "signet-es256", Algorithm: signer.ES256}}
@@ -114,20 +110,14 @@ func TestReleasedPoliciesAreUpdatedOnlyIfRulesDiffer(t *testing.T) {
 			f := newFakeVault()
 			mustRun(t, f, defaultRing)
 			path := "sys/policies/acl/" + name
-			current, _ := f.stored[path]["policy"].(string)
-			released := string(testutil.ReadFile(t, "../../vaultkeys/vaultspec/testdata/released/"+file+".hcl"))
-			f.stored[path]["policy"] = released
+			current := f.stored[path]["policy"]
+			f.stored[path]["policy"] = string(testutil.ReadFile(t, "../../vaultkeys/vaultspec/testdata/released/"+file+".hcl"))
 
-			mustRun(t, f, defaultRing)
-			if commentLine.ReplaceAllString(released, "") == commentLine.ReplaceAllString(current, "") {
-				wantWrites(t, f)
-			} else {
-				wantWrites(t, f, path)
-			}
-
-			f.stored[path]["policy"] = released + `path "transit/*" { capabilities = ["update"] }`
 			mustRun(t, f, defaultRing)
 			wantWrites(t, f, path)
+			if got := f.stored[path]["policy"]; got != current {
+				t.Errorf("got policy\n%s\nwant\n%s", got, current)
+			}
 		})
 	}
 }

@@ -10,5 +10,5 @@ import "slices"
 // The result excludes the [KeyOperatorPolicy], because operators maintain that policy
 // themselves once it has been created.
 func KnownPolicies(spec Spec) ([]Policy, error) {
-	return render(spec, slices.Concat(currentTemplates, equivalentTemplates, outdatedTemplates)...)
+	return render(spec, slices.Concat(currentTemplates, releasedTemplates)...)
 }

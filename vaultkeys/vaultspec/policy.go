@@ -43,26 +43,14 @@ var policyTemplates = template.Must(template.ParseFS(templates, "templates/*.tmp
 
 var (
 	currentTemplates = []string{"issuer.hcl.tmpl", "keeper.hcl.tmpl", "auditor.hcl.tmpl"}
-	// equivalentTemplates are templates from earlier releases that differ from the current
-	// ones only in their comments. `signet vault init` does not update a policy that was
-	// rendered from one of them.
-	equivalentTemplates = []string{"issuer.1.hcl.tmpl", "keeper.1.hcl.tmpl", "auditor.2.hcl.tmpl"}
-	// outdatedTemplates are templates from earlier releases whose rules differ from the
-	// current ones. `signet vault init` updates any policy that was rendered from one of
-	// them.
-	outdatedTemplates = []string{"auditor.1.hcl.tmpl"}
+	// releasedTemplates render the policies that earlier releases wrote to Vault.
+	releasedTemplates = []string{"issuer.1.hcl.tmpl", "keeper.1.hcl.tmpl", "auditor.2.hcl.tmpl", "auditor.1.hcl.tmpl"}
 )
 
 // Policies returns the issuer, keeper and auditor policies, in that order. The files in
 // deploy/vault contain its output for one ES256 ring and the default settings.
 func Policies(spec Spec) ([]Policy, error) {
 	return render(spec, currentTemplates...)
-}
-
-// EquivalentPolicies returns the policies of earlier releases that differ from those of
-// [Policies] only in their comments.
-func EquivalentPolicies(spec Spec) ([]Policy, error) {
-	return render(spec, equivalentTemplates...)
 }
 
 // KeyOperatorPolicy returns the policy for operators who run `signet keys`.
