@@ -77,19 +77,18 @@ func TestTwoDeployments(t *testing.T) {
 	}
 }
 
-// The operator policy from earlier releases does not allow listing policies. Run must still
-// succeed for the default deployment name, which is the only name that those releases
-// supported.
+// Without the list of policies, Run cannot tell whether an existing key belongs to another
+// deployment. It needs the list only for a key that its own policy does not cover.
 func TestPolicyListingDenied(t *testing.T) {
 	f := newFakeVault()
 	f.fail["read sys/policy"] = vaultapi.ErrPermissionDenied
-	f.stored["transit/keys/web"] = map[string]any{"type": "ecdsa-p256"} // as if left by an interrupted run
 	mustRun(t, f, nil)
 	mustRun(t, f, nil)
+
+	delete(f.stored, "sys/policies/acl/signet-issuer")
+	_, err := run(t, f, nil)
+	wantError(t, err, "sys/policy", vaultapi.ErrPermissionDenied.Error())
 	wantWrites(t, f)
-	if _, err := run(t, f, func(c *vaultinit.Config) { c.Name = "shop" }); err == nil || !strings.Contains(err.Error(), "sys/policy") {
-		t.Errorf("got %v, want an error about sys/policy", err)
-	}
 }
 
 func TestWorkloads(t *testing.T) {

@@ -3,12 +3,10 @@ package vaultinit
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 
 	"signet/vaultkeys/transit"
-	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultspec"
 )
 
@@ -88,21 +86,13 @@ func configureCommand(l vaultspec.Login) string {
 // enableAppRole enables an AppRole auth method and disables its user lockout. With the
 // lockout, a few failed logins would block every host that shares the RoleID. The lockout
 // is also unnecessary, because SecretIDs cannot be guessed.
-//
-// The operator policy that shipped with earlier releases denies the request to disable the
-// lockout. In that case the lockout stays enabled, and [LockoutAdvice] explains how
-// to disable it.
 func (p *planner) enableAppRole(ctx context.Context, l vaultspec.Login) error {
 	if err := p.write(ctx, "sys/"+l.Path(), map[string]string{"type": vaultspec.AppRole, "description": "Signet"}); err != nil {
 		return err
 	}
 	// A second request is needed because Vault ignores the lockout setting in the request
 	// that enables the method.
-	err := p.write(ctx, "sys/"+l.Path()+"/tune", map[string]any{"user_lockout_config": map[string]bool{"lockout_disable": true}})
-	if errors.Is(err, vaultapi.ErrPermissionDenied) {
-		return nil
-	}
-	return err
+	return p.write(ctx, "sys/"+l.Path()+"/tune", map[string]any{"user_lockout_config": map[string]bool{"lockout_disable": true}})
 }
 
 // LockoutAdvice returns a message that explains how to disable the user lockout of an

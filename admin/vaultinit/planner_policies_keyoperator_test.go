@@ -50,9 +50,8 @@ path "transit/keys/web/*" {}
 	}
 }
 
-// Run must succeed without access to the key operator policy. A token that uses
-// operator.hcl from release 0.5.0 cannot write that policy, and other tokens might not even
-// be able to read it.
+// Run must succeed without access to the key operator policy. The service does not need
+// that policy, so a token may be unable to write it, or even to read it.
 func TestKeyOperatorPolicyDenied(t *testing.T) {
 	t.Parallel()
 	for _, deniedOp := range []string{"write ", "read "} {
