@@ -13,7 +13,7 @@ var graceTests = map[string]func(*fixture){
 	"GraceExpires":                 graceExpires,
 	"ZeroGraceAllowsNoRetry":       zeroGraceAllowsNoRetry,
 	"GraceInEveryGeneration":       graceInEveryGeneration,
-	"GraceResetsRepeatCount":       graceResetsCount,
+	"GraceIgnoresUnusedByte":       graceIgnoresUnusedByte,
 	"GraceIsEvaluatedAtCheck":      graceEvaluatedAtCheck,
 	"GraceForConcurrentChecks":     graceForConcurrentChecks,
 	"GraceDoesNotExtendIdleExpiry": graceDoesNotExtendIdleExpiry,
@@ -85,26 +85,26 @@ func graceInEveryGeneration(f *fixture) {
 	}
 }
 
-// In Signet's first release, the session record counts how many consecutive generations
-// were retried, and a replica revokes the session when the count reaches three. Such a
-// replica may serve the same session during an upgrade, so a retry must reset the count to
-// 1.
-func graceResetsCount(f *fixture) {
-	const repeatsOffset = 42 // offset of the counter in a record
+// Signet 0.1.0 stored a count of retries in the byte that is now unused. Whatever that byte
+// holds, a retry must get the same token and leave the record alone.
+func graceIgnoresUnusedByte(f *fixture) {
+	const unusedOffset = 42
 	token, session := f.create()
-	next, _ := f.mustRefresh(token)
-	record := []byte(f.readRecord(f.t, session.SID))
-	for _, count := range []byte{2, 3, 4, 5} {
-		record[repeatsOffset] = count
+	for _, count := range []byte{0, 1, 2, 3, 255} {
+		next, _ := f.mustRefresh(token)
+		record := []byte(f.readRecord(f.t, session.SID))
+		record[unusedOffset] = count
 		f.writeRecord(f.t, session.SID, string(record))
+
 		if retryToken, _ := f.mustRefresh(token); retryToken != next {
-			f.t.Fatalf("retry got a different token")
+			f.t.Fatalf("count %d: retry got a different token", count)
 		}
-		if got := f.readRecord(f.t, session.SID)[repeatsOffset]; got != 1 {
-			f.t.Errorf("repeat count %d: got %d after the retry, want 1", count, got)
+		if f.readRecord(f.t, session.SID) != string(record) {
+			f.t.Errorf("count %d: retry changed the record", count)
 		}
+		token = next
 	}
-	f.mustRefresh(next)
+	f.mustRefresh(token)
 }
 
 // A refresh has two phases, check and commit. A retry that is checked within the grace

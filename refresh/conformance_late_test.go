@@ -22,7 +22,7 @@ var lateTests = map[string]func(*fixture){
 	"LateGraceExpires":              lateGraceExpires,
 	"LateRetriesDisabledMidSession": lateRetriesDisabled,
 	"LateRetriesAreLimited":         lateRetriesAreLimited,
-	"LateRetryAfterOldReplica":      lateRetryAfterOldReplica,
+	"LateRetryWithRandomParent":     lateRetryWithRandomParent,
 	"LatePolicyIsPerClient":         latePolicyIsPerClient,
 	"LateCommitAfterNewerRefreshes": lateCommitAfterNewerRefreshes,
 }
@@ -249,7 +249,7 @@ func lateRetriesDisabled(f *fixture) {
 // A client that never stores its new tokens can refresh with the same token 255 times. The
 // next attempt is treated as reuse.
 //
-// The limit exists because replicas before 0.4.0 write random bytes in place of the
+// The limit exists because releases before 0.4.0 stored random bytes in place of the
 // record's parent generation (the generation that was exchanged for the newest token).
 // protocol.lua treats a parent generation that is more than 255 behind the newest
 // generation as random bytes.
@@ -264,10 +264,9 @@ func lateRetriesAreLimited(f *fixture) {
 	f.wantInactive(session.SID)
 }
 
-// Replicas before 0.4.0 write random bytes in place of the record's parent generation.
-// Retries, both before and after LostAfter, must still work once such a replica has
-// refreshed the session.
-func lateRetryAfterOldReplica(f *fixture) {
+// Releases before 0.4.0 stored random bytes in place of the record's parent generation.
+// Retries, both before and after LostAfter, must still work with such a record.
+func lateRetryWithRandomParent(f *fixture) {
 	f.useLatePolicy()
 	// Offset and length of the attempt ID, which ends with the parent generation.
 	const attemptOffset, attemptLen = 8, 16

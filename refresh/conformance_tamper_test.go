@@ -109,10 +109,10 @@ func recordHeader(firstBytes, idleExpiry string) string {
 		timeSuffix          = "\x00\x00\x00\x00\x00"         // the last five bytes of a timestamp
 		rotatedAt           = "\x01" + timeSuffix
 		absoluteExpiry      = "\x02" + timeSuffix
-		repeats             = "\x00"
+		unused              = "\x00"
 	)
 	attempt := string(make([]byte, 16))
-	return firstBytes + generation + version + attempt + rotatedAt + idleExpiry + timeSuffix + absoluteExpiry + repeats + version
+	return firstBytes + generation + version + attempt + rotatedAt + idleExpiry + timeSuffix + absoluteExpiry + unused + version
 }
 
 // invalidValueWriters returns a map from test case names to write functions. Each function sets

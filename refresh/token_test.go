@@ -91,10 +91,10 @@ const (
 // header returns the record header for the TestFormats session, with the given status and
 // generation.
 func header(status byte, generation uint64) string {
-	const macVersion, recordKeyVersion, repeats = 1, 1, 0
+	const macVersion, recordKeyVersion, unused = 1, 1, 0
 	attempt := strings.Repeat("\x00", 16)
 	return "1" + string(status) + bigEndian(generation, 4) + bigEndian(macVersion, 2) + attempt +
-		bigEndian(createdAt, 6) + bigEndian(idleExpiry, 6) + bigEndian(absoluteExpiry, 6) + bigEndian(repeats, 1) + bigEndian(recordKeyVersion, 2)
+		bigEndian(createdAt, 6) + bigEndian(idleExpiry, 6) + bigEndian(absoluteExpiry, 6) + bigEndian(unused, 1) + bigEndian(recordKeyVersion, 2)
 }
 
 func bigEndian(n uint64, width int) string {
@@ -152,23 +152,23 @@ func FuzzParseToken(f *testing.F) {
 	})
 }
 
-// Any active record that parses must round-trip, except for the byte in its "repeats"
-// field, which parseRecord ignores.
+// Any active record that parses must round-trip, except for its unused byte, which
+// parseRecord ignores.
 func FuzzParseRecord(f *testing.F) {
-	const repeatsOffset = 42 // offset of the "repeats" field
+	const unusedOffset = 42
 	// The header is followed by a 32-byte MAC and a non-empty body.
 	f.Add(header('a', 1))
 	f.Add(header('a', 1) + strings.Repeat("s", 32) + "{}")
 	f.Add(header('r', 0))
 	f.Add(header('a', math.MaxUint32) + strings.Repeat("s", 33))
 	f.Add("1a" + strings.Repeat("\xff", 80))
-	f.Add(header('a', 1)[:repeatsOffset] + "\x01" + header('a', 1)[repeatsOffset+1:] + strings.Repeat("s", 33))
+	f.Add(header('a', 1)[:unusedOffset] + "\x01" + header('a', 1)[unusedOffset+1:] + strings.Repeat("s", 33))
 	f.Fuzz(func(t *testing.T, text string) {
 		encoded, revoked, ok := refresh.ReparseRecord(text)
 		if !ok || revoked {
 			return
 		}
-		want := text[:repeatsOffset] + "\x00" + text[repeatsOffset+1:]
+		want := text[:unusedOffset] + "\x00" + text[unusedOffset+1:]
 		if encoded != want {
 			t.Errorf("%q was re-encoded as %q, want %q", text, encoded, want)
 		}
