@@ -12,7 +12,7 @@ license: Apache-2.0
 contents:
   - {src: dist/root/usr, dst: /usr, type: tree}
   - {src: dist/root/etc, dst: /etc, type: config|noreplace|tree}
-  # Older packages own this directory, so dpkg would remove it on upgrade if it were not listed here.
+  # The previous package owns this directory, so dpkg would remove it on upgrade if it were not listed here.
   # tmpfiles.conf sets the directory's user and group.
   - {dst: /etc/signet, type: dir, packager: deb}
   - {src: LICENSE, dst: /usr/share/doc/signet/copyright, packager: deb}
@@ -29,7 +29,6 @@ rpm:
   signature: {key_file: "${SIGNING_KEY}"}
 overrides:
   deb:
-    scripts: {preinstall: deploy/package/preinstall.sh}
     depends: [systemd | systemd-standalone-sysusers, systemd | systemd-standalone-tmpfiles]
     recommends: [ca-certificates]
   rpm:

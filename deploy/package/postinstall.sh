@@ -1,8 +1,5 @@
 #!/bin/sh
 set -e
-if [ -n "${DPKG_MAINTSCRIPT_NAME:-}" ]; then # see preinstall.sh
-	dpkg-maintscript-helper rm_conffile /etc/signet/signet.yaml.example 0.4.0~ -- "$@"
-fi
 # DPKG_ROOT is set by `dpkg --root=DIR --force-script-chrootless`.
 root=${DPKG_ROOT:-}
 systemd-sysusers --root="$root/" signet.conf

@@ -1,8 +1,5 @@
 #!/bin/sh
 set -e
-if [ -n "${DPKG_MAINTSCRIPT_NAME:-}" ]; then # see preinstall.sh
-	dpkg-maintscript-helper rm_conffile /etc/signet/signet.yaml.example 0.4.0~ -- "$@"
-fi
 # On final removal, dpkg passes "purge" and rpm passes 0.
 case $1 in
 purge | 0) ;;

@@ -313,10 +313,10 @@ func TestPackagedManual(t *testing.T) {
 	}
 }
 
-// originalLogrotate is the content of /etc/logrotate.d/signet as first released. The
-// packaged file must never change. Operators edit it to retain records longer, so a new
+// releasedLogrotate is the content of /etc/logrotate.d/signet in the previous release. The
+// packaged file must not change. Operators edit it to retain records longer, so a new
 // version would trigger a dpkg prompt and stall unattended upgrades.
-const originalLogrotate = `/var/log/signet/issuance.jsonl {
+const releasedLogrotate = `/var/log/signet/issuance.jsonl {
     weekly
     rotate 104
     compress
@@ -329,69 +329,22 @@ const originalLogrotate = `/var/log/signet/issuance.jsonl {
 }
 `
 
-// buildOlderPackage builds a package with the conffiles of Signet 0.3.0 and returns its path.
-func buildOlderPackage(t *testing.T) (deb string) {
-	t.Helper()
-	tree := t.TempDir()
-	for path, text := range map[string]string{
-		"DEBIAN/control":                 "Package: signet\nVersion: 0.3.0\nArchitecture: " + runtime.GOARCH + "\nMaintainer: a test <test@example.com>\nDescription: the conffiles of Signet 0.3.0\n",
-		"DEBIAN/conffiles":               "/etc/signet/signet.yaml.example\n/etc/logrotate.d/signet\n",
-		"etc/signet/signet.yaml.example": "issuer: https://tokens.example.com\n",
-		"etc/logrotate.d/signet":         originalLogrotate,
-	} {
-		path = filepath.Join(tree, path)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		testutil.WriteFile(t, path, text)
-	}
-	deb = filepath.Join(t.TempDir(), "older.deb")
-	if out, err := exec.CommandContext(t.Context(), "dpkg-deb", "--build", "--root-owner-group", tree, deb).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return deb
-}
-
-// TestUnattendedUpgrade upgrades from an older package after the operator has moved, edited
-// or ignored the example configuration. dpkg must not prompt, must remove the obsolete
-// example, and must preserve the operator's changes.
+// TestUnattendedUpgrade installs the package over a logrotate file that the operator has
+// edited. dpkg must not prompt, and must preserve the operator's changes.
 func TestUnattendedUpgrade(t *testing.T) {
 	t.Parallel()
-	const example, logrotate = "etc/signet/signet.yaml.example", "etc/logrotate.d/signet"
+	const logrotate = "etc/logrotate.d/signet"
+	h := newHost(t)
+	if got := h.read(logrotate); got != releasedLogrotate {
+		t.Fatalf("%s differs from the released file, so dpkg would prompt:\n%s", logrotate, got)
+	}
+	edited := strings.Replace(releasedLogrotate, "104", "520", 1)
+	testutil.WriteFile(t, h.path(logrotate), edited)
 
-	for name, c := range map[string]struct {
-		change   func(*host) error // what the operator did to the example
-		wantKept string            // path of the operator's copy after the upgrade, if any
-	}{
-		"untouched": {change: func(*host) error { return nil }, wantKept: ""},
-		"moved": {change: func(h *host) error {
-			return os.Rename(h.path(example), h.path("etc/signet/moved.yaml"))
-		}, wantKept: "etc/signet/moved.yaml"},
-		"edited": {change: func(h *host) error {
-			return os.WriteFile(h.path(example), []byte("issuer: https://edited.example.com\n"), 0o600)
-		}, wantKept: example + ".dpkg-bak"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			h := newEmptyHost(t)
-			h.dpkg("--install", buildOlderPackage(t))
-			if err := c.change(h); err != nil {
-				t.Fatal(err)
-			}
-			editedLogrotate := strings.Replace(originalLogrotate, "104", "520", 1)
-			testutil.WriteFile(t, h.path(logrotate), editedLogrotate)
+	h.dpkg("--install", debPath(t, "signet"))
 
-			h.dpkg("--install", debPath(t, "signet"))
-			if h.has(example) {
-				t.Errorf("%s still exists", example)
-			}
-			if c.wantKept != "" && !h.has(c.wantKept) {
-				t.Errorf("the operator's copy %s was removed", c.wantKept)
-			}
-			if h.read(logrotate) != editedLogrotate {
-				t.Errorf("the operator's %s was replaced:\n%s", logrotate, h.read(logrotate))
-			}
-		})
+	if got := h.read(logrotate); got != edited {
+		t.Errorf("the operator's %s was replaced:\n%s", logrotate, got)
 	}
 }
 
