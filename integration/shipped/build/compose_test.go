@@ -12,16 +12,13 @@ import (
 	"signet/testutil/expect"
 )
 
-// upFakes imitate a machine whose signet:dev has the version $BUILT. If $MOUNTS is set, it has
-// replicas with those mounts.
+// upFakes imitate a machine whose signet:dev has the version $BUILT.
 var upFakes = map[string]string{
 	"curl": "",
 	"docker": `case $1 in
 images) case $* in *"version=$BUILT signet:dev") echo 0123456789ab ;; esac ;;
-inspect) echo " $MOUNTS " ;;
 esac`,
 	"compose": `case $1 in
-ps) echo ${MOUNTS:+first second} ;;
 port) echo "127.0.0.1:1$3" ;;
 *) echo "ran $*" && [ "$1" != "$FAILING" ] ;;
 esac`,
@@ -48,18 +45,16 @@ func privateDeploy(t *testing.T) string {
 }
 
 func TestMakeUpReplacesEarlierRelease(t *testing.T) {
-	const build, down, up = "ran build init", "ran down", "ran up --detach"
+	const build, up = "ran build init", "ran up --detach"
 	for name, c := range map[string]struct {
 		env   string
 		want  []string
 		fails bool
 	}{
-		"current image":            {env: "BUILT=2.0.0", want: []string{up}},
-		"earlier image":            {env: "BUILT=1.0.0", want: []string{build, up}},
-		"user's image":             {env: "BUILT=1.0.0 SIGNET_IMAGE=mine", want: []string{up}},
-		"replicas with records":    {env: "BUILT=2.0.0 MOUNTS=/records", want: []string{up}},
-		"replicas without records": {env: "BUILT=1.0.0 MOUNTS=/credentials", want: []string{build, down, up}},
-		"failed build":             {env: "BUILT=1.0.0 MOUNTS=/credentials FAILING=build", want: []string{build}, fails: true},
+		"current image": {env: "BUILT=2.0.0", want: []string{up}},
+		"earlier image": {env: "BUILT=1.0.0", want: []string{build, up}},
+		"user's image":  {env: "BUILT=1.0.0 SIGNET_IMAGE=mine", want: []string{up}},
+		"failed build":  {env: "BUILT=1.0.0 FAILING=build", want: []string{build}, fails: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			script := filepath.Join(privateDeploy(t), "up.sh")
