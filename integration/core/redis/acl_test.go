@@ -15,14 +15,10 @@ import (
 // clusterGrants lists the ACL rules that the signet user needs only with Redis Cluster.
 var clusterGrants = []string{"+cluster|slots", "+cluster|info", "+asking"}
 
-// oldReleaseGrants lists the ACL rules that only earlier releases of Signet need. Replicas
-// of those releases are still running during an upgrade.
-var oldReleaseGrants = []string{"+command"}
-
 // TestACLIsSufficientAndMinimal checks that the signet user in users.acl can do everything
 // that Signet needs on a replicated server, and that removing any one rule causes a command
-// to be denied. The rules in oldReleaseGrants and clusterGrants are exempt from the second
-// check. TestCluster covers clusterGrants.
+// to be denied. The rules in clusterGrants are exempt from the second check, because
+// TestCluster covers them.
 func TestACLIsSufficientAndMinimal(t *testing.T) {
 	t.Parallel()
 	// A sync delay of 0 lets the replica sync immediately.
@@ -56,7 +52,7 @@ func TestACLIsSufficientAndMinimal(t *testing.T) {
 
 	for _, rule := range filterGrants(rules) {
 		setRules(t, admin, "signet", withoutRule(rules, rule))
-		if slices.Contains(oldReleaseGrants, rule) || slices.Contains(clusterGrants, rule) {
+		if slices.Contains(clusterGrants, rule) {
 			requireNoDenials(t, try)
 		} else {
 			requireDenial(t, rule, try)

@@ -325,7 +325,7 @@ func (s *redisServer) connectAs(t *testing.T, user, secret string) *redis.Client
 // accepts reports whether user can log in with secret.
 func (s *redisServer) accepts(t *testing.T, user, secret string) bool {
 	t.Helper()
-	err := s.connectAs(t, user, secret).Ping(t.Context()).Err()
+	err := s.connectAs(t, user, secret).Do(t.Context(), "AUTH", user, secret).Err()
 	if err != nil && !redis.HasErrorPrefix(err, "WRONGPASS") {
 		t.Fatal(err)
 	}

@@ -178,7 +178,6 @@ func TestSentinel(t *testing.T) {
 		return readDenials(t, primary.admin, "signet"), err
 	})
 	s.waitForSubscriber(t)
-	testEarlierSubscriptions(t, s)
 	testConcurrentCallers(t, s.config)
 	testClosedConnections(t, redistest.Open(t, s.config), primary.admin)
 	testSentinelACL(t, s)
@@ -251,28 +250,6 @@ func openConnections(t *testing.T, client *redis.Client, n int) {
 	}
 }
 
-// oldReleaseSentinelGrants lists the rules of Signet's Sentinel user that only earlier
-// releases need.
-var oldReleaseSentinelGrants = []string{"+ping", "&+replica-reconf-done", "&+slave-reconf-done"}
-
-// testEarlierSubscriptions checks that Signet's Sentinel user may subscribe the way that
-// earlier releases do. The second channel is +slave-reconf-done in 0.8.0, and
-// +replica-reconf-done before.
-func testEarlierSubscriptions(t *testing.T, s *sentinelSetup) {
-	t.Helper()
-	c := s.config
-	c.Addresses, c.MasterName, c.Username = c.Addresses[:1], "", c.SentinelUsername
-	sentinel := redistest.Open(t, c)
-	if err := sentinel.Ping(t.Context()).Err(); err != nil {
-		t.Error(err)
-	}
-	subscription := sentinel.Subscribe(t.Context(), "+switch-master", "+replica-reconf-done", "+slave-reconf-done")
-	defer func() { _ = subscription.Close() }()
-	if _, err := subscription.ReceiveTimeout(t.Context(), time.Minute); err != nil {
-		t.Errorf("subscribing: %v", err)
-	}
-}
-
 // testSentinelACL checks that removing any one ACL rule from Signet's Sentinel user causes
 // a denial of what that rule grants.
 func testSentinelACL(t *testing.T, s *sentinelSetup) {
@@ -282,9 +259,6 @@ func testSentinelACL(t *testing.T, s *sentinelSetup) {
 	rules := userRules(t, readWithPasswords(t, currentFiles+"/sentinel.conf"), user)
 
 	for _, rule := range filterGrants(rules) {
-		if slices.Contains(oldReleaseSentinelGrants, rule) {
-			continue
-		}
 		for _, sentinel := range s.sentinels {
 			setRules(t, sentinel.admin, user, withoutRule(rules, rule))
 		}
