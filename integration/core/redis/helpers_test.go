@@ -37,8 +37,8 @@ func readWithPasswords(t *testing.T, name string) string {
 // These are the directories that hold a users.acl and a sentinel.conf.
 const (
 	currentFiles = "../../../deploy/redis"
-	// releasedFiles has the fewest permissions that any release has shipped. Existing
-	// installations still use them, so the files must not change.
+	// releasedFiles has unchanged copies of the files of 0.21.0. Installations keep their
+	// files when they upgrade, so Signet must not need any other permission.
 	releasedFiles = "testdata/released"
 )
 

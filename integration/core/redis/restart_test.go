@@ -1,6 +1,7 @@
 package redis_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -39,11 +40,12 @@ func TestRestartKeepsIndexes(t *testing.T) {
 	}
 }
 
-// TestRestartKeepsRevocations checks that a revocation survives a Redis restart. It uses
-// the released ACL, in which the default user has no permissions.
+// TestRestartKeepsRevocations checks that a revocation survives a Redis restart. It must do so
+// even under an operator's own ACL, in which the default user may have no permissions.
 func TestRestartKeepsRevocations(t *testing.T) {
 	t.Parallel()
-	server, open := startRestartable(t, readWithPasswords(t, releasedFiles+"/users.acl"))
+	rules := userRules(t, readWithPasswords(t, currentFiles+"/users.acl"), "signet")
+	server, open := startRestartable(t, "user default reset\nuser signet "+strings.Join(rules, " ")+"\n")
 	store := open("signet")
 	keptToken, _ := mustLogin(t, store)
 	_, session := mustLogin(t, store)
