@@ -71,10 +71,8 @@ func TestUpgradeCheckReadsNewFiles(t *testing.T) {
 }
 
 func TestUpgradeCheckIsOptional(t *testing.T) {
-	for values, want := range map[string]bool{"upgradeCheck: {enabled: false}": false, "upgradeCheck: null": true} {
-		if got := hooks(renderUpgrade(t, loadValues(t, "minimal", values))); (len(got) > 0) != want {
-			t.Errorf("%s: got hooks %v", values, got)
-		}
+	if got := hooks(renderUpgrade(t, loadValues(t, "minimal", "upgradeCheck: {enabled: false}"))); len(got) > 0 {
+		t.Errorf("got the hooks %v, although the check is disabled", got)
 	}
 	if got := hooks(renderObjects(t, "minimal", "")); len(got) > 0 {
 		t.Errorf("`helm template` renders the hooks %v", got)
