@@ -29,8 +29,8 @@ type keySet struct {
 	err  error
 }
 
-// fetchKeys reads the complete JWKS or, because older releases and some gateways do not
-// serve that document, the standard one.
+// fetchKeys reads the complete JWKS or, because some gateways do not serve that document,
+// the standard one.
 func (c *Config) fetchKeys(ctx context.Context) (set keySet) {
 	for _, set.name = range []string{vaultkeys.CompleteJWKS, vaultkeys.StandardJWKS} {
 		if set.keys, set.err = c.fetchJWKS(ctx, set.name); set.err == nil {
