@@ -41,7 +41,7 @@ type ClientUses struct {
 }
 
 // key returns the Redis key for the last use of c. The key's value has the form
-// "MILLISECONDS ADDRESS". The key uses the "seen:" prefix, which every release of
+// "MILLISECONDS ADDRESS". The key uses the "seen:" prefix, which
 // deploy/redis/users.acl allows.
 func (u *ClientUses) key(c ClientCredential) string {
 	return u.prefix + "seen:client:" + c.Client + " " + c.Credential

@@ -11,8 +11,8 @@ import (
 // exclusion, because it can expire while it is in use.
 type RingLocks struct{ namespace }
 
-// key returns the Redis key of a ring's lock. It uses the "seen:" prefix, which every release
-// of deploy/redis/users.acl allows.
+// key returns the Redis key of a ring's lock. It uses the "seen:" prefix, which
+// deploy/redis/users.acl allows.
 func (l *RingLocks) key(ring string) string { return l.prefix + "seen:" + ring + ":lock" }
 
 // lockScript works even when Redis is out of memory, as revocation does.

@@ -34,8 +34,7 @@ func TestUnitSettings(t *testing.T) {
 	}
 }
 
-// Enabling the nightly timer must also schedule a run after each reboot, but a host that enabled
-// it under an earlier release must keep its schedule.
+// Enabling the nightly timer must also schedule a run after each reboot.
 func TestBootTimerIsEnabledWithTheNightlyTimer(t *testing.T) {
 	t.Parallel()
 	settings := regexp.MustCompile(`(?m)^(On\w+|Unit|Wants|WantedBy|Also|PartOf)=.*`)

@@ -62,7 +62,7 @@ test -s etc/rsyslog.d/audit-signet.key; test -e restarted`,
 	}
 }
 
-// A script for an earlier release deletes only the tar files, and must leave no private key behind.
+// Deleting the tar files must leave no private key behind.
 func TestPrepareWritesOnlyTarFilesByDefault(t *testing.T) {
 	t.Parallel()
 	realtest.NeedProgram(t, "openssl", "openssl")

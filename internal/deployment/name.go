@@ -10,7 +10,7 @@ import (
 // A Name identifies a deployment. It is the value of the "name" configuration setting.
 type Name string
 
-// Default is the name used when none is configured. Releases before 0.2.0 always use it.
+// Default is the name used when none is configured.
 const Default Name = "signet"
 
 // namePattern matches valid names. It excludes uppercase letters, because Vault policy and

@@ -40,8 +40,8 @@ func MaskSecrets(text string) string {
 //
 // The escaping changes the decoded value, not just its encoding. For example, U+202E
 // becomes a string that decodes to the six characters \u202e. The result therefore stays
-// the same if a log shipper re-encodes it, so any release of Signet's auditor can still
-// recompute the hash of a shipped issuance record.
+// the same if a log shipper re-encodes it, so the auditor can still recompute the hash of
+// a shipped issuance record.
 func JSON(line []byte) []byte { return sanitize(line, `\\u%04x`) }
 
 // Text sanitizes a plain string. It is equivalent to encoding s as JSON, passing it to the

@@ -33,15 +33,15 @@ func TestInitForAuditor(t *testing.T) {
 		return harness.Command{VaultToken: vault.NewToken(t, "setup")}.Run(t, "init", "--dir", dir, "--for", "auditor")
 	}
 
-	// The setup policy of 0.15.0 lacks one rule, which the error must spell out.
+	// If the setup policy lacks the rule for the role, the error must spell it out.
 	policy := doctest.Read(t, "deploy/vault/operator.hcl").Text
 	rule := regexp.MustCompile(`path "` + role + `" \{[^}]*\}`)
-	older := rule.ReplaceAllString(policy, "")
-	denied := pack(older).Want(t, 1, "nothing was changed", "operator.hcl")
+	incomplete := rule.ReplaceAllString(policy, "")
+	denied := pack(incomplete).Want(t, 1, "nothing was changed", "operator.hcl")
 	if status, _ := vault.Do(t, vault.RootToken, http.MethodGet, role, nil); status != http.StatusNotFound || denied.Stdout != "" {
 		t.Errorf("got status %d for the role and %d bytes of output, want neither a role nor an archive", status, len(denied.Stdout))
 	}
-	packed := pack(older+rule.FindString(denied.Stderr)).Want(t, 0, "created      role           "+role, "created      SecretID")
+	packed := pack(incomplete+rule.FindString(denied.Stderr)).Want(t, 0, "created      role           "+role, "created      SecretID")
 
 	shell := harness.Command{Program: "sh", Dir: host, Env: []string{"ARCHIVE=" + testutil.TempFile(t, "auditor.tar", packed.Stdout)}}
 	const wantFiles = "./auditor/.gitignore\n./auditor/role_id\n./auditor/secret_id\n./signet.yaml\n"

@@ -47,15 +47,15 @@ func jobCommand(t *testing.T, files map[string]string) string {
 }
 
 func TestInitSelectsTheAuditJob(t *testing.T) {
-	released := []string{"auditor/.gitignore", "signet.yaml"}
-	withJob := append([]string{"audit-job"}, released...) // outside the directory that Git ignores
+	withoutJob := []string{"auditor/.gitignore", "signet.yaml"}
+	withJob := append([]string{"audit-job"}, withoutJob...) // outside the directory that Git ignores
 
 	for name, c := range map[string]struct {
 		flags, ownSettings string
 		wantFiles          []string
 		wantCommand        string
 	}{
-		"by default":                       {"", "", released, "reconcile --since yesterday --until today"},
+		"by default":                       {"", "", withoutJob, "reconcile --since yesterday --until today"},
 		"with --days":                      {"--days", "", withJob, "days"},
 		"the operator's file overrides it": {"--days", "AUDIT_COMMAND=reconcile\n", withJob, "reconcile"},
 	} {
